@@ -20,30 +20,14 @@
 #include "appliance/config/config.h"
 #include "appliance/gateway/devices/authenticator.h"
 #include "appliance/gateway/relay/early_answers.h"
-#include "appliance/gateway/relay/held_subjects.h"
 #include "appliance/gateway/relay/late_outcomes.h"
+#include "appliance/gateway/relay/open_jobs.h"
 #include "appliance/gateway/transport/bundle_sink.h"
+#include "appliance/gateway/transport/sink_status.h"
 
 namespace holdfast {
 
 class RelayTarget;
-
-struct RelayTargetStatus {
-  std::string name;
-  bool required = true;
-  const char* code = "";  // why the target as a whole fails; empty if it does not
-  std::string error{};
-  std::uint64_t queued = 0;  // records without an outcome
-  std::uint64_t delivered = 0, duplicates = 0, rejected = 0, held = 0;
-  std::uint64_t dropped = 0;  // not offered to an optional target, because its backlog was full
-  std::vector<RetentionFinding> retention{};
-  std::vector<HoldCause> holds{};  // why single subjects wait
-  bool skipped = false;            // in plain mode: it was given up, and records were held without an attempt
-  std::string type{};
-  // It responds, but its latest records have all failed as in an outage, such as HTTP 503, and some still wait.
-  bool accepts_nothing = false;
-  HoldCause failure{};  // explains `code`
-};
 
 enum class RelayMode : std::uint8_t {
   // Passes on what the targets report; the caller must judge rejections itself. A target that keeps failing as a whole
@@ -135,6 +119,7 @@ class Relay final : public BundleSink {
   const PrepareThread prepare_;
   mutable std::mutex mutex_;
   std::shared_ptr<const Setup> setup_ = std::make_shared<const Setup>();
+  OpenJobs open_jobs_;
   EarlyAnswers early_answers_;
 };
 

@@ -10,7 +10,6 @@
 #include <string>
 #include <vector>
 
-#include "appliance/base/alert.h"
 #include "appliance/config/gateway_config.h"
 #include "forwarder/settings/config_values.h"
 
@@ -50,7 +49,6 @@ class GatewayConfigs {
 
 // The changed keys that a stateless gateway cannot apply.
 std::vector<std::string> keys_for_restart(const ConfigValues& before, const ConfigValues& after);
-Alert restart_needed_alert(const std::string& keys);
 Finding switch_needs_restart();  // C11
 
 // The text that the file has now; empty if it cannot be read.

@@ -35,10 +35,6 @@ std::string printable_cause(const Error& error) {
 
 }  // namespace
 
-Alert line_ending_alert() {
-  return {"source_line_endings", "", std::string(kCarriageReturnProblem), std::string(kCarriageReturnRemedy)};
-}
-
 void append_files(std::string& text, std::uint64_t count, const char* what) {
   if (count > 0) text += fmt::format("{}{} {}", text.empty() ? "" : ", ", count_text(count), what);
 }

@@ -12,7 +12,6 @@
 namespace holdfast {
 
 inline constexpr std::chrono::minutes kLineEndingAlertLasts{10};
-Alert line_ending_alert();
 
 // Adds a part such as "3 blocked" to a list, unless the count is 0.
 void append_files(std::string& text, std::uint64_t count, const char* what);

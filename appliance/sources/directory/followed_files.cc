@@ -365,7 +365,7 @@ void FollowedFiles::report(SourceStatus& status) const {
                              "check the disk of the state directory, and remove repeated lines at the destination",
                              Health::attention, false, "its lines are sent again under new keys"});
   if (context_.carriage_return_at && now < *context_.carriage_return_at + kLineEndingAlertLasts)
-    status.alerts.push_back(line_ending_alert());
+    status.alerts.push_back(line_endings_alert());
   std::uint64_t waiting = 0;
   for (const FollowedFile& file : files_) {
     status.pending += file.is_pending() ? 1U : 0U;

@@ -8,6 +8,7 @@
 #include <future>
 
 #include "appliance/control/control_socket.h"
+#include "appliance/gateway/relay/held_subjects.h"
 #include "appliance/gateway/relay/relay_window.h"
 #include "appliance/gateway/relay/target_gate.h"
 #include "appliance/gateway/relay/target_memory.h"
@@ -464,6 +465,18 @@ TEST_F(Hub, TargetOfSomeRoutes_ThatRefusesSeveralRecords_HoldsOnlyTheirLanes) {
   }
 }
 
+TEST_F(Hub, TargetOfSomeRoutes_ThatRefusesOneRecordAgain_HoldsItsLane_UnlessItHasAcceptedAnother) {
+  start(split_routes());
+  targets[1]->script(
+      [](const Delivery& one) { return one.record->envelope.subject == "t.bad" ? retry("server_error") : accepted(); });
+  const auto bad = bundle(a, a.records({"t.bad"}));
+  EXPECT_EQ(words_of(relay->deliver(bad)), "retry:server_error");
+  EXPECT_EQ(deliver(a, {"t.alarm"}), "delivered");
+  EXPECT_TRUE(is_route_hold(relay->deliver(bad).at(0)));
+  EXPECT_EQ(deliver(a, {"t.x"}), "delivered");
+  EXPECT_EQ(words_of(relay->deliver(bad)), "retry:server_error");
+}
+
 TEST_F(Hub, OfferOfParts_ForAFailingTargetOfSomeRoutes_GetsARouteHold) {
   start(split_routes());
   targets[0]->script([](const Delivery&) {
@@ -684,6 +697,17 @@ TEST(GatewayTargetMemory, TargetThatRespondsLate_IsSlowInsteadOfUnresponsive_Unt
   }
 }
 
+TEST(GatewayTargetMemory, TargetWithoutAResponseForHalfAMinute_IsHung_AlsoAcrossTimeouts) {
+  TargetMemory memory("api");
+  memory.note_request(1h);
+  memory.note_timeout();
+  memory.note_request(1h + 20s);
+  EXPECT_FALSE(memory.is_hung(1h + 29s));
+  EXPECT_TRUE(memory.is_hung(1h + 30s));
+  memory.note_response(true, 1h + 30s);
+  EXPECT_FALSE(memory.is_hung(1h + 31s));
+}
+
 TEST_F(Hub, UrgentRecord_PassesTheWaitingRecordsOfItsDevice) {
   start(target_table("one", "window = 4"));
   std::promise<void> entered, released;
@@ -845,6 +869,16 @@ TEST_F(Hub, LateOutcome_IsNotThatOfOtherContent_AndIsAwaitedEvenIfTargetsAreSile
   EXPECT_FALSE(job->answer_if_only_silent_remain(2h));
   late->set(retry("no_answer"));
   EXPECT_EQ(answer, "retry:no_answer");
+}
+
+TEST_F(Hub, RejectionThatAReceiptMayHaveCarried_IsNotRepeatedAfterOtherRecordsOfItsDevice) {
+  const auto sent = bundle(a, a.records({"t.x"}));
+  for (const TestDevice* sender : {&a, &b}) {
+    LateOutcomes outcomes;
+    outcomes.add(*sent, sent->content.records[0])->set(rejected(Reason::rejected));
+    outcomes.note_delivery(sender->key.public_key().id());
+    EXPECT_EQ(outcomes.find(*sent, sent->content.records[0]) == nullptr, sender == &a);
+  }
 }
 
 TEST_F(Hub, Questions_AreAnsweredWithoutADelivery_AndAWorkingTargetIsEnough) {

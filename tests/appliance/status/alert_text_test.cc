@@ -7,6 +7,7 @@
 
 #include "appliance/base/alert_texts.h"
 #include "appliance/carry/carry_service.h"
+#include "appliance/gateway/custody/site_shares.h"
 #include "appliance/gateway/status/gateway_answer.h"
 #include "appliance/gateway/status/gateway_assessment.h"
 #include "appliance/gateway/status/gateway_page.h"
@@ -211,6 +212,7 @@ std::vector<Alert> gateway_samples() {
                    unusable_file_alert("cannot read gateway.key"),
                    bad_lines_alert(2, 17),
                    no_devices_alert(),
+                   site_over_share_alert({"truck-07"}),
                    unstored_claims_alert("No space left on device"),
                    restart_needed_alert("gateway.listen"),
                    shared_key_site_alert(3, "truck-07", "truck-08", "image"),
@@ -221,10 +223,12 @@ std::vector<Alert> gateway_samples() {
 
 GatewayStatus with_failing_relay() {
   GatewayStatus status;
-  status.targets = {{"db", true}, {"webhook", false}};
+  status.targets = {{"db", true}, {"webhook", false}, {"archive", true}};
   status.targets[0].code = "unreachable";
   status.targets[0].holds = {{"no_stream"}};
   status.targets[1].holds = {{"server_error"}};
+  status.targets[0].progress.failing_for = status.targets[2].progress.delay = 1min;
+  status.targets[1].recently_missed = 20;
   FleetView fleet;
   FleetRow& truck = fleet.rows.emplace_back();
   truck.site = "truck-07";
@@ -268,8 +272,9 @@ TEST(AlertText, LastKnownFaultOfAHub_NeedsAttention_BesideTheOutageOfTheLink) {
 
 TEST(AlertText, GatewayAlerts_HaveThreeShortParts_AndNoneHidesAnother) {
   const GatewayStatus status = with_failing_relay();
-  const std::set<std::string_view> expected{"unreachable",  "no_stream",    "server_error",          "devices_refused",
-                                            "devices_held", "devices_late", "devices_need_attention"};
+  const std::set<std::string_view> expected{"unreachable",  "no_stream",    "server_error",           "devices_refused",
+                                            "devices_held", "devices_late", "devices_need_attention", "records_dropped",
+                                            "spool_advised"};
   EXPECT_EQ(check_short_parts(status.alerts), expected);
   EXPECT_EQ(relay_health(status.targets[0]), Health::attention);
 }
