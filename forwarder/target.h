@@ -39,7 +39,7 @@ struct Delivery {
 };
 
 // For a target that recognises repeats by a file of its own. The pointers outlive the target, and may be null.
-struct SpoolAccess {
+struct TargetStorage {
   Spool* spool = nullptr;
   TargetNumber target{};
   FileSystem* state_files = nullptr;
@@ -52,7 +52,7 @@ struct DeviceContext {
   std::function<Sequence()> next_sequence = {};
   // May be empty. Called when a gateway has confirmed a result of `health`.
   std::function<void(const DeviceHealth&)> health_confirmed = {};
-  SpoolAccess storage = {};
+  TargetStorage storage = {};
 };
 
 // Called once for a record of the window, by its place in it; from the thread that called deliver.

@@ -81,7 +81,7 @@ Deliveries::Deliveries(const Config& config, const Custody& custody, const Deliv
     const auto confirmed = [losses = custody.losses.get(), &target](const DeviceHealth& report) {
       if (losses != nullptr) losses->confirm(target.name, report);
     };
-    const SpoolAccess storage{custody.spool.get(), forwarder.number, custody.state_files.get()};
+    const TargetStorage storage{custody.spool.get(), forwarder.number, custody.state_files.get()};
     made->set_device({[this, &target] { return health_for(target); },
                       [&spool = *custody.spool] { return spool.next_sequence(); }, confirmed, storage});
     targets_.push_back(std::make_unique<TargetLoop>(std::move(made), *custody.spool, std::move(forwarder),
