@@ -108,7 +108,7 @@ Result<Outcome> BatchTarget::Call::put(const BatchName& name, const Places& plac
   target_.was_unsent_ = false;
   const Result<void> result =
       target_.store_->deliver({&delivery, 1}, [&](std::size_t, Outcome outcome) { reported = std::move(outcome); });
-  if (!reported && !result.ok()) return result.error();
+  if (!is_accepted(reported) && !result.ok()) return result.error();
   return reported.value_or(hold_target("unreported"));
 }
 

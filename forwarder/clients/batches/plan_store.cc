@@ -19,7 +19,7 @@ std::size_t reserved_plan_bytes(std::size_t batch) {
 
 }  // namespace
 
-PlanStore::PlanStore(const SpoolAccess& access, const std::string& target, std::size_t batch)
+PlanStore::PlanStore(const TargetStorage& access, const std::string& target, std::size_t batch)
     : access_(access), path_(plan_file_name(target)), batch_(batch) {
   if (access_.spool == nullptr) slot_bytes_ = reserved_plan_bytes(batch);
 }
@@ -50,6 +50,8 @@ Result<void> PlanStore::load() {
     PlanSlot newest = decode_plan_slot(loaded.slot).value_or(PlanSlot());
     generation_ = newest.generation;
     plans_ = std::move(newest.plans);
+    // After a failed sync, a plan can be in the page cache only. A second sync would not write it.
+    if (!std::ranges::all_of(plans_, &BatchPlan::is_confirmed)) HOLDFAST_TRY(save());
   }
   is_loaded_ = true;
   return {};

@@ -17,7 +17,7 @@ namespace holdfast {
 class PlanStore {
  public:
   // Does not touch the disk.
-  PlanStore(const SpoolAccess& access, const std::string& target, std::size_t batch);
+  PlanStore(const TargetStorage& access, const std::string& target, std::size_t batch);
 
   // Loads the plans and reserves their space, unless that is done. It must succeed before each round of other calls.
   Result<void> open();
@@ -42,7 +42,7 @@ class PlanStore {
   Result<void> save();
   Result<void> checked(Result<void> result);
 
-  SpoolAccess access_;
+  TargetStorage access_;
   std::string path_;
   std::size_t batch_, slot_bytes_ = 0;
   std::optional<SlotFile> file_;

@@ -16,7 +16,8 @@ namespace holdfast {
 
 class BatchWorld : public TargetWorld {
  public:
-  BatchWorld() { EXPECT_TRUE(device_.open()); }
+  // The first sequences stay due, as if they had not been settled, so their plans are kept.
+  BatchWorld() { EXPECT_TRUE(device_.open() && device_.put(1, 5)); }
 
   bool writes_batches() const override { return true; }
   std::unique_ptr<Target> target() override {
