@@ -244,6 +244,8 @@ void write_target(const InitPlan& plan, ConfigWriter& out) {
       out.set("topic", plan.topic_prefix + "{topic}", "the source must not subscribe to these topics");
     }
     out.entry("keep_retain = true", "pass on the retain flag; remove it if the broker refuses that");
+    if (plan.listens_for_mqtt || plan.reads_mqtt())
+      out.entry("keep_order = true", "no old value replaces a new one; one record per topic and round trip");
     out.entry("#records_per_second = 80", "a fast drain can overflow a subscriber's queue at the broker");
   } else {
     out.line("\n# Sends one POST per message, with an Idempotency-Key header, and retries until it is accepted.");

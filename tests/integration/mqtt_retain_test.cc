@@ -5,6 +5,7 @@
 #include <set>
 
 #include "forwarder/clients/mqtt/mqtt_headers.h"
+#include "forwarder/targets/mqtt/unread_retained.h"
 #include "tests/integration/gateway_scene.h"
 #include "tests/support/mosquitto.h"
 
@@ -65,7 +66,22 @@ TEST_F(MqttRetain, WithoutASubscriber_TheHubKeepsTheLastValue_AlsoAfterAKill) {
   start(box);
   ASSERT_TRUE(delivered(box, 4)) << box.log();
   EXPECT_EQ(retained(), Retained{"door open"});
-  EXPECT_FALSE(needs_attention(box, "target_at_risk"));
+  EXPECT_TRUE(eventually([&] { return needs_attention(box, "target_at_risk"); })) << "two values reached nobody";
+}
+
+TEST(MqttUnreadRetained, OnlyAValueThatIsReplacedUnread_Warns_ForADay) {
+  const Nanoseconds now(0);
+  UnreadRetained unread;
+  unread.note(1, false, now);
+  unread.note(1, true, now);
+  EXPECT_TRUE(unread.findings(now).empty());
+  unread.note(1, false, now);
+  unread.note(2, false, now);
+  EXPECT_EQ(unread.findings(now).at(0).risk, Risk::note);
+  for (const bool has_subscriber : {false, false, true}) unread.note(1, has_subscriber, now);
+  EXPECT_EQ(unread.findings(now).at(0).risk, Risk::weak);
+  EXPECT_NE(unread.findings(now).at(0).text.find("(2 so far)"), std::string::npos);
+  EXPECT_EQ(unread.findings(now + UnreadRetained::kWarningLasts).at(0).risk, Risk::note);
 }
 
 TEST_F(MqttRetain, EmptyMessage_ClearsARetainedEnvelope) {
@@ -73,6 +89,7 @@ TEST_F(MqttRetain, EmptyMessage_ClearsARetainedEnvelope) {
   publish(port, "door", {"-r", "-m", "open"});
   ASSERT_TRUE(delivered(box, 1));
   EXPECT_EQ(retained().size(), 1U);
+  EXPECT_FALSE(needs_attention(box, "target_at_risk"));
   publish(port, "door", {"-r", "-n"});
   ASSERT_TRUE(delivered(box, 2));
   EXPECT_EQ(retained(), Retained{});
@@ -160,7 +177,7 @@ TEST_F(MqttRetain, Init_KeepsWillsAndTheFlag) {
   const ProgramAnswer answer = run_program(
       {holdfast_binary(), "init", made, "--listen", fmt::format("mqtt://127.0.0.1:{}", port), "--to", hub.url()});
   ASSERT_EQ(answer.code, 0) << answer.err;
-  for (const char* line : {"\nkeep_wills = true", "\nkeep_retain = true"})
+  for (const char* line : {"\nkeep_wills = true", "\nkeep_retain = true", "\nkeep_order = true"})
     EXPECT_NE(file_text(made + "/holdfast.toml").find(line), std::string::npos) << line;
 }
 

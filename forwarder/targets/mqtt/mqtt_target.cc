@@ -31,6 +31,7 @@ constexpr Nanoseconds kDisconnectWait = std::chrono::milliseconds(100);
 constexpr std::size_t kAllPropertiesBytes = 240;  // about
 constexpr const char* kDiscardsFinding = "discards";
 constexpr const char* kRetainFinding = "retain";
+constexpr const char* kUnreadRetainedFinding = "unread retained";
 
 // `announced` is 0 without a Maximum Packet Size, which under MQTT 5 means that there is no limit (3.2.2.3.6).
 MqttPacketLimit mqtt_packet_limit(const MqttTargetOptions& options, std::size_t announced) {
@@ -87,8 +88,8 @@ class MqttTarget::Round {
  private:
   struct Published {
     std::size_t place = 0;
-    std::uint64_t begin = 0, end = 0;  // in the bytes that this round has queued
-    bool retained = false;
+    std::uint64_t begin = 0, end = 0;                // in the bytes that this round has queued
+    std::optional<std::size_t> retained_topic = {};  // its hash
     bool answered = false;
   };
 
@@ -110,6 +111,7 @@ class MqttTarget::Round {
         const auto* ack = std::get_if<MqttAck>(&packet);
         if (ack != nullptr && ack->type == MqttAckType::puback) settle(*ack);
       }
+      if (options_.keeps_retain) target_.report_unread_retained();
       if (polled.ok() && is_overdue()) polled = timeout_error();
       if (!polled.ok()) HOLDFAST_TRY(recover(polled.error()));
       now_ = system_clock().monotonic();  // a report can wait for the disk
@@ -163,7 +165,8 @@ class MqttTarget::Round {
       note_dropped_query(target_.retention(), delivery.record->envelope, "set body = \"envelope\"");
     append_mqtt(connection_.output(), connection_.version(), head, message_.payload());
     if (published_.empty()) oldest_since_ = now_;
-    published_.push_back({place, queued_, queued_ + bytes, head.retain});
+    published_.push_back({place, queued_, queued_ + bytes});
+    if (head.retain) published_.back().retained_topic = std::hash<std::string>()(head.topic);
     queued_ += bytes;
     ++in_flight_;
     ++target_.published_;
@@ -183,8 +186,12 @@ class MqttTarget::Round {
     if (ack.packet_id == 0 || index >= published_.size() || std::exchange(published_[index].answered, true)) return;
     const std::size_t place = published_[index].place;
     // The broker keeps it for later subscribers. Holding the topic would leave them its oldest value.
-    if (published_[index].retained && ack.reason == MqttReason::no_matching_subscribers)
+    const bool is_unread = ack.reason == MqttReason::no_matching_subscribers;
+    if (const auto topic = published_[index].retained_topic;
+        topic && (is_unread || ack.reason == MqttReason::success)) {
+      target_.unread_retained_.note(*topic, !is_unread, now_);
       ack.reason = MqttReason::success;
+    }
     if (index == 0) oldest_since_ = now_;
     while (!published_.empty() && published_.front().answered) published_.pop_front();
     --in_flight_;
@@ -361,6 +368,12 @@ void MqttTarget::note_retain_unavailable() {
                                           "the broker allows no retained messages, so they are sent without the flag; "
                                           "allow them, or remove keep_retain"}};
   });
+}
+
+void MqttTarget::report_unread_retained() {
+  retention().expire();
+  (void)retention().verify(kUnreadRetainedFinding, system_clock(),
+                           [this] { return unread_retained_.findings(system_clock().monotonic()); });
 }
 
 void MqttTarget::note_discard(Nanoseconds now) {

@@ -15,6 +15,7 @@
 #include "forwarder/targets/mqtt/mqtt_options.h"
 #include "forwarder/targets/mqtt/publish_pace.h"
 #include "forwarder/targets/mqtt/suspect_records.h"
+#include "forwarder/targets/mqtt/unread_retained.h"
 
 namespace holdfast {
 
@@ -48,6 +49,7 @@ class MqttTarget final : public Target {
   Result<void> take_interruption();
   void note_discard(Nanoseconds now);
   void note_retain_unavailable();
+  void report_unread_retained();
 
   const MqttTargetOptions options_;
   MqttConnection connection_;
@@ -60,6 +62,7 @@ class MqttTarget final : public Target {
 
   PublishPace pace_;
   SuspectRecords suspects_;
+  UnreadRetained unread_retained_;
   std::optional<Nanoseconds> discarded_at_;  // when a record last had no subscriber and counted as delivered
 };
 
