@@ -12,6 +12,7 @@ namespace holdfast {
 
 // Counters that are shown once they are above zero, with what they count.
 inline constexpr auto kSourceCounts = std::to_array<std::pair<const char*, const char*>>({
+    {"filters_without_retain", "old filters for which keep_retain may need a new client_id"},
     {"qos0_dropped", "QoS 0 messages dropped"},
     {"retained_skipped", "repeats of retained messages skipped"},
     {"sessions_lost", "sessions lost by the broker"},

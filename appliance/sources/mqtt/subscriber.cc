@@ -309,6 +309,7 @@ void MqttSubscriber::save_session() {
   if (!saved) link_.retry_at = subscriber_now() + kSubscriberRetry;
   const std::lock_guard lock(mutex_);
   health_.note_saved(saved);
+  health_.note_filters_without_retain(session_.filters_without_retain());
 }
 
 bool MqttSubscriber::is_intake_stalled() const {

@@ -128,6 +128,7 @@ void SubscriberHealth::report(SourceStatus& status, Nanoseconds now) const {
   add_alerts(status.alerts, now);
   status.counters["connections"] = connections_;
   status.counters["retained_skipped"] = retained_skipped_;
+  status.counters["filters_without_retain"] = filters_without_retain_;
   status.labels["client_id"] = client_id_;
   if (session_expiry_seconds_ && *session_expiry_seconds_ != kMqttSessionNeverExpires)
     status.labels["session_expiry"] = duration_text(std::chrono::seconds(*session_expiry_seconds_));

@@ -32,6 +32,7 @@ class SubscriberHealth {
 
   void note_message(std::string_view topic, Nanoseconds now);
   void note_retained_skipped() { ++retained_skipped_; }
+  void note_filters_without_retain(std::size_t count) { filters_without_retain_ = count; }
   void note_dropped(Qos0Loss cause, Nanoseconds now) { losses_.note(cause, 1, now); }
   void note_discarded_by_last_stop(std::uint64_t messages, Nanoseconds now);
   // Whether acknowledgements wait behind a message that the intake has not stored.
@@ -62,7 +63,7 @@ class SubscriberHealth {
   std::string why_, last_find_, save_error_;
   Qos0Losses losses_;
   int quick_disconnects_ = 0;  // in a row
-  std::uint64_t connections_ = 0, retained_skipped_ = 0, finds_ = 0;
+  std::uint64_t connections_ = 0, retained_skipped_ = 0, filters_without_retain_ = 0, finds_ = 0;
 };
 
 }  // namespace holdfast

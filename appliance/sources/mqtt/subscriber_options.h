@@ -23,7 +23,7 @@ struct SubscriberOptions {
 
   SubscriberSession load_session() const {
     return {SourceStateFile(state_dir, id, kSubscriberStateKind),
-            {client.url.text(), client.client_id, is_default_id, filters}};
+            {client.url.text(), client.client_id, is_default_id, filters, client.protocol == MqttVersion::v5}};
   }
 };
 

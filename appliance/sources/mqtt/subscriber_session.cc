@@ -11,6 +11,7 @@ namespace {
 
 constexpr std::size_t kEntriesBeforeFilters = 3;
 constexpr const char* kDefaultIdMark = "default";
+constexpr char kRetainFlagMark = '*';
 
 }  // namespace
 
@@ -26,6 +27,8 @@ SubscriberSession::SubscriberSession(SourceStateFile file, Settings settings)
   for (const std::string& entry : std::span(saved_).subspan(kEntriesBeforeFilters)) {
     if (const auto discarded = parse_stop_loss_entry(entry)) {
       discarded_by_last_stop_ = *discarded;
+    } else if (entry.starts_with(kRetainFlagMark)) {
+      with_retain_flag_.insert(entry.substr(1));
     } else if (entry.size() > 1) {
       filters_[entry.substr(1)] = static_cast<Mark>(entry.front());
     }
@@ -62,12 +65,14 @@ SubscriberSession::Loss SubscriberSession::begin_connection(bool session_present
   if (!session_present || !same_id) {
     if (was_granted) loss = same_id && known_broker_ == settings_.broker ? Loss::forgotten : Loss::abandoned;
     filters_.clear();
+    with_retain_flag_.clear();
   }
   known_broker_ = settings_.broker;
   known_client_id_ = settings_.client_id;
   resumed_.clear();
   was_complete_ = true;
   for (const std::string& filter : settings_.filters) {
+    if (settings_.asks_for_retain_flag && !filters_.contains(filter)) with_retain_flag_.insert(filter);
     const Mark mark = filters_.try_emplace(filter, Mark::requested).first->second;
     if (mark == Mark::requested) was_complete_ = false;
     if (mark == Mark::granted) resumed_.push_back(filter);
@@ -86,7 +91,18 @@ bool SubscriberSession::note_retained(std::string_view topic) {
     mark = Mark::granted;
     return true;
   }
-  return false;
+  if (!settings_.asks_for_retain_flag) return false;
+  // Other brokers do update a subscription. The flag shows that, unless it may have come through another filter.
+  const std::vector<std::string>& filters = settings_.filters;
+  const auto matches = [&](const std::string& filter) { return mqtt_filter_matches(filter, topic); };
+  return std::ranges::count_if(filters, matches) == 1 &&
+         with_retain_flag_.insert(*std::ranges::find_if(filters, matches)).second;
+}
+
+std::size_t SubscriberSession::filters_without_retain() const {
+  if (!settings_.asks_for_retain_flag) return 0;
+  const auto lacks_flag = [this](const std::string& filter) { return !with_retain_flag_.contains(filter); };
+  return static_cast<std::size_t>(std::ranges::count_if(settings_.filters, lacks_flag));
 }
 
 bool SubscriberSession::was_subscribed_to(std::string_view topic) const {
@@ -104,7 +120,8 @@ std::vector<std::string> SubscriberSession::removed_filters() const {
 Result<void> SubscriberSession::save() {
   std::vector<std::string> entries{known_broker_, known_client_id_,
                                    settings_.is_default_id ? kDefaultIdMark : "configured"};
-  entries.reserve(entries.size() + filters_.size());
+  entries.reserve(entries.size() + with_retain_flag_.size() + filters_.size());
+  for (const std::string& filter : with_retain_flag_) entries.push_back(kRetainFlagMark + filter);
   for (const auto& [filter, mark] : filters_) entries.push_back(static_cast<char>(mark) + filter);
   if (discarded_ > 0) entries.push_back(stop_loss_entry(discarded_));
   if (entries == saved_) return {};

@@ -3,13 +3,15 @@
 //
 // The saved entries are the broker's URL, the client id, "default" or "configured" for that id, and then each filter
 // behind its Mark. Save before subscribing: the list then names every filter that the session has. An entry "!N" counts
-// the messages that the last stop discarded.
+// the messages that the last stop discarded. Entries "*FILTER" name the filters that have Retain As Published. They
+// precede the marks, which replace them when 0.3.0 reads the file.
 //
 // Threads: one at a time.
 #pragma once
 
 #include <cstdint>
 #include <map>
+#include <set>
 #include <string>
 #include <string_view>
 #include <vector>
@@ -26,6 +28,7 @@ class SubscriberSession {
     std::string broker, client_id;
     bool is_default_id = false;
     std::vector<std::string> filters;
+    bool asks_for_retain_flag = false;  // with Retain As Published, under MQTT 5
   };
   enum class Loss : std::uint8_t {
     none,
@@ -55,13 +58,19 @@ class SubscriberSession {
   bool was_subscribed_to(std::string_view topic) const;
   // The session may have these, but the configuration does not.
   std::vector<std::string> removed_filters() const;
+  // How many filters were first subscribed without Retain As Published. Mosquitto 2.0 ignores it in a later SUBSCRIBE,
+  // and unsubscribing first would lose the messages in between.
+  std::size_t filters_without_retain() const;
 
   // With `behind_backlog`, a new filter's retained messages may not arrive on this connection.
   void note_granted(const std::string& filter, bool behind_backlog);
   // Returns whether that is news.
   bool note_retained(std::string_view topic);
   void note_discarded(std::uint64_t messages) { discarded_ = messages; }
-  void note_unsubscribed(const std::string& filter) { filters_.erase(filter); }
+  void note_unsubscribed(const std::string& filter) {
+    filters_.erase(filter);
+    with_retain_flag_.erase(filter);
+  }
   // Writes only if something has changed.
   Result<void> save();
 
@@ -76,6 +85,7 @@ class SubscriberSession {
   std::vector<std::string> saved_;
   std::string known_broker_, known_client_id_;  // that filters_ belongs to
   std::map<std::string, Mark> filters_;
+  std::set<std::string> with_retain_flag_;
   std::vector<std::string> resumed_;
   bool was_complete_ = false;
   std::uint64_t discarded_by_last_stop_ = 0, discarded_ = 0;

@@ -561,6 +561,32 @@ TEST_F(Subscriber, RetainedMessageThatWasNotStored_IsNotSkippedUnder311) {
   EXPECT_GE(std::ranges::count(drain(), "retained"), 1);
 }
 
+TEST_F(Subscriber, FilterThatBeganWithoutRetainAsPublished_IsCounted_UntilTheSessionIsNew) {
+  start_broker();
+  start(std::string(kSensors) + kOldProtocol);
+  EXPECT_EQ(counter("filters_without_retain"), 0U);
+  const std::string topics = "topics = ['sensors/#', 'doors/#']\n";
+  for (int run = 0; run < 2; ++run) {
+    start(topics);
+    ASSERT_TRUE(reaches("filters_without_retain", 1));
+    EXPECT_EQ(counter("filters_without_retain"), 1U);
+  }
+  start(topics + "client_id = 'new'\n");
+  EXPECT_EQ(counter("filters_without_retain"), 0U);
+}
+
+TEST(SubscriberSession, FilterFrom030_IsCounted_UntilTheRetainFlagArrivesThroughIt) {
+  const TemporaryDirectory state;
+  const SourceStateFile file(state.path(), "in", kSubscriberStateKind);
+  ASSERT_TRUE(file.save({"broker", "id", "configured", "+a/#"}).ok());
+  SubscriberSession session(file, {"broker", "id", false, {"a/#", "+/new"}, true});
+  EXPECT_EQ(session.begin_connection(true), SubscriberSession::Loss::none);
+  EXPECT_FALSE(session.note_retained("a/new"));
+  EXPECT_EQ(session.filters_without_retain(), 1U);
+  EXPECT_TRUE(session.note_retained("a/old"));
+  EXPECT_EQ(session.filters_without_retain(), 0U);
+}
+
 TEST_F(Subscriber, RemovedFilter_IsUnsubscribed) {
   for (const std::string protocol : {"", kOldProtocol}) {
     source_.reset();
