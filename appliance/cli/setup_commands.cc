@@ -109,6 +109,8 @@ void add_init_command(CommandTree& tree) {
   init->add_option(
       "--from", options->from,
       "A NATS server (needs --stream), an MQTT broker, or a\ndirectory whose files are sent and then deleted");
+  init->add_flag("--follow", options->follow, "Keep the directory's files, and send new rows");
+  init->add_option("--split", options->split, "Send files as csv rows or as lines\n(default with --follow: csv)");
   init->add_option("--stream", options->stream, "The stream to pull from");
   init->add_option("--topics", options->topics, "MQTT filters to subscribe to, separated by commas\n(default: #)")
       ->delimiter(',')
