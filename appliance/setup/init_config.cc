@@ -113,12 +113,25 @@ void write_mqtt_listener(const ListenAddress& listen, ConfigWriter& out) {
   out.set("#tls_key", "server.key");
 }
 
-void write_drop_source(const std::filesystem::path& directory, ConfigWriter& out) {
-  out.line("\n# Each file becomes one message, and is deleted after the sync to disk.");
+void write_drop_source(const InitPlan& plan, ConfigWriter& out) {
+  if (plan.follows) {
+    out.line("\n# Each new line becomes one message. The files are only read.");
+  } else if (plan.split.empty()) {
+    out.line("\n# Each file becomes one message, and is deleted after the sync to disk.");
+  } else {
+    out.line("\n# Each line becomes one message. The file is deleted after the sync to disk.");
+  }
   out.begin("[[source]]", kInitDropSource, "directory");
-  out.set("directory", directory.string());
-  out.entry(R"(#include = ["*.jpg"])", "default: all but dot files and temporary files");
-  out.set("#ready", "renamed", "at once, for writers that rename; default: after 30 s unchanged");
+  out.set("directory", plan.drop_directory.string());
+  out.entry(plan.split.empty() ? R"(#include = ["*.jpg"])" : R"(#include = ["*.csv", "*.log"])",
+            "default: all but dot files and temporary files");
+  if (plan.follows) {
+    out.entry("follow = true", "without it, files are deleted once they are stored");
+  } else {
+    out.set("#ready", "renamed", "at once, for writers that rename; default: after 30 s unchanged");
+  }
+  if (!plan.split.empty()) out.set("split", plan.split, "`holdfast preview` shows the result");
+  if (plan.split == "csv") out.entry(R"(#csv = { missing = ["-9999"] })", "the header and the delimiter are detected");
 }
 
 void write_http_source(const ListenAddress& listen, ConfigWriter& out) {
@@ -200,7 +213,7 @@ void write_bucket_target(const InitPlan& plan, const ServerUrl& url, ConfigWrite
   if (!url.prefix.empty()) out.set("prefix", url.prefix);
   out.set(url.secret_key(), url.secret_file(name), "in the format of AWS's tools");
   write_authority(plan.tls_ca, out);
-  if (plan.has_only_files()) {
+  if (plan.has_only_whole_files()) {
     out.set("layout", "path", "objects keep the files' names");
   } else {
     out.set("#format", "json", R"(adds the subject and headers; default: "raw")");
@@ -211,7 +224,7 @@ void write_target(const InitPlan& plan, ConfigWriter& out) {
   const std::string name = plan.target_name();
   if (plan.gateway) {
     write_gateway_target(*plan.gateway, plan.tls_ca, out);
-  } else if (!plan.to && plan.has_only_files()) {
+  } else if (!plan.to && plan.has_only_whole_files()) {
     out.line("\n# Writes each file to SITE/PATH, with its modification time.");
     out.begin("[[target]]", name, "file");
     out.set("directory", plan.out_directory.string());
@@ -265,7 +278,7 @@ std::string initial_config(const InitPlan& plan) {
   if (plan.listen) (plan.listens_for_mqtt ? write_mqtt_listener : write_http_source)(*plan.listen, out);
   if (plan.from && plan.reads_nats()) write_nats_source(*plan.from, plan, out);
   if (plan.from && plan.reads_mqtt()) write_mqtt_subscriber(*plan.from, plan.topics, out);
-  if (!plan.drop_directory.empty()) write_drop_source(plan.drop_directory, out);
+  if (!plan.drop_directory.empty()) write_drop_source(plan, out);
   write_target(plan, out);
   out.line("\n# The read-only status page, /metrics, /live and /ready.\n[web]");
   out.set("listen", plan.web.text());

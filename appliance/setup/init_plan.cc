@@ -187,7 +187,8 @@ Result<void> plan_table(const InitOptions& options, InitPlan& plan) {
   plan.table = options.table.empty() ? "records" : options.table;
   plan.columns = {{"site", "site"}, {"subject", "subject"}, {"recorded_at", "timestamp"}};
   if (options.columns.empty())
-    plan.columns.push_back({"payload", plan.drop_directory.empty() ? "payload:text" : "payload"});
+    plan.columns.push_back(
+        {"payload", plan.drop_directory.empty() || !plan.split.empty() ? "payload:text" : "payload"});
   for (const std::string& typed : options.columns) {
     const std::size_t sign = typed.find('=');
     const std::string declared = typed.substr(0, sign);
@@ -281,6 +282,12 @@ Result<void> plan_from(const InitOptions& options, InitPlan& plan) {
 
 Result<void> plan_sources(const InitOptions& options, InitPlan& plan) {
   if (!options.from.empty()) HOLDFAST_TRY(plan_from(options, plan));
+  plan.follows = options.follow;
+  plan.split = options.follow && options.split.empty() ? "csv" : options.split;
+  if (!plan.split.empty() && plan.drop_directory.empty())
+    return bad_option(options.follow ? "--follow" : "--split", "applies to files; add --from DIRECTORY");
+  if (!plan.split.empty() && plan.split != "csv" && plan.split != "lines")
+    return bad_option("--split", "must be csv or lines");
   if (!options.topics.empty() && !plan.reads_mqtt())
     return bad_option("--topics", "names what to subscribe to; add --from mqtt://BROKER");
   if (!options.from.empty() && options.listen.empty()) return {};

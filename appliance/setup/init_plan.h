@@ -51,6 +51,8 @@ struct InitOptions {
   std::string table{};                 // of a database target
   std::vector<std::string> columns{};  // each NAME[:TYPE][=SOURCE]
   std::string endpoint{}, region{};    // of an S3 target
+  bool follow = false;                 // of a directory source
+  std::string split{};
 };
 
 struct PlannedColumn {
@@ -79,6 +81,8 @@ struct InitPlan {
   std::string stream;
   std::vector<std::string> topics;
   std::filesystem::path drop_directory;  // empty: there is no such source
+  bool follows = false;
+  std::string split;  // empty: whole files
   ListenAddress web;
 
   std::optional<ServerUrl> to;  // none: the target is `gateway` or `out_directory`
@@ -106,6 +110,7 @@ struct InitPlan {
   bool reads_nats() const { return from && from->protocol == ServerUrl::Protocol::nats; }
   bool reads_mqtt() const { return from && from->protocol == ServerUrl::Protocol::mqtt; }
   bool has_only_files() const { return !drop_directory.empty() && !listen; }
+  bool has_only_whole_files() const { return has_only_files() && split.empty(); }
   std::string from_name() const { return reads_mqtt() ? kInitMqttSource : kInitNatsSource; }
   std::string target_name() const {
     if (delivers_to_database()) return "db";

@@ -93,7 +93,7 @@ std::string warnings_text(const Installation& made, const char* config_file) {
     text +=
         "\nWarning: http:// sends records unencrypted, so the configuration sets allow_plain_http.\n"
         "Use https:// unless the network is trusted, like a LAN or a VPN.\n";
-  if (!made.plan.drop_directory.empty())
+  if (!made.plan.drop_directory.empty() && !made.plan.follows)
     text += fmt::format("\nWarning: the service deletes every file below {} once it has stored it.\n",
                         as_argument(made.options.from));
   for (const Finding& finding : made.warnings)
@@ -273,11 +273,17 @@ std::string next_steps(const Installation& made) {
   std::string text = created_text(made) + warnings_text(made, kInitConfigFile) + stream_steps(made);
   text += target_steps(made, kInitConfigFile);
   if (made.plan.gateway) text += enrolment_step(made, *made.plan.gateway);
+  const bool splits_files = !made.plan.split.empty();
+  if (splits_files)
+    text += fmt::format("\nTo see what one of your files would become, run `{}`.\n",
+                        holdfast_command(made, "preview " + made.plan.source_subjects().front() + " FILE"));
   text += step("Start the service", holdfast_command(made, "run"));
-  text +=
-      step(made.plan.has_only_files() ? "In another terminal, drop a file. It is taken once it has not changed for 30 s"
-                                      : "In another terminal, send a message",
-           submit_command(made));
+  // An invented row does not belong among a logger's files.
+  if (!splits_files || !made.plan.has_only_files())
+    text += step(made.plan.has_only_files()
+                     ? "In another terminal, drop a file. It is taken once it has not changed for 30 s"
+                     : "In another terminal, send a message",
+                 submit_command(made));
   text += arrival_step(made);
   return text +
          step(fmt::format("See the status at http://{}/ or with", made.plan.web.local_text()),

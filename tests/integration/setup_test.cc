@@ -169,6 +169,8 @@ TEST(Init, BadOptions_AreNamed_AndLeaveNothing) {
            {"--to postgres://u:secret@db.example/plant --column 'a:int;'", "--column cannot be used"},
            {"--to postgres://u:secret@db.example/plant --column a=nothing", "--column cannot be used"},
            {"--to postgres://u:secret@db.example/plant --column :real", "--column must be"},
+           {"--to out --follow", "--follow applies to files"},
+           {"--to out --from ./logs --split rows", "--split must be"},
            {"--to out --column a", "need a postgres://"},
            {"--to out --region north", "need an s3://"},
            {"--to out --from postgres://u:secret@db.example/plant", "--from must be"},
@@ -380,6 +382,17 @@ TEST(Init, DropDirectory_KeepsFileNames_AndWarnsOfDeletion) {
   const Lines commands = printed_commands(output);
   shell.ok(commands.at(1));
   EXPECT_EQ(shell.follow({commands.at(0), "cat out/truck/reading.txt"}), "21.5\n");
+}
+
+TEST(Init, FollowedDirectory_DeliversCsvRows_AndPointsToPreview) {
+  Shell shell;
+  const std::string output = shell.init("box --from ./logs --follow --to out");
+  EXPECT_CONTAINS(output, "preview files.drop FILE");
+  EXPECT_EQ(output.find("deletes"), std::string::npos) << output;
+  shell.expect_clean_check();
+  shell.ok("printf 'n;level\\n1;2,5\\n' > logs/a.csv && holdfast sync -c box/holdfast.toml");
+  EXPECT_EQ(shell.ok("grep -rh level out"), "{\"n\":1,\"level\":2.5}\n");
+  EXPECT_EQ(shell.ok("ls -A logs"), "a.csv\n");
 }
 
 TEST(Init, MissingStream_IsCreatedOnlyWithConsent) {
