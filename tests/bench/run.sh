@@ -29,7 +29,7 @@
 # gateway_failover (six trucks and two gateways, one of them broken, over NATS and through nginx) runs only when named.
 #
 # drop_waiting (100,000 files in a drop directory; ten minutes) runs only when named.
-# So does drop_delay (40,000 empty directories).
+# So do drop_delay (40,000 empty directories), follow_csv, follow_growth, follow_append and follow_idle.
 #
 # wear_nats_source (seven minutes; needs root) runs only when named. It unpacks nats-server from Debian 13 and unstable.
 #
@@ -60,6 +60,7 @@ while [ $# -gt 0 ]; do
     backlog_bytes | backlog_wear | wear_by_rate | backlog_speed | backlog_10m | capacity_4g) names+=("$1") ;;
     https_wire_bytes | https_fleet) names+=("$1") ;;
     intake_mqtt) names+=("$1") ;;
+    follow_csv | follow_growth | follow_append | follow_idle) names+=("$1") ;;
     drop_waiting | drop_delay | stick_parts) names+=("$1") ;;
     coherence | drain_mqtt | fleet_10k) names+=("$1") ;;
     idle | idle_wakeups | idle_cpu) names+=(idle) ;;

@@ -84,9 +84,17 @@ class FileProducer : public Producer {
     return "";
   }
 
- private:
+ protected:
   TemporaryDirectory parent_;
   std::string drop_ = parent_ / "drop";
+};
+
+class LogProducer : public FileProducer {
+ public:
+  void send(const std::vector<std::string>& payloads) override {
+    std::ofstream log(drop_ + "/log", std::ios::app);
+    for (const std::string& payload : payloads) log << payload << '\n';
+  }
 };
 
 class StreamProducer : public Producer {
@@ -165,6 +173,7 @@ std::ostream& operator<<(std::ostream& out, const SourceVariant& variant) {
 constexpr SourceVariant kFetchingSources[] = {
     {"quiet_files", "directory", make_producer<FileProducer>, "quiet = \"1s\""},
     {"renamed_files", "directory", make_producer<FileProducer>, "ready = \"renamed\""},
+    {"followed_files", "directory", make_producer<LogProducer>, "follow = true\nsplit = \"lines\""},
     {"nats", "nats", make_producer<StreamProducer>},
     {"mqtt_5", "mqtt", make_producer<BrokerProducer>, "protocol = \"5\""},
     {"mqtt_3", "mqtt", make_producer<BrokerProducer>, "protocol = \"3.1.1\""},

@@ -897,6 +897,27 @@ TEST(DirectoryLines, FileThatIsNotText_Stays_AndCarriageReturnsRaiseAWarning) {
 
 // --- Bounds
 
+TEST(DirectoryCsv, Rows_BecomeJson_ABadOneIsMarked_AndAFileWithoutAHeaderStays) {
+  Drop drop(Ready::renamed);
+  drop.options.csv.emplace();
+  drop.put("a.csv", "Title\nn;level\n1;2,5\n2;3;4\n3;");
+  drop.put("header.csv", "n;level\n");
+  drop.put("numbers.csv", "1;2\n3;4\n");
+  drop.start();
+  const std::vector<Incoming> batch = *drop.source->pull(10, 0s);
+  ASSERT_EQ(batch.size(), 3U);
+  EXPECT_EQ(batch[1].unreadable, Reason::bad_row);
+  EXPECT_EQ(batch[2].unreadable, Reason::none);
+  EXPECT_EQ(find_header(batch[2].envelope, kLineHeader), "5");
+  drop.start();
+  drop.after(1s);
+  EXPECT_TRUE(drop.ledger.contains(key_of(batch[0].envelope)));
+  EXPECT_EQ(drop.records(),
+            (Files{{"a.csv", R"({"n":1,"level":2.5})"}, {"a.csv", "2;3;4"}, {"a.csv", R"({"n":3,"level":null})"}}));
+  EXPECT_EQ(drop.left(), Texts{"numbers.csv"});
+  EXPECT_TRUE(has(drop.alerts(), "header_line")) << drop.alerts();
+}
+
 TEST(DirectorySource, Batch_EndsWithTheFileThatReaches8MiB) {
   const TemporaryDirectory directory;
   Drop drop(Ready::renamed);
@@ -1405,7 +1426,8 @@ TEST(DirectoryConfig, Defaults_AreTheDocumentedOnes) {
 
 TEST(DirectoryConfig, InvalidKeys_AreNamed) {
   for (const std::string line :
-       {"ready = \"closed\"", "quiet = 0", "include = []", "include = \".jpg\"", "include = \"**/*.jpg\"",
+       {"ready = \"closed\"", "follow = true", "ready = 'quiet'\nfollow = true\nsplit = 'csv'",
+        "csv = { delimiter = ';' }", "quiet = 0", "include = []", "include = \".jpg\"", "include = \"**/*.jpg\"",
         "include = \"/srv/*\"", "include = \"*.tmp\"", "subject = \"a.*\"", "identity = \"stream_sequence\"",
         "on_duplicate = \"quarantine\""})
     EXPECT_TRUE(errors_with("/srv/drop", line).starts_with("source." + line.substr(0, line.find(' ')))) << line;

@@ -1,0 +1,566 @@
+// Followed files on a real disk, and on a simulated one without inodes or times. State and clock are always simulated.
+#include "appliance/sources/directory/follow_source.h"
+
+#include <fmt/format.h>
+#include <gtest/gtest.h>
+
+#include <map>
+#include <random>
+#include <set>
+
+#include "appliance/intake/intake.h"
+#include "appliance/sources/directory/run_matcher.h"
+#include "forwarder/encoding/dropped_file.h"
+#include "spool/record_time.h"
+#include "tests/support/seed.h"
+#include "tests/support/sim/spool_world.h"
+#include "tests/support/sim/timed_disk.h"
+#include "tests/support/temporary_directory.h"
+
+namespace holdfast {
+namespace {
+
+using namespace std::chrono_literals;
+
+std::string readings(int first, int last) {
+  std::string text;
+  for (int n = first; n <= last; ++n) text += fmt::format("reading {}\n", n);
+  return text;
+}
+
+// A logger's directory, its source, and in place of the spool a ledger that every commit reaches at once.
+class FollowedLogs {
+ public:
+  explicit FollowedLogs(bool is_real = false) {
+    EXPECT_TRUE(init_crypto());
+    if (is_real) real_ = std::make_unique<TemporaryDirectory>();
+    files = open_logs();
+  }
+
+  void start() {
+    source.reset();
+    const auto open_state = [this]() -> std::unique_ptr<FileSystem> {
+      return std::make_unique<FaultyFileSystem>(state, [](auto, auto) { return std::optional<Error>(); });
+    };
+    source = std::make_unique<FollowSource>(
+        options, [this] { return open_logs(); }, open_state, LossNotice(state, options.name), clock);
+  }
+  void kill() {
+    state.fail_next({});
+    source.reset();
+    state.lose_power(Loss::drop_all);
+    state.clear_faults();
+  }
+  void commit(const std::vector<Incoming>& batch) {
+    for (const Incoming& message : batch) {
+      const Identity identity = std::get<Identity>(identify(IdentityRule{Strategy::request}, "site", message.envelope));
+      if (!ledger.emplace(identity.key, message.envelope).second) continue;
+      stored.append(as_text(message.envelope.payload)).push_back('\n');
+      latest = message.envelope;
+    }
+    EXPECT_TRUE(source->acknowledge(batch).ok());
+  }
+  // Lets the time pass at once, then works until nothing comes. Returns the new records, as lines.
+  std::string after(Nanoseconds time = 3s) {
+    if (!source) start();
+    clock.advance(time);
+    const std::size_t before = stored.size();
+    for (int idle = 0; idle < 2;) {
+      const std::vector<Incoming> batch = *source->pull(256, 0s);
+      if (state.power_is_off()) break;
+      commit(batch);
+      idle = batch.empty() ? idle + 1 : 0;
+    }
+    return stored.substr(before);
+  }
+  void pause_for(Nanoseconds time) {
+    clock.advance(time);
+    source->pause(true);
+  }
+
+  void append(const std::string& path, const std::string& text) const {
+    const auto file = *files->open(path, OpenMode::create);
+    EXPECT_TRUE(text.empty() || file->write_at(*file->size(), as_bytes(text)).ok());
+  }
+  void write(const std::string& path, const std::string& text) const {
+    EXPECT_TRUE((*files->open(path, OpenMode::create))->truncate(0).ok());
+    append(path, text);
+  }
+  void rename(const std::string& from, const std::string& to) const {
+    EXPECT_TRUE(files->rename(from, to, Rename::replace).ok());
+  }
+  void copy(const std::string& from, const std::string& to) const {
+    write(to, std::string(as_text(*read_file(*files, from, 1U << 20U))));
+  }
+  void remove(const std::string& path) const { EXPECT_TRUE(files->remove(path).ok()); }
+  void split_csv() {
+    options.split_lines = false;
+    options.csv.emplace();
+  }
+  std::string alerts() const {
+    std::string text;
+    for (const Alert& alert : source->status().alerts) text += fmt::format("{}: {}\n", alert.code, alert.text());
+    return text;
+  }
+  bool has_alert(const std::string& part) const { return alerts().find(part) != std::string::npos; }
+
+  SimulatedFileSystem disk, state;
+  SimulatedClock clock;
+  Gate gate;
+  DirectoryOptions options{
+      .name = "gauge", .directory = "/srv/gauge", .subject = "files.gauge", .split_lines = true, .follows = true};
+  std::map<std::string, Envelope> ledger;
+  std::string stored;
+  Envelope latest;
+  std::unique_ptr<FileSystem> files;
+  std::unique_ptr<FollowSource> source;
+
+ private:
+  std::unique_ptr<FileSystem> open_logs() {
+    if (real_) return *open_posix_file_system(real_->path());
+    return std::make_unique<TimedDisk>(disk,
+                                       [this](auto verb, auto path) { return gate ? gate(verb, path) : std::nullopt; });
+  }
+
+  std::unique_ptr<TemporaryDirectory> real_;
+};
+
+class Follow : public testing::TestWithParam<bool>, protected FollowedLogs {
+ protected:
+  Follow() : FollowedLogs(GetParam()) {}
+};
+INSTANTIATE_TEST_SUITE_P(RealDisk, Follow, testing::Bool());
+
+TEST_P(Follow, Line_WaitsForItsEnd_AndKeepsItsKeyAfterAKill) {
+  append("log", "one\n\n12");
+  EXPECT_EQ(after(), "one\n");
+  EXPECT_EQ(after(1h), "");
+  append("log", ".5\r\n12.5\n");
+  EXPECT_EQ(after(), "12.5\n12.5\n");
+  EXPECT_EQ(find_header(latest, kLineHeader), "4");
+  EXPECT_EQ(find_header(latest, kPathHeader), "/log");
+  kill();
+  EXPECT_EQ(after(), "");
+  EXPECT_EQ(source->status().pulled, 2U);
+  EXPECT_EQ(source->status().pending, 0U);
+  EXPECT_EQ(alerts(), "");
+}
+
+TEST_P(Follow, Timestamp_IsTheTimeOfReading_AndCanBeCorrected) {
+  append("log", "one\n");
+  after();
+  WallTime accepted{clock.wall().since_1970, false};
+  correct_times(accepted.since_1970 + 1h, accepted, latest);
+  EXPECT_EQ(Nanoseconds(latest.origin.timestamp_ns), clock.wall().since_1970 + 1h);
+}
+
+TEST_P(Follow, RotatedFile_IsReadToItsEnd_AndItsOldNameStartsAnew) {
+  for (unsigned variant = 0; variant < 8; ++variant) {
+    SCOPED_TRACE(variant);
+    const bool copies = (variant & 1U) != 0, is_killed = (variant & 2U) != 0;
+    FollowedLogs logs(GetParam());
+    if ((variant & 4U) != 0) logs.options.include = {"log"};
+    logs.append("log", readings(1, 2));
+    logs.after();
+    for (int n = 3; n < 12; n += 3) {
+      if (is_killed) logs.kill();
+      logs.append("log", readings(n, n) + "torn");
+      if (n > 3) logs.rename("log.1", "log.2");
+      copies ? logs.copy("log", "log.1") : logs.rename("log", "log.1");
+      logs.write("log", readings(n + 1, n + 2));
+      EXPECT_EQ(logs.after(), readings(n, n + 2));
+      EXPECT_EQ(logs.after(30s), "torn\n");
+      EXPECT_EQ(find_header(logs.latest, kPathHeader), "/log");
+      EXPECT_EQ(logs.after(1min), "");
+    }
+    EXPECT_EQ(logs.alerts(), "");
+  }
+}
+
+TEST_P(Follow, Copy_WaitsForTheTruncation_EvenIfTheOriginalGrowsMeanwhile) {
+  for (const int n : {1, 11}) {  // the second copy overwrites the first
+    append("log", readings(n, n + 4));
+    EXPECT_EQ(after(), readings(n, n + 4));
+    copy("log", "log.1");
+    append("log", readings(n + 5, n + 5));
+    EXPECT_EQ(after(), readings(n + 5, n + 5));
+    write("log", "");
+    EXPECT_EQ(after(), "");
+    EXPECT_EQ(after(1min), "");
+  }
+  EXPECT_EQ(alerts(), "");
+}
+
+TEST_P(Follow, FilesThatBeginAlike_AreAllRead) {
+  append("a", "title\n1\n");
+  after();
+  append("b", "title\n2\n");
+  append("c", "title\n1\n");
+  EXPECT_EQ(after(), "title\n2\n");
+  source->begin_catch_up();
+  after();
+  EXPECT_EQ(source->catch_up().state, CatchUp::State::not_ready);
+  EXPECT_EQ(after(30s), "title\n1\n");
+  EXPECT_EQ(source->catch_up().state, CatchUp::State::done);
+}
+
+TEST_P(Follow, Rewrite_SkipsTheKnownRun_AndACutUploadForgetsNothing) {
+  const auto upload = [this](const std::string& text) {
+    write("log", text);
+    return after();
+  };
+  upload(readings(1, 1200));
+  EXPECT_EQ(upload(readings(1, 1201)), readings(1201, 1201));
+  EXPECT_EQ(upload(readings(1, 300) + "read"), "");
+  source.reset();
+  EXPECT_EQ(upload(""), "");
+  EXPECT_EQ(upload(readings(1, 1202)), readings(1202, 1202));
+  EXPECT_EQ(upload(readings(600, 1203)), readings(1203, 1203));
+  EXPECT_EQ(upload(readings(1204, 1205)), readings(1204, 1205));
+  EXPECT_EQ(upload(readings(1, 1205)), "");
+  const std::string edited = "edited\n" + readings(1201, 1205);
+  EXPECT_EQ(upload(readings(1, 1199) + edited), edited);
+  upload("");
+  EXPECT_EQ(upload(readings(1, 1199) + edited + "more\n"), "more\n");
+  EXPECT_EQ(alerts(), "");
+}
+
+TEST_P(Follow, UploadThroughAnotherName_RepeatsNothing) {
+  append("log", readings(1, 3));
+  after();
+  int last = 3;
+  for (const char* temporary : {"log.part", "log.upload"}) {
+    write(temporary, readings(1, ++last));
+    EXPECT_EQ(after(), "");
+    rename(temporary, "log");
+    EXPECT_EQ(after(), readings(last, last));
+    EXPECT_EQ(after(1min), "");
+  }
+  EXPECT_EQ(alerts(), "");
+}
+
+TEST_P(Follow, DeletedFile_IsRememberedForTheLedgersWindow) {
+  append("log", readings(1, 3));
+  after();
+  remove("log");
+  after();
+  source.reset();
+  after(options.ledger_window - 1h);
+  append("log", readings(2, 4));
+  EXPECT_EQ(after(), readings(4, 4));
+  remove("log");
+  after();
+  after(options.ledger_window);
+  EXPECT_EQ(state.files("source-gauge+positions").size(), 0U);
+  EXPECT_EQ(alerts(), "");
+}
+
+TEST_P(Follow, LinesThatVanishWhileTheSpoolIsFull_AreReported_ButARotationOrUploadIsNot) {
+  options.exclude = {"*.1"};
+  start();
+  for (const std::string name : {"deleted", "emptied", "rotated", "uploaded"}) append(name, name + '\n');
+  pause_for(1s);
+  copy("rotated", "rotated.1");
+  for (const char* name : {"rotated", "uploaded"}) write(name, "");
+  pause_for(1s);
+  write("uploaded", "uploaded\n");
+  pause_for(1s);
+  EXPECT_EQ(alerts(), "");
+  remove("deleted");
+  write("emptied", "");
+  pause_for(1s);
+  pause_for(30s);
+  kill();
+  EXPECT_EQ(after(), "rotated\nuploaded\n");
+  EXPECT_TRUE(has_alert("source_file_lost: emptied, deleted was")) << alerts();
+}
+
+TEST_P(Follow, RewriteDuringACommit_RepeatsNothing) {
+  append("log", readings(1, 3));
+  start();
+  const std::vector<Incoming> held = *source->pull(10, 0s);
+  write("log", readings(2, 5));
+  pause_for(1s);
+  commit(held);
+  after();
+  EXPECT_EQ(stored, readings(1, 5));
+  EXPECT_EQ(alerts(), "");
+}
+
+TEST_P(Follow, ZerosBeforeALine_AreSkipped_HoweverMany) {
+  options.max_record_bytes = 1024;
+  const std::string zeros(300'001, '\0');
+  append("log", zeros + "one\n" + zeros);
+  EXPECT_EQ(after(), "one\n");
+  append("log", "two\n");
+  EXPECT_EQ(after(), "two\n");
+  EXPECT_EQ(alerts(), "");
+}
+
+TEST_P(Follow, CompressedFileOrLongLine_BlocksOnlyThatFile) {
+  options.max_record_bytes = 200'000;
+  const std::string fits = std::string(190'000, 'x') + '\n';
+  append("long", fits + std::string(200'001, 'y') + "\nlater\n");
+  append("old.gz", "\x1f\x8b\x08 and\nmore\n");
+  start();
+  source->begin_catch_up();
+  EXPECT_TRUE(after() == fits);
+  EXPECT_EQ(source->catch_up().state, CatchUp::State::blocked);
+  EXPECT_TRUE(has_alert("source_file_too_large: long") && has_alert("source_file_blocked: cannot split old.gz"))
+      << alerts();
+  append("log", "one\n");
+  remove("old.gz");
+  EXPECT_EQ(after(), "one\n");
+  options.max_record_bytes = 300'000;
+  start();
+  EXPECT_TRUE(after().ends_with("y\nlater\n"));
+  EXPECT_EQ(alerts(), "");
+}
+
+TEST_P(Follow, DamagedPositionOrHistory_RereadsTheFileWithAnAlert) {
+  append("log", readings(1, 600));
+  after();
+  for (const char* suffix : {".position", ".history"}) {
+    source.reset();
+    for (const std::string& path : state.files()) {
+      if (path.ends_with(suffix)) state.flip(path, 40);
+    }
+    write("log", "");
+    after();
+    write("log", readings(1, 600));
+    EXPECT_EQ(after(), readings(1, 600)) << suffix;
+    EXPECT_TRUE(has_alert("source_position_damaged")) << suffix;
+  }
+}
+
+TEST_P(Follow, CsvHeader_IsNeverARow_AndIsReadAgainAfterATruncation) {
+  split_csv();
+  append("a.csv", "n;level\n");
+  EXPECT_EQ(after(), "");
+  EXPECT_EQ(alerts(), "");
+  append("a.csv", "1;2,5\n");
+  EXPECT_EQ(after(), "{\"n\":1,\"level\":2.5}\n");
+  source.reset();
+  append("a.csv", "n;level\n2;\"two\n");
+  EXPECT_EQ(after(), "");
+  append("a.csv", "lines\"\n");
+  EXPECT_EQ(after(), "{\"n\":2,\"level\":\"two\\nlines\"}\n");
+  write("a.csv", "Exported again\nn;depth\n1;2,5\n3;4\n");
+  EXPECT_EQ(after(), "{\"n\":3,\"depth\":4}\n");
+  EXPECT_EQ(find_header(latest, kLineHeader), "4");
+}
+
+TEST(FollowSource, Utf16ThatGrowsByteByByte_GivesWholeRows_AcrossRestarts) {
+  for (const bool is_csv : {false, true}) {
+    FollowedLogs logs;
+    if (is_csv) logs.split_csv();
+    std::string text = "\xfe\xff";
+    for (const char c : std::string_view("a,b\r\n1,2\r\n3,4\r\n")) text += {'\0', c};
+    for (const char byte : text) {
+      logs.append("log", {byte});
+      logs.start();
+      logs.after();
+    }
+    EXPECT_EQ(logs.stored, is_csv ? "{\"a\":1,\"b\":2}\n{\"a\":3,\"b\":4}\n" : "a,b\n1,2\n3,4\n");
+  }
+}
+
+TEST(FollowSource, EmptyFileThatIsFilledAndRotatedDuringAStop_IsFound) {
+  for (const bool copies : {false, true}) {
+    FollowedLogs logs(true);
+    logs.options.include = {"log"};
+    logs.write("log", "");
+    ASSERT_TRUE(times_of(*logs.files).set_modified("log", 1).ok());
+    logs.after();
+    logs.kill();
+    logs.append("log", "one\n");
+    copies ? logs.copy("log", "log.1") : logs.rename("log", "log.1");
+    logs.write("log", "two\n");
+    EXPECT_EQ(logs.after(), "one\ntwo\n") << copies;
+  }
+}
+
+TEST(FollowSource, RewriteBeforeAnyRead_YieldsNoPartOfALine) {
+  for (int reads = 1; reads <= 4; ++reads) {
+    FollowedLogs logs;
+    logs.append("log", "one\n");
+    logs.after();
+    logs.append("log", "two\n");
+    logs.gate = [&logs, left = reads](std::string_view verb, std::string_view) mutable {
+      if (verb == "read" && --left == 0) logs.disk.overwrite("log", 0, as_bytes("another\n"));
+      return std::optional<Error>();
+    };
+    EXPECT_EQ(logs.after(), "another\n") << reads;
+  }
+}
+
+TEST(FollowSource, IdleFiles_AreNeitherReadNorSaved_AlsoNotSavedAfterARestart) {
+  FollowedLogs logs;
+  logs.append("empty", "");
+  logs.append("log", readings(1, 3) + "torn");
+  logs.after();
+  logs.after(1min);
+  const std::uint64_t steps = logs.state.steps() + logs.disk.steps();
+  logs.start();
+  logs.after();
+  logs.after();
+  logs.gate = [](std::string_view verb, std::string_view) {
+    EXPECT_NE(verb, "read");
+    return std::optional<Error>();
+  };
+  logs.after(1h);
+  logs.source.reset();
+  EXPECT_EQ(logs.state.steps() + logs.disk.steps(), steps);
+}
+
+TEST(FollowSource, Position_IsSavedWithinAMinuteOr4096Lines_AtACostThatDoesNotGrow) {
+  FollowedLogs logs;
+  logs.append("log", readings(1, 1));
+  logs.after();
+  logs.append("log", readings(2, 4107));
+  logs.start();
+  for (int batch = 0; batch < 16; ++batch) logs.commit(*logs.source->pull(256, 0s));
+  logs.kill();
+  logs.after();
+  EXPECT_EQ(logs.source->status().pulled, 10U);
+  const std::uint64_t written = logs.state.counts().bytes_written;
+  logs.append("log", "last\n");
+  logs.after();
+  logs.after(1min);
+  EXPECT_LT(logs.state.counts().bytes_written - written, 1024U);
+  logs.kill();
+  logs.after();
+  EXPECT_EQ(logs.source->status().pulled, 0U);
+}
+
+TEST(FollowSource, UnwritableState_HoldsBackANewFile_UntilItIsRepaired) {
+  FollowedLogs logs;
+  logs.append("log", "one\n");
+  logs.state.set_read_only(true);
+  EXPECT_EQ(logs.after(), "");
+  EXPECT_TRUE(logs.has_alert("source_state_unsaved"));
+  logs.state.set_read_only(false);
+  EXPECT_EQ(logs.after(5s), "one\n");
+  EXPECT_EQ(logs.alerts(), "");
+}
+
+TEST(FollowSource, BadRow_IsQuarantinedOnceDespiteAKill_AndCannotBeRequeued) {
+  FollowedLogs logs;
+  logs.split_csv();
+  logs.append("a.csv", "a,b\n1,2\n");
+  logs.after();
+  logs.append("a.csv", "3,4\n5,6\n7,8,9\n");
+  SpoolWorld world;
+  ASSERT_TRUE(world.open()) << world.last_error;
+  const Router router(std::vector<RouteRule>{{{">"}, world.route}});
+  DeadLetters dead_letters{nullptr, ""};
+  Progress progress;
+  for (int run = 0; run < 2; ++run) {
+    logs.clock.advance(1s);
+    {
+      Intake intake(*logs.source, *world.spool, router, dead_letters,
+                    IntakeRules{"truck-07", IdentityRule{Strategy::request}, 9}, progress);
+      const std::uint64_t before = logs.source->status().acknowledged;
+      ASSERT_TRUE(intake.step(logs.clock.monotonic(), 0s).ok());
+      EXPECT_EQ(logs.source->status().acknowledged - before, 3U);
+    }
+    ASSERT_TRUE(world.maintain());
+    logs.kill();
+    logs.start();
+  }
+  const auto requeued = world.spool->requeue({}, [](auto&&...) { return std::nullopt; });
+  ASSERT_TRUE(requeued.ok());
+  EXPECT_EQ(requeued->stayed_by_cause, (std::map<RequeueFailure, std::uint64_t>{{RequeueFailure::bad_row, 1}}));
+}
+
+TEST(FollowHistory, Match_IsTheLongestKnownRun) {
+  FollowedLogs logs;
+  PositionStore store(logs.state, "gauge");
+  FilePosition position = new_file_position("log", 0);
+  std::mt19937_64 random(test_seed());
+  std::vector<std::uint64_t> history(1500);
+  for (std::uint64_t& digest : history) digest = random() % 3;
+  position.recent = history;
+  ASSERT_TRUE(store.save(position).ok());
+  for (int round = 0; round < 100; ++round) {
+    FilePosition rewritten = position;
+    RunMatcher matcher(store, rewritten);
+    std::vector<std::uint64_t> rows;
+    for (bool is_known = true; is_known;) {
+      rows.push_back(random() % 3);
+      is_known = std::search(history.begin(), history.end(), rows.begin(), rows.end()) != history.end();
+      ASSERT_EQ(*matcher.is_known(rows.back()), is_known);
+    }
+    EXPECT_TRUE(std::equal(rows.rbegin() + 1, rows.rend(), rewritten.recent.rbegin())) << "F5";
+  }
+}
+
+TEST(FollowHistory, RowsLongBeforeTheCurrentContent_AreForgotten) {
+  FollowedLogs logs;
+  PositionStore store(logs.state, "gauge");
+  FilePosition position = new_file_position("log", 0);
+  position.recent.resize(1'140'000);
+  position.run_start = position.recent.size();
+  ASSERT_TRUE(store.save(position).ok());
+  const StoredPositions stored = *store.load();
+  EXPECT_EQ(stored.positions.at(0).first, 140'000U);
+  EXPECT_TRUE(stored.leftovers.empty());
+  EXPECT_FALSE(store.read_block(position, 0).ok());
+  EXPECT_TRUE(store.read_block(position, position.first / kDigestsInBlock).ok());
+}
+
+// The change that follows a power loss happens while holdfast is stopped. Returns the number of steps.
+std::uint64_t follow_with_fault(std::uint64_t step, FaultKind kind,
+                                const std::function<void(SimulatedFileSystem&)>& reboot) {
+  FollowedLogs logs;
+  logs.state.fail_at(step, {kind});
+  const auto work = [&] {
+    logs.after();
+    if (!logs.state.power_is_off()) logs.after(1min);
+    if (!logs.state.power_is_off()) {
+      EXPECT_FALSE(logs.has_alert("source_position_damaged")) << "step " << step;
+      return;
+    }
+    logs.source.reset();
+    reboot(logs.state);
+    logs.state.clear_faults();
+  };
+  logs.append("log", readings(1, 3));
+  work();
+  logs.append("log", readings(4, 520));
+  work();
+  logs.write("log", readings(1, 10) + "read");
+  work();
+  logs.write("log", readings(1, 522));
+  work();
+  logs.rename("log", "log.1");
+  logs.append("log", readings(523, 525));
+  work();
+  logs.append("log", readings(526, 527));
+  logs.copy("log", "log.2");
+  logs.write("log", readings(528, 530));
+  work();
+  work();
+  work();
+  std::set<std::string> distinct;
+  for (const auto& [key, message] : logs.ledger) distinct.emplace(as_text(message.payload));
+  EXPECT_EQ(distinct.size(), 530U) << "step " << step;
+  EXPECT_EQ(logs.stored.size(), readings(1, 530).size()) << "step " << step;
+  return logs.state.steps();
+}
+
+TEST(FollowCrash, PowerLossAtEveryStep_GivesEachLineOneKey) {
+  const std::uint64_t steps = follow_with_fault(UINT64_MAX, FaultKind::power_cut, {}), seed = test_seed();
+  for (std::uint64_t step = 1; step <= steps && !HasFailure(); ++step) {
+    follow_with_fault(step, FaultKind::power_cut, [](auto& state) { state.lose_power(Loss::drop_all); });
+    follow_with_fault(step, FaultKind::power_cut, [&](auto& state) { state.lose_power(seed + step); });
+  }
+}
+
+TEST(FollowCrash, FailedCallAtEveryStep_IsOvercomeWithoutARestart) {
+  const std::uint64_t steps = follow_with_fault(UINT64_MAX, FaultKind::io, {});
+  for (std::uint64_t step = 1; step <= steps && !HasFailure(); ++step) follow_with_fault(step, FaultKind::io, {});
+}
+
+}  // namespace
+}  // namespace holdfast

@@ -1,0 +1,49 @@
+// Any bytes, with a valid checksum, as a followed file's position. One that is accepted encodes to the same bytes and
+// can be searched. The bytes are also read as a followed file, whose rows must not depend on the size of a batch.
+#include "appliance/sources/directory/row_reader.h"
+#include "appliance/sources/directory/run_matcher.h"
+#include "spool/base/check.h"
+#include "tests/fuzz/fuzz_case.h"
+#include "tests/support/sim/simulated_file_system.h"
+
+namespace {
+
+using namespace holdfast;
+
+std::vector<Bytes> rows_of(File& file, const DirectoryOptions& options, std::size_t batch) {
+  std::vector<Bytes> rows;
+  RowReader reader(options);
+  for (RowCursor cursor;;) {
+    const RowChunk chunk = *reader.read(file, cursor, batch, true);
+    if (chunk.rows.empty()) return rows;
+    CHECK(chunk.rows.back().end.offset > cursor.offset);
+    cursor = chunk.rows.back().end;
+    for (const FileRow& row : chunk.rows) rows.push_back(row.payload);
+  }
+}
+
+}  // namespace
+
+extern "C" int LLVMFuzzerTestOneInput(const std::uint8_t* data, std::size_t size) {
+  const ByteView input(data, size);
+  SimulatedFileSystem files;
+  files.plant("log", input);
+  const auto file = *files.open("log", OpenMode::read);
+  DirectoryOptions options;
+  options.max_record_bytes = 256;
+  CHECK(rows_of(*file, options, 2) == rows_of(*file, options, 1000));
+  options.csv.emplace();
+  CHECK(rows_of(*file, options, 2) == rows_of(*file, options, 1000));
+
+  Bytes bytes;
+  ByteWriter out(bytes);
+  out.u32(crc32c(input));
+  out.raw(input);
+  auto position = decode_file_position(bytes);
+  if (!position) return 0;
+  CHECK(encode_file_position(*position) == bytes);
+  PositionStore store(files, "gauge");
+  const auto known = RunMatcher(store, *position).is_known(3);
+  CHECK(known.ok() || known.error().kind == ErrorKind::corrupt);
+  return 0;
+}
