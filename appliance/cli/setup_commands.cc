@@ -41,9 +41,11 @@ int run_init(const InitOptions& options, decltype(&initialize) create) {
 
 std::string send_summary(const SendOptions& options, const SendReport& report) {
   if (options.lines)
-    return fmt::format("stored {} message{}{}\n", report.stored, report.stored == 1 ? "" : "s",
-                       report.duplicates == 0 ? "" : fmt::format("; {} already stored", report.duplicates));
+    return fmt::format("stored {} message{}{}{}\n", report.stored, report.stored == 1 ? "" : "s",
+                       report.duplicates == 0 ? "" : fmt::format("; {} already stored", report.duplicates),
+                       report.ignored == 0 ? "" : fmt::format("; {} ignored by a route", report.ignored));
   if (report.failure) return "";
+  if (report.ignored > 0) return "not stored: ignored by a route\n";
   return fmt::format("{} as {}\n", report.duplicates == 0 ? "stored" : "already stored", report.reference);
 }
 
@@ -55,8 +57,10 @@ int run_send(const CommonOptions& common, const SendOptions& options) {
   const auto report =
       send_messages(*config, options, [](const std::string& text) { say("holdfast: warning: " + text); });
   if (!report) return fail(report.error(), kExitUsage);
-  const Json answer =
-      Json::Fields{{"stored", report->stored}, {"duplicates", report->duplicates}, {"reference", report->reference}};
+  const Json answer = Json::Fields{{"stored", report->stored},
+                                   {"duplicates", report->duplicates},
+                                   {"ignored", report->ignored},
+                                   {"reference", report->reference}};
   put(common.json ? pretty_json_text(answer) + '\n' : send_summary(options, *report));
   const std::optional<Error>& failure = report->failure;
   if (!failure) return kExitGood;
@@ -141,13 +145,10 @@ void add_send_command(CommandTree& tree) {
                                        "  holdfast send pump.7 readings.csv --lines --id readings-0142\n\n"
                                        "Exit codes: 0 stored, 1 refused, 2 usage or configuration error,\n"
                                        "75 not confirmed (try again, with the same --id to avoid a duplicate).");
-  send->add_option("subject", options->subject, "Subject of the message, like pump.7")->required();
-  send->add_option("file", options->file, "File with the payload (default: standard input)");
-  send->add_flag("--lines", options->lines, "Send each line that is not empty as one message");
-  send->add_option("--id", options->id, "Idempotency key; with --lines, line N gets ID#N");
-  send->add_option("-H,--header", options->headers, "Add a header, like 'Name: value'; can be repeated")
-      ->allow_extra_args(false);
-  send->add_option("--source", options->source, "Source name, if the configuration has several");
+  add_message_options(*send, *options);
+  send->add_option("--retry-for", options->retry_for, "How long to retry a line after the first (default: 5m)")
+      ->type_name("DURATION")
+      ->needs("--lines");
   tree.add_json(send);
   tree.on_run(send, [&tree, options] { return run_send(tree.common(), *options); });
 }
@@ -177,10 +178,21 @@ void add_gateway_init_command(CommandTree& tree, CLI::App& gateway) {
   tree.on_run(init, [options] { return run_init(*options, initialize_gateway); });
 }
 
+void add_message_options(CLI::App& command, SendOptions& options) {
+  command.add_option("subject", options.subject, "Subject of the message, like pump.7")->required();
+  command.add_option("file", options.file, "File with the payload (default: standard input)");
+  command.add_flag("--lines", options.lines, "Take each line that is not empty as one message");
+  command.add_option("--id", options.id, "Idempotency key; with --lines, line N gets ID#N");
+  command.add_option("-H,--header", options.headers, "Add a header, like 'Name: value'; can be repeated")
+      ->allow_extra_args(false);
+  command.add_option("--source", options.source, "Source name, if the configuration has several");
+}
+
 void add_setup_commands(CommandTree& tree) {
   add_init_command(tree);
   add_install_command(tree);
   add_send_command(tree);
+  add_preview_command(tree);
 }
 
 }  // namespace holdfast

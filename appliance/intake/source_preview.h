@@ -1,6 +1,7 @@
 // What a source type needs to show `holdfast preview` the messages that it would make of a producer's input.
 #pragma once
 
+#include <cstdint>
 #include <functional>
 #include <string>
 #include <string_view>
@@ -14,9 +15,11 @@ namespace holdfast {
 struct SourcePreview {
   // Called for each message. `detail` says more about an unreadable one.
   std::function<void(Incoming message, std::string_view detail)> take;
+  std::function<void(const std::string&)> warn;
   std::string file_name{};  // of the input, without its directory; empty for standard input
   OriginCounter origins{};
-  Json csv{};  // output: the settings with which a CSV file was read
+  std::uint64_t inputs = 0;  // for a source that numbers them
+  Json csv{};                // output: the settings with which a CSV file was read
 };
 
 }  // namespace holdfast

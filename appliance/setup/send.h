@@ -17,19 +17,29 @@ struct SendOptions {
   std::string id;
   std::vector<std::string> headers;  // "Name: value"
   bool lines = false;
+  std::string retry_for = "5m";  // for each unconfirmed line, once an earlier one was confirmed
 };
 
 struct SendReport {
   std::uint64_t stored = 0;
   std::uint64_t duplicates = 0;  // not counted in `stored`
+  std::uint64_t ignored = 0;     // by a route; likewise
   std::string reference;         // of the last message
   // Sending stops at the first failure. `invalid`: the message was refused. `unavailable`: it may or may not be stored.
   std::optional<Error> failure;
 };
 
 // An error means that an argument is wrong, and that nothing was sent. With `lines`, each line is sent as soon as it
-// has been read, so the input can be a pipe that stays open. `warn` is told at once about likely mistakes.
+// has been read, so the input can be a pipe that stays open. `warn` is told at once about likely mistakes, and
+// about each line that is retried.
 Result<SendReport> send_messages(const Config& config, const SendOptions& options,
                                  const std::function<void(const std::string&)>& warn);
+
+// These two are for `holdfast preview`. Their errors mean that an argument is wrong.
+Result<const SourceConfig*> source_for(const Config& config, const SendOptions& options);
+// Passes on each message of the input, of at most `limit` bytes. Returns the failure that stopped it, if any.
+Result<std::optional<Error>> read_messages(const SendOptions& options, std::uint64_t limit,
+                                           const std::function<void(const std::string&)>& warn,
+                                           const std::function<Result<void>(OutgoingMessage)>& take);
 
 }  // namespace holdfast

@@ -145,6 +145,8 @@ void look_at_records(const SpoolStatus& spool, std::vector<Alert>& out) {
   if (spool.quarantined > 0)
     out.push_back(warning_alert("quarantine", counted(spool.quarantined, "record") + " in quarantine",
                                 "such records are kept, but not delivered", "see `holdfast quarantine list`"));
+  if (spool.quarantined > 0 && spool.quarantined_by_reason.contains(Reason::no_route))
+    out.back().action += "; for no_route, add a [[route]], with ignore = true if the subject is not wanted";
   if (spool.site_changed)
     out.push_back(warning_alert(
         "site_changed",
@@ -174,6 +176,7 @@ std::vector<Alert> attentions(const ApplianceStatus& status) {
   for (const SourceView& source : status.sources) look_at_source(source, status.spool, out);
   for (const TargetView& target : status.targets) add_target_alerts(status, target, out);
   out.insert(out.end(), status.saved_alerts.begin(), status.saved_alerts.end());
+  out.insert(out.end(), status.gateway_alerts.begin(), status.gateway_alerts.end());
   out.insert(out.end(), status.carry_alerts.begin(), status.carry_alerts.end());
   for (const UplinkStatus& uplink : status.uplinks) look_at_uplink(uplink, out);
   for (const Alert& loss : status.losses ? *status.losses : counted_losses(status)) out.push_back(loss);

@@ -11,6 +11,7 @@
 
 #include "forwarder/clients/mqtt/mqtt_connection.h"
 #include "forwarder/target.h"
+#include "forwarder/target_preview.h"
 #include "forwarder/targets/mqtt/mqtt_options.h"
 #include "forwarder/targets/mqtt/publish_pace.h"
 #include "forwarder/targets/mqtt/suspect_records.h"
@@ -21,6 +22,9 @@ struct MqttPacketLimit {
   std::size_t bytes = 0;
   const char* origin = "";  // who set it, for the error
 };
+
+// Assumes that the broker announces no size limit.
+TargetPreview preview_mqtt(const MqttTargetOptions& options, const Delivery& delivery);
 
 class MqttTarget final : public Target {
  public:
@@ -43,6 +47,7 @@ class MqttTarget final : public Target {
   Result<void> connect();
   Result<void> take_interruption();
   void note_discard(Nanoseconds now);
+  void note_retain_unavailable();
 
   const MqttTargetOptions options_;
   MqttConnection connection_;
@@ -50,6 +55,7 @@ class MqttTarget final : public Target {
   // Of the current connection.
   std::size_t max_in_flight_ = 0;
   MqttPacketLimit packet_limit_;
+  bool retain_available_ = true;
   std::uint64_t published_ = 0;
 
   PublishPace pace_;

@@ -13,6 +13,7 @@
 #include "forwarder/targets/sql/sql_dialect.h"
 #include "forwarder/targets/sql/sql_fit.h"
 #include "forwarder/targets/sql/sql_name.h"
+#include "forwarder/targets/sql/sql_preview.h"
 #include "forwarder/targets/sql/sql_privileges.h"
 #include "forwarder/targets/sql/sql_readback.h"
 #include "forwarder/targets/sql/sql_row.h"
@@ -226,7 +227,7 @@ void add_source(SqlTable& table, const std::string& name, const std::string& tex
   }
 }
 
-void read_rows(ConfigTable& in, SqlTable& table) {
+void read_rows_key(ConfigTable& in, SqlTable& table) {
   if (std::string text; in.text("rows", text, any_text_rule)) {
     table.rows = FieldPath{text, {}};
     if (has_prefix(text, kField)) return in.complain("rows", "must be a path without \"field:\", like \"readings\"");
@@ -392,7 +393,7 @@ SqlTable read_table(ConfigTable& in) {
   in.text("version_column", table.version_column, column_rule);
   in.flag("allow_duplicates", allow_duplicates);
   read_columns(in, table);
-  read_rows(in, table);
+  read_rows_key(in, table);
   read_local_times(in, table);
   check_table(in, table, allow_duplicates);
   read_update_columns(in, table);
@@ -610,6 +611,10 @@ std::string SqlTargetFactory::address() const {
   }
   return fmt::format("{}, port {}{}{}", server.host, server.port, server.database.empty() ? "" : ", database ",
                      server.database);
+}
+
+TargetPreview SqlTargetFactory::preview(const Delivery& delivery) const {
+  return preview_sql(dialect_, options_, delivery);
 }
 
 CertifiedTarget SqlTargetFactory::for_certification(const std::string& subject) const {
