@@ -173,10 +173,10 @@ std::ostream& operator<<(std::ostream& out, const SourceVariant& variant) {
 constexpr SourceVariant kFetchingSources[] = {
     {"quiet_files", "directory", make_producer<FileProducer>, "quiet = \"1s\""},
     {"renamed_files", "directory", make_producer<FileProducer>, "ready = \"renamed\""},
-    {"followed_files", "directory", make_producer<LogProducer>, "follow = true\nsplit = \"lines\""},
     {"nats", "nats", make_producer<StreamProducer>},
     {"mqtt_5", "mqtt", make_producer<BrokerProducer>, "protocol = \"5\""},
     {"mqtt_3", "mqtt", make_producer<BrokerProducer>, "protocol = \"3.1.1\""},
+    {"followed_files", "directory", make_producer<LogProducer>, "follow = true\nsplit = \"lines\""},
 };
 constexpr SourceVariant kListeningSources[] = {
     {"http", "http", make_producer<HttpProducer>},

@@ -176,7 +176,7 @@ Result<std::optional<RowChunk>> FollowedFile::read_unless_changed(FileSystem& fs
   if (!stamp) return stamp.error();
   if (stamp->inode != position_.inode || stamp->size < position_.size) return std::optional<RowChunk>();
   const bool ended = has_ended() && stamp_ == *stamp;
-  auto chunk = reader_.read(**file, position_.cursor, max, ended);
+  auto chunk = reader_.read(**file, position_.cursor, keeps_former_subject() ? 1 : max, ended);
   if (!chunk) return chunk.error();
   if (ended) chunk->has_fragment = false;
   const auto holds = anchors_hold(**file, position_);  // F4
@@ -234,6 +234,7 @@ void FollowedFile::start_anew() {
   fresh.path = position_.path;
   fresh.is_rotated = position_.is_rotated;
   position_ = std::move(fresh);
+  may_repeat_ = false;
   rewind();
   note_stamp(stamp());
 }
@@ -263,6 +264,8 @@ void FollowedFile::take(RowChunk chunk, std::vector<Incoming>* messages) {
     return;
   }
   if (messages == nullptr) return;
+  if (!may_repeat_ && std::exchange(position_.subject, context_.options.subject) != context_.options.subject)
+    must_save_first_ = true;
   if ((must_save_first_ || unsaved_rows_ >= kMostUnsavedRows) && !save()) {
     retry_at_ = retry_save_at_;
     return;
@@ -273,7 +276,8 @@ void FollowedFile::take(RowChunk chunk, std::vector<Incoming>* messages) {
   Incoming common;
   common.receipt = to_hex(position_.id);
   common.envelope.source = context_.options.name;
-  common.envelope.subject = context_.options.subject;
+  common.envelope.subject = position_.subject;
+  if (keeps_former_subject()) common.routed_as = context_.options.subject;
   // Without the file's time, the timestamp counts as a time of receipt, and is corrected if the clock was wrong.
   common.envelope.headers = {dropped_file_headers(position_.first_path, 0).front()};
   common.envelope.origin.timestamp_ns = context_.clock.wall().since_1970.count();
@@ -304,7 +308,8 @@ Incoming FollowedFile::message_of(FileRow row, std::uint64_t digest, std::uint64
 }
 
 // F2
-void FollowedFile::acknowledge() {
+void FollowedFile::acknowledge(const Incoming& message) {
+  if (message.verdict.kind != VerdictKind::duplicate) may_repeat_ = false;
   if (!batch_ || --batch_->unacknowledged > 0) return;
   const Batch batch = *std::exchange(batch_, std::nullopt);
   position_.recent.insert(position_.recent.end(), batch.digests.begin(), batch.digests.end());
@@ -321,6 +326,7 @@ void FollowedFile::acknowledge() {
 
 void FollowedFile::set_examined(std::uint64_t examined) {
   if (std::exchange(position_.examined, examined) != examined) save_within(kSavePositionWithin);
+  if (examined >= position_.size && !position_.is_matching) may_repeat_ = false;
   // Otherwise a crash and a deletion would report rows as lost that are stored.
   if (is_saved_as_unstored_ && examined >= position_.size) save_within({});
 }
@@ -343,6 +349,7 @@ void FollowedFile::save_within(Nanoseconds time) {
 }
 
 bool FollowedFile::save_if_due(bool at_once) {
+  if (at_once && !batch_ && !may_repeat_ && !std::exchange(position_.subject, "").empty()) save_within({});
   return save_at_ != Nanoseconds::max() && (at_once || now() >= save_at_) && save();
 }
 

@@ -72,7 +72,7 @@ class FollowedFile {
   std::optional<RowChunk> read(FileSystem& fs, std::size_t max);
   // Skips the chunk's known rows, and appends the others to `messages`. If that is null, they are read again later.
   void take(RowChunk chunk, std::vector<Incoming>* messages);
-  void acknowledge();
+  void acknowledge(const Incoming& message);
   // It is not read for `quiet`, once for each content. False if that has passed.
   bool wait_as_copy();
   // A scan that began at `scanned_at` has found no file that it replaces.
@@ -102,6 +102,7 @@ class FollowedFile {
 
   Nanoseconds now() const { return context_.clock.monotonic(); }
   bool has_ended() const { return position_.is_rotated && now() >= changed_at_ + context_.options.quiet; }
+  bool keeps_former_subject() const { return may_repeat_ && position_.subject != context_.options.subject; }
   Result<bool> is_in_place(FileSystem& fs);
   void note_stamp(const PathStamp& stamp);
   void move_to(const std::string& path, const PathStamp& stamp);
@@ -135,6 +136,7 @@ class FollowedFile {
 
   bool must_save_first_ = true;  // F1
   bool has_saved_ = false;
+  bool may_repeat_ = !position_.subject.empty();  // a run that crashed may have stored the next row
   bool is_saved_as_unstored_ = position_.size > position_.examined;
   std::size_t unsaved_rows_ = 0;
   Nanoseconds save_at_ = Nanoseconds::max(), retry_save_at_ = Nanoseconds::min();

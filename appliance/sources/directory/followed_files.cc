@@ -36,6 +36,11 @@ bool has_stem_of(const std::string& path, const std::string& original) {
   return last_name(path).find(name.substr(0, name.find('.'))) != std::string::npos;
 }
 
+// "log.1" and "log-20260301" for "log", but not "log.lock".
+bool is_numbered_copy(const std::string& path, const std::string& original) {
+  return path.starts_with(original) && path.find_first_not_of("0123456789.-_", original.size()) == std::string::npos;
+}
+
 }  // namespace
 
 FollowedFiles::FollowedFiles(const DirectoryOptions& options, const Clock& clock, FileSystem& state, LossNotice& lost)
@@ -169,8 +174,8 @@ bool FollowedFiles::is_heir(FileSystem& fs, const FollowedFile& file, const Stam
         return false;
       return file.is_unread() ? has_stem_of(path, position.path) : has_anchors_of(fs, path, position);
     case Evidence::name: {  // an empty file was filled, copied and truncated while holdfast was stopped
-      if (!file.was_written_unseen() || !path.starts_with(position.path) || stamp.modified_ns <= position.modified_ns ||
-          takes_file(options_, path))
+      if (!file.was_written_unseen() || !is_numbered_copy(path, position.path) ||
+          stamp.modified_ns <= position.modified_ns || takes_file(options_, path))
         return false;
       const std::vector<FileRow> copied = first_rows(fs, path), current = first_rows(fs, position.path);
       return copied.size() > current.size() ||
@@ -187,7 +192,7 @@ bool FollowedFiles::is_heir(FileSystem& fs, const FollowedFile& file, const Stam
     case Evidence::shorter_copy: {  // rows were added and read between the copy and the truncation
       if (is_long_enough || !takes_file(options_, path)) return false;
       const std::vector<FileRow> rows = first_rows(fs, path);
-      return file.begins_like(rows) && (rows.size() > 1 || options_.csv || path.starts_with(position.path));
+      return file.begins_like(rows) && (rows.size() > 1 || options_.csv || is_numbered_copy(path, position.path));
     }
   }
   return false;
@@ -321,7 +326,8 @@ std::vector<Incoming> FollowedFiles::read(FileSystem& fs, std::size_t max) {
 
 void FollowedFiles::acknowledge(std::span<const Incoming> committed) {
   for (const Incoming& message : committed) {
-    if (const auto reader = readers_.find(message.receipt); reader != readers_.end()) reader->second->acknowledge();
+    if (const auto reader = readers_.find(message.receipt); reader != readers_.end())
+      reader->second->acknowledge(message);
   }
 }
 

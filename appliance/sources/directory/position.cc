@@ -4,6 +4,7 @@
 
 #include "crypto/nonce.h"
 #include "spool/fs/path.h"
+#include "spool/record/subject.h"
 
 namespace holdfast {
 namespace {
@@ -28,9 +29,10 @@ bool is_consistent(const FilePosition& position) {
       std::max({position.size, position.examined, position.cursor.offset, position.cursor.line, position.count,
                 position.head.offset, position.tail.offset, position.blocks, position.run_start, position.run_length});
   return largest <= kLargest && is_inner_path(position.first_path) && is_inner_path(position.path) &&
-         position.cursor.line > 0 && std::max(position.head.size, position.tail.size) <= kAnchorBytes &&
-         position.leading.size() <= kLeadingRows && position.recent.size() < kDigestsInBlock &&
-         position.first <= position.run_start && position.run_start + position.run_length <= position.history_end();
+         (position.subject.empty() || valid_subject(position.subject)) && position.cursor.line > 0 &&
+         std::max(position.head.size, position.tail.size) <= kAnchorBytes && position.leading.size() <= kLeadingRows &&
+         position.recent.size() < kDigestsInBlock && position.first <= position.run_start &&
+         position.run_start + position.run_length <= position.history_end();
 }
 
 }  // namespace
@@ -53,6 +55,7 @@ Bytes encode_file_position(const FilePosition& position) {
   out.raw(position.key);
   out.prefixed(as_bytes(position.first_path));
   out.prefixed(as_bytes(position.path));
+  out.prefixed(as_bytes(position.subject));
   out.u8(static_cast<std::uint8_t>((position.is_rotated ? kRotatedFlag : 0) |
                                    (position.is_matching ? kMatchingFlag : 0) |
                                    (position.is_missing ? kMissingFlag : 0)));
@@ -77,6 +80,7 @@ Result<FilePosition> decode_file_position(ByteView bytes) {
   std::ranges::copy(in.raw(position.key.size()), position.key.begin());
   position.first_path = as_text(in.prefixed());
   position.path = as_text(in.prefixed());
+  position.subject = as_text(in.prefixed());
   const unsigned flags = in.u8();
   position.is_rotated = (flags & kRotatedFlag) != 0;
   position.is_matching = (flags & kMatchingFlag) != 0;

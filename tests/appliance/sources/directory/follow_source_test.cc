@@ -51,10 +51,13 @@ class FollowedLogs {
     state.lose_power(Loss::drop_all);
     state.clear_faults();
   }
-  void commit(const std::vector<Incoming>& batch) {
-    for (const Incoming& message : batch) {
+  void commit(std::vector<Incoming> batch) {
+    for (Incoming& message : batch) {
       const Identity identity = std::get<Identity>(identify(IdentityRule{Strategy::request}, "site", message.envelope));
-      if (!ledger.emplace(identity.key, message.envelope).second) continue;
+      const auto [known, is_new] = ledger.emplace(identity.key, message.envelope);
+      EXPECT_EQ(known->second.subject, message.envelope.subject) << "a conflict";
+      message.verdict.kind = is_new ? VerdictKind::accepted : VerdictKind::duplicate;
+      if (!is_new) continue;
       stored.append(as_text(message.envelope.payload)).push_back('\n');
       latest = message.envelope;
     }
@@ -144,6 +147,23 @@ TEST_P(Follow, Line_WaitsForItsEnd_AndKeepsItsKeyAfterAKill) {
   EXPECT_EQ(source->status().pulled, 2U);
   EXPECT_EQ(source->status().pending, 0U);
   EXPECT_EQ(alerts(), "");
+}
+
+TEST_P(Follow, NewSubject_MakesNoConflictOfLinesThatAreReadAgain) {
+  for (const int n : {1, 4}) {
+    append("log", readings(n, n + 2));
+    after();
+  }
+  kill();
+  options.subject = "second";
+  append("log", readings(7, 8));
+  EXPECT_EQ(after(), readings(7, 8));
+  EXPECT_EQ(latest.subject, "second");
+  options.subject = "third";
+  append("log", readings(9, 9));
+  start();
+  EXPECT_EQ(after(), readings(9, 9));
+  EXPECT_EQ(latest.subject, "third");
 }
 
 TEST_P(Follow, Timestamp_IsTheTimeOfReading_AndCanBeCorrected) {
@@ -400,8 +420,11 @@ TEST(FollowSource, IdleFiles_AreNeitherReadNorSaved_AlsoNotSavedAfterARestart) {
   logs.append("log", readings(1, 3) + "torn");
   logs.after();
   logs.after(1min);
-  const std::uint64_t steps = logs.state.steps() + logs.disk.steps();
+  const std::uint64_t while_running = logs.state.steps();
+  logs.after(1h);
+  EXPECT_EQ(logs.state.steps(), while_running);
   logs.start();
+  const std::uint64_t steps = logs.state.steps() + logs.disk.steps();
   logs.after();
   logs.after();
   logs.gate = [](std::string_view verb, std::string_view) {
@@ -468,7 +491,9 @@ TEST(FollowSource, BadRow_IsQuarantinedOnceDespiteAKill_AndCannotBeRequeued) {
     logs.kill();
     logs.start();
   }
-  const auto requeued = world.spool->requeue({}, [](auto&&...) { return std::nullopt; });
+  RecordFilter all;
+  all.everything = true;
+  const auto requeued = world.spool->requeue(all, [](auto&&...) { return std::nullopt; });
   ASSERT_TRUE(requeued.ok());
   EXPECT_EQ(requeued->stayed_by_cause, (std::map<RequeueFailure, std::uint64_t>{{RequeueFailure::bad_row, 1}}));
 }
