@@ -8,6 +8,7 @@
 set(group_starts
     appliance/config/ appliance/control/ appliance/gateway/gateway appliance/sources/ appliance/sources/mqtt/
     appliance/sources/nats/pull_credit appliance/status/
+    forwarder/clients/batches/
     forwarder/clients/nats/ forwarder/net/ forwarder/targets/gateway/ forwarder/targets/nats/ forwarder/targets/sql/
     forwarder/uplink/
     integration/cluster integration/gateway integration/identity integration/reconfigure
