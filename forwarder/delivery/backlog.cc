@@ -11,12 +11,6 @@ namespace {
 constexpr BackoffOptions kUntrackedBackoff{.first = std::chrono::minutes(2), .cap = std::chrono::hours(1)};
 constexpr std::size_t kFullWeightBytes = 256U << 10, kWeightDivisor = 16;
 
-void unload(TrackedRecord& pending) {
-  if (!std::exchange(pending.loaded, false)) return;
-  pending.record.envelope.payload = Bytes();
-  pending.record.envelope.headers = std::vector<Header>();
-}
-
 }  // namespace
 
 Backlog::Backlog(Spool& spool, const Clock& clock, const LinkGate& link, const ClockGate& times, BacklogOptions options)
@@ -33,12 +27,15 @@ Backlog::Backlog(Spool& spool, const Clock& clock, const LinkGate& link, const C
 
 Lane* Backlog::lane_of(const DueRecord& record) {
   const auto found = find_lane(lanes_, record);
-  return found == lanes_.end() ? nullptr : &found->second;
+  Lane* awake = found == lanes_.end() ? nullptr : &found->second;
+  if (awake != nullptr && (awake->oldest || awake->partial)) return awake;
+  Lane* dormant = dormant_.find(record);
+  return dormant != nullptr ? dormant : awake;
 }
 
 bool Backlog::is_empty() const {
-  return ready_.empty() && in_flight_.empty() && parked_.empty() && lanes_.empty() && untracked() == 0 &&
-         over_budget_.first == 0 && on_stick_.first == 0;
+  return ready_.empty() && in_flight_.empty() && parked_.empty() && lanes_.empty() && dormant_.empty() &&
+         untracked() == 0 && over_budget_.first == 0 && on_stick_.first == 0;
 }
 
 std::size_t Backlog::window_bytes() const {
@@ -54,9 +51,10 @@ bool Backlog::is_tracked(Mark mark) const {
 
 // A record that has failed goes alone, and so does the first that passes a rejected one.
 bool Backlog::may_join(const TrackedRecord& pending) const {
-  const std::string& subject = pending.record.envelope.subject;
+  if (sends_objects() && subjects_in_retry_.empty() && parked_.empty()) return true;
+  const SubjectKey subject = subject_key(pending.record);
   const auto forbids = [&](const auto& entry) {
-    return !entry.second.was_passed && entry.second.record.envelope.subject == subject;
+    return !entry.second.was_passed && subject_key(entry.second.record) == subject;
   };
   return options_.joins_subjects && !pending.is_large() && pending.record.sequence > singly_until_ &&
          !subjects_in_retry_.contains(subject) && std::ranges::none_of(parked_, forbids);
@@ -109,7 +107,9 @@ void Backlog::offer(DueRecord record) {
     return;
   if (!window().keep_order && link_.leaves_to_stick(record)) return skip(on_stick_, record.sequence);
   const Lane* lane = lane_of(record);
-  if (is_urgent(record) && (lane == nullptr || record.sequence > lane->last)) urgent_news_ = true;
+  if (lane != nullptr && lane->oldest && lane->oldest->sequence == record.sequence) return;
+  if (is_urgent(record) && (lane == nullptr || (record.sequence > lane->last && !lane->refuses_subject)))
+    urgent_news_ = true;
   place(describe(std::move(record)));
 }
 
@@ -118,10 +118,14 @@ void Backlog::place(TrackedRecord pending) {
     const bool is_newest = pending.record.sequence > lane->last;
     lane->skip(pending.mark());
     pending.was_skipped = true;
+    if (lane->oldest) {
+      if (is_newest) note_newest(*lane, pending);
+      return dormant_.refresh(pending.record);
+    }
     if (is_newest && !window().keep_order) keep_as_newest(lane->newest, std::move(pending));
     return;
   }
-  if (weight(pending.record) < pending.record.bytes && has_reduced_weight()) unload(pending);
+  if (weight(pending.record) < pending.record.bytes && has_reduced_weight()) pending.unload();
   count(pending, true);
   const Place at = place_of(pending.mark());
   TrackedRecord& ready = ready_.emplace_hint(ready_.end(), at, std::move(pending))->second;
@@ -142,7 +146,7 @@ bool Backlog::skip_if_over_budget(TrackedRecord& pending) {
   if (window().keep_order) {
     TrackedRecord blocker = std::move(pending);
     erase(ready_.find(place_of(blocker.mark())));
-    hold_lane(blocker.record.envelope.subject)->is_blocked = blocker.blocks = true;
+    hold_lane(subject_lane(blocker.record))->is_blocked = blocker.blocks = true;
     park(std::move(blocker));
     return true;
   }
@@ -180,8 +184,8 @@ void Backlog::drop_if_untried(Mark mark) {
 }
 
 void Backlog::drop_payloads() {
-  for (auto& [place, pending] : ready_) unload(pending);
-  for (auto& [place, pending] : parked_) unload(pending);
+  for (auto& [place, pending] : ready_) pending.unload();
+  for (auto& [place, pending] : parked_) pending.unload();
 }
 
 void Backlog::pause() {
@@ -197,7 +201,7 @@ void Backlog::limit_payloads() {
   for (auto& [place, pending] : ready_) {
     const bool is_only = bytes == 0;
     bytes += weight(pending.record);
-    if (bytes > most && !is_only) unload(pending);
+    if (bytes > most && !is_only) pending.unload();
   }
 }
 
@@ -206,8 +210,8 @@ void Backlog::send(TrackedRecord& pending) {
   pending.in_parts = link_.goes_in_parts(pending.record.bytes);
   (pending.in_parts ? bytes_in_transfers_.at(is_urgent(pending.record) ? 1 : 0) : bytes_in_flight_) +=
       pending.record.bytes;
-  if (window().keep_order) subjects_in_flight_.insert(pending.record.envelope.subject);
-  if (window().keep_order && pending.parked) subjects_in_retry_.insert(pending.record.envelope.subject);
+  if (window().keep_order) subjects_in_flight_.insert(subject_key(pending.record));
+  if (window().keep_order && pending.parked) subjects_in_retry_.insert(subject_key(pending.record));
   in_flight_.insert(in_flight_.end(), (pending.parked ? parked_ : ready_).extract(place_of(pending.mark())));
 }
 
@@ -215,11 +219,18 @@ std::size_t Backlog::land(TrackedRecord& pending) {
   count(pending, false);
   (pending.in_parts ? bytes_in_transfers_.at(is_urgent(pending.record) ? 1 : 0) : bytes_in_flight_) -=
       pending.record.bytes;
-  if (window().keep_order) subjects_in_flight_.erase(subjects_in_flight_.find(pending.record.envelope.subject));
-  subjects_in_retry_.erase(pending.record.envelope.subject);
-  unload(pending);
+  if (window().keep_order) subjects_in_flight_.erase(subjects_in_flight_.find(subject_key(pending.record)));
+  subjects_in_retry_.erase(subject_key(pending.record));
+  pending.unload();
+  if (dormant_.find(pending.record) != nullptr) wake(dormant_.take(pending.record));
   landed_.push_back(in_flight_.extract(place_of(pending.mark())));
   return landed_.size() - 1;
+}
+
+// A test may have ended in another lane than the one that it began in.
+void Backlog::end_batch() {
+  landed_.clear();
+  for (auto& [name, lane] : lanes_) lane.in_test = false;
 }
 
 void Backlog::put_back(TrackedRecord pending) {
@@ -231,7 +242,7 @@ bool Backlog::put_back_if_joined(const TrackedRecord& pending) {
   if (!options_.joins_subjects || pending.parked) return false;
   const auto has_earlier = [&](const Records& records) {
     return std::any_of(records.begin(), records.lower_bound(place_of(pending.mark())), [&](const auto& entry) {
-      return entry.second.record.envelope.subject == pending.record.envelope.subject;
+      return subject_key(entry.second.record) == subject_key(pending.record);
     });
   };
   if (lane_of(pending.record) == nullptr && !has_earlier(in_flight_) && !has_earlier(ready_)) return false;
@@ -245,7 +256,7 @@ bool Backlog::put_back_if_joined(const TrackedRecord& pending) {
 void Backlog::park(TrackedRecord pending) {
   pending.parked = true;
   // One that was just read for a test is about to be sent.
-  if (pending.is_newest || pending.is_returning || pending.is_large()) unload(pending);
+  if (pending.is_newest || pending.is_returning || pending.is_large()) pending.unload();
   const Place at = place_of(pending.mark());
   parked_.emplace(at, std::move(pending));
   if (parked_.size() > window().held + 2 * lanes_.size() + kReturnTogether) untrack_one();
@@ -274,18 +285,24 @@ void Backlog::untrack_one() {
   Lane* lane = window().keep_order ? nullptr : lane_of(chosen->record);
   if (lane != nullptr) {
     lane->skip(mark);
+    if (lane->oldest) lane->take_back(mark, true);
   } else if (mark.sequence <= cursor_.after.at(mark.priority)) {
-    if (untracked() == 0) {
-      untracked_pause_ = {};
-      untracked_from_ = untracked_count_ = 0;
-      untracked_kicked_ = false;
-    }
-    if (!untracked_pause_.is_active()) pause_untracked();
-    untracked_.insert({mark.position(), mark.position() + 1});
-    ++untracked_count_;
+    untrack(mark);
     untracked_without_strikes_ = untracked_without_strikes_ || chosen->failures.strikes == 0;
   }
   parked_.erase(place_of(mark));
+}
+
+void Backlog::untrack(Mark mark) {
+  if (mark.sequence > cursor_.after.at(mark.priority)) return;
+  if (untracked() == 0) {
+    untracked_pause_ = {};
+    untracked_from_ = untracked_count_ = 0;
+    untracked_kicked_ = false;
+  }
+  if (!untracked_pause_.is_active()) pause_untracked();
+  untracked_.insert({mark.position(), mark.position() + 1});
+  ++untracked_count_;
 }
 
 void Backlog::pause_untracked() {
@@ -294,11 +311,16 @@ void Backlog::pause_untracked() {
 }
 
 Lane* Backlog::hold_lane(const std::string& name) {
-  if (const auto found = lanes_.find(name); found != lanes_.end()) return &found->second;
-  if (lanes_.size() >= window().held && !window().keep_order) return nullptr;
+  return lanes_.contains(name) || lanes_.size() < window().held || window().keep_order ? &add_lane(name) : nullptr;
+}
+
+Lane& Backlog::add_lane(const std::string& name) {
+  if (const auto found = lanes_.find(name); found != lanes_.end()) return found->second;
   Lane& lane = lanes_[name];
+  const bool is_subject = name.front() > ' ';
   for (auto at = ready_.begin(); at != ready_.end();) {
-    const bool is_member = lane_of(at->second.record) == &lane;
+    const DueRecord& record = at->second.record;
+    const bool is_member = (!is_subject || name.starts_with(record.envelope.subject)) && lane_of(record) == &lane;
     if (!is_member) {
       ++at;
       continue;
@@ -308,17 +330,18 @@ Lane* Backlog::hold_lane(const std::string& name) {
     place(std::move(member));
   }
   has_unread_ = true;
-  return &lane;
+  return lane;
 }
 
 void Backlog::release_lane(Lanes::iterator lane) {
   std::erase_if(parked_, [&](const auto& entry) {
     const TrackedRecord& pending = entry.second;
-    if (!pending.is_untried() || find_lane(lanes_, pending.record) != lane) return false;
+    if (!pending.is_untried() || lane_of(pending.record) != &lane->second) return false;
     read_again(pending.record.sequence);
     return true;
   });
   if (lane->second.first != 0) read_again(lane->second.first);
+  if (lane->second.refuses_subject && std::exchange(lacked_lanes_, false)) untracked_pause_.skip(true);
   lanes_.erase(lane);
 }
 

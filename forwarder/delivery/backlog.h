@@ -4,6 +4,7 @@
 //   ready      read, and waiting for its turn
 //   in flight  with the target
 //   parked     failed, or kept for a test; at most WindowOptions::held
+//   dormant    the oldest of a held subject, between its tests; see DormantLanes
 //   skipped    in a held lane, too large for the budget, or on a stick; the cursor goes back when that ends
 //   untracked  failed, and known only by a range of sequences; such records are read again in rounds
 //
@@ -19,6 +20,7 @@
 #include <vector>
 
 #include "forwarder/delivery/clock_gate.h"
+#include "forwarder/delivery/dormant_lanes.h"
 #include "forwarder/delivery/fresh_share.h"
 #include "forwarder/delivery/lanes.h"
 #include "forwarder/delivery/link_gate.h"
@@ -61,13 +63,18 @@ class Backlog {
   Records& ready() { return ready_; }
   Records& parked() { return parked_; }
   Lanes& lanes() { return lanes_; }
-  Lane* lane_of(const DueRecord& record);
+  DormantLanes& dormant() { return dormant_; }
+  bool has_many_lanes() const { return lanes_.size() + dormant_.size() > kFewLanes; }
+  Lane* lane_of(const DueRecord& record);  // dormant or not
+  TrackedRecord* find_parked(const std::optional<Mark>& mark);
+  bool sends_objects() const { return window().object_records > 0; }
+  Sequence next_sequence() const { return spool_.next_sequence(); }
   FreshShare* fresh() { return fresh_ ? &*fresh_ : nullptr; }
   const Records& in_flight() const { return in_flight_; }
   std::size_t bytes_in_flight() const { return bytes_in_flight_; }  // without transfers
   // Whether the record would go in parts, and earlier transfers leave no space for it (D9).
   bool waits_for_transfers(const DueRecord& record) const;
-  bool is_in_flight(std::string_view subject) const { return subjects_in_flight_.contains(subject); }  // keep_order
+  bool is_in_flight(const SubjectKey& subject) const { return subjects_in_flight_.contains(subject); }  // keep_order
   // Whether a ready record may go although its subject is in flight (D5).
   bool may_join(const TrackedRecord& pending) const;
   std::size_t untracked() const { return untracked_.ranges().empty() ? 0 : std::max<std::size_t>(untracked_count_, 1); }
@@ -117,7 +124,7 @@ class Backlog {
   // Returns the argument for release().
   std::size_t land(TrackedRecord& pending);
   void release(std::size_t landed) { landed_.at(landed) = {}; }
-  void end_batch() { landed_.clear(); }
+  void end_batch();
   // For a record that was not attempted, or whose failure says nothing about it.
   void put_back(TrackedRecord pending);
   void park(TrackedRecord pending);
@@ -128,6 +135,17 @@ class Backlog {
   // Returns null if too many lanes are held. With keep_order it never does.
   Lane* hold_lane(const std::string& name);
   void release_lane(Lanes::iterator lane);
+  // For a subject that the target refuses as a whole. Far more of these can be held.
+  Lane* hold_subject(const DueRecord& record, bool has_delivered);
+  // One of these two takes the refused record.
+  void keep_in_subject(Lane& lane, TrackedRecord pending, bool was_untried);
+  void keep_without_lane(const TrackedRecord& pending);
+  // Whether an attempt of the record may have been forgotten there.
+  bool was_refused_with_subject(Mark mark) const { return refused_with_subject_.contains(mark.position()); }
+  // Whether read() must fetch that record before the lane's test.
+  bool needs_newest(const Lane& lane) const;
+  // Has no effect on a lane that must stay awake.
+  void make_dormant(Lanes::iterator held, Nanoseconds until);
   // The target accepts records again. `from_outage`: it had failed as a whole.
   void note_recovery(bool from_outage);
   void kick_untracked() {
@@ -137,6 +155,9 @@ class Backlog {
 
  private:
   static constexpr std::size_t kReturnTogether = 256;  // untracked records that are parked again at one time
+  // Each choice visits the lanes that are awake, and each round trip can test all of them.
+  static constexpr std::size_t kFewLanes = 32, kMostAwake = 160;
+  static constexpr std::size_t kSubjectsPerHeld = 16;  // times WindowOptions::held; each takes about 1 KiB
 
   struct Usage {
     std::size_t records = 0, bytes = 0;
@@ -162,6 +183,9 @@ class Backlog {
   Result<void> read_fresh(FreshShare& fresh, bool is_outage);
   Result<void> fetch_for_lane(Lanes::iterator held, int& searches);
   bool needs_next(const Lane& lane) const;
+  bool needs_oldest(const Lane& lane) const;
+  Result<void> fetch_oldest(Nanoseconds now);
+  Result<void> fetch_newest_of(Lane& lane);
   Nanoseconds untracked_at() const;
   Result<void> fetch_untracked();
   void reconsider_skipped();
@@ -178,7 +202,14 @@ class Backlog {
   void count(const TrackedRecord& pending, bool add);
   Records::iterator erase(Records::iterator at);
   void forget(TrackedRecord& pending);
+  Lane& add_lane(const std::string& name);
+  std::size_t subjects_awake() const;
+  void keep_behind(Lane& lane, TrackedRecord pending, bool was_untried);
+  void note_newest(Lane& lane, const TrackedRecord& pending);
+  void wake(DormantLanes::Woken woken);
+  void wake_due(Nanoseconds now);
   void untrack_one();
+  void untrack(Mark mark);
   void pause_untracked();
   void limit_payloads();
 
@@ -200,12 +231,15 @@ class Backlog {
   std::array<Usage, kPriorities> usage_{};  // of ready records and those in flight, by the first part of their place
   std::size_t bytes_in_flight_ = 0;
   std::array<std::size_t, 2> bytes_in_transfers_{};  // ordinary and urgent
-  std::multiset<std::string_view> subjects_in_flight_;
-  std::set<std::string_view> subjects_in_retry_;    // those of them whose record is a parked one
+  std::multiset<SubjectKey> subjects_in_flight_;
+  std::set<SubjectKey> subjects_in_retry_;          // those of them whose record is a parked one
   Sequence put_back_until_ = 0, singly_until_ = 0;  // of joined records that have failed once, and twice
   std::optional<Mark> newest_;
 
   Lanes lanes_;
+  DormantLanes dormant_;
+  RangeSet refused_with_subject_;
+  bool lacked_lanes_ = false;  // records of refused subjects are untracked
   Skipped over_budget_, on_stick_;
   std::array<Sizes, 2> over_budget_sizes_{};
 

@@ -9,7 +9,8 @@ namespace holdfast {
 namespace {
 
 constexpr std::size_t kFewRecords = 2;
-constexpr int kSearchesPerRead = 64;  // single records, in search of one for a lane's test
+constexpr int kSearchesPerRead = 64;         // single records, in search of one for a lane's test
+constexpr std::size_t kLongestSearch = 512;  // records that are read together, in search of the oldest of subjects
 constexpr Sequence kBeyondAll = Sequence{1} << 62;
 // Some skipped records may have been removed. Finding out means reading all of them again.
 constexpr Nanoseconds kRecheckPerRecord = std::chrono::seconds(10), kLongestRecheck = std::chrono::hours(1);
@@ -96,10 +97,12 @@ Result<void> Backlog::read(Reading reading, int turns) {
   if (fresh_) HOLDFAST_TRY(read_fresh(*fresh_, reading.is_outage || reads_only_urgent()));
   if (!link_.is_open()) return {};
   const Nanoseconds now = clock_.monotonic();
+  wake_due(now);
+  HOLDFAST_TRY(fetch_oldest(now));
   int searches = kSearchesPerRead;
   for (auto lane = lanes_.begin(); lane != lanes_.end();) {
     const auto current = lane++;
-    if (now >= current->second.pause.end(Urgency::ordinary)) HOLDFAST_TRY(fetch_for_lane(current, searches));
+    if (now >= current->second.test_at()) HOLDFAST_TRY(fetch_for_lane(current, searches));
   }
   return now >= untracked_at() ? fetch_untracked() : Result<void>();
 }
@@ -121,11 +124,15 @@ bool Backlog::reads_only_urgent() const {
 // Returns whether there may be more.
 Result<bool> Backlog::read_in_order(bool may_be_many) {
   Room room = this->room(ordinary_limit_);
+  const std::size_t most_dormant = kSubjectsPerHeld * window().held;
   // With keep_order, every further subject might need a lane.
-  const bool has_no_lane_left = window().keep_order && lanes_.size() >= window().held;
+  const bool has_no_lane_left =
+      window().keep_order && (lanes_.size() >= window().held || dormant_.size() >= most_dormant);
   if (reads_only_urgent() || has_no_lane_left)
     room.priorities = std::min<Priority>(room.priorities, kUrgentPriority + 1);
-  if (room.priorities == 0 || lanes_.size() >= 2 * window().held + window().records) return false;
+  const bool has_none_for_urgent = lanes_.size() >= 2 * window().held + window().records ||
+                                   dormant_.size() >= most_dormant + window().held + window().records;
+  if (room.priorities == 0 || (window().keep_order && has_none_for_urgent)) return false;
   // Asking for one record leaves the spool's cache of the other priorities in place.
   const bool is_partial = room.priorities < kPriorities;
   DueCursor cursor = cursor_;
@@ -194,20 +201,79 @@ bool Backlog::needs_next(const Lane& lane) const {
 Nanoseconds Backlog::next_fetch() const {
   Nanoseconds next = untracked_at();
   for (const auto& [name, lane] : lanes_) {
-    if (needs_next(lane)) next = std::min(next, lane.pause.end(Urgency::ordinary));
+    if (needs_next(lane) || needs_oldest(lane) || needs_newest(lane)) next = std::min(next, lane.test_at());
   }
+  if (!dormant_.empty() && subjects_awake() < kMostAwake) next = std::min(next, dormant_.next_due());
   return next;
+}
+
+// Replaces the oldest records of held subjects after their removal. One pass through the spool serves all of them.
+Result<void> Backlog::fetch_oldest(Nanoseconds now) {
+  const auto is_due = [&](const Lane& lane) { return needs_oldest(lane) && now >= lane.test_at(); };
+  for (std::size_t count = 1; count <= std::min(kLongestSearch, window().records); count *= 2) {
+    Sequence from = kBeyondAll;
+    for (auto next = lanes_.begin(); next != lanes_.end();) {
+      const auto held = next++;
+      Lane& lane = held->second;
+      if (!is_due(lane)) continue;
+      lane.search_from = std::max({lane.search_from, lane.first, Sequence{1}});
+      if (lane.search_from > lane.last) {
+        release_lane(held);
+      } else {
+        from = std::min(from, lane.search_from);
+      }
+    }
+    if (from == kBeyondAll) break;
+    DueCursor cursor = fixed_cursor(from - 1);
+    auto found = due(Drain::fifo, cursor, count, window().bytes / 2);
+    if (!found.ok()) return found.error();
+    for (DueRecord& record : *found) {
+      const auto held = find_subject(lanes_, record);
+      if (held == lanes_.end() || lane_of(record) != &held->second) continue;
+      Lane& lane = held->second;
+      if (!is_due(lane) || record.sequence < lane.search_from) continue;
+      TrackedRecord oldest = describe(std::move(record));
+      lane.oldest = oldest.mark();
+      lane.search_from = oldest.record.sequence + 1;
+      if (lane.newest == lane.oldest) lane.newest.reset();
+      oldest.was_skipped = true;
+      if (!is_tracked(oldest.mark())) park(std::move(oldest));
+    }
+    const Sequence reached = std::ranges::max(cursor.after);
+    for (auto& [name, lane] : lanes_) {
+      if (is_due(lane)) lane.search_from = std::max(lane.search_from, (reached < from ? lane.last : reached) + 1);
+    }
+  }
+  return {};
+}
+
+Result<void> Backlog::fetch_newest_of(Lane& lane) {
+  const Mark mark = lane.newest.value_or(Mark{});
+  auto read = first_due(cursor_from(mark));
+  if (!read.ok()) return read.error();
+  std::optional<DueRecord>& found = *read;
+  lane.newest.reset();
+  if (!found || found->sequence != mark.sequence || link_.leaves_to_stick(*found)) return {};
+  TrackedRecord newest = describe(std::move(*found));
+  newest.was_skipped = true;
+  keep_as_newest(lane.newest, std::move(newest));
+  return {};
 }
 
 // Parks the lane's first untried record, so that its tests advance through it (D1).
 Result<void> Backlog::fetch_for_lane(Lanes::iterator held, int& searches) {
   Lane& lane = held->second;
+  if (lane.oldest) return needs_newest(lane) ? fetch_newest_of(lane) : Result<void>();
+  if (window().keep_order && held->first.front() == ' ') {  // see Blame::pass_over_site()
+    release_lane(held);
+    return {};
+  }
   for (; searches > 0 && needs_next(lane); --searches) {
     auto read = first_due(fixed_cursor(std::max(lane.search_from, lane.first) - 1));
     if (!read.ok()) return read.error();
     std::optional<DueRecord>& found = *read;
     lane.search_from = (found ? found->sequence : lane.last) + 1;
-    if (!found || find_lane(lanes_, *found) != held) continue;
+    if (!found || lane_of(*found) != &lane) continue;
     TrackedRecord next = describe(std::move(*found));
     if (is_tracked(next.mark()) || untracked_.contains(next.mark().position())) continue;
     lane.has_next = next.was_skipped = true;
@@ -215,7 +281,7 @@ Result<void> Backlog::fetch_for_lane(Lanes::iterator held, int& searches) {
     park(std::move(next));
   }
   if (lane.can_supply_next() || lane.in_test || lane.is_blocked) return {};
-  const auto is_member = [&](const auto& entry) { return find_lane(lanes_, entry.second.record) == held; };
+  const auto is_member = [&](const auto& entry) { return lane_of(entry.second.record) == &lane; };
   if (std::ranges::none_of(parked_, is_member) && std::ranges::none_of(in_flight_, is_member)) release_lane(held);
   return {};
 }
@@ -270,6 +336,7 @@ Result<void> Backlog::fetch_untracked() {
     // A range may include records that have not failed. They keep their order.
     if (Lane* lane = lane_of(pending.record)) {
       lane->skip(pending.mark());
+      dormant_.refresh(pending.record);
       continue;
     }
     pending.is_returning = true;
@@ -341,11 +408,13 @@ Result<void> Backlog::forget_removed() {
     const auto current = lane++;
     if (is_gone(current->second.last) && !current->second.is_blocked) release_lane(current);
   }
-  if (untracked() == 0 && over_budget_.first == 0 && on_stick_.first == 0 && lanes_.empty()) return {};
+  if (untracked() == 0 && over_budget_.first == 0 && on_stick_.first == 0 && lanes_.empty() && dormant_.empty())
+    return {};
   const auto oldest = spool_.oldest_due(options_.number);
   if (!oldest.ok()) return oldest.error();
   if (oldest->has_value()) return {};
   lanes_.clear();
+  dormant_ = {};
   untracked_ = {};
   over_budget_ = on_stick_ = {};
   over_budget_sizes_ = {};

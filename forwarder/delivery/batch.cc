@@ -38,7 +38,8 @@ Batch::Batch(Backlog& backlog, Blame& blame, Scheduler& scheduler, const LinkGat
       scheduler_(scheduler),
       link_(link),
       target_(target),
-      adapts_to_link_(adapts_to_link) {
+      adapts_to_link_(adapts_to_link && !backlog.sends_objects()),
+      limit_(backlog.window().least_in_flight) {
   deliveries_.reserve(std::max(backlog.window().records, kLongestBatch) + kUrgentPlaces);
   entries_.reserve(deliveries_.capacity());
 }
@@ -55,6 +56,7 @@ void Batch::release_accepted() {
 }
 
 Result<void> Batch::fill(Nanoseconds now) {
+  if (backlog_.sends_objects() && !entries_.empty()) return {};
   release_accepted();
   rate_wait_.reset();
   if (entries_.empty()) accepted_before_ = blame_.accepted();
@@ -76,8 +78,15 @@ Result<void> Batch::fill(Nanoseconds now) {
   return {};
 }
 
+// Urgent records do not share the next attempt of an object that has failed (D2).
+bool Batch::fits_object(const TrackedRecord& pending) const {
+  const ObjectLimit& limit = blame_.objects();
+  return entries_.size() < limit.records() && (has_ordinary_ || !limit.has_failed() || is_urgent(pending.record));
+}
+
 bool Batch::takes(const TrackedRecord& pending, Nanoseconds now) {
   if (entries_.empty()) return true;
+  if (backlog_.sends_objects() && !fits_object(pending)) return false;
   const bool urgent = is_urgent(pending.record);
   if (backlog_.bytes_in_flight() >= backlog_.window().bytes && (!urgent || pending.is_large())) return false;
   if (deliveries_.size() + (urgent ? 0 : kUrgentPlaces) >= deliveries_.capacity()) return false;
@@ -92,7 +101,9 @@ bool Batch::admit(const TrackedRecord& pending, bool in_parts, Nanoseconds now) 
   if (link_.uplinks() == nullptr) return true;
   const bool passes = is_urgent(pending.record) && !pending.is_large() && now >= next_urgent_pass_;
   const DueRecord offer = message_of(pending.record, kOfferBytes);
-  const auto wait = link_.uplinks()->admit(in_parts ? offer : pending.record, passes || blame_.is_down());
+  const bool joins_object = backlog_.sends_objects() && !entries_.empty();
+  const auto wait =
+      link_.uplinks()->admit(in_parts ? offer : pending.record, passes || joins_object || blame_.is_down());
   if (in_parts && wait == Nanoseconds(0)) link_.uplinks()->reported(offer.bytes, false, true);
   if (wait != Nanoseconds(0)) rate_wait_ = wait;
   if (wait == Nanoseconds(0) && passes) next_urgent_pass_ = now + kUrgentPassEvery;
@@ -118,6 +129,7 @@ void Batch::add(TrackedRecord& pending, const FlightLimit::Slot& slot, Nanosecon
     if (entry.in_retry_share) link_.note_waste(0, entry.attempt.cost);
     entry.retried_in = share->period;
   }
+  has_ordinary_ = has_ordinary_ || !is_urgent(pending.record);
   scheduler_.note_sent(pending);
   limit_.sent(slot);
   backlog_.send(pending);
@@ -175,8 +187,10 @@ void Batch::report(std::size_t place, const Outcome& outcome, Nanoseconds now) {
   if (holds_target && pending.in_parts && has_progressed_) entry.is_unsent = true;
   const bool was_not_tried = entry.is_unsent && (holds_target || outcome.kind == OutcomeKind::retry);
   entry.has_failed = entry.is_charged = !is_accepted(outcome) && !was_not_tried;
+  entry.attempt.refuses_subject = !is_partial && refuses_subject(outcome, entry.is_unsent);
+  const bool has_crossed = entry.attempt.refuses_subject && !entry.is_unsent && !pending.is_large();
   // The target may know better by now how well the record compresses.
-  const bool is_carried = adapts_to_link_ && (is_accepted(outcome) || is_partial);
+  const bool is_carried = adapts_to_link_ && (is_accepted(outcome) || is_partial || has_crossed);
   limit_.reported(entry.slot, is_carried ? std::min(entry.slot.bytes, target_.wire_bytes(pending.record)) : 0,
                   now - entry.sent_at, now);
   if (TargetLink* uplinks = pending.in_parts ? nullptr : link_.uplinks())
@@ -197,12 +211,14 @@ void Batch::report(std::size_t place, const Outcome& outcome, Nanoseconds now) {
     blame_.record_accepted(entry.attempt);
   } else if (is_final) {
     blame_.record_quarantined(entry.attempt);
-  } else if (was_not_tried) {
+  } else if (was_not_tried || (holds_target && backlog_.sends_objects())) {
     blame_.record_unsent(entry.attempt);
   } else if (is_partial) {
     blame_.record_partly_delivered(entry.attempt, outcome, now);
   } else if (holds_target) {
     entry.is_charged = blame_.record_unanswered(entry.attempt, entries_.size() == 1, outcome.state, now);
+  } else if (entry.attempt.refuses_subject) {
+    blame_.record_subject_refused(entry.attempt, outcome, now);
   } else {
     blame_.record_refused(entry.attempt, outcome, now);
   }
@@ -243,6 +259,8 @@ void Batch::finish(const Result<void>& result, Nanoseconds now) {
     const char* code = is_cut ? silence.state : named->state;
     blame_.target_down(*code != '\0' ? code : "refused", named ? named->retry_after : std::nullopt, now);
   }
+  if (backlog_.sends_objects()) judge_object(cost, is_cut, now);
+  has_ordinary_ = false;
   limit_.end_batch(is_cut);
   entries_.clear();
   deliveries_.clear();
@@ -250,6 +268,16 @@ void Batch::finish(const Result<void>& result, Nanoseconds now) {
   backlog_.end_batch();
   oldest_open_ = 0;
   target_hold_.reset();
+}
+
+void Batch::judge_object(std::int64_t cost, bool is_cut, Nanoseconds now) {
+  ObjectLimit& limit = blame_.objects();
+  // A few urgent records say nothing about the size of the object that they have passed.
+  if (!has_ordinary_ && limit.has_failed() && entries_.size() < limit.records() && !target_hold_) return;
+  if (!target_hold_) return limit.note_accepted();
+  const auto sent = static_cast<std::size_t>(std::ranges::count_if(entries_, &Entry::has_failed));
+  const bool is_unanswered = is_cut || target_hold_->state == std::string_view("no_answer");
+  if (sent > 0) limit.note_failed(sent, cost, is_unanswered, link_.is_metered(), now);
 }
 
 // Returns what the failed attempts have cost. The link's own count replaces the estimates.

@@ -65,6 +65,8 @@ class Batch {
   Result<void> stamp_admitted(TrackedRecord& pending, bool in_parts);
   void add(TrackedRecord& pending, const FlightLimit::Slot& slot, Nanoseconds now);
   void settle(const DueRecord& record, const Outcome& outcome);
+  bool fits_object(const TrackedRecord& pending) const;
+  void judge_object(std::int64_t cost, bool is_cut, Nanoseconds now);
   std::int64_t account_for_waste(std::int64_t measured);
 
   Backlog& backlog_;
@@ -83,6 +85,7 @@ class Batch {
   std::uint64_t accepted_before_ = 0;
   bool has_progressed_ = false;  // a part has arrived
   std::size_t open_parts_ = 0;
+  bool has_ordinary_ = false;           // a record that is not urgent
   std::optional<Outcome> target_hold_;  // the one with the longest wait
   std::optional<Nanoseconds> rate_wait_;
   Nanoseconds next_urgent_pass_{0};

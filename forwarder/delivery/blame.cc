@@ -17,6 +17,11 @@ constexpr std::uint32_t kPatienceFactor = 4, kMostPatience = 1U << 16, kMostMete
 constexpr std::uint64_t kAcceptedToResetPatience = 16;
 constexpr std::uint32_t kTestsOfAnOutage = 6;  // after so many failed, it was no false alarm
 constexpr std::uint32_t kTestsBeforeLaneIsSuspected = 3;
+// If the oldest record of a held subject fails so often for other reasons, it may be at fault itself.
+constexpr std::uint32_t kOtherFailuresOfOldest = 3;
+// Among many held subjects, those that have never been delivered reach the longest wait so much sooner.
+constexpr std::uint32_t kUnreadBackoffFactor = 3;
+constexpr std::uint32_t kLanesOfAFailingSite = 16;  // then only the lane of the whole site is held
 
 const char* code_for_status(const Outcome& outcome) {
   if (outcome.kind == OutcomeKind::rejected) return kRejectedUnproven;
@@ -28,7 +33,7 @@ std::string lane_name(const DueRecord& record, const Outcome& outcome, bool is_c
   std::string name;
   if (is_cut || scope_of(outcome) == FailureScope::size) name = size_lane(record);
   if (scope_of(outcome) == FailureScope::site) name = site_lane(record);
-  return name.empty() ? record.envelope.subject : name;
+  return name.empty() ? subject_lane(record) : name;
 }
 
 }  // namespace
@@ -45,9 +50,21 @@ Nanoseconds Blame::paid_at(std::size_t record_bytes) const {
 }
 
 // A cap that the owner has chosen also holds on a budget.
-void Blame::extend(Pause& pause, std::optional<Nanoseconds> asked, Nanoseconds now) {
+BackoffOptions Blame::backoff() const {
   BackoffOptions options = backlog_.window().backoff;
   if (link_.is_metered() && options.cap == BackoffOptions{}.cap) options.cap = kMeteredBackoffCap;
+  return options;
+}
+
+// A gateway routes by subject.
+std::uint64_t Blame::accepted_beside(const TrackedRecord& pending) const {
+  if (!pending.failures.of_one_route) return accepted_;
+  const auto found = find_subject(accepted_by_subject_, pending.record);
+  return found == accepted_by_subject_.end() ? 0 : found->second;
+}
+
+void Blame::extend(Pause& pause, std::optional<Nanoseconds> asked, Nanoseconds now) {
+  BackoffOptions options = backoff();
   if (!link_.is_metered() && &pause == &streak_.outage) options = backoff_for(streak_.code, pause.failures(), options);
   pause.extend(options, random_(), asked, now);
 }
@@ -80,23 +97,28 @@ void Blame::record_accepted(const SendAttempt& attempt) {
   const std::uint32_t failed_tests = std::max(streak_.outage.failures(), tested ? tested->pause.failures() : 0);
   if (++accepted_ - accepted_at_failure_ >= kAcceptedToResetPatience || failed_tests >= kTestsOfAnOutage)
     patience_ = kLeastPatience;
+  const DueRecord& record = attempt.pending->record;
+  delivered_.insert(record);
+  sites_.note_accepted(record);
+  if (const auto at = find_subject(accepted_by_subject_, record); at != accepted_by_subject_.end())
+    at->second = accepted_;
   if (attempt.pending->blocks) {
-    const DueRecord& record = attempt.pending->record;
     for (auto& [place, other] : backlog_.parked())
-      other.was_passed |=
-          other.record.sequence < record.sequence && other.record.envelope.subject == record.envelope.subject;
+      other.was_passed |= other.record.sequence < record.sequence && subject_key(other.record) == subject_key(record);
   }
   Lanes& lanes = backlog_.lanes();
   for (auto lane = find_lane(lanes, attempt.pending->record); lane != lanes.end();) {
     if (lane->second.is_blocked && !attempt.pending->blocks) break;
+    // It was sent before the refusal.
+    const std::optional<Mark>& oldest = lane->second.oldest;
+    if (oldest && !attempt.tests_lane && record.sequence < oldest->sequence) break;
     backlog_.release_lane(lane);
     lane = find_lane(lanes, attempt.pending->record);
   }
-  if (std::exchange(awaits_recovery_, false)) {
-    for (auto& [name, lane] : lanes) {
-      if (!lane.partly_delivered.empty()) lane.pause.skip(false);
-    }
+  for (auto at = lanes.lower_bound({kPartlyDeliveredLane}); at != lanes.end() && at->second.partial; ++at) {
+    if (at->second.partial->note_accepted(record.envelope.subject) || awaits_recovery_) at->second.pause.skip(false);
   }
+  awaits_recovery_ = is_unconfirmed_ = false;
   end_streak();
 }
 
@@ -144,12 +166,17 @@ TrackedRecord Blame::charge(const SendAttempt& attempt, const Outcome& outcome, 
     if (lane->is_proven && !lane->causes) lane->causes = std::make_shared<const WaitCauses>(causes_of(outcome, now));
     if (pending.is_untried() && !pending.is_newest) lane->has_next = false;
     if (!lane->pause.is_active()) lane->accepted_before = accepted_;
+    if (lane->refuses_subject && !attempt.refuses_subject &&
+        (++lane->other_failures >= kOtherFailuresOfOldest || outcome.kind == OutcomeKind::rejected)) {
+      lane->refuses_subject = lane->has_next = false;
+      lane->oldest.reset();
+    }
     extend(lane->pause, outcome.kind == OutcomeKind::hold_lane ? outcome.retry_after : std::nullopt, now);
   }
   const bool is_rejection = outcome.kind == OutcomeKind::rejected;
   Failures& failures = pending.failures;
   // Many records that fail again cost more than one, so their waits grow faster.
-  if (failures.others_accepted(accepted_) && !attempt.tests_lane && !is_rejection)
+  if (failures.others_accepted(accepted_beside(pending)) && !attempt.tests_lane && !is_rejection)
     failures.strikes += failures.strikes > 0 && streak_.several_failed ? 2 : 1;
   if (is_rejection) ++streak_.rejections;
   if (is_rejection && failures.rejections++ == 0) failures.accepted_at_rejection = accepted_;
@@ -158,6 +185,15 @@ TrackedRecord Blame::charge(const SendAttempt& attempt, const Outcome& outcome, 
     failures.accepted_at_first = accepted_;
   }
   failures.wasted += attempt.cost;
+  if (failures.attempts == 1 && backlog_.was_refused_with_subject(pending.mark())) {
+    ++failures.attempts;
+    failures.wasted += attempt.cost;
+  }
+  failures.of_one_route = outcome.scope == FailureScope::hub_target && !is_rejection;
+  if (failures.of_one_route) {
+    if (accepted_by_subject_.size() > 4 * backlog_.window().held) accepted_by_subject_.clear();
+    accepted_by_subject_.try_emplace(subject_lane(pending.record), 0);
+  }
   failures.code = streak_.code = code_for_status(outcome);
   failures.last_at = now;
   failures.asked_until = now + asked_wait(backlog_.window().backoff, outcome.retry_after);
@@ -200,15 +236,43 @@ bool Blame::hold(const std::string& name, const Outcome& outcome, Nanoseconds no
 // D5. After its second rejection a record lets one successor pass, whose acceptance is the proof.
 void Blame::block_subject(TrackedRecord& pending, const Outcome& outcome, Nanoseconds now) {
   const bool may_block = pending.failures.rejections < kQuickAttempts;
-  if (may_block) hold(pending.record.envelope.subject, outcome, now);
+  if (may_block) hold(subject_lane(pending.record), outcome, now);
   Lane* lane = backlog_.lane_of(pending.record);
   if (lane != nullptr && (pending.blocks || !lane->is_blocked)) lane->is_blocked = pending.blocks = may_block;
   if (lane != nullptr && passes_rejected()) lane->pause.skip(false);
+  if (lane == nullptr) return;
+  // One site's subjects must not use up the lanes of all.
+  if (pending.blocks && !relayed_site(pending.record).empty()) lane->oldest = pending.mark();
+  lane->has_delivered = delivered_.contains(pending.record);
+  if (!lane->is_blocked) {
+    lane->oldest.reset();
+    lane->refuses_subject = false;
+  }
+}
+
+void Blame::make_dormant(const DueRecord& record) {
+  const auto lane = find_subject(backlog_.lanes(), record);
+  if (lane != backlog_.lanes().end()) backlog_.make_dormant(lane, lane->second.test_at());
+}
+
+// For a failed first attempt at a hub. Returns whether the record's own lane may still be held. With keep_order each
+// subject stops at its first failure, so the site needs no lane.
+bool Blame::blame_site(const DueRecord& record, const std::string& lane, const Outcome& outcome, bool lacks_patience,
+                       Nanoseconds now) {
+  if (backlog_.window().keep_order || (outcome.kind == OutcomeKind::rejected && !lacks_patience)) return true;
+  const std::uint32_t lanes = sites_.count_lane(record, lane);
+  if (lanes > (lacks_patience && !is_urgent(record) ? 1 : std::max(kLanesOfAFailingSite, patience())))
+    hold(site_lane(record), retry(outcome.state), now);
+  return lanes <= kLanesOfAFailingSite;
 }
 
 // Records of a lane that the target has named count as one.
 void Blame::doubt(const SendAttempt& attempt, const std::string& held_lane, Nanoseconds now) {
   const Sequence sequence = attempt.pending->record.sequence;
+  const std::string_view site = relayed_site(attempt.pending->record);
+  if (is_urgent(attempt.pending->record)) ++streak_.urgent_failed;
+  sites_.note_failure(attempt.pending->record);
+  if (!site.empty() && streak_.sites.size() <= kFewSites) streak_.sites.emplace(site);
   if (streak_.first_failed == 0) {
     streak_.first_failed = sequence;
     streak_.first_held_lane = held_lane;
@@ -254,44 +318,99 @@ void Blame::record_refused(const SendAttempt& attempt, const Outcome& outcome, N
   const bool is_vague = outcome.kind == OutcomeKind::retry || may_be_wider || (names_lane && has_no_lane);
   const bool is_too_many = is_new && is_vague && loses_patience(lane);
   blames_lane = blames_lane || is_too_many;
+  bool is_widespread = streak_.several_new_lanes && !is_of_one_route;
+  if (const std::string_view site = relayed_site(pending.record); !site.empty() && was_untried) {
+    // A failed test takes its subject out of the site's lane, so that the next test uses another.
+    blames_lane = blame_site(pending.record, lane, outcome, is_too_many, now) && (blames_lane || attempt.tests_lane);
+    if (is_new && is_vague && streak_.new_sites.size() < 2) streak_.new_sites.emplace(site);
+    is_widespread = is_widespread && streak_.new_sites.size() > 1;
+  }
   if (keeps_order) block_subject(pending, outcome, now);
   if (!keeps_order && blames_lane) hold(lane, outcome, now);
 
   const bool was_failing = streak_.is_failing;
-  streak_.is_failing = was_failing || (is_too_many && ((streak_.several_new_lanes && !is_of_one_route) || has_no_lane));
+  streak_.is_failing = was_failing || (is_too_many && (is_widespread || has_no_lane));
   streak_.is_down = false;
   if (!streak_.is_failing) streak_.outage = {};
   if (streak_.is_failing && (attempt.tests_target || !was_failing)) extend(streak_.outage, std::nullopt, now);
   park_refused(std::move(pending), outcome, now);
+  make_dormant(attempt.pending->record);
+}
+
+// The response shows that the target works, and says nothing about the record.
+void Blame::record_subject_refused(const SendAttempt& attempt, const Outcome& outcome, Nanoseconds now) {
+  const DueRecord& record = attempt.pending->record;
+  if (const Lane* own = backlog_.lane_of(record); own != nullptr && own->partial)
+    return record_refused(attempt, outcome, now);
+  if (backlog_.put_back_if_joined(*attempt.pending)) return (void)end_attempt(attempt);
+  const char* const code = streak_.code;
+  TrackedRecord pending = charge(attempt, outcome, now);
+  streak_.code = code;
+  if (streak_.is_down) end_streak();
+  pending.failures.causes = std::make_shared<const WaitCauses>(causes_of(outcome, now));
+  const bool has_delivered = delivered_.contains(record);
+  Lane* lane = backlog_.hold_subject(record, has_delivered);
+  if (lane == nullptr) return backlog_.keep_without_lane(pending);
+  const bool begins_wait = attempt.tests_lane || !lane->pause.is_active();
+  hold(subject_lane(record), outcome, now);
+  if (backlog_.window().keep_order) block_subject(pending, outcome, now);
+  lane->causes = pending.failures.causes;
+  if (backlog_.window().keep_order && !pending.blocks) return backlog_.park(std::move(pending));
+
+  // The failure of the whole target is over if it has affected this subject.
+  if (std::exchange(lane->other_failures, 0) > 0) end_streak();
+  lane->has_delivered = has_delivered;
+  lane->is_receiving = false;
+  const std::uint32_t factor = backlog_.has_many_lanes() && lane->rank() > 0 ? kUnreadBackoffFactor : 1;
+  if (begins_wait) lane->pause.set_wait(until_subject_test(backoff(), factor * lane->pause.failures(), now + phase_));
+  pending.failures.backoff_until = now;
+  backlog_.keep_in_subject(*lane, std::move(pending), attempt.pending->is_untried());
+  make_dormant(record);
 }
 
 // For the target and the record's other lanes this counts as a success. The record joins a lane of its own kind, which
-// no new record enters. Only the first and the lane's tests are tracked singly.
+// no new record enters. Only the first of each subject and the lane's tests are tracked singly.
 void Blame::record_partly_delivered(const SendAttempt& attempt, const Outcome& outcome, Nanoseconds now) {
   const bool had_failed = *streak_.code != '\0', was_outage = holds_new_records();
   TrackedRecord pending = charge(attempt, outcome, now);
+  const std::string& subject = attempt.pending->record.envelope.subject;
   if (had_failed) backlog_.note_recovery(was_outage);
   streak_ = {};
   Lanes& lanes = backlog_.lanes();
   for (auto lane = find_lane(lanes, pending.record); lane != lanes.end(); lane = find_lane(lanes, pending.record)) {
-    if (!lane->second.partly_delivered.empty()) return park_refused(std::move(pending), outcome, now);
+    if (PartialLane* partial = lane->second.partial.get(); partial != nullptr && !partial->shows_repair(outcome)) {
+      if (partial->note_failed_test(subject, outcome, link_.is_metered())) lane->second.pause.skip(false);
+      pending.failures.backoff_until = now;  // the lane's stands for it
+      return park_refused(std::move(pending), outcome, now);
+    }
     backlog_.release_lane(lane);
   }
-  std::string name(1, kPartlyDeliveredLane);
-  for (const HubFault& fault : outcome.hub_faults) name.append(fault.target).append(" ").append(fault.code).append(" ");
+  const std::string name = kPartlyDeliveredLane + hub_faults_key(outcome);
   const bool is_first = !lanes.contains(name);
   if (is_first && !hold(name, hold_lane(outcome.state, outcome.retry_after), now))
     return park_refused(std::move(pending), outcome, now);
   awaits_recovery_ = awaits_recovery_ || is_first;
   Lane& lane = lanes.at(name);
   lane.partly_delivered.insert(pending.record.sequence);
-  if (is_first) return park_refused(std::move(pending), outcome, now);
+  if (is_first) lane.partial = std::make_unique<PartialLane>(outcome);
+  if (lane.partial->add(subject)) return park_refused(std::move(pending), outcome, now);
   lane.skip(pending.mark());
+}
+
+// With keep_order, a site whose records end the connection could fill the window, and so supply every test. Its lane
+// is held just long enough to read past it, and is never tested.
+void Blame::pass_over_site(const DueRecord& record, const Outcome& outcome, Nanoseconds now) {
+  constexpr Nanoseconds kTimeToReadPast = std::chrono::seconds(10);
+  if (relayed_site(record).empty() || !streak_.several_failed || !backlog_.is_full()) return;
+  const std::string name = lane_at_site("", record);  // of its ordinary records
+  hold(name, outcome, now);
+  backlog_.lanes().at(name).pause.set_wait(kTimeToReadPast);
 }
 
 // A small record among others was only a passenger.
 bool Blame::record_unanswered(const SendAttempt& attempt, bool was_alone, const char* code, Nanoseconds now) {
-  const bool was_test = attempt.tests_target || attempt.tests_lane || (was_alone && attempt.pending->parked);
+  const bool was_test =
+      attempt.tests_target || attempt.tests_lane || (was_alone && (attempt.pending->parked || is_unconfirmed_));
   if (!was_test && !attempt.pending->is_large()) {
     record_unsent(attempt);
     return false;
@@ -303,6 +422,12 @@ bool Blame::record_unanswered(const SendAttempt& attempt, bool was_alone, const 
   const bool is_too_large = pending.is_large() && pending.failures.attempts >= kQuickAttempts;
   if (backlog_.window().keep_order) {
     block_subject(pending, outcome, now);
+    if (was_alone) pass_over_site(pending.record, outcome, now);
+  } else if (is_new && was_test && !pending.is_large() && !is_urgent(pending.record) &&
+             !relayed_site(pending.record).empty()) {
+    // Its site may fill the window, and the next test should be another's.
+    const std::string lane = lane_name(pending.record, outcome, true);
+    if (blame_site(pending.record, lane, outcome, true, now) && streak_.several_failed) hold(lane, outcome, now);
   } else if (is_too_large || (is_new && streak_.outage.failures() >= kTestsBeforeLaneIsSuspected)) {
     hold(lane_name(pending.record, outcome, true), outcome, now);
   }
@@ -333,11 +458,10 @@ void Blame::skip_waits(bool by_operator) {
   streak_.outage.skip(by_operator);
   streak_.retries.skip(by_operator);
   for (auto& [name, lane] : backlog_.lanes()) lane.pause.skip(by_operator);
-  for (auto& [place, pending] : backlog_.parked()) {
-    if (pending.failures.strikes == 0) pending.failures.backoff_until = Nanoseconds(0);
-    pending.failures.kicked = pending.failures.kicked || by_operator;
-  }
+  for (auto& [place, pending] : backlog_.parked()) pending.failures.skip_wait(by_operator);
+  backlog_.dormant().skip_waits(by_operator);
   if (!by_operator) return;
+  objects_.skip_wait();
   failed_tests_ = 0;
   streak_.retries = {};
   streak_.last_cost = 0;

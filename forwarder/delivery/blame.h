@@ -9,11 +9,16 @@
 #pragma once
 
 #include <cstdint>
+#include <map>
 #include <random>
+#include <set>
 #include <string>
 
 #include "forwarder/delivery/backlog.h"
+#include "forwarder/delivery/failing_sites.h"
 #include "forwarder/delivery/forwarder_status.h"
+#include "forwarder/delivery/object_limit.h"
+#include "forwarder/delivery/subject_hold.h"
 #include "forwarder/outcome.h"
 
 namespace holdfast {
@@ -23,14 +28,35 @@ struct SendAttempt {
   TrackedRecord* pending = nullptr;
   bool tests_target = false;
   bool tests_lane = false;
-  std::int64_t cost = 0;  // on the link
+  std::int64_t cost = 0;         // on the link
+  bool refuses_subject = false;  // by its outcome
 };
 
 class Blame {
  public:
-  Blame(Backlog& backlog, const LinkGate& link, std::uint64_t seed) : backlog_(backlog), link_(link), random_(seed) {}
+  Blame(Backlog& backlog, const LinkGate& link, std::uint64_t seed)
+      : backlog_(backlog),
+        link_(link),
+        random_(seed),
+        phase_(static_cast<Nanoseconds::rep>(std::mt19937_64(seed)() >> 16)),
+        objects_(backlog.window().object_records) {}
 
   std::uint64_t accepted() const { return accepted_; }
+  // accepted() as of the last record that has certainly reached the target at which this one fails.
+  std::uint64_t accepted_beside(const TrackedRecord& pending) const;
+  const FailingSites& sites() const { return sites_; }
+  // Whether a few sites, but not the record's, would explain every failure. Urgent records are suspected only once
+  // two of them have failed.
+  bool suspects_other_sites(const DueRecord& record) const {
+    return streak_.was_reached && !streak_.sites.empty() && streak_.sites.size() <= kFewSites &&
+           (!streak_.sites.contains(relayed_site(record)) || (is_urgent(record) && streak_.urgent_failed < 2));
+  }
+  // Whether one site is blamed for what may be an outage.
+  bool blames_one_site() const {
+    return streak_.lost_patience && streak_.several_new_lanes && !streak_.new_sites.empty();
+  }
+  ObjectLimit& objects() { return objects_; }
+  BackoffOptions backoff() const;
   bool is_down() const { return streak_.is_down; }
   bool holds_new_records() const { return streak_.is_down || streak_.is_failing; }
   // Down, and the last attempt did not even reach it.
@@ -56,17 +82,18 @@ class Blame {
   // Of untried or blocking records, since the last kick or successful test.
   std::uint32_t failed_tests() const { return failed_tests_; }
 
-  // Each begin() is followed by one of the six methods below it, after Backlog::land().
+  // Each begin() is followed by one of the seven methods below it, after Backlog::land().
   SendAttempt begin(TrackedRecord& pending, Nanoseconds now);
   void record_accepted(const SendAttempt& attempt);
   void record_quarantined(const SendAttempt& attempt);
   void record_refused(const SendAttempt& attempt, const Outcome& outcome, Nanoseconds now);
+  void record_subject_refused(const SendAttempt& attempt, const Outcome& outcome, Nanoseconds now);
   void record_partly_delivered(const SendAttempt& attempt, const Outcome& outcome, Nanoseconds now);
   // The connection or the whole target failed. Returns whether the record is charged with the attempt.
   bool record_unanswered(const SendAttempt& attempt, bool was_alone, const char* code, Nanoseconds now);
   void record_unsent(const SendAttempt& attempt);
 
-  // Before one of those five, and at most once: a part of the record has arrived (D9).
+  // Before one of those, and at most once: a part of the record has arrived (D9).
   void record_progressed(SendAttempt& attempt);
 
   // A batch ended without an accepted record. `cost` is zero if no record left the device.
@@ -74,12 +101,16 @@ class Blame {
   void target_down(const char* code, std::optional<Nanoseconds> asked, Nanoseconds now);
   void probe_failed(const char* code, Nanoseconds began, Nanoseconds now);
   // There is nothing left to test the target with, and no probe has failed.
-  void forget_failures() { streak_ = {}; }
+  void forget_failures() {
+    is_unconfirmed_ = is_unconfirmed_ || streak_.was_reached;
+    streak_ = {};
+  }
   // The operator's command ends every wait. A change of the link ends the backoffs.
   void skip_waits(bool by_operator);
 
  private:
   static constexpr std::uint32_t kLeastPatience = 2, kQuickRejections = 32;
+  static constexpr std::size_t kFewSites = 3;  // if more fail, the others wait for the target too
 
   struct Streak {  // since the last accepted record
     bool is_down = false, is_failing = false, was_reached = false;
@@ -90,8 +121,9 @@ class Blame {
     bool several_failed = false;
     std::uint32_t new_failed = 0, lanes_named = 0;  // at first attempts
     std::string first_new_lane;
+    std::set<std::string, std::less<>> sites, new_sites;  // at a hub; each has at most kFewSites + 1
     bool several_new_lanes = false, lost_patience = false;
-    std::uint32_t failed_batches = 0, rejections = 0;
+    std::uint32_t failed_batches = 0, rejections = 0, urgent_failed = 0;
     std::int64_t last_cost = 0;
     Nanoseconds last_at{0};
   };
@@ -103,6 +135,10 @@ class Blame {
   bool hold(const std::string& name, const Outcome& outcome, Nanoseconds now);
   void block_subject(TrackedRecord& pending, const Outcome& outcome, Nanoseconds now);
   void doubt(const SendAttempt& attempt, const std::string& held_lane, Nanoseconds now);
+  bool blame_site(const DueRecord& record, const std::string& lane, const Outcome& outcome, bool lacks_patience,
+                  Nanoseconds now);
+  void pass_over_site(const DueRecord& record, const Outcome& outcome, Nanoseconds now);
+  void make_dormant(const DueRecord& record);
   std::uint32_t patience() const;
   bool loses_patience(const std::string& lane);
   void extend(Pause& pause, std::optional<Nanoseconds> asked, Nanoseconds now);
@@ -110,9 +146,15 @@ class Blame {
   Backlog& backlog_;
   const LinkGate& link_;
   std::mt19937_64 random_;
+  const Nanoseconds phase_;  // see until_subject_test()
+  ObjectLimit objects_;
+  FailingSites sites_;
+  DeliveredSubjects delivered_;
+  std::map<std::string, std::uint64_t> accepted_by_subject_;  // for accepted_beside()
   Streak streak_;
   std::uint64_t accepted_ = 0, accepted_at_failure_ = 0;
   bool awaits_recovery_ = false;  // a lane of partly delivered records began after the last accepted one
+  bool is_unconfirmed_ = false;   // failures were forgotten, and no record has been accepted since
   std::uint32_t failed_tests_ = 0;
   std::uint32_t tests_ = 0;                  // in flight
   std::uint32_t patience_ = kLeastPatience;  // so many new records fail in a row before more than they are blamed

@@ -16,6 +16,9 @@ namespace holdfast {
 
 class FlightLimit {
  public:
+  // It always admits `least_records`.
+  explicit FlightLimit(std::size_t least_records = 0) : least_records_(least_records) {}
+
   // Where a record counts while it is in flight.
   struct Slot {
     std::size_t bytes = 0;
@@ -29,19 +32,23 @@ class FlightLimit {
     // A SQL batch or a TLS record counts only when all of it has arrived, so an urgent record ends one.
     if (!urgent && std::exchange(after_urgent_, false) && latency_ > kSlow) return std::nullopt;
     const Load& load = load_of(urgent);
-    const bool is_beyond = load.bytes + bytes > std::max(kLeastBytes, carried_);
+    const bool is_beyond = load.records >= least_records_ && load.bytes + bytes > std::max(kLeastBytes, carried_);
     if (is_beyond && load.has_one_beyond) return std::nullopt;
     return Slot{bytes, urgent, is_beyond};
   }
   void sent(const Slot& slot) {
     Load& load = load_of(slot.urgent);
-    load = slot.is_beyond ? Load{load.bytes, true} : Load{load.bytes + slot.bytes, load.has_one_beyond};
+    ++load.records;
+    load.bytes += slot.is_beyond ? 0 : slot.bytes;
+    load.has_one_beyond = load.has_one_beyond || slot.is_beyond;
     after_urgent_ = slot.urgent;
   }
-  // `carried` is zero unless the record was accepted. `latency` is the time since it was sent.
+  // `carried` is zero unless the record has crossed the link. `latency` counts from when it was sent.
   void reported(const Slot& slot, std::size_t carried, Nanoseconds latency, Nanoseconds now) {
     Load& load = load_of(slot.urgent);
-    load = slot.is_beyond ? Load{load.bytes, false} : Load{load.bytes - slot.bytes, load.has_one_beyond};
+    --load.records;
+    load.bytes -= slot.is_beyond ? 0 : slot.bytes;
+    load.has_one_beyond = load.has_one_beyond && !slot.is_beyond;
     if (carried == 0) return;
     forget_before(now);
     latency_ = latency;
@@ -55,12 +62,12 @@ class FlightLimit {
   void end_batch(bool connection_failed) {
     loads_ = {};
     after_urgent_ = false;
-    if (connection_failed) *this = {};
+    if (connection_failed) *this = FlightLimit(least_records_);
   }
 
  private:
   struct Load {
-    std::uint64_t bytes = 0;
+    std::uint64_t bytes = 0, records = 0;
     bool has_one_beyond = false;
   };
 
@@ -78,6 +85,7 @@ class FlightLimit {
     }
   }
 
+  std::size_t least_records_;
   std::array<std::uint64_t, kSeconds> by_second_{};
   std::int64_t second_ = 0;
   std::uint64_t carried_ = 0;

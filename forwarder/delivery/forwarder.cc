@@ -222,7 +222,8 @@ Result<void> Forwarder::read(int turns) {
   scheduler_.reconsider();
   const bool is_outage = !link_.is_open() || blame_.holds_new_records();
   const bool seeks_small = link_.is_metered() && blame_.holds_new_records() && blame_.suspects_records();
-  HOLDFAST_TRY(backlog_.read({is_outage, blame_.is_unreachable() && !seeks_small, seeks_small}, turns));
+  const bool needs_few = blame_.is_unreachable() && !seeks_small && !backlog_.sends_objects();
+  HOLDFAST_TRY(backlog_.read({is_outage, needs_few, seeks_small}, turns));
   return link_.is_open() && scheduler_.wants_newest(read_at_) ? backlog_.fetch_newest() : Result<void>();
 }
 
@@ -321,7 +322,7 @@ Result<void> Forwarder::deliver() {
   publish();
   note_sent(0);
   const Result<void> result =
-      target_.deliver(batch_.deliveries(), [&](std::size_t place, const Outcome& outcome) { report(place, outcome); });
+      target_.deliver(batch_.deliveries(), std::bind_front(&Forwarder::report, this));
   if (!result.ok()) note_target_error(result.error());
   batch_.finish(result, clock_.monotonic());
   HOLDFAST_TRY(settle());
@@ -337,15 +338,20 @@ std::span<const Delivery> Forwarder::grow() {
   const std::size_t before = batch_.deliveries().size();
   // A small window would otherwise run empty between two reads.
   const bool runs_dry = backlog_.ready().empty() && batch_.unsettled() * 4 >= backlog_.in_flight().size() + 1;
-  const bool must_read =
-      now - read_at_ >= kCatchUpEvery || backlog_.is_rewound() || runs_dry || backlog_.skipped_record_fits();
+  // Lanes that are released together share one pass through the records of those that stay held.
+  const bool defers = backlog_.has_many_lanes() && backlog_.is_rewound() && !backlog_.in_flight().empty();
+  const bool must_read = now - read_at_ >= kCatchUpEvery ||
+                         (!defers && (backlog_.is_rewound() || runs_dry || backlog_.skipped_record_fits()));
   spool_result_ = must_read ? catch_up() : forget_removed();
   if (spool_result_.ok()) spool_result_ = batch_.fill(now);
   note_sent(before);
   return batch_.deliveries();
 }
 
-void Forwarder::report(std::size_t place, const Outcome& outcome) {
+void Forwarder::report(std::size_t place, Outcome outcome) {
+  // The refusal of an object is about none of its records (D6).
+  const bool is_refusal = outcome.kind == OutcomeKind::retry || outcome.kind == OutcomeKind::hold_lane;
+  if (backlog_.sends_objects() && is_refusal && *outcome.state != '\0') outcome.kind = OutcomeKind::hold_target;
   const Nanoseconds now = clock_.monotonic();
   note_outcome(outcome);
   if (is_accepted(outcome)) {
@@ -517,6 +523,7 @@ void Forwarder::publish() {
   status_.state = state;
   status_.window = window;
   status_.link = std::move(link);
+  gathered_at_ = options_.link ? kNever : plan_.gathered_at;
   status_.detail = window.causes.empty() ? "" : window.causes.front().located_detail();
   status_.reached = heartbeat_.has_reached() || (is_inherited && before.reached);
   status_.contact_code = heartbeat_.code();
@@ -528,6 +535,8 @@ ForwarderStatus Forwarder::status() const {
   const std::lock_guard lock(mutex_);
   ForwarderStatus status = status_;
   if (kick_ordered_) status.fault = {};  // it may have been repaired
+  // Without an uplink to poll, the last step can be a minute ago.
+  if (gathered_at_ != kNever) status.link.waits_for = std::max(gathered_at_ - clock_.monotonic(), Nanoseconds(0));
   status.sends_reports = options_.heartbeat.has_value();
   status.retention = target_.retention().findings();
   return status;

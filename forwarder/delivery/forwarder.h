@@ -93,7 +93,7 @@ class Forwarder : private TransferControl {
   Result<void> contact_for_time();
   Result<void> deliver();
   std::span<const Delivery> grow();
-  void report(std::size_t place, const Outcome& outcome);
+  void report(std::size_t place, Outcome outcome);
   Grant admit_part(std::size_t place, std::size_t least, std::size_t most, std::size_t left) override {
     return batch_.admit_part(place, least, most, left);
   }
@@ -152,6 +152,7 @@ class Forwarder : private TransferControl {
 
   mutable std::mutex mutex_;  // of what follows
   ForwarderStatus status_;
+  Nanoseconds gathered_at_ = kNever;  // see status()
 };
 
 }  // namespace holdfast

@@ -29,6 +29,8 @@ inline BackoffOptions backoff_for(std::string_view code, std::uint32_t failures,
 class Pause {
  public:
   void extend(const BackoffOptions& options, std::uint64_t random, std::optional<Nanoseconds> asked, Nanoseconds now);
+  // Replaces the wait that extend() has chosen. It follows any wait that the target has asked for.
+  void set_wait(Nanoseconds wait) { until_ = asked_until_ + wait; }
   std::uint32_t failures() const { return backoff_.failures(); }
   bool is_active() const { return failures() > 0; }
   // When a record of this urgency may be tried.
@@ -57,7 +59,12 @@ struct Failures {
   std::optional<std::int64_t> retried_in{};  // the budget period of its last attempt outside the retry share
   bool awaits_cost = false;                  // on a budget: until its batch ends, `wasted` is an estimate
   bool kicked = false;                       // the next attempt needs no wait and no retry share
+  bool of_one_route = false;                 // it last failed at a gateway's target that only some routes use
 
+  void skip_wait(bool by_operator) {
+    if (strikes == 0) backoff_until = Nanoseconds(0);
+    kicked = kicked || by_operator;
+  }
   bool others_accepted(std::uint64_t accepted) const { return attempts > 0 && accepted > accepted_at_last; }
   // Whether another rejection would be final.
   bool has_proof(std::uint64_t accepted) const { return rejections > 0 && accepted > accepted_at_rejection; }

@@ -13,15 +13,16 @@ namespace {
 constexpr std::size_t kGatherBytes = std::size_t{32} << 10;        // then a connection's 5 KB are a small part
 constexpr Nanoseconds kSendBeforeClose = std::chrono::minutes(2);  // enough for kGatherBytes on the slowest link
 constexpr std::uint64_t kRoundsPerAttempt = 4;                     // so long a wait makes up for one failed attempt
+constexpr std::uint64_t kTurnsOfALargeTest = 16;                   // that it lets pass on a budget
 
 }  // namespace
 
 // The ready records that may go next: with keep_order, the first of each subject (D5).
 template <typename Visit>
 void Scheduler::for_each_head(Visit visit) {
-  std::set<std::string_view> seen;
+  std::set<SubjectKey> seen;
   for (auto& [place, pending] : backlog_.ready()) {
-    if (!backlog_.window().keep_order || seen.insert(pending.record.envelope.subject).second) visit(pending);
+    if (!backlog_.window().keep_order || seen.insert(subject_key(pending.record)).second) visit(pending);
   }
 }
 
@@ -36,6 +37,10 @@ Plan Scheduler::plan(Nanoseconds now) {
     }
   }
   reconsider();
+  make_lanes_dormant(now);
+  const Nanoseconds for_target = gathered_for_target_at(now);
+  is_gathering_ = for_target > now;
+  if (is_gathering_) backlog_.take_urgent_news();  // no urgent record is ready
   const Choice choice = choose(now);
   if (backlog_.ready().empty() && !backlog_.has_unread()) is_draining_ = false;
   if (choice.pending == nullptr) {
@@ -45,14 +50,32 @@ Plan Scheduler::plan(Nanoseconds now) {
       return {.probes = now >= due, .until = due};
     }
     const Nanoseconds until = std::min(choice.until, backlog_.next_fetch());
+    if (is_gathering_)
+      return {.until = std::min(until, for_target), .reason = LinkWait::gathering, .gathered_at = for_target};
     if (backlog_.waits_for_time())
       return {.until = std::min(until, now + ClockGate::kPollEvery), .reason = LinkWait::clock};
     return {.until = until, .reason = until == kNever ? reason_for_silence() : LinkWait::none};
   }
-  if (const Nanoseconds gathered = gathered_at(now); gathered > now && !choice.has_retry)
-    return {.until = gathered, .reason = LinkWait::gathering};
+  if (const Nanoseconds gathered = gathered_for_link_at(now); gathered > now && !choice.has_retry)
+    return {.until = gathered, .reason = LinkWait::gathering, .gathered_at = gathered};
   is_draining_ = true;
   return {.first = choice.pending, .probes = blame_.is_down()};
+}
+
+// Lanes that cannot be tested now make way for others. While the target fails, they are needed to test it.
+void Scheduler::make_lanes_dormant(Nanoseconds now) {
+  if (!backlog_.has_many_lanes() || blame_.holds_new_records()) return;
+  const std::optional<RetryShare> share = link_.retry_share();
+  for (auto next = backlog_.lanes().begin(); next != backlog_.lanes().end();) {
+    const auto held = next++;
+    const Lane& lane = held->second;
+    if (!lane.oldest) continue;
+    Nanoseconds at = backlog_.needs_newest(lane) ? lane.test_at() : kNever;
+    for (const TrackedRecord* test : {backlog_.find_parked(lane.oldest), backlog_.find_parked(lane.newest)}) {
+      if (test != nullptr) at = std::min(at, allowed_at(*test, &lane, share));
+    }
+    if (at > now) backlog_.make_dormant(held, std::min(at, now + blame_.backoff().cap));
+  }
 }
 
 LinkWait Scheduler::reason_for_silence() {
@@ -61,32 +84,81 @@ LinkWait Scheduler::reason_for_silence() {
   return backlog_.waits_for_stick() ? LinkWait::stick : LinkWait::none;
 }
 
-// When the ready records are worth a connection, or can wait no longer (D6).
-Nanoseconds Scheduler::gathered_at(Nanoseconds now) {
+// When the oldest ready record has this age, or they can wait no longer (D6).
+Nanoseconds Scheduler::gather_until(Nanoseconds age, Nanoseconds now) {
   const UplinkAccess& access = link_.access();
-  if (!link_.is_metered() || is_draining_ || backlog_.is_full()) return now;
+  if (backlog_.is_full()) return now;
   // A new record shows whether a failed one is at fault, or the target.
   const auto needs_evidence = [&](const auto& entry) {
     if (entry.second.is_untried() || blame_.accepted() != entry.second.failures.accepted_at_first) return false;
     const Lane* lane = backlog_.lane_of(entry.second.record);
-    return lane == nullptr || lane->partly_delivered.empty();
+    return lane == nullptr || !(lane->partial || lane->refuses_subject);
   };
   if (std::ranges::any_of(backlog_.parked(), needs_evidence)) return now;
   Nanoseconds at = access.changes_in ? now + *access.changes_in - kSendBeforeClose : kNever;
   for (const auto& [place, pending] : backlog_.ready()) {
     if (is_urgent(pending.record)) return now;
-    at = std::min({at, pending.accepted_at + access.gather, pending.send_by});
+    at = std::min({at, pending.accepted_at + age, pending.send_by});
   }
+  return at;
+}
+
+// Records that arrive while the gathered ones are sent begin a new wait.
+Nanoseconds Scheduler::gathered_for_target_at(Nanoseconds now) {
+  const WindowOptions& window = backlog_.window();
+  const Backlog::Records& ready = backlog_.ready();
+  if (window.gather == Nanoseconds(0) || ready.empty() || blame_.holds_new_records()) return now;
+  if (backlog_.sends_objects() && ready.size() >= window.object_records) {
+    const auto last = std::next(ready.begin(), static_cast<std::ptrdiff_t>(window.object_records) - 1);
+    gathered_before_ = std::max(gathered_before_, last->first.second + 1);
+    return now;
+  }
+  Sequence last = 0;
+  for (auto first = ready.begin(); first != ready.end();) {  // of each priority
+    if (first->first.second < gathered_before_) return now;
+    first = ready.upper_bound({first->first.first, ~Sequence{0}});
+    last = std::max(last, std::prev(first)->first.second);
+  }
+  const Nanoseconds at = gather_until(window.gather, now);
+  if (at <= now) gathered_before_ = last + 1;
+  return at;
+}
+
+// On a budget: when the ready records are worth a connection.
+Nanoseconds Scheduler::gathered_for_link_at(Nanoseconds now) {
+  if (!link_.is_metered() || is_draining_) return now;
+  const Nanoseconds at = gather_until(link_.access().gather, now);
   // With compression, it takes more records to be worth a connection.
   const std::size_t bytes = backlog_.window_bytes();
   const std::int64_t on_link = link_.uplinks()->estimate(bytes, backlog_.ready().size());
   return bytes >= kGatherBytes && std::cmp_greater_equal(on_link, kGatherBytes) ? now : at;
 }
 
+// The target is tested with a whole object, because single records would each become one.
+Scheduler::Choice Scheduler::choose_for_failed_object(Nanoseconds now) {
+  TrackedRecord* first = first_ready();
+  if (!backlog_.in_flight().empty()) return {first};
+  if (first == nullptr) return choose_waiting(now);
+  Nanoseconds at = std::max(blame_.pause().end(Urgency::ordinary), blame_.objects().paid_at());
+  if (is_urgent(first->record))
+    at = blame_.pause().end(backlog_.has_urgent_news() ? Urgency::new_urgent : Urgency::urgent);
+  return at > now ? Choice{.until = at} : Choice{first, blame_.objects().has_failed()};
+}
+
 Scheduler::Choice Scheduler::choose(Nanoseconds now) {
+  if (backlog_.sends_objects() && (blame_.holds_new_records() || now < blame_.objects().paid_at()))
+    return choose_for_failed_object(now);
   if (blame_.holds_new_records()) return choose_waiting(now);
   if (backlog_.is_rewound()) return {.until = now};
-  TrackedRecord* ready = first_ready();
+  TrackedRecord* ready = is_gathering_ && !backlog_.has_urgent_news() ? nullptr : first_ready();
+  if (ready != nullptr && blame_.blames_one_site() && !is_urgent(ready->record) &&
+      blame_.sites().turn_of(ready->record) == 0) {
+    // One record of another site is enough to find out (D3).
+    const auto is_of_its_site = [&](const auto& entry) {
+      return relayed_site(entry.second.record) == relayed_site(ready->record);
+    };
+    if (std::ranges::any_of(backlog_.in_flight(), is_of_its_site)) ready = nullptr;
+  }
   Choice choice = now >= retry_at_ ? choose_waiting(now) : Choice{.until = retry_at_};
   if (choice.pending == nullptr) retry_at_ = choice.until;
   if (choice.pending == nullptr || ready == nullptr) {
@@ -125,7 +197,7 @@ TrackedRecord* Scheduler::first_ready() {
 
 TrackedRecord* Scheduler::first_ready_where(std::optional<bool> fresh) {
   Backlog::Records& ready = backlog_.ready();
-  std::set<std::string_view> waiting;  // subjects
+  std::set<SubjectKey> waiting;  // subjects
   for (auto at = ready.begin(); at != ready.end();) {
     const Backlog::Place place = at->first;
     TrackedRecord& pending = (at++)->second;
@@ -133,7 +205,7 @@ TrackedRecord* Scheduler::first_ready_where(std::optional<bool> fresh) {
       at = ready.lower_bound({place.first, *fresh ? backlog_.fresh()->boundary() : ~Sequence{0}});
       continue;
     }
-    const std::string& subject = pending.record.envelope.subject;
+    const SubjectKey subject = subject_key(pending.record);
     if (waiting.contains(subject) || (backlog_.is_in_flight(subject) && !backlog_.may_join(pending)) ||
         backlog_.waits_for_transfers(pending.record) || backlog_.times().holds(pending)) {
       if (backlog_.window().keep_order) waiting.insert(subject);
@@ -152,7 +224,7 @@ Scheduler::Choice Scheduler::choose_waiting(Nanoseconds now) {
   const bool varies = blame_.suspects_records() && blame_.pause().is_active();
   const bool urgent_first = backlog_.has_urgent_news() || backlog_.round() % 2 == 0;
   Choice choice;
-  std::tuple<Priority, std::int64_t, Backlog::Place> best;
+  std::tuple<std::uint64_t, Priority, std::int64_t, Backlog::Place> best;
   const auto consider = [&](TrackedRecord& pending) {
     const Lane* lane = backlog_.lane_of(pending.record);
     const Nanoseconds at = allowed_at(pending, lane, share);
@@ -166,13 +238,37 @@ Scheduler::Choice Scheduler::choose_waiting(Nanoseconds now) {
     const bool tests_lane = lane != nullptr && lane->pause.is_active();
     const std::int64_t cost = varies || tests_lane ? test_cost(pending, tests_lane ? lane : nullptr) : 0;
     choice.has_retry = choice.has_retry || pending.parked;
-    if (choice.pending != nullptr && std::tuple(tier, cost, place) >= best) return;
+    const std::uint64_t turn = turn_of(pending, lane);
+    if (choice.pending != nullptr && std::tuple(turn, tier, cost, place) >= best) return;
     choice.pending = &pending;
-    best = {tier, cost, place};
+    best = {turn, tier, cost, place};
   };
   for (auto& [place, pending] : backlog_.parked()) consider(pending);
   if (blame_.holds_new_records()) for_each_head(consider);
   return choice;
+}
+
+// Tests take turns among sites, and among the subjects of partly delivered records (D3). The lowest goes first.
+std::uint64_t Scheduler::turn_of(const TrackedRecord& pending, const Lane* lane) const {
+  const bool is_costly = link_.is_metered() && pending.is_large();
+  if (lane != nullptr && lane->partial)
+    return lane->partial->turn_of(pending.record.envelope.subject) + (is_costly ? kTurnsOfALargeTest : 0);
+  if (relayed_site(pending.record).empty() || !blame_.pause().is_active()) return 0;
+  if (is_urgent(pending.record) && pending.failures.attempts < kQuickAttempts && (lane == nullptr || !lane->is_proven))
+    return 0;
+  return 1 + blame_.sites().turn_of(pending.record) + (is_costly ? kTurnsOfALargeTest : 0);
+}
+
+// A held subject keeps its order (D5). The newest record passes only by its priority, or if the budget has nothing
+// left for the oldest, which would otherwise block the subject until the next period.
+bool Scheduler::waits_for_oldest(const TrackedRecord& pending, const Lane& lane,
+                                 const std::optional<RetryShare>& share) const {
+  if (!lane.refuses_subject || lane.oldest == pending.mark()) return false;
+  const TrackedRecord* oldest = backlog_.find_parked(lane.oldest);
+  if (oldest == nullptr || lane.newest != pending.mark()) return true;
+  const bool urgent = is_urgent(oldest->record);
+  if (is_urgent(pending.record) && !urgent) return false;
+  return link_.fit(oldest->record.bytes, urgent) == BudgetFit::fits && fits_retry_share(*oldest, share);
 }
 
 // The lowest goes first: a small record that has failed least and has waited longest (D3).
@@ -182,6 +278,7 @@ std::int64_t Scheduler::test_cost(const TrackedRecord& pending, const Lane* lane
   // A lane's tests advance through its untried records instead.
   const auto age = lane ? 0 : static_cast<std::int64_t>((backlog_.round() - pending.round) / kRoundsPerAttempt);
   if (!pending.is_untried() && pending.round == backlog_.round()) return kAlways + doublings;  // the last test
+  if (lane != nullptr && lane->refuses_subject && lane->rank() == 0 && !blame_.pause().is_active()) return doublings;
   const bool is_affordable = !link_.is_metered() || !pending.is_large();
   if (pending.is_newest && is_affordable && prefers_newest(lane ? lane->pause : blame_.pause())) return -2 * kAlways;
   const bool is_cheap_news = link_.is_metered() && is_affordable && pending.is_untried() && !(lane && lane->is_proven);
@@ -201,7 +298,8 @@ Nanoseconds Scheduler::allowed_at(const TrackedRecord& pending, const Lane* lane
   const DueRecord& record = pending.record;
   const bool urgent = is_urgent(record), is_new_urgent = urgent && pending.is_untried();
   if (link_.fit(record.bytes, urgent) != BudgetFit::fits || !fits_retry_share(pending, share)) return kNever;
-  if (backlog_.is_in_flight(record.envelope.subject) || (lane != nullptr && lane->in_test)) return kNever;
+  if (backlog_.is_in_flight(subject_key(record)) || (lane != nullptr && lane->in_test)) return kNever;
+  if (lane != nullptr && waits_for_oldest(pending, *lane, share)) return kNever;
   if (backlog_.waits_for_transfers(record) || backlog_.times().holds(pending)) return kNever;
   if (pending.failures.awaits_cost && pending.failures.attempts >= kQuickAttempts && !urgent) return kNever;
   // A smaller test may be about to be read.
@@ -209,7 +307,9 @@ Nanoseconds Scheduler::allowed_at(const TrackedRecord& pending, const Lane* lane
   const Urgency urgency = urgent ? Urgency::urgent : Urgency::ordinary;
   Nanoseconds at = std::max(own_wait(pending), urgent ? Nanoseconds(0) : blame_.paid_at(record.bytes));
   // D2: a new urgent record brings the next test forward.
-  const bool hurries = urgent && backlog_.has_urgent_news();
+  const bool hurries = urgent && backlog_.has_urgent_news() && !(lane != nullptr && lane->partial);
+  const bool is_subject_test = lane != nullptr && lane->refuses_subject;
+  if (is_subject_test && lane->other_failures == 0 && !blame_.holds_new_records()) return std::max(at, lane->test_at());
   const bool waits_for_target = blame_.pause().is_active() && (!is_new_urgent || blame_.holds_new_records()) &&
                                 !(pending.blocks && blame_.passes_rejected());
   // The target's backoff stands for that of a lane which has only failed with it.
@@ -218,14 +318,15 @@ Nanoseconds Scheduler::allowed_at(const TrackedRecord& pending, const Lane* lane
     at = std::max(at, lane->pause.end(hurries ? Urgency::new_urgent : urgency));
   if (!waits_for_target) return at;
   if (blame_.is_in_test() && !hurries) return kNever;
-  if (pending.is_untried() && blame_.suspects_one_record()) return std::max(at, blame_.pause().asked_until());
+  if (pending.is_untried() && (blame_.suspects_one_record() || blame_.suspects_other_sites(record)))
+    return std::max(at, blame_.pause().asked_until());
   return std::max(at, blame_.pause().end(hurries ? Urgency::new_urgent : urgency));
 }
 
 Nanoseconds Scheduler::own_wait(const TrackedRecord& pending) const {
   if (pending.blocks && pending.failures.rejections > 0 && blame_.passes_rejected())
     return pending.failures.paid_at(false);
-  return pending.failures.next_attempt(blame_.accepted(), link_.is_metered());
+  return pending.failures.next_attempt(blame_.accepted_beside(pending), link_.is_metered());
 }
 
 bool Scheduler::uses_retry_share(const TrackedRecord& pending) const {
@@ -241,7 +342,11 @@ bool Scheduler::fits_retry_share(const TrackedRecord& pending, const std::option
   const std::int64_t cost = link_.cost(pending.record.bytes) + kConnectionBytes;
   if (cost > share->bytes) return pending.failures.retried_in != share->period;
   const Failures& failures = pending.failures;
-  const bool is_promising = !pending.is_large() && failures.strikes == 0 && failures.others_accepted(blame_.accepted());
+  const Lane* lane = backlog_.lane_of(pending.record);
+  const bool may_work = lane != nullptr && lane->refuses_subject && backlog_.has_many_lanes()
+                            ? lane->has_delivered
+                            : failures.others_accepted(blame_.accepted());
+  const bool is_promising = !pending.is_large() && failures.strikes == 0 && may_work;
   return share->used == 0 || share->used + cost <= (is_promising ? share->bytes : share->bytes / 5 * 4);
 }
 

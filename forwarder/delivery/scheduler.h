@@ -15,6 +15,7 @@ struct Plan {
   bool probes = false;               // ask the target whether it is back, before any record
   Nanoseconds until = kNever;        // with neither: when to ask again
   LinkWait reason = LinkWait::none;  // with none, `until` is that of a retry
+  Nanoseconds gathered_at = kNever;  // with LinkWait::gathering
 };
 
 class Scheduler {
@@ -30,7 +31,10 @@ class Scheduler {
   // Call when a waiting record may have become due for another reason than the time.
   void reconsider() { retry_at_ = Nanoseconds(0); }
   // Sends what is pending without gathering.
-  void flush() { is_draining_ = true; }
+  void flush() {
+    is_draining_ = true;
+    gathered_before_ = backlog_.next_sequence();
+  }
   // Whether the next test should be able to use the newest record.
   bool wants_newest(Nanoseconds now) const;
 
@@ -56,7 +60,13 @@ class Scheduler {
   Choice choose_waiting(Nanoseconds now);
   Nanoseconds allowed_at(const TrackedRecord& pending, const Lane* lane, const std::optional<RetryShare>& share) const;
   std::int64_t test_cost(const TrackedRecord& pending, const Lane* lane) const;
-  Nanoseconds gathered_at(Nanoseconds now);
+  std::uint64_t turn_of(const TrackedRecord& pending, const Lane* lane) const;
+  bool waits_for_oldest(const TrackedRecord& pending, const Lane& lane, const std::optional<RetryShare>& share) const;
+  Choice choose_for_failed_object(Nanoseconds now);
+  void make_lanes_dormant(Nanoseconds now);
+  Nanoseconds gather_until(Nanoseconds age, Nanoseconds now);
+  Nanoseconds gathered_for_link_at(Nanoseconds now);
+  Nanoseconds gathered_for_target_at(Nanoseconds now);
   LinkWait reason_for_silence();
   bool has_spent_retries(const DueRecord& record) const;
   bool park_if_rejected_before(TrackedRecord& pending);
@@ -67,6 +77,8 @@ class Scheduler {
   const FindPastRejections past_;  // may be empty
   Nanoseconds planned_at_{0};
   bool is_draining_ = false;       // gathering has ended, until nothing is ready
+  bool is_gathering_ = false;      // for the target's `gather`: only retries may go
+  Sequence gathered_before_ = 0;   // that wait has ended for earlier records
   Nanoseconds retry_at_{0};        // no parked record is due before
   std::int64_t retry_credit_ = 0;  // bytes; retries and first attempts share the link equally
   bool competes_ = false;          // the chosen ready record was picked by its share, against one of the other kind

@@ -27,6 +27,7 @@ struct Mark {
   Sequence sequence = 0;
   Priority priority = 0;
 
+  bool operator==(const Mark&) const = default;
   // One number for both, by which the records of a priority are adjacent.
   std::uint64_t position() const { return (std::uint64_t{priority} << kSequenceBits) + sequence; }
   static Mark at(std::uint64_t position) {
@@ -34,6 +35,10 @@ struct Mark {
   }
   static constexpr int kSequenceBits = 60;
 };
+
+inline bool is_urgent(const std::optional<Mark>& mark) {
+  return mark && mark->priority <= kUrgentPriority;
+}
 
 struct TrackedRecord {
   DueRecord record;  // without payload and headers unless `loaded`
@@ -54,6 +59,11 @@ struct TrackedRecord {
   Mark mark() const { return {record.sequence, record.priority}; }
   bool is_large() const { return record.bytes >= kLargeRecordBytes; }
   bool is_untried() const { return failures.attempts == 0; }
+  void unload() {
+    if (!std::exchange(loaded, false)) return;
+    record.envelope.payload = Bytes();
+    record.envelope.headers = std::vector<Header>();
+  }
 };
 
 }  // namespace holdfast

@@ -86,6 +86,16 @@ WindowStatus describe_window(Backlog& backlog, const Blame& blame, const Schedul
     status.lane_records += records_of_lane(lane);
     if (lane.is_blocked) ++status.subjects_blocked;
   }
+  for (const DormantLanes::Total& total : backlog.dormant().totals()) {
+    tally(status.causes, *total.causes, [&](WaitCause& cause) {
+      cause.records += total.records;
+      cause.lanes += total.lanes;
+      cause.subjects_blocked += total.blocked;
+    });
+    status.lanes_held += total.lanes;
+    status.lane_records += total.records;
+    status.subjects_blocked += total.blocked;
+  }
   const std::optional<RetryShare> share = backlog.parked().empty() ? std::nullopt : link.retry_share();
   const auto count = [&](const TrackedRecord& pending) {
     const Failures& failures = pending.failures;
@@ -98,7 +108,10 @@ WindowStatus describe_window(Backlog& backlog, const Blame& blame, const Schedul
     const bool has_share = scheduler.fits_retry_share(pending, share);
     const Nanoseconds next = scheduler.own_wait(pending);
     const bool is_passed = blame.accepted() > failures.accepted_at_first && now - failures.first_at > kStuckWait;
-    const bool keeps_failing = (!in_lane || pending.blocks) && (failures.strikes >= kStuckStrikes || is_passed);
+    // The others may have gone to another target of the gateway. The wait is then reported, but no record is blamed.
+    const bool lacks_evidence = failures.of_one_route && blame.accepted_beside(pending) <= failures.accepted_at_first;
+    const std::uint32_t strikes = lacks_evidence ? failures.attempts - 1 : failures.strikes;
+    const bool keeps_failing = (!in_lane || pending.blocks) && (strikes >= kStuckStrikes || is_passed);
     const bool is_stuck = !has_share || next - failures.last_at > kStuckWait || keeps_failing;
     const auto count_record = [&](WaitCause& cause) {
       if (!is_counted) ++cause.records;
@@ -115,7 +128,7 @@ WindowStatus describe_window(Backlog& backlog, const Blame& blame, const Schedul
     if (!is_stuck) return;
     ++status.stuck;
     const auto wasted = static_cast<std::uint64_t>(std::max<std::int64_t>(failures.wasted, 0));
-    if (status.costliest && status.costliest->wasted_bytes >= wasted) return;
+    if (lacks_evidence || (status.costliest && status.costliest->wasted_bytes >= wasted)) return;
     status.costliest = {pending.record.id,
                         failures.code,
                         pending.record.bytes,
@@ -165,6 +178,10 @@ LinkStatus describe_link(Backlog& backlog, const LinkGate& link, const Plan& pla
     status.wait = plan.reason;
     status.waits_for = std::max(backlog.times().waits_until().value_or(now) - now, Nanoseconds(0));
   }
+  if (plan.reason == LinkWait::gathering) {
+    status.wait = plan.reason;
+    status.waits_for = plan.gathered_at - now;
+  }
   if (!link.is_metered()) return status;
   std::size_t largest = 0;
   const auto note = [&](std::size_t bytes, bool urgent) {
@@ -177,7 +194,6 @@ LinkStatus describe_link(Backlog& backlog, const LinkGate& link, const Plan& pla
   if (largest > 0) status.needed_bytes = static_cast<std::uint64_t>(link.needed(largest) + kConnectionBytes);
   status.needed_for_part = largest > 0 && link.goes_in_parts(largest);
   status.wait = plan.reason;
-  if (plan.reason == LinkWait::gathering) status.waits_for = plan.until - now;
   if (plan.reason == LinkWait::budget && !status.record_exceeds_budget) status.waits_for = link.access().changes_in;
   return status;
 }

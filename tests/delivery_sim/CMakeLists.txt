@@ -24,7 +24,10 @@ endfunction()
 add_simulator(delivery_sim $<TARGET_OBJECTS:delivery_sim_scheduler>)
 add_dependencies(default_tests delivery_sim)
 add_test(NAME delivery_sim COMMAND ${run_test} $<TARGET_FILE:delivery_sim> --seeds 1..1000)
-set_tests_properties(delivery_sim PROPERTIES LABELS "integration;slow" TIMEOUT 900 COST 100)
+add_test(NAME delivery_sim_hub COMMAND ${run_test} $<TARGET_FILE:delivery_sim> --hub --seeds 1..300)
+add_test(NAME delivery_sim_scripts COMMAND ${run_test} $<TARGET_FILE:delivery_sim> --scripts --seeds 1..100)
+set_tests_properties(delivery_sim delivery_sim_hub delivery_sim_scripts
+                     PROPERTIES LABELS "integration;slow" TIMEOUT 900 COST 100)
 # Seeds beyond those that show a rare case: a cut that hits a record among transfers, and a refund that lets the next photo fit.
 foreach(seed 10410 17760)
   add_test(NAME delivery_sim_${seed} COMMAND delivery_sim --seed ${seed})
@@ -32,6 +35,7 @@ foreach(seed 10410 17760)
 endforeach()
 
 # mutants/Dn-NAME.patch breaks rule Dn in one file, whose functions then replace those of the product's library.
+# Dn-scripts-NAME.patch is run with --scripts.
 find_program(PATCH patch REQUIRED)
 file(GLOB mutants CONFIGURE_DEPENDS mutants/*.patch)
 foreach(patch ${mutants})
@@ -42,7 +46,11 @@ foreach(patch ${mutants})
   add_custom_command(OUTPUT ${name}.cc DEPENDS ${patch} ${source}
                      COMMAND ${PATCH} --quiet --fuzz=0 -o ${name}.cc ${source} ${patch})
   add_simulator(delivery_mutant_${name} ${CMAKE_CURRENT_BINARY_DIR}/${name}.cc)
-  add_test(NAME delivery_mutant_${name} COMMAND delivery_mutant_${name} --seeds 1..1000 --rule ${rule})
+  set(mode "")
+  if(name MATCHES "-scripts-")
+    set(mode --scripts)
+  endif()
+  add_test(NAME delivery_mutant_${name} COMMAND delivery_mutant_${name} ${mode} --seeds 1..1000 --rule ${rule})
   set_tests_properties(delivery_mutant_${name} PROPERTIES LABELS "mutants;repeat" TIMEOUT 900
                        PASS_REGULAR_EXPRESSION "${rule} is broken by")
 endforeach()

@@ -4,6 +4,8 @@
 //   delivery_sim [--seeds A..B] [--rule Dn] [--keep-going]   stops at the first violation, unless it keeps going
 //   delivery_sim --seed N --trace                            prints everything that happens
 //
+// With --hub the records come from three sites. With --scripts a seed chooses a case of scripts.h.
+//
 // Exit status: 0 if no rule was broken, 1 if one was, 2 for wrong arguments.
 
 #include <unistd.h>
@@ -13,6 +15,7 @@
 #include <cstdlib>
 
 #include "tests/delivery_sim/device.h"
+#include "tests/delivery_sim/scripts.h"
 
 namespace holdfast::sim {
 namespace {
@@ -24,6 +27,7 @@ struct Arguments {
   std::uint64_t first = 1, last = 1000;
   std::uint64_t rule = 0;  // all
   bool trace = false, keep_going = false;
+  std::string_view mode;  // empty, "--hub" or "--scripts"
 };
 
 bool parse_number(std::string_view text, std::uint64_t& number) {
@@ -47,6 +51,8 @@ bool parse_arguments(std::span<char*> words, Arguments& parsed) {
       parsed.trace = true;
     } else if (flag == "--keep-going") {
       parsed.keep_going = true;
+    } else if (flag == "--hub" || flag == "--scripts") {
+      parsed.mode = flag;
     } else if (++at == words.size() || !parse_value(flag, words[at], parsed)) {
       return false;
     }
@@ -63,16 +69,28 @@ void name_seed_on_crash(int signal) {
   (void)std::raise(signal);
 }
 
-// Only a second run keeps a trace, so that the first is fast.
-void print_timeline(const Scenario& scenario, Rule rule) {
-  Journal journal{.tracing = true};
+// Returns a description of the seed.
+std::string run_seed(std::string_view mode, std::uint64_t seed, Journal& journal) {
+  if (mode == "--scripts") {
+    run_script(seed, journal);
+    return fmt::format("seed {}\n", seed);
+  }
+  const Scenario scenario = mode.empty() ? make_scenario(seed) : make_hub_scenario(seed);
+  if (journal.printing) fmt::print("{}", scenario.text());
   simulate(scenario, journal);
+  return scenario.text();
+}
+
+// Only a second run keeps a trace, so that the first is fast.
+void print_timeline(std::string_view mode, std::uint64_t seed, Rule rule) {
+  Journal journal{.tracing = true};
+  const std::string text = run_seed(mode, seed, journal);
   const auto found = journal.violations.find(rule);
   const std::size_t end = found == journal.violations.end() ? 0 : found->second.line;
-  fmt::print("D{} is broken by {}", static_cast<int>(rule), scenario.text());
+  fmt::print("D{} is broken by {}", static_cast<int>(rule), text);
   for (std::size_t line = end - std::min(end, kTimelineLines); line < end; ++line)
     fmt::print("{}\n", journal.trace[line]);
-  fmt::print("See `delivery_sim --seed {} --trace`.\n\n", scenario.seed);
+  fmt::print("See `delivery_sim --seed {} --trace{}{}`.\n\n", seed, mode.empty() ? "" : " ", mode);
 }
 
 int run_seeds(const Arguments& arguments) {
@@ -85,17 +103,15 @@ int run_seeds(const Arguments& arguments) {
   for (std::uint64_t seed = arguments.first; runs <= arguments.last - arguments.first; ++seed) {
     ++runs;
     crash_note_size = fmt::format_to_n(crash_note.data(), crash_note.size(), "crash in seed {}\n", seed).size;
-    const Scenario scenario = make_scenario(seed);
-    if (arguments.trace) fmt::print("{}", scenario.text());
     Journal journal{.tracing = arguments.trace, .printing = arguments.trace};
-    simulate(scenario, journal);
+    run_seed(arguments.mode, seed, journal);
     for (const auto& [rule, violation] : journal.violations) {
       if (arguments.rule != 0 && static_cast<std::uint64_t>(rule) != arguments.rule) continue;
       Tally& tally = broken[rule];
       tally.seeds.push_back(seed);
       if (tally.seeds.size() > 1) continue;
       tally.example = violation.text;
-      if (!arguments.trace) print_timeline(scenario, rule);
+      if (!arguments.trace) print_timeline(arguments.mode, seed, rule);
     }
     if (!broken.empty() && !arguments.keep_going) break;
   }
@@ -118,7 +134,9 @@ int run_seeds(const Arguments& arguments) {
 int main(int argc, char** argv) try {
   holdfast::sim::Arguments arguments;
   if (!holdfast::sim::parse_arguments({argv, static_cast<std::size_t>(argc)}, arguments)) {
-    fmt::print(stderr, "usage: delivery_sim [--seeds A..B | --seed N] [--trace] [--rule Dn] [--keep-going]\n");
+    fmt::print(
+        stderr,
+        "usage: delivery_sim [--hub | --scripts] [--seeds A..B | --seed N] [--trace] [--rule Dn] [--keep-going]\n");
     return 2;
   }
   ::setenv("TZ", "UTC0", 1);

@@ -298,4 +298,15 @@ Scenario make_scenario(std::uint64_t seed) {
   return Generator(seed).make();
 }
 
+Scenario make_hub_scenario(std::uint64_t seed) {
+  Scenario scenario = make_scenario(seed);
+  // A hub has no budget, and is retried every minute. Weeks of that would take too long.
+  while (scenario.duration > kLongestFreeFault) scenario = make_scenario(scenario.seed + (std::uint64_t{1} << 32));
+  scenario.uplink.reset();
+  scenario.hours.clear();
+  for (TargetSetup& target : scenario.targets) target.sends_parts = false;
+  for (Record& record : scenario.records) record.site = 1 + (record.subject + seed) % kSubjects.size() / 2;
+  return scenario;
+}
+
 }  // namespace holdfast::sim

@@ -32,6 +32,7 @@ struct Record {
   Priority priority = 0;
   std::size_t bytes = 0;
   Nanoseconds expire_after{0};  // zero: never
+  std::size_t site = 0;         // zero: the appliance's own
 
   bool large() const { return bytes >= std::size_t{16} << 10; }
   bool urgent() const { return priority <= kUrgentPriority; }
@@ -132,5 +133,7 @@ struct Scenario {
 };
 
 Scenario make_scenario(std::uint64_t seed);
+// The same at a hub, with the subjects spread over three sites.
+Scenario make_hub_scenario(std::uint64_t seed);
 
 }  // namespace holdfast::sim

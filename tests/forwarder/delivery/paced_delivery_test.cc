@@ -25,6 +25,7 @@ struct LinkTarget : Target, ReportingTarget, TimeTellingTarget {
 
   Result<void> deliver(std::span<const Delivery> window, const Report& report) override {
     HOLDFAST_TRY(probe());
+    last_window = window.size();
     if (lose_connection) {
       lose_connection();
       return Error{ErrorKind::unavailable, "connection lost"};
@@ -78,6 +79,7 @@ struct LinkTarget : Target, ReportingTarget, TimeTellingTarget {
   OutcomeKind verdict = OutcomeKind::delivered;
   int holds = 0;    // of the next records
   int refused = 0;  // records of the subjects "down.>", whose target behind a gateway fails
+  std::size_t last_window = 0;
   Outcome refusal = hold_lane("unreachable");
   std::function<void()> on_record = [] {};
   std::function<bool(bool)> news = [](bool) { return false; };
@@ -543,6 +545,39 @@ TEST_P(OneTargetBehindAGateway, Budget_ItsFailureDelaysNoPhotoForAnother) {
     hub.refusal = at_hub_target(hold_lane(hub.refusal.state), "api", FailureScope::hub_target);
   expect_photos_to_pass(6, 400);
   EXPECT_LT(hub.refused, 6 * 13) << "in ten minutes, a backoff that doubles from 1 s allows about a dozen tests";
+}
+
+TEST_F(BehindAGateway, Budget_ManyHeldSubjects_ShareTheirConnections_AndDelayNoOther) {
+  hub.refusal = hold_lane("no_subscriber");
+  add_uplink("satellite", "wwan0", 10'000'000).budget.value().gather = 0s;
+  start();
+  for (int topic = 0; topic < 300; ++topic) {
+    subject = fmt::format("down.{}", topic);
+    put(1);
+  }
+  run_for(3h);
+  EXPECT_LE(hub.refused, 300 * 9);
+  EXPECT_LE(hub.attempts, 60);
+  EXPECT_EQ(forwarder->status().window.lanes_held, 300U);
+  subject = "reading";
+  const std::uint64_t reading = put(1);
+  run_for(5s);
+  EXPECT_LT(delay_of(reading), 5s);
+}
+
+TEST_F(PacedDelivery, GatheredObject_IsNotSplitByTheUplink) {
+  options.window.gather = 10min;
+  options.window.object_records = 1000;
+  UplinkConfig& uplink = add_uplink("satellite", "wwan0", 10'000'000);
+  uplink.budget.value().gather = 1min;
+  uplink.rate = 8000;
+  start();
+  const std::uint64_t newest = put(600);
+  run_for(9min);
+  EXPECT_EQ(hub.attempts, 0);
+  run_for(6min);
+  EXPECT_EQ(hub.last_window, 600U);
+  EXPECT_LT(delay_of(newest), 15min);
 }
 
 TEST_F(BehindAGateway, Budget_TwoTargetsThatAskForRetries_DelayNoPhotoForAThird) {

@@ -268,6 +268,50 @@ TEST_F(Scheduling, PartlyDeliveredRecord_EndsAnOutage_ButWithKeepOrderItIsAnOrdi
   }
 }
 
+TEST_F(Scheduling, ManyHeldSubjects_AreAllCounted_AndKeepTheirOrderAfterAKick) {
+  constexpr std::uint64_t kSubjects = 200;
+  for (std::uint64_t subject = 0; subject < kSubjects; ++subject) put(3, "topic." + std::to_string(subject));
+  answer(always, hold_lane("no_subscriber"));
+  run_for(3min);
+  EXPECT_EQ(causes_text(window()), ":no_subscriber:600 ");
+  EXPECT_EQ(window().lanes_held, kSubjects);
+  EXPECT_STREQ(forwarder->status().fault.code, "no_subscriber");
+  heal();
+  forwarder->kick();
+  run_for(1ms);
+  std::ranges::stable_sort(hub.arrived, {}, [](std::uint64_t number) { return (number - 1) / 3; });
+  EXPECT_EQ(hub.arrived, all_in_order());
+  EXPECT_EQ(window().lanes_held, 0U);
+}
+
+TEST_F(Scheduling, OldestRecordOfAHeldSubject_IsPassedIfItMayBeAtFault) {
+  for (const auto& failure : std::vector<std::optional<Outcome>>{retry("server_error"), rejected(Reason::rejected),
+                                                                 hold_lane("no_privilege"), std::nullopt}) {
+    const std::uint64_t bad = put(1, "a");
+    put(5, "a");
+    answer(always, hold_lane("no_table"));
+    run_for(2min);
+    answer([=](std::uint64_t number) { return number == bad; }, failure);
+    run_for(5min);
+    for (std::uint64_t number = bad + 1; number <= last; ++number) EXPECT_TRUE(has_arrived(number)) << number;
+    heal();
+    run_for(1h);
+  }
+}
+
+TEST_F(Scheduling, TestsOfAHeldSubject_DoNotEndGathering) {
+  options.window.gather = 10min;
+  answer([](std::uint64_t number) { return number == 1; }, hold_lane("no_stream"));
+  put(1, "held");
+  run_for(11min);
+  put(1, "a");
+  run_for(9min);
+  EXPECT_GT(attempts_of(1), 10);
+  EXPECT_FALSE(has_arrived(2));
+  run_for(61s);
+  EXPECT_TRUE(has_arrived(2));
+}
+
 TEST(SequenceRanges, HoldExactlyTheirMembers_OrForgetSome) {
   SequenceRanges set;
   for (const Sequence sequence : Numbers{5, 3, 9, 4, 4, 8, 2}) set.insert(sequence);

@@ -1,0 +1,268 @@
+#include "tests/delivery_sim/scripts.h"
+
+#include <algorithm>
+#include <random>
+
+#include "tests/delivery_sim/script_rig.h"
+
+namespace holdfast::sim {
+namespace {
+
+constexpr Nanoseconds kMinuteAndTransfer = 63s;
+constexpr std::size_t kFirstUnread = 100;  // subject
+
+class Script {
+ public:
+  Script(std::uint64_t seed, Journal& journal) : random_(seed), journal_(journal) {
+    scenario_.seed = seed;
+    scenario_.targets.resize(1);
+    scenario_.speed = 1e6;
+    scenario_.round_trip = pick({2ms, 30ms, 100ms});
+  }
+
+  // A subscriber reads three subjects, and is away for a while. In the end, another reads all.
+  void held_subjects() {
+    const std::size_t unread = pick({10U, 200U, 200U, 1500U, 3000U});
+    const Nanoseconds leaves = pick({0s, 30s}), returns = 35s + up_to(60s), reads_all = returns + 70s;
+    const std::size_t copies = unread > 200 ? pick({1U, 2U}) : 3;
+    for (std::size_t one = 0; one < copies * unread; ++one) {
+      add(0s, kFirstUnread + one % unread);
+      if (one % 300 == 0) add(0s, 0);
+    }
+    for (Nanoseconds at = 0s; at < reads_all; at += 2s) add(at, random_() % 3);
+    ScriptRig rig = start({.keep_order = pick({false, false, true})});
+    // The answer must not change between two records of a subject that are in flight together.
+    rig.respond = [&](const Record& record, Nanoseconds) {
+      const Nanoseconds at = rig.calls.back().at;
+      const bool is_read = at >= reads_all || (record.subject < kFirstUnread && (at < leaves || at >= returns));
+      return is_read ? accepted() : hold_lane("no_subscriber");
+    };
+    rig.run_until(reads_all);
+    for (const Record& record : scenario_.records) {
+      const bool is_early = record.at == 0s && leaves > 0s;
+      if (record.subject < kFirstUnread)
+        rig.expect_stored(record, is_early ? leaves : std::max(record.at, returns) + 60s, Rule::d3);
+    }
+    const WindowStatus status = rig.forwarder().status().window;
+    rig.expect(
+        status.lanes_held == unread && status.lane_records == copies * unread && status.standing == StandingKind::good,
+        Rule::d7, "status has {} records in {} lanes", status.lane_records, status.lanes_held);
+    rig.run_until(reads_all + 2min);
+    expect_all_stored(rig, reads_all + (unread > 200 ? 90s : 60s));
+    rig.expect_order();
+  }
+
+  // Held subjects cost little, also while their oldest records are removed, and when they outnumber the lanes.
+  void cost_of_held_subjects() {
+    constexpr std::size_t kUnread = 300;
+    const bool has_lanes = pick({true, true, false});
+    for (std::size_t one = 0; one < 4 * kUnread; ++one) add(0s, kFirstUnread + one % kUnread);
+    for (Nanoseconds at = 0s; at < 7min; at += 20s) add(at, 0);
+    ScriptRig rig = start({.held = has_lanes ? 1024U : 8U});
+    rig.respond = [&](const Record& record, Nanoseconds at) {
+      return record.subject == 0 || at >= 8min ? accepted() : hold_lane("no_stream");
+    };
+    rig.run_until(2min);
+    rig.steps = rig.reads = rig.attempts = 0;
+    for (Sequence sequence = 1; sequence <= kUnread; ++sequence) rig.remove(scenario_.record(sequence));
+    rig.run_until(7min);
+    rig.expect(rig.steps < 150 && rig.reads < 20 * kUnread && rig.attempts < 8 * kUnread, Rule::d8,
+               "five minutes took {} steps, {} reads and {} attempts", rig.steps, rig.reads, rig.attempts);
+    rig.run_until(11min);
+    for (const Record& record : std::span(scenario_.records).subspan(kUnread))
+      rig.expect_stored(record, record.subject == 0 ? record.at + 15s : 9min, Rule::d3);
+    if (has_lanes) rig.expect_order();
+  }
+
+  // Site 1 floods a hub, and its records may all fail. The others use the same subjects.
+  void sites() {
+    const auto response = pick<std::optional<Outcome>>(
+        {accepted(), retry("server_error"), retry("server_error"), retry("no_answer"), hold_lane("forbidden"),
+         hold_lane("no_stream"), rejected(Reason::rejected), hold_target("credentials_refused"), std::nullopt});
+    const bool keep_order = pick({false, false, true}), fails = !is_accepted(response);
+    const std::size_t subjects = pick({1U, 3U, 40U, 1200U});
+    if (!fails) scenario_.speed = 5e3;
+    for (std::size_t one = 0; one < 1300; ++one) add(0s, 5 + one % subjects).site = 1;
+    for (Nanoseconds at = 0s; at < 5min; at += 3s)
+      add(at, at / 1s % 4 == 0 ? kAlarms : 5 + random_() % subjects).site = 1;
+    for (Nanoseconds at = up_to(100s); at < 5min; at += up_to(100s)) {
+      const std::size_t site = pick({2U, 3U});
+      add(at, pick<std::size_t>({kAlarms, 5, 6})).site = site;
+    }
+    ScriptRig rig = start({.drain = Drain::priority, .keep_order = keep_order, .least_in_flight = 8});
+    rig.respond = [&](const Record& record, Nanoseconds at) {
+      return record.site == 1 && at < 6min ? response : accepted();
+    };
+    rig.run_until(6min);
+    for (const Record& record : scenario_.records) {
+      if (record.site != 1 && record.urgent()) rig.expect_stored(record, record.at + 15s, Rule::d2);
+      if (record.site != 1 && fails) rig.expect_stored(record, record.at + 60s, Rule::d3);
+    }
+    if (response && response->kind == OutcomeKind::rejected) return;
+    rig.run_until(2h);
+    expect_all_stored(rig, 2h);
+    if (keep_order) rig.expect_order();
+  }
+
+  // A target that fails for a whole fleet is only tested.
+  void outage_at_a_hub() {
+    const std::size_t sites = pick({3U, 20U, 500U});
+    for (Nanoseconds at = 0s; at < 5min; at += 500ms) {
+      const std::size_t site = 1 + random_() % sites;
+      add(at, random_() % 3).site = site;
+    }
+    ScriptRig rig = start({.drain = Drain::priority, .least_in_flight = 8});
+    rig.respond = [](const Record&, Nanoseconds at) { return at < 5min ? retry("server_error") : accepted(); };
+    rig.run_until(5min);
+    rig.expect(rig.attempts <= 50, Rule::d3, "{} records to a target that refuses everything", rig.attempts);
+    rig.run_until(7min);
+    expect_all_stored(rig, 5min + kMinuteAndTransfer);
+  }
+
+  void slow_target_at_a_hub() {
+    scenario_.round_trip = 12s;
+    for (int one = 0; one < 20; ++one) add(0s, 0).bytes = 3000;
+    ScriptRig rig = start({.drain = Drain::priority, .least_in_flight = 8});
+    rig.respond = [](const Record&, Nanoseconds) { return accepted(); };
+    rig.run_until(1min);
+    for (const Record& record : scenario_.records) rig.expect_stored(record, 1min, Rule::d2);
+  }
+
+  // Two of a stateless gateway's three targets are down. Then the first returns, and later the second, except for
+  // subject 1.
+  void partly_delivered() {
+    const Nanoseconds first_returns = up_to(10min), second_returns = first_returns + 2min + up_to(10min);
+    const char* const code = pick({"unreachable", "server_error"});
+    for (int one = 0; one < 220; ++one) add(0s, one < 20 || one > 210 ? 1 : 0);
+    ScriptRig rig = start({});
+    std::set<Sequence> at_first;
+    rig.respond = [&](const Record& record, Nanoseconds at) {
+      if (at >= first_returns) at_first.insert(record.sequence);
+      if (at >= second_returns && record.subject == 0) return accepted();
+      Outcome outcome = at_hub_target(retry(at < second_returns ? code : "server_error"), "second");
+      if (at < first_returns) add_hub_faults(outcome, at_hub_target(retry("unreachable"), "first"));
+      outcome.relayed = outcome.partly_delivered = true;
+      return outcome;
+    };
+    rig.run_until(first_returns + kMinuteAndTransfer);
+    rig.expect(at_first.size() == 220, Rule::d1, "the repaired target has {} of 220 records", at_first.size());
+    rig.run_until(second_returns + 2min);
+    for (const Record& record : scenario_.records) {
+      if (record.subject == 0) rig.expect_stored(record, second_returns + kMinuteAndTransfer, Rule::d3);
+    }
+    rig.expect(std::cmp_less(rig.attempts, 3 * 220 + 100 + rig.now() / 10s), Rule::d4, "{} attempts", rig.attempts);
+  }
+
+  // A record fails at one of a gateway's targets. Later ones go to the same target, or to another.
+  void one_route() {
+    const bool has_evidence = pick({false, true});
+    add(0s, 1);
+    for (Nanoseconds at = 1s; at < 5min; at += 3s) add(at, has_evidence ? 1 : 0);
+    ScriptRig rig = start({});
+    Outcome failure = at_hub_target(retry("server_error"), "webhook", FailureScope::hub_target);
+    failure.relayed = true;
+    rig.respond = [&](const Record& record, Nanoseconds) { return record.sequence == 1 ? failure : accepted(); };
+    for (Nanoseconds at = 1min; at < 5min; at += 10s) {
+      rig.run_until(at);
+      const WindowStatus status = rig.forwarder().status().window;
+      rig.expect(status.stuck == 1, Rule::d7, "the wait is not reported");
+      rig.expect(status.costliest.has_value() == has_evidence, Rule::d7, "the blame does not follow the evidence");
+    }
+    rig.expect(rig.attempts <= 120, Rule::d4, "{} attempts", rig.attempts);
+  }
+
+  // Each event that ends the wait, and nothing else, causes one call.
+  void gathering() {
+    const bool as_objects = pick({false, true});
+    if (as_objects) scenario_.round_trip = 5s;  // records arrive meanwhile
+    for (Nanoseconds at = 0s; at < 29min; at += 3700ms) add(at, 0);
+    for (const Nanoseconds at : {60min, 80min, 100min, 120min}) add(at, 0);
+    add(65min, kAlarms);
+    add(81min, 1).expire_after = 4min;
+    for (int one = 1; one < 500; ++one) add(101min, 0);
+    ScriptRig rig = start({.records = 500,
+                           .keep_order = as_objects && pick({false, true}),
+                           .gather = 10min,
+                           .object_records = as_objects ? 500U : 0U});
+    rig.respond = [](const Record&, Nanoseconds) { return accepted(); };
+    rig.run_until(60min + 1s);
+    rig.steps = 0;
+    rig.run_until(64min);
+    const ForwarderStatus status = rig.forwarder().status();
+    rig.expect(status.state == ForwarderState::waiting && status.link.wait == LinkWait::gathering &&
+                   status.link.waits_for == 6min && status.window.causes.empty(),
+               Rule::d7, "status does not show the gathering");
+    rig.expect(rig.steps <= 4, Rule::d8, "{} steps in four idle minutes", rig.steps);
+    rig.run_until(122min);
+    rig.forwarder().hurry();
+    rig.run_until(140min);
+    std::vector<std::int64_t> minutes(rig.calls.size());
+    std::ranges::transform(rig.calls, minutes.begin(), [](const ScriptRig::Call& call) { return call.at / 1min; });
+    rig.expect(minutes == std::vector<std::int64_t>{10, 20, 30, 65, 83, 101, 122}, Rule::d6, "calls in the minutes {}",
+               fmt::format("{}", fmt::join(minutes, " ")));
+    expect_all_stored(rig, 123min);
+  }
+
+  // For ten minutes, objects are refused, or the link cuts those above 300 records.
+  void failing_objects() {
+    const auto failure = pick<std::optional<Outcome>>(
+        {std::nullopt, std::nullopt, retry("no_answer"), retry("server_error"), hold_lane("forbidden")});
+    const bool is_cut = !failure || failure->state == std::string_view("no_answer");
+    for (std::size_t one = 0; one < 7000; ++one) add(one < 1000 ? 0min : 20min, one % 3);
+    ScriptRig rig = start({.records = 1000, .gather = 10min, .object_records = 1000});
+    rig.respond = [&](const Record&, Nanoseconds at) {
+      return at < 10min && (!is_cut || rig.calls.back().records > 300) ? failure : accepted();
+    };
+    rig.run_until(32min);
+    std::size_t expected = 1000;
+    for (std::size_t place = 0; place < rig.calls.size(); ++place) {
+      const ScriptRig::Call& call = rig.calls[place];
+      rig.expect(call.records == expected, Rule::d6, "object {} has {} records", place, call.records);
+      rig.expect(place != 2 || call.at - rig.calls[1].at >= 6s, Rule::d4, "the third attempt has not waited");
+      if (call.accepted > 0) break;
+      if (is_cut && place % 2 == 1) expected /= 2;
+    }
+    rig.expect(std::ranges::count(rig.calls, 1000U, &ScriptRig::Call::accepted) > 0, Rule::d6, "objects stay small");
+    rig.expect_stored(scenario_.record(1000), is_cut ? 2min : 10min + kMinuteAndTransfer, Rule::d1);
+    expect_all_stored(rig, 31min);
+    rig.expect_order();
+  }
+
+ private:
+  template <typename Value>
+  Value pick(std::initializer_list<Value> values) {
+    return values.begin()[random_() % values.size()];
+  }
+  Nanoseconds up_to(Nanoseconds most) { return most / 1000 * static_cast<int>(random_() % 1000); }
+  Record& add(Nanoseconds at, std::size_t subject) {
+    return scenario_.records.emplace_back(
+        Record{0, at, subject, subject == kAlarms ? kUrgentPriority : Priority{4}, 300});
+  }
+  ScriptRig start(const WindowOptions& window) {
+    std::ranges::stable_sort(scenario_.records, {}, &Record::at);
+    Sequence sequence = 0;
+    for (Record& record : scenario_.records) record.sequence = ++sequence;
+    journal_.note(0s, "", "{} records, round trip {} ms, keep_order {}", sequence, scenario_.round_trip / 1ms,
+                  window.keep_order);
+    return {scenario_, journal_, window};
+  }
+  void expect_all_stored(ScriptRig& rig, Nanoseconds by) const {
+    for (const Record& record : scenario_.records) rig.expect_stored(record, by, Rule::d1);
+  }
+
+  std::mt19937_64 random_;
+  Journal& journal_;
+  Scenario scenario_;
+};
+
+}  // namespace
+
+void run_script(std::uint64_t seed, Journal& journal) {
+  constexpr std::array kScripts{
+      &Script::sites,           &Script::held_subjects,        &Script::cost_of_held_subjects, &Script::sites,
+      &Script::outage_at_a_hub, &Script::slow_target_at_a_hub, &Script::partly_delivered,      &Script::one_route,
+      &Script::gathering,       &Script::failing_objects};
+  std::invoke(kScripts.at(seed % kScripts.size()), Script(seed, journal));
+}
+
+}  // namespace holdfast::sim
