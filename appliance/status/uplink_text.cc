@@ -118,6 +118,7 @@ std::string link_wait_text(const Json& link) {
   const std::string names = link["uplink"].text().empty() ? alternatives_text(link["uplinks"]) : link["uplink"].text();
   const std::string limit = link["wait_s"].is_null() ? "" : ", for at most " + time_ahead_text(link["wait_s"]);
   if (wait == "closed") return fmt::format("waits for uplink {} to open{}", names, limit);
+  if (wait == "gathering" && link["uplinks"].list().empty()) return "gathers records to send them together" + limit;
   if (wait == "gathering") return fmt::format("gathers records before it connects over {}{}", names, limit);
   if (wait == "budget") {
     const std::uint64_t needed = link["needed_bytes"].count();

@@ -168,6 +168,7 @@ Outcome RequestBuilder::narrow_hold(Outcome outcome, int status, const Envelope&
     outcome.kind = OutcomeKind::retry;
   } else if (about_url && url_.has_variables()) {
     outcome.kind = OutcomeKind::hold_lane;
+    outcome.scope = FailureScope::subject;
   }
   return outcome;
 }

@@ -63,8 +63,11 @@ Outcome outcome_of_puback(const MqttAck& ack, bool allow_discard) {
       return accepted();
     case MqttReason::no_matching_subscribers:
       return allow_discard ? accepted() : hold_lane("no_subscriber");
-    case MqttReason::not_authorized:
-      return with_detail(hold_lane("forbidden"), detail("allow the user to publish to the topic"));
+    case MqttReason::not_authorized: {
+      Outcome hold = with_detail(hold_lane("forbidden"), detail("allow the user to publish to the topic"));
+      hold.scope = FailureScope::subject;
+      return hold;
+    }
     case MqttReason::message_rate_too_high:
     case MqttReason::quota_exceeded:
       return with_detail(hold_target("throttled"), detail("lower records_per_second or raise the broker's quota"));

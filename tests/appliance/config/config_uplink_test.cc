@@ -186,6 +186,8 @@ TEST(TargetUplinks, ChangeTheDefaultOrder) {
   const TargetConfig plain = load("", hub).config.targets.at(0);
   EXPECT_EQ(plain.order, Drain::fifo);
   EXPECT_EQ(plain.fresh_share, 0);
+  EXPECT_EQ(plain.gather, Nanoseconds(0));
+  EXPECT_EQ(accepted(load("", hub + "gather = '10m'")).targets.at(0).gather, std::chrono::minutes(10));
 }
 
 TEST(TargetUplinks, BadList_IsRefused) {
