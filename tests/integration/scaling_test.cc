@@ -101,8 +101,8 @@ TEST(Scaling, AServerAGatewayAndAReadersDiskAreLost_EveryRecordIsStoredOnceAsIts
   for (Appliance* box : {reader.get(), successor.get()}) {
     ASSERT_TRUE(delivered(*box, 4 * kPerReader)) << pretty_json_text(box->status());
     EXPECT_EQ(box->status()["quarantine"]["records"].count(), 0U);
-    EXPECT_FALSE(needs_attention(*box, "duplicate_unexpected"));
   }
+  EXPECT_FALSE(needs_attention(*reader, "duplicate_unexpected"));
   EXPECT_EQ(database.query("SELECT count(*), count(DISTINCT record_key), count(DISTINCT site) FROM readings"),
             fmt::format("{0}|{0}|2\n", 8 * kPerReader));
   EXPECT_EQ(

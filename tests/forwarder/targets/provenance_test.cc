@@ -13,6 +13,7 @@
 #include "forwarder/targets/oracle_nosql/nosql_table.h"
 #include "forwarder/targets/registry.h"
 #include "forwarder/targets/s3/s3_object.h"
+#include "forwarder/targets/sql/sql_dialect.h"
 #include "forwarder/targets/sql/sql_row.h"
 #include "tests/forwarder/delivered.h"
 #include "tests/support/document.h"
@@ -48,7 +49,7 @@ Envelope stream_message(const DueRecord& record, const std::string& site, bool p
   EXPECT_TRUE(headers.valid());
   return {"fleet",
           wire.subject,
-          parse_head(headers.text()).value_or(NatsHead()).headers,
+          parse_nats_head(headers.text()).value_or(NatsHead()).headers,
           record.envelope.payload,
           {"FLEET", 9, 10}};
 }
@@ -157,7 +158,7 @@ TEST(ProvenanceAtTargets, EveryTypeIsCompared) {
   const auto compared = encodings_of(device_record(), kDeviceSite);
   for (const TargetType& type : target_types()) {
     const std::string name(type.name);
-    EXPECT_TRUE(compared.contains(name) || name == "odbc") << name;  // its rows come from sql_row() too
+    EXPECT_TRUE(compared.contains(name) || name == "odbc" || name == "oracle") << name;  // these use sql_row() too
   }
 }
 
