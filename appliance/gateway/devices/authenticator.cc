@@ -16,7 +16,7 @@
 namespace holdfast {
 namespace {
 
-constexpr std::size_t kBundleBookkeeping = 1024, kRecordBookkeeping = sizeof(Outcome) + 16;
+constexpr std::size_t kBundleBookkeeping = 1024, kRecordBookkeeping = sizeof(Outcome) + sizeof(Provenance) + 16;
 
 RefusedBundle refused_in_clear(Refusal refusal, std::optional<KeyId> device = {}, std::string site = {}) {
   return {refusal, false, clear_refusal(refusal), device, std::move(site)};
