@@ -83,7 +83,7 @@ TEST(Scaling, AServerAGatewayAndAReadersDiskAreLost_EveryRecordIsStoredOnceAsIts
   gateway.start();
 
   // The reader's disk is lost with records that it has accepted and not delivered.
-  ASSERT_EQ(lost_reader->command({"target", "pause", "db"}).code, 0);
+  ASSERT_EQ(lost_reader->command({"target", "hold", "db"}).code, 0);
   publish(2);
   ASSERT_TRUE(taken(*lost_reader, 2 * kPerReader));
   std::optional<std::size_t> leader;
