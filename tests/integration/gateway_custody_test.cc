@@ -256,6 +256,7 @@ TEST_F(CustodyHub, ViewsHaveEveryFieldAndMetricOfAStatelessGateway) {
   start(warehouse.table());
   ASSERT_TRUE(takes(truck, 3));
   ASSERT_TRUE(gateway.reaches(R"(target_records_total{outcome="delivered",target="warehouse"})", 3));
+  ASSERT_TRUE(eventually([&] { return !status()["targets"].list().at(0)["last_delivery_s"].is_null(); }));
   const Json now = status();
   EXPECT_TRUE(now["custody"].flag() && now["gateway"].flag());
   for (const auto& [name, value] : stateless.fields()) EXPECT_FALSE(now[name].is_null()) << name;

@@ -101,7 +101,11 @@ class CustodyGateway final : public ServiceExtension {
       fleet_alerts_ = assess_gateway(std::move(bare), gateway_->fleet_view()).alerts;
       fleet_alerts_until_ = Progress::now() + kFleetAlertsLastPerDevice * static_cast<std::int64_t>(gateway.devices);
     }
-    all.insert(all.end(), fleet_alerts_.begin(), fleet_alerts_.end());
+    for (const Alert& alert : fleet_alerts_) {
+      Alert& added = all.emplace_back(alert);
+      if (added.cause == refusal_code(Refusal::gateway_busy).code)
+        added.action = "resolve any alert about the spool or the quarantine. The devices then retry by themselves";
+    }
     for (Alert& alert : all) {
       if (alert.safety.empty()) alert.safety = kKeptUntilStored;
     }

@@ -48,6 +48,7 @@ GatewayStatus with_custody(GatewayStatus gateway, const ApplianceStatus& service
     target.rejected = queue.rejected;
     target.held = view->status.window.fates.failed;
     target.dropped = queue.left_without_now;
+    if (const auto last = view->status.last_delivered) target.progress.since_success = service.monotonic - *last;
   }
   return gateway;
 }
@@ -57,9 +58,9 @@ void add_gateway_fields(const GatewayStatus& gateway, std::uint64_t pending_clai
   add_missing_fields(stateless, answer);
   Json::List targets = answer["targets"].list();
   for (Json& target : targets) {
-    const auto found = std::ranges::find(gateway.targets, target["name"].text(), &RelayTargetStatus::name);
-    target.set("held", found == gateway.targets.end() ? 0 : found->held);
-    target.set("dropped", found == gateway.targets.end() ? 0 : found->dropped);
+    for (const Json& own : stateless["targets"].list()) {
+      if (own["name"].text() == target["name"].text()) add_missing_fields(own, target);
+    }
   }
   answer.set("targets", std::move(targets));
 }
