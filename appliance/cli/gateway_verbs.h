@@ -6,6 +6,7 @@
 
 #include "appliance/base/json.h"
 #include "appliance/cli/verbs.h"
+#include "spool/base/result.h"
 
 namespace holdfast {
 

@@ -216,6 +216,7 @@ std::vector<Alert> fleet_alerts(const FleetView& view, const AwaitedTargets& awa
   for (const auto& [code, sites] : refused) {
     Alert& alert = alerts.emplace_back(explain_refusal(code));
     alert.code = "devices_refused";
+    alert.cause = known_code(code);
     alert.problem = fmt::format("records of {} are refused: {}", sites.all.text(), alert.problem);
     if (sites.on_stick.count > 0)
       alert.action += alert.action.empty() ? "unload the stick again" : ", then unload the stick again";
