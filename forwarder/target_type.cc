@@ -12,8 +12,8 @@ bool SourceTraits::may_produce(std::string_view pattern) const {
          std::ranges::any_of(subjects, [&](const auto& one) { return patterns_overlap(one, pattern); });
 }
 
-std::unique_ptr<Target> make_target(const TargetConfig& config) {
-  auto target = config.factory->create();
+std::unique_ptr<Target> make_target(const TargetConfig& config, const std::string& as_site) {
+  auto target = as_site.empty() ? config.factory->create() : config.factory->create_as(as_site);
   target->retention().allow_discard(config.allow_discard);
   return target;
 }

@@ -96,6 +96,8 @@ class TargetFactory {
   virtual void check_environment(const KeyLines& lines, Findings& findings) const = 0;
   // Does not connect.
   virtual std::unique_ptr<Target> create() const = 0;
+  // The same, but files that belong to one writer are named after `site` instead of the configured one.
+  virtual std::unique_ptr<Target> create_as(const std::string& /*site*/) const { return create(); }
   // `subject` is that of the test records.
   virtual CertifiedTarget for_certification(const std::string& subject) const = 0;
   // The subject patterns that the target can store; at least one.
@@ -147,7 +149,7 @@ std::unique_ptr<TargetFactory> parse_target(ConfigTable& in, const TargetContext
 }
 
 // These call the factory and apply the keys that every type has.
-std::unique_ptr<Target> make_target(const TargetConfig& config);
+std::unique_ptr<Target> make_target(const TargetConfig& config, const std::string& as_site = "");
 CertifiedTarget make_certified_target(const TargetConfig& config, const std::string& subject);
 
 // For validate(), when `key` makes the target store only the payload: warns about each input that omits it.

@@ -122,14 +122,19 @@ void FileTargetFactory::check_environment(const KeyLines& lines, Findings& findi
   if (permissions_) check_permissions(directory_, *permissions_, options_, lines, findings);
 }
 
-std::unique_ptr<Target> FileTargetFactory::create() const {
-  OpenDirectory open = directory_for_writer(directory_, permissions_, options_.writer);
+std::unique_ptr<Target> FileTargetFactory::create_as(const std::string& site) const {
+  FileTargetOptions options = options_;
+  options.writer.replace(0, options.site.size(), site);
+  OpenDirectory open = directory_for_writer(directory_, permissions_, options.writer);
   if (batches_) {
-    auto store = std::make_unique<WithWriteCheck<BatchDirectory>>(directory_, std::move(open), options_.writer);
+    auto store = std::make_unique<WithWriteCheck<BatchDirectory>>(directory_, std::move(open), options.writer);
     return std::make_unique<BatchTarget>(std::move(store), *batches_);
   }
-  if (archive_) return std::make_unique<WithWriteCheck<ArchiveTarget>>(directory_, std::move(open), *archive_);
-  return std::make_unique<WithWriteCheck<FileTarget>>(directory_, std::move(open), options_);
+  if (std::optional<ArchiveOptions> archive = archive_) {
+    archive->writer = options.writer;
+    return std::make_unique<WithWriteCheck<ArchiveTarget>>(directory_, std::move(open), *archive);
+  }
+  return std::make_unique<WithWriteCheck<FileTarget>>(directory_, std::move(open), options);
 }
 
 TargetPreview FileTargetFactory::preview(const Delivery& delivery) const {

@@ -15,7 +15,8 @@ class FileTargetFactory final : public TargetFactory {
 
   void validate(const TargetConfig& target, SourceList inputs, Findings& findings) const override;
   void check_environment(const KeyLines& lines, Findings& findings) const override;
-  std::unique_ptr<Target> create() const override;
+  std::unique_ptr<Target> create() const override { return create_as(options_.site); }
+  std::unique_ptr<Target> create_as(const std::string& site) const override;
   TargetPreview preview(const Delivery& delivery) const override;
   CertifiedTarget for_certification(const std::string& subject) const override;
   TargetDefaults defaults() const override { return batches_ ? batches_->defaults() : TargetDefaults(); }
