@@ -163,7 +163,7 @@ void read_gateway_spool(ConfigTable& top, GatewayConfig& config, Findings& findi
   top.section("spool", true, [&](ConfigTable& in) { read_spool(in, config); });
 }
 
-// The spool's lock admits one writer, so its path makes the name unique, and the service and `sync` share it.
+// The spool's path makes client ids unique. Only the process that delivers claims a writer's name (deliveries.cc).
 TargetConfig read_custody_target(ConfigTable& in, const GatewayConfig& config) {
   Config context;
   context.appliance.state_dir = config.appliance.state_dir;

@@ -74,7 +74,10 @@ Deliveries::Deliveries(const Config& config, const Custody& custody, const Deliv
       forwarder.before_reload = before->second;
     if (target.factory->may_loop_back()) forwarder.on_read = options.on_read_for_loop;
     if (activity != nullptr) forwarder.on_working = std::bind_front(&Activity::set_working, activity);
-    auto made = make_target(target);
+    // A gateway claims the same name in both modes, so it continues its archive after a switch or a move of its state.
+    auto made = config.takes_custody
+                    ? make_target(target, writers_.emplace_back(config.appliance.site, target.name).text())
+                    : make_target(target);
     if (target.order == Drain::fifo) made->ignore_priorities();
     if (auto* reports = dynamic_cast<ReportsTransfers*>(made.get()); reports != nullptr && forwarder.carried)
       reports->report_transfers_to(custody.carry->transfers_of(target.name));

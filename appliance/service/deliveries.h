@@ -12,6 +12,7 @@
 #include <string>
 #include <vector>
 
+#include "appliance/config/writer_name.h"
 #include "appliance/service/custody.h"
 #include "appliance/service/network_watch.h"
 #include "appliance/service/target_loop.h"
@@ -61,6 +62,7 @@ class Deliveries {
   const Custody& custody_;
   mutable std::mutex mutex_;  // guards status_
   std::optional<ApplianceStatus> status_;
+  std::vector<WriterName> writers_;  // of a gateway's targets, which they outlive
   std::vector<std::unique_ptr<TargetLoop>> targets_;
   std::vector<std::string> settings_;  // of each target
   std::unique_ptr<Worker> monitor_;    // null without uplinks

@@ -1,6 +1,8 @@
 // The rules of appliance/gateway/custody/RULES.md with real processes, and what a spool does for failing targets.
 #include <gtest/gtest.h>
 
+#include <algorithm>
+#include <filesystem>
 #include <future>
 #include <sstream>
 
@@ -293,6 +295,45 @@ TEST_F(CustodyHub, CheckKeyRotationAndSync_UseTheGatewaysSpool) {
   configure_stateless(warehouse.table());
   for (const ProgramAnswer& answer : {command({"sync"}), command({"key", "rotate"})})
     EXPECT_TRUE(answer.code == 2 && has(answer.err, "[spool]")) << answer.err;
+}
+
+TEST_F(CustodyHub, Sync_BeforeTheFirstStart_SucceedsAndCreatesNothing) {
+  configure(warehouse.table());
+  const ProgramAnswer answer = command({"sync"});
+  EXPECT_EQ(answer.code, 0) << answer.err;
+  EXPECT_FALSE(std::filesystem::exists(office.directory / "gateway-state"));
+}
+
+TEST_F(CustodyHub, Archive_ContinuesItsSegmentWithoutRepeats_AfterASwitchAReloadAndAMove) {
+  const std::string directory = office.directory / "archive";
+  std::filesystem::create_directory(directory);
+  // Gateways of other tests must not compete for the writer's name.
+  const std::string tables = fmt::format(
+      "[[target]]\nname = 'archive'\ntype = 'file'\nformat = 'ndjson'\ndirectory = 'archive'\n"
+      "[appliance]\nsite = 'hub-{}'\n",
+      warehouse.stub().port());
+  const std::vector<DueRecord> resent = readings(truck, 1);
+  configure_stateless(tables);
+  gateway.start();
+  ASSERT_EQ(send(truck, resent), "delivered");
+  ASSERT_EQ(stop(), 0);
+
+  start(tables);
+  ASSERT_TRUE(ask("reload").ok());
+  ASSERT_EQ(send(truck, resent), "delivered");
+  ASSERT_EQ(command({"sync"}).code, 0);
+  ASSERT_EQ(command({"target", "hold", "archive"}).code, 0);
+  ASSERT_TRUE(takes(truck, 1));
+  ASSERT_EQ(stop(), 0);
+
+  std::filesystem::rename(office.directory / "gateway-state", office.directory / "moved");
+  configure(tables + "state_dir = 'moved'\n");
+  ASSERT_EQ(command({"sync"}).code, 0);
+  std::vector<std::ptrdiff_t> lines;
+  for (const auto& entry : std::filesystem::directory_iterator(directory)) {
+    if (entry.path().extension() == ".ndjson") lines.push_back(std::ranges::count(file_text(entry.path()), '\n'));
+  }
+  EXPECT_EQ(lines, std::vector<std::ptrdiff_t>{2});
 }
 
 TEST_F(CustodyHub, RepairedTarget_DoesNotWaitForABrokenOne) {

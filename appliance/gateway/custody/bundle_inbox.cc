@@ -12,6 +12,8 @@ namespace holdfast {
 namespace {
 
 constexpr std::size_t kMostCommitBytes = std::size_t{2} << 20;  // a commit copies its records twice
+// Each quarantined record has its own sync, and an urgent record must wait for the commit before it.
+constexpr std::size_t kQuarantinedPerCommit = 32;
 constexpr Nanoseconds kMeasureSpaceEvery = std::chrono::milliseconds(500);
 constexpr std::uint64_t kSpaceSteps = 32;  // a site can exceed its share by about one of them
 
@@ -41,7 +43,8 @@ Incoming incoming_of(const AuthenticBundle& bundle, const DueRecord& record, std
 BundleSink::Interim BundleInbox::submit(const std::shared_ptr<const AuthenticBundle>& bundle, Done done) {
   const std::vector<DueRecord>& records = bundle->content.records;
   const std::size_t count = records.size();
-  const auto job = std::make_shared<Job>(Job{bundle, std::move(done), std::vector<Outcome>(count), 0, count});
+  const auto job =
+      std::make_shared<Job>(Job{bundle, bundle->device.site, std::move(done), std::vector<Outcome>(count), 0, count});
   const bool is_alarm = std::ranges::all_of(records, [](const DueRecord& record) { return is_urgent(record); });
   std::unique_lock lock(mutex_);
   if (count == 0) {
@@ -126,15 +129,18 @@ void BundleInbox::note_space(SpoolStatus spool) {
 std::vector<Incoming> BundleInbox::take(std::size_t most) {
   std::unique_lock lock(mutex_);
   taken_.clear();
+  most = std::min(most, next_commit_.value_or(most));
   std::vector<Incoming> batch;
   for (std::size_t bytes = 0; !waiting_.empty() && batch.size() < most;) {
     const Slot slot{waiting_.front(), waiting_.front()->next};
-    const AuthenticBundle& bundle = *slot.job->bundle;
+    const std::shared_ptr<const AuthenticBundle> owner = slot.job->bundle;
+    const AuthenticBundle& bundle = *owner;
     const DueRecord& record = bundle.content.records[slot.index];
     // A large record is committed alone, so that no other fails if the spool has no space for it.
     if (!batch.empty() && (unmeasured_.reaches(step_) || bytes + record.envelope.payload.size() > kMostCommitBytes))
       break;
     if (++slot.job->next == bundle.content.records.size()) {
+      slot.job->bundle.reset();  // frees a record that came in parts before the spool makes its own copy
       waiting_.pop_front();
       if (urgent_ > 0) --urgent_;
     }
@@ -158,13 +164,16 @@ std::vector<Incoming> BundleInbox::take(std::size_t most) {
 // C1: a resend and a quarantined record are in custody too.
 void BundleInbox::conclude(std::span<const Incoming> records, bool are_durable) {
   std::unique_lock lock(mutex_);
+  std::size_t quarantined = 0;
   for (const Incoming& record : records) {
+    if (record.verdict.kind == VerdictKind::refused || record.verdict.kind == VerdictKind::conflict) ++quarantined;
     const Slot slot = std::exchange(taken_.at(parse_decimal<std::size_t>(record.receipt).value_or(taken_.size())), {});
     CHECK(slot.job != nullptr);
     if (are_durable && record.verdict.sequence != 0)
-      shares_.note_stored(slot.job->bundle->device.site, encoded_size(record.key, record.envelope));
+      shares_.note_stored(slot.job->site, encoded_size(record.key, record.envelope));
     set_outcome(slot, are_durable ? accepted() : hold_for_declined(record));
   }
+  next_commit_ = quarantined == 0 ? std::nullopt : std::optional(records.size() * kQuarantinedPerCommit / quarantined);
   answer_finished(lock);
 }
 

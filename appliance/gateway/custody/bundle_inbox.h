@@ -8,7 +8,9 @@
 #include <condition_variable>
 #include <deque>
 #include <mutex>
+#include <optional>
 #include <span>
+#include <string>
 
 #include "appliance/gateway/custody/site_shares.h"
 #include "appliance/gateway/transport/bundle_sink.h"
@@ -45,7 +47,8 @@ class BundleInbox final : public BundleSink {
 
  private:
   struct Job {
-    std::shared_ptr<const AuthenticBundle> bundle;
+    std::shared_ptr<const AuthenticBundle> bundle;  // null once all its records are taken
+    std::string site;                               // as enrolled
     Done done;
     std::vector<Outcome> outcomes;
     std::size_t next = 0;  // the first record that has not been taken
@@ -70,6 +73,7 @@ class BundleInbox final : public BundleSink {
   std::size_t urgent_ = 0;                    // how many those are
   std::vector<Slot> taken_;                   // by Incoming::receipt
   std::vector<std::shared_ptr<Job>> finished_;
+  std::optional<std::size_t> next_commit_;  // its most records, if the last one used the quarantine
   bool is_paused_ = false, is_closed_ = false, is_interrupted_ = false;
 
   SpoolLimits limits_;

@@ -156,6 +156,34 @@ TEST_F(CustodySink, UrgentBundlePassesOthers_AndAStopConfirmsNothing) {
   EXPECT_FALSE(interim().has_value());
 }
 
+TEST_F(CustodySink, BundlesShareACommit_WhichIsShortWhileRecordsAreQuarantined) {
+  BundleInbox inbox{SpoolLimits()};
+  inbox.note_space({});
+  for (int count = 0; count < 10; ++count)
+    (void)inbox.submit(bundle(first_, std::vector<std::string>(50, "reading")), [](const std::vector<Outcome>&) {});
+  const auto commit = [&](VerdictKind kind) {
+    std::vector<Incoming> records = inbox.take(200);
+    for (Incoming& record : records) record.verdict.kind = kind;
+    inbox.conclude(records, true);
+    return records.size();
+  };
+  EXPECT_EQ(commit(VerdictKind::refused), 200u);
+  EXPECT_EQ(commit(VerdictKind::accepted), 32u);
+  EXPECT_EQ(commit(VerdictKind::accepted), 200u);
+}
+
+TEST_F(CustodySink, TakenRecord_IsNotKeptTwiceDuringItsCommit) {
+  BundleInbox inbox{SpoolLimits()};
+  const Opened photo = bundle(first_, {"photo"}, 100'000);
+  std::string receipt;
+  (void)inbox.submit(photo, [&](const std::vector<Outcome>& outcomes) { receipt = words_of(outcomes); });
+  std::vector<Incoming> records = inbox.take(1);
+  EXPECT_EQ(photo.use_count(), 1);
+  records.at(0).verdict.sequence = 1;
+  inbox.conclude(records, true);
+  EXPECT_EQ(receipt, "delivered");
+}
+
 TEST(CustodyShares, SiteIsHeldWhileItHasAddedMoreThanIsFree_ByTheNearestLimit) {
   SiteShares shares;
   shares.note_stored("early", 1'000'000'000);
