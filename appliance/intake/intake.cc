@@ -322,7 +322,7 @@ Result<std::vector<Verdict>> Intake::put_unless_ignored() {
   for (std::size_t i = 0; i < arrivals_.size(); ++i) {
     if (!incoming_[i].ignored) {
       wanted.push_back(std::move(arrivals_[i]));
-    } else if (!arrivals_[i].envelope.origin.stream.empty() && !arrivals_[i].envelope.provenance) {
+    } else if (!local_origin(arrivals_[i].envelope).stream.empty()) {
       ignored_in_stream.push_back(&arrivals_[i]);
     }
   }

@@ -556,6 +556,18 @@ TEST(MakeArrival, ARouteWithAnIdentity_OverridesThatOfTheSource) {
   EXPECT_EQ(refused.identity.strategy, Strategy::payload_field);
 }
 
+TEST_F(IntakeTest, IgnoredRecordWithAProvenance_LeavesItsPositionInTheStreamThatBroughtIt) {
+  *router_ = Router(std::vector<RouteRule>{{.subjects = {">"}, .ignore = true}});
+  arrive(1, 1);
+  source_.waiting[0].envelope.provenance = Provenance{"boat-1", {}, {"FLEET", 7, 9}};
+  Arrival ignored;
+  ignored.envelope = source_.waiting[0].envelope;
+  EXPECT_EQ(step(), IntakeRound::took);
+  EXPECT_TRUE(*world_.spool->knows_place(ignored));
+  ignored.envelope.provenance.reset();
+  EXPECT_FALSE(*world_.spool->knows_place(ignored)) << "the device's own position";
+}
+
 TEST_F(IntakeTest, RecordWithAProvenance_KeepsItsKeyAndPriority_AlsoWithoutARoute) {
   for (const std::uint64_t number : {1u, 2u, 1u, 2u}) {
     Incoming& one = source_.waiting.emplace_back(incoming(number));
