@@ -15,7 +15,7 @@ inline constexpr Code kGeneralCodes[] = {
     {"no_resources", "the server is out of storage or other resources", "check the server's log and limits"},
     {"in_progress", "the server is still storing the record", "", CodeKind::outage},
     {"unknown_error", "unrecognised server error", "see the server's log"},
-    {"object_refused", "the store refuses a batched object", "lower batch or window_bytes, or raise its size limit"},
+    {"object_refused", "the store refuses a batched object", "raise its size limit, or shorten prefix"},
     {"plan_not_saved", "cannot save the plan of a batched object", "check the space and permissions of state_dir"},
     {"disk_full", "the target's disk is full", "free some space"},
     {"certificate_refused", "invalid server certificate",
