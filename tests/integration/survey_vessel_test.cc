@@ -3,6 +3,7 @@
 #include <gtest/gtest.h>
 
 #include "tests/integration/certify_scene.h"
+#include "tests/integration/custody_scene.h"
 #include "tests/support/batch_lines.h"
 #include "tests/support/batched_readings.h"
 #include "tests/support/example_deployment.h"
@@ -118,6 +119,29 @@ TEST(SurveyVessel, OneHour_TakesSixObjectsAndAtMost35BytesAReading) {
   const BatchedReadings sent = send_batched_readings(1800, Strategy::request);
   EXPECT_EQ(sent.objects, 6U);
   EXPECT_LE(sent.bytes_per_reading, 35);
+}
+
+TEST(BatchesAtAHub, RecordsOfTwoDevicesGatherAcrossAKill_AndKeepTheirKeysAndSites) {
+  const TemporaryDirectory out;
+  CustodyScene hub;
+  hub.configure(file_target("lake", out.path(), "format = 'batches'\nbatch = 6"));
+  std::vector<std::string> sent, stored;
+  for (TestDevice* device : {&hub.truck, &hub.other}) {
+    if (!sent.empty()) hub.gateway.program.kill();
+    hub.gateway.start();
+    std::vector<DueRecord> records = CustodyScene::readings(*device, 3);
+    for (DueRecord& record : records) {
+      record.envelope.origin.timestamp_ns = 1'772'323'200'000'000'000;
+      sent.push_back(device->site + ' ' + wire_key(record.key));
+    }
+    for (int copy = 0; copy < 2; ++copy) ASSERT_EQ(hub.send(*device, records), "delivered delivered delivered");
+  }
+  ASSERT_TRUE(eventually([&] { return hub.count("delivered") == 6; }, kPatience)) << hub.gateway.log();
+  std::filesystem::directory_iterator file(out / "date=2026-03-01");
+  for (const std::string& line : batch_lines(as_bytes(file_text(file->path().string()))))
+    stored.push_back(batch_field(line, "site") + ' ' + batch_field(line, "key"));
+  EXPECT_EQ(stored, sent);
+  EXPECT_TRUE(++file == std::filesystem::directory_iterator());
 }
 
 TEST(CertifyBatches, DirectoryAndBucket_AreSafeWhileThePlansLast_AndAreLeftEmpty) {

@@ -32,9 +32,11 @@ std::string batch_string(std::string_view text) {
   return json_quoted(batch_utf8(text), JsonEscapes::shortest);
 }
 
-// To the millisecond. Further digits are noise that does not compress, and would add a seventh to a typical object.
-std::string batch_time(std::int64_t ns) {
-  return format_time(ns).substr(0, std::string_view("2026-03-01T08:15:02.250").size()) + 'Z';
+// These two kinds of key hold the nanoseconds. Repeating them would add up to a seventh to a typical object.
+std::string batch_time(const Delivery& delivery) {
+  std::string time = format_time(delivery.record->envelope.origin.timestamp_ns);
+  if (!delivery.wire_key.starts_with("seq:") && !delivery.wire_key.starts_with("gen:")) return time;
+  return time.substr(0, std::string_view("2026-03-01T08:15:02.250").size()) + 'Z';
 }
 
 // Query engines ignore the case of names, and refuse an object that has one twice.
@@ -89,10 +91,9 @@ std::int32_t batch_day(const DueRecord& record) {
 void append_batch_line(std::string& lines, const Delivery& delivery, const std::string& site) {
   const DueRecord& record = *delivery.record;
   const Envelope& envelope = record.envelope;
-  lines +=
-      fmt::format(R"({{"key":{},"site":{},"subject":{},"time":"{}","clock":"{}","headers":{{{}}},)",
-                  batch_string(delivery.wire_key), batch_string(record.site(site)), batch_string(envelope.subject),
-                  batch_time(envelope.origin.timestamp_ns), timestamp_trust(record), batch_headers(envelope.headers));
+  lines += fmt::format(R"({{"key":{},"site":{},"subject":{},"time":"{}","clock":"{}","headers":{{{}}},)",
+                       batch_string(delivery.wire_key), batch_string(record.site(site)), batch_string(envelope.subject),
+                       batch_time(delivery), timestamp_trust(record), batch_headers(envelope.headers));
   if (envelope.payload_omitted) {
     lines += fmt::format(R"("payload_omitted":true,"original_size":{})", envelope.original_size);
   } else {

@@ -23,6 +23,11 @@ Outcome hold_for_object(Outcome refusal) {
   return refusal;
 }
 
+// Some firewalls refuse a large body with 403 instead of 413.
+bool may_refuse_object_size(const Outcome& refusal) {
+  return refusal.reason == Reason::oversize || refusal.state == std::string_view("forbidden");
+}
+
 }  // namespace
 
 // One deliver(). Its steps return false after the first failure, which is then in `failure_`.
@@ -54,7 +59,12 @@ class BatchTarget::Call {
   void accept(const BatchPlan& plan, const Outcome& outcome);
   Result<Outcome> put(const BatchName& name, const Places& places);
   bool write(std::size_t index, const Places& places);
+  bool write_or_shrink(std::size_t index, const Places& places);
+  std::size_t size_at(std::size_t place) const {
+    return BatchSizeLimit::size_of(window_[place].record->envelope.payload.size());
+  }
   bool finish_earlier_plans();
+  std::vector<Places> divide_unreported() const;
   bool write_new_object(const Places& places);
   bool write_new_objects();
 
@@ -64,8 +74,10 @@ class BatchTarget::Call {
   const Report& report_;
   std::vector<PlanDigest> digests_;                    // by place
   std::multimap<PlanDigest, std::size_t> unreported_;  // only a replay can have one record in two places
-  std::set<std::size_t> sent_;                         // in the object that failed
+  std::set<std::size_t> sent_;                         // in this call
   Result<Outcome> failure_ = hold_target("object_refused");
+  bool may_be_too_large_ = false;  // the latest object
+  bool has_shrunk_ = false;        // since the records were divided into objects
 };
 
 bool BatchTarget::Call::is_saved(const Result<void>& saved) {
@@ -117,7 +129,8 @@ bool BatchTarget::Call::write(std::size_t index, const Places& places) {
   const BatchPlan& plan = plans_.plans()[index];
   const Result<Outcome> outcome = put(plan.name, places);
   const bool found_other = outcome.ok() && outcome->reason == Reason::exists_otherwise;
-  if (!target_.was_unsent_) sent_ = std::set(places.begin(), places.end());
+  if (!target_.was_unsent_) sent_.insert(places.begin(), places.end());
+  may_be_too_large_ = outcome.ok() && may_refuse_object_size(*outcome);
   if (!outcome.ok() || !(found_other || is_accepted(*outcome))) {
     // Even after a refusal, because a proxy may have passed the request on.
     if (!target_.was_unsent_) plans_.note_attempt(index);
@@ -125,6 +138,7 @@ bool BatchTarget::Call::write(std::size_t index, const Places& places) {
     return false;
   }
   plans_.note_attempt(index);
+  target_.size_limit_.note_passed(system_clock().monotonic());
   if (const bool has_lines = places.empty() == found_other; !has_lines) {
     plans_.drop(index);
     return true;
@@ -132,6 +146,16 @@ bool BatchTarget::Call::write(std::size_t index, const Places& places) {
   if (!is_saved(plans_.confirm(index))) return false;
   accept(plan, outcome->kind == OutcomeKind::delivered ? accepted() : harmless_duplicate());
   return true;
+}
+
+// The empty object that frees the records of a refused one also shows that small requests pass.
+bool BatchTarget::Call::write_or_shrink(std::size_t index, const Places& places) {
+  if (write(index, places)) return true;
+  if (!may_be_too_large_ || (places.size() > 1 && !write(index, {}))) return false;
+  std::size_t size = 0;
+  for (const std::size_t place : places) size += size_at(place);
+  has_shrunk_ = target_.size_limit_.note_forbidden(places.size(), size, system_clock().monotonic());
+  return has_shrunk_;
 }
 
 // A plan without a record in this call stays as it is, so an urgent record can pass a failed object.
@@ -147,7 +171,7 @@ bool BatchTarget::Call::finish_earlier_plans() {
       accept(plan, harmless_duplicate());
     } else if (!is_whole && !plan.may_exist) {
       plans_.drop(index);
-    } else if (!write(index, is_whole ? places : Places())) {
+    } else if (!(is_whole ? write_or_shrink(index, places) : write(index, {}))) {
       return false;
     }
   }
@@ -160,24 +184,42 @@ bool BatchTarget::Call::write_new_object(const Places& places) {
                  .may_exist = false};
   if (target_.names_ == Names::random) std::copy_n(fresh_nonce().begin(), plan.name.id.size(), plan.name.id.begin());
   for (const std::size_t place : places) plan.records.push_back({window_[place].record->sequence, digests_[place]});
-  return is_saved(plans_.add(std::move(plan))) && write(plans_.plans().size() - 1, places) &&
-         !unreported_.contains(digests_[places.front()]);
+  return is_saved(plans_.add(std::move(plan))) && write_or_shrink(plans_.plans().size() - 1, places) &&
+         (has_shrunk_ || !unreported_.contains(digests_[places.front()]));
 }
 
 // Objects go in the order of their first records, which keeps urgent ones ahead.
-bool BatchTarget::Call::write_new_objects() {
+std::vector<BatchTarget::Call::Places> BatchTarget::Call::divide_unreported() const {
   const std::size_t most = target_.names_ == Names::random ? plans_.most_records() : 1;
   std::vector<Places> objects;
-  std::map<std::int32_t, std::size_t> open_by_day;
+  struct OpenObject {
+    std::size_t index = 0, size = 0;
+  };
+  std::map<std::int32_t, OpenObject> open_by_day;
   for (std::size_t place = 0; place < window_.size(); ++place) {
     const auto first = unreported_.lower_bound(digests_[place]);
     if (first == unreported_.end() || first->second != place) continue;
-    const auto [open, is_new] = open_by_day.try_emplace(batch_day(*window_[place].record), objects.size());
-    Places& object = is_new ? objects.emplace_back() : objects[open->second];
-    object.push_back(place);
-    if (object.size() == most) open_by_day.erase(open);
+    OpenObject& open = open_by_day[batch_day(*window_[place].record)];
+    if (open.size == 0 || objects[open.index].size() == most ||
+        open.size + size_at(place) > target_.size_limit_.most()) {
+      open = {objects.size(), 0};
+      objects.emplace_back();
+    }
+    objects[open.index].push_back(place);
+    open.size += size_at(place);
   }
-  return std::ranges::all_of(objects, [this](const Places& places) { return write_new_object(places); });
+  return objects;
+}
+
+bool BatchTarget::Call::write_new_objects() {
+  while (!unreported_.empty()) {
+    has_shrunk_ = false;
+    for (const Places& places : divide_unreported()) {
+      if (!write_new_object(places)) return false;
+      if (has_shrunk_) break;
+    }
+  }
+  return true;
 }
 
 Outcome outcome_of_taken_name(std::uint64_t found_bytes, std::uint64_t sent_bytes) {

@@ -12,6 +12,7 @@
 
 #include "forwarder/clients/batches/batch_options.h"
 #include "forwarder/clients/batches/plan_store.h"
+#include "forwarder/clients/http/batch_size_limit.h"
 
 namespace holdfast {
 
@@ -45,6 +46,7 @@ class BatchTarget final : public Target {
   const BatchOptions options_;
   const Names names_;
   PlanStore plans_;
+  BatchSizeLimit size_limit_;
   bool was_unsent_ = false;  // the latest object, according to the store
 };
 

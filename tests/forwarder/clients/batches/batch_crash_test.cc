@@ -19,7 +19,7 @@ struct ModelBucket {
   }
 };
 
-// Loses requests and responses, and delays requests beyond restarts.
+// Loses requests and responses, and delays requests beyond restarts. A firewall refuses some, also afterwards.
 class LossyStore final : public Target {
  public:
   LossyStore(ModelBucket& bucket, Dice& dice) : bucket_(bucket), dice_(dice) {}
@@ -33,7 +33,9 @@ class LossyStore final : public Target {
       if (fate == 0) note_unsent(0);
       if (fate == 1) bucket_.objects.emplace(name, content);
       if (fate == 2) bucket_.late.emplace_back(name, content);
-      return Error{ErrorKind::unavailable, "no response"};
+      if (fate == 0 || dice_.percent(80)) return Error{ErrorKind::unavailable, "no response"};
+      report(0, hold_lane("forbidden"));
+      return {};
     }
     const auto [found, is_new] = bucket_.objects.emplace(name, content);
     report(0, is_new ? accepted() : outcome_of_taken_name(found->second.size(), content.size()));

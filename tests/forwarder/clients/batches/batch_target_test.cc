@@ -1,6 +1,7 @@
 // The names and lines of batched objects, and the requests that store them in a bucket.
 #include <gtest/gtest.h>
 
+#include <atomic>
 #include <future>
 #include <regex>
 
@@ -23,11 +24,15 @@ TEST(BatchLine, HasTheDocumentedFields) {
   record.clock_trusted = true;
   record.envelope.headers = {{"Unit", "m"}, {"Place", "K\xf6ln"}, {"unit", "\"ft\""}};
   EXPECT_EQ(line_of(record),
-            R"({"key":"msg:1","site":"ship","subject":"telemetry.a","time":"2026-03-01T00:00:00.005Z",)"
+            R"({"key":"msg:1","site":"ship","subject":"telemetry.a","time":"2026-03-01T00:00:00.005999999Z",)"
             R"("clock":"trusted","headers":{"Place":"Köln","Unit":"m, \"ft\""},"payload":{"depth": 12.50}})"
             "\n");
   EXPECT_EQ(batch_field(line_of(relayed_from("buoy", record)), "site"), "buoy");
   EXPECT_EQ(batch_field(line_of(made_record(1, "")), "clock"), "untrusted");
+  for (const Strategy key_with_time : {Strategy::stream_sequence, Strategy::request}) {
+    record.key = std::get<Identity>(identify({key_with_time}, "ship", record.envelope)).key;
+    EXPECT_EQ(batch_field(line_of(record), "time"), "2026-03-01T00:00:00.005Z") << record.key;
+  }
 }
 
 TEST(BatchLine, Payload_IsJsonOrElseTextOrBase64) {
@@ -39,6 +44,12 @@ TEST(BatchLine, Payload_IsJsonOrElseTextOrBase64) {
     const std::string line = line_of(made_record(1, payload));
     EXPECT_TRUE(line.ends_with(field + "}\n")) << line;
   }
+}
+
+// DuckDB fails the whole query for one such line.
+TEST(BatchLine, JsonWithHalfASurrogatePair_IsText) {
+  for (const char* payload : {R"(["\ud83d"])", R"(["\ude00"])"})
+    EXPECT_NE(batch_field(line_of(made_record(1, payload)), "payload_text"), "") << payload;
 }
 
 TEST(BatchObjects, Size_ShowsWhetherThereAreLines) {
@@ -124,6 +135,37 @@ TEST(BatchesInS3, RefusedObject_HoldsTheTarget_AndItsRecordsMayStillChangeTheirD
   EXPECT_EQ(world.upstream().size(), 3U);
   for (const auto& [name, content] : world.objects())
     EXPECT_EQ(batch_lines(as_bytes(content)).size(), name.starts_with("in/date%3D2026-03-01/") ? 3U : 0U) << name;
+}
+
+TEST(BatchesInS3, ProxyThatRefusesLargeBodies_GetsSmallerObjectsFromThenOn) {
+  for (const int status : {403, 413}) {
+    std::atomic<int> refusals = 0;
+    S3BatchWorld world;
+    world.bucket().first_ask([&](const StubRequest& request) -> std::optional<StubAnswer> {
+      if (batch_lines(as_bytes(request.body)).size() <= 30) return std::nullopt;
+      ++refusals;
+      return StubAnswer{status, {}, "blocked"};
+    });
+    const auto target = world.target();
+    for (const std::uint64_t first : {100U, 200U}) {
+      std::vector<DueRecord> records;
+      while (records.size() < 100) records.push_back(made_record(first + records.size(), "text"));
+      EXPECT_EQ(deliver(*target, records).count(OutcomeKind::delivered), 100U);
+      EXPECT_EQ(refusals.load(), 2) << "for 100 and 50 records";
+    }
+    EXPECT_EQ(world.upstream().size(), 200U);
+    EXPECT_EQ(world.objects().size(), 10U) << "eight of 25 records, and two empty ones";
+  }
+}
+
+TEST(BatchesInS3, ProxyThatRefusesEverything_DoesNotShrinkTheObjects) {
+  S3BatchWorld world;
+  const auto target = world.target();
+  world.bucket().first_ask([](const StubRequest&) { return StubAnswer{403, {}, "blocked"}; });
+  EXPECT_EQ(deliver(*target, some_records(4)).count(OutcomeKind::hold_target), 4U);
+  world.bucket().first_ask({});
+  EXPECT_EQ(deliver(*target, some_records(20)).count(OutcomeKind::delivered), 20U);
+  EXPECT_EQ(world.objects().size(), 2U);
 }
 
 TEST(BatchesInS3, StoreWithoutConditions_ConfirmsOnlyIfAllowed_AndThenGetsNoEmptyObject) {
