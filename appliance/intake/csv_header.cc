@@ -1,6 +1,7 @@
 #include "appliance/intake/csv_header.h"
 
 #include <algorithm>
+#include <functional>
 #include <map>
 #include <set>
 #include <utility>
@@ -24,6 +25,7 @@ struct CsvShape {
   bool has_measurement = false;
   bool is_padding = false;   // the delimiter is a tab that only follows the real one
   bool is_like_row = false;  // it has several cells, and begins with a measurement
+  bool is_reading = false;   // and has a second one, unlike the titles in a list of channels
 
   bool may_be_header() const { return filled >= 2 && !has_measurement && !is_padding; }
 };
@@ -87,21 +89,25 @@ class CsvHeaderSearch {
       const CsvCells cells = record->cells;
       const bool is_padding =
           delimiter == '\t' && !cells.empty() && (cells[0].ends_with(',') || cells[0].ends_with(';'));
+      const auto measurements = std::ranges::count_if(cells, is_csv_measurement);
+      const bool is_like_row = cells.size() >= 2 && is_csv_measurement(cells[0]);
       return CsvShape{delimiter,
                       record->line,
                       line,
                       cells.size(),
                       count_filled_cells(cells),
-                      std::ranges::any_of(cells, is_csv_measurement),
+                      measurements > 0,
                       is_padding,
-                      cells.size() >= 2 && is_csv_measurement(cells[0])};
+                      is_like_row,
+                      is_like_row && measurements >= 2};
     }
   };
 
   struct Candidate {
     CsvShape header{};
-    bool is_widest = false;    // no earlier line has as many filled cells
-    bool matches_row = false;  // the first row is exactly as wide
+    bool is_widest = false;      // no earlier line has as many filled cells
+    bool matches_row = false;    // the first row is exactly as wide
+    bool follows_table = false;  // as the header, it would turn another header's rows into titles
   };
 
   Cursor cursor_at(std::uint64_t line, char delimiter) const {
@@ -154,6 +160,8 @@ class CsvHeaderSearch {
     for (const char delimiter : delimiters_) try_delimiter(delimiter);
     const bool found = best_.header.filled > 0;
     if (names_without_rows_ > best_.header.filled && (found ? !ended_ : !saw_rows_)) return MaybeCsvLayout();
+    if (best_.follows_table)
+      return csv_header_error("a second CSV table begins at line " + std::to_string(best_.header.line));
     if (best_.is_widest) return layout_of(best_.header);
     if (!ended_ && !found && !saw_rows_) return MaybeCsvLayout();  // only titles so far
     return csv_header_error("no CSV header was found in the first 100 lines");
@@ -169,16 +177,22 @@ class CsvHeaderSearch {
     for (auto header = shapes.begin(); header != shapes.end() && header->line <= kCsvHeaderSearchLines; ++header) {
       const bool is_widest = header->filled > std::exchange(most_filled, std::max(most_filled, header->filled));
       if (!header->may_be_header() || (data_line_ != 0 && header->line >= data_line_)) continue;
+      const bool has_earlier = best_.header.filled > 0 && best_.header.delimiter == delimiter && data_line_ == 0;
+      if (has_earlier && adds_columns(*header, best_.header)) break;
+      const bool follows_table =
+          has_earlier && std::count_if(shapes.begin(), header, std::mem_fn(&CsvShape::is_reading)) >= 2;
       const std::uint64_t from = data_line_after(*header);
-      if (shapes.back().line < from && is_widest) names_without_rows_ = std::max(names_without_rows_, header->filled);
+      if (shapes.back().line < from && is_widest && !follows_table)
+        names_without_rows_ = std::max(names_without_rows_, header->filled);
       // A logger that restarts before its first row repeats the header.
       const auto is_row = [&](const CsvShape& one) {
         return one.line >= from && one.width > 0 && !repeats(one, *header);
       };
       const auto row = std::find_if(header, shapes.end(), is_row);
       if (row == shapes.end() || !row->has_measurement) continue;
+      if (follows_table && row->width <= best_.header.width) continue;  // a remark between two rows
       if (row->width <= std::max(header->width, options_.names.size()))
-        consider({*header, is_widest, row->width == header->width});
+        consider({*header, is_widest, row->width == header->width, follows_table});
     }
     if (shapes.size() < 2 || shapes.back().line < data_line_) return;
     const CsvShape &last = shapes.back(), &before = shapes[shapes.size() - 2];
@@ -186,6 +200,16 @@ class CsvHeaderSearch {
         (last.has_measurement && before.has_measurement) || (last.filled >= 2 && last.filled == before.filled);
     saw_rows_ = saw_rows_ || alike || std::ranges::count_if(shapes, &CsvShape::is_like_row) >= 2 ||
                 last.line > kCsvHeaderSearchLines;
+  }
+
+  // A logger that has got another sensor writes such a header into the same file.
+  bool adds_columns(const CsvShape& later, const CsvShape& earlier) const {
+    const auto names = [&](const CsvShape& of) {
+      Cursor cursor = cursor_at(of.line, of.delimiter);
+      const CsvCells cells = cursor.next().value_or(CsvRecord()).cells;
+      return std::set<std::string>(cells.begin(), cells.end());
+    };
+    return later.filled > earlier.filled && std::ranges::includes(names(later), names(earlier));
   }
 
   bool repeats(const CsvShape& shape, const CsvShape& header) const {

@@ -150,6 +150,19 @@ TEST(CsvSplitter, FileWithoutAClearHeader_IsBlocked_ButOneWithoutRowsIsEmpty) {
   EXPECT_TRUE(rows_of(times(kMaxCsvColumns, "a,") + "\n1\n").ends_with("\"a_4096\":null}\n"));
 }
 
+TEST(CsvSplitter, WiderLineBelowRows_DoesNotMakeThemTitles) {
+  const std::string table = "a,b\n1,2\n3,4\n", rows = joined({R"(2 {"a":1,"b":2})", R"(3 {"a":3,"b":4})"});
+  for (const bool ended : {true, false}) {
+    EXPECT_EQ(rows_of("a,b\n1,2\na,c,b\n3,4,5\n", {}, ended), joined({R"(2 {"a":1,"b":2})", "3 !a,c,b", "4 !3,4,5"}));
+    EXPECT_EQ(rows_of(table + "x,y,z\n", {}, ended), rows + "4 !x,y,z\n");
+    EXPECT_EQ(rows_of(table + "x,y,z\n5,6\n", {}, ended), rows + joined({"4 !x,y,z", R"(5 {"a":5,"b":6})"}));
+    EXPECT_EQ(rows_of(table + "x,y,z\n5,6,7\n", {}, ended), "blocked");
+    for (const std::string titles :
+         {"Site,Mill\nSerial,7\nRate,60\n", "Channel,Unit\n1,m\n2,V\n", "lat,lon\n52,13\n\n"})
+      EXPECT_EQ(rows_of(titles + "x,y,z\n5,6,7\n", {}, ended), joined({R"(5 {"x":5,"y":6,"z":7})"}));
+  }
+}
+
 // The rows, or the key at fault.
 std::string rows_with(const std::string& setting, std::string_view text = "") {
   Findings findings;
