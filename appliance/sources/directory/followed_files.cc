@@ -41,6 +41,25 @@ bool is_numbered_copy(const std::string& path, const std::string& original) {
   return path.starts_with(original) && path.find_first_not_of("0123456789.-_", original.size()) == std::string::npos;
 }
 
+// A numbered copy, or "old/level-0302.csv" if "level.csv" has become "old/level-0301.csv". But not "log2" for "log".
+bool is_rotated_name(std::string path, const std::string& original, std::string heir) {
+  const auto is_numeral = [](char c) { return c >= '0' && c <= '9'; };
+  const std::string name = last_name(path), first = last_name(original), stem = first.substr(0, first.rfind('.'));
+  if (!name.starts_with(stem) || is_numeral(name[stem.size()])) return false;
+  if (is_numbered_copy(path, original)) return true;
+  if (heir == original || parent_path(path) != parent_path(heir)) return false;
+  std::erase_if(path, is_numeral);
+  std::erase_if(heir, is_numeral);
+  return path == heir;
+}
+
+std::string without_compression_suffix(const std::string& path) {
+  for (const std::string_view suffix : {".gz", ".xz", ".zst", ".bz2", ".lz4", ".zip"}) {
+    if (path.ends_with(suffix)) return path.substr(0, path.size() - suffix.size());
+  }
+  return path;
+}
+
 }  // namespace
 
 FollowedFiles::FollowedFiles(const DirectoryOptions& options, const Clock& clock, FileSystem& state, LossNotice& lost)
@@ -159,6 +178,13 @@ std::vector<FileRow> FollowedFiles::first_rows(FileSystem& fs, const std::string
   return chunk ? std::move(chunk->rows) : std::vector<FileRow>();
 }
 
+bool FollowedFiles::is_copy_of(FileSystem& fs, const std::string& path, const std::string& original) const {
+  const std::vector<FileRow> copied = first_rows(fs, path), current = first_rows(fs, original);
+  return copied.size() <= current.size() &&
+         std::equal(copied.begin(), copied.end(), current.begin(),
+                    [](const FileRow& a, const FileRow& b) { return a.payload == b.payload; });
+}
+
 bool FollowedFiles::is_heir(FileSystem& fs, const FollowedFile& file, const Stamps::value_type& candidate,
                             Evidence evidence) const {
   const FilePosition& position = file.position();
@@ -173,15 +199,10 @@ bool FollowedFiles::is_heir(FileSystem& fs, const FollowedFile& file, const Stam
           (file.is_blank() && takes_file(options_, path) && (position.size == 0 || owners_.contains(path))))
         return false;
       return file.is_unread() ? has_stem_of(path, position.path) : has_anchors_of(fs, path, position);
-    case Evidence::name: {  // an empty file was filled, copied and truncated while holdfast was stopped
-      if (!file.was_written_unseen() || !is_numbered_copy(path, position.path) ||
-          stamp.modified_ns <= position.modified_ns || takes_file(options_, path))
-        return false;
-      const std::vector<FileRow> copied = first_rows(fs, path), current = first_rows(fs, position.path);
-      return copied.size() > current.size() ||
-             !std::equal(copied.begin(), copied.end(), current.begin(),
-                         [](const FileRow& a, const FileRow& b) { return a.payload == b.payload; });
-    }
+    case Evidence::name:  // an empty file was filled, copied and truncated while holdfast was stopped
+      return file.was_written_unseen() && is_numbered_copy(path, position.path) &&
+             stamp.modified_ns > position.modified_ns && !takes_file(options_, path) &&
+             !is_copy_of(fs, path, position.path);
     case Evidence::same_path:
       return !file.is_unread() && (stamp.size >= position.size || !file.has_unstored()) &&
              has_anchors_of(fs, path, position);
@@ -200,6 +221,11 @@ bool FollowedFiles::is_heir(FileSystem& fs, const FollowedFile& file, const Stam
 
 void FollowedFiles::place_displaced(FileSystem& fs, Stamps& candidates) {
   using enum Evidence;
+  std::vector<Departure> departures;
+  for (const FollowedFile& file : files_) {
+    if (file.is_displaced() && !file.position().is_rotated)
+      departures.push_back({&file, file.path(), file.position().modified_ns, file.stamp() == PathStamp()});
+  }
   for (const Evidence evidence : {inode, name, same_path, anchors, shorter_copy}) {
     for (FollowedFile& file : files_) {
       if (!file.is_displaced()) continue;
@@ -216,9 +242,36 @@ void FollowedFiles::place_displaced(FileSystem& fs, Stamps& candidates) {
       candidates.erase(heir);
     }
   }
+  for (const Departure& departure : departures) adopt_unseen(fs, departure, candidates);
   for (FollowedFile& file : files_) {
     if (file.is_displaced()) settle_without_heir(fs, file);
   }
+}
+
+void FollowedFiles::adopt_unseen(FileSystem& fs, const Departure& departure, const Stamps& candidates) {
+  const FollowedFile& file = *departure.file;
+  if (!file.is_displaced() && file.path() == departure.path) return;
+  bool has_compressed = false;
+  for (const auto& [path, stamp] : candidates) {
+    if (stamp.modified_ns <= departure.modified_ns) continue;
+    const std::string plain = without_compression_suffix(path);
+    if (!is_rotated_name(plain, departure.path, file.path()) || takes_file(options_, path)) continue;
+    if (const auto owner = owners_.find(path); owner != owners_.end() && !owner->second->is_displaced()) continue;
+    if (plain != path) {
+      has_compressed = true;
+      continue;
+    }
+    // A file that shows no rows may be unreadable, which following it reports.
+    const std::vector<FileRow> rows = first_rows(fs, path);
+    if (!rows.empty() && (file.begins_like(rows) || is_copy_of(fs, path, departure.path))) continue;
+    // At the front, it is saved before the position whose old state leads to it.
+    FollowedFile& unseen =
+        files_.emplace_front(context_, new_file_position(departure.path, context_.clock.wall().since_1970.count()));
+    give_path(path, unseen);
+    unseen.restart_at(path, stamp);
+  }
+  // With unstored rows, settle_without_heir() reports the loss.
+  if (has_compressed && departure.was_stopped && file.is_displaced() && !file.has_unstored()) note_loss(file);
 }
 
 void FollowedFiles::settle_without_heir(FileSystem& fs, FollowedFile& file) {

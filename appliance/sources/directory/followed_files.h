@@ -43,12 +43,24 @@ class FollowedFiles {
   // Why a file is taken for a displaced one, the strongest first.
   enum class Evidence : std::uint8_t { inode, name, same_path, anchors, shorter_copy };
 
+  // Where a displaced file was last seen.
+  struct Departure {
+    const FollowedFile* file;
+    std::string path;
+    std::int64_t modified_ns;
+    bool was_stopped;
+  };
+
   bool observe_all(FileSystem& fs);
   // Returns the files that may be new, or with `seeks_heirs` all that may take a position.
   Result<Stamps> list(FileSystem& fs, bool lists_all, bool seeks_heirs);
   void place_displaced(FileSystem& fs, Stamps& candidates);
   bool is_heir(FileSystem& fs, const FollowedFile& file, const Stamps::value_type& candidate, Evidence evidence) const;
   std::vector<FileRow> first_rows(FileSystem& fs, const std::string& path) const;
+  // Whether the file at `original` begins like the one at `path`, with at least as many rows.
+  bool is_copy_of(FileSystem& fs, const std::string& path, const std::string& original) const;
+  // Follows the files that had the path after that one, and were rotated out of `include` before a scan saw them.
+  void adopt_unseen(FileSystem& fs, const Departure& departure, const Stamps& candidates);
   void settle_without_heir(FileSystem& fs, FollowedFile& file);
   // Whether `file` reads the rows itself, rather than waiting or giving way to a missing file's position.
   bool introduce(FileSystem& fs, FollowedFile& file, std::span<const FileRow> rows);

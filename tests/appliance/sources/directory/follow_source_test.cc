@@ -400,6 +400,46 @@ TEST(FollowSource, EmptyFileThatIsFilledAndRotatedDuringAStop_IsFound) {
   }
 }
 
+// Reads the first line of "a.log", and stops. The logger then adds a second one.
+void stop_before_rotations(FollowedLogs& logs) {
+  logs.options.include = {"a.log"};
+  logs.write("a.log.9", "archived\n");
+  logs.write("a.log", readings(1, 1));
+  for (const char* path : {"a.log.9", "a.log"}) EXPECT_TRUE(times_of(*logs.files).set_modified(path, 1).ok());
+  logs.after();
+  logs.source.reset();
+  logs.append("a.log", readings(2, 2));
+  EXPECT_TRUE(times_of(*logs.files).set_modified("a.log", 2).ok());
+}
+
+TEST(FollowSource, FileThatRotatesTwiceDuringAStop_IsReadWholeAndInOrder) {
+  for (const auto& [older, middle] : {std::pair("a.log.2", "a.log.1"), {"a-0301.log", "a-0302.log"}}) {
+    FollowedLogs logs(true);
+    stop_before_rotations(logs);
+    logs.rename("a.log", older);
+    logs.write(middle, readings(3, 4));
+    logs.write("a.log", readings(5, 6));
+    logs.copy("a.log", "a.log.0");
+    for (const char* path : {"a2.log.1", "a2-0302.log", "a.log.lock"}) logs.write(path, "unrelated\n");
+    logs.start();
+    logs.pause_for(1s);
+    logs.kill();
+    EXPECT_EQ(logs.after(), readings(2, 6)) << middle;
+    EXPECT_EQ(logs.after(1min), "");
+    EXPECT_EQ(logs.alerts(), "");
+  }
+}
+
+TEST(FollowSource, LinesThatAreCompressedDuringAStop_AreReported) {
+  FollowedLogs logs(true);
+  stop_before_rotations(logs);
+  logs.write("a.log.2.gz", "\x1f\x8b\x08 ");
+  logs.write("a.log.1", readings(3, 4));
+  logs.write("a.log", readings(5, 6));
+  EXPECT_EQ(logs.after(), readings(3, 6));
+  EXPECT_TRUE(logs.has_alert("source_file_lost: a.log was")) << logs.alerts();
+}
+
 TEST(FollowSource, RewriteBeforeAnyRead_YieldsNoPartOfALine) {
   for (int reads = 1; reads <= 4; ++reads) {
     FollowedLogs logs;
