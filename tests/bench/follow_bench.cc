@@ -17,16 +17,17 @@ namespace {
 
 using namespace std::chrono_literals;
 
+constexpr const char* kFollows = "follow = true";
+
 // The target is down, so only reading and storing are measured.
 class FollowingDevice {
  public:
-  FollowingDevice(const Scale& scale, const char* split, const std::string& disk)
+  FollowingDevice(const Scale& scale, const char* split, const std::string& disk, const char* mode = kFollows)
       : logs_(scale.directory + "/logs"),
         state_(disk + "/follow-state"),
         box(holdfast_binary(),
-            {fmt::format(
-                 "[[source]]\nname = 'gauge'\ntype = 'directory'\ndirectory = '{}'\nfollow = true\nsplit = '{}'\n{}",
-                 logs_, split, nats_target("hub", "nats://127.0.0.1:1")),
+            {fmt::format("[[source]]\nname = 'gauge'\ntype = 'directory'\ndirectory = '{}'\n{}\nsplit = '{}'\n{}",
+                         logs_, mode, split, nats_target("hub", "nats://127.0.0.1:1")),
              "max_records = 11000000\nmax_bytes = '16GiB'", state_}) {
     std::filesystem::create_directories(logs_);
     std::filesystem::create_directories(state_);
@@ -73,8 +74,8 @@ struct FollowIntake {
   double rate = 0, mebibytes = 0;
 };
 
-FollowIntake follow_rows(const Scale& scale, const char* split, std::uint64_t rows) {
-  FollowingDevice device(scale, split, scale.directory);
+FollowIntake follow_rows(const Scale& scale, const char* split, std::uint64_t rows, const char* mode = kFollows) {
+  FollowingDevice device(scale, split, scale.directory, mode);
   device.append(0, rows);
   const Nanoseconds began = system_clock().monotonic();
   device.box.start();
@@ -110,6 +111,9 @@ void measure_follow_csv(const Scale& scale) {
   const FollowIntake lines = follow_rows(scale, "lines", rows), csv = follow_rows(scale, "csv", rows);
   report("follow_csv", csv.rate, lines.rate / 2, "rows/s");
   report("follow_csv_rss", csv.mebibytes, 64, "MiB");
+  const FollowIntake dropped = follow_rows(scale, "csv", rows, "ready = 'renamed'");
+  report("drop_csv", dropped.rate, lines.rate / 2, "rows/s");
+  report("drop_csv_rss", dropped.mebibytes, 64, "MiB");
 }
 
 void measure_follow_growth(const Scale& scale) {

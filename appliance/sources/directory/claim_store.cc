@@ -233,6 +233,11 @@ Result<Bytes> ClaimStore::read(const ClaimedFile& file, std::size_t limit) {
   return read_file(*fs_, file.location(), limit);
 }
 
+Result<std::unique_ptr<File>> ClaimStore::open_file(const ClaimedFile& file) {
+  HOLDFAST_TRY(sync_file(*fs_, file.location()));
+  return fs_->open(file.location(), OpenMode::read);
+}
+
 void ClaimStore::note_commit(ClaimDirectory& claim, Nanoseconds now) {
   const auto time = std::chrono::floor<std::chrono::seconds>(now);
   if (claim.committed_at == time) return;

@@ -71,6 +71,8 @@ class ClaimStore {
 
   // Syncs the file first, or a power loss could leave other content under the claim. `invalid`: it exceeds `limit`.
   Result<Bytes> read(const ClaimedFile& file, std::size_t limit);
+  // For reading in parts. It syncs the file likewise.
+  Result<std::unique_ptr<File>> open_file(const ClaimedFile& file);
   // Records the time for recover(). Best effort.
   void note_commit(ClaimDirectory& claim, Nanoseconds now);
   Result<void> remove(const ClaimedFile& file);

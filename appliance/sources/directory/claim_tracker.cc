@@ -12,6 +12,7 @@ constexpr Nanoseconds kShortestCheckPause = std::chrono::seconds(1);
 constexpr Nanoseconds kCheckPausePerFile = std::chrono::milliseconds(3);  // about 500 times what a check takes
 constexpr Nanoseconds kTrackerSlice = std::chrono::seconds(1);            // the intake's watchdog allows a minute
 constexpr Nanoseconds kRetryBlockedClaim = std::chrono::seconds(30);
+constexpr std::size_t kRowsInClaimPart = 1024;
 
 }  // namespace
 
@@ -44,9 +45,7 @@ std::vector<Incoming> ClaimTracker::read(std::size_t max, std::uint64_t bytes) {
       if (Incoming& message = batch.back(); reading_->subject != message.envelope.subject)
         message.routed_as = std::exchange(message.envelope.subject, reading_->subject);
       sum += batch.back().envelope.payload.size();
-      if (reading_->messages.left() > 0) continue;
-      saw_carriage_return_ = saw_carriage_return_ || reading_->messages.saw_carriage_return();
-      reading_.reset();
+      if (reading_->messages.left() == 0) read_next_part(*reading_);
     } else if (!unread_.empty() && clock_.monotonic() < until) {
       const std::uint64_t receipt = unread_.front();
       unread_.pop_front();
@@ -76,6 +75,20 @@ void ClaimTracker::start_reading(std::uint64_t receipt) {
     blocked_.note_too_large(block(tracked, Nanoseconds::max()), before->size);
     return schedule(receipt, tracked);
   }
+  const auto begin = [&](FileMessages first, std::unique_ptr<File> rest) {
+    unblock(tracked);
+    set_state(tracked, State::committing);
+    tracked.unacknowledged = first.left();
+    Reading& reading = reading_.emplace(
+        Reading{receipt, std::move(first), subjects_.of(file.claim->id), RowReader(options_), std::move(rest)});
+    if (tracked.unacknowledged == 0) read_next_part(reading);
+    if (tracked.unacknowledged == 0) committed(receipt, tracked);
+  };
+  if (options_.csv) {
+    auto opened = store_->open_file(file);
+    if (!opened) return failed(opened.error());
+    return begin(*FileMessages::of(options_, file.claim->id, file.path, before->modified_ns, {}), *std::move(opened));
+  }
   auto content = store_->read(file, static_cast<std::size_t>(before->size));
   const auto after = times.stamp(file.location());
   if (!after) return failed(after.error());
@@ -92,11 +105,42 @@ void ClaimTracker::start_reading(std::uint64_t receipt) {
     blocked_.note_not_text(block(tracked, Nanoseconds::max()), messages.error());
     return schedule(receipt, tracked);
   }
-  unblock(tracked);
-  set_state(tracked, State::committing);
-  tracked.unacknowledged = messages->left();
-  if (tracked.unacknowledged == 0) return committed(receipt, tracked);
-  reading_.emplace(Reading{receipt, *std::move(messages), subjects_.of(file.claim->id)});
+  begin(*std::move(messages), nullptr);
+}
+
+// This precedes the acknowledgement of the previous part, so the file cannot count as committed between the two.
+void ClaimTracker::read_next_part(Reading& reading) {
+  if (reading.file) read_rows(reading, files_.at(reading.receipt));
+  if (reading.messages.left() > 0) return;
+  saw_carriage_return_ = saw_carriage_return_ || reading.messages.saw_carriage_return();
+  reading_.reset();
+}
+
+void ClaimTracker::read_rows(Reading& reading, Tracked& tracked) {
+  auto chunk = reading.rows.read(*reading.file, reading.cursor, kRowsInClaimPart, true);
+  const auto stamp = times_of(store_->fs()).stamp(tracked.file.location());  // a removed file is still open
+  tracked.read_at = Nanoseconds::max();
+  if (stamp.ok() && *stamp != tracked.stamp) {
+    tracked.read_at = clock_.monotonic();  // its next check finds the change
+  } else if (!chunk || chunk->is_cut) {
+    tracked.read_at = clock_.monotonic() + kRetryBlockedClaim;
+    blocked_.note_error(mark_blocked(tracked), "read",
+                        chunk ? Error{ErrorKind::corrupt, "it ends before its size"} : chunk.error());
+  } else if (const std::optional<Error>& not_text = chunk->not_text) {
+    blocked_.note_not_text(mark_blocked(tracked), *not_text);
+  } else if (chunk->is_too_large) {
+    blocked_.note_long_line(mark_blocked(tracked));
+  } else {
+    if (chunk->is_last) {
+      reading.file.reset();
+    } else {
+      reading.cursor = chunk->rows.back().end;
+    }
+    tracked.unacknowledged += chunk->rows.size();
+    return reading.messages.add_rows(std::move(chunk->rows));
+  }
+  tracked.is_cut_short = true;
+  unstored_.add(tracked.file.location());
 }
 
 void ClaimTracker::acknowledge(const Incoming& message) {
@@ -109,6 +153,10 @@ void ClaimTracker::acknowledge(const Incoming& message) {
 }
 
 void ClaimTracker::committed(std::uint64_t receipt, Tracked& tracked) {
+  if (std::exchange(tracked.is_cut_short, false)) {
+    set_state(tracked, State::blocked);
+    return schedule(receipt, tracked);
+  }
   const Nanoseconds now = clock_.monotonic();
   if (!tracked.delete_at) {
     tracked.delete_at = tracked.lingers ? now + kClaimLingers : now;
@@ -158,7 +206,7 @@ void ClaimTracker::release_files() {
     const std::string location = tracked.file.location();
     if (!unstored_.contains(location)) continue;
     const bool is_being_read = reading_.has_value() && reading_->receipt == receipt;
-    if (tracked.state == State::committing && !is_being_read) {
+    if (tracked.state == State::committing && !is_being_read && !tracked.is_cut_short) {
       unstored_.await(location, std::to_string(receipt), tracked.unacknowledged);
       continue;
     }
@@ -185,7 +233,7 @@ void ClaimTracker::check_one(std::uint64_t receipt) {
     schedule_at(receipt, tracked, now + kRetryBlockedClaim);
   };
   const auto stamp = times_of(store_->fs()).stamp(tracked.file.location());
-  // A file that is being committed is in memory.
+  // A file that is being committed is in memory, or open.
   if (!stamp && stamp.error().kind == ErrorKind::not_found && tracked.state != State::committing)
     return vanished(receipt);
   if (tracked.state == State::unread || tracked.state == State::committing) return schedule(receipt, tracked);

@@ -81,6 +81,7 @@ class ClaimTracker {
     std::optional<Nanoseconds> delete_at{};  // unless a later read yields a new record
     std::size_t unacknowledged = 0;
     bool lingers = false;
+    bool is_cut_short = false;  // committing: its rest was not read, so it is blocked next
     bool awaits_check = false;  // since mark_files()
     bool changed_since_mark = false;
     std::string blocked_as{};  // its entry in blocked_
@@ -90,9 +91,16 @@ class ClaimTracker {
     std::uint64_t receipt;
     FileMessages messages;
     std::string subject;
+    // For a CSV file, which is read in parts.
+    RowReader rows;
+    std::unique_ptr<File> file{};
+    RowCursor cursor{};
   };
 
   void start_reading(std::uint64_t receipt);
+  // Ends the reading, unless its file has more rows.
+  void read_next_part(Reading& reading);
+  void read_rows(Reading& reading, Tracked& tracked);
   void committed(std::uint64_t receipt, Tracked& tracked);
   void check_one(std::uint64_t receipt);
   void changed(Tracked& tracked, const PathStamp& stamp);

@@ -238,8 +238,9 @@ std::vector<std::string> DropScanner::take_ready(FileSystem& fs, std::size_t fil
 std::optional<std::size_t> DropScanner::count_records(FileSystem& fs, const std::string& path, Entry& entry,
                                                       std::size_t enough) {
   Bytes content;
-  const auto read =
-      read_range(fs, path, 0, options_.splits() ? static_cast<std::size_t>(entry.stamp.size) : 1, content);
+  std::uint64_t size = options_.splits() ? entry.stamp.size : 1;
+  if (options_.csv) size = std::min<std::uint64_t>(size, kCsvStartBytes + 1);  // the last byte shows that more follows
+  const auto read = read_range(fs, path, 0, static_cast<std::size_t>(size), content);
   if (!read) {
     block(path, "read", read.error());
     return std::nullopt;

@@ -33,6 +33,7 @@ std::string id_with_checksum(const std::string& file_id, const Envelope& message
 
 bool fits_in_record(const DirectoryOptions& options, const std::string& path, std::uint64_t size) {
   constexpr std::uint64_t kMostOverhead = std::uint64_t{64} << 10;  // with a path of PATH_MAX, encoded twice
+  if (options.csv) return true;
   if (size > options.max_record_bytes) return false;
   if (options.splits() || options.max_record_bytes - size >= kMostOverhead) return true;
   const Envelope empty = FileMessages::of(options, "", path, 0, {})->next().envelope;
@@ -83,6 +84,12 @@ Result<FileMessages> FileMessages::of(const DirectoryOptions& options, const std
   return messages;
 }
 
+void FileMessages::add_rows(std::vector<FileRow> rows) {
+  CHECK(left_ == 0);
+  rows_ = std::move(rows);
+  left_ = rows_.size();
+}
+
 Incoming FileMessages::next() {
   CHECK(left_ > 0);
   --left_;
@@ -93,7 +100,14 @@ Incoming FileMessages::next() {
     message.headers.push_back({std::string(kIdempotencyKeyHeader), id_with_checksum(id_, message)});
     return incoming;
   }
-  message.payload = csv_ ? next_row(*csv_) : next_line();
+  if (rows_.empty()) {
+    message.payload = csv_ ? next_row(*csv_) : next_line();
+  } else {
+    FileRow& row = rows_[rows_.size() - left_ - 1];
+    message.payload = std::move(row.payload);
+    line_ = row.line;
+    if (row.is_bad) incoming.unreadable = Reason::bad_row;
+  }
   message.origin.sequence += line_;
   add_line_headers(message, id_, line_, line_);
   if (problem_ != nullptr) incoming.unreadable = Reason::bad_row;

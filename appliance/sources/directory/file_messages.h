@@ -6,16 +6,19 @@
 
 #include <cstdint>
 #include <string>
+#include <vector>
 
 #include "appliance/intake/csv_splitter.h"
 #include "appliance/intake/line_splitter.h"
 #include "appliance/intake/source.h"
 #include "appliance/sources/directory/directory_options.h"
+#include "appliance/sources/directory/row_reader.h"
 #include "spool/record/envelope.h"
 
 namespace holdfast {
 
 // Whether a file of this size is within max_record_bytes, together with its key and headers unless it is split.
+// A CSV file is read in parts, and can have any size.
 bool fits_in_record(const DirectoryOptions& options, const std::string& path, std::uint64_t size);
 
 // The number of a file's messages. It may stop counting at `enough`. An error says why the text cannot be split, and
@@ -30,6 +33,9 @@ class FileMessages {
   // Fails as count_messages() does.
   static Result<FileMessages> of(const DirectoryOptions& options, const std::string& claim_id, const std::string& path,
                                  std::int64_t modified_ns, Bytes content);
+
+  // The next part of a file whose `content` was left empty. Requires left() == 0.
+  void add_rows(std::vector<FileRow> rows);
 
   std::size_t left() const { return left_; }
   // Requires left() > 0.
@@ -48,6 +54,7 @@ class FileMessages {
   Envelope common_;  // without an id
   std::string id_;
   Bytes content_;
+  std::vector<FileRow> rows_;
   bool split_ = false;
   LineSplitter splitter_;
   std::optional<CsvSplitter> csv_;

@@ -50,6 +50,7 @@ Result<bool> RowReader::inspect_start(File& file, bool ended, RowChunk& chunk) {
     start = read_bytes_at(file, hole, std::min<std::uint64_t>(chunk.file_size - hole, kCsvStartBytes));
   if (!start) return start.error();
   const std::string_view text = as_text(*start);
+  chunk.is_cut = hole + text.size() < std::min<std::uint64_t>(chunk.file_size, hole + kAnchorBytes);
   const std::size_t last = text.find_last_not_of('\0');
   if (last == std::string_view::npos) return false;
   chunk.has_fragment = text[last] != '\n';
@@ -121,9 +122,10 @@ Result<RowChunk> RowReader::read(File& file, RowCursor from, std::size_t max, bo
     const std::uint64_t end = std::max(from.offset, std::min(*size, from.offset + wanted));
     const auto bytes = read_bytes_at(file, begin, end - begin);
     if (!bytes) return bytes.error();
-    const bool is_cut = bytes->size() < end - begin, is_all = end >= *size || is_cut;
+    chunk.is_cut = bytes->size() < end - begin;
+    const bool is_all = end >= *size || chunk.is_cut;
     std::string_view rest =
-        is_cut ? std::string_view() : as_text(*bytes).substr(static_cast<std::size_t>(from.offset - begin));
+        chunk.is_cut ? std::string_view() : as_text(*bytes).substr(static_cast<std::size_t>(from.offset - begin));
     LineSplitter lines = lines_;
     while (chunk.rows.size() < max) {
       auto next = next_row(lines, rest, from.line, ended && is_all);

@@ -31,6 +31,7 @@ struct RowChunk {
   std::uint64_t file_size = 0;
   bool is_last = false;       // no complete row follows
   bool has_fragment = false;  // but an unfinished one does
+  bool is_cut = false;        // the file ends before its size
   bool saw_carriage_return = false;
   // Why there are no rows.
   std::optional<Error> not_text;

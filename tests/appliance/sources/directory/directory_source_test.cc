@@ -919,6 +919,50 @@ TEST(DirectoryCsv, Rows_BecomeJson_ABadOneIsMarked_AndAFileWithoutAHeaderStays) 
   EXPECT_TRUE(has(drop.alerts(), "header_line")) << drop.alerts();
 }
 
+std::string csv_of_rows(int count) {
+  std::string text = "n,note\n";
+  for (int n = 0; n < count; ++n) text += fmt::format("{},{:x<1000}\n", n, "");
+  return text;
+}
+
+TEST(DirectoryCsv, FileBeyondTheRecordLimit_IsReadInParts_AndKeptUntilItsLastRow) {
+  for (const std::string_view event : {"restart", "read error", "append"}) {
+    SCOPED_TRACE(event);
+    Drop drop(Ready::renamed);
+    drop.options.csv.emplace();
+    drop.options.max_record_bytes = 4096;
+    drop.put("a.csv", csv_of_rows(1100));
+    ASSERT_EQ(drop.step(), 256U);
+    if (event == "restart") drop.start();
+    if (event == "append") drop.append(drop.claims().at(0), "1100,ha");
+    if (event == "read error") drop.refuse("read", "", ErrorKind::io);
+    drop.after(0s);
+    EXPECT_EQ(drop.claims().empty(), event == "restart");
+    EXPECT_EQ(has(drop.alerts(), "source_file_blocked"), event == "read error") << drop.alerts();
+    if (event == "append") drop.append(drop.claims().at(0), "lf\n");
+    drop.gate = nullptr;
+    for (int round = 0; round < 3; ++round) drop.after(11min);
+    EXPECT_EQ(drop.ledger.size(), event == "append" ? 1101U : 1100U);
+    EXPECT_EQ(drop.left(), Texts{});
+    EXPECT_EQ(drop.alerts(), "");
+  }
+}
+
+TEST(DirectoryCsv, RowBeyondTheRecordLimit_KeepsItsFile) {
+  Drop drop(Ready::renamed);
+  drop.options.csv.emplace();
+  drop.options.max_record_bytes = 4096;
+  drop.put("a.csv", csv_of_rows(2) + std::string(5000, 'x') + "\n3,4\n");
+  drop.after(0s);
+  drop.after(1h);
+  EXPECT_EQ(drop.ledger.size(), 2U);
+  EXPECT_TRUE(has(drop.alerts(), "source_file_too_large")) << drop.alerts();
+  drop.options.max_record_bytes = 8192;
+  drop.start();
+  drop.after(0s);
+  EXPECT_EQ(drop.ledger.size(), 4U);
+}
+
 TEST(DirectorySource, Batch_EndsWithTheFileThatReaches8MiB) {
   const TemporaryDirectory directory;
   Drop drop(Ready::renamed);
