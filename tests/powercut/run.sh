@@ -11,7 +11,8 @@
 # acknowledged was missing, torn or taken twice; 1: something was.
 #
 # --workload: `spool` commits, delivers and expires records. `sources` runs the MQTT listener and a drop directory, and
-# checks that no acknowledged message and no deleted file is lost. Without it: `spool`, then `sources` with half the numbers.
+# checks that no acknowledged message and no deleted file is lost. It also follows logs, whose lines must each get one key.
+# Without it: `spool`, then `sources` with half the numbers.
 #
 # --mutant: the spool with one rule taken out (tests/powercut/mutants); exit status 0 means that this was found. Without a
 # number: within 40 cuts and 40 states.

@@ -1,6 +1,7 @@
 // The workload of powercut_sources: the MQTT listener and a drop directory in front of one spool, with their producers
 // on the same machine. Message n is acknowledged once its PUBACK has arrived, or once its file is synced in the
 // directory. From then on it must be in the directory, in the spool or at the hub, whole. Repeats are allowed.
+// Some messages are lines of followed files. Each must be stored or still unread, and may have only one key.
 #include <fmt/format.h>
 #include <net/if.h>
 #include <sys/ioctl.h>
@@ -17,7 +18,9 @@
 
 #include "appliance/intake/intake.h"
 #include "appliance/sources/directory/directory_source.h"
+#include "appliance/sources/directory/follow_source.h"
 #include "appliance/sources/mqtt/listener_source.h"
+#include "crypto/digest.h"
 #include "crypto/text.h"
 #include "spool/fs/path.h"
 #include "tests/powercut/box.h"
@@ -29,14 +32,25 @@ namespace {
 using std::chrono::milliseconds;
 
 constexpr std::uint16_t kPort = 1883;  // the guest has no other program
-constexpr std::uint64_t kGroup = 32, kFilesInGroup = 6;
+constexpr std::uint64_t kGroup = 32, kFilesInGroup = 8, kLinesInGroup = 2, kGroupsInLog = 32;
+constexpr std::size_t kLineBytes = 64;  // divides a sector, so that no power cut tears a line
 
 // Each group of numbers begins with files.
 bool is_file(std::uint64_t number) {
   return number % kGroup < kFilesInGroup;
 }
 
+// The last of them are lines in a log.
+bool is_line(std::uint64_t number) {
+  return is_file(number) && number % kGroup >= kFilesInGroup - kLinesInGroup;
+}
+
+std::uint64_t index_in_log(std::uint64_t number) {
+  return number / kGroup % kGroupsInLog * kLinesInGroup + number % kLinesInGroup;
+}
+
 std::string payload_of(std::uint64_t number) {
+  if (is_line(number)) return fmt::format("{:<{}}", number, kLineBytes - 1);
   std::minstd_rand dice(static_cast<std::uint32_t>(number));
   std::string payload = fmt::format("{} ", number);
   const std::size_t size = number % 61 == 3 ? 80'000 : 100 + dice() % 6000;
@@ -69,12 +83,19 @@ struct Box::Parts {
   const std::string directory, state_dir = parent_path(directory), drop_dir = state_dir + "/drop";
   Outside& outside;
   const std::function<void(const std::string&)> wrong;
-  std::unique_ptr<FileSystem> fs, drop;
+  std::unique_ptr<FileSystem> fs, drop, logs;
+  const DirectoryOptions log_options{.name = "gauge",
+                                     .directory = state_dir + "/logs",
+                                     .subject = "files.gauge",
+                                     .site = std::string(kSite),
+                                     .state_dir = state_dir,
+                                     .split_lines = true,
+                                     .follows = true};
   SecretKey key = SecretKey::copy_of(std::array<std::uint8_t, SecretKey::kSize>{7});
   std::unique_ptr<Spool> spool;
   TargetNumber hub{};
   RouteNumber route{};
-  std::uint64_t files_found = 0;
+  std::uint64_t files_found = 0, lines_stored = 0;
 
   std::mutex mutex;
   std::condition_variable ended;
@@ -94,9 +115,12 @@ struct Box::Parts {
   Result<void> open();
   void find_in_spool(std::vector<bool>& found);
   void find_in_directory(std::vector<bool>& found);
+  void check_lines(const std::vector<bool>& found);
+  void check_key(std::uint64_t number, const std::string& record_key);
   void take_in(Source& source);
   void produce(std::uint32_t seed, const Acknowledged& acknowledged);
   Result<void> write_file(std::uint64_t number) const;
+  Result<void> write_line(std::uint64_t number) const;
   bool publish_group(MqttSocket& client, const Acknowledged& acknowledged);
   void deliver_and_maintain(std::uint32_t seed);
 };
@@ -108,13 +132,17 @@ Box::~Box() = default;
 Result<void> Box::Parts::open() {
   if (!bring_up_loopback()) return Error{ErrorKind::io, "there is no loopback interface"};
   ::mkdir(drop_dir.c_str(), 0700);
+  ::mkdir(log_options.directory.c_str(), 0700);
+  auto log_files = open_posix_file_system(log_options.directory);
   auto state_files = open_posix_file_system(state_dir);
   auto spool_files = open_posix_file_system(directory);
   auto drop_files = open_posix_file_system(drop_dir);
-  if (!state_files || !spool_files || !drop_files) return Error{ErrorKind::io, "a directory cannot be opened"};
+  if (!state_files || !spool_files || !drop_files || !log_files)
+    return Error{ErrorKind::io, "a directory cannot be opened"};
   HOLDFAST_TRY((*state_files)->sync_directory(""));
   fs = std::move(*spool_files);
   drop = std::move(*drop_files);
+  logs = std::move(*log_files);
   SpoolOptions options;
   options.site = kSite;
   options.journal_bytes = std::size_t{1} << 20;
@@ -149,8 +177,9 @@ void Box::check(std::uint32_t /*seed*/, bool /*everything*/) {
   std::vector<bool> found(kOutsideBytes, false);
   parts.find_in_spool(found);
   parts.find_in_directory(found);
+  parts.check_lines(found);
   for (std::uint64_t number = 1; number <= parts.outside.acknowledged(); ++number) {
-    if (found[number] || parts.outside.has(Upstream::hub, number)) continue;
+    if (is_line(number) || found[number] || parts.outside.has(Upstream::hub, number)) continue;
     return parts.wrong(fmt::format("{} {} is lost", is_file(number) ? "file" : "acknowledged MQTT message", number));
   }
   const auto audit = parts.spool->audit();
@@ -167,6 +196,7 @@ void Box::Parts::find_in_spool(std::vector<bool>& found) {
       const std::uint64_t number = number_of_payload(as_text(record.envelope.payload));
       if (number == 0) wrong(fmt::format("sequence {} is not a message that was sent", record.sequence));
       found[number] = true;
+      check_key(number, record.key);
     }
   }
 }
@@ -182,6 +212,33 @@ void Box::Parts::find_in_directory(std::vector<bool>& found) {
   }
 }
 
+void Box::Parts::check_lines(const std::vector<bool>& found) {
+  std::uint64_t unstored = 0, gap = 0;
+  lines_stored = 0;
+  for (std::uint64_t number = 1; number <= outside.acknowledged(); ++number) {
+    if (!is_line(number)) continue;
+    if (index_in_log(number) == 0) gap = 0;
+    const bool is_stored = found[number] || outside.has(Upstream::hub, number);
+    if (is_stored && gap != 0) return wrong(fmt::format("line {} was skipped", gap));
+    if (!is_stored) gap = number;
+    ++(is_stored ? lines_stored : unstored);
+  }
+  // The count is unknown if the power cut has taken a line that was read.
+  const auto unread = count_unread_lines(log_options, {});
+  if (!unread) return wrong("the logs: " + unread.error().text);
+  if (unread->count.value_or(unstored) < unstored) wrong("a position is beyond a line that is not stored");
+}
+
+// The two settlement marks, which this workload does not use otherwise, keep one bit of a line's key. So a second key
+// is found for half of the lines that get one.
+void Box::Parts::check_key(std::uint64_t number, const std::string& record_key) {
+  if (!is_line(number)) return;
+  const Upstream mark = sha256(as_bytes(record_key))[0] % 2 == 0 ? Upstream::hub : Upstream::shore;
+  if (!outside.settled(mark, number)) outside.settle(mark, std::array{number});
+  if (outside.settled(Upstream::hub, number) && outside.settled(Upstream::shore, number))
+    wrong(fmt::format("line {} has two keys", number));
+}
+
 void Box::work(std::uint32_t seed, Nanoseconds time, const std::function<void(std::uint64_t)>& acknowledged) {
   Parts& parts = *parts_;
   MqttListenerOptions listener_options{.name = "devices", .state_dir = parts.state_dir};
@@ -195,10 +252,12 @@ void Box::work(std::uint32_t seed, Nanoseconds time, const std::function<void(st
   drop_options.state_dir = parts.state_dir;
   drop_options.ready = Ready::renamed;
   DirectorySource drop(drop_options);
+  FollowSource logs(parts.log_options);
 
   std::vector<std::jthread> threads;
   threads.emplace_back([&] { parts.take_in(listener); });
   threads.emplace_back([&] { parts.take_in(drop); });
+  threads.emplace_back([&] { parts.take_in(logs); });
   threads.emplace_back([&] { parts.produce(seed, acknowledged); });
   threads.emplace_back([&] { parts.deliver_and_maintain(seed + 1); });
   parts.ends_within(time);
@@ -209,6 +268,7 @@ void Box::work(std::uint32_t seed, Nanoseconds time, const std::function<void(st
   parts.ended.notify_all();
   listener.interrupt();
   drop.interrupt();
+  logs.interrupt();
 }
 
 void Box::Parts::take_in(Source& source) {
@@ -229,7 +289,8 @@ void Box::Parts::produce(std::uint32_t seed, const Acknowledged& acknowledged) {
   while (!outside.full() && !ends_within(milliseconds(dice() % 4))) {
     const std::uint64_t number = outside.acknowledged() + 1;
     if (is_file(number)) {
-      if (const auto written = write_file(number); !written) return wrong("a file: " + written.error().text);
+      if (const auto written = is_line(number) ? write_line(number) : write_file(number); !written)
+        return wrong("a file: " + written.error().text);
       outside.acknowledge(number);
       acknowledged(number);
       continue;
@@ -252,6 +313,15 @@ Result<void> Box::Parts::write_file(std::uint64_t number) const {
   HOLDFAST_TRY((*file)->sync());
   HOLDFAST_TRY(drop->rename("next.tmp", fmt::format("{}.jpg", number), Rename::replace));
   return drop->sync_directory("");
+}
+
+// At a fixed offset, so that a line which is written again after a power cut is in its log once.
+Result<void> Box::Parts::write_line(std::uint64_t number) const {
+  auto file = logs->open(fmt::format("{}.log", number / kGroup / kGroupsInLog), OpenMode::create);
+  if (!file) return file.error();
+  if (index_in_log(number) == 0) HOLDFAST_TRY(logs->sync_directory(""));
+  HOLDFAST_TRY((*file)->write_at(index_in_log(number) * kLineBytes, as_bytes(payload_of(number) + '\n')));
+  return (*file)->sync();
 }
 
 // Publishes the rest of the group at once. False if the connection has ended.
@@ -282,6 +352,7 @@ void Box::Parts::deliver_and_maintain(std::uint32_t seed) {
     for (const DueRecord& record : due ? *due : std::vector<DueRecord>()) {
       const std::uint64_t number = number_of_payload(as_text(record.envelope.payload));
       if (number == 0) return wrong(fmt::format("sequence {} is not a message that was sent", record.sequence));
+      check_key(number, record.key);
       numbers.push_back(number);
       settlements.push_back({record.sequence, Fate::delivered, Reason::none, {}});
     }
@@ -299,8 +370,9 @@ bool Box::close() {
 
 std::string Box::summary() const {
   const SpoolStatus status = parts_->spool->status();
-  return fmt::format("boot {} acknowledged {} in the directory {} in custody {} delivered twice {}", status.boot,
-                     parts_->outside.acknowledged(), parts_->files_found, status.in_custody, parts_->outside.repeats());
+  return fmt::format("boot {} acknowledged {} in the directory {} in custody {} delivered twice {} lines stored {}",
+                     status.boot, parts_->outside.acknowledged(), parts_->files_found, status.in_custody,
+                     parts_->outside.repeats(), parts_->lines_stored);
 }
 
 }  // namespace holdfast
