@@ -92,6 +92,7 @@ const std::map<std::string, std::pair<std::string, std::string>> kTakes{
     {"version_column", {"", "mode = \"upsert\""}},
     {"update_columns", {"", "mode = \"upsert\""}},
     {"uplinks", {"", "[[uplink]]\nname = \"satellite\""}},
+    {"csv", {"", "split = \"csv\""}},
     {"kms_key", {"", "encryption = \"aws:kms\""}},
 };
 
