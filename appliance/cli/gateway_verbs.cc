@@ -10,6 +10,8 @@
 #include "appliance/config/config_sections.h"
 #include "appliance/config/gateway_config.h"
 #include "appliance/control/commands.h"
+#include "appliance/gateway/status/gateway_losses.h"
+#include "appliance/status/status_answer.h"
 #include "appliance/terminal/console.h"
 
 namespace holdfast {
@@ -34,7 +36,7 @@ std::optional<GatewayConfig> config_of_stopped_gateway(const std::string& file) 
   return loaded.ok() ? std::optional(std::move(loaded.config)) : std::nullopt;
 }
 
-Json stopped_gateway_status(const GatewayConfig& config) {
+Json stopped_gateway_status(const GatewayConfig& config, const std::string& file) {
   const auto fields = [](const TargetConfig& target) {
     return Json::Fields{{"name", target.name},
                         {"type", target.type},
@@ -48,7 +50,7 @@ Json stopped_gateway_status(const GatewayConfig& config) {
                       {"health", "attention"},
                       {"good", false},
                       {"on_hold", false},
-                      {"attention", Json::List()},
+                      {"attention", alerts_answer(GatewayLosses(config.state_dir, file).stored(), Nanoseconds(0))},
                       {"site", config.appliance.site},
                       {"targets", json_list(config.targets, fields)}};
 }
@@ -91,7 +93,7 @@ Result<Json> ask_gateway(const std::string& file, const std::string& socket, con
   if (!status && status.error().kind == ErrorKind::not_found) {
     const auto config = config_of_stopped_gateway(file);
     if (!config) return Error{ErrorKind::invalid, "the gateway is not running, and its configuration has errors"};
-    status = stopped_gateway_status(*config);
+    status = stopped_gateway_status(*config, file);
   }
   if (!status || find_command(command).form == AnswerForm::status) return status;
   return Json(Json::Fields{{"running", (*status)["running"]}, {"targets", (*status)["targets"]}});

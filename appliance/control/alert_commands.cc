@@ -10,7 +10,7 @@ Result<Json> clear_loss_alerts(const Premises& premises, const Json& arguments) 
   if (!code.is_null() && AlertCode::find(code.text()).type().effect != DataEffect::loss) {
     std::string text = "only a loss alert can be cleared, because the others end with their cause; name one of:";
     for (const AlertType& type : kAlertTypes) {
-      if (type.effect == DataEffect::loss) text.append(" ").append(type.code);
+      if (type.effect == DataEffect::loss && type.group != AlertGroup::gateway) text.append(" ").append(type.code);
     }
     return Error{ErrorKind::invalid, text};
   }

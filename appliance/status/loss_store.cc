@@ -227,7 +227,8 @@ Alert LossStore::shown(const StoredLoss& loss) const {
   if (alert.tally.series == 0) return alert;
   if (alert.code.type().group != AlertGroup::source && loss.count > 0)
     alert.safety = lost_records_text(alert.code, loss.count);
-  alert.action += fmt::format("{}`holdfast alert clear` ends this alert", alert.action.empty() ? "" : ". ");
+  if (alert.code.type().group != AlertGroup::gateway)  // that command needs a spool
+    alert.action += fmt::format("{}`holdfast alert clear` ends this alert", alert.action.empty() ? "" : ". ");
   if (unsaved_) alert.action += ". A restart may forget it, because it cannot be saved: " + save_error_;
   return alert;
 }

@@ -2,6 +2,7 @@
 #include <gtest/gtest.h>
 
 #include <atomic>
+#include <csignal>
 #include <mutex>
 #include <random>
 #include <set>
@@ -145,7 +146,20 @@ TEST_F(HubFaults, OptionalTargetThatFails_CountsItsRecordsAsDropped_AndIsNamedAf
   ASSERT_EQ(run({"reload"}).code, 0);
   send(device, readings(1));
   ASSERT_TRUE(webhook.gets(1));
-  EXPECT_TRUE(has(page(), "The optional target webhook has missed 20 records")) << page();
+  EXPECT_TRUE(has(page(), "The optional target webhook has missed records")) << page();
+  gateway->program.kill();
+  gateway->start();
+  EXPECT_TRUE(has(page(), "20 records will not be sent to it again")) << page();
+}
+
+TEST_F(HubFaults, BacklogOfAnOptionalTarget_ThatAStopDrops_IsReportedWithoutTheService) {
+  webhook.delay = 1h;
+  start(warehouse.table() + webhook.table("required = false\ntimeout = '9m'"));
+  EXPECT_EQ(send(device, readings(3)), words_of(std::vector<Outcome>(3)));
+  gateway->program.signal(SIGTERM);
+  ASSERT_EQ(gateway->program.wait(kPatience), 0);
+  const std::string status = run({"status", "--json"}).out;
+  EXPECT_TRUE(has(status, "3 records will not be sent to it again")) << status;
 }
 
 TEST_F(HubFaults, LoneRecordOfAFailingTarget_IsNotBlamed_WhileAnotherTargetAcceptsRecords) {

@@ -12,6 +12,7 @@
 #include "tests/support/notify_socket.h"
 #include "tests/support/seed.h"
 #include "tests/support/servers/database_server.h"
+#include "tests/support/servers/http_stub.h"
 #include "tests/support/servers/nats_cluster.h"
 #include "tests/support/servers/web_proxies.h"
 
@@ -292,10 +293,10 @@ TEST_P(GatewayTest, LargestBundles_AndAFullOptionalBacklog_FitIn128MiB) {
 #if defined(__SANITIZE_ADDRESS__) || defined(__SANITIZE_THREAD__)
   GTEST_SKIP() << "a sanitizer's memory is not the program's";
 #endif
-  NatsServer slow;
-  slow.freeze();
-  GatewayProgram loaded(office, url,
-                        nats_target("hub", hub.url()) + nats_target("copy", slow.url(), "required = false"));
+  const HttpStub hung([](const StubRequest&) { return StubAnswer{204, {}, "", 1h}; });
+  const std::string copy = fmt::format(
+      "[[target]]\nname = 'copy'\ntype = 'http'\nurl = '{}'\nrequired = false\ntimeout = '9m'\n", hung.url());
+  GatewayProgram loaded(office, url, nats_target("hub", hub.url()) + copy);
   TestDevice device{"truck"};
   office.enroll(device.line());
   loaded.start();
@@ -305,10 +306,8 @@ TEST_P(GatewayTest, LargestBundles_AndAFullOptionalBacklog_FitIn128MiB) {
     EXPECT_EQ(send(device, bundle, subjects.size()), words_of(std::vector<Outcome>(subjects.size())));
     ASSERT_TRUE(loaded.reaches("memory_bytes", 0));
   }
-  // Only the first bundle fits the backlog. It is dropped too if the connection times out meanwhile.
-  const auto dropped = [&] { return loaded.metric(R"(target_records_total{outcome="dropped",target="copy"})"); };
-  EXPECT_GE(dropped(), 66);
-  EXPECT_TRUE(eventually([&] { return dropped() + loaded.metric(R"(target_queued_records{target="copy"})") == 82; }));
+  EXPECT_EQ(loaded.metric(R"(target_records_total{outcome="dropped",target="copy"})"), 66);
+  EXPECT_EQ(loaded.metric(R"(target_queued_records{target="copy"})"), 16);
   const std::string status = file_text(fmt::format("/proc/{}/status", loaded.program.pid()));
   const auto peak_kib = std::stoul(status.substr(status.find("VmHWM:") + 6));
   EXPECT_LE(peak_kib, 128u << 10);

@@ -89,8 +89,8 @@ void Relay::reconfigure(const Config& config, const std::set<std::string>& uncha
     }
     Targets predecessors;
     std::ranges::copy_if(next.retired, std::back_inserter(predecessors), has_its_name);
-    next.targets.push_back(
-        std::make_shared<RelayTarget>(target, make_(target), mode_, on_every_route, prepare_, std::move(predecessors)));
+    next.targets.push_back(std::make_shared<RelayTarget>(target, make_(target), mode_, on_every_route, prepare_,
+                                                         std::move(predecessors), missed_));
   }
   use(next);
 

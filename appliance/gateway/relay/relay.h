@@ -21,6 +21,7 @@
 #include "appliance/gateway/devices/authenticator.h"
 #include "appliance/gateway/relay/early_answers.h"
 #include "appliance/gateway/relay/late_outcomes.h"
+#include "appliance/gateway/relay/missed_records.h"
 #include "appliance/gateway/relay/open_jobs.h"
 #include "appliance/gateway/transport/bundle_sink.h"
 #include "appliance/gateway/transport/sink_status.h"
@@ -87,6 +88,8 @@ class Relay final : public BundleSink {
   bool stopped_within(Nanoseconds limit);
 
   std::vector<RelayTargetStatus> status() const;
+  // Has an entry for each optional target since the start.
+  MissedByTarget missed() const { return missed_->totals(); }
   // The longest time for which a target's current call has reported nothing.
   Nanoseconds longest_silence() const;
 
@@ -117,6 +120,7 @@ class Relay final : public BundleSink {
   const RelayMode mode_;
   const MakeTarget make_;
   const PrepareThread prepare_;
+  const std::shared_ptr<MissedRecords> missed_ = std::make_shared<MissedRecords>();
   mutable std::mutex mutex_;
   std::shared_ptr<const Setup> setup_ = std::make_shared<const Setup>();
   OpenJobs open_jobs_;

@@ -35,7 +35,7 @@ Outcome as_unproven(const Outcome& rejection) {
 
 RelayTarget::RelayTarget(const TargetConfig& config, std::unique_ptr<Target> target, RelayMode mode,
                          bool on_every_route, const Relay::PrepareThread& prepare,
-                         std::vector<std::shared_ptr<RelayTarget>> predecessors)
+                         std::vector<std::shared_ptr<RelayTarget>> predecessors, std::shared_ptr<MissedRecords> missed)
     : name_(config.name),
       type_(config.type),
       required_(config.required),
@@ -46,8 +46,9 @@ RelayTarget::RelayTarget(const TargetConfig& config, std::unique_ptr<Target> tar
       factory_(config.factory),
       target_(std::move(target)),
       memory_(std::make_shared<TargetMemory>(name_)),
-      missed_(predecessors.empty() ? std::make_shared<MissedRecords>() : predecessors.back()->missed_),
+      missed_(std::move(missed)),
       window_(config.window, config.window_bytes, std::bind_front(&RelayTarget::observe, this), lane_pauses_) {
+  if (!required_) missed_->add(name_, 0);
   target_->let_grow([this] {
     take_offers();
     return window_.grow(Progress::now());
@@ -73,7 +74,7 @@ void RelayTarget::offer(RelayWork work) {
       backlog_records_ + records <= backlog_limit_.records && backlog_bytes_ + bytes <= backlog_limit_.bytes;
   if (!required_ && (stopping_ || !fits)) {
     dropped_ += records;
-    missed_->add(records, now);
+    missed_->add(name_, records);
     return;
   }
   if (stopping_) {
@@ -156,7 +157,6 @@ RelayTargetStatus RelayTarget::status() const {
   status.retention = target_->retention().findings();
   const Nanoseconds now = Progress::now();
   status.holds = held_subjects_.causes(now);
-  status.recently_missed = missed_->recent(now);
   const auto add_hold = [&](const HoldCause& cause) {
     const auto is_same = [&](const HoldCause& other) { return std::string_view(other.code) == cause.code; };
     if (std::ranges::none_of(status.holds, is_same)) status.holds.push_back(cause);
@@ -301,7 +301,7 @@ void RelayTarget::observe(const AuthenticBundle& bundle, const DueRecord& record
   if (outcome.kind != OutcomeKind::rejected) outcome = at_hub_target(std::move(outcome), name_);
   held_subjects_.note(device, record.envelope.subject, outcome, Progress::now());
   ++(outcome.kind == OutcomeKind::rejected ? rejected_ : required_ ? held_ : dropped_);
-  if (!required_) missed_->add(1, Progress::now());
+  if (!required_) missed_->add(name_, 1);
   if (outcome.kind == OutcomeKind::hold_target) {
     held_devices_.insert(device);
     if (!hold_) hold_ = outcome;

@@ -28,7 +28,8 @@ class RelayTarget {
  public:
   // It makes no call until `predecessors` have ended, because they may write to the same files.
   RelayTarget(const TargetConfig& config, std::unique_ptr<Target> target, RelayMode mode, bool on_every_route,
-              const Relay::PrepareThread& prepare, std::vector<std::shared_ptr<RelayTarget>> predecessors);
+              const Relay::PrepareThread& prepare, std::vector<std::shared_ptr<RelayTarget>> predecessors,
+              std::shared_ptr<MissedRecords> missed);
   ~RelayTarget();
   RelayTarget(const RelayTarget&) = delete;
   RelayTarget& operator=(const RelayTarget&) = delete;
@@ -85,7 +86,7 @@ class RelayTarget {
   const std::shared_ptr<const TargetFactory> factory_;  // outlives the target, even after a reload
   const std::unique_ptr<Target> target_;
   const std::shared_ptr<TargetMemory> memory_;
-  const std::shared_ptr<MissedRecords> missed_;  // shared with its predecessors, so that a reload ends no alert
+  const std::shared_ptr<MissedRecords> missed_;
 
   mutable std::mutex mutex_;
   std::condition_variable offered_, finished_;

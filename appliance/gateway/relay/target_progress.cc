@@ -13,7 +13,6 @@ constexpr Nanoseconds kRefusalGrace = std::chrono::seconds(10);
 constexpr Nanoseconds kFailureCountsFor = std::chrono::minutes(65);
 constexpr Nanoseconds kLackingSweepEvery = std::chrono::minutes(1);
 constexpr std::size_t kMostLackingRecords = 32768;  // 1.5 MiB; beyond it, each device still gets one
-constexpr Nanoseconds kMissedCountFor = std::chrono::minutes(10);
 
 }  // namespace
 
@@ -89,17 +88,6 @@ ProgressReport TargetProgress::report(Nanoseconds now) const {
     if (now - lacking.failed_at < kFailureCountsFor) report.lacking.emplace(device, lacking.sequences.size());
   }
   return report;
-}
-
-void MissedRecords::add(std::uint64_t records, Nanoseconds now) {
-  const std::lock_guard lock(mutex_);
-  records_ = (now < ends_ ? records_ : 0) + records;
-  ends_ = now + kMissedCountFor;
-}
-
-std::uint64_t MissedRecords::recent(Nanoseconds now) const {
-  const std::lock_guard lock(mutex_);
-  return now < ends_ ? records_ : 0;
 }
 
 }  // namespace holdfast

@@ -5,7 +5,6 @@
 
 #include <cstdint>
 #include <map>
-#include <mutex>
 #include <optional>
 #include <set>
 
@@ -45,18 +44,6 @@ class TargetProgress {
   std::map<KeyId, Lacking> lacking_;
   std::size_t lacking_records_ = 0;
   Nanoseconds sweep_at_{0};
-};
-
-// Counts the records that an optional target will never get, until ten minutes pass without another. Threads: any.
-class MissedRecords {
- public:
-  void add(std::uint64_t records, Nanoseconds now);
-  std::uint64_t recent(Nanoseconds now) const;
-
- private:
-  mutable std::mutex mutex_;
-  std::uint64_t records_ = 0;
-  Nanoseconds ends_{0};
 };
 
 }  // namespace holdfast

@@ -25,6 +25,7 @@
 #include "appliance/gateway/service/gateway_reload.h"
 #include "appliance/gateway/status/gateway_answer.h"
 #include "appliance/gateway/status/gateway_assessment.h"
+#include "appliance/gateway/status/gateway_losses.h"
 #include "appliance/gateway/status/gateway_web.h"
 #include "appliance/status/status_text.h"
 #include "appliance/status/watch.h"
@@ -77,7 +78,8 @@ class GatewayProcess {
         relay_(relay),
         log_(log),
         files_(configs.at_start().loaded.config, authenticator, log),
-        values_(configs.at_start().values) {}
+        values_(configs.at_start().values),
+        losses_(configs.at_start().loaded.config.state_dir, file_) {}
 
   bool is_hung() const { return gateway_.is_hung() || relay_.longest_silence() > kSyncBound; }
 
@@ -85,7 +87,10 @@ class GatewayProcess {
   bool stop() {
     if (gateway_.stop()) relay_.drain(kFinishOptionalLimit);
     relay_.stop();
-    return relay_.stopped_within(kInterruptTargetsLimit);
+    const bool has_stopped = relay_.stopped_within(kInterruptTargetsLimit);
+    const std::lock_guard lock(values_mutex_);
+    (void)losses_.update(relay_.missed(), Nanoseconds(0));  // the optional targets have dropped their backlogs
+    return has_stopped;
   }
 
   // Returns false if the gateway hangs.
@@ -123,6 +128,7 @@ class GatewayProcess {
     if (std::exchange(file_text_, text) != text) file_values_ = config_values(text);
     GatewayStatus current = gateway_.status();
     current.targets = relay_.status();
+    for (Alert& loss : losses_.update(relay_.missed(), current.uptime)) current.alerts.push_back(std::move(loss));
     if (file_values_ != values_)
       current.alerts.push_back(config_changed_alert("holdfast reload --config " + shell_word(file_)));
     if (!needs_restart_.empty()) current.alerts.push_back(restart_needed_alert(needs_restart_));
@@ -212,11 +218,12 @@ class GatewayProcess {
   Log& log_;
   std::mutex reload_mutex_;  // guards changes to configs_
   GatewayFiles files_;
-  std::mutex values_mutex_;  // guards the next four, and orders the looks of watch_
+  std::mutex values_mutex_;  // guards the next five, and orders the looks of watch_
   std::string file_text_;
   ConfigValues file_values_;
   ConfigValues values_;
   std::string needs_restart_;
+  GatewayLosses losses_;
   Watch watch_{Nanoseconds(0)};
   bool ready_ = false;
   Nanoseconds notify_at_{0}, assess_at_{0};

@@ -14,14 +14,7 @@
 namespace holdfast {
 namespace {
 
-// What follows from having no spool.
-void add_stateless_alerts(const RelayTargetStatus& target, std::vector<Alert>& alerts) {
-  if (target.recently_missed > 0)
-    alerts.push_back(
-        {"records_dropped", target.name,
-         fmt::format("the optional target {} has missed {}", target.name, counted(target.recently_missed, "record")),
-         "to have such records retried, make the target required or add `[spool]` to the gateway's file",
-         Health::attention, false, "they were dropped for this target, and are not sent again"});
+void add_spool_advice(const RelayTargetStatus& target, std::vector<Alert>& alerts) {
   if (target.required && keeps_failing(target)) {
     alerts.push_back(
         {"spool_advised", target.name,
@@ -55,7 +48,7 @@ void add_relay_alerts(const RelayTargetStatus& target, std::vector<Alert>& alert
     if (std::string_view(hold.code) != target.code)
       add(hold.code, hold, target.required ? ". Some records are held" : "");
   }
-  add_stateless_alerts(target, alerts);
+  add_spool_advice(target, alerts);
   for (const RetentionFinding& finding : target.retention) {
     if (finding.risk <= Risk::weak)
       alerts.push_back({AlertCode::of_target(finding.code), target.name, "target " + target.name + ": " + finding.text,

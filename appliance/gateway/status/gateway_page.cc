@@ -89,7 +89,7 @@ Html gateway_section(const char* id, const char* title, const std::vector<Html>&
                       {id, title, gateway_list(rows)});
 }
 
-Html relay_target_row(const RelayTargetStatus& target, const FleetView& fleet) {
+Html relay_target_row(const RelayTargetStatus& target, const std::vector<Alert>& alerts, const FleetView& fleet) {
   const std::optional<Nanoseconds> since = target.progress.since_success;
   std::string note = since ? "Last success " + duration_text(*since) + " ago" : "No success since the start";
   if (const std::uint64_t lacking = lacking_records(target, fleet); lacking > 0)
@@ -100,7 +100,9 @@ Html relay_target_row(const RelayTargetStatus& target, const FleetView& fleet) {
   if (target.dropped > 0) note += fmt::format(" · {} dropped", count_text(target.dropped));
   if (!target.required) note += " · optional";
   const Health health = relay_health(target);
-  if (target.recently_missed > 0) return gateway_row(target.name, Health::attention, "missed records", note);
+  const auto is_its_loss = [&](const Alert& alert) { return alert.is_loss() && alert.about == target.name; };
+  if (std::ranges::any_of(alerts, is_its_loss))
+    return gateway_row(target.name, Health::attention, "missed records", note);
   if (health == Health::ok && delays_receipts(target)) return gateway_row(target.name, Health::waiting, "slow", note);
   return gateway_row(target.name, health, health_text(health), note);
 }
@@ -110,7 +112,7 @@ Html gateway_targets(const GatewayStatus& status, const FleetView& fleet) {
   rows.reserve(status.targets.size());
   for (const Health health : {Health::attention, Health::waiting, Health::ok}) {
     for (const RelayTargetStatus& target : status.targets) {
-      if (relay_health(target) == health) rows.push_back(relay_target_row(target, fleet));
+      if (relay_health(target) == health) rows.push_back(relay_target_row(target, status.alerts, fleet));
     }
   }
   return gateway_section("targets", "Targets", rows);

@@ -42,7 +42,6 @@ struct RelayTargetStatus {
   bool accepts_nothing = false;
   HoldCause failure{};  // explains `code`
   ProgressReport progress{};
-  std::uint64_t recently_missed = 0;  // see MissedRecords
 };
 
 }  // namespace holdfast

@@ -5,6 +5,9 @@
 
 #include "appliance/gateway/relay/held_subjects.h"
 #include "appliance/gateway/status/gateway_assessment.h"
+#include "appliance/gateway/status/gateway_losses.h"
+#include "tests/support/sim/simulated_clock.h"
+#include "tests/support/temporary_directory.h"
 
 namespace holdfast {
 namespace {
@@ -80,14 +83,28 @@ TEST_F(HubTargetProgress, LackingRecords_AreCountedOnce) {
   EXPECT_TRUE(progress.report(now + 2h).lacking.empty());
 }
 
-TEST(HubMissedRecords, CountForTenMinutesAfterTheLast) {
-  MissedRecords missed;
-  missed.add(2, 0min);
-  missed.add(3, 9min);
-  EXPECT_EQ(missed.recent(18min), 5U);
-  EXPECT_EQ(missed.recent(19min), 0U);
-  missed.add(1, 20min);
-  EXPECT_EQ(missed.recent(20min), 1U);
+TEST(HubMissedRecords, AddUpAcrossRestarts_UntilTenMinutesAfterTheLast) {
+  const TemporaryDirectory state;
+  SimulatedClock clock;
+  EXPECT_EQ(GatewayLosses(state.path(), "a.toml", clock).update({{"copy", 2}, {"other", 0}}, 0s).size(), 1U);
+  GatewayLosses losses(state.path(), "a.toml", clock);
+  EXPECT_EQ(losses.update({}, 0s).size(), 1U) << "even if the target is gone";
+  EXPECT_TRUE(GatewayLosses(state.path(), "b.toml", clock).update({{"copy", 0}}, 0s).empty());
+  for (const Nanoseconds uptime : {9min, 18min}) {
+    clock.advance(9min);
+    const Alert alert = losses.update({{"copy", 1}}, uptime).at(0);
+    EXPECT_EQ(alert.text(), records_dropped_alert("copy", 3).text());
+    EXPECT_EQ(alert.age(uptime), uptime);
+  }
+  clock.advance(1min);
+  EXPECT_TRUE(losses.update({{"copy", 1}}, 19min).empty());
+  EXPECT_EQ(losses.update({{"copy", 2}}, 19min).at(0).safety, "1 record will not be sent to it again");
+}
+
+TEST(HubMissedRecords, AreShown_EvenIfTheyCannotBeSaved) {
+  const TemporaryDirectory state;
+  GatewayLosses losses(state / std::string(300, 'x'), "a.toml");
+  EXPECT_NE(losses.update({{"copy", 1}}, 0s).at(0).action.find("cannot be saved"), std::string::npos);
 }
 
 TEST(HubHeldSubjects, Acceptance_EndsACause_UnlessItsSubjectFailsAgain) {

@@ -10,6 +10,7 @@
 #include "appliance/gateway/custody/site_shares.h"
 #include "appliance/gateway/status/gateway_answer.h"
 #include "appliance/gateway/status/gateway_assessment.h"
+#include "appliance/gateway/status/gateway_losses.h"
 #include "appliance/gateway/status/gateway_page.h"
 #include "appliance/gateway/status/gateway_web.h"
 #include "appliance/intake/line_splitter.h"
@@ -228,7 +229,7 @@ GatewayStatus with_failing_relay() {
   status.targets[0].holds = {{"no_stream"}};
   status.targets[1].holds = {{"server_error"}};
   status.targets[0].progress.failing_for = status.targets[2].progress.delay = 1min;
-  status.targets[1].recently_missed = 20;
+  status.alerts = {records_dropped_alert("webhook", 20)};
   FleetView fleet;
   FleetRow& truck = fleet.rows.emplace_back();
   truck.site = "truck-07";
