@@ -213,6 +213,11 @@ TEST_P(GatewayTest, RecordsThatTheHubDiscards_RaiseAnAlertAfterARestart_ByGatewa
     const TemporaryDirectory twin;
     std::filesystem::copy(truck.box.state(), twin / "state", std::filesystem::copy_options::recursive);
     for (const std::uint64_t discarded : {0U, 20U}) {
+      if (discarded > 0 && !direct) {
+        // After a slow delivery, the gateway would take the identical records for a resend.
+        gateway.program.kill();
+        gateway.start();
+      }
       setup.state_dir = discarded == 0 ? twin / "state" : "";
       truck.box.configure(setup);
       truck.box.start();
