@@ -16,7 +16,7 @@
 namespace holdfast {
 namespace {
 
-constexpr std::size_t kBundleBookkeeping = 1024, kRecordBookkeeping = sizeof(Outcome) + 16;
+constexpr std::size_t kBundleBookkeeping = 1024, kRecordBookkeeping = sizeof(Outcome) + sizeof(Provenance) + 16;
 
 RefusedBundle refused_in_clear(Refusal refusal, std::optional<KeyId> device = {}, std::string site = {}) {
   return {refusal, false, clear_refusal(refusal), device, std::move(site)};
@@ -230,6 +230,7 @@ OpenedBundle Authenticator::open(ByteView message, std::size_t most_bytes) const
     bundle->bytes += record.bytes + kRecordBookkeeping;
     // Only the device knows. A target that can tell a harmless duplicate by its content must therefore always do so.
     record.surely_unsent = true;
+    record.envelope.provenance = Provenance{bundle->site(), record.first_accepted()};
   }
   return bundle;
 }
