@@ -82,6 +82,8 @@ struct RecordFilter {
   // Only for drop_quarantined(): if more records match, nothing is deleted and the result is `unavailable`.
   std::optional<std::uint64_t> at_most{};
   std::optional<std::string> site{};  // that first accepted it; records are opened to find out
+  Sequence after = 0;                 // quarantine only: excludes records up to this sequence
+  bool only_retriable = false;        // quarantine only: what a target has rejected, except conflicts, and no_route
 
   bool is_narrow() const { return target || id_prefix || subject || sequence || reason || site; }
   bool needs_body() const { return subject || site; }

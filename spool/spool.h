@@ -159,7 +159,11 @@ class Spool {
   // Back into custody, with a new sequence and by the way that `reroute` finds for it now; nothing: it stays where it
   // is. So does one that would get an identity which another record has, or had.
   using Reroute = std::function<std::optional<NewWay>(const Envelope&)>;
-  Result<Requeued> requeue(const RecordFilter& filter, const Reroute& reroute, const OnProgress& progress = {});
+  // A record keeps its acceptance time, and does not wait for the targets that have it (R180). `admit` is asked last,
+  // with the targets that would get the record. Locks are held then, so it may call only next_sequence().
+  using AdmitRequeue = std::function<bool(const QuarantinedRecord&, std::span<const TargetNumber>)>;
+  Result<Requeued> requeue(const RecordFilter& filter, const Reroute& reroute, const OnProgress& progress = {},
+                           const AdmitRequeue& admit = {});
   Result<std::uint64_t> drop_quarantined(const RecordFilter& filter, bool dry_run, const OnProgress& progress = {});
 
  private:

@@ -279,6 +279,9 @@ bool RecordFilter::may_match(const RecordSummary& record) const {
 }
 
 bool RecordFilter::may_match(const QuarantinedRecord& record) const {
+  const bool is_retriable = record.reason == Reason::no_route || record.reason == Reason::rejected ||
+                            record.reason == Reason::oversize || record.reason == Reason::unencodable;
+  if (record.sequence <= after || (only_retriable && !is_retriable)) return false;
   return may_match(record.sequence, record.id) && (!target || *target == record.target) &&
          (!reason || *reason == record.reason);
 }
@@ -351,9 +354,10 @@ Result<OpenedRecord> Spool::show_quarantined(const std::string& id_prefix) {
   return read_quarantined(parts_->storage, *found);
 }
 
-Result<Requeued> Spool::requeue(const RecordFilter& filter, const Reroute& reroute, const OnProgress& progress) {
+Result<Requeued> Spool::requeue(const RecordFilter& filter, const Reroute& reroute, const OnProgress& progress,
+                                const AdmitRequeue& admit) {
   if (const auto error = parts_->storage.life.over()) return *error;
-  auto requeued = parts_->upkeep.lock()->quarantine.requeue(filter, reroute, progress);
+  auto requeued = parts_->upkeep.lock()->quarantine.requeue(filter, reroute, progress, admit);
   if (!requeued) return parts_->storage.life.fail(requeued.error());
   parts_->catalog.notify();
   return requeued;

@@ -36,6 +36,19 @@ bool goes_on(const StateLock& state, const Rejection& rejection, const Row& row)
   return true;
 }
 
+// The targets that have the record, and the optional ones whose rejection is final (R69).
+std::vector<TargetNumber> finished_targets(const StateLock& state, const Rejection& rejection, const Row& row) {
+  const JournalRecord* record = row ? nullptr : state->custody.records().find(rejection.sequence);
+  if (!row && record == nullptr) return {};
+  const Route& route = state->custody.route(row ? row->route : record->route);
+  const std::vector<TargetNumber> waiting = row ? row->waiting : state->custody.waiting_targets(*record);
+  std::vector<TargetNumber> finished = all_targets(route);
+  std::erase_if(finished, [&](TargetNumber target) {
+    return target == rejection.target || std::ranges::count(waiting, target) > 0;
+  });
+  return finished;
+}
+
 // What could not be read once can be read now: the memory's fault.
 void back_into_line(const StateLock& state, Sequence sequence) {
   state->custody.send_all_back();
@@ -122,11 +135,12 @@ Result<Requeued> for_each_quarantined(Storage& storage, Catalog& catalog, const 
                                       const OnProgress& progress,
                                       const std::function<Result<bool>(const QuarantinedRecord&)>& act) {
   Requeued acted;
-  for (Sequence after = 0;;) {
+  for (Sequence after = filter.after;;) {
     const auto some = catalog.lock_index()->list_quarantine(after, kPage);
     if (!some) return some.error();
     for (const QuarantinedRecord& record : *some) {
       after = record.sequence;
+      if (filter.through && after > *filter.through) return acted;
       if (progress) progress(1);
       bool wanted = filter.may_match(record);
       if (wanted && filter.needs_body()) {
@@ -252,8 +266,9 @@ Result<void> Quarantine::keep(Rejection& rejection, const RecordId& id, const Ro
   note_header.sequence = sequence;
   note_header.id = id;
   if (header) note_header = *header;
+  const std::vector<TargetNumber> finished = finished_targets(catalog_.lock_state(), rejection, row);
   Bytes note;
-  storage_.sealer.append_note(note_header, reason, rejection.target, rejection.words, note);
+  storage_.sealer.append_note(note_header, reason, rejection.target, rejection.words, note, finished);
   rejection.id = id;
   rejection.begun = true;
   // On the medium before the record's own place is touched (R28).
@@ -392,8 +407,17 @@ Result<bool> Quarantine::is_taken_at_other_site(const CommitLock& commit_lock, L
   return false;
 }
 
+// Until the row replaces this tombstone, recovery removes the record's file instead of adopting it (R181).
+Result<void> Quarantine::entomb_in_advance(const IndexedRecord& row) {
+  IndexChange change;
+  change.filed.push_back(row);  // gives the tombstone its id
+  change.left.push_back(row.sequence);
+  return catalog_.apply(change, Durability::durable);
+}
+
 // Sealed again under a sequence of its own, into a file that is on the medium before the quarantine loses it.
 Result<bool> Quarantine::requeue_one(const QuarantinedRecord& record, const Spool::Reroute& reroute,
+                                     const Spool::AdmitRequeue& admit,
                                      std::map<RequeueFailure, std::uint64_t>& failures) {
   const auto stays = [&](RequeueFailure cause) {
     ++failures[cause];
@@ -408,6 +432,16 @@ Result<bool> Quarantine::requeue_one(const QuarantinedRecord& record, const Spoo
   RecordBody& body = opened.record->body;
   const auto way = reroute(body.envelope);
   if (!way) return stays(RequeueFailure::no_route);
+  std::vector<TargetNumber> waiting = all_targets(route_of(manifest_, way->route));
+  const auto is_finished = [&](TargetNumber target) { return std::ranges::count(opened.note.finished, target) > 0; };
+  const bool is_partial = std::erase_if(waiting, is_finished) > 0;  // (R180)
+  if (is_partial && waiting.empty()) {
+    if (admit && !admit(record, waiting)) return false;
+    IndexChange change;
+    change.add.delivered = 1;
+    HOLDFAST_TRY(drop_from_quarantine(record, std::move(change)));
+    return true;
+  }
   LedgerEntry identity = name_anew(storage_, record.id, way->identity, *opened.record);
   if (encoded_size(body.key, body.envelope) > kMaxFrameBody) return stays(RequeueFailure::too_large);
 
@@ -418,6 +452,7 @@ Result<bool> Quarantine::requeue_one(const QuarantinedRecord& record, const Spoo
   if (taken && !*taken && renamed) taken = is_taken_at_other_site(commit_lock, identity, body.key);
   if (!taken) return taken.error();
   if (*taken) return stays(RequeueFailure::duplicate_identity);
+  if (admit && !admit(record, waiting)) return false;
   const FrameHeader& first = opened.record->header;
   const RunTime accepted = run_time_of(first);
   FrameHeader header =
@@ -431,6 +466,8 @@ Result<bool> Quarantine::requeue_one(const QuarantinedRecord& record, const Spoo
   Bytes plain, frame;
   encode_body(body.key, body.envelope, plain);
   storage_.sealer.seal(header, plain, frame);
+  const IndexedRecord row = row_of(header, waiting);
+  if (is_partial) HOLDFAST_TRY(entomb_in_advance(row));
   auto written = changes_.lot.write_synced(identity.id, header.sequence, frame);
   if (!written && written.error().kind == ErrorKind::exists) return stays(RequeueFailure::duplicate_identity);
   if (!written && is_no_record(written.error().kind)) return stays(RequeueFailure::not_writable);
@@ -438,7 +475,7 @@ Result<bool> Quarantine::requeue_one(const QuarantinedRecord& record, const Spoo
   const auto move = [&]() -> Result<void> {
     HOLDFAST_TRY(changes_.sync_files());
     IndexChange change;
-    change.filed.push_back(row_of(header, all_targets(route_of(manifest_, way->route))));
+    change.filed.push_back(row);
     change.remember.push_back(identity);
     return drop_from_quarantine(record, std::move(change));
   };
@@ -446,14 +483,15 @@ Result<bool> Quarantine::requeue_one(const QuarantinedRecord& record, const Spoo
   if (!moved && moved.error().kind != ErrorKind::io)
     HOLDFAST_TRY(undone(changes_.lot.remove(identity.id, header.sequence)));
   HOLDFAST_TRY(moved);
+  if (is_partial) wait_has_ended(catalog_.lock_state(), row);  // only optional targets may be left
   return true;
 }
 
 Result<Requeued> Quarantine::requeue(const RecordFilter& filter, const Spool::Reroute& reroute,
-                                     const OnProgress& progress) {
+                                     const OnProgress& progress, const Spool::AdmitRequeue& admit) {
   std::map<RequeueFailure, std::uint64_t> failures;
   auto done = for_each_quarantined(storage_, catalog_, filter, progress, [&](const QuarantinedRecord& record) {
-    return requeue_one(record, reroute, failures);
+    return requeue_one(record, reroute, admit, failures);
   });
   if (done) done->stayed_by_cause = std::move(failures);
   return done;

@@ -16,7 +16,8 @@ class Quarantine {
 
   Result<void> set_aside_rejected();
   Result<void> declare_lost(Sequence sequence, const RecordId& id);
-  Result<Requeued> requeue(const RecordFilter& filter, const Spool::Reroute& reroute, const OnProgress& progress);
+  Result<Requeued> requeue(const RecordFilter& filter, const Spool::Reroute& reroute, const OnProgress& progress,
+                           const Spool::AdmitRequeue& admit);
   Result<Requeued> drop(const RecordFilter& filter, bool dry_run, const OnProgress& progress);
 
  private:
@@ -31,7 +32,8 @@ class Quarantine {
   Result<bool> is_taken(const CommitLock&, const LedgerEntry& identity, bool renamed);
   Result<bool> is_taken_at_other_site(const CommitLock& commit_lock, LedgerEntry identity, const std::string& key);
   Result<bool> requeue_one(const QuarantinedRecord& record, const Spool::Reroute& reroute,
-                           std::map<RequeueFailure, std::uint64_t>& failures);
+                           const Spool::AdmitRequeue& admit, std::map<RequeueFailure, std::uint64_t>& failures);
+  Result<void> entomb_in_advance(const IndexedRecord& row);
 
   Storage& storage_;
   Catalog& catalog_;

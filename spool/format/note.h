@@ -3,6 +3,7 @@
 
 #include <optional>
 #include <string>
+#include <vector>
 
 #include "crypto/bytes.h"
 #include "spool/format/manifest.h"
@@ -16,6 +17,7 @@ struct Note {
   Reason reason = Reason::none;
   TargetNumber target{};  // who rejected it; 0 for none
   std::string words;      // the target's own, at most kMaxWords
+  std::vector<TargetNumber> finished{};  // the targets that a requeue leaves out (R180)
 };
 
 void encode_note(const Note& note, Bytes& out);

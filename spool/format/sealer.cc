@@ -42,12 +42,12 @@ void Sealer::append_done(std::vector<TargetSettlement>& settlements, Bytes& out)
 }
 
 void Sealer::append_note(const FrameHeader& record, Reason reason, TargetNumber target, std::string_view words,
-                         Bytes& out) {
+                         Bytes& out, const std::vector<TargetNumber>& finished) {
   FrameHeader note = header(now(), record.sequence, record.id, static_cast<RouteNumber>(record.route), record.priority);
   note.kind = FrameKind::note;
   note.content = record.content;
   Bytes plain;
-  encode_note({reason, target, std::string(words.substr(0, kMaxWords))}, plain);
+  encode_note({reason, target, std::string(words.substr(0, kMaxWords)), finished}, plain);
   seal(note, plain, out);
 }
 

@@ -39,7 +39,8 @@ class Sealer {
   // Not sealed, and not to be forged. The order of `settlements` changes.
   void append_done(std::vector<TargetSettlement>& settlements, Bytes& out) const;
   // Why a record was set aside, behind its frame; of the words kMaxWords bytes.
-  void append_note(const FrameHeader& record, Reason reason, TargetNumber target, std::string_view words, Bytes& out);
+  void append_note(const FrameHeader& record, Reason reason, TargetNumber target, std::string_view words, Bytes& out,
+                   const std::vector<TargetNumber>& finished = {});
 
   // Bytes that were sealed with the current data key and are not in the manifest yet.
   std::uint64_t worn() const { return worn_; }
