@@ -13,10 +13,21 @@ constexpr Nanoseconds kDeliveriesEndWithin = std::chrono::seconds(9);
 constexpr Nanoseconds kUpkeepEndsWithin = std::chrono::seconds(15);
 constexpr Nanoseconds kFlushTime = std::chrono::seconds(1);  // the rest stays in the journal
 
-DeliveriesOptions local_options(const Config& config, const std::string& only_target, const SourceStarter& starter) {
+std::map<std::string, RecordLimit> record_limits(const Config& config, const Custody& custody, std::size_t most) {
+  std::map<std::string, RecordLimit> limits;
+  for (std::size_t place = 0; most > 0 && place < config.targets.size(); ++place) {
+    const TargetConfig& target = config.targets[place];
+    limits.try_emplace(target.name, *custody.spool, custody.targets[place], target.order, most);
+  }
+  return limits;
+}
+
+DeliveriesOptions local_options(const Config& config, const std::string& only_target, const SourceStarter& starter,
+                                std::map<std::string, RecordLimit>& limits) {
   DeliveriesOptions options;
   options.on_read_for_loop = [&starter](const DueRecord& record) { starter.note_output(record); };
   options.contact_at_start = false;
+  if (!limits.empty()) options.limits = &limits;
   for (const TargetConfig& target : config.targets) {
     if (!only_target.empty() && target.name != only_target) options.paused.insert(target.name);
   }
@@ -25,17 +36,20 @@ DeliveriesOptions local_options(const Config& config, const std::string& only_ta
 
 }  // namespace
 
-LocalDelivery::LocalDelivery(const Config& config, Custody custody, const std::string& only_target)
+LocalDelivery::LocalDelivery(const Config& config, Custody custody, const std::string& only_target,
+                             std::size_t max_records)
     : config_(config),
       custody_(std::move(custody)),
       log_(LogLevel::warning, config.appliance.log_format),
       drop_log_(config_, custody_, log_),
-      deliveries_(config_, custody_, local_options(config, only_target, source_starter_),
+      limits_(record_limits(config_, custody_, max_records)),
+      deliveries_(config_, custody_, local_options(config, only_target, source_starter_, limits_),
                   [this](const Error& error) { fail(error); }),
       upkeep_("upkeep", [this] { return maintain(); }) {}
 
 std::optional<Nanoseconds> LocalDelivery::maintain() {
-  const auto rest = custody_.spool->maintain();
+  auto rest = custody_.spool->maintain();
+  if (rest) rest = requeue_.step(Progress::now(), *rest, std::bind_front(&Deliveries::uplink_of, &deliveries_));
   drop_log_.tick(Progress::now());
   if (custody_.rejections) custody_.rejections->maintain(Progress::now());
   if (rest) return std::min(*rest, kLocalTick);
@@ -72,8 +86,16 @@ Result<Json> LocalDelivery::ask(const std::string& command, const Json& argument
     const auto found = sources_.find(source);
     return found == sources_.end() || finishing_ ? std::nullopt : std::optional(found->second.catch_up());
   };
+  // First, so that the response counts every record of a limit that is reached.
+  Json reached{Json::Fields()};
+  for (auto& [target, limit] : limits_) {
+    const Result<bool> is_reached = limit.is_reached();
+    if (!is_reached) return is_reached.error();
+    reached.set(target, *is_reached);
+  }
   Result<Json> answer = run_command(premises, command, arguments);
   if (answer) answer->set("is_local", true);
+  if (answer) answer->set("limits_reached", std::move(reached));
   return answer;
 }
 
@@ -89,6 +111,7 @@ Result<Json> LocalDelivery::finish(std::unique_ptr<LocalDelivery> delivery) {
   if (!self->upkeep_.ended_by(began + kUpkeepEndsWithin))
     return Error{ErrorKind::io, "spool maintenance is hung; check the disk"};
   self->drop_log_.flush();
+  HOLDFAST_TRY(self->requeue_.save());
   if (self->custody_.rejections) self->custody_.rejections->close();
   Result<Json> last = self->ask("backlog", Json());
   Spool& spool = *self->custody_.spool;

@@ -11,13 +11,15 @@
 #include "appliance/cli/sync/local_source.h"
 #include "appliance/service/deliveries.h"
 #include "appliance/service/drop_log.h"
+#include "appliance/service/periodic_requeue.h"
 
 namespace holdfast {
 
 class LocalDelivery {
  public:
   // Starts the threads. `config` outlives it. With `only_target`, the other targets send nothing.
-  LocalDelivery(const Config& config, Custody custody, const std::string& only_target);
+  // Unless `max_records` is 0, each target is sent only so many, and `backlog` has the field `limits_reached`.
+  LocalDelivery(const Config& config, Custody custody, const std::string& only_target, std::size_t max_records);
 
   // Runs a command of commands.h. `io`: the spool has failed.
   Result<Json> ask(const std::string& command, const Json& arguments);
@@ -39,6 +41,8 @@ class LocalDelivery {
   const SourceStarter source_starter_{config_, custody_};
   std::map<std::size_t, LocalSource> sources_;  // by their index in the configuration
   bool finishing_ = false;
+  std::map<std::string, RecordLimit> limits_;  // by target
+  PeriodicRequeue requeue_{config_, custody_, log_, Progress::now()};
   Deliveries deliveries_;
   Worker upkeep_;
 };

@@ -23,6 +23,8 @@ Result<Json> SyncBackend::ask(const std::string& command, const Json& arguments,
   }
   if (local_) return local_->ask(command, arguments);
   const auto client = ControlClient::connect(config.control.socket);
+  if (max_records_ > 0 && (client || service_seen_ || spool_is_requested(config)))
+    return Error{ErrorKind::io, "--max-records cannot limit a running service; stop the service first"};
   if (client) {
     service_seen_ = Progress::now();
     return (*client)->ask(command, arguments, limit);
@@ -48,7 +50,7 @@ Result<void> SyncBackend::start_local() {
   }
   auto custody = open_custody(loaded_.config, *key_);
   if (!custody) return custody.error();
-  local_ = std::make_unique<LocalDelivery>(loaded_.config, std::move(*custody), only_target_);
+  local_ = std::make_unique<LocalDelivery>(loaded_.config, std::move(*custody), only_target_, max_records_);
   return {};
 }
 

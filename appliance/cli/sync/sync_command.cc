@@ -34,6 +34,7 @@ namespace holdfast {
 namespace {
 
 constexpr Nanoseconds kLongestSync = std::chrono::days(366);
+constexpr int kMostSyncRecords = 1'000'000;  // their sequences are kept in memory
 // For one response of the service, which sends none while it reloads.
 constexpr Nanoseconds kSyncResponseLimit = std::chrono::seconds(5);
 
@@ -42,6 +43,7 @@ struct SyncOptions {
   std::string timeout = "10m";
   bool spool_only = false;
   bool retry_rejected = false;
+  int max_records = 0;  // 0: all
 };
 
 Result<Nanoseconds> parse_sync_timeout(const std::string& text) {
@@ -152,7 +154,8 @@ Result<Json> sync_backlog(const CommandConfig& loaded, const CommonOptions& comm
   // With errors in the file, the state directory is unknown, and the service is running.
   const Result<Descriptor> lock = loaded.has_errors ? Descriptor(-1) : lock_for_sync(config);
   if (!lock) return lock.error();
-  SyncBackend backend(loaded, offline_key_file(loaded.config, common), options.target.value_or(""));
+  SyncBackend backend(loaded, offline_key_file(loaded.config, common), options.target.value_or(""),
+                      static_cast<std::size_t>(options.max_records));
   const std::stop_source stop;
   Result<Json> result = Json();
   run_interruptible(stop, std::string(can_draw_progress() ? "\r\x1b[K" : "") + "holdfast: stopping",
@@ -186,7 +189,7 @@ int run_sync(const CommonOptions& common, const SyncOptions& options) {
       common.json ? escape_json(pretty_json_text(*result)) + '\n' : escape_text(sync_report_text(*result));
   std::fputs(text.c_str(), stdout);
   std::fflush(stdout);
-  return (*result)["delivered"].flag() ? kExitGood : kExitTemporary;
+  return (*result)["delivered"].flag() || (*result)["outcome"].text() == "limit" ? kExitGood : kExitTemporary;
 }
 
 }  // namespace
@@ -205,6 +208,9 @@ void add_sync_command(CommandTree& tree) {
           "--target", [options](const std::string& name) { options->target = name; }, "Only this target (default: all)")
       ->type_name(kTargetType);
   command->add_option("--timeout", options->timeout, "Time limit")->type_name("TIME")->capture_default_str();
+  command->add_option("--max-records", options->max_records, "Send each target at most N records")
+      ->type_name("N")
+      ->check(CLI::Range(1, kMostSyncRecords).description(""));
   command->add_flag("--spool-only", options->spool_only, "Start no source, and wait for none");
   command->add_flag("--retry-rejected", options->retry_rejected, "Retry even beyond a tenth of the budget");
   tree.add_json(command);

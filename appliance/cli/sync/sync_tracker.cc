@@ -214,6 +214,11 @@ bool SyncTracker::waits_for_needed() const {
   return std::ranges::any_of(targets_, [](auto& one) { return one.second.needed && one.second.pending; });
 }
 
+// Then nothing that the sources still have would be sent.
+bool SyncTracker::all_at_limit() const {
+  return !targets_.empty() && std::ranges::all_of(targets_, [](auto& one) { return one.second.at_limit; });
+}
+
 // The totals survive a restart, but do not tell which target a record was for.
 void SyncTracker::note_totals(const Json& backlog, bool first) {
   const Json& totals = backlog["status"]["accounting"];
@@ -258,7 +263,8 @@ void SyncTracker::note_targets(const Json& backlog, Nanoseconds now, bool grows)
     const std::string& name = fields["name"].text();
     if (!only_target_.empty() && name != only_target_) continue;
     const Json& oldest = backlog["oldest_sequences"][name];
-    const bool pending = !oldest.is_null() && oldest.count() < end;
+    const bool at_limit = !oldest.is_null() && backlog["limits_reached"][name].flag();
+    const bool pending = !at_limit && !oldest.is_null() && oldest.count() < end;
     const std::uint64_t dropped = backlog["dropped_in_this_run"][name].count();
     // Without the service, this sync has opened the spool, and records may have expired before the first response.
     const bool dropped_at_start = first && !status["running"].flag() && dropped > 0;
@@ -287,6 +293,7 @@ void SyncTracker::note_targets(const Json& backlog, Nanoseconds now, bool grows)
     target.skipped.note(fields["left_without"].count(), has_backlog);
     if (target.needed && target.dropped.sum + target.skipped.sum > 0) missed_ = true;
     target.pending = pending;
+    target.at_limit = at_limit;
     target.queued = fields["waiting_records"].count();
     const std::uint64_t finished = target.delivered.sum + target.rejected.sum;
     if (added || grows) target.to_deliver = finished + (pending ? target.queued : 0);
@@ -326,7 +333,7 @@ std::vector<std::string> SyncTracker::note(const Json& backlog, Nanoseconds now)
   }
   const std::pair spool_state(backlog["next_sequence"].count(), status["backlog"]["records"].count());
   if (std::exchange(spool_state_, spool_state) != spool_state) spool_changed_at_ = now;
-  if (sources_.worth_waiting_for(now, now - spool_changed_at_ < kFullSpoolLimit)) finished_ = false;
+  if (!all_at_limit() && sources_.worth_waiting_for(now, now - spool_changed_at_ < kFullSpoolLimit)) finished_ = false;
   // The startup check may still find records that the index lacks.
   if (!waits_for_needed() && status["reconciling"].flag()) finished_ = false;
   if (finished_) ask_for_reports(backlog, now, kicks);
@@ -350,27 +357,32 @@ std::uint64_t SyncTracker::done() const {
 }
 
 Json SyncTracker::result(Nanoseconds now, bool interrupted, const std::string& error) const {
-  const bool emptied = backlog_end_.has_value() && !waits_for_needed() && sources_.is_complete();
+  const bool emptied = backlog_end_.has_value() && !waits_for_needed() && (sources_.is_complete() || all_at_limit());
+  const bool limited = std::ranges::any_of(targets_, [](auto& one) { return one.second.at_limit; });
   std::uint64_t dropped = dropped_.sum;
   Json::List targets;
   for (const auto& [name, target] : targets_) {
     if (!target.is_listed) continue;
     dropped = std::max(dropped, target.dropped.sum);
     Json& fields = targets.emplace_back(Json::Fields{{"name", name},
-                                                     {"complete", !target.pending},
+                                                     {"complete", !target.pending && !target.at_limit},
                                                      {"required", target.needed},
                                                      {"delivered_records", target.delivered.sum},
                                                      {"rejected_records", target.rejected.sum},
                                                      {"skipped_records", target.skipped.sum},
                                                      {"waiting_records", target.queued}});
+    if (target.at_limit) {
+      fields.set("reason", "limit");
+      fields.set("text", "--max-records was reached");
+    }
     if (!target.pending) continue;
     const bool unhindered = target.obstacle.code.empty();
     fields.set("reason", unhindered ? "in_progress" : target.obstacle.code);
     fields.set("text", unhindered ? "delivery had not finished; run `holdfast sync` again" : target.obstacle.text);
   }
   const char* unfinished = interrupted ? "interrupted" : finished_ ? "blocked" : "timeout";
-  const char* ending = missed_ ? "dropped" : "delivered";
-  return Json::Fields{{"delivered", emptied && !missed_},
+  const char* ending = missed_ ? "dropped" : limited ? "limit" : "delivered";
+  return Json::Fields{{"delivered", emptied && !missed_ && !limited},
                       {"outcome", emptied ? ending : unfinished},
                       {"elapsed_s", std::round(std::chrono::duration<double>(now).count() * 1000) / 1000},
                       {"quarantined_records", quarantined_.sum},
@@ -384,6 +396,7 @@ std::string sync_report_text(const Json& result) {
   const std::string& outcome = result["outcome"].text();
   const std::string elapsed = duration_text(std::chrono::seconds(std::llround(result["elapsed_s"].number())));
   std::string text = outcome == "delivered"     ? "backlog delivered in " + elapsed
+                     : outcome == "limit"       ? "record limit reached in " + elapsed
                      : outcome == "timeout"     ? "backlog not delivered within " + elapsed
                      : outcome == "interrupted" ? "backlog not delivered: interrupted after " + elapsed
                                                 : "backlog not delivered";

@@ -57,6 +57,7 @@ class SyncTracker {
   struct TrackedTarget {
     bool needed = true;  // for the exit code
     bool pending = false;
+    bool at_limit = false;   // records are left, but --max-records excludes them
     bool is_listed = false;  // it has had a part of the backlog
     std::uint64_t to_deliver = 0;
     std::uint64_t queued = 0;
@@ -84,6 +85,7 @@ class SyncTracker {
   bool take_kick(TrackedTarget& target, const Json& fields, Nanoseconds now) const;
   void ask_for_reports(const Json& backlog, Nanoseconds now, std::vector<std::string>& kicks);
   bool waits_for_needed() const;
+  bool all_at_limit() const;
   bool worth_waiting_for(const TrackedTarget& target, Nanoseconds now) const;
 
   const std::string only_target_;

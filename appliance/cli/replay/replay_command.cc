@@ -1,0 +1,163 @@
+// `holdfast replay`: delivers archives and exports to one target, without a spool.
+
+#include <fmt/format.h>
+#include <sys/resource.h>
+
+#include <csignal>
+#include <limits>
+#include <memory>
+
+#include "appliance/cli/command_tree.h"
+#include "appliance/cli/replay/replay_input.h"
+#include "appliance/cli/replay/replayer.h"
+#include "appliance/cli/replay/saved_record.h"
+#include "appliance/cli/report.h"
+#include "appliance/cli/respondent.h"
+#include "appliance/config/gateway_config.h"
+#include "appliance/config/writer_name.h"
+#include "appliance/control/commands.h"
+#include "appliance/terminal/console.h"
+#include "appliance/terminal/terminal_text.h"
+
+namespace holdfast {
+namespace {
+
+struct ReplayOptions {
+  std::vector<std::string> files;
+  std::string target;
+  int max_records = 0;  // 0: all
+};
+
+struct ReplayProgress {
+  std::int64_t records = 0;
+  std::uint64_t damaged = 0;
+  bool at_limit = false;
+};
+
+Result<const TargetConfig*> find_replay_target(const Config& config, const std::string& name) {
+  const auto refuse = [&](const std::string& why) {
+    return Error{ErrorKind::invalid, fmt::format("cannot replay to target \"{}\": {}", escape_line(name), why)};
+  };
+  const TargetConfig* target = find_target(config, name);
+  if (target == nullptr) {
+    std::string names;
+    for (const TargetConfig& other : config.targets) names += (names.empty() ? "" : ", ") + other.name;
+    return refuse("not found; configured targets: " + names);
+  }
+  if (target->factory->records_per_object() > 0)
+    return refuse("format = \"batches\" needs a spool to avoid duplicates; use a target with another format");
+  if (target->factory->bundle_settings() != nullptr && !target->factory->uses_network())
+    return refuse("its records travel by stick; take the files to the hub, and replay them there");
+  return target;
+}
+
+// All at once, so that a wrong name sends nothing, and root's files stay readable after the switch to another user.
+Result<std::vector<ReplayInput>> open_replay_inputs(const std::vector<std::string>& paths) {
+  if (rlimit files{}; ::getrlimit(RLIMIT_NOFILE, &files) == 0) {
+    files.rlim_cur = files.rlim_max;
+    (void)::setrlimit(RLIMIT_NOFILE, &files);
+  }
+  std::vector<ReplayInput> inputs;
+  for (const std::string& path : paths) {
+    auto input = ReplayInput::open(path);
+    if (!input) return input.error();
+    inputs.push_back(std::move(*input));
+  }
+  return inputs;
+}
+
+Result<void> replay_lines(ReplayInput& input, const std::string& site, int max_records, Replayer& replayer,
+                          ReplayProgress& progress) {
+  while (!progress.at_limit) {
+    const auto read = input.next_line();
+    if (!read) return read.error();
+    const std::optional<std::string>& line = *read;
+    if (!line) break;
+    if (line->empty()) continue;
+    progress.at_limit = max_records > 0 && progress.records == max_records;
+    if (progress.at_limit) break;
+    if (auto record = parse_saved_record(*line, site)) {
+      ++progress.records;
+      HOLDFAST_TRY(replayer.add(std::move(*record), input.location()));
+    } else {
+      ++progress.damaged;
+      say(escape_line(fmt::format("holdfast: {}: skipped a damaged line: {}", input.location(), record.error().text)));
+    }
+  }
+  return {};
+}
+
+void report_replay_rejection(const std::string& location, const Outcome& outcome) {
+  const std::string& why = outcome.words.empty() ? outcome.detail : outcome.words;
+  say(escape_line(fmt::format("holdfast: {}: skipped a rejected record: {}", location,
+                              why.empty() ? reason_text(outcome.reason) : std::string_view(why))));
+}
+
+std::string replay_summary(const std::string& target, const ReplayCounts& counts, const ReplayProgress& progress,
+                           const Result<void>& result, bool as_json) {
+  if (!as_json)
+    return fmt::format("sent {} to {}; {} already there, {} rejected, {} damaged{}\n", records_text(counts.delivered),
+                       target, counts.duplicates, counts.rejected, progress.damaged,
+                       progress.at_limit && result ? "; --max-records was reached" : "");
+  const char* ending = progress.at_limit ? "limit" : "finished";
+  const Json summary = Json::Fields{{"target", target},
+                                    {"outcome", result ? ending : "failed"},
+                                    {"delivered_records", counts.delivered},
+                                    {"duplicate_records", counts.duplicates},
+                                    {"rejected_records", counts.rejected},
+                                    {"damaged_lines", progress.damaged},
+                                    {"error", result ? "" : result.error().text}};
+  return escape_json(pretty_json_text(summary)) + '\n';
+}
+
+int run_replay(const CommonOptions& common, const ReplayOptions& options) {
+  if (!guard_secrets()) return kExitTemporary;
+  std::optional<GatewayConfig> gateway;
+  const LoadedConfig loaded = load_any_config(common.config, gateway);
+  tell_errors(common.config, loaded);
+  if (!loaded.ok()) return kExitUsage;
+  tell_unset_variables(common.config, loaded.warnings);
+  const auto found = find_replay_target(loaded.config, options.target);
+  if (!found) return fail(found.error(), kExitUsage);
+  TargetConfig target = **found;
+  const WriterName writer("replay", target.factory->local_directory());
+  if (auto own = target.factory->for_writer(writer.text())) target.factory = std::move(own);
+  auto inputs = open_replay_inputs(options.files);
+  if (!inputs) return fail(inputs.error(), kExitUsage);
+  if (const auto became = become_writer_of(target.factory->local_directory(), loaded.config); !became)
+    return fail(became.error(), kExitUsage);
+  if (!target.uplinks.empty()) say("holdfast: warning: a replay ignores the hours, rates and budgets of uplinks");
+  (void)std::signal(SIGPIPE, SIG_IGN);
+
+  Replayer replayer(target, report_replay_rejection);
+  const std::string own_site = gateway ? "" : loaded.config.appliance.site;
+  ReplayProgress progress;
+  Result<void> result;
+  for (ReplayInput& input : *inputs) {
+    if (result) result = replay_lines(input, own_site, options.max_records, replayer, progress);
+  }
+  if (result) result = replayer.flush();
+  put(replay_summary(target.name, replayer.counts(), progress, result, common.json));
+  if (!result) return fail(result.error(), kExitTemporary);
+  return progress.damaged + replayer.counts().rejected == 0 ? kExitGood : kExitFailed;
+}
+
+}  // namespace
+
+void add_replay_command(CommandTree& tree) {
+  const auto options = std::make_shared<ReplayOptions>();
+  CLI::App* command = tree.add_configured(tree.root(), "replay", "Deliver archived or exported records to a target",
+                                          "  holdfast replay /srv/archive/*.ndjson --target warehouse\n"
+                                          "  holdfast replay export.ndjson --target hub --max-records 10\n\n"
+                                          "Exit codes: 0 delivered, 1 damaged or rejected lines were skipped,\n"
+                                          "2 usage or configuration error, 75 the target is failing.");
+  command->add_option("file", options->files, "Archive or export files; - is standard input")->required();
+  command->add_option("--target", options->target, "Deliver to this target")->type_name(kTargetType)->required();
+  command->add_option("--max-records", options->max_records, "Send only the first N records")
+      ->type_name("N")
+      ->check(CLI::Range(1, std::numeric_limits<int>::max()).description(""));
+  tree.add_json(command);
+  tree.on_run(command, [&tree, options] { return run_replay(tree.common(), *options); });
+}
+
+}  // namespace holdfast

@@ -1,0 +1,75 @@
+#include "appliance/cli/replay/replayer.h"
+
+#include <fmt/format.h>
+
+#include <algorithm>
+#include <thread>
+#include <utility>
+
+#include "spool/record/identity.h"
+
+namespace holdfast {
+namespace {
+
+constexpr int kReplayAttempts = 3;  // in a row without progress
+constexpr Nanoseconds kReplayPause = std::chrono::milliseconds(500);
+constexpr Nanoseconds kLongestReplayPause = std::chrono::minutes(1);  // a longer Retry-After counts as an outage
+
+}  // namespace
+
+Replayer::Replayer(const TargetConfig& config, OnRejected on_rejected)
+    : config_(config), on_rejected_(std::move(on_rejected)), target_(make_target(config)) {
+  target_->ignore_priorities();
+}
+
+Result<void> Replayer::add(DueRecord record, std::string location) {
+  std::string key = wire_key(record.key);
+  const bool is_full = window_.size() >= config_.window || bytes_ + record.bytes > config_.window_bytes;
+  if (is_full || keys_.contains(key) || subjects_.contains(record.envelope.subject)) HOLDFAST_TRY(flush());
+  keys_.insert(std::move(key));
+  if (config_.keep_order) subjects_.insert(record.envelope.subject);
+  bytes_ += record.bytes;
+  window_.push_back({std::move(record), std::move(location)});
+  return {};
+}
+
+Result<void> Replayer::flush() {
+  for (int failures = 0; !window_.empty();) {
+    const Failure failure = attempt();
+    const bool has_progressed = std::erase_if(window_, [](const Entry& entry) { return entry.is_finished; }) > 0;
+    if (window_.empty()) break;
+    failures = has_progressed ? 0 : failures + 1;
+    if (failures == kReplayAttempts || failure.retry_after > kLongestReplayPause)
+      return Error{ErrorKind::unavailable, fmt::format("stopped at {}, because target {} is failing: {}",
+                                                       window_.front().location, config_.name, failure.text)};
+    std::this_thread::sleep_for(std::max(kReplayPause * (failures + 1), failure.retry_after));
+  }
+  keys_.clear();
+  subjects_.clear();
+  bytes_ = 0;
+  return {};
+}
+
+Replayer::Failure Replayer::attempt() {
+  std::vector<Delivery> deliveries;
+  deliveries.reserve(window_.size());
+  for (const Entry& entry : window_) deliveries.push_back({&entry.record, wire_key(entry.record.key)});
+  Failure failure;
+  const Result<void> result = target_->deliver(deliveries, [&](std::size_t place, const Outcome& outcome) {
+    Entry& entry = window_.at(place);
+    entry.is_finished = is_accepted(outcome) || outcome.kind == OutcomeKind::rejected;
+    if (is_accepted(outcome)) {
+      ++(outcome.kind == OutcomeKind::duplicate ? counts_.duplicates : counts_.delivered);
+    } else if (entry.is_finished) {
+      ++counts_.rejected;
+      on_rejected_(entry.location, outcome);
+    } else {
+      failure.text = fmt::format("{} ({})", explanation(outcome), outcome.state);
+      failure.retry_after = std::max(failure.retry_after, outcome.retry_after.value_or(Nanoseconds(0)));
+    }
+  });
+  if (!result) failure.text = result.error().text;
+  return failure;
+}
+
+}  // namespace holdfast

@@ -1,0 +1,52 @@
+// Delivers records to one target without a spool, a window at a time. Threads: one.
+#pragma once
+
+#include <functional>
+#include <set>
+#include <string>
+#include <vector>
+
+#include "forwarder/target_type.h"
+
+namespace holdfast {
+
+struct ReplayCounts {
+  std::uint64_t delivered = 0, duplicates = 0, rejected = 0;
+};
+
+class Replayer {
+ public:
+  using OnRejected = std::function<void(const std::string& location, const Outcome&)>;
+
+  // `config` outlives it.
+  Replayer(const TargetConfig& config, OnRejected on_rejected);
+
+  // Both fail with `unavailable` if the target keeps failing. The error names the first record that is unconfirmed.
+  Result<void> add(DueRecord record, std::string location);
+  Result<void> flush();
+
+  const ReplayCounts& counts() const { return counts_; }
+
+ private:
+  struct Entry {
+    DueRecord record;
+    std::string location;
+    bool is_finished = false;
+  };
+  struct Failure {
+    std::string text = "it did not confirm the record";
+    Nanoseconds retry_after{0};
+  };
+
+  Failure attempt();
+
+  const TargetConfig& config_;
+  const OnRejected on_rejected_;
+  const std::unique_ptr<Target> target_;
+  std::vector<Entry> window_;
+  std::set<std::string> keys_, subjects_;  // in the window
+  std::size_t bytes_ = 0;
+  ReplayCounts counts_;
+};
+
+}  // namespace holdfast
