@@ -41,7 +41,7 @@ holdfast_unit(gateway SMALL appliance/gateway appliance/gateway/devices applianc
               appliance/gateway/service appliance/gateway/status appliance/gateway/transport appliance/gateway/unload
               appliance/gateway/custody)
 holdfast_unit(setup SMALL appliance/install appliance/setup)
-holdfast_unit(cli SMALL appliance/cli appliance/cli/sync appliance/terminal)
+holdfast_unit(cli SMALL appliance/cli appliance/cli/replay appliance/cli/sync appliance/terminal)
 
 # Call it after setting the properties of single sources. Each joined source gets the property HOLDFAST_UNIT.
 # CMake's own units have absolute paths in them, with which ccache misses in another clone.

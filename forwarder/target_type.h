@@ -96,6 +96,9 @@ class TargetFactory {
   virtual void check_environment(const KeyLines& lines, Findings& findings) const = 0;
   // Does not connect.
   virtual std::unique_ptr<Target> create() const = 0;
+  // For a process that delivers beside the service: a factory whose own files have `name` in their names. Null if
+  // the type needs none.
+  virtual std::shared_ptr<const TargetFactory> for_writer(const std::string& /*name*/) const { return nullptr; }
   // `subject` is that of the test records.
   virtual CertifiedTarget for_certification(const std::string& subject) const = 0;
   // The subject patterns that the target can store; at least one.

@@ -31,6 +31,7 @@ class CommandLine : public CommandTree {
     }
     add_target_schema();
     add_sync_command(*this);
+    add_replay_command(*this);
     add_carry_commands(*this);
     add_help_commands(*this);
   }

@@ -60,6 +60,7 @@ void add_service_commands(CommandTree& tree);
 void add_gateway_command(CommandTree& tree);
 void add_fleet_command(CommandTree& tree);
 void add_sync_command(CommandTree& tree);
+void add_replay_command(CommandTree& tree);
 void add_carry_commands(CommandTree& tree);
 
 }  // namespace holdfast

@@ -11,6 +11,7 @@
 #include "appliance/control/rejections.h"
 #include "appliance/intake/source_ids.h"
 #include "appliance/intake/source_state.h"
+#include "appliance/service/periodic_requeue.h"
 #include "appliance/terminal/terminal.h"
 #include "forwarder/settings/quantity.h"
 #include "spool/stored_facts.h"
@@ -55,8 +56,8 @@ Result<Custody> open_if_empty(Config& config, const ImageLayout& layout) {
 std::vector<FilePlace> state_to_remove(const std::shared_ptr<FileSystem>& state, const Config& config) {
   std::vector<FilePlace> places;
   if (!state) return places;
-  for (const char* name :
-       {"spool", kRetiredSpool, "carry", "backlog.history", "control.path", kRejectionsFile, kLossFile, kClockFile})
+  for (const char* name : {"spool", kRetiredSpool, "carry", "backlog.history", "control.path", kRejectionsFile,
+                           kRequeueFile, kLossFile, kClockFile})
     places.push_back({state, name, config.appliance.state_dir});
   for (const UplinkConfig& uplink : config.uplinks)
     places.push_back({state, "uplink-" + uplink.name + ".state", config.appliance.state_dir});

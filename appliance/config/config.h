@@ -63,6 +63,7 @@ struct Config {
   WebConfig web;
   // It is a gateway's, with [spool]. appliance.state_dir is then "custody" in the configured directory.
   bool takes_custody = false;
+  Nanoseconds requeue_every{0};  // of [spool]; zero: never
 };
 
 inline std::string spool_directory(const Config& config) {

@@ -231,6 +231,8 @@ void read_spool(ConfigTable& in, Config& config) {
   read_evict(in, spool.evict);
   in.flag("allow_unsafe_fs", spool.allow_unsafe_fs);
   in.duration("ledger_window", spool.ledger_window, 1s, 10 * kYear);
+  if (!equal_ignoring_case(in.written("requeue_every"), "never"))
+    in.duration("requeue_every", config.requeue_every, 1s, 10 * kYear);
   in.count("ledger_max", spool.ledger_max, 1000, 1'000'000'000);
   scale_defaults(spool, explicit_limits(config), {});
 }

@@ -213,15 +213,7 @@ const char* requeue_failure_text(RequeueFailure cause) {
 Result<Json> quarantine_requeue(const Premises& premises, const Json& arguments) {
   const auto filter = parse_filter(arguments["filter"], premises.spool, SpoolArea::quarantine);
   if (!filter) return filter.error();
-  const auto reroute = [&](const Envelope& envelope) -> std::optional<NewWay> {
-    const auto routed = premises.router.route(envelope);
-    const Routed* way = std::get_if<Routed>(&routed);
-    if (way == nullptr) return std::nullopt;
-    return NewWay(way->route, identity_now(premises, envelope));
-  };
-  for (const auto& sent : premises.sent) sent->begin_requeue();
-  const auto done = premises.spool.requeue(*filter, reroute, CommandProgress(arguments).callback());
-  for (const auto& sent : premises.sent) sent->end_requeue();
+  const auto done = requeue_records(premises, *filter, CommandProgress(arguments).callback());
   if (!done) return done.error();
   HOLDFAST_TRY(check_found(*filter, done->changed + done->stayed, SpoolArea::quarantine));
   Json causes{Json::Fields()};
@@ -414,6 +406,29 @@ std::optional<Right> right_of(std::string_view command) {
 
 bool may(Right right, unsigned uid, unsigned own) {
   return right == Right::read || uid == 0 || uid == own;
+}
+
+Result<Requeued> requeue_records(const Premises& premises, const RecordFilter& filter, const OnProgress& progress,
+                                 const Spool::AdmitRequeue& admit) {
+  const auto reroute = [&](const Envelope& envelope) -> std::optional<NewWay> {
+    const auto routed = premises.router.route(envelope);
+    const Routed* way = std::get_if<Routed>(&routed);
+    if (way == nullptr) return std::nullopt;
+    return NewWay(way->route, identity_now(premises, envelope));
+  };
+  // Nothing is written unless a record moves.
+  bool has_begun = false;
+  const auto admit_and_begin = [&](const QuarantinedRecord& record, std::span<const TargetNumber> targets) {
+    if (admit && !admit(record, targets)) return false;
+    if (has_begun) return true;
+    for (const auto& sent : premises.sent) sent->begin_requeue();
+    has_begun = true;
+    return true;
+  };
+  Result<Requeued> done = premises.spool.requeue(filter, reroute, progress, admit_and_begin);
+  if (!has_begun) return done;
+  for (const auto& sent : premises.sent) sent->end_requeue();
+  return done;
 }
 
 Result<Json> run_command(const Premises& premises, std::string_view command, const Json& arguments) {

@@ -110,6 +110,10 @@ bool may(Right right, unsigned uid, unsigned own);
 
 Result<Json> run_command(const Premises& premises, std::string_view command, const Json& arguments);
 
+// Spool::requeue with the current routes and identity rules. It uses `spool`, `router`, `sources` and `sent`.
+Result<Requeued> requeue_records(const Premises& premises, const RecordFilter& filter, const OnProgress& progress,
+                                 const Spool::AdmitRequeue& admit = {});
+
 // The rule that identifies this message now: its route's, or else its source's. Null if neither is configured.
 const IdentityRule* identity_rule_for(const Premises& premises, const Envelope& envelope);
 

@@ -69,6 +69,7 @@ Deliveries::Deliveries(const Config& config, const Custody& custody, const Deliv
     const TargetConfig& target = config.targets[place];
     ForwarderOptions forwarder = forwarder_options(config, custody, place);
     forwarder.contact_at_start = options.contact_at_start;
+    if (options.limits != nullptr) forwarder.window.limit = &options.limits->at(target.name);
     settings_.push_back(target.name + ' ' + values["target." + std::to_string(place)]);
     if (const auto before = options.before_reload.find(settings_.back()); before != options.before_reload.end())
       forwarder.before_reload = before->second;

@@ -15,6 +15,7 @@
 #include "appliance/service/custody.h"
 #include "appliance/service/network_watch.h"
 #include "appliance/service/target_loop.h"
+#include "forwarder/delivery/record_limit.h"
 
 namespace holdfast {
 
@@ -29,6 +30,7 @@ struct DeliveriesOptions {
   Activity* activity = nullptr;  // outlives the deliveries; null: they never slow down
   std::string_view config_text{};
   StatusBySettings before_reload{};
+  std::map<std::string, RecordLimit>* limits = nullptr;  // for each target, or null; outlives the deliveries
 };
 
 // What the configuration sets for the target at `place`. The custody must outlive the result.
@@ -41,6 +43,8 @@ class Deliveries {
 
   // In the order of the configuration.
   const std::vector<std::unique_ptr<TargetLoop>>& targets() const { return targets_; }
+  // The uplink that the target at this place may use now; empty if none.
+  std::string uplink_of(std::size_t place) const { return targets_.at(place)->view().status.link.uplink; }
 
   // Supplies the status for the health reports to gateways. Until the first call they show only spool and uplinks.
   void note_status(const ApplianceStatus& status);

@@ -121,7 +121,8 @@ void Service::start_loops(const std::set<std::string>& paused, RunningSources& s
 void Service::start_upkeep() {
   const auto maintain = [this]() -> std::optional<StepPause> {
     upkeep_progress_.begin(kSyncBound);
-    const auto rest = spool_.maintain();
+    auto rest = spool_.maintain();
+    if (rest) rest = requeue_.step(Progress::now(), *rest, std::bind_front(&Deliveries::uplink_of, deliveries_.get()));
     if (custody_.carry) custody_.carry->maintain();
     upkeep_progress_.end();
     if (rest && *rest == 0s) activity_.note();
@@ -316,6 +317,8 @@ Service::Closed Service::close(Nanoseconds began, const StopLimits& limits) {
   upkeep_->stop();
   const bool watcher_ended = watcher_->ended_by(began + limits.upkeep);
   if (!upkeep_->ended_by(began + limits.upkeep)) return {.upkeep_ended = false};
+  if (const auto saved = requeue_.save(); !saved)
+    exit_for_restart(log_, "fatal spool error", {{"error", saved.error()}});
   for (const auto& source : sources_) source_starter_.note_losses(*source);
   if (watcher_ended) (void)idle_status(config_, custody_);  // stores the last losses
   if (watcher_ended) drop_log_.flush();

@@ -18,6 +18,7 @@
 #include "appliance/service/custody.h"
 #include "appliance/service/deliveries.h"
 #include "appliance/service/drop_log.h"
+#include "appliance/service/periodic_requeue.h"
 #include "appliance/service/refused_request_log.h"
 #include "appliance/service/reload.h"
 #include "appliance/service/running_sources.h"
@@ -100,6 +101,7 @@ class Service {
   const SourceStarter source_starter_{config_, custody_};
   std::vector<SourceLoop*> sources_;
   std::unique_ptr<Deliveries> deliveries_;
+  PeriodicRequeue requeue_{config_, custody_, log_, Progress::now()};
   Progress upkeep_progress_, watch_progress_;
   std::unique_ptr<Worker> upkeep_;
   std::unique_ptr<Worker> watcher_;

@@ -436,6 +436,7 @@ Json opened_answer(const OpenedRecord& record, const TargetNames& names, Payload
                                         {"accepted_ns", first.wall_ns},
                                         {"clock", first.clock_trusted ? "trusted" : "untrusted"}});
   }
+  json.set("accepted_ns", record.summary.accepted_wall_ns);
   json.set("source", envelope.source);
   json.set("stream", envelope.origin.stream);
   // Without a stream, the sequence is only a random number that keeps keys unique.

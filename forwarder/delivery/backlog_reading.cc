@@ -4,6 +4,7 @@
 #include <utility>
 
 #include "forwarder/delivery/backlog.h"
+#include "forwarder/delivery/record_limit.h"
 
 namespace holdfast {
 namespace {
@@ -35,6 +36,7 @@ DueCursor cursor_from(Mark first) {
 
 Result<std::vector<DueRecord>> Backlog::due(Drain drain, DueCursor& cursor, std::size_t records, std::size_t bytes) {
   auto found = spool_.due(options_.number, drain, cursor, records, bytes);
+  if (found.ok() && window().limit != nullptr) HOLDFAST_TRY(window().limit->apply(*found, cursor));
   if (found.ok() && options_.on_read) std::ranges::for_each(*found, options_.on_read);
   return found;
 }

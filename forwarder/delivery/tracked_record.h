@@ -9,6 +9,8 @@
 
 namespace holdfast {
 
+class RecordLimit;
+
 struct WindowOptions {
   std::size_t records = 1024;  // that are read ahead or in flight
   std::size_t bytes = std::size_t{16} << 20;
@@ -20,6 +22,7 @@ struct WindowOptions {
   Nanoseconds gather{0};            // on any link (D6)
   // Above zero, each call of Target::deliver is one object of at most so many records, and does not grow (D6).
   std::size_t object_records = 0;
+  RecordLimit* limit = nullptr;  // outlives the forwarder; null: all records are sent
 };
 
 // Enough to read a record again.

@@ -5,15 +5,18 @@
 
 namespace holdfast::sim {
 
-ScriptRig::ScriptRig(const Scenario& scenario, Journal& journal, const WindowOptions& window)
+ScriptRig::ScriptRig(const Scenario& scenario, Journal& journal, const WindowOptions& window, std::size_t max_records)
     : scenario_(scenario),
       journal_(journal),
       stored_at_(scenario.records.size() + 1, kNever),
-      spool_(scenario, [this](std::size_t, const Settlement& one) {
-        expect(one.fate == Fate::rejected || stored_at_.at(one.sequence) != kNever, Rule::d1,
-               "#{} was settled, but the upstream does not have it", one.sequence);
-      }) {
+      spool_(scenario,
+             [this](std::size_t, const Settlement& one) {
+               expect(one.fate == Fate::rejected || stored_at_.at(one.sequence) != kNever, Rule::d1,
+                      "#{} was settled, but the upstream does not have it", one.sequence);
+             }),
+      limit_(spool_.spool(), SpoolModel::number_of(0), window.drain, max_records) {
   ForwarderOptions options{SpoolModel::number_of(0), "one", window};
+  if (max_records > 0) options.window.limit = &limit_;
   options.adapt_to_link = true;
   options.on_read = [this](const DueRecord&) { ++reads; };
   options.expire_after = [this](const DueRecord& due) { return scenario_.record(due.sequence).expire_after; };

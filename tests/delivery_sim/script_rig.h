@@ -6,6 +6,7 @@
 #include <vector>
 
 #include "forwarder/delivery/forwarder.h"
+#include "forwarder/delivery/record_limit.h"
 #include "tests/delivery_sim/journal.h"
 #include "tests/delivery_sim/spool_model.h"
 
@@ -19,11 +20,12 @@ class ScriptRig : private Target, private Clock {
   };
 
   // The scenario has the records and the link. Both arguments outlive it.
-  ScriptRig(const Scenario& scenario, Journal& journal, const WindowOptions& window);
+  ScriptRig(const Scenario& scenario, Journal& journal, const WindowOptions& window, std::size_t max_records = 0);
 
   Nanoseconds now() const { return now_; }
   void run_until(Nanoseconds end);
   Forwarder& forwarder() { return *forwarder_; }
+  bool is_at_limit() { return *limit_.is_reached(); }
   void remove(const Record& record) { spool_.expire(record); }
   // kNever if the upstream has not accepted it.
   Nanoseconds stored_at(const Record& record) const { return stored_at_.at(record.sequence); }
@@ -52,6 +54,7 @@ class ScriptRig : private Target, private Clock {
   Nanoseconds now_{0};
   std::vector<Nanoseconds> stored_at_;
   SpoolModel spool_;
+  RecordLimit limit_;
   std::unique_ptr<Forwarder> forwarder_;
 };
 

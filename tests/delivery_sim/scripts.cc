@@ -228,6 +228,31 @@ class Script {
     rig.expect_order();
   }
 
+  // `sync --max-records`: not even the tests of a failing target use a later record.
+  void record_limit() {
+    constexpr std::size_t kOrdinary = 600;
+    const std::size_t most = pick({1U, 7U, 300U});
+    const Drain drain = pick({Drain::fifo, Drain::priority});
+    const auto failure =
+        pick<std::optional<Outcome>>({accepted(), std::nullopt, retry("server_error"), hold_lane("forbidden")});
+    for (std::size_t one = 0; one < kOrdinary; ++one) add(0s, kFirstUnread + one % 3);
+    add(0s, kAlarms);
+    ScriptRig rig = start({.records = 64, .drain = drain}, most);
+    const auto is_chosen = [&](const Record& record) {
+      return drain == Drain::fifo ? record.sequence <= most : record.sequence < most || record.sequence > kOrdinary;
+    };
+    rig.respond = [&](const Record& record, Nanoseconds at) {
+      rig.expect(is_chosen(record), Rule::d5, "#{} is beyond the limit", record.sequence);
+      rig.expect(!rig.is_at_limit(), Rule::d7, "the limit was reached before #{}", record.sequence);
+      return at < 1min ? failure : accepted();
+    };
+    rig.run_until(10min);
+    for (const Record& record : scenario_.records) {
+      if (is_chosen(record)) rig.expect_stored(record, 10min, Rule::d1);
+    }
+    rig.expect(rig.is_at_limit(), Rule::d7, "the limit was not reached");
+  }
+
  private:
   template <typename Value>
   Value pick(std::initializer_list<Value> values) {
@@ -238,13 +263,13 @@ class Script {
     return scenario_.records.emplace_back(
         Record{0, at, subject, subject == kAlarms ? kUrgentPriority : Priority{4}, 300});
   }
-  ScriptRig start(const WindowOptions& window) {
+  ScriptRig start(const WindowOptions& window, std::size_t max_records = 0) {
     std::ranges::stable_sort(scenario_.records, {}, &Record::at);
     Sequence sequence = 0;
     for (Record& record : scenario_.records) record.sequence = ++sequence;
     journal_.note(0s, "", "{} records, round trip {} ms, keep_order {}", sequence, scenario_.round_trip / 1ms,
                   window.keep_order);
-    return {scenario_, journal_, window};
+    return {scenario_, journal_, window, max_records};
   }
   void expect_all_stored(ScriptRig& rig, Nanoseconds by) const {
     for (const Record& record : scenario_.records) rig.expect_stored(record, by, Rule::d1);
@@ -263,6 +288,7 @@ void run_script(std::uint64_t seed, Journal& journal) {
       &Script::outage_at_a_hub, &Script::slow_target_at_a_hub, &Script::partly_delivered,      &Script::one_route,
       &Script::gathering,       &Script::failing_objects};
   std::invoke(kScripts.at(seed % kScripts.size()), Script(seed, journal));
+  if (seed % 3 == 0 && journal.violations.empty()) Script(seed, journal).record_limit();
 }
 
 }  // namespace holdfast::sim

@@ -132,6 +132,13 @@ std::unique_ptr<Target> FileTargetFactory::create() const {
   return std::make_unique<WithWriteCheck<FileTarget>>(directory_, std::move(open), options_);
 }
 
+std::shared_ptr<const TargetFactory> FileTargetFactory::for_writer(const std::string& name) const {
+  auto other = std::make_shared<FileTargetFactory>(*this);
+  other->options_.writer += '-' + name;
+  if (std::optional<ArchiveOptions>& archive = other->archive_) archive->writer = other->options_.writer;
+  return other;
+}
+
 TargetPreview FileTargetFactory::preview(const Delivery& delivery) const {
   if (batches_) return batches_->preview(delivery);
   if (archive_) return {.destination = "a line of the archive in " + directory_};

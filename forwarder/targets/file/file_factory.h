@@ -16,6 +16,7 @@ class FileTargetFactory final : public TargetFactory {
   void validate(const TargetConfig& target, SourceList inputs, Findings& findings) const override;
   void check_environment(const KeyLines& lines, Findings& findings) const override;
   std::unique_ptr<Target> create() const override;
+  std::shared_ptr<const TargetFactory> for_writer(const std::string& name) const override;
   TargetPreview preview(const Delivery& delivery) const override;
   CertifiedTarget for_certification(const std::string& subject) const override;
   TargetDefaults defaults() const override { return batches_ ? batches_->defaults() : TargetDefaults(); }
