@@ -96,8 +96,11 @@ class TargetFactory {
   virtual void check_environment(const KeyLines& lines, Findings& findings) const = 0;
   // Does not connect.
   virtual std::unique_ptr<Target> create() const = 0;
-  // The same, but files that belong to one writer are named after `site` instead of the configured one.
-  virtual std::unique_ptr<Target> create_as(const std::string& /*site*/) const { return create(); }
+  // For a process that delivers beside the service: a factory whose own files have `name` in their names. Null if
+  // the type needs none.
+  virtual std::shared_ptr<const TargetFactory> for_writer(const std::string& /*name*/) const { return nullptr; }
+  // The same for a gateway, whose files have `site` in their names in place of the configured one.
+  virtual std::shared_ptr<const TargetFactory> for_site(const std::string& /*site*/) const { return nullptr; }
   // `subject` is that of the test records.
   virtual CertifiedTarget for_certification(const std::string& subject) const = 0;
   // The subject patterns that the target can store; at least one.
@@ -149,7 +152,7 @@ std::unique_ptr<TargetFactory> parse_target(ConfigTable& in, const TargetContext
 }
 
 // These call the factory and apply the keys that every type has.
-std::unique_ptr<Target> make_target(const TargetConfig& config, const std::string& as_site = "");
+std::unique_ptr<Target> make_target(const TargetConfig& config);
 CertifiedTarget make_certified_target(const TargetConfig& config, const std::string& subject);
 
 // For validate(), when `key` makes the target store only the payload: warns about each input that omits it.

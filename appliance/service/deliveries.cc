@@ -28,6 +28,12 @@ std::function<Nanoseconds(const DueRecord&)> expiry_of_records(const Config& con
   };
 }
 
+// A gateway claims the same name in both modes, so it continues its archive after a switch or a move of its state.
+std::unique_ptr<Target> make_hub_target(TargetConfig target, const WriterName& writer) {
+  if (auto renamed = target.factory->for_site(writer.text())) target.factory = std::move(renamed);
+  return make_target(target);
+}
+
 }  // namespace
 
 ForwarderOptions forwarder_options(const Config& config, const Custody& custody, std::size_t place) {
@@ -69,14 +75,14 @@ Deliveries::Deliveries(const Config& config, const Custody& custody, const Deliv
     const TargetConfig& target = config.targets[place];
     ForwarderOptions forwarder = forwarder_options(config, custody, place);
     forwarder.contact_at_start = options.contact_at_start;
+    if (options.limits != nullptr) forwarder.window.limit = &options.limits->at(target.name);
     settings_.push_back(target.name + ' ' + values["target." + std::to_string(place)]);
     if (const auto before = options.before_reload.find(settings_.back()); before != options.before_reload.end())
       forwarder.before_reload = before->second;
     if (target.factory->may_loop_back()) forwarder.on_read = options.on_read_for_loop;
     if (activity != nullptr) forwarder.on_working = std::bind_front(&Activity::set_working, activity);
-    // A gateway claims the same name in both modes, so it continues its archive after a switch or a move of its state.
     auto made = config.takes_custody
-                    ? make_target(target, writers_.emplace_back(config.appliance.site, target.name).text())
+                    ? make_hub_target(target, writers_.emplace_back(config.appliance.site, target.name))
                     : make_target(target);
     if (target.order == Drain::fifo) made->ignore_priorities();
     if (auto* reports = dynamic_cast<ReportsTransfers*>(made.get()); reports != nullptr && forwarder.carried)

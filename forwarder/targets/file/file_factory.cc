@@ -122,19 +122,29 @@ void FileTargetFactory::check_environment(const KeyLines& lines, Findings& findi
   if (permissions_) check_permissions(directory_, *permissions_, options_, lines, findings);
 }
 
-std::unique_ptr<Target> FileTargetFactory::create_as(const std::string& site) const {
-  FileTargetOptions options = options_;
-  options.writer.replace(0, options.site.size(), site);
-  OpenDirectory open = directory_for_writer(directory_, permissions_, options.writer);
+std::unique_ptr<Target> FileTargetFactory::create() const {
+  OpenDirectory open = directory_for_writer(directory_, permissions_, options_.writer);
   if (batches_) {
-    auto store = std::make_unique<WithWriteCheck<BatchDirectory>>(directory_, std::move(open), options.writer);
+    auto store = std::make_unique<WithWriteCheck<BatchDirectory>>(directory_, std::move(open), options_.writer);
     return std::make_unique<BatchTarget>(std::move(store), *batches_);
   }
-  if (std::optional<ArchiveOptions> archive = archive_) {
-    archive->writer = options.writer;
-    return std::make_unique<WithWriteCheck<ArchiveTarget>>(directory_, std::move(open), *archive);
-  }
-  return std::make_unique<WithWriteCheck<FileTarget>>(directory_, std::move(open), options);
+  if (archive_) return std::make_unique<WithWriteCheck<ArchiveTarget>>(directory_, std::move(open), *archive_);
+  return std::make_unique<WithWriteCheck<FileTarget>>(directory_, std::move(open), options_);
+}
+
+std::shared_ptr<const TargetFactory> FileTargetFactory::for_writer(const std::string& name) const {
+  return with_writer(options_.writer + '-' + name);
+}
+
+std::shared_ptr<const TargetFactory> FileTargetFactory::for_site(const std::string& site) const {
+  return with_writer(site + options_.writer.substr(options_.site.size()));
+}
+
+std::shared_ptr<const TargetFactory> FileTargetFactory::with_writer(const std::string& writer) const {
+  auto other = std::make_shared<FileTargetFactory>(*this);
+  other->options_.writer = writer;
+  if (std::optional<ArchiveOptions>& archive = other->archive_) archive->writer = writer;
+  return other;
 }
 
 TargetPreview FileTargetFactory::preview(const Delivery& delivery) const {

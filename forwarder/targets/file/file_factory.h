@@ -15,8 +15,9 @@ class FileTargetFactory final : public TargetFactory {
 
   void validate(const TargetConfig& target, SourceList inputs, Findings& findings) const override;
   void check_environment(const KeyLines& lines, Findings& findings) const override;
-  std::unique_ptr<Target> create() const override { return create_as(options_.site); }
-  std::unique_ptr<Target> create_as(const std::string& site) const override;
+  std::unique_ptr<Target> create() const override;
+  std::shared_ptr<const TargetFactory> for_writer(const std::string& name) const override;
+  std::shared_ptr<const TargetFactory> for_site(const std::string& site) const override;
   TargetPreview preview(const Delivery& delivery) const override;
   CertifiedTarget for_certification(const std::string& subject) const override;
   TargetDefaults defaults() const override { return batches_ ? batches_->defaults() : TargetDefaults(); }
@@ -30,6 +31,8 @@ class FileTargetFactory final : public TargetFactory {
   const std::optional<ArchiveOptions>& archive() const { return archive_; }
 
  private:
+  std::shared_ptr<const TargetFactory> with_writer(const std::string& writer) const;
+
   FileTargetOptions options_;
   std::string directory_;
   std::optional<FilePermissions> permissions_;  // without `mode` and `group`, files are private
