@@ -13,7 +13,7 @@
 namespace holdfast {
 
 PartUnloader::PartUnloader(Stick& stick, const PartsConfig& config, const Authenticator& authenticator,
-                           StickDelivery& delivery, CarryReport& report, Refuse refuse, Conclude conclude)
+                           UnloadSink& delivery, CarryReport& report, Refuse refuse, Conclude conclude)
     : stick_(stick),
       directory_(config.directory),
       receiver_(config),
@@ -72,7 +72,7 @@ MessageCheck PartUnloader::receive(const StickFile& file, ByteView message, std:
   const bool is_held = answer.outcome.has_value();
   if (!is_held) report_.count("part_bytes", request.part.data.size());
   request.part.data = {};
-  last = Received{std::move(request), std::move(answer)};
+  last = Received{std::move(request), std::move(answer), Bytes(message.begin(), message.end())};
   return is_held ? MessageCheck::stop : MessageCheck::authentic;
 }
 
@@ -86,7 +86,7 @@ PartAnswer PartUnloader::conclude(const Received& received) {
   PartAnswer answer = joined.answer;
   if (joined.bundle) {
     delivery_.begin_file(joined.is_repeat);
-    std::vector<StickDelivery::Concluded> delivered = delivery_.deliver(joined.bundle);
+    UnloadSink::Concluded delivered = delivery_.deliver({joined.bundle, received.message}, {});
     if (delivered.empty()) delivered = delivery_.end_file();
     answer = receiver_.conclude(request, joined, delivered.at(0).outcomes.at(0));
   } else if (answer.outcome) {

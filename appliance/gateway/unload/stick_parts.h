@@ -10,7 +10,7 @@
 
 #include "appliance/carry/stick.h"
 #include "appliance/gateway/parts/part_receiver.h"
-#include "appliance/gateway/relay/stick_delivery.h"
+#include "appliance/gateway/unload/unload_sink.h"
 
 namespace holdfast {
 
@@ -22,7 +22,7 @@ class PartUnloader {
   using Conclude = std::function<void(const AuthenticBundle& bundle, const Outcome& outcome)>;
 
   // The references outlive it.
-  PartUnloader(Stick& stick, const PartsConfig& config, const Authenticator& authenticator, StickDelivery& delivery,
+  PartUnloader(Stick& stick, const PartsConfig& config, const Authenticator& authenticator, UnloadSink& delivery,
                CarryReport& report, Refuse refuse, Conclude conclude);
 
   Result<void> unload(const StickFile& file, const std::function<void(std::uint64_t)>& reached);
@@ -33,6 +33,7 @@ class PartUnloader {
   struct Received {
     AuthenticPart request;  // without its data
     PartAnswer answer;
+    Bytes message;
   };
   struct Incomplete {
     std::string site;
@@ -48,7 +49,7 @@ class PartUnloader {
   const std::string directory_;
   const PartReceiver receiver_;
   const Authenticator& authenticator_;
-  StickDelivery& delivery_;
+  UnloadSink& delivery_;
   CarryReport& report_;
   const Refuse refuse_;
   const Conclude conclude_;

@@ -15,17 +15,13 @@
 #include "appliance/gateway/devices/pending_claims.h"
 #include "appliance/gateway/devices/shared_key_sites.h"
 #include "appliance/gateway/fleet_notes.h"
-#include "appliance/gateway/relay/stick_delivery.h"
 #include "appliance/gateway/unload/earlier_outcomes.h"
 #include "appliance/gateway/unload/stick_parts.h"
-#include "forwarder/producer_request.h"
-#include "forwarder/target_state.h"
 
 namespace holdfast {
 namespace {
 
 constexpr std::size_t kMostReportBytes = 4096;  // more than a bundle without records takes
-constexpr Nanoseconds kOptionalTargetWait = std::chrono::seconds(30), kRelayStopWait = std::chrono::seconds(5);
 constexpr std::string_view kUnloadOtherKeyText =
     "written for a key that is not in key_files; add that key and unload again, or install the gateway's current "
     "public key on the device and run `holdfast carry load` there";
@@ -35,16 +31,15 @@ class StickUnloader {
   // Creates a directory of the gateway's state, if it is missing.
   using MakeDirectory = std::function<Result<void>(const std::string& path)>;
 
-  StickUnloader(Stick& stick, const GatewayConfig& config, const Authenticator& authenticator, Relay& relay,
+  StickUnloader(Stick& stick, const GatewayConfig& config, const Authenticator& authenticator, UnloadSink& delivery,
                 FleetService& fleet, CarryReport& report, MakeDirectory make_directory)
       : stick_(stick),
         config_(config),
         authenticator_(authenticator),
-        relay_(relay),
         fleet_(fleet),
         report_(report),
         make_directory_(std::move(make_directory)),
-        delivery_(config, relay, report),
+        delivery_(delivery),
         receiver_(config.parts) {}
 
   Result<void> run(const CarryProgress& progress) {
@@ -80,7 +75,8 @@ class StickUnloader {
       done += file.size;
     }
     parts.finish();
-    report_targets();
+    for (const Alert& alert : key_sites_.alerts(Nanoseconds(0)))
+      report_.add(CarrySeverity::note, kSharedKeySite, alert.text());
     HOLDFAST_TRY(stick_.sync());
     for (const std::string_view suffix : {kBundlesSuffix, kPartsSuffix}) {
       const auto left = stick_.files(suffix);
@@ -95,20 +91,6 @@ class StickUnloader {
   // A failure must not keep back the records of bundles, which need no directory.
   void make_directory(const std::string& path) {
     if (const Result<void> made = make_directory_(path); !made) report_.add(made.error());
-  }
-
-  void report_targets() {
-    for (const RelayTargetStatus& target : relay_.status()) {
-      if (target.skipped)
-        report_.add(CarrySeverity::temporary, "unload_stopped",
-                    "target " + target.name + " keeps failing, so its records were skipped; fix it, and unload again");
-      for (const RetentionFinding& finding : target.retention) {
-        if (const std::string_view code = finding.code; code == kQueryDropped || code == kColumnNeverFilled)
-          report_.add(CarrySeverity::note, finding.code, "target " + target.name + ": " + finding.text);
-      }
-    }
-    for (const Alert& alert : key_sites_.alerts(Nanoseconds(0)))
-      report_.add(CarrySeverity::note, kSharedKeySite, alert.text());
   }
 
   // A claim stays until its device is enrolled. One that cannot be opened may be for another hub.
@@ -205,7 +187,7 @@ class StickUnloader {
     if (!earlier_) earlier_.emplace(stick_, earlier_receipts_[first_bundle_], bundle->channel);
     note_unloaded(fleet_, *bundle);
     key_sites_.note(*bundle, *authenticator_.devices(), Nanoseconds(0));
-    HOLDFAST_TRY(write_receipts(delivery_.deliver(bundle, earlier_->of(*bundle))));
+    HOLDFAST_TRY(write_receipts(delivery_.deliver({bundle, message}, earlier_->of(*bundle))));
     return MessageCheck::authentic;
   }
 
@@ -231,7 +213,7 @@ class StickUnloader {
     return refused.authentic ? MessageCheck::authentic : MessageCheck::unchecked;
   }
 
-  Result<void> write_receipts(std::vector<StickDelivery::Concluded>&& bundles) {
+  Result<void> write_receipts(UnloadSink::Concluded&& bundles) {
     for (auto& [bundle, outcomes] : bundles) {
       for (const Outcome& outcome : outcomes) {
         const bool held = outcome.kind == OutcomeKind::hold_lane || outcome.kind == OutcomeKind::hold_target;
@@ -294,11 +276,10 @@ class StickUnloader {
   Stick& stick_;
   const GatewayConfig& config_;
   const Authenticator& authenticator_;
-  Relay& relay_;
   FleetService& fleet_;
   CarryReport& report_;
   const MakeDirectory make_directory_;
-  StickDelivery delivery_;
+  UnloadSink& delivery_;
   const PartReceiver receiver_;
   std::map<std::string, std::vector<StickFile>> earlier_receipts_;  // by digest
   std::set<std::string> unsent_marks_;                              // by digest
@@ -311,50 +292,46 @@ class StickUnloader {
 };
 
 Result<void> unload_into(const std::string& directory, const GatewayConfig& config, const std::string& user,
-                         const CarryProgress& progress, CarryReport& report) {
+                         const OpenHubSpool& open_spool, const CarryProgress& progress, CarryReport& report) {
   auto stick = Stick::open(directory);
   if (!stick) return stick.error();
   const auto authenticator = Authenticator::create(config.key_files, config.devices);
   if (!authenticator) return with_kind(ErrorKind::invalid, authenticator.error());
   for (const Finding& problem : (*authenticator)->devices()->problems())
     report.add(CarrySeverity::note, "devices_file", finding_text(config.devices, problem));
-  const auto file_user = prepare_file_user(config, user);
-  if (!file_user) return file_user.error();
-  const auto prepare_thread = [writer = *file_user](const TargetConfig& target) {
-    if (writer && !target.factory->local_directory().empty()) access_files_as(*writer);
-  };
+  std::optional<FileUser> file_user;
+  std::unique_ptr<UnloadSink> sink;
+  if (config.takes_custody) {
+    auto store = open_spool();
+    if (!store) return store.error();
+    sink = make_spool_sink(*std::move(store), report);
+  } else {
+    const auto writer = prepare_file_user(config, user);
+    if (!writer) return writer.error();
+    file_user = *writer;
+    sink = make_relay_sink(config, file_user, report);
+  }
   Log log(LogLevel::warning, config.appliance.log_format);
   // The fleet's store reports a failure itself.
   if (!config.fleet.file.empty())
-    (void)make_gateway_directory(std::filesystem::path(config.fleet.file).parent_path(), user, *file_user);
+    (void)make_gateway_directory(std::filesystem::path(config.fleet.file).parent_path(), user, file_user);
   FleetService fleet(unload_fleet_options(config), log);
-  auto relay = std::make_unique<Relay>(config, RelayMode::plain, make_target, prepare_thread);
-  const auto make_directory = [&](const std::string& path) { return make_gateway_directory(path, user, *file_user); };
+  const auto make_directory = [&](const std::string& path) { return make_gateway_directory(path, user, file_user); };
   Result<void> unloaded =
-      StickUnloader(*stick, config, **authenticator, *relay, fleet, report, make_directory).run(progress);
-  (void)relay->drain(kOptionalTargetWait);
-  for (const RelayTargetStatus& target : relay->status()) {
-    const bool missed = target.held + target.dropped + target.queued > 0;
-    if (missed && !target.error.empty())
-      report.add(CarrySeverity::note, "target_error", fmt::format("target {}: {}", target.name, target.error));
-    if (missed && !target.required)
-      report.add(CarrySeverity::note, "target_left_behind", "optional target " + target.name + " missed some records");
-  }
-  relay->stop();
-  if (!relay->stopped_within(kRelayStopWait)) {
-    [[maybe_unused]] static const Relay* const hanging = relay.release();
-  }
+      StickUnloader(*stick, config, **authenticator, *sink, fleet, report, make_directory).run(progress);
+  sink->finish();
   return unloaded;
 }
 
 }  // namespace
 
 CarryReport unload_stick(const std::string& directory, const GatewayConfig& config, const std::string& user,
-                         const CarryProgress& progress) {
+                         const OpenHubSpool& open_spool, const CarryProgress& progress) {
   CarryReport report({"bundles", "refused_bundles", "delivered_records", "duplicate_records", "rejected_records",
                       "returned_records", "already_unloaded_records", "part_files", "part_bytes", "reports", "claims",
                       "files_left"});
-  if (const Result<void> unloaded = unload_into(directory, config, user, progress, report); !unloaded)
+  report.set("custody", config.takes_custody);
+  if (const Result<void> unloaded = unload_into(directory, config, user, open_spool, progress, report); !unloaded)
     report.add(unloaded.error());
   return report;
 }

@@ -1,4 +1,4 @@
-// The work of `holdfast carry unload`: delivers a stick's bundles through the gateway's targets and writes receipts.
+// The work of `holdfast carry unload`: passes a stick's bundles to a sink (unload_sink.h) and writes receipts.
 // A file is removed only when every record in it has a final outcome and its receipts were read back from the stick.
 // It also takes the stick's parts (stick_parts.h), health reports and enrolment claims.
 #pragma once
@@ -6,14 +6,16 @@
 #include <string>
 
 #include "appliance/carry/carry_report.h"
+#include "appliance/gateway/unload/unload_sink.h"
 
 namespace holdfast {
 
-struct GatewayConfig;
+// Called once if the gateway has a spool and the stick is usable, before any thread is started.
+using OpenHubSpool = std::function<Result<StoreUnloaded>()>;
 
 // A target that hangs is left behind, so the process must end without running destructors. `user` is that of the
 // gateway, or empty (carry_user.h).
 CarryReport unload_stick(const std::string& directory, const GatewayConfig& config, const std::string& user,
-                         const CarryProgress& progress);
+                         const OpenHubSpool& open_spool, const CarryProgress& progress);
 
 }  // namespace holdfast

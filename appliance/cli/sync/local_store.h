@@ -1,0 +1,38 @@
+// The spool of a stopped gateway, opened to store a stick's records.
+//
+// Root works on the spool as its owner, but the stick needs root's own rights. So between calls the calling thread, and
+// any that it starts, has its original user. Threads: one, which must be the only one during open().
+#pragma once
+
+#include <memory>
+#include <string>
+#include <vector>
+
+#include "appliance/base/worker.h"
+#include "appliance/carry/carry_user.h"
+#include "appliance/cli/session.h"
+#include "appliance/gateway/custody/bundle_source.h"
+
+namespace holdfast {
+
+class LocalStore {
+ public:
+  // `loaded` outlives it, and its state directory exists.
+  static Result<std::unique_ptr<LocalStore>> open(const CommandConfig& loaded, const std::string& key_file);
+  // Must be called. Returns the number of records in the quarantine.
+  static Result<std::uint64_t> close(std::unique_ptr<LocalStore> store);
+
+  Result<std::vector<Outcome>> store(const std::shared_ptr<const AuthenticBundle>& bundle);
+
+ private:
+  LocalStore(const Config& config, std::unique_ptr<SecretKey> key, Custody custody);
+
+  const Config& config_;
+  const FileUser owner_;
+  const std::unique_ptr<SecretKey> key_;
+  const Custody custody_;
+  BundleStore bundles_;
+  Worker upkeep_;
+};
+
+}  // namespace holdfast
