@@ -15,6 +15,7 @@
 #include "appliance/cli/gateway_config_option.h"
 #include "appliance/cli/session.h"
 #include "appliance/cli/source_survey.h"
+#include "appliance/cli/spool_unload.h"
 #include "appliance/config/gateway_config.h"
 #include "appliance/control/disk_guard.h"
 #include "appliance/gateway/devices/device_table.h"
@@ -103,17 +104,18 @@ std::string load_summary(const Json& report) {
 }
 
 std::string unload_summary(const Json& report) {
+  const char* verb = report["custody"].flag() ? "Stored" : "Delivered";
   std::string text;
   const std::uint64_t part_bytes = report["part_bytes"].count();
   if (part_bytes > 0) text += fmt::format("Received {} of large records in parts.\n", bytes_text(part_bytes));
   if (report["bundles"].count() + report["part_files"].count() > 0) {
     const bool any_bundle = report["bundles"].count() > 0, any_duplicate = report["duplicate_records"].count() > 0;
-    text += fmt::format("Delivered {}{}{}. Take the stick back to the device for the receipts to count.\n",
+    text += fmt::format("{} {}{}{}. Take the stick back to the device for the receipts to count.\n", verb,
                         counted_field(report, "delivered_records", "record"),
                         any_bundle ? " from " + counted_field(report, "bundles", "bundle") : "",
                         any_duplicate ? ", including " + counted_field(report, "duplicate_records", "duplicate") : "");
   } else if (report["safe_to_remove"].flag()) {
-    text += "Delivered nothing.\n";
+    text += fmt::format("{} nothing.\n", verb);
   }
   if (report["already_unloaded_records"].count() > 0)
     text += fmt::format("Skipped {} that an earlier unload has finished.\n",
@@ -205,10 +207,26 @@ int carry_unload(const CommonOptions& options, const CarryArguments& arguments) 
   if (!loaded.ok()) return kExitUsage;
   if (!guard_secrets()) return kExitTemporary;
   (void)std::signal(SIGPIPE, SIG_IGN);
-  const CarryReport report = with_progress_bars([&](const CarryProgress& progress) {
-    return unload_stick(arguments.directory, loaded.config, arguments.user, progress);
-  });
-  ::_exit(print_carry_report(options, report, unload_summary));  // a target's thread may hang
+  CarryReport report({});
+  // The stick can leave before a spool's records are delivered.
+  const auto unload = [&](const OpenHubSpool& open_spool) {
+    report = with_progress_bars([&](const CarryProgress& progress) {
+      return unload_stick(arguments.directory, loaded.config, arguments.user, open_spool, progress);
+    });
+    if (!options.json) (void)print_carry_report(options, report, unload_summary);
+  };
+  if (!loaded.config.takes_custody) {
+    unload({});
+  } else if (const auto left = unload_into_spool(loaded.config, options, arguments.user, unload)) {
+    for (const auto& [name, value] : left->fields()) report.set(name, value);
+    if (!options.json) put(left_in_spool_text(*left));
+  } else {
+    const std::string text = "records may still wait in the gateway's spool: " + left.error().text;
+    report.add(CarrySeverity::note, "delivery_unknown", text);
+    if (!options.json) say("delivery_unknown: " + escape_line(text));
+  }
+  if (options.json) (void)print_carry_report(options, report, unload_summary);
+  ::_exit(report.exit_code());  // a target's thread may hang
 }
 
 std::string carried_loads_text(const Json& answer) {
@@ -340,6 +358,7 @@ void add_carry_commands(CommandTree& tree) {
                          "Exit codes: 0 success, 1 refused or damaged bundles, 2 usage error or not\n"
                          "prepared, 75 records are left: unload again once the cause is fixed.");
   unload->add_option("--user", arguments->user, "User that the gateway runs as, for file targets")->type_name("USER");
+  tree.add_key_file(unload);
   default_to_gateway_config(*unload);
   tree.on_run(unload, [&tree, arguments] { return carry_unload(gateway_options(tree), *arguments); });
   CLI::App* list = add("list", "List a stick's files, or a device's loads that await receipts",

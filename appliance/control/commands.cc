@@ -369,6 +369,7 @@ constexpr Command kCommands[]{
     {"carry parts", changes, carry_step<CarryStep::parts>},
     {"carry report", changes, carry_step<CarryStep::report>},
     {"carry confirm", changes, carry_step<CarryStep::confirm>},
+    {.name = "carry store", .effect = changes, .needs_service = true, .needs_gateway = true},
 };
 
 }  // namespace rows

@@ -85,6 +85,7 @@ struct Command {
   std::optional<SpoolArea> area{};  // of the records that it acts on
   bool needs_service = false;       // otherwise it also runs on a stopped spool
   bool needs_spool = true;          // otherwise a gateway without one has it too
+  bool needs_gateway = false;       // a device does not know it
   const char* progress = nullptr;   // the label of its progress bar
   const char* done = "";            // "discarded", for the forms `changed` and `target`
   const char* group = nullptr;      // the help of its group, in the group's first row

@@ -27,6 +27,8 @@ class ServiceExtension : public WebExtension {
   // After the service has ended.
   virtual void finish() = 0;
 
+  // The command `carry store`, from any thread. It waits during a reload.
+  virtual Result<Json> store_carried(const Json& request) = 0;
   // Never waits.
   virtual bool is_hung() const = 0;
   virtual std::vector<Alert> alerts(const ApplianceStatus& status) = 0;

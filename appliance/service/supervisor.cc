@@ -187,6 +187,8 @@ CallAnswer Supervisor::answer(const CommandCall& call, const Peer& peer) {
     log_.warning("command denied", {{"command", OwnWords{call.command}}, {"uid", peer.uid}});
     return {Error{ErrorKind::invalid, "permission denied; run as root or as the service's user"}, 403};
   }
+  if (extension_ != nullptr && find_command(call.command).needs_gateway)
+    return {extension_->store_carried(call.arguments)};
   if (find_command(call.command).form != AnswerForm::reloaded) return run_in_service(call, peer);
   log_.info("reload requested", {{"uid", peer.uid}});
   return {request_reload().get()};

@@ -93,6 +93,11 @@ TEST_F(CommandTable, Service_RunsEachRow) {
   for (const Command& row : command_table()) {
     SCOPED_TRACE(row.name);
     EXPECT_EQ(&find_command(row.name), &row) << "two rows have this name";
+    if (row.needs_gateway) {
+      const auto answer = request(row.name, request_arguments());
+      EXPECT_TRUE(!answer && has_code(answer.error(), kUnknownCommand));
+      continue;
+    }
     expect_to_run(row, true);
   }
 }

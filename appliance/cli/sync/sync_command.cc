@@ -1,5 +1,7 @@
 // `holdfast sync`: delivers the backlog now, and waits for the result.
 
+#include "appliance/cli/sync/sync_command.h"
+
 #include <fmt/format.h>
 #include <sys/stat.h>
 
@@ -42,6 +44,7 @@ struct SyncOptions {
   std::string timeout = "10m";
   bool spool_only = false;
   bool retry_rejected = false;
+  SyncGivesUp gives_up;
 };
 
 Result<Nanoseconds> parse_sync_timeout(const std::string& text) {
@@ -110,6 +113,7 @@ Result<Json> follow_sync(SyncBackend& backend, const SyncOptions& options, Nanos
     if (!polled && polled.error().kind != ErrorKind::unavailable) break;
     if (tracker.finished() && !tracker.awaits_report(elapsed())) break;
     if (stop.stop_requested() || elapsed() >= timeout) break;
+    if (options.gives_up && options.gives_up(tracker.result(elapsed(), false, ""))) break;
     pause_unless_stopped(stop, std::min(kRedrawInterval, timeout - elapsed()));
   }
   const Nanoseconds ended = elapsed();
@@ -190,6 +194,13 @@ int run_sync(const CommonOptions& common, const SyncOptions& options) {
 }
 
 }  // namespace
+
+Result<Json> sync_spool(const CommandConfig& loaded, const CommonOptions& common, SyncGivesUp gives_up) {
+  SyncOptions options;
+  options.spool_only = true;
+  options.gives_up = std::move(gives_up);
+  return sync_backlog(loaded, common, options, *parse_sync_timeout(options.timeout));
+}
 
 void add_sync_command(CommandTree& tree) {
   const auto options = std::make_shared<SyncOptions>();

@@ -11,6 +11,7 @@
 #include "appliance/base/worker.h"
 #include "appliance/fleet/fleet_web.h"
 #include "appliance/gateway/custody/bundle_source.h"
+#include "appliance/gateway/service/carried_messages.h"
 #include "appliance/gateway/service/gateway_check.h"
 #include "appliance/gateway/service/gateway_files.h"
 #include "appliance/gateway/service/gateway_reload.h"
@@ -50,6 +51,7 @@ class CustodyGateway final : public ServiceExtension {
     log.info("gateway starting",
              {{"version", OwnWords{HOLDFAST_VERSION}}, {"name", ConfigName{first().appliance.site}}});
     files_ = std::make_unique<GatewayFiles>(first(), *authenticator_, log);
+    carried_ = std::make_unique<CarriedMessages>(first().parts, *authenticator_, *files_, *inbox_);
     gateway_ = std::make_unique<Gateway>(first(), *authenticator_, inbox_, log);
     refresher_ = std::make_unique<Worker>("gateway files", [this] {
       files_->refresh(false);
@@ -76,7 +78,10 @@ class CustodyGateway final : public ServiceExtension {
   // An error must not delay a revocation.
   void reload_refused() override { files_->refresh(true); }
 
+  Result<Json> store_carried(const Json& request) override { return carried_->receive(request); }
+
   void stop() override {
+    carried_->stop();
     refresher_->stop();
     (void)gateway_->stop();
   }
@@ -149,6 +154,7 @@ class CustodyGateway final : public ServiceExtension {
   std::unique_ptr<Authenticator> authenticator_;
   std::shared_ptr<BundleInbox> inbox_;
   std::unique_ptr<GatewayFiles> files_;
+  std::unique_ptr<CarriedMessages> carried_;
   std::unique_ptr<Gateway> gateway_;
   std::unique_ptr<Worker> refresher_;
 
