@@ -167,6 +167,7 @@ void add_gateway_init_command(CommandTree& tree, CLI::App& gateway) {
   CLI::Option* certificate =
       init->add_option("--tls-cert", options->tls_cert, "Certificate chain, to listen for HTTPS");
   certificate->needs(init->add_option("--tls-key", options->tls_key, "Its private key")->needs(certificate));
+  init->add_flag("--spool", options->spool, "Store records at the hub, and retry from there");
   init->add_option("--web", options->web, "Address of the gateway's page (default: 127.0.0.1:8481)");
   init->add_flag("--create-stream", options->create_stream, "Create a missing NATS stream without asking");
   init->add_option("--subjects", options->subjects, "Subjects of a new stream, separated by commas")

@@ -144,8 +144,9 @@ class ServiceInstaller {
     std::string text = fmt::format("Installed {} in {}.\n", fmt::join(names, ", "), directory_.string());
     if (!old_config_.empty()) text += fmt::format("Kept the previous configuration as {}.\n", old_config_);
     if (has_state_to_move())
-      text += fmt::format("Copied the state{} to {}.\n", plan_.is_gateway ? "" : ", with all pending records,",
-                          plan_.unit_state.string());
+      text +=
+          fmt::format("Copied the state{} to {}.\n",
+                      plan_.is_gateway && !spool_lock_ ? "" : ", with all pending records,", plan_.unit_state.string());
     for (const std::string& note : plan_.notes) text.append(note).push_back('\n');
     text += fmt::format("Renamed the trial's configuration to {}. Never run the trial again.\n",
                         shell_word(plan_.trial_file.string() + kInstalledSuffix));
@@ -164,15 +165,15 @@ class ServiceInstaller {
     const std::string running = "the trial is still running; stop it first";
     if (plan_.is_gateway && ControlClient::connect(plan_.trial_socket).ok())
       return Error{ErrorKind::unavailable, running};
-    auto spool = lock_if_present(plan_.trial_state / "spool/LOCK", running);
+    auto spool = lock_if_present(plan_.trial_state / lock_name_, running);
     if (!spool) return spool.error();
     spool_lock_ = std::move(*spool);
     if (!plan_.resumes || is_same_place(plan_.unit_state, plan_.trial_state)) return {};
-    auto copy = lock_if_present(plan_.unit_state / "spool/LOCK",
+    auto copy = lock_if_present(plan_.unit_state / lock_name_,
                                 "the service is running; stop it first with `systemctl stop " + plan_.unit() + '`');
     if (!copy) return copy.error();
     copy_lock_ = std::move(*copy);
-    spool_has_arrived_ = is_same_place(spool_mark_, plan_.unit_state / "spool/LOCK");
+    spool_has_arrived_ = is_same_place(spool_mark_, plan_.unit_state / lock_name_);
     return {};
   }
 
@@ -198,18 +199,17 @@ class ServiceInstaller {
     // The configuration arrives last. A spool that the service has created with it displaces none of the trial's.
     const bool config_has_arrived =
         plan_.resumes && have_same_content(config_file_, staged_files_ / plan_.config_name());
-    if (config_has_arrived && !name_exists(plan_.trial_state / "spool")) return {};
-    if (plan_.is_gateway && name_exists(config_file_)) return in_the_way(config_file_);
-    if (!plan_.is_gateway) {
-      const fs::path configured = load_config(config_file_.string()).config.appliance.state_dir;
-      for (const fs::path& state : {plan_.unit_state, configured}) {
-        if (!name_exists(state / "spool") || is_same_place(state, plan_.trial_state)) continue;
-        if (spool_has_arrived_ && is_same_place(state, plan_.unit_state)) continue;
-        return Error{ErrorKind::exists,
-                     fmt::format("the service has a spool already, in {}; edit {} instead, or let the service deliver "
-                                 "its records, stop it, and move that directory's content away",
-                                 state.string(), config_file_.string())};
-      }
+    if (config_has_arrived && !name_exists(plan_.trial_state / plan_.spool())) return {};
+    if (plan_.is_gateway && !config_has_arrived && name_exists(config_file_)) return in_the_way(config_file_);
+    const fs::path configured =
+        plan_.is_gateway ? plan_.unit_state : fs::path(load_config(config_file_.string()).config.appliance.state_dir);
+    for (const fs::path& state : {plan_.unit_state, configured}) {
+      if (!name_exists(state / plan_.spool()) || is_same_place(state, plan_.trial_state)) continue;
+      if (spool_has_arrived_ && is_same_place(state, plan_.unit_state)) continue;
+      return Error{ErrorKind::exists,
+                   fmt::format("the service has a spool already, in {}; edit {} instead, or let the service deliver "
+                               "its records, stop it, and move that directory's content away",
+                               state.string(), config_file_.string())};
     }
     if (!has_state_to_move() || spool_has_arrived_) return {};
     const auto names = names_below(plan_.trial_state);
@@ -273,17 +273,18 @@ class ServiceInstaller {
   // whoever finds it takes the rest for granted. If the service has created a spool just now, the rename fails.
   Result<void> commit_state() const {
     HOLDFAST_TRY(set_access_of(plan_.unit_state, user_, group_, 0700));
-    if (name_exists(staged_state_ / "spool/LOCK")) {
+    if (name_exists(staged_state_ / lock_name_)) {
       (void)::unlink(spool_mark_.c_str());
-      if (::link((staged_state_ / "spool/LOCK").c_str(), spool_mark_.c_str()) != 0)
+      if (::link((staged_state_ / lock_name_).c_str(), spool_mark_.c_str()) != 0)
         return install_error("create", spool_mark_);
       HOLDFAST_TRY(sync_disk_of(plan_.unit_state));
     }
     auto names = names_below(staged_state_);
     if (!names) return names.error();
-    std::partition(names->begin(), names->end(), [](const std::string& name) { return name != "spool"; });
+    const std::string spool = plan_.spool_entry();
+    std::partition(names->begin(), names->end(), [&](const std::string& name) { return name != spool; });
     for (const std::string& name : *names) {
-      if (name == "spool" || !name_exists(plan_.unit_state / name))
+      if (name == spool || !name_exists(plan_.unit_state / name))
         HOLDFAST_TRY(rename_durably(staged_state_ / name, plan_.unit_state / name));
     }
     return sync_disk_of(plan_.unit_state);
@@ -308,6 +309,7 @@ class ServiceInstaller {
   const fs::path staged_state_ = plan_.unit_state / kInstallingSuffix;
   // A hard link to the copy's lock file. It identifies the copy after an interruption, even if the service has used it.
   const fs::path spool_mark_ = plan_.unit_state / ".installing-spool";
+  const std::string lock_name_ = plan_.spool() + "/LOCK";
   bool spool_has_arrived_ = false;
   Descriptor install_lock_, spool_lock_, copy_lock_;
   NewFiles created_;

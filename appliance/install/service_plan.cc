@@ -13,6 +13,7 @@
 #include "appliance/config/gateway_config.h"
 #include "appliance/config/key_file.h"
 #include "appliance/config/packaged_unit.h"
+#include "appliance/gateway/service/gateway_check.h"
 #include "appliance/install/config_lines.h"
 #include "appliance/intake/drop_directory.h"
 #include "appliance/setup/init_plan.h"
@@ -75,6 +76,7 @@ Result<LoadedTrial> read_trial(const std::string& path) {
   std::vector<Finding> errors;
   if (trial.is_gateway) {
     LoadedGatewayConfig loaded = parse_gateway_config(trial.file.text, trial.file.directory, {});
+    if (const auto finding = abandoned_custody(loaded.config)) loaded.errors.push_back(*finding);
     loaded.config.appliance.state_dir = loaded.config.state_dir;
     trial.config = static_cast<const Config&>(loaded.config);
     errors = std::move(loaded.errors);
@@ -87,14 +89,14 @@ Result<LoadedTrial> read_trial(const std::string& path) {
   return Error{ErrorKind::invalid, finding_text(path, errors.front())};
 }
 
-Result<void> check_trial_key(const std::string& path, const Config& config) {
+Result<void> check_trial_key(const std::string& path, const std::string& directory) {
   struct stat facts{};
   const auto key = read_key({path, ""}, ::stat(path.c_str(), &facts) == 0 ? facts.st_uid : 0);
   if (!key) return Error{ErrorKind::invalid, key.error().text};
-  const auto spool = open_posix_file_system(spool_directory(config));
+  const auto spool = open_posix_file_system(directory);
   if (!spool || !stored_site(**spool)) return {};
   const Result<void> opens = check_spool_key(**spool, *key);
-  if (!opens) return Error{ErrorKind::invalid, spool_directory(config) + ": " + opens.error().text};
+  if (!opens) return Error{ErrorKind::invalid, directory + ": " + opens.error().text};
   return {};
 }
 
@@ -197,11 +199,12 @@ class TrialConverter {
   }
 
   Result<void> take_spool_key(const std::string& path, const char* key) {
-    HOLDFAST_TRY(check_trial_key(path, trial_.config));
-    lines_.replace_line(trial_.config.spool_lines.of(key),
-                        fmt::format("credential = \"{0}\"  # the unit passes {1}/{0} under this name", kInitKeyFile,
-                                    kServiceConfigDirectory));
-    return take_file({path, kInitKeyFile, 0600});
+    HOLDFAST_TRY(check_trial_key(path, plan_.trial_state / plan_.spool()));
+    const char* name = plan_.is_gateway ? kGatewaySpoolKeyFile : kInitKeyFile;
+    lines_.replace_line(
+        trial_.config.spool_lines.of(key),
+        fmt::format("credential = \"{0}\"  # the unit passes {1}/{0} under this name", name, kServiceConfigDirectory));
+    return take_file({path, name, 0600});
   }
 
   Result<void> take_named_file(const ConfiguredPath& named) {

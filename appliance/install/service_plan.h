@@ -45,6 +45,9 @@ struct ServicePlan {
 
   std::string unit() const { return is_gateway ? "holdfast-gateway" : "holdfast"; }
   std::string config_name() const;
+  // The spool's path in a state directory, and the first name of that path.
+  std::string spool() const { return is_gateway ? "custody/spool" : "spool"; }
+  std::string spool_entry() const { return *std::filesystem::path(spool()).begin(); }
 };
 
 // `trial` is the directory or its configuration file. Errors: `invalid` if the trial cannot become a service, `exists`

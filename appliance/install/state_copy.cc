@@ -55,7 +55,7 @@ Result<void> copy_state(const fs::path& from, const fs::path& to, uid_t user, gi
   for (fs::recursive_directory_iterator entry(from, error), end; !error && entry != end; entry.increment(error)) {
     const fs::path name = entry->path().lexically_relative(from);
     // One belongs to the file system, and the other names the old control socket.
-    if (name == "lost+found" || name == "control.path") {
+    if (name == "lost+found" || name.filename() == "control.path") {
       entry.disable_recursion_pending();
       continue;
     }

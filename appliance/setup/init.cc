@@ -111,6 +111,7 @@ Result<void> give_to_service(const InitPlan& plan, const NewFiles& files) {
     std::error_code ignored;
     const bool is_output = path == plan.out_directory;
     if (!is_output && std::filesystem::is_directory(path, ignored)) continue;
+    if (path.filename() == kGatewaySpoolKeyFile) continue;  // the unit passes it as a credential
     const mode_t mode = is_output ? 0755 : path.extension() == ".pub" ? 0644 : 0640;
     if (::chown(path.c_str(), is_output ? account->pw_uid : 0, account->pw_gid) != 0 ||
         ::chmod(path.c_str(), mode) != 0)
@@ -119,10 +120,11 @@ Result<void> give_to_service(const InitPlan& plan, const NewFiles& files) {
   return {};
 }
 
-// A gateway has no spool key, so the id is empty.
+// A gateway's report names no key id, so the result is empty.
 Result<std::string> write_gateway_files(const InitPlan& plan, NewFiles& files) {
   HOLDFAST_TRY(add_directories(plan, files));
   HOLDFAST_TRY(add_key_pair(plan, kInitGatewayKeyFile, files));
+  if (plan.takes_custody) HOLDFAST_TRY(files.add_key(plan.directory / kGatewaySpoolKeyFile));
   HOLDFAST_TRY(add_login_file(plan, plan.to, plan.target_name(), files));
   HOLDFAST_TRY(
       files.add_file(plan.directory / kInitDevicesFile, "# One device a line: PUBLIC_KEY SITE SUBJECT...\n", 0644));

@@ -47,7 +47,9 @@ void write_appliance(const InitPlan& plan, ConfigWriter& out) {
 
 void write_spool(const InitPlan& plan, ConfigWriter& out) {
   out.line("\n[spool]");
-  out.set("key_file", kInitKeyFile, "back it up: queued records cannot be read without it");
+  out.set(plan.is_service ? "credential" : "key_file", plan.takes_custody ? kGatewaySpoolKeyFile : kInitKeyFile,
+          "back it up: queued records cannot be read without it");
+  if (plan.is_service) return;
   out.line("# These limits were chosen for this disk. When the spool is full, intake pauses and nothing is dropped.");
   out.set("max_bytes", size_value(plan.limits.max_bytes), "including the journal and the quarantine");
   out.entry(fmt::format("max_records = {}", plan.limits.max_records), "");
@@ -292,7 +294,13 @@ std::string initial_gateway_config(const InitPlan& plan) {
   out.set("devices", kInitDevicesFile, "changed by `holdfast gateway add`, `accept` and `remove`");
   if (!plan.is_service) {
     out.line("\n[appliance]");
-    out.set("state_dir", kInitStateDirectory, "holds parts of large records, pending claims and tokens");
+    out.set("state_dir", kInitStateDirectory,
+            plan.takes_custody ? "holds the spool, which has the only copy of undelivered records"
+                               : "holds parts of large records, pending claims and tokens");
+  }
+  if (plan.takes_custody) {
+    write_spool(plan, out);
+    out.line("\n# If devices set keep_order, set it on each target here too: bundles do not carry it.");
   }
   write_target(plan, out);
   out.line("\n# The read-only page with the fleet, /metrics, /live and /ready.\n[web]");

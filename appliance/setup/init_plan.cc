@@ -437,6 +437,11 @@ Result<InitPlan> plan_gateway(const InitOptions& options) {
   HOLDFAST_TRY(check_nothing_exists(
       options.directory, plan,
       {kGatewayConfigFile, kInitGatewayKeyFile, std::string(kInitGatewayKeyFile) + ".pub", kInitDevicesFile}));
+  plan.takes_custody = options.spool;
+  if (!plan.takes_custody) return plan;
+  HOLDFAST_TRY(check_nothing_exists(options.directory, plan, {kGatewaySpoolKeyFile, kInitStateDirectory}));
+  // The service's spool is elsewhere, and fits its default limits to that disk.
+  if (!plan.is_service) HOLDFAST_TRY(fit_to_disk(plan));
   return plan;
 }
 

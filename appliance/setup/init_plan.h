@@ -23,6 +23,7 @@ inline constexpr const char* kInitStateDirectory = "state";
 inline constexpr const char* kInitDeviceKeyFile = "device.key";
 inline constexpr const char* kInitGatewayKeyFile = "gateway.key";  // a device gets only its .pub file
 inline constexpr const char* kGatewayConfigFile = "gateway.toml";
+inline constexpr const char* kGatewaySpoolKeyFile = "gateway-spool.key";
 inline constexpr const char* kInitDevicesFile = "devices";
 // Where the packaged units look for their configurations.
 inline constexpr const char* kServiceConfigDirectory = "/etc/holdfast";
@@ -47,6 +48,7 @@ struct InitOptions {
   std::string gateway{}, gateway_key{}, enrolment_token{};  // of a device that delivers to a gateway
   std::string tls_ca{};                                     // of the target
   std::string tls_cert{}, tls_key{};                        // of a gateway
+  bool spool = false;                                       // of a gateway
   std::vector<std::string> topics{};
   std::string table{};                 // of a database target
   std::vector<std::string> columns{};  // each NAME[:TYPE][=SOURCE]
@@ -96,6 +98,7 @@ struct InitPlan {
   // Of a gateway, whose `listen` is for devices.
   std::string tls_cert, tls_key;
   bool is_service = false;  // the packaged unit will run it
+  bool takes_custody = false;
 
   bool writes_files() const { return !to && !gateway; }
   bool needs_token() const { return listen && !listen->is_loopback(); }

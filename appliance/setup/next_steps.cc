@@ -249,6 +249,15 @@ std::string next_gateway_steps(const Installation& made, const std::string& host
   text += fmt::format("Created {}. Back it up: a new key must be given to every device.\n",
                       file_in_directory(made, kInitGatewayKeyFile));
   text += created_for_target_text(made) + fmt::format("The gateway's public key is {}\n", key);
+  if (plan.takes_custody) {
+    text += fmt::format(
+        "\nCreated {}, the key of the gateway's spool.\n"
+        "After a receipt, the hub has the only copy. Losing its disk or spool key loses its backlog and quarantine.\n"
+        "Mirror the disk and back up the key, or run a stateless gateway.\n",
+        file_in_directory(made, kGatewaySpoolKeyFile));
+  } else {
+    text += "\nThis gateway is stateless. Choose --spool for several targets, a slow target, or metered uplinks.\n";
+  }
   if (plan.tls_cert.empty())
     text +=
         "\nThe gateway listens for plain HTTP. Records are encrypted anyway, but key ids and sizes are visible.\n"

@@ -164,3 +164,52 @@ cmp box/enrolment.token /etc/holdfast/enrolment.token
 cmp box/device.key.pub /etc/holdfast/device.key.pub
 curl -fsS -d 7 http://127.0.0.1:8080/pump/7 >/dev/null
 eventually delivered 7 || fail "the record did not pass through the gateway: $(sudo holdfast status)"
+[ ! -e /etc/holdfast/gateway-spool.key ] || fail "a stateless gateway must start without a spool key"
+systemctl stop holdfast
+systemctl stop holdfast-gateway
+
+echo "A gateway's spool and its key are installed beside a device's"
+machine depot
+expect 0 "the hub has the only copy" holdfast gateway init hub --spool --to ./out --listen 127.0.0.1:8443
+holdfast init box --to http://127.0.0.1:8443 --gateway-key hub/gateway.key.pub --site truck >/dev/null
+holdfast gateway add box/device.key.pub truck '>' -c hub/gateway.toml >/dev/null
+expect 0 "holdfast is running" sudo holdfast install box
+chmod 555 out
+start_trial gateway -c hub/gateway.toml
+seq 20 | sudo holdfast send pump.7 --lines -c /etc/holdfast/holdfast.toml >/dev/null
+expect 0 "" sudo holdfast sync -c /etc/holdfast/holdfast.toml
+stop_trial
+systemctl stop holdfast
+expect 75 "still running" flock hub/state/custody/spool/LOCK holdfast install hub
+mv hub/gateway-spool.key right.key
+holdfast keygen hub/gateway-spool.key >/dev/null 2>&1
+refused 2 "hub/state/custody/spool" hub
+mv right.key hub/gateway-spool.key
+mkdir -p /var/lib/holdfast-gateway/custody/spool
+refused 1 "has a spool already" hub
+rm -r /var/lib/holdfast-gateway
+expect 0 "with all pending records" sudo holdfast install hub
+cmp hub/gateway-spool.key /etc/holdfast/gateway-spool.key
+cmp box/spool.key /etc/holdfast/spool.key
+has_access /etc/holdfast/gateway-spool.key 'root:holdfast 600'
+systemctl enable --now holdfast
+curl -fsS -d 21 http://127.0.0.1:8080/pump/7 >/dev/null
+eventually delivered "$(seq 21)" || fail "records are missing: $(sudo holdfast status -c /etc/holdfast/gateway.toml)"
+
+echo "Root unloads its own stick into the stopped gateway's spool, as the service's user"
+systemctl stop holdfast-gateway
+curl -fsS -d 22 http://127.0.0.1:8080/pump/7 >/dev/null
+install -d -m 700 /srv/stick
+expect 0 "" sudo holdfast carry prepare /srv/stick
+expect 0 "" sudo holdfast carry load /srv/stick -c /etc/holdfast/holdfast.toml
+expect 0 "No record waits" sudo holdfast carry unload /srv/stick
+delivered "$(seq 22)" || fail "the stick's record was not delivered"
+[ -z "$(find /var/lib/holdfast-gateway /srv/holdfast/out -not -user holdfast)" ] || fail "a file has the wrong owner"
+systemctl stop holdfast
+
+echo "A gateway with a spool can be created in place"
+machine office
+expect 0 "" sudo holdfast gateway init /etc/holdfast --spool --to /srv/holdfast/out --listen 127.0.0.1:8443
+has_access /etc/holdfast/gateway-spool.key 'root:root 600'
+systemctl enable --now holdfast-gateway || fail "the gateway did not start"
+expect 0 "" sudo holdfast audit -c /etc/holdfast/gateway.toml

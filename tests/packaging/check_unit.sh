@@ -20,6 +20,13 @@ grep -q '^WatchdogSec=' "$unit" || fail "holdfast.service has no watchdog"
 grep -q '^RestrictAddressFamilies=.*AF_NETLINK' "$unit" || fail "uplinks need AF_NETLINK to list the interfaces"
 if grep -q '^ProcSubset=pid' "$unit"; then fail "ProcSubset=pid hides the boot id, which uplinks read"; fi
 
+# A gateway with a spool needs what a device does, under its own names.
+spool_settings() {
+  grep -E '^((Load|Set)Credential|RequiresMountsFor|TimeoutStartSec|ProcSubset|RestrictAddressFamilies)=' "$1" | sort
+}
+diff <(spool_settings "$unit" | sed 's/spool\.key/gateway-&/g; s,/var/lib/holdfast,&-gateway,') \
+  <(spool_settings "$(dirname "$unit")/holdfast-gateway.service") || fail "the gateway's unit cannot run a spool"
+
 # A target's directory that the sandbox shows as read-only takes nothing, whoever owns it.
 writable=$(sed -n 's/^ReadWritePaths=//p' "$unit" | tr ' ' '\n' | sed 's/^-//')
 is_writable() {

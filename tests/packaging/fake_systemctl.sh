@@ -31,7 +31,12 @@ install -d -o "$user" -g "$user" -m "$(setting RuntimeDirectoryMode)" "/run/$(se
 credential=$(setting LoadCredential)
 if [ -n "$credential" ]; then
   export CREDENTIALS_DIRECTORY=/run/credentials/$unit.service
-  install -D -o "$user" -m 400 "${credential#*:}" "$CREDENTIALS_DIRECTORY/${credential%%:*}"
+  file=${credential#*:}
+  if [ ! -e "$file" ]; then
+    file=/run/test/$unit.fallback
+    setting SetCredential | sed -n "s/^${credential%%:*}://p" | grep . >"$file"
+  fi
+  install -D -o "$user" -m 400 "$file" "$CREDENTIALS_DIRECTORY/${credential%%:*}"
 fi
 read -ra command <<<"$(setting ExecStart)"
 cd /

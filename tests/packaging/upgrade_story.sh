@@ -131,6 +131,7 @@ drop_ins_are_followed() {
   holds "and is not run" test ! -e /srv/hub/.started
   holds "the advised command restarts the corrected gateway" recorded $checked_restart holdfast-gateway.service
   holds "with the new program" runs_installed_program holdfast-gateway
+  holds "and without a spool key" test ! -e /etc/holdfast/gateway-spool.key
 
   # This file is valid only with the unit's environment, and the default file is not valid at all.
   # shellcheck disable=SC2016  # holdfast expands the variable
