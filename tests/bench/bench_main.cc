@@ -57,6 +57,8 @@ int main(int argc, char** argv) {
                               {"https_fleet", measure_https_fleet, false, false},
                               {"bundle_drain_thin", measure_bundle_drain_thin, false},
                               {"gateway_throughput", measure_gateway_throughput, false},
+                              {"hub_fault_bytes", measure_hub_fault_bytes, false, false},
+                              {"hub_slow_target", measure_hub_slow_target, false, false},
                               {"photo_link", measure_photo_link, false},
                               {"photo_memory", measure_photo_memory, false},
                               {"uplink", measure_uplink, false},

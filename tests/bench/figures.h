@@ -65,6 +65,8 @@ void measure_nats_source_wear(const Scale& scale);  // needs root, $HOLDFAST_NAT
 void measure_wire_bytes(const Scale& scale);
 void measure_bundle_drain_thin(const Scale& scale);
 void measure_gateway_throughput(const Scale& scale);
+void measure_hub_fault_bytes(const Scale& scale);
+void measure_hub_slow_target(const Scale& scale);
 void measure_https_wire_bytes(const Scale& scale);
 void measure_https_fleet(const Scale& scale);
 void measure_photo_link(const Scale& scale);

@@ -1,4 +1,5 @@
-// 10,000 simulated devices, each with its own key pair and site, send bundles through two gateways into a stream.
+// 10,000 simulated devices, each with its own key pair and site, send bundles into a stream: through two stateless
+// gateways, and then through one with a spool.
 // Each sends one bundle with a health report and one without. The devices share one connection.
 #include <fmt/format.h>
 
@@ -14,6 +15,7 @@
 #include "forwarder/bundle/receipt.h"
 #include "spool/base/check.h"
 #include "tests/bench/figures.h"
+#include "tests/bench/hub_spool.h"
 #include "tests/support/appliance.h"
 #include "tests/support/paths.h"
 #include "tests/support/servers/jetstream_client.h"
@@ -50,12 +52,13 @@ std::vector<SimulatedDevice> enrol_devices(std::size_t count, const PublicKey& g
   return devices;
 }
 
-void start_gateway(GatewayProcess& gateway, const std::string& directory, const std::string& url) {
+void start_gateway(GatewayProcess& gateway, const std::string& directory, const std::string& url, bool has_spool) {
   gateway.config = fmt::format("{}/gateway-{}.toml", directory, gateway.web_port);
   std::ofstream(gateway.config) << fmt::format(
       "[gateway]\nurl = \"{0}\"\nkey_files = [\"{1}/office.key\"]\ndevices = \"{1}/devices\"\n\n"
       "[web]\nlisten = \"127.0.0.1:{2}\"\n\n{3}",
-      url, directory, gateway.web_port, nats_target("hub", url));
+      url, directory, gateway.web_port,
+      nats_target("hub", url) + (has_spool ? hub_spool_tables(directory + "/state") : ""));
   const std::string log = gateway.config + ".log";
   gateway.program.start({holdfast_binary(), "gateway", "--config", gateway.config}, {log, log});
   if (eventually([&] { return web_request(gateway.web_port, "/ready").status == 200; }, 60s)) return;
@@ -126,7 +129,7 @@ double peak_mib(pid_t pid) {
   return std::stod(status.substr(status.find("VmHWM:") + 6)) / 1024;
 }
 
-void measure_fleet_command(const std::string& config, std::size_t devices) {
+void measure_fleet_command(const std::string& figure, const std::string& config, std::size_t devices) {
   std::vector<double> times;
   std::size_t fewest = devices;
   for (int round = 0; round < 5; ++round) {
@@ -141,15 +144,14 @@ void measure_fleet_command(const std::string& config, std::size_t devices) {
     }
     fewest = std::min(fewest, reported.size());
   }
-  report("fleet_10k_missing_entries", static_cast<double>(devices - fewest), 0, "devices");
-  report("fleet_10k_command", median(times), 1, "s");
+  report(figure + "_missing_entries", static_cast<double>(devices - fewest), 0, "devices");
+  report(figure + "_command", median(times), 1, "s");
 }
 
-}  // namespace
-
-void measure_fleet(const Scale& scale) {
+void measure_fleet_through(const Scale& scale, bool has_spool) {
+  const std::string figure = has_spool ? "fleet_10k_spool" : "fleet_10k";
   CHECK(init_crypto());
-  const std::string directory = scale.directory + "/fleet";
+  const std::string directory = scale.directory + '/' + figure;
   std::filesystem::create_directories(directory);
   CHECK(run_program({holdfast_binary(), "keygen", "--pair", directory + "/office.key"}).code == 0);
   const PublicKey office = *read_public_key_file(directory + "/office.key.pub");
@@ -157,26 +159,35 @@ void measure_fleet(const Scale& scale) {
   const NatsServer server;
   JetStreamClient hub(server.url());
   hub.make_stream("HUB", {"fleet.>"});
-  std::array<GatewayProcess, 2> gateways;
-  for (GatewayProcess& gateway : gateways) start_gateway(gateway, directory, server.url());
+  std::vector<GatewayProcess> gateways(has_spool ? 1 : 2);
+  for (GatewayProcess& gateway : gateways) start_gateway(gateway, directory, server.url(), has_spool);
 
   const Nanoseconds began = system_clock().monotonic();
   send_all_bundles(hub.connection(), devices);
-  report("fleet_10k_bundles", static_cast<double>(kBundlesPerDevice * devices.size()) / seconds_since(began), 0, "1/s");
+  report(figure + "_bundles", static_cast<double>(kBundlesPerDevice * devices.size()) / seconds_since(began), 0, "1/s");
   const std::size_t sent = devices.size() * kBundlesPerDevice * kRecordsPerBundle;
-  report("fleet_10k_missing_records", static_cast<double>(sent - distinct_records(hub)), 0, "records");
+  // A receipt from a spool comes before the delivery.
+  if (has_spool) (void)eventually([&] { return hub.stream("HUB").messages >= sent; }, 2min, 200ms);
+  report(figure + "_missing_records", static_cast<double>(sent - distinct_records(hub)), 0, "records");
 
   const auto enrolled = static_cast<double>(devices.size());
   for (std::size_t index = 0; index < gateways.size(); ++index) {
     const GatewayProcess& gateway = gateways.at(index);
-    const std::string name = fmt::format("fleet_10k_gateway_{}_", index + 1);
+    const std::string name = fmt::format("{}_gateway_{}_", figure, index + 1);
     (void)eventually([&] { return devices_shown_by(gateway) == enrolled; }, 30s, 200ms);
     report(name + "missing_entries", enrolled - devices_shown_by(gateway), 0, "devices");
     report(name + "page", static_cast<double>(web_request(gateway.web_port, "/").body.size()) / 1024, kPageLimitKiB,
            "KiB");
     report(name + "memory", peak_mib(gateway.program.pid()), kGatewayLimitMiB, "MiB");
   }
-  measure_fleet_command(gateways[0].config, devices.size());
+  measure_fleet_command(figure, gateways[0].config, devices.size());
+}
+
+}  // namespace
+
+void measure_fleet(const Scale& scale) {
+  measure_fleet_through(scale, false);
+  measure_fleet_through(scale, true);
 }
 
 }  // namespace holdfast

@@ -1,5 +1,5 @@
 // Bundles against direct delivery and a compressing leaf node: bytes on the wire, a thin link, and loopback speed.
-// Also the bytes of compressed HTTP batches, for the same readings.
+// Also the bytes of compressed HTTP batches, for the same readings, and a gateway with a spool beside faulty targets.
 #include <fmt/format.h>
 
 #include <algorithm>
@@ -14,6 +14,7 @@
 #include "appliance/demo/readings.h"
 #include "forwarder/encoding/compression.h"
 #include "tests/bench/drain.h"
+#include "tests/bench/hub_spool.h"
 #include "tests/bench/meter.h"
 #include "tests/support/appliance.h"
 #include "tests/support/net/http_connection.h"
@@ -44,7 +45,10 @@ void publish_readings(const std::string& url, std::uint64_t count) {
 // A nats-server with a stream, and a gateway in front of it that knows one device.
 class Hub {
  public:
-  Hub() {
+  Hub() : Hub("") {}
+  // The gateway has a spool below `spool_disk`, unless that is empty.
+  explicit Hub(const std::string& spool_disk, const std::string& more_targets = "")
+      : files_(spool_disk.empty() ? temporary_root("/tmp") : spool_disk) {
     client_.make_stream("HUB", {"telemetry.>"});
     for (const char* name : {"gateway.key", "device.key"})
       CHECK(run_program({holdfast_binary(), "keygen", "--pair", files_ / name}).code == 0);
@@ -53,7 +57,8 @@ class Hub {
     std::ofstream(files_ / "devices") << key << ' ' << kBenchSite << " telemetry.>\n";
     std::ofstream(files_ / "gateway.toml")
         << fmt::format("[gateway]\nurl = \"{}\"\nkey_files = [\"gateway.key\"]\ndevices = \"devices\"\n", server_.url())
-        << nats_target("hub", server_.url());
+        << nats_target("hub", server_.url()) << more_targets
+        << (spool_disk.empty() ? "" : hub_spool_tables(files_ / "state"));
     gateway_.start({holdfast_binary(), "gateway", "--config", files_ / "gateway.toml"},
                    {files_ / "gateway.log", files_ / "gateway.log"});
     CHECK(eventually([&] {
@@ -232,10 +237,10 @@ double thin_drain(bool bundles, Nanoseconds time) {
   return static_cast<double>(hub->stored()) / seconds_since(began);
 }
 
-double loopback_drain(bool bundles, std::uint64_t count) {
+double loopback_drain(bool bundles, std::uint64_t count, const std::string& spool_disk = "") {
   const NatsServer edge;
   publish_readings(edge.url(), count);
-  Hub hub;
+  Hub hub(spool_disk);
   Appliance box(holdfast_binary(), {});
   store_burst(box, edge, count);
   box.configure({hub.target(bundles, fmt::format("127.0.0.1:{}", hub.port()))});
@@ -243,6 +248,68 @@ double loopback_drain(bool bundles, std::uint64_t count) {
   Meter meter(count);
   watch(meter, [&] { return hub.stored(); });
   return meter.rate();
+}
+
+enum class Webhook : std::uint8_t { absent, healthy, slow, hung, down };
+
+// A further target of the hub.
+class HubWebhook {
+ public:
+  explicit HubWebhook(Webhook state)
+      : state_(state), stub_([state](const StubRequest&) {
+          return StubAnswer{
+              204, {}, "", state == Webhook::slow ? 5s : 0s, state == Webhook::hung ? Manner::hang : Manner::whole};
+        }) {
+    if (state == Webhook::down) stub_.stop();
+  }
+  std::string table() const {
+    if (state_ == Webhook::absent) return "";
+    return fmt::format("[[target]]\nname = 'webhook'\ntype = 'http'\nurl = '{}'\n", stub_.url());
+  }
+
+ private:
+  const Webhook state_;
+  HttpStub stub_;
+};
+
+// Both directions. The device runs four times, each with new readings, and stays connected for a while after them.
+double uplink_bytes_beside(Webhook state, const Scale& scale) {
+  const std::uint64_t per_run = scale.quick ? 1000 : 5000;
+  const HubWebhook webhook(state);
+  Hub hub(scale.directory, webhook.table());
+  const auto link = counting_link(hub.port());
+  const NatsServer edge;
+  const auto stream = DemoStream::open(edge.url(), "EDGE", "telemetry.>");
+  CHECK(stream.ok());
+  Readings readings;
+  const auto next = [&](std::uint64_t) { return readings.next(); };
+  Appliance box(holdfast_binary(), {});
+  for (std::uint64_t total = per_run; total <= 4 * per_run; total += per_run) {
+    CHECK((*stream)->publish_each(per_run, next, [](std::uint64_t) { return true; }).ok());
+    store_burst(box, edge, total);
+    box.configure({hub.target(true, link->address())});
+    box.start();
+    CHECK(eventually([&] { return hub.stored() == total; }, kDeliveryLimit));
+    CHECK(!eventually([&] { return !box.running(); }, scale.quick ? 500ms : 6000ms, 50ms));
+    CHECK(box.terminate() == 0);
+  }
+  return static_cast<double>(link->counts().up + link->counts().down);
+}
+
+// From the device's start until the hub's stream has every reading.
+double seconds_beside(Webhook state, const Scale& scale) {
+  const std::uint64_t count = scale.quick ? kReadings : 3 * kReadings;
+  const NatsServer edge;
+  publish_readings(edge.url(), count);
+  const HubWebhook webhook(state);
+  Hub hub(scale.directory, webhook.table());
+  Appliance box(holdfast_binary(), {});
+  store_burst(box, edge, count);
+  box.configure({hub.target(true, fmt::format("127.0.0.1:{}", hub.port()))});
+  const Nanoseconds began = system_clock().monotonic();
+  box.launch();
+  CHECK(eventually([&] { return hub.stored() == count; }, kDeliveryLimit, 5ms));
+  return seconds_since(began);
 }
 
 }  // namespace
@@ -287,6 +354,24 @@ void measure_gateway_throughput(const Scale& scale) {
   const Pair pair = alternate(
       scale.quick ? 3 : 5, [&] { return loopback_drain(true, count); }, [&] { return loopback_drain(false, count); });
   report("gateway_throughput", pair.ours, pair.limit, "records/s");
+  const Pair modes = alternate(
+      scale.quick ? 3 : 5, [&] { return loopback_drain(true, count, scale.directory); },
+      [&] { return loopback_drain(true, count); });
+  report("gateway_throughput_spool", modes.ours, modes.limit, "records/s");
+}
+
+void measure_hub_fault_bytes(const Scale& scale) {
+  const double healthy = uplink_bytes_beside(Webhook::healthy, scale);
+  report("hub_fault_bytes_slow", uplink_bytes_beside(Webhook::slow, scale), healthy, "bytes");
+  report("hub_fault_bytes_hung", uplink_bytes_beside(Webhook::hung, scale), healthy, "bytes");
+  report("hub_fault_bytes_down", uplink_bytes_beside(Webhook::down, scale), healthy, "bytes");
+}
+
+void measure_hub_slow_target(const Scale& scale) {
+  const Pair pair = alternate(
+      scale.quick ? 3 : 5, [&] { return seconds_beside(Webhook::slow, scale); },
+      [&] { return seconds_beside(Webhook::absent, scale); });
+  report("hub_slow_target", pair.ours, pair.limit, "s");
 }
 
 }  // namespace holdfast

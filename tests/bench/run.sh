@@ -24,7 +24,7 @@
 #
 # drain_cpu drains small records in batches to nginx. It also reports drain_rss.
 #
-# fleet_10k (10,000 simulated devices through two gateways) runs only when named.
+# fleet_10k (10,000 simulated devices through gateways), hub_fault_bytes and hub_slow_target run only when named.
 #
 # gateway_failover (six trucks and two gateways, one of them broken, over NATS and through nginx) runs only when named.
 #
@@ -67,7 +67,7 @@ while [ $# -gt 0 ]; do
     uplink | rate_error | idle_bytes | slow_link | fresh_latency) names+=("$1") ;;
     photo_link | photo_memory) names+=("$1") ;;
     cut_link | refusal_cost | failed_memory) names+=("$1") ;;
-    wire_bytes | bundle_drain_thin | gateway_throughput) names+=("$1") ;;
+    wire_bytes | bundle_drain_thin | gateway_throughput | hub_fault_bytes | hub_slow_target) names+=("$1") ;;
     -h | --help) sed -n '2,/^set /s/^# \{0,1\}//p' "$0"; exit 0 ;;
     *) die "unknown argument '$1'; see tests/bench/run.sh --help" ;;
   esac
