@@ -5,6 +5,7 @@
 #include <filesystem>
 #include <fstream>
 
+#include "tests/integration/custody_scene.h"
 #include "tests/integration/released_fixture.h"
 #include "tests/support/net/free_port.h"
 #include "tests/support/net/http_connection.h"
@@ -63,6 +64,13 @@ TEST_P(ReleasedDevice, Drains_ByLinkAndByStick_WithKeysAndCountsIntact) {
   EXPECT_EQ(audit["taken"].count(), 70U);
   EXPECT_EQ(audit["lost"].count(), 0U);
   EXPECT_EQ(pretty_json_text(box.status()["attention"]), pretty_json_text(Json::List()));
+}
+
+TEST_P(ReleasedDevice, LoadedStick_IsUnloadedIntoAGatewaysSpool) {
+  configure_gateway(gateway_spool_table(box.directory()) + hub.target("hub"));
+  EXPECT_TRUE(at_gateway({"carry", "unload", path("stick-loaded")})["custody"].flag());
+  EXPECT_EQ(hub.take(), messages("carried", 41, 60));
+  EXPECT_EQ(load("stick-loaded")["delivered_records"].count(), 20U);
 }
 
 TEST_P(ReleasedDevice, RepeatedRequests_AreRecognised) {
