@@ -85,7 +85,7 @@ Result<SecretKey> read_key_at(const std::string& path, Kept kept, uid_t also_own
   wipe(text);
   if (!key && kept == Kept::as_credential)
     return refuse(path,
-                  "is invalid: the file that the unit loads (see `systemctl cat holdfast`) is missing or not a key; "
+                  "is invalid: the file that the unit loads (see its LoadCredential) is missing or not a key; "
                   "restore it from backup, or run `holdfast keygen` if there is no spool yet");
   if (!key)
     return refuse(path,
