@@ -26,7 +26,7 @@ holdfast_unit(message_targets forwarder/targets forwarder/targets/http forwarder
 holdfast_unit(uplink SMALL forwarder/targets/file forwarder/targets/gateway forwarder/uplink
               forwarder/targets/sql/mysql forwarder/certify/fault_proxy.cc)
 holdfast_unit(store_targets SMALL forwarder/certify forwarder/targets/coherence forwarder/targets/oracle_nosql
-              forwarder/targets/s3)
+              forwarder/targets/s3 forwarder/clients/batches)
 holdfast_unit(settings SMALL forwarder/settings forwarder/net/guarded_connect.cc)
 holdfast_unit(sql_targets SMALL forwarder/targets/sql forwarder/targets/sql/odbc forwarder/targets/sql/postgres
               forwarder/certify/certification_faults.cc forwarder/targets/file/archive_target.cc
@@ -41,7 +41,7 @@ holdfast_unit(gateway SMALL appliance/gateway appliance/gateway/devices applianc
               appliance/gateway/service appliance/gateway/status appliance/gateway/transport appliance/gateway/unload
               appliance/gateway/custody)
 holdfast_unit(setup SMALL appliance/install appliance/setup)
-holdfast_unit(cli SMALL appliance/cli appliance/cli/sync appliance/terminal)
+holdfast_unit(cli SMALL appliance/cli appliance/cli/replay appliance/cli/sync appliance/terminal)
 
 # Call it after setting the properties of single sources. Each joined source gets the property HOLDFAST_UNIT.
 # CMake's own units have absolute paths in them, with which ccache misses in another clone.

@@ -15,6 +15,7 @@
 #include "forwarder/code.h"
 #include "forwarder/settings/config_table.h"
 #include "forwarder/target.h"
+#include "forwarder/target_preview.h"
 
 namespace holdfast {
 
@@ -95,6 +96,9 @@ class TargetFactory {
   virtual void check_environment(const KeyLines& lines, Findings& findings) const = 0;
   // Does not connect.
   virtual std::unique_ptr<Target> create() const = 0;
+  // For a process that delivers beside the service: a factory whose own files have `name` in their names. Null if
+  // the type needs none.
+  virtual std::shared_ptr<const TargetFactory> for_writer(const std::string& /*name*/) const { return nullptr; }
   // `subject` is that of the test records.
   virtual CertifiedTarget for_certification(const std::string& subject) const = 0;
   // The subject patterns that the target can store; at least one.
@@ -103,6 +107,8 @@ class TargetFactory {
   virtual std::optional<std::string> schema() const { return std::nullopt; }
   // Where it delivers, for the status page. It must hold no login and no URL path, which can contain a token.
   virtual std::string address() const { return local_directory(); }
+  // For `holdfast preview`. It uses the encoders of a delivery. No I/O.
+  virtual TargetPreview preview(const Delivery& /*delivery*/) const { return {.destination = address()}; }
   // The codes of failures that the key `reject_on` can turn into rejections. Alerts about them suggest that key.
   virtual std::vector<std::string_view> rejectable_codes() const { return {}; }
   // False if it writes locally, so that uplinks do not apply.

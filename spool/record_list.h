@@ -63,7 +63,7 @@ struct NewWay {
 };
 
 // Why a record stays in quarantine.
-enum class RequeueFailure : std::uint8_t { no_route, unreadable, duplicate_identity, too_large, not_writable };
+enum class RequeueFailure : std::uint8_t { no_route, unreadable, duplicate_identity, too_large, not_writable, bad_row };
 
 struct Requeued {
   std::uint64_t changed = 0;
@@ -82,6 +82,8 @@ struct RecordFilter {
   // Only for drop_quarantined(): if more records match, nothing is deleted and the result is `unavailable`.
   std::optional<std::uint64_t> at_most{};
   std::optional<std::string> site{};  // that first accepted it; records are opened to find out
+  Sequence after = 0;                 // quarantine only: excludes records up to this sequence
+  bool only_retriable = false;        // quarantine only: what a target has rejected, except conflicts, and no_route
 
   bool is_narrow() const { return target || id_prefix || subject || sequence || reason || site; }
   bool needs_body() const { return subject || site; }

@@ -107,6 +107,10 @@ class Spool {
   // What became of them, in any order; a record that is not due for the target any more is passed over. A record leaves
   // with the word of its last required target: delivered, or for the quarantine when one of them rejected it (I2).
   Result<void> settle(TargetNumber target, std::span<const Settlement> settlements);
+  // Makes every settlement so far durable. After `full`, some may not be.
+  Result<void> sync_settlements();
+  // A keyed digest of the record's key, subject and payload. A rotation of the spool's key does not change it.
+  ContentDigest content_digest(const DueRecord& record) const;
   // Changes whenever records may have stopped being due without a settlement: they expired, or were evicted, discarded
   // or retargeted. A caller that holds records then asks which of them those are. The result keeps their order.
   std::uint64_t removals() const;
@@ -155,7 +159,11 @@ class Spool {
   // Back into custody, with a new sequence and by the way that `reroute` finds for it now; nothing: it stays where it
   // is. So does one that would get an identity which another record has, or had.
   using Reroute = std::function<std::optional<NewWay>(const Envelope&)>;
-  Result<Requeued> requeue(const RecordFilter& filter, const Reroute& reroute, const OnProgress& progress = {});
+  // A record keeps its acceptance time, and does not wait for the targets that have it (R180). `admit` is asked last,
+  // with the targets that would get the record. Locks are held then, so it may call only next_sequence().
+  using AdmitRequeue = std::function<bool(const QuarantinedRecord&, std::span<const TargetNumber>)>;
+  Result<Requeued> requeue(const RecordFilter& filter, const Reroute& reroute, const OnProgress& progress = {},
+                           const AdmitRequeue& admit = {});
   Result<std::uint64_t> drop_quarantined(const RecordFilter& filter, bool dry_run, const OnProgress& progress = {});
 
  private:

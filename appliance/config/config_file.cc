@@ -119,7 +119,8 @@ SourceConfig read_source(ConfigTable& in, const Config& config) {
     std::unique_ptr<SourceFactory> factory = type.parse(keys, source);
     if (auto* stateful = dynamic_cast<StatefulSourceFactory*>(factory.get()))
       stateful->set_context(
-          {config.appliance.site, config.appliance.state_dir, config.spool.limits.max_record_bytes, source.id});
+          {config.appliance.site, config.appliance.state_dir, config.spool.limits.max_record_bytes, source.id,
+           false, config.spool.ledger_window});
     source.factory = std::move(factory);
   });
   source.identity = read_identity(in, type.default_identity);
@@ -230,6 +231,8 @@ void read_spool(ConfigTable& in, Config& config) {
   read_evict(in, spool.evict);
   in.flag("allow_unsafe_fs", spool.allow_unsafe_fs);
   in.duration("ledger_window", spool.ledger_window, 1s, 10 * kYear);
+  if (!equal_ignoring_case(in.written("requeue_every"), "never"))
+    in.duration("requeue_every", config.requeue_every, 1s, 10 * kYear);
   in.count("ledger_max", spool.ledger_max, 1000, 1'000'000'000);
   scale_defaults(spool, explicit_limits(config), {});
 }
@@ -289,7 +292,12 @@ RouteConfig read_route(ConfigTable& in) {
   route.lines = in.lines();
   if (!in.has("subjects")) in.complain("subjects", "is missing; list the subjects to match, or \">\" for all");
   in.texts("subjects", route.subjects, pattern_rule, "is empty; add an entry");
-  if (!in.has("targets")) in.complain("targets", "is missing; list the targets to deliver to");
+  in.flag("ignore", route.ignore);
+  for (const char* key : {"targets", "priority", "expire_after", "identity"}) {
+    if (route.ignore && in.has(key))
+      in.complain(key, "conflicts with ignore = true, which stores nothing; keep one of them", "ignore");
+  }
+  if (!route.ignore && !in.has("targets")) in.complain("targets", "is missing; list the targets to deliver to");
   in.texts("targets", route.targets, name_rule, "is empty; add an entry");
   std::string word = "normal";
   in.choice<std::string>("priority", word,

@@ -21,6 +21,7 @@ struct OutgoingMessage {
 struct SendReceipt {
   bool duplicate = false;  // the id was known already
   std::string reference;   // for the operator: the record's key, or the stream and sequence
+  bool ignored = false;    // by a route, so it is not stored
 };
 
 class Sender {
@@ -29,6 +30,8 @@ class Sender {
   // Returns once the source has stored the message. `invalid`: it was refused, and would be again. `unavailable`: it
   // may or may not be stored; try again later.
   virtual Result<SendReceipt> send(const OutgoingMessage& message) = 0;
+  // Whether a message may have an id, by which a repeat is recognised.
+  virtual bool takes_id() const { return true; }
 };
 
 }  // namespace holdfast

@@ -69,6 +69,7 @@ Deliveries::Deliveries(const Config& config, const Custody& custody, const Deliv
     const TargetConfig& target = config.targets[place];
     ForwarderOptions forwarder = forwarder_options(config, custody, place);
     forwarder.contact_at_start = options.contact_at_start;
+    if (options.limits != nullptr) forwarder.window.limit = &options.limits->at(target.name);
     settings_.push_back(target.name + ' ' + values["target." + std::to_string(place)]);
     if (const auto before = options.before_reload.find(settings_.back()); before != options.before_reload.end())
       forwarder.before_reload = before->second;
@@ -81,8 +82,9 @@ Deliveries::Deliveries(const Config& config, const Custody& custody, const Deliv
     const auto confirmed = [losses = custody.losses.get(), &target](const DeviceHealth& report) {
       if (losses != nullptr) losses->confirm(target.name, report);
     };
+    const TargetStorage storage{custody.spool.get(), forwarder.number, custody.state_files.get()};
     made->set_device({[this, &target] { return health_for(target); },
-                      [&spool = *custody.spool] { return spool.next_sequence(); }, confirmed});
+                      [&spool = *custody.spool] { return spool.next_sequence(); }, confirmed, storage});
     targets_.push_back(std::make_unique<TargetLoop>(std::move(made), *custody.spool, std::move(forwarder),
                                                     options.paused.contains(target.name), end, activity));
   }

@@ -9,6 +9,8 @@
 
 namespace holdfast {
 
+class RecordLimit;
+
 struct WindowOptions {
   std::size_t records = 1024;  // that are read ahead or in flight
   std::size_t bytes = std::size_t{16} << 20;
@@ -20,6 +22,7 @@ struct WindowOptions {
   Nanoseconds gather{0};            // on any link (D6)
   // Above zero, each call of Target::deliver is one object of at most so many records, and does not grow (D6).
   std::size_t object_records = 0;
+  RecordLimit* limit = nullptr;  // outlives the forwarder; null: all records are sent
 };
 
 // Enough to read a record again.
@@ -27,6 +30,7 @@ struct Mark {
   Sequence sequence = 0;
   Priority priority = 0;
 
+  bool operator==(const Mark&) const = default;
   // One number for both, by which the records of a priority are adjacent.
   std::uint64_t position() const { return (std::uint64_t{priority} << kSequenceBits) + sequence; }
   static Mark at(std::uint64_t position) {
@@ -34,6 +38,10 @@ struct Mark {
   }
   static constexpr int kSequenceBits = 60;
 };
+
+inline bool is_urgent(const std::optional<Mark>& mark) {
+  return mark && mark->priority <= kUrgentPriority;
+}
 
 struct TrackedRecord {
   DueRecord record;  // without payload and headers unless `loaded`
@@ -54,6 +62,11 @@ struct TrackedRecord {
   Mark mark() const { return {record.sequence, record.priority}; }
   bool is_large() const { return record.bytes >= kLargeRecordBytes; }
   bool is_untried() const { return failures.attempts == 0; }
+  void unload() {
+    if (!std::exchange(loaded, false)) return;
+    record.envelope.payload = Bytes();
+    record.envelope.headers = std::vector<Header>();
+  }
 };
 
 }  // namespace holdfast

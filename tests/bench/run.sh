@@ -15,10 +15,14 @@
 # Two long benchmarks run only when named: backlog_10m (ten million pending records) and capacity_4g (five million on a
 # 4 GiB ext4; needs root). As root, the benchmarks of small records use loop disks, whose images are in DIRECTORY.
 #
+# s3_batches counts the objects and bytes of a day of readings with format = "batches".
+#
 # https_wire_bytes sends readings through nginx and tinyproxy. https_fleet (1,000 devices over HTTPS, 50 of them
 # uploading slowly) runs only when named.
 #
 # intake_mqtt compares the MQTT listener with Mosquitto. It also reports intake_mqtt_serial and intake_mqtt_rss.
+#
+# held_topics reports held_resume_200, held_resume_3000 and held_cpu: readings beside MQTT topics that nobody reads.
 #
 # restart_rss (peak memory after a restart) also reports restart_rss_drain, restart_rss_unused and restart_rss_killed.
 #
@@ -29,6 +33,7 @@
 # gateway_failover (six trucks and two gateways, one of them broken, over NATS and through nginx) runs only when named.
 #
 # drop_waiting (100,000 files in a drop directory; ten minutes) runs only when named.
+# So do drop_delay (40,000 empty directories), follow_csv, follow_growth, follow_append and follow_idle.
 #
 # wear_nats_source (seven minutes; needs root) runs only when named. It unpacks nats-server from Debian 13 and unstable.
 #
@@ -55,11 +60,13 @@ while [ $# -gt 0 ]; do
       [ $# -ge 2 ] || die "--dir needs a directory"
       directory=$2
       shift ;;
+    s3_batches) names+=("$1") ;;
     commits | servers | intake_http | http | s3 | databases | odbc | far | identities | backlog | web | device) names+=("$1") ;;
     backlog_bytes | backlog_wear | wear_by_rate | backlog_speed | backlog_10m | capacity_4g) names+=("$1") ;;
     https_wire_bytes | https_fleet) names+=("$1") ;;
-    intake_mqtt) names+=("$1") ;;
-    drop_waiting | stick_parts) names+=("$1") ;;
+    follow_csv | follow_growth | follow_append | follow_idle) names+=("$1") ;;
+    intake_mqtt | held_topics) names+=("$1") ;;
+    drop_waiting | drop_delay | stick_parts) names+=("$1") ;;
     coherence | drain_mqtt | fleet_10k) names+=("$1") ;;
     idle | idle_wakeups | idle_cpu) names+=(idle) ;;
     intake_sequential | restart_rss | drain_cpu | wear_nats_source) names+=("$1") ;;

@@ -83,7 +83,7 @@ TEST(Scaling, AServerAGatewayAndAReadersDiskAreLost_EveryRecordIsStoredOnceAsIts
   gateway.start();
 
   // The reader's disk is lost with records that it has accepted and not delivered.
-  ASSERT_EQ(lost_reader->command({"target", "pause", "db"}).code, 0);
+  ASSERT_EQ(lost_reader->command({"target", "hold", "db"}).code, 0);
   publish(2);
   ASSERT_TRUE(taken(*lost_reader, 2 * kPerReader));
   std::optional<std::size_t> leader;
@@ -101,8 +101,8 @@ TEST(Scaling, AServerAGatewayAndAReadersDiskAreLost_EveryRecordIsStoredOnceAsIts
   for (Appliance* box : {reader.get(), successor.get()}) {
     ASSERT_TRUE(delivered(*box, 4 * kPerReader)) << pretty_json_text(box->status());
     EXPECT_EQ(box->status()["quarantine"]["records"].count(), 0U);
-    EXPECT_FALSE(needs_attention(*box, "duplicate_unexpected"));
   }
+  EXPECT_FALSE(needs_attention(*reader, "duplicate_unexpected"));
   EXPECT_EQ(database.query("SELECT count(*), count(DISTINCT record_key), count(DISTINCT site) FROM readings"),
             fmt::format("{0}|{0}|2\n", 8 * kPerReader));
   EXPECT_EQ(

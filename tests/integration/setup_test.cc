@@ -169,6 +169,8 @@ TEST(Init, BadOptions_AreNamed_AndLeaveNothing) {
            {"--to postgres://u:secret@db.example/plant --column 'a:int;'", "--column cannot be used"},
            {"--to postgres://u:secret@db.example/plant --column a=nothing", "--column cannot be used"},
            {"--to postgres://u:secret@db.example/plant --column :real", "--column must be"},
+           {"--to out --follow", "--follow applies to files"},
+           {"--to out --from ./logs --split rows", "--split must be"},
            {"--to out --column a", "need a postgres://"},
            {"--to out --region north", "need an s3://"},
            {"--to out --from postgres://u:secret@db.example/plant", "--from must be"},
@@ -382,6 +384,17 @@ TEST(Init, DropDirectory_KeepsFileNames_AndWarnsOfDeletion) {
   EXPECT_EQ(shell.follow({commands.at(0), "cat out/truck/reading.txt"}), "21.5\n");
 }
 
+TEST(Init, FollowedDirectory_DeliversCsvRows_AndPointsToPreview) {
+  Shell shell;
+  const std::string output = shell.init("box --from ./logs --follow --to out");
+  EXPECT_CONTAINS(output, "preview files.drop FILE");
+  EXPECT_EQ(output.find("deletes"), std::string::npos) << output;
+  shell.expect_clean_check();
+  shell.ok("printf 'n;level\\n1;2,5\\n' > logs/a.csv && holdfast sync -c box/holdfast.toml");
+  EXPECT_EQ(shell.ok("grep -rh level out"), "{\"n\":1,\"level\":2.5}\n");
+  EXPECT_EQ(shell.ok("ls -A logs"), "a.csv\n");
+}
+
 TEST(Init, MissingStream_IsCreatedOnlyWithConsent) {
   const NatsServer hub;
   Shell shell;
@@ -547,7 +560,7 @@ TEST(Send, ToNats_SucceedsOnlyIfTheSourcesStreamStoresTheMessage) {
   expect_failure("head -c 3000 /dev/zero", "t.read.a", 1, "max_payload");
   expect_failure("cat /dev/zero", "t.read.a", 1, "max_record_bytes");
   expect_failure("cat /dev/zero", "t.read.a --lines", 1, "line 1: the message is larger");
-  EXPECT_EQ(expect_failure("seq 4", "-H 'Unit:  bar ' t.read.a --lines", 75, "line 3: stream T refused"),
+  EXPECT_EQ(expect_failure("seq 4", "-H 'Unit:  bar ' t.read.a --lines --retry-for 1s", 75, "line 3: stream T refused"),
             "stored 2 messages\n");
   const auto stored = client.read_all("T");
   ASSERT_EQ(stored.size(), 2u);

@@ -84,9 +84,17 @@ class FileProducer : public Producer {
     return "";
   }
 
- private:
+ protected:
   TemporaryDirectory parent_;
   std::string drop_ = parent_ / "drop";
+};
+
+class LogProducer : public FileProducer {
+ public:
+  void send(const std::vector<std::string>& payloads) override {
+    std::ofstream log(drop_ + "/log", std::ios::app);
+    for (const std::string& payload : payloads) log << payload << '\n';
+  }
 };
 
 class StreamProducer : public Producer {
@@ -168,6 +176,7 @@ constexpr SourceVariant kFetchingSources[] = {
     {"nats", "nats", make_producer<StreamProducer>},
     {"mqtt_5", "mqtt", make_producer<BrokerProducer>, "protocol = \"5\""},
     {"mqtt_3", "mqtt", make_producer<BrokerProducer>, "protocol = \"3.1.1\""},
+    {"followed_files", "directory", make_producer<LogProducer>, "follow = true\nsplit = \"lines\""},
 };
 constexpr SourceVariant kListeningSources[] = {
     {"http", "http", make_producer<HttpProducer>},

@@ -30,6 +30,8 @@ constexpr int kReconnectsInARow = 2;
 constexpr Nanoseconds kDisconnectWait = std::chrono::milliseconds(100);
 constexpr std::size_t kAllPropertiesBytes = 240;  // about
 constexpr const char* kDiscardsFinding = "discards";
+constexpr const char* kRetainFinding = "retain";
+constexpr const char* kUnreadRetainedFinding = "unread retained";
 
 // `announced` is 0 without a Maximum Packet Size, which under MQTT 5 means that there is no limit (3.2.2.3.6).
 MqttPacketLimit mqtt_packet_limit(const MqttTargetOptions& options, std::size_t announced) {
@@ -43,7 +45,24 @@ MqttPacketLimit mqtt_packet_limit(const MqttTargetOptions& options, std::size_t 
   return lowest;
 }
 
+constexpr const char* kNoMqttMessage = "the record gives no valid MQTT topic or user properties";
+
+Outcome oversize_packet(std::size_t bytes, const MqttPacketLimit& limit) {
+  const std::string why = fmt::format("a packet of {} bytes, above the {} of {}", bytes, limit.bytes, limit.origin);
+  return with_detail(rejected(Reason::oversize, why), why);
+}
+
 }  // namespace
+
+TargetPreview preview_mqtt(const MqttTargetOptions& options, const Delivery& delivery) {
+  MqttMessage message;
+  if (!message.assign(delivery, options)) return {.failure = rejected(Reason::unencodable, kNoMqttMessage)};
+  message.head().packet_id = 1;
+  const std::size_t bytes = mqtt_publish_size(options.client.protocol, message.head(), message.payload().size());
+  if (const MqttPacketLimit limit = mqtt_packet_limit(options, 0); bytes > limit.bytes)
+    return {.failure = oversize_packet(bytes, limit)};
+  return {.destination = message.head().topic, .note = "the destination is a topic at " + options.client.url.text()};
+}
 
 class MqttTarget::Round {
  public:
@@ -69,7 +88,8 @@ class MqttTarget::Round {
  private:
   struct Published {
     std::size_t place = 0;
-    std::uint64_t begin = 0, end = 0;  // in the bytes that this round has queued
+    std::uint64_t begin = 0, end = 0;                // in the bytes that this round has queued
+    std::optional<std::size_t> retained_topic = {};  // its hash
     bool answered = false;
   };
 
@@ -91,6 +111,7 @@ class MqttTarget::Round {
         const auto* ack = std::get_if<MqttAck>(&packet);
         if (ack != nullptr && ack->type == MqttAckType::puback) settle(*ack);
       }
+      if (options_.keeps_retain) target_.report_unread_retained();
       if (polled.ok() && is_overdue()) polled = timeout_error();
       if (!polled.ok()) HOLDFAST_TRY(recover(polled.error()));
       now_ = system_clock().monotonic();  // a report can wait for the disk
@@ -129,15 +150,15 @@ class MqttTarget::Round {
   bool publish(std::size_t place) {
     const Delivery& delivery = window_[place];
     if (!message_.assign(delivery, options_)) {
-      report_unsent(place, rejected(Reason::unencodable, "the record gives no valid MQTT topic or user properties"));
+      report_unsent(place, rejected(Reason::unencodable, kNoMqttMessage));
       return false;
     }
     MqttPublish& head = message_.head();
+    if (!target_.retain_available_ && std::exchange(head.retain, false)) target_.note_retain_unavailable();
     head.packet_id = static_cast<std::uint16_t>(target_.published_ % kPacketIds + 1);
     const std::size_t bytes = mqtt_publish_size(connection_.version(), head, message_.payload().size());
     if (const MqttPacketLimit& limit = target_.packet_limit_; bytes > limit.bytes) {
-      const std::string why = fmt::format("a packet of {} bytes, above the {} of {}", bytes, limit.bytes, limit.origin);
-      report_unsent(place, with_detail(rejected(Reason::oversize, why), why));
+      report_unsent(place, oversize_packet(bytes, limit));
       return false;
     }
     if (!options_.sends_envelope && !(options_.has_properties() && options_.sends_all_properties))
@@ -145,6 +166,7 @@ class MqttTarget::Round {
     append_mqtt(connection_.output(), connection_.version(), head, message_.payload());
     if (published_.empty()) oldest_since_ = now_;
     published_.push_back({place, queued_, queued_ + bytes});
+    if (head.retain) published_.back().retained_topic = std::hash<std::string>()(head.topic);
     queued_ += bytes;
     ++in_flight_;
     ++target_.published_;
@@ -158,11 +180,18 @@ class MqttTarget::Round {
   }
 
   // Brokers may acknowledge out of order. An id that is not in flight confirms nothing.
-  void settle(const MqttAck& ack) {
+  void settle(MqttAck ack) {
     const std::uint64_t first_id = (target_.published_ - published_.size()) % kPacketIds + 1;
     const auto index = static_cast<std::size_t>((ack.packet_id + kPacketIds - first_id) % kPacketIds);
     if (ack.packet_id == 0 || index >= published_.size() || std::exchange(published_[index].answered, true)) return;
     const std::size_t place = published_[index].place;
+    // The broker keeps it for later subscribers. Holding the topic would leave them its oldest value.
+    const bool is_unread = ack.reason == MqttReason::no_matching_subscribers;
+    if (const auto topic = published_[index].retained_topic;
+        topic && (is_unread || ack.reason == MqttReason::success)) {
+      target_.unread_retained_.note(*topic, !is_unread, now_);
+      ack.reason = MqttReason::success;
+    }
     if (index == 0) oldest_since_ = now_;
     while (!published_.empty() && published_.front().answered) published_.pop_front();
     --in_flight_;
@@ -306,6 +335,8 @@ Result<void> MqttTarget::connect() {
     return coded_error(ErrorKind::unavailable, "qos_unsupported", "the broker allows only QoS 0; allow QoS 1");
   }
   published_ = 0;
+  retain_available_ = connack->retain_available;
+  if (retain_available_) retention().forget(kRetainFinding);
   max_in_flight_ = options_.has_properties() ? connack->receive_maximum : kInFlightWithoutReceiveMaximum;
   packet_limit_ = mqtt_packet_limit(options_, connack->maximum_packet_size.value_or(0));
   return {};
@@ -329,6 +360,20 @@ void MqttTarget::disconnect() {
 std::size_t MqttTarget::wire_bytes(const DueRecord& record) const {
   const std::size_t base64 = options_.sends_envelope ? record.bytes / 3 : 0;
   return record.bytes + base64 + (options_.has_properties() && options_.sends_all_properties ? kAllPropertiesBytes : 0);
+}
+
+void MqttTarget::note_retain_unavailable() {
+  (void)retention().verify(kRetainFinding, system_clock(), [] {
+    return std::vector<RetentionFinding>{{Risk::weak, "retain",
+                                          "the broker allows no retained messages, so they are sent without the flag; "
+                                          "allow them, or remove keep_retain"}};
+  });
+}
+
+void MqttTarget::report_unread_retained() {
+  retention().expire();
+  (void)retention().verify(kUnreadRetainedFinding, system_clock(),
+                           [this] { return unread_retained_.findings(system_clock().monotonic()); });
 }
 
 void MqttTarget::note_discard(Nanoseconds now) {

@@ -11,9 +11,11 @@
 
 #include "forwarder/clients/mqtt/mqtt_connection.h"
 #include "forwarder/target.h"
+#include "forwarder/target_preview.h"
 #include "forwarder/targets/mqtt/mqtt_options.h"
 #include "forwarder/targets/mqtt/publish_pace.h"
 #include "forwarder/targets/mqtt/suspect_records.h"
+#include "forwarder/targets/mqtt/unread_retained.h"
 
 namespace holdfast {
 
@@ -21,6 +23,9 @@ struct MqttPacketLimit {
   std::size_t bytes = 0;
   const char* origin = "";  // who set it, for the error
 };
+
+// Assumes that the broker announces no size limit.
+TargetPreview preview_mqtt(const MqttTargetOptions& options, const Delivery& delivery);
 
 class MqttTarget final : public Target {
  public:
@@ -43,6 +48,8 @@ class MqttTarget final : public Target {
   Result<void> connect();
   Result<void> take_interruption();
   void note_discard(Nanoseconds now);
+  void note_retain_unavailable();
+  void report_unread_retained();
 
   const MqttTargetOptions options_;
   MqttConnection connection_;
@@ -50,10 +57,12 @@ class MqttTarget final : public Target {
   // Of the current connection.
   std::size_t max_in_flight_ = 0;
   MqttPacketLimit packet_limit_;
+  bool retain_available_ = true;
   std::uint64_t published_ = 0;
 
   PublishPace pace_;
   SuspectRecords suspects_;
+  UnreadRetained unread_retained_;
   std::optional<Nanoseconds> discarded_at_;  // when a record last had no subscriber and counted as delivered
 };
 

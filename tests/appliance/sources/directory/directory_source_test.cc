@@ -898,6 +898,71 @@ TEST(DirectoryLines, FileThatIsNotText_Stays_AndCarriageReturnsRaiseAWarning) {
 
 // --- Bounds
 
+TEST(DirectoryCsv, Rows_BecomeJson_ABadOneIsMarked_AndAFileWithoutAHeaderStays) {
+  Drop drop(Ready::renamed);
+  drop.options.csv.emplace();
+  drop.put("a.csv", "Title\nn;level\n1;2,5\n2;3;4\n3;");
+  drop.put("header.csv", "n;level\n");
+  drop.put("numbers.csv", "1;2\n3;4\n");
+  drop.start();
+  const std::vector<Incoming> batch = *drop.source->pull(10, 0s);
+  ASSERT_EQ(batch.size(), 3U);
+  EXPECT_EQ(batch[1].unreadable, Reason::bad_row);
+  EXPECT_EQ(batch[2].unreadable, Reason::none);
+  EXPECT_EQ(find_header(batch[2].envelope, kLineHeader), "5");
+  drop.start();
+  drop.after(1s);
+  EXPECT_TRUE(drop.ledger.contains(key_of(batch[0].envelope)));
+  EXPECT_EQ(drop.records(),
+            (Files{{"a.csv", R"({"n":1,"level":2.5})"}, {"a.csv", "2;3;4"}, {"a.csv", R"({"n":3,"level":null})"}}));
+  EXPECT_EQ(drop.left(), Texts{"numbers.csv"});
+  EXPECT_TRUE(has(drop.alerts(), "header_line")) << drop.alerts();
+}
+
+std::string csv_of_rows(int count) {
+  std::string text = "n,note\n";
+  for (int n = 0; n < count; ++n) text += fmt::format("{},{:x<1000}\n", n, "");
+  return text;
+}
+
+TEST(DirectoryCsv, FileBeyondTheRecordLimit_IsReadInParts_AndKeptUntilItsLastRow) {
+  for (const std::string_view event : {"restart", "read error", "append"}) {
+    SCOPED_TRACE(event);
+    Drop drop(Ready::renamed);
+    drop.options.csv.emplace();
+    drop.options.max_record_bytes = 4096;
+    drop.put("a.csv", csv_of_rows(1100));
+    ASSERT_EQ(drop.step(), 256U);
+    if (event == "restart") drop.start();
+    if (event == "append") drop.append(drop.claims().at(0), "1100,ha");
+    if (event == "read error") drop.refuse("read", "", ErrorKind::io);
+    drop.after(0s);
+    EXPECT_EQ(drop.claims().empty(), event == "restart");
+    EXPECT_EQ(has(drop.alerts(), "source_file_blocked"), event == "read error") << drop.alerts();
+    if (event == "append") drop.append(drop.claims().at(0), "lf\n");
+    drop.gate = nullptr;
+    for (int round = 0; round < 3; ++round) drop.after(11min);
+    EXPECT_EQ(drop.ledger.size(), event == "append" ? 1101U : 1100U);
+    EXPECT_EQ(drop.left(), Texts{});
+    EXPECT_EQ(drop.alerts(), "");
+  }
+}
+
+TEST(DirectoryCsv, RowBeyondTheRecordLimit_KeepsItsFile) {
+  Drop drop(Ready::renamed);
+  drop.options.csv.emplace();
+  drop.options.max_record_bytes = 4096;
+  drop.put("a.csv", csv_of_rows(2) + std::string(5000, 'x') + "\n3,4\n");
+  drop.after(0s);
+  drop.after(1h);
+  EXPECT_EQ(drop.ledger.size(), 2U);
+  EXPECT_TRUE(has(drop.alerts(), "source_file_too_large")) << drop.alerts();
+  drop.options.max_record_bytes = 8192;
+  drop.start();
+  drop.after(0s);
+  EXPECT_EQ(drop.ledger.size(), 4U);
+}
+
 TEST(DirectorySource, Batch_EndsWithTheFileThatReaches8MiB) {
   const TemporaryDirectory directory;
   Drop drop(Ready::renamed);
@@ -927,6 +992,59 @@ TEST(DirectorySource, WaitingFiles_CostABoundedNumberOfCallsASecond) {
   EXPECT_LE(listings * kFiles, 2000 * kSeconds);
   EXPECT_LE(stamps, 500 * kSeconds);
   EXPECT_EQ(drop.count("files_not_quiet"), std::uint64_t{kFiles});
+}
+
+TEST(DirectorySource, SnapshotThatIsAlwaysOverwritten_IsNamedWithinTenQuietPeriods) {
+  Drop drop(Ready::quiet);
+  for (int picture = 0; picture < 30; ++picture) {
+    drop.put("snapshot.jpg", std::to_string(picture));
+    drop.after(10s);
+    EXPECT_TRUE(picture > 10 || drop.alerts().empty());
+  }
+  for (const char* part : {"source_file_changing: snapshot.jpg", "shorter `quiet`", "ready = \"renamed\""})
+    EXPECT_TRUE(has(drop.alerts(), part)) << drop.alerts();
+  drop.after(30s);
+  EXPECT_EQ(drop.records(), (Files{{"snapshot.jpg", "29"}}));
+  EXPECT_EQ(drop.alerts(), "");
+}
+
+TEST(DirectorySource, EmptyDirectoriesWithoutInotify_DelayAFileByAtMostFiveSeconds) {
+  Drop drop(Ready::quiet);
+  drop.options.quiet = 2s;
+  for (int n = 0; n < 2000; ++n) drop.disk.plant_directory(fmt::format("{}/{}", n / 50, n % 50));
+  drop.put("3/3/.index", "skipped");
+  drop.after(0s);
+  Files expected;
+  for (const char* path : {"7/7/a.jpg", "39/new/b.jpg", "c.jpg"}) {
+    drop.put(path, "x");
+    expected.emplace(path, "x");
+    for (int half_seconds = 0; half_seconds < 14; ++half_seconds) drop.after(500ms);
+    EXPECT_EQ(drop.records(), expected);
+    EXPECT_EQ(drop.count("files_skipped"), 1U);
+  }
+  drop.put("8/8/d.jpg", "x");
+  drop.source->begin_catch_up();
+  drop.after(0s);
+  EXPECT_EQ(drop.count("files_not_quiet"), 1U) << "a catch-up lists every directory";
+}
+
+TEST(DirectorySource, WatchedDirectories_ShowAFileInTheNextScan_AlsoAfterTheyAreReplaced) {
+  const TemporaryDirectory directory, elsewhere;
+  if (!reports_all_changes(**open_posix_file_system(directory.path()))) GTEST_SKIP() << "needs a local file system";
+  Drop drop(Ready::renamed);
+  drop.real_directory = drop.options.directory = directory.path();
+  for (int n = 0; n < 200; ++n) stdfs::create_directories(directory / fmt::format("{}/{}", n / 10, n % 10));
+  drop.after(0s);
+  drop.after(1s);
+  stdfs::rename(directory / "1", elsewhere / "1");
+  stdfs::remove_all(directory / "2");
+  for (const std::string path : {"0/0", "1/1", "2/2", "3/new/deep", "1/1", "2/2"}) {
+    stdfs::create_directories(directory / path);
+    std::ofstream(directory / (path + "/a.jpg")) << "x";
+    drop.order.clear();
+    drop.after(1s);
+    EXPECT_EQ(drop.order, Texts{path + "/a.jpg"});
+  }
 }
 
 // --- With a real spool
@@ -1353,7 +1471,8 @@ TEST(DirectoryConfig, Defaults_AreTheDocumentedOnes) {
 
 TEST(DirectoryConfig, InvalidKeys_AreNamed) {
   for (const std::string line :
-       {"ready = \"closed\"", "quiet = 0", "include = []", "include = \".jpg\"", "include = \"**/*.jpg\"",
+       {"ready = \"closed\"", "follow = true", "ready = 'quiet'\nfollow = true\nsplit = 'csv'",
+        "csv = { delimiter = ';' }", "quiet = 0", "include = []", "include = \".jpg\"", "include = \"**/*.jpg\"",
         "include = \"/srv/*\"", "include = \"*.tmp\"", "subject = \"a.*\"", "identity = \"stream_sequence\"",
         "on_duplicate = \"quarantine\""})
     EXPECT_TRUE(errors_with("/srv/drop", line).starts_with("source." + line.substr(0, line.find(' ')))) << line;
