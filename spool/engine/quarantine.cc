@@ -44,7 +44,10 @@ std::vector<TargetNumber> finished_targets(const StateLock& state, const Rejecti
   const std::vector<TargetNumber> waiting = row ? row->waiting : state->custody.waiting_targets(*record);
   std::vector<TargetNumber> finished = all_targets(route);
   std::erase_if(finished, [&](TargetNumber target) {
-    return target == rejection.target || std::ranges::count(waiting, target) > 0;
+    // A rejection does not wait until an optional target's settlement has reached the row.
+    const bool has_settled = rejection.target != TargetNumber{} && is_optional(route, target) &&
+                             state->unwritten.hides(rejection.sequence, target);
+    return target == rejection.target || (std::ranges::count(waiting, target) > 0 && !has_settled);
   });
   return finished;
 }

@@ -52,6 +52,19 @@ TEST(PartialRequeue, TargetsThatBothRejectedIt_BothGetIt) {
   EXPECT_EQ(world.due_count(world.shore), 1u);
 }
 
+TEST(PartialRequeue, OptionalTarget_IsLeftOutOnceItHasIt) {
+  TwoTargetSpool world;
+  ASSERT_TRUE(world.quarantine());
+  const TargetNumber spare = *world.spool->target_number("spare");
+  world.route = *world.spool->route_number({{world.shore, true}, {spare, false}});
+  ASSERT_TRUE(world.requeue().ok() && world.reject_at_shore());
+  ASSERT_EQ(world.requeue()->changed, 1u);
+  ASSERT_EQ(world.deliver(spare), 1);
+  ASSERT_TRUE(world.reject_at_shore());
+  ASSERT_EQ(world.requeue()->changed, 1u);
+  EXPECT_EQ(world.spool->list(0, 1)->at(0).waiting, std::vector{world.shore});
+}
+
 TEST(PartialRequeue, TargetThatIsNewOnTheRoute_GetsIt) {
   TwoTargetSpool world;
   ASSERT_TRUE(world.quarantine());
