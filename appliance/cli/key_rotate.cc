@@ -38,8 +38,10 @@ class SpoolToRotate {
  public:
   static Result<SpoolToRotate> find(const Config& config) {
     if (ControlClient::connect(config.control.socket).ok())
-      return Error{ErrorKind::unavailable,
-                   "the service is running; stop it (`systemctl stop holdfast`), rotate the key, then start it again"};
+      return Error{
+          ErrorKind::unavailable,
+          fmt::format("the service is running; stop it (`systemctl stop {}`), rotate the key, then start it again",
+                      config.takes_custody ? "holdfast-gateway" : "holdfast")};
     const std::string directory = spool_directory(config);
     SpoolToRotate spool;
     if (::lstat(directory.c_str(), &spool.owner_) != 0) {
