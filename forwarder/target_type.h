@@ -1,5 +1,5 @@
 // What a target type provides: configuration, validation, construction, certification and status codes. Code outside
-// the type's folder uses only this interface. docs/extending.md shows how to add a type.
+// the type's folder uses only this interface. docs/development/extending.md shows how to add a type.
 #pragma once
 
 #include <any>

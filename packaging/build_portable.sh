@@ -5,7 +5,7 @@
 #
 # ARCH is amd64, arm64 or armhf; the default is this machine's. A cross build unpacks the libraries of ARCH into the
 # download cache. --no-install leaves system packages alone. HOLDFAST_CMAKE_ARGS holds further arguments for CMake,
-# separated by spaces. docs/portable.md describes the results.
+# separated by spaces. docs/guides/portable.md describes the results.
 set -euo pipefail
 cd "$(dirname "$0")/.."
 . packaging/packages.sh

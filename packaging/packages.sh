@@ -225,7 +225,7 @@ require_usable_packages() {
   unusable=$(unusable_packages "$@")
   [ -z "$unusable" ] ||
     die "$(system_name) lacks packages that holdfast needs:"$'\n'"$unusable"$'\n'"Check apt's sources (Ubuntu needs universe)," \
-      "or build the portable archive on Debian 12 or later: see docs/portable.md." \
+      "or build the portable archive on Debian 12 or later: see docs/guides/portable.md." \
       "If you install them another way, run: $without_installing"
 }
 

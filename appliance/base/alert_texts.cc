@@ -59,7 +59,7 @@ Alert fleet_outdated_alert(AlertCode code, const std::string& problem) {
   const char* action = code == "fleet_file"
                            ? "set `fleet_file` to a file that the gateway's user may write, or free disk space"
                            : "check that JetStream is enabled and that the gateway's user has the permissions in "
-                             "docs/fleet-reference.md";
+                             "docs/reference/fleet-reference.md";
   return {code, "", problem, action, Health::attention, false, "this does not affect any record"};
 }
 

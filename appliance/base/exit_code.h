@@ -1,4 +1,4 @@
-// How a program of ours ends (docs/operations.md).
+// How a program of ours ends (docs/guides/operations.md).
 #pragma once
 
 namespace holdfast {

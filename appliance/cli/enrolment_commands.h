@@ -1,4 +1,4 @@
-// `holdfast gateway add`, `remove`, `list`, `pending`, `accept` and `token` (docs/enrolment.md).
+// `holdfast gateway add`, `remove`, `list`, `pending`, `accept` and `token` (docs/guides/fleet/enrolment.md).
 #pragma once
 
 #include "appliance/cli/command_tree.h"

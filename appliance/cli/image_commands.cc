@@ -1,4 +1,4 @@
-// `holdfast image prepare` and `holdfast image first-boot` (docs/cloning.md).
+// `holdfast image prepare` and `holdfast image first-boot` (docs/guides/fleet/cloning.md).
 
 #include <fmt/format.h>
 #include <unistd.h>

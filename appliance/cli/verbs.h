@@ -1,5 +1,5 @@
 // What each command of the command line does, once its words are read. Data goes to standard output, talk to standard
-// error; each returns the exit code (docs/operations.md).
+// error; each returns the exit code (docs/guides/operations.md).
 #pragma once
 
 #include <string>

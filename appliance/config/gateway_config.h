@@ -24,7 +24,7 @@ struct GatewayListener {
   Nanoseconds answer_within = std::chrono::seconds(50);
 };
 
-// The cache of large records that arrive in parts (docs/large-records.md). Limits count the records' whole sizes.
+// The cache of large records that arrive in parts (docs/guides/fleet/large-records.md). Limits count whole sizes.
 struct PartsConfig {
   std::string directory;  // by default, "parts" in the state directory
   std::uint64_t max_bytes = std::uint64_t{4} << 30;
@@ -32,7 +32,7 @@ struct PartsConfig {
   Nanoseconds keep = std::chrono::days(60);  // since the last part or offer; long enough for a stick's next trip
 };
 
-// The fleet view (docs/fleet.md).
+// The fleet view (docs/guides/fleet/fleet.md).
 struct FleetConfig {
   std::string file;  // empty: the view is in the NATS bucket
   // The silence after which a device is late. Without the first, each device announces its own.

@@ -242,7 +242,7 @@ Result<Json> target_kick(const Premises& premises, const Json& arguments) {
 template <CarryStep step>
 Result<Json> carry_step(const Premises& premises, const Json& arguments) {
   if (premises.carry) return premises.carry(premises, step, arguments);
-  return invalid("no target has type = \"gateway\", so nothing can be carried; see docs/carry.md");
+  return invalid("no target has type = \"gateway\", so nothing can be carried; see docs/guides/fleet/carry.md");
 }
 
 namespace rows {

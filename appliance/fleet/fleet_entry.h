@@ -1,5 +1,5 @@
-// What the fleet's store holds about a device, and its keys and JSON values (docs/fleet-reference.md, "The bucket").
-// Pure.
+// What the fleet's store holds about a device, and its keys and JSON values (docs/reference/fleet-reference.md, "The
+// bucket"). Pure.
 //
 // A report, a contact and a refusal have separate keys, so a gateway can record one without erasing the others.
 #pragma once

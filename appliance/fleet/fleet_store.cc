@@ -43,7 +43,7 @@ Result<FleetView> read_fleet_bucket(const NatsOptions& server, const std::string
                  fmt::format("the fleet bucket {} does not exist yet; `holdfast gateway` creates it", bucket)};
   return Error{ErrorKind::unavailable,
                fmt::format("cannot read the fleet bucket {} ({}); check gateway.url, and that the user has the "
-                           "permissions in docs/fleet-reference.md",
+                           "permissions in docs/reference/fleet-reference.md",
                            bucket, reader.error().text)};
 }
 

@@ -1,4 +1,4 @@
-// Where the fleet's entries are kept: in a NATS bucket, or in a file (docs/fleet-reference.md).
+// Where the fleet's entries are kept: in a NATS bucket, or in a file (docs/reference/fleet-reference.md).
 //
 // A store has a copy of all entries, and follows what other processes write. Threads: any. Only wait_until_read() and
 // the destructor wait for the network or the disk.

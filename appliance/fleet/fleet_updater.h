@@ -1,5 +1,5 @@
-// Turns what a gateway sees of its devices into the values to store (docs/fleet.md). Pure; times are since 1970.
-//
+// Turns what a gateway sees of its devices into the values to store (docs/guides/fleet/fleet.md).
+// Pure; times are since 1970.
 // Each call takes the device's stored entry, which is empty if the store has not been read. That entry may lag behind,
 // so the updater also remembers the values that it has returned.
 #pragma once

@@ -1,4 +1,4 @@
-// Finds the delimiter, the header and the first row in the start of a CSV file (docs/sources/csv.md). Pure.
+// Finds the delimiter, the header and the first row in the start of a CSV file (docs/reference/sources/csv.md). Pure.
 #pragma once
 
 #include <cstddef>

@@ -1,4 +1,4 @@
-// The one rule by which a CSV file becomes a JSON object per row (docs/sources/csv.md). Pure.
+// The one rule by which a CSV file becomes a JSON object per row (docs/reference/sources/csv.md). Pure.
 //
 // Reading has two steps: open() finds the header in the start of the file, and next() takes rows from any row boundary
 // at or after `layout().data_offset`. The splitter keeps no position, so a caller resumes with an offset and a line

@@ -1,5 +1,5 @@
 // Counts a listener's refused requests by cause and producer, and decides which of them raise an alert
-// (docs/sources/http.md). The count of a cause is exact. Only a bounded number of producers is remembered.
+// (docs/reference/sources/http.md). The count of a cause is exact. Only a bounded number of producers is remembered.
 //
 // Times are monotonic. Threads: one at a time.
 #pragma once

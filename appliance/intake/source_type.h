@@ -1,5 +1,5 @@
 // What a source type provides: configuration, validation and construction. Code outside the type's folder uses only
-// this interface. docs/extending.md shows how to add a type.
+// this interface. docs/development/extending.md shows how to add a type.
 #pragma once
 
 #include <functional>

@@ -1,4 +1,4 @@
-// The tokens that a listener accepts (docs/sources/http.md).
+// The tokens that a listener accepts (docs/reference/sources/http.md).
 //
 // Threads: one. Errors name the file and the line, and never a token.
 #pragma once

@@ -1,5 +1,5 @@
-// The health report that a device puts into its bundles (docs/fleet.md). It reads the time zone, and the age
-// of the spool's directory.
+// The health report that a device puts into its bundles (docs/guides/fleet/fleet.md). It reads the time zone, and the
+// age of the spool's directory.
 #pragma once
 
 #include <span>

@@ -1,4 +1,4 @@
-// The device's loss alerts, as stored state (docs/monitoring.md, "Loss alerts").
+// The device's loss alerts, as stored state (docs/guides/monitoring.md, "Loss alerts").
 //
 // It compares each counter of losses with the reading that it has stored, and raises an alert when one has grown. The
 // alert is synced before it is shown. Later changes to it are only written, which spares the flash memory. Counters

@@ -1,5 +1,5 @@
-// The status in the Prometheus text format. Labels hold only configured names and fixed codes. docs/metrics.md lists
-// every metric. Pure.
+// The status in the Prometheus text format. Labels hold only configured names and fixed codes.
+// docs/reference/metrics.md lists every metric. Pure.
 #pragma once
 
 #include <string>

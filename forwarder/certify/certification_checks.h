@@ -11,7 +11,7 @@
 namespace holdfast {
 
 struct Check {
-  const char* name;  // snake_case; docs/certification.md has a row for each
+  const char* name;  // snake_case; docs/guides/certification.md has a row for each
   Judgement (*run)(Trial& trial);
 };
 

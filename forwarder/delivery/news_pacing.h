@@ -1,4 +1,4 @@
-// How often a ReportingTarget is asked for news, and contacted because of it (docs/fleet.md, "Reports").
+// How often a ReportingTarget is asked for news, and contacted because of it (docs/guides/fleet/fleet.md, "Reports").
 // Pure; times are monotonic.
 #pragma once
 

@@ -1,5 +1,5 @@
-// How a record carries the path and time of a file, and where `layout = "path"` stores it (docs/targets/file.md).
-// The path comes from another device, so nothing here trusts it. Pure.
+// How a record carries the path and time of a file, and where `layout = "path"` stores it
+// (docs/reference/targets/file.md). The path comes from another device, so nothing here trusts it. Pure.
 #pragma once
 
 #include <cstdint>

@@ -1,5 +1,5 @@
 // What a file target writes for a record: a contract with whoever reads its directory. Pure.
-// docs/targets/file.md specifies both formats.
+// docs/reference/targets/file.md specifies both formats.
 //
 // Two arrivals under one key are the same record when subject and payload are the same (json), or the payload is (raw):
 // the first stays, whatever its headers and site were. Those first bytes never change.

@@ -7,12 +7,12 @@
 
 namespace holdfast {
 
-// `tested` completes "It was tested ...". `page` is the type's page under docs/targets, such as "odbc.md".
+// `tested` completes "It was tested ...". `page` is the type's page under docs/reference/targets, such as "odbc.md".
 inline void warn_experimental(const KeyLines& lines, const std::string& server, const std::string& tested,
                               const std::string& page, Findings& findings) {
-  findings.warning(lines, "type",
-                   "this target is experimental: it has never run against " + server + ". It was tested " + tested +
-                       ". Run `holdfast certify` against your server before you rely on it; see docs/targets/" + page);
+  const char* advice = "Run `holdfast certify` against your server before you rely on it; see docs/reference/targets/";
+  const auto text = "this target is experimental: it has never run against " + server + ". It was tested " + tested;
+  findings.warning(lines, "type", text + ". " + advice + page);
 }
 
 }  // namespace holdfast

@@ -1,4 +1,4 @@
-// One uplink at work: whether it is open, and whether a record may go now (docs/uplinks.md).
+// One uplink at work: whether it is open, and whether a record may go now (docs/guides/uplinks.md).
 //
 // A record is paid for with an estimate when it is admitted. The payment is corrected when its traffic is measured.
 // Threads: any. A call may wait for a sync of the state file.

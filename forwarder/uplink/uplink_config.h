@@ -1,4 +1,4 @@
-// One [[uplink]] of the configuration (docs/uplinks.md).
+// One [[uplink]] of the configuration (docs/guides/uplinks.md).
 #pragma once
 
 #include <cstdint>

@@ -80,7 +80,7 @@ copy_data() {
   install -D -m 644 -t "$bundle/share/man/man1" packaging/man/*.1
   install -D -m 644 -t "$bundle/share/man/man5" packaging/man/*.5
   install -m 644 packaging/reference.toml "$bundle/share"
-  install -m 644 docs/portable.md "$bundle/README.md"
+  install -m 644 docs/guides/portable.md "$bundle/README.md"
 }
 
 # The packages that `origins` belong to. dpkg may know a file in /usr/lib by its name in /lib.

@@ -1,5 +1,5 @@
 # Prometheus alert rules for a holdfast gateway and its fleet. Several gateways must share the fleet view
-# (docs/fleet.md); the fleet's rules take the maximum over them.
+# (docs/guides/fleet/fleet.md); the fleet's rules take the maximum over them.
 # Adjust HoldfastDeviceBacklogOld to the longest outage that you expect.
 groups:
   - name: holdfast-gateway

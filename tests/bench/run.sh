@@ -45,7 +45,7 @@
 # cut_link (five minutes), refusal_cost (ten) and failed_memory test the delivery rules, and run only when named.
 #
 # Builds the release preset. Measures on the file system of DIRECTORY (/var/tmp): let it be the one that the spool will lie
-# on. --quick: smaller counts, within 70 s. What each name means: docs/benchmarks.md.
+# on. --quick: smaller counts, within 70 s. What each name means: docs/development/benchmarks.md.
 set -euo pipefail
 cd "$(dirname "$0")/../.."
 . packaging/packages.sh

@@ -1,4 +1,4 @@
-# The clock simulator; docs/testing.md says how to run it.
+# The clock simulator; docs/development/testing.md says how to run it.
 add_library(clock_sim_main OBJECT main.cc)
 target_link_libraries(clock_sim_main PRIVATE holdfast_test_support)
 compile_quickly(clock_sim_main)

@@ -1,4 +1,5 @@
-// The commands that set up a gateway and enrol devices, as docs/gateway.md and docs/enrolment.md give them.
+// The commands that set up a gateway and enrol devices, as docs/guides/fleet/gateway.md and
+// docs/guides/fleet/enrolment.md give them.
 #include <thread>
 
 #include "appliance/base/json.h"
@@ -35,7 +36,7 @@ TEST(GatewayGuide, FirstSteps_DeliverARecordUnderTheEnrolledSite) {
     if (!enter_private_network()) GTEST_SKIP() << "the page's ports need a private network, which takes root";
     Shell shell;
     shell.drop_root();
-    const Lines commands = page_commands("docs/gateway.md");
+    const Lines commands = page_commands("docs/guides/fleet/gateway.md");
     ASSERT_GE(commands.size(), 7U);
     // The reader pastes the key that the previous command printed.
     std::string key;
@@ -117,7 +118,7 @@ TEST_P(EnrolmentCommands, UnknownDevice_IsAcceptedByFingerprint_AndRevoked_While
 }
 
 TEST_P(EnrolmentCommands, DevicesFromOneImage_AreEnrolledByOneCommand) {
-  const Lines page = page_commands("docs/enrolment.md");
+  const Lines page = page_commands("docs/guides/fleet/enrolment.md");
   const auto from_page = [&](const std::string& start) {
     const auto found = std::ranges::find_if(page, [&](const std::string& line) { return line.starts_with(start); });
     return found == page.end() ? "false" : *found;

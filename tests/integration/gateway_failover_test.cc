@@ -1,4 +1,4 @@
-// Several gateways, of which some are broken; and the NATS configurations of docs/gateway-nats.md.
+// Several gateways, of which some are broken; and the NATS configurations of docs/guides/fleet/gateway-nats.md.
 #include <gtest/gtest.h>
 
 #include <atomic>

@@ -1,5 +1,5 @@
 // Two real gateways in front of one JetStream stream, reached over NATS or through nginx. The configuration of nginx is
-// that of docs/gateway-nats.md.
+// that of docs/guides/fleet/gateway-nats.md.
 #pragma once
 
 #include <fmt/format.h>
@@ -27,9 +27,9 @@ inline std::string with_replaced(std::string text, const std::string& from, cons
   return text;
 }
 
-// The code block of docs/gateway-nats.md that contains `part`.
+// The code block of docs/guides/fleet/gateway-nats.md that contains `part`.
 inline std::string documented_block(const std::string& part) {
-  const std::string page = file_text(source_dir() + "/docs/gateway-nats.md");
+  const std::string page = file_text(source_dir() + "/docs/guides/fleet/gateway-nats.md");
   const std::size_t at = page.find(part);
   CHECK(at != std::string::npos);
   const std::size_t begin = page.find('\n', page.rfind("```", at)) + 1;

@@ -1,5 +1,5 @@
 // The program against real ClickHouse, InfluxDB, VictoriaMetrics and MinIO servers, and against mocks of other
-// endpoints. The settings under test are read from the examples in docs/targets/http.md.
+// endpoints. The settings under test are read from the examples in docs/reference/targets/http.md.
 #include <fmt/format.h>
 #include <gtest/gtest.h>
 #include <unistd.h>
@@ -29,7 +29,7 @@ testing::AssertionResult contains(const std::string& text, std::string_view part
 // The first TOML block under a heading.
 std::string documented_settings(const std::string& heading) {
   constexpr std::string_view kFence = "```toml\n";
-  const std::string page = file_text(source_dir() + "/docs/targets/http.md");
+  const std::string page = file_text(source_dir() + "/docs/reference/targets/http.md");
   const std::size_t fence = page.find(kFence, page.find("### " + heading));
   CHECK(fence != std::string::npos);
   const std::size_t begin = fence + kFence.size();

@@ -1,4 +1,4 @@
-// What a hub can see twice, and by what its consumers tell (docs/idempotency.md, "At the hub").
+// What a hub can see twice, and by what its consumers tell (docs/guides/idempotency.md, "At the hub").
 #include <gtest/gtest.h>
 
 #include <map>

@@ -345,7 +345,7 @@ TEST_F(Leaves, EqualConfiguredNames_RaiseAnAlertAtBothSites) {
 }
 
 std::string documented_permissions() {
-  const std::string page = file_text(source_dir() + "/docs/sources/nats.md");
+  const std::string page = file_text(source_dir() + "/docs/reference/sources/nats.md");
   const std::size_t begin = page.find("permissions: {");
   return page.substr(begin, page.find("```", begin) - begin);
 }

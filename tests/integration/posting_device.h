@@ -1,5 +1,5 @@
 // A real device with an HTTP source in front of a CustodyScene. It uses only what release 0.2.0 has, because
-// HOLDFAST_DEVICE_PROGRAM can name a released program for it (docs/testing.md).
+// HOLDFAST_DEVICE_PROGRAM can name a released program for it (docs/development/testing.md).
 #pragma once
 
 #include <cstdlib>

@@ -1,5 +1,5 @@
-// Runs the blocks of docs/recipes.md across an outage of the server. Only ports and paths are replaced, and the sending
-// Prometheus gets something to scrape and small batches.
+// Runs the blocks of docs/guides/recipes.md across an outage of the server. Only ports and paths are replaced, and the
+// sending Prometheus gets something to scrape and small batches.
 // Servers are found on PATH, so other versions can be tried.
 #include <fmt/format.h>
 #include <gtest/gtest.h>
@@ -75,7 +75,7 @@ class Server {
 class Recipe : public testing::Test {
  protected:
   explicit Recipe(const std::string& heading) {
-    const std::string page = file_text(source_dir() + "/docs/recipes.md");
+    const std::string page = file_text(source_dir() + "/docs/guides/recipes.md");
     const std::size_t begin = page.find("\n## " + heading + '\n');
     CHECK(begin != std::string::npos);
     section_ = page.substr(begin, page.find("\n## ", begin + 1) - begin);

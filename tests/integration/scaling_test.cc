@@ -1,4 +1,5 @@
-// The set-up of docs/scaling.md: stateless gateways write to a replicated stream, and readers deliver from it.
+// The set-up of docs/guides/fleet/scaling.md: stateless gateways write to a replicated stream, and readers deliver from
+// it.
 #include <fmt/format.h>
 #include <gtest/gtest.h>
 

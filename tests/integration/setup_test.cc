@@ -1,4 +1,5 @@
-// `holdfast init` and `holdfast send`, and the commands of the README, docs/nats.md and docs/sources/mqtt.md.
+// `holdfast init` and `holdfast send`, and the commands of the README, docs/guides/nats.md and
+// docs/reference/sources/mqtt.md.
 #include <fmt/format.h>
 #include <gtest/gtest.h>
 #include <unistd.h>
@@ -54,7 +55,7 @@ TEST(QuickStart, ReadmeCommands_DeliverAMessageWithoutRoot) {
 TEST(QuickStart, InstallPageCommands_CreateBothStreamsAndDeliver) {
   const NatsServer edge, hub;
   Shell shell;
-  Lines commands = page_commands("docs/nats.md");
+  Lines commands = page_commands("docs/guides/nats.md");
   for (std::string& command : commands)
     command = replaced(command, {{"nats://127.0.0.1:4222", edge.url()},
                                  {"tls://hub.example:4222", hub.url()},
@@ -569,7 +570,7 @@ TEST(Send, ToNats_SucceedsOnlyIfTheSourcesStreamStoresTheMessage) {
   EXPECT_EQ(client.stream("OTHER").messages, 0u);
 }
 
-// A nats-server with the configuration of docs/sources/mqtt.md.
+// A nats-server with the configuration of docs/reference/sources/mqtt.md.
 class Mqtt : public testing::Test {
  protected:
   void SetUp() override {
@@ -589,7 +590,7 @@ class Mqtt : public testing::Test {
                .code == 0;
   }
 
-  static constexpr const char* kPage = "docs/sources/mqtt.md";
+  static constexpr const char* kPage = "docs/reference/sources/mqtt.md";
   const std::string port_ = std::to_string(free_port());
   const NatsServer server_{{.extra = configuration()}};
   Shell shell_;

@@ -1,6 +1,6 @@
 #!/bin/bash
-# What an operator does after the installation, as docs/install.md has it, on a machine of its own that check_boot.sh has booted.
-# Prints "ok: ..." or "FAIL: ..." for each thing that must hold, and turns the machine off.
+# What an operator does after the installation, as docs/start/install.md has it, on a machine of its own that
+# check_boot.sh has booted. Prints "ok: ..." or "FAIL: ..." for each thing that must hold, and turns the machine off.
 export PATH=/usr/sbin:/usr/bin
 # shellcheck source=tests/support/eventually.sh
 . /root/eventually.sh
@@ -142,7 +142,8 @@ quietly systemctl start holdfast
 holds "a mistake in the configuration is an error in the journal, with line and key" eventually errors 'configuration what="/etc/holdfast/holdfast.toml:2: appliance.sight'
 holds "and no reason to try again" test "$(service ActiveState) $(service NRestarts)" = "failed 0"
 
-# An MQTT listener and a drop directory, as in docs/sources/. The camera is a user that the sandbox does not map.
+# An MQTT listener and a drop directory, as in docs/reference/sources/. The camera is a user that the sandbox does not
+# map.
 as_camera() { setpriv --reuid 4242 --regid nogroup --clear-groups "$@"; }
 drop_photo() { as_camera sh -c 'cd /srv/drop && mkdir north && echo photo >north/a.tmp && mv north/a.tmp north/a.jpg'; }
 send_reading() { echo 21.5 | holdfast send sensors.pump.7 --source devices; }
@@ -182,7 +183,7 @@ holds "nothing stays queued" eventually says "backlog empty"
 systemctl stop holdfast
 holds "so far the first-boot unit was skipped" test "$(systemctl show --value -p ConditionResult holdfast-first-boot)" = no
 
-# This machine becomes an image, by the commands of docs/cloning.md, and then a device and its own hub.
+# This machine becomes an image, by the commands of docs/guides/fleet/cloning.md, and then a device and its own hub.
 block() { sed -n "/^\`\`\`$1\$/,/^\`\`\`\$/p" /root/cloning.md | sed -n "/^\`\`\`/!p"; }
 # shellcheck disable=SC2317  # called by the page's commands
 sudo() { "$@"; }

@@ -66,7 +66,7 @@ if [ -z "$build" ]; then
   install -D -m 644 -t "$root/usr/share/holdfast" packaging/debian/holdfast.toml packaging/reference.toml
   install -D -m 644 packaging/debian/holdfast.toml "$root/etc/holdfast/holdfast.toml"
   install -m 644 systemd/*.service "$root/usr/lib/systemd/system"
-  install -m 644 docs/cloning.md "$root/root"
+  install -m 644 docs/guides/fleet/cloning.md "$root/root"
   install tests/packaging/boot_story.sh "$root/root/story.sh"
   install tests/packaging/install_story.sh "$root/root"
 else

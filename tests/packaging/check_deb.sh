@@ -57,7 +57,7 @@ drwxr-xr-x root/root .* ./etc/holdfast/
 -rw-r--r-- root/root .* ./usr/share/man/man1/holdfast.1.gz
 -rw-r--r-- root/root .* ./usr/share/man/man5/holdfast.toml.5.gz
 -rw-r--r-- root/root .* ./usr/share/doc/holdfast/copyright
--rw-r--r-- root/root .* ./usr/share/doc/holdfast/docs/targets/nats.md
+-rw-r--r-- root/root .* ./usr/share/doc/holdfast/docs/reference/targets/nats.md
 -rw-r--r-- root/root .* ./usr/share/doc/holdfast/changelog.gz
 -rw-r--r-- root/root .* ./usr/share/doc/holdfast/docs/images/status-page.png
 -rw-r--r-- root/root .* ./usr/share/doc/holdfast/packaging/prometheus/holdfast.rules.yml

@@ -1,5 +1,5 @@
 #!/usr/bin/env bash
-# Runs the commands of docs/first-projects.md against PostgreSQL, nginx and mosquitto_pub, and counts them.
+# Runs the commands of docs/start/first-projects.md against PostgreSQL, nginx and mosquitto_pub, and counts them.
 #     check_first_projects.sh PROGRAM        77 = skipped
 # shellcheck disable=SC2033  # after sudo, holdfast is the program and not the function
 set -euo pipefail

@@ -1,12 +1,12 @@
 #!/usr/bin/env bash
 # Devices that are copied from one prepared image share nothing, and all their records reach the hub.
-# Runs the commands of docs/cloning.md; boot_story.sh runs them under systemd.
+# Runs the commands of docs/guides/fleet/cloning.md; boot_story.sh runs them under systemd.
 #     check_image.sh PROGRAM
 set -euo pipefail
 # shellcheck source=tests/packaging/scenario.sh
 . "$(dirname "$0")/scenario.sh"
 
-block() { sed -n "/^\`\`\`$1\$/,/^\`\`\`\$/{/^\`/!p}" "$sources/docs/cloning.md"; }
+block() { sed -n "/^\`\`\`$1\$/,/^\`\`\`\$/{/^\`/!p}" "$sources/docs/guides/fleet/cloning.md"; }
 sudo() { [ "$1" = systemctl ] || "$@"; }
 on() { HOLDFAST_CONFIG=$1/holdfast.toml "${@:2}"; }
 first_boot() { on "$1" holdfast image first-boot --user "$(id -un)"; }

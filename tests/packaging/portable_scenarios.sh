@@ -218,7 +218,7 @@ host_libraries_stay_out() {
   echo "the host's NSS modules, preloads and OpenSSL configuration are ignored"
 }
 
-# The commands of docs/portable.md, with the image's default command and health check.
+# The commands of docs/guides/portable.md, with the image's default command and health check.
 container_runs_and_is_healthy() {
   local command check status=0
   mapfile -t command < <(json image.json 'it["config"]["Cmd"]')

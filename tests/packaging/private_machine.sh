@@ -35,7 +35,7 @@ mkdir "$scratch"/{bin,etc,etc.work}
 ln "$1" "$scratch/bin/holdfast" 2>/dev/null || cp "$1" "$scratch/bin/holdfast"
 cp "$sources/tests/packaging/fake_systemctl.sh" "$scratch/bin/systemctl"
 cp "$sources"/systemd/*.service "$sources"/packaging/debian/{holdfast.toml,sysusers.conf} \
-  "$sources/docs/first-projects.md" "$sources/tests/support/eventually.sh" "$scratch"
+  "$sources/docs/start/first-projects.md" "$sources/tests/support/eventually.sh" "$scratch"
 mount -t tmpfs -o mode=755 run /run
 mkdir /run/test
 mount --bind "$scratch" /run/test

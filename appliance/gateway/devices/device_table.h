@@ -1,5 +1,5 @@
 // The devices file: a line per device, `PUBLIC_KEY SITE SUBJECT...`, and grants of former names,
-// `SITE formerly NAME...` (docs/enrolment.md). A table is immutable.
+// `SITE formerly NAME...` (docs/guides/fleet/enrolment.md). A table is immutable.
 #pragma once
 
 #include <map>

@@ -1,4 +1,4 @@
-// The claims that wait for `holdfast gateway accept`, in the gateway's state directory (docs/enrolment.md).
+// Claims that wait for `holdfast gateway accept`, in the gateway's state directory (docs/guides/fleet/enrolment.md).
 //
 // Claims with a token and claims without one are in separate files, each with its own limit, so the second kind cannot
 // displace or replace the first. Losing the files loses nothing: devices repeat their claims.

@@ -1,4 +1,4 @@
-// The parts of large records on a gateway's disk, as the device encrypted them (docs/large-records.md).
+// The parts of large records on a gateway's disk, as the device encrypted them (docs/guides/fleet/large-records.md).
 //
 // It is only a cache: nothing is synced, and a file that is missing or fails authentication is a part to send again.
 // A record has a directory, whose name reserves its whole size, and each part is a file that appears by a rename. So

@@ -1,4 +1,4 @@
-// Files that producers drop into a directory (docs/sources/directory.md). DropScanner finds those that are ready,
+// Files that producers drop into a directory (docs/reference/sources/directory.md). DropScanner finds the ready ones,
 // ClaimStore moves them out of the producers' way, and ClaimTracker reads them and deletes them after their commit.
 //
 // The directory is open only during a scan and while it has claims, so its disk can be unmounted at other times. A

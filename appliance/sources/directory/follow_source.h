@@ -1,4 +1,4 @@
-// A directory source with `follow = true` (docs/sources/follow.md). It only reads the directory, and holds it open only
+// A directory source with `follow = true` (docs/guides/follow.md). It only reads the directory, and holds it open only
 // during a call. A failure of that disk or of the state directory puts the source on hold and never ends the process.
 // While the intake is paused, positions still move with their files.
 #pragma once

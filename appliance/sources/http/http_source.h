@@ -1,5 +1,5 @@
-// Messages that producers POST to holdfast (docs/sources/http.md). A request is answered from acknowledge(), so only
-// after its messages are synced. While the spool accepts nothing, requests get 503 instead of waiting.
+// Messages that producers POST to holdfast (docs/reference/sources/http.md). A request is answered from acknowledge(),
+// so only after its messages are synced. While the spool accepts nothing, requests get 503 instead of waiting.
 //
 // If it cannot listen, it reports that in status() and tries again in keep_alive().
 #pragma once

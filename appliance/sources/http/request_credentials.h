@@ -1,4 +1,4 @@
-// The places in a request where a producer can put its token (docs/sources/http.md, "Tokens"). Pure.
+// The places in a request where a producer can put its token (docs/reference/sources/http.md, "Tokens"). Pure.
 #pragma once
 
 #include <string>

@@ -1,5 +1,5 @@
 // One HTTP request on its way through the spool: the messages that it yields, and the response that their verdicts add
-// up to (docs/sources/http.md).
+// up to (docs/reference/sources/http.md).
 //
 // Threads: one at a time.
 #pragma once

@@ -1,4 +1,4 @@
-// The settings and fixed limits of an MQTT listener (docs/sources/mqtt-listener.md).
+// The settings and fixed limits of an MQTT listener (docs/reference/sources/mqtt-listener.md).
 #pragma once
 
 #include <cstddef>

@@ -1,5 +1,5 @@
-// Messages that MQTT clients publish to holdfast (docs/sources/mqtt-listener.md). PUBACK and PUBREC are sent from
-// acknowledge(), so only after the sync. While the spool accepts nothing, publishers are disconnected instead.
+// Messages that MQTT clients publish to holdfast (docs/reference/sources/mqtt-listener.md). PUBACK and PUBREC are sent
+// from acknowledge(), so only after the sync. While the spool accepts nothing, publishers are disconnected instead.
 //
 // If it cannot listen, it reports that in status() and tries again in keep_alive().
 #pragma once

@@ -1,4 +1,4 @@
-// Messages from a subscription to an MQTT broker (docs/sources/mqtt.md). The broker gets a PUBACK only after
+// Messages from a subscription to an MQTT broker (docs/reference/sources/mqtt.md). The broker gets a PUBACK only after
 // acknowledge(), so only for a message that is synced.
 //
 // A thread of its own connects, reads, pings and writes. It therefore reads the next batch while one is synced, and it

@@ -238,7 +238,8 @@ std::string ConsumerNaming::replacement_name(const std::string& current) const {
 
 std::string ConsumerNaming::rename_advice(const StreamInfo& stream, const std::string& current) const {
   if (options_.site.empty() || current != kDefaultConsumer || unique_name_denied_)
-    return "give each site its own `consumer` name, as docs/sources/nats.md describes under \"Changing the name\"";
+    return "give each site its own `consumer` name, as docs/reference/sources/nats.md describes under "
+           "\"Changing the name\"";
   return fmt::format("{}run {}, and holdfast continues from its position under a unique name",
                      precaution(stream, options_.cli()),
                      options_.cli().command({"consumer", "rm", options_.stream, current}));

@@ -1,4 +1,4 @@
-// Chooses the consumer's name when the configuration gives none (docs/sources/nats.md).
+// Chooses the consumer's name when the configuration gives none (docs/reference/sources/nats.md).
 //
 // An acknowledgement subject has no JetStream domain and crosses leaf node connections, so in a leaf node network each
 // site needs its own name. The choice depends only on the site and on what the server has: it survives a lost spool.

@@ -1,4 +1,4 @@
-// [[source]] of type "nats" (docs/sources/nats.md).
+// [[source]] of type "nats" (docs/reference/sources/nats.md).
 #pragma once
 
 #include "appliance/intake/source_type.h"

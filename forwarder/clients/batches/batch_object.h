@@ -1,4 +1,4 @@
-// The name and the content of an object with format = "batches": a contract with its readers (docs/targets/batches.md).
+// The name and the content of an object with format = "batches": a contract with its readers (docs/guides/batches.md).
 // Pure.
 #pragma once
 

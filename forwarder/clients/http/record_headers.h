@@ -1,5 +1,5 @@
-// The Holdfast-* headers that describe a record (docs/targets/http.md, "Wire format"). The MQTT target sends them as
-// user properties. Pure.
+// The Holdfast-* headers that describe a record (docs/reference/targets/http.md, "Wire format"). The MQTT target sends
+// them as user properties. Pure.
 #pragma once
 
 #include <span>

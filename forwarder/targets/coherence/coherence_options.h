@@ -1,4 +1,4 @@
-// The settings of a coherence target (docs/targets/coherence.md).
+// The settings of a coherence target (docs/reference/targets/coherence.md).
 #pragma once
 
 #include <cstddef>

@@ -1,7 +1,7 @@
 // Stores each record as an entry of an Oracle Coherence cache, through the cluster's gRPC proxy.
 //
 // A record is one atomic call, putIfAbsent or put, which returns what the key held before. `delivered` means that the
-// call succeeded; whether that is durable depends on the cluster's persistence (docs/targets/coherence.md).
+// call succeeded; whether that is durable depends on the cluster's persistence (docs/reference/targets/coherence.md).
 //
 // Errors are `unavailable`. Threads: as Target.
 #pragma once

@@ -1,4 +1,4 @@
-// [[target]] of type "file" (docs/targets/file.md).
+// [[target]] of type "file" (docs/reference/targets/file.md).
 #pragma once
 
 #include "forwarder/clients/batches/batch_options.h"

@@ -1,6 +1,6 @@
-// Which of the gateways on a NATS subject a device addresses, and when it holds a roll call (docs/gateway-nats.md,
-// "Several gateways"). It never causes a resend: the forwarder decides that, and pays for it.
-//
+// Which of the gateways on a NATS subject a device addresses, and when it holds a roll call
+// (docs/guides/fleet/gateway-nats.md, "Several gateways").
+// It never causes a resend: the forwarder decides that, and pays for it.
 // Pure, and outlives a connection. Times are monotonic.
 #pragma once
 

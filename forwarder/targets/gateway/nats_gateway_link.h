@@ -1,4 +1,4 @@
-// Requests to a gateway over one NATS connection, and their timeouts (docs/gateway-reference.md).
+// Requests to a gateway over one NATS connection, and their timeouts (docs/reference/gateway-reference.md).
 //
 // A slow link is not a failure. A request is given up only after it has provably reached the server, and the gateway
 // has then been silent about it for the silence limit. Each request has its own reply subject, which is never reused.

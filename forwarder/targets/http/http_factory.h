@@ -1,4 +1,4 @@
-// [[target]] of type "http" (docs/targets/http.md).
+// [[target]] of type "http" (docs/reference/targets/http.md).
 #pragma once
 
 #include "forwarder/target_type.h"

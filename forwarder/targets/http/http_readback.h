@@ -1,5 +1,5 @@
 // How certification learns what an HTTP endpoint holds, from the endpoint itself. The requests are specified in
-// docs/targets/http.md, "Certification".
+// docs/reference/targets/http.md, "Certification".
 #pragma once
 
 #include <memory>

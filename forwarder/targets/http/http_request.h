@@ -1,5 +1,5 @@
-// What the HTTP target makes of records: a contract with whoever runs the endpoint (docs/targets/http.md, "Wire
-// format"). The same record gives the same body for ever. Pure.
+// What the HTTP target makes of records: a contract with whoever runs the endpoint (docs/reference/targets/http.md,
+// "Wire format"). The same record gives the same body for ever. Pure.
 #pragma once
 
 #include <span>

@@ -1,4 +1,4 @@
-// What an HTTP answer means for a record: the table of docs/responses.md. Pure.
+// What an HTTP answer means for a record: the table of docs/reference/responses.md. Pure.
 #pragma once
 
 #include <optional>

@@ -1,5 +1,5 @@
 // Turns records into the URL, headers and body of a request, and decides which records can share one.
-// docs/targets/http.md, "Wire format", is the specification. Pure.
+// docs/reference/targets/http.md, "Wire format", is the specification. Pure.
 #pragma once
 
 #include <optional>

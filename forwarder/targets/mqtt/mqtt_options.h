@@ -1,4 +1,4 @@
-// The settings of one MQTT target (docs/targets/mqtt.md).
+// The settings of one MQTT target (docs/reference/targets/mqtt.md).
 #pragma once
 
 #include <cstddef>

@@ -1,4 +1,4 @@
-// Publishes records to an MQTT broker at QoS 1 (docs/targets/mqtt.md).
+// Publishes records to an MQTT broker at QoS 1 (docs/reference/targets/mqtt.md).
 //
 // `delivered` means that the broker acknowledged the record, and no more. Each connection has a clean session, so only
 // the forwarder resends. The target sends nothing between calls: the broker closes an idle connection after the

@@ -1,4 +1,4 @@
-// What the MQTT target sends for a record, and what the broker's response means (docs/targets/mqtt.md). Pure.
+// What the MQTT target sends for a record, and what the broker's response means (docs/reference/targets/mqtt.md). Pure.
 #pragma once
 
 #include <optional>

@@ -1,5 +1,5 @@
 // A key-value bucket of JetStream (NATS ADR-8) as the place that records go to: keys, and what is there already. Both
-// are specified in docs/targets/nats.md, "Key-value buckets". Pure.
+// are specified in docs/reference/targets/nats.md, "Key-value buckets". Pure.
 //
 // A key that was deleted or purged has no value, only a marker: it is created again, on the marker's revision.
 #pragma once

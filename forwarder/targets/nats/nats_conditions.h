@@ -1,4 +1,4 @@
-// What a stream of JetStream says of itself that bears on how safe records are in it (docs/certification.md).
+// What a stream of JetStream says of itself that bears on how safe records are in it (docs/guides/certification.md).
 #pragma once
 
 #include <string>

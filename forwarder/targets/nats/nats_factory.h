@@ -1,4 +1,4 @@
-// [[target]] of type "nats" (docs/targets/nats.md).
+// [[target]] of type "nats" (docs/reference/targets/nats.md).
 #pragma once
 
 #include "forwarder/target_type.h"

@@ -1,4 +1,4 @@
-// Which settings of a JetStream stream put a confirmed record at risk (docs/targets/nats.md). Pure.
+// Which settings of a JetStream stream put a confirmed record at risk (docs/reference/targets/nats.md). Pure.
 #pragma once
 
 #include <optional>

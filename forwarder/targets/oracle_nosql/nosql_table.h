@@ -1,5 +1,5 @@
 // The table of an oracle_nosql target: its definition, and the row that stores a record. Pure.
-// docs/targets/oracle_nosql.md specifies the row.
+// docs/reference/targets/oracle_nosql.md specifies the row.
 #pragma once
 
 #include <string>

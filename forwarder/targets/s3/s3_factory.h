@@ -1,4 +1,4 @@
-// [[target]] of type "s3" (docs/targets/s3.md).
+// [[target]] of type "s3" (docs/reference/targets/s3.md).
 #pragma once
 
 #include "forwarder/clients/batches/batch_options.h"

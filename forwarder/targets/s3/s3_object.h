@@ -1,5 +1,5 @@
-// What an S3 target makes of a record: a contract with whoever reads the bucket (docs/targets/s3.md, "Object format").
-// A compressed object has no Content-Encoding that somebody on the way could undo. Pure.
+// What an S3 target makes of a record: a contract with whoever reads the bucket (docs/reference/targets/s3.md, "Object
+// format"). A compressed object has no Content-Encoding that somebody on the way could undo. Pure.
 #pragma once
 
 #include <functional>

@@ -1,5 +1,5 @@
-// A target in a database, as values: which server, and what becomes of a record in which table (docs/targets/sql.md,
-// "postgres and mysql"). Names of tables and columns have passed their rules here (sql_name.h).
+// A target in a database, as values: which server, and what becomes of a record in which table
+// (docs/reference/targets/sql.md). Names of tables and columns have passed their rules here (sql_name.h).
 #pragma once
 
 #include <algorithm>

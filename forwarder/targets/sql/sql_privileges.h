@@ -1,5 +1,5 @@
-// The privileges that a target's user needs (docs/targets/sql.md, "Privileges"): as GRANT statements, and as a check
-// on the server that writes nothing.
+// The privileges that a target's user needs (docs/reference/targets/sql.md, "Privileges"): as GRANT statements, and as
+// a check on the server that writes nothing.
 #pragma once
 
 #include <optional>

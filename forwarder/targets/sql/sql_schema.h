@@ -1,8 +1,8 @@
 // The tables that a target needs: how they are made, and what is asked of those that are there. Pure.
 //
-// What a table must have (docs/targets/sql.md): a transactional engine that survives a crash; the columns that are
-// written; and, for each key that arbitrates, a unique constraint of exactly that column, whose type compares byte by
-// byte and holds 200 of them. Keys are ASCII without spaces.
+// What a table must have (docs/reference/targets/sql.md): a transactional engine that survives a crash; the columns
+// that are written; and, for each key that arbitrates, a unique constraint of exactly that column, whose type compares
+// byte by byte and holds 200 of them. Keys are ASCII without spaces.
 #pragma once
 
 #include <string>

@@ -18,7 +18,7 @@ namespace {
 // Whether a page in the folder shows how to select the type.
 bool is_documented(const std::string& folder, std::string_view type) {
   std::ostringstream pages;
-  for (const auto& page : std::filesystem::directory_iterator(source_dir() + "/docs/" + folder))
+  for (const auto& page : std::filesystem::directory_iterator(source_dir() + "/docs/reference/" + folder))
     pages << std::ifstream(page.path()).rdbuf();
   return pages.str().find(fmt::format("type = \"{}\"", type)) != std::string::npos;
 }

@@ -258,7 +258,7 @@ TEST_F(FleetViews, WorstComeFirst_AndADeviceIsLateByItsOwnAnnouncement) {
   EXPECT_EQ(metric_value(metrics, "holdfast_fleet_devices{state=\"late\"}"), 2);
   const std::string labels = fmt::format("{{fingerprint=\"{}\",site=\"later\"}}", view.rows[0].fingerprint);
   EXPECT_EQ(metric_value(metrics, "holdfast_fleet_device_contact_age_seconds" + labels), 3 * 3600);
-  const std::string manual = file_text(source_dir() + "/docs/fleet-reference.md");
+  const std::string manual = file_text(source_dir() + "/docs/reference/fleet-reference.md");
   const std::regex family("# TYPE (\\w+)");
   for (std::sregex_iterator name(metrics.begin(), metrics.end(), family); name != std::sregex_iterator(); ++name)
     EXPECT_NE(manual.find((*name)[1].str() + '`'), std::string::npos) << (*name)[1];

@@ -766,7 +766,7 @@ std::set<std::string> metric_names(const std::string& text) {
 
 TEST(Metrics, AreThoseOfTheManualAndTheAlertRules) {
   const std::set<std::string> served = metric_names(metrics_of(eventful()));
-  EXPECT_EQ(served, metric_names(file_text(source_dir() + "/docs/metrics.md")));
+  EXPECT_EQ(served, metric_names(file_text(source_dir() + "/docs/reference/metrics.md")));
   const auto used = metric_names(file_text(source_dir() + "/packaging/prometheus/holdfast.rules.yml"));
   EXPECT_FALSE(used.empty());
   for (const std::string& name : used) EXPECT_TRUE(served.contains(name)) << name;

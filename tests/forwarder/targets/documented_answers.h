@@ -1,4 +1,4 @@
-// The rows of docs/responses.md, so that a row that says something else than the code fails a test.
+// The rows of docs/reference/responses.md, so that a row that says something else than the code fails a test.
 #pragma once
 
 #include <gtest/gtest.h>
@@ -23,14 +23,14 @@ inline constexpr const char* kSharedHttpStatuses = "HTTP statuses";
 
 // The lines under one second-level heading.
 inline std::vector<std::string> documented_lines(const std::string& section) {
-  std::ifstream file(source_dir() + "/docs/responses.md");
+  std::ifstream file(source_dir() + "/docs/reference/responses.md");
   std::vector<std::string> lines;
   bool inside = false;
   for (std::string line; std::getline(file, line);) {
     if (line.starts_with("## ")) inside = line == "## " + section;
     if (inside) lines.push_back(line);
   }
-  EXPECT_FALSE(lines.empty()) << "docs/responses.md has no section " << section;
+  EXPECT_FALSE(lines.empty()) << "docs/reference/responses.md has no section " << section;
   return lines;
 }
 

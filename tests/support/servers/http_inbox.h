@@ -1,6 +1,6 @@
-// An endpoint as docs/targets/http.md asks for one: it knows records by their keys, takes each once, says that it had
-// one already, refuses other content under a key that it has, and tells what it holds (verify_url). Or one that does
-// not keep to that. Over HttpStub; its memory outlives stop().
+// An endpoint as docs/reference/targets/http.md asks for one: it knows records by their keys, takes each once, says
+// that it had one already, refuses other content under a key that it has, and tells what it holds (verify_url). Or one
+// that does not keep to that. Over HttpStub; its memory outlives stop().
 #pragma once
 
 #include <map>

@@ -54,7 +54,7 @@ class RemoteNats final : public RemoteServer {
   }
   NatsServerOptions server_options() const {
     if (!tls_) return {};
-    // The handshake timeout that docs/targets/nats.md recommends for slow links.
+    // The handshake timeout that docs/reference/targets/nats.md recommends for slow links.
     return {.extra = fmt::format(R"(tls {{ cert_file: "{}", key_file: "{}", timeout: 10 }})",
                                  certificate_.pair.certificate, certificate_.pair.key)};
   }

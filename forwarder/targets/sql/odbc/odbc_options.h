@@ -1,4 +1,4 @@
-// The settings that an odbc or oracle target has in addition to SqlServer (docs/targets/odbc.md).
+// The settings that an odbc or oracle target has in addition to SqlServer (docs/reference/targets/odbc.md).
 #pragma once
 
 #include <cstdint>

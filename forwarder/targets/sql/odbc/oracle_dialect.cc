@@ -19,7 +19,7 @@
 namespace holdfast {
 namespace {
 
-// docs/responses.md says what the numbers mean.
+// docs/reference/responses.md says what the numbers mean.
 std::vector<SqlRule> make_oracle_rules() {
   using enum SqlBlame;
   using enum OutcomeKind;

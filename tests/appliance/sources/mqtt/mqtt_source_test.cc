@@ -476,7 +476,7 @@ TEST_F(Subscriber, DefaultMosquitto_QueuesAThousandMessagesAndNoneAtQos0) {
 
 TEST_F(Subscriber, MosquittoSettingsOfThePage_KeepEveryMessageForAnAbsentSubscriber) {
   std::string extra;
-  for (const std::string& line : document_lines("docs/sources/mqtt.md", "ini")) {
+  for (const std::string& line : document_lines("docs/reference/sources/mqtt.md", "ini")) {
     if (!line.starts_with("persistence")) extra += line + '\n';
   }
   Mosquitto& broker = start_broker({.persistence = true, .extra = extra});

@@ -598,7 +598,7 @@ TEST(NatsAnswers, EachErrorThatIsDocumented_MeansWhatItsRowSays) {
   EXPECT_GT(expect_as_documented("nats", error, outcome), 14u);
 }
 
-// docs/targets/nats.md.
+// docs/reference/targets/nats.md.
 TEST_F(NatsTargetTest, Answers_AreJudgedByWhatCouldMakeThemSucceed) {
   struct Row {
     int code;
