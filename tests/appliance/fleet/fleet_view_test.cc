@@ -262,8 +262,9 @@ TEST_F(FleetViews, WorstComeFirst_AndADeviceIsLateByItsOwnAnnouncement) {
   const std::regex family("# TYPE (\\w+)");
   for (std::sregex_iterator name(metrics.begin(), metrics.end(), family); name != std::sregex_iterator(); ++name)
     EXPECT_NE(manual.find((*name)[1].str() + '`'), std::string::npos) << (*name)[1];
+  const std::string json_page = file_text(source_dir() + "/docs/reference/json.md");
   for (const auto& [field, value] : heard.fields())
-    EXPECT_NE(manual.find('`' + field + '`'), std::string::npos) << field;
+    EXPECT_NE(json_page.find('`' + field + '`'), std::string::npos) << field;
 }
 
 TEST_F(FleetViews, DeviceInAnOutage_IsWaiting_AndKeepsItsJsonState) {
