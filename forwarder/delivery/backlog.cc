@@ -5,6 +5,8 @@
 #include <tuple>
 #include <utility>
 
+#include "forwarder/delivery/quiet_subjects.h"
+
 namespace holdfast {
 namespace {
 
@@ -342,6 +344,12 @@ void Backlog::release_lane(Lanes::iterator lane) {
   });
   if (lane->second.first != 0) read_again(lane->second.first);
   if (lane->second.refuses_subject && std::exchange(lacked_lanes_, false)) untracked_pause_.skip(true);
+  // The quiet subjects may have found a reader or lost their records too. Those that this wakes do not repeat it.
+  const bool has_waited = lane->second.test_at() > lane->second.pause.asked_until();
+  if (has_waited && may_be_quiet(lane->second, *this, link_)) {
+    for (auto& [name, other] : lanes_) other.pause.skip(false);
+    dormant_.skip_waits(false);
+  }
   lanes_.erase(lane);
 }
 

@@ -29,6 +29,11 @@ DueRecord message_of(const DueRecord& record, std::size_t bytes) {
   return message;
 }
 
+// Whether the record would be part of an object's third or later attempt (D4).
+bool is_paid_object_retry(const ObjectLimit& limit, const TrackedRecord& pending) {
+  return limit.paid_at() != Nanoseconds(0) && !is_urgent(pending.record);
+}
+
 }  // namespace
 
 Batch::Batch(Backlog& backlog, Blame& blame, Scheduler& scheduler, const LinkGate& link, const Target& target,
@@ -81,6 +86,8 @@ Result<void> Batch::fill(Nanoseconds now) {
 // Urgent records do not share the next attempt of an object that has failed (D2).
 bool Batch::fits_object(const TrackedRecord& pending) const {
   const ObjectLimit& limit = blame_.objects();
+  const auto share = is_paid_object_retry(limit, pending) ? link_.retry_share() : std::nullopt;
+  if (share && share->used + link_.cost(pending.record.bytes) > share->bytes) return false;
   return entries_.size() < limit.records() && (has_ordinary_ || !limit.has_failed() || is_urgent(pending.record));
 }
 
@@ -122,7 +129,8 @@ Result<void> Batch::stamp_admitted(TrackedRecord& pending, bool in_parts) {
 // A retry is paid from the retry share in advance, so that several in flight cannot overdraw it.
 void Batch::add(TrackedRecord& pending, const FlightLimit::Slot& slot, Nanoseconds now) {
   Entry entry{blame_.begin(pending, now), slot, now};
-  const auto share = scheduler_.uses_retry_share(pending) ? link_.retry_share() : std::nullopt;
+  const bool is_paid = scheduler_.uses_retry_share(pending) || is_paid_object_retry(blame_.objects(), pending);
+  const auto share = is_paid ? link_.retry_share() : std::nullopt;
   if (share) {
     entry.attempt.cost = link_.cost(pending.record.bytes);
     entry.in_retry_share = entry.attempt.cost + kConnectionBytes <= share->bytes;
@@ -278,7 +286,8 @@ void Batch::judge_object(std::int64_t cost, bool is_cut, Nanoseconds now) {
   if (!target_hold_) return limit.note_accepted();
   const auto sent = static_cast<std::size_t>(std::ranges::count_if(entries_, &Entry::has_failed));
   const bool is_unanswered = is_cut || target_hold_->state == std::string_view("no_answer");
-  if (sent > 0) limit.note_failed(sent, cost, is_unanswered, link_.is_metered(), now);
+  // On a budget a refusal counts as a cut, because a server may refuse only large objects.
+  if (sent > 0) limit.note_failed(sent, cost, is_unanswered || link_.is_metered(), link_.is_metered(), now);
 }
 
 // Returns what the failed attempts have cost. The link's own count replaces the estimates.

@@ -6,6 +6,7 @@
 
 #include "forwarder/code.h"
 #include "forwarder/delivery/fault_report.h"
+#include "forwarder/delivery/quiet_subjects.h"
 
 namespace holdfast {
 namespace {
@@ -360,12 +361,14 @@ void Blame::record_subject_refused(const SendAttempt& attempt, const Outcome& ou
   // The failure of the whole target is over if it has affected this subject.
   if (std::exchange(lane->other_failures, 0) > 0) end_streak();
   lane->has_delivered = has_delivered;
-  lane->is_receiving = false;
+  const bool was_receiving = std::exchange(lane->is_receiving, false);
   const std::uint32_t factor = backlog_.has_many_lanes() && lane->rank() > 0 ? kUnreadBackoffFactor : 1;
   if (begins_wait) lane->pause.set_wait(until_subject_test(backoff(), factor * lane->pause.failures(), now + phase_));
   pending.failures.backoff_until = now;
   backlog_.keep_in_subject(*lane, std::move(pending), attempt.pending->is_untried());
-  make_dormant(record);
+  if (was_receiving || is_urgent(lane->newest) || !may_be_quiet(*lane, backlog_, link_)) return make_dormant(record);
+  const auto held = find_subject(backlog_.lanes(), record);
+  backlog_.make_dormant(held, std::max(lane->test_at(), now + until_quiet_test(backoff(), held->first, now + phase_)));
 }
 
 // For the target and the record's other lanes this counts as a success. The record joins a lane of its own kind, which

@@ -43,8 +43,9 @@ Lane* DormantLanes::find(const DueRecord& record) {
 void DormantLanes::refresh(const DueRecord& record) {
   const auto at = find_subject(entries_, record);
   if (at == entries_.end()) return;
-  dequeue(at->second);
-  if (is_urgent(record)) at->second.due = std::min(at->second.due, at->second.lane.test_at());
+  Entry& entry = at->second;
+  dequeue(entry);
+  if (is_urgent(record) || entry.lane.rank() < entry.rank) entry.due = std::min(entry.due, entry.lane.test_at());
   enqueue(at);
 }
 

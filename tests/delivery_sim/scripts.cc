@@ -74,6 +74,35 @@ class Script {
     if (has_lanes) rig.expect_order();
   }
 
+  // Subjects that nobody has read for long cost few tests. Then one gets a record and a reader, and later all find
+  // readers or lose their records.
+  void quiet_subjects() {
+    constexpr std::size_t kUnread = 400;
+    const bool are_few = pick({false, false, false, true}), are_removed = pick({false, true});
+    const Nanoseconds reads_one = 25min + up_to(1min), end = 30min + up_to(1min);
+    const std::size_t chosen = random_() % kUnread;
+    for (std::size_t one = 0; one < kUnread; ++one) add(0s, kFirstUnread + one);
+    if (!are_few) add(reads_one, kFirstUnread + chosen);
+    ScriptRig rig = start({.held = are_few ? 1024U : 256U, .keep_order = pick({false, true})});
+    rig.respond = [&](const Record& record, Nanoseconds at) {
+      const bool is_read = record.subject == kFirstUnread + chosen ? at >= reads_one : at >= end && !are_removed;
+      return is_read ? accepted() : hold_lane("no_subscriber");
+    };
+    rig.run_until(16min);
+    rig.attempts = 0;
+    rig.run_until(24min);
+    rig.expect(are_few || rig.attempts < 500, Rule::d3, "{} tests in eight minutes", rig.attempts);
+    rig.run_until(end);
+    rig.expect_stored(scenario_.record(chosen + 1), reads_one + 60s, Rule::d3);
+    for (const Record& record : scenario_.records) {
+      if (are_removed && rig.stored_at(record) == kNever) rig.remove(record);
+    }
+    rig.run_until(end + 2min);
+    if (!are_removed) expect_all_stored(rig, end + kMinuteAndTransfer);
+    rig.expect(rig.forwarder().status().window.lanes_held == 0, Rule::d7, "subjects without records are held");
+    rig.expect_order();
+  }
+
   // Site 1 floods a hub, and its records may all fail. The others use the same subjects.
   void sites() {
     const auto response = pick<std::optional<Outcome>>(
@@ -289,6 +318,7 @@ void run_script(std::uint64_t seed, Journal& journal) {
       &Script::gathering,       &Script::failing_objects};
   std::invoke(kScripts.at(seed % kScripts.size()), Script(seed, journal));
   if (seed % 3 == 0 && journal.violations.empty()) Script(seed, journal).record_limit();
+  if (seed % 10 == 5 && journal.violations.empty()) Script(seed, journal).quiet_subjects();
 }
 
 }  // namespace holdfast::sim

@@ -36,7 +36,7 @@ struct LinkTarget : Target, ReportingTarget, TimeTellingTarget {
         report(place, hold_lane("stream_full"));
         continue;
       }
-      if (window[place].record->envelope.subject.starts_with("down.")) {
+      if (window[place].record->envelope.subject.starts_with("down.") || window.size() > largest_window) {
         ++refused;
         report(place, refusal);
         continue;
@@ -79,7 +79,7 @@ struct LinkTarget : Target, ReportingTarget, TimeTellingTarget {
   OutcomeKind verdict = OutcomeKind::delivered;
   int holds = 0;    // of the next records
   int refused = 0;  // records of the subjects "down.>", whose target behind a gateway fails
-  std::size_t last_window = 0;
+  std::size_t last_window = 0, largest_window = SIZE_MAX;
   Outcome refusal = hold_lane("unreachable");
   std::function<void()> on_record = [] {};
   std::function<bool(bool)> news = [](bool) { return false; };
@@ -578,6 +578,31 @@ TEST_F(PacedDelivery, GatheredObject_IsNotSplitByTheUplink) {
   run_for(6min);
   EXPECT_EQ(hub.last_window, 600U);
   EXPECT_LT(delay_of(newest), 15min);
+}
+
+TEST_F(PacedDelivery, Budget_RefusedObject_IsRetriedWithinTheShare) {
+  options.window.object_records = 1000;
+  hub.largest_window = 0;
+  add_uplink("satellite", "wwan0", 2'000'000).budget.value().gather = 0s;
+  start();
+  put(200, kNormalPriority, 2000);
+  run_for(1h);
+  EXPECT_GT(uplinks->find("satellite")->retry_share().value_or(RetryShare()).used, 150'000);
+  EXPECT_LE(hub.refused, 2 * 200 + 100 + 20) << "two attempts, a tenth of the budget, and single tests";
+  hub.largest_window = SIZE_MAX;
+  run_for(2h);
+  EXPECT_EQ(hub.arrived.size(), 200U);
+}
+
+TEST_F(PacedDelivery, Budget_ServerRefusesLargeObjects_TheyStaySmall) {
+  options.window.object_records = 1000;
+  hub.largest_window = 15;
+  add_uplink("satellite", "wwan0", 100'000'000).budget.value().gather = 0s;
+  start();
+  put(200);
+  run_for(1h);
+  EXPECT_EQ(hub.arrived.size(), 200U);
+  EXPECT_LE(hub.refused, 5 * 200);
 }
 
 TEST_F(BehindAGateway, Budget_TwoTargetsThatAskForRetries_DelayNoPhotoForAThird) {
