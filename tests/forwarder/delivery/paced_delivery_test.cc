@@ -582,6 +582,7 @@ TEST_F(PacedDelivery, GatheredObject_IsNotSplitByTheUplink) {
 
 TEST_F(PacedDelivery, Budget_RefusedObject_IsRetriedWithinTheShare) {
   options.window.object_records = 1000;
+  network.has_counters = false;  // the socket carries nothing
   hub.largest_window = 0;
   add_uplink("satellite", "wwan0", 2'000'000).budget.value().gather = 0s;
   start();
