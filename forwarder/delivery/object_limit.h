@@ -10,7 +10,7 @@ namespace holdfast {
 
 class ObjectLimit {
  public:
-  explicit ObjectLimit(std::size_t most) : most_(most), fits_link_(most), records_(most) {}
+  explicit ObjectLimit(std::size_t most) : most_(most), records_(most) {}
 
   std::size_t records() const { return records_; }
   bool has_failed() const { return failures_ > 0; }
@@ -18,24 +18,21 @@ class ObjectLimit {
   void skip_wait() { paid_at_ = Nanoseconds(0); }
 
   void note_accepted() {
-    if (fits_link_ < most_ && ++accepted_ >= accepted_to_grow_) {
-      fits_link_ = std::min(2 * fits_link_, most_);
+    if (records_ < most_ && ++accepted_ >= accepted_to_grow_) {
+      records_ = std::min(2 * records_, most_);
       accepted_ = 0;
       has_grown_ = true;
     } else if (std::exchange(has_grown_, false)) {
       accepted_to_grow_ = 1;
     }
-    records_ = fits_link_;
     failures_ = cuts_ = 0;
     skip_wait();
   }
-  // For an object that has left the device. On a budget, refused objects shrink too, so that tests become cheap.
+  // For an object that has left the device.
   void note_failed(std::size_t records, std::int64_t cost, bool is_cut, bool metered, Nanoseconds now) {
-    const std::size_t half = (records + 1) / 2;
     if (++failures_ >= kQuickAttempts) paid_at_ = now + wait_for_waste(kQuickAttempts * cost, metered);
-    if (failures_ >= kQuickAttempts && metered && !is_cut) records_ = half;
     if (!is_cut || ++cuts_ < kQuickAttempts) return;
-    records_ = fits_link_ = half;
+    records_ = (records + 1) / 2;
     cuts_ = accepted_ = 0;
     if (std::exchange(has_grown_, false)) accepted_to_grow_ = std::min(4 * accepted_to_grow_, kMostAcceptedToGrow);
   }
@@ -44,7 +41,7 @@ class ObjectLimit {
   // A link that always cuts at the same size is tried with a larger object less and less often.
   static constexpr std::uint32_t kMostAcceptedToGrow = 64;
 
-  std::size_t most_, fits_link_, records_;
+  std::size_t most_, records_;
   std::uint32_t failures_ = 0, cuts_ = 0, accepted_ = 0, accepted_to_grow_ = 1;
   bool has_grown_ = false;
   Nanoseconds paid_at_{0};
