@@ -1,7 +1,7 @@
 # What is installed on a box: the unit and the Debian package. Shell, because what is under test is what the system's own tools say.
 # Exit status 77 is a skip, and its reason is printed.
 add_test(NAME packaging_unit COMMAND ${CMAKE_CURRENT_SOURCE_DIR}/check_unit.sh $<TARGET_FILE:holdfast>)
-foreach(check first_projects image install private_tmp service_view)
+foreach(check first_projects image install private_tmp service_view start_pages)
   add_test(NAME packaging_${check}
            COMMAND ${run_test} ${CMAKE_CURRENT_SOURCE_DIR}/check_${check}.sh $<TARGET_FILE:holdfast>)
 endforeach()
