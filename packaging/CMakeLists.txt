@@ -40,7 +40,8 @@ file(GLOB pages CONFIGURE_DEPENDS RELATIVE ${CMAKE_SOURCE_DIR} ${CMAKE_SOURCE_DI
 file(GLOB_RECURSE more_pages CONFIGURE_DEPENDS RELATIVE ${CMAKE_SOURCE_DIR} ${CMAKE_SOURCE_DIR}/docs/*.md ${CMAKE_SOURCE_DIR}/docs/images/*
      ${CMAKE_SOURCE_DIR}/packaging/examples/*)
 list(APPEND pages ${more_pages} forwarder/bundle/FORMAT.md forwarder/delivery/RULES.md packaging/prometheus/holdfast.rules.yml
-     packaging/prometheus/holdfast-gateway.rules.yml appliance/sources/RULES.md)
+     packaging/prometheus/holdfast-gateway.rules.yml appliance/sources/RULES.md appliance/gateway/custody/RULES.md
+     forwarder/clients/batches/FORMAT.md tests/fixtures/README.md)
 list(REMOVE_DUPLICATES pages)
 foreach(page ${pages})
   get_filename_component(folder ${page} DIRECTORY)
