@@ -158,6 +158,7 @@ def alert_errors() -> Iterator[str]:
 def json_fields(code: str) -> set[str]:
     code = re.sub(r'''\'\\?.\'|"(?:\\.|[^"\\\n])*"''', lambda literal: literal[0].replace(";", ""), code)
     code = re.sub(r"(\bask\w*\(|\b(arguments_?|requests?|kick|compact)(\.|->| =))[^;]*", "", code)  # requests
+    code = code.replace('{"refusal", "receipt_', "")  # stick_loader.cc passes these to itself
     names = re.findall(rf"(?:[.>]set|report_?\.count|(?:fields|counters|labels)\.emplace\w*)\(\s*{NAME}", code)
     names += re.findall(rf"(?:(?:counters|labels)\[|(?:set|add)_\w+\(json, ){NAME}", code)
     if "Json::Fields" in code:

@@ -182,7 +182,7 @@ def generated_pages() -> dict[Path, str]:
                 sys.exit(f"holdfast.1: {code} is not an alert; remove it from ALERT REMEDIES")
             alerts[code].children += remedy.children
     pages = {
-        "commands.md": page("Commands", "holdfast.1", commands, as_item),
+        "commands.md": page("The holdfast command", "holdfast.1", commands, as_item),
         "alerts.md": page("Alerts and quarantine reasons", "holdfast.1", codes, as_row),
         "keys.md": page("Configuration keys", "holdfast.toml.5", read_man_page("holdfast.toml.5"), as_item),
         "json.md": page("JSON fields", "holdfast-json.5", read_man_page("holdfast-json.5"), as_row),
