@@ -1,4 +1,4 @@
-#!/usr/bin/env python3
+#!/usr/bin/env -S python3 -B
 """Checks that the man pages describe the whole product, and that the pages made from them are current.
 
 Usage: check.py [PROGRAM]
