@@ -101,7 +101,7 @@ void write_mqtt_subscriber(const ServerUrl& from, const std::vector<std::string>
   std::vector<std::string> quoted;
   quoted.reserve(topics.size());
   for (const std::string& filter : topics) quoted.push_back(config_string(filter));
-  out.entry(fmt::format("topics = [{}]", fmt::join(quoted, ", ")), "filters, which must not overlap");
+  out.entry(fmt::format("topics = [{}]", fmt::join(quoted, ", ")), "filters; none may contain another");
   write_broker(from, kInitMqttSource, "", out);
 }
 
@@ -227,6 +227,8 @@ void write_target(const InitPlan& plan, ConfigWriter& out) {
   const std::string name = plan.target_name();
   if (plan.gateway) {
     write_gateway_target(*plan.gateway, plan.tls_ca, out);
+    if (plan.gateway->url && (plan.listens_for_mqtt || plan.reads_mqtt()))
+      out.entry("#keep_order = true", "set it if the hub is an MQTT broker; one record per topic and round trip");
   } else if (!plan.to && plan.has_only_whole_files()) {
     out.line("\n# Writes each file to SITE/PATH, with its modification time.");
     out.begin("[[target]]", name, "file");
@@ -259,7 +261,7 @@ void write_target(const InitPlan& plan, ConfigWriter& out) {
       out.set("topic", plan.topic_prefix + "{topic}", "the source must not subscribe to these topics");
     }
     out.entry("keep_retain = true", "pass on the retain flag; remove it if the broker refuses that");
-    if (plan.listens_for_mqtt || plan.reads_mqtt())
+    if (plan.listens_for_mqtt || plan.reads_mqtt() || plan.takes_custody)
       out.entry("keep_order = true", "no old value replaces a new one; one record per topic and round trip");
     out.entry("#records_per_second = 80", "a fast drain can overflow a subscriber's queue at the broker");
   } else {

@@ -5,6 +5,8 @@
 #include <set>
 
 #include "forwarder/clients/mqtt/mqtt_headers.h"
+#include "forwarder/targets/mqtt/mqtt_target.h"
+#include "forwarder/targets/mqtt/retained_order.h"
 #include "forwarder/targets/mqtt/unread_retained.h"
 #include "tests/integration/gateway_scene.h"
 #include "tests/support/mosquitto.h"
@@ -179,6 +181,60 @@ TEST_F(MqttRetain, Init_KeepsWillsAndTheFlag) {
   ASSERT_EQ(answer.code, 0) << answer.err;
   for (const char* line : {"\nkeep_wills = true", "\nkeep_retain = true", "\nkeep_order = true"})
     EXPECT_NE(file_text(made + "/holdfast.toml").find(line), std::string::npos) << line;
+}
+
+TEST_F(MqttRetain, InitOfAGatewayWithASpool_KeepsTheOrder) {
+  const std::string made = box.directory() + "/made";
+  const ProgramAnswer answer = run_program({holdfast_binary(), "gateway", "init", made, "--spool", "--listen",
+                                            fmt::format("127.0.0.1:{}", port), "--to", hub.url()});
+  ASSERT_EQ(answer.code, 0) << answer.err;
+  EXPECT_NE(file_text(made + "/gateway.toml").find("\nkeep_order = true"), std::string::npos);
+}
+
+DueRecord door_state(const Acceptance& accepted, const std::string& payload = "open") {
+  DueRecord record;
+  record.envelope.subject = "door";
+  record.envelope.payload.assign(payload.begin(), payload.end());
+  record.envelope.headers.push_back({std::string(kMqttRetainHeader), "1"});
+  record.envelope.provenance = Provenance{"barn", accepted};
+  return record;
+}
+
+TEST_F(MqttRetain, OvertakenRecord_IsDeliveredAndLeavesTheNewerValueRetained) {
+  MqttTargetOptions options;
+  options.client.url = {false, "127.0.0.1", static_cast<std::uint16_t>(hub.port())};
+  options.client.client_id = "holdfast-test";
+  options.client.connect_timeout = options.client.timeout = kPatience;
+  options.keeps_retain = true;
+  MqttTarget publisher(options);
+  int accepted_records = 0;
+  const Report count = [&](std::size_t /*place*/, const Outcome& outcome) {
+    if (is_accepted(outcome)) ++accepted_records;
+  };
+  for (const DueRecord& record :
+       {door_state({3, 30, true}), door_state({1, 10, true}, "closed"), door_state({2, 20, true}, "")}) {
+    const Delivery delivery{&record, std::to_string(record.first_accepted().sequence)};
+    ASSERT_TRUE(publisher.deliver({&delivery, 1}, count).ok());
+  }
+  EXPECT_EQ(accepted_records, 3);
+  EXPECT_EQ(retained(), Retained{"door open"});
+}
+
+TEST(MqttRetainedOrder, OnlyACertainlyOlderRecordLosesTheFlag) {
+  RetainedOrder order;
+  EXPECT_TRUE(order.advance("door", "barn", door_state({9, 90, true})));
+  EXPECT_TRUE(order.advance("door", "barn", door_state({9, 90, true}))) << "a retry of the newest";
+  EXPECT_FALSE(order.advance("door", "barn", door_state({8, 90, true})));
+  EXPECT_TRUE(order.advance("gate", "barn", door_state({8, 80, true})));
+  EXPECT_TRUE(order.advance("door", "shed", door_state({8, 80, true})));
+  EXPECT_TRUE(order.advance("door", "barn", door_state({10, 50, true}))) << "the clock was set back";
+  EXPECT_TRUE(order.advance("door", "barn", door_state({2, 99, true}))) << "a new spool";
+  EXPECT_TRUE(order.advance("door", "barn", door_state({1, 0, false}))) << "a new spool, and no clock";
+  DueRecord own;
+  own.sequence = 2;
+  EXPECT_TRUE(order.advance("door", "here", own));
+  own.sequence = 1;
+  EXPECT_FALSE(order.advance("door", "here", own));
 }
 
 }  // namespace

@@ -163,10 +163,13 @@ class MqttTarget::Round {
     }
     if (!options_.sends_envelope && !(options_.has_properties() && options_.sends_all_properties))
       note_dropped_query(target_.retention(), delivery.record->envelope, "set body = \"envelope\"");
-    append_mqtt(connection_.output(), connection_.version(), head, message_.payload());
     if (published_.empty()) oldest_since_ = now_;
     published_.push_back({place, queued_, queued_ + bytes});
-    if (head.retain) published_.back().retained_topic = std::hash<std::string>()(head.topic);
+    if (head.retain) {
+      published_.back().retained_topic = std::hash<std::string>()(head.topic);
+      head.retain = target_.retained_order_.advance(head.topic, delivery.record->site(options_.site), *delivery.record);
+    }
+    append_mqtt(connection_.output(), connection_.version(), head, message_.payload());
     queued_ += bytes;
     ++in_flight_;
     ++target_.published_;
@@ -185,7 +188,7 @@ class MqttTarget::Round {
     const auto index = static_cast<std::size_t>((ack.packet_id + kPacketIds - first_id) % kPacketIds);
     if (ack.packet_id == 0 || index >= published_.size() || std::exchange(published_[index].answered, true)) return;
     const std::size_t place = published_[index].place;
-    // The broker keeps it for later subscribers. Holding the topic would leave them its oldest value.
+    // The broker keeps it, or a newer one, for later subscribers. Holding the topic would leave them its oldest value.
     const bool is_unread = ack.reason == MqttReason::no_matching_subscribers;
     if (const auto topic = published_[index].retained_topic;
         topic && (is_unread || ack.reason == MqttReason::success)) {

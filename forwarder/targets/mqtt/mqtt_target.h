@@ -14,6 +14,7 @@
 #include "forwarder/target_preview.h"
 #include "forwarder/targets/mqtt/mqtt_options.h"
 #include "forwarder/targets/mqtt/publish_pace.h"
+#include "forwarder/targets/mqtt/retained_order.h"
 #include "forwarder/targets/mqtt/suspect_records.h"
 #include "forwarder/targets/mqtt/unread_retained.h"
 
@@ -62,6 +63,7 @@ class MqttTarget final : public Target {
 
   PublishPace pace_;
   SuspectRecords suspects_;
+  RetainedOrder retained_order_;
   UnreadRetained unread_retained_;
   std::optional<Nanoseconds> discarded_at_;  // when a record last had no subscriber and counted as delivered
 };
