@@ -264,7 +264,8 @@ class TargetAlerts {
 
   std::string lanes_text(const WaitCause& cause) const {
     const std::string_view code = cause.code;
-    const std::size_t blocked = std::min(cause.subjects_blocked, cause.lanes);
+    // A topic without a subscriber would wait without keep_order too.
+    const std::size_t blocked = code == "no_subscriber" ? 0 : std::min(cause.subjects_blocked, cause.lanes);
     if (code_named(code).scope == FailureScope::site) return "refuses the records of a former site";
     if (blocked == 0 && cause.partly_delivered) return "lacks records that other targets there have received";
     std::string text;

@@ -40,7 +40,7 @@ class ListenerSender final : public Sender {
     if (ack) return receipt_of(*ack);
     if (connection_.disconnect_reason() == MqttReason::packet_too_large)
       return Error{ErrorKind::invalid, "source " + source_.name + " refused the message or its headers as too large"};
-    return failure("it did not acknowledge the message; the spool may be full, see `holdfast status`");
+    return failure("it did not acknowledge the message; it may be stopping or its spool full, see `holdfast status`");
   }
 
  private:

@@ -15,7 +15,7 @@ namespace {
 constexpr Code kMqttCodes[] = {
     {"broker_disconnects", "the broker closes the connection when it gets a record", "check the topic and permissions"},
     {"no_subscriber", "the topic has no subscriber",
-     "add a subscriber, or a route with ignore = true; set allow_discard if the broker consumes by rules",
+     "add a subscriber, or a device route with ignore = true; set allow_discard if the broker consumes by rules",
      CodeKind::unfit, FailureScope::subject},
     {"qos_unsupported", "the broker allows only QoS 0, which has no acknowledgement", "allow QoS 1"},
     kMqttClientIdRefused,

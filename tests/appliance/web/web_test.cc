@@ -254,6 +254,9 @@ TEST(Health, LaneAlert_TellsRefusedSubjectsFromKeepOrderAndFromTheLink) {
   EXPECT_TRUE(has(status_text_of(status), "refuses 1 subject and has 2 subjects waiting behind a failed record"));
   window.lanes_held = 2;
   EXPECT_TRUE(has(status_text_of(status), "It has 2 subjects waiting behind a failed record because of keep_order"));
+  window.code = "no_subscriber";
+  EXPECT_TRUE(has(status_text_of(status), "refuses 2 subjects"));
+  EXPECT_FALSE(has(status_text_of(status), "keep_order"));
   window.subjects_blocked = 0;
   window.code = "no_answer";
   expect_target_everywhere(status, Health::waiting);
