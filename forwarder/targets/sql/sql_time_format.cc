@@ -35,6 +35,17 @@ std::optional<std::chrono::year_month_day> checked_day(const std::tm& fields, bo
   return day.ok() && day.year() == year && static_cast<int>(year) >= 1000 ? std::optional(day) : std::nullopt;
 }
 
+// Some loggers end a day at 24:00, which strptime refuses. Returns whether it has replaced that hour with 00.
+bool replace_hour_24(std::string& text, const std::string& format) {
+  const std::size_t conversion = format.find("%H");
+  if (conversion == std::string::npos || text.find("24") == std::string::npos) return false;
+  std::tm unused{};
+  const char* hour = ::strptime(text.c_str(), format.substr(0, conversion).c_str(), &unused);
+  if (hour == nullptr || !std::string_view(hour).starts_with("24")) return false;
+  text.replace(static_cast<std::size_t>(hour - text.c_str()), 2, "00");
+  return true;
+}
+
 }  // namespace
 
 Result<SqlTimeFormat> SqlTimeFormat::parse(std::string_view text) {
@@ -104,12 +115,18 @@ std::string SqlTimeFormat::take_fraction(std::string& text) const {
 
 std::optional<std::string> SqlTimeFormat::read(std::string_view text) const {
   std::string whole(text);
+  const bool ends_day = replace_hour_24(whole, format_);
   const std::string fraction = take_fraction(whole);
   std::tm fields{};
   if (::strptime(whole.c_str(), format_.c_str(), &fields) != whole.c_str() + whole.size()) return std::nullopt;
-  const auto day = checked_day(fields, has_any_of("j"));
+  auto day = checked_day(fields, has_any_of("j"));
   const long offset_minutes = std::labs(fields.tm_gmtoff) / 60;
   if (!day || fields.tm_sec > 60 || offset_minutes / 60 > 23) return std::nullopt;
+  if (ends_day) {
+    if (fields.tm_min != 0 || fields.tm_sec != 0 || fraction.find_first_not_of(".0") != std::string::npos)
+      return std::nullopt;
+    *day = std::chrono::sys_days(*day) + std::chrono::days(1);
+  }
   // Numbers that touch need their zeros: for "%H%M", 130 could be 1:30 or 13:00.
   for (const std::string& pair : touching_) {
     std::array<char, 16> digits{};

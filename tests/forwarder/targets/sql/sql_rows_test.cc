@@ -92,6 +92,12 @@ TEST(SqlItemRules, TimeFormat_GivesTheExactTimeOrNone) {
   EXPECT_EQ(time("%d-%b-%Y %T.%f%z", "1-MAR-2040 10:00:00.25-04:00"), "2040-03-01 10:00:00.25-04:00");
   EXPECT_EQ(time("%Y %j %H%M", "2024 366 0130"), "2024-12-31 01:30:00Z");
   EXPECT_EQ(time("%y%m%d%H%M", "2603011000"), "2026-03-01 10:00:00Z");
+  EXPECT_EQ(time("%Y %j %H%M", "2024 366 2400"), "2025-01-01 00:00:00Z");
+  EXPECT_EQ(time("%T %F", "24:00:00 2024-02-28"), "2024-02-29 00:00:00Z");
+  EXPECT_EQ(time("%F %T", "2024-02-24 2:24:24"), "2024-02-24 02:24:24Z");
+  EXPECT_EQ(time("%Y %j %H%M", "2026 1 240"), "rejected");
+  for (const std::string late : {"24:01:00", "24:00:01", "24:00:00.5"})
+    EXPECT_EQ(time("%F %T", "2026-03-01 " + late), "rejected") << late;
   for (const char* text : {"2026 366 0130", "2026 1 130"}) EXPECT_EQ(time("%Y %j %H%M", text), "rejected") << text;
   for (const char* text : {"9.7.26", "30.2.2026", "9.7.2026 1:00", "1772359200", " "})
     EXPECT_EQ(time("%d.%m.%Y", text), "rejected") << text;
