@@ -31,6 +31,12 @@ struct CellScanner {
     if (found) rest.remove_prefix(1);
     return found;
   }
+  bool minus() {
+    constexpr std::string_view kMinusSign = "\xe2\x88\x92";  // U+2212, as Nordic locales write it
+    if (!rest.starts_with(kMinusSign)) return take('-');
+    rest.remove_prefix(kMinusSign.size());
+    return true;
+  }
   bool month() {
     const std::string_view word = run_of('a', 'z');
     std::string_view names = "january february march april may june july august september october november december";
@@ -51,7 +57,7 @@ std::optional<CsvNumber> parse_csv_number(std::string_view cell, char decimal) {
   constexpr unsigned kMaxExponent = 308;  // of a double; 12E4567 is a serial number
   CellScanner in{cell};
   CsvNumber number;
-  number.negative = !in.take('+') && in.take('-');
+  number.negative = !in.take('+') && in.minus();
   number.whole = in.digits();
   number.has_mark = in.take(decimal);
   number.fraction = in.digits();

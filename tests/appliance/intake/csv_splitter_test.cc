@@ -108,6 +108,7 @@ TEST(CsvSplitter, Cell_KeepsItsDigits_OrStaysText) {
   for (const char* text : {"007", "-01", "1234567890123456", "12E4567", "1.234,5", "-", ".", "1e", "true", "0x1f"})
     expect(text, "\""s + text + '"');
   expect("-.5", "-0.5");
+  expect("−1,21", "-1.21");
   expect("007,5", "7.5");
   expect("5.", "5");
   expect("\x80 \x96", R"("€ –")");
