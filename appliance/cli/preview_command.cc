@@ -30,6 +30,7 @@ class PreviewText {
     for (const std::string& note : notes_) add(note);
     if (!report["blocked"].is_null()) add("The input would be blocked or refused: " + report["blocked"].text());
     const std::uint64_t total = report["total"].count();
+    if (total == 0 && !report["blocked"].is_null()) return;
     add(fmt::format("{} message{}, of which {} would be quarantined or blocked. Nothing was stored or sent.", total,
                     total == 1 ? "" : "s", report["problems"].count()));
     if (total > report["messages"].list().size()) add("To see more messages, raise --limit.");

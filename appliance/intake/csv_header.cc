@@ -50,7 +50,9 @@ std::vector<std::string> unique_column_names(CsvCells cells) {
 }
 
 Error csv_header_error(const std::string& cause) {
-  return {ErrorKind::invalid, cause + "; set `header_line` in the source's `csv`, to 0 with `names` if there is none"};
+  return {ErrorKind::invalid, cause +
+                                  "; set `header_line` in the source's `csv`, to 0 with `names` if there is none, "
+                                  "and `data_line` to skip a line of units"};
 }
 
 class CsvHeaderSearch {

@@ -67,6 +67,9 @@ TEST_F(PreviewCommand, ProblemBeyondTheLimit_IsFound) {
   EXPECT_EQ(found["first_problem"]["reason"].text(), "bad_row");
   EXPECT_EQ(found["first_problem"]["payload_text"].text(), "3,4,5");
   EXPECT_CONTAINS(text("files.gauge", "1,2\n3,4\n", 1), "header_line");
+  const std::string with_units = text("files.gauge", "a,b\ns,m\n1,2\n", 1);
+  EXPECT_CONTAINS(with_units, "data_line");
+  EXPECT_EQ(with_units.find("0 would be"), std::string::npos) << with_units;
 }
 
 TEST_F(PreviewCommand, Routes_AreNumbered_AndMayIgnoreOrHold) {
