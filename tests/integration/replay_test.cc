@@ -70,6 +70,16 @@ TEST_F(SavedBacklog, Replay_ReportsAndSkipsDamagedAndRejectedLines) {
   EXPECT_EQ(endpoint.count(), 2);
 }
 
+TEST_F(SavedBacklog, FileFromAnEditor_IsReplayed_OrTheRemedyIsNamed) {
+  fill();
+  EXPECT_TRUE(exits_saying(replay(saved("\xef\xbb\xbf" + file_text(segment(archive)) + " \t\r\n"), "copy"), 0,
+                           "sent 5 records"));
+  std::string text = box.command({"spool", "export"}).out;
+  text.replace(text.find("\"a1\""), 4, "\"a100\"");
+  EXPECT_TRUE(exits_saying(replay(saved(text), "api"), 1, "set payload_bytes to 4"));
+  EXPECT_TRUE(exits_saying(replay(saved(std::string("\xff\xfe{\0", 4)), "api"), 2, "is UTF-16; save it as UTF-8"));
+}
+
 TEST_F(SavedBacklog, Replay_StopsAtItsLimit_AndInAnOutage) {
   fill();
   EXPECT_TRUE(exits_saying(box.command({"replay", segment(archive), "--target", "api", "--max-records", "2"}), 0, ""));

@@ -18,6 +18,7 @@
 #include "appliance/control/commands.h"
 #include "appliance/terminal/console.h"
 #include "appliance/terminal/terminal_text.h"
+#include "spool/base/text_encoding.h"
 
 namespace holdfast {
 namespace {
@@ -73,10 +74,11 @@ Result<void> replay_lines(ReplayInput& input, const std::string& site, int max_r
     if (!read) return read.error();
     const std::optional<std::string>& line = *read;
     if (!line) break;
-    if (line->empty()) continue;
+    const std::string_view text = trim_blanks(without_bom(*line));
+    if (text.empty()) continue;
     progress.at_limit = max_records > 0 && progress.records == max_records;
     if (progress.at_limit) break;
-    if (auto record = parse_saved_record(*line, site)) {
+    if (auto record = parse_saved_record(text, site)) {
       ++progress.records;
       HOLDFAST_TRY(replayer.add(std::move(*record), input.location()));
     } else {

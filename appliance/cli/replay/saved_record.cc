@@ -78,7 +78,6 @@ void read_exported_fields(const Json& line, SavedFields& in, DueRecord& record) 
   } else {
     envelope.payload = in.base64(line, "payload_base64");
   }
-  in.require(in.number<std::size_t>(line, "payload_bytes") == envelope.payload.size(), "payload_bytes");
   envelope.origin.sequence = in.number<std::uint64_t>(line, "stream_sequence");
   envelope.origin.timestamp_ns = in.number<std::int64_t>(line, "stream_time_ns");
   envelope.payload_omitted = !line["payload_omitted_bytes"].is_null();
@@ -120,7 +119,11 @@ Result<DueRecord> parse_saved_record(std::string_view line, const std::string& o
   // Earlier releases saved no site.
   const std::string site = fields["site"].is_null() ? site_named_by_key(record.key) : fields["site"].text();
   in.require(is_utf8(site) && !has_control_character(site), "site");
+  const std::size_t size = is_archived ? envelope.payload.size() : in.number<std::size_t>(fields, "payload_bytes");
   if (!in.invalid().empty()) return Error{ErrorKind::corrupt, "its field " + in.invalid() + " is missing or invalid"};
+  if (size != envelope.payload.size())
+    return Error{ErrorKind::corrupt, "its payload has another size than stated; after an edit, set payload_bytes to " +
+                                         std::to_string(envelope.payload.size())};
   if (!site.empty() && site != own_site) envelope.provenance = Provenance{site, record.first_accepted()};
   record.bytes = encoded_size(record.key, envelope);
   return record;
