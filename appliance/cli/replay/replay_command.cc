@@ -74,7 +74,7 @@ Result<void> replay_lines(ReplayInput& input, const std::string& site, int max_r
     if (!read) return read.error();
     const std::optional<std::string>& line = *read;
     if (!line) break;
-    const std::string_view text = trim_blanks(without_bom(*line));
+    const std::string_view text = trim_blanks(*line);  // also removes a byte order mark
     if (text.empty()) continue;
     progress.at_limit = max_records > 0 && progress.records == max_records;
     if (progress.at_limit) break;
