@@ -115,6 +115,8 @@ std::string source_line(const Json& source) {
   } else if (!source["directory"].is_null()) {
     text += fmt::format(", {} waiting in {}", counted(source["pending"].count(), "file"),
                         escape_line(source["directory"].text()));
+  } else if (source["type"].text() == "gateway") {
+    text += ", in bundles";  // only the devices know how many records wait
   } else if (!source["hung"].flag()) {  // a source that hangs at its start has none of those fields
     text += fmt::format(", {} waiting in the stream", count_text(source["pending"].count()));
   }
@@ -347,6 +349,8 @@ std::string gateway_status_report(const Json& status) {
   std::vector<std::string> targets;
   for (const Json& one : status["targets"].list()) {
     targets.push_back(target_line(one));
+    if (const std::uint64_t lacking = one["lacking_records"].count(); lacking > one["waiting_records"].count())
+      targets.push_back(fmt::format("  lacks at least {}, which devices still hold", records_text(lacking)));
     std::string counts = "  since it started: delivered " + count_text(one["delivered"].count());
     for (const char* outcome : {"duplicates", "rejected", "held", "dropped"}) {
       if (one[outcome].count() > 0) counts += fmt::format(", {} {}", outcome, count_text(one[outcome].count()));

@@ -109,6 +109,10 @@ std::string page_headline(const HealthReport& report) {
   return fmt::format("Waiting for {}{}", name.empty() ? "the disk" : name, several ? " and others" : "");
 }
 
+const char* page_role(const PageInput& page) {
+  return page.status.is_gateway ? "gateway" : "device";
+}
+
 std::string safety_text(const PageInput& page) {
   DataEffect worst = DataEffect::none;
   for (const Alert& issue : page.report.issues) worst = std::max(worst, issue.code.type().effect);
@@ -118,7 +122,8 @@ std::string safety_text(const PageInput& page) {
   if (worst == DataEffect::risk) return text + "Records are at risk";
   const std::uint64_t queued = status.spool.in_custody;
   if (queued == 0) return text + (status.spool.quarantined == 0 ? "No records are waiting" : "The records are safe");
-  text += fmt::format("{} {} safe on this device", counted(queued, "queued record"), queued == 1 ? "is" : "are");
+  text += fmt::format("{} {} safe on this {}", counted(queued, "queued record"), queued == 1 ? "is" : "are",
+                      page_role(page));
   if (status.expires && status.evicts) return text + ", unless expire_after passes or the spool fills";
   if (status.expires) return text + ", unless expire_after passes";
   return status.evicts ? text + ", unless the spool fills" : text;
@@ -132,6 +137,8 @@ Html summary_section(const PageInput& page) {
     const char* text = page.status.spool.in_custody == 0 ? "holdfast accepts messages and has nothing left to deliver"
                                                          : "holdfast accepts messages and is delivering them";
     entries.push_back(summary_entry({"", "", text, "nothing"}));
+  } else if (page.status.is_gateway) {
+    entries.push_back(html_sentence("commands for this gateway need `--config` with its file"));
   }
   const Html safety = page.report.issues.empty()
                           ? Html()
@@ -172,7 +179,7 @@ Html oldest_figure(const PageInput& page) {
   if (page.status.spool.in_custody == 0) return {};
   if (!age) return key_figure(label, "Unknown", "the clock was changed");
   return key_figure(label, duration_text(*age),
-                    page.status.wall.trusted ? "since it arrived" : "by the device's clock");
+                    page.status.wall.trusted ? "since it arrived" : fmt::format("by the {}'s clock", page_role(page)));
 }
 
 Html forecast_figure(const ApplianceStatus& status) {
@@ -389,11 +396,11 @@ Html page_footer(const PageInput& page) {
   const ApplianceStatus& status = page.status;
   const std::string_view range = page.range.empty() ? "" : kHistoryRanges[choose_range(page.history, page.range)].id;
   return Html::markup(
-      "<footer><p>Running for {}. Source and target counts are since this start.</p><p>Device clock: {}{}.</p>"
+      "<footer><p>Running for {}. Source and target counts are since this start.</p><p>{} clock: {}{}.</p>"
       "<p><a href=\"{}\">{}</a> · <a href=\"metrics\">Metrics</a></p></footer>",
-      {duration_text(status.uptime), wall_text(status.wall.since_1970.count()),
-       status.wall.trusted ? "" : ", not synchronised", page_link(range, !page.refresh),
-       page.refresh ? "Stop refreshing" : "Refresh automatically"});
+      {duration_text(status.uptime), status.is_gateway ? "Gateway" : "Device",
+       wall_text(status.wall.since_1970.count()), status.wall.trusted ? "" : ", not synchronised",
+       page_link(range, !page.refresh), page.refresh ? "Stop refreshing" : "Refresh automatically"});
 }
 
 }  // namespace

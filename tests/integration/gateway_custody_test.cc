@@ -268,10 +268,11 @@ TEST_F(CustodyHub, ViewsHaveEveryFieldAndMetricOfAStatelessGateway) {
   for (std::string line; std::getline(metrics, line);)
     EXPECT_TRUE(!line.starts_with("# TYPE holdfast_gateway") || has(line, "_alert ") || has(own, line)) << line;
   EXPECT_EQ(metric_value(own, R"(holdfast_target_up{target="warehouse"})"), 1);
-  for (const char* part : {"warehouse", "truck-1", "Bundles received"})
+  for (const char* part : {"warehouse", "truck-1", "Bundles received", "Gateway clock"})
     EXPECT_TRUE(has(gateway.get("/").body, part)) << part;
   const std::string text = command({"status"}).out;
-  for (const char* part : {"holdfast gateway", "2 keys enrolled", "quarantine"}) EXPECT_TRUE(has(text, part)) << text;
+  for (const char* part : {"holdfast gateway", "2 keys enrolled", "in bundles", "quarantine"})
+    EXPECT_TRUE(has(text, part)) << text;
 }
 
 TEST_F(CustodyHub, CheckKeyRotationAndSync_UseTheGatewaysSpool) {

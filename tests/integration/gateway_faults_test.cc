@@ -117,6 +117,8 @@ TEST_F(HubFaults, RepairedTarget_GetsItsBacklog_WhileAnotherIsStillDown) {
   EXPECT_EQ(truck.count("in_custody"), 200U);
   EXPECT_TRUE(page_shows("Target webhook has not taken records of device truck-02")) << page();
   EXPECT_TRUE(page_shows("lacks at least 200 records")) << page();
+  const std::string status = run({"status"}).out;
+  EXPECT_TRUE(has(status, "lacks at least 200 records")) << status;
 }
 
 TEST_F(HubFaults, SubjectThatKeepsFailing_DoesNotBlockTheBacklogOfAnOutage_AndRaisesAnAlert) {

@@ -103,6 +103,7 @@ class CustodyGateway final : public ServiceExtension {
     if (Progress::now() >= fleet_alerts_until_) {
       GatewayStatus bare;
       bare.has_custody = true;
+      bare.uptime = status.monotonic;  // the clock on which a service's alerts start
       fleet_alerts_ = assess_gateway(std::move(bare), gateway_->fleet_view()).alerts;
       fleet_alerts_until_ = Progress::now() + kFleetAlertsLastPerDevice * static_cast<std::int64_t>(gateway.devices);
     }

@@ -92,7 +92,8 @@ std::optional<Finding> abandoned_custody(const GatewayConfig& config) {
     return std::nullopt;
   return Finding{config.lines.line, "spool",
                  fmt::format("is missing, but {} may hold the only copy of undelivered records; restore [spool]. To "
-                             "run without it, then use `holdfast sync`, empty the quarantine, and remove both",
+                             "switch it off afterwards, empty the quarantine, run `holdfast sync`, and remove "
+                             "[spool] and that directory",
                              directory)};
 }
 

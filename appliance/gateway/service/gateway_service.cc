@@ -142,7 +142,8 @@ class GatewayProcess {
   Json status() {
     const GatewayConfig& config = configs_.at_start().loaded.config;
     const auto claims = PendingClaims(config.state_dir).read(*authenticator_.devices());
-    return gateway_status_answer(assess(gateway_.fleet_view()), config.appliance.site, claims ? claims->size() : 0);
+    const FleetView fleet = gateway_.fleet_view();
+    return gateway_status_answer(assess(fleet), config.appliance.site, claims ? claims->size() : 0, fleet);
   }
 
   Result<Json> reload() {

@@ -8,7 +8,6 @@
 #include "appliance/gateway/status/gateway_answer.h"
 #include "appliance/status/assessment.h"
 #include "appliance/status/target_alerts.h"
-#include "forwarder/settings/quantity.h"
 
 namespace holdfast {
 namespace {
@@ -83,8 +82,7 @@ void SilentTargets::add_alerts(const ApplianceStatus& status, std::vector<Alert>
     if (std::ranges::any_of(own, [](const Alert& one) { return stops_delivery(one) && !one.cause.empty(); })) continue;
     alerts.push_back(
         {"target_on_hold", target.target,
-         fmt::format("target {} has confirmed no record for {}", target.target,
-                     duration_text(status.monotonic - since)),
+         fmt::format("target {} does not confirm the records that are sent to it", target.target),
          "check whether the target hangs or is overloaded", Health::waiting, true,
          queue.optional ? "the spool keeps its records up to its backlog limit" : "its records are safe in the spool",
          since});

@@ -3,12 +3,13 @@
 #include <algorithm>
 
 #include "appliance/gateway/status/gateway_assessment.h"
+#include "appliance/gateway/status/target_waits.h"
 #include "appliance/status/status_answer.h"
 
 namespace holdfast {
 namespace {
 
-Json relay_target_fields(const RelayTargetStatus& target) {
+Json relay_target_fields(const RelayTargetStatus& target, const FleetView& fleet) {
   const Health health = relay_health(target);
   const char* state = health != Health::ok ? "holding" : target.queued > 0 ? "flowing" : "idle";
   const std::optional<Nanoseconds> since_success = target.progress.since_success;
@@ -22,6 +23,7 @@ Json relay_target_fields(const RelayTargetStatus& target) {
       {"condition", health == Health::ok ? state : health_text(health)},
       {"code", worst_code(target)},
       {"waiting_records", target.queued},
+      {"lacking_records", lacking_records(target, fleet)},
       {"last_success_age_s",
        since_success ? Json(std::int64_t{std::chrono::floor<std::chrono::seconds>(*since_success).count()}) : Json()},
       {"delivered", target.delivered},
@@ -40,9 +42,11 @@ Json transport_fields(const RequestServer::State& transport) {
 
 }  // namespace
 
-Json gateway_status_answer(const GatewayStatus& status, const std::string& name, std::uint64_t pending_claims) {
+Json gateway_status_answer(const GatewayStatus& status, const std::string& name, std::uint64_t pending_claims,
+                           const FleetView& fleet) {
   const std::vector<Alert>& alerts = status.alerts;
   const Health health = alerts.empty() ? Health::ok : alerts.front().severity;
+  const auto with_fleet = [&](const RelayTargetStatus& target) { return relay_target_fields(target, fleet); };
   return Json::Fields{
       {"running", true},
       {"gateway", true},
@@ -60,7 +64,7 @@ Json gateway_status_answer(const GatewayStatus& status, const std::string& name,
       {"bundles", status.bundles},
       {"bundle_bytes", status.bundle_bytes},
       {"records", status.records},
-      {"targets", json_list(status.targets, relay_target_fields)}};
+      {"targets", json_list(status.targets, with_fleet)}};
 }
 
 }  // namespace holdfast

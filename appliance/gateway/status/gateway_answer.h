@@ -4,11 +4,13 @@
 #include <string>
 
 #include "appliance/base/json.h"
+#include "appliance/fleet/fleet_view.h"
 #include "appliance/gateway/gateway.h"
 
 namespace holdfast {
 
 // `status` is from assess_gateway().
-Json gateway_status_answer(const GatewayStatus& status, const std::string& name, std::uint64_t pending_claims = 0);
+Json gateway_status_answer(const GatewayStatus& status, const std::string& name, std::uint64_t pending_claims = 0,
+                           const FleetView& fleet = {});
 
 }  // namespace holdfast

@@ -48,12 +48,17 @@ void add_relay_alerts(const RelayTargetStatus& target, std::vector<Alert>& alert
     if (std::string_view(hold.code) != target.code)
       add(hold.code, hold, target.required ? ". Some records are held" : "");
   }
-  add_spool_advice(target, alerts);
   for (const RetentionFinding& finding : target.retention) {
     if (finding.risk <= Risk::weak)
       alerts.push_back({AlertCode::of_target(finding.code), target.name, "target " + target.name + ": " + finding.text,
                         "", Health::attention, false, "data that it has confirmed may be lost or incomplete"});
   }
+}
+
+Nanoseconds longest_lateness(const FleetView& fleet) {
+  Nanoseconds longest{0};
+  for (const FleetRow& row : fleet.rows) longest = std::max(longest, fleet.now - row.expected_by.value_or(fleet.now));
+  return longest;
 }
 
 }  // namespace
@@ -62,9 +67,13 @@ GatewayStatus assess_gateway(GatewayStatus status, const FleetView& fleet) {
   std::vector<Alert>& alerts = status.alerts;
   for (const RelayTargetStatus& target : status.targets) add_relay_alerts(target, alerts);
   for (Alert& alert : fleet_alerts(fleet, awaited_targets(status.targets, fleet))) alerts.push_back(std::move(alert));
+  // Advice comes last, so that it never pushes a fault off the page.
+  for (const RelayTargetStatus& target : status.targets) add_spool_advice(target, alerts);
   for (Alert& alert : alerts) {
+    if (alert.code == "devices_late" && !alert.since) alert.since = status.uptime - longest_lateness(fleet);
     if (alert.safety.empty())
-      alert.safety = status.has_custody ? kKeptUntilStored : "devices keep their records until a target has them";
+      alert.safety =
+          status.has_custody ? kKeptUntilStored : "devices keep their records until every required target has them";
   }
   std::ranges::stable_sort(alerts, std::greater(),
                            [](const Alert& one) { return std::pair(one.severity, one.on_hold); });

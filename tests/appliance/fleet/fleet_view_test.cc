@@ -446,6 +446,29 @@ TEST_F(FleetViews, GatewayPage_GroupsDevicesUnderTheirTarget_AndStillShowsOtherF
   }
 }
 
+TEST_F(FleetViews, LateAlert_BeginsWhenTheFirstDeviceWasDue_EvenBeforeTheGatewayStarted) {
+  store(enrol("pump"), 30h, health_of(0, 25h, {}));
+  store(enrol("truck"), 27h, health_of(0, 25h, {}));
+  GatewayStatus status;
+  status.uptime = 1min;
+  const Alert late = assess_gateway(status, make_fleet_view(members, entries, kNoon)).alerts.at(0);
+  EXPECT_EQ(late.code, "devices_late");
+  EXPECT_EQ(late.age(status.uptime), 5h);
+}
+
+TEST_F(FleetViews, SpoolAdvice_FollowsEveryFault) {
+  GatewayStatus status;
+  status.targets = {{"warehouse", true}, {"copy", false}};
+  for (RelayTargetStatus& target : status.targets) {
+    target.code = "unreachable";
+    target.progress.failing_for = 2min;
+  }
+  const std::vector<Alert> alerts = assess_gateway(status, {}).alerts;
+  ASSERT_EQ(alerts.size(), 3U);
+  EXPECT_EQ(alerts[0].safety, "devices keep their records until every required target has them");
+  EXPECT_EQ(alerts[2].code, "spool_advised");
+}
+
 TEST_F(FleetViews, GatewayPage_OmitsTheRefusalsOfAKeyThatHasBeenEnrolledSince) {
   GatewayDetails details;
   details.refusals.push_back({"device_unknown", false, enrol().key.id(), "", "", 3});

@@ -98,7 +98,8 @@ TEST(HubMissedRecords, AddUpAcrossRestarts_UntilTenMinutesAfterTheLast) {
   }
   clock.advance(1min);
   EXPECT_TRUE(losses.update({{"copy", 1}}, 19min).empty());
-  EXPECT_EQ(losses.update({{"copy", 2}}, 19min).at(0).safety, "1 record will not be sent to it again");
+  EXPECT_EQ(losses.update({{"copy", 2}}, 19min).at(0).safety,
+            "1 record will not be sent to it again, unless a device resends for a required target");
 }
 
 TEST(HubMissedRecords, AreShown_EvenIfTheyCannotBeSaved) {

@@ -372,6 +372,10 @@ TEST(Page, SaysWhetherTheRecordsAreSafe) {
   ApplianceStatus status = failing("credentials_refused");
   EXPECT_TRUE(has(page_of(status), "</h1><ul><li><p>Target hub: authentication failed"));
   EXPECT_TRUE(has(page_of(status), "1,234,567 queued records are safe on this device."));
+  ApplianceStatus hub = status;
+  hub.is_gateway = true;
+  EXPECT_TRUE(has(page_of(hub), "safe on this gateway."));
+  EXPECT_TRUE(has(page_of(hub), "Commands for this gateway need"));
   status.expires = true;
   EXPECT_TRUE(has(page_of(status), "safe on this device, unless expire_after passes."));
   status.spool.unsafe_file_system = true;
