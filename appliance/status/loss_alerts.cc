@@ -12,8 +12,7 @@ namespace holdfast {
 std::string lost_records_text(AlertCode code, std::uint64_t records) {
   if (code == "target_left_behind")
     return fmt::format("{} reached the required targets, but not this one", counted(records, "record"));
-  if (code == "records_dropped")
-    return counted(records, "record") + " will not be sent to it again, unless a device resends for a required target";
+  if (code == "records_dropped") return counted(records, "record") + " will not be sent to it again";
   if (code == "duplicate_unexpected") return counted(records, "record") + " may be lost";
   return counted(records, "record") + (records == 1 ? " is lost" : " are lost");
 }

@@ -42,6 +42,22 @@ std::vector<std::size_t> first_indexes(std::size_t count) {
   return indexes;
 }
 
+// Takes the optional targets' items. Returns `done`, extended to count what they miss.
+Relay::Done offer_to_optional(std::span<const std::shared_ptr<RelayTarget>> targets, std::span<TargetItems> items,
+                              const std::shared_ptr<const AuthenticBundle>& bundle, Relay::Done done) {
+  std::shared_ptr<PendingMisses> misses;
+  for (std::size_t number = 0; number < targets.size(); ++number) {
+    if (targets[number]->is_required() || items[number].ordinary.empty()) continue;
+    if (!misses) misses = std::make_shared<PendingMisses>();
+    targets[number]->offer({bundle, nullptr, std::exchange(items[number].ordinary, {}), false, number, misses});
+  }
+  if (!misses) return done;
+  return [misses, answer = std::move(done)](std::vector<Outcome> outcomes) {
+    misses->conclude(outcomes);
+    answer(std::move(outcomes));
+  };
+}
+
 }  // namespace
 
 Relay::Relay(const Config& config, RelayMode mode, MakeTarget make, PrepareThread prepare)
@@ -176,6 +192,8 @@ Relay::Interim Relay::submit(const std::shared_ptr<const AuthenticBundle>& bundl
       list.push_back({places[index], index});
     }
   }
+  // Even if every required target has the records already: this may be the optional ones' last attempt.
+  done = offer_to_optional(targets, items, bundle, std::move(done));
   if (std::ranges::count(reports, 0) == std::ssize(reports)) {
     if (shared) shared->conclude(outcomes);
     done(std::move(outcomes));
@@ -196,8 +214,7 @@ Relay::Interim Relay::submit(const std::shared_ptr<const AuthenticBundle>& bundl
     RelayTarget& target = *targets[number];
     TargetItems& own = items[number];
     if (!own.urgent.empty()) target.offer({bundle, job, std::move(own.urgent), true, number});
-    if (!own.ordinary.empty())
-      target.offer({bundle, target.is_required() ? job : nullptr, std::move(own.ordinary), false, number});
+    if (!own.ordinary.empty()) target.offer({bundle, job, std::move(own.ordinary), false, number});
     for (const RelayWork::Item& item : own.unsent)
       job->report(item.index, limited_to_routes(retry("no_answer"), target), number);
   }

@@ -8,6 +8,7 @@
 #include <set>
 #include <vector>
 
+#include "appliance/gateway/relay/pending_misses.h"
 #include "appliance/gateway/relay/relay.h"
 #include "appliance/gateway/relay/shared_records.h"
 
@@ -62,10 +63,11 @@ struct RelayWork {
     std::size_t index = 0;  // in the job
   };
   std::shared_ptr<const AuthenticBundle> bundle;
-  std::shared_ptr<RelayJob> job;  // null for an optional target
-  std::vector<Item> items;        // at least one
-  bool urgent = false;            // all of them are
-  std::size_t target = 0;         // its number in the job
+  std::shared_ptr<RelayJob> job;            // null for an optional target
+  std::vector<Item> items;                  // at least one
+  bool urgent = false;                      // all of them are
+  std::size_t target = 0;                   // its number in the job
+  std::shared_ptr<PendingMisses> misses{};  // for an optional target
 };
 
 }  // namespace holdfast

@@ -73,8 +73,7 @@ void RelayTarget::offer(RelayWork work) {
   const bool fits =
       backlog_records_ + records <= backlog_limit_.records && backlog_bytes_ + bytes <= backlog_limit_.bytes;
   if (!required_ && (stopping_ || !fits)) {
-    dropped_ += records;
-    missed_->add(name_, records);
+    for (const RelayWork::Item& item : work.items) note_miss(work, item, false);
     return;
   }
   if (stopping_) {
@@ -152,7 +151,7 @@ RelayTargetStatus RelayTarget::status() const {
   status.duplicates = duplicates_;
   status.rejected = rejected_;
   status.held = held_;
-  status.dropped = dropped_;
+  status.dropped = *dropped_;
   status.skipped = skipped_;
   status.retention = target_->retention().findings();
   const Nanoseconds now = Progress::now();
@@ -260,7 +259,16 @@ void RelayTarget::contact() {
   if (failure_stands_until_ != Nanoseconds::max()) contact_at_ = failure_stands_until_;
 }
 
-void RelayTarget::observe(const AuthenticBundle& bundle, const DueRecord& record, Outcome& outcome) {
+void RelayTarget::note_miss(const RelayWork& work, const RelayWork::Item& item, bool is_rejection) const {
+  work.misses->add(item.index, [name = name_, missed = missed_, dropped = dropped_, is_rejection] {
+    missed->add(name, 1);
+    if (!is_rejection) ++*dropped;
+  });
+}
+
+void RelayTarget::observe(const RelayWork& work, const RelayWork::Item& item, Outcome& outcome) {
+  const AuthenticBundle& bundle = *work.bundle;
+  const DueRecord& record = bundle.content.records[item.place];
   const KeyId device = bundle.channel.device();
   const bool is_unproven = outcome.kind == OutcomeKind::rejected && !proof_.note_rejected(record.key);
   {
@@ -300,8 +308,9 @@ void RelayTarget::observe(const AuthenticBundle& bundle, const DueRecord& record
   if (serves_some_routes_ && is_unproven) outcome = as_unproven(outcome);
   if (outcome.kind != OutcomeKind::rejected) outcome = at_hub_target(std::move(outcome), name_);
   held_subjects_.note(device, record.envelope.subject, outcome, Progress::now());
-  ++(outcome.kind == OutcomeKind::rejected ? rejected_ : required_ ? held_ : dropped_);
-  if (!required_) missed_->add(name_, 1);
+  const bool is_rejection = outcome.kind == OutcomeKind::rejected;
+  if (is_rejection || required_) ++(is_rejection ? rejected_ : held_);
+  if (!required_) note_miss(work, item, is_rejection);
   if (outcome.kind == OutcomeKind::hold_target) {
     held_devices_.insert(device);
     if (!hold_) hold_ = outcome;

@@ -66,7 +66,8 @@ class RelayTarget {
   void take_offers();
   void contact();
   void deliver_window();
-  void observe(const AuthenticBundle& bundle, const DueRecord& record, Outcome& outcome);
+  void observe(const RelayWork& work, const RelayWork::Item& item, Outcome& outcome);
+  void note_miss(const RelayWork& work, const RelayWork::Item& item, bool is_rejection) const;
   void limit_to_subject(const std::string& key, Outcome& outcome);
   void handle_failure(const Outcome& outcome);
   // Holds the waiting records for which the target was given up. Returns whether there were any.
@@ -98,7 +99,9 @@ class RelayTarget {
   std::string error_;
   bool stopping_ = false, ended_ = false;
 
-  std::atomic<std::uint64_t> queued_{0}, delivered_{0}, duplicates_{0}, rejected_{0}, held_{0}, dropped_{0};
+  std::atomic<std::uint64_t> queued_{0}, delivered_{0}, duplicates_{0}, rejected_{0}, held_{0};
+  // Shared, because a receipt can come after this target has been removed.
+  const std::shared_ptr<std::atomic<std::uint64_t>> dropped_ = std::make_shared<std::atomic<std::uint64_t>>(0);
   std::atomic<bool> skipped_{false};
   std::atomic<Nanoseconds> heard_at_{Nanoseconds::max()};  // max between calls
 

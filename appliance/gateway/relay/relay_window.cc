@@ -107,7 +107,7 @@ void RelayWindow::take_turns(std::deque<Sender*>& turns, Nanoseconds now) {
 }
 
 void RelayWindow::tell(const RelayWork& work, std::size_t item, Outcome outcome) {
-  observer_(*work.bundle, work.bundle->content.records[work.items[item].place], outcome);
+  observer_(work, work.items[item], outcome);
   if (work.job) work.job->report(work.items[item].index, std::move(outcome), work.target);
 }
 

@@ -24,7 +24,7 @@ namespace holdfast {
 class RelayWindow {
  public:
   // Told each outcome before the job is, and may change it.
-  using Observer = std::function<void(const AuthenticBundle& bundle, const DueRecord& record, Outcome& outcome)>;
+  using Observer = std::function<void(const RelayWork& work, const RelayWork::Item& item, Outcome& outcome)>;
 
   // The limits apply to records in the window that have no outcome yet.
   RelayWindow(std::size_t most_records, std::size_t most_bytes, Observer observer, const LanePauses& pauses);

@@ -564,6 +564,16 @@ TEST_F(Hub, HangingOptionalTarget_DelaysNothing_AndItsBacklogIsBounded) {
   ASSERT_TRUE(eventually([&] { return targets[1]->hanging(); }));
 }
 
+TEST_F(Hub, OptionalTarget_LosesOnlyRecordsThatTheDeviceWillNotResend) {
+  start(target_table("one") + target_table("copy", "required = false"));
+  targets[0]->break_after(1);
+  targets[1]->cut_off(true);
+  EXPECT_EQ(deliver(a, {"t.x", "t.x"}), "delivered hold_target:unreachable");
+  ASSERT_TRUE(relay->drain(kPatience));
+  EXPECT_EQ(relay->missed().at("copy"), 1u);
+  EXPECT_EQ(relay->status()[1].dropped, 1u);
+}
+
 TEST_F(Hub, Stop_HoldsWhatHasNoOutcome) {
   start(target_table("one"));
   targets[0]->hang();
@@ -1038,7 +1048,7 @@ class HubWindow : public Hub {
   std::deque<std::string> results;
   std::weak_ptr<const AuthenticBundle> last;
   LanePauses pauses;
-  RelayWindow window{8, 1 << 20, [](const AuthenticBundle&, const DueRecord&, Outcome&) {}, pauses};
+  RelayWindow window{8, 1 << 20, [](const RelayWork&, const RelayWork::Item&, Outcome&) {}, pauses};
 };
 
 TEST_F(HubWindow, SlowDeviceLeavesRoom_AndOtherBundlesFinishAndAreFreed) {

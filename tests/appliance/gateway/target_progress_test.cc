@@ -98,8 +98,7 @@ TEST(HubMissedRecords, AddUpAcrossRestarts_UntilTenMinutesAfterTheLast) {
   }
   clock.advance(1min);
   EXPECT_TRUE(losses.update({{"copy", 1}}, 19min).empty());
-  EXPECT_EQ(losses.update({{"copy", 2}}, 19min).at(0).safety,
-            "1 record will not be sent to it again, unless a device resends for a required target");
+  EXPECT_EQ(losses.update({{"copy", 2}}, 19min).at(0).safety, "1 record will not be sent to it again");
 }
 
 TEST(HubMissedRecords, AreShown_EvenIfTheyCannotBeSaved) {
