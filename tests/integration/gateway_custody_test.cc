@@ -118,6 +118,23 @@ TEST_P(GatewayCustody, Flood_LeavesSpaceForAnotherSite_AndNothingIsLost) {
   EXPECT_TRUE(eventually([&] { return alert("code", "site_over_share").is_null(); }));
 }
 
+TEST_P(GatewayCustody, FloodingSite_StillPassesProbesAndAFewUrgentRecords) {
+  start(warehouse.table(), "max_records = 200");
+  ASSERT_EQ(command({"target", "hold", "warehouse"}).code, 0);
+  ASSERT_FALSE(takes(truck, 200));
+  const auto send_one = [&](Priority priority) {
+    std::vector<DueRecord> records = truck.records({kSubject}, std::string(2000, 'x'));
+    records[0].priority = priority;
+    return send(truck, records);
+  };
+  EXPECT_EQ(send_one(kNormalPriority), "hold_target:gateway_busy");
+  EXPECT_EQ(send(truck, {}), "");
+  for (int alarm = 0; alarm < 7; ++alarm) EXPECT_EQ(send_one(0), "delivered") << alarm;  // 1/32 of the spool
+  EXPECT_EQ(send_one(0), "hold_target:gateway_busy");
+  EXPECT_EQ(send(truck, {}), "gateway_busy");
+  EXPECT_TRUE(takes(other, 1));
+}
+
 TEST_P(GatewayCustody, FullSpool_HoldsDevices_AndRefusesTheirProbesUntilItHasSpace) {
   start(warehouse.table());
   ASSERT_EQ(command({"target", "hold", "warehouse"}).code, 0);

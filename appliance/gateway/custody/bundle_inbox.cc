@@ -75,12 +75,24 @@ std::optional<Outcome> BundleInbox::site_hold(const EnrolledDevice& device) cons
 
 std::optional<Outcome> BundleInbox::hold_for(const EnrolledDevice& device, std::string_view subject) const {
   if (!device.may_send(subject)) return device.forbidden_subject();
-  return outage_for(device);
+  const std::lock_guard lock(mutex_);
+  return site_hold(device);
 }
 
 std::optional<Outcome> BundleInbox::outage_for(const EnrolledDevice& device) const {
   const std::lock_guard lock(mutex_);
-  return site_hold(device);
+  // A device sends no urgent record until its probe has passed.
+  return shares_.has_reserve(device.site, step_) ? general_hold() : site_hold(device);
+}
+
+std::optional<Outcome> BundleInbox::admit(const EnrolledDevice& device, const DueRecord& record) {
+  if (!device.may_send(record.envelope.subject)) return device.forbidden_subject();
+  std::optional<Outcome> hold = site_hold(device);
+  if (!hold || !is_urgent(record) || general_hold()) return hold;
+  const std::size_t bytes = encoded_size(record.key, record.envelope);
+  if (!shares_.has_reserve(device.site, step_, bytes)) return hold;
+  shares_.use_reserve(device.site, bytes);
+  return std::nullopt;
 }
 
 bool BundleInbox::is_ready() const {
@@ -144,9 +156,7 @@ std::vector<Incoming> BundleInbox::take(std::size_t most) {
       waiting_.pop_front();
       if (urgent_ > 0) --urgent_;
     }
-    std::optional<Outcome> hold = site_hold(bundle.device);
-    if (!bundle.device.may_send(record.envelope.subject)) hold = bundle.device.forbidden_subject();
-    if (hold) {
+    if (std::optional<Outcome> hold = admit(bundle.device, record)) {
       set_outcome(slot, *std::move(hold));
       continue;
     }

@@ -62,6 +62,8 @@ class BundleInbox final : public BundleSink {
   // These need mutex_.
   std::optional<Outcome> general_hold() const;
   std::optional<Outcome> site_hold(const EnrolledDevice& device) const;
+  // Empty if the record may be stored. It is then charged to its site's reserve, if it needs that.
+  std::optional<Outcome> admit(const EnrolledDevice& device, const DueRecord& record);
   void set_outcome(const Slot& slot, Outcome outcome);
   void hold_waiting();
   // Releases the lock.

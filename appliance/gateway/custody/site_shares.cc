@@ -15,6 +15,7 @@ void SiteShares::note_fill(double fill, bool by_bytes) {
 
 void SiteShares::note_stored(const std::string& site, std::uint64_t bytes) {
   if (!is_counting()) return;
+  if (!is_over(site)) reserve_used_.erase(site);
   total_.add(bytes);
   by_site_[site].add(bytes);
 }
@@ -34,6 +35,13 @@ std::vector<std::string> SiteShares::sites_over() const {
     if (is_over(site)) sites.push_back(site);
   }
   return sites;
+}
+
+bool SiteShares::has_reserve(const std::string& site, const StoredAmount& step, std::uint64_t bytes) const {
+  const auto found = reserve_used_.find(site);
+  const StoredAmount used = found == reserve_used_.end() ? StoredAmount() : found->second;
+  return used.records < std::min(step.records, kLargestReserve.records) &&
+         used.bytes + bytes <= std::min(step.bytes, kLargestReserve.bytes);
 }
 
 Alert site_over_share_alert(std::vector<std::string> sites) {

@@ -33,15 +33,20 @@ class SiteShares {
   // Whether the site has added more than is left free.
   bool is_over(const std::string& site) const;
   std::vector<std::string> sites_over() const;
+  // A site that is over its share has a small reserve for urgent records, of at most `step`. It is renewed when the
+  // site stores a record within its share.
+  bool has_reserve(const std::string& site, const StoredAmount& step, std::uint64_t bytes = 1) const;
+  void use_reserve(const std::string& site, std::uint64_t bytes) { reserve_used_[site].add(bytes); }
 
  private:
   static constexpr double kCountedAbove = 0.5;
+  static constexpr StoredAmount kLargestReserve{1000, std::uint64_t{1} << 20};
 
   double fill_ = 0;
   double lowest_ = 1;  // fill since the counting began
   bool by_bytes_ = true;
   StoredAmount total_;
-  std::map<std::string, StoredAmount> by_site_;
+  std::map<std::string, StoredAmount> by_site_, reserve_used_;
 };
 
 Alert site_over_share_alert(std::vector<std::string> sites);
