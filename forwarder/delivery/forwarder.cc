@@ -323,10 +323,13 @@ Result<void> Forwarder::deliver() {
   sent_ = none_accepted_ = true;
   publish();
   note_sent(0);
+  const Nanoseconds began = clock_.monotonic();
   const Result<void> result =
       target_.deliver(batch_.deliveries(), std::bind_front(&Forwarder::report, this));
   if (!result.ok()) note_target_error(result.error());
   batch_.finish(result, clock_.monotonic());
+  // A target that hangs has been failing since the attempt began, not only since its timeout.
+  if (none_accepted_ && *blame_.code() != '\0') trouble_began_ = std::min(trouble_began_.value_or(began), began);
   if (!result.ok() && is_failed_sync(result.error())) return result;  // of the target's state file (I4)
   HOLDFAST_TRY(settle());
   HOLDFAST_TRY(spool_result_);

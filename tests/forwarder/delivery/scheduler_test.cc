@@ -289,6 +289,18 @@ TEST_F(Scheduling, PartlyDeliveredRecord_EndsAnOutage_ButWithKeepOrderItIsAnOrdi
   }
 }
 
+TEST_F(Scheduling, HungTarget_HasBeenFailingSinceTheAttemptBegan) {
+  put(1, "reading");
+  const Nanoseconds began = world.clock.monotonic();
+  hub.answer = [this](std::uint64_t) {
+    if (hub.attempts.size() == 1) world.clock.advance(50s);
+    return hold_target("no_answer");
+  };
+  run_for(65s);
+  EXPECT_EQ(forwarder->status().state, ForwarderState::holding);
+  EXPECT_LT(forwarder->status().since - began, 1s);
+}
+
 TEST_F(Scheduling, ManyHeldSubjects_AreAllCounted_AndKeepTheirOrderAfterAKick) {
   constexpr std::uint64_t kSubjects = 200;
   for (std::uint64_t subject = 0; subject < kSubjects; ++subject) put(3, "topic." + std::to_string(subject));
