@@ -227,7 +227,9 @@ class TargetAlerts {
       if (stuck > 0 || (stopped && cause.holds_all) || (cause.lanes == 0 && (stopped || lasts || cause.is_last_known)))
         add_failure(cause, stopped, stuck, &cause == &of_record ? record : nullptr);
     }
-    if (!stopped || out_.size() > before) return;
+    // The broker works, and lane_on_hold names the topics.
+    const auto is_unread = [](const WaitCause& one) { return std::string_view(one.code) == "no_subscriber"; };
+    if (!stopped || out_.size() > before || std::ranges::all_of(causes_, is_unread)) return;
     const char* place = std::ranges::all_of(causes_, is_at_hub) ? "because of a fault at the hub, " : "";
     const std::string records = counted(window_.refused + window_.apart + window_.lane_records, "record");
     add("target_on_hold", fmt::format("{}{} has not accepted {}", place, name_, records), "",

@@ -270,6 +270,18 @@ TEST(Health, LaneAlert_TellsRefusedSubjectsFromKeepOrderAndFromTheLink) {
   EXPECT_EQ(assessed(status).issues.at(0).code, "lane_on_hold") << "it has the cause";
 }
 
+TEST(Health, OnlyUnreadTopics_RaiseOneAlert) {
+  ApplianceStatus status = healthy();
+  ForwarderStatus& target = status.targets[0].status;
+  target.state = ForwarderState::holding;
+  target.window.code = "no_subscriber";
+  target.window.lanes_held = 2;
+  const std::vector<Alert> alerts = attentions(status);
+  ASSERT_EQ(alerts.size(), 1U);
+  EXPECT_EQ(alerts[0].code, "lane_on_hold");
+  expect_target_everywhere(status, Health::attention);
+}
+
 // The gateway has reported that it cannot reach its own target.
 ApplianceStatus failing_behind_gateway(ApplianceStatus status) {
   WindowStatus& window = status.targets[0].status.window;
