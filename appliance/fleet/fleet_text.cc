@@ -201,6 +201,10 @@ bool has_own_fault(const FleetRow& row, const AwaitedTargets& awaited) {
          });
 }
 
+bool depends_only_on_hub(const FleetRow& row, const AwaitedTargets& awaited) {
+  return row.on_stick.empty() && std::ranges::none_of(row.refused, is_gateway_code) && !has_own_fault(row, awaited);
+}
+
 std::vector<Alert> fleet_alerts(const FleetView& view, const AwaitedTargets& awaited) {
   std::map<std::vector<std::string>, SiteList> by_targets;
   std::map<std::string_view, HeldSites> refused;  // by the gateway's own codes

@@ -29,6 +29,8 @@ using AwaitedTargets = std::map<const FleetRow*, std::vector<std::string>>;
 std::string targets_text(const std::vector<std::string>& names);
 // Whether the device reports a fault that the hub does not explain.
 bool has_own_fault(const FleetRow& row, const AwaitedTargets& awaited);
+// Whether a device whose records are held needs nothing but the repair of the hub's targets.
+bool depends_only_on_hub(const FleetRow& row, const AwaitedTargets& awaited);
 
 inline constexpr AlertCode kDevicesHeld = "devices_held";
 // Alerts that name the devices that are refused, held, late or in need of attention. `view` has all rows.

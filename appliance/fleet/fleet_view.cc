@@ -6,6 +6,7 @@
 #include <unordered_map>
 
 #include "appliance/fleet/alert_phrases.h"
+#include "appliance/fleet/fleet_text.h"
 
 namespace holdfast {
 namespace {
@@ -131,9 +132,11 @@ std::string FleetRow::label() const {
 }
 
 Health FleetRow::reported() const {
-  Health worst = health ? reported_health(*health) : Health::ok;
+  Health worst = Health::ok;
   for (const std::string& code : refused) worst = std::max(worst, severity_of(code));
-  return worst;
+  // A hub target's fault needs attention at the gateway, which has its own alert.
+  if (worst == Health::attention && depends_only_on_hub(*this, {})) return Health::waiting;
+  return std::max(worst, health ? reported_health(*health) : Health::ok);
 }
 
 bool FleetRow::is_unknown() const {

@@ -102,8 +102,7 @@ Html gateway_keys_line(const FleetTotals& totals) {
 }
 
 bool only_waits(const FleetRow& row, const AwaitedTargets& awaited) {
-  return awaited.contains(&row) && row.state != FleetState::late && row.on_stick.empty() &&
-         std::ranges::none_of(row.refused, is_gateway_code) && !has_own_fault(row, awaited);
+  return awaited.contains(&row) && row.state != FleetState::late && depends_only_on_hub(row, awaited);
 }
 
 Html waiting_group(const std::vector<std::string>& targets, const std::vector<const FleetRow*>& rows) {

@@ -721,6 +721,17 @@ TEST_F(FleetUpdates, Hold_LastsUntilItsSubjectIsSettled) {
   EXPECT_EQ(row().refused, (Texts{"unreachable", "no_stream"}));
 }
 
+TEST_F(FleetUpdates, FaultOfAHubTarget_LeavesTheDeviceWaiting_UnlessItHasItsOwn) {
+  contact(health_of(1, 25h, {"target_on_hold"}));
+  conclude("a", 1, "credentials_refused");
+  EXPECT_EQ(fleet_state_text(row(), now), "waiting");
+  EXPECT_EQ(fleet_summary(view().totals), "1 device: 1 waiting");
+  EXPECT_EQ(fleet_alerts(view()).at(0).severity, Health::attention);
+  now += 2min;
+  contact(health_of(1, 25h, {"target_on_hold", "slow_disk"}));
+  EXPECT_EQ(fleet_state_text(row(), now), "needs attention");
+}
+
 TEST_F(FleetUpdates, RecordThatTwoTargetsLack_ShowsBothFaults_UntilEachEnds) {
   contact(health_of(1));
   const std::vector<HubFault> faults{{"db", "unreachable"}, {"webhook", "credentials_refused"}};
