@@ -270,6 +270,8 @@ void write_target(const InitPlan& plan, ConfigWriter& out) {
     out.begin("[[target]]", name, "http");
     write_server(*plan.to, name, plan.tls_ca, out);
     out.entry(R"(keep_headers = ["Content-Type"])", "the producer's headers to send unchanged");
+    if (plan.split == "csv")
+      out.set("content_type", "application/json", "CSV rows become JSON; remove this if you set body");
     out.set("#body", "envelope", R"(JSON with the subject and headers; or "lines"; default: "raw")");
     out.set("#compression", "gzip", R"(or "zstd", if the endpoint accepts it)");
   }

@@ -396,6 +396,16 @@ TEST(Init, FollowedDirectory_DeliversCsvRows_AndPointsToPreview) {
   EXPECT_EQ(shell.ok("ls -A logs"), "a.csv\n");
 }
 
+TEST(Init, CsvRows_AreLabelledAsJsonForAnHttpTarget) {
+  const HttpStub hub([](const StubRequest& request) {
+    return StubAnswer{request.header("content-type") == "application/json" ? 204 : 415, {}, ""};
+  });
+  Shell shell;
+  shell.init("box --from ./logs --follow --to " + hub.url());
+  shell.ok("printf 'n;level\\n1;2,5\\n' > logs/a.csv && holdfast sync -c box/holdfast.toml");
+  EXPECT_GT(hub.requests(), 0);
+}
+
 TEST(Init, MissingStream_IsCreatedOnlyWithConsent) {
   const NatsServer hub;
   Shell shell;
