@@ -209,9 +209,15 @@ std::vector<SeenMessage> JetStreamClient::read_all(const std::string& stream_nam
     asked += some;
     const std::string pull = fmt::format(R"({{"batch":{}}})", some);
     CHECK(connection_->publish(next, inbox, {}, as_bytes(pull)).ok());
+    auto renew_at = std::chrono::steady_clock::now() + kRepeatRequestAfter;
     CHECK(eventually([&] {
-      // A cluster can confirm a new consumer before this server has a route to it.
-      if (pile->unanswered.exchange(false)) CHECK(connection_->publish(next, inbox, {}, as_bytes(pull)).ok());
+      // A cluster can confirm a new consumer before this server has a route to it. A server can also leave a pull
+      // request unfinished, so clients renew theirs.
+      const auto now = std::chrono::steady_clock::now();
+      if (pile->unanswered.exchange(false) || now >= renew_at) {
+        CHECK(connection_->publish(next, inbox, {}, as_bytes(pull)).ok());
+        renew_at = now + kRepeatRequestAfter;
+      }
       const std::lock_guard lock(pile->mutex);
       return pile->messages.size() >= asked;
     }));
