@@ -35,6 +35,28 @@ std::string printable_cause(const Error& error) {
 
 }  // namespace
 
+Alert changing_file_alert(const std::string& first_path, std::size_t files, Nanoseconds quiet) {
+  return {"source_file_changing",
+          "",
+          fmt::format("{}{} is not taken, because it never stays unchanged for {}", printable_path(first_path),
+                      and_others(files), duration_text(quiet)),
+          "if it is replaced regularly, set a shorter `quiet`, or `ready = \"renamed\"` if its producer renames it. "
+          "For a growing log, set `follow = true`. A long upload needs no action",
+          Health::attention,
+          false,
+          "content that is overwritten meanwhile is not stored"};
+}
+
+Alert damaged_position_alert() {
+  return {"source_position_damaged",
+          "",
+          "the position of a followed file was damaged, so the file is read again",
+          "check the disk of the state directory, and remove repeated lines at the destination",
+          Health::attention,
+          false,
+          "its lines are sent again under new keys"};
+}
+
 void append_files(std::string& text, std::uint64_t count, const char* what) {
   if (count > 0) text += fmt::format("{}{} {}", text.empty() ? "" : ", ", count_text(count), what);
 }

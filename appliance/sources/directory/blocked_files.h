@@ -13,6 +13,9 @@ namespace holdfast {
 
 inline constexpr std::chrono::minutes kLineEndingAlertLasts{10};
 
+Alert changing_file_alert(const std::string& first_path, std::size_t files, Nanoseconds quiet);
+Alert damaged_position_alert();
+
 // Adds a part such as "3 blocked" to a list, unless the count is 0.
 void append_files(std::string& text, std::uint64_t count, const char* what);
 

@@ -255,17 +255,7 @@ std::optional<std::size_t> DropScanner::count_records(FileSystem& fs, const std:
 
 std::optional<Alert> DropScanner::never_quiet_alert() const {
   if (never_quiet_.empty()) return std::nullopt;
-  const std::size_t others = never_quiet_.size() - 1;
-  return Alert{
-      "source_file_changing",
-      "",
-      fmt::format("{}{} is not taken, because it never stays unchanged for {}", printable_path(*never_quiet_.begin()),
-                  others > 0 ? fmt::format(" (and {} more)", count_text(others)) : "", duration_text(options_.quiet)),
-      "if it is replaced regularly, set a shorter `quiet`, or `ready = \"renamed\"` if its producer renames it. "
-      "For a growing log, set `follow = true`. A long upload needs no action",
-      Health::attention,
-      false,
-      "content that is overwritten meanwhile is not stored"};
+  return changing_file_alert(*never_quiet_.begin(), never_quiet_.size(), options_.quiet);
 }
 
 void DropScanner::forget(const std::string& path) {

@@ -419,10 +419,7 @@ void FollowedFiles::report(SourceStatus& status) const {
   status.alerts = obstacles();
   const Nanoseconds now = context_.clock.monotonic();
   if (context_.damage_at && now < *context_.damage_at + kDamageAlertLasts)
-    status.alerts.push_back({"source_position_damaged", "",
-                             "the position of a followed file was damaged, so the file is read again",
-                             "check the disk of the state directory, and remove repeated lines at the destination",
-                             Health::attention, false, "its lines are sent again under new keys"});
+    status.alerts.push_back(damaged_position_alert());
   if (context_.carriage_return_at && now < *context_.carriage_return_at + kLineEndingAlertLasts)
     status.alerts.push_back(line_endings_alert());
   std::uint64_t waiting = 0;

@@ -2,10 +2,9 @@
 // monotonic.
 #pragma once
 
-#include <fmt/format.h>
-
 #include <cstddef>
 #include <cstdint>
+#include <string>
 #include <unordered_set>
 #include <vector>
 
@@ -30,10 +29,10 @@ class UnreadRetained {
 
   std::vector<RetentionFinding> findings(Nanoseconds now) const {
     if (now < warn_until_)
-      return {{Risk::weak, "retained_replaced",
-               fmt::format("retained messages were replaced while their topic had no subscriber ({} so far). If every "
-                           "value matters, give the subscriber a persistent session, or remove keep_retain",
-                           replaced_)}};
+      return {
+          {Risk::weak, "retained_replaced",
+           "retained messages were replaced while their topic had no subscriber (" + std::to_string(replaced_) +
+               " so far). If every value matters, give the subscriber a persistent session, or remove keep_retain"}};
     if (topics_.empty()) return {};
     return {{Risk::note, "retained_unread", "a retained topic has no subscriber, so only its last value is kept"}};
   }

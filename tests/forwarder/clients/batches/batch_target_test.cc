@@ -149,7 +149,7 @@ TEST(BatchesInS3, ProxyThatRefusesLargeBodies_GetsSmallerObjectsFromThenOn) {
     const auto target = world.target();
     for (const std::uint64_t first : {100U, 200U}) {
       std::vector<DueRecord> records;
-      while (records.size() < 100) records.push_back(made_record(first + records.size(), "text"));
+      for (std::uint64_t n = first; n < first + 100; ++n) records.push_back(made_record(n, std::to_string(n)));
       EXPECT_EQ(deliver(*target, records).count(OutcomeKind::delivered), 100U);
       EXPECT_EQ(refusals.load(), 2) << "for 100 and 50 records";
     }
