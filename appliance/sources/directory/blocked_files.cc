@@ -35,7 +35,7 @@ std::string printable_cause(const Error& error) {
 
 }  // namespace
 
-Alert changing_file_alert(const std::string& first_path, std::size_t files, Nanoseconds quiet) {
+Alert changing_file_alert(const std::string& first_path, std::size_t files, std::chrono::nanoseconds quiet) {
   return {"source_file_changing",
           "",
           fmt::format("{}{} is not taken, because it never stays unchanged for {}", printable_path(first_path),

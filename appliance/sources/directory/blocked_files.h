@@ -13,7 +13,7 @@ namespace holdfast {
 
 inline constexpr std::chrono::minutes kLineEndingAlertLasts{10};
 
-Alert changing_file_alert(const std::string& first_path, std::size_t files, Nanoseconds quiet);
+Alert changing_file_alert(const std::string& first_path, std::size_t files, std::chrono::nanoseconds quiet);
 Alert damaged_position_alert();
 
 // Adds a part such as "3 blocked" to a list, unless the count is 0.
