@@ -545,7 +545,7 @@ Result<OpenedRecord> read_quarantined(Storage& storage, const QuarantinedRecord&
 }
 
 Result<QuarantinedRecord> describe_quarantined(Storage& storage, const RecordId& id, Sequence sequence,
-                                               LedgerEntry& identity) {
+                                               std::vector<LedgerEntry>& remember) {
   const auto about = storage.fs.inspect(quarantine_path(id, sequence));
   if (!about) return about.error();
   const auto bytes = storage.files.read_quarantined_durable(id, sequence);
@@ -561,9 +561,12 @@ Result<QuarantinedRecord> describe_quarantined(Storage& storage, const RecordId&
     record.route = static_cast<RouteNumber>(header->route);
     record.priority = header->priority;
     record.accepted_wall_ns = header->accepted_wall_ns;
-    identity.content = header->content;
   }
-  if (opened.record) storage.places.note(opened.record->body, identity);
+  if (opened.record) {
+    LedgerEntry identity{id, opened.record->header.content, false, {}};
+    storage.places.note(opened.record->body, identity);
+    remember.push_back(identity);
+  }
   return record;
 }
 

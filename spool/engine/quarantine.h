@@ -46,8 +46,9 @@ class Quarantine {
 bool quarantine_admits(const Storage& storage, Catalog& catalog, std::uint64_t frame_size);
 // Decrypts as much of a quarantine file as is readable. Needs no lock.
 Result<OpenedRecord> read_quarantined(Storage& storage, const QuarantinedRecord& row);
-// Rebuilds the index row and the ledger entry of a quarantine file that has neither.
+// Rebuilds the index row of a quarantine file that has none. Adds its identity to `remember` only if the record is
+// intact, because a torn file must not make the resend a duplicate (R86).
 Result<QuarantinedRecord> describe_quarantined(Storage& storage, const RecordId& id, Sequence sequence,
-                                               LedgerEntry& identity);
+                                               std::vector<LedgerEntry>& remember);
 
 }  // namespace holdfast

@@ -274,11 +274,9 @@ Result<void> match_quarantine(Storage& storage, Catalog& catalog) {
       if (!undone && undone.error().kind != ErrorKind::out_of_reach) return undone;
       continue;
     }
-    LedgerEntry identity{id, {}, false, {}};
-    auto found = describe_quarantined(storage, id, sequence, identity);
+    auto found = describe_quarantined(storage, id, sequence, change.remember);
     if (!found) return found.error();
     change.set_aside.push_back(*found);
-    change.remember.push_back(identity);
     ++change.add.taken;
   }
   if (change.set_aside.empty() && change.quarantine_dropped.empty()) return {};

@@ -92,7 +92,14 @@ class CustodySink : public testing::Test {
         keys.insert(record.key);
       }
     }
-    for (std::uint64_t left = world.spool->status().quarantined; left > 0; --left) keys.insert("quarantined");
+    // A write that was interrupted before its receipt may leave a torn file, which is no copy of the record (R86).
+    const auto rows = world.spool->list_quarantine(0, 100);
+    CHECK(rows.ok());
+    for (const QuarantinedRecord& row : *rows) {
+      EXPECT_NE(row.reason, Reason::conflict);
+      const auto read = world.spool->read(row);
+      if (read && std::holds_alternative<OpenedRecord>(*read)) keys.insert("quarantined");
+    }
     return keys;
   }
 
@@ -127,7 +134,28 @@ TEST_F(CustodySink, FaultAtAnyStep_LosesNoRecordWithAReceipt_AndResendsAddNothin
       const Keys all = store_all(world, bundles);
       ASSERT_EQ(all.size(), 6u);
       ASSERT_EQ(kept(world), all);
+      ASSERT_LE(world.spool->status().quarantined, confirmed.contains("quarantined") ? 1u : 2u);
     }
+  }
+}
+
+TEST_F(CustodySink, TornQuarantineFile_DoesNotMakeTheResendADuplicate) {
+  // The record has several pages, so that its header can survive without its body.
+  const std::vector<Opened> bundles{bundle(first_, {"other"}, 10'000)};
+  const std::uint64_t seed = test_seed();
+  for (std::uint64_t round = 0; round < 100; ++round) {
+    SCOPED_TRACE(round);
+    SpoolWorld world;
+    ASSERT_TRUE(world.open());
+    world.fs.fail_at(world.fs.steps() + 1 + round % 5, {FaultKind::power_cut});
+    (void)store_all(world, bundles);
+    world.forget();
+    world.fs.clear_faults();
+    world.fs.lose_power(seed + round);
+
+    ASSERT_TRUE(world.open()) << world.last_error;
+    ASSERT_EQ(store_all(world, bundles), Keys{"quarantined"});
+    ASSERT_EQ(kept(world), Keys{"quarantined"});
   }
 }
 
