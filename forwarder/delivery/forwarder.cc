@@ -7,6 +7,7 @@
 #include "forwarder/code.h"
 #include "forwarder/delivery/fault_report.h"
 #include "forwarder/delivery/waiting_report.h"
+#include "forwarder/net/fast_link.h"
 #include "spool/fs/state_file.h"
 #include "forwarder/producer_request.h"
 
@@ -324,6 +325,7 @@ Result<void> Forwarder::deliver() {
   publish();
   note_sent(0);
   const Nanoseconds began = clock_.monotonic();
+  const FastLinkScope fast_link(backlog_.window().least_in_flight > 0);
   const Result<void> result =
       target_.deliver(batch_.deliveries(), std::bind_front(&Forwarder::report, this));
   if (!result.ok()) note_target_error(result.error());

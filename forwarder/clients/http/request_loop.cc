@@ -4,6 +4,7 @@
 #include <utility>
 
 #include "forwarder/clients/http/http_outcome.h"
+#include "forwarder/net/fast_link.h"
 
 namespace holdfast {
 namespace {
@@ -48,6 +49,10 @@ bool RequestLoop::is_answer(const HttpResponse& response) const {
 }
 
 std::optional<HttpRequest> RequestLoop::next(HttpCapacity capacity) {
+  if (FastLinkScope::is_active()) {
+    capacity.advised = capacity.most;
+    capacity.link_is_full = false;
+  }
   limit_capacity(capacity);
   for (Places places; !(places = take(capacity)).empty();) {
     RequestOrOutcome built = request(places);
