@@ -563,7 +563,7 @@ Result<QuarantinedRecord> describe_quarantined(Storage& storage, const RecordId&
     record.accepted_wall_ns = header->accepted_wall_ns;
   }
   if (opened.record) {
-    LedgerEntry identity{id, opened.record->header.content, false, {}};
+    LedgerEntry identity{id, {}, false, opened.record->header.content};
     storage.places.note(opened.record->body, identity);
     remember.push_back(identity);
   }
