@@ -114,7 +114,7 @@ void note_source_settings(ServiceConfig& service) {
     service.source_settings[config.sources.front().id] = "";
     return;
   }
-  ConfigValues tables = config_values(service.text);
+  ConfigValues tables = config_values(service.text, "name");  // a source is identified by what it reads
   for (std::size_t index = 0; index < config.sources.size(); ++index) {
     const SourceConfig& source = config.sources[index];
     const std::string address = source.factory->address();
