@@ -90,7 +90,10 @@ LossFile::Content LossFile::load() {
     return decode_loss_slot(slot, ignored);
   });
   // The next start may be able to read it.
-  if (!read && (read.error().kind == ErrorKind::io || read.error().kind == ErrorKind::unavailable)) writable_ = read;
+  if (!read && (read.error().kind == ErrorKind::io || read.error().kind == ErrorKind::unavailable)) {
+    writable_ = read;
+    return {};  // the other slot may be out of date
+  }
   Content content;
   generation_ = decode_loss_slot(newest, content);
   if (!slots_.is_intact()) (void)save(content, FileSync::content);  // the next save tries again

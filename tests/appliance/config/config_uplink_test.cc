@@ -187,7 +187,7 @@ TEST(TargetUplinks, ChangeTheDefaultOrder) {
   EXPECT_EQ(plain.order, Drain::fifo);
   EXPECT_EQ(plain.fresh_share, 0);
   EXPECT_EQ(plain.gather, Nanoseconds(0));
-  EXPECT_EQ(accepted(load("", hub + "gather = '10m'")).targets.at(0).gather, std::chrono::minutes(10));
+  EXPECT_EQ(load("", hub + "gather = '10m'").config.targets.at(0).gather, std::chrono::minutes(10));
 }
 
 TEST(TargetUplinks, BadList_IsRefused) {

@@ -1343,7 +1343,7 @@ TEST(DirectoryOnDisk, OtherMountBelow_IsReportedAndNotEntered) {
   drop.real_directory = directory.path();
   drop.after(0s);
   EXPECT_EQ(drop.records(), Files{});
-  EXPECT_TRUE(has(drop.alerts(), "cannot enter card") && has(drop.alerts(), "another mount")) << drop.alerts();
+  EXPECT_TRUE(has(drop.alerts(), "cannot enter card") && has(drop.alerts(), "Another mount")) << drop.alerts();
   EXPECT_TRUE(has(why_files_cannot_be_taken(directory.path()).value_or(""), "another mount"));
   EXPECT_EQ(::umount((directory / "card").c_str()), 0);
 }
