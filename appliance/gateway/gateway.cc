@@ -186,7 +186,8 @@ GatewayStatus Gateway::status() const {
       alerts.push_back(transport_alert(transport.alert, transport.error, transport.receiving));
   }
   for (const std::string& text : authenticator_.alerts()) alerts.push_back(unusable_file_alert(text));
-  if (status.bad_lines > 0) alerts.push_back(bad_lines_alert(status.bad_lines, table->problems().front().line));
+  if (status.bad_lines > 0)
+    alerts.push_back(bad_lines_alert(status.bad_lines, static_cast<std::uint64_t>(table->problems().front().line)));
   if (auto alert = claims_.alert()) alerts.push_back(*std::move(alert));
   if (auto alert = parts_.alert()) alerts.push_back(*std::move(alert));
   for (Alert& alert : key_sites_.alerts(Progress::now())) alerts.push_back(std::move(alert));
