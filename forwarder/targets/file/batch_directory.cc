@@ -78,7 +78,7 @@ Result<Outcome> BatchDirectory::store(const Delivery& object, bool& may_have_nam
     if (written.ok()) written = fs.rename(temporary, name, Rename::no_replace);
     if (!written.ok()) (void)fs.remove(temporary);
     if (!written.ok() && written.error().kind == ErrorKind::exists) return retry("name_taken");
-    HOLDFAST_TRY(written);
+    if (!written) return written.error();
   }
   // Also for a file that was found: its writer may have been killed before this point.
   HOLDFAST_TRY(fs.sync_directory(day));
