@@ -107,7 +107,7 @@ Result<void> LossFile::write(Bytes slot, FileSync sync) {
 }
 
 Result<void> LossFile::save(const Content& content, FileSync sync) {
-  HOLDFAST_TRY(writable_);
+  if (!writable_) return writable_;
   ++generation_;
   for (std::size_t longest_text = kLossSlotBytes; longest_text > 0; longest_text /= 2) {
     Bytes slot = encode_loss_slot(content, generation_, longest_text);
