@@ -108,6 +108,15 @@ Result<void> Reconciler::judge(Sequence first, const RecordId& id, Rowless& file
     files.unreadable.push_back(id);
     return {};
   }
+  // A put's row is durable before its acknowledgement. If a torn one were adopted, its resend would be acknowledged as
+  // a duplicate (R86).
+  const bool is_torn = !read && read.error().kind == ErrorKind::corrupt && !frame.empty();
+  if (is_torn && !located->packed.is_packed() && !catalog_.lock_index()->rebuilt()) {
+    storage_.life.notice(
+        fmt::format("removing the incomplete file of record {}, which is not in the index", id.short_hex()));
+    const auto removed = changes_.lot.remove(id, sequence);
+    return removed ? Result<void>() : removed.error();
+  }
   files.sequences.insert(sequence);
   const RouteNumber route = current_route(manifest_, reroutes_.all(), sequence, RouteNumber{header->route});  // (R130)
   files.change.filed.push_back(row_of(*header, all_targets(route_of(manifest_, route))));

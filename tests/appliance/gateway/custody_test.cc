@@ -159,6 +159,38 @@ TEST_F(CustodySink, TornQuarantineFile_DoesNotMakeTheResendADuplicate) {
   }
 }
 
+TEST_F(CustodySink, TornRecordFile_DoesNotMakeTheResendADuplicate) {
+  const std::vector<Opened> bundles{bundle(first_, {"routed"}, 100'000)};
+  const Keys key{bundles[0]->content.records[0].key};
+  std::uint64_t steps_to_write = 0;
+  {
+    SpoolWorld world;
+    ASSERT_TRUE(world.open());
+    world.fs.observe([&, start = world.fs.steps()](std::uint64_t step, std::string_view verb, std::string_view path) {
+      if (verb == "write" && path.ends_with(".rec")) steps_to_write = step - start;
+    });
+    ASSERT_EQ(store_all(world, bundles), key);
+    ASSERT_GT(steps_to_write, 0u);
+  }
+  const std::uint64_t seed = test_seed();
+  for (std::uint64_t round = 0; round < 200; ++round) {
+    SCOPED_TRACE(round);
+    SpoolWorld world;
+    ASSERT_TRUE(world.open());
+    world.fs.fail_at(world.fs.steps() + steps_to_write + 1, {FaultKind::power_cut});
+    ASSERT_EQ(store_all(world, bundles), Keys{});
+    world.forget();
+    world.fs.clear_faults();
+    world.fs.lose_power(seed + round);
+
+    ASSERT_TRUE(world.open()) << world.last_error;
+    // The resend may come before or after the files have been compared with the index.
+    ASSERT_TRUE(round % 4 == 0 || world.settle_down());
+    ASSERT_EQ(store_all(world, bundles), key);
+    ASSERT_EQ(kept(world), key);
+  }
+}
+
 TEST_F(CustodySink, FullQuarantine_HoldsOnlyTheRecordsThatNeedIt) {
   SpoolWorld world;
   world.options.limits.quarantine_max_bytes = 20'000;
