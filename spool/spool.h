@@ -7,7 +7,7 @@
 //     close       a clean stop
 //
 // What survives a power cut: everything that put_batch said is taken. What settle() was told survives once a
-// later sync has covered it; before that a cut costs a duplicate delivery, nothing else.
+// later sync has covered it, which maintain() sees to after 4 s; before that a cut costs a duplicate, nothing else.
 //
 // Failures. `full`: no room or a limit is reached; nothing was taken, the caller stops pulling until pressure() has
 // passed; settling goes on. `io`: this life is over: every later call says the same, the process leaves with 75, and

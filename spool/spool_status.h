@@ -39,7 +39,7 @@ struct TargetStatus {
   std::optional<std::int64_t> oldest_accepted_wall_ns;
   std::uint64_t dropped = 0;  // in this run: waited for it, and expired or were evicted or discarded
   std::optional<Nanoseconds> oldest_age_in_this_boot{};  // see record_age()
-  std::uint64_t settling_records = 0;  // of waiting_records: settled, but maintenance has not updated the index yet
+  std::uint64_t settling_records = 0;  // of waiting_records: settled in a fast drain, and not yet subtracted
 };
 
 // Verdicts since this life began. What was committed of a batch in the middle of which the disk was full got none: it

@@ -279,9 +279,10 @@ void CarryService::maintain() {
 Result<Json> CarryService::begin(const Json& arguments) {
   const std::string& only = arguments["target"].text();
   if (!only.empty()) HOLDFAST_TRY(find_gateway(only));
-  // The spool's counts lag behind its settlements, and the reports of this load must reflect its receipts.
+  // The reports of this load must reflect its receipts, which are removed from the stick next.
   if (receipts_ > 0) {
-    const Result<void> updated = spool_.update_index(Spool::FileScan::after_rebuild);
+    Result<void> updated = spool_.update_index(Spool::FileScan::after_rebuild);
+    if (updated) updated = spool_.sync_settlements();
     if (!updated && updated.error().kind == ErrorKind::io) return updated.error();
   }
   Json::List targets, devices;

@@ -93,7 +93,12 @@ Json unreported_losses(const Premises& premises, const ApplianceStatus& status) 
 // For `holdfast sync`. The sources are read first, so that what they have committed is below `next_sequence`. The
 // status is read last, so that it counts every record that has left.
 Result<Json> backlog_of_targets(const Premises& premises, const Json& arguments) {
-  if (arguments["write_settled"].flag()) HOLDFAST_TRY(premises.spool.update_index(Spool::FileScan::after_rebuild));
+  if (arguments["write_settled"].flag()) {
+    HOLDFAST_TRY(premises.spool.update_index(Spool::FileScan::after_rebuild));
+    // On a full disk, the counts are still wanted.
+    const Result<void> synced = premises.spool.sync_settlements();
+    if (!synced && synced.error().kind != ErrorKind::full) return synced.error();
+  }
   Json sources = catch_up_of_sources(premises);
   const Sequence next = premises.spool.next_sequence();
   Json oldest{Json::Fields()};

@@ -48,6 +48,7 @@ Result<AuditReport> Spool::audit(const OnProgress& progress) {
        {upkeep->quarantine.set_aside_rejected(), apply_settled(parts.catalog, upkeep->changes.leaving)}) {
     if (!done && done.error().kind != ErrorKind::full) return parts.storage.life.fail(done.error());
   }
+  HOLDFAST_TRY(parts.storage.life.checked(unless_full(write_done_frames(parts.storage, parts.catalog))));
   const auto commit_lock = parts.storage.lock_commit();
   std::uint64_t ignored = 0;
   HOLDFAST_TRY(parts.storage.life.checked(

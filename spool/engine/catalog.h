@@ -29,7 +29,7 @@ struct MemoryState {
   const SpoolOptions options;
   Manifest manifest;  // a copy of the last one saved, for its target and route tables
   JournalCustody custody{manifest, clock};
-  Unwritten unwritten{custody};
+  Unwritten unwritten{custody, clock};
   DueCache due_cache;
   Lag lag{manifest, options.optional_targets};
   PressureGauge gauge{options.limits};

@@ -357,7 +357,7 @@ Result<Verdict> Commit::quarantine(Prepared& prepared, Verdict verdict) {
 // never looks back (R15).
 Result<Sequence> Commit::add_to_batch(Prepared& prepared) {
   HOLDFAST_TRY(make_room(prepared.frame_size));
-  if (frames_ == 0) add_done_frame();
+  if (frames_ == 0) add_done_frame(prepared.frame_size);
 
   // Only now: a segment's base is below every sequence in it.
   const Sequence sequence = storage_.take_sequence(commit_lock_);
@@ -395,13 +395,13 @@ void Commit::seal_batch() {
   unsealed_.clear();
 }
 
-// What was settled meanwhile rides on this sync; it must leave room for a frame.
-void Commit::add_done_frame() {
+// What was settled meanwhile rides on this sync; it must leave room for the first frame (R196).
+void Commit::add_done_frame(std::size_t frame_size) {
   std::vector<TargetSettlement> settlements;
   {
     const auto state = catalog_.lock_state();
     const std::size_t waiting = state->unwritten.done(), size = kFrameHeaderSize + largest_done_list(waiting);
-    if (waiting == 0 || !storage_.journal->fits(size + storage_.journal->largest_frame())) return;
+    if (waiting == 0 || !storage_.journal->fits(size + frame_size)) return;
     settlements = state->unwritten.take_done();
   }
   storage_.sealer.append_done(settlements, commit_lock_->batch);

@@ -96,7 +96,7 @@ class Commit {
   void seal_batch();
   Result<void> append();
   Result<void> file_direct();
-  void add_done_frame();
+  void add_done_frame(std::size_t frame_size);
   void take_custody(FrameSpot first);
 
   Storage& storage_;

@@ -77,6 +77,8 @@ Result<bool> add_rows(const RowSource& source, TargetNumber target, const DueCur
       places.push_back({row.sequence, row.id, priority, row.size, spot, false, true, row.packed});
       ++found;
     }
+    // A batch of settlements may be waiting, and a small limit would take a query for each.
+    while (more && found < limit && state->unwritten.hides(after + 1, target)) ++after;
   };
   for (; priority < kPriorities; ++priority) {
     for (found = 0, after = cursor.after[priority], more = true; more && found < limit;) {

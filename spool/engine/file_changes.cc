@@ -26,8 +26,8 @@ Result<void> FileChanges::unlink(std::span<const LeavingFile> left) {
   return sync_many_unlinks();
 }
 
-Result<bool> FileChanges::unlink_some() {
-  auto more = leaving.remove_some();
+Result<bool> FileChanges::unlink_some(Unlink which) {
+  auto more = leaving.remove_some(which);
   if (more) HOLDFAST_TRY(sync_many_unlinks());
   return more;
 }

@@ -22,7 +22,7 @@ class FileChanges {
 
   Result<void> sync_files();  // and records in the index which unlinks are now durable
   Result<void> unlink(std::span<const LeavingFile> left);
-  Result<bool> unlink_some();  // true: there is more, and what was tried could go
+  Result<bool> unlink_some(Unlink which = Unlink::all);  // true: there is more, and what was tried could go
 
   FileLot lot;
   LeavingNames leaving;

@@ -8,6 +8,7 @@ namespace {
 
 constexpr Nanoseconds kUpkeepPause = std::chrono::milliseconds(100);
 constexpr Nanoseconds kTidyPause = std::chrono::seconds(1);
+constexpr std::uint64_t kSpareRecords = 4096;  // below max_records: the largest commit, and more than eviction's margin
 
 bool done_frames_are_due(const StateLock& state) {
   return state->unwritten.done_is_due(state->clock.monotonic());
@@ -22,10 +23,27 @@ Result<void> tidy(Storage& storage, Catalog& catalog, const UpkeepLock& upkeep) 
   return unless_full(prune_ledger(storage, catalog, index));
 }
 
-// While records leave by the thousand the processor and the medium are theirs; not when the room is wanted.
-bool names_may_wait(Storage& storage, Catalog& catalog, const UpkeepLock& upkeep) {
-  const bool may_wait = upkeep->changes.leaving.may_wait(storage.clock.monotonic());
-  return may_wait && !catalog.lock_state()->gauge.pressure().paused();
+// Whether a limit is so near that delivered records must not count against it any longer (R193).
+bool space_is_short(const StateLock& state, const LeavingNames& leaving) {
+  const PressureGauge& gauge = state->gauge;
+  const std::uint64_t records = gauge.on_disk().records + state->custody.counts().live;
+  return gauge.pressure().paused() || gauge.bytes_missing(leaving.bytes()) > 0 || !gauge.can_spare_inodes(0) ||
+         records + kSpareRecords > state->options.limits.max_records;
+}
+
+// Settlements that a start has recovered have waited long enough.
+Result<void> write_settlements(Catalog& catalog, LeavingNames& leaving, bool short_of_space) {
+  if (short_of_space || !catalog.reconciled()) HOLDFAST_TRY(apply_settled(catalog, leaving));
+  return apply_settled_if_due(catalog, leaving);
+}
+
+Result<bool> unlink_due_names(Storage& storage, Catalog& catalog, FileChanges& changes, bool short_of_space) {
+  const Nanoseconds now = storage.clock.monotonic();
+  const bool urgent = short_of_space || catalog.lock_index()->records() == 0;
+  const bool batch_is_due = changes.leaving.batch_is_due(now, urgent);
+  // A fast drain gets the processor and the disk to itself, unless the intake waits for space.
+  if (changes.leaving.may_wait(now) && !catalog.lock_state()->gauge.pressure().paused()) return false;
+  return changes.unlink_some(batch_is_due ? Unlink::all : Unlink::lone_records);
 }
 
 Result<Nanoseconds> one_round(Spool::Parts& parts) {
@@ -46,14 +64,22 @@ Result<Nanoseconds> one_round(Spool::Parts& parts) {
   }
   if (done_frames_are_due(parts.catalog.lock_state()))
     HOLDFAST_TRY(step(write_done_frames(parts.storage, parts.catalog)));
-  HOLDFAST_TRY(step(apply_settled(parts.catalog, upkeep->changes.leaving)));
-  if (!names_may_wait(parts.storage, parts.catalog, upkeep)) HOLDFAST_TRY(step(upkeep->changes.unlink_some()));
+  LeavingNames& leaving = upkeep->changes.leaving;
+  const bool short_of_space = space_is_short(parts.catalog.lock_state(), leaving);
+  HOLDFAST_TRY(step(write_settlements(parts.catalog, leaving, short_of_space)));
+  HOLDFAST_TRY(step(unlink_due_names(parts.storage, parts.catalog, upkeep->changes, short_of_space)));
   if (parts.storage.times) HOLDFAST_TRY(step(parts.storage.times->observe()));
   HOLDFAST_TRY(step(upkeep->quarantine.set_aside_rejected()));
   HOLDFAST_TRY(step(upkeep->expiry.step()));
   HOLDFAST_TRY(step(upkeep->flusher.flush_lingering()));
   HOLDFAST_TRY(step(upkeep->reconciler.reconcile_step()));
   HOLDFAST_TRY(step(update_pressure(parts.storage, parts.catalog, upkeep)));
+  if (!short_of_space && space_is_short(parts.catalog.lock_state(), leaving)) {
+    // No record is evicted for space that delivered ones hold.
+    HOLDFAST_TRY(step(apply_settled(parts.catalog, leaving)));
+    HOLDFAST_TRY(step(update_pressure(parts.storage, parts.catalog, upkeep)));
+    more = more || leaving.files() > 0;
+  }
   HOLDFAST_TRY(step(evict_some(parts.storage, parts.catalog, upkeep)));
   return more && !full ? Nanoseconds(0) : kUpkeepPause;
 }

@@ -129,7 +129,7 @@ struct Discard {
 
 Result<void> Discard::page(std::span<const RecordSummary> listed, const OnProgress& progress) {
   const auto upkeep = parts.upkeep.lock();
-  if (filter.target) HOLDFAST_TRY(unless_full(apply_settled(parts.catalog, upkeep->changes.leaving)));
+  HOLDFAST_TRY(unless_full(apply_settled(parts.catalog, upkeep->changes.leaving)));
   std::vector<RecordSummary> remaining;
   std::vector<Sequence> shared;
   for (const RecordSummary& summary : listed) {
@@ -187,6 +187,7 @@ Result<std::vector<RecordSummary>> Spool::list(Sequence after, std::size_t limit
   Parts& parts = *parts_;
   if (const auto error = parts.storage.life.over()) return *error;
   const auto upkeep = parts.upkeep.lock();
+  HOLDFAST_TRY(parts.storage.life.checked(unless_full(apply_settled(parts.catalog, upkeep->changes.leaving))));  // R195
   std::vector<RecordSummary> found;
   {
     const auto index = parts.catalog.lock_index();

@@ -107,13 +107,45 @@ Result<void> settle_filed(Catalog& catalog, LeavingNames& leaving, const std::ve
     if (*row != nullptr) settle_row(catalog.lock_state(), **row, {first, next}, settling);
   }
   settling.change.add.delivered = settling.left.size();
-  HOLDFAST_TRY(catalog.apply(settling.change, settling.left.empty() ? Durability::lazy : Durability::durable));
+  const bool durable = !settling.left.empty() || catalog.lock_state()->unwritten.index_sync_is_due();
+  HOLDFAST_TRY(catalog.apply(settling.change, durable ? Durability::durable : Durability::lazy));
   leaving.remove_later(settling.left);
   // Only now: without room for the change all of this is asked again.
   const auto state = catalog.lock_state();
+  if (durable) state->unwritten.index_is_synced();
   for (const Sequence sequence : settling.change.left) forget(state, sequence);
   for (const Rejection& rejection : settling.rejected) state->unwritten.add_waited(rejection);
   return {};
+}
+
+// In batches, so that the index is never busy for long and a full disk has to find space for little at once. Writing
+// does not wait for the unlinks, which take long on some media (R56).
+Result<void> write_settlement_batch(Catalog& catalog, LeavingNames& leaving) {
+  const auto settlements = catalog.lock_state()->unwritten.take_filed(kSettlementBatch);
+  auto settled = settle_filed(catalog, leaving, settlements);
+  const auto state = catalog.lock_state();
+  if (settled) {
+    state->unwritten.filed_is_written(settlements);
+  } else {
+    state->unwritten.put_back_filed(settlements);
+  }
+  return settled;
+}
+
+// An empty batch syncs the ones before it.
+bool settlement_batch_is_due(Catalog& catalog) {
+  const auto state = catalog.lock_state();
+  return state->unwritten.filed_is_due() || state->unwritten.index_sync_is_due();
+}
+
+// Such a target adds nothing more to the batch, so waiting would save no sync (R192).
+bool a_target_has_drained(Catalog& catalog) {
+  if (catalog.lock_state()->unwritten.filed() == 0) return false;
+  const auto index = catalog.lock_index();
+  const auto state = catalog.lock_state();
+  return index->waiting().empty() || std::ranges::any_of(index->waiting(), [&](const WaitingCount& waiting) {
+           return state->unwritten.filed_for(waiting.target) >= waiting.records;
+         });
 }
 
 }  // namespace
@@ -131,11 +163,11 @@ void settle_one(const StateLock& state, TargetNumber target, const Settlement& s
 
   const TargetSettlement settled{target, settlement.sequence};
   JournalRecord* record = state->custody.records().find(settlement.sequence);
+  state->lag.end(target, settlement.sequence);
   if (record == nullptr || record->place == Place::filed) return state->unwritten.add_filed(settled);
   const bool before = state->custody.released(*record);
   if (!state->custody.settle(*record, target)) return;
   state->unwritten.add_done(settled, state->clock.monotonic());
-  state->lag.end(target, record->sequence);
   if (!state->custody.released(*record)) {
     const Route& route = state->custody.route(record->route);
     const auto waiting = targets_of(route, record->waiting & required_bits(route));
@@ -176,20 +208,14 @@ void forget(const StateLock& state, Sequence sequence) {
   state->lag.forget(sequence);
 }
 
-// In lots, so that the index is never busy for long and a full disk has to find room for little at once. What is
-// written down does not wait for the names to go, which takes long on some media (R56).
 Result<void> apply_settled(Catalog& catalog, LeavingNames& leaving) {
-  for (;;) {
-    auto settlements = catalog.lock_state()->unwritten.take_filed(kPage);
-    if (settlements.empty()) return {};
-    auto settled = settle_filed(catalog, leaving, settlements);
-    const auto state = catalog.lock_state();
-    if (!settled) {
-      state->unwritten.put_back_filed(settlements);
-      return settled;
-    }
-    state->unwritten.filed_is_written(settlements);
-  }
+  while (catalog.lock_state()->unwritten.filed() > 0) HOLDFAST_TRY(write_settlement_batch(catalog, leaving));
+  return {};
+}
+
+Result<void> apply_settled_if_due(Catalog& catalog, LeavingNames& leaving) {
+  while (settlement_batch_is_due(catalog)) HOLDFAST_TRY(write_settlement_batch(catalog, leaving));
+  return a_target_has_drained(catalog) ? apply_settled(catalog, leaving) : Result<void>();
 }
 
 void give_up_place(const StateLock& state, Sequence sequence) {

@@ -12,6 +12,8 @@ namespace holdfast {
 void settle_one(const StateLock& state, TargetNumber target, const Settlement& settlement);
 // Writes the settlements of records in files to the index, and queues the files of delivered records for removal.
 Result<void> apply_settled(Catalog& catalog, LeavingNames& leaving);
+// The same, but only when they are worth a sync or cannot wait (R190 to R192).
+Result<void> apply_settled_if_due(Catalog& catalog, LeavingNames& leaving);
 
 // `before`: every required target had it already, and not only since now.
 void wait_or_let_go(const StateLock& state, Sequence sequence, std::uint64_t size,

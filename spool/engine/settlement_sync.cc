@@ -21,7 +21,8 @@ Result<void> write_all_settlements(Spool::Parts& parts) {
   }
   HOLDFAST_TRY(apply_settled(parts.catalog, upkeep->changes.leaving));
   IndexChange nothing;  // a durable transaction covers the lazy ones before it
-  return parts.catalog.apply(nothing, Durability::durable);
+  return parts.catalog.apply(nothing, Durability::durable,
+                             [](const StateLock& state) { state->unwritten.index_is_synced(); });
 }
 
 }  // namespace

@@ -8,6 +8,8 @@
 namespace holdfast {
 namespace {
 
+constexpr Sequence kRowsSkippedInARead = 4;  // beyond such a gap, another query is cheaper
+
 using Counts = std::map<TargetNumber, WaitingCount>;
 using Oldest = std::map<TargetNumber, std::int64_t>;
 
@@ -42,7 +44,7 @@ void tell_of_targets(const IndexLock& index, const StateLock& state, SpoolStatus
     target.active = known.active;
     target.optional = state->lag.has_limit(number);
     target.waiting_records = filed.records + known.journal_records;
-    target.settling_records = std::min<std::uint64_t>(filed.records, state->unwritten.filed_for(number));
+    target.settling_records = state->unwritten.filed_for(number);
     target.waiting_bytes = filed.bytes + known.journal_bytes;
     target.lagging_records = state->lag.used(number).records;
     target.may_lag = state->lag.limit(number).records;
@@ -55,6 +57,48 @@ void tell_of_targets(const IndexLock& index, const StateLock& state, SpoolStatus
     target.dropped = known.dropped;
     if (oldest.contains(number)) target.oldest_accepted_wall_ns = oldest[number];
     status.targets.push_back(std::move(target));
+  }
+}
+
+// `settlements` are sorted, and a delivery comes before a skip of the same record and target.
+void count_settled_row(const StateLock& state, const IndexedRecord& row, std::span<const TargetSettlement> settlements,
+                       SpoolStatus& status) {
+  const auto first = std::ranges::lower_bound(settlements, row.sequence, {}, &TargetSettlement::sequence);
+  const auto last = std::ranges::upper_bound(settlements, row.sequence, {}, &TargetSettlement::sequence);
+  std::size_t settled = 0;
+  for (TargetStatus& target : status.targets) {
+    const auto settlement = std::ranges::find(first, last, target.number, &TargetSettlement::target);
+    if (settlement == last || std::ranges::count(row.waiting, target.number) == 0) continue;
+    ++settled;
+    target.waiting_bytes -= row.size;
+    if (--target.waiting_records == 0) target.oldest_accepted_wall_ns.reset();
+    if (!settlement->without) continue;
+    ++target.left_without;
+    ++target.left_without_now;
+  }
+  if (settled == 0 || settled < row.waiting.size() || required_bits(state->custody.route(row.route)) == 0) return;
+  --status.in_files;
+  --status.in_custody;
+  ++status.totals.delivered;
+}
+
+// Settlements count before the index has them (R195). One batch is enough: the next round writes a full one.
+void count_waiting_settlements(const IndexLock& index, Catalog& catalog, std::vector<TargetSettlement> settlements,
+                               SpoolStatus& status) {
+  std::ranges::sort(settlements, {}, [](const auto& one) { return std::pair(one.sequence, one.without); });
+  for (auto first = settlements.begin(), next = first; first != settlements.end(); first = next) {
+    Sequence last = first->sequence;
+    for (; next != settlements.end() && next->sequence <= last + kRowsSkippedInARead; ++next) last = next->sequence;
+    const auto count = static_cast<std::size_t>(last - first->sequence + 1);
+    const auto rows = index->list(std::max<Sequence>(first->sequence, 1) - 1, count);
+    if (!rows) break;
+    const auto state = catalog.lock_state();
+    for (const IndexedRecord& row : *rows) count_settled_row(state, row, {first, next}, status);
+  }
+  for (TargetStatus& target : status.targets) {
+    const auto counted = std::ranges::count(settlements, target.number, &TargetSettlement::target);
+    target.settling_records =
+        std::min(target.waiting_records, target.settling_records - static_cast<std::uint64_t>(counted));
   }
 }
 
@@ -83,13 +127,12 @@ bool holds_records_of_former_site(const IndexLock& index, const StateLock& state
   return false;
 }
 
-SpoolStatus status_as_stored(Spool::Parts& parts) {
+SpoolStatus status_as_stored(Spool::Parts& parts, const IndexLock& index, std::vector<TargetSettlement>& waiting) {
   SpoolStatus status;
   status.notices = parts.storage.life.notices();
   Counts in_files;
   Oldest oldest;
   // Both at once: what goes from the journal into the index is counted in one of them.
-  const auto index = parts.catalog.lock_index();
   tell_of_files(index, status, in_files, oldest);
   const auto state = parts.catalog.lock_state();
   const JournalCustody::Counts& journal = state->custody.counts();
@@ -125,13 +168,22 @@ SpoolStatus status_as_stored(Spool::Parts& parts) {
     status.slowest_sync = std::max(status.slowest_sync, took);
   }
   tell_of_targets(index, state, status, in_files, oldest);
+  waiting = state->unwritten.peek_filed(kSettlementBatch);
+  return status;
+}
+
+SpoolStatus status_as_settled(Spool::Parts& parts) {
+  const auto index = parts.catalog.lock_index();
+  std::vector<TargetSettlement> waiting;
+  SpoolStatus status = status_as_stored(parts, index, waiting);
+  count_waiting_settlements(index, parts.catalog, std::move(waiting), status);
   return status;
 }
 
 }  // namespace
 
 SpoolStatus Spool::status() const {
-  SpoolStatus status = status_as_stored(*parts_);
+  SpoolStatus status = status_as_settled(*parts_);
   for (TargetStatus& target : status.targets) correct_oldest(parts_->storage, parts_->catalog, target);
   return status;
 }

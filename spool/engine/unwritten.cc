@@ -6,8 +6,8 @@ namespace holdfast {
 namespace {
 
 constexpr std::size_t kMaxRejections = 4096;  // that wait for housekeeping; and for another target's word
-// How long a settlement may wait for a commit to ride on.
-constexpr Nanoseconds kDoneDelay = std::chrono::milliseconds(200);
+// Even a full batch waits this long for a commit whose sync it can share.
+constexpr Nanoseconds kShortestDoneDelay = std::chrono::milliseconds(200);
 
 }  // namespace
 
@@ -17,27 +17,59 @@ void Unwritten::add_done(const TargetSettlement& settlement, Nanoseconds now) {
 }
 
 bool Unwritten::done_is_due(Nanoseconds now) const {
-  return !done_.empty() && now - done_since_ >= kDoneDelay;
+  const Nanoseconds delay = done_.size() < kSettlementBatch ? kSettlementDelay : kShortestDoneDelay;
+  return !done_.empty() && now - done_since_ >= delay;
 }
 
 void Unwritten::add_filed(const TargetSettlement& settlement) {
   hidden_.insert({settlement.sequence, settlement.target});
+  if (filed_.empty()) {
+    filed_since_ = clock_.monotonic();
+    rejection_waits_ = false;
+  }
   filed_.push_back(settlement);
+  const auto rejected = remembered_.lower_bound({settlement.sequence, TargetNumber{}});
+  if (rejected != remembered_.end() && rejected->first.first == settlement.sequence) rejection_waits_ = true;
+}
+
+bool Unwritten::filed_is_due() const {
+  if (filed_.empty()) return false;
+  // The quarantine reads from a record's row which targets have it (R192).
+  if (rejection_waits_ || !rejections_.empty()) return true;
+  return filed_.size() >= kSettlementBatch || clock_.monotonic() - filed_since_ >= kSettlementDelay;
+}
+
+bool Unwritten::index_sync_is_due() const {
+  return unsynced_since_ && clock_.monotonic() - *unsynced_since_ >= kSettlementDelay;
+}
+
+std::uint64_t Unwritten::filed_for(TargetNumber target) const {
+  return static_cast<std::uint64_t>(std::ranges::count(writing_, target, &TargetSettlement::target)) +
+         static_cast<std::uint64_t>(std::ranges::count(filed_, target, &TargetSettlement::target));
+}
+
+std::vector<TargetSettlement> Unwritten::peek_filed(std::size_t limit) const {
+  std::vector<TargetSettlement> oldest = writing_;
+  for (auto next = filed_.begin(); next != filed_.end() && oldest.size() < limit; ++next) oldest.push_back(*next);
+  return oldest;
 }
 
 std::vector<TargetSettlement> Unwritten::take_filed(std::size_t limit) {
   const auto end = filed_.begin() + static_cast<std::ptrdiff_t>(std::min(filed_.size(), limit));
-  std::vector<TargetSettlement> taken(filed_.begin(), end);
+  writing_.assign(filed_.begin(), end);
   filed_.erase(filed_.begin(), end);
-  return taken;
+  if (!writing_.empty() && !unsynced_since_) unsynced_since_ = filed_since_;
+  return writing_;
 }
 
 void Unwritten::put_back_filed(const std::vector<TargetSettlement>& settlements) {
   filed_.insert(filed_.begin(), settlements.begin(), settlements.end());
+  writing_.clear();
 }
 
 void Unwritten::filed_is_written(const std::vector<TargetSettlement>& settlements) {
   for (const TargetSettlement& settlement : settlements) show(settlement.sequence, settlement.target);
+  writing_.clear();
 }
 
 void Unwritten::show(Sequence sequence) {

@@ -18,6 +18,11 @@
 
 namespace holdfast {
 
+// Settlements are written together, because each sync wears the flash: when the oldest has waited this long, or this
+// many wait (R190). An idle service runs its next round up to a quarter later, so a crash repeats at most 5 s.
+inline constexpr Nanoseconds kSettlementDelay = std::chrono::seconds(4);
+inline constexpr std::size_t kSettlementBatch = 1024;
+
 // A record that is to be set aside.
 struct Rejection {
   Sequence sequence = 0;
@@ -31,7 +36,7 @@ struct Rejection {
 
 class Unwritten {
  public:
-  explicit Unwritten(JournalCustody& custody) : custody_(custody) {}
+  Unwritten(JournalCustody& custody, const Clock& clock) : custody_(custody), clock_(clock) {}
 
   std::size_t settlements() const { return done_.size() + filed_.size(); }
 
@@ -49,12 +54,18 @@ class Unwritten {
 
   // Of a record in a file: the index decides; until it has, the record is not due for this target.
   void add_filed(const TargetSettlement& settlement);
+  std::size_t filed() const { return filed_.size(); }
+  bool filed_is_due() const;
+  // The oldest ones, including those that are being written.
+  std::vector<TargetSettlement> peek_filed(std::size_t limit) const;
+  // put_back_filed() or filed_is_written() must follow.
   std::vector<TargetSettlement> take_filed(std::size_t limit);
-  std::uint64_t filed_for(TargetNumber target) const {
-    return static_cast<std::uint64_t>(std::ranges::count(filed_, target, &TargetSettlement::target));
-  }
+  std::uint64_t filed_for(TargetNumber target) const;  // including those that are being written
   void put_back_filed(const std::vector<TargetSettlement>& settlements);
   void filed_is_written(const std::vector<TargetSettlement>& settlements);
+  // Whether a settlement that was taken has waited long enough for a durable transaction (R191).
+  bool index_sync_is_due() const;
+  void index_is_synced() { unsynced_since_.reset(); }
 
   // Settled or rejected, and not due, whatever the index says.
   bool hides(Sequence sequence, TargetNumber target) const { return hidden_.contains({sequence, target}); }
@@ -86,10 +97,15 @@ class Unwritten {
   using Word = std::pair<Sequence, TargetNumber>;
 
   JournalCustody& custody_;
+  const Clock& clock_;
   std::vector<TargetSettlement> done_;
   Nanoseconds done_since_{0};
   std::size_t taken_done_lists_ = 0;
   std::deque<TargetSettlement> filed_;
+  std::vector<TargetSettlement> writing_;
+  Nanoseconds filed_since_{0};
+  std::optional<Nanoseconds> unsynced_since_;
+  bool rejection_waits_ = false;  // for one of `filed_`
   HiddenRecords hidden_;
   std::deque<Rejection> rejections_;
   std::map<Word, Rejection> remembered_;

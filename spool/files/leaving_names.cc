@@ -85,7 +85,15 @@ Result<bool> LeavingNames::take_runs(std::size_t names, std::vector<LeavingFile>
     in_runs_ -= run.count;
     taken += run.count;
   }
+  if (runs_.empty()) batch_due_at_.reset();
   return true;
+}
+
+bool LeavingNames::batch_is_due(Nanoseconds now, bool urgent) {
+  if (runs_.empty()) return false;
+  if (!batch_due_at_) batch_due_at_ = now + kUnlinkDelay;
+  if (urgent || in_runs_ >= kUnlinkBatch || counted_bytes_ >= kNamesMayHold) batch_due_at_ = now;
+  return now >= *batch_due_at_;
 }
 
 bool LeavingNames::may_wait(Nanoseconds now) {
@@ -97,15 +105,16 @@ bool LeavingNames::may_wait(Nanoseconds now) {
   return many_come_ && waiting_.size() + in_runs_ < kNamesMayWait && counted_bytes_ < kNamesMayHold;
 }
 
-Result<bool> LeavingNames::remove_some() {
+Result<bool> LeavingNames::remove_some(Unlink which) {
   const auto end = waiting_.begin() + static_cast<std::ptrdiff_t>(std::min(waiting_.size(), kUnlinksAtOnce));
   std::vector<LeavingFile> some(waiting_.begin(), end);
   waiting_.erase(waiting_.begin(), end);
   const std::size_t others = waiting_.size();
-  const auto readable = take_runs(kUnlinksAtOnce, some);
+  const auto readable = take_runs(which == Unlink::all ? kUnlinksAtOnce : 0, some);
   if (!readable) return readable.error();
   HOLDFAST_TRY(remove(some));
-  return *readable && others + in_runs_ > 0 && waiting_.size() == others;
+  const bool more = others > 0 || (which == Unlink::all && in_runs_ > 0);
+  return *readable && more && waiting_.size() == others;
 }
 
 Result<bool> LeavingNames::remove_waiting(const RecordId& id) {

@@ -9,6 +9,7 @@
 #include <cstdint>
 #include <deque>
 #include <functional>
+#include <optional>
 #include <span>
 #include <utility>
 #include <vector>
@@ -24,6 +25,12 @@ inline constexpr std::size_t kUnlinkBacklog = 131072;  // above, targets wait fo
 // While records leave fast so many may wait, and hold as many bytes.
 inline constexpr std::size_t kNamesMayWait = 98304;
 inline constexpr std::uint64_t kNamesMayHold = 128u << 20;
+// Each unlink dirties a random block of its directory, so the names of packed records go in batches: when this many
+// wait, or the oldest has waited this long (R194). A lone record's name frees its file, and does not wait.
+inline constexpr std::size_t kUnlinkBatch = 4096;
+inline constexpr Nanoseconds kUnlinkDelay = std::chrono::minutes(10);
+
+enum class Unlink : std::uint8_t { lone_records, all };
 
 // A file whose record has left.
 struct LeavingFile {
@@ -50,8 +57,10 @@ class LeavingNames {
   void remove_later(const std::vector<LeavingFile>& left);
   // Whether records leave faster than a step can remove names, and few enough wait. To be asked every round.
   bool may_wait(Nanoseconds now);
+  // Whether the names of packed records go now. A batch that has begun is finished. To be asked every round.
+  bool batch_is_due(Nanoseconds now, bool urgent);
   // A step of what waits. True: there is more, and what was tried could go.
-  Result<bool> remove_some();
+  Result<bool> remove_some(Unlink which);
   // Of an identity that is in custody again. True: it waited, and could go.
   Result<bool> remove_waiting(const RecordId& id);
 
@@ -91,6 +100,7 @@ class LeavingNames {
   std::deque<LeavingFile> waiting_;
   std::deque<PackedRun> runs_;
   std::size_t in_runs_ = 0;  // names
+  std::optional<Nanoseconds> batch_due_at_;  // only while there are runs
   std::size_t came_ = 0;  // since the last look at how fast they come
   Nanoseconds looked_{0};
   bool many_come_ = false;

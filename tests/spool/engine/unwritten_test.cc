@@ -19,7 +19,7 @@ class UnwrittenTest : public testing::Test {
   Manifest manifest_;
   SimulatedClock clock_;
   JournalCustody custody_{manifest_, clock_};
-  Unwritten unwritten_{custody_};
+  Unwritten unwritten_{custody_, clock_};
 };
 
 TEST_F(UnwrittenTest, SettlementsOfFiledRecords_HideThemUntilTheyAreWritten_AndKeepTheirOrderWhenThatFails) {
@@ -54,9 +54,9 @@ TEST_F(UnwrittenTest, ASettlementInTheJournal_WaitsALittleForACommitToRideOn) {
   const Nanoseconds now = std::chrono::seconds(5);
   EXPECT_FALSE(unwritten_.done_is_due(now));
   unwritten_.add_done({kHub, 1}, now);
-  unwritten_.add_done({kHub, 2}, now + std::chrono::milliseconds(199));
-  EXPECT_FALSE(unwritten_.done_is_due(now + std::chrono::milliseconds(199)));
-  EXPECT_TRUE(unwritten_.done_is_due(now + std::chrono::milliseconds(200))) << "by the oldest";
+  unwritten_.add_done({kHub, 2}, now + std::chrono::milliseconds(3999));
+  EXPECT_FALSE(unwritten_.done_is_due(now + std::chrono::milliseconds(3999)));
+  EXPECT_TRUE(unwritten_.done_is_due(now + std::chrono::seconds(4))) << "by the oldest";
   EXPECT_EQ(unwritten_.take_done().size(), 2u);
   EXPECT_FALSE(unwritten_.done_is_due(now + std::chrono::hours(1)));
 }
