@@ -38,7 +38,7 @@ const std::map<std::string, Names> kDoors = {
     {"sqlext.h", {"forwarder/targets/sql/odbc/odbc_driver.cc"}},
     {"cctz/", {"forwarder/targets/sql/sql_local_time.cc"}},
     {"zlib.h", {"forwarder/encoding/gzip.cc"}},
-    {"zstd", {"forwarder/encoding/zstd.cc"}},
+    {"zstd", {"forwarder/encoding/zstd.cc", "spool/columns/section.cc"}},
     {"protozero/", {"forwarder/targets/coherence/coherence_protocol.cc"}},
     {"toml++/", {"forwarder/settings/config_table.cc"}},
     {"CLI/", {"appliance/cli/", "appliance/cli/command_tree.h"}},

@@ -6,7 +6,7 @@
 
 #include "forwarder/bundle/health_report.h"
 #include "forwarder/bundle/section.h"
-#include "forwarder/bundle/varint.h"
+#include "spool/columns/varint.h"
 #include "forwarder/former_site.h"
 #include "forwarder/settings/rules.h"
 #include "spool/record/identity.h"

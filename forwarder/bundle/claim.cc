@@ -3,7 +3,7 @@
 #include <algorithm>
 
 #include "crypto/digest.h"
-#include "forwarder/bundle/varint.h"
+#include "spool/columns/varint.h"
 #include "forwarder/encoding/hex_escape.h"
 #include "forwarder/settings/rules.h"
 

@@ -5,7 +5,7 @@
 #include <utility>
 #include <vector>
 
-#include "forwarder/bundle/varint.h"
+#include "spool/columns/varint.h"
 
 namespace holdfast {
 namespace {

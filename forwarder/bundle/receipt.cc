@@ -4,7 +4,7 @@
 #include <array>
 
 #include "forwarder/bundle/bundle.h"
-#include "forwarder/bundle/varint.h"
+#include "spool/columns/varint.h"
 #include "spool/base/ascii.h"
 
 namespace holdfast {

@@ -5,7 +5,7 @@
 #include <vector>
 
 #include "forwarder/bundle/sealed_message.h"
-#include "forwarder/bundle/varint.h"
+#include "spool/columns/varint.h"
 #include "forwarder/outcome.h"
 
 namespace holdfast {

@@ -2,7 +2,7 @@
 #pragma once
 
 #include "forwarder/bundle/refusal.h"
-#include "forwarder/bundle/varint.h"
+#include "spool/columns/varint.h"
 
 namespace holdfast {
 

@@ -2,7 +2,7 @@
 
 #include <algorithm>
 
-#include "forwarder/bundle/varint.h"
+#include "spool/columns/varint.h"
 
 namespace holdfast {
 

@@ -16,7 +16,7 @@ namespace {
 constexpr std::array<std::string_view, 2> kNames{"manifest.0", "manifest.1"};
 constexpr std::string_view kTemporaryName = "manifest.tmp";
 constexpr std::string_view kMagic = "HFM1";
-constexpr auto kNewestVersion = static_cast<std::uint8_t>(FormatVersion::v4);
+constexpr auto kNewestVersion = static_cast<std::uint8_t>(FormatVersion::v5);
 constexpr std::size_t kMacSize = 16;
 constexpr std::size_t kChecksumSize = 32;
 // Magic, version, zeros: the same in every version, as is the checksum at the end.

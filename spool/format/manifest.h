@@ -21,9 +21,9 @@
 
 namespace holdfast {
 
-// Version 2 allows packs and routes that expire, version 3 a change of site, and version 4 records with a provenance. A
-// spool keeps the lowest version that it needs.
-enum class FormatVersion : std::uint8_t { v1 = 1, v2 = 2, v3 = 3, v4 = 4 };
+// Version 2 allows frame packs and routes that expire, version 3 a change of site, version 4 records with a provenance,
+// and version 5 packs of chunks. A spool keeps the lowest version that it needs.
+enum class FormatVersion : std::uint8_t { v1 = 1, v2 = 2, v3 = 3, v4 = 4, v5 = 5 };
 
 // The site under which records were accepted from a sequence on.
 struct SitePeriod {

@@ -32,6 +32,14 @@ void Sealer::seal_at(std::span<std::uint8_t> frame, FrameHeader& header, ByteVie
   worn_ += frame.size();
 }
 
+Bytes Sealer::reseal(FrameHeader header, const RecordBody& body) {
+  Bytes plain, frame;
+  encode_body(body.key, body.envelope, plain);
+  header.data_key_id = keyring_.current_number();
+  seal(header, plain, frame);
+  return frame;
+}
+
 void Sealer::append_done(std::vector<TargetSettlement>& settlements, Bytes& out) const {
   FrameHeader done = header(now(), 0, RecordId{}, RouteNumber{}, 0);
   done.kind = FrameKind::done;

@@ -11,6 +11,7 @@
 #include "spool/base/clock.h"
 #include "spool/format/done_list.h"
 #include "spool/format/keyring.h"
+#include "spool/record/envelope.h"
 #include "spool/record/priority.h"
 #include "spool/record/reason.h"
 
@@ -36,6 +37,8 @@ class Sealer {
   void seal(FrameHeader& header, ByteView plain, Bytes& out);
   // Into a place of sealed_frame_size() bytes.
   void seal_at(std::span<std::uint8_t> frame, FrameHeader& header, ByteView plain);
+  // The frame of a record that was read from a pack with both digests. It uses the current data key.
+  Bytes reseal(FrameHeader header, const RecordBody& body);
   // Not sealed, and not to be forged. The order of `settlements` changes.
   void append_done(std::vector<TargetSettlement>& settlements, Bytes& out) const;
   // Why a record was set aside, behind its frame; of the words kMaxWords bytes.
@@ -44,6 +47,7 @@ class Sealer {
 
   // Bytes that were sealed with the current data key and are not in the manifest yet.
   std::uint64_t worn() const { return worn_; }
+  void count_encrypted(std::uint64_t bytes) { worn_ += bytes; }  // for packs
   void written_down(std::uint64_t bytes) { worn_ -= bytes; }
 
  private:

@@ -7,7 +7,7 @@
 
 #include "forwarder/bundle/key_files.h"
 #include "forwarder/bundle/receipt.h"
-#include "forwarder/bundle/varint.h"
+#include "spool/columns/varint.h"
 #include "forwarder/former_site.h"
 #include "forwarder/net/secret_file.h"
 #include "spool/record/identity.h"

@@ -1,6 +1,6 @@
 #include "appliance/gateway/relay/late_outcomes.h"
 
-#include "forwarder/bundle/varint.h"
+#include "spool/columns/varint.h"
 
 namespace holdfast {
 

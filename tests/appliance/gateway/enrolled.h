@@ -10,7 +10,7 @@
 
 #include "forwarder/bundle/bundle.h"
 #include "forwarder/bundle/receipt.h"
-#include "forwarder/bundle/varint.h"
+#include "spool/columns/varint.h"
 #include "forwarder/encoding/compression.h"
 
 namespace holdfast {

@@ -1,4 +1,4 @@
-// The numbers and strings of bundles and receipts (FORMAT.md, "Notation"). Pure.
+// The numbers and strings of packs, bundles and receipts (forwarder/bundle/FORMAT.md, "Notation"). Pure.
 #pragma once
 
 #include <cstdint>
@@ -27,6 +27,8 @@ class VarintWriter {
   }
 
   const Bytes& bytes() const { return bytes_; }
+  // Keeps the memory.
+  void clear() { bytes_.clear(); }
 
  private:
   Bytes bytes_;
