@@ -23,13 +23,6 @@
 
 namespace holdfast {
 
-// Sequences whose files share a directory: its names fill 400 blocks.
-inline constexpr Sequence kDirectorySequences = 1 << 14;
-// The first of those beside it, by which the directory is named.
-constexpr Sequence first_in_directory(Sequence sequence) {
-  return sequence & ~(kDirectorySequences - 1);
-}
-
 std::string record_directory(Sequence sequence);
 std::string record_name(const RecordId& id);
 std::string record_path(const RecordId& id, Sequence sequence);

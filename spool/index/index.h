@@ -12,6 +12,7 @@
 #pragma once
 
 #include <cstdint>
+#include <functional>
 #include <map>
 #include <memory>
 #include <optional>
@@ -20,6 +21,7 @@
 
 #include "crypto/digest.h"
 #include "spool/format/manifest.h"
+#include "spool/index/indexed_pack.h"
 #include "spool/index/pack_position.h"
 #include "spool/ledger/ledger.h"
 #include "spool/record/priority.h"
@@ -29,7 +31,7 @@
 
 namespace holdfast {
 
-// A record in a file.
+// A record in a file. The index does not store the id of a pack member, and returns all zeros for it.
 struct IndexedRecord {
   Sequence sequence = 0;
   RecordId id;
@@ -49,7 +51,8 @@ struct AgeMark {
 
 // Applied in the order of its fields; what it names and is not there is passed over.
 struct IndexChange {
-  // Replaces what was known under the same sequence, a tombstone included.
+  // Replaces what was known under the same sequence, a tombstone included. A member needs its id, unless it stays in
+  // its pack. One that moves is neither live nor named in its former pack afterwards.
   std::vector<IndexedRecord> filed{};
   bool found = false;  // what is filed was there already, and can leave only when it has its row
   std::vector<std::pair<TargetNumber, Sequence>> settled{};  // no longer waits for that target
@@ -64,6 +67,9 @@ struct IndexChange {
   std::optional<std::uint64_t> retired_base{};  // segments up to this base are applied and counted; never goes back
   Nanoseconds running_time{0};                  // now, for the ledger's age; never goes back
   std::optional<std::vector<AgeMark>> age_marks{};  // replaces the stored ones
+  // As `unlinked`, for members whose short_name_value() is known. Keeps the checksum of their directory usable.
+  std::vector<std::pair<Sequence, std::uint64_t>> unlinked_names{};
+  std::vector<PackKey> packs_removed{};  // of unnamed_packs(): the removal of the pack's own name is durable
 };
 
 struct DueRow {
@@ -127,11 +133,33 @@ class Index {
   Result<std::vector<QuarantinedRecord>> list_quarantine(Sequence after, std::size_t limit);
   Result<bool> is_tombstone(Sequence sequence);
   // Tombstones whose file may still be there, lowest first. All zeros for an id: the record never had a row.
+  // Without pack members: see members_to_unlink().
   Result<std::vector<std::pair<Sequence, RecordId>>> tombstones_to_unlink(Sequence after, std::size_t limit);
   // Of all that is known here: records, quarantine, tombstones, age marks.
   Result<Sequence> highest_sequence();
   // When the oldest record that waits for the target was accepted, by the wall clock.
   Result<std::optional<std::int64_t>> oldest_waiting(TargetNumber target);
+
+  // Packs of chunks. `directory` is a value of first_in_directory(). Records are returned in order.
+  PackTotals pack_totals() const;
+  // As list(), without members.
+  Result<std::vector<IndexedRecord>> list_frames(Sequence after, std::size_t limit);
+  // The directory's live members that pass the filter. It is called a few times per 64 members, under the index's lock.
+  using MemberFilter = std::function<bool(RouteNumber, const std::vector<TargetNumber>& waiting)>;
+  Result<std::vector<IndexedRecord>> members_where(Sequence directory, const MemberFilter& filter);
+  Result<std::vector<IndexedRecord>> live_members(const PackKey& pack);
+  // Members that are named but not live, with their sequences and positions only.
+  Result<std::vector<DueRow>> members_to_unlink(Sequence after, std::size_t limit);
+  Result<ShortNames> short_names(Sequence directory);
+  // A pack is known from its first filed member until `packs_removed`.
+  Result<std::optional<IndexedPack>> find_pack(const PackKey& pack);
+  Result<std::vector<IndexedPack>> packs_in(Sequence directory);
+  Result<std::optional<Sequence>> next_pack_directory(Sequence from);  // at or above `from`
+  // Packs of which only their own name is left to remove.
+  Result<std::vector<IndexedPack>> unnamed_packs(std::size_t limit);
+  // Partly removed packs that were last settled at or before `settled_until`. If space is short, also those that a
+  // rewrite is estimated to halve. Oldest directory first. May read every pack's row.
+  Result<std::vector<IndexedPack>> packs_to_rewrite(Nanoseconds settled_until, bool space_is_short, std::size_t limit);
 
   Ledger& ledger();
   Result<void> close();  // checkpoint; nothing may be called after it

@@ -12,6 +12,13 @@ namespace holdfast {
 
 using Sequence = std::uint64_t;
 
+// Sequences whose files share a directory: its names fill 400 blocks.
+inline constexpr Sequence kDirectorySequences = Sequence{1} << 14U;
+// The first of those beside it, by which the directory is named.
+constexpr Sequence first_in_directory(Sequence sequence) {
+  return sequence & ~(kDirectorySequences - 1);
+}
+
 enum class TargetNumber : std::uint32_t {};
 enum class RouteNumber : std::uint32_t {};
 
