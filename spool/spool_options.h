@@ -16,7 +16,7 @@ namespace holdfast {
 // The values are the defaults for a large disk; scale_defaults() in spool/sizing.h fits them to a small one.
 struct SpoolLimits {
   std::uint64_t max_bytes = 10ull << 30;  // everything of ours on the disk, as allocated
-  std::uint64_t max_records = 10'000'000;
+  std::uint64_t max_records = 100'000'000;
   std::uint64_t min_free_bytes = 256ull << 20;
   double min_free_inodes_percent = 1.0;
   std::uint64_t quarantine_max_bytes = 1ull << 30;
@@ -55,6 +55,8 @@ struct SpoolOptions {
   // Threads that share the work: of sealing and opening, and of removing files, which may wait for the device and not
   // for the processor. Without any the order of calls is fixed.
   unsigned helpers = 0, removers = 0;
+  // For tests of collisions: a short name has only this many bytes of the record id, and then zeros.
+  unsigned short_name_bytes = 8;
 };
 
 }  // namespace holdfast
