@@ -97,6 +97,8 @@ struct SpoolStatus {
   std::vector<std::string> notices;  // what recovery found and did, bounded
   std::uint64_t repaired_packs = 0;  // in this run: damaged, and restored from parity or the journal
   std::uint64_t relinked_names = 0;  // in this run: missing, and linked to their packs again
+  // What a record in a file takes on average, with its name and row. 0 while no record is compressed.
+  std::uint64_t stored_record_bytes = 0;
 };
 
 struct AuditReport {

@@ -54,7 +54,7 @@ void note_offline(const std::string& command, const Json& arguments, const Json&
 // found.
 int verify(Respondent& respondent, const CommonOptions& options) {
   Json all{Json::List()};
-  std::uint64_t bad = 0, examined = 0;
+  std::uint64_t bad = 0, examined = 0, repaired = 0;
   ProgressBar bar(find_command("spool verify").progress, records_to_examine(respondent, "spool verify"));
   Json arguments;
   arguments.set("limit", 1000);
@@ -67,13 +67,16 @@ int verify(Respondent& respondent, const CommonOptions& options) {
       if (++bad <= kMostBad) all.add(one);
     }
     examined += (*answer)["examined"].count();
+    repaired += (*answer)["repaired_packs"].count();
     bar.update(examined);
     arguments.set("after", (*answer)["next"].count());
   } while (arguments["after"].count() != 0);
   bar.erase();
-  const Json result =
-      Json::Fields{{"good", bad == 0}, {"records", examined}, {"bad_records", bad}, {"bad", std::move(all)}};
+  Json result = Json::Fields{{"good", bad == 0}, {"records", examined}, {"bad_records", bad}, {"bad", std::move(all)}};
+  result.set("repaired_packs", repaired);
   if (options.json) put(pretty_json_text(result) + '\n');
+  if (repaired > 0)
+    say(counted(repaired, "pack") + " had damage that parity corrects. The disk may be failing; replace it soon.");
   if (bad == 0) {
     say(records_text(examined) + " verified; all are readable");
     return kExitGood;
@@ -81,7 +84,7 @@ int verify(Respondent& respondent, const CommonOptions& options) {
   say(
       fmt::format("{} of {} cannot be read. Check the disk, then run `holdfast audit`.\n"
                   "When their turn for delivery comes, missing or truncated records are counted as\n"
-                  "lost, and the others are quarantined.",
+                  "lost, as are those of a damaged pack. Other damaged records are quarantined.",
                   count_text(bad), records_text(examined)));
   return kExitFailed;
 }

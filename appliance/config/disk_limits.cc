@@ -87,7 +87,7 @@ void check_disk_inodes(const Config& config, const SpaceInfo& space, Findings& f
     findings.warning(config.spool_lines, "min_free_inodes",
                      "is more than the " + count_text(space.free_inodes) +
                          " free inodes, so intake is paused; remove files or lower it");
-  const std::uint64_t records_per_inode = spool.pack ? 64 : 1;  // of small records, in full packs
+  const std::uint64_t records_per_inode = spool.pack ? 1024 : 1;  // of small records, in full packs
   const bool chosen = spool_sets(config, "max_records") || !spool.pack;
   if (chosen && spool.limits.max_records / records_per_inode > space.total_inodes)
     findings.warning(config.spool_lines, "max_records",

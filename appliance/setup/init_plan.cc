@@ -352,7 +352,7 @@ Result<void> fit_to_disk(InitPlan& plan) {
   plan.limits = spool.limits;
   plan.journal_bytes = spool.journal_bytes;
   SpoolLimits& limits = plan.limits;
-  constexpr std::uint64_t kRecordsPerInode = 32;  // small records share files; for larger ones max_bytes comes first
+  constexpr std::uint64_t kRecordsPerInode = 512;  // small records share files; for larger ones max_bytes comes first
   if (space->total_inodes != 0)
     limits.max_records = std::clamp<std::uint64_t>(space->free_inodes / 2 * kRecordsPerInode, 1, limits.max_records);
   if (!space->safe) plan.unsafe_file_system = space->type;

@@ -16,8 +16,8 @@ constexpr double kSmallestFile = 4096;
 constexpr std::size_t kFewestReadings = 3;  // one interval in each half
 constexpr Nanoseconds kForecastHorizon = std::chrono::hours(24 * 3650);
 
-// What the records take on the disk, or will take once they leave the journal.
-double record_bytes_of(const SpoolStatus& spool) {
+// What a record takes in a file, on average and without compression.
+double uncompressed_record_bytes(const SpoolStatus& spool) {
   constexpr double kPackedRecordOverhead = 256;  // a name, an index row and a share of the pack's last block
   double bytes = 0, records = 0;
   for (const TargetStatus& target : spool.targets) {
@@ -25,8 +25,7 @@ double record_bytes_of(const SpoolStatus& spool) {
     records += static_cast<double>(target.waiting_records);
   }
   const double frame = bytes / std::max(records, 1.0);
-  const double average = spool.packing ? frame + kPackedRecordOverhead : std::max(frame, kSmallestFile);
-  return average * static_cast<double>(spool.in_custody) + static_cast<double>(spool.quarantine_bytes);
+  return spool.packing ? frame + kPackedRecordOverhead : std::max(frame, kSmallestFile);
 }
 
 bool is_held_or_failing(const ForwarderStatus& target) {
@@ -48,7 +47,11 @@ Forecaster::Reading Forecaster::read(Nanoseconds now, const SpoolStatus& spool) 
   if (total_inodes_ != 0)
     reading.values[kInodesLeft] =
         difference(spool.free_inodes, limits_.min_free_inodes_percent / 100 * static_cast<double>(total_inodes_));
-  reading.overhead_bytes = difference(spool.disk_bytes, record_bytes_of(spool));
+  const double average = uncompressed_record_bytes(spool);
+  reading.record_bytes = average * static_cast<double>(spool.in_custody);
+  reading.overhead_bytes = difference(spool.disk_bytes, spool.quarantine_bytes) - reading.record_bytes;
+  if (spool.packing && spool.stored_record_bytes > 0)
+    reading.saved_share = std::max(1 - static_cast<double>(spool.stored_record_bytes) / average, 0.0);
   std::uint64_t dropped = spool.totals.expired + spool.totals.discarded + spool.totals.lost;
   for (const TargetStatus& target : spool.targets) dropped += target.rejected;
   reading.dropped = static_cast<double>(dropped);
@@ -57,7 +60,9 @@ Forecaster::Reading Forecaster::read(Nanoseconds now, const SpoolStatus& spool) 
 
 double Forecaster::fall_per_second(const Reading& from, const Reading& to, Quantity quantity, bool with_others) {
   const auto fall_of = [&](Quantity one) { return from.values[one] - to.values[one]; };
-  const double overhead = to.overhead_bytes - from.overhead_bytes;
+  // Only the growth is scaled, so that a change of the compression ratio does not look like growth.
+  const double saved = (to.record_bytes - from.record_bytes) * to.saved_share;
+  const double overhead = to.overhead_bytes - from.overhead_bytes + saved;
   const double own_bytes = fall_of(kBytesLeft) - overhead;
   double fall = fall_of(quantity);
   if (quantity == kBacklog) fall -= to.dropped - from.dropped;

@@ -39,6 +39,8 @@ class Forecaster {
     std::array<double, kQuantities> values{};
     double overhead_bytes = 0;  // journal and index: their early growth stops, so it is left out of the rates
     double dropped = 0;         // records that have left the backlog without being delivered
+    double record_bytes = 0;    // of the backlog, without compression
+    double saved_share = 0;     // of those, by compression
   };
   using History = std::deque<Reading>;
 

@@ -279,6 +279,8 @@ Json disk_fields(const ApplianceStatus& status) {
   json.set("slow", spool.slow_disk);
   json.set("ignored_names", spool.ignored_names);
   json.set("bad_done_frames", spool.bad_done_frames);
+  json.set("repaired_packs", spool.repaired_packs);
+  json.set("relinked_names", spool.relinked_names);
   return json;
 }
 

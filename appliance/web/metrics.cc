@@ -49,6 +49,8 @@ void add_spool_metrics(MetricSet& out, const ApplianceStatus& status, const Heal
   out.add("disk_free_bytes", "Free space on the spool's file system.", spool.free_bytes);
   out.add("disk_free_inodes", "Free inodes on the spool's file system.", spool.free_inodes);
   out.add("disk_slow", "Whether a sync took over a second in the last minute.", spool.slow_disk);
+  out.add("spool_repaired_packs_total", "Damaged packs that were repaired.", spool.repaired_packs);
+  out.add("spool_relinked_names_total", "Missing names of record files that were restored.", spool.relinked_names);
 }
 
 void add_record_metrics(MetricSet& out, const SpoolStatus& spool) {

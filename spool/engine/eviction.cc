@@ -1,11 +1,13 @@
 #include "spool/engine/eviction.h"
 
 #include <algorithm>
+#include <map>
 #include <set>
 #include <utility>
 
 #include "spool/engine/settle.h"
 #include "spool/fs/reserve.h"
+#include "spool/pack/chunk_records.h"
 #include "spool/sizing.h"
 
 namespace holdfast {
@@ -18,6 +20,9 @@ constexpr std::uint64_t kMarginShare = 100;
 constexpr Nanoseconds kConfirmAfter = std::chrono::seconds(2);
 constexpr Nanoseconds kLongestGapInFailures = std::chrono::seconds(3);
 constexpr std::uint64_t kLargestCommitRecords = 4096;
+// A page of compressed records frees little more than its transaction adds to the index's log.
+constexpr std::size_t kMostEvictedMembers = 8 * kPage;
+constexpr std::uint64_t kNameAndRowBytes = 50;  // of a packed record
 
 std::uint64_t excess_over(std::uint64_t value, std::uint64_t limit) {
   return value - std::min(value, limit);
@@ -29,21 +34,51 @@ Shortage shortage_of(std::uint64_t value, std::uint64_t limit, std::uint64_t mar
   return {excess_over(value, limit), over > 0 ? over + margin : 0};
 }
 
+PackKey pack_of_candidate(const DueRow& row) {
+  return {first_in_directory(row.sequence), row.packed.pack_id};
+}
+
+std::uint64_t inodes_to_flush(const StateLock& state) {
+  const std::uint64_t records = state->custody.counts().live;
+  return state->custody.packing() ? std::min(records, state->custody.bytes_to_flush() / kLargestPackedFrame) : records;
+}
+
+// What the journal's records will take if they compress as the filed ones did.
+std::uint64_t expected_flush_bytes(const IndexLock& index, const StateLock& state) {
+  const std::uint64_t most = state->custody.bytes_to_flush(), stored = stored_record_bytes(index);
+  std::uint64_t bytes = 0, records = 0;
+  for (const WaitingCount& waiting : index->waiting()) {
+    bytes += waiting.bytes;
+    records += waiting.records;
+  }
+  if (!state->custody.packing() || stored == 0 || stored * records >= bytes || records == 0) return most;
+  return most * stored / (bytes / records);
+}
+
 }  // namespace
+
+std::uint64_t stored_record_bytes(const IndexLock& index) {
+  return index->pack_totals().live_members == 0 ? 0 : index->file_bytes() / index->records() + kNameAndRowBytes;
+}
 
 class Eviction::Yield {
  public:
-  explicit Yield(bool packing, Amount start = Amount{0, 0, 0, 0}) : packing_(packing), sum_(start) {}
+  explicit Yield(bool packing, Amount start = Amount{0, 0, 0, 0}, std::set<std::uint64_t> counted_packs = {})
+      : packing_(packing), sum_(start), packs_(std::move(counted_packs)) {}
 
   void add(const Candidate& candidate) {
     const DueRow& row = candidate.row;
-    const bool packed = candidate.in_file ? row.packed.is_packed() : packing_ && row.size <= kLargestPackedFrame;
-    const std::uint64_t bytes = packed ? row.size : allocated(row.size);
     ++sum_.records;
-    sum_.bytes += bytes;
-    sum_.disk_bytes += bytes;
-    if (!packed || (candidate.in_file && packs_.insert(row.packed.pack).second)) ++sum_.inodes;
+    if (row.packed.is_member()) {
+      if (packs_.insert(row.packed.pack_id).second) add_space(row.packed.pack_bytes, true);
+      return;
+    }
+    const bool packed = candidate.in_file ? row.packed.is_packed() : packing_ && row.size <= kLargestPackedFrame;
+    add_space(packed ? row.size : allocated(row.size),
+              !packed || (candidate.in_file && packs_.insert(row.packed.pack).second));
   }
+  void add_records(std::uint64_t records) { sum_.records += records; }
+  bool has_pack(std::uint64_t id) const { return packs_.contains(id); }
   const Amount& sum() const { return sum_; }
   bool covers(const Amount& wanted) const {
     return sum_.records >= wanted.records && sum_.bytes >= wanted.bytes && sum_.disk_bytes >= wanted.disk_bytes &&
@@ -51,9 +86,15 @@ class Eviction::Yield {
   }
 
  private:
+  void add_space(std::uint64_t bytes, bool with_inode) {
+    sum_.bytes += bytes;
+    sum_.disk_bytes += bytes;
+    if (with_inode) ++sum_.inodes;
+  }
+
   bool packing_;
   Amount sum_;
-  std::set<Sequence> packs_;
+  std::set<std::uint64_t> packs_;  // by id, or a pack of frames by its first sequence
 };
 
 // Names that wait to be unlinked count as freed. Records in the journal count as files already, because one flush can
@@ -69,12 +110,17 @@ Eviction::Reading Eviction::read() const {
   reading.paused = gauge.pressure().paused();
   reading.filed_records = index->records();
   const std::uint64_t unflushed_bytes = state->custody.bytes_to_flush();
-  const std::uint64_t unflushed_inodes =
-      state->custody.packing() ? unflushed_bytes / kPackBytes : state->custody.counts().live;
-  reading.used_bytes = excess_over(gauge.on_disk().bytes, leaving.bytes()) + unflushed_bytes;
-  // The index does not count files, so this is an upper bound.
-  reading.used_inodes = std::min(reading.filed_records, index->file_bytes() / allocated(1)) + unflushed_inodes;
-  reading.free_bytes = excess_over(space.free_bytes + leaving.bytes(), unflushed_bytes);
+  const std::uint64_t unflushed_inodes = inodes_to_flush(state);
+  // The budget must not take bytes that compression will save for the spool's growth (R115).
+  const std::uint64_t expected_bytes = expected_flush_bytes(index, state);
+  reading.used_bytes = excess_over(gauge.on_disk().bytes, leaving.bytes()) + expected_bytes;
+  // The index counts no files other than packs of chunks, so these are upper bounds.
+  const PackTotals packs = index->pack_totals();
+  reading.used_inodes = packs.packs - packs.leaving + unflushed_inodes +
+                        std::min(reading.filed_records - packs.live_members, index->file_bytes() / allocated(1));
+  const std::uint64_t leaving_inodes =
+      packs.leaving + std::min(leaving.files(), excess_over(leaving.bytes(), packs.leaving_bytes) / allocated(1));
+  reading.free_bytes = excess_over(space.free_bytes + leaving.bytes(), expected_bytes);
   reading.free_inodes = excess_over(space.free_inodes, unflushed_inodes);
 
   const std::uint64_t records = reading.filed_records + state->custody.counts().live;
@@ -94,7 +140,7 @@ Eviction::Reading Eviction::read() const {
   reading.disk_bytes =
       shortage_of(needed, space.free_bytes + leaving.bytes(), disk_margin(space) - in_margin, unflushed_bytes);
   if (space.total_inodes != 0) {
-    reading.inodes = shortage_of(min_free_inodes(limits, space), space.free_inodes + leaving.files(),
+    reading.inodes = shortage_of(min_free_inodes(limits, space), space.free_inodes + leaving_inodes,
                                  inode_margin(space), unflushed_inodes);
   }
   return reading;
@@ -104,6 +150,21 @@ Eviction::Reading Eviction::read() const {
 bool Eviction::is_confirmed(Nanoseconds now) const {
   return unexplained_ && now - unexplained_->last <= kLongestGapInFailures &&
          now - unexplained_->first >= kConfirmAfter;
+}
+
+Result<void> Eviction::add_pack_sizes(const IndexLock& index, std::span<Candidate> candidates) {
+  std::map<PackKey, std::uint32_t> sizes;
+  for (Candidate& candidate : candidates) {
+    if (!candidate.row.packed.is_member()) continue;
+    const auto [size, is_new] = sizes.try_emplace(pack_of_candidate(candidate.row), 0);
+    if (is_new) {
+      const auto pack = index->find_pack(size->first);
+      if (!pack) return pack.error();
+      size->second = static_cast<std::uint32_t>(pack->value_or(IndexedPack{}).bytes);
+    }
+    candidate.row.packed.pack_bytes = size->second;
+  }
+  return {};
 }
 
 // The oldest evictable records between the two sequences. Records of other priorities are not read.
@@ -119,6 +180,7 @@ Result<std::vector<Eviction::Candidate>> Eviction::list(Sequence after, Sequence
       if (rows->size() == limit) below = std::min(below, rows->back().sequence + 1);
     }
   }
+  HOLDFAST_TRY(add_pack_sizes(index, found));
   const auto state = catalog_.lock_state();
   for (const Priority priority : storage_.options.evict) {
     std::size_t listed = 0;
@@ -171,7 +233,7 @@ Result<bool> Eviction::step(const Measure& measure) {
   const auto evicted = wanted == Amount() ? Result<bool>(false) : evict(wanted, reading, measure);
   if (!evicted) return evicted.error();
   if (*evicted || *surveying || *limits == Outlook::counting) return true;
-  if (!reading.paused || changes_.leaving.files() == 0) return false;
+  if (!reading.paused || changes_.leaving.files() + changes_.leaving.bytes() == 0) return false;
   auto more_names = changes_.unlink_some();
   HOLDFAST_TRY(measure());
   return more_names;
@@ -185,7 +247,7 @@ Result<Eviction::Outlook> Eviction::count_towards(const Amount& needed, const Re
     if (valid && !Yield(false, survey.found).covers(needed)) return Outlook::too_little;
     survey = {};
   }
-  Yield yield(catalog_.lock_state()->custody.packing(), survey.found);
+  Yield yield(catalog_.lock_state()->custody.packing(), survey.found, survey.packs);
   if (yield.covers(needed)) return Outlook::enough;
   const auto page = list(std::max(survey.after, after_), committed_below(storage_), kPage);
   if (!page) return page.error();
@@ -196,9 +258,11 @@ Result<Eviction::Outlook> Eviction::count_towards(const Amount& needed, const Re
   const bool for_disk = needed.disk_bytes + needed.inodes > 0;  // the journal keeps its size
   for (const Candidate& candidate : *page) {
     if (candidate.in_file || !for_disk) yield.add(candidate);
+    if (first_in_directory(candidate.row.sequence) != first_in_directory(survey.after)) survey.packs.clear();
+    if (candidate.row.packed.is_member()) survey.packs.insert(candidate.row.packed.pack_id);
+    survey.after = candidate.row.sequence;
   }
   survey.found = yield.sum();
-  survey.after = page->back().row.sequence;
   return yield.covers(needed) ? Outlook::enough : Outlook::counting;
 }
 
@@ -228,28 +292,46 @@ Result<bool> Eviction::consider_grants(const Reading& reading) {
   return false;
 }
 
+// Adds records from the front of the page until they cover what is wanted, and returns how many it has passed. A pack's
+// space returns only with its last record, so it goes whole unless only max_records is near (R211).
+Result<std::size_t> Eviction::choose(const Amount& wanted, std::span<const Candidate> page, Yield& yield,
+                                     std::vector<PendingRecord>& chosen) {
+  const bool for_space = wanted.bytes + wanted.disk_bytes + wanted.inodes > 0;
+  std::size_t count = 0;
+  for (; count < page.size() && chosen.size() < kMostEvictedMembers; ++count) {
+    const PackPosition& position = page[count].row.packed;
+    const bool whole_pack = for_space && position.is_member();
+    if (whole_pack && yield.has_pack(position.pack_id)) continue;
+    const bool finishes_pack =
+        for_space && count > 0 && position.is_packed() && position.pack == page[count - 1].row.packed.pack;
+    if (yield.covers(wanted) && !finishes_pack) break;
+    const std::size_t before = chosen.size();
+    HOLDFAST_TRY(load(page[count].row, whole_pack, chosen));
+    yield.add(page[count]);
+    yield.add_records(excess_over(chosen.size() - before, 1));
+  }
+  return count;
+}
+
 // True: the oldest evictable record is now a later one.
 Result<bool> Eviction::evict(const Amount& wanted, const Reading& before, const Measure& measure) {
   const Sequence below = committed_below(storage_);
-  const auto page = list(after_, below, kPage);
-  if (!page) return page.error();
-  if (page->empty()) after_ = below - 1;
   Yield yield(catalog_.lock_state()->custody.packing());
-  std::size_t count = 0;
-  for (; count < page->size(); ++count) {
-    const PackPosition& position = (*page)[count].row.packed;
-    // A pack's space returns only with its last record.
-    const bool finishes_pack = count > 0 && position.is_packed() &&
-                               position.pack == (*page)[count - 1].row.packed.pack &&
-                               wanted.bytes + wanted.disk_bytes + wanted.inodes > 0;
-    if (yield.covers(wanted) && !finishes_pack) break;
-    yield.add((*page)[count]);
+  std::vector<PendingRecord> chosen;
+  Sequence passed = after_;
+  for (bool more = true; more;) {
+    const auto page = list(passed, below, kPage);
+    if (!page) return page.error();
+    if (page->empty()) passed = below - 1;
+    const auto count = choose(wanted, *page, yield, chosen);
+    if (!count) return count.error();
+    if (*count > 0) passed = (*page)[*count - 1].row.sequence;
+    more = *count == kPage && page->back().row.packed.is_member() && !yield.covers(wanted);
   }
-  if (count == 0) return false;
-  const auto records = load(std::span(*page).first(count));
-  if (!records) return records.error();
-  HOLDFAST_TRY(drop_records(storage_, catalog_, changes_, DropCause::evicted, *records));
-  after_ = (*page)[count - 1].row.sequence;
+  std::ranges::sort(chosen, {}, [](const PendingRecord& one) { return one.row.sequence; });
+  HOLDFAST_TRY(drop_records(storage_, catalog_, changes_, DropCause::evicted, chosen));
+  after_ = passed;
+  if (yield.sum().records == 0) return false;
 
   HOLDFAST_TRY(measure());
   const Reading after = read();
@@ -259,21 +341,24 @@ Result<bool> Eviction::evict(const Amount& wanted, const Reading& before, const 
   return true;
 }
 
-Result<std::vector<PendingRecord>> Eviction::load(std::span<const Candidate> chosen) {
-  std::vector<PendingRecord> records;
+Result<void> Eviction::load(const DueRow& candidate, bool whole_pack, std::vector<PendingRecord>& records) {
   const auto index = catalog_.lock_index();
-  for (const Candidate& candidate : chosen) {
-    auto found = index->find(candidate.row.sequence);
-    if (!found) return found.error();
-    if (std::optional<IndexedRecord>& row = *found) {
-      records.push_back({std::move(*row), true});
-      continue;
-    }
-    const auto state = catalog_.lock_state();
-    if (const JournalRecord* record = state->custody.records().find(candidate.row.sequence))
-      records.push_back({row_of(*record, {}), false});
+  if (whole_pack) {
+    auto members = index->live_members(pack_of_candidate(candidate));
+    if (!members) return members.error();
+    for (IndexedRecord& member : *members) records.push_back({std::move(member), true});
+    return {};
   }
-  return records;
+  auto found = index->find(candidate.sequence);
+  if (!found) return found.error();
+  if (std::optional<IndexedRecord>& row = *found) {
+    records.push_back({std::move(*row), true});
+    return {};
+  }
+  const auto state = catalog_.lock_state();
+  if (const JournalRecord* record = state->custody.records().find(candidate.sequence))
+    records.push_back({row_of(*record, {}), false});
+  return {};
 }
 
 // Eviction starts one margin before the limit, and the ledger and the quarantine give way at three.
@@ -283,8 +368,7 @@ void report_disk_floor(const SpoolLimits& limits, const StateLock& state, SpoolS
   status.keep_free_bytes = std::max(limits.min_free_bytes, state->gauge.on_disk().reserve_spent ? kReserveBytes : 0) +
                            unflushed + 3 * disk_margin(space);
   if (space.total_inodes == 0) return;
-  status.keep_free_inodes = min_free_inodes(limits, space) + inode_margin(space) +
-                            (state->custody.packing() ? unflushed / kPackBytes : state->custody.counts().live);
+  status.keep_free_inodes = min_free_inodes(limits, space) + inode_margin(space) + inodes_to_flush(state);
 }
 
 }  // namespace holdfast

@@ -4,6 +4,7 @@
 
 #include <functional>
 #include <optional>
+#include <set>
 #include <vector>
 
 #include "spool/engine/drop.h"
@@ -18,7 +19,7 @@ class Eviction {
   Eviction(Storage& storage, Catalog& catalog, FileChanges& changes)
       : storage_(storage), catalog_(catalog), changes_(changes) {}
 
-  // Evicts at most one page of records, going by the gauge's latest reading. True: another step may help.
+  // Evicts a bounded number of records, going by the gauge's latest reading. True: another step may help.
   Result<bool> step(const Measure& measure);
   // A commit of this size found no space.
   void note_refused(std::uint64_t bytes) { refused_bytes_ = bytes; }
@@ -50,6 +51,7 @@ class Eviction {
     Sequence after = 0;
     Amount found{};
     std::optional<std::uint64_t> finished_with_records{};  // in the index, when the end was reached
+    std::set<std::uint64_t> packs{};                       // counted already, in the directory of `after`
   };
   enum class Outlook : std::uint8_t { enough, counting, too_little };
   struct Period {
@@ -58,13 +60,16 @@ class Eviction {
 
   Reading read() const;
   bool is_confirmed(Nanoseconds now) const;
+  static Result<void> add_pack_sizes(const IndexLock& index, std::span<Candidate> candidates);
   Result<std::vector<Candidate>> list(Sequence after, Sequence below, std::size_t limit);
   Result<void> look_for_evictable();
   Result<Outlook> count_towards(const Amount& needed, const Reading& reading, Survey& survey);
   Result<Outlook> consider_limits(const Reading& reading);
   Result<bool> consider_grants(const Reading& reading);
   Result<bool> evict(const Amount& wanted, const Reading& before, const Measure& measure);
-  Result<std::vector<PendingRecord>> load(std::span<const Candidate> chosen);
+  Result<std::size_t> choose(const Amount& wanted, std::span<const Candidate> page, Yield& yield,
+                             std::vector<PendingRecord>& chosen);
+  Result<void> load(const DueRow& candidate, bool whole_pack, std::vector<PendingRecord>& records);
 
   Storage& storage_;
   Catalog& catalog_;
@@ -79,6 +84,8 @@ class Eviction {
   std::uint64_t refused_bytes_ = 0;
 };
 
+// See SpoolStatus.
+std::uint64_t stored_record_bytes(const IndexLock& index);
 // Sets the status's keep_free_bytes and keep_free_inodes.
 void report_disk_floor(const SpoolLimits& limits, const StateLock& state, SpoolStatus& status);
 

@@ -5,6 +5,7 @@
 #include <set>
 
 #include "spool/files/record_files.h"
+#include "spool/pack/pack_builder.h"
 
 namespace holdfast {
 namespace {
@@ -14,6 +15,13 @@ namespace {
 constexpr std::size_t kFlushCost = 16384, kFileCost = 4;
 // While records keep arriving, full packs stay in the journal until they have this many records between them.
 constexpr std::size_t kPackedWorthAFlush = 8192;
+// The frames of one planned pack, which the writer splits if they compress badly. More are worth a flush too.
+constexpr std::size_t kPlannedPackBytes = std::size_t{4} << 20;
+// In the journal, a record counts against the limits uncompressed. Near a limit, so many bytes wait no longer (R212).
+constexpr std::size_t kBytesWorthCompressing = std::size_t{256} << 10;
+// Ten minutes, less an idle service's pause (R210). Records of an earlier run get a moment to be delivered first.
+constexpr Nanoseconds kLongestWithoutName = std::chrono::seconds(594);
+constexpr Nanoseconds kLongestWithoutNameAfterStart = std::chrono::seconds(30);
 constexpr Nanoseconds kIntakeIsQuiet = std::chrono::seconds(3);
 // Each record takes about 170 bytes of memory until its segment is freed, also after a restart.
 constexpr std::size_t kRecordsWorthFreeing = 8192;
@@ -45,16 +53,34 @@ std::set<TargetNumber> stalled_targets(const StateLock& state, Nanoseconds now) 
   return stalled;
 }
 
+bool awaits_flush(const JournalRecord& record) {
+  return record.place == Place::journal && record.waiting != 0 && !record.unfiled;
+}
+
+bool a_name_is_overdue(const StateLock& state, Nanoseconds now) {
+  const Nanoseconds linger = state->options.linger;
+  if (state->custody.counts().live == 0) return false;
+  if (now - state->custody.opened_at() < std::max(linger, kLongestWithoutNameAfterStart)) return false;
+  for (const auto& segment : state->custody.records().segments()) {
+    for (const JournalRecord& record : segment.records) {
+      if (!has_waited(record, std::max(linger, kLongestWithoutName), now)) return false;
+      if (awaits_flush(record)) return true;
+    }
+  }
+  return false;
+}
+
+// An overdue record takes the younger ones along, or each would get a flush of its own.
 FlushBatch stalled_records(const StateLock& state, Nanoseconds now) {
   FlushBatch batch;
   const std::set<TargetNumber> stalled = stalled_targets(state, now);
-  if (stalled.empty()) return batch;
+  const bool overdue = a_name_is_overdue(state, now);
+  if (stalled.empty() && !overdue) return batch;
   std::size_t cost = 0;
   for (auto& segment : state->custody.records().segments()) {
     for (JournalRecord& record : segment.records) {
-      if (record.place != Place::journal || record.waiting == 0 || record.unfiled) continue;
-      if (!has_waited(record, state->options.linger, now)) continue;
-      bool waits = false;
+      if (!awaits_flush(record) || !has_waited(record, state->options.linger, now)) continue;
+      bool waits = overdue;
       for_each_target(state->custody.route(record.route), state->custody.waited_for(record),
                       [&](TargetNumber target) { waits = waits || stalled.contains(target); });
       if (!waits) continue;
@@ -78,8 +104,13 @@ bool intake_is_quiet(const StateLock& state, Nanoseconds now) {
 // or until they have waited for `pack_wait`.
 void hold_back_small_records(const StateLock& state, Nanoseconds now, FlushBatch& batch) {
   std::vector<JournalRecord*>& records = batch.records;
-  const auto overdue = [&](const JournalRecord* record) { return has_waited(*record, state->options.pack_wait, now); };
-  if (batch.more || records.size() >= kPackedWorthAFlush || overdue(records.front()) || intake_is_quiet(state, now)) {
+  std::uint64_t bytes = 0;
+  for (const JournalRecord* record : records) bytes += is_packable(*record) ? record->spot.size : 0;
+  if (bytes >= kBytesWorthCompressing && state->gauge.bytes_missing(0) > 0) return;
+  const Nanoseconds longest = std::min(state->options.pack_wait, kLongestWithoutName);
+  const auto overdue = [&](const JournalRecord* record) { return has_waited(*record, longest, now); };
+  const bool worth_a_flush = batch.more || records.size() >= kPackedWorthAFlush || bytes > kPlannedPackBytes;
+  if (worth_a_flush || overdue(records.front()) || intake_is_quiet(state, now)) {
     for (const PlannedPack& pack : plan_packs(records)) {
       if (pack.full || overdue(records[pack.members.front()])) continue;
       for (const std::size_t member : pack.members) records[member] = nullptr;
@@ -132,13 +163,15 @@ std::vector<PlannedPack> plan_packs(std::span<JournalRecord* const> records) {
     }
     if (!is_packable(record)) continue;
     std::size_t& current = open.try_emplace({record.route, record.priority}, packs.size()).first->second;
-    if (current < packs.size() && packs[current].bytes + record.spot.size > kPackBytes) {
+    if (current < packs.size() &&
+        (packs[current].full || packs[current].bytes + record.spot.size > kPlannedPackBytes)) {
       packs[current].full = true;
       current = packs.size();
     }
     if (current == packs.size()) packs.emplace_back();
     packs[current].members.push_back(i);
     packs[current].bytes += record.spot.size;
+    packs[current].full = packs[current].members.size() == kMaxPackRecords;
   }
   return packs;
 }

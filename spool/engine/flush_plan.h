@@ -16,7 +16,8 @@ struct FlushBatch {
 };
 
 // Records that wait for a target which has made no progress for `linger`, or for one that nobody serves. An optional
-// target that is down sends to files only the records that the required ones have.
+// target that is down sends to files only the records that the required ones have. Whatever their targets do,
+// records wait at most 10 minutes, or `linger` if that is longer.
 FlushBatch lingering_records(const StateLock& state);
 // Records that must be in files before the segment is reused.
 std::vector<JournalRecord*> live_records(const StateLock& state, JournalRecords::Segment& segment);

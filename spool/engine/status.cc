@@ -17,6 +17,7 @@ void tell_of_files(const IndexLock& index, SpoolStatus& status, Counts& counts, 
   status.era = index->era();
   status.totals = index->totals();
   status.in_files = index->records();
+  status.stored_record_bytes = stored_record_bytes(index);
   status.quarantined = index->quarantined();
   status.quarantined_by_reason = index->quarantined_by_reason();
   status.quarantine_bytes = index->quarantine_bytes();

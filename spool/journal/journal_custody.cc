@@ -3,6 +3,7 @@
 #include <utility>
 
 #include "spool/journal/batch.h"
+#include "spool/pack/chunk_records.h"
 
 namespace holdfast {
 
@@ -124,8 +125,10 @@ bool JournalCustody::take_sent_back() {
 void JournalCustody::count_live(const JournalRecord& record, bool add) {
   const std::uint64_t bytes = round_up_to_block(record.spot.size);
   counts_.live += add ? 1 : std::uint64_t(-1);
-  constexpr std::uint64_t kPackedOverhead = 256;  // a name, an index row and a share of the pack's last block
-  const std::uint64_t packed = record.spot.size <= kLargestPackedFrame ? record.spot.size + kPackedOverhead : bytes;
+  // A name and a row take less than the frame's header, which a pack omits. Parity and block headers add a share.
+  constexpr std::uint64_t kPackOverheadShare = 12;
+  const std::uint64_t size = record.spot.size;
+  const std::uint64_t packed = size <= kLargestPackedFrame ? size + size / kPackOverheadShare : bytes;
   counts_.packed_bytes += add ? packed : std::uint64_t(0) - packed;
   counts_.live_bytes += add ? bytes : std::uint64_t(0) - bytes;
 }

@@ -32,7 +32,7 @@ class JournalCustody {
   struct Counts {
     std::uint64_t live = 0;        // records in the journal only, still in custody
     std::uint64_t live_bytes = 0;  // what they will take on the disk in files
-    std::uint64_t packed_bytes = 0;  // the same, if the small ones are packed
+    std::uint64_t packed_bytes = 0;  // the same, if the small ones are packed and do not compress
     std::uint64_t delivered = 0;   // from the journal, not yet counted in the index
     std::uint64_t taken = 0;       // committed by segments that are not retired
   };
@@ -41,6 +41,7 @@ class JournalCustody {
   bool packing() const { return packing_; }
   void set_packing(bool packing) { packing_ = packing; }
   std::uint64_t bytes_to_flush() const { return packing_ ? counts_.packed_bytes : counts_.live_bytes; }
+  Nanoseconds opened_at() const { return opened_at_; }  // monotonic
   JournalRecords& records() { return records_; }
 
   const Route& route(RouteNumber number) const { return route_of(tables_, number); }
@@ -87,6 +88,7 @@ class JournalCustody {
 
   const Manifest& tables_;
   const Clock& clock_;
+  const Nanoseconds opened_at_ = clock_.monotonic();
   JournalRecords records_;
   Counts counts_;
   std::vector<TargetState> targets_;

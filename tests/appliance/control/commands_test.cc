@@ -570,5 +570,15 @@ TEST_F(Commands, UplinkChanges_NeedTheRightToChange_AndAnUplink) {
   EXPECT_EQ(about(Json::Fields{{"uplink", "sat"}, {"for", "1h"}, {"bytes", 50000}}), "uplink=sat for=1h bytes=50000");
 }
 
+TEST_F(Commands, Verify_CountsRepairedPacks) {
+  ASSERT_TRUE(world_.put(1, 40));
+  move_to_files();
+  EXPECT_EQ(good("spool verify")["repaired_packs"].count(), 0U);
+  world_.fs.flip(world_.fs.files("records/").at(0), 100);
+  const Json page = good("spool verify");
+  EXPECT_TRUE(page["bad"].list().empty());
+  EXPECT_EQ(page["repaired_packs"].count(), 1U);
+}
+
 }  // namespace
 }  // namespace holdfast

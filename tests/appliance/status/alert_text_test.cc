@@ -53,6 +53,8 @@ std::vector<Alert> device_samples() {
   SpoolStatus& spool = status.spool;
   status.config_changed = spool.slow_disk = spool.unsafe_file_system = spool.site_changed = true;
   status.clock.misdated = 25;
+  spool.repaired_packs = 2;
+  spool.relinked_names = 480;
   spool.slowest_sync = 2400ms;
   spool.quarantined = spool.totals.lost = spool.totals.expired = spool.totals.evicted = 25;
   spool.pressure.kind = PressureKind::max_records;

@@ -72,6 +72,22 @@ TEST(Forecast, PackedRecords_AreNotTakenForABlockEach) {
   EXPECT_EQ(forecast.full_in, 1000s);
 }
 
+TEST(Forecast, CompressedRecords_CountAsStored_AlsoWhileTheRatioChanges) {
+  Forecaster forecaster({.max_bytes = 500'000, .min_free_bytes = 0}, 0);
+  SpoolStatus spool;
+  spool.packing = true;
+  spool.free_bytes = 1ULL << 50;
+  spool.targets.resize(1);
+  Forecast forecast;
+  for (std::uint64_t records = 1001; records <= 1010; ++records) {
+    spool.totals.taken = spool.in_custody = spool.targets[0].waiting_records = records;
+    spool.targets[0].waiting_bytes = records * 244;
+    spool.stored_record_bytes = records < 1008 ? 250 : 125;
+    forecast = forecaster.note(std::chrono::seconds(records), spool);
+  }
+  EXPECT_EQ(forecast.full_in, 4000s);
+}
+
 TEST(Forecast, GrowingJournal_TakesSpace_ButIsNotExtrapolated) {
   constexpr std::uint64_t kSegment = 16ULL << 20;
   SimulatedBacklog backlog;

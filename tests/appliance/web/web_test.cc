@@ -400,6 +400,24 @@ TEST(Page, SaysWhetherTheRecordsAreSafe) {
   EXPECT_FALSE(has(page_of(status), " safe on"));
 }
 
+TEST(Page, Repairs_WarnOfAFailingDisk_InEveryView) {
+  ApplianceStatus status = healthy();
+  status.spool.relinked_names = 480;
+  EXPECT_EQ(attentions(status).at(0).problem, "the spool has restored 480 missing file names");
+  status.spool.repaired_packs = 1;
+  const Json answer = status_answer(status);
+  EXPECT_EQ(answer["attention"].list().at(0)["code"].text(), "spool_repaired");
+  EXPECT_EQ(answer["disk"]["repaired_packs"].count(), 1U);
+  EXPECT_EQ(answer["disk"]["relinked_names"].count(), 480U);
+  EXPECT_TRUE(has(report_text("status", answer), "repaired 1 damaged pack"));
+  EXPECT_TRUE(has(page_of(status), "repaired 1 damaged pack and restored 480 missing file names"));
+  EXPECT_TRUE(has(page_of(status), "replace the disk"));
+  const std::string metrics = render_metrics(status, assessed(status));
+  EXPECT_TRUE(has(metrics, "holdfast_spool_repaired_packs_total 1\n"));
+  EXPECT_TRUE(has(metrics, "holdfast_spool_relinked_names_total 480\n"));
+  EXPECT_TRUE(assessed(status).not_ready.empty());
+}
+
 TEST(Page, ShowsTheLastMessageAndDelivery_AndTheTargetsAboveTheChart) {
   ApplianceStatus status = healthy();
   EXPECT_TRUE(has(page_of(status), "Last delivered</dt><dd><b>Not yet"));

@@ -1,4 +1,5 @@
-// Settlements and unlinks are written in batches (R190 to R196): what that saves, and what must not wait.
+// Settlements and unlinks are written in batches (R190 to R196), as are flushes and evictions (R210 to R212):
+// what that saves, and what must not wait.
 #include <gtest/gtest.h>
 
 #include <algorithm>
@@ -252,6 +253,74 @@ TEST(SpoolWear, AuditAndSync_MakeSettlementsDurable) {
     ASSERT_TRUE(world.survives_power_loss());
     EXPECT_EQ(world.due_count(world.hub), 15U);
   }
+}
+
+TEST(FlushTiming, SlowTarget_LeavesNoRecordWithoutANameForTenMinutes) {
+  WearWorld world;
+  world.options.pack_wait = SpoolOptions().pack_wait;
+  world.options.linger = 20s;
+  ASSERT_TRUE(world.open() && world.put(1, 100));
+  for (int second = 0; second < 600; second += 10) {
+    ASSERT_EQ(world.name_count(), 0) << second;
+    ASSERT_TRUE(second != 300 || world.put(101, 10));
+    ASSERT_TRUE(world.delivers(world.hub, 1) && world.wait(10s));
+  }
+  EXPECT_EQ(world.name_count(), 50);
+  EXPECT_EQ(world.spool->status().in_journal, 0U);
+  world.expect_promises("flushed by age");
+}
+
+TEST(FlushTiming, NearALimit_RecordsDoNotWaitForAFullPack) {
+  WearWorld world;
+  world.options.pack_wait = SpoolOptions().pack_wait;
+  ASSERT_TRUE(world.open() && world.put(1, 500) && world.wait(5s) && world.maintain(4));
+  EXPECT_EQ(world.name_count(), 0);
+  world.fs.set_capacity(world.spool->status().disk_bytes + (std::uint64_t{2} << 20), 100'000);
+  ASSERT_TRUE(world.wait(1s));
+  EXPECT_EQ(world.name_count(), 500);
+}
+
+// Ten pairs of interleaved packs, each with 20 records of 10 KB that compress well.
+void fill_with_interleaved_packs(WearWorld& world) {
+  world.options.journal_bytes = std::uint64_t{4} << 20;
+  world.options.evict = {2, 3};
+  world.fs.set_capacity(std::uint64_t{1} << 30, 100'000);
+  ASSERT_TRUE(world.open());
+  for (std::uint64_t first = 0; first < 400; first += 40) {
+    std::vector<Arrival> arrivals;
+    for (std::uint64_t number = first; number < first + 40; ++number) {
+      Arrival& arrival = arrivals.emplace_back(world.message(number + 1));
+      arrival.envelope.payload.resize(10'000, 'x');
+      arrival.priority = world.options.evict.at(number % 2);
+    }
+    ASSERT_TRUE(world.spool->put_batch(arrivals).ok() && world.wait(2s));
+  }
+}
+
+TEST(PackEviction, ForSpace_TakesWholePacks_OldestFirst) {
+  WearWorld world;
+  world.options.limits.min_free_inodes_percent = 50;
+  fill_with_interleaved_packs(world);
+  const SpaceInfo space = *world.fs.space();
+  // One inode is missing, and eviction adds two margins of one.
+  world.fs.set_capacity(std::uint64_t{1} << 30, 2 * (space.total_inodes - space.free_inodes - 1));
+  ASSERT_TRUE(world.wait(1s) && world.wait(1s));
+  EXPECT_FALSE(world.spool->pressure().paused());
+  EXPECT_EQ(world.spool->status().totals.evicted, 60U);
+  ASSERT_EQ(world.deliver(world.hub), 340);
+  for (std::uint64_t number = 1; number <= 80; ++number)
+    EXPECT_EQ(world.delivered.contains(number), number > 40 && number % 2 == 0) << number;
+}
+
+TEST(PackEviction, ShortageBeyondTheStoredSize_CostsNoRecord) {
+  WearWorld world;
+  world.options.limits.min_free_bytes = std::uint64_t{20} << 20;
+  fill_with_interleaved_packs(world);
+  EXPECT_NEAR(static_cast<double>(world.spool->status().stored_record_bytes), 1100, 300);
+  world.fs.set_capacity(world.spool->status().disk_bytes + (std::uint64_t{18} << 20), 100'000);
+  ASSERT_TRUE(world.wait(1s) && world.wait(1s));
+  EXPECT_EQ(world.spool->pressure().kind, PressureKind::disk_bytes);
+  EXPECT_EQ(world.spool->status().totals.evicted, 0U);
 }
 
 }  // namespace
