@@ -36,8 +36,11 @@ std::uint64_t spool_capacity(const SpoolLimits& limits, const SpaceInfo& space);
 std::uint64_t record_space(const SpoolOptions& options, const SpaceInfo& space);
 // The most that refused messages may take, whatever quarantine_max_bytes says.
 std::uint64_t quarantine_ceiling(const SpoolOptions& options, const SpaceInfo& space);
-// The most that the ledger may take, whatever ledger_window and ledger_max say.
+// The most that the ledger may take beside the entries of pending records, whatever ledger_window and ledger_max say.
 std::uint64_t ledger_budget(const SpoolOptions& options, const SpaceInfo& space);
+// ledger_max. Its default grows with the number of pending records, because the intake has to search every directory
+// once the id of one is forgotten (R84).
+std::uint64_t ledger_entry_limit(const SpoolOptions& options, std::uint64_t pending);
 // The size at which the index's write-ahead log must be checkpointed.
 std::uint64_t wal_budget(const SpoolLimits& limits, const SpaceInfo& space);
 

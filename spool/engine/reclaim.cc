@@ -15,8 +15,6 @@ namespace {
 constexpr std::uint64_t kLeastLedgerEntries = 8192;
 // Ids are forgotten by the run, and a merge needs the space of its runs twice.
 constexpr std::uint64_t kRunsInBudget = 8;
-// Fewer free pages are not worth a checkpoint. The index reuses them.
-constexpr std::uint64_t kLeastReturnedBytes = std::uint64_t{256} << 10;
 constexpr std::uint64_t kIdlePagesShare = 8;  // of the record space: more free pages are returned without a shortage
 
 struct LedgerBounds {
@@ -24,12 +22,15 @@ struct LedgerBounds {
   std::map<std::uint64_t, PositionFloor> floors;  // by stream tag
   std::uint64_t budget = 0;
   std::uint64_t records = 0;  // in custody
+
+  // The entries that count towards the budget: those of pending records do not (R235).
+  std::uint64_t charged(std::uint64_t entries) const { return entries - std::min(entries, records); }
 };
 
 // What may come again is remembered, whatever its age (R57), and so is what is still here (R61).
 Result<LedgerBounds> ledger_bounds(const Storage& storage, Catalog& catalog, const IndexLock& index) {
   LedgerBounds bounds;
-  bounds.ids = {storage.options.ledger_window, storage.options.ledger_max};
+  bounds.ids.window = storage.options.ledger_window;
   const auto oldest = index->list(0, 1);
   if (!oldest) return oldest.error();
   if (!oldest->empty()) bounds.ids.oldest_record = oldest->front().sequence;
@@ -41,6 +42,7 @@ Result<LedgerBounds> ledger_bounds(const Storage& storage, Catalog& catalog, con
     bounds.budget = ledger_budget(storage.options, state->gauge.space());
     bounds.records = index->records() + state->custody.counts().live;
   }
+  bounds.ids.max_ids = ledger_entry_limit(storage.options, bounds.records);
   bounds.ids.largest_run = std::max(bounds.budget / kBytesPerLedgerId, kLeastLedgerEntries) / kRunsInBudget;
   for (const auto& [stream, floor] : floors) {
     for (const bool positional : {true, false}) bounds.floors.emplace(storage.places.tag(stream, positional), floor);
@@ -49,8 +51,9 @@ Result<LedgerBounds> ledger_bounds(const Storage& storage, Catalog& catalog, con
 }
 
 std::uint64_t ledger_bytes(const Ledger& ledger, const LedgerBounds& bounds) {
-  std::uint64_t bytes = ledger.ids() * kBytesPerLedgerId;
-  for (const auto& [tag, floor] : bounds.floors) bytes += ledger.positions(tag) * kBytesPerLedgerPosition;
+  std::uint64_t bytes = bounds.charged(ledger.ids()) * kBytesPerLedgerId;
+  for (const auto& [tag, floor] : bounds.floors)
+    bytes += bounds.charged(ledger.positions(tag)) * kBytesPerLedgerPosition;
   return bytes;
 }
 
@@ -117,10 +120,12 @@ Result<void> prune_ledger(const Storage& storage, Catalog& catalog, const IndexL
   const auto fitting = [&](std::uint64_t entries) {
     if (bytes <= bounds->budget) return UINT64_MAX;
     const double share = static_cast<double>(bounds->budget) / static_cast<double>(bytes);
-    return std::max(static_cast<std::uint64_t>(share * static_cast<double>(entries)), kLeastLedgerEntries);
+    const std::uint64_t charged = bounds->charged(entries);
+    const auto kept = static_cast<std::uint64_t>(share * static_cast<double>(charged));
+    return entries - charged + std::max(kept, kLeastLedgerEntries);
   };
   for (const auto& [tag, floor] : bounds->floors) {
-    const std::uint64_t most = std::min(storage.options.ledger_max, fitting(ledger.positions(tag)));
+    const std::uint64_t most = std::min(bounds->ids.max_ids, fitting(ledger.positions(tag)));
     HOLDFAST_TRY(ledger.prune_positions(tag, floor, now, {storage.options.ledger_window, most}));
   }
   bounds->ids.fitting_ids = fitting(ledger.ids());

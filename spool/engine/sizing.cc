@@ -64,9 +64,14 @@ std::uint64_t quarantine_ceiling(const SpoolOptions& options, const SpaceInfo& s
   return std::max(record_space(options, space) / 2, kSizingUnit);
 }
 
-// A small record takes over ten times its id, so the ids of a full spool always fit.
 std::uint64_t ledger_budget(const SpoolOptions& options, const SpaceInfo& space) {
   return record_space(options, space) / 6;
+}
+
+// Ids are forgotten by the run, and runs overlap in age. The extra quarter keeps pending ids out of the oldest run.
+std::uint64_t ledger_entry_limit(const SpoolOptions& options, std::uint64_t pending) {
+  const bool is_default = options.ledger_max == SpoolOptions().ledger_max;
+  return is_default ? std::max(options.ledger_max, pending + pending / 4) : options.ledger_max;
 }
 
 std::uint64_t wal_budget(const SpoolLimits& limits, const SpaceInfo& space) {

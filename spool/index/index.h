@@ -67,7 +67,7 @@ struct IndexChange {
   std::optional<std::uint64_t> retired_base{};  // segments up to this base are applied and counted; never goes back
   Nanoseconds running_time{0};                  // now, for the ledger's age; never goes back
   std::optional<std::vector<AgeMark>> age_marks{};  // replaces the stored ones
-  // As `unlinked`, for members whose short_name_value() is known. Keeps the checksum of their directory usable.
+  // As `unlinked` and just before it, for members whose short_name_value() is known. Keeps the checksum usable.
   std::vector<std::pair<Sequence, std::uint64_t>> unlinked_names{};
   std::vector<PackKey> packs_removed{};  // of unnamed_packs(): the removal of the pack's own name is durable
 };
@@ -84,6 +84,9 @@ struct WaitingCount {
   std::uint64_t records = 0;
   std::uint64_t bytes = 0;
 };
+
+// Fewer free pages are not worth a checkpoint. The index reuses them.
+inline constexpr std::uint64_t kLeastReturnedBytes = std::uint64_t{256} << 10;
 
 class Index {
  public:

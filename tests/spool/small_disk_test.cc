@@ -55,6 +55,14 @@ TEST(Sizing, SmallDisk_LeavesMostOfItsSpaceToRecords) {
   EXPECT_EQ(defaults_for(1000 * kMebibyte, 1000 * kMebibyte, 0, 1024).limits.quarantine_max_bytes, 2 * kMebibyte);
 }
 
+TEST(Sizing, DefaultLedgerMax_GrowsWithTheBacklog) {
+  SpoolOptions options;
+  EXPECT_EQ(ledger_entry_limit(options, 1'000'000), options.ledger_max);
+  EXPECT_EQ(ledger_entry_limit(options, 32'000'000), 40'000'000U);
+  options.ledger_max = 1000;
+  EXPECT_EQ(ledger_entry_limit(options, 32'000'000), 1000U);
+}
+
 // A sensor that posts a 73-byte reading a second over HTTP, in batches, and one target.
 class Sensor {
  public:
@@ -263,6 +271,22 @@ TEST_F(SmallSpool, LedgerWithinItsShare_StillGivesWayBeforeTheFirstEviction) {
   ASSERT_GT(index_bytes(), kMebibyte);
   for (std::uint64_t number = 1; evicted() == 0; ++number) ASSERT_TRUE(put_large(number));
   EXPECT_LT(index_bytes(), kMebibyte * 2 / 3);
+}
+
+TEST_F(SmallSpool, PendingIds_AreExemptFromTheLedgersShare) {
+  world_.options.journal_bytes = kSmallestJournal;
+  ASSERT_TRUE(world_.open());
+  Sensor sensor(world_);
+  while (sensor.posted < 14'000) ASSERT_TRUE(sensor.post() && pass(1));
+  ASSERT_TRUE(world_.close());
+  world_.options.limits.max_bytes = 13 * kMebibyte;
+  ASSERT_LT(ledger_budget(world_.options, {}), sensor.posted * kBytesPerLedgerId / 2);
+  ASSERT_TRUE(world_.open() && pass());
+  ASSERT_FALSE(world_.spool->status().ledger_shortened_to);
+  sensor.deliver();
+  ASSERT_TRUE(pass(6));
+  EXPECT_EQ(sensor.delivered, sensor.posted);
+  EXPECT_TRUE(world_.spool->status().ledger_shortened_to);
 }
 
 TEST_F(SmallSpool, StreamPositions_AreBoundedByTheSpace) {
