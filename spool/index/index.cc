@@ -19,6 +19,7 @@ constexpr const char* kBadWalPath = "index.bad-wal";
 constexpr std::uint64_t kApplication = 0x686f6c64;  // "hold", in the database's header
 constexpr std::uint64_t kSchema = 4;
 constexpr std::uint64_t kLargestRewriteBytes = 32 << 20;  // a rewrite holds the whole index in memory
+constexpr int kShrinkStepsAtClose = 8;                    // of up to 4 MiB each: the largest merge of the ledger
 
 using Uuid = std::array<std::uint8_t, 16>;
 
@@ -221,6 +222,8 @@ void Index::give_reserve() {
 
 Result<void> Index::Parts::apply(const IndexChange& change, Durability durability) {
   if (database->wal_bytes() > wal_limit) HOLDFAST_TRY(database->checkpoint());
+  const auto is_member = [](const IndexedRecord& record) { return record.packed.is_member(); };
+  if (!rows->members().exists() && std::ranges::any_of(change.filed, is_member)) HOLDFAST_TRY(rows->members().create());
   Tally next = tally;
   HOLDFAST_TRY(database->begin(durability));
   const auto write = [&]() -> Result<void> {
@@ -291,6 +294,12 @@ Result<bool> Index::return_free_pages(std::uint64_t least_bytes, Nanoseconds now
 }
 
 Result<void> Index::close() {
+  // A merge of the ledger leaves as many pages free as it has filled, which is much beside packed records.
+  for (int step = 0; step < kShrinkStepsAtClose && pack_totals().live_members > 0; ++step) {
+    const auto returned = return_free_pages(kLeastReturnedBytes, Nanoseconds(0));
+    if (!returned.ok()) return returned.error();
+    if (!*returned) break;
+  }
   return parts_->with_reserve([&] { return parts_->database->close(); });
 }
 
@@ -350,9 +359,10 @@ Result<std::vector<DueRow>> Index::due(TargetNumber target, Priority priority, S
 
 Result<std::optional<IndexedRecord>> Index::find(Sequence sequence) {
   if (sequence == 0) return std::optional<IndexedRecord>{};
-  auto next = parts_->rows->list(sequence - 1, 1, parts_->tally);
+  if (auto member = parts_->rows->members().find(sequence); !member.ok() || *member) return member;
+  auto next = parts_->rows->list_frames(sequence - 1, sequence, 1, parts_->tally);
   if (!next.ok()) return next.error();
-  if (next->empty() || next->front().sequence != sequence) return std::optional<IndexedRecord>{};
+  if (next->empty()) return std::optional<IndexedRecord>{};
   return std::optional(std::move(next->front()));
 }
 
@@ -380,6 +390,55 @@ Result<Sequence> Index::highest_sequence() {
 
 Result<std::optional<std::int64_t>> Index::oldest_waiting(TargetNumber target) {
   return parts_->rows->oldest_waiting(target);
+}
+
+// --- Packs
+
+PackTotals Index::pack_totals() const {
+  return parts_->tally.packs;
+}
+
+Result<std::vector<IndexedRecord>> Index::list_frames(Sequence after, std::size_t limit) {
+  return parts_->rows->list_frames(after, UINT64_MAX, limit, parts_->tally);
+}
+
+Result<std::vector<IndexedRecord>> Index::members_where(Sequence directory, const MemberFilter& filter) {
+  return parts_->rows->members().members_where(directory, filter);
+}
+
+Result<std::vector<IndexedRecord>> Index::live_members(const PackKey& pack) {
+  return parts_->rows->members().live_members(pack);
+}
+
+Result<std::vector<DueRow>> Index::members_to_unlink(Sequence after, std::size_t limit) {
+  return parts_->rows->members().to_unlink(after, limit);
+}
+
+Result<ShortNames> Index::short_names(Sequence directory) {
+  return parts_->rows->members().packs().short_names(directory);
+}
+
+Result<std::optional<IndexedPack>> Index::find_pack(const PackKey& pack) {
+  const auto row = parts_->rows->members().packs().find(pack);
+  if (!row.ok()) return row.error();
+  return std::optional<IndexedPack>(*row);
+}
+
+Result<std::vector<IndexedPack>> Index::packs_in(Sequence directory) {
+  return parts_->rows->members().packs().in_directory(directory);
+}
+
+Result<std::optional<Sequence>> Index::next_pack_directory(Sequence from) {
+  return parts_->rows->members().packs().next_directory(from);
+}
+
+Result<std::vector<IndexedPack>> Index::unnamed_packs(std::size_t limit) {
+  return parts_->rows->members().packs().unnamed(pack_totals(), limit);
+}
+
+Result<std::vector<IndexedPack>> Index::packs_to_rewrite(Nanoseconds settled_until, bool space_is_short,
+                                                         std::size_t limit) {
+  return parts_->rows->members().packs().to_rewrite(pack_totals(), settled_until, space_is_short, limit);
 }
 
 }  // namespace holdfast

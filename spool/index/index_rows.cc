@@ -1,8 +1,11 @@
 #include "spool/index/index_rows.h"
 
 #include <algorithm>
+#include <iterator>
 #include <limits>
 #include <set>
+
+#include "spool/sqlite/each_row.h"
 
 namespace holdfast {
 
@@ -84,25 +87,6 @@ std::uint64_t bounded(std::size_t limit) {
   return std::min<std::uint64_t>(limit, std::numeric_limits<std::int32_t>::max());
 }
 
-// Calls `read` for each row until it says false.
-template <typename Read>
-Result<void> each_row_while(Statement& statement, Read read) {
-  const ResetAtEnd reset(statement);
-  for (;;) {
-    const auto row = statement.step();
-    if (!row.ok()) return row.error();
-    if (!*row || !read()) return {};
-  }
-}
-
-template <typename Read>
-Result<void> each_row(Statement& statement, Read read) {
-  return each_row_while(statement, [&] {
-    read();
-    return true;
-  });
-}
-
 // Neighbours among sequences. A backlog leaves in their order, and what is said once of neighbours costs a fraction of
 // saying it of each.
 // First and last of each run; a sequence that is named twice counts once.
@@ -119,11 +103,20 @@ std::vector<std::pair<std::uint64_t, std::uint64_t>> runs_of(std::vector<std::ui
   return runs;
 }
 
-WaitingCount& count_of(Tally& tally, TargetNumber target) {
-  const auto before = [](const WaitingCount& count, TargetNumber wanted) { return count.target < wanted; };
-  const auto at = std::lower_bound(tally.waiting.begin(), tally.waiting.end(), target, before);
-  if (at != tally.waiting.end() && at->target == target) return *at;
-  return *tally.waiting.insert(at, WaitingCount{target, 0, 0});
+// Frames above this sequence cannot be among the first `limit` records.
+template <typename Row>
+Sequence last_that_fits(const std::vector<Row>& members, std::size_t limit) {
+  return !members.empty() && members.size() == limit ? members.back().sequence : std::numeric_limits<Sequence>::max();
+}
+
+template <typename Row>
+std::vector<Row> merge_by_sequence(std::vector<Row> members, std::vector<Row> frames, std::size_t limit) {
+  if (members.empty()) return frames;
+  const auto middle =
+      members.insert(members.end(), std::move_iterator(frames.begin()), std::move_iterator(frames.end()));
+  std::inplace_merge(members.begin(), middle, members.end(), [](auto& a, auto& b) { return a.sequence < b.sequence; });
+  members.resize(std::min(members.size(), limit));
+  return members;
 }
 
 void add(Totals& totals, const Totals& more) {
@@ -145,6 +138,7 @@ Result<std::unique_ptr<IndexRows>> IndexRows::open(Database& database) {
   std::unique_ptr<IndexRows> rows(new IndexRows(database));
   HOLDFAST_TRY(rows->prepare_changes());
   HOLDFAST_TRY(rows->prepare_questions());
+  HOLDFAST_TRY(rows->members_.open());
   Statement top;
   HOLDFAST_TRY(database.prepare(top,
                                 "SELECT max((SELECT ifnull(max(sequence), 0) FROM tombstone WHERE unlinked = 0),"
@@ -184,13 +178,13 @@ Result<void> IndexRows::prepare_changes() {
 
 Result<void> IndexRows::apply(const IndexChange& change, Tally& tally) {
   packs_.clear();
-  for (const auto& record : change.filed) HOLDFAST_TRY(file(record, tally));
-  for (const auto& [target, sequence] : change.settled) HOLDFAST_TRY(settle(target, sequence, tally));
-  for (const auto& [first, last] : runs_of(change.left)) HOLDFAST_TRY(leave_together(first, last, tally));
-  for (const Sequence sequence : change.entombed) HOLDFAST_TRY(leave(sequence, tally));
+  members_.begin(std::max(tally.running_time, change.running_time));
+  HOLDFAST_TRY(file_all(change.filed, tally));
+  HOLDFAST_TRY(settle_all(change, tally));
   HOLDFAST_TRY(packs_.write(database_, tally.file_bytes));
-  for (const auto& [first, last] : runs_of(change.unlinked))
-    HOLDFAST_TRY(mark_unlinked(first, last, change.forget_tombstones_below.value_or(0)));
+  HOLDFAST_TRY(mark_all_unlinked(change));
+  HOLDFAST_TRY(members_.finish(change.forget_tombstones_below.value_or(0), tally));
+  for (const PackKey& pack : change.packs_removed) HOLDFAST_TRY(members_.packs().remove(pack, tally));
   if (const auto& below = change.forget_tombstones_below) HOLDFAST_TRY(forget_tombstones_.bind(1, *below).run());
   for (const auto& record : change.set_aside) HOLDFAST_TRY(set_aside(record, tally));
   for (const auto& [id, sequence] : change.quarantine_dropped) HOLDFAST_TRY(drop_quarantined(id, sequence, tally));
@@ -198,6 +192,68 @@ Result<void> IndexRows::apply(const IndexChange& change, Tally& tally) {
   if (change.retired_base) tally.retired_base = std::max(tally.retired_base, *change.retired_base);
   tally.running_time = std::max(tally.running_time, change.running_time);
   std::erase_if(tally.waiting, [](const WaitingCount& count) { return count.records == 0; });
+  return {};
+}
+
+Result<void> IndexRows::file_all(const std::vector<IndexedRecord>& records, Tally& tally) {
+  Sequence clear_from = 0, clear_below = 0;  // no frame has a row or a tombstone in between
+  for (const IndexedRecord& record : records) {
+    HOLDFAST_TRY(members_.file(record, tally));
+    if (!record.packed.is_member()) {
+      HOLDFAST_TRY(file(record, tally));
+      clear_below = 0;
+    } else if (record.sequence < clear_from || record.sequence >= clear_below) {
+      const auto next = remove_frame(record.sequence, tally);
+      if (!next.ok()) return next.error();
+      clear_from = record.sequence;
+      clear_below = *next;
+    }
+  }
+  return {};
+}
+
+// Removes a frame's row or tombstone. Returns the next sequence that may have one.
+Result<Sequence> IndexRows::remove_frame(Sequence sequence, Tally& tally) {
+  Sequence next = std::numeric_limits<Sequence>::max();
+  HOLDFAST_TRY(each_row(next_frame_.bind(1, sequence), [&] {
+    if (next_frame_.u64(0) != 0) next = std::min(next, next_frame_.u64(0));
+  }));
+  if (next != sequence) return next;
+  const auto record = find(sequence);
+  if (!record.ok()) return record.error();
+  HOLDFAST_TRY(*record ? remove_record(**record, tally) : delete_tombstone_.bind(1, sequence).run());
+  return sequence + 1;
+}
+
+Result<void> IndexRows::settle_all(const IndexChange& change, Tally& tally) {
+  for (const auto& [target, sequence] : change.settled) {
+    const auto is_member = members_.settle(target, sequence, tally);
+    if (!is_member.ok()) return is_member.error();
+    if (!*is_member) HOLDFAST_TRY(settle(target, sequence, tally));
+  }
+  std::vector<Sequence> frames;
+  for (const auto* sequences : {&change.left, &change.entombed}) {
+    for (const Sequence sequence : *sequences) {
+      const auto is_member = members_.leave(sequence, tally);
+      if (!is_member.ok()) return is_member.error();
+      if (!*is_member) frames.push_back(sequence);
+    }
+  }
+  for (const auto& [first, last] : runs_of(std::move(frames))) HOLDFAST_TRY(leave_together(first, last, tally));
+  return {};
+}
+
+Result<void> IndexRows::mark_all_unlinked(const IndexChange& change) {
+  std::vector<Sequence> frames;
+  const auto mark = [&](Sequence sequence, std::optional<std::uint64_t> name) {
+    auto is_member = members_.mark_unlinked(sequence, name);
+    if (is_member.ok() && !*is_member) frames.push_back(sequence);
+    return is_member;
+  };
+  for (const auto& [sequence, name] : change.unlinked_names) HOLDFAST_TRY(mark(sequence, name));
+  for (const Sequence sequence : change.unlinked) HOLDFAST_TRY(mark(sequence, std::nullopt));
+  for (const auto& [first, last] : runs_of(std::move(frames)))
+    HOLDFAST_TRY(mark_unlinked(first, last, change.forget_tombstones_below.value_or(0)));
   return {};
 }
 
@@ -249,7 +305,7 @@ Result<void> IndexRows::leave(Sequence sequence, Tally& tally) {
   if (*record) {
     HOLDFAST_TRY(remove_record(**record, tally));
   } else {
-    const auto known = is_tombstone(sequence);
+    const auto known = is_frame_tombstone(sequence);
     if (!known.ok()) return known.error();
     if (*known) return {};
   }
@@ -417,6 +473,9 @@ Result<Tally> IndexRows::read_tally() {
     HOLDFAST_TRY(database_.prepare(reasons, "SELECT reason FROM quarantine"));
     HOLDFAST_TRY(each_row(reasons, [&] { ++tally->quarantined_by_reason[static_cast<Reason>(reasons.u64(0))]; }));
   }
+  const auto packs = members_.packs().count();
+  if (!packs.ok()) return packs.error();
+  tally->packs = *packs;
   return *std::move(tally);
 }
 
@@ -465,6 +524,10 @@ Result<void> IndexRows::prepare_questions() {
   HOLDFAST_TRY(db.prepare(first_waiting_,
                           "SELECT waiting.sequence, accepted FROM waiting CROSS JOIN record USING(sequence)"
                           " WHERE target = ? AND waiting.priority = ? ORDER BY waiting.sequence LIMIT 1"));
+  HOLDFAST_TRY(db.prepare(next_frame_,
+                          "SELECT min(sequence) FROM record WHERE sequence >= ?1"
+                          " UNION ALL SELECT min(sequence) FROM tombstone WHERE unlinked = 0 AND sequence >= ?1"
+                          " UNION ALL SELECT min(sequence) FROM tombstone WHERE unlinked = 1 AND sequence >= ?1"));
   HOLDFAST_TRY(db.prepare(find_tombstone_, "SELECT 1 FROM tombstone WHERE unlinked IN (0, 1) AND sequence = ?"));
   HOLDFAST_TRY(db.prepare(to_unlink_,
                           "SELECT sequence, id FROM tombstone WHERE unlinked = 0 AND sequence > ?"
@@ -476,18 +539,36 @@ Result<void> IndexRows::prepare_questions() {
 }
 
 Result<std::vector<DueRow>> IndexRows::due(TargetNumber target, Priority priority, Sequence after, std::size_t limit) {
+  auto members = members_.due(target, priority, after, limit);
+  if (!members.ok()) return members;
+  const Sequence last = last_that_fits(*members, limit);
   std::vector<DueRow> rows;
   due_.bind(1, number(target)).bind(2, priority).bind(3, after).bind(4, bounded(limit));
-  HOLDFAST_TRY(each_row(due_, [&] {
+  HOLDFAST_TRY(each_row_while(due_, [&] {
+    if (due_.u64(0) > last) return false;
     rows.push_back({due_.u64(0), id_at(due_, 1), size_at(due_, 2), packed_at(due_, 2, due_.u64(0))});
+    return true;
   }));
-  return rows;
+  return merge_by_sequence(*std::move(members), std::move(rows), limit);
 }
 
 Result<std::vector<IndexedRecord>> IndexRows::list(Sequence after, std::size_t limit, const Tally& tally) {
+  auto members = members_.list(after, limit);
+  if (!members.ok()) return members;
+  auto frames = list_frames(after, last_that_fits(*members, limit), limit, tally);
+  if (!frames.ok()) return frames;
+  return merge_by_sequence(*std::move(members), *std::move(frames), limit);
+}
+
+Result<std::vector<IndexedRecord>> IndexRows::list_frames(Sequence after, Sequence last, std::size_t limit,
+                                                          const Tally& tally) {
   std::vector<IndexedRecord> records;
   list_records_.bind(1, after).bind(2, bounded(limit));
-  HOLDFAST_TRY(each_row(list_records_, [&] { records.push_back(record_at(list_records_)); }));
+  HOLDFAST_TRY(each_row_while(list_records_, [&] {
+    if (list_records_.u64(0) > last) return false;
+    records.push_back(record_at(list_records_));
+    return true;
+  }));
   if (records.empty()) return records;
   std::set<Priority> priorities;
   for (const IndexedRecord& record : records) priorities.insert(record.priority);
@@ -523,6 +604,12 @@ Result<std::vector<QuarantinedRecord>> IndexRows::list_quarantine(Sequence after
 }
 
 Result<bool> IndexRows::is_tombstone(Sequence sequence) {
+  auto of_member = members_.is_tombstone(sequence);
+  if (!of_member.ok() || *of_member) return of_member;
+  return is_frame_tombstone(sequence);
+}
+
+Result<bool> IndexRows::is_frame_tombstone(Sequence sequence) {
   bool found = false;
   if (sequence > tombstone_top_) return found;
   find_tombstone_.bind(1, sequence);
@@ -543,7 +630,9 @@ Result<Sequence> IndexRows::highest_sequence() {
   HOLDFAST_TRY(database_.prepare(top,
                                  "SELECT max((SELECT ifnull(max(sequence), 0) FROM record),"
                                  " (SELECT ifnull(max(sequence), 0) FROM quarantine))"));
-  Sequence highest = tombstone_top_;
+  const auto of_members = members_.highest_sequence();
+  if (!of_members.ok()) return of_members.error();
+  Sequence highest = std::max(tombstone_top_, *of_members);
   HOLDFAST_TRY(each_row(top, [&] { highest = std::max(highest, top.u64(0)); }));
   return highest;
 }
@@ -558,6 +647,13 @@ Result<std::optional<std::int64_t>> IndexRows::oldest_waiting(TargetNumber targe
       oldest = first_waiting_.u64(0);
       accepted = static_cast<std::int64_t>(first_waiting_.u64(1));
     }));
+    const auto members = members_.due(target, priority, 0, 1);
+    if (!members.ok()) return members.error();
+    if (members->empty() || members->front().sequence >= oldest) continue;
+    oldest = members->front().sequence;
+    const auto member = members_.find(oldest);
+    if (!member.ok()) return member.error();
+    if (*member) accepted = (*member)->accepted_wall_ns;
   }
   return accepted;
 }

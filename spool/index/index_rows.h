@@ -1,33 +1,20 @@
 // The tables of the index and what is done to their rows. Each change keeps the tally true, which is written with the
 // rows it counts. Inside the caller's transaction; a rolled back one leaves the caller's tally to be thrown away.
+// Frames have a row each. Members of packs are in a MemberTable; a sequence is never in both.
 // Threads: as Index.
 #pragma once
 
-#include <map>
 #include <memory>
 #include <optional>
 #include <utility>
 #include <vector>
 
 #include "spool/index/index.h"
+#include "spool/index/member_table.h"
 #include "spool/index/pack_counts.h"
 #include "spool/sqlite/database.h"
 
 namespace holdfast {
-
-// What could only be found by reading every row.
-struct Tally {
-  Totals totals;
-  std::uint64_t retired_base = 0;
-  Nanoseconds running_time{0};
-  std::uint64_t records = 0;
-  std::uint64_t file_bytes = 0;
-  std::uint64_t quarantined = 0;
-  std::uint64_t quarantine_bytes = 0;
-  std::vector<WaitingCount> waiting;  // by target, none of them 0
-  // Not stored: counted from the rows when the index is opened. No count is 0.
-  std::map<Reason, std::uint64_t> quarantined_by_reason{};
-};
 
 class IndexRows {
  public:
@@ -40,17 +27,24 @@ class IndexRows {
 
   Result<std::vector<DueRow>> due(TargetNumber target, Priority priority, Sequence after, std::size_t limit);
   Result<std::vector<IndexedRecord>> list(Sequence after, std::size_t limit, const Tally& tally);
+  Result<std::vector<IndexedRecord>> list_frames(Sequence after, Sequence last, std::size_t limit, const Tally& tally);
   Result<std::vector<QuarantinedRecord>> list_quarantine(Sequence after, std::size_t limit);
   Result<bool> is_tombstone(Sequence sequence);
   Result<std::vector<std::pair<Sequence, RecordId>>> tombstones_to_unlink(Sequence after, std::size_t limit);
   Result<Sequence> highest_sequence();
   Result<std::optional<std::int64_t>> oldest_waiting(TargetNumber target);
+  MemberTable& members() { return members_; }
 
  private:
-  explicit IndexRows(Database& database) : database_(database) {}
+  explicit IndexRows(Database& database) : database_(database), members_(database) {}
   Result<void> prepare_changes();
   Result<void> prepare_questions();
 
+  Result<void> file_all(const std::vector<IndexedRecord>& records, Tally& tally);
+  Result<void> settle_all(const IndexChange& change, Tally& tally);
+  Result<void> mark_all_unlinked(const IndexChange& change);
+  Result<Sequence> remove_frame(Sequence sequence, Tally& tally);
+  Result<bool> is_frame_tombstone(Sequence sequence);
   Result<void> file(const IndexedRecord& record, Tally& tally);
   Result<void> settle(TargetNumber target, Sequence sequence, Tally& tally);
   Result<void> leave(Sequence sequence, Tally& tally);
@@ -69,7 +63,8 @@ class IndexRows {
   Result<void> subtract(std::uint64_t& from, std::uint64_t count);
 
   Database& database_;
-  Statement insert_record_, list_records_, measure_records_, delete_records_;
+  MemberTable members_;
+  Statement next_frame_, insert_record_, list_records_, measure_records_, delete_records_;
   Statement insert_waiting_, delete_waiting_, list_waiting_, due_, first_waiting_;
   Statement count_waiting_, measure_waiting_, entomb_records_, delete_linked_;
   Statement insert_tombstone_, find_tombstone_, delete_tombstone_, mark_unlinked_, forget_tombstones_, to_unlink_;

@@ -38,7 +38,7 @@ struct IndexedPack {
   std::uint64_t members = 0;  // in the file
   std::uint64_t live = 0;
   ShortNames names{};
-  Nanoseconds last_settled{0};  // running time; at first, when it was filed
+  Nanoseconds last_settled{0};  // the running time when a member was last settled, filed or moved
   bool operator==(const IndexedPack&) const = default;
 };
 

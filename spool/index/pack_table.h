@@ -1,0 +1,67 @@
+// The index's table of packs of chunks, with one row for each pack. Until open() it answers as an empty table.
+// Changes are made in the caller's transaction. Threads: as Index.
+#pragma once
+
+#include <functional>
+#include <map>
+#include <optional>
+#include <vector>
+
+#include "spool/index/tally.h"
+
+namespace holdfast {
+
+struct PackRow : IndexedPack {
+  Sequence first = 0, last = 0;  // of the members that were filed
+  std::uint64_t live_size = 0;   // the sum of the live members' sizes
+  // The greatest values of `live` and `live_size` so far.
+  std::uint64_t peak_live = 0, peak_size = 0;
+
+  void add_live(const IndexedRecord& member);
+  void add_name(std::optional<std::uint64_t> name);
+  // False: the row has no such member.
+  bool remove_live(std::uint64_t size);
+  bool remove_name(std::optional<std::uint64_t> name);
+
+  bool is_partly_removed() const { return live > 0 && live < members; }
+};
+
+class PackTable {
+ public:
+  explicit PackTable(Database& database) : database_(database) {}
+
+  Result<void> create();
+  Result<void> open();
+  Result<PackTotals> count();  // reads every row
+
+  // The row to be changed, which is blank for an unknown pack. Valid until discard().
+  Result<PackRow*> edit(const PackKey& key);
+  Result<void> write(Tally& tally);
+  void discard() { edits_.clear(); }
+  // After write(). Passes over a pack that has a named member.
+  Result<void> remove(const PackKey& key, Tally& tally);
+
+  Result<std::optional<PackRow>> find(const PackKey& key);
+  Result<std::vector<IndexedPack>> in_directory(Sequence directory);
+  Result<ShortNames> short_names(Sequence directory);
+  Result<std::optional<Sequence>> next_directory(Sequence from);
+  // The totals tell these two where to stop reading.
+  Result<std::vector<IndexedPack>> unnamed(const PackTotals& totals, std::size_t limit);
+  Result<std::vector<IndexedPack>> to_rewrite(const PackTotals& totals, Nanoseconds settled_until, bool space_is_short,
+                                              std::size_t limit);
+
+ private:
+  struct Edit {
+    std::optional<PackRow> stored;
+    PackRow row;
+  };
+
+  Result<void> scan(Sequence from_directory, const std::function<bool(const PackRow&)>& go_on);
+
+  Database& database_;
+  bool is_open_ = false;
+  Statement find_, scan_, unnamed_, partly_removed_, store_, delete_;
+  std::map<PackKey, Edit> edits_;
+};
+
+}  // namespace holdfast
