@@ -189,9 +189,18 @@ TEST(ManifestBytes, OfVersionFour_AreThoseOfTheDocument) {
   EXPECT_EQ(decode_manifest(bytes)->manifest.version, FormatVersion::v4);
 }
 
+TEST(ManifestBytes, OfVersionFive_AreThoseOfTheDocument) {
+  Manifest manifest = document_manifest();
+  manifest.version = FormatVersion::v5;
+  manifest.renames = {{1ull << 32, "truck-12"}};
+  const Bytes bytes = encode_manifest(manifest, 7);
+  EXPECT_EQ(to_hex(bytes), document_block("spool/FORMAT.md", "manifest-5"));
+  EXPECT_EQ(decode_manifest(bytes)->manifest.version, FormatVersion::v5);
+}
+
 TEST(ManifestBytes, OfANewerVersion_AreInvalidAndNotCorrupt) {
   Bytes bytes = encode_manifest(document_manifest(), 7);
-  bytes[4] = 5;
+  bytes[4] = 6;
   rechecksum(bytes);
   const auto decoded = decode_manifest(bytes);
   ASSERT_FALSE(decoded.ok());
@@ -451,7 +460,7 @@ TEST(LoadManifest, WithACopyOfANewerRelease_IsInvalid_AndTouchesNothing) {
     SimulatedFileSystem fs;
     save(fs, facts(1), 0);
     Bytes newer = encode_manifest(facts(2), 2);
-    newer[4] = 5;
+    newer[4] = 6;
     rechecksum(newer);
     fs.plant(name, newer);
     const std::uint64_t steps = fs.steps();
