@@ -50,7 +50,8 @@ Namer::Namer(const SecretKey& naming_key)
       header_key_(naming_key.derive("holdfast/1 frame header")),
       body_key_(naming_key.derive("holdfast/1 done body")),
       batch_key_(naming_key.derive("holdfast/1 batch header")),
-      manifest_key_(naming_key.derive("holdfast/1 manifest")) {}
+      manifest_key_(naming_key.derive("holdfast/1 manifest")),
+      block_key_(naming_key.derive("holdfast/1 pack block")) {}
 
 RecordId Namer::record_id(std::string_view canonical_key) const {
   return {keyed<32>(id_key_, {as_bytes(canonical_key)})};
@@ -93,6 +94,9 @@ Mac Namer::body_mac(ByteView done_body) const {
 }
 Mac Namer::batch_mac(ByteView header) const {
   return siphash(batch_key_, header);
+}
+Mac Namer::block_mac(ByteView block) const {
+  return siphash(block_key_, block);
 }
 Mac Namer::manifest_mac(ByteView manifest) const {
   return {keyed<16>(manifest_key_, {manifest})};

@@ -52,10 +52,12 @@ class Namer {
   Mac header_mac(ByteView header) const;   // over a frame header
   Mac body_mac(ByteView done_body) const;  // over the plaintext body of a `done` frame
   Mac batch_mac(ByteView header) const;    // over a batch header
+  Mac block_mac(ByteView block) const;     // over a block of a pack
   Mac manifest_mac(ByteView manifest) const;
 
  private:
   SecretKey id_key_, content_key_, content_mask_, stream_key_, header_key_, body_key_, batch_key_, manifest_key_;
+  SecretKey block_key_;
 };
 
 // SHA-256, unkeyed: only for names that outsiders must be able to recompute (wire keys over 200 bytes).

@@ -9,13 +9,7 @@ namespace holdfast {
 
 std::string site_named_by_key(std::string_view key) {
   constexpr std::size_t kLongestFormerSite = 64;
-  std::string site;
-  // A site is printable, so only these two characters are escaped.
-  for (std::string_view rest = site_component(key).value_or(""); !rest.empty();) {
-    const bool is_colon = rest.starts_with("%3A");
-    site += is_colon ? ':' : rest.front();
-    rest.remove_prefix(is_colon || rest.starts_with("%25") ? 3 : 1);
-  }
+  std::string site = unescaped_site(key);
   if (!is_printable_word(site, kLongestFormerSite, "/")) site.clear();
   return site;
 }

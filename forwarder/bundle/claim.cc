@@ -3,9 +3,9 @@
 #include <algorithm>
 
 #include "crypto/digest.h"
-#include "spool/columns/varint.h"
 #include "forwarder/encoding/hex_escape.h"
 #include "forwarder/settings/rules.h"
+#include "spool/columns/varint.h"
 
 namespace holdfast {
 namespace {

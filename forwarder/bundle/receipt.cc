@@ -4,8 +4,8 @@
 #include <array>
 
 #include "forwarder/bundle/bundle.h"
-#include "spool/columns/varint.h"
 #include "spool/base/ascii.h"
+#include "spool/columns/varint.h"
 
 namespace holdfast {
 namespace {

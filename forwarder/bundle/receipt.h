@@ -5,8 +5,8 @@
 #include <vector>
 
 #include "forwarder/bundle/sealed_message.h"
-#include "spool/columns/varint.h"
 #include "forwarder/outcome.h"
+#include "spool/columns/varint.h"
 
 namespace holdfast {
 

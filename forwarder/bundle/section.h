@@ -1,4 +1,4 @@
-// A section: bytes that are stored compressed if that makes them smaller (FORMAT.md, "Bundle body"). Pure.
+// Sections with the compression level and the refusals of bundles (FORMAT.md, "Bundle body"). Pure.
 #pragma once
 
 #include "forwarder/bundle/refusal.h"

@@ -26,8 +26,4 @@ std::optional<Bytes> gunzip(ByteView bytes, std::size_t limit);
 Bytes zstd_compress(ByteView bytes, int level = 3);
 std::optional<Bytes> zstd_decompress(ByteView bytes, std::size_t limit);
 
-// Decompresses into memory of the declared size, and needs no other.
-enum class ZstdFit : std::uint8_t { exact, larger, invalid };
-ZstdFit zstd_decompress_into(ByteView bytes, std::span<std::uint8_t> out);
-
 }  // namespace holdfast

@@ -1,6 +1,5 @@
-// The one door to libzstd.
+// The forwarder's wrapper of libzstd.
 #include <zstd.h>
-#include <zstd_errors.h>
 
 #include <memory>
 
@@ -36,12 +35,6 @@ std::optional<Bytes> zstd_decompress(ByteView bytes, std::size_t limit) {
   }
   if (in.pos != in.size) return std::nullopt;
   return out;
-}
-
-ZstdFit zstd_decompress_into(ByteView bytes, std::span<std::uint8_t> out) {
-  const std::size_t size = ZSTD_decompress(out.data(), out.size(), bytes.data(), bytes.size());
-  if (ZSTD_getErrorCode(size) == ZSTD_error_dstSize_tooSmall) return ZstdFit::larger;
-  return size == out.size() ? ZstdFit::exact : ZstdFit::invalid;
 }
 
 Expansion expand_zstd(ByteView bytes, const ExpansionSink& sink) {

@@ -64,6 +64,8 @@ struct ColumnRecord {
   Envelope envelope() const;
   // `expanded` is envelope(). Nothing if the rule does not apply to it.
   std::optional<std::string> key(std::string_view site, const Envelope& expanded) const;
+  // Whether key() has a result. It is cheaper for most rules.
+  bool has_key() const;
 };
 
 class ColumnReader {

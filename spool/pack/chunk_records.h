@@ -82,6 +82,7 @@ class DecodedChunk {
     bool clock_trusted = false;
   };
   bool read_entries(ByteView metadata, ByteView payloads);
+  bool is_valid_next(const Entry& entry) const;
   std::uint32_t read_provenance(ColumnReader& columns, VarintReader& in, PreviousColumnValues& previous);
 
   ChunkHeader header_;

@@ -27,6 +27,17 @@ std::optional<std::string_view> site_component(std::string_view key) {
   return parts.substr(0, parts.find(':'));
 }
 
+std::string unescaped_site(std::string_view key) {
+  std::string site;
+  // A site is printable, so only these two characters are escaped.
+  for (std::string_view rest = site_component(key).value_or(""); !rest.empty();) {
+    const bool is_colon = rest.starts_with("%3A");
+    site += is_colon ? ':' : rest.front();
+    rest.remove_prefix(is_colon || rest.starts_with("%25") ? 3 : 1);
+  }
+  return site;
+}
+
 std::string key_with_site(std::string_view key, std::string_view site) {
   std::string changed(key);
   if (const auto component = site_component(key))

@@ -7,9 +7,9 @@
 
 #include "forwarder/bundle/key_files.h"
 #include "forwarder/bundle/receipt.h"
-#include "spool/columns/varint.h"
 #include "forwarder/former_site.h"
 #include "forwarder/net/secret_file.h"
+#include "spool/columns/varint.h"
 #include "spool/record/identity.h"
 #include "spool/record/site_component.h"
 

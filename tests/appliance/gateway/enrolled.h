@@ -10,8 +10,8 @@
 
 #include "forwarder/bundle/bundle.h"
 #include "forwarder/bundle/receipt.h"
-#include "spool/columns/varint.h"
 #include "forwarder/encoding/compression.h"
+#include "spool/columns/varint.h"
 
 namespace holdfast {
 
