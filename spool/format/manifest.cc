@@ -221,7 +221,7 @@ bool first_counts(const LoadedManifest& first, const LoadedManifest& second) {
   const auto rank = [](const LoadedManifest& copy) {
     const Manifest& facts = copy.manifest;
     return std::tuple(copy.generation, facts.sequence_floor, facts.boot, facts.slots.size(), facts.targets.size(),
-                      facts.routes.size(), facts.version);
+                      facts.routes.size(), facts.version, facts.has_provenance);
   };
   return rank(first) >= rank(second);
 }
@@ -259,6 +259,7 @@ void write_facts(const Manifest& manifest, Bytes& bytes) {
     out.u64(rename.first_sequence);
     out.prefixed(as_bytes(rename.site));
   }
+  if (manifest.version >= FormatVersion::v5) out.u8(manifest.has_provenance ? 1 : 0);
 }
 
 Mac mac_of(const Manifest& manifest, const Namer& namer) {
@@ -310,6 +311,9 @@ Result<LoadedManifest> decode_manifest(ByteView bytes) {
   HOLDFAST_TRY(read_routes(in, manifest.targets.size(), manifest.routes));
   if (manifest.version != FormatVersion::v1) HOLDFAST_TRY(read_expiries(in, manifest.routes.size(), manifest.expiries));
   if (manifest.version >= FormatVersion::v3) HOLDFAST_TRY(read_renames(in, manifest.renames));
+  const std::uint8_t provenance = manifest.version >= FormatVersion::v5 ? in.u8() : 0;
+  if (provenance > 1) return refuse("invalid provenance flag");
+  manifest.has_provenance = provenance == 1 || manifest.version == FormatVersion::v4;
   const ByteView mac = in.raw(kMacSize);
   std::copy(mac.begin(), mac.end(), manifest.mac.bytes.begin());
   if (!in.done()) return refuse("invalid length");

@@ -46,6 +46,7 @@ struct Manifest {
   FormatVersion version = FormatVersion::v1;
   std::vector<Nanoseconds> expiries{};  // version 2, under the MAC: of the first routes, in their order; 0: never
   std::vector<SitePeriod> renames{};    // version 3, under the MAC: append-only, with rising sequences
+  bool has_provenance = false;          // version 5, under the MAC; version 4 implies it: a record may have one
 };
 
 // How long the records of a route may wait; 0: for ever.

@@ -187,6 +187,7 @@ TEST(ManifestBytes, OfVersionFour_AreThoseOfTheDocument) {
   const Bytes bytes = encode_manifest(manifest, 7);
   EXPECT_EQ(to_hex(bytes), document_block("spool/FORMAT.md", "manifest-4"));
   EXPECT_EQ(decode_manifest(bytes)->manifest.version, FormatVersion::v4);
+  EXPECT_TRUE(decode_manifest(bytes)->manifest.has_provenance);
 }
 
 TEST(ManifestBytes, OfVersionFive_AreThoseOfTheDocument) {
@@ -196,6 +197,14 @@ TEST(ManifestBytes, OfVersionFive_AreThoseOfTheDocument) {
   const Bytes bytes = encode_manifest(manifest, 7);
   EXPECT_EQ(to_hex(bytes), document_block("spool/FORMAT.md", "manifest-5"));
   EXPECT_EQ(decode_manifest(bytes)->manifest.version, FormatVersion::v5);
+  EXPECT_FALSE(decode_manifest(bytes)->manifest.has_provenance);
+
+  manifest.has_provenance = true;
+  Bytes flagged = encode_manifest(manifest, 7);
+  EXPECT_TRUE(decode_manifest(flagged)->manifest.has_provenance);
+  flagged[flagged.size() - 49] = 2;  // before the MAC and the checksum
+  rechecksum(flagged);
+  EXPECT_EQ(decode_manifest(flagged).error().kind, ErrorKind::corrupt);
 }
 
 TEST(ManifestBytes, OfANewerVersion_AreInvalidAndNotCorrupt) {
