@@ -1,8 +1,8 @@
-// A section: bytes that are stored compressed if that makes them smaller (FORMAT.md, "Bundle body"). Pure.
+// Sections with the compression level and the refusals of bundles (FORMAT.md, "Bundle body"). Pure.
 #pragma once
 
 #include "forwarder/bundle/refusal.h"
-#include "forwarder/bundle/varint.h"
+#include "spool/columns/varint.h"
 
 namespace holdfast {
 

@@ -21,9 +21,9 @@
 
 namespace holdfast {
 
-// Version 2 allows packs and routes that expire, version 3 a change of site, and version 4 records with a provenance. A
-// spool keeps the lowest version that it needs.
-enum class FormatVersion : std::uint8_t { v1 = 1, v2 = 2, v3 = 3, v4 = 4 };
+// Version 2 allows frame packs and routes that expire, version 3 a change of site, version 4 records with a provenance,
+// and version 5 packs of chunks. A spool keeps the lowest version that it needs.
+enum class FormatVersion : std::uint8_t { v1 = 1, v2 = 2, v3 = 3, v4 = 4, v5 = 5 };
 
 // The site under which records were accepted from a sequence on.
 struct SitePeriod {
@@ -46,6 +46,7 @@ struct Manifest {
   FormatVersion version = FormatVersion::v1;
   std::vector<Nanoseconds> expiries{};  // version 2, under the MAC: of the first routes, in their order; 0: never
   std::vector<SitePeriod> renames{};    // version 3, under the MAC: append-only, with rising sequences
+  bool has_provenance = false;          // version 5, under the MAC; version 4 implies it: a record may have one
 };
 
 // How long the records of a route may wait; 0: for ever.
