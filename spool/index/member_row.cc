@@ -5,7 +5,7 @@
 #include <limits>
 #include <span>
 
-#include "forwarder/bundle/varint.h"
+#include "spool/columns/varint.h"
 
 namespace holdfast {
 namespace {

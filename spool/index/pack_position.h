@@ -8,9 +8,8 @@
 
 namespace holdfast {
 
-// The limits of a pack of frames, as written before format 5.
+// The largest size of a frame pack, as written before format 5.
 inline constexpr std::size_t kPackBytes = std::size_t{32} << 10;
-inline constexpr std::size_t kLargestPackedFrame = kPackBytes / 2;
 
 // A record is a frame in an old pack, a member of a pack of chunks, or neither: then it has a file of its own.
 struct PackPosition {

@@ -38,7 +38,7 @@ class PackTable {
   Result<PackRow*> edit(const PackKey& key);
   Result<void> write(Tally& tally);
   void discard() { edits_.clear(); }
-  // After write(). Passes over a pack that has a named member.
+  // After write(). Passes over a pack that has a named member (R231).
   Result<void> remove(const PackKey& key, Tally& tally);
 
   Result<std::optional<PackRow>> find(const PackKey& key);
