@@ -118,11 +118,11 @@ std::uint64_t ColumnRecord::expanded_size(std::size_t header_overhead) const {
   return size;
 }
 
-Envelope ColumnRecord::envelope() const {
+Envelope ColumnRecord::envelope(bool with_payload) const {
   Envelope expanded{std::string(source),
                     std::string(subject),
                     {},
-                    Bytes(payload.begin(), payload.end()),
+                    with_payload ? Bytes(payload.begin(), payload.end()) : Bytes(),
                     {std::string(stream), origin_sequence, origin_time_ns},
                     payload_omitted,
                     original_size};
@@ -136,11 +136,14 @@ std::optional<std::string> ColumnRecord::key(std::string_view site, const Envelo
   return computed_key(key_rule, site, expanded);
 }
 
+std::optional<std::string> ColumnRecord::key(std::string_view site) const {
+  return key(site, envelope(key_rule != 0 && key_rules().at(key_rule - 1U).strategy == Strategy::payload_hash));
+}
+
 bool ColumnRecord::has_key() const {
   if (key_rule == 0) return true;
   // identify() can fail only for lack of a usable message id, or of the payload.
-  if (payload_omitted || key_rules().at(key_rule - 1U).strategy == Strategy::message_id)
-    return key("", envelope()).has_value();
+  if (payload_omitted || key_rules().at(key_rule - 1U).strategy == Strategy::message_id) return key("").has_value();
   return is_within_key_input_limit(*this, stream);
 }
 

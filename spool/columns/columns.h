@@ -61,9 +61,11 @@ struct ColumnRecord {
   // The bytes that envelope() copies, plus `header_overhead` for each header. One long name can be used many times, so
   // limit this first.
   std::uint64_t expanded_size(std::size_t header_overhead) const;
-  Envelope envelope() const;
+  Envelope envelope(bool with_payload = true) const;
   // `expanded` is envelope(). Nothing if the rule does not apply to it.
   std::optional<std::string> key(std::string_view site, const Envelope& expanded) const;
+  // The same, and copies the payload only if the rule needs it.
+  std::optional<std::string> key(std::string_view site) const;
   // Whether key() has a result. It is cheaper for most rules.
   bool has_key() const;
 };

@@ -158,6 +158,21 @@ std::optional<std::size_t> DecodedChunk::find(Sequence wanted) const {
   return static_cast<std::size_t>(found - entries_.begin());
 }
 
+RecordId DecodedChunk::id(std::size_t number, const Namer& namer) const {
+  const Entry& entry = entries_.at(number);
+  const auto key = entry.record.key(entry.key_site);
+  CHECK(key.has_value());
+  return namer.record_id(*key);
+}
+
+std::size_t DecodedChunk::memory_bytes() const {
+  const auto bytes_of = []<typename T>(const std::vector<T>& list) { return list.capacity() * sizeof(T); };
+  std::size_t total = sizeof(DecodedChunk) + bytes_of(decrypted_) + bytes_of(metadata_) + bytes_of(payloads_) +
+                      bytes_of(entries_) + bytes_of(provenances_);
+  for (const Entry& entry : entries_) total += bytes_of(entry.record.headers);
+  return total;
+}
+
 ChunkMember DecodedChunk::member(std::size_t number, const Namer& namer, MemberDigests digests) const {
   const Entry& entry = entries_.at(number);
   ChunkMember result{{}, {{}, entry.record.envelope()}};

@@ -67,6 +67,8 @@ class DecodedChunk {
   // The number of the member with that sequence.
   std::optional<std::size_t> find(Sequence wanted) const;
   ChunkMember member(std::size_t number, const Namer& namer, MemberDigests digests) const;
+  RecordId id(std::size_t number, const Namer& namer) const;
+  std::size_t memory_bytes() const;
 
  private:
   struct Entry {
