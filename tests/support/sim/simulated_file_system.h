@@ -96,6 +96,7 @@ class SimulatedFileSystem : public FileSystem {
   bool power_is_off() const;          // a power cut has struck
   // The same disk, cache and faults, with nobody holding anything: to lose power in several ways from one state.
   std::unique_ptr<SimulatedFileSystem> copy() const;
+  void restore(const SimulatedFileSystem& from);  // becomes such a copy; no other thread may be using this one
 
   // --- What kind of disk
   void set_capacity(std::uint64_t bytes, std::uint64_t inodes);  // as large as you like at first; blocks of 4 KiB

@@ -165,6 +165,10 @@ std::unique_ptr<SimulatedFileSystem> SimulatedFileSystem::copy() const {
   return std::unique_ptr<SimulatedFileSystem>(new SimulatedFileSystem(disk_->copy()));
 }
 
+void SimulatedFileSystem::restore(const SimulatedFileSystem& from) {
+  disk_ = from.disk_->copy();
+}
+
 // --- What kind of disk
 
 void SimulatedFileSystem::set_capacity(std::uint64_t bytes, std::uint64_t inodes) {

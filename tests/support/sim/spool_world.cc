@@ -5,6 +5,9 @@
 #include <charconv>
 #include <cstdlib>
 
+#include "spool/files/record_files.h"
+#include "tests/support/record_names.h"
+
 namespace holdfast {
 namespace {
 
@@ -37,6 +40,7 @@ Arrival SpoolWorld::message(std::uint64_t number, const std::string& content) co
   const std::string text = content.empty() ? fmt::format("{} {:08} {}", number, number, kMarker) : content;
   arrival.envelope.payload.assign(text.begin(), text.end());
   arrival.envelope.payload.resize(400, 'x');
+  resize_with_noise(arrival.envelope, 400 + noise_bytes);
   arrival.envelope.origin = {"TELEMETRY", number, static_cast<std::int64_t>(number) * 1000};
   arrival.identity = {fmt::format("seq:truck-07:TELEMETRY:{}:{}", number, number * 1000), Strategy::stream_sequence};
   if (streamless) {
@@ -52,6 +56,13 @@ std::uint64_t message_number(const Envelope& envelope) {
   const std::string_view text = as_text(envelope.payload);
   std::from_chars(text.data(), text.data() + text.size(), number);
   return number;
+}
+
+void resize_with_noise(Envelope& envelope, std::size_t size) {
+  Dice dice(message_number(envelope));
+  std::size_t at = envelope.payload.size();
+  envelope.payload.resize(size);
+  for (; at < size; ++at) envelope.payload[at] = static_cast<std::uint8_t>(dice.roll());
 }
 
 bool SpoolWorld::open() {
@@ -163,6 +174,38 @@ bool SpoolWorld::settle_down(int most) {
   return false;
 }
 
+bool SpoolWorld::pass(Nanoseconds time) {
+  clock.advance(time);
+  return settle_down();
+}
+
+bool SpoolWorld::write_settlements() {
+  if (!settle_down()) return false;
+  const auto synced = spool->sync_settlements();
+  return synced ? settle_down() : remember(synced.error());
+}
+
+bool SpoolWorld::remove_names() {
+  return settle_down() && pass(kSettlementsWritten) && pass(kNamesRemoved);
+}
+
+std::vector<std::string> SpoolWorld::names() const {
+  std::vector<std::string> paths = fs.files("records/");
+  std::erase_if(paths, is_pack_name);
+  return paths;
+}
+
+std::vector<std::string> SpoolWorld::packs() const {
+  std::vector<std::string> paths = fs.files("records/");
+  std::erase_if(paths, std::not_fn(is_pack_name));
+  return paths;
+}
+
+std::string SpoolWorld::path_of(const RecordSummary& record) const {
+  const std::string alone = record_path(record.id, record.sequence);
+  return fs.there(alone) ? alone : record_directory(record.sequence) + '/' + record.id.hex().substr(0, 16);
+}
+
 // Whether they wait, or have left: a redelivery of everything that was acknowledged makes no second record (I5).
 void SpoolWorld::expect_duplicates(const std::string& when) {
   DueCursor cursor;
@@ -231,6 +274,7 @@ void SpoolWorld::expect_promises(const std::string& when) {
           << static_cast<std::uint32_t>(target);
     }
   }
+  rows_were_lost_ = rows_were_lost_ || may_repeat;
   may_repeat = false;  // now all of it has come again
   expect_duplicates(when);
   auto after = spool->audit();
@@ -253,6 +297,9 @@ void SpoolWorld::expect_nothing_comes_back(std::uint64_t taken, const std::strin
   // A blank file may be left: of a try that was never acknowledged. It is written over when the message comes again.
   for (const auto& path : fs.files()) {
     EXPECT_FALSE(path.starts_with("records/") && as_text(fs.bytes(path)).starts_with("HFR1")) << when << ": " << path;
+    // Of packs, only a torn one may be left, and only if its rows may have been lost.
+    if (!is_pack_name(path) && !is_short_record_name(path)) continue;
+    EXPECT_TRUE(rows_were_lost_) << when << ": " << path;
   }
 }
 

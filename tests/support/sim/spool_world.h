@@ -36,6 +36,13 @@ class SpoolWorld {
   bool maintain(int rounds = 1);
   // Until nothing is urgent any more.
   bool settle_down(int most = 2000);
+  bool pass(Nanoseconds time);  // advances the clock, then as settle_down()
+  bool write_settlements();     // at once: the clock stands still
+  bool remove_names();          // lets enough time pass for settlements to be written and their names to be unlinked
+
+  std::vector<std::string> names() const;  // the paths under records/, except the packs' own
+  std::vector<std::string> packs() const;  // those
+  std::string path_of(const RecordSummary& record) const;  // its long name if that exists, else its short one
 
   // Every promise that can be looked at, after a start: what was acknowledged is due or was delivered; the accounting
   // balances; no plaintext is on the disk. Delivers everything, and sees that a redelivery makes no second record.
@@ -52,6 +59,7 @@ class SpoolWorld {
   std::unique_ptr<Spool> spool;
   bool two_targets = false;
   bool streamless = false;  // messages have no stream position, like those of an HTTP source
+  std::size_t noise_bytes = 0;  // added to each payload, so that packs do not compress to one block
   TargetNumber hub{}, shore{};
   RouteNumber route{};
   std::string last_error;
@@ -66,11 +74,19 @@ class SpoolWorld {
   bool open_and_name();
   bool remember(const Error& error);
 
+  bool rows_were_lost_ = false;
   std::map<std::uint64_t, Arrival> redeliveries_;  // of what was due, by number
 };
 
 // The number in a message's payload.
 std::uint64_t message_number(const Envelope& envelope);
+
+// Cuts the payload to `size`, or extends it with bytes that do not compress. They follow from its message number.
+void resize_with_noise(Envelope& envelope, std::size_t size);
+
+// The longest that a settlement waits to be written, and that the name of a removed record then stays.
+inline constexpr std::chrono::seconds kSettlementsWritten{4};
+inline constexpr std::chrono::minutes kNamesRemoved{10};
 
 inline constexpr std::string_view kMarker = "PLAINTEXT-MARKER";
 
