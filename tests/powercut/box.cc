@@ -6,6 +6,7 @@
 #include <array>
 #include <atomic>
 #include <condition_variable>
+#include <filesystem>
 #include <map>
 #include <numeric>
 #include <random>
@@ -15,6 +16,7 @@
 #include "crypto/key_slot.h"
 #include "spool/fs/path.h"
 #include "spool/key_rotation.h"
+#include "tests/support/record_names.h"
 
 namespace holdfast {
 namespace {
@@ -25,6 +27,7 @@ using std::chrono::milliseconds;
 constexpr std::array<Upstream, 2> kUpstreams{Upstream::hub, Upstream::shore};
 constexpr std::array<const char*, 2> kNames{"hub", "shore"};
 constexpr milliseconds kExpiry{300};  // shorter than most outages of an upstream
+constexpr milliseconds kSkipPause{700};
 constexpr std::size_t kPage = 256;
 constexpr std::uint64_t kManyWaiting = 1500;
 constexpr std::uint64_t kRedeliveredRecent = 300;
@@ -39,7 +42,32 @@ SpoolOptions small_options() {
   options.data_key_bytes = 2u << 20;
   options.limits.min_free_bytes = 8u << 20;
   options.limits.max_bytes = 64u << 20;
+  options.ledger_window = std::chrono::hours(24 * 365 * 50);  // however many days are skipped
   return options;
+}
+
+// A run lasts seconds. Skipping a day makes the spool unlink the names that wait, and rewrite partly delivered packs.
+class SkippingClock : public Clock {
+ public:
+  WallTime wall() const override { return system_clock().wall(); }
+  Nanoseconds monotonic() const override { return system_clock().monotonic() + std::chrono::hours(25) * days_.load(); }
+  void skip_a_day() { ++days_; }
+
+ private:
+  std::atomic<int> days_{0};
+};
+
+struct NameCounts {
+  std::uint64_t records = 0, packs = 0;
+};
+
+NameCounts count_names(const std::string& spool) {
+  NameCounts counts;
+  for (const auto& entry : std::filesystem::recursive_directory_iterator(spool + "/records")) {
+    counts.records += is_record_name(entry.path().native()) ? 1 : 0;
+    counts.packs += is_pack_name(entry.path().native()) ? 1 : 0;
+  }
+  return counts;
 }
 
 }  // namespace
@@ -53,6 +81,7 @@ struct Box::Parts {
   const std::function<void(const std::string&)> wrong;
   std::unique_ptr<FileSystem> fs;
   SecretKey key = SecretKey::copy_of(std::array<std::uint8_t, SecretKey::kSize>{7});
+  SkippingClock clock;
   std::unique_ptr<Spool> spool;
   std::array<TargetNumber, 2> targets{};
   RouteNumber route{}, expiring_route{};
@@ -113,7 +142,7 @@ bool Box::open() {
   if (!fs) return parts.wrong("the directory: " + fs.error().text), false;
   parts.fs = std::move(*fs);
   if (const auto key = parts.read_and_rotate_key(); !key) return parts.wrong("the key: " + key.error().text), false;
-  auto opened = Spool::open(*parts.fs, system_clock(), small_options(), parts.key);
+  auto opened = Spool::open(*parts.fs, parts.clock, small_options(), parts.key);
   if (!opened) return parts.wrong("open: " + opened.error().text), false;
   parts.spool = std::move(*opened);
   std::vector<RouteTarget> targets;
@@ -207,6 +236,10 @@ void Box::Parts::expect_account(const Waiting& waiting) {
                     audit->taken, audit->delivered, audit->in_custody, audit->quarantined, audit->lost,
                     audit->files_without_row, audit->rows_without_file));
   }
+  if (status.repaired_packs != 0) wrong("a pack needed a repair, so it had its rows before it was durable");
+  const std::uint64_t in_files = spool->status().in_files;
+  if (const NameCounts names = count_names(directory); names.records < in_files)
+    wrong(fmt::format("{} records are in files, but only {} have a name", in_files, names.records));
   std::uint64_t aside = 0;
   const std::uint64_t acknowledged = outside.acknowledged();
   for (std::uint64_t number = 1; number <= acknowledged; ++number) {
@@ -334,7 +367,11 @@ void Box::Parts::deliver(Upstream upstream, std::uint32_t seed) {
 }
 
 void Box::Parts::keep_house() {
-  for (;;) {
+  for (Nanoseconds skipped = system_clock().monotonic();;) {
+    if (const Nanoseconds now = system_clock().monotonic(); now - skipped >= kSkipPause) {
+      skipped = now;
+      clock.skip_a_day();
+    }
     auto rest = spool->maintain();
     if (!rest && refused("maintain", rest.error())) return;
     if (ends_within(std::min<Nanoseconds>(rest ? *rest : milliseconds(20), milliseconds(20)))) return;
@@ -343,7 +380,7 @@ void Box::Parts::keep_house() {
 
 bool Box::close() {
   Parts& parts = *parts_;
-  auto closed = parts.spool->close(system_clock().monotonic() + std::chrono::seconds(20));
+  auto closed = parts.spool->close(parts.clock.monotonic() + std::chrono::seconds(20));
   if (!closed) return parts.wrong("close: " + closed.error().text), false;
   for (const Upstream upstream : kUpstreams)
     parts.outside.settle(upstream, std::exchange(parts.settled[static_cast<std::size_t>(upstream)], {}));
@@ -353,9 +390,9 @@ bool Box::close() {
 
 std::string Box::summary() const {
   const SpoolStatus status = parts_->spool->status();
-  return fmt::format("boot {} acknowledged {} in custody {} quarantined {} expired {} delivered twice {}",
+  return fmt::format("boot {} acknowledged {} in custody {} quarantined {} expired {} delivered twice {} packs {}",
                      status.boot, parts_->outside.acknowledged(), status.in_custody, status.quarantined,
-                     status.totals.expired, parts_->outside.repeats());
+                     status.totals.expired, parts_->outside.repeats(), count_names(parts_->directory).packs);
 }
 
 }  // namespace holdfast
