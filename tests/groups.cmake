@@ -17,6 +17,7 @@ set(group_starts
 # These files are compiled alone. So is each that replaces a C function, because that affects the whole executable.
 set(ungrouped_tests
     spool_spool_crash_test spool_index_crash_test  # optimized
+    spool_pack_crash_test                          # likewise
     spool_posix_file_system_test                   # executes itself
     crypto_independent_reader_test                 # uses nothing of holdfast
     forwarder_target_contract_test                 # defines a function that a header declares

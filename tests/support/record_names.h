@@ -1,4 +1,5 @@
-// Tells the names under records/ apart (spool/FORMAT.md). It does not use the product's parser, so tests check that too.
+// Tells the names under records/ apart (spool/FORMAT.md). It does not use the product's parser, so tests check that
+// too.
 #pragma once
 
 #include <string_view>

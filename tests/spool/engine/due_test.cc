@@ -68,7 +68,7 @@ TEST(Due, RowsThatWereReadAhead_FollowEveryChangeOfTheIndex) {
   const Settlement first{sequences.at(0), Fate::delivered, Reason::none, {}};
   EXPECT_EQ(read(again, 2), (Numbers{1, 2}));
   ASSERT_TRUE(world.spool->settle(world.hub, {&first, 1}).ok());
-  ASSERT_TRUE(world.settle_down());
+  ASSERT_TRUE(world.write_settlements());
   again = {};
   EXPECT_EQ(read(again, 10), (Numbers{2, 3, 5, 6, 7, 8})) << "a settled record is not due again";
 }
@@ -148,6 +148,7 @@ TEST(Due, WhatCannotBeReadNow_IsReadLater) {
 // Between the look and the read the ring turns over: where the records were lie others, of their size.
 TEST(Due, OfASegmentThatIsReusedMeanwhile_IsReadFromFiles) {
   SpoolWorld world;
+  world.options.pack = false;  // a packed record is not read from the journal
   ASSERT_TRUE(world.open());
   ASSERT_TRUE(world.put(1001, 20));
   world.clock.advance(std::chrono::seconds(2));

@@ -156,8 +156,8 @@ TEST_P(OptionalTarget, MayLagByWhatItsFilesTakeOnTheDisk) {
   ASSERT_TRUE(world.put(1, 100));
   ASSERT_TRUE(in_files(world));
   ASSERT_EQ(world.deliver(world.hub), 100);
-  ASSERT_TRUE(world.all_in_files());
-  EXPECT_EQ(world.fs.files("records/").size() * kBlock, kMayTake);
+  ASSERT_TRUE(world.all_in_files() && world.remove_names());
+  EXPECT_EQ(world.names().size() * kBlock, kMayTake);
   EXPECT_EQ(world.lagging(), kMayTake / kBlock);
   EXPECT_EQ(world.left_without(), 100 - kMayTake / kBlock);
 }
@@ -171,8 +171,7 @@ TEST_P(OptionalTarget, AfterARestart_ItsLagCountsAsBefore) {
     ASSERT_TRUE(in_files(world));
     ASSERT_EQ(world.deliver(world.hub), 8);
     ASSERT_TRUE(world.settle_down());
-    world.clock.advance(std::chrono::milliseconds(300));
-    ASSERT_TRUE(world.settle_down());
+    ASSERT_TRUE(world.write_settlements());
     ASSERT_TRUE(world.put(9, 1)) << "what was settled is on the medium with its sync";
     const auto again = power_lost ? world.lose_power() : world.restart();
     ASSERT_TRUE(again) << world.last_error;
@@ -374,7 +373,7 @@ TEST(OptionalTargetDown, ALongStreamFlowsPast_AndTheDiskHoldsItsLimit) {
   }
   EXPECT_EQ(world.in_custody(), 5u);
   EXPECT_EQ(world.left_without(), 2995u);
-  EXPECT_EQ(world.fs.files("records/").size(), 5u);
+  EXPECT_EQ(world.names().size(), 5u);
   world.expect_balanced();
   ASSERT_TRUE(world.lose_power());
   EXPECT_LE(world.in_custody(), 5u + 50u) << "and what the hub's last words were about, if the cut took them";
@@ -449,8 +448,7 @@ TEST(OptionalTargetUnderCuts, ThatIsGone_KeepsWhatHadWaited_AndNothingThatHadLef
   ASSERT_TRUE(world.start());
   ASSERT_TRUE(world.put(1, 50));
   ASSERT_EQ(world.deliver(world.hub), 50);
-  world.clock.advance(std::chrono::milliseconds(300));
-  ASSERT_TRUE(world.settle_down());
+  ASSERT_TRUE(world.write_settlements());
   ASSERT_EQ(world.left_without(), 45u);
   world.options.optional_targets.clear();
   ASSERT_TRUE(world.lose_power());
@@ -467,8 +465,7 @@ TEST(OptionalTargetUnderCuts, ThatBecameRequired_GetsWhatItWasLeftWithout) {
   ASSERT_TRUE(world.put(1, 3));
   ASSERT_EQ(world.deliver(world.archive, 3, Fate::rejected), 3);
   ASSERT_TRUE(world.settle_down());
-  world.clock.advance(std::chrono::milliseconds(300));
-  ASSERT_TRUE(world.settle_down()) << "the journal says it";
+  ASSERT_TRUE(world.write_settlements()) << "the journal says it";
   const auto moved = world.spool->retarget(world.hub, world.archive);
   ASSERT_TRUE(moved.ok()) << moved.error().text;
   ASSERT_TRUE(world.lose_power());
@@ -487,8 +484,7 @@ TEST(OptionalTargetUnderCuts, KeepsTheOldest_NotWhatHadLeftWithoutIt) {
   ASSERT_TRUE(world.spool->remember_places(std::vector{&elsewhere}).ok()) << "with it the rows are on the medium";
   ASSERT_TRUE(world.put(6, 20));
   ASSERT_EQ(world.deliver(world.hub), 20);
-  world.clock.advance(std::chrono::milliseconds(300));
-  ASSERT_TRUE(world.settle_down());
+  ASSERT_TRUE(world.write_settlements());
   ASSERT_TRUE(world.lose_power());
   EXPECT_EQ(world.due_at_archive(), (Numbers{1, 2, 3, 4, 5}));
   EXPECT_EQ(world.left_without(), 20u);
@@ -587,7 +583,7 @@ TEST(OptionalTargetUnderCuts, WhatItDoesNotGet_IsCounted) {
           ASSERT_GE(world.deliver(world.archive, random() % 30), 0);
           break;
         case 5:
-          world.clock.advance(std::chrono::milliseconds(random() % 1500));
+          world.clock.advance(std::chrono::milliseconds(random() % 2 == 0 ? random() % 1500 : random() % 6000));
           ASSERT_TRUE(world.maintain(1 + static_cast<int>(random() % 4)));
           break;
         case 6:
@@ -617,8 +613,7 @@ void lags(OptionalWorld& world) {
   if (!world.put(11, 4) || world.deliver(world.hub) < 0 || !world.close()) return;
   if (!world.start() || !world.maintain(4) || world.deliver(world.archive, 2) < 0) return;
   if (!world.put(15, 3) || world.deliver(world.hub) < 0) return;
-  world.clock.advance(std::chrono::milliseconds(300));
-  world.maintain(3);
+  world.remove_names();
 }
 
 TEST(OptionalTargetUnderCuts, PowerGoesAtEveryStep_WhatItDoesNotGetIsCounted) {

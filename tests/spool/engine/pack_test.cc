@@ -1,14 +1,14 @@
-// Small records that share a file (spool/FORMAT.md, "Packs"). spool_crash_test.cc interrupts them at every step.
-#include "spool/files/pack.h"
-
+// Records that share a compressed file (spool/FORMAT.md, "Packs"): their names, their space and what happens to them.
+// pack_damage_test.cc damages them, and pack_crash_test.cc interrupts every step.
+#include <fmt/format.h>
 #include <gtest/gtest.h>
 
 #include <algorithm>
 
-#include "spool/files/record_files.h"
 #include "spool/fs/reserve.h"
+#include "spool/key_rotation.h"
+#include "tests/spool/engine/pack_world.h"
 #include "tests/support/sim/faulty_file_system.h"
-#include "tests/support/sim/spool_world.h"
 
 namespace holdfast {
 namespace {
@@ -16,80 +16,35 @@ namespace {
 using namespace std::chrono_literals;
 
 constexpr std::uint64_t kBlockBytes = 4096;
-constexpr std::uint64_t kFrameBytes = 700;  // roughly, of SpoolWorld's messages
+constexpr std::size_t kTooLargeForAPack = (std::size_t{256} << 10) + 1;
+constexpr std::uint64_t kHugeJournal = std::uint64_t{8} << 20;  // it takes even such a record
 
-class PackWorld : public SpoolWorld {
- public:
-  using SpoolWorld::SpoolWorld;
-
-  // Leaves the records in files only, and the spool open and reconciled.
-  void fill(std::uint64_t count) {
-    ASSERT_TRUE(open() && put(1, count) && close() && open() && settle_down()) << last_error;
-    records = *spool->list(0, count);
-    ASSERT_EQ(records.size(), count);
-  }
-  // And the journal, whose reused segments would otherwise be replayed.
-  void lose_index() {
-    ASSERT_TRUE(close()) << last_error;
-    for (const std::string& path : fs.files("index.sqlite3")) fs.erase(path);
-    fs.erase("journal");
-    ASSERT_TRUE(open() && settle_down()) << last_error;
-  }
-  void pass(Nanoseconds time) {
-    clock.advance(time);
-    ASSERT_TRUE(settle_down()) << last_error;
-  }
-  void drain() {
-    while (deliver(hub) > 0) ASSERT_TRUE(maintain()) << last_error;
-    pass(1s);
-  }
-
-  std::string path(std::size_t record) const { return record_path(records.at(record).id, records.at(record).sequence); }
-  // In the first pack.
-  std::uint64_t offset(std::size_t record) const {
-    std::uint64_t sum = 0;
-    for (std::size_t i = 0; i < record; ++i) sum += records.at(i).size;
-    return sum;
-  }
-  std::size_t names() const { return fs.files("records/").size(); }
-  std::size_t distinct_files() const {
-    std::set<Bytes> contents;
-    for (const std::string& name : fs.files("records/")) contents.insert(fs.bytes(name));
-    return contents.size();
-  }
-  std::uint64_t used_bytes() { return fs.space()->total_bytes - fs.space()->free_bytes; }
-  int version(const char* manifest) const { return fs.bytes(manifest).at(4); }
-
-  std::vector<RecordSummary> records;
-};
-
-RecordFilter everything() {
-  RecordFilter all;
-  all.everything = true;
-  return all;
+std::size_t count_short_names(const PackWorld& world) {
+  return std::ranges::count_if(world.names(), is_short_record_name);
 }
 
 TEST(Pack, SmallRecords_ShareFiles_AndEachKeepsItsName) {
   PackWorld world;
-  world.options.journal_bytes = 4 << 20;
-  world.fill(400);
-  for (std::size_t i = 0; i < world.records.size(); ++i) {
-    ASSERT_TRUE(world.fs.there(world.path(i)));
-    EXPECT_LE(world.fs.bytes(world.path(i)).size(), kPackBytes);
-  }
-  EXPECT_LE(world.distinct_files(), 400 * kFrameBytes / kPackBytes + 1);
+  world.options.journal_bytes = PackWorld::kLargeJournal;
+  world.fill(1100);
+  for (std::size_t i = 0; i < world.records.size(); ++i) ASSERT_TRUE(world.fs.there(world.path(i)));
+  EXPECT_EQ(count_short_names(world), 1100U);
+  EXPECT_EQ(world.packs().size(), 2U);
+  EXPECT_EQ(world.fs.bytes(world.path(0)), world.fs.bytes(world.path(1023)));
+  EXPECT_NE(world.fs.bytes(world.path(0)), world.fs.bytes(world.path(1024)));
+  EXPECT_LE(world.pack_bytes(), 1100U * 60);
+  EXPECT_EQ(world.queued(), PackWorld::range(1, 1100));
   const std::uint64_t inodes = world.fs.space()->free_inodes;
-  const std::size_t files = world.distinct_files();
   world.drain();
-  EXPECT_EQ(world.names(), 0U);
-  EXPECT_GE(world.fs.space()->free_inodes, inodes + files);
-  EXPECT_LE(world.fs.space()->free_inodes, inodes + files + 1);  // and their directory
+  EXPECT_TRUE(world.fs.files("records/").empty());
+  EXPECT_GE(world.fs.space()->free_inodes, inodes + 2);
+  EXPECT_LE(world.fs.space()->free_inodes, inodes + 3);  // and their directory
   world.expect_promises("packed");
 }
 
 TEST(Pack, HoldsOneRouteAndPriority_AndNoLargeRecord) {
   PackWorld world;
-  world.options.journal_bytes = 4 << 20;
+  world.options.journal_bytes = kHugeJournal;
   ASSERT_TRUE(world.open());
   const RouteNumber other = *world.spool->route_number({{world.hub, true}}, 24h);
   ASSERT_NE(other, world.route);
@@ -98,12 +53,12 @@ TEST(Pack, HoldsOneRouteAndPriority_AndNoLargeRecord) {
     Arrival& arrival = arrivals.emplace_back(world.message(number + 1));
     arrival.route = number % 2 == 0 ? world.route : other;
     arrival.priority = number % 4 < 2 ? 2 : 7;
-    if (number >= 18) arrival.envelope.payload.resize(kLargestPackedFrame, 'y');
+    if (number >= 18) arrival.envelope.payload.resize(kTooLargeForAPack, 'y');
   }
   ASSERT_TRUE(world.spool->put_batch(arrivals).ok());
-  world.pass(2s);
+  world.wait(2s);
   world.records = *world.spool->list(0, 20);
-  EXPECT_EQ(world.distinct_files(), 6U);
+  EXPECT_EQ(world.packs().size(), 4U);
   for (std::size_t i = 4; i < 18; ++i) EXPECT_EQ(world.fs.bytes(world.path(i)), world.fs.bytes(world.path(i - 4)));
   EXPECT_EQ(world.fs.bytes(world.path(19)).size(), world.records[19].size);
 }
@@ -112,14 +67,16 @@ TEST(Pack, TurnedOff_GivesOneFilePerRecord_KeepsVersionOne_AndStillReadsPacks) {
   PackWorld world;
   world.options.pack = false;
   world.fill(10);
-  EXPECT_EQ(world.distinct_files(), 10U);
+  EXPECT_EQ(world.names().size(), 10U);
+  EXPECT_TRUE(world.packs().empty());
   EXPECT_EQ(world.version("manifest.0"), 1);
   world.options.pack = true;
   ASSERT_TRUE(world.close() && world.open() && world.put(11, 10) && world.close());
   world.options.pack = false;
   ASSERT_TRUE(world.open() && world.put(21, 10) && world.close() && world.open());
-  EXPECT_EQ(world.distinct_files(), 21U);
-  EXPECT_EQ(world.version("manifest.0"), 2);
+  EXPECT_EQ(world.names().size(), 30U);
+  EXPECT_EQ(count_short_names(world), 10U);
+  EXPECT_EQ(world.version("manifest.0"), 5);
   world.expect_promises("files and packs");
 }
 
@@ -133,17 +90,18 @@ TEST(Pack, WithoutHardLinks_EachRecordGetsAFile) {
   });
   world.seam = &no_links;
   ASSERT_TRUE(world.open() && world.put(1, 10));
-  world.pass(2s);
+  world.wait(2s);
   ASSERT_TRUE(world.put(11, 10));
-  world.pass(2s);
+  world.wait(2s);
   EXPECT_EQ(links, 1);
+  EXPECT_TRUE(world.packs().empty());
   world.records = *world.spool->list(0, 20);
   for (std::size_t i = 0; i < 20; ++i) EXPECT_EQ(world.fs.bytes(world.path(i)).size(), world.records[i].size);
   world.expect_promises("no hard links");
   world.forget();
 }
 
-TEST(Pack, BothManifestsHaveVersionTwo_BeforeTheFirstPackExists) {
+TEST(Pack, BothManifestsHaveVersionFive_BeforeTheFirstPackExists) {
   for (std::uint64_t step = 1;; ++step) {
     PackWorld world(step);
     ASSERT_TRUE(world.open() && world.put(1, 3) && world.maintain());
@@ -153,259 +111,93 @@ TEST(Pack, BothManifestsHaveVersionTwo_BeforeTheFirstPackExists) {
     const bool finished = world.maintain();
     world.forget();
     world.fs.lose_power(step);
-    if (finished || world.names() > 0) {
-      ASSERT_EQ(world.version("manifest.0"), 2) << "cut at step " << step;
-      ASSERT_EQ(world.version("manifest.1"), 2) << "cut at step " << step;
+    if (finished || !world.fs.files("records/").empty()) {
+      ASSERT_EQ(world.version("manifest.0"), 5) << "cut at step " << step;
+      ASSERT_EQ(world.version("manifest.1"), 5) << "cut at step " << step;
     }
     if (finished) break;
   }
 }
 
-TEST(Pack, AtOneRecordASecond_IsWrittenFull_AndNoRecordWaitsBeyondPackWait) {
+TEST(Pack, AtOneRecordASecond_IsWrittenOnce_AndNoRecordWaitsBeyondPackWait) {
   PackWorld world;
   world.options.journal_bytes = 16 << 20;
   world.options.pack_wait = SpoolOptions().pack_wait;
   ASSERT_TRUE(world.open());
   for (std::uint64_t second = 1; second <= 620; ++second) {
-    ASSERT_TRUE(world.put(second, 1));
-    world.pass(1s);
+    ASSERT_TRUE(world.put(second, 1) && world.pass(1s));
     ASSERT_LE(world.spool->status().in_journal, 600U);
   }
-  ASSERT_GT(world.names(), 500U);
-  for (const std::string& name : world.fs.files("records/"))
-    ASSERT_GT(world.fs.bytes(name).size(), kPackBytes - kFrameBytes);
-  world.pass(10min);
+  EXPECT_GT(world.names().size(), 500U);
+  EXPECT_EQ(world.packs().size(), 1U);
+  world.wait(10min);
   EXPECT_EQ(world.spool->status().in_journal, 0U);
   world.expect_promises("one record a second");
 }
 
-TEST(Pack, AfterABurst_FullPacksAndLargeRecordsAreWritten_AndTheRestAtTheStop) {
+TEST(Pack, WithASlowTarget_EachPendingRecordHasItsNameWithinTenMinutes) {
   PackWorld world;
-  world.options.journal_bytes = 4 << 20;
+  world.options.journal_bytes = kHugeJournal;
   world.options.pack_wait = SpoolOptions().pack_wait;
-  ASSERT_TRUE(world.open() && world.put(1, 120));
-  Arrival large = world.message(121);
-  large.envelope.payload.resize(kLargestPackedFrame, 'y');
-  ASSERT_TRUE(world.spool->put_batch({&large, 1}).ok());
-  world.pass(1s);
-  EXPECT_EQ(world.names(), 1U);
-  world.pass(3s);
-  EXPECT_EQ(world.distinct_files(), 3U);
-  EXPECT_GT(world.spool->status().in_journal, 0U);
-  ASSERT_TRUE(world.close());
-  EXPECT_EQ(world.names(), 121U);
+  ASSERT_TRUE(world.open() && world.put(1, 900));
+  for (int turn = 0; turn < 800; ++turn) ASSERT_TRUE(world.deliver(world.hub, 1) == 1 && world.pass(750ms));
+  world.records = *world.spool->list(0, 900);
+  ASSERT_GE(world.records.size(), 100U);
+  for (const RecordSummary& record : world.records) ASSERT_TRUE(world.fs.there(world.path_of(record)));
+  EXPECT_EQ(world.queued(), PackWorld::range(801, 900));
 }
 
-TEST(Pack, FrameWithoutAName_IsGone_EvenWhenTheIndexIsRebuilt) {
+TEST(Pack, AfterABurst_FullPacksAndLargeRecordsAreWritten_AndTheRestAtTheStop) {
+  PackWorld world;
+  world.options.journal_bytes = kHugeJournal;
+  world.options.pack_wait = SpoolOptions().pack_wait;
+  ASSERT_TRUE(world.open() && world.put(1, 1100));
+  Arrival large = world.message(1101);
+  large.envelope.payload.resize(kTooLargeForAPack, 'y');
+  ASSERT_TRUE(world.spool->put_batch({&large, 1}).ok());
+  world.wait(1s);
+  EXPECT_EQ(world.names().size(), 1U);
+  world.wait(3s);
+  EXPECT_EQ(world.names().size(), 1025U);
+  EXPECT_GT(world.spool->status().in_journal, 0U);
+  ASSERT_TRUE(world.close());
+  EXPECT_EQ(world.names().size(), 1101U);
+}
+
+TEST(Pack, MemberWithoutAName_IsGone_EvenWhenTheIndexIsRebuilt) {
   PackWorld world;
   world.fill(20);
   ASSERT_EQ(world.deliver(world.hub, 12), 12);
-  world.pass(1s);
+  world.wait(1s);
   world.lose_index();
   EXPECT_EQ(world.due_count(world.hub), 8U);
   EXPECT_EQ(world.spool->audit()->taken, 8U);
   world.drain();
-  EXPECT_EQ(world.names(), 0U);
+  EXPECT_EQ(world.names().size(), 0U);
 }
 
-TEST(Pack, DeletedName_IsALossAlarm_AndIsNotDeliveredThroughANeighbour) {
-  for (const std::size_t deleted : {0U, 3U}) {
-    PackWorld world;
-    world.fill(6);
-    ASSERT_TRUE(world.close());
-    world.fs.erase(world.path(deleted));
-    ASSERT_TRUE(world.open());
-    EXPECT_EQ(world.deliver(world.hub), 5);
-    world.pass(1s);
-    EXPECT_EQ(world.spool->audit()->lost, 1U);
-    EXPECT_TRUE(world.spool->audit()->balanced());
-  }
-}
-
-TEST(Pack, FlippedBit_CostsOneRecord_WhoseFrameAloneIsQuarantined) {
-  for (std::uint64_t at = 0; at < 3 * kFrameBytes; at += 23) {
-    SCOPED_TRACE(at);
-    PackWorld world;
-    world.fill(5);
-    std::size_t hit = 0;
-    while (world.offset(hit + 1) <= at) ++hit;
-    world.fs.flip(world.path(0), at);
-    const Bytes pack = world.fs.bytes(world.path(0));
-    world.drain();
-    EXPECT_EQ(world.delivered.size(), 4U);
-    EXPECT_FALSE(world.delivered.contains(hit + 1));
-    const Bytes kept = world.fs.bytes(quarantine_path(world.records[hit].id, world.records[hit].sequence));
-    const ByteView frame = ByteView(pack).subspan(world.offset(hit), world.records[hit].size);
-    EXPECT_TRUE(std::ranges::equal(ByteView(kept).first(frame.size()), frame));
-    EXPECT_LT(kept.size(), frame.size() + 256) << "only a note follows";
-    EXPECT_EQ(world.names(), 0U);
-    EXPECT_TRUE(world.spool->audit()->balanced());
-  }
-}
-
-TEST(Pack, DamagedHeader_HidesNoNeighbourFromARebuild_AndItsNameIsKept) {
-  for (const std::size_t damaged : {0U, 2U}) {
-    PackWorld world;
-    world.fill(5);
-    world.fs.overwrite(world.path(0), world.offset(damaged), Bytes(kFrameHeaderSize, 0));
-    world.lose_index();
-    EXPECT_EQ(world.due_count(world.hub), 4U);
-    ASSERT_TRUE(world.close() && world.open() && world.settle_down());
-    EXPECT_EQ(world.spool->status().ignored_names, 1U);
-    world.drain();
-    EXPECT_EQ(world.fs.files("records/"), std::vector{world.path(damaged)});
-  }
-}
-
-TEST(Pack, Truncated_CostsOnlyTheFramesThatAreCut) {
-  PackWorld world;
-  world.fill(6);
-  world.fs.cut_to(world.path(0), world.offset(3) + 200);
-  world.drain();
-  EXPECT_EQ(world.delivered.size(), 3U);
-  EXPECT_EQ(world.spool->audit()->lost, 3U);
-  EXPECT_EQ(world.names(), 0U);
-}
-
-void expect_only_losses(PackWorld& world, std::uint64_t lost) {
-  const AuditReport audit = *world.spool->audit();
-  EXPECT_TRUE(audit.balanced());
-  EXPECT_EQ(audit.taken, world.records.size());
-  EXPECT_EQ(audit.lost, lost);
-  EXPECT_EQ(audit.quarantined, 0U);
-  EXPECT_EQ(world.delivered.size(), world.records.size() - lost);
-}
-
-TEST(Pack, TruncatedAnywhere_CountsTheCutRecordsAsLost_AndSavesTheirRemains) {
-  for (const std::size_t whole : {0U, 1U, 3U}) {
-    for (const std::size_t rest : {std::size_t{0}, std::size_t{1}, kFrameHeaderSize, std::size_t{600}}) {
-      SCOPED_TRACE(testing::Message() << whole << " frames and " << rest << " bytes");
-      PackWorld world;
-      world.fill(4);
-      world.fs.cut_to(world.path(0), world.offset(whole) + rest);
-      const Bytes pack = world.fs.bytes(world.path(0));
-      world.drain();
-      expect_only_losses(world, 4 - whole);
-      EXPECT_EQ(world.names(), 0U);
-      EXPECT_TRUE(world.spool->status().notices.at(0).starts_with("LOST"));
-      const std::vector<std::string> saved = world.fs.files("quarantine/");
-      ASSERT_EQ(saved.size(), rest > 0 ? 1U : 0U);
-      if (saved.empty()) continue;
-      EXPECT_TRUE(std::ranges::equal(world.fs.bytes(saved[0]), ByteView(pack).last(rest)));
-    }
-  }
-}
-
-TEST(Pack, Zeroed_CountsItsRecordsAsLost) {
-  PackWorld world;
-  world.fill(4);
-  world.fs.overwrite(world.path(0), 0, Bytes(world.offset(4)));
-  world.drain();
-  expect_only_losses(world, 4);
-  EXPECT_EQ(world.names(), 0U);
-}
-
-TEST(Pack, TruncatedWhileTheJournalHasItsRecords_LosesNothing) {
-  PackWorld world;
-  ASSERT_TRUE(world.open() && world.put(1, 4));
-  world.pass(2s);
-  world.records = *world.spool->list(0, 4);
-  world.fs.cut_to(world.path(0), 0);
-  world.drain();
-  expect_only_losses(world, 0);
-}
-
-TEST(Pack, Truncated_PowerLossAtEveryStep_CountsEachLossOnce) {
-  for (const bool packed : {true, false}) {
-    for (std::uint64_t step = 1;; ++step) {
-      SCOPED_TRACE(testing::Message() << "packed " << packed << ", step " << step);
-      PackWorld world(step);
-      world.options.pack = packed;
-      world.fill(3);
-      world.fs.cut_to(world.path(1), (packed ? world.offset(1) : 0) + 300);
-      world.fs.fail_at(world.fs.steps() + step, {FaultKind::power_cut, true, false});
-      const bool finished = world.deliver(world.hub) >= 0 && world.maintain(3);
-      world.forget();
-      world.fs.clear_faults();
-      world.fs.lose_power(step);
-      ASSERT_TRUE(world.open() && world.settle_down()) << world.last_error;
-      world.drain();
-      expect_only_losses(world, packed ? 2 : 1);
-      EXPECT_FALSE(world.fs.files("quarantine/damaged-").empty());
-      if (finished || HasFailure()) break;
-    }
-  }
-}
-
-// The messages, numbered from 1, whose frames touch that block of the first pack.
-std::set<std::uint64_t> messages_in_block(const PackWorld& world, std::uint64_t block) {
-  std::set<std::uint64_t> numbers;
-  for (std::size_t i = 0; i < world.records.size(); ++i) {
-    if (world.offset(i) < (block + 1) * kBlockBytes && world.offset(i + 1) > block * kBlockBytes) numbers.insert(i + 1);
-  }
-  return numbers;
-}
-
-TEST(Pack, BadBlock_CostsOnlyItsFrames_WhichAreRequeuedWhenItRecovers) {
-  for (const std::uint64_t block : {0U, 1U, 3U}) {
-    for (const bool rebuilt : {false, true}) {
-      SCOPED_TRACE(testing::Message() << "block " << block << ", index rebuilt " << rebuilt);
-      PackWorld world;
-      world.fill(20);
-      const std::set<std::uint64_t> hit = messages_in_block(world, block);
-      world.fs.set_bad_block(world.path(0), block * kBlockBytes);
-      world.drain();
-      EXPECT_EQ(world.delivered.size(), 20 - hit.size());
-      EXPECT_EQ(world.spool->audit()->quarantined, hit.size());
-      EXPECT_EQ(world.names(), 0U);
-      const auto again = [&](const Envelope&) { return std::optional(world.route); };
-      EXPECT_EQ(world.spool->requeue(everything(), again)->changed, 0U);
-      world.fs.set_bad_block(world.fs.files("quarantine/").at(0), block * kBlockBytes, false);
-      if (rebuilt) world.lose_index();
-      EXPECT_EQ(world.spool->requeue(everything(), again)->changed, hit.size());
-      world.delivered.clear();
-      world.drain();
-      for (const std::uint64_t number : hit) EXPECT_TRUE(world.delivered.contains(number)) << number;
-      EXPECT_EQ(world.delivered.size(), hit.size());
-    }
-  }
-}
-
-TEST(Pack, QuarantinedName_NeverYieldsANeighbour) {
+TEST(Pack, IndexLostWhileNamesWait_RepeatsOnlyThoseDeliveries) {
   PackWorld world;
   world.fill(20);
-  const std::size_t hit = messages_in_block(world, 3).size();
-  world.fs.set_bad_block(world.path(0), 3 * kBlockBytes);
-  world.drain();
-  const std::string name = world.fs.files("quarantine/").at(0);
-  world.fs.set_bad_block(name, 3 * kBlockBytes, false);
-  world.fs.overwrite(name, 3 * kBlockBytes, Bytes(world.offset(20) - 3 * kBlockBytes, 0x55));
-  const auto requeued = world.spool->requeue(everything(), [&](const Envelope&) { return std::optional(world.route); });
-  EXPECT_EQ(requeued->changed, 0U);
-  EXPECT_EQ(requeued->stayed, hit);
+  ASSERT_TRUE(world.deliver(world.hub, 5) == 5 && world.remove_names());
+  ASSERT_TRUE(world.deliver(world.hub, 5) == 5 && world.pass(kSettlementsWritten));
+  world.forget();
+  world.erase_index();
+  world.fs.erase("journal");
+  ASSERT_TRUE(world.start());
+  EXPECT_EQ(world.queued(), PackWorld::range(6, 20));
+  world.expect_promises("the index was lost");
 }
 
-TEST(Pack, BadBlock_PowerLossAtEveryStepOfQuarantining_LosesNothing) {
-  for (std::uint64_t step = 1;; ++step) {
-    SCOPED_TRACE(step);
-    PackWorld world(step);
-    world.fill(9);
-    const std::size_t hit = messages_in_block(world, 1).size();
-    world.fs.set_bad_block(world.path(0), kBlockBytes);
-    world.fs.fail_at(world.fs.steps() + step, {FaultKind::power_cut, true, false});
-    const bool finished = world.deliver(world.hub) >= 0 && world.maintain(3);
-    world.forget();
-    world.fs.clear_faults();
-    world.fs.lose_power(step);
-    ASSERT_TRUE(world.open()) << world.last_error;
-    world.drain();
-    EXPECT_EQ(world.delivered.size(), 9 - hit);
-    const AuditReport audit = *world.spool->audit();
-    ASSERT_TRUE(audit.balanced());
-    ASSERT_EQ(audit.quarantined, hit);
-    ASSERT_EQ(audit.lost, 0U);
-    if (finished) break;
-  }
+TEST(Pack, Start_OpensNoPack_IfNamesAndRowsAgree) {
+  PackWorld world;
+  world.fill(200);
+  ASSERT_TRUE(world.deliver(world.hub, 70) == 70 && world.close());
+  world.fs.count_reads(true);
+  world.fs.observe([](std::uint64_t, std::string_view verb, std::string_view path) {
+    EXPECT_FALSE(verb == "read" && path.starts_with("records/")) << path;
+  });
+  ASSERT_TRUE(world.start());
 }
 
 TEST(Pack, NamesOfAnInterruptedFlush_AreReplacedByTheNextFlush) {
@@ -430,11 +222,11 @@ TEST(Pack, NamesOfAnInterruptedFlush_AreReplacedByTheNextFlush) {
 TEST(Pack, AfterAKill_IsNotWrittenAgain) {
   PackWorld world;
   ASSERT_TRUE(world.open() && world.put(1, 10));
-  world.pass(2s);
+  world.wait(2s);
   world.forget();
   world.fs.restart_without_power_loss();
   world.fs.observe([](std::uint64_t, std::string_view verb, std::string_view path) {
-    EXPECT_FALSE(path.ends_with(".rec")) << verb << " " << path;
+    EXPECT_FALSE(is_record_name(path) || is_pack_name(path)) << verb << " " << path;
   });
   ASSERT_TRUE(world.open() && world.settle_down() && world.close());
   world.fs.observe({});
@@ -442,40 +234,19 @@ TEST(Pack, AfterAKill_IsNotWrittenAgain) {
   world.expect_promises("killed with a pack and its journal");
 }
 
-TEST(Pack, DamagedFrameThatTheJournalStillHas_IsRepaired_WithoutTouchingItsNeighbours) {
-  for (std::uint64_t step = 1;; ++step) {
-    SCOPED_TRACE(step);
-    PackWorld world(step);
-    ASSERT_TRUE(world.open() && world.put(1, 6));
-    world.pass(2s);
-    world.records = *world.spool->list(0, 6);
-    world.forget();
-    world.fs.flip(world.path(0), world.offset(4) + 300);
-    ASSERT_TRUE(world.open());
-    world.fs.fail_at(world.fs.steps() + step, {FaultKind::power_cut, true, false});
-    const bool finished = world.close();
-    world.fs.clear_faults();
-    world.fs.lose_power(step);
-    ASSERT_TRUE(world.open() && world.close() && world.open()) << world.last_error;
-    ASSERT_EQ(world.due_count(world.hub), 6U);
-    world.expect_promises("a damaged frame was repaired");
-    if (finished || HasFailure()) break;
-  }
-}
-
-TEST(Pack, CopiedWithoutLinks_Opens) {
+TEST(Pack, CopiedWithoutLinks_OpensAndDrains_AndLeavesNoCopy) {
   for (const bool rebuilt : {false, true}) {
     PackWorld world;
     world.fill(10);
-    ASSERT_TRUE(world.close());
-    for (const std::string& name : world.fs.files("records/")) {
-      const Bytes content = world.fs.bytes(name);
-      world.fs.erase(name);
-      world.fs.plant(name, content);
-    }
-    ASSERT_TRUE(world.open());
+    ASSERT_TRUE(world.deliver(world.hub, 2) == 2 && world.close());
+    world.break_links();
+    ASSERT_TRUE(world.start());
     if (rebuilt) world.lose_index();
+    EXPECT_EQ(world.queued(), PackWorld::range(3, 10));
+    ASSERT_TRUE(world.deliver(world.hub, 3) == 3 && world.idle_for_a_day());
+    EXPECT_EQ(world.names().size(), 5U);
     world.expect_promises("copied without links");
+    EXPECT_TRUE(world.fs.files("records/").empty());
   }
 }
 
@@ -484,36 +255,36 @@ TEST(Pack, KeptAliveByOneStraggler_CountsInFull) {
   world.options.journal_bytes = 4 << 20;
   world.fill(400);
   const auto unexplained = [&] { return world.used_bytes() - world.spool->status().disk_bytes; };
-  world.pass(2s);
+  world.wait(2s);
   const std::uint64_t manifests = unexplained();
   EXPECT_LE(manifests, 2 * kBlockBytes);
   std::vector<Settlement> settlements;
   for (std::size_t i = 0; i < 400; ++i) {
     if (i % 70 != 0) settlements.push_back({world.records[i].sequence, Fate::delivered, Reason::none, {}});
   }
-  ASSERT_TRUE(world.spool->settle(world.hub, settlements).ok());
-  world.pass(2s);
-  EXPECT_EQ(world.names(), 6U);
+  ASSERT_TRUE(world.spool->settle(world.hub, settlements).ok() && world.remove_names());
+  EXPECT_EQ(world.names().size(), 6U);
   EXPECT_EQ(unexplained(), manifests);
   ASSERT_EQ(*world.spool->retarget(world.hub, *world.spool->target_number("other")), 6U);
   EXPECT_EQ(unexplained(), manifests);
   world.lose_index();
-  world.pass(2s);
+  world.wait(2s);
   EXPECT_EQ(unexplained(), manifests);
   ASSERT_EQ(*world.spool->retarget(*world.spool->target_number("other"), world.hub), 6U);
   world.drain();
-  EXPECT_EQ(world.names(), 0U);
+  EXPECT_EQ(world.names().size(), 0U);
   EXPECT_EQ(unexplained(), manifests);
 }
 
 TEST(Pack, TakesMaxBytesAtItsRealSize) {
   PackWorld world;
+  world.noise_bytes = 700;
   ASSERT_TRUE(world.open());
-  world.pass(2s);
+  world.wait(2s);
   constexpr std::uint64_t kRoom = 4 << 20;
   world.options.limits.max_bytes = world.spool->status().disk_bytes + kRoom;
   ASSERT_TRUE(world.close() && world.open());
-  for (std::uint64_t first = 1; world.put(first, 50); first += 50) world.pass(2s);
+  for (std::uint64_t first = 1; world.put(first, 50); first += 50) world.wait(2s);
   EXPECT_EQ(world.spool->pressure().kind, PressureKind::max_bytes);
   EXPECT_LE(world.used_bytes(), world.options.limits.max_bytes);
   EXPECT_GT(world.acknowledged.size(), kRoom / kBlockBytes);
@@ -523,21 +294,21 @@ TEST(Pack, OnAFullDisk_ARejectedRecordWaitsForSpace_WhileTheOthersDrain) {
   PackWorld world;
   world.options.journal_bytes = 4 << 20;
   world.fill(200);
-  world.pass(2s);
+  world.wait(2s);
   ASSERT_TRUE(world.fs.there(kReservePath));
-  world.fs.set_capacity(world.used_bytes(), 1'000'000);
+  world.fill_disk();
   // The first settlement needs the reserve, and what is left of that is for the next ones.
   while (world.fs.there(kReservePath)) {
     ASSERT_EQ(world.deliver(world.hub, 1), 1);
-    world.pass(2s);
+    world.wait(kSettlementsWritten);
   }
   ASSERT_EQ(world.deliver(world.hub, 30, Fate::rejected), 30);
-  world.pass(2s);
+  world.wait(2s);
   EXPECT_TRUE(world.fs.files("quarantine/").empty());
   world.drain();
   EXPECT_EQ(world.spool->status().totals.delivered, 170U);
   world.fs.set_capacity(std::uint64_t{1} << 30, 1'000'000);
-  for (int round = 0; round < 3; ++round) world.pass(2s);
+  for (int round = 0; round < 3; ++round) world.wait(2s);
   EXPECT_EQ(world.spool->status().quarantined, 30U);
   world.expect_promises("rejected on a full disk");
 }
@@ -545,15 +316,15 @@ TEST(Pack, OnAFullDisk_ARejectedRecordWaitsForSpace_WhileTheOthersDrain) {
 TEST(Pack, OnAFullDisk_TheLastRejectedRecord_DoesNotKeepTheIntakePaused) {
   PackWorld world;
   world.fill(20);
-  world.pass(2s);
-  world.fs.set_capacity(world.used_bytes(), 1'000'000);
+  world.wait(2s);
+  world.fill_disk();
   while (world.fs.there(kReservePath)) {
     ASSERT_EQ(world.deliver(world.hub, 1), 1);
-    world.pass(2s);
+    world.wait(kSettlementsWritten);
   }
   ASSERT_EQ(world.deliver(world.hub, 1, Fate::rejected), 1);
   world.drain();
-  world.pass(2s);
+  world.wait(2s);
   EXPECT_EQ(world.spool->status().quarantined, 1U);
   EXPECT_FALSE(world.spool->pressure().paused());
 }
@@ -569,10 +340,10 @@ TEST(Pack, RejectedBacklog_StopsAtTheQuarantineLimit_AndContinuesWhenThatIsEmpti
   EXPECT_EQ(status.in_custody, 10U);
   EXPECT_EQ(status.totals.delivered, 10U);
   EXPECT_TRUE(status.notices.at(0).starts_with("rejected records stay queued"));
-  ASSERT_EQ(*world.spool->drop_quarantined(everything(), false), 20U);
-  world.pass(1s);
+  ASSERT_EQ(*world.spool->drop_quarantined(PackWorld::everything(), false), 20U);
+  world.wait(1s);
   EXPECT_EQ(world.spool->status().quarantined, 10U);
-  EXPECT_EQ(world.names(), 0U);
+  EXPECT_EQ(world.names().size(), 0U);
 }
 
 TEST(Pack, LateUnlink_SparesALaterRecordOfTheSameName) {
@@ -594,7 +365,7 @@ TEST(Pack, LateUnlink_SparesALaterRecordOfTheSameName) {
   world.fs.erase(world.path(2));
   world.fs.plant(world.path(2), later.fs.bytes(later.path(2)));
   stuck = false;
-  world.pass(1s);
+  world.wait(1s);
   EXPECT_EQ(world.fs.files("records/"), std::vector{world.path(2)});
   world.forget();
 }
@@ -604,18 +375,312 @@ TEST(Pack, UnavailableRead_IsRepeatedLater) {
     PackWorld world;
     int left = -1;
     FaultyFileSystem faulty(world.fs, [&](std::string_view, std::string_view path) -> std::optional<Error> {
-      if (!path.ends_with(".rec") || left < 0 || left-- == 0) return std::nullopt;
+      if (!(is_record_name(path) || is_pack_name(path)) || left < 0 || left-- == 0) return std::nullopt;
       return Error{ErrorKind::unavailable, "Too many open files"};
     });
     world.seam = &faulty;
     world.fill(5);
     left = failing;
     for (int attempt = 0; attempt < 5; ++attempt) (void)world.deliver(world.hub);
-    world.pass(1s);
+    world.wait(1s);
     EXPECT_EQ(world.delivered.size(), 5U);
     EXPECT_EQ(world.spool->status().quarantined, 0U);
     world.forget();
   }
+}
+
+TEST(Pack, DiskThatStaysFull_DrainsWithoutARewrite) {
+  PackWorld world;
+  world.noise_bytes = 500;
+  world.fill(200);
+  ASSERT_TRUE(world.deliver_if([](std::uint64_t number) { return number % 10 != 0; }) && world.close());
+  FaultyFileSystem full(world.fs, [](std::string_view verb, std::string_view path) -> std::optional<Error> {
+    if (!path.starts_with("records/") || (verb != "write" && verb != "link")) return std::nullopt;
+    return Error{ErrorKind::full, "No space left on device"};
+  });
+  world.seam = &full;
+  world.fill_disk();
+  EXPECT_TRUE(world.start() && world.idle_for_a_day()) << world.last_error;
+  EXPECT_EQ(world.queued().size(), 20U);
+  world.drain();
+  EXPECT_TRUE(world.fs.files("records/").empty());
+  world.expect_losses(0);
+  world.forget();
+}
+
+TEST(Pack, PartlyDelivered_IsRewrittenAfterADayWithoutASettlement) {
+  PackWorld world;
+  world.noise_bytes = 700;
+  world.fill(40);
+  const std::vector<std::string> first = world.packs();
+  const std::uint64_t bytes = world.pack_bytes();
+  ASSERT_TRUE(world.idle_for_a_day());
+  for (int day = 0; day < 2; ++day)
+    ASSERT_TRUE(world.deliver(world.hub, 18) == 18 && world.remove_names() && world.pass(23h));
+  EXPECT_EQ(world.packs(), first);
+  ASSERT_TRUE(world.pass(2h) && world.remove_names());
+  EXPECT_LT(world.pack_bytes(), bytes / 2);
+  EXPECT_EQ(world.names().size(), 4U);
+  for (const std::string& name : world.names()) EXPECT_EQ(world.fs.bytes(name), world.fs.bytes(world.packs().at(0)));
+  EXPECT_EQ(world.deliver(world.hub), 4) << "a cursor survives the rewrite";
+  world.expect_promises("rewritten");
+}
+
+TEST(Pack, WhenSpaceIsShort_IsRewrittenOnlyIfThatFreesHalf) {
+  for (const int gone : {10, 90}) {
+    PackWorld world;
+    world.options.journal_bytes = PackWorld::kLargeJournal;
+    world.noise_bytes = 2000;
+    world.fill(100);
+    const std::vector<std::string> before = world.packs();
+    world.options.limits.max_bytes = 1;
+    ASSERT_TRUE(world.restart() && world.deliver(world.hub, gone) == gone && world.remove_names());
+    EXPECT_EQ(world.packs() == before, gone == 10);
+    EXPECT_EQ(world.queued(), PackWorld::range(gone + 1, 100));
+  }
+}
+
+TEST(Pack, SettledDuringARewrite_LeavesOnce) {
+  PackWorld world;
+  world.fill(20);
+  ASSERT_EQ(world.deliver(world.hub, 10), 10);
+  bool settled = false;
+  world.fs.observe([&](std::uint64_t, std::string_view verb, std::string_view path) {
+    if (settled || verb != "write" || !path.starts_with("records/")) return;
+    settled = world.deliver_if([](std::uint64_t number) { return number == 11 || number == 20; });
+  });
+  ASSERT_TRUE(world.idle_for_a_day() && settled);
+  world.fs.observe({});
+  EXPECT_EQ(world.queued(), PackWorld::range(12, 19));
+  EXPECT_EQ(world.names().size(), 8U);
+  world.expect_promises("settled during a rewrite");
+}
+
+// The reader has the rows of the old pack, which is gone when it opens the file.
+TEST(Pack, RewrittenDuringARead_LosesAndSkipsNothing) {
+  PackWorld world;
+  world.fill(20);
+  ASSERT_TRUE(world.deliver(world.hub, 10) == 10 && world.restart());
+  const std::vector<std::string> before = world.packs();
+  bool begun = false;
+  world.fs.count_reads(true);
+  world.fs.observe([&](std::uint64_t, std::string_view, std::string_view path) {
+    if (!path.starts_with("records/") || std::exchange(begun, true)) return;
+    EXPECT_TRUE(world.idle_for_a_day());
+  });
+  world.deliver(world.hub);
+  world.fs.observe({});
+  EXPECT_NE(world.packs(), before);
+  ASSERT_TRUE(world.settle_down());
+  world.drain();
+  EXPECT_EQ(world.delivered.size(), 20U);
+  world.expect_losses(0);
+}
+
+TEST(Pack, Rewrite_KeepsEachTargetsProgress_AndARetargetOfSomeMembers) {
+  PackWorld world;
+  world.two_targets = true;
+  world.fill(80);
+  const TargetNumber depot = *world.spool->target_number("depot");
+  ASSERT_TRUE(world.deliver(world.hub, 10) == 10 && world.deliver(world.shore, 30) == 30);
+  ASSERT_EQ(*world.spool->retarget(world.shore, depot), 50U);
+  const std::vector<std::string> before = world.packs();
+  ASSERT_TRUE(world.deliver(depot, 5) == 5 && world.idle_for_a_day() && world.restart());
+  EXPECT_NE(world.packs(), before);
+  EXPECT_EQ(world.queued(world.hub), PackWorld::range(11, 80));
+  EXPECT_EQ(world.queued(world.shore), PackWorld::Numbers());
+  EXPECT_EQ(world.queued(depot), PackWorld::range(36, 80));
+  world.lose_index();
+  EXPECT_EQ(world.queued(world.shore), PackWorld::range(11, 30));
+  EXPECT_EQ(world.queued(depot), PackWorld::range(31, 80));
+}
+
+TEST(Pack, Rewrite_DoesNotChangeWhenARecordExpires) {
+  PackWorld world;
+  ASSERT_TRUE(world.open());
+  world.route = *world.spool->route_number({{world.hub, true}}, 48h);
+  world.spool->set_configured_routes({world.route});
+  ASSERT_TRUE(world.put(1, 20) && world.pass(2s) && world.restart());
+  world.spool->set_configured_routes({*world.spool->route_number({{world.hub, true}}, 48h)});
+  ASSERT_TRUE(world.deliver(world.hub, 5) == 5 && world.idle_for_a_day() && world.pass(22h));
+  EXPECT_EQ(world.queued(), PackWorld::range(6, 20));
+  ASSERT_TRUE(world.pass(2h) && world.remove_names());
+  EXPECT_EQ(world.spool->audit()->expired, 15U);
+  EXPECT_TRUE(world.fs.files("records/").empty());
+}
+
+TEST(Pack, EvictionForSpace_FreesWholePacks) {
+  PackWorld world;
+  world.noise_bytes = 3000;
+  world.options.journal_bytes = PackWorld::kLargeJournal;
+  world.fill(1000);
+  ASSERT_TRUE(world.pass(2s) && world.restart());
+  std::vector<std::uint64_t> starts;  // the first message of each later pack
+  const auto first_block = [&](std::size_t record) {
+    Bytes block(kBlockBytes);
+    EXPECT_TRUE((*world.fs.open(world.path(record), OpenMode::read))->read_at(0, block).ok());
+    return block;
+  };
+  for (std::size_t i = 1; i < world.records.size(); ++i) {
+    if (first_block(i) != first_block(i - 1)) starts.push_back(i + 1);
+  }
+  world.options.evict = {kNormalPriority};
+  world.options.limits.max_bytes = world.spool->status().disk_bytes;
+  ASSERT_TRUE(world.restart() && world.pass(2s));
+  const std::uint64_t evicted = world.spool->audit()->evicted;
+  EXPECT_EQ(std::ranges::count(starts, evicted + 1), 1) << evicted;
+  EXPECT_EQ(world.queued(), PackWorld::range(evicted + 1, 1000));
+  EXPECT_FALSE(world.spool->pressure().paused());
+}
+
+// Every field of an envelope varies, and so do the clocks.
+void put_varied_messages(PackWorld& world, std::vector<Arrival>& sent) {
+  for (int count = 0; count < 12; ++count) {
+    const std::uint64_t number = sent.size() + 1;
+    Arrival& arrival = sent.emplace_back(world.message(number));
+    Envelope& envelope = arrival.envelope;
+    if (number % 2 == 0) arrival.identity = {fmt::format("msg:{}-{}", kMarker, number), Strategy::message_id};
+    if (number % 3 == 0) envelope.headers = {{"A", ""}, {"A", std::string("\0\xff", 2)}, {"B", std::string(kMarker)}};
+    if (number % 4 == 0) envelope.provenance = Provenance{"boat-1", {99 - number, -5, true}, {"FLEET", number, 9}};
+    if (number % 5 == 0) envelope.payload.clear();
+    if (number % 6 == 0) envelope.origin = {};
+    if (number % 7 == 0) resize_with_noise(envelope, 3000);
+    envelope.payload_omitted = number % 10 == 0;
+    envelope.original_size = envelope.payload_omitted ? number : 0;
+    world.clock.advance(Nanoseconds(1'000'003));
+    world.clock.set_wall(Nanoseconds(number % 3 * 800'000'000'000'000'001), number % 2 == 0);
+    ASSERT_TRUE(world.spool->put_batch({&arrival, 1}).ok());
+  }
+}
+
+// All that a target learns of each pending record.
+auto facts_of_due(const PackWorld& world) {
+  std::vector<std::pair<std::string, Envelope>> facts;
+  for (const DueRecord& one : world.due_for(world.hub)) {
+    facts.emplace_back(fmt::format("{} {} {} {} {} {} {} {}", one.id.hex(), one.key, one.priority, one.accepted_wall_ns,
+                                   one.clock_trusted, one.accepted_in.run, one.accepted_in.boot_clock.count(),
+                                   one.site(world.spool->site())),
+                       one.envelope);
+  }
+  return facts;
+}
+
+TEST(Pack, EveryField_SurvivesARename_AKeyRotation_ARewriteAndARebuild_AndIsNeverPlaintext) {
+  PackWorld world;
+  std::vector<Arrival> sent;
+  ASSERT_TRUE(world.open());
+  put_varied_messages(world, sent);
+  put_varied_messages(world, sent);
+  auto expected = facts_of_due(world);
+  ASSERT_EQ(expected.size(), 24U);
+  const auto expect_unchanged = [&](const char* when) {
+    SCOPED_TRACE(when);
+    EXPECT_EQ(facts_of_due(world), expected);
+    EXPECT_EQ(count_short_names(world), expected.size());
+    const auto verdicts = world.spool->put_batch(std::span(sent).last(expected.size()));
+    EXPECT_EQ(std::ranges::count(*verdicts, VerdictKind::duplicate, &Verdict::kind), std::ssize(expected));
+    for (const std::string_view text : {kMarker, std::string_view("boat-1"), std::string_view("TELEMETRY")})
+      EXPECT_TRUE(world.fs.find(text).empty()) << text;
+    EXPECT_TRUE(world.spool->serves_other_devices());
+  };
+  ASSERT_TRUE(world.pass(2s) && world.restart());
+  expect_unchanged("packed");
+
+  SecretKey next = SecretKey::random();
+  ASSERT_TRUE(world.close() && rotate_key(world.fs, world.key, next, [] { return Result<void>(); }).ok());
+  world.key = std::move(next);
+  world.options.site = "truck-12";
+  ASSERT_TRUE(world.start());
+  EXPECT_EQ(world.version("manifest.0"), 5);
+  expect_unchanged("with another key and site");
+
+  const std::vector<std::string> before = world.packs();
+  ASSERT_TRUE(world.deliver(world.hub, 2) == 2 && world.idle_for_a_day());
+  ASSERT_NE(world.packs(), before);
+  expected.erase(expected.begin(), expected.begin() + 2);
+  expect_unchanged("rewritten");
+  world.lose_index();
+  expect_unchanged("rebuilt");
+}
+
+TEST(Pack, VersionFive_DoesNotMeanThatTheSpoolServesOtherDevices) {
+  PackWorld world;
+  world.fill(3);
+  EXPECT_FALSE(world.spool->serves_other_devices());
+  std::vector<Arrival> sent;
+  put_varied_messages(world, sent);
+  world.lose_power(Loss::drop_all);
+  ASSERT_TRUE(world.start());
+  EXPECT_TRUE(world.spool->serves_other_devices());
+}
+
+TEST(Pack, RejectedMembers_AreQuarantinedAlone_AndRequeuedUnchanged) {
+  PackWorld world;
+  std::vector<Arrival> sent;
+  ASSERT_TRUE(world.open());
+  put_varied_messages(world, sent);
+  auto expected = facts_of_due(world);
+  ASSERT_TRUE(world.restart() && world.deliver(world.hub, 10, Fate::rejected) == 10 && world.settle_down());
+  EXPECT_EQ(world.fs.files("quarantine/").size(), 10U);
+  EXPECT_TRUE(world.fs.find(kMarker).empty());
+  ASSERT_EQ(world.requeue_all()->changed, 10U) << "while their old names still wait";
+  std::rotate(expected.begin(), expected.begin() + 10, expected.end());
+  EXPECT_EQ(facts_of_due(world), expected);
+  world.lose_index();
+  EXPECT_EQ(facts_of_due(world), expected);
+}
+
+// There are only 256 short names, so 300 records must collide.
+class PackCollision : public testing::Test {
+ protected:
+  PackCollision() { world.options.short_name_bytes = 1; }
+  PackWorld world;
+};
+
+TEST_F(PackCollision, Newcomer_BecomesALoneRecord_InTheSamePackOrAnother) {
+  world.fill(300);
+  std::set<std::uint8_t> taken;
+  for (const RecordSummary& record : world.records)
+    EXPECT_EQ(is_short_record_name(world.path_of(record)), taken.insert(record.id.bytes[0]).second);
+  EXPECT_EQ(world.names().size(), 300U);
+  for (std::size_t i = 0; i < 300; i += 30)
+    EXPECT_EQ(message_number(world.spool->show(world.records[i].id.hex())->body.envelope), i + 1);
+  EXPECT_EQ(world.queued(), PackWorld::range(1, 300));
+  world.lose_index();
+  EXPECT_EQ(world.queued(), PackWorld::range(1, 300));
+  world.expect_promises("collisions");
+  EXPECT_TRUE(world.fs.files("records/").empty());
+}
+
+TEST_F(PackCollision, ShortName_NeverProvesIdentity) {
+  world.fill(300);
+  ASSERT_TRUE(world.close());
+  world.erase_index();
+  world.fs.erase("journal");
+  ASSERT_TRUE(world.open() && world.put(201, 200)) << "before the rebuild, so that the files are searched";
+  EXPECT_EQ(world.spool->status().verdicts, (VerdictCounts{.accepted = 100, .duplicate_in_custody = 100}));
+  ASSERT_TRUE(world.settle_down());
+  EXPECT_EQ(world.queued(), PackWorld::range(1, 400));
+}
+
+TEST_F(PackCollision, DeliveredRecord_TakesOnlyItsOwnName_AndNeverReturnsThroughAnothers) {
+  world.fill(300);
+  ASSERT_TRUE(world.deliver_if([](std::uint64_t number) { return number <= 20 || number > 60; }));
+  world.lose_index();
+  EXPECT_EQ(world.names().size(), 40U);
+  EXPECT_EQ(world.queued(), PackWorld::range(21, 60));
+}
+
+TEST_F(PackCollision, NameOfADeliveredRecord_IsReusedSafely_WhetherItWaitsOrIsGone) {
+  ASSERT_TRUE(world.open() && world.put(1, 80) && world.pass(2s));
+  ASSERT_TRUE(world.deliver(world.hub, 40) == 40 && world.remove_names());
+  ASSERT_TRUE(world.deliver(world.hub, 38) == 38 && world.pass(kSettlementsWritten));
+  ASSERT_TRUE(world.put(81, 220) && world.pass(2s));
+  world.lose_power(Loss::keep_all);
+  ASSERT_TRUE(world.start() && world.idle_for_a_day());
+  world.lose_index();
+  EXPECT_EQ(world.names().size(), 222U);
+  EXPECT_EQ(world.queued(), PackWorld::range(79, 300));
 }
 
 }  // namespace

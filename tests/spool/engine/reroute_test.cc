@@ -154,7 +154,7 @@ TEST_F(Rerouting, TargetsThatSwapTheirRecords_StaySwapped_AndARestartRepeatsNoDe
   ASSERT_TRUE(device.spool->retarget(device.depot, device.shore).ok());
   ASSERT_TRUE(device.rebuild());
   EXPECT_EQ(device.queued_for(device.shore), (Numbers{1, 2}));
-  ASSERT_TRUE(device.deliver(device.hub, 1) == 1 && device.settle_down());
+  ASSERT_TRUE(device.deliver(device.hub, 1) == 1 && device.pass(kSettlementsWritten));
   device.forget();
   ASSERT_TRUE(device.start());
   EXPECT_EQ(device.queued_for(device.hub), Numbers{4});

@@ -19,7 +19,7 @@ void put_in_files(SpoolWorld& world, std::uint64_t count) {
 }
 
 std::string a_record_file(const SpoolWorld& world) {
-  return world.fs.files("records/").at(1);
+  return world.names().at(1);
 }
 
 void expect_one_set_aside(SpoolWorld& world, std::uint64_t others) {

@@ -130,7 +130,7 @@ TEST(SpoolBadRegion, ADirectoryOfRecords_KeepsWhatIsThere_AndTheOthersFlow) {
       ASSERT_TRUE(world.put(i * 30 + 1, 30)) << world.last_error;
       ASSERT_TRUE(world.close()) << world.last_error;
     }
-    const std::string directory = parent_path(world.fs.files("records/").at(100));
+    const std::string directory = parent_path(world.names().at(100));
     if (!in_service) world.fs.set_out_of_reach(directory);
     ASSERT_TRUE(world.open()) << world.last_error;
     world.fs.set_out_of_reach(directory);

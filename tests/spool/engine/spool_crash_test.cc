@@ -33,12 +33,16 @@ struct Scenario {
 
 // A scenario goes on as long as things go well; every helper says whether they do.
 void commits(SpoolWorld& world) {
-  if (!world.open()) return;
+  // The records stay in the journal while their `done` frame waits.
+  const Nanoseconds linger = std::exchange(world.options.linger, std::chrono::minutes(1));
+  const bool opened = world.open();
+  world.options.linger = linger;
+  if (!opened) return;
   for (std::uint64_t i = 0; i < 3; ++i) {
     if (!world.put(i * 3 + 1, 3)) return;
   }
   if (world.deliver(world.hub, 4) < 0) return;
-  world.clock.advance(std::chrono::milliseconds(300));
+  world.clock.advance(kSettlementsWritten);
   if (!world.maintain()) return;
   world.put(10, 3);
 }
@@ -47,9 +51,9 @@ void flushes(SpoolWorld& world) {
   if (!world.open() || !world.put(1, 6)) return;
   world.clock.advance(std::chrono::seconds(2));
   if (!world.maintain(3) || !world.put(7, 2)) return;
-  if (world.deliver(world.hub, 3) < 0 || !world.maintain(2)) return;
+  if (world.deliver(world.hub, 3) < 0 || !world.remove_names()) return;
   if (world.deliver(world.hub, 4) < 0) return;
-  world.clock.advance(std::chrono::seconds(2));
+  world.clock.advance(kSettlementsWritten);
   world.maintain(3);
 }
 
@@ -88,9 +92,9 @@ void two_targets(SpoolWorld& world) {
   if (!world.open() || !world.put(1, 5)) return;
   if (world.deliver(world.hub, 3) < 0) return;
   world.clock.advance(std::chrono::seconds(2));
-  if (!world.maintain(2) || world.deliver(world.shore, 4) < 0 || !world.maintain(2)) return;
+  if (!world.maintain(2) || world.deliver(world.shore, 4) < 0 || !world.remove_names()) return;
   if (!world.put(6, 3) || world.deliver(world.hub, 5) < 0) return;
-  world.clock.advance(std::chrono::milliseconds(300));
+  world.clock.advance(kSettlementsWritten);
   world.maintain(2);
 }
 
@@ -133,7 +137,7 @@ void retargets(SpoolWorld& world) {
   if (!world.maintain(2) || !world.put(4, 2)) return;
   world.route = to_hub;
   if (!world.put(6, 2) || !give_to_hub(world) || world.deliver(world.hub, 4) < 0) return;
-  world.maintain(2);
+  world.remove_names();
 }
 
 // An operator lets go of records: in a file, in the journal, in quarantine.
@@ -148,7 +152,7 @@ void discards(SpoolWorld& world) {
   if (!world.spool->discard(some, false)) return;
   if (world.deliver(world.hub, 1, Fate::rejected) < 0 || !world.maintain()) return;
   if (!world.spool->drop_quarantined(all, false) || world.deliver(world.hub, 4) < 0) return;
-  world.maintain(2);
+  world.remove_names();
 }
 
 // Messages without a stream position: new ones and repeats arrive after earlier ones have reached the ledger.
@@ -166,13 +170,13 @@ void packs(SpoolWorld& world) {
   for (std::uint64_t number = 1; number <= 12; ++number) {
     Arrival& arrival = arrivals.emplace_back(world.message(number));
     arrival.priority = number % 3 == 0 ? 2 : kNormalPriority;
-    arrival.envelope.payload.resize(1200, 'y');
+    resize_with_noise(arrival.envelope, 1200);
   }
   if (!world.spool->put_batch(arrivals).ok()) return;
   for (std::uint64_t number = 1; number <= 12; ++number) world.acknowledged.insert(number);
   world.clock.advance(std::chrono::seconds(2));
   if (!world.maintain() || world.deliver(world.hub, 2) < 0 || world.deliver(world.hub, 1, Fate::rejected) < 0) return;
-  if (!world.maintain()) return;
+  if (!world.remove_names()) return;
   world.forget();
   if (world.open() && world.put(13, 2)) world.close();
 }

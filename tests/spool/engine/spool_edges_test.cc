@@ -71,7 +71,7 @@ TEST(SpoolEdges, DeliveredFromItsFile_WhileTheJournalHasThePut_IsNotDeliveredAga
   ASSERT_TRUE(world.put(1, 4));
   world.clock.advance(std::chrono::seconds(2));
   ASSERT_TRUE(world.settle_down());
-  ASSERT_EQ(world.fs.files("records/").size(), 4u);
+  ASSERT_EQ(world.names().size(), 4u);
   ASSERT_EQ(world.deliver(world.hub), 4);
   ASSERT_TRUE(world.settle_down());
   // The next flush syncs the unlinks.
@@ -125,9 +125,9 @@ TEST(SpoolEdges, SettledWhileItsRowIsWritten_LeavesOnce) {
   ASSERT_TRUE(world.settle_down());
   ASSERT_TRUE(settled);
   world.fs.observe({});
-  ASSERT_TRUE(world.settle_down());
+  ASSERT_TRUE(world.remove_names());
   EXPECT_EQ(world.due_count(world.hub), 2u);
-  EXPECT_EQ(world.fs.files("records/").size(), 2u);
+  EXPECT_EQ(world.names().size(), 2u);
   EXPECT_EQ(world.spool->status().totals.delivered, 1u);
   world.expect_promises("settled while its row was written");
 }
@@ -207,7 +207,7 @@ TEST(SpoolEdges, SetAsideFromItsFile_AndCut_IsInQuarantine) {
     ASSERT_TRUE(world.open());
     ASSERT_TRUE(world.settle_down());
     ASSERT_EQ(world.deliver(world.hub, 1, Fate::rejected), 1);
-    ASSERT_TRUE(world.maintain());
+    ASSERT_TRUE(world.remove_names());
     world.forget();
     world.fs.lose_power(loss);
     ASSERT_TRUE(world.open()) << world.last_error;
@@ -220,12 +220,13 @@ TEST(SpoolEdges, SetAsideFromItsFile_AndCut_IsInQuarantine) {
 
 TEST(SpoolEdges, DoneInTheJournal_IsForTheTargetThatSaidIt) {
   SpoolWorld world;
+  world.options.linger = std::chrono::minutes(1);  // the records stay in the journal
   world.two_targets = true;
   ASSERT_TRUE(world.open());
   ASSERT_TRUE(world.put(1, 5));
   ASSERT_EQ(world.deliver(world.shore, 3), 3);  // the second place of the route
   ASSERT_EQ(world.deliver(world.hub, 1), 1);
-  world.clock.advance(std::chrono::milliseconds(300));
+  world.clock.advance(kSettlementsWritten);
   ASSERT_TRUE(world.maintain());
   world.forget();
   world.fs.lose_power(Loss::drop_all);
@@ -246,7 +247,7 @@ TEST(SpoolEdges, UnlinkUndoneByAPowerLoss_AfterTheJournalForgot_IsFinished) {
   ASSERT_TRUE(world.maintain());
   world.forget();
   world.fs.lose_power(Loss::keep_bytes);  // a removed name is back
-  ASSERT_EQ(world.fs.files("records/").size(), 4u);
+  ASSERT_EQ(world.names().size(), 4u);
   ASSERT_TRUE(world.open()) << world.last_error;
   ASSERT_TRUE(world.settle_down());
   EXPECT_EQ(world.due_count(world.hub), 0u);
@@ -321,7 +322,7 @@ TEST(SpoolEdges, SettledInItsFile_IsNotDueBeforeTheIndexKnows) {
   ASSERT_TRUE(world.settle_down());
   ASSERT_EQ(world.deliver(world.hub, 2), 2);
   EXPECT_EQ(world.due_count(world.hub), 1u);
-  ASSERT_TRUE(world.maintain());
+  ASSERT_TRUE(world.write_settlements());
   EXPECT_EQ(world.due_count(world.hub), 1u);
 }
 

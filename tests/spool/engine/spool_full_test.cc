@@ -212,6 +212,7 @@ TEST(SpoolFull, NoRoomInTheQuarantine_IsToldOfThoseAlone_AndTheirNeighboursAreTa
 // What is in the journal only may have to go to files: its room there is taken.
 TEST(SpoolFull, LimitOfBytes_HoldsWhenTheJournalGoesToFiles) {
   SpoolWorld world;
+  world.noise_bytes = 1000;
   world.options.limits.max_bytes = 16u << 20;
   ASSERT_TRUE(world.open());
   ASSERT_TRUE(world.maintain());

@@ -42,7 +42,7 @@ void many_names_wait(SpoolWorld& world, std::uint64_t others = 0) {
     world.clock.advance(std::chrono::seconds(100));
     ASSERT_TRUE(world.maintain());
   }
-  ASSERT_GT(world.fs.files("records/").size(), 1500u);
+  ASSERT_GT(world.names().size(), 1500u);
 }
 
 // 4000 records in files, delivered at 10,000 a second. The names that are there then.
@@ -52,7 +52,7 @@ std::size_t names_after_a_fast_drain(SpoolWorld& world) {
     world.clock.advance(std::chrono::milliseconds(100));
     EXPECT_TRUE(world.maintain());
   }
-  return world.fs.files("records/").size();
+  return world.names().size();
 }
 
 void put_into_files(SpoolWorld& world, std::uint64_t count) {
@@ -181,14 +181,7 @@ TEST(LeftNames, SetAsideWhileTheJournalHasRottenBytes_KeepsTheSoundOnes) {
   ASSERT_TRUE(world.put(1, 3));
   world.clock.advance(std::chrono::seconds(2));
   ASSERT_TRUE(world.settle_down());
-  const auto paths = world.fs.files("records/");
-  const Bytes segment = world.fs.bytes("journal/0.seg");
-  for (const auto& path : paths) {
-    const Bytes file = world.fs.bytes(path);
-    const auto frame = std::search(segment.begin(), segment.end(), file.begin(), file.end());
-    ASSERT_NE(frame, segment.end());
-    world.fs.flip("journal/0.seg", static_cast<std::size_t>(frame - segment.begin()) + file.size() - 20);
-  }
+  world.corrupt_first_commit();
   ASSERT_EQ(world.deliver(world.hub, 1, Fate::rejected), 1);
   ASSERT_TRUE(world.settle_down());
   auto quarantined = world.spool->list_quarantine(0, 10);
@@ -215,7 +208,7 @@ TEST(LeftNames, JournalThatCannotBeRead_IsNotTheEndWhileTheFileIsThere) {
   ASSERT_TRUE(world.put(1, 3));
   world.clock.advance(std::chrono::seconds(2));
   ASSERT_TRUE(world.settle_down());
-  ASSERT_EQ(world.fs.files("records/").size(), 3u);
+  ASSERT_EQ(world.names().size(), 3u);
   struck = true;
   EXPECT_EQ(world.deliver(world.hub), 3) << world.last_error;
   struck = false;
@@ -244,7 +237,7 @@ struct StuckNames {
     ASSERT_TRUE(world.settle_down());
     world.clock.advance(std::chrono::seconds(2));
     ASSERT_TRUE(world.settle_down());
-    ASSERT_EQ(world.fs.files("records/").size(), records);
+    ASSERT_EQ(world.names().size(), records);
   }
 };
 
@@ -256,7 +249,7 @@ TEST(LeftNames, NamesThatCannotGo_KeepTheirTombstones_AndGoLater) {
   ASSERT_EQ(world.deliver(world.hub), 200);
   ASSERT_TRUE(world.settle_down());
   EXPECT_EQ(world.spool->status().in_custody, 0u);
-  EXPECT_EQ(world.fs.files("records/").size(), 200u);
+  EXPECT_EQ(world.names().size(), 200u);
   auto audit = world.spool->audit();
   ASSERT_TRUE(audit.ok());
   EXPECT_TRUE(audit->balanced()) << "a name that waits is nobody's record";
@@ -382,9 +375,9 @@ TEST(LeftNames, PartlyDeliveredPacks_LoseExactlyTheDeliveredNames) {
     for (std::size_t place = 0; place < due->size(); ++place) {
       if (place / 7 % 3 == turn) settled.push_back({(*due)[place].sequence, Fate::delivered, Reason::none, ""});
     }
-    ASSERT_TRUE(world.spool->settle(world.hub, settled).ok() && world.settle_down());
+    ASSERT_TRUE(world.spool->settle(world.hub, settled).ok() && world.remove_names());
     pending -= settled.size();
-    EXPECT_EQ(world.fs.files("records/").size(), pending);
+    EXPECT_EQ(world.names().size(), pending);
     EXPECT_EQ(world.due_count(world.hub), pending);
   }
 }

@@ -101,7 +101,7 @@ TEST(SpoolOlder, FilesOfSequencesThatOthersHave_AreDeliveredLater) {
     if (rows_are_lost) world.fs.erase("journal");
     ASSERT_TRUE(world.open()) << world.last_error;
     ASSERT_TRUE(world.settle_down());
-    EXPECT_EQ(world.fs.files("records/").size(), 10u)
+    EXPECT_EQ(world.names().size(), 10u)
         << "another record of the same sequence is no reason to remove one";
     EXPECT_FALSE(world.spool->status().notices.empty());
     EXPECT_EQ(world.deliver(world.hub), 5);

@@ -107,7 +107,7 @@ void expect_kept_after_power_loss(HubSpool& world, std::span<const Arrival> arri
   ASSERT_FALSE(world.knows_stream("TELEMETRY"));
   ASSERT_TRUE(world.settle_down() && world.requeue_all()) << world.last_error;
   const auto due = world.due_by_key();
-  ASSERT_TRUE(due.empty() || world.version() == FormatVersion::v4);
+  ASSERT_TRUE(due.empty() || (world.version() >= FormatVersion::v4 && world.spool->serves_other_devices()));
   for (std::size_t i = 0; i < arrivals.size(); ++i) {
     const auto found = due.find(arrivals[i].identity.key);
     ASSERT_TRUE(found != due.end() || i >= acknowledged) << "record " << i << " is lost";

@@ -49,7 +49,7 @@ class Device : public SpoolWorld {
       Arrival& arrival = arrivals.emplace_back(message(number));
       arrival.route = way;
       arrival.priority = priority;
-      arrival.envelope.payload.resize(payload_bytes, 'x');
+      resize_with_noise(arrival.envelope, payload_bytes);
     }
     if (!spool->put_batch(arrivals)) return false;
     for (const std::uint64_t number : numbers(first, last)) acknowledged.insert(number);
@@ -119,7 +119,7 @@ TEST_P(Retention, Expiry_DropsOnlyOldRecordsOfItsRoute_InFilesAndInTheJournal) {
   EXPECT_EQ(device.spool->status().in_journal, 5U);
   ASSERT_TRUE(device.pass(2500ms));
   EXPECT_EQ(device.queued(), (Numbers{6, 7, 8, 15}));
-  EXPECT_EQ(device.fs.files("records/").size(), 3U);
+  EXPECT_EQ(device.names().size(), 3U);
 
   const std::vector<DroppedRecords> dropped = device.spool->take_dropped();
   ASSERT_EQ(dropped.size(), 1U);

@@ -35,7 +35,7 @@ TEST(SpoolRot, FileOfZeros_WhileTheJournalHasThePut_IsWrittenAgain) {
   ASSERT_TRUE(world.settle_down());
   world.forget();
   world.fs.lose_power(Loss::keep_all);
-  const std::string path = world.fs.files("records/").at(1);
+  const std::string path = world.names().at(1);
   const Bytes whole = world.fs.bytes(path);
   world.fs.overwrite(path, 0, Bytes(whole.size()));
   ASSERT_TRUE(world.open()) << world.last_error;
@@ -54,7 +54,7 @@ TEST(SpoolRot, FileGone_WhileTheJournalHasThePut_IsNoLoss) {
   ASSERT_TRUE(world.settle_down());
   world.forget();
   world.fs.lose_power(Loss::keep_all);
-  world.fs.erase(world.fs.files("records/").at(1));
+  for (const std::string& path : world.fs.files("records/")) world.fs.erase(path);
   ASSERT_TRUE(world.open()) << world.last_error;
   ASSERT_TRUE(world.settle_down());
   EXPECT_EQ(world.spool->status().totals.lost, 0u);
@@ -104,9 +104,8 @@ TEST(SpoolRot, DamagedFile_WhileTheJournalHasThePut_IsDueAllTheSame) {
   ASSERT_TRUE(world.put(1, 3));
   world.clock.advance(std::chrono::seconds(2));
   ASSERT_TRUE(world.settle_down());
-  const std::string path = world.fs.files("records/").at(1);
-  const Bytes whole = world.fs.bytes(path);
-  world.fs.flip(path, whole.size() - 20);
+  const std::string path = world.names().at(1);
+  world.fs.flip(path, 200);
   EXPECT_EQ(world.due_count(world.hub), 3u);
   world.expect_promises("a damaged file");
 }
@@ -117,11 +116,7 @@ TEST(SpoolRot, DamagedFrame_WhileItsFileIsSound_IsDueAllTheSame) {
   ASSERT_TRUE(world.put(1, 3));
   world.clock.advance(std::chrono::seconds(2));
   ASSERT_TRUE(world.settle_down());
-  const Bytes file = world.fs.bytes(world.fs.files("records/").at(1));
-  const Bytes segment = world.fs.bytes("journal/0.seg");
-  const auto frame = std::search(segment.begin(), segment.end(), file.begin(), file.end());
-  ASSERT_NE(frame, segment.end());
-  world.fs.flip("journal/0.seg", static_cast<std::size_t>(frame - segment.begin()) + file.size() - 20);
+  world.corrupt_first_commit();
   EXPECT_EQ(world.due_count(world.hub), 3u);
   ASSERT_TRUE(world.settle_down());
   EXPECT_TRUE(world.spool->list_quarantine(0, 10)->empty());
@@ -135,7 +130,7 @@ TEST(SpoolRot, BlankFileOfNobody_Goes_AndOneWithARowStays) {
     ASSERT_TRUE(world.open());
     ASSERT_TRUE(world.put(1, 3));
     ASSERT_TRUE(world.close());
-    const std::string known = world.fs.files("records/").at(1);
+    const std::string known = world.names().at(1);
     std::string nobodys = known;
     nobodys.at(known.size() - 5) = known.at(known.size() - 5) == '0' ? '1' : '0';  // in the same directory
     world.fs.overwrite(known, 0, Bytes(world.fs.bytes(known).size()));

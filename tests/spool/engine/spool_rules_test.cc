@@ -124,7 +124,7 @@ TEST(SpoolRules, FlushOntoAnEarlierRecord_KeepsBoth) {
   ASSERT_TRUE(world.open());
   ASSERT_TRUE(world.put(1, 1));
   ASSERT_TRUE(world.close());
-  const std::string earlier = world.fs.files("records/").at(0);
+  const std::string earlier = world.names().at(0);
   const Bytes frame = world.fs.bytes(earlier);
   world.fs.erase(earlier);
   world.fs.erase("index.sqlite3");
@@ -167,7 +167,8 @@ TEST(SpoolRules, SettledDuringAFlush_LeavesOnce) {
   ASSERT_TRUE(world.settle_down());
   EXPECT_TRUE(settled);
   world.fs.observe({});
-  EXPECT_EQ(world.fs.files("records/").size(), 2u);
+  ASSERT_TRUE(world.remove_names());
+  EXPECT_EQ(world.names().size(), 2u);
   EXPECT_EQ(world.spool->status().totals.delivered, 2u);
   EXPECT_EQ(world.due_count(world.hub), 2u);
   world.expect_promises("settled during a flush");
@@ -225,7 +226,7 @@ TEST(SpoolRules, Record_StaysUntilEveryRequiredTargetHasIt) {
   EXPECT_EQ(world.spool->status().in_custody, 1u);
   world.clock.advance(std::chrono::seconds(2));
   ASSERT_TRUE(world.settle_down());
-  EXPECT_EQ(world.fs.files("records/").size(), 1u);
+  EXPECT_EQ(world.names().size(), 1u);
   ASSERT_EQ(world.deliver(world.hub, 1), 1);
   ASSERT_TRUE(world.settle_down());
   EXPECT_EQ(world.spool->status().in_custody, 0u);
@@ -292,14 +293,14 @@ TEST(SpoolRules, UnlinkUndoneByAPowerLoss_IsFinishedAndNotDelivered) {
   world.clock.advance(std::chrono::seconds(2));
   ASSERT_TRUE(world.settle_down());
   ASSERT_EQ(world.deliver(world.hub, 4), 4);
-  ASSERT_TRUE(world.maintain());
-  EXPECT_EQ(world.fs.files("records/").size(), 2u);
+  ASSERT_TRUE(world.remove_names());
+  EXPECT_EQ(world.names().size(), 2u);
   world.forget();
   world.fs.lose_power(Loss::keep_bytes);  // a removed name is back
-  EXPECT_EQ(world.fs.files("records/").size(), 6u);
+  EXPECT_EQ(world.names().size(), 6u);
   ASSERT_TRUE(world.open());
   ASSERT_TRUE(world.settle_down());
-  EXPECT_EQ(world.fs.files("records/").size(), 2u);
+  EXPECT_EQ(world.names().size(), 2u);
   EXPECT_EQ(world.due_count(world.hub), 2u);
   world.expect_promises("unlinks undone");
 }
@@ -309,7 +310,7 @@ TEST(SpoolRules, DamagedDone_SettlesNothing) {
   ASSERT_TRUE(world.open());
   ASSERT_TRUE(world.put(1, 2));
   ASSERT_EQ(world.deliver(world.hub), 2);
-  world.clock.advance(std::chrono::milliseconds(300));
+  world.clock.advance(kSettlementsWritten);
   ASSERT_TRUE(world.maintain());
   world.forget();
   // Block 0 takes the segment into use, block 1 is the commit, block 2 the list of what was settled.
@@ -322,10 +323,11 @@ TEST(SpoolRules, DamagedDone_SettlesNothing) {
 
 TEST(SpoolRules, DoneInTheJournal_OutlivesAPowerLoss) {
   SpoolWorld world;
+  world.options.linger = std::chrono::minutes(1);  // the records stay in the journal
   ASSERT_TRUE(world.open());
   ASSERT_TRUE(world.put(1, 5));
   ASSERT_EQ(world.deliver(world.hub, 3), 3);
-  world.clock.advance(std::chrono::milliseconds(300));
+  world.clock.advance(kSettlementsWritten);
   ASSERT_TRUE(world.maintain());
   world.forget();
   world.fs.lose_power(Loss::drop_all);
@@ -346,7 +348,7 @@ TEST(SpoolRules, ReusedSegments_BringNothingBack_AndRememberEverything) {
       ASSERT_TRUE(world.maintain());
     }
   }
-  world.clock.advance(std::chrono::milliseconds(300));
+  world.clock.advance(kSettlementsWritten);
   ASSERT_TRUE(world.maintain());
   world.forget();
   world.fs.lose_power(Loss::drop_all);
@@ -480,7 +482,7 @@ TEST(SpoolRules, FlushCutShort_ByAStop_LeavesNoFileBehind) {
   ASSERT_TRUE(world.put(1, 8));
   const auto one_file = [&](std::uint64_t, std::string_view verb, std::string_view path) {
     if (verb != "sync_all" && !(verb == "open" && path.starts_with("records/"))) return;
-    if (world.fs.files("records/").size() < 3) return;
+    if (world.names().size() < 3) return;
     world.fs.fail_next({FaultKind::power_cut, true});
   };
   world.fs.observe(one_file);
@@ -508,7 +510,7 @@ TEST(SpoolRules, DeliveredWhileItsFileIsInDoubt_IsNotWrittenAgain) {
   ASSERT_TRUE(world.put(1, 12));
   world.clock.advance(std::chrono::seconds(2));
   ASSERT_TRUE(world.settle_down());
-  ASSERT_EQ(world.fs.files("records/").size(), 12u);
+  ASSERT_EQ(world.names().size(), 12u);
   world.forget();
   world.fs.lose_power(Loss::keep_all);
   // The journal still has them; the rows say that they are in files.

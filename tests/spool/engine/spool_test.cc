@@ -68,7 +68,7 @@ TEST(Spool, Disconnected_LingerMovesRecordsToFiles) {
   EXPECT_EQ(world.fs.files("records/").size(), 0u);
   world.clock.advance(std::chrono::seconds(2));
   ASSERT_TRUE(world.settle_down());
-  EXPECT_EQ(world.fs.files("records/").size(), 30u);
+  EXPECT_EQ(world.names().size(), 30u);
   EXPECT_EQ(world.spool->status().in_files, 30u);
   world.expect_promises("from files");
   EXPECT_EQ(world.fs.files("records/").size(), 0u);
@@ -92,7 +92,7 @@ TEST(Spool, CleanStop_LeavesFilesAndAnEmptyJournal) {
   ASSERT_TRUE(world.open());
   ASSERT_TRUE(world.put(1, 25));
   ASSERT_TRUE(world.close()) << world.last_error;
-  EXPECT_EQ(world.fs.files("records/").size(), 25u);
+  EXPECT_EQ(world.names().size(), 25u);
   world.fs.lose_power(Loss::drop_all);
   ASSERT_TRUE(world.open()) << world.last_error;
   EXPECT_EQ(world.spool->status().in_journal, 0u);
@@ -213,7 +213,7 @@ TEST(Spool, TwoTargets_EachHasItsOwnProgress) {
   ASSERT_EQ(world.deliver(world.hub, 100), 40);
   world.clock.advance(std::chrono::seconds(2));
   ASSERT_TRUE(world.settle_down());
-  EXPECT_EQ(world.fs.files("records/").size(), 40u);
+  EXPECT_EQ(world.names().size(), 40u);
   const SpoolStatus status = world.spool->status();
   EXPECT_EQ(status.targets[0].waiting_records, 0u);
   EXPECT_EQ(status.targets[1].waiting_records, 40u);
@@ -261,7 +261,7 @@ TEST(Spool, RecordLargerThanAQuarterOfASegment_GoesToItsFileAtOnce) {
   auto verdicts = world.spool->put_batch(arrivals);
   ASSERT_TRUE(verdicts.ok()) << verdicts.error().text;
   for (std::uint64_t i = 1; i <= 3; ++i) world.acknowledged.insert(i);
-  EXPECT_EQ(world.fs.files("records/").size(), 1u);
+  EXPECT_EQ(world.names().size(), 1u);
   DueCursor cursor;
   auto due = world.spool->due(world.hub, Drain::fifo, cursor, 100, 1u << 20);
   ASSERT_EQ(due->size(), 3u);
@@ -277,7 +277,7 @@ TEST(Spool, LingerZero_AFileBeforeEveryVerdict) {
   world.options.linger = Nanoseconds(0);
   ASSERT_TRUE(world.open());
   ASSERT_TRUE(world.put(1, 10));
-  EXPECT_EQ(world.fs.files("records/").size(), 10u);
+  EXPECT_EQ(world.names().size(), 10u);
   world.forget();
   world.fs.lose_power(Loss::drop_all);
   ASSERT_TRUE(world.open());
@@ -307,6 +307,7 @@ TEST(Spool, Limits_PauseTheIntake_SettlingGoesOn_AndReleaseIt) {
 
 TEST(Spool, DiskFull_DrainsAndResumesByItself) {
   SpoolWorld world;
+  world.noise_bytes = 700;
   ASSERT_TRUE(world.open()) << world.last_error;
   ASSERT_TRUE(world.settle_down());
   world.fs.set_capacity(48u << 20, 100'000);
@@ -471,6 +472,7 @@ TEST(Spool, FlippedTruncatedZeroAndForeignFiles_TheRestFlows) {
 
 TEST(Spool, FileGone_IsALossAlarm) {
   SpoolWorld world;
+  world.options.pack = false;  // for packs, see pack_damage_test.cc
   ASSERT_TRUE(world.open());
   ASSERT_TRUE(world.put(1, 10));
   ASSERT_TRUE(world.close());
@@ -543,7 +545,8 @@ TEST(Spool, Discard_IsCountedAndAsksForAFilter) {
 TEST(Spool, ListShowVerify) {
   SpoolWorld world;
   ASSERT_TRUE(world.open());
-  ASSERT_TRUE(world.put(1, 10));
+  ASSERT_TRUE(world.put(1, 1) && world.pass(std::chrono::seconds(2)));  // alone, so without parity
+  ASSERT_TRUE(world.put(2, 9));
   world.clock.advance(std::chrono::seconds(2));
   ASSERT_TRUE(world.settle_down());
   ASSERT_TRUE(world.put(11, 5));
@@ -558,7 +561,7 @@ TEST(Spool, ListShowVerify) {
   int bad = 0;
   EXPECT_EQ(*world.spool->verify(0, 100, [&](const RecordSummary&, Reason) { ++bad; }), 0u);
   EXPECT_EQ(bad, 0);
-  world.fs.flip(record_path(first->front().id, first->front().sequence), 180);
+  world.fs.flip(world.path_of(first->front()), 180);
   EXPECT_EQ(*world.spool->verify(0, 100,
                                  [&](const RecordSummary& summary, Reason reason) {
                                    ++bad;

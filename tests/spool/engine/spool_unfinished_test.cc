@@ -94,7 +94,7 @@ TEST(SpoolUnfinished, TransactionRefusedForWantOfRoom_IsNotSeenByTheNextLife) {
 TEST(SpoolUnfinished, FlushWithRoomForSomeOfItsRows_KeepsThoseFilesAlone) {
   constexpr std::size_t kRecords = 2500;
   std::set<std::size_t> filed;
-  for (int writes = 0; !filed.contains(kRecords); writes += 50) {
+  for (int writes = 0; !filed.contains(kRecords); writes += SpoolWorld().options.pack ? 6 : 50) {
     ASSERT_LT(writes, 5000);
     SpoolWorld world;
     world.options.journal_bytes = 4 * (4u << 20);
@@ -111,7 +111,7 @@ TEST(SpoolUnfinished, FlushWithRoomForSomeOfItsRows_KeepsThoseFilesAlone) {
       ASSERT_TRUE(full.spool->maintain().ok());
       const SpoolStatus status = full.spool->status();
       EXPECT_EQ(status.in_custody, kRecords);
-      EXPECT_EQ(world.fs.files("records/").size(), kRecords - status.in_journal) << writes << " writes";
+      EXPECT_EQ(world.names().size(), kRecords - status.in_journal) << writes << " writes";
       filed.insert(kRecords - status.in_journal);
     }
     world.fs.lose_power(static_cast<std::uint64_t>(writes));

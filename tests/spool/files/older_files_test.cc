@@ -13,6 +13,7 @@ constexpr std::uint64_t kRecords = 60;
 
 // As 0.1.0 would have left it: some of the records in files, some in the journal.
 void leave_as_before(SpoolWorld& world) {
+  const bool pack = std::exchange(world.options.pack, false);
   ASSERT_TRUE(world.open());
   ASSERT_TRUE(world.put(1, kRecords - 10));
   ASSERT_TRUE(world.close());
@@ -20,6 +21,7 @@ void leave_as_before(SpoolWorld& world) {
   ASSERT_TRUE(world.put(kRecords - 9, 10));
   ASSERT_TRUE(world.settle_down());  // the reserve is there
   world.forget();
+  world.options.pack = pack;
   for (const std::string& path : world.fs.files("records/")) {
     const std::string name = last_name(path);
     world.fs.plant("records/" + name.substr(0, 2) + "/" + name, world.fs.bytes(path));

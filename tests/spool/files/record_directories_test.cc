@@ -107,7 +107,7 @@ TEST(RecordDirectories, ThatAreEmptyAtTheStart_Go) {
 TEST(RecordDirectories, OneThatCannotBeRead_IsNeverRemoved) {
   SpoolWorld world;
   fill_three(world);
-  const std::string bad = parent_path(world.fs.files("records/").front());
+  const std::string bad = parent_path(world.names().front());
   bool unreadable = false;
   int removed = 0;
   FaultyFileSystem faulty(world.fs, [&](std::string_view verb, std::string_view path) -> std::optional<Error> {
@@ -145,7 +145,7 @@ TEST(RecordDirectories, ThatIsMissing_IsMadeForWhatComesBack) {
 TEST(RecordDirectories, ACopyInAnothersDirectory_IsNobodysRecord_AndStays) {
   SpoolWorld world;
   fill_three(world);
-  const auto files = world.fs.files("records/");
+  const auto files = world.names();
   const std::string copy = parent_path(files.back()) + "/" + last_name(files.front());
   world.fs.plant(copy, world.fs.bytes(files.front()));
   ASSERT_TRUE(world.open());
@@ -163,7 +163,7 @@ TEST(RecordDirectories, ACopyInAnothersDirectory_StandsForNoRecordThatIsGone) {
   ASSERT_TRUE(world.open());
   ASSERT_TRUE(world.put(1, 1));
   ASSERT_TRUE(world.close());
-  const std::string path = world.fs.files("records/").front();
+  const std::string path = world.names().front();
   const Bytes frame = world.fs.bytes(path);
   for (const char* gone : {"index.sqlite3", "journal", "records"}) world.fs.erase(gone);
   world.fs.plant(record_directory(kDirectorySequences) + "/" + last_name(path), frame);

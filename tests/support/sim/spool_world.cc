@@ -206,6 +206,15 @@ std::string SpoolWorld::path_of(const RecordSummary& record) const {
   return fs.there(alone) ? alone : record_directory(record.sequence) + '/' + record.id.hex().substr(0, 16);
 }
 
+void SpoolWorld::corrupt_first_commit() {
+  std::uint64_t end = 4096 + 128;  // batch 0, and the header of batch 1
+  const auto records = spool->list(0, 1000);
+  for (const RecordSummary& record : *records) {
+    end += record.size;
+    fs.flip("journal/0.seg", end - 20);
+  }
+}
+
 // Whether they wait, or have left: a redelivery of everything that was acknowledged makes no second record (I5).
 void SpoolWorld::expect_duplicates(const std::string& when) {
   DueCursor cursor;

@@ -43,6 +43,7 @@ class SpoolWorld {
   std::vector<std::string> names() const;  // the paths under records/, except the packs' own
   std::vector<std::string> packs() const;  // those
   std::string path_of(const RecordSummary& record) const;  // its long name if that exists, else its short one
+  void corrupt_first_commit();  // a bit of each pending record's frame in the journal; they must be of that commit
 
   // Every promise that can be looked at, after a start: what was acknowledged is due or was delivered; the accounting
   // balances; no plaintext is on the disk. Delivers everything, and sees that a redelivery makes no second record.

@@ -1,0 +1,106 @@
+// The spools in tests/fixtures, on the simulated disk: each drains where it lies, also on a full disk.
+#include <gtest/gtest.h>
+#include <sys/stat.h>
+
+#include <filesystem>
+
+#include "crypto/key_slot.h"
+#include "spool/fs/path.h"
+#include "spool/sizing.h"
+#include "tests/spool/engine/pack_world.h"
+#include "tests/support/paths.h"
+#include "tests/support/program.h"
+#include "tests/support/temporary_directory.h"
+
+namespace holdfast {
+namespace {
+
+using namespace std::chrono_literals;
+
+struct Fixture {
+  const char* name;
+  std::size_t pending;
+};
+
+constexpr std::array kFixtures{
+    Fixture{"format-v1", 20},     Fixture{"format-v2", 20},   Fixture{"device-0.2.0", 60},
+    Fixture{"device-0.3.0", 60},  Fixture{"held-0.3.0", 3},   Fixture{"parts-0.3.0", 1},
+    Fixture{"renamed-0.3.0", 17}, Fixture{"state-0.3.0", 10}, Fixture{"stopped-0.3.0", 3},
+};
+
+void copy_with_links(const std::string& directory, SimulatedFileSystem& fs) {
+  std::map<ino_t, std::string> first_names;
+  for (const auto& entry : std::filesystem::recursive_directory_iterator(directory)) {
+    const std::string path = entry.path().lexically_relative(directory);
+    struct stat info{};
+    ASSERT_EQ(::stat(entry.path().c_str(), &info), 0);
+    const std::string& first = first_names.try_emplace(info.st_ino, path).first->second;
+    if (entry.is_directory()) {
+      fs.plant_directory(path);
+    } else if (first == path) {
+      fs.plant(path, as_bytes(file_text(entry.path())));
+    } else {
+      ASSERT_TRUE((*fs.open_directory(parent_path(path)))->link(last_name(first), last_name(path)).ok());
+    }
+  }
+  ASSERT_TRUE(fs.sync_all().ok());
+}
+
+void unpack(const std::string& name, PackWorld& world) {
+  const TemporaryDirectory directory;
+  const std::string archive = source_dir() + "/tests/fixtures/" + name + ".tar.xz";
+  ASSERT_EQ(run_program({"tar", "-xJf", archive, "-C", directory.path(), "spool.key", "state/spool"}).code, 0);
+  copy_with_links(directory / "state/spool", world.fs);
+  world.key = parse_key_file(file_text(directory / "spool.key")).value_or(SecretKey::random());
+  world.options.site.clear();
+  world.options.journal_bytes = stored_journal_bytes(world.fs);
+}
+
+// Delivers to every target. Returns the envelopes by key.
+std::map<std::string, Envelope> drain_all_targets(PackWorld& world) {
+  std::map<std::string, Envelope> received;
+  for (const TargetStatus& target : world.spool->status().targets) {
+    const std::vector<DueRecord> due = world.due_for(target.number);
+    for (const DueRecord& record : due) received.emplace(record.key, record.envelope);
+    EXPECT_EQ(world.deliver(target.number), std::ssize(due));
+  }
+  EXPECT_TRUE(world.remove_names()) << world.last_error;
+  const AuditReport audit = *world.spool->audit();
+  EXPECT_TRUE(audit.balanced());
+  EXPECT_EQ(audit.lost + audit.in_custody, 0U);
+  EXPECT_TRUE(world.close() && world.fs.files("records/").empty());
+  return received;
+}
+
+class ReleasedSpool : public testing::TestWithParam<Fixture> {};
+
+TEST_P(ReleasedSpool, DrainsWhole_OnAFullDisk_AndBesideNewPacks) {
+  PackWorld mixed;
+  ASSERT_NO_FATAL_FAILURE(unpack(GetParam().name, mixed));
+  PackWorld full;
+  full.copy_from(mixed);
+  full.fill_disk();
+  ASSERT_TRUE(full.open()) << full.last_error;
+  std::map<std::string, Envelope> expected = drain_all_targets(full);
+  EXPECT_EQ(expected.size(), GetParam().pending);
+  EXPECT_EQ(full.version("manifest.0"), mixed.version("manifest.0")) << "draining alone allows a downgrade";
+
+  std::map<std::string, Bytes> old_files;
+  for (const std::string& name : mixed.names()) old_files[name] = mixed.fs.bytes(name);
+  ASSERT_TRUE(mixed.start() && mixed.put(1001, 20) && mixed.pass(2s) && mixed.restart()) << mixed.last_error;
+  EXPECT_FALSE(mixed.packs().empty());
+  EXPECT_EQ(mixed.version("manifest.0"), 5);
+  for (const auto& [name, content] : old_files) EXPECT_TRUE(mixed.fs.there(name) && mixed.fs.bytes(name) == content);
+  for (const std::uint64_t number : PackWorld::range(1001, 1020))
+    expected.emplace(mixed.message(number).identity.key, mixed.message(number).envelope);
+  EXPECT_EQ(drain_all_targets(mixed), expected);
+}
+
+INSTANTIATE_TEST_SUITE_P(Fixtures, ReleasedSpool, testing::ValuesIn(kFixtures), [](const auto& fixture) {
+  std::string name = fixture.param.name;
+  std::ranges::replace_if(name, [](char letter) { return letter == '-' || letter == '.'; }, '_');
+  return name;
+});
+
+}  // namespace
+}  // namespace holdfast
