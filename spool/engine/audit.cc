@@ -22,10 +22,11 @@ Result<void> compare_files(Spool::Parts& parts, AuditReport& report, const OnPro
     const Sequence first = **next;
     std::optional<CommitLock> commit_lock;
     if (first >= newest) commit_lock = parts.storage.lock_commit();
-    const auto compared = compare_directory(parts.storage, parts.catalog, first);
+    const auto compared = compare_directory(upkeep->pack_check, parts.catalog, first);
     if (!compared) return compared.error();
     report.rows_without_file += compared->without_file.size();
-    report.files_without_row += compared->without_row.size();
+    report.files_without_row += compared->without_row.size() + compared->unexplained;
+    for (const IndexedPack& pack : compared->missing_packs) report.rows_without_file += pack.live;
     if (progress) progress(compared->rows);
     from = first + kDirectorySequences;
   }

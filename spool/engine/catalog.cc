@@ -7,6 +7,7 @@ Result<void> Catalog::apply(IndexChange& change, Durability durability,
   change.running_time = running_time();
   const auto index = lock_index();
   HOLDFAST_TRY(index->apply(change, durability));
+  leaving_pack_bytes_ = index->pack_totals().leaving_bytes;
   // What has left is not written again from the journal, whatever was in doubt about its file (R53).
   const auto state = lock_state();
   for (const Sequence sequence : change.left) {

@@ -9,6 +9,7 @@
 
 #include "spool/base/fair_mutex.h"
 #include "spool/base/guarded.h"
+#include "spool/engine/chunk_cache.h"
 #include "spool/engine/due_cache.h"
 #include "spool/engine/lag.h"
 #include "spool/engine/pressure_gauge.h"
@@ -31,6 +32,7 @@ struct MemoryState {
   JournalCustody custody{manifest, clock};
   Unwritten unwritten{custody, clock};
   DueCache due_cache;
+  std::map<TargetNumber, ChunkCache> chunk_caches;  // never erased, and used without the lock
   Lag lag{manifest, options.optional_targets};
   PressureGauge gauge{options.limits};
   bool quarantine_lacks_space = false;  // see SpoolStatus
@@ -53,6 +55,7 @@ class Catalog {
   Catalog(std::unique_ptr<Index> index, std::unique_ptr<MemoryState> state, Nanoseconds life_began)
       : clock_(state->clock),
         running_offset_(index->running_time() - life_began),
+        leaving_pack_bytes_(index->pack_totals().leaving_bytes),
         index_(std::move(index)),
         state_(std::move(state)) {}
 
@@ -75,9 +78,12 @@ class Catalog {
   void note_removal() { ++removals_; }
   std::uint64_t removals() const { return removals_; }
 
+  const std::atomic<std::uint64_t>& leaving_pack_bytes() const { return leaving_pack_bytes_; }  // see PackTotals
+
  private:
   const Clock& clock_;
   const Nanoseconds running_offset_;
+  std::atomic<std::uint64_t> leaving_pack_bytes_;
   Guarded<Index, FairMutex> index_;
   Guarded<MemoryState> state_;
   std::atomic<bool> reconciled_{false};

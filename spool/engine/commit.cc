@@ -5,6 +5,7 @@
 #include <utility>
 
 #include "spool/engine/commit.h"
+#include "spool/engine/name_lookup.h"
 #include "spool/engine/quarantine.h"
 #include "spool/engine/search.h"
 #include "spool/fs/reserve.h"
@@ -305,11 +306,11 @@ Result<Commit::Found> Commit::look_up_older(Prepared& prepared) {
   }
   if (!seen && !may_be_filed) return Found{};
   if (!seen) {
-    const auto header = search_files(storage_.files, catalog_, commit_lock_->direct, prepared.id);
+    const auto header = search_files(storage_, catalog_, commit_lock_->direct, prepared.id);
     if (!header) return header.error();
     return *header ? Found{SeenIn::custody, (*header)->content == prepared.content} : Found{};
   }
-  const auto header = storage_.files.peek(prepared.id, seen->record);
+  const auto header = find_by_name(storage_, prepared.id, seen->record);
   if (header) return Found{SeenIn::custody, header->content == prepared.content};
   if (!is_no_record(header.error().kind)) return header.error();
   return Found{SeenIn::ledger, std::equal(seen->content.begin(), seen->content.end(), prepared.content.bytes.begin())};

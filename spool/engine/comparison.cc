@@ -11,7 +11,7 @@ Sequence before(Sequence first) {
 
 Result<void> rows_in_directory(Catalog& catalog, Sequence first, const RowVisitor& visit) {
   for (Sequence after = before(first);;) {
-    const auto some = catalog.lock_index()->list(after, kPage);
+    const auto some = catalog.lock_index()->list_frames(after, kPage);
     if (!some) return some.error();
     for (const IndexedRecord& row : *some) {
       if (row.sequence >= first + kDirectorySequences) return {};
@@ -39,11 +39,16 @@ Result<void> leaving_from_directory(Catalog& catalog, Sequence first,
 
 }  // namespace
 
-Result<Comparison> compare_directory(Storage& storage, Catalog& catalog, Sequence first, const RowVisitor& visit) {
+Result<Comparison> compare_directory(PackCheck& packs, Catalog& catalog, Sequence first, const RowVisitor& visit) {
   Comparison compared;
-  const auto names = storage.files.names(first, compared.ignored);
-  const bool out_of_reach = !names && names.error().kind == ErrorKind::out_of_reach;
-  if (!names && !out_of_reach) return names.error();
+  auto checked = packs.check(first);
+  if (!checked) return checked.error();
+  compared.rows = static_cast<std::size_t>(checked->members);
+  compared.ignored = checked->ignored;
+  compared.unexplained = checked->unexplained;
+  compared.missing_packs = std::move(checked->missing);
+  const std::vector<RecordId>* names = &checked->long_names;
+  const bool out_of_reach = !checked->readable;
   std::vector<bool> expected(out_of_reach ? 0 : names->size());
   const auto expect = [&](const RecordId& id) {
     const auto name = std::ranges::lower_bound(*names, id);
@@ -56,10 +61,7 @@ Result<Comparison> compare_directory(Storage& storage, Catalog& catalog, Sequenc
     if (!out_of_reach && !expect(row.id)) compared.without_file.push_back(row);
     if (visit) visit(row);
   }));
-  if (out_of_reach) {
-    storage.life.notice(out_of_reach_text(record_directory(first)));
-    return compared;
-  }
+  if (out_of_reach) return compared;
   HOLDFAST_TRY(leaving_from_directory(catalog, first, expect));
   for (std::size_t place = 0; place < expected.size(); ++place) {
     if (!expected[place]) compared.without_row.push_back((*names)[place]);
@@ -76,6 +78,9 @@ Result<std::optional<Sequence>> next_directory(Storage& storage, Catalog& catalo
   if (!row) return row.error();
   std::optional<Sequence> next;
   if (!row->empty()) next = first_in_directory(row->front().sequence);
+  const auto with_packs = index->next_pack_directory(from);
+  if (!with_packs) return with_packs.error();
+  if (*with_packs && (!next || **with_packs < *next)) next = *with_packs;
   const auto there = std::ranges::lower_bound(*directories, from);
   if (there != directories->end() && (!next || *there < *next)) next = *there;
   return next;

@@ -6,7 +6,7 @@
 #include <optional>
 #include <vector>
 
-#include "spool/engine/storage.h"
+#include "spool/engine/pack_check.h"
 
 namespace holdfast {
 
@@ -16,11 +16,14 @@ struct Comparison {
   std::vector<IndexedRecord> without_file;  // of these
   std::vector<RecordId> without_row;
   std::uint64_t ignored = 0;  // names that are not ours
+  std::vector<IndexedPack> missing_packs;
+  std::uint64_t unexplained = 0;  // see CheckedDirectory
 };
 // A directory that cannot be read is told (R82); its rows are then counted and visited, but not compared.
-// Each row is passed to `visit`, with neither the index nor the state locked.
+// Members of packs are left to `packs`, which repairs what it can.
+// Each other row is passed to `visit`, with neither the index nor the state locked.
 using RowVisitor = std::function<void(const IndexedRecord&)>;
-Result<Comparison> compare_directory(Storage& storage, Catalog& catalog, Sequence first, const RowVisitor& visit = {});
+Result<Comparison> compare_directory(PackCheck& packs, Catalog& catalog, Sequence first, const RowVisitor& visit = {});
 
 // The first directory from there on that has files, or should.
 Result<std::optional<Sequence>> next_directory(Storage& storage, Catalog& catalog, Sequence from);

@@ -4,12 +4,14 @@
 #include <functional>
 
 #include "spool/engine/parts.h"
+#include "spool/engine/record_reader.h"
 #include "spool/engine/true_times.h"
 
 namespace holdfast {
 namespace {
 
 constexpr std::size_t kReadTogether = 16;          // records: what a helper of the crew takes at once
+constexpr std::size_t kChunksTogether = 4;         // likewise
 constexpr std::uint32_t kReadAtOnce = 256u << 10;  // bytes of the journal
 constexpr std::uint64_t kCheapFrameBytes = 1024;   // about 2 µs to decrypt
 
@@ -72,8 +74,8 @@ Result<bool> add_rows(const RowSource& source, TargetNumber target, const DueCur
     for (const DueRow& row : rows) {
       after = row.sequence;
       if (row.sequence >= horizon || state->unwritten.hides(row.sequence, target)) continue;
-      // While its segment is there, one read of the journal is cheaper than opening a file.
-      const auto spot = state->custody.records().spot_of(row.sequence);
+      // While its segment is there, one read of the journal is cheaper than opening a file for one record.
+      const auto spot = row.packed.is_member() ? std::nullopt : state->custody.records().spot_of(row.sequence);
       places.push_back({row.sequence, row.id, priority, row.size, spot, false, true, row.packed});
       ++found;
     }
@@ -219,6 +221,7 @@ void open_neighbours(Storage& storage, std::span<const DuePlace> places, std::sp
 // Small records that are read together decrypt faster than a helper can be woken and hand them back.
 std::size_t records_per_helper(std::span<const DuePlace> places, bool reconciled) {
   const auto is_cheap = [&](const DuePlace& place) {
+    if (place.packed.is_member()) return true;  // open_members() reads it
     return place.size <= kCheapFrameBytes && (place.spot || (reconciled && place.packed.is_packed()));
   };
   return std::ranges::all_of(places, is_cheap) ? std::max(places.size(), kReadTogether) : kReadTogether;
@@ -232,10 +235,54 @@ std::vector<DueFrame> open_frames(Storage& storage, Crew& crew, std::span<const 
     for (std::size_t count = 0; first < last; first += count) {
       const auto rest = places.subspan(first, last - first);
       count = !rest.front().spot && reconciled ? neighbours_in_pack(rest) : neighbours(rest);
+      if (rest.front().packed.is_member()) continue;
       open_neighbours(storage, rest.first(count), std::span(frames).subspan(first, count), buffers);
     }
   });
   return frames;
+}
+
+// `members` are the positions of places in one chunk.
+void open_chunk_members(Spool::Parts& parts, ChunkCache& cache, std::span<const DuePlace> places,
+                        std::span<const std::size_t> members, std::span<DueFrame> frames) {
+  Storage& storage = parts.storage;
+  const DuePlace& first = places[members.front()];
+  const auto chunk = load_chunk(storage, cache, first.sequence, first.packed);
+  if (const SharedChunk* open = chunk ? std::get_if<SharedChunk>(&*chunk) : nullptr) {
+    storage.short_names.add(**open, storage.packs);
+  } else {
+    storage.lookups.clear();  // so that the quarantine sees the same damage
+  }
+  for (const std::size_t i : members) {
+    const DuePlace& place = places[i];
+    DueFrame& frame = frames[i];
+    frame.size = static_cast<std::size_t>(place.size);
+    if (chunk) frame.opened = member_of(storage, *chunk, place.sequence, place.packed);
+    if (std::holds_alternative<OpenedBody>(frame.opened)) continue;
+    auto other = read_member_elsewhere(storage, parts.catalog, place.sequence, place.packed,
+                                       chunk ? Result<BodyOrReason>(frame.opened) : chunk.error());
+    if (other) {
+      frame.opened = *std::move(other);
+    } else if (is_spool_failure(other.error().kind)) {
+      frame.read = other.error();
+    }
+  }
+}
+
+// Each chunk is decoded once, however its members interleave with others.
+void open_members(Spool::Parts& parts, ChunkCache& cache, std::span<const DuePlace> places,
+                  std::span<DueFrame> frames) {
+  std::vector<std::vector<std::size_t>> chunks;
+  std::map<ChunkKey, std::size_t> numbers;
+  for (std::size_t i = 0; i < places.size(); ++i) {
+    if (!places[i].packed.is_member()) continue;
+    const auto [number, is_new] = numbers.try_emplace(chunk_key(places[i].packed), chunks.size());
+    if (is_new) chunks.emplace_back();
+    chunks[number->second].push_back(i);
+  }
+  parts.crew.share(chunks.size(), kChunksTogether, [&](std::size_t first, std::size_t last) {
+    for (; first < last; ++first) open_chunk_members(parts, cache, places, chunks[first], frames);
+  });
 }
 
 }  // namespace
@@ -269,8 +316,12 @@ Result<std::vector<DueRecord>> Spool::due(TargetNumber target, Drain drain, DueC
   if (cursor.generation < generation) cursor = DueCursor{{}, generation};
   auto places = due_places(parts.storage, parts.catalog, target, drain, cursor, max_records);
   if (!places) return parts.storage.life.fail(places.error());
+  const std::size_t listed = places->size();
   keep_within(max_bytes, *places);
   auto frames = open_frames(parts.storage, parts.crew, *places, parts.catalog.reconciled());
+  ChunkCache& cache = parts.catalog.lock_state()->chunk_caches[target];
+  open_members(parts, cache, *places, frames);
+  if (places->size() == listed && listed < max_records) cache.clear();  // the end of the backlog
   std::vector<DueRecord> due;
   due.reserve(places->size());
   for (std::size_t i = 0; i < places->size(); ++i) {
@@ -292,7 +343,7 @@ Result<std::vector<DueRecord>> Spool::due(TargetNumber target, Drain drain, DueC
     auto& [header, body] = std::get<OpenedBody>(opened);
     const std::string* former_site =
         body.envelope.provenance ? nullptr : parts.storage.run.sites.former_site_of(place.sequence, body.key);
-    due.push_back({place.sequence, place.id, place.priority, std::move(body.key), std::move(body.envelope),
+    due.push_back({place.sequence, header.id, place.priority, std::move(body.key), std::move(body.envelope),
                    header.accepted_wall_ns, header.clock_trusted, place.surely_unsent, size, former_site,
                    run_time_of(header)});
   }

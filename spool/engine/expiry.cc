@@ -4,7 +4,7 @@
 #include <set>
 #include <utility>
 
-#include "spool/engine/queued_frame.h"
+#include "spool/engine/record_reader.h"
 
 namespace holdfast {
 namespace {
@@ -152,12 +152,10 @@ Result<void> Expiry::keep_extended(Nanoseconds age, std::vector<PendingRecord>& 
 // Several [[route]] tables can share a stored route, and a table can change its targets. Only the subject tells which
 // one applies to a record now (R131). A record that cannot be read stays, until delivery quarantines it.
 Result<bool> Expiry::is_extended(const PendingRecord& record, Nanoseconds age) {
-  const auto frame = read_queued_frame(storage_, catalog_, record.row.id, record.row.sequence, record.in_file);
-  if (!frame && (frame.error().kind == ErrorKind::io || frame.error().kind == ErrorKind::unavailable))
-    return frame.error();
-  if (!frame) return true;
-  const auto opened = open_record(*frame, storage_.keyring);
-  const OpenedBody* whole = std::get_if<OpenedBody>(&opened);
+  const auto opened = read_queued_record(storage_, catalog_, record.row.id, record.row.sequence, record.in_file);
+  if (!opened && is_spool_failure(opened.error().kind)) return opened.error();
+  if (!opened) return true;
+  const OpenedBody* whole = std::get_if<OpenedBody>(&*opened);
   const std::optional<RouteNumber> route = whole != nullptr ? route_for_(whole->body.envelope) : std::nullopt;
   const Nanoseconds configured = route ? expiry_of(manifest_, *route) : Nanoseconds(0);
   return configured == Nanoseconds(0) || configured > age;

@@ -4,6 +4,7 @@
 
 #include <span>
 
+#include "spool/engine/member_remover.h"
 #include "spool/engine/storage.h"
 #include "spool/files/leaving_names.h"
 
@@ -13,10 +14,13 @@ class FileChanges {
  public:
   FileChanges(Storage& storage, Catalog& catalog, Crew& removers)
       : lot(storage.files, storage.run.whole_sync),
-        leaving(storage.files, lot, removers,
-                [&catalog](Sequence after, std::size_t limit) {
-                  return catalog.lock_index()->tombstones_to_unlink(after, limit);
-                }),
+        leaving(
+            storage.files, lot, removers,
+            [&catalog](Sequence after, std::size_t limit) {
+              return catalog.lock_index()->tombstones_to_unlink(after, limit);
+            },
+            catalog.leaving_pack_bytes()),
+        members(storage, catalog, lot),
         storage_(storage),
         catalog_(catalog) {}
 
@@ -26,9 +30,11 @@ class FileChanges {
 
   FileLot lot;
   LeavingNames leaving;
+  MemberRemover members;
 
  private:
   Result<void> sync_many_unlinks();
+  Result<bool> unlink_some_members();
 
   Storage& storage_;
   Catalog& catalog_;

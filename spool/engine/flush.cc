@@ -36,11 +36,48 @@ void Flusher::keep_without_file(JournalRecord& record, ErrorKind why) {
   record.unfiled = true;
 }
 
+// An interrupted flush may have given a record the other form of name, which would later be adopted (R208).
+Result<void> Flusher::remove_earlier_attempts(const std::vector<JournalRecord*>& to_file) {
+  if (catalog_.reconciled()) return {};
+  const bool packing = catalog_.lock_state()->custody.packing();
+  for (const JournalRecord* record : to_file) {
+    if (record->this_life || record->place != Place::journal) continue;
+    HOLDFAST_TRY(pack_check_.ensure_checked(record->sequence));
+    if (!packing || record->spot.size > kLargestPackedFrame) continue;
+    const auto file = storage_.fs.inspect(record_path(record->id, record->sequence));
+    if (!file && is_spool_failure(file.error().kind)) return file.error();
+    if (!file) continue;
+    const auto intact = read_from_journal(storage_, catalog_, record->sequence);
+    if (!intact) return intact.error();
+    if (*intact) HOLDFAST_TRY(changes_.lot.remove(record->id, record->sequence));
+  }
+  return {};
+}
+
+// A pack of an earlier run is read before the journal drops its records (R42). False: the record is in no such pack.
+Result<bool> Flusher::verify_member(JournalRecord& record) {
+  if (record.place != Place::filed) return false;
+  HOLDFAST_TRY(pack_check_.ensure_checked(record.sequence));
+  const auto row = catalog_.lock_index()->find(record.sequence);
+  if (!row) return row.error();
+  if (*row && !(*row)->packed.is_member()) return false;
+  if (*row) {
+    const auto chunk = load_chunk(storage_, storage_.lookups, record.sequence, (*row)->packed);
+    if (!chunk && is_spool_failure(chunk.error().kind)) return chunk.error();
+    if (!chunk || std::holds_alternative<Reason>(*chunk))
+      HOLDFAST_TRY(rewriter_.rewrite(pack_key(record.sequence, (*row)->packed)));
+  }
+  const auto state = catalog_.lock_state();
+  record.unproven = false;
+  return true;
+}
+
 Result<void> Flusher::write_files(const std::vector<JournalRecord*>& to_file, std::vector<Flushed>& written) {
   std::vector<PlannedPack> packs;
   if (catalog_.lock_state()->custody.packing()) packs = plan_packs(to_file);
   std::erase_if(packs, [](const PlannedPack& pack) { return pack.members.size() == 1; });
   if (!packs.empty()) HOLDFAST_TRY(manifest_.allow_packs());  // (R96)
+  HOLDFAST_TRY(remove_earlier_attempts(to_file));
   FlushWriter writer(storage_, changes_.lot, to_file);
   writer.write_all(packs, crew_);
   if (writer.lacks_hard_links()) {
@@ -84,6 +121,7 @@ Result<void> Flusher::add_rows(std::span<Flushed> written) {
       if (record.place == Place::filed) continue;  // its row is there, only the file was in doubt
       change.filed.push_back(row_of(record, state->custody.waiting_targets(record)));
       change.filed.back().packed = file.packed;
+      if (file.packed.is_member()) change.filed.back().id = storage_.packs.shortened(record.id);
       if (state->custody.in_custody(record)) continue;
       // Settled while it was written: it has a file now, so it leaves as those do, with a tombstone (R20).
       change.left.push_back(record.sequence);
@@ -128,6 +166,23 @@ Result<void> Flusher::remove_without_row(const std::vector<const JournalRecord*>
   return {};
 }
 
+// The same for the packs that this flush has just written.
+Result<void> Flusher::remove_members_without_row(std::span<const Flushed> written) {
+  std::set<PackKey> packs;
+  for (const auto& [record, waiting, packed] : written) {
+    if (!packed.is_member() || record->place == Place::filed) continue;
+    packs.insert(pack_key(record->sequence, packed));
+    HOLDFAST_TRY(storage_.fs.remove(short_record_path(storage_.packs.shortened(record->id), record->sequence)));
+  }
+  for (const PackKey& pack : packs) {
+    changes_.lot.name_went(pack.directory);
+    const auto known = catalog_.lock_index()->find_pack(pack);
+    if (!known) return known.error();
+    if (!*known) HOLDFAST_TRY(unless_missing(storage_.fs.remove(pack_path(pack))));
+  }
+  return {};
+}
+
 // Files first, straight under their final names: the journal holds the records until the files are known to be durable.
 // Then the rows (R17). `full`, `unavailable`: what could be written has both file and row, the rest has neither.
 Result<void> Flusher::put_into_files(const std::vector<JournalRecord*>& records) {
@@ -138,7 +193,10 @@ Result<void> Flusher::put_into_files(const std::vector<JournalRecord*>& records)
   auto added = sync_and_add_rows(written);
   if (!added && added.error().kind != ErrorKind::io) {
     std::vector<const JournalRecord*> rowless;
-    for (const Flushed& file : written) rowless.push_back(file.record);
+    for (const Flushed& file : written) {
+      if (!file.packed.is_member()) rowless.push_back(file.record);
+    }
+    HOLDFAST_TRY(undone(remove_members_without_row(written)));
     HOLDFAST_TRY(undone(remove_without_row(rowless)));
   }
   HOLDFAST_TRY(added);
@@ -149,6 +207,15 @@ Result<void> Flusher::empty_segment(JournalRecords::Segment& segment) {
   for (;;) {
     auto live = live_records(catalog_.lock_state(), segment);
     if (live.empty()) break;
+    for (JournalRecord*& record : live) {
+      const auto is_member = verify_member(*record);
+      if (!is_member) return is_member.error();
+      if (*is_member) record = nullptr;
+    }
+    // A rewrite applies settlements, so others may have left by now (R53).
+    std::erase_if(live, [](const JournalRecord* record) {
+      return record == nullptr || (record->place != Place::journal && !record->unproven);
+    });
     HOLDFAST_TRY(flush(live));
     HOLDFAST_TRY(quarantine_.set_aside_rejected());
   }
@@ -156,7 +223,9 @@ Result<void> Flusher::empty_segment(JournalRecords::Segment& segment) {
   if (catalog_.reconciled()) return {};
   std::vector<const JournalRecord*> earlier;
   for (const JournalRecord& record : segment.records) {
-    if (!record.this_life) earlier.push_back(&record);
+    if (record.this_life) continue;
+    HOLDFAST_TRY(pack_check_.ensure_checked(record.sequence));
+    earlier.push_back(&record);
   }
   return remove_without_row(earlier);
 }

@@ -12,11 +12,13 @@ namespace holdfast {
 
 class Flusher {
  public:
-  Flusher(Storage& storage, Catalog& catalog, FileChanges& changes, Quarantine& quarantine, ManifestStore& manifest,
-          Crew& crew)
+  Flusher(Storage& storage, Catalog& catalog, FileChanges& changes, PackCheck& pack_check, PackRewriter& rewriter,
+          Quarantine& quarantine, ManifestStore& manifest, Crew& crew)
       : storage_(storage),
         catalog_(catalog),
         changes_(changes),
+        pack_check_(pack_check),
+        rewriter_(rewriter),
         quarantine_(quarantine),
         manifest_(manifest),
         crew_(crew) {}
@@ -41,12 +43,17 @@ class Flusher {
   Result<void> add_rows(std::span<Flushed> written);
   Result<void> sync_and_add_rows(std::span<Flushed> written);
   Result<void> remove_without_row(const std::vector<const JournalRecord*>& of);
+  Result<void> remove_members_without_row(std::span<const Flushed> written);
+  Result<void> remove_earlier_attempts(const std::vector<JournalRecord*>& to_file);
+  Result<bool> verify_member(JournalRecord& record);
   Result<void> put_into_files(const std::vector<JournalRecord*>& records);
   Result<void> empty_segment(JournalRecords::Segment& segment);
 
   Storage& storage_;
   Catalog& catalog_;
   FileChanges& changes_;
+  PackCheck& pack_check_;
+  PackRewriter& rewriter_;
   Quarantine& quarantine_;
   ManifestStore& manifest_;
   Crew& crew_;

@@ -3,11 +3,13 @@
 #pragma once
 
 #include <atomic>
+#include <mutex>
 #include <span>
 #include <vector>
 
 #include "spool/engine/flush_plan.h"
 #include "spool/engine/storage.h"
+#include "spool/pack/pack_builder.h"
 
 namespace holdfast {
 
@@ -33,7 +35,13 @@ class FlushWriter {
   bool lacks_hard_links() const { return lacks_hard_links_; }
 
  private:
-  void write_pack(const PlannedPack& plan);
+  struct Member {
+    std::size_t record = 0;
+    PlaceInPack place;
+  };
+  void write_packs(const PlannedPack& plan);
+  void write_pack(const BuiltPack& built, std::span<const Member> members);
+  Result<void> link_members(const BuiltPack& built, std::span<const Member> members);
   bool read_frame(std::size_t record, Bytes& frame);
   void note(std::size_t record, Result<void> result, PackPosition packed = {});
 
@@ -41,6 +49,7 @@ class FlushWriter {
   FileLot& lot_;
   const std::span<JournalRecord* const> records_;
   std::vector<Attempt> attempts_;
+  std::mutex linking_;  // links in one directory take turns in the kernel, where a second thread would spin
   std::atomic<bool> stopped_ = false, lacks_hard_links_ = false;
 };
 

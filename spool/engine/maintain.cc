@@ -16,6 +16,7 @@ bool done_frames_are_due(const StateLock& state) {
 
 // Once a second or so: what must be ready before it is needed, and what can be forgotten.
 Result<void> tidy(Storage& storage, Catalog& catalog, const UpkeepLock& upkeep) {
+  storage.lookups.clear();
   HOLDFAST_TRY(upkeep->manifest.raise_floor_and_rotate(storage.lock_commit()));
   HOLDFAST_TRY(upkeep->changes.leaving.remove_waiting_quarantined());
   const auto index = catalog.lock_index();
@@ -70,9 +71,11 @@ Result<Nanoseconds> one_round(Spool::Parts& parts) {
   HOLDFAST_TRY(step(unlink_due_names(parts.storage, parts.catalog, upkeep->changes, short_of_space)));
   if (parts.storage.times) HOLDFAST_TRY(step(parts.storage.times->observe()));
   HOLDFAST_TRY(step(upkeep->quarantine.set_aside_rejected()));
+  HOLDFAST_TRY(step(upkeep->rewriter.repair_step()));
   HOLDFAST_TRY(step(upkeep->expiry.step()));
   HOLDFAST_TRY(step(upkeep->flusher.flush_lingering()));
   HOLDFAST_TRY(step(upkeep->reconciler.reconcile_step()));
+  HOLDFAST_TRY(step(upkeep->rewriter.compact_step()));
   HOLDFAST_TRY(step(update_pressure(parts.storage, parts.catalog, upkeep)));
   if (!short_of_space && space_is_short(parts.catalog.lock_state(), leaving)) {
     // No record is evicted for space that delivered ones hold.
@@ -137,6 +140,11 @@ Result<void> Spool::close(Nanoseconds deadline) {
   };
   HOLDFAST_TRY(step(upkeep->quarantine.set_aside_rejected()));
   HOLDFAST_TRY(step(apply_settled(parts.catalog, upkeep->changes.leaving)));
+  for (bool more = true; more && parts.storage.clock.monotonic() < deadline;) {
+    const auto repaired = upkeep->rewriter.repair_step();
+    more = repaired && *repaired;
+    HOLDFAST_TRY(step(repaired));
+  }
   while (!full && parts.storage.clock.monotonic() < deadline && !parts.storage.journal->in_use().empty())
     HOLDFAST_TRY(step(upkeep->flusher.retire_oldest()));
   if (!parts.storage.journal->in_use().empty()) HOLDFAST_TRY(step(write_done_frames(parts.storage, parts.catalog)));

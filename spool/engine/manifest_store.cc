@@ -50,10 +50,18 @@ Result<RouteNumber> ManifestStore::number_of_route(const Route& route, Nanosecon
   return static_cast<RouteNumber>(manifest_.routes.size());
 }
 
-Result<void> ManifestStore::raise_version(FormatVersion version) {
-  if (manifest_.version >= version) return {};
+Result<void> ManifestStore::allow_provenance() {
+  if (manifest_.has_provenance) return {};
   Manifest changed = manifest_;
-  changed.version = version;
+  changed.version = std::max(changed.version, FormatVersion::v4);
+  changed.has_provenance = true;
+  return save(std::move(changed));
+}
+
+Result<void> ManifestStore::allow_packs() {
+  if (manifest_.version >= FormatVersion::v5) return {};
+  Manifest changed = manifest_;
+  changed.version = FormatVersion::v5;
   return save(std::move(changed));
 }
 

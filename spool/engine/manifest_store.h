@@ -22,9 +22,11 @@ class ManifestStore {
   // Both add a table entry if there is none.
   Result<TargetNumber> target_number(const std::string& name);
   Result<RouteNumber> number_of_route(const Route& route, Nanoseconds expire_after);
-  Result<void> raise_version(FormatVersion version);                       // so that an older release refuses the spool
-  Result<void> allow_packs() { return raise_version(FormatVersion::v2); }  // (R96)
-  Result<void> raise_floor_and_rotate(const CommitLock&);                  // each only when it is due
+  // Both make older releases refuse the spool.
+  Result<void> allow_provenance();  // (R170)
+  Result<void> allow_packs();       // (R96)
+
+  Result<void> raise_floor_and_rotate(const CommitLock&);  // each only when it is due
   Result<void> save_key_usage(const CommitLock&);
 
  private:

@@ -5,7 +5,7 @@
 #include <algorithm>
 
 #include "spool/engine/parts.h"
-#include "spool/engine/queued_frame.h"
+#include "spool/engine/record_reader.h"
 #include "spool/engine/rerouting.h"
 #include "spool/engine/true_times.h"
 #include "spool/record/subject.h"
@@ -39,18 +39,17 @@ Result<Record> find_by_prefix(const std::string& id_prefix, const auto& list_pag
   return *found;
 }
 
-Result<Bytes> frame_of(Storage& storage, Catalog& catalog, const RecordSummary& summary) {
-  return read_queued_frame(storage, catalog, summary.id, summary.sequence, summary.in_file);
+Result<BodyOrReason> open_listed(Storage& storage, Catalog& catalog, const RecordSummary& summary) {
+  return read_queued_record(storage, catalog, summary.id, summary.sequence, summary.in_file);
 }
 
 Result<bool> matches(Storage& storage, Catalog& catalog, const RecordFilter& filter, const RecordSummary& summary) {
   if (!filter.may_match(summary)) return false;
   if (!filter.needs_body()) return true;
-  auto frame = frame_of(storage, catalog, summary);
-  if (!frame && frame.error().kind == ErrorKind::io) return frame.error();
-  if (!frame) return false;
-  const auto opened = open_record(*frame, storage.keyring);
-  const OpenedBody* whole = std::get_if<OpenedBody>(&opened);
+  const auto opened = open_listed(storage, catalog, summary);
+  if (!opened && opened.error().kind == ErrorKind::io) return opened.error();
+  if (!opened) return false;
+  const OpenedBody* whole = std::get_if<OpenedBody>(&*opened);
   return whole != nullptr && filter.matches_body(whole->body.envelope.subject, first_site_of(storage, *whole));
 }
 
@@ -73,8 +72,9 @@ Result<ReadRecord> explain_failed_read(Storage& storage, const Error& error, con
   // Delivered while we looked, or lost: only the latter still has a place in the list.
   const auto still = list_again();
   if (!still) return still.error();
-  const bool listed = std::ranges::any_of(
-      *still, [&](const auto& one) { return one.sequence == record.sequence && one.id == record.id; });
+  const bool listed = std::ranges::any_of(*still, [&](const auto& one) {
+    return one.sequence == record.sequence && (one.id == record.id || one.id == RecordId{});  // its pack is missing
+  });
   return ReadRecord(listed ? ReadFailure::missing : ReadFailure::gone);
 }
 
@@ -109,7 +109,8 @@ Result<Discarding> discard_one(Catalog& catalog, const UpkeepLock& upkeep, Seque
     for (const TargetNumber waiting : record->row.waiting) ++state->custody.target(waiting).dropped;
     give_up_place(state, sequence);
   }));
-  if (record->in_file) HOLDFAST_TRY(upkeep->changes.unlink(std::vector{LeavingFile{record->row.id, sequence}}));
+  if (record->in_file)
+    HOLDFAST_TRY(upkeep->changes.unlink(std::vector{LeavingFile{record->row.id, sequence, 0, record->row.packed}}));
   return Discarding::deleted;
 }
 
@@ -190,9 +191,9 @@ Result<std::vector<RecordSummary>> Spool::list(Sequence after, std::size_t limit
   HOLDFAST_TRY(parts.storage.life.checked(unless_full(apply_settled(parts.catalog, upkeep->changes.leaving))));  // R195
   std::vector<RecordSummary> found;
   {
-    const auto index = parts.catalog.lock_index();
-    auto rows = index->list(after, limit);
+    auto rows = parts.catalog.lock_index()->list(after, limit);
     if (!rows) return parts.storage.life.fail(rows.error());
+    HOLDFAST_TRY(parts.storage.life.checked(add_member_ids(parts.storage, parts.catalog, *rows)));
     for (const IndexedRecord& row : *rows) found.push_back(summary_of(row, /*in_file=*/true));
   }
   {
@@ -217,26 +218,24 @@ Result<OpenedRecord> Spool::show(const std::string& id_prefix) {
   const auto found = find_by_prefix<RecordSummary>(
       id_prefix, page, "record " + id_prefix + " not found in the queue; it may have been delivered");
   if (!found) return found.error();
-  auto frame = frame_of(parts_->storage, parts_->catalog, *found);
-  if (!frame) return frame.error();
-  auto opened = open_record(*frame, parts_->storage.keyring);
-  if (const Reason* bad = std::get_if<Reason>(&opened)) {
+  auto opened = open_listed(parts_->storage, parts_->catalog, *found);
+  if (!opened) return opened.error();
+  if (const Reason* bad = std::get_if<Reason>(&*opened)) {
     return Error{ErrorKind::corrupt,
                  fmt::format("cannot read record {}: {}", found->id.short_hex(), reason_text(*bad))};
   }
   OpenedRecord shown{*found, {}, Reason::none, {}};
-  show_opened(parts_->storage, std::get<OpenedBody>(std::move(opened)), shown);
+  show_opened(parts_->storage, std::get<OpenedBody>(*std::move(opened)), shown);
   return shown;
 }
 
 Result<ReadRecord> Spool::read(const RecordSummary& record) {
-  const auto frame = frame_of(parts_->storage, parts_->catalog, record);
-  if (!frame)
-    return explain_failed_read(parts_->storage, frame.error(), record, [&] { return list(record.sequence - 1, 1); });
-  auto opened = open_record(*frame, parts_->storage.keyring);
-  if (const Reason* bad = std::get_if<Reason>(&opened)) return ReadRecord(failure_of(*bad));
+  auto opened = open_listed(parts_->storage, parts_->catalog, record);
+  if (!opened)
+    return explain_failed_read(parts_->storage, opened.error(), record, [&] { return list(record.sequence - 1, 1); });
+  if (const Reason* bad = std::get_if<Reason>(&*opened)) return ReadRecord(failure_of(*bad));
   OpenedRecord shown{record, {}, Reason::none, {}};
-  show_opened(parts_->storage, std::get<OpenedBody>(std::move(opened)), shown);
+  show_opened(parts_->storage, std::get<OpenedBody>(*std::move(opened)), shown);
   return ReadRecord(std::move(shown));
 }
 
@@ -254,6 +253,8 @@ Result<Sequence> Spool::verify(Sequence after, std::size_t limit,
                                const OnProgress& progress) {
   auto some = list(after, limit);
   if (!some) return some.error();
+  const auto rows = parts_->catalog.lock_index()->list(after, limit);
+  HOLDFAST_TRY(parts_->storage.life.checked(rows ? scrub_packs(parts_->storage, *rows) : rows.error()));
   for (const RecordSummary& summary : *some) {
     const auto outcome = read(summary);
     if (!outcome) return outcome.error();

@@ -26,14 +26,21 @@ struct Spool::Parts {
   Catalog& catalog = *opened_.catalog;
   Crew crew{storage.options.helpers};
   GuardedUpkeep upkeep;
-  Committer committer{storage, catalog, crew, [this] { return upkeep.lock()->flusher.free_a_segment(); }};
-  std::atomic<bool> allows_provenance{opened_.saved.manifest.version >= FormatVersion::v4};
+  Committer committer{storage, catalog, crew, [this] { return free_a_segment(); }};
+  std::atomic<bool> allows_provenance{opened_.saved.manifest.has_provenance};
 
   // Files that wait to be unlinked. These counters are atomic, so reading them does not wait for the upkeep lock.
   std::uint64_t leaving_files() const { return leaving_.files(); }
   std::uint64_t leaving_bytes() const { return leaving_.bytes(); }
 
  private:
+  Result<void> free_a_segment() {
+    storage.commit_waits = true;
+    auto freed = upkeep.lock()->flusher.free_a_segment();
+    storage.commit_waits = false;
+    return freed;
+  }
+
   const LeavingNames& leaving_ = upkeep.lock()->changes.leaving;
 };
 

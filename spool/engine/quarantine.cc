@@ -4,6 +4,7 @@
 
 #include <algorithm>
 
+#include "spool/engine/name_lookup.h"
 #include "spool/engine/search.h"
 #include "spool/engine/settle.h"
 #include "spool/engine/true_times.h"
@@ -193,7 +194,8 @@ Result<void> Quarantine::remove_begun(const Rejection& rejection) {
 }
 
 // The file in quarantine is on the medium: the record's own place is given up, by one durable transaction.
-Result<void> Quarantine::move_to_quarantine(const QuarantinedRecord& record, bool has_row) {
+Result<void> Quarantine::move_to_quarantine(const QuarantinedRecord& record, const Row& row) {
+  const bool has_row = row.has_value();
   IndexChange change;
   change.set_aside.push_back(record);
   (has_row ? change.left : change.entombed).push_back(record.sequence);
@@ -207,7 +209,7 @@ Result<void> Quarantine::move_to_quarantine(const QuarantinedRecord& record, boo
   HOLDFAST_TRY(catalog_.apply(change, Durability::durable,
                               [&](const StateLock& state) { give_up_place(state, record.sequence); }));
   if (!has_row) return {};
-  return changes_.unlink(std::vector{LeavingFile{record.id, record.sequence}});
+  return changes_.unlink(std::vector{LeavingFile{record.id, record.sequence, 0, row->packed}});
 }
 
 // The medium does not give the file back.
@@ -215,7 +217,7 @@ Result<void> Quarantine::set_aside_file(const Rejection& rejection, const Indexe
   HOLDFAST_TRY(set_aside_unread(storage_.fs, row.id, row.sequence));
   auto moved = move_to_quarantine({row.sequence, row.id, rejection.reason, rejection.target, row.route, row.priority,
                                    row.size, row.accepted_wall_ns},
-                                  true);
+                                  row);
   if (!moved && moved.error().kind != ErrorKind::io) HOLDFAST_TRY(undone(take_back(storage_.fs, row.id, row.sequence)));
   return moved;
 }
@@ -243,6 +245,7 @@ Result<void> Quarantine::declare_destroyed(const IndexedRecord& row, ByteView re
 
 // Whether it was begun is noted in the rejection, for the next try.
 Result<void> Quarantine::keep(Rejection& rejection, const RecordId& id, const Row& row) {
+  if (row && row->packed.is_member()) return keep_member(rejection, *row);
   const Sequence sequence = rejection.sequence;
   auto frame = frame_to_keep(storage_, catalog_, sequence, row);
   if (!frame && frame.error().kind == ErrorKind::not_found) return declare_lost(sequence, id);
@@ -258,8 +261,39 @@ Result<void> Quarantine::keep(Rejection& rejection, const RecordId& id, const Ro
     if (!found) return is_no_record(found.error().kind) ? declare_destroyed(*row, *frame) : found;
     *frame = std::move(elsewhere);
   }
-  const auto header = read_header(*frame, storage_.keyring.namer());
-  const Reason reason = reason_of(storage_.keyring, rejection, *frame);
+  return keep_frame(rejection, id, row, *frame);
+}
+
+// A member is copied out as a frame. An unreadable one has no bytes of its own to keep.
+Result<void> Quarantine::keep_member(Rejection& rejection, const IndexedRecord& row) {
+  auto member = read_member(storage_, catalog_, row.sequence, row.packed);
+  if (!member && is_spool_failure(member.error().kind)) return member.error();
+  if (!member && member.error().kind != ErrorKind::not_found) return stay(storage_, catalog_, row.sequence);
+  if (OpenedBody* whole = member ? std::get_if<OpenedBody>(&*member) : nullptr) {
+    FrameHeader& header = whole->header;
+    header.content = content_of(storage_.keyring.namer(), header.id, whole->body.envelope);
+    return keep_frame(rejection, header.id, row, storage_.sealer.reseal(header, whole->body));
+  }
+  if (member && std::get<Reason>(*member) != Reason::damaged) {  // (R220)
+    storage_.life.notice(
+        fmt::format("records in {} stay queued, because they are {}; they need the latest manifest and the release "
+                    "that wrote them",
+                    record_directory(row.sequence), reason_text(std::get<Reason>(*member))));
+    return {};
+  }
+  const auto counted = rewriter_.count_losses(pack_key(row.sequence, row.packed));
+  if (!counted && counted.error().kind == ErrorKind::out_of_reach) return stay(storage_, catalog_, row.sequence);
+  HOLDFAST_TRY(counted);
+  const auto remaining = catalog_.lock_index()->find(row.sequence);
+  if (!remaining) return remaining.error();
+  if (*remaining) back_into_line(catalog_.lock_state(), row.sequence);
+  return remove_begun(rejection);
+}
+
+Result<void> Quarantine::keep_frame(Rejection& rejection, const RecordId& id, const Row& row, ByteView frame) {
+  const Sequence sequence = rejection.sequence;
+  const auto header = read_header(frame, storage_.keyring.namer());
+  const Reason reason = reason_of(storage_.keyring, rejection, frame);
   if (reason == Reason::none) {
     back_into_line(catalog_.lock_state(), sequence);
     return {};
@@ -275,10 +309,10 @@ Result<void> Quarantine::keep(Rejection& rejection, const RecordId& id, const Ro
   rejection.id = id;
   rejection.begun = true;
   // On the medium before the record's own place is touched (R28).
-  HOLDFAST_TRY(storage_.files.write_quarantined(id, sequence, *frame, note));
+  HOLDFAST_TRY(storage_.files.write_quarantined(id, sequence, frame, note));
   return move_to_quarantine({sequence, id, reason, rejection.target, static_cast<RouteNumber>(note_header.route),
-                             note_header.priority, frame->size() + note.size(), note_header.accepted_wall_ns},
-                            row.has_value());
+                             note_header.priority, frame.size() + note.size(), note_header.accepted_wall_ns},
+                            row);
 }
 
 // A copy takes a block and an inode, ten times what the record took in its pack. A target may reject a whole backlog.
@@ -310,7 +344,9 @@ Result<bool> Quarantine::set_aside(Rejection& rejection, bool only_rejected_rema
     HOLDFAST_TRY(remove_begun(rejection));
     return true;
   }
-  const bool packed = *row && (*row)->packed.is_packed();
+  // An unreadable member is not copied, so it needs no space.
+  const bool packed =
+      *row && ((*row)->packed.is_packed() || ((*row)->packed.is_member() && rejection.target != TargetNumber{}));
   rejection.packed = packed && rejection.target != TargetNumber{};
   if (rejection.packed && !may_copy_from_pack(only_rejected_remain)) return false;
   // From its own file to another is no more than there was; from the journal or out of a pack it is. The reserve is
@@ -387,10 +423,10 @@ Result<bool> Quarantine::is_taken(const CommitLock&, const LedgerEntry& identity
   const std::optional<Seen>& seen = *found;
   if (seen && renamed) return true;
   if (!seen) {
-    const auto header = search_files(storage_.files, catalog_, changes_.lot, identity.id);
+    const auto header = search_files(storage_, catalog_, changes_.lot, identity.id);
     return header ? Result<bool>(header->has_value()) : header.error();
   }
-  const auto header = storage_.files.peek(identity.id, seen->record);
+  const auto header = find_by_name(storage_, identity.id, seen->record);
   if (!header && !is_no_record(header.error().kind)) return header.error();
   return header.ok();
 }

@@ -5,14 +5,15 @@
 #include <optional>
 
 #include "spool/engine/file_changes.h"
+#include "spool/engine/pack_rewriter.h"
 #include "spool/spool.h"
 
 namespace holdfast {
 
 class Quarantine {
  public:
-  Quarantine(Storage& storage, Catalog& catalog, FileChanges& changes, const Manifest& manifest)
-      : storage_(storage), catalog_(catalog), changes_(changes), manifest_(manifest) {}
+  Quarantine(Storage& storage, Catalog& catalog, FileChanges& changes, PackRewriter& rewriter, const Manifest& manifest)
+      : storage_(storage), catalog_(catalog), changes_(changes), rewriter_(rewriter), manifest_(manifest) {}
 
   Result<void> set_aside_rejected();
   Result<void> declare_lost(Sequence sequence, const RecordId& id);
@@ -22,10 +23,13 @@ class Quarantine {
 
  private:
   Result<void> remove_begun(const Rejection& rejection);
-  Result<void> move_to_quarantine(const QuarantinedRecord& record, bool has_row);
+  Result<void> move_to_quarantine(const QuarantinedRecord& record, const std::optional<IndexedRecord>& row);
   Result<void> set_aside_file(const Rejection& rejection, const IndexedRecord& row);
   Result<void> declare_destroyed(const IndexedRecord& row, ByteView remains);
   Result<void> keep(Rejection& rejection, const RecordId& id, const std::optional<IndexedRecord>& row);
+  Result<void> keep_member(Rejection& rejection, const IndexedRecord& row);
+  Result<void> keep_frame(Rejection& rejection, const RecordId& id, const std::optional<IndexedRecord>& row,
+                          ByteView frame);
   bool may_copy_from_pack(bool only_rejected_remain);
   Result<bool> set_aside(Rejection& rejection, bool only_rejected_remain);  // false: it has to wait for space
   Result<void> drop_from_quarantine(const QuarantinedRecord& record, IndexChange change);
@@ -38,6 +42,7 @@ class Quarantine {
   Storage& storage_;
   Catalog& catalog_;
   FileChanges& changes_;
+  PackRewriter& rewriter_;
   const Manifest& manifest_;
 };
 

@@ -11,15 +11,14 @@
 namespace holdfast {
 namespace {
 
-bool is_released(const StateLock& state, const IndexedRecord& row) {
-  const Route& route = state->custody.route(row.route);
+bool is_released(const Route& route, const std::vector<TargetNumber>& waiting) {
   const auto optional = [&](TargetNumber target) { return is_optional(route, target); };
-  return required_bits(route) != 0 && std::ranges::all_of(row.waiting, optional);
+  return required_bits(route) != 0 && std::ranges::all_of(waiting, optional);
 }
 
 // What waits for optional targets alone counts for how far they lag; above the limit it leaves without them.
 void look_at_released(const StateLock& state, const IndexedRecord& row) {
-  if (is_released(state, row)) wait_or_let_go(state, row.sequence, row.size, row.waiting, true);
+  wait_or_let_go(state, row.sequence, row.size, row.waiting, true);
 }
 
 // Who has a sequence that a file without a row names. Another record: behind a manifest from a backup it was once given
@@ -187,7 +186,7 @@ Result<void> Reconciler::adopt_all() {
     const auto next = next_directory(storage_, catalog_, from);
     if (!next) return next.error();
     if (!*next || **next >= first_in_directory(storage_.first_sequence())) break;
-    const auto compared = compare_directory(storage_, catalog_, **next);
+    const auto compared = compare_directory(pack_check_, catalog_, **next);
     if (!compared) return compared.error();
     HOLDFAST_TRY(adopt_in_pages(**next, compared->without_row, ignored));
     from = **next + kDirectorySequences;
@@ -199,14 +198,20 @@ Result<void> Reconciler::adopt_all() {
 // Where there is no room for the rows of what is found, it is looked at again.
 Result<void> Reconciler::compare(Sequence first, std::uint64_t& ignored) {
   std::vector<IndexedRecord> released;
-  const auto compared = compare_directory(storage_, catalog_, first, [&](const IndexedRecord& row) {
-    if (is_released(catalog_.lock_state(), row)) released.push_back(row);
+  const auto compared = compare_directory(pack_check_, catalog_, first, [&](const IndexedRecord& row) {
+    if (is_released(route_of(manifest_, row.route), row.waiting)) released.push_back(row);
   });
   if (!compared) return compared.error();
-  ignored = compared->ignored;
+  ignored = compared->ignored + compared->unexplained;
+  const auto members = catalog_.lock_index()->members_where(
+      first, [&](RouteNumber route, const auto& waiting) { return is_released(route_of(manifest_, route), waiting); });
+  if (!members) return members.error();
+  released.insert(released.end(), members->begin(), members->end());
+  std::ranges::sort(released, {}, &IndexedRecord::sequence);
   HOLDFAST_TRY(adopt_in_pages(first, compared->without_row, ignored));
   for (const IndexedRecord& row : released) look_at_released(catalog_.lock_state(), row);
   for (const IndexedRecord& row : compared->without_file) HOLDFAST_TRY(declare_lost_unless_in_journal(row));
+  for (const IndexedPack& pack : compared->missing_packs) HOLDFAST_TRY(rewriter_.count_losses(pack.key));
   if (compared->rows == compared->without_file.size()) changes_.lot.note_thinned(first);
   return {};
 }

@@ -14,11 +14,13 @@ namespace holdfast {
 
 class Reconciler {
  public:
-  Reconciler(Storage& storage, Catalog& catalog, FileChanges& changes, Quarantine& quarantine, const Manifest& manifest,
-             const RerouteStore& reroutes)
+  Reconciler(Storage& storage, Catalog& catalog, FileChanges& changes, PackCheck& pack_check, PackRewriter& rewriter,
+             Quarantine& quarantine, const Manifest& manifest, const RerouteStore& reroutes)
       : storage_(storage),
         catalog_(catalog),
         changes_(changes),
+        pack_check_(pack_check),
+        rewriter_(rewriter),
         quarantine_(quarantine),
         manifest_(manifest),
         reroutes_(reroutes) {}
@@ -42,6 +44,8 @@ class Reconciler {
   Storage& storage_;
   Catalog& catalog_;
   FileChanges& changes_;
+  PackCheck& pack_check_;
+  PackRewriter& rewriter_;
   Quarantine& quarantine_;
   const Manifest& manifest_;
   const RerouteStore& reroutes_;

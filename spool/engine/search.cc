@@ -1,5 +1,7 @@
 #include "spool/engine/search.h"
 
+#include "spool/engine/name_lookup.h"
+
 namespace holdfast {
 namespace {
 
@@ -24,14 +26,33 @@ Result<bool> is_durable(FileLot& lot, const LocatedFrame& located) {
   return read.ok();
 }
 
+Result<std::optional<FrameHeader>> search_packs(Storage& storage, Catalog& catalog, FileLot& lot, const RecordId& id,
+                                                Sequence first) {
+  const std::optional<FrameHeader> none;
+  auto header = find_member(storage, id, first);
+  if (header) {
+    const auto standing = standing_of(catalog, header->sequence);
+    if (!standing) return standing.error();
+    if (*standing == Standing::left || first_in_directory(header->sequence) != first) return none;
+    if (*standing == Standing::unknown) {
+      HOLDFAST_TRY(lot.settle(first));
+      header = find_member(storage, id, header->sequence, ReadFrom::disk);
+    }
+  }
+  if (!header && !is_no_record(header.error().kind)) return header.error();
+  return header ? std::optional(*header) : none;
+}
+
 }  // namespace
 
-Result<std::optional<FrameHeader>> search_files(RecordFiles& files, Catalog& catalog, FileLot& lot,
-                                                const RecordId& id) {
+Result<std::optional<FrameHeader>> search_files(Storage& storage, Catalog& catalog, FileLot& lot, const RecordId& id) {
+  RecordFiles& files = storage.files;
   std::uint64_t ignored = 0;
   const auto directories = files.directories(ignored);
   if (!directories) return directories.error();
   for (const Sequence first : *directories) {
+    auto member = search_packs(storage, catalog, lot, id, first);
+    if (!member || *member) return member;
     const auto located = files.locate(id, first);
     if (!located && !is_no_record(located.error().kind)) return located.error();
     if (!located || first_in_directory(located->header.sequence) != first) continue;

@@ -10,6 +10,6 @@ namespace holdfast {
 
 // The header of the one that is in custody; of what no row knows of, only when it is on the medium (R86). `lot`: the
 // caller's, under whose lock this is called.
-Result<std::optional<FrameHeader>> search_files(RecordFiles& files, Catalog& catalog, FileLot& lot, const RecordId& id);
+Result<std::optional<FrameHeader>> search_files(Storage& storage, Catalog& catalog, FileLot& lot, const RecordId& id);
 
 }  // namespace holdfast

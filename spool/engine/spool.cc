@@ -36,7 +36,7 @@ Result<void> allow_provenance_of(Spool::Parts& parts, std::span<const Arrival> a
   if (parts.allows_provenance || std::ranges::none_of(arrivals, has_provenance)) return {};
   const auto upkeep = parts.upkeep.lock();
   if (const auto error = parts.storage.life.over()) return *error;
-  HOLDFAST_TRY(parts.storage.life.checked(upkeep->manifest.raise_version(FormatVersion::v4)));
+  HOLDFAST_TRY(parts.storage.life.checked(upkeep->manifest.allow_provenance()));
   parts.allows_provenance = true;
   return {};
 }

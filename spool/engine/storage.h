@@ -9,6 +9,7 @@
 #include "spool/engine/catalog.h"
 #include "spool/engine/frame_reader.h"
 #include "spool/engine/life.h"
+#include "spool/engine/pack_repairs.h"
 #include "spool/engine/stream_places.h"
 #include "spool/files/file_lot.h"
 #include "spool/format/sealer.h"
@@ -66,6 +67,11 @@ class Storage {
   Sealer sealer{keyring, clock, run.boot};
   const StreamPlaces places{keyring, run.sites.first()};
   RecordFiles files;
+  PackFiles packs{fs, keyring.namer(), options.short_name_bytes};
+  PackRepairs repairs{life};
+  ChunkCache lookups;  // for every reader that is not a target
+  ShortNameCache short_names;
+  std::atomic<bool> commit_waits{false};  // for a free segment
   const std::unique_ptr<Journal> journal;
   std::shared_ptr<TimeSource> times;  // may be null
 

@@ -2,6 +2,7 @@
 #include "spool/engine/true_times.h"
 
 #include "spool/engine/parts.h"
+#include "spool/engine/record_reader.h"
 
 namespace holdfast {
 namespace {
@@ -24,6 +25,11 @@ std::optional<FrameHeader> read_queued_header(Storage& storage, Catalog& catalog
   if (Bytes bytes; spot && storage.journal->read({spot->segment, spot->offset, kFrameHeaderSize}, bytes)) {
     const auto header = read_header(bytes, storage.keyring.namer());
     if (header && header->sequence == sequence) return *header;
+  }
+  if (const auto row = catalog.lock_index()->find(sequence); row && *row && (*row)->packed.is_member()) {
+    const auto member = read_member(storage, catalog, sequence, (*row)->packed);
+    const OpenedBody* whole = member ? std::get_if<OpenedBody>(&*member) : nullptr;
+    return whole != nullptr ? std::optional(whole->header) : std::nullopt;
   }
   const auto header = storage.files.peek(id, sequence);
   return header && header->sequence == sequence ? std::optional(*header) : std::nullopt;

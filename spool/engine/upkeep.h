@@ -16,19 +16,23 @@ struct Upkeep {
       : removers(storage.options.removers),
         manifest(storage, catalog, saved, key),
         changes(storage, catalog, removers),
-        quarantine(storage, catalog, changes, manifest.current()),
-        flusher(storage, catalog, changes, quarantine, manifest, crew),
         reroutes(storage, catalog),
-        reconciler(storage, catalog, changes, quarantine, manifest.current(), reroutes),
+        pack_check(storage, catalog, changes, manifest.current(), reroutes),
+        rewriter(storage, catalog, changes, pack_check),
+        quarantine(storage, catalog, changes, rewriter, manifest.current()),
+        flusher(storage, catalog, changes, pack_check, rewriter, quarantine, manifest, crew),
+        reconciler(storage, catalog, changes, pack_check, rewriter, quarantine, manifest.current(), reroutes),
         expiry(storage, catalog, changes, manifest.current()),
         eviction(storage, catalog, changes) {}
 
   Crew removers;
   ManifestStore manifest;
   FileChanges changes;
+  RerouteStore reroutes;
+  PackCheck pack_check;
+  PackRewriter rewriter;
   Quarantine quarantine;
   Flusher flusher;
-  RerouteStore reroutes;
   Reconciler reconciler;
   Expiry expiry;
   Eviction eviction;

@@ -23,9 +23,9 @@ class FileLot {
     return write(id, sequence, frame, true);
   }
   // As RecordFiles::write_pack; durable after sync().
-  Result<std::vector<Result<void>>> write_pack(std::span<const PackMember> members, ByteView pack) {
+  Result<void> write_pack(const PackKey& pack, ByteView bytes) {
     DirtyDirectories changed;
-    auto written = files_.write_pack(members, pack, !whole_, changed);
+    auto written = files_.write_pack(pack, bytes, !whole_, changed);
     note_changed(changed);
     return written;
   }
@@ -45,6 +45,7 @@ class FileLot {
     dirty_.insert(parent_path(record_directory(sequence)));
     return sync();
   }
+  void name_added(Sequence sequence) { dirty_.insert(record_directory(sequence)); }
   // It was removed past this lot.
   void name_went(Sequence sequence) {
     dirty_.insert(record_directory(sequence));

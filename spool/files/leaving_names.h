@@ -42,6 +42,7 @@ struct LeavingFile {
 
 // The index stops counting a pack with its last row, so a packed record counts its share until its name is gone.
 inline LeavingFile leaving_file(const IndexedRecord& row) {
+  if (row.packed.is_member()) return {row.id, row.sequence, 0, row.packed};
   return {row.id, row.sequence, row.packed.is_packed() ? row.size : allocated(row.size), row.packed};
 }
 
@@ -50,8 +51,10 @@ class LeavingNames {
   // As Index::tombstones_to_unlink. remove_some() and remove_waiting() call it.
   using Tombstones = std::function<Result<std::vector<std::pair<Sequence, RecordId>>>(Sequence, std::size_t)>;
 
-  LeavingNames(RecordFiles& files, FileLot& lot, Crew& removers, Tombstones tombstones)
-      : files_(files), lot_(lot), removers_(removers), tombstones_(std::move(tombstones)) {}
+  // `pack_bytes`: of packs without a live member.
+  LeavingNames(RecordFiles& files, FileLot& lot, Crew& removers, Tombstones tombstones,
+               const std::atomic<std::uint64_t>& pack_bytes)
+      : files_(files), lot_(lot), removers_(removers), tombstones_(std::move(tombstones)), pack_bytes_(pack_bytes) {}
 
   Result<void> remove(std::span<const LeavingFile> left);
   void remove_later(const std::vector<LeavingFile>& left);
@@ -63,6 +66,11 @@ class LeavingNames {
   Result<bool> remove_some(Unlink which);
   // Of an identity that is in custody again. True: it waited, and could go.
   Result<bool> remove_waiting(const RecordId& id);
+
+  // Members of packs are only counted here. The index lists them, and the caller unlinks them.
+  std::optional<Sequence> first_member() const { return first_member_; }
+  // `next`: the lowest one that may still wait.
+  void members_went(std::size_t count, std::optional<Sequence> next);
 
   using Quarantined = std::pair<RecordId, Sequence>;
   Result<void> remove_quarantined(const std::vector<Quarantined>& left);
@@ -79,8 +87,8 @@ class LeavingNames {
   }
 
   // That have left the index and not the disk.
-  std::uint64_t files() const { return counted_files_; }
-  std::uint64_t bytes() const { return counted_bytes_; }
+  std::uint64_t files() const { return counted_files_ + members_; }
+  std::uint64_t bytes() const { return counted_bytes_ + pack_bytes_; }
 
  private:
   // Adjacent records of one pack. Their ids would take megabytes during a drain, so they are read from the tombstones.
@@ -97,10 +105,13 @@ class LeavingNames {
   FileLot& lot_;
   Crew& removers_;
   const Tombstones tombstones_;
+  const std::atomic<std::uint64_t>& pack_bytes_;
+  std::optional<Sequence> first_member_;
+  std::atomic<std::size_t> members_{0};
   std::deque<LeavingFile> waiting_;
   std::deque<PackedRun> runs_;
   std::size_t in_runs_ = 0;  // names
-  std::optional<Nanoseconds> batch_due_at_;  // only while there are runs
+  std::optional<Nanoseconds> batch_due_at_;  // only while there are runs or members
   std::size_t came_ = 0;  // since the last look at how fast they come
   Nanoseconds looked_{0};
   bool many_come_ = false;

@@ -1,4 +1,4 @@
-// Finds frames in a pack: a file of several `put` frames, one after another (FORMAT.md, "Packs").
+// Finds frames in a pack from before format 5: several `put` frames, one after another (FORMAT.md, "Frame packs").
 // A frame is found by its own header alone, so damage elsewhere in the pack does not hide it (R98).
 // Threads: any.
 #pragma once
@@ -23,7 +23,7 @@ std::optional<FrameInPack> first_in_pack(ByteView pack, const Namer& namer);
 // Reduces `pack` to that frame, or to as much of it as the pack contains.
 void keep_only(const FrameInPack& frame, Bytes& pack);
 
-// Reads `size` bytes, at most kPackBytes. Blocks that the disk cannot read are returned as zeros.
+// Reads `size` bytes. Blocks that the disk cannot read are returned as zeros.
 Result<Bytes> read_readable_blocks(File& file, std::size_t size);
 
 }  // namespace holdfast

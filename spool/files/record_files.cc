@@ -108,6 +108,11 @@ std::optional<QuarantineName> parse_quarantine_name(std::string_view name) {
   return QuarantineName{*id, *sequence};
 }
 
+Result<void> write_new_file(FileSystem& fs, const std::string& path, ByteView bytes, bool sync) {
+  auto file = fs.open(path, OpenMode::create_new);
+  return file ? fill(fs, *std::move(file), path, bytes, sync) : file.error();
+}
+
 // Its name is on the medium before anything is moved into it: else both names of that may be gone (R85).
 Result<void> make_record_directory(FileSystem& fs, Sequence sequence) {
   const auto made = fs.make_directory(record_directory(sequence));
@@ -139,8 +144,7 @@ Result<void> RecordFiles::prepare() {
   return fs_.sync_directory(std::string(kRecords));
 }
 
-Result<std::unique_ptr<File>> RecordFiles::create(const RecordId& id, Sequence sequence) {
-  const std::string path = record_path(id, sequence);
+Result<std::unique_ptr<File>> RecordFiles::create(const std::string& path, Sequence sequence) {
   auto file = fs_.open(path, OpenMode::create_new);
   if (file || file.error().kind != ErrorKind::not_found) return file;
   HOLDFAST_TRY(make_directory(fs_, record_directory(sequence)));
@@ -151,7 +155,7 @@ Result<void> RecordFiles::write(const RecordId& id, Sequence sequence, ByteView 
                                 DirtyDirectories& dirty) {
   const std::string directory = record_directory(sequence);
   const std::string path = record_path(id, sequence);
-  auto file = create(id, sequence);
+  auto file = create(path, sequence);
   const bool exists = !file && file.error().kind == ErrorKind::exists;
   if (!file && !exists) return file.error();
   dirty.insert(directory);
@@ -183,52 +187,13 @@ Result<void> RecordFiles::rewrite_own(const RecordId& id, Sequence sequence, Byt
   return fill(fs_, *std::move(file), path, frame, sync_each);
 }
 
-// The name of an unfinished flush, which has no row. Its file may hold other records, so it is never written to (R97).
-Result<void> RecordFiles::remove_own(const PackMember& member) {
-  const std::string path = record_path(member.id, member.sequence);
-  const auto header = peek(member.id, member.sequence);
-  if (header && header->sequence != member.sequence) return Error{ErrorKind::exists, path + " holds an earlier record"};
-  if (!header && header.error().kind != ErrorKind::corrupt) return header.error();
-  return fs_.remove(path);
-}
-
-Result<std::vector<Result<void>>> RecordFiles::write_pack(std::span<const PackMember> members, ByteView pack,
-                                                          bool sync_each, DirtyDirectories& dirty) {
-  const PackMember& first = members.front();
-  const std::string path = record_path(first.id, first.sequence);
-  auto file = create(first.id, first.sequence);
-  if (!file && file.error().kind == ErrorKind::exists) {
-    const auto removed = remove_own(first);
-    file = removed ? create(first.id, first.sequence) : removed.error();
-  }
-  if (!file) return std::vector<Result<void>>{file.error()};
-  dirty.insert(record_directory(first.sequence));
+Result<void> RecordFiles::write_pack(const PackKey& pack, ByteView bytes, bool sync_each, DirtyDirectories& dirty) {
+  const std::string path = pack_path(pack);
+  auto file = create(path, pack.directory);
+  if (!file) return file.error();
+  dirty.insert(record_directory(pack.directory));
   dirty.insert(std::string(kRecords));  // (R55)
-  std::vector<Result<void>> results{fill(fs_, *std::move(file), path, pack, sync_each)};
-  if (!results.front()) return results;
-  const auto directory = open_directory(first.sequence);
-  if (!directory) {
-    results.emplace_back(directory.error());
-    return results;
-  }
-  const std::string first_name = record_name(first.id);
-  for (const PackMember& member : members.subspan(1)) {
-    const std::string name = record_name(member.id);
-    Result<void> linked = (*directory)->link(first_name, name);
-    if (!linked && linked.error().kind == ErrorKind::invalid) {
-      for (std::size_t i = 0; i < results.size(); ++i) {
-        if (results[i]) HOLDFAST_TRY(undone(fs_.remove(record_path(members[i].id, members[i].sequence))));
-      }
-      return linked.error();
-    }
-    if (!linked && linked.error().kind == ErrorKind::exists) {
-      linked = remove_own(member);
-      if (linked) linked = (*directory)->link(first_name, name);
-    }
-    results.push_back(linked);
-    if (!linked && !concerns_one_name(linked.error().kind)) break;
-  }
-  return results;
+  return fill(fs_, *std::move(file), path, bytes, sync_each);
 }
 
 Result<FrameHeader> RecordFiles::peek(const RecordId& id, Sequence sequence) {
@@ -330,7 +295,7 @@ Result<Bytes> RecordFiles::read_as_found(const IndexedRecord& row) {
 }
 
 Result<bool> RecordFiles::is_intact_in_pack(const RecordId& id, Sequence sequence, ByteView frame) {
-  if (frame.size() > kLargestPackedFrame) return false;
+  if (frame.size() > kPackBytes) return false;
   const auto located = locate(id, sequence);
   if (located && !located->packed.is_packed()) return false;
   Bytes there;
@@ -532,13 +497,13 @@ Result<std::vector<Sequence>> RecordFiles::directories(std::uint64_t& ignored) {
   return found;
 }
 
-Result<std::vector<RecordId>> RecordFiles::names(Sequence first, std::uint64_t& ignored) {
+Result<std::vector<RecordId>> RecordFiles::names(Sequence first, PackNames& packs, std::uint64_t& ignored) {
   std::vector<RecordId> found;
   const auto listed = fs_.list(record_directory(first), [&](std::string_view name, NameType type) {
     const auto id = type == NameType::file ? id_of_record_name(name) : std::nullopt;
     if (id) {
       found.push_back(*id);
-    } else {
+    } else if (type != NameType::file || !packs.add(name)) {
       ++ignored;
     }
     return true;

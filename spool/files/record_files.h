@@ -1,10 +1,10 @@
 // Records in files: records/<first>/<id>.rec, and what was set aside: quarantine/<id>-<sequence>.rec (FORMAT.md,
-// "Files"). Every record has a name of its own. The names of small records may be hard links to one pack.
+// "Files"). Every record has a name of its own. Before format 5, it could be a hard link to a pack of frames.
 //
 // Neighbours in time lie in one directory. What comes and goes together then changes the same few blocks of it, and a
 // record costs the medium as much among a million as alone.
 //
-// Names are made here and nowhere else. Names that are not ours are counted, never followed, never removed. Nothing
+// For short names, see pack_files.h. Names that are not ours are counted, never followed, never removed. Nothing
 // here syncs but sync_lot and the calls that say so: the caller knows when what must be durable. Threads: any; two
 // calls about one record: one at a time.
 #pragma once
@@ -18,6 +18,7 @@
 
 #include "crypto/frame.h"
 #include "spool/files/directory_sizes.h"
+#include "spool/files/pack_names.h"
 #include "spool/fs/file_system.h"
 #include "spool/index/index.h"
 
@@ -45,6 +46,8 @@ constexpr bool concerns_one_name(ErrorKind kind) {
   return kind == ErrorKind::out_of_reach || kind == ErrorKind::exists;
 }
 
+// A failed write leaves no file behind.
+Result<void> write_new_file(FileSystem& fs, const std::string& path, ByteView bytes, bool sync);
 // Durable when it returns; it may be there.
 Result<void> make_record_directory(FileSystem& fs, Sequence sequence);
 // True: it was empty, and is gone.
@@ -62,11 +65,6 @@ struct LocatedFrame {
   PackPosition packed;
 };
 
-struct PackMember {
-  RecordId id;
-  Sequence sequence = 0;
-};
-
 class RecordFiles {
  public:
   RecordFiles(FileSystem& fs, const Namer& namer) : fs_(fs), namer_(namer) {}
@@ -79,12 +77,9 @@ class RecordFiles {
   // nothing of it is left behind. `out_of_reach`: likewise. The file is synced when `sync_each`; the directory is only
   // noted in `dirty`.
   Result<void> write(const RecordId& id, Sequence sequence, ByteView frame, bool sync_each, DirtyDirectories& dirty);
-  // Writes `pack`, the frames of `members` in their order, under the first member's name, and links the other names to
-  // it. Returns a result as write() does for each member, up to the first one that fails for a reason other than its
-  // name; the rest have no name. If the first member fails, nothing is left behind. `invalid`: the file system has no
-  // hard links, and nothing is left behind. Syncs as write().
-  Result<std::vector<Result<void>>> write_pack(std::span<const PackMember> members, ByteView pack, bool sync_each,
-                                               DirtyDirectories& dirty);
+  // Writes a new pack under its own name. Errors and syncs as write().
+  Result<void> write_pack(const PackKey& pack, ByteView bytes, bool sync_each, DirtyDirectories& dirty);
+
   // The header that the name of that id leads to, in the directory of that sequence; `not_found`, or `corrupt` if the
   // file has no header with that id.
   Result<FrameHeader> peek(const RecordId& id, Sequence sequence);
@@ -128,7 +123,7 @@ class RecordFiles {
   // The disk space of the directories themselves, as of the last sync_lot. Threads: any.
   std::uint64_t directory_bytes() const { return directory_sizes_->total(); }
   // The ids that files in one of them have, in order; counts the other names. None when it is not there.
-  Result<std::vector<RecordId>> names(Sequence first, std::uint64_t& ignored);
+  Result<std::vector<RecordId>> names(Sequence first, PackNames& packs, std::uint64_t& ignored);
   // True: it was empty, and is gone.
   Result<bool> remove_directory(Sequence first);
   // Moves a record's file from where an earlier release put it; what is no record stays there.
@@ -143,8 +138,7 @@ class RecordFiles {
   Result<void> read_at(const std::string& path, const RecordId& id, Sequence sequence, Bytes& frame);
   Result<void> check(const std::string& path, const RecordId& id, Sequence sequence, ByteView frame);
   Result<void> rewrite_own(const RecordId& id, Sequence sequence, ByteView frame, bool sync_each);
-  Result<void> remove_own(const PackMember& member);
-  Result<std::unique_ptr<File>> create(const RecordId& id, Sequence sequence);
+  Result<std::unique_ptr<File>> create(const std::string& path, Sequence sequence);
   Result<Remains> remains_at(const std::string& path);
   void drop_neighbours(const RecordId& id, Bytes& quarantined) const;
   Result<std::string> next_damaged_name();

@@ -1,0 +1,74 @@
+#include "spool/files/pack_directory.h"
+
+#include <algorithm>
+
+#include "spool/files/pack.h"
+#include "spool/files/record_files.h"
+#include "spool/pack/pack_blocks.h"
+
+namespace holdfast {
+
+Result<PackDirectory> PackDirectory::open(FileSystem& fs, const Namer& namer, Sequence directory) {
+  auto opened = fs.open_directory(record_directory(directory));
+  if (!opened) return opened.error();
+  return PackDirectory(fs, namer, record_directory(directory), *std::move(opened));
+}
+
+Result<void> PackDirectory::recognise(std::uint64_t pack_id) {
+  const auto number = directory_->file_number(pack_name(pack_id));
+  if (!number) return unless_missing(number.error());
+  packs_[*number] = pack_id;
+  return {};
+}
+
+Result<std::uint64_t> PackDirectory::pack_of(const std::string& name) {
+  const auto number = directory_->file_number(name);
+  if (!number) return number.error();
+  if (const auto known = packs_.find(*number); known != packs_.end()) return known->second;
+  const auto file = fs_.open(path(name), OpenMode::read);
+  if (!file && file.error().kind == ErrorKind::invalid) return std::uint64_t{0};
+  if (!file) return file.error();
+  const auto id = read_pack_id(**file, namer_);
+  if (!id) return id.error();
+  return packs_[*number] = id->value_or(0);
+}
+
+Result<std::vector<std::string>> PackDirectory::names_of(std::uint64_t pack_id) {
+  PackNames all;
+  HOLDFAST_TRY(fs_.list(path_, [&](std::string_view name, NameType type) {
+    if (type == NameType::file) all.add(name);
+    return true;
+  }));
+  std::vector<std::string> names;
+  for (const std::uint64_t value : all.members) {
+    const auto pack = pack_of(short_name(value));
+    if (!pack && pack.error().kind != ErrorKind::not_found) return pack.error();
+    if (pack && *pack == pack_id) names.push_back(short_name(value));
+  }
+  return names;
+}
+
+Result<void> PackDirectory::link(const std::string& from, const std::string& to) {
+  auto linked = directory_->link(from, to);
+  if (linked || linked.error().kind != ErrorKind::invalid) return linked;
+  const auto source = fs_.open(path(from), OpenMode::read);
+  if (!source) return source.error();
+  const auto size = (*source)->size();
+  if (!size) return size.error();
+  const auto bytes = read_readable_blocks(
+      **source, static_cast<std::size_t>(std::min<std::uint64_t>(*size, kMaxPackBlocks * kPackBlockSize)));
+  if (!bytes) return bytes.error();
+  return write_new_file(fs_, path(to), *bytes, /*sync=*/true);
+}
+
+Result<void> PackDirectory::replace(const std::string& from, const std::string& to) {
+  HOLDFAST_TRY(remove(kTemporaryLink));
+  HOLDFAST_TRY(link(from, kTemporaryLink));
+  return fs_.rename(path(kTemporaryLink), path(to), Rename::replace);
+}
+
+Result<void> PackDirectory::remove(const std::string& name) {
+  return unless_missing(directory_->remove(name));
+}
+
+}  // namespace holdfast

@@ -1,0 +1,44 @@
+// An open record directory: finds out which pack a name leads to, and changes names. It never syncs the directory.
+// It remembers file numbers, so keep it for one batch of work only. Errors as FileSystem. Threads: one.
+#pragma once
+
+#include <map>
+#include <memory>
+#include <string>
+#include <vector>
+
+#include "spool/files/pack_names.h"
+#include "spool/fs/file_system.h"
+
+namespace holdfast {
+
+class PackDirectory {
+ public:
+  static Result<PackDirectory> open(FileSystem& fs, const Namer& namer, Sequence directory);
+
+  // From now on, every link to the file with this pack's own name counts as the pack, even if it is unreadable.
+  Result<void> recognise(std::uint64_t pack_id);
+  // Any other file is identified by its content, as in a copy without hard links. 0 if it is no pack.
+  Result<std::uint64_t> pack_of(const std::string& name);
+  // The short names that lead to the pack. Examines every name in the directory.
+  Result<std::vector<std::string>> names_of(std::uint64_t pack_id);
+
+  // Both write and sync a copy if the file system has no hard links. replace() is atomic.
+  Result<void> link(const std::string& from, const std::string& to);
+  Result<void> replace(const std::string& from, const std::string& to);
+  Result<void> remove(const std::string& name);  // it may be missing
+
+  std::string path(const std::string& name) const { return path_ + "/" + name; }
+
+ private:
+  PackDirectory(FileSystem& fs, const Namer& namer, std::string directory_path, std::unique_ptr<Directory> directory)
+      : fs_(fs), namer_(namer), path_(std::move(directory_path)), directory_(std::move(directory)) {}
+
+  FileSystem& fs_;
+  const Namer& namer_;
+  std::string path_;
+  std::unique_ptr<Directory> directory_;
+  std::map<std::uint64_t, std::uint64_t> packs_;  // by file number
+};
+
+}  // namespace holdfast
