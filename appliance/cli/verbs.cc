@@ -17,6 +17,7 @@
 #include "appliance/config/config_file.h"
 #include "appliance/config/gateway_config.h"
 #include "appliance/control/commands.h"
+#include "appliance/status/status_text.h"
 #include "appliance/terminal/console.h"
 #include "appliance/terminal/progress_bar.h"
 #include "appliance/terminal/terminal.h"
