@@ -19,6 +19,9 @@ target_compile_options(powercut_rig PRIVATE -Wno-sign-conversion -Wno-conversion
 
 # The spool with one rule taken out, for the guest and for the tests on the simulated file system: one of the two must find
 # it. The linker takes the first definition of a function, which is the patched one.
+#
+# A line "Caught: NAME PROGRAM CASES" in a patch names a mutant and the cases that must fail. Mutants of one file
+# share a patch, so that it is compiled and linked once: is_mutant("NAME") is true only in the test of that name.
 find_program(PATCH patch REQUIRED)
 file(GLOB mutants CONFIGURE_DEPENDS mutants/*.patch)
 foreach(patch ${mutants})
@@ -52,9 +55,11 @@ foreach(patch ${mutants})
   endif()
   # Only their own suites reach key rotation and expiry, and those suites would only delay the other mutants.
   set(filter *)
-  if(name MATCHES "^pack-")
-    set(programs spool_pack_test spool_spool_crash_test)
-    set(filter Pack.*:*/packs)
+  file(STRINGS ${patch} catches REGEX "^Caught: ")
+  set_property(DIRECTORY APPEND PROPERTY CMAKE_CONFIGURE_DEPENDS ${patch})
+  if(catches)
+    list(TRANSFORM catches REPLACE "^Caught: [^ ]+ ([^ ]+) .+" "\\1" OUTPUT_VARIABLE programs)
+    target_compile_options(mutant_${name} PRIVATE "SHELL:-include tests/powercut/mutant_switch.h")
   elseif(name MATCHES "^plan-")
     set(programs forwarder_batch_crash_test)
     set(filter BatchCrash.*)
@@ -95,8 +100,6 @@ foreach(patch ${mutants})
   elseif(source MATCHES "gateway/custody/")
     set(programs appliance_custody_test)
     set(filter CustodySink.FaultAtAnyStep*)
-  elseif(source MATCHES "leaving_names")
-    set(programs spool_spool_left_names_test)
   elseif(source MATCHES "key_rotation")
     set(programs spool_spool_key_test)
   elseif(source MATCHES "engine/reroute")
@@ -128,6 +131,17 @@ foreach(patch ${mutants})
   endif()
   if(programs MATCHES "_crash_test")
     link_as_crash_test(spool_mutant_${name})
+  endif()
+  foreach(catch ${catches})
+    string(REPLACE " " ";" words "${catch}")
+    list(POP_FRONT words label mutant program cases)
+    add_test(NAME spool_mutant_${mutant}
+             COMMAND spool_mutant_${name} --program=${program} --only=${cases} --gtest_fail_fast)
+    set_tests_properties(spool_mutant_${mutant} PROPERTIES LABELS "mutants;repeat" WILL_FAIL TRUE TIMEOUT 900
+                         ENVIRONMENT HOLDFAST_MUTANT=${mutant})
+  endforeach()
+  if(catches)
+    continue()
   endif()
   list(TRANSFORM programs PREPEND --program=)
   add_test(NAME spool_mutant_${name} COMMAND spool_mutant_${name} ${programs} --gtest_fail_fast --gtest_filter=${filter})
