@@ -291,5 +291,24 @@ TEST(SmallPackDamage, WhileTheJournalHasItsRecords_LosesNothing) {
   }
 }
 
+// Commits release segments themselves, between two rounds of maintenance.
+TEST(SmallPackDamage, FoundByARead_IsRepairedBeforeTheJournalDropsItsCopy) {
+  PackWorld world;
+  ASSERT_TRUE(world.open() && world.put(1, 4) && world.pass(2s));
+  world.fs.cut_to(world.packs().at(0), 0);
+  EXPECT_EQ(world.queued(), PackWorld::range(1, 4));
+  ASSERT_TRUE(world.put(5, 500));
+  world.expect_promises("the journal turned over");
+}
+
+TEST(SmallPackDamage, InAnUnreadableDirectory_TheJournalsCopyIsNotDropped) {
+  PackWorld world;
+  ASSERT_TRUE(world.open() && world.put(1, 4) && world.pass(2s));
+  world.lose_power(Loss::keep_all);
+  world.fs.set_out_of_reach(parent_path(world.packs().at(0)));
+  ASSERT_TRUE(world.start() && world.restart() && world.requeue_all().ok()) << world.last_error;
+  EXPECT_EQ(world.queued(), PackWorld::range(1, 4));
+}
+
 }  // namespace
 }  // namespace holdfast
