@@ -54,21 +54,35 @@ Result<void> Flusher::remove_earlier_attempts(const std::vector<JournalRecord*>&
   return {};
 }
 
-// A pack of an earlier run is read before the journal drops its records (R42). False: the record is in no such pack.
+// Rewrites the member's pack if its chunk is unreadable. False: the journal still has the only readable copy.
+Result<bool> Flusher::restore_member(const IndexedRecord& row) {
+  const auto chunk = load_chunk(storage_, storage_.lookups, row.sequence, row.packed);
+  if (!chunk && is_spool_failure(chunk.error().kind)) return chunk.error();
+  if (chunk && std::holds_alternative<SharedChunk>(*chunk)) return true;
+  const auto copy = read_from_journal(storage_, catalog_, row.sequence);
+  if (!copy) return copy.error();
+  if (!*copy) return true;
+  HOLDFAST_TRY(rewriter_.rewrite(pack_key(row.sequence, row.packed)));
+  const auto now = catalog_.lock_index()->find(row.sequence);
+  if (!now) return now.error();
+  return !*now || (*now)->packed.pack_id != row.packed.pack_id;
+}
+
+// A pack that is in doubt is read before the journal drops its records (R221). False: the record is in no pack.
 Result<bool> Flusher::verify_member(JournalRecord& record) {
   if (record.place != Place::filed) return false;
   HOLDFAST_TRY(pack_check_.ensure_checked(record.sequence));
   const auto row = catalog_.lock_index()->find(record.sequence);
   if (!row) return row.error();
   if (*row && !(*row)->packed.is_member()) return false;
-  if (*row) {
-    const auto chunk = load_chunk(storage_, storage_.lookups, record.sequence, (*row)->packed);
-    if (!chunk && is_spool_failure(chunk.error().kind)) return chunk.error();
-    if (!chunk || std::holds_alternative<Reason>(*chunk))
-      HOLDFAST_TRY(rewriter_.rewrite(pack_key(record.sequence, (*row)->packed)));
-  }
+  const auto restored = *row ? restore_member(**row) : true;
+  if (!restored) return restored.error();
   const auto state = catalog_.lock_state();
-  record.unproven = false;
+  if (*restored) {
+    record.unproven = false;
+  } else if (!std::exchange(record.unfiled, true) || !state->unwritten.is_rejected(record.sequence)) {
+    state->unwritten.put_back({record.sequence, record.id, TargetNumber{}, Reason::unfiled, {}});  // (R82)
+  }
   return true;
 }
 
@@ -213,7 +227,8 @@ Result<void> Flusher::empty_segment(JournalRecords::Segment& segment) {
       if (*is_member) record = nullptr;
     }
     // A rewrite applies settlements, so others may have left by now (R53).
-    std::erase_if(live, [](const JournalRecord* record) {
+    std::erase_if(live, [&](const JournalRecord* record) {
+      const auto state = catalog_.lock_state();
       return record == nullptr || (record->place != Place::journal && !record->unproven);
     });
     HOLDFAST_TRY(flush(live));

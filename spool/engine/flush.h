@@ -45,6 +45,7 @@ class Flusher {
   Result<void> remove_without_row(const std::vector<const JournalRecord*>& of);
   Result<void> remove_members_without_row(std::span<const Flushed> written);
   Result<void> remove_earlier_attempts(const std::vector<JournalRecord*>& to_file);
+  Result<bool> restore_member(const IndexedRecord& row);
   Result<bool> verify_member(JournalRecord& record);
   Result<void> put_into_files(const std::vector<JournalRecord*>& records);
   Result<void> empty_segment(JournalRecords::Segment& segment);

@@ -96,7 +96,14 @@ Result<void> PackCheck::Examination::examine(const PackKey& pack, PackFile& file
   const std::optional<IndexedPack>& known = *found;
   if (known && known->names == summarise_names(file.names)) return {};
   HOLDFAST_TRY(examine_members(pack, file, file.has_own_name ? pack_name(pack.id) : short_name(*file.names.begin())));
-  return file.is_misplaced ? Result<void>() : remove_unfinished_names(file);
+  if (file.is_misplaced) return {};
+  HOLDFAST_TRY(remove_unfinished_names(file));
+  if (!known && !std::ranges::includes(identified_, file.names)) {
+    storage_.life.notice(
+        fmt::format("some records in {} cannot be read and are not in the index; their names are kept; check the disk",
+                    pack_path(pack)));
+  }
+  return {};
 }
 
 Result<void> PackCheck::Examination::examine_members(const PackKey& pack, PackFile& file, const std::string& source) {

@@ -345,8 +345,8 @@ Result<bool> Quarantine::set_aside(Rejection& rejection, bool only_rejected_rema
     return true;
   }
   // An unreadable member is not copied, so it needs no space.
-  const bool packed =
-      *row && ((*row)->packed.is_packed() || ((*row)->packed.is_member() && rejection.target != TargetNumber{}));
+  const bool is_readable = rejection.target != TargetNumber{} || rejection.reason == Reason::unfiled;
+  const bool packed = *row && ((*row)->packed.is_packed() || ((*row)->packed.is_member() && is_readable));
   rejection.packed = packed && rejection.target != TargetNumber{};
   if (rejection.packed && !may_copy_from_pack(only_rejected_remain)) return false;
   // From its own file to another is no more than there was; from the journal or out of a pack it is. The reserve is

@@ -51,6 +51,9 @@ Result<BodyOrReason> read_member_elsewhere(Storage& storage, Catalog& catalog, S
     if (failure || failure.error().kind == ErrorKind::not_found) {
       storage.repairs.request_rewrite(pack_key(sequence, position));
     }
+    // The pack is read again before this copy is dropped (R221).
+    const auto state = catalog.lock_state();
+    if (JournalRecord* record = state->custody.records().find(sequence)) record->unproven = true;
     return BodyOrReason(std::move(*copy));
   }
   const auto found = catalog.lock_index()->find(sequence);
