@@ -122,7 +122,7 @@ Result<void> Flusher::write_files(const std::vector<JournalRecord*>& to_file, st
   return failed;
 }
 
-Result<void> Flusher::add_rows(std::span<Flushed> written) {
+Result<void> Flusher::add_rows(std::span<Flushed> written, Durability durability) {
   IndexChange change;
   std::vector<LeavingFile> left;
   {
@@ -144,7 +144,7 @@ Result<void> Flusher::add_rows(std::span<Flushed> written) {
   }
   change.add.delivered = left.size();
   HOLDFAST_TRY(
-      catalog_.apply(change, left.empty() ? Durability::lazy : Durability::durable, [&](const StateLock& state) {
+      catalog_.apply(change, left.empty() ? durability : Durability::durable, [&](const StateLock& state) {
         const PressureGauge::Used before{state->custody.bytes_to_flush(), state->custody.counts().live};
         for (const Flushed& file : written) became_filed(state, *file.record, file.waiting);
         state->gauge.note_flushed(
@@ -156,9 +156,12 @@ Result<void> Flusher::add_rows(std::span<Flushed> written) {
 // Those that have no row when this fails are Place::journal still.
 Result<void> Flusher::sync_and_add_rows(std::span<Flushed> written) {
   HOLDFAST_TRY(changes_.sync_files());
+  // Without its row, a member is no second copy of a frame that goes bad in the journal.
+  const bool has_members = std::ranges::any_of(written, [](const Flushed& file) { return file.packed.is_member(); });
   while (!written.empty()) {
     const std::size_t some = std::min(written.size(), kPage);
-    HOLDFAST_TRY(add_rows(written.first(some)));
+    const bool durable = has_members && some == written.size();
+    HOLDFAST_TRY(add_rows(written.first(some), durable ? Durability::durable : Durability::lazy));
     written = written.subspan(some);
   }
   return {};

@@ -40,7 +40,7 @@ class Flusher {
   };
   void keep_without_file(JournalRecord& record, ErrorKind why);
   Result<void> write_files(const std::vector<JournalRecord*>& to_file, std::vector<Flushed>& written);
-  Result<void> add_rows(std::span<Flushed> written);
+  Result<void> add_rows(std::span<Flushed> written, Durability durability);
   Result<void> sync_and_add_rows(std::span<Flushed> written);
   Result<void> remove_without_row(const std::vector<const JournalRecord*>& of);
   Result<void> remove_members_without_row(std::span<const Flushed> written);
