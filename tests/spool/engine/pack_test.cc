@@ -468,7 +468,7 @@ TEST(Pack, RewrittenDuringARead_LosesAndSkipsNothing) {
     if (!path.starts_with("records/") || std::exchange(begun, true)) return;
     EXPECT_TRUE(world.idle_for_a_day());
   });
-  world.deliver(world.hub);
+  EXPECT_EQ(world.deliver(world.hub), 10);
   world.fs.observe({});
   EXPECT_NE(world.packs(), before);
   ASSERT_TRUE(world.settle_down());
@@ -601,6 +601,33 @@ TEST(Pack, EveryField_SurvivesARename_AKeyRotation_ARewriteAndARebuild_AndIsNeve
   expect_unchanged("rewritten");
   world.lose_index();
   expect_unchanged("rebuilt");
+}
+
+TEST(Pack, WithoutItsDataKey_StaysQueued_AndBlocksNothing) {
+  PackWorld world;
+  const auto restart_with = [&](const Bytes& manifest) {
+    ASSERT_TRUE(world.close());
+    for (const char* name : {"manifest.0", "manifest.1"}) world.fs.plant(name, manifest);
+    ASSERT_TRUE(world.start()) << world.last_error;
+  };
+  world.fill(3);
+  const Bytes older = world.fs.bytes("manifest.0");
+  world.options.data_key_bytes = 1;
+  ASSERT_TRUE(world.restart() && world.put(4, 4) && world.pass(2s) && world.deliver(world.hub, 4) == 4);
+  world.options.data_key_bytes = SpoolOptions().data_key_bytes;
+  ASSERT_TRUE(world.restart());
+  const Bytes latest = world.fs.bytes("manifest.0");
+
+  ASSERT_NO_FATAL_FAILURE(restart_with(older));
+  ASSERT_TRUE(world.put(8, 2));
+  EXPECT_EQ(world.deliver(world.hub), 2);
+  ASSERT_TRUE(world.idle_for_a_day());
+  EXPECT_TRUE(world.has_notice("stay queued"));
+  world.expect_losses(0);
+
+  ASSERT_NO_FATAL_FAILURE(restart_with(latest));
+  EXPECT_EQ(world.queued(), PackWorld::range(5, 7));
+  world.expect_promises("with the latest manifest");
 }
 
 TEST(Pack, VersionFive_DoesNotMeanThatTheSpoolServesOtherDevices) {
