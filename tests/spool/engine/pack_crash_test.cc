@@ -179,6 +179,8 @@ class PackCrash : public testing::TestWithParam<Scenario> {
   static void expect_names_suffice(PackWorld& world) {
     ASSERT_TRUE(world.pass(kNamesRemoved)) << world.last_error;
     const PackWorld::Numbers pending = world.queued();
+    // The names of lost records cannot be computed. They go when the rest of their pack is rewritten.
+    ASSERT_TRUE(world.may_be_missing.empty() || world.idle_for_a_day()) << world.last_error;
     ASSERT_TRUE(world.pass(2s) && world.close()) << world.last_error;
     EXPECT_TRUE(world.names().size() == pending.size() || world.may_repeat) << testing::PrintToString(world.names());
     PackWorld files_only;
