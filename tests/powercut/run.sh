@@ -77,6 +77,9 @@ done
 [ "$(uname -m)" = x86_64 ] || cannot "the rig knows x86_64 guests only"
 
 if [ ! -f "$build/CMakeCache.txt" ]; then cmake --preset "$(basename "$build")" >/dev/null; fi
+if [ -n "$mutant" ] && grep -qs is_mutant "tests/powercut/mutants/$mutant.patch"; then
+  die "the patch '$mutant' holds several mutants, which run only on the simulated disk; use ctest -R spool_mutant"
+fi
 guest=powercut_guest${mutant:+_$mutant}
 if [ "$workload$mutant" = sources ]; then guest=powercut_sources; fi
 cmake --build "$build" -j "$(build_jobs)" --target "$guest" powercut_rig >"$build/powercut.build.log" 2>&1 ||
