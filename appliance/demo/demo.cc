@@ -175,7 +175,7 @@ std::uint64_t Demo::record_files() const {
   for (auto at = std::filesystem::recursive_directory_iterator(directory_ + "/state/spool/records", gone);
        at != std::filesystem::recursive_directory_iterator(); at.increment(gone)) {
     if (gone) break;
-    files += at->path().extension() == ".rec" ? 1u : 0u;
+    files += at.depth() > 0 && at->path().extension() != ".pack" ? 1u : 0u;
   }
   return files;
 }

@@ -28,7 +28,7 @@ class Damage : public testing::Test {
  protected:
   explicit Damage(const std::string& spool = kPromptFiles) : scene(spool) {
     scene.hub.kill();
-    scene.publish(1, kBacklog, 600);
+    JetStreamClient(scene.edge.url()).publish_random(kSubject, 1, kBacklog, 600);
     scene.box.start();
     EXPECT_TRUE(in_files(scene.box, kBacklog));
     EXPECT_EQ(scene.box.terminate(), 0) << scene.box.log();
@@ -37,6 +37,28 @@ class Damage : public testing::Test {
   }
 
   std::string records() const { return scene.box.spool() + "/records"; }
+
+  void overwrite_start_of_largest_pack(std::size_t bytes) const {
+    const std::vector<std::string> packs = scene.box.pack_files();
+    ASSERT_FALSE(packs.empty());
+    const std::string pack = std::ranges::max(packs, {}, [](const std::string& path) { return fs::file_size(path); });
+    ASSERT_GT(fs::file_size(pack), bytes);
+    std::fstream(pack, std::ios::in | std::ios::out | std::ios::binary) << std::string(bytes, '#');
+  }
+
+  // Returns how many records the audit counts as quarantined or lost. Exactly that many must be missing at the hub.
+  std::uint64_t cost_after_drain() {
+    scene.hub.start();
+    scene.box.start();
+    EXPECT_TRUE(eventually([&] {
+      return scene.box.status()["accounting"]["in_custody"].count() == 0 && scene.box.has_no_record_files();
+    }));
+    const Json audit = scene.box.audit();
+    EXPECT_TRUE(audit["balanced"].flag()) << pretty_json_text(audit);
+    const std::uint64_t cost = audit["quarantined"].count() + audit["lost"].count();
+    EXPECT_EQ(arrivals(scene.hub, kHubStream, kBacklog), (Arrivals{cost, 0, 0}));
+    return cost;
+  }
 
   Scene scene;
   std::vector<std::string> files;
@@ -114,21 +136,28 @@ TEST_F(UnpackedDamage, WhileItRuns_CostsTheFileOnly) {
   EXPECT_EQ(arrivals(scene.hub, kHubStream, kBacklog), (Arrivals{cost, 0, 0}));
 }
 
-TEST_F(Damage, FlippedBitAndDeletedNameInAPack_CostOneRecordEach) {
-  ASSERT_GT(fs::hard_link_count(files[0]), 1u);
-  flip_a_bit(files[0], 9);
-  fs::remove(*std::ranges::find_if(files, [&](const std::string& file) { return !fs::equivalent(file, files[0]); }));
+TEST_F(Damage, FlippedBitAndDeletedNameInAPack_CostNothing) {
+  std::erase_if(files, [](const std::string& file) { return fs::hard_link_count(file) == 1; });
+  flip_a_bit(files.at(0), 9);
+  fs::remove(files.at(1));
+  EXPECT_EQ(cost_after_drain(), 0u);
+}
+
+TEST_F(Damage, FlashPageInAPack_IsRepairedAndReported) {
+  overwrite_start_of_largest_pack(16 << 10);
+  EXPECT_EQ(cost_after_drain(), 0u);
+  EXPECT_TRUE(eventually([&] { return scene.box.log_has("repaired"); })) << scene.box.log();
+}
+
+TEST_F(Damage, BeyondRepair_CostsOneChunk_WhichVerifyReports) {
+  overwrite_start_of_largest_pack(20 << 10);
   const auto verified = parse_json(scene.box.command({"spool", "verify", "--json"}).out);
   ASSERT_TRUE(verified.has_value());
-  EXPECT_GE((*verified)["bad_records"].count(), 1u);
-  scene.hub.start();
-  scene.box.start();
-  ASSERT_TRUE(eventually([&] { return scene.box.record_files().empty(); }, kPatience));
-  EXPECT_EQ(arrivals(scene.hub, kHubStream, kBacklog), (Arrivals{2, 0, 0}));
-  const Json audit = scene.box.audit();
-  EXPECT_TRUE(audit["balanced"].flag()) << pretty_json_text(audit);
-  EXPECT_EQ(audit["quarantined"].count(), 1u);
-  EXPECT_EQ(audit["lost"].count(), 1u);
+  const std::uint64_t cost = cost_after_drain();
+  EXPECT_GT(cost, 0u);
+  EXPECT_LE(cost, (64u << 10) / 600 + 1);
+  EXPECT_EQ((*verified)["bad_records"].count(), cost);
+  EXPECT_TRUE(needs_attention(scene.box, "lost"));
 }
 
 TEST_F(UnpackedDamage, VerifyNamesWhatCannotBeOpened) {
@@ -217,7 +246,7 @@ TEST(LostIndex, WithRecordsForDifferentTargets_DeliversEachToItsOwn) {
   EXPECT_EQ(subjects_on(two), (std::set<std::string>{"telemetry.two", "telemetry.both"}));
   EXPECT_EQ(JetStreamClient(one.url()).stream(kHubStream).messages, 300u);
   EXPECT_EQ(JetStreamClient(two.url()).stream(kHubStream).messages, 300u);
-  EXPECT_TRUE(eventually([&] { return box.record_files().empty(); }));
+  EXPECT_TRUE(eventually([&] { return box.has_no_record_files(); }));
   EXPECT_TRUE(box.audit()["balanced"].flag()) << pretty_json_text(box.audit());
 }
 

@@ -19,7 +19,7 @@ void expect_all_done(Scene& scene, std::uint64_t count) {
   EXPECT_TRUE(audit["balanced"].flag()) << pretty_json_text(audit);
   EXPECT_EQ(audit["lost"].count(), 0u);
   EXPECT_EQ(audit["taken"].count(), count);
-  EXPECT_TRUE(eventually([&] { return scene.box.record_files().empty(); }));
+  EXPECT_TRUE(eventually([&] { return scene.box.has_no_record_files(); }));
 }
 
 TEST(Delivery, HubDownForTheWholeIntake_ThenEverythingArrives) {
@@ -114,7 +114,7 @@ TEST(Delivery, OneOfTwoTargetsDown_TheOtherGetsAll_AndFilesWaitForTheOneOnly) {
   ASSERT_TRUE(delivered(box, 900));
   EXPECT_EQ(arrivals(far, kHubStream, 900), kEachOnce);
   EXPECT_EQ(arrivals(near, kHubStream, 900), kEachOnce);
-  EXPECT_TRUE(eventually([&] { return box.record_files().empty(); }));
+  EXPECT_TRUE(eventually([&] { return box.has_no_record_files(); }));
 }
 
 TEST(Delivery, StreamThatIsNotThere_IsWaitedFor_SaidSo_AndPickedUp) {

@@ -112,7 +112,7 @@ TEST_F(FormatV1, FirstPack_RaisesTheVersion_AndKeepsTheLedgerAndTheCounts) {
   const std::string era = box.audit()["era"].text();
   ASSERT_EQ(box.terminate(), 0);
   EXPECT_TRUE(std::ranges::any_of(box.record_files(), [](const auto& file) { return fs::hard_link_count(file) > 1; }));
-  for (const char* copy : {"/manifest.0", "/manifest.1"}) EXPECT_EQ(file_text(box.spool() + copy).at(4), 2);
+  for (const char* copy : {"/manifest.0", "/manifest.1"}) EXPECT_EQ(file_text(box.spool() + copy).at(4), 5);
   hub.start();
   configure("consumer = \"replay\"");
   box.start();

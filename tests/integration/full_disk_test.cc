@@ -43,7 +43,7 @@ TEST_P(FullDisk, PausesTheIntake_AndDrainsAndResumesWithoutARestart) {
   Appliance box(holdfast_binary(), {nats_source(edge.url(), kEdgeStream) + nats_target("hub", hub.url()),
                                     std::string("journal_bytes = \"4MiB\"\nlinger = \"200ms\"\n") + filling.limits,
                                     disk.path() + "/state", filling.room});
-  JetStreamClient(edge.url()).publish_many(kSubject, 1, filling.messages, filling.size);
+  JetStreamClient(edge.url()).publish_random(kSubject, 1, filling.messages, filling.size);
   box.start();
   const pid_t pid = box.pid();
   ASSERT_TRUE(eventually([&] { return box.status()["disk"]["pressure"].text() != ""; }, kPatience))
@@ -86,8 +86,8 @@ INSTANTIATE_TEST_SUITE_P(
                     Filling{"InodesAboveAReserve", 4000, "min_free_bytes = \"1MiB\"\nmin_free_inodes = \"10%\"",
                             "pack = false", 12000, 1000, "min_free_inodes"},
                     Filling{"InodesToTheLast", 4000, kNoReserve, "pack = false", 12000, 1000, "the disk"},
-                    Filling{"InodesToTheLastWithPacks", 256, kNoReserve, "", 12000, 1000, "the disk"},
-                    Filling{"BytesToTheLastWithSmallRecords", 0, kNoReserve, "", 60000, 70, "the disk", "ext4", 32},
+                    Filling{"InodesToTheLastWithPacks", 128, kNoReserve, "", 8000, 6000, "the disk"},
+                    Filling{"BytesToTheLastWithSmallRecords", 0, kNoReserve, "", 200000, 70, "the disk", "ext4", 32},
                     Filling{"RecordsOfTheConfiguration", 0, kNoReserve, "max_records = 3000", 8000, 200, "max_records"},
                     Filling{"BytesOfTheConfiguration", 0, kNoReserve, "max_bytes = \"32MiB\"", 8000, 6000,
                             "max_bytes"}),

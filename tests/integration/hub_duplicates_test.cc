@@ -56,7 +56,7 @@ class HubDuplicates : public testing::Test {
     ASSERT_TRUE(eventually([&] { return scene_.box.status()["accounting"]["in_custody"].count() == 0; }, kPatience))
         << pretty_json_text(scene_.box.status());
     // An audit takes turns with the names that leave.
-    ASSERT_TRUE(eventually([&] { return scene_.box.record_files().empty(); }, kPatience));
+    ASSERT_TRUE(eventually([&] { return scene_.box.has_no_record_files(); }, kPatience));
     const Json audit = scene_.box.audit();
     EXPECT_TRUE(audit["balanced"].flag()) << pretty_json_text(audit);
   }

@@ -89,7 +89,7 @@ TEST(Kill, ManyTimesUnderLoad_LosesNothing_AndNothingArrivesTwice) {
   EXPECT_TRUE(audit["balanced"].flag()) << pretty_json_text(audit);
   EXPECT_EQ(audit["lost"].count(), 0u);
   EXPECT_EQ(scene.box.status()["quarantine"]["records"].count(), 0u);
-  EXPECT_TRUE(eventually([&] { return scene.box.record_files().empty(); }));
+  EXPECT_TRUE(eventually([&] { return scene.box.has_no_record_files(); }));
 }
 
 }  // namespace

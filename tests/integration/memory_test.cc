@@ -71,7 +71,7 @@ TEST(Memory, OfALargeBacklog_IsThatOfASmallOne) {
   Appliance& box = scene.box;
   scene.hub.kill();
   start_within(limit, box);
-  scene.publish(1, records, 256);
+  JetStreamClient(scene.edge.url()).publish_random(kSubject, 1, records, 256);
   const auto all_in_files = [&] { return box.status()["backlog"]["in_files"].count() == records; };
   ASSERT_TRUE(eventually(all_in_files, patience)) << pretty_json_text(box.status());
   const std::uint64_t waiting = memory_of(box.pid(), "VmRSS");

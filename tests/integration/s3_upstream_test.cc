@@ -100,6 +100,7 @@ TEST_F(S3Upstream, ACertificateThatExpires_AndAStoreThatFallsSilent_WithRestarts
   show("renewed", 30);
   expect_each_once();
 
+  ASSERT_TRUE(box->audit()["balanced"].flag());  // writes the settlements, so that the kill repeats none
   relay->swallow(true);
   publish();
   ASSERT_TRUE(taken(*box, sent));

@@ -43,6 +43,17 @@ std::string in_quotes(const std::vector<std::string>& words) {
   return fmt::format("[\"{}\"]", fmt::join(words, "\", \""));
 }
 
+std::vector<std::string> names_in_records(const std::string& spool, bool (*is_wanted)(const fs::path& name)) {
+  std::vector<std::string> files;
+  std::error_code gone;
+  for (auto at = fs::recursive_directory_iterator(spool + "/records", gone); at != fs::recursive_directory_iterator();
+       at.increment(gone)) {
+    if (gone) break;
+    if (at.depth() > 0 && is_wanted(at->path().filename())) files.push_back(at->path().string());
+  }
+  return files;
+}
+
 }  // namespace
 
 std::string nats_source(const std::string& url, const std::string& stream, const std::string& more) {
@@ -140,14 +151,13 @@ ProgramAnswer Appliance::command(std::vector<std::string> arguments, Nanoseconds
 }
 
 std::vector<std::string> Appliance::record_files() const {
-  std::vector<std::string> files;
-  std::error_code gone;
-  for (auto at = fs::recursive_directory_iterator(spool() + "/records", gone); at != fs::recursive_directory_iterator();
-       at.increment(gone)) {
-    if (gone) break;
-    if (at->path().extension() == ".rec") files.push_back(at->path().string());
-  }
-  return files;
+  return names_in_records(spool(), [](const fs::path& name) {
+    return name.extension() == ".rec" || (!name.has_extension() && name.string().size() == 16);
+  });
+}
+
+std::vector<std::string> Appliance::pack_files() const {
+  return names_in_records(spool(), [](const fs::path& name) { return name.extension() == ".pack"; });
 }
 
 bool Appliance::has_whole_journal() const {

@@ -80,8 +80,11 @@ class Appliance {
   std::string spool() const { return state_ + "/spool"; }
   const std::string& program() const { return path_; }
 
-  // The names of record files, in no order.
+  // One name for each record, whether it is packed or not, in no order.
   std::vector<std::string> record_files() const;
+  // The packs' own names, in no order.
+  std::vector<std::string> pack_files() const;
+  bool has_no_record_files() const { return record_files().empty() && pack_files().empty(); }
   // All four segments are there: a moment after the first start, where there is much room.
   bool has_whole_journal() const;
 

@@ -464,12 +464,13 @@ TEST_F(Commands, Export_HasBoundedPages_AndLeavesOutLaterRecords) {
 }
 
 TEST_F(Commands, VerifyAndExport_TellAMissingFileFromADamagedOne) {
+  world_.options.pack = false;  // a pack would survive both faults
+  ASSERT_TRUE(world_.close() && world_.open()) << world_.last_error;
   ASSERT_TRUE(world_.put(1, 4));
   move_to_files();
   const auto records = *world_.spool->list(0, 4);
   ASSERT_TRUE(world_.fs.remove(record_path(records[0].id, records[0].sequence)).ok());
-  const std::uint64_t offset_in_pack = records[0].size + records[1].size;
-  world_.fs.flip(record_path(records[2].id, records[2].sequence), offset_in_pack + 180);
+  world_.fs.flip(record_path(records[2].id, records[2].sequence), 180);
   for (const char* command : {"spool verify", "spool export"}) {
     const Json page = good(command);
     EXPECT_EQ(page["examined"].count(), 4u) << command;

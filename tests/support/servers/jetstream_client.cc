@@ -6,6 +6,7 @@
 #include <atomic>
 #include <filesystem>
 #include <mutex>
+#include <random>
 
 #include "spool/base/check.h"
 #include "tests/support/patience.h"
@@ -155,6 +156,27 @@ void JetStreamClient::publish(const std::string& subject, const std::string& pay
 
 void JetStreamClient::publish_many(const std::string& subject, std::uint64_t first, std::uint64_t count,
                                    std::size_t size, const std::string& ids) {
+  publish_each(count, [&] {
+    SeenMessage message{subject, {}, std::to_string(first++)};
+    if (!ids.empty()) message.headers.push_back({"message-id", ids + message.payload});
+    if (message.payload.size() < size) message.payload.resize(size, '.');
+    return message;
+  });
+}
+
+void JetStreamClient::publish_random(const std::string& subject, std::uint64_t first, std::uint64_t count,
+                                     std::size_t size) {
+  std::mt19937_64 random(first);
+  std::vector<std::uint64_t> words(size / sizeof(std::uint64_t) + 1);
+  publish_each(count, [&] {
+    for (std::uint64_t& word : words) word = random();
+    std::string payload = std::to_string(first++) + '.';
+    if (payload.size() < size) payload.append(reinterpret_cast<const char*>(words.data()), size - payload.size());
+    return SeenMessage{subject, {}, std::move(payload)};
+  });
+}
+
+void JetStreamClient::publish_each(std::uint64_t count, const std::function<SeenMessage()>& next) {
   const auto acknowledged = std::make_shared<std::atomic<std::uint64_t>>(0);
   const std::string inbox = connection_->new_inbox();
   CHECK(connection_
@@ -166,11 +188,8 @@ void JetStreamClient::publish_many(const std::string& subject, std::uint64_t fir
             .ok());
   for (std::uint64_t i = 0; i < count; ++i) {
     CHECK(eventually([&] { return i - *acknowledged < kWindow; }));
-    std::string payload = std::to_string(first + i);
-    if (payload.size() < size) payload.append(size - payload.size(), '.');
-    std::vector<Header> headers;
-    if (!ids.empty()) headers.push_back({"message-id", ids + std::to_string(first + i)});
-    CHECK(connection_->publish(subject, inbox, headers, as_bytes(payload)).ok());
+    const SeenMessage message = next();
+    CHECK(connection_->publish(message.subject, inbox, message.headers, as_bytes(message.payload)).ok());
   }
   CHECK(eventually([&] { return *acknowledged == count; }));
 }

@@ -3,6 +3,7 @@
 #pragma once
 
 #include <cstdint>
+#include <functional>
 #include <memory>
 #include <optional>
 #include <string>
@@ -48,6 +49,10 @@ class JetStreamClient {
   // each has a header message-id, of that and its number.
   void publish_many(const std::string& subject, std::uint64_t first, std::uint64_t count, std::size_t size = 0,
                     const std::string& ids = "");
+  // The same, but a dot and random bytes follow the number, so that the spool cannot compress the messages.
+  void publish_random(const std::string& subject, std::uint64_t first, std::uint64_t count, std::size_t size);
+  // The same for the subjects, headers and payloads that `next` returns.
+  void publish_each(std::uint64_t count, const std::function<SeenMessage()>& next);
   std::vector<SeenMessage> read_all(const std::string& stream);
 
   NatsConnection& connection() { return *connection_; }
