@@ -126,9 +126,10 @@ add_entry(integration_format_v2_test integration_format_v1_test
 add_test(NAME allowed_includes COMMAND ${CMAKE_CURRENT_SOURCE_DIR}/lint/includes.py)
 add_test(NAME test_rules COMMAND ${CMAKE_CURRENT_SOURCE_DIR}/lint/test_rules.py)
 add_test(NAME manual_layout COMMAND ${CMAKE_CURRENT_SOURCE_DIR}/lint/manual.py)
+add_test(NAME bench_chart COMMAND ${CMAKE_CURRENT_SOURCE_DIR}/bench/chart_test.py)
 add_test(NAME reference_pages COMMAND python3 -B ${PROJECT_SOURCE_DIR}/packaging/man/check.py $<TARGET_FILE:holdfast>)
 add_test(NAME test_runner COMMAND ${CMAKE_CURRENT_SOURCE_DIR}/check_runner.sh ${CMAKE_CURRENT_BINARY_DIR})
-set_tests_properties(allowed_includes manual_layout test_rules reference_pages PROPERTIES LABELS house)
+set_tests_properties(allowed_includes bench_chart manual_layout test_rules reference_pages PROPERTIES LABELS house)
 set_tests_properties(test_runner PROPERTIES LABELS "house;slow")
 
 add_subdirectory(clock_sim)

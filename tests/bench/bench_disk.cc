@@ -7,6 +7,7 @@
 #include <sys/sysmacros.h>
 #include <unistd.h>
 
+#include <algorithm>
 #include <cstdio>
 #include <filesystem>
 #include <fstream>
@@ -36,6 +37,13 @@ DiskUsage allocated_under(const std::string& path) {
     for (const auto& entry : std::filesystem::recursive_directory_iterator(path)) add(entry.path());
   }
   return {bytes, inodes.size()};
+}
+
+bool has_record_files(const std::string& spool) {
+  return std::ranges::any_of(std::filesystem::directory_iterator(spool + "/records"), [](const auto& directory) {
+    std::error_code removed;
+    return !std::filesystem::is_empty(directory, removed);
+  });
 }
 
 void sync_file_system(const std::string& directory) {

@@ -17,6 +17,9 @@ struct DiskUsage {
 // The allocated blocks of a file or a directory tree. An inode with several names counts once.
 DiskUsage allocated_under(const std::string& path);
 
+// Whether a record or a pack has a name in that spool directory. It is quick even with millions of them.
+bool has_record_files(const std::string& spool);
+
 // Writes back the file system that holds the directory.
 void sync_file_system(const std::string& directory);
 

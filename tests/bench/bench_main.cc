@@ -1,5 +1,5 @@
-// holdfast_bench [--quick] DIRECTORY [NAME...]: measures on the file system of DIRECTORY, and prints a line of JSON for
-// each figure. tests/bench/run.sh lists the names.
+// holdfast_bench [OPTION]... DIRECTORY [NAME]...: measures on the file system of DIRECTORY, and prints a line of JSON
+// for each figure. tests/bench/run.sh lists the options and the names.
 #include <cstdio>
 #include <cstring>
 #include <filesystem>
@@ -12,10 +12,18 @@
 int main(int argc, char** argv) {
   using namespace holdfast;
   Scale scale;
-  std::vector<std::string> words(argv + 1, argv + argc);
-  if (!words.empty() && words[0] == "--quick") {
-    scale.quick = true;
-    words.erase(words.begin());
+  std::vector<std::string> words;
+  for (int i = 1; i < argc; ++i) {
+    const std::string word = argv[i];
+    if (word == "--quick") {
+      scale.quick = true;
+    } else if (word == "--messages" && i + 1 < argc) {
+      scale.message_files.push_back(argv[++i]);
+    } else if (word == "--against" && i + 1 < argc) {
+      scale.against = argv[++i];
+    } else {
+      words.push_back(word);
+    }
   }
   struct Kind {
     std::string name;
@@ -48,6 +56,12 @@ int main(int argc, char** argv) {
                               {"backlog_speed", measure_backlog_speed},
                               {"backlog_10m", measure_large_backlog, false, false},
                               {"capacity_4g", measure_capacity, false, false},
+                              {"density", measure_density, false},
+                              {"damage", measure_damage, false},
+                              {"wear", measure_wear, false},
+                              {"wear_outage", measure_outage_wear, false, false},
+                              {"cycle", measure_cycle, false},
+                              {"cycle_10m", measure_large_cycle, false, false},
                               {"fleet_10k", measure_fleet, false, false},
                               {"gateway_failover", measure_gateway_failover, false, false},
                               {"stick_parts", measure_stick_parts, false, false},
@@ -78,7 +92,7 @@ int main(int argc, char** argv) {
                               {"failed_memory", measure_failed_memory, false, false},
                               {"device", measure_device_writes}};
   if (words.empty()) {
-    std::fputs("holdfast_bench [--quick] DIRECTORY [NAME]...; see tests/bench/run.sh --help\n", stderr);
+    std::fputs("holdfast_bench [OPTION]... DIRECTORY [NAME]...; see tests/bench/run.sh --help\n", stderr);
     return 2;
   }
   scale.directory = words[0] + "/holdfast-bench";

@@ -82,17 +82,31 @@ void BenchSpool::end_threads() {
   threads_.clear();
 }
 
+Arrival BenchSpool::next_arrival(std::string subject, Bytes payload, std::int64_t delay_ns) {
+  ++number_;
+  Arrival arrival;
+  arrival.envelope.source = "edge";
+  arrival.envelope.subject = std::move(subject);
+  arrival.envelope.payload = std::move(payload);
+  const std::int64_t since_first = static_cast<std::int64_t>(number_) * setup_.interval.count() + delay_ns;
+  arrival.envelope.origin = {"EDGE", number_, 1'700'000'000'000'000'000 + since_first};
+  arrival.identity = std::get<Identity>(identify({Strategy::stream_sequence, {}}, kBenchSite, arrival.envelope));
+  arrival.route = route_;
+  return arrival;
+}
+
 std::vector<Arrival> BenchSpool::batch(std::size_t count, std::size_t size) {
   std::vector<Arrival> arrivals(count);
+  for (Arrival& arrival : arrivals) arrival = next_arrival("telemetry.a", noise(number_ + 1, size), 0);
+  return arrivals;
+}
+
+std::vector<Arrival> BenchSpool::readings(std::size_t count) {
+  std::uniform_int_distribution<std::int64_t> delay(0, std::min(setup_.interval, kJitter).count() - 1);
+  std::vector<Arrival> arrivals(count);
   for (Arrival& arrival : arrivals) {
-    ++number_;
-    arrival.envelope.source = "edge";
-    arrival.envelope.subject = "telemetry.a";
-    arrival.envelope.payload = noise(number_, size);
-    const std::int64_t since_first = static_cast<std::int64_t>(number_) * setup_.interval.count();
-    arrival.envelope.origin = {"EDGE", number_, 1'700'000'000'000'000'000 + since_first};
-    arrival.identity = std::get<Identity>(identify({Strategy::stream_sequence, {}}, kBenchSite, arrival.envelope));
-    arrival.route = route_;
+    const Reading reading = readings_.next();
+    arrival = next_arrival(reading.subject, Bytes(reading.payload.begin(), reading.payload.end()), delay(jitter_));
   }
   return arrivals;
 }

@@ -4,16 +4,19 @@
 #include <condition_variable>
 #include <memory>
 #include <mutex>
+#include <random>
 #include <string>
 #include <thread>
 #include <vector>
 
+#include "appliance/demo/readings.h"
 #include "spool/spool.h"
 
 namespace holdfast {
 
 inline constexpr std::size_t kBatch = 256;
 inline constexpr std::size_t kPayload = 1024;
+inline constexpr Nanoseconds kJitter = std::chrono::milliseconds(1);  // of a producer's timer
 inline constexpr const char* kBenchSite = "test";
 
 // As the first message of a bench would be due.
@@ -34,6 +37,8 @@ class BenchSpool {
   Spool& spool() { return *spool_; }
   // The next `count` messages of `size` bytes, ready to be put.
   std::vector<Arrival> batch(std::size_t count, std::size_t size = kPayload);
+  // Likewise JSON readings. Their timestamps are irregular, because exact intervals would compress to nothing.
+  std::vector<Arrival> readings(std::size_t count);
   void put(const std::vector<Arrival>& arrivals);
 
   // Creates the remaining segments now, so that their zeros are not counted as the records' writes.
@@ -46,10 +51,13 @@ class BenchSpool {
   void close();                       // everything to its end
 
  private:
+  Arrival next_arrival(std::string subject, Bytes payload, std::int64_t delay_ns);
   void end_threads();
   std::size_t deliver_some(DueCursor& cursor);
 
   const BenchSetup setup_;
+  Readings readings_{std::chrono::ceil<std::chrono::milliseconds>(setup_.interval)};
+  std::minstd_rand jitter_;
   std::unique_ptr<FileSystem> fs_;
   std::unique_ptr<Spool> spool_;
   TargetNumber hub_{};

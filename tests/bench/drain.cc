@@ -36,10 +36,10 @@ double drain_by_program(Edge& edge, const Upstream& upstream) {
 
 }  // namespace
 
-Edge::Edge(std::uint64_t count, std::size_t size) : count_(count) {
+Edge::Edge(std::uint64_t count, std::size_t size, bool random) : count_(count) {
   JetStreamClient client(url());
   client.make_stream("EDGE", {"telemetry.>"});
-  client.publish_many("telemetry.a", 1, count, size);
+  random ? client.publish_random("telemetry.a", 1, count, size) : client.publish_many("telemetry.a", 1, count, size);
 }
 
 std::string Edge::source() {

@@ -18,7 +18,8 @@ namespace holdfast {
 // The server that the program takes messages from: all of them, each time.
 class Edge {
  public:
-  explicit Edge(std::uint64_t count, std::size_t size = kPayload);
+  // Payloads are padded with dots, or with random bytes that the spool cannot compress.
+  explicit Edge(std::uint64_t count, std::size_t size = kPayload, bool random = false);
   std::uint64_t count() const { return count_; }
   std::string url() const { return server_.url(); }
   std::string new_consumer() { return "c" + std::to_string(++consumers_); }

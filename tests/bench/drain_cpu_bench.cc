@@ -3,16 +3,15 @@
 
 #include <algorithm>
 #include <deque>
-#include <filesystem>
 
 #include "appliance/demo/readings.h"
 #include "spool/base/check.h"
+#include "tests/bench/bench_disk.h"
 #include "tests/bench/figures.h"
 #include "tests/bench/meter.h"
 #include "tests/bench/record_memory.h"
 #include "tests/support/appliance.h"
 #include "tests/support/net/http_connection.h"
-#include "tests/support/paths.h"
 #include "tests/support/patience.h"
 #include "tests/support/servers/nats_server.h"
 #include "tests/support/servers/nginx_server.h"
@@ -26,10 +25,6 @@ constexpr std::uint64_t kProducers = 50;
 // The small backlog fits into one journal segment. The large one has gone round the whole journal.
 constexpr std::uint64_t kSmallBacklog = 20'000, kLargeBacklog = 200'000;
 constexpr double kCpuLimitMicroseconds = 25, kMemoryLimitMiB = 30;
-
-struct DrainCosts {
-  std::vector<double> microseconds, peak_mebibytes;  // of each round
-};
 
 void post_readings(int port, std::uint64_t count) {
   std::deque<HttpConnection> producers;
@@ -45,23 +40,15 @@ void post_readings(int port, std::uint64_t count) {
   }
 }
 
-// Asking for the status would add to the program's CPU time.
-bool has_record_files(const Appliance& box) {
-  return std::ranges::any_of(std::filesystem::directory_iterator(box.spool() + "/records"), [](const auto& directory) {
-    std::error_code removed;
-    return !std::filesystem::is_empty(directory, removed);
-  });
-}
-
 // CPU time counts from the end of the outage until the last file is removed. The peak includes the intake.
-void drain_once(NginxServer& nginx, std::uint64_t count, DrainCosts& costs) {
+std::vector<Figure> drain_once(const std::string& program, NginxServer& nginx, std::uint64_t count, const std::string& suffix) {
   const int port = free_port();
   nginx.stop();
   const std::string tables = fmt::format(
       "[[source]]\nname = \"devices\"\ntype = \"http\"\nlisten = \"{}\"\n"
       "[[target]]\nname = \"up\"\ntype = \"http\"\nurl = \"{}\"\nbody = \"envelope\"\nbatch = 1000\n",
       port, nginx.url());
-  Appliance box(holdfast_binary(), {tables, "linger = \"1s\""});
+  Appliance box(program, {tables, "linger = \"1s\""});
   box.start();
   CHECK(eventually([&] { return box.has_whole_journal(); }));
   post_readings(port, count);
@@ -70,10 +57,12 @@ void drain_once(NginxServer& nginx, std::uint64_t count, DrainCosts& costs) {
   const double before = processor_seconds(box.pid());
   nginx.start();
   (void)box.ask("target kick", Json(Json::Fields{{"target", "up"}}));
-  CHECK(eventually([&] { return !has_record_files(box); }, 5min, 100ms));
-  costs.microseconds.push_back((processor_seconds(box.pid()) - before) * 1e6 / static_cast<double>(count));
-  costs.peak_mebibytes.push_back(peak_mebibytes_of(box.pid()));
+  // Asking for the status would add to the program's CPU time.
+  CHECK(eventually([&] { return !has_record_files(box.spool()); }, 5min, 100ms));
+  const double microseconds = (processor_seconds(box.pid()) - before) * 1e6 / static_cast<double>(count);
+  const double peak = peak_mebibytes_of(box.pid());
   CHECK(box.target("up")["delivered"].count() == count);
+  return {{"drain_cpu" + suffix, microseconds, kCpuLimitMicroseconds, "us/record"}, {"drain_rss" + suffix, peak, kMemoryLimitMiB, "MiB"}};
 }
 
 }  // namespace
@@ -82,10 +71,7 @@ void measure_drain_cpu(const Scale& scale) {
   if (!why_no_nginx().empty()) return;
   NginxServer nginx({.logs = false});
   const auto measure = [&](const std::string& suffix, std::uint64_t count) {
-    DrainCosts costs;
-    for (int round = 0; round < 5; ++round) drain_once(nginx, count, costs);
-    report("drain_cpu" + suffix, median(costs.microseconds), kCpuLimitMicroseconds, "us/record");
-    report("drain_rss" + suffix, median(costs.peak_mebibytes), kMemoryLimitMiB, "MiB");
+    report_rounds(scale, 5, [&](const std::string& program) { return drain_once(program, nginx, count, suffix); });
   };
   measure("", kSmallBacklog);
   if (!scale.quick) measure("_200k", kLargeBacklog);

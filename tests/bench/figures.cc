@@ -6,6 +6,7 @@
 
 #include "appliance/base/json.h"
 #include "spool/base/check.h"
+#include "tests/support/paths.h"
 
 namespace holdfast {
 namespace {
@@ -15,6 +16,12 @@ double rounded(double value) {
   if (value == 0) return 0;
   const double scale = std::pow(10.0, 3 - std::floor(std::log10(std::abs(value))));
   return std::round(value * scale) / scale;
+}
+
+double median_at(const std::vector<std::vector<Figure>>& rounds, std::size_t position) {
+  std::vector<double> values;
+  for (const auto& figures : rounds) values.push_back(figures.at(position).value);
+  return median(values);
 }
 
 }  // namespace
@@ -48,6 +55,20 @@ Pair alternate(int rounds, const std::function<double()>& ours, const std::funct
     of_limit.push_back(limit());
   }
   return {median(of_ours), median(of_limit)};
+}
+
+void report_rounds(const Scale& scale, int rounds,
+                   const std::function<std::vector<Figure>(const std::string& program)>& round) {
+  std::vector<std::vector<Figure>> ours, theirs;
+  for (int done = 0; done < rounds; ++done) {
+    ours.push_back(round(holdfast_binary()));
+    if (!scale.against.empty()) theirs.push_back(round(scale.against));
+  }
+  for (std::size_t i = 0; i < ours.at(0).size(); ++i) {
+    const Figure& figure = ours[0][i];
+    report(figure.name, median_at(ours, i), figure.limit, figure.unit);
+    if (!theirs.empty()) report(figure.name + "_against", median_at(ours, i), median_at(theirs, i), figure.unit);
+  }
 }
 
 }  // namespace holdfast

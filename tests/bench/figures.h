@@ -13,6 +13,8 @@ namespace holdfast {
 struct Scale {
   bool quick = false;
   std::string directory;  // on the file system that is measured
+  std::vector<std::string> message_files;  // further data sets, with a message in each line
+  std::string against;                     // another holdfast program to compare with, or empty
 };
 
 double seconds_since(Nanoseconds began);
@@ -27,6 +29,17 @@ struct Pair {
   double limit = 0;
 };
 Pair alternate(int rounds, const std::function<double()>& ours, const std::function<double()>& limit);
+
+struct Figure {
+  std::string name;
+  double value = 0;
+  double limit = 0;
+  std::string unit;
+};
+// Reports the median of each figure. With Scale::against, the two programs take turns, and NAME_against has the other
+// program's median as its limit. Every round must return the same figures in the same order.
+void report_rounds(const Scale& scale, int rounds,
+                   const std::function<std::vector<Figure>(const std::string& program)>& round);
 
 // The benchmarks, each by its file.
 void measure_commits(const Scale& scale);
@@ -60,6 +73,12 @@ void measure_wear_by_rate(const Scale& scale);
 void measure_backlog_speed(const Scale& scale);
 void measure_large_backlog(const Scale& scale);
 void measure_capacity(const Scale& scale);
+void measure_density(const Scale& scale);
+void measure_damage(const Scale& scale);
+void measure_wear(const Scale& scale);
+void measure_outage_wear(const Scale& scale);
+void measure_cycle(const Scale& scale);
+void measure_large_cycle(const Scale& scale);
 
 // What the program costs a small device.
 void measure_idle(const Scale& scale);

@@ -46,6 +46,7 @@ class StandingBacklog {
     const Nanoseconds began = system_clock().monotonic();
     work();
     maintain_until_idle();
+    maintain_until_idle();  // the names of settled records have now waited long enough to be removed
     return seconds_since(began);
   }
 

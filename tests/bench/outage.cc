@@ -5,8 +5,8 @@
 #include <unistd.h>
 
 #include <algorithm>
-#include <filesystem>
 #include <functional>
+#include <random>
 #include <vector>
 
 #include "appliance/config/key_file.h"
@@ -52,18 +52,11 @@ bool little_is_in_journal(const SpoolStatus& status) {
   return status.in_journal * kStopShare <= status.in_custody;
 }
 
-bool has_record_file(const std::string& spool) {
-  for (const auto& entry : std::filesystem::recursive_directory_iterator(spool + "/records")) {
-    if (!entry.is_directory()) return true;
-  }
-  return false;
-}
-
 }  // namespace
 
 void put_small_records(BenchSpool& box, std::uint64_t records) {
   for (std::uint64_t put = 0; put < records; put += kBatch)
-    box.put(box.batch(std::min<std::uint64_t>(kBatch, records - put), kSmallPayload));
+    box.put(box.readings(std::min<std::uint64_t>(kBatch, records - put)));
 }
 
 Outage::Outage(const Scale& scale, std::uint64_t records, bool pack)
@@ -86,7 +79,7 @@ double Outage::fill_timed() {
   BenchSpool box(spool_, key_file_, {.pack = pack_});
   std::vector<std::vector<Arrival>> batches;
   for (std::uint64_t made = 0; made < records_; made += kBatch)
-    batches.push_back(box.batch(std::min<std::uint64_t>(kBatch, records_ - made), kSmallPayload));
+    batches.push_back(box.readings(std::min<std::uint64_t>(kBatch, records_ - made)));
   const Nanoseconds began = system_clock().monotonic();
   box.keep_house();
   for (const auto& batch : batches) box.put(batch);
@@ -107,10 +100,12 @@ void Outage::fill_at_rate(unsigned per_second) {
   SimulatedClock clock;
   BenchSpool box(spool_, key_file_, {.pack = pack_, .clock = &clock, .interval = interval});
   std::uint64_t committed = 0;
+  std::minstd_rand random(per_second);
+  std::uniform_int_distribution<std::int64_t> jitter(-kJitter.count() / 2, kJitter.count() / 2);
   const auto commit = [&] {
     put_small_records(box, 1);
     ++committed;
-    return interval;
+    return interval + Nanoseconds(jitter(random));
   };
   const auto maintain = [&] {
     const auto rest = box.spool().maintain();
@@ -153,7 +148,7 @@ double Outage::drain() {
   box.deliver(records_);
   box.close();
   const double seconds = seconds_since(began);
-  CHECK(!has_record_file(spool_));
+  CHECK(!has_record_files(spool_));
   return static_cast<double>(records_) / seconds;
 }
 

@@ -11,8 +11,6 @@
 
 namespace holdfast {
 
-inline constexpr std::size_t kSmallPayload = 70;
-
 class Outage {
  public:
   // Creates the journal and the reserve. The disk has space for one file per record, whatever `pack` is.
@@ -41,7 +39,7 @@ class Outage {
   double written_before_ = 0;
 };
 
-// Commits `records` small records in batches.
+// Commits `records` JSON readings in batches.
 void put_small_records(BenchSpool& box, std::uint64_t records);
 
 }  // namespace holdfast

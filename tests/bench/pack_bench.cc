@@ -3,43 +3,25 @@
 
 #include <vector>
 
-#include "spool/base/check.h"
 #include "tests/bench/figures.h"
 #include "tests/bench/outage.h"
-#include "tests/support/servers/jetstream_client.h"
-#include "tests/support/servers/nats_server.h"
 
 namespace holdfast {
 namespace {
 
-constexpr double kBytesGoal = 620;
-constexpr double kInodesGoal = 0.03;
+constexpr double kBytesGoal = 90, kSlowBytesGoal = 110;  // packs close after ten minutes
+constexpr double kInodesGoal = 0.01;
 constexpr double kCommitBytes = 4096;  // a commit writes at least one block
 
 double per_record(std::uint64_t amount, std::uint64_t records) {
   return static_cast<double>(amount) / static_cast<double>(records);
 }
 
-// The subject and payload size are those of the spool's records. The rate of arrival makes no difference here.
-double nats_bytes_per_message(std::uint64_t messages) {
-  NatsServer server;
-  {
-    JetStreamClient client(server.url());
-    client.make_stream("EDGE", {"telemetry.>"});
-    client.publish_many(bench_record().envelope.subject, 1, messages, kSmallPayload);
-    CHECK(client.stream("EDGE").messages == messages);
-  }
-  server.stop();
-  sync_file_system(server.store());
-  return per_record(allocated_under(server.store()).bytes, messages);
-}
-
-void report_density(const Outage& outage, double nats_bytes, const std::string& suffix) {
+void report_density(const Outage& outage, double goal, const std::string& suffix) {
   const DiskUsage usage = outage.backlog_usage();
   const double bytes = per_record(usage.bytes, outage.records());
-  report("backlog_bytes" + suffix, bytes, kBytesGoal, "bytes/record");
+  report("backlog_bytes" + suffix, bytes, goal, "bytes/record");
   report("backlog_inodes" + suffix, per_record(usage.inodes, outage.records()), kInodesGoal, "inodes/record");
-  report("backlog_bytes_nats" + suffix, bytes, nats_bytes, "bytes/record");
 }
 
 double wear_after_drain(Outage& outage) {
@@ -61,16 +43,15 @@ struct OutageRates {
 
 void measure_backlog_bytes(const Scale& scale) {
   const std::uint64_t records = scale.quick ? 30'000 : 500'000;
-  const double nats_bytes = nats_bytes_per_message(records);
   {
     Outage burst(scale, records, true);
     burst.fill_in_burst();
-    report_density(burst, nats_bytes, "");
+    report_density(burst, kBytesGoal, "");
   }
   // Six simulated hours, in which the journal wraps around, or half an hour in a quick run.
   Outage slow(scale, scale.quick ? 1'800 : 21'600, true);
   slow.fill_at_rate(1);
-  report_density(slow, nats_bytes, "_slow");
+  report_density(slow, kSlowBytesGoal, "_slow");
 }
 
 void measure_backlog_wear(const Scale& scale) {

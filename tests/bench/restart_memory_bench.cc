@@ -14,7 +14,6 @@
 #include "tests/bench/record_memory.h"
 #include "tests/support/appliance.h"
 #include "tests/support/net/free_port.h"
-#include "tests/support/paths.h"
 #include "tests/support/patience.h"
 #include "tests/support/remove_tree.h"
 #include "tests/support/servers/http_stub.h"
@@ -63,17 +62,17 @@ void post_small_readings(int port, std::uint64_t count) {
 // Waits until the spool has delivered that many records in all its runs, and has removed their files.
 double peak_once_delivered(Appliance& box, std::uint64_t records) {
   const auto is_done = [&] {
-    return box.status()["accounting"]["delivered"].count() == records && box.record_files().empty();
+    return box.status()["accounting"]["delivered"].count() == records && box.has_no_record_files();
   };
   CHECK(eventually(is_done, std::chrono::minutes(10), std::chrono::milliseconds(200)));
   return peak_mebibytes_of(box.pid());
 }
 
-std::map<std::string, double> restart_peaks(const Scale& scale) {
+std::vector<Figure> restart_peaks(const Scale& scale, const std::string& program) {
   const std::uint64_t records = scale.quick ? 20'000 : 200'000;  // the latter exceeds the journal's 64 MiB
   const int port = free_port();
   HttpStub hub;
-  Appliance box(holdfast_binary(), {restart_tables(port, hub.url()), "", scale.directory + "/restart-memory"});
+  Appliance box(program, {restart_tables(port, hub.url()), "", scale.directory + "/restart-memory"});
   std::map<std::string, double> peaks;
   box.start();
   CHECK(eventually([&] { return box.has_whole_journal(); }, std::chrono::minutes(1)));
@@ -94,21 +93,22 @@ std::map<std::string, double> restart_peaks(const Scale& scale) {
 
   post_small_readings(port, records);
   peak_once_delivered(box, 2 * records);
+  CHECK(box.audit()["balanced"].flag());  // writes the last settlements
   box.kill9();
   box.start();
   peaks["restart_rss_killed"] = peak_once_delivered(box, 2 * records);
   box.kill9();
   remove_tree(box.state());
-  return peaks;
+  std::vector<Figure> figures;
+  figures.reserve(peaks.size());
+  for (const auto& [name, peak] : peaks) figures.push_back({name, peak, kRestartLimitMiB, "MiB"});
+  return figures;
 }
 
 }  // namespace
 
 void measure_restart_memory(const Scale& scale) {
-  std::map<std::string, std::vector<double>> rounds;
-  for (int round = 0; round < (scale.quick ? 1 : 5); ++round)
-    for (const auto& [name, peak] : restart_peaks(scale)) rounds[name].push_back(peak);
-  for (const auto& [name, peaks] : rounds) report(name, median(peaks), kRestartLimitMiB, "MiB");
+  report_rounds(scale, scale.quick ? 1 : 5, [&](const std::string& program) { return restart_peaks(scale, program); });
 }
 
 }  // namespace holdfast

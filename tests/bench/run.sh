@@ -2,18 +2,29 @@
 # How fast holdfast is, side by side with the limit, from the same run: one JSON object a line,
 # {"name":…, "ours":…, "limit":…, "ratio":…, "unit":…}.
 #
-#     tests/bench/run.sh [--quick] [--no-install] [--dir DIRECTORY] [NAME]...
+#     tests/bench/run.sh [--quick] [--no-install] [--dir DIRECTORY] [--messages FILE]... [--against PROGRAM] [NAME]...
 #
 # NAME: commits, servers, intake_http, http, s3, coherence, databases, odbc, far (100 ms away), identities, backlog,
 # backlog_bytes, backlog_wear, wear_by_rate, backlog_speed, web, wire_bytes, bundle_drain_thin, gateway_throughput,
 # photo_link, photo_memory (records in parts), drain_mqtt, idle, intake_sequential, restart_rss, drain_cpu,
+# density, damage, wear, cycle, s3_batches, https_wire_bytes, intake_mqtt, held_topics,
 # uplink, device. The default is all of these; with --quick it is commits, servers, intake_http, backlog, backlog_bytes,
 # backlog_wear, backlog_speed and device. wire_bytes unpacks nats-server 2.10 from Debian 13 into the cache, for its leaf
 # node. It also reports wire_bytes_http_lines, wire_bytes_http_envelope and wire_bytes_http_source. coherence downloads the
 # server from Maven Central, and is skipped without Maven.
 #
-# Two long benchmarks run only when named: backlog_10m (ten million pending records) and capacity_4g (five million on a
+# Two long benchmarks run only when named: backlog_10m (ten million pending records) and capacity_4g (32 million on a
 # 4 GiB ext4; needs root). As root, the benchmarks of small records use loop disks, whose images are in DIRECTORY.
+#
+# density reports the disk space per record of several data sets. Each --messages FILE adds one, with a message in each
+# line. damage overwrites 16 KiB of a pack. wear counts device writes at low rates (needs root). wear_outage does so for
+# an outage of 21 minutes in real time, and runs only when named.
+#
+# cycle fills a spool, restarts the program and drains it. cycle_10m has ten million records, and runs only when named.
+#
+# --against PROGRAM also runs another holdfast, such as an older release, in cycle, cycle_10m, damage, drain_cpu,
+# restart_rss and the intake of servers. The limit of each NAME_against is that program's figure. Relative paths start
+# at the root of the repository.
 #
 # s3_batches counts the objects and bytes of a day of readings with format = "batches".
 #
@@ -51,7 +62,7 @@ cd "$(dirname "$0")/../.."
 . packaging/packages.sh
 . tests/interop/servers.sh
 
-install=yes directory=/var/tmp quick=() names=()
+install=yes directory=/var/tmp quick=() names=() inputs=()
 while [ $# -gt 0 ]; do
   case "$1" in
     --quick) quick=(--quick) ;;
@@ -60,6 +71,11 @@ while [ $# -gt 0 ]; do
       [ $# -ge 2 ] || die "--dir needs a directory"
       directory=$2
       shift ;;
+    --messages | --against)
+      [ -f "${2:-}" ] || die "$1 needs an existing file"
+      inputs+=("$1" "$(realpath "$2")")
+      shift ;;
+    density | damage | wear | wear_outage | cycle | cycle_10m) names+=("$1") ;;
     s3_batches) names+=("$1") ;;
     commits | servers | intake_http | http | s3 | databases | odbc | far | identities | backlog | web | device) names+=("$1") ;;
     backlog_bytes | backlog_wear | wear_by_rate | backlog_speed | backlog_10m | capacity_4g) names+=("$1") ;;
@@ -99,4 +115,4 @@ fi
 if is_selected coherence && unpacked=$(install_from_maven coherence); then
   export HOLDFAST_COHERENCE=$unpacked
 fi
-exec build/release/tests/bench/holdfast_bench "${quick[@]}" "$directory" "${names[@]}"
+exec build/release/tests/bench/holdfast_bench "${quick[@]}" "${inputs[@]}" "$directory" "${names[@]}"

@@ -53,10 +53,10 @@ struct Taken {
 };
 
 // Messages a second that the program takes in; there is no uplink, and all of it stays in the journal.
-double intake(Edge& edge, Taken& taken) {
+double intake(Edge& edge, Taken& taken, const std::string& program = holdfast_binary()) {
   const std::string hub = nats_target("hub", "nats://127.0.0.1:1"), lingers = "linger = \"10m\"";
   // The journal is made once, in the first second of a box.
-  Appliance box(holdfast_binary(), {nats_source(edge.url(), "NONE") + hub, lingers});
+  Appliance box(program, {nats_source(edge.url(), "NONE") + hub, lingers});
   box.start();
   CHECK(eventually([&] { return box.has_whole_journal(); }));
   box.terminate();
@@ -80,12 +80,17 @@ double plain_intake(Edge& edge, Taken& taken) {
   return rate;
 }
 
-void measure_intake(Edge& edge, const std::string& suffix, int rounds) {
+void measure_intake(Edge& edge, const std::string& suffix, int rounds, const std::string& against) {
   Taken ours, plain;
   const Pair pair = alternate(
       rounds, [&] { return intake(edge, ours); }, [&] { return plain_intake(edge, plain); });
   report("intake_throughput" + suffix, pair.ours, pair.limit, "records/s");
   report("intake_cpu" + suffix, median(ours.processor_time), median(plain.processor_time), "us/record");
+  if (against.empty()) return;
+  Taken unused;
+  const Pair programs = alternate(
+      rounds, [&] { return intake(edge, unused); }, [&] { return intake(edge, unused, against); });
+  report("intake_throughput" + suffix + "_against", programs.ours, programs.limit, "records/s");
 }
 
 // The headers and payload of the target.
@@ -127,10 +132,14 @@ void measure_servers(const Scale& scale) {
   for (const std::size_t size : sizes) {
     const std::string suffix = size == kPayload ? "" : "_" + std::to_string(size);
     Edge edge(messages_of(size, scale.quick), size);
-    measure_intake(edge, suffix, scale.quick ? 3 : 9);
+    measure_intake(edge, suffix, scale.quick ? 3 : 9, scale.against);
     const Pair pair = drain(edge, nats_upstream(kWindow, size), scale.quick ? 3 : 7);
     report("drain_throughput" + suffix, pair.ours, pair.limit, "records/s");
   }
+  if (scale.quick) return;
+  Edge random(messages_of(kPayload, false), kPayload, true);
+  const Pair pair = drain(random, nats_upstream(kWindow), 7);
+  report("drain_throughput_random", pair.ours, pair.limit, "records/s");
 }
 
 }  // namespace holdfast
