@@ -56,6 +56,7 @@ int main(int argc, char** argv) {
                               {"backlog_speed", measure_backlog_speed},
                               {"backlog_10m", measure_large_backlog, false, false},
                               {"capacity_4g", measure_capacity, false, false},
+                              {"capacity_4g_http", measure_http_capacity, false, false},
                               {"density", measure_density, false},
                               {"damage", measure_damage, false},
                               {"wear", measure_wear, false},

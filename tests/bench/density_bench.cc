@@ -47,7 +47,8 @@ void report_data_set(const Scale& scale, const DataSet& data) {
   };
   sync_file_system(disk.path());
   sync_file_system(edge.store());
-  const double bytes = per_record(box.spool()) - per_record(box.spool() + "/journal") - per_record(box.spool() + "/" + kReservePath);
+  const double bytes =
+      per_record(box.spool()) - per_record(box.spool() + "/journal") - per_record(box.spool() + "/" + kReservePath);
   report("density_" + data.name, bytes, data.limit, "bytes/record");
   report("density_" + data.name + "_nats", bytes, per_record(edge.store()), "bytes/record");
 }

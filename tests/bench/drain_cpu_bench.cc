@@ -41,7 +41,8 @@ void post_readings(int port, std::uint64_t count) {
 }
 
 // CPU time counts from the end of the outage until the last file is removed. The peak includes the intake.
-std::vector<Figure> drain_once(const std::string& program, NginxServer& nginx, std::uint64_t count, const std::string& suffix) {
+std::vector<Figure> drain_once(const std::string& program, NginxServer& nginx, std::uint64_t count,
+                               const std::string& suffix) {
   const int port = free_port();
   nginx.stop();
   const std::string tables = fmt::format(
@@ -62,7 +63,8 @@ std::vector<Figure> drain_once(const std::string& program, NginxServer& nginx, s
   const double microseconds = (processor_seconds(box.pid()) - before) * 1e6 / static_cast<double>(count);
   const double peak = peak_mebibytes_of(box.pid());
   CHECK(box.target("up")["delivered"].count() == count);
-  return {{"drain_cpu" + suffix, microseconds, kCpuLimitMicroseconds, "us/record"}, {"drain_rss" + suffix, peak, kMemoryLimitMiB, "MiB"}};
+  return {{"drain_cpu" + suffix, microseconds, kCpuLimitMicroseconds, "us/record"},
+          {"drain_rss" + suffix, peak, kMemoryLimitMiB, "MiB"}};
 }
 
 }  // namespace

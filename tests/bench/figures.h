@@ -73,6 +73,7 @@ void measure_wear_by_rate(const Scale& scale);
 void measure_backlog_speed(const Scale& scale);
 void measure_large_backlog(const Scale& scale);
 void measure_capacity(const Scale& scale);
+void measure_http_capacity(const Scale& scale);
 void measure_density(const Scale& scale);
 void measure_damage(const Scale& scale);
 void measure_wear(const Scale& scale);

@@ -8,20 +8,25 @@
 #include <utility>
 
 #include "spool/base/check.h"
+#include "spool/spool_options.h"
 #include "tests/bench/bench_disk.h"
 #include "tests/support/net/http_connection.h"
 #include "tests/support/patience.h"
+#include "tests/support/servers/jetstream_client.h"
 
 namespace holdfast {
 namespace {
 
 constexpr std::size_t kPostBytes = 256U << 10U;
 
-std::string line_tables(int port, const std::string& url, const std::string& target) {
-  return fmt::format(
-      "[[source]]\nname = \"in\"\ntype = \"http\"\nlisten = \"127.0.0.1:{}\"\nsplit = \"lines\"\n"
-      "[[target]]\nname = \"hub\"\ntype = \"http\"\nurl = \"{}\"\n{}\n",
-      port, url, target);
+std::string line_tables(int port, const std::string& url, const LineSetup& setup) {
+  const std::string edge =
+      fmt::format("[[source]]\nname = 'edge'\ntype = 'nats'\nurl = '{}'\nstream = 'EDGE'\n", setup.edge_url);
+  return (setup.edge_url.empty() ? "" : edge) +
+         fmt::format(
+             "[[source]]\nname = \"in\"\ntype = \"http\"\nlisten = \"127.0.0.1:{}\"\nsplit = \"lines\"\n"
+             "[[target]]\nname = \"hub\"\ntype = \"http\"\nurl = \"{}\"\n{}\n",
+             port, url, setup.target);
 }
 
 std::uint64_t line_checksum(std::string_view line) {
@@ -40,7 +45,8 @@ std::string readings_as_text(Readings& readings, std::size_t bytes) {
 LineDevice::LineDevice(const std::string& program, LineSetup setup)
     : setup_(std::move(setup)),
       hub_([this](const StubRequest& request) { return receive(request); }),
-      box_(program, {line_tables(port_, hub_.url(), setup_.target), "max_records = 100_000_000", setup_.state_dir, ""}) {
+      box_(program, {line_tables(port_, hub_.url(), setup_), fmt::format("max_records = {}", SpoolLimits().max_records),
+                     setup_.state_dir, ""}) {
   link_down();
   box_.start();
   CHECK(eventually([&] { return box_.has_whole_journal(); }));
@@ -69,6 +75,28 @@ std::uint64_t LineDevice::post(std::uint64_t lines) {
   }
   posted_ += accepted;
   return accepted;
+}
+
+std::uint64_t LineDevice::publish(std::uint64_t readings) {
+  constexpr std::uint64_t kSlice = 200'000;  // few enough that the server still has them in its cache
+  JetStreamClient producer(setup_.edge_url);
+  const std::uint64_t before = posted_;
+  std::uint64_t taken = before;
+  while (taken == posted_ && posted_ < before + readings) {
+    producer.publish_each(std::min(kSlice, before + readings - posted_), [&] {
+      Reading reading = readings_.next();
+      ++posted_;
+      posted_sum_ += line_checksum(reading.payload);
+      return SeenMessage{std::move(reading.subject), {}, std::move(reading.payload)};
+    });
+    const auto has_stopped = [&] {
+      const Json status = box_.status();
+      taken = status["accounting"]["taken"].count();
+      return taken == posted_ || !status["disk"]["pressure"].text().empty();
+    };
+    CHECK(eventually(has_stopped, kPatience, std::chrono::milliseconds(50)));
+  }
+  return taken - before;
 }
 
 void LineDevice::link_up() {

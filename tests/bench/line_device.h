@@ -21,16 +21,20 @@ struct LineSetup {
   std::string target = "body = \"lines\"\nbatch = 1000\nwindow = 4096";  // further keys of the target
   Nanoseconds response_time{0};
   std::size_t line_bytes = 0;  // 0: one reading
+  std::string edge_url = {};   // of a server with the stream EDGE, which is then a second source
 };
 
 class LineDevice {
  public:
-  // Starts the program with the link down, and waits for its whole journal. Only `max_records` is not the default.
+  // Starts the program with the link down, and waits for its whole journal. The spool has default limits,
+  // and an older program gets the same `max_records`.
   LineDevice(const std::string& program, LineSetup setup);
 
   Appliance& box() { return box_; }
   // Returns how many lines were accepted before the first refusal.
   std::uint64_t post(std::uint64_t lines);
+  // The same for readings through the edge server, until the intake pauses.
+  std::uint64_t publish(std::uint64_t readings);
   void link_up();
   void link_down() { hub_.stop(); }
   // Until the last record file is removed. It does not ask the program, which would cost CPU time.

@@ -15,6 +15,7 @@
 #
 # Two long benchmarks run only when named: backlog_10m (ten million pending records) and capacity_4g (32 million on a
 # 4 GiB ext4; needs root). As root, the benchmarks of small records use loop disks, whose images are in DIRECTORY.
+# capacity_4g_http is the same with an HTTP source instead of a NATS source.
 #
 # density reports the disk space per record of several data sets. Each --messages FILE adds one, with a message in each
 # line. damage overwrites 16 KiB of a pack. wear counts device writes at low rates (needs root). wear_outage does so for
@@ -75,7 +76,7 @@ while [ $# -gt 0 ]; do
       [ -f "${2:-}" ] || die "$1 needs an existing file"
       inputs+=("$1" "$(realpath "$2")")
       shift ;;
-    density | damage | wear | wear_outage | cycle | cycle_10m) names+=("$1") ;;
+    density | damage | wear | wear_outage | cycle | cycle_10m | capacity_4g_http) names+=("$1") ;;
     s3_batches) names+=("$1") ;;
     commits | servers | intake_http | http | s3 | databases | odbc | far | identities | backlog | web | device) names+=("$1") ;;
     backlog_bytes | backlog_wear | wear_by_rate | backlog_speed | backlog_10m | capacity_4g) names+=("$1") ;;

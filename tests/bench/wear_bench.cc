@@ -47,7 +47,8 @@ void report_steady_wear(const Scale& scale, const SteadyLoad& load) {
   post_each_second(device, 5);  // the first messages create state files
   const double before = bytes_written_to_device_of(disk.path());
   post_each_second(device, load.messages);
-  report(load.name, (bytes_written_to_device_of(disk.path()) - before) / load.messages, kSteadyWearLimit, "bytes/record");
+  report(load.name, (bytes_written_to_device_of(disk.path()) - before) / load.messages, kSteadyWearLimit,
+         "bytes/record");
   if (load.link_is_up) CHECK(eventually([&] { return device.has_each_arrived_once(); }));
 }
 

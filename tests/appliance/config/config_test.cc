@@ -95,7 +95,7 @@ TEST(Config, Defaults_AreTheDocumentedOnes) {
   EXPECT_EQ(spool_directory(config), "/var/lib/holdfast/spool");
   EXPECT_EQ(config.appliance.log_level, LogLevel::info);
   EXPECT_EQ(config.spool.limits.max_bytes, 10ull << 30);
-  EXPECT_EQ(config.spool.limits.max_records, 10'000'000u);
+  EXPECT_EQ(config.spool.limits.max_records, 100'000'000u);
   EXPECT_EQ(config.spool.limits.min_free_bytes, 256ull << 20);
   EXPECT_EQ(config.spool.limits.min_free_inodes_percent, 1.0);
   EXPECT_EQ(config.spool.limits.quarantine_max_bytes, 1ull << 30);
