@@ -39,7 +39,7 @@ struct TargetStatus {
   std::optional<std::int64_t> oldest_accepted_wall_ns;
   std::uint64_t dropped = 0;  // in this run: waited for it, and expired or were evicted or discarded
   std::optional<Nanoseconds> oldest_age_in_this_boot{};  // see record_age()
-  std::uint64_t settling_records = 0;  // of waiting_records: settled, but maintenance has not updated the index yet
+  std::uint64_t settling_records = 0;  // of waiting_records: settled in a fast drain, and not yet subtracted
 };
 
 // Verdicts since this life began. What was committed of a batch in the middle of which the disk was full got none: it
@@ -95,6 +95,10 @@ struct SpoolStatus {
   std::uint32_t boot = 0;
   std::uint64_t next_sequence = 0;
   std::vector<std::string> notices;  // what recovery found and did, bounded
+  std::uint64_t repaired_packs = 0;  // in this run: damaged, and restored from parity or the journal
+  std::uint64_t relinked_names = 0;  // in this run: missing, and linked to their packs again
+  // What a record in a file takes on average, with its name and row. 0 while no record is compressed.
+  std::uint64_t stored_record_bytes = 0;
 };
 
 struct AuditReport {
