@@ -146,7 +146,9 @@ TEST_F(Damage, FlippedBitAndDeletedNameInAPack_CostNothing) {
 TEST_F(Damage, FlashPageInAPack_IsRepairedAndReported) {
   overwrite_start_of_largest_pack(16 << 10);
   EXPECT_EQ(cost_after_drain(), 0u);
-  EXPECT_TRUE(eventually([&] { return scene.box.log_has("repaired"); })) << scene.box.log();
+  EXPECT_TRUE(eventually([&] { return scene.box.log_has("was repaired"); })) << scene.box.log();
+  EXPECT_EQ(scene.box.status()["disk"]["repaired_packs"].count(), 1u);
+  EXPECT_TRUE(needs_attention(scene.box, "spool_repaired"));
 }
 
 TEST_F(Damage, BeyondRepair_CostsOneChunk_WhichVerifyReports) {
