@@ -23,7 +23,8 @@ Result<void> MemberRemover::unlink_in_pack(const PackKey& pack, std::span<const 
   auto opened = storage_.packs.directory(pack.directory);
   if (!opened && opened.error().kind != ErrorKind::not_found) return opened.error();
   PackDirectory* directory = opened ? &*opened : nullptr;
-  if (directory != nullptr) HOLDFAST_TRY(directory->recognise(pack.id));
+  auto recognised = directory != nullptr ? directory->recognise(pack.id) : Result<void>();
+  if (!recognised && recognised.error().kind != ErrorKind::out_of_reach) return recognised;
   lot_.name_went(pack.directory);
   HOLDFAST_TRY(unlink_names(directory, pack, members));
 
@@ -58,7 +59,9 @@ Result<void> MemberRemover::unlink_names(PackDirectory* directory, const PackKey
       unreadable_[pack].insert(member.sequence);
       continue;
     }
-    if (directory != nullptr) HOLDFAST_TRY(unlink_name(*directory, member, short_name(*name)));
+    const auto removed = directory != nullptr ? unlink_name(*directory, member, short_name(*name)) : Result<void>();
+    if (!removed && removed.error().kind == ErrorKind::out_of_reach) continue;  // its tombstone stays (R223)
+    HOLDFAST_TRY(removed);
     if (const auto waiting = unreadable_.find(pack); waiting != unreadable_.end())
       waiting->second.erase(member.sequence);
     unlinked.names.emplace(place, member.sequence, *name);
@@ -114,7 +117,8 @@ Result<void> MemberRemover::remove_empty_packs(IndexChange& change) {
     if (*known && (*known)->live > 0) continue;
     const auto removed = storage_.fs.remove(pack_path(pack));
     if (!removed && removed.error().kind == ErrorKind::io) return removed.error();
-    if (!unless_missing(removed)) continue;
+    // An unreadable name is left to a later start (R208), or each round would try it again.
+    if (!removed && !is_no_record(removed.error().kind)) continue;
     if (removed) lot_.name_went(pack.directory);
     storage_.short_names.forget(pack.id);
     change.packs_removed.push_back(pack);

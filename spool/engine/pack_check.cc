@@ -4,6 +4,7 @@
 
 #include <algorithm>
 #include <map>
+#include <utility>
 
 #include "spool/engine/record_reader.h"
 #include "spool/pack/pack_reader.h"
@@ -32,7 +33,7 @@ class PackCheck::Examination {
       : owner_(owner), first_(first), directory_(std::move(directory)), tombstones_(std::move(tombstones)) {}
 
   Result<void> run(const PackNames& names);
-  bool has_file(std::uint64_t pack_id) const { return files_.contains(pack_id); }
+  bool may_have_file(std::uint64_t pack_id) const { return has_unreadable_name_ || files_.contains(pack_id); }
   std::uint64_t unexplained() const { return unexplained_; }
 
  private:
@@ -63,6 +64,7 @@ class PackCheck::Examination {
   std::map<std::uint64_t, PackFile> files_;  // by pack id; 0 for files that are no packs
   std::set<std::uint64_t> identified_;       // names of the current file that belong to a readable member
   std::uint64_t unexplained_ = 0;
+  bool has_unreadable_name_ = false;  // it may lead to any pack (R223)
 };
 
 Result<void> PackCheck::Examination::run(const PackNames& names) {
@@ -76,13 +78,19 @@ Result<void> PackCheck::Examination::run(const PackNames& names) {
 }
 
 Result<void> PackCheck::Examination::group_names(const PackNames& names) {
+  const auto skip_name = [&](const Error& error) -> Result<void> {
+    if (error.kind != ErrorKind::out_of_reach) return unless_missing(error);
+    if (!std::exchange(has_unreadable_name_, true)) storage_.life.notice(out_of_reach_text(record_directory(first_)));
+    return {};
+  };
   for (const std::uint64_t id : names.packs) {
-    HOLDFAST_TRY(directory_.recognise(id));
-    files_[id].has_own_name = true;
+    const auto recognised = directory_.recognise(id);
+    if (!recognised) HOLDFAST_TRY(skip_name(recognised.error()));
+    if (recognised) files_[id].has_own_name = true;
   }
   for (const std::uint64_t name : names.members) {
     const auto id = directory_.pack_of(short_name(name));
-    if (!id && id.error().kind != ErrorKind::not_found) return id.error();
+    if (!id) HOLDFAST_TRY(skip_name(id.error()));
     if (id) files_[*id].names.insert(name);
   }
   return {};
@@ -248,7 +256,7 @@ Result<void> PackCheck::Examination::conclude(const PackKey& pack, const PackFil
     return relink(short_name(*file.names.begin()), pack_name(pack.id));
   }
   unexplained_ += file.names.size() + (file.is_misplaced && file.has_own_name ? 1U : 0U);  // (R49)
-  if (!file.has_own_name || !file.names.empty() || file.is_misplaced) return {};
+  if (!file.has_own_name || !file.names.empty() || file.is_misplaced || has_unreadable_name_) return {};
   lot_.name_went(first_);
   return directory_.remove(pack_name(pack.id));
 }
@@ -289,7 +297,7 @@ Result<void> PackCheck::compare(Sequence directory, CheckedDirectory& checked) {
     checked.unexplained = examination.unexplained();
     packs = catalog_.lock_index()->packs_in(directory);
     if (!packs) return packs.error();
-    std::erase_if(*packs, [&](const IndexedPack& pack) { return examination.has_file(pack.key.id); });
+    std::erase_if(*packs, [&](const IndexedPack& pack) { return examination.may_have_file(pack.key.id); });
   }
   std::erase_if(*packs, [](const IndexedPack& pack) { return pack.live == 0; });
   checked.missing = *std::move(packs);

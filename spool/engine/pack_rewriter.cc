@@ -63,10 +63,12 @@ Result<void> PackRewriter::count_losses(const PackKey& pack) {
 }
 
 Result<void> PackRewriter::rewrite(const PackKey& pack) {
+  if (unreachable_.contains(pack)) return {};
   HOLDFAST_TRY(check_space_for_settlements(storage_.fs, kMaxPackBlocks * kPackBlockSize));
   auto copied = catalog_.where_room_may_be(RoomFor::files, [&] { return copy_survivors(pack); });
   if (copied || (copied.error().kind != ErrorKind::out_of_reach && copied.error().kind != ErrorKind::invalid))
     return copied;
+  unreachable_.insert(pack);
   storage_.life.notice(out_of_reach_text(record_directory(pack.directory)));
   return {};
 }

@@ -4,6 +4,7 @@
 
 #include <functional>
 #include <optional>
+#include <set>
 #include <vector>
 
 #include "spool/engine/pack_check.h"
@@ -23,7 +24,7 @@ class PackRewriter {
 
   // Counts the live members that neither the pack nor the journal can give back, and requests a rewrite of the others.
   Result<void> count_losses(const PackKey& pack);
-  // Does nothing if the pack or its directory cannot be opened.
+  // Gives up on the pack until the next start if it, its directory or one of its names cannot be read (R222).
   Result<void> rewrite(const PackKey& pack);
 
  private:
@@ -48,6 +49,7 @@ class PackRewriter {
   Catalog& catalog_;
   FileChanges& changes_;
   PackCheck& check_;
+  std::set<PackKey> unreachable_;
   std::vector<IndexedPack> to_compact_;
   std::optional<Nanoseconds> searched_at_;
 };

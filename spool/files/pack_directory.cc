@@ -35,16 +35,18 @@ Result<std::uint64_t> PackDirectory::pack_of(const std::string& name) {
 
 Result<std::vector<std::string>> PackDirectory::names_of(std::uint64_t pack_id) {
   PackNames all;
-  HOLDFAST_TRY(fs_.list(path_, [&](std::string_view name, NameType type) {
+  const auto listed = fs_.list(path_, [&](std::string_view name, NameType type) {
     if (type == NameType::file) all.add(name);
     return true;
-  }));
+  });
+  if (!listed && listed.error().kind != ErrorKind::out_of_reach) return listed.error();
   std::vector<std::string> names;
   for (const std::uint64_t value : all.members) {
     const auto pack = pack_of(short_name(value));
     if (!pack && pack.error().kind != ErrorKind::not_found) return pack.error();
     if (pack && *pack == pack_id) names.push_back(short_name(value));
   }
+  if (!listed && names.empty()) return listed.error();
   return names;
 }
 

@@ -20,7 +20,7 @@ class PackDirectory {
   Result<void> recognise(std::uint64_t pack_id);
   // Any other file is identified by its content, as in a copy without hard links. 0 if it is no pack.
   Result<std::uint64_t> pack_of(const std::string& name);
-  // The short names that lead to the pack. Examines every name in the directory.
+  // The short names that lead to the pack. Examines every name that can be listed. Empty only if there is none.
   Result<std::vector<std::string>> names_of(std::uint64_t pack_id);
 
   // Both write and sync a copy if the file system has no hard links. replace() is atomic.

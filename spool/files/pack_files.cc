@@ -38,19 +38,20 @@ RecordId PackFiles::shortened(RecordId id) const {
 
 Result<std::unique_ptr<File>> PackFiles::open(const PackKey& pack) {
   auto file = fs_.open(pack_path(pack), OpenMode::read);
-  if (file || file.error().kind != ErrorKind::not_found) return file;
+  const bool is_unreadable = !file && file.error().kind == ErrorKind::out_of_reach;
+  if (file || (file.error().kind != ErrorKind::not_found && !is_unreadable)) return file;
   const std::lock_guard lock(search_mutex_);
   if (searched_ == pack) {
     if (found_path_.empty()) return file;
-    file = fs_.open(found_path_, OpenMode::read);
-    if (file || file.error().kind != ErrorKind::not_found) return file;
+    auto other = fs_.open(found_path_, OpenMode::read);
+    if (other || other.error().kind != ErrorKind::not_found) return other;
   }
   auto opened = directory(pack.directory);
   if (!opened) return opened.error();
   const auto names = opened->names_of(pack.id);
-  if (!names) return names.error();
+  if (!names && (!is_unreadable || names.error().kind != ErrorKind::out_of_reach)) return names.error();
   searched_ = pack;
-  found_path_ = names->empty() ? std::string() : opened->path(names->front());
+  found_path_ = !names || names->empty() ? std::string() : opened->path(names->front());
   if (found_path_.empty()) return file;
   return fs_.open(found_path_, OpenMode::read);
 }

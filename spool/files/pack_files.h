@@ -41,7 +41,7 @@ class PackFiles {
   const Namer& namer_;
   const std::size_t name_bytes_;
 
-  // The last search for a pack that lacked its own name. Each of its records would repeat that search.
+  // The last search for a pack whose own name was missing or unreadable. Each of its records would repeat it.
   std::mutex search_mutex_;
   PackKey searched_;
   std::string found_path_;  // empty if there was none

@@ -261,6 +261,69 @@ TEST_F(PackDamage, PackNameAndIndexLost_TheRecordNamesSuffice) {
   EXPECT_TRUE(stopped.fs.files("records/").empty());
 }
 
+TEST_F(PackDamage, UnreadableName_EndsARewrite_WhichIsNotRepeated) {
+  ASSERT_TRUE(stopped.start() && stopped.deliver(stopped.hub, 1) == 1 && stopped.remove_names());
+  const std::string name = stopped.path(1);
+  stopped.fs.set_out_of_reach(name);
+  ASSERT_TRUE(stopped.idle_for_a_day()) << stopped.last_error;
+  const std::vector<std::string> after_one_attempt = stopped.packs();
+  stopped.wait(2min);
+  EXPECT_EQ(stopped.packs(), after_one_attempt);
+  EXPECT_EQ(stopped.queued(), PackWorld::range(2, kRecords));
+
+  stopped.fs.set_out_of_reach(name, false);
+  ASSERT_TRUE(stopped.restart() && stopped.idle_for_a_day()) << stopped.last_error;
+  EXPECT_EQ(stopped.packs().size(), 1U);
+  EXPECT_FALSE(stopped.fs.there(pack));
+  EXPECT_EQ(stopped.queued(), PackWorld::range(2, kRecords));
+}
+
+TEST_F(PackDamage, UnreadableName_HidesOnlyItsOwnRecordFromARebuild) {
+  const std::string name = stopped.path(0);
+  stopped.erase_index();
+  stopped.fs.set_out_of_reach(name);
+  ASSERT_TRUE(stopped.start()) << stopped.last_error;
+  EXPECT_EQ(stopped.queued(), PackWorld::range(2, kRecords));
+  EXPECT_TRUE(stopped.has_notice("cannot be read completely"));
+  stopped.drain();
+
+  stopped.fs.set_out_of_reach(name, false);
+  ASSERT_TRUE(stopped.restart()) << stopped.last_error;
+  EXPECT_EQ(stopped.queued(), PackWorld::range(1, 1));
+}
+
+TEST_F(PackDamage, UnreadableName_StopsNoDelivery_AndNoOtherUnlink) {
+  for (const std::string& name : {pack, stopped.path(0)}) {
+    SCOPED_TRACE(name);
+    PackWorld world;
+    world.copy_from(stopped);
+    world.fs.set_out_of_reach(name);
+    ASSERT_TRUE(world.start()) << world.last_error;
+    world.drain();
+    EXPECT_EQ(world.delivered.size(), kRecords);
+    EXPECT_EQ(world.names().size(), name == pack ? 0U : 1U);
+
+    world.fs.set_out_of_reach(name, false);
+    ASSERT_TRUE(world.restart()) << world.last_error;
+    EXPECT_EQ(world.fs.files("records/"), std::vector<std::string>());
+    world.expect_losses(0);
+  }
+}
+
+TEST_F(PackDamage, UnreadableInode_IsNoLoss) {
+  stopped.fs.erase(stopped.path(0));  // so that the start examines the directory
+  const std::vector<std::string> all = stopped.fs.files("records/");
+  for (const std::string& name : all) stopped.fs.set_out_of_reach(name);
+  ASSERT_TRUE(stopped.start()) << stopped.last_error;
+  EXPECT_TRUE(stopped.queued().empty());
+  stopped.wait(2s);
+  stopped.expect_losses(0);
+
+  for (const std::string& name : all) stopped.fs.set_out_of_reach(name, false);
+  ASSERT_TRUE(stopped.restart()) << stopped.last_error;
+  EXPECT_EQ(stopped.queued(), PackWorld::range(1, kRecords));
+}
+
 TEST(SmallPackDamage, OneDataBlock_SurvivesInAnyOfItsCopies) {
   for (std::uint64_t spared = 0; spared <= kBlocksInAPage; ++spared) {
     SCOPED_TRACE(spared);
