@@ -251,6 +251,14 @@ Result<Eviction::Outlook> Eviction::count_towards(const Amount& needed, const Re
   if (yield.covers(needed)) return Outlook::enough;
   const auto page = list(std::max(survey.after, after_), committed_below(storage_), kPage);
   if (!page) return page.error();
+  if (page->empty() && !std::exchange(survey.has_directories, true)) {
+    // Names free their space with their directory. The newest stays, and each record that stays may keep another.
+    const std::uint64_t records = reading.filed_records + catalog_.lock_state()->custody.counts().live;
+    const std::uint64_t bytes = storage_.files.directory_bytes_without(excess_over(records, survey.records) + 1);
+    survey.found.bytes += bytes;
+    survey.found.disk_bytes += bytes;
+    if (Yield(false, survey.found).covers(needed)) return Outlook::enough;
+  }
   if (page->empty()) {
     survey.finished_with_records = reading.filed_records;
     return Outlook::too_little;
@@ -262,6 +270,7 @@ Result<Eviction::Outlook> Eviction::count_towards(const Amount& needed, const Re
     if (candidate.row.packed.is_member()) survey.packs.insert(candidate.row.packed.pack_id);
     survey.after = candidate.row.sequence;
   }
+  survey.records += page->size();
   survey.found = yield.sum();
   return yield.covers(needed) ? Outlook::enough : Outlook::counting;
 }

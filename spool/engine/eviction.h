@@ -49,9 +49,11 @@ class Eviction {
   // How much eviction could free, as far as it has been counted.
   struct Survey {
     Sequence after = 0;
+    std::uint64_t records = 0;  // including those that would free nothing
     Amount found{};
     std::optional<std::uint64_t> finished_with_records{};  // in the index, when the end was reached
     std::set<std::uint64_t> packs{};                       // counted already, in the directory of `after`
+    bool has_directories = false;                          // in `found`
   };
   enum class Outlook : std::uint8_t { enough, counting, too_little };
   struct Period {

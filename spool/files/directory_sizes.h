@@ -1,4 +1,4 @@
-// The disk space of the record directories themselves. With packs, the names take a fifth of a backlog's space, and
+// The disk space of the record directories themselves. With packs, the names take up to half of a backlog's space, and
 // ext4 frees it only with the directory.
 // Threads: any.
 #pragma once
@@ -28,6 +28,13 @@ class DirectorySizes {
   }
 
   std::uint64_t total() const { return total_; }
+  // What is freed at least if all but `kept` directories are removed.
+  std::uint64_t total_without(std::uint64_t kept) {
+    const std::lock_guard lock(mutex_);
+    std::uint64_t largest = 0;
+    for (const auto& [path, bytes] : bytes_) largest = std::max(largest, bytes);
+    return total_ - std::min(total_.load(), kept * largest);
+  }
 
  private:
   std::mutex mutex_;

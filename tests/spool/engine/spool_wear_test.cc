@@ -4,6 +4,7 @@
 
 #include <algorithm>
 
+#include "tests/support/sim/faulty_file_system.h"
 #include "tests/support/sim/spool_world.h"
 
 namespace holdfast {
@@ -68,7 +69,7 @@ TEST(SpoolWear, OneMessageASecond_CostsOneBlockAndOneSyncEach) {
   ASSERT_TRUE(world.open() && world.put(1, 1) && world.delivers(world.hub, 1) && world.wait(1s));
   std::uint64_t steps = 0;
   world.fs.observe([&steps](std::uint64_t, std::string_view, std::string_view path) {
-    if (path == "journal/0.seg" || path.starts_with("index") || path.starts_with("records")) ++steps;
+    if (path.starts_with("journal/0.") || path.starts_with("index") || path.starts_with("records")) ++steps;
   });
   for (std::uint64_t number = 2; number <= 61; ++number) {
     const std::uint64_t bytes = world.fs.counts().bytes_written;
@@ -321,6 +322,43 @@ TEST(PackEviction, ShortageBeyondTheStoredSize_CostsNoRecord) {
   ASSERT_TRUE(world.wait(1s) && world.wait(1s));
   EXPECT_EQ(world.spool->pressure().kind, PressureKind::disk_bytes);
   EXPECT_EQ(world.spool->status().totals.evicted, 0U);
+}
+
+constexpr std::uint64_t kLargeDirectoryBytes = std::uint64_t{8} << 20;
+
+class LargeDirectories final : public FaultyFileSystem {
+ public:
+  explicit LargeDirectories(FileSystem& inner)
+      : FaultyFileSystem(inner, [](std::string_view, std::string_view) { return std::optional<Error>(); }) {}
+
+  Result<NameInfo> inspect(const std::string& path) override {
+    auto info = FaultyFileSystem::inspect(path);
+    if (info && info->type == NameType::directory) info->allocated = kLargeDirectoryBytes;
+    return info;
+  }
+};
+
+// Each run has a directory of its own.
+TEST(PackEviction, LoweredLimit_CountsOnlyTheDirectoriesThatWouldEmpty) {
+  for (const bool each_is_kept : {false, true}) {
+    WearWorld world;
+    LargeDirectories disk(world.fs);
+    world.seam = &disk;
+    for (std::uint64_t first = 1; first < 400; first += 100) {
+      ASSERT_TRUE(world.open() && world.put(first, 20) && world.wait(2s));
+      Arrival kept = world.message(first + 20);
+      kept.priority = 0;
+      ASSERT_TRUE(!each_is_kept || world.spool->put_batch({&kept, 1}).ok());
+      ASSERT_TRUE(world.close());
+    }
+    ASSERT_TRUE(world.open() && world.wait(2s));
+    world.options.limits.max_bytes = world.spool->status().disk_bytes - kLargeDirectoryBytes / 2;
+    world.options.evict = {kNormalPriority};
+    ASSERT_TRUE(world.close() && world.open() && world.wait(2s) && world.wait(2s));
+    EXPECT_EQ(world.spool->pressure().paused(), each_is_kept);
+    EXPECT_EQ(world.spool->status().totals.evicted == 0, each_is_kept);
+    world.forget();
+  }
 }
 
 }  // namespace
