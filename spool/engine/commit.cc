@@ -306,6 +306,8 @@ Result<Commit::Found> Commit::look_up_older(Prepared& prepared) {
   }
   if (!seen && !may_be_filed) return Found{};
   if (!seen) {
+    // A year's backlog has 2,000 directories, and none has a key that this device has just generated.
+    if (is_generated_key(prepared.arrival->identity.key) && !prepared.arrival->envelope.provenance) return Found{};
     const auto header = search_files(storage_, catalog_, commit_lock_->direct, prepared.id);
     if (!header) return header.error();
     return *header ? Found{SeenIn::custody, (*header)->content == prepared.content} : Found{};

@@ -13,7 +13,7 @@ constexpr std::size_t kNameTogether = 32;  // arrivals: what a helper of the cre
 std::vector<RecordId> ids_under_former_sites(const Storage& storage, std::string_view key) {
   const std::vector<std::string>& sites = storage.run.sites.former();
   std::vector<RecordId> ids;
-  if (sites.empty() || key.starts_with("gen:") || !site_component(key)) return ids;  // a generated key is random
+  if (sites.empty() || is_generated_key(key) || !site_component(key)) return ids;
   ids.reserve(sites.size());
   for (const std::string& site : sites) ids.push_back(storage.keyring.namer().record_id(key_with_site(key, site)));
   return ids;

@@ -198,6 +198,10 @@ std::string refused_key(std::string_view site, const Envelope& envelope) {
   return position_key("refused", site, envelope.origin);
 }
 
+bool is_generated_key(std::string_view key) {
+  return key.starts_with("gen:");
+}
+
 bool is_refused_key(std::string_view key) {
   // What is made of one (of a conflict, of a duplicate) has more parts.
   return key.starts_with("refused:") && std::ranges::count(key, ':') == 4;

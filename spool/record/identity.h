@@ -56,6 +56,8 @@ std::variant<Identity, Reason> identify(const IdentityRule& rule, std::string_vi
 // The key of a message that was refused: `refused:{site}:{stream}:{sequence}:{timestamp_ns}`.
 std::string refused_key(std::string_view site, const Envelope& envelope);
 bool is_refused_key(std::string_view key);
+// Whether the key was made at random, for a request without an id.
+bool is_generated_key(std::string_view key);
 
 // Every byte outside 0x21-0x7E, and `%` and `:`, as %XX.
 std::string escape_component(std::string_view component);

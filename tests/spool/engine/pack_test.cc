@@ -164,6 +164,28 @@ TEST(Pack, AfterABurst_FullPacksAndLargeRecordsAreWritten_AndTheRestAtTheStop) {
   EXPECT_EQ(world.names().size(), 1101U);
 }
 
+TEST(Pack, GeneratedKey_IsSearchedForInFiles_OnlyIfAnotherDeviceMadeIt) {
+  int lookups = 0;
+  PackWorld world;
+  world.streamless = true;
+  world.fill(10);
+  ASSERT_TRUE(world.close() && world.open());
+  world.fs.count_reads(true);
+  world.fs.observe([&](std::uint64_t, std::string_view, std::string_view path) {
+    if (path.starts_with("records/")) ++lookups;
+  });
+  std::vector arrivals{world.message(11)};
+  arrivals[0].identity.key = "gen:truck-07:01";
+  ASSERT_TRUE(world.spool->put_batch(arrivals).ok());
+  EXPECT_EQ(lookups, 0);
+
+  arrivals[0].identity.key = "gen:truck-08:01";
+  arrivals[0].envelope.provenance = Provenance{"truck-08", {}};
+  ASSERT_TRUE(world.spool->put_batch(arrivals).ok());
+  EXPECT_GT(lookups, 0);
+  EXPECT_EQ(world.spool->status().in_custody, 12U);
+}
+
 TEST(Pack, MemberWithoutAName_IsGone_EvenWhenTheIndexIsRebuilt) {
   PackWorld world;
   world.fill(20);
