@@ -55,9 +55,9 @@ Result<void> FileChanges::unlink(std::span<const LeavingFile> left) {
 Result<bool> FileChanges::unlink_some_members() {
   const std::optional<Sequence> first = leaving.first_member();
   if (!first) return false;
-  auto page = catalog_.lock_index()->members_to_unlink(*first - 1, kPage);
+  auto page = catalog_.lock_index()->members_to_unlink(*first - 1, kUnlinksAtOnce);
   if (!page) return page.error();
-  const auto next = page->size() < kPage ? std::nullopt : std::optional(page->back().sequence + 1);
+  const auto next = page->size() < kUnlinksAtOnce ? std::nullopt : std::optional(page->back().sequence + 1);
   const auto unlinked = members.unlink(*std::move(page));
   if (!unlinked) return unlinked.error().kind == ErrorKind::io ? Result<bool>(unlinked.error()) : false;
   leaving.members_went(*unlinked, next);

@@ -268,8 +268,12 @@ Result<std::vector<Sequence>> PackCheck::finish_unlinks(Sequence directory) {
     if (!page) return page.error();
     std::erase_if(*page, [&](const DueRow& row) { return first_in_directory(row.sequence) != directory; });
     if (page->empty()) break;
-    for (const DueRow& row : *page) tombstones.push_back(row.sequence);
-    HOLDFAST_TRY(changes_.members.unlink(*std::move(page)));
+    std::vector<LeavingFile> names;
+    for (const DueRow& row : *page) {
+      tombstones.push_back(row.sequence);
+      names.push_back({row.id, row.sequence, 0, row.packed});
+    }
+    HOLDFAST_TRY(changes_.unlink(names));
   }
   if (!tombstones.empty()) HOLDFAST_TRY(unless_full(changes_.sync_files()));
   return tombstones;

@@ -7,6 +7,8 @@ namespace {
 
 // Beyond this, a pack may be counted twice, or be rewritten only when its damage is found again.
 constexpr std::size_t kMaxRememberedPacks = 4096;
+// The status keeps only its first notices, and must have space for a later loss.
+constexpr std::size_t kMaxRepairNotices = 8;
 
 }  // namespace
 
@@ -16,6 +18,11 @@ bool PackRepairs::is_new(const PackKey& pack) {
   return counted_.insert(pack).second;
 }
 
+void PackRepairs::report(const std::string& text) {
+  const std::lock_guard lock(mutex_);
+  if (reported_.size() < kMaxRepairNotices && reported_.insert(text).second) life_.notice(text);
+}
+
 void PackRepairs::note_beyond_repair(const PackKey& pack) {
   if (is_new(pack)) request_rewrite(pack);
 }
@@ -23,13 +30,13 @@ void PackRepairs::note_beyond_repair(const PackKey& pack) {
 void PackRepairs::note_repaired(const PackKey& pack) {
   if (!is_new(pack)) return;
   ++repaired_packs_;
-  life_.notice("a damaged pack in " + record_directory(pack.directory) + " was repaired; check the disk");
+  report("a damaged pack in " + record_directory(pack.directory) + " was repaired; check the disk");
   request_rewrite(pack);
 }
 
 void PackRepairs::note_relinked(Sequence directory) {
   ++relinked_names_;
-  life_.notice("missing names in " + record_directory(directory) + " were linked again");
+  report("missing names in " + record_directory(directory) + " were linked again");
 }
 
 void PackRepairs::request_rewrite(const PackKey& pack) {

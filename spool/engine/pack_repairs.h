@@ -5,6 +5,7 @@
 #include <mutex>
 #include <optional>
 #include <set>
+#include <string>
 
 #include "spool/engine/life.h"
 #include "spool/index/indexed_pack.h"
@@ -28,10 +29,12 @@ class PackRepairs {
 
  private:
   bool is_new(const PackKey& pack);
+  void report(const std::string& text);
 
   Life& life_;
   std::mutex mutex_;
   std::set<PackKey> counted_, to_rewrite_;
+  std::set<std::string> reported_;
   std::atomic<std::uint64_t> repaired_packs_{0}, relinked_names_{0};
 };
 

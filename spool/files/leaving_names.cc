@@ -7,7 +7,6 @@
 namespace holdfast {
 namespace {
 
-constexpr std::size_t kUnlinksAtOnce = 256;                   // between two looks at what else is to be done
 constexpr std::size_t kRemoveTogether = 8;                    // names that one of the removers takes at once
 constexpr Nanoseconds kLook = std::chrono::milliseconds(90);  // less than upkeep rests between two rounds
 

@@ -20,6 +20,7 @@
 
 namespace holdfast {
 
+inline constexpr std::size_t kUnlinksAtOnce = 256;  // between two looks at what else is to be done
 inline constexpr std::size_t kUnlinksBeforeSync = 4096;
 inline constexpr std::size_t kUnlinkBacklog = 131072;  // above, targets wait for names to go
 // While records leave fast so many may wait, and hold as many bytes.
