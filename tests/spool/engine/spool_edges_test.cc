@@ -239,19 +239,20 @@ TEST(SpoolEdges, DoneInTheJournal_IsForTheTargetThatSaidIt) {
 TEST(SpoolEdges, UnlinkUndoneByAPowerLoss_AfterTheJournalForgot_IsFinished) {
   SpoolWorld world;
   ASSERT_TRUE(world.open());
-  ASSERT_TRUE(world.put(1, 4));
+  ASSERT_TRUE(world.put(1, 5));  // one stays, because the removal of a whole pack is synced
   ASSERT_TRUE(world.close()) << world.last_error;  // in files only
   ASSERT_TRUE(world.open());
   ASSERT_TRUE(world.settle_down());
-  ASSERT_EQ(world.deliver(world.hub), 4);
-  ASSERT_TRUE(world.maintain());
+  ASSERT_EQ(world.deliver(world.hub, 4), 4);
+  ASSERT_TRUE(world.remove_names());
+  ASSERT_EQ(world.names().size(), 1u);
   world.forget();
   world.fs.lose_power(Loss::keep_bytes);  // a removed name is back
-  ASSERT_EQ(world.names().size(), 4u);
+  ASSERT_EQ(world.names().size(), 5u);
   ASSERT_TRUE(world.open()) << world.last_error;
   ASSERT_TRUE(world.settle_down());
-  EXPECT_EQ(world.due_count(world.hub), 0u);
-  EXPECT_TRUE(world.fs.files("records/").empty());
+  EXPECT_EQ(world.due_count(world.hub), 1u);
+  EXPECT_EQ(world.names().size(), 1u);
   world.expect_promises("unlinks undone, without the journal");
 }
 

@@ -5,6 +5,7 @@
 
 #include "spool/files/record_files.h"
 #include "spool/journal/journal.h"
+#include "tests/support/record_names.h"
 #include "tests/support/sim/faulty_file_system.h"
 #include "tests/support/sim/spool_world.h"
 
@@ -35,6 +36,10 @@ void many_names_wait(SpoolWorld& world, std::uint64_t others = 0) {
   ASSERT_TRUE(world.close());
   ASSERT_TRUE(world.open());
   ASSERT_TRUE(world.settle_down());
+  // Short names go in larger batches, so they have to be held back.
+  world.fs.observe([&](std::uint64_t step, std::string_view verb, std::string_view path) {
+    if (verb == "remove" && is_short_record_name(path)) world.fs.fail_at(step, {FaultKind::unavailable});
+  });
   ASSERT_EQ(world.deliver(world.hub, 5000), 4000);
   ASSERT_TRUE(world.maintain());
   ASSERT_EQ(world.spool->status().in_custody, others);
@@ -42,6 +47,7 @@ void many_names_wait(SpoolWorld& world, std::uint64_t others = 0) {
     world.clock.advance(std::chrono::seconds(100));
     ASSERT_TRUE(world.maintain());
   }
+  world.fs.observe({});
   ASSERT_GT(world.names().size(), 1500u);
 }
 

@@ -96,7 +96,7 @@ TEST_P(SpoolRemembered, WhatTheLedgerHadToForget_AndIsInCustody_IsNotTakenAgain)
   world_.spool->note_stream("local", {"TELEMETRY", 1, 5001, minutes(1)});
   pass(minutes(1));
   ASSERT_EQ(world_.deliver(world_.hub, 10), 10);
-  ASSERT_TRUE(world_.settle_down());
+  ASSERT_TRUE(world_.write_settlements());
   EXPECT_EQ(put(1), VerdictKind::accepted) << "it has left, and is forgotten";
   EXPECT_EQ(put(11), VerdictKind::duplicate);
   Arrival repeated = message(100);

@@ -443,14 +443,14 @@ TEST_P(Retention, Inodes_AreKeptWithoutAPause) {
   device.options.evict = {kLow};
   device.options.limits.min_free_inodes_percent = 80;
   ASSERT_TRUE(device.start() && device.pass(2s));
-  device.leave_free(1024 * kMebibyte, 1000);
+  device.leave_free(1024 * kMebibyte, GetParam() ? 600 : 1000);
   EXPECT_GT(records_kept_as_a_ring(device), GetParam() ? 400U : 150U);
 }
 
 TEST_P(Retention, DiskFilledByAnotherProgram_EvictsOnlyIfThatHelps) {
   device.options.evict = {kLow};
   device.options.limits.min_free_bytes = 20 * kMebibyte;
-  device.payload_bytes = 15'900;
+  device.payload_bytes = GetParam() ? 12'400 : 15'900;  // 16 KiB on the disk, with parity
   ASSERT_TRUE(device.start() && device.add(1, 640, device.route, kLow) && device.pass(2s));  // 10 MiB
   device.leave_free(9 * kMebibyte);
   ASSERT_TRUE(device.pass(1h) && device.pass(1h));

@@ -196,7 +196,8 @@ TEST(SpoolRules, SettledWhileItsRowIsWritten_IsNotDeliveredAgain) {
   ASSERT_TRUE(world.maintain());
   world.fs.observe({});
   ASSERT_TRUE(settled);
-  ASSERT_EQ(world.spool->status().in_files, 2u);
+  ASSERT_EQ(world.spool->status().in_journal, 0u);
+  ASSERT_EQ(world.names().size(), 2u);
   ASSERT_TRUE(world.put(3, 1)) << "the settlement rides on its sync";
   const Arrival elsewhere = world.message(4);
   ASSERT_TRUE(world.spool->remember_places(std::vector{&elsewhere}).ok()) << "with it the row is on the medium";
