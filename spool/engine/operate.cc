@@ -27,6 +27,11 @@ Result<Record> find_by_prefix(const std::string& id_prefix, const auto& list_pag
     for (const Record& record : *some) {
       after = record.sequence;
       if (!record.id.hex().starts_with(id_prefix)) continue;
+      if constexpr (std::is_same_v<Record, QuarantinedRecord>) {
+        // A torn file is followed by the message's resend (R86).
+        if (found && found->id == record.id && found->reason == Reason::damaged && record.reason != Reason::damaged)
+          found.reset();
+      }
       if (found && found->id == record.id)
         return Error{ErrorKind::invalid,
                      "several records have the id " + id_prefix + "; `export id=" + id_prefix + "` prints all of them"};

@@ -62,7 +62,9 @@ TEST(UnsyncedFiles, InQuarantine_StandForNothing) {
     EXPECT_GE(world.spool->status().quarantined, 1u) << "it was acknowledged";
     const auto kept = world.spool->list_quarantine(0, 10);
     ASSERT_FALSE(kept->empty());
-    EXPECT_TRUE(world.spool->show_quarantined(kept->back().id.hex()).ok());
+    const auto shown = world.spool->show_quarantined(kept->back().id.hex());
+    ASSERT_TRUE(shown.ok()) << shown.error().text;
+    EXPECT_TRUE(shown->readable);
   }
 }
 
