@@ -56,4 +56,33 @@ Result<FrameHeader> find_by_name(Storage& storage, const RecordId& id, Sequence 
   return find_member(storage, id, near);
 }
 
+Result<std::vector<IndexedRecord>> rows_for_short_name(Storage& storage, Catalog& catalog, std::uint64_t name) {
+  std::vector<IndexedRecord> rows;
+  for (Sequence after = 0;;) {
+    const auto page = catalog.lock_index()->list_frames(after, kPage);
+    if (!page) return page.error();
+    for (const IndexedRecord& row : *page) {
+      if (short_name_value(row.id) == name) rows.push_back(row);
+    }
+    if (page->size() < kPage) break;
+    after = page->back().sequence;
+  }
+  RecordId all_ones;
+  all_ones.bytes.fill(UINT8_MAX);
+  const std::string file_name = short_name(name & storage.packs.name_value(all_ones));
+  std::uint64_t ignored = 0;
+  const auto directories = storage.files.directories(ignored);
+  if (!directories) return directories.error();
+  for (const Sequence first : *directories) {
+    auto directory = storage.packs.directory(first);
+    const auto pack_id = directory ? directory->pack_of(file_name) : directory.error();
+    if (!pack_id && !is_no_record(pack_id.error().kind)) return pack_id.error();
+    if (!pack_id) continue;
+    const auto members = catalog.lock_index()->live_members({first, *pack_id});
+    if (!members) return members.error();
+    rows.insert(rows.end(), members->begin(), members->end());
+  }
+  return rows;
+}
+
 }  // namespace holdfast

@@ -13,4 +13,8 @@ Result<FrameHeader> find_member(Storage& storage, const RecordId& id, Sequence n
 // Tries both forms of the name.
 Result<FrameHeader> find_by_name(Storage& storage, const RecordId& id, Sequence near);
 
+// The rows that may have an id with this short name: those of frames that do, and those of each pack that the name
+// leads to. Decrypts nothing. Takes the index lock.
+Result<std::vector<IndexedRecord>> rows_for_short_name(Storage& storage, Catalog& catalog, std::uint64_t name);
+
 }  // namespace holdfast

@@ -4,6 +4,7 @@
 
 #include <algorithm>
 
+#include "spool/engine/name_lookup.h"
 #include "spool/engine/parts.h"
 #include "spool/engine/record_reader.h"
 #include "spool/engine/rerouting.h"
@@ -177,6 +178,28 @@ Result<void> Discard::end_waits(const UpkeepLock& upkeep, std::span<const Record
   return {};
 }
 
+// The queued records whose ids begin with a short name. Decrypts only the packs that it leads to.
+Result<std::vector<RecordSummary>> list_by_short_name(Spool::Parts& parts, std::uint64_t name) {
+  if (const auto error = parts.storage.life.over()) return *error;
+  const auto upkeep = parts.upkeep.lock();
+  HOLDFAST_TRY(unless_full(apply_settled(parts.catalog, upkeep->changes.leaving)));
+  auto rows = rows_for_short_name(parts.storage, parts.catalog, name);
+  if (!rows) return rows.error();
+  HOLDFAST_TRY(add_member_ids(parts.storage, parts.catalog, *rows));
+  std::vector<RecordSummary> found;
+  for (const IndexedRecord& row : *rows) {
+    if (short_name_value(row.id) == name) found.push_back(summary_of(row, /*in_file=*/true));
+  }
+  const auto state = parts.catalog.lock_state();
+  for (const auto& segment : state->custody.records().segments()) {
+    for (const JournalRecord& record : segment.records) {
+      if (short_name_value(record.id) != name || !state->custody.in_custody(record)) continue;
+      found.push_back(summary_of(row_of(record, state->custody.waiting_targets(record)), /*in_file=*/false));
+    }
+  }
+  return found;
+}
+
 // While the index is being rebuilt, a list misses the records that have no row yet.
 Result<void> finish_reconciling(Spool::Parts& parts) {
   if (const auto error = parts.storage.life.over()) return *error;
@@ -219,7 +242,14 @@ Result<std::vector<RecordSummary>> Spool::list(Sequence after, std::size_t limit
 }
 
 Result<OpenedRecord> Spool::show(const std::string& id_prefix) {
-  const auto page = [this](Sequence after) { return list(after, kPage); };
+  PackNames names;
+  names.add(id_prefix.substr(0, 2 * sizeof(std::uint64_t)));
+  const auto page = [&](Sequence after) {
+    if (after > 0 || names.members.empty()) return list(after, kPage);
+    auto named = parts_->storage.life.checked(list_by_short_name(*parts_, names.members.front()));
+    // Until names and rows have been compared, a record may lack its name.
+    return named && named->empty() && !parts_->catalog.reconciled() ? list(after, kPage) : named;
+  };
   const auto found = find_by_prefix<RecordSummary>(
       id_prefix, page, "record " + id_prefix + " not found in the queue; it may have been delivered");
   if (!found) return found.error();

@@ -107,7 +107,7 @@ Result<void> PackCheck::Examination::examine(const PackKey& pack, PackFile& file
   if (file.is_misplaced) return {};
   HOLDFAST_TRY(remove_unfinished_names(file));
   if (!known && !std::ranges::includes(identified_, file.names)) {
-    storage_.life.notice(
+    storage_.repairs.report(
         fmt::format("some records in {} cannot be read and are not in the index; their names are kept; check the disk",
                     pack_path(pack)));
   }

@@ -20,6 +20,7 @@ class PackRepairs {
   void note_repaired(const PackKey& pack);
   void note_beyond_repair(const PackKey& pack);  // it is not counted from now on
   void note_relinked(Sequence directory);
+  void report(const std::string& text);  // a notice, unless there have been many about packs
 
   void request_rewrite(const PackKey& pack);
   std::optional<PackKey> take_rewrite();
@@ -29,7 +30,6 @@ class PackRepairs {
 
  private:
   bool is_new(const PackKey& pack);
-  void report(const std::string& text);
 
   Life& life_;
   std::mutex mutex_;

@@ -317,6 +317,8 @@ TEST_F(PackDamage, UnreadableInode_IsNoLoss) {
   ASSERT_TRUE(stopped.start()) << stopped.last_error;
   EXPECT_TRUE(stopped.queued().empty());
   stopped.wait(2s);
+  EXPECT_TRUE(stopped.has_notice("cannot be read"));
+  EXPECT_EQ(stopped.spool->status().in_custody, kRecords);
   stopped.expect_losses(0);
 
   for (const std::string& name : all) stopped.fs.set_out_of_reach(name, false);

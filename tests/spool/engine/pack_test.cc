@@ -222,6 +222,24 @@ TEST(Pack, Start_OpensNoPack_IfNamesAndRowsAgree) {
   ASSERT_TRUE(world.start());
 }
 
+TEST(Pack, ShowWithSixteenDigits_ReadsOnlyThePackOfThatName) {
+  PackWorld world;
+  world.fill(5);
+  const std::string other_pack = world.packs().at(0);
+  ASSERT_TRUE(world.put(6, 5) && world.restart() && world.put(11, 1) && world.restart() && world.put(12, 1));
+  const auto later = *world.spool->list(world.records.back().sequence, 10);  // packed, lone, and in the journal
+  ASSERT_EQ(later.size(), 7U);
+  world.fs.count_reads(true);
+  world.fs.observe(
+      [other_pack](std::uint64_t, std::string_view, std::string_view path) { EXPECT_NE(path, other_pack); });
+  for (const RecordSummary& record : later) {
+    for (const std::string& id : {record.id.short_hex(), record.id.hex()})
+      EXPECT_EQ(world.spool->show(id)->summary.sequence, record.sequence);
+    EXPECT_EQ(world.spool->show(record.id.short_hex() + std::string(48, '0')).error().kind, ErrorKind::not_found);
+  }
+  EXPECT_EQ(world.spool->show("0123456789abcdef").error().kind, ErrorKind::not_found);
+}
+
 TEST(Pack, NamesOfAnInterruptedFlush_AreReplacedByTheNextFlush) {
   for (std::uint64_t step = 1;; ++step) {
     SCOPED_TRACE(step);
