@@ -483,7 +483,13 @@ std::string opened_report(const Json& record) {
 
 std::string verify_report(const Json& answer) {
   std::string out;
-  for (const Json& one : answer["bad"].list()) out += fmt::format("{}  {}\n", one["id"].text(), one["reason"].text());
+  for (const Json& one : answer["bad"].list()) {
+    // A packed record's id is lost with its chunk.
+    std::string name = one["id"].text();
+    if (name == RecordId().short_hex())
+      name = fmt::format("sequence {}, accepted {}", one["sequence"].count(), one["accepted"].text());
+    out += fmt::format("{}  {}\n", name, one["reason"].text());
+  }
   return out;
 }
 

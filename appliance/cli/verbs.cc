@@ -68,7 +68,7 @@ int verify(Respondent& respondent, const CommonOptions& options) {
       if (++bad <= kMostBad) all.add(one);
     }
     examined += (*answer)["examined"].count();
-    repaired += (*answer)["repaired_packs"].count();
+    repaired = std::max(repaired, (*answer)["repaired_packs"].count());
     bar.update(examined);
     arguments.set("after", (*answer)["next"].count());
   } while (arguments["after"].count() != 0);
@@ -85,7 +85,8 @@ int verify(Respondent& respondent, const CommonOptions& options) {
   say(
       fmt::format("{} of {} cannot be read. Check the disk, then run `holdfast audit`.\n"
                   "When their turn for delivery comes, missing or truncated records are counted as\n"
-                  "lost, as are those of a damaged pack. Other damaged records are quarantined.",
+                  "lost, as are those of a damaged pack. Other damaged records are quarantined.\n"
+                  "Records whose file cannot be opened stay queued.",
                   count_text(bad), records_text(examined)));
   return kExitFailed;
 }

@@ -250,11 +250,11 @@ Result<Json> verify_records(const Premises& premises, const Json& arguments) {
     bad.add(std::move(one));
   };
   std::uint64_t examined = 0;
-  const std::uint64_t repaired_before = premises.spool.status().repaired_packs;
   const auto next = premises.spool.verify(after_of(arguments), limit_of(arguments), note,
                                           [&](std::uint64_t records) { examined += records; });
   if (!next) return next.error();
-  const std::uint64_t repaired = premises.spool.status().repaired_packs - repaired_before;
+  // Since startup, because a pack counts only for its first reader, which may be the startup check or a target.
+  const std::uint64_t repaired = premises.spool.status().repaired_packs;
   return Json(
       Json::Fields{{"bad", std::move(bad)}, {"next", *next}, {"examined", examined}, {"repaired_packs", repaired}});
 }

@@ -155,6 +155,8 @@ TEST_F(Damage, BeyondRepair_CostsOneChunk_WhichVerifyReports) {
   overwrite_start_of_largest_pack(20 << 10);
   const auto verified = parse_json(scene.box.command({"spool", "verify", "--json"}).out);
   ASSERT_TRUE(verified.has_value());
+  const std::string text = scene.box.command({"spool", "verify"}).out;
+  EXPECT_TRUE(text.starts_with("sequence ")) << text;
   const std::uint64_t cost = cost_after_drain();
   EXPECT_GT(cost, 0u);
   EXPECT_LE(cost, (64u << 10) / 600 + 1);

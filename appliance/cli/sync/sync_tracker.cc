@@ -26,6 +26,8 @@ constexpr Nanoseconds kOptionalFailing = std::chrono::seconds(2);
 constexpr Nanoseconds kOptionalSilent = std::chrono::seconds(30);
 // Maintenance needs a moment to release the space of delivered records.
 constexpr Nanoseconds kFullSpoolLimit = std::chrono::seconds(8);
+// It also needs one to quarantine a damaged record, or to count it as lost.
+constexpr Nanoseconds kUnreadableLimit = std::chrono::seconds(8);
 // A fault gets the forwarder's quick retries, in case the link has only just come up.
 constexpr Nanoseconds kFaultLimit = std::chrono::seconds(5);
 // A clock that was never set refuses every certificate until NTP answers.
@@ -113,6 +115,8 @@ SyncTracker::Obstacle SyncTracker::obstacle_of(const Json& target, const Json& b
   if (!target["configured"].flag())
     return {"not_configured",
             fmt::format("it is no longer configured; restore it, or run `holdfast spool retarget {} NEW`", name), true};
+  if (backlog["unreadable"][name].flag())
+    return {"unreadable", "the spool cannot read them; check the disk, and see the notices of `holdfast status`", true};
   if (state == "held_by_operator")
     return {"paused", fmt::format("it is paused; run `holdfast target resume {}`", name), true};
   const Json& link = target["link"];
@@ -203,7 +207,8 @@ void SyncTracker::ask_for_reports(const Json& backlog, Nanoseconds now, std::vec
 bool SyncTracker::worth_waiting_for(const TrackedTarget& target, Nanoseconds now) const {
   if (!target.pending) return false;
   const bool waits_for_uplink = target.obstacle.code == "uplink_budget" || target.obstacle.code == "uplink_closed";
-  const Nanoseconds limit = clock_is_unset_ && waits_for_uplink ? kTimeAnswerLimit : kStatusLag;
+  Nanoseconds limit = clock_is_unset_ && waits_for_uplink ? kTimeAnswerLimit : kStatusLag;
+  if (target.obstacle.code == "unreadable") limit = kUnreadableLimit;
   if (target.lasting_since && now - std::max(*target.lasting_since, grown_at_) >= limit) return false;
   if (target.needed) return true;
   return now - target.progress_at <
@@ -264,7 +269,7 @@ void SyncTracker::note_targets(const Json& backlog, Nanoseconds now, bool grows)
     if (!only_target_.empty() && name != only_target_) continue;
     const Json& oldest = backlog["oldest_sequences"][name];
     const bool at_limit = !oldest.is_null() && backlog["limits_reached"][name].flag();
-    const bool pending = !at_limit && !oldest.is_null() && oldest.count() < end;
+    const bool pending = oldest.is_null() ? backlog["unreadable"][name].flag() : !at_limit && oldest.count() < end;
     const std::uint64_t dropped = backlog["dropped_in_this_run"][name].count();
     // Without the service, this sync has opened the spool, and records may have expired before the first response.
     const bool dropped_at_start = first && !status["running"].flag() && dropped > 0;

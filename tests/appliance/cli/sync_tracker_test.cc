@@ -55,6 +55,7 @@ class Sync : public testing::Test {
                                       {"targets_on_sticks", json_list(on_sticks)},
                                       {"sources", sources},
                                       {"faults", faults},
+                                      {"unreadable", unreadable},
                                       {"unreported_losses", Json::Fields{{"hub", has_unreported_loss}}},
                                       {"status", status_answer(status)}};
     return tracker->note(backlog, at);
@@ -81,13 +82,23 @@ class Sync : public testing::Test {
   std::map<std::string, std::uint64_t> oldest;
   Names on_sticks;
   Json::List sources;
-  Json faults;
+  Json faults, unreadable;
   bool has_unreported_loss = false;
   Json dropped;  // null, as from a service of an earlier release
   std::uint64_t next_sequence = 101;
   Nanoseconds now{0};
   std::optional<SyncTracker> tracker{std::in_place, "", 10min};
 };
+
+TEST_F(Sync, UnreadableRecords_AreNotDelivered) {
+  oldest.clear();
+  unreadable.set("hub", true);
+  EXPECT_FALSE(gives_up());
+  note(9s);
+  EXPECT_TRUE(tracker->finished());
+  EXPECT_FALSE(delivered());
+  EXPECT_NE(text().find("100 records left: the spool cannot read them"), std::string::npos) << text();
+}
 
 TEST_F(Sync, LossesAndWrongDates_AreWarnings) {
   status.spool.totals.evicted = status.clock.misdated = 1;

@@ -579,6 +579,22 @@ TEST_F(Commands, Verify_CountsRepairedPacks) {
   const Json page = good("spool verify");
   EXPECT_TRUE(page["bad"].list().empty());
   EXPECT_EQ(page["repaired_packs"].count(), 1U);
+  EXPECT_EQ(good("spool verify")["repaired_packs"].count(), 1U) << "also if an earlier read found the damage";
+}
+
+TEST_F(Commands, Backlog_TellsUnreadableRecordsFromSettledOnes) {
+  ASSERT_TRUE(world_.put(1, 40));
+  move_to_files();
+  EXPECT_FALSE(good("backlog")["unreadable"]["hub"].flag());
+  ASSERT_EQ(world_.deliver(world_.hub, 5, Fate::rejected), 5);
+  ASSERT_EQ(world_.deliver(world_.hub), 35);
+  EXPECT_FALSE(good("backlog")["unreadable"]["hub"].flag());
+
+  ASSERT_TRUE(world_.put(41, 40));
+  move_to_files();
+  for (const std::string& name : world_.fs.files("records/")) world_.fs.set_out_of_reach(name);
+  ASSERT_EQ(world_.due_count(world_.hub), 0U);
+  EXPECT_TRUE(good("backlog")["unreadable"]["hub"].flag());
 }
 
 }  // namespace
