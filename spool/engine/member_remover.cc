@@ -61,7 +61,7 @@ Result<void> MemberRemover::unlink_names(PackDirectory* directory, const PackKey
     }
     const auto removed = directory != nullptr ? unlink_name(*directory, member, short_name(*name)) : Result<void>();
     if (!removed && removed.error().kind == ErrorKind::out_of_reach) continue;  // its tombstone stays (R223)
-    HOLDFAST_TRY(removed);
+    if (!removed) return removed.error();
     if (const auto waiting = unreadable_.find(pack); waiting != unreadable_.end())
       waiting->second.erase(member.sequence);
     unlinked.names.emplace(place, member.sequence, *name);

@@ -159,7 +159,7 @@ Result<std::string> PackRewriter::keep_in_quarantine(const PackKey& pack) {
     if (!names) return names.error();
     if (!names->empty()) linked = directory->link(names->front(), kTemporaryLink);
   }
-  HOLDFAST_TRY(linked);
+  if (!linked) return linked.error();
   return storage_.files.move_damaged(directory->path(kTemporaryLink));
 }
 
@@ -173,7 +173,7 @@ Result<void> PackRewriter::declare_lost(const PackKey& pack, const std::vector<L
     for (const LeavingFile& member : lost) give_up_place(state, member.sequence);
   });
   if (!applied && applied.error().kind == ErrorKind::full && kept) HOLDFAST_TRY(undone(storage_.fs.remove(*kept)));
-  HOLDFAST_TRY(applied);
+  if (!applied) return applied.error();
   storage_.repairs.note_beyond_repair(pack);
   storage_.life.notice(
       kept ? fmt::format("LOST: {} records were in a pack that is damaged beyond repair; it is kept as {}; "
