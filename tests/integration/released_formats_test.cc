@@ -146,8 +146,10 @@ TEST_P(ReleasedFormats, RenamedSource_RecognisesItsClaimsUnderBothSubjects) {
   use_state("sources", "[[source]]\nname = 'webcam'\ntype = 'directory'\ndirectory = 'drop'\nquiet = '100ms'\n" +
                            api.target("api"));
   box.start();
-  EXPECT_TRUE(eventually([&] { return box.status()["sources"].list().at(1)["files_kept"].count() == 2; }))
-      << json_text(box.status());
+  const auto duplicates = [&] {
+    return box.status()["sources"].list().at(1)["verdicts"]["request"]["duplicates_in_ledger"].count();
+  };
+  EXPECT_TRUE(eventually([&] { return duplicates() == 2; })) << json_text(box.status());
   EXPECT_EQ(box.audit()["taken"].count(), 602U);
   EXPECT_TRUE(quarantine_reasons(box).empty());
 }
