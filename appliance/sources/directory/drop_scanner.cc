@@ -29,7 +29,7 @@ constexpr std::size_t kMostEarlyStamps = 500;
 Result<void> DropScanner::scan(FileSystem& fs) {
   const Nanoseconds until = clock_.monotonic() + kScanSlice;
   if (!is_scanning()) {
-    ++scan_;
+    scan_ = static_cast<std::uint8_t>(scan_ % 255 + 1);
     marks_ = must_mark_;
     hurries_ = false;
     is_scanning_ = true;
@@ -114,7 +114,7 @@ Result<void> DropScanner::list(FileSystem& fs, const std::string& directory) {
   const auto pause = tree_.list(fs, directory, [&](std::string path, NameType type) {
     if (type != NameType::file || !takes_file(options_, path))
       return needs_marker && path.ends_with(kMarkerSuffix) ? none : skipped;
-    if (needs_marker && !marked.contains(last_name(path))) {
+    if (needs_marker && (marked.empty() || !marked.contains(last_name(path)))) {
       ++counted_.without_marker;
     } else {
       see_file(std::move(path), now);
@@ -161,13 +161,15 @@ DropScanner::Entry* DropScanner::observe(FileSystem& fs, const std::string& path
   if (entry.marking == Marking::observed && waits && *stamp != entry.stamp) entry.marking = Marking::changing;
   if (entry.marking == Marking::unobserved) entry.marking = Marking::observed;
   if (entry.state == State::unstamped || *stamp != entry.stamp) {
-    if (entry.state != State::waiting) {
-      entry.waits_since = before;
+    if (entry.state == State::waiting) {
+      entry.changing_for += before - (entry.ready_at - options_.quiet);
+    } else {
+      entry.changing_for = {};
       entry.changes = 0;
     }
     if (entry.changes < kChangesBeforeAlert) ++entry.changes;
     if (waits && entry.changes == kChangesBeforeAlert &&
-        before - entry.waits_since >= kQuietPeriodsBeforeAlert * options_.quiet)
+        entry.changing_for >= kQuietPeriodsBeforeAlert * options_.quiet)
       never_quiet_.insert(path);
     entry.stamp = *stamp;
     entry.state = State::waiting;

@@ -68,11 +68,12 @@ class DropScanner {
   struct Entry {
     PathStamp stamp;
     Nanoseconds ready_at{0};  // if it has not changed by then
-    Nanoseconds waits_since{0};
-    std::uint32_t scan = 0;  // that saw it last
+    // The remaining fields share eight bytes, because there can be 200,000 entries.
+    std::chrono::duration<float> changing_for{0};
+    std::uint8_t scan = 0;  // that saw it last
     State state = State::unstamped;
     Marking marking = Marking::none;
-    std::uint8_t changes = 0;  // since waits_since; it stops at the number that an alert needs
+    std::uint8_t changes = 0;  // during changing_for; it stops at the number that an alert needs
   };
 
   Result<void> list(FileSystem& fs, const std::string& directory);
@@ -96,7 +97,7 @@ class DropScanner {
   bool hurries_ = false, must_mark_ = false;
 
   // Of the scan in progress.
-  std::uint32_t scan_ = 0;
+  std::uint8_t scan_ = 0;  // from 1 to 255, and then from 1 again
   bool is_scanning_ = false, marks_ = false;
   std::vector<std::string> to_stamp_;
   std::vector<std::pair<std::int64_t, std::string>> newly_ready_;  // with their modification times

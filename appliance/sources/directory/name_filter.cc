@@ -1,7 +1,8 @@
 #include "appliance/sources/directory/name_filter.h"
 
+#include <strings.h>
+
 #include <algorithm>
-#include <array>
 
 #include "appliance/intake/drop_directory.h"
 #include "spool/fs/path.h"
@@ -18,8 +19,9 @@ const char* name_pattern_rule(std::string_view pattern) {
 
 // The endings of rclone and Chrome. Unlike a temporary name, they may be asked for in `include`.
 bool names_unfinished_transfer(const std::string& name) {
-  static const std::array<std::string, 2> kPatterns{"*.partial", "*.crdownload"};
-  return matches_any_pattern(kPatterns, name);
+  const std::size_t dot = name.rfind('.');
+  if (dot == std::string::npos) return false;
+  return ::strcasecmp(&name[dot], ".partial") == 0 || ::strcasecmp(&name[dot], ".crdownload") == 0;
 }
 
 }  // namespace
