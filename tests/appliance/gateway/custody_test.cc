@@ -159,6 +159,26 @@ TEST_F(CustodySink, TornQuarantineFile_DoesNotMakeTheResendADuplicate) {
   }
 }
 
+// A random power loss seldom keeps the name and the header, and damages the body.
+TEST_F(CustodySink, TornQuarantineFileWithItsHeader_DoesNotMakeTheResendADuplicate) {
+  const std::vector<Opened> bundles{bundle(first_, {"other"}, 10'000)};
+  SpoolWorld world;
+  ASSERT_TRUE(world.open());
+  world.fs.observe([&](std::uint64_t step, std::string_view verb, std::string_view path) {
+    if (verb == "sync" && path.starts_with("quarantine/")) world.fs.fail_at(step + 1, {FaultKind::power_cut});
+  });
+  ASSERT_EQ(store_all(world, bundles), Keys{});
+  world.fs.observe({});
+  world.forget();
+  world.fs.clear_faults();
+  world.fs.lose_power(Loss::keep_all);
+  world.fs.flip(world.fs.files("quarantine/").at(0), 5'000);
+
+  ASSERT_TRUE(world.open()) << world.last_error;
+  ASSERT_EQ(store_all(world, bundles), Keys{"quarantined"});
+  ASSERT_EQ(kept(world), Keys{"quarantined"});
+}
+
 TEST_F(CustodySink, TornRecordFile_DoesNotMakeTheResendADuplicate) {
   const std::vector<Opened> bundles{bundle(first_, {"routed"}, 100'000)};
   const Keys key{bundles[0]->content.records[0].key};

@@ -708,7 +708,7 @@ TEST_F(PackCollision, Newcomer_BecomesALoneRecord_InTheSamePackOrAnother) {
   world.fill(300);
   std::set<std::uint8_t> taken;
   for (const RecordSummary& record : world.records)
-    EXPECT_EQ(is_short_record_name(world.path_of(record)), taken.insert(record.id.bytes[0]).second);
+    ASSERT_EQ(is_short_record_name(world.path_of(record)), taken.insert(record.id.bytes[0]).second);
   EXPECT_EQ(world.names().size(), 300U);
   for (std::size_t i = 0; i < 300; i += 30)
     EXPECT_EQ(message_number(world.spool->show(world.records[i].id.hex())->body.envelope), i + 1);
