@@ -22,7 +22,7 @@ inline std::uint64_t short_name_value(const RecordId& id) {
 struct PackKey {
   Sequence directory = 0;  // first_in_directory() of its members
   std::uint64_t id = 0;
-  auto operator<=>(const PackKey&) const = default;
+  auto operator<=>(const PackKey&) const = default;  // NOLINT(modernize-use-nullptr)
 };
 
 struct ShortNames {
