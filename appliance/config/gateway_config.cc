@@ -160,6 +160,8 @@ void read_gateway_spool(ConfigTable& top, GatewayConfig& config, Findings& findi
   check_gateway_installation(top, config.appliance, findings);
   config.spool.site = config.appliance.site;
   config.spool.limits.max_record_bytes = kGatewayRecordBytes;
+  // During a burst, writing files for a slow target would take processor time from the others.
+  config.spool.linger = std::chrono::seconds(10);
   top.section("spool", true, [&](ConfigTable& in) { read_spool(in, config); });
 }
 

@@ -30,6 +30,7 @@ TEST(CustodyConfig, HasAHubsDefaults) {
   EXPECT_EQ(config.spool.limits.max_record_bytes, 128u << 20);
   EXPECT_EQ(config.targets[0].order, Drain::priority);
   EXPECT_TRUE(config.targets[0].has_fast_link);
+  EXPECT_EQ(config.spool.linger, std::chrono::seconds(10));
   EXPECT_EQ(custody_config("order = 'fifo'").config.targets[0].order, Drain::fifo);
 }
 
