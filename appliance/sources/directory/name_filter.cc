@@ -1,10 +1,9 @@
 #include "appliance/sources/directory/name_filter.h"
 
-#include <strings.h>
-
 #include <algorithm>
 
 #include "appliance/intake/drop_directory.h"
+#include "spool/base/ascii.h"
 #include "spool/fs/path.h"
 
 namespace holdfast {
@@ -21,7 +20,8 @@ const char* name_pattern_rule(std::string_view pattern) {
 bool names_unfinished_transfer(const std::string& name) {
   const std::size_t dot = name.rfind('.');
   if (dot == std::string::npos) return false;
-  return ::strcasecmp(&name[dot], ".partial") == 0 || ::strcasecmp(&name[dot], ".crdownload") == 0;
+  const std::string_view ending = std::string_view(name).substr(dot);
+  return equal_ignoring_case(ending, ".partial") || equal_ignoring_case(ending, ".crdownload");
 }
 
 }  // namespace
