@@ -40,6 +40,7 @@ struct TargetStatus {
   std::uint64_t dropped = 0;  // in this run: waited for it, and expired or were evicted or discarded
   std::optional<Nanoseconds> oldest_age_in_this_boot{};  // see record_age()
   std::uint64_t settling_records = 0;  // of waiting_records: settled in a fast drain, and not yet subtracted
+  std::uint64_t unreadable_records = 0;  // of waiting_records: they were due in this run, and could not be read
 };
 
 // Verdicts since this life began. What was committed of a batch in the middle of which the disk was full got none: it

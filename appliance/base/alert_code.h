@@ -166,6 +166,10 @@ inline constexpr auto kAlertTypes = std::to_array<AlertType>({
     {AlertGroup::target, "record_not_carried", "a stick cannot deliver a large record",
      "The hub cannot take a large record's parts from a stick. It is a warning if the hub has only not answered them "
      "within `resend_after`. Upgrade the hub, raise its limits for parts, or bring back an unloaded stick."},
+    {AlertGroup::target, "records_unreadable", "it cannot read some queued records",
+     "The spool cannot read records that are queued for a target. They stay queued, and other records are delivered. "
+     "The notices of `holdfast status` give the cause. Repair the disk or the file system, and restart holdfast.",
+     DataEffect::risk},
     {AlertGroup::target, "target_at_risk", "a target may lose records",
      "Warning: an upstream setting could cause confirmed records to be lost, or a SQL table ignores new records "
      "because the spool's sequence went back (`sequence_went_back` at a gateway).",

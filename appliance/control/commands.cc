@@ -90,14 +90,6 @@ Json unreported_losses(const Premises& premises, const ApplianceStatus& status) 
   return by_target;
 }
 
-// Nothing was due for the target between the two readings. A record that was queued throughout, and that the target has
-// neither confirmed nor rejected, is then withheld because it cannot be read (R82, R220).
-bool has_unreadable_records(const TargetStatus& before, const TargetStatus& after) {
-  const auto left = [](const TargetStatus& one) { return one.delivered + one.dropped + one.left_without; };
-  return after.waiting_records > after.settling_records &&
-         before.waiting_records + left(before) > before.settling_records + left(after) + after.rejected;
-}
-
 // For `holdfast sync`. The sources are read first, so that what they have committed is below `next_sequence`. The
 // status is read last, so that it counts every record that has left.
 Result<Json> backlog_of_targets(const Premises& premises, const Json& arguments) {
@@ -110,8 +102,7 @@ Result<Json> backlog_of_targets(const Premises& premises, const Json& arguments)
   Json sources = catch_up_of_sources(premises);
   const Sequence next = premises.spool.next_sequence();
   Json oldest{Json::Fields()};
-  const std::vector<TargetStatus> before = premises.spool.status().targets;
-  for (const TargetStatus& target : before) {
+  for (const TargetStatus& target : premises.spool.status().targets) {
     const auto sequence = premises.spool.oldest_due(target.number);
     if (!sequence) return sequence.error();
     if (*sequence) oldest.set(target.name, **sequence);
@@ -121,9 +112,7 @@ Result<Json> backlog_of_targets(const Premises& premises, const Json& arguments)
   Json unreadable{Json::Fields()};
   for (const TargetStatus& target : status.spool.targets) {
     dropped.set(target.name, target.dropped);
-    const auto earlier = std::ranges::find(before, target.number, &TargetStatus::number);
-    if (earlier != before.end() && oldest[target.name].is_null() && has_unreadable_records(*earlier, target))
-      unreadable.set(target.name, true);
+    if (target.unreadable_records > 0 && oldest[target.name].is_null()) unreadable.set(target.name, true);
   }
   return with_sticks(premises, Json::Fields{{"next_sequence", next},
                                             {"oldest_sequences", std::move(oldest)},

@@ -146,6 +146,13 @@ void look_at_disk(const ApplianceStatus& status, std::vector<Alert>& out) {
 
 void look_at_records(const SpoolStatus& spool, std::vector<Alert>& out) {
   for (const TargetStatus& target : spool.targets) {
+    if (target.unreadable_records > 0)
+      out.push_back(blocking_alert(
+          "records_unreadable",
+          fmt::format("the spool cannot read {} for target {}", counted(target.unreadable_records, "queued record"),
+                      target.name),
+          "such records stay queued, and the others are delivered",
+          "see the notices of `holdfast status`, repair the disk, and restart holdfast", target.name));
     if (target.active || target.waiting_records == 0) continue;
     out.push_back(blocking_alert(
         "target_gone",

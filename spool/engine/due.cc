@@ -338,6 +338,7 @@ Result<std::vector<DueRecord>> Spool::due(TargetNumber target, Drain drain, DueC
       // sets it aside.
       const auto state = parts.catalog.lock_state();
       state->unwritten.reject({place.sequence, place.id, TargetNumber{}, *bad, {}}, target);
+      state->unwritten.note_unreadable(place.sequence, target);
       continue;
     }
     auto& [header, body] = std::get<OpenedBody>(opened);

@@ -1,6 +1,7 @@
 // A set of (sequence, target) pairs. A drain settles adjacent sequences, so 64 of them share one entry. Pure.
 #pragma once
 
+#include <bitset>
 #include <cstdint>
 #include <iterator>
 #include <map>
@@ -25,6 +26,11 @@ class HiddenRecords {
   void erase_for_all_targets(Sequence sequence) {
     auto group = groups_.lower_bound(group_of({sequence, TargetNumber{}}));
     while (group != groups_.end() && group->first.first == sequence / kGroupSize) group = clear_bit(group, sequence);
+  }
+  std::uint64_t count(TargetNumber target) const {
+    std::uint64_t sum = 0;
+    for (const auto& [group, mask] : groups_) sum += group.second == target ? std::bitset<kGroupSize>(mask).count() : 0;
+    return sum;
   }
 
  private:

@@ -102,10 +102,12 @@ Reason reason_of(const Keyring& keyring, const Rejection& rejection, ByteView fr
 }
 
 // Its file can be neither read nor moved: it stays in custody, and is due to nobody in this life (R82).
-Result<void> stay(Storage& storage, Catalog& catalog, Sequence sequence) {
+Result<void> stay(Storage& storage, Catalog& catalog, const Rejection& rejection) {
+  const Sequence sequence = rejection.sequence;
   storage.life.notice(out_of_reach_text(record_directory(sequence)));
   const auto state = catalog.lock_state();
   if (JournalRecord* record = state->custody.records().find(sequence)) record->unproven = false;
+  state->unwritten.note_unreadable(sequence, rejection.target);
   return {};
 }
 
@@ -249,10 +251,10 @@ Result<void> Quarantine::keep(Rejection& rejection, const RecordId& id, const Ro
   const Sequence sequence = rejection.sequence;
   auto frame = frame_to_keep(storage_, catalog_, sequence, row);
   if (!frame && frame.error().kind == ErrorKind::not_found) return declare_lost(sequence, id);
-  if (!frame && frame.error().kind == ErrorKind::out_of_reach) return stay(storage_, catalog_, sequence);
+  if (!frame && frame.error().kind == ErrorKind::out_of_reach) return stay(storage_, catalog_, rejection);
   if (!frame && frame.error().kind == ErrorKind::corrupt && row) {
     const auto moved = set_aside_file(rejection, *row);
-    return !moved && moved.error().kind == ErrorKind::out_of_reach ? stay(storage_, catalog_, sequence) : moved;
+    return !moved && moved.error().kind == ErrorKind::out_of_reach ? stay(storage_, catalog_, rejection) : moved;
   }
   if (!frame) return frame.error();
   if (row && is_destroyed(storage_.keyring, *row, *frame)) {
@@ -268,7 +270,7 @@ Result<void> Quarantine::keep(Rejection& rejection, const RecordId& id, const Ro
 Result<void> Quarantine::keep_member(Rejection& rejection, const IndexedRecord& row) {
   auto member = read_member(storage_, catalog_, row.sequence, row.packed);
   if (!member && is_spool_failure(member.error().kind)) return member.error();
-  if (!member && member.error().kind != ErrorKind::not_found) return stay(storage_, catalog_, row.sequence);
+  if (!member && member.error().kind != ErrorKind::not_found) return stay(storage_, catalog_, rejection);
   if (OpenedBody* whole = member ? std::get_if<OpenedBody>(&*member) : nullptr) {
     FrameHeader& header = whole->header;
     header.content = content_of(storage_.keyring.namer(), header.id, whole->body.envelope);
@@ -282,7 +284,7 @@ Result<void> Quarantine::keep_member(Rejection& rejection, const IndexedRecord& 
     return {};
   }
   const auto counted = rewriter_.count_losses(pack_key(row.sequence, row.packed));
-  if (!counted && counted.error().kind == ErrorKind::out_of_reach) return stay(storage_, catalog_, row.sequence);
+  if (!counted && counted.error().kind == ErrorKind::out_of_reach) return stay(storage_, catalog_, rejection);
   HOLDFAST_TRY(counted);
   const auto remaining = catalog_.lock_index()->find(row.sequence);
   if (!remaining) return remaining.error();

@@ -46,6 +46,7 @@ void tell_of_targets(const IndexLock& index, const StateLock& state, SpoolStatus
     target.optional = state->lag.has_limit(number);
     target.waiting_records = filed.records + known.journal_records;
     target.settling_records = state->unwritten.filed_for(number);
+    target.unreadable_records = std::min(state->unwritten.unreadable(number), target.waiting_records);
     target.waiting_bytes = filed.bytes + known.journal_bytes;
     target.lagging_records = state->lag.used(number).records;
     target.may_lag = state->lag.limit(number).records;

@@ -74,6 +74,7 @@ void Unwritten::filed_is_written(const std::vector<TargetSettlement>& settlement
 
 void Unwritten::show(Sequence sequence) {
   hidden_.erase_for_all_targets(sequence);
+  unreadable_.erase_for_all_targets(sequence);
 }
 
 bool Unwritten::reject(Rejection rejection) {
@@ -118,6 +119,7 @@ bool Unwritten::all_reject(Sequence sequence, const std::vector<TargetNumber>& t
 }
 
 void Unwritten::forget(Sequence sequence) {
+  unreadable_.erase_for_all_targets(sequence);
   auto known = remembered_.lower_bound({sequence, TargetNumber{}});
   while (known != remembered_.end() && known->first.first == sequence) {
     hidden_.erase(known->first);

@@ -70,7 +70,15 @@ class Unwritten {
   // Settled or rejected, and not due, whatever the index says.
   bool hides(Sequence sequence, TargetNumber target) const { return hidden_.contains({sequence, target}); }
   void show(Sequence sequence);
-  void show(Sequence sequence, TargetNumber target) { hidden_.erase({sequence, target}); }
+  void show(Sequence sequence, TargetNumber target) {
+    hidden_.erase({sequence, target});
+    unreadable_.erase({sequence, target});
+  }
+  // A hidden record that cannot be read. It is counted until it is shown again, or leaves (R237).
+  void note_unreadable(Sequence sequence, TargetNumber target) {
+    if (hides(sequence, target)) unreadable_.insert({sequence, target});
+  }
+  std::uint64_t unreadable(TargetNumber target) const { return unreadable_.count(target); }
 
   // False: there are too many. On a disk that is full for long they only grow: those above the bound are asked for, or
   // found, again.
@@ -106,7 +114,7 @@ class Unwritten {
   Nanoseconds filed_since_{0};
   std::optional<Nanoseconds> unsynced_since_;
   bool rejection_waits_ = false;  // for one of `filed_`
-  HiddenRecords hidden_;
+  HiddenRecords hidden_, unreadable_;
   std::deque<Rejection> rejections_;
   std::map<Word, Rejection> remembered_;
   bool forgotten_ = false;  // there were more than may be remembered

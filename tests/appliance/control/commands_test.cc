@@ -597,5 +597,30 @@ TEST_F(Commands, Backlog_TellsUnreadableRecordsFromSettledOnes) {
   EXPECT_TRUE(good("backlog")["unreadable"]["hub"].flag());
 }
 
+TEST_F(Commands, UnreadableRecords_RaiseAnAlert_UntilTheyAreDiscarded) {
+  const auto problem = [&]() -> std::string {
+    const Json status = good("status");
+    for (const Json& alert : status["attention"].list()) {
+      if (alert["code"].text() == "records_unreadable" && alert["on_hold"].flag()) return alert["problem"].text();
+    }
+    return "";
+  };
+  ASSERT_TRUE(world_.put(1, 5000));  // more than wait for maintenance at once
+  move_to_files();
+  for (const std::string& name : world_.fs.files("records/")) world_.fs.set_out_of_reach(name);
+  ASSERT_TRUE(world_.put(5001, 3));
+  EXPECT_EQ(problem(), "");
+  for (int round = 0; round < 3; ++round) {
+    ASSERT_GE(world_.deliver(world_.hub, 10'000), 0);
+    ASSERT_TRUE(world_.settle_down());
+  }
+  EXPECT_EQ(world_.spool->status().targets.at(0).delivered, 3U);
+  EXPECT_EQ(problem(), "the spool cannot read 5,000 queued records for target hub");
+
+  for (const std::string& name : world_.fs.files("records/")) world_.fs.set_out_of_reach(name, false);
+  good("spool discard", R"({"reason":"damaged","filter":["all"]})");
+  EXPECT_EQ(problem(), "");
+}
+
 }  // namespace
 }  // namespace holdfast

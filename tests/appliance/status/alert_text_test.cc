@@ -63,6 +63,7 @@ std::vector<Alert> device_samples() {
     target.name = active ? "archive" : "old";
     target.active = active;
     target.waiting_records = target.may_lag = target.left_without = target.duplicates_unexpected = 7;
+    target.unreadable_records = active ? 3 : 0;
   }
   for (const auto& [state, why] : {std::pair{SourceState::connecting, ""},
                                    {SourceState::connecting, "connection refused"},

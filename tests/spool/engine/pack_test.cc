@@ -663,6 +663,7 @@ TEST(Pack, WithoutItsDataKey_StaysQueued_AndBlocksNothing) {
   EXPECT_EQ(world.deliver(world.hub), 2);
   ASSERT_TRUE(world.idle_for_a_day());
   EXPECT_TRUE(world.has_notice("stay queued"));
+  EXPECT_EQ(world.spool->status().targets.at(0).unreadable_records, 3U);
   world.expect_losses(0);
 
   ASSERT_NO_FATAL_FAILURE(restart_with(latest));

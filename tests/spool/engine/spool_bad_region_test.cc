@@ -138,6 +138,7 @@ TEST(SpoolBadRegion, ADirectoryOfRecords_KeepsWhatIsThere_AndTheOthersFlow) {
     EXPECT_EQ(world.deliver(world.hub), 270) << world.last_error;
     ASSERT_TRUE(world.settle_down()) << world.last_error;
     EXPECT_EQ(world.spool->status().in_custody, 30u);
+    EXPECT_EQ(world.spool->status().targets.at(0).unreadable_records, 30u);
     EXPECT_EQ(world.spool->status().notices.size(), 1u);
     const auto audit = world.spool->audit();
     ASSERT_TRUE(audit.ok()) << audit.error().text;
