@@ -35,6 +35,9 @@ struct Arrival {
   Priority priority = kNormalPriority;
   OnConflict on_conflict = OnConflict::quarantine;
   OnDuplicate on_duplicate = OnDuplicate::skip;
+  // The caller knows that no spool has been offered this identity before, so the ledger and the files are not searched
+  // for it (R236). It must be false when a batch is offered again.
+  bool is_new = false;
 };
 
 // What can no longer be redelivered.

@@ -43,6 +43,12 @@ std::variant<Identity, Reason> identify_as(std::string source_id, const Identity
   return identified;
 }
 
+// Of a message that was just pulled. The other strategies take the key from its content, which may repeat.
+bool has_new_key(const Incoming& message, const Arrival& arrival) {
+  if (arrival.identity.strategy != Strategy::request || arrival.refused != Reason::none) return false;
+  return message.has_new_id || is_generated_key(arrival.identity.key);
+}
+
 }  // namespace
 
 Arrival make_arrival(const IntakeRules& rules, const Router& router, Envelope envelope, Reason unreadable,
@@ -161,6 +167,7 @@ Result<IntakeRound> Intake::step(Nanoseconds now, Nanoseconds wait) {
 Result<IntakeRound> Intake::store(std::vector<Incoming> pulled, Nanoseconds now, SpoolGate::Lease& lease) {
   if (!pulled.empty()) {
     receive(std::move(pulled));
+    for (std::size_t i = 0; i < arrivals_.size(); ++i) arrivals_[i].is_new = has_new_key(incoming_[i], arrivals_[i]);
     HOLDFAST_TRY(skip_own_output(now));
   } else if (arrivals_.empty()) {
     receive(std::exchange(shut_out_, {}));
@@ -300,6 +307,7 @@ Result<IntakeRound> Intake::commit(Nanoseconds now, SpoolGate::Lease& lease) {
   const auto verdicts = put_unless_ignored();
   if (!verdicts) {
     if (verdicts.error().kind == ErrorKind::io) return verdicts.error();
+    for (Arrival& arrival : arrivals_) arrival.is_new = false;  // a part of the batch may be stored (R236)
     if (source_.decline(incoming_, "the spool cannot accept messages now")) {
       incoming_.clear();
       arrivals_.clear();

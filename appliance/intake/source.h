@@ -31,6 +31,7 @@ struct Incoming {
   Reason unreadable = Reason::none;  // not none: what could be read is in the envelope, and why the rest could not
   std::string receipt;               // what acknowledging it takes; opaque
   std::uint64_t deliveries = 1;      // how often the server has handed it out
+  bool has_new_id = false;           // no run has handed out a message with this `Idempotency-Key` before
   // Set by Intake for acknowledge(), if the message went to the spool.
   Verdict verdict{};
   std::string key{};

@@ -72,6 +72,7 @@ Result<void> Commit::look_ahead(std::span<Prepared> all) {
   }
   const auto maybe_seen = [&](const RecordId& id) { return ledger.maybe_seen(id, std::nullopt); };
   for (Prepared& one : all) {
+    if (one.is_new()) continue;
     if (one.position) {
       StreamPosition other = *one.position;
       other.stream_tag = one.other_tag;
@@ -292,6 +293,7 @@ Result<Commit::Found> Commit::look_up(Prepared& prepared) {
 // What the ledger knows may still be in a file: only the file's absence says that it left (R47). So may what it does
 // not know, until files and index have been compared (R46), or when it had to forget (R84).
 Result<Commit::Found> Commit::look_up_older(Prepared& prepared) {
+  if (prepared.is_new()) return Found{};
   std::optional<Seen> seen;
   bool may_be_filed = !catalog_.reconciled();
   {

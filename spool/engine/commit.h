@@ -28,6 +28,7 @@ struct Prepared {
   std::vector<RecordId> former_ids;
 
   const std::string& key() const { return own_key.empty() ? arrival->identity.key : own_key; }
+  bool is_new() const { return arrival->is_new && own_key.empty() && !position; }  // (R236)
   std::optional<StreamPosition> looked_up_by() const { return positional ? position : std::nullopt; }
   LedgerEntry ledger_entry() const { return {id, position, positional, content}; }
   // Of a message that is no record: where it stood, and nothing of what it was.

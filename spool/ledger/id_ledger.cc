@@ -12,6 +12,7 @@ constexpr std::size_t kChunkEntries = 166;  // 3984 bytes: a row that fills one 
 constexpr unsigned kChunkBits = 13;         // of a chunk's number within its run
 constexpr std::size_t kFewToMerge = 4;      // runs of one size
 constexpr std::size_t kMostToMerge = 8;
+constexpr std::size_t kChunksPerFilterPage = 4096 * 8 / kFilterBits / kChunkEntries;
 constexpr int kBuckets = 16;  // of the window
 static_assert(kLargestRun / kChunkEntries + 1 < (1U << kChunkBits));
 
@@ -66,7 +67,14 @@ struct IdLedger::Run {
   std::uint64_t record = 0;  // the greatest
   std::uint64_t ids = 0;
   std::vector<std::uint64_t> fences;  // one a chunk
-  IdFilter filter;
+  mutable std::optional<IdFilter> filter{};  // a cache of the row's
+  mutable std::uint64_t questions = 0;       // in this kFilterPeriod
+
+  bool needs_filter() const { return questions > fences.size() / kChunksPerFilterPage; }
+  bool may_have(const IdPrefix& id) const {
+    ++questions;
+    return !filter || filter->maybe(id);
+  }
 };
 
 // Writes one run, chunk by chunk, from entries in order.
@@ -74,14 +82,14 @@ class IdLedger::Writer {
  public:
   Writer(IdLedger& ledger, Nanoseconds newest, std::uint64_t expected)
       : ledger_(ledger),
-        run_(std::make_shared<Run>(
-            Run{ledger.next_number_++, newest, 0, 0, {}, IdFilter(static_cast<std::size_t>(expected))})) {}
+        run_(std::make_shared<Run>(Run{ledger.next_number_++, newest, 0, 0, {}})),
+        filter_(static_cast<std::size_t>(expected)) {}
 
   Result<void> add(const IdEntry& entry) {
     if (entry.prefix == last_ && run_->ids > 0) return {};  // an earlier record of it
     last_ = entry.prefix;
     run_->record = std::max(run_->record, entry.record);
-    run_->filter.add(entry.prefix);
+    filter_.add(entry.prefix);
     ++run_->ids;
     chunk_.push_back(entry);
     return chunk_.size() == kChunkEntries ? flush() : Result<void>{};
@@ -95,7 +103,7 @@ class IdLedger::Writer {
     Bytes fences;
     ByteWriter writer(fences);
     for (const std::uint64_t fence : run_->fences) writer.u64(fence);
-    HOLDFAST_TRY(write_run(run_->ids, fences, run_->filter.bytes()));
+    HOLDFAST_TRY(write_run(run_->ids, fences, filter_.bytes()));
     return std::shared_ptr<const Run>(std::move(run_));
   }
 
@@ -117,6 +125,7 @@ class IdLedger::Writer {
 
   IdLedger& ledger_;
   std::shared_ptr<Run> run_;
+  IdFilter filter_;
   std::vector<IdEntry> chunk_;
   IdPrefix last_{};
 };
@@ -166,6 +175,7 @@ Result<std::unique_ptr<IdLedger>> IdLedger::open(Database& database) {
 }
 
 Result<void> IdLedger::prepare() {
+  HOLDFAST_TRY(database_.prepare(read_filter_, "SELECT filter FROM id_run WHERE run = ?"));
   HOLDFAST_TRY(database_.prepare(read_chunk_, "SELECT entries FROM id_chunk WHERE chunk = ?"));
   HOLDFAST_TRY(database_.prepare(write_chunk_, "INSERT INTO id_chunk(chunk, entries) VALUES(?, ?)"));
   HOLDFAST_TRY(database_.prepare(remove_chunks_, "DELETE FROM id_chunk WHERE chunk BETWEEN ? AND ?"));
@@ -177,8 +187,7 @@ Result<void> IdLedger::prepare() {
 
 Result<void> IdLedger::load() {
   Statement rows;
-  // In the order of the rows: SQLite would sort the filters along.
-  HOLDFAST_TRY(database_.prepare(rows, "SELECT run, newest, record, ids, fences, filter FROM id_run"));
+  HOLDFAST_TRY(database_.prepare(rows, "SELECT run, newest, record, ids, fences FROM id_run"));
   for (;;) {
     const auto row = rows.step();
     if (!row.ok()) return row.error();
@@ -201,10 +210,8 @@ Result<void> IdLedger::load() {
 }
 
 std::shared_ptr<const IdLedger::Run> IdLedger::read_run(const Statement& row) {
-  auto filter = IdFilter::from_bytes(row.blob(5));
-  if (!filter) return nullptr;
   const Nanoseconds newest(static_cast<std::int64_t>(row.u64(1)));
-  auto run = std::make_shared<Run>(Run{row.u64(0), newest, row.u64(2), row.u64(3), {}, *std::move(filter)});
+  auto run = std::make_shared<Run>(Run{row.u64(0), newest, row.u64(2), row.u64(3), {}});
   ByteReader fences(row.blob(4));
   while (fences.remaining() >= 8) run->fences.push_back(fences.u64());
   const bool whole = fences.done() && run->fences.size() == (run->ids + kChunkEntries - 1) / kChunkEntries;
@@ -220,14 +227,35 @@ Result<void> IdLedger::read(const Run& run, std::size_t chunk, std::vector<IdEnt
   return {};
 }
 
-bool IdLedger::maybe_seen(const IdPrefix& id) const {
-  return std::any_of(runs_.rbegin(), runs_.rend(), [&](const auto& run) { return run->filter.maybe(id); });
+Result<void> IdLedger::read_filter(const Run& run) {
+  read_filter_.bind(1, run.number);
+  const ResetAtEnd reset(read_filter_);
+  const auto row = read_filter_.step();
+  if (!row.ok()) return row.error();
+  if (*row) run.filter = IdFilter::from_bytes(read_filter_.blob(0));
+  if (!run.filter) return database_.damaged("invalid id filter");
+  return {};
 }
 
-Result<std::optional<IdEntry>> IdLedger::find(const IdPrefix& id) {
+void IdLedger::free_idle_filters(Nanoseconds now) {
+  if (now - filters_checked_at_ < kFilterPeriod) return;
+  filters_checked_at_ = now;
+  for (const auto& run : runs_) {
+    if (!run->needs_filter()) run->filter.reset();
+    run->questions = 0;
+  }
+}
+
+bool IdLedger::maybe_seen(const IdPrefix& id) const {
+  return std::any_of(runs_.rbegin(), runs_.rend(), [&](const auto& run) { return !run->filter || run->may_have(id); });
+}
+
+Result<std::optional<IdEntry>> IdLedger::find(const IdPrefix& id, std::uint64_t least_record) {
   std::optional<IdEntry> latest;
   for (const auto& run : runs_) {
-    if (!run->filter.maybe(id)) continue;
+    if (run->record < least_record) continue;
+    if (!run->filter && run->needs_filter()) HOLDFAST_TRY(read_filter(*run));
+    if (!run->may_have(id)) continue;
     const auto found = find_in(*run, id);
     if (!found.ok()) return found;
     if (*found && (!latest || latest->record < (*found)->record)) latest = *found;
@@ -255,7 +283,7 @@ Result<std::vector<IdEntry>> IdLedger::only_new(std::vector<IdEntry> entries) {
   std::vector<IdEntry> fresh;
   fresh.reserve(entries.size());
   for (const IdEntry& entry : entries) {
-    const auto found = find(entry.prefix);
+    const auto found = find(entry.prefix, entry.record);
     if (!found.ok()) return found.error();
     if (!*found || (*found)->record < entry.record) fresh.push_back(entry);
   }
@@ -434,7 +462,8 @@ std::uint64_t IdLedger::ids() const {
 
 std::size_t IdLedger::memory_bytes() const {
   std::size_t sum = 0;
-  for (const auto& run : runs_) sum += run->filter.bytes().size() + run->fences.size() * sizeof(std::uint64_t);
+  for (const auto& run : runs_)
+    sum += (run->filter ? run->filter->bytes().size() : 0) + run->fences.size() * sizeof(std::uint64_t);
   return sum;
 }
 

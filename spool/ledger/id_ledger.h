@@ -1,5 +1,6 @@
-// The part of the ledger that remembers ids: sorted runs in the database, each with a filter and the first id of each
-// of its chunks in memory. A question that passes a filter reads one chunk (one page).
+// The part of the ledger that remembers ids: sorted runs in the database, each with a filter, and with the first id of
+// each of its chunks in memory. A question that passes a filter reads one chunk (one page). A filter is in memory only
+// while that costs fewer reads than searching the run without it, so ids that are rarely looked up need almost none.
 //
 // Each remember() writes one run; runs of like size and age are merged into one, to at most kLargestRun ids, a piece of
 // the work a call, so that a call's work is bounded and there are O(log n) small runs in each age bucket beside the
@@ -41,6 +42,7 @@ inline IdPrefix prefix_of(const RecordId& id) {
 // Each run is one more question for a fresh id, and one more chance that a filter lets it pass: ten for ten million.
 inline constexpr std::uint64_t kLargestRun = 1'000'000;  // 24 MB of entries
 inline constexpr std::uint64_t kMergePiece = 1 << 15;    // ids that one call merges, beside twice those that it brings
+inline constexpr Nanoseconds kFilterPeriod = std::chrono::minutes(15);
 
 class IdLedger {
  public:
@@ -48,8 +50,11 @@ class IdLedger {
   ~IdLedger();
 
   Result<void> remember(std::vector<IdEntry> entries, Nanoseconds now);
-  bool maybe_seen(const IdPrefix& id) const;
-  Result<std::optional<IdEntry>> find(const IdPrefix& id);
+  bool maybe_seen(const IdPrefix& id) const;  // true if a filter is not in memory
+  // Runs whose records are all below `least_record` are left out.
+  Result<std::optional<IdEntry>> find(const IdPrefix& id, std::uint64_t least_record = 0);
+  // Once in kFilterPeriod, frees the filters of the runs that had few questions in that time.
+  void free_idle_filters(Nanoseconds now);
 
   // How long ids are to be kept; ages within a sixteenth of it are one bucket.
   void set_window(Nanoseconds window) { window_ = window; }
@@ -87,6 +92,7 @@ class IdLedger {
   Result<void> prepare();
   Result<void> load();
   static std::shared_ptr<const Run> read_run(const Statement& row);
+  Result<void> read_filter(const Run& run);
   Result<void> read(const Run& run, std::size_t chunk, std::vector<IdEntry>& out);
   Result<std::optional<IdEntry>> find_in(const Run& run, const IdPrefix& id);
   Result<std::vector<IdEntry>> only_new(std::vector<IdEntry> entries);
@@ -102,12 +108,13 @@ class IdLedger {
   void adopt(std::shared_ptr<const Run> run);
 
   Database& database_;
-  Statement read_chunk_, write_chunk_, remove_chunks_, write_run_, remove_run_, write_forgotten_;
+  Statement read_filter_, read_chunk_, write_chunk_, remove_chunks_, write_run_, remove_run_, write_forgotten_;
   Runs runs_, kept_;
   std::uint64_t forgotten_ = 0, kept_forgotten_ = 0;
   std::uint64_t next_number_ = 1;
   Nanoseconds window_ = std::chrono::hours(24 * 7);
   std::uint64_t largest_run_ = kLargestRun;
+  Nanoseconds filters_checked_at_{0};
 
   struct Merge;
   std::unique_ptr<Merge> merge_;          // under way; what it has written is not a run yet

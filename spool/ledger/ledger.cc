@@ -106,6 +106,7 @@ Result<bool> Ledger::prune(Nanoseconds now, const IdLimits& limits) {
   IdLedger& ids = *parts_->ids;
   ids.set_window(limits.window);
   ids.set_largest_run(limits.largest_run);
+  ids.free_idle_filters(now);
   const std::optional<IdLedger::OldestRun> oldest = ids.oldest_run();
   if (!oldest) return false;
   const bool dispensable = ids.ids() - oldest->ids >= limits.enough_ids;

@@ -2,9 +2,9 @@
 // recognised. It only answers whether an arriving identity was seen; it never decides that a record has left.
 //
 // Two kinds of memory: positions in a stream, packed one row a run of neighbours (9 to 13 bytes each, kept for as long
-// as the stream could redeliver them, and a window beyond), and ids, in sorted runs with a filter in memory (24 bytes
-// on disk, about 2 in memory, kept for the window). A fresh message is told apart without touching the disk. Each entry
-// says which record it was, and so in which directory that one's file would be.
+// as the stream could redeliver them, and a window beyond), and ids, in sorted runs with a filter (24 bytes on
+// disk, and about 2 in memory while ids are looked up, kept for the window). A fresh message is told apart without
+// touching the disk. Each entry says which record it was, and so in which directory that one's file would be.
 //
 // Every record's position is remembered, whatever names it: where it is not the identity, it is a witness of what the
 // stream was (how a source finds out that its stream went back).
@@ -43,7 +43,7 @@ struct Seen {
 
 class Ledger {
  public:
-  // Makes its tables when they are not there, and loads the filters.
+  // Makes its tables when they are not there.
   static Result<std::unique_ptr<Ledger>> open(Database& database);
   ~Ledger();
 
@@ -54,7 +54,7 @@ class Ledger {
   void keep();
   void undo();
 
-  // False without touching the disk for nearly every fresh identity; may say true for one.
+  // Does not touch the disk. False for nearly every fresh identity, unless find() has had few questions of late.
   bool maybe_seen(const RecordId& id, const std::optional<StreamPosition>& position) const;
   // Exact for positions. Of an id 12 bytes are kept: that some two of ten million share them has a chance of about
   // 2^-50, and then the contents differ, which makes the newcomer a conflict: kept, not dropped.
@@ -97,7 +97,7 @@ class Ledger {
   Result<std::optional<std::uint64_t>> first_sequence(std::uint64_t stream_tag);
   std::uint64_t positions(std::uint64_t stream_tag) const;
   std::uint64_t ids() const;
-  std::size_t memory_bytes() const;  // of filters and fences: about 1.8 an id
+  std::size_t memory_bytes() const;  // of filters and fences: at most about 1.8 an id
 
  private:
   struct Parts;

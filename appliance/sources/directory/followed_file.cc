@@ -275,6 +275,7 @@ void FollowedFile::take(RowChunk chunk, std::vector<Incoming>* messages) {
 
   Incoming common;
   common.receipt = to_hex(position_.id);
+  common.has_new_id = next_rows_are_new_;
   common.envelope.source = context_.options.name;
   common.envelope.subject = position_.subject;
   if (keeps_former_subject()) common.routed_as = context_.options.subject;
@@ -310,6 +311,7 @@ Incoming FollowedFile::message_of(FileRow row, std::uint64_t digest, std::uint64
 // F2
 void FollowedFile::acknowledge(const Incoming& message) {
   if (message.verdict.kind != VerdictKind::duplicate) may_repeat_ = false;
+  if (message.verdict.kind == VerdictKind::accepted && !message.ignored) next_rows_are_new_ = true;
   if (!batch_ || --batch_->unacknowledged > 0) return;
   const Batch batch = *std::exchange(batch_, std::nullopt);
   position_.recent.insert(position_.recent.end(), batch.digests.begin(), batch.digests.end());

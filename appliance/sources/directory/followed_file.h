@@ -137,6 +137,7 @@ class FollowedFile {
   bool must_save_first_ = true;  // F1
   bool has_saved_ = false;
   bool may_repeat_ = !position_.subject.empty();  // a run that crashed may have stored the next row
+  bool next_rows_are_new_ = false;                // F6
   bool is_saved_as_unstored_ = position_.size > position_.examined;
   std::size_t unsaved_rows_ = 0;
   Nanoseconds save_at_ = Nanoseconds::max(), retry_save_at_ = Nanoseconds::min();

@@ -397,6 +397,28 @@ TEST_F(IntakeTest, WhatTheDiskHasNoRoomFor_IsKeptAndOfferedAgain) {
   EXPECT_EQ(due(), 5000u);
 }
 
+TEST_F(IntakeTest, GeneratedKeys_AreLookedUp_WhenAPartlyStoredBatchIsOfferedAgain) {
+  constexpr std::uint64_t kMessages = 5000;
+  rules_.batch = kMessages;
+  rules_.identity.strategy = Strategy::request;
+  intake_.emplace(source_, *world_.spool, *router_, *dead_letters_, rules_, progress_);
+  arrive(1, kMessages);
+  for (Incoming& one : source_.waiting) one.envelope.origin.stream.clear();
+  world_.fs.fail_next({FaultKind::full, true});
+  ASSERT_EQ(step(), IntakeRound::paused);
+  world_.fs.clear_faults();
+  const std::uint64_t stored = world_.spool->status().in_custody;
+  ASSERT_TRUE(stored > 0 && stored < kMessages) << stored;
+  ASSERT_TRUE(world_.pass(11min) && world_.put(kMessages + 1, kMessages)) << "only the ledger has the keys now";
+
+  for (int round = 0; round < 1000 && source_.acknowledged.empty(); ++round) {
+    (void)step();
+    ASSERT_TRUE(world_.pass(100ms));
+  }
+  EXPECT_EQ(world_.spool->status().verdicts.duplicates(), stored);
+  EXPECT_EQ(world_.spool->status().in_custody, 2 * kMessages);
+}
+
 class FullQuarantine : public IntakeTest {
  protected:
   void limit(std::uint64_t bytes) {

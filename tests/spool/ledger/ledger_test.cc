@@ -619,6 +619,36 @@ TEST(IdLedger, ManySmallCalls_LeaveFewRuns_AndEachWritesABoundedAmount) {
   EXPECT_LE(ids->memory_bytes(), next * 2 + ids->runs() * 128);
 }
 
+TEST(Ledger, Filters_AreInMemoryOnlyWhileManyIdsAreLookedUp) {
+  constexpr std::uint64_t kIds = 200'000, kBatch = 50'000;
+  SimulatedFileSystem fs;
+  House house(fs);
+  for (std::uint64_t first = 0; first < kIds; first += kBatch) {
+    std::vector<LedgerEntry> entries;
+    for (std::uint64_t n = first; n < first + kBatch; ++n) entries.emplace_back(id_entry(n)).record = n + 1;
+    ASSERT_TRUE(house.remember(entries, seconds(1)).ok());
+  }
+  const auto look_up = [&](std::uint64_t count) {
+    for (std::uint64_t n = 0; n < count; ++n) {
+      EXPECT_TRUE(is_content(house.find_id(n * 97), n * 97));
+      EXPECT_FALSE(house.find_id(kIds + n));
+    }
+  };
+  look_up(5);
+  EXPECT_LT(house.ledger->memory_bytes(), kIds / 16);
+  look_up(1000);
+  EXPECT_GT(house.ledger->memory_bytes(), kIds);
+  std::size_t strangers = 0;
+  for (std::uint64_t n = 0; n < 1000; ++n) strangers += house.ledger->maybe_seen(id_of(kIds + n), std::nullopt);
+  EXPECT_LT(strangers, 50U);
+
+  ASSERT_TRUE(house.ledger->prune(kFilterPeriod, {kWindow, kIds}).ok());
+  EXPECT_GT(house.ledger->memory_bytes(), kIds);
+  ASSERT_TRUE(house.ledger->prune(2 * kFilterPeriod, {kWindow, kIds}).ok());
+  EXPECT_LT(house.ledger->memory_bytes(), kIds / 16);
+  look_up(5);
+}
+
 TEST(IdFilter, LetsFewStrangersPass_AndAllItKnows) {
   constexpr std::size_t kKeys = 100'000;
   IdFilter filter(kKeys);

@@ -56,6 +56,8 @@ class FollowedLogs {
       const Identity identity = std::get<Identity>(identify(IdentityRule{Strategy::request}, "site", message.envelope));
       const auto [known, is_new] = ledger.emplace(identity.key, message.envelope);
       EXPECT_EQ(known->second.subject, message.envelope.subject) << "a conflict";
+      EXPECT_TRUE(is_new || !message.has_new_id) << "a stored row was declared new";
+      declared_new += message.has_new_id ? 1 : 0;
       message.verdict.kind = is_new ? VerdictKind::accepted : VerdictKind::duplicate;
       if (!is_new) continue;
       stored.append(as_text(message.envelope.payload)).push_back('\n');
@@ -114,6 +116,7 @@ class FollowedLogs {
       .name = "gauge", .directory = "/srv/gauge", .subject = "files.gauge", .split_lines = true, .follows = true};
   std::map<std::string, Envelope> ledger;
   std::string stored;
+  std::size_t declared_new = 0;
   Envelope latest;
   std::unique_ptr<FileSystem> files;
   std::unique_ptr<FollowSource> source;
@@ -494,6 +497,22 @@ TEST(FollowSource, Position_IsSavedWithinAMinuteOr4096Lines_AtACostThatDoesNotGr
   logs.kill();
   logs.after();
   EXPECT_EQ(logs.source->status().pulled, 0U);
+}
+
+TEST(FollowSource, Rows_AreDeclaredNew_OnlyAfterOneWasAccepted) {
+  FollowedLogs logs;
+  logs.append("log", readings(1, 1000));
+  EXPECT_EQ(logs.after(), readings(1, 1000));
+  const std::size_t before_kill = std::exchange(logs.declared_new, 0);
+  EXPECT_GE(before_kill, 1000U - 256);
+  logs.kill();
+  EXPECT_EQ(logs.after(), "");
+  logs.append("log", readings(1001, 1001));
+  EXPECT_EQ(logs.after(), readings(1001, 1001));
+  EXPECT_EQ(logs.declared_new, 0U);
+  logs.append("log", readings(1002, 1003));
+  EXPECT_EQ(logs.after(), readings(1002, 1003));
+  EXPECT_EQ(logs.declared_new, 2U);
 }
 
 TEST(FollowSource, UnwritableState_HoldsBackANewFile_UntilItIsRepaired) {
