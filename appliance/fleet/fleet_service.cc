@@ -39,17 +39,6 @@ void FleetService::note_outcomes(const PublicKey& device, const std::string& sit
     record(device, site, [&](const FleetEvent& event) { return updater_.outcomes(event, outcomes); });
 }
 
-void FleetService::note_held(const PublicKey& device, const std::string& site, std::string_view subject,
-                             std::string_view code) {
-  const FleetOutcome outcome{subject, 0, code};
-  note_bundle(device, site, std::nullopt);
-  note_outcomes(device, site, {&outcome, 1});
-}
-
-void FleetService::note_accepted(const PublicKey& device, const std::string& site, std::string_view subject) {
-  note_held(device, site, subject, "");
-}
-
 void FleetService::note_refusal(const PublicKey& device, const std::string& site, std::string_view code, bool authentic,
                                 const std::optional<KeyId>& unknown_key) {
   const std::string key = unknown_key ? to_hex(*unknown_key) : "";

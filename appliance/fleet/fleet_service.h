@@ -35,9 +35,6 @@ class FleetService {
                    const std::optional<KeyId>& gateway_key = {});
   // Then call this with what became of its records. A hold lasts until its subject is settled.
   void note_outcomes(const PublicKey& device, const std::string& site, std::span<const FleetOutcome> outcomes);
-  // Both of those, for an authentic message about one record.
-  void note_held(const PublicKey& device, const std::string& site, std::string_view subject, std::string_view code);
-  void note_accepted(const PublicKey& device, const std::string& site, std::string_view subject);
   // For a message that was refused as a whole, and names this device. See FleetUpdater::refusal().
   void note_refusal(const PublicKey& device, const std::string& site, std::string_view code, bool authentic,
                     const std::optional<KeyId>& unknown_key = {});
