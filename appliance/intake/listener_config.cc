@@ -43,11 +43,15 @@ void check_listener_environment(const ServerOptions& server, const std::string& 
   if (check_file(token_file, "token_file", lines, findings)) {
     if (const auto tokens = read_tokens(token_file); !tokens) findings.error(lines, "token_file", tokens.error().text);
   }
-  const bool has_cert = check_file(server.tls_cert, "tls_cert", lines, findings);
-  if (check_file(server.tls_key, "tls_key", lines, findings) && has_cert) {
-    if (const auto loaded = load_server_certificate(server.tls_cert, server.tls_key); !loaded)
-      findings.error(lines, "tls_cert", loaded.error().text);
-  }
+  check_listener_certificate(server.tls_cert, server.tls_key, lines, findings);
+}
+
+void check_listener_certificate(const std::string& cert, const std::string& key, const KeyLines& lines,
+                                Findings& findings) {
+  const bool has_cert = check_file(cert, "tls_cert", lines, findings);
+  if (!check_file(key, "tls_key", lines, findings) || !has_cert) return;
+  if (const auto loaded = load_server_certificate(cert, key); !loaded)
+    findings.error(lines, "tls_cert", loaded.error().text);
 }
 
 SourceInput listener_input(const char* kind, const ServerOptions& server) {

@@ -20,6 +20,9 @@ void validate_listener(const ServerOptions& server, const SourceConfig& source, 
 // For SourceFactory::check_environment().
 void check_listener_environment(const ServerOptions& server, const std::string& token_file, const KeyLines& lines,
                                 Findings& findings);
+// The part of that check which a gateway's listener shares. Empty names are not checked.
+void check_listener_certificate(const std::string& cert, const std::string& key, const KeyLines& lines,
+                                Findings& findings);
 
 SourceInput listener_input(const char* kind, const ServerOptions& server);
 // Only the names of its files, because a listener reads each again when it changes.

@@ -9,7 +9,7 @@
 
 #include "appliance/config/surroundings.h"
 #include "appliance/gateway/devices/device_table.h"
-#include "appliance/http/server_certificate.h"
+#include "appliance/intake/listener_config.h"
 #include "forwarder/bundle/key_files.h"
 #include "forwarder/clients/nats/nats_config.h"
 #include "forwarder/settings/file_keys.h"
@@ -67,13 +67,6 @@ std::size_t check_devices_file(const GatewayConfig& config, Findings& findings) 
   return table->devices().size();
 }
 
-void check_listener_certificate(const GatewayListener& listener, const KeyLines& lines, Findings& findings) {
-  const bool has_cert = check_file(listener.tls_cert, "tls_cert", lines, findings);
-  if (!check_file(listener.tls_key, "tls_key", lines, findings) || !has_cert) return;
-  if (const auto loaded = load_server_certificate(listener.tls_cert, listener.tls_key); !loaded)
-    findings.error(lines, "tls_cert", loaded.error().text);
-}
-
 void advise_spool(const GatewayConfig& config, Findings& findings) {
   const auto required = std::ranges::count(config.targets, true, &TargetConfig::required);
   if (required < 2) return;
@@ -108,7 +101,8 @@ void check_gateway_can_start(LoadedGatewayConfig& loaded) {
 
 std::size_t check_gateway_environment(const GatewayConfig& config, Findings& findings) {
   if (config.nats) check_address_files(*config.nats, config.lines, findings);
-  if (config.listener) check_listener_certificate(*config.listener, config.lines, findings);
+  if (const auto& listener = config.listener)
+    check_listener_certificate(listener->tls_cert, listener->tls_key, config.lines, findings);
   for (const std::string& path : config.key_files) check_gateway_key(path, config.lines, findings);
   if (const auto finding = abandoned_custody(config)) findings.error(finding->line, finding->key, finding->text);
   if (config.takes_custody) {
