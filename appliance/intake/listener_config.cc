@@ -62,4 +62,14 @@ SourceFactory::Dependencies listener_dependencies(const ServerOptions& server, c
   return {token_file + '\n' + server.tls_cert + '\n' + server.tls_key};
 }
 
+void refuse_stream_sequence(const std::string& kind, const SourceConfig& source,
+                            std::span<const AppliedIdentity> identities, Findings& findings) {
+  for (const auto& [rule, lines] : identities) {
+    if (rule.strategy != Strategy::stream_sequence) continue;
+    findings.error(
+        lines, "identity",
+        "cannot be \"stream_sequence\": " + kind + " source \"" + source.name + "\" has no stream; remove the key");
+  }
+}
+
 }  // namespace holdfast

@@ -1,5 +1,5 @@
 // The keys that every source with a listener has: listen, token_file, anonymous, tls_cert, tls_key, max_body_bytes,
-// max_connections and timeout.
+// max_connections and timeout. Also the check that every source without a stream needs.
 #pragma once
 
 #include <span>
@@ -27,5 +27,9 @@ void check_listener_certificate(const std::string& cert, const std::string& key,
 SourceInput listener_input(const char* kind, const ServerOptions& server);
 // Only the names of its files, because a listener reads each again when it changes.
 SourceFactory::Dependencies listener_dependencies(const ServerOptions& server, const std::string& token_file);
+
+// For SourceFactory::validate(), if messages have no stream position. `kind` names the source's type in the error.
+void refuse_stream_sequence(const std::string& kind, const SourceConfig& source,
+                            std::span<const AppliedIdentity> identities, Findings& findings);
 
 }  // namespace holdfast

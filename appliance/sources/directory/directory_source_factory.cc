@@ -5,6 +5,7 @@
 #include <unistd.h>
 
 #include "appliance/intake/drop_directory.h"
+#include "appliance/intake/listener_config.h"
 #include "appliance/intake/source_state.h"
 #include "appliance/sources/directory/directory_preview.h"
 #include "appliance/sources/directory/directory_sender.h"
@@ -44,12 +45,7 @@ class DirectorySourceFactory final : public StatefulSourceFactory {
 
   void validate(const SourceConfig& source, std::span<const AppliedIdentity> identities,
                 std::span<const SourceConfig> /*earlier*/, Findings& findings) const override {
-    for (const auto& [rule, lines] : identities) {
-      if (rule.strategy != Strategy::stream_sequence) continue;
-      findings.error(
-          lines, "identity",
-          "cannot be \"stream_sequence\": directory source \"" + source.name + "\" has no stream; remove the key");
-    }
+    refuse_stream_sequence("directory", source, identities, findings);
     if (source.on_duplicate == OnDuplicate::quarantine)
       findings.error(
           source.lines, "on_duplicate",

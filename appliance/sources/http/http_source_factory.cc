@@ -38,12 +38,7 @@ class HttpSourceFactory final : public SourceFactory {
 
   void validate(const SourceConfig& source, std::span<const AppliedIdentity> identities,
                 std::span<const SourceConfig> earlier, Findings& findings) const override {
-    for (const auto& [rule, lines] : identities) {
-      if (rule.strategy != Strategy::stream_sequence) continue;
-      findings.error(
-          lines, "identity",
-          "cannot be \"stream_sequence\": HTTP source \"" + source.name + "\" has no stream; remove the key");
-    }
+    refuse_stream_sequence("HTTP", source, identities, findings);
     validate_listener(options_.server, source, earlier, findings);
   }
 

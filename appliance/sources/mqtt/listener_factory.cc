@@ -4,7 +4,6 @@
 #include "appliance/intake/source_state.h"
 #include "appliance/sources/mqtt/listener_sender.h"
 #include "appliance/sources/mqtt/listener_source.h"
-#include "appliance/sources/mqtt/mqtt_incoming.h"
 #include "appliance/sources/mqtt/mqtt_sending.h"
 #include "forwarder/clients/mqtt/mqtt_source_origin.h"
 
@@ -28,7 +27,7 @@ class ListenerFactory final : public StatefulSourceFactory {
   void validate(const SourceConfig& source, std::span<const AppliedIdentity> identities,
                 std::span<const SourceConfig> earlier, Findings& findings) const override {
     validate_listener(options_.server, source, earlier, findings);
-    refuse_stream_sequence(source, identities, findings);
+    refuse_stream_sequence("MQTT", source, identities, findings);
   }
 
   void check_environment(const KeyLines& lines, Findings& findings) const override {

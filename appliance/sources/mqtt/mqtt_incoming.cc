@@ -46,13 +46,4 @@ Incoming incoming_of(MqttPublish publish, const std::string& source, std::string
   return message;
 }
 
-void refuse_stream_sequence(const SourceConfig& source, std::span<const AppliedIdentity> identities,
-                            Findings& findings) {
-  for (const auto& [rule, lines] : identities) {
-    if (rule.strategy != Strategy::stream_sequence) continue;
-    findings.error(lines, "identity",
-                   "cannot be \"stream_sequence\": MQTT source \"" + source.name + "\" has no stream; remove the key");
-  }
-}
-
 }  // namespace holdfast

@@ -4,7 +4,6 @@
 // together with the client and the topic, or else a generated key.
 #pragma once
 
-#include <span>
 #include <string>
 #include <string_view>
 
@@ -17,9 +16,5 @@ namespace holdfast {
 // The caller sets the receipt. `client` is the name of the publisher's token, or empty. A message that the reader
 // marked as oversize is quarantined as too_large, without its payload.
 Incoming incoming_of(MqttPublish publish, const std::string& source, std::string_view client, OriginCounter& origins);
-
-// For validate(): MQTT messages have no stream position.
-void refuse_stream_sequence(const SourceConfig& source, std::span<const AppliedIdentity> identities,
-                            Findings& findings);
 
 }  // namespace holdfast

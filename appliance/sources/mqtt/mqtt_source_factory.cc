@@ -4,9 +4,9 @@
 
 #include <algorithm>
 
+#include "appliance/intake/listener_config.h"
 #include "appliance/sources/mqtt/listener_factory.h"
 #include "appliance/sources/mqtt/listener_options.h"
-#include "appliance/sources/mqtt/mqtt_incoming.h"
 #include "appliance/sources/mqtt/mqtt_own_output.h"
 #include "appliance/sources/mqtt/mqtt_sending.h"
 #include "appliance/sources/mqtt/qos0_losses.h"
@@ -45,7 +45,7 @@ class SubscriberFactory final : public StatefulSourceFactory {
                 std::span<const SourceConfig> earlier, Findings& findings) const override {
     const MqttClientOptions client = options().client;
     check_mqtt_client(client, source.lines, findings);
-    refuse_stream_sequence(source, identities, findings);
+    refuse_stream_sequence("MQTT", source, identities, findings);
     for (const SourceConfig& other : earlier) {
       const auto* factory = dynamic_cast<const SubscriberFactory*>(other.factory.get());
       if (factory == nullptr || other.name == source.name) continue;
