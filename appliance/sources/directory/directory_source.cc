@@ -52,10 +52,7 @@ Result<std::vector<Incoming>> DirectorySource::pull(std::size_t max, Nanoseconds
     publish_status();
     const Nanoseconds left = deadline - Progress::now(), now = clock_.monotonic();
     if (!batch.empty() || left.count() <= 0) return batch;
-    std::unique_lock lock(mutex_);
-    wake_.wait_for(lock, std::min(left, std::max(next_work(), now) - now),
-                   [this] { return interrupted_ || must_mark_; });
-    if (interrupted_) return batch;
+    if (!rest(std::min(left, std::max(next_work(), now) - now))) return batch;
   }
 }
 
@@ -74,30 +71,6 @@ void DirectorySource::pause(bool paused) {
   if (!paused) return;
   maintain();
   publish_status();
-}
-
-void DirectorySource::interrupt() {
-  const std::lock_guard lock(mutex_);
-  interrupted_ = true;
-  wake_.notify_all();
-}
-
-SourceStatus DirectorySource::status() const {
-  const std::lock_guard lock(mutex_);
-  return status_;
-}
-
-// The thread that pulls may hang in the directory. It then never replaces this answer.
-void DirectorySource::begin_catch_up() {
-  const std::lock_guard lock(mutex_);
-  catch_up_ = {status_.pending > 0 ? CatchUp::State::reading : CatchUp::State::unreachable};
-  must_mark_ = true;
-  wake_.notify_all();
-}
-
-CatchUp DirectorySource::catch_up() {
-  const std::lock_guard lock(mutex_);
-  return catch_up_;
 }
 
 void DirectorySource::mark_if_asked() {
@@ -308,9 +281,7 @@ void DirectorySource::publish_status() {
   append_files(waiting, untracked.skipped, "skipped by name or type");
   append_files(waiting, kept, "stored and kept for up to 10 min");
   status.labels = {{"directory", options_.directory}, {"waiting", std::move(waiting)}};
-  const std::lock_guard lock(mutex_);
-  status_ = std::move(status);
-  if (assessed && !must_mark_) catch_up_ = *std::move(assessed);
+  publish(std::move(status), std::move(assessed));
 }
 
 }  // namespace holdfast

@@ -6,35 +6,24 @@
 // counted and committed ones are deleted, but none is claimed.
 #pragma once
 
-#include <condition_variable>
-#include <functional>
 #include <memory>
-#include <mutex>
 
-#include "appliance/intake/source.h"
 #include "appliance/sources/directory/claim_tracker.h"
 #include "appliance/sources/directory/drop_scanner.h"
+#include "appliance/sources/directory/polled_source.h"
 #include "appliance/sources/directory/unstored_claims.h"
 
 namespace holdfast {
 
-class DirectorySource final : public Source {
+class DirectorySource final : public PolledSource {
  public:
-  // Opens the drop directory. The result must offer FileTimes.
-  using Open = std::function<Result<std::unique_ptr<FileSystem>>()>;
-
   explicit DirectorySource(const DirectoryOptions& options);
-  // `clock` outlives it.
+  // `open` opens the drop directory, and its result must offer FileTimes. `clock` outlives it.
   DirectorySource(DirectoryOptions options, Open open, UnstoredClaims unstored, const Clock& clock);
 
   Result<std::vector<Incoming>> pull(std::size_t max, Nanoseconds wait) override;
   Result<void> acknowledge(std::span<const Incoming> committed) override;
   void pause(bool paused) override;
-  void keep_alive() override {}
-  void begin_catch_up() override;
-  CatchUp catch_up() override;
-  SourceStatus status() const override;
-  void interrupt() override;
 
  private:
   void mark_if_asked();
@@ -70,13 +59,6 @@ class DirectorySource final : public Source {
   std::uint64_t next_receipt_ = 0, pulled_ = 0, acknowledged_ = 0;
   bool catches_up_ = false;
   std::optional<std::uint64_t> marked_receipts_end_;  // known once every marked file is claimed
-
-  mutable std::mutex mutex_;
-  std::condition_variable wake_;
-  // Guarded by mutex_.
-  SourceStatus status_;
-  CatchUp catch_up_;
-  bool interrupted_ = false, must_mark_ = false;
 };
 
 }  // namespace holdfast

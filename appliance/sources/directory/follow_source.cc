@@ -98,9 +98,7 @@ Result<std::vector<Incoming>> FollowSource::pull(std::size_t max, Nanoseconds wa
     if (!batch.empty() || left.count() <= 0) return batch;
     const Nanoseconds pause =
         std::min({left, std::max(next_work(max), now) - now, 2 * kShortestScanPause});  // for saves
-    std::unique_lock lock(mutex_);
-    wake_.wait_for(lock, pause, [this] { return interrupted_ || must_mark_; });
-    if (interrupted_) return batch;
+    if (!rest(pause)) return batch;
   }
 }
 
@@ -213,33 +211,7 @@ void FollowSource::publish_status() {
   status.labels["directory"] = options_.directory;
   if (files_) files_->report(status);
   report_lost_files(lost_, status);
-  const std::lock_guard lock(mutex_);
-  status_ = std::move(status);
-  if (assessed && !must_mark_) catch_up_ = *std::move(assessed);
-}
-
-// The thread that pulls may hang in the directory. It then never replaces this answer.
-void FollowSource::begin_catch_up() {
-  const std::lock_guard lock(mutex_);
-  catch_up_ = {status_.pending > 0 ? CatchUp::State::reading : CatchUp::State::unreachable};
-  must_mark_ = true;
-  wake_.notify_all();
-}
-
-CatchUp FollowSource::catch_up() {
-  const std::lock_guard lock(mutex_);
-  return catch_up_;
-}
-
-SourceStatus FollowSource::status() const {
-  const std::lock_guard lock(mutex_);
-  return status_;
-}
-
-void FollowSource::interrupt() {
-  const std::lock_guard lock(mutex_);
-  interrupted_ = true;
-  wake_.notify_all();
+  publish(std::move(status), std::move(assessed));
 }
 
 }  // namespace holdfast

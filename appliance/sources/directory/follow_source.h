@@ -3,24 +3,20 @@
 // While the intake is paused, positions still move with their files.
 #pragma once
 
-#include <condition_variable>
-#include <functional>
 #include <memory>
-#include <mutex>
 #include <stop_token>
 
 #include "appliance/intake/source_type.h"
 #include "appliance/sources/directory/followed_files.h"
+#include "appliance/sources/directory/polled_source.h"
 
 namespace holdfast {
 
 // The lines after the saved positions. Changes nothing (rule S2).
 Result<SourceBacklog> count_unread_lines(const DirectoryOptions& options, const std::stop_token& stop);
 
-class FollowSource final : public Source {
+class FollowSource final : public PolledSource {
  public:
-  using Open = std::function<Result<std::unique_ptr<FileSystem>>()>;
-
   explicit FollowSource(const DirectoryOptions& options);
   // The followed directory must offer FileTimes. `clock` outlives it.
   FollowSource(DirectoryOptions options, Open open_directory, Open open_state, LossNotice lost, const Clock& clock);
@@ -30,11 +26,6 @@ class FollowSource final : public Source {
   Result<std::vector<Incoming>> pull(std::size_t max, Nanoseconds wait) override;
   Result<void> acknowledge(std::span<const Incoming> committed) override;
   void pause(bool paused) override;
-  void keep_alive() override {}
-  void begin_catch_up() override;
-  CatchUp catch_up() override;
-  SourceStatus status() const override;
-  void interrupt() override;
 
  private:
   std::vector<Incoming> step(std::size_t max);
@@ -57,13 +48,6 @@ class FollowSource final : public Source {
   Nanoseconds retry_at_ = Nanoseconds::min();
   std::uint64_t pulled_ = 0, acknowledged_ = 0;
   bool catches_up_ = false, next_scan_marks_ = false;
-
-  mutable std::mutex mutex_;
-  std::condition_variable wake_;
-  // Guarded by mutex_.
-  SourceStatus status_;
-  CatchUp catch_up_;
-  bool interrupted_ = false, must_mark_ = false;
 };
 
 }  // namespace holdfast
