@@ -5,6 +5,7 @@
 #include "forwarder/clients/nats/nats_limits.h"
 #include "forwarder/clients/nats/nats_settings.h"
 #include "forwarder/clients/nats/nats_storage.h"
+#include "forwarder/encoding/json_document.h"
 #include "spool/base/check.h"
 #include "spool/record/subject.h"
 
@@ -13,32 +14,22 @@ namespace {
 
 using Value = boost::json::value;
 
-// Null if the text is not JSON.
-Value parse(std::string_view text) {
-  boost::system::error_code error;
-  return boost::json::parse({text.data(), text.size()}, error);
+std::string text(const Value& object, const char* name) {
+  return std::string(json_string_view(json_member(object, name)));
 }
 
-const Value& field(const Value& object, const char* name) {
-  static const Value absent;
-  const Value* found = object.is_object() ? object.get_object().if_contains(name) : nullptr;
-  return found == nullptr ? absent : *found;
-}
-
-std::string text(const Value& value) {
-  return value.is_string() ? std::string(value.get_string().data(), value.get_string().size()) : std::string();
-}
-
-bool flag(const Value& value) {
+bool flag(const Value& object, const char* name) {
+  const Value& value = json_member(object, name);
   return value.is_bool() && value.get_bool();
 }
 
-std::uint64_t count(const Value& value) {
+std::uint64_t count(const Value& object, const char* name) {
+  const Value& value = json_member(object, name);
   return value.is_int64() && value.get_int64() > 0 ? static_cast<std::uint64_t>(value.get_int64()) : 0;
 }
 
 std::optional<Nanoseconds> timestamp(const Value& value) {
-  const auto time = parse_time(text(value));
+  const auto time = parse_time(json_string_view(value));
   return time && *time > 0 ? std::optional(Nanoseconds(*time)) : std::nullopt;
 }
 
@@ -48,49 +39,51 @@ std::span<const Value> elements(const Value& value) {
 }
 
 StreamSettings read_stream(const Value& info) {
-  const Value& config = field(info, "config");
+  const Value& config = json_member(info, "config");
   StreamSettings stream;
-  stream.id = {text(field(config, "name")), text(field(info, "domain"))};
-  stream.created = text(field(info, "created"));
-  for (const Value& subject : elements(field(config, "subjects"))) stream.subjects.push_back(text(subject));
-  stream.retention = text(field(config, "retention"));
-  stream.transform_source = text(field(field(config, "subject_transform"), "src"));
-  stream.transform_destination = text(field(field(config, "subject_transform"), "dest"));
-  for (const Value& source : elements(field(config, "sources"))) stream.origins.push_back(text(field(source, "name")));
-  if (const Value& mirror = field(config, "mirror"); mirror.is_object())
-    stream.origins.push_back(text(field(mirror, "name")));
-  stream.server_version = text(field(field(config, "metadata"), "_nats.ver"));
-  stream.in_memory = text(field(config, "storage")) == "memory";
-  stream.async_persist = text(field(config, "persist_mode")) == "async";
-  stream.no_ack = flag(field(config, "no_ack"));
-  stream.discard_new = text(field(config, "discard")) == "new";
-  stream.discard_new_per_subject = flag(field(config, "discard_new_per_subject"));
-  stream.max_messages = count(field(config, "max_msgs"));
-  stream.max_messages_per_subject = count(field(config, "max_msgs_per_subject"));
-  stream.max_bytes = count(field(config, "max_bytes"));
-  stream.max_age = Nanoseconds(count(field(config, "max_age")));
-  stream.consumers = count(field(field(info, "state"), "consumer_count"));
+  stream.id = {text(config, "name"), text(info, "domain")};
+  stream.created = text(info, "created");
+  for (const Value& subject : elements(json_member(config, "subjects")))
+    stream.subjects.emplace_back(json_string_view(subject));
+  stream.retention = text(config, "retention");
+  stream.transform_source = text(json_member(config, "subject_transform"), "src");
+  stream.transform_destination = text(json_member(config, "subject_transform"), "dest");
+  for (const Value& source : elements(json_member(config, "sources"))) stream.origins.push_back(text(source, "name"));
+  if (const Value& mirror = json_member(config, "mirror"); mirror.is_object())
+    stream.origins.push_back(text(mirror, "name"));
+  stream.server_version = text(json_member(config, "metadata"), "_nats.ver");
+  stream.in_memory = text(config, "storage") == "memory";
+  stream.async_persist = text(config, "persist_mode") == "async";
+  stream.no_ack = flag(config, "no_ack");
+  stream.discard_new = text(config, "discard") == "new";
+  stream.discard_new_per_subject = flag(config, "discard_new_per_subject");
+  stream.max_messages = count(config, "max_msgs");
+  stream.max_messages_per_subject = count(config, "max_msgs_per_subject");
+  stream.max_bytes = count(config, "max_bytes");
+  stream.max_age = Nanoseconds(count(config, "max_age"));
+  stream.consumers = count(json_member(info, "state"), "consumer_count");
   return stream;
 }
 
 ConsumerInterest read_consumer(const Value& info) {
-  const Value& config = field(info, "config");
+  const Value& config = json_member(info, "config");
   ConsumerInterest consumer;
-  for (const Value& filter : elements(field(config, "filter_subjects"))) consumer.filters.push_back(text(filter));
-  if (std::string filter = text(field(config, "filter_subject")); !filter.empty())
+  for (const Value& filter : elements(json_member(config, "filter_subjects")))
+    consumer.filters.emplace_back(json_string_view(filter));
+  if (std::string filter = text(config, "filter_subject"); !filter.empty())
     consumer.filters.push_back(std::move(filter));
-  consumer.expires = text(field(config, "durable_name")).empty() || count(field(config, "inactive_threshold")) > 0;
+  consumer.expires = text(config, "durable_name").empty() || count(config, "inactive_threshold") > 0;
   return consumer;
 }
 
 template <typename Item>
 std::optional<ApiPage<Item>> read_page(std::string_view json, const char* name, Item (*read)(const Value&)) {
-  const Value root = parse(json);
-  if (!field(root, "error").is_null() || !field(root, "total").is_number()) return std::nullopt;
+  const Value root = parse_json_document(json);
+  if (!json_member(root, "error").is_null() || !json_member(root, "total").is_number()) return std::nullopt;
   ApiPage<Item> page;
-  for (const Value& item : elements(field(root, name))) page.items.push_back(read(item));
-  page.total = count(field(root, "total"));
-  page.incomplete = !elements(field(root, "missing")).empty();
+  for (const Value& item : elements(json_member(root, name))) page.items.push_back(read(item));
+  page.total = count(root, "total");
+  page.incomplete = !elements(json_member(root, "missing")).empty();
   return page;
 }
 
@@ -108,12 +101,12 @@ StreamId parse_responder(std::string_view json) {
     const std::size_t domain = json.find(kDomain);
     return {quoted(kStream.size()), domain == std::string_view::npos ? "" : quoted(domain + kDomain.size())};
   }
-  const Value root = parse(json);
-  return {text(field(root, "stream")), text(field(root, "domain"))};
+  const Value root = parse_json_document(json);
+  return {text(root, "stream"), text(root, "domain")};
 }
 
 std::optional<StreamSettings> parse_stream_settings(std::string_view json) {
-  StreamSettings stream = read_stream(parse(json));
+  StreamSettings stream = read_stream(parse_json_document(json));
   if (!valid_api_name(stream.id.name)) return std::nullopt;
   return stream;
 }
@@ -124,36 +117,37 @@ std::optional<ApiPage<StreamSettings>> parse_stream_page(std::string_view json) 
 
 std::optional<ApiPage<DatedConsumer>> parse_dated_consumers(std::string_view json) {
   return read_page<DatedConsumer>(json, "consumers", [](const Value& info) {
-    return DatedConsumer{read_consumer(info), timestamp(field(info, "created"))};
+    return DatedConsumer{read_consumer(info), timestamp(json_member(info, "created"))};
   });
 }
 
 StreamHistory parse_stream_history(std::string_view json) {
-  const Value root = parse(json);
-  const Value& state = field(root, "state");
+  const Value root = parse_json_document(json);
+  const Value& state = json_member(root, "state");
   StreamHistory history;
-  history.messages = count(field(state, "messages"));
-  history.first_sequence = count(field(state, "first_seq"));
-  history.last_sequence = count(field(state, "last_seq"));
-  history.first_stored = timestamp(field(state, "first_ts")).value_or(Nanoseconds(0));
-  history.now = std::max(timestamp(field(root, "ts")), timestamp(field(state, "last_ts"))).value_or(Nanoseconds(0));
-  history.duplicate_window = Nanoseconds(count(field(field(root, "config"), "duplicate_window")));
+  history.messages = count(state, "messages");
+  history.first_sequence = count(state, "first_seq");
+  history.last_sequence = count(state, "last_seq");
+  history.first_stored = timestamp(json_member(state, "first_ts")).value_or(Nanoseconds(0));
+  history.now =
+      std::max(timestamp(json_member(root, "ts")), timestamp(json_member(state, "last_ts"))).value_or(Nanoseconds(0));
+  history.duplicate_window = Nanoseconds(count(json_member(root, "config"), "duplicate_window"));
   return history;
 }
 
 std::string with_memory_storage(std::string_view request) {
-  Value root = parse(request);
-  CHECK(field(root, "config").is_object());
+  Value root = parse_json_document(request);
+  CHECK(json_member(root, "config").is_object());
   root.get_object()["config"].get_object()["mem_storage"] = true;
   return boost::json::serialize(root);
 }
 
 bool is_memory_consumer(std::string_view consumer_info) {
-  return flag(field(field(parse(consumer_info), "config"), "mem_storage"));
+  return flag(json_member(parse_json_document(consumer_info), "config"), "mem_storage");
 }
 
 bool is_from_2_10(std::string_view stream_info) {
-  return field(parse(stream_info), "ts").is_string();
+  return json_member(parse_json_document(stream_info), "ts").is_string();
 }
 
 std::string purge_subject(std::string_view stream) {
@@ -168,10 +162,10 @@ std::string purge_request(std::uint64_t before, std::string_view filter) {
 std::optional<ServerGreeting> parse_greeting(std::string_view line) {
   constexpr std::string_view kVerb = "INFO ";
   if (!line.starts_with(kVerb)) return std::nullopt;
-  const Value root = parse(line.substr(kVerb.size()));
+  const Value root = parse_json_document(line.substr(kVerb.size()));
   if (!root.is_object()) return std::nullopt;
-  return ServerGreeting{flag(field(root, "jetstream")), text(field(root, "domain")), flag(field(root, "tls_verify")),
-                        text(field(root, "server_id")), text(field(root, "server_name"))};
+  return ServerGreeting{flag(root, "jetstream"), text(root, "domain"), flag(root, "tls_verify"),
+                        text(root, "server_id"), text(root, "server_name")};
 }
 
 // A hub may have thousands of connections. A connection to a hub carries the subscriptions of the whole network, so it
@@ -184,17 +178,17 @@ std::string connections_request(const ServerGreeting& server) {
 
 // A connection has the name that its peer sent in CONNECT, and only the leaf node's end sends one.
 LeafRole parse_leaf_role(std::string_view json, const ServerGreeting& server) {
-  const Value root = parse(json);
-  const Value& data = field(root, "data");
-  if (text(field(data, "server_id")) != server.id) return LeafRole::unknown;
-  const std::span<const Value> connections = elements(field(data, "connections"));
+  const Value root = parse_json_document(json);
+  const Value& data = json_member(root, "data");
+  if (text(data, "server_id") != server.id) return LeafRole::unknown;
+  const std::span<const Value> connections = elements(json_member(data, "connections"));
   bool accepted = false;
   for (const Value& connection : connections) {
-    if (text(field(connection, "kind")) != "Leafnode" || count(field(connection, "subscriptions")) == 0) continue;
-    if (text(field(connection, "name")).empty()) return LeafRole::leaf;
+    if (text(connection, "kind") != "Leafnode" || count(connection, "subscriptions") == 0) continue;
+    if (text(connection, "name").empty()) return LeafRole::leaf;
     accepted = true;
   }
-  return accepted && connections.size() >= count(field(data, "total")) ? LeafRole::hub : LeafRole::unknown;
+  return accepted && connections.size() >= count(data, "total") ? LeafRole::hub : LeafRole::unknown;
 }
 
 }  // namespace holdfast

@@ -4,6 +4,7 @@
 #include <utility>
 
 #include "forwarder/encoding/file_content.h"
+#include "forwarder/encoding/json_document.h"
 
 namespace holdfast {
 namespace {
@@ -26,12 +27,6 @@ void quote_if_unsafe(std::string& document, std::string_view member) {
   document.insert(begin, 1, '"');
 }
 
-boost::json::object parse_object(std::string_view text) {
-  boost::system::error_code error;
-  boost::json::value parsed = boost::json::parse(text, error);
-  return !error && parsed.is_object() ? std::move(parsed.get_object()) : boost::json::object();
-}
-
 }  // namespace
 
 std::string coherence_key(std::string_view prefix, std::string_view wire_key) {
@@ -48,7 +43,9 @@ std::string coherence_value(const Delivery& delivery) {
 }
 
 CoherenceMatch compare_coherence_values(std::string_view ours, std::string_view stored) {
-  const boost::json::object expected = parse_object(ours), found = parse_object(stored);
+  const boost::json::value sent = parse_json_document(ours), held = parse_json_document(stored);
+  if (!sent.is_object() || !held.is_object()) return CoherenceMatch::different;
+  const boost::json::object &expected = sent.get_object(), &found = held.get_object();
   CoherenceMatch match = CoherenceMatch::identical;
   for (const auto& member : expected) {
     const boost::json::value* other = found.if_contains(member.key());

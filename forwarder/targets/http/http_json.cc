@@ -2,6 +2,7 @@
 #include <boost/json.hpp>
 
 #include "crypto/text.h"
+#include "forwarder/encoding/json_document.h"
 #include "forwarder/targets/http/http_readback.h"
 #include "forwarder/targets/http/http_verdict.h"
 #include "forwarder/targets/http/oauth2_token.h"
@@ -13,16 +14,17 @@ namespace {
 namespace json = boost::json;
 
 constexpr double kMostSeconds = 24 * 60 * 60;
+constexpr std::size_t kMaxResponseDepth = 16;
 
-std::optional<Nanoseconds> time_of(const json::object& said) {
-  const json::value* asked = said.if_contains("retry_after");
-  if (asked == nullptr || !asked->is_number()) return std::nullopt;
-  const double seconds = asked->to_number<double>();
+std::optional<Nanoseconds> time_of(const json::value& said) {
+  const json::value& asked = json_member(said, "retry_after");
+  if (!asked.is_number()) return std::nullopt;
+  const double seconds = asked.to_number<double>();
   if (!(seconds >= 0 && seconds <= kMostSeconds)) return std::nullopt;
   return std::chrono::duration_cast<Nanoseconds>(std::chrono::duration<double>(seconds));
 }
 
-Outcome outcome_of(std::string_view verdict, const json::object& said) {
+Outcome outcome_of(std::string_view verdict, const json::value& said) {
   if (verdict == "accepted") return accepted();
   if (verdict == "duplicate") return accepted(OutcomeKind::duplicate);
   if (verdict == "conflict") return rejected(Reason::exists_otherwise);
@@ -32,31 +34,16 @@ Outcome outcome_of(std::string_view verdict, const json::object& said) {
   return hold_lane("unknown_verdict");
 }
 
-std::string_view text_of(const json::object& said, std::string_view name) {
-  const json::value* value = said.if_contains({name.data(), name.size()});
-  if (value == nullptr || !value->is_string()) return {};
-  return {value->get_string().data(), value->get_string().size()};
-}
-
-json::value parse(std::string_view text, boost::system::error_code& error) {
-  json::parse_options options;
-  options.max_depth = 16;
-  return json::parse({text.data(), text.size()}, error, {}, options);
-}
-
-bool says_json(const HttpResponse& response) {
-  std::string type(response.header("Content-Type").value_or(""));
-  for (char& c : type) c = ascii_lower(c);
-  return type.find("json") != std::string::npos;
+std::string_view text_of(const json::value& said, const char* name) {
+  return json_string_view(json_member(said, name));
 }
 
 // Some servers send the number as a string.
-std::optional<Nanoseconds> token_lifetime(const json::object& response) {
+std::optional<Nanoseconds> token_lifetime(const json::value& response) {
   constexpr double kYearSeconds = 365 * kMostSeconds;
-  const json::value* value = response.if_contains("expires_in");
-  const double seconds = value != nullptr && value->is_number()
-                             ? value->to_number<double>()
-                             : parse_decimal<std::uint32_t>(text_of(response, "expires_in")).value_or(0);
+  const json::value& value = json_member(response, "expires_in");
+  const double seconds =
+      value.is_number() ? value.to_number<double>() : parse_decimal<std::uint32_t>(json_string_view(value)).value_or(0);
   if (!(seconds > 0)) return std::nullopt;
   return std::chrono::ceil<Nanoseconds>(std::chrono::duration<double>(std::min(seconds, kYearSeconds)));
 }
@@ -64,11 +51,12 @@ std::optional<Nanoseconds> token_lifetime(const json::object& response) {
 }  // namespace
 
 HttpVerdicts parse_http_verdicts(const HttpResponse& response) {
-  boost::system::error_code error;
-  const json::value document = parse(response.body, error);
+  bool malformed = false;
+  const json::value document = parse_json_document(response.body, kMaxResponseDepth, &malformed);
   HttpVerdicts found;
-  if (error) {
-    found.present = !response.body.empty() && says_json(response);
+  if (malformed) {
+    const std::string type = in_lower_case(response.header("Content-Type").value_or(""));
+    found.present = !response.body.empty() && type.find("json") != std::string::npos;
     return found;
   }
   const json::object* root = document.if_object();
@@ -76,40 +64,34 @@ HttpVerdicts parse_http_verdicts(const HttpResponse& response) {
   if (verdicts == nullptr) return found;
   found.present = true;
   if (!verdicts->is_array()) return found;
-  for (const json::value& one : verdicts->get_array()) {
-    const json::object* said = one.if_object();
-    if (said == nullptr) continue;
-    found.verdicts.push_back({std::string(text_of(*said, "key")), outcome_of(text_of(*said, "verdict"), *said)});
+  for (const json::value& said : verdicts->get_array()) {
+    if (!said.is_object()) continue;
+    found.verdicts.push_back({std::string(text_of(said, "key")), outcome_of(text_of(said, "verdict"), said)});
   }
   return found;
 }
 
 TokenResponse parse_token_response(std::string_view body) {
-  boost::system::error_code error;
-  const json::value document = parse(body, error);
-  const json::object* root = error ? nullptr : document.if_object();
+  const json::value root = parse_json_document(body, kMaxResponseDepth);
   TokenResponse response;
-  if (root == nullptr) return response;
   for (const std::string_view known : {"invalid_request", "invalid_client", "invalid_grant", "invalid_scope",
                                        "unauthorized_client", "unsupported_grant_type", "access_denied"}) {
-    if (text_of(*root, "error") == known) response.error = known;
+    if (text_of(root, "error") == known) response.error = known;
   }
-  const std::string_view token = text_of(*root, "access_token"), type = text_of(*root, "token_type");
+  const std::string_view token = text_of(root, "access_token"), type = text_of(root, "token_type");
   const bool is_printable = std::ranges::all_of(token, [](char c) { return c > ' ' && c <= '~'; });
   if (is_printable && (type.empty() || equal_ignoring_case(type, "Bearer"))) response.token = token;
-  response.lifetime = token_lifetime(*root);
+  response.lifetime = token_lifetime(root);
   return response;
 }
 
 std::optional<Held> parse_held(std::string_view document) {
-  boost::system::error_code error;
-  const json::value value = parse(document, error);
-  const json::object* said = error ? nullptr : value.if_object();
-  const json::value* copies = said == nullptr ? nullptr : said->if_contains("copies");
-  if (copies == nullptr || !copies->is_int64() || copies->get_int64() < 0) return std::nullopt;
+  const json::value said = parse_json_document(document, kMaxResponseDepth);
+  const json::value& copies = json_member(said, "copies");
+  if (!copies.is_int64() || copies.get_int64() < 0) return std::nullopt;
   Held held;
-  held.copies = static_cast<std::uint64_t>(copies->get_int64());
-  const json::value* as_sent = said->if_contains("as_sent");
+  held.copies = static_cast<std::uint64_t>(copies.get_int64());
+  const json::value* as_sent = said.get_object().if_contains("as_sent");
   if (as_sent != nullptr && !as_sent->is_bool()) return std::nullopt;
   held.as_sent = as_sent == nullptr || as_sent->get_bool();
   return held;

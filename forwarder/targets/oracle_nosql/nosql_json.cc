@@ -3,6 +3,7 @@
 #include <boost/json.hpp>
 
 #include "crypto/text.h"
+#include "forwarder/encoding/json_document.h"
 #include "forwarder/settings/rules.h"
 #include "spool/base/ascii.h"
 
@@ -18,43 +19,28 @@ constexpr std::size_t kMaxToken = 4096;  // real ones have about 100 characters
 // Null if `text` is not JSON or exceeds the limits.
 json::value parse_document(std::string_view text) {
   if (text.size() > kMaxDocument) return nullptr;
-  json::parse_options options;
-  options.max_depth = kMaxDocumentDepth;
-  boost::system::error_code error;
-  return json::parse({text.data(), text.size()}, error, {}, options);
-}
-
-// Null if there is no such member.
-const json::value& member(const json::value& object, const char* name) {
-  static const json::value kNull;
-  const json::value* found = object.is_object() ? object.get_object().if_contains(name) : nullptr;
-  return found == nullptr ? kNull : *found;
-}
-
-std::string_view string_of(const json::value& value) {
-  if (!value.is_string()) return {};
-  return {value.get_string().data(), value.get_string().size()};
+  return parse_json_document(text, kMaxDocumentDepth);
 }
 
 // Null if there is no such column.
 const json::value* find_column(const json::array& columns, std::string_view name) {
   for (const json::value& column : columns) {
-    if (equal_ignoring_case(string_of(member(column, "name")), name)) return &column;
+    if (equal_ignoring_case(json_string_view(json_member(column, "name")), name)) return &column;
   }
   return nullptr;
 }
 
 std::string find_mismatch(const json::array& primary_key, const json::array& columns, bool schemaless,
                           const NosqlTable& table) {
-  if (primary_key.size() != 1 || !equal_ignoring_case(string_of(primary_key.front()), table.key_column))
+  if (primary_key.size() != 1 || !equal_ignoring_case(json_string_view(primary_key.front()), table.key_column))
     return "the table's primary key must be the column " + table.key_column + " alone";
   const json::value* key = find_column(columns, table.key_column);
-  if (key == nullptr || string_of(member(*key, "type")) != "STRING" || member(*key, "as uuid") == true)
+  if (key == nullptr || json_string_view(json_member(*key, "type")) != "STRING" || json_member(*key, "as uuid") == true)
     return "the column " + table.key_column + " must have the type STRING, without AS UUID";
   if (schemaless) return {};
   const json::value* value = find_column(columns, table.value_column);
   if (value == nullptr) return "the table has no column " + table.value_column;
-  if (string_of(member(*value, "type")) != "JSON")
+  if (json_string_view(json_member(*value, "type")) != "JSON")
     return "the column " + table.value_column + " must have the type JSON";
   return {};
 }
@@ -70,18 +56,18 @@ std::string lifetime_of(std::string_view ttl) {
 
 std::optional<std::string> read_nosql_token(std::string_view body) {
   const json::value document = parse_document(body);
-  const std::string_view token = string_of(member(document, "token"));
+  const std::string_view token = json_string_view(json_member(document, "token"));
   if (!is_printable_word(token, kMaxToken, "")) return std::nullopt;
   return std::string(token);
 }
 
 std::optional<NosqlSchema> read_nosql_schema(std::string_view json, const NosqlTable& table) {
   const auto document = parse_document(json);
-  const auto* primary_key = member(document, "primaryKey").if_array();
-  const auto* columns = member(document, "fields").if_array();
+  const auto* primary_key = json_member(document, "primaryKey").if_array();
+  const auto* columns = json_member(document, "fields").if_array();
   if (primary_key == nullptr || columns == nullptr) return std::nullopt;
-  return NosqlSchema{find_mismatch(*primary_key, *columns, member(document, "jsonCollection") == true, table),
-                     lifetime_of(string_of(member(document, "ttl")))};
+  return NosqlSchema{find_mismatch(*primary_key, *columns, json_member(document, "jsonCollection") == true, table),
+                     lifetime_of(json_string_view(json_member(document, "ttl")))};
 }
 
 }  // namespace holdfast
