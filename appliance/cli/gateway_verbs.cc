@@ -55,13 +55,6 @@ Json stopped_gateway_status(const GatewayConfig& config, const std::string& file
                       {"targets", json_list(config.targets, fields)}};
 }
 
-// `not_found` if nobody listens.
-Result<Json> ask_running_gateway(const std::string& socket, const std::string& command) {
-  const auto client = ControlClient::connect(socket);
-  if (!client) return client.error();
-  return (*client)->ask(command, Json(), kGatewayAnswerLimit);
-}
-
 }  // namespace
 
 std::optional<std::string> find_gateway_socket(const std::string& file) {
@@ -89,7 +82,7 @@ std::optional<std::string> find_gateway_socket(const std::string& file) {
 }
 
 Result<Json> ask_gateway(const std::string& file, const std::string& socket, const std::string& command) {
-  Result<Json> status = ask_running_gateway(socket, "status");
+  Result<Json> status = ask_once(socket, "status", Json(), kGatewayAnswerLimit);
   if (!status && status.error().kind == ErrorKind::not_found) {
     const auto config = config_of_stopped_gateway(file);
     if (!config) return Error{ErrorKind::invalid, "the gateway is not running, and its configuration has errors"};
@@ -100,7 +93,7 @@ Result<Json> ask_gateway(const std::string& file, const std::string& socket, con
 }
 
 int reload_gateway(const CommonOptions& options, const std::string& socket) {
-  const auto answer = ask_running_gateway(socket, "reload");
+  const auto answer = ask_once(socket, "reload", Json(), kGatewayAnswerLimit);
   if (!answer && answer.error().kind == ErrorKind::not_found) {
     if (!config_of_stopped_gateway(options.config))
       return fail({ErrorKind::invalid, "nothing was reloaded"}, kExitUsage);

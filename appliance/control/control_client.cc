@@ -71,4 +71,9 @@ Result<Json> ControlClient::ask(const std::string& command, const Json& argument
   return std::move(*answer);
 }
 
+Result<Json> ask_once(const std::string& socket, const std::string& command, const Json& arguments, Nanoseconds limit) {
+  const auto client = ControlClient::connect(socket);
+  return client ? (*client)->ask(command, arguments, limit) : client.error();
+}
+
 }  // namespace holdfast

@@ -24,4 +24,7 @@ class ControlClient {
   std::unique_ptr<Parts> parts_;
 };
 
+// One command on a connection of its own. It fails as connect() and ask() do: `not_found` if nobody listens.
+Result<Json> ask_once(const std::string& socket, const std::string& command, const Json& arguments, Nanoseconds limit);
+
 }  // namespace holdfast

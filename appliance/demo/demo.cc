@@ -154,9 +154,7 @@ Result<void> Demo::start_appliance() {
 }
 
 Result<Json> Demo::ask(const std::string& command, const Json& arguments) const {
-  auto client = ControlClient::connect(directory_ + "/run/control.sock");
-  if (!client) return client.error();
-  return (*client)->ask(command, arguments, kAskLimit);
+  return ask_once(directory_ + "/run/control.sock", command, arguments, kAskLimit);
 }
 
 Json Demo::status() {

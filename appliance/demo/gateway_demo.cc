@@ -93,9 +93,7 @@ class GatewayDemo {
     return Error{ErrorKind::unavailable, "timed out waiting for " + what + "; see the logs in " + directory_};
   }
   Result<Json> ask(const std::string& command, const Json& arguments) const {
-    const auto client = ControlClient::connect(path("control.sock"));
-    if (!client) return client.error();
-    return (*client)->ask(command, arguments, kGatewayDemoStepLimit);
+    return ask_once(path("control.sock"), command, arguments, kGatewayDemoStepLimit);
   }
   std::uint64_t count(const char* name) const {
     const auto status = ask("status", {});

@@ -87,9 +87,7 @@ class WebDemo {
   }
 
   Result<Json> ask(const std::string& command, const Json& arguments) const {
-    const auto client = ControlClient::connect(socket_path());
-    if (!client) return client.error();
-    return (*client)->ask(command, arguments, kWebDemoLimit);
+    return ask_once(socket_path(), command, arguments, kWebDemoLimit);
   }
 
   Result<void> start_holdfast(const ListenAddress& page) {
