@@ -103,10 +103,11 @@ Result<void> write_whole(const Descriptor& file, ByteView bytes, const std::stri
   return {};
 }
 
-Result<void> write_new_key_file(const std::string& path, ByteView text, mode_t mode) {
+Result<void> write_new_key_file(const std::string& path, ByteView text, mode_t mode,
+                                const char* if_exists = "; choose another name") {
   const Descriptor file(::open(path.c_str(), O_WRONLY | O_CREAT | O_EXCL | O_NOFOLLOW | O_CLOEXEC, mode));
   if (!file && errno == EEXIST)
-    return Error{ErrorKind::exists, path + " already exists and will not be overwritten; choose another name"};
+    return Error{ErrorKind::exists, path + " already exists and will not be overwritten" + if_exists};
   if (!file) return system_error("create", path);
   Result<void> written = write_whole(file, text, path);
   if (!written.ok()) ::unlink(path.c_str());
@@ -125,18 +126,12 @@ Result<SecretKey> read_key(const KeyPlace& place, uid_t also_owner) {
 }
 
 Result<std::string> make_key_file(const std::string& path) {
-  const Descriptor file(::open(path.c_str(), O_WRONLY | O_CREAT | O_EXCL | O_NOFOLLOW | O_CLOEXEC, 0600));
-  if (!file && errno == EEXIST)
-    return Error{ErrorKind::exists, path + " already exists and will not be overwritten: a spool may need it"};
-  if (!file) return system_error("create", path);
   const SecretKey key = SecretKey::random();
   Bytes text;
   render_key_file(key, text);
-  const Result<void> written = write_whole(file, text, path);
+  const Result<void> written = write_new_key_file(path, text, 0600, ": a spool may need it");
   wipe(text);
-  if (written.ok()) return key.id();
-  ::unlink(path.c_str());
-  return written.error();
+  return written ? Result<std::string>(key.id()) : written.error();
 }
 
 Result<PublicKey> make_key_pair_files(const std::string& path) {
