@@ -11,7 +11,6 @@
 #include <algorithm>
 #include <cerrno>
 #include <cstdio>
-#include <cstring>
 #include <fstream>
 #include <iterator>
 #include <utility>
@@ -31,16 +30,6 @@ namespace {
 namespace fs = std::filesystem;
 
 constexpr const char* kPackagedConfig = "/usr/share/holdfast/holdfast.toml";
-
-Error install_error(const char* verb, const fs::path& path) {
-  const std::string why = std::strerror(errno);
-  return {ErrorKind::io, fmt::format("cannot {} {}: {}", verb, path.string(), why)};
-}
-
-bool name_exists(const fs::path& path) {
-  struct stat facts{};
-  return ::lstat(path.c_str(), &facts) == 0;
-}
 
 bool is_same_place(const fs::path& one, const fs::path& other) {
   std::error_code ignored;
@@ -64,19 +53,19 @@ Result<std::vector<std::string>> names_below(const fs::path& directory) {
 
 Result<void> set_access_of(const fs::path& path, uid_t user, gid_t group, mode_t mode) {
   if (::chown(path.c_str(), user, group) != 0 || ::chmod(path.c_str(), mode) != 0)
-    return install_error("set the owner of", path);
+    return file_error("set the owner of", path);
   return {};
 }
 
 // One call covers the data, owners and names of any number of files.
 Result<void> sync_disk_of(const fs::path& directory) {
   const Descriptor opened(::open(directory.c_str(), O_RDONLY | O_DIRECTORY | O_CLOEXEC));
-  if (!opened || ::syncfs(opened.get()) != 0) return install_error("sync", directory);
+  if (!opened || ::syncfs(opened.get()) != 0) return file_error("sync", directory);
   return {};
 }
 
 Result<void> rename_entry(const fs::path& from, const fs::path& to) {
-  if (std::rename(from.c_str(), to.c_str()) != 0) return install_error("create", to);
+  if (std::rename(from.c_str(), to.c_str()) != 0) return file_error("create", to);
   return {};
 }
 
@@ -88,9 +77,9 @@ Result<void> rename_durably(const fs::path& from, const fs::path& to) {
 // The descriptor is invalid if there is no such file.
 Result<Descriptor> lock_if_present(const fs::path& path, const std::string& if_held) {
   Descriptor lock(::open(path.c_str(), O_RDONLY | O_NONBLOCK | O_CLOEXEC));
-  if (!lock && errno != ENOENT) return install_error("open", path);
+  if (!lock && errno != ENOENT) return file_error("open", path);
   if (!lock || ::flock(lock.get(), LOCK_EX | LOCK_NB) == 0) return lock;
-  if (errno != EWOULDBLOCK) return install_error("lock", path);
+  if (errno != EWOULDBLOCK) return file_error("lock", path);
   return Error{ErrorKind::unavailable, if_held};
 }
 
@@ -229,7 +218,7 @@ class ServiceInstaller {
   Result<void> make_staging(const fs::path& directory, mode_t mode) {
     std::error_code ignored;
     fs::remove_all(directory, ignored);
-    if (::mkdir(directory.c_str(), 0700) != 0) return install_error("create", directory);
+    if (::mkdir(directory.c_str(), 0700) != 0) return file_error("create", directory);
     staging_.push_back(directory);
     return set_access_of(directory, 0, group_, mode);
   }
@@ -251,7 +240,7 @@ class ServiceInstaller {
     for (const fs::path& directory : plan_.own_directories) {
       HOLDFAST_TRY(created_.add_directory(directory));
       struct stat before{};
-      if (::stat(directory.c_str(), &before) != 0) return install_error("inspect", directory);
+      if (::stat(directory.c_str(), &before) != 0) return file_error("inspect", directory);
       if (before.st_uid == user_) continue;
       handed_over_.emplace_back(directory, before);
       // Readers may depend on the group.
@@ -276,7 +265,7 @@ class ServiceInstaller {
     if (name_exists(staged_state_ / lock_name_)) {
       (void)::unlink(spool_mark_.c_str());
       if (::link((staged_state_ / lock_name_).c_str(), spool_mark_.c_str()) != 0)
-        return install_error("create", spool_mark_);
+        return file_error("create", spool_mark_);
       HOLDFAST_TRY(sync_disk_of(plan_.unit_state));
     }
     auto names = names_below(staged_state_);

@@ -17,6 +17,7 @@
 #include "appliance/install/config_lines.h"
 #include "appliance/intake/drop_directory.h"
 #include "appliance/setup/init_plan.h"
+#include "appliance/setup/new_files.h"
 #include "forwarder/bundle/claim_files.h"
 #include "spool/fs/transient_path.h"
 #include "spool/stored_facts.h"
@@ -39,13 +40,8 @@ bool is_hidden_from_service(const std::string& path) {
   return std::ranges::any_of(kHiddenFromService, [&](const char* place) { return resolves_into(path, place); });
 }
 
-bool is_present(const fs::path& path) {
-  std::error_code ignored;
-  return fs::exists(fs::symlink_status(path, ignored));
-}
-
 bool is_or_was_present(const std::string& file) {
-  return is_present(file) || is_present(file + kInstallingSuffix) || is_present(file + kInstalledSuffix);
+  return name_exists(file) || name_exists(file + kInstallingSuffix) || name_exists(file + kInstalledSuffix);
 }
 
 Result<fs::path> find_trial_file(const std::string& typed) {
@@ -169,7 +165,7 @@ class TrialConverter {
     }
     std::optional<std::string> why =
         why_user_cannot_take_files(directory, kInstalledUser, named.exclude, named.only_reads);
-    if (is_output && !is_present(directory)) why = "cannot write to " + directory + ", which does not exist";
+    if (is_output && !name_exists(directory)) why = "cannot write to " + directory + ", which does not exist";
     if (!why) return point_to(named, directory);
     std::string text =
         fmt::format("the user {} {}. If it belongs on another disk, mount that disk first", kInstalledUser, *why);
@@ -181,7 +177,7 @@ class TrialConverter {
   // An empty directory elsewhere may be another user's, or a mount point, which only its permissions protect.
   bool may_hand_over(const std::string& directory) const {
     std::error_code ignored;
-    if (is_present(directory) && !fs::is_empty(directory, ignored)) return false;
+    if (name_exists(directory) && !fs::is_empty(directory, ignored)) return false;
     // A configuration directly in /srv or /mnt does not make all that is there the trial's.
     const std::string& trial = trial_.file.directory;
     const bool has_own_directory = fs::path(trial).parent_path().has_relative_path();
@@ -216,7 +212,7 @@ class TrialConverter {
     std::vector<fs::path> files{fs::path(named.path), fs::path(named.path + ".pub")};
     if (named.key == "target.gateway_key") files.emplace_back(enrolment_token_path(named.path));
     for (const fs::path& file : files) {
-      if (!is_present(file)) continue;
+      if (!name_exists(file)) continue;
       const mode_t mode = file.extension() == ".pub" ? 0644 : 0640;
       HOLDFAST_TRY(take_file({file, file.filename().string(), mode}));
     }
@@ -248,12 +244,12 @@ Result<ServicePlan> plan_service(const std::string& trial) {
   const auto found = find_trial_file(trial);
   if (!found) return found.error();
   const std::string file = found->string();
-  if (!is_present(file) && is_present(file + kInstalledSuffix))
+  if (!name_exists(file) && name_exists(file + kInstalledSuffix))
     return Error{ErrorKind::exists,
                  fmt::format("{} is installed already; edit its configuration in {}", trial, kServiceConfigDirectory)};
   ServicePlan plan;
   plan.trial_file = *found;
-  plan.resumes = !is_present(file) && is_present(file + kInstallingSuffix);
+  plan.resumes = !name_exists(file) && name_exists(file + kInstallingSuffix);
   const std::string readable = plan.resumes ? file + kInstallingSuffix : file;
   const auto loaded = read_trial(readable);
   if (!loaded) return loaded.error();

@@ -7,7 +7,6 @@
 
 #include <algorithm>
 #include <array>
-#include <cstring>
 
 #include "appliance/config/config_file.h"
 #include "appliance/config/gateway_config.h"
@@ -54,8 +53,7 @@ Result<void> add_directories(const InitPlan& plan, NewFiles& files) {
   if (plan.writes_files()) {
     HOLDFAST_TRY(files.add_directory(plan.out_directory));
     if (::access(plan.out_directory.c_str(), R_OK | W_OK | X_OK) != 0)
-      return Error{ErrorKind::io,
-                   fmt::format("cannot write to {}: {}", plan.out_directory.string(), std::strerror(errno))};
+      return file_error("write to", plan.out_directory);
   }
   return {};
 }
@@ -115,7 +113,7 @@ Result<void> give_to_service(const InitPlan& plan, const NewFiles& files) {
     const mode_t mode = is_output ? 0755 : path.extension() == ".pub" ? 0644 : 0640;
     if (::chown(path.c_str(), is_output ? account->pw_uid : 0, account->pw_gid) != 0 ||
         ::chmod(path.c_str(), mode) != 0)
-      return Error{ErrorKind::io, fmt::format("cannot set the owner of {}: {}", path.string(), std::strerror(errno))};
+      return file_error("set the owner of", path);
   }
   return {};
 }

@@ -8,6 +8,7 @@
 #include <algorithm>
 #include <array>
 
+#include "appliance/setup/new_files.h"
 #include "crypto/secret.h"
 #include "crypto/text.h"
 #include "forwarder/bundle/claim_files.h"
@@ -375,7 +376,7 @@ std::vector<std::string> device_file_names(const InitPlan& plan) {
 Result<void> check_nothing_exists(const std::string& typed, const InitPlan& plan, std::vector<std::string> names) {
   if (plan.to && !plan.to->secret.empty()) names.push_back(plan.to->secret_file(plan.target_name()));
   for (const std::string& name : names) {
-    if (std::error_code ignored; fs::exists(fs::symlink_status(plan.directory / name, ignored)))
+    if (name_exists(plan.directory / name))
       return Error{ErrorKind::exists, (fs::path(typed) / name).string() +
                                           " already exists and will not be overwritten; choose another directory"};
   }

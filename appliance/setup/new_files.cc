@@ -15,10 +15,6 @@
 namespace holdfast {
 namespace {
 
-Error file_error(const char* verb, const std::filesystem::path& path) {
-  return {ErrorKind::io, fmt::format("cannot {} {}: {}", verb, path.string(), std::strerror(errno))};
-}
-
 Result<void> sync_parent(const std::filesystem::path& path) {
   return sync_directory_of_file(path) ? Result<void>() : file_error("sync", path.parent_path());
 }
@@ -52,6 +48,16 @@ Result<std::string> NewFiles::add_key(const std::filesystem::path& path) {
   if (!id) return Error{ErrorKind::io, id.error().text};
   created_.push_back(path);
   return id;
+}
+
+bool name_exists(const std::filesystem::path& path) {
+  struct stat facts{};
+  return ::lstat(path.c_str(), &facts) == 0;
+}
+
+Error file_error(const char* verb, const std::filesystem::path& path) {
+  const std::string why = std::strerror(errno);
+  return {ErrorKind::io, fmt::format("cannot {} {}: {}", verb, path.string(), why)};
 }
 
 }  // namespace holdfast

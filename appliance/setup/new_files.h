@@ -32,4 +32,9 @@ class NewFiles {
   std::vector<std::filesystem::path> created_;
 };
 
+// Also true for a symbolic link without a target.
+bool name_exists(const std::filesystem::path& path);
+// "cannot VERB PATH", with the cause in errno.
+Error file_error(const char* verb, const std::filesystem::path& path);
+
 }  // namespace holdfast
