@@ -212,7 +212,7 @@ Result<Json> preview_messages(const Config& config, const SendOptions& options, 
                               const std::function<void(const std::string&)>& warn) {
   const SourceConfig* source = nullptr;
   if (!config.sources.empty() || !options.source.empty()) {
-    const auto chosen = source_for(config, options);
+    const auto chosen = choose_source(config, options.source);
     if (!chosen) return chosen.error();
     source = *chosen;
   }

@@ -98,17 +98,6 @@ class PayloadReader {
   LineSplitter splitter_;
 };
 
-Result<const SourceConfig*> choose_source(const Config& config, const std::string& name) {
-  if (config.sources.empty()) return bad_argument("the configuration has no source; add a [[source]]");
-  if (name.empty() && config.sources.size() == 1) return &config.sources.front();
-  std::string names;
-  for (const SourceConfig& source : config.sources) {
-    if (source.name == name) return &source;
-    names += (names.empty() ? "" : ", ") + source.name;
-  }
-  return bad_argument("choose a source with --source; the configuration has: " + names);
-}
-
 Result<Header> parse_header_option(std::string_view text) {
   const std::size_t colon = text.find(':');
   const std::string_view name = text.substr(0, colon);
@@ -266,10 +255,6 @@ Result<SendReport> send_messages(const Config& config, const SendOptions& option
   }
 }
 
-Result<const SourceConfig*> source_for(const Config& config, const SendOptions& options) {
-  return choose_source(config, options.source);
-}
-
 Result<std::optional<Error>> read_messages(const SendOptions& options, std::uint64_t limit,
                                            const std::function<void(const std::string&)>& warn,
                                            const std::function<Result<void>(OutgoingMessage)>& take) {
@@ -290,6 +275,17 @@ Result<std::optional<Error>> read_messages(const SendOptions& options, std::uint
   }
   if (reader.saw_carriage_return()) warn(fmt::format("{}; {}", kCarriageReturnProblem, kCarriageReturnRemedy));
   return std::optional<Error>();
+}
+
+Result<const SourceConfig*> choose_source(const Config& config, const std::string& name) {
+  if (config.sources.empty()) return bad_argument("the configuration has no source; add a [[source]]");
+  if (name.empty() && config.sources.size() == 1) return &config.sources.front();
+  std::string names;
+  for (const SourceConfig& source : config.sources) {
+    if (source.name == name) return &source;
+    names += (names.empty() ? "" : ", ") + source.name;
+  }
+  return bad_argument("choose a source with --source; the configuration has: " + names);
 }
 
 }  // namespace holdfast
