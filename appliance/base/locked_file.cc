@@ -148,4 +148,8 @@ Result<std::string> read_state_file(const std::string& path, std::size_t max_byt
   return locked_file_error("open", path);
 }
 
+Result<std::unique_ptr<FileSystem>> open_state_directory(const std::string& path) {
+  return open_posix_file_system(path + "/.");
+}
+
 }  // namespace holdfast

@@ -6,10 +6,12 @@
 
 #include <cstddef>
 #include <cstdint>
+#include <memory>
 #include <string>
 #include <string_view>
 
 #include "spool/base/result.h"
+#include "spool/fs/file_system.h"
 #include "spool/fs/posix_file.h"
 
 namespace holdfast {
@@ -46,5 +48,8 @@ Result<std::string> read_state_file(const std::string& path, std::size_t max_byt
 
 // Durably copies as much as it may of the owner, mode and access list. False, with errno, unless that was all.
 bool copy_file_access(int from, int to);
+
+// The directory itself may be a symbolic link.
+Result<std::unique_ptr<FileSystem>> open_state_directory(const std::string& path);
 
 }  // namespace holdfast

@@ -6,6 +6,7 @@
 #include <algorithm>
 #include <filesystem>
 
+#include "appliance/base/locked_file.h"
 #include "appliance/cli/respondent.h"
 #include "appliance/config/target_state_file.h"
 #include "appliance/control/rejections.h"
@@ -105,7 +106,7 @@ Result<std::vector<std::string>> prepare_image(Config config, const ImageLayout&
     return Error{ErrorKind::unavailable, "the service is running; stop it first (`systemctl stop holdfast`)"};
   const auto set_access = access_for_service(config, "");
   if (!set_access) return set_access.error();
-  auto opened = open_posix_file_system(config.appliance.state_dir + "/.");  // it may be a symbolic link
+  auto opened = open_state_directory(config.appliance.state_dir);
   if (!opened && opened.error().kind != ErrorKind::not_found) return opened.error();
   const std::shared_ptr<FileSystem> state = opened ? std::move(*opened) : nullptr;
   const FilePlace retired{state, kRetiredSpool, config.appliance.state_dir};

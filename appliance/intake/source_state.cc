@@ -1,5 +1,6 @@
 #include "appliance/intake/source_state.h"
 
+#include "appliance/base/locked_file.h"
 #include "crypto/digest.h"
 #include "spool/fs/state_file.h"
 
@@ -12,7 +13,7 @@ constexpr std::size_t kSourceStateCrcBytes = 4;
 // `files` if there is one; otherwise it opens the directory, which `opened` then owns.
 Result<FileSystem*> state_directory(FileSystem* files, const std::string& path, std::unique_ptr<FileSystem>& opened) {
   if (files != nullptr) return files;
-  auto directory = open_posix_file_system(path + "/.");  // it may be a symbolic link
+  auto directory = open_state_directory(path);
   if (!directory) return directory.error();
   opened = std::move(*directory);
   return opened.get();

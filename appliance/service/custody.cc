@@ -10,6 +10,7 @@
 #include <cerrno>
 #include <cstring>
 
+#include "appliance/base/locked_file.h"
 #include "appliance/status/loss_alerts.h"
 #include "forwarder/uplink/uplink_renames.h"
 #include "spool/fs/overlay_file_system.h"
@@ -84,10 +85,6 @@ Result<void> number_routes(const Config& config, Custody& custody) {
   return {};
 }
 
-Result<std::unique_ptr<FileSystem>> open_state_directory(const Config& config) {
-  return open_posix_file_system(config.appliance.state_dir + "/.");  // it may be a symbolic link
-}
-
 std::unique_ptr<LossStore> open_losses(const Config& config, const Custody& custody) {
   ApplianceStatus status;
   status.spool = custody.spool->status();
@@ -112,7 +109,7 @@ Result<void> load_state(const Config& config, const SecretKey& key, Custody& cus
   const bool carries = std::ranges::any_of(
       config.targets, [](const TargetConfig& target) { return target.factory->bundle_settings() != nullptr; });
   if (!custody.state_files) {
-    auto files = open_state_directory(config);
+    auto files = open_state_directory(config.appliance.state_dir);
     if (!files) return config.uplinks.empty() && !carries ? Result<void>() : files.error();
     custody.state_files = std::move(*files);
   }
@@ -217,7 +214,7 @@ Result<Custody> open_custody(const Config& config, const SecretKey& key) {
 Result<StateView> open_state_view(const Config& config, std::unique_ptr<File> scratch) {
   auto spool_disk = open_posix_file_system(spool_directory(config));
   if (!spool_disk) return spool_disk.error();
-  auto state_disk = open_state_directory(config);
+  auto state_disk = open_state_directory(config.appliance.state_dir);
   if (!state_disk) return state_disk.error();
   auto lock = lock_for_reading(spool_directory(config));
   if (!lock) return lock.error();

@@ -1,5 +1,6 @@
 #include "appliance/service/socket_note.h"
 
+#include "appliance/base/locked_file.h"
 #include "spool/fs/state_file.h"
 
 namespace holdfast {
@@ -7,11 +8,6 @@ namespace {
 
 constexpr const char* kSocketNote = "control.path";
 constexpr std::size_t kMaxSocketNoteBytes = 256;
-
-// The state directory itself may be a symbolic link.
-Result<std::unique_ptr<FileSystem>> open_state_directory(const std::string& state_dir) {
-  return open_posix_file_system(state_dir + "/.");
-}
 
 }  // namespace
 

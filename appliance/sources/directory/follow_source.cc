@@ -5,6 +5,7 @@
 #include <algorithm>
 #include <utility>
 
+#include "appliance/base/locked_file.h"
 #include "appliance/base/progress.h"
 #include "appliance/intake/drop_directory.h"
 #include "appliance/sources/directory/name_filter.h"
@@ -13,11 +14,6 @@
 
 namespace holdfast {
 namespace {
-
-// It may be a symbolic link.
-Result<std::unique_ptr<FileSystem>> open_state_of(const DirectoryOptions& options) {
-  return open_posix_file_system(options.state_dir + "/.");
-}
 
 // Nothing if the file has moved, or cannot be read.
 std::optional<std::uint64_t> count_rows_after(const DirectoryOptions& options, FileSystem& fs, const std::string& path,
@@ -44,7 +40,7 @@ Result<SourceBacklog> count_unread_lines(const DirectoryOptions& options, const 
   const auto fs = open_posix_file_system(options.directory);
   if (!fs) return Error{fs.error().kind, printable_path(fs.error().text)};
   std::map<std::string, FilePosition> positions;
-  if (const auto state = open_state_of(options)) {
+  if (const auto state = open_state_directory(options.state_dir)) {
     const auto stored = PositionStore(**state, options.id_or_name()).load();
     if (!stored) return unknown;
     for (const FilePosition& position : stored->positions) {
@@ -72,8 +68,8 @@ Result<SourceBacklog> count_unread_lines(const DirectoryOptions& options, const 
 FollowSource::FollowSource(const DirectoryOptions& options)
     : FollowSource(
           options, [this] { return open_posix_file_system(options_.directory); },
-          [this] { return open_state_of(options_); }, LossNotice(options.state_dir, options.id_or_name()),
-          system_clock()) {}
+          [this] { return open_state_directory(options_.state_dir); },
+          LossNotice(options.state_dir, options.id_or_name()), system_clock()) {}
 
 FollowSource::FollowSource(DirectoryOptions options, Open open_directory, Open open_state, LossNotice lost,
                            const Clock& clock)
