@@ -1,8 +1,6 @@
 // Sources: systemd.unit(5), systemd.syntax(7) and systemd.exec(5).
 #include "appliance/config/service_unit.h"
 
-#include <sys/utsname.h>
-
 #include <algorithm>
 #include <array>
 #include <cstdlib>
@@ -11,6 +9,7 @@
 #include <sstream>
 #include <utility>
 
+#include "appliance/config/writer_name.h"
 #include "spool/base/ascii.h"
 #include "spool/base/text_encoding.h"
 
@@ -177,8 +176,7 @@ void ServiceUnit::read(const std::string& text) {
 // Any other specifier stays as it is written.
 std::string ServiceUnit::expand_specifiers(std::string_view text) const {
   if (text.find('%') == std::string_view::npos) return std::string(text);
-  utsname system{};
-  const std::string host = ::uname(&system) == 0 ? system.nodename : "";
+  const std::string host = current_host_name();
   const std::map<char, std::string> meanings{{'%', "%"},
                                              {'H', host},
                                              {'l', host.substr(0, host.find('.'))},

@@ -45,10 +45,14 @@ WriterName::WriterName(const std::string& gateway, const std::string& target)
 
 std::string default_gateway_name() {
   constexpr std::size_t kLongestName = 64;
-  utsname system{};
-  std::string name = fmt::format("gateway-{}", ::uname(&system) == 0 ? std::string(system.nodename) : "");
+  std::string name = fmt::format("gateway-{}", current_host_name());
   std::ranges::replace_if(name, [](unsigned char c) { return c <= ' ' || c > '~' || c == '/'; }, '_');
   return name.substr(0, kLongestName);
+}
+
+std::string current_host_name() {
+  utsname system{};
+  return ::uname(&system) == 0 ? system.nodename : "";
 }
 
 }  // namespace holdfast

@@ -26,4 +26,7 @@ class WriterName {
 // "gateway-" and the host's name, as a valid site.
 std::string default_gateway_name();
 
+// Empty if it is unknown.
+std::string current_host_name();
+
 }  // namespace holdfast

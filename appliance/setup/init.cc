@@ -6,11 +6,11 @@
 #include <unistd.h>
 
 #include <algorithm>
-#include <array>
 
 #include "appliance/config/config_file.h"
 #include "appliance/config/gateway_config.h"
 #include "appliance/config/surroundings.h"
+#include "appliance/config/writer_name.h"
 #include "appliance/gateway/service/gateway_check.h"
 #include "appliance/setup/init_config.h"
 #include "appliance/setup/new_files.h"
@@ -185,9 +185,7 @@ Result<std::string> install(const InitSteps& steps, const InitOptions& options, 
 }
 
 std::string describe_gateway(const Installation& installation) {
-  std::array<char, 256> host{};
-  (void)::gethostname(host.data(), host.size() - 1);
-  return next_gateway_steps(installation, host.data());
+  return next_gateway_steps(installation, current_host_name());
 }
 
 }  // namespace

@@ -6,8 +6,8 @@
 #include <unistd.h>
 
 #include <algorithm>
-#include <array>
 
+#include "appliance/config/writer_name.h"
 #include "appliance/setup/new_files.h"
 #include "crypto/secret.h"
 #include "crypto/text.h"
@@ -313,11 +313,9 @@ std::string random_digits(std::size_t bytes) {
 // Devices made from one image share a host name, and two sites with one name can produce the same idempotency keys.
 std::string unique_site(const KeyPair* key_pair) {
   constexpr std::size_t kLongestHostPart = 40;
-  std::array<char, 256> host{};
-  (void)::gethostname(host.data(), host.size() - 1);
   std::string site;
-  for (const char* next = host.data(); *next != '\0' && *next != '.' && site.size() < kLongestHostPart; ++next) {
-    const char c = ascii_lower(*next);
+  for (const char c : in_lower_case(current_host_name())) {
+    if (c == '.' || site.size() == kLongestHostPart) break;
     if ((c >= 'a' && c <= 'z') || (c >= '0' && c <= '9') || (c == '-' && !site.empty())) site += c;
   }
   if (site.empty()) site = "site";

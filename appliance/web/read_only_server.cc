@@ -1,9 +1,8 @@
 #include "appliance/web/read_only_server.h"
 
-#include <sys/utsname.h>
-
 #include <utility>
 
+#include "appliance/config/writer_name.h"
 #include "appliance/web/host_check.h"
 #include "appliance/web/page_style.h"
 
@@ -13,12 +12,6 @@ namespace {
 constexpr std::string_view kHtmlContent = "text/html; charset=utf-8";
 constexpr std::string_view kPlainContent = "text/plain; charset=utf-8";
 constexpr std::string_view kMetricsContent = "text/plain; version=0.0.4; charset=utf-8";
-
-// Read for each request, because DHCP may set it after the service has started.
-std::string current_host_name() {
-  utsname system{};
-  return ::uname(&system) == 0 ? system.nodename : "";
-}
 
 ServerResponse secured(ServerResponse response) {
   response.headers.push_back({"Cache-Control", "no-store"});
@@ -32,6 +25,7 @@ ServerResponse secured(ServerResponse response) {
 std::optional<ServerResponse> screen_request(const ServerRequest& request, const std::vector<std::string>& hosts) {
   // Browsers always send Host. Simple health checkers may not.
   const auto host = request.header("Host");
+  // The name is read for each request, because DHCP may set it after the service has started.
   if (host && !is_own_host(*host, current_host_name(), hosts))
     return secured({403, kPlainContent,
                     "This host name is not allowed. Use the IP address, or add the name to `hosts` under [web] in "
