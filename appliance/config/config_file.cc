@@ -152,15 +152,9 @@ void read_delivery_tables(ConfigTable& top, Config& config) {
   top.each("route", [&](ConfigTable& in) { config.routes.push_back(read_route(in)); });
 }
 
-LoadedConfig failed(int line, std::string text) {
-  LoadedConfig loaded;
-  loaded.errors.push_back({line, "", std::move(text)});
-  return loaded;
-}
-
 // `file` holds the text; it may be empty.
 LoadedConfig parse_device_config(std::string_view text, const std::string& directory, const std::string& file) {
-  if (text.size() > kMaxConfigBytes) return failed(1, kConfigTooLarge);
+  if (text.size() > kMaxConfigBytes) return LoadedConfig::failed(1, kConfigTooLarge);
   LoadedConfig loaded;
   Findings findings;
   ConfiguredPaths paths;
@@ -173,16 +167,15 @@ LoadedConfig parse_device_config(std::string_view text, const std::string& direc
       assign_source_ids(loaded.config.appliance.state_dir, loaded.config.sources);
     read_delivery_tables(top, loaded.config);
   };
-  if (const auto fault = ConfigTable::parse(text, findings, read, directory)) return failed(fault->line, fault->text);
+  if (const auto fault = ConfigTable::parse(text, findings, read, directory))
+    return LoadedConfig::failed(fault->line, fault->text);
   if (gateway_line)
-    return failed(*gateway_line,
-                  "[gateway] makes this a gateway's configuration, but this command needs a device's; start a gateway "
-                  "with `holdfast gateway --config FILE`");
+    return LoadedConfig::failed(*gateway_line,
+                                "[gateway] makes this a gateway's configuration, but this command needs a device's; "
+                                "start a gateway with `holdfast gateway --config FILE`");
   check_rules(loaded.config, findings);
   check_drop_directories(loaded.config, {directory, file, paths.all()}, findings);
-  loaded.errors = findings.errors();
-  loaded.warnings = findings.warnings();
-  loaded.errors_left_out = findings.left_out();
+  loaded.set_findings(findings);
   return loaded;
 }
 
@@ -345,7 +338,7 @@ LoadedConfig parse_config(std::string_view text, const std::string& directory) {
 
 LoadedConfig load_config(const std::string& path) {
   const auto file = read_config_text(path);
-  if (!file) return failed(1, file.error().text);
+  if (!file) return LoadedConfig::failed(1, file.error().text);
   const std::filesystem::path absolute = file->directory / std::filesystem::path(path).filename();
   LoadedConfig loaded = parse_device_config(file->text, file->directory, absolute.string());
   if (loaded.ok()) fit_limits_to_disk(loaded.config);

@@ -13,13 +13,24 @@ namespace holdfast {
 
 inline constexpr std::size_t kMaxConfigBytes = 1u << 20;  // the longest sensible file is a few KiB
 
-struct LoadedConfig {
-  Config config;  // only to be used when `errors` is empty
+// A device's or a gateway's configuration, with what is wrong in it.
+template <typename Settings>
+struct LoadedSettings {
+  Settings config;  // only to be used when `errors` is empty
   std::vector<Finding> errors;
   std::vector<Finding> warnings;
   std::size_t errors_left_out = 0;
   bool ok() const { return errors.empty(); }
+
+  // One error about the whole file.
+  static LoadedSettings failed(int line, const std::string& text) { return {{}, {{line, "", text}}, {}, 0}; }
+  void set_findings(const Findings& findings) {
+    errors = findings.errors();
+    warnings = findings.warnings();
+    errors_left_out = findings.left_out();
+  }
 };
+using LoadedConfig = LoadedSettings<Config>;
 
 // Relative paths start at `directory`; if it is empty, at the working directory. Variables come from the environment,
 // and an existing spool decides what an unset one means (installation.h).

@@ -231,12 +231,6 @@ void read_gateway_file(ConfigTable& top, GatewayConfig& config, const ClaimWrite
   });
 }
 
-LoadedGatewayConfig unusable_gateway_file(int line, std::string text) {
-  LoadedGatewayConfig loaded;
-  loaded.errors.push_back({line, "", std::move(text)});
-  return loaded;
-}
-
 // Empty unless the file is valid TOML.
 KeyLines top_keys_of(const std::string& path) {
   const auto file = read_config_text(path);
@@ -255,7 +249,7 @@ std::shared_ptr<const WriterName> claim_writer_name(const std::string& site, con
 
 LoadedGatewayConfig parse_gateway_config(std::string_view text, const std::string& directory,
                                          const ClaimWriter& claim) {
-  if (text.size() > kMaxConfigBytes) return unusable_gateway_file(1, kConfigTooLarge);
+  if (text.size() > kMaxConfigBytes) return LoadedGatewayConfig::failed(1, kConfigTooLarge);
   LoadedGatewayConfig loaded;
   loaded.config.state_dir = default_gateway_state_dir(directory);
   Findings findings;
@@ -266,23 +260,22 @@ LoadedGatewayConfig parse_gateway_config(std::string_view text, const std::strin
     read_gateway_file(top, loaded.config, claim, findings);
   };
   if (const auto fault = ConfigTable::parse(text, findings, read, directory))
-    return unusable_gateway_file(fault->line, fault->text);
+    return LoadedGatewayConfig::failed(fault->line, fault->text);
   if (is_of_device)
-    return unusable_gateway_file(1,
-                                 "is a device's configuration, for `holdfast run`; this command needs a gateway's, "
-                                 "which has a [gateway] section");
+    return LoadedGatewayConfig::failed(
+        1,
+        "is a device's configuration, for `holdfast run`; this command needs a gateway's, "
+        "which has a [gateway] section");
   if (loaded.config.nats) check_address(*loaded.config.nats, loaded.config.lines, findings);
   if (loaded.config.listener) check_gateway_listener(*loaded.config.listener, loaded.config, findings);
   check_gateway_rules(loaded.config, findings);
-  loaded.errors = findings.errors();
-  loaded.warnings = findings.warnings();
-  loaded.errors_left_out = findings.left_out();
+  loaded.set_findings(findings);
   return loaded;
 }
 
 LoadedGatewayConfig load_gateway_config(const std::string& path) {
   const auto file = read_config_text(path);
-  if (!file) return unusable_gateway_file(1, file.error().text);
+  if (!file) return LoadedGatewayConfig::failed(1, file.error().text);
   LoadedGatewayConfig loaded = parse_gateway_config(file->text, file->directory);
   GatewayConfig& config = loaded.config;
   if (config.takes_custody && config.control.socket.empty()) config.control.socket = default_gateway_socket(path);
@@ -315,9 +308,10 @@ LoadedConfig load_spool_config(const std::string& path) {
   const KeyLines top = top_keys_of(path);
   if (!top.keys.contains("gateway")) return load_config(path);
   if (top.keys.contains("spool")) return common_part(load_gateway_config(path));
-  return common_part(unusable_gateway_file(top.of("gateway"),
-                                           "this gateway has no [spool], so its devices keep all undelivered records; "
-                                           "run the command on a device, or add [spool] and restart the gateway"));
+  return common_part(
+      LoadedGatewayConfig::failed(top.of("gateway"),
+                                  "this gateway has no [spool], so its devices keep all undelivered records; "
+                                  "run the command on a device, or add [spool] and restart the gateway"));
 }
 
 std::string custody_directory(const GatewayConfig& config) {

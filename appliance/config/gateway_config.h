@@ -60,14 +60,7 @@ struct GatewayConfig : Config {
   std::vector<std::shared_ptr<const WriterName>> writers;
 };
 
-// Like LoadedConfig.
-struct LoadedGatewayConfig {
-  GatewayConfig config;
-  std::vector<Finding> errors;
-  std::vector<Finding> warnings;
-  std::size_t errors_left_out = 0;
-  bool ok() const { return errors.empty(); }
-};
+using LoadedGatewayConfig = LoadedSettings<GatewayConfig>;
 
 using ClaimWriter =
     std::function<std::shared_ptr<const WriterName>(const std::string& site, const std::string& target)>;

@@ -49,7 +49,7 @@ GatewayConfigs::GatewayConfigs(std::string path)
 
 GatewayFile GatewayConfigs::read() {
   const auto file = read_config_text(path_);
-  if (!file) return {{{}, {{1, "", file.error().text}}, {}, 0}};
+  if (!file) return {LoadedGatewayConfig::failed(1, file.error().text)};
   const auto claim = [this](const std::string& gateway, const std::string& target) {
     std::shared_ptr<const WriterName>& writer = writers_[target];
     if (!writer) writer = claim_writer_name(gateway, target);
