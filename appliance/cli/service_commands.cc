@@ -28,9 +28,7 @@ namespace {
 // To the log, where the service manager knows an error by its priority.
 int refuse_to_run(const std::string& file, const LoadedConfig& loaded) {
   Log log(LogLevel::info, LogFormat::automatic);
-  for (const Finding& finding : loaded.errors)
-    log.error("configuration", {{"what", OwnWords{finding_text(file, finding)}}});
-  if (loaded.errors_left_out > 0) log.error("configuration", {{"more_errors", std::uint64_t{loaded.errors_left_out}}});
+  log_config_findings(log, file, loaded);
   return kExitUsage;
 }
 
@@ -123,8 +121,7 @@ int run_foreground(const CommonOptions& options, ServiceExtension* extension) {
   if (!loaded.ok()) return refuse_to_run(options.config, loaded);
   const Config& config = loaded.config;
   Log log(config.appliance.log_level, config.appliance.log_format);
-  for (const Finding& finding : loaded.warnings)
-    log.warning("configuration", {{"what", OwnWords{finding_text(options.config, finding)}}});
+  log_config_findings(log, options.config, loaded);
 
   if (!guard_secrets()) return kExitTemporary;
   const auto refuse = [&](const Error& error) {

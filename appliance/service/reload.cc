@@ -192,4 +192,13 @@ ReloadCandidate prepare_reload(const ServiceConfig& running, const SecretKey& ke
   return candidate;
 }
 
+void log_config_findings(Log& log, const std::string& file, const LoadedConfig& loaded) {
+  for (const Finding& finding : loaded.errors)
+    log.error("configuration", {{"what", OwnWords{finding_text(file, finding)}}});
+  if (loaded.errors_left_out > 0) log.error("configuration", {{"more_errors", std::uint64_t{loaded.errors_left_out}}});
+  if (!loaded.ok()) return;
+  for (const Finding& finding : loaded.warnings)
+    log.warning("configuration", {{"what", OwnWords{finding_text(file, finding)}}});
+}
+
 }  // namespace holdfast

@@ -6,6 +6,7 @@
 #include <string>
 #include <vector>
 
+#include "appliance/base/log.h"
 #include "appliance/config/config_file.h"
 #include "appliance/service/service_extension.h"
 #include "crypto/secret.h"
@@ -40,5 +41,8 @@ ReloadCandidate prepare_reload(const ServiceConfig& running, const SecretKey& ke
 
 // Also true for two names of one existing file.
 bool is_same_path(const std::string& first, const std::string& second);
+
+// For the start of a device or a gateway: logs the file's errors or, if it has none, its warnings.
+void log_config_findings(Log& log, const std::string& file, const LoadedConfig& loaded);
 
 }  // namespace holdfast

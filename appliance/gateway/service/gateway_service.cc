@@ -27,6 +27,7 @@
 #include "appliance/gateway/status/gateway_assessment.h"
 #include "appliance/gateway/status/gateway_losses.h"
 #include "appliance/gateway/status/gateway_web.h"
+#include "appliance/service/reload.h"
 #include "appliance/status/status_text.h"
 #include "appliance/status/watch.h"
 #include "appliance/web/read_only_server.h"
@@ -59,12 +60,6 @@ void prepare_gateway_process() {
   const sched_param none{};
   (void)::sched_setscheduler(0, SCHED_BATCH, &none);
   configure_allocator();
-}
-
-void log_config_errors(Log& log, const std::string& file, const LoadedGatewayConfig& loaded) {
-  for (const Finding& finding : loaded.errors)
-    log.error("configuration", {{"what", OwnWords{finding_text(file, finding)}}});
-  if (loaded.errors_left_out > 0) log.error("configuration", {{"more_errors", std::uint64_t{loaded.errors_left_out}}});
 }
 
 class GatewayProcess {
@@ -242,10 +237,8 @@ int run_gateway(const std::string& config_file) {
   const GatewayConfig& config = loaded.config;
   Log log(config.appliance.log_level, config.appliance.log_format);
   check_gateway_can_start(loaded);
-  log_config_errors(log, config_file, loaded);
+  log_config_findings(log, config_file, common_part(loaded));
   if (!loaded.ok()) return kExitUsage;
-  for (const Finding& finding : loaded.warnings)
-    log.warning("configuration", {{"what", OwnWords{finding_text(config_file, finding)}}});
   const auto authenticator = Authenticator::create(config.key_files, config.devices);
   if (!authenticator) {
     log.error("cannot start", {{"error", authenticator.error()}});
