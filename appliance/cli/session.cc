@@ -5,7 +5,6 @@
 #include <algorithm>
 #include <cstdlib>
 #include <filesystem>
-#include <fstream>
 #include <future>
 #include <sstream>
 
@@ -13,6 +12,7 @@
 #include "appliance/cli/source_survey.h"
 #include "appliance/config/gateway_config.h"
 #include "appliance/control/commands.h"
+#include "appliance/gateway/service/gateway_reload.h"
 #include "appliance/terminal/console.h"
 #include "appliance/terminal/progress_bar.h"
 #include "spool/base/ascii.h"
@@ -31,13 +31,7 @@ std::string lenient_value(std::string_view text) {
 std::optional<std::string> control_socket_of(const std::string& file) {
   if (is_gateway_config(file) && !is_custody_gateway_config(file)) return std::nullopt;
   if (auto socket = find_gateway_socket(file)) return socket;
-  std::error_code error;
-  if (!std::filesystem::is_regular_file(file, error) || std::filesystem::file_size(file, error) > kMaxConfigBytes)
-    return std::nullopt;
-  std::ifstream in(file, std::ios::binary);
-  std::ostringstream text;
-  if (!(text << in.rdbuf())) return std::nullopt;
-  return find_control_socket(text.str(), file);
+  return find_control_socket(current_config_text(file), file);
 }
 
 }  // namespace
