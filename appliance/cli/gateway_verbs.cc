@@ -12,6 +12,7 @@
 #include "appliance/control/commands.h"
 #include "appliance/gateway/status/gateway_losses.h"
 #include "appliance/status/status_answer.h"
+#include "appliance/status/status_text.h"
 #include "appliance/terminal/console.h"
 
 namespace holdfast {
@@ -111,8 +112,7 @@ int print_reload_answer(const CommonOptions& options, const Result<Json>& answer
     return kExitGood;
   }
   for (const Json& warning : (*answer)["warnings"].list()) say(warning.text() + " (warning)");
-  std::string keys;
-  for (const Json& key : (*answer)["needs_restart"].list()) keys.append(keys.empty() ? "" : ", ").append(key.text());
+  const std::string keys = joined_texts((*answer)["needs_restart"]);
   put(fmt::format("{}: reloaded{}{}\n", (*answer)["config"].text(),
                   keys.empty() ? "" : "; restart the gateway to apply ", keys));
   return kExitGood;

@@ -406,12 +406,6 @@ std::string audit_report(const Json& audit) {
   return out + fmt::format("accounting epoch: {}\n{}\n", audit["era"].text(), audit_verdict(audit));
 }
 
-std::string joined(const Json& names) {
-  std::string out;
-  for (const Json& name : names.list()) out += (out.empty() ? "" : ", ") + name.text();
-  return out;
-}
-
 // What finds no room in the last column stands below.
 std::string record_row(const std::string& id, const std::string& accepted, const std::string& priority,
                        const std::string& size, const std::string& last) {
@@ -434,7 +428,7 @@ std::string record_row(const Json& one, const std::string& last) {
 
 std::string record_rows(const Json& records) {
   std::string out = record_row("id", "accepted", "priority", "size", "queued for");
-  for (const Json& one : records.list()) out += record_row(one, joined(one["waits_for"]));
+  for (const Json& one : records.list()) out += record_row(one, joined_texts(one["waits_for"]));
   return out;
 }
 
@@ -468,7 +462,7 @@ std::string opened_report(const Json& record) {
   if (const Json& first = record["provenance"]; !first.is_null())
     add("on the device", fmt::format("sequence {}, {}, clock {}", first["sequence"].count(), first["accepted"].text(),
                                      first["clock"].text()));
-  if (!record["waits_for"].list().empty()) add("waits_for", joined(record["waits_for"]));
+  if (!record["waits_for"].list().empty()) add("waits_for", joined_texts(record["waits_for"]));
   for (const Json& header : record["headers"].list())
     add("header", header["name"].text() + ": " + header["value"].text());
   if (record["unreadable"].flag()) {
@@ -591,7 +585,7 @@ std::string certify_report(const Json& answer) {
 }
 
 std::string records_text(std::uint64_t count) {
-  return count == 1 ? "1 record" : count_text(count) + " records";
+  return counted(count, "record");
 }
 
 std::string report_text(std::string_view command, const Json& answer) {

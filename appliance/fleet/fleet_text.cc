@@ -9,6 +9,7 @@
 #include <utility>
 
 #include "appliance/fleet/alert_phrases.h"
+#include "appliance/status/status_text.h"
 #include "forwarder/encoding/utc_time.h"
 #include "forwarder/settings/quantity.h"
 
@@ -123,7 +124,7 @@ Json fleet_answer(const FleetView& view) {
 }
 
 std::string fleet_summary(const FleetTotals& totals) {
-  std::string text = fmt::format("{} device{}", count_text(totals.devices), totals.devices == 1 ? "" : "s");
+  std::string text = counted(totals.devices, "device");
   const char* separator = ": ";
   const std::uint64_t well = totals.alert + totals.ok - totals.attention - totals.waiting - totals.unknown;
   for (const auto& [count, words] :

@@ -8,6 +8,7 @@
 
 #include "appliance/fleet/alert_phrases.h"
 #include "appliance/fleet/fleet_text.h"
+#include "appliance/status/status_text.h"
 #include "appliance/status/uplink_text.h"
 #include "appliance/web/metric_set.h"
 #include "forwarder/settings/quantity.h"
@@ -161,7 +162,7 @@ std::string queued_text(const FleetTotals& totals) {
   if (records == 0) return "No report shows a backlog.";
   const std::string size =
       fmt::format(" ({}{})", totals.bytes_are_exact ? "" : "at most ", bytes_text(totals.backlog_bytes));
-  return fmt::format("{} record{}{} {} queued at the last contacts.", count_text(records), records == 1 ? "" : "s",
+  return fmt::format("{}{} {} queued at the last contacts.", counted(records, "record"),
                      totals.backlog_bytes == 0 ? "" : size, records == 1 ? "was" : "were");
 }
 

@@ -46,4 +46,10 @@ Alert config_changed_alert(std::string_view reload_command) {
           "the previous settings still apply to all records"};
 }
 
+std::string joined_texts(const Json& texts, std::string_view separator) {
+  std::string joined;
+  for (const Json& text : texts.list()) joined.append(joined.empty() ? "" : separator).append(text.text());
+  return joined;
+}
+
 }  // namespace holdfast

@@ -6,6 +6,7 @@
 #include <string_view>
 
 #include "appliance/base/alert.h"
+#include "appliance/base/json.h"
 #include "spool/base/clock.h"
 
 namespace holdfast {
@@ -26,5 +27,8 @@ Alert alert_of_source(const std::string& source, Alert alert);
 
 // For a device or a gateway. It also stays after a refused reload, so its advice covers that.
 Alert config_changed_alert(std::string_view reload_command);
+
+// The texts of a JSON list, with `separator` between them.
+std::string joined_texts(const Json& texts, std::string_view separator = ", ");
 
 }  // namespace holdfast

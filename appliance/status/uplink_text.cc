@@ -5,6 +5,7 @@
 #include <algorithm>
 #include <cmath>
 
+#include "appliance/status/status_text.h"
 #include "forwarder/settings/quantity.h"
 
 namespace holdfast {
@@ -47,12 +48,6 @@ std::string drain_text(const Json& uplink) {
   const std::string& at = uplink["drained_at_local"].text();
   return fmt::format("{}; delivered in about {}{}", queued, time_ahead_text(uplink["drained_in_s"]),
                      at.empty() ? "" : " (" + at + ')');
-}
-
-std::string alternatives_text(const Json& names) {
-  std::string text;
-  for (const Json& name : names.list()) text += (text.empty() ? "" : " or ") + name.text();
-  return text;
 }
 
 }  // namespace
@@ -109,13 +104,14 @@ std::string uplink_remedy_text(const Json& uplink) {
 }
 
 std::string transfers_text(std::uint64_t records, std::uint64_t bytes, std::uint64_t arrived_bytes) {
-  return fmt::format("{} large record{} in parts: the gateway has {} of {}", count_text(records),
-                     records == 1 ? "" : "s", bytes_text(arrived_bytes), bytes_text(bytes));
+  return fmt::format("{} in parts: the gateway has {} of {}", counted(records, "large record"),
+                     bytes_text(arrived_bytes), bytes_text(bytes));
 }
 
 std::string link_wait_text(const Json& link) {
   const std::string& wait = link["wait"].text();
-  const std::string names = link["uplink"].text().empty() ? alternatives_text(link["uplinks"]) : link["uplink"].text();
+  const std::string names =
+      link["uplink"].text().empty() ? joined_texts(link["uplinks"], " or ") : link["uplink"].text();
   const std::string limit = link["wait_s"].is_null() ? "" : ", for at most " + time_ahead_text(link["wait_s"]);
   if (wait == "closed") return fmt::format("waits for uplink {} to open{}", names, limit);
   if (wait == "gathering" && link["uplinks"].list().empty()) return "gathers records to send them together" + limit;

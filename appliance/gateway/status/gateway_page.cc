@@ -176,8 +176,8 @@ Html gateway_refusals(const FleetView& fleet, const GatewayDetails& details) {
             : explain_refusal(refusal.code).problem;
     if (severity && !refusal.why.empty()) cause = refusal.why;
     const char* counting = refusal.is_rejection && refusal.count > 1 ? ", counting each attempt of each record" : "";
-    const std::string when = fmt::format("{} time{}{}, last {} ago", count_text(refusal.count),
-                                         refusal.count == 1 ? "" : "s", counting, duration_text(refusal.age));
+    const std::string when =
+        fmt::format("{}{}, last {} ago", counted(refusal.count, "time"), counting, duration_text(refusal.age));
     const char* badge = refusal.is_rejection ? "rejected" : "refused";
     (severity ? rows : ended)
         .push_back(gateway_row(sender, severity.value_or(Health::ok), severity ? badge : "ended",
