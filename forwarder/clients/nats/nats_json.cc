@@ -14,24 +14,6 @@ namespace json = boost::json;
 
 constexpr std::size_t kLongestWords = 1024;
 
-// A document of a server's. Reads only what is there and of the right kind; anything else makes it bad.
-class Document {
- public:
-  explicit Document(std::string_view text) : memory_(buffer_, sizeof buffer_) {
-    boost::system::error_code error;
-    json::parse_options options;
-    options.max_depth = 16;
-    value_ = json::parse({text.data(), text.size()}, error, &memory_, options);
-    if (error) value_ = nullptr;
-  }
-  const json::object* root() const { return value_.if_object(); }
-
- private:
-  unsigned char buffer_[4096];
-  json::monotonic_resource memory_;
-  json::value value_ = json::value(json::storage_ptr(&memory_));
-};
-
 // Fields of one object. What is absent gives the default; what is of another kind makes it bad.
 class Fields {
  public:
@@ -73,6 +55,9 @@ class Fields {
   bool present() const { return object_ != nullptr; }
   bool good() const { return good_; }
 
+ protected:
+  const json::object* object_;
+
  private:
   template <typename Item, typename Stored = Item>
   std::vector<Item> list(const char* name, json::kind kind) {
@@ -94,8 +79,24 @@ class Fields {
     const json::value* value = object_->if_contains(name);
     return value == nullptr || value->is_null() ? nullptr : value;
   }
-  const json::object* object_;
   bool good_ = true;
+};
+
+// A document of a server's. Reads only what is there and of the right kind; anything else makes it bad.
+class Document : public Fields {
+ public:
+  explicit Document(std::string_view text) : Fields(nullptr), memory_(buffer_, sizeof buffer_) {
+    boost::system::error_code error;
+    json::parse_options options;
+    options.max_depth = 16;
+    value_ = json::parse({text.data(), text.size()}, error, &memory_, options);
+    if (!error) object_ = value_.if_object();
+  }
+
+ private:
+  unsigned char buffer_[4096];
+  json::monotonic_resource memory_;
+  json::value value_ = json::value(json::storage_ptr(&memory_));
 };
 
 int small(std::int64_t number) {
@@ -187,8 +188,7 @@ std::optional<PubAck> read_usual_ack(std::string_view text) {
 }
 
 ApiReply<std::vector<std::string>> parse_names(std::string_view text, const char* key) {
-  const Document document(text);
-  Fields root(document.root());
+  Document root(text);
   if (auto error = error_in(root)) return *std::move(error);
   std::vector<std::string> names = root.texts(key);
   if (!root.present() || !root.good()) return ApiError{};
@@ -199,8 +199,7 @@ ApiReply<std::vector<std::string>> parse_names(std::string_view text, const char
 
 ApiReply<PubAck> parse_pub_ack(std::string_view text) {
   if (const auto usual = read_usual_ack(text)) return *usual;
-  const Document document(text);
-  Fields root(document.root());
+  Document root(text);
   // The error first: an error carries a sequence too.
   if (auto error = error_in(root)) return *std::move(error);
   PubAck ack;
@@ -213,8 +212,7 @@ ApiReply<PubAck> parse_pub_ack(std::string_view text) {
 }
 
 ApiReply<StreamInfo> parse_stream_info(std::string_view text) {
-  const Document document(text);
-  Fields root(document.root());
+  Document root(text);
   if (auto error = error_in(root)) return *std::move(error);
   Fields config = root.object("config");
   Fields state = root.object("state");
@@ -240,8 +238,7 @@ ApiReply<StreamInfo> parse_stream_info(std::string_view text) {
 }
 
 ApiReply<StreamKeeping> parse_stream_keeping(std::string_view text) {
-  const Document document(text);
-  Fields root(document.root());
+  Document root(text);
   if (auto error = error_in(root)) return *std::move(error);
   Fields config = root.object("config");
   StreamKeeping keeping;
@@ -257,8 +254,7 @@ ApiReply<std::vector<std::string>> parse_stream_names(std::string_view text) {
 }
 
 ApiReply<ConsumerInfo> parse_consumer_info(std::string_view text) {
-  const Document document(text);
-  Fields root(document.root());
+  Document root(text);
   if (auto error = error_in(root)) return *std::move(error);
   Fields delivered = root.object("delivered");
   Fields floor = root.object("ack_floor");
@@ -280,19 +276,18 @@ ApiReply<std::vector<std::string>> parse_consumer_names(std::string_view text) {
 }
 
 ApiReply<std::uint64_t> parse_leaf_count(std::string_view text) {
-  const Document document(text);
-  Fields account = Fields(document.root()).object("data").first_object("account_statz");
+  Document root(text);
+  Fields account = root.object("data").first_object("account_statz");
   const std::uint64_t count = account.count("leafnodes");
   if (!account.present() || !account.good()) return ApiError{};
   // A named leaf node reports its name as its cluster. Its link counts even while it is down.
-  Fields server = Fields(document.root()).object("server");
+  Fields server = root.object("server");
   const bool is_leaf = server.has("cluster") && server.text("cluster") == server.text("name");
   return std::max<std::uint64_t>(count, is_leaf ? 1 : 0);
 }
 
 ApiReply<StoredMessage> parse_stored_message(std::string_view text) {
-  const Document document(text);
-  Fields root(document.root());
+  Document root(text);
   if (auto error = error_in(root)) return *std::move(error);
   Fields message = root.object("message");
   StoredMessage stored;
@@ -301,8 +296,7 @@ ApiReply<StoredMessage> parse_stored_message(std::string_view text) {
 }
 
 ApiReply<StoredContent> parse_stored_content(std::string_view text) {
-  const Document document(text);
-  Fields root(document.root());
+  Document root(text);
   if (auto error = error_in(root)) return *std::move(error);
   Fields message = root.object("message");
   StoredContent stored;
@@ -317,8 +311,7 @@ ApiReply<StoredContent> parse_stored_content(std::string_view text) {
 }
 
 std::optional<ApiError> parse_api_error(std::string_view text) {
-  const Document document(text);
-  Fields root(document.root());
+  Document root(text);
   if (!root.present()) return ApiError{};
   return error_in(root);
 }
@@ -383,10 +376,6 @@ std::string last_message_request(std::string_view subject) {
 
 std::string stream_names_request(std::string_view subject) {
   return json::serialize(json::object{{"subject", json::string(subject)}});
-}
-
-std::string delete_message_request(std::uint64_t sequence) {
-  return json::serialize(json::object{{"seq", sequence}});
 }
 
 std::string create_stream_request(const StreamRequest& request) {

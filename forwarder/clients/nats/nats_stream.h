@@ -42,7 +42,6 @@ std::string stream_names_subject();
 std::string stream_names_request(std::string_view subject);
 ApiReply<std::vector<std::string>> parse_stream_names(std::string_view json);
 
-std::string delete_message_subject(std::string_view stream);
-std::string delete_message_request(std::uint64_t sequence);
+std::string delete_message_subject(std::string_view stream);  // takes get_message_request()
 
 }  // namespace holdfast

@@ -52,7 +52,7 @@ class NatsReadback : public Readback {
     if (!found.ok()) return found.error();
     for (const auto& copies : *found) {
       for (const StoredContent& copy : copies) {
-        const auto reply = ask(delete_message_subject(stream_), delete_message_request(copy.place.sequence));
+        const auto reply = ask(delete_message_subject(stream_), get_message_request(copy.place.sequence));
         if (!reply.ok()) return reply.error();
         const auto error = parse_api_error(*reply);
         if (!error || error->is(ApiCode::no_message)) continue;

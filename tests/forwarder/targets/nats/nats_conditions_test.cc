@@ -66,7 +66,7 @@ TEST(NatsConditions, NamesOfStreams_AreRead_AndNothingElseIsTakenForThem) {
   for (const char* odd : {"", "[]", R"({"streams":"A"})", R"({"streams":[1]})"})
     EXPECT_TRUE(std::holds_alternative<ApiError>(parse_stream_names(odd))) << odd;
   EXPECT_EQ(stream_names_request("a.b"), R"({"subject":"a.b"})");
-  EXPECT_EQ(delete_message_request(7), R"({"seq":7})");
+  EXPECT_EQ(get_message_request(7), R"({"seq":7})");
   EXPECT_EQ(delete_message_subject("HUB"), "$JS.API.STREAM.MSG.DELETE.HUB");
 }
 
