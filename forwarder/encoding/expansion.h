@@ -17,6 +17,15 @@ enum class Expansion : std::uint8_t { complete, stopped, invalid };
 using ExpansionSink = std::function<bool(ByteView)>;
 using ExpandFunction = Expansion (*)(ByteView, const ExpansionSink&);
 
+// For decompress(): appends the pieces to `out`, and stops rather than exceed `limit` bytes.
+inline ExpansionSink collect_into(Bytes& out, std::size_t limit) {
+  return [&out, limit](ByteView piece) {
+    if (piece.size() > limit - out.size()) return false;
+    ByteWriter(out).raw(piece);
+    return true;
+  };
+}
+
 Expansion expand_gzip(ByteView bytes, const ExpansionSink& sink);
 // HTTP's "deflate": with the zlib wrapper (RFC 1950), or without it, as some clients send it.
 Expansion expand_deflate(ByteView bytes, const ExpansionSink& sink);

@@ -22,7 +22,7 @@ void refill_input(z_stream& stream, ByteView& rest) {
   rest = rest.subspan(stream.avail_in);
 }
 
-Expansion inflate_in_pieces(ByteView bytes, int window, const ExpansionSink& sink) {
+Expansion inflate_in_pieces(ByteView bytes, int window, bool several_members, const ExpansionSink& sink) {
   z_stream stream{};
   CHECK(inflateInit2(&stream, window) == Z_OK);
   Bytes piece(kPiece);
@@ -35,7 +35,7 @@ Expansion inflate_in_pieces(ByteView bytes, int window, const ExpansionSink& sin
     state = inflate(&stream, Z_NO_FLUSH);
     wanted = sink(ByteView(piece).first(kPiece - stream.avail_out));
     if (state == Z_STREAM_END && (stream.avail_in != 0 || !bytes.empty()))
-      state = window == kGzipWindow ? inflateReset(&stream) : Z_DATA_ERROR;
+      state = several_members ? inflateReset(&stream) : Z_DATA_ERROR;
   }
   inflateEnd(&stream);
   if (!wanted) return Expansion::stopped;
@@ -69,33 +69,19 @@ Bytes gzip(ByteView bytes, int level) {
 }
 
 std::optional<Bytes> gunzip(ByteView bytes, std::size_t limit) {
-  z_stream stream{};
-  CHECK(inflateInit2(&stream, kGzipWindow) == Z_OK);
   Bytes out;
-  int state = Z_OK;
-  while (state == Z_OK) {
-    refill_input(stream, bytes);
-    const std::size_t had = out.size();
-    out.resize(had + std::min(kPiece, limit - had + 1));  // one more than it may be shows that it is more
-    stream.next_out = out.data() + had;
-    stream.avail_out = static_cast<uInt>(out.size() - had);
-    state = inflate(&stream, Z_NO_FLUSH);
-    out.resize(out.size() - stream.avail_out);
-    if (out.size() > limit) break;
-  }
-  const bool whole = state == Z_STREAM_END && stream.avail_in == 0 && bytes.empty();
-  inflateEnd(&stream);
-  if (!whole || out.size() > limit) return std::nullopt;
+  if (inflate_in_pieces(bytes, kGzipWindow, false, collect_into(out, limit)) != Expansion::complete)
+    return std::nullopt;
   return out;
 }
 
 Expansion expand_gzip(ByteView bytes, const ExpansionSink& sink) {
-  return inflate_in_pieces(bytes, kGzipWindow, sink);
+  return inflate_in_pieces(bytes, kGzipWindow, true, sink);
 }
 
 Expansion expand_deflate(ByteView bytes, const ExpansionSink& sink) {
   const bool wrapped = bytes.size() >= 2 && (bytes[0] & 0x0f) == Z_DEFLATED && (bytes[0] * 256 + bytes[1]) % 31 == 0;
-  return inflate_in_pieces(bytes, wrapped ? MAX_WBITS : -MAX_WBITS, sink);
+  return inflate_in_pieces(bytes, wrapped ? MAX_WBITS : -MAX_WBITS, false, sink);
 }
 
 }  // namespace holdfast
