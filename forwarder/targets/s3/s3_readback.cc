@@ -11,17 +11,12 @@ constexpr std::size_t kMostRead = 256u << 20;  // of one object
 
 class S3Readback : public Readback {
  public:
-  explicit S3Readback(S3TargetOptions options)
-      : options_(std::move(options)),
-        credentials_(options_.credentials_file, options_.profile),
-        proxy_login_(options_.proxy_login_file, SecretKind::password),
-        bucket_(options_.place, *options_.clock),
-        client_(client_options()) {}
+  explicit S3Readback(S3TargetOptions options) : naming_(options.naming), store_(std::move(options)) {}
 
   Result<std::vector<Held>> look(std::span<const Delivery> records) override {
     std::vector<Held> held;
     for (const Delivery& record : records) {
-      const S3Object object = s3_object(record, options_.naming);
+      const S3Object object = s3_object(record, naming_);
       const Result<HttpResponse> found = ask("GET", object.key);
       if (!found.ok()) return found.error();
       if (found->status == 404 && is_of_key(*found)) {
@@ -38,7 +33,7 @@ class S3Readback : public Readback {
 
   Result<void> remove(std::span<const Delivery> records) override {
     for (const Delivery& record : records) {
-      const Result<HttpResponse> gone = ask("DELETE", s3_object(record, options_.naming).key);
+      const Result<HttpResponse> gone = ask("DELETE", s3_object(record, naming_).key);
       if (!gone.ok()) return gone.error();
       const bool is_gone = gone->status / 100 == 2 || (gone->status == 404 && is_of_key(*gone));
       if (!is_gone) return refused(*gone);
@@ -52,12 +47,6 @@ class S3Readback : public Readback {
   }
 
  private:
-  HttpClientOptions client_options() const {
-    HttpClientOptions client = options_.client;
-    client.response_bytes = kMostRead;
-    return client;
-  }
-
   // "No such bucket" says nothing of an object.
   static bool is_of_key(const HttpResponse& response) { return s3_error_code(response.body) == "NoSuchKey"; }
 
@@ -69,12 +58,7 @@ class S3Readback : public Readback {
   }
 
   Result<HttpResponse> ask(const char* method, const std::string& key) {
-    HOLDFAST_TRY(credentials_.refresh());
-    const auto proxy_login = proxy_login_.read_if_named();
-    if (!proxy_login.ok()) return proxy_login.error();
-    Result<HttpResponse> response = ask_once(method, key, *proxy_login);
-    const bool other_clock = response.ok() && response->status / 100 == 4 && bucket_.learn_time(*response);
-    if (other_clock) response = ask_once(method, key, *proxy_login);
+    auto response = store_.ask(method, key, [](const HttpResponse& refusal) { return refusal.status / 100 == 4; });
     if (response.ok() && response->fault != HttpFault::none) {
       const char* code = response->fault == HttpFault::file_unusable ? "file_unusable" : "";
       return coded_error(ErrorKind::unavailable, code, http_fault_text(response->fault));
@@ -82,23 +66,15 @@ class S3Readback : public Readback {
     return response;
   }
 
-  Result<HttpResponse> ask_once(const char* method, const std::string& key, const std::string& proxy_login) {
-    HttpRequest request = bucket_.request(method, key, credentials_.credentials());
-    request.proxy_login = proxy_login;
-    return client_.exchange(std::move(request));
-  }
-
-  const S3TargetOptions options_;
-  S3CredentialsFile credentials_;
-  SecretFile proxy_login_;
-  S3Bucket bucket_;
-  HttpClient client_;
+  const S3Naming naming_;
+  S3Target store_;
   bool versioned_ = false;
 };
 
 }  // namespace
 
 std::unique_ptr<Readback> make_s3_readback(S3TargetOptions options) {
+  options.client.response_bytes = kMostRead;
   return std::make_unique<S3Readback>(std::move(options));
 }
 

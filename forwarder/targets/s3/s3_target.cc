@@ -395,19 +395,22 @@ std::size_t S3Target::wire_bytes(const DueRecord& record) const {
   return base64 ? record.bytes + record.bytes / 3 : record.bytes;
 }
 
-Result<void> S3Target::contact() {
+Result<HttpResponse> S3Target::ask(const char* method, const std::string& key,
+                                   bool (*may_blame_clock)(const HttpResponse&)) {
   HOLDFAST_TRY(credentials_.refresh());
   const auto login = proxy_login_.read_if_named();
   if (!login.ok()) return login.error();
-  // A HEAD's refusal would not say why.
-  const auto get = [&] {
-    HttpRequest request = bucket_.request("GET", s3_object_key(options_.naming.prefix, "holdfast-contact", ""),
-                                          credentials_.credentials());
+  for (bool repeated = false;; repeated = true) {
+    HttpRequest request = bucket_.request(method, key, credentials_.credentials());
     request.proxy_login = *login;
-    return client_.exchange(std::move(request));
-  };
-  auto response = get();
-  if (response.ok() && is_of_signature(*response) && bucket_.learn_time(*response)) response = get();
+    auto response = client_.exchange(std::move(request));
+    if (repeated || !response.ok() || !may_blame_clock(*response) || !bucket_.learn_time(*response)) return response;
+  }
+}
+
+Result<void> S3Target::contact() {
+  // A HEAD's refusal would not say why.
+  const auto response = ask("GET", s3_object_key(options_.naming.prefix, "holdfast-contact", ""), is_of_signature);
   if (!response.ok()) return response.error();
   const std::optional<Outcome> hold = response->status == 0 ? outcome_of_fault(*response) : hold_for_any_put(*response);
   if (hold)

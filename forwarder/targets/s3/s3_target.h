@@ -63,6 +63,9 @@ class S3Target : public RequestTarget {
   void interrupt() override { client_.interrupt(); }
   void disconnect() override { client_.disconnect(); }
 
+  // One request without a body. It is repeated once if `may_blame_clock` and the response shows a wrong clock.
+  Result<HttpResponse> ask(const char* method, const std::string& key, bool (*may_blame_clock)(const HttpResponse&));
+
  private:
   // What this store makes of the condition, as far as it has shown that.
   enum class Condition : std::uint8_t { unproven, kept, unknown_to_it, ignored };
