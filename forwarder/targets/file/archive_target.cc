@@ -279,10 +279,6 @@ Result<bool> Round::write_piece(File& file, ByteView bytes) {
 
 }  // namespace
 
-Result<void> ArchiveTarget::contact() {
-  return contact_directory(open_);
-}
-
 Result<void> ArchiveTarget::deliver(std::span<const Delivery> window, const Report& report) {
   std::vector<bool> reported(window.size());
   const Report note = [&](std::size_t place, Outcome outcome) {

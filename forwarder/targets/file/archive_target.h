@@ -23,7 +23,6 @@
 // recovered. Two that write to one directory need two writers' names. Threads: as Target.
 #pragma once
 
-#include <atomic>
 #include <map>
 #include <unordered_map>
 
@@ -58,20 +57,16 @@ struct ArchiveState {
   std::uint64_t next_number = 1;
 };
 
-class ArchiveTarget : public Target {
+class ArchiveTarget : public DirectoryTarget {
  public:
-  ArchiveTarget(OpenDirectory open, ArchiveOptions options) : open_(std::move(open)), options_(std::move(options)) {}
+  ArchiveTarget(OpenDirectory open, ArchiveOptions options)
+      : DirectoryTarget(std::move(open)), options_(std::move(options)) {}
 
   Result<void> deliver(std::span<const Delivery> window, const Report& report) override;
-  Result<void> contact() override;
-  // Ends the delivery in progress, or the next one if there is none.
-  void interrupt() override { interrupted_ = true; }
 
  private:
-  const OpenDirectory open_;
   const ArchiveOptions options_;
   std::optional<ArchiveState> state_;  // nothing: to be recovered
-  std::atomic<bool> interrupted_ = false;
 };
 
 }  // namespace holdfast

@@ -99,10 +99,6 @@ Result<void> BatchDirectory::deliver(std::span<const Delivery> window, const Rep
   return {};
 }
 
-Result<void> BatchDirectory::contact() {
-  return contact_directory(open_);
-}
-
 std::unique_ptr<Readback> make_batch_directory_readback(OpenDirectory open) {
   return std::make_unique<BatchDirectoryReadback>(std::move(open));
 }

@@ -53,8 +53,8 @@ Result<void> refuse_transient(const std::string& path) {
   return coded_error(ErrorKind::invalid, "directory_transient", "it " + *why);
 }
 
-Result<void> contact_directory(const OpenDirectory& open) {
-  const auto directory = open();
+Result<void> DirectoryTarget::contact() {
+  const auto directory = open_();
   if (directory.ok()) return {};
   const auto outcome = outcome_of_disk(directory.error());
   return coded_error(ErrorKind::unavailable, outcome ? outcome->state : "",

@@ -18,9 +18,6 @@ Error disk_failed(const char* verb, const Error& error);
 // Fails for a directory that is emptied when this service stops. outcome_of_disk() makes that `directory_transient`.
 Result<void> refuse_transient(const std::string& path);
 
-// Implements Target::contact(). The error has the code that a delivery would be held with.
-Result<void> contact_directory(const OpenDirectory& open);
-
 // The errno that a write to `path` is expected to get, or 0. Unlike access(), it counts the process's capabilities.
 int write_access_error(const std::string& path);
 

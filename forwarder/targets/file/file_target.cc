@@ -459,10 +459,6 @@ std::string record_path(const Delivery& delivery, const FileTargetOptions& optio
   return destination ? destination->path_of(destination->name) : "";
 }
 
-Result<void> FileTarget::contact() {
-  return contact_directory(open_);
-}
-
 Result<void> FileTarget::deliver(std::span<const Delivery> window, const Report& report) {
   auto directory = open_();
   if (!directory.ok()) return fail_window("open", directory.error(), window.size(), report);

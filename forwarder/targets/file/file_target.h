@@ -61,20 +61,31 @@ Result<FileTargetOptions> options_for_directory(FileSystem& directory, FileTarge
 // Where a record's file is, beneath the directory, unless it has its second name. Empty if its path is refused.
 std::string record_path(const Delivery& delivery, const FileTargetOptions& options);
 
-class FileTarget : public Target {
+// What the targets that write to a directory share.
+class DirectoryTarget : public Target {
  public:
-  FileTarget(OpenDirectory open, FileTargetOptions options) : open_(std::move(open)), options_(std::move(options)) {}
+  explicit DirectoryTarget(OpenDirectory open) : open_(std::move(open)) {}
 
-  Result<void> deliver(std::span<const Delivery> window, const Report& report) override;
+  // The error has the code that a delivery would be held with.
   Result<void> contact() override;
-  // Ends the delivery in progress, or the next one if there is none.
+  // Ends the delivery in progress before its next file or record, or the next delivery if there is none.
   void interrupt() override { interrupted_ = true; }
 
- private:
+ protected:
   const OpenDirectory open_;
+  std::atomic<bool> interrupted_ = false;
+};
+
+class FileTarget : public DirectoryTarget {
+ public:
+  FileTarget(OpenDirectory open, FileTargetOptions options)
+      : DirectoryTarget(std::move(open)), options_(std::move(options)) {}
+
+  Result<void> deliver(std::span<const Delivery> window, const Report& report) override;
+
+ private:
   const FileTargetOptions options_;
   bool swept_ = false;  // of our leftovers, in this life
-  std::atomic<bool> interrupted_ = false;
 };
 
 }  // namespace holdfast
