@@ -47,8 +47,7 @@ Result<void> write_archive_keys(FileSystem& fs, const std::string& temporary, st
     out.raw(mark.content);
   }
   // Never into one that is there: after a power cut it may be the same file as the last .keys, under its other name.
-  const auto removed = fs.remove(temporary);
-  if (!removed.ok() && removed.error().kind != ErrorKind::not_found) return removed;
+  HOLDFAST_TRY(unless_missing(fs.remove(temporary)));
   auto file = fs.open(temporary, OpenMode::create_new);
   if (!file.ok()) return file.error();
   HOLDFAST_TRY((*file)->write_at(0, bytes));

@@ -12,24 +12,20 @@ namespace {
 
 constexpr std::size_t kLargestFile = 1u << 30;
 
-Error unreadable(const Error& error) {
-  return disk_failed("read", error);
-}
-
 class FileReadback : public Readback {
  public:
   FileReadback(OpenDirectory open, FileTargetOptions options) : open_(std::move(open)), options_(std::move(options)) {}
 
   Result<std::vector<Held>> look(std::span<const Delivery> records) override {
     const auto fs = open_();
-    if (!fs.ok()) return unreadable(fs.error());
+    if (!fs.ok()) return disk_failed("read", fs.error());
     const auto options = options_for_directory(**fs, options_, records);
     if (!options.ok()) return disk_failed("write to", options.error());
     std::vector<Held> held(records.size());
     for (std::size_t place = 0; place < records.size(); ++place) {
       const auto bytes = read_file(**fs, record_path(records[place], *options), kLargestFile);
       if (!bytes.ok() && bytes.error().kind == ErrorKind::not_found) continue;
-      if (!bytes.ok()) return unreadable(bytes.error());
+      if (!bytes.ok()) return disk_failed("read", bytes.error());
       const auto content = decompress(*bytes, options_.compression, kLargestFile);
       const FileContent sent(*records[place].record, records[place].wire_key, options_.format);
       held[place] = {1, content && sent.is_same_record(*content)};
@@ -39,13 +35,12 @@ class FileReadback : public Readback {
 
   Result<void> remove(std::span<const Delivery> records) override {
     const auto fs = open_();
-    if (!fs.ok()) return unreadable(fs.error());
+    if (!fs.ok()) return disk_failed("read", fs.error());
     const auto options = options_for_directory(**fs, options_, records);
     if (!options.ok()) return disk_failed("write to", options.error());
     for (const Delivery& record : records) {
-      const auto removed = (*fs)->remove(record_path(record, *options));
-      if (!removed.ok() && removed.error().kind != ErrorKind::not_found)
-        return disk_failed("remove from", removed.error());
+      const auto removed = unless_missing((*fs)->remove(record_path(record, *options)));
+      if (!removed.ok()) return disk_failed("remove from", removed.error());
     }
     return {};
   }
@@ -61,17 +56,17 @@ class ArchiveReadback : public Readback, public RemovalForecast {
 
   Result<std::vector<Held>> look(std::span<const Delivery> records) override {
     const auto fs = open_();
-    if (!fs.ok()) return unreadable(fs.error());
+    if (!fs.ok()) return disk_failed("read", fs.error());
     std::unordered_map<ArchiveDigest, std::vector<ArchiveMark>, ArchiveState::Hash> lines;
     std::vector<std::string> segments;
     const auto listed = (*fs)->list("", [&](std::string_view name, NameType) {
       if (archive_file_number(options_.writer, name, kSegmentSuffix)) segments.emplace_back(name);
       return true;
     });
-    if (!listed.ok()) return unreadable(listed.error());
+    if (!listed.ok()) return disk_failed("read", listed.error());
     for (const std::string& name : segments) {
       const auto content = read_segment(**fs, name);
-      if (!content.ok()) return unreadable(content.error());
+      if (!content.ok()) return disk_failed("read", content.error());
       for (const ArchiveMark& mark : *content) lines[mark.key].push_back(mark);
     }
     std::vector<Held> held(records.size());
