@@ -90,7 +90,8 @@ GatewayTargetFactory::GatewayTargetFactory(ConfigTable& in, const TargetContext&
 }
 
 void GatewayTargetFactory::validate(const TargetConfig& target, SourceList /*inputs*/, Findings& findings) const {
-  if (options_.http) return check_http_gateway(*options_.http, target.lines, findings);
+  if (const auto& http = options_.http)
+    return check_http_client(target.lines, http->client, http->proxy_login_file, http->url, "url", findings);
   if (has_url_) check_address(options_.nats, target.lines, findings);
 }
 

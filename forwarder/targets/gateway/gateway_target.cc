@@ -12,7 +12,8 @@
 #include "forwarder/bundle/time_answer.h"
 #include "forwarder/former_site.h"
 #include "forwarder/send_queue.h"
-#include "forwarder/targets/gateway/gateway_links.h"
+#include "forwarder/targets/gateway/http_gateway_link.h"
+#include "forwarder/targets/gateway/nats_gateway_link.h"
 #include "forwarder/targets/gateway/part_sender.h"
 #include "spool/record/subject.h"
 
@@ -604,7 +605,11 @@ Result<void> GatewayTarget::connect() {
   std::unique_ptr<GatewayLink> link;
   if (!link_ || !link_->alive()) {
     disconnect();
-    link = make_gateway_link(options_, patience_);
+    if (options_.http) {
+      link = std::make_unique<HttpGatewayLink>(*options_.http, options_.bundles.key_file, patience_);
+    } else {
+      link = std::make_unique<NatsGatewayLink>(options_.nats, options_.subject, options_.silence_limit, patience_);
+    }
     HOLDFAST_TRY(link->connect(stop_.get_token()));
   }
   const std::lock_guard lock(mutex_);

@@ -45,10 +45,6 @@ HttpGatewayOptions read_http_gateway(ConfigTable& in) {
   return options;
 }
 
-void check_http_gateway(const HttpGatewayOptions& options, const KeyLines& lines, Findings& findings) {
-  check_http_client(lines, options.client, options.proxy_login_file, options.url, "url", findings);
-}
-
 void check_http_gateway_files(const HttpGatewayOptions& options, const KeyLines& lines, Findings& findings) {
   check_tls_files(options.client, lines, findings);
   check_secret(options.proxy_login_file, "proxy_login_file", lines, findings, SecretKind::password);

@@ -23,7 +23,6 @@ inline constexpr std::size_t kSpareGatewayConnections = 2;
 
 bool has_http_url(ConfigTable& in);
 HttpGatewayOptions read_http_gateway(ConfigTable& in);
-void check_http_gateway(const HttpGatewayOptions& options, const KeyLines& lines, Findings& findings);
 void check_http_gateway_files(const HttpGatewayOptions& options, const KeyLines& lines, Findings& findings);
 
 }  // namespace holdfast
