@@ -4,6 +4,7 @@
 // A dialect is immutable, lives as long as the program, and may be used from any thread.
 #pragma once
 
+#include "forwarder/encoding/utc_time.h"
 #include "forwarder/retention.h"
 #include "forwarder/targets/sql/sql_durability.h"
 #include "forwarder/targets/sql/sql_refusal.h"
@@ -68,19 +69,23 @@ class SqlDialect {
   virtual OpenSql open(const SqlServer& server) const = 0;
 
   // Appends the placeholder of a parameter. The first has the number 1.
-  virtual void append_place(std::string& out, std::size_t number) const = 0;
+  virtual void append_place(std::string& out, std::size_t /*number*/) const { out.push_back('?'); }
   // An expression for the bytes of a quoted column, or for its text as UTF-8, in lower-case hexadecimal.
   virtual std::string hexadecimal(const std::string& column, bool text) const = 0;
   // An expression for the first bytes or characters of a quoted column.
   virtual std::string prefix(const std::string& column, bool /*text*/, std::size_t size) const {
     return "substr(" + column + ", 1, " + std::to_string(size) + ")";
   }
-  // Starts a transaction that will send about this many bytes.
-  virtual std::string begin_statement(std::size_t bytes) const = 0;
+  // Starts a transaction that will send about this many bytes. Never sent to Oracle: the connection turns autocommit
+  // off instead.
+  virtual std::string begin_statement(std::size_t /*bytes*/) const { return "START TRANSACTION"; }
   // With returns_new_keys, skips the rows whose `key` exists and returns the keys of the others. Otherwise fails as a
   // whole if one exists, and the caller looks them up. `guard`: see SqlDurability.
-  virtual std::string insert_new_statement(const SqlInto& into, const std::string& key, std::size_t rows,
-                                           bool guard) const = 0;
+  // MySQL's INSERT IGNORE would hide every other error of the row as a warning, a cut-off string included.
+  virtual std::string insert_new_statement(const SqlInto& into, const std::string& /*key*/, std::size_t rows,
+                                           bool /*guard*/) const {
+    return insert_statement(*this, into, rows);
+  }
   // Claims the rows in the inbox, writes them to the table, and commits; fails unless every claim is new. Its values
   // are those of the claims, then those of the table. Used only if SqlConnection::combines().
   virtual std::string claim_and_write_statement(const SqlInto& inbox, const SqlTable& table,
@@ -107,7 +112,7 @@ class SqlDialect {
   // These two add the database's own cases to parse_sql_type() and fit_sql_value().
   virtual SqlType parse_type(const std::string& declaration) const { return parse_sql_type(declaration); }
   virtual bool fit_value(const SqlType& type, bool allow_rounding, SqlValue& value) const = 0;
-  virtual std::string timestamp_text(std::int64_t ns_since_1970) const = 0;
+  virtual std::string timestamp_text(std::int64_t ns_since_1970) const { return format_time(ns_since_1970); }
 
   // Whether an error that seems to blame a row is caused by a serial column that has run out of numbers.
   virtual bool is_exhausted_serial(const SqlRefusal& refusal, const std::string& last_serial) const = 0;

@@ -242,17 +242,8 @@ class MysqlDialect : public SqlDialect {
 
   OpenSql open(const SqlServer& server) const override { return open_mysql(server); }
 
-  void append_place(std::string& out, std::size_t) const override { out.push_back('?'); }
-
   std::string hexadecimal(const std::string& column, bool text) const override {
     return "LOWER(HEX(" + (text ? "CONVERT(" + column + " USING utf8mb4)" : column) + "))";
-  }
-
-  std::string begin_statement(std::size_t) const override { return "START TRANSACTION"; }
-
-  // INSERT IGNORE would hide every other error of the row as a warning, a cut-off string included.
-  std::string insert_new_statement(const SqlInto& into, const std::string&, std::size_t rows, bool) const override {
-    return insert_statement(*this, into, rows);
   }
 
   std::string claim_and_write_statement(const SqlInto& inbox, const SqlTable& table, std::size_t rows) const override {

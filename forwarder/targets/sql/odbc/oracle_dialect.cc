@@ -7,7 +7,6 @@
 #include <algorithm>
 
 #include "crypto/text.h"
-#include "forwarder/encoding/utc_time.h"
 #include "forwarder/targets/sql/odbc/odbc_connection.h"
 #include "forwarder/targets/sql/sql_dialect.h"
 #include "forwarder/targets/sql/sql_name.h"
@@ -135,21 +134,12 @@ class OracleDialect : public SqlDialect {
 
   OpenSql open(const SqlServer& server) const override { return open_odbc(server, {}); }
 
-  void append_place(std::string& out, std::size_t) const override { out.push_back('?'); }
-
   // Only digests come here: see SqlTraits::reads_payload_as_is.
   std::string hexadecimal(const std::string& column, bool) const override { return "LOWER(RAWTOHEX(" + column + "))"; }
 
   std::string prefix(const std::string& column, bool text, std::size_t size) const override {
     return text ? fmt::format("TO_CHAR(SUBSTR({}, 1, {}))", column, size)
                 : fmt::format("DBMS_LOB.SUBSTR({}, {}, 1)", column, size);
-  }
-
-  // Never sent: the connection turns autocommit off instead.
-  std::string begin_statement(std::size_t) const override { return "START TRANSACTION"; }
-
-  std::string insert_new_statement(const SqlInto& into, const std::string&, std::size_t rows, bool) const override {
-    return insert_statement(*this, into, rows);
   }
 
   std::string claim_and_write_statement(const SqlInto&, const SqlTable&, std::size_t) const override {
@@ -204,8 +194,6 @@ class OracleDialect : public SqlDialect {
     if (type.kind == SqlType::Kind::decimal) return allow_rounding || fits_oracle_number(as_text(value.view()));
     return true;
   }
-
-  std::string timestamp_text(std::int64_t ns_since_1970) const override { return format_time(ns_since_1970); }
 
   bool is_exhausted_serial(const SqlRefusal&, const std::string&) const override { return false; }
 

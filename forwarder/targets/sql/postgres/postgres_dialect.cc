@@ -3,7 +3,6 @@
 
 #include <set>
 
-#include "forwarder/encoding/utc_time.h"
 #include "forwarder/net/slowest_link.h"
 #include "forwarder/targets/sql/postgres/postgres_connection.h"
 #include "forwarder/targets/sql/sql_dialect.h"
@@ -284,8 +283,6 @@ class PostgresDialect : public SqlDialect {
     return (type.kind == SqlType::Kind::decimal || type.kind == SqlType::Kind::floating) &&
            type.declaration != "money" && as_text(value.view()).find_first_of("0123456789") == std::string_view::npos;
   }
-
-  std::string timestamp_text(std::int64_t ns_since_1970) const override { return format_time(ns_since_1970); }
 
   bool is_exhausted_serial(const SqlRefusal& refusal, const std::string&) const override {
     return refusal.generated_overflow;
