@@ -307,7 +307,7 @@ class Transaction {
       std::vector<SqlValue> keys;
       keys.reserve(part.size());
       for (const std::size_t place : part) keys.push_back(lent_text(row_at(place).effect));
-      HOLDFAST_TRY(ask(versions_statement(dialect_, table_, part.size()), std::move(keys)));
+      HOLDFAST_TRY(ask(versions_statement(dialect_, table_, true, part.size()), std::move(keys)));
       for (const auto& row : rows_back_.rows) stored[row.at(0).value_or("")] = stored_sequence(row.at(1).value_or(""));
       return {};
     };
@@ -458,8 +458,9 @@ class Transaction {
                     Holdings& holdings) {
     std::vector<SqlValue> keys;
     for (const std::size_t place : part) keys.push_back(lent_text(key_of(row_at(place))));
-    HOLDFAST_TRY(ask(locks_rows() ? lock_statement(dialect_, table_, layout_, part.size())
-                                  : existing_statement(dialect_, into.table, key, digest, part.size()),
+    HOLDFAST_TRY(ask(locks_rows()
+                         ? versions_statement(dialect_, table_, layout_.text_version, part.size()) + " FOR UPDATE"
+                         : existing_statement(dialect_, into.table, key, digest, part.size()),
                      std::move(keys)));
     for (const auto& row : rows_back_.rows) {
       const auto held = holdings.find(row.at(0).value_or(""));

@@ -21,6 +21,16 @@ void append_places(std::string& out, const SqlDialect& dialect, std::size_t firs
   out.push_back(')');
 }
 
+// Selects the key, and the expression `also` unless it is empty.
+std::string select_by_keys(const SqlDialect& dialect, const std::string& table, const std::string& key,
+                           const std::string& also, std::size_t keys) {
+  const std::string name = quoted(dialect, key);
+  std::string out = "SELECT " + name + (also.empty() ? "" : ", ") + also;
+  out += " FROM " + quoted(dialect, table) + " WHERE " + name + " IN ";
+  append_places(out, dialect, 1, keys);
+  return out;
+}
+
 }  // namespace
 
 std::vector<std::size_t> column_order(const SqlTable& table, const SqlLayout& layout) {
@@ -63,30 +73,13 @@ std::string insert_statement(const SqlDialect& dialect, const SqlInto& into, std
 
 std::string existing_statement(const SqlDialect& dialect, const std::string& table, const std::string& key, bool digest,
                                std::size_t keys) {
-  const std::string name = quoted(dialect, key);
-  std::string out = "SELECT " + name;
-  if (digest) out += ", " + dialect.hexadecimal(quoted(dialect, kDigestColumn), false);
-  out += " FROM " + quoted(dialect, table) + " WHERE " + name + " IN ";
-  append_places(out, dialect, 1, keys);
-  return out;
+  const std::string also = digest ? dialect.hexadecimal(quoted(dialect, kDigestColumn), false) : "";
+  return select_by_keys(dialect, table, key, also, keys);
 }
 
-std::string lock_statement(const SqlDialect& dialect, const SqlTable& table, const SqlLayout& layout,
-                           std::size_t keys) {
-  const std::string key = quoted(dialect, table.effect_column);
-  std::string out = "SELECT " + key;
-  if (layout.text_version) out += ", " + quoted(dialect, table.version_column);
-  out += " FROM " + quoted(dialect, table.name) + " WHERE " + key + " IN ";
-  append_places(out, dialect, 1, keys);
-  return out + " FOR UPDATE";
-}
-
-std::string versions_statement(const SqlDialect& dialect, const SqlTable& table, std::size_t keys) {
-  const std::string key = quoted(dialect, table.effect_column);
-  std::string out = "SELECT " + key + ", " + quoted(dialect, table.version_column) + " FROM " +
-                    quoted(dialect, table.name) + " WHERE " + key + " IN ";
-  append_places(out, dialect, 1, keys);
-  return out;
+std::string versions_statement(const SqlDialect& dialect, const SqlTable& table, bool versions, std::size_t keys) {
+  const std::string also = versions ? quoted(dialect, table.version_column) : "";
+  return select_by_keys(dialect, table.name, table.effect_column, also, keys);
 }
 
 std::string update_statement(const SqlDialect& dialect, const SqlTable& table, const SqlLayout& layout) {

@@ -40,10 +40,8 @@ std::string insert_statement(const SqlDialect& dialect, const SqlInto& into, std
 // The keys that are there, of so many, and their digests in hexadecimal, if those are wanted.
 std::string existing_statement(const SqlDialect& dialect, const std::string& table, const std::string& key, bool digest,
                                std::size_t keys);
-// Locks the rows of so many effect keys. Returns the keys, and with SqlLayout::text_version their versions.
-std::string lock_statement(const SqlDialect& dialect, const SqlTable& table, const SqlLayout& layout, std::size_t keys);
-// Returns the keys and versions of so many effect keys.
-std::string versions_statement(const SqlDialect& dialect, const SqlTable& table, std::size_t keys);
+// Returns so many effect keys, and their versions if those are wanted.
+std::string versions_statement(const SqlDialect& dialect, const SqlTable& table, bool versions, std::size_t keys);
 // Updates one row. Its values are the updated columns in column_order(), the effect key, and then the version, unless
 // that is text: the caller compares those.
 std::string update_statement(const SqlDialect& dialect, const SqlTable& table, const SqlLayout& layout);
