@@ -520,9 +520,6 @@ std::unique_ptr<TargetFactory> parse_sql_target(ConfigTable& in, const TargetCon
 
 }  // namespace
 
-SqlTargetFactory::SqlTargetFactory(ConfigTable& in, const TargetContext& context, const SqlDialect& dialect)
-    : SqlTargetFactory(in, context, dialect, true) {}
-
 SqlTargetFactory::SqlTargetFactory(ConfigTable& in, const TargetContext& context, const SqlDialect& dialect,
                                    bool needs_address)
     : dialect_(dialect), opener_([&dialect](const SqlServer& server) { return dialect.open(server); }) {

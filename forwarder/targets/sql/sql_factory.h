@@ -9,7 +9,8 @@ namespace holdfast {
 
 class SqlTargetFactory : public TargetFactory, public KeepsTargetState {
  public:
-  SqlTargetFactory(ConfigTable& in, const TargetContext& context, const SqlDialect& dialect);
+  // Without `needs_address`, the keys `host`, `database` and `user` are optional.
+  SqlTargetFactory(ConfigTable& in, const TargetContext& context, const SqlDialect& dialect, bool needs_address = true);
 
   void validate(const TargetConfig& target, SourceList inputs, Findings& findings) const override;
   void validate_against(const TargetConfig& target, const TargetConfig& earlier, const ReachesBoth& reaches_both,
@@ -30,8 +31,6 @@ class SqlTargetFactory : public TargetFactory, public KeepsTargetState {
  protected:
   using Opener = std::function<OpenSql(const SqlServer&)>;
 
-  // Without `needs_address`, the keys `host`, `database` and `user` are optional.
-  SqlTargetFactory(ConfigTable& in, const TargetContext& context, const SqlDialect& dialect, bool needs_address);
   void use_opener(Opener opener) { opener_ = std::move(opener); }
   // What identifies the server if there is no `host`.
   virtual std::string data_source() const { return {}; }

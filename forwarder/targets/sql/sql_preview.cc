@@ -5,6 +5,7 @@
 
 #include "crypto/text.h"
 #include "forwarder/targets/sql/sql_dialect.h"
+#include "forwarder/targets/sql/sql_name.h"
 #include "forwarder/targets/sql/sql_number.h"
 #include "forwarder/targets/sql/sql_row.h"
 #include "forwarder/targets/sql/sql_target.h"
@@ -22,7 +23,7 @@ std::string catalog_spelling(const SqlDialect& dialect, std::string_view typed) 
     for (std::size_t at = 0; (at = text.find(padded)) != std::string::npos;) text.erase(at + padded.find(' '), 1);
   }
   if (dialect.traits().upper_case_names) {
-    for (char& c : text) c = c >= 'a' && c <= 'z' ? static_cast<char>(c - 'a' + 'A') : c;
+    text = catalog_name(dialect, std::move(text));
     return text == "INTEGER" || text == "INT" ? "NUMBER(38,0)" : text;
   }
   const std::string name = text.substr(0, text.find_first_of(" (["));

@@ -13,7 +13,53 @@
 namespace holdfast {
 namespace {
 
-std::string column_type(const SqlSchemaTypes& types, const SqlColumn& column) {
+std::string inbox_schema(const SqlDialect& dialect, const std::string& inbox) {
+  const SqlSchemaTypes& types = dialect.traits().types;
+  const auto name = [&](const char* column) { return quoted(dialect, column); };
+  return fmt::format("CREATE TABLE {} (\n  {} {} NOT NULL PRIMARY KEY,\n  {} {},\n  {} {}\n){};\n",
+                     quoted(dialect, inbox), name(kInboxKey), types.key, name(kDigestColumn), types.digest,
+                     name("taken_at"), types.inserted_at, dialect.traits().table_options);
+}
+
+constexpr const char* kRowIdColumn = "holdfast_row_id";
+
+// A table has only one primary key and one generated number.
+bool conflicts_with_row_id(const SqlColumn& column) {
+  const std::string type = in_lower_case(column.type);
+  const auto has = [&](const char* word) { return type.find(word) != std::string::npos; };
+  return has("primary key") || has("auto_increment") || type.starts_with("serial") ||
+         equal_ignoring_case(column.name, kRowIdColumn);
+}
+
+std::string table_schema(const SqlDialect& dialect, const SqlTable& table) {
+  const SqlSchemaTypes& types = dialect.traits().types;
+  std::string out = "CREATE TABLE " + quoted(dialect, table.name) + " (";
+  const char* comma = "\n  ";
+  const auto add = [&](const std::string& name, const std::string& type, const char* rest) {
+    out.append(comma).append(quoted(dialect, name)).append(" ").append(type).append(rest);
+    comma = ",\n  ";
+  };
+  if (table.effect_key) add(table.effect_column, types.key, " NOT NULL PRIMARY KEY");
+  if (table.mode == SqlMode::insert) add(kDigestColumn, types.digest, " NOT NULL");
+  for (const SqlColumn& column : table.columns)
+    add(column.name, sql_column_type(dialect, column), column.required ? " NOT NULL" : "");
+  if (!table.effect_key && types.row_id != nullptr && std::ranges::none_of(table.columns, conflicts_with_row_id))
+    add(kRowIdColumn, types.row_id, "");
+  return out + "\n)" + dialect.traits().table_options + ";\n";
+}
+
+}  // namespace
+
+const SqlColumnFact* find_fact(const SqlDialect& dialect, const std::vector<SqlColumnFact>& facts,
+                               const std::string& name) {
+  const auto found = std::ranges::find_if(facts, [&](const auto& fact) {
+    return dialect.traits().columns_ignore_case ? equal_ignoring_case(fact.name, name) : fact.name == name;
+  });
+  return found == facts.end() ? nullptr : &*found;
+}
+
+std::string sql_column_type(const SqlDialect& dialect, const SqlColumn& column) {
+  const SqlSchemaTypes& types = dialect.traits().types;
   if (!column.type.empty()) return column.type;
   if (column.time_unit || column.time_format) return types.timestamp;
   switch (column.source) {
@@ -48,56 +94,6 @@ std::string column_type(const SqlSchemaTypes& types, const SqlColumn& column) {
       return types.label;
   }
   return "";
-}
-
-std::string inbox_schema(const SqlDialect& dialect, const std::string& inbox) {
-  const SqlSchemaTypes& types = dialect.traits().types;
-  const auto name = [&](const char* column) { return quoted(dialect, column); };
-  return fmt::format("CREATE TABLE {} (\n  {} {} NOT NULL PRIMARY KEY,\n  {} {},\n  {} {}\n){};\n",
-                     quoted(dialect, inbox), name(kInboxKey), types.key, name(kDigestColumn), types.digest,
-                     name("taken_at"), types.inserted_at, dialect.traits().table_options);
-}
-
-constexpr const char* kRowIdColumn = "holdfast_row_id";
-
-// A table has only one primary key and one generated number.
-bool conflicts_with_row_id(const SqlColumn& column) {
-  std::string type = column.type;
-  std::ranges::transform(type, type.begin(), [](char c) { return ascii_lower(c); });
-  const auto has = [&](const char* word) { return type.find(word) != std::string::npos; };
-  return has("primary key") || has("auto_increment") || type.starts_with("serial") ||
-         equal_ignoring_case(column.name, kRowIdColumn);
-}
-
-std::string table_schema(const SqlDialect& dialect, const SqlTable& table) {
-  const SqlSchemaTypes& types = dialect.traits().types;
-  std::string out = "CREATE TABLE " + quoted(dialect, table.name) + " (";
-  const char* comma = "\n  ";
-  const auto add = [&](const std::string& name, const std::string& type, const char* rest) {
-    out.append(comma).append(quoted(dialect, name)).append(" ").append(type).append(rest);
-    comma = ",\n  ";
-  };
-  if (table.effect_key) add(table.effect_column, types.key, " NOT NULL PRIMARY KEY");
-  if (table.mode == SqlMode::insert) add(kDigestColumn, types.digest, " NOT NULL");
-  for (const SqlColumn& column : table.columns)
-    add(column.name, column_type(types, column), column.required ? " NOT NULL" : "");
-  if (!table.effect_key && types.row_id != nullptr && std::ranges::none_of(table.columns, conflicts_with_row_id))
-    add(kRowIdColumn, types.row_id, "");
-  return out + "\n)" + dialect.traits().table_options + ";\n";
-}
-
-}  // namespace
-
-const SqlColumnFact* find_fact(const SqlDialect& dialect, const std::vector<SqlColumnFact>& facts,
-                               const std::string& name) {
-  const auto found = std::ranges::find_if(facts, [&](const auto& fact) {
-    return dialect.traits().columns_ignore_case ? equal_ignoring_case(fact.name, name) : fact.name == name;
-  });
-  return found == facts.end() ? nullptr : &*found;
-}
-
-std::string sql_column_type(const SqlDialect& dialect, const SqlColumn& column) {
-  return column_type(dialect.traits().types, column);
 }
 
 std::string sql_schema(const SqlDialect& dialect, const std::vector<SqlTable>& tables) {

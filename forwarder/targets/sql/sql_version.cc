@@ -10,8 +10,7 @@ namespace {
 
 // Ordered by the position of the first digit, then by the digits.
 auto magnitude_of(const SqlNumber& number) {
-  const auto size = static_cast<std::int64_t>(number.digits.size());
-  return std::tuple(size > 0, number.exponent + size, std::string_view(number.digits));
+  return std::tuple(!number.digits.empty(), whole_digits(number), std::string_view(number.digits));
 }
 
 std::optional<bool> number_at_least(std::string_view sent, std::string_view held) {

@@ -3,6 +3,7 @@
 #include "forwarder/net/ca_file.h"
 #include "forwarder/targets/sql/mysql/mysql_connection.h"
 #include "forwarder/targets/sql/odbc/odbc_profile.h"
+#include "forwarder/targets/sql/sql_privileges.h"
 #include "forwarder/targets/sql/sql_session.h"
 
 namespace holdfast {
@@ -51,9 +52,7 @@ class MysqlProfile final : public OdbcProfile {
     const auto row = first_row(connection, "SELECT @@max_allowed_packet, @@read_only, VERSION(), DATABASE()", 4);
     if (!row.ok()) return row.error();
     if (!server.database.empty() && row->at(3) != server.database) {  // or chosen another database
-      std::string use = "USE `";
-      for (const char c : server.database) use.append(c == '`' ? 2 : 1, c);
-      HOLDFAST_TRY(run_or_fail(dialect(), connection, use + '`'));
+      HOLDFAST_TRY(run_or_fail(dialect(), connection, "USE " + enclosed('`', server.database)));
     }
     return OdbcSessionFacts{.read_only = row->at(1) != "0" && row->at(1) != "OFF",
                             .binds_arrays = mentions(row->at(2), "MariaDB"),

@@ -89,7 +89,7 @@ bool fits_oracle_number(std::string_view text) {
   constexpr std::int64_t kMinExponent = -130;
   const auto number = parse_sql_number(text);
   if (!number || number->digits.size() > kMaxDigits) return false;
-  return number->digits.empty() || number->exponent + static_cast<std::int64_t>(number->digits.size()) > kMinExponent;
+  return number->digits.empty() || whole_digits(*number) > kMinExponent;
 }
 
 // From the UTC text of fit_sql_value() to the session's format for the type.
