@@ -89,8 +89,7 @@ Result<void> contact_http_server(HttpClient& client, std::string url, std::strin
   if (response->fault == HttpFault::none) return {};
   const auto hold = outcome_of_fault(*response);
   if (!hold) return Error{ErrorKind::unavailable, http_fault_text(response->fault)};
-  const std::string_view cause = hold->detail.empty() ? code_text(hold->state) : std::string_view(hold->detail);
-  return coded_error(ErrorKind::unavailable, hold->state, cause);
+  return coded_error(ErrorKind::unavailable, hold->state, explanation(*hold));
 }
 
 }  // namespace holdfast

@@ -37,17 +37,9 @@ Error broker_error(const char* code, std::string_view detail) {
 
 Error error_of_transport(const HttpResponse& response) {
   const char* text = http_fault_text(response.fault);
+  if (const auto hold = outcome_of_fault(response); hold && response.fault != HttpFault::refused)
+    return broker_error(hold->state, hold->detail.empty() ? std::string_view(text) : std::string_view(hold->detail));
   switch (response.fault) {
-    case HttpFault::proxy: {
-      const Outcome hold = outcome_of_fault(response).value_or(hold_target("proxy_refused"));
-      return broker_error(hold.state, hold.detail.empty() ? std::string_view(text) : std::string_view(hold.detail));
-    }
-    case HttpFault::certificate:
-      return broker_error(kCertificateRefused, certificate_fault_text(response.certificate));
-    case HttpFault::own_identity:
-      return broker_error("credentials_refused", text);
-    case HttpFault::file_unusable:
-      return broker_error("file_unusable", text);
     case HttpFault::resolve:
     case HttpFault::connect:
     case HttpFault::tls:

@@ -231,8 +231,7 @@ void HttpGatewayLink::on_no_status(Message message, const HttpResponse& response
         ErrorKind::unavailable, kGatewayUnavailable,
         "HTTP " + std::to_string(response.proxy_status) + ", the proxy cannot reach the gateway; check that it runs");
   } else {
-    failure_ = coded_error(ErrorKind::unavailable, cause->state,
-                           cause->detail.empty() ? code_text(cause->state) : std::string_view(cause->detail));
+    failure_ = coded_error(ErrorKind::unavailable, cause->state, explanation(*cause));
   }
 }
 

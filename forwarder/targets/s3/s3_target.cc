@@ -413,9 +413,7 @@ Result<void> S3Target::contact() {
   const auto response = ask("GET", s3_object_key(options_.naming.prefix, "holdfast-contact", ""), is_of_signature);
   if (!response.ok()) return response.error();
   const std::optional<Outcome> hold = response->status == 0 ? outcome_of_fault(*response) : hold_for_any_put(*response);
-  if (hold)
-    return coded_error(ErrorKind::unavailable, hold->state,
-                       hold->detail.empty() ? code_text(hold->state) : std::string_view(hold->detail));
+  if (hold) return coded_error(ErrorKind::unavailable, hold->state, explanation(*hold));
   if (response->status == 0) return Error{ErrorKind::unavailable, http_fault_text(response->fault)};
   return {};
 }

@@ -466,8 +466,7 @@ Result<void> SqlTarget::contact() {
     if (!checked.ok()) return checked.error();
     const std::optional<Outcome>& hold = *checked;
     if (!hold) return {};
-    return coded_error(ErrorKind::unavailable, hold->state,
-                       hold->detail.empty() ? code_text(hold->state) : std::string_view(hold->detail));
+    return coded_error(ErrorKind::unavailable, hold->state, explanation(*hold));
   }());
 }
 
