@@ -299,7 +299,7 @@ MqttTarget::~MqttTarget() {
 
 Result<void> MqttTarget::deliver(std::span<const Delivery> window, const Report& report) {
   if (window.empty()) return {};
-  if (Result<void> connected = ensure_connected(); !connected.ok()) {
+  if (Result<void> connected = probe(); !connected.ok()) {
     note_unsent(0, window.size());
     return connected;
   }
@@ -310,12 +310,8 @@ Result<void> MqttTarget::deliver(std::span<const Delivery> window, const Report&
   return Round(*this, window, report).run();
 }
 
-Result<void> MqttTarget::probe() {
-  return ensure_connected();
-}
-
 // The broker may have closed the connection since the last call, which is no failure.
-Result<void> MqttTarget::ensure_connected() {
+Result<void> MqttTarget::probe() {
   std::vector<MqttPacket> ignored;
   if (connection_.is_open() && !connection_.is_stale()) {
     if (connection_.poll(ignored, Nanoseconds(0)).ok()) return {};

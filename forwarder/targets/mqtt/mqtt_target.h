@@ -45,7 +45,6 @@ class MqttTarget final : public Target {
  private:
   class Round;  // one call of deliver()
 
-  Result<void> ensure_connected();
   Result<void> connect();
   Result<void> take_interruption();
   void note_discard(Nanoseconds now);
