@@ -45,8 +45,6 @@ class S3Bucket {
   // A request without a body.
   HttpRequest request(std::string method, std::string_view key, const S3Credentials& credentials);
 
-  std::string url() const { return scheme_ + "://" + authority_ + base_path_; }
-
   // Of a refusal: true when its Date was not the one that requests are signed with, and now it is.
   bool learn_time(const HttpResponse& refusal);
   // How often that was so: a request that was signed before the last time was signed by another clock.

@@ -3,6 +3,7 @@
 #include <algorithm>
 
 #include "forwarder/net/secret_file.h"
+#include "forwarder/settings/rules.h"
 #include "spool/base/ascii.h"
 #include "spool/base/text_encoding.h"
 
@@ -24,15 +25,6 @@ std::string* field_of(S3Credentials& credentials, std::string_view name) {
   return nullptr;
 }
 
-bool is_printable(std::string_view text) {
-  return std::ranges::all_of(text, [](char c) { return c > 0x20 && c < 0x7f; });
-}
-
-// The key's own separators in the Authorization header.
-bool is_access_key(std::string_view text) {
-  return !text.empty() && is_printable(text) && text.find_first_of("/,") == std::string_view::npos;
-}
-
 }  // namespace
 
 std::optional<S3Credentials> parse_s3_credentials(std::string_view text, std::string_view profile) {
@@ -51,8 +43,10 @@ std::optional<S3Credentials> parse_s3_credentials(std::string_view text, std::st
     std::string* field = field_of(found, trim_blanks(line.substr(0, equals)));
     if (field != nullptr) *field = without_comment(trim_blanks(line.substr(equals + 1)));
   }
-  const bool usable = is_access_key(found.access_key) && !found.secret.empty() && is_printable(found.secret) &&
-                      is_printable(found.token);
+  // A key must not contain its own separators in the Authorization header.
+  const bool usable = is_printable_word(found.access_key, SIZE_MAX, "/,") &&
+                      is_printable_word(found.secret, SIZE_MAX, "") &&
+                      (found.token.empty() || is_printable_word(found.token, SIZE_MAX, ""));
   return usable ? std::optional(std::move(found)) : std::nullopt;
 }
 

@@ -9,6 +9,7 @@
 #include "crypto/digest.h"
 #include "crypto/secret.h"
 #include "forwarder/encoding/hex_escape.h"
+#include "forwarder/net/secret_file.h"
 #include "spool/base/ascii.h"
 
 namespace holdfast {
@@ -57,11 +58,6 @@ std::string sha256_hex(std::string_view text) {
   return to_hex(sha256(as_bytes(text)));
 }
 
-void wipe_text(std::string& text) {
-  wipe({reinterpret_cast<std::uint8_t*>(text.data()), text.size()});
-  text.clear();
-}
-
 }  // namespace
 
 std::string sigv4_date(std::int64_t seconds_since_1970) {
@@ -75,7 +71,7 @@ std::string sigv4_date(std::int64_t seconds_since_1970) {
 }
 
 void SigV4Signer::forget() {
-  wipe_text(secret_);
+  wipe_secret(secret_);
   wipe(key_);
 }
 
@@ -85,7 +81,7 @@ void SigV4Signer::make_key(std::string_view secret, std::string_view day) {
   day_ = day;
   std::string first = "AWS4" + secret_;
   key_ = hmac_sha256(as_bytes(first), as_bytes(day));
-  wipe_text(first);
+  wipe_secret(first);
   for (const std::string_view part : {std::string_view(scope_.region), std::string_view(scope_.service), kTerminator})
     key_ = hmac_sha256(key_, as_bytes(part));
 }
