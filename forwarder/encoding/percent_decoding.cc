@@ -1,6 +1,6 @@
 #include "forwarder/encoding/percent_decoding.h"
 
-#include <charconv>
+#include "forwarder/encoding/hex_escape.h"
 
 namespace holdfast {
 
@@ -11,10 +11,8 @@ std::optional<std::string> percent_decoded(std::string_view text) {
       decoded += text[at];
       continue;
     }
-    const std::string_view digits = text.substr(at + 1, 2);
-    const char* end = digits.data() + digits.size();
-    unsigned char byte = 0;
-    if (digits.size() != 2 || std::from_chars(digits.data(), end, byte, 16).ptr != end) return std::nullopt;
+    std::uint8_t byte = 0;
+    if (!read_hex(text.substr(at + 1, 2), {&byte, 1})) return std::nullopt;
     decoded += static_cast<char>(byte);
     at += 2;
   }

@@ -1,7 +1,6 @@
 #include "forwarder/clients/http/url_template.h"
 
 #include <algorithm>
-#include <charconv>
 #include <utility>
 
 #include "forwarder/encoding/hex_escape.h"
@@ -31,9 +30,8 @@ std::string fully_decoded(std::string_view text) {
   for (const char c : text) {
     decoded.push_back(c);
     while (decoded.size() >= 3 && decoded[decoded.size() - 3] == '%') {
-      const char* end = decoded.data() + decoded.size();
-      unsigned char byte = 0;
-      if (std::from_chars(end - 2, end, byte, 16).ptr != end) break;
+      std::uint8_t byte = 0;
+      if (!read_hex(std::string_view(decoded).substr(decoded.size() - 2), {&byte, 1})) break;
       decoded.resize(decoded.size() - 3);
       decoded.push_back(static_cast<char>(byte));
     }
