@@ -54,6 +54,9 @@ Result<void> refuse_transient(const std::string& path) {
 }
 
 Result<void> DirectoryTarget::contact() {
+  if (!checked_path_.empty() && write_access_error(checked_path_) == EACCES)
+    return coded_error(ErrorKind::unavailable, "directory_refused",
+                       "cannot write to the target's directory: Permission denied");
   const auto directory = open_();
   if (directory.ok()) return {};
   const auto outcome = outcome_of_disk(directory.error());
@@ -63,12 +66,6 @@ Result<void> DirectoryTarget::contact() {
 
 int write_access_error(const std::string& path) {
   return ::faccessat(AT_FDCWD, path.c_str(), W_OK, AT_EACCESS) == 0 ? 0 : errno;
-}
-
-Result<void> check_write_permission(const std::string& path) {
-  if (write_access_error(path) != EACCES) return {};
-  return coded_error(ErrorKind::unavailable, "directory_refused",
-                     "cannot write to the target's directory: Permission denied");
 }
 
 void remove_temporary_files(FileSystem& fs, const std::string& writer) {

@@ -124,12 +124,17 @@ void FileTargetFactory::check_environment(const KeyLines& lines, Findings& findi
 
 std::unique_ptr<Target> FileTargetFactory::create() const {
   OpenDirectory open = directory_for_writer(directory_, permissions_, options_.writer);
+  std::unique_ptr<DirectoryTarget> target;
   if (batches_) {
-    auto store = std::make_unique<WithWriteCheck<BatchDirectory>>(directory_, std::move(open), options_.writer);
-    return std::make_unique<BatchTarget>(std::move(store), *batches_);
+    target = std::make_unique<BatchDirectory>(std::move(open), options_.writer);
+  } else if (archive_) {
+    target = std::make_unique<ArchiveTarget>(std::move(open), *archive_);
+  } else {
+    target = std::make_unique<FileTarget>(std::move(open), options_);
   }
-  if (archive_) return std::make_unique<WithWriteCheck<ArchiveTarget>>(directory_, std::move(open), *archive_);
-  return std::make_unique<WithWriteCheck<FileTarget>>(directory_, std::move(open), options_);
+  target->check_permissions_at_contact(directory_);
+  if (batches_) return std::make_unique<BatchTarget>(std::move(target), *batches_);
+  return target;
 }
 
 std::shared_ptr<const TargetFactory> FileTargetFactory::for_writer(const std::string& name) const {

@@ -68,12 +68,18 @@ class DirectoryTarget : public Target {
 
   // The error has the code that a delivery would be held with.
   Result<void> contact() override;
+  // Makes a contact fail with `directory_refused` if the permissions of `path` forbid writing. A delivery does not
+  // check them, because the prediction can be wrong: before Linux 5.8 it ignores capabilities.
+  void check_permissions_at_contact(std::string path) { checked_path_ = std::move(path); }
   // Ends the delivery in progress before its next file or record, or the next delivery if there is none.
   void interrupt() override { interrupted_ = true; }
 
  protected:
   const OpenDirectory open_;
   std::atomic<bool> interrupted_ = false;
+
+ private:
+  std::string checked_path_;  // empty: none
 };
 
 class FileTarget : public DirectoryTarget {

@@ -312,7 +312,8 @@ TEST_F(FilePermissionsInSandbox, DirectoryOfAnotherUser_FailsTheContact_UnlessAC
   if (child == 0) {
     if (::prctl(PR_SET_KEEPCAPS, 1, 0, 0, 0) != 0 || ::setresuid(kNobody, kNobody, kNobody) != 0)
       ::_exit(kNoCapability);
-    WithWriteCheck<FileTarget> target(out.path(), directory_at(out.path()), FileTargetOptions{.writer = "w"});
+    FileTarget target(directory_at(out.path()), FileTargetOptions{.writer = "w"});
+    target.check_permissions_at_contact(out.path());
     const Result<void> refused = target.contact();
     EXPECT_TRUE(!refused.ok() && has_code(refused.error(), "directory_refused"));
     if (!override_file_permissions()) ::_exit(HasFailure() ? 1 : kNoCapability);
