@@ -1,6 +1,7 @@
 // Hexadecimal digits, percent-encoding, and its variants with another escape character. Pure.
 #pragma once
 
+#include <algorithm>
 #include <charconv>
 #include <cstdint>
 #include <span>
@@ -13,6 +14,11 @@ namespace holdfast {
 constexpr bool is_alphanumeric_or(char c, std::string_view others) {
   return (c >= 'a' && c <= 'z') || (c >= 'A' && c <= 'Z') || (c >= '0' && c <= '9') ||
          others.find(c) != std::string_view::npos;
+}
+
+// Whether all of `text` is. True if it is empty.
+constexpr bool is_alphanumeric_or(std::string_view text, std::string_view others) {
+  return std::ranges::all_of(text, [others](char c) { return is_alphanumeric_or(c, others); });
 }
 
 // Fills `bytes`. Returns false unless `text` is exactly two hexadecimal digits, in either case, for each of them.

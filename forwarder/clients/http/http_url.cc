@@ -15,7 +15,7 @@ namespace {
 bool has_valid_host(const UrlParts& parts) {
   in6_addr address{};
   if (parts.bracketed) return ::inet_pton(AF_INET6, parts.host.c_str(), &address) == 1;
-  return std::ranges::all_of(parts.host, [](char c) { return is_alphanumeric_or(c, "-._"); });
+  return is_alphanumeric_or(parts.host, "-._");
 }
 
 }  // namespace

@@ -36,8 +36,7 @@ bool is_marker(const StoredContent& stored) {
 }  // namespace
 
 bool valid_bucket_name(std::string_view name) {
-  return !name.empty() && name.size() <= kMostBucketName &&
-         std::all_of(name.begin(), name.end(), [](char c) { return is_alphanumeric_or(c, "-_"); });
+  return !name.empty() && name.size() <= kMostBucketName && is_alphanumeric_or(name, "-_");
 }
 
 bool valid_key_template(std::string_view text) {

@@ -33,8 +33,7 @@ constexpr Nanoseconds kLongestStoreTimeout = std::chrono::seconds(30);  // as in
 
 bool is_identifier(std::string_view name, std::size_t max_size, std::string_view marks) {
   return !name.empty() && name.size() <= max_size && ascii_lower(name.front()) >= 'a' &&
-         ascii_lower(name.front()) <= 'z' &&
-         std::ranges::all_of(name, [&](char c) { return is_alphanumeric_or(c, marks); });
+         ascii_lower(name.front()) <= 'z' && is_alphanumeric_or(name, marks);
 }
 
 const char* table_rule(std::string_view value) {

@@ -40,8 +40,7 @@ class Scan {
 };
 
 bool is_word(std::string_view text) {
-  return !text.empty() && text.size() <= kMostCode &&
-         std::ranges::all_of(text, [](char c) { return is_alphanumeric_or(c, "."); });
+  return !text.empty() && text.size() <= kMostCode && is_alphanumeric_or(text, ".");
 }
 
 // Past the declaration and the opening of the root.
@@ -103,8 +102,7 @@ std::string_view bucket_region(const HttpResponse& response) {
   Scan scan(std::string_view(response.body).substr(0, kMostBody));
   const std::string_view in_body = scan.take_until("<Region>") ? scan.take_until("</Region>").value_or("") : "";
   const std::string_view region = response.header("x-amz-bucket-region").value_or(in_body);
-  const bool plain = std::ranges::all_of(region, [](char c) { return is_alphanumeric_or(c, "-_"); });
-  return plain && region.size() <= kMostCode ? region : "";
+  return is_alphanumeric_or(region, "-_") && region.size() <= kMostCode ? region : "";
 }
 
 // For a redirect or a wrong region. Empty if the response adds nothing to the code's own text.

@@ -38,10 +38,6 @@ constexpr std::size_t kMostPrefix = 256;  // with a name of 200 and a suffix, fa
 constexpr std::size_t kMostSuffix = 32;
 constexpr std::size_t kMostWord = 64;
 
-bool is_of(std::string_view text, std::string_view marks) {
-  return std::ranges::all_of(text, [&](char c) { return is_alphanumeric_or(c, marks); });
-}
-
 const char* endpoint_rule(std::string_view value) {
   if (const char* fault = http_url_rule(value)) return fault;
   return parse_s3_endpoint(value) ? nullptr : "must be like \"https://host\", without a path; set bucket separately";
@@ -52,7 +48,7 @@ const char* bucket_name_rule(std::string_view value) {
 }
 
 const char* word_rule(std::string_view value) {
-  return !value.empty() && value.size() <= kMostWord && is_of(value, "-_")
+  return !value.empty() && value.size() <= kMostWord && is_alphanumeric_or(value, "-_")
              ? nullptr
              : "must be 1 to 64 letters, digits, '-' and '_'";
 }
@@ -60,13 +56,14 @@ const char* word_rule(std::string_view value) {
 // What no URL, proxy or server can understand in two ways: no empty segment, none that is "." or "..".
 const char* prefix_rule(std::string_view value) {
   const std::string framed = "/" + std::string(value) + "x";
-  const bool right = value.size() <= kMostPrefix && is_of(value, "-._~=/") && framed.find("//") == std::string::npos &&
-                     framed.find("/./") == std::string::npos && framed.find("/../") == std::string::npos;
+  const bool right = value.size() <= kMostPrefix && is_alphanumeric_or(value, "-._~=/") &&
+                     framed.find("//") == std::string::npos && framed.find("/./") == std::string::npos &&
+                     framed.find("/../") == std::string::npos;
   return right ? nullptr : "must be like \"telemetry/site=truck-07/\": at most 256 letters, digits and -._~=/, no '//'";
 }
 
 const char* suffix_rule(std::string_view value) {
-  return value.size() <= kMostSuffix && is_of(value, "-._~")
+  return value.size() <= kMostSuffix && is_alphanumeric_or(value, "-._~")
              ? nullptr
              : "must be like \".bin\": at most 32 letters, digits and -._~";
 }

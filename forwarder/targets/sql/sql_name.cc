@@ -10,7 +10,7 @@ namespace holdfast {
 bool valid_sql_name(std::string_view name) {
   constexpr std::size_t kMaxName = 63;
   if (name.empty() || name.size() > kMaxName || (name.front() >= '0' && name.front() <= '9')) return false;
-  return std::ranges::all_of(name, [](char c) { return is_alphanumeric_or(c, "_"); });
+  return is_alphanumeric_or(name, "_");
 }
 
 bool valid_sql_table(std::string_view name) {

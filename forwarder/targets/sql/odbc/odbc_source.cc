@@ -59,8 +59,7 @@ const char* odbc_attribute_rule(std::string_view name) {
   if (lower == "pwd" || lower == "password") return "must not be a password; use password_file";
   if (lower == "dsn" || lower == "driver" || lower == "filedsn" || lower == "savefile")
     return "must not choose the driver; use the key dsn or driver";
-  const bool right = !name.empty() && name.size() <= kMaxName &&
-                     std::ranges::all_of(name, [](char c) { return is_alphanumeric_or(c, "_"); });
+  const bool right = !name.empty() && name.size() <= kMaxName && is_alphanumeric_or(name, "_");
   return right ? nullptr : "must be a name of letters, digits and '_', at most 64";
 }
 
