@@ -4,6 +4,8 @@
 #include <limits>
 #include <tuple>
 
+#include "spool/columns/varint.h"
+
 namespace holdfast {
 
 namespace {
@@ -27,66 +29,37 @@ bool same(const PositionEntry& a, const PositionEntry& b) {
   return !before(a, b) && !before(b, a);
 }
 
-void put_varint(std::uint64_t value, Bytes& out) {
-  for (; value >= 0x80; value >>= 7) out.push_back(static_cast<std::uint8_t>(value | 0x80));
-  out.push_back(static_cast<std::uint8_t>(value));
-}
-
-// Nothing when it does not end within the bytes.
-std::optional<std::uint64_t> take_varint(ByteView& in) {
-  std::uint64_t value = 0;
-  for (unsigned i = 0; i < in.size() && i < 10; ++i) {
-    value |= std::uint64_t{in[i] & 0x7FU} << (7 * i);
-    if (in[i] >= 0x80) continue;
-    in = in.subspan(i + 1);
-    return value;
-  }
-  return std::nullopt;
-}
-
-// Steps are taken modulo 2^64, so that none overflows.
-std::uint64_t zigzag(std::uint64_t step) {
-  return (step << 1) ^ (std::uint64_t{0} - (step >> 63));
-}
-std::uint64_t unzigzag(std::uint64_t value) {
-  return (value >> 1) ^ (std::uint64_t{0} - (value & 1));
-}
-
-void put_entry(const PositionEntry& before, const PositionEntry& entry, Bytes& out) {
-  put_varint(entry.sequence - before.sequence, out);
-  put_varint(zigzag(static_cast<std::uint64_t>(entry.timestamp_ns) - static_cast<std::uint64_t>(before.timestamp_ns)),
-             out);
-  put_varint(zigzag(entry.record - before.record), out);
-  out.insert(out.end(), entry.content.begin(), entry.content.end());
+void put_entry(const PositionEntry& before, const PositionEntry& entry, VarintWriter& out) {
+  std::uint64_t time = static_cast<std::uint64_t>(before.timestamp_ns), record = before.record;
+  out.number(entry.sequence - before.sequence);
+  out.delta(static_cast<std::uint64_t>(entry.timestamp_ns), time);
+  out.delta(entry.record, record);
+  out.raw(entry.content);
 }
 
 }  // namespace
 
 Bytes encode_positions(std::span<const PositionEntry> entries) {
-  Bytes out;
+  VarintWriter out;
   PositionEntry previous{entries.empty() ? 0 : entries.front().sequence, 0, {}, 0};
   for (const PositionEntry& entry : entries) {
     put_entry(previous, entry, out);
     previous = entry;
   }
-  return out;
+  return out.bytes();
 }
 
 std::optional<std::vector<PositionEntry>> decode_positions(std::uint64_t first_sequence, ByteView bytes) {
   std::vector<PositionEntry> entries;
   entries.reserve(bytes.size() / kLeastEntryBytes + 1);
   PositionEntry entry{first_sequence, 0, {}, 0};
-  while (!bytes.empty()) {
-    const auto step = take_varint(bytes);
-    const auto time_step = take_varint(bytes);
-    const auto record_step = take_varint(bytes);
-    if (!step || !time_step || !record_step || bytes.size() < entry.content.size()) return std::nullopt;
-    entry.sequence += *step;
-    entry.timestamp_ns =
-        static_cast<std::int64_t>(static_cast<std::uint64_t>(entry.timestamp_ns) + unzigzag(*time_step));
-    entry.record += unzigzag(*record_step);
-    std::copy_n(bytes.begin(), entry.content.size(), entry.content.begin());
-    bytes = bytes.subspan(entry.content.size());
+  std::uint64_t time = 0;
+  for (VarintReader in(bytes); !in.done();) {
+    entry.sequence += in.number();
+    entry.timestamp_ns = static_cast<std::int64_t>(in.delta(time));
+    in.delta(entry.record);
+    std::ranges::copy(in.raw(entry.content.size()), entry.content.begin());
+    if (!in.good()) return std::nullopt;
     entries.push_back(entry);
   }
   if (entries.empty() || entries.front().sequence != first_sequence) return std::nullopt;
@@ -203,15 +176,15 @@ Result<std::size_t> PositionLedger::place(std::uint64_t stream_tag, std::span<co
 // As many rows as it takes; a cut is never between two entries of one sequence.
 Result<void> PositionLedger::write(std::uint64_t stream_tag, std::span<const PositionEntry> entries) {
   while (!entries.empty()) {
-    Bytes blob;
+    VarintWriter blob;
     PositionEntry previous{entries.front().sequence, 0, {}, 0};
     std::size_t count = 0;
     for (; count < entries.size(); previous = entries[count++]) {
-      if (blob.size() >= kRowBytes && entries[count].sequence != previous.sequence) break;
+      if (blob.bytes().size() >= kRowBytes && entries[count].sequence != previous.sequence) break;
       put_entry(previous, entries[count], blob);
     }
     insert_.bind(1, stream_tag).bind(2, entries.front().sequence).bind(3, previous.sequence);
-    HOLDFAST_TRY(insert_.bind(4, std::uint64_t{count}).bind(5, blob).run());
+    HOLDFAST_TRY(insert_.bind(4, std::uint64_t{count}).bind(5, blob.bytes()).run());
     streams_[stream_tag].positions += count;
     entries = entries.subspan(count);
   }
