@@ -4,6 +4,8 @@
 #include <cstring>
 #include <utility>
 
+#include "spool/sqlite/each_row.h"
+
 namespace holdfast {
 
 namespace {
@@ -220,19 +222,15 @@ std::shared_ptr<const IdLedger::Run> IdLedger::read_run(const Statement& row) {
 
 Result<void> IdLedger::read(const Run& run, std::size_t chunk, std::vector<IdEntry>& out) {
   read_chunk_.bind(1, chunk_number(run.number, chunk));
-  const ResetAtEnd reset(read_chunk_);
-  const auto row = read_chunk_.step();
-  if (!row.ok()) return row.error();
-  if (!*row || !to_entries(read_chunk_.blob(0), out)) return database_.damaged("invalid id chunk");
+  bool valid = false;
+  HOLDFAST_TRY(each_row(read_chunk_, [&] { valid = to_entries(read_chunk_.blob(0), out); }));
+  if (!valid) return database_.damaged("invalid id chunk");
   return {};
 }
 
 Result<void> IdLedger::read_filter(const Run& run) {
   read_filter_.bind(1, run.number);
-  const ResetAtEnd reset(read_filter_);
-  const auto row = read_filter_.step();
-  if (!row.ok()) return row.error();
-  if (*row) run.filter = IdFilter::from_bytes(read_filter_.blob(0));
+  HOLDFAST_TRY(each_row(read_filter_, [&] { run.filter = IdFilter::from_bytes(read_filter_.blob(0)); }));
   if (!run.filter) return database_.damaged("invalid id filter");
   return {};
 }

@@ -5,6 +5,7 @@
 #include <tuple>
 
 #include "spool/columns/varint.h"
+#include "spool/sqlite/each_row.h"
 
 namespace holdfast {
 
@@ -91,14 +92,13 @@ Result<void> PositionLedger::prepare() {
 Result<void> PositionLedger::load() {
   Statement rows;
   HOLDFAST_TRY(database_.prepare(rows, "SELECT stream, greatest, positions, forgotten, floors FROM position_stream"));
-  for (;;) {
-    const auto row = rows.step();
-    if (!row.ok()) return row.error();
-    if (!*row) break;
+  bool valid = true;
+  HOLDFAST_TRY(each_row_while(rows, [&] {
     auto floors = FloorHistory::decode(rows.blob(4));
-    if (!floors) return database_.damaged("invalid stream low-water marks");
-    streams_[rows.u64(0)] = {rows.u64(1), rows.u64(2), rows.u64(3), *std::move(floors)};
-  }
+    if (floors) streams_[rows.u64(0)] = {rows.u64(1), rows.u64(2), rows.u64(3), *std::move(floors)};
+    return valid = floors.has_value();
+  }));
+  if (!valid) return database_.damaged("invalid stream low-water marks");
   keep();
   return {};
 }
@@ -117,11 +117,9 @@ Result<std::optional<PositionLedger::Row>> PositionLedger::row_at(std::uint64_t 
 }
 
 Result<std::uint64_t> PositionLedger::first_above(std::uint64_t stream_tag, std::uint64_t sequence) {
-  above_.bind(1, stream_tag).bind(2, std::min(sequence, kTop));
-  const ResetAtEnd reset(above_);
-  const auto found = above_.step();
-  if (!found.ok()) return found.error();
-  return *found ? above_.u64(0) : std::numeric_limits<std::uint64_t>::max();
+  std::uint64_t first = std::numeric_limits<std::uint64_t>::max();
+  HOLDFAST_TRY(each_row(above_.bind(1, stream_tag).bind(2, std::min(sequence, kTop)), [&] { first = above_.u64(0); }));
+  return first;
 }
 
 Result<void> PositionLedger::remember(std::uint64_t stream_tag, std::vector<PositionEntry> entries) {
@@ -242,10 +240,9 @@ Result<std::vector<PositionEntry>> PositionLedger::last(std::uint64_t stream_tag
 
 Result<std::optional<std::uint64_t>> PositionLedger::first(std::uint64_t stream_tag) {
   above_.bind(1, stream_tag).bind(2, ~std::uint64_t{0});  // -1
-  const ResetAtEnd reset(above_);
-  const auto found = above_.step();
-  if (!found.ok()) return found.error();
-  return *found ? std::optional(above_.u64(0)) : std::nullopt;
+  std::optional<std::uint64_t> sequence;
+  HOLDFAST_TRY(each_row(above_, [&] { sequence = above_.u64(0); }));
+  return sequence;
 }
 
 Result<void> PositionLedger::note_floor(std::uint64_t stream_tag, std::uint64_t floor, Nanoseconds now,
@@ -265,23 +262,18 @@ Result<bool> PositionLedger::forget_below(std::uint64_t stream_tag, std::uint64_
   std::vector<std::uint64_t> old;
   std::uint64_t positions = 0, greatest = 0;
   below_.bind(1, stream_tag).bind(2, std::min(floor, kTop)).bind(3, std::uint64_t{limit} + 1);
-  {
-    const ResetAtEnd reset(below_);
-    std::uint64_t row = 0, positions_in_row = 0, last_in_row = 0;
-    for (bool first = true;; first = false) {
-      const auto next = below_.step();
-      if (!next.ok()) return next.error();
-      if (!*next) break;
-      if (!first) {
-        old.push_back(row);
-        positions += positions_in_row;
-        greatest = last_in_row;
-      }
-      row = below_.u64(0);
-      positions_in_row = below_.u64(1);
-      last_in_row = below_.u64(2);
+  std::optional<std::uint64_t> row;
+  std::uint64_t positions_in_row = 0, last_in_row = 0;
+  HOLDFAST_TRY(each_row(below_, [&] {
+    if (row) {
+      old.push_back(*row);
+      positions += positions_in_row;
+      greatest = last_in_row;
     }
-  }
+    row = below_.u64(0);
+    positions_in_row = below_.u64(1);
+    last_in_row = below_.u64(2);
+  }));
   if (old.empty()) return false;
   near_.reset();
   for (const std::uint64_t number : old) HOLDFAST_TRY(remove_.bind(1, number).run());
