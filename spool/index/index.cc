@@ -23,14 +23,6 @@ constexpr int kShrinkStepsAtClose = 8;                    // of up to 4 MiB each
 
 using Uuid = std::array<std::uint8_t, 16>;
 
-Result<std::uint64_t> ask_number(Database& database, std::string_view sql) {
-  Statement statement;
-  HOLDFAST_TRY(database.prepare(statement, sql));
-  const auto row = statement.step();
-  if (!row.ok()) return row.error();
-  return *row ? statement.u64(0) : 0;
-}
-
 // The database first: a WAL without its database is set aside at the next open, a database without its WAL would be
 // believed.
 Result<void> set_aside(FileSystem& fs) {
@@ -70,7 +62,6 @@ struct Index::Parts {
   Parts(FileSystem& file_system) : fs(file_system), reserve(file_system, kReservePath) {}
 
   Result<void> open(const Uuid& uuid, const std::string& era);
-  Result<bool> is_empty();
   Result<void> make(const Uuid& uuid, const std::string& new_era);
   Result<void> read_owner(const Uuid& uuid);
   Result<void> apply(const IndexChange& change, Durability durability);
@@ -137,9 +128,9 @@ Result<void> Index::Parts::open(const Uuid& uuid, const std::string& new_era) {
   auto opened = Database::open(fs, kPath);
   if (!opened.ok()) return opened.error();
   database = *std::move(opened);
-  const auto empty = is_empty();
-  if (!empty.ok()) return empty.error();
-  rebuilt = *empty;
+  const auto tables = database->ask_number("SELECT count(*) FROM sqlite_schema");
+  if (!tables.ok()) return tables.error();
+  rebuilt = *tables == 0;
   if (rebuilt) HOLDFAST_TRY(make(uuid, new_era));
   HOLDFAST_TRY(read_owner(uuid));
 
@@ -159,12 +150,6 @@ Result<void> Index::Parts::open(const Uuid& uuid, const std::string& new_era) {
   if (!marks.ok()) return marks.error();
   age_marks = *std::move(marks);
   return {};
-}
-
-Result<bool> Index::Parts::is_empty() {
-  const auto tables = ask_number(*database, "SELECT count(*) FROM sqlite_schema");
-  if (!tables.ok()) return tables.error();
-  return *tables == 0;
 }
 
 Result<void> Index::Parts::make(const Uuid& uuid, const std::string& new_era) {
@@ -189,9 +174,9 @@ Result<void> Index::Parts::make(const Uuid& uuid, const std::string& new_era) {
 Result<void> Index::Parts::read_owner(const Uuid& uuid) {
   const Error foreign{ErrorKind::corrupt,
                       std::string(kPath) + ": the index belongs to another spool or has an unsupported version"};
-  const auto application = ask_number(*database, "PRAGMA application_id");
+  const auto application = database->ask_number("PRAGMA application_id");
   if (!application.ok()) return application.error();
-  const auto schema = ask_number(*database, "PRAGMA user_version");
+  const auto schema = database->ask_number("PRAGMA user_version");
   if (!schema.ok()) return schema.error();
   if (*application != kApplication || *schema != kSchema) return foreign;
   Statement owner;

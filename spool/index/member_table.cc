@@ -381,12 +381,8 @@ Result<std::vector<DueRow>> MemberTable::to_unlink(Sequence after, std::size_t l
 }
 
 Result<Sequence> MemberTable::highest_sequence() {
-  Sequence highest = 0;
-  if (!exists_) return highest;
-  Statement top;
-  HOLDFAST_TRY(database_.prepare(top, "SELECT ifnull(max(last), 0) FROM member_row"));
-  HOLDFAST_TRY(each_row(top, [&] { highest = top.u64(0); }));
-  return highest;
+  if (!exists_) return Sequence{0};
+  return database_.ask_number("SELECT ifnull(max(last), 0) FROM member_row");
 }
 
 }  // namespace holdfast

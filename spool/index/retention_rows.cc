@@ -11,13 +11,12 @@ constexpr const char* kAgeMarksTable = "age_marks";
 
 Result<std::vector<std::uint64_t>> read_side_table(Database& database, const std::string& table, std::size_t per_item) {
   std::vector<std::uint64_t> numbers;
-  Statement exists, select;
-  HOLDFAST_TRY(database.prepare(exists, "SELECT 1 FROM sqlite_schema WHERE name = '" + table + "'"));
-  auto row = exists.step();
-  if (!row) return row.error();
-  if (!*row) return numbers;
+  const auto exists = database.ask_number("SELECT 1 FROM sqlite_schema WHERE name = '" + table + "'");
+  if (!exists) return exists.error();
+  if (*exists == 0) return numbers;
+  Statement select;
   HOLDFAST_TRY(database.prepare(select, "SELECT numbers FROM " + table));
-  row = select.step();
+  const auto row = select.step();
   if (!row) return row.error();
   const ByteView bytes = *row ? select.blob(0) : ByteView();
   if (bytes.size() % (per_item * sizeof(std::uint64_t)) != 0) return database.damaged("truncated row in " + table);

@@ -203,10 +203,9 @@ Result<void> IdLedger::load() {
     if (!run) return database_.damaged("invalid id run");
     adopt(std::move(run));
   }
-  Statement forgotten;
-  HOLDFAST_TRY(database_.prepare(forgotten, "SELECT ifnull(max(record), 0) FROM id_forgotten"));
-  HOLDFAST_TRY(forgotten.step());
-  forgotten_ = forgotten.u64(0);
+  const auto forgotten = database_.ask_number("SELECT ifnull(max(record), 0) FROM id_forgotten");
+  if (!forgotten.ok()) return forgotten.error();
+  forgotten_ = *forgotten;
   keep();
   return {};
 }

@@ -157,13 +157,11 @@ Result<void> Database::connect() {
 
 // A last page that is there in part would else be found only when it is read.
 Result<void> Database::check_size() {
-  Statement pages;
-  HOLDFAST_TRY(prepare(pages, "PRAGMA page_count"));
-  const auto row = pages.step();
-  if (!row.ok()) return row.error();
+  const auto pages = ask_number("PRAGMA page_count");
+  if (!pages.ok()) return pages.error();
   const auto info = seam_->fs.inspect(seam_->path);
   if (!info.ok()) return info.error();
-  return *row && pages.u64(0) * kPageBytes == info->size ? Result<void>() : damaged("unexpected file size");
+  return *pages * kPageBytes == info->size ? Result<void>() : damaged("unexpected file size");
 }
 
 Error Database::error(int code, std::string_view what) {
@@ -201,6 +199,14 @@ Result<void> Database::prepare(Statement& into, std::string_view sql) {
   if (!statement.ok()) return statement.error();
   into = *std::move(statement);
   return {};
+}
+
+Result<std::uint64_t> Database::ask_number(std::string_view sql) {
+  Statement statement;
+  HOLDFAST_TRY(prepare(statement, sql));
+  const auto row = statement.step();
+  if (!row.ok()) return row.error();
+  return *row ? statement.u64(0) : 0;
 }
 
 std::uint64_t Database::changes() const {
@@ -292,10 +298,9 @@ Result<Database::Pages> Database::pages() {
   std::uint64_t all = 0, free = 0, vacuum_mode = 0;
   for (const auto& [sql, value] : {std::pair("PRAGMA page_count", &all), std::pair("PRAGMA freelist_count", &free),
                                    std::pair("PRAGMA auto_vacuum", &vacuum_mode)}) {
-    Statement pragma;
-    HOLDFAST_TRY(prepare(pragma, sql));
-    HOLDFAST_TRY(pragma.step());
-    *value = pragma.u64(0);
+    const auto number = ask_number(sql);
+    if (!number.ok()) return number.error();
+    *value = *number;
   }
   return Pages{(all - free) * kPageBytes, free * kPageBytes, vacuum_mode != 0};
 }

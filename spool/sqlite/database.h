@@ -85,6 +85,7 @@ class Database {
   Result<void> execute(const std::string& sql);
   Result<Statement> prepare(std::string_view sql);
   Result<void> prepare(Statement& into, std::string_view sql);
+  Result<std::uint64_t> ask_number(std::string_view sql);  // the first column of the first row; 0 without a row
   std::uint64_t changes() const;  // rows changed by the last statement that changes any
 
   Result<void> begin(Durability durability);
