@@ -164,11 +164,7 @@ Result<void> Index::Parts::make(const Uuid& uuid, const std::string& new_era) {
     HOLDFAST_TRY(database->prepare(insert, "INSERT INTO owner VALUES(?, ?)"));
     return insert.bind(1, uuid).bind_text(2, new_era).run();
   };
-  if (auto filled = fill(); !filled.ok()) {
-    database->rollback();
-    return filled;
-  }
-  return database->commit();
+  return database->commit_or_roll_back(fill());
 }
 
 Result<void> Index::Parts::read_owner(const Uuid& uuid) {
@@ -219,9 +215,7 @@ Result<void> Index::Parts::apply(const IndexChange& change, Durability durabilit
     if (change.age_marks) HOLDFAST_TRY(write_age_marks(*database, *change.age_marks));
     return ledger->remember(change.remember, next.running_time);
   };
-  auto written = write();
-  if (!written.ok()) database->rollback();
-  if (written.ok()) written = database->commit();
+  auto written = database->commit_or_roll_back(write());
   if (!written.ok()) {
     ledger->undo();
     return written;

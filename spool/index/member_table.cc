@@ -80,11 +80,7 @@ Result<void> MemberTable::create() {
       "CREATE TABLE IF NOT EXISTS member_row(last INTEGER PRIMARY KEY, members BLOB NOT NULL);"
       "CREATE TABLE IF NOT EXISTS member_list(list INTEGER, last INTEGER, PRIMARY KEY(list, last)) WITHOUT ROWID");
   if (created) created = packs_.create();
-  if (!created) {
-    database_.rollback();
-    return created;
-  }
-  HOLDFAST_TRY(database_.commit());
+  HOLDFAST_TRY(database_.commit_or_roll_back(created));
   return open();
 }
 

@@ -28,12 +28,7 @@ struct Ledger::Parts {
   Result<bool> alone(Work work) {
     HOLDFAST_TRY(database.begin(Durability::lazy));
     auto more = work();
-    if (!more.ok()) {
-      database.rollback();
-      undo();
-      return more;
-    }
-    if (auto committed = database.commit(); !committed.ok()) {
+    if (auto committed = database.commit_or_roll_back(more.ok() ? Result<void>() : more.error()); !committed.ok()) {
       undo();
       return committed.error();
     }

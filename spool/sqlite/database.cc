@@ -232,6 +232,12 @@ Result<void> Database::commit() {
   return end_transaction("COMMIT");
 }
 
+Result<void> Database::commit_or_roll_back(const Result<void>& work) {
+  if (work.ok()) return commit();
+  rollback();
+  return work;
+}
+
 Result<void> Database::end_transaction(const char* sql) {
   const std::uint64_t syncs_before = seam_->wal_syncs;
   auto committed = execute(sql);
@@ -307,10 +313,7 @@ Result<Database::Pages> Database::pages() {
 
 Result<void> Database::release_pages(std::uint64_t bytes) {
   HOLDFAST_TRY(begin(Durability::lazy));
-  auto released = execute("PRAGMA incremental_vacuum(" + std::to_string(bytes / kPageBytes + 1) + ")");
-  if (released.ok()) return commit();
-  rollback();
-  return released;
+  return commit_or_roll_back(execute("PRAGMA incremental_vacuum(" + std::to_string(bytes / kPageBytes + 1) + ")"));
 }
 
 // VACUUM is a transaction of its own, and goes through the WAL like any other (R163).

@@ -91,6 +91,7 @@ class Database {
   Result<void> begin(Durability durability);
   Result<void> commit();  // an error has rolled back
   void rollback();
+  Result<void> commit_or_roll_back(const Result<void>& work);  // a failed `work` is rolled back, and its error returned
 
   // Moves the WAL into the database file, synced, and starts it anew; the file keeps its blocks, up to kKeptWalBytes.
   Result<void> checkpoint();
