@@ -8,35 +8,6 @@
 
 namespace holdfast {
 
-struct Ledger::Parts {
-  Database& database;
-  std::unique_ptr<PositionLedger> positions;
-  std::unique_ptr<IdLedger> ids;
-  std::optional<Nanoseconds> forgotten_until{};
-
-  void keep() {
-    positions->keep();
-    ids->keep();
-  }
-  void undo() {
-    positions->undo();
-    ids->undo();
-  }
-
-  // One lazy transaction around `work`. What it forgets may come back after a power cut, and is forgotten again.
-  template <typename Work>
-  Result<bool> alone(Work work) {
-    HOLDFAST_TRY(database.begin(Durability::lazy));
-    auto more = work();
-    if (auto committed = database.commit_or_roll_back(more.ok() ? Result<void>() : more.error()); !committed.ok()) {
-      undo();
-      return committed.error();
-    }
-    keep();
-    return more;
-  }
-};
-
 namespace {
 
 std::array<std::uint8_t, 4> prefix_of(const ContentDigest& digest) {
@@ -47,7 +18,8 @@ std::array<std::uint8_t, 4> prefix_of(const ContentDigest& digest) {
 
 }  // namespace
 
-Ledger::Ledger(std::unique_ptr<Parts> parts) : parts_(std::move(parts)) {}
+Ledger::Ledger(Database& database, std::unique_ptr<PositionLedger> positions, std::unique_ptr<IdLedger> ids)
+    : database_(database), positions_(std::move(positions)), ids_(std::move(ids)) {}
 Ledger::~Ledger() = default;
 
 Result<std::unique_ptr<Ledger>> Ledger::open(Database& database) {
@@ -55,8 +27,7 @@ Result<std::unique_ptr<Ledger>> Ledger::open(Database& database) {
   if (!positions.ok()) return positions.error();
   auto ids = IdLedger::open(database);
   if (!ids.ok()) return ids.error();
-  auto parts = std::make_unique<Parts>(Parts{database, *std::move(positions), *std::move(ids)});
-  return std::unique_ptr<Ledger>(new Ledger(std::move(parts)));
+  return std::unique_ptr<Ledger>(new Ledger(database, *std::move(positions), *std::move(ids)));
 }
 
 Result<void> Ledger::remember(std::span<const LedgerEntry> entries, Nanoseconds now) {
@@ -68,19 +39,34 @@ Result<void> Ledger::remember(std::span<const LedgerEntry> entries, Nanoseconds 
       positions[position->stream_tag].push_back({position->sequence, position->timestamp_ns, content, entry.record});
     if (!entry.positional) ids.push_back({prefix_of(entry.id), content, entry.record});
   }
-  for (auto& [stream, of_stream] : positions) HOLDFAST_TRY(parts_->positions->remember(stream, std::move(of_stream)));
-  return ids.empty() ? Result<void>{} : parts_->ids->remember(std::move(ids), now);
+  for (auto& [stream, of_stream] : positions) HOLDFAST_TRY(positions_->remember(stream, std::move(of_stream)));
+  return ids.empty() ? Result<void>{} : ids_->remember(std::move(ids), now);
 }
 
 void Ledger::keep() {
-  parts_->keep();
+  positions_->keep();
+  ids_->keep();
 }
 void Ledger::undo() {
-  parts_->undo();
+  positions_->undo();
+  ids_->undo();
+}
+
+// One lazy transaction around `work`. What it forgets may come back after a power cut, and is forgotten again.
+template <typename Work>
+Result<bool> Ledger::alone(Work work) {
+  HOLDFAST_TRY(database_.begin(Durability::lazy));
+  auto more = work();
+  if (auto committed = database_.commit_or_roll_back(more.ok() ? Result<void>() : more.error()); !committed.ok()) {
+    undo();
+    return committed.error();
+  }
+  keep();
+  return more;
 }
 
 bool Ledger::maybe_seen(const RecordId& id, const std::optional<StreamPosition>& position) const {
-  return position ? parts_->positions->maybe_seen(*position) : parts_->ids->maybe_seen(prefix_of(id));
+  return position ? positions_->maybe_seen(*position) : ids_->maybe_seen(prefix_of(id));
 }
 
 Result<std::optional<Seen>> Ledger::find(const RecordId& id, const std::optional<StreamPosition>& position) {
@@ -88,17 +74,17 @@ Result<std::optional<Seen>> Ledger::find(const RecordId& id, const std::optional
     if (!found.ok()) return found.error();
     return *found ? std::optional(Seen{(*found)->content, (*found)->record}) : std::nullopt;
   };
-  return position ? seen(parts_->positions->find(*position)) : seen(parts_->ids->find(prefix_of(id)));
+  return position ? seen(positions_->find(*position)) : seen(ids_->find(prefix_of(id)));
 }
 
 bool Ledger::may_have_forgotten(const std::optional<StreamPosition>& position, std::uint64_t oldest) const {
-  if (position) return parts_->positions->may_have_forgotten(*position);
-  const std::uint64_t forgotten = parts_->ids->forgotten();
+  if (position) return positions_->may_have_forgotten(*position);
+  const std::uint64_t forgotten = ids_->forgotten();
   return forgotten != 0 && forgotten >= oldest;
 }
 
 Result<bool> Ledger::prune(Nanoseconds now, const IdLimits& limits) {
-  IdLedger& ids = *parts_->ids;
+  IdLedger& ids = *ids_;
   ids.set_window(limits.window);
   ids.set_largest_run(limits.largest_run);
   ids.free_idle_filters(now);
@@ -109,22 +95,18 @@ Result<bool> Ledger::prune(Nanoseconds now, const IdLimits& limits) {
   const IdLedger::Limits bounds{std::min(dispensable ? Nanoseconds::max() : now - limits.window, limits.needed_since),
                                 limits.oldest_record, limits.max_ids, limits.fitting_ids};
   if (!ids.has_old(bounds)) return false;
-  auto more = parts_->alone([&]() -> Result<bool> {
+  auto more = alone([&]() -> Result<bool> {
     HOLDFAST_TRY(ids.forget_oldest(bounds));
     return ids.has_old(bounds);
   });
-  if (more.ok()) parts_->forgotten_until = oldest->newest;
+  if (more.ok()) forgotten_until_ = oldest->newest;
   return more;
-}
-
-std::optional<Nanoseconds> Ledger::forgotten_until() const {
-  return parts_->forgotten_until;
 }
 
 Result<bool> Ledger::prune_positions(std::uint64_t stream_tag, const PositionFloor& floor, Nanoseconds now,
                                      const PositionLimits& limits) {
-  PositionLedger& positions = *parts_->positions;
-  return parts_->alone([&]() -> Result<bool> {
+  PositionLedger& positions = *positions_;
+  return alone([&]() -> Result<bool> {
     // What is not known says nothing of the stream: a start does not begin the window anew (R71).
     if (floor.gone) HOLDFAST_TRY(positions.note_floor(stream_tag, *floor.gone, now, limits.window));
     const std::uint64_t known = positions.positions(stream_tag);
@@ -139,7 +121,7 @@ Result<bool> Ledger::prune_positions(std::uint64_t stream_tag, const PositionFlo
 }
 
 Result<std::vector<StreamPosition>> Ledger::last_positions(std::uint64_t stream_tag, std::uint64_t at_or_below) {
-  const auto last = parts_->positions->last(stream_tag, at_or_below);
+  const auto last = positions_->last(stream_tag, at_or_below);
   if (!last.ok()) return last.error();
   std::vector<StreamPosition> positions;
   for (const PositionEntry& entry : *last) positions.push_back({stream_tag, entry.sequence, entry.timestamp_ns});
@@ -147,18 +129,18 @@ Result<std::vector<StreamPosition>> Ledger::last_positions(std::uint64_t stream_
 }
 
 Result<std::optional<std::uint64_t>> Ledger::first_sequence(std::uint64_t stream_tag) {
-  return parts_->positions->first(stream_tag);
+  return positions_->first(stream_tag);
 }
 
 std::uint64_t Ledger::positions(std::uint64_t stream_tag) const {
-  return parts_->positions->positions(stream_tag);
+  return positions_->positions(stream_tag);
 }
 
 std::uint64_t Ledger::ids() const {
-  return parts_->ids->ids();
+  return ids_->ids();
 }
 std::size_t Ledger::memory_bytes() const {
-  return parts_->ids->memory_bytes();
+  return ids_->memory_bytes();
 }
 
 }  // namespace holdfast

@@ -41,6 +41,9 @@ struct Seen {
   std::uint64_t record = 0;
 };
 
+class IdLedger;
+class PositionLedger;
+
 class Ledger {
  public:
   // Makes its tables when they are not there.
@@ -80,7 +83,7 @@ class Ledger {
   };
   Result<bool> prune(Nanoseconds now, const IdLimits& limits);
   // The running time of the newest id that prune() has forgotten since the ledger was opened.
-  std::optional<Nanoseconds> forgotten_until() const;
+  std::optional<Nanoseconds> forgotten_until() const { return forgotten_until_; }
   // What a source has just been told of its stream. Positions below `floor.gone` are forgotten when they have been gone
   // for a window; while the stream has more than `max_positions`, the oldest below `floor.acknowledged` go, too (and
   // are not recognised if they come again all the same). In rows of some hundreds, at most kPrunedRows a call, in a
@@ -100,9 +103,14 @@ class Ledger {
   std::size_t memory_bytes() const;  // of filters and fences: at most about 1.8 an id
 
  private:
-  struct Parts;
-  explicit Ledger(std::unique_ptr<Parts> parts);
-  std::unique_ptr<Parts> parts_;
+  Ledger(Database& database, std::unique_ptr<PositionLedger> positions, std::unique_ptr<IdLedger> ids);
+  template <typename Work>
+  Result<bool> alone(Work work);
+
+  Database& database_;
+  std::unique_ptr<PositionLedger> positions_;
+  std::unique_ptr<IdLedger> ids_;
+  std::optional<Nanoseconds> forgotten_until_;
 };
 
 inline constexpr std::size_t kPrunedRows = 1024;
