@@ -70,6 +70,22 @@ class Catalog {
   void call_sent_back();  // no lock held: whoever waits learns that readers were sent back, or of removals
   void notify();          // no lock held: that something became due
 
+  // Visits the rows of one of the index's lists with sequences in (after, end). The index is locked for one page at a
+  // time, and not during `visit`.
+  template <typename List, typename Visit>
+  Result<void> each_listed(List list, Sequence after, Sequence end, Visit visit) {
+    for (;;) {
+      const auto page = (lock_index().operator->()->*list)(after, kPage);
+      if (!page) return page.error();
+      for (const auto& row : *page) {
+        after = sequence_of(row);
+        if (after >= end) return {};
+        visit(row);
+      }
+      if (page->size() < kPage) return {};
+    }
+  }
+
   Nanoseconds running_time() const { return running_offset_ + clock_.monotonic(); }  // of all runs together
   // Until the index has been reconciled with the files, a record may be in a file that has no row (R46).
   bool reconciled() const { return reconciled_; }
@@ -81,6 +97,9 @@ class Catalog {
   const std::atomic<std::uint64_t>& leaving_pack_bytes() const { return leaving_pack_bytes_; }  // see PackTotals
 
  private:
+  static Sequence sequence_of(const auto& row) { return row.sequence; }
+  static Sequence sequence_of(const std::pair<Sequence, RecordId>& tombstone) { return tombstone.first; }
+
   const Clock& clock_;
   const Nanoseconds running_offset_;
   std::atomic<std::uint64_t> leaving_pack_bytes_;

@@ -9,34 +9,6 @@ Sequence before(Sequence first) {
   return first == 0 ? 0 : first - 1;
 }
 
-Result<void> rows_in_directory(Catalog& catalog, Sequence first, const RowVisitor& visit) {
-  for (Sequence after = before(first);;) {
-    const auto some = catalog.lock_index()->list_frames(after, kPage);
-    if (!some) return some.error();
-    for (const IndexedRecord& row : *some) {
-      if (row.sequence >= first + kDirectorySequences) return {};
-      after = row.sequence;
-      visit(row);
-    }
-    if (some->size() < kPage) return {};
-  }
-}
-
-// Of files that are on their way out: each has its tombstone.
-Result<void> leaving_from_directory(Catalog& catalog, Sequence first,
-                                    const std::function<void(const RecordId&)>& visit) {
-  for (Sequence after = before(first);;) {
-    const auto some = catalog.lock_index()->tombstones_to_unlink(after, kPage);
-    if (!some) return some.error();
-    for (const auto& [sequence, id] : *some) {
-      if (sequence >= first + kDirectorySequences) return {};
-      after = sequence;
-      visit(id);
-    }
-    if (some->size() < kPage) return {};
-  }
-}
-
 }  // namespace
 
 Result<Comparison> compare_directory(PackCheck& packs, Catalog& catalog, Sequence first, const RowVisitor& visit) {
@@ -56,13 +28,16 @@ Result<Comparison> compare_directory(PackCheck& packs, Catalog& catalog, Sequenc
     if (found) expected[static_cast<std::size_t>(name - names->begin())] = true;
     return found;
   };
-  HOLDFAST_TRY(rows_in_directory(catalog, first, [&](const IndexedRecord& row) {
+  const Sequence end = first + kDirectorySequences;
+  HOLDFAST_TRY(catalog.each_listed(&Index::list_frames, before(first), end, [&](const IndexedRecord& row) {
     ++compared.rows;
     if (!out_of_reach && !expect(row.id)) compared.without_file.push_back(row);
     if (visit) visit(row);
   }));
   if (out_of_reach) return compared;
-  HOLDFAST_TRY(leaving_from_directory(catalog, first, expect));
+  // Of files that are on their way out: each has its tombstone.
+  HOLDFAST_TRY(catalog.each_listed(&Index::tombstones_to_unlink, before(first), end,
+                                   [&](const auto& tombstone) { expect(tombstone.second); }));
   for (std::size_t place = 0; place < expected.size(); ++place) {
     if (!expected[place]) compared.without_row.push_back((*names)[place]);
   }

@@ -58,15 +58,9 @@ Result<FrameHeader> find_by_name(Storage& storage, const RecordId& id, Sequence 
 
 Result<std::vector<IndexedRecord>> rows_for_short_name(Storage& storage, Catalog& catalog, std::uint64_t name) {
   std::vector<IndexedRecord> rows;
-  for (Sequence after = 0;;) {
-    const auto page = catalog.lock_index()->list_frames(after, kPage);
-    if (!page) return page.error();
-    for (const IndexedRecord& row : *page) {
-      if (short_name_value(row.id) == name) rows.push_back(row);
-    }
-    if (page->size() < kPage) break;
-    after = page->back().sequence;
-  }
+  HOLDFAST_TRY(catalog.each_listed(&Index::list_frames, 0, UINT64_MAX, [&](const IndexedRecord& row) {
+    if (short_name_value(row.id) == name) rows.push_back(row);
+  }));
   RecordId all_ones;
   all_ones.bytes.fill(UINT8_MAX);
   const std::string file_name = short_name(name & storage.packs.name_value(all_ones));

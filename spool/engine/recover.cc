@@ -249,18 +249,12 @@ Result<void> match_quarantine(Storage& storage, Catalog& catalog) {
                                              ignored));
   catalog.lock_state()->ignored_names += ignored;
   IndexChange change;
-  for (Sequence after = 0;;) {
-    auto rows = catalog.lock_index()->list_quarantine(after, kPage);
-    if (!rows) return rows.error();
-    for (const QuarantinedRecord& row : *rows) {
-      after = row.sequence;
-      if (names.erase(row.sequence) != 0) continue;
-      change.quarantine_dropped.emplace_back(row.id, row.sequence);
-      ++change.add.lost;
-      storage.life.notice(fmt::format("LOST: the file of quarantined record {} is missing", row.id.short_hex()));
-    }
-    if (rows->size() < kPage) break;
-  }
+  HOLDFAST_TRY(catalog.each_listed(&Index::list_quarantine, 0, UINT64_MAX, [&](const QuarantinedRecord& row) {
+    if (names.erase(row.sequence) != 0) return;
+    change.quarantine_dropped.emplace_back(row.id, row.sequence);
+    ++change.add.lost;
+    storage.life.notice(fmt::format("LOST: the file of quarantined record {} is missing", row.id.short_hex()));
+  }));
   for (const auto& [sequence, id] : names) {
     auto held = catalog.lock_index()->find(sequence);
     if (!held) return held.error();
