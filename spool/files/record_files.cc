@@ -182,9 +182,7 @@ Result<void> RecordFiles::rewrite_own(const RecordId& id, Sequence sequence, Byt
   }
   // Anew: a block that cannot be read cannot be written in part either.
   HOLDFAST_TRY(fs_.remove(path));
-  auto file = fs_.open(path, OpenMode::create_new);
-  if (!file) return file.error();
-  return fill(fs_, *std::move(file), path, frame, sync_each);
+  return write_new_file(fs_, path, frame, sync_each);
 }
 
 Result<void> RecordFiles::write_pack(const PackKey& pack, ByteView bytes, bool sync_each, DirtyDirectories& dirty) {
@@ -390,12 +388,7 @@ Result<void> RecordFiles::write_quarantined(const RecordId& id, Sequence sequenc
     file = fs_.open(path, OpenMode::create_new);
   }
   if (!file) return file.error();
-  if (auto written = (*file)->write_at(0, content); !written) {
-    file->reset();
-    HOLDFAST_TRY(undone(fs_.remove(path)));
-    return written;
-  }
-  HOLDFAST_TRY((*file)->sync());
+  HOLDFAST_TRY(fill(fs_, *std::move(file), path, content, /*sync=*/true));
   return fs_.sync_directory(std::string(kQuarantine));
 }
 
@@ -433,14 +426,7 @@ Result<std::string> RecordFiles::write_damaged(ByteView bytes) {
   if (!kept || !kept->empty()) return kept;
   auto path = next_damaged_name();
   if (!path) return path.error();
-  auto file = fs_.open(*path, OpenMode::create_new);
-  if (!file) return file.error();
-  if (auto written = (*file)->write_at(0, bytes); !written) {
-    file->reset();
-    HOLDFAST_TRY(undone(fs_.remove(*path)));
-    return written.error();
-  }
-  HOLDFAST_TRY((*file)->sync());
+  HOLDFAST_TRY(write_new_file(fs_, *path, bytes, /*sync=*/true));
   HOLDFAST_TRY(fs_.sync_directory(std::string(kQuarantine)));
   return path;
 }
