@@ -45,8 +45,7 @@ Result<Comparison> compare_directory(PackCheck& packs, Catalog& catalog, Sequenc
 }
 
 Result<std::optional<Sequence>> next_directory(Storage& storage, Catalog& catalog, Sequence from) {
-  std::uint64_t ignored = 0;
-  const auto directories = storage.files.directories(ignored);
+  const auto directories = storage.files.directories();
   if (!directories) return directories.error();
   const auto index = catalog.lock_index();
   const auto row = index->list(before(from), 1);

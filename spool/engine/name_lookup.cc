@@ -64,8 +64,7 @@ Result<std::vector<IndexedRecord>> rows_for_short_name(Storage& storage, Catalog
   RecordId all_ones;
   all_ones.bytes.fill(UINT8_MAX);
   const std::string file_name = short_name(name & storage.packs.name_value(all_ones));
-  std::uint64_t ignored = 0;
-  const auto directories = storage.files.directories(ignored);
+  const auto directories = storage.files.directories();
   if (!directories) return directories.error();
   for (const Sequence first : *directories) {
     auto directory = storage.packs.directory(first);

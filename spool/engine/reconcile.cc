@@ -222,7 +222,7 @@ Result<void> Reconciler::compare_next() {
   std::uint64_t ignored = 0;
   // What this life has filed got its rows with its files, and lies in directories of its own.
   if (!*next || **next >= first_in_directory(storage_.first_sequence())) {
-    const auto others = storage_.files.directories(ignored);  // the names beside them, once
+    const auto others = storage_.files.directories(&ignored);  // the names beside them, once
     if (!others) return others.error();
     catalog_.mark_reconciled();
   } else {

@@ -80,8 +80,7 @@ Result<void> recover_frame(Storage& storage, Catalog& catalog, const FrameHeader
 Result<void> start_above(Storage& storage, Catalog& catalog, ManifestStore& manifest, Sequence in_journal) {
   const auto in_index = catalog.lock_index()->highest_sequence();
   if (!in_index) return in_index.error();
-  std::uint64_t ignored = 0;
-  const auto directories = storage.files.directories(ignored);
+  const auto directories = storage.files.directories();
   if (!directories) return directories.error();
   const Sequence found =
       std::max({in_journal, *in_index, directories->empty() ? 0 : directories->back() + kDirectorySequences - 1});

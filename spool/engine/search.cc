@@ -47,8 +47,7 @@ Result<std::optional<FrameHeader>> search_packs(Storage& storage, Catalog& catal
 
 Result<std::optional<FrameHeader>> search_files(Storage& storage, Catalog& catalog, FileLot& lot, const RecordId& id) {
   RecordFiles& files = storage.files;
-  std::uint64_t ignored = 0;
-  const auto directories = files.directories(ignored);
+  const auto directories = files.directories();
   if (!directories) return directories.error();
   for (const Sequence first : *directories) {
     auto member = search_packs(storage, catalog, lot, id, first);

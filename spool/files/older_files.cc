@@ -24,8 +24,7 @@ bool is_older_directory(std::string_view name) {
 
 // Also what an earlier start has moved, and not synced.
 Result<void> sync_all_directories(RecordFiles& files, bool whole_sync) {
-  std::uint64_t ignored = 0;
-  const auto all = files.directories(ignored);
+  const auto all = files.directories();
   if (!all) return all.error();
   DirtyDirectories dirty{kRecords};
   for (const Sequence first : *all) dirty.insert(record_directory(first));

@@ -136,8 +136,7 @@ Result<void> RecordFiles::prepare() {
   HOLDFAST_TRY(make_directory(fs_, std::string(kRecords)));
   HOLDFAST_TRY(make_directory(fs_, std::string(kQuarantine)));
   HOLDFAST_TRY(fs_.sync_directory(""));
-  std::uint64_t ignored = 0;
-  const auto existing = directories(ignored);
+  const auto existing = directories();
   if (!existing) return existing.error();
   for (const Sequence first : *existing) directory_sizes_->measure(fs_, record_directory(first));
   // Directories that an earlier life made there: their names may not be on the medium (R55).
@@ -466,14 +465,14 @@ Result<std::unique_ptr<Directory>> RecordFiles::open_directory(Sequence sequence
   return fs_.open_directory(record_directory(sequence));
 }
 
-Result<std::vector<Sequence>> RecordFiles::directories(std::uint64_t& ignored) {
+Result<std::vector<Sequence>> RecordFiles::directories(std::uint64_t* ignored) {
   std::vector<Sequence> found;
   const auto listed = fs_.list(std::string(kRecords), [&](std::string_view name, NameType type) {
     const auto first = type == NameType::directory ? first_of_directory_name(name) : std::nullopt;
     if (first) {
       found.push_back(*first);
-    } else {
-      ++ignored;
+    } else if (ignored != nullptr) {
+      ++*ignored;
     }
     return true;
   });

@@ -119,7 +119,7 @@ class RecordFiles {
 
   Result<std::unique_ptr<Directory>> open_directory(Sequence sequence);
   // The directories that there are, each by its first sequence, in order; counts the other names.
-  Result<std::vector<Sequence>> directories(std::uint64_t& ignored);
+  Result<std::vector<Sequence>> directories(std::uint64_t* ignored = nullptr);
   // The disk space of the directories themselves, as of the last sync_lot. Threads: any.
   std::uint64_t directory_bytes() const { return directory_sizes_->total(); }
   std::uint64_t directory_bytes_without(std::uint64_t kept) const { return directory_sizes_->total_without(kept); }
