@@ -1,6 +1,6 @@
 #include "forwarder/bundle/bundle_path.h"
 
-#include "forwarder/encoding/hex_escape.h"
+#include "crypto/text.h"
 
 namespace holdfast {
 namespace {

@@ -3,7 +3,7 @@
 #include <algorithm>
 
 #include "crypto/digest.h"
-#include "forwarder/encoding/hex_escape.h"
+#include "crypto/text.h"
 #include "forwarder/settings/rules.h"
 #include "spool/columns/varint.h"
 

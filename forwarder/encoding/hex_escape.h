@@ -1,12 +1,11 @@
-// Hexadecimal digits, percent-encoding, and its variants with another escape character. Pure.
+// Percent-encoding, and its variants with another escape character. Pure.
 #pragma once
 
 #include <algorithm>
-#include <charconv>
-#include <cstdint>
-#include <span>
 #include <string>
 #include <string_view>
+
+#include "crypto/text.h"
 
 namespace holdfast {
 
@@ -19,17 +18,6 @@ constexpr bool is_alphanumeric_or(char c, std::string_view others) {
 // Whether all of `text` is. True if it is empty.
 constexpr bool is_alphanumeric_or(std::string_view text, std::string_view others) {
   return std::ranges::all_of(text, [others](char c) { return is_alphanumeric_or(c, others); });
-}
-
-// Fills `bytes`. Returns false unless `text` is exactly two hexadecimal digits, in either case, for each of them.
-inline bool read_hex(std::string_view text, std::span<std::uint8_t> bytes) {
-  if (text.size() != 2 * bytes.size()) return false;
-  const char* next = text.data();
-  for (std::uint8_t& byte : bytes) {
-    if (std::from_chars(next, next + 2, byte, 16).ptr != next + 2) return false;
-    next += 2;
-  }
-  return true;
 }
 
 // Replaces each byte with `mark` and two hexadecimal digits, unless is_plain(byte, index).

@@ -22,20 +22,8 @@ constexpr Sequence kLastDirectory = Sequence{1} << 62;  // no life comes so far;
 constexpr std::size_t kMaxFile = std::size_t{kMaxFrameBody} + (64u << 10);
 
 std::optional<RecordId> id_from_hex(std::string_view hex) {
-  if (hex.size() != kHexDigits) return {};
   RecordId id;
-  const auto digit = [](char c) -> int {
-    if (c >= '0' && c <= '9') return c - '0';
-    if (c >= 'a' && c <= 'f') return c - 'a' + 10;
-    return -1;
-  };
-  for (std::size_t i = 0; i < id.bytes.size(); ++i) {
-    const int high = digit(hex[2 * i]);
-    const int low = digit(hex[2 * i + 1]);
-    if (high < 0 || low < 0) return {};
-    id.bytes[i] = static_cast<std::uint8_t>(high * 16 + low);
-  }
-  return id;
+  return read_hex(hex, id.bytes) && id.hex() == hex ? std::optional(id) : std::nullopt;
 }
 
 // As record_directory() names it; nothing when it is none of ours.
