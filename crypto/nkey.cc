@@ -61,16 +61,9 @@ bool read_base32(std::string_view text, std::span<std::uint8_t> out) {
   return filled == out.size();
 }
 
-void append_checksum(Bytes& bytes) {
-  const std::uint16_t crc = crc16(bytes);
-  bytes.push_back(static_cast<std::uint8_t>(crc & 0xff));
-  bytes.push_back(static_cast<std::uint8_t>(crc >> 8));
-}
-
 // Checksum, kind and prefix are those of a user's seed.
 bool is_user_seed(std::span<const std::uint8_t, kSeedBytes> raw) {
-  const std::uint16_t said = static_cast<std::uint16_t>(raw[kSeedBytes - 2] | (raw[kSeedBytes - 1] << 8));
-  if (crc16(raw.first(kSeedBytes - 2)) != said) return false;
+  if (crc16(raw.first(kSeedBytes - 2)) != load_le<std::uint16_t>(&raw[kSeedBytes - 2])) return false;
   const auto kind = static_cast<std::uint8_t>(((raw[0] & 7) << 5) | (raw[1] >> 3));
   return (raw[0] & 0xf8) == kPrefixSeed && kind == kPrefixUser;
 }
@@ -106,7 +99,7 @@ std::optional<std::string> nkey_public(std::string_view seed) {
 
   Bytes named{kPrefixUser};
   named.insert(named.end(), public_key.begin(), public_key.end());
-  append_checksum(named);
+  ByteWriter(named).u16(crc16(named));
   Bytes text;
   append_base32(named, text);
   return std::string(as_text(text));
@@ -129,7 +122,7 @@ void render_nkey_seed(std::span<const std::uint8_t, 32> seed, Bytes& out) {
   raw.push_back(static_cast<std::uint8_t>(kPrefixSeed | (kPrefixUser >> 5)));
   raw.push_back(static_cast<std::uint8_t>((kPrefixUser & 31) << 3));
   raw.insert(raw.end(), seed.begin(), seed.end());
-  append_checksum(raw);
+  ByteWriter(raw).u16(crc16(raw));
   out.reserve(out.size() + kSeedText);
   append_base32(raw, out);
   wipe(raw);

@@ -10,12 +10,6 @@ constexpr std::size_t kBlockBits = 512;
 constexpr int kProbes = 7;  // of 9 bits each, out of the first 64 bits of the id
 constexpr int kProbeBits = 9;
 
-std::uint64_t little_endian(const std::uint8_t* bytes, std::size_t count) {
-  std::uint64_t value = 0;
-  for (std::size_t i = 0; i < count; ++i) value |= std::uint64_t{bytes[i]} << (8 * i);
-  return value;
-}
-
 }  // namespace
 
 IdFilter::IdFilter(std::size_t keys)
@@ -31,12 +25,12 @@ std::optional<IdFilter> IdFilter::from_bytes(ByteView bytes) {
 
 // The last 32 bits choose the block, the first 64 the bits in it.
 std::size_t IdFilter::block_of(const IdPrefix& id) const {
-  return static_cast<std::size_t>((little_endian(id.data() + 8, 4) * blocks_.size()) >> 32);
+  return static_cast<std::size_t>((std::uint64_t{load_le<std::uint32_t>(id.data() + 8)} * blocks_.size()) >> 32);
 }
 
 void IdFilter::add(const IdPrefix& id) {
   Block& block = blocks_[block_of(id)];
-  std::uint64_t probes = little_endian(id.data(), 8);
+  std::uint64_t probes = load_le<std::uint64_t>(id.data());
   for (int i = 0; i < kProbes; ++i, probes >>= kProbeBits) {
     block.bits[(probes >> 3) & 63] |= static_cast<std::uint8_t>(1U << (probes & 7));
   }
@@ -45,7 +39,7 @@ void IdFilter::add(const IdPrefix& id) {
 bool IdFilter::maybe(const IdPrefix& id) const {
   if (blocks_.empty()) return false;
   const Block& block = blocks_[block_of(id)];
-  std::uint64_t probes = little_endian(id.data(), 8);
+  std::uint64_t probes = load_le<std::uint64_t>(id.data());
   unsigned all = 1;  // no early end: that branch would be a toss-up
   for (int i = 0; i < kProbes; ++i, probes >>= kProbeBits)
     all &= unsigned{block.bits[(probes >> 3) & 63]} >> (probes & 7);
