@@ -5,6 +5,7 @@
 #include <algorithm>
 #include <cstring>
 
+#include "crypto/plain_digest.h"
 #include "crypto/require.h"
 
 namespace holdfast {
@@ -50,12 +51,7 @@ RecipientId id_of(const SecretKey& recipient) {
 }
 
 RecipientId id_of(std::span<const std::uint8_t, crypto_box_PUBLICKEYBYTES> public_key) {
-  std::array<std::uint8_t, 32> digest;
-  crypto_generichash_state state;
-  crypto_generichash_init(&state, nullptr, 0, digest.size());
-  crypto_generichash_update(&state, as_bytes(kRecipientLabel).data(), kRecipientLabel.size());
-  crypto_generichash_update(&state, public_key.data(), public_key.size());
-  crypto_generichash_final(&state, digest.data(), digest.size());
+  const auto digest = blake2b_256({as_bytes(kRecipientLabel), public_key});
   RecipientId id;
   std::copy_n(digest.begin(), id.size(), id.begin());
   return id;
