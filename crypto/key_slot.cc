@@ -87,19 +87,6 @@ bool is_usable_public_key(std::span<const std::uint8_t, 32> public_key) {
   return crypto_scalarmult(shared.data(), anyone.data(), public_key.data()) == 0;
 }
 
-KeySlot wrap_for_public_key(const SecretKey& key, WrappedKind holds, std::uint32_t key_id,
-                            std::span<const std::uint8_t, 32> public_key) {
-  require(is_numbered_rightly(holds, key_id), "data keys must be numbered and the naming key must not be");
-  KeySlot slot{RecipientKind::x25519, holds, key_id, id_of(public_key), Bytes(kX25519Size)};
-  Scratch<kBoxedSize> boxed;
-  const Facts facts = facts_of(slot);
-  std::memcpy(boxed.bytes.data(), facts.data(), kFactsSize);
-  std::memcpy(boxed.bytes.data() + kFactsSize, key.bytes().data(), SecretKey::kSize);
-  const int refused = crypto_box_seal(slot.wrapped.data(), boxed.bytes.data(), kBoxedSize, public_key.data());
-  require(refused == 0, "invalid public key");
-  return slot;
-}
-
 std::optional<SecretKey> unwrap_with_key(const KeySlot& slot, const SecretKey& recipient) {
   if (slot.recipient != RecipientKind::symmetric || slot.wrapped.size() != kSymmetricSize) return std::nullopt;
   if (slot.recipient_id != id_of(recipient)) return std::nullopt;

@@ -1,7 +1,7 @@
 // Wrapping of keys for recipients, in the manner of age (FORMAT.md, "Key slots").
 //
 // A slot holds one wrapped key for one recipient. A symmetric recipient can wrap and unwrap; an X25519 recipient is a
-// public key: who wraps for it cannot unwrap (crypto_box_seal). Nothing in a slot is secret.
+// public key (crypto_box_seal), and such slots are read but never written. Nothing in a slot is secret.
 #pragma once
 
 #include <array>
@@ -30,9 +30,6 @@ struct KeySlot {
 KeySlot wrap_for_key(const SecretKey& key, WrappedKind holds, std::uint32_t key_id, const SecretKey& recipient);
 // False for the few points (of low order) for which nothing can be wrapped. Ask once, where a public key comes in.
 bool is_usable_public_key(std::span<const std::uint8_t, 32> public_key);
-// The key must be usable.
-KeySlot wrap_for_public_key(const SecretKey& key, WrappedKind holds, std::uint32_t key_id,
-                            std::span<const std::uint8_t, 32> public_key);
 
 // Nothing when the slot is for another recipient or was altered.
 std::optional<SecretKey> unwrap_with_key(const KeySlot& slot, const SecretKey& recipient);

@@ -4,15 +4,19 @@
 #include <gtest/gtest.h>
 #include <sodium.h>
 
+#include "tests/crypto/key_vector_maker.h"
+
 namespace holdfast {
 namespace {
 
 const bool kReady = init_crypto();
 
 struct KeyPair {
-  SecretKey private_key = SecretKey::random();
+  SecretKey private_key;
   std::array<std::uint8_t, 32> public_key{};
-  KeyPair() { crypto_scalarmult_base(public_key.data(), private_key.bytes().data()); }
+  explicit KeyPair(SecretKey secret = SecretKey::random()) : private_key(std::move(secret)) {
+    crypto_scalarmult_base(public_key.data(), private_key.bytes().data());
+  }
 };
 
 std::string hex_of(const std::optional<SecretKey>& key) {
@@ -30,6 +34,18 @@ std::optional<KeySlot> decoded(ByteView bytes) {
   return read_slot(reader);
 }
 
+KeyPair vector_pair() {
+  return KeyPair(SecretKey::copy_of(ByteView(vector_maker::kPrivateKey).first<SecretKey::kSize>()));
+}
+
+// holdfast writes no X25519 slots, so the writer of the vectors makes them, for vector_pair().
+KeySlot x25519_slot(const SecretKey& key, std::uint32_t number) {
+  vector_maker::Slot slot = vector_maker::x25519_slot();
+  slot.key.assign(key.bytes().begin(), key.bytes().end());
+  slot.number = number;
+  return decoded(slot.build()).value();
+}
+
 TEST(KeySlot, Symmetric_ComesBackToItsRecipient) {
   ASSERT_TRUE(kReady);
   const SecretKey recipient = SecretKey::random(), key = SecretKey::random();
@@ -45,10 +61,9 @@ TEST(KeySlot, Symmetric_ComesBackToItsRecipient) {
 }
 
 TEST(KeySlot, X25519_ComesBackToItsRecipient_AndNotToTheWriter) {
-  const KeyPair pair, other;
+  const KeyPair pair = vector_pair(), other;
   const SecretKey key = SecretKey::random();
-  const std::optional<KeySlot> slot =
-      decoded(encoded(wrap_for_public_key(key, WrappedKind::data_key, 9, pair.public_key)));
+  const std::optional<KeySlot> slot = decoded(encoded(x25519_slot(key, 9)));
   ASSERT_TRUE(slot);
   EXPECT_EQ(slot->recipient, RecipientKind::x25519);
   EXPECT_EQ(hex_of(unwrap_with_private_key(*slot, pair.private_key)), to_hex(key.bytes()));
@@ -73,9 +88,9 @@ TEST(KeySlot, WrappedTwice_LooksDifferent) {
 
 TEST(KeySlot, FlipOfAnyBit_UnwrapsNothing) {
   const SecretKey recipient = SecretKey::random(), key = SecretKey::random();
-  const KeyPair pair;
+  const KeyPair pair = vector_pair();
   const Bytes symmetric = encoded(wrap_for_key(key, WrappedKind::data_key, 3, recipient));
-  const Bytes boxed = encoded(wrap_for_public_key(key, WrappedKind::data_key, 3, pair.public_key));
+  const Bytes boxed = encoded(x25519_slot(key, 3));
   EXPECT_EQ(symmetric.size(), 88u);
   EXPECT_EQ(boxed.size(), 110u);
   for (const Bytes& good : {symmetric, boxed}) {
@@ -91,9 +106,9 @@ TEST(KeySlot, FlipOfAnyBit_UnwrapsNothing) {
 }
 
 TEST(KeySlot, FactsInsideTheBox_MustBeThoseOutside) {
-  const KeyPair pair;
+  const KeyPair pair = vector_pair();
   for (int fact = 0; fact < 2; ++fact) {
-    KeySlot slot = wrap_for_public_key(SecretKey::random(), WrappedKind::data_key, 3, pair.public_key);
+    KeySlot slot = x25519_slot(SecretKey::random(), 3);
     ASSERT_TRUE(unwrap_with_private_key(slot, pair.private_key));
     if (fact == 0) slot.key_id = 4;
     if (fact == 1) slot.holds = WrappedKind::naming_key;
@@ -102,19 +117,18 @@ TEST(KeySlot, FactsInsideTheBox_MustBeThoseOutside) {
 }
 
 TEST(KeySlot, TruncatedAnywhere_IsRefused) {
-  const KeyPair pair;
   const Bytes symmetric = encoded(wrap_for_key(SecretKey::random(), WrappedKind::naming_key, 0, SecretKey::random()));
-  const Bytes boxed = encoded(wrap_for_public_key(SecretKey::random(), WrappedKind::data_key, 1, pair.public_key));
+  const Bytes boxed = encoded(x25519_slot(SecretKey::random(), 1));
   for (const Bytes& good : {symmetric, boxed})
     for (std::size_t size = 0; size < good.size(); ++size) EXPECT_FALSE(decoded(ByteView(good).first(size))) << size;
 }
 
 TEST(KeySlot, StandsInAListOfSlots) {
-  const KeyPair pair;
+  const KeyPair pair = vector_pair();
   const SecretKey recipient = SecretKey::random(), key = SecretKey::random();
   Bytes list;
   write_slot(wrap_for_key(key, WrappedKind::naming_key, 0, recipient), list);
-  write_slot(wrap_for_public_key(key, WrappedKind::data_key, 1, pair.public_key), list);
+  write_slot(x25519_slot(key, 1), list);
   ByteReader reader(list);
   const std::optional<KeySlot> first = read_slot(reader), second = read_slot(reader);
   ASSERT_TRUE(first && second);
@@ -124,10 +138,10 @@ TEST(KeySlot, StandsInAListOfSlots) {
 }
 
 TEST(KeySlot, WrappedBytesOfAnotherLength_UnwrapNothing) {
-  const KeyPair pair;
+  const KeyPair pair = vector_pair();
   const SecretKey recipient = SecretKey::random();
   KeySlot symmetric = wrap_for_key(SecretKey::random(), WrappedKind::data_key, 1, recipient);
-  KeySlot boxed = wrap_for_public_key(SecretKey::random(), WrappedKind::data_key, 1, pair.public_key);
+  KeySlot boxed = x25519_slot(SecretKey::random(), 1);
   for (std::size_t size : {0u, 1u, 16u, 24u, 40u, 71u, 73u, 93u, 95u}) {
     symmetric.wrapped.resize(size);
     boxed.wrapped.resize(size);
@@ -173,8 +187,6 @@ TEST(KeySlotDeathTest, NumbersThatDoNotFitTheKind_AreBugs) {
   const SecretKey key = SecretKey::random();
   EXPECT_DEATH((void)wrap_for_key(key, WrappedKind::data_key, 0, key), "data keys must be numbered");
   EXPECT_DEATH((void)wrap_for_key(key, WrappedKind::naming_key, 1, key), "data keys must be numbered");
-  EXPECT_DEATH((void)wrap_for_public_key(key, WrappedKind::data_key, 1, std::array<std::uint8_t, 32>{}),
-               "invalid public key");
   Bytes out;
   EXPECT_DEATH(write_slot(KeySlot{}, out), "invalid key slot length");
 }
