@@ -28,7 +28,11 @@ inline bool read_hex(std::string_view text, std::span<std::uint8_t> bytes) {
 
 // How many bytes the character at the front has; 0 when it is none (RFC 3629, section 4), or the text is empty.
 std::size_t utf8_length(std::string_view text);
-bool is_utf8(std::string_view text);
+// The offset of the first byte that is not valid UTF-8.
+std::optional<std::size_t> find_invalid_utf8(std::string_view text);
+inline bool is_utf8(std::string_view text) {
+  return !find_invalid_utf8(text);
+}
 
 // The whole text, in decimal, within the range of the type; no white space, no plus.
 template <typename Number>

@@ -1,7 +1,5 @@
 #include "spool/base/text_encoding.h"
 
-#include "crypto/text.h"
-
 namespace holdfast {
 namespace {
 
@@ -62,15 +60,6 @@ char32_t code_point_of(std::string_view character) {
   if (character.size() > 1) code &= 0x7fu >> character.size();
   for (const char c : character.substr(1)) code = (code << 6) | (static_cast<unsigned char>(c) & 0x3fu);
   return code;
-}
-
-std::optional<std::size_t> find_invalid_utf8(std::string_view text) {
-  for (std::size_t at = 0; at < text.size();) {
-    const std::size_t length = utf8_length(text.substr(at));
-    if (length == 0) return at;
-    at += length;
-  }
-  return std::nullopt;
 }
 
 std::string_view without_bom(std::string_view text) {

@@ -23,8 +23,6 @@ bool append_utf16_as_utf8(std::string_view bytes, TextEncoding encoding, std::st
 void append_code_point(char32_t code, std::string& out);
 // `character` is one valid UTF-8 sequence.
 char32_t code_point_of(std::string_view character);
-// The offset of the first byte that is not valid UTF-8.
-std::optional<std::size_t> find_invalid_utf8(std::string_view text);
 
 std::string_view without_bom(std::string_view text);
 // Removes white space from both ends, including no-break and zero-width spaces.
