@@ -12,6 +12,7 @@
 #include "forwarder/encoding/json_string.h"
 #include "forwarder/encoding/utc_time.h"
 #include "spool/base/ascii.h"
+#include "spool/base/text_encoding.h"
 #include "spool/record/payload_field.h"
 
 namespace holdfast {
@@ -21,10 +22,7 @@ namespace {
 std::string batch_utf8(std::string_view text) {
   if (is_utf8(text)) return std::string(text);
   std::string converted;
-  for (const std::uint8_t byte : as_bytes(text)) {
-    if (byte >= 0x80) converted += static_cast<char>(0xc0 | byte >> 6);
-    converted += static_cast<char>(byte >= 0x80 ? byte & 0xbf : byte);
-  }
+  for (const std::uint8_t byte : as_bytes(text)) append_code_point(byte, converted);
   return converted;
 }
 
@@ -44,9 +42,7 @@ std::string batch_headers(const std::vector<Header>& headers) {
   std::map<std::string, Header> joined;
   for (const Header& header : headers) {
     const Header text{batch_utf8(header.name), batch_utf8(header.value)};
-    std::string folded = text.name;
-    for (char& c : folded) c = ascii_lower(c);
-    const auto [entry, is_first] = joined.try_emplace(std::move(folded), text);
+    const auto [entry, is_first] = joined.try_emplace(in_lower_case(text.name), text);
     if (!is_first) entry->second.value.append(", ").append(text.value);
   }
   std::string members;
