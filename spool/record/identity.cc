@@ -4,8 +4,6 @@
 
 #include <algorithm>
 #include <array>
-#include <charconv>
-#include <limits>
 
 #include "crypto/digest.h"
 #include "spool/base/ascii.h"
@@ -38,13 +36,6 @@ void append_escaped(std::string& out, std::string_view component) {
   }
 }
 
-template <typename Integer>
-void append_decimal(std::string& out, Integer number) {
-  std::array<char, std::numeric_limits<Integer>::digits10 + 3> text;
-  const auto result = std::to_chars(text.data(), text.data() + text.size(), number);
-  out.append(text.data(), result.ptr);
-}
-
 // `{prefix}:{site}:{stream}:{sequence}:{timestamp_ns}`. Made once per message: one allocation in the usual case.
 std::string position_key(std::string_view prefix, std::string_view site, const Origin& origin) {
   constexpr std::size_t kRoomForNumbers = 48;
@@ -56,9 +47,9 @@ std::string position_key(std::string_view prefix, std::string_view site, const O
   key.push_back(':');
   append_escaped(key, origin.stream);
   key.push_back(':');
-  append_decimal(key, origin.sequence);
+  key.append(fmt::format_int(origin.sequence).c_str());
   key.push_back(':');
-  append_decimal(key, origin.timestamp_ns);
+  key.append(fmt::format_int(origin.timestamp_ns).c_str());
   return key;
 }
 
