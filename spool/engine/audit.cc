@@ -1,6 +1,7 @@
 // The proof of I3, from disk: what was taken is delivered, here, set aside, or was let go by someone who said so.
 
 #include "spool/engine/comparison.h"
+#include "spool/engine/drop.h"
 #include "spool/engine/parts.h"
 
 namespace holdfast {
@@ -10,10 +11,7 @@ namespace {
 // ones.
 Result<void> compare_files(Spool::Parts& parts, AuditReport& report, const OnProgress& progress) {
   // With the commit lock: no commit is still filling an older directory.
-  const Sequence newest = [&] {
-    const auto commit_lock = parts.storage.lock_commit();
-    return first_in_directory(parts.storage.next_sequence());
-  }();
+  const Sequence newest = first_in_directory(committed_below(parts.storage));
   for (Sequence from = 0;;) {
     const auto upkeep = parts.upkeep.lock();
     const auto next = next_directory(parts.storage, parts.catalog, from);
