@@ -3,8 +3,8 @@
 #include <algorithm>
 #include <limits>
 #include <tuple>
+#include <utility>
 
-#include "spool/columns/varint.h"
 #include "spool/sqlite/each_row.h"
 
 namespace holdfast {
@@ -30,24 +30,20 @@ bool same(const PositionEntry& a, const PositionEntry& b) {
   return !before(a, b) && !before(b, a);
 }
 
-void put_entry(const PositionEntry& before, const PositionEntry& entry, VarintWriter& out) {
-  std::uint64_t time = static_cast<std::uint64_t>(before.timestamp_ns), record = before.record;
-  out.number(entry.sequence - before.sequence);
-  out.delta(static_cast<std::uint64_t>(entry.timestamp_ns), time);
-  out.delta(entry.record, record);
-  out.raw(entry.content);
-}
-
 }  // namespace
 
-Bytes encode_positions(std::span<const PositionEntry> entries) {
-  VarintWriter out;
-  PositionEntry previous{entries.empty() ? 0 : entries.front().sequence, 0, {}, 0};
+std::size_t encode_positions(std::span<const PositionEntry> entries, std::size_t full_bytes, VarintWriter& out) {
+  std::uint64_t sequence = entries.front().sequence, time = 0, record = 0;
+  std::size_t count = 0;
   for (const PositionEntry& entry : entries) {
-    put_entry(previous, entry, out);
-    previous = entry;
+    if (out.bytes().size() >= full_bytes && entry.sequence != sequence) break;
+    out.number(entry.sequence - std::exchange(sequence, entry.sequence));
+    out.delta(static_cast<std::uint64_t>(entry.timestamp_ns), time);
+    out.delta(entry.record, record);
+    out.raw(entry.content);
+    ++count;
   }
-  return out.bytes();
+  return count;
 }
 
 std::optional<std::vector<PositionEntry>> decode_positions(std::uint64_t first_sequence, ByteView bytes) {
@@ -175,13 +171,8 @@ Result<std::size_t> PositionLedger::place(std::uint64_t stream_tag, std::span<co
 Result<void> PositionLedger::write(std::uint64_t stream_tag, std::span<const PositionEntry> entries) {
   while (!entries.empty()) {
     VarintWriter blob;
-    PositionEntry previous{entries.front().sequence, 0, {}, 0};
-    std::size_t count = 0;
-    for (; count < entries.size(); previous = entries[count++]) {
-      if (blob.bytes().size() >= kRowBytes && entries[count].sequence != previous.sequence) break;
-      put_entry(previous, entries[count], blob);
-    }
-    insert_.bind(1, stream_tag).bind(2, entries.front().sequence).bind(3, previous.sequence);
+    const std::size_t count = encode_positions(entries, kRowBytes, blob);
+    insert_.bind(1, stream_tag).bind(2, entries.front().sequence).bind(3, entries[count - 1].sequence);
     HOLDFAST_TRY(insert_.bind(4, std::uint64_t{count}).bind(5, blob.bytes()).run());
     streams_[stream_tag].positions += count;
     entries = entries.subspan(count);

@@ -17,7 +17,7 @@
 #include <span>
 #include <vector>
 
-#include "crypto/bytes.h"
+#include "spool/columns/varint.h"
 #include "spool/ledger/floor_history.h"
 #include "spool/record/identity.h"
 #include "spool/sqlite/database.h"
@@ -32,8 +32,9 @@ struct PositionEntry {
   bool operator==(const PositionEntry&) const = default;
 };
 
-// What one row holds, its first sequence apart.
-Bytes encode_positions(std::span<const PositionEntry> entries);
+// What one row holds, its first sequence apart. It ends between two sequences once it has `full_bytes`.
+// `entries` is not empty. Returns how many of them the row took.
+std::size_t encode_positions(std::span<const PositionEntry> entries, std::size_t full_bytes, VarintWriter& out);
 // Nothing when the bytes are not exactly one row's.
 std::optional<std::vector<PositionEntry>> decode_positions(std::uint64_t first_sequence, ByteView bytes);
 

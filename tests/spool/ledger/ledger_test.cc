@@ -100,12 +100,18 @@ struct House {
 
 // --- The packed row
 
+Bytes encoded_positions(std::span<const PositionEntry> entries) {
+  VarintWriter out;
+  EXPECT_EQ(encode_positions(entries, SIZE_MAX, out), entries.size());
+  return out.bytes();
+}
+
 TEST(PositionRow, RoundTrips_AtTheEdgesOfItsNumbers) {
   constexpr auto kMin = std::numeric_limits<std::int64_t>::min();
   constexpr auto kMax = std::numeric_limits<std::int64_t>::max();
   const std::vector<PositionEntry> entries{{5, kMin, {1, 2, 3, 4}}, {5, 0, {5}},           {5, kMax, {6}},
                                            {6, kMin, {7}},          {1ull << 62, -1, {8}}, {(1ull << 63) - 1, 1, {9}}};
-  const Bytes bytes = encode_positions(entries);
+  const Bytes bytes = encoded_positions(entries);
   EXPECT_EQ(decode_positions(5, bytes), entries);
   for (std::size_t size = 0; size < bytes.size(); ++size) {
     const auto cut = decode_positions(5, ByteView(bytes).first(size));
@@ -122,7 +128,7 @@ TEST(PositionRow, NeighboursTenthOfASecondApart_CostAtMostTenBytes) {
   std::vector<PositionEntry> entries;
   for (std::uint64_t i = 0; i < 400; ++i)
     entries.push_back({1000 + i, 1'700'000'000'000'000'000 + std::int64_t(i) * 100'000'000, {}});
-  EXPECT_LE(encode_positions(entries).size(), 400 * 10u + 16);
+  EXPECT_LE(encoded_positions(entries).size(), 400 * 10u + 16);
 }
 
 // --- Positions
