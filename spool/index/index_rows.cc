@@ -626,15 +626,12 @@ Result<std::vector<std::pair<Sequence, RecordId>>> IndexRows::tombstones_to_unli
 
 // The record and quarantine tables are in the order of their sequences: each max is one step.
 Result<Sequence> IndexRows::highest_sequence() {
-  Statement top;
-  HOLDFAST_TRY(database_.prepare(top,
-                                 "SELECT max((SELECT ifnull(max(sequence), 0) FROM record),"
-                                 " (SELECT ifnull(max(sequence), 0) FROM quarantine))"));
   const auto of_members = members_.highest_sequence();
   if (!of_members.ok()) return of_members.error();
-  Sequence highest = std::max(tombstone_top_, *of_members);
-  HOLDFAST_TRY(each_row(top, [&] { highest = std::max(highest, top.u64(0)); }));
-  return highest;
+  const auto top = database_.ask_number(
+      "SELECT max((SELECT ifnull(max(sequence), 0) FROM record), (SELECT ifnull(max(sequence), 0) FROM quarantine))");
+  if (!top.ok()) return top.error();
+  return std::max({tombstone_top_, *of_members, *top});
 }
 
 Result<std::optional<std::int64_t>> IndexRows::oldest_waiting(TargetNumber target) {

@@ -8,6 +8,7 @@
 
 #include "spool/fs/path.h"
 #include "spool/sqlite/database_vfs.h"
+#include "spool/sqlite/each_row.h"
 #include "spool/sqlite/page_check.h"
 #include "spool/sqlite/wal_renewal.h"
 
@@ -85,11 +86,7 @@ Result<bool> Statement::step() {
 }
 
 Result<void> Statement::run() {
-  for (;;) {
-    const auto row = step();
-    if (!row.ok()) return row.error();
-    if (!*row) return {};
-  }
+  return each_row(*this, [] {});
 }
 
 void Statement::reset() {
