@@ -41,10 +41,6 @@ std::array<std::uint8_t, kSize> load_array(const std::uint8_t* from) {
   return bytes;
 }
 
-bool all_zero(ByteView bytes) {
-  return std::all_of(bytes.begin(), bytes.end(), [](std::uint8_t byte) { return byte == 0; });
-}
-
 bool is_sealed(const FrameHeader& header) {
   return header.kind != FrameKind::done;
 }

@@ -77,10 +77,6 @@ Result<Bytes> frame_to_keep(Storage& storage, Catalog& catalog, Sequence sequenc
   return file;
 }
 
-bool is_all_zeros(ByteView bytes) {
-  return std::ranges::all_of(bytes, [](std::uint8_t byte) { return byte == 0; });
-}
-
 // A pack that is cut to the size of one frame looks like a file of one record, and yields its first frame.
 bool belongs_to_neighbour(const Keyring& keyring, const IndexedRecord& row, ByteView frame) {
   const auto header = read_header(frame, keyring.namer());
@@ -89,7 +85,7 @@ bool belongs_to_neighbour(const Keyring& keyring, const IndexedRecord& row, Byte
 
 // Part of the frame is not on the disk at all, so nothing can decrypt it.
 bool is_destroyed(const Keyring& keyring, const IndexedRecord& row, ByteView frame) {
-  return frame.size() < row.size || is_all_zeros(frame) || belongs_to_neighbour(keyring, row, frame);
+  return frame.size() < row.size || all_zero(frame) || belongs_to_neighbour(keyring, row, frame);
 }
 
 // Why, in the end. None: it is sound after all.
@@ -226,7 +222,7 @@ Result<void> Quarantine::set_aside_file(const Rejection& rejection, const Indexe
 
 // Counts the record as lost and saves what is left of it. The tombstone stays until the unlink is synced (R150).
 Result<void> Quarantine::declare_destroyed(const IndexedRecord& row, ByteView remains) {
-  if (!is_all_zeros(remains) && !belongs_to_neighbour(storage_.keyring, row, remains))
+  if (!all_zero(remains) && !belongs_to_neighbour(storage_.keyring, row, remains))
     HOLDFAST_TRY(storage_.files.write_damaged(remains));
   IndexChange change;
   change.left.push_back(row.sequence);

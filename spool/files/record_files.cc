@@ -234,8 +234,7 @@ Result<RecordFiles::Remains> RecordFiles::remains_at(const std::string& path) {
   auto got = (*file)->read_at(0, bytes);
   if (!got && got.error().kind == ErrorKind::corrupt) return Remains::unknown;
   if (!got) return got.error();
-  const bool blank = std::ranges::all_of(ByteView(bytes).first(*got), [](std::uint8_t byte) { return byte == 0; });
-  return blank ? Remains::blank : Remains::unknown;
+  return all_zero(ByteView(bytes).first(*got)) ? Remains::blank : Remains::unknown;
 }
 
 Result<void> RecordFiles::read(const RecordId& id, Sequence sequence, Bytes& frame) {

@@ -47,8 +47,7 @@ std::optional<BatchHeader> read_batch_header(ByteView bytes, const Namer& namer)
   const ByteView reserved = in.raw(kMacAt - 40);
   Mac mac;
   std::ranges::copy(in.raw(sizeof mac.bytes), mac.bytes.begin());
-  const bool zero = std::ranges::all_of(reserved, [](std::uint8_t byte) { return byte == 0; });
-  if (!known || !zero || !in.done() || !same_mac(mac, namer.batch_mac(bytes.first(kMacAt)))) return {};
+  if (!known || !all_zero(reserved) || !in.done() || !same_mac(mac, namer.batch_mac(bytes.first(kMacAt)))) return {};
   return header;
 }
 
