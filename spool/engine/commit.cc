@@ -254,8 +254,7 @@ bool Commit::is_too_large(const Prepared& prepared) const {
 
 Result<Verdict> Commit::take_in(Prepared& prepared, Verdict verdict) {
   auto sequence = goes_to_file(prepared) ? add_to_files(prepared) : add_to_batch(prepared);
-  const auto no_name = [](ErrorKind kind) { return kind == ErrorKind::out_of_reach || kind == ErrorKind::exists; };
-  if (!sequence && no_name(sequence.error().kind)) {
+  if (!sequence && concerns_one_name(sequence.error().kind)) {
     // No file of that name can be made: what the journal is too small for goes to quarantine (R18, R82).
     if (prepared.frame_size > storage_.journal->largest_frame())
       return quarantine(prepared, {VerdictKind::refused, SeenIn::nowhere, Reason::unfiled, {}, 0});

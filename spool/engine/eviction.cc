@@ -34,10 +34,6 @@ Shortage shortage_of(std::uint64_t value, std::uint64_t limit, std::uint64_t mar
   return {excess_over(value, limit), over > 0 ? over + margin : 0};
 }
 
-PackKey pack_of_candidate(const DueRow& row) {
-  return {first_in_directory(row.sequence), row.packed.pack_id};
-}
-
 std::uint64_t inodes_to_flush(const StateLock& state) {
   const std::uint64_t records = state->custody.counts().live;
   return state->custody.packing() ? std::min(records, state->custody.bytes_to_flush() / kLargestPackedFrame) : records;
@@ -156,7 +152,7 @@ Result<void> Eviction::add_pack_sizes(const IndexLock& index, std::span<Candidat
   std::map<PackKey, std::uint32_t> sizes;
   for (Candidate& candidate : candidates) {
     if (!candidate.row.packed.is_member()) continue;
-    const auto [size, is_new] = sizes.try_emplace(pack_of_candidate(candidate.row), 0);
+    const auto [size, is_new] = sizes.try_emplace(pack_key(candidate.row.sequence, candidate.row.packed), 0);
     if (is_new) {
       const auto pack = index->find_pack(size->first);
       if (!pack) return pack.error();
@@ -353,7 +349,7 @@ Result<bool> Eviction::evict(const Amount& wanted, const Reading& before, const 
 Result<void> Eviction::load(const DueRow& candidate, bool whole_pack, std::vector<PendingRecord>& records) {
   const auto index = catalog_.lock_index();
   if (whole_pack) {
-    auto members = index->live_members(pack_of_candidate(candidate));
+    auto members = index->live_members(pack_key(candidate.sequence, candidate.packed));
     if (!members) return members.error();
     for (IndexedRecord& member : *members) records.push_back({std::move(member), true});
     return {};
