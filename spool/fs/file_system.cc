@@ -50,6 +50,16 @@ Result<void> read_file_into(FileSystem& fs, const std::string& path, std::size_t
   return {};
 }
 
+Result<void> write_zeros(File& file, std::uint64_t bytes) {
+  constexpr std::size_t kZeroChunk = 256u << 10;
+  const Bytes zeros(kZeroChunk);
+  for (std::uint64_t at = 0; at < bytes; at += zeros.size()) {
+    const auto count = static_cast<std::size_t>(std::min<std::uint64_t>(zeros.size(), bytes - at));
+    HOLDFAST_TRY(file.write_at(at, ByteView(zeros).first(count)));
+  }
+  return {};
+}
+
 Result<void> sync_file(FileSystem& fs, const std::string& path) {
   const auto file = fs.open(path, OpenMode::read);
   return file.ok() ? (*file)->sync() : Result<void>(file.error());

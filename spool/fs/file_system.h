@@ -112,6 +112,8 @@ constexpr std::uint64_t allocated(std::uint64_t size) {
 Result<Bytes> read_file(FileSystem& fs, const std::string& path, std::size_t limit);
 // The same into a buffer that is used again and again.
 Result<void> read_file_into(FileSystem& fs, const std::string& path, std::size_t limit, Bytes& bytes);
+// Written zeros, not fallocate: unwritten extents would make the first commit into each block change metadata.
+Result<void> write_zeros(File& file, std::uint64_t bytes);
 // Makes the bytes of a file durable that somebody else has written.
 Result<void> sync_file(FileSystem& fs, const std::string& path);
 // As read_file_into, past the page cache; through it where the file system does not let us.

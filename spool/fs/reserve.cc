@@ -5,7 +5,6 @@
 namespace holdfast {
 
 namespace {
-constexpr std::uint64_t kPieceBytes = 256 << 10;
 constexpr std::uint64_t kRoomFactor = 2;
 // Enough for the copy of the WAL at a start. Less than the reserve, so that the intake normally pauses first.
 constexpr std::uint64_t kLeastFreeBytes = kReserveBytes / 4 * 3;
@@ -59,10 +58,7 @@ Result<void> Reserve::make(Nanoseconds now) {
 Result<void> Reserve::write() {
   const auto file = fs_.open(path_, OpenMode::create);
   if (!file.ok()) return file.error();
-  const Bytes zeros(kPieceBytes);
-  for (std::uint64_t offset = 0; offset < kReserveBytes; offset += kPieceBytes) {
-    HOLDFAST_TRY((*file)->write_at(offset, zeros));
-  }
+  HOLDFAST_TRY(write_zeros(**file, kReserveBytes));
   HOLDFAST_TRY((*file)->sync());
   return fs_.sync_directory(parent_path(path_));
 }

@@ -2,26 +2,9 @@
 
 #include <fmt/format.h>
 
-#include <algorithm>
-
 #include "crypto/text.h"
 
 namespace holdfast {
-namespace {
-
-constexpr std::size_t kZeroChunk = 256u << 10;
-
-// Written zeros, not fallocate: unwritten extents would make the first commit into each block change metadata.
-Result<void> write_zeros(File& file, std::uint64_t bytes) {
-  const Bytes zeros(kZeroChunk);
-  for (std::uint64_t at = 0; at < bytes; at += zeros.size()) {
-    const auto count = static_cast<std::size_t>(std::min<std::uint64_t>(zeros.size(), bytes - at));
-    HOLDFAST_TRY(file.write_at(at, ByteView(zeros).first(count)));
-  }
-  return {};
-}
-
-}  // namespace
 
 std::string segment_path(std::uint32_t number) {
   return fmt::format("{}/{}.seg", kJournalDirectory, number);
