@@ -67,8 +67,7 @@ Bytes encode_clock_state(const ClockState& state) {
   Bytes body;
   ByteWriter out(body);
   out.u64(state.spool);
-  write_count_of(state.boot_id, out);
-  out.raw(as_bytes(state.boot_id));
+  out.prefixed(as_bytes(state.boot_id));
   write_clock_value(state.saved_at, out);
   out.u8(state.clock_was_set ? 1 : 0);
   write_count_of(state.waiting_since, out);
@@ -81,8 +80,7 @@ Bytes encode_clock_state(const ClockState& state) {
   Bytes copy(kClockMagic.begin(), kClockMagic.end());
   ByteWriter frame(copy);
   frame.u32(crc32c(body));
-  write_count_of(body, frame);
-  frame.raw(body);
+  frame.prefixed(body);
   return copy;
 }
 
@@ -90,13 +88,13 @@ std::optional<ClockState> decode_clock_state(ByteView copy) {
   ByteReader frame(copy);
   if (as_text(frame.raw(kClockMagic.size())) != kClockMagic) return std::nullopt;
   const std::uint32_t checksum = frame.u32();
-  const ByteView body = frame.raw(frame.u32());
+  const ByteView body = frame.prefixed();
   if (!frame.good() || crc32c(body) != checksum) return std::nullopt;
 
   ByteReader in(body);
   ClockState state;
   state.spool = in.u64();
-  state.boot_id = as_text(in.raw(in.u32()));
+  state.boot_id = as_text(in.prefixed());
   state.saved_at = read_clock_value(in);
   state.clock_was_set = in.u8() != 0;
   for (std::uint32_t left = in.u32(); left > 0 && in.good(); --left) {
