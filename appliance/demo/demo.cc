@@ -4,18 +4,15 @@
 #include <unistd.h>
 
 #include <atomic>
-#include <chrono>
 #include <cstdio>
 #include <cstdlib>
 #include <filesystem>
-#include <fstream>
 #include <thread>
 
 #include "appliance/base/exit_code.h"
 #include "appliance/base/json.h"
-#include "appliance/control/control_client.h"
 #include "appliance/control/interruptible.h"
-#include "appliance/demo/child_process.h"
+#include "appliance/demo/demo_run.h"
 #include "appliance/demo/demo_stream.h"
 #include "appliance/demo/gateway_demo.h"
 #include "appliance/demo/text_search.h"
@@ -26,8 +23,6 @@ namespace holdfast {
 namespace {
 
 constexpr std::size_t kMessageBytes = 1024;
-constexpr Nanoseconds kStageLimit = std::chrono::minutes(3);  // for any one stage: beyond it the demo has failed
-constexpr Nanoseconds kAskLimit = std::chrono::seconds(30);
 constexpr const char* kEdgeStream = "TELEMETRY";
 constexpr const char* kSubject = "telemetry.>";
 
@@ -50,16 +45,11 @@ std::string make_directory() {
 
 class Demo {
  public:
-  Demo(const DemoOptions& options, std::string nats_server, std::string directory, std::stop_token stop)
-      : options_(options),
-        nats_server_(std::move(nats_server)),
-        directory_(std::move(directory)),
-        stop_(std::move(stop)) {}
+  Demo(const DemoOptions& options, std::string nats_server, const DemoRun& run)
+      : options_(options), nats_server_(std::move(nats_server)), run_(run) {}
 
   Result<void> play();
-  bool stopped() const { return stop_.stop_requested(); }
   const std::vector<Claim>& claims() const { return claims_; }
-  double seconds() const { return std::chrono::duration<double>(std::chrono::steady_clock::now() - began_).count(); }
   Json figures() const;
   void finish_line();
 
@@ -70,27 +60,20 @@ class Demo {
   Result<void> back_again();
   Result<void> prove();
 
-  Result<void> start_server(ChildProcess& server, const std::string& name, int port);
   Result<void> open_hub();
-  Result<void> start_appliance();
-  Result<void> wait_for(const std::string& what, const std::function<bool()>& condition);
-  Result<Json> ask(const std::string& command, const Json& arguments = {}) const;
-  Json status();
-  std::uint64_t taken() { return status()["accounting"]["taken"].count(); }
+  std::uint64_t taken() { return run_.status()["accounting"]["taken"].count(); }
   std::uint64_t on_the_hub();
   std::uint64_t record_files() const;
-  std::uint64_t files_with_marker() const { return count_files_containing(directory_ + "/state", marker_); }
+  std::uint64_t files_with_marker() const { return count_files_containing(run_.path("state"), marker_); }
   void say(const std::string& text);
   bool progress(const std::string& text);  // whether to go on
 
   const DemoOptions options_;
   const std::string nats_server_;
-  const std::string directory_;
-  const std::stop_token stop_;
+  const DemoRun& run_;
   const std::uint64_t first_part_ = options_.messages * 2 / 5;  // while connected
   const std::uint64_t backlog_ = options_.messages - first_part_;
   const std::string marker_ = random_marker();
-  const std::chrono::steady_clock::time_point began_ = std::chrono::steady_clock::now();
   const bool terminal_ = ::isatty(STDERR_FILENO) != 0;
   bool line_open_ = false;
   int edge_port_ = 0, hub_port_ = 0;
@@ -102,14 +85,14 @@ class Demo {
 };
 
 void Demo::say(const std::string& text) {
-  if (stopped()) return;
+  if (run_.stopped()) return;
   finish_line();
-  std::fprintf(stderr, "%6.1f s  %s\n", seconds(), text.c_str());
+  run_.announce(text);
 }
 
 bool Demo::progress(const std::string& text) {
-  if (stopped() || !terminal_) return !stopped();
-  std::fprintf(stderr, "\r\033[K%6.1f s  %s", seconds(), text.c_str());
+  if (run_.stopped() || !terminal_) return !run_.stopped();
+  std::fprintf(stderr, "\r\033[K%6.1f s  %s", run_.seconds(), text.c_str());
   std::fflush(stderr);
   line_open_ = true;
   return true;
@@ -118,19 +101,6 @@ bool Demo::progress(const std::string& text) {
 void Demo::finish_line() {
   if (line_open_) std::fputs("\r\033[K", stderr);
   line_open_ = false;
-}
-
-Result<void> Demo::wait_for(const std::string& what, const std::function<bool()>& condition) {
-  const bool over = wait_until([&] { return stopped() || condition(); }, kStageLimit);
-  if (over && !stopped()) return {};
-  return Error{ErrorKind::unavailable, "timed out waiting for " + what};
-}
-
-Result<void> Demo::start_server(ChildProcess& server, const std::string& name, int port) {
-  const std::string configuration = directory_ + "/" + name + ".conf";
-  std::ofstream(configuration) << fmt::format("host: 127.0.0.1\nport: {}\njetstream {{ store_dir: \"{}/{}\" }}\n", port,
-                                              directory_, name);
-  return server.start({nats_server_, "-c", configuration}, directory_ + "/" + name + ".log");
 }
 
 // With room for a third of the backlog, until it is told to take everything.
@@ -142,26 +112,6 @@ Result<void> Demo::open_hub() {
   return {};
 }
 
-Result<void> Demo::start_appliance() {
-  const std::string log = directory_ + "/holdfast.log";
-  HOLDFAST_TRY(appliance_.start({own_program(), "run", "--config", directory_ + "/holdfast.toml"}, log));
-  const auto ready = [&] {
-    return !appliance_.running() || ControlClient::connect(directory_ + "/run/control.sock").ok();
-  };
-  HOLDFAST_TRY(wait_for("the control socket", ready));
-  if (!appliance_.running()) return Error{ErrorKind::unavailable, "holdfast exited during startup; see " + log};
-  return {};
-}
-
-Result<Json> Demo::ask(const std::string& command, const Json& arguments) const {
-  return ask_once(directory_ + "/run/control.sock", command, arguments, kAskLimit);
-}
-
-Json Demo::status() {
-  const auto status = ask("status");
-  return status ? *status : Json();
-}
-
 std::uint64_t Demo::on_the_hub() {
   const auto messages = hub_->messages();
   return messages ? *messages : 0;
@@ -170,7 +120,7 @@ std::uint64_t Demo::on_the_hub() {
 std::uint64_t Demo::record_files() const {
   std::uint64_t files = 0;
   std::error_code gone;
-  for (auto at = std::filesystem::recursive_directory_iterator(directory_ + "/state/spool/records", gone);
+  for (auto at = std::filesystem::recursive_directory_iterator(run_.path("state/spool/records"), gone);
        at != std::filesystem::recursive_directory_iterator(); at.increment(gone)) {
     if (gone) break;
     files += at.depth() > 0 && at->path().extension() != ".pack" ? 1u : 0u;
@@ -179,41 +129,31 @@ std::uint64_t Demo::record_files() const {
 }
 
 Result<void> Demo::set_the_stage() {
-  say(fmt::format("starting an edge and a hub nats-server on loopback, in {}", directory_));
+  say(fmt::format("starting an edge and a hub nats-server on loopback, in {}", run_.directory));
   edge_port_ = free_loopback_port();
   hub_port_ = free_loopback_port();
-  HOLDFAST_TRY(start_server(edge_server_, "edge", edge_port_));
-  HOLDFAST_TRY(start_server(hub_server_, "hub", hub_port_));
+  HOLDFAST_TRY(run_.start_server(edge_server_, nats_server_, "edge", edge_port_));
+  HOLDFAST_TRY(run_.start_server(hub_server_, nats_server_, "hub", hub_port_));
   auto edge = DemoStream::open(fmt::format("nats://127.0.0.1:{}", edge_port_), kEdgeStream, kSubject);
   if (!edge) return edge.error();
   edge_ = *std::move(edge);
   HOLDFAST_TRY(open_hub());
 
-  std::filesystem::create_directories(directory_ + "/state");
-  std::filesystem::create_directories(directory_ + "/run");
-  ChildProcess keygen;  // this very program, as a user would run it
-  HOLDFAST_TRY(keygen.start({own_program(), "keygen", directory_ + "/spool.key"}, directory_ + "/keygen.log"));
-  HOLDFAST_TRY(wait_for("keygen", [&] { return !keygen.running(); }));
-  // The demo kills processes, not power, so any file system will do. A short ack_wait: what a kill leaves
-  // unacknowledged comes again soon.
-  std::ofstream(directory_ + "/holdfast.toml") << fmt::format(
-      "[appliance]\nsite = \"demo\"\nstate_dir = \"{0}/state\"\n\n"
-      "[spool]\nkey_file = \"{0}/spool.key\"\nlinger = \"500ms\"\n"
-      "min_free_bytes = \"1MiB\"\nmin_free_inodes = \"0%\"\nallow_unsafe_fs = "
-      "true\n\n"
-      "[[source]]\nname = \"edge\"\ntype = \"nats\"\nurl = \"nats://127.0.0.1:{1}\"\nstream = \"{3}\"\nconsumer = "
-      "\"holdfast\"\nack_wait = \"1s\"\n\n"
-      "[[target]]\nname = \"hub\"\ntype = \"nats\"\nurl = \"nats://127.0.0.1:{2}\"\n\n"
-      "[control]\nsocket = \"{0}/run/control.sock\"\n",
-      directory_, edge_port_, hub_port_, kEdgeStream);
-  return start_appliance();
+  // A short ack_wait: what a kill leaves unacknowledged comes again soon.
+  HOLDFAST_TRY(run_.configure_device(fmt::format(
+      "linger = \"500ms\"\n\n"
+      "[[source]]\nname = \"edge\"\ntype = \"nats\"\nurl = \"nats://127.0.0.1:{}\"\nstream = \"{}\"\n"
+      "consumer = \"holdfast\"\nack_wait = \"1s\"\n\n"
+      "[[target]]\nname = \"hub\"\ntype = \"nats\"\nurl = \"nats://127.0.0.1:{}\"\n",
+      edge_port_, kEdgeStream, hub_port_)));
+  return run_.start_device(appliance_);
 }
 
 Result<void> Demo::connected() {
   say(fmt::format("uplink up: publishing {} messages of {} bytes at the edge", first_part_, kMessageBytes));
   HOLDFAST_TRY(edge_->publish(1, first_part_, kMessageBytes, marker_,
                               [&](std::uint64_t n) { return progress(fmt::format("{} published", n)); }));
-  HOLDFAST_TRY(wait_for("delivery while connected", [&] {
+  HOLDFAST_TRY(run_.wait_for("delivery while connected", [&] {
     const std::uint64_t arrived = on_the_hub();
     progress(fmt::format("{} of {} on the hub", arrived, first_part_));
     return arrived >= first_part_;
@@ -234,7 +174,7 @@ Result<void> Demo::cut_off() {
   const auto publish = [&](std::uint64_t first, std::uint64_t count) {
     return edge_->publish(first + 1, count, kMessageBytes, marker_, [&](std::uint64_t n) {
       published = first - first_part_ + n;
-      return !stopped();
+      return !run_.stopped();
     });
   };
   Result<void> publishing;
@@ -244,7 +184,7 @@ Result<void> Demo::cut_off() {
     killed.wait(false);
     if (publishing) publishing = publish(options_.messages - third, third);
   });
-  const auto in_the_middle = wait_for("a third of the backlog to be stored", [&] {
+  const auto in_the_middle = run_.wait_for("a third of the backlog to be stored", [&] {
     const std::uint64_t stored = taken();
     progress(fmt::format("{} published, {} stored", published.load(), stored));
     return failed || stored >= first_part_ + third;
@@ -253,19 +193,19 @@ Result<void> Demo::cut_off() {
   say(fmt::format("kill -9 during intake, {} published so far", published.load()));
   killed = true;
   killed.notify_all();
-  const auto restarted = start_appliance();
+  const auto restarted = run_.start_device(appliance_);
   publisher.join();
   HOLDFAST_TRY(in_the_middle);
   HOLDFAST_TRY(restarted);
   HOLDFAST_TRY(publishing);
-  HOLDFAST_TRY(wait_for("the backlog to be written to files", [&] {
-    const Json now = status();
+  HOLDFAST_TRY(run_.wait_for("the backlog to be written to files", [&] {
+    const Json now = run_.status();
     const std::uint64_t stored = now["accounting"]["taken"].count(), filed = now["backlog"]["in_files"].count();
     progress(fmt::format("{} stored, {} record files", stored, filed));
     // Listing the files is slow, so it comes last.
     return stored >= options_.messages && filed >= backlog_ && record_files() >= backlog_;
   }));
-  const std::uint64_t after = status()["verdicts"]["accepted"].count();  // in this life
+  const std::uint64_t after = run_.status()["verdicts"]["accepted"].count();  // in this life
   claims_.push_back({fmt::format("the first kill interrupted intake after {} of {} messages",
                                  backlog_ - std::min(after, backlog_), backlog_),
                      after > 0 && after < backlog_});
@@ -276,11 +216,11 @@ Result<void> Demo::cut_off() {
 }
 
 Result<void> Demo::back_again() {
-  HOLDFAST_TRY(start_server(hub_server_, "hub", hub_port_));
+  HOLDFAST_TRY(run_.start_server(hub_server_, nats_server_, "hub", hub_port_));
   HOLDFAST_TRY(open_hub());
-  HOLDFAST_TRY(ask("target kick", Json::Fields{{"target", "hub"}}));  // skips the backoff
+  HOLDFAST_TRY(run_.ask("target kick", Json::Fields{{"target", "hub"}}));  // skips the backoff
   say("uplink restored: delivering the backlog");
-  HOLDFAST_TRY(wait_for("delivery to resume", [&] {
+  HOLDFAST_TRY(run_.wait_for("delivery to resume", [&] {
     const std::uint64_t arrived = on_the_hub();
     progress(fmt::format("{} of {} on the hub", arrived, options_.messages));
     return arrived >= first_part_ + backlog_ / 3;
@@ -291,8 +231,8 @@ Result<void> Demo::back_again() {
   claims_.push_back({fmt::format("the second kill interrupted delivery after {} of {} messages", before, backlog_),
                      before > 0 && before < backlog_});
   HOLDFAST_TRY(hub_->take_everything());
-  HOLDFAST_TRY(start_appliance());
-  HOLDFAST_TRY(wait_for("delivery to finish", [&] {
+  HOLDFAST_TRY(run_.start_device(appliance_));
+  HOLDFAST_TRY(run_.wait_for("delivery to finish", [&] {
     const std::uint64_t arrived = on_the_hub();
     progress(fmt::format("{} of {} on the hub", arrived, options_.messages));
     return arrived >= options_.messages && record_files() == 0;
@@ -314,7 +254,7 @@ Result<void> Demo::prove() {
   claims_.push_back(
       {fmt::format("no duplicates on the hub, compared by content ({} found)", twice_), twice_ == 0 && foreign_ == 0});
 
-  const auto audit = ask("audit");
+  const auto audit = run_.ask("audit");
   if (!audit) return audit.error();
   const bool balanced = (*audit)["balanced"].flag() && (*audit)["lost"].count() == 0;
   claims_.push_back({fmt::format("the audit balances: accepted {} = delivered {} + queued {} + quarantined {}",
@@ -339,7 +279,7 @@ Result<void> Demo::play() {
 Json Demo::figures() const {
   Json json;
   json.set("messages", options_.messages);
-  json.set("seconds", seconds());
+  json.set("seconds", run_.seconds());
   json.set("missing", missing_);
   json.set("twice", twice_);
   json.set("backlog_files", backlog_files_);
@@ -349,10 +289,11 @@ Json Demo::figures() const {
 }
 
 // Whether every claim held.
-bool play(Demo& demo, const DemoOptions& options) {
+bool play(const DemoOptions& options, const std::string& nats_server, const DemoRun& run) {
+  Demo demo(options, nats_server, run);
   const auto played = demo.play();
   demo.finish_line();
-  if (demo.stopped()) return false;
+  if (run.stopped()) return false;
   bool good = played.ok();
   if (!played) std::fprintf(stderr, "holdfast demo: %s\n", played.error().text.c_str());
   std::FILE* table = options.json ? stderr : stdout;
@@ -361,7 +302,7 @@ bool play(Demo& demo, const DemoOptions& options) {
     std::fprintf(table, "  %s  %s\n", claim.holds ? "yes" : "NO ", claim.text.c_str());
     good = good && claim.holds;
   }
-  std::fprintf(table, "\n  %s in %.1f s\n", good ? "All checks passed" : "Demo FAILED", demo.seconds());
+  std::fprintf(table, "\n  %s in %.1f s\n", good ? "All checks passed" : "Demo FAILED", run.seconds());
   Json figures = demo.figures();
   figures.set("ok", good);
   if (options.json) std::printf("%s\n", json_text(figures).c_str());
@@ -384,16 +325,12 @@ int run_demo(const DemoOptions& options) {
   bool good = false;
   std::stop_source stop;
   run_interruptible(stop, "\nholdfast demo: interrupted; cleaning up", [&] {
+    const DemoRun run{directory, stop.get_token()};
     if (options.web) {
-      good = run_web_demo(options, directory, stop.get_token());
-      return;
+      good = run_web_demo(options, run);
+    } else {
+      good = options.gateway ? run_gateway_demo(options, nats_server, run) : play(options, nats_server, run);
     }
-    if (options.gateway) {
-      good = run_gateway_demo(options, nats_server, directory, stop.get_token());
-      return;
-    }
-    Demo demo(options, nats_server, directory, stop.get_token());
-    good = play(demo, options);
   });
   if (options.keep || !(good || stop.stop_requested())) {
     std::fprintf(stderr, "  Logs and data kept in %s\n", directory.c_str());

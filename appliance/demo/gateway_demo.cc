@@ -8,8 +8,6 @@
 #include <utility>
 
 #include "appliance/base/json.h"
-#include "appliance/control/control_client.h"
-#include "appliance/demo/child_process.h"
 #include "appliance/demo/demo_stream.h"
 #include "appliance/demo/readings.h"
 #include "forwarder/certify/fault_proxy.h"
@@ -18,37 +16,34 @@
 namespace holdfast {
 namespace {
 
-constexpr Nanoseconds kGatewayDemoStepLimit = std::chrono::minutes(3);
+constexpr Nanoseconds kDemoLinkLimit = std::chrono::minutes(3);
 constexpr std::size_t kDemoPhotoBytes = 1'000'000;  // the edge server's default max_payload allows it
 constexpr std::uint64_t kAnswersBeforeDemoCut = 5;  // the offer's, and those of the first parts
 
 class GatewayDemo {
  public:
-  GatewayDemo(const DemoOptions& options, std::string nats_server, std::string directory, std::stop_token stop)
-      : options_(options),
-        nats_server_(std::move(nats_server)),
-        directory_(std::move(directory)),
-        stop_(std::move(stop)) {}
+  GatewayDemo(const DemoOptions& options, std::string nats_server, const DemoRun& run)
+      : options_(options), nats_server_(std::move(nats_server)), run_(run) {}
 
   Result<void> run() {
-    announce("starting an edge and a hub nats-server and a gateway on loopback, in " + directory_);
+    run_.announce("starting an edge and a hub nats-server and a gateway on loopback, in " + run_.directory);
     HOLDFAST_TRY(start_servers());
     HOLDFAST_TRY(start_gateway());
     HOLDFAST_TRY(start_device());
-    announce(fmt::format("uplink down: storing {} readings", count_text(options_.messages)));
+    run_.announce(fmt::format("uplink down: storing {} readings", count_text(options_.messages)));
     Readings readings;
     const auto next = [&](std::uint64_t) {
       Reading reading = readings.next();
       payload_bytes_ += reading.payload.size();
       return reading;
     };
-    HOLDFAST_TRY(edge_->publish_each(options_.messages, next, [&](std::uint64_t) { return !stop_.stop_requested(); }));
-    HOLDFAST_TRY(await("the readings to be stored", [&] { return count("taken") == options_.messages; }));
-    announce("uplink up: delivering each reading directly");
+    HOLDFAST_TRY(edge_->publish_each(options_.messages, next, [&](std::uint64_t) { return !run_.stopped(); }));
+    HOLDFAST_TRY(run_.wait_for("the readings to be stored", [&] { return count("taken") == options_.messages; }));
+    run_.announce("uplink up: delivering each reading directly");
     HOLDFAST_TRY(deliver("direct", *direct_link_, *direct_stream_));
-    announce("delivering the same readings in bundles");
+    run_.announce("delivering the same readings in bundles");
     HOLDFAST_TRY(deliver("bundles", *bundle_link_, *bundle_stream_));
-    HOLDFAST_TRY(await("the last receipt", [&] { return count("delivered") == options_.messages; }));
+    HOLDFAST_TRY(run_.wait_for("the last receipt", [&] { return count("delivered") == options_.messages; }));
     direct_bytes_ = bytes_over(*direct_link_);
     bundled_bytes_ = bytes_over(*bundle_link_);
     return send_photo();
@@ -84,32 +79,8 @@ class GatewayDemo {
  private:
   static std::uint64_t bytes_over(const FaultProxy& link) { return link.counts().up + link.counts().down; }
   static std::string url_of(int port) { return fmt::format("nats://127.0.0.1:{}", port); }
-  std::string path(const std::string& name) const { return directory_ + '/' + name; }
-  void announce(const std::string& text) const { fmt::print(stderr, "{}\n", text); }
+  std::uint64_t count(const char* name) const { return run_.status()["accounting"][name].count(); }
 
-  Result<void> await(const std::string& what, const std::function<bool()>& condition) const {
-    const bool ended = wait_until([&] { return stop_.stop_requested() || condition(); }, kGatewayDemoStepLimit);
-    if (ended && !stop_.stop_requested()) return {};
-    return Error{ErrorKind::unavailable, "timed out waiting for " + what + "; see the logs in " + directory_};
-  }
-  Result<Json> ask(const std::string& command, const Json& arguments) const {
-    return ask_once(path("control.sock"), command, arguments, kGatewayDemoStepLimit);
-  }
-  std::uint64_t count(const char* name) const {
-    const auto status = ask("status", {});
-    return status ? (*status)["accounting"][name].count() : 0;
-  }
-  Result<void> keygen(std::vector<std::string> arguments) const {
-    arguments.insert(arguments.begin(), {own_program(), "keygen"});
-    ChildProcess process;
-    HOLDFAST_TRY(process.start(arguments, path("keygen.log")));
-    return await("keygen", [&] { return !process.running(); });
-  }
-
-  Result<void> start_server(ChildProcess& server, const std::string& name, int port) const {
-    return server.start({nats_server_, "-a", "127.0.0.1", "-p", std::to_string(port), "-js", "-sd", path(name)},
-                        path(name + ".log"));
-  }
   static Result<void> open_stream(std::unique_ptr<DemoStream>& stream, int port, const std::string& name,
                                   const std::string& subjects) {
     auto opened = DemoStream::open(url_of(port), name, subjects);
@@ -119,7 +90,7 @@ class GatewayDemo {
   }
   // The link counts the bytes, and is down at first.
   Result<void> open_link(std::unique_ptr<FaultProxy>& link) const {
-    auto started = FaultProxy::start(fmt::format("127.0.0.1:{}", hub_port_), kGatewayDemoStepLimit);
+    auto started = FaultProxy::start(fmt::format("127.0.0.1:{}", hub_port_), kDemoLinkLimit);
     if (!started) return started.error();
     link = *std::move(started);
     link->set({FaultKind::refuse});
@@ -127,10 +98,10 @@ class GatewayDemo {
   }
   Result<void> start_servers() {
     edge_port_ = free_loopback_port();
-    HOLDFAST_TRY(start_server(edge_server_, "edge", edge_port_));
+    HOLDFAST_TRY(run_.start_server(edge_server_, nats_server_, "edge", edge_port_));
     HOLDFAST_TRY(open_stream(edge_, edge_port_, "TELEMETRY", "telemetry.>"));
     hub_port_ = free_loopback_port();
-    HOLDFAST_TRY(start_server(hub_server_, "hub", hub_port_));
+    HOLDFAST_TRY(run_.start_server(hub_server_, nats_server_, "hub", hub_port_));
     HOLDFAST_TRY(open_stream(direct_stream_, hub_port_, "DIRECT", "telemetry.>"));
     HOLDFAST_TRY(open_stream(bundle_stream_, hub_port_, "BUNDLED", "bundled.>"));
     HOLDFAST_TRY(open_link(direct_link_));
@@ -138,48 +109,41 @@ class GatewayDemo {
   }
 
   Result<void> start_gateway() {
-    HOLDFAST_TRY(keygen({"--pair", path("gateway.key")}));
-    HOLDFAST_TRY(keygen({"--pair", path("device.key")}));
+    HOLDFAST_TRY(run_.keygen({"--pair", run_.path("gateway.key")}));
+    HOLDFAST_TRY(run_.keygen({"--pair", run_.path("device.key")}));
     std::string public_key;
-    std::ifstream(path("device.key.pub")) >> public_key;
-    std::ofstream(path("devices")) << public_key << " demo telemetry.>\n";
-    std::ofstream(path("gateway.toml")) << fmt::format(
+    std::ifstream(run_.path("device.key.pub")) >> public_key;
+    std::ofstream(run_.path("devices")) << public_key << " demo telemetry.>\n";
+    std::ofstream(run_.path("gateway.toml")) << fmt::format(
         "[gateway]\nurl = \"{0}\"\nkey_files = [\"gateway.key\"]\ndevices = \"devices\"\n\n"
         "[[target]]\nname = \"hub\"\ntype = \"nats\"\nurl = \"{0}\"\nsubject = \"bundled.{{subject}}\"\n",
         url_of(hub_port_));
-    return gateway_.start({own_program(), "gateway", "--config", path("gateway.toml")}, path("gateway.log"));
+    return gateway_.start({own_program(), "gateway", "--config", run_.path("gateway.toml")}, run_.path("gateway.log"));
   }
 
-  // The demo's data is disposable, so any file system will do.
   Result<void> start_device() {
-    HOLDFAST_TRY(keygen({path("spool.key")}));
-    std::ofstream(path("holdfast.toml")) << fmt::format(
-        "[appliance]\nsite = \"demo\"\nstate_dir = \"state\"\n\n"
-        "[spool]\nkey_file = \"spool.key\"\nmin_free_bytes = \"1MiB\"\nmin_free_inodes = \"0%\"\n"
-        "allow_unsafe_fs = true\n\n"
-        "[[source]]\nname = \"edge\"\ntype = \"nats\"\nurl = \"{}\"\nstream = \"TELEMETRY\"\n\n"
-        "[[target]]\nname = \"direct\"\ntype = \"nats\"\nurl = \"nats://{}\"\n\n"
-        "[[target]]\nname = \"bundles\"\ntype = \"gateway\"\nurl = \"nats://{}\"\n"
-        "gateway_key = \"gateway.key.pub\"\nkey_file = \"device.key\"\n\n"
-        "[control]\nsocket = \"control.sock\"\n",
-        url_of(edge_port_), direct_link_->address(), bundle_link_->address());
-    HOLDFAST_TRY(device_.start({own_program(), "run", "--config", path("holdfast.toml")}, path("holdfast.log")));
-    HOLDFAST_TRY(await("holdfast to start", [&] { return !device_.running() || ask("status", {}).ok(); }));
-    if (device_.running() && gateway_.running()) return {};
-    return Error{ErrorKind::unavailable, "holdfast exited during startup; see the logs in " + directory_};
+    HOLDFAST_TRY(run_.configure_device(
+        fmt::format("\n[[source]]\nname = \"edge\"\ntype = \"nats\"\nurl = \"{}\"\nstream = \"TELEMETRY\"\n\n"
+                    "[[target]]\nname = \"direct\"\ntype = \"nats\"\nurl = \"nats://{}\"\n\n"
+                    "[[target]]\nname = \"bundles\"\ntype = \"gateway\"\nurl = \"nats://{}\"\n"
+                    "gateway_key = \"gateway.key.pub\"\nkey_file = \"device.key\"\n",
+                    url_of(edge_port_), direct_link_->address(), bundle_link_->address())));
+    HOLDFAST_TRY(run_.start_device(device_));
+    if (gateway_.running()) return {};
+    return Error{ErrorKind::unavailable, "the gateway exited during startup; see " + run_.path("gateway.log")};
   }
 
   Result<void> deliver(const std::string& target, FaultProxy& link, DemoStream& stream) const {
     link.set({});
-    HOLDFAST_TRY(ask("target kick", Json::Fields{{"target", target}}));  // skips the backoff
-    return await("delivery to " + target, [&] {
+    HOLDFAST_TRY(run_.ask("target kick", Json::Fields{{"target", target}}));  // skips the backoff
+    return run_.wait_for("delivery to " + target, [&] {
       const auto stored = stream.messages();
       return stored && *stored == options_.messages;
     });
   }
 
   Result<void> send_photo() {
-    announce(fmt::format("sending a photo of {} bytes through the gateway", count_text(kDemoPhotoBytes)));
+    run_.announce(fmt::format("sending a photo of {} bytes through the gateway", count_text(kDemoPhotoBytes)));
     bundle_link_->set({FaultKind::cut, kAnswersBeforeDemoCut});
     const auto photo = [](std::uint64_t) {
       Reading made{"telemetry.photo", std::string(kDemoPhotoBytes, '\0')};
@@ -188,19 +152,19 @@ class GatewayDemo {
       return made;
     };
     HOLDFAST_TRY(edge_->publish_each(1, photo, [](std::uint64_t) { return true; }));
-    HOLDFAST_TRY(await("the uplink to be cut", [&] { return bundle_link_->counts().cut > 0; }));
+    HOLDFAST_TRY(run_.wait_for("the uplink to be cut", [&] { return bundle_link_->counts().cut > 0; }));
     photo_cut_at_ = bytes_over(*bundle_link_) - bundled_bytes_;
-    announce(fmt::format("uplink cut after {} bytes", count_text(photo_cut_at_)));
-    announce("uplink up: the photo continues where it was cut");
+    run_.announce(fmt::format("uplink cut after {} bytes", count_text(photo_cut_at_)));
+    run_.announce("uplink up: the photo continues where it was cut");
     bundle_link_->set({});
-    HOLDFAST_TRY(await("the photo", [&] { return count("delivered") > options_.messages; }));
+    HOLDFAST_TRY(run_.wait_for("the photo", [&] { return count("delivered") > options_.messages; }));
     photo_uplink_bytes_ = bytes_over(*bundle_link_) - bundled_bytes_;
     return {};
   }
 
   const DemoOptions& options_;
-  const std::string nats_server_, directory_;
-  const std::stop_token stop_;
+  const std::string nats_server_;
+  const DemoRun& run_;
   int edge_port_ = 0, hub_port_ = 0;
   ChildProcess edge_server_, hub_server_, gateway_, device_;
   std::unique_ptr<DemoStream> edge_, direct_stream_, bundle_stream_;
@@ -211,12 +175,11 @@ class GatewayDemo {
 
 }  // namespace
 
-bool run_gateway_demo(const DemoOptions& options, const std::string& nats_server, const std::string& directory,
-                      const std::stop_token& stop) {
-  GatewayDemo demo(options, nats_server, directory, stop);
+bool run_gateway_demo(const DemoOptions& options, const std::string& nats_server, const DemoRun& run) {
+  GatewayDemo demo(options, nats_server, run);
   const Result<void> ran = demo.run();
   if (ran) demo.print_result();
-  if (!ran && !stop.stop_requested()) fmt::print(stderr, "holdfast demo: {}\n", ran.error().text);
+  if (!ran && !run.stopped()) fmt::print(stderr, "holdfast demo: {}\n", ran.error().text);
   return ran.ok();
 }
 

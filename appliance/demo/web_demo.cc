@@ -4,15 +4,12 @@
 
 #include <algorithm>
 #include <cstdio>
-#include <fstream>
 #include <functional>
 #include <thread>
 #include <utility>
 
 #include "appliance/base/json.h"
 #include "appliance/config/config_file.h"
-#include "appliance/control/control_client.h"
-#include "appliance/demo/child_process.h"
 #include "appliance/demo/demo_stream.h"
 #include "appliance/demo/slow_hub.h"
 #include "forwarder/settings/quantity.h"
@@ -24,7 +21,6 @@ constexpr Nanoseconds kReadingInterval = std::chrono::milliseconds(20);
 constexpr std::size_t kConfirmedPerReading = 3;  // so a backlog drains in half the time in which it grew
 constexpr std::uint64_t kCaughtUp = 5;           // records that are in flight in normal operation
 constexpr std::uint64_t kMaxCalmReadings = 500;  // between outages
-constexpr Nanoseconds kWebDemoLimit = std::chrono::seconds(30);  // for holdfast to start or respond
 constexpr std::uint16_t kUsualWebPort = 8480;
 
 ListenAddress free_loopback_address() {
@@ -42,8 +38,7 @@ ListenAddress default_page_address() {
 
 class WebDemo {
  public:
-  WebDemo(const DemoOptions& options, std::string directory, std::stop_token stop)
-      : options_(options), directory_(std::move(directory)), stop_(std::move(stop)) {}
+  WebDemo(const DemoOptions& options, const DemoRun& run) : options_(options), run_(run) {}
 
   // Ends only with a stop request or an error.
   Result<void> run() {
@@ -53,7 +48,7 @@ class WebDemo {
     std::fprintf(options_.json ? stderr : stdout, "Status page: http://%s/\nPress Ctrl-C to stop.\n\n",
                  page.local_text().c_str());
     std::fflush(stdout);
-    while (!stop_.stop_requested()) HOLDFAST_TRY(play_outage());
+    while (!run_.stopped()) HOLDFAST_TRY(play_outage());
     return {};
   }
 
@@ -65,42 +60,18 @@ class WebDemo {
   }
 
  private:
-  std::string config_path() const { return directory_ + "/holdfast.toml"; }
-  std::string socket_path() const { return directory_ + "/control.sock"; }
   std::uint64_t queued() const { return sent_ - hub_.received(); }
 
-  void announce(const std::string& text) const {
-    const std::chrono::duration<double> elapsed = std::chrono::steady_clock::now() - began_;
-    if (!stop_.stop_requested()) std::fprintf(stderr, "%6.1f s  %s\n", elapsed.count(), text.c_str());
-  }
-
-  // The demo's data is disposable, so any file system will do.
-  void write_config(const ListenAddress& page) const {
-    std::ofstream(config_path()) << fmt::format(
-        "[appliance]\nsite = \"demo\"\nstate_dir = \"{0}/state\"\n\n"
-        "[spool]\nkey_file = \"{0}/spool.key\"\nmax_bytes = \"1GiB\"\nmin_free_bytes = \"1MiB\"\n"
-        "min_free_inodes = \"0%\"\nallow_unsafe_fs = true\n\n"
-        "[[source]]\nname = \"sensors\"\ntype = \"http\"\nlisten = \"{1}\"\n\n"
-        "[[target]]\nname = \"hub\"\ntype = \"http\"\nurl = \"http://127.0.0.1:{2}/records\"\n\n"
-        "[web]\nlisten = \"{3}\"\n\n[control]\nsocket = \"{4}\"\n",
-        directory_, free_loopback_address().text(), hub_.port(), page.text(), socket_path());
-  }
-
-  Result<Json> ask(const std::string& command, const Json& arguments) const {
-    return ask_once(socket_path(), command, arguments, kWebDemoLimit);
-  }
-
   Result<void> start_holdfast(const ListenAddress& page) {
-    const std::string log = directory_ + "/holdfast.log";
-    write_config(page);
-    ChildProcess keygen;
-    HOLDFAST_TRY(keygen.start({own_program(), "keygen", directory_ + "/spool.key"}, log));
-    (void)wait_until([&] { return !keygen.running(); }, kWebDemoLimit);
-    HOLDFAST_TRY(holdfast_.start({own_program(), "run", "--config", config_path()}, log));
-    const bool ended = wait_until([&] { return !holdfast_.running() || ask("status", {}).ok(); }, kWebDemoLimit);
-    const LoadedConfig loaded = load_config(config_path());
-    if (!ended || !holdfast_.running() || !loaded.ok())
-      return Error{ErrorKind::unavailable, "holdfast did not start; see " + log};
+    HOLDFAST_TRY(run_.configure_device(
+        fmt::format("max_bytes = \"1GiB\"\n\n"
+                    "[[source]]\nname = \"sensors\"\ntype = \"http\"\nlisten = \"{}\"\n\n"
+                    "[[target]]\nname = \"hub\"\ntype = \"http\"\nurl = \"http://127.0.0.1:{}/records\"\n\n"
+                    "[web]\nlisten = \"{}\"\n",
+                    free_loopback_address().text(), hub_.port(), page.text())));
+    HOLDFAST_TRY(run_.start_device(holdfast_));
+    const LoadedConfig loaded = load_config(run_.path("holdfast.toml"));
+    if (!loaded.ok()) return Error{ErrorKind::unavailable, loaded.errors.front().text};
     auto sender = loaded.config.sources.front().factory->create_sender();
     if (!sender) return sender.error();
     sensor_ = *std::move(sender);
@@ -108,7 +79,7 @@ class WebDemo {
   }
 
   Result<void> send_while(const std::function<bool()>& condition) {
-    while (condition() && !stop_.stop_requested()) {
+    while (condition() && !run_.stopped()) {
       const auto next = std::chrono::steady_clock::now() + kReadingInterval;
       const std::string number = std::to_string(sent_);
       HOLDFAST_TRY(sensor_->send({"pump.7", number, {}, Bytes(number.begin(), number.end())}));
@@ -124,24 +95,22 @@ class WebDemo {
   }
 
   Result<void> play_outage() {
-    announce("uplink up: readings go straight to the hub");
+    run_.announce("uplink up: readings go straight to the hub");
     HOLDFAST_TRY(send_readings(std::min(options_.messages / 3, kMaxCalmReadings)));
-    if (stop_.stop_requested()) return {};
+    if (run_.stopped()) return {};
     hub_.stop();
     ++outages_;
-    announce(fmt::format("uplink down: storing the next {} readings", count_text(options_.messages)));
+    run_.announce(fmt::format("uplink down: storing the next {} readings", count_text(options_.messages)));
     HOLDFAST_TRY(send_readings(options_.messages));
-    if (stop_.stop_requested()) return {};
+    if (run_.stopped()) return {};
     HOLDFAST_TRY(hub_.start());
-    HOLDFAST_TRY(ask("target kick", Json::Fields{{"target", "hub"}}));  // skips the backoff
-    announce(fmt::format("uplink restored: delivering a backlog of {}", count_text(queued())));
+    HOLDFAST_TRY(run_.ask("target kick", Json::Fields{{"target", "hub"}}));  // skips the backoff
+    run_.announce(fmt::format("uplink restored: delivering a backlog of {}", count_text(queued())));
     return send_while([this] { return queued() > kCaughtUp; });
   }
 
   const DemoOptions& options_;
-  const std::string directory_;
-  const std::stop_token stop_;
-  const std::chrono::steady_clock::time_point began_ = std::chrono::steady_clock::now();
+  const DemoRun& run_;
   SlowHub hub_;
   ChildProcess holdfast_;
   std::unique_ptr<Sender> sensor_;
@@ -155,11 +124,11 @@ Result<void> check_web_demo_address(const DemoOptions& options) {
   return address ? can_listen(*address) : Result<void>();
 }
 
-bool run_web_demo(const DemoOptions& options, const std::string& directory, const std::stop_token& stop) {
-  WebDemo demo(options, directory, stop);
+bool run_web_demo(const DemoOptions& options, const DemoRun& run) {
+  WebDemo demo(options, run);
   const Result<void> ran = demo.run();
   // Ctrl-C also stops the child process, and a request to it may fail before the signal is seen here.
-  if (!ran && !wait_until([&] { return stop.stop_requested(); }, std::chrono::milliseconds(500))) {
+  if (!ran && !wait_until([&] { return run.stopped(); }, std::chrono::milliseconds(500))) {
     std::fprintf(stderr, "holdfast demo: %s\n", ran.error().text.c_str());
     return false;
   }

@@ -3,10 +3,9 @@
 #pragma once
 
 #include <cstdint>
-#include <stop_token>
-#include <string>
 
 #include "appliance/demo/demo.h"
+#include "appliance/demo/demo_run.h"
 #include "spool/base/result.h"
 
 namespace holdfast {
@@ -16,7 +15,7 @@ inline constexpr std::uint64_t kWebDemoMessages = 1'500;  // per outage by defau
 // Fails if the options name an address for the page that cannot be used.
 Result<void> check_web_demo_address(const DemoOptions& options);
 
-// Runs in `directory` until `stop` is requested. False if it failed before that; the reason has then been printed.
-bool run_web_demo(const DemoOptions& options, const std::string& directory, const std::stop_token& stop);
+// Runs until it is stopped. False if it failed before that; the reason has then been printed.
+bool run_web_demo(const DemoOptions& options, const DemoRun& run);
 
 }  // namespace holdfast
