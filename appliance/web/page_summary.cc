@@ -1,6 +1,10 @@
 #include "appliance/web/page_summary.h"
 
+#include <algorithm>
+#include <functional>
+
 #include "appliance/status/status_text.h"
+#include "forwarder/settings/quantity.h"
 
 namespace holdfast {
 namespace {
@@ -13,6 +17,43 @@ Html health_icon(Health health) {
 }
 
 }  // namespace
+
+Html bounded_list(const std::vector<Html>& items, std::size_t most_bytes) {
+  Html list;
+  std::size_t omitted = 0;
+  for (const Html& item : items) {
+    const Html entry = Html::markup("<li>{}</li>", {item});
+    if (list.source().size() + entry.source().size() <= most_bytes) {
+      list += entry;
+    } else {
+      ++omitted;
+    }
+  }
+  if (omitted > 0)
+    list += Html::markup("<li>{} more not shown. Run <code>holdfast status</code>.</li>", {count_text(omitted)});
+  return Html::markup("<ul>{}</ul>", {list});
+}
+
+Html rows_section(const char* id, const char* title, std::vector<PageRow> rows, std::size_t most_bytes,
+                  const Html& attributes) {
+  if (rows.empty()) return {};
+  std::ranges::stable_sort(rows, std::greater(), &PageRow::health);
+  std::vector<Html> items;
+  for (const PageRow& row : rows) {
+    Html item = Html::markup("<div class=\"head\"><b>{}</b><span class=\"badge {}\">{}</span></div>",
+                             {row.name, health_name(row.health), row.badge});
+    for (const Html& line : {Html(row.endpoint), Html(row.details), row.note}) {
+      if (!line.source().empty()) item += Html::markup("<small>{}</small>", {line});
+    }
+    items.push_back(std::move(item));
+  }
+  return Html::markup("<section id=\"{}\" class=\"rows\"{}><h2>{}</h2>{}</section>",
+                      {id, attributes, title, bounded_list(items, most_bytes)});
+}
+
+Html key_figure(const char* label, const std::string& value, const std::string& note, const Html& bar) {
+  return Html::markup("<div><dt>{}</dt><dd><b>{}</b>{}<small>{}</small></dd></div>", {label, value, bar, note});
+}
 
 Html summary_card(Health health, std::string_view headline, const Html& body) {
   return Html::markup(

@@ -5,7 +5,6 @@
 #include <algorithm>
 #include <array>
 #include <cmath>
-#include <functional>
 #include <vector>
 
 #include "appliance/status/source_notes.h"
@@ -22,8 +21,6 @@
 namespace holdfast {
 namespace {
 
-// Of each list on the page. Together with the rest, which is about 12 KiB, they keep the page below 50 KiB.
-constexpr std::size_t kListBytes = std::size_t{7} << 10;
 constexpr std::chrono::seconds kPageRefresh{5};
 constexpr double kFillWarning = 0.9;
 constexpr std::size_t kHeadlineName = 28;
@@ -56,47 +53,6 @@ std::string rate_phrase(double per_second) {
 // Appends "12 queued" to a line of details, unless the count is zero.
 void append_count(std::string& details, std::uint64_t count, std::string_view what) {
   if (count > 0) details += fmt::format(" · {} {}", count_text(count), what);
-}
-
-Html bounded_list(const std::vector<Html>& items) {
-  Html list;
-  std::size_t omitted = 0;
-  for (const Html& item : items) {
-    const Html entry = Html::markup("<li>{}</li>", {item});
-    if (list.source().size() + entry.source().size() <= kListBytes) {
-      list += entry;
-    } else {
-      ++omitted;
-    }
-  }
-  if (omitted > 0)
-    list += Html::markup("<li>{} more not shown. Run <code>holdfast status</code>.</li>", {count_text(omitted)});
-  return Html::markup("<ul>{}</ul>", {list});
-}
-
-struct PageRow {
-  std::string name;
-  Health health = Health::ok;
-  std::string badge;
-  std::string details{};
-  Html note{};
-  std::string endpoint{};
-};
-
-// A card with a row for each source, target or the like, worst first. Nothing if there are no rows.
-Html rows_section(const char* id, const char* title, std::vector<PageRow> rows) {
-  if (rows.empty()) return {};
-  std::ranges::stable_sort(rows, std::greater(), &PageRow::health);
-  std::vector<Html> items;
-  for (const PageRow& row : rows) {
-    Html item = Html::markup("<div class=\"head\"><b>{}</b><span class=\"badge {}\">{}</span></div>",
-                             {row.name, health_name(row.health), row.badge});
-    for (const Html& line : {Html(row.endpoint), Html(row.details), row.note}) {
-      if (!line.source().empty()) item += Html::markup("<small>{}</small>", {line});
-    }
-    items.push_back(std::move(item));
-  }
-  return Html::markup("<section id=\"{}\" class=\"rows\"><h2>{}</h2>{}</section>", {id, title, bounded_list(items)});
 }
 
 std::string page_headline(const HealthReport& report) {
@@ -145,10 +101,6 @@ Html summary_section(const PageInput& page) {
                           : Html::markup("<p class=\"safety\">{}</p>", {html_sentence(safety_text(page))});
   return summary_card(page.report.health, page_headline(page.report),
                       Html::markup("{}{}", {bounded_list(entries), safety}));
-}
-
-Html key_figure(const char* label, const std::string& value, const std::string& note, const Html& bar = {}) {
-  return Html::markup("<div><dt>{}</dt><dd><b>{}</b>{}<small>{}</small></dd></div>", {label, value, bar, note});
 }
 
 // `unseen`: it has happened, but holdfast does not know when, as with a delivery by stick.

@@ -22,20 +22,6 @@ namespace {
 constexpr std::chrono::seconds kGatewayPageRefresh{30};
 constexpr std::size_t kGatewayListBytes = std::size_t{4} << 10;
 
-Html gateway_list(const std::vector<Html>& items) {
-  Html list;
-  std::size_t omitted = 0;
-  for (const Html& item : items) {
-    if (omitted == 0 && list.source().size() + item.source().size() <= kGatewayListBytes) {
-      list += Html::markup("<li>{}</li>", {item});
-    } else {
-      ++omitted;
-    }
-  }
-  if (omitted > 0) list += Html::markup("<li><small>And {} more.</small></li>", {count_text(omitted)});
-  return Html::markup("<ul>{}</ul>", {list});
-}
-
 bool is_about_target(const Alert& alert) {
   return !alert.about.empty() || alert.code == kDevicesHeld;
 }
@@ -51,45 +37,35 @@ Html gateway_summary(const GatewayStatus& status) {
     if (entries.empty()) entries.push_back(html_sentence(status.stopping ? "it is stopping" : "it is starting"));
   } else if (entries.empty()) {
     const Alert well{"", "", "the gateway accepts the devices' records and delivers them", "nothing"};
-    return summary_card(Health::ok, "All is well", gateway_list({summary_entry(well)}));
+    return summary_card(Health::ok, "All is well", bounded_list({summary_entry(well)}));
   }
   const Health health = status.is_ready() ? alerts.front().severity : Health::attention;
   const bool only_targets = target_fails && std::ranges::all_of(alerts, is_about_target);
   const char* headline = health != Health::waiting ? "Needs attention"
                          : only_targets            ? "Waiting for a target"
                                                    : "Waiting";
-  return summary_card(health, status.is_ready() ? headline : "Not receiving", gateway_list(entries));
+  return summary_card(health, status.is_ready() ? headline : "Not receiving", bounded_list(entries, kGatewayListBytes));
 }
 
 Html gateway_figures(const GatewayStatus& status, const GatewayDetails& details) {
-  const auto figure = [](const char* label, const std::string& value, const std::string& note) {
-    return Html::markup("<div><dt>{}</dt><dd><b>{}</b><small>{}</small></dd></div>", {label, value, note});
-  };
-  Html figures = figure("Records received", count_text(status.records), "since the start");
-  figures += figure("Bundles received", count_text(status.bundles), bytes_text(status.bundle_bytes));
-  figures += figure("Requests in progress", count_text(status.requests.in_progress), "");
+  Html figures = key_figure("Records received", count_text(status.records), "since the start");
+  figures += key_figure("Bundles received", count_text(status.bundles), bytes_text(status.bundle_bytes));
+  figures += key_figure("Requests in progress", count_text(status.requests.in_progress), "");
   if (details.parts.records > 0)
-    figures += figure("Arriving in parts", count_text(details.parts.records),
-                      bytes_text(details.parts.arrived_bytes) + " of " + bytes_text(details.parts.bytes));
+    figures += key_figure("Arriving in parts", count_text(details.parts.records),
+                          bytes_text(details.parts.arrived_bytes) + " of " + bytes_text(details.parts.bytes));
   if (details.parts.idle_records > 0)
-    figures += figure("Paused in parts", count_text(details.parts.idle_records), "nothing arrived for two hours");
-  figures += figure("Running for", duration_text(status.uptime), "");
+    figures += key_figure("Paused in parts", count_text(details.parts.idle_records), "nothing arrived for two hours");
+  figures += key_figure("Running for", duration_text(status.uptime), "");
   return Html::markup("<section id=\"{}\"><dl>{}</dl></section>",
                       {status.has_custody ? "received" : "figures", figures});
 }
 
-Html gateway_row(std::string_view name, Health health, std::string_view badge, const Html& note) {
-  return Html::markup(R"(<div class="head"><b>{}</b><span class="badge {}">{}</span></div><small>{}</small>)",
-                      {name, health_name(health), badge, note});
+Html gateway_section(const char* id, const char* title, std::vector<PageRow> rows) {
+  return rows_section(id, title, std::move(rows), kGatewayListBytes, Html::markup(R"( style="grid-column:1/-1")"));
 }
 
-Html gateway_section(const char* id, const char* title, const std::vector<Html>& rows) {
-  if (rows.empty()) return {};
-  return Html::markup(R"(<section id="{}" class="rows" style="grid-column:1/-1"><h2>{}</h2>{}</section>)",
-                      {id, title, gateway_list(rows)});
-}
-
-Html relay_target_row(const RelayTargetStatus& target, const std::vector<Alert>& alerts, const FleetView& fleet) {
+PageRow relay_target_row(const RelayTargetStatus& target, const std::vector<Alert>& alerts, const FleetView& fleet) {
   const std::optional<Nanoseconds> since = target.progress.since_success;
   std::string note = since ? "Last success " + duration_text(*since) + " ago" : "No success since the start";
   if (const std::uint64_t lacking = lacking_records(target, fleet); lacking > 0)
@@ -101,35 +77,30 @@ Html relay_target_row(const RelayTargetStatus& target, const std::vector<Alert>&
   if (!target.required) note += " · optional";
   const Health health = relay_health(target);
   const auto is_its_loss = [&](const Alert& alert) { return alert.is_loss() && alert.about == target.name; };
-  if (std::ranges::any_of(alerts, is_its_loss))
-    return gateway_row(target.name, Health::attention, "missed records", note);
-  if (health == Health::ok && delays_receipts(target)) return gateway_row(target.name, Health::waiting, "slow", note);
-  return gateway_row(target.name, health, health_text(health), note);
+  if (std::ranges::any_of(alerts, is_its_loss)) return {target.name, Health::attention, "missed records", note};
+  if (health == Health::ok && delays_receipts(target)) return {target.name, Health::waiting, "slow", note};
+  return {target.name, health, health_text(health), note};
 }
 
 Html gateway_targets(const GatewayStatus& status, const FleetView& fleet) {
-  std::vector<Html> rows;
+  std::vector<PageRow> rows;
   rows.reserve(status.targets.size());
-  for (const Health health : {Health::attention, Health::waiting, Health::ok}) {
-    for (const RelayTargetStatus& target : status.targets) {
-      if (relay_health(target) == health) rows.push_back(relay_target_row(target, status.alerts, fleet));
-    }
-  }
-  return gateway_section("targets", "Targets", rows);
+  for (const RelayTargetStatus& target : status.targets) rows.push_back(relay_target_row(target, status.alerts, fleet));
+  return gateway_section("targets", "Targets", std::move(rows));
 }
 
 Html gateway_transports(const GatewayStatus& status, const GatewayDetails& details) {
-  std::vector<Html> rows;
+  std::vector<PageRow> rows;
   rows.reserve(status.transports.size());
   for (const RequestServer::State& transport : status.transports) {
     const bool is_nats = std::string_view(transport.transport) == "nats";
     const Health down = transport.attempted ? Health::attention : Health::waiting;
     const Health health = transport.receiving ? Health::ok : down;
     const char* listener = details.listener_has_tls ? "HTTPS" : "HTTP";
-    rows.push_back(gateway_row(is_nats ? "NATS" : listener, health, health_text(health),
-                               is_nats ? "Subject " + details.subject : "Address " + details.listener));
+    rows.push_back({is_nats ? "NATS" : listener, health, health_text(health),
+                    is_nats ? "Subject " + details.subject : "Address " + details.listener});
   }
-  return gateway_section("transports", "Receives over", rows);
+  return gateway_section("transports", "Receives over", std::move(rows));
 }
 
 Html gateway_claims(const GatewayDetails& details) {
@@ -163,7 +134,7 @@ std::optional<Health> refusal_severity(const RecentRefusal& refusal, const Fleet
 }
 
 Html gateway_refusals(const FleetView& fleet, const GatewayDetails& details) {
-  std::vector<Html> rows, ended;
+  std::vector<PageRow> rows;
   for (const RecentRefusal& refusal : details.refusals) {
     const FleetRow* row = row_of_sender(refusal, fleet);
     if (row != nullptr && refusal.code == refusal_code(Refusal::device_unknown).code) continue;
@@ -179,12 +150,10 @@ Html gateway_refusals(const FleetView& fleet, const GatewayDetails& details) {
     const std::string when =
         fmt::format("{}{}, last {} ago", counted(refusal.count, "time"), counting, duration_text(refusal.age));
     const char* badge = refusal.is_rejection ? "rejected" : "refused";
-    (severity ? rows : ended)
-        .push_back(gateway_row(sender, severity.value_or(Health::ok), severity ? badge : "ended",
-                               Html::markup("{} {}", {html_sentence(cause), html_sentence(when)})));
+    rows.push_back({sender, severity.value_or(Health::ok), severity ? badge : "ended", "",
+                    Html::markup("{} {}", {html_sentence(cause), html_sentence(when)})});
   }
-  rows.insert(rows.end(), ended.begin(), ended.end());
-  return gateway_section("refusals", "Refusals since the start", rows);
+  return gateway_section("refusals", "Refusals since the start", std::move(rows));
 }
 
 }  // namespace
