@@ -23,12 +23,6 @@ std::string seconds_text(const Json& seconds) {
   return duration_text(std::chrono::duration_cast<Nanoseconds>(std::chrono::duration<double>(seconds.number())));
 }
 
-std::string rate_text(const Json& per_second) {
-  const double rate = per_second.number();
-  if (rate > 0 && rate < 10) return fmt::format("{:.1f}/s", rate);
-  return count_text(static_cast<std::uint64_t>(std::llround(std::max(0.0, rate)))) + "/s";
-}
-
 // Breaks at spaces, and a word that is longer than a line where the line ends; every line after the first begins in
 // column `indent`. A command in backticks stays on one line, however long, so that it can be copied.
 std::string wrapped(const std::string& text, std::size_t indent) {
@@ -106,7 +100,8 @@ std::string headline(const Json& status) {
 
 std::string source_line(const Json& source) {
   std::string text =
-      fmt::format("{:<14} {:<10} {}", source["name"].text(), condition_word(source), rate_text(source["per_second"]));
+      fmt::format("{:<14} {:<10} {}", source["name"].text(), condition_word(source),
+                  rate_text(source["per_second"].number()));
   if (!source["listen"].is_null()) {
     text += ", at " + source["listen"].text();
     if (!source["connections"].is_null()) text += ", " + counted(source["connections"].count(), "connection");
@@ -200,7 +195,7 @@ std::string backlog_block(const Json& status) {
 
 std::string target_line(const Json& target) {
   std::string text = fmt::format("{:<14} {:<10} ", target["name"].text(), condition_word(target));
-  if (!target["per_second"].is_null()) text += rate_text(target["per_second"]) + ", ";
+  if (!target["per_second"].is_null()) text += rate_text(target["per_second"].number()) + ", ";
   text += count_text(target["waiting_records"].count()) + " queued";
   if (const std::string& uplink = target["link"]["uplink"].text(); !uplink.empty()) text += ", over " + uplink;
   if (target["state"].text() == "waiting") return text;

@@ -4,6 +4,7 @@
 
 #include <algorithm>
 #include <chrono>
+#include <cmath>
 
 #include "forwarder/settings/quantity.h"
 
@@ -11,6 +12,11 @@ namespace holdfast {
 
 std::string counted(std::uint64_t count, std::string_view noun) {
   return fmt::format("{} {}{}", count_text(count), noun, count == 1 ? "" : "s");
+}
+
+std::string rate_text(double per_second) {
+  if (per_second > 0 && per_second < 9.95) return fmt::format("{:.1f}/s", per_second);
+  return count_text(static_cast<std::uint64_t>(std::llround(std::max(per_second, 0.0)))) + "/s";
 }
 
 std::string rounded_duration_text(Nanoseconds duration) {

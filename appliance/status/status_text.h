@@ -16,6 +16,9 @@ inline constexpr const char* kStoredAreSafe = "stored records are not affected";
 // "1 record", "1,234 records".
 std::string counted(std::uint64_t count, std::string_view noun);
 
+// "0.5/s", "1,234/s".
+std::string rate_text(double per_second);
+
 // In one unit, for an estimate or an age: "40 s", "26 h", "4 months".
 std::string rounded_duration_text(Nanoseconds duration);
 

@@ -45,11 +45,6 @@ std::string page_link(std::string_view range, bool refresh) {
   return fmt::format("?range={}{}", range, refresh ? "" : "&refresh=off");
 }
 
-std::string rate_phrase(double per_second) {
-  if (per_second > 0 && per_second < 9.95) return fmt::format("{:.1f}/s", per_second);
-  return count_text(static_cast<std::uint64_t>(std::llround(std::max(per_second, 0.0)))) + "/s";
-}
-
 // Appends "12 queued" to a line of details, unless the count is zero.
 void append_count(std::string& details, std::uint64_t count, std::string_view what) {
   if (count > 0) details += fmt::format(" · {} {}", count_text(count), what);
@@ -219,7 +214,7 @@ Html source_note(const SourceView& source, Nanoseconds now) {
 Html sources_section(const PageInput& page) {
   std::vector<PageRow> rows;
   for (const SourceHealthEntry& source : page.report.sources) {
-    std::string details = rate_phrase(source.view.per_second);
+    std::string details = rate_text(source.view.per_second);
     append_count(details, source.verdicts.accepted, "accepted");
     append_count(details, source.verdicts.duplicates(), "repeated");
     append_count(details, source.verdicts.refused + source.verdicts.conflicts, "rejected");
@@ -255,7 +250,7 @@ Html target_note(const TargetHealthEntry& entry, Nanoseconds now) {
 Html targets_section(const PageInput& page) {
   std::vector<PageRow> rows;
   for (const TargetHealthEntry& target : page.report.targets) {
-    std::string details = rate_phrase(target.view ? target.view->per_second : 0);
+    std::string details = rate_text(target.view ? target.view->per_second : 0);
     append_count(details, target.queue.waiting_records, "queued");
     append_count(details, target.queue.delivered, "delivered");
     append_count(details, target.queue.rejected, "rejected");
