@@ -12,7 +12,7 @@
 #include "appliance/cli/source_survey.h"
 #include "appliance/config/gateway_config.h"
 #include "appliance/control/commands.h"
-#include "appliance/gateway/service/gateway_reload.h"
+#include "appliance/service/reload.h"
 #include "appliance/terminal/console.h"
 #include "appliance/terminal/progress_bar.h"
 #include "spool/base/ascii.h"

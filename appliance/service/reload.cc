@@ -7,6 +7,7 @@
 
 #include <algorithm>
 #include <filesystem>
+#include <utility>
 
 #include "appliance/config/drop_rules.h"
 #include "appliance/config/key_file.h"
@@ -18,17 +19,6 @@
 
 namespace holdfast {
 namespace {
-
-// Empty if the file cannot be read.
-std::string config_file_text(const std::string& path) {
-  const Descriptor file(::open(path.c_str(), O_RDONLY | O_CLOEXEC | O_NONBLOCK));
-  struct stat facts{};
-  if (!file || ::fstat(file.get(), &facts) != 0 || !S_ISREG(facts.st_mode)) return "";
-  std::string text(static_cast<std::size_t>(std::min<off_t>(facts.st_size, kMaxConfigBytes + 1)), '\0');
-  const ssize_t got = ::read(file.get(), text.data(), text.size());
-  text.resize(static_cast<std::size_t>(std::max<ssize_t>(got, 0)));
-  return text;
-}
 
 struct Listener {
   ListenAddress address;
@@ -138,6 +128,17 @@ void keep_checked_sources(const ServiceConfig& running, ServiceConfig& next) {
 
 }  // namespace
 
+std::string current_config_text(const std::string& path) {
+  const Descriptor file(::open(path.c_str(), O_RDONLY | O_CLOEXEC | O_NONBLOCK));
+  struct stat facts{};
+  if (!file || ::fstat(file.get(), &facts) != 0 || !S_ISREG(facts.st_mode)) return "";
+  if (std::cmp_greater(facts.st_size, kMaxConfigBytes)) return "";
+  std::string text(static_cast<std::size_t>(facts.st_size), '\0');
+  const ssize_t got = ::read(file.get(), text.data(), text.size());
+  text.resize(static_cast<std::size_t>(std::max<ssize_t>(got, 0)));
+  return text;
+}
+
 bool is_same_path(const std::string& first, const std::string& second) {
   struct stat one{};
   struct stat other{};
@@ -146,7 +147,7 @@ bool is_same_path(const std::string& first, const std::string& second) {
 }
 
 bool ServiceConfig::file_has_changed() const {
-  return config_file_text(file) != text;
+  return current_config_text(file) != text;
 }
 
 std::optional<std::string> ServiceConfig::settings_of(const std::string& source_id) const {
@@ -158,7 +159,7 @@ ServiceConfig load_service_config(const std::string& file, const std::string& ke
   std::error_code failed;
   const std::string absolute = std::filesystem::absolute(file, failed);
   // The text is read first: an edit in between then raises an alert instead of going unnoticed.
-  ServiceConfig service{failed ? file : absolute, key_file, config_file_text(file),
+  ServiceConfig service{failed ? file : absolute, key_file, current_config_text(file),
                         extension != nullptr ? extension->load(file) : load_config(file)};
   service.extension = extension;
   if (!key_file.empty()) service.loaded.config.key = {key_file, ""};

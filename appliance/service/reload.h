@@ -39,6 +39,9 @@ struct ReloadCandidate {
 // addresses that are new. Changes nothing. `key` is the one that opened the spool.
 ReloadCandidate prepare_reload(const ServiceConfig& running, const SecretKey& key);
 
+// The text that the file has now; empty if it cannot be read or is too large.
+std::string current_config_text(const std::string& path);
+
 // Also true for two names of one existing file.
 bool is_same_path(const std::string& first, const std::string& second);
 

@@ -19,6 +19,7 @@
 #include "appliance/gateway/status/gateway_assessment.h"
 #include "appliance/gateway/status/gateway_page.h"
 #include "appliance/gateway/status/gateway_web.h"
+#include "appliance/service/reload.h"
 
 namespace holdfast {
 namespace {

@@ -92,9 +92,4 @@ void GatewayConfigs::adopt(const Candidate& candidate) {
   targets_ = target_values(candidate.file);
 }
 
-std::string current_config_text(const std::string& path) {
-  const auto file = read_config_text(path);
-  return file && file->text.size() <= kMaxConfigBytes ? file->text : std::string();
-}
-
 }  // namespace holdfast

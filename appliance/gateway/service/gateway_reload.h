@@ -51,7 +51,4 @@ class GatewayConfigs {
 std::vector<std::string> keys_for_restart(const ConfigValues& before, const ConfigValues& after);
 Finding switch_needs_restart();  // C11
 
-// The text that the file has now; empty if it cannot be read.
-std::string current_config_text(const std::string& path);
-
 }  // namespace holdfast
