@@ -202,9 +202,7 @@ int carry_load(const CommonOptions& options, const CarryArguments& arguments) {
 
 int carry_unload(const CommonOptions& options, const CarryArguments& arguments) {
   const LoadedGatewayConfig loaded = load_gateway_config(options.config);
-  tell_unset_variables(options.config, loaded.warnings);
-  for (const Finding& finding : loaded.errors) say(finding_text(options.config, finding));
-  if (!loaded.ok()) return kExitUsage;
+  if (!tell_findings(options.config, common_part(loaded))) return kExitUsage;
   if (!guard_secrets()) return kExitTemporary;
   (void)std::signal(SIGPIPE, SIG_IGN);
   CarryReport report({});

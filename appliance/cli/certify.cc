@@ -205,9 +205,7 @@ Json certification_answer(const CertificationReport& report, const Certification
 int run_certify(const CertifyOptions& options) {
   std::optional<GatewayConfig> gateway;
   const LoadedConfig loaded = load_any_config(options.config, gateway);
-  tell_errors(options.config, loaded);
-  tell_unset_variables(options.config, loaded.warnings);
-  if (!loaded.ok()) return kExitUsage;
+  if (!tell_findings(options.config, loaded)) return kExitUsage;
   const TargetConfig* target = find_target(loaded.config, options.target);
   if (target == nullptr)
     return refuse(

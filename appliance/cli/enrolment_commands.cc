@@ -322,7 +322,7 @@ using EnrolmentAction = Result<int> (EnrolmentCommand::*)() const;
 int run_enrolment_command(const CommonOptions& options, const EnrolmentArguments& arguments, EnrolmentAction action) {
   if (!guard_secrets()) return kExitTemporary;
   const LoadedGatewayConfig loaded = load_gateway_config(options.config);
-  for (const Finding& finding : loaded.errors) say(finding_text(options.config, finding));
+  tell_errors(options.config, common_part(loaded));
   if (!loaded.ok()) return kExitUsage;
   const Result<int> code = (EnrolmentCommand(loaded.config, arguments, options).*action)();
   if (code) return *code;

@@ -104,9 +104,7 @@ Result<FleetView> read_fleet(const FleetPlace& place, std::span<const FleetMembe
 int show_fleet(const CommonOptions& options, bool only_late) {
   if (!guard_secrets()) return kExitFailed;
   const LoadedGatewayConfig loaded = load_gateway_config(options.config);
-  tell_unset_variables(options.config, loaded.warnings);
-  for (const Finding& finding : loaded.errors) say(finding_text(options.config, finding));
-  if (!loaded.ok()) return kExitUsage;
+  if (!tell_findings(options.config, common_part(loaded))) return kExitUsage;
   const GatewayConfig& config = loaded.config;
   const auto members = read_fleet_members(config);
   if (!members) return fail(members.error(), kExitUsage);

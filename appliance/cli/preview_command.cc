@@ -104,11 +104,7 @@ int run_preview(const CommonOptions& common, const PreviewArguments& arguments) 
   if (!guard_secrets()) return kExitTemporary;
   std::optional<GatewayConfig> gateway;
   const LoadedConfig loaded = load_any_config(common.config, gateway);
-  if (!loaded.ok()) {
-    tell_errors(common.config, loaded);
-    return kExitUsage;
-  }
-  tell_unset_variables(common.config, loaded.warnings);
+  if (!tell_findings(common.config, loaded)) return kExitUsage;
   if (arguments.input.file.empty() && ::isatty(STDIN_FILENO) != 0)
     say("holdfast: reading standard input; end it with Ctrl-D");
   const auto report = preview_messages(loaded.config, arguments.input, static_cast<std::uint64_t>(arguments.limit),

@@ -174,9 +174,7 @@ int print_status(const CommonOptions& options, const Json& arguments) {
 int target_schema(const CommonOptions& options, const std::string& name) {
   std::optional<GatewayConfig> gateway;
   const LoadedConfig loaded = load_any_config(options.config, gateway);
-  tell_unset_variables(options.config, loaded.warnings);
-  tell_errors(options.config, loaded);
-  if (!loaded.ok()) return kExitUsage;
+  if (!tell_findings(options.config, loaded)) return kExitUsage;
   const TargetConfig* target = find_target(loaded.config, name);
   if (target == nullptr) {
     say(fmt::format("holdfast: target \"{}\" not found in {}", name, options.config));

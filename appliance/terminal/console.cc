@@ -59,12 +59,15 @@ void tell_unset_variables(const std::string& file, const std::vector<Finding>& w
   }
 }
 
+bool tell_findings(const std::string& file, const LoadedConfig& loaded) {
+  tell_unset_variables(file, loaded.warnings);
+  if (!loaded.ok()) tell_errors(file, loaded);
+  return loaded.ok();
+}
+
 std::optional<Config> good_config(const std::string& file, LoadedConfig (*load)(const std::string&)) {
   LoadedConfig loaded = load(file);
-  tell_unset_variables(file, loaded.warnings);
-  if (loaded.ok()) return std::move(loaded.config);
-  tell_errors(file, loaded);
-  return std::nullopt;
+  return tell_findings(file, loaded) ? std::optional(std::move(loaded.config)) : std::nullopt;
 }
 
 }  // namespace holdfast

@@ -116,9 +116,7 @@ int run_replay(const CommonOptions& common, const ReplayOptions& options) {
   if (!guard_secrets()) return kExitTemporary;
   std::optional<GatewayConfig> gateway;
   const LoadedConfig loaded = load_any_config(common.config, gateway);
-  tell_errors(common.config, loaded);
-  if (!loaded.ok()) return kExitUsage;
-  tell_unset_variables(common.config, loaded.warnings);
+  if (!tell_findings(common.config, loaded)) return kExitUsage;
   const auto found = find_replay_target(loaded.config, options.target);
   if (!found) return fail(found.error(), kExitUsage);
   TargetConfig target = **found;
