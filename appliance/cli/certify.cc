@@ -81,8 +81,7 @@ Result<std::string> choose_subject(const CertifyOptions& options, const Config& 
 // Falls back to a subject of the target's own if it cannot store `subject`.
 std::string storable_subject(const TargetConfig& target, const std::string& subject) {
   const std::vector<std::string> patterns = target.factory->subjects();
-  const bool storable = std::ranges::any_of(patterns, [&](const auto& one) { return subject_matches(one, subject); });
-  return storable ? subject : without_wildcards(patterns.front());
+  return any_pattern_matches(patterns, subject) ? subject : without_wildcards(patterns.front());
 }
 
 std::string names_of(const Config& config) {

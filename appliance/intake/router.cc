@@ -15,22 +15,18 @@ Priority priority_of(const Envelope& envelope, Priority otherwise) {
   return otherwise;
 }
 
-bool takes(const RouteRule& rule, std::string_view subject) {
-  return std::any_of(rule.subjects.begin(), rule.subjects.end(),
-                     [&](const std::string& pattern) { return subject_matches(pattern, subject); });
-}
-
 }  // namespace
 
 bool Router::ignores(std::string_view subject) const {
   if (std::ranges::none_of(rules_, &RouteRule::ignore)) return false;  // saves matching each message twice
-  const auto first = std::ranges::find_if(rules_, [&](const RouteRule& rule) { return takes(rule, subject); });
+  const auto first =
+      std::ranges::find_if(rules_, [&](const RouteRule& rule) { return any_pattern_matches(rule.subjects, subject); });
   return first != rules_.end() && first->ignore;
 }
 
 std::variant<Routed, Reason> Router::route(const Envelope& envelope) const {
   for (const RouteRule& rule : rules_) {
-    if (!takes(rule, envelope.subject)) continue;
+    if (!any_pattern_matches(rule.subjects, envelope.subject)) continue;
     if (rule.ignore) break;
     return Routed{rule.route, priority_of(envelope, rule.priority), rule.identity ? &*rule.identity : nullptr};
   }

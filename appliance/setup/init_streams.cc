@@ -64,8 +64,7 @@ class Surveyor {
     // It must pass whether the hub allows all subjects or, as in the manual, 'telemetry.>'.
     const char* fallback = plan_.gateway ? "telemetry.pump.7" : kExampleSubject;
     survey_.example_subject = subjects_.empty() ? fallback : example_of(subjects_.front());
-    const auto passes = [&](const std::string& pattern) { return subject_matches(pattern, survey_.example_subject); };
-    if (!produced.empty() && std::ranges::none_of(produced, passes))
+    if (!produced.empty() && !any_pattern_matches(produced, survey_.example_subject))
       survey_.example_subject = example_of(produced.front());
     return std::move(survey_);
   }

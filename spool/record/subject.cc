@@ -1,5 +1,6 @@
 #include "spool/record/subject.h"
 
+#include <algorithm>
 #include <cstddef>
 
 namespace holdfast {
@@ -72,6 +73,10 @@ bool subject_matches(std::string_view pattern, std::string_view subject) {
     if (want != "*" && want != have) return false;
   }
   return given.at_end();
+}
+
+bool any_pattern_matches(std::span<const std::string> patterns, std::string_view subject) {
+  return std::ranges::any_of(patterns, [&](const std::string& pattern) { return subject_matches(pattern, subject); });
 }
 
 bool patterns_overlap(std::string_view a, std::string_view b) {

@@ -124,9 +124,8 @@ void Relay::reconfigure(const Config& config, const std::set<std::string>& uncha
 }
 
 const Relay::Route* Relay::Setup::route_of(std::string_view subject) const {
-  const auto matches = [subject](const std::string& pattern) { return subject_matches(pattern, subject); };
   const auto found =
-      std::ranges::find_if(routes, [&](const Route& route) { return std::ranges::any_of(route.subjects, matches); });
+      std::ranges::find_if(routes, [&](const Route& route) { return any_pattern_matches(route.subjects, subject); });
   return found == routes.end() ? nullptr : &*found;
 }
 

@@ -24,9 +24,8 @@ constexpr const char* kUnloadTimeout = "no_answer";
 
 // Null if no route matches.
 const RouteConfig* first_route_of(const Config& config, const std::string& subject) {
-  const auto matches = [&](const std::string& pattern) { return subject_matches(pattern, subject); };
   for (const RouteConfig& route : config.routes) {
-    if (std::ranges::any_of(route.subjects, matches)) return &route;
+    if (any_pattern_matches(route.subjects, subject)) return &route;
   }
   return nullptr;
 }

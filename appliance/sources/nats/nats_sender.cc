@@ -93,8 +93,7 @@ class NatsSender final : public Sender {
     }
     // A subject transform changes what the consumer's filter sees.
     const std::vector<std::string>& filters = source_.consumer.subjects;
-    const auto matches = [&](const std::string& filter) { return subject_matches(filter, message.subject); };
-    if (!filters.empty() && stream_.transform_destination.empty() && std::ranges::none_of(filters, matches))
+    if (!filters.empty() && stream_.transform_destination.empty() && !any_pattern_matches(filters, message.subject))
       return refuse(fmt::format("source \"{}\" does not read this subject; use one that matches {}", source_.name,
                                 fmt::join(filters, " or ")));
     if (message.payload.size() + header_bytes(headers) > connection_->max_payload())

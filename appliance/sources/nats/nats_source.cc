@@ -63,8 +63,7 @@ std::optional<Receipt> read_receipt(std::string_view text) {
 }
 
 bool asked_for(const std::vector<std::string>& subjects, std::string_view subject) {
-  return subjects.empty() || std::any_of(subjects.begin(), subjects.end(),
-                                         [&](const std::string& pattern) { return subject_matches(pattern, subject); });
+  return subjects.empty() || any_pattern_matches(subjects, subject);
 }
 
 // The last token of a reply's subject, which numbers the request.

@@ -199,9 +199,7 @@ void NatsSourceFactory::validate(const SourceConfig& source, std::span<const App
     findings.warning(
         source.lines, "backoff",
         "older servers, such as nats-server 2.9, require a max_deliver greater than the number of entries");
-  const bool own = std::any_of(consumer.subjects.begin(), consumer.subjects.end(),
-                               [&](const std::string& pattern) { return subject_matches(pattern, dead_letter_); });
-  if (!dead_letter_.empty() && own)
+  if (!dead_letter_.empty() && any_pattern_matches(consumer.subjects, dead_letter_))
     findings.error(source.lines, "dead_letter", "would loop; choose a subject that the source does not read",
                    "subjects");
   if (!dead_letter_.empty() && consumer.subjects.empty())

@@ -207,7 +207,7 @@ class Check {
   // What the consumer passes over is never committed, whatever stood there before.
   bool hands_out(const std::string& subject) const {
     const auto& filters = consumer_.config.filters;
-    return filters.empty() || std::ranges::any_of(filters, [&](const auto& f) { return subject_matches(f, subject); });
+    return filters.empty() || any_pattern_matches(filters, subject);
   }
 
   const StreamInfo& stream_;

@@ -90,7 +90,7 @@ std::optional<ApiPage<Item>> read_page(std::string_view json, const char* name, 
 }  // namespace
 
 bool StreamSettings::takes(std::string_view subject) const {
-  return std::ranges::any_of(subjects, [&](const std::string& pattern) { return subject_matches(pattern, subject); });
+  return any_pattern_matches(subjects, subject);
 }
 
 StreamId parse_responder(std::string_view json) {

@@ -115,9 +115,7 @@ void SqlTarget::Lot::hold_pending(const Outcome& hold) {
 
 std::optional<std::size_t> table_for(const std::vector<SqlTable>& tables, std::string_view subject) {
   for (std::size_t i = 0; i < tables.size(); ++i) {
-    for (const std::string& pattern : tables[i].subjects) {
-      if (subject_matches(pattern, subject)) return i;
-    }
+    if (any_pattern_matches(tables[i].subjects, subject)) return i;
   }
   return std::nullopt;
 }
