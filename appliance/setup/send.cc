@@ -14,6 +14,7 @@
 #include "crypto/nonce.h"
 #include "crypto/text.h"
 #include "forwarder/settings/quantity.h"
+#include "spool/base/ascii.h"
 #include "spool/base/error_code.h"
 #include "spool/fs/posix_file.h"
 #include "spool/record/identity.h"
@@ -106,9 +107,7 @@ Result<Header> parse_header_option(std::string_view text) {
   if (colon == std::string_view::npos || name.empty() || !std::ranges::all_of(name, is_visible) ||
       std::ranges::any_of(text, is_control))
     return bad_argument("--header must be like 'Name: value', without control characters");
-  std::string_view value = text.substr(colon + 1);
-  value.remove_prefix(std::min(value.find_first_not_of(" \t"), value.size()));
-  return Header{std::string(name), std::string(value.substr(0, value.find_last_not_of(" \t") + 1))};
+  return Header{std::string(name), std::string(trim_ends(text.substr(colon + 1), " \t"))};
 }
 
 // Without its payload.

@@ -22,6 +22,12 @@ constexpr bool equal_ignoring_case(std::string_view a, std::string_view b) {
                     [](char x, char y) { return ascii_lower(x) == ascii_lower(y); });
 }
 
+// Removes any of `characters` from both ends.
+constexpr std::string_view trim_ends(std::string_view text, std::string_view characters) {
+  text.remove_prefix(std::min(text.find_first_not_of(characters), text.size()));
+  return text.substr(0, text.find_last_not_of(characters) + 1);
+}
+
 // Returns what is before the separator, and leaves what is after it.
 constexpr std::string_view take_until(std::string_view& text, std::string_view separator) {
   const std::string_view first = text.substr(0, text.find(separator));

@@ -37,12 +37,6 @@ bool body_is_whole(long status, const HttpResponse& response) {
   return length && parse_decimal<std::uint64_t>(*length) == response.body.size();
 }
 
-std::string_view trimmed(std::string_view text) {
-  const std::size_t begin = text.find_first_not_of(" \t\r\n");
-  if (begin == std::string_view::npos) return {};
-  return text.substr(begin, text.find_last_not_of(" \t\r\n") - begin + 1);
-}
-
 ConnectionCost connection_cost(std::string_view url) {
   if (on_metered_uplink()) return ConnectionCost::money;
   return is_on_this_machine(url) && !ConnectScope::current() ? ConnectionCost::none : ConnectionCost::time;
@@ -191,13 +185,14 @@ bool HttpClient::Exchange::take_header(std::string_view line) {
     head_is_whole = false;
     return true;
   }
-  head_is_whole |= trimmed(line).empty();
+  head_is_whole |= trim_ends(line, " \t\r\n").empty();
   const std::size_t colon = line.find(':');
   if (colon == std::string_view::npos) return true;
   header_bytes += line.size();
   too_large = header_bytes > kMostHeaderBytes || response.headers.size() >= kMostHeaders;
   if (too_large) return false;
-  response.headers.push_back({std::string(line.substr(0, colon)), std::string(trimmed(line.substr(colon + 1)))});
+  response.headers.push_back(
+      {std::string(line.substr(0, colon)), std::string(trim_ends(line.substr(colon + 1), " \t\r\n"))});
   return true;
 }
 

@@ -3,18 +3,13 @@
 #include <algorithm>
 
 #include "crypto/text.h"
+#include "spool/base/ascii.h"
 
 namespace holdfast {
 namespace {
 
 constexpr std::string_view kLineEnd = "\r\n";
 constexpr std::string_view kBlank = " \t";
-
-std::string_view trimmed(std::string_view text) {
-  const std::size_t first = text.find_first_not_of(kBlank);
-  if (first == std::string_view::npos) return {};
-  return text.substr(first, text.find_last_not_of(kBlank) - first + 1);
-}
 
 // What is before the next line end, which goes too; nothing when there is none.
 std::optional<std::string_view> take_line(std::string_view& rest) {
@@ -31,21 +26,21 @@ bool read_version_line(std::string_view line, NatsHead& head) {
   if (!line.starts_with(kVersion)) return false;
   line.remove_prefix(kVersion.size());
   if (!line.empty() && kBlank.find(line.front()) == std::string_view::npos) return false;
-  line = trimmed(line);
+  line = trim_ends(line, kBlank);
   head.status = parse_decimal<int>(line.substr(0, kStatusDigits)).value_or(0);
-  if (head.status > 0) head.description = trimmed(line.substr(std::min(line.size(), kStatusDigits)));
+  if (head.status > 0) head.description = trim_ends(line.substr(std::min(line.size(), kStatusDigits)), kBlank);
   return true;
 }
 
 bool read_header_line(std::string_view line, std::vector<Header>& headers) {
   if (kBlank.find(line.front()) != std::string_view::npos) {
     if (headers.empty()) return false;
-    headers.back().value.append(" ").append(trimmed(line));
+    headers.back().value.append(" ").append(trim_ends(line, kBlank));
     return true;
   }
   const std::size_t colon = line.find(':');
   if (colon == std::string_view::npos || colon == 0) return false;
-  headers.push_back({std::string(line.substr(0, colon)), std::string(trimmed(line.substr(colon + 1)))});
+  headers.push_back({std::string(line.substr(0, colon)), std::string(trim_ends(line.substr(colon + 1), kBlank))});
   return true;
 }
 

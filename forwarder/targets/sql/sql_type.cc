@@ -7,13 +7,13 @@
 #include "crypto/text.h"
 #include "forwarder/targets/sql/sql_number.h"
 #include "forwarder/targets/sql/sql_time.h"
+#include "spool/base/ascii.h"
 
 namespace holdfast {
 namespace {
 
 using Kind = SqlType::Kind;
 
-constexpr std::string_view kSpace = " \t\n\v\f\r";
 constexpr auto npos = std::string_view::npos;
 
 // "numeric(12,2)" has the name "numeric", and the arguments 12 and 2.
@@ -108,8 +108,7 @@ SqlType parse_sql_type(const std::string& declaration) {
 }
 
 std::string_view sql_trimmed(std::string_view text) {
-  text.remove_prefix(std::min(text.find_first_not_of(kSpace), text.size()));
-  return text.substr(0, text.find_last_not_of(kSpace) + 1);
+  return trim_ends(text, " \t\n\v\f\r");
 }
 
 bool fit_sql_value(const SqlType& type, bool allow_rounding, SqlValue& value) {
