@@ -118,9 +118,9 @@ FleetEntry FleetReader::find(const std::string& fingerprint) const {
   return found == entries_.end() ? FleetEntry() : found->second;
 }
 
-FleetView FleetReader::view(std::span<const FleetMember> members, Nanoseconds now, std::size_t most_rows) const {
+FleetView FleetReader::view(std::span<const FleetMember> members, Nanoseconds now) const {
   const std::lock_guard lock(mutex_);
-  return make_fleet_view(members, entries_, now, most_rows);
+  return make_fleet_view(members, entries_, now);
 }
 
 }  // namespace holdfast

@@ -21,7 +21,7 @@ class FleetReader {
 
   // Fails once it no longer follows the bucket. It keeps the values that it has.
   Result<void> check() const;
-  FleetView view(std::span<const FleetMember> members, Nanoseconds now, std::size_t most_rows = SIZE_MAX) const;
+  FleetView view(std::span<const FleetMember> members, Nanoseconds now) const;
   FleetEntry find(const std::string& fingerprint) const;
 
  private:

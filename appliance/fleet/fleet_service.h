@@ -41,7 +41,6 @@ class FleetService {
 
   // Why the store cannot be written or read, and what to do.
   std::optional<Alert> alert() const { return store_->alert(); }
-  std::string problem() const { return alert().value_or(Alert()).problem; }
   // It ranks all members on each call.
   FleetView view(std::span<const FleetMember> members) const;
 

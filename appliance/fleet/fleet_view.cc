@@ -160,8 +160,7 @@ const char* fleet_state_name(FleetState state) {
   return state == FleetState::never_seen ? "never_seen" : "ok";
 }
 
-FleetView make_fleet_view(std::span<const FleetMember> members, const FleetEntries& entries, Nanoseconds now,
-                          std::size_t most_rows) {
+FleetView make_fleet_view(std::span<const FleetMember> members, const FleetEntries& entries, Nanoseconds now) {
   FleetView view;
   view.now = now;
   std::vector<FleetRow> rows;
@@ -174,12 +173,10 @@ FleetView make_fleet_view(std::span<const FleetMember> members, const FleetEntri
 
   std::vector<std::size_t> order(rows.size());
   std::iota(order.begin(), order.end(), std::size_t{0});
-  const auto end = order.begin() + static_cast<std::ptrdiff_t>(std::min(most_rows, rows.size()));
   std::vector<decltype(fleet_rank(rows[0]))> ranks;
   ranks.reserve(rows.size());
   for (const FleetRow& row : rows) ranks.push_back(fleet_rank(row));
-  std::partial_sort(order.begin(), end, order.end(), [&](std::size_t a, std::size_t b) { return ranks[a] < ranks[b]; });
-  order.erase(end, order.end());
+  std::ranges::sort(order, [&](std::size_t a, std::size_t b) { return ranks[a] < ranks[b]; });
   view.rows.reserve(order.size());
   for (const std::size_t index : order) view.rows.push_back(std::move(rows[index]));
   return view;

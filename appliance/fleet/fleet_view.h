@@ -70,7 +70,7 @@ struct FleetTotals {
 struct FleetView {
   Nanoseconds now{0};
   FleetTotals totals;          // of all devices
-  std::vector<FleetRow> rows;  // of the worst
+  std::vector<FleetRow> rows;  // the worst first
   bool known = true;           // false: the store has not been read yet, and only `totals.devices` is set
   bool current = true;         // false: the store cannot be used now, so this may be out of date
 };
@@ -78,7 +78,6 @@ struct FleetView {
 // Before the store has been read.
 FleetView unknown_fleet_view(std::size_t devices, Nanoseconds now);
 // Entries of devices that are not members are left out.
-FleetView make_fleet_view(std::span<const FleetMember> members, const FleetEntries& entries, Nanoseconds now,
-                          std::size_t most_rows = SIZE_MAX);
+FleetView make_fleet_view(std::span<const FleetMember> members, const FleetEntries& entries, Nanoseconds now);
 
 }  // namespace holdfast

@@ -38,6 +38,10 @@
 namespace holdfast {
 namespace {
 
+std::string problem_of(const FleetService& service) {
+  return service.alert().value_or(Alert()).problem;
+}
+
 using namespace std::chrono_literals;
 
 std::string assessed_page(const GatewayStatus& status, const FleetView& fleet, const GatewayDetails& details) {
@@ -241,7 +245,6 @@ TEST_F(FleetViews, WorstComeFirst_AndADeviceIsLateByItsOwnAnnouncement) {
   EXPECT_EQ(fleet_summary(view.totals), "8 devices: 2 late, 1 needs attention, 1 never seen, 4 ok");
   EXPECT_EQ(view.totals.backlog_records, 20U);
   EXPECT_EQ(view.rows[6].health, health_of(3));
-  EXPECT_EQ(sites_of(make_fleet_view(members, entries, kNoon, 2)), (Texts{"later", "late"}));
 
   const Json answer = fleet_answer(view);
   const Json& heard = answer["devices"].list().at(6);
@@ -289,7 +292,8 @@ TEST_F(FleetViews, ExtremeReports_StayTextAndBounded) {
   health.backlog_records = health.backlog_bytes = UINT64_MAX;
   health.oldest_age = std::chrono::seconds(INT64_MAX);
   for (int count = 0; count < 200; ++count) store(enrol("<i>\"\\" + std::string(59, '&')), 1h, health);
-  const FleetView view = make_fleet_view(members, entries, kNoon, kWorstDevices);
+  FleetView view = make_fleet_view(members, entries, kNoon);
+  view.rows.resize(kWorstDevices);
   EXPECT_EQ(view.totals.backlog_records, UINT64_MAX);
   const std::string page = fleet_section(view).source();
   EXPECT_LE(page.size(), 32U << 10);
@@ -939,10 +943,10 @@ TEST_F(FleetFiles, OtherFile_IsNotChanged_AndRaisesAnAlert_WhileTheViewGoesOn) {
   FleetService gateway({{{}, "", path}}, log);
   gateway.note_bundle(members[0].key, "site", health_of(5));
   ASSERT_TRUE(eventually([&] { return gateway.view(members).totals.backlog_records == 5; }));
-  ASSERT_TRUE(eventually([&] { return gateway.problem().find("not a fleet file") != std::string::npos; }));
+  ASSERT_TRUE(eventually([&] { return problem_of(gateway).find("not a fleet file") != std::string::npos; }));
   EXPECT_EQ(file_text(path), "precious\n");
   std::filesystem::remove(path);
-  EXPECT_TRUE(eventually([&] { return stored_backlog() == 5 && gateway.problem().empty(); }));
+  EXPECT_TRUE(eventually([&] { return stored_backlog() == 5 && problem_of(gateway).empty(); }));
 }
 
 TEST_F(FleetFiles, WhatRootCreates_BelongsToTheOwnerOfTheDirectory) {
@@ -1018,11 +1022,11 @@ TEST_F(FleetBucket, EveryGateway_SeesTheWholeFleet_AcrossARestartOfTheServer) {
 
   server.stop();
   report(first, members[0], health_of(2));
-  EXPECT_TRUE(eventually([&] { return !first.problem().empty() && !second.view(members).current; }));
+  EXPECT_TRUE(eventually([&] { return !problem_of(first).empty() && !second.view(members).current; }));
   EXPECT_EQ(second.view(members).totals.backlog_records, 11U);
   server.start();
   EXPECT_TRUE(shows(second, 12));
-  EXPECT_TRUE(eventually([&] { return first.problem().empty() && second.problem().empty(); }));
+  EXPECT_TRUE(eventually([&] { return problem_of(first).empty() && problem_of(second).empty(); }));
 
   JetStreamClient(server.url()).delete_stream("KV_fleet");
   report(first, members[0], health_of(3));
@@ -1043,7 +1047,7 @@ TEST_F(FleetBucket, LargeFleet_IsReadCompletely) {
   ASSERT_TRUE(eventually([&] { return client.stream("KV_fleet").messages == members.size(); }, kPatience, 50ms));
   const auto reader = FleetReader::open(server_at(server.url()), "fleet");
   ASSERT_TRUE(reader) << reader.error().text;
-  EXPECT_EQ((*reader)->view(members, kNoon, 1).totals.alert, members.size());
+  EXPECT_EQ((*reader)->view(members, kNoon).totals.alert, members.size());
 }
 
 // nats-server 2.9 then counts too many pending values, and sends no idle heartbeat.
@@ -1087,26 +1091,26 @@ TEST_F(FleetBucket, MissingPermissionOrJetStream_RaisesAnAlert) {
     {user: put, password: p, permissions: {publish: "$KV.>"}}]})"});
   const auto as = [&](const char* user) { return fmt::format("nats://{}:p@127.0.0.1:{}", user, server.port()); };
   const auto reports = [](const FleetService& gateway, const char* text) {
-    return eventually([&] { return gateway.problem().find(text) != std::string::npos; });
+    return eventually([&] { return problem_of(gateway).find(text) != std::string::npos; });
   };
   FleetService put(options_for(as("put")), log);
   report(put, members[0], health_of(1));
-  EXPECT_TRUE(reports(put, "it does not exist")) << put.problem();
+  EXPECT_TRUE(reports(put, "it does not exist")) << problem_of(put);
 
   // One after the other, because the server can refuse one of two concurrent requests to create the bucket.
   const FleetService all(options_for(as("all")), log);
   EXPECT_TRUE(shows(all, 1));
   FleetService api(options_for(as("api")), log);
   report(api, members[1], health_of(10));
-  EXPECT_TRUE(reports(api, "may not publish to $KV.fleet.>")) << api.problem();
+  EXPECT_TRUE(reports(api, "may not publish to $KV.fleet.>")) << problem_of(api);
   EXPECT_TRUE(shows(all, 1));
-  EXPECT_EQ(all.problem(), "");
-  EXPECT_TRUE(reports(put, "may not publish to $JS.API.CONSUMER.CREATE.KV_fleet")) << put.problem();
+  EXPECT_EQ(problem_of(all), "");
+  EXPECT_TRUE(reports(put, "may not publish to $JS.API.CONSUMER.CREATE.KV_fleet")) << problem_of(put);
   EXPECT_FALSE(put.view(members).known);
 
   const NatsServer plain({.jetstream = false});
   const FleetService without(options_for(plain.url()), log);
-  EXPECT_TRUE(reports(without, "JetStream")) << without.problem();
+  EXPECT_TRUE(reports(without, "JetStream")) << problem_of(without);
 }
 
 TEST_F(FleetBucket, OnACluster_IsReplicated) {
@@ -1114,7 +1118,7 @@ TEST_F(FleetBucket, OnACluster_IsReplicated) {
   cluster.make_stream({.name = "READY", .subjects = {"ready"}});
   FleetService gateway(options_for(cluster.url()), log);
   report(gateway, members[0], health_of(1));
-  ASSERT_TRUE(shows(gateway, 1)) << gateway.problem();
+  ASSERT_TRUE(shows(gateway, 1)) << problem_of(gateway);
   Json config;
   ASSERT_TRUE(eventually([&] {
     config = stream_config(cluster.url());
