@@ -236,11 +236,6 @@ std::vector<Outcome> Relay::deliver(const std::shared_ptr<const AuthenticBundle>
   return future.get();
 }
 
-std::vector<Outcome> Relay::deliver(const std::shared_ptr<const AuthenticBundle>& bundle) {
-  const std::vector<std::size_t> places = first_indexes(bundle->content.records.size());
-  return deliver(bundle, places);
-}
-
 std::optional<Outcome> Relay::hold_for(const EnrolledDevice& device, std::string_view subject) const {
   if (!device.may_send(subject)) return device.forbidden_subject();
   const auto current = setup();

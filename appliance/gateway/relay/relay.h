@@ -51,11 +51,10 @@ class Relay final : public BundleSink {
   // Calls stop() and waits for the threads.
   ~Relay() override;
 
-  // Delivers the records at `places` (indexes into bundle->content.records), or all, and waits. Returns one outcome
+  // Delivers the records at `places` (indexes into bundle->content.records), and waits. Returns one outcome
   // for each of `places`, in that order.
   std::vector<Outcome> deliver(const std::shared_ptr<const AuthenticBundle>& bundle,
                                std::span<const std::size_t> places);
-  std::vector<Outcome> deliver(const std::shared_ptr<const AuthenticBundle>& bundle);
   // Delivers all records without waiting. `done` is called once, by this thread or a target's, and must return soon.
   // The interim outcome of an unfinished record is `retry`. If it is submitted again, it gets the outcome of this
   // delivery (late_outcomes.h).

@@ -6,6 +6,7 @@
 #include <atomic>
 #include <deque>
 #include <future>
+#include <numeric>
 
 #include "appliance/control/control_socket.h"
 #include "appliance/gateway/relay/held_subjects.h"
@@ -222,8 +223,13 @@ class Hub : public testing::Test {
   std::shared_ptr<const AuthenticBundle> bundle(const TestDevice& device, const std::vector<DueRecord>& records) {
     return std::get<std::shared_ptr<AuthenticBundle>>(authenticator->open(device.seal(office, records)));
   }
+  std::vector<Outcome> deliver_all(const std::shared_ptr<const AuthenticBundle>& opened) const {
+    std::vector<std::size_t> places(opened->content.records.size());
+    std::iota(places.begin(), places.end(), std::size_t{0});
+    return relay->deliver(opened, places);
+  }
   std::string deliver(TestDevice& device, const std::vector<std::string>& subjects) {
-    return words_of(relay->deliver(bundle(device, device.records(subjects))));
+    return words_of(deliver_all(bundle(device, device.records(subjects))));
   }
   std::future<std::string> submit(TestDevice& device, const std::vector<std::string>& subjects) {
     const auto promise = std::make_shared<std::promise<std::string>>();
@@ -304,7 +310,7 @@ TEST_F(Hub, FormerSite_IsRefusedUntilGranted_AndThenStoredUnderThatSite) {
     return accepted();
   });
   const auto site_of = [&](const Bytes& message) {
-    relay->deliver(std::get<std::shared_ptr<AuthenticBundle>>(authenticator->open(message)));
+    deliver_all(std::get<std::shared_ptr<AuthenticBundle>>(authenticator->open(message)));
     return site;
   };
   const auto old_records = a.records({"t.x"});
@@ -404,7 +410,7 @@ TEST_F(Hub, OutcomesOfRequiredTargets_AreCombinedByPrecedence) {
     for (std::size_t two = 0; two < ranked.size(); ++two) {
       targets[0]->script([&](const Delivery&) { return ranked[one]; });
       targets[1]->script([&](const Delivery&) { return ranked[two]; });
-      const auto outcomes = relay->deliver(bundle(a, a.records({"t.x"})));
+      const auto outcomes = deliver_all(bundle(a, a.records({"t.x"})));
       EXPECT_EQ(words_of(outcomes), words_of({ranked[std::max(one, two)]}));
       EXPECT_EQ(outcomes.at(0).harmless, ranked[std::max(one, two)].harmless);
       EXPECT_EQ(outcomes.at(0).words, ranked[std::max(one, two)].words);
@@ -422,14 +428,14 @@ TEST_F(Hub, RejectionByTargetOfSomeRoutes_CountsOnceThatTargetAcceptsAnotherReco
   targets[0]->script([](const Delivery&) { return rejected(Reason::rejected, "400"); });
   const auto alarm = bundle(a, a.records({"t.alarm"}));
   for (int round = 0; round < 3; ++round) {
-    EXPECT_EQ(words_of(relay->deliver(alarm)), "retry:rejected_unproven");
+    EXPECT_EQ(words_of(deliver_all(alarm)), "retry:rejected_unproven");
     EXPECT_EQ(deliver(a, {"t.x"}), "delivered");
   }
   targets[0]->script([](const Delivery& delivery) {
     return delivery.record->site("") == "a" ? rejected(Reason::rejected, "400") : accepted();
   });
   EXPECT_EQ(deliver(b, {"t.alarm"}), "delivered");
-  for (int round = 0; round < 2; ++round) EXPECT_EQ(relay->deliver(alarm).at(0).words, "400");
+  for (int round = 0; round < 2; ++round) EXPECT_EQ(deliver_all(alarm).at(0).words, "400");
   EXPECT_EQ(deliver(a, {"t.alarm"}), "retry:rejected_unproven");
 }
 
@@ -454,7 +460,7 @@ TEST_F(Hub, TargetOfSomeRoutes_ThatRefusesSeveralRecords_HoldsOnlyTheirLanes) {
   start(split_routes());
   for (const Outcome& refusal : {with_detail(retry("server_error"), "HTTP 503"), rejected(Reason::rejected)}) {
     targets[1]->script([refusal](const Delivery&) { return refusal; });
-    const auto outcomes = relay->deliver(bundle(a, a.records({"t.x", "t.x", "t.y", "t.x"})));
+    const auto outcomes = deliver_all(bundle(a, a.records({"t.x", "t.x", "t.y", "t.x"})));
     EXPECT_EQ(outcomes.at(0).kind, OutcomeKind::retry);
     EXPECT_TRUE(outcomes.at(0).scope == FailureScope::hub_target);
     EXPECT_TRUE(std::all_of(outcomes.begin() + 1, outcomes.end(), is_route_hold)) << words_of(outcomes);
@@ -470,11 +476,11 @@ TEST_F(Hub, TargetOfSomeRoutes_ThatRefusesOneRecordAgain_HoldsItsLane_UnlessItHa
   targets[1]->script(
       [](const Delivery& one) { return one.record->envelope.subject == "t.bad" ? retry("server_error") : accepted(); });
   const auto bad = bundle(a, a.records({"t.bad"}));
-  EXPECT_EQ(words_of(relay->deliver(bad)), "retry:server_error");
+  EXPECT_EQ(words_of(deliver_all(bad)), "retry:server_error");
   EXPECT_EQ(deliver(a, {"t.alarm"}), "delivered");
-  EXPECT_TRUE(is_route_hold(relay->deliver(bad).at(0)));
+  EXPECT_TRUE(is_route_hold(deliver_all(bad).at(0)));
   EXPECT_EQ(deliver(a, {"t.x"}), "delivered");
-  EXPECT_EQ(words_of(relay->deliver(bad)), "retry:server_error");
+  EXPECT_EQ(words_of(deliver_all(bad)), "retry:server_error");
 }
 
 TEST_F(Hub, OfferOfParts_ForAFailingTargetOfSomeRoutes_GetsARouteHold) {
@@ -639,7 +645,7 @@ TEST_F(Hub, SilentTargetOfSomeRoutes_DelaysNoReceipt_KeepsFewBundles_AndItsLateC
     return std::nullopt;
   });
   const auto mixed = bundle(a, a.records({"t.x", "t.alarm"}));
-  const std::vector<Outcome> outcomes = relay->deliver(mixed);
+  const std::vector<Outcome> outcomes = deliver_all(mixed);
   ASSERT_EQ(words_of(outcomes), "hold_lane:no_answer delivered");
   EXPECT_EQ(outcomes.at(0).hub_faults.at(0).target, "rest");
   EXPECT_STREQ(relay->status()[1].holds.at(0).code, "no_answer");
@@ -651,7 +657,7 @@ TEST_F(Hub, SilentTargetOfSomeRoutes_DelaysNoReceipt_KeepsFewBundles_AndItsLateC
     std::vector<DueRecord> records = a.records({"t.x"});
     records[0].priority = kNormalPriority;
     records[0].envelope.payload.resize(900'000);
-    EXPECT_TRUE(is_route_hold(relay->deliver(bundle(a, records)).at(0)));
+    EXPECT_TRUE(is_route_hold(deliver_all(bundle(a, records)).at(0)));
   }
   EXPECT_LE(relay->status()[1].queued, 6u);
 
@@ -768,24 +774,24 @@ TEST_F(Hub, TargetThatHasARecord_IsSkippedForThatRecordAlone_UntilItIsSettled) {
   targets[1]->cut_off(true);
   std::vector<DueRecord> records = a.records({"t.x"});
   for (int round = 0; round < 3; ++round) {
-    const Outcome outcome = relay->deliver(bundle(a, records)).at(0);
+    const Outcome outcome = deliver_all(bundle(a, records)).at(0);
     ASSERT_TRUE(outcome.partly_delivered) << words_of({outcome});
     EXPECT_EQ(outcome.hub_faults, (std::vector<HubFault>{{"two", "unreachable"}}));
   }
   EXPECT_EQ(targets[0]->delivered_records(), 1u);
 
   targets[1]->cut_off(false);
-  EXPECT_EQ(words_of(relay->deliver(bundle(a, records))), "delivered");
+  EXPECT_EQ(words_of(deliver_all(bundle(a, records))), "delivered");
   EXPECT_EQ(targets[0]->delivered_records(), 1u);
-  EXPECT_EQ(words_of(relay->deliver(bundle(a, records))), "duplicate");
+  EXPECT_EQ(words_of(deliver_all(bundle(a, records))), "duplicate");
   EXPECT_EQ(targets[0]->delivered_records(), 2u);
 
   records = a.records({"t.x"});
   targets[1]->script([](const Delivery&) { return retry("refused"); });
-  ASSERT_TRUE(relay->deliver(bundle(a, records)).at(0).partly_delivered);
+  ASSERT_TRUE(deliver_all(bundle(a, records)).at(0).partly_delivered);
   targets[1]->script({});
   records[0].envelope.payload.push_back('!');
-  EXPECT_EQ(words_of(relay->deliver(bundle(a, records))), "rejected") << "the first target has other content";
+  EXPECT_EQ(words_of(deliver_all(bundle(a, records))), "rejected") << "the first target has other content";
 }
 
 TEST_F(Hub, SilentTarget_IsNotAwaitedForARecordThatAnotherHas_AndItsLateResponseCounts) {
@@ -1002,8 +1008,8 @@ TEST_F(LateHub, LateRejection_ReachesTheDeviceOnce) {
   start(target_table("one"));
   const auto sent = bundle(a, a.records({"t.x"}));
   respond_late(sent, rejected(Reason::rejected));
-  EXPECT_EQ(relay->deliver(sent).at(0).kind, OutcomeKind::rejected);
-  EXPECT_EQ(relay->deliver(sent).at(0).kind, OutcomeKind::delivered);
+  EXPECT_EQ(deliver_all(sent).at(0).kind, OutcomeKind::rejected);
+  EXPECT_EQ(deliver_all(sent).at(0).kind, OutcomeKind::delivered);
 }
 
 TEST_F(LateHub, LateAcceptance_ConfirmsNothingForATargetThatAReloadAdds) {
@@ -1011,7 +1017,7 @@ TEST_F(LateHub, LateAcceptance_ConfirmsNothingForATargetThatAReloadAdds) {
   const auto sent = bundle(a, a.records({"t.x"}));
   respond_late(sent, accepted());
   relay->reconfigure(parse_gateway_config(kSection + target_table("one") + target_table("two")).config, {"one"}, 0s);
-  EXPECT_TRUE(is_accepted(relay->deliver(sent).at(0)));
+  EXPECT_TRUE(is_accepted(deliver_all(sent).at(0)));
   EXPECT_EQ(targets[1]->order().size(), 1U);
 }
 
