@@ -84,12 +84,6 @@ std::string storable_subject(const TargetConfig& target, const std::string& subj
   return any_pattern_matches(patterns, subject) ? subject : without_wildcards(patterns.front());
 }
 
-std::string names_of(const Config& config) {
-  std::string names;
-  for (const TargetConfig& target : config.targets) names += (names.empty() ? "" : ", ") + target.name;
-  return names;
-}
-
 Result<Bytes> read_payload(const std::string& path) {
   const auto directory = open_directory_of_file(path);
   if (!directory.ok()) return directory.error();
@@ -207,8 +201,8 @@ int run_certify(const CertifyOptions& options) {
   if (!tell_findings(options.config, loaded)) return kExitUsage;
   const TargetConfig* target = find_target(loaded.config, options.target);
   if (target == nullptr)
-    return refuse(
-        fmt::format("target \"{}\" not found; configured targets: {}", options.target, names_of(loaded.config)));
+    return refuse(fmt::format("target \"{}\" not found; configured targets: {}", options.target,
+                              join_each(loaded.config.targets, ", ", &TargetConfig::name)));
   if (!init_crypto()) return refuse("cannot initialize the random number generator");
   (void)std::signal(SIGPIPE, SIG_IGN);
   auto meant = read_options(options, loaded.config);

@@ -12,6 +12,7 @@
 #include "appliance/status/status_text.h"
 #include "forwarder/encoding/utc_time.h"
 #include "forwarder/settings/quantity.h"
+#include "spool/base/ascii.h"
 
 namespace holdfast {
 namespace {
@@ -79,11 +80,8 @@ std::string faults_text(const SiteList& failing) {
   std::string text = fmt::format("{} report{} a fault", failing.text(), failing.count == 1 ? "s" : "");
   const std::optional<DeviceHealth>& health = failing.first->health;
   if (!health || health->holds.empty()) return text;
-  std::vector<std::string> phrases;
-  phrases.reserve(health->holds.size());
-  for (const std::string& code : health->holds) phrases.push_back(device_alert_phrase(code));
   return fmt::format("{} ({}{})", text, failing.count == 1 ? "" : failing.first->label() + ": ",
-                     fmt::join(phrases, "; "));
+                     join_each(health->holds, "; ", device_alert_phrase));
 }
 
 std::string quarantine_counts(const DeviceHealth& health, std::string_view (*name_of)(Reason)) {

@@ -2,6 +2,8 @@
 
 #include <fmt/format.h>
 
+#include "spool/base/ascii.h"
+
 namespace holdfast {
 
 std::string RefusedRequests::cause_text() const {
@@ -9,12 +11,9 @@ std::string RefusedRequests::cause_text() const {
 }
 
 std::string producers_text(std::span<const RefusedProducer> producers) {
-  std::string text;
-  for (const RefusedProducer& producer : producers) {
-    if (!text.empty()) text += ", ";
-    text += producer.name.empty() ? producer.address : fmt::format("{} ({})", producer.name, producer.address);
-  }
-  return text;
+  return join_each(producers, ", ", [](const RefusedProducer& producer) {
+    return producer.name.empty() ? producer.address : fmt::format("{} ({})", producer.name, producer.address);
+  });
 }
 
 }  // namespace holdfast

@@ -6,6 +6,7 @@
 #include "appliance/base/quoting.h"
 #include "forwarder/bundle/claim.h"
 #include "forwarder/settings/quantity.h"
+#include "spool/base/ascii.h"
 
 namespace holdfast {
 namespace {
@@ -98,10 +99,7 @@ void write_mqtt_subscriber(const ServerUrl& from, const std::vector<std::string>
   out.line(
       "# While holdfast is stopped, messages wait at the broker: raise its queue limit, such as max_queued_messages.");
   out.begin("[[source]]", kInitMqttSource, "mqtt");
-  std::vector<std::string> quoted;
-  quoted.reserve(topics.size());
-  for (const std::string& filter : topics) quoted.push_back(config_string(filter));
-  out.entry(fmt::format("topics = [{}]", fmt::join(quoted, ", ")), "filters; none may contain another");
+  out.entry(fmt::format("topics = [{}]", join_each(topics, ", ", config_string)), "filters; none may contain another");
   write_broker(from, kInitMqttSource, "", out);
 }
 

@@ -225,9 +225,8 @@ std::string stream_steps(const Installation& made) {
 }
 
 std::string enrolment_step(const Installation& made, const GatewayAccess& gateway) {
-  std::string subjects = made.options.subjects.empty() ? "'>'" : "";
-  for (const std::string& pattern : made.options.subjects)
-    subjects += (subjects.empty() ? "" : " ") + shell_word(pattern);
+  const std::string subjects =
+      made.options.subjects.empty() ? "'>'" : join_each(made.options.subjects, " ", shell_word);
   if (!gateway.token.empty())
     return step("At the hub, enrol this device once it has run",
                 "holdfast gateway accept --all --subjects " + subjects);

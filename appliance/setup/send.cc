@@ -279,12 +279,11 @@ Result<std::optional<Error>> read_messages(const SendOptions& options, std::uint
 Result<const SourceConfig*> choose_source(const Config& config, const std::string& name) {
   if (config.sources.empty()) return bad_argument("the configuration has no source; add a [[source]]");
   if (name.empty() && config.sources.size() == 1) return &config.sources.front();
-  std::string names;
   for (const SourceConfig& source : config.sources) {
     if (source.name == name) return &source;
-    names += (names.empty() ? "" : ", ") + source.name;
   }
-  return bad_argument("choose a source with --source; the configuration has: " + names);
+  return bad_argument("choose a source with --source; the configuration has: " +
+                      join_each(config.sources, ", ", &SourceConfig::name));
 }
 
 }  // namespace holdfast

@@ -7,6 +7,7 @@
 #include <cmath>
 
 #include "forwarder/settings/quantity.h"
+#include "spool/base/ascii.h"
 
 namespace holdfast {
 
@@ -53,9 +54,7 @@ Alert config_changed_alert(std::string_view reload_command) {
 }
 
 std::string joined_texts(const Json& texts, std::string_view separator) {
-  std::string joined;
-  for (const Json& text : texts.list()) joined.append(joined.empty() ? "" : separator).append(text.text());
-  return joined;
+  return join_each(texts.list(), separator, &Json::text);
 }
 
 }  // namespace holdfast

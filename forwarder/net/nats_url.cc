@@ -5,6 +5,7 @@
 #include <charconv>
 
 #include "forwarder/net/url_text.h"
+#include "spool/base/ascii.h"
 #include "spool/base/text_encoding.h"
 
 namespace holdfast {
@@ -88,10 +89,7 @@ std::string place_of(const NatsEndpoint& endpoint) {
 }
 
 std::string nats_servers_text(std::string_view url) {
-  std::string text;
-  for (const NatsEndpoint& endpoint : parse_nats_url(url).value_or(std::vector<NatsEndpoint>()))
-    text.append(text.empty() ? "" : ", ").append(place_of(endpoint));
-  return text;
+  return join_each(parse_nats_url(url).value_or(std::vector<NatsEndpoint>()), ", ", place_of);
 }
 
 }  // namespace holdfast

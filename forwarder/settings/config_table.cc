@@ -20,6 +20,7 @@
 #include "forwarder/settings/environment.h"
 #include "forwarder/settings/quantity.h"
 #include "forwarder/settings/suggest.h"
+#include "spool/base/ascii.h"
 #include "spool/base/check.h"
 #include "spool/base/text_encoding.h"
 
@@ -232,8 +233,7 @@ struct ConfigTable::Inside {
   void finish() {
     const std::vector<std::string_view> words(known.begin(), known.end());
     const std::string unknown = "unknown key in " + (lines.table.empty() ? "this file" : '[' + lines.table + ']');
-    std::string names;
-    for (const std::string& one : known) names += (names.empty() ? "" : ", ") + one;
+    const std::string names = join_each(known, ", ");
     for (const auto& [key, line] : lines.keys) {
       if (known.contains(key)) continue;
       // A file full of unknown keys is not worth a search for each.
@@ -312,9 +312,7 @@ std::string ConfigTable::written(std::string_view key, std::string_view name) {
   const toml::node* node = inside_->find(key);
   if (node != nullptr && !name.empty()) node = node->is_table() ? node->as_table()->get(name) : nullptr;
   if (node == nullptr) return {};
-  std::string joined;
-  for (const toml::node* entry : entries_of(*node)) joined += (joined.empty() ? "" : ",") + written_text(*entry);
-  return joined;
+  return join_each(entries_of(*node), ",", [](const toml::node* entry) { return written_text(*entry); });
 }
 
 void ConfigTable::keep_unset_variables() {

@@ -1,7 +1,9 @@
-// Splitting text, and comparing names in any case. ASCII letters only: no locale decides what a header is called.
+// Splitting and joining text, and comparing names in any case. ASCII letters only: no locale decides what a
+// header is called.
 #pragma once
 
 #include <algorithm>
+#include <functional>
 #include <string>
 #include <string_view>
 
@@ -33,6 +35,14 @@ constexpr std::string_view take_until(std::string_view& text, std::string_view s
   const std::string_view first = text.substr(0, text.find(separator));
   text.remove_prefix(std::min(text.size(), first.size() + separator.size()));
   return first;
+}
+
+// The text that `convert` gives for each item, with `separator` between them.
+template <typename Items, typename Convert = std::identity>
+std::string join_each(const Items& items, std::string_view separator, Convert convert = {}) {
+  std::string text;
+  for (const auto& item : items) text.append(text.empty() ? "" : separator).append(std::invoke(convert, item));
+  return text;
 }
 
 }  // namespace holdfast

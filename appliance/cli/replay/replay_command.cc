@@ -18,6 +18,7 @@
 #include "appliance/control/commands.h"
 #include "appliance/terminal/console.h"
 #include "appliance/terminal/terminal_text.h"
+#include "spool/base/ascii.h"
 #include "spool/base/text_encoding.h"
 
 namespace holdfast {
@@ -40,11 +41,8 @@ Result<const TargetConfig*> find_replay_target(const Config& config, const std::
     return Error{ErrorKind::invalid, fmt::format("cannot replay to target \"{}\": {}", escape_line(name), why)};
   };
   const TargetConfig* target = find_target(config, name);
-  if (target == nullptr) {
-    std::string names;
-    for (const TargetConfig& other : config.targets) names += (names.empty() ? "" : ", ") + other.name;
-    return refuse("not found; configured targets: " + names);
-  }
+  if (target == nullptr)
+    return refuse("not found; configured targets: " + join_each(config.targets, ", ", &TargetConfig::name));
   if (target->factory->records_per_object() > 0)
     return refuse("format = \"batches\" needs a spool to avoid duplicates; use a target with another format");
   if (target->factory->bundle_settings() != nullptr && !target->factory->uses_network())

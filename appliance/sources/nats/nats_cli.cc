@@ -2,13 +2,12 @@
 
 #include "appliance/base/quoting.h"
 #include "forwarder/net/nats_url.h"
+#include "spool/base/ascii.h"
 
 namespace holdfast {
 
 NatsCli::NatsCli(std::string_view url, std::string_view domain) {
-  std::string servers;
-  for (const NatsEndpoint& endpoint : parse_nats_url(url).value_or(std::vector<NatsEndpoint>()))
-    servers += (servers.empty() ? "" : ",") + place_of(endpoint);
+  const std::string servers = join_each(parse_nats_url(url).value_or(std::vector<NatsEndpoint>()), ",", place_of);
   prefix_ = "nats --server " + shell_word(servers);
   if (!domain.empty()) prefix_ += " --js-domain " + shell_word(domain);
 }
