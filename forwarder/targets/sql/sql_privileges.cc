@@ -6,6 +6,7 @@
 #include <set>
 
 #include "forwarder/targets/sql/sql_name.h"
+#include "spool/base/ascii.h"
 
 namespace holdfast {
 namespace {
@@ -24,8 +25,7 @@ std::string grant_lines(const SqlDialect& dialect, const PrivilegesByTable& priv
   for (const auto& [table, kinds] : privileges) {
     const std::string grantee = dialect.grantee(user, table);
     if (grantee.empty()) continue;
-    std::string names;
-    for (const SqlNeed::Kind kind : kinds) names.append(names.empty() ? "" : ", ").append(privilege_name(kind));
+    const std::string names = join_each(kinds, ", ", privilege_name);
     lines += fmt::format("{}GRANT {} ON {} TO {};\n", prefix, names, quoted(dialect, table), grantee);
   }
   return lines;

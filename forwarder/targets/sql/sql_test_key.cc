@@ -9,6 +9,7 @@
 #include "forwarder/certification_mark.h"
 #include "forwarder/encoding/json_string.h"
 #include "forwarder/targets/sql/sql_items.h"
+#include "spool/base/ascii.h"
 #include "spool/record/payload_field.h"
 
 namespace holdfast {
@@ -49,12 +50,8 @@ std::string test_key_json(const FieldValue& value) {
 
 // `"a":{"b":value}` for the path a.b.
 std::string test_key_member(const FieldPath& path, const std::string& json) {
-  std::string member;
-  for (const std::string& key : path.keys) {
-    if (!member.empty()) member += '{';
-    member += json_quoted(key, JsonEscapes::numeric) + ':';
-  }
-  return member + json + std::string(path.keys.size() - 1, '}');
+  const auto member = [](const std::string& key) { return json_quoted(key, JsonEscapes::numeric) + ':'; };
+  return join_each(path.keys, "{", member) + json + std::string(path.keys.size() - 1, '}');
 }
 
 bool json_field_is(const FieldPath& path, std::string_view json, const FieldValue& value) {

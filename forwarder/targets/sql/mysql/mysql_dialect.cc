@@ -268,10 +268,9 @@ class MysqlDialect : public SqlDialect {
   // The server checks privileges when it prepares a statement. Its catalog would not show those of roles.
   std::optional<SqlQuestion> privilege_question(const SqlNeed& need) const override {
     const auto for_each_column = [&](const char* pattern) {
-      std::string list;
-      for (const std::string& column : need.on.columns)
-        list.append(list.empty() ? "" : ", ").append(fmt::format(fmt::runtime(pattern), quoted(*this, column)));
-      return list;
+      return join_each(need.on.columns, ", ", [&](const std::string& column) {
+        return fmt::format(fmt::runtime(pattern), quoted(*this, column));
+      });
     };
     const auto prepare = [](const std::string& statement) {
       return SqlQuestion{"PREPARE holdfast FROM " + enclosed('\'', statement), {}};
