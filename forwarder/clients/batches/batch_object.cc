@@ -45,12 +45,9 @@ std::string batch_headers(const std::vector<Header>& headers) {
     const auto [entry, is_first] = joined.try_emplace(in_lower_case(text.name), text);
     if (!is_first) entry->second.value.append(", ").append(text.value);
   }
-  std::string members;
-  for (const auto& [folded, header] : joined) {
-    if (!members.empty()) members += ',';
-    members.append(batch_string(header.name)).append(":").append(batch_string(header.value));
-  }
-  return members;
+  return join_each(joined, ",", [](const auto& entry) {
+    return batch_string(entry.second.name) + ':' + batch_string(entry.second.value);
+  });
 }
 
 void append_batch_payload(std::string& lines, ByteView payload) {
