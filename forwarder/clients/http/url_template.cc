@@ -120,8 +120,7 @@ Result<UrlTemplate> UrlTemplate::parse(std::string_view text) {
       return invalid_template("has text after {query}; move {query} to the end");
   }
   if (query.starts_with('?')) query.erase(0, 1);
-  for (const std::string_view parameter : parameters_of(query))
-    made.own_query_.append(made.own_query_.empty() ? "" : "&").append(parameter);
+  made.own_query_ = join_each(parameters_of(query), "&");
   HOLDFAST_TRY(made.parse_parts(text.substr(0, path_size), made.path_));
   HOLDFAST_TRY(made.parse_parts(made.own_query_, made.query_));
   const std::string example = made.example();
