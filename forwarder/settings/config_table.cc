@@ -108,9 +108,7 @@ struct FileReading {
 thread_local std::vector<ConfiguredPath>* collected_paths = nullptr;
 
 std::string quoted_list(const std::vector<std::string_view>& words) {
-  std::string list;
-  for (const std::string_view word : words) list += (list.empty() ? "\"" : ", \"") + std::string(word) + '"';
-  return list;
+  return join_each(words, ", ", [](std::string_view word) { return '"' + std::string(word) + '"'; });
 }
 
 }  // namespace
