@@ -8,6 +8,7 @@
 #include "appliance/base/progress.h"
 #include "appliance/intake/drop_directory.h"
 #include "forwarder/settings/quantity.h"
+#include "spool/base/ascii.h"
 
 namespace holdfast {
 namespace {
@@ -103,10 +104,7 @@ CatchUp DirectorySource::assess_catch_up(const std::vector<Alert>& of_blocked_fi
     return {not_ready, fmt::format("{}; allow more time than quiet, which is {}", text, duration_text(options_.quiet)),
             std::min(dropped.first_quiet_at, claimed.first_quiet_at)};
   catches_up_ = false;
-  if (dropped.blocked + claimed.blocked > 0) {
-    for (const Alert& alert : of_blocked_files) text.append(text.empty() ? "" : ". Also, ").append(alert.text());
-    return {blocked, text};
-  }
+  if (dropped.blocked + claimed.blocked > 0) return {blocked, join_each(of_blocked_files, ". Also, ", &Alert::text)};
   append_files(text, dropped.changing + claimed.changing, "still changing");
   append_files(text, scanner_.untracked().without_marker, "without a marker");
   return {done, text.empty() ? "" : fmt::format("incomplete files stay in {}: {}", options_.directory, text)};

@@ -11,6 +11,7 @@
 #include "appliance/sources/directory/name_filter.h"
 #include "appliance/sources/directory/unstored_claims.h"
 #include "forwarder/settings/quantity.h"
+#include "spool/base/ascii.h"
 
 namespace holdfast {
 namespace {
@@ -185,11 +186,8 @@ CatchUp FollowSource::assess_catch_up() {
             marked.first_quiet_at};
   catches_up_ = false;
   files_->save(true);  // the power may be cut next, for longer than the ledger remembers
+  if (marked.blocked > 0) return {blocked, join_each(files_->obstacles(), ". Also, ", &Alert::text)};
   std::string text;
-  if (marked.blocked > 0) {
-    for (const Alert& alert : files_->obstacles()) text.append(text.empty() ? "" : ". Also, ").append(alert.text());
-    return {blocked, text};
-  }
   if (marked.changing > 0)
     text = fmt::format("unfinished lines stay in {}: {}", options_.directory, count_text(marked.changing));
   return {done, text};
