@@ -63,10 +63,7 @@ bool read_provenance(ByteReader& in, Provenance& provenance) {
 
 // Decimal digits, white space around them forgiven; no sign, nothing else.
 std::optional<std::uint64_t> parse_size(std::string_view text) {
-  constexpr std::string_view kSpace = " \t";
-  text.remove_prefix(std::min(text.find_first_not_of(kSpace), text.size()));
-  text = text.substr(0, text.find_last_not_of(kSpace) + 1);
-  return parse_decimal<std::uint64_t>(text);
+  return parse_decimal<std::uint64_t>(trim_ends(text, " \t"));
 }
 
 }  // namespace
