@@ -33,8 +33,7 @@ constexpr std::size_t kMaxName = 64;         // fits a line of status
 constexpr std::size_t kMaxSocketPath = 107;  // sockaddr_un
 
 const char* name_rule(std::string_view value) {
-  const bool right = !value.empty() && value.size() <= kMaxName &&
-                     std::ranges::all_of(value, [](char c) { return is_alphanumeric_or(c, "-_."); });
+  const bool right = !value.empty() && value.size() <= kMaxName && is_alphanumeric_or(value, "-_.");
   return right ? nullptr : "must be 1 to 64 letters, digits, '-', '_' or '.'";
 }
 

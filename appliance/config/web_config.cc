@@ -10,8 +10,7 @@ namespace {
 constexpr std::size_t kMaxWebHostName = 253;  // RFC 1035
 
 const char* web_host_rule(std::string_view name) {
-  const auto allowed = [](char c) { return is_alphanumeric_or(c, "-_."); };
-  if (!name.empty() && name.size() <= kMaxWebHostName && std::ranges::all_of(name, allowed)) return nullptr;
+  if (!name.empty() && name.size() <= kMaxWebHostName && is_alphanumeric_or(name, "-_.")) return nullptr;
   return "must be a host name like \"pump-7.plant.example\", without a scheme, port or wildcard";
 }
 
