@@ -96,8 +96,7 @@ Result<Json> backlog_of_targets(const Premises& premises, const Json& arguments)
   if (arguments["write_settled"].flag()) {
     HOLDFAST_TRY(premises.spool.update_index(Spool::FileScan::after_rebuild));
     // On a full disk, the counts are still wanted.
-    const Result<void> synced = premises.spool.sync_settlements();
-    if (!synced && synced.error().kind != ErrorKind::full) return synced.error();
+    HOLDFAST_TRY(unless_full(premises.spool.sync_settlements()));
   }
   Json sources = catch_up_of_sources(premises);
   const Sequence next = premises.spool.next_sequence();
