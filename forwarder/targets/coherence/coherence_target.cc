@@ -97,8 +97,7 @@ Result<void> CoherenceTarget::deliver(std::span<const Delivery> window, const Re
 }
 
 Result<void> CoherenceTarget::contact() {
-  const auto found = call(CoherenceMethod::contains_key, "holdfast-contact");
-  if (!found.ok()) return found.error();
+  HOLDFAST_TRY(call(CoherenceMethod::contains_key, "holdfast-contact"));
   return {};
 }
 

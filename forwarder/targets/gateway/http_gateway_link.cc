@@ -67,8 +67,7 @@ HttpGatewayLink::HttpGatewayLink(HttpGatewayOptions options, std::string key_fil
       client_(link_client_options(options_, patience)) {}
 
 Result<void> HttpGatewayLink::connect(const std::stop_token& /*stop*/) {
-  const auto login = proxy_login_.read_if_named();
-  if (!login.ok()) return login.error();
+  HOLDFAST_TRY(proxy_login_.read_if_named());
   return {};
 }
 
