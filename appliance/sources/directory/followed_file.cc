@@ -12,6 +12,8 @@ namespace {
 
 constexpr Nanoseconds kSavePositionWithin = std::chrono::seconds(55);
 constexpr std::size_t kMostUnsavedRows = 4096;
+// A crash leaves at most those rows unsaved, and one batch of the largest size that the configuration allows.
+constexpr std::size_t kMostRepeatedRows = kMostUnsavedRows + 4096;
 constexpr Nanoseconds kRetryPosition = std::chrono::seconds(5);
 constexpr Nanoseconds kRetryFollowedFile = std::chrono::seconds(30);
 constexpr std::uint64_t kCopyGrowthBytes = std::uint64_t{1} << 20;  // between two scans; no logger writes so much
@@ -19,7 +21,9 @@ constexpr std::uint64_t kCopyGrowthBytes = std::uint64_t{1} << 20;  // between t
 }  // namespace
 
 FollowedFile::FollowedFile(FollowContext& context, FilePosition position)
-    : context_(context), position_(std::move(position)), changed_at_(now()) {}
+    : context_(context), position_(std::move(position)), changed_at_(now()) {
+  if (may_repeat_) new_from_count_ = position_.count + kMostRepeatedRows;
+}
 
 bool FollowedFile::has_unstored() const {
   const bool has_read_ahead = batch_ && !batch_->is_of_former_content;
@@ -275,7 +279,7 @@ void FollowedFile::take(RowChunk chunk, std::vector<Incoming>* messages) {
 
   Incoming common;
   common.receipt = to_hex(position_.id);
-  common.has_new_id = next_rows_are_new_;
+  common.has_new_id = has_accepted_row_ && position_.count >= new_from_count_;  // F6
   common.envelope.source = context_.options.name;
   common.envelope.subject = position_.subject;
   if (keeps_former_subject()) common.routed_as = context_.options.subject;
@@ -311,7 +315,7 @@ Incoming FollowedFile::message_of(FileRow row, std::uint64_t digest, std::uint64
 // F2
 void FollowedFile::acknowledge(const Incoming& message) {
   if (message.verdict.kind != VerdictKind::duplicate) may_repeat_ = false;
-  if (message.verdict.kind == VerdictKind::accepted && !message.ignored) next_rows_are_new_ = true;
+  if (message.verdict.kind == VerdictKind::accepted && !message.ignored) has_accepted_row_ = true;
   if (!batch_ || --batch_->unacknowledged > 0) return;
   const Batch batch = *std::exchange(batch_, std::nullopt);
   position_.recent.insert(position_.recent.end(), batch.digests.begin(), batch.digests.end());

@@ -137,7 +137,8 @@ class FollowedFile {
   bool must_save_first_ = true;  // F1
   bool has_saved_ = false;
   bool may_repeat_ = !position_.subject.empty();  // a run that crashed may have stored the next row
-  bool next_rows_are_new_ = false;                // F6
+  bool has_accepted_row_ = false;                 // in this run
+  std::uint64_t new_from_count_ = 0;              // no earlier run has stored a row after so many
   bool is_saved_as_unstored_ = position_.size > position_.examined;
   std::size_t unsaved_rows_ = 0;
   Nanoseconds save_at_ = Nanoseconds::max(), retry_save_at_ = Nanoseconds::min();

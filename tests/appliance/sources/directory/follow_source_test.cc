@@ -499,19 +499,17 @@ TEST(FollowSource, Position_IsSavedWithinAMinuteOr4096Lines_AtACostThatDoesNotGr
   EXPECT_EQ(logs.source->status().pulled, 0U);
 }
 
-TEST(FollowSource, Rows_AreDeclaredNew_OnlyAfterOneWasAccepted) {
+TEST(FollowSource, Rows_AreDeclaredNew_OnlyBeyondThoseThatACrashedRunMayHaveStored) {
   FollowedLogs logs;
   logs.append("log", readings(1, 1000));
   EXPECT_EQ(logs.after(), readings(1, 1000));
-  const std::size_t before_kill = std::exchange(logs.declared_new, 0);
-  EXPECT_GE(before_kill, 1000U - 256);
+  EXPECT_GE(std::exchange(logs.declared_new, 0), 1000U - 256);
   logs.kill();
-  EXPECT_EQ(logs.after(), "");
-  logs.append("log", readings(1001, 1001));
-  EXPECT_EQ(logs.after(), readings(1001, 1001));
+  logs.write("log", "changed\n" + readings(2, 8192));
+  EXPECT_EQ(logs.after(), "changed\n" + readings(1001, 8192));
   EXPECT_EQ(logs.declared_new, 0U);
-  logs.append("log", readings(1002, 1003));
-  EXPECT_EQ(logs.after(), readings(1002, 1003));
+  logs.append("log", readings(8193, 8194));
+  EXPECT_EQ(logs.after(), readings(8193, 8194));
   EXPECT_EQ(logs.declared_new, 2U);
 }
 
