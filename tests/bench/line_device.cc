@@ -46,7 +46,7 @@ LineDevice::LineDevice(const std::string& program, LineSetup setup)
     : setup_(std::move(setup)),
       hub_([this](const StubRequest& request) { return receive(request); }),
       box_(program, {line_tables(port_, hub_.url(), setup_), fmt::format("max_records = {}", SpoolLimits().max_records),
-                     setup_.state_dir, ""}) {
+                     setup_.state_dir, "", "test", setup_.appliance}) {
   link_down();
   box_.start();
   CHECK(eventually([&] { return box_.has_whole_journal(); }));

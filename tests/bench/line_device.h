@@ -22,6 +22,7 @@ struct LineSetup {
   Nanoseconds response_time{0};
   std::size_t line_bytes = 0;  // 0: one reading
   std::string edge_url = {};   // of a server with the stream EDGE, which is then a second source
+  std::string appliance = {};  // further keys of [appliance]
 };
 
 class LineDevice {

@@ -36,13 +36,16 @@ struct SteadyLoad {
   int messages = 0;
   bool link_is_up = true;
   bool lazytime = false;
+  bool trusts_clock = false;
 };
 
 void report_steady_wear(const Scale& scale, const SteadyLoad& load) {
   const LoopDisk disk(scale.directory + "/" + load.name + ".image", kWearDiskMebibytes, 0);
   CHECK(disk.mounted());
   if (load.lazytime) CHECK(run_program({"mount", "-o", "remount,lazytime", disk.path()}).code == 0);
-  LineDevice device(holdfast_binary(), {disk.path() + "/state", ""});
+  LineDevice device(
+      holdfast_binary(),
+      {.state_dir = disk.path() + "/state", .target = "", .appliance = load.trusts_clock ? "trust_clock = true" : ""});
   if (load.link_is_up) device.link_up();
   post_each_second(device, 5);  // the first messages create state files
   const double before = bytes_written_to_device_of(disk.path());
@@ -87,7 +90,11 @@ void measure_wear(const Scale& scale) {
 }
 
 void measure_outage_wear(const Scale& scale) {
-  if (can_measure_wear()) report_steady_wear(scale, {"wear_outage", scale.quick ? 30 : 21 * 60, false});
+  if (!can_measure_wear()) return;
+  const int messages = scale.quick ? 30 : 21 * 60;
+  const std::jthread trusted(report_steady_wear, scale,
+                             SteadyLoad{"wear_outage_trusted", messages, false, false, true});
+  report_steady_wear(scale, {"wear_outage", messages, false});
 }
 
 }  // namespace holdfast
