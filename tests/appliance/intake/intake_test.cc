@@ -404,10 +404,11 @@ TEST_F(IntakeTest, GeneratedKeys_AreLookedUp_WhenAPartlyStoredBatchIsOfferedAgai
   intake_.emplace(source_, *world_.spool, *router_, *dead_letters_, rules_, progress_);
   arrive(1, kMessages);
   for (Incoming& one : source_.waiting) one.envelope.origin.stream.clear();
+  ASSERT_TRUE(world_.put(2 * kMessages + 1, 1) && world_.pass(1s)) << "the journal's files exist";
   world_.fs.fail_next({FaultKind::full, true});
   ASSERT_EQ(step(), IntakeRound::paused);
   world_.fs.clear_faults();
-  const std::uint64_t stored = world_.spool->status().in_custody;
+  const std::uint64_t stored = world_.spool->status().in_custody - 1;
   ASSERT_TRUE(stored > 0 && stored < kMessages) << stored;
   ASSERT_TRUE(world_.pass(11min) && world_.put(kMessages + 1, kMessages)) << "only the ledger has the keys now";
 
@@ -416,7 +417,7 @@ TEST_F(IntakeTest, GeneratedKeys_AreLookedUp_WhenAPartlyStoredBatchIsOfferedAgai
     ASSERT_TRUE(world_.pass(100ms));
   }
   EXPECT_EQ(world_.spool->status().verdicts.duplicates(), stored);
-  EXPECT_EQ(world_.spool->status().in_custody, 2 * kMessages);
+  EXPECT_EQ(world_.spool->status().in_custody, 2 * kMessages + 1);
 }
 
 class FullQuarantine : public IntakeTest {

@@ -501,15 +501,19 @@ TEST(FollowSource, Position_IsSavedWithinAMinuteOr4096Lines_AtACostThatDoesNotGr
 
 TEST(FollowSource, Rows_AreDeclaredNew_OnlyBeyondThoseThatACrashedRunMayHaveStored) {
   FollowedLogs logs;
-  logs.append("log", readings(1, 1000));
-  EXPECT_EQ(logs.after(), readings(1, 1000));
-  EXPECT_GE(std::exchange(logs.declared_new, 0), 1000U - 256);
+  logs.append("log", readings(1, 1));
+  EXPECT_EQ(logs.after(), readings(1, 1));
+  logs.after(1min);  // saves the position
+  logs.append("log", readings(2, 1000));
+  EXPECT_EQ(logs.after(), readings(2, 1000));
+  EXPECT_EQ(std::exchange(logs.declared_new, 0), 999U);
   logs.kill();
-  logs.write("log", "changed\n" + readings(2, 8192));
-  EXPECT_EQ(logs.after(), "changed\n" + readings(1001, 8192));
+  std::erase_if(logs.ledger, [](const auto& entry) { return as_text(entry.second.payload) == "reading 2"; });
+  logs.append("log", readings(1001, 8193));
+  EXPECT_EQ(logs.after(), readings(2, 2) + readings(1001, 8193));
   EXPECT_EQ(logs.declared_new, 0U);
-  logs.append("log", readings(8193, 8194));
-  EXPECT_EQ(logs.after(), readings(8193, 8194));
+  logs.append("log", readings(8194, 8195));
+  EXPECT_EQ(logs.after(), readings(8194, 8195));
   EXPECT_EQ(logs.declared_new, 2U);
 }
 
