@@ -119,6 +119,15 @@ std::string source_line(const Json& source) {
   return text;
 }
 
+// What tells one message from another under an identity strategy. A later release may have more strategies.
+std::string_view identified_by(std::string_view strategy, const Json& source) {
+  if (strategy == "request") return source["directory"].is_null() ? "Idempotency-Key" : "their file";
+  if (strategy == "stream_sequence") return "stream position";
+  if (strategy == "message_id") return "message id";
+  if (strategy == "payload_field") return "a payload field";
+  return strategy == "payload_hash" ? "content" : strategy;
+}
+
 // What was not simply taken, for each way of naming messages.
 void add_source_details(const Json& source, const Json& alerts, std::vector<std::string>& out) {
   if (!source["last_received_s"].is_null())
@@ -142,7 +151,8 @@ void add_source_details(const Json& source, const Json& alerts, std::vector<std:
     add("duplicates", duplicates);
     add("conflicts", verdicts["conflicts"].count());
     add("rejected", verdicts["refused"].count());
-    if (!text.empty()) out.push_back(fmt::format("  by {}{}", strategy, text));
+    if (!text.empty())
+      out.push_back(fmt::format("  messages identified by {}{}", identified_by(strategy, source), text));
   }
   for (const Json& refused : source["refused_requests"].list()) {
     if (refused["from"].text().empty()) continue;  // each was repeated with a login
@@ -317,8 +327,12 @@ std::string clock_line(const Json& clock) {
 }
 
 std::string since_line(const Json& status) {
-  std::string text = status["running"].flag() ? fmt::format("running for {}, ", seconds_text(status["uptime_s"])) : "";
-  return text + fmt::format("start {}, version {}", status["life"].count(), status["version"].text());
+  const std::uint64_t run = status["life"].count();
+  const std::string version = ", version " + status["version"].text();
+  if (status["running"].flag())
+    return fmt::format("running for {}, start {}{}", seconds_text(status["uptime_s"]), run, version);
+  // Without the service, this command has opened the spool itself, as the next run.
+  return run <= 1 ? "not started yet" + version : fmt::format("start {}{}", run - 1, version);
 }
 
 std::string gateway_intake_block(const Json& status) {

@@ -165,11 +165,12 @@ class TargetAlerts {
   // The cause may have ended during the backoff. Only the first alert says so.
   std::string kick_advice(const WaitCause& cause) {
     const std::optional<Nanoseconds>& next = target_.next_attempt;
-    if (is_at_hub(cause) || !next || *next - status_.monotonic < std::chrono::seconds(1)) return "";
+    if (!next || *next - status_.monotonic < std::chrono::seconds(1)) return "";
     if (std::exchange(names_kick_, true)) return "";
     constexpr std::size_t kLongestName = 40;  // a command is never wrapped, and must fit on a line of `status`
-    return fmt::format("{}, or at once after `holdfast target kick {}`", next_retry(next),
-                       target_.target.size() > kLongestName ? "NAME" : target_.target);
+    return fmt::format("{}, or at once after `holdfast target kick {}`{}", next_retry(next),
+                       target_.target.size() > kLongestName ? "NAME" : target_.target,
+                       is_at_hub(cause) ? " on this device" : "");
   }
 
   // Not while the whole target fails: its response then says nothing about a record.
@@ -183,8 +184,18 @@ class TargetAlerts {
     return ". If the server will never accept such records, add its status to reject_on, which quarantines them";
   }
 
+  // Neither another kind of failure nor an attempt with untried records ends an alert.
+  bool still_fails() const {
+    if (target_.state != ForwarderState::retrying && target_.state != ForwarderState::flowing) return false;
+    if (window_.failed_flights == 0 || window_.refused == 0) return false;
+    return target_.was_cut_off || std::ranges::any_of(causes_, [&](const WaitCause& cause) {
+             const Nanoseconds began = std::max(cause.since, target_.last_delivered.value_or(cause.since));
+             return cause.lanes == 0 && status_.monotonic - began >= kBlip;
+           });
+  }
+
   bool accepts_nothing() const {
-    if (target_.state == ForwarderState::holding) return true;
+    if (target_.state == ForwarderState::holding || still_fails()) return true;
     const bool tests_target = target_.state == ForwarderState::flowing && window_.standing != StandingKind::good;
     return (target_.state == ForwarderState::retrying || tests_target) && lasted() >= kBlip;
   }

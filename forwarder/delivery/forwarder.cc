@@ -530,6 +530,7 @@ void Forwarder::publish() {
   if (state != status_.state || troubled) status_.since = troubled ? *trouble_began_ : now;
   status_.state = state;
   status_.window = window;
+  status_.was_cut_off = window.standing == StandingKind::cut_off || (status_.was_cut_off && window.failed_flights > 0);
   status_.link = std::move(link);
   gathered_at_ = options_.link ? kNever : plan_.gathered_at;
   status_.detail = window.causes.empty() ? "" : window.causes.front().located_detail();

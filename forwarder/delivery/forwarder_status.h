@@ -102,6 +102,7 @@ struct ForwarderStatus {
   Nanoseconds last_error_at{0};
   std::string detail;             // the latest explanation of window.code, or without one of contact_code
   bool reached = true;            // false until the upstream has responded for the first time
+  bool was_cut_off = false;       // now, or earlier in the failures that window.failed_flights counts
   bool sends_reports = false;     // to a gateway, over the network
   const char* contact_code = "";  // why the last attempt at a first contact failed
   std::vector<RetentionFinding> retention;

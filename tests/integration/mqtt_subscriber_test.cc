@@ -161,7 +161,7 @@ TEST_F(MqttSubscription, Send_PublishesToTheBroker_AndItsIdRemovesRepeats) {
   EXPECT_EQ(JetStreamClient(hub_.url()).read_all(kHubStream).at(0).header("Unit"), "bar");
   EXPECT_EQ(source()["connections"].count(), 1U);
   const std::string status = box_.command({"status"}).out;
-  EXPECT_NE(status.find("by request: duplicates 1"), std::string::npos) << status;
+  EXPECT_NE(status.find("identified by Idempotency-Key: duplicates 1"), std::string::npos) << status;
   EXPECT_NE(status.find("telemetry/#: last message"), std::string::npos) << status;
 }
 

@@ -132,9 +132,11 @@ TEST(Report, AGoodNight_FitsOneGlance) {
 
 TEST(Report, EveryIdentityStrategyInTheJson_IsShown) {
   const auto answer = parse_json(R"({"running": true, "sources": [{"name": "local", "verdicts": {
-      "request": {"duplicates_in_ledger": 2}, "of_a_later_release": {"conflicts": 1}}}]})");
+      "request": {"duplicates_in_ledger": 2}, "of_a_later_release": {"conflicts": 1}}},
+      {"name": "drop", "directory": "/drop", "verdicts": {"request": {"duplicates_in_ledger": 3}}}]})");
   const std::string text = report_text("status", answer.value_or(Json()));
-  EXPECT_NE(text.find("by request: duplicates 2\n"), std::string::npos) << text;
+  EXPECT_NE(text.find("  messages identified by Idempotency-Key: duplicates 2\n"), std::string::npos) << text;
+  EXPECT_NE(text.find("  messages identified by their file: duplicates 3\n"), std::string::npos) << text;
   EXPECT_NE(text.find("by of_a_later_release: conflicts 1\n"), std::string::npos) << text;
 }
 
@@ -367,7 +369,10 @@ TEST(Report, WhereNothingRuns_ItSaysSo) {
   const std::string text = status_text(status);
   EXPECT_TRUE(text.starts_with("holdfast at truck-07: NOT RUNNING\n")) << text;
   EXPECT_NE(text.find("targets     hub            stopped    0 queued\n"), std::string::npos) << text;
-  EXPECT_NE(text.find("process     start 3, version 0.1.0\n"), std::string::npos) << text;
+  EXPECT_NE(text.find("process     start 2, version 0.1.0\n"), std::string::npos) << text;
+  EXPECT_EQ(status_answer(status)["life"].count(), 3U);
+  status.spool.boot = 1;
+  EXPECT_NE(status_text(status).find("process     not started yet, version 0.1.0\n"), std::string::npos);
 }
 
 TEST(Report, QuotedCommand_StaysOnOneLine_WhereverItBegins) {

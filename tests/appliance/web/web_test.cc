@@ -332,6 +332,36 @@ TEST(Health, Kick_IsSuggestedOnce_AndOnlyDuringABackoff) {
   }
 }
 
+TEST(Health, FaultAtTheHub_SuggestsAKickOnThisDevice) {
+  ApplianceStatus status = failing_behind_gateway(healthy());
+  status.targets[0].status.next_attempt = status.monotonic + 40s;
+  const std::string action = attentions(status).at(0).action;
+  EXPECT_TRUE(action.ends_with("in 40 s, or at once after `holdfast target kick hub` on this device")) << action;
+}
+
+TEST(Health, FailureWithoutADelivery_IsOkOnlyIfItIsShortAndTheTargetWasNotCutOff) {
+  for (const ForwarderState state : {ForwarderState::retrying, ForwarderState::flowing}) {
+    SCOPED_TRACE(forwarder_state_text(state));
+    ApplianceStatus status = healthy();
+    ForwarderStatus& target = status.targets[0].status;
+    target.state = state;
+    target.since = status.monotonic - 1s;
+    target.last_delivered = status.monotonic - 4h;
+    target.window.code = "server_error";
+    target.window.failed_flights = 2;
+    target.window.refused = 1;
+    target.window.causes = {{.code = "server_error", .since = target.since, .records = 1}};
+    EXPECT_TRUE(attentions(status).empty());
+    target.was_cut_off = true;
+    EXPECT_EQ(attentions(status).at(0).code, "target_on_hold");
+    target.was_cut_off = false;
+    target.window.causes[0].since = status.monotonic - 30s;
+    EXPECT_EQ(attentions(status).at(0).code, "target_on_hold");
+    target.last_delivered = status.monotonic - 5s;
+    EXPECT_TRUE(attentions(status).empty());
+  }
+}
+
 TEST(Health, WarningsAlone_ExplainTheExitStatus) {
   ApplianceStatus status = healthy();
   EXPECT_FALSE(has(status_text_of(status), "exit status"));

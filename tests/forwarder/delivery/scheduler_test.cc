@@ -301,6 +301,25 @@ TEST_F(Scheduling, HungTarget_HasBeenFailingSinceTheAttemptBegan) {
   EXPECT_LT(forwarder->status().since - began, 1s);
 }
 
+TEST_F(Scheduling, LostConnection_IsRememberedThroughOtherFailures_UntilADelivery) {
+  hub.refuses_connections = true;
+  put(3, "a");
+  run_for(5s);
+  hub.refuses_connections = false;
+  answer(always, retry("server_error"));
+  forwarder->kick();
+  run_for(5s);
+  EXPECT_NE(window().standing, StandingKind::cut_off);
+  EXPECT_TRUE(forwarder->status().was_cut_off);
+  heal();
+  run_for(10min);
+  answer(always, retry("server_error"));
+  put(1, "a");
+  run_for(5s);
+  EXPECT_GT(window().failed_flights, 0U);
+  EXPECT_FALSE(forwarder->status().was_cut_off);
+}
+
 TEST_F(Scheduling, ManyHeldSubjects_AreAllCounted_AndKeepTheirOrderAfterAKick) {
   constexpr std::uint64_t kSubjects = 200;
   for (std::uint64_t subject = 0; subject < kSubjects; ++subject) put(3, "topic." + std::to_string(subject));
