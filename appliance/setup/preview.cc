@@ -99,6 +99,16 @@ Incoming message_from_device(OutgoingMessage message, OriginCounter& origins) {
   return incoming;
 }
 
+// Without --source, a subject that belongs to exactly one directory source selects that source.
+Result<const SourceConfig*> choose_preview_source(const Config& config, const SendOptions& options) {
+  const auto reads_such_files = [&](const SourceConfig& source) {
+    return source.type->name == "directory" && std::ranges::count(source.subjects, options.subject) > 0;
+  };
+  if (options.source.empty() && std::ranges::count_if(config.sources, reads_such_files) == 1)
+    return &*std::ranges::find_if(config.sources, reads_such_files);
+  return choose_source(config, options.source);
+}
+
 class PreviewRun {
  public:
   PreviewRun(const Config& config, const SourceConfig* source, std::uint64_t limit)
@@ -212,7 +222,7 @@ Result<Json> preview_messages(const Config& config, const SendOptions& options, 
                               const std::function<void(const std::string&)>& warn) {
   const SourceConfig* source = nullptr;
   if (!config.sources.empty() || !options.source.empty()) {
-    const auto chosen = choose_source(config, options.source);
+    const auto chosen = choose_preview_source(config, options);
     if (!chosen) return chosen.error();
     source = *chosen;
   }

@@ -58,6 +58,17 @@ TEST_F(PreviewCommand, CsvFile_ShowsItsSettingsRowsAndNulls_AndCreatesNothing) {
   EXPECT_EQ(shell.ok("ls -A"), "holdfast.toml\ninput.csv\n");
 }
 
+TEST_F(PreviewCommand, SubjectOfOneDirectorySource_SelectsThatSource) {
+  configure(listener() + kCsvSource + kFiles);
+  const std::string file = "a,b\n1,2\n3,4\n";
+  EXPECT_EQ(report("files.gauge", file)["total"].count(), 2U);
+  EXPECT_EQ(report("files.gauge --source in", file)["total"].count(), 1U);
+  EXPECT_EQ(text("pump.7", file, 2), "");
+  configure(kCsvSource + "[[source]]\nname = 'b'\ntype = 'directory'\ndirectory = 'b'\nsubject = 'files.gauge'\n" +
+            kFiles);
+  EXPECT_EQ(text("files.gauge", file, 2), "");
+}
+
 TEST_F(PreviewCommand, ProblemBeyondTheLimit_IsFound) {
   configure(kCsvSource + database("columns = { b = 'field:b' }\ntypes = { b = 'INTEGER' }"));
   const Json found = report("files.gauge --limit 1", "a,b\n1,2\n3,4,5\n6,7.5\n8,n/a\n9,10\n", 1);
