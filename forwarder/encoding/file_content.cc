@@ -1,6 +1,8 @@
 // The JSON is written by hand: a library's next release may escape differently, and bytes under a key never change.
 #include "forwarder/encoding/file_content.h"
 
+#include <openssl/evp.h>
+
 #include <algorithm>
 
 #include "crypto/text.h"
@@ -60,29 +62,23 @@ FileContent::FileContent(const DueRecord& record, std::string_view wire_key, Fil
     telling_ = bytes_.size();
     return;
   }
-  std::string json = "{";
-  append_text(json, "key", wire_key);
-  json.push_back(',');
-  append_text(json, "subject", envelope.subject);
-  json.append(",\"payload\":\"");
-  std::string rest;
-  append_rest(rest, record, site, site.empty() ? JsonForm::without_site : form);
-  // In pieces, so that a large payload is in memory only once as base64.
-  constexpr std::size_t kPieceBytes = std::size_t{3} << 14;  // a multiple of 3 needs no padding
-  constexpr std::string_view kPayloadEnd = "\",";
-  const ByteView payload = envelope.payload;
-  const auto append = [this](std::string_view text) {
-    const ByteView bytes = as_bytes(text);
-    bytes_.insert(bytes_.end(), bytes.begin(), bytes.end());
-  };
-  bytes_.reserve(json.size() + (payload.size() + 2) / 3 * 4 + kPayloadEnd.size() + rest.size());
-  append(json);
-  for (std::size_t at = 0; at < payload.size(); at += kPieceBytes)
-    append(to_base64(payload.subspan(at, std::min(kPieceBytes, payload.size() - at))));
-  append(kPayloadEnd);
-  telling_ = bytes_.size();
+  constexpr std::size_t kUsualTextBytes = 512;
+  std::string text;  // everything but the payload
+  text.reserve(kUsualTextBytes);
+  append_text(text.append("{"), "key", wire_key);
+  append_text(text.append(","), "subject", envelope.subject);
+  const std::size_t payload_at = text.append(",\"payload\":\"").size();
+  const std::size_t rest_at = text.append("\",").size();
+  append_rest(text, record, site, site.empty() ? JsonForm::without_site : form);
+
+  // to_base64() takes constant time, for secrets, and is several times slower. It would also copy a large payload.
+  const std::size_t encoded = (envelope.payload.size() + 2) / 3 * 4;
+  bytes_.resize(text.size() + encoded);
+  std::uint8_t* const payload = std::copy_n(as_bytes(text).data(), payload_at, bytes_.data());
+  EVP_EncodeBlock(payload, envelope.payload.data(), static_cast<int>(envelope.payload.size()));
+  std::ranges::copy(as_bytes(text).subspan(payload_at), payload + encoded);  // overwrites OpenSSL's final zero
+  telling_ = rest_at + encoded;
   exactly_ = false;
-  append(rest);
 }
 
 bool FileContent::is_same_record(ByteView existing) const {
