@@ -123,7 +123,7 @@ SourceConfig read_source(ConfigTable& in, const Config& config) {
     source.factory = std::move(factory);
   });
   source.identity = read_identity(in, type.default_identity);
-  in.count("batch", source.batch, 1, 4096);
+  in.count("batch", source.batch, 1, kLargestSourceBatch);
   in.choice<OnConflict>("on_conflict", source.on_conflict,
                         {{"quarantine", OnConflict::quarantine}, {"forward", OnConflict::forward}});
   in.choice<OnDuplicate>("on_duplicate", source.on_duplicate,

@@ -23,6 +23,8 @@ namespace holdfast {
 class SourceFactory;
 struct SourceType;
 
+inline constexpr std::size_t kLargestSourceBatch = 4096;
+
 // One [[source]]: the keys that every type has, and a factory that holds the rest.
 struct SourceConfig : SourceTraits {
   const SourceType* type = nullptr;

@@ -3,6 +3,7 @@
 #include <algorithm>
 #include <utility>
 
+#include "appliance/intake/source_type.h"
 #include "appliance/sources/directory/file_messages.h"
 #include "appliance/sources/directory/run_matcher.h"
 #include "forwarder/encoding/dropped_file.h"
@@ -13,7 +14,7 @@ namespace {
 constexpr Nanoseconds kSavePositionWithin = std::chrono::seconds(55);
 constexpr std::size_t kMostUnsavedRows = 4096;
 // A crash leaves at most those rows unsaved, and one batch of the largest size that the configuration allows.
-constexpr std::size_t kMostRepeatedRows = kMostUnsavedRows + 4096;
+constexpr std::size_t kMostRepeatedRows = kMostUnsavedRows + kLargestSourceBatch;
 constexpr Nanoseconds kRetryPosition = std::chrono::seconds(5);
 constexpr Nanoseconds kRetryFollowedFile = std::chrono::seconds(30);
 constexpr std::uint64_t kCopyGrowthBytes = std::uint64_t{1} << 20;  // between two scans; no logger writes so much
