@@ -148,7 +148,7 @@ class StickLoader {
     };
     if (refusal == "receipt_forged") return MessageCheck::damaged;
     if (refusal == "receipt_foreign") {
-      note(CarrySeverity::note, "for another device or key; left on the stick");
+      note(CarrySeverity::note, "for another device or key, which is normal on a shared stick; left on the stick");
       return MessageCheck::unchecked;
     }
     if (refusal == "receipt_stale") {

@@ -156,7 +156,8 @@ void write_nats_source(const ServerUrl& from, const InitPlan& plan, ConfigWriter
 }
 
 void write_gateway_target(const GatewayAccess& gateway, const std::string& tls_ca, ConfigWriter& out) {
-  out.line("\n# Sends encrypted bundles. A record stays queued until the gateway's own targets have confirmed it.");
+  out.line("\n# Sends encrypted bundles. A record stays queued until the gateway has confirmed it.");
+  out.line("# A gateway with a spool confirms once it has stored the record; others wait for their targets.");
   out.begin("[[target]]", kInitGatewayTarget, "gateway");
   if (const std::optional<ServerUrl>& url = gateway.url) {
     out.set("url", url->address);
@@ -237,7 +238,7 @@ void write_target(const InitPlan& plan, ConfigWriter& out) {
     out.begin("[[target]]", name, "file");
     out.set("directory", plan.out_directory.string());
     out.set("format", "raw", R"(only the payload; "json" adds the subject and headers)");
-    out.set("layout", "subject", R"(pump.7 goes to pump/7/; or "flat", "date")");
+    out.set("layout", "subject", R"(pump.7 goes to pump/7/; or "flat", "date", "path" (original file names))");
     out.entry("keep_case = true", "Pump.7 goes to Pump/7/, unless the file system ignores case");
   } else if (plan.delivers_to_database()) {
     write_database_target(plan, *plan.to, out);

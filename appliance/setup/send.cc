@@ -142,8 +142,11 @@ std::string subject_warning(const SendOptions& options, const char* command) {
   std::ranges::replace(dotted, '/', '.');
   const std::size_t first = dotted.find_first_not_of('.');
   if (first == std::string::npos) return "";
-  return fmt::format("the subject {} keeps its slashes; for the subject that HTTP makes of that path, write {}",
-                     options.subject, dotted.substr(first, dotted.find_last_not_of('.') + 1 - first));
+  dotted = dotted.substr(first, dotted.find_last_not_of('.') + 1 - first);
+  if (!valid_subject(dotted)) return "";  // as for sensors.v1//2, the subject of the MQTT topic sensors/v1.2
+  // The text must hold for every source: MQTT turns the slashes into dots, and the others keep them.
+  return fmt::format("the words of a subject are separated by dots, not slashes; instead of {}, write {}",
+                     options.subject, dotted);
 }
 
 Result<Descriptor> open_input(const std::string& path) {

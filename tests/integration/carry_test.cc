@@ -412,6 +412,7 @@ TEST_F(Carry, SharedStick_EachDeviceTouchesOnlyItsOwnFiles) {
   const Printed foreign = buoy.load(stick);
   EXPECT_EQ(foreign.code, 0);
   EXPECT_EQ(foreign.findings, Codes{"receipt_foreign"});
+  EXPECT_NE(foreign.text.find("normal on a shared stick"), std::string::npos) << foreign.text;
   EXPECT_EQ(device.load(stick)["delivered_records"], 3U);
   hub.enrol(buoy.key, "buoy");
   EXPECT_EQ(hub.unload(stick)["delivered_records"], 2U);

@@ -69,6 +69,14 @@ TEST_F(PreviewCommand, SubjectOfOneDirectorySource_SelectsThatSource) {
   EXPECT_EQ(text("files.gauge", file, 2), "");
 }
 
+TEST_F(PreviewCommand, MqttTopicAsSubject_WarningNamesTheSubjectThatIsShown) {
+  configure(listener("mqtt") + kFiles);
+  EXPECT_EQ(message("van/rear/door", "1")["subject"].text(), "van.rear.door");
+  EXPECT_CONTAINS(shell.run("holdfast preview van/rear/door input.csv -c .").err,
+                  "instead of van/rear/door, write van.rear.door");
+  EXPECT_EQ(shell.run("holdfast preview sensors.v1//2 input.csv -c .").err.find("instead of"), std::string::npos);
+}
+
 TEST_F(PreviewCommand, ProblemBeyondTheLimit_IsFound) {
   configure(kCsvSource + database("columns = { b = 'field:b' }\ntypes = { b = 'INTEGER' }"));
   const Json found = report("files.gauge --limit 1", "a,b\n1,2\n3,4,5\n6,7.5\n8,n/a\n9,10\n", 1);

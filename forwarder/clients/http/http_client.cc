@@ -471,7 +471,7 @@ const char* http_fault_text(HttpFault fault) {
       "host not found; check the host name and DNS",
       "connection refused or timed out; check the address, the network and the server",
       "the proxy refused the connection; check proxy and proxy_login_file",
-      "TLS handshake failed; check that the port serves TLS 1.2 or later",
+      "TLS handshake failed or its connection was cut; check the link, and that the port serves TLS 1.2 or later",
       "certificate verification failed; check the server's certificate, tls_ca and the clock",
       "the server refused the client certificate; check tls_cert and tls_key",
       "cannot load tls_ca, tls_cert or tls_key",

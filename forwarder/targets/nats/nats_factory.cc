@@ -14,8 +14,8 @@ namespace holdfast {
 namespace {
 
 constexpr Code kNatsCodes[] = {
-    {"no_stream", "no stream matches the subject", "enable JetStream and create the stream", CodeKind::plain,
-     FailureScope::subject},
+    {"no_stream", "no stream matches the subject", "add the subject to a stream, or enable JetStream and create one",
+     CodeKind::plain, FailureScope::subject},
     {"wrong_stream", "an unexpected stream matches the subject", "check the target's stream and domain"},
     {"not_permitted", "permission denied", "allow the user to publish to the subject"},
     {"not_a_stream", "the responder is not a stream", "create the stream or change the target's subject"},

@@ -170,8 +170,8 @@ std::size_t stored_size(const Wire& wire, const HeaderBlock& headers, ByteView p
 std::optional<Outcome> outcome_of_answer(int status, std::string_view document) {
   if (status == kUnavailable)  // no responders
     return with_detail(hold_lane("no_stream"),
-                       "no stream matches the subject, or its cluster is electing a leader; enable JetStream and "
-                       "create the stream if it is missing");
+                       "no stream matches the subject, or its cluster is electing a leader; add the subject to a "
+                       "stream, or enable JetStream and create one");
   if (status != 0) return with_detail(hold_lane("unknown_error"), fmt::format("the server returned status {}", status));
   auto answer = parse_pub_ack(document);
   if (auto* error = std::get_if<ApiError>(&answer)) {

@@ -431,7 +431,8 @@ TEST(Report, DeadLettersThatWereNotStored_AreToldWithTheReason) {
   expect_fits(text);
   EXPECT_NE(text.find("              dead letters published: 1,200\n"
                       "              dead letters failed and quarantined: 7; last error no_stream: no\n"
-                      "            stream matches the subject; enable JetStream and create the stream\n"),
+                      "            stream matches the subject; add the subject to a stream, or enable\n"
+                      "            JetStream and create one\n"),
             std::string::npos)
       << text;
   const Json letters = status_answer(status)["sources"].list()[0]["dead_letters"];

@@ -237,6 +237,7 @@ TEST(HttpClient, APeerThatDoesNotSpeakTls_IsATlsFault_AndNothingArrived) {
   HttpClient client(plain());
   const HttpResponse response = one(client, post(silent.url("https") + "/", "x"));
   EXPECT_EQ(response.fault, HttpFault::tls);
+  EXPECT_NE(std::string(http_fault_text(response.fault)).find("connection was cut"), std::string::npos);
   EXPECT_FALSE(response.may_have_arrived);
 }
 
