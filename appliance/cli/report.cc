@@ -559,10 +559,18 @@ std::string uplink_list_report(const Json& answer) {
   return out.empty() ? "no uplinks are configured; targets may always send\n" : out;
 }
 
+std::string opening_cost_text(const Json& budget) {
+  if (budget.is_null()) return "";
+  const std::string text = "Traffic during the opening counts against the budget.\n";
+  if (budget["reserve_bytes"].count() == 0) return text;
+  return text + "With --bytes it can also use up the reserve, so that urgent records wait.\n";
+}
+
 std::string uplink_open_report(const Json& uplink) {
-  if (uplink["state"].text() == "open") return uplink_report(uplink);
+  std::string out = uplink_report(uplink) + opening_cost_text(uplink["budget"]);
+  if (uplink["state"].text() == "open") return out;
   const char* what = uplink["state"].text() == "closed" ? "It still cannot send" : "Other records still wait";
-  return uplink_report(uplink) + wrapped(fmt::format("{}; {}.", what, uplink_remedy_text(uplink)), 2) + '\n';
+  return out + wrapped(fmt::format("{}; {}.", what, uplink_remedy_text(uplink)), 2) + '\n';
 }
 
 const char* safety_headline(const std::string& safety) {

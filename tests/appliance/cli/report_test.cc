@@ -840,7 +840,78 @@ TEST(UplinkReport, OpenedUplinkThatCannotSend_SaysWhatHelps) {
   EXPECT_EQ(opened(UplinkState::closed, UplinkReason::link_down),
             "It still cannot send; check the modem or the network.\n");
   EXPECT_TRUE(opened(UplinkState::urgent_only, UplinkReason::budget_spent).starts_with("Other records still wait"));
-  EXPECT_TRUE(opened(UplinkState::open, UplinkReason::operator_opened).starts_with("  5,000 queued"));
+  EXPECT_TRUE(opened(UplinkState::open, UplinkReason::operator_opened).starts_with("With --bytes"));
+}
+
+TEST(UplinkReport, OpenedUplink_SaysThatItSpendsTheBudgetAndTheReserve) {
+  ApplianceStatus status = closed_uplink_status();
+  UplinkStatus& uplink = status.uplinks[0];
+  uplink.state = UplinkState::open;
+  uplink.reason = UplinkReason::operator_opened;
+  const auto opened = [&] { return report_text("uplink open", status_answer(status)["uplinks"].list().at(0)); };
+  const std::string budget = "\nTraffic during the opening counts against the budget.\n";
+  const std::string reserve = "With --bytes it can also use up the reserve, so that urgent records wait.\n";
+  EXPECT_TRUE(opened().ends_with(budget + reserve)) << opened();
+  uplink.budget->reserve = 0;
+  EXPECT_TRUE(opened().ends_with(budget)) << opened();
+  uplink.budget.reset();
+  EXPECT_EQ(opened().find("budget"), std::string::npos) << opened();
+}
+
+// The budget and its reserve are spent, and an urgent record is queued.
+ApplianceStatus urgent_wait_status() {
+  ApplianceStatus status = closed_uplink_status();
+  status.targets[0].status.link.urgent_waits = true;
+  status.uplinks[0].reason = UplinkReason::budget_spent;
+  status.uplinks[0].budget = BudgetStatus{1'000'000, 1'460'000, 0, 200'000, {}, 23h + 58min};
+  return status;
+}
+
+TEST(UplinkReport, UrgentRecordBehindASpentBudget_IsAWarning) {
+  ApplianceStatus status = urgent_wait_status();
+  ASSERT_EQ(alert_codes(status), "urgent_waits_for_budget ");
+  const std::string text = attentions(status).at(0).text();
+  for (const char* part : {"budget of uplink satellite", "renews in 23 h 58 min",
+                           "`holdfast uplink open satellite --bytes SIZE`", "keep_for_urgent"})
+    EXPECT_NE(text.find(part), std::string::npos) << text;
+  EXPECT_EQ(status_answer(status)["health"].text(), "attention");
+  EXPECT_FALSE(status_answer(status)["on_hold"].flag());
+  status.targets[0].status.link.urgent_waits = false;
+  EXPECT_EQ(alert_codes(status), "");
+}
+
+TEST(UplinkReport, UrgentRecordThatWaitsForAnotherReason_RaisesNoBudgetAlert) {
+  ApplianceStatus status = urgent_wait_status();
+  for (const auto reason : {UplinkReason::outside_hours, UplinkReason::operator_closed, UplinkReason::link_down}) {
+    status.uplinks[0].reason = reason;
+    EXPECT_EQ(alert_codes(status), "");
+  }
+  status.uplinks[0].reason = UplinkReason::budget_spent;
+  status.uplinks[0].state = UplinkState::urgent_only;
+  status.targets[0].status.link.wait = LinkWait::no_route;
+  EXPECT_EQ(alert_codes(status), "");
+}
+
+TEST(UplinkReport, UrgentRecordOnAnOpenUplink_IsAWarningOnlyIfTooLittleIsLeft) {
+  ApplianceStatus status = urgent_wait_status();
+  LinkStatus& link = status.targets[0].status.link;
+  link.uplink = "satellite";
+  link.wait = LinkWait::budget;
+  link.needed_bytes = 80'000;
+  status.uplinks[0].state = UplinkState::urgent_only;
+  status.uplinks[0].budget->left = 50'000;
+  EXPECT_EQ(alert_codes(status), "urgent_waits_for_budget ");
+  status.uplinks[0].budget->left = 100'000;
+  EXPECT_EQ(alert_codes(status), "");
+}
+
+TEST(UplinkReport, UrgentWait_IsNotRaisedBesideAnotherBudgetAlert) {
+  ApplianceStatus status = urgent_wait_status();
+  status.uplinks[0].budget->wasted = 600'000;
+  EXPECT_EQ(alert_codes(status), "budget_wasted ");
+  status.uplinks[0].budget->wasted = 0;
+  status.targets[0].status.link.record_exceeds_budget = true;
+  EXPECT_EQ(alert_codes(status), "record_exceeds_budget ");
 }
 
 TEST(UplinkReport, Bytes_AreDecimal) {
