@@ -83,6 +83,8 @@ void add_assessment(DeviceHealth& health, const ApplianceStatus& status, const s
     const std::string_view code = alert.code;
     if (status.uptime < kStartupTime && (code == "source_not_connected" || code == "target_not_reached")) continue;
     if (path == ReportPath::network && says_unreachable(status, alert, target)) continue;
+    // As news, it would cause a report that spends what is left of the urgent reserve.
+    if (path == ReportPath::network && code == "urgent_waits_for_budget") continue;
     worst = std::max(worst, alert.severity);
     if (!code.empty() && std::ranges::count(health.holds, code) == 0) health.holds.emplace_back(code);
   }

@@ -80,6 +80,13 @@ bool lacks_budget(const LinkStatus& link, const UplinkStatus& uplink) {
   return link.wait == LinkWait::closed && uplink.reason == UplinkReason::budget_spent;
 }
 
+// An open uplink may also refuse a record for a reason other than its budget, such as an operator's small allowance.
+bool lacks_urgent_budget(const LinkStatus& link, const UplinkStatus& uplink) {
+  if (!link.urgent_waits || !uplink.budget) return false;
+  if (link.uplink.empty()) return uplink.state == UplinkState::closed && uplink.reason == UplinkReason::budget_spent;
+  return link.uplink == uplink.name && link.needed_bytes > uplink.budget->left;
+}
+
 class TargetAlerts {
  public:
   TargetAlerts(const ApplianceStatus& status, const TargetView& view, std::vector<Alert>& out)
@@ -102,8 +109,7 @@ class TargetAlerts {
     }
     for (const WaitCause& cause : causes_) add_lanes(cause);
     add_rejections();
-    add_oversize();
-    add_waste();
+    add_budget();
     add_first_contact();
     add_retention();
   }
@@ -311,6 +317,14 @@ class TargetAlerts {
     alert.action = "check the target's configuration";
   }
 
+  // The alerts that name a cause already give the remedy for urgent records.
+  void add_budget() {
+    const std::size_t before = out_.size();
+    add_oversize();
+    add_waste();
+    if (out_.size() == before) add_urgent_wait();
+  }
+
   void add_oversize() {
     const LinkStatus& link = target_.link;
     if (!link.record_exceeds_budget) return;
@@ -334,6 +348,22 @@ class TargetAlerts {
                       billed_bytes_text(budget.wasted), billed_bytes_text(budget.spent), uplink->name, target_.target,
                       duration_text(budget.renews_in)),
           fmt::format("fix what failed, then run `holdfast uplink open {} --bytes SIZE`", uplink->name),
+          Health::attention, false);
+      return;
+    }
+  }
+
+  // A warning, because scripts rely on `status` exiting with 0 while a budget is spent.
+  void add_urgent_wait() {
+    if (queue_.waiting_records == 0 || target_.state == ForwarderState::held_by_operator) return;
+    for (const UplinkStatus* uplink : uplinks_of(status_, target_)) {
+      if (!lacks_urgent_budget(target_.link, *uplink)) continue;
+      add("urgent_waits_for_budget",
+          fmt::format("{} has an urgent record that waits for the budget of uplink {}. The budget renews in {}", name_,
+                      uplink->name, duration_text(uplink->budget->renews_in)),
+          fmt::format("run `holdfast uplink open {} --bytes SIZE` to send it now. For a larger reserve, raise the "
+                      "uplink's keep_for_urgent",
+                      uplink->name),
           Health::attention, false);
       return;
     }

@@ -116,6 +116,22 @@ TEST_F(DeviceReport, HasTheTargetsBacklog_AndOnlyAlertsThatCanBeTrue) {
   EXPECT_EQ(report().oldest_age, std::nullopt) << "the clock was not set then";
 }
 
+TEST_F(DeviceReport, UrgentWaitForBudget_IsReportedOnlyByStick) {
+  add_uplink("lte", {}, 1'000'000);
+  status.uplinks[0].state = UplinkState::closed;
+  status.uplinks[0].reason = UplinkReason::budget_spent;
+  status.spool.targets[0].active = true;
+  status.spool.targets[0].waiting_records = 1;
+  ForwarderStatus& forwarder = status.targets.emplace_back().status;
+  forwarder.target = "office";
+  forwarder.state = ForwarderState::waiting;
+  forwarder.link.uplinks = {"lte"};
+  forwarder.link.wait = LinkWait::closed;
+  forwarder.link.urgent_waits = true;
+  EXPECT_EQ(report().holds, Texts{});
+  EXPECT_EQ(report(ReportPath::stick).holds, Texts{"urgent_waits_for_budget"});
+}
+
 TEST_F(DeviceReport, HasAStampAndQuarantineReasons_AfterTheFieldsOfEarlierReleases) {
   const Bytes earlier = encode_health(report());
   const TemporaryDirectory directory;

@@ -170,7 +170,17 @@ std::vector<Alert> uplink_and_stick_samples() {
   target.link.uplinks = {uplink.name};
   target.link.wait = LinkWait::budget;
   status.carry_alerts = {not_carried_alert({"office", 1, {}, ""}, 2)};
-  return attentions(status);
+  std::vector<Alert> alerts = attentions(status);
+  budget.wasted = 0;
+  uplink.state = UplinkState::closed;
+  uplink.reason = UplinkReason::budget_spent;
+  target.link.urgent_waits = true;
+  TargetStatus& queue = status.spool.targets.emplace_back();
+  queue.name = target.target;
+  queue.active = true;
+  queue.waiting_records = 3;
+  add_samples(alerts, attentions(status));
+  return alerts;
 }
 
 ApplianceStatus with_failing_targets() {
