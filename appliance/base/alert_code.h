@@ -108,6 +108,11 @@ inline constexpr auto kAlertTypes = std::to_array<AlertType>({
      "crash interrupted the claiming itself. With `follow`, a file was deleted or overwritten before all the lines "
      "that holdfast had seen in it were stored.",
      DataEffect::loss},
+    {AlertGroup::source, "source_file_replaced", "a followed file was replaced while it was stopped",
+     "Warning: a followed file was replaced while holdfast was stopped, and its former content is no longer in the "
+     "directory. Lines that were added before the replacement were not read. Keep rotated files below `directory`. "
+     "The warning lasts for 24 hours, or until the next start or reload.",
+     DataEffect::risk},
     {AlertGroup::source, "source_file_too_large", "a dropped file is too large",
      "A file in a source's directory exceeds `max_record_bytes`, and stays there. Other files pass. The limit "
      "applies to the whole file, also with `split`, but to each line with `follow`. Raise it, or remove the file."},
@@ -116,6 +121,10 @@ inline constexpr auto kAlertTypes = std::to_array<AlertType>({
      "this one continues when the call returns. If the cause is gone and the alert stays, restart holdfast."},
     {AlertGroup::source, "source_line_endings", "it receives unusual line endings",
      "Warning: in the last 10 minutes, a source that splits lines received CR without LF, which does not end a line."},
+    {AlertGroup::source, "source_line_unfinished", "the last line of a followed file is not sent",
+     "Warning: a followed file has not changed for 24 hours, and its last line has no ending, so that line is not "
+     "sent. If it is complete, append a line ending. Otherwise remove the line or the file.",
+     DataEffect::risk},
     {AlertGroup::source, "source_loop", "its own output returns to a source",
      "Warning: holdfast's own output returned to a source in the last 10 minutes. Give the target a `subject` or "
      "`topic` that the source does not receive.",
@@ -194,6 +203,9 @@ inline constexpr auto kAlertTypes = std::to_array<AlertType>({
      "names the record, its cost so far and its next attempt. See `TARGET CODES`."},
     {AlertGroup::target, "target_rejects_all", "a target rejects all records",
      "The target rejected records and has accepted none since. See `rejected_unproven`."},
+    {AlertGroup::target, "urgent_waits_for_budget", "an urgent record waits for its budget",
+     "Warning: an urgent record does not fit into what is left of an uplink's budget, including the reserve. Use "
+     "`uplink open --bytes` to send it now. For a larger reserve, raise `keep_for_urgent`."},
     {AlertGroup::uplink, "uplink_clock_untrusted", "its clock is not synchronised",
      "The uplink has `hours`, but the clock is not synchronised, so it sends only 64 KiB every 6 hours. Synchronise "
      "the clock, or set `trust_clock`."},

@@ -57,6 +57,28 @@ Alert damaged_position_alert() {
           "its lines are sent again under new keys"};
 }
 
+Alert replaced_file_alert(const std::string& path) {
+  return {"source_file_replaced",
+          "",
+          printable_path(path) + " was replaced while holdfast was stopped, and its former content was not found",
+          "keep rotated files below the source's directory (logrotate: `olddir`). To send one, copy it there under an "
+          "unused name that `include` matches; its stored lines are then sent again",
+          Health::attention,
+          false,
+          "any lines that were added before the replacement were not read"};
+}
+
+Alert unfinished_line_alert(const std::string& first_path, std::size_t files, std::chrono::nanoseconds unchanged) {
+  return {"source_line_unfinished",
+          "",
+          fmt::format("the last line of {}{} has had no line ending for over {}, so it is not sent",
+                      printable_path(first_path), and_others(files), duration_text(unchanged)),
+          "if the line is complete, append a line ending. Otherwise remove the line or the file",
+          Health::attention,
+          false,
+          "the line waits in the file"};
+}
+
 void append_files(std::string& text, std::uint64_t count, const char* what) {
   if (count > 0) text += fmt::format("{}{} {}", text.empty() ? "" : ", ", count_text(count), what);
 }

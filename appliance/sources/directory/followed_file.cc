@@ -40,6 +40,14 @@ bool FollowedFile::begins_like(std::span<const FileRow> rows) const {
   return common > 0;
 }
 
+bool FollowedFile::has_stored(const FileRow& row) const {
+  FilePosition probe = position_;
+  probe.run_start = probe.first;
+  probe.run_length = 0;
+  const auto known = RunMatcher(context_.store, probe).is_known(probe.digest(row.content()));
+  return known.ok() && *known;
+}
+
 void FollowedFile::observe(FileSystem& fs) {
   if (position_.is_missing || displaced_at_) return;
   const auto in_place = is_in_place(fs);
@@ -374,6 +382,13 @@ bool FollowedFile::save() {
   unsaved_rows_ = 0;
   save_at_ = Nanoseconds::max();
   return true;
+}
+
+bool FollowedFile::has_fragment_older_than(Nanoseconds age) const {
+  if (!has_fragment_ || position_.is_rotated || wants_read_) return false;
+  const Nanoseconds modified(position_.modified_ns);
+  return now() - changed_at_ >= age ||
+         (modified >= kEarliestTrueTime && context_.clock.wall().since_1970 - modified >= age);
 }
 
 void FollowedFile::mark() {

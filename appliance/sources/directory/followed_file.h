@@ -26,7 +26,8 @@ struct FollowContext {
   const Clock& clock;
   PositionStore store;
   BlockedFiles blocked{};
-  std::optional<Nanoseconds> damage_at{}, carriage_return_at{};
+  std::optional<Nanoseconds> damage_at{}, carriage_return_at{}, replaced_at{};
+  std::string replaced_path{};
   bool wants_scan = false;
 };
 
@@ -45,6 +46,8 @@ class FollowedFile {
   bool has_unstored() const;
   // Whether it and `rows` begin alike, as far as both are known.
   bool begins_like(std::span<const FileRow> rows) const;
+  // Whether the history has the row. False if the history cannot be read.
+  bool has_stored(const FileRow& row) const;
 
   // --- Changes. A file is displaced from when its path may have other content, until it continues, restarts or is
   // missing.
@@ -86,6 +89,8 @@ class FollowedFile {
   // --- Status
   bool is_pending() const { return batch_.has_value() || (!position_.is_missing && (wants_read_ || is_blocked_)); }
   bool is_waiting() const { return copy_wait_ == CopyWait::waiting; }
+  // Whether its last line lacks an ending, and it has not changed for that long, also before this run.
+  bool has_fragment_older_than(Nanoseconds age) const;
   // A catch-up waits for the rows that it has now. What has failed is tried again at once.
   void mark();
   void add_to(MarkedFiles& marked) const;

@@ -18,7 +18,8 @@ constexpr std::size_t kMostFollowedFiles = 20'000;  // each takes up to 5 KiB, a
 constexpr std::uint64_t kFollowBatchBytes = std::uint64_t{8} << 20;
 constexpr std::size_t kRowsWhilePaused = 256;
 constexpr Nanoseconds kFollowSlice = std::chrono::seconds(1);
-constexpr Nanoseconds kDamageAlertLasts = std::chrono::hours(24);
+constexpr Nanoseconds kFollowWarningLasts = std::chrono::hours(24);
+constexpr Nanoseconds kOldFragmentAge = std::chrono::hours(24);  // a slow logger's buffer holds half a line for hours
 
 bool is_read_with(const FollowedFile& file, std::size_t max) {
   return file.is_readable() && (max > 0 || file.is_unread() || file.position().is_matching);
@@ -251,11 +252,15 @@ void FollowedFiles::place_displaced(FileSystem& fs, Stamps& candidates) {
 void FollowedFiles::adopt_unseen(FileSystem& fs, const Departure& departure, const Stamps& candidates) {
   const FollowedFile& file = *departure.file;
   if (!file.is_displaced() && file.path() == departure.path) return;
-  bool has_compressed = false;
+  bool has_compressed = false, has_unchanged_copy = false;
   for (const auto& [path, stamp] : candidates) {
-    if (stamp.modified_ns <= departure.modified_ns) continue;
     const std::string plain = without_compression_suffix(path);
-    if (!is_rotated_name(plain, departure.path, file.path()) || takes_file(options_, path)) continue;
+    if (path == departure.path || !is_rotated_name(plain, departure.path, file.path())) continue;
+    if (stamp.modified_ns <= departure.modified_ns) {
+      has_unchanged_copy = has_unchanged_copy || stamp.modified_ns + kCoarsestFileTime.count() > departure.modified_ns;
+      continue;
+    }
+    if (takes_file(options_, path)) continue;
     if (const auto owner = owners_.find(path); owner != owners_.end() && !owner->second->is_displaced()) continue;
     if (plain != path) {
       has_compressed = true;
@@ -271,7 +276,18 @@ void FollowedFiles::adopt_unseen(FileSystem& fs, const Departure& departure, con
     unseen.restart_at(path, stamp);
   }
   // With unstored rows, settle_without_heir() reports the loss.
-  if (has_compressed && departure.was_stopped && file.is_displaced() && !file.has_unstored()) note_loss(file);
+  if (!departure.was_stopped || !file.is_displaced() || file.has_unstored()) return;
+  if (has_compressed) return note_loss(file);
+  if (!has_unchanged_copy && candidates.contains(departure.path)) warn_if_replaced(fs, file);
+}
+
+// An upload that overlaps the known rows leaves no gap. The first row alone may be a title that every file has.
+void FollowedFiles::warn_if_replaced(FileSystem& fs, const FollowedFile& file) {
+  if (file.is_unread()) return;
+  const std::vector<FileRow> rows = first_rows(fs, file.path());
+  if (file.begins_like(rows) || (rows.size() > 1 && file.has_stored(rows[1]))) return;
+  context_.replaced_at = context_.clock.monotonic();
+  context_.replaced_path = file.path();
 }
 
 void FollowedFiles::settle_without_heir(FileSystem& fs, FollowedFile& file) {
@@ -418,10 +434,17 @@ std::vector<Alert> FollowedFiles::obstacles() const {
 void FollowedFiles::report(SourceStatus& status) const {
   status.alerts = obstacles();
   const Nanoseconds now = context_.clock.monotonic();
-  if (context_.damage_at && now < *context_.damage_at + kDamageAlertLasts)
+  if (context_.damage_at && now < *context_.damage_at + kFollowWarningLasts)
     status.alerts.push_back(damaged_position_alert());
   if (context_.carriage_return_at && now < *context_.carriage_return_at + kLineEndingAlertLasts)
     status.alerts.push_back(line_endings_alert());
+  if (context_.replaced_at && now < *context_.replaced_at + kFollowWarningLasts)
+    status.alerts.push_back(replaced_file_alert(context_.replaced_path));
+  const auto is_unfinished = [](const FollowedFile& file) { return file.has_fragment_older_than(kOldFragmentAge); };
+  if (const auto first = std::ranges::find_if(files_, is_unfinished); first != files_.end()) {
+    const auto count = static_cast<std::size_t>(std::count_if(first, files_.end(), is_unfinished));
+    status.alerts.push_back(unfinished_line_alert(first->path(), count, kOldFragmentAge));
+  }
   std::uint64_t waiting = 0;
   for (const FollowedFile& file : files_) {
     status.pending += file.is_pending() ? 1U : 0U;

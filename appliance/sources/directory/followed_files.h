@@ -61,6 +61,7 @@ class FollowedFiles {
   bool is_copy_of(FileSystem& fs, const std::string& path, const std::string& original) const;
   // Follows the files that had the path after that one, and were rotated out of `include` before a scan saw them.
   void adopt_unseen(FileSystem& fs, const Departure& departure, const Stamps& candidates);
+  void warn_if_replaced(FileSystem& fs, const FollowedFile& file);
   void settle_without_heir(FileSystem& fs, FollowedFile& file);
   // Whether `file` reads the rows itself, rather than waiting or giving way to a missing file's position.
   bool introduce(FileSystem& fs, FollowedFile& file, std::span<const FileRow> rows);

@@ -47,8 +47,9 @@ void report_lost_files(const LossNotice& lost, SourceStatus& status) {
   if (!lost.details().empty() && lost.details().back().starts_with(kFollowedLossPrefix)) {
     status.alerts.push_back(
         {"source_file_lost", "", lost_file_names(lost) + " was deleted or overwritten before all its lines were stored",
-         "if you have a copy, put it back under that name; stored lines are skipped. Keep rotated files uncompressed "
-         "in the directory until they are read. " +
+         "if you have a copy, put it back uncompressed. If its name is in use again, choose another that `include` "
+         "matches; its stored lines may then be sent again. Keep rotated files uncompressed in the directory until "
+         "they are read. " +
              lost.how_to_clear(),
          Health::attention, true, "those lines may be lost", std::nullopt, lost.tally()});
     return;

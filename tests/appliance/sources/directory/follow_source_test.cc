@@ -443,6 +443,59 @@ TEST(FollowSource, LinesThatAreCompressedDuringAStop_AreReported) {
   EXPECT_TRUE(logs.has_alert("source_file_lost: a.log was")) << logs.alerts();
 }
 
+TEST(FollowSource, FileThatLeavesTheDirectoryDuringAStop_IsReported) {
+  for (const std::string& successor : {readings(3, 4), std::string()}) {
+    FollowedLogs logs(true);
+    stop_before_rotations(logs);
+    logs.remove("a.log.9");
+    logs.remove("a.log");
+    logs.write("a.log", successor);
+    EXPECT_EQ(logs.after(), successor);
+    EXPECT_TRUE(logs.has_alert("source_file_replaced: a.log was")) << logs.alerts();
+    logs.after(24h);
+    EXPECT_EQ(logs.alerts(), "");
+  }
+}
+
+TEST(FollowSource, UnchangedFileThatIsCompressedDuringAStop_IsNotReported) {
+  FollowedLogs logs(true);
+  stop_before_rotations(logs);
+  logs.rename("a.log.9", "a.log.1.gz");  // it has the time at which the log was last read
+  logs.write("a.log", readings(3, 4));
+  EXPECT_EQ(logs.after(), readings(3, 4));
+  EXPECT_EQ(logs.alerts(), "");
+}
+
+TEST_P(Follow, OverlappingUploadDuringAStop_IsNotReported) {
+  write("log", readings(1, 5));
+  after();
+  source.reset();
+  write("log", readings(3, 8));
+  EXPECT_EQ(after(), readings(6, 8));
+  EXPECT_EQ(alerts(), "");
+}
+
+TEST(FollowSource, LineWithoutAnEnding_IsReportedAfterADay) {
+  FollowedLogs logs;
+  logs.append("monday", "one\ntwo");
+  logs.after();
+  logs.after(23h);
+  EXPECT_EQ(logs.alerts(), "");
+  EXPECT_EQ(logs.after(1h), "");
+  EXPECT_TRUE(logs.has_alert("source_line_unfinished: the last line of monday")) << logs.alerts();
+  logs.append("monday", "\n");
+  EXPECT_EQ(logs.after(), "two\n");
+  EXPECT_EQ(logs.alerts(), "");
+}
+
+TEST(FollowSource, OldLineWithoutAnEnding_IsReportedAtTheStart) {
+  FollowedLogs logs(true);
+  logs.append("monday", "one\ntwo");
+  EXPECT_TRUE(times_of(*logs.files).set_modified("monday", (logs.clock.wall().since_1970 - 25h).count()).ok());
+  EXPECT_EQ(logs.after(), "one\n");
+  EXPECT_TRUE(logs.has_alert("source_line_unfinished: the last line of monday")) << logs.alerts();
+}
+
 TEST(FollowSource, RewriteBeforeAnyRead_YieldsNoPartOfALine) {
   for (int reads = 1; reads <= 4; ++reads) {
     FollowedLogs logs;
