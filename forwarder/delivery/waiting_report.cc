@@ -77,6 +77,12 @@ void keep_hub_faults(WindowStatus& window, const WaitCauses& before) {
   }
 }
 
+bool has_urgent_record(Backlog& backlog) {
+  const auto urgent = [](const auto& entry) { return is_urgent(entry.second.record); };
+  return backlog.over_budget(true).largest > 0 || std::ranges::any_of(backlog.ready(), urgent) ||
+         std::ranges::any_of(backlog.parked(), urgent);
+}
+
 }  // namespace
 
 // A lane that has only failed together with the whole target is not reported by itself.
@@ -198,11 +204,13 @@ LinkStatus describe_link(Backlog& backlog, const LinkGate& link, const Plan& pla
     status.wait = plan.reason;
     status.waits_for = plan.gathered_at - now;
   }
+  status.urgent_waits = !link.is_open() && has_urgent_record(backlog);
   if (!link.is_metered()) return status;
   std::size_t largest = 0;
   const auto note = [&](std::size_t bytes, bool urgent) {
     const BudgetFit fit = bytes == 0 ? BudgetFit::fits : link.fit(bytes, urgent);
     if (fit != BudgetFit::fits) largest = std::max(largest, bytes);
+    if (fit != BudgetFit::fits && urgent) status.urgent_waits = true;
     status.record_exceeds_budget = status.record_exceeds_budget || fit == BudgetFit::never;
   };
   for (const bool urgent : {false, true}) note(backlog.over_budget(urgent).largest, urgent);

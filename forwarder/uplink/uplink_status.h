@@ -77,6 +77,7 @@ struct LinkStatus {
   std::uint64_t needed_bytes = 0;        // what the largest record that does not fit would need, with its connection
   bool needed_for_part = false;          // that record goes in parts, and needs so much only to continue
   bool record_exceeds_budget = false;    // a record would not fit even after a renewal: an alert
+  bool urgent_waits = false;             // an urgent record does not fit, or is queued while no uplink is usable
 };
 
 }  // namespace holdfast

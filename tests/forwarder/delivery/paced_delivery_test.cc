@@ -470,6 +470,26 @@ TEST_F(PacedDelivery, SpentBudget_LetsUrgentRecordsPassAFullWindow) {
   EXPECT_GE(hub.arrived.size(), 44U);
 }
 
+TEST_F(PacedDelivery, UrgentRecordWithoutBudget_IsReportedUntilItIsSent) {
+  add_uplink("satellite", "wwan0", 1'000'000);
+  start();
+  // First the uplink is open to urgent records, but too little is left. Then it is closed.
+  for (const std::uint64_t spent : {980'000U, 1'000'000U}) {
+    SCOPED_TRACE(spent);
+    ASSERT_TRUE(uplinks->find("satellite")->set_spent(spent).ok());
+    put(3);
+    run_for(5s);
+    EXPECT_FALSE(link().urgent_waits);
+    const std::uint64_t urgent = put(1, kUrgentPriority, 30'000);
+    run_for(5s);
+    EXPECT_TRUE(link().urgent_waits);
+    ASSERT_TRUE(uplinks->find("satellite")->set_spent(0).ok());
+    run_for(5s);
+    EXPECT_TRUE(hub.arrived.contains(urgent));
+    EXPECT_FALSE(link().urgent_waits);
+  }
+}
+
 TEST_F(PacedDelivery, RecordLargerThanTheBudget_WaitsAlone_AndIsReported) {
   add_uplink("satellite", "wwan0", 100'000).budget.emplace(Budget{100'000, {}, 0.2, 0s});
   options.window.bytes = 64U << 10;
