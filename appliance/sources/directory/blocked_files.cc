@@ -2,6 +2,8 @@
 
 #include <fmt/format.h>
 
+#include <algorithm>
+
 #include "appliance/intake/drop_directory.h"
 #include "appliance/intake/line_splitter.h"
 #include "forwarder/settings/quantity.h"
@@ -57,10 +59,15 @@ Alert damaged_position_alert() {
           "its lines are sent again under new keys"};
 }
 
-Alert replaced_file_alert(const std::string& path) {
+Alert replaced_files_alert(const std::vector<std::string>& paths) {
+  constexpr std::size_t kMostNamed = 10;
+  const std::size_t named = std::min(paths.size(), kMostNamed);
+  std::string names;
+  for (std::size_t n = 0; n < named; ++n) names.append(n == 0 ? "" : ", ").append(printable_path(paths[n]));
   return {"source_file_replaced",
           "",
-          printable_path(path) + " was replaced while holdfast was stopped, and its former content was not found",
+          fmt::format("while holdfast was stopped, another file replaced {}{}. The former content was not found", names,
+                      and_others(paths.size() - named + 1)),
           "keep rotated files below the source's directory (logrotate: `olddir`). To send one, copy it there under an "
           "unused name that `include` matches; its stored lines are then sent again",
           Health::attention,

@@ -93,6 +93,7 @@ void FollowedFile::note_stamp(const PathStamp& stamp) {
   position_.examined = is_waiting() ? stamp.size : std::min(position_.examined, stamp.size);
   position_.modified_ns = stamp.modified_ns;
   position_.inode = stamp.inode;
+  has_changed_ = has_changed_ || (stamp_ && *stamp_ != stamp);
   stamp_ = stamp;
   changed_at_ = now();
   recheck_at_ = changed_at_ + kCoarsestFileTime;  // a second write within that time may leave the stamp as it is
@@ -384,11 +385,11 @@ bool FollowedFile::save() {
   return true;
 }
 
-bool FollowedFile::has_fragment_older_than(Nanoseconds age) const {
-  if (!has_fragment_ || position_.is_rotated || wants_read_) return false;
-  const Nanoseconds modified(position_.modified_ns);
-  return now() - changed_at_ >= age ||
-         (modified >= kEarliestTrueTime && context_.clock.wall().since_1970 - modified >= age);
+// The writer's clock may be wrong, so the file's time counts only until a change is seen.
+Nanoseconds FollowedFile::fragment_age(Nanoseconds monotonic, Nanoseconds wall) const {
+  if (!has_fragment_ || position_.is_rotated || wants_read_) return {};
+  const Nanoseconds modified(position_.modified_ns), unchanged = monotonic - changed_at_;
+  return has_changed_ || modified < kEarliestTrueTime ? unchanged : std::max(unchanged, wall - modified);
 }
 
 void FollowedFile::mark() {

@@ -27,7 +27,7 @@ struct FollowContext {
   PositionStore store;
   BlockedFiles blocked{};
   std::optional<Nanoseconds> damage_at{}, carriage_return_at{}, replaced_at{};
-  std::string replaced_path{};
+  std::vector<std::string> replaced_paths{};  // during the last stop, so each is there once
   bool wants_scan = false;
 };
 
@@ -89,8 +89,8 @@ class FollowedFile {
   // --- Status
   bool is_pending() const { return batch_.has_value() || (!position_.is_missing && (wants_read_ || is_blocked_)); }
   bool is_waiting() const { return copy_wait_ == CopyWait::waiting; }
-  // Whether its last line lacks an ending, and it has not changed for that long, also before this run.
-  bool has_fragment_older_than(Nanoseconds age) const;
+  // How long its last line has lacked an ending without a change, also before this run. Otherwise 0.
+  Nanoseconds fragment_age(Nanoseconds monotonic, Nanoseconds wall) const;
   // A catch-up waits for the rows that it has now. What has failed is tried again at once.
   void mark();
   void add_to(MarkedFiles& marked) const;
@@ -132,6 +132,7 @@ class FollowedFile {
   std::optional<Nanoseconds> displaced_at_;
   std::uint64_t upload_size_ = 0;
   bool was_written_unseen_ = false;
+  bool has_changed_ = false;  // in this run
 
   bool wants_read_ = true, has_fragment_ = false, is_blocked_ = false;
   Nanoseconds retry_at_ = Nanoseconds::min();

@@ -54,6 +54,13 @@ bool is_rotated_name(std::string path, const std::string& original, std::string 
   return path == heir;
 }
 
+// "old/log.1" for "log".
+bool is_numbered_copy_below(const std::string& path, const std::string& original) {
+  const std::string name = last_name(original);
+  return path.starts_with(original.substr(0, original.size() - name.size())) && last_name(path) != name &&
+         is_numbered_copy(last_name(path), name);
+}
+
 std::string without_compression_suffix(const std::string& path) {
   for (const std::string_view suffix : {".gz", ".xz", ".zst", ".bz2", ".lz4", ".zip"}) {
     if (path.ends_with(suffix)) return path.substr(0, path.size() - suffix.size());
@@ -255,7 +262,8 @@ void FollowedFiles::adopt_unseen(FileSystem& fs, const Departure& departure, con
   bool has_compressed = false, has_unchanged_copy = false;
   for (const auto& [path, stamp] : candidates) {
     const std::string plain = without_compression_suffix(path);
-    if (path == departure.path || !is_rotated_name(plain, departure.path, file.path())) continue;
+    const bool is_archived = plain != path && is_numbered_copy_below(plain, departure.path);
+    if (path == departure.path || !(is_archived || is_rotated_name(plain, departure.path, file.path()))) continue;
     if (stamp.modified_ns <= departure.modified_ns) {
       has_unchanged_copy = has_unchanged_copy || stamp.modified_ns + kCoarsestFileTime.count() > departure.modified_ns;
       continue;
@@ -287,7 +295,7 @@ void FollowedFiles::warn_if_replaced(FileSystem& fs, const FollowedFile& file) {
   const std::vector<FileRow> rows = first_rows(fs, file.path());
   if (file.begins_like(rows) || (rows.size() > 1 && file.has_stored(rows[1]))) return;
   context_.replaced_at = context_.clock.monotonic();
-  context_.replaced_path = file.path();
+  context_.replaced_paths.push_back(file.path());
 }
 
 void FollowedFiles::settle_without_heir(FileSystem& fs, FollowedFile& file) {
@@ -439,8 +447,9 @@ void FollowedFiles::report(SourceStatus& status) const {
   if (context_.carriage_return_at && now < *context_.carriage_return_at + kLineEndingAlertLasts)
     status.alerts.push_back(line_endings_alert());
   if (context_.replaced_at && now < *context_.replaced_at + kFollowWarningLasts)
-    status.alerts.push_back(replaced_file_alert(context_.replaced_path));
-  const auto is_unfinished = [](const FollowedFile& file) { return file.has_fragment_older_than(kOldFragmentAge); };
+    status.alerts.push_back(replaced_files_alert(context_.replaced_paths));
+  const Nanoseconds wall = context_.clock.wall().since_1970;
+  const auto is_unfinished = [&](const FollowedFile& file) { return file.fragment_age(now, wall) >= kOldFragmentAge; };
   if (const auto first = std::ranges::find_if(files_, is_unfinished); first != files_.end()) {
     const auto count = static_cast<std::size_t>(std::count_if(first, files_.end(), is_unfinished));
     status.alerts.push_back(unfinished_line_alert(first->path(), count, kOldFragmentAge));

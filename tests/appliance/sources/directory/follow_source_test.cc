@@ -451,19 +451,23 @@ TEST(FollowSource, FileThatLeavesTheDirectoryDuringAStop_IsReported) {
     logs.remove("a.log");
     logs.write("a.log", successor);
     EXPECT_EQ(logs.after(), successor);
-    EXPECT_TRUE(logs.has_alert("source_file_replaced: a.log was")) << logs.alerts();
+    EXPECT_TRUE(logs.has_alert("source_file_replaced: while holdfast was stopped, another file replaced a.log."))
+        << logs.alerts();
     logs.after(24h);
     EXPECT_EQ(logs.alerts(), "");
   }
 }
 
 TEST(FollowSource, UnchangedFileThatIsCompressedDuringAStop_IsNotReported) {
-  FollowedLogs logs(true);
-  stop_before_rotations(logs);
-  logs.rename("a.log.9", "a.log.1.gz");  // it has the time at which the log was last read
-  logs.write("a.log", readings(3, 4));
-  EXPECT_EQ(logs.after(), readings(3, 4));
-  EXPECT_EQ(logs.alerts(), "");
+  for (const char* archive : {"a.log.1.gz", "old/a.log.1.gz"}) {
+    FollowedLogs logs(true);
+    stop_before_rotations(logs);
+    ASSERT_TRUE(logs.files->make_directory("old").ok());
+    logs.rename("a.log.9", archive);  // it has the time at which the log was last read
+    logs.write("a.log", readings(3, 4));
+    EXPECT_EQ(logs.after(), readings(3, 4));
+    EXPECT_EQ(logs.alerts(), "") << archive;
+  }
 }
 
 TEST_P(Follow, OverlappingUploadDuringAStop_IsNotReported) {
@@ -494,6 +498,10 @@ TEST(FollowSource, OldLineWithoutAnEnding_IsReportedAtTheStart) {
   EXPECT_TRUE(times_of(*logs.files).set_modified("monday", (logs.clock.wall().since_1970 - 25h).count()).ok());
   EXPECT_EQ(logs.after(), "one\n");
   EXPECT_TRUE(logs.has_alert("source_line_unfinished: the last line of monday")) << logs.alerts();
+  logs.append("monday", "\nthr");  // by a writer whose clock is behind
+  EXPECT_TRUE(times_of(*logs.files).set_modified("monday", (logs.clock.wall().since_1970 - 25h).count()).ok());
+  EXPECT_EQ(logs.after(), "two\n");
+  EXPECT_EQ(logs.alerts(), "");
 }
 
 TEST(FollowSource, RewriteBeforeAnyRead_YieldsNoPartOfALine) {
