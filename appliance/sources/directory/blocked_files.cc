@@ -69,7 +69,7 @@ Alert replaced_files_alert(const std::vector<std::string>& paths) {
           fmt::format("while holdfast was stopped, another file replaced {}{}. The former content was not found", names,
                       and_others(paths.size() - named + 1)),
           "keep rotated files below the source's directory (logrotate: `olddir`). To send one, copy it there under an "
-          "unused name that `include` matches; its stored lines are then sent again",
+          "unused name that `include` matches. Its stored lines are then sent again",
           Health::attention,
           false,
           "any lines that were added before the replacement were not read"};

@@ -40,14 +40,6 @@ bool FollowedFile::begins_like(std::span<const FileRow> rows) const {
   return common > 0;
 }
 
-bool FollowedFile::has_stored(const FileRow& row) const {
-  FilePosition probe = position_;
-  probe.run_start = probe.first;
-  probe.run_length = 0;
-  const auto known = RunMatcher(context_.store, probe).is_known(probe.digest(row.content()));
-  return known.ok() && *known;
-}
-
 void FollowedFile::observe(FileSystem& fs) {
   if (position_.is_missing || displaced_at_) return;
   const auto in_place = is_in_place(fs);
@@ -140,6 +132,12 @@ void FollowedFile::rewind() {
   position_.is_matching = must_save_first_ = true;
   has_fragment_ = false;
   save_within(kSavePositionWithin);
+}
+
+void FollowedFile::note_replaced() {
+  context_.replaced_at = now();
+  context_.replaced_paths.push_back(path());
+  may_be_upload_ = true;
 }
 
 void FollowedFile::note_missing() {
@@ -271,6 +269,9 @@ void FollowedFile::take(RowChunk chunk, std::vector<Incoming>* messages) {
     retry_at_ = now() + kRetryPosition;
     return;
   }
+  // An upload that overlaps the known rows leaves no gap. One row alone may be a title that every file has.
+  if (may_be_upload_ && position_.run_length > 1) std::erase(context_.replaced_paths, path());
+  may_be_upload_ = may_be_upload_ && position_.is_matching;
   if (*skipped == chunk.rows.size()) {
     if (chunk.is_last) set_examined(chunk.file_size);
     wants_read_ = !chunk.is_last && !is_blocked_;

@@ -26,7 +26,8 @@ struct FollowContext {
   const Clock& clock;
   PositionStore store;
   BlockedFiles blocked{};
-  std::optional<Nanoseconds> damage_at{}, carriage_return_at{}, replaced_at{};
+  std::optional<Nanoseconds> damage_at{}, carriage_return_at{};
+  Nanoseconds replaced_at{0};
   std::vector<std::string> replaced_paths{};  // during the last stop, so each is there once
   bool wants_scan = false;
 };
@@ -46,8 +47,6 @@ class FollowedFile {
   bool has_unstored() const;
   // Whether it and `rows` begin alike, as far as both are known.
   bool begins_like(std::span<const FileRow> rows) const;
-  // Whether the history has the row. False if the history cannot be read.
-  bool has_stored(const FileRow& row) const;
 
   // --- Changes. A file is displaced from when its path may have other content, until it continues, restarts or is
   // missing.
@@ -62,6 +61,8 @@ class FollowedFile {
   void continue_at(const std::string& path, const PathStamp& stamp);
   // That file is read from its start, and known rows are skipped.
   void restart_at(const std::string& path, const PathStamp& stamp);
+  // Other content took its path during a stop. That raises a warning, unless the content repeats known rows.
+  void note_replaced();
   void note_missing();
   // Whether it has been missing for the ledger's window.
   bool check_expiry();
@@ -132,7 +133,8 @@ class FollowedFile {
   std::optional<Nanoseconds> displaced_at_;
   std::uint64_t upload_size_ = 0;
   bool was_written_unseen_ = false;
-  bool has_changed_ = false;  // in this run
+  bool has_changed_ = false;    // in this run
+  bool may_be_upload_ = false;  // since note_replaced(), no new row was read
 
   bool wants_read_ = true, has_fragment_ = false, is_blocked_ = false;
   Nanoseconds retry_at_ = Nanoseconds::min();

@@ -230,7 +230,7 @@ bool FollowedFiles::is_heir(FileSystem& fs, const FollowedFile& file, const Stam
 void FollowedFiles::place_displaced(FileSystem& fs, Stamps& candidates) {
   using enum Evidence;
   std::vector<Departure> departures;
-  for (const FollowedFile& file : files_) {
+  for (FollowedFile& file : files_) {
     if (file.is_displaced() && !file.position().is_rotated)
       departures.push_back({&file, file.path(), file.position().modified_ns, file.stamp() == PathStamp()});
   }
@@ -257,7 +257,7 @@ void FollowedFiles::place_displaced(FileSystem& fs, Stamps& candidates) {
 }
 
 void FollowedFiles::adopt_unseen(FileSystem& fs, const Departure& departure, const Stamps& candidates) {
-  const FollowedFile& file = *departure.file;
+  FollowedFile& file = *departure.file;
   if (!file.is_displaced() && file.path() == departure.path) return;
   bool has_compressed = false, has_unchanged_copy = false;
   for (const auto& [path, stamp] : candidates) {
@@ -286,16 +286,8 @@ void FollowedFiles::adopt_unseen(FileSystem& fs, const Departure& departure, con
   // With unstored rows, settle_without_heir() reports the loss.
   if (!departure.was_stopped || !file.is_displaced() || file.has_unstored()) return;
   if (has_compressed) return note_loss(file);
-  if (!has_unchanged_copy && candidates.contains(departure.path)) warn_if_replaced(fs, file);
-}
-
-// An upload that overlaps the known rows leaves no gap. The first row alone may be a title that every file has.
-void FollowedFiles::warn_if_replaced(FileSystem& fs, const FollowedFile& file) {
-  if (file.is_unread()) return;
-  const std::vector<FileRow> rows = first_rows(fs, file.path());
-  if (file.begins_like(rows) || (rows.size() > 1 && file.has_stored(rows[1]))) return;
-  context_.replaced_at = context_.clock.monotonic();
-  context_.replaced_paths.push_back(file.path());
+  if (has_unchanged_copy || file.is_unread() || !candidates.contains(departure.path)) return;
+  if (!file.begins_like(first_rows(fs, departure.path))) file.note_replaced();
 }
 
 void FollowedFiles::settle_without_heir(FileSystem& fs, FollowedFile& file) {
@@ -446,7 +438,7 @@ void FollowedFiles::report(SourceStatus& status) const {
     status.alerts.push_back(damaged_position_alert());
   if (context_.carriage_return_at && now < *context_.carriage_return_at + kLineEndingAlertLasts)
     status.alerts.push_back(line_endings_alert());
-  if (context_.replaced_at && now < *context_.replaced_at + kFollowWarningLasts)
+  if (!context_.replaced_paths.empty() && now < context_.replaced_at + kFollowWarningLasts)
     status.alerts.push_back(replaced_files_alert(context_.replaced_paths));
   const Nanoseconds wall = context_.clock.wall().since_1970;
   const auto is_unfinished = [&](const FollowedFile& file) { return file.fragment_age(now, wall) >= kOldFragmentAge; };

@@ -45,7 +45,7 @@ class FollowedFiles {
 
   // Where a displaced file was last seen.
   struct Departure {
-    const FollowedFile* file;
+    FollowedFile* file;
     std::string path;
     std::int64_t modified_ns;
     bool was_stopped;
@@ -61,7 +61,6 @@ class FollowedFiles {
   bool is_copy_of(FileSystem& fs, const std::string& path, const std::string& original) const;
   // Follows the files that had the path after that one, and were rotated out of `include` before a scan saw them.
   void adopt_unseen(FileSystem& fs, const Departure& departure, const Stamps& candidates);
-  void warn_if_replaced(FileSystem& fs, const FollowedFile& file);
   void settle_without_heir(FileSystem& fs, FollowedFile& file);
   // Whether `file` reads the rows itself, rather than waiting or giving way to a missing file's position.
   bool introduce(FileSystem& fs, FollowedFile& file, std::span<const FileRow> rows);

@@ -48,7 +48,7 @@ void report_lost_files(const LossNotice& lost, SourceStatus& status) {
     status.alerts.push_back(
         {"source_file_lost", "", lost_file_names(lost) + " was deleted or overwritten before all its lines were stored",
          "if you have a copy, put it back uncompressed. If its name is in use again, choose another that `include` "
-         "matches; its stored lines may then be sent again. Keep rotated files uncompressed in the directory until "
+         "matches. Its stored lines may then be sent again. Keep rotated files uncompressed in the directory until "
          "they are read. " +
              lost.how_to_clear(),
          Health::attention, true, "those lines may be lost", std::nullopt, lost.tally()});

@@ -90,6 +90,7 @@ std::vector<Alert> device_samples() {
 
 void add_directory_samples(SourceStatus& source) {
   add_samples(source.alerts, {changing_file_alert("snapshot.jpg", 1, 30s), damaged_position_alert()});
+  add_samples(source.alerts, {replaced_files_alert({"a.log", "b.log"}), unfinished_line_alert("monday.csv", 2, 24h)});
   BlockedFiles blocked;
   blocked.note_too_large(".holdfast/1/video.mp4", 90'000'000);
   blocked.note_error("b.jpg", "read", {ErrorKind::invalid, "Permission denied"});
