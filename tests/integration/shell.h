@@ -150,6 +150,10 @@ class Shell {
       } else if (command.starts_with("cat ") || command.starts_with("grep ")) {
         EXPECT_TRUE(eventually([&] { return !run(command).out.empty(); }, kLimit, kPause)) << command;
         message = run(command).out;
+      } else if (command.starts_with("holdfast status")) {
+        // It exits with 1 until the sources and targets have made their first connections.
+        eventually([&] { return run(command).code == 0; }, kLimit, kPause);
+        ok(command);
       } else {
         ok(command);
       }
