@@ -509,6 +509,9 @@ TEST(ConsumerExpiry, SetOnTheConsumer_RaisesAnAlert) {
   site.add_consumer(R"("inactive_threshold":600000000000,)");
   ASSERT_TRUE(site.starts());
   EXPECT_TRUE(site.alerts("source_consumer_expires", "The stream keeps its messages"));
+  ASSERT_EQ(site.box.terminate(), 0);
+  const ProgramAnswer synced = site.box.command({"sync"});
+  EXPECT_NE(synced.out.find("warning (source_consumer_expires)"), std::string::npos) << synced.out << synced.err;
 }
 
 class EditedStream : public testing::Test {

@@ -80,6 +80,24 @@ TEST_P(PeriodicSync, FileWithoutAMarker_IsReportedAndStays) {
   EXPECT_TRUE(std::filesystem::exists(drop / "partial"));
 }
 
+TEST_P(PeriodicSync, LogThatLeftBetweenTwoRuns_IsAWarning) {
+  const std::string follow = "follow = true\nsplit = \"lines\"";
+  std::ofstream(drop / "log") << "first\n";
+  wake(follow);
+  EXPECT_TRUE(sync_result(0)["warnings"].list().empty());
+  if (GetParam()) {
+    ASSERT_EQ(box.terminate(), 0);
+  }
+  std::ofstream(drop / ".new") << "third\n";
+  std::filesystem::rename(drop / ".new", drop / "log");
+  wake(follow);
+  const Json warnings = sync_result(0)["warnings"];
+  ASSERT_EQ(warnings.list().size(), 1);
+  EXPECT_EQ(warnings.list()[0]["code"].text(), "source_file_replaced");
+  EXPECT_EQ(warnings.list()[0]["about"].text(), "in");
+  EXPECT_EQ(endpoint.count(), 2);
+}
+
 TEST_P(PeriodicSync, BlockedFile_FailsTheSyncAfterTheOthersAreDelivered) {
   put("video", 2'000'000);
   put("photo");

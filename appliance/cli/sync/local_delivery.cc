@@ -67,6 +67,9 @@ Result<Json> LocalDelivery::ask(const std::string& command, const Json& argument
   if (const std::lock_guard lock(mutex_); !health_) return health_.error();
   const auto status = [this] {
     ApplianceStatus view = idle_status(config_, custody_);
+    for (auto& [index, source] : sources_) {
+      if (auto started = source.view()) view.sources.push_back(std::move(*started));
+    }
     for (const auto& target : deliveries_.targets()) view.targets.push_back(target->view());
     return view;
   };

@@ -17,9 +17,10 @@ LocalSource::LocalSource(const SourceStarter& starter, const SourceConfig& confi
       }) {}
 
 void LocalSource::run(std::unique_ptr<SourceLoop> loop) {
-  const auto publish = [this](SourceLoop* running) {
+  const auto publish = [this, &loop](SourceLoop* running) {
     const std::lock_guard lock(mutex_);
     loop_ = running;
+    last_view_ = loop->view();
   };
   loop->begin_catch_up();
   publish(loop.get());
@@ -29,7 +30,13 @@ void LocalSource::run(std::unique_ptr<SourceLoop> loop) {
   for (bool ended = false; !ended;) ended = loop->ended_by(Progress::now() + kSourceEndsWithin);
   starter_.note_losses(*loop);
   const std::lock_guard lock(mutex_);
+  last_view_ = loop->view();
   loop_ended_ = true;
+}
+
+std::optional<SourceView> LocalSource::view() {
+  const std::lock_guard lock(mutex_);
+  return loop_ != nullptr ? loop_->view() : last_view_;
 }
 
 CatchUp LocalSource::catch_up() {

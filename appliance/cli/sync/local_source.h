@@ -18,6 +18,8 @@ class LocalSource {
 
   // Stops the source once it has caught up. The answer is `done` only when it can commit nothing more.
   CatchUp catch_up();
+  // Nothing until the source has started. After its end, its last state.
+  std::optional<SourceView> view();
 
   // Commits and acknowledges what it has pulled, then disconnects.
   void stop();
@@ -29,8 +31,9 @@ class LocalSource {
   void request_stop();
 
   const SourceStarter& starter_;
-  std::mutex mutex_;  // guards the next two members
+  std::mutex mutex_;  // guards the next three members
   SourceLoop* loop_ = nullptr;
+  std::optional<SourceView> last_view_;
   bool loop_ended_ = false;
   std::optional<CatchUp> done_;
   bool stop_requested_ = false;

@@ -190,14 +190,6 @@ CatchUp FollowSource::assess_catch_up() {
   std::string text;
   if (marked.changing > 0)
     text = fmt::format("unfinished lines stay in {}: {}", options_.directory, count_text(marked.changing));
-  // Without the service, `sync` does not see a source's alerts.
-  SourceStatus status;
-  files_->report(status);
-  for (const Alert& alert : status.alerts) {
-    if (alert.code.type().effect != DataEffect::risk) continue;
-    if (!text.empty()) text += text.ends_with('.') ? " Also, " : ". Also, ";
-    text += alert.text();
-  }
   return {done, text};
 }
 

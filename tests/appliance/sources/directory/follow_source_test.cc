@@ -453,11 +453,6 @@ TEST(FollowSource, FileThatLeavesTheDirectoryDuringAStop_IsReported) {
     EXPECT_EQ(logs.after(), successor);
     EXPECT_TRUE(logs.has_alert("source_file_replaced: while holdfast was stopped, another file replaced a.log."))
         << logs.alerts();
-    logs.source->begin_catch_up();
-    logs.after();
-    const CatchUp result = logs.source->catch_up();
-    EXPECT_EQ(result.state, CatchUp::State::done);
-    EXPECT_NE(result.text.find("another file replaced a.log"), std::string::npos) << result.text;
     logs.after(24h);
     EXPECT_EQ(logs.alerts(), "");
   }
