@@ -10,7 +10,7 @@
 
 namespace holdfast {
 
-// The report, whose fields are in docs/guides/preview.md. It lists the first `limit` messages, and judges all. An error
+// The report, whose fields are in docs/reference/json.md. It lists the first `limit` messages, and judges all. An error
 // means that an argument is wrong. A configuration without sources is a gateway's.
 Result<Json> preview_messages(const Config& config, const SendOptions& options, std::uint64_t limit,
                               const std::function<void(const std::string&)>& warn);
