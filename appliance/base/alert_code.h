@@ -54,8 +54,9 @@ inline constexpr auto kAlertTypes = std::to_array<AlertType>({
     {AlertGroup::spool, "site_changed", "it has records from a former site name",
      "Warning: `site` has changed, and records that were accepted under a former name are still queued. They are "
      "sent under that name, and the warning then ends."},
-    {AlertGroup::spool, "slow_disk", "its disk is slow", "Warning: a sync in the last minute took a second or more.",
-     DataEffect::none, std::chrono::minutes(1)},
+    {AlertGroup::spool, "slow_disk", "its disk is slow",
+     "Warning: in the last minute, syncing data to disk took a second or more.", DataEffect::none,
+     std::chrono::minutes(1)},
     {AlertGroup::spool, "spool_nearly_full", "its spool is nearly full",
      "Warning: the spool is 80% full, and will be full within a day.", DataEffect::none, std::chrono::minutes(1)},
     {AlertGroup::spool, "spool_repaired", "its disk may be failing",
@@ -111,8 +112,8 @@ inline constexpr auto kAlertTypes = std::to_array<AlertType>({
     {AlertGroup::source, "source_file_replaced", "a followed file was replaced while it was stopped",
      "Warning: a followed file was replaced while holdfast was stopped, and its former content is no longer in the "
      "directory. Lines that were added before the replacement were not read. Keep rotated files below `directory`. "
-     "The warning lasts for 24 hours, or until the next start or reload.",
-     DataEffect::risk},
+     "This loss alert stays until it is cleared.",
+     DataEffect::loss},
     {AlertGroup::source, "source_file_too_large", "a dropped file is too large",
      "A file in a source's directory exceeds `max_record_bytes`, and stays there. Other files pass. The limit "
      "applies to the whole file, also with `split`, but to each line with `follow`. Raise it, or remove the file."},

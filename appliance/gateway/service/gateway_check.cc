@@ -85,8 +85,8 @@ std::optional<Finding> abandoned_custody(const GatewayConfig& config) {
     return std::nullopt;
   return Finding{config.lines.line, "spool",
                  fmt::format("is missing, but {} may hold the only copy of undelivered records; restore [spool]. To "
-                             "switch it off afterwards, empty the quarantine, run `holdfast sync`, and remove "
-                             "[spool] and that directory",
+                             "switch it off afterwards, empty the quarantine, run `holdfast sync` until `holdfast "
+                             "spool list` shows no record, and remove [spool] and that directory",
                              directory)};
 }
 

@@ -59,22 +59,6 @@ Alert damaged_position_alert() {
           "its lines are sent again under new keys"};
 }
 
-Alert replaced_files_alert(const std::vector<std::string>& paths) {
-  constexpr std::size_t kMostNamed = 10;
-  const std::size_t named = std::min(paths.size(), kMostNamed);
-  std::string names;
-  for (std::size_t n = 0; n < named; ++n) names.append(n == 0 ? "" : ", ").append(printable_path(paths[n]));
-  return {"source_file_replaced",
-          "",
-          fmt::format("while holdfast was stopped, another file replaced {}{}. The former content was not found", names,
-                      and_others(paths.size() - named + 1)),
-          "keep rotated files below the source's directory (logrotate: `olddir`). To send one, copy it there under an "
-          "unused name that `include` matches. Its stored lines are then sent again",
-          Health::attention,
-          false,
-          "any lines that were added before the replacement were not read"};
-}
-
 Alert unfinished_line_alert(const std::string& first_path, std::size_t files, std::chrono::nanoseconds unchanged) {
   return {"source_line_unfinished",
           "",

@@ -15,7 +15,6 @@ inline constexpr std::chrono::minutes kLineEndingAlertLasts{10};
 
 Alert changing_file_alert(const std::string& first_path, std::size_t files, std::chrono::nanoseconds quiet);
 Alert damaged_position_alert();
-Alert replaced_files_alert(const std::vector<std::string>& paths);
 Alert unfinished_line_alert(const std::string& first_path, std::size_t files, std::chrono::nanoseconds unchanged);
 
 // Adds a part such as "3 blocked" to a list, unless the count is 0.

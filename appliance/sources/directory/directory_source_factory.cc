@@ -142,6 +142,7 @@ std::unique_ptr<SourceFactory> parse_directory_source(ConfigTable& in, SourceTra
 
 void report_stored_file_losses(const std::string& state_dir, const std::string& id, SourceStatus& status) {
   report_lost_files(LossNotice(state_dir, id), status);
+  report_replaced_files(LossNotice(state_dir, replaced_files_notice(id)), status);
 }
 
 }  // namespace

@@ -70,15 +70,17 @@ FollowSource::FollowSource(const DirectoryOptions& options)
     : FollowSource(
           options, [this] { return open_posix_file_system(options_.directory); },
           [this] { return open_state_directory(options_.state_dir); },
-          LossNotice(options.state_dir, options.id_or_name()), system_clock()) {}
+          LossNotice(options.state_dir, options.id_or_name()),
+          LossNotice(options.state_dir, replaced_files_notice(options.id_or_name())), system_clock()) {}
 
 FollowSource::FollowSource(DirectoryOptions options, Open open_directory, Open open_state, LossNotice lost,
-                           const Clock& clock)
+                           LossNotice replaced, const Clock& clock)
     : options_(std::move(options)),
       open_directory_(std::move(open_directory)),
       open_state_(std::move(open_state)),
       clock_(clock),
-      lost_(std::move(lost)) {
+      lost_(std::move(lost)),
+      replaced_(std::move(replaced)) {
   if (const auto opened = open_directory_(); !opened) hold(options_.directory, opened.error());
   publish_status();
 }
@@ -142,7 +144,7 @@ Result<void> FollowSource::load_positions() {
   auto state = open_state_();
   if (!state) return state.error();
   state_ = *std::move(state);
-  auto files = std::make_unique<FollowedFiles>(options_, clock_, *state_, lost_);
+  auto files = std::make_unique<FollowedFiles>(options_, clock_, *state_, lost_, replaced_);
   HOLDFAST_TRY(files->load());
   files_ = std::move(files);
   return {};
@@ -205,6 +207,7 @@ void FollowSource::publish_status() {
   status.labels["directory"] = options_.directory;
   if (files_) files_->report(status);
   report_lost_files(lost_, status);
+  report_replaced_files(replaced_, status);
   publish(std::move(status), std::move(assessed));
 }
 

@@ -19,7 +19,8 @@ class FollowSource final : public PolledSource {
  public:
   explicit FollowSource(const DirectoryOptions& options);
   // The followed directory must offer FileTimes. `clock` outlives it.
-  FollowSource(DirectoryOptions options, Open open_directory, Open open_state, LossNotice lost, const Clock& clock);
+  FollowSource(DirectoryOptions options, Open open_directory, Open open_state, LossNotice lost, LossNotice replaced,
+               const Clock& clock);
   // Saves the positions.
   ~FollowSource() override;
 
@@ -41,7 +42,7 @@ class FollowSource final : public PolledSource {
   const Clock& clock_;
 
   // Only for the thread that pulls.
-  LossNotice lost_;
+  LossNotice lost_, replaced_;
   std::unique_ptr<FileSystem> state_;
   std::unique_ptr<FollowedFiles> files_;
   std::optional<CatchUp> hold_;

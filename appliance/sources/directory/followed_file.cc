@@ -6,6 +6,7 @@
 #include "appliance/intake/source_type.h"
 #include "appliance/sources/directory/file_messages.h"
 #include "appliance/sources/directory/run_matcher.h"
+#include "appliance/sources/directory/unstored_claims.h"
 #include "forwarder/encoding/dropped_file.h"
 
 namespace holdfast {
@@ -134,9 +135,10 @@ void FollowedFile::rewind() {
   save_within(kSavePositionWithin);
 }
 
+// The notice is saved before the position that no longer shows the replacement.
 void FollowedFile::note_replaced() {
-  context_.replaced_at = now();
-  context_.replaced_paths.push_back(path());
+  context_.replaced.add(kFollowedLossPrefix + path());
+  (void)context_.replaced.sync();
   may_be_upload_ = true;
 }
 
@@ -270,7 +272,10 @@ void FollowedFile::take(RowChunk chunk, std::vector<Incoming>* messages) {
     return;
   }
   // An upload that overlaps the known rows leaves no gap. One row alone may be a title that every file has.
-  if (may_be_upload_ && position_.run_length > 1) std::erase(context_.replaced_paths, path());
+  if (position_.run_length > 1 && std::exchange(may_be_upload_, false)) {
+    context_.replaced.withdraw(kFollowedLossPrefix + path());
+    (void)context_.replaced.sync();
+  }
   may_be_upload_ = may_be_upload_ && position_.is_matching;
   if (*skipped == chunk.rows.size()) {
     if (chunk.is_last) set_examined(chunk.file_size);

@@ -9,6 +9,7 @@
 #include <string>
 #include <vector>
 
+#include "appliance/intake/loss_notice.h"
 #include "appliance/intake/source.h"
 #include "appliance/sources/directory/blocked_files.h"
 #include "appliance/sources/directory/marked_files.h"
@@ -25,10 +26,9 @@ struct FollowContext {
   const DirectoryOptions& options;
   const Clock& clock;
   PositionStore store;
+  LossNotice& replaced;
   BlockedFiles blocked{};
   std::optional<Nanoseconds> damage_at{}, carriage_return_at{};
-  Nanoseconds replaced_at{0};
-  std::vector<std::string> replaced_paths{};  // during the last stop, so each is there once
   bool wants_scan = false;
 };
 
@@ -61,7 +61,7 @@ class FollowedFile {
   void continue_at(const std::string& path, const PathStamp& stamp);
   // That file is read from its start, and known rows are skipped.
   void restart_at(const std::string& path, const PathStamp& stamp);
-  // Other content took its path during a stop. That raises a warning, unless the content repeats known rows.
+  // Other content took its path during a stop. That raises a loss alert, unless the content repeats known rows.
   void note_replaced();
   void note_missing();
   // Whether it has been missing for the ledger's window.

@@ -70,8 +70,9 @@ std::string without_compression_suffix(const std::string& path) {
 
 }  // namespace
 
-FollowedFiles::FollowedFiles(const DirectoryOptions& options, const Clock& clock, FileSystem& state, LossNotice& lost)
-    : context_{options, clock, PositionStore(state, options.id_or_name())}, lost_(lost) {}
+FollowedFiles::FollowedFiles(const DirectoryOptions& options, const Clock& clock, FileSystem& state, LossNotice& lost,
+                             LossNotice& replaced)
+    : context_{options, clock, PositionStore(state, options.id_or_name()), replaced}, lost_(lost) {}
 
 Result<void> FollowedFiles::load() {
   auto stored = context_.store.load();
@@ -404,6 +405,7 @@ void FollowedFiles::save(bool at_once) {
   const Nanoseconds now = context_.clock.monotonic();
   if (at_once || now >= next_notice_sync_) {
     (void)lost_.sync();  // the device's LossStore keeps a loss that cannot be saved here
+    (void)context_.replaced.sync();
     next_notice_sync_ = now + kFollowSlice;
   }
   // The intake's watchdog allows a minute.
@@ -438,8 +440,6 @@ void FollowedFiles::report(SourceStatus& status) const {
     status.alerts.push_back(damaged_position_alert());
   if (context_.carriage_return_at && now < *context_.carriage_return_at + kLineEndingAlertLasts)
     status.alerts.push_back(line_endings_alert());
-  if (!context_.replaced_paths.empty() && now < context_.replaced_at + kFollowWarningLasts)
-    status.alerts.push_back(replaced_files_alert(context_.replaced_paths));
   const Nanoseconds wall = context_.clock.wall().since_1970;
   const auto is_unfinished = [&](const FollowedFile& file) { return file.fragment_age(now, wall) >= kOldFragmentAge; };
   if (const auto first = std::ranges::find_if(files_, is_unfinished); first != files_.end()) {

@@ -18,7 +18,8 @@ namespace holdfast {
 class FollowedFiles {
  public:
   // The references outlive it. `state` is the state directory.
-  FollowedFiles(const DirectoryOptions& options, const Clock& clock, FileSystem& state, LossNotice& lost);
+  FollowedFiles(const DirectoryOptions& options, const Clock& clock, FileSystem& state, LossNotice& lost,
+                LossNotice& replaced);
   // Once, before all other calls.
   Result<void> load();
 

@@ -3,6 +3,7 @@
 #include <fmt/format.h>
 
 #include <algorithm>
+#include <set>
 #include <utility>
 #include <vector>
 
@@ -27,14 +28,16 @@ std::string_view dropped_path_of(std::string_view location) {
 
 std::string lost_file_names(const LossNotice& lost) {
   std::string names;
-  std::size_t named = 0;
+  std::set<std::string_view> paths;
+  std::size_t named = 0;  // losses; a path can have several
   // The latest first, so that an alert which was never cleared still names a new loss.
   for (auto location = lost.details().rbegin(); location != lost.details().rend(); ++location) {
     const std::string_view path =
         location->starts_with(kFollowedLossPrefix) ? std::string_view(*location).substr(1) : dropped_path_of(*location);
     if (path.empty()) continue;
-    names.append(named == 0 ? "" : ", ").append(printable_path(path));
-    if (++named == kMostNamedLostFiles) break;
+    if (paths.insert(path).second) names.append(named == 0 ? "" : ", ").append(printable_path(path));
+    ++named;
+    if (paths.size() == kMostNamedLostFiles) break;
   }
   if (named == 0) return "at least one file";
   return lost.count() > named ? fmt::format("{} (and {} more)", names, count_text(lost.count() - named)) : names;
@@ -61,6 +64,19 @@ void report_lost_files(const LossNotice& lost, SourceStatus& status) {
                    "--exclude={0}). {1}",
                    kClaimsDirectory, lost.how_to_clear()),
        Health::attention, true, "the content was not stored yet, so it may be lost", std::nullopt, lost.tally()});
+}
+
+void report_replaced_files(const LossNotice& replaced, SourceStatus& status) {
+  if (replaced.count() == 0) return;
+  status.alerts.push_back(
+      {"source_file_replaced", "",
+       fmt::format("while holdfast was stopped, another file replaced {}. The former content was not found",
+                   lost_file_names(replaced)),
+       "keep rotated files below the source's directory (logrotate: `olddir`). To send one, copy it there under an "
+       "unused name that `include` matches. Its stored lines are then sent again. " +
+           replaced.how_to_clear(),
+       Health::attention, false, "any lines that were added before the replacement were not read", std::nullopt,
+       replaced.tally()});
 }
 
 UnstoredClaims::UnstoredClaims(const std::string& state_dir, std::string_view source)

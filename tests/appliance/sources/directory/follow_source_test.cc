@@ -10,6 +10,7 @@
 
 #include "appliance/intake/intake.h"
 #include "appliance/sources/directory/run_matcher.h"
+#include "appliance/sources/directory/unstored_claims.h"
 #include "forwarder/encoding/dropped_file.h"
 #include "spool/record_time.h"
 #include "tests/support/seed.h"
@@ -43,7 +44,8 @@ class FollowedLogs {
       return std::make_unique<FaultyFileSystem>(state, [](auto, auto) { return std::optional<Error>(); });
     };
     source = std::make_unique<FollowSource>(
-        options, [this] { return open_logs(); }, open_state, LossNotice(state, options.name), clock);
+        options, [this] { return open_logs(); }, open_state, LossNotice(state, options.name),
+        LossNotice(state, replaced_files_notice(options.name)), clock);
   }
   void kill() {
     state.fail_next({});
@@ -453,7 +455,11 @@ TEST(FollowSource, FileThatLeavesTheDirectoryDuringAStop_IsReported) {
     EXPECT_EQ(logs.after(), successor);
     EXPECT_TRUE(logs.has_alert("source_file_replaced: while holdfast was stopped, another file replaced a.log."))
         << logs.alerts();
-    logs.after(24h);
+    logs.kill();
+    logs.after(48h);
+    EXPECT_TRUE(logs.has_alert("source_file_replaced")) << logs.alerts();
+    logs.state.erase(loss_notice_name(replaced_files_notice("gauge")));
+    logs.after();
     EXPECT_EQ(logs.alerts(), "");
   }
 }
@@ -477,6 +483,19 @@ TEST_P(Follow, OverlappingUploadDuringAStop_IsNotReported) {
   write("log", readings(3, 8));
   EXPECT_EQ(after(), readings(6, 8));
   EXPECT_EQ(alerts(), "");
+  kill();
+  after();
+  EXPECT_EQ(alerts(), "");
+}
+
+TEST(FollowSource, OverlappingUpload_KeepsTheAlertOfAnEarlierReplacement) {
+  FollowedLogs logs;
+  for (const std::string& content : {readings(1, 3), readings(5, 7), readings(11, 15), readings(13, 600)}) {
+    logs.source.reset();
+    logs.write("log", content);
+    logs.after();
+  }
+  EXPECT_TRUE(logs.has_alert("another file replaced log. ")) << logs.alerts();
 }
 
 TEST(FollowSource, LineWithoutAnEnding_IsReportedAfterADay) {
