@@ -628,7 +628,7 @@ TEST_F(Mqtt, Puback_DoesNotMeanThatAStreamHasTheMessage) {
 }
 
 TEST_F(Mqtt, TopicsAndQosLevels_BehaveAsThePageSays) {
-  JetStreamClient(server_.url()).make_stream("ALL", {"sensors.>", "/.>"});
+  JetStreamClient(server_.url()).make_stream("ALL", {"sensors.>", "/.>", "spBv1//0.>"});
   const bool recent = server_is_at_least(2, 10);
   const std::string page = file_text(source_dir() + '/' + kPage);
   const std::regex row(R"(\n\| `([^`]+)` \| `([^`]+)` \|)");
