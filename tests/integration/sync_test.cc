@@ -97,7 +97,7 @@ TEST_P(PeriodicSync, LogThatLeftBetweenTwoRuns_IsAWarning) {
   EXPECT_EQ(warnings.list()[0]["about"].text(), "in");
   EXPECT_EQ(endpoint.count(), 2);
   EXPECT_TRUE(exits_saying(sync(), 0, "warning (source_file_replaced)"));
-  EXPECT_TRUE(exits_saying(box.command({"status"}), 0, "another file replaced log"));
+  EXPECT_TRUE(exits_saying(box.command({"status"}), GetParam() ? 0 : 75, "another file replaced log"));
   EXPECT_TRUE(exits_saying(box.command({"alert", "clear"}), 0, ""));
   EXPECT_TRUE(sync_result(0)["warnings"].list().empty());
 }
