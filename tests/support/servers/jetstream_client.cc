@@ -94,9 +94,9 @@ void JetStreamClient::ask_until_gone(const std::string& subject, ApiCode gone) {
 void JetStreamClient::delete_stream(const std::string& name) {
   check_done(ask(stream_info_subject(name), ""));
   ask_until_gone("$JS.API.STREAM.DELETE." + name, ApiCode::stream_not_found);
-  // nats-server 2.15 renames the stream's directory to ".NAME" and removes that in the background. Until it is gone,
+  // nats-server 2.10.27 renames the stream's directory to ".NAME" and removes that in the background. Until it is gone,
   // deleting another stream of that name leaves the messages behind, and the next such stream inherits them.
-  if (!server_is_at_least(2, 11)) return;
+  if (!server_is_at_least(2, 10)) return;
   if (const auto store = find_nats_store(connection_->server_id()))
     CHECK(eventually([&] { return !std::filesystem::exists(*store + "/jetstream/$G/streams/." + name); }));
 }
