@@ -78,7 +78,12 @@ void History::note_failure(const Transfer& transfer, const std::optional<Outcome
   if (refused || (transfer.sent > 0 && (record.large() || (call_is_test && call_size == 1)))) {
     ++seen.debt.failures;
     // Among other records' traffic, a socket's counters do not show whose response it was.
-    seen.debt.wasted += transfer.sent + (world.budget() != nullptr && call_size == 1 ? transfer.response : 0);
+    seen.debt.wasted += transfer.sent;
+    if (world.budget() != nullptr && call_size == 1) {
+      failed_alone = &record;
+      sole_response = transfer.response;
+      seen.debt.wasted += sole_response;
+    }
     seen.debt.failed_at = world.now();
   }
   // An HTTP target reports "no_answer" for each request that a cut has hit.

@@ -93,6 +93,8 @@ struct History {
   Nanoseconds urgent_pending_at{-1h};
   // Of the current or last call of deliver():
   std::size_t first_batch = 0, call_size = 0;
+  const Record* failed_alone = nullptr;  // it has failed, and no other record has joined the call yet
+  double sole_response = 0;              // the bytes of the response to that record
   bool call_is_test = false;
 
  private:

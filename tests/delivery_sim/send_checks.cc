@@ -98,6 +98,7 @@ void Checks::offered(const Transfer& transfer, std::size_t batch) {
                       kSubjects.at(record.subject), record.bytes, transfer.place, seen.debt.failures);
   if (transfer.place == 0) {
     seen_.first_batch = batch;
+    seen_.failed_alone = nullptr;
     call_began_ = world_.now();
     behind_transfer_ = nullptr;
     seen_.call_is_test = seen_.unanswered && seen_.failed_at > seen_.started_at;
@@ -107,6 +108,11 @@ void Checks::offered(const Transfer& transfer, std::size_t batch) {
     check_memory();
   }
   seen_.call_size = batch;
+  // The link is measured for the whole call, so that response can no longer be told from this record's traffic.
+  if (seen_.failed_alone != nullptr && seen_.failed_alone != &record) {
+    double& wasted = seen_.of(*std::exchange(seen_.failed_alone, nullptr)).debt.wasted;
+    wasted = std::max(0.0, wasted - seen_.sole_response);
+  }
   if (seen.in_flight) fail(Rule::d4, "#{} is in flight twice", record.sequence);
   seen.in_flight = true;
   ++world_.in_flight.at(seen_.index).records;
