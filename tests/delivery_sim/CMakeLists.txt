@@ -29,7 +29,8 @@ add_test(NAME delivery_sim_scripts COMMAND ${run_test} $<TARGET_FILE:delivery_si
 set_tests_properties(delivery_sim delivery_sim_hub delivery_sim_scripts
                      PROPERTIES LABELS "integration;slow" TIMEOUT 900 COST 100)
 # Seeds beyond those that show a rare case: a cut that hits a record among transfers, and a refund that lets the next photo fit.
-foreach(seed 10410 17760)
+# In 7055 and 14266, other records join a batch after a failure with a large response.
+foreach(seed 7055 10410 14266 17760)
   add_test(NAME delivery_sim_${seed} COMMAND delivery_sim --seed ${seed})
   set_tests_properties(delivery_sim_${seed} PROPERTIES LABELS integration TIMEOUT 900)
 endforeach()
