@@ -2,13 +2,18 @@
 # share are compiled once. Every preset has the same units, so a name means the same in the tests and in a release.
 
 # holdfast_unit(NAME [SMALL] FOLDER_OR_FILE...). Aim at 6,000 lines. A folder that is not listed is a unit by itself.
+# FOLDER/* stands for the subfolders that are not listed elsewhere.
 # A file is listed apart from its folder if it defines the same file-local name as a neighbour, and both are in
 # tests/lint/exempt.txt. Otherwise, resolve such a clash by renaming.
 # A release compiles SMALL units for size: they take little of a record's time, and code is most of the resident memory.
 function(holdfast_unit name)
   cmake_parse_arguments(unit SMALL "" "" ${ARGN})
   foreach(path ${unit_UNPARSED_ARGUMENTS})
-    set(unit_of_${path} ${name} PARENT_SCOPE)
+    if(path MATCHES "^(.+)/\\*$")
+      set(subfolder_unit_of_${CMAKE_MATCH_1} ${name} PARENT_SCOPE)
+    else()
+      set(unit_of_${path} ${name} PARENT_SCOPE)
+    endif()
   endforeach()
   set(is_small_${name} ${unit_SMALL} PARENT_SCOPE)
 endfunction()
@@ -18,9 +23,10 @@ holdfast_unit(spool_base spool/base spool/format spool/fs spool/record spool/sql
 holdfast_unit(spool_storage spool/files spool/index spool/journal spool/ledger
               spool/record/priority.cc spool/sqlite/wal_renewal.cc)
 holdfast_unit(spool_pack spool/columns spool/pack)
-holdfast_unit(spool_engine spool/engine spool/index/index_rows.cc)
+holdfast_unit(spool_engine spool/engine spool/engine/* spool/index/index_rows.cc)
 
-holdfast_unit(delivery forwarder forwarder/bundle forwarder/delivery forwarder/encoding forwarder/net)
+holdfast_unit(delivery forwarder forwarder/bundle forwarder/delivery forwarder/delivery/* forwarder/encoding
+              forwarder/net)
 holdfast_unit(clients forwarder/clients forwarder/clients/http forwarder/clients/mqtt forwarder/clients/nats)
 holdfast_unit(message_targets forwarder/targets forwarder/targets/http forwarder/targets/mqtt forwarder/targets/nats
               forwarder/clients/nats/nats_headers.cc)
@@ -29,20 +35,19 @@ holdfast_unit(uplink SMALL forwarder/targets/file forwarder/targets/gateway forw
 holdfast_unit(store_targets SMALL forwarder/certify forwarder/targets/coherence forwarder/targets/oracle_nosql
               forwarder/targets/s3 forwarder/clients/batches)
 holdfast_unit(settings SMALL forwarder/settings forwarder/net/guarded_connect.cc)
-holdfast_unit(sql_targets SMALL forwarder/targets/sql forwarder/targets/sql/odbc forwarder/targets/sql/postgres
+holdfast_unit(sql_targets SMALL forwarder/targets/sql forwarder/targets/sql/*
               forwarder/certify/certification_faults.cc forwarder/targets/file/archive_target.cc
               forwarder/targets/s3/s3_readback.cc)
 
-holdfast_unit(intake appliance/base appliance/http appliance/intake appliance/sources appliance/sources/http)
-holdfast_unit(broker_sources appliance/sources/mqtt appliance/sources/nats)
+holdfast_unit(intake appliance/base appliance/http appliance/intake appliance/intake/* appliance/sources
+              appliance/sources/http)
+holdfast_unit(broker_sources appliance/sources/mqtt appliance/sources/mqtt/* appliance/sources/nats)
 holdfast_unit(service SMALL appliance/config appliance/control appliance/service)
-holdfast_unit(file_transfer SMALL appliance/carry appliance/sources/directory)
+holdfast_unit(file_transfer SMALL appliance/carry appliance/sources/directory appliance/sources/directory/*)
 holdfast_unit(views SMALL appliance/demo appliance/fleet appliance/status appliance/web)
-holdfast_unit(gateway SMALL appliance/gateway appliance/gateway/devices appliance/gateway/parts appliance/gateway/relay
-              appliance/gateway/service appliance/gateway/status appliance/gateway/transport appliance/gateway/unload
-              appliance/gateway/custody)
+holdfast_unit(gateway SMALL appliance/gateway appliance/gateway/*)
 holdfast_unit(setup SMALL appliance/install appliance/setup)
-holdfast_unit(cli SMALL appliance/cli appliance/cli/replay appliance/cli/sync appliance/terminal)
+holdfast_unit(cli SMALL appliance/cli appliance/cli/* appliance/terminal)
 
 # Call it after setting the properties of single sources. Each joined source gets the property HOLDFAST_UNIT.
 # CMake's own units have absolute paths in them, with which ccache misses in another clone.
@@ -54,11 +59,14 @@ function(holdfast_compile_in_units target)
   foreach(source ${sources})
     cmake_path(RELATIVE_PATH source BASE_DIRECTORY ${CMAKE_SOURCE_DIR} OUTPUT_VARIABLE path)
     cmake_path(GET path PARENT_PATH folder)
+    cmake_path(GET folder PARENT_PATH parent)
     string(MAKE_C_IDENTIFIER ${folder} unit)
     if(DEFINED unit_of_${path})
       set(unit ${unit_of_${path}})
     elseif(DEFINED unit_of_${folder})
       set(unit ${unit_of_${folder}})
+    elseif(DEFINED subfolder_unit_of_${parent})
+      set(unit ${subfolder_unit_of_${parent}})
     endif()
     get_source_file_property(disabled ${source} HEADER_FILE_ONLY)
     get_source_file_property(separate ${source} SKIP_UNITY_BUILD_INCLUSION)

@@ -30,9 +30,9 @@
 #include "appliance/status/loss_store.h"
 #include "forwarder/bundle/open_transfers.h"
 #include "forwarder/bundle/receipt.h"
-#include "forwarder/delivery/carried_records.h"
-#include "forwarder/delivery/sent_records.h"
-#include "forwarder/delivery/timekeeper.h"
+#include "forwarder/delivery/clock/timekeeper.h"
+#include "forwarder/delivery/state/carried_records.h"
+#include "forwarder/delivery/state/sent_records.h"
 
 namespace holdfast {
 

@@ -3,7 +3,7 @@
 
 #include <map>
 
-#include "forwarder/delivery/timekeeper.h"
+#include "forwarder/delivery/clock/timekeeper.h"
 
 namespace holdfast {
 

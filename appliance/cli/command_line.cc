@@ -3,12 +3,12 @@
 #include <string>
 #include <vector>
 
-#include "appliance/cli/certify.h"
-#include "appliance/cli/command_tree.h"
-#include "appliance/cli/completion.h"
-#include "appliance/cli/record_output.h"
-#include "appliance/cli/status_watch.h"
-#include "appliance/cli/verbs.h"
+#include "appliance/cli/commands/certify.h"
+#include "appliance/cli/tree/command_tree.h"
+#include "appliance/cli/tree/completion.h"
+#include "appliance/cli/client/record_output.h"
+#include "appliance/cli/client/status_watch.h"
+#include "appliance/cli/client/verbs.h"
 
 namespace holdfast {
 namespace {

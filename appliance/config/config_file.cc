@@ -15,7 +15,7 @@
 #include "appliance/config/drop_rules.h"
 #include "appliance/config/installation.h"
 #include "appliance/config/target_state_file.h"
-#include "appliance/intake/source_ids.h"
+#include "appliance/intake/state/source_ids.h"
 #include "appliance/sources/registry.h"
 #include "forwarder/encoding/hex_escape.h"
 #include "forwarder/settings/quantity.h"

@@ -9,10 +9,10 @@
 #include "appliance/control/record_queries.h"
 #include "appliance/control/rejections.h"
 #include "appliance/control/uplink_commands.h"
-#include "appliance/intake/source_ids.h"
+#include "appliance/intake/state/source_ids.h"
 #include "appliance/status/loss_store.h"
 #include "appliance/status/status_answer.h"
-#include "forwarder/delivery/sent_records.h"
+#include "forwarder/delivery/state/sent_records.h"
 #include "spool/base/ascii.h"
 
 namespace holdfast {

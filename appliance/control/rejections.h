@@ -15,7 +15,7 @@
 #include <vector>
 
 #include "appliance/status/appliance_status.h"
-#include "forwarder/delivery/past_rejections.h"
+#include "forwarder/delivery/state/past_rejections.h"
 #include "forwarder/outcome.h"
 #include "spool/spool.h"
 

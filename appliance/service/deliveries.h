@@ -16,7 +16,7 @@
 #include "appliance/service/custody.h"
 #include "appliance/service/network_watch.h"
 #include "appliance/service/target_loop.h"
-#include "forwarder/delivery/record_limit.h"
+#include "forwarder/delivery/backlog/record_limit.h"
 
 namespace holdfast {
 

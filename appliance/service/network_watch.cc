@@ -10,7 +10,7 @@
 #include <cerrno>
 #include <utility>
 
-#include "forwarder/delivery/link_gate.h"
+#include "forwarder/delivery/backlog/link_gate.h"
 
 namespace holdfast {
 namespace {

@@ -5,7 +5,7 @@
 #include <vector>
 
 #include "appliance/control/commands.h"
-#include "forwarder/delivery/requeue_share.h"
+#include "forwarder/delivery/state/requeue_share.h"
 #include "spool/fs/state_file.h"
 
 namespace holdfast {

@@ -4,7 +4,7 @@
 
 #include <utility>
 
-#include "appliance/intake/source_ids.h"
+#include "appliance/intake/state/source_ids.h"
 
 namespace holdfast {
 

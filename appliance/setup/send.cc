@@ -10,7 +10,7 @@
 #include <thread>
 
 #include "appliance/control/control_client.h"
-#include "appliance/intake/line_splitter.h"
+#include "appliance/intake/rows/line_splitter.h"
 #include "crypto/nonce.h"
 #include "crypto/text.h"
 #include "forwarder/settings/quantity.h"

@@ -9,7 +9,7 @@
 #include "appliance/base/alert.h"
 #include "appliance/intake/intake.h"
 #include "appliance/intake/source.h"
-#include "forwarder/delivery/forwarder_status.h"
+#include "forwarder/delivery/state/forwarder_status.h"
 #include "spool/base/clock.h"
 #include "spool/spool_status.h"
 

@@ -5,7 +5,7 @@
 #include <string>
 
 #include "appliance/base/alert.h"
-#include "forwarder/delivery/forwarder_status.h"
+#include "forwarder/delivery/state/forwarder_status.h"
 
 namespace holdfast {
 

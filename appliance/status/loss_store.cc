@@ -5,7 +5,7 @@
 #include <algorithm>
 #include <utility>
 
-#include "appliance/intake/loss_notice.h"
+#include "appliance/intake/state/loss_notice.h"
 #include "appliance/status/loss_alerts.h"
 #include "crypto/digest.h"
 

@@ -5,8 +5,8 @@
 #include <utility>
 
 #include "forwarder/code.h"
+#include "forwarder/delivery/backlog/quiet_subjects.h"
 #include "forwarder/delivery/fault_report.h"
-#include "forwarder/delivery/quiet_subjects.h"
 
 namespace holdfast {
 namespace {

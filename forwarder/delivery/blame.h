@@ -14,11 +14,11 @@
 #include <set>
 #include <string>
 
-#include "forwarder/delivery/backlog.h"
+#include "forwarder/delivery/backlog/backlog.h"
+#include "forwarder/delivery/backlog/subject_hold.h"
 #include "forwarder/delivery/failing_sites.h"
-#include "forwarder/delivery/forwarder_status.h"
 #include "forwarder/delivery/object_limit.h"
-#include "forwarder/delivery/subject_hold.h"
+#include "forwarder/delivery/state/forwarder_status.h"
 #include "forwarder/outcome.h"
 
 namespace holdfast {

@@ -5,7 +5,7 @@
 #include <map>
 #include <string>
 
-#include "forwarder/delivery/lanes.h"
+#include "forwarder/delivery/backlog/lanes.h"
 
 namespace holdfast {
 

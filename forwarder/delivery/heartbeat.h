@@ -6,7 +6,7 @@
 #include <cstdint>
 #include <optional>
 
-#include "forwarder/delivery/retry_wait.h"
+#include "forwarder/delivery/state/retry_wait.h"
 
 namespace holdfast {
 

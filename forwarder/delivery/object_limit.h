@@ -4,7 +4,7 @@
 #include <algorithm>
 #include <utility>
 
-#include "forwarder/delivery/retry_wait.h"
+#include "forwarder/delivery/state/retry_wait.h"
 
 namespace holdfast {
 

@@ -6,7 +6,7 @@
 #include <utility>
 
 #include "forwarder/delivery/blame.h"
-#include "forwarder/delivery/past_rejections.h"
+#include "forwarder/delivery/state/past_rejections.h"
 
 namespace holdfast {
 

@@ -1,7 +1,7 @@
 // The proof of I3, from disk: what was taken is delivered, here, set aside, or was let go by someone who said so.
 
-#include "spool/engine/comparison.h"
-#include "spool/engine/drop.h"
+#include "spool/engine/maintenance/comparison.h"
+#include "spool/engine/records/drop.h"
 #include "spool/engine/parts.h"
 
 namespace holdfast {

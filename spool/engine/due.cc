@@ -4,8 +4,8 @@
 #include <functional>
 
 #include "spool/engine/parts.h"
-#include "spool/engine/record_reader.h"
-#include "spool/engine/true_times.h"
+#include "spool/engine/records/record_reader.h"
+#include "spool/engine/records/true_times.h"
 
 namespace holdfast {
 namespace {

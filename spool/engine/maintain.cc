@@ -1,7 +1,7 @@
 // Housekeeping in rounds, and the last of them: a clean stop.
 
 #include "spool/engine/parts.h"
-#include "spool/engine/reclaim.h"
+#include "spool/engine/maintenance/reclaim.h"
 
 namespace holdfast {
 namespace {

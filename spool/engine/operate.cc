@@ -4,11 +4,11 @@
 
 #include <algorithm>
 
-#include "spool/engine/name_lookup.h"
+#include "spool/engine/records/name_lookup.h"
 #include "spool/engine/parts.h"
-#include "spool/engine/record_reader.h"
-#include "spool/engine/rerouting.h"
-#include "spool/engine/true_times.h"
+#include "spool/engine/records/record_reader.h"
+#include "spool/engine/maintenance/rerouting.h"
+#include "spool/engine/records/true_times.h"
 #include "spool/record/subject.h"
 
 namespace holdfast {

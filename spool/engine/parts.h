@@ -7,9 +7,9 @@
 #include <atomic>
 #include <memory>
 
-#include "spool/engine/group_commit.h"
-#include "spool/engine/settle.h"
-#include "spool/engine/upkeep.h"
+#include "spool/engine/commit/group_commit.h"
+#include "spool/engine/records/settle.h"
+#include "spool/engine/maintenance/upkeep.h"
 #include "spool/spool.h"
 
 namespace holdfast {

@@ -3,7 +3,7 @@
 #include <algorithm>
 
 #include "spool/engine/parts.h"
-#include "spool/engine/true_times.h"
+#include "spool/engine/records/true_times.h"
 
 namespace holdfast {
 namespace {

@@ -1,8 +1,8 @@
 // The index has only a record's wall time, so a correction reads its frame's header. If that fails, the time stays.
-#include "spool/engine/true_times.h"
+#include "spool/engine/records/true_times.h"
 
 #include "spool/engine/parts.h"
-#include "spool/engine/record_reader.h"
+#include "spool/engine/records/record_reader.h"
 
 namespace holdfast {
 namespace {

@@ -4,7 +4,7 @@
 
 #include "appliance/demo/readings.h"
 #include "tests/bench/figures.h"
-#include "tests/integration/gateway_pair.h"
+#include "tests/integration/gateway/gateway_pair.h"
 #include "tests/support/net/http_connection.h"
 #include "tests/support/servers/nginx_server.h"
 

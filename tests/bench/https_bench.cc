@@ -10,7 +10,7 @@
 #include "appliance/demo/demo_stream.h"
 #include "appliance/demo/readings.h"
 #include "tests/bench/figures.h"
-#include "tests/integration/gateway_scene.h"
+#include "tests/integration/gateway/gateway_scene.h"
 #include "tests/support/net/http_connection.h"
 #include "tests/support/net/tcp_relay.h"
 #include "tests/support/seed.h"

@@ -7,8 +7,8 @@
 #include <array>
 #include <memory>
 
-#include "forwarder/targets/sql/sql_schema.h"
-#include "forwarder/targets/sql/sql_statement.h"
+#include "forwarder/targets/sql/model/sql_schema.h"
+#include "forwarder/targets/sql/model/sql_statement.h"
 #include "spool/base/check.h"
 #include "tests/bench/drain.h"
 #include "tests/bench/meter.h"

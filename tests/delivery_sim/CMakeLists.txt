@@ -1,7 +1,7 @@
 # The delivery simulator; main.cc says how to run it.
 #
 # The scheduler and the uplinks are compiled again, optimized. Everything else comes from the product's libraries.
-file(GLOB scheduler CONFIGURE_DEPENDS ${CMAKE_SOURCE_DIR}/forwarder/delivery/*.cc)
+file(GLOB_RECURSE scheduler CONFIGURE_DEPENDS ${CMAKE_SOURCE_DIR}/forwarder/delivery/*.cc)
 file(GLOB uplink CONFIGURE_DEPENDS ${CMAKE_SOURCE_DIR}/forwarder/uplink/*.cc)
 list(FILTER uplink EXCLUDE REGEX "/(metered_socket|network|uplink_config|uplink_store)\\.cc$")
 file(GLOB simulator CONFIGURE_DEPENDS *.cc)

@@ -1,7 +1,7 @@
 // Asks the appliance's real alerts about one target.
 #pragma once
 
-#include "forwarder/delivery/forwarder_status.h"
+#include "forwarder/delivery/state/forwarder_status.h"
 #include "tests/delivery_sim/world.h"
 
 namespace holdfast::sim {

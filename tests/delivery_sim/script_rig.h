@@ -5,8 +5,8 @@
 #include <memory>
 #include <vector>
 
+#include "forwarder/delivery/backlog/record_limit.h"
 #include "forwarder/delivery/forwarder.h"
-#include "forwarder/delivery/record_limit.h"
 #include "tests/delivery_sim/journal.h"
 #include "tests/delivery_sim/spool_model.h"
 

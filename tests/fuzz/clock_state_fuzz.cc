@@ -1,6 +1,6 @@
 // Any bytes as a copy in clock.state, and with a valid checksum as its body. Whatever it says, a record keeps its time.
 #include "crypto/digest.h"
-#include "forwarder/delivery/timekeeper.h"
+#include "forwarder/delivery/clock/timekeeper.h"
 #include "spool/base/check.h"
 #include "tests/fuzz/fuzz_case.h"
 #include "tests/support/sim/simulated_clock.h"

@@ -3,7 +3,7 @@
 #include <string>
 #include <vector>
 
-#include "appliance/intake/csv_splitter.h"
+#include "appliance/intake/rows/csv_splitter.h"
 #include "spool/base/check.h"
 #include "spool/record/payload_field.h"
 #include "tests/fuzz/fuzz_case.h"

@@ -2,7 +2,7 @@
 #include <string>
 #include <vector>
 
-#include "appliance/intake/line_splitter.h"
+#include "appliance/intake/rows/line_splitter.h"
 #include "crypto/text.h"
 #include "spool/base/check.h"
 #include "tests/fuzz/fuzz_case.h"

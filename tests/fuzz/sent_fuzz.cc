@@ -2,7 +2,7 @@
 #include <algorithm>
 
 #include "crypto/digest.h"
-#include "forwarder/delivery/sent_records.h"
+#include "forwarder/delivery/state/sent_records.h"
 #include "spool/base/check.h"
 #include "tests/fuzz/fuzz_case.h"
 #include "tests/support/sim/simulated_clock.h"

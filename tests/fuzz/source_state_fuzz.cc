@@ -1,13 +1,13 @@
 // Any bytes, with a valid checksum, as a source's state file. What can be read is written back as the same bytes. The
 // MQTT subscriber, the listener and a directory source start with any list or loss notice, and can read what they save
 // after it.
-#include "appliance/intake/source_state.h"
+#include "appliance/intake/state/source_state.h"
 
-#include "appliance/intake/source_ids.h"
-#include "appliance/sources/directory/claim_subjects.h"
-#include "appliance/sources/directory/unstored_claims.h"
-#include "appliance/sources/mqtt/listener_sessions.h"
-#include "appliance/sources/mqtt/subscriber_session.h"
+#include "appliance/intake/state/source_ids.h"
+#include "appliance/sources/directory/drop/claim_subjects.h"
+#include "appliance/sources/directory/files/unstored_claims.h"
+#include "appliance/sources/mqtt/listener/listener_sessions.h"
+#include "appliance/sources/mqtt/subscriber/subscriber_session.h"
 #include "crypto/digest.h"
 #include "spool/base/check.h"
 #include "tests/fuzz/fuzz_case.h"

@@ -1,10 +1,10 @@
 // Any bytes as a payload to make rows of, and as a time format with a value on the next line.
 #include <set>
 
-#include "forwarder/targets/sql/sql_items.h"
-#include "forwarder/targets/sql/sql_local_time.h"
-#include "forwarder/targets/sql/sql_time_format.h"
-#include "forwarder/targets/sql/sql_time_parser.h"
+#include "forwarder/targets/sql/model/sql_items.h"
+#include "forwarder/targets/sql/time/sql_local_time.h"
+#include "forwarder/targets/sql/time/sql_time_format.h"
+#include "forwarder/targets/sql/time/sql_time_parser.h"
 #include "spool/base/ascii.h"
 #include "spool/record/payload_field.h"
 #include "tests/fuzz/fuzz_case.h"

@@ -7,7 +7,7 @@
 #include <mutex>
 #include <random>
 
-#include "tests/integration/gateway_scene.h"
+#include "tests/integration/gateway/gateway_scene.h"
 #include "tests/support/net/flaky_link.h"
 #include "tests/support/net/http_connection.h"
 #include "tests/support/servers/http_stub.h"

@@ -1,18 +1,25 @@
 #!/usr/bin/env python3
-"""Checks every project #include of the product against allowed_includes.txt, and files against root_files.txt."""
+"""Checks the product's includes against allowed_includes.txt, its files against root_files.txt, and folder sizes."""
 
 import os
 import re
 import sys
+from collections import Counter
 from pathlib import Path, PurePath
 
 TABLE = "tests/lint/allowed_includes.txt"
 ROOT_FILES = "tests/lint/root_files.txt"
 MODULES = ["crypto", "spool", "forwarder", "appliance"]
+# A listing of more source files does not fit on a screen.
+MOST_FILES = 40
 
 
 def expand(pattern: str) -> list[PurePath]:
     return [path for path in Path().glob(pattern) if path.is_dir()]
+
+
+def source_files(folders: list[str]) -> list[Path]:
+    return sorted(path for top in folders for path in Path(top).rglob("*") if path.suffix in (".h", ".cc"))
 
 
 def read_table() -> dict[PurePath, set[PurePath]]:
@@ -40,11 +47,20 @@ def root_file_errors() -> list[str]:
     return unlisted + [f"{name}: does not exist; remove it from {ROOT_FILES}" for name in sorted(listed - found)]
 
 
+def folder_size_errors(files: list[Path]) -> list[str]:
+    return [
+        f"{folder}: has {count} source files, and the limit is {MOST_FILES}; group them in subfolders"
+        for folder, count in Counter(file.parent for file in files).items()
+        if count > MOST_FILES
+    ]
+
+
 def main() -> int:
     os.chdir(Path(__file__).resolve().parents[2])
     allowed = read_table()
-    errors, count = root_file_errors(), 0
-    for file in sorted(path for top in MODULES for path in Path(top).rglob("*") if path.suffix in (".h", ".cc")):
+    files = source_files(MODULES)
+    errors, count = root_file_errors() + folder_size_errors(files + source_files(["tests/integration"])), 0
+    for file in files:
         if file.parent not in allowed:
             errors.append(f"{file}: its folder has no row in {TABLE}")
             continue

@@ -17,9 +17,9 @@
 #include <thread>
 
 #include "appliance/intake/intake.h"
-#include "appliance/sources/directory/directory_source.h"
-#include "appliance/sources/directory/follow_source.h"
-#include "appliance/sources/mqtt/listener_source.h"
+#include "appliance/sources/directory/drop/directory_source.h"
+#include "appliance/sources/directory/follow/follow_source.h"
+#include "appliance/sources/mqtt/listener/listener_source.h"
 #include "crypto/digest.h"
 #include "crypto/text.h"
 #include "spool/fs/path.h"

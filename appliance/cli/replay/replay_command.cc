@@ -7,12 +7,12 @@
 #include <limits>
 #include <memory>
 
-#include "appliance/cli/command_tree.h"
+#include "appliance/cli/client/report.h"
+#include "appliance/cli/client/respondent.h"
 #include "appliance/cli/replay/replay_input.h"
 #include "appliance/cli/replay/replayer.h"
 #include "appliance/cli/replay/saved_record.h"
-#include "appliance/cli/report.h"
-#include "appliance/cli/respondent.h"
+#include "appliance/cli/tree/command_tree.h"
 #include "appliance/config/gateway_config.h"
 #include "appliance/config/writer_name.h"
 #include "appliance/control/commands.h"

@@ -10,7 +10,7 @@
 
 #include "appliance/base/worker.h"
 #include "appliance/carry/carry_user.h"
-#include "appliance/cli/session.h"
+#include "appliance/cli/client/session.h"
 #include "appliance/gateway/custody/bundle_source.h"
 
 namespace holdfast {

@@ -1,4 +1,4 @@
-#include "appliance/cli/spool_unload.h"
+#include "appliance/cli/client/spool_unload.h"
 
 #include <fmt/format.h>
 #include <sys/stat.h>
@@ -6,11 +6,11 @@
 #include <thread>
 #include <utility>
 
+#include "appliance/cli/client/sync_locks.h"
 #include "appliance/cli/sync/local_store.h"
 #include "appliance/cli/sync/sync_command.h"
 #include "appliance/cli/sync/sync_tracker.h"
 #include "appliance/cli/sync/sync_user.h"
-#include "appliance/cli/sync_locks.h"
 #include "appliance/gateway/service/carried_messages.h"
 #include "appliance/terminal/terminal_text.h"
 

@@ -2,8 +2,8 @@
 
 #include <utility>
 
+#include "appliance/cli/client/sync_locks.h"
 #include "appliance/cli/sync/sync_user.h"
-#include "appliance/cli/sync_locks.h"
 #include "appliance/terminal/console.h"
 
 namespace holdfast {

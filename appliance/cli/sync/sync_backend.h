@@ -6,7 +6,7 @@
 #include <optional>
 #include <string>
 
-#include "appliance/cli/session.h"
+#include "appliance/cli/client/session.h"
 #include "appliance/cli/sync/local_delivery.h"
 
 namespace holdfast {

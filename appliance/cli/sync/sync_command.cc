@@ -14,14 +14,14 @@
 #include <mutex>
 #include <utility>
 
-#include "appliance/cli/command_tree.h"
-#include "appliance/cli/completion.h"
-#include "appliance/cli/saved_alerts.h"
-#include "appliance/cli/source_survey.h"
+#include "appliance/cli/client/saved_alerts.h"
+#include "appliance/cli/client/source_survey.h"
+#include "appliance/cli/client/sync_locks.h"
 #include "appliance/cli/sync/sync_backend.h"
 #include "appliance/cli/sync/sync_tracker.h"
 #include "appliance/cli/sync/sync_user.h"
-#include "appliance/cli/sync_locks.h"
+#include "appliance/cli/tree/command_tree.h"
+#include "appliance/cli/tree/completion.h"
 #include "appliance/control/control_wire.h"
 #include "appliance/control/interruptible.h"
 #include "appliance/terminal/console.h"

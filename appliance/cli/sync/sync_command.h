@@ -3,7 +3,7 @@
 
 #include <functional>
 
-#include "appliance/cli/session.h"
+#include "appliance/cli/client/session.h"
 
 namespace holdfast {
 

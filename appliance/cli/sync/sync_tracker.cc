@@ -7,11 +7,11 @@
 #include <utility>
 
 #include "appliance/base/alert_code.h"
-#include "appliance/cli/report.h"
+#include "appliance/cli/client/report.h"
 #include "appliance/status/uplink_text.h"
 #include "forwarder/certificate_fault.h"
 #include "forwarder/code.h"
-#include "forwarder/delivery/forwarder_status.h"
+#include "forwarder/delivery/state/forwarder_status.h"
 #include "forwarder/settings/quantity.h"
 
 namespace holdfast {

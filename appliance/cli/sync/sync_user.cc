@@ -11,7 +11,7 @@
 #include <cerrno>
 #include <cstring>
 
-#include "appliance/cli/source_survey.h"
+#include "appliance/cli/client/source_survey.h"
 #include "appliance/config/key_file.h"
 #include "appliance/config/service_user.h"
 #include "spool/fs/posix_file.h"

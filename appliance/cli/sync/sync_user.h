@@ -4,7 +4,7 @@
 
 #include <string>
 
-#include "appliance/cli/session.h"
+#include "appliance/cli/client/session.h"
 
 namespace holdfast {
 

@@ -6,7 +6,7 @@
 #include <utility>
 
 #include "appliance/base/progress.h"
-#include "forwarder/delivery/forwarder_status.h"
+#include "forwarder/delivery/state/forwarder_status.h"
 #include "forwarder/net/backoff.h"
 
 namespace holdfast {

@@ -5,7 +5,7 @@
 #include <algorithm>
 #include <thread>
 
-#include "forwarder/delivery/forwarder_status.h"
+#include "forwarder/delivery/state/forwarder_status.h"
 #include "spool/record/subject.h"
 
 namespace holdfast {

@@ -9,7 +9,7 @@
 
 #include "appliance/config/surroundings.h"
 #include "appliance/gateway/devices/device_table.h"
-#include "appliance/intake/listener_config.h"
+#include "appliance/intake/listener/listener_config.h"
 #include "forwarder/bundle/key_files.h"
 #include "forwarder/clients/nats/nats_config.h"
 #include "forwarder/settings/file_keys.h"

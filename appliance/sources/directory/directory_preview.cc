@@ -2,8 +2,8 @@
 
 #include <utility>
 
-#include "appliance/sources/directory/file_messages.h"
-#include "appliance/sources/directory/name_filter.h"
+#include "appliance/sources/directory/files/file_messages.h"
+#include "appliance/sources/directory/files/name_filter.h"
 #include "spool/base/ascii.h"
 #include "spool/record/identity.h"
 

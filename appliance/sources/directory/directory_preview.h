@@ -3,7 +3,7 @@
 
 #include "appliance/intake/sender.h"
 #include "appliance/intake/source_preview.h"
-#include "appliance/sources/directory/directory_options.h"
+#include "appliance/sources/directory/files/directory_options.h"
 
 namespace holdfast {
 

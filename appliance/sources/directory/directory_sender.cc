@@ -8,8 +8,8 @@
 #include <cstring>
 
 #include "appliance/intake/drop_directory.h"
-#include "appliance/sources/directory/file_messages.h"
-#include "appliance/sources/directory/name_filter.h"
+#include "appliance/sources/directory/files/file_messages.h"
+#include "appliance/sources/directory/files/name_filter.h"
 #include "crypto/nonce.h"
 #include "spool/base/ascii.h"
 #include "spool/fs/path.h"

@@ -4,7 +4,7 @@
 #include <memory>
 
 #include "appliance/intake/sender.h"
-#include "appliance/sources/directory/directory_options.h"
+#include "appliance/sources/directory/files/directory_options.h"
 
 namespace holdfast {
 

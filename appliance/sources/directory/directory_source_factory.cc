@@ -5,14 +5,14 @@
 #include <unistd.h>
 
 #include "appliance/intake/drop_directory.h"
-#include "appliance/intake/listener_config.h"
-#include "appliance/intake/source_state.h"
+#include "appliance/intake/listener/listener_config.h"
+#include "appliance/intake/state/source_state.h"
 #include "appliance/sources/directory/directory_preview.h"
 #include "appliance/sources/directory/directory_sender.h"
-#include "appliance/sources/directory/directory_source.h"
-#include "appliance/sources/directory/follow_source.h"
-#include "appliance/sources/directory/lost_files.h"
-#include "appliance/sources/directory/name_filter.h"
+#include "appliance/sources/directory/drop/directory_source.h"
+#include "appliance/sources/directory/files/lost_files.h"
+#include "appliance/sources/directory/files/name_filter.h"
+#include "appliance/sources/directory/follow/follow_source.h"
 #include "forwarder/settings/file_keys.h"
 #include "spool/record/subject.h"
 

@@ -6,7 +6,7 @@
 
 #include "appliance/base/json.h"
 #include "appliance/http/server_certificate.h"
-#include "appliance/intake/token_file.h"
+#include "appliance/intake/listener/token_file.h"
 #include "forwarder/clients/http/http_client.h"
 
 namespace holdfast {

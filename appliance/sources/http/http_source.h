@@ -10,7 +10,7 @@
 #include <memory>
 #include <mutex>
 
-#include "appliance/intake/listener_gate.h"
+#include "appliance/intake/listener/listener_gate.h"
 #include "appliance/intake/source.h"
 #include "appliance/sources/http/body_expander.h"
 #include "appliance/sources/http/http_source_options.h"

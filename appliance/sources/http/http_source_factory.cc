@@ -1,6 +1,6 @@
 // The configuration of `type = "http"` sources.
 
-#include "appliance/intake/listener_config.h"
+#include "appliance/intake/listener/listener_config.h"
 #include "appliance/intake/source_type.h"
 #include "appliance/sources/http/http_sender.h"
 #include "appliance/sources/http/http_source.h"

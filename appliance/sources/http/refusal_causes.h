@@ -3,7 +3,7 @@
 
 #include <span>
 
-#include "appliance/intake/refusal_tally.h"
+#include "appliance/intake/listener/refusal_tally.h"
 
 namespace holdfast {
 

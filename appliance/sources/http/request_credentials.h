@@ -6,7 +6,7 @@
 #include <vector>
 
 #include "appliance/http/http_message.h"
-#include "appliance/intake/token_file.h"
+#include "appliance/intake/listener/token_file.h"
 
 namespace holdfast {
 

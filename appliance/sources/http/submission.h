@@ -10,8 +10,8 @@
 #include <variant>
 #include <vector>
 
-#include "appliance/intake/line_splitter.h"
 #include "appliance/intake/origin_counter.h"
+#include "appliance/intake/rows/line_splitter.h"
 #include "appliance/intake/source.h"
 #include "appliance/sources/http/http_source_options.h"
 

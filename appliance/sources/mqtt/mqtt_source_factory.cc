@@ -4,15 +4,15 @@
 
 #include <algorithm>
 
-#include "appliance/intake/listener_config.h"
-#include "appliance/sources/mqtt/listener_factory.h"
-#include "appliance/sources/mqtt/listener_options.h"
+#include "appliance/intake/listener/listener_config.h"
+#include "appliance/sources/mqtt/common/mqtt_sending.h"
+#include "appliance/sources/mqtt/common/qos0_losses.h"
+#include "appliance/sources/mqtt/listener/listener_factory.h"
+#include "appliance/sources/mqtt/listener/listener_options.h"
 #include "appliance/sources/mqtt/mqtt_own_output.h"
-#include "appliance/sources/mqtt/mqtt_sending.h"
-#include "appliance/sources/mqtt/qos0_losses.h"
-#include "appliance/sources/mqtt/session_losses.h"
-#include "appliance/sources/mqtt/subscriber.h"
-#include "appliance/sources/mqtt/subscriber_sender.h"
+#include "appliance/sources/mqtt/subscriber/session_losses.h"
+#include "appliance/sources/mqtt/subscriber/subscriber.h"
+#include "appliance/sources/mqtt/subscriber/subscriber_sender.h"
 #include "forwarder/clients/mqtt/mqtt_source_origin.h"
 #include "forwarder/clients/mqtt/mqtt_topic.h"
 

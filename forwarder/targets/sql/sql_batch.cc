@@ -8,10 +8,10 @@
 #include <string_view>
 
 #include "crypto/text.h"
-#include "forwarder/targets/sql/sql_schema.h"
-#include "forwarder/targets/sql/sql_sequence_watch.h"
-#include "forwarder/targets/sql/sql_statement.h"
-#include "forwarder/targets/sql/sql_version.h"
+#include "forwarder/targets/sql/model/sql_schema.h"
+#include "forwarder/targets/sql/checks/sql_sequence_watch.h"
+#include "forwarder/targets/sql/model/sql_statement.h"
+#include "forwarder/targets/sql/model/sql_version.h"
 
 namespace holdfast {
 namespace {

@@ -14,11 +14,11 @@
 #include <variant>
 #include <vector>
 
-#include "forwarder/targets/sql/sql_connection.h"
-#include "forwarder/targets/sql/sql_dialect.h"
-#include "forwarder/targets/sql/sql_refusal.h"
-#include "forwarder/targets/sql/sql_row.h"
-#include "forwarder/targets/sql/sql_schema.h"
+#include "forwarder/targets/sql/model/sql_connection.h"
+#include "forwarder/targets/sql/model/sql_dialect.h"
+#include "forwarder/targets/sql/model/sql_refusal.h"
+#include "forwarder/targets/sql/model/sql_row.h"
+#include "forwarder/targets/sql/model/sql_schema.h"
 
 namespace holdfast {
 

@@ -4,10 +4,10 @@
 #include <utility>
 
 #include "crypto/text.h"
-#include "forwarder/targets/sql/sql_dialect.h"
-#include "forwarder/targets/sql/sql_name.h"
-#include "forwarder/targets/sql/sql_number.h"
-#include "forwarder/targets/sql/sql_row.h"
+#include "forwarder/targets/sql/model/sql_dialect.h"
+#include "forwarder/targets/sql/model/sql_name.h"
+#include "forwarder/targets/sql/model/sql_number.h"
+#include "forwarder/targets/sql/model/sql_row.h"
 #include "forwarder/targets/sql/sql_target.h"
 #include "spool/base/ascii.h"
 

@@ -3,7 +3,7 @@
 
 #include "forwarder/target.h"
 #include "forwarder/target_preview.h"
-#include "forwarder/targets/sql/sql_options.h"
+#include "forwarder/targets/sql/model/sql_options.h"
 
 namespace holdfast {
 

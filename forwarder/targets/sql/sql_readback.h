@@ -11,7 +11,7 @@
 #include <memory>
 
 #include "forwarder/readback.h"
-#include "forwarder/targets/sql/sql_dialect.h"
+#include "forwarder/targets/sql/model/sql_dialect.h"
 
 namespace holdfast {
 

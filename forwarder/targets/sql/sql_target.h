@@ -19,8 +19,8 @@
 #include "forwarder/net/bounded_call.h"
 #include "forwarder/target.h"
 #include "forwarder/targets/sql/sql_batch.h"
-#include "forwarder/targets/sql/sql_fill_watch.h"
-#include "forwarder/targets/sql/sql_sequence_watch.h"
+#include "forwarder/targets/sql/checks/sql_fill_watch.h"
+#include "forwarder/targets/sql/checks/sql_sequence_watch.h"
 
 namespace holdfast {
 

@@ -8,7 +8,7 @@
 #include "crypto/digest.h"
 #include "forwarder/certification_mark.h"
 #include "forwarder/encoding/json_string.h"
-#include "forwarder/targets/sql/sql_items.h"
+#include "forwarder/targets/sql/model/sql_items.h"
 #include "spool/base/ascii.h"
 #include "spool/record/payload_field.h"
 

@@ -1,11 +1,11 @@
 // What `holdfast certify` makes of the configuration, and how it says what it found.
-#include "appliance/cli/certify.h"
+#include "appliance/cli/commands/certify.h"
 
 #include <gtest/gtest.h>
 
 #include <sstream>
 
-#include "appliance/cli/report.h"
+#include "appliance/cli/client/report.h"
 #include "appliance/config/config_file.h"
 
 namespace holdfast {

@@ -1,4 +1,4 @@
-#include "appliance/cli/report.h"
+#include "appliance/cli/client/report.h"
 
 #include <gtest/gtest.h>
 
@@ -6,7 +6,7 @@
 
 #include <sstream>
 
-#include "appliance/cli/session.h"
+#include "appliance/cli/client/session.h"
 #include "appliance/status/status_answer.h"
 #include "appliance/status/uplink_text.h"
 #include "appliance/terminal/progress_bar.h"

@@ -17,7 +17,7 @@
 #include "forwarder/targets/http/http_credentials.h"
 #include "forwarder/targets/http/http_factory.h"
 #include "forwarder/targets/s3/s3_credentials.h"
-#include "forwarder/targets/sql/sql_session.h"
+#include "forwarder/targets/sql/model/sql_session.h"
 #include "tests/appliance/config/factory_of.h"
 #include "tests/support/loop_disk.h"
 #include "tests/support/saved_forms.h"

@@ -3,7 +3,7 @@
 
 #include "appliance/config/config_file.h"
 #include "appliance/config/gateway_config.h"
-#include "forwarder/targets/sql/sql_dialect.h"
+#include "forwarder/targets/sql/model/sql_dialect.h"
 #include "forwarder/targets/sql/sql_factory.h"
 #include "tests/appliance/config/factory_of.h"
 

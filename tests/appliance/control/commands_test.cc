@@ -2,7 +2,7 @@
 
 #include <gtest/gtest.h>
 
-#include "appliance/cli/report.h"
+#include "appliance/cli/client/report.h"
 #include "appliance/control/command_progress.h"
 #include "appliance/control/record_queries.h"
 #include "crypto/text.h"

@@ -1,5 +1,5 @@
 // CSV files in the shapes that loggers write, whole and while they grow.
-#include "appliance/intake/csv_splitter.h"
+#include "appliance/intake/rows/csv_splitter.h"
 
 #include <gtest/gtest.h>
 

@@ -1,4 +1,4 @@
-#include "appliance/intake/source_ids.h"
+#include "appliance/intake/state/source_ids.h"
 
 #include <gtest/gtest.h>
 

@@ -2,8 +2,8 @@
 
 #include <gtest/gtest.h>
 
-#include "appliance/sources/directory/lost_files.h"
-#include "appliance/sources/mqtt/qos0_losses.h"
+#include "appliance/sources/directory/files/lost_files.h"
+#include "appliance/sources/mqtt/common/qos0_losses.h"
 #include "appliance/status/loss_alerts.h"
 #include "appliance/status/watch.h"
 #include "tests/support/seed.h"

@@ -9,7 +9,7 @@
 #include <regex>
 #include <set>
 
-#include "appliance/cli/report.h"
+#include "appliance/cli/client/report.h"
 #include "appliance/config/config_file.h"
 #include "appliance/demo/child_process.h"
 #include "appliance/status/status_answer.h"

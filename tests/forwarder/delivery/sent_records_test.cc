@@ -1,5 +1,5 @@
 // Which records a target may already have: across restarts, power cuts and disk faults, and at what cost in writes.
-#include "forwarder/delivery/sent_records.h"
+#include "forwarder/delivery/state/sent_records.h"
 
 #include <gtest/gtest.h>
 

@@ -1,5 +1,5 @@
 // The cases that tests/clock_sim does not reach: a damaged, full or foreign file, odd boots, and single rules.
-#include "forwarder/delivery/timekeeper.h"
+#include "forwarder/delivery/clock/timekeeper.h"
 
 #include <gtest/gtest.h>
 

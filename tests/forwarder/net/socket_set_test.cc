@@ -11,7 +11,7 @@
 
 #include "forwarder/clients/nats/nats_connection.h"
 #include "forwarder/net/slowest_link.h"
-#include "forwarder/targets/sql/sql_session.h"
+#include "forwarder/targets/sql/model/sql_session.h"
 #include "spool/fs/posix_file.h"
 #include "tests/support/net/odd_peer.h"
 #include "tests/support/patience.h"

@@ -1,5 +1,5 @@
 // When the intake must pause, and when it may go on.
-#include "spool/engine/pressure_gauge.h"
+#include "spool/engine/state/pressure_gauge.h"
 
 #include <gtest/gtest.h>
 

@@ -1,5 +1,5 @@
 // What was said of records and the disk does not know yet.
-#include "spool/engine/unwritten.h"
+#include "spool/engine/state/unwritten.h"
 
 #include <gtest/gtest.h>
 

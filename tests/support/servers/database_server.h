@@ -10,7 +10,7 @@
 #include <string>
 #include <vector>
 
-#include "forwarder/targets/sql/sql_dialect.h"
+#include "forwarder/targets/sql/model/sql_dialect.h"
 #include "tests/support/program.h"
 #include "tests/support/temporary_directory.h"
 

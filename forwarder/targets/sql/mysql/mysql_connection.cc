@@ -11,9 +11,9 @@
 
 #include "crypto/text.h"
 #include "forwarder/net/ca_file.h"
-#include "forwarder/targets/sql/sql_dialect.h"
-#include "forwarder/targets/sql/sql_idle_timeout.h"
-#include "forwarder/targets/sql/sql_session.h"
+#include "forwarder/targets/sql/model/sql_dialect.h"
+#include "forwarder/targets/sql/model/sql_idle_timeout.h"
+#include "forwarder/targets/sql/model/sql_session.h"
 
 namespace holdfast {
 namespace {

@@ -5,8 +5,8 @@
 // committed. With TLS the certificate is compared with the name that is connected to.
 #pragma once
 
-#include "forwarder/targets/sql/sql_connection.h"
-#include "forwarder/targets/sql/sql_options.h"
+#include "forwarder/targets/sql/model/sql_connection.h"
+#include "forwarder/targets/sql/model/sql_options.h"
 
 namespace holdfast {
 

@@ -5,11 +5,11 @@
 
 #include "crypto/text.h"
 #include "forwarder/encoding/utc_time.h"
+#include "forwarder/targets/sql/checks/sql_privileges.h"
+#include "forwarder/targets/sql/model/sql_dialect.h"
+#include "forwarder/targets/sql/model/sql_name.h"
+#include "forwarder/targets/sql/model/sql_number.h"
 #include "forwarder/targets/sql/mysql/mysql_connection.h"
-#include "forwarder/targets/sql/sql_dialect.h"
-#include "forwarder/targets/sql/sql_name.h"
-#include "forwarder/targets/sql/sql_number.h"
-#include "forwarder/targets/sql/sql_privileges.h"
 #include "spool/base/ascii.h"
 
 namespace holdfast {

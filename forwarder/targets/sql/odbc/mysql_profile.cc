@@ -1,10 +1,10 @@
 // MariaDB and Oracle MySQL through the ODBC driver of either.
 #include "crypto/text.h"
 #include "forwarder/net/ca_file.h"
+#include "forwarder/targets/sql/checks/sql_privileges.h"
+#include "forwarder/targets/sql/model/sql_session.h"
 #include "forwarder/targets/sql/mysql/mysql_connection.h"
 #include "forwarder/targets/sql/odbc/odbc_profile.h"
-#include "forwarder/targets/sql/sql_privileges.h"
-#include "forwarder/targets/sql/sql_session.h"
 
 namespace holdfast {
 namespace {

@@ -11,10 +11,10 @@
 #include "forwarder/net/secret_file.h"
 #include "forwarder/net/slowest_link.h"
 #include "forwarder/net/socket_set.h"
+#include "forwarder/targets/sql/model/sql_idle_timeout.h"
+#include "forwarder/targets/sql/model/sql_session.h"
 #include "forwarder/targets/sql/odbc/odbc_database.h"
 #include "forwarder/targets/sql/odbc/odbc_source.h"
-#include "forwarder/targets/sql/sql_idle_timeout.h"
-#include "forwarder/targets/sql/sql_session.h"
 #include "spool/base/error_code.h"
 
 namespace holdfast {

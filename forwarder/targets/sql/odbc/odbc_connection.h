@@ -5,9 +5,9 @@
 // only while the session is opened, so it cannot silently replace a session and lose its settings or its transaction.
 #pragma once
 
+#include "forwarder/targets/sql/model/sql_connection.h"
+#include "forwarder/targets/sql/model/sql_options.h"
 #include "forwarder/targets/sql/odbc/odbc_options.h"
-#include "forwarder/targets/sql/sql_connection.h"
-#include "forwarder/targets/sql/sql_options.h"
 
 namespace holdfast {
 

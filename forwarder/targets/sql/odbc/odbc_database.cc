@@ -2,7 +2,7 @@
 
 #include <algorithm>
 
-#include "forwarder/targets/sql/sql_session.h"
+#include "forwarder/targets/sql/model/sql_session.h"
 #include "spool/base/error_code.h"
 
 namespace holdfast {

@@ -3,11 +3,11 @@
 #include <array>
 
 #include "forwarder/settings/experimental.h"
+#include "forwarder/targets/sql/model/sql_session.h"
 #include "forwarder/targets/sql/odbc/odbc_connection.h"
 #include "forwarder/targets/sql/odbc/odbc_profile.h"
 #include "forwarder/targets/sql/odbc/odbc_source.h"
 #include "forwarder/targets/sql/sql_factory.h"
-#include "forwarder/targets/sql/sql_session.h"
 #include "spool/base/ascii.h"
 
 namespace holdfast {

@@ -7,7 +7,7 @@
 #include <string>
 #include <vector>
 
-#include "forwarder/targets/sql/sql_connection.h"
+#include "forwarder/targets/sql/model/sql_connection.h"
 
 namespace holdfast {
 

@@ -2,7 +2,7 @@
 
 #include <array>
 
-#include "forwarder/targets/sql/sql_session.h"
+#include "forwarder/targets/sql/model/sql_session.h"
 
 namespace holdfast {
 

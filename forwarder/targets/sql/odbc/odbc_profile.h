@@ -7,8 +7,8 @@
 
 #include <limits>
 
+#include "forwarder/targets/sql/model/sql_dialect.h"
 #include "forwarder/targets/sql/odbc/odbc_driver.h"
-#include "forwarder/targets/sql/sql_dialect.h"
 
 namespace holdfast {
 

@@ -6,8 +6,8 @@
 #include <string>
 #include <string_view>
 
+#include "forwarder/targets/sql/model/sql_options.h"
 #include "forwarder/targets/sql/odbc/odbc_options.h"
-#include "forwarder/targets/sql/sql_options.h"
 #include "spool/base/result.h"
 
 namespace holdfast {

@@ -7,11 +7,11 @@
 #include <algorithm>
 
 #include "crypto/text.h"
+#include "forwarder/targets/sql/checks/sql_privileges.h"
+#include "forwarder/targets/sql/model/sql_dialect.h"
+#include "forwarder/targets/sql/model/sql_name.h"
+#include "forwarder/targets/sql/model/sql_number.h"
 #include "forwarder/targets/sql/odbc/odbc_connection.h"
-#include "forwarder/targets/sql/sql_dialect.h"
-#include "forwarder/targets/sql/sql_name.h"
-#include "forwarder/targets/sql/sql_number.h"
-#include "forwarder/targets/sql/sql_privileges.h"
 #include "spool/base/ascii.h"
 #include "spool/base/check.h"
 

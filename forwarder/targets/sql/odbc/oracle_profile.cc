@@ -4,8 +4,8 @@
 #include <algorithm>
 
 #include "crypto/text.h"
+#include "forwarder/targets/sql/model/sql_session.h"
 #include "forwarder/targets/sql/odbc/odbc_profile.h"
-#include "forwarder/targets/sql/sql_session.h"
 
 namespace holdfast {
 namespace {

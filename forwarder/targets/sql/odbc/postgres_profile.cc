@@ -2,9 +2,9 @@
 #include <algorithm>
 
 #include "forwarder/net/ca_file.h"
+#include "forwarder/targets/sql/model/sql_session.h"
 #include "forwarder/targets/sql/odbc/odbc_profile.h"
 #include "forwarder/targets/sql/postgres/postgres_connection.h"
-#include "forwarder/targets/sql/sql_session.h"
 
 namespace holdfast {
 namespace {

@@ -15,8 +15,8 @@
 #include "forwarder/net/bounded_call.h"
 #include "forwarder/net/ca_file.h"
 #include "forwarder/net/slowest_link.h"
-#include "forwarder/targets/sql/sql_dialect.h"
-#include "forwarder/targets/sql/sql_session.h"
+#include "forwarder/targets/sql/model/sql_dialect.h"
+#include "forwarder/targets/sql/model/sql_session.h"
 #include "spool/base/error_code.h"
 
 namespace holdfast {

@@ -7,8 +7,8 @@
 // its text and its settings.
 #pragma once
 
-#include "forwarder/targets/sql/sql_connection.h"
-#include "forwarder/targets/sql/sql_options.h"
+#include "forwarder/targets/sql/model/sql_connection.h"
+#include "forwarder/targets/sql/model/sql_options.h"
 
 namespace holdfast {
 

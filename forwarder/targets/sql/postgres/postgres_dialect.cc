@@ -4,10 +4,10 @@
 #include <set>
 
 #include "forwarder/net/slowest_link.h"
+#include "forwarder/targets/sql/checks/sql_privileges.h"
+#include "forwarder/targets/sql/model/sql_dialect.h"
+#include "forwarder/targets/sql/model/sql_name.h"
 #include "forwarder/targets/sql/postgres/postgres_connection.h"
-#include "forwarder/targets/sql/sql_dialect.h"
-#include "forwarder/targets/sql/sql_name.h"
-#include "forwarder/targets/sql/sql_privileges.h"
 
 namespace holdfast {
 namespace {

@@ -1,5 +1,5 @@
 // The directory source on a simulated disk and clock, on real file systems, and its configuration.
-#include "appliance/sources/directory/directory_source.h"
+#include "appliance/sources/directory/drop/directory_source.h"
 
 #include <fmt/format.h>
 #include <gtest/gtest.h>

@@ -1,5 +1,5 @@
 // Followed files on a real disk, and on a simulated one without inodes or times. State and clock are always simulated.
-#include "appliance/sources/directory/follow_source.h"
+#include "appliance/sources/directory/follow/follow_source.h"
 
 #include <fmt/format.h>
 #include <gtest/gtest.h>
@@ -9,8 +9,8 @@
 #include <set>
 
 #include "appliance/intake/intake.h"
-#include "appliance/sources/directory/lost_files.h"
-#include "appliance/sources/directory/run_matcher.h"
+#include "appliance/sources/directory/files/lost_files.h"
+#include "appliance/sources/directory/follow/run_matcher.h"
 #include "forwarder/encoding/dropped_file.h"
 #include "spool/record_time.h"
 #include "tests/support/seed.h"

@@ -12,10 +12,10 @@
 
 #include "appliance/config/config_file.h"
 #include "appliance/intake/intake.h"
-#include "appliance/sources/mqtt/listener_options.h"
-#include "appliance/sources/mqtt/listener_sessions.h"
+#include "appliance/sources/mqtt/common/qos0_scanner.h"
+#include "appliance/sources/mqtt/listener/listener_options.h"
+#include "appliance/sources/mqtt/listener/listener_sessions.h"
 #include "appliance/sources/mqtt/mqtt_own_output.h"
-#include "appliance/sources/mqtt/qos0_scanner.h"
 #include "forwarder/clients/mqtt/mqtt_topic.h"
 #include "forwarder/targets/mqtt/mqtt_target.h"
 #include "forwarder/targets/mqtt/mqtt_wire.h"

@@ -1,4 +1,4 @@
-#include "appliance/sources/mqtt/queue_probe.h"
+#include "appliance/sources/mqtt/subscriber/queue_probe.h"
 
 #include <gtest/gtest.h>
 

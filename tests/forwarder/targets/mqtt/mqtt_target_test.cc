@@ -619,7 +619,7 @@ TEST(MqttConnect, NatsServer_RefusesVersion5_AndClosesForABadTopicUnder311) {
   EXPECT_GE(subscriber.wait_for(2).size(), 2U);
 }
 
-// --- Certification. tests/integration/mqtt_target_test.cc has complete runs.
+// --- Certification. tests/integration/targets/mqtt_target_test.cc has complete runs.
 
 // Stops after the property `delivery`.
 Property certified_delivery(const MqttTargetOptions& target, const std::string& subject = "telemetry.certify",

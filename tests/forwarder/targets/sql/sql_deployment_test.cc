@@ -6,9 +6,9 @@
 
 #include "forwarder/certify/fault_proxy.h"
 #include "forwarder/code.h"
-#include "forwarder/targets/sql/sql_idle_timeout.h"
-#include "forwarder/targets/sql/sql_privileges.h"
-#include "forwarder/targets/sql/sql_session.h"
+#include "forwarder/targets/sql/checks/sql_privileges.h"
+#include "forwarder/targets/sql/model/sql_idle_timeout.h"
+#include "forwarder/targets/sql/model/sql_session.h"
 #include "tests/forwarder/targets/sql/sql_scene.h"
 #include "tests/support/net/certificates.h"
 #include "tests/support/patience.h"

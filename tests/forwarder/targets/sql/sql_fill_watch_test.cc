@@ -1,5 +1,5 @@
 // The counts behind column_never_filled: when they warn, and how often they are written.
-#include "forwarder/targets/sql/sql_fill_watch.h"
+#include "forwarder/targets/sql/checks/sql_fill_watch.h"
 
 #include <gtest/gtest.h>
 

@@ -4,12 +4,12 @@
 #include <algorithm>
 
 #include "forwarder/code.h"
-#include "forwarder/targets/sql/sql_dialect.h"
-#include "forwarder/targets/sql/sql_name.h"
-#include "forwarder/targets/sql/sql_refusal.h"
-#include "forwarder/targets/sql/sql_row.h"
-#include "forwarder/targets/sql/sql_schema.h"
-#include "forwarder/targets/sql/sql_statement.h"
+#include "forwarder/targets/sql/model/sql_dialect.h"
+#include "forwarder/targets/sql/model/sql_name.h"
+#include "forwarder/targets/sql/model/sql_refusal.h"
+#include "forwarder/targets/sql/model/sql_row.h"
+#include "forwarder/targets/sql/model/sql_schema.h"
+#include "forwarder/targets/sql/model/sql_statement.h"
 #include "tests/forwarder/targets/documented_answers.h"
 
 namespace holdfast {

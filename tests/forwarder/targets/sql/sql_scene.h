@@ -9,7 +9,7 @@
 #include <string>
 #include <vector>
 
-#include "forwarder/targets/sql/sql_schema.h"
+#include "forwarder/targets/sql/model/sql_schema.h"
 #include "forwarder/targets/sql/sql_target.h"
 #include "tests/forwarder/delivered.h"
 #include "tests/forwarder/targets/sql/odbc_scene.h"

@@ -1,0 +1,121 @@
+#include "appliance/cli/client/gateway_verbs.h"
+
+#include <fmt/format.h>
+#include <unistd.h>
+
+#include <sstream>
+
+#include "appliance/base/exit_code.h"
+#include "appliance/cli/client/session.h"
+#include "appliance/config/config_sections.h"
+#include "appliance/config/gateway_config.h"
+#include "appliance/control/commands.h"
+#include "appliance/gateway/status/gateway_losses.h"
+#include "appliance/status/status_answer.h"
+#include "appliance/status/status_text.h"
+#include "appliance/terminal/console.h"
+
+namespace holdfast {
+namespace {
+
+constexpr Nanoseconds kGatewayAnswerLimit = std::chrono::minutes(1);
+
+bool has_section_line(const std::string& text, std::string_view heading) {
+  std::istringstream lines(text);
+  for (std::string line; std::getline(lines, line);) {
+    std::erase_if(line, [](char c) { return c == ' ' || c == '\t'; });
+    if (line.starts_with(heading)) return true;
+  }
+  return false;
+}
+
+// Prints the errors. It claims no writer's name, which a starting gateway may be about to take.
+std::optional<GatewayConfig> config_of_stopped_gateway(const std::string& file) {
+  const auto text = read_config_text(file);
+  LoadedGatewayConfig loaded = text ? parse_gateway_config(text->text, text->directory, {}) : load_gateway_config(file);
+  tell_errors(file, {{}, loaded.errors, {}, loaded.errors_left_out});
+  return loaded.ok() ? std::optional(std::move(loaded.config)) : std::nullopt;
+}
+
+Json stopped_gateway_status(const GatewayConfig& config, const std::string& file) {
+  const auto fields = [](const TargetConfig& target) {
+    return Json::Fields{{"name", target.name},
+                        {"type", target.type},
+                        {"configured", true},
+                        {"required", target.required},
+                        {"state", "stopped"}};
+  };
+  return Json::Fields{{"running", false},
+                      {"gateway", true},
+                      {"custody", false},
+                      {"health", "attention"},
+                      {"good", false},
+                      {"on_hold", false},
+                      {"attention", alerts_answer(GatewayLosses(config.state_dir, file).stored(), Nanoseconds(0))},
+                      {"site", config.appliance.site},
+                      {"targets", json_list(config.targets, fields)}};
+}
+
+}  // namespace
+
+std::optional<std::string> find_gateway_socket(const std::string& file) {
+  std::string socket = default_gateway_socket(file);
+  const auto text = read_config_text(file);
+  if (text && text->text.size() <= kMaxConfigBytes) {
+    bool is_gateway = false, is_device = false;
+    ControlConfig control{socket, {}};
+    Findings ignored;
+    const auto look = [&](ConfigTable& top) {
+      is_gateway = top.lines().keys.contains("gateway");
+      is_device = top.lines().keys.contains("spool");
+      top.section("control", false, [&](ConfigTable& in) { read_control(in, control); });
+    };
+    const bool is_toml = !ConfigTable::parse(text->text, ignored, look, text->directory);
+    if (is_gateway) return control.socket;
+    if (is_device) return std::nullopt;
+    if (!is_toml && has_section_line(text->text, "[gateway")) {
+      if (!has_section_line(text->text, "[control")) return socket;
+      const auto named = find_control_socket(text->text + "\n# site\n", file);
+      return named && *named != ControlConfig().socket ? *named : socket;
+    }
+  }
+  return ::access(socket.c_str(), F_OK) == 0 ? std::optional(std::move(socket)) : std::nullopt;
+}
+
+Result<Json> ask_gateway(const std::string& file, const std::string& socket, const std::string& command) {
+  Result<Json> status = ask_once(socket, "status", Json(), kGatewayAnswerLimit);
+  if (!status && status.error().kind == ErrorKind::not_found) {
+    const auto config = config_of_stopped_gateway(file);
+    if (!config) return Error{ErrorKind::invalid, "the gateway is not running, and its configuration has errors"};
+    status = stopped_gateway_status(*config, file);
+  }
+  if (!status || find_command(command).form == AnswerForm::status) return status;
+  return Json(Json::Fields{{"running", (*status)["running"]}, {"targets", (*status)["targets"]}});
+}
+
+int reload_gateway(const CommonOptions& options, const std::string& socket) {
+  const auto answer = ask_once(socket, "reload", Json(), kGatewayAnswerLimit);
+  if (!answer && answer.error().kind == ErrorKind::not_found) {
+    if (!config_of_stopped_gateway(options.config))
+      return fail({ErrorKind::invalid, "nothing was reloaded"}, kExitUsage);
+    say(fmt::format("holdfast: the gateway is not running (no answer at {}); start it to apply the configuration",
+                    socket));
+    return kExitTemporary;
+  }
+  return print_reload_answer(options, answer);
+}
+
+int print_reload_answer(const CommonOptions& options, const Result<Json>& answer) {
+  if (!answer) return fail(answer.error(), exit_code(answer.error()));
+  if (options.json) {
+    put(pretty_json_text(*answer) + '\n');
+    return kExitGood;
+  }
+  for (const Json& warning : (*answer)["warnings"].list()) say(warning.text() + " (warning)");
+  const std::string keys = joined_texts((*answer)["needs_restart"]);
+  put(fmt::format("{}: reloaded{}{}\n", (*answer)["config"].text(),
+                  keys.empty() ? "" : "; restart the gateway to apply ", keys));
+  return kExitGood;
+}
+
+}  // namespace holdfast

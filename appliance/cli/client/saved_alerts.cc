@@ -1,0 +1,18 @@
+#include "appliance/cli/client/saved_alerts.h"
+
+#include "appliance/status/target_alerts.h"
+#include "forwarder/target_state.h"
+
+namespace holdfast {
+
+std::vector<Alert> saved_target_alerts(const Config& config) {
+  std::vector<Alert> alerts;
+  for (const TargetConfig& target : config.targets) {
+    const auto* stateful = dynamic_cast<const KeepsTargetState*>(target.factory.get());
+    const std::string text = stateful == nullptr ? "" : stateful->unfilled_columns();
+    if (!text.empty()) alerts.push_back(unfilled_columns_alert(target.name, text));
+  }
+  return alerts;
+}
+
+}  // namespace holdfast

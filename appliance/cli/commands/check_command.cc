@@ -1,0 +1,104 @@
+// `holdfast check`, for a device's or a gateway's configuration.
+
+#include <fmt/format.h>
+
+#include <algorithm>
+#include <optional>
+
+#include "appliance/cli/client/verbs.h"
+#include "appliance/config/packaged_unit.h"
+#include "appliance/config/service_check.h"
+#include "appliance/config/surroundings.h"
+#include "appliance/gateway/service/gateway_check.h"
+#include "appliance/terminal/console.h"
+#include "spool/fs/syncfs_support.h"
+
+namespace holdfast {
+namespace {
+
+Json finding_fields(const Finding& finding) {
+  return Json::Fields{{"line", finding.line}, {"key", finding.key}, {"text", finding.text}};
+}
+
+// An unreadable file is only a warning, until the unit's check finds an error about that key, which says more.
+void add_check_findings(const Findings& findings, bool has_unit, LoadedConfig& loaded) {
+  loaded.errors = findings.errors();
+  loaded.errors_left_out = findings.left_out();
+  for (Finding& warning : findings.warnings()) {
+    const auto replaces = [&](const Finding& error) {
+      return !warning.key.empty() && error.line == warning.line && error.key.starts_with(warning.key);
+    };
+    if (!has_unit || std::ranges::none_of(loaded.errors, replaces)) loaded.warnings.push_back(std::move(warning));
+  }
+}
+
+std::string valid_config_text(const Config& config, bool is_gateway, std::size_t devices) {
+  if (is_gateway)
+    return fmt::format("valid gateway; devices {}, targets {}, routes {}{}", devices, config.targets.size(),
+                       config.routes.size(), config.takes_custody ? "; with a spool" : "");
+  return fmt::format("valid; sources {}, targets {}, routes {}{}", config.sources.size(), config.targets.size(),
+                     config.routes.size(),
+                     config.uplinks.empty() ? "" : fmt::format(", uplinks {}", config.uplinks.size()));
+}
+
+constexpr const char* kOldKernelNote =
+    "before Linux 5.17, the spool and file targets sync each file separately, which is safe but slower, and wears "
+    "flash storage more; use a newer kernel if you can";
+
+}  // namespace
+
+int check(const CommonOptions& options) {
+  const std::optional<ServiceUnit> unit = unit_that_runs(options.config);
+  TemporaryEnvironment environment;
+  if (unit) adopt_unit_environment(*unit, options.config, environment);
+  std::optional<GatewayConfig> gateway_config;
+  LoadedConfig loaded = load_any_config(options.config, gateway_config);
+  const GatewayConfig* gateway = gateway_config ? &*gateway_config : nullptr;
+  std::size_t devices = 0;
+  std::string user;
+  if (loaded.ok()) {
+    if (!guard_secrets()) return kExitTemporary;
+    if (gateway != nullptr && !gateway->takes_custody && !options.key_file.empty())
+      return fail({ErrorKind::invalid, "without [spool], a gateway has no spool key; leave out --key-file"},
+                  kExitUsage);
+    if (!options.key_file.empty()) {
+      loaded.config.key = {options.key_file, ""};
+    } else if (unit) {
+      loaded.config.key = key_of_service(*unit, loaded.config.key);
+    }
+    if (gateway_config) gateway_config->key = loaded.config.key;
+    Findings findings;
+    const auto check_files = [&] {
+      if (gateway == nullptr) return check_surroundings(loaded.config, findings);
+      devices = check_gateway_environment(*gateway, findings);
+    };
+    if (unit) {
+      user = check_as_service(*unit, options.config, loaded.config, gateway, check_files, findings);
+    } else {
+      check_files();
+      check_against_packaged_unit(options.config, findings);
+    }
+    add_check_findings(findings, unit.has_value(), loaded);
+  }
+  const std::string unit_name = unit ? unit->name() : "";
+  if (options.json) {
+    Json answer;
+    answer.set("good", loaded.ok());
+    answer.set("errors", json_list(loaded.errors, finding_fields));
+    answer.set("warnings", json_list(loaded.warnings, finding_fields));
+    if (unit) answer.set("unit", unit_name);
+    if (!user.empty()) answer.set("user", user);
+    if (!kernel_syncs_whole()) answer.set("note", kOldKernelNote);
+    put(pretty_json_text(answer) + '\n');
+    return loaded.ok() ? kExitGood : kExitUsage;
+  }
+  tell_errors(options.config, loaded);
+  for (const Finding& finding : loaded.warnings) say(finding_text(options.config, finding) + " (warning)");
+  if (!loaded.ok()) return kExitUsage;
+  put(fmt::format("{}: {}\n", options.config, valid_config_text(loaded.config, gateway != nullptr, devices)));
+  if (!user.empty()) put(fmt::format("Checked as the user {}, with the settings of {}.\n", user, unit_name));
+  if (!kernel_syncs_whole()) put(fmt::format("Note: {}.\n", kOldKernelNote));
+  return kExitGood;
+}
+
+}  // namespace holdfast

@@ -1,0 +1,199 @@
+// `holdfast init`, `holdfast gateway init` and `holdfast send`.
+
+#include "appliance/cli/commands/setup_commands.h"
+
+#include <fmt/format.h>
+#include <unistd.h>
+
+#include <cerrno>
+#include <cstdio>
+#include <iostream>
+#include <memory>
+
+#include "appliance/cli/tree/command_tree.h"
+#include "appliance/setup/init.h"
+#include "appliance/setup/send.h"
+#include "appliance/terminal/console.h"
+#include "spool/base/ascii.h"
+
+namespace holdfast {
+namespace {
+
+bool offer_on_terminal(const std::string& question) {
+  if (::isatty(STDIN_FILENO) == 0 || ::isatty(STDERR_FILENO) == 0) return false;
+  for (;;) {
+    fmt::print(stderr, "{} [Y/n] ", question);
+    std::string answer;
+    if (!std::getline(std::cin, answer)) return false;
+    std::erase(answer, ' ');
+    if (answer.empty() || equal_ignoring_case(answer, "y") || equal_ignoring_case(answer, "yes")) return true;
+    if (equal_ignoring_case(answer, "n") || equal_ignoring_case(answer, "no")) return false;
+  }
+}
+
+int run_init(const InitOptions& options, decltype(&initialize) create) {
+  if (!guard_secrets()) return kExitTemporary;
+  const auto text = create(options, program_invocation_name, offer_on_terminal);
+  if (!text) return fail(text.error(), text.error().kind == ErrorKind::invalid ? kExitUsage : kExitFailed);
+  put(*text);
+  return kExitGood;
+}
+
+std::string send_summary(const SendOptions& options, const SendReport& report) {
+  if (options.lines)
+    return fmt::format("stored {} message{}{}{}\n", report.stored, report.stored == 1 ? "" : "s",
+                       report.duplicates == 0 ? "" : fmt::format("; {} already stored", report.duplicates),
+                       report.ignored == 0 ? "" : fmt::format("; {} ignored by a route", report.ignored));
+  if (report.failure) return "";
+  if (report.ignored > 0) return "not stored: ignored by a route\n";
+  return fmt::format("{} as {}\n", report.duplicates == 0 ? "stored" : "already stored", report.reference);
+}
+
+int run_send(const CommonOptions& common, const SendOptions& options) {
+  if (!guard_secrets()) return kExitTemporary;
+  const auto config = good_config(common.config);
+  if (!config) return kExitUsage;
+  if (options.file.empty() && ::isatty(STDIN_FILENO) != 0) say("holdfast: reading standard input; end it with Ctrl-D");
+  const auto report =
+      send_messages(*config, options, [](const std::string& text) { say("holdfast: warning: " + text); });
+  if (!report) return fail(report.error(), kExitUsage);
+  const Json answer = Json::Fields{{"stored", report->stored},
+                                   {"duplicates", report->duplicates},
+                                   {"ignored", report->ignored},
+                                   {"reference", report->reference}};
+  put(common.json ? pretty_json_text(answer) + '\n' : send_summary(options, *report));
+  const std::optional<Error>& failure = report->failure;
+  if (!failure) return kExitGood;
+  return fail(*failure, exit_code(*failure) == kExitTemporary ? kExitTemporary : kExitFailed);
+}
+
+// Returns --to.
+CLI::Option* add_target_options(CLI::App& init, InitOptions& options) {
+  CLI::Option* to = init.add_option("--to", options.to,
+                                    "Where to deliver: a directory, or an https://, nats://,\ntls://, mqtt://, "
+                                    "mqtts://, postgres://, mysql:// or\ns3:// URL");
+  init.add_option("--table", options.table, "The database's table (default: records)");
+  init.add_option("--column", options.columns,
+                  "NAME[:TYPE][=SOURCE]: a column, by default for the JSON\nfield NAME; can be repeated")
+      ->allow_extra_args(false);
+  init.add_option("--endpoint", options.endpoint, "URL of the S3 server");
+  init.add_option("--region", options.region, "The bucket's region (default: us-east-1)");
+  init.add_option("--tls-ca", options.tls_ca, "The CA certificate of the target, if it is private");
+  return to;
+}
+
+void add_init_command(CommandTree& tree) {
+  const auto options = std::make_shared<InitOptions>();
+  CLI::App* init =
+      tree.add(tree.root(), "init", "Create a key and a configuration in a directory",
+               "  holdfast init box --to ./out\n"
+               "  holdfast init box --to https://ingest.example/v1/events --listen 0.0.0.0:8080\n"
+               "  holdfast init box --to postgres://user:password@db.example/plant --column temp:real\n"
+               "  holdfast init box --to s3://KEY_ID:SECRET@bucket/prefix --endpoint https://s3.example\n"
+               "  holdfast init box --to https://hub.example:8443 --gateway-key holdfast-public-1:...\n"
+               "  holdfast init box --from mqtt://127.0.0.1 --topics 'sensors/#' --to mqtts://broker.example\n"
+               "  holdfast init box --listen mqtt://0.0.0.0:1883 --to ./out\n"
+               "  holdfast init box --from ./drop --to ./out\n"
+               "  holdfast init box --from nats://127.0.0.1:4222 --stream TELEMETRY \\\n"
+               "      --to tls://hub.example:4222 --create-stream\n\n"
+               "Overwrites nothing. A login in a URL is moved to a file that only you can read.");
+  init->add_option("directory", options->directory, "Directory for the key, the configuration and the spool")
+      ->required();
+  CLI::Option* to = add_target_options(*init, *options);
+  CLI::Option* gateway =
+      init->add_option("--gateway", options->gateway, "Instead of --to: a gateway's URL, or `stick`")->excludes(to);
+  CLI::Option* gateway_key = init->add_option("--gateway-key", options->gateway_key,
+                                              "A gateway's public key, or its file; --to is then\nthat gateway's URL");
+  gateway->needs(gateway_key);
+  init->add_option("--enrolment-token", options->enrolment_token, "A token from `holdfast gateway token`, or its file")
+      ->needs(gateway_key);
+  init->add_option(
+      "--listen", options->listen,
+      "Address of the HTTP source (default: 127.0.0.1:8080,\nor none with --from); mqtt://ADDRESS for MQTT instead");
+  init->add_option(
+      "--from", options->from,
+      "A NATS server (needs --stream), an MQTT broker, or a\ndirectory whose files are sent and then deleted");
+  init->add_flag("--follow", options->follow, "Keep the directory's files, and send new rows");
+  init->add_option("--split", options->split, "Send files as csv rows or as lines\n(default with --follow: csv)");
+  init->add_option("--stream", options->stream, "The stream to pull from");
+  init->add_option("--topics", options->topics, "MQTT filters to subscribe to, separated by commas\n(default: #)")
+      ->delimiter(',')
+      ->allow_extra_args(false);
+  init->add_option("--web", options->web, "Address of the status page (default: 127.0.0.1:8480)");
+  init->add_option("--site", options->site, "This device's name (default: the host name and\nrandom digits)");
+  init->add_flag("--create-stream", options->create_stream, "Create missing NATS streams without asking");
+  init->add_option("--subjects", options->subjects,
+                   "Subjects of a new stream, or to send to the gateway,\nseparated by commas")
+      ->delimiter(',')
+      ->allow_extra_args(false);
+  tree.on_run(init, [options, to, gateway, gateway_key] {
+    if (to->count() > 0 && gateway_key->count() > 0) {
+      // Without the key, the gateway's URL would be taken for an ordinary endpoint.
+      if (options->gateway_key.empty()) return fail({ErrorKind::invalid, "--gateway-key is empty"}, kExitUsage);
+      options->gateway.swap(options->to);
+    }
+    if (to->count() + gateway->count() > 0) return run_init(*options, initialize);
+    return fail({ErrorKind::invalid, "--to or --gateway is required; see `holdfast init --help`"}, kExitUsage);
+  });
+}
+
+void add_send_command(CommandTree& tree) {
+  const auto options = std::make_shared<SendOptions>();
+  CLI::App* send = tree.add_configured(tree.root(), "send", "Submit a message through the configured source",
+                                       "  echo 21.5 | holdfast send pump.7\n"
+                                       "  holdfast send camera.1 photo.jpg --header 'Content-Type: image/jpeg'\n"
+                                       "  holdfast send pump.7 readings.csv --lines --id readings-0142\n\n"
+                                       "Exit codes: 0 stored, 1 refused, 2 usage or configuration error,\n"
+                                       "75 not confirmed (try again, with the same --id to avoid a duplicate).");
+  add_message_options(*send, *options);
+  send->add_option("--retry-for", options->retry_for, "How long to retry a line after the first (default: 5m)")
+      ->type_name("DURATION")
+      ->needs("--lines");
+  tree.add_json(send);
+  tree.on_run(send, [&tree, options] { return run_send(tree.common(), *options); });
+}
+
+}  // namespace
+
+void add_gateway_init_command(CommandTree& tree, CLI::App& gateway) {
+  const auto options = std::make_shared<InitOptions>();
+  CLI::App* init = tree.add(gateway, "init", "Create a gateway's key and configuration in a directory",
+                            "  holdfast gateway init hub --to ./out --listen 0.0.0.0:8443\n"
+                            "  sudo holdfast gateway init /etc/holdfast --to https://ingest.example/v1/events \\\n"
+                            "      --tls-cert /etc/holdfast/hub.pem --tls-key /etc/holdfast/hub.key\n\n"
+                            "Overwrites nothing. Without a certificate, the gateway listens for plain HTTP;\n"
+                            "records are encrypted either way.");
+  init->add_option("directory", options->directory, "Directory for the key, the configuration and the devices")
+      ->required();
+  add_target_options(*init, *options)->required();
+  init->add_option("--listen", options->listen, "Address for the devices (default: 0.0.0.0:8443)");
+  CLI::Option* certificate =
+      init->add_option("--tls-cert", options->tls_cert, "Certificate chain, to listen for HTTPS");
+  certificate->needs(init->add_option("--tls-key", options->tls_key, "Its private key")->needs(certificate));
+  init->add_flag("--spool", options->spool, "Store records at the hub, and retry from there");
+  init->add_option("--web", options->web, "Address of the gateway's page (default: 127.0.0.1:8481)");
+  init->add_flag("--create-stream", options->create_stream, "Create a missing NATS stream without asking");
+  init->add_option("--subjects", options->subjects, "Subjects of a new stream, separated by commas")
+      ->delimiter(',')
+      ->allow_extra_args(false);
+  tree.on_run(init, [options] { return run_init(*options, initialize_gateway); });
+}
+
+void add_message_options(CLI::App& command, SendOptions& options) {
+  command.add_option("subject", options.subject, "Subject of the message, like pump.7")->required();
+  command.add_option("file", options.file, "File with the payload (default: standard input)");
+  command.add_flag("--lines", options.lines, "Take each line that is not empty as one message");
+  command.add_option("--id", options.id, "Idempotency key; with --lines, line N gets ID#N");
+  command.add_option("-H,--header", options.headers, "Add a header, like 'Name: value'; can be repeated")
+      ->allow_extra_args(false);
+  command.add_option("--source", options.source, "Source name, if the configuration has several");
+}
+
+void add_setup_commands(CommandTree& tree) {
+  add_init_command(tree);
+  add_install_command(tree);
+  add_send_command(tree);
+  add_preview_command(tree);
+}
+
+}  // namespace holdfast

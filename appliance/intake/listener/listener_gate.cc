@@ -1,0 +1,52 @@
+#include "appliance/intake/listener/listener_gate.h"
+
+#include <utility>
+
+namespace holdfast {
+
+void ListenerGate::refresh(std::string listen_error) {
+  token_version();
+  const std::lock_guard lock(mutex_);
+  listen_error_ = std::move(listen_error);
+}
+
+Result<void> ListenerGate::refresh_tokens() {
+  Result<void> refreshed = tokens_.refresh();
+  const std::lock_guard lock(mutex_);
+  token_error_ = refreshed ? "" : refreshed.error().text;
+  return refreshed;
+}
+
+Result<std::optional<std::string>> ListenerGate::authenticate(const std::vector<OfferedToken>& offered) {
+  if (!needs_token_) return std::optional<std::string>("");
+  const std::lock_guard lock(tokens_mutex_);
+  if (const auto refreshed = refresh_tokens(); !refreshed) return Error{ErrorKind::unavailable, refreshed.error().text};
+  return tokens_.name_of(offered);
+}
+
+std::uint64_t ListenerGate::token_version() {
+  if (!needs_token_) return 0;
+  const std::lock_guard lock(tokens_mutex_);
+  (void)refresh_tokens();
+  return tokens_.version();
+}
+
+void ListenerGate::note(const ServerRefusal& refusal) {
+  const std::lock_guard lock(mutex_);
+  refused_.note(refusal, system_clock().monotonic());
+}
+
+void ListenerGate::note_basic_login(const std::string& address) {
+  const std::lock_guard lock(mutex_);
+  refused_.note_basic_login(address, system_clock().monotonic());
+}
+
+void ListenerGate::report(SourceStatus& status) const {
+  status.labels["listen"] = address_;
+  const std::lock_guard lock(mutex_);
+  status.why = listen_error_.empty() ? token_error_ : listen_error_;
+  status.state = status.why.empty() ? SourceState::flowing : SourceState::held;
+  refused_.report(status, system_clock().monotonic());
+}
+
+}  // namespace holdfast

@@ -1,0 +1,55 @@
+// Who may send to a listener, whom it has refused, and the status that follows from both. For every protocol.
+//
+// Threads: any.
+#pragma once
+
+#include <cstdint>
+#include <mutex>
+#include <optional>
+#include <span>
+#include <string>
+#include <vector>
+
+#include "appliance/intake/listener/refusal_tally.h"
+#include "appliance/intake/listener/token_file.h"
+
+namespace holdfast {
+
+class ListenerGate {
+ public:
+  // An empty `token_file` means that producers need no token. `causes` is as for RefusalTally.
+  ListenerGate(const ListenAddress& listen, const std::string& token_file, std::span<const RefusalCause> causes)
+      : address_(listen.text()), needs_token_(!token_file.empty()), tokens_(token_file), refused_(causes) {}
+
+  // Call it about once a second. `listen_error` is empty while the source listens.
+  void refresh(std::string listen_error);
+
+  // The name of the first valid token, which is empty if none is needed; nothing if none is valid. An error means that
+  // the token file cannot be read.
+  Result<std::optional<std::string>> authenticate(const std::vector<OfferedToken>& offered);
+  // While this stays the same, so do the results of authenticate().
+  std::uint64_t token_version();
+
+  void note(const ServerRefusal& refusal);
+  void note_basic_login(const std::string& address);
+
+  // Sets the state, the address and the refused requests, and adds their alerts.
+  void report(SourceStatus& status) const;
+
+ private:
+  // Needs tokens_mutex_.
+  Result<void> refresh_tokens();
+
+  const std::string address_;
+  const bool needs_token_;
+
+  std::mutex tokens_mutex_;  // taken first; report() does not need it, because reading the file can hang
+  TokenFile tokens_;
+
+  mutable std::mutex mutex_;
+  // Guarded by mutex_.
+  RefusalTally refused_;
+  std::string listen_error_, token_error_;
+};
+
+}  // namespace holdfast

@@ -1,0 +1,274 @@
+#include "appliance/intake/rows/csv_header.h"
+
+#include <algorithm>
+#include <functional>
+#include <map>
+#include <set>
+#include <utility>
+
+#include "appliance/intake/rows/csv_reader.h"
+#include "appliance/intake/rows/csv_value.h"
+
+namespace holdfast {
+namespace {
+
+using MaybeCsvLayout = std::optional<CsvLayout>;
+
+constexpr std::uint64_t kCsvHeaderSearchLines = 100;
+constexpr std::uint64_t kToa5HeaderLine = 2, kToa5DataLine = 5;
+
+// A record as one delimiter splits it. One with a problem has no cells.
+struct CsvShape {
+  char delimiter = ',';
+  std::uint64_t line = 0, next_line = 0;
+  std::size_t width = 0, filled = 0;
+  bool has_measurement = false;
+  bool is_padding = false;   // the delimiter is a tab that only follows the real one
+  bool is_like_row = false;  // it has several cells, and begins with a measurement
+  bool is_reading = false;   // and has a second one, unlike the titles in a list of channels
+
+  bool may_be_header() const { return filled >= 2 && !has_measurement && !is_padding; }
+};
+
+std::size_t count_filled_cells(CsvCells cells) {
+  return cells.size() - static_cast<std::size_t>(std::ranges::count(cells, std::string_view()));
+}
+
+// A name that is written once is never taken by a generated one.
+std::vector<std::string> unique_column_names(CsvCells cells) {
+  std::set<std::string> taken(cells.begin(), cells.end());
+  std::map<std::string, std::size_t> uses;
+  std::set<std::string_view> seen;
+  std::vector<std::string> names;
+  for (const std::string_view cell : cells) {
+    const std::string base = cell.empty() ? "column_" + std::to_string(names.size() + 1) : std::string(cell);
+    std::string& name = names.emplace_back(base);
+    if (!cell.empty() && seen.insert(cell).second) continue;
+    while (!taken.insert(name).second) name = base + '_' + std::to_string(++uses[base] + 1);
+  }
+  return names;
+}
+
+Error csv_header_error(const std::string& cause) {
+  return {ErrorKind::invalid, cause +
+                                  "; set `header_line` in the source's `csv`, to 0 with `names` if there is none, "
+                                  "and `data_line` to skip a line of units"};
+}
+
+class CsvHeaderSearch {
+ public:
+  CsvHeaderSearch(const CsvOptions& options, const LineSplitter& lines, std::string_view text, bool ended)
+      : options_(options),
+        lines_(lines),
+        text_(text),
+        ended_(ended),
+        delimiters_(options.delimiter ? std::string(1, *options.delimiter) : "\t;,"),
+        data_line_(options.data_line.value_or(0)) {}
+
+  Result<MaybeCsvLayout> run() {
+    if (std::ranges::any_of(delimiters_, [&](char delimiter) { return !shape_from(1, delimiter); }))
+      return MaybeCsvLayout();
+    const bool fits_toa5 = options_.header_line.value_or(kToa5HeaderLine) == kToa5HeaderLine;
+    toa5_ = fits_toa5 && std::ranges::any_of(delimiters_, [&](char delimiter) { return begins_toa5(delimiter); });
+    if (toa5_ && data_line_ == 0) data_line_ = kToa5DataLine;
+    if (toa5_) return with_header_at(kToa5HeaderLine);
+    if (!options_.header_line) return detect();
+    return *options_.header_line == 0 ? without_header() : with_header_at(*options_.header_line);
+  }
+
+ private:
+  struct Cursor {
+    CsvReader reader;
+    char delimiter;
+    std::string_view rest;
+    bool ended;
+    std::uint64_t line = 1;
+
+    std::optional<CsvRecord> next() { return reader.next(rest, line, ended); }
+    std::optional<CsvShape> next_shape() {
+      const auto record = next();
+      if (!record) return std::nullopt;
+      const CsvCells cells = record->cells;
+      const bool is_padding =
+          delimiter == '\t' && !cells.empty() && (cells[0].ends_with(',') || cells[0].ends_with(';'));
+      const auto measurements = std::ranges::count_if(cells, is_csv_measurement);
+      const bool is_like_row = cells.size() >= 2 && is_csv_measurement(cells[0]);
+      return CsvShape{delimiter,
+                      record->line,
+                      line,
+                      cells.size(),
+                      count_filled_cells(cells),
+                      measurements > 0,
+                      is_padding,
+                      is_like_row,
+                      is_like_row && measurements >= 2};
+    }
+  };
+
+  struct Candidate {
+    CsvShape header{};
+    bool is_widest = false;      // no earlier line has as many filled cells
+    bool matches_row = false;    // the first row is exactly as wide
+    bool follows_table = false;  // as the header, it would turn another header's rows into titles
+  };
+
+  Cursor cursor_at(std::uint64_t line, char delimiter) const {
+    Cursor cursor{CsvReader(lines_, delimiter), delimiter, text_, ended_};
+    while (cursor.line < line && cursor.reader.take_line(cursor.rest, ended_)) ++cursor.line;
+    return cursor;
+  }
+  std::optional<CsvShape> shape_from(std::uint64_t line, char delimiter) const {
+    return cursor_at(line, delimiter).next_shape();
+  }
+  std::uint64_t data_line_after(const CsvShape& header) const { return std::max(data_line_, header.next_line); }
+  // For a single column, in which any comma but a decimal one shows an extra value.
+  char fallback_delimiter() const { return options_.delimiter.value_or(options_.decimal == ',' ? ';' : ','); }
+
+  bool begins_toa5(char delimiter) const {
+    Cursor cursor = cursor_at(1, delimiter);
+    const auto first = cursor.next();
+    return first && first->line == 1 && !first->cells.empty() && first->cells[0] == "TOA5";
+  }
+
+  Result<MaybeCsvLayout> without_header() const {
+    CsvShape none{fallback_delimiter(), 0, 1};
+    for (const char delimiter : delimiters_) {
+      const auto row = shape_from(data_line_, delimiter);
+      if (!row || row->width < 2 || row->is_padding) continue;
+      const bool exact = row->width == options_.names.size();
+      if (exact || none.width == 0) none = {delimiter, 0, 1, row->width};
+      if (exact) break;
+    }
+    return layout_of(none);
+  }
+
+  Result<MaybeCsvLayout> with_header_at(std::uint64_t line) const {
+    auto best = shape_from(line, fallback_delimiter());
+    if (!best && !ended_) return MaybeCsvLayout();
+    for (const char delimiter : delimiters_) {
+      const auto header = shape_from(line, delimiter);
+      if (!best || !header || header->width < 2 || header->is_padding) continue;
+      const auto row = shape_from(data_line_after(*header), delimiter);
+      const bool exact = row && row->width == header->width;
+      if (exact || header->width > best->width) best = header;
+      if (exact) break;
+    }
+    if (!best || best->line != line || best->width == 0)
+      return csv_header_error("line " + std::to_string(line) + " has no CSV header");
+    return layout_of(*best);
+  }
+
+  Result<MaybeCsvLayout> detect() {
+    for (const char delimiter : delimiters_) try_delimiter(delimiter);
+    const bool found = best_.header.filled > 0;
+    if (names_without_rows_ > best_.header.filled && (found ? !ended_ : !saw_rows_)) return MaybeCsvLayout();
+    if (best_.follows_table)
+      return csv_header_error("a second CSV table begins at line " + std::to_string(best_.header.line));
+    if (best_.is_widest) return layout_of(best_.header);
+    if (!ended_ && !found && !saw_rows_) return MaybeCsvLayout();  // only titles so far
+    return csv_header_error("no CSV header was found in the first 100 lines");
+  }
+
+  void try_delimiter(char delimiter) {
+    std::vector<CsvShape> shapes;
+    for (Cursor cursor = cursor_at(1, delimiter); const auto shape = cursor.next_shape();) {
+      shapes.push_back(*shape);
+      if (shape->line > kCsvHeaderSearchLines && shape->line >= data_line_) break;
+    }
+    std::size_t most_filled = 0;
+    for (auto header = shapes.begin(); header != shapes.end() && header->line <= kCsvHeaderSearchLines; ++header) {
+      const bool is_widest = header->filled > std::exchange(most_filled, std::max(most_filled, header->filled));
+      if (!header->may_be_header() || (data_line_ != 0 && header->line >= data_line_)) continue;
+      const bool has_earlier = best_.header.filled > 0 && best_.header.delimiter == delimiter && data_line_ == 0;
+      if (has_earlier && adds_columns(*header, best_.header)) break;
+      const bool follows_table =
+          has_earlier && std::count_if(shapes.begin(), header, std::mem_fn(&CsvShape::is_reading)) >= 2;
+      const std::uint64_t from = data_line_after(*header);
+      if (shapes.back().line < from && is_widest && !follows_table)
+        names_without_rows_ = std::max(names_without_rows_, header->filled);
+      // A logger that restarts before its first row repeats the header.
+      const auto is_row = [&](const CsvShape& one) {
+        return one.line >= from && one.width > 0 && !repeats(one, *header);
+      };
+      const auto row = std::find_if(header, shapes.end(), is_row);
+      if (row == shapes.end() || !row->has_measurement) continue;
+      if (follows_table && row->width <= best_.header.width) continue;  // a remark between two rows
+      if (row->width <= std::max(header->width, options_.names.size()))
+        consider({*header, is_widest, row->width == header->width, follows_table});
+    }
+    if (shapes.size() < 2 || shapes.back().line < data_line_) return;
+    const CsvShape &last = shapes.back(), &before = shapes[shapes.size() - 2];
+    const bool alike =
+        (last.has_measurement && before.has_measurement) || (last.filled >= 2 && last.filled == before.filled);
+    saw_rows_ = saw_rows_ || alike || std::ranges::count_if(shapes, &CsvShape::is_like_row) >= 2 ||
+                last.line > kCsvHeaderSearchLines;
+  }
+
+  // A logger that has got another sensor writes such a header into the same file.
+  bool adds_columns(const CsvShape& later, const CsvShape& earlier) const {
+    const auto names = [&](const CsvShape& of) {
+      Cursor cursor = cursor_at(of.line, of.delimiter);
+      const CsvCells cells = cursor.next().value_or(CsvRecord()).cells;
+      return std::set<std::string>(cells.begin(), cells.end());
+    };
+    return later.filled > earlier.filled && std::ranges::includes(names(later), names(earlier));
+  }
+
+  bool repeats(const CsvShape& shape, const CsvShape& header) const {
+    if (shape.has_measurement || shape.width != header.width) return false;
+    const auto raw = [&](const CsvShape& of) {
+      return cursor_at(of.line, of.delimiter).next().value_or(CsvRecord()).raw;
+    };
+    return shape.line <= header.next_line + 1 && raw(shape) == raw(header);
+  }
+
+  // Commas would cut "Level, m;Temp, C" and "1,5;2,5" into more cells than the semicolon does.
+  void consider(const Candidate& candidate) {
+    if (candidate.header.line == best_.header.line && best_.matches_row) return;
+    if (candidate.header.filled > best_.header.filled) best_ = candidate;
+  }
+
+  Result<MaybeCsvLayout> layout_of(const CsvShape& header) const {
+    if (header.width > kMaxCsvColumns)
+      return Error{ErrorKind::invalid, R"(the CSV file has more than 4096 columns; use `split = "lines"`)"};
+    Cursor data = cursor_at(data_line_after(header), header.delimiter);
+    CsvLayout layout{header.delimiter, header.line, data.line, text_.size() - data.rest.size(), options_.names, {}};
+    if (!data.next()) return MaybeCsvLayout();
+    if (header.line == 0) return MaybeCsvLayout(std::move(layout));
+    Cursor at_header = cursor_at(header.line, header.delimiter);
+    const CsvCells names = at_header.next().value_or(CsvRecord()).cells;
+    if (layout.names.empty()) layout.names = unique_column_names(names);
+    layout.heading.emplace_back(names.begin(), names.end());
+    for (Cursor cursor = cursor_at(1, header.delimiter); const auto record = cursor.next();) {
+      if (record->line >= layout.data_line || layout.heading.size() > kCsvHeaderSearchLines) break;
+      const CsvCells cells = record->cells;
+      const bool is_title = record->line < header.line && count_filled_cells(cells) < header.filled;
+      if (record->line != header.line &&
+          (is_title || is_toa5_heading(*record) || std::ranges::none_of(cells, is_csv_measurement)))
+        layout.heading.emplace_back(cells.begin(), cells.end());
+    }
+    return MaybeCsvLayout(std::move(layout));
+  }
+
+  bool is_toa5_heading(const CsvRecord& record) const { return toa5_ && record.line < kToa5DataLine; }
+
+  const CsvOptions& options_;
+  const LineSplitter& lines_;
+  const std::string_view text_;
+  const bool ended_;
+  const std::string delimiters_;
+  std::uint64_t data_line_;  // 0: after the header
+  bool toa5_ = false;
+  Candidate best_;
+  std::size_t names_without_rows_ = 0;  // of a line that becomes the header if a row follows
+  bool saw_rows_ = false;               // the text has more than titles and a header
+};
+
+}  // namespace
+
+Result<std::optional<CsvLayout>> find_csv_layout(const CsvOptions& options, const LineSplitter& lines,
+                                                 std::string_view text, bool ended) {
+  return CsvHeaderSearch(options, lines, text, ended).run();
+}
+
+}  // namespace holdfast

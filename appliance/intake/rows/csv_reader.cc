@@ -1,0 +1,149 @@
+#include "appliance/intake/rows/csv_reader.h"
+
+#include <algorithm>
+#include <array>
+#include <utility>
+
+#include "appliance/intake/rows/csv_options.h"
+#include "crypto/text.h"
+
+namespace holdfast {
+namespace {
+
+// A quote that a power cut left open must not swallow the rest of the file.
+constexpr std::uint64_t kMaxCsvRowLines = 20;
+
+void append_windows_1252(std::string_view bytes, std::string& out) {
+  // For the bytes 0x80 to 0x9f. All others, and the five that are undefined, are their own code points.
+  constexpr std::array<char16_t, 32> kCodePoints{0x20ac, 0x81,   0x201a, 0x192,  0x201e, 0x2026, 0x2020, 0x2021,
+                                                 0x2c6,  0x2030, 0x160,  0x2039, 0x152,  0x8d,   0x17d,  0x8f,
+                                                 0x90,   0x2018, 0x2019, 0x201c, 0x201d, 0x2022, 0x2013, 0x2014,
+                                                 0x2dc,  0x2122, 0x161,  0x203a, 0x153,  0x9d,   0x17e,  0x178};
+  for (const char c : bytes) {
+    const char32_t byte = static_cast<unsigned char>(c);
+    append_code_point(byte >= 0x80 && byte < 0xa0 ? char32_t{kCodePoints.at(byte - 0x80)} : byte, out);
+  }
+}
+
+bool is_seven_bit(std::string_view text) {
+  unsigned bits = 0;
+  for (const char c : text) bits |= static_cast<unsigned char>(c);
+  return bits < 0x80;
+}
+
+// trim_blanks() is slow, and few cells need it.
+std::string_view trimmed_cell(std::string_view cell) {
+  const auto is_visible = [](unsigned char c) { return c > ' ' && c < 0x80; };
+  while (cell.starts_with(' ')) cell.remove_prefix(1);
+  if (cell.empty()) return cell;
+  const bool plain =
+      is_visible(static_cast<unsigned char>(cell.front())) && is_visible(static_cast<unsigned char>(cell.back()));
+  return plain ? cell : trim_blanks(cell);
+}
+
+}  // namespace
+
+std::optional<std::string_view> CsvReader::take_line(std::string_view& rest, bool ended) const {
+  LineSplitter lines = lines_;  // the original must not remember how far it has searched
+  return *lines.next(rest, ended);
+}
+
+Bytes CsvReader::unchanged(std::string_view raw) const {
+  auto converted = lines_.payload(raw);
+  return converted ? *std::move(converted) : Bytes(raw.begin(), raw.end());
+}
+
+std::optional<CsvRecord> CsvReader::next(std::string_view& rest, std::uint64_t& line, bool ended) {
+  for (;;) {
+    lines_.skip_zeros(rest);
+    auto record = take_record(rest, line, ended);
+    if (!record || record->problem != nullptr) return record;
+    if (!record->cells.empty() && text_ != "\x1a") return record;  // DOS ends a file with Ctrl-Z
+  }
+}
+
+std::optional<CsvRecord> CsvReader::take_record(std::string_view& rest, std::uint64_t& line, bool ended) {
+  std::string_view after_first = rest;
+  const auto first = take_line(after_first, ended);
+  if (!first) return std::nullopt;
+  text_.clear();
+  const bool decoded = append_decoded(*first);
+  Quoting quoting = decoded ? split_text() : Quoting::malformed;
+  std::string_view after = after_first, raw = *first;
+  std::uint64_t lines = 1;
+  for (; quoting == Quoting::open && lines < kMaxCsvRowLines; ++lines) {
+    const auto more = take_line(after, ended);
+    if (!more && !ended) return std::nullopt;
+    text_ += '\n';
+    if (!more || !append_decoded(*more)) break;
+    raw = {first->data(), more->data() + more->size()};
+    quoting = split_text();
+  }
+  if (quoting != Quoting::closed) {
+    rest = after_first;
+    return CsvRecord{*first, line++,
+                     decoded ? "a quote does not close properly within 20 lines" : "the line is malformed UTF-16"};
+  }
+  rest = after;
+  while (!cells_.empty() && cells_.back().empty()) cells_.pop_back();
+  return CsvRecord{raw, std::exchange(line, line + lines), nullptr, cells_};
+}
+
+// Files that were joined have a byte order mark before each header.
+bool CsvReader::append_decoded(std::string_view line) {
+  if (lines_.converts()) {
+    const auto converted = lines_.payload(line);
+    if (converted) text_ += without_bom(as_text(*converted));
+    return converted.ok();
+  }
+  line = without_bom(line);
+  if (is_seven_bit(line) || is_utf8(line)) {
+    text_ += line;
+  } else {
+    append_windows_1252(line, text_);
+  }
+  return true;
+}
+
+CsvReader::Quoting CsvReader::split_text() {
+  cells_.clear();
+  unquoted_.clear();
+  unquoted_.reserve(text_.size());  // so that cells stay valid while it grows
+  for (std::string_view text = text_;; text.remove_prefix(1)) {
+    const auto take_plain = [&] {
+      const std::string_view plain = text.substr(0, text.find(delimiter_));
+      text.remove_prefix(plain.size());
+      return trimmed_cell(plain);
+    };
+    std::string_view cell = take_plain();
+    if (cell.starts_with('"')) {
+      text = {cell.data(), text.data() + text.size()};
+      const auto inside = take_quoted(text);
+      if (!inside) return Quoting::open;
+      if (!take_plain().empty()) return Quoting::malformed;
+      cell = trimmed_cell(*inside);
+    } else if (cell.empty() && delimiter_ == ' ' && !text.empty()) {
+      continue;  // several spaces align the columns
+    }
+    if (cells_.size() <= kMaxCsvColumns) {
+      cells_.push_back(cell);
+    } else if (!cell.empty()) {
+      cells_.back() = cell;
+    }
+    if (text.empty()) return Quoting::closed;
+  }
+}
+
+// `text` begins with a quote. Nothing if that does not close.
+std::optional<std::string_view> CsvReader::take_quoted(std::string_view& text) {
+  const std::size_t begin = unquoted_.size();
+  for (;; unquoted_ += '"') {
+    const std::size_t quote = text.find('"', 1);
+    if (quote == std::string_view::npos) return std::nullopt;
+    unquoted_ += text.substr(1, quote - 1);
+    text.remove_prefix(quote + 1);
+    if (!text.starts_with('"')) return std::string_view(unquoted_).substr(begin);
+  }
+}
+
+}  // namespace holdfast

@@ -1,0 +1,315 @@
+#include "appliance/sources/directory/drop/claim_tracker.h"
+
+#include <algorithm>
+#include <utility>
+
+#include "crypto/text.h"
+
+namespace holdfast {
+namespace {
+
+constexpr Nanoseconds kShortestCheckPause = std::chrono::seconds(1);
+constexpr Nanoseconds kCheckPausePerFile = std::chrono::milliseconds(3);  // about 500 times what a check takes
+constexpr Nanoseconds kTrackerSlice = std::chrono::seconds(1);            // the intake's watchdog allows a minute
+constexpr Nanoseconds kRetryBlockedClaim = std::chrono::seconds(30);
+constexpr std::size_t kRowsInClaimPart = 1024;
+
+}  // namespace
+
+void ClaimTracker::add(std::vector<ClaimedFile> files) {
+  const Nanoseconds now = clock_.monotonic();
+  for (ClaimedFile& file : files) {
+    const std::optional<std::chrono::seconds> committed_at = file.claim->committed_at;
+    if (committed_at) {
+      unstored_.resume(file.location());
+    } else {
+      unstored_.add(file.location());
+    }
+    Tracked tracked{std::move(file)};
+    tracked.lingers = options_.ready == Ready::quiet || committed_at.has_value();
+    // A time in the future is of an earlier boot, and no process of that boot has the file open.
+    if (committed_at) tracked.delete_at = *committed_at > now ? now : *committed_at + kClaimLingers;
+    const std::uint64_t receipt = next_receipt_++;
+    unread_.push_back(receipt);
+    schedule(receipt, files_.emplace(receipt, std::move(tracked)).first->second);
+  }
+}
+
+std::vector<Incoming> ClaimTracker::read(std::size_t max, std::uint64_t bytes) {
+  const Nanoseconds until = clock_.monotonic() + kTrackerSlice;
+  std::vector<Incoming> batch;
+  for (std::uint64_t sum = 0; batch.size() < max && sum < bytes;) {
+    if (reading_) {
+      batch.push_back(reading_->messages.next());
+      batch.back().receipt = std::to_string(reading_->receipt);
+      if (Incoming& message = batch.back(); reading_->subject != message.envelope.subject)
+        message.routed_as = std::exchange(message.envelope.subject, reading_->subject);
+      sum += batch.back().envelope.payload.size();
+      if (reading_->messages.left() == 0) read_next_part(*reading_);
+    } else if (!unread_.empty() && clock_.monotonic() < until) {
+      const std::uint64_t receipt = unread_.front();
+      unread_.pop_front();
+      if (files_.contains(receipt)) start_reading(receipt);
+    } else {
+      break;
+    }
+  }
+  return batch;
+}
+
+void ClaimTracker::start_reading(std::uint64_t receipt) {
+  Tracked& tracked = files_.at(receipt);
+  const ClaimedFile& file = tracked.file;
+  FileTimes& times = times_of(store_->fs());
+  const auto failed = [&](const Error& error) {
+    if (error.kind == ErrorKind::not_found) return vanished(receipt);
+    blocked_.note_error(block(tracked, clock_.monotonic() + kRetryBlockedClaim), "read", error);
+    schedule(receipt, tracked);
+  };
+  const auto before = times.stamp(file.location());
+  if (!before) return failed(before.error());
+  tracked.stamp = *before;
+  // A recovered claim that is refused here or below may have grown since its commit.
+  if (!fits_in_record(options_, file.path, before->size)) {
+    unstored_.add(file.location());
+    blocked_.note_too_large(block(tracked, Nanoseconds::max()), before->size);
+    return schedule(receipt, tracked);
+  }
+  const auto begin = [&](FileMessages first, std::unique_ptr<File> rest) {
+    unblock(tracked);
+    set_state(tracked, State::committing);
+    tracked.unacknowledged = first.left();
+    Reading& reading = reading_.emplace(
+        Reading{receipt, std::move(first), subjects_.of(file.claim->id), RowReader(options_), std::move(rest)});
+    if (tracked.unacknowledged == 0) read_next_part(reading);
+    if (tracked.unacknowledged == 0) committed(receipt, tracked);
+  };
+  if (options_.csv) {
+    auto opened = store_->open_file(file);
+    if (!opened) return failed(opened.error());
+    return begin(*FileMessages::of(options_, file.claim->id, file.path, before->modified_ns, {}), *std::move(opened));
+  }
+  auto content = store_->read(file, static_cast<std::size_t>(before->size));
+  const auto after = times.stamp(file.location());
+  if (!after) return failed(after.error());
+  if (*after != *before) {
+    changed(tracked, *after);
+    tracked.changed_since_mark = true;
+    return schedule(receipt, tracked);
+  }
+  if (!content) return failed(content.error());
+  if (content->size() != before->size) return failed({ErrorKind::corrupt, "it ends before its size"});
+  auto messages = FileMessages::of(options_, file.claim->id, file.path, before->modified_ns, *std::move(content));
+  if (!messages) {
+    unstored_.add(file.location());
+    blocked_.note_not_text(block(tracked, Nanoseconds::max()), messages.error());
+    return schedule(receipt, tracked);
+  }
+  begin(*std::move(messages), nullptr);
+}
+
+// This precedes the acknowledgement of the previous part, so the file cannot count as committed between the two.
+void ClaimTracker::read_next_part(Reading& reading) {
+  if (reading.file) read_rows(reading, files_.at(reading.receipt));
+  if (reading.messages.left() > 0) return;
+  saw_carriage_return_ = saw_carriage_return_ || reading.messages.saw_carriage_return();
+  reading_.reset();
+}
+
+void ClaimTracker::read_rows(Reading& reading, Tracked& tracked) {
+  auto chunk = reading.rows.read(*reading.file, reading.cursor, kRowsInClaimPart, true);
+  const auto stamp = times_of(store_->fs()).stamp(tracked.file.location());  // a removed file is still open
+  tracked.read_at = Nanoseconds::max();
+  if (stamp.ok() && *stamp != tracked.stamp) {
+    tracked.read_at = clock_.monotonic();  // its next check finds the change
+  } else if (!chunk || chunk->is_cut) {
+    tracked.read_at = clock_.monotonic() + kRetryBlockedClaim;
+    blocked_.note_error(mark_blocked(tracked), "read",
+                        chunk ? Error{ErrorKind::corrupt, "it ends before its size"} : chunk.error());
+  } else if (const std::optional<Error>& not_text = chunk->not_text) {
+    blocked_.note_not_text(mark_blocked(tracked), *not_text);
+  } else if (chunk->is_too_large) {
+    blocked_.note_long_line(mark_blocked(tracked));
+  } else {
+    if (chunk->is_last) {
+      reading.file.reset();
+    } else {
+      reading.cursor = chunk->rows.back().end;
+    }
+    tracked.unacknowledged += chunk->rows.size();
+    return reading.messages.add_rows(std::move(chunk->rows));
+  }
+  tracked.is_cut_short = true;
+  unstored_.add(tracked.file.location());
+}
+
+void ClaimTracker::acknowledge(const Incoming& message) {
+  const auto found = files_.find(parse_decimal<std::uint64_t>(message.receipt).value_or(UINT64_MAX));
+  if (found == files_.end()) return;
+  Tracked& tracked = found->second;
+  CHECK(tracked.state == State::committing && tracked.unacknowledged > 0);
+  if (message.verdict.kind != VerdictKind::duplicate) tracked.delete_at.reset();
+  if (--tracked.unacknowledged == 0) committed(found->first, tracked);
+}
+
+void ClaimTracker::committed(std::uint64_t receipt, Tracked& tracked) {
+  if (std::exchange(tracked.is_cut_short, false)) {
+    set_state(tracked, State::blocked);
+    return schedule(receipt, tracked);
+  }
+  const Nanoseconds now = clock_.monotonic();
+  if (!tracked.delete_at) {
+    tracked.delete_at = tracked.lingers ? now + kClaimLingers : now;
+    if (tracked.lingers) store_->note_commit(*tracked.file.claim, now);
+  }
+  unstored_.note_stored(tracked.file.location());
+  set_state(tracked, State::kept);
+  schedule(receipt, tracked);
+}
+
+void ClaimTracker::check() {
+  const Nanoseconds now = clock_.monotonic();
+  unstored_.save(now);  // or the next start would take a deleted claim for a lost one
+  while (next_check() <= now && clock_.monotonic() < now + kTrackerSlice) check_one(checks_.begin()->second);
+}
+
+void ClaimTracker::mark_files() {
+  const Nanoseconds now = clock_.monotonic();
+  for (auto& [receipt, tracked] : files_) {
+    tracked.awaits_check = true;
+    tracked.changed_since_mark = false;
+    if (tracked.state == State::blocked && tracked.read_at != Nanoseconds::max()) tracked.read_at = now;
+    schedule_at(receipt, tracked, now);
+  }
+}
+
+MarkedFiles ClaimTracker::marked_files(std::uint64_t end) const {
+  MarkedFiles files;
+  for (const auto& [receipt, tracked] : files_) {
+    if (receipt >= end) break;
+    if (tracked.awaits_check || tracked.state == State::unread || tracked.state == State::committing)
+      return {.has_unread = true};
+    if (tracked.state == State::kept) continue;
+    if (!tracked.blocked_as.empty()) {
+      ++files.blocked;
+    } else {
+      ++(tracked.changed_since_mark ? files.changing : files.not_quiet);
+      if (!tracked.changed_since_mark) files.first_quiet_at = std::min(files.first_quiet_at, tracked.read_at);
+    }
+  }
+  return files;
+}
+
+void ClaimTracker::release_files() {
+  const Nanoseconds until = clock_.monotonic() + kTrackerSlice;
+  for (const auto& [receipt, tracked] : files_) {
+    const std::string location = tracked.file.location();
+    if (!unstored_.contains(location)) continue;
+    const bool is_being_read = reading_.has_value() && reading_->receipt == receipt;
+    if (tracked.state == State::committing && !is_being_read && !tracked.is_cut_short) {
+      unstored_.await(location, std::to_string(receipt), tracked.unacknowledged);
+      continue;
+    }
+    unstored_.release(location);
+    if (clock_.monotonic() >= until) continue;
+    const auto found = store_->fs().inspect(location);
+    if (!found && found.error().kind == ErrorKind::not_found) unstored_.note_vanished(location);
+  }
+}
+
+void ClaimTracker::vanished(std::uint64_t receipt) {
+  const Tracked& tracked = files_.at(receipt);
+  unstored_.note_vanished(tracked.file.location());
+  store_->forget(tracked.file);
+  erase(receipt);
+}
+
+void ClaimTracker::check_one(std::uint64_t receipt) {
+  Tracked& tracked = files_.at(receipt);
+  const Nanoseconds now = clock_.monotonic();
+  const bool is_first_since_mark = std::exchange(tracked.awaits_check, false);
+  const auto try_later = [&](const char* verb, const Error& error) {
+    blocked_.note_error(mark_blocked(tracked), verb, error);
+    schedule_at(receipt, tracked, now + kRetryBlockedClaim);
+  };
+  const auto stamp = times_of(store_->fs()).stamp(tracked.file.location());
+  // A file that is being committed is in memory, or open.
+  if (!stamp && stamp.error().kind == ErrorKind::not_found && tracked.state != State::committing)
+    return vanished(receipt);
+  if (tracked.state == State::unread || tracked.state == State::committing) return schedule(receipt, tracked);
+  if (!stamp) return try_later("inspect", stamp.error());
+  if (tracked.state != State::blocked) unblock(tracked);
+  if (*stamp != tracked.stamp) {
+    changed(tracked, *stamp);
+    tracked.changed_since_mark = !is_first_since_mark;  // that change may precede the mark
+  } else if (tracked.state != State::kept) {
+    if (now >= tracked.read_at) {
+      set_state(tracked, State::unread);
+      unread_.push_back(receipt);
+    }
+  } else if (now >= tracked.delete_at.value_or(now)) {
+    const auto removed = store_->remove(tracked.file);
+    return removed ? erase(receipt) : try_later("delete", removed.error());
+  }
+  schedule(receipt, tracked);
+}
+
+void ClaimTracker::changed(Tracked& tracked, const PathStamp& stamp) {
+  unblock(tracked);
+  set_state(tracked, State::changing);
+  tracked.stamp = stamp;
+  tracked.read_at = clock_.monotonic() + options_.quiet;
+  tracked.lingers = true;
+  unstored_.add(tracked.file.location());
+}
+
+const std::string& ClaimTracker::mark_blocked(Tracked& tracked) {
+  unblock(tracked);
+  return tracked.blocked_as = tracked.file.location();
+}
+
+const std::string& ClaimTracker::block(Tracked& tracked, Nanoseconds read_at) {
+  set_state(tracked, State::blocked);
+  tracked.read_at = read_at;
+  return mark_blocked(tracked);
+}
+
+void ClaimTracker::unblock(Tracked& tracked) {
+  if (!tracked.blocked_as.empty()) blocked_.clear(std::exchange(tracked.blocked_as, {}));
+}
+
+void ClaimTracker::set_state(Tracked& tracked, State state) {
+  if (tracked.state == State::kept) --kept_;
+  if (tracked.state == State::changing) --changing_;
+  tracked.state = state;
+  if (state == State::kept) ++kept_;
+  if (state == State::changing) ++changing_;
+}
+
+void ClaimTracker::schedule(std::uint64_t receipt, Tracked& tracked) {
+  const Nanoseconds now = clock_.monotonic();
+  const Nanoseconds pause = kShortestCheckPause + kCheckPausePerFile * static_cast<std::int64_t>(files_.size());
+  Nanoseconds due = Nanoseconds::max();
+  if (tracked.state == State::kept) due = tracked.delete_at.value_or(now);
+  if (tracked.state == State::changing || tracked.state == State::blocked) due = tracked.read_at;
+  schedule_at(receipt, tracked, std::min(due, now + pause));
+}
+
+void ClaimTracker::schedule_at(std::uint64_t receipt, Tracked& tracked, Nanoseconds time) {
+  unschedule(tracked);
+  tracked.check = checks_.emplace(time, receipt);
+}
+
+void ClaimTracker::unschedule(Tracked& tracked) {
+  if (const auto check = std::exchange(tracked.check, std::nullopt)) checks_.erase(*check);
+}
+
+void ClaimTracker::erase(std::uint64_t receipt) {
+  Tracked& tracked = files_.at(receipt);
+  unschedule(tracked);
+  unblock(tracked);
+  set_state(tracked, State::unread);
+  files_.erase(receipt);
+}
+
+}  // namespace holdfast

@@ -1,0 +1,45 @@
+// The settings of a directory source.
+#pragma once
+
+#include <cstdint>
+#include <optional>
+#include <string>
+#include <vector>
+
+#include "appliance/intake/rows/csv_options.h"
+#include "spool/base/clock.h"
+
+namespace holdfast {
+
+// How a producer shows that a file is complete.
+enum class Ready : std::uint8_t {
+  quiet,    // it has not changed for `quiet`
+  renamed,  // it has a name that is not skipped
+  marker,   // NAME.done exists
+};
+
+inline constexpr const char* kDefaultSubjectPrefix = "files.";  // before the source's name
+
+struct DirectoryOptions {
+  std::string name;
+  std::string directory;
+  std::string subject;
+  std::string site{};  // only its length matters, for the size of a record
+  std::string state_dir{};
+  std::vector<std::string> include{};  // empty: every file
+  std::vector<std::string> exclude{};  // files and directories; overrides `include`
+  Ready ready = Ready::quiet;
+  Nanoseconds quiet = std::chrono::seconds(30);
+  bool split_lines = false;
+  std::optional<CsvOptions> csv{};  // with split = "csv"
+  bool follows = false;
+  std::uint64_t max_record_bytes = std::uint64_t{64} << 20;
+  bool has_default_subject = false;
+  std::string id{};  // as in SourceConfig
+  Nanoseconds ledger_window = std::chrono::days(7);
+
+  bool splits() const { return split_lines || csv.has_value(); }
+  const std::string& id_or_name() const { return id.empty() ? name : id; }
+};
+
+}  // namespace holdfast

@@ -1,0 +1,68 @@
+// Reads the lines or CSV rows of a growing file from any row boundary. Its memory does not depend on the file's size.
+//
+// Threads: one.
+#pragma once
+
+#include <optional>
+#include <string>
+#include <vector>
+
+#include "appliance/intake/rows/csv_splitter.h"
+#include "appliance/intake/rows/line_splitter.h"
+#include "appliance/sources/directory/files/directory_options.h"
+#include "appliance/sources/directory/files/position.h"
+#include "spool/fs/file_system.h"
+
+namespace holdfast {
+
+struct FileRow {
+  Bytes payload;
+  Bytes text;  // what the file has, if the payload is something else
+  std::uint64_t line = 0;
+  RowCursor end;
+  bool is_bad = false;
+
+  ByteView content() const { return text.empty() ? payload : text; }
+};
+
+struct RowChunk {
+  std::vector<FileRow> rows;
+  Bytes head, tail;  // the first and the last kAnchorBytes up to the end of the last row
+  std::uint64_t file_size = 0;
+  bool is_last = false;       // no complete row follows
+  bool has_fragment = false;  // but an unfinished one does
+  bool is_cut = false;        // the file ends before its size
+  bool saw_carriage_return = false;
+  // Why there are no rows.
+  std::optional<Error> not_text;
+  bool is_too_large = false;
+};
+
+// Fewer bytes if the file ends.
+Result<Bytes> read_bytes_at(File& file, std::uint64_t offset, std::uint64_t size);
+Result<bool> anchor_holds(File& file, const FilePosition& position, const FileAnchor& anchor);
+// Whether the file has both anchors of the position.
+Result<bool> anchors_hold(File& file, const FilePosition& position);
+
+// For one content of one file: after a rewrite, use a new reader. Errors are those of File.
+class RowReader {
+ public:
+  // `options` outlives it.
+  explicit RowReader(const DirectoryOptions& options) : options_(&options) {}
+
+  // At most `max` rows. If the file has `ended`, its last line needs no line ending.
+  Result<RowChunk> read(File& file, RowCursor from, std::size_t max, bool ended);
+
+ private:
+  // Finds the encoding and the header. False if the file does not show them.
+  Result<bool> inspect_start(File& file, bool ended, RowChunk& chunk);
+  Result<std::optional<FileRow>> next_row(LineSplitter& lines, std::string_view& rest, std::uint64_t& line, bool ended);
+
+  const DirectoryOptions* options_;
+  bool knows_start_ = false;
+  RowCursor start_;
+  LineSplitter lines_;
+  std::optional<CsvSplitter> csv_;
+};
+
+}  // namespace holdfast

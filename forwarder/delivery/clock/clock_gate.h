@@ -1,0 +1,61 @@
+// One target's share of D10: when its records wait for the true time, and when a gateway is asked for it.
+//
+// Threads: the forwarder's. The target and the clock outlive it. Errors are those of Timekeeper.
+#pragma once
+
+#include <memory>
+
+#include "forwarder/delivery/clock/timekeeper.h"
+#include "forwarder/reporting_target.h"
+
+namespace holdfast {
+
+class ClockGate final : private TimeListener {
+ public:
+  // The kernel does not announce that its clock is synchronised.
+  static constexpr Nanoseconds kPollEvery = std::chrono::milliseconds(500);
+
+  // Without `times`, it holds and changes nothing.
+  ClockGate(std::shared_ptr<Timekeeper> times, Nanoseconds wait, TargetNumber number, Target& target,
+            const Clock& clock);
+  ~ClockGate() override;
+  ClockGate(const ClockGate&) = delete;
+  ClockGate& operator=(const ClockGate&) = delete;
+
+  // Until the target has been reached, a plan may choose a record that must wait, but a batch may not take it.
+  enum class Purpose : std::uint8_t { plan, batch };
+  Result<void> refresh(Purpose purpose);
+  bool is_holding() const { return is_holding_; }
+  bool holds(const TrackedRecord& pending) const { return is_holding_ && would_gain(pending); }
+  std::optional<Nanoseconds> waits_until() const { return waits_until_; }
+
+  // Whether Target::contact() must precede a batch that begins with this record.
+  bool needs_contact(const TrackedRecord& first) const;
+  // Whether this boot lacks the time, and a contact would ask for it.
+  bool seeks_time() const { return wants_time() && times_->expects_fix(); }
+  // Whether the target counts as reached after that contact. Its wait then begins.
+  Result<bool> note_contact(const Result<void>& result);
+
+  Result<void> stamp(DueRecord& record) const { return times_ ? times_->stamp(number_, record) : Result<void>(); }
+  void note_outcome(const DueRecord& record, const Outcome& outcome, bool is_unsent) const;
+  void note_stall() const;
+  std::optional<Nanoseconds> age_of(const DueRecord& record) const;
+  bool is_of_this_boot(const DueRecord& record) const { return times_ && times_->is_of_this_boot(record.accepted_in); }
+
+ private:
+  bool would_gain(const TrackedRecord& pending) const;
+  bool wants_time() const override;
+  void note_time(std::optional<Nanoseconds> time, Nanoseconds round_trip) override;
+
+  const std::shared_ptr<Timekeeper> times_;
+  const Nanoseconds wait_;
+  const TargetNumber number_;
+  TimeTellingTarget* const gateway_;  // null for other targets
+  const Clock& clock_;
+  bool awaits_contact_ = false, is_holding_ = false;
+  std::optional<Nanoseconds> waits_until_;
+  Nanoseconds ask_at_{0}, ask_pause_{0};
+  bool was_slow_ = false;  // the last answer took too long, and the question is repeated at once
+};
+
+}  // namespace holdfast

@@ -1,0 +1,277 @@
+#include "forwarder/delivery/clock/timekeeper.h"
+
+#include <algorithm>
+
+namespace holdfast {
+namespace {
+
+constexpr Nanoseconds kFixTolerance = std::chrono::seconds(2);
+constexpr Nanoseconds kLongestClockReading = std::chrono::milliseconds(100);  // else the thread was suspended
+constexpr Nanoseconds kRetryClockFileEvery = std::chrono::seconds(5);
+constexpr Nanoseconds kMisdatedWarningLasts = std::chrono::minutes(10);  // once the time is known
+// An outage causes so many releases, and then one per interval.
+constexpr int kReleaseBurst = 16;
+constexpr Nanoseconds kReleaseEvery = std::chrono::hours(1);
+constexpr int kReleaseFactorBeforeFix = 4;  // so many times more while a fix is expected
+
+auto* boot_of_run(auto& boots, std::uint32_t run) {
+  const auto found = std::ranges::lower_bound(boots, run, {}, &BootTimes::last_run);
+  return found != boots.end() && found->first_run <= run ? &*found : nullptr;
+}
+
+bool lists_record(const RecordsByTarget& lists, TargetNumber target, std::uint64_t position) {
+  const auto found = lists.find(target);
+  return found != lists.end() && found->second.contains(position);
+}
+
+}  // namespace
+
+Result<std::shared_ptr<Timekeeper>> Timekeeper::open(FileSystem& files, const Clock& clock, Spool::Run run,
+                                                     const std::string& boot_id) {
+  std::shared_ptr<Timekeeper> keeper(new Timekeeper(files, clock));
+  const auto saved = keeper->file_.load();
+  if (!saved) return saved.error();
+  keeper->state_ = saved->value_or(ClockState());
+  keeper->begin_run(run, boot_id);
+  keeper->retry_at_ = Nanoseconds(0);  // the run is saved together with a fix, if there is one
+  HOLDFAST_TRY(keeper->observe());
+  return keeper;
+}
+
+void Timekeeper::begin_run(Spool::Run run, const std::string& boot_id) {
+  std::vector<BootTimes>& boots = state_.boots;
+  if (std::exchange(state_.spool, run.spool) != run.spool) boots.clear();
+  // A container or a restored snapshot can start again under the same boot id.
+  const bool clocks_went_back =
+      clock_.monotonic() < state_.saved_at || (state_.clock_was_set && clock_.wall().since_1970 < kEarliestTrueTime);
+  // A run that is missing here, such as one of an earlier release, may have sent anything.
+  const bool follows = !boots.empty() && boots.back().last_run + 1 == run.number;
+  if (follows && !boot_id.empty() && boot_id == state_.boot_id && !clocks_went_back) {
+    boots.back().last_run = run.number;
+  } else {
+    // A spool from a backup uses its run numbers again.
+    std::erase_if(boots, [&](const BootTimes& boot) { return boot.fixes.empty() || boot.first_run >= run.number; });
+    if (!boots.empty()) boots.back().last_run = std::min(boots.back().last_run, run.number - 1);
+    boots.push_back({run.number, run.number});
+    state_.boot_id = boot_id;
+    state_.waiting_since.clear();
+  }
+  first_run_of_boot_ = boots.back().first_run;
+  known_since_run_ = first_run_of_boot_;
+  for (auto boot = boots.rbegin(); boot != boots.rend(); ++boot) {
+    if (boot->last_run + 1 == known_since_run_) known_since_run_ = boot->first_run;
+  }
+}
+
+void Timekeeper::add_in_flight(BootTimes& boot) const {
+  for (const auto& [record, attempts] : in_flight_)
+    boot.uncorrected[record.first].insert({record.second, record.second + 1});
+}
+
+Bytes Timekeeper::encode() const {
+  ClockState stored = state_;
+  BootTimes& boot = stored.boots.back();
+  if (boot.fixes.empty()) {
+    for (const auto& [target, records] : reserved_) {
+      for (const RangeSet::Range& range : records.ranges()) boot.uncorrected[target].insert(range);
+    }
+    add_in_flight(boot);
+  }
+  return encode_clock_state(stored);
+}
+
+bool Timekeeper::save() {
+  if (!health_) return false;
+  state_.saved_at = clock_.monotonic();
+  state_.clock_was_set = clock_.wall().since_1970 >= kEarliestTrueTime;
+  std::vector<BootTimes>& boots = state_.boots;
+  Bytes copy = encode();
+  for (; copy.size() > kClockCopyBytes && (boots.size() > 1 || boots.front().fixes.size() > 1); copy = encode()) {
+    std::vector<ClockFix>& oldest = boots.front().fixes;
+    if (oldest.size() > 1) {
+      oldest.erase(oldest.begin());
+    } else {
+      boots.erase(boots.begin());
+    }
+  }
+  const Result<void> saved = file_.save(std::move(copy));
+  if (!saved && saved.error().kind == ErrorKind::io) health_ = saved;
+  resources_ = !saved && saved.error().kind == ErrorKind::unavailable ? saved : Result<void>();
+  has_unsaved_refusal_ = false;
+  retry_at_ = saved.ok() ? std::nullopt : std::optional(clock_.monotonic() + kRetryClockFileEvery);
+  return !retry_at_;
+}
+
+// An outdated file would let a later run correct records that are sent uncorrected from now on.
+Result<void> Timekeeper::save_or_remove() {
+  if (save() || !health_) return health_;
+  if (!resources_) return resources_;
+  health_ = file_.remove();
+  return health_;
+}
+
+// A later fix applies only from now on, and the mutex is held until it is durable. So it changes no time that was used.
+void Timekeeper::add_fix(Nanoseconds booted_at) {
+  std::vector<ClockFix>& fixes = state_.boots.back().fixes;
+  if (booted_at < Nanoseconds(0) || booted_at >= kLatestClockValue) return;
+  if (!fixes.empty() && std::chrono::abs(booted_at - fixes.back().booted_at) < kFixTolerance) return;
+  if (fixes.empty()) add_in_flight(state_.boots.back());
+  fixes.push_back({fixes.empty() ? ClockFix::kWholeBoot : std::max(clock_.monotonic(), fixes.back().after), booted_at});
+  reserved_.clear();  // even a failed write may have removed them from the file
+  if (!save()) state_.boots.back().fixes.pop_back();
+}
+
+Result<void> Timekeeper::observe() {
+  const std::lock_guard lock(mutex_);
+  const Nanoseconds now = clock_.monotonic();
+  if (retry_at_ && now < *retry_at_) return health_;
+  const WallTime wall = clock_.wall();
+  if (wall.trusted && clock_.monotonic() - now < kLongestClockReading) add_fix(wall.since_1970 - now);
+  if (retry_at_ && now >= *retry_at_) save();
+  return health_;
+}
+
+void Timekeeper::learn(Nanoseconds time, Nanoseconds at) {
+  const std::lock_guard lock(mutex_);
+  if (time >= kEarliestTrueTime && !clock_.wall().trusted) add_fix(time - at);
+}
+
+std::optional<Nanoseconds> Timekeeper::true_time(RunTime at) const {
+  const std::lock_guard lock(mutex_);
+  const BootTimes* boot = boot_of_run(state_.boots, at.run);
+  return boot == nullptr ? std::nullopt : boot->true_time(at.boot_clock);
+}
+
+std::optional<Nanoseconds> Timekeeper::time_since(RunTime at) const {
+  if (!is_of_this_boot(at)) return std::nullopt;
+  return std::max(clock_.monotonic() - at.boot_clock, Nanoseconds(0));
+}
+
+std::optional<Nanoseconds> Timekeeper::age_of(const DueRecord& record) const {
+  const Nanoseconds written(record.accepted_wall_ns);
+  const Nanoseconds accepted = record.clock_trusted ? written : true_time(record.accepted_in).value_or(written);
+  return record_age(accepted, time_since(record.accepted_in), status().true_time.value_or(clock_.wall().since_1970));
+}
+
+bool Timekeeper::lacks_expected_fix() const {
+  return state_.boots.back().fixes.empty() && (!retry_at_ || !resources_) &&
+         (state_.boots.size() > 1 || clock_.wall().since_1970 < kEarliestTrueTime);
+}
+
+bool Timekeeper::expects_fix() const {
+  const std::lock_guard lock(mutex_);
+  return lacks_expected_fix();
+}
+
+std::optional<Nanoseconds> Timekeeper::waiting_since(TargetNumber target) const {
+  const std::lock_guard lock(mutex_);
+  const auto found = state_.waiting_since.find(target);
+  return found == state_.waiting_since.end() ? std::nullopt : std::optional(found->second);
+}
+
+Result<void> Timekeeper::begin_wait(TargetNumber target) {
+  const std::lock_guard lock(mutex_);
+  if (lacks_expected_fix() && state_.waiting_since.emplace(target, clock_.monotonic()).second) save();
+  return health_;
+}
+
+Result<void> Timekeeper::reserve(TargetNumber target, std::uint64_t position) {
+  reserved_[target].insert({position, position + SentRecords::kReservedAhead});
+  Result<void> saved = save_or_remove();
+  if (!saved) reserved_.erase(target);
+  return saved;
+}
+
+Result<void> Timekeeper::stamp(TargetNumber target, DueRecord& record) {
+  if (record.from_other_device()) return {};  // targets get its provenance, which is never corrected
+  record.has_one_json_form = record.accepted_in.run >= known_since_run_;
+  WallTime accepted{Nanoseconds(record.accepted_wall_ns), record.clock_trusted};
+  if (!has_doubtful_times(accepted, record.envelope)) return {};
+  const std::lock_guard lock(mutex_);
+  if (has_unsaved_refusal_ || !resources_) save();
+  if (!resources_) return resources_;
+  BootTimes* boot = boot_of_run(state_.boots, record.accepted_in.run);
+  if (boot == nullptr) return health_;
+  const std::uint64_t position = Mark{record.sequence, record.priority}.position();
+  const bool may_have_it = lists_record(boot->uncorrected, target, position);
+  if (may_have_it) in_flight_.erase({target, position});
+  if (boot->fixes.empty()) {
+    if (!lists_record(reserved_, target, position)) HOLDFAST_TRY(reserve(target, position));
+    if (!may_have_it) ++in_flight_[{target, position}];
+  } else if (const auto time = boot->true_time(record.accepted_in.boot_clock); time && !may_have_it) {
+    correct_times(*time, accepted, record.envelope);
+    record.accepted_wall_ns = accepted.since_1970.count();
+    record.clock_trusted = accepted.trusted;
+  }
+  return health_;
+}
+
+void Timekeeper::conclude(TargetNumber target, const DueRecord& record, Attempt attempt) {
+  if (record.from_other_device()) return;
+  const std::lock_guard lock(mutex_);
+  if (attempt == Attempt::delivered && Nanoseconds(record.accepted_wall_ns) < kEarliestTrueTime) {
+    ++misdated_;
+    misdated_at_ = clock_.monotonic();
+  }
+  const std::uint64_t position = Mark{record.sequence, record.priority}.position();
+  const auto open = in_flight_.find({target, position});
+  if (open == in_flight_.end() || (attempt == Attempt::not_stored && --open->second > 0)) return;
+  in_flight_.erase(open);
+  BootTimes& boot = state_.boots.back();
+  if (attempt != Attempt::not_stored) return boot.uncorrected[target].insert({position, position + 1});
+  // The first fix came during this attempt. One range too many would close a gap of records that were sent corrected.
+  if (boot.fixes.empty() || boot.uncorrected[target].ranges().size() == RangeSet::kMostRanges) return;
+  boot.uncorrected[target].erase({position, position + 1});
+  has_unsaved_refusal_ = true;
+}
+
+void Timekeeper::release(TargetNumber target, Occasion occasion) {
+  const std::lock_guard lock(mutex_);
+  if (!reserved_.contains(target) && !has_unsaved_refusal_) return;
+  if (occasion == Occasion::stall) {
+    const Nanoseconds now = clock_.monotonic();
+    if (released_until_ - now >= kReleaseBurst * kReleaseEvery) return;
+    const Nanoseconds interval = kReleaseEvery / (lacks_expected_fix() ? kReleaseFactorBeforeFix : 1);
+    released_until_ = std::max(released_until_, now) + interval;
+  }
+  reserved_.erase(target);
+  save();
+}
+
+Result<void> Timekeeper::note_requeue(RunTime accepted, Priority priority, Sequence from, Sequence to) {
+  const std::lock_guard lock(mutex_);
+  BootTimes* boot = boot_of_run(state_.boots, accepted.run);
+  if (boot == nullptr) return health_;
+  const std::uint64_t position = Mark{to, priority}.position();
+  bool changed = false;
+  for (auto& [target, records] : boot->uncorrected) {
+    if (!records.contains(Mark{from, priority}.position())) continue;
+    records.insert({position, position + 1});
+    changed = true;
+  }
+  return changed ? save_or_remove() : health_;
+}
+
+Result<void> Timekeeper::note_retarget(TargetNumber from, TargetNumber to) {
+  const std::lock_guard lock(mutex_);
+  bool changed = false;
+  for (BootTimes& boot : state_.boots) {
+    const auto found = boot.uncorrected.find(from);
+    if (found == boot.uncorrected.end()) continue;
+    for (const RangeSet::Range& range : found->second.ranges()) boot.uncorrected[to].insert(range);
+    changed = true;
+  }
+  return changed ? save_or_remove() : health_;
+}
+
+ClockStatus Timekeeper::status() const {
+  const std::lock_guard lock(mutex_);
+  const Nanoseconds now = clock_.monotonic();
+  const WallTime wall = clock_.wall();
+  ClockStatus status{wall.trusted ? wall.since_1970 : state_.boots.back().true_time(now)};
+  const bool is_unset = status.true_time.value_or(wall.since_1970) < kEarliestTrueTime;
+  if (is_unset || now - misdated_at_ < kMisdatedWarningLasts) status.misdated = misdated_;
+  return status;
+}
+
+}  // namespace holdfast

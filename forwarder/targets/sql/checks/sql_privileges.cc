@@ -1,0 +1,122 @@
+#include "forwarder/targets/sql/checks/sql_privileges.h"
+
+#include <fmt/format.h>
+
+#include <map>
+#include <set>
+
+#include "forwarder/targets/sql/model/sql_name.h"
+#include "spool/base/ascii.h"
+
+namespace holdfast {
+namespace {
+
+using PrivilegesByTable = std::map<std::string, std::set<SqlNeed::Kind>>;
+
+void add_table_privileges(const std::vector<SqlNeed>& needs, PrivilegesByTable& into) {
+  for (const SqlNeed& need : needs) {
+    if (need.kind != SqlNeed::Kind::sequences) into[need.on.table].insert(need.kind);
+  }
+}
+
+std::string grant_lines(const SqlDialect& dialect, const PrivilegesByTable& privileges, const std::string& user,
+                        const char* prefix) {
+  std::string lines;
+  for (const auto& [table, kinds] : privileges) {
+    const std::string grantee = dialect.grantee(user, table);
+    if (grantee.empty()) continue;
+    const std::string names = join_each(kinds, ", ", privilege_name);
+    lines += fmt::format("{}GRANT {} ON {} TO {};\n", prefix, names, quoted(dialect, table), grantee);
+  }
+  return lines;
+}
+
+}  // namespace
+
+const char* privilege_name(SqlNeed::Kind kind) {
+  switch (kind) {
+    case SqlNeed::Kind::insert:
+      return "INSERT";
+    case SqlNeed::Kind::select:
+      return "SELECT";
+    case SqlNeed::Kind::update:
+      return "UPDATE";
+    case SqlNeed::Kind::remove:
+      return "DELETE";
+    case SqlNeed::Kind::sequences:
+      return "USAGE";
+  }
+  return "";
+}
+
+std::string enclosed(char mark, std::string_view text) {
+  std::string out(1, mark);
+  for (const char c : text) out.append(c == mark ? 2U : 1U, c);
+  return out + mark;
+}
+
+std::vector<SqlNeed> delivery_needs(const SqlTable& table) {
+  using Kind = SqlNeed::Kind;
+  std::vector<SqlNeed> needs;
+  if (table.mode == SqlMode::inbox) {
+    for (const Kind kind : {Kind::insert, Kind::select}) needs.push_back({kind, into_inbox(table, false)});
+    needs.push_back({Kind::sequences, into_inbox(table, true)});
+  }
+  for (const Kind kind : {Kind::insert, Kind::sequences}) needs.push_back({kind, into_table(table)});
+  if (table.effect_key) needs.push_back({Kind::select, SqlInto{table.name, {table.effect_column}}});
+  if (table.mode != SqlMode::upsert) return needs;
+  SqlInto updated{table.name, {}};
+  for (const SqlColumn& column : table.columns) {
+    if (column.updated) updated.columns.push_back(column.name);
+  }
+  if (!updated.columns.empty()) needs.push_back({Kind::update, std::move(updated)});
+  return needs;
+}
+
+std::vector<SqlNeed> certification_needs(const SqlTable& table) {
+  std::vector<SqlNeed> needs;
+  for (const SqlNeed::Kind kind : {SqlNeed::Kind::select, SqlNeed::Kind::remove}) {
+    if (table.mode == SqlMode::inbox) needs.push_back({kind, into_inbox(table, false)});
+    needs.push_back({kind, into_table(table)});
+  }
+  return needs;
+}
+
+std::string sql_grants(const SqlDialect& dialect, const std::vector<SqlTable>& tables, const std::string& user) {
+  if (user.empty()) return "\n-- Set the user in the configuration to see the GRANT statements too.\n";
+  PrivilegesByTable delivery, certification;
+  for (const SqlTable& table : tables) {
+    add_table_privileges(delivery_needs(table), delivery);
+    add_table_privileges(certification_needs(table), certification);
+  }
+  const std::string grants = grant_lines(dialect, delivery, user, "");
+  if (grants.empty()) return {};
+  std::vector<std::string> names;
+  names.reserve(delivery.size());
+  for (const auto& entry : delivery) names.push_back(entry.first);
+  return fmt::format("\n-- For holdfast certify, also run:\n{}\n-- The user must exist.\n{}{}",
+                     grant_lines(dialect, certification, user, "-- "), grants, dialect.further_grants(user, names));
+}
+
+Result<std::string> missing_privilege(const SqlDialect& dialect, SqlConnection& connection,
+                                      const std::vector<SqlNeed>& needs) {
+  for (const SqlNeed& need : needs) {
+    const auto question = dialect.privilege_question(need);
+    if (!question) continue;
+    const auto answer = connection.run(question->statement, question->values);
+    if (!answer.ok()) return answer.error();
+    if (const auto* refusal = std::get_if<SqlRefusal>(&*answer)) {
+      const SqlMeaning meaning = meaning_of(dialect, *refusal, {});
+      if (meaning.blame == SqlBlame::session) return session_error(dialect, *refusal);
+      // A question that needs the catalog is refused if that is hidden, which says nothing about the table.
+      if (question->needed != nullptr || std::string_view(meaning.outcome.state) != "no_privilege") continue;
+    } else if (std::get<SqlRows>(*answer).rows.empty()) {
+      continue;
+    }
+    return fmt::format("{} on {}table {}", privilege_name(need.kind),
+                       need.kind == SqlNeed::Kind::sequences ? "a sequence of " : "", need.on.table);
+  }
+  return std::string();
+}
+
+}  // namespace holdfast

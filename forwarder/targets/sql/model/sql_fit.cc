@@ -1,0 +1,150 @@
+#include "forwarder/targets/sql/model/sql_fit.h"
+
+#include <fmt/format.h>
+
+#include <utility>
+
+#include "forwarder/targets/sql/model/sql_dialect.h"
+#include "forwarder/targets/sql/model/sql_json.h"
+#include "forwarder/targets/sql/model/sql_number.h"
+#include "forwarder/targets/sql/model/sql_time.h"
+#include "forwarder/targets/sql/model/sql_time_literal.h"
+#include "forwarder/targets/sql/time/sql_time_parser.h"
+#include "spool/base/ascii.h"
+
+namespace holdfast {
+namespace {
+
+// These two sources always have a time of day, so a date column is a deliberate choice.
+bool may_round(const SqlColumn& column) {
+  return column.allow_rounding || column.source == ColumnSource::timestamp ||
+         column.source == ColumnSource::accepted_at;
+}
+
+bool holds_dates(const SqlType& type) {
+  return type.kind == SqlType::Kind::timestamp || type.kind == SqlType::Kind::date;
+}
+
+bool is_sql_number(const SqlValue& value) {
+  return parse_sql_number(sql_trimmed(as_text(value.view()))).has_value();
+}
+
+// The server would refuse it too, but PostgreSQL does not name the column.
+bool overflows_decimal(const SqlType& type, const SqlValue& value) {
+  if (!type.whole_digits) return false;
+  const auto number = parse_sql_number(sql_trimmed(as_text(value.view())));
+  return number && !number->digits.empty() && whole_digits(*number) > *type.whole_digits;
+}
+
+void apply_configured_zone(const SqlColumn& column, SqlValue& value) {
+  std::string text(as_text(value.view()));
+  const std::string_view zone = parse_written_time(text).value_or(WrittenTime()).zone;
+  for (const auto& [name, offset] : column.zones) {
+    if (!equal_ignoring_case(name, zone)) continue;
+    value = sql_text(text.replace(static_cast<std::size_t>(zone.data() - text.data()), zone.size(), "UTC" + offset));
+    return;
+  }
+}
+
+std::string advice_for_date(const SqlColumn& column, const SqlValue& value) {
+  if (!takes_unix_times(column)) return R"(needs a time; use the source "timestamp", or change the type)";
+  if (const auto time = parse_written_time(as_text(value.view())); time && time->date && !time->zone.empty())
+    return fmt::format(
+        "{}; make the producer send an offset like +02:00, define an abbreviation in `zones`, or use a text type",
+        is_server_zone(time->zone) ? "cannot convert from a named time zone"
+                                   : "cannot store a time whose zone is ambiguous or unknown");
+  if (!is_sql_number(value))
+    return "needs an ISO 8601 time like 2026-01-02T03:04:05Z, or a Unix time; describe another form in "
+           "time_formats, correct the producer, or use a text type";
+  if (column.time_unit) return "cannot store a time outside the years 1 to 9999; check the unit in time_units";
+  return fmt::format(
+      R"(takes Unix seconds of 10 digits or milliseconds of 13; for another number, name its unit, like )"
+      R"(time_units = {{ {} = "seconds" }}, or use a numeric type)",
+      column.name);
+}
+
+// For a value that allow_rounding would not help.
+std::string advice_for_misfit(const SqlColumn& column, const SqlType& type, const SqlValue& value) {
+  switch (type.kind) {
+    case SqlType::Kind::text:
+      return "is too short for the value; widen the column";
+    case SqlType::Kind::binary:
+      return "needs a value of exactly its length; use a type of variable length";
+    case SqlType::Kind::decimal:
+    case SqlType::Kind::floating:
+      return "needs a number; correct `columns` or the producer, or change the type";
+    case SqlType::Kind::timestamp:
+    case SqlType::Kind::date:
+      return advice_for_date(column, value);
+    case SqlType::Kind::time:
+      return "needs a time of day like 03:04:05, without a date or an offset that it cannot keep; change the type";
+    case SqlType::Kind::json:
+    case SqlType::Kind::other:
+      break;
+  }
+  return "cannot store the value unchanged; correct the producer, or change the type";
+}
+
+std::string misfit_text(const SqlType& type, std::string_view advice) {
+  return fmt::format("type {:.100} {}", type.declaration, advice);
+}
+
+std::optional<std::string> apply_time_format(const SqlColumn& column, const SqlType& type, SqlValue& value) {
+  if (!column.time_format || type.kind == SqlType::Kind::other) return std::nullopt;
+  auto time = column.time_format->read(sql_trimmed(as_text(value.view())));
+  if (!time)
+    return fmt::format(R"(the value is not a valid time of the form "{}"; correct time_formats or the producer)",
+                       column.time_format->text());
+  value = sql_text(*std::move(time));
+  return std::nullopt;
+}
+
+// A date column keeps the local day. holdfast's own times are in UTC, although MySQL gets them without an offset.
+std::optional<std::string> apply_time_zone(const SqlColumn& column, const SqlType& type, SqlValue& value) {
+  const bool formatted_text = column.time_format && type.kind == SqlType::Kind::text;
+  if (!formatted_text && (!column.time_zone || !takes_unix_times(column))) return std::nullopt;
+  const std::string_view text = as_text(value.view());
+  if (type.kind == SqlType::Kind::time && type.zoned && !parse_written_time(text).value_or(WrittenTime()).offset)
+    return misfit_text(type, "needs an offset, because time_zone applies only with a date; change the type");
+  if (!formatted_text && type.kind != SqlType::Kind::timestamp) return std::nullopt;
+  auto utc = column.time_zone.value_or(SqlLocalZone()).to_utc(text, column.allow_rounding);
+  if (!utc) return utc.error().text;
+  value = sql_text(*std::move(utc));
+  return std::nullopt;
+}
+
+}  // namespace
+
+bool takes_unix_times(const SqlColumn& column) {
+  return column.needs_payload() || column.uses_item() || column.uses(ColumnSource::header) ||
+         column.uses(ColumnSource::from_template);
+}
+
+std::optional<std::string> fit_to_column(const SqlDialect& dialect, const SqlColumn& column, const SqlType& type,
+                                         SqlValue& value) {
+  if (type.kind == SqlType::Kind::other) {
+    const auto fit = [&](const SqlType& of, SqlValue& element) { return fit_to_column(dialect, column, of, element); };
+    if (type.is_array()) return fit_sql_array(dialect, type, fit, value);
+    if (auto why = fit_time_literal(type, fit, value)) return why;
+  }
+  if (auto why = apply_time_format(column, type, value)) return why;
+  if (type.holds_time() && !column.zones.empty()) apply_configured_zone(column, value);
+  if (holds_dates(type) && takes_unix_times(column)) {
+    if (auto converted = unix_time_text(sql_trimmed(as_text(value.view())), column.time_unit)) {
+      value = sql_text(*std::move(converted));
+    } else if (column.time_unit && is_sql_number(value)) {  // with a unit, 20260102030405 is no date
+      return misfit_text(type, advice_for_date(column, value));
+    }
+  }
+  if (auto why = apply_time_zone(column, type, value)) return why;
+  if (overflows_decimal(type, value))
+    return misfit_text(type, "is too small for the number; widen the column, or correct the producer");
+  if (dialect.fit_value(type, may_round(column), value)) return std::nullopt;
+  // Advise allow_rounding only if this value would pass with it.
+  if (SqlValue trial = value; !dialect.fit_value(type, true, trial))
+    return misfit_text(type, advice_for_misfit(column, type, value));
+  return misfit_text(type, fmt::format(R"(would {}; change the type, or add "{}" to allow_rounding)",
+                                       holds_dates(type) ? "drop the time of day" : "round the value", column.name));
+}
+
+}  // namespace holdfast

@@ -1,0 +1,110 @@
+#include "forwarder/targets/sql/model/sql_json.h"
+
+#include <span>
+#include <utility>
+#include <vector>
+
+#include "forwarder/encoding/json_string.h"
+#include "forwarder/targets/sql/model/sql_dialect.h"
+#include "forwarder/targets/sql/model/sql_time_literal.h"
+
+namespace holdfast {
+namespace {
+
+constexpr std::size_t kMaxArrayDimensions = 6;  // PostgreSQL's limit
+constexpr const char* kIrregularArray = "nested arrays must have equal lengths, and at most 6 levels; use a JSON type";
+
+// A string that holds a serialized object or array is that document. Any other string stays a string, also "123".
+std::string json_column_text(JsonValue value) {
+  if (value.type != JsonType::string) return std::move(value.text);
+  const bool may_be_document = value.text.starts_with('{') || value.text.starts_with('[');
+  if (may_be_document && std::holds_alternative<JsonValue>(read_json_value(value.text))) return std::move(value.text);
+  return json_quoted(value.text, JsonEscapes::numeric);
+}
+
+// The append functions return why they could not.
+struct SqlArrayWriter {
+  const SqlDialect& dialect;
+  const SqlType element_type;
+  const FitSqlElement& fit;
+  std::string literal = {};
+
+  bool is_dimension(std::string_view json) const { return json.starts_with('[') && !element_type.holds_json(); }
+
+  // The length of each dimension, according to the first elements.
+  std::vector<std::size_t> shape_of(std::string_view array) const {
+    std::vector<std::size_t> shape;
+    do {
+      const std::vector<std::string_view> elements = json_elements(array);
+      if (elements.empty()) break;
+      shape.push_back(elements.size());
+      array = elements.front();
+    } while (is_dimension(array) && shape.size() < kMaxArrayDimensions);
+    return shape;
+  }
+
+  std::optional<std::string> append_array(std::string_view array, std::span<const std::size_t> shape) {
+    const std::vector<std::string_view> elements = json_elements(array);
+    if (elements.size() != (shape.empty() ? 0 : shape.front())) return kIrregularArray;
+    const bool nested = shape.size() > 1;
+    literal += '{';
+    for (const std::string_view element : elements) {
+      if (is_dimension(element) != nested) return kIrregularArray;
+      if (literal.back() != '{') literal += ',';
+      if (auto why = nested ? append_array(element, shape.subspan(1)) : append_element(element)) return why;
+    }
+    literal += '}';
+    return std::nullopt;
+  }
+
+  std::optional<std::string> append_element(std::string_view json) {
+    auto read = read_json_value(json);
+    auto* element = std::get_if<JsonValue>(&read);
+    if (element == nullptr) return "an element is longer than 1 MiB; use a JSON or text type";
+    auto converted = sql_value_of_json(dialect, &element_type, std::move(*element));
+    auto* value = std::get_if<SqlValue>(&converted);
+    if (value == nullptr) return "an element is an object, or text with a NUL; use a JSON or text type";
+    if (value->form == SqlValue::Form::null) {
+      literal += "NULL";
+      return std::nullopt;
+    }
+    if (const auto why = fit(element_type, *value)) return "for an element, " + *why;
+    if (value->form == SqlValue::Form::bytes) *value = sql_text("\\x" + to_hex(value->view()));
+    append_quoted_element(literal, *value);
+    return std::nullopt;
+  }
+};
+
+}  // namespace
+
+void append_quoted_element(std::string& literal, const SqlValue& value) {
+  literal += '"';
+  for (const char c : as_text(value.view())) literal.append(c == '"' || c == '\\' ? "\\" : "").push_back(c);
+  literal += '"';
+}
+
+std::variant<SqlValue, Reason> sql_value_of_json(const SqlDialect& dialect, const SqlType* type, JsonValue value) {
+  if (value.type == JsonType::null) return sql_null();
+  if (type != nullptr && type->holds_json()) return sql_text(json_column_text(std::move(value)));
+  if (type != nullptr && type->kind != SqlType::Kind::text && type->kind != SqlType::Kind::binary) {
+    if (value.type == JsonType::object) return Reason::field_object;
+    if (value.type == JsonType::array && !type->is_array()) return Reason::field_array;
+  }
+  if (value.type == JsonType::boolean && dialect.traits().numeric_booleans)
+    return sql_text(value.text == "true" ? "1" : "0");
+  if (value.text.find('\0') != std::string::npos) return Reason::unencodable;
+  return sql_text(std::move(value.text));
+}
+
+std::optional<std::string> fit_sql_array(const SqlDialect& dialect, const SqlType& type, const FitSqlElement& fit,
+                                         SqlValue& value) {
+  const auto read = read_json_value(as_text(value.view()));
+  const auto* array = std::get_if<JsonValue>(&read);
+  if (array == nullptr || array->type != JsonType::array) return fit_time_literal(type, fit, value);
+  SqlArrayWriter writer{dialect, dialect.parse_type(type.declaration.substr(0, type.declaration.rfind('['))), fit};
+  if (auto why = writer.append_array(array->text, writer.shape_of(array->text))) return why;
+  value = sql_text(std::move(writer.literal));
+  return std::nullopt;
+}
+
+}  // namespace holdfast

@@ -1,0 +1,136 @@
+// A target in a database, as values: which server, and what becomes of a record in which table
+// (docs/reference/targets/sql.md). Names of tables and columns have passed their rules here (sql_name.h).
+#pragma once
+
+#include <algorithm>
+#include <cstdint>
+#include <optional>
+#include <span>
+#include <string>
+#include <utility>
+#include <vector>
+
+#include "forwarder/clients/subject_template.h"
+#include "forwarder/targets/sql/time/sql_local_time.h"
+#include "forwarder/targets/sql/time/sql_time_format.h"
+#include "spool/base/clock.h"
+#include "spool/record/identity.h"
+
+namespace holdfast {
+
+class SqlDialect;
+
+// What a record becomes:
+// - inbox: its key is claimed in the inbox table; only a key that was claimed now goes on to the table, in the same
+//   transaction.
+// - upsert: the row of its effect key is made, or set to what the record says.
+// - insert_ignore: the row of its effect key is made; one that is there stays, whatever it holds.
+// - insert: likewise, but one that is there must be this very record's (content_digest), else the record is rejected.
+// - append: a row, every time it is sent.
+enum class SqlMode : std::uint8_t { inbox, upsert, insert_ignore, insert, append };
+
+enum class ColumnSource : std::uint8_t {
+  payload,       // its bytes
+  payload_text,  // as text: UTF-8, or the record is rejected
+  field,         // of the JSON payload; numbers as decimal text
+  header,        // the first of that name, without regard to case
+  key,           // as it travels
+  subject,
+  site,
+  source,  // the name of the source
+  stream,
+  stream_sequence,
+  timestamp,     // the stream's own, or else the time of receipt, as the database's kind of timestamp, UTC
+  timestamp_ns,  // likewise, nanoseconds since 1970
+  spool_sequence,
+  accepted_at,  // when it was committed here, by a clock that may be wrong
+  clock,        // "trusted" or "untrusted": that clock
+  priority,     // 0 to 9
+  // Such as "{2}". NULL if a variable has no value.
+  from_template,
+  item,      // with SqlTable::rows: the element, or a field of it
+  item_key,  // its index or name
+  joined,    // several sources with spaces between them; NULL if one has no value
+};
+
+// Of a Unix time. The value is the number of digits that are a fraction of a second.
+enum class UnixTimeUnit : std::uint8_t { seconds = 0, milliseconds = 3, microseconds = 6, nanoseconds = 9 };
+
+struct SqlColumn {
+  std::string name;
+  ColumnSource source = ColumnSource::payload;
+  FieldPath field{};      // field and item
+  std::string header;     // header
+  bool required = false;  // a record without it is rejected; otherwise it is NULL
+  std::string type;       // for the printed schema; empty: what fits the source
+  // The column may round a number or a time. Otherwise a record that would lose digits is rejected.
+  bool allow_rounding = false;
+  bool updated = true;  // by an upsert; otherwise it keeps the value that the row was inserted with
+  // The unit of numbers for a timestamp or date column. Without one, their size must show it.
+  std::optional<UnixTimeUnit> time_unit{};
+  SubjectTemplate text_template{};  // from_template
+  std::string source_text{};        // as configured
+  bool rarely_filled = false;       // it raises no warning if it is always NULL
+  // The table's `zones`: what an abbreviation like "PST" means, as an offset like "-08:00".
+  std::vector<std::pair<std::string, std::string>> zones{};
+  std::optional<SqlTimeFormat> time_format{};
+  std::optional<SqlLocalZone> time_zone{};  // the table's
+  std::vector<SqlColumn> parts{};           // joined
+
+  bool is_payload() const { return source == ColumnSource::payload || source == ColumnSource::payload_text; }
+  // The parts of a list, or else the column itself.
+  std::span<const SqlColumn> sources() const { return parts.empty() ? std::span(this, 1) : std::span(parts); }
+  bool uses(ColumnSource kind) const { return std::ranges::count(sources(), kind, &SqlColumn::source) > 0; }
+  bool uses_item() const { return uses(ColumnSource::item) || uses(ColumnSource::item_key); }
+  bool reads_json() const { return uses(ColumnSource::field) || uses(ColumnSource::item); }
+  bool needs_payload() const { return is_payload() || uses(ColumnSource::payload_text) || reads_json(); }
+};
+
+// The identity of the effect, which follows the business operation. Nothing in it: the delivery's own key.
+using EffectKey = std::optional<IdentityRule>;
+
+struct SqlTable {
+  std::vector<std::string> subjects;  // patterns; the first table that matches takes the record
+  std::string name;                   // "refunds" or "ledger.refunds"
+  SqlMode mode = SqlMode::inbox;
+  std::string inbox = "inbox";          // inbox: the table of claims
+  std::optional<EffectKey> effect_key;  // always there with upsert, insert_ignore and insert; never with append
+  std::string effect_column = "effect_key";
+  std::string version_column;  // upsert: what is there stays when its value here is larger
+  std::vector<SqlColumn> columns;
+  int line = 0;  // of the configuration
+  // The array or object whose elements each become a row. Without keys, it is the payload itself.
+  std::optional<FieldPath> rows{};
+};
+
+enum class SqlTls : std::uint8_t { off, verify_full };
+
+struct SqlServer {
+  std::string host;  // a name, an address, or the absolute path of a socket (postgres: of its directory)
+  std::uint16_t port = 0;
+  std::string database;
+  std::string user;
+  std::string password_file;  // read anew for each connection; empty: none
+  SqlTls tls = SqlTls::verify_full;
+  std::string tls_ca;  // empty: the system's
+  std::string tls_cert;
+  std::string tls_key;
+  // A host:port to connect to in place of host and port, for certification. Names in certificates are compared with
+  // `host` all the same (mysql: with this one, its library knows no other).
+  std::string connect_to;
+  std::string client_name = "holdfast";
+  Nanoseconds connect_limit = std::chrono::seconds(10);
+  // The server gives up a statement after so long, and a wait for a lock after a third of it. No answer, and nothing
+  // that reached its machine, for half as long again: the connection is given up.
+  Nanoseconds statement_limit = std::chrono::seconds(30);
+};
+
+struct SqlTargetOptions {
+  std::string site;
+  SqlServer server;
+  std::vector<SqlTable> tables;
+  std::size_t batch = 256;             // records of a transaction, at most
+  std::size_t batch_bytes = 4u << 20;  // of what they make of the statement, likewise; one larger record goes alone
+};
+
+}  // namespace holdfast

@@ -1,0 +1,323 @@
+#include "forwarder/targets/sql/model/sql_row.h"
+
+#include <fmt/format.h>
+
+#include <algorithm>
+
+#include "crypto/plain_digest.h"
+#include "crypto/text.h"
+#include "forwarder/certification_mark.h"
+#include "forwarder/targets/sql/model/sql_dialect.h"
+#include "forwarder/targets/sql/model/sql_fit.h"
+#include "forwarder/targets/sql/model/sql_json.h"
+#include "spool/record/payload_field.h"
+
+namespace holdfast {
+namespace {
+
+using Value = std::variant<SqlValue, Reason>;
+
+constexpr std::size_t kAroundValue = 16;  // what the protocols put around a value, and more
+
+std::array<std::uint8_t, 32> content_digest(const Envelope& envelope) {
+  std::array<std::uint8_t, 8> subject_size{};
+  store_le(subject_size.data(), static_cast<std::uint64_t>(envelope.subject.size()));
+  return blake2b_256({subject_size, as_bytes(envelope.subject), envelope.payload});
+}
+
+Value text_value(std::string_view text) {
+  if (!is_utf8(text) || text.find('\0') != std::string_view::npos) return Reason::unencodable;
+  return sql_text(std::string(text));
+}
+
+// For the sources `field` and `item`.
+std::variant<JsonValue, Reason> find_source(const SqlColumn& source, const Envelope& envelope, std::string_view item) {
+  if (source.source == ColumnSource::field) return find_json_value(source.field, envelope.payload);
+  return source.field.keys.empty() ? read_json_value(item) : find_json_value(source.field, as_bytes(item));
+}
+
+bool is_json_null(const std::variant<JsonValue, Reason>& found) {
+  const auto* value = std::get_if<JsonValue>(&found);
+  return value != nullptr && value->type == JsonType::null;
+}
+
+Value field_value(const SqlDialect& dialect, const SqlColumn& column, const Envelope& envelope, const SqlType* type,
+                  const SqlItem& item) {
+  if (envelope.payload_omitted) return sql_null();
+  auto found = find_source(column, envelope, item.json);
+  if (auto* value = std::get_if<JsonValue>(&found)) return sql_value_of_json(dialect, type, std::move(*value));
+  const Reason reason = std::get<Reason>(found);
+  return reason == Reason::field_missing ? Value(sql_null()) : reason;
+}
+
+Value payload_value(const Envelope& envelope, bool as_text_of_it) {
+  if (envelope.payload_omitted) return sql_null();
+  if (as_text_of_it) return text_value(as_text(envelope.payload));
+  static constexpr std::uint8_t kNothing = 0;  // an empty view must still be one
+  return sql_bytes(envelope.payload.empty() ? ByteView(&kNothing, 0) : ByteView(envelope.payload));
+}
+
+Value origin_value(const SqlDialect& dialect, ColumnSource source, const Origin& origin) {
+  const bool of_stream = source == ColumnSource::stream || source == ColumnSource::stream_sequence;
+  if (of_stream && origin.stream.empty()) return sql_null();
+  switch (source) {
+    case ColumnSource::stream:
+      return text_value(origin.stream);
+    case ColumnSource::stream_sequence:
+      return sql_text(std::to_string(origin.sequence));
+    case ColumnSource::timestamp_ns:
+      return sql_text(std::to_string(origin.timestamp_ns));
+    default:
+      return sql_text(dialect.timestamp_text(origin.timestamp_ns));
+  }
+}
+
+Value value_of(const SqlDialect& dialect, const SqlColumn& column, const SqlType* type, const std::string& site,
+               const Delivery& delivery, const SqlItem& item) {
+  const DueRecord& record = *delivery.record;
+  const Envelope& envelope = record.envelope;
+  switch (column.source) {
+    case ColumnSource::payload:
+      return payload_value(envelope, type != nullptr && type->kind != SqlType::Kind::binary);
+    case ColumnSource::payload_text:
+      return payload_value(envelope, true);
+    case ColumnSource::field:
+    case ColumnSource::item:
+      return field_value(dialect, column, envelope, type, item);
+    case ColumnSource::item_key:
+      return sql_value_of_json(dialect, type, {JsonType::string, item.key});
+    case ColumnSource::joined: {
+      std::string joined;
+      for (const SqlColumn& part : column.parts) {
+        Value value = value_of(dialect, part, nullptr, site, delivery, item);
+        const auto* text = std::get_if<SqlValue>(&value);
+        if (text == nullptr || text->form == SqlValue::Form::null) return value;
+        joined.append(&part == column.parts.data() ? "" : " ").append(as_text(text->view()));
+      }
+      return sql_value_of_json(dialect, type, {JsonType::string, std::move(joined)});
+    }
+    case ColumnSource::header: {
+      const auto header = find_header(envelope, column.header);
+      return header ? text_value(*header) : Value(sql_null());
+    }
+    case ColumnSource::key:
+      return sql_text(delivery.wire_key);
+    case ColumnSource::subject:
+      return text_value(envelope.subject);
+    case ColumnSource::from_template: {
+      const auto text = column.text_template.render(delivery, site);
+      return text ? text_value(*text) : Value(sql_null());
+    }
+    case ColumnSource::site:
+      return text_value(delivery.record->site(site));
+    case ColumnSource::source:
+      return text_value(envelope.source);
+    case ColumnSource::stream:
+    case ColumnSource::stream_sequence:
+    case ColumnSource::timestamp:
+    case ColumnSource::timestamp_ns:
+      return origin_value(dialect, column.source, envelope.origin);
+    case ColumnSource::spool_sequence:
+      return sql_text(std::to_string(record.first_accepted().sequence));
+    case ColumnSource::accepted_at:
+      return sql_text(dialect.timestamp_text(record.first_accepted().wall_ns));
+    case ColumnSource::clock:
+      return sql_text(record.first_accepted().clock_trusted ? "trusted" : "untrusted");
+    case ColumnSource::priority:
+      return sql_text(std::to_string(record.priority));
+  }
+  return sql_null();
+}
+
+Reason reason_of_absence(const SqlColumn& column, const Envelope& envelope) {
+  if (envelope.payload_omitted && column.needs_payload()) return Reason::payload_omitted;
+  return column.reads_json() ? Reason::field_missing : Reason::rejected;
+}
+
+// Whether a row still carries a record whose payload is not JSON. The field "payload" is the whole of such a payload.
+bool survives_without_fields(const SqlTable& table, const Envelope& envelope) {
+  return std::ranges::any_of(table.columns, [&](const SqlColumn& column) {
+    if (column.source == ColumnSource::field) return column.field.text == "payload";
+    return envelope.payload.empty() || column.is_payload();
+  });
+}
+
+bool is_empty_object(std::string_view json) {
+  const auto is_visible = [](char c) { return c != ' ' && c != '\t' && c != '\r' && c != '\n'; };
+  return std::ranges::count_if(json, is_visible) == 2 && json.find('{') < json.find('}') &&
+         json.find('}') != std::string_view::npos;
+}
+
+// The generated payload of `certify` has none of the user's fields.
+bool is_generated_test_record(const Envelope& envelope) {
+  const auto run = find_header(envelope, kCertificationHeader);
+  return run && as_text(envelope.payload).starts_with(certification_mark(*run, envelope.origin.sequence));
+}
+
+// The first `field:` column, if the row would keep nothing of the payload. A field that is JSON null counts as found.
+const SqlColumn* unmatched_column(const SqlTable& table, const Envelope& envelope, const SqlRow& row) {
+  for (const SqlRow& one : row.table_rows()) {
+    for (std::size_t i = 0; i < table.columns.size(); ++i) {
+      if (table.columns[i].needs_payload() && one.values[i].form != SqlValue::Form::null) return nullptr;
+    }
+  }
+  if (row.has_items && std::ranges::all_of(row.items, is_empty_object, &SqlRow::item_json)) return nullptr;
+  if (envelope.payload.empty() || is_empty_object(as_text(envelope.payload))) return nullptr;
+  const SqlColumn* first = nullptr;
+  for (const SqlColumn& column : table.columns) {
+    if (!column.reads_json()) continue;
+    for (const SqlColumn& source : column.sources()) {
+      if (!source.reads_json()) continue;
+      for (const SqlRow& one : source.uses_item() ? row.table_rows() : row.table_rows().first(1)) {
+        if (is_json_null(find_source(source, envelope, one.item_json))) return nullptr;
+      }
+    }
+    if (first == nullptr) first = &column;
+  }
+  return is_generated_test_record(envelope) ? nullptr : first;
+}
+
+// Who is asked why finds the column's name beside the record.
+Outcome refused(Reason reason, const std::string& column) {
+  return rejected(reason, "column " + column);
+}
+
+// A payload that is not JSON is no fault of the column that happened to be read first.
+Outcome refused_field(Reason reason, const std::string& column, const FieldPath& path, const Envelope& envelope) {
+  if (path.keys.empty() || envelope.payload_omitted) return refused(reason, column);
+  const std::string why = explain_missing_field(path, envelope.payload);
+  if (find_field(path, envelope.payload) == std::variant<FieldValue, Reason>(Reason::not_json))
+    return rejected(reason, "cannot read the payload's fields: " + why);
+  return refused(reason, why.empty() ? column : column + ": " + why);
+}
+
+Outcome refused_column(Reason reason, const SqlColumn& column, const Envelope& envelope, const SqlRow& row) {
+  if (column.source == ColumnSource::field) return refused_field(reason, column.name, column.field, envelope);
+  const std::string why = explain_null_field(column, envelope, row);
+  return refused(reason, why.empty() ? column.name : column.name + ": " + why);
+}
+
+Outcome refused_value(Reason reason, const SqlColumn& column, const SqlType* type, const Envelope& envelope,
+                      const SqlRow& row) {
+  if (type == nullptr || (reason != Reason::field_object && reason != Reason::field_array))
+    return refused_column(reason, column, envelope, row);
+  const bool array = reason == Reason::field_array, whole_item = column.field.keys.empty();
+  return refused(reason, fmt::format("{0}: type {1:.100} cannot store `{2}`, which is an {3}; use a JSON or text type, "
+                                     "or name a value inside it, like `{2}{4}{5}`",
+                                     column.name, type->declaration, whole_item ? "item" : column.field.text,
+                                     array ? "array" : "object", whole_item ? ':' : '.', array ? "0" : "KEY"));
+}
+
+// The functions return the record's rejection, if any.
+struct RowFiller {
+  const SqlDialect& dialect;
+  const SqlTable& table;
+  const std::string& site;
+  const Delivery& delivery;
+  std::span<const SqlType> types;
+  const Envelope& envelope = delivery.record->envelope;
+
+  // `sibling` is an earlier row of the record, which has the values that do not depend on the item.
+  std::optional<Outcome> fill(SqlRow& row, const SqlItem& item, const SqlRow* sibling) const {
+    row.values.reserve(table.columns.size());
+    for (const SqlColumn& column : table.columns) {
+      if (sibling != nullptr && !column.uses_item()) {
+        row.values.push_back(sibling->values[row.values.size()]);
+      } else if (auto refusal = add_value(row, column, item)) {
+        return refusal;
+      }
+      row.bytes += row.values.back().view().size() + kAroundValue;
+    }
+    return std::nullopt;
+  }
+
+  std::optional<Outcome> add_value(SqlRow& row, const SqlColumn& column, const SqlItem& item) const {
+    const SqlType* type = types.empty() ? nullptr : &types[row.values.size()];
+    Value value = value_of(dialect, column, type, site, delivery, item);
+    if (const Reason* why = std::get_if<Reason>(&value)) {
+      const bool absent = *why == Reason::not_json && (column.required || survives_without_fields(table, envelope));
+      if (!absent) return refused_value(*why, column, type, envelope, row);
+      value = sql_null();
+    }
+    auto& made = std::get<SqlValue>(value);
+    if (column.required && made.form == SqlValue::Form::null) {
+      const Reason reason = reason_of_absence(column, envelope);
+      if (column.source != ColumnSource::from_template) return refused_column(reason, column, envelope, row);
+      return refused(reason, column.name + ": it is required, and the record has no such subject token or stream");
+    }
+    if (type != nullptr && made.form != SqlValue::Form::null) {
+      if (const auto misfit = fit_to_column(dialect, column, *type, made))
+        return refused(Reason::rejected, column.name + ": " + *misfit);
+    }
+    row.values.push_back(std::move(made));
+    return std::nullopt;
+  }
+
+  std::optional<Outcome> fill_items(SqlRow& record, const FieldPath& path) const {
+    auto items = sql_items(path, envelope);
+    if (auto* refusal = std::get_if<Outcome>(&items)) return std::move(*refusal);
+    record.has_items = true;
+    for (const SqlItem& item : std::get<std::vector<SqlItem>>(items)) {
+      SqlRow row;
+      row.digest = record.digest;
+      row.item_json = item.json;
+      if (table.effect_key) {
+        row.key = sql_item_key(record.key, item);
+        row.effect = sql_item_key(record.effect, item);
+      }
+      row.bytes = row.effect.size() + row.digest.size();
+      if (auto refusal = fill(row, item, record.items.empty() ? nullptr : record.items.data()))
+        return rejected(refusal->reason, fmt::format("element {}: {}", record.items.size(), refusal->words));
+      record.bytes += row.bytes;
+      if (record.bytes > kMaxSqlItemBytes)
+        return rejected(Reason::oversize, "rows: together they exceed 64 MiB; remove large columns such as a payload");
+      record.items.push_back(std::move(row));
+    }
+    return std::nullopt;
+  }
+};
+
+}  // namespace
+
+std::variant<SqlRow, Outcome> sql_row(const SqlDialect& dialect, const SqlTable& table, const std::string& site,
+                                      const Delivery& delivery, std::size_t place, std::span<const SqlType> types) {
+  const Envelope& envelope = delivery.record->envelope;
+  SqlRow row;
+  row.place = place;
+  row.key = delivery.wire_key;
+  if (table.effect_key) {
+    row.effect = delivery.wire_key;
+    if (const EffectKey& own = *table.effect_key) {
+      auto identity = identify(*own, delivery.record->site(site), envelope);
+      if (const Reason* why = std::get_if<Reason>(&identity))
+        return refused_field(*why, table.effect_column, own->field, envelope);
+      row.effect = wire_key(std::get<Identity>(identity).key);
+    }
+  }
+  if (table.mode == SqlMode::inbox || table.mode == SqlMode::insert) row.digest = content_digest(envelope);
+  row.bytes = row.key.size() + row.effect.size() + row.digest.size();
+  const RowFiller filler{dialect, table, site, delivery, types};
+  if (auto refusal = table.rows ? filler.fill_items(row, *table.rows) : filler.fill(row, {}, nullptr))
+    return *std::move(refusal);
+  if (const SqlColumn* column = unmatched_column(table, envelope, row)) {
+    return rejected(Reason::field_missing,
+                    fmt::format("no field: column of table {} matches the payload (column {}: {}); correct `columns`, "
+                                "or add a \"payload\" column",
+                                table.name, column->name, explain_null_field(*column, envelope, row.table_rows()[0])));
+  }
+  return row;
+}
+
+std::string explain_null_field(const SqlColumn& column, const Envelope& envelope, const SqlRow& row) {
+  for (const SqlColumn& source : column.sources()) {
+    if (!source.reads_json() || envelope.payload_omitted) continue;
+    const auto found = find_source(source, envelope, row.item_json);
+    if (std::holds_alternative<JsonValue>(found) && !is_json_null(found)) continue;
+    if (source.source == ColumnSource::field) return explain_missing_field(source.field, envelope.payload);
+    if (!source.field.keys.empty()) return explain_missing_field(source.field, as_bytes(row.item_json), "the element");
+    return is_json_null(found) ? "the element is null" : "the element is longer than 1 MiB";
+  }
+  return {};
+}
+
+}  // namespace holdfast

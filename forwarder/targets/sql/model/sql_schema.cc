@@ -1,0 +1,123 @@
+#include "forwarder/targets/sql/model/sql_schema.h"
+
+#include <fmt/format.h>
+
+#include <algorithm>
+#include <set>
+
+#include "forwarder/targets/sql/model/sql_dialect.h"
+#include "forwarder/targets/sql/model/sql_name.h"
+#include "forwarder/targets/sql/model/sql_row.h"
+#include "spool/base/ascii.h"
+
+namespace holdfast {
+namespace {
+
+std::string inbox_schema(const SqlDialect& dialect, const std::string& inbox) {
+  const SqlSchemaTypes& types = dialect.traits().types;
+  const auto name = [&](const char* column) { return quoted(dialect, column); };
+  return fmt::format("CREATE TABLE {} (\n  {} {} NOT NULL PRIMARY KEY,\n  {} {},\n  {} {}\n){};\n",
+                     quoted(dialect, inbox), name(kInboxKey), types.key, name(kDigestColumn), types.digest,
+                     name("taken_at"), types.inserted_at, dialect.traits().table_options);
+}
+
+constexpr const char* kRowIdColumn = "holdfast_row_id";
+
+// A table has only one primary key and one generated number.
+bool conflicts_with_row_id(const SqlColumn& column) {
+  const std::string type = in_lower_case(column.type);
+  const auto has = [&](const char* word) { return type.find(word) != std::string::npos; };
+  return has("primary key") || has("auto_increment") || type.starts_with("serial") ||
+         equal_ignoring_case(column.name, kRowIdColumn);
+}
+
+std::string table_schema(const SqlDialect& dialect, const SqlTable& table) {
+  const SqlSchemaTypes& types = dialect.traits().types;
+  std::string out = "CREATE TABLE " + quoted(dialect, table.name) + " (";
+  const char* comma = "\n  ";
+  const auto add = [&](const std::string& name, const std::string& type, const char* rest) {
+    out.append(comma).append(quoted(dialect, name)).append(" ").append(type).append(rest);
+    comma = ",\n  ";
+  };
+  if (table.effect_key) add(table.effect_column, types.key, " NOT NULL PRIMARY KEY");
+  if (table.mode == SqlMode::insert) add(kDigestColumn, types.digest, " NOT NULL");
+  for (const SqlColumn& column : table.columns)
+    add(column.name, sql_column_type(dialect, column), column.required ? " NOT NULL" : "");
+  if (!table.effect_key && types.row_id != nullptr && std::ranges::none_of(table.columns, conflicts_with_row_id))
+    add(kRowIdColumn, types.row_id, "");
+  return out + "\n)" + dialect.traits().table_options + ";\n";
+}
+
+}  // namespace
+
+const SqlColumnFact* find_fact(const SqlDialect& dialect, const std::vector<SqlColumnFact>& facts,
+                               const std::string& name) {
+  const auto found = std::ranges::find_if(facts, [&](const auto& fact) {
+    return dialect.traits().columns_ignore_case ? equal_ignoring_case(fact.name, name) : fact.name == name;
+  });
+  return found == facts.end() ? nullptr : &*found;
+}
+
+std::string sql_column_type(const SqlDialect& dialect, const SqlColumn& column) {
+  const SqlSchemaTypes& types = dialect.traits().types;
+  if (!column.type.empty()) return column.type;
+  if (column.time_unit || column.time_format) return types.timestamp;
+  switch (column.source) {
+    case ColumnSource::payload:
+      return types.bytes;
+    case ColumnSource::payload_text:
+      return types.text;
+    case ColumnSource::field:
+    case ColumnSource::header:
+    case ColumnSource::item:
+    case ColumnSource::joined:
+      return types.field != nullptr ? types.field : types.text;
+    case ColumnSource::key:
+      return types.key;
+    case ColumnSource::stream_sequence:
+    case ColumnSource::spool_sequence:
+    case ColumnSource::timestamp_ns:
+      return types.bigint;
+    case ColumnSource::timestamp:
+    case ColumnSource::accepted_at:
+      return types.timestamp;
+    case ColumnSource::priority:
+      return types.smallint;
+    case ColumnSource::subject:
+    case ColumnSource::from_template:
+    case ColumnSource::item_key:
+      return types.subject;
+    case ColumnSource::site:
+    case ColumnSource::source:
+    case ColumnSource::stream:
+    case ColumnSource::clock:
+      return types.label;
+  }
+  return "";
+}
+
+std::string sql_schema(const SqlDialect& dialect, const std::vector<SqlTable>& tables) {
+  std::set<std::string> made;
+  std::string out;
+  const auto add = [&](const std::string& name, const std::string& text) {
+    if (made.insert(name).second) out += (out.empty() ? "" : "\n") + text;
+  };
+  for (const SqlTable& table : tables) {
+    if (table.mode == SqlMode::inbox) add(table.inbox, inbox_schema(dialect, table.inbox));
+    add(table.name, table_schema(dialect, table));
+  }
+  return out;
+}
+
+std::vector<SqlColumnFact> table_facts(const SqlDialect& dialect, const SqlRows& answer) {
+  constexpr std::size_t kCells = 8;
+  std::vector<SqlColumnFact> facts;
+  for (const auto& row : answer.rows) {
+    if (row.size() != kCells || !row[0]) continue;
+    const auto yes = [&row](std::size_t cell) { return row[cell] == "y"; };
+    facts.push_back({*row[0], yes(1), yes(2), yes(3), yes(4), yes(5), yes(6), dialect.parse_type(row[7].value_or(""))});
+  }
+  return facts;
+}
+
+}  // namespace holdfast

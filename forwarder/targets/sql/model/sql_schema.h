@@ -1,0 +1,57 @@
+// The tables that a target needs: how they are made, and what is asked of those that are there. Pure.
+//
+// What a table must have (docs/reference/targets/sql.md): a transactional engine that survives a crash; the columns
+// that are written; and, for each key that arbitrates, a unique constraint of exactly that column, whose type compares
+// byte by byte and holds 200 of them. Keys are ASCII without spaces.
+#pragma once
+
+#include <string>
+#include <vector>
+
+#include "forwarder/targets/sql/model/sql_connection.h"
+#include "forwarder/targets/sql/model/sql_options.h"
+#include "forwarder/targets/sql/model/sql_type.h"
+
+namespace holdfast {
+
+inline constexpr const char* kInboxKey = "message_id";
+
+// CREATE TABLE statements for everything that the tables name, each once. For an operator to read, change and run.
+std::string sql_schema(const SqlDialect& dialect, const std::vector<SqlTable>& tables);
+// The type that it prints for a column.
+std::string sql_column_type(const SqlDialect& dialect, const SqlColumn& column);
+
+// A question about a table, and its values.
+struct SqlQuestion {
+  std::string statement;
+  std::vector<SqlValue> values;
+  const char* omitted = nullptr;  // what a fallback query leaves unverified, such as "triggers"
+  const char* needed = nullptr;   // the parts of the catalog that would show it
+};
+
+// What the answer says of one column: one row, with a cell per member in this order, and 'y' for true.
+struct SqlColumnFact {
+  std::string name;
+  bool exact = false;         // compares byte by byte and holds a key
+  bool unique = false;        // by a constraint that is its own
+  bool durable = false;       // the table's engine
+  bool other_unique = false;  // the table has another unique constraint, which does not hold this column
+  bool may_skip = false;      // PostgreSQL: a trigger or rule of the table may skip a row without an error
+  bool serial = false;        // MySQL: AUTO_INCREMENT
+  SqlType type = {};
+};
+std::vector<SqlColumnFact> table_facts(const SqlDialect& dialect, const SqlRows& answer);
+// Null if there is no such column.
+const SqlColumnFact* find_fact(const SqlDialect& dialect, const std::vector<SqlColumnFact>& facts,
+                               const std::string& name);
+
+// What rows and statements need to know about the tables as they exist on the server.
+struct SqlLayout {
+  std::vector<SqlType> types;  // one per configured column
+  bool inbox_digest = false;   // the inbox has the digest column
+  bool text_version = false;   // the version column would compare as text
+  bool count_rows = false;     // verify that no trigger or rule discarded a row
+  std::string last_serial;     // MySQL: the largest value of an AUTO_INCREMENT column that the table fills itself
+};
+
+}  // namespace holdfast

@@ -1,0 +1,111 @@
+#include "forwarder/targets/sql/model/sql_time.h"
+
+#include <fmt/format.h>
+
+#include <algorithm>
+#include <chrono>
+
+#include "crypto/text.h"
+#include "forwarder/targets/sql/model/sql_number.h"
+#include "forwarder/targets/sql/time/sql_time_parser.h"
+
+namespace holdfast {
+namespace {
+
+namespace chrono = std::chrono;
+
+constexpr std::size_t kMaxFractionDigits = 9;
+
+// The server reduces the fraction to the column's precision.
+std::string format_time_of_day(const WrittenTimeOfDay& time) {
+  const std::string_view fraction = time.fraction.substr(0, kMaxFractionDigits);
+  const auto seconds = time.seconds.count();
+  return fmt::format("{:02}:{:02}:{:02}{}{}", seconds / 3600, seconds / 60 % 60, seconds % 60,
+                     fraction.empty() ? "" : ".", fraction);
+}
+
+std::string format_day(chrono::sys_days midnight) {
+  const chrono::year_month_day day(midnight);
+  return fmt::format("{:04}-{:02}-{:02}", static_cast<int>(day.year()), static_cast<unsigned>(day.month()),
+                     static_cast<unsigned>(day.day()));
+}
+
+std::string format_zone_offset(chrono::seconds offset) {
+  if (offset.count() == 0) return "Z";
+  const std::string text = (offset.count() < 0 ? '-' : '+') + format_time_of_day({chrono::abs(offset), {}});
+  return text.ends_with(":00") ? text.substr(0, text.rfind(':')) : text;
+}
+
+std::optional<std::string> time_text(const SqlType& type, const WrittenTime& written) {
+  const chrono::seconds offset = written.offset.value_or(chrono::seconds(0));
+  if (!written.time || written.date || !written.zone.empty() || (offset.count() != 0 && !type.zoned))
+    return std::nullopt;
+  return format_time_of_day(*written.time) + (type.zoned ? format_zone_offset(offset) : "");
+}
+
+std::optional<std::string> timestamp_text(const SqlType& type, bool allow_rounding, const WrittenTime& written) {
+  const WrittenTimeOfDay time = written.time.value_or(WrittenTimeOfDay());
+  if (!written.date || time.seconds > chrono::days(1)) return std::nullopt;
+  const bool only_date = type.kind == SqlType::Kind::date;  // an offset must not move it to another day
+  if (written.offset_may_be_time && !type.zoned) return std::nullopt;
+  const bool stays_local = only_date || type.zoned;
+  if (!written.zone.empty() && !(stays_local && is_server_zone(written.zone))) return std::nullopt;
+  const chrono::seconds offset = written.offset.value_or(chrono::seconds(0));
+  const chrono::sys_seconds moment = *written.date + time.seconds - (stays_local ? chrono::seconds(0) : offset);
+  const auto midnight = chrono::floor<chrono::days>(moment);
+  std::string text = format_day(midnight);
+  if (only_date)
+    return allow_rounding || (moment == midnight && time.fraction.empty()) ? std::optional(text) : std::nullopt;
+  text += ' ' + format_time_of_day({moment - midnight, time.fraction});
+  if (type.zoned) text += written.zone.empty() ? format_zone_offset(offset) : ' ' + std::string(written.zone);
+  return written.before_christ ? text + " BC" : text;
+}
+
+std::optional<UnixTimeUnit> evident_unit(const SqlNumber& number, bool negative) {
+  constexpr std::int64_t kDigitsOfSeconds = 10, kDigitsOfMilliseconds = 13;
+  if (negative) return std::nullopt;
+  if (whole_digits(number) == kDigitsOfSeconds) return UnixTimeUnit::seconds;
+  if (whole_digits(number) == kDigitsOfMilliseconds) return UnixTimeUnit::milliseconds;
+  return std::nullopt;
+}
+
+}  // namespace
+
+std::optional<std::string> sql_time_text(const SqlType& type, bool allow_rounding, std::string_view text) {
+  const bool only_time = type.kind == SqlType::Kind::time;
+  if (!only_time && (text == "infinity" || text == "-infinity" || text == "+infinity")) return std::string(text);
+  const auto written = parse_written_time(text);
+  if (!written || (written->before_christ && (only_time || !type.zoned))) return std::nullopt;
+  return only_time ? time_text(type, *written) : timestamp_text(type, allow_rounding, *written);
+}
+
+std::optional<std::string> unix_time_text(std::string_view text, std::optional<UnixTimeUnit> unit) {
+  constexpr std::int64_t kFirstSecond = -62'135'596'800, kLastSecond = 253'402'300'799;  // of the years 1 to 9999
+  constexpr std::int64_t kMaxDigitsOfSeconds = 12, kNanosecondsInSecond = 1'000'000'000;
+  auto number = parse_sql_number(text);
+  if (!number) return std::nullopt;
+  const bool negative = text.starts_with('-');
+  if (!unit) unit = evident_unit(*number, negative);
+  if (!unit) return std::nullopt;
+  number->exponent -= static_cast<std::int64_t>(*unit);
+  if (whole_digits(*number) > kMaxDigitsOfSeconds) return std::nullopt;
+
+  std::int64_t seconds = parse_decimal<std::int64_t>(truncated_digits(*number)).value_or(0);
+  const std::string all = truncated_digits(*number, static_cast<int>(kMaxFractionDigits));
+  const std::string fraction = all.substr(all.size() - std::min(all.size(), kMaxFractionDigits));
+  std::int64_t nanoseconds = parse_decimal<std::int64_t>(fraction).value_or(0);
+  if (negative) seconds = -seconds;
+  if (negative && nanoseconds != 0) {
+    --seconds;
+    nanoseconds = kNanosecondsInSecond - nanoseconds;
+  }
+  if (seconds < kFirstSecond || seconds > kLastSecond) return std::nullopt;
+
+  const chrono::sys_seconds utc{chrono::seconds(seconds)};
+  const auto midnight = chrono::floor<chrono::days>(utc);
+  std::string decimals = fmt::format("{:09}", nanoseconds);
+  decimals.resize(decimals.find_last_not_of('0') + 1);
+  return format_day(midnight) + 'T' + format_time_of_day({utc - midnight, decimals}) + 'Z';
+}
+
+}  // namespace holdfast

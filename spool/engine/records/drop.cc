@@ -1,0 +1,110 @@
+#include "spool/engine/records/drop.h"
+
+#include <algorithm>
+
+#include "spool/engine/records/settle.h"
+
+namespace holdfast {
+namespace {
+
+// Returns false if the record is to be dropped. Otherwise it is about to leave, as delivered or for the quarantine.
+bool leaves_anyway(const StateLock& state, const PendingRecord& pending) {
+  const Sequence sequence = pending.row.sequence;
+  std::vector<TargetNumber> waiting = pending.row.waiting;
+  if (!pending.in_file) {
+    // Targets may have settled it since it was listed.
+    const JournalRecord* record = state->custody.records().find(sequence);
+    if (record == nullptr || !state->custody.in_custody(*record)) return true;
+    waiting = state->custody.waiting_targets(*record);
+  }
+  std::erase_if(waiting, [&](TargetNumber target) { return state->unwritten.hides(sequence, target); });
+  const Route& route = state->custody.route(pending.row.route);
+  if (required_bits(route) == 0 || !required_of(route, waiting).empty()) return false;
+  for (const TargetNumber optional : waiting) go_without(state, optional, sequence);  // (R112)
+  return true;
+}
+
+void note_dropped(const StateLock& state, DropCause cause, const IndexedRecord& row) {
+  const std::int64_t accepted = row.accepted_wall_ns;
+  DroppedRecords& summary = state->dropped
+                                .try_emplace({cause, row.route, row.priority},
+                                             DroppedRecords{cause, row.route, row.priority, 0, accepted, accepted})
+                                .first->second;
+  ++summary.records;
+  summary.oldest_wall_ns = std::min(summary.oldest_wall_ns, accepted);
+  summary.newest_wall_ns = std::max(summary.newest_wall_ns, accepted);
+}
+
+void count_dropped(const StateLock& state, const PendingRecord& pending) {
+  const JournalRecord* record = pending.in_file ? nullptr : state->custody.records().find(pending.row.sequence);
+  for (const TargetNumber target : record != nullptr ? state->custody.waiting_targets(*record) : pending.row.waiting) {
+    if (!state->unwritten.hides(pending.row.sequence, target)) ++state->custody.target(target).dropped;
+  }
+}
+
+IndexChange removal_of(const Storage& storage, DropCause cause, const std::vector<const PendingRecord*>& dropped) {
+  IndexChange change;
+  for (const PendingRecord* record : dropped)
+    (record->in_file ? change.left : change.entombed).push_back(record->row.sequence);
+  // Tombstones keep records of the journal from coming back until their segment is reused. They have no file.
+  change.unlinked = change.entombed;
+  const auto in_use = storage.journal->in_use();
+  if (!in_use.empty()) change.forget_tombstones_below = in_use.front().base;
+  if (cause == DropCause::expired) {
+    change.add.expired = dropped.size();
+  } else {
+    change.add.discarded = change.add.evicted = dropped.size();
+  }
+  return change;
+}
+
+Result<void> remove_dropped(Storage& storage, Catalog& catalog, FileChanges& changes, DropCause cause,
+                            const std::vector<const PendingRecord*>& dropped) {
+  IndexChange change = removal_of(storage, cause, dropped);
+  const auto in_memory = [&](const StateLock& state) {
+    for (const PendingRecord* record : dropped) {
+      count_dropped(state, *record);
+      give_up_place(state, record->row.sequence);
+      note_dropped(state, cause, record->row);
+    }
+  };
+  // A file that is gone must have a tombstone on the disk, or it would be reported as lost (R111).
+  HOLDFAST_TRY(catalog.apply(change, Durability::durable, in_memory));
+  std::vector<LeavingFile> files;
+  for (const PendingRecord* record : dropped) {
+    if (record->in_file) files.push_back({record->row.id, record->row.sequence, 0, record->row.packed});
+  }
+  return changes.unlink(files);
+}
+
+}  // namespace
+
+Result<void> drop_records(Storage& storage, Catalog& catalog, FileChanges& changes, DropCause cause,
+                          std::span<const PendingRecord> records) {
+  std::vector<const PendingRecord*> dropped;
+  {
+    const auto state = catalog.lock_state();
+    for (const PendingRecord& record : records) {
+      if (!leaves_anyway(state, record)) dropped.push_back(&record);
+    }
+  }
+  if (!dropped.empty()) HOLDFAST_TRY(remove_dropped(storage, catalog, changes, cause, dropped));
+  if (dropped.size() == records.size()) return {};
+  // Not earlier: a settlement that has just arrived would count a chosen record as delivered too.
+  HOLDFAST_TRY(apply_settled(catalog, changes.leaving));
+  catalog.note_removal();
+  return {};
+}
+
+Sequence committed_below(Storage& storage) {
+  const auto commit_lock = storage.lock_commit();
+  return storage.next_sequence();
+}
+
+std::uint64_t rescan_count(const StateLock& state) {
+  std::uint64_t count = 0;
+  for (const TargetState& target : state->custody.targets()) count += target.generation;
+  return count;
+}
+
+}  // namespace holdfast

@@ -1,0 +1,28 @@
+// Removes undelivered records from custody, for expiry and eviction. The caller holds the upkeep lock.
+#pragma once
+
+#include <span>
+
+#include "spool/engine/records/file_changes.h"
+
+namespace holdfast {
+
+struct PendingRecord {
+  IndexedRecord row;
+  bool in_file = false;  // false: only the journal has it, and `row` is not in the index
+};
+
+// Counts and removes the records in one durable transaction, then unlinks their files (R111). A record that no
+// required target needs any more is not counted: it leaves as delivered, without its optional targets (R112).
+// After `full`, the call can be repeated.
+Result<void> drop_records(Storage& storage, Catalog& catalog, FileChanges& changes, DropCause cause,
+                          std::span<const PendingRecord> records);
+
+// The lowest sequence that may still be assigned to a record. Waits for the commit in progress, so that every record
+// below it can be found in the journal's custody or in the index.
+Sequence committed_below(Storage& storage);
+
+// Grows when records may have appeared, or changed their route, behind a scan that has already passed them.
+std::uint64_t rescan_count(const StateLock& state);
+
+}  // namespace holdfast

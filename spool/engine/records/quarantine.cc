@@ -1,0 +1,607 @@
+#include "spool/engine/records/quarantine.h"
+
+#include <fmt/format.h>
+
+#include <algorithm>
+
+#include "spool/engine/records/name_lookup.h"
+#include "spool/engine/records/search.h"
+#include "spool/engine/records/settle.h"
+#include "spool/engine/records/true_times.h"
+#include "spool/files/unread_file.h"
+#include "spool/format/note.h"
+#include "spool/fs/reserve.h"
+#include "spool/record/compared_payload.h"
+#include "spool/record/site_component.h"
+#include "spool/sizing.h"
+
+namespace holdfast {
+namespace {
+
+using Row = std::optional<IndexedRecord>;  // nothing: the journal alone has the record
+
+// An optional target's word is not for the quarantine: the record goes without it from then on (R69). That of a
+// required one waits until the others have said theirs: they shall have the record first. It is in custody.
+bool goes_on(const StateLock& state, const Rejection& rejection, const Row& row) {
+  if (rejection.target == TargetNumber{}) return false;
+  const JournalRecord* record = row ? nullptr : state->custody.records().find(rejection.sequence);
+  const Route& route = state->custody.route(row ? row->route : record->route);
+  if (is_optional(route, rejection.target) && required_bits(route) != 0) {
+    go_without(state, rejection.target, rejection.sequence);
+    return true;
+  }
+  auto others = required_of(route, row ? row->waiting : state->custody.waiting_targets(*record));
+  std::erase(others, rejection.target);
+  if (state->unwritten.all_reject(rejection.sequence, others)) return false;
+  state->unwritten.remember(rejection);
+  return true;
+}
+
+// The targets that have the record, and the optional ones whose rejection is final (R69).
+std::vector<TargetNumber> finished_targets(const StateLock& state, const Rejection& rejection, const Row& row) {
+  const JournalRecord* record = row ? nullptr : state->custody.records().find(rejection.sequence);
+  if (!row && record == nullptr) return {};
+  const Route& route = state->custody.route(row ? row->route : record->route);
+  const std::vector<TargetNumber> waiting = row ? row->waiting : state->custody.waiting_targets(*record);
+  std::vector<TargetNumber> finished = all_targets(route);
+  std::erase_if(finished, [&](TargetNumber target) {
+    // A rejection does not wait until an optional target's settlement has reached the row.
+    const bool has_settled = rejection.target != TargetNumber{} && is_optional(route, target) &&
+                             state->unwritten.hides(rejection.sequence, target);
+    return target == rejection.target || (std::ranges::count(waiting, target) > 0 && !has_settled);
+  });
+  return finished;
+}
+
+// What could not be read once can be read now: the memory's fault.
+void back_into_line(const StateLock& state, Sequence sequence) {
+  state->custody.send_all_back();
+  state->unwritten.show(sequence);
+}
+
+// The bytes as they are, sound or not: from the journal while it holds the record, else from the file. Sound ones
+// rather than others. `corrupt`: the medium does not give the file back.
+Result<Bytes> frame_to_keep(Storage& storage, Catalog& catalog, Sequence sequence, const Row& row) {
+  const auto spot = catalog.lock_state()->custody.records().spot_of(sequence);
+  Bytes frame;
+  if (spot) {
+    const auto read = storage.journal->read(*spot, frame);
+    if (read && (!row || is_frame_of(frame, sequence, storage.keyring))) return frame;
+    if (!row) return read.error();
+  }
+  CHECK(row.has_value());
+  auto file = storage.files.read_as_found(*row);
+  // Nor does what the journal has made of it stand for a file that cannot be read just now (R79).
+  if (!file && file.error().kind != ErrorKind::not_found && file.error().kind != ErrorKind::invalid) return file;
+  if (spot && !frame.empty() && !(file && is_frame_of(*file, sequence, storage.keyring))) return frame;
+  return file;
+}
+
+// A pack that is cut to the size of one frame looks like a file of one record, and yields its first frame.
+bool belongs_to_neighbour(const Keyring& keyring, const IndexedRecord& row, ByteView frame) {
+  const auto header = read_header(frame, keyring.namer());
+  return row.packed.is_packed() && header && header->id != row.id;
+}
+
+// Part of the frame is not on the disk at all, so nothing can decrypt it.
+bool is_destroyed(const Keyring& keyring, const IndexedRecord& row, ByteView frame) {
+  return frame.size() < row.size || all_zero(frame) || belongs_to_neighbour(keyring, row, frame);
+}
+
+// Why, in the end. None: it is sound after all.
+Reason reason_of(const Keyring& keyring, const Rejection& rejection, ByteView frame) {
+  const bool unreadable = rejection.target == TargetNumber{} && rejection.reason >= Reason::damaged &&
+                          rejection.reason <= Reason::undecodable;
+  const bool sound = unreadable && is_frame_of(frame, rejection.sequence, keyring) &&
+                     std::holds_alternative<OpenedBody>(open_record(frame, keyring));
+  return sound ? Reason::none : rejection.reason;
+}
+
+// Its file can be neither read nor moved: it stays in custody, and is due to nobody in this life (R82).
+Result<void> stay(Storage& storage, Catalog& catalog, const Rejection& rejection) {
+  const Sequence sequence = rejection.sequence;
+  storage.life.notice(out_of_reach_text(record_directory(sequence)));
+  const auto state = catalog.lock_state();
+  if (JournalRecord* record = state->custody.records().find(sequence)) record->unproven = false;
+  state->unwritten.note_unreadable(sequence, rejection.target);
+  return {};
+}
+
+struct Opened {
+  std::optional<OpenedBody> record;
+  Note note;
+};
+
+// A quarantine file: the record's frame as it was found, and the note behind it. Either may be unreadable.
+Opened open_quarantined(ByteView bytes, const Keyring& keyring) {
+  Opened opened;
+  opened.note.reason = Reason::damaged;
+  const auto header = read_header(bytes, keyring.namer());
+  if (!header || kFrameHeaderSize + header->body_size > bytes.size()) return opened;
+  const std::size_t size = kFrameHeaderSize + header->body_size;
+  auto record = open_record(bytes.first(size), keyring);
+  if (OpenedBody* whole = std::get_if<OpenedBody>(&record)) opened.record = std::move(*whole);
+  const ByteView behind = bytes.subspan(size);
+  const auto note_header = read_header(behind, keyring.namer());
+  if (!note_header || note_header->kind != FrameKind::note) return opened;
+  const SecretKey* key = keyring.data_key(note_header->data_key_id);
+  if (key == nullptr) return opened;
+  const auto note_body = open_frame(*note_header, behind, *key, keyring.namer());
+  if (!note_body) return opened;
+  if (auto note = decode_note(*note_body)) opened.note = std::move(*note);
+  return opened;
+}
+
+// Calls `act` for each quarantined record that the filter matches; counts how many times it said true, and false.
+Result<Requeued> for_each_quarantined(Storage& storage, Catalog& catalog, const RecordFilter& filter,
+                                      const OnProgress& progress,
+                                      const std::function<Result<bool>(const QuarantinedRecord&)>& act) {
+  Requeued acted;
+  for (Sequence after = filter.after;;) {
+    const auto some = catalog.lock_index()->list_quarantine(after, kPage);
+    if (!some) return some.error();
+    for (const QuarantinedRecord& record : *some) {
+      after = record.sequence;
+      if (filter.through && after > *filter.through) return acted;
+      if (progress) progress(1);
+      bool wanted = filter.may_match(record);
+      if (wanted && filter.needs_body()) {
+        auto bytes = storage.files.read_quarantined(record.id, record.sequence);
+        if (!bytes && !is_no_record(bytes.error().kind)) return bytes.error();
+        const Opened opened = bytes ? open_quarantined(*bytes, storage.keyring) : Opened{};
+        wanted = opened.record &&
+                 filter.matches_body(opened.record->body.envelope.subject, first_site_of(storage, *opened.record));
+      }
+      if (!wanted) continue;
+      auto done = act(record);
+      if (!done) return done.error();
+      ++(*done ? acted.changed : acted.stayed);
+    }
+    if (some->size() < kPage) return acted;
+  }
+}
+
+// What it is known by in custody. What was refused is named anew, for targets and ledger; what was not keeps the name
+// that it may have been sent by.
+LedgerEntry name_anew(const Storage& storage, const RecordId& id, const std::optional<Identity>& identity,
+                      OpenedBody& opened) {
+  LedgerEntry entry{id, {}, false, opened.header.content};
+  RecordBody& body = opened.body;
+  if (identity && !body.envelope.provenance && is_refused_key(body.key)) {
+    const std::string* former_site = storage.run.sites.former_site_of(opened.header.sequence, body.key);
+    body.key = former_site == nullptr ? identity->key : key_with_site(identity->key, *former_site);
+    entry.id = storage.keyring.namer().record_id(body.key);
+    entry.content = content_of(storage.keyring.namer(), entry.id, body.envelope);
+  }
+  storage.places.note(body, entry);
+  return entry;
+}
+
+}  // namespace
+
+// It has left otherwise, after its file in quarantine was written and before the index knew: the file goes.
+Result<void> Quarantine::remove_begun(const Rejection& rejection) {
+  if (!rejection.begun) return {};
+  const auto rows = catalog_.lock_index()->list_quarantine(rejection.sequence - 1, 1);
+  if (!rows) return rows.error();
+  const bool there = std::ranges::any_of(*rows, [&](const QuarantinedRecord& row) {
+    return row.sequence == rejection.sequence && row.id == rejection.id;
+  });
+  if (there) return {};
+  return changes_.leaving.remove_quarantined({{rejection.id, rejection.sequence}});
+}
+
+// The file in quarantine is on the medium: the record's own place is given up, by one durable transaction.
+Result<void> Quarantine::move_to_quarantine(const QuarantinedRecord& record, const Row& row) {
+  const bool has_row = row.has_value();
+  IndexChange change;
+  change.set_aside.push_back(record);
+  (has_row ? change.left : change.entombed).push_back(record.sequence);
+  if (!has_row) {
+    change.unlinked.push_back(record.sequence);
+    const auto state = catalog_.lock_state();
+    const JournalRecord* journalled = state->custody.records().find(record.sequence);
+    if (journalled != nullptr && journalled->place == Place::journal)
+      change.remember.push_back(ledger_entry(*journalled));
+  }
+  HOLDFAST_TRY(catalog_.apply(change, Durability::durable,
+                              [&](const StateLock& state) { give_up_place(state, record.sequence); }));
+  if (!has_row) return {};
+  return changes_.unlink(std::vector{LeavingFile{record.id, record.sequence, 0, row->packed}});
+}
+
+// The medium does not give the file back.
+Result<void> Quarantine::set_aside_file(const Rejection& rejection, const IndexedRecord& row) {
+  HOLDFAST_TRY(set_aside_unread(storage_.fs, row.id, row.sequence));
+  auto moved = move_to_quarantine({row.sequence, row.id, rejection.reason, rejection.target, row.route, row.priority,
+                                   row.size, row.accepted_wall_ns},
+                                  row);
+  if (!moved && moved.error().kind != ErrorKind::io) HOLDFAST_TRY(undone(take_back(storage_.fs, row.id, row.sequence)));
+  return moved;
+}
+
+// Counts the record as lost and saves what is left of it. The tombstone stays until the unlink is synced (R150).
+Result<void> Quarantine::declare_destroyed(const IndexedRecord& row, ByteView remains) {
+  if (!all_zero(remains) && !belongs_to_neighbour(storage_.keyring, row, remains))
+    HOLDFAST_TRY(storage_.files.write_damaged(remains));
+  IndexChange change;
+  change.left.push_back(row.sequence);
+  change.add.lost = 1;
+  HOLDFAST_TRY(catalog_.apply(change, Durability::durable,
+                              [&](const StateLock& state) { give_up_place(state, row.sequence); }));
+  storage_.life.notice(
+      fmt::format("LOST: a file in {} was truncated or zeroed; check the disk", record_directory(row.sequence)));
+  // unlink() leaves a file without a header that it knows. Here the row has shown whose file it is.
+  const auto header = storage_.files.peek(row.id, row.sequence);
+  if (!header && header.error().kind == ErrorKind::io) return header.error();
+  if (!header && header.error().kind == ErrorKind::corrupt) {
+    const auto removed = storage_.fs.remove(record_path(row.id, row.sequence));
+    if (!removed && removed.error().kind == ErrorKind::io) return removed;
+  }
+  return changes_.unlink(std::vector{LeavingFile{row.id, row.sequence}});
+}
+
+// Whether it was begun is noted in the rejection, for the next try.
+Result<void> Quarantine::keep(Rejection& rejection, const RecordId& id, const Row& row) {
+  if (row && row->packed.is_member()) return keep_member(rejection, *row);
+  const Sequence sequence = rejection.sequence;
+  auto frame = frame_to_keep(storage_, catalog_, sequence, row);
+  if (!frame && frame.error().kind == ErrorKind::not_found) return declare_lost(sequence, id);
+  if (!frame && frame.error().kind == ErrorKind::out_of_reach) return stay(storage_, catalog_, rejection);
+  if (!frame && frame.error().kind == ErrorKind::corrupt && row) {
+    const auto moved = set_aside_file(rejection, *row);
+    return !moved && moved.error().kind == ErrorKind::out_of_reach ? stay(storage_, catalog_, rejection) : moved;
+  }
+  if (!frame) return frame.error();
+  if (row && is_destroyed(storage_.keyring, *row, *frame)) {
+    Bytes elsewhere;  // the row's offset is only a cache
+    const auto found = storage_.files.read(id, sequence, elsewhere);
+    if (!found) return is_no_record(found.error().kind) ? declare_destroyed(*row, *frame) : found;
+    *frame = std::move(elsewhere);
+  }
+  return keep_frame(rejection, id, row, *frame);
+}
+
+// A member is copied out as a frame. An unreadable one has no bytes of its own to keep.
+Result<void> Quarantine::keep_member(Rejection& rejection, const IndexedRecord& row) {
+  auto member = read_member(storage_, catalog_, row.sequence, row.packed);
+  if (!member && is_spool_failure(member.error().kind)) return member.error();
+  if (!member && member.error().kind != ErrorKind::not_found) return stay(storage_, catalog_, rejection);
+  if (OpenedBody* whole = member ? std::get_if<OpenedBody>(&*member) : nullptr) {
+    FrameHeader& header = whole->header;
+    header.content = content_of(storage_.keyring.namer(), header.id, whole->body.envelope);
+    return keep_frame(rejection, header.id, row, storage_.sealer.reseal(header, whole->body));
+  }
+  if (member && std::get<Reason>(*member) != Reason::damaged) {  // (R220)
+    storage_.life.notice(
+        fmt::format("records in {} stay queued, because they are {}; they need the latest manifest and the release "
+                    "that wrote them",
+                    record_directory(row.sequence), reason_text(std::get<Reason>(*member))));
+    return {};
+  }
+  const auto counted = rewriter_.count_losses(pack_key(row.sequence, row.packed));
+  if (!counted && counted.error().kind == ErrorKind::out_of_reach) return stay(storage_, catalog_, rejection);
+  HOLDFAST_TRY(counted);
+  const auto remaining = catalog_.lock_index()->find(row.sequence);
+  if (!remaining) return remaining.error();
+  if (*remaining) back_into_line(catalog_.lock_state(), row.sequence);
+  return remove_begun(rejection);
+}
+
+Result<void> Quarantine::keep_frame(Rejection& rejection, const RecordId& id, const Row& row, ByteView frame) {
+  const Sequence sequence = rejection.sequence;
+  const auto header = read_header(frame, storage_.keyring.namer());
+  const Reason reason = reason_of(storage_.keyring, rejection, frame);
+  if (reason == Reason::none) {
+    back_into_line(catalog_.lock_state(), sequence);
+    return {};
+  }
+
+  FrameHeader note_header;
+  note_header.sequence = sequence;
+  note_header.id = id;
+  if (header) note_header = *header;
+  const std::vector<TargetNumber> finished = finished_targets(catalog_.lock_state(), rejection, row);
+  Bytes note;
+  storage_.sealer.append_note(note_header, reason, rejection.target, rejection.words, note, finished);
+  rejection.id = id;
+  rejection.begun = true;
+  // On the medium before the record's own place is touched (R28).
+  HOLDFAST_TRY(storage_.files.write_quarantined(id, sequence, frame, note));
+  return move_to_quarantine({sequence, id, reason, rejection.target, static_cast<RouteNumber>(note_header.route),
+                             note_header.priority, frame.size() + note.size(), note_header.accepted_wall_ns},
+                            row);
+}
+
+// A copy takes a block and an inode, ten times what the record took in its pack. A target may reject a whole backlog.
+bool Quarantine::may_copy_from_pack(bool only_rejected_remain) {
+  if (catalog_.lock_index()->quarantine_bytes() >= storage_.options.limits.quarantine_max_bytes) return false;
+  const PressureKind pressure = catalog_.lock_state()->gauge.pressure().kind;
+  return pressure == PressureKind::none || pressure == PressureKind::max_records ||
+         (pressure == PressureKind::disk_full && only_rejected_remain);
+}
+
+Result<bool> Quarantine::set_aside(Rejection& rejection, bool only_rejected_remain) {
+  const Sequence sequence = rejection.sequence;
+  const auto row = catalog_.lock_index()->find(sequence);
+  if (!row) return row.error();
+  std::optional<RecordId> id;
+  {
+    const auto state = catalog_.lock_state();
+    JournalRecord* record = state->custody.records().find(sequence);
+    if (*row) {
+      id = (*row)->id;
+    } else if (record != nullptr && state->custody.in_custody(*record)) {
+      id = record->id;
+    } else {
+      state->unwritten.show(sequence);
+    }
+    if (id && goes_on(state, rejection, *row)) return true;
+  }
+  if (!id) {
+    HOLDFAST_TRY(remove_begun(rejection));
+    return true;
+  }
+  // An unreadable member is not copied, so it needs no space.
+  const bool is_readable = rejection.target != TargetNumber{} || rejection.reason == Reason::unfiled;
+  const bool packed = *row && ((*row)->packed.is_packed() || ((*row)->packed.is_member() && is_readable));
+  rejection.packed = packed && rejection.target != TargetNumber{};
+  if (rejection.packed && !may_copy_from_pack(only_rejected_remain)) return false;
+  // From its own file to another is no more than there was; from the journal or out of a pack it is. The reserve is
+  // for settlements, as long as there can be any (R100).
+  const RoomFor room = *row && (!packed || only_rejected_remain) ? RoomFor::what_has_files : RoomFor::files;
+  auto kept = room == RoomFor::files ? check_space_for_settlements(storage_.fs, 0) : Result<void>();
+  if (kept) kept = catalog_.where_room_may_be(room, [&] { return keep(rejection, *id, *row); });
+  if (!kept && kept.error().kind == ErrorKind::full && rejection.packed) return false;
+  HOLDFAST_TRY(kept);
+  return true;
+}
+
+// Records that wait in their packs are no failure: nothing else has to wait for them.
+Result<void> Quarantine::set_aside_rejected() {
+  std::size_t left = 0;
+  std::uint64_t in_custody = catalog_.lock_index()->records();
+  {
+    const auto state = catalog_.lock_state();
+    state->unwritten.ask_for_forgotten();
+    left = state->unwritten.rejections();
+    in_custody += state->custody.counts().live;
+  }
+  const bool only_rejected_remain = in_custody <= left;
+  for (bool packs_wait = false; left > 0; --left) {
+    std::optional<Rejection> rejection = catalog_.lock_state()->unwritten.take_rejection();
+    if (!rejection) break;
+    const auto done =
+        packs_wait && rejection->packed ? Result<bool>(false) : set_aside(*rejection, only_rejected_remain);
+    if (done && *done) continue;
+    catalog_.lock_state()->unwritten.put_back(std::move(*rejection));
+    if (!done) return done.error();
+    if (!std::exchange(packs_wait, true))
+      storage_.life.notice(
+          "rejected records stay queued, because the quarantine or the spool is full; requeue or drop quarantined "
+          "records, or free some space");
+  }
+  catalog_.lock_state()->unwritten.ask_for_forgotten();
+  return {};
+}
+
+// A row without a file, and nothing that explains it: the loss alarm (R45).
+Result<void> Quarantine::declare_lost(Sequence sequence, const RecordId& id) {
+  IndexChange change;
+  change.left.push_back(sequence);
+  change.unlinked.push_back(sequence);
+  change.add.lost = 1;
+  HOLDFAST_TRY(catalog_.apply(change, Durability::durable));
+  storage_.life.notice(fmt::format("LOST: the file of record {} (sequence {}) is missing", id.short_hex(), sequence));
+  const auto state = catalog_.lock_state();
+  forget(state, sequence);
+  state->unwritten.show(sequence);
+  return {};
+}
+
+// The tombstone stays until the unlink is on the medium: a file that comes back after a cut meets it.
+Result<void> Quarantine::drop_from_quarantine(const QuarantinedRecord& record, IndexChange change) {
+  change.quarantine_dropped.emplace_back(record.id, record.sequence);
+  change.entombed.push_back(record.sequence);
+  HOLDFAST_TRY(catalog_.apply(change, Durability::durable));
+  return changes_.leaving.remove_quarantined({{record.id, record.sequence}});
+}
+
+// Whether another record of this identity is here; of one that was renamed: or ever was (R62). With the commit lock:
+// none comes meanwhile.
+Result<bool> Quarantine::is_taken(const CommitLock&, const LedgerEntry& identity, bool renamed) {
+  {
+    const auto state = catalog_.lock_state();
+    const JournalRecord* record = state->custody.records().find(identity.id);
+    if (record != nullptr && (renamed || state->custody.in_custody(*record))) return true;
+  }
+  const auto found =
+      catalog_.lock_index()->ledger().find(identity.id, identity.positional ? identity.position : std::nullopt);
+  if (!found) return found.error();
+  const std::optional<Seen>& seen = *found;
+  if (seen && renamed) return true;
+  if (!seen) {
+    const auto header = search_files(storage_, catalog_, changes_.lot, identity.id);
+    return header ? Result<bool>(header->has_value()) : header.error();
+  }
+  const auto header = find_by_name(storage_, identity.id, seen->record);
+  if (!header && !is_no_record(header.error().kind)) return header.error();
+  return header.ok();
+}
+
+// Whether the same message has, or had, a record under another name of this device (R104).
+Result<bool> Quarantine::is_taken_at_other_site(const CommitLock& commit_lock, LedgerEntry identity,
+                                                const std::string& key) {
+  std::vector<std::string> sites = storage_.run.sites.former();
+  sites.push_back(storage_.run.sites.current());
+  for (const std::string& site : sites) {
+    const std::string other = key_with_site(key, site);
+    if (other == key) continue;
+    identity.id = storage_.keyring.namer().record_id(other);
+    auto taken = is_taken(commit_lock, identity, /*renamed=*/true);
+    if (!taken || *taken) return taken;
+  }
+  return false;
+}
+
+// Until the row replaces this tombstone, recovery removes the record's file instead of adopting it (R181).
+Result<void> Quarantine::entomb_in_advance(const IndexedRecord& row) {
+  IndexChange change;
+  change.filed.push_back(row);  // gives the tombstone its id
+  change.left.push_back(row.sequence);
+  return catalog_.apply(change, Durability::durable);
+}
+
+// Sealed again under a sequence of its own, into a file that is on the medium before the quarantine loses it.
+Result<bool> Quarantine::requeue_one(const QuarantinedRecord& record, const Spool::Reroute& reroute,
+                                     const Spool::AdmitRequeue& admit,
+                                     std::map<RequeueFailure, std::uint64_t>& failures) {
+  const auto stays = [&](RequeueFailure cause) {
+    ++failures[cause];
+    return false;
+  };
+  if (record.reason == Reason::bad_row) return stays(RequeueFailure::bad_row);
+  auto bytes = storage_.files.read_quarantined(record.id, record.sequence);
+  if (!bytes && is_no_record(bytes.error().kind)) return stays(RequeueFailure::unreadable);
+  if (!bytes) return bytes.error();
+  Opened opened = open_quarantined(*bytes, storage_.keyring);
+  if (!opened.record) return stays(RequeueFailure::unreadable);
+  RecordBody& body = opened.record->body;
+  const auto way = reroute(body.envelope);
+  if (!way) return stays(RequeueFailure::no_route);
+  std::vector<TargetNumber> waiting = all_targets(route_of(manifest_, way->route));
+  const auto is_finished = [&](TargetNumber target) { return std::ranges::count(opened.note.finished, target) > 0; };
+  const bool is_partial = std::erase_if(waiting, is_finished) > 0;  // (R180)
+  if (is_partial && waiting.empty()) {
+    if (admit && !admit(record, waiting)) return false;
+    IndexChange change;
+    change.add.delivered = 1;
+    HOLDFAST_TRY(drop_from_quarantine(record, std::move(change)));
+    return true;
+  }
+  LedgerEntry identity = name_anew(storage_, record.id, way->identity, *opened.record);
+  if (encoded_size(body.key, body.envelope) > kMaxFrameBody) return stays(RequeueFailure::too_large);
+
+  // With the commit lock: records become due in the order of their sequences.
+  const auto commit_lock = storage_.lock_commit();
+  const bool renamed = identity.id != record.id;
+  auto taken = is_taken(commit_lock, identity, renamed);
+  if (taken && !*taken && renamed) taken = is_taken_at_other_site(commit_lock, identity, body.key);
+  if (!taken) return taken.error();
+  if (*taken) return stays(RequeueFailure::duplicate_identity);
+  if (admit && !admit(record, waiting)) return false;
+  const FrameHeader& first = opened.record->header;
+  const RunTime accepted = run_time_of(first);
+  FrameHeader header =
+      storage_.sealer.header({{Nanoseconds(first.accepted_wall_ns), first.clock_trusted}, accepted.boot_clock},
+                             storage_.take_sequence(commit_lock), identity.id, way->route, record.priority);
+  header.boot = accepted.run;
+  if (storage_.times)
+    HOLDFAST_TRY(storage_.times->note_requeue(accepted, record.priority, record.sequence, header.sequence));
+  header.content = identity.content;
+  identity.record = header.sequence;
+  Bytes plain, frame;
+  encode_body(body.key, body.envelope, plain);
+  storage_.sealer.seal(header, plain, frame);
+  const IndexedRecord row = row_of(header, waiting);
+  if (is_partial) HOLDFAST_TRY(entomb_in_advance(row));
+  auto written = changes_.lot.write_synced(identity.id, header.sequence, frame);
+  if (!written && written.error().kind == ErrorKind::exists) return stays(RequeueFailure::duplicate_identity);
+  if (!written && is_no_record(written.error().kind)) return stays(RequeueFailure::not_writable);
+  HOLDFAST_TRY(written);
+  const auto move = [&]() -> Result<void> {
+    HOLDFAST_TRY(changes_.sync_files());
+    IndexChange change;
+    change.filed.push_back(row);
+    change.remember.push_back(identity);
+    return drop_from_quarantine(record, std::move(change));
+  };
+  auto moved = move();
+  if (!moved && moved.error().kind != ErrorKind::io)
+    HOLDFAST_TRY(undone(changes_.lot.remove(identity.id, header.sequence)));
+  HOLDFAST_TRY(moved);
+  if (is_partial) wait_has_ended(catalog_.lock_state(), row);  // only optional targets may be left
+  return true;
+}
+
+Result<Requeued> Quarantine::requeue(const RecordFilter& filter, const Spool::Reroute& reroute,
+                                     const OnProgress& progress, const Spool::AdmitRequeue& admit) {
+  std::map<RequeueFailure, std::uint64_t> failures;
+  auto done = for_each_quarantined(storage_, catalog_, filter, progress, [&](const QuarantinedRecord& record) {
+    return requeue_one(record, reroute, admit, failures);
+  });
+  if (done) done->stayed_by_cause = std::move(failures);
+  return done;
+}
+
+Result<Requeued> Quarantine::drop(const RecordFilter& filter, bool dry_run, const OnProgress& progress) {
+  return for_each_quarantined(storage_, catalog_, filter, progress,
+                              [&](const QuarantinedRecord& record) -> Result<bool> {
+                                if (dry_run) return true;
+                                IndexChange change;
+                                change.add.discarded = 1;
+                                HOLDFAST_TRY(drop_from_quarantine(record, std::move(change)));
+                                return true;
+                              });
+}
+
+bool quarantine_admits(const Storage& storage, Catalog& catalog, std::uint64_t frame_size) {
+  const SpoolOptions& options = storage.options;
+  const auto index = catalog.lock_index();
+  const auto state = catalog.lock_state();
+  const PressureGauge& gauge = state->gauge;
+  const std::uint64_t bytes = index->quarantine_bytes() + frame_size, files = index->quarantined() + 1;
+  state->quarantine_lacks_space = false;
+  if (bytes > options.limits.quarantine_max_bytes) return false;
+  // The gauge has not seen what came since its last reading, nor what these messages add to the index's log.
+  const std::uint64_t new_bytes = bytes - std::min(bytes, gauge.on_disk().quarantine_bytes);
+  const std::uint64_t new_files = files - std::min(files, gauge.on_disk().quarantined);
+  const SpaceInfo& space = gauge.space();
+  const bool fits = gauge.fits_in_allowance(bytes, new_bytes) ||
+                    gauge.bytes_missing(new_bytes + wal_budget(options.limits, space)) == 0;
+  state->quarantine_lacks_space = bytes > quarantine_ceiling(options, space) || !fits ||
+                                  !gauge.can_spare_inodes(new_files) ||
+                                  (space.total_inodes != 0 && files > space.total_inodes / 2);
+  return !state->quarantine_lacks_space;
+}
+
+Result<OpenedRecord> read_quarantined(Storage& storage, const QuarantinedRecord& row) {
+  auto bytes = storage.files.read_quarantined(row.id, row.sequence);
+  if (!bytes) return bytes.error();
+  Opened opened = open_quarantined(*bytes, storage.keyring);
+  OpenedRecord shown;
+  shown.summary = {row.sequence, row.id, row.route, row.priority, row.size, row.accepted_wall_ns, {}, true};
+  if (opened.record) show_opened(storage, std::move(*opened.record), shown);
+  shown.readable = opened.record.has_value();
+  shown.reason = row.reason;
+  shown.words = std::move(opened.note.words);
+  return shown;
+}
+
+Result<QuarantinedRecord> describe_quarantined(Storage& storage, const RecordId& id, Sequence sequence,
+                                               std::vector<LedgerEntry>& remember) {
+  const auto about = storage.fs.inspect(quarantine_path(id, sequence));
+  if (!about) return about.error();
+  const auto bytes = storage.files.read_quarantined_durable(id, sequence);
+  if (!bytes) return bytes.error();
+  QuarantinedRecord record;
+  record.sequence = sequence;
+  record.id = id;
+  record.size = about->size;
+  const Opened opened = open_quarantined(*bytes, storage.keyring);
+  record.reason = opened.note.reason;
+  record.target = opened.note.target;
+  if (const auto header = read_header(*bytes, storage.keyring.namer())) {
+    record.route = static_cast<RouteNumber>(header->route);
+    record.priority = header->priority;
+    record.accepted_wall_ns = header->accepted_wall_ns;
+  }
+  if (opened.record) {
+    LedgerEntry identity{id, {}, false, opened.record->header.content};
+    storage.places.note(opened.record->body, identity);
+    remember.push_back(identity);
+  }
+  return record;
+}
+
+}  // namespace holdfast

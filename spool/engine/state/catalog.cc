@@ -1,0 +1,47 @@
+#include "spool/engine/state/catalog.h"
+
+namespace holdfast {
+
+Result<void> Catalog::apply(IndexChange& change, Durability durability,
+                            const std::function<void(const StateLock&)>& in_memory) {
+  change.running_time = running_time();
+  const auto index = lock_index();
+  HOLDFAST_TRY(index->apply(change, durability));
+  leaving_pack_bytes_ = index->pack_totals().leaving_bytes;
+  // What has left is not written again from the journal, whatever was in doubt about its file (R53).
+  const auto state = lock_state();
+  for (const Sequence sequence : change.left) {
+    if (JournalRecord* record = state->custody.records().find(sequence)) record->unproven = false;
+  }
+  state->due_cache.invalidate(change);  // R102
+  if (in_memory) in_memory(state);
+  if (change.add.expired + change.add.discarded > 0) note_removal();
+  return {};
+}
+
+Result<void> Catalog::where_room_may_be(RoomFor what, const std::function<Result<void>()>& work) {
+  if (!lock_state()->gauge.may_have_room(what, clock_.monotonic()))
+    return Error{ErrorKind::full, "no space left on the disk at the last attempt"};
+  auto done = work();
+  if (!done && done.error().kind == ErrorKind::full) lock_state()->gauge.note_no_room(what, clock_.monotonic());
+  return done;
+}
+
+void Catalog::call_sent_back() {
+  const std::uint64_t removals = removals_;
+  const bool removed = removals_announced_.exchange(removals) != removals;
+  if (lock_state()->custody.take_sent_back() || removed) notify();
+}
+
+void Catalog::notify() {
+  auto listener = lock_state()->wake;
+  if (listener) listener();
+}
+
+std::uint64_t left_without(const IndexLock& index, const StateLock& state, TargetNumber target) {
+  const auto& counted = index->totals().without;
+  const auto known = counted.find(target);
+  return state->custody.target(target).without + (known == counted.end() ? 0 : known->second);
+}
+
+}  // namespace holdfast

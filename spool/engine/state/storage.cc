@@ -1,0 +1,184 @@
+#include "spool/engine/state/storage.h"
+
+#include <fmt/format.h>
+
+#include <algorithm>
+
+#include "spool/files/older_files.h"
+#include "spool/fs/reserve.h"
+#include "spool/journal/unread_starts.h"
+#include "spool/sizing.h"
+
+namespace holdfast {
+namespace {
+
+constexpr std::uint32_t kSegments = 4;
+constexpr std::uint32_t kNotForOthers = 0077;
+
+struct KeyedManifest {
+  LoadedManifest loaded;
+  Keyring keyring;
+};
+
+std::array<std::uint8_t, 16> random_uuid() {
+  const SecretKey random = SecretKey::random();
+  std::array<std::uint8_t, 16> uuid{};
+  std::copy_n(random.bytes().begin(), uuid.size(), uuid.begin());
+  return uuid;
+}
+
+Result<void> check_directory(FileSystem& fs) {
+  auto root = fs.inspect("");
+  if (!root) return root.error();
+  if (!root->ours)
+    return Error{ErrorKind::invalid, "the spool directory belongs to another user; run holdfast as its owner"};
+  if ((root->mode & kNotForOthers) != 0) {
+    return Error{
+        ErrorKind::invalid,
+        fmt::format("the spool directory has mode {:04o}, which gives other users access; set it to 0700", root->mode)};
+  }
+  return {};
+}
+
+// A spool without a manifest is new only when nothing else is in it: keys are never made again while records exist
+// (R3).
+Result<KeyedManifest> first_manifest(FileSystem& fs, const std::string& site, const SecretKey& recipient) {
+  for (const char* used : {"journal", "records", "quarantine", "index.sqlite3"}) {
+    auto there = fs.inspect(used);
+    if (there)
+      return Error{
+          ErrorKind::invalid,
+          fmt::format("both copies of the manifest are missing, but {} exists; restore their latest backup", used)};
+    if (there.error().kind != ErrorKind::not_found) return there.error();
+  }
+  Manifest first;
+  first.uuid = random_uuid();
+  first.site = site;
+  first.sequence_floor = 1;
+  Keyring keyring = Keyring::make(first, recipient);
+  return KeyedManifest{{std::move(first)}, std::move(keyring)};
+}
+
+// Its syncs: those that cannot be believed (R22), and those that stand for the sync of each file (R21).
+Result<void> trust_file_system(FileSystem& fs, const SpoolOptions& options, RunInfo& run) {
+  auto now = fs.space();
+  if (!now) return now.error();
+  run.unsafe_fs = !now->safe;
+  if (run.unsafe_fs && !options.allow_unsafe_fs) {
+    return Error{
+        ErrorKind::invalid,
+        fmt::format("the spool directory is on {}, which may lose synced data; move it or set spool.allow_unsafe_fs",
+                    now->type)};
+  }
+  run.whole_sync = options.sync == SyncMode::automatic && now->syncs_whole;
+  return {};
+}
+
+Result<void> take_lock(FileSystem& fs, RunInfo& run) {
+  auto locked = fs.lock("LOCK");
+  if (!locked && locked.error().kind == ErrorKind::unavailable) {
+    return Error{ErrorKind::unavailable, "the spool is locked by another process (LOCK); is holdfast already running?"};
+  }
+  if (!locked) return locked.error();
+  run.lock_file = std::move(*locked);
+  return {};
+}
+
+Result<KeyedManifest> existing_manifest(FileSystem& fs, const SecretKey& recipient) {
+  auto loaded = load_manifest(fs);
+  if (!loaded) return loaded.error();
+  auto opened = Keyring::open(loaded->manifest, recipient);
+  if (!opened) return opened.error();
+  if (!manifest_is_signed(loaded->manifest, opened->namer())) {
+    return Error{ErrorKind::invalid, "manifest authentication failed: it was altered without the key"};
+  }
+  return KeyedManifest{std::move(*loaded), std::move(*opened)};
+}
+
+// The one that is there, or the first; with it the keys.
+Result<KeyedManifest> known_manifest(FileSystem& fs, const std::string& site, const SecretKey& recipient) {
+  auto existing = existing_manifest(fs, recipient);
+  if (!existing && existing.error().kind == ErrorKind::not_found) return first_manifest(fs, site, recipient);
+  return existing;
+}
+
+}  // namespace
+
+Result<LockedManifest> lock_manifest(FileSystem& fs, const SecretKey& key) {
+  RunInfo run;
+  HOLDFAST_TRY(check_directory(fs));
+  HOLDFAST_TRY(take_lock(fs, run));
+  auto existing = existing_manifest(fs, key);
+  if (!existing) return existing.error();
+  return LockedManifest{std::move(run.lock_file), std::move(existing->loaded), std::move(existing->keyring)};
+}
+
+Result<void> with_the_reserve(FileSystem& fs, const std::function<Result<void>()>& work) {
+  Result<void> done = work();
+  if (done || done.error().kind != ErrorKind::full || !fs.remove(kReservePath)) return done;
+  return work();
+}
+
+Result<OpenedStorage> open_storage(FileSystem& fs, const Clock& clock, const SpoolOptions& options,
+                                   const SecretKey& key) {
+  const Nanoseconds life_began = clock.monotonic();
+  RunInfo run;
+  HOLDFAST_TRY(check_directory(fs));
+  HOLDFAST_TRY(trust_file_system(fs, options, run));
+  HOLDFAST_TRY(take_lock(fs, run));
+  auto known = known_manifest(fs, options.site, key);
+  if (!known) return known.error();
+  Manifest& next = known->loaded.manifest;
+  Keyring& keyring = known->keyring;
+  // A life that was cut may have sealed this much without writing it down.
+  next.data_key_bytes += options.data_key_bytes / kDataKeySteps;
+  const bool rotating = has_several_keys(next);  // the other key could not open a new data key (R95)
+  if (next.data_key_bytes >= options.data_key_bytes && !rotating) keyring.add_data_key(next, key);
+  run.boot = ++next.boot;
+  // Durable before the first sequence is given (R5).
+  const Sequence first_sequence = next.sequence_floor;
+  next.sequence_floor += kFloorStep;
+  note_site(next, options.site, first_sequence);  // durable before a key has the new site (R103)
+  sign_manifest(next, keyring.namer());
+  HOLDFAST_TRY(with_the_reserve(fs, [&] { return save_manifest(fs, next, known->loaded.generation); }));
+  keyring.use_current(next);
+  run.sites = SiteHistory(next);
+
+  RecordFiles files(fs, keyring.namer());  // the namer keeps its address when the keyring is moved
+  HOLDFAST_TRY(files.prepare());
+  HOLDFAST_TRY(unless_full(with_the_reserve(fs, [&] { return move_older_files(fs, files, run.whole_sync); })));
+  auto index = Index::open(fs, next.uuid, fmt::format("since boot {}", next.boot));
+  if (!index) return index.error();
+  const auto space = fs.space();
+  if (!space) return space.error();
+  HOLDFAST_TRY((*index)->limit_wal(wal_budget(options.limits, *space)));
+  auto catalog =
+      std::make_unique<Catalog>(std::move(*index), std::make_unique<MemoryState>(clock, options, next), life_began);
+
+  const auto unread = unread_starts(fs);
+  if (!unread) return unread.error();
+  const auto make_room = [owner = catalog.get()] { owner->lock_index()->give_reserve(); };
+  auto journal = Journal::open(fs, keyring.namer(),
+                               {options.journal_bytes / kSegments / kBlock * kBlock, kSegments,
+                                /*give_up_unread=*/*unread >= kStartsToWait, make_room});
+  if (!journal) return journal.error();
+
+  auto storage =
+      std::make_unique<Storage>(fs, clock, options, std::move(run), std::move(keyring), files, std::move(*journal));
+  storage->start_at(first_sequence);
+  if (known->loaded.one_was_bad)
+    storage->life.notice("one copy of the manifest was missing or corrupt; it was restored from the other");
+  if (const SiteHistory& sites = storage->run.sites; sites.periods().back().first_sequence == first_sequence)
+    storage->life.notice(
+        fmt::format("the site was renamed from {} to {}; queued records keep their keys and their site",
+                    sites.former().front(), sites.current()));
+  if (rotating)
+    storage->life.notice(
+        "a key rotation is unfinished, so more than one key opens the spool; stop the service and finish it with "
+        "`holdfast key rotate`");
+  if (catalog->lock_index()->rebuilt() && next.boot > 1)
+    storage->life.notice("the index was missing or corrupt; it is being rebuilt from the record files");
+  return OpenedStorage{std::move(storage), std::move(catalog), std::move(known->loaded), *unread};
+}
+
+}  // namespace holdfast

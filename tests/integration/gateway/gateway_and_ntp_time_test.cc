@@ -1,0 +1,249 @@
+// The real program on a device that boots in 1970, and learns the time from the kernel or from a gateway.
+#include <gtest/gtest.h>
+
+#include <mutex>
+
+#include "forwarder/encoding/utc_time.h"
+#include "tests/integration/gateway/gateway_scene.h"
+#include "tests/support/device_clock.h"
+#include "tests/support/net/http_connection.h"
+#include "tests/support/servers/http_stub.h"
+
+namespace holdfast {
+namespace {
+
+using namespace std::chrono_literals;
+
+class TrueTimes : public testing::Test {
+ protected:
+  std::string http_target() const {
+    return fmt::format("[[target]]\nname = \"hub\"\ntype = \"http\"\nbody = \"envelope\"\nurl = \"{}\"\n",
+                       endpoint.url());
+  }
+  // Without a URL, it delivers only by stick.
+  std::string gateway_target(const std::string& url) const {
+    const TestDevice device{"test"};
+    write_key_pair(office.directory / "device.key", device.key);
+    replace_file(office.directory / "hub.pub", office.key.public_key().text());
+    office.enroll(device.line());
+    return fmt::format("[[target]]\nname = \"hub\"\ntype = \"gateway\"\ngateway_key = \"{}\"\nkey_file = \"{}\"\n{}\n",
+                       office.directory / "hub.pub", office.directory / "device.key",
+                       url.empty() ? "" : "url = \"" + url + '"');
+  }
+
+  void start(const std::string& target, const std::string& keys = "clock_wait = \"1h\"") {
+    const std::string source =
+        fmt::format("[[source]]\nname = \"in\"\ntype = \"http\"\nlisten = \"127.0.0.1:{}\"\n", port);
+    box.configure(
+        {.tables = source + target + route({"alarm"}, {"hub"}) + "priority = \"urgent\"\n" + route({">"}, {"hub"}),
+         .spool = "journal_bytes = \"4MiB\"",
+         .appliance = keys});
+    box.launch(clock.environment());
+    ASSERT_TRUE(eventually([&] { return !box.status().is_null() && web_request(port, "/").status != 0; }));
+  }
+  ProgramAnswer run(std::vector<std::string> words) const {
+    words.insert(words.begin(), holdfast_binary());
+    words.insert(words.end(), {"--config", box.config_file()});
+    return run_program(clock.command(words));
+  }
+  void post(const std::string& subject) {
+    posted_[subject].first = system_clock().wall().since_1970;
+    ASSERT_EQ(HttpConnection(port).exchange(post_request('/' + subject, "21.5")).status, 201);
+    posted_[subject].second = system_clock().wall().since_1970;
+  }
+
+  std::vector<StubRequest> requests(const std::string& subject) {
+    const std::lock_guard lock(mutex_);
+    return requests_[subject];
+  }
+  bool drains() {
+    box.ask("target kick", Json::Fields{{"target", "hub"}});
+    return eventually([&] { return box.target("hub")["waiting_records"].count() == 0; });
+  }
+  bool waits_for_clock() {
+    return eventually([&] { return box.target("hub")["link"]["wait"].text() == "clock"; });
+  }
+  bool is_true(const std::string& subject, std::optional<std::int64_t> time_ns) const {
+    const Nanoseconds time(time_ns.value_or(0));
+    return time > posted_.at(subject).first - 2s && time < posted_.at(subject).second + 2s;
+  }
+  void expect_true_times(const std::string& subject) {
+    ASSERT_FALSE(requests(subject).empty()) << subject;
+    const StubRequest last = requests(subject).back();
+    EXPECT_TRUE(has(last.body, R"("clock":"trusted")")) << last.body;
+    EXPECT_TRUE(is_true(subject, (*parse_json(last.body))["timestamp_ns"].count())) << last.body;
+    EXPECT_TRUE(is_true(subject, parse_time(last.header("holdfast-accepted-at"))));
+  }
+  void expect_1970(const std::string& subject) {
+    ASSERT_FALSE(requests(subject).empty()) << subject;
+    for (const StubRequest& request : requests(subject)) {
+      EXPECT_TRUE(has(request.body, R"("clock":"untrusted")")) << request.body;
+      EXPECT_TRUE(request.header("holdfast-accepted-at").starts_with("1970-"));
+    }
+  }
+
+ private:
+  StubAnswer respond(const StubRequest& request) {
+    const std::lock_guard lock(mutex_);
+    StubAnswer answer;
+    answer.status = status;
+    if (const auto body = parse_json(request.body)) requests_[(*body)["subject"].text()].push_back(request);
+    return answer;
+  }
+
+  std::mutex mutex_;
+  std::map<std::string, std::vector<StubRequest>> requests_;
+  std::map<std::string, std::pair<Nanoseconds, Nanoseconds>> posted_;
+
+ protected:
+  std::atomic<int> status = 204;
+  HttpStub endpoint{[this](const StubRequest& request) { return respond(request); }};
+  const int port = free_port();
+  Office office;
+  DeviceClock clock;
+  Appliance box{holdfast_binary(), {}};
+};
+
+TEST_F(TrueTimes, ReadingWaitsForChrony_AndAnAlarmDoesNot) {
+  endpoint.stop();
+  start(http_target());
+  post("reading");
+  ASSERT_TRUE(eventually([&] { return box.target("hub")["state"].text() == "holding"; }));
+  endpoint.start();
+  ASSERT_TRUE(waits_for_clock());
+  EXPECT_TRUE(box.status()["attention"].list().empty()) << pretty_json_text(box.status()["attention"]);
+  post("alarm");
+  ASSERT_TRUE(eventually([&] { return has(pretty_json_text(box.status()["attention"]), "clock_unset"); }));
+  expect_1970("alarm");
+  EXPECT_TRUE(requests("reading").empty());
+  clock.set(0s, DeviceClock::Kernel::chrony);
+  ASSERT_TRUE(eventually([&] { return !requests("reading").empty(); }));
+  expect_true_times("reading");
+}
+
+TEST_F(TrueTimes, Sync_CorrectsTheRecordsOfAKilledService) {
+  endpoint.stop();
+  start(http_target());
+  post("reading");
+  box.kill9();
+  endpoint.start();
+  const ProgramAnswer early = run({"sync", "--timeout", "1s"});
+  EXPECT_EQ(early.code, 75) << early.out << early.err;
+  clock.synchronise();
+  EXPECT_EQ(run({"sync"}).code, 0);
+  expect_true_times("reading");
+}
+
+TEST_F(TrueTimes, LaterBoot_CorrectsOnlyTheBootsThatLearnedTheTime) {
+  endpoint.stop();
+  start(http_target());
+  post("known");
+  const auto has_small_age = [&] {
+    const Json age = box.status()["backlog"]["oldest_age_s"];
+    return !age.is_null() && age.number() < 600;
+  };
+  EXPECT_TRUE(has_small_age());
+  clock.synchronise();
+  EXPECT_TRUE(has_small_age());
+  box.kill9();
+  clock.boot();
+  start(http_target());
+  post("unknown");
+  box.kill9();
+  clock.boot();
+
+  const Json::List listed = (*parse_json(run({"spool", "list", "--json"}).out))["records"].list();
+  ASSERT_EQ(listed.size(), 2U);
+  EXPECT_FALSE(listed[0]["accepted"].text().starts_with("1970"));
+  EXPECT_TRUE(listed[1]["accepted"].text().starts_with("1970"));
+  const std::string& id = listed[0]["id"].text();
+  for (const auto& printed : {run({"spool", "show", id, "--json"}), run({"spool", "export", "id=" + id})}) {
+    const auto record = parse_json(printed.out);
+    ASSERT_TRUE(record) << printed.out << printed.err;
+    EXPECT_TRUE(is_true("known", (*record)["stream_time_ns"].count())) << printed.out;
+    EXPECT_EQ((*record)["accepted"].text(), listed[0]["accepted"].text());
+    EXPECT_EQ((*record)["clock"].text(), "trusted");
+  }
+  endpoint.start();
+  const ProgramAnswer synced = run({"sync"});
+  EXPECT_EQ(synced.code, 0);
+  EXPECT_TRUE(has(synced.out + synced.err, "before 2020")) << synced.err;
+  expect_true_times("known");
+  expect_1970("unknown");
+}
+
+TEST_F(TrueTimes, AttemptThatMayHaveBeenStored_KeepsItsTime_AndARefusedOneDoesNot) {
+  for (const int failure : {502, 503}) {
+    const std::string subject = fmt::format("reading{}", failure);
+    clock.boot();
+    status = failure;
+    start(http_target(), "clock_wait = \"100ms\"");
+    post(subject);
+    ASSERT_TRUE(eventually([&] { return !requests(subject).empty(); }));
+    ASSERT_EQ(box.terminate(), 0);
+    clock.synchronise();
+    status = 204;
+    EXPECT_EQ(run({"sync"}).code, 0);
+    failure == 502 ? expect_1970(subject) : expect_true_times(subject);
+    EXPECT_EQ(requests(subject).front().header("idempotency-key"), requests(subject).back().header("idempotency-key"));
+  }
+}
+
+TEST_F(TrueTimes, TrustClock_TakesADateThatWasSetWithoutNtp) {
+  start(http_target(), "trust_clock = true\nclock_wait = \"1h\"");
+  post("before");
+  ASSERT_TRUE(waits_for_clock());
+  clock.set(0s, DeviceClock::Kernel::unsynchronised);
+  post("after");
+  ASSERT_TRUE(drains());
+  expect_true_times("before");
+  expect_true_times("after");
+}
+
+TEST_F(TrueTimes, Gateway_TellsTheTimeOnlyIfItKnowsIt) {
+  const NatsServer hub;
+  for (const Transport transport : {Transport::http, Transport::nats}) {
+    const std::string url = gateway_url(transport, hub), subject = url.substr(0, 4);
+    std::filesystem::remove(office.directory / "device.key");
+    const std::string target = gateway_target(url);
+    DeviceClock gateway_clock;
+    gateway_clock.set(0s, DeviceClock::Kernel::unsynchronised);
+    GatewayProgram gateway(office, url, http_target());
+    gateway.launch(gateway_clock.environment());
+    ASSERT_TRUE(eventually([&] { return gateway.get("/ready").status == 200; })) << gateway.log();
+    clock.boot();
+    start(target);
+    post(subject);
+    ASSERT_TRUE(waits_for_clock());
+    box.kill9();
+    gateway.program.kill();
+    gateway_clock.synchronise();
+    gateway.launch(gateway_clock.environment());
+    ASSERT_TRUE(eventually([&] { return gateway.get("/ready").status == 200; })) << gateway.log();
+    EXPECT_EQ(run({"sync"}).code, 0);
+    expect_true_times(subject);
+  }
+}
+
+TEST_F(TrueTimes, Stick_CarriesCorrectedTimes_ButNoSecondTime) {
+  const TemporaryDirectory lost, stick;
+  for (const std::string& path : {lost.path(), stick.path()})
+    ASSERT_EQ(run_program({holdfast_binary(), "carry", "prepare", path}).code, 0);
+  start(gateway_target(""));
+  post("early");
+  ASSERT_EQ(run({"carry", "load", lost.path()}).code, 0);
+  post("late");
+  box.kill9();
+  clock.synchronise();
+  ASSERT_EQ(run({"carry", "load", stick.path(), "--again"}).code, 0);
+  const GatewayProgram gateway(office, new_gateway_url(), http_target());
+  EXPECT_EQ(run_program({holdfast_binary(), "carry", "unload", stick.path(), "--config", gateway.config_file()}).code,
+            0);
+  expect_1970("early");
+  expect_true_times("late");
+  ASSERT_EQ(run({"carry", "load", stick.path()}).code, 0);
+  EXPECT_TRUE((*parse_json(run({"spool", "list", "--json"}).out))["records"].list().empty());
+}
+
+}  // namespace
+}  // namespace holdfast

@@ -1,0 +1,125 @@
+// Mapped columns in the built program: their values, and the warning for one that stays NULL.
+#include <fmt/format.h>
+#include <gtest/gtest.h>
+
+#include "tests/integration/gateway/gateway_scene.h"
+#include "tests/integration/sync_device.h"
+#include "tests/support/servers/database_server.h"
+
+namespace holdfast {
+namespace {
+
+class MappedColumns : public testing::TestWithParam<DatabaseKind> {
+ protected:
+  void SetUp() override {
+    if (const std::string why = DatabaseServer::why_none(GetParam()); !why.empty()) GTEST_SKIP() << why;
+    query("DROP TABLE IF EXISTS mapped; DROP TABLE IF EXISTS mapped_inbox");
+  }
+
+  static std::string query(const std::string& text) { return shared_server(GetParam()).query(text); }
+
+  static std::string target(const std::string& rarely_filled = "'alarm'") {
+    const DatabaseServer& server = shared_server(GetParam());
+    return fmt::format(
+        "[[target]]\nname = 'db'\ntype = '{}'\nhost = '127.0.0.1'\nport = {}\ndatabase = '{}'\nuser = '{}'\n"
+        "password_file = '{}'\n[[target.table]]\ntable = 'mapped'\ninbox = 'mapped_inbox'\nrarely_filled = [{}]\n"
+        "columns = {{ a = 'field:s.0.t', b = 'field:s[1].t', hum = 'field:hum', alarm = 'field:alarm' }}\n",
+        GetParam() == DatabaseKind::postgres ? "postgres" : "mysql", server.port(), DatabaseServer::kDatabase,
+        DatabaseServer::kUser, server.password_file(), rarely_filled);
+  }
+
+  static void create_tables(const std::string& config) {
+    query(run_program({holdfast_binary(), "target", "schema", "db", "--config", config}).out);
+  }
+
+  static void publish(const NatsServer& edge, int count, const std::string& key = "Hum") {
+    JetStreamClient client(edge.url());
+    for (; count > 0; --count) client.publish(kSubject, R"({"s":[{"t":21.5},{"t":7}],")" + key + "\":40}");
+  }
+};
+INSTANTIATE_TEST_SUITE_P(Databases, MappedColumns, testing::Values(DatabaseKind::postgres, DatabaseKind::mysql),
+                         [](const auto& chosen) {
+                           return chosen.param == DatabaseKind::postgres ? "Postgres" : "Mariadb";
+                         });
+
+TEST_P(MappedColumns, Device_CountsAcrossAKill_AndWarnsUntilTheColumnIsDeclaredRare) {
+  const NatsServer edge;
+  JetStreamClient(edge.url()).make_stream(kEdgeStream, {"telemetry.>"});
+  Appliance box(holdfast_binary(), {nats_source(edge.url(), kEdgeStream) + target()});
+  create_tables(box.config_file());
+  publish(edge, 10);
+  box.start();
+  ASSERT_TRUE(delivered(box, 10));
+  EXPECT_FALSE(needs_attention(box, "column_never_filled"));
+  box.kill9();
+  box.start();
+  publish(edge, 90);
+  ASSERT_TRUE(eventually([&] { return needs_attention(box, "column_never_filled"); }));
+  EXPECT_EQ(query("SELECT a, b, hum, count(*) FROM mapped GROUP BY a, b, hum"), "21.5|7|NULL|100\n");
+  const std::string alerts = pretty_json_text(box.status()["attention"]);
+  for (const char* part : {"column hum of table mapped", "`field:hum`", "found `Hum`"})
+    EXPECT_TRUE(has(alerts, part)) << alerts;
+  EXPECT_FALSE(has(alerts, "alarm")) << alerts;
+
+  box.kill9();
+  box.start();
+  EXPECT_TRUE(eventually([&] { return needs_attention(box, "column_never_filled"); }));
+  box.configure({nats_source(edge.url(), kEdgeStream) + target("'alarm', 'hum'")});
+  ASSERT_EQ(box.command({"reload"}).code, 0);
+  EXPECT_FALSE(needs_attention(box, "column_never_filled"));
+}
+
+TEST_P(MappedColumns, DeviceThatOnlySyncs_IsWarnedBySyncAndStatus) {
+  const NatsServer edge;
+  JetStreamClient(edge.url()).make_stream(kEdgeStream, {"telemetry.>"});
+  const Appliance box(holdfast_binary(), {nats_source(edge.url(), kEdgeStream) + target()});
+  create_tables(box.config_file());
+  publish(edge, 100);
+  EXPECT_TRUE(exits_saying(box.command({"sync"}), 0, "column hum of table mapped"));
+  EXPECT_TRUE(exits_saying(box.command({"sync", "--json"}), 0, "column_never_filled"));
+  EXPECT_TRUE(exits_saying(box.command({"status"}), 75, "column hum of table mapped"));
+  publish(edge, 1, "hum");
+  for (const char* command : {"sync", "status"}) EXPECT_FALSE(has(box.command({command}).out, "column hum"));
+}
+
+TEST_P(MappedColumns, MissingTableOrValueThatDoesNotFit_EndsASyncEarlyWithTheCause) {
+  const NatsServer edge;
+  JetStreamClient(edge.url()).make_stream(kEdgeStream, {"telemetry.>"});
+  const std::string tables = nats_source(edge.url(), kEdgeStream) + target() + "types = { a = 'integer' }\n";
+  Appliance box(holdfast_binary(), {tables + "subjects = ['telemetry.other']\n"});
+  create_tables(box.config_file());
+  publish(edge, 1);
+  for (const char* cause : {"no_table_for_subject", "holdfast spool show"}) {
+    const ProgramAnswer answer = box.command({"sync", "--json", "--timeout", "100s"});
+    EXPECT_TRUE(exits_saying(answer, 75, cause));
+    EXPECT_EQ(parse_json(answer.out).value_or(Json())["outcome"].text(), "blocked");
+    box.configure({tables});
+  }
+  EXPECT_TRUE(exits_saying(box.command({"spool", "list"}), 0, "allow_rounding"));
+  box.configure({tables + "allow_rounding = ['a']\n"});
+  EXPECT_TRUE(exits_saying(box.command({"sync"}), 0, "sent 1 record to db"));
+  EXPECT_EQ(query("SELECT a FROM mapped"), "22\n");
+}
+
+TEST_P(MappedColumns, Gateway_CountsAcrossAKill_AndWarnsUntilTheFirstValue) {
+  const Office office;
+  const std::string url = new_gateway_url(), alert = R"(alert{about="db",code="column_never_filled"})";
+  Truck truck(office, url, "truck-07");
+  office.enroll(truck.identity.line());
+  GatewayProgram gateway(office, url, target());
+  create_tables(gateway.config_file());
+  gateway.start();
+  truck.box.start();
+  publish(truck.edge, 10);
+  ASSERT_TRUE(delivered(truck.box, 10));
+  gateway.program.kill();
+  gateway.start();
+  publish(truck.edge, 90);
+  ASSERT_TRUE(gateway.reaches(alert, 1)) << gateway.log();
+  publish(truck.edge, 1, "hum");
+  EXPECT_TRUE(eventually([&] { return gateway.metric(alert) < 1; }));
+  EXPECT_EQ(query("SELECT count(*), max(hum) FROM mapped"), "101|40\n");
+}
+
+}  // namespace
+}  // namespace holdfast
