@@ -110,10 +110,10 @@ TEST_P(ReleasedDevice, FleetEntry_IsListed) {
   const Json entry = at_gateway({"fleet"})["devices"].list().at(0);
   EXPECT_EQ(entry["site"].text(), "test");
   // Release 0.2.0 reported itself as 0.1.0.
-  EXPECT_EQ(entry["version"].text(), GetParam() == "0.2.0" ? "0.1.0" : GetParam());
+  EXPECT_EQ(entry["version"].text(), GetParam() == "0.2.0" ? "0.1.0" : version());
 }
 
-INSTANTIATE_TEST_SUITE_P(Releases, ReleasedDevice, testing::Values("0.2.0", "0.3.0"));
+INSTANTIATE_TEST_SUITE_P(Releases, ReleasedDevice, testing::Values("0.2.0", "0.3.0", kRelease040));
 
 }  // namespace
 }  // namespace holdfast

@@ -12,12 +12,16 @@
 #include <utility>
 #include <vector>
 
+#include "crypto/digest.h"
 #include "tests/integration/scene.h"
 #include "tests/support/servers/http_stub.h"
 
 namespace holdfast {
 
 using PayloadsByKey = std::multimap<std::string, std::string>;
+
+// The fixtures without this commit in their names are from an earlier build of that version.
+inline constexpr const char* kRelease040 = "0.4.0+b41d1449";
 
 inline constexpr const char* kFixtureJournal = "journal_bytes = '4MiB'";
 
@@ -27,6 +31,12 @@ inline PayloadsByKey messages(const std::string& path, int first, int last, cons
   for (int number = first; number <= last; ++number)
     made.emplace(fmt::format("req:{}:in::/{}:{}", site, path, number), std::to_string(number));
   return made;
+}
+
+// The key of a row from the source `gauge`, as appliance/sources/directory/POSITIONS.md specifies it.
+inline std::string row_key(const std::string& first_path, const std::string& id, const std::string& payload,
+                           int count) {
+  return fmt::format("req:test:gauge::/{}:{}-{:08x}#{}", first_path, id, crc32c(as_bytes(payload)), count);
 }
 
 // The payload of `post_lines` in tests/fixtures/device_tools.sh.
@@ -55,28 +65,29 @@ class Receiver {
     const std::lock_guard lock(mutex_);
     return std::exchange(received_, {});
   }
-  // The Holdfast-Site header that came with this key.
-  std::string site_of(const std::string& key) {
+  // Of the last request with this key.
+  std::string header_of(const std::string& key, const std::string& lower_case_name) {
     const std::lock_guard lock(mutex_);
-    return sites_[key];
+    return headers_[key][lower_case_name];
   }
+  std::string site_of(const std::string& key) { return header_of(key, "holdfast-site"); }
 
  private:
   std::mutex mutex_;
   StubAnswer answer_;
   PayloadsByKey received_;
-  std::map<std::string, std::string> sites_;
+  std::map<std::string, std::map<std::string, std::string>> headers_;
   HttpStub endpoint_{[this](const StubRequest& request) {
     const std::lock_guard lock(mutex_);
     std::string key = request.header("idempotency-key");
     std::erase(key, '"');
     if (!key.empty()) received_.emplace(key, request.body);
-    sites_[key] = request.header("holdfast-site");
+    headers_[key] = request.headers;
     return answer_;
   }};
 };
 
-// The parameter is the release.
+// The parameter is the release, and may end in `+` and its commit.
 class ReleasedFixture : public testing::TestWithParam<std::string> {
  protected:
   void unpack(const std::string& name) const {
@@ -84,6 +95,7 @@ class ReleasedFixture : public testing::TestWithParam<std::string> {
     ASSERT_EQ(run_program({"tar", "--no-same-owner", "-xpJf", fixture, "-C", box.directory()}).code, 0);
   }
 
+  static std::string version() { return GetParam().substr(0, GetParam().find('+')); }
   std::string path(const std::string& name) const { return box.directory() + '/' + name; }
   std::string office_target() const {
     return fmt::format(
@@ -96,6 +108,11 @@ class ReleasedFixture : public testing::TestWithParam<std::string> {
         "[appliance]\nsite = \"{}\"\nstate_dir = \"{}\"\n[gateway]\nkey_files = [\"{}\"]\ndevices = \"{}\"\n{}", site,
         path("gateway-state"), path("office.key"), path("devices"), rest);
   }
+  Json answer(std::vector<std::string> words) const {
+    words.emplace_back("--json");
+    return json_of(box.command(words));
+  }
+  void deliver_backlog() const { EXPECT_TRUE(answer({"sync"})["delivered"].flag()); }
   Json load(const std::string& stick) const { return json_of(box.command({"carry", "load", path(stick), "--json"})); }
   Json at_gateway(std::vector<std::string> words) const {
     words.insert(words.begin(), holdfast_binary());

@@ -7,6 +7,9 @@
 #include <set>
 
 #include "appliance/sources/mqtt/subscriber/subscriber_session.h"
+#include "appliance/status/loss_file.h"
+#include "crypto/digest.h"
+#include "spool/fs/file_system.h"
 #include "tests/integration/released/released_fixture.h"
 #include "tests/support/net/free_port.h"
 
@@ -28,11 +31,6 @@ class ReleasedFormats : public ReleasedFixture {
     configure_gateway(tables);
   }
   std::string both_targets() const { return api.target("api") + hub.target("picky") + route({">"}, {"api", "picky"}); }
-  Json answer(std::vector<std::string> words) const {
-    words.emplace_back("--json");
-    return json_of(box.command(words));
-  }
-  void deliver_backlog() const { EXPECT_TRUE(answer({"sync"})["delivered"].flag()); }
   std::string stored_alert(const std::string& code) const {
     const Json status = parse_json(box.command({"status", "--json"}).out).value_or(Json());
     for (const Json& alert : status["attention"].list()) {
@@ -162,10 +160,16 @@ TEST_P(ReleasedFormats, FollowedFile_ContinuesAtItsPosition) {
   std::string rows = file_text(path("logs/level.csv"));
   rows.erase(rows.find("1,10\n"), 5);
   std::ofstream(path("logs/level.csv")) << rows << "601,30\n";
+  const std::string id = std::filesystem::directory_iterator(box.state() + "/source-gauge+positions.state")
+                             ->path()
+                             .filename()
+                             .string()
+                             .substr(0, 24);
   deliver_backlog();
   const PayloadsByKey received = api.take();
   ASSERT_EQ(received.size(), 1U);
   EXPECT_EQ(received.begin()->second, R"({"row":601,"level":30})");
+  EXPECT_EQ(received.begin()->first, row_key("level.csv", id, received.begin()->second, 601));
 }
 
 TEST_P(ReleasedFormats, ReplacedFile_IsReportedUntilItsUploadOverlaps) {
@@ -200,7 +204,69 @@ TEST_P(ReleasedFormats, TargetState_KeepsTheWarningAboutAnEmptyColumn) {
   EXPECT_NE(alert.find("unit"), std::string::npos) << alert;
 }
 
-INSTANTIATE_TEST_SUITE_P(Releases, ReleasedFormats, testing::Values("0.4.0"));
+INSTANTIATE_TEST_SUITE_P(Releases, ReleasedFormats, testing::Values("0.4.0", kRelease040));
+
+// Fields that the fixtures from before the release leave empty.
+class ReleasedFormatFields : public ReleasedFormats {};
+
+TEST_P(ReleasedFormatFields, Clock_KeepsTheOldTimeForATargetThatMayHaveTheRecord) {
+  use_state("uncorrected", api.target("api") + hub.target("silent") + route({">"}, {"api", "silent"}));
+  deliver_backlog();
+  const std::string key = "req:test:in::/live:1";
+  EXPECT_EQ(api.header_of(key, "holdfast-clock"), "trusted");
+  EXPECT_EQ(api.header_of(key, "holdfast-accepted-at").substr(0, 16), "2026-03-01T11:59");
+  EXPECT_EQ(hub.header_of(key, "holdfast-clock"), "untrusted");
+  EXPECT_EQ(hub.header_of(key, "holdfast-accepted-at").substr(0, 16), "1970-01-01T00:00");
+}
+
+TEST_P(ReleasedFormatFields, EvictedRecords_StayCounted_AndDoNotReturn) {
+  use_state("evicted", api.target("api"));
+  const std::uint64_t evicted = parse_json(file_text(path("audit.json"))).value_or(Json())["evicted"].count();
+  ASSERT_GE(evicted, 4U);
+  deliver_backlog();
+  EXPECT_EQ(api.take(), messages("live", static_cast<int>(evicted) + 1, 14));
+  const Json audit = answer({"audit"});
+  EXPECT_TRUE(audit["balanced"].flag());
+  EXPECT_EQ(audit["evicted"].count(), evicted);
+}
+
+// The alert would end only ten minutes after its confirmation, so the test reads the file.
+TEST_P(ReleasedFormatFields, Losses_RememberTheirReportsAndConfirmations) {
+  unpack("formats-reported");
+  box.configure(
+      {.tables = office_target(), .spool = kFixtureJournal, .state_dir = path("state-reported"), .site = "truck"});
+  const auto confirmations = [&] {
+    const auto files = open_posix_file_system(box.state());
+    return files ? LossFile(**files).load().losses.at(0).confirmed_by : std::vector<std::uint32_t>();
+  };
+  const std::vector<std::uint32_t> office{crc32c(as_bytes("office"))};
+  EXPECT_TRUE(confirmations().empty());
+  load("stick-reported");
+  EXPECT_EQ(confirmations(), office);
+  std::filesystem::rename(path("losses-confirmed.state"), box.state() + "/losses.state");
+  EXPECT_EQ(confirmations(), office);
+  EXPECT_NE(stored_alert("records_expired").find("3 "), std::string::npos) << stored_alert("records_expired");
+}
+
+// A payment that was not read would be missing from the next file.
+TEST_P(ReleasedFormatFields, RequeuePayments_AreKeptWithinTheirPeriod) {
+  if (!why_no_clock_shift().empty()) GTEST_SKIP() << why_no_clock_shift();
+  use_state("payments",
+            "[[uplink]]\nname = 'satellite'\nbudget = '300MB/month'\ngather = 0\ntrust_clock = true\n" +
+                hub.target("picky") + "uplinks = ['satellite']\n" + route({"live"}, {"picky"}),
+            "requeue_every = '1h'");
+  const auto saved = [&] { return parse_json(file_text(box.state() + "/requeue.state")).value_or(Json()); };
+  const Json before = saved();
+  ASSERT_GT(before["uplinks"]["satellite"]["bytes"].count(), 0U);
+  // A run that ends before its first maintenance saves nothing.
+  ASSERT_TRUE(eventually([&] {
+    on_that_day({"sync"});
+    return saved()["waited_ns"].count() != before["waited_ns"].count();
+  }));
+  EXPECT_EQ(json_text(saved()["uplinks"]), json_text(before["uplinks"]));
+}
+
+INSTANTIATE_TEST_SUITE_P(Releases, ReleasedFormatFields, testing::Values(kRelease040));
 
 }  // namespace
 }  // namespace holdfast

@@ -62,7 +62,7 @@ TEST_P(ReleasedHeld, ReportOfTheFormerSpool_DoesNotReplaceTheCurrentOne) {
   expect_fleet_as_written(fleet());
 }
 
-INSTANTIATE_TEST_SUITE_P(Releases, ReleasedHeld, testing::Values("0.3.0"));
+INSTANTIATE_TEST_SUITE_P(Releases, ReleasedHeld, testing::Values("0.3.0", kRelease040));
 
 }  // namespace
 }  // namespace holdfast

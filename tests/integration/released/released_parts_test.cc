@@ -15,7 +15,7 @@ namespace {
 
 namespace fs = std::filesystem;
 
-constexpr std::size_t kMissingPartBytes = 61'440;
+constexpr std::size_t kMissingPartBytes = 61'440, kMissingPartBytesOf040 = 57'344;
 // HTTP, offers, answers and reports. The smallest cached part would exceed it.
 constexpr std::size_t kLinkOverheadBytes = 4096;
 constexpr std::chrono::hours kOverADay(25);
@@ -63,7 +63,7 @@ class ReleasedParts : public ReleasedFixture {
 TEST_P(ReleasedParts, UnfinishedRecord_NeedsOnlyItsMissingBytes) {
   EXPECT_EQ(box.command({"spool", "verify"}).code, 0);
   ASSERT_NO_FATAL_FAILURE(start_gateway("parts-unfinished", kOverADay));
-  expect_delivery(kMissingPartBytes, 1);
+  expect_delivery(GetParam() == kRelease040 ? kMissingPartBytesOf040 : kMissingPartBytes, 1);
 }
 
 TEST_P(ReleasedParts, JoinedRecord_IsRepeatedFromTheCache_WithoutAnAlert) {
@@ -81,7 +81,7 @@ TEST_P(ReleasedParts, FinalRecord_IsRemovedAfterADay) {
   EXPECT_TRUE(eventually([&] { return !fs::exists(cached_record); }));
 }
 
-INSTANTIATE_TEST_SUITE_P(Releases, ReleasedParts, testing::Values("0.3.0"));
+INSTANTIATE_TEST_SUITE_P(Releases, ReleasedParts, testing::Values("0.3.0", kRelease040));
 
 }  // namespace
 }  // namespace holdfast

@@ -18,6 +18,7 @@ struct SiteRecords {
   int large_lines;  // of its large message
 };
 constexpr std::array<SiteRecords, 3> kSiteRecords{{{"first", 10, 26'300}, {"second", 20, 1700}, {"test", 30, 1700}}};
+constexpr int kLinesOfALoneRecord = 1700;  // of every large message from 0.4.0, which keeps that fixture small
 constexpr std::uint64_t kQueuedRecords = 17, kAllRecords = 20;
 
 class ReleasedRenamed : public ReleasedFixture {
@@ -46,7 +47,8 @@ class ReleasedRenamed : public ReleasedFixture {
       queued.merge(messages("live", base + 1, base + 2, site));
       queued.merge(messages("moved", base + 3, base + 3, site));
       queued.merge(messages("shared", base + 4, base + 4, site));
-      queued.emplace(fmt::format("req:{}:in::/large:{}", site, base + 5), numbered_lines(large_lines));
+      const int lines = GetParam() == kRelease040 ? kLinesOfALoneRecord : large_lines;
+      queued.emplace(fmt::format("req:{}:in::/large:{}", site, base + 5), numbered_lines(lines));
       quarantined.merge(messages("unrouted", base + 6, base + 6, site));
     }
     ASSERT_TRUE(delivered(box, kQueuedRecords)) << json_text(box.status());
@@ -92,7 +94,7 @@ TEST_P(ReleasedRenamed, RepeatedRequests_AreRecognisedUnderFormerSites) {
   expect_every_record();
 }
 
-INSTANTIATE_TEST_SUITE_P(Releases, ReleasedRenamed, testing::Values("0.3.0"));
+INSTANTIATE_TEST_SUITE_P(Releases, ReleasedRenamed, testing::Values("0.3.0", kRelease040));
 
 }  // namespace
 }  // namespace holdfast

@@ -264,7 +264,7 @@ TEST_P(ReleasedState, PendingClaims_KeepTheirTokensAndListedSites) {
 TEST_P(ReleasedState, FleetFile_ShowsWhatTheReleaseShowed) {
   if (!why_no_clock_shift().empty()) GTEST_SKIP() << why_no_clock_shift();
   const Json read = on_that_day({"fleet"}, "gateway.toml")["devices"];
-  ASSERT_EQ(by_site(read, "version"), (Texts{{"other", ""}, {"test", GetParam()}}));
+  ASSERT_EQ(by_site(read, "version"), (Texts{{"other", ""}, {"test", version()}}));
   expect_fleet_as_written(read);
 }
 
@@ -297,7 +297,7 @@ TEST_P(ReleasedState, PreparedImage_BootsWithItsPrefixAndSubjects) {
   EXPECT_TRUE(identity["devices_lines"].list().at(0).text().ends_with(" telemetry.> alarm.*"));
 }
 
-INSTANTIATE_TEST_SUITE_P(Releases, ReleasedState, testing::Values("0.3.0"));
+INSTANTIATE_TEST_SUITE_P(Releases, ReleasedState, testing::Values("0.3.0", kRelease040));
 
 }  // namespace
 }  // namespace holdfast

@@ -52,7 +52,17 @@ TEST_P(ReleasedStopped, ArchiveKeys_RecogniseTheRecordsOfARemovedSegment) {
   EXPECT_EQ(file_text(open_segment), before);
 }
 
-INSTANTIATE_TEST_SUITE_P(Releases, ReleasedStopped, testing::Values("0.3.0"));
+TEST_P(ReleasedStopped, ArchiveSegments_AreReplayedWithTheirKeys) {
+  box.configure({api.target("api"), kFixtureJournal});
+  answer({"replay", path("archive/test-archive-00000000000000000001.ndjson"),
+          path("archive/test-archive-00000000000000000002.ndjson"), "--target", "api"});
+  PayloadsByKey expected = messages("filed", 1, 3);
+  expected.emplace("req:test:in::/filed:4", std::string(std::size_t{800} << 10, '\0'));
+  expected.merge(messages("filed", 5, 5));
+  EXPECT_TRUE(api.take() == expected);
+}
+
+INSTANTIATE_TEST_SUITE_P(Releases, ReleasedStopped, testing::Values("0.3.0", kRelease040));
 
 }  // namespace
 }  // namespace holdfast
