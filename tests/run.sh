@@ -6,8 +6,9 @@
 # --quick runs only the short tests, and no linter. --failed repeats the tests that failed in each preset's last run.
 # --extended runs only what the default leaves out for speed: clang-tidy, and the tests labelled `repeat` (mutants,
 # crashes at every step, unpacked spools, large servers, the Debian package). CI runs the default and then --extended.
-# --full runs both, adds virtual machines (a boot under systemd, ten power cuts), and repeats the unit and crash tests
-# with sanitizers. --preset runs all tests under that CMake preset instead, and can be repeated.
+# --full runs both, adds clang-tidy's path analysis and virtual machines (a boot under systemd, ten power cuts), and
+# repeats the unit and crash tests with sanitizers.
+# --preset runs all tests under that CMake preset instead, and can be repeated.
 # The exit status is 0 if everything passed. Skipped tests are counted by reason.
 set -euo pipefail
 cd "$(dirname "$0")/.."
@@ -113,10 +114,11 @@ repeat_failed() {
 
 # test_and_lint TARGET LINTERS CTEST_ARGUMENTS...: the linters use the processor time that the tests leave.
 test_and_lint() {
-  local target=$1 which=$2 linters status=0
+  local target=$1 options=(--linters "$2") linters status=0
   shift 2
+  [ "$mode" != full ] || options+=(--analyzer)
   build_preset dev "$target" || return
-  nice -n 19 tests/lint/run.py --linters "$which" "$(cache_dir)/lint" >build/lint.log 2>&1 &
+  nice -n 19 tests/lint/run.py "${options[@]}" "$(cache_dir)/lint" >build/lint.log 2>&1 &
   linters=$!
   test_preset dev "$@" || status=$?
   phase "waiting for the linters" wait "$linters" || status=$?

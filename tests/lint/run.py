@@ -12,6 +12,7 @@ import json
 import os
 import re
 import shlex
+import shutil
 import signal
 import subprocess
 import sys
@@ -21,9 +22,7 @@ from pathlib import Path
 ROOT = Path(__file__).resolve().parents[2]
 BUILD = Path("build/lint")
 # Lines in a batch of test programs. A larger batch saves little, and costs more when it must be checked in halves.
-LARGE_BATCH = 2500
-# The product's folders with fewer lines than this share a batch with others of their library.
-SMALL_FOLDER = 500
+LARGE_BATCH = 8000
 FOLDERS = ["appliance", "crypto", "forwarder", "packaging", "spool", "tests"]
 
 
@@ -56,26 +55,36 @@ def is_test_program(file: str) -> bool:
     return file.endswith("_test.cc")
 
 
+def units_of_sources() -> dict[str, str]:
+    """The translation unit of each source in a unity build (cmake/unity.cmake)."""
+    return {
+        source: unit.stem
+        for unit in (BUILD / "units").iterdir()
+        for source in re.findall(r'"(.+)"', unit.read_text())
+    }
+
+
 def batches(sources: list[str]) -> list[list[str]]:
     """Groups files, because most of clang-tidy's time goes to the library headers that they share.
 
-    A module's test programs form batches, and so do the files of a folder, and a library's small folders.
+    The product's files are grouped as in a unity build. A module's test programs form batches, and so do the files of
+    each other folder in tests.
     """
-    groups: dict[Path, list[str]] = {}
-    for path in map(Path, sources):
-        own_flags = path.match("tests/powercut/*") or path.match("tests/*/odbc_bench.cc")
-        alone = own_flags or is_test_program(path.name)
-        groups.setdefault(path if alone else path.parent, []).append(str(path))
-    merged: dict[tuple[str, ...], list[list[str]]] = {}
-    for key, files in groups.items():
-        module = key.parts[:2] if is_test_program(files[0]) else key.parts
-        if module[0] != "tests" and key.is_dir() and line_count(files) < SMALL_FOLDER:
-            module = (module[0], "*")
-        so_far = merged.setdefault(module, [[]])
-        if so_far[-1] and line_count(so_far[-1] + files) > LARGE_BATCH:
+    units = units_of_sources()
+    groups: dict[tuple[str, ...], list[list[str]]] = {}
+    for file in sources:
+        path = Path(file)
+        if path.parts[0] != "tests":
+            key: tuple[str, ...] = (units.get(file, file),)
+        elif path.match("tests/powercut/*") or path.match("tests/*/odbc_bench.cc"):
+            key = (file,)  # compiled with flags of its own
+        else:
+            key = (*path.parts[:2], "programs" if is_test_program(file) else "others")
+        so_far = groups.setdefault(key, [[]])
+        if is_test_program(file) and so_far[-1] and line_count([*so_far[-1], file]) > LARGE_BATCH:
             so_far.append([])
-        so_far[-1] += files
-    return sorted((batch for module in merged.values() for batch in module), key=line_count, reverse=True)
+        so_far[-1].append(file)
+    return sorted((batch for group in groups.values() for batch in group), key=line_count, reverse=True)
 
 
 def concatenated(files: list[str]) -> bytes:
@@ -115,7 +124,8 @@ def tidy_findings(options: list[str], files: list[str], headers: set[str]) -> st
     return f"clang-tidy failed:\n{findings}"
 
 
-def clang_tidy(cache: Path) -> bool:
+def clang_tidy(cache: Path, analyze_paths: bool) -> bool:
+    shutil.rmtree(BUILD / "units", ignore_errors=True)  # CMake does not remove a unit that was renamed
     # clang-tidy needs a compile command for each file, and cannot read GCC's precompiled headers.
     plain = ["-DCMAKE_UNITY_BUILD=OFF", "-DCMAKE_DISABLE_PRECOMPILE_HEADERS=ON"]
     subprocess.run(["cmake", "--preset", "dev", "-B", BUILD, *plain], stdout=subprocess.DEVNULL, check=True)
@@ -127,8 +137,8 @@ def clang_tidy(cache: Path) -> bool:
 
     def check(files: list[str]) -> bool:
         options = ["--quiet", "--warnings-as-errors=*", "--header-filter=.*"]
-        if files[0].startswith("tests/"):
-            # Path analysis of GoogleTest's macros takes minutes per file.
+        # Path analysis of GoogleTest's macros takes minutes per file.
+        if not analyze_paths or files[0].startswith("tests/"):
             options.append("--checks=-clang-analyzer-*")
 
         def stamp(file: str) -> Path:
@@ -170,6 +180,7 @@ def main() -> int:
     parser.add_argument(
         "--linters", choices=["all", "quick", "clang-tidy"], default="all", help="quick is all but clang-tidy"
     )
+    parser.add_argument("--analyzer", action="store_true", help="add clang-tidy's slow clang-analyzer-* checks")
     arguments = parser.parse_args()
     cache = arguments.cache.resolve()
     cache.mkdir(parents=True, exist_ok=True)
@@ -184,7 +195,7 @@ def main() -> int:
             passes(["mypy", "--strict", f"--cache-dir={cache}/mypy"], new_files(".py")),
         ]
     if arguments.linters != "quick":
-        results.append(clang_tidy(cache))
+        results.append(clang_tidy(cache, arguments.analyzer))
     print(f"linters: {results.count(True)} passed, {results.count(False)} failed")
     return 0 if all(results) else 1
 
