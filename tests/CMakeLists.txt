@@ -122,6 +122,8 @@ foreach(program ${test_programs})
 endforeach()
 add_entry(integration_format_v2_test integration_format_v1_test
           ENVIRONMENT HOLDFAST_FIXTURE=${CMAKE_CURRENT_SOURCE_DIR}/fixtures/format-v2.tar.xz)
+add_entry(integration_format_v5_test integration_format_v1_test
+          ENVIRONMENT HOLDFAST_FIXTURE=${CMAKE_CURRENT_SOURCE_DIR}/fixtures/nats-0.4.0+b41d1449.tar.xz)
 
 add_test(NAME allowed_includes COMMAND ${CMAKE_CURRENT_SOURCE_DIR}/lint/includes.py)
 add_test(NAME test_rules COMMAND ${CMAKE_CURRENT_SOURCE_DIR}/lint/test_rules.py)

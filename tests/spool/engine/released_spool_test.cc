@@ -20,12 +20,24 @@ using namespace std::chrono_literals;
 struct Fixture {
   const char* name;
   std::size_t pending;
+  std::size_t finished_names = 0;  // of records that were finished just before a kill
 };
 
 constexpr std::array kFixtures{
-    Fixture{"format-v1", 20},     Fixture{"format-v2", 20},   Fixture{"device-0.2.0", 60},
-    Fixture{"device-0.3.0", 60},  Fixture{"held-0.3.0", 3},   Fixture{"parts-0.3.0", 1},
-    Fixture{"renamed-0.3.0", 17}, Fixture{"state-0.3.0", 10}, Fixture{"stopped-0.3.0", 3},
+    Fixture{"format-v1", 20},
+    Fixture{"format-v2", 20},
+    Fixture{"device-0.2.0", 60},
+    Fixture{"device-0.3.0", 60},
+    Fixture{"held-0.3.0", 3},
+    Fixture{"parts-0.3.0", 1},
+    Fixture{"renamed-0.3.0", 17},
+    Fixture{"state-0.3.0", 10},
+    Fixture{"stopped-0.3.0", 3},
+    Fixture{"nats-0.4.0+b41d1449", 20},
+    Fixture{"device-0.4.0+b41d1449", 60},
+    Fixture{"renamed-0.4.0+b41d1449", 17},
+    Fixture{"half-delivered-stopped-0.4.0+b41d1449", 116},
+    Fixture{"half-delivered-killed-0.4.0+b41d1449", 70, 48},
 };
 
 void copy_with_links(const std::string& directory, SimulatedFileSystem& fs) {
@@ -90,7 +102,9 @@ TEST_P(ReleasedSpool, DrainsWhole_OnAFullDisk_AndBesideNewPacks) {
   ASSERT_TRUE(mixed.start() && mixed.put(1001, 20) && mixed.pass(2s) && mixed.restart()) << mixed.last_error;
   EXPECT_FALSE(mixed.packs().empty());
   EXPECT_EQ(mixed.version("manifest.0"), 5);
-  for (const auto& [name, content] : old_files) EXPECT_TRUE(mixed.fs.there(name) && mixed.fs.bytes(name) == content);
+  EXPECT_EQ(std::erase_if(old_files, [&](const auto& file) { return !mixed.fs.there(file.first); }),
+            GetParam().finished_names);
+  for (const auto& [name, content] : old_files) EXPECT_TRUE(mixed.fs.bytes(name) == content);
   for (const std::uint64_t number : PackWorld::range(1001, 1020))
     expected.emplace(mixed.message(number).identity.key, mixed.message(number).envelope);
   EXPECT_EQ(drain_all_targets(mixed), expected);
@@ -98,7 +112,7 @@ TEST_P(ReleasedSpool, DrainsWhole_OnAFullDisk_AndBesideNewPacks) {
 
 INSTANTIATE_TEST_SUITE_P(Fixtures, ReleasedSpool, testing::ValuesIn(kFixtures), [](const auto& fixture) {
   std::string name = fixture.param.name;
-  std::ranges::replace_if(name, [](char letter) { return letter == '-' || letter == '.'; }, '_');
+  std::ranges::replace_if(name, [](char letter) { return letter == '-' || letter == '.' || letter == '+'; }, '_');
   return name;
 });
 
