@@ -3,10 +3,10 @@
 #include <gtest/gtest.h>
 
 #include <algorithm>
+#include <boost/regex.hpp>  // eight times as fast as std::regex
 #include <filesystem>
 #include <fstream>
 #include <map>
-#include <regex>
 #include <set>
 #include <sstream>
 #include <string>
@@ -60,7 +60,7 @@ const std::map<std::string, Names> kDoors = {
 
 // What is there without a library: C++'s own headers (no dot, no slash), those of the C library and the kernel, and the
 // compiler's.
-const std::regex kNoLibrary(
+const boost::regex kNoLibrary(
     "[a-z_]+|(sys|linux|net|netinet|netpacket|arpa)/[a-z0-9_]+\\.h"
     "|(dirent|dlfcn|fcntl|fnmatch|grp|ifaddrs|malloc|netdb|poll|pthread|pwd|sched|signal|spawn|string|syslog|termios"
     "|unistd)\\.h"
@@ -132,11 +132,11 @@ std::vector<Line> lines_of(const std::string& file) {
 }
 
 std::vector<Line> lines_that_match(const std::vector<std::string>& files, const std::string& pattern) {
-  const std::regex wanted(pattern, std::regex::ECMAScript | std::regex::optimize);
+  const boost::regex wanted(pattern);
   std::vector<Line> found;
   for (const auto& file : files)
     for (auto& line : lines_of(file))
-      if (std::regex_search(line.text, wanted)) found.push_back(std::move(line));
+      if (boost::regex_search(line.text, wanted)) found.push_back(std::move(line));
   return found;
 }
 
@@ -145,13 +145,13 @@ void expect_none(const std::vector<Line>& lines, const std::string& rule) {
 }
 
 TEST(Tidy, RoomsIncludeOnlyAlongTheArrows) {
-  const std::regex include("^\\s*#\\s*include\\s*\"([^\"]+)\"");
+  const boost::regex include("^\\s*#\\s*include\\s*\"([^\"]+)\"");
   for (const auto& file : room_sources()) {
     const std::string room = file.substr(0, file.find('/'));
     const auto here = std::find(kRooms.begin(), kRooms.end(), room);
     for (const auto& line : lines_of(file)) {
-      std::smatch match;
-      if (!std::regex_search(line.text, match, include)) continue;
+      boost::smatch match;
+      if (!boost::regex_search(line.text, match, include)) continue;
       const std::string other = match[1].str().substr(0, match[1].str().find('/'));
       EXPECT_NE(std::find(kRooms.begin(), here + 1, other), here + 1)
           << "a room may include itself and the rooms before it, by their path from the root\n  " << line;
@@ -160,13 +160,13 @@ TEST(Tidy, RoomsIncludeOnlyAlongTheArrows) {
 }
 
 TEST(Tidy, EachLibraryEntersByOneDoor) {
-  const std::regex include("^\\s*#\\s*include\\s*<([^>]+)>");
+  const boost::regex include("^\\s*#\\s*include\\s*<([^>]+)>");
   for (const auto& file : room_sources()) {
     for (const auto& line : lines_of(file)) {
-      std::smatch match;
-      if (!std::regex_search(line.text, match, include)) continue;
+      boost::smatch match;
+      if (!boost::regex_search(line.text, match, include)) continue;
       const std::string header = match[1];
-      if (std::regex_match(header, kNoLibrary)) continue;
+      if (boost::regex_match(header, kNoLibrary)) continue;
       const auto library = std::find_if(kDoors.begin(), kDoors.end(),
                                         [&](const auto& known) { return header.starts_with(known.first); });
       if (library == kDoors.end()) {
@@ -188,9 +188,9 @@ TEST(Tidy, EverySourceIsCompiled) {
   std::ostringstream text;
   text << in.rdbuf();
   // A unity build names its sources in generated files.
-  const std::regex unit("\"file\": \"(.+\\.cxx)\"");
+  const boost::regex unit("\"file\": \"(.+\\.cxx)\"");
   for (const auto& line : lines_of(commands))
-    if (std::smatch match; std::regex_search(line.text, match, unit)) text << content(match[1]);
+    if (boost::smatch match; boost::regex_search(line.text, match, unit)) text << content(match[1]);
   std::vector<std::string> sources = all_sources();
   std::erase_if(sources, [](const std::string& file) { return file.ends_with(".h"); });
   ASSERT_FALSE(sources.empty());
@@ -314,16 +314,16 @@ TEST(Tidy, NothingOfOursThrows) {
 TEST(Tidy, EveryRuleOfTheSpoolIsCitedByCode_AndNamesATestThatThereIs) {
   std::string tests;
   for (const auto& file : files_under("tests", {"_test.cc"})) tests += content(file);
-  const std::regex rule("^\\| (R[0-9]+) \\|.*\\| `(?:[A-Za-z]+\\.)?([A-Za-z0-9_]+)` \\|$");
+  const boost::regex rule("^\\| (R[0-9]+) \\|.*\\| `(?:[A-Za-z]+\\.)?([A-Za-z0-9_]+)` \\|$");
   std::string code;
   for (const auto& file : files_under("spool", {".h", ".cc"})) code += content(file);
   std::size_t rules = 0;
   for (const auto& line : lines_of("spool/INVARIANTS.md")) {
     if (!line.text.starts_with("| R")) continue;
-    std::smatch match;
-    ASSERT_TRUE(std::regex_search(line.text, match, rule)) << line.file << ":" << line.number << " names no test";
+    boost::smatch match;
+    ASSERT_TRUE(boost::regex_search(line.text, match, rule)) << line.file << ":" << line.number << " names no test";
     EXPECT_NE(tests.find(", " + match[2].str() + ")"), std::string::npos) << match[1] << ": no test " << match[2];
-    EXPECT_TRUE(std::regex_search(code, std::regex("\\b" + match[1].str() + "\\b")))
+    EXPECT_TRUE(boost::regex_search(code, boost::regex("\\b" + match[1].str() + "\\b")))
         << match[1] << ": no code cites it";
     ++rules;
   }
@@ -335,11 +335,11 @@ TEST(Tidy, EveryCodeOfATarget_HasItsText_AndItsRowInTheTable) {
   std::string texts, table = content("docs/reference/responses.md") + content("docs/guides/batches.md");
   for (const auto& file : files_under("forwarder", {"general_codes.h", "_factory.cc"})) texts += content(file);
   for (const auto& file : files_under("docs/reference/targets", {".md"})) table += content(file);
-  const std::regex said("\\b(retry|hold_lane|hold_target)\\(\"([a-z_]+)\"");
+  const boost::regex said("\\b(retry|hold_lane|hold_target)\\(\"([a-z_]+)\"");
   std::size_t codes = 0;
   for (const auto& line : lines_that_match(room_sources(), "(retry|hold_lane|hold_target)\\(\"")) {
-    for (auto match = std::sregex_iterator(line.text.begin(), line.text.end(), said); match != std::sregex_iterator();
-         ++match, ++codes) {
+    for (auto match = boost::sregex_iterator(line.text.begin(), line.text.end(), said);
+         match != boost::sregex_iterator(); ++match, ++codes) {
       const std::string code = (*match)[2];
       EXPECT_NE(texts.find("{\"" + code + "\", \""), std::string::npos) << "no code table has a text for\n  " << line;
       EXPECT_NE(table.find("`" + code + "`"), std::string::npos)
@@ -352,11 +352,10 @@ TEST(Tidy, EveryCodeOfATarget_HasItsText_AndItsRowInTheTable) {
 // The host of a URL as it stands in a text; none where it is a variable or a pattern.
 bool may_be_named(const std::string& host) {
   if (host.find('.') == std::string::npos) return true;  // "hub", "localhost": names of nobody
-  static const std::regex known(
+  static const boost::regex known(
       "(127\\.[0-9.]+|0\\.0\\.0\\.0|192\\.0\\.2\\.[0-9]+|198\\.51\\.100\\.[0-9]+|203\\.0\\.113\\.[0-9]+)"
-      "|(.*\\.)?(example|invalid|test)(\\.(com|org|net))?|(www\\.)?(apache\\.org|nats\\.io)",
-      std::regex::ECMAScript);
-  return std::regex_match(host, known);
+      "|(.*\\.)?(example|invalid|test)(\\.(com|org|net))?|(www\\.)?(apache\\.org|nats\\.io)");
+  return boost::regex_match(host, known);
 }
 
 TEST(Tidy, NoMachineOfOursIsNamed) {
@@ -366,10 +365,10 @@ TEST(Tidy, NoMachineOfOursIsNamed) {
   expect_none(
       lines_that_match(files, std::string("(^|[^A-Za-z0-9_.])/(wo") + "rk|ho" + "me|Us" + "ers|mn" + "t)/[a-z]"),
       "a path of somebody's machine");
-  const std::regex url("[a-z0-9+]://(?:[^/@\\s\"']*@)?([A-Za-z0-9][A-Za-z0-9.-]*)");
+  const boost::regex url("[a-z0-9+]://(?:[^/@\\s\"']*@)?([A-Za-z0-9][A-Za-z0-9.-]*)");
   for (const auto& line : lines_that_match(files, "://")) {
-    for (auto match = std::sregex_iterator(line.text.begin(), line.text.end(), url); match != std::sregex_iterator();
-         ++match)
+    for (auto match = boost::sregex_iterator(line.text.begin(), line.text.end(), url);
+         match != boost::sregex_iterator(); ++match)
       EXPECT_TRUE(may_be_named((*match)[1].str())) << "a host that is neither loopback nor an example\n  " << line;
   }
 }

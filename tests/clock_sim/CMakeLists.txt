@@ -7,6 +7,7 @@ function(add_clock_simulator name)
   add_executable(${name} $<TARGET_OBJECTS:clock_sim_main> ${ARGN})
   target_link_libraries(${name} PRIVATE holdfast_test_support holdfast_forwarder)
   link_as_crash_test(${name})
+  holdfast_link_optimized_strings(${name})
   add_test(NAME ${name} COMMAND ${name} 1 200)
 endfunction()
 
@@ -24,6 +25,7 @@ foreach(patch ${mutants})
   add_custom_command(OUTPUT ${name}.cc DEPENDS ${patch} ${source}
                      COMMAND ${PATCH} --quiet --fuzz=0 -o ${name}.cc ${source} ${patch})
   add_clock_simulator(clock_mutant_${name} ${CMAKE_CURRENT_BINARY_DIR}/${name}.cc)
+  holdfast_reuse_precompiled(clock_mutant_${name})
   target_link_options(clock_mutant_${name} PRIVATE LINKER:--allow-multiple-definition)
   set_tests_properties(clock_mutant_${name} PROPERTIES LABELS "mutants;repeat" TIMEOUT 900
                        PASS_REGULAR_EXPRESSION "D10 is broken by")
