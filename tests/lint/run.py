@@ -78,6 +78,8 @@ def batches(sources: list[str]) -> list[list[str]]:
             key: tuple[str, ...] = (units.get(file, file),)
         elif path.match("tests/powercut/*") or path.match("tests/*/odbc_bench.cc"):
             key = (file,)  # compiled with flags of its own
+        elif "forwarder/certify/fault_proxy.h" in with_includes(file):
+            key = (*path.parts[:2], "proxy")  # the simulated file system has types of the same names
         else:
             key = (*path.parts[:2], "programs" if is_test_program(file) else "others")
         so_far = groups.setdefault(key, [[]])
