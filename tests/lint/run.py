@@ -23,7 +23,7 @@ ROOT = Path(__file__).resolve().parents[2]
 BUILD = Path("build/lint")
 # Lines in a batch of test programs. A larger batch saves little, and costs more when it must be checked in halves.
 LARGE_BATCH = 8000
-FOLDERS = ["appliance", "crypto", "forwarder", "packaging", "spool", "tests"]
+FOLDERS = ["appliance", "cmake", "crypto", "forwarder", "packaging", "spool", "tests"]
 
 
 def new_files(*suffixes: str) -> list[str]:

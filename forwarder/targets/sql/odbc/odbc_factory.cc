@@ -88,11 +88,12 @@ class OdbcTargetFactory final : public SqlTargetFactory {
 
   void check_values(ConfigTable& in) const {
     const SqlServer& server = options().server;
-    using Value = std::pair<const char*, std::string_view>;
+    using Setting = std::pair<const char*, std::string_view>;
     for (const auto& [key, value] :
-         {Value("host", server.host), Value("database", server.database), Value("user", server.user),
-          Value("connect_to", server.connect_to), Value("tls_ca", server.tls_ca), Value("tls_cert", server.tls_cert),
-          Value("tls_key", server.tls_key), Value("wallet_location", odbc_.wallet_location)}) {
+         {Setting("host", server.host), Setting("database", server.database), Setting("user", server.user),
+          Setting("connect_to", server.connect_to), Setting("tls_ca", server.tls_ca),
+          Setting("tls_cert", server.tls_cert), Setting("tls_key", server.tls_key),
+          Setting("wallet_location", odbc_.wallet_location)}) {
       if (const char* wanted = value.empty() ? nullptr : odbc_value_rule(value)) in.complain(key, wanted);
     }
     // Drivers disagree on which of two values counts.
