@@ -4,11 +4,14 @@
 #include <sys/resource.h>
 
 #include <csignal>
+#include <filesystem>
 #include <limits>
 #include <memory>
+#include <variant>
 
 #include "appliance/cli/client/report.h"
 #include "appliance/cli/client/respondent.h"
+#include "appliance/cli/replay/replay_files.h"
 #include "appliance/cli/replay/replay_input.h"
 #include "appliance/cli/replay/replayer.h"
 #include "appliance/cli/replay/saved_record.h"
@@ -50,17 +53,26 @@ Result<const TargetConfig*> find_replay_target(const Config& config, const std::
   return target;
 }
 
+// A file that was named, or the files of a directory, which are too many to keep open.
+using ReplayArgument = std::variant<ReplayInput, std::vector<std::string>>;
+
 // All at once, so that a wrong name sends nothing, and root's files stay readable after the switch to another user.
-Result<std::vector<ReplayInput>> open_replay_inputs(const std::vector<std::string>& paths) {
+Result<std::vector<ReplayArgument>> open_replay_inputs(const std::vector<std::string>& paths) {
   if (rlimit files{}; ::getrlimit(RLIMIT_NOFILE, &files) == 0) {
     files.rlim_cur = files.rlim_max;
     (void)::setrlimit(RLIMIT_NOFILE, &files);
   }
-  std::vector<ReplayInput> inputs;
+  std::vector<ReplayArgument> inputs;
   for (const std::string& path : paths) {
+    if (std::error_code error; path != "-" && std::filesystem::is_directory(path, error)) {
+      auto files = list_archive_files(path);
+      if (!files) return files.error();
+      inputs.emplace_back(std::move(*files));
+      continue;
+    }
     auto input = ReplayInput::open(path);
     if (!input) return input.error();
-    inputs.push_back(std::move(*input));
+    inputs.emplace_back(std::move(*input));
   }
   return inputs;
 }
@@ -82,6 +94,26 @@ Result<void> replay_lines(ReplayInput& input, const std::string& site, int max_r
     } else {
       ++progress.damaged;
       say(escape_line(fmt::format("holdfast: {}: skipped a damaged line: {}", input.location(), record.error().text)));
+    }
+  }
+  return {};
+}
+
+Result<void> replay_argument(ReplayArgument& argument, const std::string& site, int max_records, Replayer& replayer,
+                             ReplayProgress& progress) {
+  if (auto* input = std::get_if<ReplayInput>(&argument))
+    return replay_lines(*input, site, max_records, replayer, progress);
+  for (const std::string& path : std::get<std::vector<std::string>>(argument)) {
+    if (progress.at_limit) break;
+    auto input = ReplayInput::open(path);
+    // A json file always has a record, but a segment can be empty.
+    if (std::error_code error; path.ends_with(".json") && std::filesystem::file_size(path, error) == 0)
+      input = Error{ErrorKind::corrupt, path + " is empty, so its record is missing"};
+    if (input) {
+      HOLDFAST_TRY(replay_lines(*input, site, max_records, replayer, progress));
+    } else {
+      ++progress.damaged;
+      say(escape_line("holdfast: skipped a file: " + input.error().text));
     }
   }
   return {};
@@ -131,8 +163,8 @@ int run_replay(const CommonOptions& common, const ReplayOptions& options) {
   const std::string own_site = gateway ? "" : loaded.config.appliance.site;
   ReplayProgress progress;
   Result<void> result;
-  for (ReplayInput& input : *inputs) {
-    if (result) result = replay_lines(input, own_site, options.max_records, replayer, progress);
+  for (ReplayArgument& input : *inputs) {
+    if (result) result = replay_argument(input, own_site, options.max_records, replayer, progress);
   }
   if (result) result = replayer.flush();
   put(replay_summary(target.name, replayer.counts(), progress, result, common.json));
@@ -145,11 +177,11 @@ int run_replay(const CommonOptions& common, const ReplayOptions& options) {
 void add_replay_command(CommandTree& tree) {
   const auto options = std::make_shared<ReplayOptions>();
   CLI::App* command = tree.add_configured(tree.root(), "replay", "Deliver archived or exported records to a target",
-                                          "  holdfast replay /srv/archive/*.ndjson --target warehouse\n"
+                                          "  holdfast replay /srv/archive --target warehouse\n"
                                           "  holdfast replay export.ndjson --target hub --max-records 10\n\n"
                                           "Exit codes: 0 delivered, 1 damaged or rejected lines were skipped,\n"
                                           "2 usage or configuration error, 75 the target is failing.");
-  command->add_option("file", options->files, "Archive or export files; - is standard input")->required();
+  command->add_option("file", options->files, "Files or archive directories; - is standard input")->required();
   command->add_option("--target", options->target, "Deliver to this target")->type_name(kTargetType)->required();
   command->add_option("--max-records", options->max_records, "Send only the first N records")
       ->type_name("N")

@@ -23,7 +23,6 @@ Result<ReplayInput> ReplayInput::open(const std::string& path) {
   Descriptor file(path == "-" ? ::fcntl(STDIN_FILENO, F_DUPFD_CLOEXEC, 0) : ::open(path.c_str(), O_RDONLY | O_CLOEXEC));
   struct stat facts{};
   if (!file || ::fstat(file.get(), &facts) != 0) return unreadable_replay_input(path, errno);
-  if (S_ISDIR(facts.st_mode)) return Error{ErrorKind::invalid, path + " is a directory; name the files in it"};
   std::string magic(4, '\0');
   if (::pread(file.get(), magic.data(), magic.size(), 0) > 0 &&
       (magic.starts_with("\x1f\x8b") || magic == "\x28\xb5\x2f\xfd"))

@@ -45,7 +45,7 @@ class SavedFields {
   std::string invalid_;
 };
 
-// An archive has no source, priority or acceptance time.
+// An archive has no source, priority or acceptance time, and a json file has no spool sequence either.
 void read_archived_fields(const Json& line, SavedFields& in, DueRecord& record) {
   Envelope& envelope = record.envelope;
   envelope.source = "replay";
@@ -54,7 +54,7 @@ void read_archived_fields(const Json& line, SavedFields& in, DueRecord& record) 
   envelope.origin.timestamp_ns = in.number<std::int64_t>(line, "timestamp_ns");
   envelope.payload_omitted = line["payload_omitted"].flag();
   if (envelope.payload_omitted) envelope.original_size = in.number<std::uint64_t>(line, "original_size");
-  record.sequence = in.number<Sequence>(line, "spool_sequence");
+  if (!line["spool_sequence"].is_null()) record.sequence = in.number<Sequence>(line, "spool_sequence");
   record.accepted_wall_ns = envelope.origin.timestamp_ns;
   record.clock_trusted = line["clock"].text() == "trusted";
 }
@@ -98,10 +98,12 @@ bool has_control_character(std::string_view text) {
 Result<DueRecord> parse_saved_record(std::string_view line, const std::string& own_site) {
   const Json fields = parse_json(line).value_or(Json());
   if (!fields.is_fields()) return Error{ErrorKind::corrupt, "it is not a complete JSON object"};
-  const bool is_archived = !fields["crc32c"].is_null();
+  // Either field marks a line of a segment, so that damage to one of them cannot turn off the checksum.
+  const bool is_of_segment = !fields["crc32c"].is_null() || !fields["window_at"].is_null();
+  const bool is_archived = is_of_segment || !fields["timestamp_ns"].is_null();
   if (!is_archived && fields["payload_bytes"].is_null())
-    return Error{ErrorKind::corrupt, "it is not from an ndjson archive or from `holdfast spool export`"};
-  if (is_archived && !read_archive_line(line)) return Error{ErrorKind::corrupt, "its checksum does not match"};
+    return Error{ErrorKind::corrupt, "it is not from a json or ndjson archive, or from `holdfast spool export`"};
+  if (is_of_segment && !read_archive_line(line)) return Error{ErrorKind::corrupt, "its checksum does not match"};
 
   SavedFields in;
   DueRecord record;

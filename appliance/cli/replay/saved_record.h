@@ -1,4 +1,4 @@
-// Reads a record from one line of an ndjson archive or of `holdfast spool export`. Pure.
+// Reads a record from one line of a file target's json or ndjson output, or of `holdfast spool export`. Pure.
 #pragma once
 
 #include <string>

@@ -53,6 +53,47 @@ TEST_F(SavedBacklog, ReplayedArchive_IsTheSame_AndARepeatAddsNothing) {
   EXPECT_EQ(records_in(copy), records_in(archive));
 }
 
+TEST_F(SavedBacklog, DirectoryOfJsonFiles_IsReplayedWithTheSameKeysAndValues) {
+  fill("a\n\xff\x01\n\"c\"\nd\ne\n");
+  configure_copy("json");
+  ASSERT_TRUE(exits_saying(sync({"--target", "copy"}), 0, "sent 5 records to copy"));
+  std::filesystem::rename(copy.path(), scratch / "2026-03-01");
+  std::filesystem::create_directory(copy.path());
+  std::ofstream(scratch / ".unfinished") << "{";
+  EXPECT_TRUE(exits_saying(replay(scratch.path(), "copy"), 0, "sent 5 records to copy"));
+  for (const auto& file : std::filesystem::directory_iterator(scratch / "2026-03-01"))
+    EXPECT_EQ(file_text(copy / file.path().filename().string()), file_text(file.path()));
+  EXPECT_TRUE(exits_saying(replay(archive.path(), "copy"), 0, "5 already there, 0 rejected, 0 damaged"));
+}
+
+TEST_F(SavedBacklog, JsonFiles_AreReplayedInTheOrderOfTheirTimestamps) {
+  fill();
+  for (const auto& [name, time] : {std::pair{"a", 30}, {"b", 4}, {"c", 20}})
+    std::ofstream(scratch / (std::string(name) + ".json")) << fmt::format(
+        R"({{"key":"{}","subject":"level","payload":"{}","headers":[],"stream":"","sequence":0,"timestamp_ns":{}}})",
+        name, std::string(4000, 'A'), time);
+  ASSERT_TRUE(exits_saying(replay(scratch.path(), "copy"), 0, "sent 3 records"));
+  std::ifstream lines(segment(copy));
+  std::string keys;
+  for (std::string line; std::getline(lines, line);) keys += parse_json(line).value_or(Json())["key"].text();
+  EXPECT_EQ(keys, "bca");
+}
+
+TEST_F(SavedBacklog, ReplayOfADirectory_NamesEachFileThatItSkips) {
+  fill();
+  EXPECT_TRUE(exits_saying(replay(scratch.path(), "api"), 2, "has no files"));
+  std::string text = file_text(segment(archive));
+  saved(text.replace(text.find("\"crc32c\""), 8, "\"crc33c\""));
+  std::ofstream(scratch / "record.json.gz") << "\x1f\x8b..";
+  std::ofstream(scratch / "raw") << R"({"timestamp_ns":1,"payload":"YTk="})";
+  std::ofstream(scratch / "torn.json").close();
+  const ProgramAnswer answer = replay(scratch.path(), "api");
+  for (const char* part :
+       {"torn.json is empty", "saved:1: skipped a damaged", "record.json.gz is compressed", "raw:1: skipped a damaged"})
+    EXPECT_TRUE(exits_saying(answer, 1, part));
+  EXPECT_EQ(endpoint.count(), 4);
+}
+
 TEST_F(SavedBacklog, ReplayedExport_IsWhatTheSpoolDelivers) {
   fill("a\n\xff\x01\n\"c\"\nd\ne\n");
   EXPECT_TRUE(exits_saying(replay(saved(box.command({"spool", "export"}).out), "copy"), 0, "sent 5 records"));

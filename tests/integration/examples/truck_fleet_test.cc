@@ -154,6 +154,13 @@ TEST(TruckFleet, ThreeFaultsAreRepairedAtTheHubWhileTheTrucksAreOff_AndEachTarge
   EXPECT_EQ(fleet.archived(), fleet.readings);
   EXPECT_EQ(fleet.dispatched(), fleet.readings);
   EXPECT_TRUE(exits_saying(fleet.at_hub({"audit"}), 0, ""));
+
+  const std::string whole_rows = "SELECT * FROM readings ORDER BY effect_key",
+                    before = fleet.database.query(whole_rows);
+  fleet.database.query("DELETE FROM readings WHERE odometer_km >= 15");  // as after a restore from a backup
+  EXPECT_TRUE(exits_saying(fleet.at_hub({"replay", fleet.hub.path("/srv/archive"), "--target", "database"}), 0,
+                           "sent 15 records to database; 45 already there"));
+  EXPECT_EQ(fleet.database.query(whole_rows), before);
 }
 
 }  // namespace

@@ -118,6 +118,8 @@ Value value_of(const SqlDialect& dialect, const SqlColumn& column, const SqlType
     case ColumnSource::timestamp_ns:
       return origin_value(dialect, column.source, envelope.origin);
     case ColumnSource::spool_sequence:
+      // A spool begins at 1. A record that is replayed from a json file has none.
+      if (record.first_accepted().sequence == 0) return sql_null();
       return sql_text(std::to_string(record.first_accepted().sequence));
     case ColumnSource::accepted_at:
       return sql_text(dialect.timestamp_text(record.first_accepted().wall_ns));
@@ -240,6 +242,10 @@ struct RowFiller {
       value = sql_null();
     }
     auto& made = std::get<SqlValue>(value);
+    const bool lacks_sequence = column.source == ColumnSource::spool_sequence && made.form == SqlValue::Form::null;
+    if (lacks_sequence && column.name == table.version_column)
+      return refused(Reason::rejected, column.name + ": the record has no spool sequence to be its version; replay "
+                                                     "an ndjson archive or an export, or use timestamp_ns");
     if (column.required && made.form == SqlValue::Form::null) {
       const Reason reason = reason_of_absence(column, envelope);
       if (column.source != ColumnSource::from_template) return refused_column(reason, column, envelope, row);

@@ -136,6 +136,7 @@ TEST_P(SqlTargetTest, UpsertWithAVersion_AnOlderRecordChangesNothing) {
   EXPECT_EQ(deliver(*target, {at(10), at(9)}).count(delivered), 2u);
   EXPECT_EQ(deliver(*target, {at(3)}).count(delivered), 1u);
   EXPECT_EQ(scene->query("SELECT spool_sequence, level FROM @state"), "10|at 10\n");
+  EXPECT_EQ(deliver(*target, {at(0)}).count(rejected), 1u) << "without a sequence, it would be ignored silently";
 }
 
 class SqlSequences : public SqlTargetTest {
