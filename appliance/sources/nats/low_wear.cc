@@ -93,7 +93,9 @@ Result<bool> consumer_is_in_memory(NatsConnection& connection, const NatsSourceO
 Result<WearPlan> plan_wear(NatsConnection& connection, const NatsSourceOptions& options, const StreamInfo& stream,
                            const std::string& consumer) {
   const bool relevant = options.low_wear.value_or(stream.work_queue || is_on_this_host(options));
-  if (!relevant || is_clustered(stream)) return WearPlan();
+  // A reader's stream must keep its messages, so that a replacement can read them again.
+  const bool needs_history = options.provenance && !stream.work_queue;
+  if (!relevant || needs_history || is_clustered(stream)) return WearPlan();
   const auto json = request_json(connection, options, stream_info_subject(options.stream));
   if (!json) return json.error();
   const auto settings = parse_stream_settings(*json);

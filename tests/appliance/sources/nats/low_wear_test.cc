@@ -93,6 +93,16 @@ TEST_F(LowWear, OtherRetention_KeepsTheConsumerOnDisk) {
   }
 }
 
+TEST_F(LowWear, Reader_IsNotAdvisedToUseAWorkQueue) {
+  client_->delete_stream("S");
+  client_->make_stream({.name = "S", .subjects = {"s.>"}, .retention = "limits"});
+  NatsSourceOptions reader = options();
+  reader.provenance = true;
+  const auto source = start(reader);
+  ASSERT_TRUE(eventually([&] { return source->status().state == SourceState::flowing; }));
+  EXPECT_EQ(source->status().labels.at("advice"), "");
+}
+
 TEST_F(LowWear, OperatorsConsumer_IsKept) {
   ConsumerConfig theirs;
   theirs.name = "holdfast";
