@@ -145,6 +145,9 @@ inline constexpr auto kAlertTypes = std::to_array<AlertType>({
     {AlertGroup::source, "source_requests_refused", "it refuses a producer's requests",
      "Warning: an HTTP source or MQTT listener has refused a producer's requests in the last 10 minutes. The alert "
      "names the producer, the cause and the remedy."},
+    {AlertGroup::source, "source_silent", "a source receives no messages",
+     "The source has run for its `expect_every` without a message. Check the instrument or program that sends to it. "
+     "The next message ends the alert."},
     {AlertGroup::source, "source_stalled", "a source makes no progress",
      "Messages are waiting, but the consumer makes no progress."},
     {AlertGroup::source, "source_state_unsaved", "a source cannot save its state",

@@ -128,6 +128,7 @@ SourceConfig read_source(ConfigTable& in, const Config& config) {
                         {{"quarantine", OnConflict::quarantine}, {"forward", OnConflict::forward}});
   in.choice<OnDuplicate>("on_duplicate", source.on_duplicate,
                          {{"skip", OnDuplicate::skip}, {"quarantine", OnDuplicate::quarantine}});
+  in.duration("expect_every", source.expect_every, std::chrono::seconds(1), std::chrono::days(365));
   return source;
 }
 

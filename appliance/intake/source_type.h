@@ -32,6 +32,7 @@ struct SourceConfig : SourceTraits {
   OnConflict on_conflict = OnConflict::quarantine;
   OnDuplicate on_duplicate = OnDuplicate::skip;
   std::size_t batch = 256;
+  Nanoseconds expect_every{0};  // zero: silence raises no alert
   std::shared_ptr<const SourceFactory> factory;
   // If set, it must return an empty text before the source is created. It may hang (appliance/config/drop_rules.h).
   std::function<std::string()> find_overlap{};

@@ -120,6 +120,7 @@ Result<void> load_state(const Config& config, const SecretKey& key, Custody& cus
   custody.spool->set_time_source(custody.times);
   custody.rejections = std::make_unique<Rejections>(*custody.spool, *custody.state_files, key);
   custody.losses = open_losses(config, custody);
+  custody.silences = std::make_unique<SourceSilences>(*custody.state_files, config.sources);
   const auto next_sequence = [&spool = *custody.spool] { return spool.next_sequence(); };
   for (const TargetConfig& target : config.targets) {
     custody.sent.push_back(std::make_shared<SentRecords>(*custody.state_files, target.name, system_clock(),
@@ -259,6 +260,7 @@ ApplianceStatus idle_status(const Config& config, const Custody& custody) {
   status.spool_directory = spool_directory(config);
   status.uplinks = custody.uplinks->status(status.spool);
   if (custody.rejections) status.rejections = custody.rejections->views();
+  if (custody.silences) status.silent_sources = custody.silences->alerts();
   if (custody.carry) status.carry_alerts = custody.carry->alerts();
   for (const TargetConfig& target : config.targets) {
     const auto transfers = custody.carry ? custody.carry->transfers_of(target.name) : nullptr;
@@ -271,6 +273,12 @@ ApplianceStatus idle_status(const Config& config, const Custody& custody) {
 
 void update_losses(const Custody& custody, ApplianceStatus& status) {
   if (custody.losses) status.losses = custody.losses->update(counted_losses(status), status.monotonic);
+}
+
+void update_silences(const Custody& custody, ApplianceStatus& status) {
+  if (!custody.silences) return;
+  custody.silences->note(status);
+  status.silent_sources = custody.silences->alerts();
 }
 
 }  // namespace holdfast

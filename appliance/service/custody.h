@@ -11,6 +11,7 @@
 #include "appliance/intake/router.h"
 #include "appliance/status/appliance_status.h"
 #include "appliance/status/loss_store.h"
+#include "appliance/status/source_silences.h"
 #include "crypto/secret.h"
 #include "forwarder/delivery/state/sent_records.h"
 #include "forwarder/delivery/clock/timekeeper.h"
@@ -32,6 +33,7 @@ struct Custody {
   std::unique_ptr<Uplinks> uplinks = std::make_unique<Uplinks>();  // after the spool, whose lock protects their files
   std::unique_ptr<Rejections> rejections;  // null without state_files
   std::unique_ptr<LossStore> losses;       // null without state_files
+  std::unique_ptr<SourceSilences> silences;  // null without state_files
   std::shared_ptr<CarryService> carry;  // null without gateway targets
 };
 
@@ -58,5 +60,7 @@ decltype(Premises::carry) carry_commands(const Custody& custody);
 ApplianceStatus idle_status(const Config& config, const Custody& custody);
 // Stores the losses that `status` counts, and sets its loss alerts.
 void update_losses(const Custody& custody, ApplianceStatus& status);
+// Counts the time since the last call as silence of the sources in `status`, and sets the alerts about it.
+void update_silences(const Custody& custody, ApplianceStatus& status);
 
 }  // namespace holdfast

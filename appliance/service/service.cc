@@ -240,6 +240,7 @@ ApplianceStatus Service::view() const {
   for (const auto& target : deliveries_->targets()) status.targets.push_back(target->view());
   add_endpoints(status, config_);
   update_losses(custody_, status);
+  update_silences(custody_, status);
   if (ServiceExtension* gateway = service_config_->extension) status.gateway_alerts = gateway->alerts(status);
   status.earlier_alerts = watch_.present();
   status.config_changed = service_config_->file_has_changed();
@@ -320,7 +321,12 @@ Service::Closed Service::close(Nanoseconds began, const StopLimits& limits) {
   if (const auto saved = requeue_.save(); !saved)
     exit_for_restart(log_, "fatal spool error", {{"error", saved.error()}});
   for (const auto& source : sources_) source_starter_.note_losses(*source);
-  if (watcher_ended) (void)idle_status(config_, custody_);  // stores the last losses
+  if (watcher_ended) {
+    ApplianceStatus last = idle_status(config_, custody_);  // stores the last losses
+    for (const auto& source : sources_) last.sources.push_back(source->view());
+    update_silences(custody_, last);
+    if (custody_.silences) custody_.silences->save();
+  }
   if (watcher_ended) drop_log_.flush();
   if (watcher_ended && custody_.rejections) custody_.rejections->close();
   const Nanoseconds left = began + limits.flush - Progress::now();

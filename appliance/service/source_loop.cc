@@ -88,6 +88,7 @@ void SourceLoop::close() {
   Parts parts;  // destroyed without the lock
   const std::lock_guard lock(mutex_);
   closed_view_ = open_view();
+  closed_view_.has_stopped = true;
   parts = {std::move(source_), std::move(dead_letters_)};
 }
 

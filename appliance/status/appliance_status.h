@@ -27,6 +27,7 @@ struct SourceView {
   bool declined_recently = false;              // it has turned producers away because the quarantine was full
   std::optional<Nanoseconds> last_received{};  // monotonic
   std::string type{}, address{};               // as configured, without a login
+  bool has_stopped = false;
 };
 
 struct TargetView {
@@ -79,6 +80,7 @@ struct ApplianceStatus {
   std::vector<Alert> saved_alerts{};  // of the targets, while they do not run
   bool is_gateway = false;
   std::vector<Alert> gateway_alerts{};
+  std::vector<Alert> silent_sources{};
 };
 
 // The alerts, as `status --json` lists them under `attention`. Pure. assessment.h derives the overall state.

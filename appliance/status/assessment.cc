@@ -47,14 +47,16 @@ EndpointHealth named_after(Health health) {
   return {health, health_text(health)};
 }
 
-EndpointHealth source_condition(const SourceView& view, bool intake_paused) {
+EndpointHealth source_condition(const SourceView& view, const ApplianceStatus& appliance) {
   const SourceStatus& status = view.status;
   if (view.hung) return {Health::attention, "hung"};
   if (status.state == SourceState::connecting && status.why.empty()) return named_after(Health::waiting);
   if (status.state != SourceState::flowing || view.held_by_quarantine ||
       std::ranges::any_of(status.alerts, stops_intake))
     return named_after(Health::attention);
-  if (intake_paused) return {Health::attention, "paused"};
+  if (appliance.spool.pressure.paused()) return {Health::attention, "paused"};
+  if (std::ranges::count(appliance.silent_sources, status.name, &Alert::about) > 0)
+    return {Health::attention, "silent", true};
   return {Health::ok, "flowing"};
 }
 
@@ -96,8 +98,7 @@ Assessment assess(const ApplianceStatus& status) {
   for (const Alert& alert : result.alerts) result.health = std::max(result.health, alert.severity);
   for (const Alert& wait : result.waits) result.health = std::max(result.health, wait.severity);
   result.sources.reserve(status.sources.size());
-  for (const SourceView& source : status.sources)
-    result.sources.push_back(source_condition(source, status.spool.pressure.paused()));
+  for (const SourceView& source : status.sources) result.sources.push_back(source_condition(source, status));
   result.targets.reserve(status.spool.targets.size());
   for (const TargetStatus& queue : status.spool.targets)
     result.targets.push_back(target_condition(status, queue, result));

@@ -12,7 +12,8 @@ namespace holdfast {
 // Of one source or target.
 struct EndpointHealth {
   Health health = Health::ok;
-  std::string_view word;  // for people: "flowing", "waiting", "needs attention", "paused"
+  std::string_view word;     // for people: "flowing", "waiting", "needs attention", "paused"
+  bool only_silent = false;  // a source that works, but receives nothing
 };
 
 struct Assessment {

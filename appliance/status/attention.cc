@@ -193,6 +193,7 @@ std::vector<Alert> attentions(const ApplianceStatus& status) {
   std::vector<Alert> out;
   look_at_disk(status, out);
   for (const SourceView& source : status.sources) look_at_source(source, status.spool, out);
+  out.insert(out.end(), status.silent_sources.begin(), status.silent_sources.end());
   for (const TargetView& target : status.targets) add_target_alerts(status, target, out);
   out.insert(out.end(), status.saved_alerts.begin(), status.saved_alerts.end());
   out.insert(out.end(), status.gateway_alerts.begin(), status.gateway_alerts.end());

@@ -16,7 +16,7 @@ struct SourceHealthEntry {
   EndpointHealth condition;
   VerdictCounts verdicts{};  // of all identity strategies
 
-  bool accepting() const { return condition.health == Health::ok; }
+  bool accepting() const { return condition.health == Health::ok || condition.only_silent; }
 };
 
 struct TargetHealthEntry {

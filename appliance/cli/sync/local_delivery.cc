@@ -71,6 +71,7 @@ Result<Json> LocalDelivery::ask(const std::string& command, const Json& argument
       if (auto started = source.view()) view.sources.push_back(std::move(*started));
     }
     for (const auto& target : deliveries_.targets()) view.targets.push_back(target->view());
+    update_silences(custody_, view);
     return view;
   };
   const auto order = [this](const std::string& name, TargetOrder what) -> Result<void> {
@@ -117,6 +118,7 @@ Result<Json> LocalDelivery::finish(std::unique_ptr<LocalDelivery> delivery) {
   HOLDFAST_TRY(self->requeue_.save());
   if (self->custody_.rejections) self->custody_.rejections->close();
   Result<Json> last = self->ask("backlog", Json());
+  if (self->custody_.silences) self->custody_.silences->save();
   Spool& spool = *self->custody_.spool;
   const Result<void> closed = spool.close(system_clock().monotonic() + kFlushTime);
   if (ended) {

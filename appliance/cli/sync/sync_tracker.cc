@@ -241,7 +241,7 @@ void SyncTracker::note_warnings(const Json& status) {
   for (const Json& alert : status["attention"].list()) {
     const AlertType type = AlertCode::find(alert["code"].text()).type();
     const bool is_risk = type.effect == DataEffect::risk && type.group != AlertGroup::spool;
-    if (is_risk || type.effect == DataEffect::loss || type.code == "clock_unset")
+    if (is_risk || type.effect == DataEffect::loss || type.code == "clock_unset" || type.code == "source_silent")
       warnings_.emplace_back(Json::Fields{{"code", alert["code"]}, {"about", alert["about"]}, {"text", alert["text"]}});
   }
 }

@@ -27,7 +27,7 @@ class SyncTracker {
   SyncSources& sources() { return sources_; }
   // For a last response after the deliveries were stopped: updates the counts, but not the reasons.
   void note_counts(const Json& backlog, Nanoseconds now);
-  // The alerts of the latest response about data that is lost, misdated, or at risk at a source or target.
+  // The alerts of the latest response about data that is lost, missing, misdated, or at risk at a source or target.
   const Json::List& warnings() const { return warnings_; }
 
   // True when further waiting is of no use.
