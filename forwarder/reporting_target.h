@@ -25,6 +25,8 @@ class TimeListener {
  public:
   virtual ~TimeListener() = default;
   virtual bool wants_time() const = 0;
+  // Whether the system's clock, by which TLS libraries judge certificates, is known to be right.
+  virtual bool trusts_clock() const = 0;
   // The upstream has just responded to the question. `time` is since 1970, or empty if the response had none.
   virtual void note_time(std::optional<Nanoseconds> time, Nanoseconds round_trip) = 0;
 };

@@ -52,7 +52,7 @@ const std::map<std::string, Names> kDoors = {
     {"boost/beast", {"appliance/control/control_", "appliance/http/"}},
     {"openssl/", {"appliance/http/", "appliance/http/tls_stream.h", "forwarder/clients/http/raw_connection.cc",
                   "forwarder/clients/nats/nats_life.cc", "forwarder/clients/nats/nats_trust.cc",
-                  "forwarder/encoding/file_content.cc"}},
+                  "forwarder/encoding/file_content.cc", "forwarder/clients/http/curl_handle.cc"}},
     {"nghttp2/", {"forwarder/targets/coherence/http2_client.cc"}},
     {"prometheus/", {"appliance/web/"}},
     {"boost/unordered/", {"spool/journal/journal_records.h"}},

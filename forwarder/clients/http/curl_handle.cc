@@ -1,5 +1,7 @@
 #include "forwarder/clients/http/curl_handle.h"
 
+#include <openssl/ssl.h>
+
 #include <algorithm>
 
 #include "forwarder/clients/http/http_url.h"
@@ -22,6 +24,11 @@ long milliseconds_of(Nanoseconds time) {
 int bound_socket(void* limit, curl_socket_t socket, curlsocktype) {
   bound_sending(socket, milliseconds(*static_cast<const long*>(limit)));
   return CURL_SOCKOPT_OK;
+}
+
+CURLcode ignore_certificate_dates(CURL*, void* context, void*) {
+  X509_VERIFY_PARAM* const checks = SSL_CTX_get0_param(static_cast<SSL_CTX*>(context));
+  return X509_VERIFY_PARAM_set_flags(checks, X509_V_FLAG_NO_CHECK_TIME) == 1 ? CURLE_OK : CURLE_SSL_CONNECT_ERROR;
 }
 
 }  // namespace
@@ -102,6 +109,7 @@ bool CurlHandle::set_up(const HttpClientOptions& options) {
   to.set(CURLOPT_SSLVERSION, static_cast<long>(CURL_SSLVERSION_TLSv1_2));
   to.set(CURLOPT_SSL_VERIFYPEER, 1L);
   to.set(CURLOPT_SSL_VERIFYHOST, 2L);
+  if (!options.checks_certificate_dates) to.set(CURLOPT_SSL_CTX_FUNCTION, &ignore_certificate_dates);
   if (const std::string file = ca_file(options.tls_ca, ""); !file.empty()) to.set(CURLOPT_CAINFO, file.c_str());
   // libcurl would also trust its built-in directory. Without one, it would keep a replaced file's CAs for a day.
   if (!options.tls_ca.empty()) to.set(CURLOPT_CAPATH, static_cast<const char*>(nullptr));

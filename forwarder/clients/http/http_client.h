@@ -58,6 +58,7 @@ struct HttpClientOptions {
   Nanoseconds longest_transfer = Nanoseconds::max();  // the most that slowest_link adds to a deadline
   // Sends only what the caller asks for: no Accept header, no TCP keep-alives, and no request a second time.
   bool frugal = false;
+  bool checks_certificate_dates = true;  // of the server and of an https:// proxy
 };
 
 struct HttpRequest {

@@ -272,9 +272,9 @@ void set_login(Settings& settings, std::string_view login, bool decode) {
   settings.set("invalid user or password in the URL", natsOptions_SetUserInfo, user.c_str(), password.c_str());
 }
 
-natsStatus expect_host_without_system_cas(natsOptions* options, const char* host) {
+natsStatus expect_host(natsOptions* options, const char* host, NatsTrust trust) {
   natsStatus status = NATS_OK;
-  const bool created = create_without_system_cas([&] { status = natsOptions_SetExpectedHostname(options, host); });
+  const bool created = create_tls_context(trust, [&] { status = natsOptions_SetExpectedHostname(options, host); });
   return created ? status : NATS_SSL_ERROR;
 }
 
@@ -282,9 +282,8 @@ natsStatus expect_host_without_system_cas(natsOptions* options, const char* host
 void set_tls(Settings& settings, const NatsOptions& options, const NatsEndpoint& endpoint) {
   if (!endpoint.tls && options.tls_ca.empty()) return;
   // The first TLS option creates the context.
-  settings.set("cannot enable TLS in libnats",
-               options.tls_ca.empty() ? natsOptions_SetExpectedHostname : expect_host_without_system_cas,
-               endpoint.host.c_str());
+  settings.set("cannot enable TLS in libnats", expect_host, endpoint.host.c_str(),
+               NatsTrust{.system_cas = options.tls_ca.empty(), .checks_dates = options.checks_certificate_dates});
   if (endpoint.tls) settings.set("cannot enable TLS in libnats", natsOptions_SetSecure, true);
   if (!options.tls_ca.empty()) {
     settings.set("cannot load tls_ca; it must contain PEM certificates", natsOptions_LoadCATrustedCertificates,

@@ -49,6 +49,7 @@ struct NatsOptions {
   // False for an owner that detects a dead link itself, because pings wait behind its data on a slow link.
   bool pings_time_out = true;
   Nanoseconds stall_limit = std::chrono::seconds(8);  // for a publish or subscription during which no byte moves
+  bool checks_certificate_dates = true;
 };
 
 // Whether both connect to the same server as the same user.

@@ -1,4 +1,5 @@
-// Removes the system's CAs from a TLS context of libnats, which always loads them and does not expose the context.
+// Adjusts how a TLS context of libnats verifies the server. libnats always loads the system's CAs, always checks dates,
+// and does not expose the context.
 //
 // Threads: any.
 #pragma once
@@ -7,8 +8,13 @@
 
 namespace holdfast {
 
-// Calls `create`, which must create one OpenSSL context on this thread, and leaves that context trusting no CA.
-// Returns false if there is no such context; the caller must then not connect.
-[[nodiscard]] bool create_without_system_cas(const std::function<void()>& create);
+struct NatsTrust {
+  bool system_cas = true;  // otherwise the context trusts no CA until one is loaded
+  bool checks_dates = true;
+};
+
+// Calls `create`, which must create one OpenSSL context on this thread, and applies `trust` to that context.
+// Returns false if that is needed and fails; the caller must then not connect.
+[[nodiscard]] bool create_tls_context(NatsTrust trust, const std::function<void()>& create);
 
 }  // namespace holdfast

@@ -45,6 +45,7 @@ class ClockGate final : private TimeListener {
  private:
   bool would_gain(const TrackedRecord& pending) const;
   bool wants_time() const override;
+  bool trusts_clock() const override { return times_->trusts_clock(); }
   void note_time(std::optional<Nanoseconds> time, Nanoseconds round_trip) override;
 
   const std::shared_ptr<Timekeeper> times_;

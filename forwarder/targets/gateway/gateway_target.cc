@@ -11,10 +11,12 @@
 #include "forwarder/bundle/receipt.h"
 #include "forwarder/bundle/time_answer.h"
 #include "forwarder/former_site.h"
+#include "forwarder/net/nats_url.h"
 #include "forwarder/send_queue.h"
 #include "forwarder/targets/gateway/http_gateway_link.h"
 #include "forwarder/targets/gateway/nats_gateway_link.h"
 #include "forwarder/targets/gateway/part_sender.h"
+#include "spool/base/ascii.h"
 #include "spool/record/subject.h"
 
 namespace holdfast {
@@ -29,6 +31,17 @@ std::optional<Outcome> refuse_unbundled(const DueRecord& record) {
   if (!valid_subject(record.envelope.subject) || !is_printable_word(record.key, kMaxBundleBytes, ""))
     return rejected(Reason::unencodable, "a bundle cannot carry the record's subject or key");
   return std::nullopt;
+}
+
+// An NKey and a client certificate reveal no secret. A credentials file does if it holds a bearer token.
+bool tls_protects_login(const GatewayTargetOptions& options) {
+  if (const auto& http = options.http)
+    return !http->proxy_login_file.empty() && in_lower_case(http->client.proxy).starts_with("https:");
+  const NatsOptions& nats = options.nats;
+  const auto endpoints = parse_nats_url(nats.url);
+  const auto has_login = [](const NatsEndpoint& endpoint) { return !endpoint.login.empty(); };
+  return !endpoints || std::ranges::any_of(*endpoints, has_login) || !nats.password_file.empty() ||
+         !nats.token_file.empty() || !nats.creds_file.empty();
 }
 
 }  // namespace
@@ -603,12 +616,18 @@ Result<void> GatewayTarget::exchange(const std::function<Result<void>(Exchange&)
 
 Result<void> GatewayTarget::connect() {
   std::unique_ptr<GatewayLink> link;
-  if (!link_ || !link_->alive()) {
+  const bool checks_dates = time_listener_ == nullptr || time_listener_->trusts_clock() || tls_protects_login(options_);
+  if (!link_ || !link_->alive() || checks_dates != link_checks_dates_) {
     disconnect();
+    link_checks_dates_ = checks_dates;
     if (options_.http) {
-      link = std::make_unique<HttpGatewayLink>(*options_.http, options_.bundles.key_file, patience_);
+      HttpGatewayOptions http = *options_.http;
+      http.client.checks_certificate_dates = checks_dates;
+      link = std::make_unique<HttpGatewayLink>(std::move(http), options_.bundles.key_file, patience_);
     } else {
-      link = std::make_unique<NatsGatewayLink>(options_.nats, options_.subject, options_.silence_limit, patience_);
+      NatsOptions nats = options_.nats;
+      nats.checks_certificate_dates = checks_dates;
+      link = std::make_unique<NatsGatewayLink>(std::move(nats), options_.subject, options_.silence_limit, patience_);
     }
     HOLDFAST_TRY(link->connect(stop_.get_token()));
   }

@@ -7,6 +7,9 @@
 // Records that were accepted under a former site go in bundles of their own. If the gateway refuses that site, only
 // they are held.
 //
+// Bundles and receipts are authentic and secret without TLS. While the clock is untrusted, the target therefore ignores
+// the dates of certificates, so that it can ask for the time. It never does if TLS protects a login.
+//
 // Errors are `unavailable`. Those of probe() begin with the code that would hold a record.
 #pragma once
 
@@ -87,6 +90,7 @@ class GatewayTarget final : public ResumableTarget,
   std::optional<Outcome> gateway_hold_;    // the last hold_target in a receipt, until a probe succeeds
   bool hold_lasts_ = false;                // it has made the last call fail
   bool site_accepted_ = false;             // by the gateway, when it last responded to the configured site
+  bool link_checks_dates_ = true;          // of certificates
   bool call_failed_ = false;               // the latest, for at least one record
 
   std::mutex mutex_;                   // guards the rest

@@ -93,16 +93,18 @@ TEST_P(CertificateDates, SourceAndTargets_NameTheCause_AtStartupAndWithRecords) 
   const std::vector<std::string> types{"nats", "gateway", "http", "s3", "oracle_nosql", "coherence"};
   Appliance box(
       holdfast_binary(),
-      {nats_source(nats.url(), kEdgeStream, trust_) + http_source() +
-       target("nats", fmt::format("url = \"{}\"\nsubject = \"hub.{{subject}}\"", nats.url())) +
-       target("gateway", fmt::format("url = \"{}\"\ngateway_key = \"{}\"\nkey_file = \"{}\"", nats.url(),
-                                     files_ / "hub.key.pub", files_ / "device.key")) +
-       target("http", fmt::format("url = \"https://{}/in\"", address)) +
-       target("s3", fmt::format("endpoint = \"https://{}\"\nbucket = \"records\"\ncredentials_file = \"{}\"", address,
-                                files_ / "s3")) +
-       target("oracle_nosql", fmt::format("endpoint = \"https://{}\"\ntable = \"records\"", address)) +
-       target("coherence", fmt::format("address = \"{}\"\ncache = \"records\"\npersistence = \"active\"", address)) +
-       route({">"}, types)});
+      {.tables = nats_source(nats.url(), kEdgeStream, trust_) + http_source() +
+                 target("nats", fmt::format("url = \"{}\"\nsubject = \"hub.{{subject}}\"", nats.url())) +
+                 target("gateway", fmt::format("url = \"{}\"\ngateway_key = \"{}\"\nkey_file = \"{}\"", nats.url(),
+                                               files_ / "hub.key.pub", files_ / "device.key")) +
+                 target("http", fmt::format("url = \"https://{}/in\"", address)) +
+                 target("s3", fmt::format("endpoint = \"https://{}\"\nbucket = \"records\"\ncredentials_file = \"{}\"",
+                                          address, files_ / "s3")) +
+                 target("oracle_nosql", fmt::format("endpoint = \"https://{}\"\ntable = \"records\"", address)) +
+                 target("coherence",
+                        fmt::format("address = \"{}\"\ncache = \"records\"\npersistence = \"active\"", address)) +
+                 route({">"}, types),
+       .appliance = "trust_clock = true"});  // otherwise a gateway target ignores the dates
   box.start();
   expect_cause(alert(box, "edge", "source_not_connected"));
   for (const std::string& type : types) expect_cause(alert(box, type, "target_not_reached"));
