@@ -69,6 +69,9 @@ inline constexpr auto kAlertTypes = std::to_array<AlertType>({
      "figures, and `/ready` fails. Wait for a running command to finish, or else check the disk."},
     {AlertGroup::spool, "unsafe_file_system", "its file system can lose records",
      "Warning: the spool's file system does not guarantee that synced data is durable.", DataEffect::risk},
+    {AlertGroup::source, "certificate_expires", "a listener's certificate expires soon, or has expired",
+     "A certificate in `tls_cert` of an HTTP source, an MQTT listener or a gateway expires within 14 days, or has "
+     "expired. Until then, this is a warning. Renew it and replace the files; no reload is needed."},
     {AlertGroup::source, "mqtt_client_id_conflict", "another MQTT client uses its client id",
      "The broker keeps closing the connection, probably because another client has the same id. Give each its own "
      "`client_id`."},

@@ -34,6 +34,7 @@ Gateway::Gateway(const GatewayConfig& config, const Authenticator& authenticator
     : authenticator_(authenticator),
       fleet_config_(config.fleet),
       clock_(system_clock(config.appliance.trust_clock)),
+      certificate_(config.listener ? config.listener->tls_cert : "", config.listener ? config.listener->tls_key : ""),
       refusals_(log),
       claims_(config.state_dir, authenticator, log),
       fleet_(fleet_options(config), log),
@@ -188,6 +189,7 @@ GatewayStatus Gateway::status() const {
   for (const std::string& text : authenticator_.alerts()) alerts.push_back(unusable_file_alert(text));
   if (status.bad_lines > 0)
     alerts.push_back(bad_lines_alert(status.bad_lines, static_cast<std::uint64_t>(table->problems().front().line)));
+  if (auto alert = certificate_.alert()) alerts.push_back(*std::move(alert));
   if (auto alert = claims_.alert()) alerts.push_back(*std::move(alert));
   if (auto alert = parts_.alert()) alerts.push_back(*std::move(alert));
   for (Alert& alert : key_sites_.alerts(Progress::now())) alerts.push_back(std::move(alert));

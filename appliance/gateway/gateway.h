@@ -24,6 +24,7 @@
 #include "appliance/gateway/transport/gateway_readiness.h"
 #include "appliance/gateway/transport/request_servers.h"
 #include "appliance/gateway/transport/sink_status.h"
+#include "appliance/http/certificate_watch.h"
 
 namespace holdfast {
 
@@ -85,6 +86,7 @@ class Gateway {
   std::atomic<bool> stopping_{false};
   std::atomic<std::uint64_t> bundles_{0}, bundle_bytes_{0}, records_{0};
   Progress opening_;
+  mutable CertificateWatch certificate_;
   // Each uses only those above it.
   RefusalLog refusals_;
   ClaimReceiver claims_;

@@ -18,9 +18,10 @@ Alert with_source_label(const Alert& loss);
 // Alert::safety for a loss of so many records.
 std::string lost_records_text(AlertCode code, std::uint64_t records);
 
-// For an alert of a source. One that has lost messages still accepts new ones, so the device stays ready.
+// For an alert of a source. One that has lost messages still accepts new ones, so the device stays ready. So
+// does one whose certificate has expired, from clients that do not check its dates.
 inline bool stops_intake(const Alert& alert) {
-  return alert.on_hold && !alert.is_loss();
+  return alert.on_hold && !alert.is_loss() && alert.code != "certificate_expires";
 }
 
 }  // namespace holdfast

@@ -46,6 +46,22 @@ groups:
           summary: "Source {{ $labels.about }} on {{ $labels.instance }} refuses a producer's requests"
           description: "Run `holdfast status`, which names the producer, the cause and the remedy."
 
+      - alert: HoldfastSourceSilent
+        expr: holdfast_alert{code="source_silent"} == 1
+        labels:
+          severity: critical
+        annotations:
+          summary: "Source {{ $labels.about }} on {{ $labels.instance }} receives no messages"
+          description: "Check the instrument or program that sends to it."
+
+      - alert: HoldfastCertificateExpires
+        expr: holdfast_alert{code="certificate_expires"} == 1
+        labels:
+          severity: warning
+        annotations:
+          summary: "A listener's certificate on {{ $labels.instance }} expires within 14 days, or has expired"
+          description: "Renew it. `holdfast status` names the file and the date."
+
       - alert: HoldfastSpoolNearlyFull
         expr: holdfast_spool_fill_ratio > 0.8 unless holdfast_intake_paused == 1
         for: 15m

@@ -1,6 +1,6 @@
 #include "appliance/intake/listener/listener_config.h"
 
-#include "appliance/http/server_certificate.h"
+#include "appliance/http/certificate_watch.h"
 #include "appliance/intake/listener/token_file.h"
 #include "forwarder/settings/file_keys.h"
 #include "forwarder/settings/quantity.h"
@@ -52,6 +52,8 @@ void check_listener_certificate(const std::string& cert, const std::string& key,
   if (!check_file(key, "tls_key", lines, findings) || !has_cert) return;
   if (const auto loaded = load_server_certificate(cert, key); !loaded)
     findings.error(lines, "tls_cert", loaded.error().text);
+  if (const auto alert = CertificateWatch(cert, key).alert())
+    findings.warning(lines, "tls_cert", alert->problem + "; " + alert->action);
 }
 
 SourceInput listener_input(const char* kind, const ServerOptions& server) {

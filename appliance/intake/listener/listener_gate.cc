@@ -6,7 +6,9 @@ namespace holdfast {
 
 void ListenerGate::refresh(std::string listen_error) {
   token_version();
+  std::optional<Alert> certificate_alert = certificate_.alert();
   const std::lock_guard lock(mutex_);
+  certificate_alert_ = std::move(certificate_alert);
   listen_error_ = std::move(listen_error);
 }
 
@@ -47,6 +49,7 @@ void ListenerGate::report(SourceStatus& status) const {
   status.why = listen_error_.empty() ? token_error_ : listen_error_;
   status.state = status.why.empty() ? SourceState::flowing : SourceState::held;
   refused_.report(status, system_clock().monotonic());
+  if (certificate_alert_) status.alerts.push_back(*certificate_alert_);
 }
 
 }  // namespace holdfast

@@ -10,6 +10,8 @@
 #include <string>
 #include <vector>
 
+#include "appliance/http/certificate_watch.h"
+#include "appliance/http/http_server.h"
 #include "appliance/intake/listener/refusal_tally.h"
 #include "appliance/intake/listener/token_file.h"
 
@@ -18,8 +20,12 @@ namespace holdfast {
 class ListenerGate {
  public:
   // An empty `token_file` means that producers need no token. `causes` is as for RefusalTally.
-  ListenerGate(const ListenAddress& listen, const std::string& token_file, std::span<const RefusalCause> causes)
-      : address_(listen.text()), needs_token_(!token_file.empty()), tokens_(token_file), refused_(causes) {}
+  ListenerGate(const ServerOptions& server, const std::string& token_file, std::span<const RefusalCause> causes)
+      : address_(server.listen.text()),
+        needs_token_(!token_file.empty()),
+        certificate_(server.tls_cert, server.tls_key),
+        tokens_(token_file),
+        refused_(causes) {}
 
   // Call it about once a second. `listen_error` is empty while the source listens.
   void refresh(std::string listen_error);
@@ -33,7 +39,7 @@ class ListenerGate {
   void note(const ServerRefusal& refusal);
   void note_basic_login(const std::string& address);
 
-  // Sets the state, the address and the refused requests, and adds their alerts.
+  // Sets the state, the address and the refused requests, and adds their alerts and the certificate's.
   void report(SourceStatus& status) const;
 
  private:
@@ -42,6 +48,7 @@ class ListenerGate {
 
   const std::string address_;
   const bool needs_token_;
+  CertificateWatch certificate_;
 
   std::mutex tokens_mutex_;  // taken first; report() does not need it, because reading the file can hang
   TokenFile tokens_;
@@ -50,6 +57,7 @@ class ListenerGate {
   // Guarded by mutex_.
   RefusalTally refused_;
   std::string listen_error_, token_error_;
+  std::optional<Alert> certificate_alert_;
 };
 
 }  // namespace holdfast

@@ -55,7 +55,7 @@ bool has_basic_login(const ServerRequest& request) {
 
 HttpSource::HttpSource(HttpSourceOptions options)
     : options_(std::move(options)),
-      gate_(options_.server.listen, options_.token_file, http_refusal_causes()),
+      gate_(options_.server, options_.token_file, http_refusal_causes()),
       expander_(options_.server, body_memory_, not_accepting(kStopping),
                 [this](ServerRequest request, Respond respond) { submit(std::move(request), std::move(respond)); }) {
   keep_alive();

@@ -13,6 +13,7 @@
 #include "appliance/gateway/status/gateway_losses.h"
 #include "appliance/gateway/status/gateway_page.h"
 #include "appliance/gateway/status/gateway_web.h"
+#include "appliance/http/certificate_watch.h"
 #include "appliance/intake/rows/line_splitter.h"
 #include "appliance/sources/directory/files/blocked_files.h"
 #include "appliance/sources/directory/files/lost_files.h"
@@ -24,9 +25,11 @@
 #include "appliance/sources/nats/consumer_fit.h"
 #include "appliance/sources/nats/source_health.h"
 #include "appliance/status/appliance_status.h"
+#include "appliance/status/source_silences.h"
 #include "appliance/status/watch.h"
 #include "appliance/web/health.h"
 #include "forwarder/producer_request.h"
+#include "tests/support/net/certificates.h"
 #include "tests/support/sim/simulated_file_system.h"
 #include "tests/support/temporary_directory.h"
 
@@ -143,6 +146,15 @@ void add_nats_samples(SourceStatus& source) {
   source.alerts.push_back(health.alerts("holdfast", consumer, false).front());
 }
 
+std::vector<Alert> silence_samples() {
+  SimulatedFileSystem files;
+  std::vector<SourceConfig> sources(1);
+  sources[0].name = sources[0].id = "in";
+  sources[0].expect_every = 10min;
+  EXPECT_TRUE(SourceStateFile(files, "in+silence", "silence").save({"3600000"}).ok());
+  return SourceSilences(files, sources).alerts();
+}
+
 std::vector<Alert> source_samples() {
   ApplianceStatus status;
   SourceStatus& source = status.sources.emplace_back().status;
@@ -158,6 +170,12 @@ std::vector<Alert> source_samples() {
     }
     tally.report(source, 0s);
   }
+  CertificateAuthority authority;
+  for (const int days : {13, -1}) {
+    const auto pair = authority.issue("listener", "DNS:localhost", days);
+    if (const auto alert = CertificateWatch(pair.certificate, pair.key).alert()) source.alerts.push_back(*alert);
+  }
+  status.silent_sources = silence_samples();
   return attentions(status);
 }
 
