@@ -8,6 +8,7 @@
 #include <string>
 #include <vector>
 
+#include "forwarder/hub_mark.h"
 #include "spool/record/reason.h"
 
 namespace holdfast {
@@ -21,6 +22,23 @@ struct ReportStamp {
   std::optional<std::chrono::seconds> wall{};  // since 1970; empty unless the device trusts its clock
 
   bool operator==(const ReportStamp&) const = default;
+};
+
+// What lets a hub balance a site (appliance/fleet/RULES.md). A lost, late or repeated report changes no total (B1).
+struct SpoolTotals {
+  static constexpr std::size_t kMostMarks = 2;  // keeps a report within B7
+
+  std::uint32_t spool = 0;          // from its uuid, so a moved card keeps it
+  std::uint16_t epoch = 0;          // from the name of the accounting epoch
+  std::uint16_t loss_digest = 0;    // changes with each loss that `gone` does not count; 0 without such an alert
+  std::uint64_t gone = 0;           // in this epoch: expired, evicted, discarded or lost
+  std::chrono::seconds made_at{0};  // since 1970, by the best clock that the device has
+  bool knows_time = false;          // `made_at` is trusted
+  bool knows_oldest_age = false;    // DeviceHealth::oldest_age is no guess
+  bool omits_marks = false;         // a mark that was never reported did not fit
+  std::vector<HubMark> marks{};
+
+  bool operator==(const SpoolTotals&) const = default;
 };
 
 struct DeviceHealth {
@@ -38,7 +56,8 @@ struct DeviceHealth {
   // Reports of earlier releases have neither of these.
   std::optional<ReportStamp> stamp{};
   std::map<Reason, std::uint64_t> quarantine_reasons{};
-  bool asks_time = false;  // only in an empty bundle
+  bool asks_time = false;               // only in an empty bundle
+  std::optional<SpoolTotals> totals{};  // from version 0.5.0
 
   bool operator==(const DeviceHealth&) const = default;
 };

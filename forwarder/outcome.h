@@ -9,6 +9,7 @@
 #include <vector>
 
 #include "forwarder/code.h"
+#include "forwarder/hub_mark.h"
 #include "spool/base/clock.h"
 #include "spool/record/reason.h"
 
@@ -54,6 +55,10 @@ struct Outcome {
   bool partly_delivered = false;  // other required targets of the gateway have the record
   std::vector<HubFault> hub_faults = {};  // sorted by target
   std::string response = {};  // such as "HTTP 503", if the detail adds only that to the code's text
+
+  // Accepted by a hub's spool. The mark is only for a device that can read it.
+  std::optional<HubMark> mark = {};
+  bool is_repeat_at_hub = false;  // the hub knew the record, and does not pass it on again
 };
 
 inline Outcome accepted(OutcomeKind kind = OutcomeKind::delivered) {

@@ -17,6 +17,11 @@ class ReportingTarget {
   // Whether what the upstream knows of the device is no longer true. The next call then carries a report.
   // Called between calls. It reads the device's status, so it is not cheap.
   virtual bool has_news(bool waits_for_budget) = 0;
+  // Whether the upstream has confirmed a report that was made at this monotonic time or later, and after the last
+  // delivery. Without `since`, only the delivery counts.
+  virtual bool has_reported(std::optional<Nanoseconds> /*since*/) const { return true; }
+  // The next call carries a report, even if the last one is recent.
+  virtual void make_report_due() {}
   // After a failed call: the hold from an earlier receipt, if the upstream has refused the call because it still lasts.
   virtual const Outcome* lasting_hold() const { return nullptr; }
 };

@@ -53,6 +53,8 @@ struct DeviceContext {
   // May be empty. Called when a gateway has confirmed a result of `health`.
   std::function<void(const DeviceHealth&)> health_confirmed = {};
   TargetStorage storage = {};
+  // May be empty. Called with the mark of a receipt, before its outcomes are reported.
+  std::function<void(const HubMark&)> note_mark = {};
 };
 
 // Called once for a record of the window, by its place in it; from the thread that called deliver.

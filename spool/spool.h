@@ -22,6 +22,7 @@
 #include <memory>
 #include <optional>
 #include <span>
+#include <stop_token>
 #include <string>
 #include <vector>
 
@@ -30,6 +31,7 @@
 #include "spool/due.h"
 #include "spool/fs/file_system.h"
 #include "spool/record_list.h"
+#include "spool/site_census.h"
 #include "spool/spool_options.h"
 #include "spool/spool_status.h"
 
@@ -109,6 +111,12 @@ class Spool {
   Result<void> settle(TargetNumber target, std::span<const Settlement> settlements);
   // Makes every settlement so far durable. After `full`, some may not be.
   Result<void> sync_settlements();
+  // A few bytes of the caller's, which cost no write of their own. They are durable no later than any settlement that
+  // follows this call, and after close() (R240). They are not secret, and may be lost with the index.
+  static constexpr std::size_t kMostMemoBytes = 2048;
+  void set_memo(Bytes content);
+  Bytes memo() const;
+  Result<void> sync_memo();  // for a change that no settlement follows
   // A keyed digest of the record's key, subject and payload. A rotation of the spool's key does not change it.
   ContentDigest content_digest(const DueRecord& record) const;
   // Changes whenever records may have stopped being due without a settlement: they expired, or were evicted, discarded
@@ -131,6 +139,15 @@ class Spool {
   Result<void> close(Nanoseconds deadline);
 
   SpoolStatus status() const;
+  // Totals::taken of status(), which is cheaper to get alone.
+  std::uint64_t taken() const;
+  // Brings `census` up to date, by decrypting the records that it has not counted. It covers every record that was
+  // committed before the call. `unavailable`: `stop` was requested, or the index is being rebuilt. After an error, the
+  // census is incomplete until the next success.
+  Result<void> count_by_site(SiteCensus& census, const std::stop_token& stop = {});
+  // How many records with this site in their provenance have expired, or were evicted or discarded, in this accounting
+  // epoch (R241).
+  std::uint64_t dropped_of(const std::string& site) const;
   // The records that have expired or been evicted since the previous call.
   std::vector<DroppedRecords> take_dropped();
   // Proves I3 from disk: walks files, quarantine, journal and index.

@@ -41,6 +41,8 @@ struct TargetStatus {
   std::optional<Nanoseconds> oldest_age_in_this_boot{};  // see record_age()
   std::uint64_t settling_records = 0;  // of waiting_records: settled in a fast drain, and not yet subtracted
   std::uint64_t unreadable_records = 0;  // of waiting_records: they were due in this run, and could not be read
+  // No waiting record is older than the one that these times are of, and its age needs no untrusted clock.
+  bool oldest_is_exact = false;
 };
 
 // Verdicts since this life began. What was committed of a batch in the middle of which the disk was full got none: it

@@ -11,7 +11,7 @@ set(group_starts
     forwarder/clients/batches/
     forwarder/clients/nats/ forwarder/net/ forwarder/targets/gateway/ forwarder/targets/nats/ forwarder/targets/sql/
     forwarder/uplink/
-    integration/delivery/ integration/gateway/ integration/nats/ integration/sources/
+    integration/delivery/ integration/gateway/ integration/gateway/scaling integration/nats/ integration/sources/
     spool/engine/spool_edges spool/engine/spool_site spool/fs/ spool/record/payload_field)
 
 # These files are compiled alone. So is each that replaces a C function, because that affects the whole executable.

@@ -227,6 +227,10 @@ inline constexpr auto kAlertTypes = std::to_array<AlertType>({
      "unloaded again."},
     {AlertGroup::gateway, "devices_late", "",
      "Devices have been silent for too long. Check their power and uplink, or unload a stick."},
+    {AlertGroup::gateway, "devices_lost_data", "",
+     "Warning: devices have lost data of an unknown amount, or their spool was replaced. This loss alert names the "
+     "sites and the causes, and stays until it is cleared at the gateway.",
+     DataEffect::loss},
     {AlertGroup::gateway, "devices_need_attention", "",
      "Devices report faults. Run `holdfast status` there, which gives the remedy."},
     {AlertGroup::gateway, "devices_refused", "",
@@ -238,6 +242,9 @@ inline constexpr auto kAlertTypes = std::to_array<AlertType>({
      "gateway's user."},
     {AlertGroup::gateway, "fleet_file", "",
      "The fleet view's file cannot be written. Correct `fleet_file`, or free disk space."},
+    {AlertGroup::gateway, "gateway_clock_untrusted", "",
+     "Warning: a device has asked for the time, but the gateway's clock is not known to be synchronised. Synchronise "
+     "it, or set `trust_clock` if it is right."},
     {AlertGroup::gateway, "no_devices", "", "The devices file lists no device, so all bundles are refused."},
     {AlertGroup::gateway, "not_listening", "", "The HTTP transport has failed. The gateway retries it until it works."},
     {AlertGroup::gateway, "not_subscribed", "",
@@ -245,6 +252,14 @@ inline constexpr auto kAlertTypes = std::to_array<AlertType>({
     {AlertGroup::gateway, "records_dropped", "",
      "Warning: an optional target will never get some records. This loss alert lasts for 10 minutes.", DataEffect::loss,
      std::chrono::minutes(10)},
+    {AlertGroup::gateway, "records_gone", "",
+     "Warning: records of some sites have expired, or were evicted, discarded or lost, on the device or at the hub, or "
+     "stayed on a former spool. This loss alert gives the numbers, and stays until it is cleared at the gateway.",
+     DataEffect::loss},
+    {AlertGroup::gateway, "records_unaccounted", "",
+     "A hub has confirmed records of which this one has no account, as after a restore from a backup. They may be "
+     "missing. This loss alert gives the sites and the numbers, and stays until it is cleared at the gateway.",
+     DataEffect::loss},
     {AlertGroup::gateway, "restart_needed", "",
      "Warning: a reload found changed settings that only a restart applies."},
     {AlertGroup::gateway, "shared_key_site", "",
@@ -255,6 +270,10 @@ inline constexpr auto kAlertTypes = std::to_array<AlertType>({
     {AlertGroup::gateway, "spool_advised", "",
      "Warning: a required target is slow, or has failed for a minute, so devices wait or upload records again. "
      "With `[spool]`, the gateway stores and retries them."},
+    {AlertGroup::gateway, "times_untrusted", "",
+     "Warning: records were delivered with a time that their device does not trust. This loss alert gives the sites "
+     "and the numbers, and stays until it is cleared at the gateway.",
+     DataEffect::loss},
 });
 
 // The code of an alert. It is empty for a wait that raises none.

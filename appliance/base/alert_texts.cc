@@ -29,6 +29,16 @@ Alert bad_lines_alert(std::uint64_t lines, std::uint64_t first) {
           "run `holdfast check`, and correct the lines that it lists"};
 }
 
+Alert untrusted_gateway_clock_alert() {
+  return {"gateway_clock_untrusted",
+          "",
+          "devices ask for the time, but this gateway's clock is not known to be synchronised",
+          "synchronise it by NTP, or set `trust_clock = true` in `[appliance]` if it is right",
+          Health::attention,
+          false,
+          "their records are delivered, but their times may be wrong"};
+}
+
 Alert no_devices_alert() {
   return {"no_devices", "", "the devices file lists no device, so all bundles are refused",
           "restore the file, or enrol a device with `holdfast gateway add`. `holdfast gateway pending` "

@@ -13,6 +13,7 @@ Alert transport_alert(AlertCode code, const std::string& error, bool is_receivin
 Alert unusable_file_alert(const std::string& error);
 Alert bad_lines_alert(std::uint64_t lines, std::uint64_t first);
 Alert no_devices_alert();
+Alert untrusted_gateway_clock_alert();
 Alert unstored_claims_alert(const std::string& error);
 Alert restart_needed_alert(const std::string& settings);
 Alert shared_key_site_alert(std::size_t devices, std::string_view one, std::string_view other, std::string_view site);

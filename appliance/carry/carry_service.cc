@@ -115,7 +115,7 @@ struct CarryService::Matches {
 CarryService::CarryService(const Config& config, const std::vector<TargetNumber>& numbers,
                            const std::vector<std::shared_ptr<SentRecords>>& sent, Spool& spool, FileSystem& state_files,
                            const Clock& clock, const SecretKey& spool_key, LossStore* losses,
-                           std::shared_ptr<Timekeeper> times)
+                           std::shared_ptr<Timekeeper> times, ReportMemo* reports)
     : site_(config.appliance.site),
       uplinks_(config.uplinks),
       gateways_([&] {
@@ -129,6 +129,7 @@ CarryService::CarryService(const Config& config, const std::vector<TargetNumber>
       spool_(spool),
       clock_(clock),
       losses_(losses),
+      reports_(reports),
       times_(std::move(times)),
       namer_(spool_key.derive("holdfast/1 carry")),
       run_(spool.status().boot),
@@ -378,8 +379,8 @@ Result<Json> CarryService::next_bundle(const Premises& premises, const Json& arg
   (void)parts_.lists().releases();
   auto chosen = select(**gateway, arguments);
   if (!chosen) return chosen.error();
-  BundleOrigin origin{site_, chosen->records.empty() ? site_ : site_of(chosen->records.front())};
-  if (arguments["health"].flag()) origin.health = device_report(premises.status(), target, uplinks_, ReportPath::stick);
+  BundleOrigin origin{site_, chosen->records.empty() ? site_ : site_of(chosen->records.front()), {}, true};
+  if (arguments["health"].flag()) origin.health = stick_report(premises, target);
   StickTimes times(times_.get(), (*gateway)->number);
   std::map<Sequence, ContentDigest> digests;  // of the records as the spool has them
   for (DueRecord& record : chosen->records) {
@@ -431,6 +432,12 @@ Result<Json> CarryService::next_bundle(const Premises& premises, const Json& arg
   return answer;
 }
 
+DeviceHealth CarryService::stick_report(const Premises& premises, const TargetConfig& target) const {
+  DeviceHealth report = device_report(premises.status(), target, uplinks_, ReportPath::stick);
+  if (reports_ != nullptr) reports_->complete(target.name, report);
+  return report;
+}
+
 Result<Json> CarryService::make_report(const Premises& premises, const Json& arguments) {
   const auto gateway = find_gateway(arguments["target"].text());
   if (!gateway) return gateway.error();
@@ -440,7 +447,10 @@ Result<Json> CarryService::make_report(const Premises& premises, const Json& arg
   if (!channel) return channel.error();
   const auto claim = claim_of_device(settings.key_file, settings.gateway_key, site_);
   if (!claim) return with_kind(ErrorKind::invalid, claim.error());
-  const BundleOrigin origin{site_, site_, device_report(premises.status(), target, uplinks_, ReportPath::stick)};
+  const DeviceHealth report = stick_report(premises, target);
+  // Each load has one such report.
+  if (reports_ != nullptr) reports_->note_reported(target.name, report);
+  const BundleOrigin origin{site_, site_, report};
   return Json(Json::Fields{{"report", to_base64(seal_records(*channel, origin, {}, settings.compress))},
                            {"claim", to_base64(*claim)}});
 }
@@ -545,6 +555,7 @@ Result<Json> CarryService::settle(const Gateway& gateway, const BundleList& list
     const Outcome& outcome = outcomes[place];
     const Sequence sequence = list.records[place].sequence;
     const Mark mark{sequence, list.records[place].priority};
+    if (outcome.mark && reports_ != nullptr) reports_->note_mark(gateway.config.name, *outcome.mark);
     if (!matches->matching[place]) {
       sequences["unmatched"].emplace_back(sequence);
     } else if (is_accepted(outcome)) {

@@ -28,6 +28,7 @@
 #include "appliance/carry/part_file.h"
 #include "appliance/control/commands.h"
 #include "appliance/status/loss_store.h"
+#include "appliance/status/report_memo.h"
 #include "forwarder/bundle/open_transfers.h"
 #include "forwarder/bundle/receipt.h"
 #include "forwarder/delivery/clock/timekeeper.h"
@@ -48,7 +49,7 @@ class CarryService {
   CarryService(const Config& config, const std::vector<TargetNumber>& numbers,
                const std::vector<std::shared_ptr<SentRecords>>& sent, Spool& spool, FileSystem& state_files,
                const Clock& clock, const SecretKey& spool_key, LossStore* losses = nullptr,
-               std::shared_ptr<Timekeeper> times = nullptr);
+               std::shared_ptr<Timekeeper> times = nullptr, ReportMemo* reports = nullptr);
 
   Result<Json> run(const Premises& premises, CarryStep step, const Json& arguments);
   // Null unless the target sends bundles. This object must outlive the result.
@@ -79,6 +80,7 @@ class CarryService {
   Result<Json> receive_receipt(const Json& arguments);
   Result<Json> next_bundle(const Premises& premises, const Json& arguments);
   Result<Json> list_loads();
+  DeviceHealth stick_report(const Premises& premises, const TargetConfig& target) const;
   Result<Json> make_report(const Premises& premises, const Json& arguments);
 
   // In carry_service_parts.cc.
@@ -116,6 +118,7 @@ class CarryService {
   Spool& spool_;
   const Clock& clock_;
   LossStore* const losses_;                  // may be null
+  ReportMemo* const reports_;                // may be null
   const std::shared_ptr<Timekeeper> times_;  // may be null
   const Namer namer_;
   const std::uint32_t run_;

@@ -6,6 +6,8 @@
 namespace holdfast {
 
 Result<Json> clear_loss_alerts(const Premises& premises, const Json& arguments) {
+  if (!arguments["site"].is_null())
+    return Error{ErrorKind::invalid, "--site is for a gateway; omit it, or give the gateway's file with --config"};
   const Json& code = arguments["code"];
   if (!code.is_null() && AlertCode::find(code.text()).type().effect != DataEffect::loss) {
     std::string text = "only a loss alert can be cleared, because the others end with their cause; name one of:";

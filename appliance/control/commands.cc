@@ -11,6 +11,7 @@
 #include "appliance/control/uplink_commands.h"
 #include "appliance/intake/state/source_ids.h"
 #include "appliance/status/loss_store.h"
+#include "appliance/status/report_memo.h"
 #include "appliance/status/status_answer.h"
 #include "forwarder/delivery/state/sent_records.h"
 #include "spool/base/ascii.h"
@@ -90,6 +91,14 @@ Json unreported_losses(const Premises& premises, const ApplianceStatus& status) 
   return by_target;
 }
 
+Json reports_in_progress(const ApplianceStatus& status) {
+  Json by_target{Json::Fields()};
+  for (const TargetView& target : status.targets) {
+    if (target.status.sends_reports) by_target.set(target.status.target, target.status.may_report_soon);
+  }
+  return by_target;
+}
+
 // For `holdfast sync`. The sources are read first, so that what they have committed is below `next_sequence`. The
 // status is read last, so that it counts every record that has left.
 Result<Json> backlog_of_targets(const Premises& premises, const Json& arguments) {
@@ -119,6 +128,7 @@ Result<Json> backlog_of_targets(const Premises& premises, const Json& arguments)
                                             {"dropped_in_this_run", std::move(dropped)},
                                             {"faults", faults_of_targets(status)},
                                             {"unreported_losses", unreported_losses(premises, status)},
+                                            {"reporting", reports_in_progress(status)},
                                             {"sources", std::move(sources)},
                                             {"status", status_answer(status)}});
 }
@@ -146,6 +156,7 @@ Result<Json> spool_retarget(const Premises& premises, const Json& arguments) {
   if (*from == *to) return invalid("the old and new targets must differ");
   const auto count = premises.spool.retarget(*from, *to);
   if (!count) return count.error();
+  if (premises.reports != nullptr) HOLDFAST_TRY(premises.reports->note_withheld(arguments["from"].text(), *count));
   return Json(Json::Fields{{"changed", *count}});
 }
 
@@ -161,7 +172,8 @@ Result<void> check_note_is_no_filter(std::string_view note, const RecordFilter& 
 }
 
 // A dry run returns `through`. With that argument, records that were accepted after the dry run are not deleted.
-Result<Json> delete_records(Spool& spool, const Json& arguments, SpoolArea place) {
+Result<Json> delete_records(const Premises& premises, const Json& arguments, SpoolArea place) {
+  Spool& spool = premises.spool;
   auto filter = parse_filter(arguments["filter"], spool, place);
   if (!filter) return filter.error();
   if (place == SpoolArea::quarantine) HOLDFAST_TRY(check_note_is_no_filter(arguments["reason"].text(), *filter));
@@ -178,6 +190,8 @@ Result<Json> delete_records(Spool& spool, const Json& arguments, SpoolArea place
                                              : spool.drop_quarantined(*filter, dry_run, progress.callback());
   if (!count) return count.error();
   HOLDFAST_TRY(check_found(*filter, *count, place));
+  if (premises.reports != nullptr && filter->target && !dry_run)
+    HOLDFAST_TRY(premises.reports->note_withheld(spool.target_name(*filter->target), kept));
   Json answer = Json::Fields{{"changed", *count}, {"dry_run", dry_run}};
   if (place == SpoolArea::custody) answer.set("kept", kept);
   if (dry_run) answer.set("through", through);
@@ -186,7 +200,7 @@ Result<Json> delete_records(Spool& spool, const Json& arguments, SpoolArea place
 
 Result<Json> spool_discard(const Premises& premises, const Json& arguments) {
   HOLDFAST_TRY(check_reason(arguments));
-  return delete_records(premises.spool, arguments, SpoolArea::custody);
+  return delete_records(premises, arguments, SpoolArea::custody);
 }
 
 std::optional<Identity> identity_now(const Premises& premises, const Envelope& envelope) {
@@ -232,7 +246,7 @@ Result<Json> quarantine_requeue(const Premises& premises, const Json& arguments)
 
 Result<Json> quarantine_drop(const Premises& premises, const Json& arguments) {
   if (!arguments["reason"].is_null()) HOLDFAST_TRY(check_reason(arguments));
-  return delete_records(premises.spool, arguments, SpoolArea::quarantine);
+  return delete_records(premises, arguments, SpoolArea::quarantine);
 }
 
 template <TargetOrder order>
@@ -274,8 +288,10 @@ constexpr Command kCommands[]{
      .help = "Verify that every accepted record is accounted for", .examples = "  holdfast audit && echo balanced"},
     {.name = "alert clear", .effect = changes, .run = clear_loss_alerts, .form = Form::cleared,
      .group = "Clear the alerts about lost data", .help = "End the loss alerts until the next loss",
-     .examples = "  holdfast alert clear\n  holdfast alert clear --code records_evicted",
-     .arguments = {{"--code", "code", "CODE", "Only the alerts with this code"}}},
+     .examples = "  holdfast alert clear\n  holdfast alert clear --code records_evicted\n"
+                 "  holdfast alert clear --site truck-07 -c gateway.toml",
+     .arguments = {{"--code", "code", "CODE", "Only the alerts with this code"},
+                   {"--site", "site", "SITE", "At a gateway: only the losses of this site"}}},
 
     {.name = "spool list", .effect = reads, .run = query_in<list_records, custody>, .form = Form::records,
      .area = custody, .group = "Inspect, export, retarget or delete queued records", .help = "List queued records",

@@ -30,6 +30,7 @@ enum class Right : std::uint8_t { read, change };
 
 class LossStore;
 class Rejections;
+class ReportMemo;
 class SentRecords;
 class Uplinks;
 
@@ -54,6 +55,7 @@ struct Premises {
   std::set<std::string> targets_on_sticks{};
   LossStore* losses = nullptr;
   std::function<void(const ApplianceStatus&, Json& answer)> add_status_fields{};  // of a gateway
+  ReportMemo* reports = nullptr;
 };
 
 // In rising order. All but `reads` need Right::change. The first two only view a stopped spool. A deletion has a dry

@@ -49,7 +49,7 @@ Result<void> BucketWriter::write(const std::vector<BucketWrite>& writes) {
   lock.unlock();
   const std::array headers{Header{"Nats-Expected-Stream", session_->stream()}};
   for (const BucketWrite& one : writes) {
-    const std::string value = fleet_value(one.contact);
+    const std::string value = one.value();
     HOLDFAST_TRY(session_->connection().publish(session_->key_prefix() + one.key, inbox_, headers, as_bytes(value)));
   }
   const Nanoseconds deadline = Progress::now() + kBatchLimit;

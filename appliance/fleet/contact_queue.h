@@ -14,6 +14,10 @@ namespace holdfast {
 struct BucketWrite {
   std::string key;
   FleetContact contact;
+  std::string balance{};   // the value, in place of `contact`
+  bool must_sync = false;  // a power cut must not undo it (B2)
+
+  std::string value() const { return balance.empty() ? fleet_value(contact) : balance; }
 };
 
 class ContactQueue {
@@ -22,6 +26,7 @@ class ContactQueue {
   static constexpr std::size_t kMostDevices = 100'000;
 
   void add(const std::string& fingerprint, FleetContact contact);
+  void add(BucketWrite write);
   // The keys that have waited longest.
   std::vector<BucketWrite> take(std::size_t most);
   // For a write that failed. A newer value of its key is kept.
@@ -29,7 +34,7 @@ class ContactQueue {
   std::size_t size() const { return pending_.size(); }
 
  private:
-  std::unordered_map<std::string, FleetContact> pending_;  // by key
+  std::unordered_map<std::string, BucketWrite> pending_;  // by key
   std::deque<std::string> order_;
 };
 

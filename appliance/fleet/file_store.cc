@@ -49,9 +49,14 @@ bool FleetFileStore::exchange(bool must_write) {
   return false;
 }
 
-void FleetFileStore::put(const std::string& fingerprint, FleetContact value) {
+void FleetFileStore::put(BucketWrite write) {
   const std::lock_guard lock(mutex_);
-  queue_.add(fingerprint, std::move(value));
+  queue_.add(std::move(write));
+}
+
+bool FleetFileStore::is_read() const {
+  const std::lock_guard lock(mutex_);
+  return attempted_;
 }
 
 FleetEntry FleetFileStore::find(const std::string& fingerprint) const {

@@ -15,7 +15,9 @@ class FleetFileStore final : public FleetStore {
  public:
   FleetFileStore(const std::string& path, Log* log);
 
-  void put(const std::string& fingerprint, FleetContact value) override;
+  void put(BucketWrite write) override;
+  bool is_read() const override;
+  bool is_loading() override { return !is_read(); }
   FleetEntry find(const std::string& fingerprint) const override;
   void wait_until_read(Nanoseconds limit) override;
   FleetView view(std::span<const FleetMember> members, Nanoseconds now) const override;

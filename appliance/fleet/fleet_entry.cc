@@ -99,6 +99,7 @@ std::optional<DeviceHealth> health_from_json(const Json& fields) {
   if (fields["stamp"].is_fields()) health.stamp = stamp_from_json(fields["stamp"]);
   for (const auto& [name, count] : fields["quarantine_reasons"].fields())
     health.quarantine_reasons[reason_from_text(name).value_or(Reason::none)] += count.count();
+  if (fields["totals"].is_fields()) health.totals = totals_from_json(fields["totals"]);
   // Other clients can write to the bucket, so the limits of a bundle are applied again.
   return decode_health(encode_health(health));
 }
@@ -114,6 +115,8 @@ std::optional<FleetContact> parse_fleet_value(std::string_view value, std::strin
   if (prefix == kReportPrefix) {
     contact.health = health_from_json(fields);
     contact.former_spool = static_cast<std::uint32_t>(fields["former_spool"].count());
+    if (contact.health && contact.health->totals)
+      contact.bound = std::make_shared<DeviceBound>(bound_from_json(fields["complete"]));
   } else if (prefix == kContactPrefix) {
     read_contact_fields(fields, contact);
   } else {
@@ -205,6 +208,8 @@ std::string fleet_value(const FleetContact& contact) {
     append_health_fields(fields, contact.health);
     if (contact.health->stamp) fields.emplace_back("stamp", stamp_json(*contact.health->stamp));
     if (contact.former_spool != kUnknownSpool) fields.emplace_back("former_spool", std::uint64_t{contact.former_spool});
+    if (contact.health->totals) fields.emplace_back("totals", totals_json(*contact.health->totals));
+    if (contact.bound) fields.emplace_back("complete", bound_json(*contact.bound));
   }
   if (!contact.holds.empty()) fields.emplace_back("held", json_list(contact.holds, hold_json));
   if (contact.progress.settled > 0 || contact.progress.released) {
@@ -223,16 +228,23 @@ std::string fleet_value(const FleetContact& contact) {
 
 void apply_fleet_value(FleetEntries& entries, std::string_view key, std::string_view value,
                        UnreadableValue unreadable) {
-  const std::string_view prefix = key.substr(0, key.find('.') + 1);
-  if (prefix != kReportPrefix && prefix != kContactPrefix && prefix != kRefusalPrefix) return;
+  const std::string_view prefix = key.substr(0, key.rfind('.') + 1);
+  const bool is_balance = is_balance_prefix(prefix);
+  if (!is_balance && prefix != kReportPrefix && prefix != kContactPrefix && prefix != kRefusalPrefix) return;
   key.remove_prefix(prefix.size());
   if (key.size() != kFingerprintDigits) return;
-  std::optional<FleetContact> parsed = parse_fleet_value(value, prefix);
-  if (!parsed && unreadable == UnreadableValue::is_skipped) return;
+  std::optional<FleetContact> parsed = is_balance ? std::nullopt : parse_fleet_value(value, prefix);
+  const std::optional<Json> fields =
+      is_balance && value.size() <= kLongestFleetValue ? parse_json(value) : std::nullopt;
+  if (!parsed && !fields && unreadable == UnreadableValue::is_skipped) return;
   const auto place = entries.try_emplace(std::string(key)).first;
   FleetEntry& entry = place->second;
-  fleet_slot(entry, prefix) = std::move(parsed);
-  if (!entry.report && !entry.contact && !entry.refusal) entries.erase(place);
+  if (is_balance) {
+    apply_balance_value(entry.balance, prefix, fields.value_or(Json()));
+  } else {
+    fleet_slot(entry, prefix) = std::move(parsed);
+  }
+  if (!entry.report && !entry.contact && !entry.refusal && entry.balance.is_empty()) entries.erase(place);
 }
 
 }  // namespace holdfast

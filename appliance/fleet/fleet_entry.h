@@ -5,11 +5,13 @@
 #pragma once
 
 #include <map>
+#include <memory>
 #include <optional>
 #include <string>
 #include <string_view>
 #include <vector>
 
+#include "appliance/balance/balance_entry.h"
 #include "appliance/base/alert.h"
 #include "appliance/base/json.h"
 #include "forwarder/device_health.h"
@@ -57,6 +59,7 @@ struct FleetContact {
   std::string gateway_key{};  // its id in hexadecimal; empty if unknown
   // Of a report.
   std::uint32_t former_spool = kUnknownSpool;
+  std::shared_ptr<const DeviceBound> bound{};  // null without totals
   // Of a contact.
   std::vector<FleetHold> holds{};
   FleetProgress progress{};
@@ -71,6 +74,7 @@ struct FleetEntry {
   std::optional<FleetContact> report;   // the newest
   std::optional<FleetContact> contact;  // a recent one
   std::optional<FleetContact> refusal;  // the latest, even if it has ended
+  BalanceEntry balance{};
 
   std::optional<FleetContact>& slot_of(const FleetContact& value);
   std::optional<Nanoseconds> last_contact() const;
@@ -79,9 +83,10 @@ struct FleetEntry {
   std::string gateway_key() const;
   // Since the current report.
   FleetProgress progress() const;
+  const DeviceBound* bound() const { return report ? report->bound.get() : nullptr; }
 };
 
-// By the fingerprint of the device's key.
+// By the fingerprint of the device's key, or kWholeHub.
 using FleetEntries = std::map<std::string, FleetEntry, std::less<>>;
 
 std::string fleet_key(const std::string& fingerprint, const FleetContact& contact);

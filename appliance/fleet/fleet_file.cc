@@ -17,7 +17,7 @@ namespace {
 
 constexpr std::string_view kFleetFileHeader = "holdfast-fleet 1\n";
 constexpr std::size_t kFleetFileChunk = std::size_t{64} << 10;  // far more than any valid line
-// A device has up to three keys, so at least half of the lines are obsolete beyond this.
+// Most devices have up to three keys, so half of the lines are obsolete beyond this.
 constexpr std::uint64_t kLinesPerDevice = 6, kSpareLines = 1000;
 
 Error fleet_file_errno() {
@@ -33,8 +33,8 @@ Result<void> write_fleet_text(int file, std::string_view text) {
   return write_to_descriptor(file, text) ? Result<void>() : fleet_file_errno();
 }
 
-std::string fleet_line(const std::string& key, const FleetContact& value) {
-  return key + ' ' + fleet_value(value) + '\n';
+std::string fleet_line(const std::string& key, const std::string& value) {
+  return key + ' ' + value + '\n';
 }
 
 // No link is followed, because root may open a file in a directory that the gateway's user controls.
@@ -94,8 +94,8 @@ Result<void> FleetFile::read_from(int file) {
 
 Result<void> FleetFile::append(std::span<const BucketWrite> writes) {
   std::string text;
-  for (const BucketWrite& write : writes) text += fleet_line(write.key, write.contact);
-  Result<void> appended = append_text(text);
+  for (const BucketWrite& write : writes) text += fleet_line(write.key, write.value());
+  Result<void> appended = append_text(text, std::ranges::any_of(writes, &BucketWrite::must_sync));
   if (!appended) {
     const std::lock_guard lock(mutex_);
     apply_fleet_lines(entries_, text);
@@ -103,7 +103,7 @@ Result<void> FleetFile::append(std::span<const BucketWrite> writes) {
   return appended;
 }
 
-Result<void> FleetFile::append_text(std::string text) {
+Result<void> FleetFile::append_text(std::string text, bool must_sync) {
   const auto locked = LockedFile::open(path_, FileKind::log);
   if (!locked) return Error{ErrorKind::unavailable, locked.error().text};
   const int file = locked->descriptor();
@@ -112,8 +112,10 @@ Result<void> FleetFile::append_text(std::string text) {
   if (::ftruncate(file, static_cast<off_t>(offset_)) != 0) return fleet_file_errno();
   if (offset_ == 0) text.insert(0, kFleetFileHeader);
   HOLDFAST_TRY(write_fleet_text(file, text));
+  if (must_sync && (::fdatasync(file) != 0 || !sync_directory_of_file(path_))) return fleet_file_errno();
   HOLDFAST_TRY(read_from(file));
-  return lines_ > kLinesPerDevice * entries_.size() + kSpareLines ? compact(file) : Result<void>();
+  const std::uint64_t most_lines = std::max<std::uint64_t>(kLinesPerDevice * entries_.size(), 2 * compacted_lines_);
+  return lines_ > most_lines + kSpareLines ? compact(file) : Result<void>();
 }
 
 Result<void> FleetFile::compact(int old_file) {
@@ -121,16 +123,22 @@ Result<void> FleetFile::compact(int old_file) {
     const int file = descriptor_of(temporary);
     (void)copy_file_access(old_file, file);
     std::string text(kFleetFileHeader);
+    const auto add = [&](const std::string& key, const std::string& value) {
+      text += fleet_line(key, value);
+      ++compacted_lines_;
+    };
+    compacted_lines_ = 0;
     for (const auto& [fingerprint, entry] : entries_) {
+      for (const BalanceValue& value : balance_values(fingerprint, entry.balance)) add(value.key, value.text);
       for (const std::optional<FleetContact>* value : {&entry.report, &entry.contact, &entry.refusal}) {
-        if (value->has_value()) text += fleet_line(fleet_key(fingerprint, **value), **value);
+        if (value->has_value()) add(fleet_key(fingerprint, **value), fleet_value(**value));
       }
       if (text.size() >= kFleetFileChunk) HOLDFAST_TRY(write_fleet_text(file, std::exchange(text, {})));
     }
     return write_fleet_text(file, text);
   };
   const auto directory = open_directory_of_file(path_);
-  return directory ? replace_file(**directory, last_name(path_), fill, FileSync::content) : directory.error();
+  return directory ? replace_file(**directory, last_name(path_), fill, FileSync::content_and_name) : directory.error();
 }
 
 FleetEntry FleetFile::find(const std::string& fingerprint) const {

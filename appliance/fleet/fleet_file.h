@@ -2,7 +2,7 @@
 //
 // The first line is "holdfast-fleet 1". Each further line is a key, a space and a value (fleet_entry.h), and a key's
 // last readable line counts. Writers append under flock(), and replace the file by a rename once most lines are
-// obsolete. Readers need no lock. Appends are not synced, so a power cut can lose the latest values, but no record.
+// obsolete. Readers need no lock. Only new losses are synced, so a power cut can undo the latest other values.
 //
 // Errors need not name the file. Threads: one may call read() and append(); any may call the others.
 #pragma once
@@ -40,12 +40,13 @@ class FleetFile {
 
  private:
   Result<void> read_from(int file);
-  Result<void> append_text(std::string text);
+  Result<void> append_text(std::string text, bool must_sync);
   Result<void> compact(int old_file);
 
   const std::string path_;
   Descriptor followed_;  // the file that was read last; while it is open, no other file gets its inode number
   std::uint64_t offset_ = 0, lines_ = 0;
+  std::uint64_t compacted_lines_ = 0;  // that the last compaction left
 
   mutable std::mutex mutex_;  // guards changes of entries_, and reads by other threads
   FleetEntries entries_;

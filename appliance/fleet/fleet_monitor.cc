@@ -47,13 +47,18 @@ void FleetMonitor::run(const std::stop_token& stop) {
 
 void FleetMonitor::pause(const std::stop_token& stop, Nanoseconds time) {
   std::unique_lock lock(mutex_);
-  if (!std::exchange(attempted_, true)) changed_.notify_all();
+  if ((attempts_ == 0 || !reader_) && ++attempts_ == 1) changed_.notify_all();
   changed_.wait_for(lock, stop, time, [] { return false; });
 }
 
 void FleetMonitor::wait_for_attempt(Nanoseconds limit) {
   std::unique_lock lock(mutex_);
-  changed_.wait_for(lock, limit, [this] { return attempted_; });
+  changed_.wait_for(lock, limit, [this] { return attempts_ > 0; });
+}
+
+std::optional<unsigned> FleetMonitor::failures_before_first_read() const {
+  const std::lock_guard lock(mutex_);
+  return reader_ ? std::nullopt : std::optional(attempts_);
 }
 
 FleetEntry FleetMonitor::find(const std::string& fingerprint) const {

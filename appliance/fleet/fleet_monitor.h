@@ -19,6 +19,8 @@ class FleetMonitor {
   FleetView view(std::span<const FleetMember> members, Nanoseconds now) const;
   // Empty until the bucket has been read.
   FleetEntry find(const std::string& fingerprint) const;
+  // Empty once it has been read.
+  std::optional<unsigned> failures_before_first_read() const;
   // Returns when the first attempt to read is over, or after `limit`. No other call waits for the network.
   void wait_for_attempt(Nanoseconds limit);
   std::optional<Alert> alert() const { return problem_.alert(); }
@@ -34,7 +36,7 @@ class FleetMonitor {
 
   mutable std::mutex mutex_;                   // guards the next two members
   std::shared_ptr<const FleetReader> reader_;  // the latest that read the whole bucket, even if it has failed since
-  bool attempted_ = false;
+  unsigned attempts_ = 0;                      // until the first that succeeded
   std::condition_variable_any changed_;
   std::jthread thread_;
 };

@@ -29,10 +29,10 @@ FleetRecorder::~FleetRecorder() {
   changed_.wait_for(lock, kFinalFlush, [this] { return failures_ > 0 || (queue_.size() == 0 && !writing_); });
 }
 
-void FleetRecorder::add(const std::string& fingerprint, FleetContact contact) {
+void FleetRecorder::add(BucketWrite write) {
   const std::lock_guard lock(mutex_);
   const bool was_empty = queue_.size() == 0;
-  queue_.add(fingerprint, std::move(contact));
+  queue_.add(std::move(write));
   if (was_empty && queue_.size() > 0) changed_.notify_all();
 }
 

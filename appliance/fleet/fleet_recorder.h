@@ -20,7 +20,7 @@ class FleetRecorder {
   FleetRecorder(const FleetRecorder&) = delete;
   FleetRecorder& operator=(const FleetRecorder&) = delete;
 
-  void add(const std::string& fingerprint, FleetContact contact);
+  void add(BucketWrite write);
   std::optional<Alert> alert() const { return problem_.alert(); }
 
  private:

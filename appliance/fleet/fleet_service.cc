@@ -1,48 +1,118 @@
 #include "appliance/fleet/fleet_service.h"
 
 #include <utility>
+#include <vector>
 
 #include "crypto/text.h"
 
 namespace holdfast {
 namespace {
 
-constexpr Nanoseconds kFirstReadLimit = std::chrono::seconds(10);
+// A stick's reports may be older than the stored ones, and are gone once they are unloaded.
+constexpr Nanoseconds kFirstReadLimit = std::chrono::seconds(10), kFirstReadOfAGateway = std::chrono::seconds(2);
 
 }  // namespace
 
 FleetService::FleetService(const FleetOptions& options, Log& log)
     : store_(open_fleet_store(options.place, options.shown, options.by_stick ? &log : nullptr)),
-      updater_(options.by_stick, options.contact_every) {
-  // A stick's reports may be older than the stored ones.
-  if (options.by_stick) store_->wait_until_read(kFirstReadLimit);
+      updater_(options.by_stick, options.contact_every),
+      awaits_hub_(options.awaits_hub) {
+  store_->wait_until_read(options.by_stick ? kFirstReadLimit : kFirstReadOfAGateway);
 }
 
 template <typename Update>
-void FleetService::record(const PublicKey& device, const std::string& site, const Update& update) {
-  FleetEvent event{device.fingerprint(), site};
-  const std::lock_guard lock(mutex_);
+void FleetService::update(FleetEvent event, const Update& update) {
   event.stored = store_->find(event.fingerprint);
-  event.at = system_clock().wall().since_1970;
-  for (FleetContact& value : update(event)) store_->put(event.fingerprint, std::move(value));
+  std::vector<HubEntry> hubs = store_->find(std::string(kWholeHub)).balance.hubs;
+  // The store shows a value only some time after it was written.
+  if (own_hub_) {
+    std::erase_if(hubs, [this](const HubEntry& hub) { return hub.hub == own_hub_->hub; });
+    hubs.emplace_back(*own_hub_).at = event.at;
+  }
+  if (store_->is_read()) event.hubs = hubs;
+  FleetUpdater::Values values = update(event);
+  if (auto losses = updater_.take_losses()) store_->put(*std::move(losses));
+  for (FleetContact& value : values) {
+    std::string key = fleet_key(event.fingerprint, value);
+    store_->put({std::move(key), std::move(value)});
+  }
+}
+
+bool FleetService::must_defer() {
+  if (awaits_hub_ || store_->is_loading()) return true;
+  for (const auto& [fingerprint, waited] : std::exchange(deferred_, {})) {
+    const Deferred& one = waited;
+    const FleetEvent event{fingerprint, one.site, one.at};
+    if (one.health)
+      update(event, [&](const FleetEvent& at) { return updater_.contact(at, one.health, one.gateway_key); });
+    update(event, [&](const FleetEvent& at) {
+      updater_.count_untrusted(at, one.untrusted);
+      return FleetUpdater::Values();
+    });
+  }
+  return false;
+}
+
+template <typename Update>
+void FleetService::record(const PublicKey& device, const std::string& site, const Update& update_entry) {
+  const std::lock_guard lock(mutex_);
+  const bool defers = must_defer();
+  update({device.fingerprint(), site, system_clock().wall().since_1970}, [&](const FleetEvent& event) {
+    Deferred* deferred =
+        defers && deferred_.size() < ContactQueue::kMostDevices ? &deferred_[event.fingerprint] : nullptr;
+    if (deferred != nullptr && !deferred->health) *deferred = {site, "", event.at, {}, deferred->untrusted};
+    return update_entry(event, deferred);
+  });
 }
 
 void FleetService::note_bundle(const PublicKey& device, const std::string& site,
                                const std::optional<DeviceHealth>& health, const std::optional<KeyId>& gateway_key) {
   const std::string key = gateway_key ? to_hex(*gateway_key) : "";
-  record(device, site, [&](const FleetEvent& event) { return updater_.contact(event, health, key); });
+  record(device, site, [&](const FleetEvent& event, Deferred* deferred) {
+    if (deferred == nullptr || !health || !health->totals) return updater_.contact(event, health, key);
+    *deferred = {site, key, event.at, health, deferred->untrusted};
+    return updater_.contact(event, std::nullopt, key);
+  });
 }
 
 void FleetService::note_outcomes(const PublicKey& device, const std::string& site,
-                                 std::span<const FleetOutcome> outcomes) {
-  if (!outcomes.empty())
-    record(device, site, [&](const FleetEvent& event) { return updater_.outcomes(event, outcomes); });
+                                 std::span<const FleetOutcome> outcomes, const std::optional<ReportStamp>& stamp) {
+  if (outcomes.empty()) return;
+  record(device, site, [&](const FleetEvent& event, Deferred* deferred) {
+    if (deferred == nullptr) return updater_.outcomes(event, outcomes, stamp);
+    std::vector<FleetOutcome> without_times(outcomes.begin(), outcomes.end());
+    for (FleetOutcome& outcome : without_times)
+      deferred->untrusted += std::exchange(outcome.has_untrusted_time, false) ? 1U : 0U;
+    return updater_.outcomes(event, without_times);
+  });
+}
+
+void FleetService::end_file() {
+  const std::lock_guard lock(mutex_);
+  updater_.end_file();
+}
+
+void FleetService::put_hub(const HubEntry& entry, std::string_view fingerprint, bool must_sync) {
+  BalanceValue value = hub_value(fingerprint, entry);
+  store_->put({std::move(value.key), {}, std::move(value.text), must_sync});
+  if (fingerprint != kWholeHub) return;
+  const std::lock_guard lock(mutex_);
+  own_hub_ = entry;
+  awaits_hub_ = false;
+  (void)must_defer();
+}
+
+std::optional<Alert> FleetService::alert() {
+  const std::lock_guard lock(mutex_);
+  (void)must_defer();
+  return store_->alert();
 }
 
 void FleetService::note_refusal(const PublicKey& device, const std::string& site, std::string_view code, bool authentic,
                                 const std::optional<KeyId>& unknown_key) {
   const std::string key = unknown_key ? to_hex(*unknown_key) : "";
-  record(device, site, [&](const FleetEvent& event) { return updater_.refusal(event, code, authentic, key); });
+  record(device, site,
+         [&](const FleetEvent& event, Deferred*) { return updater_.refusal(event, code, authentic, key); });
 }
 
 FleetView FleetService::view(std::span<const FleetMember> members) const {

@@ -1,8 +1,9 @@
 // A gateway's part in the fleet view: it records what it sees of each device, and follows what others record.
 //
-// It has its own threads. Only the constructor for a stick and the destructor wait. Threads: any.
+// It has its own threads. Only the constructor and the destructor wait. Threads: any.
 #pragma once
 
+#include <map>
 #include <memory>
 #include <mutex>
 #include <optional>
@@ -20,6 +21,7 @@ struct FleetOptions {
   bool shown = true;      // false if nothing calls view(), as without [web]
   bool by_stick = false;  // for `unload`
   Nanoseconds contact_every = std::chrono::minutes(1);
+  bool awaits_hub = false;  // reports wait until put_hub() has stored what the gateway's own spool holds
 };
 
 // Every `device` and `site` is from a line of the devices file.
@@ -34,23 +36,49 @@ class FleetService {
   void note_bundle(const PublicKey& device, const std::string& site, const std::optional<DeviceHealth>& health,
                    const std::optional<KeyId>& gateway_key = {});
   // Then call this with what became of its records. A hold lasts until its subject is settled.
-  void note_outcomes(const PublicKey& device, const std::string& site, std::span<const FleetOutcome> outcomes);
+  void note_outcomes(const PublicKey& device, const std::string& site, std::span<const FleetOutcome> outcomes,
+                     const std::optional<ReportStamp>& stamp = {});
+  // Between the files of a stick.
+  void end_file();
   // For a message that was refused as a whole, and names this device. See FleetUpdater::refusal().
   void note_refusal(const PublicKey& device, const std::string& site, std::string_view code, bool authentic,
                     const std::optional<KeyId>& unknown_key = {});
 
-  // Why the store cannot be written or read, and what to do.
-  std::optional<Alert> alert() const { return store_->alert(); }
+  // For the hub's own entries. Without `fingerprint` it is that of the hub as a whole, which must follow the first
+  // entries of its devices.
+  void put_hub(const HubEntry& entry, std::string_view fingerprint = kWholeHub, bool must_sync = false);
+  // Empty until the store has been read.
+  FleetEntry find(const std::string& fingerprint) const { return store_->find(fingerprint); }
+  bool is_loading() const { return store_->is_loading(); }
+
+  // Why the store cannot be written or read, and what to do. It also stores the reports that have waited for the store.
+  std::optional<Alert> alert();
   // It ranks all members on each call.
   FleetView view(std::span<const FleetMember> members) const;
 
  private:
+  // A report must be compared with the stored one, so it waits while the store is being read.
+  struct Deferred {
+    std::string site, gateway_key;
+    Nanoseconds at{0};
+    std::optional<DeviceHealth> health;
+    std::uint64_t untrusted = 0;
+  };
+
+  // These need the mutex.
+  bool must_defer();
+  template <typename Update>
+  void update(FleetEvent event, const Update& update);
+
   template <typename Update>
   void record(const PublicKey& device, const std::string& site, const Update& update);
 
   const std::unique_ptr<FleetStore> store_;
-  std::mutex mutex_;  // guards updater_, and keeps its values in order
+  std::mutex mutex_;  // guards the rest, and keeps the updater's values in order
   FleetUpdater updater_;
+  bool awaits_hub_;
+  std::optional<HubEntry> own_hub_;
+  std::map<std::string, Deferred> deferred_;  // by fingerprint
 };
 
 }  // namespace holdfast

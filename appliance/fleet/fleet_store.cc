@@ -2,6 +2,7 @@
 
 #include <fmt/format.h>
 
+#include <atomic>
 #include <utility>
 
 #include "appliance/fleet/file_store.h"
@@ -16,8 +17,14 @@ class FleetBucketStore final : public FleetStore {
   FleetBucketStore(const NatsOptions& server, const std::string& bucket, bool shown, Log* log)
       : recorder_(server, bucket, log), monitor_(server, bucket, shown, log) {}
 
-  void put(const std::string& fingerprint, FleetContact value) override {
-    recorder_.add(fingerprint, std::move(value));
+  void put(BucketWrite write) override { recorder_.add(std::move(write)); }
+  bool is_read() const override { return !monitor_.failures_before_first_read(); }
+  // If reading keeps failing while writing works, the user may only write.
+  bool is_loading() override {
+    constexpr unsigned kFailuresOfAWriter = 4;
+    const std::optional<unsigned> failures = monitor_.failures_before_first_read();
+    if (failures && recorder_.alert()) failures_with_writes_ = *failures;
+    return failures && *failures < failures_with_writes_ + kFailuresOfAWriter;
   }
   FleetEntry find(const std::string& fingerprint) const override { return monitor_.find(fingerprint); }
   void wait_until_read(Nanoseconds limit) override { monitor_.wait_for_attempt(limit); }
@@ -32,6 +39,7 @@ class FleetBucketStore final : public FleetStore {
  private:
   FleetRecorder recorder_;
   FleetMonitor monitor_;
+  std::atomic<unsigned> failures_with_writes_{0};
 };
 
 Result<FleetView> read_fleet_bucket(const NatsOptions& server, const std::string& bucket,

@@ -10,6 +10,7 @@
 #include <string>
 
 #include "appliance/base/log.h"
+#include "appliance/fleet/contact_queue.h"
 #include "appliance/fleet/fleet_view.h"
 #include "forwarder/clients/nats/nats_connection.h"
 
@@ -30,7 +31,10 @@ class FleetStore {
   FleetStore& operator=(const FleetStore&) = delete;
 
   // Writes in the background, and keeps trying. find() and view() show the value some time later.
-  virtual void put(const std::string& fingerprint, FleetContact value) = 0;
+  virtual void put(BucketWrite write) = 0;
+  virtual bool is_read() const = 0;
+  // Whether it has not been read yet, but probably will be.
+  virtual bool is_loading() = 0;
   // Empty until the store has been read.
   virtual FleetEntry find(const std::string& fingerprint) const = 0;
   // Returns after the first attempt to read, or after `limit`.

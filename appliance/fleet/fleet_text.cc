@@ -9,6 +9,7 @@
 #include <utility>
 
 #include "appliance/fleet/alert_phrases.h"
+#include "appliance/fleet/balance_text.h"
 #include "appliance/status/status_text.h"
 #include "forwarder/encoding/utc_time.h"
 #include "forwarder/settings/quantity.h"
@@ -30,8 +31,9 @@ Json fleet_row_answer(const FleetRow& row) {
                       {"expected_by", time_or_null(row.expected_by)},
                       {"reported_at", time_or_null(row.reported_at)}};
   append_health_fields(fields, row.health);
+  append_balance_fields(fields, row);
   Json answer(std::move(fields));
-  if (!row.refused.empty()) answer.set("health", health_name(row.reported()));
+  if (row.reported() != Health::ok) answer.set("health", health_name(row.reported()));
   if (row.is_unknown()) answer.set("health", Json());
   answer.set("refused", json_list(row.refused));
   answer.set("unconfirmed", json_list(row.unconfirmed));
@@ -101,18 +103,20 @@ Json fleet_answer(const FleetView& view) {
   const FleetTotals& totals = view.totals;
   Json answer;
   answer.set("now", time_or_null(view.now));
-  answer.set("totals", Json::Fields{{"devices", totals.devices},
-                                    {"late", totals.late},
-                                    {"alert", totals.alert},
-                                    {"never_seen", totals.never_seen},
-                                    {"ok", totals.ok},
-                                    {"attention", totals.attention},
-                                    {"waiting", totals.waiting},
-                                    {"unknown", totals.unknown},
-                                    {"backlog_records", totals.backlog_records},
-                                    {"backlog_bytes", totals.backlog_bytes},
-                                    {"quarantined", totals.quarantined},
-                                    {"refused", totals.refused}});
+  Json::Fields sums{{"devices", totals.devices},
+                    {"late", totals.late},
+                    {"alert", totals.alert},
+                    {"never_seen", totals.never_seen},
+                    {"ok", totals.ok},
+                    {"attention", totals.attention},
+                    {"waiting", totals.waiting},
+                    {"unknown", totals.unknown},
+                    {"backlog_records", totals.backlog_records},
+                    {"backlog_bytes", totals.backlog_bytes},
+                    {"quarantined", totals.quarantined},
+                    {"refused", totals.refused}};
+  append_balance_fields(sums, totals);
+  answer.set("totals", std::move(sums));
   Json::Fields keys;
   keys.reserve(totals.gateway_keys.size());
   for (const auto& [key, devices] : totals.gateway_keys) keys.emplace_back(key.empty() ? "unknown" : key, devices);
@@ -215,8 +219,7 @@ std::vector<Alert> fleet_alerts(const FleetView& view, const AwaitedTargets& awa
     if (const auto found = awaited.find(&row); found != awaited.end()) by_targets[found->second].add(row);
     if (has_own_fault(row, awaited)) failing.add(row);
   }
-  std::vector<Alert> alerts;
-  alerts.reserve(refused.size() + by_targets.size() + 4);
+  std::vector<Alert> alerts = balance_alerts(view);
   for (const auto& [code, sites] : refused) {
     Alert& alert = alerts.emplace_back(explain_refusal(code));
     alert.code = "devices_refused";

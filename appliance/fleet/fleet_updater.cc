@@ -4,7 +4,7 @@
 #include <map>
 #include <utility>
 
-#include "appliance/fleet/contact_queue.h"
+#include "appliance/balance/report_balance.h"
 #include "crypto/key_pair.h"
 
 namespace holdfast {
@@ -68,6 +68,10 @@ bool add_hold(std::vector<FleetHold>& holds, const FleetHold& hold) {
   return !is_alike(former) || former.last_on_stick != hold.last_on_stick;
 }
 
+Nanoseconds complete_until_of(const FleetEntry& entry, const FleetEvent& event) {
+  return complete_until(entry.bound(), entry.balance, event.hubs.value_or(KnownHubs()));
+}
+
 }  // namespace
 
 FleetUpdater::Device& FleetUpdater::device_of(const FleetEvent& event) {
@@ -83,12 +87,82 @@ FleetEntry FleetUpdater::known_entry(const Device& device, const FleetEvent& eve
     // A time in the future comes from a wrong clock.
     if (own && (!stored || stored->at <= own->at || stored->at > event.at + kGatewayClockSkew)) stored = own;
   }
+  if (const BalanceEntry& own = device.written.balance; own.losses_at > entry.balance.losses_at) {
+    entry.balance.losses = own.losses;
+    entry.balance.losses_at = own.losses_at;
+  }
   return entry;
 }
 
 FleetUpdater::Values FleetUpdater::remember(Device& device, Values values) {
   for (const FleetContact& value : values) device.written.slot_of(value) = value;
   return values;
+}
+
+void FleetUpdater::store_losses(Device& device, const FleetEvent& event, BalanceEntry balance, bool must_sync) {
+  balance.losses_at = std::max(event.at, balance.losses_at + kJustAfter);
+  BalanceValue value = losses_value(event.fingerprint, balance);
+  changed_losses_ = BucketWrite{std::move(value.key), {}, std::move(value.text), must_sync};
+  device.written.balance = {std::move(balance.losses), balance.losses_at, {}, {}};
+}
+
+void FleetUpdater::balance_report(Device& device, const FleetEvent& event, const FleetEntry& entry,
+                                  FleetContact& report, bool is_newest) {
+  if (!report.health) return;
+  const ReceivedReport arrived{*report.health, report.at, by_stick_};
+  std::optional<ReceivedReport> stored;
+  if (entry.report && entry.report->health)
+    stored.emplace(ReceivedReport{*entry.report->health, entry.report->at, entry.report->by_stick, entry.bound(),
+                                  entry.progress().settled});
+  const ReceivedReport* previous = stored ? &*stored : nullptr;
+  const Nanoseconds complete = complete_until_of(entry, event);
+  BalanceEntry balance = entry.balance;
+  bool changed = note_totals(balance, arrived, complete);
+  if (is_newest) changed = note_newest(balance, arrived, previous, complete, event.hubs) || changed;
+  if (changed) store_losses(device, event, std::move(balance), true);
+  if (is_newest && report.health->totals)
+    report.bound = std::make_shared<DeviceBound>(bound_of(arrived, previous, complete));
+}
+
+// The stored report with a later bound, if these outcomes complete its backlog. Only records that travel with the
+// report count, because any others may be repeats (B4).
+std::optional<FleetContact> FleetUpdater::closed_report(Device& device, const FleetEntry& entry,
+                                                        std::span<const FleetOutcome> outcomes,
+                                                        const std::optional<ReportStamp>& stamp) const {
+  const std::optional<ReportStamp>& own = by_stick_ ? device.stick_report : stamp;
+  if (!own || !entry.report || !entry.report->health || !entry.report->bound) return std::nullopt;
+  const DeviceHealth& health = *entry.report->health;
+  if (health.stamp != own || health.backlog_records == 0) return std::nullopt;
+  std::uint64_t accepted = by_stick_ ? device.accepted_from_stick : 0;
+  std::optional<HubMark> mark = by_stick_ ? device.stick_mark : std::nullopt;
+  for (const FleetOutcome& outcome : outcomes) {
+    if (!outcome.code.empty() || outcome.rejected || outcome.sequence >= own->next_sequence) continue;
+    ++accepted;
+    if (outcome.mark && (!mark || outcome.mark->position > mark->position)) mark = outcome.mark;
+  }
+  device.accepted_from_stick = accepted;
+  device.stick_mark = mark;
+  if (accepted != health.backlog_records) return std::nullopt;
+  FleetContact report = *entry.report;
+  report.bound = std::make_shared<DeviceBound>(closed_bound({health, report.at, report.by_stick}, *report.bound, mark));
+  return report;
+}
+
+void FleetUpdater::end_file() {
+  for (auto& [fingerprint, device] : devices_) device.stick_report.reset();
+}
+
+void FleetUpdater::count_untrusted(const FleetEvent& event, std::uint64_t records) {
+  if (records == 0) return;
+  Device& device = device_of(event);
+  BalanceEntry balance = known_entry(device, event).balance;
+  const auto known = find_loss(balance.losses, LossKind::untrusted_time, 0);
+  const bool is_known = known != balance.losses.end();
+  const bool is_raised = is_known && !is_cleared(*known, balance.cleared);
+  // Their own times are unknown, so the period is that of their delivery.
+  const SiteLoss seen{LossKind::untrusted_time, 0, (is_known ? known->reading : 0) + records, event.at, event.at};
+  note_reading(balance.losses, seen, balance.cleared);
+  store_losses(device, event, std::move(balance), !is_raised);
 }
 
 FleetContact FleetUpdater::next_contact(const Device& device, const FleetEntry& entry, const FleetEvent& event) const {
@@ -115,7 +189,13 @@ FleetUpdater::Values FleetUpdater::contact(const FleetEvent& event, const std::o
   if (health) {
     FleetContact report{event.site, event.at, health, by_stick_, key};
     const ReportAge age = entry.report ? compare_reports(report, *entry.report) : ReportAge::newer;
-    if (by_stick_) device.stick_age = age;
+    if (by_stick_) {
+      device.stick_age = age;
+      device.stick_report = health->stamp;
+      device.accepted_from_stick = 0;
+      device.stick_mark.reset();
+    }
+    balance_report(device, event, entry, report, age == ReportAge::newer);
     if (age == ReportAge::newer) {
       if (entry.report)
         report.former_spool =
@@ -143,7 +223,10 @@ FleetUpdater::Values FleetUpdater::contact(const FleetEvent& event, const std::o
   return remember(device, std::move(values));
 }
 
-FleetUpdater::Values FleetUpdater::outcomes(const FleetEvent& event, std::span<const FleetOutcome> outcomes) {
+FleetUpdater::Values FleetUpdater::outcomes(const FleetEvent& event, std::span<const FleetOutcome> outcomes,
+                                            const std::optional<ReportStamp>& report_stamp) {
+  count_untrusted(event,
+                  static_cast<std::uint64_t>(std::ranges::count_if(outcomes, &FleetOutcome::has_untrusted_time)));
   Device& device = device_of(event);
   const FleetEntry entry = known_entry(device, event);
   FleetContact contact = next_contact(device, entry, event);
@@ -205,7 +288,10 @@ FleetUpdater::Values FleetUpdater::outcomes(const FleetEvent& event, std::span<c
     if (by_stick_ && !held_here && device.held_here.size() < kMostFleetHolds) device.held_here.push_back(hold.subject);
   }
   contact.progress.released |= had_holds && contact.holds.empty();
-  return changed ? remember(device, {std::move(contact)}) : Values();
+  Values values;
+  if (changed) values.push_back(std::move(contact));
+  if (auto report = closed_report(device, entry, outcomes, report_stamp)) values.push_back(*std::move(report));
+  return remember(device, std::move(values));
 }
 
 bool FleetUpdater::is_credible(Device& device, const FleetEntry& entry, Nanoseconds now,

@@ -10,8 +10,11 @@
 #include <string>
 #include <string_view>
 #include <unordered_map>
+#include <utility>
 #include <vector>
 
+#include "appliance/balance/site_balance.h"
+#include "appliance/fleet/contact_queue.h"
 #include "appliance/fleet/report_order.h"
 #include "forwarder/outcome.h"
 
@@ -27,12 +30,15 @@ struct FleetOutcome {
   bool urgent = false;
   Nanoseconds accepted_at{0};  // by the device's clock; 0 for a record in parts
   std::span<const HubFault> hub_faults{};
+  std::optional<HubMark> mark{};
+  bool has_untrusted_time = false;  // and it is new at the hub
 };
 
 struct FleetEvent {
   std::string fingerprint, site;
   Nanoseconds at{0};
   FleetEntry stored{};
+  std::optional<KnownHubs> hubs{};  // empty if the store cannot be read
 };
 
 class FleetUpdater {
@@ -45,8 +51,15 @@ class FleetUpdater {
 
   // An authentic message. `gateway_key` may be empty.
   Values contact(const FleetEvent& event, const std::optional<DeviceHealth>& health, const std::string& gateway_key);
-  // The outcomes of an authentic message.
-  Values outcomes(const FleetEvent& event, std::span<const FleetOutcome> outcomes);
+  // The outcomes of an authentic message. `stamp` is that of its report, if it has one.
+  Values outcomes(const FleetEvent& event, std::span<const FleetOutcome> outcomes,
+                  const std::optional<ReportStamp>& stamp = {});
+  // Adds records that were delivered with an untrusted time; outcomes() does so for its own.
+  void count_untrusted(const FleetEvent& event, std::uint64_t records);
+  // The bundles of a stick's next file may belong to another report.
+  void end_file();
+  // The device's losses, if one of the calls above has changed them. Store them before that call's values.
+  std::optional<BucketWrite> take_losses() { return std::exchange(changed_losses_, std::nullopt); }
   // A message that was refused as a whole. That is no contact. Unless it is `authentic`, anybody may have sent it, so
   // it counts only if other facts support it. `unknown_key` is the gateway key that it names, if the gateway lacks it.
   Values refusal(const FleetEvent& event, std::string_view code, bool authentic, std::string_view unknown_key = {});
@@ -54,6 +67,10 @@ class FleetUpdater {
  private:
   struct Device {
     FleetEntry written;
+    // Of the last report from this stick, while its file lasts: how much of its backlog has been accepted.
+    std::optional<ReportStamp> stick_report{};
+    std::uint64_t accepted_from_stick = 0;
+    std::optional<HubMark> stick_mark{};
     ReportAge stick_age = ReportAge::newer;  // of the last report from this stick; later bundles belong to it
     std::vector<std::uint16_t> held_here{};  // the subjects that were held during this `unload`
     Nanoseconds refusals_since{0};
@@ -65,12 +82,19 @@ class FleetUpdater {
   Device& device_of(const FleetEvent& event);
   static FleetEntry known_entry(const Device& device, const FleetEvent& event);
   static Values remember(Device& device, Values values);
+  void store_losses(Device& device, const FleetEvent& event, BalanceEntry balance, bool must_sync);
+  void balance_report(Device& device, const FleetEvent& event, const FleetEntry& entry, FleetContact& report,
+                      bool is_newest);
+  std::optional<FleetContact> closed_report(Device& device, const FleetEntry& entry,
+                                            std::span<const FleetOutcome> outcomes,
+                                            const std::optional<ReportStamp>& stamp) const;
   bool is_credible(Device& device, const FleetEntry& entry, Nanoseconds now, std::string_view unknown_key) const;
   FleetContact next_contact(const Device& device, const FleetEntry& entry, const FleetEvent& event) const;
 
   const bool by_stick_;
   const Nanoseconds contact_every_;
   std::unordered_map<std::string, Device> devices_;  // by fingerprint
+  std::optional<BucketWrite> changed_losses_;
 };
 
 }  // namespace holdfast

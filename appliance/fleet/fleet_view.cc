@@ -65,7 +65,7 @@ void add_holds(FleetRow& row, const FleetContact& contact, Nanoseconds silence) 
   }
 }
 
-FleetRow make_fleet_row(const FleetMember& member, const FleetEntries& entries, Nanoseconds now) {
+FleetRow make_fleet_row(const FleetMember& member, const FleetEntries& entries, KnownHubs hubs, Nanoseconds now) {
   FleetRow row;
   row.site = member.site;
   row.fingerprint = member.key.fingerprint();
@@ -76,6 +76,7 @@ FleetRow make_fleet_row(const FleetMember& member, const FleetEntries& entries, 
     row.reported_at = entry.report->at;
     row.health = entry.report->health;
   }
+  row.balance = site_balance(entry.bound(), entry.balance, hubs);
   if (row.health) apply_progress(row, *row.health, entry);
   if (const auto refusal = entry.open_refusal(now)) row.refused.push_back(refusal->refused);
   row.gateway_key = entry.gateway_key();
@@ -99,8 +100,9 @@ auto fleet_rank(const FleetRow& row) {
   const std::chrono::seconds oldest = row.health ? row.health->oldest_age.value_or(none) : none;
   const std::uint64_t records = row.health ? row.health->backlog_records : 0;
   const int severity = late ? 0 : static_cast<int>(row.reported());
-  return std::tuple(row.state, expected.count(), -severity, -oldest.count(), ~records, std::string_view(row.site),
-                    std::string_view(row.fingerprint));
+  const std::uint64_t missing = row.balance.gone.value_or(0) + row.balance.unaccounted.value_or(0);
+  return std::tuple(row.state, expected.count(), -severity, ~missing, -oldest.count(), ~records,
+                    ~row.balance.hub_waiting, std::string_view(row.site), std::string_view(row.fingerprint));
 }
 
 void add_saturating(std::uint64_t& sum, std::uint64_t value) {
@@ -118,6 +120,14 @@ void count_row(FleetTotals& totals, const FleetRow& row) {
   ++totals.gateway_keys[row.gateway_key];
   if (row.state != FleetState::late && row.reported() == Health::attention) ++totals.attention;
   if (row.state != FleetState::late && row.reported() == Health::waiting) ++totals.waiting;
+  const SiteBalance& balance = row.balance;
+  totals.complete_until =
+      totals.devices == 1 ? balance.complete_until : std::min(totals.complete_until, balance.complete_until);
+  add_saturating(totals.hub_waiting, balance.hub_waiting);
+  add_saturating(totals.hub_quarantined, balance.hub_quarantined);
+  add_saturating(totals.gone, balance.gone.value_or(0));
+  add_saturating(totals.unaccounted, balance.unaccounted.value_or(0));
+  add_saturating(totals.untrusted_times, balance.untrusted_times);
   if (!row.health) return;
   add_saturating(totals.backlog_records, row.health->backlog_records);
   add_saturating(totals.backlog_bytes, row.health->backlog_bytes);
@@ -132,6 +142,7 @@ std::string FleetRow::label() const {
 }
 
 Health FleetRow::reported() const {
+  if (!balance.losses.empty() || balance.hub_quarantined > 0) return Health::attention;
   Health worst = Health::ok;
   for (const std::string& code : refused) worst = std::max(worst, severity_of(code));
   // A hub target's fault needs attention at the gateway, which has its own alert.
@@ -151,7 +162,20 @@ std::optional<Nanoseconds> FleetRow::oldest_age(Nanoseconds now) const {
 std::vector<std::string> FleetRow::codes() const {
   std::vector<std::string> all = refused;
   if (health) all.insert(all.end(), health->holds.begin(), health->holds.end());
+  if (balance.hub_quarantined > 0) all.emplace_back("hub_quarantine");
+  if (balance.losses.empty()) return all;
+  for (const auto& more : {balance.alert_codes(), balance.loss_codes()}) {
+    for (const std::string& code : more) {
+      if (std::ranges::count(all, code) == 0) all.push_back(code);
+    }
+  }
   return all;
+}
+
+bool FleetRow::is_complete(Nanoseconds until) const {
+  const auto is_missing = [](const SiteLoss& loss) { return loss.group() != LossGroup::untrusted_times; };
+  return balance.complete_until >= until && health && health->quarantined == 0 && balance.hub_quarantined == 0 &&
+         std::ranges::none_of(balance.losses, is_missing);
 }
 
 const char* fleet_state_name(FleetState state) {
@@ -165,8 +189,10 @@ FleetView make_fleet_view(std::span<const FleetMember> members, const FleetEntri
   view.now = now;
   std::vector<FleetRow> rows;
   rows.reserve(members.size());
+  const auto whole = entries.find(kWholeHub);
+  const KnownHubs hubs = whole == entries.end() ? KnownHubs() : whole->second.balance.hubs;
   for (const FleetMember& member : members)
-    count_row(view.totals, rows.emplace_back(make_fleet_row(member, entries, now)));
+    count_row(view.totals, rows.emplace_back(make_fleet_row(member, entries, hubs, now)));
   std::unordered_map<std::string_view, std::size_t> keys_by_site;
   for (const FleetMember& member : members) ++keys_by_site[member.site];
   for (FleetRow& row : rows) row.shares_site = keys_by_site[row.site] > 1;

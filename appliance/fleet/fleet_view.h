@@ -6,6 +6,7 @@
 #include <string>
 #include <vector>
 
+#include "appliance/balance/site_balance.h"
 #include "appliance/fleet/fleet_entry.h"
 #include "crypto/key_pair.h"
 
@@ -39,6 +40,7 @@ struct FleetRow {
   bool bytes_are_exact = true;        // false: the backlog's bytes are an upper limit
   std::vector<std::string> on_stick;  // of `refused`: the records are on a stick, which must be unloaded again
   bool shares_site = false;           // another enrolled key has the same site
+  SiteBalance balance;
 
   // The site, with as much of the fingerprint as `gateway remove` needs if the site has several keys.
   std::string label() const;
@@ -52,7 +54,9 @@ struct FleetRow {
   bool is_unknown() const;
   // The report's age of the oldest record, plus the time since then.
   std::optional<Nanoseconds> oldest_age(Nanoseconds now) const;
-  // `refused`, then the codes of the report.
+  // Whether nothing that it accepted before this time waits, is quarantined or is missing.
+  bool is_complete(Nanoseconds until) const;
+  // `refused`, then the codes of the report and of the balance.
   std::vector<std::string> codes() const;
 };
 
@@ -61,6 +65,8 @@ struct FleetTotals {
   std::uint64_t late = 0, alert = 0, never_seen = 0, ok = 0;  // each device is in one of these
   std::uint64_t attention = 0, waiting = 0;                   // of those that are not late
   std::uint64_t backlog_records = 0, backlog_bytes = 0, quarantined = 0;
+  std::uint64_t hub_waiting = 0, hub_quarantined = 0, gone = 0, unaccounted = 0, untrusted_times = 0;
+  std::optional<Nanoseconds> complete_until{};          // the earliest; empty if that of any device is unknown
   std::uint64_t refused = 0;                            // devices, late or not
   std::uint64_t unknown = 0;                            // see FleetRow::is_unknown()
   bool bytes_are_exact = true;                          // see FleetRow

@@ -7,6 +7,7 @@
 #include <utility>
 
 #include "appliance/fleet/alert_phrases.h"
+#include "appliance/fleet/balance_web.h"
 #include "appliance/fleet/fleet_text.h"
 #include "appliance/status/status_text.h"
 #include "appliance/status/uplink_text.h"
@@ -47,7 +48,7 @@ Html fleet_problems(const FleetRow& row, const AwaitedTargets& awaited) {
   const auto names = awaited.find(&row);
   const std::string held = names == awaited.end() ? "a target did not take its records: "
                                                   : "it waits for " + targets_text(names->second) + ": ";
-  Html lines;
+  Html lines = balance_problems(row);
   const auto add = [&](const std::string& text) { lines += Html::markup("<p>{}</p>", {html_sentence(text)}); };
   for (const std::string& code : row.refused)
     add((is_gateway_code(code) ? "refused: " : held) + explain_refusal(code).problem);
@@ -67,8 +68,9 @@ Html fleet_problems(const FleetRow& row, const AwaitedTargets& awaited) {
   return lines;
 }
 
-Html fleet_item(const FleetRow& row, const AwaitedTargets& awaited, Nanoseconds now, bool shows_key) {
+Html fleet_item(const FleetRow& row, const AwaitedTargets& awaited, Nanoseconds now, Nanoseconds span, bool shows_key) {
   Html lines = fleet_problems(row, awaited);
+  lines += balance_time_line(row, now, span);
   const auto add = [&](const std::string& line) { lines += Html::markup("<small>{}</small>", {line}); };
   if (row.last_contact) {
     std::string text = fmt::format("Last contact {} ago", unbroken_duration(now - *row.last_contact));
@@ -103,7 +105,8 @@ Html gateway_keys_line(const FleetTotals& totals) {
 }
 
 bool only_waits(const FleetRow& row, const AwaitedTargets& awaited) {
-  return awaited.contains(&row) && row.state != FleetState::late && depends_only_on_hub(row, awaited);
+  return awaited.contains(&row) && row.state != FleetState::late && depends_only_on_hub(row, awaited) &&
+         row.balance.losses.empty();
 }
 
 Html waiting_group(const std::vector<std::string>& targets, const std::vector<const FleetRow*>& rows) {
@@ -133,7 +136,7 @@ FleetTotals grouped_totals(const FleetView& view, const AwaitedTargets& awaited)
   return totals;
 }
 
-Html fleet_list(const FleetView& view, const AwaitedTargets& awaited) {
+Html fleet_list(const FleetView& view, const AwaitedTargets& awaited, Nanoseconds span) {
   Html items;
   std::uint64_t shown = 0, listed = 0;  // devices, and items
   const auto add = [&](const Html& item, std::size_t devices) {
@@ -149,7 +152,8 @@ Html fleet_list(const FleetView& view, const AwaitedTargets& awaited) {
   }
   for (const auto& [targets, rows] : groups) add(waiting_group(targets, rows), rows.size());
   for (const FleetRow& row : view.rows) {
-    if (!only_waits(row, awaited) && !add(fleet_item(row, awaited, view.now, uses_several_keys(view.totals)), 1)) break;
+    if (only_waits(row, awaited)) continue;
+    if (!add(fleet_item(row, awaited, view.now, span, uses_several_keys(view.totals)), 1)) break;
   }
   if (shown < view.totals.devices)
     items += Html::markup("<li><small>And {} more. <code>holdfast fleet</code> lists all.</small></li>",
@@ -200,6 +204,7 @@ void add_fleet_row_metrics(MetricSet& out, const FleetRow& row, Nanoseconds now)
   if (row.last_contact)
     out.add("fleet_device_contact_age_seconds", "Time since the device's last contact.",
             std::optional(std::max(now - *row.last_contact, Nanoseconds(0))), labels);
+  add_balance_metrics(out, row, labels, now);
   if (!row.health) return;
   const DeviceHealth& health = *row.health;
   out.add("fleet_device_alerts", "Alerts in the device's last report.", std::uint64_t{health.holds.size()}, labels);
@@ -220,9 +225,11 @@ Html fleet_section(const FleetView& view, const AwaitedTargets& awaited) {
   if (!view.known) {
     body += Html::markup("<small>The state of the devices has not been read yet.</small>");
   } else if (view.totals.devices > 0) {
-    body += Html::markup("<small>{}{}</small>{}{}",
-                         {queued_text(view.totals), view.current ? "" : " This may be out of date.",
-                          gateway_keys_line(view.totals), fleet_list(view, awaited)});
+    const Nanoseconds span = time_line_span(view);
+    body +=
+        Html::markup("<small>{}{}</small>{}{}{}",
+                     {queued_text(view.totals), view.current ? "" : " This may be out of date.",
+                      gateway_keys_line(view.totals), balance_summary(view, span), fleet_list(view, awaited, span)});
   }
   return Html::markup(R"(<section id="fleet" class="rows" style="grid-column:1/-1"><h2>Fleet</h2>{}</section>)",
                       {body});
@@ -250,6 +257,7 @@ std::string fleet_metrics(const FleetView& view) {
     out.add("fleet_gateway_key_devices", "Devices by the gateway key that they use.", devices,
             {{"key", key.empty() ? "unknown" : key}});
   add_fleet_extremes(out, view);
+  add_balance_metrics(out, view);
   for (std::size_t index = 0; index < view.rows.size(); ++index) {
     add_problem_metric(out, view.rows[index]);
     if (index < kMostDevicesWithMetrics) add_fleet_row_metrics(out, view.rows[index], view.now);

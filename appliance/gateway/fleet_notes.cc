@@ -109,10 +109,12 @@ void note_concluded(FleetService& fleet, const AuthenticBundle& bundle, std::spa
     const bool is_rejected = outcome.kind == OutcomeKind::rejected, is_settled = is_accepted(outcome) || is_rejected;
     noted.push_back({record.envelope.subject, record.sequence, is_settled ? "" : outcome.state,
                      record.envelope.payload.size() + bundle.payload_in_parts, is_rejected, is_urgent(record),
-                     Nanoseconds(record.accepted_wall_ns), outcome.hub_faults});
+                     Nanoseconds(record.accepted_wall_ns), outcome.hub_faults, outcome.mark,
+                     outcome.kind == OutcomeKind::delivered && !outcome.is_repeat_at_hub && !record.clock_trusted});
     if (!is_settled && noted.back().code.empty()) noted.back().code = "unknown_error";
   }
-  fleet.note_outcomes(bundle.device.key, bundle.device.site, noted);
+  const std::optional<DeviceHealth>& health = bundle.content.origin.health;
+  fleet.note_outcomes(bundle.device.key, bundle.device.site, noted, health ? health->stamp : std::nullopt);
 }
 
 void note_refused(FleetService& fleet, const Authenticator& authenticator, const RefusedBundle& refused) {

@@ -30,14 +30,14 @@ std::optional<Bytes> time_answer_to(const AuthenticBundle& bundle, const Clock& 
 }  // namespace
 
 Gateway::Gateway(const GatewayConfig& config, const Authenticator& authenticator, std::shared_ptr<BundleSink> sink,
-                 Log& log)
+                 FleetService& fleet, Log& log)
     : authenticator_(authenticator),
       fleet_config_(config.fleet),
       clock_(system_clock(config.appliance.trust_clock)),
       certificate_(config.listener ? config.listener->tls_cert : "", config.listener ? config.listener->tls_key : ""),
       refusals_(log),
       claims_(config.state_dir, authenticator, log),
-      fleet_(fleet_options(config), log),
+      fleet_(fleet),
       requests_(
           config, sender_check(), readiness_, uploads_,
           [this](std::uint64_t request, ByteView message) { receive(request, message); }, log),
@@ -100,6 +100,8 @@ void Gateway::open(ReceivedBundle received) {
   if (auto* refused = std::get_if<RefusedBundle>(&opened)) return refuse(request, std::move(*refused));
   const std::shared_ptr<const AuthenticBundle> bundle = std::get<std::shared_ptr<AuthenticBundle>>(opened);
   note_arrived(fleet_, *bundle);
+  const std::optional<DeviceHealth>& report = bundle->content.origin.health;
+  if (report && report->asks_time) was_asked_time_ = !clock_.wall().trusted;
   if (reports_empty_backlog(*bundle)) parts_.note_empty_backlog(received.device);
   key_sites_.note(*bundle, *authenticator_.devices(), Progress::now());
   if (!received.memory->resize(bundle->bytes))
@@ -190,6 +192,7 @@ GatewayStatus Gateway::status() const {
   if (status.bad_lines > 0)
     alerts.push_back(bad_lines_alert(status.bad_lines, static_cast<std::uint64_t>(table->problems().front().line)));
   if (auto alert = certificate_.alert()) alerts.push_back(*std::move(alert));
+  if (was_asked_time_ && !clock_.wall().trusted) alerts.push_back(untrusted_gateway_clock_alert());
   if (auto alert = claims_.alert()) alerts.push_back(*std::move(alert));
   if (auto alert = parts_.alert()) alerts.push_back(*std::move(alert));
   for (Alert& alert : key_sites_.alerts(Progress::now())) alerts.push_back(std::move(alert));

@@ -55,8 +55,9 @@ struct GatewayDetails {
 
 class Gateway {
  public:
-  // `authenticator` and `log` outlive it. A sink that outlives it must have answered all bundles by then.
-  Gateway(const GatewayConfig& config, const Authenticator& authenticator, std::shared_ptr<BundleSink> sink, Log& log);
+  // `authenticator`, `fleet` and `log` outlive it. A sink that outlives it must have answered all bundles by then.
+  Gateway(const GatewayConfig& config, const Authenticator& authenticator, std::shared_ptr<BundleSink> sink,
+          FleetService& fleet, Log& log);
   ~Gateway();
   Gateway(const Gateway&) = delete;
   Gateway& operator=(const Gateway&) = delete;
@@ -84,6 +85,7 @@ class Gateway {
   const Clock& clock_;
   const Nanoseconds started_at_ = Progress::now();
   std::atomic<bool> stopping_{false};
+  std::atomic<bool> was_asked_time_{false};  // while its own clock was not trusted
   std::atomic<std::uint64_t> bundles_{0}, bundle_bytes_{0}, records_{0};
   Progress opening_;
   mutable CertificateWatch certificate_;
@@ -95,7 +97,7 @@ class Gateway {
   const std::shared_ptr<BodyMemory> uploads_ = std::make_shared<BodyMemory>();
   MemoryBudget memory_{kGatewayMemoryBytes, uploads_};
   BundleQueue queue_, part_queue_;
-  FleetService fleet_;
+  FleetService& fleet_;
   GatewayReadiness readiness_{authenticator_};
   RequestServers requests_;
   const std::shared_ptr<BundleSink> sink_;

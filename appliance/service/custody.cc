@@ -85,6 +85,14 @@ Result<void> number_routes(const Config& config, Custody& custody) {
   return {};
 }
 
+std::vector<std::string> gateway_target_names(const Config& config) {
+  std::vector<std::string> gateways;
+  for (const TargetConfig& target : config.targets) {
+    if (target.factory->bundle_settings() != nullptr) gateways.push_back(target.name);
+  }
+  return gateways;
+}
+
 std::unique_ptr<LossStore> open_losses(const Config& config, const Custody& custody) {
   ApplianceStatus status;
   status.spool = custody.spool->status();
@@ -96,12 +104,9 @@ std::unique_ptr<LossStore> open_losses(const Config& config, const Custody& cust
     if (source.type->report_stored_losses)
       source.type->report_stored_losses(config.appliance.state_dir, source.id, stored);
   }
-  std::vector<std::string> gateways;
-  for (const TargetConfig& target : config.targets) {
-    if (target.factory->bundle_settings() != nullptr) gateways.push_back(target.name);
-  }
   const Clock& clock = system_clock(config.appliance.trust_clock);
-  return std::make_unique<LossStore>(*custody.state_files, clock, gateways, counted_losses(status), ids);
+  return std::make_unique<LossStore>(*custody.state_files, clock, gateway_target_names(config), counted_losses(status),
+                                     ids);
 }
 
 // Opens the state directory unless the custody has a view of it already.
@@ -126,10 +131,11 @@ Result<void> load_state(const Config& config, const SecretKey& key, Custody& cus
     custody.sent.push_back(std::make_shared<SentRecords>(*custody.state_files, target.name, system_clock(),
                                                          next_sequence, !custody.spool->former_sites().empty()));
   }
+  if (carries) custody.reports = std::make_unique<ReportMemo>(*custody.spool, gateway_target_names(config));
   if (carries)
     custody.carry = std::make_shared<CarryService>(config, custody.targets, custody.sent, *custody.spool,
                                                    *custody.state_files, clock, key, custody.losses.get(),
-                                                   custody.times);
+                                                   custody.times, custody.reports.get());
   if (config.uplinks.empty()) {
     find_renamed_uplinks({}, *custody.state_files);  // marks the last one as removed
     return {};

@@ -11,6 +11,7 @@
 #include "appliance/intake/router.h"
 #include "appliance/status/appliance_status.h"
 #include "appliance/status/loss_store.h"
+#include "appliance/status/report_memo.h"
 #include "appliance/status/source_silences.h"
 #include "crypto/secret.h"
 #include "forwarder/delivery/state/sent_records.h"
@@ -34,6 +35,7 @@ struct Custody {
   std::unique_ptr<Rejections> rejections;  // null without state_files
   std::unique_ptr<LossStore> losses;       // null without state_files
   std::unique_ptr<SourceSilences> silences;  // null without state_files
+  std::unique_ptr<ReportMemo> reports;  // null without gateway targets
   std::shared_ptr<CarryService> carry;  // null without gateway targets
 };
 

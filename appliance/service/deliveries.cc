@@ -79,6 +79,11 @@ Deliveries::Deliveries(const Config& config, const Custody& custody, const Deliv
     settings_.push_back(target.name + ' ' + values["target." + std::to_string(place)]);
     if (const auto before = options.before_reload.find(settings_.back()); before != options.before_reload.end())
       forwarder.before_reload = before->second;
+    if (custody.reports) {
+      forwarder.is_report_due = [this, &target] {
+        return custody_.reports->is_due(target.name, health_for(target), custody_.times.get());
+      };
+    }
     if (target.factory->may_loop_back()) forwarder.on_read = options.on_read_for_loop;
     if (activity != nullptr) forwarder.on_working = std::bind_front(&Activity::set_working, activity);
     auto made = config.takes_custody
@@ -87,12 +92,16 @@ Deliveries::Deliveries(const Config& config, const Custody& custody, const Deliv
     if (target.order == Drain::fifo) made->ignore_priorities();
     if (auto* reports = dynamic_cast<ReportsTransfers*>(made.get()); reports != nullptr && forwarder.carried)
       reports->report_transfers_to(custody.carry->transfers_of(target.name));
-    const auto confirmed = [losses = custody.losses.get(), &target](const DeviceHealth& report) {
-      if (losses != nullptr) losses->confirm(target.name, report);
+    const auto confirmed = [&custody, &target](const DeviceHealth& report) {
+      if (custody.losses) custody.losses->confirm(target.name, report);
+      if (custody.reports) custody.reports->note_reported(target.name, report);
+    };
+    const auto note_mark = [&custody, &target](const HubMark& mark) {
+      if (custody.reports) custody.reports->note_mark(target.name, mark);
     };
     const TargetStorage storage{custody.spool.get(), forwarder.number, custody.state_files.get()};
     made->set_device({[this, &target] { return health_for(target); },
-                      [&spool = *custody.spool] { return spool.next_sequence(); }, confirmed, storage});
+                      [&spool = *custody.spool] { return spool.next_sequence(); }, confirmed, storage, note_mark});
     targets_.push_back(std::make_unique<TargetLoop>(std::move(made), *custody.spool, std::move(forwarder),
                                                     options.paused.contains(target.name), end, activity));
   }
@@ -129,7 +138,9 @@ DeviceHealth Deliveries::health_for(const TargetConfig& target) const {
     status.full_in = status_->full_in;
     status.config_changed = status_->config_changed;
   }
-  return device_report(status, target, config_.uplinks, ReportPath::network);
+  DeviceHealth report = device_report(status, target, config_.uplinks, ReportPath::network);
+  if (custody_.reports) custody_.reports->complete(target.name, report);
+  return report;
 }
 
 StatusBySettings Deliveries::status_by_settings() const {

@@ -259,6 +259,7 @@ Result<Json> Service::answer(const CommandCall& call, const Peer& peer) {
   if (const ServiceExtension* gateway = service_config_->extension)
     premises.add_status_fields = std::bind_front(&ServiceExtension::add_status_fields, gateway);
   premises.losses = custody_.losses.get();
+  premises.reports = custody_.reports.get();
   premises.rejections = custody_.rejections.get();
   premises.begin_catch_up = [this](std::size_t source) { sources_.at(source)->begin_catch_up(); };
   premises.catch_up = [this](std::size_t source) { return sources_.at(source)->catch_up(); };
@@ -314,6 +315,7 @@ bool Service::stop_loops(Nanoseconds began, const StopLimits& limits) {
 
 Service::Closed Service::close(Nanoseconds began, const StopLimits& limits) {
   web_.reset();
+  if (ServiceExtension* gateway = service_config_->extension) gateway->detach();
   watcher_->stop();
   upkeep_->stop();
   const bool watcher_ended = watcher_->ended_by(began + limits.upkeep);

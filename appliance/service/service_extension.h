@@ -10,6 +10,7 @@
 #include "appliance/base/log.h"
 #include "appliance/config/config_file.h"
 #include "appliance/web/web_service.h"
+#include "spool/spool.h"
 
 namespace holdfast {
 
@@ -17,7 +18,10 @@ class ServiceExtension : public WebExtension {
  public:
   // In place of load_config(). It changes nothing that is running.
   virtual LoadedConfig load(const std::string& file) = 0;
-  // The spool is open. `log` stays valid until finish().
+  // The spool has been opened, and nothing has been committed yet; or it is about to be closed. A reload does both.
+  virtual void attach(Spool& spool) = 0;
+  virtual void detach() = 0;
+  // After the first attach(). `log` stays valid until finish().
   virtual void start(Log& log) = 0;
   // The service now runs with the result of the last load(). Adds to the answer of `reload`.
   virtual void reloaded(Json& answer) = 0;

@@ -109,7 +109,10 @@ int Supervisor::run(Custody custody) {
   } else {
     log_.error("cannot open the control socket", {{"error", listening.error()}});
   }
-  if (extension_ != nullptr) extension_->start(log_);
+  if (extension_ != nullptr) {
+    extension_->attach(*custody.spool);
+    extension_->start(log_);
+  }
   const Spool& spool = *custody.spool;
   service_ = std::make_unique<Service>(config_, std::move(custody), std::set<std::string>(), sources_, log_, watch_);
   reloader_ = std::make_unique<Worker>("reload", [this] { return serve_reloads(); });
@@ -327,6 +330,7 @@ Result<void> Supervisor::start_service(const std::shared_ptr<const ServiceConfig
     auto custody = open_custody(config->config(), key_);
     if (custody) {
       config_ = config;
+      if (extension_ != nullptr) extension_->attach(*custody->spool);
       log_.configure(config->config().appliance.log_level, config->config().appliance.log_format);
       service_ = std::make_unique<Service>(config, std::move(*custody), paused, sources_, log_, watch_, before_reload_);
       return {};

@@ -6,6 +6,7 @@
 #include <algorithm>
 
 #include "appliance/status/assessment.h"
+#include "appliance/status/loss_alerts.h"
 #include "appliance/status/record_age.h"
 #include "appliance/status/target_alerts.h"
 #include "crypto/key_pair.h"
@@ -111,6 +112,28 @@ std::optional<ReportStamp> report_stamp(const ApplianceStatus& status) {
   return stamp;
 }
 
+std::uint16_t loss_digest(const ApplianceStatus& status) {
+  std::string losses;
+  for (const Alert& alert : status.losses.value_or(std::vector<Alert>())) {
+    if (!is_in_totals(alert.code)) losses.append(alert.code).append(std::to_string(alert.tally.count) + alert.problem);
+  }
+  return losses.empty() ? 0 : static_cast<std::uint16_t>(crc32c(as_bytes(losses)) | 1U);
+}
+
+// ReportMemo::complete() adds the rest.
+SpoolTotals spool_totals(const ApplianceStatus& status, const TargetStatus* queue) {
+  const Totals& totals = status.spool.totals;
+  SpoolTotals report;
+  report.epoch = static_cast<std::uint16_t>(crc32c(as_bytes(status.spool.era)));
+  report.loss_digest = loss_digest(status);
+  report.gone = totals.expired + totals.discarded + totals.lost + (queue != nullptr ? queue->left_without : 0);
+  report.made_at = std::chrono::floor<std::chrono::seconds>(status.clock.true_time.value_or(status.wall.since_1970));
+  report.knows_time = status.clock.true_time.has_value();
+  report.knows_oldest_age =
+      queue != nullptr && queue->oldest_is_exact && (report.knows_time || queue->oldest_age_in_this_boot);
+  return report;
+}
+
 }  // namespace
 
 DeviceHealth device_report(const ApplianceStatus& status, const TargetConfig& target,
@@ -127,6 +150,7 @@ DeviceHealth device_report(const ApplianceStatus& status, const TargetConfig& ta
   health.quarantined = status.spool.quarantined;
   health.quarantine_reasons = status.spool.quarantined_by_reason;
   health.stamp = report_stamp(status);
+  health.totals = spool_totals(status, queue == status.spool.targets.end() ? nullptr : &*queue);
   health.disk_bytes = status.spool.disk_bytes;
   health.disk_free_bytes = status.spool.free_bytes;
   for (const UplinkStatus& uplink : status.uplinks) {

@@ -15,6 +15,11 @@ std::vector<Alert> losses_of_source(const SourceStatus& source);
 // A loss names its source only when it is shown, because the source can be renamed.
 Alert with_source_label(const Alert& loss);
 
+// Whether a report's SpoolTotals::gone has the records of this loss alert, as far as they were meant for the gateway.
+inline bool is_in_totals(std::string_view code) {
+  return code == "lost" || code == "records_evicted" || code == "records_expired" || code == "target_left_behind";
+}
+
 // Alert::safety for a loss of so many records.
 std::string lost_records_text(AlertCode code, std::uint64_t records);
 

@@ -60,6 +60,10 @@ polygon{fill:var(--accent);opacity:.14}
 polyline{stroke:var(--accent);stroke-width:2;stroke-linejoin:round}
 .rows li{margin-top:.65rem;padding-top:.65rem;border-top:1px solid var(--rule)}
 .rows b{font-weight:600}
+.line{position:relative;height:.5rem;margin:.45rem 0 .25rem;border-radius:.25rem;overflow:hidden;background:var(--rule)}
+.line i{position:absolute;height:100%;background:var(--tone)}
+.key i{display:inline-block;width:.7rem;height:.5rem;margin:0 .25rem 0 .4rem;background:var(--rule)}
+.key i[class]{background:var(--tone)}
 .badge{flex:none;padding:.1rem .6rem;border-radius:1rem;background:var(--tint);color:var(--tone);font-size:.85rem;
 font-weight:600}
 footer{padding:1rem .25rem}

@@ -10,6 +10,8 @@
 namespace holdfast {
 namespace {
 
+// In place of a report. Earlier gateways ignore it, like any report that they cannot read.
+constexpr std::string_view kReadsMarks = "\x7f";
 constexpr std::size_t kLongestSite = 64, kLongestHealthReport = 1024;
 // About what the objects take. They also exceed what the columns need for a record and a header.
 constexpr std::size_t kBundledRecordOverhead = 320, kBundledHeaderOverhead = 64;
@@ -42,7 +44,9 @@ OrRefusal<Bundle> read_records(ByteView metadata, ByteView payloads) {
   origin.key_site = in.text(kLongestSite);
   if (origin.key_site.empty()) origin.key_site = origin.site;
   // A report that cannot be read must not keep the records back.
-  origin.health = decode_health(as_bytes(in.text(kLongestHealthReport)));
+  const std::string_view report = in.text(kLongestHealthReport);
+  origin.health = decode_health(as_bytes(report));
+  origin.reads_marks = report == kReadsMarks || (origin.health && origin.health->totals);
   const std::uint64_t count = in.number();
   ColumnReader columns(in, payloads);
   if (!in.done() || !is_bundle_site(origin.site) || !is_bundle_site(origin.key_site)) return Refusal::bundle_malformed;
@@ -89,7 +93,11 @@ Bytes encode_bundle(const BundleOrigin& origin, std::span<const Delivery> record
   VarintWriter metadata;
   metadata.text(origin.site);
   metadata.text(origin.key_site == origin.site ? std::string_view() : origin.key_site);
-  metadata.text(as_text(origin.health ? encode_health(*origin.health) : Bytes()));
+  if (origin.health) {
+    metadata.text(as_text(encode_health(*origin.health)));
+  } else {
+    metadata.text(origin.reads_marks ? kReadsMarks : "");
+  }
   metadata.number(records.size());
   columns.write_to(metadata);
   // Apart, because numbers and payloads have different statistics.

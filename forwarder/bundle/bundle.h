@@ -25,6 +25,7 @@ struct BundleOrigin {
   std::string site;      // as configured
   std::string key_site;  // under which the records were accepted; it differs after the device was renamed
   std::optional<DeviceHealth> health{};
+  bool reads_marks = false;  // its receipt may have a HubMark; implied by a report with totals
 };
 
 struct Bundle {

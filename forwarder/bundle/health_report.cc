@@ -1,6 +1,7 @@
 #include "forwarder/bundle/health_report.h"
 
 #include <algorithm>
+#include <array>
 #include <functional>
 #include <utility>
 #include <vector>
@@ -12,6 +13,7 @@ namespace {
 
 constexpr std::size_t kMostHolds = 8, kMostReasons = 8, kLongestHealthText = 40;
 constexpr std::uint64_t kLongestSeconds = std::uint64_t{1} << 32;  // fits into nanoseconds
+constexpr std::uint64_t kLargestTotal = std::uint64_t{1} << 48;    // keeps sums over a fleet in range
 
 // An optional number is stored plus one, and as 0 if it is absent.
 std::uint64_t optional_number(std::optional<std::uint64_t> value) {
@@ -75,7 +77,61 @@ std::map<Reason, std::uint64_t> read_reasons(VarintReader& in) {
   return reasons;
 }
 
+void write_fixed(VarintWriter& out, auto value) {
+  std::array<std::uint8_t, sizeof value> bytes{};
+  store_le(bytes.data(), value);
+  out.raw(bytes);
+}
+
+template <typename Number>
+Number read_fixed(VarintReader& in) {
+  const ByteView bytes = in.raw(sizeof(Number));
+  return in.good() ? load_le<Number>(bytes.data()) : Number{0};
+}
+
+constexpr unsigned kKnowsTime = 1, kKnowsOldestAge = 2, kOmitsMarks = 4, kMarksShift = 3, kMarksMask = 3;
+
+void write_totals(VarintWriter& out, const SpoolTotals& totals) {
+  const std::size_t marks = std::min(totals.marks.size(), SpoolTotals::kMostMarks);
+  out.number((totals.knows_time ? kKnowsTime : 0) | (totals.knows_oldest_age ? kKnowsOldestAge : 0) |
+             (totals.omits_marks ? kOmitsMarks : 0) | marks << kMarksShift);
+  write_fixed(out, totals.spool);
+  write_fixed(out, totals.epoch);
+  write_fixed(out, totals.loss_digest);
+  write_fixed(out, static_cast<std::uint32_t>(std::clamp<std::int64_t>(totals.made_at.count(), 0, UINT32_MAX)));
+  out.number(totals.gone);
+  for (std::size_t i = 0; i < marks; ++i) write_mark(totals.marks[i], out);
+}
+
+std::optional<SpoolTotals> read_totals(VarintReader& in) {
+  const std::uint64_t flags = in.number();
+  SpoolTotals totals{.spool = read_fixed<std::uint32_t>(in),
+                     .epoch = read_fixed<std::uint16_t>(in),
+                     .loss_digest = read_fixed<std::uint16_t>(in),
+                     .knows_time = (flags & kKnowsTime) != 0,
+                     .knows_oldest_age = (flags & kKnowsOldestAge) != 0,
+                     .omits_marks = (flags & kOmitsMarks) != 0};
+  totals.made_at = std::chrono::seconds(read_fixed<std::uint32_t>(in));
+  totals.gone = in.number(kLargestTotal);
+  const std::uint64_t marks = flags >> kMarksShift & kMarksMask;
+  if (marks > SpoolTotals::kMostMarks) return std::nullopt;
+  while (totals.marks.size() < marks) totals.marks.push_back(read_mark(in));
+  return in.good() ? std::optional(std::move(totals)) : std::nullopt;
+}
+
 }  // namespace
+
+void write_mark(const HubMark& mark, VarintWriter& out) {
+  write_fixed(out, mark.hub);
+  write_fixed(out, mark.run);
+  out.number(mark.position);
+  out.number(mark.records);
+}
+
+HubMark read_mark(VarintReader& in) {
+  return {read_fixed<std::uint32_t>(in), read_fixed<std::uint16_t>(in), in.number(kLargestTotal),
+          in.number(kLargestTotal)};
+}
 
 Bytes encode_health(const DeviceHealth& health) {
   VarintWriter out;
@@ -88,13 +144,14 @@ Bytes encode_health(const DeviceHealth& health) {
   const std::size_t holds = std::min(health.holds.size(), kMostHolds);
   out.number(holds);
   for (std::size_t i = 0; i < holds; ++i) out.text(std::string_view(health.holds[i]).substr(0, kLongestHealthText));
-  const bool has_more = health.stamp || !health.quarantine_reasons.empty() || health.asks_time;
+  const bool has_more = health.stamp || !health.quarantine_reasons.empty() || health.asks_time || health.totals;
   if (health.waiting || has_more) out.number(health.waiting ? 1 : 0);
   if (has_more) {
     write_stamp(out, health.stamp);
     write_reasons(out, health.quarantine_reasons);
   }
-  if (health.asks_time) out.number(1);
+  if (health.asks_time || health.totals) out.number(health.asks_time ? 1 : 0);
+  if (health.totals) write_totals(out, *health.totals);
   return out.bytes();
 }
 
@@ -117,6 +174,7 @@ std::optional<DeviceHealth> decode_health(ByteView bytes) {
   health.stamp = read_stamp(in);
   health.quarantine_reasons = read_reasons(in);
   health.asks_time = in.number() == 1;
+  health.totals = read_totals(in);
   return health;
 }
 

@@ -214,7 +214,10 @@ Bytes encode_part_answer(const PartAnswer& answer) {
     out.number(range.first - std::exchange(previous_end, range.end));
     out.number(range.size());
   }
-  if (answer.outcome) write_outcome(*answer.outcome, out);
+  if (answer.outcome) {
+    write_outcome(*answer.outcome, out);
+    write_hub_mark({&*answer.outcome, 1}, out);
+  }
   return out.bytes();
 }
 
@@ -233,6 +236,10 @@ OrRefusal<PartAnswer> decode_part_answer(ByteView body) {
     answer.missing.push_back({first, end});
   }
   if (in.good() && !in.done()) answer.outcome = read_outcome(in);
+  if (answer.outcome && !in.done()) {
+    in.number(0);
+    read_hub_mark(in, {&*answer.outcome, 1});
+  }
   if (!in.done()) return Refusal::receipt_malformed;
   return answer;
 }

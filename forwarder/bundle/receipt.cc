@@ -4,6 +4,7 @@
 #include <array>
 
 #include "forwarder/bundle/bundle.h"
+#include "forwarder/bundle/health_report.h"
 #include "spool/base/ascii.h"
 #include "spool/columns/varint.h"
 
@@ -124,6 +125,31 @@ Outcome read_outcome(VarintReader& in) {
   return outcome;
 }
 
+void write_hub_mark(std::span<const Outcome> outcomes, VarintWriter& out) {
+  std::optional<HubMark> latest;
+  std::uint64_t repeats = 0;
+  for (const Outcome& outcome : outcomes) {
+    if (outcome.mark && (!latest || outcome.mark->position > latest->position)) latest = outcome.mark;
+    repeats += outcome.is_repeat_at_hub ? 1U : 0U;
+  }
+  if (!latest) return;
+  out.number(0);
+  write_mark(*latest, out);
+  if (repeats > 0) out.number(repeats);
+}
+
+void read_hub_mark(VarintReader& in, std::span<Outcome> outcomes) {
+  const HubMark mark = read_mark(in);
+  std::size_t repeats = in.done() ? 0 : in.size(outcomes.size());
+  if (!in.done()) in.fail();
+  for (Outcome& outcome : outcomes) {
+    if (!is_accepted(outcome)) continue;
+    outcome.mark = mark;
+    outcome.is_repeat_at_hub = repeats > 0;
+    if (repeats > 0) --repeats;
+  }
+}
+
 Bytes encode_receipt(const Receipt& receipt) {
   VarintWriter out;
   out.raw(receipt.bundle);
@@ -134,6 +160,7 @@ Bytes encode_receipt(const Receipt& receipt) {
     out.number(end - first);
     write_outcome(outcomes[first], out);
   }
+  write_hub_mark(outcomes, out);
   return out.bytes();
 }
 
@@ -147,8 +174,11 @@ OrRefusal<Receipt> decode_receipt(ByteView body) {
   }
   while (in.good() && !in.done()) {
     const std::size_t count = in.size(kMaxBundleRecords - receipt.outcomes.size());
-    if (count == 0) in.fail();
-    receipt.outcomes.insert(receipt.outcomes.end(), count, read_outcome(in));
+    if (count == 0) {
+      read_hub_mark(in, receipt.outcomes);
+    } else {
+      receipt.outcomes.insert(receipt.outcomes.end(), count, read_outcome(in));
+    }
   }
   if (!in.good()) return Refusal::receipt_malformed;
   return receipt;

@@ -2,6 +2,7 @@
 #pragma once
 
 #include <optional>
+#include <span>
 #include <vector>
 
 #include "forwarder/bundle/sealed_message.h"
@@ -18,6 +19,10 @@ struct Receipt {
 
 void write_outcome(const Outcome& outcome, VarintWriter& out);
 Outcome read_outcome(VarintReader& in);
+// What follows outcomes of which any has a mark: the latest mark, and how many records the hub knew. Reading gives the
+// mark to each accepted record, and makes the first ones the repeats.
+void write_hub_mark(std::span<const Outcome> outcomes, VarintWriter& out);
+void read_hub_mark(VarintReader& in, std::span<Outcome> outcomes);
 
 // Whether the gateway has done its part for the record. After any other outcome, another gateway might do better.
 inline bool is_verdict(const Outcome& outcome) {

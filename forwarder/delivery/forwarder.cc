@@ -146,6 +146,7 @@ Result<Nanoseconds> Forwarder::step() {
 
 void Forwarder::obey() {
   held_ = hold_ordered_;
+  orders_seen_ = orders_;
   const bool kicked = kick_ordered_.exchange(false);
   if (!hurry_ordered_.exchange(false) && !kicked) return;
   report_ordered_ = true;
@@ -153,6 +154,7 @@ void Forwarder::obey() {
   scheduler_.flush();
   scheduler_.reconsider();
   if (!kicked) return;
+  kicked_at_ = std::chrono::floor<std::chrono::milliseconds>(clock_.monotonic());  // as in a report
   withdraw_fault();
   heartbeat_.retry_now();
   if (TargetLink* uplinks = link_.uplinks()) uplinks->forget_responses();
@@ -253,13 +255,17 @@ Nanoseconds Forwarder::contact_at() const {
 // While nothing can be sent. Returns when to look again. Records that are gathered or retried will carry a report.
 Nanoseconds Forwarder::look_for_news() {
   const Nanoseconds now = clock_.monotonic();
-  if (reporter_ == nullptr || !options_.heartbeat || heartbeat_.is_overdue(now)) return kNever;
-  if (!link_.is_open() || blame_.is_down() || plan_.reason == LinkWait::gathering) return kNever;
-  if (std::exchange(report_ordered_, false) && options_.has_unreported_loss && options_.has_unreported_loss()) {
-    (void)reporter_->has_news(false);  // makes a report due, even if the last one is recent
+  const bool may_report = reporter_ != nullptr && options_.heartbeat && !heartbeat_.is_overdue(now) &&
+                          link_.is_open() && !blame_.is_down() && plan_.reason != LinkWait::gathering;
+  if (may_report && std::exchange(report_ordered_, false) && wants_ordered_report()) {
+    kicked_at_.reset();
+    reporter_->make_report_due();
     heartbeat_.hasten(now);
     return kNever;
   }
+  if (!report_ordered_) kicked_at_.reset();
+  if (contact_at() > now) orders_answered_ = orders_seen_;
+  if (!may_report) return kNever;
   const bool in_reserve = link_.fit(0, false) != BudgetFit::fits;
   if (const Nanoseconds look_at = news_.next_look(in_reserve); now < look_at) return look_at;
   const bool lacks_budget = plan_.reason == LinkWait::budget;
@@ -274,8 +280,17 @@ Nanoseconds Forwarder::look_for_news() {
   return sent_ ? news_.next_look(in_reserve) : kNever;
 }
 
+// So that the hub learns until when this site is complete (B4). Only a loss is worth the urgent reserve.
+bool Forwarder::wants_ordered_report() const {
+  if (options_.has_unreported_loss && options_.has_unreported_loss()) return true;
+  if (!options_.is_report_due || link_.fit(0, false) != BudgetFit::fits) return false;
+  if (!link_.is_metered()) return !reporter_->has_reported(kicked_at_);
+  return !reporter_->has_reported(std::nullopt) || options_.is_report_due();
+}
+
 void Forwarder::contact() {
   const Result<void> result = target_.contact();
+  if (!report_ordered_ || !result.ok()) orders_answered_ = orders_seen_;
   if (result.ok()) return heartbeat_.heard(clock_.monotonic());
   note_target_error(result.error());
   heartbeat_.failed(code_of(result.error()), link_.is_metered(), random_(), clock_.monotonic());
@@ -547,6 +562,7 @@ ForwarderStatus Forwarder::status() const {
   // Without an uplink to poll, the last step can be a minute ago.
   if (gathered_at_ != kNever) status.link.waits_for = std::max(gathered_at_ - clock_.monotonic(), Nanoseconds(0));
   status.sends_reports = options_.heartbeat.has_value();
+  status.may_report_soon = status.sends_reports && orders_ != orders_answered_;
   status.retention = target_.retention().findings();
   // A new target finds the others by asking its server, but this one only with the next such record.
   const auto is_of_query = [](const RetentionFinding& one) { return std::string_view(one.code) == kQueryDropped; };
@@ -570,11 +586,13 @@ void Forwarder::resume() {
 
 void Forwarder::hurry() {
   hurry_ordered_ = true;
+  ++orders_;
   if (wake_) wake_();
 }
 
 void Forwarder::kick() {
   kick_ordered_ = true;
+  ++orders_;
   if (wake_) wake_();
 }
 

@@ -36,6 +36,8 @@ struct ForwarderOptions {
   std::optional<Nanoseconds> heartbeat{};  // Target::contact() is called after so long without a response
   // Asked after a kick. If it is true, a ReportingTarget is contacted even without a record.
   std::function<bool()> has_unreported_loss{};
+  // May be empty. A kick sends a report unless the link has a budget; then only after a delivery, or if this is true.
+  std::function<bool()> is_report_due{};
   std::shared_ptr<CarriedRecords> carried{};  // null unless its records can travel by stick
   bool by_stick_only = false;                 // the target is never called
   std::shared_ptr<SentRecords> sent{};        // null: only records of this run's journal are known to be unsent
@@ -88,6 +90,7 @@ class Forwarder : private TransferControl {
   Result<void> make_plan();
   Nanoseconds contact_at() const;
   Nanoseconds look_for_news();
+  bool wants_ordered_report() const;
   void contact();
   bool probe();
   Result<void> contact_for_time();
@@ -129,6 +132,10 @@ class Forwarder : private TransferControl {
   ReportingTarget* const reporter_ = dynamic_cast<ReportingTarget*>(&target_);  // null for other targets
   NewsPacing news_;
   bool report_ordered_ = false;  // by a kick, until look_for_news() has acted on it
+  std::optional<Nanoseconds> kicked_at_;  // likewise; empty for hurry()
+  // Calls of kick() and hurry(): all, those that obey() has seen, and those whose report is sent, or will not be.
+  std::atomic<std::uint64_t> orders_{0}, orders_answered_{0};
+  std::uint64_t orders_seen_ = 0;
   std::mt19937_64 random_;
   std::function<void()> wake_;
 

@@ -79,3 +79,23 @@ tests:
         eval_time: 169h
         exp_samples:
           - {labels: '{alertname="HoldfastDeviceNeverSeen"}', value: 1}
+
+  - name: each loss in the balance raises one alert
+    interval: 5m
+    input_series:
+      - {series: 'holdfast_fleet_device_unaccounted_records{site="a"}', values: '50x24'}
+      - {series: 'holdfast_fleet_device_problem{site="a", refused="false", state="attention", code="records_unaccounted"}', values: '1x24'}
+      - {series: 'holdfast_gateway_alert{instance="a", about="", code="records_unaccounted"}', values: '1x24'}
+      - {series: 'holdfast_fleet_device_gone_records{site="b"}', values: '520x24'}
+      - {series: 'holdfast_fleet_device_untrusted_time_records{site="c"}', values: '20x24'}
+      - {series: 'holdfast_fleet_uncounted_loss_devices{instance="a"}', values: '1x24'}
+      - {series: 'holdfast_fleet_complete_age_seconds{instance="a"}', values: '700000x24'}
+    promql_expr_test:
+      - expr: count by (alertname) (ALERTS{alertstate="firing"})
+        eval_time: 2h
+        exp_samples:
+          - {labels: '{alertname="HoldfastRecordsUnaccounted"}', value: 1}
+          - {labels: '{alertname="HoldfastRecordsGone"}', value: 1}
+          - {labels: '{alertname="HoldfastDevicesLostData"}', value: 1}
+          - {labels: '{alertname="HoldfastTimesUntrusted"}', value: 1}
+          - {labels: '{alertname="HoldfastFleetIncomplete"}', value: 1}

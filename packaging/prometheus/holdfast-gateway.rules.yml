@@ -1,6 +1,6 @@
 # Prometheus alert rules for a holdfast gateway and its fleet. Several gateways must share the fleet view
 # (docs/guides/fleet/fleet.md); the fleet's rules take the maximum over them.
-# Adjust HoldfastDeviceBacklogOld to the longest outage that you expect.
+# Adjust HoldfastDeviceBacklogOld and HoldfastFleetIncomplete to the longest outage that you expect.
 groups:
   - name: holdfast-gateway
     rules:
@@ -56,7 +56,7 @@ groups:
 
       # The fleet's rules and the rules above cover the other codes.
       - alert: HoldfastGatewayFault
-        expr: holdfast_gateway_alert{about="", code!~"devices_(refused|held|late|need_attention)|no_devices"} == 1
+        expr: holdfast_gateway_alert{about="", code!~"devices_(refused|held|late|need_attention|lost_data)|no_devices|records_(gone|unaccounted)|times_untrusted"} == 1
         for: 15m
         labels:
           severity: warning
@@ -102,13 +102,13 @@ groups:
           description: "The gateway's page gives the cause and the remedy."
 
       - alert: HoldfastDeviceNeedsAttention
-        expr: max by (job, site, code) (holdfast_fleet_device_problem{refused="false", state="attention"})
+        expr: max by (job, site, code) (holdfast_fleet_device_problem{refused="false", state="attention", code!~"records_(gone|unaccounted)|times_untrusted"})
         for: 15m
         labels:
           severity: warning
         annotations:
           summary: "Device {{ $labels.site }} reports {{ $labels.code }}"
-          description: "Run `holdfast status` on the device."
+          description: "The gateway's page gives the cause. For a device's own fault, run `holdfast status` there."
 
       - alert: HoldfastDeviceNeverSeen
         expr: max by (job, site) (holdfast_fleet_device_problem{state="never_seen"})
@@ -127,3 +127,49 @@ groups:
         annotations:
           summary: "A device has reported records that are over a week old"
           description: "`holdfast fleet` shows which."
+
+      # These last until `holdfast alert clear` at the gateway.
+      - alert: HoldfastRecordsUnaccounted
+        expr: max by (job, site) (holdfast_fleet_device_unaccounted_records)
+        for: 1m
+        labels:
+          severity: critical
+        annotations:
+          summary: "{{ $value }} confirmed records of {{ $labels.site }} may be missing"
+          description: "If the hub was restored or rebuilt, follow docs/guides/fleet/recovery.md."
+
+      - alert: HoldfastRecordsGone
+        expr: max by (job, site) (holdfast_fleet_device_gone_records)
+        for: 1m
+        labels:
+          severity: critical
+        annotations:
+          summary: "{{ $value }} records of {{ $labels.site }} are gone"
+          description: "`holdfast fleet --complete 0s` gives the period."
+
+      - alert: HoldfastDevicesLostData
+        expr: max by (job) (holdfast_fleet_uncounted_loss_devices) > 0
+        for: 1m
+        labels:
+          severity: critical
+        annotations:
+          summary: "{{ $value }} devices have lost an unknown amount of data"
+          description: "`holdfast fleet` shows which."
+
+      - alert: HoldfastTimesUntrusted
+        expr: max by (job, site) (holdfast_fleet_device_untrusted_time_records)
+        for: 1m
+        labels:
+          severity: warning
+        annotations:
+          summary: "{{ $value }} records of {{ $labels.site }} may have wrong times"
+          description: "Give the device the time, by NTP or from the gateway."
+
+      - alert: HoldfastFleetIncomplete
+        expr: max by (job) (holdfast_fleet_complete_age_seconds) > 7 * 24 * 3600
+        for: 1h
+        labels:
+          severity: warning
+        annotations:
+          summary: "A site's data has been incomplete for over a week"
+          description: "`holdfast fleet --complete 7d` shows which."

@@ -156,6 +156,7 @@ Result<void> Spool::close(Nanoseconds deadline) {
   }
   HOLDFAST_TRY(step(upkeep->changes.sync_files()));
   HOLDFAST_TRY(step(upkeep->expiry.save_ages()));
+  HOLDFAST_TRY(step(parts.catalog.save_memo(Durability::lazy)));
   HOLDFAST_TRY(step(upkeep->manifest.save_key_usage(parts.storage.lock_commit())));
   HOLDFAST_TRY(step(parts.catalog.lock_index()->close()));
   parts.storage.life.end({ErrorKind::io, "the spool is closed"});

@@ -8,6 +8,7 @@
 #include "spool/engine/parts.h"
 #include "spool/engine/records/record_reader.h"
 #include "spool/engine/maintenance/rerouting.h"
+#include "spool/engine/records/site_tags.h"
 #include "spool/engine/records/true_times.h"
 #include "spool/record/subject.h"
 
@@ -99,7 +100,7 @@ enum class Discarding : std::uint8_t { unaffected, deleted, needed_by_others };
 
 // With `target`, only if it waits for that target alone (R132). Counted before it goes, by one durable transaction, as
 // any record that leaves.
-Result<Discarding> discard_one(Catalog& catalog, const UpkeepLock& upkeep, Sequence sequence,
+Result<Discarding> discard_one(Storage& storage, Catalog& catalog, const UpkeepLock& upkeep, Sequence sequence,
                                std::optional<TargetNumber> target, bool dry_run) {
   const auto found = find_queued(catalog, upkeep, sequence);
   if (!found) return found.error();
@@ -111,6 +112,7 @@ Result<Discarding> discard_one(Catalog& catalog, const UpkeepLock& upkeep, Seque
   (record->in_file ? change.left : change.entombed).push_back(sequence);
   if (!record->in_file) change.unlinked.push_back(sequence);
   change.add.discarded = 1;
+  count_against_site(storage, catalog, record->row, record->in_file, change);
   HOLDFAST_TRY(catalog.apply(change, Durability::durable, [&](const StateLock& state) {
     for (const TargetNumber waiting : record->row.waiting) ++state->custody.target(waiting).dropped;
     give_up_place(state, sequence);
@@ -143,8 +145,9 @@ Result<void> Discard::page(std::span<const RecordSummary> listed, const OnProgre
     if (progress) progress(1);
     const auto matching = matches(parts.storage, parts.catalog, filter, summary);
     if (!matching) return matching.error();
-    const auto outcome = *matching ? discard_one(parts.catalog, upkeep, summary.sequence, filter.target, dry_run)
-                                   : Result<Discarding>(Discarding::unaffected);
+    const auto outcome =
+        *matching ? discard_one(parts.storage, parts.catalog, upkeep, summary.sequence, filter.target, dry_run)
+                  : Result<Discarding>(Discarding::unaffected);
     if (!outcome) return outcome.error();
     if (*outcome == Discarding::needed_by_others) shared.push_back(summary.sequence);
     if (*outcome == Discarding::deleted) {
@@ -171,7 +174,7 @@ Result<void> Discard::end_waits(const UpkeepLock& upkeep, std::span<const Record
   for (const Sequence sequence : shared) {
     if (std::ranges::binary_search(*changed, sequence)) continue;
     // The other targets may have confirmed it meanwhile.
-    const auto outcome = discard_one(parts.catalog, upkeep, sequence, target, false);
+    const auto outcome = discard_one(parts.storage, parts.catalog, upkeep, sequence, target, false);
     if (!outcome) return outcome.error();
     deleted += *outcome == Discarding::deleted ? 1u : 0u;
   }

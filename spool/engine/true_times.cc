@@ -61,8 +61,13 @@ void correct_oldest(Storage& storage, Catalog& catalog, TargetStatus& target) {
     header = read_queued_header(storage, catalog, oldest->first, oldest->second);
   if (!header) return;
   catalog.lock_state()->oldest_headers[target.number] = header;
-  target.oldest_accepted_wall_ns = corrected_acceptance_ns(storage, *header);
+  Envelope none;
+  const WallTime accepted = corrected_acceptance(storage, *header, none);
   target.oldest_age_in_this_boot = storage.times->time_since(run_time_of(*header));
+  // A record that is rejected or unreadable waits, but is not due.
+  target.oldest_is_exact = header->accepted_wall_ns == target.oldest_accepted_wall_ns &&
+                           (accepted.trusted || target.oldest_age_in_this_boot);
+  target.oldest_accepted_wall_ns = accepted.since_1970.count();
 }
 
 Spool::Run Spool::run() const {

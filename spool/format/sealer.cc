@@ -49,6 +49,17 @@ void Sealer::append_done(std::vector<TargetSettlement>& settlements, Bytes& out)
   write_done_frame(done, body, keyring_.namer(), out);
 }
 
+void Sealer::append_memo(const Memo& memo, Bytes& out) {
+  if (memo.version == 0) return;
+  FrameHeader note = header(now(), 0, RecordId{}, RouteNumber{}, 0);
+  note.kind = FrameKind::note;
+  Bytes plain;
+  ByteWriter writer(plain);
+  writer.u64(memo.version);
+  writer.raw(memo.content);
+  seal(note, plain, out);
+}
+
 void Sealer::append_note(const FrameHeader& record, Reason reason, TargetNumber target, std::string_view words,
                          Bytes& out, const std::vector<TargetNumber>& finished) {
   FrameHeader note = header(now(), record.sequence, record.id, static_cast<RouteNumber>(record.route), record.priority);

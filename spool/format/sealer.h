@@ -41,6 +41,11 @@ class Sealer {
   Bytes reseal(FrameHeader header, const RecordBody& body);
   // Not sealed, and not to be forged. The order of `settlements` changes.
   void append_done(std::vector<TargetSettlement>& settlements, Bytes& out) const;
+  // A `note` frame of the journal (spool/FORMAT.md, "Memo"). It appends nothing for version 0.
+  void append_memo(const Memo& memo, Bytes& out);
+  static std::size_t memo_frame_size(const Memo& memo) {
+    return memo.version == 0 ? 0 : sealed_frame_size(sizeof memo.version + memo.content.size());
+  }
   // Why a record was set aside, behind its frame; of the words kMaxWords bytes.
   void append_note(const FrameHeader& record, Reason reason, TargetNumber target, std::string_view words, Bytes& out,
                    const std::vector<TargetNumber>& finished = {});

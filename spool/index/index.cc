@@ -76,6 +76,8 @@ struct Index::Parts {
   std::unique_ptr<Ledger> ledger;
   Tally tally;
   std::vector<AgeMark> age_marks;
+  Memo memo;
+  DroppedBySite dropped_by_site;
   std::string era;
   bool rebuilt = false;
   std::uint64_t wal_limit = kLargestWalBytes;
@@ -149,6 +151,12 @@ Result<void> Index::Parts::open(const Uuid& uuid, const std::string& new_era) {
   auto marks = read_age_marks(*database);
   if (!marks.ok()) return marks.error();
   age_marks = *std::move(marks);
+  auto stored_memo = read_memo(*database);
+  if (!stored_memo.ok()) return stored_memo.error();
+  memo = *std::move(stored_memo);
+  auto dropped = read_dropped_by_site(*database);
+  if (!dropped.ok()) return dropped.error();
+  dropped_by_site = *std::move(dropped);
   return {};
 }
 
@@ -213,6 +221,8 @@ Result<void> Index::Parts::apply(const IndexChange& change, Durability durabilit
     next.totals.evicted += change.add.evicted;
     if (change.add.evicted > 0) HOLDFAST_TRY(write_evicted_count(*database, next.totals.evicted));
     if (change.age_marks) HOLDFAST_TRY(write_age_marks(*database, *change.age_marks));
+    if (change.memo) HOLDFAST_TRY(write_memo(*database, *change.memo, memo.version == 0));
+    HOLDFAST_TRY(add_dropped_by_site(*database, change.dropped_by_site));
     return ledger->remember(change.remember, next.running_time);
   };
   auto written = database->commit_or_roll_back(write());
@@ -223,6 +233,8 @@ Result<void> Index::Parts::apply(const IndexChange& change, Durability durabilit
   ledger->keep();
   tally = std::move(next);
   if (change.age_marks) age_marks = *change.age_marks;
+  if (change.memo) memo = *change.memo;
+  for (const auto& [site, records] : change.dropped_by_site) dropped_by_site[site] += records;
   return {};
 }
 
@@ -301,6 +313,12 @@ Nanoseconds Index::running_time() const {
 }
 const std::vector<AgeMark>& Index::age_marks() const {
   return parts_->age_marks;
+}
+const Memo& Index::memo() const {
+  return parts_->memo;
+}
+const DroppedBySite& Index::dropped_by_site() const {
+  return parts_->dropped_by_site;
 }
 std::uint64_t Index::records() const {
   return parts_->tally.records;

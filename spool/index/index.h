@@ -21,6 +21,7 @@
 
 #include "crypto/digest.h"
 #include "spool/format/manifest.h"
+#include "spool/index/balance_rows.h"
 #include "spool/index/indexed_pack.h"
 #include "spool/index/pack_position.h"
 #include "spool/ledger/ledger.h"
@@ -70,6 +71,8 @@ struct IndexChange {
   // As `unlinked` and just before it, for members whose short_name_value() is known. Keeps the checksum usable.
   std::vector<std::pair<Sequence, std::uint64_t>> unlinked_names{};
   std::vector<PackKey> packs_removed{};  // of unnamed_packs(): the removal of the pack's own name is durable
+  DroppedBySite dropped_by_site{};       // added to the stored counts
+  std::optional<Memo> memo{};            // replaces the stored one
 };
 
 struct DueRow {
@@ -102,6 +105,8 @@ class Index {
   std::uint64_t retired_base() const;
   Nanoseconds running_time() const;  // as of the last applied change
   const std::vector<AgeMark>& age_marks() const;
+  const Memo& memo() const;
+  const DroppedBySite& dropped_by_site() const;
   std::uint64_t records() const;     // rows of records in files
   std::uint64_t file_bytes() const;  // allocated by their files and packs: sizes rounded up to 4 KiB
   std::uint64_t quarantined() const;

@@ -4,6 +4,7 @@
 #include <cstdint>
 #include <map>
 
+#include "crypto/bytes.h"
 #include "crypto/digest.h"
 #include "spool/record/priority.h"
 #include "spool/record/reason.h"
@@ -38,6 +39,15 @@ struct QuarantinedRecord {
   std::uint64_t size = 0;
   std::int64_t accepted_wall_ns = 0;
 };
+
+// See Spool::set_memo(). Of two copies, the one with the higher version is newer.
+struct Memo {
+  std::uint64_t version = 0;
+  Bytes content{};
+};
+
+// A keyed digest of a site's name, which must not reach the disk as text (I7).
+enum class SiteTag : std::uint64_t {};
 
 // The accounting (I3): taken = delivered + in custody + quarantined + expired + discarded + lost. These are the sums
 // that cannot be looked at.

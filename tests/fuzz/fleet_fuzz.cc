@@ -3,6 +3,8 @@
 #include "appliance/fleet/fleet_file.h"
 #include "appliance/fleet/fleet_text.h"
 #include "appliance/fleet/fleet_web.h"
+#include "appliance/gateway/custody/site_accounts.h"
+#include "crypto/digest.h"
 #include "forwarder/bundle/health_report.h"
 #include "spool/base/check.h"
 #include "tests/fuzz/fuzz_case.h"
@@ -13,6 +15,16 @@ extern "C" int LLVMFuzzerTestOneInput(const std::uint8_t* data, std::size_t size
   CHECK(ready);
   const ByteView bytes(data, size);
   if (const auto health = decode_health(bytes)) CHECK(decode_health(encode_health(*health)) == health);
+
+  // The same bytes as a hub's accounts, with a valid checksum.
+  Bytes file{'H', 'F', 'A', '1'};
+  ByteWriter(file).raw(bytes);
+  const std::uint32_t checksum = crc32c(file);
+  ByteWriter(file).u32(checksum);
+  if (auto accounts = SiteAccounts::decode(file)) {
+    accounts->begin_run({accounts->hub(), accounts->epoch(), size}, 1);
+    CHECK(SiteAccounts::decode(accounts->encode()));
+  }
 
   FleetEntries entries;
   CHECK(apply_fleet_lines(entries, as_text(bytes)) <= size);
@@ -29,7 +41,7 @@ extern "C" int LLVMFuzzerTestOneInput(const std::uint8_t* data, std::size_t size
     }
     const FleetView view = make_fleet_view({&member, 1}, {{member.key.fingerprint(), entry}},
                                            entry.last_contact().value_or(Nanoseconds(INT64_MAX / 2)));
-    CHECK(fleet_section(view).source().size() <= std::size_t{32} << 10 && fleet_alerts(view).size() <= 12);
+    CHECK(fleet_section(view).source().size() <= std::size_t{32} << 10 && fleet_alerts(view).size() <= 16);
   }
   return 0;
 }

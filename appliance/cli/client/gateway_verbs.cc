@@ -29,14 +29,6 @@ bool has_section_line(const std::string& text, std::string_view heading) {
   return false;
 }
 
-// Prints the errors. It claims no writer's name, which a starting gateway may be about to take.
-std::optional<GatewayConfig> config_of_stopped_gateway(const std::string& file) {
-  const auto text = read_config_text(file);
-  LoadedGatewayConfig loaded = text ? parse_gateway_config(text->text, text->directory, {}) : load_gateway_config(file);
-  tell_errors(file, {{}, loaded.errors, {}, loaded.errors_left_out});
-  return loaded.ok() ? std::optional(std::move(loaded.config)) : std::nullopt;
-}
-
 Json stopped_gateway_status(const GatewayConfig& config, const std::string& file) {
   const auto fields = [](const TargetConfig& target) {
     return Json::Fields{{"name", target.name},
@@ -57,6 +49,13 @@ Json stopped_gateway_status(const GatewayConfig& config, const std::string& file
 }
 
 }  // namespace
+
+std::optional<GatewayConfig> config_of_stopped_gateway(const std::string& file) {
+  const auto text = read_config_text(file);
+  LoadedGatewayConfig loaded = text ? parse_gateway_config(text->text, text->directory, {}) : load_gateway_config(file);
+  tell_errors(file, {{}, loaded.errors, {}, loaded.errors_left_out});
+  return loaded.ok() ? std::optional(std::move(loaded.config)) : std::nullopt;
+}
 
 std::optional<std::string> find_gateway_socket(const std::string& file) {
   std::string socket = default_gateway_socket(file);

@@ -6,9 +6,13 @@
 
 #include "appliance/base/json.h"
 #include "appliance/cli/client/verbs.h"
+#include "appliance/config/gateway_config.h"
 #include "spool/base/result.h"
 
 namespace holdfast {
+
+// Prints the errors. It claims no writer's name, which a starting gateway may be about to take.
+std::optional<GatewayConfig> config_of_stopped_gateway(const std::string& file);
 
 // Nothing unless the file is a gateway's. It may have errors.
 std::optional<std::string> find_gateway_socket(const std::string& file);

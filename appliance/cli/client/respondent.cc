@@ -80,6 +80,7 @@ Result<Json> Respondent::run_offline(const std::string& command, const Json& arg
   Premises premises{*custody_->spool, custody_->router, config_.sources, status, no_orders, custody_->uplinks.get(),
                     carry_commands(*custody_), custody_->sent};
   premises.losses = custody_->losses.get();
+  premises.reports = custody_->reports.get();
   premises.rejections = custody_->rejections.get();
   return run_command(premises, command, arguments);
 }

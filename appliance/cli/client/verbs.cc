@@ -1,6 +1,7 @@
 #include "appliance/cli/client/verbs.h"
 
 #include <fmt/format.h>
+#include <fmt/ranges.h>
 #include <sys/stat.h>
 #include <unistd.h>
 
@@ -9,6 +10,8 @@
 #include <optional>
 
 #include "appliance/base/systemd.h"
+#include "appliance/balance/site_losses.h"
+#include "appliance/cli/client/clear_balance.h"
 #include "appliance/cli/client/gateway_verbs.h"
 #include "appliance/cli/client/record_output.h"
 #include "appliance/cli/client/report.h"
@@ -169,6 +172,31 @@ int print_status(const CommonOptions& options, const Json& arguments) {
   });
 }
 
+// A gateway has the losses of its sites in the fleet view. One with a spool also has a device's loss alerts.
+int clear_at_gateway(const CommonOptions& options, const std::string& command, const Json& arguments) {
+  const auto config = config_of_stopped_gateway(options.config);
+  if (!config) return kExitUsage;
+  const std::string &code = arguments["code"].text(), &site = arguments["site"].text();
+  const bool in_view = arguments["code"].is_null() || is_balance_alert(code);
+  const bool in_spool = config->takes_custody && arguments["site"].is_null() && !is_balance_alert(code);
+  if ((!in_view && !in_spool) || (!arguments["site"].is_null() && site.empty()))
+    return fail({ErrorKind::invalid,
+                 fmt::format("nothing was cleared; name a site of `holdfast fleet`, or one of the codes {}",
+                             fmt::join(std::vector<std::string_view>(kLossGroupAlerts.begin(), kLossGroupAlerts.end()), ", "))},
+                kExitUsage);
+  Result<Json::List> cleared = in_view ? clear_balance(*config, code, site) : Json::List();
+  if (!cleared) return fail(cleared.error(), exit_code(cleared.error()));
+  const auto print = [&] { return print_answer(options, command, Json::Fields{{"cleared", *cleared}}); };
+  if (!in_spool) return print();
+  return with_respondent(options, [&](Respondent& respondent, const Config&) {
+    const auto answer = respondent.ask(command, arguments);
+    if (!answer) return fail(answer.error(), exit_code(answer.error()));
+    if (!respondent.is_running()) note_offline(command, arguments, *answer);
+    std::ranges::copy((*answer)["cleared"].list(), std::back_inserter(*cleared));
+    return print();
+  });
+}
+
 }  // namespace
 
 int target_schema(const CommonOptions& options, const std::string& name) {
@@ -189,6 +217,8 @@ int target_schema(const CommonOptions& options, const std::string& name) {
 
 int operate(const CommonOptions& options, const std::string& command, const Json& arguments) {
   const Command& row = find_command(command);
+  if (row.form == AnswerForm::cleared && find_gateway_socket(options.config))
+    return clear_at_gateway(options, command, arguments);
   const bool uses_spool = row.needs_spool || is_custody_gateway_config(options.config);
   if (const auto socket = uses_spool ? std::nullopt : find_gateway_socket(options.config)) {
     const auto answer = ask_gateway(options.config, *socket, command);

@@ -136,6 +136,7 @@ std::string replay_summary(const std::string& target, const ReplayCounts& counts
                                     {"outcome", result ? ending : "failed"},
                                     {"delivered_records", counts.delivered},
                                     {"duplicate_records", counts.duplicates},
+                                    {"known_to_hub_records", counts.known_to_hub},
                                     {"rejected_records", counts.rejected},
                                     {"damaged_lines", progress.damaged},
                                     {"error", result ? "" : result.error().text}};
@@ -169,7 +170,13 @@ int run_replay(const CommonOptions& common, const ReplayOptions& options) {
   if (result) result = replayer.flush();
   put(replay_summary(target.name, replayer.counts(), progress, result, common.json));
   if (!result) return fail(result.error(), kExitTemporary);
-  return progress.damaged + replayer.counts().rejected == 0 ? kExitGood : kExitFailed;
+  const std::uint64_t known = replayer.counts().known_to_hub;
+  if (known > 0)
+    say(
+        fmt::format("holdfast: the hub has had {} before, and does not pass them on again. If its targets lack them, "
+                    "run `holdfast replay` at the hub, with its configuration",
+                    records_text(known)));
+  return progress.damaged + replayer.counts().rejected + known == 0 ? kExitGood : kExitFailed;
 }
 
 }  // namespace

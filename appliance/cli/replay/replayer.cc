@@ -20,6 +20,8 @@ constexpr Nanoseconds kLongestReplayPause = std::chrono::minutes(1);  // a longe
 Replayer::Replayer(const TargetConfig& config, OnRejected on_rejected)
     : config_(config), on_rejected_(std::move(on_rejected)), target_(make_target(config)) {
   target_->ignore_priorities();
+  // An offer of parts cannot ask for the hub's count of repeats, but a bundle before it can. flush() reports a failure.
+  if (config.factory->bundle_settings() != nullptr) (void)target_->probe();
 }
 
 Result<void> Replayer::add(DueRecord record, std::string location) {
@@ -59,7 +61,8 @@ Replayer::Failure Replayer::attempt() {
     Entry& entry = window_.at(place);
     entry.is_finished = is_accepted(outcome) || outcome.kind == OutcomeKind::rejected;
     if (is_accepted(outcome)) {
-      ++(outcome.kind == OutcomeKind::duplicate ? counts_.duplicates : counts_.delivered);
+      counts_.known_to_hub += outcome.is_repeat_at_hub ? 1U : 0U;
+      ++(outcome.kind == OutcomeKind::duplicate || outcome.is_repeat_at_hub ? counts_.duplicates : counts_.delivered);
     } else if (entry.is_finished) {
       ++counts_.rejected;
       on_rejected_(entry.location, outcome);

@@ -12,6 +12,7 @@ namespace holdfast {
 
 struct ReplayCounts {
   std::uint64_t delivered = 0, duplicates = 0, rejected = 0;
+  std::uint64_t known_to_hub = 0;  // of the duplicates: a hub's spool has had them, and does not pass them on again
 };
 
 class Replayer {

@@ -36,10 +36,11 @@ DeliveriesOptions local_options(const Config& config, const std::string& only_ta
 
 }  // namespace
 
-LocalDelivery::LocalDelivery(const Config& config, Custody custody, const std::string& only_target,
-                             std::size_t max_records)
+LocalDelivery::LocalDelivery(const Config& config, const std::string& config_file, Custody custody,
+                             const std::string& only_target, std::size_t max_records)
     : config_(config),
       custody_(std::move(custody)),
+      balance_(config.takes_custody ? std::make_unique<LocalBalance>(config, config_file, *custody_.spool) : nullptr),
       log_(LogLevel::warning, config.appliance.log_format),
       drop_log_(config_, custody_, log_),
       limits_(record_limits(config_, custody_, max_records)),
@@ -82,6 +83,7 @@ Result<Json> LocalDelivery::ask(const std::string& command, const Json& argument
   };
   Premises premises{*custody_.spool, custody_.router, config_.sources, status, order};
   premises.losses = custody_.losses.get();
+  premises.reports = custody_.reports.get();
   premises.rejections = custody_.rejections.get();
   premises.begin_catch_up = [this](std::size_t source) {
     sources_.try_emplace(source, source_starter_, config_.sources[source], [this](const Error& error) { fail(error); });
@@ -119,6 +121,10 @@ Result<Json> LocalDelivery::finish(std::unique_ptr<LocalDelivery> delivery) {
   if (self->custody_.rejections) self->custody_.rejections->close();
   Result<Json> last = self->ask("backlog", Json());
   if (self->custody_.silences) self->custody_.silences->save();
+  if (self->balance_) {
+    self->balance_->publish();
+    self->balance_->close();
+  }
   Spool& spool = *self->custody_.spool;
   const Result<void> closed = spool.close(system_clock().monotonic() + kFlushTime);
   if (ended) {

@@ -8,6 +8,7 @@
 #include <string>
 
 #include "appliance/base/json.h"
+#include "appliance/cli/sync/local_balance.h"
 #include "appliance/cli/sync/local_source.h"
 #include "appliance/service/deliveries.h"
 #include "appliance/service/drop_log.h"
@@ -17,9 +18,11 @@ namespace holdfast {
 
 class LocalDelivery {
  public:
-  // Starts the threads. `config` outlives it. With `only_target`, the other targets send nothing.
+  // Starts the threads. `config` is from `config_file`, and outlives it.
+  // With `only_target`, the other targets send nothing.
   // Unless `max_records` is 0, each target is sent only so many, and `backlog` has the field `limits_reached`.
-  LocalDelivery(const Config& config, Custody custody, const std::string& only_target, std::size_t max_records);
+  LocalDelivery(const Config& config, const std::string& config_file, Custody custody, const std::string& only_target,
+                std::size_t max_records);
 
   // Runs a command of commands.h. `io`: the spool has failed.
   Result<Json> ask(const std::string& command, const Json& arguments);
@@ -34,6 +37,7 @@ class LocalDelivery {
 
   const Config& config_;
   const Custody custody_;
+  const std::unique_ptr<LocalBalance> balance_;  // null unless it is a hub
   Log log_;
   DropLog drop_log_;
   std::mutex mutex_;  // guards the next member

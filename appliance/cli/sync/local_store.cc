@@ -44,16 +44,19 @@ class ThreadUserScope {
 
 }  // namespace
 
-LocalStore::LocalStore(const Config& config, std::unique_ptr<SecretKey> key, Custody custody)
-    : config_(config),
+LocalStore::LocalStore(const CommandConfig& loaded, std::unique_ptr<SecretKey> key, Custody custody)
+    : config_(loaded.config),
       owner_(user_of_thread()),
       key_(std::move(key)),
       custody_(std::move(custody)),
-      bundles_(*custody_.spool, custody_.router, config.spool.limits),
+      balance_(config_, loaded.file, *custody_.spool),
+      bundles_(*custody_.spool, custody_.router, config_.spool.limits, &balance_.balance()),
       upkeep_("upkeep", [this] {
         const auto rest = custody_.spool->maintain();  // a failed spool also fails the next commit
         return StepPause(rest ? std::min(*rest, kStoreUpkeepTick) : kStoreUpkeepTick);
-      }) {}
+      }) {
+  balance_.publish();  // before the stick's reports, which name this hub
+}
 
 Result<std::unique_ptr<LocalStore>> LocalStore::open(const CommandConfig& loaded, const std::string& key_file) {
   const ThreadUserScope caller(user_of_thread());
@@ -62,7 +65,7 @@ Result<std::unique_ptr<LocalStore>> LocalStore::open(const CommandConfig& loaded
   auto key = std::make_unique<SecretKey>(std::move(*read));
   auto custody = open_custody(loaded.config, *key);
   if (!custody) return custody.error();
-  return std::unique_ptr<LocalStore>(new LocalStore(loaded.config, std::move(key), std::move(*custody)));
+  return std::unique_ptr<LocalStore>(new LocalStore(loaded, std::move(key), std::move(*custody)));
 }
 
 Result<std::vector<Outcome>> LocalStore::store(const std::shared_ptr<const AuthenticBundle>& bundle) {
@@ -79,6 +82,7 @@ Result<std::uint64_t> LocalStore::close(std::unique_ptr<LocalStore> store) {
     [[maybe_unused]] static const LocalStore* const hanging = store.release();
     return Error{ErrorKind::io, "spool maintenance is hung; check the disk"};
   }
+  store->balance_.close();
   const std::uint64_t quarantined = idle_status(store->config_, store->custody_).spool.quarantined;
   const Result<void> closed = store->custody_.spool->close(system_clock().monotonic() + kStoreFlushTime);
   store.reset();

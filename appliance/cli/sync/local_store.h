@@ -11,6 +11,7 @@
 #include "appliance/base/worker.h"
 #include "appliance/carry/carry_user.h"
 #include "appliance/cli/client/session.h"
+#include "appliance/cli/sync/local_balance.h"
 #include "appliance/gateway/custody/bundle_source.h"
 
 namespace holdfast {
@@ -25,12 +26,13 @@ class LocalStore {
   Result<std::vector<Outcome>> store(const std::shared_ptr<const AuthenticBundle>& bundle);
 
  private:
-  LocalStore(const Config& config, std::unique_ptr<SecretKey> key, Custody custody);
+  LocalStore(const CommandConfig& loaded, std::unique_ptr<SecretKey> key, Custody custody);
 
   const Config& config_;
   const FileUser owner_;
   const std::unique_ptr<SecretKey> key_;
   const Custody custody_;
+  LocalBalance balance_;
   BundleStore bundles_;
   Worker upkeep_;
 };

@@ -50,7 +50,8 @@ Result<void> SyncBackend::start_local() {
   }
   auto custody = open_custody(loaded_.config, *key_);
   if (!custody) return custody.error();
-  local_ = std::make_unique<LocalDelivery>(loaded_.config, std::move(*custody), only_target_, max_records_);
+  local_ =
+      std::make_unique<LocalDelivery>(loaded_.config, loaded_.file, std::move(*custody), only_target_, max_records_);
   return {};
 }
 

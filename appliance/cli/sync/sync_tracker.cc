@@ -186,16 +186,22 @@ bool SyncTracker::take_kick(TrackedTarget& target, const Json& fields, Nanosecon
   return true;
 }
 
-// A loss can empty the spool, and then no bundle carries its alert to the hub.
+// A loss can empty the spool, and then no bundle carries its alert to the hub. A report at the end also tells the hub
+// until when the site is complete, if the target finds that one is due.
 void SyncTracker::ask_for_reports(const Json& backlog, Nanoseconds now, std::vector<std::string>& kicks) {
   reports_due_by_ = Nanoseconds(0);
   for (const Json& fields : backlog["status"]["targets"].list()) {
     const std::string& name = fields["name"].text();
     const auto found = targets_.find(name);
-    if (found == targets_.end() || !backlog["unreported_losses"][name].flag()) continue;
+    if (found == targets_.end()) continue;
     TrackedTarget& target = found->second;
+    const Json& reporting = backlog["reporting"][name];
+    const bool must_ask = finished_ && !reporting.is_null() && !target.has_asked_at_end;
+    if (!must_ask && !backlog["unreported_losses"][name].flag() && !(target.has_asked_at_end && reporting.flag()))
+      continue;
     if (target.pending || obstacle_of(fields, backlog, kLossReportLimit).lasting) continue;
-    if (!target.report_asked_at) {
+    if (must_ask || !target.report_asked_at) {
+      target.has_asked_at_end = finished_;
       target.report_asked_at = now;
       ++target.kicks;
       kicks.push_back(name);

@@ -32,7 +32,7 @@ class SyncTracker {
 
   // True when further waiting is of no use.
   bool finished() const { return finished_; }
-  // After that: whether a gateway may yet confirm a loss alert. The result does not depend on it.
+  // After that: whether a gateway may yet confirm a report. The result does not depend on it.
   bool awaits_report(Nanoseconds now) const { return now < reports_due_by_; }
   // For a progress bar. A record counts once for each of its targets.
   std::uint64_t total() const;
@@ -73,6 +73,7 @@ class SyncTracker {
     std::optional<std::uint64_t> earlier_tests;  // those that had failed when the backlog last grew
     bool awaits_test = false;
     std::optional<Nanoseconds> report_asked_at;
+    bool has_asked_at_end = false;
     std::uint64_t kicked_end = 0;  // the end of the backlog at the last kick
   };
 

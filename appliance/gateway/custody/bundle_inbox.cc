@@ -45,6 +45,11 @@ BundleSink::Interim BundleInbox::submit(const std::shared_ptr<const AuthenticBun
   const std::size_t count = records.size();
   const auto job =
       std::make_shared<Job>(Job{bundle, bundle->device.site, std::move(done), std::vector<Outcome>(count), 0, count});
+  if (balance_ != nullptr) {
+    balance_->note_bundle(*bundle);
+    job->fingerprint = bundle->device.key.fingerprint();
+    job->stored_site = bundle->site();
+  }
   const bool is_alarm = std::ranges::all_of(records, [](const DueRecord& record) { return is_urgent(record); });
   std::unique_lock lock(mutex_);
   if (count == 0) {
@@ -171,9 +176,28 @@ std::vector<Incoming> BundleInbox::take(std::size_t most) {
   return batch;
 }
 
+// `slots` are those of `records`, or none. A bundle's records follow each other.
+void BundleInbox::add_marks(std::span<const Incoming> records, std::span<const Slot> slots) {
+  for (std::size_t first = 0, end = 0; first < slots.size(); first = end) {
+    Job& job = *slots[first].job;
+    std::uint64_t added = 0;
+    for (; end < slots.size() && slots[end].job.get() == &job; ++end) {
+      const bool is_new = records[end].verdict.sequence != 0;
+      job.outcomes[slots[end].index].is_repeat_at_hub = !is_new;
+      added += is_new ? 1U : 0U;
+    }
+    const std::optional<HubMark> mark = balance_->note_commit(job.fingerprint, job.stored_site, added);
+    for (const Slot& slot : slots.subspan(first, end - first)) job.outcomes[slot.index].mark = mark;
+  }
+}
+
 // C1: a resend and a quarantined record are in custody too.
 void BundleInbox::conclude(std::span<const Incoming> records, bool are_durable) {
+  const bool has_marks = are_durable && balance_ != nullptr;
+  if (has_marks) balance_->note_position();
   std::unique_lock lock(mutex_);
+  std::vector<Slot> slots;
+  slots.reserve(has_marks ? records.size() : 0);
   std::size_t quarantined = 0;
   for (const Incoming& record : records) {
     if (record.verdict.kind == VerdictKind::refused || record.verdict.kind == VerdictKind::conflict) ++quarantined;
@@ -182,7 +206,9 @@ void BundleInbox::conclude(std::span<const Incoming> records, bool are_durable) 
     if (are_durable && record.verdict.sequence != 0)
       shares_.note_stored(slot.job->site, encoded_size(record.key, record.envelope));
     set_outcome(slot, are_durable ? accepted() : hold_for_declined(record));
+    if (has_marks) slots.push_back(slot);
   }
+  add_marks(records, slots);
   next_commit_ = quarantined == 0 ? std::nullopt : std::optional(records.size() * kQuarantinedPerCommit / quarantined);
   answer_finished(lock);
 }

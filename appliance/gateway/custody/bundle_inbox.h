@@ -12,6 +12,7 @@
 #include <span>
 #include <string>
 
+#include "appliance/gateway/custody/hub_balance.h"
 #include "appliance/gateway/custody/site_shares.h"
 #include "appliance/gateway/transport/bundle_sink.h"
 #include "appliance/intake/source.h"
@@ -21,7 +22,8 @@ namespace holdfast {
 
 class BundleInbox final : public BundleSink {
  public:
-  explicit BundleInbox(const SpoolLimits& limits) : limits_(limits) {}
+  // `balance` is null, or outlives this.
+  explicit BundleInbox(const SpoolLimits& limits, HubBalance* balance = nullptr) : balance_(balance), limits_(limits) {}
 
   Interim submit(const std::shared_ptr<const AuthenticBundle>& bundle, Done done) override;
   std::optional<Outcome> hold_for(const EnrolledDevice& device, std::string_view subject) const override;
@@ -53,6 +55,7 @@ class BundleInbox final : public BundleSink {
     std::vector<Outcome> outcomes;
     std::size_t next = 0;  // the first record that has not been taken
     std::size_t open = 0;  // records without an outcome
+    std::string fingerprint{}, stored_site{};
   };
   struct Slot {
     std::shared_ptr<Job> job;  // null once it is concluded
@@ -60,6 +63,7 @@ class BundleInbox final : public BundleSink {
   };
 
   // These need mutex_.
+  void add_marks(std::span<const Incoming> records, std::span<const Slot> slots);
   std::optional<Outcome> general_hold() const;
   std::optional<Outcome> site_hold(const EnrolledDevice& device) const;
   // Empty if the record may be stored. It is then charged to its site's reserve, if it needs that.
@@ -68,6 +72,8 @@ class BundleInbox final : public BundleSink {
   void hold_waiting();
   // Releases the lock.
   void answer_finished(std::unique_lock<std::mutex>& lock);
+
+  HubBalance* const balance_;
 
   mutable std::mutex mutex_;  // guards the rest
   std::condition_variable changed_;

@@ -91,8 +91,8 @@ SourceConfig bundle_source_config(const GatewayConfig& config, std::shared_ptr<B
   return source;
 }
 
-BundleStore::BundleStore(Spool& spool, const Router& router, const SpoolLimits& limits)
-    : inbox_(std::make_shared<BundleInbox>(limits)), source_(std::make_unique<BundleSource>(inbox_, gate_)) {
+BundleStore::BundleStore(Spool& spool, const Router& router, const SpoolLimits& limits, HubBalance* balance)
+    : inbox_(std::make_shared<BundleInbox>(limits, balance)), source_(std::make_unique<BundleSource>(inbox_, gate_)) {
   auto rules = std::make_shared<IntakeRules>();
   rules->site = spool.site();
   rules->batch = kBundleSourceBatch;

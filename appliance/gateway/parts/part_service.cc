@@ -236,6 +236,7 @@ void PartService::start(const std::shared_ptr<Whole>& whole) {
     const std::lock_guard lock(shared_->mutex);
     whole->answer = joined.answer;
     whole->joined = std::move(joined);
+    if (bundle) whole->offer.sender.content.records.at(0).clock_trusted = bundle->content.records.at(0).clock_trusted;
     if (!bundle) whole->ended_at = Progress::now();
   }
   if (!bundle) return;

@@ -11,6 +11,7 @@
 #include "appliance/base/worker.h"
 #include "appliance/fleet/fleet_web.h"
 #include "appliance/gateway/custody/bundle_source.h"
+#include "appliance/gateway/fleet_notes.h"
 #include "appliance/gateway/service/carried_messages.h"
 #include "appliance/gateway/service/gateway_check.h"
 #include "appliance/gateway/service/gateway_files.h"
@@ -27,6 +28,9 @@ namespace {
 constexpr Nanoseconds kFilesTick = std::chrono::milliseconds(100);  // a changed file is read within two
 constexpr Nanoseconds kTransportsStartWithin = std::chrono::seconds(5), kTransportsPoll = std::chrono::milliseconds(5);
 constexpr Nanoseconds kFleetAlertsLastPerDevice = std::chrono::milliseconds(1);  // finding them ranks all devices
+constexpr Nanoseconds kPublishBalanceEvery = std::chrono::seconds(1);
+// A large backlog must not delay a start or a stop.
+constexpr Nanoseconds kFirstCensusWithin = std::chrono::seconds(1), kLastCensusWithin = std::chrono::milliseconds(500);
 
 class CustodyGateway final : public ServiceExtension {
  public:
@@ -47,13 +51,29 @@ class CustodyGateway final : public ServiceExtension {
     return result;
   }
 
+  void attach(Spool& spool) override { balance_->attach(spool); }
+
+  // So that `holdfast fleet` is right while the gateway is stopped.
+  void detach() override {
+    if (ending_.stop_requested()) publish_within(kLastCensusWithin);
+    balance_->detach();
+  }
+
   void start(Log& log) override {
     log_ = &log;
     log.info("gateway starting",
              {{"version", OwnWords{HOLDFAST_VERSION}}, {"name", ConfigName{first().appliance.site}}});
     files_ = std::make_unique<GatewayFiles>(first(), *authenticator_, log);
     carried_ = std::make_unique<CarriedMessages>(first().parts, *authenticator_, *files_, *inbox_);
-    gateway_ = std::make_unique<Gateway>(first(), *authenticator_, inbox_, log);
+    FleetOptions options = fleet_options(first());
+    options.awaits_hub = true;
+    fleet_ = std::make_unique<FleetService>(options, log);
+    publish_within(kFirstCensusWithin);
+    publisher_ = std::make_unique<Worker>("balance", [this] {
+      balance_->publish(*fleet_, *authenticator_->devices(), ending_.get_token());
+      return StepPause(kPublishBalanceEvery);
+    });
+    gateway_ = std::make_unique<Gateway>(first(), *authenticator_, inbox_, *fleet_, log);
     refresher_ = std::make_unique<Worker>("gateway files", [this] {
       files_->refresh(false);
       return StepPause(kFilesTick);
@@ -82,6 +102,8 @@ class CustodyGateway final : public ServiceExtension {
   Result<Json> store_carried(const Json& request) override { return carried_->receive(request); }
 
   void stop() override {
+    ending_.request_stop();
+    publisher_->stop();
     carried_->stop();
     refresher_->stop();
     (void)gateway_->stop();
@@ -90,7 +112,9 @@ class CustodyGateway final : public ServiceExtension {
   void finish() override {
     inbox_->close();  // its callbacks use the gateway
     (void)refresher_->ended_by(Progress::now() + kSyncBound);
+    (void)publisher_->ended_by(Progress::now() + kSyncBound);
     gateway_.reset();
+    fleet_.reset();
   }
 
   bool is_hung() const override { return gateway_->is_hung(); }
@@ -99,6 +123,7 @@ class CustodyGateway final : public ServiceExtension {
     GatewayStatus gateway = gateway_->status();
     std::vector<Alert> all = std::move(gateway.alerts);
     if (auto alert = inbox_->alert()) all.push_back(*std::move(alert));
+    if (auto alert = balance_->alert()) all.push_back(*std::move(alert));
     const std::lock_guard lock(mutex_);
     if (!needs_restart_.empty()) all.push_back(restart_needed_alert(needs_restart_));
     if (Progress::now() >= fleet_alerts_until_) {
@@ -147,18 +172,24 @@ class CustodyGateway final : public ServiceExtension {
     file_ = std::filesystem::absolute(file, ignored);
     first_ = loaded_;
     authenticator_ = std::move(authenticator);
-    inbox_ = std::make_shared<BundleInbox>(first().spool.limits);
+    balance_ = std::make_unique<HubBalance>(custody_directory(first()));
+    inbox_ = std::make_shared<BundleInbox>(first().spool.limits, balance_.get());
   }
+
+  void publish_within(Nanoseconds limit) { balance_->publish_within(*fleet_, *authenticator_->devices(), limit); }
 
   std::string file_;
   GatewayFile first_, loaded_;
   Log* log_ = nullptr;
   std::unique_ptr<Authenticator> authenticator_;
+  std::unique_ptr<HubBalance> balance_;
   std::shared_ptr<BundleInbox> inbox_;
   std::unique_ptr<GatewayFiles> files_;
   std::unique_ptr<CarriedMessages> carried_;
+  std::unique_ptr<FleetService> fleet_;
   std::unique_ptr<Gateway> gateway_;
-  std::unique_ptr<Worker> refresher_;
+  std::unique_ptr<Worker> refresher_, publisher_;
+  std::stop_source ending_;
 
   std::mutex mutex_;  // guards the rest
   std::string needs_restart_;

@@ -17,6 +17,7 @@
 #include "appliance/base/quoting.h"
 #include "appliance/base/systemd.h"
 #include "appliance/control/commands.h"
+#include "appliance/gateway/fleet_notes.h"
 #include "appliance/gateway/gateway.h"
 #include "appliance/gateway/relay/relay.h"
 #include "appliance/gateway/service/gateway_check.h"
@@ -248,7 +249,8 @@ int run_gateway(const std::string& config_file) {
   log.info("gateway starting", {{"version", OwnWords{HOLDFAST_VERSION}}, {"name", ConfigName{config.appliance.site}}});
   auto sink = std::make_shared<Relay>(config, RelayMode::live);
   Relay& relay = *sink;
-  Gateway gateway(config, **authenticator, std::move(sink), log);
+  FleetService fleet_service(fleet_options(config), log);
+  Gateway gateway(config, **authenticator, std::move(sink), fleet_service, log);
   GatewayProcess process(absolute, configs, **authenticator, gateway, relay, log);
   GatewayControl control(
       config.control.socket.empty() ? default_gateway_socket(config_file) : config.control.socket,

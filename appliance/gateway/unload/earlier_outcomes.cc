@@ -51,6 +51,7 @@ std::vector<std::optional<Outcome>> EarlierOutcomes::of(const AuthenticBundle& b
   std::vector<Outcome> outcomes = outcomes_of(bundle.digest);
   if (outcomes.size() != finals.size()) return finals;
   for (std::size_t place = 0; place < finals.size(); ++place) {
+    outcomes[place].is_repeat_at_hub = true;
     if (is_verdict(outcomes[place])) finals[place] = std::move(outcomes[place]);
   }
   return finals;

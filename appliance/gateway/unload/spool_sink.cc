@@ -45,6 +45,9 @@ class SpoolUnloadSink final : public UnloadSink {
     return concluded;
   }
 
+  // The spool checks its marks (B3). The hub also finds them in the fleet's store, so a failure can be ignored.
+  void note_report(const UnloadedBundle& unloaded) override { (void)store_(unloaded); }
+
  private:
   static bool awaits_spool(const std::vector<Outcome>& outcomes) {
     return std::ranges::count(outcomes, OutcomeKind::hold_target, &Outcome::kind) > 0;

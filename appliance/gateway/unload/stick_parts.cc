@@ -93,7 +93,9 @@ PartAnswer PartUnloader::conclude(const Received& received) {
     report_hold(request, *answer.outcome);
   }
   if (answer.outcome) {
-    conclude_(request.sender, *answer.outcome);
+    AuthenticBundle sender = request.sender;
+    if (joined.bundle) sender.content.records.at(0).clock_trusted = joined.bundle->content.records.at(0).clock_trusted;
+    conclude_(sender, *answer.outcome);
     concluded_[transfer] = answer;
   } else {
     incomplete_[transfer] = {request.sender.device.site, request.part.offer.size, total_size(answer.missing)};

@@ -62,6 +62,7 @@ class StickUnloader {
       HOLDFAST_TRY(unload_file(file, reached));
       done += file.size;
     }
+    fleet_.end_file();
     if (!part_files->empty()) make_directory(config_.parts.directory);
     PartUnloader parts(
         stick_, config_.parts, authenticator_, delivery_, report_,
@@ -137,6 +138,7 @@ class StickUnloader {
       }
       const AuthenticBundle& bundle = *std::get<std::shared_ptr<AuthenticBundle>>(opened);
       if (!bundle.content.records.empty()) continue;  // a file of bundles that somebody has renamed
+      delivery_.note_report({std::get<std::shared_ptr<AuthenticBundle>>(opened), *message});
       note_unloaded(fleet_, bundle);
       if (reports_empty_backlog(bundle)) without_backlog.push_back(bundle.channel.device());
       report_.count("reports");
@@ -147,6 +149,7 @@ class StickUnloader {
   }
 
   Result<void> unload_file(const StickFile& file, const std::function<void(std::uint64_t)>& reached) {
+    fleet_.end_file();
     finished_ = true;
     any_held_ = any_sent_ = false;
     earlier_.reset();

@@ -28,6 +28,8 @@ class UnloadSink {
   virtual void begin_file(bool /*is_repeat*/) {}
   virtual Concluded deliver(const UnloadedBundle& unloaded, std::vector<std::optional<Outcome>> earlier) = 0;
   virtual Concluded end_file() { return {}; }
+  // A bundle without records, which gets no receipt.
+  virtual void note_report(const UnloadedBundle& /*unloaded*/) {}
   // After the last file, even if the unload has failed.
   virtual void finish() {}
 };

@@ -104,6 +104,7 @@ struct ForwarderStatus {
   bool reached = true;            // false until the upstream has responded for the first time
   bool was_cut_off = false;       // now, or earlier in the failures that window.failed_flights counts
   bool sends_reports = false;     // to a gateway, over the network
+  bool may_report_soon = false;   // because of a kick
   const char* contact_code = "";  // why the last attempt at a first contact failed
   std::vector<RetentionFinding> retention;
   LinkStatus link;

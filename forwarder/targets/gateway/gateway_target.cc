@@ -71,7 +71,7 @@ class GatewayTarget::Exchange {
     for (const PartSender::End& end : parts_.take_ended()) {
       if (end.unsent && end.ratio == 0) target_.note_unsent(end.place);
     }
-    return result.ok() && report_is_inexact_ ? send_final_report() : result;
+    return result.ok() && (report_is_inexact_ || target_.reported_.awaits_closing()) ? send_final_report() : result;
   }
 
   // The question for the time is a field of the health report, which earlier gateways ignore.
@@ -201,7 +201,9 @@ class GatewayTarget::Exchange {
   }
 
   void report_outcome(std::size_t place, Outcome outcome, const Report& report) {
-    if (is_accepted(outcome)) target_.reported_.delivered(window_[place].record->sequence);
+    if (is_accepted(outcome)) target_.reported_.delivered(window_[place].record->sequence, system_clock().monotonic());
+    if (outcome.mark && target_.device_.note_mark && std::exchange(last_mark_, outcome.mark) != outcome.mark)
+      target_.device_.note_mark(*outcome.mark);
     report(place, std::move(outcome));
   }
 
@@ -304,9 +306,13 @@ class GatewayTarget::Exchange {
   Sealed seal(const BundlePlanner::Plan& plan, bool may_add_health) const {
     const GatewayTargetOptions& options = target_.options_;
     const DeviceContext& device = target_.device_;
-    BundleOrigin origin{options.site, site_of(plan)};
+    BundleOrigin origin{options.site, site_of(plan), {}, true};
     Sealed sealed;
-    if (const Moment now = std::chrono::steady_clock::now(); may_add_health && is_health_due(now)) {
+    // That costs less than a bundle of its own afterwards.
+    const bool may_close_report =
+        target_.reported_.is_open() && !plan.empty() && planner_.empty() && !first_sent_at_ && parts_.is_idle();
+    if (const Moment now = std::chrono::steady_clock::now();
+        may_add_health && (is_health_due(now) || may_close_report)) {
       origin.health = sealed.health = device.health();
       origin.health->asks_time = asks_time_;
       sealed.health_at = now;
@@ -414,9 +420,20 @@ class GatewayTarget::Exchange {
     if (bundle.health && bundle.health_at >= target_.health_received_) {
       target_.health_received_ = bundle.health_at;
       if (target_.device_.health_confirmed) target_.device_.health_confirmed(*bundle.health);
-      target_.reported_.confirmed(*std::move(bundle.health));
+      confirm_report(bundle, std::get<std::vector<Outcome>>(outcomes));
     }
     return {std::move(bundle.records), nullptr, std::get<std::vector<Outcome>>(std::move(outcomes))};
+  }
+
+  void confirm_report(const SentBundle& bundle, std::span<const Outcome> outcomes) {
+    const ReportStamp stamp = bundle.health.value_or(DeviceHealth()).stamp.value_or(ReportStamp());
+    std::uint64_t delivered = 0;
+    for (std::size_t at = 0; at < outcomes.size(); ++at) {
+      if (is_accepted(outcomes[at]) && window_[bundle.records[at].place].record->sequence < stamp.next_sequence)
+        ++delivered;
+    }
+    target_.reported_.confirmed(bundle.health.value_or(DeviceHealth()), delivered,
+                                std::chrono::milliseconds(stamp.monotonic_ms));
   }
 
   void note_receipt() {
@@ -546,6 +563,7 @@ class GatewayTarget::Exchange {
   std::optional<Moment> report_transfer_at_;
   Moment parts_turn_ends_{};
   Sequence newest_transfer_ = 0;
+  std::optional<HubMark> last_mark_;
   std::span<const Delivery> window_;
   std::vector<std::string> sites_{target_.options_.site};  // by the planner's group
   std::map<std::uint64_t, SentBundle> in_flight_;          // by request
@@ -581,7 +599,10 @@ bool GatewayTarget::goes_in_parts(std::size_t bytes) const {
 
 // A device with a budget makes no contact at startup, so there is no news before the gateway's first answer.
 bool GatewayTarget::has_news(bool waits_for_budget) {
-  if (!site_accepted_ || !device_.health || !reported_.is_outdated_by(device_.health(), waits_for_budget)) return false;
+  if (!site_accepted_ || !device_.health) return false;
+  const DeviceHealth now = device_.health();
+  const bool lags = now.totals && !now.budget_bytes && reported_.has_lagged_long(system_clock().monotonic());
+  if (!lags && !reported_.is_outdated_by(now, waits_for_budget)) return false;
   health_received_.reset();
   return true;
 }

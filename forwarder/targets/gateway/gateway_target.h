@@ -66,6 +66,10 @@ class GatewayTarget final : public ResumableTarget,
   std::size_t transfer_window() const override { return 4 * pacing_.part_bytes(); }
   void set_device(const DeviceContext& device) override { device_ = device; }
   bool has_news(bool waits_for_budget) override;
+  bool has_reported(std::optional<Nanoseconds> since) const override {
+    return since ? reported_.covers(*since) : !reported_.lags();
+  }
+  void make_report_due() override { health_received_.reset(); }
   const Outcome* lasting_hold() const override { return hold_lasts_ && gateway_hold_ ? &*gateway_hold_ : nullptr; }
   void set_time_listener(TimeListener* listener) override { time_listener_ = listener; }
 

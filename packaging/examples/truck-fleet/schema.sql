@@ -4,6 +4,7 @@ CREATE TABLE readings (
   content_digest bytea NOT NULL,
   truck          text NOT NULL,
   received_at    timestamptz NOT NULL,  -- on the truck, however late the row arrives
+  clock          text NOT NULL,         -- 'untrusted' if received_at may be wrong
   odometer_km    integer,
   speed_km_h     numeric(4,1)
 );

@@ -26,6 +26,14 @@ bool same_content(const Arrival& a, const Arrival& b) {
          a.envelope.original_size == b.envelope.original_size;
 }
 
+// Returns the number of frames. The memo comes first, so a torn batch cannot keep the settlements without it (R240).
+std::uint32_t append_settlements(Storage& storage, std::vector<TargetSettlement>& settlements, const Memo& memo,
+                                 Bytes& out) {
+  storage.sealer.append_memo(memo, out);
+  storage.sealer.append_done(settlements, out);
+  return memo.version == 0 ? 1 : 2;
+}
+
 Result<void> start_segment(Storage& storage, Catalog& catalog, const CommitLock& commit_lock) {
   const std::uint64_t base = storage.take_sequence(commit_lock);
   HOLDFAST_TRY(storage.journal->start_segment(base));
@@ -402,14 +410,15 @@ void Commit::seal_batch() {
 // What was settled meanwhile rides on this sync; it must leave room for the first frame (R196).
 void Commit::add_done_frame(std::size_t frame_size) {
   std::vector<TargetSettlement> settlements;
+  Memo memo;
   {
     const auto state = catalog_.lock_state();
     const std::size_t waiting = state->unwritten.done(), size = kFrameHeaderSize + largest_done_list(waiting);
-    if (waiting == 0 || !storage_.journal->fits(size + frame_size)) return;
+    if (waiting == 0 || !storage_.journal->fits(Sealer::memo_frame_size(state->memo) + size + frame_size)) return;
     settlements = state->unwritten.take_done();
+    memo = state->memo;
   }
-  storage_.sealer.append_done(settlements, commit_lock_->batch);
-  ++frames_;
+  frames_ += append_settlements(storage_, settlements, memo, commit_lock_->batch);
 }
 
 // True: the commit lock was let go meanwhile.
@@ -530,14 +539,15 @@ Result<void> write_done_frames(Storage& storage, Catalog& catalog) {
   auto settlements = catalog.lock_state()->unwritten.take_done();
   if (settlements.empty()) return {};
   Bytes done(kBatchHeaderSize);
-  storage.sealer.append_done(settlements, done);
+  const Memo memo = catalog.lock_state()->memo;
+  const std::uint32_t frames = append_settlements(storage, settlements, memo, done);
   const std::size_t size = done.size() - kBatchHeaderSize;
   if (!storage.journal->fits(size) && storage.journal->free_segments() > 0) {
     HOLDFAST_TRY(unless_full(start_segment(storage, catalog, commit_lock)));
   }
   // Without room there is no frame: a cut then costs a duplicate, and the settling goes on.
   if (!storage.journal->fits(size)) return {};
-  HOLDFAST_TRY(storage.journal->append(done, 1, 0));
+  HOLDFAST_TRY(storage.journal->append(done, frames, 0));
   catalog.lock_state()->unwritten.done_lists_are_durable(1);
   return {};
 }

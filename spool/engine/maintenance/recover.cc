@@ -54,6 +54,16 @@ Result<void> recover_damage(Storage& storage, Catalog& catalog, const JournalDam
   return {};
 }
 
+void recover_memo(const Storage& storage, Catalog& catalog, const FrameHeader& header, ByteView bytes) {
+  const SecretKey* key = storage.keyring.data_key(header.data_key_id);
+  if (key == nullptr) return;
+  const auto body = open_frame(header, bytes, *key, storage.keyring.namer());
+  if (!body || body->size() < sizeof(Memo::version)) return;
+  Memo memo{load_le<std::uint64_t>(body->data()), Bytes(body->begin() + sizeof(Memo::version), body->end())};
+  const auto state = catalog.lock_state();
+  if (memo.version > state->memo.version) state->memo = std::move(memo);
+}
+
 Result<void> recover_frame(Storage& storage, Catalog& catalog, const FrameHeader& header, ByteView bytes,
                            FrameSpot spot, Found& found) {
   if (header.kind == FrameKind::done) {
@@ -61,6 +71,7 @@ Result<void> recover_frame(Storage& storage, Catalog& catalog, const FrameHeader
     if (!list || !read_done_list(*list, found.done)) ++catalog.lock_state()->bad_done_frames;  // (R27)
     return {};
   }
+  if (header.kind == FrameKind::note) recover_memo(storage, catalog, header, bytes);
   if (header.kind != FrameKind::put) return {};
   // Sequences only go up; a frame out of line was not put there by us.
   if (header.sequence <= found.last_put)
@@ -307,6 +318,8 @@ Result<void> give_up_unread(Storage& storage, Flusher& flusher) {
 
 Result<void> recover(Storage& storage, Catalog& catalog, const UpkeepLock& upkeep, std::uint64_t unread) {
   Found found;
+  const Memo indexed = catalog.lock_index()->memo();
+  catalog.lock_state()->memo = indexed;
   HOLDFAST_TRY(upkeep->reroutes.load());
   const auto recovery = recover_journal(storage, catalog, upkeep->manifest, upkeep->reroutes.highest_sequence(), found);
   if (!recovery && recovery.error().kind == ErrorKind::corrupt) {

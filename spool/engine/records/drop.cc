@@ -3,6 +3,7 @@
 #include <algorithm>
 
 #include "spool/engine/records/settle.h"
+#include "spool/engine/records/site_tags.h"
 
 namespace holdfast {
 namespace {
@@ -61,6 +62,8 @@ IndexChange removal_of(const Storage& storage, DropCause cause, const std::vecto
 Result<void> remove_dropped(Storage& storage, Catalog& catalog, FileChanges& changes, DropCause cause,
                             const std::vector<const PendingRecord*>& dropped) {
   IndexChange change = removal_of(storage, cause, dropped);
+  for (const PendingRecord* record : dropped)
+    count_against_site(storage, catalog, record->row, record->in_file, change);
   const auto in_memory = [&](const StateLock& state) {
     for (const PendingRecord* record : dropped) {
       count_dropped(state, *record);

@@ -7,6 +7,7 @@
 #include "spool/engine/records/name_lookup.h"
 #include "spool/engine/records/search.h"
 #include "spool/engine/records/settle.h"
+#include "spool/engine/records/site_tags.h"
 #include "spool/engine/records/true_times.h"
 #include "spool/files/unread_file.h"
 #include "spool/format/note.h"
@@ -540,6 +541,8 @@ Result<Requeued> Quarantine::drop(const RecordFilter& filter, bool dry_run, cons
                                 if (dry_run) return true;
                                 IndexChange change;
                                 change.add.discarded = 1;
+                                if (const auto opened = read_quarantined(storage_, record))
+                                  count_against_site(storage_, opened->body.envelope, change);
                                 HOLDFAST_TRY(drop_from_quarantine(record, std::move(change)));
                                 return true;
                               });

@@ -6,6 +6,7 @@ Result<void> Catalog::apply(IndexChange& change, Durability durability,
                             const std::function<void(const StateLock&)>& in_memory) {
   change.running_time = running_time();
   const auto index = lock_index();
+  if (const auto state = lock_state(); state->memo.version > index->memo().version) change.memo = state->memo;  // R240
   HOLDFAST_TRY(index->apply(change, durability));
   leaving_pack_bytes_ = index->pack_totals().leaving_bytes;
   // What has left is not written again from the journal, whatever was in doubt about its file (R53).
@@ -17,6 +18,13 @@ Result<void> Catalog::apply(IndexChange& change, Durability durability,
   if (in_memory) in_memory(state);
   if (change.add.expired + change.add.discarded > 0) note_removal();
   return {};
+}
+
+Result<void> Catalog::save_memo(Durability durability) {
+  const std::uint64_t saved = lock_index()->memo().version;
+  if (lock_state()->memo.version <= saved) return {};
+  IndexChange change;
+  return apply(change, durability);
 }
 
 Result<void> Catalog::where_room_may_be(RoomFor what, const std::function<Result<void>()>& work) {

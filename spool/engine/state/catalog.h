@@ -44,6 +44,7 @@ struct MemoryState {
   ToldFloors told_floors{options.source_streams};
   std::function<void()> wake;
   std::uint64_t reroute_disk_bytes = 0;
+  Memo memo;
 };
 
 // Fair, because maintenance takes the lock many times in a row and would make a reader wait for all of them.
@@ -62,10 +63,11 @@ class Catalog {
   IndexLock lock_index() { return index_.lock(); }
   StateLock lock_state() { return state_.lock(); }
 
-  // The next four take the locks themselves, so the caller must hold neither.
+  // The next five take the locks themselves, so the caller must hold neither.
   // `in_memory`: what is true from then on, seen together with the change.
   Result<void> apply(IndexChange& change, Durability durability,
                      const std::function<void(const StateLock&)>& in_memory = {});
+  Result<void> save_memo(Durability durability);                                            // unless the index has it
   Result<void> where_room_may_be(RoomFor what, const std::function<Result<void>()>& work);  // R75
   void call_sent_back();  // no lock held: whoever waits learns that readers were sent back, or of removals
   void notify();          // no lock held: that something became due

@@ -38,7 +38,7 @@
 namespace holdfast {
 namespace {
 
-std::string problem_of(const FleetService& service) {
+std::string problem_of(FleetService& service) {
   return service.alert().value_or(Alert()).problem;
 }
 

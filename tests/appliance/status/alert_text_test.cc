@@ -7,6 +7,7 @@
 
 #include "appliance/base/alert_texts.h"
 #include "appliance/carry/carry_service.h"
+#include "appliance/fleet/balance_text.h"
 #include "appliance/gateway/custody/site_shares.h"
 #include "appliance/gateway/status/gateway_answer.h"
 #include "appliance/gateway/status/gateway_assessment.h"
@@ -277,12 +278,25 @@ GatewayStatus with_failing_relay() {
   return assess_gateway(status, fleet);
 }
 
+std::vector<Alert> balance_samples() {
+  FleetView fleet;
+  FleetRow& truck = fleet.rows.emplace_back();
+  truck.site = "truck-07";
+  for (const LossKind kind : {LossKind::gone, LossKind::unaccounted, LossKind::untrusted_time})
+    truck.balance.losses.push_back({.kind = kind, .from = 1'800'000'000s, .until = 1'800'090'000s, .records = 50});
+  truck.balance.losses.push_back({.kind = LossKind::device_alert, .code = "source_file_lost"});
+  std::vector<Alert> alerts = balance_alerts(fleet);
+  alerts.push_back(untrusted_gateway_clock_alert());
+  return alerts;
+}
+
 TEST(AlertText, EveryAlert_HasASample_InShortSentences) {
   // They quote an error or a finding that ends in its remedy.
   const std::set<std::string_view> quoting{"uplink_state", "query_dropped", "column_never_filled", "target_at_risk"};
   std::set<std::string_view> codes;
-  for (const auto& samples : {device_samples(), source_samples(), attentions(with_failing_targets()),
-                              uplink_and_stick_samples(), gateway_samples(), with_failing_relay().alerts}) {
+  for (const auto& samples :
+       {device_samples(), source_samples(), attentions(with_failing_targets()), uplink_and_stick_samples(),
+        gateway_samples(), with_failing_relay().alerts, balance_samples()}) {
     for (const Alert& alert : samples) {
       codes.insert(alert.code);
       const std::string text = alert.text();

@@ -2,7 +2,10 @@
 #include <fmt/format.h>
 #include <gtest/gtest.h>
 
+#include <filesystem>
+#include <fstream>
 #include <mutex>
+#include <regex>
 #include <set>
 
 #include "crypto/text.h"
@@ -20,6 +23,18 @@ namespace {
 
 using FleetReadings = std::multiset<std::string>;  // each a site, a space and a payload
 
+struct ExampleTruck : ExampleDeployment {
+  ExampleTruck(std::string name, const std::string& hub_address, int own_port = free_port())
+      : ExampleDeployment(
+            "truck-fleet",
+            {{"truck-01", name}, {":8080", fmt::format(":{}", own_port)}, {"hub.example:8443", hub_address}}),
+        site(std::move(name)),
+        port(own_port) {}
+
+  const std::string site;
+  const int port;
+};
+
 struct ExampleFleet {
   ExampleFleet() {
     database.query("CREATE USER hub PASSWORD 'long haul';\n" +
@@ -29,6 +44,7 @@ struct ExampleFleet {
                              0, ""));
     hub.write("/etc/holdfast/database.password", "long haul\n");
     hub.write("/etc/holdfast/database-ca.pem", file_text(authority.ca()));
+    hub.make_directory("/var/lib");
     configure_hub(2);
   }
 
@@ -37,6 +53,8 @@ struct ExampleFleet {
         {"0.0.0.0:8443", address},
         {":8481\"", fmt::format(":{}\"", web_port)},
         {"credential =", "allow_unsafe_fs = true\nkey_file ="},
+        {"[web]", fmt::format("[appliance]\nstate_dir = '{}'\ntrust_clock = true\n[web]",
+                              hub.path("/var/lib/holdfast-gateway"))},
         {"db.example", "127.0.0.1"},
         {"port = 5432", fmt::format("port = {}", database.port())},
         {"database = \"fleet\"", fmt::format("database = '{}'", DatabaseServer::kDatabase)},
@@ -59,17 +77,26 @@ struct ExampleFleet {
 
   // The truck and its disk are gone afterwards.
   void drive(const std::string& site) {
-    const int port = free_port();
-    ExampleDeployment truck("truck-fleet",
-                            {{"truck-01", site}, {":8080", fmt::format(":{}", port)}, {"hub.example:8443", address}});
+    ExampleTruck truck(site, address);
+    ASSERT_NO_FATAL_FAILURE(enrol(truck));
+    drive(truck, 0);
+  }
+
+  void enrol(ExampleTruck& truck) const {
     truck.write("/etc/holdfast/gateway.key.pub", file_text(hub.path("/etc/holdfast/gateway.key.pub")));
     const std::string key = truck.path("/etc/holdfast/device.key");
     ASSERT_EQ(run_program({holdfast_binary(), "keygen", "--pair", key}).code, 0);
-    ASSERT_TRUE(exits_saying(at_hub({"gateway", "add", key + ".pub", site, "reading"}), 0, ""));
+    ASSERT_TRUE(exits_saying(at_hub({"gateway", "add", key + ".pub", truck.site, "reading"}), 0, ""));
     truck.box().start();
+  }
+
+  // Twenty readings.
+  void drive(ExampleTruck& truck, int first) {
+    const int port = truck.port;
+    const std::string& site = truck.site;
     ASSERT_TRUE(eventually([&] { return HttpConnection(port).exchange("GET /ping HTTP/1.0\r\n\r\n").status == 204; }));
-    for (int odometer = 0; odometer < 20; ++odometer) {
-      const double speed = odometer == 4 ? 104.5 : 60.5 + odometer;
+    for (int odometer = first; odometer < first + 20; ++odometer) {
+      const double speed = odometer == 4 ? 104.5 : 60.5 + odometer % 20;
       const std::string json = fmt::format(R"({{"odometer":{},"speed":{}}})", odometer, speed);
       ASSERT_EQ(HttpConnection(port).exchange(post_request("/reading", json)).status, 201);
       readings.insert(fmt::format("{} {}", site, json));
@@ -161,6 +188,93 @@ TEST(TruckFleet, ThreeFaultsAreRepairedAtTheHubWhileTheTrucksAreOff_AndEachTarge
   EXPECT_TRUE(exits_saying(fleet.at_hub({"replay", fleet.hub.path("/srv/archive"), "--target", "database"}), 0,
                            "sent 15 records to database; 45 already there"));
   EXPECT_EQ(fleet.database.query(whole_rows), before);
+}
+
+// Runs the commands of docs/guides/fleet/recovery.md as they stand there, with the test's paths.
+struct RecoveryGuide {
+  ProgramAnswer run(const std::string& line) {
+    EXPECT_NE(text.find(line), std::string::npos) << "the guide lacks " << line;
+    if (line == "systemctl start holdfast-gateway") fleet.start_hub();
+    if (line == "systemctl stop holdfast-gateway") {
+      fleet.gateway.signal(SIGTERM);
+      EXPECT_EQ(fleet.gateway.wait(), 0);
+    }
+    if (line.starts_with("systemctl")) return {};
+    const std::string command = std::regex_replace(line, std::regex(" /(?= |srv|var)"), ' ' + fleet.hub.path("/"));
+    const std::string bin = std::filesystem::path(holdfast_binary()).parent_path();
+    return run_program({"env", "-C", fleet.hub.box().directory(), "PATH=" + bin + ":/usr/bin:/bin",
+                        "HOLDFAST_CONFIG=" + fleet.config, "sh", "-c", command});
+  }
+  void run_all(std::initializer_list<const char*> lines) {
+    for (const char* line : lines) {
+      const ProgramAnswer answer = run(line);
+      ASSERT_TRUE(std::string_view(line).starts_with("systemctl") || answer.code == 0) << line << '\n' << answer.err;
+    }
+  }
+  // The target that the guide adds to a device.
+  std::string device_archive(const ExampleTruck& truck) const {
+    const std::size_t begin = text.find("[[target]]");
+    return std::regex_replace(text.substr(begin, text.find("```", begin) - begin), std::regex("\"/var"),
+                              '"' + truck.path("/var"));
+  }
+
+  ExampleFleet& fleet;
+  const std::string text = file_text(source_dir() + "/docs/guides/fleet/recovery.md");
+};
+
+TEST(TruckFleet, RecoveryGuide_LeadsFromARestoredHubAndDatabase_ToEveryRow) {
+  if (const std::string why = DatabaseServer::why_none(DatabaseKind::postgres); !why.empty()) GTEST_SKIP() << why;
+  ExampleFleet fleet;
+  RecoveryGuide guide{fleet};
+  fleet.database.query("ALTER TABLE readings ALTER speed_km_h TYPE numeric(4,1)");
+  fleet.configure_hub(32);
+  ASSERT_NO_FATAL_FAILURE(fleet.start_hub());
+  ExampleTruck truck("truck-01", fleet.address), stolen("truck-03", fleet.address);
+  truck.make_directory("/var/lib/holdfast/archive");
+  std::ofstream(truck.box().config_file(), std::ios::app) << guide.device_archive(truck);
+  for (ExampleTruck* one : {&truck, &stolen}) ASSERT_NO_FATAL_FAILURE(fleet.enrol(*one));
+  fleet.drive(truck, 0);
+  ASSERT_TRUE(exits_saying(fleet.at_hub({"sync", "--target", "database"}), 0, ""));
+  guide.run_all({"systemctl stop holdfast-gateway", "tar -C / -cf hub.tar etc/holdfast var/lib/holdfast-gateway",
+                 "systemctl start holdfast-gateway"});
+
+  // Twenty readings reach only the hub's archive, and twenty no target. The database is restored too.
+  guide.run_all({"holdfast gateway remove truck-03"});
+  ASSERT_TRUE(exits_saying(fleet.at_hub({"target", "hold", "database"}), 0, ""));
+  fleet.drive(truck, 20);
+  ASSERT_TRUE(exits_saying(fleet.at_hub({"sync", "--target", "archive"}), 0, ""));
+  ASSERT_TRUE(exits_saying(fleet.at_hub({"target", "hold", "archive"}), 0, ""));
+  fleet.drive(truck, 40);
+  fleet.database.query("DELETE FROM readings WHERE odometer_km >= 15");
+
+  guide.run_all({"systemctl stop holdfast-gateway", "mv /var/lib/holdfast-gateway /var/lib/holdfast-gateway.old",
+                 "tar -C / -xf hub.tar"});
+  EXPECT_TRUE(exits_saying(guide.run("holdfast gateway list"), 0, "truck-03"));
+  guide.run_all({"holdfast gateway remove truck-03", "systemctl start holdfast-gateway"});
+  ASSERT_EQ(HttpConnection(stolen.port).exchange(post_request("/reading", "{}")).status, 201);
+  EXPECT_TRUE(exits_saying(stolen.box().command({"sync", "--timeout", "1s"}), 75, "device_unknown"));
+  ASSERT_TRUE(exits_saying(truck.box().command({"sync"}), 0, ""));
+  const auto check = [&] { return fleet.at_hub({"fleet", "--complete", "1h"}); };
+  EXPECT_TRUE(eventually([&] { return exits_saying(check(), 1, "unaccounted for: 40 records"); })) << check().out;
+
+  EXPECT_TRUE(exits_saying(guide.run("holdfast replay /srv/archive --target database"), 0, "sent 25 records"));
+  const std::string archive = truck.path("/var/lib/holdfast/archive");
+  std::filesystem::copy(archive, fleet.hub.box().directory() + "/truck-01-archive",
+                        std::filesystem::copy_options::recursive);
+  EXPECT_TRUE(exits_saying(guide.run("holdfast replay truck-01-archive --target database"), 0, "sent 20 records"));
+  EXPECT_EQ(fleet.rows(), fleet.all_rows);
+  EXPECT_EQ(fleet.database.query("SELECT DISTINCT clock FROM readings WHERE odometer_km < 15"), "trusted\n");
+
+  // Through the hub, the other targets get what it has forgotten, and the device is told about the rest.
+  const ProgramAnswer through_hub = truck.box().command({"replay", archive, "--target", "hub"});
+  EXPECT_TRUE(exits_saying(through_hub, 1, "sent 40 records to hub; 20 already there"));
+  EXPECT_TRUE(exits_saying(through_hub, 1, "run `holdfast replay` at the hub"));
+  EXPECT_TRUE(exits_saying(fleet.at_hub({"sync"}), 0, ""));
+  EXPECT_EQ(fleet.archived(), fleet.readings);
+  EXPECT_EQ(fleet.rows(), fleet.all_rows);
+
+  guide.run_all({"holdfast alert clear --site truck-01"});
+  EXPECT_TRUE(eventually([&] { return check().code == 0; })) << check().out;
 }
 
 }  // namespace

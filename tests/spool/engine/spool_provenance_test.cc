@@ -138,5 +138,126 @@ TEST(SpoolProvenance, PowerLossAtEveryStep_NoAcknowledgedRecordIsLostOrChanged) 
   }
 }
 
+SiteCensus census_of(const HubSpool& world, SiteCensus census = {}) {
+  EXPECT_TRUE(world.spool->count_by_site(census).ok());
+  return census;
+}
+
+void store_of_two_sites(const HubSpool& world, std::uint64_t first, std::uint64_t count) {
+  for (std::uint64_t number = first; number < first + count; ++number)
+    ASSERT_EQ(world.store(world.from(number % 2 == 0 ? "boat-1" : "boat-2", number)), VerdictKind::accepted);
+}
+
+TEST(SpoolCensus, FollowsEachSite_ThroughTheJournalFilesAndTheQuarantine) {
+  HubSpool world;
+  store_of_two_sites(world, 2, 6);
+  SiteCensus census = census_of(world);
+  EXPECT_EQ(census.sites.at("boat-1"), (SiteHoldings{3, 0, Nanoseconds(12'345)}));
+  EXPECT_EQ(census.sites.at("boat-2"), (SiteHoldings{3, 0, Nanoseconds(0)})) << "its times are not trusted";
+
+  ASSERT_TRUE(world.pass(std::chrono::minutes(11)));
+  ASSERT_EQ(world.spool->status().in_files, 6U);
+  store_of_two_sites(world, 8, 2);
+  census = census_of(world, census);
+  EXPECT_EQ(census.sites.at("boat-1").waiting, 4U);
+
+  ASSERT_EQ(world.deliver(world.hub, 1), 1);
+  ASSERT_EQ(world.deliver(world.hub, 1, Fate::rejected), 1);
+  census = census_of(world, census);
+  ASSERT_TRUE(world.pass(kSettlementsWritten));
+  census = census_of(world, census);
+  EXPECT_EQ(census.sites.at("boat-1").waiting, 3U);
+  EXPECT_EQ(census.sites.at("boat-2"), (SiteHoldings{3, 1, Nanoseconds(0)}));
+
+  ASSERT_TRUE(world.requeue_all());
+  census = census_of(world, census);
+  EXPECT_EQ(census.sites.at("boat-2"), (SiteHoldings{4, 0, Nanoseconds(0)}));
+  EXPECT_EQ(census.unattributed, 0U);
+}
+
+TEST(SpoolCensus, PowerLossAtEveryStep_EachRecordIsHeldOrCountedAsDropped) {
+  for (const Loss loss : {Loss::drop_all, Loss::random}) {
+    bool finished = false;
+    for (std::uint64_t step = 1; !finished; ++step) {
+      SCOPED_TRACE(step);
+      HubSpool world;
+      world.route = *world.spool->route_number({{world.hub}}, std::chrono::minutes(1));
+      world.spool->set_configured_routes({world.route});
+      store_of_two_sites(world, 2, 6);
+      ASSERT_EQ(world.deliver(world.hub, 1, Fate::rejected), 1);
+      ASSERT_TRUE(world.settle_down());
+      world.fs.fail_at(world.fs.steps() + step, {});
+      const RecordFilter all{.everything = true}, one_site{.site = "boat-1"};
+      finished = world.spool->drop_quarantined(all, false).ok() && world.spool->discard(one_site, false).ok() &&
+                 world.pass(std::chrono::minutes(2)) && world.pass(std::chrono::minutes(2));
+      world.forget();
+      world.fs.clear_faults();
+      world.fs.lose_power(loss);
+      ASSERT_TRUE(world.open()) << world.last_error;
+      SiteCensus census = census_of(world);
+      for (const char* site : {"boat-1", "boat-2"}) {
+        const SiteHoldings held = census.sites[site];
+        ASSERT_EQ(held.waiting + held.quarantined + world.spool->dropped_of(site), 3U) << site;
+        ASSERT_TRUE(!finished || world.spool->dropped_of(site) == 3) << site;
+      }
+      ASSERT_EQ(census.unattributed, 0U);
+    }
+  }
+}
+
+// Each memo is the number of records that are settled once the delivery after it is.
+bool deliver_with_memos(SpoolWorld& world, std::uint8_t& settled) {
+  const auto deliver_two = [&] {
+    world.spool->set_memo({settled += 2});
+    return world.deliver(world.hub, 2) == 2;
+  };
+  // From the journal, with the next commit and alone; then from files.
+  return world.put(1, 4) && deliver_two() && world.put(5, 4) && deliver_two() && world.pass(2 * kSettlementsWritten) &&
+         world.pass(std::chrono::minutes(11)) && deliver_two() && world.pass(2 * kSettlementsWritten);
+}
+
+TEST(SpoolMemo, PowerLossAtEveryStep_KeepsTheMemoOfEachRemovedRecord) {
+  for (const Loss loss : {Loss::drop_all, Loss::random}) {
+    bool finished = false;
+    for (std::uint64_t step = 1; !finished; ++step) {
+      SCOPED_TRACE(step);
+      HubSpool world;
+      world.fs.fail_at(world.fs.steps() + step, {});
+      std::uint8_t settled = 0;
+      finished = deliver_with_memos(world, settled);
+      world.forget();
+      world.fs.clear_faults();
+      world.fs.lose_power(loss);
+      ASSERT_TRUE(world.open()) << world.last_error;
+      const Bytes memo = world.spool->memo();
+      const std::uint64_t delivered = world.spool->status().totals.delivered;
+      ASSERT_GE(memo.empty() ? 0U : memo[0], delivered);
+      ASSERT_TRUE(!finished || delivered == 6) << delivered;
+    }
+  }
+}
+
+TEST(SpoolMemo, AddsNoStepOnTheDiskToSettlements_AndSurvivesAStopWithoutOne) {
+  const auto steps_of_a_trickle = [](SpoolWorld& world, bool has_memo) {
+    const std::uint64_t before = world.fs.steps();
+    for (std::uint8_t number = 1; number <= 20; ++number) {
+      EXPECT_TRUE(world.put(number, 1));
+      if (has_memo) world.spool->set_memo(Bytes(100, number));
+      EXPECT_TRUE(world.deliver(world.hub) == 1 && world.pass(std::chrono::seconds(number % 2 == 0 ? 1 : 10)));
+    }
+    return world.fs.steps() - before;
+  };
+  HubSpool plain, world;
+  EXPECT_EQ(steps_of_a_trickle(world, true), steps_of_a_trickle(plain, false));
+  for (const Bytes& last : {Bytes{7}, Bytes{8}}) {
+    world.spool->set_memo(last);
+    ASSERT_TRUE(world.close());
+    world.forget();
+    world.fs.lose_power(Loss::drop_all);
+    ASSERT_TRUE(world.open());
+    EXPECT_EQ(world.spool->memo(), last);
+  }
+}
+
 }  // namespace
 }  // namespace holdfast

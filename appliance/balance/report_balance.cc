@@ -1,0 +1,158 @@
+#include "appliance/balance/report_balance.h"
+
+#include <algorithm>
+#include <set>
+
+#include "appliance/status/loss_alerts.h"
+
+namespace holdfast {
+namespace {
+
+constexpr Nanoseconds kLongestReportDelay = std::chrono::minutes(10);  // over a link
+constexpr Nanoseconds kHubAbsentAfter = 6 * kRenewHubEntryEvery;
+
+std::uint64_t epoch_id(const SpoolTotals& totals) {
+  return std::uint64_t{totals.spool} << 16 | totals.epoch;
+}
+
+// A stick may have lain in a drawer, so its counters prove nothing unless the device's clock shows that it is new.
+bool has_gone_back(const ReceivedReport& report, const ReceivedReport& previous) {
+  const ReportStamp now = report.health.stamp.value_or(ReportStamp());
+  const ReportStamp before = previous.health.stamp.value_or(ReportStamp());
+  if (now.spool == 0 || before.spool == 0 || now.next_sequence >= before.next_sequence) return false;
+  return !report.by_stick || made_at(report) > previous.at;
+}
+
+// B2.
+bool note_former_spool(BalanceEntry& entry, const ReceivedReport& report, const ReceivedReport& previous,
+                       Nanoseconds complete_until) {
+  const std::optional<SpoolTotals>&now = report.health.totals, &before = previous.health.totals;
+  const bool is_other = now && before && now->spool != before->spool;
+  if (!is_other && !has_gone_back(report, previous)) return false;
+  if (now && is_other) {
+    const auto returned = find_loss(entry.losses, LossKind::former_spool, now->spool);
+    if (returned != entry.losses.end()) entry.losses.erase(returned);
+  }
+  if (now) lower_reading(entry.losses, LossKind::gone, epoch_id(*now), now->gone);
+  // What a restored card has lost cannot return, so its id is that of no spool.
+  const auto id = before && is_other ? before->spool : static_cast<std::uint64_t>(report.at.count()) >> 12;
+  const DeviceHealth& last = previous.health;
+  const std::uint64_t left =
+      last.backlog_records - std::min(previous.delivered, last.backlog_records) + last.quarantined;
+  raise_loss(entry.losses, {LossKind::former_spool, id, left, complete_until, report.at, "", left}, entry.cleared);
+  return true;
+}
+
+// A device shows such an alert until it is cleared there, so only a change of the digest shows a further loss.
+bool note_device_alerts(BalanceEntry& entry, const ReceivedReport& report, const ReceivedReport* previous,
+                        Nanoseconds complete_until) {
+  const std::optional<SpoolTotals>& totals = report.health.totals;
+  const std::uint64_t digest = totals ? totals->loss_digest : 0;
+  bool changed = false;
+  for (const std::string& code : report.health.holds) {
+    if (AlertCode::find(code).type().effect != DataEffect::loss || (totals && is_in_totals(code))) continue;
+    const auto known = find_loss(entry.losses, LossKind::device_alert, 0, code);
+    const bool is_known = known != entry.losses.end();
+    if (is_known &&
+        (previous == nullptr || (known->reading == digest && std::ranges::count(previous->health.holds, code) > 0)))
+      continue;
+    const Nanoseconds from = is_known && !is_cleared(*known, entry.cleared) ? known->from : complete_until;
+    raise_loss(entry.losses, {LossKind::device_alert, 0, digest, from, report.at, code}, entry.cleared);
+    changed = true;
+  }
+  return changed;
+}
+
+bool is_hub_absent(std::uint32_t hub, KnownHubs hubs, Nanoseconds now) {
+  const auto known = std::ranges::find(hubs, hub, &HubEntry::hub);
+  if (known == hubs.end() || now - known->at > kHubAbsentAfter) return true;
+  return std::ranges::any_of(
+      hubs, [&](const HubEntry& other) { return other.place == known->place && other.at > known->at; });
+}
+
+// What an absent hub has confirmed and, as far as the fleet view knows, not delivered.
+std::uint64_t left_at_hub(std::uint32_t hub, const BalanceEntry& entry, std::span<const HubMark> marks) {
+  std::uint64_t confirmed = 0, counted = 0;
+  for (const HubMark& mark : marks) confirmed = std::max(confirmed, mark.hub == hub ? mark.records : 0);
+  const HubEntry* known = entry.find_hub(hub);
+  if (known == nullptr) return confirmed;
+  for (const HubMark& mark : known->marks) counted = std::max(counted, mark.records);
+  return confirmed - std::min(confirmed, counted) + known->holdings.waiting + known->holdings.quarantined;
+}
+
+// B3, for a hub that cannot check its own marks. A hub with a fleet view of its own is reported only once.
+bool note_absent_hubs(BalanceEntry& entry, const ReceivedReport& report, Nanoseconds complete_until, KnownHubs hubs) {
+  const std::vector<HubMark> marks = report.health.totals.value_or(SpoolTotals()).marks;
+  std::set<std::uint32_t> named;
+  for (const HubMark& mark : marks) named.insert(mark.hub);
+  for (const HubEntry& hub : entry.hubs) named.insert(hub.hub);
+  bool changed = false;
+  for (const std::uint32_t hub : named) {
+    if (!is_hub_absent(hub, hubs, report.at)) continue;
+    const std::uint64_t left = left_at_hub(hub, entry, marks);
+    const auto known = find_loss(entry.losses, LossKind::absent_hub, hub);
+    const bool is_noted = is_absent(hub, entry, hubs);
+    if (is_noted && (left <= known->reading || (known->records > 0 && is_cleared(*known, entry.cleared)))) continue;
+    const Nanoseconds from = is_noted ? known->from : complete_until;
+    raise_loss(entry.losses, {LossKind::absent_hub, hub, left, from, report.at, "", left}, entry.cleared);
+    changed = true;
+  }
+  return changed;
+}
+
+}  // namespace
+
+// An untrusted clock that agrees with the hub's is as good, because the records have its times.
+Nanoseconds made_at(const ReceivedReport& report) {
+  const std::optional<SpoolTotals>& totals = report.health.totals;
+  if (!totals) return Nanoseconds(0);
+  const Nanoseconds claimed = totals->made_at, earliest = report.at - kLongestReportDelay;
+  if (totals->knows_time) return std::min(claimed, report.at);
+  if (report.by_stick) return Nanoseconds(0);
+  return std::max(claimed >= earliest && claimed <= report.at ? claimed : earliest, Nanoseconds(0));
+}
+
+bool note_totals(BalanceEntry& entry, const ReceivedReport& report, Nanoseconds complete_until) {
+  const bool has_alerts = note_device_alerts(entry, report, nullptr, complete_until);
+  const std::optional<SpoolTotals>& totals = report.health.totals;
+  if (!totals) return has_alerts;
+  const SiteLoss gone{LossKind::gone, epoch_id(*totals), totals->gone, complete_until, report.at};
+  return note_reading(entry.losses, gone, entry.cleared) || has_alerts;
+}
+
+bool note_newest(BalanceEntry& entry, const ReceivedReport& report, const ReceivedReport* previous,
+                 Nanoseconds complete_until, std::optional<KnownHubs> hubs) {
+  bool changed = hubs && note_absent_hubs(entry, report, complete_until, *hubs);
+  if (previous == nullptr) return changed;
+  changed = note_former_spool(entry, report, *previous, complete_until) || changed;
+  return note_device_alerts(entry, report, previous, complete_until) || changed;
+}
+
+DeviceBound bound_of(const ReceivedReport& report, const ReceivedReport* previous, Nanoseconds complete_until) {
+  const DeviceHealth& health = report.health;
+  const SpoolTotals totals = health.totals.value_or(SpoolTotals());
+  DeviceBound bound{{}, totals.marks, complete_until};
+  if (health.backlog_records == 0) return closed_bound(report, bound, {});
+  if (health.oldest_age && totals.knows_oldest_age && !totals.omits_marks)
+    bound.until = std::max(made_at(report) - *health.oldest_age - std::chrono::seconds(1), Nanoseconds(0));
+  if (previous == nullptr) return bound;
+  // A requeued record keeps its time, but joins the end of the backlog.
+  if (previous->bound != nullptr && bound.until < previous->bound->requeued_at)
+    bound.requeued_at = previous->bound->requeued_at;
+  const std::uint64_t gone_before = previous->health.totals.value_or(totals).gone;
+  if (health.quarantined + totals.gone < previous->health.quarantined + gone_before) bound.requeued_at = report.at;
+  if (bound.requeued_at != Nanoseconds(0)) bound.until = bound.earlier = Nanoseconds(0);
+  return bound;
+}
+
+DeviceBound closed_bound(const ReceivedReport& report, DeviceBound bound, const std::optional<HubMark>& mark) {
+  if (report.health.totals.value_or(SpoolTotals()).omits_marks) return bound;
+  bound.until = made_at(report);
+  bound.requeued_at = Nanoseconds(0);
+  if (!mark) return bound;
+  std::erase_if(bound.marks, [&](const HubMark& one) { return one.is_of_same_run(*mark); });
+  bound.marks.push_back(*mark);
+  return bound;
+}
+
+}  // namespace holdfast

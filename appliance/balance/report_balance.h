@@ -1,0 +1,33 @@
+// What a device's report changes in its balance (RULES.md). Pure; times are since 1970, and zero if they are unknown.
+#pragma once
+
+#include <cstdint>
+#include <optional>
+
+#include "appliance/balance/site_balance.h"
+
+namespace holdfast {
+
+struct ReceivedReport {
+  const DeviceHealth& health;
+  Nanoseconds at{0};  // of its arrival
+  bool by_stick = false;
+  const DeviceBound* bound = nullptr;  // of a stored one with totals
+  std::uint64_t delivered = 0;         // of a stored one's backlog, since then
+};
+
+// The report was made at this time or later.
+Nanoseconds made_at(const ReceivedReport& report);
+
+// For any report, however old (B1). Returns whether the losses have changed.
+bool note_totals(BalanceEntry& entry, const ReceivedReport& report, Nanoseconds complete_until);
+// Then, for the newest one. `previous` may be null. `hubs` is empty if the store cannot be read.
+bool note_newest(BalanceEntry& entry, const ReceivedReport& report, const ReceivedReport* previous,
+                 Nanoseconds complete_until, std::optional<KnownHubs> hubs);
+
+// `complete_until` is the site's before this report, which must have totals.
+DeviceBound bound_of(const ReceivedReport& report, const ReceivedReport* previous, Nanoseconds complete_until);
+// The report's whole backlog has been accepted, the last of it with this mark.
+DeviceBound closed_bound(const ReceivedReport& report, DeviceBound bound, const std::optional<HubMark>& mark);
+
+}  // namespace holdfast

@@ -1,0 +1,38 @@
+// A site's balance, as the fleet view shows it (RULES.md). Pure; times are since 1970.
+#pragma once
+
+#include <cstdint>
+#include <optional>
+#include <span>
+#include <string>
+#include <vector>
+
+#include "appliance/balance/balance_entry.h"
+
+namespace holdfast {
+
+// The entries of the hubs as a whole (kWholeHub).
+using KnownHubs = std::span<const HubEntry>;
+
+// A number is empty if the hub cannot know it (B6).
+struct SiteBalance {
+  std::optional<Nanoseconds> complete_until;
+  std::uint64_t hub_waiting = 0, hub_quarantined = 0, untrusted_times = 0;
+  std::optional<std::uint64_t> gone, unaccounted;
+  SiteLosses losses;  // those that are not cleared
+
+  std::uint64_t records(LossGroup group) const;
+  // The codes of the losses that have no number.
+  std::vector<std::string> loss_codes() const;
+  // The codes of the hub's alerts that name the site.
+  std::vector<std::string> alert_codes() const;
+};
+
+// `bound` is null unless the last report has totals.
+SiteBalance site_balance(const DeviceBound* bound, const BalanceEntry& entry, KnownHubs hubs);
+// Zero if it is unknown.
+Nanoseconds complete_until(const DeviceBound* bound, const BalanceEntry& entry, KnownHubs hubs);
+// Whether a loss says that this hub is absent, and it has not been heard from since.
+bool is_absent(std::uint32_t hub, const BalanceEntry& entry, KnownHubs hubs);
+
+}  // namespace holdfast

@@ -1,0 +1,98 @@
+// The part of the balance that only a hub's spool knows (appliance/balance/RULES.md): it gives out marks, checks those
+// of reports, counts what the spool holds of each site, and writes the result to the fleet's store.
+//
+// Its file is <state_dir>/custody/accounts.state. If a run cannot be saved there, records are still stored, and the
+// next run reports them as unaccounted.
+//
+// Threads: any.
+#pragma once
+
+#include <array>
+#include <map>
+#include <memory>
+#include <mutex>
+#include <optional>
+#include <shared_mutex>
+#include <span>
+#include <stop_token>
+#include <string>
+
+#include "appliance/fleet/fleet_service.h"
+#include "appliance/gateway/custody/site_accounts.h"
+#include "appliance/gateway/devices/authenticator.h"
+#include "spool/spool.h"
+
+namespace holdfast {
+
+class HubBalance {
+ public:
+  // `directory` holds the spool.
+  explicit HubBalance(std::string directory) : directory_(std::move(directory)) {}
+
+  // Before the first commit to the spool. It stays open until detach(), which interrupts publish() and saves.
+  void attach(Spool& spool);
+  void detach();
+
+  // For each bundle, before its records are stored.
+  void note_bundle(const AuthenticBundle& bundle);
+  // After a commit: what it has confirmed of one bundle. Returns the mark, unless the device cannot read one.
+  std::optional<HubMark> note_commit(const std::string& fingerprint, const std::string& site,
+                                     std::uint64_t new_records);
+  // Before those calls.
+  void note_position();
+
+  // Call about once a second. It does nothing if the spool is unchanged, or `stop` is requested.
+  // A large backlog is counted less often.
+  void publish(FleetService& fleet, const DeviceTable& devices, const std::stop_token& stop);
+  // Counts now, and gives up after `limit`.
+  void publish_within(FleetService& fleet, const DeviceTable& devices, Nanoseconds limit);
+  // Why the file cannot be written.
+  std::optional<Alert> alert() const;
+
+ private:
+  struct Published {
+    HubEntry entry;
+    SiteHoldings holdings;  // as counted
+    std::vector<SiteLoss> readings;
+  };
+  struct DeviceFigures {
+    SiteHoldings holdings;
+    std::uint64_t dropped = 0;
+  };
+  using Accounts = std::map<std::string, SiteAccount>;
+
+  enum class Pace : std::uint8_t { spare_the_processor, at_once };
+
+  void publish(FleetService& fleet, const DeviceTable& devices, Pace pace, const std::stop_token& stop);
+  bool is_due(const SpoolStatus& status, bool is_full_pass);
+  void check_stored_reports(const FleetService& fleet, const DeviceTable& devices);
+  static std::map<std::string, std::string> owners_of_sites(const Accounts& accounts, const DeviceTable& devices);
+  void attribute_losses(Accounts& counted, const std::map<std::string, DeviceFigures>& figures);
+  void publish_device(FleetService& fleet, const std::string& fingerprint, const SiteAccount& account,
+                      const DeviceFigures& figures, const SiteAccounts::SpoolState& spool);
+  bool count_and_publish(FleetService& fleet, const DeviceTable& devices, const std::stop_token& stop);
+  void save();
+
+  const std::string directory_;
+
+  std::shared_mutex spool_mutex_;  // guards the next member
+  Spool* spool_ = nullptr;
+
+  std::mutex save_mutex_;     // keeps saves in order; taken before mutex_
+  mutable std::mutex mutex_;  // guards the next members
+  std::stop_source detaching_;
+  SiteAccounts accounts_;
+  bool is_loaded_ = false, has_saved_run_ = false, is_unsaved_ = false, has_news_ = true, has_finding_ = false;
+  Nanoseconds save_at_{0};
+  std::string save_error_;
+
+  std::mutex publish_mutex_;  // guards the rest; taken before the others
+  SiteCensus census_;
+  std::uint32_t counted_run_ = 0;
+  std::optional<std::array<std::uint64_t, 4>> counted_state_;
+  std::map<std::string, Published> published_;
+  Nanoseconds counted_at_{0}, cost_per_record_{0};
+  std::optional<Nanoseconds> full_pass_at_, renewed_at_;
+};
+
+}  // namespace holdfast

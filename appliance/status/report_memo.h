@@ -1,0 +1,60 @@
+// What a device remembers about its reports to each gateway target: the marks of the hubs' receipts, and the last
+// report that was confirmed (appliance/balance/RULES.md). It is the spool's memo, so it costs no write of its own, and
+// a mark is durable as soon as the removal of the records that it confirms (B7).
+//
+// The memo has, for each target, the numbers of Target below and then its marks, each followed by `reports`. They are
+// `number`s of forwarder/bundle/FORMAT.md, after the version, 1. A memo that cannot be read counts as empty.
+//
+// Threads: any.
+#pragma once
+
+#include <cstdint>
+#include <map>
+#include <mutex>
+#include <optional>
+#include <string_view>
+#include <vector>
+
+#include "forwarder/device_health.h"
+#include "spool/spool.h"
+
+namespace holdfast {
+
+class ReportMemo {
+ public:
+  // An idle device on a budget that runs `sync` at least daily then never leaves a gap of more than a day.
+  static constexpr Nanoseconds kReportEvery = std::chrono::hours(12);
+
+  // `spool` outlives this. `targets` are the names of the gateway targets; what is stored about others is dropped.
+  ReportMemo(Spool& spool, const std::vector<std::string>& targets);
+
+  void note_mark(std::string_view target, const HubMark& mark);
+  // Adds the spool's id, the marks and the withheld records to the report's totals.
+  void complete(std::string_view target, DeviceHealth& report) const;
+  // The gateway has confirmed the report, or it is on a stick.
+  void note_reported(std::string_view target, const DeviceHealth& report);
+  // An operator has taken records from this target that stay for others, so the spool's totals omit them.
+  Result<void> note_withheld(std::string_view target, std::uint64_t records);
+  // `now` is a report that has just been made. `times` may be null.
+  bool is_due(std::string_view target, const DeviceHealth& now, const TimeSource* times) const;
+
+ private:
+  struct KeptMark {
+    HubMark mark;
+    std::uint64_t reports = 0;  // that have had it
+  };
+  struct Target {
+    std::uint64_t withheld = 0;
+    // Of the last report. `run` is 0 without one, and `seconds` unless the device knew the time.
+    std::uint64_t run = 0, monotonic_ms = 0, seconds = 0, gone = 0;
+    std::vector<KeptMark> marks;  // the last to arrive comes last
+  };
+
+  void save();
+
+  Spool& spool_;
+  mutable std::mutex mutex_;                 // guards the next member
+  std::map<std::uint32_t, Target> targets_;  // by the checksum of the name
+};
+
+}  // namespace holdfast

@@ -1,0 +1,19 @@
+// How far a hub's spool has got with one device. A receipt gives it to the device, which repeats it in its reports. A
+// hub that was restored or rebuilt then finds that it has confirmed more than it knows (appliance/fleet/RULES.md, B3).
+#pragma once
+
+#include <cstdint>
+
+namespace holdfast {
+
+struct HubMark {
+  std::uint32_t hub = 0;       // identifies the spool, also after a move or a restore
+  std::uint16_t run = 0;       // random for each time that it was opened, so a restored copy does not repeat it
+  std::uint64_t position = 0;  // how many records it had taken, from all devices
+  std::uint64_t records = 0;   // how many of those came from this device
+
+  bool is_of_same_run(const HubMark& other) const { return hub == other.hub && run == other.run; }
+  bool operator==(const HubMark&) const = default;
+};
+
+}  // namespace holdfast

@@ -1,0 +1,394 @@
+// The rules of appliance/balance/RULES.md, without processes.
+#include <gtest/gtest.h>
+
+#include <random>
+
+#include "appliance/fleet/balance_text.h"
+#include "appliance/fleet/fleet_text.h"
+#include "appliance/fleet/fleet_updater.h"
+#include "appliance/fleet/fleet_web.h"
+#include "appliance/gateway/custody/site_accounts.h"
+#include "forwarder/bundle/health_report.h"
+#include "forwarder/bundle/part.h"
+#include "forwarder/bundle/receipt.h"
+
+namespace holdfast {
+namespace {
+
+using namespace std::chrono_literals;
+
+// One device, and a gateway's store in which every value passes through its JSON.
+struct BalancedSite {
+  explicit BalancedSite(bool by_stick = false) : updater(by_stick, 1min) {}
+
+  // A report that is made now.
+  DeviceHealth make(std::uint64_t backlog = 0) {
+    now += 1h;
+    DeviceHealth health{.version = "0.5.0", .backlog_records = backlog};
+    const auto seconds = std::chrono::floor<std::chrono::seconds>(now);
+    health.stamp =
+        ReportStamp{totals.spool, run, static_cast<std::uint64_t>(now / 1ms), next_sequence += backlog, seconds};
+    health.totals = totals;
+    health.totals->made_at = seconds;
+    return health;
+  }
+  FleetEvent event() {
+    return {fingerprint, "truck", now, entries[fingerprint], entries[std::string(kWholeHub)].balance.hubs};
+  }
+  void store(const BalanceValue& value) { apply_fleet_value(entries, value.key, value.text); }
+  void store(const FleetUpdater::Values& values) {
+    if (const auto losses = updater.take_losses()) store({losses->key, losses->balance});
+    for (const FleetContact& value : values) store({fleet_key(fingerprint, value), fleet_value(value)});
+  }
+  void report(const DeviceHealth& health) { store(updater.contact(event(), health, "")); }
+  // The last `records` before next_sequence are delivered.
+  void deliver(std::uint64_t records, const std::optional<ReportStamp>& stamp = {}, std::optional<HubMark> mark = {}) {
+    std::vector<FleetOutcome> outcomes;
+    for (; records > 0; --records)
+      outcomes.push_back({.subject = "a", .sequence = next_sequence - records, .mark = mark});
+    store(updater.outcomes(event(), outcomes, stamp));
+  }
+  void clear() {
+    ClearedAt cleared = entries[fingerprint].balance.cleared;
+    for (const SiteLoss& loss : balance().losses) cleared.at(static_cast<std::size_t>(loss.group())) = loss.noticed;
+    store(cleared_value(fingerprint, cleared));
+  }
+  FleetView view() const { return make_fleet_view({&member, 1}, entries, now); }
+  SiteBalance balance() const { return view().rows.at(0).balance; }
+  bool is_complete() const { return view().rows.at(0).is_complete(now); }
+
+  const FleetMember member{{}, "truck"};
+  const std::string fingerprint = member.key.fingerprint();
+  FleetUpdater updater;
+  FleetEntries entries;
+  Nanoseconds now = 1'800'000'000s;
+  SpoolTotals totals{.spool = 1, .knows_time = true, .knows_oldest_age = true};
+  std::uint64_t run = 5, next_sequence = 5000;
+};
+
+TEST(BalanceRules, Totals_AreRightAfterLostLateAndRepeatedReports_AndANewEpoch) {
+  BalancedSite site;
+  site.totals.gone = 20;
+  const DeviceHealth late = site.make();
+  site.totals.gone = 520;
+  const DeviceHealth newer = site.make();
+  for (const DeviceHealth& health : {newer, late, newer}) site.report(health);
+  site.now += 24h * 7;
+  site.report(site.make());
+  EXPECT_EQ(site.balance().gone, 520U);
+  EXPECT_FALSE(site.is_complete());
+  EXPECT_EQ(site.view().rows[0].state, FleetState::alert);
+  EXPECT_NE(fleet_alerts(site.view()).at(0).problem.find("truck: 520 records"), std::string::npos);
+
+  site.totals.epoch = 2;
+  site.totals.gone = 3;
+  site.report(site.make());
+  EXPECT_EQ(site.balance().gone, 523U);
+}
+
+TEST(BalanceRules, Clear_HidesOnlyWhatWasNoticed_AlsoIfTheClockGoesBack) {
+  BalancedSite site;
+  site.totals.gone = 520;
+  site.report(site.make());
+  site.clear();
+  site.report(site.make());
+  EXPECT_TRUE(site.is_complete());
+  EXPECT_EQ(site.balance().gone, 0U);
+  site.totals.gone = 527;
+  const DeviceHealth next = site.make();
+  site.now -= 48h;
+  site.report(next);
+  EXPECT_EQ(site.balance().gone, 7U);
+}
+
+TEST(BalanceRules, Totals_OfManyEpochs_AreMergedIntoAValueThatCanBeStored) {
+  BalancedSite site;
+  site.totals.gone = std::uint64_t{1} << 40;
+  for (site.totals.epoch = 0; site.totals.epoch < 50; ++site.totals.epoch) site.report(site.make());
+  EXPECT_EQ(site.balance().gone, 50 * site.totals.gone);
+}
+
+TEST(BalanceRules, DeviceAlert_StaysUntilCleared_AndReturnsWithAFurtherLoss) {
+  BalancedSite site;
+  const auto report_with = [&](std::vector<std::string> codes, std::uint16_t digest) {
+    site.totals.loss_digest = digest;
+    DeviceHealth health = site.make();
+    health.holds = std::move(codes);
+    site.report(health);
+    return site.balance().loss_codes();
+  };
+  const std::vector<std::string> lost{"source_file_lost"};
+  EXPECT_TRUE(report_with({"slow_disk", "records_evicted"}, 0).empty()) << "evictions have a number";
+  EXPECT_EQ(report_with(lost, 1), lost);
+  EXPECT_FALSE(site.is_complete());
+  site.clear();
+  EXPECT_TRUE(report_with(lost, 1).empty());
+  EXPECT_EQ(report_with(lost, 3), lost);
+  EXPECT_EQ(report_with({}, 0), lost);
+}
+
+TEST(BalanceRules, NewCard_LeavesTheLastBacklogGone_UntilTheFormerReturns) {
+  BalancedSite site;
+  site.report(site.make(400));
+  site.deliver(23);
+  site.totals.spool = 2;
+  site.report(site.make());
+  EXPECT_EQ(site.balance().gone, 377U);
+  EXPECT_EQ(site.balance().loss_codes(), std::vector<std::string>{kSpoolReplaced});
+  site.totals.spool = 1;
+  site.report(site.make(0));
+  EXPECT_EQ(site.balance().gone, 0U);
+  EXPECT_FALSE(site.is_complete()) << "the second card may hold records that it never reported";
+}
+
+TEST(BalanceRules, NewCard_FromAnImageOfTheSameSpool_IsNoticedByItsSequence) {
+  BalancedSite site;
+  site.report(site.make(9));
+  site.next_sequence = 100;
+  site.run = 2;
+  site.report(site.make());
+  site.report(site.make());
+  EXPECT_EQ(site.balance().gone, 9U);
+}
+
+TEST(BalanceRules, CompleteUntil_IgnoresDeliveriesThatMayBeRepeats) {
+  BalancedSite site;
+  DeviceHealth health = site.make(4);
+  health.oldest_age = 600s;
+  site.report(health);
+  site.deliver(2, health.stamp);
+  site.deliver(2);
+  EXPECT_EQ(site.view().rows[0].health->backlog_records, 0U);
+  EXPECT_EQ(site.balance().complete_until, site.now - 601s);
+  health = site.make(2);
+  site.report(health);
+  site.deliver(2, health.stamp);
+  EXPECT_TRUE(site.is_complete());
+}
+
+TEST(BalanceRules, CompleteUntil_WaitsForTheHubToCountWhatItHasConfirmed) {
+  BalancedSite site;
+  site.store(hub_value(kWholeHub, {.hub = 7, .at = site.now + 2h, .place = 1}));
+  site.report(site.make());
+  const Nanoseconds first = site.now;
+  const DeviceHealth health = site.make(3);
+  const HubMark mark{7, 1, 3, 3};
+  site.report(health);
+  site.deliver(3, health.stamp, mark);
+  EXPECT_EQ(site.balance().complete_until, first);
+  site.store(hub_value(site.fingerprint, {7, site.now, {3, 0, first + 20min}, {mark}}));
+  EXPECT_EQ(site.balance().complete_until, first + 20min);
+  EXPECT_EQ(site.balance().hub_waiting, 3U);
+  site.store(hub_value(site.fingerprint, {7, site.now, {0, 1}, {mark}}));
+  EXPECT_EQ(site.balance().complete_until, site.now);
+  EXPECT_FALSE(site.is_complete()) << "one is quarantined";
+}
+
+TEST(BalanceRules, CompleteUntil_IsUnknownWhileRequeuedRecordsMayWait) {
+  BalancedSite site;
+  DeviceHealth health = site.make();
+  health.quarantined = 2;
+  site.report(health);
+  for (const std::chrono::seconds age : {10s, 3700s}) {
+    health = site.make(5);
+    health.oldest_age = age;
+    site.report(health);
+    EXPECT_FALSE(site.balance().complete_until);
+  }
+  site.report(site.make());
+  EXPECT_TRUE(site.is_complete());
+}
+
+TEST(BalanceRules, CompleteUntil_NeverFollowsAWrongClockIntoTheFuture) {
+  for (const bool by_stick : {false, true}) {
+    for (const bool knows_time : {false, true}) {
+      BalancedSite site(by_stick);
+      site.totals.knows_time = knows_time;
+      DeviceHealth health = site.make();
+      health.totals->made_at += 24h;
+      site.report(health);
+      const std::optional<Nanoseconds> untrusted = by_stick ? std::nullopt : std::optional(site.now - 10min);
+      EXPECT_EQ(site.balance().complete_until, knows_time ? site.now : untrusted);
+    }
+  }
+}
+
+TEST(BalanceRules, AbsentHub_CountsWhatItHadNotDelivered_UntilItReturns) {
+  BalancedSite site;
+  site.store(hub_value(kWholeHub, {.hub = 7, .at = site.now, .place = 1}));
+  site.store(hub_value(site.fingerprint, {7, site.now, {30, 0, site.now}, {{7, 1, 100, 100}}}));
+  site.totals.marks = {{7, 1, 120, 120}};
+  site.now += 1h;
+  site.report(site.make());
+  EXPECT_EQ(site.balance().unaccounted, 50U);
+  EXPECT_EQ(site.balance().hub_waiting, 0U);
+  site.store(hub_value(kWholeHub, {.hub = 7, .at = site.now + 1s, .place = 1}));
+  EXPECT_EQ(site.balance().unaccounted, 0U);
+  EXPECT_EQ(site.balance().hub_waiting, 30U);
+}
+
+TEST(BalanceRules, AbsentHub_ThatTheViewNeverKnew_IsReportedOnce) {
+  BalancedSite site;
+  site.totals.marks = {{7, 1, 500, 120}};
+  site.report(site.make());
+  EXPECT_EQ(site.balance().unaccounted, 120U);
+  site.clear();
+  site.totals.marks = {{7, 1, 600, 130}};
+  site.report(site.make());
+  EXPECT_TRUE(site.is_complete());
+}
+
+TEST(BalanceRules, ReleasedDevice_HasNullsAndIsUnknown_ButItsAlertsAreKept) {
+  BalancedSite site;
+  DeviceHealth health = site.make();
+  health.totals.reset();
+  site.report(health);
+  const Json row = fleet_answer(site.view())["devices"].list().at(0);
+  for (const char* field : {"complete_until", "gone", "unaccounted"}) EXPECT_TRUE(row[field].is_null()) << field;
+  EXPECT_EQ(row["state"].text(), "ok");
+  EXPECT_TRUE(incomplete_clauses(site.view().rows[0], site.now - 24h).at(0).starts_with("unknown"));
+  health = site.make();
+  health.totals.reset();
+  health.holds = {"records_evicted"};
+  site.report(health);
+  site.report(site.make());
+  EXPECT_EQ(site.balance().loss_codes(), std::vector<std::string>{"records_evicted"});
+}
+
+// A hub's spool with its accounts, as far as a copy of its directory has them.
+struct ModelHub {
+  void start(std::uint16_t run) {
+    accounts = SiteAccounts::decode(saved).value_or(SiteAccounts());
+    accounts.begin_run({9, epoch, taken}, run);
+    save();
+  }
+  void save() { saved = accounts.encode(); }
+  HubMark take(const std::string& device, std::uint64_t records) {
+    accounts.note_taken(taken += records);
+    accounts.devices[device].note_stored(device, records);
+    return accounts.give_mark(accounts.devices[device]);
+  }
+  std::uint64_t unaccounted(const std::string& device, const std::vector<HubMark>& marks) {
+    accounts.check_report(accounts.devices[device], marks);
+    std::uint64_t sum = 0;
+    for (const auto& [parting, records] : accounts.devices[device].unaccounted) sum += records;
+    return sum;
+  }
+
+  std::uint64_t taken = 0;
+  std::uint32_t epoch = 1;
+  Bytes saved;
+  SiteAccounts accounts;
+};
+
+TEST(SiteAccounts, Restore_GivesEachDevicesNumber_EvenAfterMoreRecordsThanWereLost) {
+  ModelHub hub;
+  hub.start(1);
+  EXPECT_EQ(hub.unaccounted("a", {hub.take("a", 100)}), 0U);
+  hub.take("b", 10);
+  hub.save();
+  const ModelHub backup = hub;
+  const HubMark a_first = hub.take("a", 20), b = hub.take("b", 7);
+  hub.save();
+  hub.start(2);
+  const HubMark a_second = hub.take("a", 30);
+
+  hub = backup;
+  hub.start(3);
+  const HubMark later = hub.take("a", 200);
+  hub.save();
+  hub.start(4);
+  EXPECT_EQ(hub.unaccounted("a", {a_first, later}), 20U);
+  EXPECT_EQ(hub.unaccounted("b", {b}), 7U);
+  EXPECT_EQ(hub.unaccounted("b", {b}), 7U);
+  hub = backup;
+  hub.start(5);
+  hub.take("a", 200);
+  EXPECT_EQ(hub.unaccounted("a", {a_first, a_second}), 50U);
+}
+
+TEST(SiteAccounts, SpoolRestoredAlone_IsFoundAtTheStart) {
+  ModelHub hub;
+  hub.start(1);
+  hub.take("a", 100);
+  hub.save();
+  hub.start(2);
+  hub.take("a", 50);
+  hub.save();
+  hub.taken = 100;
+  hub.start(3);
+  EXPECT_EQ(hub.unaccounted("a", {}), 50U);
+}
+
+TEST(SiteAccounts, NewIndexAfterACleanStop_IsNoLoss) {
+  ModelHub hub;
+  hub.start(1);
+  const HubMark mark = hub.take("a", 100);
+  hub.accounts.devices.clear();
+  hub.save();
+  hub.epoch = 2;
+  hub.taken = 0;
+  hub.start(2);
+  EXPECT_EQ(hub.unaccounted("a", {mark}), 0U);
+  EXPECT_EQ(hub.take("a", 1).position, 101U);
+}
+
+TEST(SiteAccounts, RandomCrashesRaiseNothing_AndARestoreIsNeverUnderstated) {
+  for (unsigned seed = 1; seed <= 300; ++seed) {
+    SCOPED_TRACE(seed);
+    std::mt19937 random(seed);
+    ModelHub hub, backup;
+    std::uint16_t run = 0;
+    hub.start(++run);
+    std::map<std::string, HubMark> marks;
+    std::map<std::string, std::uint64_t> since_backup;
+    const unsigned backup_at = random() % 40;
+    for (unsigned step = 0; step < 40; ++step) {
+      const std::string device(1, static_cast<char>('a' + random() % 3));
+      if (step == backup_at) {
+        backup = hub;
+        since_backup.clear();
+      }
+      if (random() % 6 == 0) hub.save();
+      if (random() % 6 == 0) hub.start(++run);
+      // A device reports when it connects.
+      ASSERT_EQ(marks.contains(device) ? hub.unaccounted(device, {marks[device]}) : 0, 0U);
+      const std::uint64_t records = random() % 5;
+      marks[device] = hub.take(device, records);
+      since_backup[device] += records;
+    }
+    hub = backup;
+    hub.start(++run);
+    for (const auto& [device, mark] : marks) {
+      hub.take(device, random() % 50);
+      const std::uint64_t found = hub.unaccounted(device, {mark});
+      ASSERT_GE(found, since_backup[device]) << device;
+      ASSERT_TRUE(since_backup.contains(device) || found == 0);
+    }
+  }
+}
+
+TEST(BalanceWire, StaysWithinItsBytes_AndIsReadBack) {
+  const HubMark mark{UINT32_MAX, UINT16_MAX, (1U << 28U) - 1, (1U << 28U) - 1};
+  DeviceHealth health{.version = "0.5.0", .stamp = ReportStamp{1, 1, 1, 1}};
+  const std::size_t plain_report = encode_health(health).size();
+  health.totals = {UINT32_MAX, 3, 5, UINT32_MAX, 1'800'000'000s, true, true, true, {mark, mark}};
+  EXPECT_LE(encode_health(health).size(), plain_report + 48);
+  EXPECT_EQ(decode_health(encode_health(health)), health);
+
+  Receipt receipt{{}, {}, {accepted(), hold_lane("no_stream"), accepted()}};
+  const std::size_t plain_receipt = encode_receipt(receipt).size();
+  receipt.outcomes[2].mark = mark;
+  receipt.outcomes[2].is_repeat_at_hub = true;
+  EXPECT_LE(encode_receipt(receipt).size(), plain_receipt + 16);
+  const std::vector<Outcome> read = std::get<Receipt>(decode_receipt(encode_receipt(receipt))).outcomes;
+  EXPECT_TRUE(read.at(0).mark == mark && !read.at(1).mark && read.at(2).mark == mark);
+  EXPECT_EQ(std::ranges::count_if(read, &Outcome::is_repeat_at_hub), 1);
+
+  const PartAnswer answer{.outcome = receipt.outcomes[2]};
+  const std::optional<Outcome> whole = std::get<PartAnswer>(decode_part_answer(encode_part_answer(answer))).outcome;
+  EXPECT_TRUE(whole && whole->mark == mark && whole->is_repeat_at_hub);
+}
+
+}  // namespace
+}  // namespace holdfast

@@ -1,0 +1,333 @@
+// The balance with real programs: the faults that used to leave `holdfast fleet` at "ok" (appliance/balance/RULES.md).
+#include <fmt/format.h>
+#include <gtest/gtest.h>
+
+#include <filesystem>
+
+#include "forwarder/encoding/utc_time.h"
+#include "tests/integration/gateway/custody_scene.h"
+#include "tests/integration/sync_device.h"
+#include "tests/support/device_clock.h"
+#include "tests/support/net/http_connection.h"
+
+namespace holdfast {
+namespace {
+
+namespace fs = std::filesystem;
+
+enum class HubMode : std::uint8_t { stateless, with_spool };
+
+void copy_tree(const std::string& from, const std::string& to) {
+  fs::remove_all(to);
+  ASSERT_EQ(run_program({"cp", "-a", from, to}).code, 0);
+}
+
+// A hub, and the device "truck-9" with an HTTP source. Neither is started.
+struct BalanceSite : CustodyScene {
+  explicit BalanceSite(HubMode mode = HubMode::with_spool, bool trusts_clock = true) {
+    const std::string tables =
+        fmt::format("[appliance]\ntrust_clock = {}\nstate_dir = '{}'\n", trusts_clock, hub_state) + warehouse.table();
+    mode == HubMode::with_spool ? configure(tables) : configure_stateless(tables);
+    write_key_pair(box.directory() + "/device.key", identity.key);
+    office.enroll(identity.line());
+    configure_device(fmt::format("url = '{}'", url));
+  }
+
+  // `tables` follow the gateway target's keys.
+  void configure_device(const std::string& tables, const std::string& appliance = "") {
+    ApplianceSetup setup{
+        fmt::format("[[source]]\nname = 'in'\ntype = 'http'\nlisten = '127.0.0.1:{}'\n[[target]]\n"
+                    "name = 'office'\ntype = 'gateway'\ngateway_key = '{}'\nkey_file = '{}/device.key'\n{}\n",
+                    port, office.directory / "office.key.pub", box.directory(), tables),
+        "journal_bytes = '4MiB'"};
+    setup.site = identity.site;
+    setup.appliance = "clock_wait = '0s'\n" + appliance;
+    box.configure(setup);
+  }
+  void post(int records, const std::string& prefix = "") {
+    ASSERT_TRUE(eventually([&] { return HttpConnection(port).exchange("GET / HTTP/1.0\r\n\r\n").status != 0; }));
+    HttpConnection connection(port);
+    for (; records > 0; --records)
+      ASSERT_EQ(connection.exchange(post_request("/reading", prefix + std::to_string(++posted))).status, 201);
+  }
+  void deliver(int records) {
+    post(records);
+    ASSERT_TRUE(exits_saying(box.command({"sync"}), 0, ""));
+  }
+
+  Json row() const {
+    const Json fleet = parse_json(command({"fleet", "--json"}).out).value_or(Json());
+    return fleet["devices"].list().empty() ? Json() : fleet["devices"].list().front();
+  }
+  testing::AssertionResult shows(const char* field, std::uint64_t records) const {
+    const auto has_them = [&] {
+      const Json now = row();
+      return !now[field].is_null() && now[field].count() == records;
+    };
+    if (eventually(has_them, kPatience, std::chrono::milliseconds(100))) return testing::AssertionSuccess();
+    return testing::AssertionFailure() << pretty_json_text(row());
+  }
+  ProgramAnswer complete(const std::string& time) const { return command({"fleet", "--complete", time}); }
+  // With a report that is made after this call has begun.
+  testing::AssertionResult becomes_complete() const {
+    const std::string time = now();
+    if (const auto synced = exits_saying(box.command({"sync"}), 0, ""); !synced) return synced;
+    return becomes_complete(time);
+  }
+  testing::AssertionResult becomes_complete(const std::string& time) const {
+    (void)eventually([&] { return complete(time).code == 0; }, kPatience, std::chrono::milliseconds(100));
+    return exits_saying(complete(time), 0, "1 of 1 device complete");
+  }
+  static std::string now() {
+    return format_time(Nanoseconds(std::chrono::floor<std::chrono::seconds>(system_clock().wall().since_1970)).count());
+  }
+  // Returns when the clock shows a later second.
+  static std::string next_second() {
+    const std::string before = now();
+    EXPECT_TRUE(eventually([&] { return now() != before; }));
+    return now();
+  }
+
+  const std::string hub_state = office.directory / "state", backup = office.directory / "backup";
+  const TestDevice identity{"truck-9"};
+  const int port = free_port();
+  int posted = 0;
+  Appliance box{holdfast_binary(), {}};
+};
+
+class Balance : public testing::TestWithParam<HubMode> {
+ protected:
+  void SetUp() override {
+    site.gateway.start();
+    site.box.start();
+  }
+
+  BalanceSite site{GetParam()};
+};
+INSTANTIATE_TEST_SUITE_P(BothModes, Balance, testing::Values(HubMode::stateless, HubMode::with_spool),
+                         [](const auto& mode) { return mode.param == HubMode::stateless ? "Stateless" : "WithSpool"; });
+
+TEST_P(Balance, Complete_OnlyOnceTheTargetHasTheRecords) {
+  site.deliver(5);
+  EXPECT_TRUE(site.becomes_complete());
+  EXPECT_EQ(site.warehouse.distinct(), 5U);
+  site.warehouse.answer(503);
+  site.post(30);
+  const std::string after = BalanceSite::next_second();
+  (void)site.box.command({"sync", "--timeout", "2s"});
+  EXPECT_TRUE(GetParam() == HubMode::with_spool ? site.shows("hub_waiting", 30) : site.shows("backlog_records", 30));
+  EXPECT_TRUE(exits_saying(site.complete(after), 1, "30 records"));
+  site.warehouse.answer(HubEndpoint::kAccepts);
+  if (GetParam() == HubMode::with_spool) EXPECT_TRUE(exits_saying(site.command({"sync"}), 0, ""));
+  EXPECT_TRUE(eventually([&] { return site.box.command({"sync"}).code == 0; }));
+  EXPECT_TRUE(site.becomes_complete(after));
+  EXPECT_EQ(site.warehouse.distinct(), 35U);
+  EXPECT_TRUE(exits_saying(site.complete("yesterday"), 2, "24h"));
+  EXPECT_TRUE(exits_saying(site.complete("2026-01-01 06:00"), 0, ""));
+}
+
+TEST_P(Balance, NewCard_ShowsTheBacklogOfTheFormerOne) {
+  site.deliver(1);
+  ASSERT_TRUE(exits_saying(site.box.command({"target", "hold", "office"}), 0, ""));
+  site.post(37);
+  // Only the report gets through.
+  site.office.enroll(fmt::format("{} truck-9 other.>\n", site.identity.key.public_key().text()));
+  ASSERT_TRUE(exits_saying(site.command({"reload"}), 0, ""));
+  site.box.terminate();
+  site.box.start();
+  ASSERT_TRUE(site.shows("backlog_records", 37));
+  site.box.terminate();
+  fs::remove_all(site.box.state());
+  site.box.start();
+  EXPECT_TRUE(site.shows("gone", 37));
+  ASSERT_TRUE(site.raises("code", "records_gone"));
+  EXPECT_TRUE(has(site.alert("code", "records_gone")["text"].text(), "truck-9: 37 records on a former spool"));
+}
+
+TEST_P(Balance, EvictionsAndDiscards_StayAtTheHubUntilClearedThere) {
+  site.deliver(1);
+  ASSERT_TRUE(exits_saying(site.box.command({"target", "hold", "office"}), 0, ""));
+  site.post(52);
+  ASSERT_TRUE(exits_saying(site.box.command({"spool", "discard", "all", "--reason", "test", "--yes"}), 0, ""));
+  site.box.terminate();
+  site.box.start();
+  ASSERT_TRUE(site.shows("gone", 52));
+  site.gateway.program.kill();
+  site.gateway.start();
+  site.deliver(1);
+  EXPECT_TRUE(exits_saying(site.complete("1h"), 1, "gone: 52 records"));
+  EXPECT_TRUE(site.raises("code", "records_gone"));
+  EXPECT_EQ(metric_value(site.gateway.get("/metrics").body, "holdfast_fleet_gone_records"), 52);
+  EXPECT_TRUE(has(site.gateway.get("/").body, "Gone: 52 records"));
+
+  EXPECT_TRUE(exits_saying(site.command({"alert", "clear", "--site", "truck-1"}), 2, "no device has the site"));
+  EXPECT_TRUE(exits_saying(site.command({"alert", "clear", "--code", "times_untrusted"}), 0, "0 loss alerts"));
+  EXPECT_TRUE(exits_saying(site.command({"alert", "clear", "--site", "truck-9"}), 0, "52 records"));
+  EXPECT_TRUE(site.becomes_complete());
+  EXPECT_TRUE(eventually([&] { return site.alert("code", "records_gone").is_null(); }));
+}
+
+TEST_P(Balance, KillsAndMoves_RaiseNoLoss) {
+  for (int round = 0; round < 2; ++round) {
+    site.deliver(10);
+    site.post(10);
+    site.gateway.program.kill();
+    site.box.kill9();
+    for (const std::string& state : {site.box.state(), site.hub_state}) {
+      copy_tree(state, site.backup);
+      copy_tree(site.backup, state);
+    }
+    site.gateway.start();
+    site.box.start();
+  }
+  site.deliver(1);
+  EXPECT_TRUE(eventually([&] { return site.warehouse.distinct() == 41; }));
+  const Json row = site.row();
+  EXPECT_EQ(row["gone"].count() + row["unaccounted"].count() + row["losses"].list().size(), 0U) << json_text(row);
+}
+
+TEST_P(Balance, IdleDevice_ReportsWithEachSync_ButOnABudgetOnlyWhenDue) {
+  site.deliver(1);
+  site.box.terminate();
+  BalanceSite::next_second();
+  EXPECT_TRUE(site.becomes_complete());
+  site.configure_device(
+      fmt::format("url = '{}'\nuplinks = ['cell']\n[[uplink]]\nname = 'cell'\nbudget = '10MB/day'", site.url));
+  const double bundles = site.gateway.metric("bundles_total");
+  EXPECT_TRUE(exits_saying(site.box.command({"sync"}), 0, ""));
+  EXPECT_EQ(site.gateway.metric("bundles_total"), bundles);
+  const DeviceClock next_boot;
+  const std::string time = BalanceSite::next_second();
+  EXPECT_TRUE(
+      exits_saying(run_program(next_boot.command({holdfast_binary(), "sync", "-c", site.box.config_file()})), 0, ""));
+  EXPECT_GT(site.gateway.metric("bundles_total"), bundles);
+}
+
+TEST_P(Balance, Stick_CompletesASiteThatKnowsTheTime_WithoutARunningGateway) {
+  ASSERT_EQ(site.stop(), 0);
+  site.box.terminate();
+  site.configure_device("", "trust_clock = true");
+  site.box.start();
+  site.post(20);
+  const TemporaryDirectory stick;
+  ASSERT_EQ(run_program({holdfast_binary(), "carry", "prepare", stick.path()}).code, 0);
+  const std::string time = BalanceSite::next_second();
+  ASSERT_TRUE(exits_saying(site.box.command({"carry", "load", stick.path()}), 0, ""));
+  ASSERT_TRUE(exits_saying(site.command({"carry", "unload", stick.path()}), 0, ""));
+  EXPECT_TRUE(exits_saying(site.complete(time), 0, ""));
+  EXPECT_EQ(site.warehouse.distinct(), 20U);
+  if (GetParam() == HubMode::stateless) return;
+
+  copy_tree(site.hub_state, site.backup);
+  site.post(12);
+  ASSERT_TRUE(exits_saying(site.box.command({"carry", "load", stick.path()}), 0, ""));
+  ASSERT_TRUE(exits_saying(site.command({"carry", "unload", stick.path()}), 0, ""));
+  copy_tree(site.backup, site.hub_state);
+  ASSERT_TRUE(exits_saying(site.box.command({"carry", "load", stick.path()}), 0, ""));
+  ASSERT_TRUE(exits_saying(site.command({"carry", "unload", stick.path()}), 0, ""));
+  EXPECT_TRUE(exits_saying(site.complete(time), 1, "unaccounted for: 12 records"));
+}
+
+TEST(HubBalance, RowsHaveWhatWaitsIsQuarantinedAndIsDroppedAtTheHub) {
+  BalanceSite site;
+  site.gateway.start();
+  site.box.start();
+  site.warehouse.answer(400);
+  site.deliver(4);
+  site.warehouse.answer(400, "none");
+  site.deliver(1);
+  EXPECT_TRUE(eventually([&] { return site.warehouse.distinct() + site.row()["hub_quarantined"].count() == 5; }));
+  site.warehouse.answer(503);
+  site.deliver(30);
+  EXPECT_TRUE(site.shows("hub_waiting", 30));
+  ASSERT_EQ(site.stop(), 0);
+  ASSERT_TRUE(exits_saying(site.command({"spool", "discard", "all", "--reason", "test", "--yes"}), 0, "30"));
+  EXPECT_EQ(site.complete(BalanceSite::now()).code, 1);
+  site.gateway.start();
+  EXPECT_TRUE(site.shows("gone", 30));
+  EXPECT_TRUE(site.shows("hub_waiting", 0));
+}
+
+TEST(HubBalance, HubWithoutTheTime_WarnsAndCountsTheUntrustedTimes) {
+  BalanceSite site(HubMode::with_spool, false);
+  DeviceClock hub_clock;
+  hub_clock.set(Nanoseconds(0), DeviceClock::Kernel::unsynchronised);
+  const DeviceClock truck_clock;
+  site.gateway.launch(hub_clock.environment());
+  ASSERT_TRUE(eventually([&] { return site.gateway.get("/ready").status == 200; }));
+  site.box.launch(truck_clock.environment());
+  site.deliver(20);
+  EXPECT_TRUE(site.shows("untrusted_times", 20));
+  EXPECT_TRUE(site.raises("code", "times_untrusted"));
+  EXPECT_TRUE(has(site.alert("code", "gateway_clock_untrusted")["text"].text(), "trust_clock"));
+  hub_clock.synchronise();
+  EXPECT_TRUE(eventually([&] { return site.alert("code", "gateway_clock_untrusted").is_null(); }));
+}
+
+struct HubRestore : testing::Test {
+  // The hub has delivered 10 records, and has been backed up. It has then confirmed 50 that its target lacks.
+  void SetUp() override {
+    site.gateway.start();
+    site.box.start();
+    site.deliver(10);
+    ASSERT_TRUE(site.warehouse.gets(10));
+    ASSERT_EQ(site.stop(), 0);
+    copy_tree(site.hub_state, site.backup);
+    site.warehouse.answer(503);
+    site.gateway.start();
+    site.deliver(50);
+    ASSERT_TRUE(site.shows("hub_waiting", 50));
+    site.gateway.program.kill();
+    site.warehouse.answer(HubEndpoint::kAccepts);
+  }
+  void expect_unaccounted(std::uint64_t records) {
+    site.gateway.start();
+    site.deliver(70);
+    EXPECT_TRUE(site.shows("unaccounted", records));
+    ASSERT_TRUE(site.raises("code", "records_unaccounted"));
+    EXPECT_TRUE(
+        has(site.alert("code", "records_unaccounted")["text"].text(), fmt::format("truck-9: {} records", records)));
+    EXPECT_EQ(site.command({"status"}).code, 1);
+    ASSERT_EQ(site.stop(), 0);
+    site.gateway.start();
+    site.deliver(1);
+    EXPECT_TRUE(exits_saying(site.complete("1h"), 1, fmt::format("unaccounted for: {} records", records)));
+    EXPECT_TRUE(exits_saying(site.command({"alert", "clear"}), 0, "1 loss alert cleared"));
+    EXPECT_TRUE(site.becomes_complete());
+  }
+
+  BalanceSite site;
+};
+
+TEST_F(HubRestore, WholeDirectory) {
+  copy_tree(site.backup, site.hub_state);
+  expect_unaccounted(50);
+}
+
+TEST_F(HubRestore, WithoutTheFleetView) {
+  copy_tree(site.backup + "/custody", site.hub_state + "/custody");
+  expect_unaccounted(50);
+}
+
+TEST_F(HubRestore, RebuiltWithItsFleetView) {
+  fs::remove_all(site.hub_state + "/custody");
+  expect_unaccounted(50);
+}
+
+TEST_F(HubRestore, RebuiltFromNothing) {
+  fs::remove_all(site.hub_state);
+  expect_unaccounted(60);
+}
+
+TEST_F(HubRestore, ReleasedDevice_GetsAReceiptWithoutAMark) {
+  site.office.enroll(site.truck.line());
+  site.gateway.start();
+  const Bytes bundle = site.truck.seal(site.office.key, CustodyScene::readings(site.truck, 2));
+  const Bytes reply = ask_gateway(site.url, site.truck.key.public_key().id(), bundle);
+  const Channel channel(ChannelSide::device, site.truck.key, site.office.key.public_key());
+  EXPECT_EQ(std::get<Bytes>(open_message(MessageKind::receipt, channel, reply)),
+            encode_receipt({short_digest(bundle), {}, {accepted(), accepted()}}));
+}
+
+}  // namespace
+}  // namespace holdfast
