@@ -60,6 +60,7 @@ int main(int argc, char** argv) {
                               {"density", measure_density, false},
                               {"damage", measure_damage, false},
                               {"wear", measure_wear, false},
+                              {"wear_gateway", measure_gateway_wear, false, false},
                               {"wear_outage", measure_outage_wear, false, false},
                               {"cycle", measure_cycle, false},
                               {"cycle_10m", measure_large_cycle, false, false},

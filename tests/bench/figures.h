@@ -77,6 +77,7 @@ void measure_http_capacity(const Scale& scale);
 void measure_density(const Scale& scale);
 void measure_damage(const Scale& scale);
 void measure_wear(const Scale& scale);
+void measure_gateway_wear(const Scale& scale);
 void measure_outage_wear(const Scale& scale);
 void measure_cycle(const Scale& scale);
 void measure_large_cycle(const Scale& scale);

@@ -73,6 +73,7 @@ Bytes make_bundle(const SimulatedDevice& device, std::size_t round) {
     record.sequence = round * kRecordsPerBundle + deliveries.size() + 1;
     record.priority = kNormalPriority;
     record.accepted_wall_ns = system_clock().wall().since_1970.count();
+    record.clock_trusted = true;
     record.envelope.source = "local";
     record.envelope.subject = fmt::format("fleet.{}.reading", device.site);
     record.envelope.origin = {"EDGE", record.sequence, record.accepted_wall_ns};
@@ -82,9 +83,14 @@ Bytes make_bundle(const SimulatedDevice& device, std::size_t round) {
     record.key = std::get<Identity>(identify({}, device.site, record.envelope)).key;
     deliveries.push_back({&record, wire_key(record.key)});
   }
-  BundleOrigin origin{device.site, device.site};
-  if (round == 0)
-    origin.health = DeviceHealth{"1.0.0", 10, 2000, 60s, 1, 1 << 20, 1 << 30, 300 << 20, 1 << 20, 26h, {}};
+  BundleOrigin origin{device.site, device.site, {}, true};
+  if (round == 0) {
+    const auto now = std::chrono::floor<std::chrono::seconds>(system_clock().wall().since_1970);
+    DeviceHealth health{"1.0.0", 10, 2000, 60s, 1, 1 << 20, 1 << 30, 300 << 20, 1 << 20, 26h, {}};
+    health.stamp = ReportStamp{1, 1, 1, kBundlesPerDevice * kRecordsPerBundle + 1, now};
+    health.totals = SpoolTotals{.spool = 1, .made_at = now, .knows_time = true, .knows_oldest_age = true};
+    origin.health = std::move(health);
+  }
   return seal_bundle(device.channel, origin, deliveries, true);
 }
 

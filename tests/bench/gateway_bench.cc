@@ -1,6 +1,7 @@
 // Bundles against direct delivery and a compressing leaf node: bytes on the wire, a thin link, and loopback speed.
 // Also the bytes of compressed HTTP batches, for the same readings, and a gateway with a spool beside faulty targets.
 #include <fmt/format.h>
+#include <unistd.h>
 
 #include <algorithm>
 #include <atomic>
@@ -9,10 +10,12 @@
 #include <fstream>
 #include <future>
 #include <optional>
+#include <utility>
 
 #include "appliance/demo/demo_stream.h"
 #include "appliance/demo/readings.h"
 #include "forwarder/encoding/compression.h"
+#include "tests/bench/bench_disk.h"
 #include "tests/bench/drain.h"
 #include "tests/bench/hub_spool.h"
 #include "tests/bench/meter.h"
@@ -168,15 +171,16 @@ double http_wire_bytes(const std::string& body, const std::function<void(Applian
   return bytes_per_reading(*link);
 }
 
-double wire_bytes(bool bundles, const std::string& keys, const std::function<void(Appliance&)>& store) {
-  Hub hub;
+double wire_bytes(bool bundles, const std::string& keys, const std::function<void(Appliance&)>& store,
+                  const std::string& spool_disk = "") {
+  Hub hub(spool_disk);
   const auto link = counting_link(hub.port());
   Appliance box(holdfast_binary(), {});
   store(box);
   box.configure({hub.target(bundles, link->address(), keys)});
   box.start();
   CHECK(eventually([&] { return box.target("hub")["delivered"].count() == kReadings; }, kDeliveryLimit));
-  CHECK(hub.stored() == kReadings);
+  CHECK(eventually([&] { return hub.stored() == kReadings; }, kDeliveryLimit));
   return bytes_per_reading(*link);
 }
 
@@ -314,7 +318,7 @@ double seconds_beside(Webhook state, const Scale& scale) {
 
 }  // namespace
 
-void measure_wire_bytes(const Scale& /*scale*/) {
+void measure_wire_bytes(const Scale& scale) {
   const auto burst = [](Appliance& box) {
     const NatsServer edge;
     publish_readings(edge.url(), kReadings);
@@ -329,10 +333,44 @@ void measure_wire_bytes(const Scale& /*scale*/) {
   }
   report("wire_bytes_direct", ours, wire_bytes(false, "", burst), "bytes/record");
   report("wire_bytes_small", wire_bytes(true, "window = 20", burst), 60, "bytes/record");
+  report("wire_bytes_spool", wire_bytes(true, "", burst, scale.directory), 24, "bytes/record");
+  report("wire_bytes_small_spool", wire_bytes(true, "window = 20", burst, scale.directory), 60, "bytes/record");
   report("wire_bytes_slow", wire_bytes(true, "", store_slowly), ours, "bytes/record");
   report("wire_bytes_http_source", wire_bytes(true, "", store_posted), 20, "bytes/record");
   report("wire_bytes_http_lines", http_wire_bytes("lines", burst), 18, "bytes/record");
   report("wire_bytes_http_envelope", http_wire_bytes("envelope", burst), 45, "bytes/record");
+}
+
+void measure_gateway_wear(const Scale& scale) {
+  if (::geteuid() != 0) {
+    std::fprintf(stderr, "wear_gateway is skipped because it needs a loop disk; run it as root\n");
+    return;
+  }
+  const LoopDisk disk(scale.directory + "/wear_gateway.image", 2048, 0);
+  CHECK(disk.mounted());
+  Hub hub(scale.directory);
+  const int port = free_port();
+  Appliance box(holdfast_binary(),
+                {fmt::format("[[source]]\nname = 'in'\ntype = 'http'\nlisten = '127.0.0.1:{}'\n", port) +
+                     hub.target(true, fmt::format("127.0.0.1:{}", hub.port())),
+                 "", disk.path() + "/state"});
+  box.start();
+  CHECK(eventually([&] { return HttpConnection(port).exchange("GET / HTTP/1.0\r\n\r\n").status != 0; }));
+  const auto post_each_second = [&](int count) {
+    const Nanoseconds began = system_clock().monotonic();
+    for (int i = 1; i <= count; ++i) {
+      const std::string reading = fmt::format(R"({{"at":{},"celsius":21.5}})", system_clock().monotonic().count());
+      CHECK(HttpConnection(port).exchange(post_request("/telemetry/temperature", reading)).status == 201);
+      eventually([&] { return system_clock().monotonic() >= began + std::chrono::seconds(i); });
+    }
+  };
+  const int first = 5, count = scale.quick ? 25 : 120;  // the first readings create state files
+  post_each_second(first);
+  const double before = bytes_written_to_device_of(disk.path());
+  post_each_second(count);
+  const double written = bytes_written_to_device_of(disk.path()) - before;
+  CHECK(eventually([&] { return std::cmp_equal(hub.stored(), first + count); }));
+  report("wear_gateway", written / count, 6'800, "bytes/record");
 }
 
 void measure_bundle_drain_thin(const Scale& scale) {

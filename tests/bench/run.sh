@@ -19,7 +19,7 @@
 #
 # density reports the disk space per record of several data sets. Each --messages FILE adds one, with a message in each
 # line. damage overwrites 16 KiB of a pack. wear counts device writes at low rates (needs root). wear_outage does so for
-# an outage of 21 minutes in real time, and runs only when named.
+# an outage of 21 minutes in real time, and wear_gateway for a gateway target. Both run only when named.
 #
 # cycle fills a spool, restarts the program and drains it. cycle_10m has ten million records, and runs only when named.
 #
@@ -76,7 +76,7 @@ while [ $# -gt 0 ]; do
       [ -f "${2:-}" ] || die "$1 needs an existing file"
       inputs+=("$1" "$(realpath "$2")")
       shift ;;
-    density | damage | wear | wear_outage | cycle | cycle_10m | capacity_4g_http) names+=("$1") ;;
+    density | damage | wear | wear_gateway | wear_outage | cycle | cycle_10m | capacity_4g_http) names+=("$1") ;;
     s3_batches) names+=("$1") ;;
     commits | servers | intake_http | http | s3 | databases | odbc | far | identities | backlog | web | device) names+=("$1") ;;
     backlog_bytes | backlog_wear | wear_by_rate | backlog_speed | backlog_10m | capacity_4g) names+=("$1") ;;
