@@ -1106,7 +1106,7 @@ TEST_F(FleetBucket, MissingPermissionOrJetStream_RaisesAnAlert) {
     {user: api, password: p, permissions: {publish: "$JS.>"}}
     {user: put, password: p, permissions: {publish: "$KV.>"}}]})"});
   const auto as = [&](const char* user) { return fmt::format("nats://{}:p@127.0.0.1:{}", user, server.port()); };
-  const auto reports = [](const FleetService& gateway, const char* text) {
+  const auto reports = [](FleetService& gateway, const char* text) {
     return eventually([&] { return problem_of(gateway).find(text) != std::string::npos; });
   };
   FleetService put(options_for(as("put")), log);
@@ -1114,7 +1114,7 @@ TEST_F(FleetBucket, MissingPermissionOrJetStream_RaisesAnAlert) {
   EXPECT_TRUE(reports(put, "it does not exist")) << problem_of(put);
 
   // One after the other, because the server can refuse one of two concurrent requests to create the bucket.
-  const FleetService all(options_for(as("all")), log);
+  FleetService all(options_for(as("all")), log);
   EXPECT_TRUE(shows(all, 1));
   FleetService api(options_for(as("api")), log);
   report(api, members[1], health_of(10));
@@ -1125,7 +1125,7 @@ TEST_F(FleetBucket, MissingPermissionOrJetStream_RaisesAnAlert) {
   EXPECT_FALSE(put.view(members).known);
 
   const NatsServer plain({.jetstream = false});
-  const FleetService without(options_for(plain.url()), log);
+  FleetService without(options_for(plain.url()), log);
   EXPECT_TRUE(reports(without, "JetStream")) << problem_of(without);
 }
 

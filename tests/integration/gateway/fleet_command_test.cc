@@ -34,7 +34,8 @@ class FleetCommand : public testing::Test {
   }
   void configure(const std::string& url, const std::string& more = "", const std::string& keys = "'office'") {
     std::ofstream(directory / "gateway.toml") << fmt::format(
-        "[gateway]\nurl = \"{}\"\nkey_files = [{}]\ndevices = \"devices\"\n{}\n[web]\nlisten = \"127.0.0.1:{}\"\n\n{}",
+        "[gateway]\nurl = \"{}\"\nkey_files = [{}]\ndevices = \"devices\"\n{}\n[appliance]\ntrust_clock = true\n"
+        "[web]\nlisten = \"127.0.0.1:{}\"\n\n{}",
         url, keys, more, web_port, nats_target("hub", url));
   }
   void start_gateway() {
@@ -320,6 +321,13 @@ TEST_F(FleetCommand, RejectedRecords_AreLoggedWithTheirDevice_AndTheRulesUseServ
   FleetContact waiting{"pump", system_clock().wall().since_1970,
                        DeviceHealth{"1", 5, 500, 60s, 0, 0, 0, {}, {}, 25h, {}}};
   hub.publish("$KV.holdfast_fleet." + fleet_key(key_of("pump").fingerprint(), waiting), fleet_value(waiting));
+  // So do a device's losses.
+  BalanceEntry balance;
+  for (const LossKind kind : {LossKind::gone, LossKind::unaccounted, LossKind::untrusted_time})
+    note_reading(balance.losses, {.kind = kind, .reading = 1, .until = waiting.at}, {});
+  const BalanceValue losses = losses_value(key_of("pump").fingerprint(), balance);
+  hub.publish("$KV.holdfast_fleet." + losses.key, losses.text);
+  EXPECT_EQ(truck.command({"sync"}).code, 0);
   const std::string rules = source_dir() + "/packaging/prometheus/holdfast-gateway.rules";
   const std::string text = file_text(rules + ".yml");
   const std::regex metric("holdfast_[a-z_]+");
