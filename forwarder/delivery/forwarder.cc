@@ -155,6 +155,7 @@ void Forwarder::obey() {
   if (!kicked) return;
   withdraw_fault();
   heartbeat_.retry_now();
+  link_.forget_time_requests();
   if (TargetLink* uplinks = link_.uplinks()) uplinks->forget_responses();
 }
 
@@ -186,8 +187,10 @@ Result<Nanoseconds> Forwarder::advance() {
   }
   HOLDFAST_TRY(read(kReadsPerStep));
   HOLDFAST_TRY(make_plan());
+  if (asks_time_on_credit()) return Nanoseconds(0);
   // The gateway may have learned the time since the records began to wait for it.
-  const bool asks_again = plan_.reason == LinkWait::clock && times_.seeks_time() && link_.fits_time_request() &&
+  const bool asks_again = plan_.reason == LinkWait::clock && times_.seeks_time() &&
+                          link_.fit(0, false) == BudgetFit::fits &&
                           (!blame_.is_down() || clock_.monotonic() >= blame_.pause().end(Urgency::ordinary));
   if (asks_again || (plan_.first != nullptr && times_.needs_contact(*plan_.first))) HOLDFAST_TRY(contact_for_time());
   if (plan_.first != nullptr || plan_.probes) {
@@ -263,8 +266,7 @@ Nanoseconds Forwarder::look_for_news() {
   const bool in_reserve = link_.fit(0, false) != BudgetFit::fits;
   if (const Nanoseconds look_at = news_.next_look(in_reserve); now < look_at) return look_at;
   const bool lacks_budget = plan_.reason == LinkWait::budget;
-  // The time may show that the budget has renewed.
-  if (reporter_->has_news(lacks_budget) || (lacks_budget && times_.seeks_time() && link_.fits_time_request())) {
+  if (reporter_->has_news(lacks_budget)) {
     news_.found(link_.is_metered(), in_reserve, now);
     heartbeat_.hasten(now);
   } else {
@@ -274,11 +276,27 @@ Nanoseconds Forwarder::look_for_news() {
   return sent_ ? news_.next_look(in_reserve) : kNever;
 }
 
-void Forwarder::contact() {
+bool Forwarder::contact() {
   const Result<void> result = target_.contact();
-  if (result.ok()) return heartbeat_.heard(clock_.monotonic());
+  if (result.ok()) {
+    heartbeat_.heard(clock_.monotonic());
+    return true;
+  }
   note_target_error(result.error());
   heartbeat_.failed(code_of(result.error()), link_.is_metered(), random_(), clock_.monotonic());
+  return false;
+}
+
+// While records wait for a budget, the time may show that it has renewed (D10).
+bool Forwarder::asks_time_on_credit() {
+  if (plan_.first != nullptr || !times_.wants_time()) return false;
+  const bool is_spent = !link_.is_open() || link_.fit(0, false) != BudgetFit::fits;
+  if (plan_.reason != LinkWait::budget && (!is_spent || backlog_.is_empty())) return false;
+  return link_.lend_time_request([this] {
+    const WorkingScope working(options_.on_working);
+    publish();
+    return contact();
+  });
 }
 
 bool Forwarder::probe() {

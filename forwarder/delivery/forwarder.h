@@ -88,7 +88,8 @@ class Forwarder : private TransferControl {
   Result<void> make_plan();
   Nanoseconds contact_at() const;
   Nanoseconds look_for_news();
-  void contact();
+  bool contact();
+  bool asks_time_on_credit();
   bool probe();
   Result<void> contact_for_time();
   Result<void> deliver();

@@ -43,6 +43,16 @@ bool TargetLink::carries(const Uplink& uplink, const NetworkRoute& route) const 
   return interface.empty() ? std::ranges::count(named_interfaces_, route.interface) == 0 : interface == route.interface;
 }
 
+bool TargetLink::may_reach(const Uplink& uplink) const {
+  const auto reaches = [&](const Peer& peer) { return peer.route && carries(uplink, *peer.route); };
+  return peers_.empty() || std::ranges::any_of(peers_, reaches);
+}
+
+bool TargetLink::may_connect() const {
+  const UplinkAccess access = current_->access();
+  return requests_time_ ? access.available : access.may_finish;
+}
+
 LinkChoice TargetLink::choose() {
   const std::lock_guard lock(mutex_);
   return choose_locked();
@@ -75,8 +85,7 @@ LinkChoice TargetLink::choose_locked() {
     for (Peer& peer : peers_) peer.route = environment_.network.route_to(peer.address);
   }
   for (const auto& candidate : candidates) {
-    const auto reaches = [&](const Peer& peer) { return peer.route && carries(*candidate.first, *peer.route); };
-    if (!peers_.empty() && std::ranges::none_of(peers_, reaches)) continue;
+    if (!may_reach(*candidate.first)) continue;
     unrouted_since_.reset();
     return {candidate.first, candidate.second, LinkWait::none, std::nullopt, {}};
   }
@@ -95,6 +104,29 @@ void TargetLink::use(Uplink* uplink) {
   if (uplink == current_) return;
   close_sockets();
   current_ = uplink;
+}
+
+Uplink* TargetLink::choose_for_time() {
+  const std::lock_guard lock(mutex_);
+  for (Uplink* uplink : uplinks_) {
+    if (!uplink->may_request_time()) continue;
+    for (Peer& peer : peers_) peer.route = environment_.network.route_to(peer.address);
+    if (may_reach(*uplink)) return uplink;
+  }
+  return nullptr;
+}
+
+bool TargetLink::begin_time_request(Uplink& uplink) {
+  if (!uplink.begin_time_request()) return false;
+  use(&uplink);
+  const std::lock_guard lock(mutex_);
+  requests_time_ = true;
+  return true;
+}
+
+void TargetLink::end_time_request(bool was_reached) {
+  const std::lock_guard lock(mutex_);
+  if (std::exchange(requests_time_, false) && current_ != nullptr) current_->end_time_request(was_reached);
 }
 
 bool TargetLink::is_connected() const {
@@ -137,7 +169,7 @@ bool TargetLink::admit_connection(int fd, const PeerAddress& peer) {
   std::erase_if(peers_, [&](const Peer& known) { return is_same_peer(known.address, peer); });
   if (peers_.size() == kPeersRemembered) peers_.erase(peers_.begin());
   peers_.push_back({peer, route});
-  if (!route || !carries(*current_, *route) || !current_->access().may_finish) {
+  if (!route || !carries(*current_, *route) || !may_connect()) {
     attempts_.refused = true;
     return false;
   }
@@ -284,7 +316,7 @@ void TargetLink::monitor() {
   if (current_ == nullptr || !connected_) return;
   measure();
   superseded_ = choose_locked().uplink != current_;
-  const bool may_finish = current_->access().may_finish;
+  const bool may_finish = may_connect();
   std::size_t ended = 0;
   for (const MeteredSocket& socket : sockets_) {
     const auto known =

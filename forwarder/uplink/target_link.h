@@ -44,6 +44,13 @@ class TargetLink : public ConnectObserver {
   // Whether, since use(), the target was refused every connection that it tried, or monitor() ended all that it had.
   bool denied_connection() const;
 
+  // The first uplink that carries the route to the target and would lend a request for the time; null if none.
+  Uplink* choose_for_time();
+  // Uses that uplink whatever its budget has left, unless it returns false. Call disconnected() before both.
+  bool begin_time_request(Uplink& uplink);
+  // `was_reached`: the target has responded.
+  void end_time_request(bool was_reached);
+
   // For a record of this stored size. `spare` bytes of the budget must remain after it.
   BudgetFit fit(std::size_t bytes, bool urgent, std::int64_t spare = 0);
   std::int64_t cost(std::size_t bytes) const;
@@ -81,6 +88,8 @@ class TargetLink : public ConnectObserver {
   };
 
   bool carries(const Uplink& uplink, const NetworkRoute& route) const;
+  bool may_reach(const Uplink& uplink) const;
+  bool may_connect() const;
   LinkChoice choose_locked();
   std::int64_t cost_locked(std::size_t bytes, bool urgent) const;
   void measure();
@@ -95,6 +104,7 @@ class TargetLink : public ConnectObserver {
   Uplink* current_ = nullptr;
   bool superseded_ = false;  // another uplink should be used, so no further record is admitted
   bool connected_ = false;   // since the last disconnected()
+  bool requests_time_ = false;
   bool has_new_connection_ = false;
   std::int64_t estimated_ = 0;  // since measure(), which uses it if the kernel has no counters
   Attempts attempts_;

@@ -64,7 +64,7 @@ Nanoseconds Uplink::refresh(bool at_once) {
 
 std::optional<Uplink::Limits> Uplink::budget_limits() const {
   if (!config_.budget) return std::nullopt;
-  const std::int64_t start = account_.record().period_start;
+  const std::int64_t start = account_.record().total - account_.spent();
   return Limits{start + ordinary_share(*config_.budget), start + static_cast<std::int64_t>(config_.budget->bytes)};
 }
 
@@ -169,6 +169,7 @@ UplinkAccess Uplink::access() {
                       (now.state == UplinkState::urgent_only && record.opened_until > record.monotonic);
   return {.open = now.state != UplinkState::closed,
           .may_finish = now.may_finish,
+          .available = is_available(),
           .metered = now.limits || config_.budget || now.on_allowance,
           .gather = config_.budget && !opened ? config_.budget->gather : Nanoseconds(0),
           .changes_in = now.changes_in,
@@ -241,6 +242,29 @@ void Uplink::note_waste(std::int64_t bytes, std::int64_t of_retry_share) {
   const std::lock_guard lock(mutex_);
   waste().bytes += bytes;
   waste().of_retry_share = std::max<std::int64_t>(waste().of_retry_share + of_retry_share, 0);
+}
+
+bool Uplink::may_request_time() {
+  const std::lock_guard lock(mutex_);
+  refresh();
+  return lends_time_request();
+}
+
+bool Uplink::begin_time_request() {
+  const std::lock_guard lock(mutex_);
+  refresh(true);
+  if (!lends_time_request()) return false;
+  account_.begin_time_request(kConnectionBytes);
+  return true;
+}
+
+void Uplink::end_time_request(bool was_reached) {
+  const std::lock_guard lock(mutex_);
+  refresh(true);
+  const bool is_counted = !config_.interface.empty() || environment_.network.counts_socket_traffic();
+  account_.end_time_request(is_counted || !was_reached);
+  if (flights_ == 0 && users_ == 0) account_.release();
+  refreshed_at_.reset();
 }
 
 void Uplink::reserve_connection() {

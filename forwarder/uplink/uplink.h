@@ -20,6 +20,7 @@ inline constexpr std::int64_t kConnectionBytes = std::int64_t{8} << 10;  // a TL
 struct UplinkAccess {
   bool open = false;        // for urgent records at least
   bool may_finish = false;  // what is in flight may continue
+  bool available = false;   // its interface is up, and the operator has not closed it
   bool metered = false;     // an idle connection costs money
   Nanoseconds gather{0};
   std::optional<Nanoseconds> changes_in;
@@ -73,6 +74,11 @@ class Uplink {
   std::optional<RetryShare> retry_share();
   // Failed attempts have cost `bytes`, of which `of_retry_share` count against that share.
   void note_waste(std::int64_t bytes, std::int64_t of_retry_share);
+  // While it lacks the time, an uplink with a budget lends one request for it at a time, and charges the next period
+  // (D10). The first returns whether it does so now. `was_reached`: the gateway has responded.
+  bool begin_time_request();
+  void end_time_request(bool was_reached);
+  bool may_request_time();
   // Before a connection is opened.
   void reserve_connection();
   // A target's sockets carried `measured` bytes, and `prepaid` bytes of its payments are used up or no longer needed.
@@ -109,6 +115,8 @@ class Uplink {
   std::optional<Verdict> by_operator(const Verdict& scheduled) const;
   Verdict within_limits(Verdict verdict) const;
   Verdict verdict() const;
+  bool is_available() const { return link_up_ && !account_.record().closed; }
+  bool lends_time_request() const { return config_.budget && is_available() && account_.may_request_time(); }
   BudgetFit fit_under(const Verdict& verdict, RecordCost cost) const;
   std::optional<Nanoseconds> drain_time(const Verdict& verdict, std::int64_t backlog) const;
 

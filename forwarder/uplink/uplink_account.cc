@@ -12,6 +12,12 @@ constexpr std::int64_t kUsualStep = std::int64_t{64} << 10, kMostSteps = 1000;
 constexpr std::int64_t kSmallestStep = std::int64_t{2} << 10, kFewestSteps = 50;
 // Running time is saved at intervals that grow with the run, so that short runs count too.
 constexpr Nanoseconds kFirstSave = std::chrono::seconds(30), kSaveEvery = std::chrono::minutes(15);
+// Requests for the time may borrow half of the next budget, so that the other half always carries records. Beyond that,
+// as in a reboot loop, they are paced to a quarter of the budget for each period of uptime.
+constexpr std::int64_t kTimeDebtDivisor = 2;
+constexpr double kPacedTimeShare = 0.25;
+// An interface also counts the traffic of other programs, which is no part of a request.
+constexpr std::int64_t kMostEstimatesPerTimeRequest = 3;
 
 }  // namespace
 
@@ -42,7 +48,8 @@ UplinkAccount::UplinkAccount(const UplinkConfig& config, const UplinkEnvironment
   advance();
   const bool described = saved && saved->had_budget == record_.had_budget && saved->interface == record_.interface &&
                          saved->position == record_.position && !saved->removed;
-  if (!described) (void)save();  // a new file too, while the disk has space
+  // A new file too, while the disk has space. Boots that are too short for a regular save must shorten the pause.
+  if (!described || saved->time_pause > Nanoseconds(0)) (void)save();
 }
 
 void UplinkAccount::restore(UplinkRecord saved) {
@@ -57,6 +64,8 @@ void UplinkAccount::restore(UplinkRecord saved) {
     saved.interface_bytes = record_.interface_bytes;
   }
   if (!same_boot) {
+    // The time between the boot and this start counts, or a device that only runs `sync` would never end the pause.
+    if (!record_.boot_id.empty()) saved.time_pause -= std::min(saved.time_pause, record_.monotonic);
     saved.boot_id = record_.boot_id;
     saved.monotonic = record_.monotonic;
     saved.clock = {};
@@ -77,7 +86,9 @@ std::int64_t UplinkAccount::step() const {
 void UplinkAccount::advance() {
   const Nanoseconds now = environment_.clock.monotonic();
   const WallTime wall = environment_.clock.wall();
-  record_.running_time += now - std::exchange(record_.monotonic, now);
+  const Nanoseconds elapsed = now - std::exchange(record_.monotonic, now);
+  record_.running_time += elapsed;
+  record_.time_pause -= std::min(record_.time_pause, elapsed);
   const bool was_vouched_for = record_.clock.offset.has_value();
   wall_ = record_.clock.update(wall, now, config_.trust_clock) ? std::optional(wall.since_1970) : std::nullopt;
   if (!wall_ && environment_.times != nullptr) wall_ = environment_.times->true_time({environment_.run, now});
@@ -87,8 +98,10 @@ void UplinkAccount::advance() {
   if (record_.had_budget) {
     const auto period = record_.renewal.current;
     const BudgetPeriod length = config_.budget ? config_.budget->period : record_.renewal.period;
-    if (record_.renewal.advance(length, wall_, record_.running_time)) {
-      record_.period_start = record_.total;
+    // The period that a request for the time begins must pay for it, so it begins when the cost is known.
+    if (!time_request_ && record_.renewal.advance(length, wall_, record_.running_time)) {
+      record_.period_start = record_.total - std::min(std::exchange(record_.time_debt, 0), largest_time_debt());
+      record_.time_pause = Nanoseconds(0);
       load_error_.clear();
       changed = true;
     }
@@ -150,6 +163,33 @@ void UplinkAccount::release() {
   (void)save();
 }
 
+std::int64_t UplinkAccount::largest_time_debt() const {
+  return config_.budget ? static_cast<std::int64_t>(config_.budget->bytes) / kTimeDebtDivisor : 0;
+}
+
+void UplinkAccount::charge_time_request(UplinkRecord& record, std::int64_t bytes) const {
+  record.time_debt += bytes;
+  if (!config_.budget || record.time_debt < largest_time_debt()) return;
+  const double periods = static_cast<double>(bytes) / (kPacedTimeShare * static_cast<double>(config_.budget->bytes));
+  record.time_pause =
+      std::chrono::duration_cast<Nanoseconds>(config_.budget->period.longest() * std::min(periods, 1.0));
+}
+
+void UplinkAccount::begin_time_request(std::int64_t estimate) {
+  time_request_ = {record_.total, estimate};
+  record_.reserved = std::max(record_.reserved, record_.total + estimate);
+  (void)save();
+}
+
+void UplinkAccount::end_time_request(bool is_measured) {
+  const TimeRequest request = std::exchange(time_request_, std::nullopt).value_or(TimeRequest{record_.total, 0});
+  if (!is_measured) add(request.estimate);
+  charge_time_request(record_,
+                      std::min(record_.total - request.total_before, kMostEstimatesPerTimeRequest * request.estimate));
+  advance();
+  (void)save();
+}
+
 Result<void> UplinkAccount::set_opening(Nanoseconds duration, std::optional<std::int64_t> bytes) {
   record_.closed = false;
   record_.opened_until = record_.monotonic + duration;
@@ -166,6 +206,8 @@ Result<void> UplinkAccount::set_closed() {
 
 Result<void> UplinkAccount::set_spent(std::int64_t bytes) {
   record_.period_start = record_.total - bytes;
+  record_.time_debt = 0;
+  record_.time_pause = Nanoseconds(0);
   load_error_.clear();
   return save();
 }
@@ -174,6 +216,7 @@ Result<void> UplinkAccount::save() {
   UplinkRecord saved = record_;
   saved.allowance = reserved_allowance_.value_or(record_.allowance);
   saved.urgent_spent = reserved_urgent_.value_or(record_.urgent_spent);
+  if (time_request_) charge_time_request(saved, time_request_->estimate);
   saved_at_ = record_.monotonic;
   saved_total_ = record_.total;
   const Result<void> result = store_.save(saved);

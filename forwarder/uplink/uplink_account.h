@@ -43,7 +43,8 @@ class UplinkAccount {
   const UplinkRecord& record() const { return record_; }
   // Empty while the clock is not trusted. As of the last advance(), like the other times.
   std::optional<Nanoseconds> wall() const { return wall_; }
-  std::int64_t spent() const { return record_.total - record_.period_start; }
+  // Without the requests for the time, which the next period pays.
+  std::int64_t spent() const { return record_.total - record_.period_start - record_.time_debt; }
   Nanoseconds renews_in() const { return record_.renewal.renews_in(wall_, record_.running_time); }
   // Urgent records do not wait for the debts of ordinary ones, but add to them (D2). Negative in debt.
   std::int64_t urgent_allowance() const { return std::max(record_.allowance, kAllowance - record_.urgent_spent); }
@@ -64,13 +65,26 @@ class UplinkAccount {
   // Saves the exact figures, when nothing is in flight.
   void release();
 
+  // Requests for the time that the budget cannot pay now (D10). Call these only with a budget.
+  bool may_request_time() const { return !wall_ && !time_request_ && record_.time_pause <= Nanoseconds(0); }
+  // Saves `estimate` bytes as the cost, which stands if the power fails before the end.
+  void begin_time_request(std::int64_t estimate);
+  // Charges the total's growth since the beginning, or the estimate if traffic is not measured.
+  void end_time_request(bool is_measured);
+
   // These save at once.
   Result<void> set_opening(Nanoseconds duration, std::optional<std::int64_t> bytes);
   Result<void> set_closed();
   Result<void> set_spent(std::int64_t bytes);
 
  private:
+  struct TimeRequest {
+    std::int64_t total_before = 0, estimate = 0;
+  };
+
   void restore(UplinkRecord saved);
+  std::int64_t largest_time_debt() const;
+  void charge_time_request(UplinkRecord& record, std::int64_t bytes) const;
   Result<void> save();
 
   const UplinkConfig& config_;
@@ -80,6 +94,7 @@ class UplinkAccount {
   std::optional<Nanoseconds> wall_;
   std::optional<std::int64_t> reserved_allowance_;  // what the file says while the allowance is in use
   std::optional<std::int64_t> reserved_urgent_;     // likewise, for `urgent_spent`
+  std::optional<TimeRequest> time_request_;         // in progress
   Nanoseconds started_{0}, saved_at_{0};            // monotonic
   std::int64_t saved_total_ = 0;
   std::string load_error_, save_error_;

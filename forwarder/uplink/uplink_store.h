@@ -26,7 +26,9 @@ struct UplinkRecord {
   std::int64_t allowance = 0;     // bytes left while the hours are unknown; negative in debt
   std::int64_t urgent_spent = 0;  // what urgent records alone have used of the allowance
   Nanoseconds next_allowance{0};
-  bool closed = false;  // by the operator
+  std::int64_t time_debt = 0;  // what requests for the time have added to `total` since the budget last renewed
+  Nanoseconds time_pause{0};   // uptime that must pass before the next such request
+  bool closed = false;         // by the operator
   bool had_budget = false;
   // These identify the uplink when it is renamed (uplink_renames.h).
   std::string interface;

@@ -3,6 +3,7 @@
 #include <algorithm>
 #include <random>
 
+#include "tests/delivery_sim/boots_without_time.h"
 #include "tests/delivery_sim/script_rig.h"
 
 namespace holdfast::sim {
@@ -319,6 +320,7 @@ void run_script(std::uint64_t seed, Journal& journal) {
   std::invoke(kScripts.at(seed % kScripts.size()), Script(seed, journal));
   if (seed % 3 == 0 && journal.violations.empty()) Script(seed, journal).record_limit();
   if (seed % 10 == 5 && journal.violations.empty()) Script(seed, journal).quiet_subjects();
+  if (seed % 10 == 1 && journal.violations.empty()) run_boots_without_time(seed, journal);
 }
 
 }  // namespace holdfast::sim

@@ -207,7 +207,8 @@ void SyncTracker::ask_for_reports(const Json& backlog, Nanoseconds now, std::vec
 bool SyncTracker::worth_waiting_for(const TrackedTarget& target, Nanoseconds now) const {
   if (!target.pending) return false;
   const bool waits_for_uplink = target.obstacle.code == "uplink_budget" || target.obstacle.code == "uplink_closed";
-  Nanoseconds limit = clock_is_unset_ && waits_for_uplink ? kTimeAnswerLimit : kStatusLag;
+  const bool awaits_time = !time_is_known_ && (clock_is_unset_ || target.is_gateway);
+  Nanoseconds limit = awaits_time && waits_for_uplink ? kTimeAnswerLimit : kStatusLag;
   if (target.obstacle.code == "unreadable") limit = kUnreadableLimit;
   if (target.lasting_since && now - std::max(*target.lasting_since, grown_at_) >= limit) return false;
   if (target.needed) return true;
@@ -297,6 +298,7 @@ void SyncTracker::note_targets(const Json& backlog, Nanoseconds now, bool grows)
     target.dropped.note(dropped, has_backlog || dropped_at_start);
     target.skipped.note(fields["left_without"].count(), has_backlog);
     if (target.needed && target.dropped.sum + target.skipped.sum > 0) missed_ = true;
+    target.is_gateway = fields["type"].text() == "gateway";
     target.pending = pending;
     target.at_limit = at_limit;
     target.queued = fields["waiting_records"].count();
@@ -310,6 +312,9 @@ void SyncTracker::note_targets(const Json& backlog, Nanoseconds now, bool grows)
 void SyncTracker::note_clock(const Json& clock) {
   const bool was_unset = std::exchange(clock_is_unset_, clock["now"].text() < "2020");
   const bool was_trusted = std::exchange(clock_is_trusted_, clock["trusted"].flag());
+  if (!std::exchange(time_is_known_, clock_is_trusted_ || !clock["true_time"].is_null()) && time_is_known_) {
+    for (auto& [name, target] : targets_) target.lasting_since.reset();  // an uplink takes a moment to follow
+  }
   if (was_unset == clock_is_unset_ && was_trusted == clock_is_trusted_) return;
   for (auto& [name, target] : targets_) {
     target.fault_since.reset();

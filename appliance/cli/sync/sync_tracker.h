@@ -57,6 +57,7 @@ class SyncTracker {
   struct TrackedTarget {
     bool needed = true;  // for the exit code
     bool pending = false;
+    bool is_gateway = false;
     bool at_limit = false;   // records are left, but --max-records excludes them
     bool is_listed = false;  // it has had a part of the backlog
     std::uint64_t to_deliver = 0;
@@ -102,7 +103,7 @@ class SyncTracker {
   Json::List warnings_;
   Growth quarantined_, dropped_, lost_;
   bool missed_ = false;  // records that a needed target waited for were dropped or lost
-  bool clock_is_unset_ = false, clock_is_trusted_ = false;
+  bool clock_is_unset_ = false, clock_is_trusted_ = false, time_is_known_ = false;
   bool finished_ = false;
 };
 

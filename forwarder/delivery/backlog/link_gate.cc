@@ -10,6 +10,9 @@ constexpr Nanoseconds kIdleBeforeDisconnect = std::chrono::seconds(2);  // bridg
 constexpr Nanoseconds kStableAfter = std::chrono::seconds(30), kBackoffEndsEvery = std::chrono::minutes(10);
 constexpr std::int64_t kRetrySharesKeptFromTransfers = 2;
 constexpr std::int64_t kBytesPerOverheadByte = 8;  // of parts on the link
+// A modem may still be dialling, and `sync` waits only 10 s.
+constexpr Nanoseconds kFirstTimeRequestPause = std::chrono::seconds(2);
+constexpr Nanoseconds kLongestTimeRequestPause = std::chrono::hours(1);
 
 }  // namespace
 
@@ -62,11 +65,17 @@ bool LinkGate::fits_part(std::size_t bytes, std::size_t left, bool urgent) const
          link_->fit(std::min(bytes, left), urgent, spare_after_part(bytes, left, urgent)) == BudgetFit::fits;
 }
 
-// Every boot may ask, so a tenth of the budget is kept from these requests for urgent records.
-bool LinkGate::fits_time_request() const {
-  if (fit(0, false) == BudgetFit::fits) return true;
-  const auto share = retry_share();
-  return share && link_->fit(0, true, share->bytes) == BudgetFit::fits;
+bool LinkGate::lend_time_request(const std::function<bool()>& ask) {
+  Uplink* uplink = link_ && clock_.monotonic() >= time_request_at_ ? link_->choose_for_time() : nullptr;
+  if (uplink == nullptr) return false;
+  disconnect();
+  if (!link_->begin_time_request(*uplink)) return false;
+  const bool was_reached = ask();
+  disconnect();
+  link_->end_time_request(was_reached);
+  time_request_pause_ = std::clamp(2 * time_request_pause_, kFirstTimeRequestPause, kLongestTimeRequestPause);
+  time_request_at_ = clock_.monotonic() + time_request_pause_;
+  return true;
 }
 
 std::int64_t LinkGate::needed(std::size_t bytes) const {

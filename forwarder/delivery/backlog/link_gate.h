@@ -4,6 +4,7 @@
 #pragma once
 
 #include <algorithm>
+#include <functional>
 #include <memory>
 #include <optional>
 
@@ -45,7 +46,10 @@ class LinkGate {
   BudgetFit fit(std::size_t bytes, bool urgent) const;
   // Whether a part may be sent, of a record that still needs `left` bytes.
   bool fits_part(std::size_t bytes, std::size_t left, bool urgent) const;
-  bool fits_time_request() const;
+  // Calls `ask` at the expense of the budget's next period, if an uplink lends that now (D10). `ask` returns whether
+  // the target has responded. Returns whether it was called; the step must then end, because the uplink has changed.
+  bool lend_time_request(const std::function<bool()>& ask);
+  void forget_time_requests() { time_request_at_ = time_request_pause_ = Nanoseconds(0); }
   // The least that the budget must have left for that record.
   std::int64_t needed(std::size_t bytes) const;
   std::int64_t whole_cost(std::size_t bytes) const {
@@ -82,6 +86,7 @@ class LinkGate {
   std::optional<Nanoseconds> returned_at_;  // the uplink is back, and the backoff has not ended yet
   std::optional<Nanoseconds> backoff_ended_at_;
   Nanoseconds active_at_{0};
+  Nanoseconds time_request_at_{0}, time_request_pause_{0};
 };
 
 }  // namespace holdfast

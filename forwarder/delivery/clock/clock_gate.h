@@ -31,6 +31,8 @@ class ClockGate final : private TimeListener {
 
   // Whether Target::contact() must precede a batch that begins with this record.
   bool needs_contact(const TrackedRecord& first) const;
+  // Whether a contact would ask for the time.
+  bool wants_time() const override;
   // Whether this boot lacks the time, and a contact would ask for it.
   bool seeks_time() const { return wants_time() && times_->expects_fix(); }
   // Whether the target counts as reached after that contact. Its wait then begins.
@@ -44,7 +46,6 @@ class ClockGate final : private TimeListener {
 
  private:
   bool would_gain(const TrackedRecord& pending) const;
-  bool wants_time() const override;
   bool trusts_clock() const override { return times_->trusts_clock(); }
   void note_time(std::optional<Nanoseconds> time, Nanoseconds round_trip) override;
 

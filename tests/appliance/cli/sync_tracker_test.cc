@@ -436,6 +436,22 @@ TEST_F(Sync, AllowanceOfAnUntrustedClock_IsWaitedForIfItComesInTime) {
   EXPECT_FALSE(gives_up());
 }
 
+TEST_F(Sync, SpentBudgetUnderAResumedClock_WaitsForTheTimeOfAGateway) {
+  add_closed_uplink("sat", UplinkReason::budget_spent, 23h);
+  EXPECT_TRUE(gives_up()) << "no other target tells the time";
+  status.targets.at(0).type = "gateway";
+  EXPECT_FALSE(gives_up());
+  note(10s);
+  EXPECT_TRUE(tracker->finished());
+
+  EXPECT_FALSE(gives_up());
+  status.clock.true_time = status.wall.since_1970;
+  note(4s);
+  EXPECT_FALSE(tracker->finished()) << "the budget may be about to renew";
+  note(5s);
+  EXPECT_TRUE(tracker->finished());
+}
+
 TEST_F(Sync, PausedTarget_DoesNotEndTheWaitForOthers) {
   add_target("archive");
   hub().state = ForwarderState::held_by_operator;

@@ -884,11 +884,27 @@ TEST_F(PacedDelivery, BudgetThatBlocksAllRecords_StillAsksForTheTime) {
   EXPECT_EQ(hub.arrived.size(), 1U);
 }
 
-TEST_F(PacedDelivery, LastTenthOfABudget_LearnsTheTimeOnlyWithAHeartbeat) {
-  wake_in_1970(900'000);
-  run_for(29min);
+TEST_F(PacedDelivery, SpentBudget_StillAsksForTheTime) {
+  wake_in_1970(1'000'000);
+  run_for(10s);
+  EXPECT_EQ(hub.contacts.size(), 1U);
+  EXPECT_EQ(hub.arrived.size(), 1U);
+}
+
+TEST_F(PacedDelivery, TimeRequest_RespectsTheOperatorAndTheRoute) {
+  wake_in_1970(1'000'000);
+  network.interfaces.at("wwan0").up = false;
+  run_for(1min);
+  network.interfaces.at("wwan0").up = true;
+  ASSERT_TRUE(uplinks->find("satellite")->close().ok());
+  run_for(1min);
   EXPECT_EQ(hub.attempts, 0);
-  run_for(2min);
+  network.route = "wlan0";
+  ASSERT_TRUE(uplinks->find("satellite")->open(1s, std::nullopt).ok());
+  run_for(1min);
+  EXPECT_TRUE(hub.contacts.empty());
+  network.route = "wwan0";
+  run_for(10s);
   EXPECT_EQ(hub.arrived.size(), 1U);
 }
 

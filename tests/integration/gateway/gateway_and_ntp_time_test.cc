@@ -4,6 +4,7 @@
 #include <mutex>
 
 #include "forwarder/encoding/utc_time.h"
+#include "forwarder/uplink/local_time.h"
 #include "tests/integration/gateway/gateway_scene.h"
 #include "tests/support/device_clock.h"
 #include "tests/support/net/http_connection.h"
@@ -223,6 +224,46 @@ TEST_F(TrueTimes, Gateway_TellsTheTimeOnlyIfItKnowsIt) {
     EXPECT_EQ(run({"sync"}).code, 0);
     expect_true_times(subject);
   }
+}
+
+// The device's days pass on the gateway's clock.
+TEST_F(TrueTimes, SpentBudget_EveryBootAsksForTheTime_AndSyncDeliversOnceItHasRenewed) {
+  const std::string url = new_gateway_url();
+  DeviceClock gateway_clock;
+  // Noon in the machine's zone, so that no day ends during the test.
+  const Nanoseconds now = system_clock().wall().since_1970, noon = 12h - (now + utc_offset_at(now)) % 24h;
+  gateway_clock.set(noon, DeviceClock::Kernel::synchronised);
+  const std::string target = gateway_target(url) +
+                             "uplinks = ['cell']\ncompress = false\n"
+                             "[[uplink]]\nname = 'cell'\nbudget = '100kB/day'\nkeep_for_urgent = '0%'\n";
+  GatewayProgram gateway(office, url, http_target());
+  gateway.launch(gateway_clock.environment());
+  ASSERT_TRUE(eventually([&] { return gateway.get("/ready").status == 200; })) << gateway.log();
+  start(target);
+  HttpConnection producer(port);
+  for (int reading = 0; reading < 120; ++reading)
+    ASSERT_EQ(producer.exchange(post_request("/reading", std::string(1300, 'x'))).status, 201);
+  EXPECT_EQ(run({"sync"}).code, 75);
+  box.kill9();
+  const std::size_t first_day = requests("reading").size();
+  ASSERT_GT(first_day, 0U);
+
+  clock.boot();
+  EXPECT_EQ(run({"sync"}).code, 75);
+  EXPECT_TRUE(has(run({"status", "--json"}).out, "true_time"));
+  EXPECT_LT(requests("reading").size(), first_day + 10) << "the same day has no second budget";
+
+  gateway_clock.set(noon + 24h, DeviceClock::Kernel::synchronised);
+  clock.boot();
+  EXPECT_EQ(run({"sync"}).code, 75);
+  EXPECT_GT(requests("reading").size(), first_day + 30) << "after a boot in 1970";
+
+  gateway_clock.set(noon + 48h, DeviceClock::Kernel::synchronised);
+  clock.boot();
+  clock.set(noon + 24h, DeviceClock::Kernel::unsynchronised);
+  const ProgramAnswer last = run({"sync"});
+  EXPECT_EQ(last.code, 0) << last.out << last.err;
+  EXPECT_EQ(requests("reading").size(), 120U) << "with the clock of the last shutdown";
 }
 
 TEST_F(TrueTimes, Stick_CarriesCorrectedTimes_ButNoSecondTime) {
