@@ -91,7 +91,8 @@ class Forwarder : private TransferControl {
   Nanoseconds contact_at() const;
   Nanoseconds look_for_news();
   bool wants_ordered_report() const;
-  void contact();
+  bool contact();
+  bool asks_time_on_credit();
   bool probe();
   Result<void> contact_for_time();
   Result<void> deliver();
