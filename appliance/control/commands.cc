@@ -257,6 +257,7 @@ Result<Json> target_order(const Premises& premises, const Json& arguments) {
 
 Result<Json> target_kick(const Premises& premises, const Json& arguments) {
   if (arguments["keep_record_waits"].flag()) return target_order<TargetOrder::hurry>(premises, arguments);
+  if (arguments["report"].flag()) HOLDFAST_TRY(target_order<TargetOrder::report>(premises, arguments));
   if (premises.rejections != nullptr && !arguments["keep_retry_share"].flag())
     premises.rejections->renew_retry_share(arguments["target"].text());
   return target_order<TargetOrder::kick>(premises, arguments);

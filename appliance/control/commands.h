@@ -34,7 +34,7 @@ class ReportMemo;
 class SentRecords;
 class Uplinks;
 
-enum class TargetOrder : std::uint8_t { hold, resume, kick, hurry };
+enum class TargetOrder : std::uint8_t { hold, resume, kick, hurry, report };
 enum class CarryStep : std::uint8_t { list, begin, lookup, receipt, bundle, parts, report, confirm };
 
 // Where a command is carried out.

@@ -52,6 +52,8 @@ void TargetLoop::order(TargetOrder order) {
       return forwarder_.kick();
     case TargetOrder::hurry:
       return forwarder_.hurry();
+    case TargetOrder::report:
+      return forwarder_.ask_for_report();
   }
 }
 

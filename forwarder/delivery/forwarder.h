@@ -70,6 +70,7 @@ class Forwarder : private TransferControl {
   void resume();  // and try now
   void kick();    // try now, whatever was to be waited for, except an uplink
   void hurry();   // ends gathering and backoffs, but no wait that a record has earned or the target has asked for
+  void ask_for_report() { report_asked_at_ = clock_.monotonic(); }  // the next kick sends one even on a budget
   void finish() { finishing_ = true; }  // the owner is about to stop: the flight in progress should end soon
   // Set before the first step.
   void on_wake(std::function<void()> wake) { wake_ = std::move(wake); }
@@ -137,6 +138,7 @@ class Forwarder : private TransferControl {
   // Calls of kick() and hurry(): all, those that obey() has seen, and those whose report is sent, or will not be.
   std::atomic<std::uint64_t> orders_{0}, orders_answered_{0};
   std::uint64_t orders_seen_ = 0;
+  std::atomic<Nanoseconds> report_asked_at_{Nanoseconds(0)};
   std::mt19937_64 random_;
   std::function<void()> wake_;
 

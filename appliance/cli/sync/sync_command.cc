@@ -45,6 +45,7 @@ struct SyncOptions {
   std::string timeout = "10m";
   bool spool_only = false;
   bool retry_rejected = false;
+  bool report = false;
   SyncGivesUp gives_up;
   int max_records = 0;  // 0: all
 };
@@ -97,7 +98,8 @@ Result<Json> follow_sync(SyncBackend& backend, const SyncOptions& options, Nanos
       // The next response shows if the target has just been paused or removed, or the service has restarted.
       const Json kick = Json::Fields{{"target", target},
                                      {"keep_record_waits", tracker.is_repeated_kick(target)},
-                                     {"keep_retry_share", !options.retry_rejected}};
+                                     {"keep_retry_share", !options.retry_rejected},
+                                     {"report", options.report}};
       const auto kicked = backend.ask("target kick", kick, kSyncResponseLimit);
       if (!kicked && kicked.error().kind == ErrorKind::invalid) return kicked.error();
     }
@@ -224,6 +226,7 @@ void add_sync_command(CommandTree& tree) {
       ->check(CLI::Range(1, kMostSyncRecords).description(""));
   command->add_flag("--spool-only", options->spool_only, "Start no source, and wait for none");
   command->add_flag("--retry-rejected", options->retry_rejected, "Retry even beyond a tenth of the budget");
+  command->add_flag("--report", options->report, "Report to a gateway now, even on a budget");
   tree.add_json(command);
   tree.add_key_file(command);
   tree.on_run(command, [&tree, options]() -> int {

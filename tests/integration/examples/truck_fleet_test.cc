@@ -253,7 +253,7 @@ TEST(TruckFleet, RecoveryGuide_LeadsFromARestoredHubAndDatabase_ToEveryRow) {
   guide.run_all({"holdfast gateway remove truck-03", "systemctl start holdfast-gateway"});
   ASSERT_EQ(HttpConnection(stolen.port).exchange(post_request("/reading", "{}")).status, 201);
   EXPECT_TRUE(exits_saying(stolen.box().command({"sync", "--timeout", "1s"}), 75, "device_unknown"));
-  ASSERT_TRUE(exits_saying(truck.box().command({"sync"}), 0, ""));
+  ASSERT_TRUE(exits_saying(truck.box().command({"sync", "--report"}), 0, ""));
   const auto check = [&] { return fleet.at_hub({"fleet", "--complete", "1h"}); };
   EXPECT_TRUE(eventually([&] { return exits_saying(check(), 1, "unaccounted for: 40 records"); })) << check().out;
 

@@ -193,11 +193,14 @@ TEST_P(Balance, IdleDevice_ReportsWithEachSync_ButOnABudgetOnlyWhenDue) {
   EXPECT_TRUE(site.becomes_complete());
   site.configure_device(
       fmt::format("url = '{}'\nuplinks = ['cell']\n[[uplink]]\nname = 'cell'\nbudget = '10MB/day'", site.url));
-  const double bundles = site.gateway.metric("bundles_total");
+  double bundles = site.gateway.metric("bundles_total");
   EXPECT_TRUE(exits_saying(site.box.command({"sync"}), 0, ""));
   EXPECT_EQ(site.gateway.metric("bundles_total"), bundles);
-  const DeviceClock next_boot;
   const std::string time = BalanceSite::next_second();
+  EXPECT_TRUE(exits_saying(site.box.command({"sync", "--report"}), 0, ""));
+  EXPECT_TRUE(site.becomes_complete(time));
+  bundles = site.gateway.metric("bundles_total");
+  const DeviceClock next_boot;
   EXPECT_TRUE(
       exits_saying(run_program(next_boot.command({holdfast_binary(), "sync", "-c", site.box.config_file()})), 0, ""));
   EXPECT_GT(site.gateway.metric("bundles_total"), bundles);
