@@ -17,7 +17,8 @@ endforeach()
 # The simulator defines Spool, MeteredSocket and UplinkStore itself. The linker takes the first definition.
 function(add_simulator name)
   add_executable(${name} ${ARGN})
-  target_link_libraries(${name} PRIVATE delivery_sim_simulator delivery_sim_uplink holdfast_test_support holdfast_appliance)
+  target_link_libraries(${name} PRIVATE delivery_sim_simulator delivery_sim_uplink holdfast_test_support
+                                        holdfast_appliance)
   target_link_options(${name} PRIVATE LINKER:--allow-multiple-definition)
   holdfast_link_optimized_strings(${name})
 endfunction()

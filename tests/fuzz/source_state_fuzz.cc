@@ -8,6 +8,7 @@
 #include "appliance/sources/directory/files/unstored_claims.h"
 #include "appliance/sources/mqtt/listener/listener_sessions.h"
 #include "appliance/sources/mqtt/subscriber/subscriber_session.h"
+#include "appliance/sources/nats/removal_watch.h"
 #include "crypto/digest.h"
 #include "spool/base/check.h"
 #include "tests/fuzz/fuzz_case.h"
@@ -57,6 +58,23 @@ void start_directory(const Bytes& bytes) {
   CHECK(after.alerts.size() == 1 && after.alerts.front().code == "source_file_lost" && after.finds == 0);
 }
 
+// The lines of the input are a position, and the first is also the detail of a notice.
+void start_nats(const std::vector<std::string>& lines) {
+  SimulatedFileSystem files;
+  LossNotice notice(files, "a");
+  notice.add(lines.front());
+  SourceStatus status;
+  report_removed_messages(notice, status);
+  CHECK(status.alerts.size() == 1);
+  auto position = parse_read_position(lines);
+  if (!position) return;
+  CHECK(parse_read_position(read_position_entries(*position)).value().unread() == position->unread());
+  StreamInfo stream;
+  stream.first_sequence = 100;
+  const ConsumerInfo consumer;
+  for (const auto& [first, last] : position->look({stream, consumer, true}).gone) CHECK(first <= last && last < 100);
+}
+
 // The lines of the input are the entries of both lists.
 void start_renamed(std::string_view text) {
   std::vector<std::string> entries(1);
@@ -64,6 +82,7 @@ void start_renamed(std::string_view text) {
     if (c == '\n') entries.emplace_back();
     if (c != '\n') entries.back().push_back(c);
   }
+  start_nats(entries);
   SimulatedFileSystem files;
   const SourceStateFile file(files, "a", "any");
   if (!file.save(entries)) return;

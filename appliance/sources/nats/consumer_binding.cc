@@ -549,6 +549,19 @@ bool ConsumerBinding::has_next_message(NatsConnection& connection, const Consume
   return consumer.config.filters.empty() ? may_have(">") : std::ranges::any_of(consumer.config.filters, may_have);
 }
 
+std::optional<std::uint64_t> ConsumerBinding::waiting_sequence(NatsConnection& connection,
+                                                               const ConsumerInfo& consumer) const {
+  std::optional<std::uint64_t> first;
+  for (const std::string& filter : consumer.config.filters) {
+    const auto next = stored_or_none(ask(connection, options_.domain, get_message_subject(options_.stream),
+                                         next_message_request(consumer.delivered_sequence + 1, filter),
+                                         parse_stored_message));
+    if (!next.ok()) return std::nullopt;
+    if (const auto& message = *next) first = std::min(first.value_or(message->sequence), message->sequence);
+  }
+  return first;
+}
+
 Result<ApiReply<ConsumerInfo>> ConsumerBinding::consumer_info(NatsConnection& connection,
                                                               const std::string& name) const {
   return ask(connection, options_.domain, consumer_info_subject(options_.stream, name), "", parse_consumer_info);

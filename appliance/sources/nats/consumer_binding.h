@@ -64,6 +64,8 @@ class ConsumerBinding {
 
   // From any thread.
   Result<ApiReply<ConsumerInfo>> consumer_info(NatsConnection& connection, const std::string& name) const;
+  // The sequence of a filtered consumer's next message; nothing if there is none, or no answer.
+  std::optional<std::uint64_t> waiting_sequence(NatsConnection& connection, const ConsumerInfo& consumer) const;
   std::optional<Envelope> stored(NatsConnection& connection, std::uint64_t sequence) const;
   const ConsumerNaming& naming() const { return naming_; }
 

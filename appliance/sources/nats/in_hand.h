@@ -18,6 +18,7 @@ class InHand {
   void remove(std::uint64_t sequence) { messages_.erase(sequence); }
   bool has(std::uint64_t sequence) const { return messages_.count(sequence) > 0; }
   std::size_t size() const { return messages_.size(); }
+  std::vector<std::uint64_t> sequences() const;
   void forget() { messages_.clear(); }
   // Of those that were here at `moment` already: a server that is asked later knows them all as not acknowledged.
   std::size_t count_since(Moment moment) const;

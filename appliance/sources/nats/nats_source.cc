@@ -93,11 +93,54 @@ NatsSource::~NatsSource() {
     paused_ = true;
     connection = live_;
   }
-  if (connection && connection->alive()) give_back(*connection);
+  if (connection && connection->alive()) {
+    const Moment began = steady_clock::now();
+    give_back(*connection);
+    // A server that is slow to answer must not delay the stop again.
+    if (steady_clock::now() - began < 2 * kGoodbye) watch_removals_at_stop(*connection);
+  }
   thread_.request_stop();
   if (connection) connection->abort();
   connection.reset();
   if (thread_.joinable()) thread_.join();
+  const std::lock_guard lock(mutex_);
+  note_unstored();
+  removals_.stop();
+}
+
+// For the moment at which the messages in hand are dropped.
+void NatsSource::note_unstored() {
+  std::vector<std::uint64_t> sequences = in_hand_.sequences();
+  std::erase_if(sequences, [&](std::uint64_t sequence) { return delayed_.batch().contains(sequence); });
+  removals_.note_unread(sequences);
+}
+
+// Only a paused source notes a waiting message. It has no use for one that is about to arrive.
+void NatsSource::watch_removals(NatsConnection& connection, const StreamInfo& stream, const ConsumerInfo& consumer) {
+  std::unique_lock lock(mutex_);
+  const bool paused = paused_;
+  lock.unlock();
+  removals_.look(stream, consumer, paused);
+  if (!paused || !removals_.needs_waiting_sequence()) return;
+  if (const auto waiting = consumer_binding_.waiting_sequence(connection, consumer))
+    removals_.note_waiting(stream, *waiting);
+}
+
+// Messages of other subjects that have come since the last look must not count as unread after the restart.
+void NatsSource::watch_removals_at_stop(NatsConnection& connection) {
+  std::unique_lock lock(mutex_);
+  const ConsumerInfo known = known_;
+  const std::string name = consumer_;
+  if (status_.state != SourceState::flowing || known.config.filters.empty()) return;
+  lock.unlock();
+  const auto stream = ask_stream_info(connection, options_);
+  if (!stream) return;
+  const auto told = consumer_binding_.consumer_info(connection, name);
+  const auto* consumer = told.ok() ? std::get_if<ConsumerInfo>(&*told) : nullptr;
+  if (consumer == nullptr || consumer->created != known.created) return;
+  if (consumer->pending == 0) return removals_.note_caught_up(stream->last_sequence);
+  if (const auto waiting = consumer_binding_.waiting_sequence(connection, *consumer))
+    removals_.note_waiting(*stream, *waiting);
 }
 
 // What came and was not acknowledged is handed out again soon, not only after ack_wait. Not at once: this connection's
@@ -231,6 +274,8 @@ Result<void> NatsSource::bind(NatsConnection& connection, const std::stop_token&
   note_floor(*found, found->stream.last_sequence, asked_at);
   consumer_binding_.note_beginning(*found);
   enter(connection, *found, *std::move(wear));
+  // Only this thread changes the count.
+  removals_.note_bound(found->stream, found->consumer, std::exchange(went_back_at_bind_, went_back_) != went_back_);
   watch_progress(connection, found->consumer);
   return {};
 }
@@ -245,6 +290,7 @@ void NatsSource::enter(NatsConnection& connection, const Found& found, WearPlan 
     ++incarnation_;
     goal_.last_sequence.reset();
     queue_.clear();
+    note_unstored();
     in_hand_.forget();
     delayed_.clear();
     omitted_at_.reset();
@@ -385,8 +431,10 @@ bool NatsSource::still_good(const Connection& connection, bool check_stream_too)
     return false;
   }
   const auto* consumer = std::get_if<ConsumerInfo>(&*told);
+  bool paused = false;
   {
     const std::lock_guard lock(mutex_);
+    paused = paused_;
     if (consumer == nullptr || consumer->created != known_.created) return false;
     // Edited: it may hand out less than was asked for. What was known of it before stays, for one that replaces it.
     if (consumer->config != known_.config || consumer->paused) return false;
@@ -399,10 +447,19 @@ bool NatsSource::still_good(const Connection& connection, bool check_stream_too)
     credit_.heard(steady_clock::now());
   }
   watch_progress(*connection, *consumer);
-  if (!check_stream_too) return true;
+  removals_.refresh();
+  if (!check_stream_too) {
+    if (!paused && !removals_.is_behind() && consumer->pending == 0) return true;
+    // A rollback is left to the next check.
+    const auto stream = ask_stream_info(*connection, options_);
+    if (stream && stream->last_sequence >= consumer->delivered_sequence)
+      watch_removals(*connection, *stream, *consumer);
+    return true;
+  }
   const auto stream = consumer_binding_.recheck_stream(*connection, *consumer);
   if (!stream) return false;
   note_floor({*stream, *consumer}, last, asked_at);
+  watch_removals(*connection, *stream, *consumer);
   return true;
 }
 
@@ -552,6 +609,7 @@ void NatsSource::delivered(const NatsMessage& message, const AckSubject& ack, st
   active_at_ = now;
   set_idle(false, now);
   pull_size_.note(payload.size());
+  removals_.note_received(ack.stream_sequence, ack.pending);
   if (!asked_for(options_.consumer.subjects, message.subject())) {  // never acknowledged, nor kept alive
     foreign_ = rebind_ = true;
     attention_.notify_all();
@@ -788,6 +846,7 @@ SourceStatus NatsSource::status() const {
   const std::lock_guard lock(mutex_);
   SourceStatus status = status_;
   if (status.state == SourceState::flowing) status.alerts = health_.alerts(consumer_, known_, name_may_be_shared());
+  removals_.report(status);
   handshake_.report(status, options_.nats.connect_limit);
   // The server no longer counts what it has sent, but those messages also wait for space in the spool.
   if (paused_) status.pending += in_hand_.size() - std::min(in_hand_.size(), delayed_.batch().size());

@@ -28,6 +28,7 @@
 #include "appliance/sources/nats/low_wear.h"
 #include "appliance/sources/nats/nats_source_options.h"
 #include "appliance/sources/nats/pull_credit.h"
+#include "appliance/sources/nats/removal_watch.h"
 #include "appliance/sources/nats/source_health.h"
 #include "appliance/sources/nats/stream_memory.h"
 #include "forwarder/clients/nats/nats_connection.h"
@@ -73,6 +74,9 @@ class NatsSource final : public Source, private ConsumerBinding::Owner {
   void await_work(std::unique_lock<std::mutex>& lock, Nanoseconds tick, const std::stop_token& stop);
   void set_idle(bool idle, Moment now);  // under the lock
   bool still_good(const Connection& connection, bool check_stream_too);
+  void watch_removals(NatsConnection& connection, const StreamInfo& stream, const ConsumerInfo& consumer);
+  void watch_removals_at_stop(NatsConnection& connection);
+  void note_unstored();  // under the lock
   void check_goal(NatsConnection& connection);
   void rest_unless_asked(Nanoseconds time, const std::stop_token& stop);
   void watch_progress(NatsConnection& connection, const ConsumerInfo& consumer);
@@ -111,6 +115,8 @@ class NatsSource final : public Source, private ConsumerBinding::Owner {
   const StreamMemory memory_;
   ConsumerBinding consumer_binding_{options_, memory_, *this};
   HandshakeWatch handshake_;
+  RemovalWatch removals_{options_, memory_};
+  std::uint64_t went_back_at_bind_ = 0;  // `went_back_` at the last binding; used by the thread only
   AcknowledgedMark acknowledged_;  // used by the thread only
 
   mutable std::mutex mutex_;               // guards what follows

@@ -164,6 +164,10 @@ std::unique_ptr<OwnOutput> make_own_output(std::vector<std::string> sites, std::
   return destinations.empty() ? nullptr : std::make_unique<NatsOwnOutput>(std::move(sites), std::move(destinations));
 }
 
+void report_stored_nats_losses(const std::string& state_dir, const std::string& id, SourceStatus& status) {
+  report_removed_messages(LossNotice(state_dir, removed_messages_notice(id)), status);
+}
+
 std::unique_ptr<SourceFactory> parse_nats_source(ConfigTable& in, SourceTraits& traits) {
   return std::make_unique<NatsSourceFactory>(in, traits);
 }
@@ -236,6 +240,8 @@ std::unique_ptr<Source> NatsSourceFactory::create(const SourceConfig& source, Sp
     options.bind_only = true;  // it was stopped already, and must not create a consumer without knowing its site
   }
   options.batch = source.batch;
+  options.state_dir = context().state_dir;
+  options.id = context().id;
   StreamMemory memory = stream_memory_of(options, gate);
   return std::make_unique<NatsSource>(std::move(options), std::move(memory));
 }
@@ -294,7 +300,8 @@ Result<std::unique_ptr<Sender>> NatsSourceFactory::create_sender() const {
 }
 
 SourceType nats_source_type() {
-  return {"nats", parse_nats_source, IdentityRule{Strategy::stream_sequence}, make_own_output};
+  return {"nats", parse_nats_source, IdentityRule{Strategy::stream_sequence}, make_own_output,
+          report_stored_nats_losses};
 }
 
 }  // namespace holdfast

@@ -2,11 +2,12 @@
 #pragma once
 
 #include "appliance/intake/source_type.h"
+#include "appliance/intake/state/source_state.h"
 #include "appliance/sources/nats/nats_source.h"
 
 namespace holdfast {
 
-class NatsSourceFactory final : public SourceFactory {
+class NatsSourceFactory final : public StatefulSourceFactory {
  public:
   NatsSourceFactory(ConfigTable& in, SourceTraits& traits);
 
@@ -27,7 +28,7 @@ class NatsSourceFactory final : public SourceFactory {
   const std::string& dead_letter() const { return dead_letter_; }
 
  private:
-  NatsSourceOptions options_;    // create() adds `site` and `batch`
+  NatsSourceOptions options_;    // create() adds `site`, `batch` and the context
   bool consumer_named_ = false;  // the configuration sets `consumer`
   std::string dead_letter_;      // a subject; empty: what is refused goes to quarantine
 };

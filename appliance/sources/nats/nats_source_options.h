@@ -31,6 +31,7 @@ struct NatsSourceOptions {
   Nanoseconds low_wear_delay = std::chrono::seconds(30);  // of an acknowledgement
   // Restores each record from its Holdfast-Provenance header.
   bool provenance = false;
+  std::string state_dir{}, id{};  // for removal_watch.h; `id` is as in SourceConfig
 
   NatsCli cli() const { return {nats.url, domain}; }
 };

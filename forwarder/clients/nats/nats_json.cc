@@ -224,6 +224,8 @@ ApiReply<StreamInfo> parse_stream_info(std::string_view text) {
   info.work_queue = retention == "workqueue";
   info.by_interest = retention == "interest";
   info.only_subjects = !config.has("mirror") && !config.has("sources");
+  info.is_mirror = config.has("mirror");
+  info.max_messages_per_subject = config.number("max_msgs_per_subject", 0);
   info.messages = state.count("messages");
   info.bytes = state.count("bytes");
   info.first_sequence = state.count("first_seq");

@@ -81,6 +81,8 @@ struct StreamInfo {
   // Where the stream is stored. A single leaf node reports its server name as the cluster name.
   std::string domain, cluster, server;
   std::uint64_t bytes = 0;  // of all its messages
+  std::int64_t max_messages_per_subject = 0;  // 0 or negative: no limit
+  bool is_mirror = false;
 };
 
 struct ConsumerConfig {

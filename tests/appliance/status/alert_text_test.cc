@@ -23,6 +23,7 @@
 #include "appliance/sources/mqtt/subscriber/session_losses.h"
 #include "appliance/sources/mqtt/subscriber/subscriber_health.h"
 #include "appliance/sources/nats/consumer_fit.h"
+#include "appliance/sources/nats/removal_watch.h"
 #include "appliance/sources/nats/source_health.h"
 #include "appliance/status/appliance_status.h"
 #include "appliance/status/source_silences.h"
@@ -130,6 +131,13 @@ void add_mqtt_samples(SourceStatus& source) {
 }
 
 void add_nats_samples(SourceStatus& source) {
+  for (const char* totals : {"40 0 EDGE", "0 40 EDGE", "1 39 EDGE"}) {
+    SimulatedFileSystem files;
+    LossNotice notice(files, removed_messages_notice("in"));
+    notice.add(totals);
+    EXPECT_TRUE(notice.sync().ok());
+    report_removed_messages(notice, source);
+  }
   NatsSourceOptions options;
   StreamInfo stream;
   stream.name = options.stream = "EDGE";

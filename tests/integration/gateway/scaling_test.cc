@@ -112,6 +112,49 @@ TEST(Scaling, AServerAGatewayAndAReadersDiskAreLost_EveryRecordIsStoredOnceAsIts
       "");
 }
 
+TEST(Scaling, MessagesExpireWhileTheReadersAreStopped_EachRaisesAStoredAlert) {
+  NatsServer server;
+  JetStreamClient client(server.url());
+  client.make_stream("FLEET", {"fleet.>"});
+  const DueRecord record = TestDevice{"truck-07"}.records({"telemetry.a"}).at(0);
+  const auto publish = [&](int count) {
+    for (; count > 0; --count)
+      client.publish("fleet.telemetry.a", "1",
+                     {{std::string(kProvenanceHeader), provenance_header(record, "truck-07")}});
+  };
+  const auto setup = [&](const std::string& keys) {
+    return ApplianceSetup{nats_source(server.url(), "FLEET", keys + "\nprovenance = true") +
+                          nats_target("hub", server.url())};
+  };
+  client.make_stream(kHubStream, {"telemetry.>"});
+  Appliance of_all(holdfast_binary(), setup("consumer = 'all-1'"));
+  Appliance of_some(holdfast_binary(), setup("consumer = 'telemetry-1'\nsubjects = ['fleet.telemetry.>']"));
+  publish(1);
+  for (Appliance* reader : {&of_all, &of_some}) {
+    reader->start();
+    ASSERT_TRUE(delivered(*reader, 1));
+    reader->kill9();
+  }
+  publish(40);
+  const char* expiring = R"({"name":"FLEET","subjects":["fleet.>"],"max_age":100000000})";
+  ASSERT_TRUE(client.connection().request(update_stream_subject("FLEET"), expiring, kPatience).ok());
+  ASSERT_TRUE(eventually([&] { return client.stream("FLEET").messages == 0; }));
+
+  for (Appliance* reader : {&of_all, &of_some}) {
+    reader->start();
+    ASSERT_TRUE(eventually([&] { return needs_attention(*reader, "source_messages_removed"); }));
+    const ProgramAnswer status = reader->command({"status"});
+    EXPECT_EQ(status.code, reader == &of_all ? 1 : 0) << status.out;
+    reader->kill9();
+    const std::string stored = reader->command({"status", "--json"}).out;
+    EXPECT_TRUE(has(stored, "stream FLEET removed 40 messages")) << stored;
+    EXPECT_EQ(has(stored, "They are lost"), reader == &of_all);
+    EXPECT_EQ(reader->command({"alert", "clear"}).code, 0);
+    EXPECT_EQ(reader->command({"sync"}).code, 0);
+    EXPECT_FALSE(has(reader->command({"status", "--json"}).out, "source_messages_removed"));
+  }
+}
+
 TEST(Scaling, OnlyASourceWithProvenanceRestoresARecord_AndItQuarantinesOtherMessages) {
   NatsServer server;
   JetStreamClient client(server.url());

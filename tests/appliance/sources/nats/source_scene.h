@@ -92,6 +92,8 @@ class NatsSourceTest : public ::testing::Test {
     options.stream = "S";
     options.consumer.name = "holdfast";
     options.batch = 64;
+    options.state_dir = state_.path();
+    options.id = options.name;
     options.consumer.ack_wait = seconds(5);
     return options;
   }
@@ -158,6 +160,7 @@ class NatsSourceTest : public ::testing::Test {
 
   NatsServer server_;
   SpoolMemory ledger_;
+  TemporaryDirectory state_;
 };
 
 }  // namespace holdfast
