@@ -452,7 +452,8 @@ bool NatsSource::still_good(const Connection& connection, bool check_stream_too)
     if (!paused && !removals_.is_behind() && consumer->pending == 0) return true;
     // A rollback is left to the next check.
     const auto stream = ask_stream_info(*connection, options_);
-    if (stream && stream->last_sequence >= consumer->delivered_sequence) watch_removals(*connection, *stream, *consumer);
+    if (stream && stream->last_sequence >= consumer->delivered_sequence)
+      watch_removals(*connection, *stream, *consumer);
     return true;
   }
   const auto stream = consumer_binding_.recheck_stream(*connection, *consumer);
