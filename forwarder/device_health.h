@@ -29,14 +29,15 @@ struct SpoolTotals {
   static constexpr std::size_t kMostMarks = 2;  // keeps a report within B7
 
   std::uint32_t spool = 0;          // from its uuid, so a moved card keeps it
-  std::uint16_t epoch = 0;          // from the name of the accounting epoch
+  std::uint8_t epoch = 0;           // from the name of the accounting epoch
   std::uint16_t loss_digest = 0;    // changes with each loss that `gone` does not count; 0 without such an alert
   std::uint64_t gone = 0;           // in this epoch: expired, evicted, discarded or lost
   std::chrono::seconds made_at{0};  // since 1970, by the best clock that the device has
   bool knows_time = false;          // `made_at` is trusted
   bool knows_oldest_age = false;    // DeviceHealth::oldest_age is no guess
-  bool omits_marks = false;         // a mark that was never reported did not fit
+  bool is_partial = false;          // it omits a new mark, or records that wait for a removed target
   std::vector<HubMark> marks{};
+  std::uint64_t taken = 0;  // in this epoch; it goes back on a restored card
 
   bool operator==(const SpoolTotals&) const = default;
 };

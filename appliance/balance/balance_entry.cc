@@ -124,17 +124,22 @@ Json totals_json(const SpoolTotals& totals) {
                       {"epoch", std::uint64_t{totals.epoch}},
                       {"loss_digest", std::uint64_t{totals.loss_digest}},
                       {"gone", totals.gone},
+                      {"taken", totals.taken},
                       {"made_at", std::int64_t{totals.made_at.count()}},
                       {"knows_time", totals.knows_time}};
 }
 
 SpoolTotals totals_from_json(const Json& fields) {
   return {static_cast<std::uint32_t>(fields["spool"].count()),
-          static_cast<std::uint16_t>(fields["epoch"].count()),
+          static_cast<std::uint8_t>(fields["epoch"].count()),
           static_cast<std::uint16_t>(fields["loss_digest"].count()),
           stored_count(fields["gone"]),
           std::chrono::seconds(static_cast<std::uint32_t>(fields["made_at"].count())),
-          fields["knows_time"].flag()};
+          fields["knows_time"].flag(),
+          false,
+          false,
+          {},
+          stored_count(fields["taken"])};
 }
 
 Json bound_json(const DeviceBound& bound) {

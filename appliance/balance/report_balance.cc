@@ -16,11 +16,17 @@ std::uint64_t epoch_id(const SpoolTotals& totals) {
 }
 
 // A stick may have lain in a drawer, so its counters prove nothing unless the device's clock shows that it is new.
+bool is_surely_later(const ReceivedReport& report, const ReceivedReport& previous) {
+  return !report.by_stick || made_at(report) > previous.at;
+}
+
 bool has_gone_back(const ReceivedReport& report, const ReceivedReport& previous) {
+  if (!is_surely_later(report, previous)) return false;
+  const std::optional<SpoolTotals>&totals = report.health.totals, &earlier = previous.health.totals;
+  if (totals && earlier && epoch_id(*totals) == epoch_id(*earlier) && totals->taken < earlier->taken) return true;
   const ReportStamp now = report.health.stamp.value_or(ReportStamp());
   const ReportStamp before = previous.health.stamp.value_or(ReportStamp());
-  if (now.spool == 0 || before.spool == 0 || now.next_sequence >= before.next_sequence) return false;
-  return !report.by_stick || made_at(report) > previous.at;
+  return now.spool != 0 && before.spool != 0 && now.next_sequence < before.next_sequence;
 }
 
 // B2.
@@ -33,7 +39,6 @@ bool note_former_spool(BalanceEntry& entry, const ReceivedReport& report, const 
     const auto returned = find_loss(entry.losses, LossKind::former_spool, now->spool);
     if (returned != entry.losses.end()) entry.losses.erase(returned);
   }
-  if (now) lower_reading(entry.losses, LossKind::gone, epoch_id(*now), now->gone);
   // What a restored card has lost cannot return, so its id is that of no spool.
   const auto id = before && is_other ? before->spool : static_cast<std::uint64_t>(report.at.count()) >> 12;
   const DeviceHealth& last = previous.health;
@@ -124,17 +129,32 @@ bool note_newest(BalanceEntry& entry, const ReceivedReport& report, const Receiv
                  Nanoseconds complete_until, std::optional<KnownHubs> hubs) {
   bool changed = hubs && note_absent_hubs(entry, report, complete_until, *hubs);
   if (previous == nullptr) return changed;
+  // The total falls on a restored card, and when a renamed target forgets what was withheld from it.
+  if (const auto& totals = report.health.totals; totals && is_surely_later(report, *previous))
+    changed = lower_reading(entry.losses, LossKind::gone, epoch_id(*totals), totals->gone) || changed;
   changed = note_former_spool(entry, report, *previous, complete_until) || changed;
   return note_device_alerts(entry, report, previous, complete_until) || changed;
 }
 
-DeviceBound bound_of(const ReceivedReport& report, const ReceivedReport* previous, Nanoseconds complete_until) {
+DeviceBound bound_of(const ReceivedReport& report, const ReceivedReport* previous, const BalanceEntry& entry,
+                     KnownHubs hubs) {
   const DeviceHealth& health = report.health;
   const SpoolTotals totals = health.totals.value_or(SpoolTotals());
-  DeviceBound bound{{}, totals.marks, complete_until};
+  DeviceBound bound{{}, totals.marks, complete_until(previous != nullptr ? previous->bound : nullptr, entry, hubs)};
+  // Another card may have older records.
+  if (previous != nullptr && previous->health.totals.value_or(totals).spool != totals.spool) bound.earlier = {};
+  // A report has space for only two marks.
+  if (previous != nullptr && previous->bound != nullptr) {
+    for (const HubMark& mark : previous->bound->marks) {
+      const bool is_named = std::ranges::count(bound.marks, mark.hub, &HubMark::hub) > 0;
+      if (!is_named && !is_counted(mark, entry, hubs) && bound.marks.size() + 1 < HubEntry::kMostMarks)
+        bound.marks.push_back(mark);
+    }
+  }
   if (health.backlog_records == 0) return closed_bound(report, bound, {});
-  if (health.oldest_age && totals.knows_oldest_age && !totals.omits_marks)
+  if (health.oldest_age && totals.knows_oldest_age && !totals.is_partial)
     bound.until = std::max(made_at(report) - *health.oldest_age - std::chrono::seconds(1), Nanoseconds(0));
+  if (bound.until != Nanoseconds(0)) bound.earlier = std::min(bound.earlier, bound.until);
   if (previous == nullptr) return bound;
   // A requeued record keeps its time, but joins the end of the backlog.
   if (previous->bound != nullptr && bound.until < previous->bound->requeued_at)
@@ -146,7 +166,7 @@ DeviceBound bound_of(const ReceivedReport& report, const ReceivedReport* previou
 }
 
 DeviceBound closed_bound(const ReceivedReport& report, DeviceBound bound, const std::optional<HubMark>& mark) {
-  if (report.health.totals.value_or(SpoolTotals()).omits_marks) return bound;
+  if (report.health.totals.value_or(SpoolTotals()).is_partial) return bound;
   bound.until = made_at(report);
   bound.requeued_at = Nanoseconds(0);
   if (!mark) return bound;

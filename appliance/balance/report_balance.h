@@ -25,8 +25,9 @@ bool note_totals(BalanceEntry& entry, const ReceivedReport& report, Nanoseconds 
 bool note_newest(BalanceEntry& entry, const ReceivedReport& report, const ReceivedReport* previous,
                  Nanoseconds complete_until, std::optional<KnownHubs> hubs);
 
-// `complete_until` is the site's before this report, which must have totals.
-DeviceBound bound_of(const ReceivedReport& report, const ReceivedReport* previous, Nanoseconds complete_until);
+// The report must have totals.
+DeviceBound bound_of(const ReceivedReport& report, const ReceivedReport* previous, const BalanceEntry& entry,
+                     KnownHubs hubs);
 // The report's whole backlog has been accepted, the last of it with this mark.
 DeviceBound closed_bound(const ReceivedReport& report, DeviceBound bound, const std::optional<HubMark>& mark);
 

@@ -5,9 +5,16 @@
 namespace holdfast {
 namespace {
 
-bool has_returned(const SiteLoss& loss, KnownHubs hubs) {
+bool has_returned(const SiteLoss& loss, const BalanceEntry& entry, KnownHubs hubs) {
+  const auto is_later = [&](const HubEntry& hub) { return hub.hub == loss.id && hub.at > loss.until; };
   return loss.kind == LossKind::absent_hub &&
-         std::ranges::any_of(hubs, [&](const HubEntry& hub) { return hub.hub == loss.id && hub.at > loss.until; });
+         (std::ranges::any_of(hubs, is_later) || std::ranges::any_of(entry.hubs, is_later));
+}
+
+template <typename Entry, typename Visit>
+void for_each_loss(Entry& entry, const Visit& visit) {
+  std::ranges::for_each(entry.losses, visit);
+  for (auto& hub : entry.hubs) std::ranges::for_each(hub.losses, visit);
 }
 
 void add_unique(std::vector<std::string>& codes, std::string_view code) {
@@ -18,18 +25,36 @@ void add_unique(std::vector<std::string>& codes, std::string_view code) {
 
 bool is_absent(std::uint32_t hub, const BalanceEntry& entry, KnownHubs hubs) {
   return std::ranges::any_of(entry.losses, [&](const SiteLoss& loss) {
-    return loss.kind == LossKind::absent_hub && loss.id == hub && !has_returned(loss, hubs);
+    return loss.kind == LossKind::absent_hub && loss.id == hub && !has_returned(loss, entry, hubs);
+  });
+}
+
+bool is_counted(const HubMark& mark, const BalanceEntry& entry, KnownHubs hubs) {
+  const HubEntry* hub = entry.find_hub(mark.hub);
+  return (hub != nullptr && hub->covers(mark)) || is_absent(mark.hub, entry, hubs);
+}
+
+void add_other_key(BalanceEntry& entry, const BalanceEntry& other, bool is_removed) {
+  // A new key begins with a spool's whole total, part of which the other key has already shown.
+  for_each_loss(entry, [&](SiteLoss& own) {
+    if (own.kind != LossKind::gone || own.records != own.reading) return;
+    for_each_loss(other, [&](const SiteLoss& shown) {
+      if (shown.kind == own.kind && shown.id == own.id && shown.noticed < own.noticed)
+        own.records -= std::min(own.records, shown.reading);
+    });
+    if (own.records == 0) own.noticed = Nanoseconds(0);
+  });
+  if (!is_removed) return;
+  for_each_loss(other, [&](const SiteLoss& loss) {
+    if (!is_cleared(loss, other.cleared)) entry.losses.push_back(loss);
   });
 }
 
 Nanoseconds complete_until(const DeviceBound* bound, const BalanceEntry& entry, KnownHubs hubs) {
   if (bound == nullptr) return Nanoseconds(0);
-  const auto is_counted = [&](const HubMark& mark) {
-    const HubEntry* hub = entry.find_hub(mark.hub);
-    return (hub != nullptr && hub->covers(mark)) || is_absent(mark.hub, entry, hubs);
-  };
+  const auto is_covered = [&](const HubMark& mark) { return is_counted(mark, entry, hubs); };
   Nanoseconds until = bound->earlier;
-  if (std::ranges::all_of(bound->marks, is_counted)) until = std::max(until, bound->until);
+  if (std::ranges::all_of(bound->marks, is_covered)) until = std::max(until, bound->until);
   for (const HubEntry& hub : entry.hubs) {
     if (hub.holdings.oldest && !is_absent(hub.hub, entry, hubs)) until = std::min(until, *hub.holdings.oldest);
   }
@@ -43,7 +68,8 @@ SiteBalance site_balance(const DeviceBound* bound, const BalanceEntry& entry, Kn
   const auto add = [&](const SiteLosses& losses) {
     for (const SiteLoss& loss : losses) {
       const bool is_loss = loss.records > 0 || loss.group() == LossGroup::uncounted;
-      if (is_loss && !is_cleared(loss, entry.cleared) && !has_returned(loss, hubs)) balance.losses.push_back(loss);
+      if (is_loss && !is_cleared(loss, entry.cleared) && !has_returned(loss, entry, hubs))
+        balance.losses.push_back(loss);
     }
   };
   add(entry.losses);

@@ -32,6 +32,10 @@ struct SiteBalance {
 SiteBalance site_balance(const DeviceBound* bound, const BalanceEntry& entry, KnownHubs hubs);
 // Zero if it is unknown.
 Nanoseconds complete_until(const DeviceBound* bound, const BalanceEntry& entry, KnownHubs hubs);
+// Whether the hub's entry takes the mark's records into account, or a loss does.
+bool is_counted(const HubMark& mark, const BalanceEntry& entry, KnownHubs hubs);
+// For a site that has had several keys. The losses of a key that is no longer enrolled stay with the site.
+void add_other_key(BalanceEntry& entry, const BalanceEntry& other, bool is_removed);
 // Whether a loss says that this hub is absent, and it has not been heard from since.
 bool is_absent(std::uint32_t hub, const BalanceEntry& entry, KnownHubs hubs);
 

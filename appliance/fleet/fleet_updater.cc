@@ -121,7 +121,8 @@ void FleetUpdater::balance_report(Device& device, const FleetEvent& event, const
   if (is_newest) changed = note_newest(balance, arrived, previous, complete, event.hubs) || changed;
   if (changed) store_losses(device, event, std::move(balance), true);
   if (is_newest && report.health->totals)
-    report.bound = std::make_shared<DeviceBound>(bound_of(arrived, previous, complete));
+    report.bound =
+        std::make_shared<DeviceBound>(bound_of(arrived, previous, entry.balance, event.hubs.value_or(KnownHubs())));
 }
 
 // The stored report with a later bound, if these outcomes complete its backlog. Only records that travel with the

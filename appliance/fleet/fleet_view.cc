@@ -4,6 +4,7 @@
 #include <numeric>
 #include <tuple>
 #include <unordered_map>
+#include <unordered_set>
 
 #include "appliance/fleet/alert_phrases.h"
 #include "appliance/fleet/fleet_text.h"
@@ -65,6 +66,47 @@ void add_holds(FleetRow& row, const FleetContact& contact, Nanoseconds silence) 
   }
 }
 
+// A replaced device has a new key and another spool, so no report tells what has stayed on the former one (B2).
+void add_former_backlog(BalanceEntry& balance, const FleetEntry& own, const FleetEntry& removed) {
+  if (!own.report || !own.report->health || !removed.report || !removed.report->health) return;
+  const DeviceHealth &now = *own.report->health, &last = *removed.report->health;
+  const std::uint64_t left =
+      last.backlog_records - std::min(removed.progress().settled, last.backlog_records) + last.quarantined;
+  if (left == 0 || !now.totals || !last.totals || now.totals->spool == last.totals->spool) return;
+  const Nanoseconds at = removed.report->at;
+  balance.losses.push_back({LossKind::former_spool, last.totals->spool, left,
+                            complete_until(removed.bound(), removed.balance, {}), at, "", left, at});
+}
+
+// Only a site with several stored keys needs more than its own entry.
+void add_other_keys(std::span<FleetRow> rows, const FleetEntries& entries, KnownHubs hubs) {
+  std::unordered_multimap<std::string_view, const FleetEntries::value_type*> by_site;
+  for (const auto& stored : entries) {
+    if (stored.second.report) by_site.emplace(stored.second.report->site, &stored);
+  }
+  std::unordered_set<std::string_view> enrolled;
+  for (FleetRow& row : rows) {
+    const auto [first, end] = by_site.equal_range(row.site);
+    if (first == end || (std::next(first) == end && first->second->first == row.fingerprint)) continue;
+    if (enrolled.empty()) std::ranges::for_each(rows, [&](const FleetRow& one) { enrolled.insert(one.fingerprint); });
+    const auto found = entries.find(row.fingerprint);
+    const FleetEntry own = found == entries.end() ? FleetEntry() : found->second;
+    BalanceEntry balance = own.balance;
+    for (auto other = first; other != end; ++other) {
+      const auto& [fingerprint, entry] = *other->second;
+      if (fingerprint != row.fingerprint) add_other_key(balance, entry.balance, !enrolled.contains(fingerprint));
+      if (!enrolled.contains(fingerprint)) add_former_backlog(balance, own, entry);
+    }
+    row.balance = site_balance(own.bound(), balance, hubs);
+  }
+}
+
+FleetState state_of_row(const FleetRow& row, Nanoseconds now) {
+  if (row.expected_by && now > *row.expected_by) return FleetState::late;
+  if (!row.codes().empty() || !row.unconfirmed.empty()) return FleetState::alert;
+  return row.last_contact ? FleetState::ok : FleetState::never_seen;
+}
+
 FleetRow make_fleet_row(const FleetMember& member, const FleetEntries& entries, KnownHubs hubs, Nanoseconds now) {
   FleetRow row;
   row.site = member.site;
@@ -86,9 +128,6 @@ FleetRow make_fleet_row(const FleetMember& member, const FleetEntries& entries, 
   if (row.health && !row.unconfirmed.empty()) remove_hold_alerts(*row.health);
   const std::optional<Nanoseconds> silence = longest_silence(member, row.health);
   if (row.last_contact && silence) row.expected_by = *row.last_contact + *silence;
-  if (row.last_contact) row.state = FleetState::ok;
-  if (!row.codes().empty() || !row.unconfirmed.empty()) row.state = FleetState::alert;
-  if (row.expected_by && now > *row.expected_by) row.state = FleetState::late;
   return row;
 }
 
@@ -191,8 +230,12 @@ FleetView make_fleet_view(std::span<const FleetMember> members, const FleetEntri
   rows.reserve(members.size());
   const auto whole = entries.find(kWholeHub);
   const KnownHubs hubs = whole == entries.end() ? KnownHubs() : whole->second.balance.hubs;
-  for (const FleetMember& member : members)
-    count_row(view.totals, rows.emplace_back(make_fleet_row(member, entries, hubs, now)));
+  for (const FleetMember& member : members) rows.push_back(make_fleet_row(member, entries, hubs, now));
+  add_other_keys(rows, entries, hubs);
+  for (FleetRow& row : rows) {
+    row.state = state_of_row(row, now);
+    count_row(view.totals, row);
+  }
   std::unordered_map<std::string_view, std::size_t> keys_by_site;
   for (const FleetMember& member : members) ++keys_by_site[member.site];
   for (FleetRow& row : rows) row.shares_site = keys_by_site[row.site] > 1;

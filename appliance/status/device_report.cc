@@ -124,7 +124,11 @@ std::uint16_t loss_digest(const ApplianceStatus& status) {
 SpoolTotals spool_totals(const ApplianceStatus& status, const TargetStatus* queue) {
   const Totals& totals = status.spool.totals;
   SpoolTotals report;
-  report.epoch = static_cast<std::uint16_t>(crc32c(as_bytes(status.spool.era)));
+  report.epoch = static_cast<std::uint8_t>(crc32c(as_bytes(status.spool.era)));
+  report.taken = totals.taken;
+  // Those may be the records of this very gateway, under the target's former name.
+  report.is_partial = std::ranges::any_of(
+      status.spool.targets, [](const TargetStatus& one) { return !one.active && one.waiting_records > 0; });
   report.loss_digest = loss_digest(status);
   report.gone = totals.expired + totals.discarded + totals.lost + (queue != nullptr ? queue->left_without : 0);
   report.made_at = std::chrono::floor<std::chrono::seconds>(status.clock.true_time.value_or(status.wall.since_1970));

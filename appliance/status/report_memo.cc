@@ -84,7 +84,7 @@ void ReportMemo::complete(std::string_view target, DeviceHealth& report) const {
     if (totals.marks.size() < SpoolTotals::kMostMarks) {
       totals.marks.push_back(kept.mark);
     } else {
-      totals.omits_marks = totals.omits_marks || kept.reports == 0;
+      totals.is_partial = totals.is_partial || kept.reports == 0;
     }
   }
 }

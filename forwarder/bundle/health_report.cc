@@ -89,30 +89,32 @@ Number read_fixed(VarintReader& in) {
   return in.good() ? load_le<Number>(bytes.data()) : Number{0};
 }
 
-constexpr unsigned kKnowsTime = 1, kKnowsOldestAge = 2, kOmitsMarks = 4, kMarksShift = 3, kMarksMask = 3;
+constexpr unsigned kKnowsTime = 1, kKnowsOldestAge = 2, kIsPartial = 4, kMarksShift = 3, kMarksMask = 3;
 
 void write_totals(VarintWriter& out, const SpoolTotals& totals) {
   const std::size_t marks = std::min(totals.marks.size(), SpoolTotals::kMostMarks);
   out.number((totals.knows_time ? kKnowsTime : 0) | (totals.knows_oldest_age ? kKnowsOldestAge : 0) |
-             (totals.omits_marks ? kOmitsMarks : 0) | marks << kMarksShift);
+             (totals.is_partial ? kIsPartial : 0) | marks << kMarksShift);
   write_fixed(out, totals.spool);
   write_fixed(out, totals.epoch);
   write_fixed(out, totals.loss_digest);
   write_fixed(out, static_cast<std::uint32_t>(std::clamp<std::int64_t>(totals.made_at.count(), 0, UINT32_MAX)));
   out.number(totals.gone);
+  out.number(totals.taken);
   for (std::size_t i = 0; i < marks; ++i) write_mark(totals.marks[i], out);
 }
 
 std::optional<SpoolTotals> read_totals(VarintReader& in) {
   const std::uint64_t flags = in.number();
   SpoolTotals totals{.spool = read_fixed<std::uint32_t>(in),
-                     .epoch = read_fixed<std::uint16_t>(in),
+                     .epoch = read_fixed<std::uint8_t>(in),
                      .loss_digest = read_fixed<std::uint16_t>(in),
                      .knows_time = (flags & kKnowsTime) != 0,
                      .knows_oldest_age = (flags & kKnowsOldestAge) != 0,
-                     .omits_marks = (flags & kOmitsMarks) != 0};
+                     .is_partial = (flags & kIsPartial) != 0};
   totals.made_at = std::chrono::seconds(read_fixed<std::uint32_t>(in));
   totals.gone = in.number(kLargestTotal);
+  totals.taken = in.number(kLargestTotal);
   const std::uint64_t marks = flags >> kMarksShift & kMarksMask;
   if (marks > SpoolTotals::kMostMarks) return std::nullopt;
   while (totals.marks.size() < marks) totals.marks.push_back(read_mark(in));

@@ -269,14 +269,17 @@ void HubBalance::publish(FleetService& fleet, const DeviceTable& devices, Pace p
   const Nanoseconds now = Progress::now();
   const SpoolStatus status = spool_->status();
   const auto records = static_cast<std::int64_t>(status.in_custody + status.quarantined);
-  const bool may_count = pace == Pace::at_once || now - counted_at_ >= kCensusPauseFactor * cost_per_record_ * records;
+  // A backlog that has shrunk is counted sooner.
+  const Nanoseconds cost = records >= counted_records_ ? census_took_ : census_took_ / counted_records_ * records;
+  const bool may_count = pace == Pace::at_once || now - counted_at_ >= kCensusPauseFactor * cost;
   const bool is_full_pass = !full_pass_at_ || now - *full_pass_at_ >= kFullPassEvery;
   if (may_count && !fleet.is_loading() && is_due(status, is_full_pass)) {
     if (is_full_pass) check_stored_reports(fleet, devices);
     if (count_and_publish(fleet, devices, stop)) {
       if (is_full_pass) full_pass_at_ = now;
       counted_at_ = Progress::now();
-      cost_per_record_ = (counted_at_ - now) / std::max<std::int64_t>(records, 1);
+      census_took_ = counted_at_ - now;
+      counted_records_ = records;
     } else {
       counted_state_.reset();
     }
@@ -286,9 +289,9 @@ void HubBalance::publish(FleetService& fleet, const DeviceTable& devices, Pace p
       .hub = accounts_.hub(), .at = system_clock().wall().since_1970, .place = place_of_hub(directory_)};
   const bool must_save = has_finding_ || now >= save_at_;
   lock.unlock();
-  if (full_pass_at_ && (!renewed_at_ || now - *renewed_at_ >= kRenewHubEntryEvery)) {
+  if (full_pass_at_ && (!renewed_at_ || std::chrono::abs(whole.at - *renewed_at_) >= kRenewHubEntryEvery)) {
     fleet.put_hub(whole, kWholeHub, !renewed_at_);
-    renewed_at_ = now;
+    renewed_at_ = whole.at;
   }
   if (must_save) save();
 }

@@ -91,8 +91,10 @@ class HubBalance {
   std::uint32_t counted_run_ = 0;
   std::optional<std::array<std::uint64_t, 4>> counted_state_;
   std::map<std::string, Published> published_;
-  Nanoseconds counted_at_{0}, cost_per_record_{0};
-  std::optional<Nanoseconds> full_pass_at_, renewed_at_;
+  Nanoseconds counted_at_{0}, census_took_{0};
+  std::int64_t counted_records_ = 0;
+  std::optional<Nanoseconds> full_pass_at_;
+  std::optional<Nanoseconds> renewed_at_;  // by the wall clock, by which others judge it
 };
 
 }  // namespace holdfast

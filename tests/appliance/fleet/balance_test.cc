@@ -19,7 +19,7 @@ using namespace std::chrono_literals;
 
 // One device, and a gateway's store in which every value passes through its JSON.
 struct BalancedSite {
-  explicit BalancedSite(bool by_stick = false) : updater(by_stick, 1min) {}
+  explicit BalancedSite(bool by_stick = false) : updater(std::make_unique<FleetUpdater>(by_stick, 1min)) {}
 
   // A report that is made now.
   DeviceHealth make(std::uint64_t backlog = 0) {
@@ -37,20 +37,23 @@ struct BalancedSite {
   }
   void store(const BalanceValue& value) { apply_fleet_value(entries, value.key, value.text); }
   void store(const FleetUpdater::Values& values) {
-    if (const auto losses = updater.take_losses()) store({losses->key, losses->balance});
+    if (const auto losses = updater->take_losses()) store({losses->key, losses->balance});
     for (const FleetContact& value : values) store({fleet_key(fingerprint, value), fleet_value(value)});
   }
-  void report(const DeviceHealth& health) { store(updater.contact(event(), health, "")); }
+  void report(const DeviceHealth& health) { store(updater->contact(event(), health, "")); }
   // The last `records` before next_sequence are delivered.
   void deliver(std::uint64_t records, const std::optional<ReportStamp>& stamp = {}, std::optional<HubMark> mark = {}) {
     std::vector<FleetOutcome> outcomes;
     for (; records > 0; --records)
       outcomes.push_back({.subject = "a", .sequence = next_sequence - records, .mark = mark});
-    store(updater.outcomes(event(), outcomes, stamp));
+    store(updater->outcomes(event(), outcomes, stamp));
   }
   void clear() {
     ClearedAt cleared = entries[fingerprint].balance.cleared;
-    for (const SiteLoss& loss : balance().losses) cleared.at(static_cast<std::size_t>(loss.group())) = loss.noticed;
+    for (const SiteLoss& loss : balance().losses) {
+      Nanoseconds& at = cleared.at(static_cast<std::size_t>(loss.group()));
+      at = std::max(at, loss.noticed);
+    }
     store(cleared_value(fingerprint, cleared));
   }
   FleetView view() const { return make_fleet_view({&member, 1}, entries, now); }
@@ -59,7 +62,7 @@ struct BalancedSite {
 
   const FleetMember member{{}, "truck"};
   const std::string fingerprint = member.key.fingerprint();
-  FleetUpdater updater;
+  std::unique_ptr<FleetUpdater> updater;
   FleetEntries entries;
   Nanoseconds now = 1'800'000'000s;
   SpoolTotals totals{.spool = 1, .knows_time = true, .knows_oldest_age = true};
@@ -136,8 +139,10 @@ TEST(BalanceRules, NewCard_LeavesTheLastBacklogGone_UntilTheFormerReturns) {
   EXPECT_EQ(site.balance().gone, 377U);
   EXPECT_EQ(site.balance().loss_codes(), std::vector<std::string>{kSpoolReplaced});
   site.totals.spool = 1;
-  site.report(site.make(0));
+  site.report(site.make(377));
   EXPECT_EQ(site.balance().gone, 0U);
+  EXPECT_FALSE(site.balance().complete_until) << "its old records wait again";
+  site.report(site.make(0));
   EXPECT_FALSE(site.is_complete()) << "the second card may hold records that it never reported";
 }
 
@@ -149,6 +154,58 @@ TEST(BalanceRules, NewCard_FromAnImageOfTheSameSpool_IsNoticedByItsSequence) {
   site.report(site.make());
   site.report(site.make());
   EXPECT_EQ(site.balance().gone, 9U);
+
+  site.totals.taken = 50;
+  site.report(site.make(4));
+  site.totals.taken = 40;
+  site.report(site.make());
+  EXPECT_EQ(site.balance().gone, 13U) << "restarts can raise the sequence before the first report";
+}
+
+TEST(BalanceRules, NewCard_WithANewKey_KeepsTheLossesOfTheSite_AndRepeatsNoClearedOne) {
+  BalancedSite site;
+  site.totals.gone = 500;
+  site.report(site.make());
+  site.clear();
+  site.totals.gone = 520;
+  site.report(site.make(377));
+  site.entries[std::string(32, 'a')] = std::exchange(site.entries[site.fingerprint], {});
+  site.updater = std::make_unique<FleetUpdater>(false, 1min);
+  site.report(site.make());
+  EXPECT_EQ(site.balance().gone, 20U) << "only the key has changed";
+  site.entries[site.fingerprint] = {};
+  site.updater = std::make_unique<FleetUpdater>(false, 1min);
+  site.totals = {.spool = 2, .knows_time = true};
+  site.report(site.make());
+  EXPECT_EQ(site.balance().gone, 397U);
+  site.clear();
+  EXPECT_TRUE(site.is_complete());
+}
+
+TEST(BalanceRules, Totals_ThatFall_HideNoLaterLoss) {
+  BalancedSite site;
+  for (const std::uint64_t gone : {500U, 0U, 7U}) {
+    site.clear();
+    site.totals.gone = gone;
+    site.report(site.make());
+  }
+  EXPECT_EQ(site.balance().gone, 7U);
+}
+
+TEST(BalanceRules, CompleteUntil_StaysWhileAReportOmitsRecordsOrAnUncountedMark) {
+  BalancedSite site;
+  site.store(hub_value(kWholeHub, {.hub = 7, .at = site.now + 9h, .place = 1}));
+  site.report(site.make());
+  const Nanoseconds first = site.now;
+  site.totals.is_partial = true;
+  site.totals.marks = {{7, 1, 3, 3}};
+  site.report(site.make());
+  EXPECT_EQ(site.balance().complete_until, first);
+  site.totals = {.spool = 1, .knows_time = true};
+  site.report(site.make());
+  EXPECT_EQ(site.balance().complete_until, first);
+  site.store(hub_value(site.fingerprint, {7, site.now, {}, {{7, 1, 3, 3}}}));
+  EXPECT_TRUE(site.is_complete());
 }
 
 TEST(BalanceRules, CompleteUntil_IgnoresDeliveriesThatMayBeRepeats) {
@@ -372,7 +429,7 @@ TEST(BalanceWire, StaysWithinItsBytes_AndIsReadBack) {
   const HubMark mark{UINT32_MAX, UINT16_MAX, (1U << 28U) - 1, (1U << 28U) - 1};
   DeviceHealth health{.version = "0.5.0", .stamp = ReportStamp{1, 1, 1, 1}};
   const std::size_t plain_report = encode_health(health).size();
-  health.totals = {UINT32_MAX, 3, 5, UINT32_MAX, 1'800'000'000s, true, true, true, {mark, mark}};
+  health.totals = {UINT32_MAX, 3, 5, mark.records, 1'800'000'000s, true, true, true, {mark, mark}, mark.records};
   EXPECT_LE(encode_health(health).size(), plain_report + 48);
   EXPECT_EQ(decode_health(encode_health(health)), health);
 
