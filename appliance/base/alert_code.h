@@ -135,8 +135,8 @@ inline constexpr auto kAlertTypes = std::to_array<AlertType>({
      DataEffect::none, std::chrono::minutes(10)},
     {AlertGroup::source, "source_messages_removed", "a stream removed messages before they were read",
      "A NATS stream's limits or a purge removed messages that the source had not read, perhaps while holdfast was "
-     "stopped. The alert gives their number. It is a warning if they may all have had subjects that the source does "
-     "not read. Raise the stream's limits. This loss alert stays until it is cleared.",
+     "stopped. The alert gives their number, which can include subjects that the source does not read. Raise the "
+     "stream's limits. This loss alert stays until it is cleared.",
      DataEffect::loss},
     {AlertGroup::source, "source_no_stream", "a source's stream is missing", "The stream does not exist."},
     {AlertGroup::source, "source_not_connected", "a source is not connected",

@@ -67,7 +67,7 @@ void report_removed_messages(const LossNotice& notice, SourceStatus& status) {
        .about = "",
        .problem = removals_text(noticed),
        .action = "unless the stream was purged, raise its max_age, max_msgs or max_bytes. " + notice.how_to_clear(),
-       .on_hold = noticed.totals.lost > 0 || noticed.totals.unknown == 0,
+       .on_hold = true,
        .safety = "records that reached the spool are safe",
        .tally = notice.tally()});
 }

@@ -144,7 +144,7 @@ TEST(Scaling, MessagesExpireWhileTheReadersAreStopped_EachRaisesAStoredAlert) {
     reader->start();
     ASSERT_TRUE(eventually([&] { return needs_attention(*reader, "source_messages_removed"); }));
     const ProgramAnswer status = reader->command({"status"});
-    EXPECT_EQ(status.code, reader == &of_all ? 1 : 0) << status.out;
+    EXPECT_EQ(status.code, 1) << status.out;
     reader->kill9();
     const std::string stored = reader->command({"status", "--json"}).out;
     EXPECT_TRUE(has(stored, "stream FLEET removed 40 messages")) << stored;

@@ -186,7 +186,7 @@ TEST_F(RemovedMessages, FilteredSource_ClaimsOnlyWhatItKnows) {
   std::filesystem::remove(state_ / loss_notice_name(removed_messages_notice("local")));
   publish("s.b", 17);
   run();
-  EXPECT_TRUE(alert().starts_with("warning: stream S removed 7 messages")) << alert();
+  EXPECT_TRUE(alert().starts_with("stream S removed 7 messages")) << alert();
 }
 
 TEST_F(RemovedMessages, WorkQueue_ThatOthersEmptyDuringAStop_RaisesNoAlert) {
