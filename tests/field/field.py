@@ -1,0 +1,124 @@
+"""Runs small fleets through events that a seed draws, and judges them by what reaches the destination.
+
+Odd seeds have only harmless events, and even seeds also destructive ones. A failing seed prints its events, and keeps
+its logs and state. Exits with 0 if every seed passed, and with 77 if PostgreSQL is not installed.
+"""
+
+import argparse
+import os
+import re
+import shutil
+import signal
+import subprocess
+import sys
+import tempfile
+import time
+import traceback
+from concurrent.futures import ThreadPoolExecutor, as_completed
+from contextlib import ExitStack
+from pathlib import Path
+
+from field_checks import Judge
+from field_database import Postgres, find_postgres
+from field_host import interrupted
+from field_scenario import Scenario
+from field_world import Programs, World
+from soak_producers import PATIENCE_S
+
+SKIPPED = 77
+BUILD = Path(__file__).resolve().parents[2] / "build/dev"
+
+
+def run_seed(seed: int, options: argparse.Namespace, server: Postgres, directory: Path) -> tuple[bool, str]:
+    """Returns whether the seed passed, and its report."""
+    directory.mkdir()
+    world = World(seed, Programs(options.program, options.old_program, options.clock_library), server, directory)
+    judge = Judge(world)
+    problems = []
+    summary = ""
+    try:
+        with ExitStack() as cleanup:
+            world.build(cleanup)
+            Scenario(world, judge, options.patience).run()
+            produced = sum(len(device.messages) for device in world.devices)
+            missing = sum(map(len, judge.missing().values()))
+            summary = f"{produced} messages, {missing} missing, --complete passed {judge.claims} times, "
+    except (OSError, subprocess.SubprocessError) as error:
+        problems.append(f"the scenario stopped: {error}")
+    except Exception:
+        problems.append(f"the scenario stopped: {traceback.format_exc()}")
+    problems += [f"{check.value} fails: {text}" for check, text in judge.failures.items()]
+    kind = ", ".join(world.destructive_events) or "harmless"
+    lines = [f"seed {seed} {'FAILED' if problems else 'passed'} ({kind}): {summary}{world.elapsed_s():.0f} s"]
+    if problems or options.keep:
+        lines += [f"    {line}" for line in (*world.history, *problems, f"logs and state: {directory}")]
+    else:
+        shutil.rmtree(directory)
+    return not problems, "\n".join(lines)
+
+
+def seed_range(text: str) -> range:
+    match = re.fullmatch(r"(\d{1,9})(?:\.\.(\d{1,9}))?", text)
+    if not match or int(match[2] or match[1]) < int(match[1]):
+        raise argparse.ArgumentTypeError(f"'{text}' is neither a seed nor a range such as 1..100")
+    return range(int(match[1]), int(match[2] or match[1]) + 1)
+
+
+def existing_file(text: str) -> Path:
+    if not Path(text).is_file():
+        raise argparse.ArgumentTypeError(f"{text} does not exist; build the targets holdfast and staged_clock")
+    return Path(text).resolve()
+
+
+def parse_options() -> argparse.Namespace:
+    parser = argparse.ArgumentParser(prog="tests/field/run.sh", description=__doc__)
+    add = parser.add_argument
+    add("--seeds", type=seed_range, default="1..20", metavar="A..B", help="or one seed; default: 1..20")
+    add("--program", type=existing_file, default=str(BUILD / "holdfast"), help="default: the dev build")
+    add("--old-program", type=existing_file, help="release 0.4.0 or later, from which every fourth seed upgrades")
+    library = str(BUILD / "tests/libstaged_clock.so")
+    add("--clock-library", type=existing_file, default=library, help="default: that of the dev build")
+    add("--jobs", type=int, default=3 * len(os.sched_getaffinity(0)), help="seeds at a time; default: 3 per core")
+    add("--patience", type=float, default=PATIENCE_S, help=f"seconds to wait for progress; default: {PATIENCE_S}")
+    add("--keep", action="store_true", help="print the events and keep the files of passing seeds too")
+    options = parser.parse_args()
+    if options.jobs <= 0 or options.patience <= 0:
+        parser.error("--jobs and --patience must be positive")
+    return options
+
+
+def main() -> int:
+    options = parse_options()
+    postgres = find_postgres()
+    if not postgres:
+        print("skipped: PostgreSQL is not installed")
+        return SKIPPED
+    if not options.old_program:
+        print("upgrades are skipped, because no --old-program was given: those events only restart the program")
+    for number in (signal.SIGINT, signal.SIGTERM):
+        signal.signal(number, lambda *_: interrupted.set())
+    began = time.monotonic()
+    directory = Path(tempfile.mkdtemp(prefix="holdfast-field-"))
+    directory.chmod(0o711)  # for PostgreSQL's user
+    failed = []
+    with ExitStack() as cleanup:
+        server = Postgres(postgres, directory / "postgres", cleanup)
+        pool = ThreadPoolExecutor(options.jobs)
+        cleanup.callback(pool.shutdown, cancel_futures=True)
+        runs = {pool.submit(run_seed, seed, options, server, directory / str(seed)): seed for seed in options.seeds}
+        for run in as_completed(runs):
+            if interrupted.is_set():
+                print(f"interrupted; logs and state: {directory}")
+                return 1
+            passed, report = run.result()
+            print(report, flush=True)
+            failed += [] if passed else [runs[run]]
+    if not any(directory.iterdir()):
+        directory.rmdir()
+    verdict = f"seeds {sorted(failed)} of {len(runs)} failed" if failed else f"all {len(runs)} seeds passed"
+    print(f"{verdict} in {time.monotonic() - began:.0f} s, with {sum(os.times()[:4]):.0f} s of processor time")
+    return 1 if failed else 0
+
+
+if __name__ == "__main__":
+    sys.exit(main())

@@ -1,0 +1,402 @@
+"""The events that a seed draws from.
+
+To add one, write a function with `@event`. Its first argument lists the devices or gateways to which the event can
+happen now. A destructive event also marks the messages that it may destroy, with `endanger`.
+"""
+
+import shutil
+from collections.abc import Callable, Sequence
+from dataclasses import dataclass
+from datetime import datetime
+from typing import Any, TypeVar
+
+from field_device import BootClock, Device, Uplink
+from field_host import Host, copy_tree, reserve_port
+from field_hub import Gateway, Hub
+from field_relay import Condition
+from field_world import HOUR_S, World
+
+T = TypeVar("T")
+SMALL_SPOOL_RECORDS = 40
+REPORT_TRANSIT_S = 5  # from the making of a report to its time in the fleet view, by link
+
+
+@dataclass(frozen=True)
+class Event:
+    action: Callable[[World, Any], None]
+    subjects: Callable[[World], Sequence[Any]]
+    weight: float
+    is_destructive: bool
+
+
+EVENTS: list[Event] = []
+
+
+def event(
+    subjects: Callable[[World], Sequence[T]], weight: float = 1, destructive: bool = False
+) -> Callable[[Callable[[World, T], None]], Callable[[World, T], None]]:
+    def register(action: Callable[[World, T], None]) -> Callable[[World, T], None]:
+        EVENTS.append(Event(action, subjects, weight, destructive))
+        return action
+
+    return register
+
+
+def draw_event(world: World, destructive: bool) -> None:
+    possible = [each for each in EVENTS if each.is_destructive == destructive and each.subjects(world)]
+    chosen = world.dice.choices(possible, [each.weight for each in possible])[0]
+    subject = world.dice.choice(chosen.subjects(world))
+    world.note(chosen.action.__name__ + (f" {subject.name}" if isinstance(subject, Host) else ""))
+    if destructive:
+        world.destructive_events.append(chosen.action.__name__)
+    chosen.action(world, subject)
+
+
+def devices(world: World) -> list[Device]:
+    return world.devices
+
+
+def running_devices(world: World) -> list[Device]:
+    return [device for device in world.devices if device.process]
+
+
+def linked_devices(world: World) -> list[Device]:
+    return [device for device in world.devices if device.plan.uplink is not Uplink.STICK]
+
+
+def gateways(world: World) -> list[Gateway]:
+    return world.hub.gateways
+
+
+def hub_if(condition: Callable[[World], object]) -> Callable[[World], list[Hub]]:
+    return lambda world: [world.hub] if condition(world) else []
+
+
+the_hub = hub_if(lambda world: True)
+
+
+# Daily work
+
+
+@event(devices, weight=4)
+def deliver(world: World, device: Device) -> None:
+    world.deliver(device)
+
+
+@event(linked_devices, weight=3)
+def boot_sync_and_shut_down(world: World, device: Device) -> None:
+    device.shut_down()
+    world.produce(device)
+    world.sync(device)
+    device.shut_down()
+
+
+@event(linked_devices)
+def sync_without_service(world: World, device: Device) -> None:
+    device.shut_down()
+    world.write_files(device)
+    world.sync(device)
+    device.shut_down()
+
+
+@event(the_hub, weight=2)
+def time_passes(world: World, hub: Hub) -> None:
+    world.skip_time(world.dice.choice([1, 14, 14, 72, 240]) * HOUR_S)
+
+
+@event(lambda world: [device for device in running_devices(world) if device.plan.boot_clock is not BootClock.NTP])
+def ntp_sets_clock(world: World, device: Device) -> None:
+    device.clock.synchronise()
+
+
+# Crashes
+
+
+@event(devices)
+def kill_device(world: World, device: Device) -> None:
+    world.produce(device)
+    device.kill()
+    device.start()
+
+
+@event(devices, weight=2)
+def cut_device_power(world: World, device: Device) -> None:
+    world.produce(device)
+    device.cut_power()
+
+
+@event(gateways)
+def kill_gateway(world: World, gateway: Gateway) -> None:
+    gateway.kill()
+    gateway.start()
+
+
+@event(the_hub)
+def cut_hub_power(world: World, hub: Hub) -> None:
+    for gateway in hub.gateways:
+        gateway.kill()
+    hub.boot()
+    world.start_gateways()
+
+
+# Links and the database
+
+
+@event(linked_devices)
+def cut_link(world: World, device: Device) -> None:
+    device.link.change(Condition.DOWN)
+
+
+@event(linked_devices, weight=1.5)
+def lose_receipts(world: World, device: Device) -> None:
+    before = device.link.condition
+    device.link.change(Condition.UP)
+    world.produce(device)
+    device.link.change(Condition.LOSES_REPLIES)
+    world.produce(device)
+    world.sync(device)
+    device.link.change(before)
+
+
+@event(lambda world: [device for device in world.devices if device.link.condition is not Condition.UP], weight=3)
+def repair_link(world: World, device: Device) -> None:
+    device.link.change(Condition.UP)
+
+
+@event(the_hub, weight=1.5)
+def database_is_down(world: World, hub: Hub) -> None:
+    hub.database_link.change(Condition.DOWN)
+
+
+@event(the_hub)
+def database_is_slow(world: World, hub: Hub) -> None:
+    hub.database_link.change(Condition.SLOW)
+
+
+@event(the_hub, weight=0.5)
+def database_rejects_rows(world: World, hub: Hub) -> None:
+    hub.table.reject(world.dice.choice(["reading.mqtt", "reading.csv"]))
+
+
+@event(hub_if(lambda world: world.hub.database_link.condition is not Condition.UP), weight=3)
+def repair_database(world: World, hub: Hub) -> None:
+    hub.database_link.change(Condition.UP)
+    for gateway in hub.gateways if hub.plan.has_spool else []:
+        gateway.run("target", "kick", "database")
+
+
+# Sticks
+
+
+@event(devices, weight=3)
+def load_stick(world: World, device: Device) -> None:
+    stick = world.stick(world.dice.choice(world.sticks))
+    world.note(f"  {stick.name}")
+    device.load(stick)
+
+
+@event(hub_if(lambda world: world.used_sticks), weight=3)
+def unload_stick(world: World, hub: Hub) -> None:
+    stick = world.dice.choice(world.used_sticks)
+    world.note(f"  {stick.name} at {world.gateway.name}")
+    world.gateway.carry("unload", stick)
+
+
+@event(devices)
+def swap_two_sticks(world: World, device: Device) -> None:
+    """Each stick is loaded before the other's receipts are back, and they may overtake each other."""
+    for stick in world.sticks:
+        world.produce(device)
+        device.load(world.stick(stick))
+    for stick in world.dice.sample(world.sticks, 2):
+        world.note(f"  {stick.name} is unloaded at {world.gateway.name}")
+        world.gateway.carry("unload", stick)
+
+
+@event(hub_if(lambda world: world.used_sticks), weight=0.5)
+def lose_stick(world: World, hub: Hub) -> None:
+    stick = world.dice.choice(world.used_sticks)
+    world.note(f"  {stick.name} is replaced, and loaded with --again")
+    shutil.rmtree(stick)
+    world.used_sticks.remove(stick)
+    for device in world.devices:
+        device.load(world.stick(stick), "--again")
+
+
+# Administration
+
+
+@event(lambda world: [host for host in world.hosts if host.process], weight=2)
+def reload(world: World, host: Host) -> None:
+    host.reloads += 1
+    host.configure()
+
+
+@event(lambda world: world.awaiting_upgrade, weight=6)
+def upgrade(world: World, host: Host) -> None:
+    world.upgrade(host)
+
+
+@event(hub_if(lambda world: world.hub_plan.has_tls))
+def renew_certificate(world: World, hub: Hub) -> None:
+    hub.renew_certificate()
+    for device in world.devices:
+        device.link.disconnect()
+
+
+@event(devices, weight=0.7)
+def rotate_device_key(world: World, device: Device) -> None:
+    former_key = device.public_key
+    device.add_key()
+    world.gateway.run("gateway", "add", device.public_key, device.site, ">", "--another-key")
+    world.hub.configure()
+    device.configure()
+    world.gateway.run("gateway", "remove", former_key)
+
+
+@event(the_hub, weight=0.5)
+def rotate_gateway_key(world: World, hub: Hub) -> None:
+    hub.keys = hub.keys[-1:]
+    hub.add_key()
+    hub.configure()
+    for device in world.devices:
+        device.configure()
+
+
+@event(lambda world: world.hosts if world.hub_plan.has_spool else world.devices, weight=0.7)
+def rotate_spool_key(world: World, host: Host) -> None:
+    host.stop()
+    host.run("key", "rotate")
+    host.start()
+
+
+@event(devices, weight=0.7)
+def rename_site(world: World, device: Device) -> None:
+    former = device.site
+    device.sites.append(f"{device.name}-no{len(device.sites) + 1}")
+    lines = [line for line in world.hub.devices_file.read_text().splitlines() if line.split()[0] != former]
+    lines = [f"{device.public_key} {device.site} >" if device.public_key in line else line for line in lines]
+    if world.dice.random() < 0.5:
+        lines.append(f"{device.site} formerly {' '.join(device.sites[:-1])}")
+        world.note(f"  {lines[-1]}")
+    edited = world.hub.devices_file.with_suffix(".new")
+    edited.write_text("\n".join(lines) + "\n")
+    edited.rename(world.hub.devices_file)
+    world.hub.configure()
+    device.configure()
+
+
+@event(devices, weight=0.7)
+def move_card(world: World, device: Device) -> None:
+    device.shut_down()
+    device.copy_state()
+    device.clock_at_shutdown -= 1000 * HOUR_S  # that of the other board
+
+
+@event(the_hub, weight=0.7)
+def move_hub(world: World, hub: Hub) -> None:
+    for gateway in hub.gateways:
+        gateway.stop()
+        gateway.copy_state()
+        gateway.port = reserve_port(world.cleanup)
+    hub.boot()
+    hub.configure()
+    world.start_gateways()
+    world.use_gateway(world.gateway)
+
+
+@event(lambda world: [gateway for gateway in world.hub.gateways if gateway is not world.gateway], weight=3)
+def switch_to_gateway(world: World, gateway: Gateway) -> None:
+    world.use_gateway(gateway)
+
+
+@event(gateways, weight=0.7)
+def back_up_gateway(world: World, gateway: Gateway) -> None:
+    for device in world.devices if world.is_destructive else []:
+        world.reported_at_backup[gateway.name, device.name] = last_report(gateway, device)
+    gateway.stop()
+    copy_tree(gateway.state, gateway.backup)
+    gateway.start()
+
+
+# Destructive events
+
+
+def last_report(gateway: Gateway, device: Device) -> float:
+    """Returns a time before which the device made its last report that the hub has."""
+    arrived = gateway.fleet()[device.site]["reported_at"]
+    if arrived is None:
+        return 0
+    return min(datetime.fromisoformat(arrived).timestamp() - REPORT_TRANSIT_S, device.first_load)
+
+
+def endanger(device: Device) -> None:
+    for message in device.messages:
+        message.endangered = True
+
+
+def confirm_without_delivering(world: World, gateway: Gateway) -> None:
+    """Usually leaves the only copy of some records in the gateway's spool."""
+    if world.dice.random() < 0.8:
+        world.use_gateway(gateway)
+        world.hub.database_link.change(Condition.DOWN)
+        world.note(f"  the database is down, and the devices use {gateway.name}")
+        device = world.dice.choice(world.devices)
+        world.produce(device)
+        world.deliver(device)
+    for device in world.devices if world.hub_plan.has_spool else []:
+        endanger(device)
+
+
+@event(gateways, destructive=True)
+def restore_gateway(world: World, gateway: Gateway) -> None:
+    confirm_without_delivering(world, gateway)
+    gateway.kill()
+    copy_tree(gateway.backup, gateway.state)
+    gateway.start()
+
+
+# If both the hub's state and a device's card are lost, nothing is left that knows of the records.
+@event(lambda world: [] if "replace_card" in world.destructive_events else gateways(world), destructive=True)
+def rebuild_gateway(world: World, gateway: Gateway) -> None:
+    confirm_without_delivering(world, gateway)
+    gateway.kill()
+    gateway.erase_state()
+    gateway.start()
+
+
+@event(lambda world: [] if "rebuild_gateway" in world.destructive_events else devices(world), destructive=True)
+def replace_card(world: World, device: Device) -> None:
+    if device.plan.uplink is not Uplink.STICK and world.dice.random() < 0.7:
+        before = device.link.condition
+        device.link.change(Condition.DOWN)
+        world.produce(device)
+        device.cut_power()
+        device.link.change(before)
+    else:
+        world.produce(device)
+        device.cut_power()
+    # A restored hub goes back to the report in its backup.
+    at_backups = [world.reported_at_backup[gateway.name, device.name] for gateway in world.hub.gateways]
+    reported = min(last_report(world.gateway, device), *at_backups)
+    endanger(device)
+    for message in device.messages:
+        if message.accepted_by >= reported:
+            message.loss_code = "spool_replaced"
+    device.erase_state()
+    device.erase_files()
+    device.start()
+
+
+@event(devices, destructive=True)
+def evict(world: World, device: Device) -> None:
+    before = device.link.condition
+    device.link.change(Condition.DOWN)
+    device.max_records = SMALL_SPOOL_RECORDS
+    device.configure()
+    device.start()
+    device.send("reading", "http", SMALL_SPOOL_RECORDS + world.dice.randint(1, 10), world.dice)
+    device.max_records = None
+    device.configure()
+    endanger(device)
+    device.link.change(before)

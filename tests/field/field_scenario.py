@@ -1,0 +1,141 @@
+"""The course of one seed: first contact, the events, the end of all faults, and the final checks."""
+
+import math
+from collections.abc import Callable
+
+from field_checks import ALERT_FOR, Check, Judge, balance, complete_until
+from field_device import Device, Uplink
+from field_events import back_up_gateway, draw_event, repair_database
+from field_host import Json, interrupted, wait_until
+from field_relay import Condition
+from field_world import HOUR_S, SYNC_S, World
+
+EVENTS_PER_SEED = 20
+LAST_NIGHT_S = 14 * HOUR_S  # after which a device on a budget has a report due
+
+
+class Scenario:
+    def __init__(self, world: World, judge: Judge, patience_s: float) -> None:
+        self.world = world
+        self.judge = judge
+        self.patience_s = patience_s
+        self.obstacle = ""  # why the last wait has not ended
+
+    def run(self) -> None:
+        self.make_first_contact()
+        self.play_events()
+        self.end_faults()
+        if self.drain():
+            self.check_balance()
+        self.judge.check_values()
+        if not self.world.destructive_events:
+            self.judge.check_alerts()
+
+    def make_first_contact(self) -> None:
+        """A hub can miss only a spool that it has heard of."""
+        world = self.world
+        for device in world.devices:
+            world.produce(device)
+            world.deliver(device)
+        if world.is_destructive:
+            self.expect(lambda: all(map(self.is_drained, world.devices)))
+            for gateway in world.hub.gateways:
+                back_up_gateway(world, gateway)
+
+    def play_events(self) -> None:
+        world, dice = self.world, self.world.dice
+        destructive = dice.sample(range(2, EVENTS_PER_SEED), dice.choice([1, 1, 2, 3])) if world.is_destructive else []
+        for step in range(EVENTS_PER_SEED):
+            if interrupted.is_set():
+                raise InterruptedError("interrupted")
+            if dice.random() < 0.5:
+                world.produce(dice.choice(world.devices))
+            if step in destructive and not world.destructive_events:
+                self.judge.check_alerts()
+            draw_event(world, step in destructive)
+            for host in world.hosts:
+                host.check_running()
+            gateway = dice.choice(world.hub.gateways)
+            if dice.random() < 0.5 and gateway not in world.awaiting_upgrade:
+                self.judge.observe(gateway)
+
+    def end_faults(self) -> None:
+        world = self.world
+        world.note("the faults end")
+        self.faults_ended = world.time.now()
+        world.skip_time(LAST_NIGHT_S)
+        for host in list(world.awaiting_upgrade):
+            world.upgrade(host)
+        repair_database(world, world.hub)
+        self.may_have_quarantine = world.hub.table.rejected_subject is not None
+        world.hub.table.reject(None)
+        for device in world.devices:
+            device.link.change(Condition.UP)
+            device.boot()
+            if device.plan.uplink is Uplink.STICK:
+                device.clock.synchronise()  # a stick gives no time, and a report without it vouches for nothing
+            device.start()
+        if self.may_have_quarantine:
+            for host in world.hub.gateways if world.hub_plan.has_spool else world.devices:
+                host.run("quarantine", "requeue", "all")
+
+    def expect(self, condition: Callable[[], bool], check: Check = Check.PROGRESS) -> bool:
+        holds = wait_until(condition, self.patience_s)
+        if not holds:
+            self.judge.fail(check, self.obstacle)
+        return holds
+
+    def drain(self) -> bool:
+        world = self.world
+        for stick in world.used_sticks:
+            world.gateway.carry("unload", stick)
+        if not self.expect(lambda: all([self.is_drained(device) for device in world.devices])):
+            return False
+        return self.expect(self.is_hub_drained)
+
+    def is_drained(self, device: Device) -> bool:
+        world = self.world
+        for stick in world.used_sticks if device.first_load < math.inf else []:
+            device.load(stick)
+            world.gateway.carry("unload", stick)
+        report = device.sync(SYNC_S)
+        if not report["delivered"]:
+            self.obstacle = f"sync on {device.name} ends with {report}"
+        return bool(report["delivered"])
+
+    def is_hub_drained(self) -> bool:
+        for gateway in self.world.hub.gateways if self.world.hub_plan.has_spool else []:
+            report = gateway.sync(SYNC_S)
+            if not report["delivered"]:
+                self.obstacle = f"sync on {gateway.name} ends with {report}"
+                return False
+        return True
+
+    def is_up_to_date(self) -> bool:
+        self.fleet: dict[str, Json] = self.judge.observe(self.world.gateway)
+        for row in self.fleet.values():
+            waiting = ("backlog_records", "quarantined", "hub_waiting", "hub_quarantined")
+            if complete_until(row) < self.faults_ended or any(row[field] != 0 for field in waiting):
+                self.obstacle = f"nothing waits, but {row['site']} has {balance(row)}"
+                return False
+        return True
+
+    def has_alerts(self) -> bool:
+        raised = {alert["code"] for alert in self.world.gateway.status()["attention"]}
+        due = {code for field, code in ALERT_FOR.items() if any(row[field] for row in self.fleet.values())}
+        self.obstacle = f"{self.world.gateway.name} does not raise {sorted(due - raised)}"
+        return due <= raised
+
+    def is_complete(self) -> bool:
+        self.obstacle = "fleet --complete fails, although nothing waits and no loss is left to clear"
+        return self.judge.is_complete(self.world.gateway, self.faults_ended)
+
+    def check_balance(self) -> None:
+        self.expect(self.is_up_to_date)
+        self.judge.check_missing(self.fleet)
+        self.judge.check_untrusted_count(self.fleet)
+        if self.world.destructive_events:
+            self.expect(self.has_alerts, Check.HONESTY)
+            self.world.gateway.run("alert", "clear")
+        if not self.judge.failures:
+            self.expect(self.is_complete)
