@@ -137,6 +137,7 @@ set_tests_properties(test_runner PROPERTIES LABELS "house;slow")
 
 add_subdirectory(clock_sim)
 add_subdirectory(delivery_sim)
+add_subdirectory(field)
 add_subdirectory(odbc)
 add_subdirectory(fuzz)
 add_subdirectory(bench)

@@ -48,7 +48,7 @@ def run_seed(seed: int, options: argparse.Namespace, server: Postgres, directory
     except Exception:
         problems.append(f"the scenario stopped: {traceback.format_exc()}")
     problems += [f"{check.value} fails: {text}" for check, text in judge.failures.items()]
-    kind = ", ".join(world.destructive_events) or "harmless"
+    kind = ", ".join(world.destructive_events) or "nothing destroyed"
     lines = [f"seed {seed} {'FAILED' if problems else 'passed'} ({kind}): {summary}{world.elapsed_s():.0f} s"]
     if problems or options.keep:
         lines += [f"    {line}" for line in (*world.history, *problems, f"logs and state: {directory}")]

@@ -63,6 +63,7 @@ class Device(Host):
         self.hub = hub
         self.sites = [plan.name]  # the last is the current name
         self.messages: list[Message] = []
+        self.messages_on_former_cards = 0
         self.link = Relay(hub.gateways[0].port)
         cleanup.callback(self.link.close)
         self.http_port = reserve_port(cleanup)
@@ -70,7 +71,7 @@ class Device(Host):
         self.max_records: int | None = None
         self.is_on = False
         self.clock_at_shutdown = clock.true_time.now() - 3600
-        self.first_load = math.inf  # of a stick
+        self.has_used_stick = False
         self.keys = 0
         self.erase_files()
         self.run("keygen", "spool.key")
@@ -194,7 +195,7 @@ priority = "low"
 
     def load(self, stick: Path, *options: str) -> None:
         self.boot()
-        self.first_load = min(self.first_load, self.clock.true_time.now())
+        self.has_used_stick = True
         self.carry("load", stick, *options)
 
     def new_message(self, subject: str, dice: Random) -> Message:

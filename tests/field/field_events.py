@@ -7,18 +7,16 @@ happen now. A destructive event also marks the messages that it may destroy, wit
 import shutil
 from collections.abc import Callable, Sequence
 from dataclasses import dataclass
-from datetime import datetime
 from typing import Any, TypeVar
 
 from field_device import BootClock, Device, Uplink
-from field_host import Host, copy_tree, reserve_port
+from field_host import Host, reserve_port
 from field_hub import Gateway, Hub
 from field_relay import Condition
 from field_world import HOUR_S, World
 
 T = TypeVar("T")
 SMALL_SPOOL_RECORDS = 40
-REPORT_TRANSIT_S = 5  # from the making of a report to its time in the fleet view, by link
 
 
 @dataclass(frozen=True)
@@ -312,22 +310,10 @@ def switch_to_gateway(world: World, gateway: Gateway) -> None:
 
 @event(gateways, weight=0.7)
 def back_up_gateway(world: World, gateway: Gateway) -> None:
-    for device in world.devices if world.is_destructive else []:
-        world.reported_at_backup[gateway.name, device.name] = last_report(gateway, device)
-    gateway.stop()
-    copy_tree(gateway.state, gateway.backup)
-    gateway.start()
+    gateway.back_up()
 
 
 # Destructive events
-
-
-def last_report(gateway: Gateway, device: Device) -> float:
-    """Returns a time before which the device made its last report that the hub has."""
-    arrived = gateway.fleet()[device.site]["reported_at"]
-    if arrived is None:
-        return 0
-    return min(datetime.fromisoformat(arrived).timestamp() - REPORT_TRANSIT_S, device.first_load)
 
 
 def endanger(device: Device) -> None:
@@ -348,12 +334,30 @@ def confirm_without_delivering(world: World, gateway: Gateway) -> None:
         endanger(device)
 
 
+def report_backlog(world: World, device: Device) -> float:
+    """Lets the hub learn of a backlog without getting it. Returns a time before that report."""
+    device.link.change(Condition.DOWN)
+    world.produce(device)
+    reported = world.time.now()
+    stick = world.directory / "damaged"
+    stick.mkdir()
+    device.run("carry", "prepare", stick)
+    device.load(stick)
+    for file in [*stick.rglob("*.bundles"), *stick.rglob("*.parts")]:
+        file.unlink()
+    world.gateway.carry("unload", stick)
+    shutil.rmtree(stick)
+    world.note(f"  the link is cut, and only the report on a stick reaches {world.gateway.name}")
+    return reported
+
+
 @event(gateways, destructive=True)
 def restore_gateway(world: World, gateway: Gateway) -> None:
     confirm_without_delivering(world, gateway)
-    gateway.kill()
-    copy_tree(gateway.backup, gateway.state)
-    gateway.start()
+    gateway.restore()
+    for device in world.devices:  # the backup may lack the last report of a former card
+        for message in device.messages[: device.messages_on_former_cards]:
+            message.loss_code = "spool_replaced"
 
 
 # If both the hub's state and a device's card are lost, nothing is left that knows of the records.
@@ -367,22 +371,14 @@ def rebuild_gateway(world: World, gateway: Gateway) -> None:
 
 @event(lambda world: [] if "rebuild_gateway" in world.destructive_events else devices(world), destructive=True)
 def replace_card(world: World, device: Device) -> None:
-    if device.plan.uplink is not Uplink.STICK and world.dice.random() < 0.7:
-        before = device.link.condition
-        device.link.change(Condition.DOWN)
-        world.produce(device)
-        device.cut_power()
-        device.link.change(before)
-    else:
-        world.produce(device)
-        device.cut_power()
-    # A restored hub goes back to the report in its backup.
-    at_backups = [world.reported_at_backup[gateway.name, device.name] for gateway in world.hub.gateways]
-    reported = min(last_report(world.gateway, device), *at_backups)
+    reported = report_backlog(world, device) if world.dice.random() < 0.6 else 0
+    world.produce(device)
+    device.cut_power()
     endanger(device)
-    for message in device.messages:
+    for message in device.messages[device.messages_on_former_cards :]:
         if message.accepted_by >= reported:
             message.loss_code = "spool_replaced"
+    device.messages_on_former_cards = len(device.messages)
     device.erase_state()
     device.erase_files()
     device.start()

@@ -158,7 +158,7 @@ class Host(ABC):
 
     def status(self) -> Json:
         self.check_running()
-        status = self.ask_status() if self.process else self.run("status", "--json", allow=[1]).json()
+        status = self.ask_status() if self.process else self.run("status", "--json", allow=[1, TRY_AGAIN]).json()
         self.note_alerts(status["attention"])
         return status
 

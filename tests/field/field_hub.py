@@ -8,7 +8,7 @@ from pathlib import Path
 
 from field_clock import HostClock
 from field_database import Table
-from field_host import Host, Json, reserve_port
+from field_host import Host, Json, copy_tree, reserve_port
 from field_relay import Relay
 from soak_producers import HOST
 
@@ -85,7 +85,6 @@ class Gateway(Host):
         super().__init__(name, program, hub.directory / name, hub.clock, cleanup)
         self.hub = hub
         self.port = reserve_port(cleanup)
-        self.backup = self.directory / "backup"
         if hub.plan.has_spool:
             self.run("keygen", "spool.key")
 
@@ -146,6 +145,19 @@ subjects = [">"]
 targets = ["database"]
 
 """
+
+    def back_up(self) -> None:
+        self.stop()
+        copy_tree(self.state, self.directory / "backup")
+        self.backed_up_key = (self.directory / "spool.key").read_bytes() if self.hub.plan.has_spool else None
+        self.start()
+
+    def restore(self) -> None:
+        self.kill()
+        copy_tree(self.directory / "backup", self.state)
+        if self.backed_up_key:
+            (self.directory / "spool.key").write_bytes(self.backed_up_key)
+        self.start()
 
     def fleet(self) -> dict[str, Json]:
         """Returns the row of each site."""

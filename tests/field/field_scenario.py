@@ -1,11 +1,10 @@
 """The course of one seed: first contact, the events, the end of all faults, and the final checks."""
 
-import math
 from collections.abc import Callable
 
 from field_checks import ALERT_FOR, Check, Judge, balance, complete_until
 from field_device import Device, Uplink
-from field_events import back_up_gateway, draw_event, repair_database
+from field_events import draw_event, repair_database
 from field_host import Json, interrupted, wait_until
 from field_relay import Condition
 from field_world import HOUR_S, SYNC_S, World
@@ -19,6 +18,8 @@ class Scenario:
         self.world = world
         self.judge = judge
         self.patience_s = patience_s
+        self.faults_ended = 0.0
+        self.fleet: dict[str, Json] = {}  # the last view
         self.obstacle = ""  # why the last wait has not ended
 
     def run(self) -> None:
@@ -40,7 +41,7 @@ class Scenario:
         if world.is_destructive:
             self.expect(lambda: all(map(self.is_drained, world.devices)))
             for gateway in world.hub.gateways:
-                back_up_gateway(world, gateway)
+                gateway.back_up()
 
     def play_events(self) -> None:
         world, dice = self.world, self.world.dice
@@ -67,7 +68,7 @@ class Scenario:
         for host in list(world.awaiting_upgrade):
             world.upgrade(host)
         repair_database(world, world.hub)
-        self.may_have_quarantine = world.hub.table.rejected_subject is not None
+        may_have_quarantine = world.hub.table.rejected_subject is not None
         world.hub.table.reject(None)
         for device in world.devices:
             device.link.change(Condition.UP)
@@ -75,7 +76,7 @@ class Scenario:
             if device.plan.uplink is Uplink.STICK:
                 device.clock.synchronise()  # a stick gives no time, and a report without it vouches for nothing
             device.start()
-        if self.may_have_quarantine:
+        if may_have_quarantine:
             for host in world.hub.gateways if world.hub_plan.has_spool else world.devices:
                 host.run("quarantine", "requeue", "all")
 
@@ -95,7 +96,7 @@ class Scenario:
 
     def is_drained(self, device: Device) -> bool:
         world = self.world
-        for stick in world.used_sticks if device.first_load < math.inf else []:
+        for stick in world.used_sticks if device.has_used_stick else []:
             device.load(stick)
             world.gateway.carry("unload", stick)
         report = device.sync(SYNC_S)
@@ -112,7 +113,7 @@ class Scenario:
         return True
 
     def is_up_to_date(self) -> bool:
-        self.fleet: dict[str, Json] = self.judge.observe(self.world.gateway)
+        self.fleet = self.judge.observe(self.world.gateway)
         for row in self.fleet.values():
             waiting = ("backlog_records", "quarantined", "hub_waiting", "hub_quarantined")
             if complete_until(row) < self.faults_ended or any(row[field] != 0 for field in waiting):

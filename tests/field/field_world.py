@@ -52,8 +52,6 @@ class World:
         self.device_plans = [DevicePlan(name, dice.choice(uplinks), dice.choice(list(BootClock))) for name in names]
         self.sticks = [directory / name for name in ("red", "blue")]
         self.used_sticks: list[Path] = []
-        # For each device, a time before which the backups of the hub know what it had accepted.
-        self.reported_at_backup: dict[tuple[str, str], float] = {}
 
     def build(self, cleanup: ExitStack) -> None:
         self.cleanup = cleanup
