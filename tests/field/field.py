@@ -91,10 +91,10 @@ def main() -> int:
     options = parse_options()
     postgres = find_postgres()
     if not postgres:
-        print("skipped: PostgreSQL is not installed")
+        print("SKIP: PostgreSQL is not installed")
         return SKIPPED
     if not options.old_program:
-        print("upgrades are skipped, because no --old-program was given: those events only restart the program")
+        print("SKIP: the field test's upgrades only restart the program, because no --old-program was given")
     for number in (signal.SIGINT, signal.SIGTERM):
         signal.signal(number, lambda *_: interrupted.set())
     began = time.monotonic()

@@ -13,6 +13,7 @@ from field_host import wait_until
 from soak_producers import PATIENCE_S
 
 NOBODY = 65534
+ENVIRONMENT = {"LC_ALL": "C"}  # without the caller's PGPORT and the like
 
 
 def find_postgres() -> Path | None:
@@ -33,20 +34,26 @@ class Postgres:
         user = NOBODY if os.geteuid() == 0 else None
         if user:
             os.chown(directory, user, user)
-        initdb = [str(programs / "initdb"), "-D", "data", "-U", "postgres", "-A", "trust", "--no-sync", "--locale=C"]
-        subprocess.run([*initdb, "-E", "UTF8"], cwd=directory, user=user, env={}, check=True, stdout=subprocess.DEVNULL)
-        command = [str(programs / "postgres"), "-D", "data", "-k", str(directory), "-h", "", "-N", "300"]
         with open(directory / "log", "wb") as log:
-            server = subprocess.Popen(command, cwd=directory, user=user, env={}, stderr=log, start_new_session=True)
+
+            def start(name: str, *options: str) -> subprocess.Popen[bytes]:
+                command = [str(programs / name), "-D", "data", *options]
+                return subprocess.Popen(
+                    command, cwd=directory, user=user, env=ENVIRONMENT, stdout=log, stderr=log, start_new_session=True
+                )
+
+            start("initdb", "-U", "postgres", "-A", "trust", "-E", "UTF8", "--no-sync").wait()
+            server = start("postgres", "-k", str(directory), "-h", "", "-N", "300")
         cleanup.callback(server.wait)
         cleanup.callback(server.send_signal, signal.SIGQUIT)
         is_ready = [str(programs / "pg_isready"), "-q", "-h", str(directory), "-U", "postgres"]
-        if not wait_until(lambda: server.poll() is not None or subprocess.call(is_ready, env={}) == 0) or server.poll():
+        is_up = wait_until(lambda: server.poll() is not None or subprocess.call(is_ready, env=ENVIRONMENT) == 0)
+        if not is_up or server.poll() is not None:
             raise OSError(f"PostgreSQL did not start: {(directory / 'log').read_text()}")
 
     def query(self, sql: str) -> str:
         command = [str(self.programs / "psql"), "-XAtq", "-h", str(self.directory), "-U", "postgres", "-c", sql]
-        done = subprocess.run(command, env={}, capture_output=True, text=True, timeout=PATIENCE_S)
+        done = subprocess.run(command, env=ENVIRONMENT, capture_output=True, text=True, timeout=PATIENCE_S)
         if done.returncode != 0:
             raise OSError(f"{sql}: {done.stderr}")
         return done.stdout

@@ -261,7 +261,7 @@ def rotate_gateway_key(world: World, hub: Hub) -> None:
         device.configure()
 
 
-@event(lambda world: world.hosts if world.hub_plan.has_spool else world.devices, weight=0.7)
+@event(World.hosts_with_spool, weight=0.7)
 def rotate_spool_key(world: World, host: Host) -> None:
     host.stop()
     host.run("key", "rotate")

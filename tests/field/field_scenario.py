@@ -77,7 +77,7 @@ class Scenario:
                 device.clock.synchronise()  # a stick gives no time, and a report without it vouches for nothing
             device.start()
         if may_have_quarantine:
-            for host in world.hub.gateways if world.hub_plan.has_spool else world.devices:
+            for host in world.hosts_with_spool():
                 host.run("quarantine", "requeue", "all")
 
     def expect(self, condition: Callable[[], bool], check: Check = Check.PROGRESS) -> bool:

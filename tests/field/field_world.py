@@ -84,6 +84,9 @@ class World:
         clock = time.strftime("%m-%d %H:%M:%S", time.gmtime(self.time.now()))
         self.history.append(f"{clock}  {text}")
 
+    def hosts_with_spool(self) -> list[Host]:
+        return self.hosts if self.hub_plan.has_spool else list(self.devices)
+
     def start_gateways(self) -> None:
         for gateway in self.hub.gateways:
             gateway.start()
