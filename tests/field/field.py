@@ -16,9 +16,10 @@ import time
 import traceback
 from concurrent.futures import ThreadPoolExecutor, as_completed
 from contextlib import ExitStack
+from dataclasses import dataclass
 from pathlib import Path
 
-from field_checks import Judge
+from field_checks import Check, Judge
 from field_database import Postgres, find_postgres
 from field_host import interrupted
 from field_scenario import Scenario
@@ -29,8 +30,14 @@ SKIPPED = 77
 BUILD = Path(__file__).resolve().parents[2] / "build/dev"
 
 
-def run_seed(seed: int, options: argparse.Namespace, server: Postgres, directory: Path) -> tuple[bool, str]:
-    """Returns whether the seed passed, and its report."""
+@dataclass(frozen=True)
+class Result:
+    passed: bool
+    failed_checks: list[str]
+    report: str
+
+
+def run_seed(seed: int, options: argparse.Namespace, server: Postgres, directory: Path) -> Result:
     directory.mkdir()
     world = World(seed, Programs(options.program, options.old_program, options.clock_library), server, directory)
     judge = Judge(world)
@@ -54,7 +61,33 @@ def run_seed(seed: int, options: argparse.Namespace, server: Postgres, directory
         lines += [f"    {line}" for line in (*world.history, *problems, f"logs and state: {directory}")]
     else:
         shutil.rmtree(directory)
-    return not problems, "\n".join(lines)
+    return Result(not problems, [check.name.lower() for check in judge.failures], "\n".join(lines))
+
+
+def run_seeds(options: argparse.Namespace, server: Postgres, directory: Path) -> bool:
+    began = time.monotonic()
+    failed = []
+    with ExitStack() as cleanup:
+        pool = ThreadPoolExecutor(options.jobs)
+        cleanup.callback(pool.shutdown, cancel_futures=True)
+        cleanup.callback(interrupted.set)
+        runs = {pool.submit(run_seed, seed, options, server, directory / str(seed)): seed for seed in options.seeds}
+        for run in as_completed(runs):
+            if interrupted.is_set():
+                print(f"interrupted; logs and state: {directory}")
+                return False
+            result = run.result()
+            print(result.report, flush=True)
+            if options.must_fail in result.failed_checks:
+                print(f"seed {runs[run]} has caught the mutant")
+                return True
+            failed += [] if result.passed else [runs[run]]
+    if options.must_fail:
+        print(f"no seed has failed the check '{options.must_fail}'")
+        return False
+    verdict = f"of {len(runs)} seeds, {sorted(failed)} failed" if failed else f"all {len(runs)} seeds passed"
+    print(f"{verdict} in {time.monotonic() - began:.0f} s, with {sum(os.times()[:4]):.0f} s of processor time")
+    return not failed
 
 
 def seed_range(text: str) -> range:
@@ -81,6 +114,8 @@ def parse_options() -> argparse.Namespace:
     add("--jobs", type=int, default=3 * len(os.sched_getaffinity(0)), help="seeds at a time; default: 3 per core")
     add("--patience", type=float, default=PATIENCE_S, help=f"seconds to wait for progress; default: {PATIENCE_S}")
     add("--keep", action="store_true", help="print the events and keep the files of passing seeds too")
+    checks = [check.name.lower() for check in Check]
+    add("--must-fail", choices=checks, help="for a mutant: succeed as soon as a seed fails this check")
     options = parser.parse_args()
     if options.jobs <= 0 or options.patience <= 0:
         parser.error("--jobs and --patience must be positive")
@@ -97,27 +132,14 @@ def main() -> int:
         print("SKIP: the field test's upgrades only restart the program, because no --old-program was given")
     for number in (signal.SIGINT, signal.SIGTERM):
         signal.signal(number, lambda *_: interrupted.set())
-    began = time.monotonic()
     directory = Path(tempfile.mkdtemp(prefix="holdfast-field-"))
     directory.chmod(0o711)  # for PostgreSQL's user
-    failed = []
     with ExitStack() as cleanup:
         server = Postgres(postgres, directory / "postgres", cleanup)
-        pool = ThreadPoolExecutor(options.jobs)
-        cleanup.callback(pool.shutdown, cancel_futures=True)
-        runs = {pool.submit(run_seed, seed, options, server, directory / str(seed)): seed for seed in options.seeds}
-        for run in as_completed(runs):
-            if interrupted.is_set():
-                print(f"interrupted; logs and state: {directory}")
-                return 1
-            passed, report = run.result()
-            print(report, flush=True)
-            failed += [] if passed else [runs[run]]
-    if not any(directory.iterdir()):
-        directory.rmdir()
-    verdict = f"seeds {sorted(failed)} of {len(runs)} failed" if failed else f"all {len(runs)} seeds passed"
-    print(f"{verdict} in {time.monotonic() - began:.0f} s, with {sum(os.times()[:4]):.0f} s of processor time")
-    return 1 if failed else 0
+        succeeded = run_seeds(options, server, directory)
+    if succeeded and not options.keep:
+        shutil.rmtree(directory)
+    return 0 if succeeded else 1
 
 
 if __name__ == "__main__":

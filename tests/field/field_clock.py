@@ -53,7 +53,3 @@ class HostClock:
     def synchronise(self) -> None:
         self.numbers[WALL_SHIFT] = nanoseconds(self.true_time.skipped_s)
         self.numbers[IS_SYNCHRONISED] = 1
-
-    def skip(self, seconds: float) -> None:
-        self.numbers[BOOT_SHIFT] += nanoseconds(seconds)
-        self.numbers[WALL_SHIFT] += nanoseconds(seconds)

@@ -138,13 +138,15 @@ class World:
             self.note(f"  {stick.name} goes from {device.name} to {self.gateway.name} and back")
 
     def skip_time(self, seconds: float) -> None:
-        """The devices are off meanwhile, and the hub keeps running."""
+        """Everything is off meanwhile, because the timers of a running program cannot be staged."""
         for device in self.devices:
             device.shut_down()
         for gateway in self.hub.gateways:
             gateway.status()  # some alerts end with time
+            gateway.stop()
         self.time.skipped_s += seconds
-        self.hub.clock.skip(seconds)
+        self.hub.boot()
+        self.start_gateways()
         self.note(f"  {seconds / HOUR_S:g} hours have passed")
 
     def upgrade(self, host: Host) -> None:
