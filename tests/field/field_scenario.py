@@ -8,6 +8,7 @@ from field_events import draw_event, repair_database
 from field_host import Json, interrupted, wait_until
 from field_relay import Condition
 from field_world import HOUR_S, SYNC_S, World
+from soak_producers import PATIENCE_S
 
 EVENTS_PER_SEED = 20
 LAST_NIGHT_S = 14 * HOUR_S  # after which a device on a budget has a report due
@@ -18,7 +19,7 @@ class Scenario:
         self.world = world
         self.judge = judge
         self.patience_s = patience_s
-        self.faults_ended = 0.0
+        self.drained_at = 0.0
         self.fleet: dict[str, Json] = {}  # the last view
         self.obstacle = ""  # why the last wait has not ended
 
@@ -27,6 +28,7 @@ class Scenario:
         self.play_events()
         self.end_faults()
         if self.drain():
+            self.report_next_day()
             self.check_balance()
         self.judge.check_values()
         if not self.world.destructive_events:
@@ -63,8 +65,6 @@ class Scenario:
     def end_faults(self) -> None:
         world = self.world
         world.note("the faults end")
-        self.faults_ended = world.time.now()
-        world.skip_time(LAST_NIGHT_S)
         for host in list(world.awaiting_upgrade):
             world.upgrade(host)
         repair_database(world, world.hub)
@@ -72,9 +72,6 @@ class Scenario:
         world.hub.table.reject(None)
         for device in world.devices:
             device.link.change(Condition.UP)
-            device.boot()
-            if device.plan.uplink is Uplink.STICK:
-                device.clock.synchronise()  # a stick gives no time, and a report without it vouches for nothing
             device.start()
         if may_have_quarantine:
             for host in world.hosts_with_spool():
@@ -112,11 +109,26 @@ class Scenario:
                 return False
         return True
 
+    def report_next_day(self) -> None:
+        """One contact of each idle device must bring the hub up to date."""
+        world = self.world
+        self.drained_at = world.time.now()
+        world.skip_time(LAST_NIGHT_S)
+        for device in world.devices:
+            device.boot()
+            if device.plan.uplink is Uplink.STICK:
+                device.clock.synchronise()  # a stick gives no time, and a report without it proves nothing
+                stick = world.stick(world.sticks[0])
+                device.load(stick)
+                world.gateway.carry("unload", stick)
+            else:
+                world.note(f"  sync on {device.name}: {device.sync(PATIENCE_S)['outcome']}")
+
     def is_up_to_date(self) -> bool:
         self.fleet = self.judge.observe(self.world.gateway)
         for row in self.fleet.values():
             waiting = ("backlog_records", "quarantined", "hub_waiting", "hub_quarantined")
-            if complete_until(row) < self.faults_ended or any(row[field] != 0 for field in waiting):
+            if complete_until(row) < self.drained_at or any(row[field] != 0 for field in waiting):
                 self.obstacle = f"nothing waits, but {row['site']} has {balance(row)}"
                 return False
         return True
@@ -129,7 +141,7 @@ class Scenario:
 
     def is_complete(self) -> bool:
         self.obstacle = "fleet --complete fails, although nothing waits and no loss is left to clear"
-        return self.judge.is_complete(self.world.gateway, self.faults_ended)
+        return self.judge.is_complete(self.world.gateway, self.drained_at)
 
     def check_balance(self) -> None:
         self.expect(self.is_up_to_date)
