@@ -9,7 +9,7 @@ from enum import Enum
 from pathlib import Path
 
 from field_database import Row
-from field_device import Device, Message
+from field_device import BootClock, Device, Message
 from field_host import Json
 from field_hub import Gateway
 from field_world import World
@@ -41,6 +41,18 @@ def rfc3339(time: float) -> str:
 
 def complete_until(row: Json) -> float:
     return datetime.fromisoformat(row["complete_until"]).timestamp() if row["complete_until"] else -math.inf
+
+
+def accepted_before(time: float, device: Device, messages: list[Message]) -> list[Message]:
+    """The hub knows only the device's times, which are exact only with NTP."""
+    error = 0 if device.plan.boot_clock is BootClock.NTP else TIME_TOLERANCE_S
+    return [message for message in messages if message.accepted_by + error < time]
+
+
+def alerts_due(row: Json) -> set[str]:
+    """A replaced spool with a known backlog is reported once, under `records_gone`."""
+    due = {code for field, code in ALERT_FOR.items() if row[field]}
+    return due - {ALERT_FOR["losses"]} if row["gone"] and row["losses"] == ["spool_replaced"] else due
 
 
 def balance(row: Json) -> str:
@@ -86,9 +98,9 @@ class Judge:
         claimed = max((time for time in times if self.is_complete(gateway, time)), default=-math.inf)
         for device, missing in self.missing().items():
             row = fleet[device.site]
-            if overlooked := [message for message in missing if message.accepted_by < claimed]:
+            if overlooked := accepted_before(claimed, device, missing):
                 self.fail(Check.HONESTY, f"--complete {rfc3339(claimed)} passed without {listed(overlooked)}")
-            self.check_covered(row, [message for message in missing if message.accepted_by < complete_until(row)])
+            self.check_covered(row, accepted_before(complete_until(row), device, missing))
             shows_loss = any(row[field] for field in ALERT_FOR) or LOSS_ALERTS.intersection(row["holds"] or [])
             if shows_loss and not self.world.destructive_events:
                 self.fail(Check.NO_FALSE_ALARM, f"{device.site} has {balance(row)} and the alerts {row['holds']}")

@@ -2,7 +2,7 @@
 
 from collections.abc import Callable
 
-from field_checks import ALERT_FOR, Check, Judge, balance, complete_until
+from field_checks import Check, Judge, alerts_due, balance, complete_until
 from field_device import Device, Uplink
 from field_events import draw_event, repair_database
 from field_host import Json, interrupted, wait_until
@@ -135,7 +135,7 @@ class Scenario:
 
     def has_alerts(self) -> bool:
         raised = {alert["code"] for alert in self.world.gateway.status()["attention"]}
-        due = {code for field, code in ALERT_FOR.items() if any(row[field] for row in self.fleet.values())}
+        due = {code for row in self.fleet.values() for code in alerts_due(row)}
         self.obstacle = f"{self.world.gateway.name} does not raise {sorted(due - raised)}"
         return due <= raised
 
