@@ -57,7 +57,9 @@ OTHER_JSON = {
     "appliance/cli/sync/local_delivery.cc": "",  # between the parts of `sync`, like the next
     "appliance/cli/sync/sync_sources.cc": "result",
     "appliance/setup/init_config.cc": "",  # TOML
-    "appliance/control/rejections.cc": "",  # stored state, like the next two
+    "appliance/control/rejections.cc": "",  # stored state, like the next four
+    "appliance/balance/balance_entry.cc": "",
+    "appliance/balance/site_losses.cc": "",
     "appliance/fleet/fleet_entry.cc": "append_health_fields",
     "appliance/service/periodic_requeue.cc": "",
     "appliance/fleet/bucket_session.cc": "",  # the JetStream API
