@@ -8,7 +8,7 @@ endfunction()
 add_field_test(field holdfast 1..4 --jobs 2)
 
 # mutants/CHECK.patch changes one file, whose functions then replace those of the product's library. The target
-# field_mutants builds these programs, and fails unless a seed fails that check. A normal build only applies the patches.
+# field_mutants builds these programs, and fails unless a seed fails that check. A normal build only patches.
 find_program(PATCH patch REQUIRED)
 set(seeds_for_values 1..9)
 set(seeds_for_honesty 4..12)
@@ -30,8 +30,8 @@ foreach(check values honesty progress no_false_alarm)
   target_link_options(${mutant} PRIVATE LINKER:--allow-multiple-definition)
   holdfast_link_optimized_strings(${mutant})
   add_dependencies(${mutant} field_patches)
-  list(APPEND runs COMMAND ${CMAKE_CURRENT_SOURCE_DIR}/run.sh --must-fail ${check} --seeds ${seeds_for_${check}} --jobs 1
-       --program $<TARGET_FILE:${mutant}> --clock-library $<TARGET_FILE:staged_clock>)
+  list(APPEND runs COMMAND ${CMAKE_CURRENT_SOURCE_DIR}/run.sh --must-fail ${check} --seeds ${seeds_for_${check}}
+       --jobs 1 --program $<TARGET_FILE:${mutant}> --clock-library $<TARGET_FILE:staged_clock>)
 endforeach()
 add_custom_target(field_patches ALL DEPENDS ${mutated})
 add_custom_target(field_mutants ${runs} USES_TERMINAL)
