@@ -56,9 +56,10 @@ Html balance_summary(const FleetView& view, Nanoseconds span) {
         std::pair{totals.hub_quarantined, "Quarantined here"}, std::pair{totals.hub_waiting, "Waiting here"}}) {
     if (records > 0) text += fmt::format(" {}: {}.", state, counted(records, "record"));
   }
-  return Html::markup(R"(<p>{}</p><small class="key">The time lines show the last {}: <i class="ok"></i>complete )"
-                      R"(<i class="waiting"></i>waiting <i class="attention"></i>missing <i></i>not reported</small>)",
-                      {text, duration_text(span)});
+  return Html::markup(
+      R"(<p>{}</p><small class="legend">The time lines show the last {}: <i class="ok"></i>complete )"
+      R"(<i class="waiting"></i>waiting <i class="attention"></i>missing <i class="unknown"></i>not reported</small>)",
+      {text, duration_text(span)});
 }
 
 Html balance_problems(const FleetRow& row) {

@@ -81,14 +81,23 @@ void add_former_backlog(BalanceEntry& balance, const FleetEntry& own, const Flee
 // Only a site with several stored keys needs more than its own entry.
 void add_other_keys(std::span<FleetRow> rows, const FleetEntries& entries, KnownHubs hubs) {
   std::unordered_multimap<std::string_view, const FleetEntries::value_type*> by_site;
-  for (const auto& stored : entries) {
-    if (stored.second.report) by_site.emplace(stored.second.report->site, &stored);
-  }
   std::unordered_set<std::string_view> enrolled;
+  std::unordered_map<std::uint32_t, std::string_view> site_by_spool;
+  for (const FleetRow& row : rows) {
+    enrolled.insert(row.fingerprint);
+    if (row.health && row.health->totals) site_by_spool.emplace(row.health->totals->spool, row.site);
+  }
+  for (const auto& stored : entries) {
+    const auto& report = stored.second.report;
+    if (!report) continue;
+    // The site may have been renamed since a removed key last reported.
+    const bool follows_spool = !enrolled.contains(stored.first) && report->health && report->health->totals;
+    const auto heir = follows_spool ? site_by_spool.find(report->health->totals->spool) : site_by_spool.end();
+    by_site.emplace(heir == site_by_spool.end() ? std::string_view(report->site) : heir->second, &stored);
+  }
   for (FleetRow& row : rows) {
     const auto [first, end] = by_site.equal_range(row.site);
     if (first == end || (std::next(first) == end && first->second->first == row.fingerprint)) continue;
-    if (enrolled.empty()) std::ranges::for_each(rows, [&](const FleetRow& one) { enrolled.insert(one.fingerprint); });
     const auto found = entries.find(row.fingerprint);
     const FleetEntry own = found == entries.end() ? FleetEntry() : found->second;
     BalanceEntry balance = own.balance;

@@ -20,6 +20,7 @@ constexpr Nanoseconds kHeartbeatSlack = std::chrono::minutes(5);
 constexpr Nanoseconds kContactGrace = std::chrono::hours(1);
 // Connections that are still being made after a start are no alert.
 constexpr Nanoseconds kStartupTime = std::chrono::seconds(30);
+constexpr std::uint32_t kLargestLossDigest = 2047;  // a report has 11 bits for it
 constexpr std::uint64_t kLeastBudgetMargin = std::uint64_t{64} << 10;
 
 // A device cannot report that its budget is spent, so it must announce the silence while it can still send.
@@ -117,7 +118,7 @@ std::uint16_t loss_digest(const ApplianceStatus& status) {
   for (const Alert& alert : status.losses.value_or(std::vector<Alert>())) {
     if (!is_in_totals(alert.code)) losses.append(alert.code).append(std::to_string(alert.tally.count) + alert.problem);
   }
-  return losses.empty() ? 0 : static_cast<std::uint16_t>(crc32c(as_bytes(losses)) | 1U);
+  return losses.empty() ? 0 : static_cast<std::uint16_t>(crc32c(as_bytes(losses)) % kLargestLossDigest + 1);
 }
 
 // ReportMemo::complete() adds the rest.

@@ -62,8 +62,8 @@ polyline{stroke:var(--accent);stroke-width:2;stroke-linejoin:round}
 .rows b{font-weight:600}
 .line{position:relative;height:.5rem;margin:.45rem 0 .25rem;border-radius:.25rem;overflow:hidden;background:var(--rule)}
 .line i{position:absolute;height:100%;background:var(--tone)}
-.key i{display:inline-block;width:.7rem;height:.5rem;margin:0 .25rem 0 .4rem;background:var(--rule)}
-.key i[class]{background:var(--tone)}
+.legend i{display:inline-block;width:.7rem;height:.5rem;margin:0 .25rem 0 .4rem;background:var(--rule)}
+.legend i:not(.unknown){background:var(--tone)}
 .badge{flex:none;padding:.1rem .6rem;border-radius:1rem;background:var(--tint);color:var(--tone);font-size:.85rem;
 font-weight:600}
 footer{padding:1rem .25rem}

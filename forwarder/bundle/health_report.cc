@@ -89,15 +89,17 @@ Number read_fixed(VarintReader& in) {
   return in.good() ? load_le<Number>(bytes.data()) : Number{0};
 }
 
-constexpr unsigned kKnowsTime = 1, kKnowsOldestAge = 2, kIsPartial = 4, kMarksShift = 3, kMarksMask = 3;
+constexpr unsigned kKnowsTime = 1, kKnowsOldestAge = 2, kIsPartial = 4, kMarksShift = 3, kMarksMask = 3,
+                   kDigestShift = 5;
 
 void write_totals(VarintWriter& out, const SpoolTotals& totals) {
   const std::size_t marks = std::min(totals.marks.size(), SpoolTotals::kMostMarks);
-  out.number((totals.knows_time ? kKnowsTime : 0) | (totals.knows_oldest_age ? kKnowsOldestAge : 0) |
-             (totals.is_partial ? kIsPartial : 0) | marks << kMarksShift);
+  const unsigned flags = (totals.knows_time ? kKnowsTime : 0) | (totals.knows_oldest_age ? kKnowsOldestAge : 0) |
+                         (totals.is_partial ? kIsPartial : 0);
+  write_fixed(out,
+              static_cast<std::uint16_t>(flags | marks << kMarksShift | unsigned{totals.loss_digest} << kDigestShift));
   write_fixed(out, totals.spool);
   write_fixed(out, totals.epoch);
-  write_fixed(out, totals.loss_digest);
   write_fixed(out, static_cast<std::uint32_t>(std::clamp<std::int64_t>(totals.made_at.count(), 0, UINT32_MAX)));
   out.number(totals.gone);
   out.number(totals.taken);
@@ -105,10 +107,10 @@ void write_totals(VarintWriter& out, const SpoolTotals& totals) {
 }
 
 std::optional<SpoolTotals> read_totals(VarintReader& in) {
-  const std::uint64_t flags = in.number();
+  const unsigned flags = read_fixed<std::uint16_t>(in);
   SpoolTotals totals{.spool = read_fixed<std::uint32_t>(in),
                      .epoch = read_fixed<std::uint8_t>(in),
-                     .loss_digest = read_fixed<std::uint16_t>(in),
+                     .loss_digest = static_cast<std::uint16_t>(flags >> kDigestShift),
                      .knows_time = (flags & kKnowsTime) != 0,
                      .knows_oldest_age = (flags & kKnowsOldestAge) != 0,
                      .is_partial = (flags & kIsPartial) != 0};

@@ -268,7 +268,8 @@ class Transaction {
       } else {
         // A table with an effect key of its own expects several messages about one effect.
         const bool expected = table_.mode != SqlMode::inbox && row_at(place).effect != row_at(place).key;
-        outcomes_[place] = expected ? harmless_duplicate() : accepted(OutcomeKind::duplicate);
+        const bool is_identical = digest && !held.digest.empty();  // as when a record has taken two gateways
+        outcomes_[place] = expected || is_identical ? harmless_duplicate() : accepted(OutcomeKind::duplicate);
       }
     }
   }

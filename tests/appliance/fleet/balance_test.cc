@@ -182,6 +182,18 @@ TEST(BalanceRules, NewCard_WithANewKey_KeepsTheLossesOfTheSite_AndRepeatsNoClear
   EXPECT_TRUE(site.is_complete());
 }
 
+TEST(BalanceRules, RenamedSite_WithANewKey_KeepsItsLosses) {
+  BalancedSite site;
+  site.report(site.make(377));
+  site.totals = {.spool = 2, .knows_time = true};
+  site.report(site.make());
+  FleetEntry& former = site.entries[std::string(32, 'a')] = std::exchange(site.entries[site.fingerprint], {});
+  if (former.report) former.report->site = "former-name";
+  site.updater = std::make_unique<FleetUpdater>(false, 1min);
+  site.report(site.make());
+  EXPECT_EQ(site.balance().gone, 377U);
+}
+
 TEST(BalanceRules, Totals_ThatFall_HideNoLaterLoss) {
   BalancedSite site;
   for (const std::uint64_t gone : {500U, 0U, 7U}) {

@@ -108,7 +108,9 @@ TEST_F(DeviceReport, HasTheTargetsBacklog_AndOnlyAlertsThatCanBeTrue) {
   forwarder.window.standing = StandingKind::cut_off;
 
   const Texts codes{"source_not_connected", "slow_disk", "quarantine"};
-  EXPECT_EQ(report(), (DeviceHealth{"1.2.3", 7, 700, 90s, 2, 4096, 8192, 1'000'000, 1'000'000, 26h + 5min, codes}));
+  DeviceHealth levels = report();
+  levels.totals.reset();
+  EXPECT_EQ(levels, (DeviceHealth{"1.2.3", 7, 700, 90s, 2, 4096, 8192, 1'000'000, 1'000'000, 26h + 5min, codes}));
   EXPECT_EQ(report(ReportPath::stick).holds.at(1), "target_on_hold");
   status.uptime = 1s;
   EXPECT_EQ(report().holds, (Texts{"slow_disk", "quarantine"}));
@@ -133,7 +135,9 @@ TEST_F(DeviceReport, UrgentWaitForBudget_IsReportedOnlyByStick) {
 }
 
 TEST_F(DeviceReport, HasAStampAndQuarantineReasons_AfterTheFieldsOfEarlierReleases) {
-  const Bytes earlier = encode_health(report());
+  DeviceHealth levels = report();
+  levels.totals.reset();
+  const Bytes earlier = encode_health(levels);
   const TemporaryDirectory directory;
   std::filesystem::create_directory(directory / "spool");
   status.spool_directory = directory / "spool";
@@ -142,7 +146,8 @@ TEST_F(DeviceReport, HasAStampAndQuarantineReasons_AfterTheFieldsOfEarlierReleas
   status.monotonic = 5s;
   status.wall.trusted = false;
   status.spool.quarantined_by_reason = {{Reason::oversize, 2}, {Reason::rejected, 1}};
-  const DeviceHealth health = report();
+  DeviceHealth health = report();
+  EXPECT_TRUE(std::exchange(health.totals, std::nullopt).has_value());
   const ReportStamp stamp = health.stamp.value_or(ReportStamp());
   EXPECT_NE(stamp.spool, kUnknownSpool);
   EXPECT_EQ(stamp, (ReportStamp{stamp.spool, 3, 5000, 77}));
@@ -319,7 +324,7 @@ TEST_F(FleetViews, ExtremeReports_StayTextAndBounded) {
   EXPECT_NE(page.find(" more."), std::string::npos);
   const std::string metrics = fleet_metrics(view);
   EXPECT_NE(metrics.find(R"(site="<i>\"\\&)"), std::string::npos);
-  EXPECT_LT(std::ranges::count(metrics, '\n'), 9 * kWorstDevices + 60);
+  EXPECT_LT(std::ranges::count(metrics, '\n'), 9 * kWorstDevices + 80);
 
   const std::string key = "report." + members[0].key.fingerprint();
   for (const char* value : {"", "[]", "{", R"({"at":"2261-01-01T00:00:00Z"})"}) {

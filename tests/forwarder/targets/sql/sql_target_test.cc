@@ -99,6 +99,7 @@ TEST_P(SqlTargetTest, Insert_TellsItsOwnRowFromAnother) {
   const Delivered again =
       deliver(*target, {made_record(2, "{\"n\":2}"), made_record(3, "{\"n\":77}"), made_record(4, "{}")});
   EXPECT_EQ(again.kinds(), (Kinds{duplicate, rejected, delivered}));
+  EXPECT_TRUE(again.outcomes[0].value_or(accepted()).harmless);
   EXPECT_EQ(again.outcomes[1]->reason, Reason::exists_otherwise);
 }
 
