@@ -12,11 +12,11 @@ from random import Random
 from field_clock import HostClock
 from field_host import Host, Json, reserve_port, wait_until
 from field_hub import SPOOL, Hub
+from field_logger import Logger
 from field_relay import Relay
 from soak_producers import HOST, DirectoryProducer, HttpProducer, MqttProducer
 
 PHOTO_BYTES = (2_000, 20_000, 300_000)  # the largest travels in parts
-CSV_HEADER = "id,value\n"
 
 
 class Uplink(Enum):
@@ -93,7 +93,7 @@ class Device(Host):
         for name in ("camera", "logger"):
             shutil.rmtree(self.directory / name, ignore_errors=True)
             (self.directory / name).mkdir()
-        (self.directory / "logger/level.csv").write_text(CSV_HEADER)
+        self.logger = Logger(self.directory / "logger")
 
     def is_listening(self, status: Json) -> bool:
         return all(source["state"] == "flowing" for source in status["sources"])
@@ -224,11 +224,10 @@ priority = "low"
             message.accepted_by = self.clock.true_time.now()
 
     def log_rows(self, count: int, dice: Random) -> None:
-        with open(self.directory / "logger/level.csv", "a") as file:
-            for _ in range(count):
-                content = self.new_message("reading.csv", dice).content
-                assert isinstance(content, dict)
-                file.write(f"{content['id']},{content['value']}\n")
+        for _ in range(count):
+            content = self.new_message("reading.csv", dice).content
+            assert isinstance(content, dict)
+            self.logger.log(content)
 
     def take_photo(self, dice: Random) -> None:
         message = self.new_message("photo.camera", dice)

@@ -4,6 +4,7 @@ To add one, write a function with `@event`. Its first argument lists the devices
 happen now. A destructive event also marks the messages that it may destroy, with `endanger`.
 """
 
+import math
 import shutil
 from collections.abc import Callable, Sequence
 from dataclasses import dataclass
@@ -105,6 +106,44 @@ def time_passes(world: World, hub: Hub) -> None:
 @event(lambda world: [device for device in running_devices(world) if device.plan.boot_clock is not BootClock.NTP])
 def ntp_sets_clock(world: World, device: Device) -> None:
     device.clock.synchronise()
+
+
+# Followed files
+
+
+def upgraded_devices(world: World) -> list[Device]:
+    return [device for device in world.devices if device not in world.awaiting_upgrade]
+
+
+def leave_unread_rows(world: World, device: Device) -> None:
+    """Ends with a file of which holdfast has read a part. The service may be running or not."""
+    device.log_rows(5, world.dice)
+    world.sync(device)
+    if world.dice.random() < 0.5:
+        device.shut_down()
+    device.log_rows(world.dice.randint(0, 3), world.dice)
+
+
+@event(upgraded_devices, weight=1.5)
+def rotate_log(world: World, device: Device) -> None:
+    leave_unread_rows(world, device)
+    for _ in range(world.dice.choice([1, 1, 2])):
+        device.logger.rotate(by_copy=world.dice.random() < 0.3, compress=world.dice.random() < 0.7)
+        device.log_rows(2, world.dice)
+
+
+@event(upgraded_devices)
+def overwrite_ring_file(world: World, device: Device) -> None:
+    leave_unread_rows(world, device)
+    stored = {message.id for message in device.messages if message.accepted_by < math.inf}
+    device.logger.drop_oldest_rows(lambda row: row["id"] in stored)
+    device.log_rows(2, world.dice)
+
+
+@event(upgraded_devices, weight=0.7)
+def write_new_header(world: World, device: Device) -> None:
+    device.logger.swap_columns()
+    device.log_rows(2, world.dice)
 
 
 # Crashes
