@@ -1,5 +1,6 @@
 #include "appliance/fleet/fleet_service.h"
 
+#include <thread>
 #include <utility>
 #include <vector>
 
@@ -10,6 +11,7 @@ namespace {
 
 // A stick's reports may be older than the stored ones, and are gone once they are unloaded.
 constexpr Nanoseconds kFirstReadLimit = std::chrono::seconds(10), kFirstReadOfAGateway = std::chrono::seconds(2);
+constexpr Nanoseconds kLastReadLimit = std::chrono::seconds(3), kLastReadCheck = std::chrono::milliseconds(20);
 
 }  // namespace
 
@@ -51,6 +53,13 @@ bool FleetService::must_defer() {
     });
   }
   return false;
+}
+
+// The first `carry unload` creates the bucket, and can finish before it has read it.
+FleetService::~FleetService() {
+  const Nanoseconds end = system_clock().monotonic() + kLastReadLimit;
+  while (!deferred_.empty() && !awaits_hub_ && !alert() && system_clock().monotonic() < end)
+    std::this_thread::sleep_for(kLastReadCheck);
 }
 
 template <typename Update>
