@@ -185,12 +185,12 @@ class CsvHeaderSearch {
       if (row->width <= std::max(header->width, options_.names.size()))
         consider({*header, is_widest, row->width == header->width, follows_table, row->line});
     }
-    if (shapes.size() < 2 || shapes.back().line < std::max(data_line_, heading_end)) return;
+    if (shapes.size() < 2 || shapes.back().line < data_line_) return;
     const CsvShape &last = shapes.back(), &before = shapes[shapes.size() - 2];
     const bool alike =
         (last.has_measurement && before.has_measurement) || (last.filled >= 2 && last.filled == before.filled);
-    saw_rows_ = saw_rows_ || alike || std::ranges::count_if(shapes, &CsvShape::is_like_row) >= 2 ||
-                last.line > kCsvHeaderSearchLines;
+    saw_rows_ = saw_rows_ || (alike && last.line >= heading_end) ||
+                std::ranges::count_if(shapes, &CsvShape::is_like_row) >= 2 || last.line > kCsvHeaderSearchLines;
   }
 
   std::vector<std::string> cells_of(const CsvShape& shape) const {

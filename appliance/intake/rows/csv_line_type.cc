@@ -48,7 +48,8 @@ CsvLineType csv_line_type(const CsvRecord& line, std::span<const std::string> he
   }
   if (is_below_header && units > 0 && 4 * units >= others && cells.size() <= header.size()) return CsvLineType::units;
   if (names > 0 && names + others >= 2 && cells.size() <= kMaxCsvColumns) return CsvLineType::header;
-  return line.width >= header.size() ? CsvLineType::row : CsvLineType::remark;
+  constexpr std::size_t kLongestRemark = 1024;  // more text than that is data
+  return line.width >= header.size() || line.raw.size() > kLongestRemark ? CsvLineType::row : CsvLineType::remark;
 }
 
 }  // namespace holdfast

@@ -33,6 +33,7 @@ struct FilePosition {
   std::string subject;  // of rows after the cursor that may be stored; empty if there are none
   bool is_rotated = false, is_matching = false, is_missing = false;
   bool was_replaced = false;     // during a stop, and nothing has yet shown that no row is missing
+  bool has_moved_away = false;   // so the next file at its path is another one
   bool has_equal_rows = false;   // so a row without a date and time is not identified by its text
   bool was_edited = false;       // in place, so it is read again from its start
   bool lacks_csv_state = false;  // the cursor is from version 1 of the format

@@ -149,7 +149,7 @@ void FollowedFile::move_to(const std::string& path, const Sighting& seen) {
   if (path != position_.path || position_.is_missing) save_within({});
   if (path != position_.path) position_.is_rotated = path != position_.first_path;
   position_.path = path;
-  position_.is_missing = is_rest_ = false;
+  position_.is_missing = position_.has_moved_away = is_rest_ = false;
   displaced_at_.reset();
   note_stamp(seen);
 }
@@ -221,6 +221,7 @@ void FollowedFile::note_missing() {
   const std::optional<PathStamp> open = open_stamp();
   is_detached_ = open.has_value();
   if (open) {
+    position_.has_moved_away = open->links > 0;
     ends_when_quiet_ = open->links > 0;  // the unfinished line of a deleted file may be that of a failed upload
     note_size(open->size);
   } else {
@@ -266,7 +267,7 @@ bool FollowedFile::has_inode(std::uint64_t inode) const {
 }
 
 void FollowedFile::offer(std::unique_ptr<File> file) {
-  if (!open_ && position_.archive_size == 0) open_ = std::move(file);
+  if (!open_) open_ = std::move(file);
 }
 
 void FollowedFile::read_departed(std::unique_ptr<File> file) {

@@ -24,6 +24,8 @@ constexpr Nanoseconds kOldFragmentAge = std::chrono::hours(24);  // a slow logge
 
 constexpr std::size_t kMostNamedLinks = 16;
 constexpr std::size_t kMostOpenFollowedFiles = 128;  // each takes two descriptors
+// Copies that are renamed without a pause are then judged as they are, which may repeat rows.
+constexpr Nanoseconds kLongestUnstableTime = std::chrono::minutes(2);
 constexpr Nanoseconds kPauseInRotation = std::chrono::milliseconds(10);
 
 bool is_read_with(const FollowedFile& file, std::size_t max) {
@@ -213,7 +215,7 @@ Result<bool> FollowedFiles::arrange(FileSystem& fs, bool marks, Listing& listing
     return !listing.files.contains(one.first) && owner != owners_.end() && !owner->second->is_displaced();
   });
   const auto displaced = std::ranges::count_if(files_, is_displaced_file);
-  const bool gives_up = unstable_since_ && context_.clock.monotonic() >= *unstable_since_ + options_.quiet;
+  const bool gives_up = unstable_since_ && context_.clock.monotonic() >= *unstable_since_ + kLongestUnstableTime;
   Stamps unseen;
   for (const auto& [path, original] : listing.originals) {
     const auto file = listing.files.find(path);
@@ -255,6 +257,7 @@ Result<bool> FollowedFiles::is_stable(FileSystem& fs, const Listing& listing, bo
   const auto again = list(fs, lists_all, seeks_heirs);
   if (!again) return again.error();
   const auto is_unchanged = [&](const auto& copy) {
+    if (takes_file(options_, copy.first) && !names().copies_from(copy.second)) return true;  // an ordinary new file
     const auto owner = owners_.find(copy.first);
     const auto before = listing.files.find(copy.first), after = again->files.find(copy.first);
     if (before == listing.files.end()) return owner != owners_.end() && !owner->second->is_displaced();
@@ -382,7 +385,8 @@ bool FollowedFiles::is_read_as_archive(const FollowedFile& file) const {
   return file.is_unread() && original && std::ranges::any_of(owners_, [&](const auto& owner) {
            return without_compression_suffix(owner.first) != owner.first &&
                   without_rotation_suffix(owner.first) == original && owner.second != &file &&
-                  latest_time_of(owner.second->stamp()) >= position.modified_ns;
+                  may_be_as_recent(owner.first, owner.second->stamp(), position.modified_ns) &&
+                  (owner.second->is_unread() || owner.second->position().size >= position.size);
          });
 }
 
@@ -437,7 +441,7 @@ void FollowedFiles::settle_without_heir(FileSystem& fs, FollowedFile& file, cons
 
 void FollowedFiles::restart(FileSystem& fs, FollowedFile& file, const std::string& path, const PathStamp& stamp) {
   const std::optional<std::string> original = names().original_of(path);
-  bool is_other_file = original && names().copies_from(*original);
+  bool is_other_file = file.position().has_moved_away || (original && names().copies_from(*original));
   if (has_departed(fs, file)) {
     is_other_file = is_other_file || file.departed_stamp(fs).value_or(PathStamp()).links > 0;
     files_.emplace_front(context_, file.position_of_rest()).take_rest_of(file);
@@ -465,7 +469,7 @@ std::size_t FollowedFiles::hand_over_caught(FileSystem& fs) {
 void FollowedFiles::follow_caught(FileSystem& fs, std::size_t count) {
   for (CaughtFile& one : std::span(caught_).first(count)) {
     const std::optional<PathStamp> stamp = stamp_of_open(*one.file);
-    if (!stamp || is_followed(fs, *one.file, *stamp, nullptr)) continue;
+    if (!stamp || attach_to_archive(fs, one, *stamp) || is_followed(fs, *one.file, *stamp, nullptr)) continue;
     FilePosition position = new_file_position(one.path, context_.clock.wall().since_1970.count());
     position.is_rotated = true;
     position.modified_ns = stamp->modified_ns;
@@ -475,12 +479,33 @@ void FollowedFiles::follow_caught(FileSystem& fs, std::size_t count) {
   caught_.erase(caught_.begin(), caught_.begin() + static_cast<std::ptrdiff_t>(count));
 }
 
+// The open file may have a line that came too late for its archive.
+bool FollowedFiles::attach_to_archive(FileSystem& fs, CaughtFile& caught, const PathStamp& stamp) {
+  if (stamp.links > 0) return false;
+  for (auto file = files_.rbegin(); file != files_.rend(); ++file) {
+    const FilePosition& position = file->position();
+    if (position.is_missing || file->is_open() || file->is_displaced() || !has_stem_of(position.path, caught.path) ||
+        !may_be_as_recent(position.path, file->stamp(), stamp.modified_ns))
+      continue;
+    if (const auto holds = anchors_hold(*caught.file, position); !holds.ok() || !*holds) continue;
+    const auto content = context_.contents.open(fs, position.path);
+    if (!content || !content->is_archive || content->stamp.inode != position.inode) continue;
+    const auto seen = content->sighting();
+    if (!seen || seen->size == 0 || !is_prefix_of(*content->file, seen->size, *caught.file)) continue;
+    file->offer(std::move(caught.file));
+    file->continue_at(position.path, *seen);
+    return true;
+  }
+  return false;
+}
+
 bool FollowedFiles::is_followed(FileSystem& fs, File& open, const PathStamp& stamp, const FollowedFile* except) {
   return std::ranges::any_of(files_, [&](const FollowedFile& other) {
     if (&other == except) return false;
     if (other.has_inode(stamp.inode)) return true;
     // A file that still has a name is not the original of an archive, nor an upload that was begun again.
-    if (other.position().is_missing || stamp.links > 0 || latest_time_of(other.stamp()) < stamp.modified_ns)
+    if (other.position().is_missing || stamp.links > 0 ||
+        !may_be_as_recent(other.path(), other.stamp(), stamp.modified_ns))
       return false;
     const auto content = context_.contents.open(fs, other.path());
     return content.ok() && stamp.size > 0 && is_prefix_of(open, stamp.size, *content->file);
@@ -561,12 +586,14 @@ bool FollowedFiles::introduce(FileSystem& fs, FollowedFile& file, std::span<cons
       seen.size > former->position().size)
     context_.lost.withdraw(kFollowedLossPrefix + former->path());
   if (by_content != nullptr) context_.replaced.withdraw(kRemovedFilePrefix + former->path());
+  const bool was_open = file.is_open();
   give_path(file.path(), *former);
   if (by_content != nullptr) {
     former->continue_at(file.path(), seen);
   } else {
     restart(fs, *former, file.path(), stamp);
   }
+  former->keep_open(fs, was_open);
   former->mark();
   return false;
 }
@@ -633,12 +660,17 @@ void FollowedFiles::save(bool at_once) {
 
 MarkedFiles FollowedFiles::marked_files() const {
   MarkedFiles marked{.has_unread = context_.wants_scan || marks_again_, .blocked = unlisted_.size()};
+  if (owners_.empty()) marked.blocked += links_.size();
   for (const FollowedFile& file : files_) file.add_to(marked);
   return marked;
 }
 
 std::vector<Alert> FollowedFiles::obstacles() const {
   std::vector<Alert> alerts = BlockedFiles::alerts({&unlisted_, &context_.blocked}, options_.max_record_bytes);
+  // With no `include`, a link among other files is usually another name for one of them.
+  if (!links_.empty() && (!options_.include.empty() || owners_.empty()) &&
+      std::ranges::none_of(alerts, [](const Alert& alert) { return alert.code == "source_file_blocked"; }))
+    alerts.push_back(not_a_file_alert(*links_.begin(), links_.size(), owners_.empty()));
   const auto unsaved =
       std::ranges::find_if(files_, [](const FollowedFile& file) { return !file.state_error().empty(); });
   if (unsaved != files_.end())
@@ -663,10 +695,6 @@ void FollowedFiles::report(SourceStatus& status) const {
     const auto count = static_cast<std::size_t>(std::count_if(first, files_.end(), is_unfinished));
     status.alerts.push_back(unfinished_line_alert(first->path(), count, kOldFragmentAge));
   }
-  // With no `include`, a link among other files is usually another name for one of them.
-  if (!links_.empty() && (!options_.include.empty() || owners_.empty()) &&
-      std::ranges::none_of(status.alerts, [](const Alert& alert) { return alert.code == "source_file_blocked"; }))
-    status.alerts.push_back(not_a_file_alert(*links_.begin(), links_.size(), owners_.empty()));
   std::uint64_t waiting = 0, skipped_lines = 0;
   for (const FollowedFile& file : files_) {
     status.pending += file.is_pending() ? 1U : 0U;

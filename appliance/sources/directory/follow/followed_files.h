@@ -83,6 +83,7 @@ class FollowedFiles {
   std::size_t hand_over_caught(FileSystem& fs);
   // Gives positions to the first `count`, unless a followed file has their content.
   void follow_caught(FileSystem& fs, std::size_t count);
+  bool attach_to_archive(FileSystem& fs, CaughtFile& caught, const PathStamp& stamp);
   // Whether a followed file other than `except` is the open one, or a copy or an archive of it.
   bool is_followed(FileSystem& fs, File& open, const PathStamp& stamp, const FollowedFile* except);
   void keep_files_open(FileSystem& fs);

@@ -25,7 +25,7 @@ bool may_be_heir(const DirectoryOptions& options, const FollowedFile& file, cons
   }
   if (evidence == Evidence::same_path) return true;
   // An old archive outside `include` may begin with the same lines.
-  const bool is_recent = stamp.modified_ns + kCoarsestFileTime.count() >= position.modified_ns;
+  const bool is_recent = may_be_as_recent(path, stamp, position.modified_ns);
   return takes_file(options, path) ||
          (is_recent && (evidence == Evidence::anchors || is_numbered_copy_of(path, position.path)));
 }
@@ -42,7 +42,7 @@ std::optional<Sighting> examine_heir(FollowContext& context, FileSystem& fs, con
   };
   // An archive lacks the lines that a late writer has added to its original, which is still open.
   if (content->is_archive && evidence == Evidence::anchors && file.is_open() &&
-      without_compression_suffix(path) == position.path) {
+      has_stem_of(path, position.first_path)) {
     const auto seen = content->sighting();
     if (seen.ok() && file.begins_with(*content->file, seen->size)) return *seen;
   }
@@ -95,13 +95,18 @@ Result<std::optional<Heir>> find_heir_by_name(FollowContext& context, FileSystem
   for (const auto& [path, stamp] : copies) {
     const std::string& original = originals.at(path);
     const bool is_own = original == position.first_path || original == without_rotation_suffix(position.first_path);
-    if (!is_own || latest_time_of(stamp) < position.modified_ns) continue;
+    const bool is_archive = without_compression_suffix(path) != path;
+    if (!is_own || (is_archive ? !may_be_as_recent(path, stamp, position.modified_ns)
+                               : latest_time_of(stamp) < position.modified_ns))
+      continue;
     if (oldest && stamp.modified_ns >= oldest->second.stamp.modified_ns) continue;
     const auto content = context.contents.open(fs, path);
     if (content ? content->stamp.inode != stamp.inode : content.error().kind == ErrorKind::not_found)
       return Error{ErrorKind::unavailable, "a rotation is in progress"};
     const auto seen = content ? content->sighting() : content.error();
-    if (!seen) continue;
+    if (!seen || (!open && seen->size < position.size && is_archive &&
+                  without_compression_suffix(position.path) == position.path))
+      continue;
     if (!open || (seen->size == 0 ? open->size == 0 : is_prefix_of(*content->file, seen->size, file.open_file())))
       oldest = Heir(path, *seen);
   }
@@ -117,6 +122,12 @@ bool has_anchors_of(FollowContext& context, FileSystem& fs, const std::string& p
 std::vector<FileRow> first_rows(const DirectoryOptions& options, File& file) {
   auto chunk = RowReader(options).read(file, {}, kLeadingRows, false);
   return chunk ? std::move(chunk->rows) : std::vector<FileRow>();
+}
+
+bool may_be_as_recent(const std::string& path, const PathStamp& stamp, std::int64_t modified_ns) {
+  constexpr Nanoseconds kLongestRotation = std::chrono::minutes(10);
+  const Nanoseconds slack = without_compression_suffix(path) == path ? kCoarsestFileTime : kLongestRotation;
+  return stamp.modified_ns + slack.count() >= modified_ns;
 }
 
 std::int64_t latest_time_of(const PathStamp& stamp) {

@@ -31,6 +31,9 @@ Result<std::optional<Heir>> find_heir_by_name(FollowContext& context, FileSystem
 bool has_anchors_of(FollowContext& context, FileSystem& fs, const std::string& path, const FilePosition& position);
 // Empty after an error.
 std::vector<FileRow> first_rows(const DirectoryOptions& options, File& file);
+// Whether the file may have what another had at that time. An archive gets the time that its original had when the
+// rotation began, which can be minutes before the last write.
+bool may_be_as_recent(const std::string& path, const PathStamp& stamp, std::int64_t modified_ns);
 // The latest that the modification time may have been, because some programs keep only its whole seconds.
 std::int64_t latest_time_of(const PathStamp& stamp);
 

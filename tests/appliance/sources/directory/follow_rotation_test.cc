@@ -168,6 +168,24 @@ TEST_F(FollowRotation, LineThatIsWrittenAfterTheCompression_Arrives) {
   EXPECT_EQ(run_again(), "");
 }
 
+// logrotate gives an archive the time that the file had before its scripts ran.
+TEST_F(FollowRotation, ArchiveWithAnOlderTimeThanItsOriginal_RepeatsNothing) {
+  options.include = {"log"};
+  log("");
+  after();
+  for (int n = 1; n <= 2; ++n) {
+    const std::int64_t before = times_of(*files).stamp("log")->modified_ns;
+    for (int line = 0; line < 4; ++line) log(readings(10 * n + line, 10 * n + line));
+    after();
+    rotate();
+    ASSERT_TRUE(times_of(*files).set_modified("log.1.gz", before).ok());
+    log("");
+    EXPECT_EQ(after(), "");
+    EXPECT_EQ(after(1min), "");
+  }
+  EXPECT_EQ(alerts(), "");
+}
+
 TEST_F(FollowRotation, FileThatIsRemovedWhileOpen_LosesNothing) {
   log("one\n");
   after();
@@ -214,6 +232,9 @@ TEST_F(FollowRotation, SymbolicLink_IsNamedInAnAlert) {
   std::filesystem::create_symlink(outside.path() + "/level.csv", full_path("level.csv"));
   after();
   EXPECT_TRUE(has_alert("source_file_blocked: level.csv is not followed")) << alerts();
+  source->begin_catch_up();
+  after();
+  EXPECT_EQ(source->catch_up().state, CatchUp::State::blocked);
   remove("level.csv");
   after();
   EXPECT_EQ(alerts(), "");

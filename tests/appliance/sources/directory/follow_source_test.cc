@@ -124,7 +124,8 @@ TEST_P(Follow, Rewrite_SkipsTheKnownRun_AndACutUploadForgetsNothing) {
   upload(readings(1, 1200));
   EXPECT_EQ(upload(readings(1, 1201)), readings(1201, 1201));
   EXPECT_EQ(upload(readings(1, 300) + "read"), "");
-  source.reset();
+  start();
+  after();
   EXPECT_EQ(upload(""), "");
   EXPECT_EQ(upload(readings(1, 1202)), readings(1202, 1202));
   EXPECT_EQ(upload(readings(600, 1203)), readings(1203, 1203));
@@ -619,7 +620,8 @@ std::uint64_t follow_with_fault(std::uint64_t step, FaultKind kind,
   work();
   logs.write("log", readings(1, 522));
   work();
-  logs.write("log", readings(1, 2) + readings(531, 531) + readings(4, 520) + readings(532, 532) + readings(522, 522));
+  work();  // rows that a crash has left unsaved keep their keys only in the same order
+  logs.write("log", readings(1, 2) + readings(531, 531) + readings(4, 520) + readings(532, 532) + readings(521, 522));
   work();
   logs.rename("log", "log.1");
   logs.append("log", readings(523, 525));
