@@ -217,7 +217,8 @@ void add_sync_command(CommandTree& tree) {
                           "Delivers what waits in the spool and at the sources, with or without the\n"
                           "service. Respects the hours, rate and budget of uplinks;\n"
                           "`holdfast uplink open` overrides hours and budget.\n"
-                          "Exit codes: 0 delivered, 2 usage or configuration error, 75 not delivered.");
+                          "Exit codes: 0 delivered, 1 a source has found a loss, 2 usage or\n"
+                          "configuration error, 75 not delivered.");
   command
       ->add_option_function<std::string>(
           "--target", [options](const std::string& name) { options->target = name; }, "Only this target (default: all)")

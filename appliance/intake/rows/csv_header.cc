@@ -164,7 +164,10 @@ class CsvHeaderSearch {
       const bool is_widest = header->filled > std::exchange(most_filled, std::max(most_filled, header->filled));
       if (!header->may_be_header() || (data_line_ != 0 && header->line >= data_line_)) continue;
       const bool has_earlier = best_.header.filled > 0 && best_.header.delimiter == delimiter && data_line_ == 0;
-      const auto is_reading_below = [&](const CsvShape& one) { return one.is_reading && one.line > best_.header.line; };
+      const auto is_reading_below = [&](const CsvShape& one) {
+        return one.line > best_.header.line &&
+               (one.is_reading || (one.has_measurement && one.width == best_.header.width));
+      };
       if (has_earlier && header->line > best_.row_line &&
           renames(*header, best_.header, std::any_of(shapes.begin(), header, is_reading_below)))
         break;

@@ -9,8 +9,13 @@ namespace holdfast {
 namespace {
 
 constexpr std::uint64_t kRowTimeSecond = 1'000'000'000;
-constexpr std::int64_t kLastRowTimeSecond = 9'214'646'399;     // the end of 2261
-constexpr std::uint64_t kRowTimeJitter = 60 * kRowTimeSecond;  // a logger that corrects its clock steps back so far
+constexpr std::int64_t kLastRowTimeSecond = 9'214'646'399;        // the end of 2261
+constexpr std::uint64_t kRowTimeJitter = 60 * kRowTimeSecond;     // a logger that corrects its clock steps back so far
+constexpr std::uint64_t kSameSampleWithin = 10 * kRowTimeSecond;  // as for a job that starts a little late
+
+bool is_same_sample(std::uint64_t one, std::uint64_t other) {
+  return (one > other ? one - other : other - one) <= kSameSampleWithin;
+}
 
 std::uint64_t nanoseconds_in_fraction(std::string_view digits) {
   std::string padded(digits.substr(0, 9));
@@ -34,9 +39,12 @@ std::uint64_t choose_repeated_time(std::uint64_t first, std::uint64_t second, co
   const bool descends = order.earlier > order.latest + kRowTimeJitter;
   const std::uint64_t step = descends ? order.earlier - order.latest : order.latest - order.earlier;
   // An hourly logger writes the same time twice in a row, but so does one with a row for each channel.
-  const bool moves_on = order.earlier != 0 && step == second - first && order.latest_rows >= order.earlier_rows;
-  if (descends) return second > order.latest + kRowTimeJitter || (second == order.latest && moves_on) ? first : second;
-  return first + kRowTimeJitter < order.latest || (first == order.latest && moves_on) ? second : first;
+  const bool moves_on =
+      order.earlier != 0 && is_same_sample(step, second - first) && order.latest_rows >= order.earlier_rows;
+  if (descends)
+    return second > order.latest + kRowTimeJitter || (is_same_sample(second, order.latest) && moves_on) ? first
+                                                                                                        : second;
+  return first + kRowTimeJitter < order.latest || (is_same_sample(first, order.latest) && moves_on) ? second : first;
 }
 
 std::optional<std::uint64_t> written_row_time(const SqlLocalZone& zone, std::string_view text,
@@ -63,7 +71,7 @@ std::optional<std::int64_t> read_row_time(const RowTimeOptions& options, std::st
   if (!time)
     time = written_row_time(options.zone, options.format ? options.format->read(text).value_or("") : text, order);
   if (!time) return std::nullopt;
-  if (*time != order.latest) order = {*time, order.latest, 0, order.latest_rows};
+  if (!is_same_sample(*time, order.latest)) order = {*time, order.latest, 0, order.latest_rows};
   ++order.latest_rows;
   return static_cast<std::int64_t>(*time);
 }

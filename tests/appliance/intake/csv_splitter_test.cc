@@ -182,6 +182,8 @@ TEST(CsvSplitter, LaterHeader_RenamesTheColumns) {
     EXPECT_EQ(rows_of("t,temp,level\nt,level\n4,5\n", {}, ended), joined({R"(3 {"t":4,"level":5})"}));
     EXPECT_EQ(rows_of("t,level\n1,2\nt,flow,rain\n3,4,5\n", {}, ended),
               joined({R"(2 {"t":1,"level":2})", R"(4 {"t":3,"flow":4,"rain":5})"}));
+    EXPECT_EQ(rows_of("id,v\nA,1\nid,w,x\nB,2,3\n", {}, ended),
+              joined({R"(2 {"id":"A","v":1})", R"(4 {"id":"B","w":2,"x":3})"}));
   }
   CsvOptions options;
   options.names = {"x", "y", "z"};
@@ -241,6 +243,15 @@ TEST(CsvSplitter, RepeatedHour_IsResolvedByTheOrderOfTheRows) {
   EXPECT_EQ(utc_of(day, {"01:00", "01:00", "02:00", "02:00", "02:00", "02:00"}), "23:00 23:00 00:00 00:00 01:00 01:00");
   EXPECT_EQ(utc_of(day, {"02:10", "02:10", "02:09", "02:50", "02:40"}), "00:10 00:10 00:09 00:50 01:40");
   EXPECT_EQ(utc_of("29.03.2026", {"01:59", "02:30", "25:00", "", "03:00"}), "00:59 ! ! ! 01:00");
+}
+
+TEST(CsvSplitter, RepeatedHour_IsResolvedForAJobWhoseSecondsVary) {
+  const RowTimeOptions options{{}, std::nullopt, *SqlLocalZone::load("Europe/Berlin")};
+  RowTimeOrder order;
+  std::string utc;
+  for (const std::string time : {"01:00:02", "01:00:03", "02:00:01", "02:00:03", "02:00:02", "02:00:04"})
+    utc += format_time(read_row_time(options, "2026-10-25 " + time, order).value_or(0)).substr(11, 2) + ' ';
+  EXPECT_EQ(utc, "23 23 00 00 01 01 ") << "two channels";
 }
 
 TEST(CsvSplitter, TimeWithoutAFormat_IsIsoOrUnix) {

@@ -134,6 +134,7 @@ std::vector<Incoming> FollowSource::step(std::size_t max) {
       batch = *std::move(read);
       hold_.reset();
     } else {
+      files_->note_out_of_reach();
       hold(options_.directory, read.error());
     }
   }

@@ -27,6 +27,7 @@ constexpr std::size_t kRowsInSearch = 4096;
 
 // Whether a row that a replacement shares with the former content is a reading, rather than a title or a footer.
 bool shows_overlap(const FileRow& row, bool is_in_beginning) {
+  if (has_only_time_of_day(row)) return false;
   if (!row.text.empty()) return true;  // a CSV row
   return has_date_and_time(row) ||
          (!is_in_beginning && as_text(row.payload).find_first_of("0123456789") != std::string_view::npos);
@@ -63,9 +64,9 @@ void FollowedFile::observe(FileSystem& fs) {
   if (position_.is_missing || displaced_at_) return;
   const auto in_place = is_in_place(fs);
   if (!in_place && in_place.error().kind != ErrorKind::not_found) return block(in_place.error());
-  if (!in_place.ok() || !*in_place) {
-    displace();
-  } else if (position_.was_edited && !wants_read_ && now() >= reread_at_) {
+  if (!in_place.ok() || !*in_place) return displace();
+  was_out_of_reach_ = false;
+  if (position_.was_edited && !wants_read_ && now() >= reread_at_) {
     rewind();
   } else if (now() >= quiet_at() && ((has_fragment_ && may_end()) || is_unfinished_archive_)) {
     wants_read_ = true;
@@ -149,7 +150,7 @@ void FollowedFile::move_to(const std::string& path, const Sighting& seen) {
   if (path != position_.path || position_.is_missing) save_within({});
   if (path != position_.path) position_.is_rotated = path != position_.first_path;
   position_.path = path;
-  position_.is_missing = position_.has_moved_away = is_rest_ = false;
+  position_.is_missing = position_.has_moved_away = is_rest_ = was_out_of_reach_ = false;
   displaced_at_.reset();
   note_stamp(seen);
 }
@@ -521,7 +522,7 @@ Result<std::size_t> FollowedFile::skip_known(const RowChunk& chunk) {
 
 bool FollowedFile::match_stored_copy(const FileRow& row, std::uint64_t digest) {
   if (!position_.is_matching || !known_.has_copy(digest)) return false;
-  if (position_.has_equal_rows && !has_date_and_time(row)) return false;
+  if (position_.has_equal_rows ? !has_date_and_time(row) : has_only_time_of_day(row)) return false;
   known_.match(digest);
   if (position_.was_replaced && (known_.has_matched_former_content() || shows_overlap(row, false)))
     position_.was_replaced = false;

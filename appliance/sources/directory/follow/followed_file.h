@@ -65,7 +65,9 @@ class FollowedFile {
   // As saved by the previous run. The lowest value for a new position.
   std::int64_t modified_at_start() const { return modified_at_start_; }
   // Whether it was in place at some time in this run.
-  bool was_seen() const { return stamp_.has_value(); }
+  bool was_seen() const { return stamp_.has_value() && !was_out_of_reach_; }
+  // What happens to a closed file meanwhile is as unknown as during a stop.
+  void note_out_of_reach() { was_out_of_reach_ = !is_open(); }
   // Whether a shorter file at its path may be an upload that will bring back the unstored rows.
   bool awaits_upload(const PathStamp& stamp);
   // That file has the anchors.
@@ -189,6 +191,7 @@ class FollowedFile {
   Nanoseconds changed_at_{0}, recheck_at_ = Nanoseconds::max();
   std::optional<Nanoseconds> displaced_at_;
   std::uint64_t upload_size_ = 0;
+  bool was_out_of_reach_ = false;
   bool has_changed_ = false;  // in this run
 
   std::unique_ptr<File> open_;

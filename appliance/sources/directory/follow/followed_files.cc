@@ -393,8 +393,15 @@ bool FollowedFiles::is_read_as_archive(const FollowedFile& file) const {
 // Otherwise its writer had gone on to another file, and the removal was only housekeeping.
 bool FollowedFiles::is_newest(const FollowedFile& file) {
   if (names().was_rotated(file.path())) return true;
+  const FilePosition& position = file.position();
+  // Otherwise the newer file may be that of another writer.
+  const auto succeeds = [&](const FollowedFile& other) {
+    return has_serial_name(file.path()) ||
+           other.position().created_ns >
+               std::max(position.modified_ns, position.created_ns + kCoarsestFileTime.count());
+  };
   return std::ranges::none_of(files_, [&](const FollowedFile& other) {
-    return other.modified_at_start() > file.position().modified_ns &&
+    return other.modified_at_start() > position.modified_ns && succeeds(other) &&
            undated_directory_of(other.path()) == undated_directory_of(file.path());
   });
 }
@@ -643,6 +650,10 @@ void FollowedFiles::acknowledge(std::span<const Incoming> committed) {
     if (const auto reader = readers_.find(message.receipt); reader != readers_.end())
       reader->second->acknowledge(message);
   }
+}
+
+void FollowedFiles::note_out_of_reach() {
+  for (FollowedFile& file : files_) file.note_out_of_reach();
 }
 
 void FollowedFiles::save(bool at_once) {

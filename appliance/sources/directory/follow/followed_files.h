@@ -38,6 +38,8 @@ class FollowedFiles {
   std::vector<Incoming> read(FileSystem& fs, std::size_t max);
   void acknowledge(std::span<const Incoming> committed);
   void save(bool at_once);
+  // The directory cannot be used, as when its share is down.
+  void note_out_of_reach();
 
   // How many losses it has reported in this run.
   std::uint64_t losses() const { return context_.losses; }

@@ -35,6 +35,12 @@ bool has_date_and_time(const FileRow& row) {
                   "99/9/99", "9/9/99", "99-99-99", "2099.99.99", "99.99.99 ", "99.99.99;"});
 }
 
+bool has_only_time_of_day(const FileRow& row) {
+  const std::string_view text = as_text(row.content()).substr(0, kSearchedForDate);
+  if (text.find(':') == std::string_view::npos || has_date_and_time(row)) return false;
+  return (has_digit_pattern(text, "99:99") || has_digit_pattern(text, "9:99")) && !has_digit_pattern(text, "2099");
+}
+
 Result<std::uint64_t> KnownRows::digest_at(const PositionStore& store, const FilePosition& position,
                                            std::uint64_t index) {
   const std::uint64_t block = index / kDigestsInBlock;

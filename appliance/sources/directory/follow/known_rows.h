@@ -16,6 +16,8 @@ namespace holdfast {
 
 // Then an equal row in other content is the same row, rather than the same reading at another time.
 bool has_date_and_time(const FileRow& row);
+// Then an equal row in other content may be the same reading on another day.
+bool has_only_time_of_day(const FileRow& row);
 
 class KnownRows {
  public:

@@ -51,6 +51,11 @@ std::optional<std::string> without_rotation_suffix(const std::string& path) {
   return mark == std::string::npos ? std::nullopt : std::optional(plain.substr(0, mark));
 }
 
+bool has_serial_name(const std::string& path) {
+  constexpr int kFewestSerialDigits = 3;
+  return std::ranges::count_if(path, is_numeral) >= kFewestSerialDigits;
+}
+
 std::string undated_directory_of(const std::string& path) {
   constexpr int kDigitsOfAYear = 4;
   std::string directory = parent_path(path);

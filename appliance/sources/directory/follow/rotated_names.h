@@ -18,6 +18,8 @@ bool has_unread_compression(const std::string& path);
 bool has_stem_of(const std::string& path, const std::string& original);
 // "log" for "log.1" and "log-20260301.gz", but nothing for "log.lock" and "log2".
 std::optional<std::string> without_rotation_suffix(const std::string& path);
+// True for "data_001.csv" and "20260301.log", but not for "pump1.log".
+bool has_serial_name(const std::string& path);
 // The same for "2026/03/01/log" and "2026/03/02/log", but not for "pump1/log" and "pump2/log".
 std::string undated_directory_of(const std::string& path);
 

@@ -88,6 +88,25 @@ TEST(FollowRewrite, RowsWithADateAndTime_AreCountedEvenIfEqual) {
   EXPECT_EQ(upload_to(logs, sales("334456")), sales("36"));
 }
 
+TEST(FollowRewrite, RowsWithOnlyATimeOfDay_AreThoseOfAnotherDay) {
+  FollowedLogs logs;
+  upload_to(logs, "00:15 1.5\n00:30 0.0\n00:45 0.0\n");
+  EXPECT_EQ(upload_to(logs, "00:15 0.0\n00:30 0.0\n00:45 0.0\n"), "00:15 0.0\n00:30 0.0\n00:45 0.0\n");
+}
+
+TEST(FollowRewrite, FileThatIsReplacedWhileItsShareIsDown_IsReported) {
+  FollowedLogs logs;
+  upload_to(logs, readings(1, 3));
+  bool is_down = true;
+  logs.gate = [&](auto, auto) {
+    return is_down ? std::optional(Error{ErrorKind::unavailable, "host is down"}) : std::nullopt;
+  };
+  logs.after();
+  is_down = false;
+  EXPECT_EQ(upload_to(logs, readings(7, 9)), readings(7, 9));
+  EXPECT_TRUE(logs.has_alert("source_file_replaced")) << logs.alerts();
+}
+
 TEST(FollowRewrite, AppendedRow_IsNew_OnceTheRewriteIsOver) {
   FollowedLogs logs;
   upload_to(logs, "on\noff\n");

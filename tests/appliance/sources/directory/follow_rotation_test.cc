@@ -211,10 +211,10 @@ TEST_F(FollowRotation, EmptyFileThatLeavesDuringAStop_FailsOneCatchUp) {
 
 TEST_F(FollowRotation, RemovalDuringAStop_IsReportedOnlyForTheNewestFile) {
   log("monday\n");
-  rename("log", "monday");
+  rename("log", "day-0302");
   log("tuesday\n");
   run_again();
-  remove("monday");
+  remove("day-0302");
   start();
   EXPECT_FALSE(catch_up_finds_loss());
   source.reset();
@@ -225,6 +225,15 @@ TEST_F(FollowRotation, RemovalDuringAStop_IsReportedOnlyForTheNewestFile) {
   std::filesystem::rename(outside.path() + "/log", full_path("log"));
   EXPECT_EQ(after(), "");
   EXPECT_EQ(alerts(), "");
+}
+
+TEST_F(FollowRotation, RemovalDuringAStop_IsReportedBesideTheNewerFileOfAnotherWriter) {
+  log("pump\n");
+  append("valve", "valve\n");
+  run_again();
+  move_away();
+  start();
+  EXPECT_TRUE(catch_up_finds_loss());
 }
 
 TEST_F(FollowRotation, SymbolicLink_IsNamedInAnAlert) {
