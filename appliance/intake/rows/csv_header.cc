@@ -164,12 +164,8 @@ class CsvHeaderSearch {
       const bool is_widest = header->filled > std::exchange(most_filled, std::max(most_filled, header->filled));
       if (!header->may_be_header() || (data_line_ != 0 && header->line >= data_line_)) continue;
       const bool has_earlier = best_.header.filled > 0 && best_.header.delimiter == delimiter && data_line_ == 0;
-      const auto is_reading_below = [&](const CsvShape& one) {
-        return one.line > best_.header.line &&
-               (one.is_reading || (one.has_measurement && one.width == best_.header.width));
-      };
       if (has_earlier && header->line > best_.row_line &&
-          renames(*header, best_.header, std::any_of(shapes.begin(), header, is_reading_below)))
+          renames(*header, best_.header, has_rows_of_best({shapes.begin(), header})))
         break;
       const bool follows_table =
           has_earlier && std::count_if(shapes.begin(), header, std::mem_fn(&CsvShape::is_reading)) >= 2;
@@ -200,6 +196,18 @@ class CsvHeaderSearch {
     Cursor cursor = cursor_at(shape.line, shape.delimiter);
     const CsvCells cells = cursor.next().value_or(CsvRecord()).cells;
     return {cells.begin(), cells.end()};
+  }
+
+  // Whether these lines have readings of the best header so far. Rows with fewer values count only at the end, where at
+  // most a remark follows them, because a list of notes among the titles looks the same.
+  bool has_rows_of_best(std::span<const CsvShape> lines) const {
+    const CsvShape& header = best_.header;
+    const auto is_reading = [&](const CsvShape& one) { return one.line > header.line && one.is_reading; };
+    const auto is_row = [&](const CsvShape& one) {
+      return one.line > header.line && one.has_measurement && one.width == header.width;
+    };
+    return std::ranges::any_of(lines, is_reading) ||
+           std::ranges::any_of(lines.last(std::min<std::size_t>(lines.size(), 2)), is_row);
   }
 
   // Whether `later` is the next header of the table that begins at `earlier`, rather than the real one below a title.

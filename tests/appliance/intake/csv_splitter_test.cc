@@ -185,6 +185,9 @@ TEST(CsvSplitter, LaterHeader_RenamesTheColumns) {
     EXPECT_EQ(rows_of("id,v\nA,1\nid,w,x\nB,2,3\n", {}, ended),
               joined({R"(2 {"id":"A","v":1})", R"(4 {"id":"B","w":2,"x":3})"}));
   }
+  EXPECT_EQ(rows_of("t,note\n12:00,started\nData\nChannels\nt,level,flow\n1,2,3\n"),
+            joined({R"(6 {"t":1,"level":2,"flow":3})"}))
+      << "notes are titles";
   CsvOptions options;
   options.names = {"x", "y", "z"};
   EXPECT_EQ(rows_of("a,b,c\n1,2,3\na,c,d\n4,5,6\n", options),

@@ -466,11 +466,11 @@ std::size_t FollowedFiles::hand_over_caught(FileSystem& fs) {
     if (owner != files_.end()) owner->offer(std::move(one.file));
     return inode == 0 || owner != files_.end() || !inodes.insert(inode).second;
   });
-  const auto staying = std::ranges::stable_partition(caught_, [&](const CaughtFile& one) {
+  const auto staying = std::stable_partition(caught_.begin(), caught_.end(), [&](const CaughtFile& one) {
     const auto at_path = times_of(fs).stamp(one.path);
     return !at_path || at_path->inode != stamp_of_open(*one.file).value_or(PathStamp()).inode;
   });
-  return caught_.size() - staying.size();
+  return static_cast<std::size_t>(staying - caught_.begin());
 }
 
 void FollowedFiles::follow_caught(FileSystem& fs, std::size_t count) {
