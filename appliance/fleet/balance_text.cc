@@ -51,7 +51,8 @@ std::string uncounted_causes(const SiteBalance& balance) {
 
 // "50 records, accepted between ... and ...".
 std::string amount_text(const SiteBalance& balance, LossGroup group) {
-  if (group == LossGroup::uncounted) return uncounted_causes(balance);
+  if (group == LossGroup::uncounted)
+    return fmt::format("{}. That concerns data {}", uncounted_causes(balance), period_text(balance, group));
   std::uint64_t on_former = 0;
   for (const SiteLoss& loss : balance.losses) on_former += loss.kind == LossKind::former_spool ? loss.records : 0;
   const std::uint64_t records = balance.records(group);
@@ -68,8 +69,8 @@ Alert loss_alert_of(LossGroup group) {
     case LossGroup::unaccounted:
       return {code,
               "",
-              "a hub has confirmed records of which this one has no account",
-              "if the hub was restored or rebuilt, replay that period from the devices' archives",
+              "records were confirmed to devices, but this hub has no account of them",
+              "if the hub was restored or rebuilt, replay that period from its archive or from those of the devices",
               Health::attention,
               true,
               "they may be missing at the targets"};

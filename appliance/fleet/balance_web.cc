@@ -75,6 +75,7 @@ Html balance_time_line(const FleetRow& row, Nanoseconds now, Nanoseconds span) {
   if (!row.last_contact) return {};
   const SiteBalance& balance = row.balance;
   std::string text = "Not known to be complete";
+  if (row.health && !row.health->totals) text += ", because its version reports no totals";
   Html parts;
   const std::int64_t complete = balance.complete_until ? percent_of_span(*balance.complete_until, now, span) : 0;
   if (const auto age = age_of_time(balance.complete_until, now)) {

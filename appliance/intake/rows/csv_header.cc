@@ -182,7 +182,8 @@ class CsvHeaderSearch {
         continue;
       if (follows_table && row->width <= best_.header.width) continue;  // a remark between two rows
       if (row->width <= std::max(header->width, options_.names.size()))
-        consider({*header, is_widest, row->width == header->width, follows_table, row->line});
+        consider({*header, is_widest && !are_readings({shapes.begin(), header}), row->width == header->width,
+                  follows_table, row->line});
     }
     if (shapes.size() < 2 || shapes.back().line < data_line_) return;
     const CsvShape &last = shapes.back(), &before = shapes[shapes.size() - 2];
@@ -196,6 +197,13 @@ class CsvHeaderSearch {
     Cursor cursor = cursor_at(shape.line, shape.delimiter);
     const CsvCells cells = cursor.next().value_or(CsvRecord()).cells;
     return {cells.begin(), cells.end()};
+  }
+
+  // As in a file that was begun without a header. They must not be taken for titles.
+  static bool are_readings(std::span<const CsvShape> lines) {
+    return lines.size() >= 2 && std::ranges::all_of(lines, [&](const CsvShape& one) {
+             return one.is_reading && one.width == lines.front().width;
+           });
   }
 
   // Whether these lines have readings of the best header so far. Rows with fewer values count only at the end, where at
