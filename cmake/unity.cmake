@@ -35,7 +35,7 @@ holdfast_unit(uplink SMALL forwarder/targets/file forwarder/targets/gateway forw
 holdfast_unit(store_targets SMALL forwarder/certify forwarder/targets/coherence forwarder/targets/oracle_nosql
               forwarder/targets/s3 forwarder/clients/batches)
 holdfast_unit(settings SMALL forwarder/settings forwarder/net/guarded_connect.cc)
-holdfast_unit(sql_targets SMALL forwarder/targets/sql forwarder/targets/sql/*
+holdfast_unit(sql_targets SMALL forwarder/targets/sql forwarder/targets/sql/* forwarder/time
               forwarder/certify/certification_faults.cc forwarder/targets/file/archive_target.cc
               forwarder/targets/s3/s3_readback.cc)
 

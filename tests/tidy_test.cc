@@ -36,7 +36,7 @@ const std::map<std::string, Names> kDoors = {
     {"libpq-fe.h", {"forwarder/targets/sql/postgres/postgres_connection.cc"}},
     {"mysql.h", {"forwarder/targets/sql/mysql/mysql_connection.cc"}},
     {"sqlext.h", {"forwarder/targets/sql/odbc/odbc_driver.cc"}},
-    {"cctz/", {"forwarder/targets/sql/time/sql_local_time.cc"}},
+    {"cctz/", {"forwarder/time/sql_local_time.cc"}},
     {"zlib.h", {"forwarder/encoding/gzip.cc"}},
     {"zstd", {"forwarder/encoding/zstd.cc", "spool/columns/section.cc"}},
     {"protozero/", {"forwarder/targets/coherence/coherence_protocol.cc"}},

@@ -113,9 +113,9 @@ inline constexpr auto kAlertTypes = std::to_array<AlertType>({
      "that holdfast had seen in it were stored.",
      DataEffect::loss},
     {AlertGroup::source, "source_file_replaced", "a followed file was replaced while it was stopped",
-     "Warning: a followed file was replaced while holdfast was stopped, and its former content is no longer in the "
-     "directory. Lines that were added before the replacement were not read. Keep rotated files below `directory`. "
-     "This loss alert stays until it is cleared, or until the new file shows that no line is missing.",
+     "A followed file was replaced or removed while holdfast was stopped, and no file in the directory continues it. "
+     "Any lines that were added to it meanwhile were not read. Keep rotated files below `directory`. This loss alert "
+     "stays until it is cleared.",
      DataEffect::loss},
     {AlertGroup::source, "source_file_too_large", "a dropped file is too large",
      "A file in a source's directory exceeds `max_record_bytes`, and stays there. Other files pass. The limit "

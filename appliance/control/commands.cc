@@ -61,6 +61,7 @@ Json catch_up_of_sources(const Premises& premises) {
         Json::Fields{{"name", premises.sources[index].name},
                      {"state", answer ? kStates.at(static_cast<std::size_t>(answer->state)) : "not_asked"},
                      {"text", answer ? answer->text : ""}});
+    if (answer && answer->found_loss) sources.back().set("found_loss", true);
     if (answer && answer->state == CatchUp::State::not_ready)
       sources.back().set("ready_in_s",
                          std::chrono::duration<double>(answer->ready_at - system_clock().monotonic()).count());

@@ -5,6 +5,7 @@
 #include <variant>
 
 #include "appliance/base/alert_texts.h"
+#include "crypto/frame.h"
 #include "spool/record/site_component.h"
 
 namespace holdfast {
@@ -41,6 +42,17 @@ std::variant<Identity, Reason> identify_as(std::string source_id, const Identity
   auto identified = identify(rule, site, envelope);
   envelope.source.swap(source_id);
   return identified;
+}
+
+// The quarantine keeps a refused message in one frame. What is left of a larger one must never be delivered, so it gets
+// the reason that cannot be requeued.
+void cut_to_frame(Arrival& arrival, Envelope& envelope) {
+  constexpr std::size_t kFrameReserve = 64u << 10, kKeptBytes = 1u << 20;
+  if (encoded_size(arrival.identity.key, envelope) <= kMaxFrameBody - kFrameReserve) return;
+  envelope.headers.push_back({"Holdfast-Original-Size", std::to_string(envelope.payload.size())});
+  envelope.payload.resize(std::min(envelope.payload.size(), kKeptBytes));
+  envelope.payload.shrink_to_fit();
+  arrival.refused = Reason::bad_row;
 }
 
 // Of a message that was just pulled. The other strategies take the key from its content, which may repeat.
@@ -81,6 +93,7 @@ Arrival make_arrival(const IntakeRules& rules, const Router& router, Envelope en
   if (arrival.refused == Reason::none && encoded_size(arrival.identity.key, envelope) > rules.max_record_bytes)
     arrival.refused = Reason::too_large;
   if (arrival.refused != Reason::none) arrival.identity = {refused_key(rules.site, envelope), rule->strategy};
+  if (arrival.refused != Reason::none) cut_to_frame(arrival, envelope);
   arrival.envelope = std::move(envelope);
   return arrival;
 }
@@ -97,6 +110,7 @@ Arrival make_relayed_arrival(const IntakeRules& rules, const Router& router, Env
     arrival.refused = std::get<Reason>(routed);
   }
   arrival.identity = {std::move(key), Strategy::message_id};
+  if (arrival.refused != Reason::none) cut_to_frame(arrival, envelope);
   arrival.priority = priority;
   arrival.on_conflict = rules.on_conflict;
   arrival.envelope = std::move(envelope);

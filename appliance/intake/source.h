@@ -82,6 +82,7 @@ struct CatchUp {
   State state = State::done;
   std::string text{};  // the cause; for `done`, what was left because it is incomplete
   Nanoseconds ready_at{0};  // for `not_ready`: the monotonic time at which the next part can be read
+  bool found_loss = false;  // for `done`: the source has raised a loss alert since its last catch-up
 };
 
 class Source {

@@ -20,6 +20,7 @@ struct SourcePreview {
   OriginCounter origins{};
   std::uint64_t inputs = 0;  // for a source that numbers them
   Json csv{};                // output: the settings with which a CSV file was read
+  Json csv_lines{};          // output: its lines that are not rows
 };
 
 }  // namespace holdfast

@@ -242,6 +242,7 @@ Result<Json> preview_messages(const Config& config, const SendOptions& options, 
          source->subjects.front());
   Json report = run.report();
   if (!preview.csv.is_null()) report.set("csv", preview.csv);
+  if (!preview.csv_lines.is_null()) report.set("csv_lines", preview.csv_lines);
   if (const std::optional<Error>& failure = *read) report.set("blocked", failure->text);
   return report;
 }

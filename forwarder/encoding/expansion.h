@@ -6,6 +6,8 @@
 
 #include <cstdint>
 #include <functional>
+#include <memory>
+#include <span>
 
 #include "crypto/bytes.h"
 
@@ -31,5 +33,19 @@ Expansion expand_gzip(ByteView bytes, const ExpansionSink& sink);
 Expansion expand_deflate(ByteView bytes, const ExpansionSink& sink);
 // A frame that needs a window of more than 8 MiB is invalid.
 Expansion expand_zstd(ByteView bytes, const ExpansionSink& sink);
+
+// The same decoders, for input that also arrives in pieces.
+class Expander {
+ public:
+  virtual ~Expander() = default;
+  // Advances `input` and `output` past what it has used, until one is exhausted. `complete`: all input so far forms
+  // whole members or frames. `stopped`: it needs more of either.
+  virtual Expansion expand(ByteView& input, std::span<std::uint8_t>& output) = 0;
+};
+
+// Each piece must be smaller than 4 GiB.
+std::unique_ptr<Expander> make_gzip_expander();
+// A frame that needs a window of more than 8 MiB is invalid.
+std::unique_ptr<Expander> make_zstd_expander();
 
 }  // namespace holdfast

@@ -42,7 +42,40 @@ Expansion inflate_in_pieces(ByteView bytes, int window, bool several_members, co
   return state == Z_STREAM_END ? Expansion::complete : Expansion::invalid;
 }
 
+class GzipExpander final : public Expander {
+ public:
+  GzipExpander() { CHECK(inflateInit2(&stream_, kGzipWindow) == Z_OK); }
+  GzipExpander(const GzipExpander&) = delete;
+  GzipExpander& operator=(const GzipExpander&) = delete;
+  ~GzipExpander() override { inflateEnd(&stream_); }
+
+  Expansion expand(ByteView& input, std::span<std::uint8_t>& output) override {
+    for (;;) {
+      if (state_ == Z_STREAM_END && input.empty()) return Expansion::complete;
+      if (state_ == Z_STREAM_END) CHECK(inflateReset(&stream_) == Z_OK);
+      stream_.avail_in = 0;
+      ByteView piece = input;
+      refill_input(stream_, piece);
+      stream_.next_out = output.data();
+      stream_.avail_out = static_cast<uInt>(output.size());
+      state_ = inflate(&stream_, Z_NO_FLUSH);
+      input = input.last(stream_.avail_in);
+      output = output.last(stream_.avail_out);
+      if (state_ == Z_OK || state_ == Z_BUF_ERROR) return Expansion::stopped;
+      if (state_ != Z_STREAM_END) return Expansion::invalid;
+    }
+  }
+
+ private:
+  z_stream stream_{};
+  int state_ = Z_OK;
+};
+
 }  // namespace
+
+std::unique_ptr<Expander> make_gzip_expander() {
+  return std::make_unique<GzipExpander>();
+}
 
 Bytes gzip(ByteView bytes, int level) {
   z_stream stream{};

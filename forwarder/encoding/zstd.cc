@@ -10,6 +10,8 @@
 namespace holdfast {
 namespace {
 
+constexpr int kLargestWindowLog = 23;
+
 // A `window_log` of 0 stands for the library's default limit.
 Expansion unzstd_in_pieces(ByteView bytes, int window_log, bool several_frames, const ExpansionSink& sink) {
   const std::unique_ptr<ZSTD_DStream, decltype(&ZSTD_freeDStream)> stream(ZSTD_createDStream(), &ZSTD_freeDStream);
@@ -29,7 +31,37 @@ Expansion unzstd_in_pieces(ByteView bytes, int window_log, bool several_frames, 
   }
 }
 
+class ZstdExpander final : public Expander {
+ public:
+  ZstdExpander() {
+    CHECK(stream_ != nullptr);
+    CHECK(ZSTD_isError(ZSTD_DCtx_setParameter(stream_.get(), ZSTD_d_windowLogMax, kLargestWindowLog)) == 0);
+  }
+
+  Expansion expand(ByteView& input, std::span<std::uint8_t>& output) override {
+    while (!is_between_frames_ || !input.empty()) {
+      ZSTD_inBuffer in{input.data(), input.size(), 0};
+      ZSTD_outBuffer to{output.data(), output.size(), 0};
+      const std::size_t wanted = ZSTD_decompressStream(stream_.get(), &to, &in);
+      if (ZSTD_isError(wanted) != 0) return Expansion::invalid;
+      input = input.subspan(in.pos);
+      output = output.subspan(to.pos);
+      is_between_frames_ = wanted == 0;
+      if (!is_between_frames_ && (input.empty() || output.empty())) return Expansion::stopped;
+    }
+    return Expansion::complete;
+  }
+
+ private:
+  const std::unique_ptr<ZSTD_DStream, decltype(&ZSTD_freeDStream)> stream_{ZSTD_createDStream(), &ZSTD_freeDStream};
+  bool is_between_frames_ = false;
+};
+
 }  // namespace
+
+std::unique_ptr<Expander> make_zstd_expander() {
+  return std::make_unique<ZstdExpander>();
+}
 
 Bytes zstd_compress(ByteView bytes, int level) {
   Bytes out(ZSTD_compressBound(bytes.size()));
@@ -46,7 +78,6 @@ std::optional<Bytes> zstd_decompress(ByteView bytes, std::size_t limit) {
 }
 
 Expansion expand_zstd(ByteView bytes, const ExpansionSink& sink) {
-  constexpr int kLargestWindowLog = 23;
   return unzstd_in_pieces(bytes, kLargestWindowLog, true, sink);
 }
 

@@ -18,6 +18,7 @@ struct PathStamp {
   std::int64_t modified_ns = 0;  // since 1970; a program can set it
   std::int64_t changed_ns = 0;   // of the inode; a rename or a new mode changes it too
   std::uint64_t inode = 0;       // 0: unknown. It is not compared, because FAT and some shares make up new ones
+  std::uint64_t links = 0;       // its names, in any directory; not compared either
   bool operator==(const PathStamp& other) const {
     return type == other.type && size == other.size && modified_ns == other.modified_ns &&
            changed_ns == other.changed_ns;
@@ -38,6 +39,13 @@ class FileTimes {
   // The file system may round the time. `invalid`: it does not let this user set times.
   virtual Result<void> set_modified(const std::string& path, std::int64_t modified_ns) = 0;
   virtual Result<RootIdentity> root_identity() = 0;
+};
+
+// An open file of the real file system also derives from this. It keeps working after the file is renamed or removed.
+class OpenFileTimes {
+ public:
+  virtual ~OpenFileTimes() = default;
+  virtual Result<PathStamp> stamp() = 0;
 };
 
 // `fs` must offer times, as the real file system does.

@@ -122,7 +122,7 @@ Error name_error(const char* verb, const std::string& path, int code, Effect eff
 
 namespace {
 
-class PosixFile : public File {
+class PosixFile : public File, public OpenFileTimes {
  public:
   PosixFile(OpenedFile file, std::string path, Access access, std::shared_ptr<const Descriptor> root)
       : descriptor_(std::move(file.descriptor)),
@@ -165,6 +165,12 @@ class PosixFile : public File {
     struct stat about {};
     if (::fstat(descriptor_.get(), &about) != 0) return posix_error("inspect", path_, errno, Effect::looks);
     return static_cast<std::uint64_t>(about.st_size);
+  }
+
+  Result<PathStamp> stamp() override {
+    struct stat about {};
+    if (::fstat(descriptor_.get(), &about) != 0) return posix_error("inspect", path_, errno, Effect::looks);
+    return stamp_of(NameType::file, about);
   }
 
   Result<void> truncate(std::uint64_t size) override {

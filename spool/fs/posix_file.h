@@ -2,6 +2,8 @@
 // Only Descriptor is for use outside posix_*.cc.
 #pragma once
 
+#include <sys/stat.h>
+
 #include <cerrno>
 #include <memory>
 #include <mutex>
@@ -9,6 +11,7 @@
 #include <utility>
 
 #include "spool/fs/file_system.h"
+#include "spool/fs/file_times.h"
 
 namespace holdfast {
 
@@ -66,6 +69,8 @@ class SyncPoint {
   std::mutex turn_;
   bool failed_ = false;
 };
+
+PathStamp stamp_of(NameType type, const struct stat& about);
 
 // An open regular file.
 struct OpenedFile {

@@ -329,8 +329,7 @@ Result<PathStamp> PosixFileSystem::stamp(const std::string& path) {
   struct stat about {};
   if (!parent || ::fstatat(parent.get(), last_name(path).c_str(), &about, AT_SYMLINK_NOFOLLOW) != 0)
     return failed("inspect", path, errno, Effect::looks);
-  return PathStamp{name_type(about.st_mode), static_cast<std::uint64_t>(about.st_size), nanoseconds_of(about.st_mtim),
-                   nanoseconds_of(about.st_ctim), about.st_ino};
+  return stamp_of(name_type(about.st_mode), about);
 }
 
 Result<void> PosixFileSystem::set_modified(const std::string& path, std::int64_t modified_ns) {
@@ -436,6 +435,11 @@ Result<std::unique_ptr<File>> PosixFileSystem::lock(const std::string& path) {
 }
 
 }  // namespace
+
+PathStamp stamp_of(NameType type, const struct stat& about) {
+  return {type, static_cast<std::uint64_t>(about.st_size), nanoseconds_of(about.st_mtim),
+          nanoseconds_of(about.st_ctim), about.st_ino, about.st_nlink};
+}
 
 Result<std::unique_ptr<FileSystem>> open_posix_file_system(const std::string& root) {
   std::string name = root;

@@ -4,6 +4,7 @@
 file(GLOB fuzz_cases CONFIGURE_DEPENDS RELATIVE ${CMAKE_CURRENT_SOURCE_DIR} *_fuzz.cc)
 add_custom_target(fuzz_cases)
 # The last room that a case looks into.
+set(sees_archive holdfast_test_support holdfast_appliance)
 set(sees_batch holdfast_test_support holdfast_spool)
 set(sees_bundle holdfast_forwarder)
 set(sees_claim holdfast_forwarder)

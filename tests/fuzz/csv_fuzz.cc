@@ -1,5 +1,5 @@
 // Any bytes as a CSV file; the first chooses the settings. A good row is JSON, and the rows are the same whether they
-// arrive whole or in pieces.
+// arrive whole or in pieces. A long run of one byte does not multiply a row's size.
 #include <string>
 #include <vector>
 
@@ -7,6 +7,7 @@
 #include "spool/base/check.h"
 #include "spool/record/payload_field.h"
 #include "tests/fuzz/fuzz_case.h"
+#include "tests/fuzz/long_run.h"
 
 namespace holdfast {
 namespace {
@@ -17,6 +18,7 @@ CsvOptions options_of(std::uint8_t bits) {
   if ((bits & 3U) == 1) options.names = {"a", "b", "c"};
   if ((bits & 4U) != 0) options.data_line = 4;
   if ((bits & 8U) != 0) options.delimiter = ' ';
+  if ((bits & 32U) != 0) options.time = {{"a"}, {}, *SqlLocalZone::load("+01:00")};
   return options;
 }
 
@@ -29,7 +31,9 @@ std::vector<std::string> rows_of(CsvSplitter splitter, std::string_view text, st
     const std::size_t before = rest.size();
     while (const auto row = splitter.next(rest, line, ended)) {
       CHECK(row->problem != nullptr || payload_as_written(row->payload).has_value());
-      rows.push_back(std::to_string(row->line).append(row->raw).append(as_text(row->payload)));
+      CHECK(row->payload.size() <= 2 * text.size() + (std::size_t{5} << 18U));
+      rows.push_back(std::to_string(row->line).append(row->raw).append(as_text(row->payload)) +
+                     std::to_string(row->time_ns.value_or(0)));
     }
     start += before - rest.size();
     CHECK(!ended || rest.empty());
@@ -48,5 +52,8 @@ extern "C" int LLVMFuzzerTestOneInput(const std::uint8_t* data, std::size_t size
   if (!opened) return 0;
   if (const std::optional<CsvSplitter>& splitter = *opened)
     CHECK(rows_of(*splitter, text, 1 + size / 64) == rows_of(*splitter, text, size));
+  const auto longer = with_long_run(text, 400'000, 64);
+  if (const std::optional<CsvSplitter>& splitter = *opened; splitter && longer)
+    CHECK(rows_of(*splitter, *longer, longer->size() / 2) == rows_of(*splitter, *longer, longer->size()));
   return 0;
 }

@@ -6,6 +6,7 @@
 #include "crypto/text.h"
 #include "spool/base/check.h"
 #include "tests/fuzz/fuzz_case.h"
+#include "tests/fuzz/long_run.h"
 
 namespace holdfast {
 namespace {
@@ -40,5 +41,7 @@ extern "C" int LLVMFuzzerTestOneInput(const std::uint8_t* data, std::size_t size
   using namespace holdfast;
   const std::string_view text = as_text(ByteView(data, size));
   CHECK(lines_of(text, 1) == lines_of(text, size));
+  if (const auto longer = with_long_run(text, 20'000, 64))
+    CHECK(lines_of(*longer, 4099) == lines_of(*longer, longer->size()));
   return 0;
 }

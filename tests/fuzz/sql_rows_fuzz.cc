@@ -2,9 +2,9 @@
 #include <set>
 
 #include "forwarder/targets/sql/model/sql_items.h"
-#include "forwarder/targets/sql/time/sql_local_time.h"
-#include "forwarder/targets/sql/time/sql_time_format.h"
-#include "forwarder/targets/sql/time/sql_time_parser.h"
+#include "forwarder/time/sql_local_time.h"
+#include "forwarder/time/sql_time_format.h"
+#include "forwarder/time/sql_time_parser.h"
 #include "spool/base/ascii.h"
 #include "spool/record/payload_field.h"
 #include "tests/fuzz/fuzz_case.h"

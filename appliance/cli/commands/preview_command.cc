@@ -25,6 +25,7 @@ class PreviewText {
  public:
   explicit PreviewText(const Json& report) {
     if (!report["csv"].is_null()) add_csv(report["csv"]);
+    if (!report["csv_lines"]["first"].list().empty()) add_csv_lines(report["csv_lines"]);
     for (const Json& message : report["messages"].list()) add_message(message);
     if (!report["first_problem"].is_null()) add_message(report["first_problem"]);
     for (const std::string& note : notes_) add(note);
@@ -52,6 +53,13 @@ class PreviewText {
   void add_csv(const Json& csv) {
     add("CSV settings");
     for (const auto& [name, value] : csv.fields()) add(fmt::format("  {} = {}", name, json_text(value)));
+    add("");
+  }
+
+  void add_csv_lines(const Json& lines) {
+    add(fmt::format("Lines that are not rows ({} skipped)", lines["skipped"].count()));
+    for (const Json& line : lines["first"].list())
+      add(fmt::format("  line {}, {}: {}", line["line"].count(), line["type"].text(), line["text"].text()));
     add("");
   }
 

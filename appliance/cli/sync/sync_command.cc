@@ -193,7 +193,9 @@ int run_sync(const CommonOptions& common, const SyncOptions& options) {
       common.json ? escape_json(pretty_json_text(*result)) + '\n' : escape_text(sync_report_text(*result));
   std::fputs(text.c_str(), stdout);
   std::fflush(stdout);
-  return (*result)["delivered"].flag() || (*result)["outcome"].text() == "limit" ? kExitGood : kExitTemporary;
+  if (!(*result)["delivered"].flag() && (*result)["outcome"].text() != "limit") return kExitTemporary;
+  const auto found_loss = [](const Json& source) { return source["found_loss"].flag(); };
+  return std::ranges::any_of((*result)["sources"].list(), found_loss) ? kExitFailed : kExitGood;
 }
 
 }  // namespace

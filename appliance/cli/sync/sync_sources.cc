@@ -61,6 +61,7 @@ bool SyncSources::note(const Json& backlog, Nanoseconds now, Nanoseconds time_le
     source.state = state;
     source.is_too_late = is_too_late;
     source.text = is_current ? fields["text"].text() : "";
+    source.found_loss = is_current && fields["found_loss"].flag();
     source.was_reached = source.was_reached || is_active || state == "connecting" || state == "blocked";
     if (is_active) source.lost_at.reset();
     if (state == "unreachable" && source.was_reached && !source.lost_at) source.lost_at = now;
@@ -105,6 +106,7 @@ Json SyncSources::result() const {
     const bool is_reading = source.state == "reading" || source.state == "connecting" || source.state == "handshake" ||
                             source.state == "not_asked";
     if (source.state != "done") fields.set("reason", is_reading ? "in_progress" : source.state);
+    if (source.found_loss) fields.set("found_loss", true);
     fields.set("text", source.text.empty() ? usual_source_text(source.state) : source.text);
     return fields;
   });

@@ -39,6 +39,7 @@ class SyncSources {
     bool was_reached = false;
     std::optional<Nanoseconds> lost_at{};  // a new connection that reads nothing does not end the loss
     bool is_too_late = false;              // the rest will be ready only after the timeout
+    bool found_loss = false;
 
     // Even an error must last, because it may be from before the link came up.
     bool is_excused(Nanoseconds now) const;

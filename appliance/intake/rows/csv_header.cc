@@ -6,7 +6,8 @@
 #include <set>
 #include <utility>
 
-#include "appliance/intake/rows/csv_reader.h"
+#include "appliance/intake/rows/csv_advice.h"
+#include "appliance/intake/rows/csv_line_type.h"
 #include "appliance/intake/rows/csv_value.h"
 
 namespace holdfast {
@@ -26,33 +27,13 @@ struct CsvShape {
   bool is_padding = false;   // the delimiter is a tab that only follows the real one
   bool is_like_row = false;  // it has several cells, and begins with a measurement
   bool is_reading = false;   // and has a second one, unlike the titles in a list of channels
+  std::size_t measurements = 0;
 
   bool may_be_header() const { return filled >= 2 && !has_measurement && !is_padding; }
 };
 
 std::size_t count_filled_cells(CsvCells cells) {
   return cells.size() - static_cast<std::size_t>(std::ranges::count(cells, std::string_view()));
-}
-
-// A name that is written once is never taken by a generated one.
-std::vector<std::string> unique_column_names(CsvCells cells) {
-  std::set<std::string> taken(cells.begin(), cells.end());
-  std::map<std::string, std::size_t> uses;
-  std::set<std::string_view> seen;
-  std::vector<std::string> names;
-  for (const std::string_view cell : cells) {
-    const std::string base = cell.empty() ? "column_" + std::to_string(names.size() + 1) : std::string(cell);
-    std::string& name = names.emplace_back(base);
-    if (!cell.empty() && seen.insert(cell).second) continue;
-    while (!taken.insert(name).second) name = base + '_' + std::to_string(++uses[base] + 1);
-  }
-  return names;
-}
-
-Error csv_header_error(const std::string& cause) {
-  return {ErrorKind::invalid, cause +
-                                  "; set `header_line` in the source's `csv`, to 0 with `names` if there is none, "
-                                  "and `data_line` to skip a line of units"};
 }
 
 class CsvHeaderSearch {
@@ -101,7 +82,8 @@ class CsvHeaderSearch {
                       measurements > 0,
                       is_padding,
                       is_like_row,
-                      is_like_row && measurements >= 2};
+                      is_like_row && measurements >= 2,
+                      static_cast<std::size_t>(measurements)};
     }
   };
 
@@ -110,6 +92,7 @@ class CsvHeaderSearch {
     bool is_widest = false;      // no earlier line has as many filled cells
     bool matches_row = false;    // the first row is exactly as wide
     bool follows_table = false;  // as the header, it would turn another header's rows into titles
+    std::uint64_t row_line = 0;
   };
 
   Cursor cursor_at(std::uint64_t line, char delimiter) const {
@@ -154,7 +137,7 @@ class CsvHeaderSearch {
       if (exact) break;
     }
     if (!best || best->line != line || best->width == 0)
-      return csv_header_error("line " + std::to_string(line) + " has no CSV header");
+      return header_error("line " + std::to_string(line) + " has no CSV header");
     return layout_of(*best);
   }
 
@@ -163,10 +146,10 @@ class CsvHeaderSearch {
     const bool found = best_.header.filled > 0;
     if (names_without_rows_ > best_.header.filled && (found ? !ended_ : !saw_rows_)) return MaybeCsvLayout();
     if (best_.follows_table)
-      return csv_header_error("a second CSV table begins at line " + std::to_string(best_.header.line));
+      return header_error("a second CSV table begins at line " + std::to_string(best_.header.line));
     if (best_.is_widest) return layout_of(best_.header);
     if (!ended_ && !found && !saw_rows_) return MaybeCsvLayout();  // only titles so far
-    return csv_header_error("no CSV header was found in the first 100 lines");
+    return header_error("no CSV header was found in the first 100 lines");
   }
 
   void try_delimiter(char delimiter) {
@@ -176,50 +159,73 @@ class CsvHeaderSearch {
       if (shape->line > kCsvHeaderSearchLines && shape->line >= data_line_) break;
     }
     std::size_t most_filled = 0;
+    std::uint64_t heading_end = 0;
     for (auto header = shapes.begin(); header != shapes.end() && header->line <= kCsvHeaderSearchLines; ++header) {
       const bool is_widest = header->filled > std::exchange(most_filled, std::max(most_filled, header->filled));
       if (!header->may_be_header() || (data_line_ != 0 && header->line >= data_line_)) continue;
       const bool has_earlier = best_.header.filled > 0 && best_.header.delimiter == delimiter && data_line_ == 0;
-      if (has_earlier && adds_columns(*header, best_.header)) break;
+      const auto is_reading_below = [&](const CsvShape& one) { return one.is_reading && one.line > best_.header.line; };
+      if (has_earlier && header->line > best_.row_line &&
+          renames(*header, best_.header, std::any_of(shapes.begin(), header, is_reading_below)))
+        break;
       const bool follows_table =
           has_earlier && std::count_if(shapes.begin(), header, std::mem_fn(&CsvShape::is_reading)) >= 2;
-      const std::uint64_t from = data_line_after(*header);
+      const std::uint64_t from = first_row_line(*header);
       if (shapes.back().line < from && is_widest && !follows_table)
         names_without_rows_ = std::max(names_without_rows_, header->filled);
-      // A logger that restarts before its first row repeats the header.
-      const auto is_row = [&](const CsvShape& one) {
-        return one.line >= from && one.width > 0 && !repeats(one, *header);
-      };
+      if (is_widest) heading_end = from;
+      const auto is_row = [&](const CsvShape& one) { return one.line >= from && one.width > 0; };
       const auto row = std::find_if(header, shapes.end(), is_row);
       if (row == shapes.end() || !row->has_measurement) continue;
+      // Below a line of text, a row that is mostly text makes a table of text.
+      if (from > data_line_after(*header) && !row->is_like_row && 2 * row->measurements <= row->filled &&
+          cells_of(*(header + 1)) != cells_of(*header))
+        continue;
       if (follows_table && row->width <= best_.header.width) continue;  // a remark between two rows
       if (row->width <= std::max(header->width, options_.names.size()))
-        consider({*header, is_widest, row->width == header->width, follows_table});
+        consider({*header, is_widest, row->width == header->width, follows_table, row->line});
     }
     if (shapes.size() < 2 || shapes.back().line < data_line_) return;
     const CsvShape &last = shapes.back(), &before = shapes[shapes.size() - 2];
     const bool alike =
         (last.has_measurement && before.has_measurement) || (last.filled >= 2 && last.filled == before.filled);
-    saw_rows_ = saw_rows_ || alike || std::ranges::count_if(shapes, &CsvShape::is_like_row) >= 2 ||
-                last.line > kCsvHeaderSearchLines;
+    saw_rows_ = saw_rows_ || (alike && last.line >= heading_end) ||
+                std::ranges::count_if(shapes, &CsvShape::is_like_row) >= 2 || last.line > kCsvHeaderSearchLines;
   }
 
-  // A logger that has got another sensor writes such a header into the same file.
-  bool adds_columns(const CsvShape& later, const CsvShape& earlier) const {
-    const auto names = [&](const CsvShape& of) {
-      Cursor cursor = cursor_at(of.line, of.delimiter);
-      const CsvCells cells = cursor.next().value_or(CsvRecord()).cells;
-      return std::set<std::string>(cells.begin(), cells.end());
-    };
-    return later.filled > earlier.filled && std::ranges::includes(names(later), names(earlier));
+  std::vector<std::string> cells_of(const CsvShape& shape) const {
+    Cursor cursor = cursor_at(shape.line, shape.delimiter);
+    const CsvCells cells = cursor.next().value_or(CsvRecord()).cells;
+    return {cells.begin(), cells.end()};
   }
 
-  bool repeats(const CsvShape& shape, const CsvShape& header) const {
-    if (shape.has_measurement || shape.width != header.width) return false;
-    const auto raw = [&](const CsvShape& of) {
-      return cursor_at(of.line, of.delimiter).next().value_or(CsvRecord()).raw;
-    };
-    return shape.line <= header.next_line + 1 && raw(shape) == raw(header);
+  // Whether `later` is the next header of the table that begins at `earlier`, rather than the real one below a title.
+  bool renames(const CsvShape& later, const CsvShape& earlier, bool follows_reading) const {
+    const std::vector<std::string> names = cells_of(later), former = cells_of(earlier);
+    const auto is_kept = [&](const std::string& name) { return std::ranges::find(names, name) != names.end(); };
+    return std::ranges::all_of(former, is_kept) ||
+           (follows_reading && std::ranges::any_of(former, [&](auto& name) { return !name.empty() && is_kept(name); }));
+  }
+
+  // The line from which the first row is sought: after units, a remark, or a header that a restart has written.
+  std::uint64_t first_row_line(const CsvShape& header) const {
+    constexpr int kMostLinesBelowHeader = 4;
+    const std::vector<std::string> names = cells_of(header);
+    Cursor cursor = cursor_at(data_line_after(header), header.delimiter);
+    std::uint64_t line = cursor.line;
+    for (int n = 0; n < kMostLinesBelowHeader; ++n, line = cursor.line) {
+      const auto record = cursor.next();
+      if (!record) break;
+      const CsvLineType type = csv_line_type(*record, names, true);
+      const bool is_own = type == CsvLineType::header && record->cells.front() == names.front();
+      const bool is_remark = type == CsvLineType::remark && record->cells.size() == 1;
+      if (!is_own && !is_remark && (type != CsvLineType::units || data_line_ != 0)) break;
+    }
+    return line;
+  }
+
+  Error header_error(const std::string& cause) const {
+    return {ErrorKind::invalid, cause + "; in the source, try " + suggest_csv_settings(options_, lines_, text_)};
   }
 
   // Commas would cut "Level, m;Temp, C" and "1,5;2,5" into more cells than the semicolon does.
@@ -233,7 +239,11 @@ class CsvHeaderSearch {
       return Error{ErrorKind::invalid, R"(the CSV file has more than 4096 columns; use `split = "lines"`)"};
     Cursor data = cursor_at(data_line_after(header), header.delimiter);
     CsvLayout layout{header.delimiter, header.line, data.line, text_.size() - data.rest.size(), options_.names, {}};
-    if (!data.next()) return MaybeCsvLayout();
+    const auto first = data.next();
+    if (!first) return MaybeCsvLayout();
+    const bool is_detected = !toa5_ && !options_.header_line;
+    layout.has_measurements = is_detected || toa5_ || std::ranges::any_of(first->cells, is_csv_measurement);
+    layout.may_have_units = is_detected && data_line_ == 0;
     if (header.line == 0) return MaybeCsvLayout(std::move(layout));
     Cursor at_header = cursor_at(header.line, header.delimiter);
     const CsvCells names = at_header.next().value_or(CsvRecord()).cells;
@@ -265,6 +275,21 @@ class CsvHeaderSearch {
 };
 
 }  // namespace
+
+// A name that is written once is never taken by a generated one.
+std::vector<std::string> unique_column_names(CsvCells cells) {
+  std::set<std::string> taken(cells.begin(), cells.end());
+  std::map<std::string, std::size_t> uses;
+  std::set<std::string_view> seen;
+  std::vector<std::string> names;
+  for (const std::string_view cell : cells) {
+    const std::string base = cell.empty() ? "column_" + std::to_string(names.size() + 1) : std::string(cell);
+    std::string& name = names.emplace_back(base);
+    if (!cell.empty() && seen.insert(cell).second) continue;
+    while (!taken.insert(name).second) name = base + '_' + std::to_string(++uses[base] + 1);
+  }
+  return names;
+}
 
 Result<std::optional<CsvLayout>> find_csv_layout(const CsvOptions& options, const LineSplitter& lines,
                                                  std::string_view text, bool ended) {

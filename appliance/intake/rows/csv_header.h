@@ -9,6 +9,7 @@
 #include <vector>
 
 #include "appliance/intake/rows/csv_options.h"
+#include "appliance/intake/rows/csv_reader.h"
 #include "appliance/intake/rows/line_splitter.h"
 
 namespace holdfast {
@@ -21,8 +22,13 @@ struct CsvLayout {
   std::vector<std::string> names;
   // The cells of the titles, the header and the units, which a logger writes again when it restarts.
   std::vector<std::vector<std::string>> heading;
+  bool has_measurements = false;  // its first row has one, so a line of text may be something other than a row
+  bool may_have_units = false;    // at `data_line`, because no setting says where the rows begin
   friend bool operator==(const CsvLayout&, const CsvLayout&) = default;
 };
+
+// Empty cells get a name, and repeated names a number.
+std::vector<std::string> unique_column_names(CsvCells cells);
 
 // `text` begins after the byte order mark, and so does the offset in the result. `lines` is as for CsvReader. The
 // results are those of CsvSplitter::open().

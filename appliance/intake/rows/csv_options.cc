@@ -32,6 +32,23 @@ const char* csv_name_rule(std::string_view value) {
   return !value.empty() && is_utf8(value) ? nullptr : "must be UTF-8 text that is not empty";
 }
 
+void read_csv_time_keys(ConfigTable& in, RowTimeOptions& time) {
+  constexpr std::size_t kMostTimeColumns = 8;
+  in.texts("time", time.columns, csv_name_rule, "is empty; name the columns with the time, or remove the key",
+           kMostTimeColumns);
+  if (std::string text; in.text("time_format", text, any_text_rule)) {
+    auto format = SqlTimeFormat::parse(text);
+    format ? void(time.format = *std::move(format)) : in.complain("time_format", format.error().text);
+  }
+  if (std::string text; in.text("time_zone", text, any_text_rule)) {
+    auto zone = SqlLocalZone::load(text);
+    zone ? void(time.zone = *std::move(zone)) : in.complain("time_zone", zone.error().text);
+  }
+  for (const char* key : {"time_format", "time_zone"}) {
+    if (in.has(key) && !in.has("time")) in.complain(key, R"(requires `time`, like time = ["Date", "Time"])");
+  }
+}
+
 void read_csv_keys(ConfigTable& in, CsvOptions& options) {
   if (std::string text; in.text("delimiter", text, csv_delimiter_rule)) options.delimiter = parse_csv_delimiter(text);
   if (std::string text; in.text("decimal", text, csv_decimal_rule)) options.decimal = text == "," ? ',' : '.';
@@ -67,6 +84,7 @@ CsvOptions read_csv_options(ConfigTable& source, bool splits_csv) {
   if (!source.has("csv")) return options;
   const auto read = [&](ConfigTable& in) {
     read_csv_keys(in, options);
+    read_csv_time_keys(in, options.time);
     check_csv_keys(in, options);
   };
   if (!splits_csv) {

@@ -6,6 +6,8 @@
 #include <string>
 #include <vector>
 
+#include "appliance/intake/rows/row_time.h"
+
 namespace holdfast {
 
 class ConfigTable;
@@ -19,7 +21,7 @@ struct CsvOptions {
   std::optional<std::size_t> data_line;    // from 1
   std::vector<std::string> names;          // replace the header's names
   std::vector<std::string> missing;        // cells that mean "no value"
-  friend bool operator==(const CsvOptions&, const CsvOptions&) = default;
+  RowTimeOptions time;
 };
 
 // Reads the key `csv` of a source's table, and reports wrong or contradictory settings to that table. Unless the source

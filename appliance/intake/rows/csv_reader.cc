@@ -31,6 +31,19 @@ bool is_seven_bit(std::string_view text) {
   return bits < 0x80;
 }
 
+// The first long run of a byte that is not printable, as in reserved space that a power loss has left unwritten.
+std::string_view find_filler(std::string_view text) {
+  constexpr std::size_t kShortestFiller = 4096;
+  for (std::size_t at = 0; at + kShortestFiller <= text.size();) {
+    const char c = text[at];
+    const std::size_t size = std::min(text.find_first_not_of(c, at), text.size()) - at;
+    const auto byte = static_cast<unsigned char>(c);
+    if (size >= kShortestFiller && c != '\t' && (byte < ' ' || byte >= 0x7f)) return text.substr(at, size);
+    at += size;
+  }
+  return {};
+}
+
 // trim_blanks() is slow, and few cells need it.
 std::string_view trimmed_cell(std::string_view cell) {
   const auto is_visible = [](unsigned char c) { return c > ' ' && c < 0x80; };
@@ -48,9 +61,22 @@ std::optional<std::string_view> CsvReader::take_line(std::string_view& rest, boo
   return *lines.next(rest, ended);
 }
 
-Bytes CsvReader::unchanged(std::string_view raw) const {
+Bytes CsvReader::text_of_bad_row(std::string_view raw) const {
+  constexpr std::size_t kKeptFillerBytes = 16;
+  std::string shortened;
+  for (std::string_view run = find_filler(raw); !run.empty(); run = find_filler(raw)) {
+    const auto before = static_cast<std::size_t>(run.data() - raw.data());
+    shortened += raw.substr(0, before + kKeptFillerBytes + run.size() % 2);  // UTF-16 keeps its alignment
+    raw.remove_prefix(before + run.size());
+  }
+  if (!shortened.empty()) raw = shortened.append(raw);
   auto converted = lines_.payload(raw);
   return converted ? *std::move(converted) : Bytes(raw.begin(), raw.end());
+}
+
+std::string_view CsvReader::decoded_start(std::size_t most) const {
+  while (most < text_.size() && most > 0 && (static_cast<unsigned char>(text_[most]) & 0xc0U) == 0x80U) --most;
+  return std::string_view(text_).substr(0, most);
 }
 
 std::optional<CsvRecord> CsvReader::next(std::string_view& rest, std::uint64_t& line, bool ended) {
@@ -67,6 +93,10 @@ std::optional<CsvRecord> CsvReader::take_record(std::string_view& rest, std::uin
   const auto first = take_line(after_first, ended);
   if (!first) return std::nullopt;
   text_.clear();
+  if (!find_filler(*first).empty()) {
+    rest = after_first;
+    return CsvRecord{*first, line++, "the line has a long run of one unprintable byte, as after a power loss"};
+  }
   const bool decoded = append_decoded(*first);
   Quoting quoting = decoded ? split_text() : Quoting::malformed;
   std::string_view after = after_first, raw = *first;
@@ -75,7 +105,7 @@ std::optional<CsvRecord> CsvReader::take_record(std::string_view& rest, std::uin
     const auto more = take_line(after, ended);
     if (!more && !ended) return std::nullopt;
     text_ += '\n';
-    if (!more || !append_decoded(*more)) break;
+    if (!more || !find_filler(*more).empty() || !append_decoded(*more)) break;
     raw = {first->data(), more->data() + more->size()};
     quoting = split_text();
   }
@@ -85,8 +115,9 @@ std::optional<CsvRecord> CsvReader::take_record(std::string_view& rest, std::uin
                      decoded ? "a quote does not close properly within 20 lines" : "the line is malformed UTF-16"};
   }
   rest = after;
+  const std::size_t width = cells_.size();
   while (!cells_.empty() && cells_.back().empty()) cells_.pop_back();
-  return CsvRecord{raw, std::exchange(line, line + lines), nullptr, cells_};
+  return CsvRecord{raw, std::exchange(line, line + lines), nullptr, cells_, width};
 }
 
 // Files that were joined have a byte order mark before each header.

@@ -21,6 +21,7 @@ struct CsvRecord {
   const char* problem = nullptr;  // if set, the record is one line and has no cells
   // UTF-8, without the empty cells at the end, and at most one more than kMaxCsvColumns. Valid until the next call.
   CsvCells cells{};
+  std::size_t width = 0;  // with the empty cells at the end
 };
 
 class CsvReader {
@@ -32,8 +33,10 @@ class CsvReader {
   std::optional<CsvRecord> next(std::string_view& rest, std::uint64_t& line, bool ended);
   // Removes one line, whatever quotes it has.
   std::optional<std::string_view> take_line(std::string_view& rest, bool ended) const;
-  // The payload that `split = "lines"` would give, or else the bytes as they are.
-  Bytes unchanged(std::string_view raw) const;
+  // The payload that `split = "lines"` would give, or else the bytes as they are. Long runs of filler are shortened.
+  Bytes text_of_bad_row(std::string_view raw) const;
+  // The latest record as UTF-8, or as much of it as fits into `most` bytes.
+  std::string_view decoded_start(std::size_t most) const;
 
  private:
   enum class Quoting : std::uint8_t { closed, open, malformed };

@@ -1,8 +1,8 @@
 // The one rule by which a CSV file becomes a JSON object per row (docs/reference/sources/csv.md). Pure.
 //
-// Reading has two steps: open() finds the header in the start of the file, and next() takes rows from any row boundary
-// at or after `layout().data_offset`. The splitter keeps no position, so a caller resumes with an offset and a line
-// number. It can be copied. Use it from one thread.
+// Reading has two steps: open() finds the header in the start of the file, and next() takes rows from there. To
+// continue at a later row boundary, a caller keeps the offset, the line number and the state. The splitter can be
+// copied. Use it from one thread.
 #pragma once
 
 #include <cstddef>
@@ -13,6 +13,7 @@
 #include <vector>
 
 #include "appliance/intake/rows/csv_header.h"
+#include "appliance/intake/rows/csv_line_type.h"
 #include "appliance/intake/rows/csv_options.h"
 #include "appliance/intake/rows/csv_reader.h"
 #include "crypto/bytes.h"
@@ -27,7 +28,23 @@ struct CsvRow {
   std::string_view raw;           // points into the input: the row in the file's encoding, without its last line ending
   std::uint64_t line = 0;         // where the row begins, from 1
   const char* problem = nullptr;  // if set, why the row is quarantined as `bad_row`; static text
-  Bytes payload;                  // the JSON object, or the unchanged text of a bad row
+  Bytes payload;                  // the JSON object, or the text of a bad row
+  std::optional<std::int64_t> time_ns{};
+};
+
+// What the lines so far mean for the next row.
+struct CsvState {
+  std::uint64_t header_offset = 0;  // in the file; 0 for its first header
+  std::uint64_t skipped = 0;        // lines of units, remarks and repeated titles
+  bool has_decimal_comma = false, is_below_header = false;
+  RowTimeOrder order{};
+};
+
+// A line below the first header that is not a row.
+struct CsvOtherLine {
+  std::uint64_t line = 0;
+  CsvLineType type = CsvLineType::remark;
+  std::string text;  // its start
 };
 
 class CsvSplitter {
@@ -38,26 +55,37 @@ class CsvSplitter {
   static Result<std::optional<CsvSplitter>> open(const CsvOptions& options, std::string_view start, bool ended);
 
   const CsvLayout& layout() const { return layout_; }
-  // Whether a row so far was read with a decimal comma.
-  bool saw_decimal_comma() const { return saw_decimal_comma_; }
+  const CsvState& state() const { return state_; }
+  // `header` begins at the state's `header_offset`. It is ignored if that is 0 or the one of state().
+  void resume(const CsvState& state, std::string_view header);
 
-  // Removes the next row from `rest`, with its line ending and whatever is skipped before it: NUL bytes, empty rows and
-  // repeated header lines. `line` is the number of the line that `rest` begins with, and advances with it.
-  // Returns nothing if `rest` has no whole row: unless the input has `ended`, call again with more appended. A row has
-  // at most 20 lines; the caller limits its bytes. Malformed UTF-16 is a bad row.
-  std::optional<CsvRow> next(std::string_view& rest, std::uint64_t& line, bool ended);
+  // Removes the next row from `rest`, with its line ending and whatever is skipped before it. `line` is the number of
+  // the line that `rest` begins with, and advances with it. `end_offset` is where `rest` ends in the file, and is only
+  // needed for state(). Returns nothing if `rest` has no whole row: unless the input has `ended`, call again with more
+  // appended. A row has at most 20 lines; the caller limits its bytes. Malformed UTF-16 is a bad row.
+  std::optional<CsvRow> next(std::string_view& rest, std::uint64_t& line, bool ended, std::uint64_t end_offset = 0);
+  // The first 100 that next() has passed.
+  const std::vector<CsvOtherLine>& other_lines() const { return other_lines_; }
 
  private:
-  CsvSplitter(const CsvOptions& options, const LineSplitter& lines, CsvLayout layout);
+  CsvSplitter(CsvOptions options, const LineSplitter& lines, CsvLayout layout);
+  void use_names(std::vector<std::string> header, const std::vector<std::string>& names);
+  void use_first_header();
+  void use_later_header(CsvCells cells);
+  CsvLineType type_of(const CsvRecord& record) const;
+  const char* problem_of(const CsvRecord& record) const;
+  std::optional<std::int64_t> time_of(CsvCells cells);
   Bytes json_of(CsvCells cells);
 
+  CsvOptions options_;
   CsvLayout layout_;
   CsvReader reader_;
-  std::optional<char> decimal_;  // nothing: each row decides
-  std::vector<std::string> missing_;
-  std::vector<std::string> members_;  // the JSON text before each column's value
+  CsvState state_;
+  std::vector<std::string> header_;        // the cells of the header that applies
+  std::vector<std::string> members_;       // the JSON text before each column's value
+  std::vector<std::size_t> time_columns_;  // one that the header lacks is beyond the last
+  std::vector<CsvOtherLine> other_lines_;
   std::string json_;
-  bool saw_decimal_comma_ = false;
 };
 
 }  // namespace holdfast

@@ -52,6 +52,16 @@ Result<bool> LineSplitter::begin(std::string_view& rest, bool ended) {
   return true;
 }
 
+void LineSplitter::allow_carriage_return_endings(std::string_view start, bool ended) {
+  constexpr std::size_t kSearchedBytes = 4096;
+  start = start.substr(0, kSearchedBytes);
+  if (find_code_unit(start, line_feed_, 0) != std::string_view::npos) return;
+  // An LF may yet follow the last ones.
+  start.remove_suffix(start.size() % line_feed_.size());
+  while (!ended && start.ends_with(carriage_return_)) start.remove_suffix(carriage_return_.size());
+  if (find_code_unit(start, carriage_return_, 0) != std::string_view::npos) line_feed_ = carriage_return_;
+}
+
 void LineSplitter::skip_zeros(std::string_view& rest) const {
   const std::size_t zeros = std::min(rest.find_first_not_of('\0'), rest.size());
   rest.remove_prefix(zeros - zeros % line_feed_.size());

@@ -36,6 +36,8 @@ class LineSplitter {
   // For a caller that continues in the middle of the input; otherwise next() does this. Finds the encoding in the start
   // of the input, and removes its byte order mark. False if that takes more input.
   Result<bool> begin(std::string_view& rest, bool ended);
+  // After begin(): if the input's first 4 KiB have a line that ends in CR and no LF, CR becomes the line ending.
+  void allow_carriage_return_endings(std::string_view start, bool ended);
   // Removes the NUL characters that a power loss or a truncation can leave before a line.
   void skip_zeros(std::string_view& rest) const;
 

@@ -12,11 +12,24 @@ namespace {
 
 Json csv_settings_json(const CsvSplitter& csv) {
   const CsvLayout& layout = csv.layout();
+  std::uint64_t data_line = layout.data_line;
+  for (const CsvOtherLine& other : csv.other_lines()) {
+    if (other.line == data_line && other.type == CsvLineType::units) ++data_line;
+  }
   return Json::Fields{{"delimiter", std::string(1, layout.delimiter)},
-                      {"decimal", csv.saw_decimal_comma() ? "," : "."},
+                      {"decimal", csv.state().has_decimal_comma ? "," : "."},
                       {"header_line", layout.header_line},
-                      {"data_line", layout.data_line},
+                      {"data_line", data_line},
                       {"names", json_list(layout.names)}};
+}
+
+Json csv_lines_json(const CsvSplitter& csv) {
+  const auto fields = [](const CsvOtherLine& other) -> Json {
+    const char* type = other.type == CsvLineType::units ? "units" : "remark";
+    return Json::Fields{
+        {"line", other.line}, {"type", other.type == CsvLineType::header ? "header" : type}, {"text", other.text}};
+  };
+  return Json::Fields{{"skipped", csv.state().skipped}, {"first", json_list(csv.other_lines(), fields)}};
 }
 
 }  // namespace
@@ -40,7 +53,10 @@ Result<void> preview_file(const DirectoryOptions& options, OutgoingMessage file,
     Incoming message = messages->next();
     preview.take(std::move(message), messages->problem() == nullptr ? "" : messages->problem());
   }
-  if (const std::optional<CsvSplitter>& csv = messages->csv()) preview.csv = csv_settings_json(*csv);
+  if (const std::optional<CsvSplitter>& csv = messages->csv()) {
+    preview.csv = csv_settings_json(*csv);
+    preview.csv_lines = csv_lines_json(*csv);
+  }
   return {};
 }
 

@@ -20,7 +20,7 @@
 #include "forwarder/targets/sql/model/sql_schema.h"
 #include "forwarder/targets/sql/model/sql_session.h"
 #include "forwarder/targets/sql/checks/sql_shared_inbox.h"
-#include "forwarder/targets/sql/time/sql_time_parser.h"
+#include "forwarder/time/sql_time_parser.h"
 #include "spool/base/ascii.h"
 #include "spool/record/subject.h"
 

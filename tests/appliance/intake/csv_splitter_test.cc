@@ -4,6 +4,7 @@
 #include <gtest/gtest.h>
 
 #include "crypto/text.h"
+#include "forwarder/encoding/utc_time.h"
 #include "forwarder/settings/config_table.h"
 
 namespace holdfast {
@@ -39,7 +40,8 @@ std::string times(std::size_t count, std::string_view part) {
 
 // The text in each encoding and with each line ending. It has only characters of Latin-1.
 std::vector<std::string> encodings_of(std::string_view text) {
-  std::string crlf, latin, little = "\xff\xfe", big = "\xfe\xff";
+  std::string cr(text), crlf, latin, little = "\xff\xfe", big = "\xfe\xff";
+  if (text.find('"') == std::string_view::npos) std::ranges::replace(cr, '\n', '\r');
   for (const char c : text) crlf.append(c == '\n' ? "\r" : "") += c;
   for (std::string_view rest = crlf; !rest.empty(); rest.remove_prefix(utf8_length(rest))) {
     const auto c = static_cast<char>(code_point_of(rest.substr(0, utf8_length(rest))));
@@ -47,7 +49,7 @@ std::vector<std::string> encodings_of(std::string_view text) {
     little += {c, '\0'};
     big += {'\0', c};
   }
-  return {std::string(text), crlf, std::string(kUtf8Bom) + crlf, latin, little, big, little.substr(2)};
+  return {std::string(text), crlf, std::string(kUtf8Bom) + crlf, latin, little, big, little.substr(2), cr};
 }
 
 struct Sample {
@@ -67,6 +69,8 @@ std::vector<Sample> logger_samples() {
        joined({R"(6 {"Date":"2026/03/01","Time":"19:00:00","Level":181.03})"})},
       {"12-3456\nREV: 2.1\nTime,  Volts,  Oxygen\n1772359200,+3.50, +9.125\n",
        joined({R"(4 {"Time":1772359200,"Volts":3.50,"Oxygen":9.125})"})},
+      {"Model:\tX\nHEAD\tSecs\tTemp\tSum\nUNIT\ts\t°C\tSum\n\nDATA\t17\t4.5\t26\n",
+       joined({R"(5 {"HEAD":"DATA","Secs":17,"Temp":4.5,"Sum":26})"})},
       {"n\tnote\n1\t\"two\nlines, \"\"quoted\"\"\"\n2\t5\" pipe\n",
        joined({R"(2 {"n":1,"note":"two\nlines, \"quoted\""})", R"(4 {"n":2,"note":"5\" pipe"})"})}};
 }
@@ -114,13 +118,15 @@ TEST(CsvSplitter, Cell_KeepsItsDigits_OrStaysText) {
   expect("\x80 \x96", R"("€ –")");
 }
 
-TEST(CsvSplitter, DecimalMark_IsDecidedForEachRow_UnlessItIsSet) {
+TEST(CsvSplitter, DecimalComma_HoldsOnceItIsSeen_UnlessTheMarkIsSet) {
   const std::string text = "a;b\n1,5;1.234\n2;1.234\n";
-  EXPECT_EQ(rows_of(text), joined({R"(2 {"a":1.5,"b":"1.234"})", R"(3 {"a":2,"b":1.234})"}));
+  EXPECT_EQ(rows_of(text), joined({R"(2 {"a":1.5,"b":"1.234"})", R"(3 {"a":2,"b":"1.234"})"}));
   EXPECT_EQ(rows_of("a,b\n\"1,5\",2.5\n"), joined({R"(2 {"a":"1,5","b":2.5})"}));
   CsvOptions options;
+  options.decimal = '.';
+  EXPECT_EQ(rows_of(text, options), joined({R"(2 {"a":"1,5","b":1.234})", R"(3 {"a":2,"b":1.234})"}));
   options.decimal = ',';
-  EXPECT_EQ(rows_of(text, options), joined({R"(2 {"a":1.5,"b":"1.234"})", R"(3 {"a":2,"b":"1.234"})"}));
+  EXPECT_EQ(rows_of("a;b\n2;1.234\n", options), joined({R"(2 {"a":2,"b":"1.234"})"}));
 }
 
 TEST(CsvSplitter, Names_AreUnique_AndMayContainOtherDelimiters) {
@@ -139,12 +145,14 @@ TEST(CsvSplitter, BadRow_IsKeptUnchanged_AndCostsNoOtherRow) {
 }
 
 TEST(CsvSplitter, FileWithoutAClearHeader_IsBlocked_ButOneWithoutRowsIsEmpty) {
-  for (const std::string& text : {"1,2\n3,4\n"s, "name,town\nAda,Ely\n"s, "at,level\ns,m\n1,2\n"s, "level\n1\n2\n"s,
-                                  "1,2\n3,4\nend,of,file\n"s, times(100, "title\n") + "a,b\n1,2\n", "\x1f\x8b\x08 "s,
-                                  times(kMaxCsvColumns, "a,") + "a\n1\n", times(kCsvStartBytes + 1, "a")}) {
+  for (const std::string& text :
+       {"1,2\n3,4\n"s, "name,town\nAda,Ely\n"s, "Site,Mill\nat,level\n1,2\n"s, "level\n1\n2\n"s,
+        "1,2\n3,4\nend,of,file\n"s, times(100, "title\n") + "a,b\n1,2\n", "\x1f\x8b\x08 "s,
+        times(kMaxCsvColumns, "a,") + "a\n1\n", times(kCsvStartBytes + 1, "a")}) {
     for (const bool ended : {true, false}) EXPECT_EQ(rows_of(text, {}, ended), "blocked") << text.substr(0, 40);
   }
   EXPECT_EQ(rows_of("a,b\rx,y\r"), "blocked");
+  EXPECT_EQ(rows_of("name,sex\nAda,m\nBob,5\n"), "blocked");
   EXPECT_NE(CsvSplitter::open({}, "1,2\n", true).error().text.find("header_line"), std::string::npos);
   for (const char* text : {"", "\n\n", "a,b", "title\na;b\n\n", "TOA5,x\na,b\nTS,m\n,Avg\n"})
     EXPECT_EQ(rows_of(text), "");
@@ -154,7 +162,8 @@ TEST(CsvSplitter, FileWithoutAClearHeader_IsBlocked_ButOneWithoutRowsIsEmpty) {
 TEST(CsvSplitter, WiderLineBelowRows_DoesNotMakeThemTitles) {
   const std::string table = "a,b\n1,2\n3,4\n", rows = joined({R"(2 {"a":1,"b":2})", R"(3 {"a":3,"b":4})"});
   for (const bool ended : {true, false}) {
-    EXPECT_EQ(rows_of("a,b\n1,2\na,c,b\n3,4,5\n", {}, ended), joined({R"(2 {"a":1,"b":2})", "3 !a,c,b", "4 !3,4,5"}));
+    EXPECT_EQ(rows_of("a,b\n1,2\na,c,b\n3,4,5\n", {}, ended),
+              joined({R"(2 {"a":1,"b":2})", R"(4 {"a":3,"c":4,"b":5})"}));
     EXPECT_EQ(rows_of(table + "x,y,z\n", {}, ended), rows + "4 !x,y,z\n");
     EXPECT_EQ(rows_of(table + "x,y,z\n5,6\n", {}, ended), rows + joined({"4 !x,y,z", R"(5 {"a":5,"b":6})"}));
     EXPECT_EQ(rows_of(table + "x,y,z\n5,6,7\n", {}, ended), "blocked");
@@ -162,6 +171,84 @@ TEST(CsvSplitter, WiderLineBelowRows_DoesNotMakeThemTitles) {
          {"Site,Mill\nSerial,7\nRate,60\n", "Channel,Unit\n1,m\n2,V\n", "lat,lon\n52,13\n\n"})
       EXPECT_EQ(rows_of(titles + "x,y,z\n5,6,7\n", {}, ended), joined({R"(5 {"x":5,"y":6,"z":7})"}));
   }
+}
+
+TEST(CsvSplitter, LaterHeader_RenamesTheColumns) {
+  for (const bool ended : {true, false}) {
+    EXPECT_EQ(
+        rows_of("t,temp,level\n1,2,3\nt,level\ns,m\n4,5\nt,flow,rain,wind\n6,7,8,9\nt,temp,level\n1,2\n", {}, ended),
+        joined({R"(2 {"t":1,"temp":2,"level":3})", R"(5 {"t":4,"level":5})", R"(7 {"t":6,"flow":7,"rain":8,"wind":9})",
+                R"(9 {"t":1,"temp":2,"level":null})"}));
+    EXPECT_EQ(rows_of("t,temp,level\nt,level\n4,5\n", {}, ended), joined({R"(3 {"t":4,"level":5})"}));
+    EXPECT_EQ(rows_of("t,level\n1,2\nt,flow,rain\n3,4,5\n", {}, ended),
+              joined({R"(2 {"t":1,"level":2})", R"(4 {"t":3,"flow":4,"rain":5})"}));
+  }
+  CsvOptions options;
+  options.names = {"x", "y", "z"};
+  EXPECT_EQ(rows_of("a,b,c\n1,2,3\na,c,d\n4,5,6\n", options),
+            joined({R"(2 {"x":1,"y":2,"z":3})", R"(4 {"x":4,"z":5,"d":6})"}));
+}
+
+TEST(CsvSplitter, Remark_IsSkipped_ButTextThatMayBeDataIsARow) {
+  EXPECT_EQ(rows_of("a,b,c\nStarted\n1,2,3\nPower lost, restarted\nx,ERR,ERR\nNAN\ny,,\nEND\n"),
+            joined({R"(3 {"a":1,"b":2,"c":3})", R"(5 {"a":"x","b":"ERR","c":"ERR"})",
+                    R"(6 {"a":null,"b":null,"c":null})", R"(7 {"a":"y","b":null,"c":null})"}));
+  CsvOptions options;
+  options.header_line = 1;
+  EXPECT_EQ(rows_of("a,b\nx,y\nz\nb,c\n", options),
+            joined({R"(2 {"a":"x","b":"y"})", R"(3 {"a":"z","b":null})", R"(4 {"a":"b","b":"c"})"}));
+}
+
+TEST(CsvSplitter, RowThatWouldGrowTooMuch_IsABadRow) {
+  const std::string start = "a,b\n1,2\n3,1.", first = joined({R"(2 {"a":1,"b":2})"}),
+                    last = joined({R"(4 {"a":5,"b":6})"});
+  for (const char filler : {'\0', '\x01', '\xff'}) {
+    EXPECT_EQ(rows_of(start + std::string(3'000'000, filler) + "4\n5,6\n"),
+              first + "3 !3,1." + std::string(16, filler) + "4\n" + last);
+  }
+  const std::string mixed = times(200'000, "\x01\x02");
+  EXPECT_TRUE(rows_of(start + mixed + "\n5,6\n") == first + "3 !3,1." + mixed + '\n' + last);
+  EXPECT_EQ(rows_of(start + std::string(3'000'000, 'x') + '\n').find('!'), std::string::npos);
+}
+
+TEST(CsvSplitter, BlockedFile_GetsTheSettingThatReadsIt) {
+  const auto advice = [](const char* text) { return CsvSplitter::open({}, text, true).error().text; };
+  EXPECT_TRUE(advice("1,2,3\nat,x,y\n4,5,6\n7,8,9\n").ends_with("`csv = { header_line = 2 }`"));
+  EXPECT_TRUE(advice("a|b\n1|2\n3|4\n").ends_with("`csv = { delimiter = '|', header_line = 1 }`"));
+  EXPECT_TRUE(advice("name,town\nAda,Ely\n").ends_with("`csv = { header_line = 1 }`"));
+  EXPECT_NE(advice("a,b\nfoo,baz\n1,2\n").find("header_line = 1, data_line = 3"), std::string::npos);
+  EXPECT_NE(advice("1,2\n3,4\n").find(R"(names = ["column_1", "column_2"])"), std::string::npos);
+}
+
+// The time of day in UTC of each row, or "!".
+std::string utc_of(std::string_view day, std::initializer_list<const char*> local_times) {
+  CsvOptions options;
+  options.time = {{"Date", "Time"}, *SqlTimeFormat::parse("%d.%m.%Y %H:%M"), *SqlLocalZone::load("Europe/Berlin")};
+  std::string text = "Time;Date\n", utc;
+  for (const char* time : local_times) text.append(time).append(";").append(day) += '\n';
+  CsvSplitter splitter = CsvSplitter::open(options, text, true)->value();
+  std::string_view rest = std::string_view(text).substr(splitter.layout().data_offset);
+  for (std::uint64_t line = 2; const auto row = splitter.next(rest, line, true);)
+    utc += row->problem != nullptr ? " !" : ' ' + format_time(row->time_ns.value_or(0)).substr(11, 5);
+  return utc.substr(1);
+}
+
+TEST(CsvSplitter, RepeatedHour_IsResolvedByTheOrderOfTheRows) {
+  const char* day = "25.10.2026";
+  EXPECT_EQ(utc_of(day, {"01:30", "02:00", "02:30", "02:00", "02:30", "03:00"}), "23:30 00:00 00:30 01:00 01:30 02:00");
+  EXPECT_EQ(utc_of(day, {"03:00", "02:30", "02:00", "02:30", "02:00", "01:30"}), "02:00 01:30 01:00 00:30 00:00 23:30");
+  EXPECT_EQ(utc_of(day, {"01:00", "02:00", "02:00", "03:00"}), "23:00 00:00 01:00 02:00");
+  EXPECT_EQ(utc_of(day, {"01:00", "01:00", "02:00", "02:00", "02:00", "02:00"}), "23:00 23:00 00:00 00:00 01:00 01:00");
+  EXPECT_EQ(utc_of(day, {"02:10", "02:10", "02:09", "02:50", "02:40"}), "00:10 00:10 00:09 00:50 01:40");
+  EXPECT_EQ(utc_of("29.03.2026", {"01:59", "02:30", "25:00", "", "03:00"}), "00:59 ! ! ! 01:00");
+}
+
+TEST(CsvSplitter, TimeWithoutAFormat_IsIsoOrUnix) {
+  RowTimeOrder order;
+  for (const char* text : {"2026-03-01T12:00:00.25+02:00", "2026-03-01 10:00:00.25", "1772359200.25", "1772359200250"})
+    EXPECT_EQ(read_row_time({}, text, order), 1'772'359'200'250'000'000) << text;
+  for (const char* text : {"01/03/2026 10:00", "10:00", "1969-12-31 10:00", "2300-01-01 10:00", "9999999999", "17"})
+    EXPECT_EQ(read_row_time({}, text, order), std::nullopt) << text;
 }
 
 // The rows, or the key at fault.
@@ -193,6 +280,9 @@ TEST(CsvSplitter, WrongSetting_IsRefusedByItsName) {
   EXPECT_EQ(rows_with("{ header_line = 0 }"), "csv.names");
   EXPECT_EQ(rows_with("{ names = ['a', 'a'] }"), "csv.names");
   EXPECT_EQ(rows_with("{ header_line = 2, data_line = 2 }"), "csv.data_line");
+  EXPECT_EQ(rows_with("{ time_zone = 'UTC' }"), "csv.time_zone");
+  EXPECT_EQ(rows_with("{ time = 'a', time_zone = 'Mars' }"), "csv.time_zone");
+  EXPECT_EQ(rows_with("{ time = 'a', time_format = '%H:%M' }"), "csv.time_format");
 }
 
 }  // namespace

@@ -7,6 +7,7 @@
 #include <functional>
 #include <set>
 
+#include "crypto/frame.h"
 #include "tests/support/sim/scripted_target.h"
 #include "tests/support/sim/spool_world.h"
 
@@ -544,6 +545,17 @@ TEST(MakeArrival, ARefusedMessage_KeepsTheRouteItWouldHaveTaken) {
   EXPECT_EQ(taken.envelope, envelope);
 
   EXPECT_EQ(make_arrival(rules, router, envelope, Reason::undecodable_headers).refused, Reason::undecodable_headers);
+}
+
+TEST(MakeArrival, PayloadBeyondAnyFrame_IsCutAndCannotBeRequeued) {
+  const Router router({{{">"}, RouteNumber{1}, kNormalPriority, std::nullopt}});
+  Envelope envelope;
+  envelope.subject = "a";
+  envelope.payload.resize(kMaxFrameBody);
+  const Arrival arrival = make_arrival({"truck-07", {Strategy::request}, 1}, router, std::move(envelope), Reason::none);
+  EXPECT_EQ(arrival.refused, Reason::bad_row);
+  EXPECT_EQ(arrival.envelope.payload.size(), 1U << 20U);
+  EXPECT_EQ(find_header(arrival.envelope, "Holdfast-Original-Size"), "268435456");
 }
 
 TEST(MakeArrival, ARouteWithAnIdentity_OverridesThatOfTheSource) {

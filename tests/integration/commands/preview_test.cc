@@ -58,6 +58,14 @@ TEST_F(PreviewCommand, CsvFile_ShowsItsSettingsRowsAndNulls_AndCreatesNothing) {
   EXPECT_EQ(shell.ok("ls -A"), "holdfast.toml\ninput.csv\n");
 }
 
+TEST_F(PreviewCommand, CsvLinesThatAreNotRows_AreShown) {
+  configure(kCsvSource + kFiles);
+  const std::string shown = text("files.gauge", "a,b,c\ns,m,V\n1,2,3\na,c\n4,5\nEND\n");
+  for (const char* part :
+       {"data_line = 3", "(2 skipped)", "line 2, units: s,m,V", "line 4, header: a,c", "line 6, remark: END"})
+    EXPECT_CONTAINS(shown, part);
+}
+
 TEST_F(PreviewCommand, SubjectOfOneDirectorySource_SelectsThatSource) {
   configure(listener() + kCsvSource + kFiles);
   const std::string file = "a,b\n1,2\n3,4\n";
@@ -86,7 +94,7 @@ TEST_F(PreviewCommand, ProblemBeyondTheLimit_IsFound) {
   EXPECT_EQ(found["first_problem"]["reason"].text(), "bad_row");
   EXPECT_EQ(found["first_problem"]["payload_text"].text(), "3,4,5");
   EXPECT_CONTAINS(text("files.gauge", "1,2\n3,4\n", 1), "header_line");
-  const std::string with_units = text("files.gauge", "a,b\ns,m\n1,2\n", 1);
+  const std::string with_units = text("files.gauge", "a,b\nfoo,baz\n1,2\n", 1);
   EXPECT_CONTAINS(with_units, "data_line");
   EXPECT_EQ(with_units.find("0 would be"), std::string::npos) << with_units;
 }

@@ -20,14 +20,14 @@ struct ExampleGauge {
     example.write("/srv/gauge/level.csv", kGaugeHeading);
   }
 
-  // A row a minute from 2026-03-29 00:00 UTC. Summer time begins an hour later.
+  // A row a minute from 2026-10-25 00:00 UTC, which is 02:00 there. The clocks go back an hour later.
   std::string measure(int count) {
     std::string text;
     for (const int end = rows + count; rows < end; ++rows) {
       const bool is_missing = rows % 7 == 3;
-      text += fmt::format("29.03.2026;{:02}:{:02};1,{:03};{}\r\n", rows / 60 + (rows < 60 ? 1 : 2), rows % 60, rows,
+      text += fmt::format("25.10.2026;{:02}:{:02};1,{:03};{}\r\n", rows / 60 + (rows < 60 ? 2 : 1), rows % 60, rows,
                           is_missing ? "-9999" : "6,5");
-      expected += fmt::format("mill-weir|2026-03-29 {:02}:{:02}|1.{:03}|{}\n", rows / 60, rows % 60, rows,
+      expected += fmt::format("mill-weir|2026-10-25 {:02}:{:02}|1.{:03}|{}\n", rows / 60, rows % 60, rows,
                               is_missing ? "NULL" : "6.5");
     }
     return text;
@@ -65,11 +65,11 @@ TEST(RiverGauge, RotationSecondUploadAndFiveKills_LeaveEachRowOnceAtItsTrueTime)
 
   box.start();
   ASSERT_TRUE(gauge.delivers()) << gauge.table();
-  gauge.append(gauge.measure(30) + "29.03.2026;03:20;1,0");
+  gauge.append(gauge.measure(30) + "25.10.2026;02:20;1,0");
   ASSERT_TRUE(gauge.delivers()) << gauge.table();
   box.kill9();
 
-  gauge.append(gauge.measure(600).substr(std::string_view("29.03.2026;03:20;1,0").size()));
+  gauge.append(gauge.measure(600).substr(std::string_view("25.10.2026;02:20;1,0").size()));
   box.start();
   box.kill9();
 

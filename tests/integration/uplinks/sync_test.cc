@@ -80,7 +80,7 @@ TEST_P(PeriodicSync, FileWithoutAMarker_IsReportedAndStays) {
   EXPECT_TRUE(std::filesystem::exists(drop / "partial"));
 }
 
-TEST_P(PeriodicSync, LogThatLeftBetweenTwoRuns_IsAWarning) {
+TEST_P(PeriodicSync, LogThatLeftBetweenTwoRuns_FailsOneSync) {
   const std::string follow = "follow = true\nsplit = \"lines\"";
   std::ofstream(drop / "log") << "first\n";
   wake(follow);
@@ -91,13 +91,13 @@ TEST_P(PeriodicSync, LogThatLeftBetweenTwoRuns_IsAWarning) {
   std::ofstream(drop / ".new") << "third\n";
   std::filesystem::rename(drop / ".new", drop / "log");
   wake(follow);
-  const Json warnings = sync_result(0)["warnings"];
+  const Json warnings = sync_result(1)["warnings"];
   ASSERT_EQ(warnings.list().size(), 1);
   EXPECT_EQ(warnings.list()[0]["code"].text(), "source_file_replaced");
   EXPECT_EQ(warnings.list()[0]["about"].text(), "in");
   EXPECT_EQ(endpoint.count(), 2);
   EXPECT_TRUE(exits_saying(sync(), 0, "warning (source_file_replaced)"));
-  EXPECT_TRUE(exits_saying(box.command({"status"}), GetParam() ? 0 : 75, "another file replaced log"));
+  EXPECT_TRUE(exits_saying(box.command({"status"}), GetParam() ? 1 : 75, "another file replaced log"));
   EXPECT_TRUE(exits_saying(box.command({"alert", "clear"}), 0, ""));
   EXPECT_TRUE(sync_result(0)["warnings"].list().empty());
 }

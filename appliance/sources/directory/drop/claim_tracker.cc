@@ -131,6 +131,7 @@ void ClaimTracker::read_rows(Reading& reading, Tracked& tracked) {
   } else if (chunk->is_too_large) {
     blocked_.note_long_line(mark_blocked(tracked));
   } else {
+    skipped_lines_ += chunk->skipped - reading.cursor.csv.skipped;
     if (chunk->is_last) {
       reading.file.reset();
     } else {

@@ -67,6 +67,8 @@ class ClaimTracker {
   std::uint64_t next_receipt() const { return next_receipt_; }
   // Whether a line since the previous call contained a CR.
   bool take_carriage_return() { return std::exchange(saw_carriage_return_, false); }
+  // Lines of CSV files that were not rows, in this run.
+  std::uint64_t skipped_lines() const { return skipped_lines_; }
   // Leaves its files to UnstoredClaims, after looking for lost ones for about a second at most. Call it last.
   void release_files();
 
@@ -128,6 +130,7 @@ class ClaimTracker {
   BlockedFiles blocked_;
   std::size_t kept_ = 0, changing_ = 0;
   bool saw_carriage_return_ = false;
+  std::uint64_t skipped_lines_ = 0;
 };
 
 }  // namespace holdfast

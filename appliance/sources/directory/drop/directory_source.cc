@@ -271,6 +271,7 @@ void DirectorySource::publish_status() {
                      {"files_blocked", blocked},
                      {"files_skipped", untracked.skipped},
                      {"files_kept", kept}};
+  if (options_.csv) status.counters["lines_skipped"] = claims_ ? claims_->skipped_lines() : 0;
   std::string waiting;
   append_files(waiting, ready, kept >= kMostClaimedFiles ? "ready, until kept files are deleted" : "ready");
   append_files(waiting, not_quiet, "not yet quiet");

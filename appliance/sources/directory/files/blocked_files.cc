@@ -59,6 +59,17 @@ Alert damaged_position_alert() {
           "its lines are sent again under new keys"};
 }
 
+Alert not_a_file_alert(const std::string& first_path, std::size_t files, bool is_all) {
+  return {"source_file_blocked",
+          "",
+          fmt::format("{}{} is not followed, because it is a symbolic link or another special file",
+                      printable_path(first_path), and_others(files)),
+          "set `directory` to where the file itself is, or leave the link out with `exclude`",
+          Health::attention,
+          is_all,
+          "its lines are not sent"};
+}
+
 Alert unfinished_line_alert(const std::string& first_path, std::size_t files, std::chrono::nanoseconds unchanged) {
   return {"source_line_unfinished",
           "",

@@ -15,6 +15,8 @@ inline constexpr std::chrono::minutes kLineEndingAlertLasts{10};
 
 Alert changing_file_alert(const std::string& first_path, std::size_t files, std::chrono::nanoseconds quiet);
 Alert damaged_position_alert();
+// `is_all`: the source has no other file.
+Alert not_a_file_alert(const std::string& first_path, std::size_t files, bool is_all);
 Alert unfinished_line_alert(const std::string& first_path, std::size_t files, std::chrono::nanoseconds unchanged);
 
 // Adds a part such as "3 blocked" to a list, unless the count is 0.

@@ -100,11 +100,14 @@ Incoming FileMessages::next() {
     message.headers.push_back({std::string(kIdempotencyKeyHeader), id_with_checksum(id_, message)});
     return incoming;
   }
-  if (rows_.empty()) {
-    message.payload = csv_ ? next_row(*csv_) : next_line();
+  if (csv_) {
+    next_row(*csv_, message);
+  } else if (rows_.empty()) {
+    message.payload = next_line();
   } else {
     FileRow& row = rows_[rows_.size() - left_ - 1];
     message.payload = std::move(row.payload);
+    message.origin.timestamp_ns = row.time_ns.value_or(message.origin.timestamp_ns);
     line_ = row.line;
     if (row.is_bad) incoming.unreadable = Reason::bad_row;
   }
@@ -114,14 +117,16 @@ Incoming FileMessages::next() {
   return incoming;
 }
 
-Bytes FileMessages::next_row(CsvSplitter& csv) {
+void FileMessages::next_row(CsvSplitter& csv, Envelope& message) {
   std::string_view rest = as_text(content_).substr(offset_);
   CsvRow row = csv.next(rest, next_line_, true).value_or(CsvRow());
   CHECK(row.line > 0);
   offset_ = content_.size() - rest.size();
   line_ = row.line;
   problem_ = row.problem;
-  return std::move(row.payload);
+  message.payload = std::move(row.payload);
+  message.origin.timestamp_ns = row.time_ns.value_or(message.origin.timestamp_ns);
+  if (left_ == 0) (void)csv.next(rest, next_line_, true);  // counts the remarks after the last row
 }
 
 // count_lines() has found that there is one, and that it can be converted.

@@ -49,7 +49,7 @@ class FileMessages {
  private:
   FileMessages() = default;
   Bytes next_line();
-  Bytes next_row(CsvSplitter& csv);
+  void next_row(CsvSplitter& csv, Envelope& message);
 
   Envelope common_;  // without an id
   std::string id_;

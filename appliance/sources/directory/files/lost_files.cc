@@ -19,8 +19,8 @@ std::string lost_file_names(const LossNotice& lost) {
   std::vector<std::pair<std::string_view, std::size_t>> losses_by_path;
   // The latest first, so that an alert which was never cleared still names a new loss.
   for (auto location = lost.details().rbegin(); location != lost.details().rend(); ++location) {
-    const std::string_view path =
-        location->starts_with(kFollowedLossPrefix) ? std::string_view(*location).substr(1) : dropped_path_of(*location);
+    std::string_view path = location->starts_with(kFollowedLossPrefix) ? *location : dropped_path_of(*location);
+    while (path.starts_with('/')) path.remove_prefix(1);
     const auto known = std::ranges::find_if(losses_by_path, [&](const auto& entry) { return entry.first == path; });
     if (known != losses_by_path.end()) {
       ++known->second;
@@ -53,8 +53,8 @@ void report_lost_files(const LossNotice& lost, SourceStatus& status) {
   if (!lost.details().empty() && lost.details().back().starts_with(kFollowedLossPrefix)) {
     status.alerts.push_back(
         {"source_file_lost", "", lost_file_names(lost) + " was deleted or overwritten before all its lines were stored",
-         "if you have a copy, put it back uncompressed. If its name is in use again, choose another that `include` "
-         "matches. Its stored lines may then be sent again. Keep rotated files uncompressed in the directory until "
+         "if you have a copy, put it back. If its name is in use again, choose another that `include` "
+         "matches. Its stored lines may then be sent again. Keep rotated files in the directory until "
          "they are read. " +
              lost.how_to_clear(),
          Health::attention, true, "those lines may be lost", std::nullopt, lost.tally()});
@@ -71,14 +71,17 @@ void report_lost_files(const LossNotice& lost, SourceStatus& status) {
 
 void report_replaced_files(const LossNotice& replaced, SourceStatus& status) {
   if (replaced.count() == 0) return;
+  const bool has_removal = std::ranges::any_of(
+      replaced.details(), [](const std::string& detail) { return detail.starts_with(kRemovedFilePrefix); });
+  const std::string names = lost_file_names(replaced);
   status.alerts.push_back(
       {"source_file_replaced", "",
-       fmt::format("while holdfast was stopped, another file replaced {}. The former content was not found",
-                   lost_file_names(replaced)),
+       fmt::format("while holdfast was stopped, {}. The former content was not found",
+                   has_removal ? names + " was removed or replaced" : "another file replaced " + names),
        "keep rotated files below the source's directory (logrotate: `olddir`). To send one, copy it there under an "
-       "unused name that `include` matches. Its stored lines are then sent again. " +
+       "unused name that `include` matches. Its stored lines may then be sent again. " +
            replaced.how_to_clear(),
-       Health::attention, false, "any lines that were added before the replacement were not read", std::nullopt,
+       Health::attention, true, "any lines that were added to it meanwhile were not read", std::nullopt,
        replaced.tally()});
 }
 

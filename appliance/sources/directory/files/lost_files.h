@@ -11,6 +11,8 @@ namespace holdfast {
 
 // In a LossNotice, before the path of a followed file.
 inline constexpr const char* kFollowedLossPrefix = "/";
+// The same, in the second notice, for a file whose name was not used again.
+inline constexpr const char* kRemovedFilePrefix = "//";
 
 // The name of a source's second notice, which lists the followed files that were replaced during a stop.
 inline std::string replaced_files_notice(const std::string& source) {

@@ -1,6 +1,7 @@
 #include "appliance/sources/directory/files/position.h"
 
 #include <algorithm>
+#include <utility>
 
 #include "crypto/nonce.h"
 #include "spool/fs/path.h"
@@ -9,10 +10,28 @@
 namespace holdfast {
 namespace {
 
-constexpr std::string_view kPositionMagic = "HFP1";
-constexpr unsigned kRotatedFlag = 1, kMatchingFlag = 2, kMissingFlag = 4, kUploadFlag = 8;
+constexpr std::string_view kPositionMagic = "HFP2", kFirstPositionMagic = "HFP1";
+constexpr unsigned kFirstPositionFlags = 15, kReportedPositionFlag = 8;
 
-// In the order of the format.
+// In the order of the format. Only version 1 has flag 8.
+auto flags_in(auto& position) {
+  return std::array{std::pair(1U, &position.is_rotated),
+                    std::pair(2U, &position.is_matching),
+                    std::pair(4U, &position.is_missing),
+                    std::pair(16U, &position.was_replaced),
+                    std::pair(32U, &position.has_equal_rows),
+                    std::pair(64U, &position.was_edited),
+                    std::pair(128U, &position.lacks_csv_state),
+                    std::pair(256U, &position.cursor.csv.has_decimal_comma),
+                    std::pair(512U, &position.cursor.csv.is_below_header),
+                    std::pair(1024U, &position.has_moved_away)};
+}
+auto later_numbers_in(auto& position) {
+  auto& csv = position.cursor.csv;
+  return std::array{&position.archive_size, &position.former_start, &position.former_end,
+                    &csv.header_offset,     &csv.skipped,           &csv.order.latest,
+                    &csv.order.earlier,     &csv.order.latest_rows, &csv.order.earlier_rows};
+}
 auto times_in(auto& position) {
   return std::array{&position.created_ns, &position.missing_since_ns, &position.modified_ns};
 }
@@ -27,12 +46,14 @@ bool is_consistent(const FilePosition& position) {
   constexpr std::uint64_t kLargest = std::uint64_t{1} << 52U;  // so that no sum overflows
   const std::uint64_t largest =
       std::max({position.size, position.examined, position.cursor.offset, position.cursor.line, position.count,
-                position.head.offset, position.tail.offset, position.blocks, position.run_start, position.run_length});
+                position.head.offset, position.tail.offset, position.blocks, position.run_start, position.run_length,
+                position.cursor.csv.header_offset});
   return largest <= kLargest && is_inner_path(position.first_path) && is_inner_path(position.path) &&
          (position.subject.empty() || valid_subject(position.subject)) && position.cursor.line > 0 &&
          std::max(position.head.size, position.tail.size) <= kAnchorBytes && position.leading.size() <= kLeadingRows &&
          position.recent.size() < kDigestsInBlock && position.first <= position.run_start &&
-         position.run_start + position.run_length <= position.history_end();
+         position.run_start + position.run_length <= position.history_end() &&
+         position.former_start <= position.former_end && position.former_end <= position.history_end();
 }
 
 }  // namespace
@@ -56,15 +77,17 @@ Bytes encode_file_position(const FilePosition& position) {
   out.prefixed(as_bytes(position.first_path));
   out.prefixed(as_bytes(position.path));
   out.prefixed(as_bytes(position.subject));
-  out.u8(
-      static_cast<std::uint8_t>((position.is_rotated ? kRotatedFlag : 0) | (position.is_matching ? kMatchingFlag : 0) |
-                                (position.is_missing ? kMissingFlag : 0) | (position.may_be_upload ? kUploadFlag : 0)));
+  unsigned flags = 0;
+  for (const auto& [bit, flag] : flags_in(position)) flags |= *flag ? bit : 0;
+  out.u32(flags);
   for (const std::int64_t* time : times_in(position)) out.u64(static_cast<std::uint64_t>(*time));
   for (const std::uint64_t* number : numbers_in(position)) out.u64(*number);
   for (const auto* list : {&position.leading, &position.recent}) {
     out.u32(static_cast<std::uint32_t>(list->size() * sizeof(std::uint64_t)));
     for (const std::uint64_t digest : *list) out.u64(digest);
   }
+  out.u64(static_cast<std::uint64_t>(position.copies_from_ns));
+  for (const std::uint64_t* number : later_numbers_in(position)) out.u64(*number);
   store_le(bytes.data(), crc32c(ByteView(bytes).subspan(sizeof(std::uint32_t))));
   return bytes;
 }
@@ -73,19 +96,24 @@ Result<FilePosition> decode_file_position(ByteView bytes) {
   const auto damaged = [] { return Error{ErrorKind::corrupt, "the position is damaged"}; };
   ByteReader in(bytes);
   const std::uint32_t checksum = in.u32();
-  if (checksum != crc32c(bytes.last(in.remaining())) || as_text(in.raw(kPositionMagic.size())) != kPositionMagic)
-    return damaged();
+  if (checksum != crc32c(bytes.last(in.remaining()))) return damaged();
+  const std::string_view magic = as_text(in.raw(kPositionMagic.size()));
+  const bool is_first_version = magic == kFirstPositionMagic;
+  if (!is_first_version && magic != kPositionMagic) return damaged();
   FilePosition position;
   std::ranges::copy(in.raw(position.id.size()), position.id.begin());
   std::ranges::copy(in.raw(position.key.size()), position.key.begin());
   position.first_path = as_text(in.prefixed());
   position.path = as_text(in.prefixed());
   position.subject = as_text(in.prefixed());
-  const unsigned flags = in.u8();
-  position.is_rotated = (flags & kRotatedFlag) != 0;
-  position.is_matching = (flags & kMatchingFlag) != 0;
-  position.is_missing = (flags & kMissingFlag) != 0;
-  position.may_be_upload = (flags & kUploadFlag) != 0;
+  unsigned flags = is_first_version ? in.u8() : in.u32();
+  if (is_first_version && flags > kFirstPositionFlags) return damaged();
+  position.was_reported = is_first_version && (flags & kReportedPositionFlag) != 0;
+  if (is_first_version) flags &= ~kReportedPositionFlag;
+  for (const auto& [bit, flag] : flags_in(position)) {
+    *flag = (flags & bit) != 0;
+    flags &= ~bit;
+  }
   for (std::int64_t* time : times_in(position)) *time = static_cast<std::int64_t>(in.u64());
   for (std::uint64_t* number : numbers_in(position)) *number = in.u64();
   for (auto* list : {&position.leading, &position.recent}) {
@@ -93,8 +121,16 @@ Result<FilePosition> decode_file_position(ByteView bytes) {
     while (digests.remaining() > 0) list->push_back(digests.u64());
     if (!digests.done()) return damaged();
   }
-  if (!in.done() || flags > (kRotatedFlag | kMatchingFlag | kMissingFlag | kUploadFlag) || !is_consistent(position))
-    return damaged();
+  if (is_first_version) {
+    position.lacks_csv_state = position.cursor.offset > 0;
+    position.copies_from_ns = std::min(position.modified_ns, INT64_MAX - 1) + 1;
+    position.former_start = position.run_start;
+    position.former_end = position.history_end();
+  } else {
+    position.copies_from_ns = static_cast<std::int64_t>(in.u64());
+    for (std::uint64_t* number : later_numbers_in(position)) *number = in.u64();
+  }
+  if (!in.done() || flags != 0 || !is_consistent(position)) return damaged();
   return position;
 }
 

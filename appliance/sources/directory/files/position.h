@@ -6,6 +6,7 @@
 #include <string>
 #include <vector>
 
+#include "appliance/intake/rows/csv_splitter.h"
 #include "crypto/digest.h"
 #include "spool/base/result.h"
 
@@ -17,6 +18,7 @@ inline constexpr std::size_t kDigestsInBlock = 511;  // with the checksum, one p
 
 struct RowCursor {
   std::uint64_t offset = 0, line = 1;
+  CsvState csv{};
 };
 
 // Bytes that a file must still have, if it was only appended to.
@@ -30,13 +32,20 @@ struct FilePosition {
   std::string first_path, path;
   std::string subject;  // of rows after the cursor that may be stored; empty if there are none
   bool is_rotated = false, is_matching = false, is_missing = false;
-  bool may_be_upload = false;  // it was reported as replaced, and every row since was known
+  bool was_replaced = false;     // during a stop, and nothing has yet shown that no row is missing
+  bool has_moved_away = false;   // so the next file at its path is another one
+  bool has_equal_rows = false;   // so a row without a date and time is not identified by its text
+  bool was_edited = false;       // in place, so it is read again from its start
+  bool lacks_csv_state = false;  // the cursor is from version 1 of the format
+  bool was_reported = false;     // as replaced, by version 1, which withdrew that later; never written
   std::int64_t created_ns = 0, missing_since_ns = 0, modified_ns = 0;
+  std::int64_t copies_from_ns = 0;  // an older rotated copy of `first_path` is not read
   std::uint64_t inode = 0, size = 0, examined = 0;
+  std::uint64_t archive_size = 0;  // 0 unless it is compressed. All other sizes and offsets are of its content
   RowCursor cursor;
   std::uint64_t count = 0;
   FileAnchor head, tail;
-  std::uint64_t first = 0, blocks = 0, run_start = 0, run_length = 0;
+  std::uint64_t first = 0, blocks = 0, run_start = 0, run_length = 0, former_start = 0, former_end = 0;
   std::vector<std::uint64_t> leading, recent;
 
   std::uint64_t history_end() const { return blocks * kDigestsInBlock + recent.size(); }

@@ -34,9 +34,9 @@ Result<bool> anchor_holds(File& file, const FilePosition& position, const FileAn
 }
 
 Result<bool> anchors_hold(File& file, const FilePosition& position) {
-  auto holds = anchor_holds(file, position, position.tail);
+  auto holds = anchor_holds(file, position, position.head);  // first, because it is cheap in an archive
   if (!holds.ok() || !*holds) return holds;
-  return anchor_holds(file, position, position.head);
+  return anchor_holds(file, position, position.tail);
 }
 
 Result<bool> RowReader::inspect_start(File& file, bool ended, RowChunk& chunk) {
@@ -72,22 +72,36 @@ Result<bool> RowReader::inspect_start(File& file, bool ended, RowChunk& chunk) {
     if (!opened) chunk.not_text = opened.error();
     if (!opened.ok() || !opened->has_value()) return false;
     csv_ = *std::move(opened);
-    first = {hole + csv_->layout().data_offset, csv_->layout().data_line};
+    first = {hole + csv_->layout().data_offset, csv_->layout().data_line, csv_->state()};
   }
   lines_ = lines;
   start_ = first;
   return true;
 }
 
-Result<std::optional<FileRow>> RowReader::next_row(LineSplitter& lines, std::string_view& rest, std::uint64_t& line,
-                                                   bool ended) {
+Result<void> RowReader::resume_csv(File& file, const RowCursor& from) {
+  if (!csv_) return {};
+  const std::uint64_t header = from.csv.header_offset;
+  Result<Bytes> text = Bytes();
+  if (header != 0 && header < from.offset && header != csv_->state().header_offset)
+    text = read_bytes_at(file, header, std::min<std::uint64_t>(from.offset - header, kCsvStartBytes));
+  if (!text) return text.error();
+  csv_->resume(from.csv, as_text(*text));
+  return {};
+}
+
+Result<std::optional<FileRow>> RowReader::next_row(LineSplitter& lines, std::string_view& rest, std::uint64_t end,
+                                                   RowCursor& at, bool ended) {
   using MaybeRow = std::optional<FileRow>;
+  std::uint64_t& line = at.line;
   if (csv_) {
-    std::optional<CsvRow> row = csv_->next(rest, line, ended);
+    std::optional<CsvRow> row = csv_->next(rest, line, ended, end);
+    at.csv = csv_->state();
     if (!row) return MaybeRow();
-    auto text = lines.payload(row->raw);
+    const bool is_bad = row->problem != nullptr;
+    auto text = is_bad ? Bytes() : lines.payload(row->raw);
     return MaybeRow(
-        FileRow{std::move(row->payload), text ? *std::move(text) : Bytes(), row->line, {}, row->problem != nullptr});
+        FileRow{std::move(row->payload), text ? *std::move(text) : Bytes(), row->line, {}, is_bad, row->time_ns});
   }
   for (;;) {
     lines.skip_zeros(rest);
@@ -104,8 +118,12 @@ Result<std::optional<FileRow>> RowReader::next_row(LineSplitter& lines, std::str
 Result<RowChunk> RowReader::read(File& file, RowCursor from, std::size_t max, bool ended) {
   const auto size = file.size();
   if (!size) return size.error();
+  return read(file, *size, from, max, ended);
+}
+
+Result<RowChunk> RowReader::read(File& file, std::uint64_t size, RowCursor from, std::size_t max, bool ended) {
   RowChunk chunk;
-  chunk.file_size = *size;
+  chunk.file_size = size;
   if (!knows_start_ || from.offset == 0 || (csv_ && from.line < kHeaderSearchLines)) {
     RowChunk without_rows = chunk;
     without_rows.is_last = true;
@@ -114,21 +132,26 @@ Result<RowChunk> RowReader::read(File& file, RowCursor from, std::size_t max, bo
     knows_start_ = *found || (knows_start_ && from.offset > 0);
     if (!knows_start_) return without_rows;
   }
-  if (from.offset < start_.offset) from = start_;
+  if (from.offset < start_.offset) {
+    const RowTimeOrder order = from.csv.order;  // of the file before this one
+    from = start_;
+    from.csv.order = order;
+  }
+  HOLDFAST_TRY(resume_csv(file, from));
 
   const std::uint64_t limit = options_->max_record_bytes;
   for (std::uint64_t wanted = kRowChunkBytes;;) {
     const std::uint64_t begin = from.offset - std::min<std::uint64_t>(from.offset, kAnchorBytes);
-    const std::uint64_t end = std::max(from.offset, std::min(*size, from.offset + wanted));
+    const std::uint64_t end = std::max(from.offset, std::min(size, from.offset + wanted));
     const auto bytes = read_bytes_at(file, begin, end - begin);
     if (!bytes) return bytes.error();
     chunk.is_cut = bytes->size() < end - begin;
-    const bool is_all = end >= *size || chunk.is_cut;
+    const bool is_all = end >= size || chunk.is_cut;
     std::string_view rest =
         chunk.is_cut ? std::string_view() : as_text(*bytes).substr(static_cast<std::size_t>(from.offset - begin));
     LineSplitter lines = lines_;
     while (chunk.rows.size() < max) {
-      auto next = next_row(lines, rest, from.line, ended && is_all);
+      auto next = next_row(lines, rest, end, from, ended && is_all);
       from.offset = end - rest.size();
       if (!next) {
         if (chunk.rows.empty()) chunk.not_text = next.error();
@@ -144,6 +167,7 @@ Result<RowChunk> RowReader::read(File& file, RowCursor from, std::size_t max, bo
       row->end = from;
       chunk.rows.push_back(*std::move(row));
     }
+    chunk.skipped = chunk.is_last || chunk.rows.empty() ? from.csv.skipped : chunk.rows.back().end.csv.skipped;
     chunk.has_fragment = chunk.is_last && rest.find_first_not_of('\0') != std::string_view::npos;
     chunk.saw_carriage_return = lines.saw_carriage_return() || (chunk.has_fragment && has_lone_carriage_return(rest));
     if (!chunk.rows.empty()) {

@@ -21,6 +21,7 @@ struct FileRow {
   std::uint64_t line = 0;
   RowCursor end;
   bool is_bad = false;
+  std::optional<std::int64_t> time_ns{};
 
   ByteView content() const { return text.empty() ? payload : text; }
 };
@@ -29,6 +30,7 @@ struct RowChunk {
   std::vector<FileRow> rows;
   Bytes head, tail;  // the first and the last kAnchorBytes up to the end of the last row
   std::uint64_t file_size = 0;
+  std::uint64_t skipped = 0;  // as in CsvState, with the lines after the last row if it `is_last`
   bool is_last = false;       // no complete row follows
   bool has_fragment = false;  // but an unfinished one does
   bool is_cut = false;        // the file ends before its size
@@ -52,11 +54,16 @@ class RowReader {
 
   // At most `max` rows. If the file has `ended`, its last line needs no line ending.
   Result<RowChunk> read(File& file, RowCursor from, std::size_t max, bool ended);
+  // For a file that has grown to `size` since it was opened.
+  Result<RowChunk> read(File& file, std::uint64_t size, RowCursor from, std::size_t max, bool ended);
 
  private:
   // Finds the encoding and the header. False if the file does not show them.
   Result<bool> inspect_start(File& file, bool ended, RowChunk& chunk);
-  Result<std::optional<FileRow>> next_row(LineSplitter& lines, std::string_view& rest, std::uint64_t& line, bool ended);
+  Result<void> resume_csv(File& file, const RowCursor& from);
+  // `rest` ends at the offset `end`. Advances `at`.
+  Result<std::optional<FileRow>> next_row(LineSplitter& lines, std::string_view& rest, std::uint64_t end, RowCursor& at,
+                                          bool ended);
 
   const DirectoryOptions* options_;
   bool knows_start_ = false;

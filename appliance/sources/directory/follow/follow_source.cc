@@ -19,13 +19,17 @@ namespace {
 // Nothing if the file has moved, or cannot be read.
 std::optional<std::uint64_t> count_rows_after(const DirectoryOptions& options, FileSystem& fs, const std::string& path,
                                               const FilePosition& position, const std::stop_token& stop) {
-  const auto file = fs.open(path, OpenMode::read);
-  const auto holds = file ? anchors_hold(**file, position) : file.error();
-  if (!holds.ok() || !*holds) return std::nullopt;
+  FileContents contents;
+  const auto content = contents.open(fs, path);
+  if (!content) return std::nullopt;
+  if (content->is_archive && content->stamp.size == position.archive_size && position.examined >= position.size)
+    return 0;
+  File& file = *content->file;
+  if (const auto holds = anchors_hold(file, position); !holds.ok() || !*holds) return std::nullopt;
   RowReader reader(options);
   std::uint64_t count = 0;
   for (RowCursor cursor = position.cursor; !stop.stop_requested();) {
-    const auto chunk = reader.read(**file, cursor, SIZE_MAX, position.is_rotated);
+    const auto chunk = reader.read(file, cursor, SIZE_MAX, position.is_rotated || content->is_archive);
     if (!chunk || chunk->not_text || chunk->is_too_large) break;
     count += chunk->rows.size();
     if (chunk->is_last) return count;
@@ -41,9 +45,12 @@ Result<SourceBacklog> count_unread_lines(const DirectoryOptions& options, const 
   const auto fs = open_posix_file_system(options.directory);
   if (!fs) return Error{fs.error().kind, printable_path(fs.error().text)};
   std::map<std::string, FilePosition> positions;
+  bool has_run = false;
   if (const auto state = open_state_directory(options.state_dir)) {
-    const auto stored = PositionStore(**state, options.id_or_name()).load();
+    const PositionStore store(**state, options.id_or_name());
+    const auto stored = store.load();
     if (!stored) return unknown;
+    has_run = !stored->positions.empty() || store.load_baseline().ok();
     for (const FilePosition& position : stored->positions) {
       if (!position.is_missing) positions.emplace(position.path, position);
     }
@@ -63,6 +70,8 @@ Result<SourceBacklog> count_unread_lines(const DirectoryOptions& options, const 
     if (!rows) return unknown;
     count += *rows;
   }
+  // A source must see its directory once to know later which rotated copies are new.
+  if (count == 0 && !has_run) return unknown;
   return SourceBacklog{count, count > 0, "line"};  // after a crash, some of them are stored
 }
 
@@ -192,7 +201,8 @@ CatchUp FollowSource::assess_catch_up() {
   std::string text;
   if (marked.changing > 0)
     text = fmt::format("unfinished lines stay in {}: {}", options_.directory, count_text(marked.changing));
-  return {done, text};
+  const bool is_new_loss = std::exchange(reported_losses_, files_->losses()) != files_->losses();
+  return {.state = done, .text = text, .found_loss = is_new_loss && lost_.count() + replaced_.count() > 0};
 }
 
 void FollowSource::publish_status() {

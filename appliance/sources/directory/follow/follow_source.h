@@ -1,6 +1,6 @@
-// A directory source with `follow = true` (docs/guides/follow.md). It only reads the directory, and holds it open only
-// during a call. A failure of that disk or of the state directory puts the source on hold and never ends the process.
-// While the intake is paused, positions still move with their files.
+// A directory source with `follow = true` (docs/guides/follow.md). It only reads the directory. On a local disk it
+// keeps growing files open. A failure of that disk or of the state directory puts the source on hold and never ends the
+// process. While the intake is paused, positions still move with their files.
 #pragma once
 
 #include <memory>
@@ -47,7 +47,7 @@ class FollowSource final : public PolledSource {
   std::unique_ptr<FollowedFiles> files_;
   std::optional<CatchUp> hold_;
   Nanoseconds retry_at_ = Nanoseconds::min();
-  std::uint64_t pulled_ = 0, acknowledged_ = 0;
+  std::uint64_t pulled_ = 0, acknowledged_ = 0, reported_losses_ = 0;
   bool catches_up_ = false, next_scan_marks_ = false;
 };
 

@@ -1,7 +1,8 @@
 // One followed file: notices its changes, reads its new rows, and saves its position. FollowedFiles decides what a
 // change other than an append means. Rules F1 to F7 are in POSITIONS.md.
 //
-// It has at most one unacknowledged batch, and keeps no descriptor. Threads: one.
+// It has at most one unacknowledged batch. It may keep its file open. If that file then leaves the directory, or is
+// compressed, it is *detached*: it is read through the descriptor until it has been quiet. Threads: one.
 #pragma once
 
 #include <optional>
@@ -14,6 +15,8 @@
 #include "appliance/sources/directory/files/blocked_files.h"
 #include "appliance/sources/directory/files/marked_files.h"
 #include "appliance/sources/directory/files/row_reader.h"
+#include "appliance/sources/directory/follow/file_contents.h"
+#include "appliance/sources/directory/follow/known_rows.h"
 #include "appliance/sources/directory/follow/position_store.h"
 #include "spool/fs/file_times.h"
 
@@ -26,10 +29,16 @@ struct FollowContext {
   const DirectoryOptions& options;
   const Clock& clock;
   PositionStore store;
-  LossNotice& replaced;
+  LossNotice &lost, &replaced;
+  FileContents contents{};
   BlockedFiles blocked{};
   std::optional<Nanoseconds> damage_at{}, carriage_return_at{};
   bool wants_scan = false;
+  Nanoseconds seeks_copies_until = Nanoseconds::min();  // a file that is not yet known by its rows has changed
+  std::uint64_t losses = 0;                             // in this run
+
+  // F7: call it before the position changes so that it no longer shows the loss.
+  void note_loss(LossNotice& notice, std::string detail);
 };
 
 class FollowedFile {
@@ -53,24 +62,57 @@ class FollowedFile {
   void observe(FileSystem& fs);
   void displace();
   bool is_displaced() const { return displaced_at_.has_value(); }
-  // Whether it was empty when holdfast stopped, and has been written since.
-  bool was_written_unseen() const { return was_written_unseen_; }
+  // As saved by the previous run. The lowest value for a new position.
+  std::int64_t modified_at_start() const { return modified_at_start_; }
+  // Whether it was in place at some time in this run.
+  bool was_seen() const { return stamp_.has_value(); }
   // Whether a shorter file at its path may be an upload that will bring back the unstored rows.
   bool awaits_upload(const PathStamp& stamp);
   // That file has the anchors.
-  void continue_at(const std::string& path, const PathStamp& stamp);
+  void continue_at(const std::string& path, const Sighting& seen);
   // That file is read from its start, and known rows are skipped.
-  void restart_at(const std::string& path, const PathStamp& stamp);
-  // Other content took its path during a stop. That raises a loss alert, which is withdrawn if the content turns out to
-  // continue from the last known row.
+  void restart_at(const std::string& path, const Sighting& seen);
+  // After restart_at(): the content is another file's, so only rows with a date and time can be known.
+  void forget_former_content();
+  // After restart_at(): it changed during a stop. Unless its rows show that none is missing, that is a loss.
   void note_replaced();
+  // If its file is still open, it is detached. Otherwise the caller reports any loss.
   void note_missing();
   // Whether it has been missing for the ledger's window.
   bool check_expiry();
+  void read_copies_from(std::int64_t modified_ns);
+  // Before the first row: the times of the file that had its path before.
+  void continue_times_of(const FollowedFile& earlier);
+
+  // --- The open file
+  bool is_open() const { return open_ != nullptr; }
+  bool is_detached() const { return is_detached_; }
+  // Opens the file if it may grow and `may_open`. Notices the growth of a detached one, and closes one that has ended.
+  void keep_open(FileSystem& fs, bool may_open);
+  void close();
+  // Requires is_open().
+  File& open_file() const { return *open_; }
+  // At its path, or as the open file.
+  bool has_inode(std::uint64_t inode) const;
+  // `file` has its inode. It is kept if none is open.
+  void offer(std::unique_ptr<File> file);
+  // For a new object: `file` has left the directory, and is read from the position's cursor.
+  void read_departed(std::unique_ptr<File> file);
+  // Nothing unless the open file still has all that was seen, and has left its path.
+  std::optional<PathStamp> departed_stamp(FileSystem& fs) const;
+  // Whether the open file has no bytes that `other` lacks.
+  bool is_contained_in(File& other) const;
+  // Whether the open file has been removed, and begins with so many bytes of `other`.
+  bool begins_with(File& other, std::uint64_t size) const;
+  // The position of a new object, which then gets the open file by take_rest_of(), so that this one can restart.
+  FilePosition position_of_rest() const;
+  void take_rest_of(FollowedFile& original);
 
   // --- Reading
   bool is_readable() const;
   bool has_more() const { return wants_read_; }
+  // Whether reading is of use even if no row can be handed out.
+  bool has_known_rows() const { return is_unread() || position_.is_matching || position_.lacks_csv_state; }
   // It is tried again later.
   void block(const Error& error);
   // Nothing if the file has changed or is blocked. Changes no position, so the chunk may be dropped.
@@ -89,8 +131,9 @@ class FollowedFile {
   const std::string& state_error() const { return state_error_; }
 
   // --- Status
-  bool is_pending() const { return batch_.has_value() || (!position_.is_missing && (wants_read_ || is_blocked_)); }
+  bool is_pending() const { return batch_.has_value() || (is_present() && (wants_read_ || is_blocked_)); }
   bool is_waiting() const { return copy_wait_ == CopyWait::waiting; }
+  std::uint64_t skipped_lines() const { return std::max(skipped_lines_, position_.cursor.csv.skipped); }
   // How long its last line has lacked an ending without a change, also before this run. Otherwise 0.
   Nanoseconds fragment_age(Nanoseconds monotonic, Nanoseconds wall) const;
   // A catch-up waits for the rows that it has now. What has failed is tried again at once.
@@ -100,26 +143,37 @@ class FollowedFile {
  private:
   enum class CopyWait : std::uint8_t { none, waiting, over };
   struct Batch {
-    std::vector<std::uint64_t> digests;
-    std::size_t unacknowledged = 0;
+    std::vector<std::uint64_t> digests;  // also of the known rows between the new ones
+    std::size_t messages = 0, unacknowledged = 0;
     RowCursor end;
     std::uint64_t examined = 0;
-    bool is_of_former_content = false;
+    bool is_of_former_content = false, precedes_other_file = false;
   };
 
   Nanoseconds now() const { return context_.clock.monotonic(); }
-  bool has_ended() const { return position_.is_rotated && now() >= changed_at_ + context_.options.quiet; }
+  bool is_present() const { return !position_.is_missing || is_detached_; }
+  Nanoseconds quiet_at() const { return changed_at_ + context_.options.quiet; }
+  bool may_end() const { return is_detached_ ? ends_when_quiet_ : position_.is_rotated; }
   bool keeps_former_subject() const { return may_repeat_ && position_.subject != context_.options.subject; }
   Result<bool> is_in_place(FileSystem& fs);
-  void note_stamp(const PathStamp& stamp);
-  void move_to(const std::string& path, const PathStamp& stamp);
+  void note_stamp(const Sighting& seen);
+  void note_size(std::uint64_t size);
+  void move_to(const std::string& path, const Sighting& seen);
+  std::optional<PathStamp> open_stamp() const;
   void rewind();
   void unblock();
   Result<std::optional<RowChunk>> read_unless_changed(FileSystem& fs, std::size_t max);
+  Result<std::optional<RowChunk>> read_from(File& file, std::uint64_t size, std::size_t max, bool ended);
+  std::optional<RowChunk> refuse_archive(const Error& error);
+  Result<void> seek_equal_rows(File& file, std::uint64_t size);
+  void replay(RowChunk& chunk);
   void remember_content(const RowChunk& chunk);
   Result<std::size_t> skip_known(const RowChunk& chunk);
-  void withdraw_replacement();
+  bool match_stored_copy(const FileRow& row, std::uint64_t digest);
+  void finish_matching(bool at_once);
+  void judge_replacement();
   void start_anew();
+  void hand_out(RowChunk chunk, std::size_t skipped, std::vector<Incoming>& messages);
   Incoming message_of(FileRow row, std::uint64_t digest, std::uint64_t count, const Incoming& common) const;
   void set_examined(std::uint64_t examined);
   void save_within(Nanoseconds time);
@@ -127,6 +181,7 @@ class FollowedFile {
 
   FollowContext& context_;
   FilePosition position_;
+  const std::int64_t modified_at_start_ = position_.modified_ns == 0 ? INT64_MIN : position_.modified_ns;
   RowReader reader_{context_.options};
   std::optional<Batch> batch_;
 
@@ -134,10 +189,21 @@ class FollowedFile {
   Nanoseconds changed_at_{0}, recheck_at_ = Nanoseconds::max();
   std::optional<Nanoseconds> displaced_at_;
   std::uint64_t upload_size_ = 0;
-  bool was_written_unseen_ = false;
   bool has_changed_ = false;  // in this run
 
+  std::unique_ptr<File> open_;
+  bool is_detached_ = false, ends_when_quiet_ = false;
+  bool is_rest_ = false;  // of another position
+
+  KnownRows known_;
+  bool has_sought_equal_rows_ = false, has_found_equal_rows_ = false, ends_with_new_row_ = false;
+  bool has_saved_rewrite_ = false;
+  Nanoseconds matched_at_{0}, reread_at_ = Nanoseconds::min();
+  RowCursor replayed_;  // while the position lacks the CSV state
+  std::uint64_t skipped_lines_ = 0;
+
   bool wants_read_ = true, has_fragment_ = false, is_blocked_ = false;
+  bool is_unfinished_archive_ = false;
   Nanoseconds retry_at_ = Nanoseconds::min();
   CopyWait copy_wait_ = CopyWait::none;
   Nanoseconds copy_wait_until_{0};

@@ -3,6 +3,7 @@
 #include <fmt/format.h>
 
 #include <algorithm>
+#include <array>
 #include <utility>
 
 #include "appliance/intake/drop_directory.h"
@@ -21,62 +22,39 @@ constexpr Nanoseconds kFollowSlice = std::chrono::seconds(1);
 constexpr Nanoseconds kFollowWarningLasts = std::chrono::hours(24);
 constexpr Nanoseconds kOldFragmentAge = std::chrono::hours(24);  // a slow logger's buffer holds half a line for hours
 
+constexpr std::size_t kMostNamedLinks = 16;
+constexpr std::size_t kMostOpenFollowedFiles = 128;  // each takes two descriptors
+// Copies that are renamed without a pause are then judged as they are, which may repeat rows.
+constexpr Nanoseconds kLongestUnstableTime = std::chrono::minutes(2);
+constexpr Nanoseconds kPauseInRotation = std::chrono::milliseconds(10);
+
 bool is_read_with(const FollowedFile& file, std::size_t max) {
-  return file.is_readable() && (max > 0 || file.is_unread() || file.position().is_matching);
+  return file.is_readable() && (max > 0 || file.has_known_rows());
 }
 
-bool has_anchors_of(FileSystem& fs, const std::string& path, const FilePosition& position) {
-  const auto file = fs.open(path, OpenMode::read);
-  const auto holds = file ? anchors_hold(**file, position) : file.error();
-  return holds.ok() && *holds;
+bool is_local_disk(FileSystem& fs) {
+  const auto space = fs.space();
+  return space.ok() && std::ranges::none_of(std::array{"vfat", "exfat", "fuse", "nfs", "cifs", "smb2", "9p"},
+                                            [&](const char* type) { return space->type == type; });
 }
 
-// "level.csv.1" and "level-0301.csv" for "level.csv".
-bool has_stem_of(const std::string& path, const std::string& original) {
-  const std::string name = last_name(original);
-  return last_name(path).find(name.substr(0, name.find('.'))) != std::string::npos;
-}
-
-// "log.1" and "log-20260301" for "log", but not "log.lock".
-bool is_numbered_copy(const std::string& path, const std::string& original) {
-  return path.starts_with(original) && path.find_first_not_of("0123456789.-_", original.size()) == std::string::npos;
-}
-
-// A numbered copy, or "old/level-0302.csv" if "level.csv" has become "old/level-0301.csv". But not "log2" for "log".
-bool is_rotated_name(std::string path, const std::string& original, std::string heir) {
-  const auto is_numeral = [](char c) { return c >= '0' && c <= '9'; };
-  const std::string name = last_name(path), first = last_name(original), stem = first.substr(0, first.rfind('.'));
-  if (!name.starts_with(stem) || is_numeral(name[stem.size()])) return false;
-  if (is_numbered_copy(path, original)) return true;
-  if (heir == original || parent_path(path) != parent_path(heir)) return false;
-  std::erase_if(path, is_numeral);
-  std::erase_if(heir, is_numeral);
-  return path == heir;
-}
-
-// "old/log.1" for "log".
-bool is_numbered_copy_below(const std::string& path, const std::string& original) {
-  const std::string name = last_name(original);
-  return path.starts_with(original.substr(0, original.size() - name.size())) && last_name(path) != name &&
-         is_numbered_copy(last_name(path), name);
-}
-
-std::string without_compression_suffix(const std::string& path) {
-  for (const std::string_view suffix : {".gz", ".xz", ".zst", ".bz2", ".lz4", ".zip"}) {
-    if (path.ends_with(suffix)) return path.substr(0, path.size() - suffix.size());
-  }
-  return path;
+bool is_displaced_file(const FollowedFile& file) {
+  return file.is_displaced();
 }
 
 }  // namespace
 
 FollowedFiles::FollowedFiles(const DirectoryOptions& options, const Clock& clock, FileSystem& state, LossNotice& lost,
                              LossNotice& replaced)
-    : context_{options, clock, PositionStore(state, options.id_or_name()), replaced}, lost_(lost) {}
+    : context_{options, clock, PositionStore(state, options.id_or_name()), lost, replaced} {}
 
 Result<void> FollowedFiles::load() {
   auto stored = context_.store.load();
   if (!stored) return stored.error();
+  const auto baseline = context_.store.load_baseline();
+  if (!baseline && baseline.error().kind != ErrorKind::not_found) return baseline.error();
+  is_baseline_saved_ = baseline.ok();
+  if (baseline) baseline_ = *baseline;
   if (stored->damaged > 0) context_.damage_at = context_.clock.monotonic();
   context_.store.remove_leftovers(*stored);
   // A crash during a rotation can leave two positions with one path. The newer one has it, unless it is blank.
@@ -84,6 +62,11 @@ Result<void> FollowedFiles::load() {
     return std::pair(!position.leading.empty(), position.created_ns);
   });
   for (FilePosition& position : stored->positions) {
+    if (std::exchange(position.was_reported, false) && !position.is_missing) {  // it is judged again
+      position.was_replaced = true;
+      HOLDFAST_TRY(context_.store.save(position));  // F7
+      context_.replaced.withdraw(kFollowedLossPrefix + position.path);
+    }
     FollowedFile& file = files_.emplace_back(context_, std::move(position));
     if (file.position().is_missing) {
       if (!file.has_unstored()) continue;
@@ -101,27 +84,45 @@ Result<void> FollowedFiles::load() {
 // A rotation renames several files in turn. The second pass finds those that the first saw too early.
 bool FollowedFiles::observe_all(FileSystem& fs) {
   for (FollowedFile& file : files_) file.observe(fs);
-  if (std::ranges::none_of(files_, [](const FollowedFile& file) { return file.is_displaced(); })) return false;
+  if (std::ranges::none_of(files_, is_displaced_file)) return false;
   for (FollowedFile& file : files_) file.observe(fs);
   return true;
 }
 
-Result<FollowedFiles::Stamps> FollowedFiles::list(FileSystem& fs, bool lists_all, bool seeks_heirs) {
+const RotatedNames& FollowedFiles::names() {
+  if (names_) return *names_;
+  RotatedNames& names = names_.emplace(options_);
+  for (const FollowedFile& file : files_) names.add(file.position());
+  return names;
+}
+
+Result<FollowedFiles::Listing> FollowedFiles::list(FileSystem& fs, bool lists_all, bool seeks_heirs) {
   using enum DirectoryTree::Interest;
-  Stamps found;
+  Listing found;
   unlisted_ = {};
+  std::erase_if(links_, [&](const std::string& path) {
+    const auto stamp = times_of(fs).stamp(path);
+    return !stamp || stamp->type != NameType::other;
+  });
   Nanoseconds pause = kPausePerCall * static_cast<std::int64_t>(owners_.size());
+  const bool seeks_copies = lists_all || context_.clock.monotonic() <= context_.seeks_copies_until;
   const DirectoryTree::Visit visit = [&](std::string path, NameType type) {
-    if (type != NameType::file || is_temporary_name(last_name(path))) return skipped;
+    if (is_temporary_name(last_name(path))) return skipped;
+    if (type != NameType::file) {
+      if (links_.size() < kMostNamedLinks && takes_file(options_, path)) links_.insert(std::move(path));
+      return skipped;
+    }
     const auto owner = owners_.find(path);
     const bool is_owned = owner != owners_.end(), is_included = is_owned || takes_file(options_, path);
-    if (is_owned ? seeks_heirs && (owner->second->is_displaced() || owner->second->is_unread())
-                 : is_included || seeks_heirs) {
-      if (const auto stamp = times_of(fs).stamp(path)) {
-        found.emplace(std::move(path), *stamp);
-      } else if (is_included && stamp.error().kind != ErrorKind::not_found) {
-        unlisted_.note_unreadable(path, stamp.error());
-      }
+    if (is_owned && !(seeks_heirs && (owner->second->is_displaced() || owner->second->is_unread()))) return wanted;
+    const std::optional<std::string> original = seeks_heirs || !is_included ? names().original_of(path) : std::nullopt;
+    if (!is_included && !seeks_heirs && !(original && (seeks_copies || !owners_.contains(*original)))) return skipped;
+    const auto stamp = times_of(fs).stamp(path);
+    if (original) found.originals.emplace(path, *original);
+    if (stamp) {
+      found.files.emplace(std::move(path), *stamp);
+    } else if (is_included && stamp.error().kind != ErrorKind::not_found) {
+      unlisted_.note_unreadable(path, stamp.error());
     }
     return is_included ? wanted : skipped;
   };
@@ -141,11 +142,391 @@ Result<FollowedFiles::Stamps> FollowedFiles::list(FileSystem& fs, bool lists_all
 
 Result<void> FollowedFiles::scan(FileSystem& fs, bool marks) {
   const Nanoseconds began = context_.clock.monotonic();
+  marks = marks || marks_again_;
   context_.wants_scan = false;
+  if (is_first_scan_ || marks) is_local_disk_ = is_local_disk(fs);
+  note_baseline(fs);
+  const std::size_t departed = hand_over_caught(fs);
+  Listing listing;
+  const auto is_arranged = arrange(fs, marks || is_first_scan_ || departed > 0, listing);
+  if (!is_arranged) return is_arranged.error();
+  remove_expired();
+  marks_again_ = marks && !*is_arranged;
+  if (*is_arranged) {
+    is_first_scan_ = has_new_inodes_ = false;
+    unstable_since_.reset();
+    follow_new_files(listing.files);
+    follow_caught(fs, departed);
+    hand_over_caught(fs);
+  } else {
+    unstable_since_ = unstable_since_.value_or(began);
+  }
+  keep_files_open(fs);
+  if (!*is_arranged)
+    next_scan_ = context_.clock.monotonic() +
+                 std::max(kPauseInRotation, kPausePerName * static_cast<std::int64_t>(owners_.size()));
+  for (FollowedFile& file : files_) {
+    file.end_wait(began);
+    if (marks) file.mark();
+  }
+  if (std::ranges::none_of(files_, &FollowedFile::is_pending)) context_.contents.release();
+  const auto order = [](const FollowedFile& file) {
+    return std::pair(!file.position().is_rotated && !file.is_detached(), file.position().modified_ns);
+  };
+  files_.sort([&](const FollowedFile& a, const FollowedFile& b) { return order(a) < order(b); });
+  return {};
+}
+
+// The copies that exist when a source first sees its directory are older than anything that it was asked to read.
+void FollowedFiles::note_baseline(FileSystem& fs) {
+  if (!baseline_) {
+    const auto listing = list(fs, true, true);
+    if (!listing) return;
+    std::int64_t from = INT64_MIN;
+    for (const auto& [path, stamp] : listing->files) {
+      if (without_rotation_suffix(path) || without_compression_suffix(path) != path)
+        from = std::max(from, latest_time_of(stamp) + 1);
+    }
+    baseline_ = from;
+  }
+  if (!is_baseline_saved_) is_baseline_saved_ = context_.store.save_baseline(*baseline_).ok();
+}
+
+std::int64_t FollowedFiles::copies_from(const std::string& original) {
+  return names().copies_from(original).value_or(baseline_.value_or(INT64_MAX));
+}
+
+Result<bool> FollowedFiles::arrange(FileSystem& fs, bool marks, Listing& listing) {
+  using enum Evidence;
   const bool has_displaced = observe_all(fs);
-  auto found = list(fs, marks, has_displaced);
-  if (!found) return found.error();
-  if (has_displaced) place_displaced(fs, *found);
+  names_.reset();
+  auto listed = list(fs, marks, has_displaced);
+  if (!listed) return listed.error();
+  listing = *std::move(listed);
+  if (has_displaced) {
+    place_displaced(fs, listing, std::array{inode, same_path, anchors, shorter_copy, inode_alone});
+    names_.reset();  // the new names show the pattern of the others
+    for (const auto& [path, stamp] : listing.files) {
+      if (auto original = names().original_of(path)) listing.originals.insert_or_assign(path, *std::move(original));
+    }
+  }
+  std::erase_if(listing.originals, [&](const auto& one) {
+    const auto owner = owners_.find(one.first);
+    return !listing.files.contains(one.first) && owner != owners_.end() && !owner->second->is_displaced();
+  });
+  const auto displaced = std::ranges::count_if(files_, is_displaced_file);
+  const bool gives_up = unstable_since_ && context_.clock.monotonic() >= *unstable_since_ + kLongestUnstableTime;
+  Stamps unseen;
+  for (const auto& [path, original] : listing.originals) {
+    const auto file = listing.files.find(path);
+    if (file != listing.files.end() && is_unseen_copy(fs, path, file->second, original)) unseen.insert(*file);
+  }
+  if (!unseen.empty() || has_displaced || (marks && !listing.originals.empty())) {
+    auto stable = is_stable(fs, listing, marks, has_displaced);
+    if (!stable) return stable.error();
+    observe_all(fs);
+    if ((!*stable || std::ranges::count_if(files_, is_displaced_file) != displaced) && !gives_up) return false;
+    if (!*stable && !has_displaced) return true;
+  }
+  // A file that is not known by its rows is continued by the oldest copy that is not older than it.
+  for (FollowedFile& file : files_) {
+    const auto heir = find_heir_by_name(context_, fs, file, unseen, listing.originals);
+    if (!heir && !gives_up) return false;
+    if (!heir || !heir->has_value()) continue;
+    const auto& [path, seen] = **heir;
+    if (file.has_unstored() && seen.size < file.position().size && !file.departed_stamp(fs)) note_loss(file);
+    give_path(path, file);
+    file.continue_at(path, seen);
+    unseen.erase(path);
+  }
+  for (const auto& [path, stamp] : unseen) {
+    const auto owner = owners_.find(path);
+    if (!takes_file(options_, path) && (owner == owners_.end() || owner->second->is_displaced()))
+      follow(path, stamp, listing.originals.at(path));
+  }
+  if (!has_displaced) return true;
+  for (FollowedFile& file : files_) {
+    if (file.is_displaced()) settle_without_heir(fs, file, listing);
+  }
+  advance_copies_from();
+  save(false);  // before a new file takes the old name of one that has moved
+  return true;
+}
+
+Result<bool> FollowedFiles::is_stable(FileSystem& fs, const Listing& listing, bool lists_all, bool seeks_heirs) {
+  const auto again = list(fs, lists_all, seeks_heirs);
+  if (!again) return again.error();
+  const auto is_unchanged = [&](const auto& copy) {
+    if (takes_file(options_, copy.first) && !names().copies_from(copy.second)) return true;  // an ordinary new file
+    const auto owner = owners_.find(copy.first);
+    const auto before = listing.files.find(copy.first), after = again->files.find(copy.first);
+    if (before == listing.files.end()) return owner != owners_.end() && !owner->second->is_displaced();
+    return after != again->files.end() && before->second.inode == after->second.inode;
+  };
+  return std::ranges::all_of(listing.originals, is_unchanged) && std::ranges::all_of(again->originals, is_unchanged);
+}
+
+void FollowedFiles::place_displaced(FileSystem& fs, Listing& listing, std::span<const Evidence> evidences) {
+  for (const Evidence evidence : evidences) {
+    for (FollowedFile& file : files_) {
+      if (!file.is_displaced()) continue;
+      const bool has_left = evidence == Evidence::same_path && has_departed(fs, file);
+      const auto heir = has_left ? std::nullopt : find_heir(context_, fs, file, listing.files, evidence);
+      if (!heir) continue;
+      const auto& [path, seen] = *heir;
+      if (evidence == Evidence::same_path && seen.stamp.inode != file.position().inode &&
+          seen.stamp.modified_ns == file.position().modified_ns)
+        has_new_inodes_ = true;
+      if (file.has_unstored() && seen.size < file.position().size && !(seen.is_archive && file.departed_stamp(fs)))
+        note_loss(file);
+      give_path(path, file);
+      if (evidence == Evidence::shorter_copy) {
+        file.restart_at(path, seen);
+      } else {
+        file.continue_at(path, seen);
+      }
+      listing.files.erase(path);
+    }
+  }
+}
+
+bool FollowedFiles::is_unseen_copy(FileSystem& fs, const std::string& path, const PathStamp& stamp,
+                                   const std::string& original) {
+  if (latest_time_of(stamp) < copies_from(original) || has_unread_compression(path)) return false;
+  if (stamp.size == 0) return false;  // a copy may have only just begun
+  const auto content = context_.contents.open(fs, path);
+  if (!content) return content.error().kind != ErrorKind::not_found;  // following it reports the error
+  const std::string plain = without_compression_suffix(path);
+  const auto is_in = [&](const std::string& other, std::uint64_t size) {
+    const auto whole = context_.contents.open(fs, other);
+    return whole.ok() && is_prefix_of(*content->file, size, *whole->file);
+  };
+  const auto seen = content->sighting();
+  if (!seen) return plain == path || !times_of(fs).stamp(plain).ok();
+  if ((plain != path && is_in(plain, seen->size)) || (seen->size > 0 && is_in(original, seen->size))) return false;
+  const std::vector<FileRow> rows = first_rows(options_, *content->file);
+  return std::ranges::none_of(owners_, [&](const auto& owner) {
+    const FollowedFile& other = *owner.second;
+    return other.position().first_path == original && other.path() != path && !other.is_displaced() &&
+           stamp.modified_ns <= other.position().modified_ns && other.begins_like(rows) &&
+           is_in(other.path(), seen->size);
+  });
+}
+
+void FollowedFiles::follow(const std::string& path, const PathStamp& stamp, const std::string& first_path) {
+  FilePosition position = new_file_position(first_path, context_.clock.wall().since_1970.count());
+  position.copies_from_ns = names()
+                                .copies_from(first_path)
+                                .value_or(std::min(copies_from(first_path),
+                                                   path == first_path ? latest_time_of(stamp) + 1 : stamp.modified_ns));
+  // At the front, a copy is saved before the position whose old state leads to it.
+  FollowedFile& file =
+      *files_.emplace(path == first_path ? files_.end() : files_.begin(), context_, std::move(position));
+  give_path(path, file);
+  file.restart_at(path, {stamp});
+}
+
+void FollowedFiles::follow_new_files(const Stamps& files) {
+  for (const auto& [path, stamp] : files) {
+    if (owners_.contains(path) || !takes_file(options_, path)) continue;
+    if (owners_.size() < kMostFollowedFiles) {
+      follow(path, stamp, path);
+    } else {
+      unlisted_.note_problem(path, "follow",
+                             fmt::format("a source follows at most {} files", count_text(kMostFollowedFiles)),
+                             "remove old files, or narrow `include`");
+    }
+  }
+}
+
+// Every copy up to now has a position. An older one that turns up without a position has been read before.
+void FollowedFiles::advance_copies_from() {
+  std::map<std::string_view, std::int64_t> newest;
+  for (const FollowedFile& file : files_) {
+    const FilePosition& position = file.position();
+    if (!position.is_rotated || file.is_unread() || position.modified_ns > context_.clock.wall().since_1970.count())
+      continue;
+    std::int64_t& time = newest.try_emplace(position.first_path, INT64_MIN).first->second;
+    time = std::max(time, position.modified_ns - kCoarsestFileTime.count());
+  }
+  for (FollowedFile& file : files_) {
+    if (const auto time = newest.find(file.position().first_path); time != newest.end())
+      file.read_copies_from(time->second);
+  }
+  names_.reset();
+}
+
+bool FollowedFiles::may_lack_rows(const FollowedFile& file, const Listing& listing) {
+  const FilePosition& position = file.position();
+  if (file.was_seen() || position.is_rotated || file.has_unstored() || position.archive_size != 0) return false;
+  if (without_compression_suffix(file.path()) != file.path()) return false;
+  if (const auto original = names().original_of(file.path()); original && names().copies_from(*original)) return false;
+  bool is_explained = false;
+  for (const auto& [path, stamp] : listing.files) {
+    const auto original = listing.originals.find(path);
+    const bool is_copy = original != listing.originals.end() && original->second == file.path();
+    // Of an archive that cannot be read, only the time tells whether the file had changed.
+    if (is_copy && has_unread_compression(path) && stamp.modified_ns > position.modified_ns) return true;
+    if (is_copy && has_unread_compression(path) && latest_time_of(stamp) >= position.modified_ns) is_explained = true;
+    if (!file.is_unread()) continue;
+    // A file without rows is known only by its inode and its time.
+    const bool is_untouched = stamp.modified_ns == position.modified_ns && stamp.size == position.size;
+    if (path == file.path() ? is_untouched || has_new_inodes_ || !is_local_disk_
+                            : is_untouched || (stamp.inode == position.inode && has_stem_of(path, file.path())))
+      is_explained = true;
+  }
+  return !is_explained;
+}
+
+// An included copy may be compressed before it is read. Its archive is then followed as a new file.
+bool FollowedFiles::is_read_as_archive(const FollowedFile& file) const {
+  const FilePosition& position = file.position();
+  const std::optional<std::string> original = without_rotation_suffix(position.path);
+  return file.is_unread() && original && std::ranges::any_of(owners_, [&](const auto& owner) {
+           return without_compression_suffix(owner.first) != owner.first &&
+                  without_rotation_suffix(owner.first) == original && owner.second != &file &&
+                  may_be_as_recent(owner.first, owner.second->stamp(), position.modified_ns) &&
+                  (owner.second->is_unread() || owner.second->position().size >= position.size);
+         });
+}
+
+// Otherwise its writer had gone on to another file, and the removal was only housekeeping.
+bool FollowedFiles::is_newest(const FollowedFile& file) {
+  if (names().was_rotated(file.path())) return true;
+  return std::ranges::none_of(files_, [&](const FollowedFile& other) {
+    return other.modified_at_start() > file.position().modified_ns &&
+           undated_directory_of(other.path()) == undated_directory_of(file.path());
+  });
+}
+
+bool FollowedFiles::has_departed(FileSystem& fs, FollowedFile& file) {
+  const std::optional<PathStamp> open = file.departed_stamp(fs);
+  if (!open) return false;
+  const auto contains = [&](const std::string& path) {
+    const auto content = context_.contents.open(fs, path);
+    return content.ok() && file.is_contained_in(*content->file);
+  };
+  if (contains(file.path())) return false;
+  // Its new name, or its archive, may have been taken for a new file.
+  return !file.is_unread() || !is_followed(fs, file.open_file(), *open, &file);
+}
+
+void FollowedFiles::settle_without_heir(FileSystem& fs, FollowedFile& file, const Listing& listing) {
+  const FilePosition& position = file.position();
+  const auto owner = owners_.find(file.path());
+  const auto stamp = times_of(fs).stamp(file.path());
+  if (!stamp && stamp.error().kind != ErrorKind::not_found) return file.block(stamp.error());
+  const bool owns_path = owner != owners_.end() && owner->second == &file;
+  const bool keeps_path = owns_path && (takes_file(options_, file.path()) ||
+                                        (stamp.ok() && file.is_unread() && stamp->inode == position.inode));
+  const bool may_lack = owns_path && may_lack_rows(file, listing), departed = has_departed(fs, file);
+  if (!stamp || stamp->type != NameType::file || !keeps_path) {
+    if (!departed && file.has_unstored() && !is_read_as_archive(file)) note_loss(file);
+    if (may_lack && is_newest(file)) context_.note_loss(context_.replaced, kRemovedFilePrefix + file.path());
+    if (!departed) file.close();
+    release_path(file);
+    return file.note_missing();
+  }
+  if (!departed && file.has_unstored()) {
+    const auto content = context_.contents.open(fs, file.path());
+    const auto has_head = content ? anchor_holds(*content->file, position, position.head) : content.error();
+    if (!has_head) return file.block(has_head.error());
+    const bool is_shorter = stamp->size < (position.archive_size != 0 ? position.archive_size : position.size);
+    if (is_shorter && (*has_head || stamp->size < position.head.size) && file.awaits_upload(*stamp)) return;
+    if (is_shorter || !*has_head) note_loss(file);
+  }
+  restart(fs, file, file.path(), *stamp);
+  if (may_lack) file.note_replaced();
+}
+
+void FollowedFiles::restart(FileSystem& fs, FollowedFile& file, const std::string& path, const PathStamp& stamp) {
+  const std::optional<std::string> original = names().original_of(path);
+  bool is_other_file = file.position().has_moved_away || (original && names().copies_from(*original));
+  if (has_departed(fs, file)) {
+    is_other_file = is_other_file || file.departed_stamp(fs).value_or(PathStamp()).links > 0;
+    files_.emplace_front(context_, file.position_of_rest()).take_rest_of(file);
+  }
+  file.restart_at(path, {stamp});
+  if (is_other_file) file.forget_former_content();
+}
+
+std::size_t FollowedFiles::hand_over_caught(FileSystem& fs) {
+  for (CaughtFile& one : catcher_.take()) caught_.push_back(std::move(one));
+  std::set<std::uint64_t> inodes;
+  std::erase_if(caught_, [&](CaughtFile& one) {
+    const std::uint64_t inode = stamp_of_open(*one.file).value_or(PathStamp()).inode;
+    const auto owner = std::ranges::find_if(files_, [&](const FollowedFile& file) { return file.has_inode(inode); });
+    if (owner != files_.end()) owner->offer(std::move(one.file));
+    return inode == 0 || owner != files_.end() || !inodes.insert(inode).second;
+  });
+  const auto staying = std::ranges::stable_partition(caught_, [&](const CaughtFile& one) {
+    const auto at_path = times_of(fs).stamp(one.path);
+    return !at_path || at_path->inode != stamp_of_open(*one.file).value_or(PathStamp()).inode;
+  });
+  return caught_.size() - staying.size();
+}
+
+void FollowedFiles::follow_caught(FileSystem& fs, std::size_t count) {
+  for (CaughtFile& one : std::span(caught_).first(count)) {
+    const std::optional<PathStamp> stamp = stamp_of_open(*one.file);
+    if (!stamp || attach_to_archive(fs, one, *stamp) || is_followed(fs, *one.file, *stamp, nullptr)) continue;
+    FilePosition position = new_file_position(one.path, context_.clock.wall().since_1970.count());
+    position.is_rotated = true;
+    position.modified_ns = stamp->modified_ns;
+    position.copies_from_ns = copies_from(one.path);
+    files_.emplace_front(context_, std::move(position)).read_departed(std::move(one.file));
+  }
+  caught_.erase(caught_.begin(), caught_.begin() + static_cast<std::ptrdiff_t>(count));
+}
+
+// The open file may have a line that came too late for its archive.
+bool FollowedFiles::attach_to_archive(FileSystem& fs, CaughtFile& caught, const PathStamp& stamp) {
+  if (stamp.links > 0) return false;
+  for (const auto& [path, file] : owners_) {
+    if (!file->is_blank() || file->is_open() || file->is_displaced() || !has_stem_of(path, caught.path)) continue;
+    const auto content = context_.contents.open(fs, path);
+    if (!content || !content->is_archive || content->stamp.inode != file->position().inode) continue;
+    const auto seen = content->sighting();
+    if (!seen || seen->size == 0 || !is_prefix_of(*content->file, seen->size, *caught.file)) continue;
+    file->offer(std::move(caught.file));
+    file->continue_at(file->path(), *seen);
+    return true;
+  }
+  return false;
+}
+
+bool FollowedFiles::is_followed(FileSystem& fs, File& open, const PathStamp& stamp, const FollowedFile* except) {
+  return std::ranges::any_of(files_, [&](const FollowedFile& other) {
+    if (&other == except) return false;
+    if (other.has_inode(stamp.inode)) return true;
+    // A file that still has a name is not the original of an archive, nor an upload that was begun again.
+    if (other.position().is_missing || stamp.links > 0 ||
+        !may_be_as_recent(other.path(), other.stamp(), stamp.modified_ns))
+      return false;
+    const auto content = context_.contents.open(fs, other.path());
+    return content.ok() && stamp.size > 0 && is_prefix_of(open, stamp.size, *content->file);
+  });
+}
+
+void FollowedFiles::keep_files_open(FileSystem& fs) {
+  auto open = static_cast<std::size_t>(std::ranges::count_if(files_, &FollowedFile::is_open));
+  // Frequent rotations must not keep the current files from being opened.
+  for (auto file = files_.begin(); file != files_.end() && open > kMostOpenFollowedFiles / 2; ++file) {
+    if (!file->is_open() || !(file->is_detached() || file->position().is_rotated) || file->is_pending()) continue;
+    if (file->has_unstored()) continue;
+    file->close();
+    --open;
+  }
+  for (auto file = files_.rbegin(); file != files_.rend(); ++file) {
+    const bool was_open = file->is_open();
+    open -= was_open ? 1U : 0U;
+    file->keep_open(fs, is_local_disk_ && open < kMostOpenFollowedFiles);
+    open += file->is_open() ? 1U : 0U;
+    if (file->is_open() && !was_open && !file->position().is_rotated) catcher_.watch(file->path());
+  }
+}
+
+void FollowedFiles::remove_expired() {
   for (auto file = files_.begin(); file != files_.end();) {
     if (!file->check_expiry()) {
       ++file;
@@ -155,165 +536,6 @@ Result<void> FollowedFiles::scan(FileSystem& fs, bool marks) {
     readers_.erase(to_hex(file->position().id));
     file = files_.erase(file);
   }
-  // Before a new file takes the old name of one that has moved.
-  if (has_displaced) save(false);
-  for (const auto& [path, stamp] : *found) {
-    if (owners_.contains(path) || !takes_file(options_, path)) continue;
-    if (owners_.size() >= kMostFollowedFiles) {
-      unlisted_.note_problem(path, "follow",
-                             fmt::format("a source follows at most {} files", count_text(kMostFollowedFiles)),
-                             "remove old files, or narrow `include`");
-      continue;
-    }
-    FollowedFile& file =
-        files_.emplace_back(context_, new_file_position(path, context_.clock.wall().since_1970.count()));
-    file.restart_at(path, stamp);
-    owners_[path] = &file;
-  }
-  for (FollowedFile& file : files_) {
-    file.end_wait(began);
-    if (marks) file.mark();
-  }
-  files_.sort([](const FollowedFile& a, const FollowedFile& b) {
-    return std::pair(!a.position().is_rotated, a.position().modified_ns) <
-           std::pair(!b.position().is_rotated, b.position().modified_ns);
-  });
-  return {};
-}
-
-std::vector<FileRow> FollowedFiles::first_rows(FileSystem& fs, const std::string& path) const {
-  const auto file = fs.open(path, OpenMode::read);
-  auto chunk = file ? RowReader(options_).read(**file, {}, kLeadingRows, false) : file.error();
-  return chunk ? std::move(chunk->rows) : std::vector<FileRow>();
-}
-
-bool FollowedFiles::is_copy_of(FileSystem& fs, const std::string& path, const std::string& original) const {
-  const std::vector<FileRow> copied = first_rows(fs, path), current = first_rows(fs, original);
-  return copied.size() <= current.size() &&
-         std::equal(copied.begin(), copied.end(), current.begin(),
-                    [](const FileRow& a, const FileRow& b) { return a.payload == b.payload; });
-}
-
-bool FollowedFiles::is_heir(FileSystem& fs, const FollowedFile& file, const Stamps::value_type& candidate,
-                            Evidence evidence) const {
-  const FilePosition& position = file.position();
-  const std::string& path = candidate.first;
-  const PathStamp& stamp = candidate.second;
-  if ((path == position.path) != (evidence == Evidence::same_path)) return false;
-  const bool is_long_enough = stamp.size >= position.tail.offset + position.tail.size;
-  switch (evidence) {
-    case Evidence::inode:  // alone it proves nothing, because a deleted file's inode is used again
-      // A file without rows needs no position under a name that is read anyway, except to end its unfinished line.
-      if (stamp.inode == 0 || stamp.inode != position.inode ||
-          (file.is_blank() && takes_file(options_, path) && (position.size == 0 || owners_.contains(path))))
-        return false;
-      return file.is_unread() ? has_stem_of(path, position.path) : has_anchors_of(fs, path, position);
-    case Evidence::name:  // an empty file was filled, copied and truncated while holdfast was stopped
-      return file.was_written_unseen() && is_numbered_copy(path, position.path) &&
-             stamp.modified_ns > position.modified_ns && !takes_file(options_, path) &&
-             !is_copy_of(fs, path, position.path);
-    case Evidence::same_path:
-      return !file.is_unread() && (stamp.size >= position.size || !file.has_unstored()) &&
-             has_anchors_of(fs, path, position);
-    case Evidence::anchors:  // an old archive outside `include` may begin with the same lines
-      return !file.is_unread() && is_long_enough &&
-             (stamp.modified_ns + kCoarsestFileTime.count() >= position.modified_ns || takes_file(options_, path)) &&
-             has_anchors_of(fs, path, position);
-    case Evidence::shorter_copy: {  // rows were added and read between the copy and the truncation
-      if (is_long_enough || !takes_file(options_, path)) return false;
-      const std::vector<FileRow> rows = first_rows(fs, path);
-      return file.begins_like(rows) && (rows.size() > 1 || options_.csv || is_numbered_copy(path, position.path));
-    }
-  }
-  return false;
-}
-
-void FollowedFiles::place_displaced(FileSystem& fs, Stamps& candidates) {
-  using enum Evidence;
-  std::vector<Departure> departures;
-  for (FollowedFile& file : files_) {
-    if (file.is_displaced() && !file.position().is_rotated)
-      departures.push_back({&file, file.path(), file.position().modified_ns, file.stamp() == PathStamp()});
-  }
-  for (const Evidence evidence : {inode, name, same_path, anchors, shorter_copy}) {
-    for (FollowedFile& file : files_) {
-      if (!file.is_displaced()) continue;
-      const auto heir =
-          std::ranges::find_if(candidates, [&](const auto& one) { return is_heir(fs, file, one, evidence); });
-      if (heir == candidates.end()) continue;
-      if (file.has_unstored() && heir->second.size < file.position().size) note_loss(file);
-      give_path(heir->first, file);
-      if (evidence == shorter_copy) {
-        file.restart_at(heir->first, heir->second);
-      } else {
-        file.continue_at(heir->first, heir->second);
-      }
-      candidates.erase(heir);
-    }
-  }
-  for (const Departure& departure : departures) adopt_unseen(fs, departure, candidates);
-  for (FollowedFile& file : files_) {
-    if (file.is_displaced()) settle_without_heir(fs, file);
-  }
-}
-
-void FollowedFiles::adopt_unseen(FileSystem& fs, const Departure& departure, const Stamps& candidates) {
-  FollowedFile& file = *departure.file;
-  if (!file.is_displaced() && file.path() == departure.path) return;
-  bool has_compressed = false, has_unchanged_copy = false;
-  for (const auto& [path, stamp] : candidates) {
-    const std::string plain = without_compression_suffix(path);
-    const bool is_archived = plain != path && is_numbered_copy_below(plain, departure.path);
-    if (path == departure.path || !(is_archived || is_rotated_name(plain, departure.path, file.path()))) continue;
-    if (stamp.modified_ns <= departure.modified_ns) {
-      has_unchanged_copy = has_unchanged_copy || stamp.modified_ns + kCoarsestFileTime.count() > departure.modified_ns;
-      continue;
-    }
-    if (takes_file(options_, path)) continue;
-    if (const auto owner = owners_.find(path); owner != owners_.end() && !owner->second->is_displaced()) continue;
-    if (plain != path) {
-      has_compressed = true;
-      continue;
-    }
-    // A file that shows no rows may be unreadable, which following it reports.
-    const std::vector<FileRow> rows = first_rows(fs, path);
-    if (!rows.empty() && (file.begins_like(rows) || is_copy_of(fs, path, departure.path))) continue;
-    // At the front, it is saved before the position whose old state leads to it.
-    FollowedFile& unseen =
-        files_.emplace_front(context_, new_file_position(departure.path, context_.clock.wall().since_1970.count()));
-    give_path(path, unseen);
-    unseen.restart_at(path, stamp);
-  }
-  // With unstored rows, settle_without_heir() reports the loss.
-  if (!departure.was_stopped || !file.is_displaced() || file.has_unstored()) return;
-  if (has_compressed) return note_loss(file);
-  if (has_unchanged_copy || file.is_unread() || !candidates.contains(departure.path)) return;
-  const std::vector<FileRow> rows = first_rows(fs, departure.path);
-  if (rows.size() < file.position().leading.size() || !file.begins_like(rows)) file.note_replaced();
-}
-
-void FollowedFiles::settle_without_heir(FileSystem& fs, FollowedFile& file) {
-  const FilePosition& position = file.position();
-  const auto owner = owners_.find(file.path());
-  const auto stamp = times_of(fs).stamp(file.path());
-  if (!stamp && stamp.error().kind != ErrorKind::not_found) return file.block(stamp.error());
-  const bool keeps_path =
-      owner != owners_.end() && owner->second == &file &&
-      (takes_file(options_, file.path()) || (stamp.ok() && file.is_unread() && stamp->inode == position.inode));
-  if (!stamp || stamp->type != NameType::file || !keeps_path) {
-    if (file.has_unstored()) note_loss(file);
-    release_path(file);
-    return file.note_missing();
-  }
-  if (file.has_unstored()) {
-    const auto opened = fs.open(file.path(), OpenMode::read);
-    const auto has_head = opened ? anchor_holds(**opened, position, position.head) : opened.error();
-    if (!has_head) return file.block(has_head.error());
-    const bool is_shorter = stamp->size < position.size;
-    if (is_shorter && (*has_head || stamp->size < position.head.size) && file.awaits_upload(*stamp)) return;
-    if (is_shorter || !*has_head) note_loss(file);
-  }
-  file.restart_at(file.path(), *stamp);
 }
 
 void FollowedFiles::release_path(const FollowedFile& file) {
@@ -325,13 +547,13 @@ void FollowedFiles::release_path(const FollowedFile& file) {
 void FollowedFiles::give_path(const std::string& path, FollowedFile& file) {
   release_path(file);
   FollowedFile* former = std::exchange(owners_[path], &file);
-  if (former != nullptr && !former->is_displaced()) former->note_missing();
+  if (former == nullptr || former->is_displaced()) return;
+  former->close();
+  former->note_missing();
 }
 
-// The notice is saved before the position that no longer shows the loss.
 void FollowedFiles::note_loss(const FollowedFile& file) {
-  lost_.add(kFollowedLossPrefix + file.path());
-  (void)lost_.sync();
+  context_.note_loss(context_.lost, kFollowedLossPrefix + file.path());
 }
 
 bool FollowedFiles::introduce(FileSystem& fs, FollowedFile& file, std::span<const FileRow> rows) {
@@ -342,11 +564,11 @@ bool FollowedFiles::introduce(FileSystem& fs, FollowedFile& file, std::span<cons
     const bool is_alike = other.begins_like(rows);
     if (!position.is_missing) {
       may_be_copy = may_be_copy || is_alike;
-    } else if (is_alike && has_anchors_of(fs, file.path(), position)) {
+    } else if (is_alike && has_anchors_of(context_, fs, file.path(), position)) {
       if (by_content == nullptr || position.tail.offset + position.tail.size > by_content->position().cursor.offset)
         by_content = &other;
     } else if (position.path == file.path() && !other.is_blank() && (is_alike || !position.is_rotated)) {
-      by_path = &other;
+      if (by_path == nullptr || !position.is_rotated) by_path = &other;
     }
   }
   if (!file.is_blank()) by_content = by_path = nullptr;
@@ -354,18 +576,32 @@ bool FollowedFiles::introduce(FileSystem& fs, FollowedFile& file, std::span<cons
   FollowedFile* former = by_content != nullptr ? by_content : by_path;
   if (former == nullptr) return true;
   const PathStamp stamp = file.stamp();
+  const Sighting seen{stamp, file.position().size, file.position().archive_size != 0};
   // Its disk was only absent.
   if (by_content != nullptr && stamp.modified_ns == former->position().modified_ns &&
-      stamp.size > former->position().size)
-    lost_.withdraw(kFollowedLossPrefix + former->path());
+      seen.size > former->position().size)
+    context_.lost.withdraw(kFollowedLossPrefix + former->path());
+  if (by_content != nullptr) context_.replaced.withdraw(kRemovedFilePrefix + former->path());
+  const bool was_open = file.is_open();
   give_path(file.path(), *former);
   if (by_content != nullptr) {
-    former->continue_at(file.path(), stamp);
+    former->continue_at(file.path(), seen);
   } else {
-    former->restart_at(file.path(), stamp);
+    restart(fs, *former, file.path(), stamp);
   }
+  former->keep_open(fs, was_open);
   former->mark();
   return false;
+}
+
+// A rotation may fall into the hour that a zone repeats.
+void FollowedFiles::continue_times(FollowedFile& file) const {
+  for (const FollowedFile& other : files_) {
+    const FilePosition& position = other.position();
+    if (position.is_rotated && position.first_path == file.position().first_path &&
+        position.modified_ns <= file.position().modified_ns)
+      file.continue_times_of(other);
+  }
 }
 
 bool FollowedFiles::can_read(std::size_t max) const {
@@ -382,8 +618,11 @@ std::vector<Incoming> FollowedFiles::read(FileSystem& fs, std::size_t max) {
       if (context_.clock.monotonic() >= until) return batch;
       // A first look needs enough rows to tell the file from others, however small the batch is.
       const bool only_looks = max == 0 || (file.is_unread() && max - before < kLeadingRows);
+      if (file.is_blank() && options_.csv && !options_.csv->time.columns.empty()) continue_times(file);
       std::optional<RowChunk> chunk = file.read(fs, only_looks ? kRowsWhilePaused : max - before);
-      if (!chunk || (file.is_unread() && !chunk->rows.empty() && !introduce(fs, file, chunk->rows))) break;
+      if (context_.wants_scan) return batch;  // a new file may be the heir of this one
+      if (!chunk) break;
+      if (file.is_unread() && !file.is_detached() && !chunk->rows.empty() && !introduce(fs, file, chunk->rows)) break;
       file.take(*std::move(chunk), only_looks ? nullptr : &batch);
     }
     if (batch.size() == before) continue;
@@ -405,7 +644,7 @@ void FollowedFiles::acknowledge(std::span<const Incoming> committed) {
 void FollowedFiles::save(bool at_once) {
   const Nanoseconds now = context_.clock.monotonic();
   if (at_once || now >= next_notice_sync_) {
-    (void)lost_.sync();  // the device's LossStore keeps a loss that cannot be saved here
+    (void)context_.lost.sync();
     (void)context_.replaced.sync();
     next_notice_sync_ = now + kFollowSlice;
   }
@@ -416,13 +655,18 @@ void FollowedFiles::save(bool at_once) {
 }
 
 MarkedFiles FollowedFiles::marked_files() const {
-  MarkedFiles marked{.has_unread = context_.wants_scan, .blocked = unlisted_.size()};
+  MarkedFiles marked{.has_unread = context_.wants_scan || marks_again_, .blocked = unlisted_.size()};
+  if (owners_.empty()) marked.blocked += links_.size();
   for (const FollowedFile& file : files_) file.add_to(marked);
   return marked;
 }
 
 std::vector<Alert> FollowedFiles::obstacles() const {
   std::vector<Alert> alerts = BlockedFiles::alerts({&unlisted_, &context_.blocked}, options_.max_record_bytes);
+  // With no `include`, a link among other files is usually another name for one of them.
+  if (!links_.empty() && (!options_.include.empty() || owners_.empty()) &&
+      std::ranges::none_of(alerts, [](const Alert& alert) { return alert.code == "source_file_blocked"; }))
+    alerts.push_back(not_a_file_alert(*links_.begin(), links_.size(), owners_.empty()));
   const auto unsaved =
       std::ranges::find_if(files_, [](const FollowedFile& file) { return !file.state_error().empty(); });
   if (unsaved != files_.end())
@@ -447,10 +691,11 @@ void FollowedFiles::report(SourceStatus& status) const {
     const auto count = static_cast<std::size_t>(std::count_if(first, files_.end(), is_unfinished));
     status.alerts.push_back(unfinished_line_alert(first->path(), count, kOldFragmentAge));
   }
-  std::uint64_t waiting = 0;
+  std::uint64_t waiting = 0, skipped_lines = 0;
   for (const FollowedFile& file : files_) {
     status.pending += file.is_pending() ? 1U : 0U;
     waiting += file.is_waiting() ? 1U : 0U;
+    skipped_lines += file.position().is_missing ? 0 : file.skipped_lines();
   }
   const std::uint64_t blocked = context_.blocked.size(),
                       ready = status.pending - std::min(status.pending, waiting + blocked);
@@ -459,6 +704,7 @@ void FollowedFiles::report(SourceStatus& status) const {
                      {"files_not_quiet", waiting},
                      {"files_blocked", blocked},
                      {"files_skipped", tree_.skipped()}};
+  if (options_.csv) status.counters["lines_skipped"] = skipped_lines;
   std::string& text = status.labels["waiting"];
   append_files(text, owners_.size(), "followed");
   append_files(text, ready, "with new lines");

@@ -1,17 +1,22 @@
 // The files that one source follows. Finds new ones, and moves each position to the file that has its content.
 //
 // A scan first observes the known files and then lists the directory, so the listing has the new name of each file
-// that was found displaced. Threads: one. Each FileSystem must offer FileTimes, and is only read.
+// that was found displaced. Before it concludes anything from an absence, it lists again to rule out a rotation in
+// progress. Threads: one. Each FileSystem must offer FileTimes, and is only read.
 #pragma once
 
 #include <list>
 #include <map>
+#include <set>
 #include <string>
 #include <vector>
 
 #include "appliance/intake/state/loss_notice.h"
 #include "appliance/sources/directory/files/directory_tree.h"
+#include "appliance/sources/directory/follow/file_catcher.h"
 #include "appliance/sources/directory/follow/followed_file.h"
+#include "appliance/sources/directory/follow/heirs.h"
+#include "appliance/sources/directory/follow/rotated_names.h"
 
 namespace holdfast {
 
@@ -34,45 +39,72 @@ class FollowedFiles {
   void acknowledge(std::span<const Incoming> committed);
   void save(bool at_once);
 
+  // How many losses it has reported in this run.
+  std::uint64_t losses() const { return context_.losses; }
   // The alerts about files that are not read.
   std::vector<Alert> obstacles() const;
   // Adds the counts and all alerts.
   void report(SourceStatus& status) const;
 
  private:
-  using Stamps = std::map<std::string, PathStamp>;
-  // Why a file is taken for a displaced one, the strongest first.
-  enum class Evidence : std::uint8_t { inode, name, same_path, anchors, shorter_copy };
-
-  // Where a displaced file was last seen.
-  struct Departure {
-    FollowedFile* file;
-    std::string path;
-    std::int64_t modified_ns;
-    bool was_stopped;
+  struct Listing {
+    Stamps files;                                  // that may be new, or take a position
+    std::map<std::string, std::string> originals;  // of those that are rotated copies
   };
 
   bool observe_all(FileSystem& fs);
-  // Returns the files that may be new, or with `seeks_heirs` all that may take a position.
-  Result<Stamps> list(FileSystem& fs, bool lists_all, bool seeks_heirs);
-  void place_displaced(FileSystem& fs, Stamps& candidates);
-  bool is_heir(FileSystem& fs, const FollowedFile& file, const Stamps::value_type& candidate, Evidence evidence) const;
-  std::vector<FileRow> first_rows(FileSystem& fs, const std::string& path) const;
-  // Whether the file at `original` begins like the one at `path`, with at least as many rows.
-  bool is_copy_of(FileSystem& fs, const std::string& path, const std::string& original) const;
-  // Follows the files that had the path after that one, and were rotated out of `include` before a scan saw them.
-  void adopt_unseen(FileSystem& fs, const Departure& departure, const Stamps& candidates);
-  void settle_without_heir(FileSystem& fs, FollowedFile& file);
+  const RotatedNames& names();
+  // With `seeks_heirs`, it has all files that may take a position.
+  Result<Listing> list(FileSystem& fs, bool lists_all, bool seeks_heirs);
+  // Moves positions and follows rotated copies. False if a rotation was in progress, so that it must be repeated.
+  Result<bool> arrange(FileSystem& fs, bool marks, Listing& listing);
+  Result<bool> is_stable(FileSystem& fs, const Listing& listing, bool lists_all, bool seeks_heirs);
+  void place_displaced(FileSystem& fs, Listing& listing, std::span<const Evidence> evidences);
+  void note_baseline(FileSystem& fs);
+  std::int64_t copies_from(const std::string& original);
+  // Whether the copy is newer than what was read under its original's name, and no followed file has its content.
+  bool is_unseen_copy(FileSystem& fs, const std::string& path, const PathStamp& stamp, const std::string& original);
+  void follow(const std::string& path, const PathStamp& stamp, const std::string& first_path);
+  void follow_new_files(const Stamps& files);
+  void advance_copies_from();
+  void settle_without_heir(FileSystem& fs, FollowedFile& file, const Listing& listing);
+  // Whether rows may have been added to the file during a stop, after which it was not found.
+  bool may_lack_rows(const FollowedFile& file, const Listing& listing);
+  bool is_read_as_archive(const FollowedFile& file) const;
+  bool is_newest(const FollowedFile& file);
+  // Whether its open file must be read to its end, because no file in the directory has that content.
+  bool has_departed(FileSystem& fs, FollowedFile& file);
+  // Reads `path` from its start under the file's position. A new position finishes a departed file.
+  void restart(FileSystem& fs, FollowedFile& file, const std::string& path, const PathStamp& stamp);
   // Whether `file` reads the rows itself, rather than waiting or giving way to a missing file's position.
   bool introduce(FileSystem& fs, FollowedFile& file, std::span<const FileRow> rows);
+  void continue_times(FollowedFile& file) const;
+  // Gives each caught file to its position, if it has one. Returns how many, at the front, had left their paths.
+  std::size_t hand_over_caught(FileSystem& fs);
+  // Gives positions to the first `count`, unless a followed file has their content.
+  void follow_caught(FileSystem& fs, std::size_t count);
+  bool attach_to_archive(FileSystem& fs, CaughtFile& caught, const PathStamp& stamp);
+  // Whether a followed file other than `except` is the open one, or a copy or an archive of it.
+  bool is_followed(FileSystem& fs, File& open, const PathStamp& stamp, const FollowedFile* except);
+  void keep_files_open(FileSystem& fs);
+  void remove_expired();
   void release_path(const FollowedFile& file);
   void give_path(const std::string& path, FollowedFile& file);
   void note_loss(const FollowedFile& file);
 
   FollowContext context_;
   const DirectoryOptions& options_ = context_.options;
-  LossNotice& lost_;
   DirectoryTree tree_{options_, context_.clock};
+  std::optional<RotatedNames> names_;  // made when a scan needs them
+  std::optional<std::int64_t> baseline_;
+  bool is_baseline_saved_ = false;
+  bool is_first_scan_ = true, marks_again_ = false;
+  // A card or a share must stay free to be unmounted, and its files to be renamed. Its inodes may also change.
+  bool is_local_disk_ = false, has_new_inodes_ = false;
+  std::optional<Nanoseconds> unstable_since_;
+  FileCatcher catcher_{options_.directory};
+  std::vector<CaughtFile> caught_;                // that have no position yet
+  std::set<std::string> links_;                   // included names that are not regular files
   std::list<FollowedFile> files_;                 // in the order of reading
   std::map<std::string, FollowedFile*> owners_;   // by path; none is missing
   std::map<std::string, FollowedFile*> readers_;  // by receipt

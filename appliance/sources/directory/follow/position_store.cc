@@ -13,11 +13,12 @@ namespace holdfast {
 namespace {
 
 constexpr std::string_view kPositionSuffix = ".position";
+constexpr const char* kBaselineName = "/baseline";
 constexpr std::size_t kMostPositionBytes = std::size_t{64} << 10;
 constexpr std::size_t kBlockDigestBytes = kDigestsInBlock * sizeof(std::uint64_t);
 constexpr std::size_t kHistoryBlockBytes = kBlockDigestBytes + sizeof(std::uint64_t);
 constexpr std::uint64_t kBlocksInSegment = 256, kDigestsInSegment = kBlocksInSegment * kDigestsInBlock;
-constexpr std::uint64_t kRememberedEarlierRows = 1'000'000;  // each rewrite may search them all
+constexpr std::uint64_t kRememberedEarlierRows = 1'000'000;  // each rewrite may load them all
 
 }  // namespace
 
@@ -64,6 +65,7 @@ Result<StoredPositions> PositionStore::load() const {
   for (const FilePosition& position : stored.positions) {
     for (const std::string& path : paths_of(position)) paths.erase(path);
   }
+  paths.erase(directory_ + kBaselineName);
   stored.leftovers.assign(paths.begin(), paths.end());
   return stored;
 }
@@ -79,6 +81,27 @@ Result<void> PositionStore::prepare_directory() {
   HOLDFAST_TRY(own.save(claims ? *claims : std::vector<std::string>()));
   is_prepared_ = true;
   return {};
+}
+
+Result<std::int64_t> PositionStore::load_baseline() const {
+  Bytes bytes;
+  const auto read = read_range(state_, directory_ + kBaselineName, 0, kMostPositionBytes, bytes);
+  if (!read && read.error().kind != ErrorKind::corrupt) return read.error();
+  ByteReader in(bytes);
+  const std::uint64_t time = in.u64();
+  const std::uint32_t checksum = in.u32();
+  if (!in.done() || checksum != crc32c(ByteView(bytes).first(sizeof time)))
+    return Error{ErrorKind::not_found, "the baseline is damaged"};
+  return static_cast<std::int64_t>(time);
+}
+
+Result<void> PositionStore::save_baseline(std::int64_t modified_ns) {
+  HOLDFAST_TRY(prepare_directory());
+  Bytes bytes;
+  ByteWriter out(bytes);
+  out.u64(static_cast<std::uint64_t>(modified_ns));
+  out.u32(crc32c(bytes));
+  return replace_file(state_, directory_ + kBaselineName, bytes, FileSync::content_and_name);
 }
 
 Result<void> PositionStore::write_blocks(FilePosition& position) {
@@ -104,6 +127,10 @@ Result<void> PositionStore::write_blocks(FilePosition& position) {
   return {};
 }
 
+Result<void> PositionStore::limit_recent(FilePosition& position) {
+  return position.recent.size() < kDigestsInSegment ? Result<void>() : write_blocks(position);
+}
+
 Result<std::vector<std::uint64_t>> PositionStore::read_block(const FilePosition& position, std::uint64_t block) const {
   Bytes bytes;
   HOLDFAST_TRY(unless_missing(read_range(state_, segment_path(position, block / kBlocksInSegment),
@@ -121,8 +148,9 @@ Result<std::vector<std::uint64_t>> PositionStore::read_block(const FilePosition&
 Result<void> PositionStore::save(FilePosition& position) {
   HOLDFAST_TRY(write_blocks(position));
   std::uint64_t segment = position.first / kDigestsInSegment;
-  if (!position.is_matching && position.run_start > position.first + kRememberedEarlierRows)
-    position.first = position.run_start - kRememberedEarlierRows;
+  const std::uint64_t remembered = position.run_start - std::min(position.run_start, kRememberedEarlierRows);
+  position.first =
+      std::max(position.first, position.is_matching ? std::min(remembered, position.former_start) : remembered);
   const Bytes bytes = encode_file_position(position);
   HOLDFAST_TRY(replace_file(state_, position_path(position), bytes, FileSync::content_and_name));
   for (; segment < position.first / kDigestsInSegment; ++segment) (void)state_.remove(segment_path(position, segment));

@@ -30,8 +30,14 @@ class PositionStore {
   void remove(const FilePosition& position);
   void remove_leftovers(const StoredPositions& stored);
 
+  // The modification time from which the source reads rotated copies. `not_found`: none is saved, or it is damaged.
+  Result<std::int64_t> load_baseline() const;
+  Result<void> save_baseline(std::int64_t modified_ns);
+
   // Moves the full blocks of `recent` to the disk. They count once the position is saved.
   Result<void> write_blocks(FilePosition& position);
+  // The same, once they take about a MiB.
+  Result<void> limit_recent(FilePosition& position);
   // `corrupt`: it is damaged or missing.
   Result<std::vector<std::uint64_t>> read_block(const FilePosition& position, std::uint64_t block) const;
 

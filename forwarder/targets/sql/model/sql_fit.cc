@@ -9,7 +9,7 @@
 #include "forwarder/targets/sql/model/sql_number.h"
 #include "forwarder/targets/sql/model/sql_time.h"
 #include "forwarder/targets/sql/model/sql_time_literal.h"
-#include "forwarder/targets/sql/time/sql_time_parser.h"
+#include "forwarder/time/sql_time_parser.h"
 #include "spool/base/ascii.h"
 
 namespace holdfast {

@@ -11,8 +11,8 @@
 #include <vector>
 
 #include "forwarder/clients/subject_template.h"
-#include "forwarder/targets/sql/time/sql_local_time.h"
-#include "forwarder/targets/sql/time/sql_time_format.h"
+#include "forwarder/time/sql_local_time.h"
+#include "forwarder/time/sql_time_format.h"
 #include "spool/base/clock.h"
 #include "spool/record/identity.h"
 

@@ -5,133 +5,20 @@
 #include <gtest/gtest.h>
 
 #include <map>
-#include <random>
 #include <set>
 
 #include "appliance/intake/intake.h"
 #include "appliance/sources/directory/files/lost_files.h"
-#include "appliance/sources/directory/follow/run_matcher.h"
 #include "forwarder/encoding/dropped_file.h"
 #include "spool/record_time.h"
+#include "tests/appliance/sources/directory/followed_logs.h"
 #include "tests/support/seed.h"
 #include "tests/support/sim/spool_world.h"
-#include "tests/support/sim/timed_disk.h"
-#include "tests/support/temporary_directory.h"
 
 namespace holdfast {
 namespace {
 
 using namespace std::chrono_literals;
-
-std::string readings(int first, int last) {
-  std::string text;
-  for (int n = first; n <= last; ++n) text += fmt::format("reading {}\n", n);
-  return text;
-}
-
-// A logger's directory, its source, and in place of the spool a ledger that every commit reaches at once.
-class FollowedLogs {
- public:
-  explicit FollowedLogs(bool is_real = false) {
-    EXPECT_TRUE(init_crypto());
-    if (is_real) real_ = std::make_unique<TemporaryDirectory>();
-    files = open_logs();
-  }
-
-  void start() {
-    source.reset();
-    const auto open_state = [this]() -> std::unique_ptr<FileSystem> {
-      return std::make_unique<FaultyFileSystem>(state, [](auto, auto) { return std::optional<Error>(); });
-    };
-    source = std::make_unique<FollowSource>(
-        options, [this] { return open_logs(); }, open_state, LossNotice(state, options.name),
-        LossNotice(state, replaced_files_notice(options.name)), clock);
-  }
-  void kill() {
-    state.fail_next({});
-    source.reset();
-    state.lose_power(Loss::drop_all);
-    state.clear_faults();
-  }
-  void commit(std::vector<Incoming> batch) {
-    for (Incoming& message : batch) {
-      const Identity identity = std::get<Identity>(identify(IdentityRule{Strategy::request}, "site", message.envelope));
-      const auto [known, is_new] = ledger.emplace(identity.key, message.envelope);
-      EXPECT_EQ(known->second.subject, message.envelope.subject) << "a conflict";
-      EXPECT_TRUE(is_new || !message.has_new_id) << "a stored row was declared new";
-      declared_new += message.has_new_id ? 1 : 0;
-      message.verdict.kind = is_new ? VerdictKind::accepted : VerdictKind::duplicate;
-      if (!is_new) continue;
-      stored.append(as_text(message.envelope.payload)).push_back('\n');
-      latest = message.envelope;
-    }
-    EXPECT_TRUE(source->acknowledge(batch).ok());
-  }
-  // Lets the time pass at once, then works until nothing comes. Returns the new records, as lines.
-  std::string after(Nanoseconds time = 3s) {
-    if (!source) start();
-    clock.advance(time);
-    const std::size_t before = stored.size();
-    for (int idle = 0; idle < 2;) {
-      const std::vector<Incoming> batch = *source->pull(256, 0s);
-      if (state.power_is_off()) break;
-      commit(batch);
-      idle = batch.empty() ? idle + 1 : 0;
-    }
-    return stored.substr(before);
-  }
-  void pause_for(Nanoseconds time) {
-    clock.advance(time);
-    source->pause(true);
-  }
-
-  void append(const std::string& path, const std::string& text) const {
-    const auto file = *files->open(path, OpenMode::create);
-    EXPECT_TRUE(text.empty() || file->write_at(*file->size(), as_bytes(text)).ok());
-  }
-  void write(const std::string& path, const std::string& text) const {
-    EXPECT_TRUE((*files->open(path, OpenMode::create))->truncate(0).ok());
-    append(path, text);
-  }
-  void rename(const std::string& from, const std::string& to) const {
-    EXPECT_TRUE(files->rename(from, to, Rename::replace).ok());
-  }
-  void copy(const std::string& from, const std::string& to) const {
-    write(to, std::string(as_text(*read_file(*files, from, 1U << 20U))));
-  }
-  void remove(const std::string& path) const { EXPECT_TRUE(files->remove(path).ok()); }
-  void split_csv() {
-    options.split_lines = false;
-    options.csv.emplace();
-  }
-  std::string alerts() const {
-    std::string text;
-    for (const Alert& alert : source->status().alerts) text += fmt::format("{}: {}\n", alert.code, alert.text());
-    return text;
-  }
-  bool has_alert(const std::string& part) const { return alerts().find(part) != std::string::npos; }
-
-  SimulatedFileSystem disk, state;
-  SimulatedClock clock;
-  Gate gate;
-  DirectoryOptions options{
-      .name = "gauge", .directory = "/srv/gauge", .subject = "files.gauge", .split_lines = true, .follows = true};
-  std::map<std::string, Envelope> ledger;
-  std::string stored;
-  std::size_t declared_new = 0;
-  Envelope latest;
-  std::unique_ptr<FileSystem> files;
-  std::unique_ptr<FollowSource> source;
-
- private:
-  std::unique_ptr<FileSystem> open_logs() {
-    if (real_) return *open_posix_file_system(real_->path());
-    return std::make_unique<TimedDisk>(disk,
-                                       [this](auto verb, auto path) { return gate ? gate(verb, path) : std::nullopt; });
-  }
-
-  std::unique_ptr<TemporaryDirectory> real_;
-};
 
 class Follow : public testing::TestWithParam<bool>, protected FollowedLogs {
  protected:
@@ -237,14 +124,15 @@ TEST_P(Follow, Rewrite_SkipsTheKnownRun_AndACutUploadForgetsNothing) {
   upload(readings(1, 1200));
   EXPECT_EQ(upload(readings(1, 1201)), readings(1201, 1201));
   EXPECT_EQ(upload(readings(1, 300) + "read"), "");
-  source.reset();
+  start();
+  after();
   EXPECT_EQ(upload(""), "");
   EXPECT_EQ(upload(readings(1, 1202)), readings(1202, 1202));
   EXPECT_EQ(upload(readings(600, 1203)), readings(1203, 1203));
   EXPECT_EQ(upload(readings(1204, 1205)), readings(1204, 1205));
   EXPECT_EQ(upload(readings(1, 1205)), "");
   const std::string edited = "edited\n" + readings(1201, 1205);
-  EXPECT_EQ(upload(readings(1, 1199) + edited), edited);
+  EXPECT_EQ(upload(readings(1, 1199) + edited), "edited\n");
   upload("");
   EXPECT_EQ(upload(readings(1, 1199) + edited + "more\n"), "more\n");
   EXPECT_EQ(alerts(), "");
@@ -275,8 +163,9 @@ TEST_P(Follow, DeletedFile_IsRememberedForTheLedgersWindow) {
   EXPECT_EQ(after(), readings(4, 4));
   remove("log");
   after();
+  after(1min);
   after(options.ledger_window);
-  EXPECT_EQ(state.files("source-gauge+positions").size(), 0U);
+  EXPECT_EQ(state.files("source-gauge+positions"), std::vector<std::string>{"source-gauge+positions.state/baseline"});
   EXPECT_EQ(alerts(), "");
 }
 
@@ -297,7 +186,10 @@ TEST_P(Follow, LinesThatVanishWhileTheSpoolIsFull_AreReported_ButARotationOrUplo
   pause_for(30s);
   kill();
   EXPECT_EQ(after(), "rotated\nuploaded\n");
-  EXPECT_TRUE(has_alert("source_file_lost: emptied, deleted was")) << alerts();
+  // A real file stays open, so its line is lost only by the kill.
+  EXPECT_TRUE(
+      has_alert(GetParam() ? "source_file_lost: deleted, emptied was" : "source_file_lost: emptied, deleted was"))
+      << alerts();
 }
 
 TEST_P(Follow, RewriteDuringACommit_RepeatsNothing) {
@@ -435,14 +327,14 @@ TEST(FollowSource, FileThatRotatesTwiceDuringAStop_IsReadWholeAndInOrder) {
   }
 }
 
-TEST(FollowSource, LinesThatAreCompressedDuringAStop_AreReported) {
+TEST(FollowSource, LinesInAnArchiveThatCannotBeRead_AreReported) {
   FollowedLogs logs(true);
   stop_before_rotations(logs);
-  logs.write("a.log.2.gz", "\x1f\x8b\x08 ");
+  logs.write("a.log.2.xz", "\xfd\x37zXZ");
   logs.write("a.log.1", readings(3, 4));
   logs.write("a.log", readings(5, 6));
   EXPECT_EQ(logs.after(), readings(3, 6));
-  EXPECT_TRUE(logs.has_alert("source_file_lost: a.log was")) << logs.alerts();
+  EXPECT_TRUE(logs.has_alert("another file replaced a.log.")) << logs.alerts();
 }
 
 TEST(FollowSource, FileThatLeavesTheDirectoryDuringAStop_IsReported) {
@@ -465,7 +357,7 @@ TEST(FollowSource, FileThatLeavesTheDirectoryDuringAStop_IsReported) {
 }
 
 TEST(FollowSource, UnchangedFileThatIsCompressedDuringAStop_IsNotReported) {
-  for (const char* archive : {"a.log.1.gz", "old/a.log.1.gz"}) {
+  for (const char* archive : {"a.log.1.xz", "old/a.log.1.xz"}) {
     FollowedLogs logs(true);
     stop_before_rotations(logs);
     ASSERT_TRUE(logs.files->make_directory("old").ok());
@@ -501,15 +393,31 @@ TEST_P(Follow, CsvUploadThatOverlapsByOneRow_IsNotReported) {
   EXPECT_EQ(alerts(), "");
 }
 
-TEST(FollowSource, UploadThatIsUnfinishedAtAStop_IsReportedUntilItOverlaps) {
-  for (const std::string& unfinished : {std::string(), readings(1, 2), readings(3, 4)}) {
+TEST(FollowSource, UploadThatIsUnfinishedAtAStop_IsReportedOnlyIfItShowsNoKnownReading) {
+  for (const std::string& unfinished : {std::string(), readings(3, 4)}) {
     FollowedLogs logs;
     replace_between_runs(logs, {readings(1, 5), unfinished});
-    EXPECT_TRUE(logs.has_alert("another file replaced log. ")) << logs.alerts();
     logs.kill();
     replace_between_runs(logs, {readings(3, 8)});
     EXPECT_EQ(logs.stored, readings(1, 8));
-    EXPECT_EQ(logs.alerts(), "") << unfinished;
+    EXPECT_EQ(logs.has_alert("another file replaced log. "), unfinished.empty()) << logs.alerts();
+  }
+}
+
+TEST(FollowSource, UploadsThatEndInAFooter_AreReportedOnlyAfterAGap) {
+  for (const bool is_csv : {false, true}) {
+    FollowedLogs logs;
+    if (is_csv) logs.split_csv();
+    const auto upload = [](int first, int last) {
+      std::string text = "n,level\n";
+      for (int n = first; n <= last; ++n) text += fmt::format("{},5\n", n);
+      return text + "END OF DATA\n";
+    };
+    replace_between_runs(logs, {upload(1, 3), upload(1, 5), upload(4, 8)});
+    EXPECT_EQ(std::ranges::count(logs.stored, '\n'), is_csv ? 8 : 10) << logs.stored;
+    EXPECT_EQ(logs.alerts(), "");
+    replace_between_runs(logs, {upload(11, 12)});
+    EXPECT_TRUE(logs.has_alert("source_file_replaced"));
   }
 }
 
@@ -674,28 +582,6 @@ TEST(FollowSource, BadRow_IsQuarantinedOnceDespiteAKill_AndCannotBeRequeued) {
   EXPECT_EQ(requeued->stayed_by_cause, (std::map<RequeueFailure, std::uint64_t>{{RequeueFailure::bad_row, 1}}));
 }
 
-TEST(FollowHistory, Match_IsTheLongestKnownRun) {
-  FollowedLogs logs;
-  PositionStore store(logs.state, "gauge");
-  FilePosition position = new_file_position("log", 0);
-  std::mt19937_64 random(test_seed());
-  std::vector<std::uint64_t> history(1500);
-  for (std::uint64_t& digest : history) digest = random() % 3;
-  position.recent = history;
-  ASSERT_TRUE(store.save(position).ok());
-  for (int round = 0; round < 100; ++round) {
-    FilePosition rewritten = position;
-    RunMatcher matcher(store, rewritten);
-    std::vector<std::uint64_t> rows;
-    for (bool is_known = true; is_known;) {
-      rows.push_back(random() % 3);
-      is_known = std::search(history.begin(), history.end(), rows.begin(), rows.end()) != history.end();
-      ASSERT_EQ(*matcher.is_known(rows.back()), is_known);
-    }
-    EXPECT_TRUE(std::equal(rows.rbegin() + 1, rows.rend(), rewritten.recent.rbegin())) << "F5";
-  }
-}
-
 TEST(FollowHistory, RowsLongBeforeTheCurrentContent_AreForgotten) {
   FollowedLogs logs;
   PositionStore store(logs.state, "gauge");
@@ -734,8 +620,14 @@ std::uint64_t follow_with_fault(std::uint64_t step, FaultKind kind,
   work();
   logs.write("log", readings(1, 522));
   work();
+  work();  // rows that a crash has left unsaved keep their keys only in the same order
+  logs.write("log", readings(1, 2) + readings(531, 531) + readings(4, 520) + readings(532, 532) + readings(521, 522));
+  work();
   logs.rename("log", "log.1");
   logs.append("log", readings(523, 525));
+  work();
+  logs.append("log.1", readings(533, 534));
+  logs.compress("log.1", "log.1.gz");
   work();
   logs.append("log", readings(526, 527));
   logs.copy("log", "log.2");
@@ -745,8 +637,8 @@ std::uint64_t follow_with_fault(std::uint64_t step, FaultKind kind,
   work();
   std::set<std::string> distinct;
   for (const auto& [key, message] : logs.ledger) distinct.emplace(as_text(message.payload));
-  EXPECT_EQ(distinct.size(), 530U) << "step " << step;
-  EXPECT_EQ(logs.stored.size(), readings(1, 530).size()) << "step " << step;
+  EXPECT_EQ(distinct.size(), 534U) << "step " << step;
+  EXPECT_EQ(logs.stored.size(), readings(1, 534).size()) << "step " << step;
   return logs.state.steps();
 }
 
@@ -780,6 +672,40 @@ TEST(FollowCrash, PowerLossAtEveryStep_KeepsTheAlertOfAReplacement) {
       EXPECT_EQ(logs.stored, readings(1, 5) + readings(7, 12)) << step;
       EXPECT_TRUE(logs.has_alert("source_file_replaced")) << interrupted << ", step " << step;
     }
+  }
+}
+
+TEST(FollowCrash, PowerLossAtEveryStep_KeepsTheAlertOfARemoval) {
+  bool was_cut = true;
+  for (std::uint64_t step = 1; was_cut && !HasFailure(); ++step) {
+    FollowedLogs logs;
+    replace_between_runs(logs, {readings(1, 5)});
+    logs.source.reset();
+    logs.remove("log");
+    logs.state.fail_at(logs.state.steps() + step, {FaultKind::power_cut});
+    logs.after();
+    was_cut = logs.state.power_is_off();
+    logs.kill();
+    logs.after();
+    EXPECT_TRUE(logs.has_alert("log was removed") || logs.has_alert("log (2 times) was removed")) << "step " << step;
+  }
+}
+
+// Equal rows are told apart only by their order, which the history must keep through each rewrite.
+TEST(FollowCrash, PowerLossAtEveryStep_KeepsTheOrderOfEqualRows) {
+  bool was_cut = true;
+  for (std::uint64_t step = 1; was_cut && !HasFailure(); ++step) {
+    FollowedLogs logs;
+    replace_between_runs(logs, {"on\non\noff\n"});
+    logs.source.reset();
+    logs.write("log", "on\non\non\noff\n");
+    logs.state.fail_at(logs.state.steps() + step, {FaultKind::power_cut});
+    logs.after();
+    was_cut = logs.state.power_is_off();
+    logs.kill();
+    logs.after();
+    replace_between_runs(logs, {"on\n", "on\non\non\noff\noff\n"});
+    EXPECT_EQ(logs.stored, "on\non\noff\non\noff\noff\n") << "step " << step;
   }
 }
 

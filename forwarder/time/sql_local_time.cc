@@ -1,11 +1,11 @@
-#include "forwarder/targets/sql/time/sql_local_time.h"
+#include "forwarder/time/sql_local_time.h"
 
 #include <cctz/time_zone.h>
 
 #include <cstdlib>
 #include <optional>
 
-#include "forwarder/targets/sql/time/sql_time_parser.h"
+#include "forwarder/time/sql_time_parser.h"
 #include "spool/base/ascii.h"
 
 namespace holdfast {
@@ -52,6 +52,13 @@ Result<SqlLocalZone> SqlLocalZone::load(const std::string& name) {
   SqlLocalZone loaded;
   loaded.rules_ = std::make_shared<const Rules>(Rules{name, zone});
   return loaded;
+}
+
+std::optional<UtcTimes> SqlLocalZone::utc_times(std::chrono::seconds local) const {
+  if (!rules_) return UtcTimes{local, local};
+  const auto found = rules_->zone.lookup(cctz::civil_second() + local.count());
+  if (found.kind == cctz::time_zone::civil_lookup::SKIPPED) return std::nullopt;
+  return UtcTimes{found.pre.time_since_epoch(), found.post.time_since_epoch()};
 }
 
 Result<std::string> SqlLocalZone::to_utc(std::string_view text, bool take_earlier) const {

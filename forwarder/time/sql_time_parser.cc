@@ -1,4 +1,4 @@
-#include "forwarder/targets/sql/time/sql_time_parser.h"
+#include "forwarder/time/sql_time_parser.h"
 
 #include <algorithm>
 #include <array>

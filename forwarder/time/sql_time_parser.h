@@ -8,7 +8,7 @@
 #include <optional>
 #include <string_view>
 
-#include "forwarder/targets/sql/time/sql_time_zone.h"
+#include "forwarder/time/sql_time_zone.h"
 
 namespace holdfast {
 

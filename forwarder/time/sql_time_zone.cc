@@ -1,4 +1,4 @@
-#include "forwarder/targets/sql/time/sql_time_zone.h"
+#include "forwarder/time/sql_time_zone.h"
 
 #include <string>
 

@@ -1,4 +1,4 @@
-#include "forwarder/targets/sql/time/sql_time_format.h"
+#include "forwarder/time/sql_time_format.h"
 
 #include <fmt/format.h>
 

@@ -1,0 +1,15 @@
+// Guesses the settings for a CSV file whose header was not found. A person checks the guess. Pure.
+#pragma once
+
+#include <string>
+#include <string_view>
+
+#include "appliance/intake/rows/csv_options.h"
+#include "appliance/intake/rows/line_splitter.h"
+
+namespace holdfast {
+
+// Text like "`csv = { header_line = 6 }`". The arguments are those of find_csv_layout().
+std::string suggest_csv_settings(const CsvOptions& options, const LineSplitter& lines, std::string_view text);
+
+}  // namespace holdfast

@@ -1,0 +1,49 @@
+// Opens a file as soon as it is created under a watched path, so that it can be read even if it leaves the directory
+// before the next scan. It uses inotify. Without that, or beyond its limits, it catches nothing.
+//
+// Threads: one calls it. It has a thread of its own, which sleeps until a file is created. Use it only on a local
+// disk, because the destructor waits for that thread.
+#pragma once
+
+#include <map>
+#include <memory>
+#include <mutex>
+#include <string>
+#include <thread>
+#include <utility>
+#include <vector>
+
+#include "spool/fs/posix_file.h"
+
+namespace holdfast {
+
+struct CaughtFile {
+  std::string path;
+  std::unique_ptr<File> file;
+};
+
+class FileCatcher {
+ public:
+  explicit FileCatcher(std::string root) : root_(std::move(root)) {}
+  FileCatcher(const FileCatcher&) = delete;
+  FileCatcher& operator=(const FileCatcher&) = delete;
+  ~FileCatcher();
+
+  // `path` is relative to the root. It stays watched until a thousand others have been added.
+  void watch(const std::string& path);
+  // Since the last call, the oldest first.
+  std::vector<CaughtFile> take();
+
+ private:
+  void run();
+  void catch_file(int watch, const std::string& name);
+
+  const std::string root_;
+  Descriptor inotify_, stop_;
+  std::mutex mutex_;
+  std::map<std::pair<int, std::string>, std::string> paths_;  // by watch and name; guarded by mutex_
+  std::vector<CaughtFile> caught_;                            // guarded by mutex_
+  std::thread thread_;
+};
+
+}  // namespace holdfast

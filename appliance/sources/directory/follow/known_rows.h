@@ -1,0 +1,48 @@
+// Decides which rows of a rewritten file are already stored (POSITIONS.md, "Which rows are new").
+//
+// The unchanged beginning is compared with the history in constant memory. For later rows it loads the digests, which
+// takes 12 bytes for each. All progress is in the position, so a new object can continue. One object serves one content
+// of the file. `corrupt` means that the history is damaged. Threads: one.
+#pragma once
+
+#include <cstdint>
+#include <optional>
+#include <vector>
+
+#include "appliance/sources/directory/files/row_reader.h"
+#include "appliance/sources/directory/follow/position_store.h"
+
+namespace holdfast {
+
+// Then an equal row in other content is the same row, rather than the same reading at another time.
+bool has_date_and_time(const FileRow& row);
+
+class KnownRows {
+ public:
+  // Whether the row continues the beginning of the former content, which then includes it in the position's run.
+  // Otherwise the history ends with that run afterwards.
+  Result<bool> extend_beginning(PositionStore& store, FilePosition& position, std::uint64_t digest);
+
+  // Before the calls below. It may find that the position `has_equal_rows`.
+  Result<void> load(const PositionStore& store, FilePosition& position);
+  bool is_loaded() const { return !digests_.empty(); }
+  // Whether a stored copy of the row is not yet matched by a row of this content.
+  bool has_copy(std::uint64_t digest) const { return copies_[slot_of(digest)] > 0; }
+  void match(std::uint64_t digest);
+  bool has_matched_former_content() const { return unmatched_former_ == 0; }
+
+ private:
+  Result<std::uint64_t> digest_at(const PositionStore& store, const FilePosition& position, std::uint64_t index);
+  Result<void> fill(const PositionStore& store, FilePosition& position);
+  std::size_t slot_of(std::uint64_t digest) const;
+
+  std::optional<std::uint64_t> block_number_;
+  std::vector<std::uint64_t> block_;
+  // An open hash table. Digest 0 marks a free slot, so such a row is never known.
+  std::vector<std::uint64_t> digests_;
+  std::vector<std::uint8_t> copies_;
+  std::vector<bool> is_former_;
+  std::uint64_t unmatched_former_ = 0;
+};
+
+}  // namespace holdfast

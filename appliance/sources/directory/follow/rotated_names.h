@@ -1,0 +1,48 @@
+// Which file a rotated copy belongs to, judged by names alone. Paths are relative to the source's directory. Values.
+#pragma once
+
+#include <cstdint>
+#include <map>
+#include <optional>
+#include <string>
+
+#include "appliance/sources/directory/files/directory_options.h"
+#include "appliance/sources/directory/files/position.h"
+
+namespace holdfast {
+
+std::string without_compression_suffix(const std::string& path);
+// Whether its suffix names a compression that is not read, such as xz.
+bool has_unread_compression(const std::string& path);
+// "level.csv.1" and "level-0301.csv" for "level.csv".
+bool has_stem_of(const std::string& path, const std::string& original);
+// "log" for "log.1" and "log-20260301.gz", but nothing for "log.lock" and "log2".
+std::optional<std::string> without_rotation_suffix(const std::string& path);
+// The same for "2026/03/01/log" and "2026/03/02/log", but not for "pump1/log" and "pump2/log".
+std::string undated_directory_of(const std::string& path);
+
+class RotatedNames {
+ public:
+  // `options` outlives it.
+  explicit RotatedNames(const DirectoryOptions& options) : options_(options) {}
+  void add(const FilePosition& position);
+
+  // The followed or included path of which `path` is a numbered copy, also in a subdirectory. If "level.csv" has been
+  // rotated to "old/level-0301.csv", then "old/level-0302.csv" is one too.
+  std::optional<std::string> original_of(const std::string& path) const;
+  // The latest `copies_from_ns` of the positions that began under that path.
+  std::optional<std::int64_t> copies_from(const std::string& original) const;
+  bool was_rotated(const std::string& original) const;
+
+ private:
+  struct Name {
+    std::int64_t copies_from_ns = INT64_MIN;
+    bool was_rotated = false;
+  };
+
+  const DirectoryOptions& options_;
+  std::map<std::string, Name> names_;                 // by first path
+  std::multimap<std::string, std::string> patterns_;  // a rotated path without digits, and its first path
+};
+
+}  // namespace holdfast

@@ -1,0 +1,163 @@
+// Which rows of a rewritten file are new, and what a followed CSV file's position remembers.
+#include <fmt/ranges.h>
+
+#include <algorithm>
+#include <random>
+
+#include "forwarder/encoding/dropped_file.h"
+#include "forwarder/encoding/utc_time.h"
+#include "spool/record_time.h"
+#include "tests/appliance/sources/directory/followed_logs.h"
+#include "tests/support/seed.h"
+
+namespace holdfast {
+namespace {
+
+using namespace std::chrono_literals;
+
+std::string upload_to(FollowedLogs& logs, const std::string& text) {
+  logs.write("log", text);
+  return logs.after();
+}
+
+TEST(FollowRewrite, RingFile_SendsOnlyItsNewRows_AlsoWhenNoAnchorChanges) {
+  FollowedLogs logs(true);
+  logs.split_csv();
+  const auto row = [](int n) { return fmt::format("{},{:20}\n", 1000 + n, 7); };
+  std::string text = "n,v\n";
+  for (int n = 0; n < 500; ++n) text += row(n);
+  logs.write("log", text + "//END\n");
+  logs.after();
+  for (int n = 500; n < 1100; n += 50) {
+    if (n % 200 == 0) logs.kill();
+    const std::string rows = row(n) + row(n + 1);
+    const auto file = *logs.files->open("log", OpenMode::write);
+    ASSERT_TRUE(file->write_at(4 + row(0).size() * static_cast<std::size_t>(n % 500), as_bytes(rows)).ok());
+    ASSERT_TRUE(times_of(*logs.files).set_modified("log", n).ok());
+    EXPECT_EQ(logs.after(), fmt::format("{{\"n\":{},\"v\":7}}\n{{\"n\":{},\"v\":7}}\n", 1000 + n, 1001 + n));
+  }
+  EXPECT_EQ(logs.alerts(), "");
+}
+
+TEST(FollowRewrite, CorrectedOrDroppedRows_RepeatNoOther_EvenInASlowUpload) {
+  FollowedLogs logs;
+  upload_to(logs, "title\n" + readings(1, 40));
+  EXPECT_EQ(upload_to(logs, "title\ncorrected\n"), "corrected\n");
+  logs.append("log", readings(2, 20));
+  EXPECT_EQ(logs.after(), "");
+  logs.start();
+  logs.append("log", readings(21, 50));
+  EXPECT_EQ(logs.after(), readings(41, 50));
+  EXPECT_EQ(upload_to(logs, "title\n" + readings(31, 50)), "");
+  EXPECT_EQ(logs.alerts(), "");
+}
+
+TEST(FollowRewrite, RowsInAnyOrder_AreSentOnce_AcrossKills) {
+  std::mt19937_64 random(test_seed());
+  FollowedLogs logs;
+  std::vector<std::string> rows;
+  for (int next = 1; next < 900;) {
+    std::shuffle(rows.begin(), rows.end(), random);
+    rows.resize(rows.size() - random() % (rows.size() / 4 + 1));
+    for (const int end = next + 60; next < end; ++next)
+      rows.insert(rows.begin() + static_cast<std::ptrdiff_t>(random() % (rows.size() + 1)), readings(next, next));
+    upload_to(logs, fmt::format("{}", fmt::join(rows, "")));
+    ASSERT_EQ(logs.stored.size(), readings(1, next - 1).size());
+    if (random() % 2 == 0) logs.kill();
+  }
+}
+
+TEST(FollowRewrite, FileWithEqualRows_SkipsOnlyItsUnchangedBeginning) {
+  for (const std::string former : {"4\n5\n5\n6\n", "4\n5\n6\n7\n"}) {
+    FollowedLogs logs;
+    upload_to(logs, former);
+    EXPECT_EQ(upload_to(logs, "4\n6\n5\n8\n8\n"), "6\n5\n8\n8\n") << former;
+    EXPECT_EQ(upload_to(logs, "5\n4\n"), "5\n4\n") << former;
+  }
+}
+
+TEST(FollowRewrite, RowsWithADateAndTime_AreCountedEvenIfEqual) {
+  const auto sales = [](std::string_view minutes) {
+    std::string text;
+    for (const char minute : minutes) text += fmt::format("2026-03-01 10:0{} sale\n", minute);
+    return text;
+  };
+  FollowedLogs logs;
+  upload_to(logs, sales("12234"));
+  EXPECT_EQ(upload_to(logs, sales("223445")), sales("45"));
+  EXPECT_EQ(upload_to(logs, sales("334456")), sales("36"));
+}
+
+TEST(FollowRewrite, AppendedRow_IsNew_OnceTheRewriteIsOver) {
+  FollowedLogs logs;
+  upload_to(logs, "on\noff\n");
+  upload_to(logs, "idle\n");
+  logs.after(1min);
+  logs.append("log", "on\n");
+  EXPECT_EQ(logs.after(), "on\n");
+}
+
+TEST(FollowRewrite, LaterHeaderAndDecimalComma_OutlastARestart) {
+  FollowedLogs logs;
+  logs.split_csv();
+  logs.append("log", "Time;Temp;Level\n00:15;1,5;3\nTime;Level\n");
+  logs.run_again();
+  logs.append("log", "hh:mm;m\n00:30;4\nSensor lost\n");
+  EXPECT_EQ(logs.run_again(), "{\"Time\":\"00:30\",\"Level\":4}\n");
+  logs.append("log", "00:45;1.300\nEND\n");
+  EXPECT_EQ(logs.after(), "{\"Time\":\"00:45\",\"Level\":\"1.300\"}\n");
+  EXPECT_EQ(logs.source->status().counters.at("lines_skipped"), 3U);
+}
+
+// As the first version of the format has it: the flags in one byte, and nothing after the lists.
+void convert_to_first_version(FollowedLogs& logs) {
+  constexpr std::size_t kBeforeTexts = 36, kLaterBytes = 80;
+  for (const std::string& path : logs.state.files()) {
+    if (!path.ends_with(".position")) continue;
+    Bytes bytes = logs.state.bytes(path);
+    ByteReader in(bytes);
+    in.raw(kBeforeTexts);
+    for (int text = 0; text < 3; ++text) in.prefixed();
+    const auto flags = bytes.end() - static_cast<std::ptrdiff_t>(in.remaining());
+    bytes.erase(flags + 1, flags + 4);
+    bytes.resize(bytes.size() - kLaterBytes);
+    bytes[7] = '1';
+    store_le(bytes.data(), crc32c(ByteView(bytes).subspan(4)));
+    logs.state.erase(path);
+    logs.state.plant(path, bytes);
+  }
+}
+
+TEST(FollowRewrite, PositionOfTheFirstVersion_FindsTheHeaderAboveIt) {
+  FollowedLogs logs;
+  logs.split_csv();
+  logs.append("log", "n;temp;level\n1;2,5;3\nn;level\n");
+  for (int n = 2; n < 600; ++n) logs.append("log", fmt::format("{};4\n", n));
+  logs.run_again();
+  convert_to_first_version(logs);
+  EXPECT_EQ(logs.run_again(), "");
+  logs.append("log", "600;1.300\n");
+  EXPECT_EQ(logs.after(), "{\"n\":600,\"level\":\"1.300\"}\n");
+  EXPECT_EQ(logs.alerts(), "");
+}
+
+TEST(FollowRewrite, RowsOwnTime_IsNeverCorrected_AndKeepsItsOrderAcrossARestartAndARotation) {
+  FollowedLogs logs(true);
+  logs.split_csv();
+  logs.options.include = {"log"};
+  logs.options.csv->time = {{"at"}, {}, *SqlLocalZone::load("Europe/Berlin")};
+  const auto expect_time = [&](const std::string& lines, const char* utc) {
+    logs.append("log", lines);
+    logs.run_again();
+    WallTime accepted{logs.clock.wall().since_1970, false};
+    correct_times(accepted.since_1970 + 1h, accepted, logs.latest);
+    EXPECT_EQ(format_time(logs.latest.origin.timestamp_ns).substr(0, 16), utc);
+  };
+  expect_time("at,v\n2026-10-25 02:45,1\n", "2026-10-25T00:45");
+  expect_time("2026-10-25 02:00,1\n", "2026-10-25T01:00");
+  logs.rename("log", "log.1");
+  expect_time("at,v\n2026-10-25 02:15,1\n", "2026-10-25T01:15");
+}
+
+}  // namespace
+}  // namespace holdfast

@@ -1,0 +1,244 @@
+// Followed files that are compressed, moved out of the directory, or removed.
+#include <filesystem>
+#include <fstream>
+
+#include "tests/appliance/sources/directory/followed_logs.h"
+#include "tests/support/patience.h"
+
+namespace holdfast {
+namespace {
+
+using namespace std::chrono_literals;
+
+class FollowRotation : public testing::Test, protected FollowedLogs {
+ protected:
+  FollowRotation() : FollowedLogs(true) {}
+
+  // Each write is a second later than the one before.
+  void log(const std::string& text) {
+    append("log", text);
+    time_ += 1'000'000'007;
+    ASSERT_TRUE(times_of(*files).set_modified("log", time_).ok());
+  }
+  // As logrotate does it with `compress`.
+  void rotate(const std::string& suffix = ".gz") {
+    for (int n = rotations_++; n > 0; --n)
+      rename(fmt::format("log.{}{}", n, suffix), fmt::format("log.{}{}", n + 1, suffix));
+    rename("log", "log.1");
+    if (!suffix.empty()) compress("log.1", "log.1" + suffix);
+  }
+  void move_away() const { std::filesystem::rename(full_path("log"), outside.path() + "/log"); }
+  bool catch_up_finds_loss() {
+    source->begin_catch_up();
+    after();
+    EXPECT_EQ(source->catch_up().state, CatchUp::State::done) << source->catch_up().text;
+    return source->catch_up().found_loss;
+  }
+  void expect_rotations_to_lose_nothing(const std::string& suffix, bool stops) {
+    int n = 0;
+    const auto write_line = [&] { ++n, log(readings(n, n)); };
+    log("");
+    after();
+    for (int round = 0; round < 12; ++round) {
+      if (stops) source.reset();
+      for (int rotation = 0; rotation <= round % 3; ++rotation) {
+        write_line();
+        rotate(suffix);
+      }
+      if (round % 4 != 0) log("");
+      if (round % 4 > 1) write_line();
+      after();
+      EXPECT_FALSE(catch_up_finds_loss());
+      ASSERT_EQ(stored, readings(1, n)) << round;
+    }
+    EXPECT_EQ(after(1min), "");
+    EXPECT_EQ(alerts(), "");
+  }
+
+  TemporaryDirectory outside;
+
+ private:
+  std::int64_t time_ = clock.wall().since_1970.count() - 3'600'000'000'000;
+  int rotations_ = 0;
+};
+
+TEST_F(FollowRotation, CompressedWhileRunning_LosesNothing) {
+  options.include = {"log"};
+  expect_rotations_to_lose_nothing(".gz", false);
+}
+
+TEST_F(FollowRotation, CompressedDuringStops_LosesNothing) {
+  options.include = {"log"};
+  expect_rotations_to_lose_nothing(".zst", true);
+}
+
+TEST_F(FollowRotation, IncludedArchives_RepeatNothing) {
+  expect_rotations_to_lose_nothing(".gz", true);
+}
+
+TEST_F(FollowRotation, RenamedWithoutANewFile_LosesNothing) {
+  options.include = {"log"};
+  expect_rotations_to_lose_nothing("", true);
+}
+
+TEST_F(FollowRotation, NameThatWasNeverSeen_HasOnlyItsNewCopiesRead) {
+  options.include = {"log"};
+  log("archived\n");
+  rotate();
+  EXPECT_EQ(run_again(), "");
+  log(readings(1, 2));
+  rotate();
+  log(readings(3, 4));
+  EXPECT_EQ(run_again(), readings(1, 4));
+}
+
+TEST_F(FollowRotation, UnfinishedArchive_WaitsWithoutAnAlert_AndIsReportedIfItStaysSo) {
+  const std::string archive(as_text(gzip(as_bytes(readings(1, 3) + "last"), 1)));
+  start();
+  after();
+  for (const char* name : {"a.gz", "b.gz"}) write(name, archive.substr(0, archive.size() - 4));
+  EXPECT_EQ(after(), "");
+  EXPECT_EQ(alerts(), "");
+  append("a.gz", archive.substr(archive.size() - 4));
+  EXPECT_EQ(after(), readings(1, 3) + "last\n");
+  after(1min);
+  EXPECT_TRUE(has_alert("b.gz: the archive is incomplete")) << alerts();
+}
+
+TEST_F(FollowRotation, LargeArchive_ContinuesAfterAKill) {
+  log(readings(1, 60'000));
+  rotate();
+  start();
+  for (int batch = 0; batch < 200; ++batch) commit(*source->pull(256, 0s));
+  kill();
+  after();
+  EXPECT_TRUE(stored == readings(1, 60'000));
+}
+
+TEST_F(FollowRotation, ArchiveBeyondTheLimit_IsRefused_AndOtherFilesPass) {
+  const std::string frame(as_text(zstd_compress(Bytes(std::size_t{1} << 20U, '\n'), 1)));
+  std::string bomb;
+  for (int n = 0; n < 10'000; ++n) bomb += frame;
+  write("bomb.zst", bomb);
+  log("one\n");
+  EXPECT_EQ(after(), "one\n");
+  EXPECT_TRUE(has_alert("source_file_blocked: cannot split bomb.zst: the archive expands to more")) << alerts();
+}
+
+TEST_F(FollowRotation, FileThatLeavesTheDirectory_IsReadToItsEnd_AndItsSuccessorWhole) {
+  for (int round = 0; round < 3; ++round) {
+    log("started\n");
+    EXPECT_EQ(after(), "started\n");
+    log(readings(round, round));
+    move_away();
+    if (round != 1) log("");
+    EXPECT_EQ(after(), readings(round, round));
+    std::ofstream(outside.path() + "/log", std::ios::app) << "late\ntorn";
+    EXPECT_EQ(after(), "late\n");
+    EXPECT_EQ(after(1min), "torn\n");
+  }
+  EXPECT_EQ(alerts(), "");
+}
+
+TEST_F(FollowRotation, FileThatComesAndLeavesBetweenTwoScans_IsRead) {
+  const auto open_files = [] { return std::distance(std::filesystem::directory_iterator("/proc/self/fd"), {}); };
+  options.directory = full_path("");
+  log(readings(1, 1));
+  after();
+  for (int n = 2; n <= 4; ++n) {
+    move_away();
+    const auto before = open_files();
+    log(readings(n, n));
+    ASSERT_TRUE(eventually([&] { return open_files() >= before + 2; }));
+  }
+  EXPECT_EQ(after(), readings(2, 4));
+  EXPECT_EQ(alerts(), "");
+}
+
+TEST_F(FollowRotation, LineThatIsWrittenAfterTheCompression_Arrives) {
+  options.include = {"log"};
+  log("one\n");
+  after();
+  std::ofstream writer(full_path("log"), std::ios::app);
+  rotate();
+  writer << "two\n" << std::flush;
+  EXPECT_EQ(after(), "two\n");
+  after(1min);
+  rename("log.1.gz", "log.2.gz");
+  EXPECT_EQ(run_again(), "");
+}
+
+// logrotate gives an archive the time that the file had before its scripts ran.
+TEST_F(FollowRotation, ArchiveWithAnOlderTimeThanItsOriginal_RepeatsNothing) {
+  options.include = {"log"};
+  log("");
+  after();
+  for (int n = 1; n <= 2; ++n) {
+    const std::int64_t before = times_of(*files).stamp("log")->modified_ns;
+    for (int line = 0; line < 4; ++line) log(readings(10 * n + line, 10 * n + line));
+    after();
+    rotate();
+    ASSERT_TRUE(times_of(*files).set_modified("log.1.gz", before).ok());
+    log("");
+    EXPECT_EQ(after(), "");
+    EXPECT_EQ(after(1min), "");
+  }
+  EXPECT_EQ(alerts(), "");
+}
+
+TEST_F(FollowRotation, FileThatIsRemovedWhileOpen_LosesNothing) {
+  log("one\n");
+  after();
+  log("two\n");
+  remove("log");
+  EXPECT_EQ(after(), "two\n");
+  after(1min);
+  start();
+  EXPECT_FALSE(catch_up_finds_loss());
+}
+
+TEST_F(FollowRotation, EmptyFileThatLeavesDuringAStop_FailsOneCatchUp) {
+  log("");
+  run_again();
+  log("one\n");
+  move_away();
+  log("two\n");
+  start();
+  EXPECT_TRUE(catch_up_finds_loss());
+  EXPECT_FALSE(catch_up_finds_loss());
+  EXPECT_TRUE(source->status().alerts.at(0).on_hold);
+}
+
+TEST_F(FollowRotation, RemovalDuringAStop_IsReportedOnlyForTheNewestFile) {
+  log("monday\n");
+  rename("log", "monday");
+  log("tuesday\n");
+  run_again();
+  remove("monday");
+  start();
+  EXPECT_FALSE(catch_up_finds_loss());
+  source.reset();
+  move_away();
+  start();
+  EXPECT_TRUE(catch_up_finds_loss());
+  EXPECT_TRUE(has_alert("log was removed")) << alerts();
+  std::filesystem::rename(outside.path() + "/log", full_path("log"));
+  EXPECT_EQ(after(), "");
+  EXPECT_EQ(alerts(), "");
+}
+
+TEST_F(FollowRotation, SymbolicLink_IsNamedInAnAlert) {
+  options.include = {"*.csv"};
+  std::filesystem::create_symlink(outside.path() + "/level.csv", full_path("level.csv"));
+  after();
+  EXPECT_TRUE(has_alert("source_file_blocked: level.csv is not followed")) << alerts();
+  source->begin_catch_up();
+  after();
+  EXPECT_EQ(source->catch_up().state, CatchUp::State::blocked);
+  remove("level.csv");
+  after();
+  EXPECT_EQ(alerts(), "");
+}
+
+}  // namespace
+}  // namespace holdfast
