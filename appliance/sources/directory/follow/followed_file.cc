@@ -267,7 +267,7 @@ bool FollowedFile::has_inode(std::uint64_t inode) const {
 }
 
 void FollowedFile::offer(std::unique_ptr<File> file) {
-  if (!open_ && position_.archive_size == 0) open_ = std::move(file);
+  if (!open_) open_ = std::move(file);
 }
 
 void FollowedFile::read_departed(std::unique_ptr<File> file) {

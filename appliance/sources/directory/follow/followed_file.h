@@ -94,7 +94,7 @@ class FollowedFile {
   File& open_file() const { return *open_; }
   // At its path, or as the open file.
   bool has_inode(std::uint64_t inode) const;
-  // `file` has its inode. It is kept if none is open.
+  // `file` has its inode, or is the original of its archive. It is kept if none is open.
   void offer(std::unique_ptr<File> file);
   // For a new object: `file` has left the directory, and is read from the position's cursor.
   void read_departed(std::unique_ptr<File> file);

@@ -459,11 +459,11 @@ std::size_t FollowedFiles::hand_over_caught(FileSystem& fs) {
     if (owner != files_.end()) owner->offer(std::move(one.file));
     return inode == 0 || owner != files_.end() || !inodes.insert(inode).second;
   });
-  const auto staying = std::ranges::stable_partition(caught_, [&](const CaughtFile& one) {
+  const auto staying = std::stable_partition(caught_.begin(), caught_.end(), [&](const CaughtFile& one) {
     const auto at_path = times_of(fs).stamp(one.path);
     return !at_path || at_path->inode != stamp_of_open(*one.file).value_or(PathStamp()).inode;
   });
-  return caught_.size() - staying.size();
+  return static_cast<std::size_t>(staying - caught_.begin());
 }
 
 void FollowedFiles::follow_caught(FileSystem& fs, std::size_t count) {
@@ -482,14 +482,18 @@ void FollowedFiles::follow_caught(FileSystem& fs, std::size_t count) {
 // The open file may have a line that came too late for its archive.
 bool FollowedFiles::attach_to_archive(FileSystem& fs, CaughtFile& caught, const PathStamp& stamp) {
   if (stamp.links > 0) return false;
-  for (const auto& [path, file] : owners_) {
-    if (!file->is_blank() || file->is_open() || file->is_displaced() || !has_stem_of(path, caught.path)) continue;
-    const auto content = context_.contents.open(fs, path);
-    if (!content || !content->is_archive || content->stamp.inode != file->position().inode) continue;
+  for (auto file = files_.rbegin(); file != files_.rend(); ++file) {
+    const FilePosition& position = file->position();
+    if (position.is_missing || file->is_open() || file->is_displaced() || !has_stem_of(position.path, caught.path) ||
+        !may_be_as_recent(position.path, file->stamp(), stamp.modified_ns))
+      continue;
+    if (const auto holds = anchors_hold(*caught.file, position); !holds.ok() || !*holds) continue;
+    const auto content = context_.contents.open(fs, position.path);
+    if (!content || !content->is_archive || content->stamp.inode != position.inode) continue;
     const auto seen = content->sighting();
     if (!seen || seen->size == 0 || !is_prefix_of(*content->file, seen->size, *caught.file)) continue;
     file->offer(std::move(caught.file));
-    file->continue_at(file->path(), *seen);
+    file->continue_at(position.path, *seen);
     return true;
   }
   return false;

@@ -623,6 +623,7 @@ std::uint64_t follow_with_fault(std::uint64_t step, FaultKind kind,
   work();  // rows that a crash has left unsaved keep their keys only in the same order
   logs.write("log", readings(1, 2) + readings(531, 531) + readings(4, 520) + readings(532, 532) + readings(521, 522));
   work();
+  work();  // a file that is both edited and renamed during one stop is a new file
   logs.rename("log", "log.1");
   logs.append("log", readings(523, 525));
   work();
