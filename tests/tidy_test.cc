@@ -278,6 +278,8 @@ TEST(Tidy, OnlyListedFilesSyncOrRename) {
       "forwarder/targets/file/archive_segment.cc", "forwarder/targets/file/archive_target.cc",
       "forwarder/targets/file/file_permissions.cc", "forwarder/targets/file/file_target.cc",
       "forwarder/targets/file/batch_directory.cc",
+      // A log that several gateways append to.
+      "appliance/fleet/fleet_file.cc",
       // They rename or remove a state file.
       "forwarder/clients/batches/plan_store.cc",
       "appliance/carry/carried_lists.cc", "forwarder/delivery/state/sent_records.cc",

@@ -28,7 +28,9 @@ std::vector<BucketWrite> ContactQueue::take(std::size_t most) {
 
 void ContactQueue::put_back(BucketWrite write) {
   std::string key = write.key;
-  if (pending_.try_emplace(key, std::move(write)).second) order_.push_back(std::move(key));
+  if (pending_.contains(key)) return;
+  pending_.emplace(key, std::move(write));
+  order_.push_back(std::move(key));
 }
 
 }  // namespace holdfast

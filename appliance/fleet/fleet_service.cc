@@ -11,7 +11,7 @@ namespace {
 
 // A stick's reports may be older than the stored ones, and are gone once they are unloaded.
 constexpr Nanoseconds kFirstReadLimit = std::chrono::seconds(10), kFirstReadOfAGateway = std::chrono::seconds(2);
-constexpr Nanoseconds kLastReadLimit = std::chrono::seconds(3), kLastReadCheck = std::chrono::milliseconds(20);
+constexpr Nanoseconds kFirstReadCheck = std::chrono::milliseconds(20);
 
 }  // namespace
 
@@ -19,7 +19,11 @@ FleetService::FleetService(const FleetOptions& options, Log& log)
     : store_(open_fleet_store(options.place, options.shown, options.by_stick ? &log : nullptr)),
       updater_(options.by_stick, options.contact_every),
       awaits_hub_(options.awaits_hub) {
+  const Nanoseconds end = system_clock().monotonic() + kFirstReadLimit;
   store_->wait_until_read(options.by_stick ? kFirstReadLimit : kFirstReadOfAGateway);
+  // The first `carry unload` creates the bucket, so its first read may fail.
+  while (options.by_stick && store_->is_loading() && !store_->alert() && system_clock().monotonic() < end)
+    std::this_thread::sleep_for(kFirstReadCheck);
 }
 
 template <typename Update>
@@ -53,13 +57,6 @@ bool FleetService::must_defer() {
     });
   }
   return false;
-}
-
-// The first `carry unload` creates the bucket, and can finish before it has read it.
-FleetService::~FleetService() {
-  const Nanoseconds end = system_clock().monotonic() + kLastReadLimit;
-  while (!deferred_.empty() && !awaits_hub_ && !alert() && system_clock().monotonic() < end)
-    std::this_thread::sleep_for(kLastReadCheck);
 }
 
 template <typename Update>

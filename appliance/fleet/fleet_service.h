@@ -28,11 +28,8 @@ struct FleetOptions {
 class FleetService {
  public:
   // Only for a stick does it log its problems; a gateway logs alert() with its other alerts. `log` outlives it.
+  // It takes up to two seconds to write what is pending.
   FleetService(const FleetOptions& options, Log& log);
-  // It takes up to five seconds to write what is pending.
-  ~FleetService();
-  FleetService(const FleetService&) = delete;
-  FleetService& operator=(const FleetService&) = delete;
 
   // Call for each authentic message that is not refused, whether or not its records can be delivered. It ends a
   // refusal. `gateway_key` is the id of the key for which it was encrypted.

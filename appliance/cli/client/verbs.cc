@@ -179,10 +179,11 @@ int clear_at_gateway(const CommonOptions& options, const std::string& command, c
   const std::string &code = arguments["code"].text(), &site = arguments["site"].text();
   const bool in_view = arguments["code"].is_null() || is_balance_alert(code);
   const bool in_spool = config->takes_custody && arguments["site"].is_null() && !is_balance_alert(code);
+  const std::vector<std::string_view> codes(kLossGroupAlerts.begin(), kLossGroupAlerts.end());
   if ((!in_view && !in_spool) || (!arguments["site"].is_null() && site.empty()))
     return fail({ErrorKind::invalid,
                  fmt::format("nothing was cleared; name a site of `holdfast fleet`, or one of the codes {}",
-                             fmt::join(std::vector<std::string_view>(kLossGroupAlerts.begin(), kLossGroupAlerts.end()), ", "))},
+                             fmt::join(codes, ", "))},
                 kExitUsage);
   Result<Json::List> cleared = in_view ? clear_balance(*config, code, site) : Json::List();
   if (!cleared) return fail(cleared.error(), exit_code(cleared.error()));

@@ -77,7 +77,12 @@ class HubFaults : public testing::Test {
     return sender.verdict(office.key, bundle, ask_gateway(url, sender.key.public_key().id(), bundle), records.size());
   }
   std::vector<DueRecord> readings(std::size_t count) {
-    return device.records(std::vector<std::string>(count, kSubject));
+    std::vector<DueRecord> records = device.records(std::vector<std::string>(count, kSubject));
+    for (DueRecord& record : records) {
+      record.accepted_wall_ns = system_clock().wall().since_1970.count();
+      record.clock_trusted = true;
+    }
+    return records;
   }
   ProgramAnswer run(std::vector<std::string> words) const {
     words.insert(words.begin(), holdfast_binary());

@@ -286,6 +286,7 @@ TEST_F(HttpGateway, RealDeviceOverTls_NamesAnUntrustedCertificate_Delivers_AndIs
   truck.box.start();
   ASSERT_TRUE(taken(truck.box, 50) && truck.drains());
   EXPECT_EQ(endpoint.requests(), 50);
+  ASSERT_EQ(truck.box.command({"sync"}).code, 0) << "it waits for the report that closes a delivery";
   const std::size_t bytes = link.bytes();
   // Limit: the wait is expected to expire.
   EXPECT_FALSE(eventually([&] { return link.bytes() != bytes; }, 1s));

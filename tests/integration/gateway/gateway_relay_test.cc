@@ -307,7 +307,12 @@ class GatewayControlTest : public testing::Test {
     const std::string text = file_text(gateway.config_file());
     replace_file(gateway.config_file(), std::regex_replace(text, std::regex(pattern), replacement));
   }
-  std::string send(const std::string& subject) { return send_records(office, url, device, device.records({subject})); }
+  std::string send(const std::string& subject) {
+    std::vector<DueRecord> records = device.records({subject});
+    records[0].accepted_wall_ns = system_clock().wall().since_1970.count();
+    records[0].clock_trusted = true;
+    return send_records(office, url, device, records);
+  }
 
   const Office office;
   const std::string url = new_gateway_url();

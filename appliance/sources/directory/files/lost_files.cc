@@ -72,7 +72,7 @@ void report_lost_files(const LossNotice& lost, SourceStatus& status) {
 void report_replaced_files(const LossNotice& replaced, SourceStatus& status) {
   if (replaced.count() == 0) return;
   const bool has_removal = std::ranges::any_of(
-      replaced.details(), [](const std::string& detail) { return detail.starts_with(kRemovedFilePrefix); });
+      replaced.details(), [](const std::string& entry) { return entry.starts_with(kRemovedFilePrefix); });
   const std::string names = lost_file_names(replaced);
   status.alerts.push_back(
       {"source_file_replaced", "",
