@@ -8,9 +8,11 @@
 #include <dlfcn.h>
 #include <errno.h>
 #include <stdatomic.h>
+#include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 #include <time.h>
+#include <unistd.h>
 
 static long setting(const char *name) {
   const char *text = getenv(name);
@@ -26,10 +28,18 @@ static void be_slow(void) {
   clock_nanosleep(CLOCK_MONOTONIC, 0, &rest, NULL);
 }
 
-static int fails(const char *name) {
+// No record depends on that file, so the service continues if it cannot be saved.
+static int is_read_position(int fd) {
+  char link[32], path[4096] = "";
+  snprintf(link, sizeof link, "/proc/self/fd/%d", fd);
+  return readlink(link, path, sizeof path - 1) > 0 && strstr(path, "+read.state") != NULL;
+}
+
+static int fails(const char *name, int fd) {
   static atomic_long count;
   const char *only = getenv("SLOW_SYNC_FAILS");
   if (only != NULL && strcmp(only, name) != 0) return 0;
+  if (setting("SLOW_SYNC_FAIL") == 0 || is_read_position(fd)) return 0;
   return atomic_fetch_add(&count, 1) + 1 == setting("SLOW_SYNC_FAIL");
 }
 
@@ -37,7 +47,7 @@ static int fails(const char *name) {
   int name(int fd) {                                         \
     int (*real)(int) = (int (*)(int))dlsym(RTLD_NEXT, #name); \
     be_slow();                                               \
-    if (fails(#name)) return errno = EIO, -1;                \
+    if (fails(#name, fd)) return errno = EIO, -1;            \
     return real(fd);                                         \
   }
 SLOW(fsync)

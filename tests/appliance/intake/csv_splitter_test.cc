@@ -210,7 +210,7 @@ TEST(CsvSplitter, RowThatWouldGrowTooMuch_IsABadRow) {
                     last = joined({R"(4 {"a":5,"b":6})"});
   for (const char filler : {'\0', '\x01', '\xff'}) {
     EXPECT_EQ(rows_of(start + std::string(3'000'000, filler) + "4\n5,6\n"),
-              first + "3 !3,1." + std::string(16, filler) + "4\n" + last);
+              std::string(first).append("3 !3,1.").append(16, filler).append("4\n").append(last));
   }
   const std::string mixed = times(200'000, "\x01\x02");
   EXPECT_TRUE(rows_of(start + mixed + "\n5,6\n") == first + "3 !3,1." + mixed + '\n' + last);

@@ -124,8 +124,9 @@ TEST(CommandTableAtGateway, RunsOnlyTheRowsThatNeedNoSpool) {
     SCOPED_TRACE(row.name);
     if (row.help != nullptr) {
       const ProgramAnswer answer = run_first_example(row, gateway.config_file(), "1f2e3d4c");
-      EXPECT_EQ(answer.code != 0, row.needs_spool) << answer.out << answer.err;
-      if (!row.needs_spool) continue;
+      const bool is_refused = row.needs_spool && row.form != AnswerForm::cleared;  // which clears the fleet view
+      EXPECT_EQ(answer.code != 0, is_refused) << answer.out << answer.err;
+      if (!is_refused) continue;
       EXPECT_TRUE(answer.code == 2 && has(answer.err, "[spool]")) << answer.err;
     }
     const auto answer = ask_service(socket, std::string(row.name), request_arguments());
