@@ -72,7 +72,7 @@ void add_former_backlog(BalanceEntry& balance, const FleetEntry& own, const Flee
   const DeviceHealth &now = *own.report->health, &last = *removed.report->health;
   const std::uint64_t left =
       last.backlog_records - std::min(removed.progress().settled, last.backlog_records) + last.quarantined;
-  if (left == 0 || !now.totals || !last.totals || now.totals->spool == last.totals->spool) return;
+  if (!now.totals || !last.totals || now.totals->spool == last.totals->spool) return;
   const Nanoseconds at = removed.report->at;
   balance.losses.push_back({LossKind::former_spool, last.totals->spool, left,
                             complete_until(removed.bound(), removed.balance, {}), at, "", left, at});

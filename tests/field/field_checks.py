@@ -119,9 +119,11 @@ class Judge:
 
     def check_alerts(self) -> None:
         """Call this before the first destructive event, or else at the end."""
+        # Release 0.4.0 raises this for an identical record that has reached two gateways, and the alert is stored.
+        inherited = {"duplicate_unexpected"} if self.world.has_upgrades and self.world.programs.old else set()
         for host in self.world.hosts:
             host.status()
-            for code in LOSS_ALERTS & host.alerts_seen.keys():
+            for code in (LOSS_ALERTS - inherited) & host.alerts_seen.keys():
                 self.fail(Check.NO_FALSE_ALARM, f"{host.name} raised {code}: {host.alerts_seen[code]}")
 
     def check_missing(self, fleet: dict[str, Json]) -> None:

@@ -168,7 +168,9 @@ bool SiteAccounts::check(SiteAccount& account, std::span<const HubMark> marks) c
     const std::uint64_t parting = parting_of(account, mark).value_or(0);
     std::uint64_t had = 0;
     for (const HubMark& one : account.marks) had = std::max(had, one.position <= parting ? one.records : 0);
-    const std::uint64_t missing = std::min(mark.records - std::min(had, mark.records), mark.position - parting);
+    std::uint64_t missing = mark.records - std::min(had, mark.records);
+    // A run that this spool never had may itself have followed a restore, whose loss its positions leave out.
+    if (std::ranges::count(runs_, mark.run, &Run::id) > 0) missing = std::min(missing, mark.position - parting);
     if (missing > 0) account.unaccounted[parting] = std::max(account.unaccounted[parting], missing);
     if (account.unaccounted.size() > kMostPartings) account.unaccounted.erase(account.unaccounted.begin());
   }

@@ -159,9 +159,12 @@ class CsvHeaderSearch {
       if (shape->line > kCsvHeaderSearchLines && shape->line >= data_line_) break;
     }
     std::size_t most_filled = 0;
+    auto widest = shapes.begin();
     std::uint64_t heading_end = 0;
     for (auto header = shapes.begin(); header != shapes.end() && header->line <= kCsvHeaderSearchLines; ++header) {
-      const bool is_widest = header->filled > std::exchange(most_filled, std::max(most_filled, header->filled));
+      const bool is_wider = header->filled > std::exchange(most_filled, std::max(most_filled, header->filled));
+      if (is_wider) widest = header;
+      const bool is_widest = is_wider || (header->filled == most_filled && reorders({widest, header + 1}));
       if (!header->may_be_header() || (data_line_ != 0 && header->line >= data_line_)) continue;
       const bool has_earlier = best_.header.filled > 0 && best_.header.delimiter == delimiter && data_line_ == 0;
       if (has_earlier && header->line > best_.row_line &&
@@ -197,6 +200,12 @@ class CsvHeaderSearch {
     Cursor cursor = cursor_at(shape.line, shape.delimiter);
     const CsvCells cells = cursor.next().value_or(CsvRecord()).cells;
     return {cells.begin(), cells.end()};
+  }
+
+  // Whether the last line has the names of the first, and no row lies between them.
+  bool reorders(std::span<const CsvShape> lines) const {
+    return lines.size() >= 2 && std::ranges::none_of(lines, &CsvShape::has_measurement) &&
+           std::ranges::is_permutation(cells_of(lines.front()), cells_of(lines.back()));
   }
 
   // As in a file that was begun without a header. They must not be taken for titles.

@@ -182,6 +182,18 @@ TEST(BalanceRules, NewCard_WithANewKey_KeepsTheLossesOfTheSite_AndRepeatsNoClear
   EXPECT_TRUE(site.is_complete());
 }
 
+TEST(BalanceRules, NewCard_WithANewKey_IsReportedAlsoWithoutAKnownBacklog) {
+  BalancedSite site;
+  site.report(site.make());
+  site.entries[std::string(32, 'a')] = std::exchange(site.entries[site.fingerprint], {});
+  site.updater = std::make_unique<FleetUpdater>(false, 1min);
+  site.totals.spool = 2;
+  site.report(site.make());
+  EXPECT_EQ(site.balance().loss_codes(), std::vector<std::string>{"spool_replaced"});
+  site.clear();
+  EXPECT_TRUE(site.is_complete());
+}
+
 TEST(BalanceRules, RenamedSite_WithANewKey_KeepsItsLosses) {
   BalancedSite site;
   site.report(site.make(377));
@@ -374,6 +386,23 @@ TEST(SiteAccounts, Restore_GivesEachDevicesNumber_EvenAfterMoreRecordsThanWereLo
   hub.start(5);
   hub.take("a", 200);
   EXPECT_EQ(hub.unaccounted("a", {a_first, a_second}), 50U);
+}
+
+TEST(SiteAccounts, SecondRestoreOfOneBackup_StillShowsTheFirstLoss) {
+  ModelHub hub;
+  hub.start(1);
+  EXPECT_EQ(hub.unaccounted("pump", {hub.take("pump", 13)}), 0U);
+  hub.save();
+  const ModelHub backup = hub;
+  hub.start(2);
+  const HubMark first = hub.take("pump", 7);
+  hub = backup;
+  hub.start(3);
+  EXPECT_EQ(hub.unaccounted("pump", {first}), 7U);
+  const HubMark second = hub.take("pump", 1);
+  hub = backup;
+  hub.start(4);
+  EXPECT_EQ(hub.unaccounted("pump", {second}), 8U);
 }
 
 TEST(SiteAccounts, SpoolRestoredAlone_IsFoundAtTheStart) {

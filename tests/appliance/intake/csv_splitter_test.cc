@@ -188,6 +188,7 @@ TEST(CsvSplitter, LaterHeader_RenamesTheColumns) {
   EXPECT_EQ(rows_of("t,note\n12:00,started\nData\nChannels\nt,level,flow\n1,2,3\n"),
             joined({R"(6 {"t":1,"level":2,"flow":3})"}))
       << "notes are titles";
+  EXPECT_EQ(rows_of("id,v\n# restarted\nv,id\n1,A\n"), joined({R"(4 {"v":1,"id":"A"})"}));
   EXPECT_FALSE(CsvSplitter::open({}, "1,2\n3,4\nt,level,flow\n5,6,7\n", true).ok()) << "readings are not";
   CsvOptions options;
   options.names = {"x", "y", "z"};
