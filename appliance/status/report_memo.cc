@@ -76,6 +76,12 @@ void ReportMemo::complete(std::string_view target, DeviceHealth& report) const {
   totals.gone += found->second.withheld;
   // Those that a hub may not have seen come first, the oldest first. The latest ones fill the rest.
   std::vector<KeptMark> marks = found->second.marks;
+  // A hub whose latest mark has fewer records than an earlier one was restored, and has forgotten any report of that.
+  for (KeptMark& kept : marks) {
+    const auto latest =
+        std::find_if(marks.rbegin(), marks.rend(), [&](const KeptMark& one) { return one.mark.hub == kept.mark.hub; });
+    if (latest->mark.records < kept.mark.records) kept.reports = 0;
+  }
   const auto reported = std::stable_partition(marks.begin(), marks.end(),
                                               [](const KeptMark& kept) { return kept.reports < kReportsOfEachMark; });
   std::ranges::stable_sort(marks.begin(), reported, {}, &KeptMark::reports);
