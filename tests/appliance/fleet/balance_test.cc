@@ -8,9 +8,11 @@
 #include "appliance/fleet/fleet_updater.h"
 #include "appliance/fleet/fleet_web.h"
 #include "appliance/gateway/custody/site_accounts.h"
+#include "appliance/status/report_memo.h"
 #include "forwarder/bundle/health_report.h"
 #include "forwarder/bundle/part.h"
 #include "forwarder/bundle/receipt.h"
+#include "tests/support/sim/spool_world.h"
 
 namespace holdfast {
 namespace {
@@ -464,6 +466,28 @@ TEST(SiteAccounts, RandomCrashesRaiseNothing_AndARestoreIsNeverUnderstated) {
       ASSERT_TRUE(since_backup.contains(device) || found == 0);
     }
   }
+}
+
+TEST(ReportedMarks, MarkThatARestoredHubHasForgotten_ComesBeforeThoseOfItsLaterRuns) {
+  SpoolWorld world;
+  ASSERT_TRUE(world.open());
+  ReportMemo memo(*world.spool, {"hub"});
+  const auto report = [&] {
+    DeviceHealth health;
+    health.stamp.emplace();
+    health.totals.emplace();
+    memo.complete("hub", health);
+    memo.note_reported("hub", health);
+    return health.totals.value_or(SpoolTotals());
+  };
+  const HubMark lost{9, 1, 109, 76}, restored{9, 2, 13, 11}, restarted{9, 3, 18, 15};
+  memo.note_mark("hub", lost);
+  report();
+  memo.note_mark("hub", restored);
+  memo.note_mark("hub", restarted);
+  const SpoolTotals totals = report();
+  EXPECT_EQ(totals.marks, (std::vector{lost, restored}));
+  EXPECT_TRUE(totals.is_partial);
 }
 
 TEST(BalanceWire, StaysWithinItsBytes_AndIsReadBack) {
