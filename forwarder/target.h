@@ -53,8 +53,8 @@ struct DeviceContext {
   // May be empty. Called when a gateway has confirmed a result of `health`.
   std::function<void(const DeviceHealth&)> health_confirmed = {};
   TargetStorage storage = {};
-  // May be empty. Called with the mark of a receipt, before its outcomes are reported.
-  std::function<void(const HubMark&)> note_mark = {};
+  // May be empty. Called with the outcomes of a receipt, before they are reported.
+  std::function<void(std::span<const Outcome>)> note_receipt = {};
 };
 
 // Called once for a record of the window, by its place in it; from the thread that called deliver.
@@ -77,6 +77,8 @@ class Target {
   virtual void interrupt() {}
   // Closes all connections; the next call opens new ones. Called between calls, by the same thread.
   virtual void disconnect() {}
+  // An operator has asked for an attempt now, so something may have been repaired. Likewise between calls.
+  virtual void note_kick() {}
   // About how many bytes the record would take on the link. Called by the same thread, also inside of deliver.
   virtual std::size_t wire_bytes(const DueRecord& record) const { return record.bytes; }
   // Before the first deliver. Called inside of deliver only, by the same thread.

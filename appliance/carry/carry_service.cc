@@ -546,6 +546,7 @@ Result<Json> CarryService::settle(const Gateway& gateway, const BundleList& list
                                   bool is_first_receipt) {
   const auto matches = still_matching(gateway, list.records);
   if (!matches) return matches.error();
+  if (reports_ != nullptr) reports_->note_receipt(gateway.config.name, outcomes, ReportMemo::Path::stick);
   std::vector<Mark> attempted;
   std::uint64_t discarded = 0;
   std::vector<Settlement> settlements;
@@ -555,7 +556,6 @@ Result<Json> CarryService::settle(const Gateway& gateway, const BundleList& list
     const Outcome& outcome = outcomes[place];
     const Sequence sequence = list.records[place].sequence;
     const Mark mark{sequence, list.records[place].priority};
-    if (outcome.mark && reports_ != nullptr) reports_->note_mark(gateway.config.name, *outcome.mark);
     if (!matches->matching[place]) {
       sequences["unmatched"].emplace_back(sequence);
     } else if (is_accepted(outcome)) {

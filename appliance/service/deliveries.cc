@@ -96,12 +96,12 @@ Deliveries::Deliveries(const Config& config, const Custody& custody, const Deliv
       if (custody.losses) custody.losses->confirm(target.name, report);
       if (custody.reports) custody.reports->note_reported(target.name, report);
     };
-    const auto note_mark = [&custody, &target](const HubMark& mark) {
-      if (custody.reports) custody.reports->note_mark(target.name, mark);
+    const auto note_receipt = [&custody, &target](std::span<const Outcome> outcomes) {
+      if (custody.reports) custody.reports->note_receipt(target.name, outcomes, ReportMemo::Path::link);
     };
     const TargetStorage storage{custody.spool.get(), forwarder.number, custody.state_files.get()};
     made->set_device({[this, &target] { return health_for(target); },
-                      [&spool = *custody.spool] { return spool.next_sequence(); }, confirmed, storage, note_mark});
+                      [&spool = *custody.spool] { return spool.next_sequence(); }, confirmed, storage, note_receipt});
     targets_.push_back(std::make_unique<TargetLoop>(std::move(made), *custody.spool, std::move(forwarder),
                                                     options.paused.contains(target.name), end, activity));
   }

@@ -1,6 +1,7 @@
 #include "appliance/status/report_memo.h"
 
 #include <algorithm>
+#include <tuple>
 #include <utility>
 
 #include "crypto/digest.h"
@@ -54,14 +55,32 @@ void ReportMemo::save() {
   spool_.set_memo(out.bytes());
 }
 
-void ReportMemo::note_mark(std::string_view target, const HubMark& mark) {
+void ReportMemo::note_receipt(std::string_view target, std::span<const Outcome> outcomes, Path path) {
+  std::optional<HubMark> received;
+  std::uint64_t added = 0;
+  for (const Outcome& outcome : outcomes) {
+    if (outcome.mark) received = outcome.mark;
+    if (outcome.mark && !outcome.is_repeat_at_hub) ++added;
+  }
   const std::lock_guard lock(mutex_);
   const auto found = targets_.find(memo_key(target));
-  if (found == targets_.end()) return;
+  if (!received || found == targets_.end()) return;
+  HubMark mark = *received;
   std::vector<KeptMark>& marks = found->second.marks;
   const auto known = std::ranges::find_if(marks, [&](const KeptMark& kept) { return kept.mark.is_of_same_run(mark); });
-  if (known != marks.end() && known->mark.position >= mark.position) return;
-  if (known != marks.end()) marks.erase(known);
+  const auto highest = std::ranges::max_element(
+      marks, {}, [&](const KeptMark& kept) { return std::pair(kept.mark.hub == mark.hub, kept.mark.records); });
+  if (known != marks.end()) {
+    const HubMark before = known->mark;
+    if (std::tie(mark.position, mark.records) <= std::tie(before.position, before.records)) return;
+    const bool continues = mark.position > before.position && before.records == highest->mark.records;
+    mark.records = std::max(mark.records, before.records + (continues ? added : 0));
+    marks.erase(known);
+  } else if (highest != marks.end() && highest->mark.hub == mark.hub && mark.records < highest->mark.records + added) {
+    // The hub has crashed or was restored, and may have forgotten the reports of that mark. Or the receipt is old.
+    highest->reports = 0;
+    if (path == Path::link || mark.position > highest->mark.position) mark.records = highest->mark.records + added;
+  }
   marks.push_back({mark});
   if (marks.size() > kMostKeptMarks) marks.erase(std::ranges::max_element(marks, {}, &KeptMark::reports));
   save();
@@ -76,12 +95,6 @@ void ReportMemo::complete(std::string_view target, DeviceHealth& report) const {
   totals.gone += found->second.withheld;
   // Those that a hub may not have seen come first, the oldest first. The latest ones fill the rest.
   std::vector<KeptMark> marks = found->second.marks;
-  // A hub whose latest mark has fewer records than an earlier one was restored, and has forgotten any report of that.
-  for (KeptMark& kept : marks) {
-    const auto latest =
-        std::find_if(marks.rbegin(), marks.rend(), [&](const KeptMark& one) { return one.mark.hub == kept.mark.hub; });
-    if (latest->mark.records < kept.mark.records) kept.reports = 0;
-  }
   const auto reported = std::stable_partition(marks.begin(), marks.end(),
                                               [](const KeptMark& kept) { return kept.reports < kReportsOfEachMark; });
   std::ranges::stable_sort(marks.begin(), reported, {}, &KeptMark::reports);

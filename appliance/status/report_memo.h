@@ -12,10 +12,12 @@
 #include <map>
 #include <mutex>
 #include <optional>
+#include <span>
 #include <string_view>
 #include <vector>
 
 #include "forwarder/device_health.h"
+#include "forwarder/outcome.h"
 #include "spool/spool.h"
 
 namespace holdfast {
@@ -28,7 +30,9 @@ class ReportMemo {
   // `spool` outlives this. `targets` are the names of the gateway targets; what is stored about others is dropped.
   ReportMemo(Spool& spool, const std::vector<std::string>& targets);
 
-  void note_mark(std::string_view target, const HubMark& mark);
+  enum class Path : std::uint8_t { link, stick };
+  // Keeps the receipt's mark, if it has one. Its `records` then include those that the hub has confirmed and forgotten.
+  void note_receipt(std::string_view target, std::span<const Outcome> outcomes, Path path);
   // Adds the spool's id, the marks and the withheld records to the report's totals.
   void complete(std::string_view target, DeviceHealth& report) const;
   // The gateway has confirmed the report, or it is on a stick.

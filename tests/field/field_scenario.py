@@ -1,11 +1,11 @@
 """The course of one seed: first contact, the events, the end of all faults, and the final checks."""
 
-from collections.abc import Callable
+from collections.abc import Callable, Iterable
 
 from field_checks import Check, Judge, alerts_due, balance, complete_until
 from field_device import Device, Uplink
 from field_events import draw_event, repair_database
-from field_host import Json, interrupted, wait_until
+from field_host import Host, Json, interrupted, wait_until
 from field_relay import Condition
 from field_world import HOUR_S, SYNC_S, World
 from soak_producers import PATIENCE_S
@@ -20,6 +20,7 @@ class Scenario:
         self.judge = judge
         self.patience_s = patience_s
         self.drained_at = 0.0
+        self.may_have_quarantine = False
         self.fleet: dict[str, Json] = {}  # the last view
         self.obstacle = ""  # why the last wait has not ended
 
@@ -68,14 +69,16 @@ class Scenario:
         for host in list(world.awaiting_upgrade):
             world.upgrade(host)
         repair_database(world, world.hub)
-        may_have_quarantine = world.hub.table.rejected_subject is not None
+        self.may_have_quarantine = world.hub.table.rejected_subject is not None
         world.hub.table.reject(None)
         for device in world.devices:
             device.link.change(Condition.UP)
             device.start()
-        if may_have_quarantine:
-            for host in world.hosts_with_spool():
-                host.run("quarantine", "requeue", "all")
+        self.requeue(world.hosts_with_spool())
+
+    def requeue(self, hosts: Iterable[Host]) -> None:
+        for host in hosts if self.may_have_quarantine else []:
+            host.run("quarantine", "requeue", "all")
 
     def expect(self, condition: Callable[[], bool], check: Check = Check.PROGRESS) -> bool:
         holds = wait_until(condition, self.patience_s)
@@ -95,6 +98,7 @@ class Scenario:
         world = self.world
         for stick in world.used_sticks if device.has_used_stick else []:
             device.load(stick)
+            self.requeue([device])  # the stick may have brought earlier rejections
             world.gateway.carry("unload", stick)
         report = device.sync(SYNC_S)
         if not report["delivered"]:

@@ -155,9 +155,11 @@ bool SiteAccounts::check(SiteAccount& account, std::span<const HubMark> marks) c
   bool changed = false;
   std::vector<HubMark> lost;
   for (const HubMark& mark : marks) {
-    if (mark.hub != hub_ || known.covers(mark)) continue;
-    changed = true;
+    if (mark.hub != hub_) continue;
+    // The device also counts the records that this spool has forgotten.
     account.records = std::max(account.records, mark.records);
+    if (known.covers(mark)) continue;
+    changed = true;
     if (parting_of(account, mark)) {
       lost.push_back(mark);
     } else {

@@ -202,8 +202,6 @@ class GatewayTarget::Exchange {
 
   void report_outcome(std::size_t place, Outcome outcome, const Report& report) {
     if (is_accepted(outcome)) target_.reported_.delivered(window_[place].record->sequence, system_clock().monotonic());
-    if (outcome.mark && target_.device_.note_mark && std::exchange(last_mark_, outcome.mark) != outcome.mark)
-      target_.device_.note_mark(*outcome.mark);
     report(place, std::move(outcome));
   }
 
@@ -422,6 +420,7 @@ class GatewayTarget::Exchange {
       if (target_.device_.health_confirmed) target_.device_.health_confirmed(*bundle.health);
       confirm_report(bundle, std::get<std::vector<Outcome>>(outcomes));
     }
+    if (target_.device_.note_receipt) target_.device_.note_receipt(std::get<std::vector<Outcome>>(outcomes));
     return {std::move(bundle.records), nullptr, std::get<std::vector<Outcome>>(std::move(outcomes))};
   }
 
@@ -494,6 +493,7 @@ class GatewayTarget::Exchange {
       }
       // A record whose parts break the link must count as attempted, or it would always be the next test.
       if (held && end.unsent && (!is_own || end.ratio == 0)) target_.note_unsent(end.place);
+      if (target_.device_.note_receipt) target_.device_.note_receipt({&end.outcome, 1});
       report_outcome(end.place, std::move(end.outcome), report);
     }
     return !ended.empty();
@@ -563,7 +563,6 @@ class GatewayTarget::Exchange {
   std::optional<Moment> report_transfer_at_;
   Moment parts_turn_ends_{};
   Sequence newest_transfer_ = 0;
-  std::optional<HubMark> last_mark_;
   std::span<const Delivery> window_;
   std::vector<std::string> sites_{target_.options_.site};  // by the planner's group
   std::map<std::uint64_t, SentBundle> in_flight_;          // by request

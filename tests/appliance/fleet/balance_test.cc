@@ -468,26 +468,77 @@ TEST(SiteAccounts, RandomCrashesRaiseNothing_AndARestoreIsNeverUnderstated) {
   }
 }
 
-TEST(ReportedMarks, MarkThatARestoredHubHasForgotten_ComesBeforeThoseOfItsLaterRuns) {
-  SpoolWorld world;
-  ASSERT_TRUE(world.open());
-  ReportMemo memo(*world.spool, {"hub"});
-  const auto report = [&] {
+struct ModelDevice {
+  ModelDevice() {
+    EXPECT_TRUE(world.open());
+    memo.emplace(*world.spool, std::vector<std::string>{"hub"});
+  }
+  void receive(const HubMark& mark, std::size_t records, ReportMemo::Path path = ReportMemo::Path::link) {
+    Outcome outcome = accepted();
+    outcome.mark = mark;
+    memo.value().note_receipt("hub", std::vector(records, outcome), path);
+  }
+  void deliver(ModelHub& hub, std::size_t records) { receive(hub.take("pump", records), records); }
+  SpoolTotals report() {
     DeviceHealth health;
     health.stamp.emplace();
     health.totals.emplace();
-    memo.complete("hub", health);
-    memo.note_reported("hub", health);
+    memo.value().complete("hub", health);
+    memo.value().note_reported("hub", health);
     return health.totals.value_or(SpoolTotals());
-  };
-  const HubMark lost{9, 1, 109, 76}, restored{9, 2, 13, 11}, restarted{9, 3, 18, 15};
-  memo.note_mark("hub", lost);
-  report();
-  memo.note_mark("hub", restored);
-  memo.note_mark("hub", restarted);
-  const SpoolTotals totals = report();
-  EXPECT_EQ(totals.marks, (std::vector{lost, restored}));
+  }
+
+  SpoolWorld world;
+  std::optional<ReportMemo> memo;
+};
+
+TEST(ReportedMarks, MarkThatARestoredHubHasForgotten_ComesBeforeThoseOfItsLaterRuns) {
+  ModelDevice device;
+  const HubMark lost{9, 1, 109, 76};
+  device.receive(lost, 76);
+  device.report();
+  device.receive({9, 2, 13, 11}, 1);
+  device.receive({9, 3, 218, 211}, 200);
+  const SpoolTotals totals = device.report();
+  EXPECT_EQ(totals.marks, (std::vector<HubMark>{lost, {9, 2, 13, 77}}));
   EXPECT_TRUE(totals.is_partial);
+}
+
+TEST(ReportedMarks, ReceiptsOutOfOrder_AddNothing) {
+  ModelDevice device;
+  device.receive({9, 2, 40, 30}, 10);
+  device.receive({9, 2, 40, 40}, 10);  // of the same commit
+  device.receive({9, 2, 20, 20}, 10);
+  device.receive({9, 1, 10, 10}, 10, ReportMemo::Path::stick);
+  EXPECT_EQ(device.report().marks, (std::vector<HubMark>{{9, 2, 40, 40}, {9, 1, 10, 10}}));
+}
+
+TEST(ReportedMarks, SeveralRestoresOfOneBackup_GiveTheSumOfTheLosses_WithOrWithoutReportsBetween) {
+  for (unsigned seed = 1; seed <= 100; ++seed) {
+    SCOPED_TRACE(seed);
+    std::mt19937 random(seed);
+    ModelDevice device;
+    ModelHub hub;
+    std::uint16_t run = 0;
+    hub.start(++run);
+    device.deliver(hub, 13);
+    ASSERT_EQ(hub.unaccounted("pump", device.report().marks), 0U);
+    hub.save();
+    const ModelHub backup = hub;
+    std::uint64_t missing = 0;
+    for (int step = 0; step < 5; ++step) {
+      if (random() % 2 == 0) hub = backup;
+      hub.start(++run);
+      if (random() % 3 == 0) hub.unaccounted("pump", device.report().marks);
+      const std::size_t records = 1 + random() % 9;
+      device.deliver(hub, records);
+      missing += records;
+    }
+    hub = backup;
+    hub.start(++run);
+    for (int report = 0; report < 2; ++report) hub.unaccounted("pump", device.report().marks);
+    ASSERT_EQ(hub.unaccounted("pump", device.report().marks), missing);
+  }
 }
 
 TEST(BalanceWire, StaysWithinItsBytes_AndIsReadBack) {
