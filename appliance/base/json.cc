@@ -3,6 +3,7 @@
 #include <fmt/format.h>
 
 #include <algorithm>
+#include <array>
 #include <boost/json.hpp>
 #include <cmath>
 #include <concepts>
@@ -44,11 +45,13 @@ struct FromBoost {
   Json operator()(const boost::json::string& text) const { return std::string(text); }
   Json operator()(const boost::json::array& array) const {
     Json::List list;
+    list.reserve(array.size());
     for (const auto& entry : array) list.push_back(boost::json::visit(*this, entry));
     return list;
   }
   Json operator()(const boost::json::object& object) const {
     Json::Fields fields;
+    fields.reserve(object.size());
     for (const auto& entry : object) fields.emplace_back(entry.key(), boost::json::visit(*this, entry.value()));
     return fields;
   }
@@ -101,7 +104,7 @@ struct JsonText {
   }
 
   void new_line() {
-    if (pretty) out += '\n' + std::string(2 * depth, ' ');
+    if (pretty) out.append(1, '\n').append(2 * depth, ' ');
   }
 };
 
@@ -170,7 +173,9 @@ std::optional<Json> parse_json(std::string_view text) {
   boost::json::parse_options options;
   options.max_depth = kMaxDepth;
   boost::system::error_code failed;
-  const boost::json::value value = boost::json::parse({text.data(), text.size()}, failed, {}, options);
+  std::array<unsigned char, 4096> buffer{};  // enough for most documents
+  boost::json::monotonic_resource memory(buffer.data(), buffer.size());
+  const boost::json::value value = boost::json::parse({text.data(), text.size()}, failed, &memory, options);
   if (failed) return std::nullopt;
   return boost::json::visit(FromBoost{}, value);
 }

@@ -205,7 +205,7 @@ std::string fleet_value(const FleetContact& contact) {
   if (contact.by_stick) fields.emplace_back("by_stick", true);
   if (!contact.gateway_key.empty()) fields.emplace_back("gateway_key", contact.gateway_key);
   if (contact.health) {
-    append_health_fields(fields, contact.health);
+    append_health_fields(fields, contact.health.copy());
     if (contact.health->stamp) fields.emplace_back("stamp", stamp_json(*contact.health->stamp));
     if (contact.former_spool != kUnknownSpool) fields.emplace_back("former_spool", std::uint64_t{contact.former_spool});
     if (contact.health->totals) fields.emplace_back("totals", totals_json(*contact.health->totals));

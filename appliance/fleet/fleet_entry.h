@@ -13,6 +13,7 @@
 
 #include "appliance/balance/balance_entry.h"
 #include "appliance/base/alert.h"
+#include "appliance/base/heap_optional.h"
 #include "appliance/base/json.h"
 #include "forwarder/device_health.h"
 #include "spool/base/clock.h"
@@ -54,7 +55,7 @@ struct FleetProgress {
 struct FleetContact {
   std::string site;
   Nanoseconds at{0};  // since 1970, by the gateway's clock
-  std::optional<DeviceHealth> health{};
+  HeapOptional<DeviceHealth> health{};
   bool by_stick = false;
   std::string gateway_key{};  // its id in hexadecimal; empty if unknown
   // Of a report.

@@ -30,15 +30,17 @@ Json fleet_row_answer(const FleetRow& row) {
                       {"last_contact", time_or_null(row.last_contact)},
                       {"expected_by", time_or_null(row.expected_by)},
                       {"reported_at", time_or_null(row.reported_at)}};
+  constexpr std::size_t kFieldsOfARow = 32;
+  fields.reserve(kFieldsOfARow);
   append_health_fields(fields, row.health);
   append_balance_fields(fields, row);
+  fields.emplace_back("refused", json_list(row.refused));
+  fields.emplace_back("unconfirmed", json_list(row.unconfirmed));
+  fields.emplace_back("unloaded_records", row.health ? Json(row.unloaded) : Json());
+  fields.emplace_back("gateway_key", row.gateway_key.empty() ? Json() : Json(row.gateway_key));
   Json answer(std::move(fields));
   if (row.reported() != Health::ok) answer.set("health", health_name(row.reported()));
   if (row.is_unknown()) answer.set("health", Json());
-  answer.set("refused", json_list(row.refused));
-  answer.set("unconfirmed", json_list(row.unconfirmed));
-  answer.set("unloaded_records", row.health ? Json(row.unloaded) : Json());
-  answer.set("gateway_key", row.gateway_key.empty() ? Json() : Json(row.gateway_key));
   return answer;
 }
 

@@ -5,6 +5,7 @@
 #include <tuple>
 #include <unordered_map>
 #include <unordered_set>
+#include <utility>
 
 #include "appliance/fleet/alert_phrases.h"
 #include "appliance/fleet/fleet_text.h"
@@ -125,7 +126,7 @@ FleetRow make_fleet_row(const FleetMember& member, const FleetEntries& entries, 
   const FleetEntry& entry = found->second;
   if (entry.report) {
     row.reported_at = entry.report->at;
-    row.health = entry.report->health;
+    row.health = entry.report->health.copy();
   }
   row.balance = site_balance(entry.bound(), entry.balance, hubs);
   if (row.health) apply_progress(row, *row.health, entry);
@@ -255,8 +256,12 @@ FleetView make_fleet_view(std::span<const FleetMember> members, const FleetEntri
   ranks.reserve(rows.size());
   for (const FleetRow& row : rows) ranks.push_back(fleet_rank(row));
   std::ranges::sort(order, [&](std::size_t a, std::size_t b) { return ranks[a] < ranks[b]; });
-  view.rows.reserve(order.size());
-  for (const std::size_t index : order) view.rows.push_back(std::move(rows[index]));
+  // In place, because the rows of a large fleet take megabytes.
+  for (std::size_t start = 0; start < order.size(); ++start) {
+    for (std::size_t at = start, from = 0; (from = std::exchange(order[at], at)) != start && from != at; at = from)
+      std::swap(rows[at], rows[from]);
+  }
+  view.rows = std::move(rows);
   return view;
 }
 

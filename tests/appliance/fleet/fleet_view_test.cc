@@ -987,7 +987,7 @@ TEST(ContactQueue, CoalescesWrites_AndKeepsTheNewestValue) {
   queue.add("a", {"site", kNoon + 1s, health_of(2)});
   std::vector<BucketWrite> writes = queue.take(10);
   ASSERT_EQ(writes.size(), 1U);
-  EXPECT_EQ(writes[0].contact.health, health_of(2));
+  EXPECT_EQ(writes[0].contact.health.copy(), health_of(2));
 
   queue.add("a", {"site", kNoon + 61s});
   queue.add("a", {"site", kNoon + 62s, health_of(3)});
@@ -995,7 +995,7 @@ TEST(ContactQueue, CoalescesWrites_AndKeepsTheNewestValue) {
   writes = queue.take(10);
   ASSERT_EQ(writes.size(), 2U);
   EXPECT_EQ(writes[0].key, "contact.a");
-  EXPECT_EQ(writes[1].contact.health, health_of(3));
+  EXPECT_EQ(writes[1].contact.health.copy(), health_of(3));
 }
 
 class FleetBucket : public testing::Test {
