@@ -112,10 +112,10 @@ inline constexpr auto kAlertTypes = std::to_array<AlertType>({
      "crash interrupted the claiming itself. With `follow`, a file was deleted or overwritten before all the lines "
      "that holdfast had seen in it were stored.",
      DataEffect::loss},
-    {AlertGroup::source, "source_file_replaced", "a followed file was replaced while it was stopped",
-     "A followed file was replaced or removed while holdfast was stopped, and no file in the directory continues it. "
-     "Any lines that were added to it meanwhile were not read. Keep rotated files below `directory`. This loss alert "
-     "stays until it is cleared.",
+    {AlertGroup::source, "source_file_replaced", "a followed file was replaced, and lines may be missing",
+     "A followed file was replaced or removed while holdfast was stopped, or truncated just after it grew. No file in "
+     "the directory continues it, so any lines that were added meanwhile were not read. Keep rotated files below "
+     "`directory`. This loss alert stays until it is cleared.",
      DataEffect::loss},
     {AlertGroup::source, "source_file_too_large", "a dropped file is too large",
      "A file in a source's directory exceeds `max_record_bytes`, and stays there. Other files pass. The limit "

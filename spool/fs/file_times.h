@@ -19,6 +19,7 @@ struct PathStamp {
   std::int64_t changed_ns = 0;   // of the inode; a rename or a new mode changes it too
   std::uint64_t inode = 0;       // 0: unknown. It is not compared, because FAT and some shares make up new ones
   std::uint64_t links = 0;       // its names, in any directory; not compared either
+  std::int64_t born_ns = 0;      // when the inode was created; 0: unknown. Not compared either
   bool operator==(const PathStamp& other) const {
     return type == other.type && size == other.size && modified_ns == other.modified_ns &&
            changed_ns == other.changed_ns;

@@ -168,9 +168,9 @@ class PosixFile : public File, public OpenFileTimes {
   }
 
   Result<PathStamp> stamp() override {
-    struct stat about {};
-    if (::fstat(descriptor_.get(), &about) != 0) return posix_error("inspect", path_, errno, Effect::looks);
-    return stamp_of(NameType::file, about);
+    const std::optional<PathStamp> stamp = stamp_at(descriptor_.get(), "");
+    if (!stamp) return posix_error("inspect", path_, errno, Effect::looks);
+    return *stamp;
   }
 
   Result<void> truncate(std::uint64_t size) override {

@@ -7,6 +7,7 @@
 #include <cerrno>
 #include <memory>
 #include <mutex>
+#include <optional>
 #include <string>
 #include <utility>
 
@@ -70,7 +71,8 @@ class SyncPoint {
   bool failed_ = false;
 };
 
-PathStamp stamp_of(NameType type, const struct stat& about);
+// Of `name` in the directory `at`, or of `at` itself if `name` is empty. Otherwise errno has the reason.
+std::optional<PathStamp> stamp_at(int at, const std::string& name);
 
 // An open regular file.
 struct OpenedFile {

@@ -122,7 +122,7 @@ Error not_a_path(const char* verb, const std::string& path) {
 
 constexpr std::int64_t kNanosecondsPerSecond = 1'000'000'000;
 
-std::int64_t nanoseconds_of(const timespec& time) {
+std::int64_t nanoseconds_of(const auto& time) {
   constexpr std::int64_t kFarthestSecond = 9'200'000'000;  // in the years 1678 and 2261
   return std::clamp<std::int64_t>(time.tv_sec, -kFarthestSecond, kFarthestSecond) * kNanosecondsPerSecond +
          time.tv_nsec;
@@ -326,10 +326,9 @@ Result<NameInfo> PosixFileSystem::inspect(const std::string& path) {
 Result<PathStamp> PosixFileSystem::stamp(const std::string& path) {
   if (!is_inner_path(path)) return not_a_path("inspect", path);
   const Descriptor parent = open_parent(path);
-  struct stat about {};
-  if (!parent || ::fstatat(parent.get(), last_name(path).c_str(), &about, AT_SYMLINK_NOFOLLOW) != 0)
-    return failed("inspect", path, errno, Effect::looks);
-  return stamp_of(name_type(about.st_mode), about);
+  const std::optional<PathStamp> stamp = parent ? stamp_at(parent.get(), last_name(path)) : std::nullopt;
+  if (!stamp) return failed("inspect", path, errno, Effect::looks);
+  return *stamp;
 }
 
 Result<void> PosixFileSystem::set_modified(const std::string& path, std::int64_t modified_ns) {
@@ -436,9 +435,19 @@ Result<std::unique_ptr<File>> PosixFileSystem::lock(const std::string& path) {
 
 }  // namespace
 
-PathStamp stamp_of(NameType type, const struct stat& about) {
-  return {type, static_cast<std::uint64_t>(about.st_size), nanoseconds_of(about.st_mtim),
-          nanoseconds_of(about.st_ctim), about.st_ino, about.st_nlink};
+std::optional<PathStamp> stamp_at(int at, const std::string& name) {
+  constexpr int kFlags = AT_SYMLINK_NOFOLLOW | AT_NO_AUTOMOUNT | AT_EMPTY_PATH;
+  struct statx all {};
+  if (::statx(at, name.c_str(), kFlags, STATX_BASIC_STATS | STATX_BTIME, &all) == 0) {
+    return PathStamp{name_type(all.stx_mode), all.stx_size, nanoseconds_of(all.stx_mtime),
+                     nanoseconds_of(all.stx_ctime), all.stx_ino, all.stx_nlink,
+                     (all.stx_mask & STATX_BTIME) != 0 ? nanoseconds_of(all.stx_btime) : 0};
+  }
+  // Older kernels and container runtimes refuse that call.
+  struct stat about {};
+  if ((errno != ENOSYS && errno != EPERM) || ::fstatat(at, name.c_str(), &about, kFlags) != 0) return std::nullopt;
+  return PathStamp{name_type(about.st_mode), static_cast<std::uint64_t>(about.st_size), nanoseconds_of(about.st_mtim),
+                   nanoseconds_of(about.st_ctim), about.st_ino, about.st_nlink};
 }
 
 Result<std::unique_ptr<FileSystem>> open_posix_file_system(const std::string& root) {

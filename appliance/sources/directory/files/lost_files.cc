@@ -76,12 +76,12 @@ void report_replaced_files(const LossNotice& replaced, SourceStatus& status) {
   const std::string names = lost_file_names(replaced);
   status.alerts.push_back(
       {"source_file_replaced", "",
-       fmt::format("while holdfast was stopped, {}. The former content was not found",
+       fmt::format("{}. The former content was not found",
                    has_removal ? names + " was removed or replaced" : "another file replaced " + names),
        "keep rotated files below the source's directory (logrotate: `olddir`). To send one, copy it there under an "
        "unused name that `include` matches. Its stored lines may then be sent again. " +
            replaced.how_to_clear(),
-       Health::attention, true, "any lines that were added to it meanwhile were not read", std::nullopt,
+       Health::attention, true, "any lines that were added after holdfast had last read it are missing", std::nullopt,
        replaced.tally()});
 }
 

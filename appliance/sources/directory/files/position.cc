@@ -88,6 +88,7 @@ Bytes encode_file_position(const FilePosition& position) {
   }
   out.u64(static_cast<std::uint64_t>(position.copies_from_ns));
   for (const std::uint64_t* number : later_numbers_in(position)) out.u64(*number);
+  out.u64(static_cast<std::uint64_t>(position.born_ns));
   store_le(bytes.data(), crc32c(ByteView(bytes).subspan(sizeof(std::uint32_t))));
   return bytes;
 }
@@ -129,6 +130,7 @@ Result<FilePosition> decode_file_position(ByteView bytes) {
   } else {
     position.copies_from_ns = static_cast<std::int64_t>(in.u64());
     for (std::uint64_t* number : later_numbers_in(position)) *number = in.u64();
+    position.born_ns = static_cast<std::int64_t>(in.u64());
   }
   if (!in.done() || flags != 0 || !is_consistent(position)) return damaged();
   return position;

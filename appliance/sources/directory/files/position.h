@@ -9,6 +9,7 @@
 #include "appliance/intake/rows/csv_splitter.h"
 #include "crypto/digest.h"
 #include "spool/base/result.h"
+#include "spool/fs/file_times.h"
 
 namespace holdfast {
 
@@ -40,6 +41,7 @@ struct FilePosition {
   bool was_reported = false;     // as replaced, by version 1, which withdrew that later; never written
   std::int64_t created_ns = 0, missing_since_ns = 0, modified_ns = 0;
   std::int64_t copies_from_ns = 0;  // an older rotated copy of `first_path` is not read
+  std::int64_t born_ns = 0;         // of the inode, whose number is used again after a removal; 0 if it is unknown
   std::uint64_t inode = 0, size = 0, examined = 0;
   std::uint64_t archive_size = 0;  // 0 unless it is compressed. All other sizes and offsets are of its content
   RowCursor cursor;
@@ -49,6 +51,9 @@ struct FilePosition {
   std::vector<std::uint64_t> leading, recent;
 
   std::uint64_t history_end() const { return blocks * kDigestsInBlock + recent.size(); }
+  bool has_inode_of(const PathStamp& stamp) const {
+    return stamp.inode == inode && (stamp.born_ns == born_ns || stamp.born_ns == 0 || born_ns == 0);
+  }
   std::uint64_t digest(ByteView bytes) const { return short_digest(key, bytes); }
 };
 

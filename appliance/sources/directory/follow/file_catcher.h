@@ -1,7 +1,8 @@
 // Opens a file as soon as it is created under a watched path, so that it can be read even if it leaves the directory
-// before the next scan. It uses inotify. Without that, or beyond its limits, it catches nothing.
+// before the next scan. Also notices a file that grows and is truncated between two scans. It uses inotify. Without
+// that, or beyond its limits, it catches nothing.
 //
-// Threads: one calls it. It has a thread of its own, which sleeps until a file is created. Use it only on a local
+// Threads: one calls it. It has a thread of its own, which sleeps until a file changes. Use it only on a local
 // disk, because the destructor waits for that thread.
 #pragma once
 
@@ -33,9 +34,19 @@ class FileCatcher {
   void watch(const std::string& path);
   // Since the last call, the oldest first.
   std::vector<CaughtFile> take();
+  // The largest size that the file had before it became shorter, since the last call. Otherwise 0. `size` is its own.
+  std::uint64_t take_truncated_size(const std::string& path, std::uint64_t size);
 
  private:
+  struct WatchedFile {
+    std::string path;
+    std::uint64_t inode = 0, size = 0, truncated_size = 0;
+
+    void note_size(std::uint64_t now);
+  };
+
   void run();
+  void note_write(int watch);
   void catch_file(int watch, const std::string& name);
 
   const std::string root_;
@@ -43,6 +54,7 @@ class FileCatcher {
   std::mutex mutex_;
   std::map<std::pair<int, std::string>, std::string> paths_;  // by watch and name; guarded by mutex_
   std::vector<CaughtFile> caught_;                            // guarded by mutex_
+  std::map<int, WatchedFile> files_;                          // by watch; guarded by mutex_
   std::thread thread_;
 };
 

@@ -82,6 +82,7 @@ Result<bool> FollowedFile::is_in_place(FileSystem& fs) {
   const auto stamp = times_of(fs).stamp(path());
   if (!stamp) return stamp.error();
   if (stamp->type != NameType::file || stamp->inode != position_.inode) return false;
+  if (is_unread() && !position_.has_inode_of(*stamp)) return false;  // there are no anchors to show that
   if (stamp_ == *stamp && now() < recheck_at_) return true;
   const auto content = context_.contents.open(fs, path());
   if (!content) return content.error();
@@ -119,6 +120,7 @@ void FollowedFile::note_stamp(const Sighting& seen) {
   if (stamp.modified_ns != position_.modified_ns || stamp.inode != position_.inode) save_within(kSavePositionWithin);
   position_.modified_ns = stamp.modified_ns;
   position_.inode = stamp.inode;
+  position_.born_ns = stamp.born_ns;
   position_.archive_size = seen.is_archive ? stamp.size : 0;
   has_changed_ = has_changed_ || (stamp_ && *stamp_ != stamp);
   stamp_ = stamp;

@@ -64,6 +64,7 @@ class FollowedFile {
   bool is_displaced() const { return displaced_at_.has_value(); }
   // As saved by the previous run. The lowest value for a new position.
   std::int64_t modified_at_start() const { return modified_at_start_; }
+  std::int64_t born_at_start() const { return born_at_start_; }
   // Whether it was in place at some time in this run.
   bool was_seen() const { return stamp_.has_value() && !was_out_of_reach_; }
   // What happens to a closed file meanwhile is as unknown as during a stop.
@@ -76,7 +77,7 @@ class FollowedFile {
   void restart_at(const std::string& path, const Sighting& seen);
   // After restart_at(): the content is another file's, so only rows with a date and time can be known.
   void forget_former_content();
-  // After restart_at(): it changed during a stop. Unless its rows show that none is missing, that is a loss.
+  // After restart_at(): rows may have come and gone unseen. Unless its rows show that none is missing, that is a loss.
   void note_replaced();
   // If its file is still open, it is detached. Otherwise the caller reports any loss.
   void note_missing();
@@ -184,6 +185,7 @@ class FollowedFile {
   FollowContext& context_;
   FilePosition position_;
   const std::int64_t modified_at_start_ = position_.modified_ns == 0 ? INT64_MIN : position_.modified_ns;
+  const std::int64_t born_at_start_ = position_.born_ns;
   RowReader reader_{context_.options};
   std::optional<Batch> batch_;
 

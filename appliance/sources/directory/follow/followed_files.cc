@@ -26,6 +26,7 @@ constexpr std::size_t kMostNamedLinks = 16;
 constexpr std::size_t kMostOpenFollowedFiles = 128;  // each takes two descriptors
 // Copies that are renamed without a pause are then judged as they are, which may repeat rows.
 constexpr Nanoseconds kLongestUnstableTime = std::chrono::minutes(2);
+constexpr Nanoseconds kLongestHandover = std::chrono::minutes(5);  // a writer may still flush its former file
 constexpr Nanoseconds kPauseInRotation = std::chrono::milliseconds(10);
 
 bool is_read_with(const FollowedFile& file, std::size_t max) {
@@ -279,6 +280,7 @@ void FollowedFiles::place_displaced(FileSystem& fs, Listing& listing, std::span<
         has_new_inodes_ = true;
       if (file.has_unstored() && seen.size < file.position().size && !(seen.is_archive && file.departed_stamp(fs)))
         note_loss(file);
+      catcher_.take_truncated_size(file.path(), 0);
       give_path(path, file);
       if (evidence == Evidence::shorter_copy) {
         file.restart_at(path, seen);
@@ -372,7 +374,7 @@ bool FollowedFiles::may_lack_rows(const FollowedFile& file, const Listing& listi
     // A file without rows is known only by its inode and its time.
     const bool is_untouched = stamp.modified_ns == position.modified_ns && stamp.size == position.size;
     if (path == file.path() ? is_untouched || has_new_inodes_ || !is_local_disk_
-                            : is_untouched || (stamp.inode == position.inode && has_stem_of(path, file.path())))
+                            : is_untouched || (position.has_inode_of(stamp) && has_stem_of(path, file.path())))
       is_explained = true;
   }
   return !is_explained;
@@ -396,7 +398,9 @@ bool FollowedFiles::is_newest(const FollowedFile& file) {
   const FilePosition& position = file.position();
   // Otherwise the newer file may be that of another writer.
   const auto succeeds = [&](const FollowedFile& other) {
-    return has_serial_name(file.path()) ||
+    const std::int64_t born = other.born_at_start();
+    if (has_serial_name(file.path())) return born == 0 || born + kLongestHandover.count() >= position.modified_ns;
+    return differ_only_in_numbers(file.path(), other.path()) &&
            other.position().created_ns >
                std::max(position.modified_ns, position.created_ns + kCoarsestFileTime.count());
   };
@@ -442,8 +446,10 @@ void FollowedFiles::settle_without_heir(FileSystem& fs, FollowedFile& file, cons
     if (is_shorter && (*has_head || stamp->size < position.head.size) && file.awaits_upload(*stamp)) return;
     if (is_shorter || !*has_head) note_loss(file);
   }
+  // As with `copytruncate` to another directory.
+  const bool had_grown = catcher_.take_truncated_size(file.path(), stamp->size) > position.size && !departed;
   restart(fs, file, file.path(), *stamp);
-  if (may_lack) file.note_replaced();
+  if (may_lack || had_grown) file.note_replaced();
 }
 
 void FollowedFiles::restart(FileSystem& fs, FollowedFile& file, const std::string& path, const PathStamp& stamp) {

@@ -19,8 +19,8 @@ bool may_be_heir(const DirectoryOptions& options, const FollowedFile& file, cons
   if (file.is_unread() != (evidence == Evidence::inode_alone)) return false;
   const bool has_inode = stamp.inode != 0 && stamp.inode == position.inode;
   if (evidence == Evidence::inode) return has_inode;
-  if (evidence == Evidence::inode_alone) {  // weak, because a deleted file's inode is used again
-    return has_inode && has_stem_of(path, position.path) &&
+  if (evidence == Evidence::inode_alone) {  // weak without a birth time, because an inode is used again
+    return has_inode && position.has_inode_of(stamp) && has_stem_of(path, position.path) &&
            stamp.size >= (position.archive_size != 0 ? position.archive_size : position.size);
   }
   if (evidence == Evidence::same_path) return true;

@@ -56,6 +56,10 @@ bool has_serial_name(const std::string& path) {
   return std::ranges::count_if(path, is_numeral) >= kFewestSerialDigits;
 }
 
+bool differ_only_in_numbers(const std::string& path, const std::string& other) {
+  return rotation_pattern(path) == rotation_pattern(other);
+}
+
 std::string undated_directory_of(const std::string& path) {
   constexpr int kDigitsOfAYear = 4;
   std::string directory = parent_path(path);

@@ -20,6 +20,8 @@ bool has_stem_of(const std::string& path, const std::string& original);
 std::optional<std::string> without_rotation_suffix(const std::string& path);
 // True for "data_001.csv" and "20260301.log", but not for "pump1.log".
 bool has_serial_name(const std::string& path);
+// Whether the paths are equal but for their digits and a compression's suffix.
+bool differ_only_in_numbers(const std::string& path, const std::string& other);
 // The same for "2026/03/01/log" and "2026/03/02/log", but not for "pump1/log" and "pump2/log".
 std::string undated_directory_of(const std::string& path);
 

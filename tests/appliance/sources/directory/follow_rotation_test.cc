@@ -236,6 +236,65 @@ TEST_F(FollowRotation, RemovalDuringAStop_IsReportedBesideTheNewerFileOfAnotherW
   EXPECT_TRUE(catch_up_finds_loss());
 }
 
+TEST_F(FollowRotation, RemovalDuringAStop_IsReportedIfTheNumberedFileBesideItWasWrittenAtTheSameTime) {
+  for (const auto& [name, ahead] : {std::pair("sensor101", 1h), std::pair("sensor102", 2h)}) {
+    append(name, std::string(name) + '\n');
+    const PathStamp stamp = *times_of(*files).stamp(name);
+    if (stamp.born_ns == 0) GTEST_SKIP() << "the file system has no birth times";
+    ASSERT_TRUE(times_of(*files).set_modified(name, stamp.born_ns + Nanoseconds(ahead).count()).ok());
+  }
+  run_again();
+  remove("sensor101");
+  start();
+  EXPECT_TRUE(catch_up_finds_loss());
+}
+
+TEST_F(FollowRotation, EmptyFileThatIsCreatedAnewDuringAStop_IsReported_EvenWithItsInode) {
+  log("");
+  const std::int64_t born = times_of(*files).stamp("log")->born_ns;
+  if (born == 0) GTEST_SKIP() << "the file system has no birth times";
+  run_again();
+  log("one\n");
+  ASSERT_TRUE(eventually([&] {  // file times advance in steps
+    remove("log");
+    log("two\n");
+    return times_of(*files).stamp("log")->born_ns != born;
+  }));
+  start();
+  EXPECT_TRUE(catch_up_finds_loss());
+  EXPECT_EQ(stored, "two\n");
+}
+
+TEST_F(FollowRotation, GrowthAndTruncationBetweenScans_IsReported_UnlessTheFileKeepsTheRows) {
+  options.directory = full_path("");
+  log(readings(1, 9));
+  after();
+  int last = 9;
+  // A step is repeated until the kernel's event for it has been handled before the next one.
+  const auto grow_then = [&](const std::function<bool()>& truncate) {
+    bool has_grown = false;
+    return eventually(
+        [&] {
+          has_grown = !has_grown;
+          if (has_grown) ++last, log(readings(last, last));
+          return !has_grown && truncate();
+        },
+        1min, 50ms);
+  };
+  EXPECT_TRUE(grow_then([&] {
+    write("log", readings(last - 4, last));
+    return after() == readings(last, last);
+  }));
+  EXPECT_EQ(alerts(), "");
+  EXPECT_TRUE(grow_then([&] {
+    write("log", "");
+    after();
+    ++last, log(readings(last, last));
+    after();
+    return has_alert("source_file_replaced");
+  }));
+}
+
 TEST_F(FollowRotation, SymbolicLink_IsNamedInAnAlert) {
   options.include = {"*.csv"};
   std::filesystem::create_symlink(outside.path() + "/level.csv", full_path("level.csv"));

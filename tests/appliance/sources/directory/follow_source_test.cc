@@ -345,8 +345,7 @@ TEST(FollowSource, FileThatLeavesTheDirectoryDuringAStop_IsReported) {
     logs.remove("a.log");
     logs.write("a.log", successor);
     EXPECT_EQ(logs.after(), successor);
-    EXPECT_TRUE(logs.has_alert("source_file_replaced: while holdfast was stopped, another file replaced a.log."))
-        << logs.alerts();
+    EXPECT_TRUE(logs.has_alert("source_file_replaced: another file replaced a.log.")) << logs.alerts();
     logs.kill();
     logs.after(48h);
     EXPECT_TRUE(logs.has_alert("source_file_replaced")) << logs.alerts();
