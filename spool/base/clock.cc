@@ -17,14 +17,11 @@ Nanoseconds read_clock(clockid_t id) {
   return std::chrono::seconds(now.tv_sec) + Nanoseconds(now.tv_nsec);
 }
 
-// chrony without `rtcsync` leaves STA_UNSYNC set, but keeps the error estimate below the kernel's limit.
 bool kernel_trusts_wall_clock() {
-  constexpr long kUnsynchronisedErrorUs = 16'000'000;
   timex question{};
   const int state = ::adjtimex(&question);
-  if (state == -1) return false;
-  const bool has_estimate = question.maxerror > 0 && question.maxerror < kUnsynchronisedErrorUs;
-  return has_estimate || (state != TIME_ERROR && (question.status & STA_UNSYNC) == 0);
+  return state != -1 && shows_synchronised_clock(state != TIME_ERROR && (question.status & STA_UNSYNC) == 0,
+                                                 question.maxerror, question.esterror);
 }
 
 // A step of the clock ends the validity of the kernel's answer, as the passing of time does.
@@ -54,6 +51,16 @@ class SystemClock : public Clock {
 };
 
 }  // namespace
+
+// chrony without `rtcsync` leaves STA_UNSYNC set, but keeps the error estimate below the kernel's limit. ntpsec 1.2.2
+// starts without a server by setting both errors to 16, to which the kernel adds 500 each second.
+bool shows_synchronised_clock(bool has_status, std::int64_t max_error_us, std::int64_t estimated_error_us) {
+  constexpr std::int64_t kUnsynchronisedErrorUs = 16'000'000, kInitialErrorUs = 16, kErrorPerSecondUs = 500;
+  if (estimated_error_us == kInitialErrorUs &&
+      (max_error_us % kErrorPerSecondUs == kInitialErrorUs || max_error_us >= kUnsynchronisedErrorUs))
+    return false;
+  return has_status || (max_error_us > 0 && max_error_us < kUnsynchronisedErrorUs);
+}
 
 const Clock& system_clock() {
   return system_clock(false);

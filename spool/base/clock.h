@@ -32,6 +32,9 @@ const Clock& system_clock();
 // With `trust_clock`, any date since 2020 is trusted.
 const Clock& system_clock(bool trust_clock);
 
+// Judges the answer of adjtimex(2). `has_status`: its state and flags say so.
+bool shows_synchronised_clock(bool has_status, std::int64_t max_error_us, std::int64_t estimated_error_us);
+
 // Differs after each boot. Empty if it cannot be read.
 std::string system_boot_id();
 

@@ -42,10 +42,18 @@ TEST(SystemClock, Wall_IsTheKernels) {
 TEST(SystemClock, TheWallClock_IsTrustedWhenTheKernelSaysSo) {
   timex question{};
   const int state = ::adjtimex(&question);
-  const bool has_estimate = question.maxerror > 0 && question.maxerror < 16'000'000;
-  const bool trusted = state != -1 && (has_estimate || (state != TIME_ERROR && (question.status & STA_UNSYNC) == 0));
+  const bool has_status = state != TIME_ERROR && (question.status & STA_UNSYNC) == 0;
+  const bool trusted = state != -1 && shows_synchronised_clock(has_status, question.maxerror, question.esterror);
   EXPECT_EQ(system_clock().wall().trusted, trusted);
   EXPECT_EQ(system_clock().wall().trusted, trusted);
+}
+
+TEST(SystemClock, NtpdWithoutAServer_IsNotTrusted) {
+  for (const std::int64_t max_error : {16, 516, 43'200'016 % 16'000'000, 16'000'000})
+    EXPECT_FALSE(shows_synchronised_clock(true, max_error, 16)) << max_error;
+  EXPECT_TRUE(shows_synchronised_clock(true, 23'740, 16)) << "ntpd with a server";
+  EXPECT_TRUE(shows_synchronised_clock(false, 50'000, 200)) << "chrony without rtcsync";
+  EXPECT_FALSE(shows_synchronised_clock(false, 16'000'000, 16'000'000));
 }
 
 TEST(SystemClock, ManyThreads_MayAsk) {
