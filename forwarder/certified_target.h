@@ -47,6 +47,9 @@ struct CertifiedTarget {
   // once; may be empty.
   std::function<Result<std::vector<Condition>>(const DueRecord& record)> conditions;
   std::vector<Provocation> provocations;
+  // Set if records with different keys can describe one effect. Returns copies of the record that are about its effect,
+  // each with another value that must not differ.
+  std::function<std::vector<DueRecord>(const DueRecord& record)> with_other_values;
 };
 
 }  // namespace holdfast

@@ -35,6 +35,7 @@ class Certification {
       ask_conditions();
       try_out("in_the_end", check_in_the_end);
       try_out("other_content", check_other_content);
+      if (trial_.about().with_other_values) try_out("same_effect", check_same_effect);
     }
     add_findings();
     remove();

@@ -211,4 +211,32 @@ Judgement check_other_content(Trial& trial) {
                                 (other.rejected ? "rejected" : "treated as a duplicate"));
 }
 
+Judgement check_same_effect(Trial& trial) {
+  constexpr std::size_t kMostValuesTried = 8;
+  const TrialBatch first = trial.make_records("same_effect", 1);
+  const auto target = trial.make_target();
+  const auto under_new_key = [&](DueRecord record) {
+    record.key = trial.make_record("same_effect")->key;
+    return TrialBatch{std::make_shared<const DueRecord>(std::move(record))};
+  };
+  for (const TrialBatch& batch : {first, under_new_key(*first.front())}) {
+    const Carried carried = trial.carry(target, batch);
+    if (!carried.all()) return judge_untaken(trial, carried);
+  }
+  const Judgement once = trial.judge(first, "");
+  if (once.verdict != Proof::passed) return once;
+  std::vector<DueRecord> others = trial.about().with_other_values(*first.front());
+  if (others.empty())
+    return {Proof::conditional, "no column is compared, so safe only if different operations never share an effect key"};
+  for (DueRecord& other : std::span(others).first(std::min(others.size(), kMostValuesTried))) {
+    const Attempt attempt = trial.deliver(target, under_new_key(std::move(other)));
+    if (!attempt.returned) return judge_late();
+    if (attempt.accepted(0))
+      return {Proof::failed, "a record with a known effect key and other values was confirmed, but not stored"};
+    if (attempt.outcomes[0].value_or(accepted()).reason == Reason::exists_otherwise)
+      return trial.judge(first, "two equal records had one effect, and one with other values was rejected");
+  }
+  return {Proof::conditional, "two equal records had one effect; no other value that the table accepts was found"};
+}
+
 }  // namespace holdfast

@@ -25,5 +25,7 @@ std::span<const Check> fault_checks();   // certification_faults.cc: what a bad 
 Judgement check_in_the_end(Trial& trial);
 // Another record under a key that it has. Last, for what was confirmed need not be there afterwards.
 Judgement check_other_content(Trial& trial);
+// Further records about one effect: an equal one has none, and one with other values is rejected.
+Judgement check_same_effect(Trial& trial);
 
 }  // namespace holdfast

@@ -452,6 +452,11 @@ void ConfigTable::each(std::string_view key, const Read& read) {
   }
 }
 
+bool ConfigTable::has_array(std::string_view key) {
+  const toml::node* node = inside_->find(key);
+  return node != nullptr && node->is_array();
+}
+
 bool ConfigTable::inner(std::string_view key, const Read& read) {
   const toml::node* node = inside_->find(key);
   if (node == nullptr || !node->is_table()) return false;

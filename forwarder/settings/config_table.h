@@ -47,6 +47,7 @@ class ConfigTable {
   const KeyLines& lines() const;
   // Also makes the key a known one.
   bool has(std::string_view key);
+  bool has_array(std::string_view key);
   // At the key's own line, or at the table's where there is no such key; `other` as Findings has it.
   void complain(std::string_view key, const std::string& text, std::string_view other = {});
   void warn(std::string_view key, const std::string& text);

@@ -1,6 +1,7 @@
 // Any bytes as a time, as a value for an array or range column, and as the stored counts of filled columns.
 #include "crypto/text.h"
 #include "forwarder/targets/sql/checks/sql_fill_watch.h"
+#include "forwarder/targets/sql/model/sql_compare.h"
 #include "forwarder/targets/sql/model/sql_dialect.h"
 #include "forwarder/targets/sql/model/sql_fit.h"
 #include "forwarder/targets/sql/model/sql_time.h"
@@ -57,6 +58,16 @@ void check_json_array(std::string_view text) {
   CHECK(value.own.starts_with('{') && is_utf8(value.own) && value.own.find('\0') == std::string::npos);
 }
 
+// The text's halves, as a value that is sent and one that is stored.
+void check_comparison(std::string_view text) {
+  const std::string sent(text.substr(0, text.size() / 2)), stored(text.substr(sent.size()));
+  for (const char* declaration : {"jsonb", "timestamp(3)", "numeric(6,2)", "real", "char(9)"}) {
+    const SqlType type = parse_sql_type(declaration);
+    CHECK(is_stored_as(postgres_dialect(), type, sql_text(sent), sent));
+    CHECK(!is_stored_as(postgres_dialect(), type, sql_text(sent), stored) || !stored.empty() || sent.empty());
+  }
+}
+
 struct FuzzedState : TargetStateStore {
   std::string text;
   std::string read() const override { return text; }
@@ -83,6 +94,7 @@ extern "C" int LLVMFuzzerTestOneInput(const std::uint8_t* data, std::size_t size
   holdfast::check_time_text(text);
   holdfast::check_time_literal(text);
   holdfast::check_json_array(text);
+  holdfast::check_comparison(text);
   holdfast::check_fill_counts(text);
   return 0;
 }

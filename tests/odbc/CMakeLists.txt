@@ -9,10 +9,10 @@ add_dependencies(holdfast_test_support h2_driver)
 
 # These cases run a second time, through Debian's ODBC drivers.
 set(cases_target "*Inbox_Claims*:*.Insert*:*.Append*:*.Upsert*:*EveryKind*:*Poison*:*Altered*:*Beyond*:*NoColumn*")
-set(cases_value "*EverySource*:*Json*:*TimeZone*")
+set(cases_value "*EverySource*:*EveryType*:*Json*:*TimeZone*")
 set(cases_fault "*AnswerIsLost*:*GaveUp*:*WithinTheLimit/Postgres:*WrongPassword*:*MissingDatabase*:*TheNameAnd*")
 set(cases_deployment "Mysql.ServerDefaults*:*RowThatA*/Direct:*RefusedLogin*/Direct")
-set(cases_rows "*EveryMode*:*Conflict*:*ReadBack*")
+set(cases_rows "*EveryMode*:*Conflict*:*ReadBack*:*Tills*")
 foreach(suite target value rows fault deployment)
   set(program forwarder_sql_${suite}_test)
   add_entry(${program}_odbc ${program} ARGUMENTS --gtest_filter=${cases_${suite}} LABELS repeat

@@ -8,6 +8,7 @@
 #include <string_view>
 
 #include "crypto/text.h"
+#include "forwarder/targets/sql/model/sql_compare.h"
 #include "forwarder/targets/sql/model/sql_schema.h"
 #include "forwarder/targets/sql/checks/sql_sequence_watch.h"
 #include "forwarder/targets/sql/model/sql_statement.h"
@@ -46,6 +47,7 @@ class Transaction {
         inbox_(into_inbox(table_, layout_.inbox_digest)),
         into_(into_table(table_, layout_)),
         order_(column_order(table_, layout_)),
+        compared_(compared_columns(table_)),
         rows_(batch.rows) {
     for (const SqlRow& row : rows_) {
       first_item_.push_back(rows_.size() + items_.size());
@@ -93,7 +95,7 @@ class Transaction {
     }
     if (partly_rejected_) {
       HOLDFAST_TRY(roll_back());
-      return SqlCarried(SqlMeaning{SqlBlame::one, rejected(Reason::exists_otherwise)});
+      return SqlCarried(SqlMeaning{SqlBlame::one, *partly_rejected_});
     }
     if (!refusal_) return error;
     SqlMeaning meaning = meaning_of(dialect_, *refusal_, into_.columns, layout_.last_serial);
@@ -152,7 +154,8 @@ class Transaction {
   }
   bool is_one_statement() const {
     if (layout_.count_rows || connection_.always_begins()) return false;
-    if (table_.rows && digest_in_table()) return false;  // judge_records() may have to roll back
+    // judge_records() may have to roll back.
+    if (table_.rows && (digest_in_table() || !compared_.empty())) return false;
     if (table_.mode == SqlMode::inbox || !fits_a_statement(into_.columns.size())) return false;
     return table_.mode != SqlMode::upsert || turns().size() == 1;
   }
@@ -188,6 +191,7 @@ class Transaction {
         if (!holdings.ok()) return holdings.error();
         outcomes_.resize(rows_.size() + items_.size(), accepted());
         judge(*holdings, effect_key, all, digest_in_table());
+        HOLDFAST_TRY(compare_duplicates(all));
         return table_.rows ? judge_records() : Result<void>();
       }
       case SqlMode::append:
@@ -229,14 +233,20 @@ class Transaction {
       } else if (!wrote && !items.empty()) {
         outcomes_[record] = items.front();
       }
-      partly_rejected_ = wrote && std::ranges::count(items, OutcomeKind::rejected, &Outcome::kind) > 0;
-      if (partly_rejected_) return Error{ErrorKind::unavailable, "a rejected record has written rows"};
+      const auto rejection = std::ranges::find(items, OutcomeKind::rejected, &Outcome::kind);
+      if (wrote && rejection != items.end()) return undo_for(*rejection);
     }
     outcomes_.resize(rows_.size());
     return {};
   }
 
-  // Only what was claimed now goes on to the effect. Another message may have had the effect already: its own is done.
+  Result<void> undo_for(const Outcome& rejection) {
+    partly_rejected_ = rejection;
+    return Error{ErrorKind::unavailable, "a rejected record has written rows"};
+  }
+
+  // Only what was claimed now goes on to the effect. Another message may have had the effect already. If that said
+  // something else, the claim must not stay, or the record would count as a repeat when it is requeued.
   Result<void> claim_in_inbox(const Places& all) {
     const auto holdings = insert_new(inbox_, kInboxKey, delivery_key, all, layout_.inbox_digest);
     if (!holdings.ok()) return holdings.error();
@@ -245,10 +255,92 @@ class Transaction {
     for (const std::size_t place : all) {
       if (outcomes_[place].kind == OutcomeKind::delivered) fresh.push_back(place);
     }
-    fresh = in_table(std::move(fresh));
-    if (!table_.effect_key) return insert(fresh);
-    const auto effects = insert_new(into_, table_.effect_column, effect_key, fresh, false);
-    return effects.ok() ? Result<void>() : effects.error();
+    const Places written = in_table(fresh);
+    if (!table_.effect_key) return insert(written);
+    const auto effects = insert_new(into_, table_.effect_column, effect_key, written, false);
+    if (!effects.ok()) return effects.error();
+    if (compared_.empty()) return {};
+    outcomes_.resize(rows_.size() + items_.size(), accepted());
+    for (const std::size_t place : written) {
+      if (effects->at(row_at(place).effect).claimed_by != place && !routed_.contains(place)) outcomes_[place] = harmless_duplicate();
+    }
+    // Without a digest, the claim of a repeat does not show that it is the same message.
+    HOLDFAST_TRY(compare_duplicates(layout_.inbox_digest || table_.rows ? written : all));
+    for (const std::size_t place : written) {
+      if (outcomes_[place].kind == OutcomeKind::rejected) return undo_for(outcomes_[place]);
+    }
+    const auto is_duplicate = [&](std::size_t place) { return outcomes_[place].kind == OutcomeKind::duplicate; };
+    for (const std::size_t record : fresh) {
+      const Places own = in_table({record});
+      if (!own.empty() && std::ranges::all_of(own, is_duplicate)) outcomes_[record] = outcomes_[own.front()];
+    }
+    outcomes_.resize(rows_.size());
+    return {};
+  }
+
+  // Rejects the duplicates whose stored rows have other values.
+  Result<void> compare_duplicates(Places places) {
+    if (compared_.empty()) return {};
+    std::erase_if(places, [&](std::size_t place) { return outcomes_[place].kind != OutcomeKind::duplicate; });
+    return in_parts(places, into_, [&](const Places& part) -> Result<void> {
+      std::vector<SqlValue> keys;
+      for (const std::size_t place : part) keys.push_back(lent_text(row_at(place).effect));
+      HOLDFAST_TRY(ask(contents_statement(dialect_, table_, layout_, part.size()), std::move(keys)));
+      std::map<std::string, std::vector<SqlCell>> stored;
+      for (auto& row : rows_back_.rows) stored.emplace(row.at(0).value_or(""), row);
+      std::vector<Difference> differences;
+      for (const std::size_t place : part) {
+        const auto row = stored.find(row_at(place).effect);
+        // A trigger has moved it, or a policy hides it.
+        if (row == stored.end()) outcomes_[place].harmless = outcomes_[place].harmless && layout_.count_rows;
+        for (std::size_t n = 0; row != stored.end() && n < compared_.size(); ++n) {
+          const std::size_t column = compared_[n];
+          const SqlCell& cell = row->second.at(n + 1);
+          if (!is_stored_as(dialect_, layout_.types.at(column), row_at(place).values[column], cell))
+            differences.push_back({place, column, &cell});
+        }
+      }
+      return reject_different(differences);
+    });
+  }
+
+  struct Difference {
+    std::size_t place = 0, column = 0;
+    const SqlCell* stored = nullptr;
+  };
+
+  // Where the server can say how it would spell a value, it has the last word.
+  Result<void> reject_different(std::vector<Difference> differences) {
+    constexpr std::ptrdiff_t kMostCasts = 1000;  // PostgreSQL returns at most 1,664 columns
+    const auto reject = [&](const Difference& one) {
+      if (outcomes_[one.place].kind == OutcomeKind::rejected) return;
+      outcomes_[one.place] = rejected(
+          Reason::exists_otherwise,
+          "column " + table_.columns[one.column].name + ": the row with this effect key has another value; add a source "
+          "such as \"site\" to effect_key if these are different operations, or else list the column in may_differ");
+    };
+    std::erase_if(differences, [&](const Difference& one) {
+      const SqlType::Kind kind = layout_.types[one.column].kind;
+      const bool is_certain = !dialect_.traits().casts_to_column_types || kind == SqlType::Kind::text || !*one.stored ||
+                              row_at(one.place).values[one.column].form != SqlValue::Form::text;
+      if (is_certain) reject(one);
+      return is_certain;
+    });
+    for (std::span<const Difference> rest(differences); !rest.empty();) {
+      const auto part = rest.first(static_cast<std::size_t>(std::min(kMostCasts, std::ssize(rest))));
+      rest = rest.subspan(part.size());
+      std::vector<const SqlType*> types;
+      std::vector<SqlValue> values;
+      for (const Difference& one : part) {
+        types.push_back(&layout_.types[one.column]);
+        values.push_back(sql_lent(row_at(one.place).values[one.column]));
+      }
+      HOLDFAST_TRY(ask(casts_statement(dialect_, types), std::move(values)));
+      for (std::size_t n = 0; n < part.size(); ++n) {
+        if (rows_back_.rows.at(0).at(n) != *part[n].stored) reject(part[n]);
+      }
+    }
+    return {};
   }
 
   // Of the two that are behind one key.
@@ -380,6 +472,7 @@ class Transaction {
     const bool routed = stored == 0 && (part.size() == 1 ? *after > *before : *after == *before + part.size());
     discarded_ = stored < part.size() && !routed;
     if (discarded_) return Error{ErrorKind::unavailable, "a row was discarded"};
+    if (routed) routed_.insert(part.begin(), part.end());
     rows_back_ = std::move(answer);
     return {};
   }
@@ -533,11 +626,13 @@ class Transaction {
   const SqlInto inbox_;
   const SqlInto into_;
   const std::vector<std::size_t> order_;  // of the columns' values
+  const std::vector<std::size_t> compared_;
   const std::span<const SqlRow> rows_;
   std::vector<const SqlRow*> items_;
   Places first_item_;             // by record
-  bool partly_rejected_ = false;  // a record has both new items and conflicting ones
+  std::optional<Outcome> partly_rejected_;  // of a record that has written its claim, or some of its items
   std::vector<Outcome> outcomes_;
+  std::set<std::size_t> routed_;  // a trigger has written these to another table
   SqlRows rows_back_;
   std::optional<SqlRefusal> refusal_;
   std::size_t other_bytes_ = 0;  // of the other tables' rows in this transaction

@@ -16,6 +16,7 @@
 #include "forwarder/targets/sql/sql_preview.h"
 #include "forwarder/targets/sql/checks/sql_privileges.h"
 #include "forwarder/targets/sql/sql_readback.h"
+#include "forwarder/targets/sql/sql_test_key.h"
 #include "forwarder/targets/sql/model/sql_row.h"
 #include "forwarder/targets/sql/model/sql_schema.h"
 #include "forwarder/targets/sql/model/sql_session.h"
@@ -310,7 +311,21 @@ void read_columns(ConfigTable& in, SqlTable& table) {
   }
 }
 
-std::optional<EffectKey> read_effect_key(ConfigTable& in) {
+void read_effect_parts(ConfigTable& in, SqlTable& table) {
+  ConfigTable::Texts sources;
+  in.texts("effect_key", sources, source_rule, R"(is empty; list column sources, like ["site", "field:id"])");
+  for (const std::string& text : sources) {
+    const SqlColumn& part = table.effect_parts.emplace_back(column_from(table.effect_column, text));
+    if (part.uses_item())
+      in.complain("effect_key", '"' + text + "\" is not needed: each row's key also has its element's index or name");
+  }
+}
+
+std::optional<EffectKey> read_effect_key(ConfigTable& in, SqlTable& table) {
+  if (in.has_array("effect_key")) {
+    read_effect_parts(in, table);
+    return EffectKey();
+  }
   IdentityRule rule;
   if (in.inner("effect_key", [&](ConfigTable& inside) { inside.field_path("payload_field", rule.field); })) {
     rule.strategy = Strategy::payload_field;
@@ -373,6 +388,22 @@ void read_update_columns(ConfigTable& in, SqlTable& table) {
   if (names.empty()) table.mode = SqlMode::insert_ignore;
 }
 
+const char* column_or_all_rule(std::string_view value) {
+  return value == "*" ? nullptr : column_rule(value);
+}
+
+void read_may_differ(ConfigTable& in, SqlTable& table) {
+  ConfigTable::Texts names;
+  in.texts("may_differ", names, column_or_all_rule, nullptr);
+  if (!names.empty() && (!table.effect_key || (table.mode != SqlMode::inbox && table.mode != SqlMode::insert_ignore)))
+    return in.complain("may_differ", R"(requires mode "insert_ignore", or mode "inbox" with an effect_key)", "mode");
+  for (const std::string& name : names) {
+    if (name != "*" && find_column(table, name) == nullptr)
+      in.complain("may_differ", '"' + name + "\" is not listed in columns", "columns");
+    for (SqlColumn& column : table.columns) column.may_differ = column.may_differ || name == "*" || name == column.name;
+  }
+}
+
 SqlTable read_table(ConfigTable& in) {
   SqlTable table;
   bool allow_duplicates = false;
@@ -387,7 +418,7 @@ SqlTable read_table(ConfigTable& in) {
                       {"insert", SqlMode::insert},
                       {"append", SqlMode::append}});
   in.text("inbox", table.inbox, table_rule);
-  table.effect_key = read_effect_key(in);
+  table.effect_key = read_effect_key(in, table);
   if (!table.effect_key && is_keyed(table.mode)) table.effect_key = EffectKey();
   in.text("effect_column", table.effect_column, column_rule);
   in.text("version_column", table.version_column, column_rule);
@@ -397,6 +428,7 @@ SqlTable read_table(ConfigTable& in) {
   read_local_times(in, table);
   check_table(in, table, allow_duplicates);
   read_update_columns(in, table);
+  read_may_differ(in, table);
   return table;
 }
 
@@ -409,6 +441,7 @@ enum class Use : std::uint8_t { none, some, required };
 
 Use use_of(const SqlTable& table) {
   const bool effect = table.effect_key && *table.effect_key && is_of_payload(**table.effect_key);
+  if (std::ranges::any_of(table.effect_parts, &SqlColumn::needs_payload)) return Use::required;
   const bool required =
       std::ranges::any_of(table.columns, [](const SqlColumn& one) { return one.required && one.needs_payload(); });
   if (effect || required || table.rows) return Use::required;
@@ -503,6 +536,13 @@ bool has(const SqlTable& table, ColumnSource source) {
 // The rows of a table that keeps everything can be told apart by a column of the key alone.
 bool hides_its_copies(const SqlTable& table) {
   return table.mode == SqlMode::append && !has(table, ColumnSource::key);
+}
+
+// An upsert replaces a row by design.
+bool has_own_effect_key(const SqlTable& table) {
+  const bool lists_key = std::ranges::count(table.effect_parts, ColumnSource::key, &SqlColumn::source) > 0;
+  return (table.effect_key.value_or(EffectKey()) || (!table.effect_parts.empty() && !lists_key)) &&
+         (table.mode == SqlMode::inbox || table.mode == SqlMode::insert_ignore);
 }
 
 // A read may scan the whole table and is not retried, so limits that were shortened for inserts do not apply to it.
@@ -623,6 +663,11 @@ CertifiedTarget SqlTargetFactory::for_certification(const std::string& subject) 
     target.provocations.push_back(
         {"unencodable", make_no_text, OutcomeKind::rejected, "a payload that is not UTF-8 is rejected before sending"});
   target.stores_by_key = table && options_.tables[*table].mode != SqlMode::append;
+  if (table && has_own_effect_key(options_.tables[*table])) {
+    target.with_other_values = [table = options_.tables[*table]](const DueRecord& record) {
+      return with_other_values(table, record);
+    };
+  }
   const SqlServer& server = options_.server;
   const bool is_socket = server.host.starts_with('/');
   // A certificate that MariaDB's library compares with the name of the proxy says nothing of the server.

@@ -97,35 +97,30 @@ class SqlReadback : public KeyedReadback, public RemovalForecast {
   }
 
   Result<void> make_unique_key(DueRecord& record, std::string_view run) const override {
-    const IdentityRule* rule = effect_rule(record);
-    if (rule != nullptr) HOLDFAST_TRY(set_test_key(*rule, run, record));
     const auto number = table_for(options_.tables, record.envelope.subject);
+    if (number) HOLDFAST_TRY(set_test_key(options_.tables[*number], run, record));
     if (!number || !options_.tables[*number].rows) return {};
     return set_test_items(*options_.tables[*number].rows, run, record);
   }
 
   std::vector<DueRecord> with_each_key(const DueRecord& record, std::string_view run) const override {
-    const IdentityRule* rule = effect_rule(record);
-    return rule != nullptr ? with_each_test_key(*rule, run, record) : std::vector<DueRecord>{record};
+    const EffectKey rule = effect_rule(record);
+    return rule ? with_each_test_key(*rule, run, record) : std::vector<DueRecord>{record};
   }
 
   std::string key_advice(const DueRecord& record) const override {
-    const IdentityRule* rule = effect_rule(record);
-    if (rule == nullptr || rule->strategy != Strategy::payload_field) return "";
+    const EffectKey rule = effect_rule(record);
+    if (!rule || rule->strategy != Strategy::payload_field) return "";
     return "the field \"" + rule->field.text +
            "\" holds a generated value (about 50 characters, a UUID or a negative 64-bit integer); if a column or "
            "constraint refuses that, certify a copy of the table that accepts it";
   }
 
  private:
-  // Null if the record's table has no effect key, or uses the idempotency key for it.
-  const IdentityRule* effect_rule(const DueRecord& record) const {
+  // Empty if the record's table has no effect key, or uses the idempotency key for it.
+  EffectKey effect_rule(const DueRecord& record) const {
     const auto number = table_for(options_.tables, record.envelope.subject);
-    if (!number) return nullptr;
-    const std::optional<EffectKey>& key = options_.tables[*number].effect_key;
-    if (!key) return nullptr;
-    const EffectKey& rule = *key;
-    return rule ? &*rule : nullptr;
+    return number ? test_key_rule(options_.tables[*number]) : std::nullopt;
   }
 
   std::string name(const std::string& of) const { return quoted(dialect_, of); }

@@ -8,6 +8,7 @@
 #include "crypto/digest.h"
 #include "forwarder/certification_mark.h"
 #include "forwarder/encoding/json_string.h"
+#include "forwarder/targets/sql/model/sql_compare.h"
 #include "forwarder/targets/sql/model/sql_items.h"
 #include "spool/base/ascii.h"
 #include "spool/record/payload_field.h"
@@ -88,7 +89,72 @@ Result<void> set_test_field(const FieldPath& path, std::string_view run, DueReco
                   path.text, why.empty() ? "the payload is not a JSON object" : why)};
 }
 
+const SqlColumn* generated_part(const SqlTable& table) {
+  const SqlColumn* generated = nullptr;
+  for (const SqlColumn& part : table.effect_parts) {
+    if (part.source == ColumnSource::field || part.source == ColumnSource::header) generated = &part;
+  }
+  return generated;
+}
+
+// A changed digit keeps most values valid for their column. Nothing if there is no place for another value.
+std::optional<std::string> with_other_field(const FieldPath& path, std::string json) {
+  const auto written = field_as_written(path, as_bytes(json));
+  if (!written) {
+    const std::size_t end = json.rfind('}');
+    if (end == std::string::npos || path.keys.empty()) return std::nullopt;
+    json.insert(end, ',' + test_key_member(path, "1"));
+    return field_as_written(path, as_bytes(json)) ? std::optional(json) : std::nullopt;
+  }
+  std::string value(*written);
+  const std::size_t digit = value.find_first_of("0123456789");
+  if (digit != std::string::npos) {
+    value[digit] = value[digit] == '1' ? '2' : '1';
+  } else if (value.starts_with('"')) {
+    value = value == R"("x")" ? R"("y")" : R"("x")";
+  } else {
+    value = value == "true" ? "0" : "1";
+  }
+  return json.replace(static_cast<std::size_t>(written->data() - json.data()), written->size(), value);
+}
+
 }  // namespace
+
+EffectKey test_key_rule(const SqlTable& table) {
+  const SqlColumn* part = generated_part(table);
+  if (part == nullptr || part->source != ColumnSource::field) return table.effect_key.value_or(EffectKey());
+  return IdentityRule{.strategy = Strategy::payload_field, .field = part->field};
+}
+
+Result<void> set_test_key(const SqlTable& table, std::string_view run, DueRecord& record) {
+  if (const EffectKey rule = test_key_rule(table)) return set_test_key(*rule, run, record);
+  if (const SqlColumn* part = generated_part(table)) {
+    record.envelope.headers.push_back({part->header, test_key_value(TestKeyForm::text, run, record).text});
+  } else if (!table.effect_parts.empty() &&
+             std::ranges::count(table.effect_parts, ColumnSource::key, &SqlColumn::source) == 0) {
+    return Error{ErrorKind::invalid,
+                 "each test record needs its own effect key, but that has no field or header; certify a copy of the "
+                 "table whose effect_key also lists \"key\""};
+  }
+  return {};
+}
+
+std::vector<DueRecord> with_other_values(const SqlTable& table, const DueRecord& record) {
+  std::vector<DueRecord> others;
+  for (const std::size_t index : compared_columns(table)) {
+    for (const SqlColumn& source : table.columns[index].sources()) {
+      if (is_part_of_effect_key(table, source)) continue;
+      FieldPath path = source.is_payload() ? FieldPath{"holdfast_other", {"holdfast_other"}} : source.field;
+      if (source.source == ColumnSource::item && table.rows) {
+        path.keys.insert(path.keys.begin(), "0");
+        path.keys.insert(path.keys.begin(), table.rows->keys.begin(), table.rows->keys.end());
+      }
+      const auto json = with_other_field(path, std::string(as_text(record.envelope.payload)));
+      if (json) set_test_payload(others.emplace_back(record), *json);
+    }
+  }
+  return others;
+}
 
 Result<void> set_test_key(const IdentityRule& rule, std::string_view run, DueRecord& record) {
   if (rule.strategy == Strategy::payload_field) return set_test_field(rule.field, run, record);
@@ -114,7 +180,7 @@ Result<void> set_test_items(const FieldPath& rows, std::string_view run, DueReco
 
 std::vector<DueRecord> with_each_test_key(const IdentityRule& rule, std::string_view run, const DueRecord& record) {
   if (rule.strategy != Strategy::payload_field) return {record};
-  std::vector<DueRecord> records;
+  std::vector<DueRecord> records{record};  // a list of sources may also need the sample's other fields
   for (const TestKeyForm form : {TestKeyForm::text, TestKeyForm::uuid, TestKeyForm::number}) {
     const std::string member = test_key_member(rule.field, test_key_json(test_key_value(form, run, record)));
     set_test_payload(records.emplace_back(record), '{' + member + '}');

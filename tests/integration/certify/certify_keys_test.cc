@@ -85,6 +85,20 @@ TEST_P(CertifyKeyedTable, SampleOfAnExistingRow_IsCertified_AndTheRowStays) {
   }
 }
 
+TEST_P(CertifyKeyedTable, SameEffect_PassesOnlyIfOtherValuesAreRejected) {
+  const std::string columns = "columns = { amount = \"field:amount\" }\n";
+  for (const std::string keys : {kByRefund, "mode = 'insert_ignore'\neffect_key = ['site', 'field:refund.id']\n"}) {
+    create(keys + columns);
+    const Certified certified = certify(kRefund);
+    expect_certified(certified);
+    EXPECT_EQ(certified.verdict("same_effect"), "passed") << certified;
+    EXPECT_EQ(select("count(*)") + server().query(keys == kByRefund ? "SELECT count(*) FROM inbox" : "SELECT 0"),
+              "0\n0\n");
+  }
+  create(kByRefund + columns + "may_differ = ['*']");
+  EXPECT_EQ(certify(kRefund).verdict("same_effect"), "conditional");
+}
+
 TEST_P(CertifyKeyedTable, TableOfFieldsOnly_IsCertifiedWithoutASample) {
   create(std::string(kByRefund) + "columns = { amount = \"field:amount\" }");
   expect_certified(certify(""));

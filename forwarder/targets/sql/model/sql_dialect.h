@@ -37,6 +37,9 @@ struct SqlTraits {
   // An upsert locks the rows that exist, inserts the others, and runs upsert_statement() for the locked ones.
   bool upsert_only_updates = false;
   bool reads_payload_as_is = false;       // hexadecimal() cannot take a payload column, and an empty one is NULL
+  bool casts_to_column_types = false;     // a CAST to a column's type gives what the column would store
+  bool has_short_float = false;           // FLOAT is a single, of which a query returns only 6 digits
+  int default_second_digits = 6;          // of a time type that names no precision
   std::size_t max_rows = kMostValues;     // of a statement or a list of keys
   const char* error_format = "error {}";  // of an error number
   SqlSchemaTypes types = {};
@@ -86,7 +89,7 @@ class SqlDialect {
                                            bool /*guard*/) const {
     return insert_statement(*this, into, rows);
   }
-  // Claims the rows in the inbox, writes them to the table, and commits; fails unless every claim is new. Its values
+  // Claims the rows in the inbox, writes them to the table, and commits; fails unless every key is new. Its values
   // are those of the claims, then those of the table. Used only if SqlConnection::combines().
   virtual std::string claim_and_write_statement(const SqlInto& inbox, const SqlTable& table,
                                                 std::size_t rows) const = 0;

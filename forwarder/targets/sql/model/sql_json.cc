@@ -61,6 +61,7 @@ struct SqlArrayWriter {
     auto read = read_json_value(json);
     auto* element = std::get_if<JsonValue>(&read);
     if (element == nullptr) return "an element is longer than 1 MiB; use a JSON or text type";
+    if (element->type == JsonType::number && keeps_spelling(&element_type)) element->text = json;
     auto converted = sql_value_of_json(dialect, &element_type, std::move(*element));
     auto* value = std::get_if<SqlValue>(&converted);
     if (value == nullptr) return "an element is an object, or text with a NUL; use a JSON or text type";

@@ -12,6 +12,11 @@
 
 namespace holdfast {
 
+// Whether a number goes into the column as it is written, like the version 1.10.
+inline bool keeps_spelling(const SqlType* type) {
+  return type != nullptr && type->kind == SqlType::Kind::text && !type->holds_json();
+}
+
 // What to pass to fit_to_column(). Fails with `field_object` or `field_array` if the type cannot hold that, and with
 // `unencodable` for a NUL. `type` is null if it is not known.
 std::variant<SqlValue, Reason> sql_value_of_json(const SqlDialect& dialect, const SqlType* type, JsonValue value);

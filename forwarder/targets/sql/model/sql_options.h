@@ -24,7 +24,8 @@ class SqlDialect;
 // - inbox: its key is claimed in the inbox table; only a key that was claimed now goes on to the table, in the same
 //   transaction.
 // - upsert: the row of its effect key is made, or set to what the record says.
-// - insert_ignore: the row of its effect key is made; one that is there stays, whatever it holds.
+// - insert_ignore: the row of its effect key is made; one that is there stays. As in mode inbox, the record is rejected
+//   if that row has other values (sql_compare.h).
 // - insert: likewise, but one that is there must be this very record's (content_digest), else the record is rejected.
 // - append: a row, every time it is sent.
 enum class SqlMode : std::uint8_t { inbox, upsert, insert_ignore, insert, append };
@@ -71,6 +72,7 @@ struct SqlColumn {
   SubjectTemplate text_template{};  // from_template
   std::string source_text{};        // as configured
   bool rarely_filled = false;       // it raises no warning if it is always NULL
+  bool may_differ = false;          // between two records about one effect
   // The table's `zones`: what an abbreviation like "PST" means, as an offset like "-08:00".
   std::vector<std::pair<std::string, std::string>> zones{};
   std::optional<SqlTimeFormat> time_format{};
@@ -101,6 +103,8 @@ struct SqlTable {
   int line = 0;  // of the configuration
   // The array or object whose elements each become a row. Without keys, it is the payload itself.
   std::optional<FieldPath> rows{};
+  // If there are any, the effect key is made of these sources, and `effect_key` has no rule.
+  std::vector<SqlColumn> effect_parts{};
 };
 
 enum class SqlTls : std::uint8_t { off, verify_full };

@@ -45,7 +45,14 @@ Value field_value(const SqlDialect& dialect, const SqlColumn& column, const Enve
                   const SqlItem& item) {
   if (envelope.payload_omitted) return sql_null();
   auto found = find_source(column, envelope, item.json);
-  if (auto* value = std::get_if<JsonValue>(&found)) return sql_value_of_json(dialect, type, std::move(*value));
+  if (auto* value = std::get_if<JsonValue>(&found)) {
+    if (value->type == JsonType::number && keeps_spelling(type)) {
+      const ByteView json = column.source == ColumnSource::field ? ByteView(envelope.payload) : as_bytes(item.json);
+      const auto written = column.field.keys.empty() ? payload_as_written(json) : field_as_written(column.field, json);
+      if (written) value->text = *written;
+    }
+    return sql_value_of_json(dialect, type, std::move(*value));
+  }
   const Reason reason = std::get<Reason>(found);
   return reason == Reason::field_missing ? Value(sql_null()) : reason;
 }
@@ -89,7 +96,7 @@ Value value_of(const SqlDialect& dialect, const SqlColumn& column, const SqlType
     case ColumnSource::joined: {
       std::string joined;
       for (const SqlColumn& part : column.parts) {
-        Value value = value_of(dialect, part, nullptr, site, delivery, item);
+        Value value = value_of(dialect, part, keeps_spelling(type) ? type : nullptr, site, delivery, item);
         const auto* text = std::get_if<SqlValue>(&value);
         if (text == nullptr || text->form == SqlValue::Form::null) return value;
         joined.append(&part == column.parts.data() ? "" : " ").append(as_text(text->view()));
@@ -210,6 +217,28 @@ Outcome refused_value(Reason reason, const SqlColumn& column, const SqlType* typ
                                      array ? "array" : "object", whole_item ? ':' : '.', array ? "0" : "KEY"));
 }
 
+// `list:{value}:{value}`, or the record's rejection.
+std::variant<std::string, Outcome> listed_effect_key(const SqlDialect& dialect, const SqlTable& table,
+                                                     const std::string& site, const Delivery& delivery) {
+  const Envelope& envelope = delivery.record->envelope;
+  std::string key = "list";
+  for (const SqlColumn& part : table.effect_parts) {
+    if (part.source == ColumnSource::field) {
+      const auto found = envelope.payload_omitted ? Reason::payload_omitted : find_field(part.field, envelope.payload);
+      if (const Reason* why = std::get_if<Reason>(&found))
+        return refused_field(*why, table.effect_column, part.field, envelope);
+      key += ':' + escape_component(std::get<FieldValue>(found).text);
+      continue;
+    }
+    const Value value = value_of(dialect, part, nullptr, site, delivery, {});
+    const auto* text = std::get_if<SqlValue>(&value);
+    if (text == nullptr || text->view().empty())
+      return refused(Reason::no_identity, table.effect_column + ": the record has no value for " + part.source_text);
+    key += ':' + escape_component(as_text(text->view()));
+  }
+  return wire_key(key);
+}
+
 // The functions return the record's rejection, if any.
 struct RowFiller {
   const SqlDialect& dialect;
@@ -298,6 +327,10 @@ std::variant<SqlRow, Outcome> sql_row(const SqlDialect& dialect, const SqlTable&
       if (const Reason* why = std::get_if<Reason>(&identity))
         return refused_field(*why, table.effect_column, own->field, envelope);
       row.effect = wire_key(std::get<Identity>(identity).key);
+    } else if (!table.effect_parts.empty()) {
+      auto listed = listed_effect_key(dialect, table, site, delivery);
+      if (auto* refusal = std::get_if<Outcome>(&listed)) return std::move(*refusal);
+      row.effect = std::get<std::string>(std::move(listed));
     }
   }
   if (table.mode == SqlMode::inbox || table.mode == SqlMode::insert) row.digest = content_digest(envelope);

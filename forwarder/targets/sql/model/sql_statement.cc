@@ -3,10 +3,12 @@
 #include <algorithm>
 #include <numeric>
 
+#include "forwarder/targets/sql/model/sql_compare.h"
 #include "forwarder/targets/sql/model/sql_dialect.h"
 #include "forwarder/targets/sql/model/sql_name.h"
 #include "forwarder/targets/sql/model/sql_row.h"
 #include "forwarder/targets/sql/model/sql_schema.h"
+#include "spool/base/ascii.h"
 
 namespace holdfast {
 namespace {
@@ -75,6 +77,24 @@ std::string existing_statement(const SqlDialect& dialect, const std::string& tab
                                std::size_t keys) {
   const std::string also = digest ? dialect.hexadecimal(quoted(dialect, kDigestColumn), false) : "";
   return select_by_keys(dialect, table, key, also, keys);
+}
+
+std::string contents_statement(const SqlDialect& dialect, const SqlTable& table, const SqlLayout& layout,
+                               std::size_t keys) {
+  const std::string columns = join_each(compared_columns(table), ", ", [&](std::size_t i) {
+    return compared_expression(dialect, table.columns[i], layout.types.at(i));
+  });
+  return select_by_keys(dialect, table.name, table.effect_column, columns, keys);
+}
+
+std::string casts_statement(const SqlDialect& dialect, std::span<const SqlType* const> types) {
+  std::string out;
+  for (std::size_t i = 0; i < types.size(); ++i) {
+    out += i == 0 ? "SELECT CAST(" : ", CAST(";
+    dialect.append_place(out, i + 1);
+    out += " AS " + types[i]->declaration + ')';
+  }
+  return out;
 }
 
 std::string versions_statement(const SqlDialect& dialect, const SqlTable& table, bool versions, std::size_t keys) {

@@ -2,6 +2,7 @@
 // are never in it. Those that differ between databases are in SqlDialect. Pure.
 #pragma once
 
+#include <span>
 #include <string>
 #include <vector>
 
@@ -40,6 +41,11 @@ std::string insert_statement(const SqlDialect& dialect, const SqlInto& into, std
 // The keys that are there, of so many, and their digests in hexadecimal, if those are wanted.
 std::string existing_statement(const SqlDialect& dialect, const std::string& table, const std::string& key, bool digest,
                                std::size_t keys);
+// Returns so many effect keys, each with the compared_columns() of its row.
+std::string contents_statement(const SqlDialect& dialect, const SqlTable& table, const SqlLayout& layout,
+                               std::size_t keys);
+// Returns one row with a value for each type. Needs SqlTraits::casts_to_column_types.
+std::string casts_statement(const SqlDialect& dialect, std::span<const SqlType* const> types);
 // Returns so many effect keys, and their versions if those are wanted.
 std::string versions_statement(const SqlDialect& dialect, const SqlTable& table, bool versions, std::size_t keys);
 // Updates one row. Its values are the updated columns in column_order(), the effect key, and then the version, unless

@@ -224,6 +224,8 @@ class MysqlDialect : public SqlDialect {
                     .combined_needs_rollback = true,
                     .upsert_matches_any_key = true,
                     .affected_by_update = 2,
+                    .has_short_float = true,
+                    .default_second_digits = 0,
                     .types = {.key = "VARCHAR(200) CHARACTER SET ascii COLLATE ascii_bin",
                               .digest = "BINARY(32)",
                               .bytes = "LONGBLOB",

@@ -180,6 +180,7 @@ class PostgresDialect : public SqlDialect {
       : SqlDialect({.default_port = 5432,
                     .tls_through_proxy = true,
                     .returns_new_keys = true,
+                    .casts_to_column_types = true,
                     .types = {.key = "text COLLATE \"C\"",
                               .digest = "bytea",
                               .bytes = "bytea",
@@ -220,13 +221,11 @@ class PostgresDialect : public SqlDialect {
     return guard ? with_durable_duplicates(statement) : std::move(statement);
   }
 
-  // A claim that is there is refused by its constraint; the division refuses what a trigger kept out of the inbox.
+  // A key that is there is refused by its constraint; the division refuses what a trigger kept out of the inbox.
   std::string claim_and_write_statement(const SqlInto& inbox, const SqlTable& table, std::size_t rows) const override {
-    return fmt::format(
-        "WITH claimed AS ({} RETURNING 1), written AS ({}{}) SELECT 1 / (count(*) = {})::int FROM claimed",
-        insert_statement(*this, inbox, rows),
-        insert_statement(*this, into_table(table), rows, "", rows * inbox.columns.size()),
-        table.effect_key ? unless_there(table.effect_column) : "", rows);
+    return fmt::format("WITH claimed AS ({} RETURNING 1), written AS ({}) SELECT 1 / (count(*) = {})::int FROM claimed",
+                       insert_statement(*this, inbox, rows),
+                       insert_statement(*this, into_table(table), rows, "", rows * inbox.columns.size()), rows);
   }
 
   std::string upsert_statement(const SqlTable& table, std::size_t rows, const SqlLayout& layout) const override {

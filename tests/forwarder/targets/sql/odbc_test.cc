@@ -72,7 +72,7 @@ TEST_F(Oracle, EachMode_WritesNewRecordsBetweenRepeatedOnes) {
     EXPECT_EQ(again.count(duplicate), claims ? 3U : 0U) << name;
     EXPECT_EQ(again.count(delivered), claims ? 5U : 8U) << name;
     EXPECT_EQ(scene->query("SELECT count(*), count(DISTINCT n) FROM @" + name), mode == append ? "11|8\n" : "8|8\n");
-    const OutcomeKind other = !claims ? delivered : mode == insert_ignore ? duplicate : rejected;
+    const OutcomeKind other = claims ? rejected : delivered;
     EXPECT_EQ(deliver(*target, {made_record(4, R"({"n":77})")}).kinds(), Kinds{other}) << name;
     EXPECT_EQ(scene->query("SELECT count(*) FROM @" + name + " WHERE n = '77'"), claims ? "0\n" : "1\n");
     EXPECT_TRUE(target->probe().ok());
@@ -136,7 +136,8 @@ TEST_F(Oracle, Routes_HaveTheirOwnIdentity_AndARefusedRowLeavesNoClaim) {
   };
   const auto target = scene->target();
   ASSERT_EQ(deliver(*target, {refund(1, "R1", "10")}).kinds(), Kinds{delivered});
-  EXPECT_EQ(deliver(*target, {refund(2, "R2", "2.5"), refund(3, "R1", "99")}).kinds(), (Kinds{delivered, delivered}));
+  EXPECT_EQ(deliver(*target, {refund(2, "R2", "2.5"), refund(3, "R1", "10.0"), refund(9, "R1", "99")}).kinds(),
+            (Kinds{delivered, duplicate, rejected}));
   const Delivered all =
       deliver(*target, {refund(4, "R3", "3"), refund(5, "R4", "-1"), made_record(6, R"({"device":"d","level":1})"),
                         made_record(7, R"({"device":"d","level":2})")});

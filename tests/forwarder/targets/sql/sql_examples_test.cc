@@ -89,11 +89,11 @@ TEST_P(SqlExamples, Rollback_LeavesTheClaimToBeMadeAgain) {
 TEST_P(SqlExamples, TwoMessagesAboutOneRefund_AreOneRefund) {
   const auto target = scene->target();
   EXPECT_EQ(deliver(*target, {message("from-shop", refund("R1", "acme", "10.00"))}).kinds(), (Kinds{delivered}));
-  EXPECT_EQ(deliver(*target, {message("from-bank", refund("R1", "acme", "10.00"))}).kinds(), (Kinds{delivered}));
+  EXPECT_EQ(deliver(*target, {message("from-bank", refund("R1", "acme", "10.00"))}).kinds(), (Kinds{duplicate}));
   EXPECT_EQ(deliver(*target, {message("from-shop-2", refund("R2", "acme", "7.00")),
                               message("from-bank-2", refund("R2", "acme", "7.00"))})
                 .kinds(),
-            (Kinds{delivered, delivered}));
+            (Kinds{delivered, duplicate}));
   EXPECT_EQ(refunds(), "field:refund.id:string:R1|acme|10.00\nfield:refund.id:string:R2|acme|7.00\n");
   EXPECT_EQ(inbox(), "msg:from-bank\nmsg:from-bank-2\nmsg:from-shop\nmsg:from-shop-2\n");
 }

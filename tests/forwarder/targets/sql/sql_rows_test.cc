@@ -70,6 +70,16 @@ TEST(SqlItemRules, MissingOrExcessiveElements_AreRejected) {
   EXPECT_EQ(Configured("rows = 'r'\ncolumns = { p = 'payload' }").rows(with_elements(kMaxSqlItems)), "oversize");
 }
 
+TEST(SqlEffectKey, ListOfSources_IsUnambiguous_AndNeedsEachValue) {
+  const Configured table("effect_key = ['site', 'field:a', 'field:b']\ncolumns = { a = 'field:a' }");
+  EXPECT_EQ(table.rows(R"({"a":"x:y","b":7})"), "list:s:x%3Ay:7|x:y");
+  EXPECT_EQ(table.rows(R"({"a":"x","b":"y:7"})"), "list:s:x:y%3A7|x");
+  EXPECT_EQ(table.rows(R"({"a":"x"})"), "field_missing");
+  EXPECT_EQ(Configured("effect_key = ['header:Id']\ncolumns = { k = 'key' }").rows("{}"), "no_identity");
+  for (const std::string list : {"[]", "['nonsense']", "['item']"})
+    EXPECT_EQ(Configured("columns = { k = 'key' }\neffect_key = " + list).rows("{}"), "table.effect_key") << list;
+}
+
 TEST(SqlItemRules, WrongSetting_IsRefusedByItsName) {
   const auto fault = [](const std::string& keys) { return Configured(keys).rows(""); };
   const std::string at = "columns = { at = 'field:at', own = 'timestamp' }\n";
@@ -215,6 +225,90 @@ TEST_P(SqlItemRows, ReadBack_CountsARecordOnce_AndRemovesOnlyItsRows) {
     EXPECT_TRUE(held->at(0).as_sent);
     EXPECT_TRUE(readback->remove(sent).ok());
     EXPECT_EQ(stored(), "a|0|1\n");
+  }
+}
+
+// Two tills number their receipts from 1.
+class SqlTills : public SqlTest {
+ protected:
+  void create(const std::string& name, const std::string& keys) {
+    const Configured configured(keys, dialect_of(GetParam()));
+    ASSERT_TRUE(configured.findings.errors().empty()) << configured.findings.errors().front().key;
+    SqlTable table = configured.factory->options().tables.at(0);
+    table.name = scene->name(name);
+    table.inbox = table.name + "_inbox";
+    scene->options.tables = {table};
+    scene->create();
+  }
+  Delivered sell(int till, const std::vector<std::string>& sales) {
+    scene->options.site = fmt::format("till{}", till);
+    std::vector<DueRecord> records;
+    for (const std::string& sale : sales) records.push_back(made_record(100 * till + records.size(), sale));
+    return deliver(*scene->target(), records);
+  }
+
+  const std::vector<std::string> modes_{"inbox", "insert_ignore"};
+  const std::string columns_ =
+      "columns = { till = 'site', sum = 'field:sum', note = 'field:note' }\ntypes = { sum = 'decimal(6,2)' }\n";
+};
+HOLDFAST_BOTH_DATABASES(SqlTills);
+
+TEST_P(SqlTills, KnownKeyWithOtherValues_IsRejected_AndArrivesOnceTheKeyHasTheSite) {
+  for (const std::string& mode : modes_) {
+    create(mode, columns_ + "mode = '" + mode + '\'' + kById);
+    ASSERT_EQ(sell(1, {R"({"id":1,"sum":5})", R"({"id":2,"sum":6})", R"({"id":3,"note":"a"})"}).count(delivered), 3U);
+    const std::vector<std::string> sales{R"({"id":1,"sum":7})", R"({"id":2,"sum":6.00})",
+                                         R"({"id":3,"note":"a","sum":1})", R"({"id":4,"sum":8})",
+                                         R"({"id":4,"sum":9})"};
+    const Delivered first = sell(2, sales);
+    EXPECT_EQ(first.kinds(), (Kinds{rejected, duplicate, rejected, delivered, rejected})) << mode;
+    const Outcome conflict = first.outcomes[0].value_or(accepted());
+    EXPECT_EQ(conflict.reason, Reason::exists_otherwise);
+    EXPECT_NE((conflict.detail + conflict.words).find("column sum"), std::string::npos);
+    EXPECT_TRUE(first.outcomes[1].value_or(accepted()).harmless);
+    EXPECT_EQ(sell(2, sales).kinds(), (Kinds{rejected, duplicate, rejected, duplicate, rejected})) << mode;
+    EXPECT_EQ(scene->query("SELECT sum(sum) FROM @" + mode), "19.00\n");
+
+    SqlTable& table = scene->options.tables[0];
+    table.effect_key = EffectKey();
+    table.effect_parts = {column_of("effect_key", ColumnSource::site), field_column("id")};
+    EXPECT_EQ(sell(2, {sales[0]}).kinds(), Kinds{delivered}) << mode;
+    EXPECT_EQ(scene->query("SELECT effect_key FROM @" + mode + " WHERE sum = 7"), "list:till2:1\n");
+  }
+}
+
+TEST_P(SqlTills, SiteInTheKey_KeepsEqualSalesOfTwoTillsApart) {
+  for (const std::string& mode : modes_) {
+    create(mode, columns_ + "effect_key = ['site', 'field:id']\nmode = '" + mode + '\'');
+    for (const int till : {1, 2})
+      EXPECT_EQ(sell(till, {R"({"id":1,"sum":5})", R"({"id":1,"sum":5})"}).kinds(), (Kinds{delivered, duplicate}));
+    EXPECT_EQ(scene->query("SELECT till, sum FROM @" + mode + " ORDER BY 1"), "till1|5.00\ntill2|5.00\n");
+  }
+}
+
+TEST_P(SqlTills, MayDiffer_ExemptsItsColumns) {
+  for (const bool all : {false, true}) {
+    create(all ? "all" : "one", columns_ + (all ? "may_differ = ['*']" : "may_differ = ['note']") + kById);
+    ASSERT_EQ(sell(1, {R"({"id":1,"sum":5,"note":"a"})"}).kinds(), Kinds{delivered});
+    EXPECT_EQ(sell(2, {R"({"id":1,"sum":5,"note":"b"})", R"({"id":1,"sum":6,"note":"a"})"}).count(rejected), !all);
+  }
+}
+
+TEST_P(SqlTills, TableWithoutFields_ComparesThePayload) {
+  create("whole", "columns = { id = 'field:id', body = 'payload' }" + kById);
+  ASSERT_EQ(sell(1, {R"({"id":1,"sum":5})"}).kinds(), Kinds{delivered});
+  EXPECT_EQ(sell(2, {R"({"id":1,"sum":5})", R"({"id":1,"sum":6})"}).kinds(), (Kinds{duplicate, rejected}));
+  create("ids", "columns = { id = 'field:id' }" + kById);
+  EXPECT_EQ(sell(1, {R"({"id":1.1})", R"({"id":1.10})"}).kinds(), (Kinds{delivered, rejected}));
+}
+
+TEST_P(SqlTills, ConflictInOneElement_WritesNoneOfTheRecord) {
+  for (const std::string& mode : modes_) {
+    create(mode, kItems + "mode = '" + mode + '\'' + kById);
+    ASSERT_EQ(sell(1, {R"({"id":1,"r":[{"v":1}]})"}).kinds(), Kinds{delivered});
+    EXPECT_EQ(sell(2, {R"({"id":1,"r":[{"v":2},{"v":3}]})", R"({"id":1,"r":[{"v":1}]})"}).kinds(),
+              (Kinds{rejected, duplicate}));
+    EXPECT_EQ(scene->query("SELECT v FROM @" + mode), "1\n");
   }
 }
 

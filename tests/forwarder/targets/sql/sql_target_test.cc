@@ -75,7 +75,7 @@ TEST_P(SqlTargetTest, InsertIgnore_LeavesWhatIsThere) {
   use(scene->table("rows", SqlMode::insert_ignore, {field_column("n")}));
   const auto target = scene->target();
   EXPECT_EQ(deliver(*target, numbered(1, 3)).count(delivered), 3u);
-  EXPECT_EQ(deliver(*target, {made_record(2, "{\"n\":77}")}).kinds(), (Kinds{duplicate}));
+  EXPECT_EQ(deliver(*target, {made_record(2, "{\"n\":77}")}).kinds(), (Kinds{rejected}));
   EXPECT_EQ(scene->query("SELECT n FROM @rows ORDER BY n"), "1\n2\n3\n");
 }
 
@@ -86,7 +86,7 @@ TEST_P(SqlTargetTest, InsertIgnore_ADuplicateIsHarmless_OnlyUnderAnEffectKeyOfIt
     use(table);
     const auto target = scene->target();
     EXPECT_EQ(deliver(*target, {made_record(1, R"({"id":7,"n":1})")}).kinds(), (Kinds{delivered}));
-    const Delivered second = deliver(*target, {made_record(own ? 2 : 1, R"({"id":7,"n":2})")});
+    const Delivered second = deliver(*target, {made_record(own ? 2 : 1, R"({"id":7,"n":1})")});
     EXPECT_EQ(second.kinds(), (Kinds{duplicate}));
     EXPECT_EQ(second.outcomes[0].value_or(accepted()).harmless, own);
   }

@@ -108,7 +108,7 @@ struct TypeCase {
 std::vector<TypeCase> type_cases() {
   const std::string utc = "2026-01-02 03:04:05";
   return {
-      {"text", "longtext", {{"ä🚚 ", "ä🚚 "}, {"", ""}, {"a\\x41", "a\\x41"}}, {}},
+      {"text", "longtext", {{"ä🚚 ", "ä🚚 "}, {"", ""}, {"a\\x41", "a\\x41"}, {"1.10", "1.10"}, {"1.1", "1.1"}}, {}},
       {"varchar(3)", "varchar(3)", {{"äöü", "äöü"}}, {"abcd", "abc "}},
       {"char(3)", "char(3)", {{"abc", "abc"}}, {"abcd"}},
       {"char(3)", "", {{"ab ", "ab "}}, {}},
@@ -133,7 +133,8 @@ std::vector<TypeCase> type_cases() {
        "float",
        {{"21.5", "21.5"}, {"21.1", "21.1"}, {"21.100000381469727", "21.1"}, {"0.30000000000000004", "0.3"}},
        {"1e50", "x"}},
-      {"real", "", {{"21.123456789", "21.123457"}}, {}},
+      {"real", "float", {{"52.52", "52.52"}, {"52.5203", "52.5203"}}, {}},
+      {"real", "", {{"21.123456789", "21.123457"}, {"21.12346", "21.12346"}}, {}},
       {"double precision",
        "double",
        {{"3.141592653589793", "3.141592653589793"},
@@ -232,6 +233,41 @@ TEST_P(SqlValues, EverySourceIntoEveryType_IsStoredCorrectlyOrRefused) {
       EXPECT_TRUE(found == kRefused ? !takes_everything : std::ranges::count(spellings, found) == 1) << found;
     }
   }
+}
+
+// The server respells and rounds what it stores, which must not turn an equal message into a conflict.
+TEST_P(SqlValues, EveryType_TellsAnEqualMessageFromAnother) {
+  for (const TypeCase& one : type_cases()) {
+    const std::string& type = scene->postgres() ? one.postgres : one.mysql;
+    if (type.empty()) continue;
+    SqlTable table = scene->table("same", SqlMode::insert_ignore, {column_of("v", ColumnSource::payload_text)});
+    scene->options.tables = {table};
+    ask("DROP TABLE IF EXISTS " + table.name);
+    ask(fmt::format("CREATE TABLE {} (effect_key {} PRIMARY KEY, v {})", table.name,
+                    dialect_of(GetParam()).traits().types.key, type));
+    scene->options.server.port = scene->server().address().port;
+    const auto target = scene->target();
+    std::uint64_t key = 0;
+    for (const auto& [first, stored_first] : one.stored) {
+      ASSERT_EQ(deliver(*target, {made_record(++key, first)}).kinds(), Kinds{delivered}) << type << ' ' << first;
+      for (const auto& [second, stored_second] : one.stored) {
+        if (second != first && stored_second == stored_first) continue;
+        EXPECT_EQ(deliver(*target, {made_record(key, second)}).kinds(), Kinds{second == first ? duplicate : rejected})
+            << type << ": " << first << ", then " << second;
+      }
+    }
+  }
+}
+
+TEST_P(SqlValues, NumberInATextColumn_KeepsItsSpelling) {
+  use("text", {ColumnSource::field});
+  for (const char* number : {"1.10", "2.0", "1e3", "-0", "007e0"}) {
+    const bool is_json = number[0] != '0';
+    EXPECT_EQ(stored_json(number), is_json ? number : kRefused);
+  }
+  if (!scene->postgres()) return;
+  use("text[]", {ColumnSource::field});
+  EXPECT_EQ(stored_json("[1.10, 2.0]"), "{1.10,2.0}");
 }
 
 TEST_P(SqlValues, AllowRounding_LetsTheColumnDropDigits) {
