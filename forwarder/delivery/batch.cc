@@ -211,7 +211,7 @@ void Batch::report(std::size_t place, const Outcome& outcome, Nanoseconds now) {
     if (entry.retried_in && !entry.in_retry_share) pending.failures.retried_in = entry.retried_in;
   }
   if (is_accepted(outcome) || is_final) settle(pending.record, outcome);
-  pending.record.surely_unsent = false;
+  entry.attempt.was_unsent = std::exchange(pending.record.surely_unsent, false);
   const std::size_t landed = backlog_.land(pending);
   if (is_accepted(outcome) && !pending.is_large() && !pending.in_parts) to_release_.push_back({place, landed});
 

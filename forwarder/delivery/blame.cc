@@ -22,7 +22,9 @@ constexpr std::uint32_t kTestsBeforeLaneIsSuspected = 3;
 constexpr std::uint32_t kOtherFailuresOfOldest = 3;
 // Among many held subjects, those that have never been delivered reach the longest wait so much sooner.
 constexpr std::uint32_t kUnreadBackoffFactor = 3;
-constexpr std::uint32_t kLanesOfAFailingSite = 16;  // then only the lane of the whole site is held
+constexpr std::uint32_t kMostPassedRecords = 1024;   // about as many as are tracked singly (D8)
+constexpr std::uint32_t kMostPassedRepeats = 16384;  // the requests of five seconds, on a fast link
+constexpr std::uint32_t kLanesOfAFailingSite = 16;   // then only the lane of the whole site is held
 
 const char* code_for_status(const Outcome& outcome) {
   if (outcome.kind == OutcomeKind::rejected) return kRejectedUnproven;
@@ -42,6 +44,16 @@ std::string lane_name(const DueRecord& record, const Outcome& outcome, bool is_c
 StandingKind Blame::standing() const {
   if (streak_.is_down) return StandingKind::cut_off;
   return streak_.several_failed ? StandingKind::doubted : StandingKind::good;
+}
+
+// An ordered receiver rejects what it already has. A long run of other rejections may mean that the target rejects
+// everything for a while, and each record that is passed loses its place.
+bool Blame::passes_rejected() const {
+  if (!backlog_.window().keep_order || holds_new_records() || std::string_view(streak_.code) != kRejectedUnproven)
+    return false;
+  if (!link_.is_metered()) return streak_.new_rejected <= kMostPassedRecords && streak_.rejected <= kMostPassedRepeats;
+  const std::optional<RetryShare> share = link_.retry_share();
+  return streak_.new_rejected == 0 && (!share || share->used + streak_.rejected_cost <= share->bytes / 2);
 }
 
 Nanoseconds Blame::paid_at(std::size_t record_bytes) const {
@@ -179,7 +191,10 @@ TrackedRecord Blame::charge(const SendAttempt& attempt, const Outcome& outcome, 
   // Many records that fail again cost more than one, so their waits grow faster.
   if (failures.others_accepted(accepted_beside(pending)) && !attempt.tests_lane && !is_rejection)
     failures.strikes += failures.strikes > 0 && streak_.several_failed ? 2 : 1;
-  if (is_rejection) ++streak_.rejections;
+  if (is_rejection) streak_.rejected_cost += attempt.cost;
+  if (is_rejection && failures.rejections == 0) ++streak_.rejected;
+  // The repeats of an earlier run come before this run's first acceptance.
+  if (is_rejection && failures.attempts == 0 && (attempt.was_unsent || accepted_ > 0)) ++streak_.new_rejected;
   if (is_rejection && failures.rejections++ == 0) failures.accepted_at_rejection = accepted_;
   if (failures.attempts++ == 0) {
     failures.first_at = now;
@@ -204,7 +219,7 @@ TrackedRecord Blame::charge(const SendAttempt& attempt, const Outcome& outcome, 
   failures.back_off(backlog_.window().backoff, link_.is_metered(), random_());
   if (attempt.tests_target || attempt.tests_lane) {
     backlog_.next_round();
-    if (failures.attempts == 1 || pending.blocks) ++failed_tests_;
+    if ((failures.attempts == 1 || pending.blocks) && !passes_rejected()) ++failed_tests_;
   }
   pending.round = backlog_.round();
   pending.is_newest = pending.is_returning = false;

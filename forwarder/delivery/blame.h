@@ -30,6 +30,7 @@ struct SendAttempt {
   bool tests_lane = false;
   std::int64_t cost = 0;         // on the link
   bool refuses_subject = false;  // by its outcome
+  bool was_unsent = false;       // certainly, until this attempt
 };
 
 class Blame {
@@ -65,12 +66,8 @@ class Blame {
   bool suspects_records() const { return streak_.first_failed != 0; }
   // Whether that one record would explain everything.
   bool suspects_one_record() const { return streak_.was_reached && !streak_.several_failed; }
-  // With keep_order on a free link, a subject moves on through a short run of rejected records without waiting (D5). A
-  // long one may mean that the target rejects everything for a while, and each record that is passed loses its place.
-  bool passes_rejected() const {
-    return backlog_.window().keep_order && !link_.is_metered() && !holds_new_records() &&
-           streak_.rejections <= kQuickRejections && std::string_view(streak_.code) == kRejectedUnproven;
-  }
+  // With keep_order: whether a subject moves on through a run of rejected records without a backoff (D5).
+  bool passes_rejected() const;
   bool is_in_test() const { return tests_ > 0; }
   // What delays the next test; inactive while the target is working.
   const Pause& pause() const { return holds_new_records() ? streak_.outage : streak_.retries; }
@@ -109,7 +106,7 @@ class Blame {
   void skip_waits(bool by_operator);
 
  private:
-  static constexpr std::uint32_t kLeastPatience = 2, kQuickRejections = 32;
+  static constexpr std::uint32_t kLeastPatience = 2;
   static constexpr std::size_t kFewSites = 3;  // if more fail, the others wait for the target too
 
   struct Streak {  // since the last accepted record
@@ -123,7 +120,9 @@ class Blame {
     std::string first_new_lane;
     std::set<std::string, std::less<>> sites, new_sites;  // at a hub; each has at most kFewSites + 1
     bool several_new_lanes = false, lost_patience = false;
-    std::uint32_t failed_batches = 0, rejections = 0, urgent_failed = 0;
+    std::uint32_t failed_batches = 0, urgent_failed = 0;
+    std::uint32_t rejected = 0, new_rejected = 0;  // records; and those that are not taken for repeats
+    std::int64_t rejected_cost = 0;
     std::int64_t last_cost = 0;
     Nanoseconds last_at{0};
   };

@@ -156,6 +156,7 @@ void Forwarder::obey() {
   if (!kicked) return;
   kicked_at_ = std::chrono::floor<std::chrono::milliseconds>(clock_.monotonic());  // as in a report
   withdraw_fault();
+  target_.note_kick();
   heartbeat_.retry_now();
   link_.forget_time_requests();
   if (TargetLink* uplinks = link_.uplinks()) uplinks->forget_responses();

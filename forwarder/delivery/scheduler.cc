@@ -325,7 +325,7 @@ Nanoseconds Scheduler::allowed_at(const TrackedRecord& pending, const Lane* lane
 
 Nanoseconds Scheduler::own_wait(const TrackedRecord& pending) const {
   if (pending.blocks && pending.failures.rejections > 0 && blame_.passes_rejected())
-    return pending.failures.paid_at(false);
+    return pending.failures.paid_at(link_.is_metered());
   return pending.failures.next_attempt(blame_.accepted_beside(pending), link_.is_metered());
 }
 

@@ -258,6 +258,28 @@ class Script {
     rig.expect_order();
   }
 
+  // As after a crash: an ordered receiver rejects the records that it already has.
+  void rejected_run() {
+    const Sequence rejected_records = pick({20U, 100U, 100U, 300U});
+    scenario_.round_trip = pick({2ms, 30ms});
+    for (Sequence one = 0; one < rejected_records + 10; ++one) add(0s, 0);
+    if (pick({false, true})) add(1s, 1);
+    ScriptRig rig = start({.keep_order = true});
+    Sequence newest = rejected_records;
+    rig.respond = [&](const Record& record, Nanoseconds) {
+      if (record.subject != 0) return accepted();
+      if (record.sequence <= newest) return rejected(Reason::rejected);
+      newest = record.sequence;
+      return accepted();
+    };
+    const Nanoseconds limit = 15s * static_cast<int>((rejected_records + 99) / 100);
+    rig.run_until(3 * limit);
+    for (const Record& record : std::span(scenario_.records).subspan(rejected_records))
+      rig.expect_stored(record, limit, Rule::d5);
+    rig.expect(rig.forwarder().status().window.fates.rejected == rejected_records, Rule::d1, "rejections stay open");
+    rig.expect(rig.attempts <= 4 * rejected_records + 11, Rule::d4, "{} attempts", rig.attempts);
+  }
+
   // `sync --max-records`: not even the tests of a failing target use a later record.
   void record_limit() {
     constexpr std::size_t kOrdinary = 600;
@@ -319,6 +341,7 @@ void run_script(std::uint64_t seed, Journal& journal) {
       &Script::gathering,       &Script::failing_objects};
   std::invoke(kScripts.at(seed % kScripts.size()), Script(seed, journal));
   if (seed % 3 == 0 && journal.violations.empty()) Script(seed, journal).record_limit();
+  if (seed % 5 == 2 && journal.violations.empty()) Script(seed, journal).rejected_run();
   if (seed % 10 == 5 && journal.violations.empty()) Script(seed, journal).quiet_subjects();
   if (seed % 10 == 1 && journal.violations.empty()) run_boots_without_time(seed, journal);
 }

@@ -615,6 +615,23 @@ TEST_F(PacedDelivery, Budget_RefusedObject_IsRetriedWithinTheShare) {
   EXPECT_EQ(hub.arrived.size(), 200U);
 }
 
+TEST_F(PacedDelivery, Budget_RunOfRejectedRepeats_IsPassedQuickly_ButOnlyWithinTheShare) {
+  options.window.keep_order = true;
+  network.has_counters = false;
+  hub.refusal = rejected(Reason::rejected);
+  hub.largest_window = 0;
+  subject = "level";
+  ASSERT_TRUE(world.open());
+  put(1000);
+  ASSERT_TRUE(world.close() && world.open());
+  add_uplink("satellite", "wwan0", 4'000'000).budget.value().gather = 0s;
+  start();
+  run_for(1min);
+  EXPECT_GE(hub.refused, 2 * 40) << "a twentieth of the budget";
+  run_for(2h);
+  EXPECT_LE(uplinks->status(world.spool->status()).at(0).total_bytes, 400'000U);
+}
+
 TEST_F(PacedDelivery, Budget_ServerRefusesLargeObjects_TheyStaySmall) {
   options.window.object_records = 1000;
   hub.largest_window = 15;

@@ -607,15 +607,29 @@ TEST_F(Scheduling, KeepOrder_PassesAShortRunOfRejectedRecordsWithoutWaiting) {
   EXPECT_LE(hub.attempts.size(), 20 + 4 * kBad);
 }
 
-TEST_F(Scheduling, KeepOrder_PassesFewRecordsWhileTheTargetRejectsEverything) {
+TEST_F(Scheduling, KeepOrder_StopsPassingRecordsWhileTheTargetRejectsEverything) {
   options.window.keep_order = true;
-  put(500, "a");
+  put(1, "a");
+  run_for(1s);
+  put(1199, "a");
   answer(always, rejected(Reason::rejected));
   run_for(10min);
-  EXPECT_LE(std::ranges::max(hub.attempts), 24U);
+  EXPECT_LE(std::ranges::max(hub.attempts), 1024U + 8U);
   heal();
   run_for(10min);
-  EXPECT_EQ(hub.arrived.size(), 500U);
+  EXPECT_EQ(hub.arrived.size(), 1200U);
+}
+
+TEST_F(Scheduling, KeepOrder_PassesMoreRepeatsThanAreTrackedSingly) {
+  options.window.keep_order = true;
+  put(1500, "a");
+  ASSERT_TRUE(world.close() && world.open());
+  answer([](std::uint64_t number) { return number <= 1400; }, rejected(Reason::rejected));
+  run_for(1min);
+  EXPECT_EQ(hub.arrived.size(), 100U);
+  EXPECT_TRUE(std::ranges::is_sorted(hub.arrived));
+  run_for(10min);
+  EXPECT_EQ(window().fates.rejected, 1400U);
 }
 
 TEST_F(Scheduling, KeepOrder_RetriesARejectedRecord_AndThenTriesOneSuccessor) {
