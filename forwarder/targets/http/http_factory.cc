@@ -45,7 +45,16 @@ constexpr const char* kRepeatedLines =
     "rejection";
 
 bool has_batches_without_keys(const HttpTargetOptions& http) {
-  return http.body == HttpBody::lines && http.batch > 1;
+  return has_lines(http.body) && http.batch > 1;
+}
+
+bool may_send_line_protocol(const HttpTargetOptions& http) {
+  const auto has = [&](std::string_view part) { return http.url.find(part) != std::string::npos; };
+  if (http.body != HttpBody::raw && http.body != HttpBody::lines) return false;
+  if (has(":8086") || has("/write?") || has("/api/v2/write") || equal_ignoring_case(http.expect.header, "X-Influxdb-Version"))
+    return !has("/api/v1/");  // Prometheus remote write
+  return http.body == HttpBody::lines && http.content_type == "text/plain" &&
+         (http.url.ends_with("{path}{query}") || has("/write"));
 }
 
 // Enough of the URL to reach its server.
@@ -167,7 +176,7 @@ void check_header_sources(const KeyLines& lines, const HttpTargetOptions& http, 
   if (http.oauth2.is_set() && (has_login || has_header))
     findings.error(lines, "oauth2", "sets Authorization, and so does bearer_file, basic_file or a header; keep one");
   const bool encodes = count(http.headers, "Content-Encoding") + count(http.header_files, "Content-Encoding") > 0;
-  if (encodes && (http.compression != Compression::none || http.body == HttpBody::lines))
+  if (encodes && (http.compression != Compression::none || has_lines(http.body)))
     findings.error(lines, "headers", "must not set Content-Encoding with compression or body = \"lines\"; remove it");
   for (const Header& header : http.header_files) {
     if (count(http.headers, header.name) + count(http.header_files, header.name) > 1 ||
@@ -189,12 +198,12 @@ HttpTargetFactory::HttpTargetFactory(ConfigTable& in, const TargetContext& conte
                          {{"POST", "POST"}, {"PUT", "PUT"}, {"PATCH", "PATCH"}, {"GET", "GET"}});
   in.text("key_header", options_.key_header, header_name_rule);
   in.choice<HttpBody>("body", options_.body,
-                      {{"raw", HttpBody::raw}, {"envelope", HttpBody::envelope}, {"lines", HttpBody::lines}});
+                      {{"raw", HttpBody::raw}, {"envelope", HttpBody::envelope}, {"lines", HttpBody::lines}, {"influx", HttpBody::influx}});
   if (options_.method == "GET" && (options_.body != HttpBody::raw || options_.url.find("{query}") == std::string::npos))
     in.complain("method", "\"GET\" has no body, so it needs {query} in url and body = \"raw\"");
   if (in.has("content_type") && options_.body == HttpBody::envelope)
     in.complain("content_type", "requires body = \"raw\" or \"lines\"", "body");
-  if (options_.body == HttpBody::lines) options_.content_type = "text/plain";
+  if (has_lines(options_.body)) options_.content_type = "text/plain";
   in.text("content_type", options_.content_type, media_type_rule);
   in.texts("keep_headers", options_.keep_headers, kept_header_rule, nullptr);
   in.choice<Compression>("compression", options_.compression,
@@ -231,7 +240,12 @@ void HttpTargetFactory::validate(const TargetConfig& target, SourceList inputs, 
   check_http_client(lines, options_.client, options_.proxy_login_file, server_url(options_), "url", findings);
   if (options_.batch > 1 && options_.body == HttpBody::raw)
     findings.error(lines, "batch", "needs body = \"envelope\" or \"lines\"; raw bodies cannot be batched", "body");
-  if (has_batches_without_keys(options_)) findings.warning(lines, "body", kRepeatedLines, "batch");
+  if (may_send_line_protocol(options_))
+    findings.warning(lines, "body",
+                     "adds no times; if this is InfluxDB line protocol, points without one are late and overwrite each "
+                     "other after an outage. Set body = \"influx\"");
+  if (has_batches_without_keys(options_) && options_.body == HttpBody::lines)
+    findings.warning(lines, "body", kRepeatedLines, "batch");
   for (const Header& header : options_.headers) {
     if (equal_ignoring_case(header.name, options_.key_header))
       findings.error(lines, "headers", "must not set the idempotency key header \"" + header.name + "\"", "key_header");

@@ -78,9 +78,9 @@ TokenResponse parse_token_response(std::string_view body) {
                                        "unauthorized_client", "unsupported_grant_type", "access_denied"}) {
     if (text_of(root, "error") == known) response.error = known;
   }
-  const std::string_view token = text_of(root, "access_token"), type = text_of(root, "token_type");
+  const std::string_view token = text_of(root, "access_token");
   const bool is_printable = std::ranges::all_of(token, [](char c) { return c > ' ' && c <= '~'; });
-  if (is_printable && (type.empty() || equal_ignoring_case(type, "Bearer"))) response.token = token;
+  if (is_printable) response.token = token;  // `token_type` is ignored: Apigee sends "BearerToken"
   response.lifetime = token_lifetime(root);
   return response;
 }

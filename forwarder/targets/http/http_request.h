@@ -11,7 +11,11 @@
 
 namespace holdfast {
 
-enum class HttpBody : std::uint8_t { raw, envelope, lines };
+enum class HttpBody : std::uint8_t { raw, envelope, lines, influx };
+
+inline bool has_lines(HttpBody body) {
+  return body == HttpBody::lines || body == HttpBody::influx;
+}
 
 // Beside the key and what the configuration adds. A header in `kept` goes under its own name, so it is left out.
 std::vector<Header> http_record_headers(const Delivery& delivery, const std::string& site, HttpBody body,

@@ -159,7 +159,7 @@ std::size_t HttpTarget::wire_bytes(const DueRecord& record) const {
 
 // An endpoint may give a verdict for each envelope, and so store one after refusing the one before it.
 bool HttpTarget::keep_subjects_in_order() {
-  keeps_order_ = options_.body == HttpBody::lines && options_.batch > 1;
+  keeps_order_ = has_lines(options_.body) && options_.batch > 1;
   return keeps_order_;
 }
 

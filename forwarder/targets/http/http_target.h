@@ -30,6 +30,7 @@ class HttpTarget : public RequestTarget {
   bool keep_subjects_in_order() override;
   // Ends the delivery in progress, or the next one if there is none.
   void interrupt() override;
+  void note_kick() override { token_.discard_if_refused(); }
   void disconnect() override { client_.disconnect(); }
 
  private:

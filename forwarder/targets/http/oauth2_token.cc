@@ -19,6 +19,7 @@ constexpr Nanoseconds kTokenInterruptPoll = std::chrono::milliseconds(100);
 constexpr Nanoseconds kTokenRenewalMargin = std::chrono::minutes(1);
 // Otherwise a lifetime below the round trip would cost a token for each request.
 constexpr Nanoseconds kShortestTokenUse = std::chrono::milliseconds(500);
+constexpr Nanoseconds kRefusedTokenUse = std::chrono::hours(1);
 
 bool refuses_client_login(const Result<HttpResponse>& response) {
   return response.ok() && (response->status == 400 || response->status == 401);
@@ -85,7 +86,9 @@ Result<std::optional<Outcome>> OAuth2Token::refresh(const std::string& proxy_log
   logs_in_by_form_ = as_form;
   wipe_secret(token_);
   token_ = std::move(parsed.token);
-  ++serial_;
+  if (replacement_ == serial_++ && replacement_ != 0) ++replacement_;
+  fetched_at_ = asked_at;
+  was_refused_ = false;
   renew_at_ = Nanoseconds::max();
   if (parsed.lifetime) {
     const Nanoseconds margin = std::min(*parsed.lifetime / 10, kTokenRenewalMargin);
@@ -130,15 +133,26 @@ std::uint64_t OAuth2Token::authorize(HttpRequest& request) const {
 
 bool OAuth2Token::note_response(std::uint64_t serial, int status) {
   if (!options_.is_set()) return false;
+  if (serial != serial_) return status == 401;
+  was_refused_ = was_refused_ || status == 401 || status == 403;
+  if (status == 403) renew_at_ = std::min(renew_at_, fetched_at_ + kRefusedTokenUse);
   if (serial == replacement_) {
-    replacement_ = 0;
+    if (status == 401) {
+      renew_at_ = fetched_at_ + kRefusedTokenUse;
+    } else {
+      replacement_ = 0;
+    }
     return false;
   }
-  if (status == 401 && serial == serial_) {
+  if (status == 401) {
     renew_at_ = Nanoseconds::min();
     replacement_ = serial_ + 1;
   }
   return status == 401;
+}
+
+void OAuth2Token::discard_if_refused() {
+  if (was_refused_) renew_at_ = Nanoseconds::min();
 }
 
 }  // namespace holdfast

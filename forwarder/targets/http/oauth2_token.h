@@ -36,9 +36,11 @@ class OAuth2Token {
   Result<std::optional<Outcome>> refresh(const std::string& proxy_login);
   // After a successful refresh(), adds the token, if any. Returns its serial number, for note_response().
   std::uint64_t authorize(HttpRequest& request) const;
-  // Returns whether the request should be repeated after a refresh(). A 401 discards the token, unless that token has
-  // just replaced a refused one.
+  // Returns whether the request should be repeated after a refresh(). A 401 discards the token. If that token has
+  // replaced a refused one and was never accepted, it is kept for an hour instead, because issuers have quotas.
   bool note_response(std::uint64_t serial, int status);
+  // After a 401 or 403: the client may have been granted a role since.
+  void discard_if_refused();
 
  private:
   Result<HttpResponse> request_token(HttpClient& client, std::string_view secret, const std::string& proxy_login,
@@ -53,7 +55,9 @@ class OAuth2Token {
   std::string token_;
   Nanoseconds renew_at_ = Nanoseconds::min();
   std::uint64_t serial_ = 0;
-  std::uint64_t replacement_ = 0;  // the token that follows a 401, until it has had a response
+  Nanoseconds fetched_at_{0};
+  std::uint64_t replacement_ = 0;  // the token that follows a 401, until it is accepted
+  bool was_refused_ = false;       // the current token
 };
 
 }  // namespace holdfast

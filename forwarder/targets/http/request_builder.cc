@@ -3,7 +3,9 @@
 #include <algorithm>
 #include <utility>
 
+#include "forwarder/encoding/expansion.h"
 #include "forwarder/producer_request.h"
+#include "forwarder/targets/http/influx_lines.h"
 #include "forwarder/targets/http/kept_headers.h"
 #include "spool/base/ascii.h"
 #include "spool/base/check.h"
@@ -40,14 +42,33 @@ bool fits_on_a_line(ByteView payload) {
   return !payload.empty() && std::ranges::none_of(payload, [](std::uint8_t c) { return c < ' ' && c != '\t'; });
 }
 
-Bytes payload_lines(std::span<const Delivery> records) {
+Bytes payload_lines(std::span<const Delivery> records, HttpBody body, std::string_view url) {
   Bytes lines;
   for (const Delivery& delivery : records) {
-    const Bytes& payload = delivery.record->envelope.payload;
-    lines.insert(lines.end(), payload.begin(), payload.end());
+    const Envelope& envelope = delivery.record->envelope;
+    if (body == HttpBody::influx) {
+      append_with_influx_times(as_text(envelope.payload), influx_time(url, envelope.origin.timestamp_ns), lines);
+    } else {
+      lines.insert(lines.end(), envelope.payload.begin(), envelope.payload.end());
+    }
     lines.push_back('\n');
   }
   return lines;
+}
+
+// A whole request's points, decompressed. Nothing if they all have a time, or cannot be read.
+std::optional<Bytes> points_with_times(const Envelope& envelope, const std::string& encoding, std::string_view url) {
+  constexpr std::size_t kMostExpandedBytes = std::size_t{64} << 20;
+  Bytes expanded, points;
+  if (!encoding.empty()) {
+    const std::string name = in_lower_case(encoding);
+    const ExpandFunction expand = name == "zstd" ? expand_zstd : name == "deflate" ? expand_deflate : expand_gzip;
+    if (expand(envelope.payload, collect_into(expanded, kMostExpandedBytes)) != Expansion::complete)
+      return std::nullopt;
+  }
+  const std::string_view lines = as_text(encoding.empty() ? envelope.payload : expanded);
+  if (!append_with_influx_times(lines, influx_time(url, envelope.origin.timestamp_ns), points)) return std::nullopt;
+  return points;
 }
 
 // High levels save a tenth of a batch of small records. On a large body they would take too much time and memory.
@@ -67,7 +88,7 @@ RequestBuilder::Form RequestBuilder::form_of(const Envelope& envelope) const {
   if (options_.body == HttpBody::envelope) return Form::envelope;
   if (url_.has_query_variable() && payload_is_query(envelope)) return Form::no_body;
   const bool is_line =
-      options_.body == HttpBody::lines && fits_on_a_line(envelope.payload) && payload_encoding(envelope).empty();
+      has_lines(options_.body) && fits_on_a_line(envelope.payload) && payload_encoding(envelope).empty();
   return is_line ? Form::line : Form::payload;
 }
 
@@ -128,7 +149,11 @@ std::optional<BuiltRequest> RequestBuilder::build(std::span<const Delivery> reco
 
   BuiltRequest request{options_.method, *std::move(url), record_headers(records, form), std::nullopt};
   if (form == Form::no_body) request.body.emplace();
-  if (form == Form::line) request.body = payload_lines(records);
+  if (form == Form::line) request.body = payload_lines(records, options_.body, request.url);
+  if (form == Form::payload && options_.body == HttpBody::influx) {
+    request.body = points_with_times(envelope, encoding, request.url);
+    if (request.body) encoding.clear();
+  }
   if (form == Form::envelope) request.body = http_envelopes(records, options_.site, json);
   const ByteView body = request.body ? *request.body : envelope.payload;
   if (request.method == "GET" && !body.empty()) request.method = "POST";

@@ -5,6 +5,7 @@
 #include <gtest/gtest.h>
 
 #include <algorithm>
+#include <bit>
 #include <filesystem>
 #include <fstream>
 #include <random>
@@ -14,6 +15,7 @@
 #include "forwarder/encoding/compression.h"
 #include "tests/support/appliance.h"
 #include "tests/support/net/free_port.h"
+#include "tests/support/net/http_connection.h"
 #include "tests/support/paths.h"
 #include "tests/support/patience.h"
 #include "tests/support/servers/http_stub.h"
@@ -150,12 +152,12 @@ class Recipe : public testing::Test {
   std::uint64_t target(const char* counter) { return box_.target("server")[counter].count(); }
 
   Server server_;
+  const int port_ = free_port();
+  Appliance box_{holdfast_binary(), {}};
 
  private:
   const TemporaryDirectory files_;
-  const int port_ = free_port();
   std::string section_;
-  Appliance box_{holdfast_binary(), {}};
 };
 
 void define_prometheus(Server& server, const std::string& configuration, const std::string& flag) {
@@ -286,6 +288,28 @@ TEST_F(LineProtocol, InfluxDbStoresEveryPointAtItsTime) {
   const std::string body = query(fmt::format("SELECT speed FROM pump WHERE time %3E= {}s", began_)).body;
   const Json answer = parse_json(body).value_or(Json());
   EXPECT_EQ(answer["results"].list().at(0)["series"].list().at(0)["values"].list().size(), 3u) << body;
+
+  // Points without a time, which wait and then share a request.
+  ASSERT_EQ(box_.command({"target", "hold", "server"}).code, 0);
+  const auto now = [] { return static_cast<std::uint64_t>(system_clock().wall().since_1970 / 1ms); };
+  std::vector<std::pair<std::uint64_t, std::uint64_t>> sent_between;
+  for (int level = 0; level < 30; ++level) {
+    const std::uint64_t before = now();
+    const std::string request = post_request("/write?db=plant&precision=ms", fmt::format("tank level={}i", level),
+                                             "Authorization: Token YOUR-OWN-LONG-TOKEN\r\n");
+    ASSERT_EQ(HttpConnection(port_).exchange(request).status, 204);
+    const std::uint64_t after = sent_between.emplace_back(before, now()).second;
+    ASSERT_TRUE(eventually([&] { return now() > after; }));
+  }
+  ASSERT_EQ(box_.command({"target", "resume", "server"}).code, 0);
+  ASSERT_TRUE(comes_true([&] { return target("delivered") >= 33; }));
+  const Json levels = parse_json(query("SELECT level FROM tank&epoch=ms").body).value_or(Json());
+  const Json::List& points = levels["results"].list().at(0)["series"].list().at(0)["values"].list();
+  ASSERT_EQ(points.size(), sent_between.size());
+  for (const Json& point : points) {
+    const auto [before, after] = sent_between.at(point.list().at(1).count());
+    EXPECT_TRUE(point.list()[0].count() >= before && point.list()[0].count() <= after) << json_text(point);
+  }
 }
 
 TEST_F(LineProtocol, VictoriaMetricsStoresPlainAndCompressedRequests) {
@@ -322,6 +346,40 @@ std::string fixed_field(int number, std::uint64_t value) {
   std::string field{static_cast<char>(number << 3 | 1)};
   for (int shift = 0; shift < 64; shift += 8) field += static_cast<char>(value >> shift);
   return field;
+}
+
+// A remote write request with one sample, as a Snappy block of one literal.
+std::string remote_write_request(std::int64_t unix_ms, double level) {
+  std::string sample = fixed_field(1, std::bit_cast<std::uint64_t>(level)) + '\x10';
+  for (; unix_ms >= 128; unix_ms /= 128) sample += static_cast<char>(unix_ms % 128 + 128);
+  sample += static_cast<char>(unix_ms);
+  const std::string name = short_field(1, "__name__") + short_field(2, "level");
+  const std::string message = short_field(1, short_field(1, name) + short_field(2, sample));
+  return std::string{static_cast<char>(message.size()), static_cast<char>((message.size() - 1) * 4)} + message;
+}
+
+// As after a crash, the server already has the oldest records, and rejects all but the last of them.
+TEST_F(RemoteWrite, RunOfRejectedRepeats_IsPassedByOneSync) {
+  if (!has_program("prometheus")) GTEST_SKIP() << "prometheus is not installed";
+  constexpr int kRejected = 100, kSamples = kRejected + 20;
+  define_prometheus(server_, "", "--web.enable-remote-write-receiver");
+  ASSERT_NO_FATAL_FAILURE(server_.start());
+  ASSERT_NO_FATAL_FAILURE(start_holdfast(server_.address()));
+  ASSERT_EQ(box_.command({"target", "hold", "server"}).code, 0);
+  const std::int64_t first_ms = (unix_seconds() - 60) * 1000;
+  for (int level = 0; level < kSamples; ++level) {
+    const std::string request = post_request("/api/v1/write", remote_write_request(first_ms + level, level),
+                                             "Content-Type: application/x-protobuf\r\nContent-Encoding: snappy\r\n");
+    ASSERT_EQ(HttpConnection(port_).exchange(request).status, 204);
+    if (level > kRejected) continue;
+    ASSERT_EQ(HttpConnection(server_.port).exchange(request).status, 204);
+  }
+  const Nanoseconds began = system_clock().monotonic();
+  ASSERT_EQ(box_.command({"target", "resume", "server"}).code, 0);
+  const ProgramAnswer synced = box_.command({"sync"});
+  EXPECT_EQ(prometheus_samples(server_).size(), kSamples) << synced.out << synced.err;
+  ASSERT_TRUE(comes_true([&] { return box_.status()["accounting"]["quarantined"].count() == kRejected; }));
+  fmt::print("{} rejected repeats took {} ms\n", kRejected, (system_clock().monotonic() - began) / 1ms);
 }
 
 class Otlp : public Recipe {

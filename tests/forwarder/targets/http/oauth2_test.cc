@@ -144,7 +144,37 @@ TEST_F(OAuth2, ApiThatRefusesEveryToken_HoldsTheTargetAfterOneRenewal_UntilItAcc
   EXPECT_EQ(issuer_.requests(), 2);
   revoke();
   api_.answer_with([this](const StubRequest& request) { return serve(request); });
+  for (int minute = 1; minute < 60; ++minute) {
+    clock_.advance(1min);
+    EXPECT_FALSE(delivers(target));
+  }
+  EXPECT_EQ(issuer_.requests(), 2) << "issuers have quotas";
+  clock_.advance(1min);
   EXPECT_TRUE(delivers(target, 50));
+}
+
+TEST_F(OAuth2, Kick_FetchesANewToken_OnlyAfterARefusal) {
+  for (const int refusal : {401, 403}) {
+    std::atomic<int> first_with_role = 1000;
+    api_.answer_with(
+        [&](const StubRequest& request) { return valid_ < first_with_role ? reply(refusal) : serve(request); });
+    HttpTarget target(options_, clock_);
+    EXPECT_FALSE(delivers(target));
+    first_with_role = valid_ + 1;
+    EXPECT_FALSE(delivers(target));
+    for (int kicks = 0; kicks < 2; ++kicks) {
+      target.note_kick();
+      EXPECT_TRUE(delivers(target));
+      EXPECT_EQ(valid_, first_with_role);
+    }
+  }
+}
+
+TEST_F(OAuth2, TokenType_IsIgnored) {
+  issuer_.answer_with(
+      [](const StubRequest&) { return reply(200, R"({"access_token":"t0","token_type":"BearerToken"})"); });
+  HttpTarget target(options_, clock_);
+  EXPECT_TRUE(delivers(target));
 }
 
 TEST_F(OAuth2, RefusalOrMalformedResponse_HoldsTheTarget_AndShowsNoSecret) {
@@ -153,7 +183,6 @@ TEST_F(OAuth2, RefusalOrMalformedResponse_HoldsTheTarget_AndShowsNoSecret) {
        {reply(400, R"({"error":"s3cret"})"), reply(401, R"({"access_token":"s3cret"})"), reply(302), reply(413),
         reply(200, "<html>s3cret"), reply(200, "[]"), reply(200, R"({"access_token":7})"),
         reply(200, R"({"access_token":"s3cret\r\nX: y"})"),
-        reply(200, R"({"access_token":"s3cret","token_type":"mac"})"),
         reply(200, R"({"access_token":")" + std::string(70'000, 'x') + "\"}")}) {
     issuer_.answer_with([answer](const StubRequest&) { return answer; });
     const Outcome hold = hold_of(target);

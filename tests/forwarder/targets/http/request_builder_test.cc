@@ -191,6 +191,29 @@ TEST_F(HttpRequests, Wildcard_NeverKeepsCredentials_OrHeadersOfTheConnectionOrOf
     EXPECT_TRUE(name.starts_with("holdfast-header-") || value.find("forged") == std::string::npos) << name;
 }
 
+TEST_F(HttpRequests, InfluxPointWithoutATime_GetsItsTimeOfReceipt_InTheRequestsPrecision) {
+  options_.body = HttpBody::influx;
+  const auto sent = [&](const std::string& target, std::string_view payload, std::vector<Header> headers = {}) {
+    DueRecord record = posted(target, payload, std::move(headers));
+    record.envelope.origin.timestamp_ns = 1'700'000'000'123'456'789;
+    return request_for(record);
+  };
+  EXPECT_EQ(sent("/write?db=a", "m v=1").body, "m v=1 1700000000123456789\n");
+  EXPECT_EQ(sent("/write?precision=u", "m v=1").body, "m v=1 1700000000123456\n");
+  EXPECT_EQ(sent("/write?db=a&precision=ms", "m v=1").body, "m v=1 1700000000123\n");
+  const char* const cases[][2] = {
+      {R"(m\ n,t=a\ b v="x y" )", "m\\ n,t=a\\ b v=\"x y\" 1700000000\n"},
+      {R"(m,t=" v="\" 5")", "m,t=\" v=\"\\\" 5\" 1700000000\n"},
+      {"m v=1 5", "m v=1 5\n"},
+      {"# a note", "# a note\n"},
+      {"m v=1\r\n\nm v=\"a\nb c\"\nm v=3 5", "m v=1 1700000000\n\nm v=\"a\nb c\" 1700000000\nm v=3 5"}};
+  for (const auto& [payload, body] : cases) EXPECT_EQ(sent("/write?precision=s", payload).body, body);
+  const Bytes packed = compress(as_bytes(std::string_view("m v=1\nm w=2\n")), Compression::gzip);
+  const StubRequest request = sent("/write?precision=s", as_text(packed), {{"Content-Encoding", "gzip"}});
+  EXPECT_EQ(request.body, "m v=1 1700000000\nm w=2 1700000000\n");
+  EXPECT_FALSE(request.headers.contains("content-encoding"));
+}
+
 TEST_F(HttpRequests, OwnContentEncoding_GoesWithARawBody_WhichIsNotCompressedAgain) {
   const DueRecord encoded = posted("", "snappy bytes", {{"content-encoding", "snappy"}});
   for (const HttpBody body : {HttpBody::raw, HttpBody::lines}) {

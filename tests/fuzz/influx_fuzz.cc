@@ -1,0 +1,14 @@
+// Any bytes as line protocol. Adding times leaves no point without one, and changes nothing if none lacks it.
+#include "forwarder/targets/http/influx_lines.h"
+#include "spool/base/check.h"
+#include "tests/fuzz/fuzz_case.h"
+
+extern "C" int LLVMFuzzerTestOneInput(const std::uint8_t* data, std::size_t size) {
+  using namespace holdfast;
+  const std::string_view text = as_text(ByteView(data, size));
+  Bytes once, twice;
+  const bool added = append_with_influx_times(text, influx_time(text, 1'700'000'000'000'000'000), once);
+  CHECK(added || as_text(once) == text);
+  CHECK(!append_with_influx_times(as_text(once), "1", twice) && twice == once);
+  return 0;
+}
