@@ -30,6 +30,7 @@
 #include "spool/base/clock.h"
 #include "spool/due.h"
 #include "spool/fs/file_system.h"
+#include "spool/record/record_fate.h"
 #include "spool/record_list.h"
 #include "spool/site_census.h"
 #include "spool/spool_options.h"
@@ -156,6 +157,10 @@ class Spool {
   // In order of sequence, above `after`.
   Result<std::vector<RecordSummary>> list(Sequence after, std::size_t limit);
   Result<OpenedRecord> show(const std::string& id_prefix);
+  // Nothing if the ledger does not know the id (R242). It knows none that is made of a stream's position.
+  Result<std::optional<RecordFate>> fate(const RecordId& id);
+  // The same by the first 16 hexadecimal digits. Slower.
+  Result<std::optional<RecordFate>> fate(const std::string& id_prefix);
   // Decrypts a record that list() or list_quarantine() returned. An error is about the spool, not about the record.
   Result<ReadRecord> read(const RecordSummary& record);
   Result<ReadRecord> read(const QuarantinedRecord& record);

@@ -156,6 +156,17 @@ Result<OpenedRecord> show_in(Spool& spool, SpoolArea place, const std::string& i
   return place == SpoolArea::custody ? spool.show(id) : spool.show_quarantined(id);
 }
 
+std::string fate_text(std::optional<RecordFate> fate) {
+  if (!fate)
+    return "no record with this id is known. An id needs 16 digits, is remembered for `ledger_window`, and not at all "
+           "under identity = \"stream_sequence\"";
+  if (*fate == RecordFate::delivered) return "it was delivered";
+  if (*fate == RecordFate::unknown) return "it was accepted, but it is no longer known whether it was delivered";
+  if (*fate == RecordFate::queued || *fate == RecordFate::quarantined)
+    return fmt::format("it has just been {}; run the command again", fate_name(*fate));
+  return fmt::format("it {}{}, and was not delivered", *fate == RecordFate::expired ? "" : "was ", fate_name(*fate));
+}
+
 // Why the current identity rule finds no id in the payload; empty if that is not why the record is in quarantine.
 std::string identity_explanation(const Premises& premises, const OpenedRecord& record) {
   if (!record.readable || record.reason < Reason::not_json || record.reason > Reason::field_repeated) return "";
@@ -197,6 +208,9 @@ Result<Json> show_record(const Premises& premises, const Json& arguments, SpoolA
       return Error{ErrorKind::not_found,
                    fmt::format("record {0} is {1}; run `holdfast {2} show {0}`", *id,
                                queued ? "queued" : "in quarantine", queued ? "spool" : "quarantine")};
+    const auto fate = premises.spool.fate(*id);
+    if (!fate) return fate.error();
+    return Error{ErrorKind::not_found, record.error().text + "; " + fate_text(*fate)};
   }
   if (!record) return record.error();
   Json answer = opened_answer(*record, names_of(premises.spool),

@@ -331,9 +331,19 @@ Result<IntakeRound> Intake::commit(Nanoseconds now, SpoolGate::Lease& lease) {
   }
   CHECK(verdicts->size() == arrivals_.size());
   tally(*verdicts);
+  find_fates(*verdicts);
   const std::size_t taken = acknowledge(*verdicts, now, lease);
   if (!shut_out_.empty() && now >= offer_again_at_) offer_again_at_ = now + kOfferAgain;
   return taken > 0 ? IntakeRound::took : IntakeRound::idle;
+}
+
+// A failure of the spool shows at its next use.
+void Intake::find_fates(std::span<const Verdict> verdicts) {
+  for (std::size_t place = 0; place < verdicts.size(); ++place) {
+    if (!incoming_[place].wants_fate || verdicts[place].kind != VerdictKind::duplicate) continue;
+    const auto fate = spool().fate(verdicts[place].id);
+    incoming_[place].fate = fate ? fate->value_or(RecordFate::unknown) : RecordFate::unknown;
+  }
 }
 
 // One verdict for each arrival. An ignored one gets the default, which lets it be acknowledged.

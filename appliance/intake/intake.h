@@ -107,6 +107,7 @@ class Intake {
   Result<IntakeRound> commit(Nanoseconds now, SpoolGate::Lease& lease);
   Result<std::vector<Verdict>> put_unless_ignored();
   void tally(std::span<const Verdict> verdicts);
+  void find_fates(std::span<const Verdict> verdicts);
   void tally_published(std::span<const Arrival* const> published);
   std::size_t acknowledge(std::span<const Verdict> verdicts, Nanoseconds now, SpoolGate::Lease& lease);
   void keep(Incoming message);

@@ -22,6 +22,7 @@ struct SendReceipt {
   bool duplicate = false;  // the id was known already
   std::string reference;   // for the operator: the record's key, or the stream and sequence
   bool ignored = false;    // by a route, so it is not stored
+  std::string state{};     // of a duplicate's earlier record, such as "queued"; empty if the source does not say
 };
 
 class Sender {

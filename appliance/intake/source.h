@@ -23,6 +23,7 @@
 #include "spool/base/result.h"
 #include "spool/record/envelope.h"
 #include "spool/record/reason.h"
+#include "spool/record/record_fate.h"
 
 namespace holdfast {
 
@@ -39,6 +40,9 @@ struct Incoming {
   bool ignored = false;     // set by Intake: a route ignores it, so it has no verdict and no key
   // For an envelope with a provenance, the source sets this and `key`. No identity rule or route overrides them.
   Priority priority = kNormalPriority;
+  // If the source wants it, Intake sets for a duplicate what has become of the earlier record.
+  bool wants_fate = false;
+  RecordFate fate = RecordFate::unknown;
 };
 
 enum class SourceState : std::uint8_t {

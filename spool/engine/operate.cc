@@ -254,7 +254,7 @@ Result<OpenedRecord> Spool::show(const std::string& id_prefix) {
     return named && named->empty() && !parts_->catalog.reconciled() ? list(after, kPage) : named;
   };
   const auto found = find_by_prefix<RecordSummary>(
-      id_prefix, page, "record " + id_prefix + " not found in the queue; it may have been delivered");
+      id_prefix, page, "record " + id_prefix + " not found in the queue");
   if (!found) return found.error();
   auto opened = open_listed(parts_->storage, parts_->catalog, *found);
   if (!opened) return opened.error();

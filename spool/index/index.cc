@@ -5,6 +5,7 @@
 #include "spool/fs/reserve.h"
 #include "spool/index/index_rows.h"
 #include "spool/index/retention_rows.h"
+#include "spool/index/undelivered_rows.h"
 
 namespace holdfast {
 
@@ -78,6 +79,7 @@ struct Index::Parts {
   std::vector<AgeMark> age_marks;
   Memo memo;
   DroppedBySite dropped_by_site;
+  UndeliveredRows undelivered;
   std::string era;
   bool rebuilt = false;
   std::uint64_t wal_limit = kLargestWalBytes;
@@ -157,6 +159,11 @@ Result<void> Index::Parts::open(const Uuid& uuid, const std::string& new_era) {
   auto dropped = read_dropped_by_site(*database);
   if (!dropped.ok()) return dropped.error();
   dropped_by_site = *std::move(dropped);
+  const auto highest = rows->highest_sequence();
+  if (!highest.ok()) return highest.error();
+  const auto removed = UndeliveredRows::read(*database, tally.totals, std::max(*highest, ledger->highest_record()));
+  if (!removed.ok()) return removed.error();
+  undelivered = *removed;
   return {};
 }
 
@@ -214,6 +221,7 @@ Result<void> Index::Parts::apply(const IndexChange& change, Durability durabilit
   const auto is_member = [](const IndexedRecord& record) { return record.packed.is_member(); };
   if (!rows->members().exists() && std::ranges::any_of(change.filed, is_member)) HOLDFAST_TRY(rows->members().create());
   Tally next = tally;
+  Result<UndeliveredRows> next_undelivered = undelivered;
   HOLDFAST_TRY(database->begin(durability));
   const auto write = [&]() -> Result<void> {
     HOLDFAST_TRY(rows->apply(change, next));
@@ -223,6 +231,8 @@ Result<void> Index::Parts::apply(const IndexChange& change, Durability durabilit
     if (change.age_marks) HOLDFAST_TRY(write_age_marks(*database, *change.age_marks));
     if (change.memo) HOLDFAST_TRY(write_memo(*database, *change.memo, memo.version == 0));
     HOLDFAST_TRY(add_dropped_by_site(*database, change.dropped_by_site));
+    next_undelivered = undelivered.write(*database, change, next.totals);
+    if (!next_undelivered.ok()) return next_undelivered.error();
     return ledger->remember(change.remember, next.running_time);
   };
   auto written = database->commit_or_roll_back(write());
@@ -232,6 +242,7 @@ Result<void> Index::Parts::apply(const IndexChange& change, Durability durabilit
   }
   ledger->keep();
   tally = std::move(next);
+  undelivered = *next_undelivered;
   if (change.age_marks) age_marks = *change.age_marks;
   if (change.memo) memo = *change.memo;
   for (const auto& [site, records] : change.dropped_by_site) dropped_by_site[site] += records;
@@ -377,6 +388,19 @@ Result<bool> Index::is_tombstone(Sequence sequence) {
 
 Result<std::vector<std::pair<Sequence, RecordId>>> Index::tombstones_to_unlink(Sequence after, std::size_t limit) {
   return parts_->rows->tombstones_to_unlink(after, limit);
+}
+
+Result<RecordFate> Index::fate_of(Sequence sequence) {
+  if (sequence == 0) return RecordFate::unknown;
+  auto noted = parts_->undelivered.fate_of(*parts_->database, sequence);
+  if (!noted.ok()) return noted;
+  const auto row = find(sequence);
+  if (!row.ok()) return row.error();
+  if (row->has_value()) return *noted == RecordFate::discarded ? *noted : RecordFate::queued;
+  const auto quarantined = list_quarantine(sequence - 1, 1);
+  if (!quarantined.ok()) return quarantined.error();
+  if (!quarantined->empty() && quarantined->front().sequence == sequence) return RecordFate::quarantined;
+  return noted;
 }
 
 Result<Sequence> Index::highest_sequence() {

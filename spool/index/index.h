@@ -27,6 +27,7 @@
 #include "spool/ledger/ledger.h"
 #include "spool/record/priority.h"
 #include "spool/record/reason.h"
+#include "spool/record/record_fate.h"
 #include "spool/record/types.h"
 #include "spool/sqlite/database.h"
 
@@ -73,6 +74,7 @@ struct IndexChange {
   std::vector<PackKey> packs_removed{};  // of unnamed_packs(): the removal of the pack's own name is durable
   DroppedBySite dropped_by_site{};       // added to the stored counts
   std::optional<Memo> memo{};            // replaces the stored one
+  std::vector<Sequence> given_up{};      // of `filed`, sorted: a required target will never get them
 };
 
 struct DueRow {
@@ -139,6 +141,8 @@ class Index {
   Result<std::vector<IndexedRecord>> list(Sequence after, std::size_t limit);
   // All those of one sequence come together, even above the limit.
   Result<std::vector<QuarantinedRecord>> list_quarantine(Sequence after, std::size_t limit);
+  // Of a record that is not in the journal's custody.
+  Result<RecordFate> fate_of(Sequence sequence);
   Result<bool> is_tombstone(Sequence sequence);
   // Tombstones whose file may still be there, lowest first. All zeros for an id: the record never had a row.
   // Without pack members: see members_to_unlink().

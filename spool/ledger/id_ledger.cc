@@ -260,6 +260,26 @@ Result<std::optional<IdEntry>> IdLedger::find(const IdPrefix& id, std::uint64_t 
   return latest;
 }
 
+Result<std::optional<IdEntry>> IdLedger::find_by_start(const IdPrefix& id) {
+  std::optional<IdEntry> latest;
+  std::vector<IdEntry> entries;
+  for (const auto& run : runs_) {
+    const auto above = std::upper_bound(run->fences.begin(), run->fences.end(), fence_of(id));
+    if (above == run->fences.begin()) continue;
+    HOLDFAST_TRY(read(*run, static_cast<std::size_t>(above - run->fences.begin()) - 1, entries));
+    for (const IdEntry& entry : entries) {
+      if (fence_of(entry.prefix) == fence_of(id) && (!latest || latest->record < entry.record)) latest = entry;
+    }
+  }
+  return latest;
+}
+
+std::uint64_t IdLedger::highest_record() const {
+  std::uint64_t highest = 0;
+  for (const auto& run : runs_) highest = std::max(highest, run->record);
+  return highest;
+}
+
 Result<std::optional<IdEntry>> IdLedger::find_in(const Run& run, const IdPrefix& id) {
   const std::uint64_t fence = fence_of(id);
   const auto above = std::upper_bound(run.fences.begin(), run.fences.end(), fence);

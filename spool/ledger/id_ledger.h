@@ -53,6 +53,9 @@ class IdLedger {
   bool maybe_seen(const IdPrefix& id) const;  // true if a filter is not in memory
   // Runs whose records are all below `least_record` are left out.
   Result<std::optional<IdEntry>> find(const IdPrefix& id, std::uint64_t least_record = 0);
+  // The latest whose first eight bytes are those of `id`.
+  Result<std::optional<IdEntry>> find_by_start(const IdPrefix& id);
+  std::uint64_t highest_record() const;
   // Once in kFilterPeriod, frees the filters of the runs that had few questions in that time.
   void free_idle_filters(Nanoseconds now);
 

@@ -77,6 +77,16 @@ Result<std::optional<Seen>> Ledger::find(const RecordId& id, const std::optional
   return position ? seen(positions_->find(*position)) : seen(ids_->find(prefix_of(id)));
 }
 
+Result<std::optional<Seen>> Ledger::find_by_start(const RecordId& id) {
+  const auto found = ids_->find_by_start(prefix_of(id));
+  if (!found.ok()) return found.error();
+  return *found ? std::optional(Seen{(*found)->content, (*found)->record}) : std::nullopt;
+}
+
+std::uint64_t Ledger::highest_record() const {
+  return ids_->highest_record();
+}
+
 bool Ledger::may_have_forgotten(const std::optional<StreamPosition>& position, std::uint64_t oldest) const {
   if (position) return positions_->may_have_forgotten(*position);
   const std::uint64_t forgotten = ids_->forgotten();

@@ -63,6 +63,11 @@ class Ledger {
   // 2^-50, and then the contents differ, which makes the newcomer a conflict: kept, not dropped.
   Result<std::optional<Seen>> find(const RecordId& id, const std::optional<StreamPosition>& position);
 
+  // By the first eight bytes of an id. It reads a page of each run.
+  Result<std::optional<Seen>> find_by_start(const RecordId& id);
+  // The greatest sequence among the ids.
+  std::uint64_t highest_record() const;
+
   // Whether an identity that find() does not know may have been forgotten while its record is still here. `oldest`: the
   // oldest record that is.
   bool may_have_forgotten(const std::optional<StreamPosition>& position, std::uint64_t oldest) const;

@@ -53,7 +53,8 @@ class HttpSender final : public Sender {
     }
     const std::string &key = (*result)["key"].text(), &text = (*result)["error"]["text"].text();
     if (response.status == 200 && (*result)["ignored"].flag()) return SendReceipt{false, "", true};
-    if (response.status / 100 == 2 && !key.empty()) return SendReceipt{response.status == 200, key};
+    if (response.status / 100 == 2 && !key.empty())
+      return SendReceipt{response.status == 200, key, false, (*result)["state"].text()};
     if (text.empty())
       return Error{ErrorKind::unavailable,
                    fmt::format("{} returned status {} but is not holdfast; change the source's `listen` address",

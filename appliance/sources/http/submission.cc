@@ -61,14 +61,15 @@ std::string refusal_text(const Incoming& message, const FieldPath& field) {
 }
 
 // The usual response. Building it as a Json value would take a tenth of the committing thread's time.
-std::string accepted_json(std::string_view key, const RecordId& id, bool duplicate) {
+std::string accepted_json(std::string_view key, const RecordId& id, std::optional<RecordFate> of_duplicate) {
   constexpr std::size_t kFraming = 80;  // with the id
   std::string json;
   json.reserve(key.size() + kFraming);
   json += R"({"key":)";
   append_json_string(json, key);
-  json.append(R"(,"id":")").append(id.short_hex()).append(R"(","duplicate":)").append(duplicate ? "true}" : "false}");
-  return json;
+  json.append(R"(,"id":")").append(id.short_hex()).append(R"(","duplicate":)");
+  if (!of_duplicate) return std::move(json.append("false}"));
+  return std::move(json.append(R"(true,"state":")").append(fate_name(*of_duplicate)).append("\"}"));
 }
 
 }  // namespace
@@ -169,7 +170,8 @@ Submission::MessageResult Submission::result_of(const Incoming& message) const {
   const bool conflict = verdict.reason == Reason::conflict;
   if (const auto key = accepted_key(message, options_->on_conflict)) {
     const bool duplicate = verdict.kind == VerdictKind::duplicate;
-    return {duplicate ? 200 : 201, accepted_json(*key, verdict.id, duplicate)};
+    return {duplicate ? 200 : 201,
+            accepted_json(*key, verdict.id, duplicate ? std::optional(message.fate) : std::nullopt)};
   }
   const std::string text = conflict ? "an earlier message has the same key and different content; use a new key"
                                     : refusal_text(message, options_->identity_field);

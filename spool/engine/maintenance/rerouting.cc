@@ -52,9 +52,12 @@ Result<std::vector<Sequence>> Rerouting::apply(Catalog& catalog, const UpkeepLoc
     if (to != TargetNumber{} && std::ranges::count(row->waiting, to) == 0) row->waiting.push_back(to);
     if (row->waiting.empty()) continue;
     const Manifest& manifest = upkeep->manifest.current();
+    const bool was_required = std::ranges::any_of(route_of(manifest, row->route),
+                                                  [&](const auto& one) { return one.target == from && one.required; });
     const auto number = upkeep->manifest.number_of_route(replace_target(route_of(manifest, row->route), from, to),
                                                          expiry_of(manifest, row->route));
     if (!number) return number.error();
+    if (was_required && to == TargetNumber{}) change.given_up.push_back(sequence);
     row->route = *number;
     changed.push_back(sequence);
     change.filed.push_back(std::move(*row));

@@ -49,6 +49,31 @@ HttpReply post_reading(int port, int id, const std::string& reading) {
       post_request("/telemetry/a", fmt::format("{} {}", reading, id), fmt::format("Idempotency-Key: {}\r\n", id)));
 }
 
+TEST(HttpSource, RepeatAndSpoolShow_TellWhatBecameOfTheRecord) {
+  const int port = free_port();
+  const TemporaryDirectory shelf;
+  Appliance box(holdfast_binary(), {http_source(port) + file_target("shelf", shelf.path())});
+  box.start();
+  const auto post = [&](int id) { return parse_json(post_reading(port, id, "inspection").body).value_or(Json()); };
+  const auto shown = [&](const std::string& id) { return box.command({"spool", "show", id}).err; };
+  ASSERT_EQ(box.command({"target", "hold", "shelf"}).code, 0);
+  const std::string kept = post(1)["id"].text(), dropped = post(2)["id"].text();
+  EXPECT_EQ(post(1)["state"].text(), "queued");
+  ASSERT_EQ(box.command({"spool", "discard", dropped, "--reason", "test", "--yes"}).code, 0);
+  ASSERT_EQ(box.command({"target", "resume", "shelf"}).code, 0);
+  ASSERT_TRUE(eventually([&] { return post(1)["state"].text() == "delivered"; }));
+  for (int run = 0; run < 2; ++run) {
+    const HttpReply repeat = post_reading(port, 2, "inspection");
+    EXPECT_EQ(repeat.status, 200);
+    EXPECT_NE(repeat.body.find(R"("duplicate":true,"state":"discarded")"), std::string::npos) << repeat.body;
+    EXPECT_NE(shown(kept).find("it was delivered"), std::string::npos) << shown(kept);
+    EXPECT_NE(shown(dropped).find("discarded, and was not delivered"), std::string::npos) << shown(dropped);
+    EXPECT_NE(shown("0123456789abcdef").find("no record with this id is known"), std::string::npos);
+    ASSERT_EQ(box.terminate(), 0);
+    box.start();
+  }
+}
+
 TEST(HttpSource, OnlyItsThreads_UseNormalScheduling_AlsoAfterAReload) {
   Appliance box(holdfast_binary(), {http_source(free_port()) + nats_target("hub", "nats://127.0.0.1:1")});
   box.start();

@@ -1,0 +1,57 @@
+// What has become of a record. Both locks are held, so that a record that is being moved is found in one place.
+#include <algorithm>
+
+#include "crypto/text.h"
+#include "spool/engine/parts.h"
+
+namespace holdfast {
+namespace {
+
+Result<std::optional<RecordFate>> find_fate(Spool::Parts& parts, const auto& in_journal, const auto& in_ledger) {
+  if (const auto error = parts.storage.life.over()) return *error;
+  const auto index = parts.catalog.lock_index();
+  std::optional<Sequence> sequence;
+  {
+    const auto state = parts.catalog.lock_state();
+    if (const JournalRecord* record = in_journal(state->custody.records())) {
+      if (record->place == Place::journal)
+        return std::optional(state->custody.in_custody(*record) ? RecordFate::queued : RecordFate::delivered);
+      sequence = record->sequence;
+    }
+  }
+  // A requeued record has a later sequence than the journal knows.
+  const Result<std::optional<Seen>> seen = in_ledger(index->ledger());
+  if (!seen) return parts.storage.life.fail(seen.error());
+  if (const std::optional<Seen>& known = *seen) sequence = std::max(sequence.value_or(0), known->record);
+  if (!sequence) return std::optional<RecordFate>();
+  const Result<RecordFate> fate = index->fate_of(*sequence);
+  if (!fate) return parts.storage.life.fail(fate.error());
+  return std::optional(*fate);
+}
+
+}  // namespace
+
+Result<std::optional<RecordFate>> Spool::fate(const RecordId& id) {
+  return find_fate(
+      *parts_, [&](JournalRecords& records) { return records.find(id); },
+      [&](Ledger& ledger) { return ledger.find(id, std::nullopt); });
+}
+
+Result<std::optional<RecordFate>> Spool::fate(const std::string& id_prefix) {
+  RecordId id;
+  constexpr std::size_t kShortBytes = sizeof(std::uint64_t);
+  const auto start = std::span(id.bytes).first(kShortBytes);
+  if (!read_hex(std::string_view(id_prefix).substr(0, 2 * kShortBytes), start)) return std::optional<RecordFate>();
+  const auto in_journal = [&](JournalRecords& records) {
+    const JournalRecord* latest = nullptr;
+    for (const auto& segment : records.segments()) {
+      for (const JournalRecord& record : segment.records) {
+        if (std::equal(start.begin(), start.end(), record.id.bytes.begin())) latest = &record;
+      }
+    }
+    return latest;
+  };
+  return find_fate(*parts_, in_journal, [&](Ledger& ledger) { return ledger.find_by_start(id); });
+}
+
+}  // namespace holdfast
