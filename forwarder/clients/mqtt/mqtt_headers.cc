@@ -1,7 +1,9 @@
 #include "forwarder/clients/mqtt/mqtt_headers.h"
 
+#include <algorithm>
 #include <utility>
 
+#include "crypto/text.h"
 #include "forwarder/clients/mqtt/mqtt_topic.h"
 #include "spool/base/ascii.h"
 
@@ -14,6 +16,13 @@ constexpr const char* kContentTypeHeader = "Content-Type";
 
 bool was_retained(const Envelope& envelope) {
   return envelope.origin.stream.empty() && find_header(envelope, kMqttRetainHeader) == "1";
+}
+
+std::optional<std::uint32_t> remaining_lifetime(const Envelope& envelope, Nanoseconds now) {
+  const auto lifetime = parse_decimal<std::uint32_t>(find_header(envelope, kMqttExpiryHeader).value_or(""));
+  if (!lifetime || !envelope.origin.stream.empty()) return std::nullopt;
+  const std::int64_t age = now / std::chrono::seconds(1) - envelope.origin.timestamp_ns / 1'000'000'000;
+  return static_cast<std::uint32_t>(std::max<std::int64_t>(1, *lifetime - std::max<std::int64_t>(age, 0)));
 }
 
 std::vector<Header> headers_of_properties(MqttProperties properties) {

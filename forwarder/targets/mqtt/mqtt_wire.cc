@@ -18,6 +18,8 @@ bool MqttMessage::assign(const Delivery& delivery, const MqttTargetOptions& opti
   if (!topic || (options.has_properties() && !assign_properties(delivery, options))) return false;
   head_.topic = *std::move(topic);
   head_.qos = 1;
+  head_.properties.message_expiry_seconds =
+      remaining_lifetime(delivery.record->envelope, system_clock().wall().since_1970);
   head_.retain = options.keeps_retain && was_retained(delivery.record->envelope);
   payload_ = delivery.record->envelope.payload;
   // Only an empty payload clears a retained message.

@@ -110,6 +110,10 @@ void read_keeping(ConfigTable& in, std::vector<Header>& headers) {
   if (!kms_key.empty()) headers.push_back({"x-amz-server-side-encryption-aws-kms-key-id", kms_key});
 }
 
+const char* kept_object_header_rule(std::string_view value) {
+  return equal_ignoring_case(value, "Content-Type") ? nullptr : "cannot be kept by an object; only \"Content-Type\" can";
+}
+
 bool is_address(const HttpUrl& url) {
   return url.host.find(':') != std::string::npos || url.host.find_first_not_of("0123456789.") == std::string::npos;
 }
@@ -139,6 +143,11 @@ S3TargetFactory::S3TargetFactory(ConfigTable& in, const TargetContext& context) 
       in.complain("compare", "cannot be false with format = \"batches\", which must check existing objects", "format");
   }
   read_keeping(in, options_.headers);
+  ConfigTable::Texts kept;
+  in.texts("keep_headers", kept, kept_object_header_rule, nullptr);
+  options_.keeps_content_type = !kept.empty();
+  if (!kept.empty() && (options_.naming.format != FileFormat::raw || options_.naming.compression != Compression::none))
+    in.complain("keep_headers", "requires format = \"raw\" without compression", "format");
   read_http_client(in, options_.client, options_.proxy_login_file);
   options_.client.https_only = !options_.place.endpoint.starts_with("http://");
 }

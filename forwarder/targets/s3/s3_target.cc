@@ -51,7 +51,15 @@ std::optional<Outcome> hold_for_any_put(const HttpResponse& response) {
   return with_http_status(std::move(outcome), response.status, error);
 }
 
-const char* content_type(const S3Naming& naming) {
+std::string content_type(const S3TargetOptions& options, const Envelope& envelope) {
+  constexpr std::size_t kLongestType = 255;
+  const S3Naming& naming = options.naming;
+  const std::string_view own = options.keeps_content_type ? find_header(envelope, "Content-Type").value_or("") : "";
+  const auto is_visible = [](char c) { return c >= ' ' && c <= '~'; };
+  // A signature has only single spaces.
+  if (!own.empty() && own.size() <= kLongestType && std::ranges::all_of(own, is_visible) && !own.starts_with(' ') &&
+      !own.ends_with(' ') && own.find("  ") == std::string_view::npos)
+    return std::string(own);
   if (naming.compression == Compression::gzip) return "application/gzip";
   if (naming.compression == Compression::zstd) return "application/zstd";
   if (naming.in_batches) return "application/x-ndjson";
@@ -101,7 +109,7 @@ class S3Target::Round : public RequestLoop {
   Going& going_of(std::size_t place);  // valid until the record is settled
   bool is_contested(std::size_t place, const std::string& key);
   void use_second_key(std::size_t place);
-  HttpRequest put_request(const Going& going);
+  HttpRequest put_request(const Going& going, const Envelope& envelope);
   void go_on(std::size_t place, Step step);
   void put_ended(std::size_t place, const Going& going, const HttpResponse& response);
   void proof_ended(std::size_t place, const Going& going, const HttpResponse& response);
@@ -195,16 +203,16 @@ S3Target::Round::RequestOrOutcome S3Target::Round::request(const Places& places)
   if (going.step == Step::look_first || going.step == Step::look_after) {
     request = bare("HEAD");
   } else {
-    request = going.step == Step::read ? bare("GET") : put_request(going);
+    request = going.step == Step::read ? bare("GET") : put_request(going, delivery(places.front()).record->envelope);
   }
   request.proxy_login = proxy_login_;
   return request;
 }
 
-HttpRequest S3Target::Round::put_request(const Going& going) {
+HttpRequest S3Target::Round::put_request(const Going& going, const Envelope& envelope) {
   const S3Object& object = going.object;
   std::vector<Header> headers = object.metadata;
-  headers.push_back({"Content-Type", content_type(options_.naming)});
+  headers.push_back({"Content-Type", content_type(options_, envelope)});
   if (going.checksum) headers.push_back({"x-amz-checksum-crc32c", object.crc32c});
   if (going.step != Step::put_bare) headers.push_back({"If-None-Match", "*"});
   headers.insert(headers.end(), options_.headers.begin(), options_.headers.end());

@@ -47,6 +47,7 @@ struct S3TargetOptions {
   S3Conditional conditional = S3Conditional::required;
   bool compare = true;          // false: what has the name is taken for the record unseen (skip only)
   std::vector<Header> headers;  // with every object: storage class, encryption
+  bool keeps_content_type = false;  // of the message, for a raw object without compression
   std::string proxy_login_file;
   HttpClientOptions client;
   const Clock* clock = &system_clock();

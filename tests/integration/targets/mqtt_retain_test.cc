@@ -116,6 +116,22 @@ TEST_F(MqttRetain, Flag_IsNotPartOfTheKeyOrTheContent_AndNoPropertySetsIt) {
   EXPECT_EQ(retained(), Retained{"door open"});
 }
 
+TEST_F(MqttRetain, Expiry_ReachesTheHub_LessTheTimeInTheSpool) {
+  const MosquittoSub lifetimes(hub.port(), {"-V", "5", "-q", "1", "-t", "#"}, "%E");
+  start(box);
+  publish(port, "door", {"-r", "-m", "open", "-D", "publish", "message-expiry-interval", "5000"});
+  const int seconds = std::stoi(lifetimes.wait_for(1).at(0));
+  EXPECT_TRUE(seconds > 4000 && seconds <= 5000) << seconds;
+
+  using std::chrono::hours;
+  Envelope message;
+  EXPECT_EQ(remaining_lifetime(message, hours(1)), std::nullopt);
+  message.headers.push_back({std::string(kMqttExpiryHeader), "5000"});
+  EXPECT_EQ(remaining_lifetime(message, hours(1)), 1400U);
+  EXPECT_EQ(remaining_lifetime(message, hours(2)), 1U);
+  EXPECT_EQ(remaining_lifetime(message, hours(-1)), 5000U);
+}
+
 TEST(MqttRetainHeader, OnAMessageFromAStream_IsNotTheFlag) {
   Envelope message;
   message.headers.push_back({std::string(kMqttRetainHeader), "1"});

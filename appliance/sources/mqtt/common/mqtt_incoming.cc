@@ -13,7 +13,7 @@ namespace {
 // With the first two, a publisher could make the key of another one's message.
 bool is_dropped_property(const Header& header) {
   return equal_ignoring_case(header.name, kClientHeader) || equal_ignoring_case(header.name, kPathHeader) ||
-         equal_ignoring_case(header.name, kMqttRetainHeader) ||
+         equal_ignoring_case(header.name, kMqttRetainHeader) || equal_ignoring_case(header.name, kMqttExpiryHeader) ||
          (header.value.empty() && equal_ignoring_case(header.name, kIdempotencyKeyHeader));
 }
 
@@ -30,12 +30,14 @@ Incoming incoming_of(MqttPublish publish, const std::string& source, std::string
   envelope.source = source;
   envelope.subject = subject_of_topic(publish.topic);
   envelope.origin = origins.next(system_clock().wall().since_1970.count());
+  const std::optional<std::uint32_t> lifetime = publish.properties.message_expiry_seconds;
   envelope.headers = headers_of_properties(std::move(publish.properties));
   std::erase_if(envelope.headers, is_dropped_property);
   if (!client.empty()) envelope.headers.push_back({std::string(kClientHeader), std::string(client)});
   if (find_header(envelope, kIdempotencyKeyHeader))
     envelope.headers.push_back({std::string(kPathHeader), path_of_topic(publish.topic)});
   if (publish.retain) envelope.headers.push_back({std::string(kMqttRetainHeader), "1"});
+  if (lifetime) envelope.headers.push_back({std::string(kMqttExpiryHeader), std::to_string(*lifetime)});
   if (publish.oversize) {
     message.unreadable = Reason::too_large;
     envelope.payload_omitted = true;

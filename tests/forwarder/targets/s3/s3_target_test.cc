@@ -63,6 +63,24 @@ class S3TargetTest : public ::testing::Test {
 
 // --- What is stored
 
+TEST_F(S3TargetTest, KeptContentType_IsTheObjects_UnlessItCannotBeSigned) {
+  S3TargetOptions with = options();
+  with.keeps_content_type = true;
+  std::string type;
+  store.first_ask([&](const StubRequest& request) -> std::optional<StubAnswer> {
+    if (request.method == "PUT") type = request.header("content-type");
+    return std::nullopt;
+  });
+  S3Target target(with);
+  std::uint64_t number = 0;
+  for (const std::string own : {"image/jpeg", "a\r\nX: y", ""}) {
+    DueRecord record = made_record(++number, "photo");
+    record.envelope.headers = {{"content-type", own}};
+    EXPECT_EQ(deliver(target, {record}).kinds(), Kinds{OutcomeKind::delivered});
+    EXPECT_EQ(type, number == 1 ? own : "application/octet-stream");
+  }
+}
+
 TEST_F(S3TargetTest, AnObject_IsThePayload_AndAllElseIsMetadata) {
   DueRecord record = made_record(7, std::string("\0\r\n\xff", 4), "telemetry.caf\xc3\xa9");
   S3TargetOptions with = options();
