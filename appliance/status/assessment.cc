@@ -57,7 +57,8 @@ EndpointHealth source_condition(const SourceView& view, const ApplianceStatus& a
   if (appliance.spool.pressure.paused()) return {Health::attention, "paused"};
   if (std::ranges::count(appliance.silent_sources, status.name, &Alert::about) > 0)
     return {Health::attention, "silent", true};
-  return {Health::ok, "flowing"};
+  const bool flows = view.per_second > 0 || view.in_hand > 0 || status.pending > 0;
+  return {Health::ok, flows ? "flowing" : "idle"};
 }
 
 EndpointHealth target_condition(const ApplianceStatus& status, const TargetStatus& queue,

@@ -244,15 +244,13 @@ class TargetAlerts {
       if (stuck > 0 || (stopped && cause.holds_all) || (cause.lanes == 0 && (stopped || lasts || cause.is_last_known)))
         add_failure(cause, stopped, stuck, &cause == &of_record ? record : nullptr);
     }
-    // The broker works, and lane_on_hold names the topics.
-    const auto is_unread = [](const WaitCause& one) { return std::string_view(one.code) == "no_subscriber"; };
-    if (!stopped || out_.size() > before || std::ranges::all_of(causes_, is_unread)) return;
+    // lane_on_hold names the cause and the remedy.
+    const auto has_lanes = [](const WaitCause& one) { return one.lanes > 0; };
+    if (!stopped || out_.size() > before || std::ranges::any_of(causes_, has_lanes)) return;
     const char* place = std::ranges::all_of(causes_, is_at_hub) ? "because of a fault at the hub, " : "";
     const std::string records = counted(window_.refused + window_.apart + window_.lane_records, "record");
-    add("target_on_hold", fmt::format("{}{} has not accepted {}", place, name_, records), "",
-        severity_of(causes_.front().code))
-        .safety =
-        (queue_.optional ? safety_text(0) : "nothing is lost") + ". The target's other alerts give the remedy";
+    add("target_on_hold", fmt::format("{}{} has not accepted {}", place, name_, records), remedy_text(causes_.front()),
+        severity_of(causes_.front().code));
   }
 
   void add_failure(const WaitCause& cause, bool stopped, std::size_t stuck, const FailingRecord* record) {

@@ -121,12 +121,11 @@ TEST(Attention, HeldSubject_IsExplainedOnceAndNotAsAFailingTarget) {
   hub.window.lanes_held = 1;
   hub.window.lane_records = 4;
   const auto alerts = attentions(status);
-  ASSERT_EQ(alerts.size(), 2u);
-  EXPECT_EQ(alerts[0].problem, "target hub has not accepted 4 records");
-  EXPECT_EQ(alerts[1].problem, "target hub: cause; remedy (no_stream). It refuses 1 subject");
-  EXPECT_TRUE(alerts[1].safety.starts_with("4 records are safe")) << alerts[1].safety;
+  ASSERT_EQ(alerts.size(), 1u);
+  EXPECT_EQ(alerts[0].problem, "target hub: cause; remedy (no_stream). It refuses 1 subject");
+  EXPECT_TRUE(alerts[0].safety.starts_with("4 records are safe")) << alerts[0].safety;
   hub.window.code = "gateway_outdated";
-  EXPECT_NE(attentions(status).at(1).text().find("It refuses large records. 4 records"), std::string::npos);
+  EXPECT_NE(attentions(status).at(0).text().find("It refuses large records. 4 records"), std::string::npos);
 }
 
 TEST(Attention, Discard_IsNotAdvisedWhileTheWholeTargetFails) {
