@@ -26,7 +26,8 @@ install(PROGRAMS debian/checked_restart.sh DESTINATION libexec/holdfast RENAME c
 install(FILES ${CMAKE_SOURCE_DIR}/systemd/holdfast.service DESTINATION lib/systemd/system COMPONENT debian EXCLUDE_FROM_ALL)
 install(FILES ${CMAKE_SOURCE_DIR}/systemd/holdfast-gateway.service DESTINATION lib/systemd/system COMPONENT debian EXCLUDE_FROM_ALL)
 install(FILES ${CMAKE_SOURCE_DIR}/systemd/holdfast-first-boot.service DESTINATION lib/systemd/system COMPONENT debian EXCLUDE_FROM_ALL)
-install(FILES ${CMAKE_SOURCE_DIR}/systemd/holdfast-carry@.service DESTINATION lib/systemd/system COMPONENT debian EXCLUDE_FROM_ALL)
+install(FILES ${CMAKE_SOURCE_DIR}/systemd/holdfast-carry@.service ${CMAKE_SOURCE_DIR}/systemd/holdfast-serial@.service
+        DESTINATION lib/systemd/system COMPONENT debian EXCLUDE_FROM_ALL)
 install(FILES ${CMAKE_SOURCE_DIR}/systemd/holdfast-sync.service ${CMAKE_SOURCE_DIR}/systemd/holdfast-sync.timer
         DESTINATION lib/systemd/system COMPONENT debian EXCLUDE_FROM_ALL)
 # Not in udev's own directory: the rule is opt-in.

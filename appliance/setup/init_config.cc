@@ -124,8 +124,12 @@ void write_drop_source(const InitPlan& plan, ConfigWriter& out) {
   }
   out.begin("[[source]]", kInitDropSource, "directory");
   out.set("directory", plan.drop_directory.string());
-  out.entry(plan.split.empty() ? R"(#include = ["*.jpg"])" : R"(#include = ["*.csv", "*.log"])",
-            "default: all but dot files and temporary files");
+  if (plan.followed_name.empty()) {
+    out.entry(plan.split.empty() ? R"(#include = ["*.jpg"])" : R"(#include = ["*.csv", "*.log"])",
+              "default: all but dot files and temporary files");
+  } else {
+    out.set("include", plan.followed_name, "its rotated copies are read too");
+  }
   if (plan.follows) {
     out.entry("follow = true", "without it, files are deleted once they are stored");
   } else {

@@ -251,7 +251,46 @@ bool names_every_address(const std::string& text) {
          (host.empty() ? !text.ends_with("://") : host == "0.0.0.0" || host == "[::");
 }
 
-Result<void> plan_drop_directory(const std::string& typed, InitPlan& plan) {
+// Logs have lines without a header.
+const char* likely_split(const InitPlan& plan) {
+  const auto is_table = [](const fs::path& file) {
+    const std::string name = in_lower_case(file.filename().string());
+    return std::ranges::any_of(std::array{".csv", ".tsv", ".dat", ".txt"},
+                               [&](const char* suffix) { return name.find(suffix) != std::string::npos; });
+  };
+  if (!plan.followed_name.empty()) return is_table(plan.followed_name) ? "csv" : "lines";
+  bool has_log = false;
+  std::error_code error;
+  for (fs::directory_iterator entry(plan.drop_directory, error), end; !error && entry != end; entry.increment(error)) {
+    if (is_table(entry->path())) return "csv";
+    const std::string name = entry->path().filename();
+    has_log =
+        has_log || name.find("log") != std::string::npos || name.starts_with("messages") || name.ends_with("jsonl");
+  }
+  return has_log ? "lines" : "csv";
+}
+
+Result<void> plan_drop_directory(std::string typed, InitPlan& plan) {
+  std::error_code error;
+  const fs::path named = fs::absolute(typed, error).lexically_normal();
+  if ((named.string().starts_with("/dev/") && !named.string().starts_with("/dev/shm")) ||
+      fs::is_character_file(named, error))
+    return bad_option("--from", typed +
+                                    " names a device; leave out --from, and read a serial port with `holdfast send "
+                                    "SUBJECT PORT --lines --baud RATE`, as in docs/guides/instruments.md");
+  // The logger may not have begun its file yet.
+  constexpr auto kSuffixes = std::to_array<std::string_view>({".csv", ".tsv", ".dat", ".txt", ".log", ".jsonl"});
+  const bool will_be_file = plan.follows && !fs::exists(named, error) &&
+                            std::ranges::count(kSuffixes, in_lower_case(named.extension().string())) > 0;
+  if (will_be_file || fs::is_regular_file(named, error)) {
+    if (!plan.follows)
+      return bad_option("--from", typed + " exists and is not a directory; to send its new lines, add --follow");
+    const fs::path file = fs::weakly_canonical(named, error);
+    plan.followed_name = file.filename();
+    HOLDFAST_TRY(check_text("--from", plan.followed_name));
+    std::ranges::replace_if(plan.followed_name, [](char c) { return c == '*' || c == '[' || c == '\\'; }, '?');
+    typed = file.parent_path();
+  }
   if (looks_like_server(typed))
     return bad_option(
         "--from", "needs --stream NAME for a NATS server, or a scheme such as mqtt://; for a directory, begin with ./");
@@ -282,9 +321,9 @@ Result<void> plan_from(const InitOptions& options, InitPlan& plan) {
 }
 
 Result<void> plan_sources(const InitOptions& options, InitPlan& plan) {
-  if (!options.from.empty()) HOLDFAST_TRY(plan_from(options, plan));
   plan.follows = options.follow;
-  plan.split = options.follow && options.split.empty() ? "csv" : options.split;
+  if (!options.from.empty()) HOLDFAST_TRY(plan_from(options, plan));
+  plan.split = options.follow && options.split.empty() ? likely_split(plan) : options.split;
   if (!plan.split.empty() && plan.drop_directory.empty())
     return bad_option(options.follow ? "--follow" : "--split", "applies to files; add --from DIRECTORY");
   if (!plan.split.empty() && plan.split != "csv" && plan.split != "lines")

@@ -84,7 +84,8 @@ struct InitPlan {
   std::vector<std::string> topics;
   std::filesystem::path drop_directory;  // empty: there is no such source
   bool follows = false;
-  std::string split;  // empty: whole files
+  std::string followed_name;  // of the one file there that is followed; empty: all are
+  std::string split;          // empty: whole files
   ListenAddress web;
 
   std::optional<ServerUrl> to;  // none: the target is `gateway` or `out_directory`

@@ -6,11 +6,13 @@
 #include <unistd.h>
 
 #include <algorithm>
+#include <bit>
 #include <cstring>
 #include <thread>
 
 #include "appliance/control/control_client.h"
 #include "appliance/intake/rows/line_splitter.h"
+#include "appliance/setup/serial_lines.h"
 #include "crypto/nonce.h"
 #include "crypto/text.h"
 #include "forwarder/settings/quantity.h"
@@ -184,15 +186,19 @@ std::string id_of_lines(const OutgoingMessage& message, const Sender& sender) {
   return to_hex(ByteView(random).first(kDrawnIdBytes));
 }
 
+Result<void> connect_sender(const Config& config, const SourceConfig& source, std::unique_ptr<Sender>& sender) {
+  if (const auto own = check_own_listener(config, source); !own) return with_kind(ErrorKind::unavailable, own.error());
+  auto created = source.factory->create_sender();
+  if (!created) return created.error();
+  sender = *std::move(created);
+  return {};
+}
+
 // Each attempt has a new sender, because a restart ends the connection and may bring another token or certificate.
 Result<SendReceipt> resend(const Config& config, const SourceConfig& source, const OutgoingMessage& message,
                            Nanoseconds limit, std::unique_ptr<Sender>& sender) {
   const auto attempt = [&]() -> Result<SendReceipt> {
-    if (const auto own = check_own_listener(config, source); !own)
-      return with_kind(ErrorKind::unavailable, own.error());
-    auto created = source.factory->create_sender();
-    if (!created) return created.error();
-    sender = *std::move(created);
+    HOLDFAST_TRY(connect_sender(config, source, sender));
     return sender->send(message);
   };
   const Nanoseconds began = system_clock().monotonic();
@@ -201,6 +207,51 @@ Result<SendReceipt> resend(const Config& config, const SourceConfig& source, con
     const Nanoseconds left = limit - (system_clock().monotonic() - began);
     if (receipt || receipt.error().kind != ErrorKind::unavailable || left <= Nanoseconds(0)) return receipt;
     std::this_thread::sleep_for(std::min(left, kSendRetryPause));
+  }
+}
+
+// With --nmea. The warnings become rarer.
+class NmeaFilter {
+ public:
+  bool skips(const SendOptions& options, ByteView line, const SerialLines::Warn& warn) {
+    if (!options.nmea || is_nmea_sentence(as_text(line))) return false;
+    if (std::has_single_bit(++skipped_))
+      warn(fmt::format("lines skipped so far that are not valid NMEA sentences: {}", skipped_));
+    return true;
+  }
+
+ private:
+  std::uint64_t skipped_ = 0;
+};
+
+// An instrument cannot repeat a line, so nothing ends this but a source that cannot work.
+Error send_serial_lines(const Config& config, const SourceConfig& source, const SendOptions& options,
+                        OutgoingMessage message, const SerialLines::Warn& warn) {
+  if (options.file.empty() || options.file == "-") return bad_argument("--baud needs the port, such as /dev/ttyUSB0");
+  if (!options.id.empty()) return bad_argument("--id would repeat after a restart; remove it");
+  const auto port = SerialLines::open({options.file, options.baud, options.framing, options.nmea}, warn);
+  if (!port) return port.error();
+  std::unique_ptr<Sender> sender;
+  for (bool has_warned = false;; std::this_thread::sleep_for(kSendRetryPause)) {
+    const Result<void> connected = connect_sender(config, source, sender);
+    if (connected) break;
+    if (connected.error().kind != ErrorKind::unavailable) return connected.error();
+    if (!std::exchange(has_warned, true)) warn(connected.error().text + "; lines wait in memory");
+  }
+  const std::string id = id_of_lines(message, *sender);
+  NmeaFilter filter;
+  for (std::uint64_t number = 1, refused = 0;; ++number) {
+    const std::string line = (*port)->next();
+    if (filter.skips(options, as_bytes(line), warn)) continue;
+    message.payload.assign(line.begin(), line.end());
+    if (!id.empty()) message.id = fmt::format("{}#{}", id, number);
+    Result<SendReceipt> receipt = sender->send(message);
+    const bool is_away = !receipt && receipt.error().kind == ErrorKind::unavailable;
+    if (is_away) warn(fmt::format("line {}: {}; lines wait in memory", number, receipt.error().text));
+    // After a refusal too, because the token may have been replaced.
+    if (is_away || (!receipt && !id.empty())) receipt = resend(config, source, message, Nanoseconds::max(), sender);
+    if (!receipt && std::has_single_bit(++refused))
+      warn(fmt::format("line {}: {}; lines refused so far: {}", number, receipt.error().text, refused));
   }
 }
 
@@ -214,6 +265,7 @@ Result<SendReport> send_messages(const Config& config, const SendOptions& option
   if (!retry_for) return bad_argument("--retry-for " + duration_problem(options.retry_for));
   const auto source = choose_source(config, options.source);
   if (!source) return source.error();
+  if (options.baud != 0) return send_serial_lines(config, **source, options, *std::move(message), warn);
   const auto input = open_input(options.file);
   if (!input) return input.error();
   if (const std::string warning = subject_warning(options, "send"); !warning.empty()) warn(warning);
@@ -231,6 +283,7 @@ Result<SendReport> send_messages(const Config& config, const SendOptions& option
   }
   const std::string id = options.lines ? id_of_lines(*message, **sender) : "";
   bool may_retry = false;
+  NmeaFilter filter;
   PayloadReader reader(input->get(), options.lines, config.spool.limits.max_record_bytes);
   for (std::uint64_t line = 1;; ++line) {
     const bool warned = reader.saw_carriage_return();
@@ -238,7 +291,7 @@ Result<SendReport> send_messages(const Config& config, const SendOptions& option
     if (!warned && reader.saw_carriage_return())
       warn(fmt::format("line {}: {}; {}", line, kCarriageReturnProblem, kCarriageReturnRemedy));
     if (more && !*more) return report;
-    if (more && options.lines && message->payload.empty()) continue;
+    if (more && options.lines && (message->payload.empty() || filter.skips(options, message->payload, warn))) continue;
     if (!id.empty()) message->id = fmt::format("{}#{}", id, line);
     Result<SendReceipt> receipt = more ? (*sender)->send(*message) : more.error();
     if (more && may_retry && !receipt && receipt.error().kind == ErrorKind::unavailable) {
@@ -254,6 +307,10 @@ Result<SendReport> send_messages(const Config& config, const SendOptions& option
     may_retry = !id.empty() && *retry_for > Nanoseconds(0);
     ++(receipt->ignored ? report.ignored : receipt->duplicate ? report.duplicates : report.stored);
     report.reference = receipt->reference;
+    report.state = receipt->duplicate ? receipt->state : "";
+    if (!report.state.empty() && report.state != "queued" && report.state != "delivered")
+      warn(fmt::format("{} was stored before, but its state is {}; it may never arrive", report.reference,
+                       report.state));
   }
 }
 

@@ -18,6 +18,9 @@ struct SendOptions {
   std::vector<std::string> headers;  // "Name: value"
   bool lines = false;
   std::string retry_for = "5m";  // for each unconfirmed line, once an earlier one was confirmed
+  std::uint32_t baud = 0;        // above 0, `file` is a serial port, and sending never ends
+  std::string framing = "8N1";
+  bool nmea = false;  // other lines are skipped
 };
 
 struct SendReport {
@@ -25,13 +28,14 @@ struct SendReport {
   std::uint64_t duplicates = 0;  // not counted in `stored`
   std::uint64_t ignored = 0;     // by a route; likewise
   std::string reference;         // of the last message
+  std::string state;             // see SendReceipt
   // Sending stops at the first failure. `invalid`: the message was refused. `unavailable`: it may or may not be stored.
   std::optional<Error> failure;
 };
 
 // An error means that an argument is wrong, and that nothing was sent. With `lines`, each line is sent as soon as it
 // has been read, so the input can be a pipe that stays open. `warn` is told at once about likely mistakes, and
-// about each line that is retried.
+// about each line that is retried. With `baud`, two threads call it.
 Result<SendReport> send_messages(const Config& config, const SendOptions& options,
                                  const std::function<void(const std::string&)>& warn);
 

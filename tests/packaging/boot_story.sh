@@ -78,7 +78,7 @@ exec 3<>/dev/tcp/127.0.0.1/4222
 printf 'CONNECT {"verbose":false}\r\n' >&3
 # shellcheck disable=SC2016  # the dollar is JetStream's
 publish '$JS.API.STREAM.CREATE.TELEMETRY' '{"name":"TELEMETRY","subjects":["telemetry.>"]}'
-holds "and found" eventually says "flowing"
+holds "and found" eventually says "local idle"
 for number in {1..20}; do publish telemetry.a "$number"; done
 holds "what is published lies on the medium" eventually files 20
 quietly holdfast target hold shelf
@@ -179,6 +179,8 @@ holds "which reaches the target" eventually arrived 21.5 /srv/photos
 holds "a camera drops a file" drop_photo
 holds "which reaches the target under its name" eventually arrived photo /srv/photos/truck-07/north/a.jpg
 holds "and is deleted, with its claim" eventually fails arrived photo /srv/drop
+# shellcheck source=tests/packaging/instruments_story.sh
+. /root/instruments_story.sh
 holds "nothing stays queued" eventually says "backlog empty"
 systemctl stop holdfast
 holds "so far the first-boot unit was skipped" test "$(systemctl show --value -p ConditionResult holdfast-first-boot)" = no

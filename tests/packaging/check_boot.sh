@@ -19,8 +19,8 @@ fail() { echo "FAIL: $*"; exit 1; }
 skip() { echo "SKIP: boot: $*"; exit 77; }
 [ "$(id -u)" -eq 0 ] || skip "making a system for it takes root"
 [ "$(uname -m)" = x86_64 ] || skip "it knows x86_64 machines only"
-for tool in qemu-system-x86_64 busybox cpio mkfs.ext4 mkfs.vfat systemctl nats-server; do
-  command -v "$tool" >/dev/null || skip "there is no $tool (packages qemu-system-x86, busybox-static, cpio, e2fsprogs, dosfstools, systemd, nats-server)"
+for tool in qemu-system-x86_64 busybox cpio mkfs.ext4 mkfs.vfat systemctl nats-server socat; do
+  command -v "$tool" >/dev/null || skip "there is no $tool (packages qemu-system-x86, busybox-static, cpio, e2fsprogs, dosfstools, systemd, nats-server, socat)"
 done
 [ -z "$build" ] || command -v dpkg-shlibdeps >/dev/null || skip "there is no dpkg-shlibdeps (package dpkg-dev)"
 unpack_kernel "$(cache_dir)/kernel" || skip "$why_no_kernel"
@@ -42,7 +42,7 @@ root=$run/root
 mkdir -p "$root"/usr/{bin,sbin,lib,lib64} "$root"/{dev,proc,sys,run,tmp,media,mnt,srv,root,var/tmp}
 for merged in bin sbin lib lib64; do ln -s "usr/$merged" "$root/$merged"; done
 mapfile -t packages < <(apt-cache depends --recurse --installed --no-recommends --no-suggests --no-conflicts --no-breaks \
-  --no-replaces --no-enhances bash dash coreutils findutils grep sed util-linux mount passwd systemd nats-server \
+  --no-replaces --no-enhances bash dash coreutils findutils grep sed util-linux mount passwd systemd nats-server socat \
   ${build:+dpkg diffutils libc-bin init-system-helpers perl-base} | grep '^[a-z]' | sort -u)
 # Of some of them there is only a part, or another package in their place.
 { dpkg -L "${packages[@]}" 2>/dev/null || true; } | grep -vE '^/(\.|usr/share/(doc|man|locale|info)/.*)?$' | sort -u |
@@ -66,9 +66,9 @@ if [ -z "$build" ]; then
   install -D -m 644 -t "$root/usr/share/holdfast" packaging/debian/holdfast.toml packaging/reference.toml
   install -D -m 644 packaging/debian/holdfast.toml "$root/etc/holdfast/holdfast.toml"
   install -m 644 systemd/*.service "$root/usr/lib/systemd/system"
-  install -m 644 docs/guides/fleet/cloning.md "$root/root"
+  install -m 644 docs/guides/fleet/cloning.md docs/guides/instruments.md "$root/root"
   install tests/packaging/boot_story.sh "$root/root/story.sh"
-  install tests/packaging/install_story.sh "$root/root"
+  install tests/packaging/{install,instruments}_story.sh "$root/root"
 else
   deb=$(packaging/pack_deb.sh "$build" "$run/package") || fail "the package was not built"
   mv "$deb" "$root/root/new.deb"

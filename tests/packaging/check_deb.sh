@@ -46,6 +46,7 @@ complete() {
 -rw-r--r-- root/root .* ./usr/lib/systemd/system/holdfast-gateway.service
 -rw-r--r-- root/root .* ./usr/lib/systemd/system/holdfast-first-boot.service
 -rw-r--r-- root/root .* ./usr/lib/systemd/system/holdfast-carry@.service
+-rw-r--r-- root/root .* ./usr/lib/systemd/system/holdfast-serial@.service
 -rw-r--r-- root/root .* ./usr/lib/systemd/system/holdfast-sync.service
 -rw-r--r-- root/root .* ./usr/lib/systemd/system/holdfast-sync.timer
 -rw-r--r-- root/root .* ./usr/share/holdfast/90-holdfast-carry.rules

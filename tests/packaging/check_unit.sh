@@ -69,6 +69,11 @@ complaints=$(systemd-analyze verify "$scratch/holdfast-carry@sdb1.service" 2>&1)
 [ -z "$complaints" ] || fail "the carry unit: $complaints"
 grep -q -- '--options=nosuid,nodev,noexec ' "$scratch/holdfast-carry@.service" || fail "a stick must be mounted nosuid,nodev,noexec"
 
+sed -e "s,=/usr/bin/holdfast,=$program," -e '/^Documentation=/d' "$(dirname "$unit")/holdfast-serial@.service" \
+  >"$scratch/holdfast-serial@.service"
+complaints=$(systemd-analyze verify "$scratch/holdfast-serial@ttyUSB0.service" 2>&1) || fail "the serial unit: $complaints"
+[ -z "$complaints" ] || fail "the serial unit: $complaints"
+
 for name in holdfast-sync.service holdfast-sync.timer; do
   sed -e "s,=/usr/bin/holdfast,=$program," -e '/^Documentation=/d' -e "s,/etc/holdfast/,$scratch/box/," \
     "$(dirname "$unit")/$name" >"$scratch/$name"

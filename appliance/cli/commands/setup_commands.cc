@@ -46,7 +46,8 @@ std::string send_summary(const SendOptions& options, const SendReport& report) {
                        report.ignored == 0 ? "" : fmt::format("; {} ignored by a route", report.ignored));
   if (report.failure) return "";
   if (report.ignored > 0) return "not stored: ignored by a route\n";
-  return fmt::format("{} as {}\n", report.duplicates == 0 ? "stored" : "already stored", report.reference);
+  return fmt::format("{} as {}{}\n", report.duplicates == 0 ? "stored" : "already stored", report.reference,
+                     report.state.empty() ? "" : " (" + report.state + ')');
 }
 
 int run_send(const CommonOptions& common, const SendOptions& options) {
@@ -54,13 +55,15 @@ int run_send(const CommonOptions& common, const SendOptions& options) {
   const auto config = good_config(common.config);
   if (!config) return kExitUsage;
   if (options.file.empty() && ::isatty(STDIN_FILENO) != 0) say("holdfast: reading standard input; end it with Ctrl-D");
-  const auto report =
-      send_messages(*config, options, [](const std::string& text) { say("holdfast: warning: " + text); });
+  const auto report = send_messages(*config, options, [&](const std::string& text) {
+    say((options.baud == 0 ? "holdfast: warning: " : "holdfast: ") + text);
+  });
   if (!report) return fail(report.error(), kExitUsage);
   const Json answer = Json::Fields{{"stored", report->stored},
                                    {"duplicates", report->duplicates},
                                    {"ignored", report->ignored},
-                                   {"reference", report->reference}};
+                                   {"reference", report->reference},
+                                   {"state", report->state.empty() ? Json() : Json(report->state)}};
   put(common.json ? pretty_json_text(answer) + '\n' : send_summary(options, *report));
   const std::optional<Error>& failure = report->failure;
   if (!failure) return kExitGood;
@@ -149,6 +152,14 @@ void add_send_command(CommandTree& tree) {
   send->add_option("--retry-for", options->retry_for, "How long to retry a line after the first (default: 5m)")
       ->type_name("DURATION")
       ->needs("--lines");
+  send->add_option("--baud", options->baud, "The file is a serial port with this speed; read it until stopped")
+      ->type_name("RATE")
+      ->check(CLI::PositiveNumber.description(""))
+      ->needs("--lines")
+      ->excludes("--retry-for");
+  send->add_option("--framing", options->framing, "The port's data bits, parity and stop bits (default: 8N1)")
+      ->needs("--baud");
+  send->add_flag("--nmea", options->nmea, "Skip lines that are not valid NMEA sentences")->needs("--lines");
   tree.add_json(send);
   tree.on_run(send, [&tree, options] { return run_send(tree.common(), *options); });
 }

@@ -171,6 +171,8 @@ TEST(Init, BadOptions_AreNamed_AndLeaveNothing) {
            {"--to postgres://u:secret@db.example/plant --column a=nothing", "--column cannot be used"},
            {"--to postgres://u:secret@db.example/plant --column :real", "--column must be"},
            {"--to out --follow", "--follow applies to files"},
+           {"--to out --from /dev/ttyUSB7", "names a device"},
+           {"--to out --from /etc/passwd", "add --follow"},
            {"--to out --from ./logs --split rows", "--split must be"},
            {"--to out --column a", "need a postgres://"},
            {"--to out --region north", "need an s3://"},
@@ -394,6 +396,23 @@ TEST(Init, FollowedDirectory_DeliversCsvRows_AndPointsToPreview) {
   shell.ok("printf 'n;level\\n1;2,5\\n' > logs/a.csv && holdfast sync -c box/holdfast.toml");
   EXPECT_EQ(shell.ok("grep -rh level out"), "{\"n\":1,\"level\":2.5}\n");
   EXPECT_EQ(shell.ok("ls -A logs"), "a.csv\n");
+}
+
+TEST(Init, FollowedLog_DeliversItsLines_WhetherTheFileOrItsDirectoryIsNamed) {
+  for (const std::string from : {"logs/syslog", "./logs"}) {
+    Shell shell;
+    shell.ok("mkdir logs && printf 'pump 1, started\\n' > logs/syslog && echo pump > logs/other");
+    shell.init("box --follow --to out --from " + from);
+    shell.ok("holdfast sync -c box/holdfast.toml");
+    EXPECT_EQ(shell.ok("grep -rh pump out | sort"), from == "./logs" ? "pump\npump 1, started\n" : "pump 1, started\n");
+  }
+}
+
+TEST(Init, FollowedFileThatDoesNotExistYet_IsLeftToItsLogger) {
+  Shell shell;
+  shell.init("box --follow --to out --from logs/level.csv");
+  shell.ok("printf 'n,level\\n1,2\\n' > logs/level.csv && holdfast sync -c box/holdfast.toml");
+  EXPECT_EQ(shell.ok("grep -rh level out"), "{\"n\":1,\"level\":2}\n");
 }
 
 TEST(Init, CsvRows_AreLabelledAsJsonForAnHttpTarget) {
