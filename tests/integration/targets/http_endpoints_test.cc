@@ -309,7 +309,7 @@ TEST_F(Minio, Batches_AreSafeWhileThePlansLast) {
 }
 
 // DuckDB reads a copy of the bucket, because it refuses conda-forge's unsigned build of its S3 extension.
-TEST_F(Minio, DuckDbReadsBatchesWithNoOptions) {
+TEST_F(Minio, DuckDbReadsBatches_AlsoWithTheGuidesQuery) {
   const char* duckdb = std::getenv("HOLDFAST_DUCKDB");
   if (duckdb == nullptr) GTEST_SKIP() << "HOLDFAST_DUCKDB is not set";
   ASSERT_TRUE(make_bucket());
@@ -335,6 +335,21 @@ TEST_F(Minio, DuckDbReadsBatchesWithNoOptions) {
       directory_ / "copy/*/*.ndjson.gz'";
   const ProgramAnswer answer = run_program({duckdb, "-list", "-noheader", "-c", query});
   EXPECT_EQ(answer.out, "102|102|5100.0|not JSON|/w==|true\n") << answer.err;
+
+  // Types that are guessed from the first objects would round the last value.
+  std::filesystem::create_directories(directory_ / "lake/date=2026-03-01");
+  for (int n = 10; n <= 50; ++n) {
+    const std::string line =
+        fmt::format(R"({{"time":"2026-03-01T12:00:00.123456789Z","payload":{{"depth":{}}}}})", n < 50 ? "0" : "0.4");
+    write(fmt::format("lake/date=2026-03-01/{}.ndjson.gz", n), std::string(as_text(gzip(as_bytes(line)))));
+  }
+  const std::string guide = file_text(source_dir() + "/docs/guides/batches.md");
+  const std::size_t begin = guide.find("SELECT time");
+  const std::string documented =
+      std::regex_replace(guide.substr(begin, guide.find(';', begin) - begin), std::regex("/srv"), directory_.path());
+  const ProgramAnswer sum =
+      run_program({duckdb, "-list", "-noheader", "-c", "SELECT count(time), sum(depth) FROM (" + documented + ')'});
+  EXPECT_EQ(sum.out, "41|0.4\n") << sum.err;
 }
 
 TEST_F(Minio, CertifyWithObjectLock_ReportsRemainingVersions) {
