@@ -227,7 +227,7 @@ Judgement check_same_effect(Trial& trial) {
   if (once.verdict != Proof::passed) return once;
   std::vector<DueRecord> others = trial.about().with_other_values(*first.front());
   if (others.empty())
-    return {Proof::conditional, "no column is compared, so safe only if different operations never share an effect key"};
+    return {Proof::conditional, "no column is compared, so different operations must never share an effect key"};
   for (DueRecord& other : std::span(others).first(std::min(others.size(), kMostValuesTried))) {
     const Attempt attempt = trial.deliver(target, under_new_key(std::move(other)));
     if (!attempt.returned) return judge_late();

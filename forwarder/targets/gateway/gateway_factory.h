@@ -1,4 +1,4 @@
-// [[target]] of type "gateway" (docs/reference/targets/gateway.md).
+// [[target]] of type "gateway" (docs/reference/gateway-reference.md).
 #pragma once
 
 #include "forwarder/target_type.h"

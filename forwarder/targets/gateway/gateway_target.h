@@ -1,4 +1,4 @@
-// Sends records to a gateway in bundles, large ones in parts, over a GatewayLink (docs/reference/targets/gateway.md).
+// Sends records to a gateway in bundles, large ones in parts, over a GatewayLink (docs/reference/gateway-reference.md).
 //
 // A record is reported as delivered, duplicate or rejected by the gateway only through an authentic receipt for its own
 // bundle. Any other reply holds the target. So does none, unless other bundles got receipts meanwhile. Connects when

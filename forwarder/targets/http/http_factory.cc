@@ -51,7 +51,8 @@ bool has_batches_without_keys(const HttpTargetOptions& http) {
 bool may_send_line_protocol(const HttpTargetOptions& http) {
   const auto has = [&](std::string_view part) { return http.url.find(part) != std::string::npos; };
   if (http.body != HttpBody::raw && http.body != HttpBody::lines) return false;
-  if (has(":8086") || has("/write?") || has("/api/v2/write") || equal_ignoring_case(http.expect.header, "X-Influxdb-Version"))
+  if (has(":8086") || has("/write?") || has("/api/v2/write") ||
+      equal_ignoring_case(http.expect.header, "X-Influxdb-Version"))
     return !has("/api/v1/");  // Prometheus remote write
   return http.body == HttpBody::lines && http.content_type == "text/plain" &&
          (http.url.ends_with("{path}{query}") || has("/write"));
@@ -198,7 +199,8 @@ HttpTargetFactory::HttpTargetFactory(ConfigTable& in, const TargetContext& conte
                          {{"POST", "POST"}, {"PUT", "PUT"}, {"PATCH", "PATCH"}, {"GET", "GET"}});
   in.text("key_header", options_.key_header, header_name_rule);
   in.choice<HttpBody>("body", options_.body,
-                      {{"raw", HttpBody::raw}, {"envelope", HttpBody::envelope}, {"lines", HttpBody::lines}, {"influx", HttpBody::influx}});
+                      {{"raw", HttpBody::raw}, {"envelope", HttpBody::envelope}, {"lines", HttpBody::lines},
+                       {"influx", HttpBody::influx}});
   if (options_.method == "GET" && (options_.body != HttpBody::raw || options_.url.find("{query}") == std::string::npos))
     in.complain("method", "\"GET\" has no body, so it needs {query} in url and body = \"raw\"");
   if (in.has("content_type") && options_.body == HttpBody::envelope)

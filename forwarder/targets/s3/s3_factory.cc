@@ -111,7 +111,7 @@ void read_keeping(ConfigTable& in, std::vector<Header>& headers) {
 }
 
 const char* kept_object_header_rule(std::string_view value) {
-  return equal_ignoring_case(value, "Content-Type") ? nullptr : "cannot be kept by an object; only \"Content-Type\" can";
+  return equal_ignoring_case(value, "Content-Type") ? nullptr : "an object can keep only \"Content-Type\"";
 }
 
 bool is_address(const HttpUrl& url) {

@@ -262,7 +262,8 @@ class Transaction {
     if (compared_.empty()) return {};
     outcomes_.resize(rows_.size() + items_.size(), accepted());
     for (const std::size_t place : written) {
-      if (effects->at(row_at(place).effect).claimed_by != place && !routed_.contains(place)) outcomes_[place] = harmless_duplicate();
+      if (effects->at(row_at(place).effect).claimed_by != place && !routed_.contains(place))
+        outcomes_[place] = harmless_duplicate();
     }
     // Without a digest, the claim of a repeat does not show that it is the same message.
     HOLDFAST_TRY(compare_duplicates(layout_.inbox_digest || table_.rows ? written : all));
@@ -316,8 +317,8 @@ class Transaction {
       if (outcomes_[one.place].kind == OutcomeKind::rejected) return;
       outcomes_[one.place] = rejected(
           Reason::exists_otherwise,
-          "column " + table_.columns[one.column].name + ": the row with this effect key has another value; add a source "
-          "such as \"site\" to effect_key if these are different operations, or else list the column in may_differ");
+          "column " + table_.columns[one.column].name + ": the row with this effect key has another value; "
+          "add \"site\" to effect_key if these are different operations, or else list the column in may_differ");
     };
     std::erase_if(differences, [&](const Difference& one) {
       const SqlType::Kind kind = layout_.types[one.column].kind;

@@ -499,7 +499,7 @@ TEST(StatusAnswer, EveryAttention_HasACodeOfItsOwn) {
   EXPECT_EQ(
       codes,
       "intake_paused slow_disk unsafe_file_system source_on_hold source_not_connected source_hung source_no_stream "
-      "quarantine_full source_differs target_hung target_on_hold lane_on_hold target_rejects_all "
+      "quarantine_full source_differs target_hung lane_on_hold target_rejects_all "
       "lost duplicate_unexpected target_gone "
       "quarantine "
       "site_changed ");

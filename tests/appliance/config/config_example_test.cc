@@ -89,6 +89,7 @@ const std::map<std::string, std::pair<std::string, std::string>> kTakes{
     {"message_id_scope", {"", "identity = \"message_id\""}},
     {"proxy_login_file", {"", "proxy = \"http://p:1\""}},
     {"effect_column", {"", "effect_key = \"message_id\""}},
+    {"may_differ", {"", "mode = \"insert_ignore\""}},
     {"version_column", {"", "mode = \"upsert\""}},
     {"update_columns", {"", "mode = \"upsert\""}},
     {"uplinks", {"", "[[uplink]]\nname = \"satellite\""}},

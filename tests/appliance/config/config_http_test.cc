@@ -218,7 +218,8 @@ const Bad kBad[] = {
     {"headers = \"X: y\"\n",
      "h.toml:16: target.headers: is a string; must be a table of strings, { name = \"text\" }\n"},
     {"body = \"xml\"\n",
-     "h.toml:16: target.body: \"xml\" is invalid; must be one of \"raw\", \"envelope\", \"lines\"\n"},
+     "h.toml:16: target.body: \"xml\" is invalid; must be one of \"raw\", \"envelope\", \"lines\", "
+     "\"influx\"\n"},
     {"body = \"envelope\"\ncontent_type = \"a/b\"\n",
      "h.toml:17: target.content_type: requires body = \"raw\" or \"lines\" (body: line 16)\n"},
     {"content_type = \"text\"\n", "h.toml:16: target.content_type: must be a media type, like \"text/plain\"\n"},

@@ -573,7 +573,7 @@ TEST(Spool, ListShowVerify) {
 }
 
 // `status` names the last duplicate, whose record has often left.
-TEST(Spool, ShowOfARecordThatHasLeft_SaysThatItMayBeDelivered) {
+TEST(Spool, ShowOfARecordThatHasLeft_FindsNothing_AndItsFateIsKnown) {
   SpoolWorld world;
   ASSERT_TRUE(world.open());
   ASSERT_TRUE(world.put(1, 1));
@@ -582,7 +582,7 @@ TEST(Spool, ShowOfARecordThatHasLeft_SaysThatItMayBeDelivered) {
   const auto shown = world.spool->show(id.short_hex());
   ASSERT_FALSE(shown.ok());
   EXPECT_EQ(shown.error().kind, ErrorKind::not_found);
-  EXPECT_NE(shown.error().text.find("delivered"), std::string::npos) << shown.error().text;
+  EXPECT_EQ(*world.spool->fate(id.short_hex()), RecordFate::delivered);
 }
 
 TEST(Spool, SyncFails_TheLifeIsOver_NothingIsAcknowledged) {

@@ -130,7 +130,7 @@ TEST(FollowRewrite, LaterHeaderAndDecimalComma_OutlastARestart) {
 
 // As the first version of the format has it: the flags in one byte, and nothing after the lists.
 void convert_to_first_version(FollowedLogs& logs) {
-  constexpr std::size_t kBeforeTexts = 36, kLaterBytes = 80;
+  constexpr std::size_t kBeforeTexts = 36, kLaterBytes = 88;
   for (const std::string& path : logs.state.files()) {
     if (!path.ends_with(".position")) continue;
     Bytes bytes = logs.state.bytes(path);

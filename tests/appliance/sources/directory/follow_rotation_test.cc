@@ -279,7 +279,7 @@ TEST_F(FollowRotation, GrowthAndTruncationBetweenScans_IsReported_UnlessTheFileK
           if (has_grown) ++last, log(readings(last, last));
           return !has_grown && truncate();
         },
-        1min, 50ms);
+        kPatience, 50ms);
   };
   EXPECT_TRUE(grow_then([&] {
     write("log", readings(last - 4, last));

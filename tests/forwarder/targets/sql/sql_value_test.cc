@@ -108,7 +108,8 @@ struct TypeCase {
 std::vector<TypeCase> type_cases() {
   const std::string utc = "2026-01-02 03:04:05";
   return {
-      {"text", "longtext", {{"ä🚚 ", "ä🚚 "}, {"", ""}, {"a\\x41", "a\\x41"}, {"1.10", "1.10"}, {"1.1", "1.1"}}, {}},
+      {"text", "longtext", {{"ä🚚 ", "ä🚚 "}, {"", ""}, {"a\\x41", "a\\x41"}}, {}},
+      {"text", "text", {{"1.10", "1.10"}, {"1.1", "1.1"}}, {}},
       {"varchar(3)", "varchar(3)", {{"äöü", "äöü"}}, {"abcd", "abc "}},
       {"char(3)", "char(3)", {{"abc", "abc"}}, {"abcd"}},
       {"char(3)", "", {{"ab ", "ab "}}, {}},
