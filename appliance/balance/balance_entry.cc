@@ -51,7 +51,9 @@ HubEntry hub_from_json(std::uint32_t hub, const Json& fields) {
                  marks_from_json(fields["marks"], HubEntry::kMostMarks),
                  losses_from_json(fields["losses"]),
                  static_cast<std::uint32_t>(fields["place"].count())};
-  if (entry.holdings.waiting > 0) entry.holdings.oldest = stored_time(fields["oldest"]);
+  const auto is_oldest = [](const auto& field) { return field.first == "oldest"; };
+  if (entry.holdings.waiting > 0 || std::ranges::any_of(fields.fields(), is_oldest))
+    entry.holdings.oldest = stored_time(fields["oldest"]);
   return entry;
 }
 

@@ -126,10 +126,10 @@ std::optional<HubMark> HubBalance::note_commit(const std::string& fingerprint, c
   return account.reads_marks ? std::optional(mark) : std::nullopt;
 }
 
-bool HubBalance::is_due(const SpoolStatus& status, bool is_full_pass) {
+bool HubBalance::is_due(const SpoolStatus& status, std::uint64_t keys, bool is_full_pass) {
   std::uint64_t settled = 0;
   for (const TargetStatus& target : status.targets) settled += target.waiting_records + target.settling_records;
-  const std::array state{status.totals.taken, status.in_custody, status.quarantined, settled};
+  const std::array state{status.totals.taken, status.in_custody, status.quarantined, settled, keys};
   const std::lock_guard lock(mutex_);
   // Settlements reach the rows some time after the status shows them.
   const bool is_changed = std::exchange(counted_state_, state) != state || !census_.departures;
@@ -245,13 +245,26 @@ bool HubBalance::count_and_publish(FleetService& fleet, const DeviceTable& devic
   std::map<std::string, DeviceFigures> figures;
   const Totals totals = spool_->status().totals;
   if (!census_.sites.empty() || totals.expired + totals.discarded > 0) {
-    for (const auto& [site, fingerprint] : owners_of_sites(counted, devices)) {
+    const std::map<std::string, std::string> owners = owners_of_sites(counted, devices);
+    for (const auto& [site, fingerprint] : owners) {
       const auto holdings = census_.sites.find(site);
       const std::uint64_t dropped = spool_->dropped_of(site);
       if (holdings == census_.sites.end() && dropped == 0) continue;
       if (holdings != census_.sites.end()) figures[fingerprint].holdings.add(holdings->second);
       figures[fingerprint].dropped += dropped;
       counted.try_emplace(fingerprint);
+    }
+    // A site's other keys are not complete either, because the one that has its numbers may be removed at any time.
+    for (const EnrolledDevice& device : devices.devices()) {
+      const auto bound_by = [&](const std::string& site) {
+        const auto held = census_.sites.find(site);
+        if (held == census_.sites.end() || owners.at(site) == device.key.fingerprint()) return;
+        const SiteHoldings& holdings = held->second;
+        figures[device.key.fingerprint()].holdings.add(
+            {.oldest = holdings.quarantined > 0 ? Nanoseconds(0) : holdings.oldest});
+      };
+      bound_by(device.site);
+      std::ranges::for_each(device.former_sites, bound_by);
     }
   }
   attribute_losses(counted, figures);
@@ -273,7 +286,7 @@ void HubBalance::publish(FleetService& fleet, const DeviceTable& devices, Pace p
   const Nanoseconds cost = records >= counted_records_ ? census_took_ : census_took_ / counted_records_ * records;
   const bool may_count = pace == Pace::at_once || now - counted_at_ >= kCensusPauseFactor * cost;
   const bool is_full_pass = !full_pass_at_ || now - *full_pass_at_ >= kFullPassEvery;
-  if (may_count && !fleet.is_loading() && is_due(status, is_full_pass)) {
+  if (may_count && !fleet.is_loading() && is_due(status, devices.devices().size(), is_full_pass)) {
     if (is_full_pass) check_stored_reports(fleet, devices);
     if (count_and_publish(fleet, devices, stop)) {
       if (is_full_pass) full_pass_at_ = now;

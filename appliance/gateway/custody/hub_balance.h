@@ -64,7 +64,7 @@ class HubBalance {
   enum class Pace : std::uint8_t { spare_the_processor, at_once };
 
   void publish(FleetService& fleet, const DeviceTable& devices, Pace pace, const std::stop_token& stop);
-  bool is_due(const SpoolStatus& status, bool is_full_pass);
+  bool is_due(const SpoolStatus& status, std::uint64_t keys, bool is_full_pass);
   void check_stored_reports(const FleetService& fleet, const DeviceTable& devices);
   static std::map<std::string, std::string> owners_of_sites(const Accounts& accounts, const DeviceTable& devices);
   void attribute_losses(Accounts& counted, const std::map<std::string, DeviceFigures>& figures);
@@ -89,7 +89,7 @@ class HubBalance {
   std::mutex publish_mutex_;  // guards the rest; taken before the others
   SiteCensus census_;
   std::uint32_t counted_run_ = 0;
-  std::optional<std::array<std::uint64_t, 4>> counted_state_;
+  std::optional<std::array<std::uint64_t, 5>> counted_state_;
   std::map<std::string, Published> published_;
   Nanoseconds counted_at_{0}, census_took_{0};
   std::int64_t counted_records_ = 0;

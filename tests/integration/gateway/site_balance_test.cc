@@ -251,6 +251,33 @@ TEST(HubBalance, RowsHaveWhatWaitsIsQuarantinedAndIsDroppedAtTheHub) {
   EXPECT_TRUE(site.shows("hub_waiting", 0));
 }
 
+TEST(HubBalance, RecordsThatWaitUnderARemovedKey_KeepTheSiteIncomplete) {
+  BalanceSite site;
+  const TestDevice renewed{"truck-9"};
+  site.office.enroll(site.identity.line() + renewed.line());
+  site.warehouse.answer(503);
+  site.gateway.start();
+  site.box.start();
+  site.deliver(3);
+  const std::string after = BalanceSite::next_second();
+  site.box.terminate();
+  fs::remove(site.box.directory() + "/device.key");
+  write_key_pair(site.box.directory() + "/device.key", renewed.key);
+  site.box.start();
+  const auto both_are_counted = [&] {
+    const Json fleet = parse_json(site.command({"fleet", "--json"}).out).value_or(Json());
+    return std::ranges::none_of(fleet["devices"].list(),
+                                [](const Json& row) { return row["complete_until"].is_null(); });
+  };
+  ASSERT_TRUE(eventually(both_are_counted, kPatience, std::chrono::milliseconds(100)));
+  site.gateway.program.kill();
+  for (const TestDevice* remaining : {&site.identity, &renewed}) {
+    site.office.enroll(remaining->line());
+    EXPECT_EQ(site.complete(after).code, 1);
+    EXPECT_LT(site.row()["complete_until"].text(), after);
+  }
+}
+
 TEST(HubBalance, HubWithoutTheTime_WarnsAndCountsTheUntrustedTimes) {
   BalanceSite site(HubMode::with_spool, false);
   DeviceClock hub_clock;
