@@ -22,7 +22,7 @@ struct InfluxLine {
 InfluxLine scan_influx_line(std::string_view text) {
   InfluxLine line;
   int sections = 0;
-  bool is_between = true, is_in_string = false, follows_equals = false;
+  bool is_between = true, is_in_string = false, follows_equals = false, ends_in_escape = false;
   std::size_t at = 0;
   for (; at < text.size() && (text[at] != '\n' || is_in_string); ++at) {
     const char c = text[at];
@@ -34,11 +34,12 @@ InfluxLine scan_influx_line(std::string_view text) {
     if (std::exchange(is_between, false)) ++sections;
     if (c == '"') is_in_string = !is_in_string && sections == 2 && follows_equals;
     follows_equals = c == '=';
-    if (c == '\\' && at + 1 < text.size() && text[at + 1] != '\n') ++at;
+    ends_in_escape = c == '\\' && (at + 1 == text.size() || text[at + 1] == '\n');
+    if (c == '\\' && !ends_in_escape) ++at;
     line.content_end = at + 1;
   }
   line.size = std::min(at + 1, text.size());
-  line.lacks_time = sections == 2 && !is_in_string;
+  line.lacks_time = sections == 2 && !is_in_string && !ends_in_escape;
   return line;
 }
 

@@ -137,7 +137,7 @@ std::vector<std::size_t> compared_columns(const SqlTable& table) {
 }
 
 std::string compared_expression(const SqlDialect& dialect, const SqlColumn& column, const SqlType& type) {
-  const std::string name = quoted(dialect, column.name);
+  std::string name = quoted(dialect, column.name);
   if (type.name == "float" && dialect.traits().has_short_float) return name + " + 0e0";  // a double, with all digits
   if (type.kind != SqlType::Kind::binary || type.bound_last) return name;
   return dialect.hexadecimal(name, false);

@@ -240,9 +240,10 @@ class SqlTills : public SqlTest {
     scene->options.tables = {table};
     scene->create();
   }
-  Delivered sell(int till, const std::vector<std::string>& sales) {
+  Delivered sell(std::size_t till, const std::vector<std::string>& sales) {
     scene->options.site = fmt::format("till{}", till);
     std::vector<DueRecord> records;
+    records.reserve(sales.size());
     for (const std::string& sale : sales) records.push_back(made_record(100 * till + records.size(), sale));
     return deliver(*scene->target(), records);
   }
@@ -255,7 +256,7 @@ HOLDFAST_BOTH_DATABASES(SqlTills);
 
 TEST_P(SqlTills, KnownKeyWithOtherValues_IsRejected_AndArrivesOnceTheKeyHasTheSite) {
   for (const std::string& mode : modes_) {
-    create(mode, columns_ + "mode = '" + mode + '\'' + kById);
+    create(mode, fmt::format("{}mode = '{}'{}", columns_, mode, kById));
     ASSERT_EQ(sell(1, {R"({"id":1,"sum":5})", R"({"id":2,"sum":6})", R"({"id":3,"note":"a"})"}).count(delivered), 3U);
     const std::vector<std::string> sales{R"({"id":1,"sum":7})", R"({"id":2,"sum":6.00})",
                                          R"({"id":3,"note":"a","sum":1})", R"({"id":4,"sum":8})",
@@ -279,8 +280,8 @@ TEST_P(SqlTills, KnownKeyWithOtherValues_IsRejected_AndArrivesOnceTheKeyHasTheSi
 
 TEST_P(SqlTills, SiteInTheKey_KeepsEqualSalesOfTwoTillsApart) {
   for (const std::string& mode : modes_) {
-    create(mode, columns_ + "effect_key = ['site', 'field:id']\nmode = '" + mode + '\'');
-    for (const int till : {1, 2})
+    create(mode, fmt::format("{}effect_key = ['site', 'field:id']\nmode = '{}'", columns_, mode)');
+    for (const std::size_t till : {1U, 2U})
       EXPECT_EQ(sell(till, {R"({"id":1,"sum":5})", R"({"id":1,"sum":5})"}).kinds(), (Kinds{delivered, duplicate}));
     EXPECT_EQ(scene->query("SELECT till, sum FROM @" + mode + " ORDER BY 1"), "till1|5.00\ntill2|5.00\n");
   }
@@ -304,7 +305,7 @@ TEST_P(SqlTills, TableWithoutFields_ComparesThePayload) {
 
 TEST_P(SqlTills, ConflictInOneElement_WritesNoneOfTheRecord) {
   for (const std::string& mode : modes_) {
-    create(mode, kItems + "mode = '" + mode + '\'' + kById);
+    create(mode, fmt::format("{}mode = '{}'{}", kItems, mode, kById));
     ASSERT_EQ(sell(1, {R"({"id":1,"r":[{"v":1}]})"}).kinds(), Kinds{delivered});
     EXPECT_EQ(sell(2, {R"({"id":1,"r":[{"v":2},{"v":3}]})", R"({"id":1,"r":[{"v":1}]})"}).kinds(),
               (Kinds{rejected, duplicate}));
