@@ -280,7 +280,7 @@ TEST_P(SqlTills, KnownKeyWithOtherValues_IsRejected_AndArrivesOnceTheKeyHasTheSi
 
 TEST_P(SqlTills, SiteInTheKey_KeepsEqualSalesOfTwoTillsApart) {
   for (const std::string& mode : modes_) {
-    create(mode, fmt::format("{}effect_key = ['site', 'field:id']\nmode = '{}'", columns_, mode)');
+    create(mode, fmt::format("{}effect_key = ['site', 'field:id']\nmode = '{}'", columns_, mode));
     for (const std::size_t till : {1U, 2U})
       EXPECT_EQ(sell(till, {R"({"id":1,"sum":5})", R"({"id":1,"sum":5})"}).kinds(), (Kinds{delivered, duplicate}));
     EXPECT_EQ(scene->query("SELECT till, sum FROM @" + mode + " ORDER BY 1"), "till1|5.00\ntill2|5.00\n");
