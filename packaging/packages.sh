@@ -135,7 +135,7 @@ packages_for() {
       deb) echo "$(packages_for pack-deb pack-portable)" fakeroot lintian umoci skopeo ;;
       lint) echo clang-format-19 shellcheck mypy ;; # versions format differently, and both releases have 19
       clang-tidy) echo clang-tidy ;;
-      fuzz) echo clang llvm ;;
+      fuzz) echo clang llvm libclang-rt-dev ;;
       emulate) echo qemu-user ;;
       powercut) echo qemu-system-x86 busybox-static cpio xz-utils e2fsprogs xfsprogs btrfs-progs ;;
       *) die "unknown package group '$purpose'; see packaging/packages.sh" ;;
