@@ -23,11 +23,26 @@ bool is_documented(const std::string& folder, std::string_view type) {
   return pages.str().find(fmt::format("type = \"{}\"", type)) != std::string::npos;
 }
 
+// Whether the table of target types links to a page that shows how to select the type.
+bool target_is_documented(std::string_view type) {
+  const auto read = [](const std::string& page) {
+    std::ostringstream text;
+    text << std::ifstream(source_dir() + "/docs/reference/" + page).rdbuf();
+    return text.str();
+  };
+  const std::string table = read("targets.md"), row = fmt::format("| [`{}`](", type);
+  const std::size_t found = table.find(row);
+  if (found == std::string::npos) return false;
+  const std::size_t link = found + row.size();
+  const std::string page = read(table.substr(link, table.find_first_of("#)", link) - link));
+  return page.find(fmt::format("type = \"{}\"", type)) != std::string::npos;
+}
+
 TEST(Registry, EveryTargetType_HasAUniqueNameAndAPage) {
   std::set<std::string_view> names;
   for (const TargetType& type : target_types()) {
     EXPECT_TRUE(names.insert(type.name).second) << type.name;
-    EXPECT_TRUE(is_documented("targets", type.name)) << type.name;
+    EXPECT_TRUE(target_is_documented(type.name)) << type.name;
   }
 }
 
