@@ -65,6 +65,15 @@ std::uint64_t FileCatcher::take_truncated_size(const std::string& path, std::uin
   return largest;
 }
 
+std::uint64_t FileCatcher::truncated_size(const std::string& path) {
+  const std::lock_guard lock(mutex_);
+  std::uint64_t largest = 0;
+  for (const auto& [watch, file] : files_) {
+    if (file.truncated_size > largest && file.path == path) largest = file.truncated_size;
+  }
+  return largest;
+}
+
 void FileCatcher::note_write(int watch) {
   const std::lock_guard lock(mutex_);
   const auto file = files_.find(watch);

@@ -36,6 +36,7 @@ class FileCatcher {
   std::vector<CaughtFile> take();
   // The largest size that the file had before it became shorter, since the last call. Otherwise 0. `size` is its own.
   std::uint64_t take_truncated_size(const std::string& path, std::uint64_t size);
+  std::uint64_t truncated_size(const std::string& path);  // the same, without resetting it
 
  private:
   struct WatchedFile {

@@ -84,7 +84,13 @@ Result<void> FollowedFiles::load() {
 
 // A rotation renames several files in turn. The second pass finds those that the first saw too early.
 bool FollowedFiles::observe_all(FileSystem& fs) {
-  for (FollowedFile& file : files_) file.observe(fs);
+  for (FollowedFile& file : files_) {
+    // No anchor shows that a file without rows has grown and was truncated again.
+    if (file.is_unread() && file.is_open() && !file.is_displaced() && !file.is_detached() &&
+        catcher_.truncated_size(file.path()) > file.position().size)
+      file.displace();
+    file.observe(fs);
+  }
   if (std::ranges::none_of(files_, is_displaced_file)) return false;
   for (FollowedFile& file : files_) file.observe(fs);
   return true;
@@ -236,6 +242,7 @@ Result<bool> FollowedFiles::arrange(FileSystem& fs, bool marks, Listing& listing
     if (!heir || !heir->has_value()) continue;
     const auto& [path, seen] = **heir;
     if (file.has_unstored() && seen.size < file.position().size && !file.departed_stamp(fs)) note_loss(file);
+    catcher_.take_truncated_size(file.path(), 0);
     give_path(path, file);
     file.continue_at(path, seen);
     unseen.erase(path);

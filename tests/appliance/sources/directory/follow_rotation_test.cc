@@ -295,6 +295,37 @@ TEST_F(FollowRotation, GrowthAndTruncationBetweenScans_IsReported_UnlessTheFileK
   }));
 }
 
+TEST_F(FollowRotation, GrowthAndTruncationOfAnEmptyFile_IsReported_UnlessACopyIsBesideIt) {
+  options.directory = full_path("");
+  log("");
+  after();
+  // The pause lets the kernel's event for each step be handled before the next one.
+  int step = 0, last = 0;
+  const auto copy_and_truncate = [&](bool copies) {
+    if (++step % 3 == 1) ++last, log(readings(last, last));
+    if (step % 3 == 2 && copies) write("log." + std::to_string(last), readings(last, last));
+    if (step % 3 == 2) write("log", "");
+    if (step % 3 == 0) after();
+    return step % 3 == 0;
+  };
+  EXPECT_TRUE(eventually([&] { return copy_and_truncate(true) && last == 3; }, kPatience, 50ms));
+  after(1min);
+  EXPECT_EQ(stored, readings(1, 3));
+  EXPECT_EQ(alerts(), "");
+  EXPECT_TRUE(eventually([&] { return copy_and_truncate(false) && (after(1min), has_alert("source_file_replaced")); },
+                         kPatience, 50ms));
+}
+
+TEST_F(FollowRotation, RemovalDuringAStop_IsReportedForANumberedFileWhoseSuccessorWasNotKnown) {
+  append("data_001", "one\n");
+  run_again();
+  append("data_001", "two\n");
+  append("data_002", "three\n");
+  remove("data_001");
+  start();
+  EXPECT_TRUE(catch_up_finds_loss());
+}
+
 TEST_F(FollowRotation, SymbolicLink_IsNamedInAnAlert) {
   options.include = {"*.csv"};
   std::filesystem::create_symlink(outside.path() + "/level.csv", full_path("level.csv"));
