@@ -112,7 +112,7 @@ packages_for() {
         boost=$(boost_version)
         echo "libboost${boost:-1.81}-dev" "libboost-json${boost:-1.81}-dev" \
           libnats-dev libsodium-dev libsqlite3-dev libsystemd-dev libcurl4-openssl-dev libpq-dev libmariadb-dev \
-          zlib1g-dev libzstd-dev libfmt-dev libspdlog-dev libtomlplusplus-dev libcli11-dev \
+          zlib1g-dev libdeflate-dev libzstd-dev libfmt-dev libspdlog-dev libtomlplusplus-dev libcli11-dev \
           prometheus-cpp-dev libssl-dev libnghttp2-dev libprotozero-dev unixodbc-dev libcctz-dev ;;
       demo) echo nats-server ;;
       test-build) echo ccache lld libgtest-dev patch ;;
@@ -158,6 +158,7 @@ libboost*-dev         1.81    Boost, with Boost.JSON
 libcctz-dev           2.3     cctz
 libcli11-dev          2.1     CLI11
 libcurl4-openssl-dev  7.88    libcurl, built with OpenSSL
+libdeflate-dev        1.14    libdeflate
 libfmt-dev            9.1     fmt
 libmariadb-dev        10.11   MariaDB, or Connector/C 3.3
 libnats-dev           3.4     nats.c, built with TLS

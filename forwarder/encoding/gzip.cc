@@ -1,4 +1,5 @@
-// The one door to zlib. Its counters are 32 bits: what is larger goes in pieces.
+// libdeflate compresses whole buffers, several times faster than zlib. zlib expands, because it can do so in pieces.
+#include <libdeflate.h>
 #include <zlib.h>
 
 #include <limits>
@@ -11,8 +12,6 @@ namespace holdfast {
 namespace {
 
 constexpr int kGzipWindow = 15 + 16;  // the largest window, with gzip's header
-constexpr int kMemory = 8;
-constexpr int kUnknownSystem = 255;
 constexpr std::size_t kPiece = 64u << 10;
 
 void refill_input(z_stream& stream, ByteView& rest) {
@@ -78,27 +77,15 @@ std::unique_ptr<Expander> make_gzip_expander() {
 }
 
 Bytes gzip(ByteView bytes, int level) {
-  z_stream stream{};
-  // The highest level is for batches of readings. Among their random digits, a short match costs more than it saves.
-  const int strategy = level == Z_BEST_COMPRESSION ? Z_FILTERED : Z_DEFAULT_STRATEGY;
-  CHECK(deflateInit2(&stream, level, Z_DEFLATED, kGzipWindow, kMemory, strategy) == Z_OK);
-  gz_header header{};
-  header.os = kUnknownSystem;  // no time, no name, no system
-  CHECK(deflateSetHeader(&stream, &header) == Z_OK);
-  Bytes out;
-  int state = Z_OK;
-  while (state != Z_STREAM_END) {
-    refill_input(stream, bytes);
-    const std::size_t had = out.size();
-    out.resize(had + kPiece);
-    stream.next_out = out.data() + had;
-    stream.avail_out = kPiece;
-    state = deflate(&stream, bytes.empty() ? Z_FINISH : Z_NO_FLUSH);
-    CHECK(state == Z_OK || state == Z_STREAM_END || state == Z_BUF_ERROR);
-    out.resize(out.size() - stream.avail_out);
-  }
-  deflateEnd(&stream);
-  return out;
+  const std::unique_ptr<libdeflate_compressor, void (*)(libdeflate_compressor*)> compressor(
+      libdeflate_alloc_compressor(level), &libdeflate_free_compressor);
+  CHECK(compressor != nullptr);
+  const std::size_t most = libdeflate_gzip_compress_bound(compressor.get(), bytes.size());
+  // Not cleared, so that only the part that is written takes memory.
+  const auto out = std::make_unique_for_overwrite<std::uint8_t[]>(most);
+  const std::size_t size = libdeflate_gzip_compress(compressor.get(), bytes.data(), bytes.size(), out.get(), most);
+  CHECK(size > 0);
+  return Bytes(out.get(), out.get() + size);
 }
 
 std::optional<Bytes> gunzip(ByteView bytes, std::size_t limit) {

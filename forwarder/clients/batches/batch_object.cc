@@ -96,8 +96,6 @@ void append_batch_line(std::string& lines, const Delivery& delivery, const std::
 }
 
 Bytes compress_batch(std::string_view lines, Compression compression) {
-  constexpr int kLevelForReadings = 9;
-  if (compression == Compression::gzip) return gzip(as_bytes(lines), kLevelForReadings);
   return compress(as_bytes(lines), compression);
 }
 

@@ -71,12 +71,14 @@ std::optional<Bytes> points_with_times(const Envelope& envelope, const std::stri
   return points;
 }
 
-// High levels save a tenth of a batch of small records. On a large body they would take too much time and memory.
+// A high level of zstd saves a tenth of a batch of small records. On a large body it would take too much time and
+// memory.
 Bytes compressed_body(ByteView body, Compression compression, std::size_t records) {
   constexpr std::size_t kMostForHighLevel = 512U << 10;
-  constexpr int kHighGzipLevel = 9, kHighZstdLevel = 15;
-  if (records == 1 || body.size() > kMostForHighLevel) return compress(body, compression);
-  return compression == Compression::gzip ? gzip(body, kHighGzipLevel) : zstd_compress(body, kHighZstdLevel);
+  constexpr int kHighZstdLevel = 15;
+  if (compression != Compression::zstd || records == 1 || body.size() > kMostForHighLevel)
+    return compress(body, compression);
+  return zstd_compress(body, kHighZstdLevel);
 }
 
 }  // namespace

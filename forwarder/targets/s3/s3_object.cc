@@ -132,6 +132,7 @@ S3Object s3_object(const Delivery& delivery, const S3Naming& naming) {
     object.content = FileContent(*delivery.record, delivery.wire_key, naming.format, site).take_bytes();
     if (!as_it_is) object.content = compress(object.content, naming.compression);
   }
+  object.compression = naming.compression;
   const std::string digest = to_hex(sha256(delivery.record->envelope.payload));
   object.sha256 = as_it_is && naming.format == FileFormat::raw ? digest : to_hex(sha256(object.content));
   object.crc32c = crc32c_text(object.content);
@@ -153,7 +154,10 @@ S3Object s3_object(const Delivery& delivery, const S3Naming& naming) {
 S3Likeness s3_likeness(const S3Object& object, const HttpResponse& found) {
   if (!found.header(std::string(kS3Metadata) + "digest")) {
     const auto size = parse_decimal<std::uint64_t>(found.header("Content-Length").value_or(""));
-    const bool fits = any_content_of(object, [&](const Bytes& content) { return size == content.size(); });
+    // Another release may compress the same content to another size.
+    const bool fits = any_content_of(object, [&](const Bytes& content) {
+      return object.compression == Compression::none ? size == content.size() : size && *size <= 2 * content.size();
+    });
     return fits ? S3Likeness::unsaid : S3Likeness::other;
   }
   for (const char* name : {"key", "digest", "subject", "payload-omitted"}) {
@@ -164,7 +168,11 @@ S3Likeness s3_likeness(const S3Object& object, const HttpResponse& found) {
 }
 
 bool s3_has_content(const S3Object& object, std::string_view found) {
-  return any_content_of(object, [&](const Bytes& content) { return as_text(content) == found; });
+  return any_content_of(object, [&](const Bytes& content) {
+    if (object.compression == Compression::none) return as_text(content) == found;
+    const std::optional<Bytes> ours = decompress(content, object.compression, SIZE_MAX);
+    return ours && decompress(as_bytes(found), object.compression, ours->size()) == ours;
+  });
 }
 
 }  // namespace holdfast

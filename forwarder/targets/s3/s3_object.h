@@ -24,6 +24,7 @@ struct S3Object {
   // The content as earlier releases wrote it. Only for JSON, and only while the record exists.
   std::function<Bytes(JsonForm)> earlier_content{};
   std::string second_key{};  // for when `key` holds another record; empty: it has none
+  Compression compression = Compression::none;  // of the content, unless it is a batch
 };
 
 struct S3Naming {
@@ -46,7 +47,7 @@ enum class S3Likeness : std::uint8_t {
   same_try,      // this very record put it there
   same_content,  // another one with the same subject and payload did
   other,
-  unsaid,  // it has no metadata of ours, and the size of this object: its bytes would tell
+  unsaid,  // it has no metadata of ours, and a size that this object may have: its bytes would tell
 };
 // What the store has under the object's key, by the headers with which it answered (HEAD or GET).
 S3Likeness s3_likeness(const S3Object& object, const HttpResponse& found);

@@ -262,6 +262,20 @@ TEST(S3Object, JsonHasTheSite_AndWhatAnEarlierReleaseWroteIsTheSameContent) {
   EXPECT_FALSE(s3_has_content(object, "{}\n"));
 }
 
+TEST(S3Object, CompressedByAnotherLibrary_IsRecognisedByItsContent) {
+  // zlib's bytes for "hello hello hello hello", as release 0.4.0 wrote them.
+  const Bytes earlier{0x1f, 0x8b, 0x08, 0x00, 0x00, 0x00, 0x00, 0x00, 0x00, 0xff, 0xcb, 0x48, 0xcd, 0xc9, 0xc9, 0x57, 0xc8, 0x40, 0x27, 0x01, 0xe3, 0x51, 0x3d, 0x8d, 0x17, 0x00, 0x00, 0x00};
+  S3Naming naming;
+  naming.compression = Compression::gzip;
+  const S3Object object = object_of(made_record(1, "hello hello hello hello"), naming);
+  ASSERT_NE(object.content.size(), earlier.size());
+  HttpResponse without_metadata;
+  without_metadata.headers = {{"Content-Length", std::to_string(earlier.size())}};
+  EXPECT_EQ(s3_likeness(object, without_metadata), S3Likeness::unsaid);
+  EXPECT_TRUE(s3_has_content(object, as_text(earlier)));
+  EXPECT_FALSE(s3_has_content(object_of(made_record(1, "hello hello hello hallo"), naming), as_text(earlier)));
+}
+
 // --- Credentials
 
 TEST(S3Credentials, AProfileIsFoundAmongOthers) {
