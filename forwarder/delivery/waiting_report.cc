@@ -162,9 +162,13 @@ WindowStatus describe_window(Backlog& backlog, const Blame& blame, const Schedul
     if (!pending.is_untried()) count(pending);
   }
   // A retry that is under way has not succeeded yet.
-  for (const auto& [place, pending] : backlog.in_flight()) {
-    if (pending.is_untried()) ++status.records;
-    if (!pending.is_untried()) count(pending);
+  status.records += backlog.in_flight().size();
+  if (backlog.batch_has_retries()) {
+    for (const auto& [place, pending] : backlog.in_flight()) {
+      if (pending.is_untried()) continue;
+      --status.records;
+      count(pending);
+    }
   }
   status.records += status.refused;
   status.stuck += backlog.untracked();

@@ -209,6 +209,7 @@ void Backlog::limit_payloads() {
 
 void Backlog::send(TrackedRecord& pending) {
   if (pending.parked) count(pending, true);
+  batch_has_retries_ = batch_has_retries_ || !pending.is_untried();
   pending.in_parts = link_.goes_in_parts(pending.record.bytes);
   (pending.in_parts ? bytes_in_transfers_.at(is_urgent(pending.record) ? 1 : 0) : bytes_in_flight_) +=
       pending.record.bytes;
@@ -232,6 +233,7 @@ std::size_t Backlog::land(TrackedRecord& pending) {
 // A test may have ended in another lane than the one that it began in.
 void Backlog::end_batch() {
   landed_.clear();
+  batch_has_retries_ = false;
   for (auto& [name, lane] : lanes_) lane.in_test = false;
 }
 

@@ -71,6 +71,7 @@ class Backlog {
   Sequence next_sequence() const { return spool_.next_sequence(); }
   FreshShare* fresh() { return fresh_ ? &*fresh_ : nullptr; }
   const Records& in_flight() const { return in_flight_; }
+  bool batch_has_retries() const { return batch_has_retries_; }     // if not, every record in flight is untried
   std::size_t bytes_in_flight() const { return bytes_in_flight_; }  // without transfers
   // Whether the record would go in parts, and earlier transfers leave no space for it (D9).
   bool waits_for_transfers(const DueRecord& record) const;
@@ -230,6 +231,7 @@ class Backlog {
   std::vector<Records::node_type> landed_;  // the target may still look at them
   std::array<Usage, kPriorities> usage_{};  // of ready records and those in flight, by the first part of their place
   std::size_t bytes_in_flight_ = 0;
+  bool batch_has_retries_ = false;
   std::array<std::size_t, 2> bytes_in_transfers_{};  // ordinary and urgent
   std::multiset<SubjectKey> subjects_in_flight_;
   std::set<SubjectKey> subjects_in_retry_;          // those of them whose record is a parked one
