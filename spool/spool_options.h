@@ -55,6 +55,7 @@ struct SpoolOptions {
   // Threads that share the work: of sealing and opening, and of removing files, which may wait for the device and not
   // for the processor. Without any the order of calls is fixed.
   unsigned helpers = 0, removers = 0;
+  bool removes_dead_names = true;  // not on an overlay, which would have to remember each of them
   // For tests of collisions: a short name has only this many bytes of the record id, and then zeros.
   unsigned short_name_bytes = 8;
 };

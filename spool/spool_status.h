@@ -98,6 +98,7 @@ struct SpoolStatus {
   std::uint32_t boot = 0;
   std::uint64_t next_sequence = 0;
   std::vector<std::string> notices;  // what recovery found and did, bounded
+  bool index_was_damaged = false;    // and this run has replaced it
   std::uint64_t repaired_packs = 0;  // in this run: damaged, and restored from parity or the journal
   std::uint64_t relinked_names = 0;  // in this run: missing, and linked to their packs again
   // What a record in a file takes on average, with its name and row. 0 while no record is compressed.

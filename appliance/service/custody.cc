@@ -173,8 +173,10 @@ Result<Descriptor> lock_for_reading(const std::string& directory) {
                directory + ": the spool is locked by another process (LOCK); is holdfast already running?"};
 }
 
-Result<void> load_spool(const Config& config, const SecretKey& key, FileSystem& files, Custody& custody) {
+Result<void> load_spool(const Config& config, const SecretKey& key, FileSystem& files, Custody& custody,
+                        bool is_view = false) {
   SpoolOptions options = config.spool;
+  options.removes_dead_names = !is_view;
   options.helpers = helpers_of_this_machine();
   options.removers = kRemovers;
   for (const TargetConfig& target : config.targets) {
@@ -236,7 +238,7 @@ Result<StateView> open_state_view(const Config& config, std::unique_ptr<File> sc
 Result<Custody> open_custody_in_view(const Config& config, const SecretKey& key, StateView& view) {
   Custody custody;
   HOLDFAST_TRY(skip_unreadable_journal(*view.spool_files));
-  HOLDFAST_TRY(load_spool(config, key, *view.spool_files, custody));
+  HOLDFAST_TRY(load_spool(config, key, *view.spool_files, custody, /*is_view=*/true));
   custody.state_files = make_overlay_file_system(*view.state_disk, nullptr);
   HOLDFAST_TRY(apply_config(config, key, custody));
   return custody;

@@ -1,4 +1,5 @@
 #include <fmt/format.h>
+#include <fmt/ranges.h>
 
 #include <algorithm>
 #include <utility>
@@ -110,14 +111,16 @@ std::string paused_text(const ApplianceStatus& status) {
 }
 
 Alert repair_alert(const SpoolStatus& spool) {
-  const bool has_packs = spool.repaired_packs > 0;
-  std::string problem = "the spool has ";
-  if (has_packs) problem += "repaired " + counted(spool.repaired_packs, "damaged pack");
-  if (has_packs && spool.relinked_names > 0) problem += " and ";
-  if (spool.relinked_names > 0) problem += "restored " + counted(spool.relinked_names, "missing file name");
-  return warning_alert("spool_repaired", problem, "these records are intact, but the disk may be failing",
-                       has_packs ? "run `holdfast spool verify`, and replace the disk soon"
-                                 : "check the disk, unless somebody deleted files in the spool");
+  const bool is_damaged = spool.repaired_packs > 0 || spool.index_was_damaged;
+  std::vector<std::string> repairs;
+  if (spool.index_was_damaged) repairs.emplace_back("rebuilt its damaged index");
+  if (spool.repaired_packs > 0) repairs.push_back("repaired " + counted(spool.repaired_packs, "damaged pack"));
+  if (spool.relinked_names > 0) repairs.push_back("restored " + counted(spool.relinked_names, "missing file name"));
+  return warning_alert("spool_repaired", fmt::format("the spool has {}", fmt::join(repairs, " and ")),
+                       spool.index_was_damaged ? "some records may be sent again, and the disk may be failing"
+                                               : "these records are intact, but the disk may be failing",
+                       is_damaged ? "run `holdfast spool verify`, and replace the disk soon"
+                                  : "check the disk, unless somebody deleted files in the spool");
 }
 
 void look_at_disk(const ApplianceStatus& status, std::vector<Alert>& out) {
@@ -133,7 +136,7 @@ void look_at_disk(const ApplianceStatus& status, std::vector<Alert>& out) {
                     rounded_duration_text(*status.full_in)),
         status.evicts ? "records of the priorities in spool.evict will then be lost" : kStoredAreSafe,
         "restore delivery, free disk space or raise the spool's limits"));
-  if (spool.repaired_packs + spool.relinked_names > 0) out.push_back(repair_alert(spool));
+  if (spool.repaired_packs + spool.relinked_names > 0 || spool.index_was_damaged) out.push_back(repair_alert(spool));
   if (spool.slow_disk)
     out.push_back(warning_alert("slow_disk",
                                 fmt::format("the disk is slow: a sync took {:.1f} s",

@@ -12,9 +12,10 @@ namespace {
 Result<void> compare_files(Spool::Parts& parts, AuditReport& report, const OnProgress& progress) {
   // With the commit lock: no commit is still filling an older directory.
   const Sequence newest = first_in_directory(committed_below(parts.storage));
+  DirectoryWalk walk(parts.storage, parts.catalog);
   for (Sequence from = 0;;) {
     const auto upkeep = parts.upkeep.lock();
-    const auto next = next_directory(parts.storage, parts.catalog, from);
+    const auto next = walk.next(from);
     if (!next) return next.error();
     if (!*next) return {};
     const Sequence first = **next;

@@ -248,11 +248,8 @@ void open_chunk_members(Spool::Parts& parts, ChunkCache& cache, std::span<const 
   Storage& storage = parts.storage;
   const DuePlace& first = places[members.front()];
   const auto chunk = load_chunk(storage, cache, first.sequence, first.packed);
-  if (const SharedChunk* open = chunk ? std::get_if<SharedChunk>(&*chunk) : nullptr) {
-    storage.short_names.add(**open, storage.packs);
-  } else {
-    storage.lookups.clear();  // so that the quarantine sees the same damage
-  }
+  // The quarantine must see the same damage.
+  if (!chunk || !std::holds_alternative<SharedChunk>(*chunk)) storage.lookups.clear();
   for (const std::size_t i : members) {
     const DuePlace& place = places[i];
     DueFrame& frame = frames[i];

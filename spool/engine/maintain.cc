@@ -1,6 +1,7 @@
 // Housekeeping in rounds, and the last of them: a clean stop.
 
 #include "spool/engine/parts.h"
+#include "spool/engine/maintenance/erasure.h"
 #include "spool/engine/maintenance/reclaim.h"
 
 namespace holdfast {
@@ -19,6 +20,8 @@ Result<void> tidy(Storage& storage, Catalog& catalog, const UpkeepLock& upkeep) 
   storage.lookups.clear();
   HOLDFAST_TRY(upkeep->manifest.raise_floor_and_rotate(storage.lock_commit()));
   HOLDFAST_TRY(upkeep->changes.leaving.remove_waiting_quarantined());
+  InventoryStore& inventory = upkeep->changes.inventory;
+  if (catalog.reconciled()) HOLDFAST_TRY(inventory.refresh(InventoryStore::Refresh::when_due));
   const auto index = catalog.lock_index();
   HOLDFAST_TRY(unless_full(index->tidy(storage.clock.monotonic())));
   return unless_full(prune_ledger(storage, catalog, index));
@@ -38,13 +41,44 @@ Result<void> write_settlements(Catalog& catalog, LeavingNames& leaving, bool sho
   return apply_settled_if_due(catalog, leaving);
 }
 
-Result<bool> unlink_due_names(Storage& storage, Catalog& catalog, FileChanges& changes, bool short_of_space) {
+Result<bool> unlink_due_frames(Storage& storage, Catalog& catalog, FileChanges& changes, bool short_of_space) {
   const Nanoseconds now = storage.clock.monotonic();
   const bool urgent = short_of_space || catalog.lock_index()->records() == 0;
   const bool batch_is_due = changes.leaving.batch_is_due(now, urgent);
   // A fast drain gets the processor and the disk to itself, unless the intake waits for space.
   if (changes.leaving.may_wait(now) && !catalog.lock_state()->gauge.pressure().paused()) return false;
   return changes.unlink_some(batch_is_due ? Unlink::all : Unlink::lone_records);
+}
+
+// During a fast drain they wait for its end, or for the time limit (R194).
+Result<bool> unlink_due_members(Storage& storage, Catalog& catalog, const UpkeepLock& upkeep, bool short_of_space) {
+  LeavingNames& leaving = upkeep->changes.leaving;
+  DeadNames& names = leaving.members;
+  if (names.empty()) return false;
+  const bool is_late = names.waited(storage.clock.monotonic()) >= kUnlinkDelay;
+  const std::uint64_t records = catalog.lock_index()->records();
+  // Each look at a directory costs as much as it has names, so a few dead ones among many are not worth it.
+  const bool frees_space =
+      short_of_space && (catalog.lock_index()->pack_totals().leaving > 0 || 4 * names.count() >= records);
+  const bool is_due = names.is_in_batch() || names.count() >= kUnlinkBatch || records == 0;
+  if (is_late || frees_space || (is_due && !leaving.many_come())) return upkeep->pack_check.remove_dead_names();
+  return upkeep->changes.truncate_emptied_packs();
+}
+
+// Frees the space of names that are gone (R248). True: the disk should be measured again.
+Result<bool> shrink_a_directory(Storage& storage, Catalog& catalog, FileChanges& changes) {
+  std::set<Sequence>& shrinkable = changes.lot.shrinkable();
+  if (shrinkable.empty() || !catalog.reconciled() || !catalog.lock_state()->gauge.lacks_bytes()) return false;
+  const Sequence directory = *shrinkable.begin();
+  if (directory >= first_in_directory(committed_below(storage))) return false;  // a commit may write there
+  const auto shrunk = catalog.where_room_may_be(RoomFor::directories, [&]() -> Result<void> {
+    const auto done = shrink_directory(storage.fs, directory);
+    if (!done) return done.error();
+    return *done ? changes.lot.settle(directory) : Result<void>();  // which measures it
+  });
+  HOLDFAST_TRY(unless_full(shrunk));
+  if (shrunk) shrinkable.erase(directory);
+  return shrunk.ok();
 }
 
 Result<Nanoseconds> one_round(Spool::Parts& parts) {
@@ -68,11 +102,12 @@ Result<Nanoseconds> one_round(Spool::Parts& parts) {
   LeavingNames& leaving = upkeep->changes.leaving;
   const bool short_of_space = space_is_short(parts.catalog.lock_state(), leaving);
   HOLDFAST_TRY(step(write_settlements(parts.catalog, leaving, short_of_space)));
-  HOLDFAST_TRY(step(unlink_due_names(parts.storage, parts.catalog, upkeep->changes, short_of_space)));
+  HOLDFAST_TRY(step(unlink_due_frames(parts.storage, parts.catalog, upkeep->changes, short_of_space)));
   if (parts.storage.times) HOLDFAST_TRY(step(parts.storage.times->observe()));
   HOLDFAST_TRY(step(upkeep->quarantine.set_aside_rejected()));
   HOLDFAST_TRY(step(upkeep->rewriter.repair_step()));
   HOLDFAST_TRY(step(upkeep->expiry.step()));
+  HOLDFAST_TRY(step(unlink_due_members(parts.storage, parts.catalog, upkeep, short_of_space)));
   HOLDFAST_TRY(step(upkeep->flusher.flush_lingering()));
   HOLDFAST_TRY(step(upkeep->reconciler.reconcile_step()));
   HOLDFAST_TRY(step(upkeep->rewriter.compact_step()));
@@ -81,7 +116,7 @@ Result<Nanoseconds> one_round(Spool::Parts& parts) {
     // No record is evicted for space that delivered ones hold.
     HOLDFAST_TRY(step(apply_settled(parts.catalog, leaving)));
     HOLDFAST_TRY(step(update_pressure(parts.storage, parts.catalog, upkeep)));
-    more = more || leaving.files() > 0;
+    more = more || leaving.files() > 0 || !leaving.members.empty();
   }
   HOLDFAST_TRY(step(evict_some(parts.storage, parts.catalog, upkeep)));
   return more && !full ? Nanoseconds(0) : kUpkeepPause;
@@ -103,7 +138,7 @@ Result<void> update_pressure(Storage& storage, Catalog& catalog, const UpkeepLoc
     used.quarantined = index->quarantined();
   }
   const auto state = catalog.lock_state();
-  used.bytes += state->reroute_disk_bytes;
+  used.bytes += state->reroute_disk_bytes + state->inventory_disk_bytes;
   // With nothing in custody there is nothing to make room for: a small disk may never have any again.
   used.reserve_spent = used.reserve_spent && used.records + state->custody.counts().live > 0;
   used.bytes += upkeep->changes.leaving.bytes() + storage.files.directory_bytes() + state->journal_disk_bytes;
@@ -114,7 +149,8 @@ Result<void> update_pressure(Storage& storage, Catalog& catalog, const UpkeepLoc
 
 Result<bool> evict_some(Storage& storage, Catalog& catalog, const UpkeepLock& upkeep) {
   // Everything else gives way before a record does (R161).
-  auto reclaimed = reclaim_space(storage, catalog, upkeep->changes.leaving.bytes());
+  auto reclaimed = shrink_a_directory(storage, catalog, upkeep->changes);
+  if (reclaimed && !*reclaimed) reclaimed = reclaim_space(storage, catalog, upkeep->changes.leaving.bytes());
   if (reclaimed && *reclaimed) HOLDFAST_TRY(update_pressure(storage, catalog, upkeep));
   if (!reclaimed || *reclaimed) return reclaimed;
   return upkeep->eviction.step([&] { return update_pressure(storage, catalog, upkeep); });
@@ -154,7 +190,14 @@ Result<void> Spool::close(Nanoseconds deadline) {
     more = went && *went;
     HOLDFAST_TRY(step(went));
   }
+  Erasure erasure;
+  for (bool more = true; more && parts.storage.clock.monotonic() < deadline;) {
+    const auto erased = erasure.step(upkeep);
+    more = erased && *erased;
+    HOLDFAST_TRY(step(erased));
+  }
   HOLDFAST_TRY(step(upkeep->changes.sync_files()));
+  HOLDFAST_TRY(step(upkeep->changes.inventory.refresh(InventoryStore::Refresh::now)));
   HOLDFAST_TRY(step(upkeep->expiry.save_ages()));
   HOLDFAST_TRY(step(parts.catalog.save_memo(Durability::lazy)));
   HOLDFAST_TRY(step(upkeep->manifest.save_key_usage(parts.storage.lock_commit())));

@@ -7,8 +7,8 @@
 #include "spool/engine/records/name_lookup.h"
 #include "spool/engine/parts.h"
 #include "spool/engine/records/record_reader.h"
+#include "spool/engine/maintenance/erasure.h"
 #include "spool/engine/maintenance/rerouting.h"
-#include "spool/engine/records/site_tags.h"
 #include "spool/engine/records/true_times.h"
 #include "spool/record/subject.h"
 
@@ -98,27 +98,15 @@ Result<std::optional<PendingRecord>> find_queued(Catalog& catalog, const UpkeepL
 
 enum class Discarding : std::uint8_t { unaffected, deleted, needed_by_others };
 
-// With `target`, only if it waits for that target alone (R132). Counted before it goes, by one durable transaction, as
-// any record that leaves.
-Result<Discarding> discard_one(Storage& storage, Catalog& catalog, const UpkeepLock& upkeep, Sequence sequence,
-                               std::optional<TargetNumber> target, bool dry_run) {
-  const auto found = find_queued(catalog, upkeep, sequence);
+// With `target`, only if it waits for that target alone (R132). Adds the record to `chosen` if it is to be deleted.
+Result<Discarding> choose_for_discard(Catalog& catalog, const UpkeepLock& upkeep, Sequence sequence,
+                                      std::optional<TargetNumber> target, std::vector<PendingRecord>& chosen) {
+  auto found = find_queued(catalog, upkeep, sequence);
   if (!found) return found.error();
-  const std::optional<PendingRecord>& record = *found;
+  std::optional<PendingRecord>& record = *found;
   if (!record || (target && std::ranges::count(record->row.waiting, *target) == 0)) return Discarding::unaffected;
   if (target && record->row.waiting.size() > 1) return Discarding::needed_by_others;
-  if (dry_run) return Discarding::deleted;
-  IndexChange change;
-  (record->in_file ? change.left : change.entombed).push_back(sequence);
-  if (!record->in_file) change.unlinked.push_back(sequence);
-  change.add.discarded = 1;
-  count_against_site(storage, catalog, record->row, record->in_file, change);
-  HOLDFAST_TRY(catalog.apply(change, Durability::durable, [&](const StateLock& state) {
-    for (const TargetNumber waiting : record->row.waiting) ++state->custody.target(waiting).dropped;
-    give_up_place(state, sequence);
-  }));
-  if (record->in_file)
-    HOLDFAST_TRY(upkeep->changes.unlink(std::vector{LeavingFile{record->row.id, sequence, 0, record->row.packed}}));
+  chosen.push_back(std::move(*record));
   return Discarding::deleted;
 }
 
@@ -132,30 +120,36 @@ struct Discard {
   Result<void> no_space{};  // why some waits could not be ended; deleting goes on, because it frees space
 
   Result<void> page(std::span<const RecordSummary> listed, const OnProgress& progress);
+  Result<void> remove(const UpkeepLock& upkeep, std::span<const PendingRecord> chosen);
   Result<void> end_waits(const UpkeepLock& upkeep, std::span<const RecordSummary> remaining,
                          std::span<const Sequence> shared, TargetNumber target);
 };
+
+Result<void> Discard::remove(const UpkeepLock& upkeep, std::span<const PendingRecord> chosen) {
+  const auto removed =
+      dry_run ? std::uint64_t{chosen.size()} : discard_records(parts.storage, parts.catalog, upkeep->changes, chosen);
+  if (!removed) return removed.error();
+  deleted += *removed;
+  return {};
+}
 
 Result<void> Discard::page(std::span<const RecordSummary> listed, const OnProgress& progress) {
   const auto upkeep = parts.upkeep.lock();
   HOLDFAST_TRY(unless_full(apply_settled(parts.catalog, upkeep->changes.leaving)));
   std::vector<RecordSummary> remaining;
   std::vector<Sequence> shared;
+  std::vector<PendingRecord> chosen;
   for (const RecordSummary& summary : listed) {
     if (progress) progress(1);
     const auto matching = matches(parts.storage, parts.catalog, filter, summary);
     if (!matching) return matching.error();
-    const auto outcome =
-        *matching ? discard_one(parts.storage, parts.catalog, upkeep, summary.sequence, filter.target, dry_run)
-                  : Result<Discarding>(Discarding::unaffected);
+    const auto outcome = *matching ? choose_for_discard(parts.catalog, upkeep, summary.sequence, filter.target, chosen)
+                                   : Result<Discarding>(Discarding::unaffected);
     if (!outcome) return outcome.error();
     if (*outcome == Discarding::needed_by_others) shared.push_back(summary.sequence);
-    if (*outcome == Discarding::deleted) {
-      ++deleted;
-    } else {
-      remaining.push_back(summary);
-    }
+    if (*outcome != Discarding::deleted) remaining.push_back(summary);
   }
+  HOLDFAST_TRY(remove(upkeep, chosen));
   if (!dry_run && filter.target) return end_waits(upkeep, remaining, shared, *filter.target);
   kept += shared.size();
   return {};
@@ -171,14 +165,13 @@ Result<void> Discard::end_waits(const UpkeepLock& upkeep, std::span<const Record
   kept += changed->size();
   parts.catalog.lock_state()->custody.target(target).dropped += changed->size();
   if (!changed->empty()) parts.catalog.note_removal();
+  std::vector<PendingRecord> chosen;
   for (const Sequence sequence : shared) {
     if (std::ranges::binary_search(*changed, sequence)) continue;
     // The other targets may have confirmed it meanwhile.
-    const auto outcome = discard_one(parts.storage, parts.catalog, upkeep, sequence, target, false);
-    if (!outcome) return outcome.error();
-    deleted += *outcome == Discarding::deleted ? 1u : 0u;
+    HOLDFAST_TRY(choose_for_discard(parts.catalog, upkeep, sequence, target, chosen));
   }
-  return {};
+  return remove(upkeep, chosen);
 }
 
 // The queued records whose ids begin with a short name. Decrypts only the packs that it leads to.
@@ -211,6 +204,17 @@ Result<void> finish_reconciling(Spool::Parts& parts) {
     if (!step) return parts.storage.life.checked(unless_full(step));
   }
   return {};
+}
+
+// Deleted records must not return with a rebuild (R244). What finds no space now is done in the background.
+Result<void> finish_deleting(Spool::Parts& parts, const OnProgress& progress) {
+  HOLDFAST_TRY(finish_reconciling(parts));
+  Erasure erasure;
+  for (;;) {
+    const auto more = erasure.step(parts.upkeep.lock());
+    if (!more || !*more) return parts.storage.life.checked(unless_full(more));
+    if (progress) progress(0);
+  }
 }
 
 }  // namespace
@@ -338,6 +342,7 @@ Result<std::uint64_t> Spool::discard(const RecordFilter& filter, bool dry_run, c
     after = some->back().sequence;
     if (filter.through && after >= *filter.through) break;
   }
+  if (!dry_run && discard.deleted > 0) HOLDFAST_TRY(finish_deleting(*parts_, progress));
   if (!discard.no_space) {
     return Error{discard.no_space.error().kind,
                  std::to_string(discard.deleted) + " records were discarded, but others still wait for that target: " +
@@ -405,7 +410,8 @@ Result<Requeued> Spool::requeue(const RecordFilter& filter, const Reroute& rerou
 
 Result<std::uint64_t> Spool::drop_quarantined(const RecordFilter& filter, bool dry_run, const OnProgress& progress) {
   if (const auto error = parts_->storage.life.over()) return *error;
-  const auto upkeep = parts_->upkeep.lock();
+  std::optional<UpkeepLock> lock = parts_->upkeep.lock();
+  const UpkeepLock& upkeep = *lock;
   if (filter.at_most && !dry_run) {
     // A rejected record keeps its sequence, so `through` does not exclude it.
     const auto matching = upkeep->quarantine.drop(filter, true, progress);
@@ -416,6 +422,8 @@ Result<std::uint64_t> Spool::drop_quarantined(const RecordFilter& filter, bool d
   }
   const auto dropped = upkeep->quarantine.drop(filter, dry_run, progress);
   if (!dropped) return parts_->storage.life.fail(dropped.error());
+  lock.reset();
+  if (!dry_run && dropped->changed > 0) HOLDFAST_TRY(finish_deleting(*parts_, progress));
   return dropped->changed;
 }
 

@@ -26,7 +26,13 @@ void evict_until_resumed(Spool::Parts& parts, std::span<const Arrival> refused) 
   upkeep->eviction.note_refused(bytes);
   for (int step = 0; step < kEvictionStepsPerCommit && paused() && !parts.storage.life.over(); ++step) {
     const auto more = parts.storage.life.checked(evict_some(parts.storage, parts.catalog, upkeep));
-    if (!more || !*more) return;
+    if (!more) return;
+    if (*more) continue;
+    // Evicted packs are freed with their names.
+    if (parts.catalog.lock_index()->pack_totals().leaving == 0) return;
+    const auto more_names = parts.storage.life.checked(upkeep->pack_check.remove_dead_names());
+    const auto measured = parts.storage.life.checked(update_pressure(parts.storage, parts.catalog, upkeep));
+    if (!measured || !more_names || !*more_names) return;
   }
 }
 

@@ -143,7 +143,7 @@ SpoolStatus status_as_stored(Spool::Parts& parts, const IndexLock& index, std::v
   status.in_journal = journal.live;
   status.in_custody = status.in_files + status.in_journal;
   status.disk_bytes += state->journal_disk_bytes + parts.leaving_bytes() + parts.storage.files.directory_bytes();
-  status.disk_bytes += state->reroute_disk_bytes;
+  status.disk_bytes += state->reroute_disk_bytes + state->inventory_disk_bytes;
   const Nanoseconds now = parts.storage.clock.monotonic();
   status.free_bytes = state->gauge.space().free_bytes;
   status.free_inodes = state->gauge.space().free_inodes;
@@ -156,6 +156,7 @@ SpoolStatus status_as_stored(Spool::Parts& parts, const IndexLock& index, std::v
     const Nanoseconds known = parts.catalog.running_time() - *until;
     if (known < parts.storage.options.ledger_window) status.ledger_shortened_to = known;
   }
+  status.index_was_damaged = index->replaced_a_damaged_one();
   status.repaired_packs = parts.storage.repairs.repaired_packs();
   status.relinked_names = parts.storage.repairs.relinked_names();
   status.ignored_names = state->ignored_names;

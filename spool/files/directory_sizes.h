@@ -15,12 +15,14 @@ namespace holdfast {
 
 class DirectorySizes {
  public:
+  // Call it before the first measure().
+  void set_file_system(const SpaceInfo& space) { size_factor_ = space.type == "btrfs" ? kBtrfsSizeFactor : 1; }
+
   // Keeps the previous size if the directory cannot be inspected.
   void measure(FileSystem& fs, const std::string& path) {
     const auto about = fs.inspect(path);
     if (!about && about.error().kind != ErrorKind::not_found) return;
-    // btrfs reports no blocks for a directory, but a size that grows with its names.
-    const std::uint64_t bytes = about ? std::max(about->allocated, about->size) : 0;
+    const std::uint64_t bytes = about ? std::max(about->allocated, about->size * size_factor_) : 0;
     const std::lock_guard lock(mutex_);
     total_ += bytes - bytes_[path];
     bytes_[path] = bytes;
@@ -28,15 +30,18 @@ class DirectorySizes {
   }
 
   std::uint64_t total() const { return total_; }
-  // What is freed at least if all but `kept` directories are removed.
-  std::uint64_t total_without(std::uint64_t kept) {
+  std::uint64_t size_of(const std::string& path) {
     const std::lock_guard lock(mutex_);
-    std::uint64_t largest = 0;
-    for (const auto& [path, bytes] : bytes_) largest = std::max(largest, bytes);
-    return total_ - std::min(total_.load(), kept * largest);
+    const auto found = bytes_.find(path);
+    return found == bytes_.end() ? 0 : found->second;
   }
 
  private:
+  // btrfs reports no blocks for a directory, and 32 bytes of size for a short name. The name takes three items in a
+  // tree that is stored twice by default, which is about 400 bytes.
+  static constexpr std::uint64_t kBtrfsSizeFactor = 12;
+
+  std::uint64_t size_factor_ = 1;
   std::mutex mutex_;
   std::map<std::string, std::uint64_t> bytes_;
   std::atomic<std::uint64_t> total_ = 0;

@@ -4,6 +4,7 @@
 
 #include <mutex>
 
+#include "spool/files/directory_shrink.h"
 #include "spool/files/record_files.h"
 #include "spool/fs/path.h"
 
@@ -61,10 +62,15 @@ class FileLot {
       const auto gone = files_.remove_directory(first);
       if (!gone) return gone.error();
       if (*gone) dirty_.insert(parent_path(record_directory(first)));
+      if (!*gone && files_.directory_bytes(first) >= kLeastShrunkDirectoryBytes) shrinkable_.insert(first);
+      if (*gone) shrinkable_.erase(first);
       thinned_.erase(first);
     }
     return {};
   }
+
+  // The large directories that remove_empty() had to leave.
+  std::set<Sequence>& shrinkable() { return shrinkable_; }
 
   // After an error the lot is what it was: what is not known to be on the medium is synced by the next (R55).
   Result<void> sync() { return files_.sync_lot(whole_, dirty_); }
@@ -90,7 +96,7 @@ class FileLot {
   RecordFiles& files_;
   const bool whole_;
   DirtyDirectories dirty_;
-  std::set<Sequence> thinned_;  // directories, by their first sequences
+  std::set<Sequence> thinned_, shrinkable_;  // directories, by their first sequences
 };
 
 }  // namespace holdfast

@@ -54,8 +54,7 @@ Result<void> LeavingNames::remove(std::span<const LeavingFile> left) {
 void LeavingNames::remove_later(const std::vector<LeavingFile>& left) {
   for (const LeavingFile& file : left) {
     if (file.packed.is_member()) {
-      first_member_ = std::min(first_member_.value_or(file.sequence), file.sequence);
-      ++members_;
+      members.add_member({first_in_directory(file.sequence), file.packed.pack_id});
       continue;
     }
     counted_bytes_ += file.bytes;
@@ -89,20 +88,14 @@ Result<bool> LeavingNames::take_runs(std::size_t names, std::vector<LeavingFile>
     in_runs_ -= run.count;
     taken += run.count;
   }
-  if (runs_.empty() && !first_member_) batch_due_at_.reset();
+  if (runs_.empty()) batch_due_at_.reset();
   return true;
 }
 
-void LeavingNames::members_went(std::size_t count, std::optional<Sequence> next) {
-  first_member_ = next;
-  members_ = next ? members_ - std::min(members_.load(), count) : 0;
-  if (runs_.empty() && !next) batch_due_at_.reset();
-}
-
 bool LeavingNames::batch_is_due(Nanoseconds now, bool urgent) {
-  if (runs_.empty() && !first_member_) return false;
+  if (runs_.empty()) return false;
   if (!batch_due_at_) batch_due_at_ = now + kUnlinkDelay;
-  if (urgent || in_runs_ + members_ >= kUnlinkBatch || bytes() >= kNamesMayHold) batch_due_at_ = now;
+  if (urgent || in_runs_ >= kUnlinkBatch || bytes() >= kNamesMayHold) batch_due_at_ = now;
   return now >= *batch_due_at_;
 }
 
@@ -112,7 +105,7 @@ bool LeavingNames::may_wait(Nanoseconds now) {
     came_ = 0;
     looked_ = now;
   }
-  return many_come_ && waiting_.size() + in_runs_ + members_ < kNamesMayWait && bytes() < kNamesMayHold;
+  return many_come_ && waiting_.size() + in_runs_ < kNamesMayWait && bytes() < kNamesMayHold;
 }
 
 Result<bool> LeavingNames::remove_some(Unlink which) {

@@ -16,6 +16,7 @@
 
 #include "spool/base/clock.h"
 #include "spool/base/crew.h"
+#include "spool/files/dead_names.h"
 #include "spool/files/file_lot.h"
 
 namespace holdfast {
@@ -68,10 +69,9 @@ class LeavingNames {
   // Of an identity that is in custody again. True: it waited, and could go.
   Result<bool> remove_waiting(const RecordId& id);
 
-  // Members of packs are only counted here. The index lists them, and the caller unlinks them.
-  std::optional<Sequence> first_member() const { return first_member_; }
-  // `next`: the lowest one that may still wait.
-  void members_went(std::size_t count, std::optional<Sequence> next);
+  bool many_come() const { return many_come_; }  // as of the last may_wait()
+  // Members of packs are only counted here. PackCheck removes their names.
+  DeadNames members;
 
   using Quarantined = std::pair<RecordId, Sequence>;
   Result<void> remove_quarantined(const std::vector<Quarantined>& left);
@@ -88,8 +88,11 @@ class LeavingNames {
   }
 
   // That have left the index and not the disk.
-  std::uint64_t files() const { return counted_files_ + members_; }
-  std::uint64_t bytes() const { return counted_bytes_ + pack_bytes_; }
+  std::uint64_t files() const { return counted_files_; }  // without members
+  std::uint64_t bytes() const {
+    const std::uint64_t packs = pack_bytes_;
+    return counted_bytes_ + packs - std::min(packs, members.freed_bytes());
+  }
 
  private:
   // Adjacent records of one pack. Their ids would take megabytes during a drain, so they are read from the tombstones.
@@ -107,12 +110,10 @@ class LeavingNames {
   Crew& removers_;
   const Tombstones tombstones_;
   const std::atomic<std::uint64_t>& pack_bytes_;
-  std::optional<Sequence> first_member_;
-  std::atomic<std::size_t> members_{0};
   std::deque<LeavingFile> waiting_;
   std::deque<PackedRun> runs_;
   std::size_t in_runs_ = 0;  // names
-  std::optional<Nanoseconds> batch_due_at_;  // only while there are runs or members
+  std::optional<Nanoseconds> batch_due_at_;  // only while there are runs
   std::size_t came_ = 0;  // since the last look at how fast they come
   Nanoseconds looked_{0};
   bool many_come_ = false;

@@ -7,6 +7,11 @@
 #include "spool/pack/pack_blocks.h"
 
 namespace holdfast {
+namespace {
+
+constexpr std::uint64_t kBlankFile = UINT64_MAX;  // in place of a pack's id, which is random
+
+}  // namespace
 
 Result<PackDirectory> PackDirectory::open(FileSystem& fs, const Namer& namer, Sequence directory) {
   auto opened = fs.open_directory(record_directory(directory));
@@ -21,7 +26,7 @@ Result<void> PackDirectory::recognise(std::uint64_t pack_id) {
   return {};
 }
 
-Result<std::uint64_t> PackDirectory::pack_of(const std::string& name) {
+Result<std::uint64_t> PackDirectory::file_of(const std::string& name) {
   const auto number = directory_->file_number(name);
   if (!number) return number.error();
   if (const auto known = packs_.find(*number); known != packs_.end()) return known->second;
@@ -30,7 +35,43 @@ Result<std::uint64_t> PackDirectory::pack_of(const std::string& name) {
   if (!file) return file.error();
   const auto id = read_pack_id(**file, namer_);
   if (!id) return id.error();
-  return packs_[*number] = id->value_or(0);
+  if (const std::optional<std::uint64_t>& pack = *id) return packs_[*number] = *pack;
+  Bytes content;
+  const auto read = read_file_into(fs_, path(name), kMaxPackBlocks * kPackBlockSize, content);
+  if (!read && (read.error().kind == ErrorKind::io || read.error().kind == ErrorKind::unavailable)) return read.error();
+  return packs_[*number] = read && all_zero(content) ? kBlankFile : 0;
+}
+
+Result<std::uint64_t> PackDirectory::pack_of(const std::string& name) {
+  const auto id = file_of(name);
+  return id && *id == kBlankFile ? std::uint64_t{0} : id;
+}
+
+Result<GroupedNames> PackDirectory::group(const PackNames& names) {
+  GroupedNames groups;
+  const auto skip = [&](const Error& error) -> Result<void> {
+    if (error.kind != ErrorKind::out_of_reach) return unless_missing(error);
+    groups.has_unreadable_name = true;
+    return {};
+  };
+  for (const std::uint64_t id : names.packs) {
+    const auto recognised = recognise(id);
+    if (!recognised) HOLDFAST_TRY(skip(recognised.error()));
+    if (recognised) groups.packs[id].has_own_name = true;
+  }
+  std::vector<std::uint64_t> sorted = names.members;
+  std::ranges::sort(sorted);
+  for (const std::uint64_t name : sorted) {
+    const auto id = file_of(short_name(name));
+    if (!id) {
+      HOLDFAST_TRY(skip(id.error()));
+    } else if (*id == 0 || *id == kBlankFile) {
+      (*id == 0 ? groups.others : groups.blank).push_back(name);
+    } else {
+      groups.packs[*id].names.push_back(name);
+    }
+  }
+  return groups;
 }
 
 Result<std::vector<std::string>> PackDirectory::names_of(std::uint64_t pack_id) {

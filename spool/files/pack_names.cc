@@ -41,6 +41,12 @@ std::string pack_path(const PackKey& pack) {
   return record_directory(pack.directory) + "/" + pack_name(pack.id);
 }
 
+ShortNames summarise_names(std::span<const std::uint64_t> values) {
+  std::uint64_t checksum = 0;
+  for (const std::uint64_t value : values) checksum ^= value;
+  return {values.size(), checksum};
+}
+
 bool PackNames::add(std::string_view name) {
   if (name == kTemporaryLink) {
     has_temporary = true;

@@ -2,6 +2,7 @@
 #pragma once
 
 #include <cstdint>
+#include <span>
 #include <string>
 #include <string_view>
 #include <vector>
@@ -16,6 +17,8 @@ std::string short_record_path(const RecordId& id, Sequence sequence);
 
 std::string pack_name(std::uint64_t pack_id);
 std::string pack_path(const PackKey& pack);
+
+ShortNames summarise_names(std::span<const std::uint64_t> values);
 
 // A link that is about to be renamed.
 inline constexpr const char* kTemporaryLink = "link.tmp";

@@ -6,6 +6,7 @@
 #include <charconv>
 
 #include "crypto/text.h"
+#include "spool/files/directory_shrink.h"
 #include "spool/files/pack.h"
 #include "spool/fs/path.h"
 
@@ -124,6 +125,10 @@ Result<void> RecordFiles::prepare() {
   HOLDFAST_TRY(make_directory(fs_, std::string(kRecords)));
   HOLDFAST_TRY(make_directory(fs_, std::string(kQuarantine)));
   HOLDFAST_TRY(fs_.sync_directory(""));
+  HOLDFAST_TRY(remove_unfinished_directory(fs_));
+  const auto space = fs_.space();
+  if (!space) return space.error();
+  directory_sizes_->set_file_system(*space);
   const auto existing = directories();
   if (!existing) return existing.error();
   for (const Sequence first : *existing) directory_sizes_->measure(fs_, record_directory(first));

@@ -122,7 +122,7 @@ class RecordFiles {
   Result<std::vector<Sequence>> directories(std::uint64_t* ignored = nullptr);
   // The disk space of the directories themselves, as of the last sync_lot. Threads: any.
   std::uint64_t directory_bytes() const { return directory_sizes_->total(); }
-  std::uint64_t directory_bytes_without(std::uint64_t kept) const { return directory_sizes_->total_without(kept); }
+  std::uint64_t directory_bytes(Sequence of) const { return directory_sizes_->size_of(record_directory(of)); }
   // The ids that files in one of them have, in order; counts the other names. None when it is not there.
   Result<std::vector<RecordId>> names(Sequence first, PackNames& packs, std::uint64_t& ignored);
   // True: it was empty, and is gone.

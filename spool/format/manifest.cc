@@ -9,6 +9,7 @@
 
 #include "crypto/digest.h"
 #include "spool/base/check.h"
+#include "spool/fs/state_file.h"
 
 namespace holdfast {
 namespace {
@@ -215,6 +216,34 @@ Result<void> replace_copy(FileSystem& fs, const std::string& name, ByteView byte
   return {};
 }
 
+// The generation that a copy has on the disk, or 0. After a failed sync the page cache may show another.
+Result<std::uint64_t> durable_generation(FileSystem& fs, const std::string& name) {
+  Bytes bytes;
+  auto read = sync_file(fs, name);
+  if (read.ok()) read = read_from_medium(fs, name, kMaxSize, bytes);
+  if (!read.ok() && read.error().kind != ErrorKind::corrupt) return read.error();
+  const auto loaded = decode_manifest(read.ok() ? ByteView(bytes) : ByteView());
+  return loaded.ok() ? loaded->generation : 0;
+}
+
+// For a disk without a free block. A power loss can tear the copy that is being written, but not the other (R250).
+Result<void> overwrite_copies(FileSystem& fs, ByteView bytes, const Error& no_space) {
+  HOLDFAST_TRY(remove_temporary(fs));
+  HOLDFAST_TRY(fs.sync_directory(""));
+  std::vector<std::pair<std::uint64_t, std::string>> copies;
+  for (const std::string_view name : kNames) {
+    const auto info = fs.inspect(std::string(name));
+    if (!info.ok() && info.error().kind != ErrorKind::not_found) return info.error();
+    if (!info.ok() || allocated(info->size) < bytes.size()) return no_space;
+    const auto generation = durable_generation(fs, std::string(name));
+    if (!generation.ok()) return generation.error();
+    copies.emplace_back(*generation, name);
+  }
+  std::ranges::sort(copies);
+  for (const auto& [generation, name] : copies) HOLDFAST_TRY(overwrite_file(fs, name, bytes, FileSync::content));
+  return {};
+}
+
 // Which of two good copies counts. Equal generations with different facts come from no sequence of ours; then the one
 // that names more, because what a manifest names may be in use and what it does not name is lost.
 bool first_counts(const LoadedManifest& first, const LoadedManifest& second) {
@@ -356,8 +385,10 @@ Result<void> save_manifest(FileSystem& fs, const Manifest& manifest, std::uint64
   if (bytes.size() > kMaxSize) return Error{ErrorKind::invalid, "the manifest would be larger than 16 MiB"};
   // The older first: the other stays whole until this one is (R1).
   const bool first_is_older = first.generation() <= second.generation();
-  HOLDFAST_TRY(replace_copy(fs, (first_is_older ? first : second).name, bytes));
-  HOLDFAST_TRY(replace_copy(fs, (first_is_older ? second : first).name, bytes));
+  auto saved = replace_copy(fs, (first_is_older ? first : second).name, bytes);
+  if (saved.ok()) saved = replace_copy(fs, (first_is_older ? second : first).name, bytes);
+  if (!saved.ok() && saved.error().kind == ErrorKind::full) saved = overwrite_copies(fs, bytes, saved.error());
+  HOLDFAST_TRY(saved);
   generation = next;
   return {};
 }

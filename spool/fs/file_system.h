@@ -51,6 +51,9 @@ class File {
   // Of a file opened to be read: at that moment, or later.
   virtual Result<std::uint64_t> size() = 0;
   virtual Result<void> truncate(std::uint64_t size) = 0;
+  // Allocates the blocks up to `size` without changing the file's size, so that writing them needs no free space. A
+  // truncation frees those beyond the new end. Does nothing if the file system cannot do it.
+  virtual Result<void> preallocate(std::uint64_t /*size*/) { return {}; }
   // The file's bytes, and what is needed to find them (fdatasync(2)).
   virtual Result<void> sync() = 0;
 };
@@ -63,6 +66,7 @@ struct NameInfo {
   std::uint64_t allocated = 0;  // bytes on the medium
   std::uint32_t mode = 0;       // permission bits
   bool ours = false;            // owned by this process's effective user
+  std::uint64_t links = 0;      // of a file; 0 if unknown
 };
 
 struct SpaceInfo {
@@ -75,7 +79,8 @@ struct SpaceInfo {
   std::string type;          // "ext4"
 };
 
-enum class Rename : std::uint8_t { replace, no_replace };
+// `exchange` swaps two directories atomically, or is `invalid` where the file system cannot.
+enum class Rename : std::uint8_t { replace, no_replace, exchange };
 
 class FileSystem {
  public:

@@ -179,6 +179,19 @@ class PosixFile : public File, public OpenFileTimes {
     return {};
   }
 
+  Result<void> preallocate(std::uint64_t size) override {
+    const int fd = descriptor_.get();
+    struct stat about {};
+    if (::fstat(fd, &about) != 0) return posix_error("measure", path_, errno, Effect::looks);
+    const off_t more = static_cast<off_t>(size) - about.st_size;
+    if (more <= 0 || uninterrupted([&] { return ::fallocate(fd, FALLOC_FL_KEEP_SIZE, about.st_size, more); }) == 0)
+      return {};
+    const int code = errno;
+    // XFS wants free space even for blocks that the file has already.
+    if (code == EOPNOTSUPP || code == ENOSYS || static_cast<std::uint64_t>(about.st_blocks) * 512 >= size) return {};
+    return posix_error("extend", path_, code, Effect::makes);
+  }
+
   Result<void> sync() override { return sync_point_.sync(&::fdatasync, descriptor_.get(), "sync", path_); }
   int descriptor() const { return descriptor_.get(); }
 

@@ -288,10 +288,12 @@ Result<void> PosixFileSystem::rename(const std::string& from, const std::string&
   const std::string both = from + " to " + to;
   const std::string old_name = last_name(from);
   const std::string new_name = last_name(to);
-  const unsigned flags = rename == Rename::no_replace ? RENAME_NOREPLACE : 0U;
+  unsigned flags = rename == Rename::no_replace ? RENAME_NOREPLACE : 0U;
+  if (rename == Rename::exchange) flags = RENAME_EXCHANGE;
   int result = flags == 0 ? ::renameat(from_parent.get(), old_name.c_str(), to_parent.get(), new_name.c_str())
                           : ::renameat2(from_parent.get(), old_name.c_str(), to_parent.get(), new_name.c_str(), flags);
   if (result != 0 && flags != 0 && (errno == EINVAL || errno == ENOSYS)) {
+    if (rename == Rename::exchange) return Error{ErrorKind::invalid, "the file system cannot exchange " + both};
     result = link_then_unlink(from_parent.get(), old_name.c_str(), to_parent.get(), new_name.c_str());
   }
   if (result == 0) return {};
@@ -320,6 +322,7 @@ Result<NameInfo> PosixFileSystem::inspect(const std::string& path) {
   info.allocated = static_cast<std::uint64_t>(about.st_blocks) * kBlockUnit;
   info.mode = about.st_mode & 07777;
   info.ours = about.st_uid == ::geteuid();
+  info.links = about.st_nlink;
   return info;
 }
 

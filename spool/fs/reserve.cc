@@ -6,12 +6,12 @@ namespace holdfast {
 
 namespace {
 constexpr std::uint64_t kRoomFactor = 2;
-// Enough for the copy of the WAL at a start. Less than the reserve, so that the intake normally pauses first.
+// Less than the reserve, so that the intake normally pauses first.
 constexpr std::uint64_t kLeastFreeBytes = kReserveBytes / 4 * 3;
 
 Result<bool> is_whole_reserve(FileSystem& fs, const std::string& path) {
   const auto info = fs.inspect(path);
-  if (info.ok()) return info->size == kReserveBytes && info->allocated >= kReserveBytes;
+  if (info.ok()) return info->size >= kReserveBytes && info->allocated >= kReserveBytes;
   if (info.error().kind == ErrorKind::not_found) return false;
   return info.error();
 }
@@ -36,6 +36,14 @@ Result<bool> Reserve::look() {
   // Where there is much, a quota may still leave nothing: only making it tells.
   if (*there || !much_room) spent_ = !*there && space->free_bytes < kReserveBytes;
   return !*there && much_room;
+}
+
+// Releases up to 0.4.0 made a larger one.
+Result<void> Reserve::trim() {
+  const auto info = fs_.inspect(path_);
+  if (!info.ok() || info->size <= kReserveBytes) return {};
+  const auto file = fs_.open(path_, OpenMode::write);
+  return file.ok() ? (*file)->truncate(kReserveBytes) : file.error();
 }
 
 Result<void> Reserve::make(Nanoseconds now) {

@@ -8,7 +8,7 @@
 
 namespace holdfast {
 
-inline constexpr std::uint64_t kReserveBytes = 8 << 20;
+inline constexpr std::uint64_t kReserveBytes = 7 << 20;
 inline constexpr const char* kReservePath = "index.reserve";
 
 // Call before writing so many bytes of records. `full` if there is no reserve, and the write would take the space that
@@ -23,6 +23,7 @@ class Reserve {
   Result<bool> look();
   // Makes it when it is not there as a whole and twice its size is free. No room is no error.
   Result<void> make(Nanoseconds now);
+  Result<void> trim();
   // False: there was none.
   Result<bool> give_back();
   // Given back, or never made, and there is no room in its place.

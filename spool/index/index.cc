@@ -28,6 +28,8 @@ using Uuid = std::array<std::uint8_t, 16>;
 // believed.
 Result<void> set_aside(FileSystem& fs) {
   HOLDFAST_TRY(unless_missing(fs.remove(kBadWalPath)));
+  // An interrupted rename may have left one file under both names, and renaming would then do nothing.
+  if (fs.inspect(kPath).ok()) HOLDFAST_TRY(unless_missing(fs.remove(kBadPath)));
   HOLDFAST_TRY(unless_missing(fs.rename(kPath, kBadPath, Rename::replace)));
   HOLDFAST_TRY(unless_missing(fs.rename(kWalPath, kBadWalPath, Rename::replace)));
   HOLDFAST_TRY(unless_missing(fs.remove(kJournalPath)));
@@ -81,7 +83,7 @@ struct Index::Parts {
   DroppedBySite dropped_by_site;
   UndeliveredRows undelivered;
   std::string era;
-  bool rebuilt = false;
+  bool rebuilt = false, replaced_a_damaged_one = false;
   std::uint64_t wal_limit = kLargestWalBytes;
   std::uint64_t kept_wal = kKeptWalBytes;
   NoRoom no_room_to_shrink;
@@ -99,7 +101,11 @@ Result<void> Index::Parts::with_reserve(Work work) {
   if (*removed) return with_reserve(work);
   const auto room = reserve.give_back();
   if (!room.ok()) return room.error();
-  return *room ? work() : done;
+  if (*room) done = work();
+  // Another program may take every block that is freed. After a checkpoint the WAL reuses its own (R251).
+  if (done.ok() || done.error().kind != ErrorKind::full || !rows || database->wal_bytes() == 0) return done;
+  HOLDFAST_TRY(database->checkpoint());
+  return work();
 }
 
 // --- Open
@@ -114,13 +120,17 @@ Result<std::unique_ptr<Index>> Index::open(FileSystem& fs, const Uuid& uuid, con
   };
   auto opened = attempt();
   const auto hopeless = [](ErrorKind kind) { return kind == ErrorKind::corrupt || kind == ErrorKind::invalid; };
-  if (!opened.ok() && hopeless(opened.error().kind)) {
+  const bool is_damaged = !opened.ok() && hopeless(opened.error().kind);
+  if (is_damaged) {
     HOLDFAST_TRY(set_aside(fs));
     opened = attempt();
   }
   if (!opened.ok()) return opened.error();
+  parts->replaced_a_damaged_one = parts->rebuilt && (is_damaged || fs.inspect(kBadPath).ok());
   parts->database->on_corrupt([&fs] { (void)set_aside(fs); });
   parts->database->on_no_room([&reserve = parts->reserve] { return reserve.give_back(); });
+  HOLDFAST_TRY(unless_full(parts->reserve.trim()));
+  HOLDFAST_TRY(unless_full(parts->database->keep_spare_blocks()));
   if (const auto looked = parts->reserve.look(); !looked.ok()) return looked.error();
   return std::unique_ptr<Index>(new Index(std::move(parts)));
 }
@@ -219,10 +229,12 @@ void Index::give_reserve() {
 Result<void> Index::Parts::apply(const IndexChange& change, Durability durability) {
   if (database->wal_bytes() > wal_limit) HOLDFAST_TRY(database->checkpoint());
   const auto is_member = [](const IndexedRecord& record) { return record.packed.is_member(); };
-  if (!rows->members().exists() && std::ranges::any_of(change.filed, is_member)) HOLDFAST_TRY(rows->members().create());
+  if (!rows->members().exists() && (!change.pack_names.empty() || std::ranges::any_of(change.filed, is_member)))
+    HOLDFAST_TRY(rows->members().create());
   Tally next = tally;
   Result<UndeliveredRows> next_undelivered = undelivered;
-  HOLDFAST_TRY(database->begin(durability));
+  const bool adds_rows = !change.filed.empty() || !change.remember.empty();
+  HOLDFAST_TRY(database->begin(durability, adds_rows ? SpareBlocks::keep : SpareBlocks::use));
   const auto write = [&]() -> Result<void> {
     HOLDFAST_TRY(rows->apply(change, next));
     HOLDFAST_TRY(rows->write_tally(tally, next));
@@ -253,6 +265,7 @@ Result<void> Index::tidy(Nanoseconds now) {
   if (parts_->database->wal_bytes() > parts_->kept_wal) {
     HOLDFAST_TRY(parts_->with_reserve([&] { return parts_->database->checkpoint(); }));
   }
+  HOLDFAST_TRY(unless_full(parts_->database->keep_spare_blocks()));
   return parts_->reserve.make(now);
 }
 
@@ -286,7 +299,8 @@ Result<bool> Index::return_free_pages(std::uint64_t least_bytes, Nanoseconds now
   const auto shrink = [&]() -> Result<void> {
     HOLDFAST_TRY(database.checkpoint());
     HOLDFAST_TRY(pages->movable ? database.release_pages(moved) : database.rewrite());
-    return database.close();
+    HOLDFAST_TRY(database.close());
+    return unless_full(database.keep_spare_blocks());
   };
   const auto shrunk = may_take_reserve ? parts_->with_reserve(shrink) : shrink();
   if (shrunk.ok()) return true;
@@ -309,6 +323,9 @@ Result<void> Index::close() {
 
 bool Index::rebuilt() const {
   return parts_->rebuilt;
+}
+bool Index::replaced_a_damaged_one() const {
+  return parts_->replaced_a_damaged_one;
 }
 const std::string& Index::era() const {
   return parts_->era;
@@ -431,14 +448,6 @@ Result<std::vector<IndexedRecord>> Index::live_members(const PackKey& pack) {
   return parts_->rows->members().live_members(pack);
 }
 
-Result<std::vector<DueRow>> Index::members_to_unlink(Sequence after, std::size_t limit) {
-  return parts_->rows->members().to_unlink(after, limit);
-}
-
-Result<ShortNames> Index::short_names(Sequence directory) {
-  return parts_->rows->members().packs().short_names(directory);
-}
-
 Result<std::optional<IndexedPack>> Index::find_pack(const PackKey& pack) {
   const auto row = parts_->rows->members().packs().find(pack);
   if (!row.ok()) return row.error();
@@ -453,13 +462,8 @@ Result<std::optional<Sequence>> Index::next_pack_directory(Sequence from) {
   return parts_->rows->members().packs().next_directory(from);
 }
 
-Result<std::vector<IndexedPack>> Index::unnamed_packs(std::size_t limit) {
-  return parts_->rows->members().packs().unnamed(pack_totals(), limit);
-}
-
-Result<std::vector<IndexedPack>> Index::packs_to_rewrite(Nanoseconds settled_until, bool space_is_short,
-                                                         std::size_t limit) {
-  return parts_->rows->members().packs().to_rewrite(pack_totals(), settled_until, space_is_short, limit);
+Result<std::vector<IndexedPack>> Index::packs_to_rewrite(const RewriteCriteria& criteria, std::size_t limit) {
+  return parts_->rows->members().packs().to_rewrite(pack_totals(), criteria, limit);
 }
 
 }  // namespace holdfast

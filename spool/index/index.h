@@ -53,15 +53,15 @@ struct AgeMark {
 
 // Applied in the order of its fields; what it names and is not there is passed over.
 struct IndexChange {
-  // Replaces what was known under the same sequence, a tombstone included. A member needs its id, unless it stays in
-  // its pack. One that moves is neither live nor named in its former pack afterwards.
+  // Replaces what was known under the same sequence, a tombstone included. A member that has an id counts as a name
+  // of its pack, unless it was in that pack before.
   std::vector<IndexedRecord> filed{};
   bool found = false;  // what is filed was there already, and can leave only when it has its row
   std::vector<std::pair<TargetNumber, Sequence>> settled{};  // no longer waits for that target
   std::vector<Sequence> left{};                              // record and what it waits for are gone; a tombstone stays
   std::vector<Sequence> entombed{};  // the same for a sequence that never had a row: its tombstone has no id
   std::vector<Sequence> unlinked{};  // tombstones whose unlink is on the medium
-  std::optional<Sequence> forget_tombstones_below{};  // only those that `unlinked` has named
+  std::optional<Sequence> forget_tombstones_below{};  // of members, and those that `unlinked` has named
   std::vector<QuarantinedRecord> set_aside{};         // beside what the record tables say: `left` is said apart
   std::vector<std::pair<RecordId, Sequence>> quarantine_dropped{};
   Totals add{};  // added to the totals
@@ -69,9 +69,11 @@ struct IndexChange {
   std::optional<std::uint64_t> retired_base{};  // segments up to this base are applied and counted; never goes back
   Nanoseconds running_time{0};                  // now, for the ledger's age; never goes back
   std::optional<std::vector<AgeMark>> age_marks{};  // replaces the stored ones
-  // As `unlinked` and just before it, for members whose short_name_value() is known. Keeps the checksum usable.
-  std::vector<std::pair<Sequence, std::uint64_t>> unlinked_names{};
-  std::vector<PackKey> packs_removed{};  // of unnamed_packs(): the removal of the pack's own name is durable
+  bool withdrawn = false;  // the members in `left` must not return from their packs after a rebuild (R244)
+  bool withdraws_all = false;  // nor must any member that was removed before
+  // The short names that lead to each pack now. A pack that is still unknown becomes known.
+  std::vector<std::pair<PackKey, ShortNames>> pack_names{};
+  std::vector<PackKey> packs_removed{};  // without a live member: the removal of all their names is durable
   DroppedBySite dropped_by_site{};       // added to the stored counts
   std::optional<Memo> memo{};            // replaces the stored one
   std::vector<Sequence> given_up{};      // of `filed`, sorted: a required target will never get them
@@ -102,6 +104,7 @@ class Index {
   ~Index();
 
   bool rebuilt() const;  // made anew in this life
+  bool replaced_a_damaged_one() const;
   const std::string& era() const;
   const Totals& totals() const;
   std::uint64_t retired_base() const;
@@ -145,7 +148,7 @@ class Index {
   Result<RecordFate> fate_of(Sequence sequence);
   Result<bool> is_tombstone(Sequence sequence);
   // Tombstones whose file may still be there, lowest first. All zeros for an id: the record never had a row.
-  // Without pack members: see members_to_unlink().
+  // Without pack members, whose tombstones do not wait for an unlink.
   Result<std::vector<std::pair<Sequence, RecordId>>> tombstones_to_unlink(Sequence after, std::size_t limit);
   // Of all that is known here: records, quarantine, tombstones, age marks.
   Result<Sequence> highest_sequence();
@@ -160,18 +163,12 @@ class Index {
   using MemberFilter = std::function<bool(RouteNumber, const std::vector<TargetNumber>& waiting)>;
   Result<std::vector<IndexedRecord>> members_where(Sequence directory, const MemberFilter& filter);
   Result<std::vector<IndexedRecord>> live_members(const PackKey& pack);
-  // Members that are named but not live, with their sequences and positions only.
-  Result<std::vector<DueRow>> members_to_unlink(Sequence after, std::size_t limit);
-  Result<ShortNames> short_names(Sequence directory);
   // A pack is known from its first filed member until `packs_removed`.
   Result<std::optional<IndexedPack>> find_pack(const PackKey& pack);
   Result<std::vector<IndexedPack>> packs_in(Sequence directory);
   Result<std::optional<Sequence>> next_pack_directory(Sequence from);  // at or above `from`
-  // Packs of which only their own name is left to remove.
-  Result<std::vector<IndexedPack>> unnamed_packs(std::size_t limit);
-  // Partly removed packs that were last settled at or before `settled_until`. If space is short, also those that a
-  // rewrite is estimated to halve. Oldest directory first. May read every pack's row.
-  Result<std::vector<IndexedPack>> packs_to_rewrite(Nanoseconds settled_until, bool space_is_short, std::size_t limit);
+  // Partly removed packs, oldest directory first. May read every pack's row.
+  Result<std::vector<IndexedPack>> packs_to_rewrite(const RewriteCriteria& criteria, std::size_t limit);
 
   Ledger& ledger();
   Result<void> close();  // checkpoint; nothing may be called after it

@@ -183,6 +183,8 @@ Result<void> IndexRows::apply(const IndexChange& change, Tally& tally) {
   HOLDFAST_TRY(settle_all(change, tally));
   HOLDFAST_TRY(packs_.write(database_, tally.file_bytes));
   HOLDFAST_TRY(mark_all_unlinked(change));
+  if (change.withdraws_all) HOLDFAST_TRY(members_.packs().withdraw_removed_members());
+  for (const auto& [pack, names] : change.pack_names) HOLDFAST_TRY(members_.set_names(pack, names));
   HOLDFAST_TRY(members_.finish(change.forget_tombstones_below.value_or(0), tally));
   for (const PackKey& pack : change.packs_removed) HOLDFAST_TRY(members_.packs().remove(pack, tally));
   if (const auto& below = change.forget_tombstones_below) HOLDFAST_TRY(forget_tombstones_.bind(1, *below).run());
@@ -232,27 +234,22 @@ Result<void> IndexRows::settle_all(const IndexChange& change, Tally& tally) {
     if (!*is_member) HOLDFAST_TRY(settle(target, sequence, tally));
   }
   std::vector<Sequence> frames;
-  for (const auto* sequences : {&change.left, &change.entombed}) {
-    for (const Sequence sequence : *sequences) {
-      const auto is_member = members_.leave(sequence, tally);
-      if (!is_member.ok()) return is_member.error();
-      if (!*is_member) frames.push_back(sequence);
-    }
+  for (const Sequence sequence : change.left) {
+    const auto is_member = members_.leave(sequence, change.withdrawn, tally);
+    if (!is_member.ok()) return is_member.error();
+    if (!*is_member) frames.push_back(sequence);
+  }
+  // A member's tombstone would not wait for the unlink of its file in quarantine.
+  for (const Sequence sequence : change.entombed) {
+    HOLDFAST_TRY(members_.leave(sequence, change.withdrawn, tally));
+    frames.push_back(sequence);
   }
   for (const auto& [first, last] : runs_of(std::move(frames))) HOLDFAST_TRY(leave_together(first, last, tally));
   return {};
 }
 
 Result<void> IndexRows::mark_all_unlinked(const IndexChange& change) {
-  std::vector<Sequence> frames;
-  const auto mark = [&](Sequence sequence, std::optional<std::uint64_t> name) {
-    auto is_member = members_.mark_unlinked(sequence, name);
-    if (is_member.ok() && !*is_member) frames.push_back(sequence);
-    return is_member;
-  };
-  for (const auto& [sequence, name] : change.unlinked_names) HOLDFAST_TRY(mark(sequence, name));
-  for (const Sequence sequence : change.unlinked) HOLDFAST_TRY(mark(sequence, std::nullopt));
-  for (const auto& [first, last] : runs_of(std::move(frames)))
+  for (const auto& [first, last] : runs_of(change.unlinked))
     HOLDFAST_TRY(mark_unlinked(first, last, change.forget_tombstones_below.value_or(0)));
   return {};
 }

@@ -30,7 +30,7 @@ MemberRow::Group read_member_group(VarintReader& in) {
   group.chunk = static_cast<std::uint32_t>(in.number(UINT32_MAX));
   group.route = static_cast<RouteNumber>(in.number(UINT32_MAX));
   group.priority = static_cast<Priority>(in.number(std::numeric_limits<Priority>::max()));
-  group.state = static_cast<MemberState>(in.number(static_cast<std::uint64_t>(MemberState::unlinked)));
+  group.state = static_cast<MemberState>(in.number(static_cast<std::uint64_t>(MemberState::removed)));
   for (std::uint64_t left = in.number(); left > 0 && in.good(); --left)
     group.waiting.push_back(static_cast<TargetNumber>(in.number(UINT32_MAX)));
   return group;

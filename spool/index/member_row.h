@@ -20,8 +20,8 @@ namespace holdfast {
 
 inline constexpr std::size_t kMembersInRow = 64;
 
-// The last two are tombstones.
-enum class MemberState : std::uint8_t { live, named, unlinked };
+// The last two are tombstones. Only 0.4.0 wrote `named`.
+enum class MemberState : std::uint8_t { live, named, removed };
 
 struct MemberRow {
   // What neighbouring members usually share.

@@ -147,12 +147,12 @@ Result<void> MemberTable::write(const Loaded& loaded) {
   return {};
 }
 
-// A tombstone outlasts both the member's name and the journal's copy (R230).
+// A tombstone outlasts the journal's copy (R230).
 Result<void> MemberTable::write_edits(Sequence forget_below) {
   for (auto& entry : edits_) {
     Loaded& loaded = entry.second;
     const std::size_t forgotten = std::erase_if(loaded.row.members, [&](const MemberRow::Member& member) {
-      return member.sequence < forget_below && loaded.row.groups[member.group].state == MemberState::unlinked;
+      return member.sequence < forget_below && loaded.row.groups[member.group].state != MemberState::live;
     });
     if (loaded.changed || forgotten > 0) HOLDFAST_TRY(write(loaded));
   }
@@ -174,8 +174,10 @@ Result<void> MemberTable::finish(Sequence forget_below, Tally& tally) {
   HOLDFAST_TRY(write_edits(forget_below));
   if (!exists_ || forget_below == 0) return {};
   std::vector<Sequence> keys;
-  HOLDFAST_TRY(each_row_while(listed_.bind(1, state_list(MemberState::unlinked)),
-                              [&] { return keys.emplace_back(listed_.u64(0)) < forget_below; }));
+  for (const MemberState state : {MemberState::named, MemberState::removed}) {
+    HOLDFAST_TRY(each_row_while(listed_.bind(1, state_list(state)),
+                                [&] { return keys.emplace_back(listed_.u64(0)) < forget_below; }));
+  }
   for (const Sequence key : keys) {
     HOLDFAST_TRY(edit(key));
     HOLDFAST_TRY(write_edits(forget_below));
@@ -207,21 +209,15 @@ Result<void> MemberTable::end_wait(TargetNumber target, std::uint64_t size, Tall
   return {};
 }
 
-Result<void> MemberTable::end_custody(const MemberRow::Member& member, const MemberRow::Group& group, Tally& tally) {
+Result<void> MemberTable::end_custody(const MemberRow::Member& member, const MemberRow::Group& group, bool withdrawn,
+                                      Tally& tally) {
   for (const TargetNumber target : group.waiting) HOLDFAST_TRY(end_wait(target, member.size, tally));
   const auto pack = packs_.edit(member_pack_key(member, group));
   if (!pack) return pack.error();
-  if (tally.records == 0 || !(*pack)->remove_live(member.size))
+  if (tally.records == 0 || !(*pack)->remove_live(member.size, withdrawn))
     return database_.damaged("inconsistent count of live members");
   --tally.records;
   (*pack)->last_settled = running_time_;
-  return {};
-}
-
-Result<void> MemberTable::remove_name(const PackKey& key, std::optional<std::uint64_t> name) {
-  const auto pack = packs_.edit(key);
-  if (!pack) return pack.error();
-  if (!(*pack)->remove_name(name)) return database_.damaged("inconsistent count of named members");
   return {};
 }
 
@@ -229,15 +225,12 @@ Result<void> MemberTable::file(const IndexedRecord& record, Tally& tally) {
   const auto loaded = edit(record.sequence);
   if (!loaded) return loaded.error();
   MemberRow& row = (*loaded)->row;
-  const auto name = record.id == RecordId{} ? std::nullopt : std::optional(short_name_value(record.id));
-  bool keeps_name = false;
+  bool adds_name = record.id != RecordId{};
   auto place = row.at_or_above(record.sequence);
   if (place != row.members.end() && place->sequence == record.sequence) {
     const MemberRow::Group& former = row.groups[place->group];
-    const bool had_name = former.state != MemberState::unlinked;
-    keeps_name = had_name && former.pack_id == record.packed.pack_id;
-    if (former.state == MemberState::live) HOLDFAST_TRY(end_custody(*place, former, tally));
-    if (had_name && !keeps_name) HOLDFAST_TRY(remove_name(member_pack_key(*place, former), name));
+    adds_name = adds_name && former.pack_id != record.packed.pack_id;
+    if (former.state == MemberState::live) HOLDFAST_TRY(end_custody(*place, former, false, tally));
     place = row.members.erase(place);
     (*loaded)->changed = true;
   }
@@ -262,7 +255,7 @@ Result<void> MemberTable::file(const IndexedRecord& record, Tally& tally) {
   const auto pack = packs_.edit(member_pack_key(member, scratch_));
   if (!pack) return pack.error();
   (*pack)->add_live(record);
-  if (!keeps_name) (*pack)->add_name(name);
+  if (adds_name) (*pack)->names.add({1, short_name_value(record.id)});
   (*pack)->last_settled = running_time_;
   return {};
 }
@@ -278,23 +271,23 @@ Result<bool> MemberTable::settle(TargetNumber target, Sequence sequence, Tally& 
 }
 
 // A tombstone keeps only its position, so that a drain shrinks the rows.
-Result<bool> MemberTable::leave(Sequence sequence, Tally& tally) {
+Result<bool> MemberTable::leave(Sequence sequence, bool withdrawn, Tally& tally) {
   return change_member(sequence, [&](MemberRow::Member& member, MemberRow::Group& group) -> Result<void> {
     if (group.state != MemberState::live) return {};
-    HOLDFAST_TRY(end_custody(member, group, tally));
+    HOLDFAST_TRY(end_custody(member, group, withdrawn, tally));
     member = {.sequence = sequence, .number = member.number};
-    group.state = MemberState::named;
+    group.state = MemberState::removed;
     group.waiting.clear();
     return {};
   });
 }
 
-Result<bool> MemberTable::mark_unlinked(Sequence sequence, std::optional<std::uint64_t> name) {
-  return change_member(sequence, [&](const MemberRow::Member& member, MemberRow::Group& group) -> Result<void> {
-    if (group.state != MemberState::named) return {};
-    group.state = MemberState::unlinked;
-    return remove_name(member_pack_key(member, group), name);
-  });
+Result<void> MemberTable::set_names(const PackKey& key, const ShortNames& names) {
+  const auto pack = packs_.edit(key);
+  if (!pack) return pack.error();
+  (*pack)->names = names;
+  (*pack)->members = std::max<std::uint64_t>((*pack)->members, 1);
+  return {};
 }
 
 // --- Queries
@@ -369,11 +362,6 @@ Result<std::vector<IndexedRecord>> MemberTable::live_members(const PackKey& pack
   return select<IndexedRecord>(query, [&](const MemberRow::Group& group) {
     return group.state == MemberState::live && group.pack_id == pack.id;
   });
-}
-
-Result<std::vector<DueRow>> MemberTable::to_unlink(Sequence after, std::size_t limit) {
-  const Query query{.list = state_list(MemberState::named), .after = after, .limit = limit};
-  return select<DueRow>(query, [](const MemberRow::Group& group) { return group.state == MemberState::named; });
 }
 
 Result<Sequence> MemberTable::highest_sequence() {

@@ -33,8 +33,8 @@ class MemberTable {
   Result<void> file(const IndexedRecord& record, Tally& tally);
   // False: no member has that sequence.
   Result<bool> settle(TargetNumber target, Sequence sequence, Tally& tally);
-  Result<bool> leave(Sequence sequence, Tally& tally);
-  Result<bool> mark_unlinked(Sequence sequence, std::optional<std::uint64_t> name);
+  Result<bool> leave(Sequence sequence, bool withdrawn, Tally& tally);
+  Result<void> set_names(const PackKey& key, const ShortNames& names);
   Result<void> finish(Sequence forget_below, Tally& tally);
 
   // As in Index.
@@ -44,7 +44,6 @@ class MemberTable {
   Result<std::vector<IndexedRecord>> list(Sequence after, std::size_t limit);
   Result<std::vector<IndexedRecord>> members_where(Sequence directory, const Index::MemberFilter& filter);
   Result<std::vector<IndexedRecord>> live_members(const PackKey& pack);
-  Result<std::vector<DueRow>> to_unlink(Sequence after, std::size_t limit);
   Result<Sequence> highest_sequence();
 
  private:
@@ -68,8 +67,8 @@ class MemberTable {
   template <typename Change>
   Result<bool> change_member(Sequence sequence, Change change);
   Result<void> end_wait(TargetNumber target, std::uint64_t size, Tally& tally);
-  Result<void> end_custody(const MemberRow::Member& member, const MemberRow::Group& group, Tally& tally);
-  Result<void> remove_name(const PackKey& key, std::optional<std::uint64_t> name);
+  Result<void> end_custody(const MemberRow::Member& member, const MemberRow::Group& group, bool withdrawn,
+                           Tally& tally);
   Result<void> write_edits(Sequence forget_below);
   Result<void> write(const Loaded& loaded);
   Result<void> store(Sequence key, const MemberRow& row, const Lists& stored_lists);

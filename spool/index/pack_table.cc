@@ -36,18 +36,13 @@ void tally_pack(const PackRow& row, Tally& tally, Combine combine) {
   const auto count = [&](std::uint64_t& sum, std::uint64_t amount) { sum = combine(sum, amount); };
   count(tally.packs.packs, 1);
   count(tally.packs.live_members, row.live);
+  if (row.live > 0) count(tally.packs.adoptable_members, row.peak_live);
   if (row.is_partly_removed()) count(tally.packs.partly_removed, 1);
-  if (row.names.count == 0) count(tally.packs.unnamed, 1);
   if (row.live == 0) count(tally.packs.leaving, 1);
   count(row.live > 0 ? tally.file_bytes : tally.packs.leaving_bytes, allocated(row.bytes));
 }
 
-// A checksum that misses a name is given up (R232).
-void mix_into_checksum(ShortNames& names, std::optional<std::uint64_t> value) {
-  names.checksum = names.checksum && value ? std::optional(*names.checksum ^ *value) : std::nullopt;
-}
-
-// Assumes that all members compress alike, and that those which a rebuild did not find had the average size.
+// Assumes that all members compress alike, and that those which were withdrawn had the average size.
 std::uint64_t estimated_rewrite_bytes(const PackRow& row) {
   const std::uint64_t block = allocated(1), parity = 4 * block;
   const std::uint64_t data = std::max(row.bytes, parity + block) - parity;
@@ -69,22 +64,13 @@ void PackRow::add_live(const IndexedRecord& member) {
   members = std::max({members, live, std::uint64_t{member.packed.pack_members}});
 }
 
-void PackRow::add_name(std::optional<std::uint64_t> name) {
-  ++names.count;
-  mix_into_checksum(names, name);
-}
-
-bool PackRow::remove_live(std::uint64_t size) {
+bool PackRow::remove_live(std::uint64_t size, bool withdrawn) {
   if (live == 0 || live_size < size) return false;
   --live;
   live_size -= size;
-  return true;
-}
-
-bool PackRow::remove_name(std::optional<std::uint64_t> name) {
-  if (names.count <= live) return false;
-  mix_into_checksum(names, name);
-  if (--names.count == 0) names.checksum = 0;
+  if (!withdrawn) return true;
+  --peak_live;
+  peak_size -= size;
   return true;
 }
 
@@ -100,7 +86,6 @@ Result<void> PackTable::open() {
   Database& db = database_;
   HOLDFAST_TRY(db.prepare(find_, "SELECT * FROM member_pack WHERE directory = ? AND id = ?"));
   HOLDFAST_TRY(db.prepare(scan_, "SELECT * FROM member_pack WHERE directory >= ? ORDER BY directory"));
-  HOLDFAST_TRY(db.prepare(unnamed_, "SELECT * FROM member_pack WHERE named = 0 ORDER BY directory"));
   HOLDFAST_TRY(
       db.prepare(partly_removed_, "SELECT * FROM member_pack WHERE live > 0 AND live < members ORDER BY directory"));
   HOLDFAST_TRY(db.prepare(store_, "REPLACE INTO member_pack VALUES(?, ?, ?, ?, ?, ?, ?, ?, ?, ?, ?, ?, ?, ?)"));
@@ -132,6 +117,21 @@ Result<PackRow*> PackTable::edit(const PackKey& key) {
   return &added.row;
 }
 
+Result<void> PackTable::withdraw_removed_members() {
+  std::vector<PackKey> packs;
+  HOLDFAST_TRY(scan(0, [&](const PackRow& row) {
+    if (row.is_partly_removed()) packs.push_back(row.key);
+    return true;
+  }));
+  for (const PackKey& key : packs) {
+    const auto row = edit(key);
+    if (!row) return row.error();
+    (*row)->peak_live = (*row)->live;
+    (*row)->peak_size = (*row)->live_size;
+  }
+  return {};
+}
+
 Result<void> PackTable::write(Tally& tally) {
   for (const auto& [key, change] : edits_) {
     if (change.row.members == 0) return database_.damaged("member without a pack row");
@@ -146,7 +146,7 @@ Result<void> PackTable::write(Tally& tally) {
 Result<void> PackTable::remove(const PackKey& key, Tally& tally) {
   const auto row = find(key);
   if (!row) return row.error();
-  if (!*row || (*row)->names.count > 0) return {};
+  if (!*row || (*row)->live > 0) return {};
   tally_pack(**row, tally, std::minus());
   return delete_.bind(1, key.directory).bind(2, key.id).run();
 }
@@ -168,17 +168,6 @@ Result<std::vector<IndexedPack>> PackTable::in_directory(Sequence directory) {
   return packs;
 }
 
-Result<ShortNames> PackTable::short_names(Sequence directory) {
-  const auto packs = in_directory(directory);
-  if (!packs) return packs.error();
-  ShortNames all;
-  for (const IndexedPack& pack : *packs) {
-    all.count += pack.names.count;
-    mix_into_checksum(all, pack.names.checksum);
-  }
-  return all;
-}
-
 Result<std::optional<Sequence>> PackTable::next_directory(Sequence from) {
   std::optional<Sequence> next;
   HOLDFAST_TRY(scan(from, [&](const PackRow& row) {
@@ -188,25 +177,16 @@ Result<std::optional<Sequence>> PackTable::next_directory(Sequence from) {
   return next;
 }
 
-Result<std::vector<IndexedPack>> PackTable::unnamed(const PackTotals& totals, std::size_t limit) {
-  std::vector<IndexedPack> packs;
-  const std::uint64_t wanted = std::min<std::uint64_t>(limit, totals.unnamed);
-  if (wanted == 0) return packs;
-  HOLDFAST_TRY(each_row_while(unnamed_, [&] {
-    packs.push_back(read_pack_row(unnamed_));
-    return packs.size() < wanted;
-  }));
-  return packs;
-}
-
-Result<std::vector<IndexedPack>> PackTable::to_rewrite(const PackTotals& totals, Nanoseconds settled_until,
-                                                       bool space_is_short, std::size_t limit) {
+Result<std::vector<IndexedPack>> PackTable::to_rewrite(const PackTotals& totals, const RewriteCriteria& criteria,
+                                                       std::size_t limit) {
   std::vector<IndexedPack> packs;
   std::uint64_t unseen = totals.partly_removed;
   if (unseen == 0 || limit == 0) return packs;
   HOLDFAST_TRY(each_row_while(partly_removed_, [&] {
     const PackRow row = read_pack_row(partly_removed_);
-    if (row.last_settled <= settled_until || (space_is_short && estimated_rewrite_bytes(row) <= row.bytes / 2))
+    if (row.last_settled <= criteria.settled_until ||
+        (row.has_withdrawn_member() && row.last_settled <= criteria.withdrawn_settled_until) ||
+        (criteria.frees_half && estimated_rewrite_bytes(row) <= row.bytes / 2))
       packs.push_back(row);
     return --unseen > 0 && packs.size() < limit;
   }));

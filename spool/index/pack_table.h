@@ -12,18 +12,17 @@
 namespace holdfast {
 
 struct PackRow : IndexedPack {
-  Sequence first = 0, last = 0;  // of the members that were filed
-  std::uint64_t live_size = 0;   // the sum of the live members' sizes
-  // The greatest values of `live` and `live_size` so far.
+  std::uint64_t live_size = 0;  // the sum of the live members' sizes
+  // The greatest values of `live` and `live_size` so far, less the members that were withdrawn.
   std::uint64_t peak_live = 0, peak_size = 0;
 
   void add_live(const IndexedRecord& member);
-  void add_name(std::optional<std::uint64_t> name);
   // False: the row has no such member.
-  bool remove_live(std::uint64_t size);
-  bool remove_name(std::optional<std::uint64_t> name);
+  bool remove_live(std::uint64_t size, bool withdrawn);
 
   bool is_partly_removed() const { return live > 0 && live < members; }
+  // A member that never had its row here is a copy of a record elsewhere, and must not return either.
+  bool has_withdrawn_member() const { return peak_live < members; }
 };
 
 class PackTable {
@@ -36,18 +35,17 @@ class PackTable {
 
   // The row to be changed, which is blank for an unknown pack. Valid until discard().
   Result<PackRow*> edit(const PackKey& key);
+  Result<void> withdraw_removed_members();  // of all packs
   Result<void> write(Tally& tally);
   void discard() { edits_.clear(); }
-  // After write(). Passes over a pack that has a named member (R231).
+  // After write(). Passes over a pack that has a live member.
   Result<void> remove(const PackKey& key, Tally& tally);
 
   Result<std::optional<PackRow>> find(const PackKey& key);
   Result<std::vector<IndexedPack>> in_directory(Sequence directory);
-  Result<ShortNames> short_names(Sequence directory);
   Result<std::optional<Sequence>> next_directory(Sequence from);
-  // The totals tell these two where to stop reading.
-  Result<std::vector<IndexedPack>> unnamed(const PackTotals& totals, std::size_t limit);
-  Result<std::vector<IndexedPack>> to_rewrite(const PackTotals& totals, Nanoseconds settled_until, bool space_is_short,
+  // The totals tell it where to stop reading.
+  Result<std::vector<IndexedPack>> to_rewrite(const PackTotals& totals, const RewriteCriteria& criteria,
                                               std::size_t limit);
 
  private:
@@ -60,7 +58,7 @@ class PackTable {
 
   Database& database_;
   bool is_open_ = false;
-  Statement find_, scan_, unnamed_, partly_removed_, store_, delete_;
+  Statement find_, scan_, partly_removed_, store_, delete_;
   std::map<PackKey, Edit> edits_;
 };
 

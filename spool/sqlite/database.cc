@@ -15,6 +15,11 @@
 namespace holdfast {
 namespace {
 
+constexpr std::uint64_t kSparePageBytes = 256 << 10;
+// Larger steps would write less metadata, but use up the margin of a small spool at once.
+constexpr std::uint64_t kAllocationStep = 32 << 10;
+static_assert(kLeastWalBytes + kSparePageBytes + kAllocationStep <= kSpareBytes);
+
 // --- What went wrong
 
 ErrorKind kind_of(int code, const std::optional<Error>& said) {
@@ -220,13 +225,49 @@ Result<void> Database::set_durability(Durability durability) {
   return {};
 }
 
-Result<void> Database::begin(Durability durability) {
+Result<std::uint64_t> Database::page_bytes() {
+  const auto pages = ask_number("PRAGMA page_count");
+  if (!pages.ok()) return pages.error();
+  return *pages * kPageBytes;
+}
+
+Result<void> Database::allocate(std::uint64_t page_bytes, SpareBlocks spare) {
+  if (seam_->broken || seam_->wal == nullptr) return {};
+  const std::uint64_t with_spare = (page_bytes / kAllocationStep + 1) * kAllocationStep + kSparePageBytes;
+  auto allocated = spare == SpareBlocks::keep ? seam_->wal->preallocate(kLeastWalBytes) : Result<void>();
+  if (allocated.ok()) allocated = seam_->pages->preallocate(spare == SpareBlocks::keep ? with_spare : page_bytes);
+  if (!allocated.ok() && allocated.error().kind == ErrorKind::io)
+    return error(seam_->fail(SQLITE_IOERR, allocated.error()), "allocate");
+  return allocated;
+}
+
+Result<void> Database::keep_spare_blocks() {
+  keeps_spare_blocks_ = true;
+  const auto bytes = page_bytes();
+  return bytes.ok() ? allocate(*bytes, SpareBlocks::keep) : bytes.error();
+}
+
+Result<void> Database::allocate_new_pages() {
+  if (!keeps_spare_blocks_) return {};
+  const auto bytes = page_bytes();
+  if (!bytes.ok()) return bytes.error();
+  return *bytes > bytes_at_begin_ ? allocate(*bytes, spare_) : Result<void>();
+}
+
+Result<void> Database::begin(Durability durability, SpareBlocks spare) {
   HOLDFAST_TRY(set_durability(durability));
+  const auto bytes = keeps_spare_blocks_ ? page_bytes() : std::uint64_t{0};
+  if (!bytes.ok()) return bytes.error();
+  bytes_at_begin_ = *bytes;
+  spare_ = spare;
   return execute("BEGIN IMMEDIATE");
 }
 
 Result<void> Database::commit() {
-  return end_transaction("COMMIT");
+  auto allocated = allocate_new_pages();
+  if (allocated.ok()) return end_transaction("COMMIT");
+  rollback();
+  return allocated;
 }
 
 Result<void> Database::commit_or_roll_back(const Result<void>& work) {

@@ -5,8 +5,8 @@
 // torn, never out of order), a durable one is on the medium when commit() returns, together with all before it.
 //
 // At open nothing that an earlier life wrote is known to be on the medium: a failed sync leaves good bytes in the page
-// cache, clean. So the WAL is copied into a new file, synced, and put in the place of the old one; then all of it is
-// moved into the database, synced. What remains possible, where the medium lied to a sync that returned success: an
+// cache, clean. So the WAL is made durable (wal_renewal.h); then all of it is moved into the database, synced.
+// What remains possible, where the medium lied to a sync that returned success: an
 // older state, or damage, which is found (`corrupt`). Neither is a lost record to who can rebuild the database.
 //
 // Errors: `full` when there is no room (the transaction is rolled back); `corrupt` when the file is not a sound
@@ -30,6 +30,9 @@ struct sqlite3_stmt;
 namespace holdfast {
 
 enum class Durability : std::uint8_t { lazy, durable };
+
+// Whether a transaction may take the blocks that keep_spare_blocks() has allocated.
+enum class SpareBlocks : std::uint8_t { keep, use };
 
 class Database;
 struct SqliteSeam;
@@ -88,7 +91,11 @@ class Database {
   Result<std::uint64_t> ask_number(std::string_view sql);  // the first column of the first row; 0 without a row
   std::uint64_t changes() const;  // rows changed by the last statement that changes any
 
-  Result<void> begin(Durability durability);
+  // From now on the file has a block for each committed page, so a checkpoint needs no free space. It also has some
+  // spare blocks, and so has the WAL (R251). If the disk is full, it can be called again.
+  Result<void> keep_spare_blocks();
+
+  Result<void> begin(Durability durability, SpareBlocks spare = SpareBlocks::keep);
   Result<void> commit();  // an error has rolled back
   void rollback();
   Result<void> commit_or_roll_back(const Result<void>& work);  // a failed `work` is rolled back, and its error returned
@@ -96,7 +103,7 @@ class Database {
   // Moves the WAL into the database file, synced, and starts it anew; the file keeps its blocks, up to kKeptWalBytes.
   Result<void> checkpoint();
   std::uint64_t wal_bytes() const;  // since the last checkpoint
-  // Moves the WAL into the database file, synced, and cuts it to nothing. The database stays usable.
+  // Moves the WAL into the database file, synced, and empties it. The database stays usable.
   Result<void> close();
   // How much of the WAL a checkpoint leaves allocated, in place of kKeptWalBytes.
   Result<void> keep_wal_bytes(std::uint64_t bytes);
@@ -132,6 +139,9 @@ class Database {
   Result<void> set_durability(Durability durability);
   Result<void> end_transaction(const char* sql);
   Result<void> forget_refused();
+  Result<std::uint64_t> page_bytes();
+  Result<void> allocate(std::uint64_t page_bytes, SpareBlocks spare);
+  Result<void> allocate_new_pages();
   Error error(int code, std::string_view what);
 
   std::unique_ptr<SqliteSeam> seam_;
@@ -139,6 +149,9 @@ class Database {
   bool full_sync_ = false;     // what PRAGMA synchronous stands at
   bool durable_ = false;       // what begin() was told
   bool lazy_pending_ = false;  // a lazy commit has not been synced since
+  bool keeps_spare_blocks_ = false;
+  SpareBlocks spare_ = SpareBlocks::keep;  // what begin() was told
+  std::uint64_t bytes_at_begin_ = 0;
   std::function<void()> on_corrupt_;
   std::function<Result<bool>()> on_no_room_;
   std::string end_;  // what ended this life
@@ -147,6 +160,8 @@ class Database {
 // What a checkpoint leaves allocated of the WAL, so that a durable commit overwrites blocks instead of asking for new
 // ones.
 inline constexpr std::uint64_t kKeptWalBytes = 4 << 20;
+// What keep_spare_blocks() takes at most, with an empty WAL.
+inline constexpr std::uint64_t kSpareBytes = 1 << 20;
 // The size at which a WAL is checkpointed at the latest.
 inline constexpr std::uint64_t kLargestWalBytes = 16 << 20;
 

@@ -54,15 +54,39 @@ Result<void> DatabaseFile::write(std::uint64_t offset, ByteView bytes) {
 
 // A WAL whose end went before its beginning would be taken for an older one, and replayed over a newer database. So its
 // header goes first, for good: a cut need not be atomic.
-Result<void> DatabaseFile::cut(std::uint64_t size) {
+Result<void> DatabaseFile::cut(std::uint64_t size, std::uint64_t written) {
   const auto before = file_->size();
   if (!before.ok()) return before.error();
   if (*before == size) return {};
-  if (role_ == DatabaseRole::wal && size == 0) {
-    HOLDFAST_TRY(file_->write_at(0, std::array<std::uint8_t, kWalHeaderBytes>{}));
-    HOLDFAST_TRY(file_->sync());
+  if (role_ == DatabaseRole::wal && size < kLeastWalBytes) {
+    auto cleared = size == 0 ? clear_header() : Result<void>();
+    if (cleared.ok()) cleared = clear(size, std::min({written, *before, kLeastWalBytes}));
+    // On btrfs, even overwriting needs space.
+    if (!cleared.ok() && (size == 0 || cleared.error().kind != ErrorKind::full)) return cleared;
+    if (cleared.ok() && *before <= kLeastWalBytes) return {};
+    if (cleared.ok()) size = kLeastWalBytes;
   }
+  preallocated_ = std::min(preallocated_, size);
   return file_->truncate(size);
+}
+
+Result<void> DatabaseFile::clear(std::uint64_t from, std::uint64_t end) {
+  return from < end ? file_->write_at(from, Bytes(static_cast<std::size_t>(end - from))) : Result<void>();
+}
+
+Result<void> DatabaseFile::clear_header() {
+  std::array<std::uint8_t, kWalHeaderBytes> header{};
+  const auto got = file_->read_at(0, header);
+  if (got.ok() && all_zero(header)) return {};
+  HOLDFAST_TRY(clear(0, kWalHeaderBytes));
+  return file_->sync();
+}
+
+Result<void> DatabaseFile::preallocate(std::uint64_t size) {
+  if (size <= preallocated_) return {};
+  HOLDFAST_TRY(file_->preallocate(size));
+  preallocated_ = size;
+  return {};
 }
 
 Result<void> DatabaseFile::sync() {

@@ -31,6 +31,7 @@ OpenFile& opened(sqlite3_file* base) {
 int file_close(sqlite3_file* base) {
   OpenFile& self = opened(base);
   if (self.seam->wal == self.file) self.seam->wal = nullptr;
+  if (self.seam->pages == self.file) self.seam->pages = nullptr;
   delete std::exchange(self.file, nullptr);
   return SQLITE_OK;
 }
@@ -145,6 +146,7 @@ int vfs_open(sqlite3_vfs* vfs, const char* name, sqlite3_file* base, int flags, 
   self.file = std::move(*file).release();
   self.base.pMethods = &kFileMethods;
   if (self.file->role() == DatabaseRole::wal) seam.wal = self.file;
+  if (self.file->role() == DatabaseRole::pages) seam.pages = self.file;
   if (out_flags != nullptr) *out_flags = flags;
   return SQLITE_OK;
 }
@@ -228,7 +230,7 @@ int SqliteSeam::fail(int code, const Error& error) {
 
 Result<void> SqliteSeam::forget_transaction() {
   if (wal == nullptr || !transaction_begin) return {};
-  HOLDFAST_TRY(wal->cut(*transaction_begin));
+  HOLDFAST_TRY(wal->cut(*transaction_begin, wal_end));
   wal_end = *transaction_begin;
   return wal->sync();
 }

@@ -31,6 +31,7 @@ struct SqliteSeam {
   bool broken = false;        // nothing goes to the disk any more
   std::uint64_t wal_end = 0;  // of what was written since the last checkpoint
   std::uint64_t wal_syncs = 0;
+  DatabaseFile* pages = nullptr;                   // while it is open
   DatabaseFile* wal = nullptr;                     // while it is open
   std::optional<std::uint64_t> transaction_begin;  // where in the WAL the first frame of this transaction lies
 };

@@ -1,6 +1,6 @@
 // A WAL that an earlier life left may be good in the page cache and not on the medium (a failed sync calls its pages
-// clean). Before it is believed it is copied to a new file, synced, and the copy put in its place: writing it again
-// where it is could tear what is there.
+// clean). It is trusted if a direct read gives the same bytes. Otherwise it is copied to a new file, synced, and the
+// copy put in its place: writing it again where it is could tear what is there. That is done only on a full disk.
 #pragma once
 
 #include <string>

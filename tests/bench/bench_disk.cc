@@ -15,6 +15,8 @@
 #include <utility>
 
 #include "spool/base/check.h"
+#include "spool/fs/reserve.h"
+#include "spool/sqlite/database.h"
 #include "tests/support/remove_tree.h"
 
 namespace holdfast {
@@ -37,6 +39,18 @@ DiskUsage allocated_under(const std::string& path) {
     for (const auto& entry : std::filesystem::recursive_directory_iterator(path)) add(entry.path());
   }
   return {bytes, inodes.size()};
+}
+
+DiskUsage fixed_usage(const std::string& spool) {
+  DiskUsage usage = allocated_under(spool + "/journal");
+  const DiskUsage reserve = allocated_under(spool + "/" + kReservePath);
+  usage.bytes += reserve.bytes;
+  usage.inodes += reserve.inodes;
+  const std::string index = spool + "/index.sqlite3";
+  const std::uint64_t spare =
+      allocated_under(index).bytes + allocated_under(index + "-wal").bytes - std::filesystem::file_size(index);
+  usage.bytes += std::min(kSpareBytes, spare);
+  return usage;
 }
 
 bool has_record_files(const std::string& spool) {

@@ -17,6 +17,9 @@ struct DiskUsage {
 // The allocated blocks of a file or a directory tree. An inode with several names counts once.
 DiskUsage allocated_under(const std::string& path);
 
+// What a spool takes whatever its backlog: the journal, and the space that it keeps for settlements.
+DiskUsage fixed_usage(const std::string& spool);
+
 // Whether a record or a pack has a name in that spool directory. It is quick even with millions of them.
 bool has_record_files(const std::string& spool);
 

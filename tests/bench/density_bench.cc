@@ -7,7 +7,6 @@
 #include <random>
 
 #include "spool/base/check.h"
-#include "spool/fs/reserve.h"
 #include "tests/bench/bench_disk.h"
 #include "tests/bench/figures.h"
 #include "tests/bench/line_device.h"
@@ -48,7 +47,7 @@ void report_data_set(const Scale& scale, const DataSet& data) {
   sync_file_system(disk.path());
   sync_file_system(edge.store());
   const double bytes =
-      per_record(box.spool()) - per_record(box.spool() + "/journal") - per_record(box.spool() + "/" + kReservePath);
+      per_record(box.spool()) - static_cast<double>(fixed_usage(box.spool()).bytes) / static_cast<double>(data.records);
   report("density_" + data.name, bytes, data.limit, "bytes/record");
   report("density_" + data.name + "_nats", bytes, per_record(edge.store()), "bytes/record");
 }

@@ -79,6 +79,9 @@ void measure_damage(const Scale& scale);
 void measure_wear(const Scale& scale);
 void measure_gateway_wear(const Scale& scale);
 void measure_outage_wear(const Scale& scale);
+void measure_gzip_drain(const Scale& scale);
+void measure_discard_wear(const Scale& scale);
+void measure_start_after_runs(const Scale& scale);
 void measure_cycle(const Scale& scale);
 void measure_large_cycle(const Scale& scale);
 
@@ -93,6 +96,7 @@ void measure_nats_source_wear(const Scale& scale);  // needs root, $HOLDFAST_NAT
 void measure_wire_bytes(const Scale& scale);
 void measure_bundle_drain_thin(const Scale& scale);
 void measure_gateway_throughput(const Scale& scale);
+void measure_gateway_drain_cpu(const Scale& scale);
 void measure_hub_fault_bytes(const Scale& scale);
 void measure_hub_slow_target(const Scale& scale);
 void measure_https_wire_bytes(const Scale& scale);

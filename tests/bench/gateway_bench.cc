@@ -99,8 +99,8 @@ double bytes_per_reading(const FaultProxy& link) {
 }
 
 // Leaves `count` readings from the edge stream in the stopped device's spool.
-void store_burst(Appliance& box, const NatsServer& edge, std::uint64_t count) {
-  box.configure({nats_source(edge.url(), "EDGE") + nats_target("hub", "nats://127.0.0.1:1")});
+void store_burst(Appliance& box, const NatsServer& edge, std::uint64_t count, const std::string& source_keys = "") {
+  box.configure({nats_source(edge.url(), "EDGE", source_keys) + nats_target("hub", "nats://127.0.0.1:1")});
   box.start();
   CHECK(eventually([&] { return box.status()["accounting"]["taken"].count() == count; }, kDeliveryLimit));
   CHECK(box.terminate() == 0);
@@ -396,6 +396,25 @@ void measure_gateway_throughput(const Scale& scale) {
       scale.quick ? 3 : 5, [&] { return loopback_drain(true, count, scale.directory); },
       [&] { return loopback_drain(true, count); });
   report("gateway_throughput_spool", modes.ours, modes.limit, "records/s");
+}
+
+// The device's CPU time, from its start until the last name is removed.
+void measure_gateway_drain_cpu(const Scale& scale) {
+  const std::uint64_t count = scale.quick ? 50'000 : 100'000;
+  const NatsServer edge;
+  publish_readings(edge.url(), count);
+  int round = 0;
+  report_rounds(scale, scale.quick ? 1 : 5, [&](const std::string& program) -> std::vector<Figure> {
+    Hub hub;
+    Appliance box(program, {});
+    store_burst(box, edge, count, fmt::format("consumer = 'round-{}'", ++round));
+    box.configure({hub.target(true, fmt::format("127.0.0.1:{}", hub.port()))});
+    box.launch();
+    CHECK(eventually([&] { return !has_record_files(box.spool()); }, kDeliveryLimit, 100ms));
+    const double seconds = processor_seconds(box.pid());
+    CHECK(hub.stored() == count);
+    return {{"drain_gateway_cpu", seconds * 1e6 / static_cast<double>(count), 0, "us/record"}};
+  });
 }
 
 void measure_hub_fault_bytes(const Scale& scale) {

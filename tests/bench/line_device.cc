@@ -7,6 +7,7 @@
 #include <string_view>
 #include <utility>
 
+#include "forwarder/encoding/compression.h"
 #include "spool/base/check.h"
 #include "spool/spool_options.h"
 #include "tests/bench/bench_disk.h"
@@ -112,7 +113,8 @@ void LineDevice::wait_until_drained() {
 }
 
 StubAnswer LineDevice::receive(const StubRequest& request) {
-  for (std::string_view rest = request.body; !rest.empty();) {
+  const std::optional<Bytes> expanded = gunzip(as_bytes(request.body), SIZE_MAX);
+  for (std::string_view rest = expanded ? as_text(*expanded) : request.body; !rest.empty();) {
     const std::string_view line = rest.substr(0, rest.find('\n'));
     arrived_sum_ += line_checksum(line);
     ++arrived_;

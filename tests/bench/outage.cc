@@ -11,7 +11,6 @@
 
 #include "appliance/config/key_file.h"
 #include "spool/base/check.h"
-#include "spool/fs/reserve.h"
 #include "tests/support/patience.h"
 #include "tests/support/sim/simulated_clock.h"
 
@@ -154,11 +153,9 @@ double Outage::drain() {
 
 DiskUsage Outage::backlog_usage() const {
   DiskUsage usage = disk_.used();
-  for (const std::string& fixed : {spool_ + "/journal", spool_ + "/" + kReservePath}) {
-    const DiskUsage part = allocated_under(fixed);
-    usage.bytes -= part.bytes;
-    usage.inodes -= part.inodes;
-  }
+  const DiskUsage fixed = fixed_usage(spool_);
+  usage.bytes -= fixed.bytes;
+  usage.inodes -= fixed.inodes;
   return usage;
 }
 

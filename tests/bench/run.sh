@@ -27,6 +27,10 @@
 # restart_rss and the intake of servers. The limit of each NAME_against is that program's figure. Relative paths start
 # at the root of the repository.
 #
+# drain_gzip_cpu and drain_gateway_cpu are the CPU time of a drain, with the removal of all names. discard_wear counts
+# the bytes that `spool discard` writes (needs root). These three are part of the default, and use --against.
+# start_after_runs compares a start after 5,000 runs of one outage with one after 500, and runs only when named.
+#
 # s3_batches counts the objects and bytes of a day of readings with format = "batches".
 #
 # https_wire_bytes sends readings through nginx and tinyproxy. https_fleet (1,000 devices over HTTPS, 50 of them
@@ -77,6 +81,7 @@ while [ $# -gt 0 ]; do
       inputs+=("$1" "$(realpath "$2")")
       shift ;;
     density | damage | wear | wear_gateway | wear_outage | cycle | cycle_10m | capacity_4g_http) names+=("$1") ;;
+    drain_gzip_cpu | drain_gateway_cpu | discard_wear | start_after_runs) names+=("$1") ;;
     s3_batches) names+=("$1") ;;
     commits | servers | intake_http | http | s3 | databases | odbc | far | identities | backlog | web | device) names+=("$1") ;;
     backlog_bytes | backlog_wear | wear_by_rate | backlog_speed | backlog_10m | capacity_4g) names+=("$1") ;;

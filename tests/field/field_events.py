@@ -423,6 +423,33 @@ def replace_card(world: World, device: Device) -> None:
     device.start()
 
 
+@event(upgraded_devices, destructive=True)
+def damage_index_and_records(world: World, device: Device) -> None:
+    """The journal goes too, as if it had been reused. It would otherwise still have every record."""
+    before = device.link.condition
+    device.link.change(Condition.DOWN)
+    device.start()
+    device.send("reading", "http", world.dice.randint(5, 30), world.dice)
+    device.shut_down()
+    spool = device.state / "spool"
+    shutil.rmtree(spool / "journal")
+    with open(spool / "index.sqlite3", "r+b") as index:
+        index.write(world.dice.randbytes(16384))
+    directory = max((spool / "records").iterdir())
+    files = sorted(directory.iterdir())
+    damage = world.dice.choice(["short names", "pack", "directory"])
+    world.note(f"  with the index goes: {damage}")
+    for file in files:
+        if damage == "pack" and file.suffix == ".pack":
+            file.write_bytes(bytes(file.stat().st_size))
+        elif damage == "directory" or (damage == "short names" and not file.suffix):
+            file.unlink()
+    if damage != "short names":
+        endanger(device)
+    device.start()
+    device.link.change(before)
+
+
 @event(devices, destructive=True)
 def evict(world: World, device: Device) -> None:
     before = device.link.condition

@@ -321,7 +321,7 @@ Result<Commit::Found> Commit::look_up_older(Prepared& prepared) {
     if (!header) return header.error();
     return *header ? Found{SeenIn::custody, (*header)->content == prepared.content} : Found{};
   }
-  const auto header = find_by_name(storage_, prepared.id, seen->record);
+  const auto header = find_by_name(storage_, catalog_, prepared.id, seen->record);
   if (header) return Found{SeenIn::custody, header->content == prepared.content};
   if (!is_no_record(header.error().kind)) return header.error();
   return Found{SeenIn::ledger, std::equal(seen->content.begin(), seen->content.end(), prepared.content.bytes.begin())};
@@ -546,7 +546,10 @@ Result<void> write_done_frames(Storage& storage, Catalog& catalog) {
     HOLDFAST_TRY(unless_full(start_segment(storage, catalog, commit_lock)));
   }
   // Without room there is no frame: a cut then costs a duplicate, and the settling goes on.
-  if (!storage.journal->fits(size)) return {};
+  if (!storage.journal->fits(size)) {
+    catalog.lock_state()->lacked_journal_space = true;
+    return {};
+  }
   HOLDFAST_TRY(storage.journal->append(done, frames, 0));
   catalog.lock_state()->unwritten.done_lists_are_durable(1);
   return {};

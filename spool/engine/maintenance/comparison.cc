@@ -44,10 +44,13 @@ Result<Comparison> compare_directory(PackCheck& packs, Catalog& catalog, Sequenc
   return compared;
 }
 
-Result<std::optional<Sequence>> next_directory(Storage& storage, Catalog& catalog, Sequence from) {
-  const auto directories = storage.files.directories();
-  if (!directories) return directories.error();
-  const auto index = catalog.lock_index();
+Result<std::optional<Sequence>> DirectoryWalk::next(Sequence from) {
+  if (!directories_) {
+    auto listed = storage_.files.directories();
+    if (!listed) return listed.error();
+    directories_ = *std::move(listed);
+  }
+  const auto index = catalog_.lock_index();
   const auto row = index->list(before(from), 1);
   if (!row) return row.error();
   std::optional<Sequence> next;
@@ -55,8 +58,8 @@ Result<std::optional<Sequence>> next_directory(Storage& storage, Catalog& catalo
   const auto with_packs = index->next_pack_directory(from);
   if (!with_packs) return with_packs.error();
   if (*with_packs && (!next || **with_packs < *next)) next = *with_packs;
-  const auto there = std::ranges::lower_bound(*directories, from);
-  if (there != directories->end() && (!next || *there < *next)) next = *there;
+  const auto there = std::ranges::lower_bound(*directories_, from);
+  if (there != directories_->end() && (!next || *there < *next)) next = *there;
   return next;
 }
 

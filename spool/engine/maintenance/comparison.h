@@ -25,7 +25,18 @@ struct Comparison {
 using RowVisitor = std::function<void(const IndexedRecord&)>;
 Result<Comparison> compare_directory(PackCheck& packs, Catalog& catalog, Sequence first, const RowVisitor& visit = {});
 
-// The first directory from there on that has files, or should.
-Result<std::optional<Sequence>> next_directory(Storage& storage, Catalog& catalog, Sequence from);
+// Goes through the record directories. It lists them once, and finds later ones by their rows.
+class DirectoryWalk {
+ public:
+  DirectoryWalk(Storage& storage, Catalog& catalog) : storage_(storage), catalog_(catalog) {}
+
+  // The first directory from there on that has files, or should.
+  Result<std::optional<Sequence>> next(Sequence from);
+
+ private:
+  Storage& storage_;
+  Catalog& catalog_;
+  std::optional<std::vector<Sequence>> directories_;
+};
 
 }  // namespace holdfast

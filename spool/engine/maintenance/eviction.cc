@@ -248,9 +248,10 @@ Result<Eviction::Outlook> Eviction::count_towards(const Amount& needed, const Re
   const auto page = list(std::max(survey.after, after_), committed_below(storage_), kPage);
   if (!page) return page.error();
   if (page->empty() && !std::exchange(survey.has_directories, true)) {
-    // Names free their space with their directory. The newest stays, and each record that stays may keep another.
-    const std::uint64_t records = reading.filed_records + catalog_.lock_state()->custody.counts().live;
-    const std::uint64_t bytes = storage_.files.directory_bytes_without(excess_over(records, survey.records) + 1);
+    // Names free their space when their directory shrinks or goes, which the newest does not.
+    const std::uint64_t bytes =
+        excess_over(storage_.files.directory_bytes(), storage_.files.directory_bytes(storage_.next_sequence())) /
+        std::max<std::uint64_t>(reading.filed_records, 1) * std::min(survey.records, reading.filed_records);
     survey.found.bytes += bytes;
     survey.found.disk_bytes += bytes;
     if (Yield(false, survey.found).covers(needed)) return Outlook::enough;

@@ -1,6 +1,7 @@
 #include "spool/engine/maintenance/flush.h"
 
 #include <algorithm>
+#include <map>
 
 #include "spool/engine/maintenance/flush_plan.h"
 #include "spool/engine/maintenance/flush_writer.h"
@@ -104,6 +105,7 @@ Result<void> Flusher::write_files(const std::vector<JournalRecord*>& to_file, st
     const auto& [filing, result, packed] = writer.attempt(i);
     if (filing == Filing::tried && !result && result.error().kind == ErrorKind::exists) {
       // The one that has the name may have left.
+      HOLDFAST_TRY(changes_.inventory.before_removal(InventoryStore::Removal::frames));
       const auto went = changes_.leaving.remove_waiting(record.id);
       if (!went) return went.error();
       if (*went) writer.write_alone(i);
@@ -158,8 +160,19 @@ Result<void> Flusher::sync_and_add_rows(std::span<Flushed> written) {
   HOLDFAST_TRY(changes_.sync_files());
   // Without its row, a member is no second copy of a frame that goes bad in the journal.
   const bool has_members = std::ranges::any_of(written, [](const Flushed& file) { return file.packed.is_member(); });
+  // A pack gets all its rows in one transaction, because a member of a known pack that has no row is removed (R243).
+  std::map<std::uint64_t, Sequence> firsts;  // by pack
+  for (const Flushed& file : written) firsts.try_emplace(file.packed.pack_id, file.record->sequence);
+  std::ranges::stable_sort(written, {}, [&](const Flushed& file) {
+    return file.packed.is_member() ? firsts[file.packed.pack_id] : file.record->sequence;
+  });
+  const auto splits_pack = [&](std::size_t at) {
+    return at < written.size() && written[at].packed.is_member() &&
+           written[at].packed.pack_id == written[at - 1].packed.pack_id;
+  };
   while (!written.empty()) {
-    const std::size_t some = std::min(written.size(), kPage);
+    std::size_t some = std::min(written.size(), kPage);
+    while (splits_pack(some)) ++some;
     const bool durable = has_members && some == written.size();
     HOLDFAST_TRY(add_rows(written.first(some), durable ? Durability::durable : Durability::lazy));
     written = written.subspan(some);
@@ -308,11 +321,18 @@ Result<void> Flusher::retire_oldest() {
     // The next one's base is above all that it held: that tells which it was when its headers are gone (R80).
     change.retired_base = segment.records.empty() ? segment.base : segment.records.back().sequence;
   }
-  return catalog_.apply(change, Durability::durable, [&](const StateLock& state) {
+  const auto in_memory = [&](const StateLock& state) {
     recovered_damage_ = {};
+    state->lacked_journal_space = false;
     state->custody.drop_oldest_segment(delivered);
     storage_.journal->retire_oldest();
-  });
+  };
+  auto retired = catalog_.apply(change, Durability::durable, in_memory);
+  const bool lacks_space = !retired && retired.error().kind == ErrorKind::full;
+  if (!lacks_space || !catalog_.lock_state()->lacked_journal_space) return retired;
+  // Otherwise each run would deliver the journal's records again. Forgetting them risks fewer duplicates (R253).
+  change.remember.clear();
+  return catalog_.apply(change, Durability::durable, in_memory);
 }
 
 // One is kept free ahead of the intake.

@@ -90,7 +90,8 @@ Result<bool> reclaim_step(const Storage& storage, Catalog& catalog, std::uint64_
     shortage -= std::min(shortage, leaving_bytes);
     idle_limit = std::max(record_space(storage.options, gauge.space()) / kIdlePagesShare, kLeastReturnedBytes);
     const std::uint64_t used = gauge.on_disk().bytes;
-    const std::uint64_t fixed = storage.options.journal_bytes + (gauge.on_disk().reserve_spent ? 0 : kReserveBytes);
+    const std::uint64_t fixed =
+        storage.options.journal_bytes + kSpareBytes + (gauge.on_disk().reserve_spent ? 0 : kReserveBytes);
     useless = gauge.space().free_bytes + used - std::min(used, fixed) < storage.options.limits.min_free_bytes ||
               (!gauge.pressure().paused() && !gauge.has_backlog());
   }

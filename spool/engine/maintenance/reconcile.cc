@@ -5,7 +5,6 @@
 #include <algorithm>
 #include <set>
 
-#include "spool/engine/maintenance/comparison.h"
 #include "spool/engine/records/settle.h"
 
 namespace holdfast {
@@ -87,6 +86,7 @@ Result<void> Reconciler::judge(Sequence first, const RecordId& id, Rowless& file
     ++files.ignored;  // a copy, put where it does not belong
     return {};
   }
+  changes_.inventory.note_found(sequence);
   const auto holder = holder_of(catalog_, sequence, id);
   if (!holder) return holder.error();
   if (*holder == Holder::another || files.sequences.contains(sequence)) {
@@ -183,7 +183,7 @@ Result<void> Reconciler::adopt_in_pages(Sequence first, std::span<const RecordId
 Result<void> Reconciler::adopt_all() {
   std::uint64_t ignored = 0;  // compare_next() reports these
   for (Sequence from = compared_below_; !all_adopted_ && !catalog_.reconciled();) {
-    const auto next = next_directory(storage_, catalog_, from);
+    const auto next = walk_.next(from);
     if (!next) return next.error();
     if (!*next || **next >= first_in_directory(storage_.first_sequence())) break;
     const auto compared = compare_directory(pack_check_, catalog_, **next);
@@ -213,17 +213,19 @@ Result<void> Reconciler::compare(Sequence first, std::uint64_t& ignored) {
   for (const IndexedRecord& row : compared->without_file) HOLDFAST_TRY(declare_lost_unless_in_journal(row));
   for (const IndexedPack& pack : compared->missing_packs) HOLDFAST_TRY(rewriter_.count_losses(pack.key));
   if (compared->rows == compared->without_file.size()) changes_.lot.note_thinned(first);
+  if (storage_.files.directory_bytes(first) >= kLeastShrunkDirectoryBytes) changes_.lot.shrinkable().insert(first);
   return {};
 }
 
 Result<void> Reconciler::compare_next() {
-  const auto next = next_directory(storage_, catalog_, compared_below_);
+  const auto next = walk_.next(compared_below_);
   if (!next) return next.error();
   std::uint64_t ignored = 0;
   // What this life has filed got its rows with its files, and lies in directories of its own.
   if (!*next || **next >= first_in_directory(storage_.first_sequence())) {
     const auto others = storage_.files.directories(&ignored);  // the names beside them, once
     if (!others) return others.error();
+    HOLDFAST_TRY(changes_.inventory.finish_comparing());
     catalog_.mark_reconciled();
   } else {
     HOLDFAST_TRY(compare(**next, ignored));
@@ -236,11 +238,11 @@ Result<void> Reconciler::compare_next() {
 
 // Until it is finished each arrival is looked for in the files (R46).
 Result<void> Reconciler::begin_reconcile() {
-  const auto first = next_directory(storage_, catalog_, 0);
+  const auto first = walk_.next(0);
   if (!first) return first.error();
   const auto leaving_names = catalog_.lock_index()->tombstones_to_unlink(0, 1);
   if (!leaving_names) return leaving_names.error();
-  return *first || !leaving_names->empty() ? Result<void>() : compare_next();
+  return *first || !leaving_names->empty() || changes_.inventory.is_comparing() ? Result<void>() : compare_next();
 }
 
 Result<bool> Reconciler::reconcile_step() {

@@ -7,6 +7,7 @@
 
 #include <span>
 
+#include "spool/engine/maintenance/comparison.h"
 #include "spool/engine/records/quarantine.h"
 #include "spool/engine/records/reroute_store.h"
 
@@ -49,6 +50,7 @@ class Reconciler {
   Quarantine& quarantine_;
   const Manifest& manifest_;
   const RerouteStore& reroutes_;
+  DirectoryWalk walk_{storage_, catalog_};
   bool tombstones_done_ = false;
   bool all_adopted_ = false;
   Sequence unlinks_finished_ = 0, compared_below_ = 0;

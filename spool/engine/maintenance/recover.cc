@@ -103,7 +103,7 @@ Result<void> start_above(Storage& storage, Catalog& catalog, ManifestStore& mani
 }
 
 Result<JournalRecovery> recover_journal(Storage& storage, Catalog& catalog, ManifestStore& manifest, Sequence highest,
-                                        Found& found) {
+                                        const InventoryStore& inventory, Found& found) {
   JournalVisitor visitor;
   visitor.segment_begins = [&](std::uint64_t base) -> Result<void> {
     catalog.lock_state()->custody.records().begin_segment(base);
@@ -115,7 +115,7 @@ Result<JournalRecovery> recover_journal(Storage& storage, Catalog& catalog, Mani
     return recover_frame(storage, catalog, header, bytes, spot, found);
   };
   visitor.damage = [&](const JournalDamage& damage) { return recover_damage(storage, catalog, damage, found); };
-  const std::uint64_t retired_base = catalog.lock_index()->retired_base();
+  const std::uint64_t retired_base = std::max(catalog.lock_index()->retired_base(), inventory.retired_base());  // R245
   auto recovery = storage.journal->recover(retired_base, visitor);
   if (!recovery) return recovery.error();
   HOLDFAST_TRY(start_above(storage, catalog, manifest, std::max(highest, retired_base)));
@@ -288,6 +288,20 @@ Result<void> match_quarantine(Storage& storage, Catalog& catalog) {
   return unless_full(catalog.apply(change, Durability::durable));
 }
 
+Result<void> note_found_outside_record_files(Catalog& catalog, InventoryStore& inventory) {
+  if (!inventory.is_comparing()) return {};
+  HOLDFAST_TRY(catalog.each_listed(&Index::list_quarantine, 0, UINT64_MAX,
+                                   [&](const QuarantinedRecord& row) { inventory.note_found(row.sequence); }));
+  const auto state = catalog.lock_state();
+  for (const auto& segment : state->custody.records().segments()) {
+    for (const JournalRecord& record : segment.records) {
+      if (!state->custody.in_custody(record)) continue;
+      inventory.note_found_in_journal(record.sequence, state->custody.route(record.route));
+    }
+  }
+  return {};
+}
+
 // Where nothing tells how many records were lost, one stands for all of them: it is an alarm. How many of them files
 // and quarantine have, the account tells (I3).
 void count_untold(Catalog& catalog, Life& life, Totals& damage) {
@@ -321,7 +335,10 @@ Result<void> recover(Storage& storage, Catalog& catalog, const UpkeepLock& upkee
   const Memo indexed = catalog.lock_index()->memo();
   catalog.lock_state()->memo = indexed;
   HOLDFAST_TRY(upkeep->reroutes.load());
-  const auto recovery = recover_journal(storage, catalog, upkeep->manifest, upkeep->reroutes.highest_sequence(), found);
+  InventoryStore& inventory = upkeep->changes.inventory;
+  HOLDFAST_TRY(inventory.load());
+  const auto recovery =
+      recover_journal(storage, catalog, upkeep->manifest, upkeep->reroutes.highest_sequence(), inventory, found);
   if (!recovery && recovery.error().kind == ErrorKind::corrupt) {
     HOLDFAST_TRY(add_unread_start(storage.fs, unread));
     return Error{ErrorKind::io, recovery.error().text};
@@ -334,6 +351,7 @@ Result<void> recover(Storage& storage, Catalog& catalog, const UpkeepLock& upkee
   HOLDFAST_TRY(match_quarantine(storage, catalog));
   catalog.lock_state()->custody.count_recovered();
   if (recovery->untold) count_untold(catalog, storage.life, found.damage);
+  HOLDFAST_TRY(note_found_outside_record_files(catalog, inventory));
   look_at_released(catalog);
   for (std::size_t i = 0; i < upkeep->manifest.current().targets.size(); ++i) {
     const auto target = static_cast<TargetNumber>(i + 1);

@@ -43,32 +43,29 @@ void count_dropped(const StateLock& state, const PendingRecord& pending) {
   }
 }
 
-IndexChange removal_of(const Storage& storage, DropCause cause, const std::vector<const PendingRecord*>& dropped) {
+// Without a cause, an operator discards them.
+IndexChange removal_of(std::optional<DropCause> cause, const std::vector<const PendingRecord*>& dropped) {
   IndexChange change;
   for (const PendingRecord* record : dropped)
     (record->in_file ? change.left : change.entombed).push_back(record->row.sequence);
   // Tombstones keep records of the journal from coming back until their segment is reused. They have no file.
   change.unlinked = change.entombed;
-  const auto in_use = storage.journal->in_use();
-  if (!in_use.empty()) change.forget_tombstones_below = in_use.front().base;
-  if (cause == DropCause::expired) {
-    change.add.expired = dropped.size();
-  } else {
-    change.add.discarded = change.add.evicted = dropped.size();
-  }
+  (cause == DropCause::expired ? change.add.expired : change.add.discarded) = dropped.size();
+  if (cause == DropCause::evicted) change.add.evicted = dropped.size();
+  change.withdrawn = !cause;
   return change;
 }
 
-Result<void> remove_dropped(Storage& storage, Catalog& catalog, FileChanges& changes, DropCause cause,
+Result<void> remove_dropped(Storage& storage, Catalog& catalog, FileChanges& changes, std::optional<DropCause> cause,
                             const std::vector<const PendingRecord*>& dropped) {
-  IndexChange change = removal_of(storage, cause, dropped);
+  IndexChange change = removal_of(cause, dropped);
   for (const PendingRecord* record : dropped)
     count_against_site(storage, catalog, record->row, record->in_file, change);
   const auto in_memory = [&](const StateLock& state) {
     for (const PendingRecord* record : dropped) {
       count_dropped(state, *record);
       give_up_place(state, record->row.sequence);
-      note_dropped(state, cause, record->row);
+      if (cause) note_dropped(state, *cause, record->row);
     }
   };
   // A file that is gone must have a tombstone on the disk, or it would be reported as lost (R111).
@@ -76,6 +73,7 @@ Result<void> remove_dropped(Storage& storage, Catalog& catalog, FileChanges& cha
   std::vector<LeavingFile> files;
   for (const PendingRecord* record : dropped) {
     if (record->in_file) files.push_back({record->row.id, record->row.sequence, 0, record->row.packed});
+    if (!cause) changes.inventory.note_discarded(record->row.sequence);
   }
   return changes.unlink(files);
 }
@@ -97,6 +95,22 @@ Result<void> drop_records(Storage& storage, Catalog& catalog, FileChanges& chang
   HOLDFAST_TRY(apply_settled(catalog, changes.leaving));
   catalog.note_removal();
   return {};
+}
+
+Result<std::uint64_t> discard_records(Storage& storage, Catalog& catalog, FileChanges& changes,
+                                      std::span<const PendingRecord> records) {
+  std::vector<const PendingRecord*> discarded;
+  {
+    const auto state = catalog.lock_state();
+    for (const PendingRecord& record : records) {
+      // Targets may have confirmed it since it was listed.
+      const JournalRecord* journalled = record.in_file ? nullptr : state->custody.records().find(record.row.sequence);
+      if (record.in_file || (journalled != nullptr && state->custody.in_custody(*journalled)))
+        discarded.push_back(&record);
+    }
+  }
+  if (!discarded.empty()) HOLDFAST_TRY(remove_dropped(storage, catalog, changes, std::nullopt, discarded));
+  return std::uint64_t{discarded.size()};
 }
 
 Sequence committed_below(Storage& storage) {

@@ -1,4 +1,4 @@
-// Removes undelivered records from custody, for expiry and eviction. The caller holds the upkeep lock.
+// Removes undelivered records from custody, for expiry, eviction and discards. The caller holds the upkeep lock.
 #pragma once
 
 #include <span>
@@ -17,6 +17,11 @@ struct PendingRecord {
 // After `full`, the call can be repeated.
 Result<void> drop_records(Storage& storage, Catalog& catalog, FileChanges& changes, DropCause cause,
                           std::span<const PendingRecord> records);
+
+// The same for an operator, whichever targets the records wait for. Returns how many were still in custody.
+// erase_withdrawn() must follow.
+Result<std::uint64_t> discard_records(Storage& storage, Catalog& catalog, FileChanges& changes,
+                                      std::span<const PendingRecord> records);
 
 // The lowest sequence that may still be assigned to a record. Waits for the commit in progress, so that every record
 // below it can be found in the journal's custody or in the index.

@@ -1,78 +1,94 @@
 #include "spool/engine/records/file_changes.h"
 
+#include "spool/pack/pack_builder.h"
+
 namespace holdfast {
-namespace {
-
-// A sync rewrites most blocks of a directory, so it should cover most of its names.
-constexpr std::size_t kMemberUnlinksBeforeSync = kDirectorySequences;
-
-}  // namespace
 
 Result<void> FileChanges::sync_files() {
   // The last that was given: a commit may be writing just that one.
   HOLDFAST_TRY(lot.remove_empty(storage_.next_sequence() - 1));
   HOLDFAST_TRY(lot.sync());
+  if (leaving.unsynced().empty()) return {};
   IndexChange change;
   change.unlinked = leaving.unsynced();
-  HOLDFAST_TRY(members.remove_empty_packs(change));
-  if (!change.packs_removed.empty()) {
-    HOLDFAST_TRY(lot.remove_empty(storage_.next_sequence() - 1));
-    HOLDFAST_TRY(lot.sync());
-  } else if (change.unlinked.empty() && change.unlinked_names.empty()) {
-    return {};
-  }
-  const auto in_use = storage_.journal->in_use();
-  change.forget_tombstones_below = in_use.empty() ? storage_.next_sequence() : in_use.front().base;
   HOLDFAST_TRY(catalog_.apply(change, Durability::lazy));
   leaving.synced();
-  members.recorded();
   return {};
 }
 
 Result<void> FileChanges::sync_many_unlinks() {
-  return leaving.sync_is_due() || members.unsynced() >= kMemberUnlinksBeforeSync ? sync_files() : Result<void>();
+  return leaving.sync_is_due() ? sync_files() : Result<void>();
 }
 
 // The records have tombstones on the medium.
 Result<void> FileChanges::unlink(std::span<const LeavingFile> left) {
-  std::vector<LeavingFile> frames, packed;
-  std::vector<DueRow> rows;
-  for (const LeavingFile& file : left) {
-    (file.packed.is_member() ? packed : frames).push_back(file);
-    if (file.packed.is_member()) rows.push_back({file.sequence, file.id, 0, file.packed});
-  }
+  std::vector<LeavingFile> frames, members;
+  for (const LeavingFile& file : left) (file.packed.is_member() ? members : frames).push_back(file);
+  leaving.remove_later(members);
+  if (!frames.empty()) HOLDFAST_TRY(inventory.before_removal(InventoryStore::Removal::frames));
   HOLDFAST_TRY(leaving.remove(frames));
-  if (const auto unlinked = members.unlink(std::move(rows)); !unlinked) {
-    if (unlinked.error().kind == ErrorKind::io) return unlinked.error();
-    leaving.remove_later(packed);
-  }
-  if (packed.empty() || !members.sync_frees_a_pack()) return sync_many_unlinks();
-  // The records have left in any case, and unlink_some() tries again.
-  auto synced = storage_.life.checked(sync_files());
-  return synced || synced.error().kind == ErrorKind::io ? synced : Result<void>();
-}
-
-Result<bool> FileChanges::unlink_some_members() {
-  const std::optional<Sequence> first = leaving.first_member();
-  if (!first) return false;
-  auto page = catalog_.lock_index()->members_to_unlink(*first - 1, kUnlinksAtOnce);
-  if (!page) return page.error();
-  const auto next = page->size() < kUnlinksAtOnce ? std::nullopt : std::optional(page->back().sequence + 1);
-  const auto unlinked = members.unlink(*std::move(page));
-  if (!unlinked) return unlinked.error().kind == ErrorKind::io ? Result<bool>(unlinked.error()) : false;
-  leaving.members_went(*unlinked, next);
-  return next.has_value();
+  return sync_many_unlinks();
 }
 
 Result<bool> FileChanges::unlink_some(Unlink which) {
-  const auto more_frames = leaving.remove_some(which);
-  if (!more_frames) return more_frames.error();
-  const auto more_members = which == Unlink::all ? unlink_some_members() : false;
-  if (!more_members) return more_members.error();
-  const bool frees_packs =
-      !*more_members && (members.sync_frees_a_pack() || catalog_.lock_index()->pack_totals().unnamed > 0);
-  HOLDFAST_TRY(frees_packs ? sync_files() : sync_many_unlinks());
-  return *more_frames || *more_members;
+  if (leaving.files() > 0) HOLDFAST_TRY(inventory.before_removal(InventoryStore::Removal::frames));
+  auto more = leaving.remove_some(which);
+  if (more) HOLDFAST_TRY(sync_many_unlinks());
+  return more;
+}
+
+// Nothing if the pack has a link that the index does not know, such as one in the quarantine or in a backup.
+Result<std::unique_ptr<File>> FileChanges::take_pack(const IndexedPack& pack) {
+  const std::string path = pack_path(pack.key);
+  const auto about = storage_.fs.inspect(path);
+  if (!about) return about.error();
+  if (about->links != pack.names.count + 1) return std::unique_ptr<File>();
+  auto file = storage_.fs.open(path, OpenMode::write);
+  if (file) HOLDFAST_TRY(storage_.fs.remove(path));
+  return file;
+}
+
+// The pack's own name goes first, so that a rebuild does not take the empty file for damage (R249).
+Result<void> FileChanges::truncate(std::span<const IndexedPack> packs) {
+  HOLDFAST_TRY(inventory.before_removal(InventoryStore::Removal::packs));
+  std::vector<std::pair<const IndexedPack*, std::unique_ptr<File>>> files;
+  std::set<Sequence> directories;
+  for (const IndexedPack& pack : packs) {
+    leaving.members.thinned_packs().erase(pack.key);
+    auto file = take_pack(pack);
+    if (!file && file.error().kind == ErrorKind::io) return file.error();
+    if (!file || !*file) continue;
+    files.emplace_back(&pack, *std::move(file));
+    directories.insert(pack.key.directory);
+  }
+  for (const Sequence directory : directories) HOLDFAST_TRY(storage_.fs.sync_directory(record_directory(directory)));
+  for (const auto& [pack, file] : files) {
+    const auto truncated = file->truncate(0);
+    if (!truncated && truncated.error().kind == ErrorKind::io) return truncated;
+    if (truncated) leaving.members.note_freed(pack->key, allocated(pack->bytes));
+  }
+  return {};
+}
+
+Result<bool> FileChanges::truncate_emptied_packs() {
+  constexpr std::size_t kMostOpenPacks = 64;
+  // A few small packs wait for their names to go, which saves a sync.
+  if (leaving.members.count() < kMaxPackRecords || catalog_.removed_rows() == removed_at_last_search_) return false;
+  std::vector<IndexedPack> emptied;
+  std::uint64_t members = 0;
+  for (const PackKey& key : leaving.members.thinned_packs()) {
+    const auto found = catalog_.lock_index()->find_pack(key);
+    if (!found) return found.error();
+    const std::optional<IndexedPack>& pack = *found;
+    if (!pack || pack->live > 0) continue;
+    emptied.push_back(*pack);
+    members += pack->members;
+    if (emptied.size() == kMostOpenPacks) break;
+  }
+  const bool has_more = emptied.size() == kMostOpenPacks;
+  if (!has_more) removed_at_last_search_ = catalog_.removed_rows();
+  if (has_more || members >= kMaxPackRecords) HOLDFAST_TRY(truncate(emptied));
+  return has_more;
 }
 
 }  // namespace holdfast

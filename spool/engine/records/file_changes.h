@@ -4,7 +4,7 @@
 
 #include <span>
 
-#include "spool/engine/records/member_remover.h"
+#include "spool/engine/records/inventory_store.h"
 #include "spool/engine/state/storage.h"
 #include "spool/files/leaving_names.h"
 
@@ -20,24 +20,29 @@ class FileChanges {
               return catalog.lock_index()->tombstones_to_unlink(after, limit);
             },
             catalog.leaving_pack_bytes()),
-        members(storage, catalog, lot),
+        inventory(storage, catalog),
         storage_(storage),
         catalog_(catalog) {}
 
   Result<void> sync_files();  // and records in the index which unlinks are now durable
+  // The names of pack members only begin to wait: see PackCheck::remove_dead_names().
   Result<void> unlink(std::span<const LeavingFile> left);
   Result<bool> unlink_some(Unlink which = Unlink::all);  // true: there is more, and what was tried could go
+  // Frees the blocks of packs that have no live member, without the cost of removing their names. True: there are more.
+  Result<bool> truncate_emptied_packs();
 
   FileLot lot;
   LeavingNames leaving;
-  MemberRemover members;
+  InventoryStore inventory;
 
  private:
   Result<void> sync_many_unlinks();
-  Result<bool> unlink_some_members();
+  Result<std::unique_ptr<File>> take_pack(const IndexedPack& pack);
+  Result<void> truncate(std::span<const IndexedPack> packs);
 
   Storage& storage_;
   Catalog& catalog_;
+  std::uint64_t removed_at_last_search_ = 0;  // see Catalog::removed_rows()
 };
 
 }  // namespace holdfast

@@ -30,7 +30,7 @@ Result<SharedChunk> search_pack(Storage& storage, File& file, const RecordId& id
 
 }  // namespace
 
-Result<FrameHeader> find_member(Storage& storage, const RecordId& id, Sequence near, ReadFrom from) {
+Result<NamedMember> find_member(Storage& storage, const RecordId& id, Sequence near, ReadFrom from) {
   const Namer& namer = storage.keyring.namer();
   const std::string path = short_record_path(storage.packs.shortened(id), near);
   const auto file = from == ReadFrom::disk ? storage.packs.open_durable(path) : storage.fs.open(path, OpenMode::read);
@@ -47,13 +47,30 @@ Result<FrameHeader> find_member(Storage& storage, const RecordId& id, Sequence n
   if (!*chunk) return Error{ErrorKind::not_found, path + " does not hold that record"};
   const OpenChunk& open = **chunk;
   const auto member = static_cast<std::size_t>(std::ranges::find(open.ids, id) - open.ids.begin());
-  return open.records->member(member, namer, MemberDigests::id_and_content).header;
+  return NamedMember{open.records->member(member, namer, MemberDigests::id_and_content).header, open.key.first};
 }
 
-Result<FrameHeader> find_by_name(Storage& storage, const RecordId& id, Sequence near) {
+Result<RowState> row_state_of(Catalog& catalog, Sequence sequence, std::uint64_t pack_id) {
+  const auto index = catalog.lock_index();
+  const auto row = index->find(sequence);
+  if (!row) return row.error();
+  if (*row) return RowState::present;
+  const auto is_removed = index->is_tombstone(sequence);
+  if (!is_removed) return is_removed.error();
+  const auto pack = index->find_pack({first_in_directory(sequence), pack_id});
+  if (!pack) return pack.error();
+  return *is_removed || *pack ? RowState::removed : RowState::unknown;
+}
+
+Result<FrameHeader> find_by_name(Storage& storage, Catalog& catalog, const RecordId& id, Sequence near) {
   auto lone = storage.files.peek(id, near);
   if (lone || !is_no_record(lone.error().kind)) return lone;
-  return find_member(storage, id, near);
+  const auto member = find_member(storage, id, near);
+  if (!member) return member.error();
+  const auto state = row_state_of(catalog, member->header.sequence, member->pack_id);
+  if (!state) return storage.life.fail(state.error());
+  if (*state == RowState::removed) return Error{ErrorKind::not_found, "the record has been removed"};
+  return member->header;
 }
 
 Result<std::vector<IndexedRecord>> rows_for_short_name(Storage& storage, Catalog& catalog, std::uint64_t name) {

@@ -1,311 +1,120 @@
 #include "spool/engine/records/pack_check.h"
 
-#include <fmt/format.h>
-
 #include <algorithm>
-#include <map>
-#include <utility>
 
-#include "spool/engine/records/record_reader.h"
-#include "spool/pack/pack_reader.h"
+#include "spool/engine/records/pack_directory_work.h"
 
 namespace holdfast {
 namespace {
 
-ShortNames summarise_names(const auto& values) {
-  std::uint64_t checksum = 0;
-  for (const std::uint64_t value : values) checksum ^= value;
-  return {values.size(), checksum};
-}
-
-bool agrees_with_index(const PackNames& names, const std::vector<IndexedPack>& packs, const ShortNames& expected) {
-  const std::set<std::uint64_t> ids(names.packs.begin(), names.packs.end());
-  return !names.has_temporary && summarise_names(names.members) == expected && ids.size() == packs.size() &&
-         std::ranges::all_of(packs, [&](const IndexedPack& pack) { return ids.contains(pack.key.id); });
+// Whether the short names are those that the index expects, and each pack is known.
+bool has_only_known_names(const PackNames& names, std::span<const IndexedPack> packs) {
+  ShortNames expected;
+  for (const IndexedPack& pack : packs) expected.add(pack.names);
+  const auto is_known = [&](std::uint64_t id) {
+    return std::ranges::any_of(packs, [id](const IndexedPack& pack) { return pack.key.id == id; });
+  };
+  return !names.has_temporary && summarise_names(names.members) == expected &&
+         std::ranges::all_of(names.packs, is_known);
 }
 
 }  // namespace
 
-// One pass over a directory whose names differ from the index.
-class PackCheck::Examination {
- public:
-  Examination(PackCheck& owner, Sequence first, PackDirectory directory, std::vector<Sequence> tombstones)
-      : owner_(owner), first_(first), directory_(std::move(directory)), tombstones_(std::move(tombstones)) {}
-
-  Result<void> run(const PackNames& names);
-  bool may_have_file(std::uint64_t pack_id) const { return has_unreadable_name_ || files_.contains(pack_id); }
-  std::uint64_t unexplained() const { return unexplained_; }
-
- private:
-  struct PackFile {
-    bool has_own_name = false;
-    bool is_misplaced = false;  // a copy from another directory
-    std::set<std::uint64_t> names;
-  };
-
-  Result<void> group_names(const PackNames& names);
-  Result<void> examine(const PackKey& pack, PackFile& file);
-  Result<void> examine_members(const PackKey& pack, PackFile& file, const std::string& source);
-  Result<void> examine_rowless(const ChunkMember& member, const PackPosition& position, PackFile& file,
-                               IndexChange& change);
-  Result<bool> is_same_record(const IndexedRecord& row, const FrameHeader& header);
-  Result<void> remove_unfinished_names(PackFile& file);
-  Result<void> remove_name(std::uint64_t name, PackFile& file);
-  Result<void> relink(const std::string& source, const std::string& name);
-  Result<void> conclude(const PackKey& pack, const PackFile& file);
-
-  PackCheck& owner_;
-  Storage& storage_ = owner_.storage_;
-  Catalog& catalog_ = owner_.catalog_;
-  FileLot& lot_ = owner_.changes_.lot;
-  const Sequence first_;
-  PackDirectory directory_;
-  const std::vector<Sequence> tombstones_;   // sorted
-  std::map<std::uint64_t, PackFile> files_;  // by pack id; 0 for files that are no packs
-  std::set<std::uint64_t> identified_;       // names of the current file that belong to a readable member
-  std::uint64_t unexplained_ = 0;
-  bool has_unreadable_name_ = false;  // it may lead to any pack (R223)
-};
-
-Result<void> PackCheck::Examination::run(const PackNames& names) {
-  if (names.has_temporary) HOLDFAST_TRY(directory_.remove(kTemporaryLink));
-  HOLDFAST_TRY(lot_.settle(first_));  // a name is durable before it gets a row (R86)
-  HOLDFAST_TRY(group_names(names));
-  for (auto& [id, file] : files_) HOLDFAST_TRY(examine({first_, id}, file));
-  HOLDFAST_TRY(lot_.sync());  // (R202)
-  for (const auto& [id, file] : files_) HOLDFAST_TRY(conclude({first_, id}, file));
-  return {};
+std::set<std::uint64_t> PackCheck::unflushed_names(Sequence directory) {
+  std::set<std::uint64_t> names;
+  if (catalog_.reconciled()) return names;
+  const auto state = catalog_.lock_state();
+  for (const JournalRecords::Segment& segment : state->custody.records().segments()) {
+    for (const JournalRecord& record : segment.records) {
+      if (record.place != Place::filed && first_in_directory(record.sequence) == directory)
+        names.insert(storage_.packs.name_value(record.id));
+    }
+  }
+  return names;
 }
 
-Result<void> PackCheck::Examination::group_names(const PackNames& names) {
-  const auto skip_name = [&](const Error& error) -> Result<void> {
-    if (error.kind != ErrorKind::out_of_reach) return unless_missing(error);
-    if (!std::exchange(has_unreadable_name_, true)) storage_.life.notice(out_of_reach_text(record_directory(first_)));
-    return {};
-  };
-  for (const std::uint64_t id : names.packs) {
-    const auto recognised = directory_.recognise(id);
-    if (!recognised) HOLDFAST_TRY(skip_name(recognised.error()));
-    if (recognised) files_[id].has_own_name = true;
-  }
+// If the disk is full, the directory keeps waiting.
+Result<void> PackCheck::record(Sequence directory, NameRepair& repair) {
+  IndexChange& change = repair.change;
+  changes_.leaving.members.add_directory(directory);
+  auto recorded = repair.needs_sync ? changes_.sync_files() : Result<void>();  // (R231)
+  if (recorded && !(change.pack_names.empty() && change.packs_removed.empty()))
+    recorded =
+        catalog_.where_room_may_be(RoomFor::name_counts, [&] { return catalog_.apply(change, Durability::lazy); });
+  if (recorded) unrecorded_.erase(directory);
+  if (!recorded) unrecorded_.insert(directory);
+  if (recorded && !repair.is_unfinished) changes_.leaving.members.forget(directory);
+  return unless_full(recorded);
+}
+
+// The end of a drain: no name needs a look at its file. False: one of them cannot be removed.
+Result<bool> PackCheck::remove_all(Sequence directory, const PackNames& names, std::span<const IndexedPack> packs) {
+  auto opened = storage_.packs.directory(directory);
+  if (!opened) return opened.error().kind == ErrorKind::not_found ? Result<bool>(false) : opened.error();
+  HOLDFAST_TRY(changes_.inventory.before_removal(InventoryStore::Removal::packs));
+  changes_.lot.name_went(directory);
+  Result<void> removed;
   for (const std::uint64_t name : names.members) {
-    const auto id = directory_.pack_of(short_name(name));
-    if (!id) HOLDFAST_TRY(skip_name(id.error()));
-    if (id) files_[*id].names.insert(name);
+    if (removed) removed = opened->remove(short_name(name));
   }
-  return {};
+  NameRepair repair;
+  repair.needs_sync = true;
+  for (const IndexedPack& pack : packs) {
+    if (removed) removed = opened->remove(pack_name(pack.key.id));
+    repair.change.packs_removed.push_back(pack.key);
+  }
+  if (!removed) return concerns_one_unlink(removed.error().kind) ? Result<bool>(false) : removed.error();
+  HOLDFAST_TRY(record(directory, repair));
+  return true;
 }
 
-Result<void> PackCheck::Examination::examine(const PackKey& pack, PackFile& file) {
-  identified_.clear();
-  if (pack.id == 0) return remove_unfinished_names(file);
-  const auto found = catalog_.lock_index()->find_pack(pack);
-  if (!found) return found.error();
-  const std::optional<IndexedPack>& known = *found;
-  if (known && known->names == summarise_names(file.names)) return {};
-  HOLDFAST_TRY(examine_members(pack, file, file.has_own_name ? pack_name(pack.id) : short_name(*file.names.begin())));
-  if (file.is_misplaced) return {};
-  HOLDFAST_TRY(remove_unfinished_names(file));
-  if (!known && !std::ranges::includes(identified_, file.names)) {
-    storage_.repairs.report(
-        fmt::format("some records in {} cannot be read and are not in the index; their names are kept; check the disk",
-                    pack_path(pack)));
-  }
-  return {};
-}
-
-Result<void> PackCheck::Examination::examine_members(const PackKey& pack, PackFile& file, const std::string& source) {
-  const Namer& namer = storage_.keyring.namer();
-  const auto opened = storage_.packs.open_durable(directory_.path(source));
-  if (!opened) return opened.error();
-  const auto size = (*opened)->size();
-  if (!size) return size.error();
-  const auto read = read_pack_content(**opened, namer, pack.id);
-  if (!read) return read.error();
-  const std::optional<PackContent>& content = *read;
-  if (!content) return {};
-  const auto live = catalog_.lock_index()->live_members(pack);
-  if (!live) return live.error();
-
-  const std::vector<ChunkHeader> chunks = find_chunks(*content);
-  PackPosition position{.pack_bytes = static_cast<std::uint32_t>(*size), .pack_id = pack.id};
-  for (const ChunkHeader& chunk : chunks) {
-    position.pack_members = static_cast<std::uint16_t>(position.pack_members + chunk.count);
-    file.is_misplaced = file.is_misplaced || first_in_directory(chunk.first_sequence) != first_;
-  }
-  if (file.is_misplaced) return {};
-
-  IndexChange change;
-  std::vector<std::uint64_t> missing;
-  for (const ChunkHeader& header : chunks) {
-    const auto chunk = open_chunk(*content, header.offset, storage_.keyring).chunk;
-    position.offset = header.offset;
-    for (std::size_t i = 0; chunk && i < chunk->size(); ++i) {
-      position.member = static_cast<std::uint16_t>(i);
-      const std::uint64_t name = storage_.packs.name_value(chunk->id(i, namer));
-      identified_.insert(name);
-      const bool has_row = std::ranges::binary_search(*live, chunk->sequence(i), {}, &IndexedRecord::sequence);
-      if (has_row && !file.names.contains(name)) missing.push_back(name);
-      if (!has_row && file.names.contains(name))
-        HOLDFAST_TRY(examine_rowless(chunk->member(i, namer, MemberDigests::id_and_content), position, file, change));
-    }
-  }
-  for (const std::uint64_t name : missing) HOLDFAST_TRY(relink(source, short_name(name)));
-  if (!change.filed.empty()) {
-    change.found = true;
-    // A row that has moved lets its former pack go.
-    const Durability durability = change.add.taken < change.filed.size() ? Durability::durable : Durability::lazy;
-    HOLDFAST_TRY(
-        catalog_.where_room_may_be(RoomFor::what_has_files, [&] { return catalog_.apply(change, durability); }));
-    if (change.add.taken > 0) catalog_.lock_state()->custody.send_all_back();
-  }
-  if (content->damaged_blocks > 0 && content->lost.none() && !(live->empty() && change.filed.empty()))
-    storage_.repairs.note_repaired(pack);
-  return {};
-}
-
-// A member whose name leads to this pack, and whose row does not.
-Result<void> PackCheck::Examination::examine_rowless(const ChunkMember& member, const PackPosition& position,
-                                                     PackFile& file, IndexChange& change) {
-  const FrameHeader& header = member.header;
-  const std::uint64_t name = storage_.packs.name_value(header.id);
-  if (std::ranges::binary_search(tombstones_, header.sequence)) return remove_name(name, file);  // (R44)
-  auto found = catalog_.lock_index()->find(header.sequence);
-  if (!found) return found.error();
-  std::optional<IndexedRecord>& row = *found;
-  if (!row) {
-    const auto state = catalog_.lock_state();
-    if (const JournalRecord* record = state->custody.records().find(header.sequence)) row = row_of(*record, {});
-  }
-  if (row) {
-    const auto same = is_same_record(*row, header);
-    if (!same) return same.error();
-    if (!*same) {
-      storage_.life.notice(
-          fmt::format("record {} has the sequence ({}) of another record; its file is checked again at the next start",
-                      header.id.short_hex(), header.sequence));
-      return {};
-    }
-    if (!row->packed.is_member()) return remove_name(name, file);  // an interrupted flush (R52)
+Result<void> PackCheck::examine(Sequence directory, const PackNames& names, CheckedDirectory& checked) {
+  auto opened = storage_.packs.directory(directory);
+  if (!opened && opened.error().kind != ErrorKind::not_found) return opened.error();
+  NameRepair repair;
+  if (opened) {
+    if (names.has_temporary) HOLDFAST_TRY(opened->remove(kTemporaryLink));
+    auto groups = opened->group(names);
+    if (!groups) return groups.error();
+    PackDirectoryWork work{
+        storage_, catalog_, changes_, directory, *std::move(opened), *std::move(groups), unflushed_names(directory)};
+    HOLDFAST_TRY(adopt_packs(work, checked.long_names, manifest_, reroutes_));
+    if (work.groups.has_unreadable_name) storage_.life.notice(out_of_reach_text(record_directory(directory)));
+    auto repaired = repair_names(work);
+    if (!repaired) return repaired.error();
+    repair = *std::move(repaired);
   } else {
-    const Manifest& manifest = owner_.manifest_;
-    const RouteNumber route =
-        current_route(manifest, owner_.reroutes_.all(), header.sequence, RouteNumber{header.route});  // (R130)
-    row = row_of(header, all_targets(route_of(manifest, route)));
-    row->route = route;
-    ++change.add.taken;
-    change.remember.push_back({header.id, {}, false, header.content, header.sequence});
-    storage_.places.note(member.body, change.remember.back());
-  }
-  row->id = storage_.packs.shortened(header.id);
-  row->packed = position;
-  change.filed.push_back(std::move(*row));
-  return {};
-}
-
-// After a manifest was restored from a backup, two records can have one sequence.
-Result<bool> PackCheck::Examination::is_same_record(const IndexedRecord& row, const FrameHeader& header) {
-  if (!row.packed.is_member()) return row.id == header.id;
-  const auto other = read_member(storage_, catalog_, row.sequence, row.packed);
-  if (!other && is_spool_failure(other.error().kind)) return other.error();
-  if (const OpenedBody* body = other ? std::get_if<OpenedBody>(&*other) : nullptr) return body->header.id == header.id;
-  return row.accepted_wall_ns == header.accepted_wall_ns && row.size == kFrameHeaderSize + header.body_size;
-}
-
-// A power loss during a flush can leave names that lead to nothing readable. The journal has their records.
-Result<void> PackCheck::Examination::remove_unfinished_names(PackFile& file) {
-  if (std::ranges::includes(identified_, file.names)) return {};
-  std::vector<std::uint64_t> unfinished;
-  {
-    const auto state = catalog_.lock_state();
-    for (const JournalRecords::Segment& segment : state->custody.records().segments()) {
-      for (const JournalRecord& record : segment.records) {
-        if (record.place == Place::filed || first_in_directory(record.sequence) != first_) continue;
-        const std::uint64_t name = storage_.packs.name_value(record.id);
-        if (file.names.contains(name) && !identified_.contains(name)) unfinished.push_back(name);
-      }
+    const auto packs = catalog_.lock_index()->packs_in(directory);
+    if (!packs) return packs.error();
+    for (const IndexedPack& pack : *packs) {
+      if (pack.live > 0) repair.missing.push_back(pack);
+      if (pack.live == 0) repair.change.packs_removed.push_back(pack.key);
     }
+    HOLDFAST_TRY(changes_.lot.settle(directory));
   }
-  for (const std::uint64_t name : unfinished) HOLDFAST_TRY(remove_name(name, file));
-  return {};
-}
-
-Result<void> PackCheck::Examination::remove_name(std::uint64_t name, PackFile& file) {
-  lot_.name_went(first_);
-  file.names.erase(name);
-  return directory_.remove(short_name(name));
-}
-
-// Delivery needs no particular name, so a full disk or a name that is taken stops nothing.
-Result<void> PackCheck::Examination::relink(const std::string& source, const std::string& name) {
-  const auto linked = directory_.link(source, name);
-  if (!linked) return is_spool_failure(linked.error().kind) ? linked : Result<void>();
-  lot_.name_added(first_);
-  storage_.repairs.note_relinked(first_);
-  return {};
-}
-
-// After all rows have moved.
-Result<void> PackCheck::Examination::conclude(const PackKey& pack, const PackFile& file) {
-  const auto found = catalog_.lock_index()->find_pack(pack);
-  if (!found) return found.error();
-  if (const std::optional<IndexedPack>& known = *found) {
-    unexplained_ += file.names.size() - std::min<std::uint64_t>(file.names.size(), known->names.count);
-    if (known->live == 0) return owner_.changes_.members.release(pack);
-    if (file.has_own_name || file.names.empty()) return {};
-    return relink(short_name(*file.names.begin()), pack_name(pack.id));
-  }
-  unexplained_ += file.names.size() + (file.is_misplaced && file.has_own_name ? 1U : 0U);  // (R49)
-  if (!file.has_own_name || !file.names.empty() || file.is_misplaced || has_unreadable_name_) return {};
-  lot_.name_went(first_);
-  return directory_.remove(pack_name(pack.id));
-}
-
-Result<std::vector<Sequence>> PackCheck::finish_unlinks(Sequence directory) {
-  std::vector<Sequence> tombstones;
-  for (Sequence after = std::max<Sequence>(directory, 1) - 1;; after = tombstones.back()) {
-    auto page = catalog_.lock_index()->members_to_unlink(after, kPage);
-    if (!page) return page.error();
-    std::erase_if(*page, [&](const DueRow& row) { return first_in_directory(row.sequence) != directory; });
-    if (page->empty()) break;
-    std::vector<LeavingFile> names;
-    for (const DueRow& row : *page) {
-      tombstones.push_back(row.sequence);
-      names.push_back({row.id, row.sequence, 0, row.packed});
-    }
-    HOLDFAST_TRY(changes_.unlink(names));
-  }
-  if (!tombstones.empty()) HOLDFAST_TRY(unless_full(changes_.sync_files()));
-  return tombstones;
+  checked.missing = std::move(repair.missing);
+  checked.unexplained = repair.unexplained;
+  return record(directory, repair);
 }
 
 Result<void> PackCheck::compare(Sequence directory, CheckedDirectory& checked) {
-  auto tombstones = finish_unlinks(directory);
-  if (!tombstones) return tombstones.error();
-  auto packs = catalog_.lock_index()->packs_in(directory);
+  const auto packs = catalog_.lock_index()->packs_in(directory);
   if (!packs) return packs.error();
-  const auto expected = catalog_.lock_index()->short_names(directory);
-  if (!expected) return expected.error();
   for (const IndexedPack& pack : *packs) checked.members += pack.live;
   PackNames names;
   auto long_names = storage_.files.names(directory, names, checked.ignored);
   if (!long_names) return long_names.error();
   checked.long_names = *std::move(long_names);
-  if (agrees_with_index(names, *packs, *expected)) return {};
-
-  auto opened = storage_.packs.directory(directory);
-  if (!opened && opened.error().kind != ErrorKind::not_found) return opened.error();
-  if (opened) {
-    Examination examination(*this, directory, *std::move(opened), *std::move(tombstones));
-    HOLDFAST_TRY(examination.run(names));
-    checked.unexplained = examination.unexplained();
-    packs = catalog_.lock_index()->packs_in(directory);
-    if (!packs) return packs.error();
-    std::erase_if(*packs, [&](const IndexedPack& pack) { return examination.may_have_file(pack.key.id); });
+  if (!has_only_known_names(names, *packs)) return examine(directory, names, checked);
+  const auto is_tidy = [](const IndexedPack& pack) { return pack.live > 0 && pack.names.count == pack.live; };
+  if (names.packs.size() == packs->size() && std::ranges::all_of(*packs, is_tidy)) {
+    changes_.leaving.members.forget(directory);
+    return {};
   }
-  std::erase_if(*packs, [](const IndexedPack& pack) { return pack.live == 0; });
-  checked.missing = *std::move(packs);
-  return unless_full(changes_.sync_files());
+  const auto removed =
+      checked.members == 0 && storage_.options.removes_dead_names ? remove_all(directory, names, *packs) : false;
+  if (!removed) return removed.error();
+  return *removed ? Result<void>() : examine(directory, names, checked);
 }
 
 Result<CheckedDirectory> PackCheck::check(Sequence directory) {
@@ -318,23 +127,33 @@ Result<CheckedDirectory> PackCheck::check(Sequence directory) {
     if (compared.error().kind != ErrorKind::out_of_reach) return compared.error();
     storage_.life.notice(out_of_reach_text(record_directory(directory)));
     checked.readable = false;
+    changes_.leaving.members.forget(directory);  // until the next start (R82)
   }
-  distrusted_.erase(directory);
   return checked;
 }
 
 Result<void> PackCheck::ensure_checked(Sequence sequence) {
   const Sequence directory = first_in_directory(sequence);
-  const bool is_unchecked = !catalog_.reconciled() && directory < first_in_directory(storage_.first_sequence()) &&
-                            !checked_early_.contains(directory);
-  if (is_unchecked || distrusted_.contains(directory)) HOLDFAST_TRY(check(directory));
-  if (is_unchecked) checked_early_.insert(directory);
+  if (catalog_.reconciled() || directory >= first_in_directory(storage_.first_sequence()) ||
+      checked_early_.contains(directory))
+    return {};
+  HOLDFAST_TRY(check(directory));
+  checked_early_.insert(directory);
   return {};
 }
 
-Result<void> PackCheck::check_distrusted() {
-  if (distrusted_.empty()) return {};
-  return ensure_checked(*distrusted_.begin());
+Result<bool> PackCheck::remove_dead_names() {
+  const std::optional<Sequence> directory = changes_.leaving.members.take_directory();
+  if (!directory) return false;
+  // Its names are gone, and only the index has to learn that (R75).
+  if (unrecorded_.contains(*directory) &&
+      !catalog_.lock_state()->gauge.may_have_room(RoomFor::name_counts, storage_.clock.monotonic()))
+    return changes_.leaving.members.is_in_batch();
+  const auto checked = check(*directory);
+  // They have left in any case, and the next batch tries again.
+  if (!checked && checked.error().kind != ErrorKind::full && checked.error().kind != ErrorKind::unavailable)
+    return checked.error();
+  return changes_.leaving.members.is_in_batch();
 }
 
 }  // namespace holdfast

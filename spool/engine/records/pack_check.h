@@ -1,7 +1,7 @@
-// Makes the packs, short names and index rows of a directory agree. It compares the count and XOR of the names with
-// the index, and opens packs only if they differ. Then it links missing names again (R203), gives named members their
-// rows (R43, R206), and removes what an interrupted flush or rewrite left (R208). It counts nothing as lost.
-// Threads: one at a time (see Upkeep). Commits may go on, because they never touch these names.
+// Makes the packs, short names and index rows of a directory agree. Packs define the records, and the names follow
+// (R243). It compares the count and XOR of the names with the index, and opens packs only if they differ. Then it
+// adopts unknown packs, links missing names, and removes dead names and empty packs. Threads: one at a time (see
+// Upkeep). Commits may go on, because they never touch these names.
 #pragma once
 
 #include <set>
@@ -11,6 +11,8 @@
 #include "spool/engine/records/reroute_store.h"
 
 namespace holdfast {
+
+struct NameRepair;
 
 struct CheckedDirectory {
   bool readable = true;              // if not, there is a notice, and the rest is incomplete (R82)
@@ -30,17 +32,15 @@ class PackCheck {
   Result<CheckedDirectory> check(Sequence directory);
   // Checks the directory of that sequence, unless its names and rows are known to agree.
   Result<void> ensure_checked(Sequence sequence);
-  // Unlinks the names that wait there (R44), and returns their sequences.
-  Result<std::vector<Sequence>> finish_unlinks(Sequence directory);
-
-  // A change of its names has failed halfway.
-  void distrust(Sequence directory) { distrusted_.insert(directory); }
-  Result<void> check_distrusted();
+  // Checks the next directory that has dead names. False: the batch has ended.
+  Result<bool> remove_dead_names();
 
  private:
-  class Examination;
-
   Result<void> compare(Sequence directory, CheckedDirectory& checked);
+  Result<void> examine(Sequence directory, const PackNames& names, CheckedDirectory& checked);
+  Result<bool> remove_all(Sequence directory, const PackNames& names, std::span<const IndexedPack> packs);
+  Result<void> record(Sequence directory, NameRepair& repair);
+  std::set<std::uint64_t> unflushed_names(Sequence directory);
 
   Storage& storage_;
   Catalog& catalog_;
@@ -48,8 +48,8 @@ class PackCheck {
   const Manifest& manifest_;
   const RerouteStore& reroutes_;
   std::set<Sequence> checked_early_;  // by ensure_checked(), ahead of the Reconciler
-  std::set<Sequence> distrusted_;
-  bool lacked_space_ = false;  // in the last check
+  std::set<Sequence> unrecorded_;     // the index had no space for the last change of their names
+  bool lacked_space_ = false;         // in the last check
 };
 
 }  // namespace holdfast

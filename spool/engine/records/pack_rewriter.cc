@@ -5,6 +5,7 @@
 #include <algorithm>
 #include <utility>
 
+#include "spool/engine/records/pack_directory_work.h"
 #include "spool/engine/records/settle.h"
 #include "spool/fs/reserve.h"
 #include "spool/pack/pack_reader.h"
@@ -18,15 +19,9 @@ constexpr Nanoseconds kRewriteAfter = std::chrono::hours(24);
 constexpr Nanoseconds kPackSearchPause = std::chrono::minutes(1), kUrgentPackSearchPause = std::chrono::seconds(1);
 constexpr std::size_t kPacksPerSearch = 256;
 
-bool lacks_bytes(const StateLock& state) {
-  const PressureKind kind = state->gauge.pressure().kind;
-  return state->gauge.bytes_missing(0) > 0 || kind == PressureKind::max_bytes || kind == PressureKind::disk_bytes;
-}
-
 }  // namespace
 
 Result<bool> PackRewriter::repair_step() {
-  HOLDFAST_TRY(unless_full(check_.check_distrusted()));
   const std::optional<PackKey> pack = storage_.repairs.take_rewrite();
   if (!pack) return false;
   const auto rewritten = rewrite(*pack);
@@ -39,11 +34,12 @@ Result<bool> PackRewriter::compact_step() {
   if (!catalog_.reconciled()) return false;
   if (to_compact_.empty()) {
     if (catalog_.lock_index()->pack_totals().partly_removed == 0) return false;
-    const bool urgent = lacks_bytes(catalog_.lock_state());
+    const bool urgent = catalog_.lock_state()->gauge.lacks_bytes();
     const Nanoseconds now = catalog_.running_time();
     if (searched_at_ && now - *searched_at_ < (urgent ? kUrgentPackSearchPause : kPackSearchPause)) return false;
     searched_at_ = now;
-    auto found = catalog_.lock_index()->packs_to_rewrite(now - kRewriteAfter, urgent, kPacksPerSearch);
+    auto found =
+        catalog_.lock_index()->packs_to_rewrite({now - kRewriteAfter, now - kUnlinkDelay, urgent}, kPacksPerSearch);
     if (!found) return found.error();
     to_compact_ = *std::move(found);
     if (to_compact_.empty()) return false;
@@ -63,6 +59,16 @@ Result<void> PackRewriter::count_losses(const PackKey& pack) {
 }
 
 Result<void> PackRewriter::rewrite(const PackKey& pack) {
+  HOLDFAST_TRY(move_members(pack));
+  const auto checked = check_.check(pack.directory);
+  return checked ? Result<void>() : checked.error();
+}
+
+Result<std::vector<IndexedPack>> PackRewriter::packs_with_withdrawn_members() {
+  return catalog_.lock_index()->packs_to_rewrite({.withdrawn_settled_until = Nanoseconds::max()}, SIZE_MAX);
+}
+
+Result<void> PackRewriter::move_members(const PackKey& pack) {
   if (unreachable_.contains(pack)) return {};
   HOLDFAST_TRY(check_space_for_settlements(storage_.fs, kMaxPackBlocks * kPackBlockSize));
   auto copied = catalog_.where_room_may_be(RoomFor::files, [&] { return copy_survivors(pack); });
@@ -148,23 +154,8 @@ Result<PackRewriter::Survey> PackRewriter::remove_lost(const PackKey& pack) {
   return survey;
 }
 
-// A link, because blocks that the disk cannot read today cannot be copied (R65). `not_found`: there is no file.
-Result<std::string> PackRewriter::keep_in_quarantine(const PackKey& pack) {
-  auto directory = storage_.packs.directory(pack.directory);
-  if (!directory) return directory.error();
-  HOLDFAST_TRY(directory->remove(kTemporaryLink));
-  auto linked = directory->link(pack_name(pack.id), kTemporaryLink);
-  if (!linked && linked.error().kind == ErrorKind::not_found) {
-    const auto names = directory->names_of(pack.id);
-    if (!names) return names.error();
-    if (!names->empty()) linked = directory->link(names->front(), kTemporaryLink);
-  }
-  if (!linked) return linked.error();
-  return storage_.files.move_damaged(directory->path(kTemporaryLink));
-}
-
 Result<void> PackRewriter::declare_lost(const PackKey& pack, const std::vector<LeavingFile>& lost) {
-  const auto kept = keep_in_quarantine(pack);
+  const auto kept = keep_in_quarantine(storage_, pack);
   if (!kept && kept.error().kind != ErrorKind::not_found) return kept.error();
   IndexChange change;
   for (const LeavingFile& member : lost) change.left.push_back(member.sequence);
@@ -176,9 +167,7 @@ Result<void> PackRewriter::declare_lost(const PackKey& pack, const std::vector<L
   if (!applied) return applied.error();
   storage_.repairs.note_beyond_repair(pack);
   storage_.life.notice(
-      kept ? fmt::format("LOST: {} records were in a pack that is damaged beyond repair; it is kept as {}; "
-                         "check the disk",
-                         lost.size(), *kept)
+      kept ? damaged_pack_text(lost.size(), *kept)
            : fmt::format("LOST: {} records were in {}, which is missing", lost.size(), pack_path(pack)));
   return changes_.unlink(lost);
 }
@@ -189,52 +178,40 @@ Result<void> PackRewriter::copy_survivors(const PackKey& pack) {
   if (survey->readable.empty()) return {};
   PackBuilder builder(storage_.keyring, storage_.options.pack);
   std::vector<IndexedRecord> moved;
-  const auto finish_pack = [&]() -> Result<void> {
-    auto installed = install(pack, builder.finish(), std::exchange(moved, {}));
-    if (!installed) check_.distrust(pack.directory);
-    return installed;
-  };
+  const auto finish_pack = [&] { return install(pack, builder.finish(), std::exchange(moved, {})); };
   const auto copy = [&](const IndexedRecord& row, const BodyOrReason& member) -> Result<void> {
     const OpenedBody* record = std::get_if<OpenedBody>(&member);
     if (record == nullptr) return {};
     const PlaceInPack place = builder.add(record->header, record->body);
     moved.push_back(row);
-    moved.back().id = storage_.packs.shortened(record->header.id);
     moved.back().packed = {.offset = place.chunk_offset, .member = static_cast<std::uint16_t>(place.member)};
     return builder.full() ? finish_pack() : Result<void>();
   };
   HOLDFAST_TRY(visit_members(survey->content, survey->readable, copy));
-  if (!moved.empty()) HOLDFAST_TRY(finish_pack());
-  // The names of delivered members would keep the old pack.
-  HOLDFAST_TRY(check_.finish_unlinks(pack.directory));
-  HOLDFAST_TRY(changes_.members.release(pack));
-  return changes_.sync_files();
+  return moved.empty() ? Result<void>() : finish_pack();
 }
 
-// At every step, each name leads to an intact copy, and so does each row (R206).
+// The rows move to a durable copy. The names follow when the directory is checked, which removes the old pack (R206).
 Result<void> PackRewriter::install(const PackKey& old, const BuiltPack& built, std::vector<IndexedRecord> rows) {
+  const PackKey pack{old.directory, built.id};
   storage_.sealer.count_encrypted(built.bytes.size());
-  HOLDFAST_TRY(changes_.lot.write_pack({old.directory, built.id}, built.bytes));
-  HOLDFAST_TRY(changes_.lot.sync());
-
-  auto directory = storage_.packs.directory(old.directory);
-  if (!directory) return directory.error();
-  HOLDFAST_TRY(directory->recognise(old.id));
-  changes_.lot.name_added(old.directory);
+  HOLDFAST_TRY(changes_.lot.write_pack(pack, built.bytes));
   for (IndexedRecord& row : rows) {
     row.packed.pack_id = built.id;
     row.packed.pack_bytes = static_cast<std::uint32_t>(built.bytes.size());
     row.packed.pack_members = static_cast<std::uint16_t>(rows.size());
-    const std::string name = storage_.packs.name(row.id);
-    const auto owner = directory->pack_of(name);
-    if (!owner && owner.error().kind != ErrorKind::not_found) return owner.error();
-    if (!owner || *owner == old.id || *owner == 0) HOLDFAST_TRY(directory->replace(pack_name(built.id), name));
   }
-  HOLDFAST_TRY(changes_.lot.sync());
-
   IndexChange change;
   change.filed = std::move(rows);
-  return catalog_.apply(change, Durability::durable);
+  auto moved = changes_.lot.sync();
+  if (moved) moved = catalog_.apply(change, Durability::durable);
+  changes_.inventory.note_rewrite();
+  if (moved) changes_.leaving.members.add_directory(pack.directory);
+  if (moved || moved.error().kind == ErrorKind::io) return moved;
+  // Without rows it would be adopted, even after its records are gone.
+  HOLDFAST_TRY(undone(storage_.fs.remove(pack_path(pack))));
+  HOLDFAST_TRY(undone(changes_.lot.settle(pack.directory)));
+  return moved;
 }
 
 }  // namespace holdfast

@@ -24,8 +24,11 @@ class PackRewriter {
 
   // Counts the live members that neither the pack nor the journal can give back, and requests a rewrite of the others.
   Result<void> count_losses(const PackKey& pack);
-  // Gives up on the pack until the next start if it, its directory or one of its names cannot be read (R222).
+  // Gives up on the pack until the next start if it or its directory cannot be read (R222).
   Result<void> rewrite(const PackKey& pack);
+  // The first half of that. Many packs can then share one PackCheck::remove_dead_names().
+  Result<void> move_members(const PackKey& pack);
+  Result<std::vector<IndexedPack>> packs_with_withdrawn_members();  // (R244)
 
  private:
   struct Survey {
@@ -40,7 +43,6 @@ class PackRewriter {
   Result<std::optional<PackContent>> read_best_copy(const PackKey& pack);
   Result<void> visit_members(const std::optional<PackContent>& content, std::span<const IndexedRecord> rows,
                              const MemberVisitor& visit);
-  Result<std::string> keep_in_quarantine(const PackKey& pack);
   Result<void> declare_lost(const PackKey& pack, const std::vector<LeavingFile>& lost);
   Result<void> copy_survivors(const PackKey& pack);
   Result<void> install(const PackKey& old, const BuiltPack& built, std::vector<IndexedRecord> rows);

@@ -197,6 +197,7 @@ Result<void> Quarantine::move_to_quarantine(const QuarantinedRecord& record, con
   const bool has_row = row.has_value();
   IndexChange change;
   change.set_aside.push_back(record);
+  change.withdrawn = true;
   (has_row ? change.left : change.entombed).push_back(record.sequence);
   if (!has_row) {
     change.unlinked.push_back(record.sequence);
@@ -425,7 +426,7 @@ Result<bool> Quarantine::is_taken(const CommitLock&, const LedgerEntry& identity
     const auto header = search_files(storage_, catalog_, changes_.lot, identity.id);
     return header ? Result<bool>(header->has_value()) : header.error();
   }
-  const auto header = find_by_name(storage_, identity.id, seen->record);
+  const auto header = find_by_name(storage_, catalog_, identity.id, seen->record);
   if (!header && !is_no_record(header.error().kind)) return header.error();
   return header.ok();
 }
@@ -544,6 +545,7 @@ Result<Requeued> Quarantine::drop(const RecordFilter& filter, bool dry_run, cons
                                 if (const auto opened = read_quarantined(storage_, record))
                                   count_against_site(storage_, opened->body.envelope, change);
                                 HOLDFAST_TRY(drop_from_quarantine(record, std::move(change)));
+                                changes_.inventory.note_discarded(record.sequence);
                                 return true;
                               });
 }

@@ -59,7 +59,8 @@ Result<BodyOrReason> read_member_elsewhere(Storage& storage, Catalog& catalog, S
   const auto found = catalog.lock_index()->find(sequence);
   if (!found) return storage.life.fail(found.error());
   const std::optional<IndexedRecord>& row = *found;
-  if (!row || row->packed.pack_id == position.pack_id) return failure;
+  if (!row) return Error{ErrorKind::not_found, "the record has been removed"};  // and its pack may be truncated
+  if (row->packed.pack_id == position.pack_id) return failure;
   return read_member(storage, catalog, sequence, row->packed);
 }
 

@@ -5,18 +5,6 @@
 namespace holdfast {
 namespace {
 
-enum class Standing : std::uint8_t { left, has_row, unknown };
-
-Result<Standing> standing_of(Catalog& catalog, Sequence sequence) {
-  const auto index = catalog.lock_index();
-  const auto left = index->is_tombstone(sequence);
-  if (!left) return left.error();
-  if (*left) return Standing::left;  // and its name has not gone yet
-  const auto row = index->find(sequence);
-  if (!row) return row.error();
-  return *row ? Standing::has_row : Standing::unknown;
-}
-
 // What is there may have been written by a life whose sync failed.
 Result<bool> is_durable(FileLot& lot, const LocatedFrame& located) {
   HOLDFAST_TRY(lot.settle(located.header.sequence));
@@ -29,18 +17,18 @@ Result<bool> is_durable(FileLot& lot, const LocatedFrame& located) {
 Result<std::optional<FrameHeader>> search_packs(Storage& storage, Catalog& catalog, FileLot& lot, const RecordId& id,
                                                 Sequence first) {
   const std::optional<FrameHeader> none;
-  auto header = find_member(storage, id, first);
-  if (header) {
-    const auto standing = standing_of(catalog, header->sequence);
+  auto member = find_member(storage, id, first);
+  if (member) {
+    const auto standing = row_state_of(catalog, member->header.sequence, member->pack_id);
     if (!standing) return standing.error();
-    if (*standing == Standing::left || first_in_directory(header->sequence) != first) return none;
-    if (*standing == Standing::unknown) {
+    if (*standing == RowState::removed || first_in_directory(member->header.sequence) != first) return none;
+    if (*standing == RowState::unknown) {
       HOLDFAST_TRY(lot.settle(first));
-      header = find_member(storage, id, header->sequence, ReadFrom::disk);
+      member = find_member(storage, id, member->header.sequence, ReadFrom::disk);
     }
   }
-  if (!header && !is_no_record(header.error().kind)) return header.error();
-  return header ? std::optional(*header) : none;
+  if (!member && !is_no_record(member.error().kind)) return member.error();
+  return member ? std::optional(member->header) : none;
 }
 
 }  // namespace
@@ -56,10 +44,10 @@ Result<std::optional<FrameHeader>> search_files(Storage& storage, Catalog& catal
     if (!located && !is_no_record(located.error().kind)) return located.error();
     if (!located || first_in_directory(located->header.sequence) != first) continue;
     const FrameHeader* header = &located->header;
-    const auto standing = standing_of(catalog, header->sequence);
+    const auto standing = row_state_of(catalog, header->sequence, 0);
     if (!standing) return standing.error();
-    if (*standing == Standing::has_row) return std::optional(*header);
-    const auto durable = *standing == Standing::left ? Result<bool>(false) : is_durable(lot, *located);
+    if (*standing == RowState::present) return std::optional(*header);
+    const auto durable = *standing == RowState::removed ? Result<bool>(false) : is_durable(lot, *located);
     if (!durable) return durable.error();
     if (*durable) return std::optional(*header);
   }

@@ -7,6 +7,8 @@ namespace holdfast {
 namespace {
 
 constexpr std::size_t kRowsTogether = 256;  // read at once, for neighbours settled together
+// However they are scattered, their pages fit into the blocks that the WAL keeps (R251).
+constexpr std::size_t kSettlementsOnAFullDisk = 32;
 
 // Whether a record that every required target has, as it had `before` or since just now, waits for this optional one.
 // For one that the configuration has lost it waits on (it can be retargeted), but does not begin to. What waited in an
@@ -120,9 +122,15 @@ Result<void> settle_filed(Catalog& catalog, LeavingNames& leaving, const std::ve
 
 // In batches, so that the index is never busy for long and a full disk has to find space for little at once. Writing
 // does not wait for the unlinks, which take long on some media (R56).
-Result<void> write_settlement_batch(Catalog& catalog, LeavingNames& leaving) {
-  const auto settlements = catalog.lock_state()->unwritten.take_filed(kSettlementBatch);
+Result<void> write_settlement_batch(Catalog& catalog, LeavingNames& leaving, std::size_t limit = kSettlementBatch) {
+  const auto settlements = catalog.lock_state()->unwritten.take_filed(limit);
   auto settled = settle_filed(catalog, leaving, settlements);
+  if (!settled && settled.error().kind == ErrorKind::full && settlements.size() > kSettlementsOnAFullDisk) {
+    catalog.lock_state()->unwritten.put_back_filed(settlements);
+    for (std::size_t done = 0; done < settlements.size(); done += kSettlementsOnAFullDisk)
+      HOLDFAST_TRY(write_settlement_batch(catalog, leaving, kSettlementsOnAFullDisk));
+    return {};
+  }
   const auto state = catalog.lock_state();
   if (settled) {
     state->unwritten.filed_is_written(settlements);

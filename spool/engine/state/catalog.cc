@@ -1,13 +1,24 @@
 #include "spool/engine/state/catalog.h"
 
 namespace holdfast {
+namespace {
+
+Sequence oldest_in_journal(const StateLock& state) {
+  const auto& segments = state->custody.records().segments();
+  return segments.empty() ? INT64_MAX : segments.front().base;
+}
+
+}  // namespace
 
 Result<void> Catalog::apply(IndexChange& change, Durability durability,
                             const std::function<void(const StateLock&)>& in_memory) {
   change.running_time = running_time();
   const auto index = lock_index();
   if (const auto state = lock_state(); state->memo.version > index->memo().version) change.memo = state->memo;  // R240
+  // A pack that the index does not know yet may have a copy of a removed record (R230).
+  if (reconciled()) change.forget_tombstones_below = oldest_in_journal(lock_state());
   HOLDFAST_TRY(index->apply(change, durability));
+  removed_rows_ += change.left.size();
   leaving_pack_bytes_ = index->pack_totals().leaving_bytes;
   // What has left is not written again from the journal, whatever was in doubt about its file (R53).
   const auto state = lock_state();

@@ -43,7 +43,8 @@ struct MemoryState {
   std::map<TargetNumber, std::optional<FrameHeader>> oldest_headers;  // so that status() rarely reads the disk
   ToldFloors told_floors{options.source_streams};
   std::function<void()> wake;
-  std::uint64_t reroute_disk_bytes = 0;
+  std::uint64_t reroute_disk_bytes = 0, inventory_disk_bytes = 0;
+  bool lacked_journal_space = false;  // for settlements, since a segment was last retired
   Memo memo;
 };
 
@@ -95,6 +96,7 @@ class Catalog {
   // See Spool::removals(). apply() notes expired and discarded records by itself.
   void note_removal() { ++removals_; }
   std::uint64_t removals() const { return removals_; }
+  std::uint64_t removed_rows() const { return removed_rows_; }  // in this run, for whatever reason
 
   const std::atomic<std::uint64_t>& leaving_pack_bytes() const { return leaving_pack_bytes_; }  // see PackTotals
 
@@ -108,7 +110,7 @@ class Catalog {
   Guarded<Index, FairMutex> index_;
   Guarded<MemoryState> state_;
   std::atomic<bool> reconciled_{false};
-  std::atomic<std::uint64_t> removals_{0}, removals_announced_{0};
+  std::atomic<std::uint64_t> removals_{0}, removals_announced_{0}, removed_rows_{0};
 };
 
 // How many delivered records this optional target did not get.

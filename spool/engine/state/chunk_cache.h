@@ -42,17 +42,4 @@ class ChunkCache {
   std::vector<SharedChunk> chunks_;  // in the order added
 };
 
-// The short names of records that targets have read, so that unlinking them decrypts nothing.
-class ShortNameCache {
- public:
-  void add(const OpenChunk& chunk, const PackFiles& packs);
-  std::optional<std::uint64_t> find(const PackPosition& position) const;
-  void forget(std::uint64_t pack_id);
-
- private:
-  mutable std::mutex mutex_;
-  std::map<ChunkKey, std::vector<std::uint64_t>> names_;
-  std::size_t bytes_ = 0;
-};
-
 }  // namespace holdfast

@@ -91,6 +91,11 @@ std::uint64_t PressureGauge::bytes_missing(std::uint64_t bytes) const {
   return missing_with(bytes, kClearMargins);
 }
 
+bool PressureGauge::lacks_bytes() const {
+  const PressureKind kind = pressure_.kind;
+  return bytes_missing(0) > 0 || kind == PressureKind::max_bytes || kind == PressureKind::disk_bytes;
+}
+
 std::uint64_t PressureGauge::quarantine_allowance() const {
   return std::min(max_bytes_margin(limits_), disk_margin(space_)) / 2;
 }
@@ -123,7 +128,8 @@ void PressureGauge::note_no_room(RoomFor what, Nanoseconds now) {
 }
 
 bool PressureGauge::may_have_room(RoomFor what, Nanoseconds now) {
-  const bool may_take_reserve = what == RoomFor::what_has_files;
+  const bool may_take_reserve =
+      what == RoomFor::what_has_files || what == RoomFor::directories || what == RoomFor::name_counts;
   return (may_take_reserve || !used_.reserve_spent) && !no_room(what).still(space_, now);
 }
 

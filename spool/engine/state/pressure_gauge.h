@@ -18,6 +18,8 @@ enum class RoomFor : std::uint8_t {
   large_files,  // records that the journal does not take
   segments,
   what_has_files,  // rows of what was found, the way into quarantine: it may have what the reserve has left
+  directories,     // smaller copies of them
+  name_counts,     // what the index notes after names were removed
 };
 
 class PressureGauge {
@@ -47,6 +49,7 @@ class PressureGauge {
   std::uint64_t bytes_against_limit() const { return used_.bytes + journal_.bytes + headroom(); }
   // How much would have to be freed for `bytes` more to stay well clear of max_bytes, min_free_bytes and eviction.
   std::uint64_t bytes_missing(std::uint64_t bytes) const;
+  bool lacks_bytes() const;                           // whatever frees some is worth its work
   bool can_spare_inodes(std::uint64_t inodes) const;  // likewise, of min_free_inodes
   // The quarantine's first bytes are kept inside the eviction margin, so a spool that is evicting still has space for
   // some refused messages, and they cause no eviction (R162).
@@ -70,7 +73,7 @@ class PressureGauge {
   Used journal_;  // as last weighed
   Used largest_commit_;
   // By RoomFor. The journal frees itself without the disk: commits try again soon.
-  std::array<NoRoom, 5> no_room_{NoRoom(std::chrono::seconds(1))};
+  std::array<NoRoom, 7> no_room_{NoRoom(std::chrono::seconds(1))};
 };
 
 }  // namespace holdfast

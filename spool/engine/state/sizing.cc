@@ -57,7 +57,7 @@ std::uint64_t spool_capacity(const SpoolLimits& limits, const SpaceInfo& space) 
 }
 
 std::uint64_t record_space(const SpoolOptions& options, const SpaceInfo& space) {
-  return left_of(spool_capacity(options.limits, space), options.journal_bytes + kReserveBytes);
+  return left_of(spool_capacity(options.limits, space), options.journal_bytes + kReserveBytes + kSpareBytes);
 }
 
 std::uint64_t quarantine_ceiling(const SpoolOptions& options, const SpaceInfo& space) {

@@ -69,8 +69,7 @@ class Storage {
   RecordFiles files;
   PackFiles packs{fs, keyring.namer(), options.short_name_bytes};
   PackRepairs repairs{life};
-  ChunkCache lookups;  // for every reader that is not a target
-  ShortNameCache short_names;
+  ChunkCache lookups;                     // for every reader that is not a target
   std::atomic<bool> commit_waits{false};  // for a free segment
   const std::unique_ptr<Journal> journal;
   std::shared_ptr<TimeSource> times;  // may be null

@@ -434,6 +434,11 @@ TEST(Page, Repairs_WarnOfAFailingDisk_InEveryView) {
   ApplianceStatus status = healthy();
   status.spool.relinked_names = 480;
   EXPECT_EQ(attentions(status).at(0).problem, "the spool has restored 480 missing file names");
+  status.spool.relinked_names = 0;
+  status.spool.index_was_damaged = true;
+  EXPECT_EQ(attentions(status).at(0).problem, "the spool has rebuilt its damaged index");
+  status.spool.index_was_damaged = false;
+  status.spool.relinked_names = 480;
   status.spool.repaired_packs = 1;
   const Json answer = status_answer(status);
   EXPECT_EQ(answer["attention"].list().at(0)["code"].text(), "spool_repaired");

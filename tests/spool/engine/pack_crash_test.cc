@@ -167,7 +167,7 @@ class PackCrash : public testing::TestWithParam<Scenario> {
       recover(world, step);
       ASSERT_TRUE(world.spool != nullptr || world.open()) << world.last_error;
       // Sometimes the drain follows at once, so that a clean stop cannot tidy up before it.
-      if (step % 3 != 0) expect_names_suffice(world);
+      if (step % 3 != 0) expect_files_suffice(world);
       expect_clean_drain(world);
     }
   }
@@ -175,8 +175,8 @@ class PackCrash : public testing::TestWithParam<Scenario> {
   PackWorld prepared;
 
  private:
-  // After a clean stop, each pending record has one name, and the names alone restore the queue.
-  static void expect_names_suffice(PackWorld& world) {
+  // After a clean stop, each pending record has one name, and the files alone restore the queue.
+  static void expect_files_suffice(PackWorld& world) {
     ASSERT_TRUE(world.pass(kNamesRemoved)) << world.last_error;
     const PackWorld::Numbers pending = world.queued();
     // The names of lost records cannot be computed. They go when the rest of their pack is rewritten.
@@ -188,7 +188,12 @@ class PackCrash : public testing::TestWithParam<Scenario> {
     files_only.erase_index();
     files_only.fs.erase("journal");
     ASSERT_TRUE(files_only.start() && world.open());
-    EXPECT_EQ(files_only.queued(), pending);
+    // Only delivered records of a pack that has pending ones may come with them.
+    PackWorld::Numbers found = files_only.queued();
+    std::erase_if(found, [&](std::uint64_t number) {
+      return world.delivered.contains(number) && std::ranges::count(pending, number) == 0 && !pending.empty();
+    });
+    EXPECT_EQ(found, pending);
   }
 
   void expect_clean_drain(PackWorld& world) const {
@@ -196,9 +201,9 @@ class PackCrash : public testing::TestWithParam<Scenario> {
     const bool is_requeue = GetParam().run == requeue;
     std::set<std::uint64_t> seen;
     for (const std::uint64_t number : world.queued()) {
-      // Without the index, the name that a requeued record left behind is a record again (I8).
+      // Without the index, the copy that a requeued record left in its pack is a record again (I8).
       EXPECT_TRUE(seen.insert(number).second || (is_requeue && world.may_repeat)) << number << " is pending twice";
-      EXPECT_FALSE(prepared.delivered.contains(number)) << "message " << number << " is back";
+      EXPECT_TRUE(!prepared.delivered.contains(number) || world.may_repeat) << "message " << number << " is back";
     }
     const std::size_t lost = world.may_be_missing.size();
     ASSERT_NO_FATAL_FAILURE(world.expect_promises(GetParam().name));

@@ -261,7 +261,7 @@ TEST_F(PackDamage, PackNameAndIndexLost_TheRecordNamesSuffice) {
   EXPECT_TRUE(stopped.fs.files("records/").empty());
 }
 
-TEST_F(PackDamage, UnreadableName_EndsARewrite_WhichIsNotRepeated) {
+TEST_F(PackDamage, UnreadableName_DoesNotRepeatARewrite) {
   ASSERT_TRUE(stopped.start() && stopped.deliver(stopped.hub, 1) == 1 && stopped.remove_names());
   const std::string name = stopped.path(1);
   stopped.fs.set_out_of_reach(name);
@@ -278,18 +278,19 @@ TEST_F(PackDamage, UnreadableName_EndsARewrite_WhichIsNotRepeated) {
   EXPECT_EQ(stopped.queued(), PackWorld::range(2, kRecords));
 }
 
-TEST_F(PackDamage, UnreadableName_HidesOnlyItsOwnRecordFromARebuild) {
+TEST_F(PackDamage, UnreadableName_HidesNoRecordFromARebuild_AndBringsNoneBack) {
   const std::string name = stopped.path(0);
   stopped.erase_index();
   stopped.fs.set_out_of_reach(name);
   ASSERT_TRUE(stopped.start()) << stopped.last_error;
-  EXPECT_EQ(stopped.queued(), PackWorld::range(2, kRecords));
+  EXPECT_EQ(stopped.queued(), PackWorld::range(1, kRecords));
   EXPECT_TRUE(stopped.has_notice("cannot be read completely"));
   stopped.drain();
 
   stopped.fs.set_out_of_reach(name, false);
   ASSERT_TRUE(stopped.restart()) << stopped.last_error;
-  EXPECT_EQ(stopped.queued(), PackWorld::range(1, 1));
+  EXPECT_TRUE(stopped.queued().empty());
+  EXPECT_TRUE(stopped.fs.files("records/").empty());
 }
 
 TEST_F(PackDamage, UnreadableName_StopsNoDelivery_AndNoOtherUnlink) {

@@ -69,6 +69,20 @@ TEST_F(SpoolNoRoom, WhatFindsNone_IsNotWrittenAgainAndAgain) {
   world_.expect_promises("after a long time without room");
 }
 
+TEST_F(SpoolNoRoom, ToNoteThatNamesAreGone_IsNotTriedAgainAndAgain) {
+  for (const std::uint64_t first : {1U, 11U}) ASSERT_TRUE(world_.open() && world_.put(first, 10) && world_.close());
+  ASSERT_TRUE(world_.open() && world_.settle_down() && world_.deliver(world_.hub) == 20);
+  ASSERT_TRUE(world_.spool->list(0, 1).ok());
+  int tries = 0;
+  leave_no_room([&](std::string_view, std::string_view path) { return path == "index.sqlite3-wal" && ++tries > 0; });
+  EXPECT_TRUE(world_.settle_down(20));
+  pass(seconds(60));
+  EXPECT_TRUE(world_.fs.files("records/").empty());
+  if (world_.options.pack) {
+    EXPECT_LE(tries, 20);
+  }
+}
+
 TEST_F(SpoolNoRoom, ToTakeATransactionBack_CostsTheReserve_AndNothingIsFiledUntilThatIsThereAgain) {
   ASSERT_TRUE(world_.open());
   pass(seconds(2));

@@ -119,6 +119,7 @@ TEST_P(Retention, Expiry_DropsOnlyOldRecordsOfItsRoute_InFilesAndInTheJournal) {
   EXPECT_EQ(device.spool->status().in_journal, 5U);
   ASSERT_TRUE(device.pass(2500ms));
   EXPECT_EQ(device.queued(), (Numbers{6, 7, 8, 15}));
+  ASSERT_TRUE(device.remove_names());
   EXPECT_EQ(device.names().size(), 3U);
 
   const std::vector<DroppedRecords> dropped = device.spool->take_dropped();

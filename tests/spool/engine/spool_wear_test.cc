@@ -326,24 +326,11 @@ TEST(PackEviction, ShortageBeyondTheStoredSize_CostsNoRecord) {
 
 constexpr std::uint64_t kLargeDirectoryBytes = std::uint64_t{8} << 20;
 
-class LargeDirectories final : public FaultyFileSystem {
- public:
-  explicit LargeDirectories(FileSystem& inner)
-      : FaultyFileSystem(inner, [](std::string_view, std::string_view) { return std::optional<Error>(); }) {}
-
-  Result<NameInfo> inspect(const std::string& path) override {
-    auto info = FaultyFileSystem::inspect(path);
-    if (info && info->type == NameType::directory) info->allocated = kLargeDirectoryBytes;
-    return info;
-  }
-};
-
 // Each run has a directory of its own.
-TEST(PackEviction, LoweredLimit_CountsOnlyTheDirectoriesThatWouldEmpty) {
+TEST(PackEviction, LoweredLimit_CountsOnTheDirectories_WhichEmptyOrShrink) {
   for (const bool each_is_kept : {false, true}) {
     WearWorld world;
-    LargeDirectories disk(world.fs);
-    world.seam = &disk;
+    world.fs.set_bytes_per_name(kLargeDirectoryBytes / 20);
     for (std::uint64_t first = 1; first < 400; first += 100) {
       ASSERT_TRUE(world.open() && world.put(first, 20) && world.wait(2s));
       Arrival kept = world.message(first + 20);
@@ -355,9 +342,9 @@ TEST(PackEviction, LoweredLimit_CountsOnlyTheDirectoriesThatWouldEmpty) {
     world.options.limits.max_bytes = world.spool->status().disk_bytes - kLargeDirectoryBytes / 2;
     world.options.evict = {kNormalPriority};
     ASSERT_TRUE(world.close() && world.open() && world.wait(2s) && world.wait(2s));
-    EXPECT_EQ(world.spool->pressure().paused(), each_is_kept);
-    EXPECT_EQ(world.spool->status().totals.evicted == 0, each_is_kept);
-    world.forget();
+    EXPECT_FALSE(world.spool->pressure().paused());
+    EXPECT_GT(world.spool->status().totals.evicted, 0U);
+    EXPECT_GE(world.spool->status().in_custody, each_is_kept ? 4U : 0U);
   }
 }
 

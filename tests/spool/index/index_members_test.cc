@@ -53,17 +53,18 @@ class RecordModel {
     for (const auto& [target, sequence] : change.settled) {
       if (is(sequence, MemberState::live)) std::erase(entries_[sequence].record.waiting, target);
     }
-    for (const auto& sequences : {change.left, change.entombed}) {
-      for (const Sequence sequence : sequences)
-        entries_[sequence].state = std::max(entries_[sequence].state, MemberState::named);
+    for (const Sequence sequence : change.left) leave(sequence, false);
+    for (const Sequence sequence : change.entombed) leave(sequence, true);
+    for (const Sequence sequence : change.unlinked) {
+      if (frames_.contains(sequence)) frames_[sequence] = true;
     }
-    for (const auto& named : change.unlinked_names) unlink(named.first, true);
-    for (const Sequence sequence : change.unlinked) unlink(sequence, false);
-    std::erase_if(entries_, [&](const auto& entry) {
-      return entry.second.state == MemberState::unlinked && entry.first < change.forget_tombstones_below;
-    });
+    for (const auto& [key, names] : change.pack_names) names_[key] = names;
+    const auto is_old = [&](Sequence sequence) { return sequence < change.forget_tombstones_below; };
+    std::erase_if(entries_,
+                  [&](const auto& one) { return one.second.state != MemberState::live && is_old(one.first); });
+    std::erase_if(frames_, [&](const auto& one) { return one.second && is_old(one.first); });
     for (const PackKey& key : change.packs_removed) {
-      if (names_of(key).count == 0) inexact_.erase(key);
+      if (select([&](auto& record) { return key_of(record) == key; }).empty()) names_.erase(key);
     }
   }
 
@@ -98,10 +99,9 @@ class RecordModel {
     change.left = some(60);
     change.entombed = some(10);
     change.unlinked = some(20);
-    for (const Sequence sequence : some(80))
-      change.unlinked_names.emplace_back(sequence, short_name_value(id_of(sequence)));
     if (dice.percent(40)) change.forget_tombstones_below = kFirst + dice.below(kSpan);
-    for (const auto& pack : inexact_) {
+    for (const auto& pack : names_) {
+      if (dice.percent(20)) change.pack_names.emplace_back(pack.first, ShortNames{dice.below(99), dice.roll()});
       if (dice.percent(20)) change.packs_removed.push_back(pack.first);
     }
     return change;
@@ -112,7 +112,8 @@ class RecordModel {
       const auto found = *index.find(sequence);
       ASSERT_EQ(found.has_value(), is(sequence, MemberState::live)) << sequence;
       ASSERT_TRUE(!found || same_with_position(*found, entries_.at(sequence).record)) << sequence;
-      ASSERT_EQ(*index.is_tombstone(sequence), !found && entries_.contains(sequence)) << sequence;
+      ASSERT_EQ(*index.is_tombstone(sequence), (!found && entries_.contains(sequence)) || frames_.contains(sequence))
+          << sequence;
     }
     EXPECT_GE(*index.highest_sequence(), entries_.empty() ? 0 : entries_.rbegin()->first);
     expect_pages(index, 0, SIZE_MAX);
@@ -146,42 +147,32 @@ class RecordModel {
   void file(IndexedRecord record) {
     std::ranges::sort(record.waiting);
     if (record.packed.is_member()) {
+      const bool stays =
+          entries_.contains(record.sequence) && key_of(entries_[record.sequence].record) == key_of(record);
+      ShortNames& names = names_[key_of(record)];
+      if (!stays && record.id != RecordId{}) names.add({1, short_name_value(record.id)});
       record.id = {};
       record.packed.pack_bytes = record.packed.pack_members = 0;
-      inexact_.try_emplace(key_of(record), false);
     }
+    frames_.erase(record.sequence);
     entries_[record.sequence] = {record};
   }
 
-  void unlink(Sequence sequence, bool with_name) {
-    if (!is(sequence, MemberState::named)) return;
-    Entry& entry = entries_[sequence];
-    entry.state = MemberState::unlinked;
-    if (!with_name && !is_frame(entry.record)) inexact_[key_of(entry.record)] = true;
+  void leave(Sequence sequence, bool has_a_file) {
+    const auto entry = entries_.find(sequence);
+    const bool is_member = entry != entries_.end() && !is_frame(entry->second.record);
+    if (is_member) entry->second.state = MemberState::removed;
+    if (!is_member) entries_.erase(sequence);
+    if (!is_member || has_a_file) frames_.try_emplace(sequence, false);
   }
 
-  Records select(const Filter& filter, Sequence after = 0, std::size_t limit = SIZE_MAX,
-                 MemberState state = MemberState::live) const {
+  Records select(const Filter& filter, Sequence after = 0, std::size_t limit = SIZE_MAX) const {
     Records records;
     for (const auto& [sequence, entry] : entries_) {
-      if (entry.state == state && sequence > after && records.size() < limit && filter(entry.record))
+      if (entry.state == MemberState::live && sequence > after && records.size() < limit && filter(entry.record))
         records.push_back(entry.record);
     }
     return records;
-  }
-
-  // With the id 0: of the whole directory.
-  ShortNames names_of(const PackKey& key) const {
-    ShortNames names;
-    for (const auto& [sequence, entry] : entries_) {
-      const PackKey own = key_of(entry.record);
-      if (entry.state == MemberState::unlinked || own.id == 0 || own.directory != key.directory) continue;
-      if (key.id != 0 && own.id != key.id) continue;
-      ++names.count;
-      if (inexact_.at(own)) names.checksum.reset();
-      if (names.checksum) *names.checksum ^= short_name_value(id_of(sequence));
-    }
-    return names;
   }
 
   void expect_pages(Index& index, Sequence after, std::size_t limit) const {
@@ -195,11 +186,8 @@ class RecordModel {
                                        whole, whole));
       }
     }
-    const auto place = [](const auto& row) { return std::tie(row.sequence, row.packed); };
-    const Records named = select(std::not_fn(is_frame), after, limit, MemberState::named);
-    EXPECT_TRUE(std::ranges::equal(*index.members_to_unlink(after, limit), named, {}, place, place));
-    EXPECT_EQ(index.tombstones_to_unlink(after, limit)->size(),
-              select(is_frame, after, limit, MemberState::named).size());
+    const auto waiting = std::ranges::count_if(frames_, [&](auto& one) { return one.first > after && !one.second; });
+    EXPECT_EQ(index.tombstones_to_unlink(after, limit)->size(), std::min(static_cast<std::size_t>(waiting), limit));
   }
 
   void expect_waiting(Index& index) const {
@@ -218,21 +206,20 @@ class RecordModel {
   }
 
   void expect_packs(Index& index) const {
-    PackTotals totals{.packs = inexact_.size()};
-    for (const auto& pack : inexact_) {
+    PackTotals totals{.packs = names_.size()};
+    for (const auto& pack : names_) {
       const Records live = select([&](auto& record) { return key_of(record) == pack.first; });
-      const ShortNames names = names_of(pack.first);
       EXPECT_TRUE(equal(*index.live_members(pack.first), live));
       const auto found = *index.find_pack(pack.first);
       ASSERT_TRUE(found);
-      EXPECT_EQ(found->names, names);
+      EXPECT_EQ(found->names, pack.second);
       totals.live_members += live.size();
-      totals.unnamed += names.count == 0 ? 1U : 0U;
       ++(live.empty() ? totals.leaving : totals.partly_removed);
     }
     totals.leaving_bytes = totals.leaving * kTestPackBytes;
+    totals.adoptable_members = index.pack_totals().adoptable_members;
+    EXPECT_GE(totals.adoptable_members, totals.live_members);
     EXPECT_EQ(index.pack_totals(), totals);
-    EXPECT_EQ(index.unnamed_packs(SIZE_MAX)->size(), totals.unnamed);
     std::uint64_t bytes = totals.partly_removed * kTestPackBytes;
     const Records frames = select(is_frame);
     for (const IndexedRecord& frame : frames) bytes += allocated(frame.size);
@@ -240,10 +227,9 @@ class RecordModel {
     EXPECT_EQ(index.records(), frames.size() + totals.live_members);
     EXPECT_EQ(index.packs_in(0)->size() + index.packs_in(kDirectorySequences)->size(), totals.packs);
     for (const Sequence directory : {Sequence{0}, kDirectorySequences}) {
-      EXPECT_EQ(*index.short_names(directory), names_of({directory, 0}));
-      const auto next = inexact_.lower_bound({directory, 0});
+      const auto next = names_.lower_bound({directory, 0});
       EXPECT_EQ(*index.next_pack_directory(directory),
-                next == inexact_.end() ? std::nullopt : std::optional(next->first.directory));
+                next == names_.end() ? std::nullopt : std::optional(next->first.directory));
       const Records expected = select([&](auto& record) {
         return !is_frame(record) && key_of(record).directory == directory && record.waiting.size() < 2;
       });
@@ -253,7 +239,8 @@ class RecordModel {
   }
 
   std::map<Sequence, Entry> entries_;
-  std::map<PackKey, bool> inexact_;  // of every known pack: a name was unlinked without its value
+  std::map<Sequence, bool> frames_;      // their tombstones: whether the unlink is durable
+  std::map<PackKey, ShortNames> names_;  // of every known pack
 };
 
 TEST(IndexMembers, RandomChanges_MatchTheModel) {
@@ -356,20 +343,26 @@ TEST(IndexMembers, Pack_IsCountedWhole_AndOutlastsItsNames) {
   const auto apply = [&](const IndexChange& change) { return index->apply(change, Durability::lazy).ok(); };
   ASSERT_TRUE(apply(filing_of_pack(1, 7)) && apply(leaving_of(2, 1024)));
   EXPECT_EQ(index->file_bytes(), kTestPackBytes);
-  ASSERT_TRUE(apply(
-      {.left = {1}, .unlinked = leaving_of(2, 1024).left, .forget_tombstones_below = 500, .packs_removed = {{0, 7}}}));
+  ASSERT_TRUE(apply({.packs_removed = {{0, 7}}}));
+  ASSERT_TRUE(apply({.left = {1}, .forget_tombstones_below = 500}));
   EXPECT_EQ(index->file_bytes(), 0U);
   EXPECT_EQ(index->pack_totals().leaving_bytes, kTestPackBytes);
-  EXPECT_TRUE(index->unnamed_packs(9)->empty());
-  EXPECT_EQ(*index->short_names(0), (ShortNames{1, std::nullopt}));
-  EXPECT_TRUE(*index->is_tombstone(1)) << "it has a name";
+  EXPECT_EQ(index->packs_in(0)->at(0).names.count, 1024U);
   EXPECT_FALSE(*index->is_tombstone(499));
   EXPECT_TRUE(*index->is_tombstone(500)) << "the journal has it";
-  ASSERT_TRUE(apply({.unlinked = {1}}));
-  EXPECT_EQ(*index->short_names(0), ShortNames{});
-  EXPECT_EQ(index->unnamed_packs(9)->size(), 1U);
   ASSERT_TRUE(apply({.packs_removed = {{0, 7}}}));
   EXPECT_EQ(index->pack_totals(), PackTotals{});
+}
+
+TEST(IndexMembers, Pack_WithAWithdrawnMember_StaysDueForARewrite) {
+  SimulatedFileSystem fs;
+  const auto index = must_open(fs);
+  const auto apply = [&](const IndexChange& change) { return index->apply(change, Durability::lazy).ok(); };
+  const auto due = [&] { return index->packs_to_rewrite({.withdrawn_settled_until = 1h}, 9)->size(); };
+  ASSERT_TRUE(apply(filing_of_pack(1, 7)) && apply(leaving_of(1, 5)));
+  EXPECT_EQ(due(), 0U);
+  ASSERT_TRUE(apply({.left = {6}, .withdrawn = true}) && apply({.filed = {member_of(9, 7, 8)}, .left = {7}}));
+  EXPECT_EQ(due(), 1U);
 }
 
 TEST(IndexMembers, PartlyRemovedPack_IsDueForARewrite_WhenIdleOrWhenThatFreesHalf) {
@@ -377,7 +370,7 @@ TEST(IndexMembers, PartlyRemovedPack_IsDueForARewrite_WhenIdleOrWhenThatFreesHal
   const auto index = must_open(fs);
   const auto apply = [&](const IndexChange& change) { return index->apply(change, Durability::lazy).ok(); };
   const auto due = [&](Nanoseconds until, bool is_short) {
-    return index->packs_to_rewrite(until, is_short, 9)->size();
+    return index->packs_to_rewrite({.settled_until = until, .frees_half = is_short}, 9)->size();
   };
   ASSERT_TRUE(apply(filing_of_pack(1, 7)));
   EXPECT_EQ(due(99h, true), 0U);
@@ -420,7 +413,8 @@ double closed_bytes_per_reading(bool with_ids) {
     EXPECT_TRUE(index->apply(change, Durability::lazy).ok());
   }
   EXPECT_TRUE(index->close().ok());
-  const double bytes = static_cast<double>(index->disk_bytes()) / kReadings;
+  EXPECT_LE(index->disk_bytes(), fs.bytes(kPath).size() + kSpareBytes);
+  const double bytes = static_cast<double>(fs.bytes(kPath).size()) / kReadings;
   std::cout << bytes << " bytes per reading\n";
   return bytes;
 }

@@ -6,6 +6,7 @@
 
 #include <set>
 
+#include "spool/sqlite/wal_renewal.h"
 #include "tests/support/sim/simulated_file_system.h"
 #include "tests/support/temporary_directory.h"
 
@@ -85,8 +86,29 @@ TEST(Database, OnARealDisk_WhatWasCommittedIsThereAtTheNextOpen) {
     EXPECT_EQ(transactions(*database), 310u);
     ASSERT_TRUE(database->close().ok());
   }
-  EXPECT_EQ((*fs)->inspect(kWal)->size, 0u);
+  const Bytes wal = *read_file(**fs, kWal, 512 << 10);
+  EXPECT_TRUE(all_zero(ByteView(wal).first(32))) << "it keeps some blocks, but no header";
   EXPECT_EQ((*fs)->inspect(kPath)->mode, 0600u);
+}
+
+TEST(Database, WalThatIsOnlyInTheCache_IsMadeDurableByTheNextOpen_OnAFullDiskToo) {
+  for (const bool is_full : {false, true}) {
+    SimulatedFileSystem fs;
+    {
+      const auto database = must_open(fs);
+      ASSERT_TRUE(make_table(*database).ok() && transact(*database, 0, Durability::durable).ok());
+      fs.observe([&](std::uint64_t step, std::string_view verb, std::string_view) {
+        if (verb == "sync") fs.fail_at(step, {FaultKind::io});
+      });
+      ASSERT_FALSE(transact(*database, 1, Durability::durable).ok());
+      fs.observe({});
+    }
+    fs.restart_without_power_loss();
+    ASSERT_NE(fs.medium_bytes(kWal), fs.bytes(kWal));
+    if (is_full) fs.set_capacity(0, 100);
+    ASSERT_TRUE(renew_wal(fs, kPath).ok());
+    EXPECT_EQ(fs.medium_bytes(kWal), fs.bytes(kWal));
+  }
 }
 
 TEST(Database, Rollback_LeavesNothing) {

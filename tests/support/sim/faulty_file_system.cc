@@ -28,6 +28,9 @@ class FaultyFile : public File {
   Result<void> truncate(std::uint64_t size) override {
     return through(gate_, "truncate", path_, [&] { return inner_->truncate(size); });
   }
+  Result<void> preallocate(std::uint64_t size) override {
+    return through(gate_, "preallocate", path_, [&] { return inner_->preallocate(size); });
+  }
   Result<void> sync() override {
     return through(gate_, "sync", path_, [&] { return inner_->sync(); });
   }

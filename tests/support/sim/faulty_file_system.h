@@ -11,7 +11,7 @@ namespace holdfast {
 
 // Asked before every call of the FileSystem and its files, by whichever thread makes it: the error to return instead,
 // or nothing. Verbs: open, make_directory, remove, remove_directory, rename, inspect, list, sync_directory,
-// sync_all, space, lock; read, write, size, truncate, sync; of a Directory: link, remove, inspect.
+// sync_all, space, lock; read, write, size, truncate, preallocate, sync; of a Directory: link, remove, inspect.
 using Gate = std::function<std::optional<Error>(std::string_view verb, std::string_view path)>;
 
 class FaultyFileSystem : public FileSystem {

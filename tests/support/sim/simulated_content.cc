@@ -128,6 +128,11 @@ PagePtr SimulatedContent::page(From from, std::uint64_t index) const {
 }
 
 std::uint64_t SimulatedContent::new_blocks(std::uint64_t offset, std::uint64_t length) const {
+  const std::uint64_t from = std::max(offset, preallocated_ * kPageSize);
+  return from < offset + length ? holes(from, offset + length - from) : 0;
+}
+
+std::uint64_t SimulatedContent::holes(std::uint64_t offset, std::uint64_t length) const {
   std::uint64_t count = 0;
   each_piece(offset, length, [&](std::uint64_t index, std::size_t, std::size_t, std::size_t) {
     if (cached(index) == nullptr) ++count;
@@ -159,6 +164,7 @@ void SimulatedContent::put(std::uint64_t index, PagePtr page) {
   PagePtr& place = pages_[index];
   if (place) --blocks_;
   if (page) ++blocks_;
+  if (index < preallocated_) unwritten_ = unwritten_ + (place ? 1U : 0U) - (page ? 1U : 0U);
   place = std::move(page);
 }
 
@@ -190,7 +196,17 @@ void SimulatedContent::write(std::uint64_t offset, ByteView bytes) {
   resize(std::max(size_, offset + bytes.size()));
 }
 
+void SimulatedContent::set_preallocated(std::uint64_t pages) {
+  unwritten_ = holes(0, pages * kPageSize);
+  preallocated_ = pages;
+}
+
+void SimulatedContent::preallocate(std::uint64_t pages) {
+  if (pages > preallocated_) set_preallocated(pages);
+}
+
 void SimulatedContent::truncate(std::uint64_t size) {
+  if (size <= size_ && pages_for(size) < preallocated_) set_preallocated(pages_for(size));
   if (size < size_) {
     const std::uint64_t kept = pages_for(size);
     bad_blocks_.erase(bad_blocks_.lower_bound(kept), bad_blocks_.end());

@@ -47,15 +47,18 @@ class SimulatedContent {
  public:
   std::uint64_t size() const { return size_; }
   std::uint64_t medium_size() const { return medium_size_; }
-  std::uint64_t blocks() const { return blocks_; }  // allocated, of kPageSize
+  std::uint64_t blocks() const { return blocks_ + unwritten_; }  // allocated, of kPageSize
   bool unsynced() const { return !unsynced_.empty() || size_ != medium_size_ || !earlier_sizes_.empty(); }
-  // How many blocks a write there would add.
+  // How many blocks a write there would add, and how many of those it covers were never written.
   std::uint64_t new_blocks(std::uint64_t offset, std::uint64_t length) const;
+  std::uint64_t holes(std::uint64_t offset, std::uint64_t length) const;
 
   enum class From : std::uint8_t { cache, direct, medium };
   std::size_t read(From from, std::uint64_t offset, std::span<std::uint8_t> out) const;
   void write(std::uint64_t offset, ByteView bytes);
   void truncate(std::uint64_t size);
+  // The first `pages` count as allocated, whether they were written or not. A power cut does not undo it.
+  void preallocate(std::uint64_t pages);
 
   void sync();
   // The pages become clean without being on the medium; with `dice`, half of them are on it.
@@ -88,12 +91,14 @@ class SimulatedContent {
   void replace(std::uint64_t index, PagePtr page);
   void resize(std::uint64_t size);
   void trim_tail();
+  void set_preallocated(std::uint64_t pages);
   template <typename Change>  // PagePtr(const PagePtr&)
   void change_all_states(std::uint64_t index, Change change);
 
   std::vector<PagePtr> pages_;  // the cache; may be shorter than the size says
   std::uint64_t size_ = 0;
   std::uint64_t blocks_ = 0;
+  std::uint64_t preallocated_ = 0, unwritten_ = 0;  // pages, and the holes among them
   std::map<std::uint64_t, Unsynced> unsynced_;
   std::uint64_t medium_size_ = 0;
   std::vector<std::uint64_t> earlier_sizes_;

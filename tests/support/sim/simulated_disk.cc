@@ -27,7 +27,7 @@ bool strikes(FaultKind kind, const Call& call) {
       return call.nature == Nature::writes && call.length > 1;
     case FaultKind::full:
       return call.nature == Nature::makes || (call.nature == Nature::writes && call.written != nullptr &&
-                                              call.written->content.new_blocks(call.offset, call.length) > 0);
+                                              call.written->content.holes(call.offset, call.length) > 0);
   }
   return false;
 }
@@ -199,16 +199,16 @@ void SimulatedDisk::truncate(const NodePtr& node, std::uint64_t size) {
   note_unsynced(node);
 }
 
-void SimulatedDisk::rename(const Place& from, const Place& to) {
+void SimulatedDisk::rename(const Place& from, const Place& to, Rename rename) {
   const NodePtr node = from.node();
   const NodePtr replaced = to.node();
   ++operation;
-  const bool both = node->type == NameType::directory;
+  const bool swaps = rename == Rename::exchange, both = node->type == NameType::directory;
   set_name(*to.directory, to.name, {operation, node, both ? from.directory : nullptr, from.name});
-  set_name(*from.directory, from.name, {operation, nullptr, to.directory, to.name});
+  set_name(*from.directory, from.name, {operation, swaps ? replaced : nullptr, to.directory, to.name});
   note_unsynced(to.directory);
   note_unsynced(from.directory);
-  if (replaced) unname(replaced);
+  if (replaced && !swaps) unname(replaced);
 }
 
 void SimulatedDisk::sync_all() {
@@ -293,6 +293,7 @@ std::shared_ptr<SimulatedDisk> SimulatedDisk::copy() const {
   twin->counts = counts;
   twin->trace = trace;
   twin->trace_hash = trace_hash;
+  twin->bytes_per_name = bytes_per_name;
   twin->block_capacity = block_capacity;
   twin->inode_capacity = inode_capacity;
   twin->out_of_reach = out_of_reach;

@@ -73,7 +73,7 @@ class SimulatedDisk {
   void release(const NodePtr& node);  // a handle has gone
   void write(const NodePtr& node, std::uint64_t offset, ByteView bytes);
   void truncate(const NodePtr& node, std::uint64_t size);
-  void rename(const Place& from, const Place& to);
+  void rename(const Place& from, const Place& to, Rename rename);
   void sync_all();
   void fail_sync_all(Dice* partly);
   void end_life(LossPlan* plan);  // null: the power stays on
@@ -104,6 +104,7 @@ class SimulatedDisk {
   std::uint64_t blocks_used = 0;
   std::uint64_t inodes_used = 1;
   std::set<std::string> out_of_reach;
+  std::uint64_t bytes_per_name = 0;
   bool read_only = false;
   bool direct_reads = true;
   bool tears_blocks = true;

@@ -80,6 +80,18 @@ class SimulatedFile : public File {
     });
   }
 
+  Result<void> preallocate(std::uint64_t size) override {
+    const auto missing = [&] { return node_->content.new_blocks(0, size); };
+    if (const std::lock_guard guard(disk_->mutex); missing() == 0) return {};
+    const Call call{"preallocate", path_, Nature::makes, nullptr, size, 0};
+    return disk_->take(call, life_, [&](const MaybeFault&) -> Result<void> {
+      if (disk_->read_only || missing() > disk_->free_blocks()) return failed(call, ErrorKind::full, "no space");
+      disk_->blocks_used += missing();
+      node_->content.preallocate(allocated(size) / kPageSize);
+      return {};
+    });
+  }
+
   Result<void> sync() override {
     const Call call{"sync", path_, Nature::syncs};
     return disk_->take(call, life_, [&](const MaybeFault& fault) -> Result<void> {
@@ -187,7 +199,8 @@ std::optional<Error> rename_refused(const Call& call, const Place& from, const P
   const NodePtr node = from.node();
   const NodePtr replaced = to.node();
   if (!node) return failed(call, ErrorKind::not_found, "no such file or directory");
-  if (!replaced) return std::nullopt;
+  if (rename == Rename::exchange && !replaced) return failed(call, ErrorKind::not_found, "no such file or directory");
+  if (!replaced || rename == Rename::exchange) return std::nullopt;
   if (rename == Rename::no_replace) return failed(call, ErrorKind::exists, "the new name exists");
   const bool directory = node->type == NameType::directory;
   if (directory != (replaced->type == NameType::directory)) {
@@ -277,7 +290,7 @@ Result<void> SimulatedFileSystem::rename(const std::string& from, const std::str
     if (old_place->node() == new_place->node()) return {};
     if (to.starts_with(from + "/")) return failed(call, ErrorKind::io, "into itself");
     if (disk_->read_only) return failed(call, ErrorKind::full, "the file system is read-only");
-    disk_->rename(*old_place, *new_place);
+    disk_->rename(*old_place, *new_place, rename);
     return {};
   });
 }
@@ -300,7 +313,8 @@ Result<NameInfo> SimulatedFileSystem::inspect(const std::string& path) {
     const auto node = disk_->find(call, path);
     if (!node.ok()) return node.error();
     const Node& it = **node;
-    return NameInfo{it.type, it.content.size(), it.content.blocks() * kPageSize, it.mode, it.ours};
+    const std::uint64_t bytes = it.content.blocks() * kPageSize + allocated(it.most_names * disk_->bytes_per_name);
+    return NameInfo{it.type, it.content.size(), bytes, it.mode, it.ours, it.links};
   });
 }
 

@@ -100,6 +100,8 @@ class SimulatedFileSystem : public FileSystem {
 
   // --- What kind of disk
   void set_capacity(std::uint64_t bytes, std::uint64_t inodes);  // as large as you like at first; blocks of 4 KiB
+  // A directory then shows the size of the most names that it has had, as on ext4. It takes none of the capacity.
+  void set_bytes_per_name(std::uint64_t bytes);
   void set_read_only(bool on);
   void set_direct_reads(bool on);  // off: read_direct is `unavailable`
   void set_tears_blocks(bool on);  // off: a lost block is never garbage as a whole

@@ -171,6 +171,11 @@ void SimulatedFileSystem::restore(const SimulatedFileSystem& from) {
 
 // --- What kind of disk
 
+void SimulatedFileSystem::set_bytes_per_name(std::uint64_t bytes) {
+  const std::lock_guard lock(disk_->mutex);
+  disk_->bytes_per_name = bytes;
+}
+
 void SimulatedFileSystem::set_capacity(std::uint64_t bytes, std::uint64_t inodes) {
   const Guard guard(disk_->mutex);
   disk_->block_capacity = bytes / kPageSize;

@@ -1,5 +1,6 @@
 #include "tests/support/sim/simulated_names.h"
 
+#include <algorithm>
 #include <limits>
 
 namespace holdfast {
@@ -37,6 +38,7 @@ NodePtr make_node(NameType type) {
 void set_name(Node& directory, const std::string& name, NameState state) {
   Name& entry = directory.names[name];
   entry.now = state.node;
+  directory.most_names = std::max(directory.most_names, directory.names.size());
   entry.unsynced.push_back(std::move(state));
   directory.unsynced_names.insert(name);
 }

@@ -41,6 +41,7 @@ struct Node {
   std::map<std::string, Name, std::less<>> names;
   std::set<std::string> unsynced_names;
   unsigned links = 0;  // names in the cache: hard links, or a rename that a power cut left half done
+  std::size_t most_names = 0;  // that a directory has had
   unsigned handles = 0;
   bool locked = false;
   bool noted = false;  // among those that may have something unsynced
