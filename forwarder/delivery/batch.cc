@@ -222,14 +222,8 @@ void Batch::report(std::size_t place, const Outcome& outcome, Nanoseconds now) {
     blame_.record_quarantined(entry.attempt);
   } else if (was_not_tried || (holds_target && backlog_.sends_objects())) {
     blame_.record_unsent(entry.attempt);
-  } else if (is_partial) {
-    blame_.record_partly_delivered(entry.attempt, outcome, now);
-  } else if (holds_target) {
-    entry.is_charged = blame_.record_unanswered(entry.attempt, entries_.size() == 1, outcome.state, now);
-  } else if (entry.attempt.refuses_subject) {
-    blame_.record_subject_refused(entry.attempt, outcome, now);
   } else {
-    blame_.record_refused(entry.attempt, outcome, now);
+    entry.is_charged = blame_.record_failed(entry.attempt, outcome, entries_.size() == 1, now);
   }
   scheduler_.reconsider();
 }

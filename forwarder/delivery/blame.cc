@@ -24,7 +24,6 @@ constexpr std::uint32_t kOtherFailuresOfOldest = 3;
 constexpr std::uint32_t kUnreadBackoffFactor = 3;
 constexpr std::uint32_t kMostPassedRecords = 1024;   // about as many as are tracked singly (D8)
 constexpr std::uint32_t kMostPassedRepeats = 16384;  // the requests of five seconds, on a fast link
-constexpr std::uint32_t kLanesOfAFailingSite = 16;   // then only the lane of the whole site is held
 
 const char* code_for_status(const Outcome& outcome) {
   if (outcome.kind == OutcomeKind::rejected) return kRejectedUnproven;
@@ -37,6 +36,15 @@ std::string lane_name(const DueRecord& record, const Outcome& outcome, bool is_c
   if (is_cut || scope_of(outcome) == FailureScope::size) name = size_lane(record);
   if (scope_of(outcome) == FailureScope::site) name = site_lane(record);
   return name.empty() ? subject_lane(record) : name;
+}
+
+bool has_no_response(const Outcome& outcome) {
+  return outcome.state == std::string_view("no_answer");
+}
+
+// A failure of one of a gateway's targets says nothing about the link or about other subjects.
+std::string refused_lane(const DueRecord& record, const Outcome& outcome) {
+  return lane_name(record, outcome, has_no_response(outcome) && outcome.scope != FailureScope::hub_target);
 }
 
 }  // namespace
@@ -172,7 +180,7 @@ void Blame::record_unsent(const SendAttempt& attempt) {
 }
 
 // Returns the record with this failure counted. The failure of a lane's test is charged to that lane too.
-TrackedRecord Blame::charge(const SendAttempt& attempt, const Outcome& outcome, Nanoseconds now) {
+TrackedRecord Blame::charge(const SendAttempt& attempt, const Outcome& outcome, bool is_strike, Nanoseconds now) {
   TrackedRecord pending = *attempt.pending;
   if (Lane* lane = end_attempt(attempt)) {
     lane->is_proven = lane->is_proven || (lane->pause.is_active() && accepted_ > lane->accepted_before);
@@ -189,8 +197,7 @@ TrackedRecord Blame::charge(const SendAttempt& attempt, const Outcome& outcome, 
   const bool is_rejection = outcome.kind == OutcomeKind::rejected;
   Failures& failures = pending.failures;
   // Many records that fail again cost more than one, so their waits grow faster.
-  if (failures.others_accepted(accepted_beside(pending)) && !attempt.tests_lane && !is_rejection)
-    failures.strikes += failures.strikes > 0 && streak_.several_failed ? 2 : 1;
+  if (is_strike) failures.strikes += failures.strikes > 0 && streak_.several_failed ? 2 : 1;
   if (is_rejection) streak_.rejected_cost += attempt.cost;
   if (is_rejection && failures.rejections == 0) ++streak_.rejected;
   // The repeats of an earlier run come before this run's first acceptance.
@@ -271,17 +278,6 @@ void Blame::make_dormant(const DueRecord& record) {
   if (lane != backlog_.lanes().end()) backlog_.make_dormant(lane, lane->second.test_at());
 }
 
-// For a failed first attempt at a hub. Returns whether the record's own lane may still be held. With keep_order each
-// subject stops at its first failure, so the site needs no lane.
-bool Blame::blame_site(const DueRecord& record, const std::string& lane, const Outcome& outcome, bool lacks_patience,
-                       Nanoseconds now) {
-  if (backlog_.window().keep_order || (outcome.kind == OutcomeKind::rejected && !lacks_patience)) return true;
-  const std::uint32_t lanes = sites_.count_lane(record, lane);
-  if (lanes > (lacks_patience && !is_urgent(record) ? 1 : std::max(kLanesOfAFailingSite, patience())))
-    hold(site_lane(record), retry(outcome.state), now);
-  return lanes <= kLanesOfAFailingSite;
-}
-
 // Records of a lane that the target has named count as one.
 void Blame::doubt(const SendAttempt& attempt, const std::string& held_lane, Nanoseconds now) {
   const Sequence sequence = attempt.pending->record.sequence;
@@ -303,49 +299,91 @@ std::uint32_t Blame::patience() const {
   return link_.is_metered() ? std::min(patience_, kMostMeteredPatience) : patience_;
 }
 
-// Counts a failed first attempt.
-bool Blame::loses_patience(const std::string& lane) {
-  if (streak_.new_failed++ == 0) streak_.first_new_lane = lane;
-  streak_.several_new_lanes = streak_.several_new_lanes || lane != streak_.first_new_lane;
-  if (streak_.new_failed < patience()) return false;
-  streak_.lost_patience = true;
-  return true;
+FailureKind Blame::kind_of(const SendAttempt& attempt, const Outcome& outcome) const {
+  // With keep_order, later records must not reach the failing target first.
+  if (outcome.partly_delivered && !backlog_.window().keep_order) return FailureKind::partly_delivered;
+  if (outcome.kind == OutcomeKind::hold_target) return FailureKind::of_target;
+  if (outcome.kind == OutcomeKind::rejected) return FailureKind::rejected;
+  if (outcome.kind != OutcomeKind::hold_lane) return FailureKind::retry;
+  const Lane* own = attempt.refuses_subject ? backlog_.lane_of(attempt.pending->record) : nullptr;
+  return attempt.refuses_subject && (own == nullptr || !own->partial) ? FailureKind::of_subject : FailureKind::of_lane;
 }
 
-void Blame::record_refused(const SendAttempt& attempt, const Outcome& outcome, Nanoseconds now) {
-  if (backlog_.put_back_if_joined(*attempt.pending)) return (void)end_attempt(attempt);
-  const bool is_new = !attempt.pending->parked, was_untried = attempt.pending->is_untried();
-  // A failure of one of a gateway's targets says nothing about the link or about other subjects.
-  const bool is_of_one_route = outcome.scope == FailureScope::hub_target;
-  const bool is_cut = outcome.state == std::string_view("no_answer") && !is_of_one_route;
-  const bool names_lane = outcome.kind == OutcomeKind::hold_lane, keeps_order = backlog_.window().keep_order;
-  TrackedRecord pending = charge(attempt, outcome, now);
-  const std::string lane = lane_name(pending.record, outcome, is_cut);
-  doubt(attempt, names_lane ? lane : std::string(), now);
+FailureEvidence Blame::gather_evidence(const SendAttempt& attempt, const Outcome& outcome, bool was_alone) const {
+  const TrackedRecord& pending = *attempt.pending;
+  const std::string lane = refused_lane(pending.record, outcome);
+  const std::string_view site = relayed_site(pending.record);
+  return {
+      .kind = kind_of(attempt, outcome),
+      .has_no_response = has_no_response(outcome),
+      .reports_outage = is_outage(outcome.state),
+      .is_of_one_route = outcome.scope == FailureScope::hub_target,
+      .is_new = !pending.parked,
+      .is_untried = pending.is_untried(),
+      .is_large = pending.is_large(),
+      .is_urgent = is_urgent(pending.record),
+      .has_failed_before = !pending.is_untried() || backlog_.was_refused_with_subject(pending.mark()),
+      .was_alone = was_alone,
+      .is_test = attempt.tests_target || attempt.tests_lane || (was_alone && (pending.parked || is_unconfirmed_)),
+      .tests_lane = attempt.tests_lane,
+      .others_were_accepted = pending.failures.others_accepted(accepted_beside(pending)),
+      .is_metered = link_.is_metered(),
+      .keeps_order = backlog_.window().keep_order,
+      .has_free_lane = backlog_.lanes().size() < backlog_.window().held,
+      .patience = patience(),
+      .named_lanes = streak_.lanes_named,
+      .first_failures = streak_.new_failed,
+      .other_lane_failed = streak_.several_new_lanes || (streak_.new_failed > 0 && lane != streak_.first_new_lane),
+      .is_relayed = !site.empty(),
+      .other_site_failed = streak_.new_sites.size() > streak_.new_sites.count(site),
+      .site_lanes = sites_.lanes_with(pending.record, lane),
+  };
+}
 
-  // A record that has failed before, in a lane that works again, fails by itself.
-  const bool is_believed =
-      names_lane && (attempt.tests_lane || (was_untried && ++streak_.lanes_named + 1 >= patience()));
-  bool blames_lane = is_believed || (is_cut && pending.is_large() && pending.failures.attempts >= kQuickAttempts);
-  // A rejection or a held lane names its cause. Only a budget is reason enough to look for a wider one. A route
-  // hold has none, nor has a lane that is held for an outage: a gateway says so only if other targets take other lanes.
-  const bool may_be_wider = link_.is_metered() && !(names_lane && (is_outage(outcome.state) || is_of_one_route));
-  const bool has_no_lane = backlog_.lanes().size() >= backlog_.window().held;
-  const bool is_vague = outcome.kind == OutcomeKind::retry || may_be_wider || (names_lane && has_no_lane);
-  const bool is_too_many = is_new && is_vague && loses_patience(lane);
-  blames_lane = blames_lane || is_too_many;
-  bool is_widespread = streak_.several_new_lanes && !is_of_one_route;
-  if (const std::string_view site = relayed_site(pending.record); !site.empty() && was_untried) {
-    // A failed test takes its subject out of the site's lane, so that the next test uses another.
-    blames_lane = blame_site(pending.record, lane, outcome, is_too_many, now) && (blames_lane || attempt.tests_lane);
-    if (is_new && is_vague && streak_.new_sites.size() < 2) streak_.new_sites.emplace(site);
-    is_widespread = is_widespread && streak_.new_sites.size() > 1;
+void Blame::note_evidence(const DueRecord& record, const Outcome& outcome, const FailureCharge& decided) {
+  const std::string lane = refused_lane(record, outcome);
+  if (decided.counts_named_lane) ++streak_.lanes_named;
+  if (decided.counts_site_lane) sites_.count_lane(record, lane);
+  if (decided.counts_site && streak_.new_sites.size() < 2) streak_.new_sites.emplace(relayed_site(record));
+  if (!decided.counts_first_failure) return;
+  if (streak_.new_failed++ == 0) streak_.first_new_lane = lane;
+  streak_.several_new_lanes = streak_.several_new_lanes || lane != streak_.first_new_lane;
+  streak_.lost_patience = streak_.lost_patience || decided.ends_patience;
+}
+
+bool Blame::record_failed(const SendAttempt& attempt, const Outcome& outcome, bool was_alone, Nanoseconds now) {
+  const FailureEvidence seen = gather_evidence(attempt, outcome, was_alone);
+  const FailureCharge decided = decide_charge(seen);
+  if (!decided.record) {
+    record_unsent(attempt);
+  } else if (seen.kind == FailureKind::of_target) {
+    apply_target_failure(attempt, retry(outcome.state), seen, decided, now);
+  } else if (decided.partial_lane) {
+    apply_partial_delivery(attempt, outcome, decided, now);
+  } else if (backlog_.put_back_if_joined(*attempt.pending)) {
+    end_attempt(attempt);
+  } else if (decided.subject) {
+    apply_held_subject(attempt, outcome, decided, now);
+  } else {
+    apply_refusal(attempt, outcome, decided, now);
   }
-  if (keeps_order) block_subject(pending, outcome, now);
-  if (!keeps_order && blames_lane) hold(lane, outcome, now);
+  return decided.record;
+}
 
+void Blame::apply_refusal(const SendAttempt& attempt, const Outcome& outcome, const FailureCharge& decided,
+                          Nanoseconds now) {
+  TrackedRecord pending = charge(attempt, outcome, decided.strike, now);
+  const std::string lane = refused_lane(pending.record, outcome);
+  doubt(attempt, outcome.kind == OutcomeKind::hold_lane ? lane : std::string(), now);
+  note_evidence(pending.record, outcome, decided);
+  if (decided.site) hold(site_lane(pending.record), retry(outcome.state), now);
+  if (backlog_.window().keep_order) {
+    block_subject(pending, outcome, now);
+  } else if (decided.lane) {
+    hold(lane, outcome, now);
+  }
   const bool was_failing = streak_.is_failing;
-  streak_.is_failing = was_failing || (is_too_many && (is_widespread || has_no_lane));
+  streak_.is_failing = was_failing || decided.target;
   streak_.is_down = false;
   if (!streak_.is_failing) streak_.outage = {};
   if (streak_.is_failing && (attempt.tests_target || !was_failing)) extend(streak_.outage, std::nullopt, now);
@@ -354,13 +392,11 @@ void Blame::record_refused(const SendAttempt& attempt, const Outcome& outcome, N
 }
 
 // The response shows that the target works, and says nothing about the record.
-void Blame::record_subject_refused(const SendAttempt& attempt, const Outcome& outcome, Nanoseconds now) {
+void Blame::apply_held_subject(const SendAttempt& attempt, const Outcome& outcome, const FailureCharge& decided,
+                               Nanoseconds now) {
   const DueRecord& record = attempt.pending->record;
-  if (const Lane* own = backlog_.lane_of(record); own != nullptr && own->partial)
-    return record_refused(attempt, outcome, now);
-  if (backlog_.put_back_if_joined(*attempt.pending)) return (void)end_attempt(attempt);
   const char* const code = streak_.code;
-  TrackedRecord pending = charge(attempt, outcome, now);
+  TrackedRecord pending = charge(attempt, outcome, decided.strike, now);
   streak_.code = code;
   if (streak_.is_down) end_streak();
   pending.failures.causes = std::make_shared<const WaitCauses>(causes_of(outcome, now));
@@ -388,9 +424,10 @@ void Blame::record_subject_refused(const SendAttempt& attempt, const Outcome& ou
 
 // For the target and the record's other lanes this counts as a success. The record joins a lane of its own kind, which
 // no new record enters. Only the first of each subject and the lane's tests are tracked singly.
-void Blame::record_partly_delivered(const SendAttempt& attempt, const Outcome& outcome, Nanoseconds now) {
+void Blame::apply_partial_delivery(const SendAttempt& attempt, const Outcome& outcome, const FailureCharge& decided,
+                                   Nanoseconds now) {
   const bool had_failed = *streak_.code != '\0', was_outage = holds_new_records();
-  TrackedRecord pending = charge(attempt, outcome, now);
+  TrackedRecord pending = charge(attempt, outcome, decided.strike, now);
   const std::string& subject = attempt.pending->record.envelope.subject;
   if (had_failed) backlog_.note_recovery(was_outage);
   streak_ = {};
@@ -425,32 +462,24 @@ void Blame::pass_over_site(const DueRecord& record, const Outcome& outcome, Nano
   backlog_.lanes().at(name).pause.set_wait(kTimeToReadPast);
 }
 
-// A small record among others was only a passenger.
-bool Blame::record_unanswered(const SendAttempt& attempt, bool was_alone, const char* code, Nanoseconds now) {
-  const bool was_test =
-      attempt.tests_target || attempt.tests_lane || (was_alone && (attempt.pending->parked || is_unconfirmed_));
-  if (!was_test && !attempt.pending->is_large()) {
-    record_unsent(attempt);
-    return false;
-  }
-  const bool is_new = !attempt.pending->parked;
-  const Outcome outcome = retry(code);
-  TrackedRecord pending = charge(attempt, outcome, now);
+// The target's own wait begins in target_down(), once for the batch.
+void Blame::apply_target_failure(const SendAttempt& attempt, const Outcome& outcome, const FailureEvidence& seen,
+                                 const FailureCharge& decided, Nanoseconds now) {
+  TrackedRecord pending = charge(attempt, outcome, decided.strike, now);
+  const std::string lane = lane_name(pending.record, outcome, true);
   doubt(attempt, {}, now);
-  const bool is_too_large = pending.is_large() && pending.failures.attempts >= kQuickAttempts;
-  if (backlog_.window().keep_order) {
+  if (seen.keeps_order) {
     block_subject(pending, outcome, now);
-    if (was_alone) pass_over_site(pending.record, outcome, now);
-  } else if (is_new && was_test && !pending.is_large() && !is_urgent(pending.record) &&
-             !relayed_site(pending.record).empty()) {
+    if (seen.was_alone) pass_over_site(pending.record, outcome, now);
+  } else if (seen.is_new && seen.is_relayed && !seen.is_large && !seen.is_urgent) {
     // Its site may fill the window, and the next test should be another's.
-    const std::string lane = lane_name(pending.record, outcome, true);
-    if (blame_site(pending.record, lane, outcome, true, now) && streak_.several_failed) hold(lane, outcome, now);
-  } else if (is_too_large || (is_new && streak_.outage.failures() >= kTestsBeforeLaneIsSuspected)) {
-    hold(lane_name(pending.record, outcome, true), outcome, now);
+    const std::uint32_t lanes = sites_.count_lane(pending.record, lane);
+    if (charges_site(lanes, true, false, seen.patience)) hold(site_lane(pending.record), outcome, now);
+    if (holds_lanes_of_site(lanes) && streak_.several_failed) hold(lane, outcome, now);
+  } else if (decided.lane || (seen.is_new && streak_.outage.failures() >= kTestsBeforeLaneIsSuspected)) {
+    hold(lane, outcome, now);
   }
   backlog_.park(std::move(pending));
-  return true;
 }
 
 void Blame::batch_failed(std::int64_t cost, Nanoseconds now) {

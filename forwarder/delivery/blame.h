@@ -16,6 +16,7 @@
 
 #include "forwarder/delivery/backlog/backlog.h"
 #include "forwarder/delivery/backlog/subject_hold.h"
+#include "forwarder/delivery/blame_table.h"
 #include "forwarder/delivery/failing_sites.h"
 #include "forwarder/delivery/object_limit.h"
 #include "forwarder/delivery/state/forwarder_status.h"
@@ -79,15 +80,12 @@ class Blame {
   // Of untried or blocking records, since the last kick or successful test.
   std::uint32_t failed_tests() const { return failed_tests_; }
 
-  // Each begin() is followed by one of the seven methods below it, after Backlog::land().
+  // Each begin() is followed by one of the four methods below it, after Backlog::land().
   SendAttempt begin(TrackedRecord& pending, Nanoseconds now);
   void record_accepted(const SendAttempt& attempt);
   void record_quarantined(const SendAttempt& attempt);
-  void record_refused(const SendAttempt& attempt, const Outcome& outcome, Nanoseconds now);
-  void record_subject_refused(const SendAttempt& attempt, const Outcome& outcome, Nanoseconds now);
-  void record_partly_delivered(const SendAttempt& attempt, const Outcome& outcome, Nanoseconds now);
-  // The connection or the whole target failed. Returns whether the record is charged with the attempt.
-  bool record_unanswered(const SendAttempt& attempt, bool was_alone, const char* code, Nanoseconds now);
+  // `was_alone`: in its batch. Returns whether the record is charged with the attempt.
+  bool record_failed(const SendAttempt& attempt, const Outcome& outcome, bool was_alone, Nanoseconds now);
   void record_unsent(const SendAttempt& attempt);
 
   // Before one of those, and at most once: a part of the record has arrived (D9).
@@ -129,17 +127,25 @@ class Blame {
 
   Lane* end_attempt(const SendAttempt& attempt);
   void end_streak();
-  TrackedRecord charge(const SendAttempt& attempt, const Outcome& outcome, Nanoseconds now);
+  FailureKind kind_of(const SendAttempt& attempt, const Outcome& outcome) const;
+  FailureEvidence gather_evidence(const SendAttempt& attempt, const Outcome& outcome, bool was_alone) const;
+  void note_evidence(const DueRecord& record, const Outcome& outcome, const FailureCharge& decided);
+  // Each applies a decision of its kind.
+  void apply_refusal(const SendAttempt& attempt, const Outcome& outcome, const FailureCharge& decided, Nanoseconds now);
+  void apply_held_subject(const SendAttempt& attempt, const Outcome& outcome, const FailureCharge& decided,
+                          Nanoseconds now);
+  void apply_partial_delivery(const SendAttempt& attempt, const Outcome& outcome, const FailureCharge& decided,
+                              Nanoseconds now);
+  void apply_target_failure(const SendAttempt& attempt, const Outcome& outcome, const FailureEvidence& seen,
+                            const FailureCharge& decided, Nanoseconds now);
+  TrackedRecord charge(const SendAttempt& attempt, const Outcome& outcome, bool is_strike, Nanoseconds now);
   void park_refused(TrackedRecord pending, const Outcome& outcome, Nanoseconds now);
   bool hold(const std::string& name, const Outcome& outcome, Nanoseconds now);
   void block_subject(TrackedRecord& pending, const Outcome& outcome, Nanoseconds now);
   void doubt(const SendAttempt& attempt, const std::string& held_lane, Nanoseconds now);
-  bool blame_site(const DueRecord& record, const std::string& lane, const Outcome& outcome, bool lacks_patience,
-                  Nanoseconds now);
   void pass_over_site(const DueRecord& record, const Outcome& outcome, Nanoseconds now);
   void make_dormant(const DueRecord& record);
   std::uint32_t patience() const;
-  bool loses_patience(const std::string& lane);
   void extend(Pause& pause, std::optional<Nanoseconds> asked, Nanoseconds now);
 
   Backlog& backlog_;

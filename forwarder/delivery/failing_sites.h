@@ -22,6 +22,11 @@ class FailingSites {
   void note_failure(const DueRecord& record) {
     if (!relayed_site(record).empty()) entry_of(record).turn = ++failures_;
   }
+  // What count_lane() would return.
+  std::uint32_t lanes_with(const DueRecord& record, const std::string& lane) const {
+    const auto found = sites_.find(relayed_site(record));
+    return found == sites_.end() ? 1 : found->second.lanes + (found->second.last_lane != lane ? 1 : 0);
+  }
   // Returns about how many of the site's lanes have failed at a first attempt.
   std::uint32_t count_lane(const DueRecord& record, const std::string& lane) {
     Site& site = entry_of(record);
