@@ -352,6 +352,13 @@ TEST(Tidy, EveryCodeOfATarget_HasItsText_AndItsRowInTheTable) {
   EXPECT_GE(codes, 10u);
 }
 
+TEST(Tidy, OneClassRunsAnOpenSpool) {
+  const auto lines = lines_that_match(files_under("appliance", {".h", ".cc"}),
+                                      R"((custody_?(\.|->)spool->|spool\(\)\.)maintain\(|\bPremises( [a-z_]+)?\{)");
+  EXPECT_EQ(lines.size(), 2U);
+  for (const auto& line : lines) EXPECT_EQ(line.file, "appliance/service/open_spool.cc") << "use OpenSpool\n  " << line;
+}
+
 // The host of a URL as it stands in a text; none where it is a variable or a pattern.
 bool may_be_named(const std::string& host) {
   if (host.find('.') == std::string::npos) return true;  // "hub", "localhost": names of nobody

@@ -244,11 +244,6 @@ Result<Custody> open_custody_in_view(const Config& config, const SecretKey& key,
   return custody;
 }
 
-decltype(Premises::carry) carry_commands(const Custody& custody) {
-  if (!custody.carry) return {};
-  return std::bind_front(&CarryService::run, custody.carry);
-}
-
 ApplianceStatus idle_status(const Config& config, const Custody& custody) {
   const Spool& spool = *custody.spool;
   ApplianceStatus status;
@@ -281,12 +276,6 @@ ApplianceStatus idle_status(const Config& config, const Custody& custody) {
 
 void update_losses(const Custody& custody, ApplianceStatus& status) {
   if (custody.losses) status.losses = custody.losses->update(counted_losses(status), status.monotonic);
-}
-
-void update_silences(const Custody& custody, ApplianceStatus& status) {
-  if (!custody.silences) return;
-  custody.silences->note(status);
-  status.silent_sources = custody.silences->alerts();
 }
 
 }  // namespace holdfast

@@ -55,14 +55,9 @@ Result<StateView> open_state_view(const Config& config, std::unique_ptr<File> sc
 // As open_custody, but writes nothing to the disk. `view` must outlive the result.
 Result<Custody> open_custody_in_view(const Config& config, const SecretKey& key, StateView& view);
 
-// For Premises::carry.
-decltype(Premises::carry) carry_commands(const Custody& custody);
-
 // The status without sources and targets, as it is when the service is not running. It stores new losses.
 ApplianceStatus idle_status(const Config& config, const Custody& custody);
 // Stores the losses that `status` counts, and sets its loss alerts.
 void update_losses(const Custody& custody, ApplianceStatus& status);
-// Counts the time since the last call as silence of the sources in `status`, and sets the alerts about it.
-void update_silences(const Custody& custody, ApplianceStatus& status);
 
 }  // namespace holdfast

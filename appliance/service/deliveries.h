@@ -44,6 +44,12 @@ class Deliveries {
 
   // In the order of the configuration.
   const std::vector<std::unique_ptr<TargetLoop>>& targets() const { return targets_; }
+  std::vector<TargetView> views() const {
+    std::vector<TargetView> views;
+    views.reserve(targets_.size());
+    for (const auto& target : targets_) views.push_back(target->view());
+    return views;
+  }
   // The uplink that the target at this place may use now; empty if none.
   std::string uplink_of(std::size_t place) const { return targets_.at(place)->view().status.link.uplink; }
 

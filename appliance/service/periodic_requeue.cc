@@ -4,7 +4,7 @@
 #include <utility>
 #include <vector>
 
-#include "appliance/control/commands.h"
+#include "appliance/service/open_spool.h"
 #include "forwarder/delivery/state/requeue_share.h"
 #include "spool/fs/state_file.h"
 
@@ -75,9 +75,7 @@ Result<void> PeriodicRequeue::continue_round(const UplinkOf& uplink_of) {
     // Only an operator removes a record whose rejecting target has left the route.
     return !targets.empty() && pay(record.size, targets, uplinks);
   };
-  Premises premises{*custody_.spool, custody_.router, config_.sources, {}, {}};
-  premises.sent = custody_.sent;
-  const auto done = requeue_records(premises, filter, {}, admit);
+  const auto done = requeue_records(premises_of(config_, custody_), filter, {}, admit);
   if (!done) return done.error();
   round_.requeued += done->changed;
   return {};

@@ -71,8 +71,7 @@ Service::Service(std::shared_ptr<const ServiceConfig> config, Custody custody, c
                  RunningSources& sources, Log& log, Watch& watch, const StatusBySettings& before_reload)
     : service_config_(std::move(config)),
       config_(service_config_->config()),
-      custody_(std::move(custody)),
-      spool_(*custody_.spool),
+      spool_(config_, std::move(custody), log, [this](std::size_t target) { return deliveries_->uplink_of(target); }),
       log_(log),
       watch_(watch),
       activity_(sources.activity()),
@@ -121,9 +120,7 @@ void Service::start_loops(const std::set<std::string>& paused, RunningSources& s
 void Service::start_upkeep() {
   const auto maintain = [this]() -> std::optional<StepPause> {
     upkeep_progress_.begin(kSyncBound);
-    auto rest = spool_.maintain();
-    if (rest) rest = requeue_.step(Progress::now(), *rest, std::bind_front(&Deliveries::uplink_of, deliveries_.get()));
-    if (custody_.carry) custody_.carry->maintain();
+    const auto rest = spool_.maintain();
     upkeep_progress_.end();
     if (rest && *rest == 0s) activity_.note();
     if (rest) return StepPause(std::min(*rest, kUpkeepRest), kIdlePause);
@@ -176,8 +173,7 @@ void Service::watch() {
   }
   deliveries_->note_status(status);
   tell_notices(status.spool);
-  drop_log_.tick(now);
-  if (custody_.rejections) custody_.rejections->maintain(now);
+  spool_.tick(now);
   uplink_log_.note(status);
   refused_request_log_.note(status);
   for (std::size_t place = 0; place < status.sources.size(); ++place)
@@ -232,15 +228,17 @@ void Service::tell_verdicts(ConfigName source, Strategy strategy, const VerdictT
   }
 }
 
+std::vector<SourceView> Service::source_views() const {
+  std::vector<SourceView> views;
+  for (const auto& source : sources_) views.push_back(source->view());
+  return views;
+}
+
 ApplianceStatus Service::view() const {
-  ApplianceStatus status = idle_status(config_, custody_);
+  ApplianceStatus status = spool_.status(source_views(), deliveries_->views());
   status.running = true;
   status.uptime = Progress::now() - began_;
-  for (const auto& source : sources_) status.sources.push_back(source->view());
-  for (const auto& target : deliveries_->targets()) status.targets.push_back(target->view());
   add_endpoints(status, config_);
-  update_losses(custody_, status);
-  update_silences(custody_, status);
   if (ServiceExtension* gateway = service_config_->extension) status.gateway_alerts = gateway->alerts(status);
   status.earlier_alerts = watch_.present();
   status.config_changed = service_config_->file_has_changed();
@@ -253,17 +251,11 @@ ApplianceStatus Service::view() const {
 }
 
 Result<Json> Service::answer(const CommandCall& call, const Peer& peer) {
-  Premises premises{spool_, custody_.router, config_.sources, [this] { return view(); },
-                    [this](const std::string& name, TargetOrder what) { return order(name, what); },
-                    custody_.uplinks.get(), carry_commands(custody_), custody_.sent};
+  Premises premises = spool_.premises([this] { return view(); }, std::bind_front(&Service::order, this));
   if (const ServiceExtension* gateway = service_config_->extension)
     premises.add_status_fields = std::bind_front(&ServiceExtension::add_status_fields, gateway);
-  premises.losses = custody_.losses.get();
-  premises.reports = custody_.reports.get();
-  premises.rejections = custody_.rejections.get();
   premises.begin_catch_up = [this](std::size_t source) { sources_.at(source)->begin_catch_up(); };
   premises.catch_up = [this](std::size_t source) { return sources_.at(source)->catch_up(); };
-  if (custody_.carry) premises.targets_on_sticks = custody_.carry->targets_on_sticks();
   Result<Json> result = run_command(premises, call.command, call.arguments);
   if (right_of(call.command) == Right::change) {
     note_command(call, peer, result);
@@ -320,21 +312,11 @@ Service::Closed Service::close(Nanoseconds began, const StopLimits& limits) {
   upkeep_->stop();
   const bool watcher_ended = watcher_->ended_by(began + limits.upkeep);
   if (!upkeep_->ended_by(began + limits.upkeep)) return {.upkeep_ended = false};
-  if (const auto saved = requeue_.save(); !saved)
-    exit_for_restart(log_, "fatal spool error", {{"error", saved.error()}});
   for (const auto& source : sources_) source_starter_.note_losses(*source);
-  if (watcher_ended) {
-    ApplianceStatus last = idle_status(config_, custody_);  // stores the last losses
-    for (const auto& source : sources_) last.sources.push_back(source->view());
-    update_silences(custody_, last);
-    if (custody_.silences) custody_.silences->save();
-  }
-  if (watcher_ended) drop_log_.flush();
-  if (watcher_ended && custody_.rejections) custody_.rejections->close();
-  const Nanoseconds left = began + limits.flush - Progress::now();
-  const auto closed = spool_.close(system_clock().monotonic() + std::max(left, Nanoseconds(1s)));
+  const Nanoseconds flush_time = std::max(began + limits.flush - Progress::now(), Nanoseconds(1s));
+  const auto closed = spool_.close({flush_time, source_views(), watcher_ended});
   if (!closed) log_.error("cannot close the spool", {{"error", closed.error()}});
-  if (watcher_ended) spool_.on_due({});
+  if (watcher_ended) spool_.spool().on_due({});
   return {.upkeep_ended = watcher_ended, .spool_failed = !closed.ok()};
 }
 

@@ -15,10 +15,8 @@
 #include "appliance/base/log.h"
 #include "appliance/control/control_socket.h"
 #include "appliance/control/control_wire.h"
-#include "appliance/service/custody.h"
 #include "appliance/service/deliveries.h"
-#include "appliance/service/drop_log.h"
-#include "appliance/service/periodic_requeue.h"
+#include "appliance/service/open_spool.h"
 #include "appliance/service/refused_request_log.h"
 #include "appliance/service/reload.h"
 #include "appliance/service/running_sources.h"
@@ -79,6 +77,7 @@ class Service {
   void tell_notices(const SpoolStatus& spool);
   void tell_changes(const SourceView& told, const SourceView& now);
   void tell_verdicts(ConfigName source, Strategy strategy, const VerdictTally& told, const VerdictTally& now);
+  std::vector<SourceView> source_views() const;
   ApplianceStatus view() const;
   void note_command(const CommandCall& call, const Peer& peer, const Result<Json>& result);
   Result<void> order(const std::string& target, TargetOrder order);
@@ -86,8 +85,8 @@ class Service {
 
   const std::shared_ptr<const ServiceConfig> service_config_;
   const Config& config_;
-  const Custody custody_;
-  Spool& spool_;
+  OpenSpool spool_;
+  const Custody& custody_ = spool_.custody();
   Log& log_;
   Watch& watch_;
   const Nanoseconds began_ = Progress::now();
@@ -101,13 +100,11 @@ class Service {
   const SourceStarter source_starter_{config_, custody_};
   std::vector<SourceLoop*> sources_;
   std::unique_ptr<Deliveries> deliveries_;
-  PeriodicRequeue requeue_{config_, custody_, log_, Progress::now()};
   Progress upkeep_progress_, watch_progress_;
   std::unique_ptr<Worker> upkeep_;
   std::unique_ptr<Worker> watcher_;
   std::unique_ptr<WebService> web_;
   Forecaster forecaster_;
-  DropLog drop_log_{config_, custody_, log_};
   UplinkLog uplink_log_{log_};
   RefusedRequestLog refused_request_log_{log_};
   std::string status_line_;  // the last one sent to systemd

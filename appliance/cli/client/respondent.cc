@@ -43,8 +43,7 @@ Result<std::unique_ptr<Respondent>> Respondent::find(const Config& config, const
 }
 
 Respondent::~Respondent() {
-  if (custody_ && !view_) (void)idle_status(config_, *custody_);  // stores the losses that a command has found
-  if (custody_ && !view_) (void)custody_->spool->close(system_clock().monotonic() + std::chrono::seconds(20));
+  if (spool_ && !view_) (void)spool_->close({std::chrono::seconds(20)});
 }
 
 Result<Json> Respondent::ask(const std::string& command, const Json& arguments) {
@@ -70,19 +69,14 @@ Result<Json> Respondent::run_offline(const std::string& command, const Json& arg
   // command that frees space must still run.
   const bool on_records = find_command(command).area == SpoolArea::custody;
   const auto updated =
-      custody_->spool->update_index(on_records ? Spool::FileScan::always : Spool::FileScan::after_rebuild);
+      spool_->spool().update_index(on_records ? Spool::FileScan::always : Spool::FileScan::after_rebuild);
   HOLDFAST_TRY(view_ ? updated : unless_full(updated));
   const auto status = [this] {
-    ApplianceStatus idle = idle_status(config_, *custody_);
+    ApplianceStatus idle = spool_->status();
     idle.saved_alerts = saved_target_alerts(config_);
     return idle;
   };
-  Premises premises{*custody_->spool, custody_->router, config_.sources, status, no_orders, custody_->uplinks.get(),
-                    carry_commands(*custody_), custody_->sent};
-  premises.losses = custody_->losses.get();
-  premises.reports = custody_->reports.get();
-  premises.rejections = custody_->rejections.get();
-  return run_command(premises, command, arguments);
+  return run_command(spool_->premises(status, no_orders), command, arguments);
 }
 
 std::uint64_t Respondent::examined(std::uint64_t token) const {
@@ -137,7 +131,7 @@ Result<void> Respondent::open_spool(SpoolAccess access) {
     if (!key) return key.error();
     key_ = std::move(*key);
   }
-  custody_.reset();
+  spool_.reset();
   view_.reset();
   if (access == SpoolAccess::view) {
     auto view = open_state_view(config_, std::move(scratch));
@@ -148,10 +142,10 @@ Result<void> Respondent::open_spool(SpoolAccess access) {
 }
 
 Result<void> Respondent::take_custody() {
-  custody_.reset();
+  spool_.reset();
   auto custody = view_ ? open_custody_in_view(config_, *key_, *view_) : open_custody(config_, *key_);
   if (!custody) return custody.error();
-  custody_ = std::move(*custody);
+  spool_.emplace(config_, std::move(*custody));
   return {};
 }
 

@@ -14,7 +14,7 @@
 #include "appliance/base/json.h"
 #include "appliance/config/config.h"
 #include "appliance/control/control_client.h"
-#include "appliance/service/custody.h"
+#include "appliance/service/open_spool.h"
 
 namespace holdfast {
 
@@ -45,7 +45,7 @@ class Respondent {
   std::optional<SecretKey> key_;  // read once, before the switch to the spool's owner
   SpoolAccess access_ = SpoolAccess::none;
   std::optional<StateView> view_;
-  std::optional<Custody> custody_;
+  std::optional<OpenSpool> spool_;
   bool index_rebuilt_ = false;  // in the view, after a failure
   Result<void> opened_;  // a failure to open the spool is not retried
 };

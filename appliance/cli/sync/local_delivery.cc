@@ -39,24 +39,29 @@ DeliveriesOptions local_options(const Config& config, const std::string& only_ta
 LocalDelivery::LocalDelivery(const Config& config, const std::string& config_file, Custody custody,
                              const std::string& only_target, std::size_t max_records)
     : config_(config),
-      custody_(std::move(custody)),
-      balance_(config.takes_custody ? std::make_unique<LocalBalance>(config, config_file, *custody_.spool) : nullptr),
       log_(LogLevel::warning, config.appliance.log_format),
-      drop_log_(config_, custody_, log_),
-      limits_(record_limits(config_, custody_, max_records)),
-      deliveries_(config_, custody_, local_options(config, only_target, source_starter_, limits_),
+      spool_(config, std::move(custody), log_, [this](std::size_t target) { return deliveries_.uplink_of(target); }),
+      balance_(config.takes_custody ? std::make_unique<LocalBalance>(config, config_file, spool_.spool()) : nullptr),
+      limits_(record_limits(config_, spool_.custody(), max_records)),
+      deliveries_(config_, spool_.custody(), local_options(config, only_target, source_starter_, limits_),
                   [this](const Error& error) { fail(error); }),
       upkeep_("upkeep", [this] { return maintain(); }) {}
 
 std::optional<Nanoseconds> LocalDelivery::maintain() {
-  auto rest = custody_.spool->maintain();
-  if (rest) rest = requeue_.step(Progress::now(), *rest, std::bind_front(&Deliveries::uplink_of, &deliveries_));
-  drop_log_.tick(Progress::now());
-  if (custody_.rejections) custody_.rejections->maintain(Progress::now());
+  const auto rest = spool_.maintain();
+  spool_.tick(Progress::now());
   if (rest) return std::min(*rest, kLocalTick);
   if (rest.error().kind != ErrorKind::io) return kLocalTick;
   fail(rest.error());
   return std::nullopt;
+}
+
+std::vector<SourceView> LocalDelivery::source_views() {
+  std::vector<SourceView> views;
+  for (auto& [index, source] : sources_) {
+    if (auto started = source.view()) views.push_back(std::move(*started));
+  }
+  return views;
 }
 
 void LocalDelivery::fail(const Error& error) {
@@ -66,25 +71,14 @@ void LocalDelivery::fail(const Error& error) {
 
 Result<Json> LocalDelivery::ask(const std::string& command, const Json& arguments) {
   if (const std::lock_guard lock(mutex_); !health_) return health_.error();
-  const auto status = [this] {
-    ApplianceStatus view = idle_status(config_, custody_);
-    for (auto& [index, source] : sources_) {
-      if (auto started = source.view()) view.sources.push_back(std::move(*started));
-    }
-    for (const auto& target : deliveries_.targets()) view.targets.push_back(target->view());
-    update_silences(custody_, view);
-    return view;
-  };
+  const auto status = [this] { return spool_.status(source_views(), deliveries_.views()); };
   const auto order = [this](const std::string& name, TargetOrder what) -> Result<void> {
     for (const auto& target : deliveries_.targets()) {
       if (target->name() == name) target->order(what);
     }
     return {};
   };
-  Premises premises{*custody_.spool, custody_.router, config_.sources, status, order};
-  premises.losses = custody_.losses.get();
-  premises.reports = custody_.reports.get();
-  premises.rejections = custody_.rejections.get();
+  Premises premises = spool_.premises(status, order);
   premises.begin_catch_up = [this](std::size_t source) {
     sources_.try_emplace(source, source_starter_, config_.sources[source], [this](const Error& error) { fail(error); });
   };
@@ -116,19 +110,16 @@ Result<Json> LocalDelivery::finish(std::unique_ptr<LocalDelivery> delivery) {
   self->upkeep_.stop();
   if (!self->upkeep_.ended_by(began + kUpkeepEndsWithin))
     return Error{ErrorKind::io, "spool maintenance is hung; check the disk"};
-  self->drop_log_.flush();
-  HOLDFAST_TRY(self->requeue_.save());
-  if (self->custody_.rejections) self->custody_.rejections->close();
-  Result<Json> last = self->ask("backlog", Json());
-  if (self->custody_.silences) self->custody_.silences->save();
-  if (self->balance_) {
+  Result<Json> last = Json();
+  const auto report = [&] {
+    last = self->ask("backlog", Json());
+    if (!self->balance_) return;
     self->balance_->publish();
     self->balance_->close();
-  }
-  Spool& spool = *self->custody_.spool;
-  const Result<void> closed = spool.close(system_clock().monotonic() + kFlushTime);
+  };
+  const Result<void> closed = self->spool_.close({kFlushTime, self->source_views(), true, report});
   if (ended) {
-    spool.on_due({});
+    self->spool_.spool().on_due({});
     delivery.reset(self);
   }
   if (!closed) return Error{ErrorKind::io, "cannot close the spool: " + closed.error().text};

@@ -11,8 +11,7 @@
 #include "appliance/cli/sync/local_balance.h"
 #include "appliance/cli/sync/local_source.h"
 #include "appliance/service/deliveries.h"
-#include "appliance/service/drop_log.h"
-#include "appliance/service/periodic_requeue.h"
+#include "appliance/service/open_spool.h"
 
 namespace holdfast {
 
@@ -33,20 +32,19 @@ class LocalDelivery {
 
  private:
   std::optional<Nanoseconds> maintain();
+  std::vector<SourceView> source_views();
   void fail(const Error& error);
 
   const Config& config_;
-  const Custody custody_;
-  const std::unique_ptr<LocalBalance> balance_;  // null unless it is a hub
   Log log_;
-  DropLog drop_log_;
-  std::mutex mutex_;  // guards the next member
+  OpenSpool spool_;
+  const std::unique_ptr<LocalBalance> balance_;  // null unless it is a hub
+  std::mutex mutex_;                             // guards the next member
   Result<void> health_;
-  const SourceStarter source_starter_{config_, custody_};
+  const SourceStarter source_starter_{config_, spool_.custody()};
   std::map<std::size_t, LocalSource> sources_;  // by their index in the configuration
   bool finishing_ = false;
   std::map<std::string, RecordLimit> limits_;  // by target
-  PeriodicRequeue requeue_{config_, custody_, log_, Progress::now()};
   Deliveries deliveries_;
   Worker upkeep_;
 };

@@ -45,14 +45,13 @@ class ThreadUserScope {
 }  // namespace
 
 LocalStore::LocalStore(const CommandConfig& loaded, std::unique_ptr<SecretKey> key, Custody custody)
-    : config_(loaded.config),
-      owner_(user_of_thread()),
+    : owner_(user_of_thread()),
       key_(std::move(key)),
-      custody_(std::move(custody)),
-      balance_(config_, loaded.file, *custody_.spool),
-      bundles_(*custody_.spool, custody_.router, config_.spool.limits, &balance_.balance()),
+      spool_(loaded.config, std::move(custody)),
+      balance_(loaded.config, loaded.file, spool_.spool()),
+      bundles_(spool_.spool(), spool_.custody().router, loaded.config.spool.limits, &balance_.balance()),
       upkeep_("upkeep", [this] {
-        const auto rest = custody_.spool->maintain();  // a failed spool also fails the next commit
+        const auto rest = spool_.maintain();  // a failed spool also fails the next commit
         return StepPause(rest ? std::min(*rest, kStoreUpkeepTick) : kStoreUpkeepTick);
       }) {
   balance_.publish();  // before the stick's reports, which name this hub
@@ -83,8 +82,8 @@ Result<std::uint64_t> LocalStore::close(std::unique_ptr<LocalStore> store) {
     return Error{ErrorKind::io, "spool maintenance is hung; check the disk"};
   }
   store->balance_.close();
-  const std::uint64_t quarantined = idle_status(store->config_, store->custody_).spool.quarantined;
-  const Result<void> closed = store->custody_.spool->close(system_clock().monotonic() + kStoreFlushTime);
+  const std::uint64_t quarantined = store->spool_.status().spool.quarantined;
+  const Result<void> closed = store->spool_.close({kStoreFlushTime});
   store.reset();
   if (!closed) return within("cannot close the spool", closed.error());
   return quarantined;

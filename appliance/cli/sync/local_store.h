@@ -13,6 +13,7 @@
 #include "appliance/cli/client/session.h"
 #include "appliance/cli/sync/local_balance.h"
 #include "appliance/gateway/custody/bundle_source.h"
+#include "appliance/service/open_spool.h"
 
 namespace holdfast {
 
@@ -28,10 +29,9 @@ class LocalStore {
  private:
   LocalStore(const CommandConfig& loaded, std::unique_ptr<SecretKey> key, Custody custody);
 
-  const Config& config_;
   const FileUser owner_;
   const std::unique_ptr<SecretKey> key_;
-  const Custody custody_;
+  OpenSpool spool_;
   LocalBalance balance_;
   BundleStore bundles_;
   Worker upkeep_;

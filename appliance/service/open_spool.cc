@@ -1,0 +1,76 @@
+#include "appliance/service/open_spool.h"
+
+#include <utility>
+
+#include "appliance/base/progress.h"
+
+namespace holdfast {
+
+OpenSpool::OpenSpool(const Config& config, Custody custody) : config_(config), custody_(std::move(custody)) {}
+
+OpenSpool::OpenSpool(const Config& config, Custody custody, Log& log, PeriodicRequeue::UplinkOf uplink_of)
+    : config_(config),
+      custody_(std::move(custody)),
+      uplink_of_(std::move(uplink_of)),
+      requeue_(std::in_place, config_, custody_, log, Progress::now()),
+      drop_log_(std::in_place, config_, custody_, log) {}
+
+Result<Nanoseconds> OpenSpool::maintain() {
+  Result<Nanoseconds> pause = custody_.spool->maintain();
+  if (pause && requeue_) pause = requeue_->step(Progress::now(), *pause, uplink_of_);
+  if (custody_.carry) custody_.carry->maintain();
+  return pause;
+}
+
+void OpenSpool::tick(Nanoseconds now) {
+  if (drop_log_) drop_log_->tick(now);
+  if (custody_.rejections) custody_.rejections->maintain(now);
+}
+
+ApplianceStatus OpenSpool::status(std::vector<SourceView> sources, std::vector<TargetView> targets) const {
+  ApplianceStatus status = idle_status(config_, custody_);
+  status.targets = std::move(targets);
+  if (sources.empty()) return status;
+  status.sources = std::move(sources);
+  update_losses(custody_, status);
+  if (custody_.silences) {
+    custody_.silences->note(status);
+    status.silent_sources = custody_.silences->alerts();
+  }
+  return status;
+}
+
+Premises OpenSpool::premises(decltype(Premises::status) status, decltype(Premises::order) order) const {
+  Premises premises = premises_of(config_, custody_);
+  premises.status = std::move(status);
+  premises.order = std::move(order);
+  return premises;
+}
+
+Result<void> OpenSpool::close(Closing closing) {
+  if (requeue_) HOLDFAST_TRY(requeue_->save());
+  if (closing.tick_has_ended) {
+    status(std::move(closing.sources));  // stores the last losses
+    if (custody_.silences) custody_.silences->save();
+    if (drop_log_) drop_log_->flush();
+    if (custody_.rejections) custody_.rejections->close();
+  }
+  if (closing.with_saved_state) closing.with_saved_state();
+  return custody_.spool->close(system_clock().monotonic() + closing.flush_time);
+}
+
+Premises premises_of(const Config& config, const Custody& custody) {
+  Premises premises{*custody.spool, custody.router, config.sources, {}, {}};
+  premises.uplinks = custody.uplinks.get();
+  premises.sent = custody.sent;
+  premises.losses = custody.losses.get();
+  premises.reports = custody.reports.get();
+  premises.rejections = custody.rejections.get();
+  if (custody.carry) {
+    premises.carry = std::bind_front(&CarryService::run, custody.carry);
+    premises.targets_on_sticks = custody.carry->targets_on_sticks();
+  }
+  return premises;
+}
+
+}  // namespace holdfast
