@@ -349,7 +349,7 @@ constexpr Command kCommands[]{
      .arguments = {kFilter}},
 
     {.name = "target list", .effect = reads, .form = Form::targets, .needs_spool = false,
-     .group = "List, pause, resume or retry targets; print a schema",
+     .group = "List, hold, resume or kick targets; print a schema",
      .help = "List the targets with their state and backlog", .examples = "  holdfast target list"},
     {.name = "target hold", .effect = changes, .run = target_order<TargetOrder::hold>, .form = Form::target,
      .needs_service = true, .done = "paused", .help = "Pause delivery until `target resume` or a restart",

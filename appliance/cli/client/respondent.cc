@@ -29,7 +29,7 @@ Result<void> become(const struct stat& owner) {
 }
 
 Result<void> no_orders(const std::string&, TargetOrder) {
-  return Error{ErrorKind::unavailable, "the service is not running; start it to pause, resume or retry a target"};
+  return Error{ErrorKind::unavailable, "the service is not running; start it to hold, resume or kick a target"};
 }
 
 }  // namespace

@@ -2,11 +2,13 @@
 
 #include <cstdio>
 #include <cstdlib>
+#include <memory>
 #include <utility>
 
 #include "appliance/base/build_commit.h"
 #include "appliance/cli/tree/completion.h"
 #include "appliance/cli/tree/config_path.h"
+#include "appliance/cli/tree/grouped_help.h"
 #include "appliance/cli/tree/usage_error.h"
 #include "appliance/setup/init_plan.h"
 #include "appliance/terminal/console.h"
@@ -24,6 +26,7 @@ CommandTree::CommandTree()
   if (const char* file = std::getenv("HOLDFAST_CONFIG"); file != nullptr && *file != '\0') named_config_ = file;
   if (named_config_) common_.config = *named_config_;
   add_config(app_);
+  app_.formatter(std::make_shared<GroupedHelp>());
   app_.get_formatter()->column_width(26);
   app_.require_subcommand(0, 1);
   app_.set_version_flag("--version", std::string("holdfast " HOLDFAST_VERSION " (commit ") + build_commit() + ")");

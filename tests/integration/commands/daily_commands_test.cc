@@ -283,6 +283,15 @@ TEST(CommandLine, HelpAndVersion_AreCommands) {
   EXPECT_EQ(run_holdfast({"version"}).out, run_holdfast({"--version"}).out);
 }
 
+TEST(CommandLine, Help_GroupsTheCommands_WithTheDailyOnesFirst) {
+  const std::string help = run_holdfast({"--help"}).out;
+  EXPECT_EQ(help.find(" commands:\n"), help.find(" commands:\n  status "));
+  const std::size_t others = help.find("Other commands:\n");
+  ASSERT_NE(others, std::string::npos);
+  const std::string last_group = help.substr(others, help.find("\n\n", others) - others);
+  EXPECT_EQ(std::ranges::count(last_group, '\n'), 3) << "a new command needs a group\n" << last_group;
+}
+
 TEST(CommandLine, EveryCommand_HasOneDescriptionInHelpAndCompletion_AndAnExample) {
   std::vector<Words> pending{Words{"help"}};
   std::size_t commands = 0;
