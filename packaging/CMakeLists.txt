@@ -1,21 +1,34 @@
-# What a Debian package of holdfast holds, beside the program. packaging/build_deb.sh builds one; `cmake --install` alone puts none of
-# this anywhere, because /etc and /usr/lib/systemd are the package manager's.
+# What a Debian package of holdfast holds, beside the program. packaging/build_deb.sh builds one; `cmake --install` alone installs only
+# the man pages, because /etc and /usr/lib/systemd are the package manager's.
 find_program(GZIP gzip REQUIRED)
 
 # Manual pages and the changelog lie compressed on a Debian machine; -n keeps names and times out, so that equal input is equal output.
+# Further arguments go to install().
 function(install_compressed from to)
   get_filename_component(name ${from} NAME)
   add_custom_command(OUTPUT ${name}.gz COMMAND ${GZIP} -9nc ${from} > ${name}.gz DEPENDS ${from} VERBATIM)
   set_property(GLOBAL APPEND PROPERTY holdfast_compressed ${CMAKE_CURRENT_BINARY_DIR}/${name}.gz)
-  install(FILES ${CMAKE_CURRENT_BINARY_DIR}/${name}.gz DESTINATION ${to} COMPONENT debian EXCLUDE_FROM_ALL)
+  install(FILES ${CMAKE_CURRENT_BINARY_DIR}/${name}.gz DESTINATION ${to} ${ARGN})
 endfunction()
 
-install_compressed(${CMAKE_CURRENT_SOURCE_DIR}/debian/changelog share/doc/holdfast)
-file(GLOB manuals CONFIGURE_DEPENDS man/*.[1-8])
-foreach(manual ${manuals})
-  string(REGEX MATCH "[1-8]$" section ${manual})
-  install_compressed(${manual} share/man/man${section})
-endforeach()
+install_compressed(${CMAKE_CURRENT_SOURCE_DIR}/debian/changelog share/doc/holdfast COMPONENT debian EXCLUDE_FROM_ALL)
+find_program(LOWDOWN lowdown)
+if(LOWDOWN)
+  set(manuals holdfast.1 holdfast.toml.5 holdfast-json.5)
+  list(TRANSFORM manuals PREPEND ${CMAKE_CURRENT_BINARY_DIR}/man/)
+  set(reference alerts.md commands.md json.md keys.md)
+  list(TRANSFORM reference PREPEND ${CMAKE_SOURCE_DIR}/docs/reference/)
+  add_custom_command(OUTPUT ${manuals} COMMAND ${CMAKE_CURRENT_SOURCE_DIR}/man/build.sh ${CMAKE_CURRENT_BINARY_DIR}/man
+                     DEPENDS ${reference} debian/changelog man/build.sh man/before_lowdown.awk man/after_lowdown.sed VERBATIM)
+  foreach(manual ${manuals})
+    string(REGEX MATCH "[1-8]$" section ${manual})
+    install_compressed(${manual} share/man/man${section})
+  endforeach()
+else()
+  message(NOTICE "holdfast: the man pages are left out, because lowdown is missing. To get them, install it and run CMake again.")
+  install(CODE [[message(FATAL_ERROR "cannot pack without the man pages: install lowdown, run CMake again, and build")]]
+          COMPONENT debian EXCLUDE_FROM_ALL)
+endif()
 get_property(compressed GLOBAL PROPERTY holdfast_compressed)
 add_custom_target(package_documents ALL DEPENDS ${compressed})
 

@@ -105,9 +105,9 @@ packages_for() {
   local purpose boost
   for purpose in "$@"; do
     case "$purpose" in
-      build) echo g++ cmake ninja-build pkg-config "$(packages_for libraries)" ;;
+      build) echo g++ cmake ninja-build pkg-config lowdown "$(packages_for libraries)" ;;
       cross-amd64 | cross-arm64 | cross-armhf)
-        echo "g++-$(cross_triplet "${purpose#cross-}" | tr _ -)" cmake ninja-build pkg-config ;;
+        echo "g++-$(cross_triplet "${purpose#cross-}" | tr _ -)" cmake ninja-build pkg-config lowdown ;;
       libraries)
         boost=$(boost_version)
         echo "libboost${boost:-1.81}-dev" "libboost-json${boost:-1.81}-dev" \
@@ -121,7 +121,7 @@ packages_for() {
         echo nats-server nginx tinyproxy-bin postgresql pgbouncer mariadb-server-core mariadb-client-core \
           ca-certificates openssl systemd python3 xz-utils odbc-postgresql odbc-mariadb curl iproute2 zsh rsync \
           e2fsprogs btrfs-progs dosfstools exfat-fuse exfatprogs fusefat python3-grpcio python3-werkzeug \
-          mosquitto mosquitto-clients python3-paho-mqtt python3-pyftpdlib bindfs tzdata socat rsyslog logrotate ;;
+          mosquitto mosquitto-clients python3-paho-mqtt python3-pyftpdlib bindfs tzdata socat rsyslog logrotate groff-base ;;
       # For tests/extended_cases.txt.
       test-extended)
         echo swift-proxy swift-account swift-container swift-object libh2-java default-jdk-headless \
@@ -172,6 +172,7 @@ libssl-dev            3.0     OpenSSL
 libsystemd-dev        252     libsystemd
 libtomlplusplus-dev   3.3     toml++
 libzstd-dev           1.5     zstd
+lowdown               1.0     lowdown, only for the man pages
 prometheus-cpp-dev    1.0     prometheus-cpp
 unixodbc-dev          2.3.11  unixODBC, headers only
 zlib1g-dev            1.2.13  zlib'

@@ -1,5 +1,5 @@
 #!/usr/bin/env -S python3 -B
-"""Checks that the man pages describe the whole product, and that the pages made from them are current.
+"""Checks that the pages of docs/reference, from which the man pages are built, describe the whole product.
 
 Usage: check.py [PROGRAM]
 
@@ -11,11 +11,12 @@ import re
 import subprocess
 import sys
 from collections.abc import Iterator
+from dataclasses import dataclass
 from fnmatch import fnmatch
+from pathlib import Path
 
-from pages import ROOT, generated_pages, plain, read_man_page
-
-# The sections that describe the names in a source file. The first pattern that matches applies.
+ROOT = Path(__file__).resolve().parents[2]
+# The sections that describe the names in a source file, in capitals. The first pattern that matches applies.
 KEY_SECTIONS = {
     "appliance/config/gateway_config.cc": ["[gateway]", "[appliance]"],
     "appliance/config/web_config.cc": ["[web]"],
@@ -86,6 +87,32 @@ SOURCES = {
 }
 
 
+@dataclass
+class Entry:
+    """A list item, with its lines joined."""
+
+    tag: str
+    description: str
+
+    def names(self) -> list[str]:
+        """What it defines: the code in its tag, except for strings and what is in parentheses."""
+        return re.findall(r"`([^`]+)`", re.sub(r'\(.*?\)|`"[^`]*"`', "", self.tag))
+
+
+def read_page(name: str) -> dict[str, str]:
+    """Returns the sections by their titles, which are in capitals unless they are code."""
+    _, *parts = re.split(r"^## (.*)\n", (ROOT / "docs/reference" / name).read_text(), flags=re.MULTILINE)
+    return {title.strip("`") if "`" in title else title.upper(): text for title, text in zip(parts[::2], parts[1::2])}
+
+
+def entries_of(section: str) -> list[Entry]:
+    """Includes nested entries. A description is only the first paragraph."""
+    text = re.sub(r"(?<=\S)\n +(?!- )(?=\S)", " ", section)
+    short = r"((?:`[^`]+`(?:, )?)+(?: \(outage\))?): (.*)"
+    items = re.finditer(rf"^ *- (?:{short}|(.*)\n\n(?= +(.*)))", text, re.MULTILINE)
+    return [Entry(item[1] or item[3], item[2] or item[4]) for item in items]
+
+
 def sections_for(file: str, table: dict[str, list[str]], otherwise: list[str]) -> list[str]:
     return next((sections for pattern, sections in table.items() if fnmatch(file, pattern)), otherwise)
 
@@ -105,55 +132,55 @@ def commands_of(program: str, words: list[str]) -> Iterator[tuple[str, list[str]
 
 
 def command_errors(program: str) -> Iterator[str]:
-    page = read_man_page("holdfast.1")
-    shared = {name for entry in page["OPTIONS"].entries() for name in entry.names()}
+    page = read_page("commands.md")
+    shared = {name for entry in entries_of(page["OPTIONS"]) for name in entry.names()}
     described: dict[str, str] = {}
-    for entry in (block for group in page["COMMANDS"].children for block in group.children if block.kind == "TP"):
-        name = entry.names()[0].partition(" -")[0]
-        described[name] = " ".join([described.get(name, ""), *(plain(block.text) for block in entry.walk())])
+    for title, text in re.findall(r"^#### (.*?)\n(.*?)(?=^#|\Z)", page["COMMANDS"], re.MULTILINE | re.DOTALL):
+        name = title.partition(" -")[0]
+        described[name] = described.get(name, "") + text
     commands = dict(commands_of(program, []))
     for name, options in commands.items():
         if name and name not in described and not any(other.startswith(name + " ") for other in commands):
-            yield f"holdfast.1 has no entry for the command `{name}`"
+            yield f"commands.md has no entry for the command `{name}`"
         for option in sorted(set(options) - shared - set(re.findall(r"[\w-]+", described.get(name, "")))):
-            yield f"holdfast.1 does not name {option} in the entry for `{name}`"
+            yield f"commands.md does not name {option} in the entry for `{name}`"
     for name in sorted(described.keys() - commands.keys()):
-        yield f"holdfast.1 describes `{name}`, which is not a command"
+        yield f"commands.md describes `{name}`, which is not a command"
     yield from report(len(described), "commands")
 
 
 def key_errors() -> Iterator[str]:
-    page = read_man_page("holdfast.toml.5")
+    page = {title: entries_of(text) for title, text in read_page("keys.md").items()}
     found = set()
     for file, code in SOURCES.items():
         if "ConfigTable" not in code:
             continue
         sections = sections_for(file, KEY_SECTIONS, list(page))
-        entries = [entry for section in sections for entry in page[section].entries()]
+        entries = [entry for section in sections for entry in page[section]]
         for method, types in TYPES.items():
             for key in re.findall(rf"\b(?:{method})(?:<[\w:]+>)?\(\s*(?:\w+, )?{NAME}", code):
                 found.add(key)
-                tags = [plain(entry.text) for entry in entries if key in entry.names()]
+                tags = [entry.tag.replace("`", "") for entry in entries if key in entry.names()]
                 if not tags:
-                    yield f"{file}: holdfast.toml.5 has no entry for `{key}` in {' or '.join(sections)}"
+                    yield f"{file}: keys.md has no entry for `{key}` in {' or '.join(sections)}"
                 elif not any(re.search(rf"\b{key}\b[^(]*($|\([^;]*({types}))", tag) for tag in tags):
-                    yield f"{file}: holdfast.toml.5 must give `{key}` the type {types}"
-    for entry in (entry for section in page.values() for entry in section.entries() if entry.names()):
-        tag = plain(entry.text)
-        if entry.children[0].text.startswith(("As for ", "As in ")):
+                    yield f"{file}: keys.md must give `{key}` the type {types}"
+    for entry in (entry for section in page.values() for entry in section if entry.names()):
+        tag = entry.tag.replace("`", "")
+        if entry.description.startswith(("As for ", "As in ")):
             continue
         if not re.search(r"\([a-z ]+; (default|required|optional)", tag):
-            yield f"holdfast.toml.5: `{tag}` needs a type, and then a default, 'required' or 'optional'"
+            yield f"keys.md: `{tag}` needs a type, and then a default, 'required' or 'optional'"
         if re.search(r"\((integer|size|duration|percentage);[^;)]*\)", tag):
-            yield f"holdfast.toml.5: `{tag}` needs a range"
+            yield f"keys.md: `{tag}` needs a range"
     yield from report(len(found), "keys")
 
 
 def alert_errors() -> Iterator[str]:
-    described = {entry.names()[0] for entry in read_man_page("holdfast.1")["ALERT CODES"].entries()}
+    described = {entry.names()[0] for entry in entries_of(read_page("alerts.md")["ALERT CODES"])}
     codes = set(re.findall(rf"AlertGroup::\w+,\s*{NAME}", SOURCES["appliance/base/alert_code.h"]))
     for code in sorted(codes - described):
-        yield f"holdfast.1 lacks the alert `{code}`; run appliance_man_page_codes_test with HOLDFAST_UPDATE_MAN_PAGE=1"
+        yield f"alerts.md lacks the alert `{code}`; run appliance_man_page_codes_test with HOLDFAST_UPDATE_MAN_PAGE=1"
     yield from report(len(codes), "alerts")
 
 
@@ -174,7 +201,7 @@ def json_fields(code: str) -> set[str]:
 
 
 def json_errors() -> Iterator[str]:
-    page = read_man_page("holdfast-json.5")
+    page = {title: entries_of(text) for title, text in read_page("json.md").items()}
     found = set()
     for file, code in SOURCES.items():
         if not file.startswith("appliance/") or OTHER_JSON.get(file) == "":
@@ -184,11 +211,11 @@ def json_errors() -> Iterator[str]:
             if not code:
                 yield f"{file}: has no function {OTHER_JSON[file]}; update OTHER_JSON"
         sections = sections_for(file, JSON_SECTIONS, list(page))
-        paths = [name for section in sections for entry in page[section].entries() for name in entry.names()]
+        paths = [name for section in sections for entry in page[section] for name in entry.names()]
         fields = json_fields(code)
         found |= fields
         for name in sorted(fields - set(re.findall(r"\w+", " ".join(paths)))):
-            yield f"{file}: holdfast-json.5 has no entry for `{name}` in {' or '.join(sections)}"
+            yield f"{file}: json.md has no entry for `{name}` in {' or '.join(sections)}"
     yield from report(len(found), "JSON fields")
 
 
@@ -196,9 +223,6 @@ def main() -> int:
     errors = [*key_errors(), *alert_errors(), *json_errors()]
     if len(sys.argv) > 1:
         errors += command_errors(sys.argv[1])
-    for path, text in generated_pages().items():
-        if not path.exists() or path.read_text() != text:
-            errors.append(f"{path.relative_to(ROOT)} differs from its man page; run packaging/man/pages.py")
     print(*errors, f"{len(errors)} errors", sep="\n")
     return 1 if errors else 0
 

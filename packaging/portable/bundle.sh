@@ -77,8 +77,9 @@ copy_data() {
   awk 1 /usr/share/ca-certificates/mozilla/*.crt >"$bundle/share/ca-certificates.crt"
   mkdir "$bundle/share/zoneinfo"
   tar -cC /usr/share/zoneinfo --exclude=./{localtime,posix,right} . | tar -xC "$bundle/share/zoneinfo" --no-same-owner
-  install -D -m 644 -t "$bundle/share/man/man1" packaging/man/*.1
-  install -D -m 644 -t "$bundle/share/man/man5" packaging/man/*.5
+  packaging/man/build.sh "$bundle/share/man/man5"
+  mkdir "$bundle/share/man/man1"
+  mv "$bundle"/share/man/man5/*.1 "$bundle/share/man/man1"
   install -m 644 packaging/reference.toml "$bundle/share"
   install -m 644 docs/guides/portable.md "$bundle/README.md"
 }

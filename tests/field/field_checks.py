@@ -28,7 +28,7 @@ class Check(Enum):
 def loss_alerts() -> set[str]:
     """A boot that never learned the time is harmless, and rightly raises `times_untrusted`."""
     manual = (Path(__file__).resolve().parents[2] / "docs/reference/alerts.md").read_text()
-    documented = re.findall(r"^\| `(\w+)` \|.*loss alert", manual, re.MULTILINE)
+    documented = re.findall(r"^- `(\w+)`: .*loss alert", manual, re.MULTILINE)
     return {*documented, *ALERT_FOR.values(), "gateway_clock_untrusted"} - {"times_untrusted"}
 
 

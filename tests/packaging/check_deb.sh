@@ -57,6 +57,7 @@ drwxr-xr-x root/root .* ./etc/holdfast/
 -rwxr-xr-x root/root .* ./usr/libexec/holdfast/checked-restart
 -rw-r--r-- root/root .* ./usr/share/man/man1/holdfast.1.gz
 -rw-r--r-- root/root .* ./usr/share/man/man5/holdfast.toml.5.gz
+-rw-r--r-- root/root .* ./usr/share/man/man5/holdfast-json.5.gz
 -rw-r--r-- root/root .* ./usr/share/doc/holdfast/copyright
 -rw-r--r-- root/root .* ./usr/share/doc/holdfast/docs/reference/targets/nats.md
 -rw-r--r-- root/root .* ./usr/share/doc/holdfast/changelog.gz

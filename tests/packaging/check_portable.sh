@@ -32,13 +32,16 @@ packed=$("$tree/packaging/pack_portable.sh" "$build" out) || fail "the archives 
 { read -r archive && read -r image; } <<<"$packed"
 
 archive_is_small_and_complete() {
-  local size source
+  local size source page
   size=$(stat -c %s "$archive")
   [ "$size" -le 20000000 ] || fail "the archive has $size bytes, more than 20 MB"
   tar -xf "$archive"
   mv "$(basename "$archive" .tar.gz)" bundle
   for source in holdfast glibc openssl curl cctz cli11 ca-certificates tzdata; do
     [ -s "bundle/licenses/$source.txt" ] || fail "the licence of $source is missing"
+  done
+  for page in man1/holdfast.1 man5/holdfast.toml.5 man5/holdfast-json.5; do
+    [ -s "bundle/share/man/$page" ] || fail "the man page $page is missing"
   done
   grep -q '^glibc=[0-9]' bundle/licenses/SOURCES || fail "SOURCES lacks the version of glibc"
   awk 1 /usr/share/ca-certificates/mozilla/* | sort | cmp - <(sort bundle/share/ca-certificates.crt) ||
