@@ -127,7 +127,8 @@ def commands_of(program: str, words: list[str]) -> Iterator[tuple[str, list[str]
     """Yields each command and group of commands with its options."""
     text = subprocess.run([program, *words, "--help"], check=True, capture_output=True, text=True).stdout
     yield " ".join(words), [name for names in re.findall(r"^  (-\S+)", text, re.MULTILINE) for name in names.split(",")]
-    for word in re.findall(r"^  (\S+)", text.partition("Subcommands:\n")[2].partition("\n\n")[0], re.MULTILINE):
+    listed = "".join(re.findall(r"^(?:Sub|\w+ )commands:\n((?:  .*\n)+)", text, re.MULTILINE))
+    for word in re.findall(r"^  (\S+)", listed, re.MULTILINE):
         yield from commands_of(program, [*words, word])
 
 
