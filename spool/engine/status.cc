@@ -156,7 +156,7 @@ SpoolStatus status_as_stored(Spool::Parts& parts, const IndexLock& index, std::v
     const Nanoseconds known = parts.catalog.running_time() - *until;
     if (known < parts.storage.options.ledger_window) status.ledger_shortened_to = known;
   }
-  status.index_was_damaged = index->replaced_a_damaged_one();
+  status.index_was_damaged = index->replaced_a_damaged_one() || state->rebuilt_without_inventory;
   status.repaired_packs = parts.storage.repairs.repaired_packs();
   status.relinked_names = parts.storage.repairs.relinked_names();
   status.ignored_names = state->ignored_names;

@@ -21,6 +21,8 @@ constexpr std::uint64_t kApplication = 0x686f6c64;  // "hold", in the database's
 constexpr std::uint64_t kSchema = 4;
 constexpr std::uint64_t kLargestRewriteBytes = 32 << 20;  // a rewrite holds the whole index in memory
 constexpr int kShrinkStepsAtClose = 8;                    // of up to 4 MiB each: the largest merge of the ledger
+// Refused messages stay within the blocks that the WAL keeps anyway, or a spool near its limit would evict for them.
+constexpr std::uint64_t kQuarantineWalBytes = 384 << 10;
 
 using Uuid = std::array<std::uint8_t, 16>;
 
@@ -227,7 +229,8 @@ void Index::give_reserve() {
 }
 
 Result<void> Index::Parts::apply(const IndexChange& change, Durability durability) {
-  if (database->wal_bytes() > wal_limit) HOLDFAST_TRY(database->checkpoint());
+  if (database->wal_bytes() > (change.set_aside.empty() ? wal_limit : std::min(wal_limit, kQuarantineWalBytes)))
+    HOLDFAST_TRY(database->checkpoint());
   const auto is_member = [](const IndexedRecord& record) { return record.packed.is_member(); };
   if (!rows->members().exists() && (!change.pack_names.empty() || std::ranges::any_of(change.filed, is_member)))
     HOLDFAST_TRY(rows->members().create());

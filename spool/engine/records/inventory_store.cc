@@ -44,10 +44,23 @@ Result<void> InventoryStore::load() {
     IndexChange change{.withdraws_all = true};
     HOLDFAST_TRY(unless_full(catalog_.apply(change, Durability::lazy)));
   }
+  if (!file_.has_valid_slot() && catalog_.lock_index()->rebuilt()) HOLDFAST_TRY(report_missing());
   const auto now = count();
   if (!now) return now.error();
   is_comparing_ = saved_.records > 0 && saved_.epoch != now->epoch;
   if (*now == saved_) valid_until_ = 0;
+  return {};
+}
+
+// A spool that has never had record files has no inventory either.
+Result<void> InventoryStore::report_missing() {
+  const auto directories = storage_.files.directories();
+  if (!directories) return directories.error();
+  if (directories->empty() && !storage_.fs.inspect(kInventoryPath).ok()) return {};
+  catalog_.lock_state()->rebuilt_without_inventory = true;
+  storage_.life.notice(
+      "the index was lost, and the inventory is missing or damaged, so missing files cannot be counted; "
+      "compare the destination with the sources");
   return {};
 }
 

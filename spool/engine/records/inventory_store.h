@@ -41,6 +41,7 @@ class InventoryStore {
   Result<void> refresh(Refresh when);
 
  private:
+  Result<void> report_missing();
   Result<Inventory> count();
   Result<void> save(Inventory next, std::uint64_t allowance);
 

@@ -43,6 +43,7 @@ struct MemoryState {
   std::map<TargetNumber, std::optional<FrameHeader>> oldest_headers;  // so that status() rarely reads the disk
   ToldFloors told_floors{options.source_streams};
   std::function<void()> wake;
+  bool rebuilt_without_inventory = false;  // so missing files may have gone unnoticed (R246)
   std::uint64_t reroute_disk_bytes = 0, inventory_disk_bytes = 0;
   bool lacked_journal_space = false;  // for settlements, since a segment was last retired
   Memo memo;

@@ -98,6 +98,15 @@ TEST_F(PairOfDamage, IndexAndAnEmptiedPack_AreNotTakenForADeliveredPack) {
   expect_rebuild(world, kInLargePack, kInLargePack);
 }
 
+TEST_F(PairOfDamage, DeletedIndexAndDamagedInventory_AreReported_AlthoughNoLossCanBeCounted) {
+  for (const char* file : {"index.sqlite3", "index.sqlite3-wal"}) world.fs.erase(file);
+  world.fs.overwrite(kInventoryPath, 0, Bytes(2 * kInventorySlotBytes));
+  world.fs.erase(parent_path(large_pack));
+  ASSERT_TRUE(world.start()) << world.last_error;
+  EXPECT_TRUE(world.spool->status().index_was_damaged);
+  EXPECT_TRUE(world.has_notice("missing files cannot be counted"));
+}
+
 TEST_F(PairOfDamage, IndexAndWholeDirectoriesOrFiles_AreCountedFromTheInventory) {
   const std::vector<std::pair<std::string, std::uint64_t>> cases{
       {parent_path(large_pack), kInLargePack}, {parent_path(world.path(66)), 5}, {world.path(69), 1}, {"records", 70}};
