@@ -103,10 +103,12 @@ Json reports_in_progress(const ApplianceStatus& status) {
 // For `holdfast sync`. The sources are read first, so that what they have committed is below `next_sequence`. The
 // status is read last, so that it counts every record that has left.
 Result<Json> backlog_of_targets(const Premises& premises, const Json& arguments) {
+  Result<void> written;
   if (arguments["write_settled"].flag()) {
     HOLDFAST_TRY(premises.spool.update_index(Spool::FileScan::after_rebuild));
     // On a full disk, the counts are still wanted.
-    HOLDFAST_TRY(unless_full(premises.spool.sync_settlements()));
+    written = premises.spool.sync_settlements();
+    HOLDFAST_TRY(unless_full(written));
   }
   Json sources = catch_up_of_sources(premises);
   const Sequence next = premises.spool.next_sequence();
@@ -126,6 +128,7 @@ Result<Json> backlog_of_targets(const Premises& premises, const Json& arguments)
   return with_sticks(premises, Json::Fields{{"next_sequence", next},
                                             {"oldest_sequences", std::move(oldest)},
                                             {"unreadable", std::move(unreadable)},
+                                            {"settlements_unsaved", !written.ok()},
                                             {"dropped_in_this_run", std::move(dropped)},
                                             {"faults", faults_of_targets(status)},
                                             {"unreported_losses", unreported_losses(premises, status)},

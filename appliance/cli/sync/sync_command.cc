@@ -122,16 +122,25 @@ Result<Json> follow_sync(SyncBackend& backend, const SyncOptions& options, Nanos
   }
   const Nanoseconds ended = elapsed();
   // The power may be cut next. A rejection that is not yet in the quarantine would return at each wake-up.
+  bool is_unsaved = false;
   if (tracker.finished()) {
     const auto written = backend.ask("backlog", Json::Fields{{"write_settled", true}}, kSyncResponseLimit);
     if (written) tracker.note_counts(*written, ended);
+    is_unsaved = written && (*written)["settlements_unsaved"].flag();
   }
   const Result<Json> last = backend.finish();
   if (!polled && polled.error().kind != ErrorKind::unavailable) return polled.error();
   if (!last) return last.error();
   if (!last->is_null()) tracker.note_counts(*last, ended);
   Json result = tracker.result(ended, stop.stop_requested(), polled ? "" : polled.error().text);
-  result.set("warnings", tracker.warnings());
+  Json::List warnings = tracker.warnings();
+  if (is_unsaved)
+    warnings.emplace_back(Json::Fields{{"code", "intake_paused"},
+                                       {"about", ""},
+                                       {"text",
+                                        "the disk is too full to record the deliveries, so the next start will send "
+                                        "these records again; free disk space"}});
+  result.set("warnings", warnings);
   return result;
 }
 
