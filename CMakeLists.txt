@@ -45,13 +45,14 @@ find_library(NATS_LIBRARY nats REQUIRED)
 find_path(NATS_INCLUDE nats/nats.h REQUIRED)
 
 include(cmake/debug_build.cmake)
+include(cmake/features.cmake)
 include(cmake/unity.cmake)
 
 # One library per room. An arrow is a PUBLIC link; there is no other way to include a room's headers
 # than from the root, and tests/lint/allowed_includes.txt lists the includes that each folder may use.
 function(holdfast_room name)
   file(GLOB_RECURSE sources CONFIGURE_DEPENDS ${name}/*.cc)
-  list(FILTER sources EXCLUDE REGEX "/main\\.cc$")
+  list(FILTER sources EXCLUDE REGEX "/(main|absent_features)\\.cc$")
   add_library(holdfast_${name} STATIC ${sources})
   target_include_directories(holdfast_${name} PUBLIC ${CMAKE_SOURCE_DIR})
   # A folder that needs a library of its own finds and links it in its libraries.cmake.

@@ -5,6 +5,7 @@
 # FOLDER/* stands for the subfolders that are not listed elsewhere.
 # A file is listed apart from its folder if it defines the same file-local name as a neighbour, and both are in
 # tests/lint/exempt.txt. Otherwise, resolve such a clash by renaming.
+# The files of features (features.cmake) form a unit of their own, NAME_features.
 # A release compiles SMALL units for size: they take little of a record's time, and code is most of the resident memory.
 function(holdfast_unit name)
   cmake_parse_arguments(unit SMALL "" "" ${ARGN})
@@ -68,6 +69,10 @@ function(holdfast_compile_in_units target)
       set(unit ${unit_of_${folder}})
     elseif(DEFINED subfolder_unit_of_${parent})
       set(unit ${subfolder_unit_of_${parent}})
+    endif()
+    if(path MATCHES "^(${holdfast_feature_paths})")
+      set(is_small_${unit}_features ${is_small_${unit}})
+      string(APPEND unit _features)
     endif()
     get_source_file_property(disabled ${source} HEADER_FILE_ONLY)
     get_source_file_property(separate ${source} SKIP_UNITY_BUILD_INCLUSION)

@@ -88,6 +88,12 @@ add_custom_target(room_tests)
 add_custom_target(default_tests)
 add_dependencies(default_tests room_tests holdfast)
 
+# The core alone, with only the libraries that it needs.
+holdfast_add_core_program(holdfast-core PkgConfig::curl PkgConfig::openssl PkgConfig::prometheus PkgConfig::systemd
+                          PkgConfig::zlib PkgConfig::deflate PkgConfig::zstd ${CCTZ_LIBRARY} Boost::json spdlog::spdlog
+                          fmt::fmt Threads::Threads)
+add_dependencies(default_tests holdfast-core)
+
 include(groups.cmake)
 find_test_groups()
 foreach(group ${test_groups})
@@ -101,7 +107,7 @@ foreach(group ${test_groups})
   holdfast_link_optimized_strings(${group})
   add_dependencies(default_tests ${group})
   if(room MATCHES "^(integration|identity)$")
-    add_dependencies(${group} holdfast slow_sync staged_clock)
+    add_dependencies(${group} holdfast holdfast-core slow_sync staged_clock)
   elseif(NOT room STREQUAL house)
     add_dependencies(room_tests ${group})
   endif()
@@ -127,12 +133,13 @@ add_entry(integration_format_v5_test integration_format_v1_test
           ENVIRONMENT HOLDFAST_FIXTURE=${CMAKE_CURRENT_SOURCE_DIR}/fixtures/nats-0.4.0+b41d1449.tar.xz)
 
 add_test(NAME allowed_includes COMMAND ${CMAKE_CURRENT_SOURCE_DIR}/lint/includes.py)
+add_test(NAME feature_sizes COMMAND ${CMAKE_CURRENT_SOURCE_DIR}/lint/features.py)
 add_test(NAME test_rules COMMAND ${CMAKE_CURRENT_SOURCE_DIR}/lint/test_rules.py)
 add_test(NAME manual_layout COMMAND ${CMAKE_CURRENT_SOURCE_DIR}/lint/manual.py)
 add_test(NAME bench_chart COMMAND ${CMAKE_CURRENT_SOURCE_DIR}/bench/chart_test.py)
 add_test(NAME reference_pages COMMAND python3 -B ${PROJECT_SOURCE_DIR}/packaging/man/check.py $<TARGET_FILE:holdfast>)
 add_test(NAME test_runner COMMAND ${CMAKE_CURRENT_SOURCE_DIR}/check_runner.sh ${CMAKE_CURRENT_BINARY_DIR})
-set_tests_properties(allowed_includes bench_chart manual_layout test_rules reference_pages PROPERTIES LABELS house)
+set_tests_properties(allowed_includes bench_chart feature_sizes manual_layout test_rules reference_pages PROPERTIES LABELS house)
 set_tests_properties(test_runner PROPERTIES LABELS "house;slow")
 
 add_subdirectory(clock_sim)

@@ -27,6 +27,7 @@
 #include "appliance/carry/carried_parts.h"
 #include "appliance/carry/part_file.h"
 #include "appliance/control/commands.h"
+#include "appliance/control/stick_service.h"
 #include "appliance/status/loss_store.h"
 #include "appliance/status/report_memo.h"
 #include "forwarder/bundle/open_transfers.h"
@@ -42,7 +43,7 @@ inline constexpr std::size_t kCarriedBundleBytes = std::size_t{1} << 20;
 // More than the receipt of a carried bundle can take.
 inline constexpr std::size_t kMaxCarriedReceiptBytes = std::size_t{1} << 20;
 
-class CarryService {
+class CarryService final : public StickService {
  public:
   // `numbers` and `sent` are those of config.targets. The spool, the file system (rooted in state_dir) and the clock
   // outlive it. The lists' content digests are keyed with `spool_key`, so they confirm no guess about a payload.
@@ -51,17 +52,18 @@ class CarryService {
                const Clock& clock, const SecretKey& spool_key, LossStore* losses = nullptr,
                std::shared_ptr<Timekeeper> times = nullptr, ReportMemo* reports = nullptr);
 
-  Result<Json> run(const Premises& premises, CarryStep step, const Json& arguments);
-  // Null unless the target sends bundles. This object must outlive the result.
-  std::shared_ptr<CarriedRecords> records_of(const std::string& target);
+  Result<Json> run(const Premises& premises, CarryStep step, const Json& arguments) override;
+  std::shared_ptr<CarriedRecords> records_of(const std::string& target) override;
+  void share_transfers(const std::string& name, Target& target) const override;
+  void add_to_status(ApplianceStatus& status) override;
   // Null unless the target sends bundles.
   std::shared_ptr<OpenTransfers> transfers_of(const std::string& target) const;
   // Prunes the lists, at most once an hour, renews the alerts, and ends transfers. Call from one thread.
-  void maintain();
+  void maintain() override;
   // About large records that sticks do not deliver. Only the first call waits for the disk.
   std::vector<Alert> alerts();
-  // The targets with uplinks that await a stick's receipts. Renewed with the alerts; never waits for the disk.
-  std::set<std::string> targets_on_sticks();
+  // Renewed with the alerts.
+  std::set<std::string> targets_on_sticks() override;
 
  private:
   class TargetRecords;

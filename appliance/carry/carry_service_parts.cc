@@ -185,6 +185,19 @@ std::set<std::string> CarryService::find_targets_on_sticks() {
   return targets;
 }
 
+void CarryService::share_transfers(const std::string& name, Target& target) const {
+  if (auto* reports = dynamic_cast<ReportsTransfers*>(&target)) reports->report_transfers_to(transfers_of(name));
+}
+
+void CarryService::add_to_status(ApplianceStatus& status) {
+  status.carry_alerts = alerts();
+  for (const Gateway& gateway : gateways_) {
+    const OpenTransfers::Total total = gateway.transfers->total();
+    if (total.records > 0)
+      status.transfers.push_back({gateway.config.name, total.records, total.bytes, total.arrived_bytes});
+  }
+}
+
 std::set<std::string> CarryService::targets_on_sticks() {
   const std::lock_guard lock(alerts_mutex_);
   return targets_on_sticks_;

@@ -3,7 +3,6 @@
 #include <string>
 #include <vector>
 
-#include "appliance/cli/commands/certify.h"
 #include "appliance/cli/tree/command_tree.h"
 #include "appliance/cli/tree/completion.h"
 #include "appliance/cli/client/record_output.h"
@@ -17,35 +16,22 @@ namespace {
 class CommandLine : public CommandTree {
  public:
   CommandLine() {
-    add_setup_commands(*this);
-    add_demo_command(*this);
-    add_key_commands(*this);
-    add_image_commands(*this);
+    add_registered_commands(*this);
     add_check();
-    add_service_commands(*this);
-    add_gateway_command(*this);
-    add_fleet_command(*this);
-    add_certify();
     for (const Command& row : command_table()) {
       if (row.help != nullptr) add_row(row);
     }
     add_target_schema();
-    add_sync_command(*this);
-    add_replay_command(*this);
-    add_carry_commands(*this);
-    add_help_commands(*this);
   }
 
  private:
   void add_check();
-  void add_certify();
   void add_target_schema();
   void add_row(const Command& row);
   CLI::Option* add_filter(const Command& row, CLI::App* command);
   void add_arguments(const Command& row, CLI::App* command);
   int run_row(const Command& row);
 
-  CertifyOptions certify_;
   Json arguments_;
   std::string target_, reason_;
   std::vector<std::string> filter_;
@@ -64,27 +50,6 @@ void CommandLine::add_check() {
       ->type_name("FILE");
   add_json(checking);
   on_run(checking, [this] { return check(common()); });
-}
-
-void CommandLine::add_certify() {
-  CLI::App* certify =
-      add_configured(root(), "certify", "Test whether a target is safe to deliver to",
-                     "  holdfast certify --target hub\n  holdfast certify ./holdfast.toml --target hub --json\n\n"
-                     "Sends test records to the real endpoint, then removes them where possible.\n"
-                     "Exit codes: 0 safe or safe with conditions, 1 not safe, 2 configuration error,\n"
-                     "75 not proven (unreachable or timed out).");
-  certify->add_option("file", common().config, "Configuration file");
-  certify->add_option("--target", certify_.target, "Target name")->type_name(kTargetType)->required();
-  certify->add_option("--subject", certify_.subject, "Test subject (default: from a route or source)");
-  certify->add_option("--payload", certify_.payload, "File with the test payload (default: generated JSON)");
-  certify->add_option("--timeout", certify_.timeout, "Time limit for the whole test")->capture_default_str();
-  certify->add_flag("--keep", certify_.keep, "Do not remove the test records");
-  certify->add_option("--remove", certify_.remove, "Only remove the test records of this earlier run");
-  certify->add_flag("--json", certify_.json, "Print JSON");
-  on_run(certify, [this] {
-    certify_.config = common().config;
-    return run_certify(certify_);
-  });
 }
 
 void CommandLine::add_target_schema() {

@@ -9,6 +9,7 @@
 #include <cstring>
 #include <filesystem>
 
+#include "appliance/config/any_config.h"
 #include "appliance/config/config_rules.h"
 #include "appliance/config/config_sections.h"
 #include "appliance/config/disk_limits.h"
@@ -91,7 +92,11 @@ IdentityRule read_identity(ConfigTable& in, IdentityRule identity) {
 
 // Null, and an error, if the type is missing or unknown.
 template <typename Type>
-const Type* read_type(ConfigTable& in, std::span<const Type> types) {
+const Type* read_type(ConfigTable& in, std::span<const Type> types, std::string_view missing_feature) {
+  if (!missing_feature.empty()) {
+    in.complain("type", missing_feature_text(missing_feature));
+    return nullptr;
+  }
   std::vector<std::string_view> names(types.size());
   std::ranges::transform(types, names.begin(), &Type::name);
   const auto index = in.required_choice("type", names);
@@ -111,7 +116,7 @@ SourceConfig read_source(ConfigTable& in, const Config& config) {
   source.lines = in.lines();
   in.required_text("name", source.name, name_rule);
   source.id = source.name;
-  const SourceType* const named = read_type(in, source_types());
+  const SourceType* const named = read_type(in, source_types(), missing_feature_of_source(in.written("type")));
   const SourceType& type = named != nullptr ? *named : source_types().front();
   source.type = &type;
   read_type_keys(in, named != nullptr, [&](ConfigTable& keys) {
@@ -244,7 +249,7 @@ TargetConfig read_target(ConfigTable& in, const Config& config) {
   TargetConfig target;
   target.lines = in.lines();
   in.required_text("name", target.name, name_rule);
-  const TargetType* const named = read_type(in, target_types());
+  const TargetType* const named = read_type(in, target_types(), missing_feature_of_target(in.written("type")));
   const TargetType& type = named != nullptr ? *named : target_types().front();
   target.type = type.name;
   in.flag("required", target.required);
@@ -338,9 +343,12 @@ LoadedConfig parse_config(std::string_view text, const std::string& directory) {
 
 LoadedConfig load_config(const std::string& path) {
   const auto file = read_config_text(path);
-  if (!file) return LoadedConfig::failed(1, file.error().text);
-  const std::filesystem::path absolute = file->directory / std::filesystem::path(path).filename();
-  LoadedConfig loaded = parse_device_config(file->text, file->directory, absolute.string());
+  return file ? load_device_text(*file, path) : LoadedConfig::failed(1, file.error().text);
+}
+
+LoadedConfig load_device_text(const ConfigText& file, const std::string& path) {
+  const std::filesystem::path absolute = file.directory / std::filesystem::path(path).filename();
+  LoadedConfig loaded = parse_device_config(file.text, file.directory, absolute.string());
   if (loaded.ok()) fit_limits_to_disk(loaded.config);
   return loaded;
 }

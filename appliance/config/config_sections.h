@@ -1,10 +1,10 @@
-// The parts of the reader that a device's and a gateway's configuration share. For this folder only.
+// The parts of the reader that a device's and a gateway's configuration share.
 #pragma once
 
 #include <string>
 #include <string_view>
 
-#include "appliance/config/config.h"
+#include "appliance/config/config_file.h"
 
 namespace holdfast {
 
@@ -17,6 +17,8 @@ struct ConfigText {
 
 // The error's text is a finding about the whole file.
 Result<ConfigText> read_config_text(const std::string& path);
+// As load_config(), for the text of that file.
+LoadedConfig load_device_text(const ConfigText& file, const std::string& path);
 
 const char* site_rule(std::string_view value);
 void read_logging(ConfigTable& in, ApplianceConfig& appliance);

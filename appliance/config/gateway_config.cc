@@ -7,6 +7,7 @@
 #include <initializer_list>
 #include <utility>
 
+#include "appliance/config/any_config.h"
 #include "appliance/config/config_rules.h"
 #include "appliance/config/config_sections.h"
 #include "appliance/config/disk_limits.h"
@@ -231,14 +232,12 @@ void read_gateway_file(ConfigTable& top, GatewayConfig& config, const ClaimWrite
   });
 }
 
-// Empty unless the file is valid TOML.
-KeyLines top_keys_of(const std::string& path) {
-  const auto file = read_config_text(path);
-  if (!file || file->text.size() > kMaxConfigBytes) return {};
-  KeyLines lines;
-  Findings ignored;
-  const auto look = [&](ConfigTable& top) { lines = top.lines(); };
-  return ConfigTable::parse(file->text, ignored, look) ? KeyLines() : lines;
+LoadedGatewayConfig load_gateway_settings(const ConfigText& file, const std::string& path) {
+  LoadedGatewayConfig loaded = parse_gateway_config(file.text, file.directory);
+  GatewayConfig& config = loaded.config;
+  if (config.takes_custody && config.control.socket.empty()) config.control.socket = default_gateway_socket(path);
+  if (config.takes_custody && loaded.ok()) fit_limits_to_disk(config);
+  return loaded;
 }
 
 }  // namespace
@@ -275,21 +274,7 @@ LoadedGatewayConfig parse_gateway_config(std::string_view text, const std::strin
 
 LoadedGatewayConfig load_gateway_config(const std::string& path) {
   const auto file = read_config_text(path);
-  if (!file) return LoadedGatewayConfig::failed(1, file.error().text);
-  LoadedGatewayConfig loaded = parse_gateway_config(file->text, file->directory);
-  GatewayConfig& config = loaded.config;
-  if (config.takes_custody && config.control.socket.empty()) config.control.socket = default_gateway_socket(path);
-  if (config.takes_custody && loaded.ok()) fit_limits_to_disk(config);
-  return loaded;
-}
-
-bool is_gateway_config(const std::string& path) {
-  return top_keys_of(path).keys.contains("gateway");
-}
-
-bool is_custody_gateway_config(const std::string& path) {
-  const KeyLines top = top_keys_of(path);
-  return top.keys.contains("gateway") && top.keys.contains("spool");
+  return file ? load_gateway_settings(*file, path) : LoadedGatewayConfig::failed(1, file.error().text);
 }
 
 LoadedConfig common_part(const LoadedGatewayConfig& loaded) {
@@ -297,21 +282,15 @@ LoadedConfig common_part(const LoadedGatewayConfig& loaded) {
   return {shared, loaded.errors, loaded.warnings, loaded.errors_left_out};
 }
 
-LoadedConfig load_any_config(const std::string& path, std::optional<GatewayConfig>& gateway) {
-  if (!is_gateway_config(path)) return load_config(path);
-  const LoadedGatewayConfig loaded = load_gateway_config(path);
-  gateway = loaded.config;
-  return common_part(loaded);
+AnyConfig load_gateway_text(const ConfigText& text, const std::string& path) {
+  const LoadedGatewayConfig loaded = load_gateway_settings(text, path);
+  const GatewayConfig& config = loaded.config;
+  return {common_part(loaded), std::make_shared<GatewayConfig>(config),
+          config.listener ? std::optional(config.listener->address) : std::nullopt, config.lines};
 }
 
-LoadedConfig load_spool_config(const std::string& path) {
-  const KeyLines top = top_keys_of(path);
-  if (!top.keys.contains("gateway")) return load_config(path);
-  if (top.keys.contains("spool")) return common_part(load_gateway_config(path));
-  return common_part(
-      LoadedGatewayConfig::failed(top.of("gateway"),
-                                  "this gateway has no [spool], so its devices keep all undelivered records; "
-                                  "run the command on a device, or add [spool] and restart the gateway"));
+void read_gateway_paths(const ConfigText& text) {
+  (void)parse_gateway_config(text.text, text.directory, {});
 }
 
 std::string custody_directory(const GatewayConfig& config) {

@@ -72,14 +72,6 @@ LoadedGatewayConfig parse_gateway_config(std::string_view text, const std::strin
                                          const ClaimWriter& claim = claim_writer_name);
 LoadedGatewayConfig load_gateway_config(const std::string& path);
 
-// Whether the file is valid TOML with a [gateway] section.
-bool is_gateway_config(const std::string& path);
-// Whether it also has [spool].
-bool is_custody_gateway_config(const std::string& path);
-// For commands that work with both kinds. Sets `gateway` if the file is a gateway's.
-LoadedConfig load_any_config(const std::string& path, std::optional<GatewayConfig>& gateway);
-// For commands on a spool. The file of a gateway without one yields an error that says so.
-LoadedConfig load_spool_config(const std::string& path);
 LoadedConfig common_part(const LoadedGatewayConfig& loaded);
 
 // Where the spool and its state are, or would be.

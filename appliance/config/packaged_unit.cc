@@ -6,8 +6,8 @@
 #include <iterator>
 #include <map>
 
+#include "appliance/config/any_config.h"
 #include "appliance/config/config_sections.h"
-#include "appliance/config/gateway_config.h"
 #include "appliance/config/installation.h"
 #include "appliance/config/source_files.h"
 #include "appliance/intake/drop_directory.h"
@@ -29,7 +29,7 @@ constexpr const char* kPackagedGatewaySandbox =
 using UnitPaths = std::vector<std::string>;
 
 ServiceUnit packaged_unit_for(const std::string& config_file) {
-  const bool is_gateway = is_gateway_config(config_file);
+  const bool is_gateway = ConfigFile(config_file).is_gateway();
   const std::string name = is_gateway ? kGatewayUnit : kDeviceUnit;
   if (auto installed = ServiceUnit::find(name)) return std::move(*installed);
   return ServiceUnit(name, UnitPaths{kPackagedSandbox, is_gateway ? kPackagedGatewaySandbox : kPackagedDeviceSandbox});
@@ -144,8 +144,8 @@ std::vector<ConfiguredPath> configured_paths(const std::string& config_file) {
   if (!file || file->text.size() > kMaxConfigBytes) return {};
   ConfiguredPaths collected;
   std::map<int, DropDirectory> drops_by_line;
-  if (is_gateway_config(config_file)) {
-    (void)parse_gateway_config(file->text, file->directory, {});
+  if (ConfigFile(config_file).is_gateway()) {
+    read_gateway_paths(*file);
   } else {
     Findings ignored;
     const auto read = [&](ConfigTable& top) { read_device_paths(top, drops_by_line); };

@@ -49,7 +49,8 @@ void check_unit_credential(const ServiceUnit& unit, const std::filesystem::path&
   check_key(with_file, findings);
 }
 
-void check_unit_ports(const ServiceUnit& unit, const Config& config, const GatewayConfig* gateway, Findings& findings) {
+void check_unit_ports(const ServiceUnit& unit, const AnyConfig& loaded, Findings& findings) {
+  const Config& config = loaded.config;
   const std::vector<std::string> capabilities = unit.words("AmbientCapabilities");
   const std::string user = unit.value("User");
   const bool capable =
@@ -67,7 +68,7 @@ void check_unit_ports(const ServiceUnit& unit, const Config& config, const Gatew
   };
   for (const SourceConfig& source : config.sources) check(source.factory->listen_address(), source.lines);
   check(config.web.listen, config.web.lines);
-  if (gateway != nullptr && gateway->listener) check(gateway->listener->address, gateway->lines);
+  check(loaded.gateway_listen, loaded.gateway_lines);
 }
 
 // At each start, systemd creates these directories, or gives them to the user with all that they hold.
@@ -211,9 +212,9 @@ KeyPlace key_of_service(const ServiceUnit& unit, const KeyPlace& configured) {
   return {file.string(), ""};
 }
 
-std::string check_as_service(const ServiceUnit& unit, const std::string& config_file, const Config& config,
-                             const GatewayConfig* gateway, const std::function<void()>& check_files,
-                             Findings& findings) {
+std::string check_as_service(const ServiceUnit& unit, const std::string& config_file, const AnyConfig& loaded,
+                             const std::function<void()>& check_files, Findings& findings) {
+  const Config& config = loaded.config;
   std::vector<ConfiguredPath> paths = configured_paths(config_file);
   std::error_code ignored;
   const std::filesystem::path absolute = std::filesystem::absolute(config_file, ignored).lexically_normal();
@@ -224,7 +225,7 @@ std::string check_as_service(const ServiceUnit& unit, const std::string& config_
     paths.push_back({"spool.key_file", std::max(config.spool_lines.of("key_file"), 1),
                      std::filesystem::absolute(config.key.file, ignored).string(), true});
   check_unit_credential(unit, absolute.parent_path(), config, findings);
-  check_unit_ports(unit, config, gateway, findings);
+  check_unit_ports(unit, loaded, findings);
 
   TemporaryEnvironment environment;
   const bool in_unit = is_started_by_unit(unit);                 // asked before root acts as the user

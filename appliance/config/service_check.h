@@ -7,7 +7,7 @@
 #include <optional>
 #include <string>
 
-#include "appliance/config/gateway_config.h"
+#include "appliance/config/any_config.h"
 #include "appliance/config/service_unit.h"
 
 namespace holdfast {
@@ -34,11 +34,9 @@ void adopt_unit_environment(const ServiceUnit& unit, const std::string& config_f
 // The key that the service uses: --key-file in the unit's ExecStart overrides the configured one.
 KeyPlace key_of_service(const ServiceUnit& unit, const KeyPlace& configured);
 
-// `config` is from that file and has no errors; `gateway` is null for a device. `check_files` makes the checks that
-// need no unit, and is called as the unit's user if possible. Returns that user's name, or else warns and returns an
-// empty one.
-std::string check_as_service(const ServiceUnit& unit, const std::string& config_file, const Config& config,
-                             const GatewayConfig* gateway, const std::function<void()>& check_files,
-                             Findings& findings);
+// `loaded` is from that file and has no errors. `check_files` makes the checks that need no unit, and is called as the
+// unit's user if possible. Returns that user's name, or else warns and returns an empty one.
+std::string check_as_service(const ServiceUnit& unit, const std::string& config_file, const AnyConfig& loaded,
+                             const std::function<void()>& check_files, Findings& findings);
 
 }  // namespace holdfast

@@ -68,7 +68,7 @@ Result<LoadedTrial> read_trial(const std::string& path) {
   if (!file) return Error{ErrorKind::invalid, path + ": " + file.error().text};
   LoadedTrial trial;
   trial.file = *std::move(file);
-  trial.is_gateway = is_gateway_config(path);
+  trial.is_gateway = ConfigFile(path).is_gateway();
   std::vector<Finding> errors;
   if (trial.is_gateway) {
     LoadedGatewayConfig loaded = parse_gateway_config(trial.file.text, trial.file.directory, {});

@@ -132,10 +132,7 @@ Result<void> load_state(const Config& config, const SecretKey& key, Custody& cus
                                                          next_sequence, !custody.spool->former_sites().empty()));
   }
   if (carries) custody.reports = std::make_unique<ReportMemo>(*custody.spool, gateway_target_names(config));
-  if (carries)
-    custody.carry = std::make_shared<CarryService>(config, custody.targets, custody.sent, *custody.spool,
-                                                   *custody.state_files, clock, key, custody.losses.get(),
-                                                   custody.times, custody.reports.get());
+  if (carries) custody.carry = make_stick_service(config, key, custody);
   if (config.uplinks.empty()) {
     find_renamed_uplinks({}, *custody.state_files);  // marks the last one as removed
     return {};
@@ -264,12 +261,7 @@ ApplianceStatus idle_status(const Config& config, const Custody& custody) {
   status.uplinks = custody.uplinks->status(status.spool);
   if (custody.rejections) status.rejections = custody.rejections->views();
   if (custody.silences) status.silent_sources = custody.silences->alerts();
-  if (custody.carry) status.carry_alerts = custody.carry->alerts();
-  for (const TargetConfig& target : config.targets) {
-    const auto transfers = custody.carry ? custody.carry->transfers_of(target.name) : nullptr;
-    const OpenTransfers::Total total = transfers ? transfers->total() : OpenTransfers::Total();
-    if (total.records > 0) status.transfers.push_back({target.name, total.records, total.bytes, total.arrived_bytes});
-  }
+  if (custody.carry) custody.carry->add_to_status(status);
   update_losses(custody, status);
   return status;
 }

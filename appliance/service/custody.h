@@ -5,9 +5,9 @@
 #include <memory>
 #include <vector>
 
-#include "appliance/carry/carry_service.h"
 #include "appliance/config/config.h"
 #include "appliance/control/rejections.h"
+#include "appliance/control/stick_service.h"
 #include "appliance/intake/router.h"
 #include "appliance/status/appliance_status.h"
 #include "appliance/status/loss_store.h"
@@ -36,7 +36,7 @@ struct Custody {
   std::unique_ptr<LossStore> losses;       // null without state_files
   std::unique_ptr<SourceSilences> silences;  // null without state_files
   std::unique_ptr<ReportMemo> reports;  // null without gateway targets
-  std::shared_ptr<CarryService> carry;  // null without gateway targets
+  std::shared_ptr<StickService> carry;  // null without gateway targets
 };
 
 // Makes the directories when they are missing (0700), and takes them back when there will be no spool in them.
@@ -54,6 +54,9 @@ struct StateView {
 Result<StateView> open_state_view(const Config& config, std::unique_ptr<File> scratch);
 // As open_custody, but writes nothing to the disk. `view` must outlive the result.
 Result<Custody> open_custody_in_view(const Config& config, const SecretKey& key, StateView& view);
+
+// Defined by the feature "sticks", or else in appliance/cli/absent_features.cc.
+std::shared_ptr<StickService> make_stick_service(const Config& config, const SecretKey& key, const Custody& custody);
 
 // The status without sources and targets, as it is when the service is not running. It stores new losses.
 ApplianceStatus idle_status(const Config& config, const Custody& custody);

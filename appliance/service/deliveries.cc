@@ -90,8 +90,7 @@ Deliveries::Deliveries(const Config& config, const Custody& custody, const Deliv
                     ? make_hub_target(target, writers_.emplace_back(config.appliance.site, target.name))
                     : make_target(target);
     if (target.order == Drain::fifo) made->ignore_priorities();
-    if (auto* reports = dynamic_cast<ReportsTransfers*>(made.get()); reports != nullptr && forwarder.carried)
-      reports->report_transfers_to(custody.carry->transfers_of(target.name));
+    if (forwarder.carried) custody.carry->share_transfers(target.name, *made);
     const auto confirmed = [&custody, &target](const DeviceHealth& report) {
       if (custody.losses) custody.losses->confirm(target.name, report);
       if (custody.reports) custody.reports->note_reported(target.name, report);

@@ -67,7 +67,7 @@ Premises premises_of(const Config& config, const Custody& custody) {
   premises.reports = custody.reports.get();
   premises.rejections = custody.rejections.get();
   if (custody.carry) {
-    premises.carry = std::bind_front(&CarryService::run, custody.carry);
+    premises.carry = std::bind_front(&StickService::run, custody.carry);
     premises.targets_on_sticks = custody.carry->targets_on_sticks();
   }
   return premises;

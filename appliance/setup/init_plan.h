@@ -8,6 +8,7 @@
 #include <string>
 #include <vector>
 
+#include "appliance/config/any_config.h"
 #include "appliance/http/listen_address.h"
 #include "appliance/setup/server_url.h"
 #include "crypto/key_pair.h"
@@ -16,13 +17,11 @@
 namespace holdfast {
 
 // Names in the new directory.
-inline constexpr const char* kInitConfigFile = "holdfast.toml";
 inline constexpr const char* kInitKeyFile = "spool.key";
 inline constexpr const char* kInitTokenFile = "devices.token";
 inline constexpr const char* kInitStateDirectory = "state";
 inline constexpr const char* kInitDeviceKeyFile = "device.key";
 inline constexpr const char* kInitGatewayKeyFile = "gateway.key";  // a device gets only its .pub file
-inline constexpr const char* kGatewayConfigFile = "gateway.toml";
 inline constexpr const char* kGatewaySpoolKeyFile = "gateway-spool.key";
 inline constexpr const char* kInitDevicesFile = "devices";
 // Where the packaged units look for their configurations.

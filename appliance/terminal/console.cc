@@ -65,8 +65,7 @@ bool tell_findings(const std::string& file, const LoadedConfig& loaded) {
   return loaded.ok();
 }
 
-std::optional<Config> good_config(const std::string& file, LoadedConfig (*load)(const std::string&)) {
-  LoadedConfig loaded = load(file);
+std::optional<Config> good_config(const std::string& file, LoadedConfig loaded) {
   return tell_findings(file, loaded) ? std::optional(std::move(loaded.config)) : std::nullopt;
 }
 

@@ -25,7 +25,7 @@ void tell_errors(const std::string& file, const LoadedConfig& loaded);
 void tell_unset_variables(const std::string& file, const std::vector<Finding>& warnings);
 // Prints the configuration's errors and unset variables. Returns whether it can be used.
 bool tell_findings(const std::string& file, const LoadedConfig& loaded);
-// Loads the file, and prints the same. Returns nothing if it has errors.
-std::optional<Config> good_config(const std::string& file, LoadedConfig (*load)(const std::string&) = load_config);
+// Prints the same. Returns nothing if it has errors.
+std::optional<Config> good_config(const std::string& file, LoadedConfig loaded);
 
 }  // namespace holdfast

@@ -6,6 +6,7 @@
 #include <utility>
 #include <vector>
 
+#include "forwarder/hub_mark_codec.h"
 #include "spool/columns/varint.h"
 
 namespace holdfast {
@@ -13,7 +14,6 @@ namespace {
 
 constexpr std::size_t kMostHolds = 8, kMostReasons = 8, kLongestHealthText = 40;
 constexpr std::uint64_t kLongestSeconds = std::uint64_t{1} << 32;  // fits into nanoseconds
-constexpr std::uint64_t kLargestTotal = std::uint64_t{1} << 48;    // keeps sums over a fleet in range
 
 // An optional number is stored plus one, and as 0 if it is absent.
 std::uint64_t optional_number(std::optional<std::uint64_t> value) {
@@ -77,18 +77,6 @@ std::map<Reason, std::uint64_t> read_reasons(VarintReader& in) {
   return reasons;
 }
 
-void write_fixed(VarintWriter& out, auto value) {
-  std::array<std::uint8_t, sizeof value> bytes{};
-  store_le(bytes.data(), value);
-  out.raw(bytes);
-}
-
-template <typename Number>
-Number read_fixed(VarintReader& in) {
-  const ByteView bytes = in.raw(sizeof(Number));
-  return in.good() ? load_le<Number>(bytes.data()) : Number{0};
-}
-
 constexpr unsigned kKnowsTime = 1, kKnowsOldestAge = 2, kIsPartial = 4, kMarksShift = 3, kMarksMask = 3,
                    kDigestShift = 5;
 
@@ -124,18 +112,6 @@ std::optional<SpoolTotals> read_totals(VarintReader& in) {
 }
 
 }  // namespace
-
-void write_mark(const HubMark& mark, VarintWriter& out) {
-  write_fixed(out, mark.hub);
-  write_fixed(out, mark.run);
-  out.number(mark.position);
-  out.number(mark.records);
-}
-
-HubMark read_mark(VarintReader& in) {
-  return {read_fixed<std::uint32_t>(in), read_fixed<std::uint16_t>(in), in.number(kLargestTotal),
-          in.number(kLargestTotal)};
-}
 
 Bytes encode_health(const DeviceHealth& health) {
   VarintWriter out;

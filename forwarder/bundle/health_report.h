@@ -5,7 +5,6 @@
 
 #include "crypto/bytes.h"
 #include "forwarder/device_health.h"
-#include "spool/columns/varint.h"
 
 namespace holdfast {
 
@@ -13,9 +12,5 @@ namespace holdfast {
 Bytes encode_health(const DeviceHealth& health);
 // Ignores what follows the known fields. The texts are printable ASCII.
 std::optional<DeviceHealth> decode_health(ByteView bytes);
-
-// The same form is in receipts.
-void write_mark(const HubMark& mark, VarintWriter& out);
-HubMark read_mark(VarintReader& in);
 
 }  // namespace holdfast

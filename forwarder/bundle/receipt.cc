@@ -5,6 +5,7 @@
 
 #include "forwarder/bundle/bundle.h"
 #include "forwarder/bundle/health_report.h"
+#include "forwarder/hub_mark_codec.h"
 #include "spool/base/ascii.h"
 #include "spool/columns/varint.h"
 

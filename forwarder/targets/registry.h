@@ -3,11 +3,14 @@
 #pragma once
 
 #include <span>
+#include <string_view>
 
 #include "forwarder/target_type.h"
 
 namespace holdfast {
 
 std::span<const TargetType> target_types();
+// The feature that has this type, if the program was built without it. Otherwise empty.
+std::string_view missing_feature_of_target(std::string_view type);
 
 }  // namespace holdfast

@@ -7,6 +7,8 @@ import sys
 from collections import Counter
 from pathlib import Path, PurePath
 
+from features import CORE, feature_of
+
 TABLE = "tests/lint/allowed_includes.txt"
 ROOT_FILES = "tests/lint/root_files.txt"
 MODULES = ["crypto", "spool", "forwarder", "appliance"]
@@ -68,6 +70,8 @@ def main() -> int:
             count += 1
             if PurePath(header).parent not in allowed[file.parent]:
                 errors.append(f"{file}: must not include {header}")
+            if feature_of(str(file)) == CORE and feature_of(header) != CORE:
+                errors.append(f"{file}: is in the core, and must not include {header} of a feature")
     print(*errors, f"{count} includes checked against {TABLE}: {len(errors)} errors", sep="\n")
     return 1 if errors or count == 0 else 0
 

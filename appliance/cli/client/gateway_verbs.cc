@@ -1,15 +1,21 @@
-#include "appliance/cli/client/gateway_verbs.h"
+// `status`, `target list`, `reload`, `alert clear` and `check` with a gateway's configuration.
 
 #include <fmt/format.h>
+#include <fmt/ranges.h>
 #include <unistd.h>
 
+#include <algorithm>
 #include <sstream>
 
+#include "appliance/balance/site_losses.h"
 #include "appliance/base/exit_code.h"
+#include "appliance/cli/client/clear_balance.h"
+#include "appliance/cli/client/gateway_hooks.h"
 #include "appliance/cli/client/session.h"
 #include "appliance/config/config_sections.h"
 #include "appliance/config/gateway_config.h"
 #include "appliance/control/commands.h"
+#include "appliance/gateway/service/gateway_check.h"
 #include "appliance/gateway/status/gateway_losses.h"
 #include "appliance/status/status_answer.h"
 #include "appliance/status/status_text.h"
@@ -48,14 +54,15 @@ Json stopped_gateway_status(const GatewayConfig& config, const std::string& file
                       {"targets", json_list(config.targets, fields)}};
 }
 
-}  // namespace
-
+// Prints the errors. It claims no writer's name, which a starting gateway may be about to take.
 std::optional<GatewayConfig> config_of_stopped_gateway(const std::string& file) {
   const auto text = read_config_text(file);
   LoadedGatewayConfig loaded = text ? parse_gateway_config(text->text, text->directory, {}) : load_gateway_config(file);
   tell_errors(file, {{}, loaded.errors, {}, loaded.errors_left_out});
   return loaded.ok() ? std::optional(std::move(loaded.config)) : std::nullopt;
 }
+
+}  // namespace
 
 std::optional<std::string> find_gateway_socket(const std::string& file) {
   std::string socket = default_gateway_socket(file);
@@ -104,17 +111,35 @@ int reload_gateway(const CommonOptions& options, const std::string& socket) {
   return print_reload_answer(options, answer);
 }
 
-int print_reload_answer(const CommonOptions& options, const Result<Json>& answer) {
-  if (!answer) return fail(answer.error(), exit_code(answer.error()));
-  if (options.json) {
-    put(pretty_json_text(*answer) + '\n');
-    return kExitGood;
-  }
-  for (const Json& warning : (*answer)["warnings"].list()) say(warning.text() + " (warning)");
-  const std::string keys = joined_texts((*answer)["needs_restart"]);
-  put(fmt::format("{}: reloaded{}{}\n", (*answer)["config"].text(),
-                  keys.empty() ? "" : "; restart the gateway to apply ", keys));
-  return kExitGood;
+// A gateway has the losses of its sites in the fleet view. One with a spool also has a device's loss alerts.
+int clear_at_gateway(const CommonOptions& options, const std::string& command, const Json& arguments) {
+  const auto config = config_of_stopped_gateway(options.config);
+  if (!config) return kExitUsage;
+  const std::string &code = arguments["code"].text(), &site = arguments["site"].text();
+  const bool in_view = arguments["code"].is_null() || is_balance_alert(code);
+  const bool in_spool = config->takes_custody && arguments["site"].is_null() && !is_balance_alert(code);
+  const std::vector<std::string_view> codes(kLossGroupAlerts.begin(), kLossGroupAlerts.end());
+  if ((!in_view && !in_spool) || (!arguments["site"].is_null() && site.empty()))
+    return fail(
+        {ErrorKind::invalid, fmt::format("nothing was cleared; name a site of `holdfast fleet`, or one of the codes {}",
+                                         fmt::join(codes, ", "))},
+        kExitUsage);
+  Result<Json::List> cleared = in_view ? clear_balance(*config, code, site) : Json::List();
+  if (!cleared) return fail(cleared.error(), exit_code(cleared.error()));
+  const auto print = [&] { return print_answer(options, command, Json::Fields{{"cleared", *cleared}}); };
+  if (!in_spool) return print();
+  return with_respondent(options, [&](Respondent& respondent, const Config&) {
+    const auto answer = respondent.ask(command, arguments);
+    if (!answer) return fail(answer.error(), exit_code(answer.error()));
+    if (!respondent.is_running()) note_offline(command, arguments, *answer);
+    std::ranges::copy((*answer)["cleared"].list(), std::back_inserter(*cleared));
+    return print();
+  });
+}
+
+std::size_t check_gateway_files(const AnyConfig& loaded, Findings& findings) {
+  loaded.gateway->key = loaded.config.key;  // an option or the unit may have replaced it
+  return check_gateway_environment(*loaded.gateway, findings);
 }
 
 }  // namespace holdfast

@@ -8,7 +8,6 @@
 #include <cstring>
 #include <utility>
 
-#include "appliance/carry/carry_user.h"
 #include "appliance/cli/client/saved_alerts.h"
 #include "appliance/config/key_file.h"
 #include "appliance/control/command_progress.h"
@@ -19,14 +18,6 @@
 
 namespace holdfast {
 namespace {
-
-Result<void> become(const struct stat& owner) {
-  if (::geteuid() != 0 || owner.st_uid == 0) return {};
-  const gid_t group = owner.st_gid;
-  if (::setgroups(1, &group) == 0 && ::setegid(group) == 0 && ::seteuid(owner.st_uid) == 0) return {};
-  return Error{ErrorKind::invalid,
-               std::string("cannot switch to the user who owns the files: ") + std::strerror(errno)};
-}
 
 Result<void> no_orders(const std::string&, TargetOrder) {
   return Error{ErrorKind::unavailable, "the service is not running; start it to hold, resume or kick a target"};
@@ -94,6 +85,14 @@ Result<Json> ask_service(const std::string& socket, const std::string& command, 
   return Error{ErrorKind::unavailable, "the service is not running"};
 }
 
+Result<void> become(const struct stat& owner) {
+  if (::geteuid() != 0 || owner.st_uid == 0) return {};
+  const gid_t group = owner.st_gid;
+  if (::setgroups(1, &group) == 0 && ::setegid(group) == 0 && ::seteuid(owner.st_uid) == 0) return {};
+  return Error{ErrorKind::invalid,
+               std::string("cannot switch to the user who owns the files: ") + std::strerror(errno)};
+}
+
 Result<SecretKey> take_key_and_become_owner(const Config& config, const std::string& key_file) {
   const std::string directory = spool_directory(config);
   struct stat owner {};
@@ -105,19 +104,6 @@ Result<SecretKey> take_key_and_become_owner(const Config& config, const std::str
   auto key = read_key(key_file.empty() ? config.key : KeyPlace{key_file, ""}, owner.st_uid);
   if (key) HOLDFAST_TRY(become(owner));
   return key;
-}
-
-Result<void> become_writer_of(const std::string& directory, const Config& config) {
-  struct stat owner {};
-  struct stat spool {};
-  if (directory.empty() || ::stat(directory.c_str(), &owner) != 0) return {};
-  const bool through_group =
-      owner.st_uid == 0 && ::stat(spool_directory(config).c_str(), &spool) == 0 && spool.st_gid == owner.st_gid;
-  if (const auto writer = writer_of_directory(directory)) {
-    owner.st_uid = writer->user;
-    owner.st_gid = (owner.st_mode & S_IWGRP) != 0 ? owner.st_gid : writer->group;
-  }
-  return become(through_group ? spool : owner);
 }
 
 Result<void> Respondent::open_spool(SpoolAccess access) {

@@ -6,6 +6,8 @@
 // the key is read before that.
 #pragma once
 
+#include <sys/stat.h>
+
 #include <memory>
 #include <optional>
 #include <string>
@@ -54,9 +56,8 @@ class Respondent {
 // is no spool yet.
 Result<SecretKey> take_key_and_become_owner(const Config& config, const std::string& key_file);
 
-// Root switches to the user who writes to a target's directory: the spool's owner if root shares it with that user's
-// group, otherwise as for `carry unload`. Subdirectories that root made would lock the service out.
-Result<void> become_writer_of(const std::string& directory, const Config& config);
+// Root switches to the owner of that file. Any other user stays.
+Result<void> become(const struct stat& owner);
 
 // Asks the service on a new connection, because it closes idle ones. `unavailable` if it is not running.
 Result<Json> ask_service(const std::string& socket, const std::string& command, const Json& arguments,

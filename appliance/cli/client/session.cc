@@ -8,9 +8,9 @@
 #include <future>
 #include <sstream>
 
-#include "appliance/cli/client/gateway_verbs.h"
+#include "appliance/cli/client/gateway_hooks.h"
 #include "appliance/cli/client/source_survey.h"
-#include "appliance/config/gateway_config.h"
+#include "appliance/config/any_config.h"
 #include "appliance/control/commands.h"
 #include "appliance/service/reload.h"
 #include "appliance/terminal/console.h"
@@ -29,7 +29,7 @@ std::string lenient_value(std::string_view text) {
 }
 
 std::optional<std::string> control_socket_of(const std::string& file) {
-  if (is_gateway_config(file) && !is_custody_gateway_config(file)) return std::nullopt;
+  if (ConfigFile(file).role() == ConfigRole::stateless_gateway) return std::nullopt;
   if (auto socket = find_gateway_socket(file)) return socket;
   return find_control_socket(current_config_text(file), file);
 }
@@ -67,7 +67,7 @@ std::optional<std::string> find_control_socket(std::string_view text, const std:
 }
 
 std::optional<CommandConfig> config_for_command(const std::string& file) {
-  LoadedConfig loaded = load_spool_config(file);
+  LoadedConfig loaded = ConfigFile(file).load_with_spool();
   if (loaded.ok()) return CommandConfig{std::move(loaded.config), false, std::move(loaded.warnings), file};
   tell_errors(file, loaded);
   const auto socket = control_socket_of(file);

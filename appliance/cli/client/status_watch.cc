@@ -7,7 +7,7 @@
 #include <cstdio>
 #include <thread>
 
-#include "appliance/cli/client/gateway_verbs.h"
+#include "appliance/cli/client/gateway_hooks.h"
 #include "appliance/cli/client/report.h"
 #include "appliance/cli/client/session.h"
 #include "appliance/terminal/console.h"

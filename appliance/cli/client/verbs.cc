@@ -1,7 +1,6 @@
 #include "appliance/cli/client/verbs.h"
 
 #include <fmt/format.h>
-#include <fmt/ranges.h>
 #include <sys/stat.h>
 #include <unistd.h>
 
@@ -10,15 +9,13 @@
 #include <optional>
 
 #include "appliance/base/systemd.h"
-#include "appliance/balance/site_losses.h"
-#include "appliance/cli/client/clear_balance.h"
-#include "appliance/cli/client/gateway_verbs.h"
+#include "appliance/cli/client/gateway_hooks.h"
 #include "appliance/cli/client/record_output.h"
 #include "appliance/cli/client/report.h"
 #include "appliance/cli/client/session.h"
 #include "appliance/cli/client/source_survey.h"
+#include "appliance/config/any_config.h"
 #include "appliance/config/config_file.h"
-#include "appliance/config/gateway_config.h"
 #include "appliance/control/commands.h"
 #include "appliance/status/status_text.h"
 #include "appliance/terminal/console.h"
@@ -33,26 +30,6 @@ namespace {
 
 // The bad records that one answer of `spool verify --json` lists; the rest are counted.
 constexpr std::size_t kMostBad = 10'000;
-
-int print_answer(const CommonOptions& options, const std::string& command, const Json& answer) {
-  put(options.json ? escape_json(pretty_json_text(answer)) + '\n' : report_text(command, answer));
-  const AnswerForm form = find_command(command).form;
-  if (form == AnswerForm::status && !answer["running"].flag()) return kExitTemporary;
-  if (form == AnswerForm::status) return answer["on_hold"].flag() ? kExitFailed : kExitGood;
-  if (form == AnswerForm::audit)
-    return answer["balanced"].flag() && answer["lost"].count() == 0 ? kExitGood : kExitFailed;
-  return answer["stayed"].count() > 0 ? kExitFailed : kExitGood;
-}
-
-// What was moved or given up without the appliance goes to the system's journal, where the appliance's log is.
-void note_offline(const std::string& command, const Json& arguments, const Json& answer) {
-  const std::string what = about(arguments), why = arguments["reason"].text();
-  const std::string line =
-      fmt::format("offline operator command command=\"{}\"{} uid={} dry_run={} records={}{}", command,
-                  what.empty() ? "" : " about=\"" + what + '"', ::getuid(), answer["dry_run"].flag() ? "yes" : "no",
-                  answer["changed"].count(), why.empty() ? "" : " reason=\"" + why + '"');
-  if (!tell_journal(line)) say("holdfast: " + line);
-}
 
 // Piece by piece, so that neither side has all of a large spool in hand, and the operator sees what is bad as it is
 // found.
@@ -172,37 +149,43 @@ int print_status(const CommonOptions& options, const Json& arguments) {
   });
 }
 
-// A gateway has the losses of its sites in the fleet view. One with a spool also has a device's loss alerts.
-int clear_at_gateway(const CommonOptions& options, const std::string& command, const Json& arguments) {
-  const auto config = config_of_stopped_gateway(options.config);
-  if (!config) return kExitUsage;
-  const std::string &code = arguments["code"].text(), &site = arguments["site"].text();
-  const bool in_view = arguments["code"].is_null() || is_balance_alert(code);
-  const bool in_spool = config->takes_custody && arguments["site"].is_null() && !is_balance_alert(code);
-  const std::vector<std::string_view> codes(kLossGroupAlerts.begin(), kLossGroupAlerts.end());
-  if ((!in_view && !in_spool) || (!arguments["site"].is_null() && site.empty()))
-    return fail({ErrorKind::invalid,
-                 fmt::format("nothing was cleared; name a site of `holdfast fleet`, or one of the codes {}",
-                             fmt::join(codes, ", "))},
-                kExitUsage);
-  Result<Json::List> cleared = in_view ? clear_balance(*config, code, site) : Json::List();
-  if (!cleared) return fail(cleared.error(), exit_code(cleared.error()));
-  const auto print = [&] { return print_answer(options, command, Json::Fields{{"cleared", *cleared}}); };
-  if (!in_spool) return print();
-  return with_respondent(options, [&](Respondent& respondent, const Config&) {
-    const auto answer = respondent.ask(command, arguments);
-    if (!answer) return fail(answer.error(), exit_code(answer.error()));
-    if (!respondent.is_running()) note_offline(command, arguments, *answer);
-    std::ranges::copy((*answer)["cleared"].list(), std::back_inserter(*cleared));
-    return print();
-  });
-}
-
 }  // namespace
 
+int print_answer(const CommonOptions& options, const std::string& command, const Json& answer) {
+  put(options.json ? escape_json(pretty_json_text(answer)) + '\n' : report_text(command, answer));
+  const AnswerForm form = find_command(command).form;
+  if (form == AnswerForm::status && !answer["running"].flag()) return kExitTemporary;
+  if (form == AnswerForm::status) return answer["on_hold"].flag() ? kExitFailed : kExitGood;
+  if (form == AnswerForm::audit)
+    return answer["balanced"].flag() && answer["lost"].count() == 0 ? kExitGood : kExitFailed;
+  return answer["stayed"].count() > 0 ? kExitFailed : kExitGood;
+}
+
+// What was moved or given up without the appliance goes to the system's journal, where the appliance's log is.
+void note_offline(const std::string& command, const Json& arguments, const Json& answer) {
+  const std::string what = about(arguments), why = arguments["reason"].text();
+  const std::string line =
+      fmt::format("offline operator command command=\"{}\"{} uid={} dry_run={} records={}{}", command,
+                  what.empty() ? "" : " about=\"" + what + '"', ::getuid(), answer["dry_run"].flag() ? "yes" : "no",
+                  answer["changed"].count(), why.empty() ? "" : " reason=\"" + why + '"');
+  if (!tell_journal(line)) say("holdfast: " + line);
+}
+
+int print_reload_answer(const CommonOptions& options, const Result<Json>& answer) {
+  if (!answer) return fail(answer.error(), exit_code(answer.error()));
+  if (options.json) {
+    put(pretty_json_text(*answer) + '\n');
+    return kExitGood;
+  }
+  for (const Json& warning : (*answer)["warnings"].list()) say(warning.text() + " (warning)");
+  const std::string keys = joined_texts((*answer)["needs_restart"]);
+  put(fmt::format("{}: reloaded{}{}\n", (*answer)["config"].text(),
+                  keys.empty() ? "" : "; restart the gateway to apply ", keys));
+  return kExitGood;
+}
+
 int target_schema(const CommonOptions& options, const std::string& name) {
-  std::optional<GatewayConfig> gateway;
-  const LoadedConfig loaded = load_any_config(options.config, gateway);
+  const AnyConfig loaded = ConfigFile(options.config).load();
   if (!tell_findings(options.config, loaded)) return kExitUsage;
   const TargetConfig* target = find_target(loaded.config, name);
   if (target == nullptr) {
@@ -220,7 +203,7 @@ int operate(const CommonOptions& options, const std::string& command, const Json
   const Command& row = find_command(command);
   if (row.form == AnswerForm::cleared && find_gateway_socket(options.config))
     return clear_at_gateway(options, command, arguments);
-  const bool uses_spool = row.needs_spool || is_custody_gateway_config(options.config);
+  const bool uses_spool = row.needs_spool || ConfigFile(options.config).role() == ConfigRole::hub;
   if (const auto socket = uses_spool ? std::nullopt : find_gateway_socket(options.config)) {
     const auto answer = ask_gateway(options.config, *socket, command);
     return answer ? print_answer(options, command, *answer) : fail(answer.error(), exit_code(answer.error()));

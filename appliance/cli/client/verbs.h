@@ -6,6 +6,7 @@
 
 #include "appliance/base/exit_code.h"
 #include "appliance/base/json.h"
+#include "spool/base/result.h"
 
 namespace holdfast {
 
@@ -25,5 +26,10 @@ int check(const CommonOptions& options);
 int target_schema(const CommonOptions& options, const std::string& name);
 // A command of commands.h.
 int operate(const CommonOptions& options, const std::string& command, const Json& arguments);
+
+// These two print the answer to a command, and return its exit code.
+int print_answer(const CommonOptions& options, const std::string& command, const Json& answer);
+int print_reload_answer(const CommonOptions& options, const Result<Json>& answer);
+void note_offline(const std::string& command, const Json& arguments, const Json& answer);
 
 }  // namespace holdfast

@@ -16,6 +16,7 @@
 #include "appliance/cli/tree/command_tree.h"
 #include "appliance/cli/tree/completion.h"
 #include "appliance/cli/tree/gateway_config_option.h"
+#include "appliance/config/any_config.h"
 #include "appliance/config/gateway_config.h"
 #include "appliance/control/disk_guard.h"
 #include "appliance/gateway/devices/device_table.h"
@@ -254,11 +255,10 @@ int carry_list(const CommonOptions& options) {
 
 // From a gateway's devices file or a device's own keys, as far as this user can read them.
 void add_sites_of_config(const std::string& file, SitesByKey& sites) {
-  std::optional<GatewayConfig> gateway;
-  const LoadedConfig loaded = load_any_config(file, gateway);
+  const AnyConfig loaded = ConfigFile(file).load();
   if (!loaded.ok()) return;
-  if (gateway) {
-    const auto table = DeviceTable::read(gateway->devices);
+  if (loaded.gateway) {
+    const auto table = DeviceTable::read(loaded.gateway->devices);
     if (!table) return;
     for (const EnrolledDevice& device : table->devices()) sites[to_hex(device.key.id())] = device.site;
     return;

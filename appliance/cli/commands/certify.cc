@@ -8,9 +8,10 @@
 #include <cstdio>
 
 #include "appliance/base/exit_code.h"
+#include "appliance/cli/client/directory_writer.h"
 #include "appliance/cli/client/report.h"
-#include "appliance/cli/client/respondent.h"
-#include "appliance/config/gateway_config.h"
+#include "appliance/cli/tree/command_tree.h"
+#include "appliance/config/any_config.h"
 #include "appliance/control/interruptible.h"
 #include "appliance/terminal/console.h"
 #include "appliance/terminal/progress_bar.h"
@@ -196,8 +197,7 @@ Json certification_answer(const CertificationReport& report, const Certification
 }
 
 int run_certify(const CertifyOptions& options) {
-  std::optional<GatewayConfig> gateway;
-  const LoadedConfig loaded = load_any_config(options.config, gateway);
+  const AnyConfig loaded = ConfigFile(options.config).load();
   if (!tell_findings(options.config, loaded)) return kExitUsage;
   const TargetConfig* target = find_target(loaded.config, options.target);
   if (target == nullptr)
@@ -230,6 +230,28 @@ int run_certify(const CertifyOptions& options) {
   fmt::print("{}", options.json ? pretty_json_text(answer) + '\n' : certify_report(answer));
   std::fflush(stdout);
   return exit_code(report.safety);
+}
+
+void add_certify_command(CommandTree& tree) {
+  const auto options = std::make_shared<CertifyOptions>();
+  CLI::App* certify =
+      tree.add_configured(tree.root(), "certify", "Test whether a target is safe to deliver to",
+                     "  holdfast certify --target hub\n  holdfast certify ./holdfast.toml --target hub --json\n\n"
+                     "Sends test records to the real endpoint, then removes them where possible.\n"
+                     "Exit codes: 0 safe or safe with conditions, 1 not safe, 2 configuration error,\n"
+                     "75 not proven (unreachable or timed out).");
+  certify->add_option("file", tree.common().config, "Configuration file");
+  certify->add_option("--target", options->target, "Target name")->type_name(kTargetType)->required();
+  certify->add_option("--subject", options->subject, "Test subject (default: from a route or source)");
+  certify->add_option("--payload", options->payload, "File with the test payload (default: generated JSON)");
+  certify->add_option("--timeout", options->timeout, "Time limit for the whole test")->capture_default_str();
+  certify->add_flag("--keep", options->keep, "Do not remove the test records");
+  certify->add_option("--remove", options->remove, "Only remove the test records of this earlier run");
+  certify->add_flag("--json", options->json, "Print JSON");
+  tree.on_run(certify, [&tree, options] {
+    options->config = tree.common().config;
+    return run_certify(*options);
+  });
 }
 
 }  // namespace holdfast

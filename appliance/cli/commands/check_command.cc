@@ -5,11 +5,11 @@
 #include <algorithm>
 #include <optional>
 
+#include "appliance/cli/client/gateway_hooks.h"
 #include "appliance/cli/client/verbs.h"
 #include "appliance/config/packaged_unit.h"
 #include "appliance/config/service_check.h"
 #include "appliance/config/surroundings.h"
-#include "appliance/gateway/service/gateway_check.h"
 #include "appliance/terminal/console.h"
 #include "spool/fs/syncfs_support.h"
 
@@ -51,14 +51,13 @@ int check(const CommonOptions& options) {
   const std::optional<ServiceUnit> unit = unit_that_runs(options.config);
   TemporaryEnvironment environment;
   if (unit) adopt_unit_environment(*unit, options.config, environment);
-  std::optional<GatewayConfig> gateway_config;
-  LoadedConfig loaded = load_any_config(options.config, gateway_config);
-  const GatewayConfig* gateway = gateway_config ? &*gateway_config : nullptr;
+  const ConfigFile file(options.config);
+  AnyConfig loaded = file.load();
   std::size_t devices = 0;
   std::string user;
   if (loaded.ok()) {
     if (!guard_secrets()) return kExitTemporary;
-    if (gateway != nullptr && !gateway->takes_custody && !options.key_file.empty())
+    if (file.role() == ConfigRole::stateless_gateway && !options.key_file.empty())
       return fail({ErrorKind::invalid, "without [spool], a gateway has no spool key; leave out --key-file"},
                   kExitUsage);
     if (!options.key_file.empty()) {
@@ -66,14 +65,13 @@ int check(const CommonOptions& options) {
     } else if (unit) {
       loaded.config.key = key_of_service(*unit, loaded.config.key);
     }
-    if (gateway_config) gateway_config->key = loaded.config.key;
     Findings findings;
     const auto check_files = [&] {
-      if (gateway == nullptr) return check_surroundings(loaded.config, findings);
-      devices = check_gateway_environment(*gateway, findings);
+      if (!file.is_gateway()) return check_surroundings(loaded.config, findings);
+      devices = check_gateway_files(loaded, findings);
     };
     if (unit) {
-      user = check_as_service(*unit, options.config, loaded.config, gateway, check_files, findings);
+      user = check_as_service(*unit, options.config, loaded, check_files, findings);
     } else {
       check_files();
       check_against_packaged_unit(options.config, findings);
@@ -95,7 +93,7 @@ int check(const CommonOptions& options) {
   tell_errors(options.config, loaded);
   for (const Finding& finding : loaded.warnings) say(finding_text(options.config, finding) + " (warning)");
   if (!loaded.ok()) return kExitUsage;
-  put(fmt::format("{}: {}\n", options.config, valid_config_text(loaded.config, gateway != nullptr, devices)));
+  put(fmt::format("{}: {}\n", options.config, valid_config_text(loaded.config, file.is_gateway(), devices)));
   if (!user.empty()) put(fmt::format("Checked as the user {}, with the settings of {}.\n", user, unit_name));
   if (!kernel_syncs_whole()) put(fmt::format("Note: {}.\n", kOldKernelNote));
   return kExitGood;

@@ -5,7 +5,7 @@
 #include "appliance/cli/commands/setup_commands.h"
 #include "appliance/cli/tree/command_tree.h"
 #include "appliance/cli/tree/gateway_config_option.h"
-#include "appliance/config/gateway_config.h"
+#include "appliance/config/any_config.h"
 #include "appliance/gateway/service/custody_gateway.h"
 #include "appliance/gateway/service/gateway_service.h"
 #include "appliance/terminal/console.h"
@@ -24,7 +24,7 @@ void add_gateway_command(CommandTree& tree) {
   tree.on_run(command, [&tree] {
     if (!guard_secrets()) return kExitTemporary;
     const CommonOptions options = gateway_options(tree);
-    if (!is_custody_gateway_config(options.config)) return run_gateway(options.config);
+    if (ConfigFile(options.config).role() != ConfigRole::hub) return run_gateway(options.config);
     return run_foreground(options, make_custody_gateway().get());
   });
   add_gateway_init_command(tree, *command);

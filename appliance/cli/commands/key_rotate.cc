@@ -11,7 +11,7 @@
 
 #include "appliance/base/systemd.h"
 #include "appliance/cli/client/session.h"
-#include "appliance/config/gateway_config.h"
+#include "appliance/config/any_config.h"
 #include "appliance/config/key_file.h"
 #include "appliance/control/control_client.h"
 #include "appliance/terminal/console.h"
@@ -198,7 +198,7 @@ std::string rotation_advice(const RotatedKey& key, const KeyRotateOptions& optio
 }  // namespace
 
 int run_key_rotate(const CommonOptions& common, const KeyRotateOptions& options) {
-  const auto config = good_config(common.config, load_spool_config);
+  const auto config = good_config(common.config, ConfigFile(common.config).load_with_spool());
   if (!config) return kExitUsage;
   if (!guard_secrets()) return kExitTemporary;
   const auto key = perform_rotation(*config, common, options);

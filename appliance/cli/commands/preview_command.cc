@@ -8,7 +8,7 @@
 
 #include "appliance/cli/commands/setup_commands.h"
 #include "appliance/cli/tree/command_tree.h"
-#include "appliance/config/gateway_config.h"
+#include "appliance/config/any_config.h"
 #include "appliance/setup/preview.h"
 #include "appliance/terminal/console.h"
 #include "appliance/terminal/terminal_text.h"
@@ -110,8 +110,7 @@ class PreviewText {
 
 int run_preview(const CommonOptions& common, const PreviewArguments& arguments) {
   if (!guard_secrets()) return kExitTemporary;
-  std::optional<GatewayConfig> gateway;
-  const LoadedConfig loaded = load_any_config(common.config, gateway);
+  const AnyConfig loaded = ConfigFile(common.config).load();
   if (!tell_findings(common.config, loaded)) return kExitUsage;
   if (arguments.input.file.empty() && ::isatty(STDIN_FILENO) != 0)
     say("holdfast: reading standard input; end it with Ctrl-D");

@@ -9,11 +9,11 @@
 
 #include "appliance/base/log.h"
 #include "appliance/base/systemd.h"
-#include "appliance/cli/client/gateway_verbs.h"
+#include "appliance/cli/client/gateway_hooks.h"
 #include "appliance/cli/client/session.h"
 #include "appliance/cli/client/sync_locks.h"
 #include "appliance/cli/tree/command_tree.h"
-#include "appliance/config/gateway_config.h"
+#include "appliance/config/any_config.h"
 #include "appliance/config/key_file.h"
 #include "appliance/control/control_client.h"
 #include "appliance/service/socket_note.h"
@@ -89,8 +89,8 @@ Result<std::unique_ptr<ControlClient>> connect_for_reload(const ServiceConfig& s
 
 // The service validates the file, with its own environment, key and permissions. Here it only leads to the socket.
 int reload(const CommonOptions& options) {
-  if (is_custody_gateway_config(options.config)) {
-    const LoadedConfig gateway = load_spool_config(options.config);
+  if (const ConfigFile file(options.config); file.role() == ConfigRole::hub) {
+    const LoadedConfig gateway = file.load_with_spool();
     const std::string current = gateway.ok() ? read_socket_note(gateway.config.appliance.state_dir) : "";
     if (!current.empty()) return reload_gateway(options, current);
   }

@@ -52,7 +52,7 @@ std::string send_summary(const SendOptions& options, const SendReport& report) {
 
 int run_send(const CommonOptions& common, const SendOptions& options) {
   if (!guard_secrets()) return kExitTemporary;
-  const auto config = good_config(common.config);
+  const auto config = good_config(common.config, load_config(common.config));
   if (!config) return kExitUsage;
   if (options.file.empty() && ::isatty(STDIN_FILENO) != 0) say("holdfast: reading standard input; end it with Ctrl-D");
   const auto report = send_messages(*config, options, [&](const std::string& text) {

@@ -9,14 +9,14 @@
 #include <memory>
 #include <variant>
 
+#include "appliance/cli/client/directory_writer.h"
 #include "appliance/cli/client/report.h"
-#include "appliance/cli/client/respondent.h"
 #include "appliance/cli/replay/replay_files.h"
 #include "appliance/cli/replay/replay_input.h"
 #include "appliance/cli/replay/replayer.h"
 #include "appliance/cli/replay/saved_record.h"
 #include "appliance/cli/tree/command_tree.h"
-#include "appliance/config/gateway_config.h"
+#include "appliance/config/any_config.h"
 #include "appliance/config/writer_name.h"
 #include "appliance/control/commands.h"
 #include "appliance/terminal/console.h"
@@ -145,8 +145,7 @@ std::string replay_summary(const std::string& target, const ReplayCounts& counts
 
 int run_replay(const CommonOptions& common, const ReplayOptions& options) {
   if (!guard_secrets()) return kExitTemporary;
-  std::optional<GatewayConfig> gateway;
-  const LoadedConfig loaded = load_any_config(common.config, gateway);
+  const AnyConfig loaded = ConfigFile(common.config).load();
   if (!tell_findings(common.config, loaded)) return kExitUsage;
   const auto found = find_replay_target(loaded.config, options.target);
   if (!found) return fail(found.error(), kExitUsage);
@@ -161,7 +160,7 @@ int run_replay(const CommonOptions& common, const ReplayOptions& options) {
   (void)std::signal(SIGPIPE, SIG_IGN);
 
   Replayer replayer(target, report_replay_rejection);
-  const std::string own_site = gateway ? "" : loaded.config.appliance.site;
+  const std::string own_site = loaded.gateway ? "" : loaded.config.appliance.site;
   ReplayProgress progress;
   Result<void> result;
   for (ReplayArgument& input : *inputs) {

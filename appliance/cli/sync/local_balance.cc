@@ -1,7 +1,9 @@
 #include "appliance/cli/sync/local_balance.h"
 
+#include <memory>
 #include <utility>
 
+#include "appliance/cli/client/gateway_hooks.h"
 #include "appliance/config/config_file.h"
 #include "appliance/gateway/fleet_notes.h"
 #include "appliance/terminal/console.h"
@@ -34,6 +36,13 @@ void LocalBalance::publish() {
   Log log(LogLevel::warning, loaded.config.appliance.log_format);
   FleetService fleet(unload_fleet_options(loaded.config), log);
   balance_.publish_within(fleet, *devices, kLocalCensusWithin);
+}
+
+std::function<void()> keep_local_balance(const Config& config, const std::string& file, Spool& spool) {
+  return [balance = std::make_shared<LocalBalance>(config, file, spool)] {
+    balance->publish();
+    balance->close();
+  };
 }
 
 }  // namespace holdfast

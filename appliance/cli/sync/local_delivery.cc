@@ -3,6 +3,8 @@
 #include <algorithm>
 #include <utility>
 
+#include "appliance/cli/client/gateway_hooks.h"
+
 namespace holdfast {
 namespace {
 
@@ -41,7 +43,7 @@ LocalDelivery::LocalDelivery(const Config& config, const std::string& config_fil
     : config_(config),
       log_(LogLevel::warning, config.appliance.log_format),
       spool_(config, std::move(custody), log_, [this](std::size_t target) { return deliveries_.uplink_of(target); }),
-      balance_(config.takes_custody ? std::make_unique<LocalBalance>(config, config_file, spool_.spool()) : nullptr),
+      close_balance_(config.takes_custody ? keep_local_balance(config, config_file, spool_.spool()) : nullptr),
       limits_(record_limits(config_, spool_.custody(), max_records)),
       deliveries_(config_, spool_.custody(), local_options(config, only_target, source_starter_, limits_),
                   [this](const Error& error) { fail(error); }),
@@ -113,9 +115,7 @@ Result<Json> LocalDelivery::finish(std::unique_ptr<LocalDelivery> delivery) {
   Result<Json> last = Json();
   const auto report = [&] {
     last = self->ask("backlog", Json());
-    if (!self->balance_) return;
-    self->balance_->publish();
-    self->balance_->close();
+    if (self->close_balance_) self->close_balance_();
   };
   const Result<void> closed = self->spool_.close({kFlushTime, self->source_views(), true, report});
   if (ended) {

@@ -2,13 +2,13 @@
 // `source catch-up` on, the sources that are no listeners. Threads: one owner.
 #pragma once
 
+#include <functional>
 #include <map>
 #include <memory>
 #include <mutex>
 #include <string>
 
 #include "appliance/base/json.h"
-#include "appliance/cli/sync/local_balance.h"
 #include "appliance/cli/sync/local_source.h"
 #include "appliance/service/deliveries.h"
 #include "appliance/service/open_spool.h"
@@ -38,8 +38,8 @@ class LocalDelivery {
   const Config& config_;
   Log log_;
   OpenSpool spool_;
-  const std::unique_ptr<LocalBalance> balance_;  // null unless it is a hub
-  std::mutex mutex_;                             // guards the next member
+  const std::function<void()> close_balance_;  // empty unless it is a hub
+  std::mutex mutex_;                           // guards the next member
   Result<void> health_;
   const SourceStarter source_starter_{config_, spool_.custody()};
   std::map<std::size_t, LocalSource> sources_;  // by their index in the configuration

@@ -10,7 +10,7 @@
 #include "appliance/cli/tree/config_path.h"
 #include "appliance/cli/tree/grouped_help.h"
 #include "appliance/cli/tree/usage_error.h"
-#include "appliance/setup/init_plan.h"
+#include "appliance/config/any_config.h"
 #include "appliance/terminal/console.h"
 
 namespace holdfast {

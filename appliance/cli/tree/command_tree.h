@@ -8,6 +8,7 @@
 #include <vector>
 
 #include "appliance/cli/client/verbs.h"
+#include "appliance/cli/tree/command_registry.h"
 
 namespace holdfast {
 
@@ -50,17 +51,5 @@ std::vector<const CLI::App*> subcommands_of(const CLI::App& parent);
 const CLI::App* find_subcommand(const CLI::App& parent, const std::string& name);
 // "holdfast spool list".
 std::string command_path(const CLI::App& command);
-
-void add_help_commands(CommandTree& tree);
-void add_setup_commands(CommandTree& tree);
-void add_demo_command(CommandTree& tree);
-void add_key_commands(CommandTree& tree);
-void add_image_commands(CommandTree& tree);
-void add_service_commands(CommandTree& tree);
-void add_gateway_command(CommandTree& tree);
-void add_fleet_command(CommandTree& tree);
-void add_sync_command(CommandTree& tree);
-void add_replay_command(CommandTree& tree);
-void add_carry_commands(CommandTree& tree);
 
 }  // namespace holdfast

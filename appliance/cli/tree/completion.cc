@@ -6,10 +6,9 @@
 #include <vector>
 
 #include "appliance/cli/tree/config_path.h"
+#include "appliance/config/any_config.h"
 #include "appliance/config/config_file.h"
-#include "appliance/config/gateway_config.h"
 #include "appliance/control/record_filter.h"
-#include "appliance/setup/init_plan.h"
 #include "spool/base/ascii.h"
 
 namespace holdfast {
@@ -144,7 +143,7 @@ class Completer {
   }
 
   void offer_targets(const std::string& before) {
-    const LoadedConfig loaded = load_spool_config(config_);
+    const LoadedConfig loaded = ConfigFile(config_).load_with_spool();
     if (!loaded.ok()) return;
     for (const TargetConfig& target : loaded.config.targets) offer(before + target.name);
   }

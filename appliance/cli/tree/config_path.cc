@@ -5,7 +5,7 @@
 
 #include <cerrno>
 
-#include "appliance/setup/init_plan.h"
+#include "appliance/config/any_config.h"
 #include "appliance/terminal/console.h"
 
 namespace holdfast {
