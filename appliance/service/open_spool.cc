@@ -1,5 +1,6 @@
 #include "appliance/service/open_spool.h"
 
+#include <algorithm>
 #include <utility>
 
 #include "appliance/base/progress.h"
@@ -48,15 +49,17 @@ Premises OpenSpool::premises(decltype(Premises::status) status, decltype(Premise
 }
 
 Result<void> OpenSpool::close(Closing closing) {
-  if (requeue_) HOLDFAST_TRY(requeue_->save());
+  const Nanoseconds deadline = system_clock().monotonic() + closing.flush_time;
+  if (const auto saved = requeue_ ? requeue_->save() : Result<void>(); !saved)
+    return within(kRequeueFile, saved.error());
   if (closing.tick_has_ended) {
     status(std::move(closing.sources));  // stores the last losses
     if (custody_.silences) custody_.silences->save();
     if (drop_log_) drop_log_->flush();
-    if (custody_.rejections) custody_.rejections->close();
+    if (drop_log_ && custody_.rejections) custody_.rejections->close();  // only targets add to them
   }
   if (closing.with_saved_state) closing.with_saved_state();
-  return custody_.spool->close(system_clock().monotonic() + closing.flush_time);
+  return custody_.spool->close(std::max(deadline, system_clock().monotonic() + std::chrono::seconds(1)));
 }
 
 Premises premises_of(const Config& config, const Custody& custody) {

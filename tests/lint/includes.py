@@ -1,4 +1,4 @@
-#!/usr/bin/env python3
+#!/usr/bin/env -S python3 -B
 """Checks the product's includes against allowed_includes.txt, its files against root_files.txt, and folder sizes."""
 
 import os

@@ -236,10 +236,10 @@ void add_certify_command(CommandTree& tree) {
   const auto options = std::make_shared<CertifyOptions>();
   CLI::App* certify =
       tree.add_configured(tree.root(), "certify", "Test whether a target is safe to deliver to",
-                     "  holdfast certify --target hub\n  holdfast certify ./holdfast.toml --target hub --json\n\n"
-                     "Sends test records to the real endpoint, then removes them where possible.\n"
-                     "Exit codes: 0 safe or safe with conditions, 1 not safe, 2 configuration error,\n"
-                     "75 not proven (unreachable or timed out).");
+                          "  holdfast certify --target hub\n  holdfast certify ./holdfast.toml --target hub --json\n\n"
+                          "Sends test records to the real endpoint, then removes them where possible.\n"
+                          "Exit codes: 0 safe or safe with conditions, 1 not safe, 2 configuration error,\n"
+                          "75 not proven (unreachable or timed out).");
   certify->add_option("file", tree.common().config, "Configuration file");
   certify->add_option("--target", options->target, "Target name")->type_name(kTargetType)->required();
   certify->add_option("--subject", options->subject, "Test subject (default: from a route or source)");
