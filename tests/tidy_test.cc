@@ -42,7 +42,7 @@ const std::map<std::string, Names> kDoors = {
     {"zstd", {"forwarder/encoding/zstd.cc", "spool/columns/section.cc"}},
     {"protozero/", {"forwarder/targets/coherence/coherence_protocol.cc"}},
     {"toml++/", {"forwarder/settings/config_table.cc"}},
-    {"CLI/", {"appliance/cli/", "appliance/cli/tree/command_tree.h"}},
+    {"CLI/", {"appliance/cli/", "appliance/cli/tree/command_tree.h", "appliance/cli/tree/grouped_help.h"}},
     {"spdlog/", {"appliance/base/log.cc"}},
     {"systemd/", {"appliance/base/systemd.cc"}},
     {"boost/json",
@@ -266,7 +266,8 @@ TEST(Tidy, OnlyListedFilesSyncOrRename) {
   const Names allowed = {
       // The file system, and the spool's stores.
       "spool/files/older_files.cc", "spool/files/record_files.cc", "spool/files/unread_file.cc",
-      "spool/files/pack_directory.cc", "spool/files/pack_files.cc",
+      "spool/files/pack_directory.cc", "spool/files/pack_files.cc", "spool/files/directory_shrink.cc",
+      "spool/engine/records/file_changes.cc",
       "spool/format/manifest.cc", "spool/fs/file_system.cc", "spool/fs/file_system.h",
       "spool/fs/overlay_file_system.cc", "spool/fs/posix_file_system.cc", "spool/fs/posix_path.cc",
       "spool/fs/posix_path.h", "spool/fs/reserve.cc", "spool/fs/state_file.cc", "spool/index/index.cc",

@@ -80,6 +80,9 @@ void ReportMemo::note_receipt(std::string_view target, std::span<const Outcome> 
     // The hub has crashed or was restored, and may have forgotten the reports of that mark. Or the receipt is old.
     highest->reports = 0;
     if (path == Path::link || mark.position > highest->mark.position) mark.records = highest->mark.records + added;
+  } else if (highest != marks.end() && highest->mark.hub != mark.hub) {
+    // It may have been rebuilt, with a fleet view that has seen none of the other marks.
+    for (KeptMark& kept : marks) kept.reports = 0;
   }
   marks.push_back({mark});
   if (marks.size() > kMostKeptMarks) marks.erase(std::ranges::max_element(marks, {}, &KeptMark::reports));

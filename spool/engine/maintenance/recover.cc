@@ -288,7 +288,9 @@ Result<void> match_quarantine(Storage& storage, Catalog& catalog) {
   return unless_full(catalog.apply(change, Durability::durable));
 }
 
-Result<void> note_found_outside_record_files(Catalog& catalog, InventoryStore& inventory) {
+Result<void> note_found_outside_record_files(Catalog& catalog, const UpkeepLock& upkeep) {
+  InventoryStore& inventory = upkeep->changes.inventory;
+  const Manifest& manifest = upkeep->manifest.current();
   if (!inventory.is_comparing()) return {};
   HOLDFAST_TRY(catalog.each_listed(&Index::list_quarantine, 0, UINT64_MAX,
                                    [&](const QuarantinedRecord& row) { inventory.note_found(row.sequence); }));
@@ -297,6 +299,9 @@ Result<void> note_found_outside_record_files(Catalog& catalog, InventoryStore& i
     for (const JournalRecord& record : segment.records) {
       if (!state->custody.in_custody(record)) continue;
       inventory.note_found_in_journal(record.sequence, state->custody.route(record.route));
+      // The inventory may be from after a retarget, which the journal does not know.
+      const RouteNumber now = current_route(manifest, upkeep->reroutes.all(), record.sequence, record.route);
+      if (now != record.route) inventory.note_found_in_journal(record.sequence, route_of(manifest, now));
     }
   }
   return {};
@@ -351,7 +356,7 @@ Result<void> recover(Storage& storage, Catalog& catalog, const UpkeepLock& upkee
   HOLDFAST_TRY(match_quarantine(storage, catalog));
   catalog.lock_state()->custody.count_recovered();
   if (recovery->untold) count_untold(catalog, storage.life, found.damage);
-  HOLDFAST_TRY(note_found_outside_record_files(catalog, inventory));
+  HOLDFAST_TRY(note_found_outside_record_files(catalog, upkeep));
   look_at_released(catalog);
   for (std::size_t i = 0; i < upkeep->manifest.current().targets.size(); ++i) {
     const auto target = static_cast<TargetNumber>(i + 1);

@@ -56,7 +56,8 @@ Result<void> InventoryStore::load() {
 Result<void> InventoryStore::report_missing() {
   const auto directories = storage_.files.directories();
   if (!directories) return directories.error();
-  if (directories->empty() && !storage_.fs.inspect(kInventoryPath).ok()) return {};
+  needs_names_ = !storage_.fs.inspect(kInventoryPath).ok();
+  if (directories->empty() && needs_names_) return {};
   catalog_.lock_state()->rebuilt_without_inventory = true;
   storage_.life.notice(
       "the index was lost, and the inventory is missing or damaged, so missing files cannot be counted; "

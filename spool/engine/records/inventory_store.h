@@ -21,6 +21,8 @@ class InventoryStore {
 
   // The index is a new one, and what it finds has yet to be compared with the inventory.
   bool is_comparing() const { return is_comparing_; }
+  // The index is lost, and the spool may be from a release that removed a packed record by removing its name (R254).
+  bool needs_names() const { return needs_names_; }
   void note_found(Sequence sequence);  // may be repeated
   void note_found_in_journal(Sequence sequence, const Route& route);
   void note_unreadable(std::uint64_t records) { found_ += records; }  // and reported
@@ -53,7 +55,7 @@ class InventoryStore {
   // The saved count is right until Catalog::removed_rows() exceeds this. Nothing if that is not known.
   std::optional<std::uint64_t> valid_until_;
   Sequence discarded_ = 0;
-  bool is_comparing_ = false;
+  bool is_comparing_ = false, needs_names_ = false;
   std::uint64_t found_ = 0;
   std::map<Sequence, std::vector<bool>> found_in_;  // by directory, then by position
 };

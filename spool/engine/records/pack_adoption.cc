@@ -19,11 +19,12 @@ class PackAdoption {
 
  private:
   enum class Outcome : std::uint8_t { done, postponed, left_alone };
-  enum class Member : std::uint8_t { adopted, elsewhere, conflict };
+  enum class Member : std::uint8_t { adopted, unnamed, elsewhere, conflict };
   struct Reading {
     IndexChange change;
     std::vector<std::uint64_t> adopted_names;
     std::uint64_t foreign_members = 0;  // intact, but for another key or release
+    std::uint64_t unnamed_members = 0;  // that an earlier release may have removed
     bool has_readable_chunk = false, has_conflict = false;
   };
 
@@ -134,6 +135,7 @@ Result<PackAdoption::Reading> PackAdoption::read_members(const PackContent& cont
       const auto judged = judge(member, position, reading.change);
       if (!judged) return judged.error();
       if (*judged == Member::adopted) reading.adopted_names.push_back(name);
+      if (*judged == Member::unnamed) ++reading.unnamed_members;
       if (*judged != Member::conflict) continue;
       reading.has_conflict = true;
       storage_.repairs.report(
@@ -159,6 +161,9 @@ Result<PackAdoption::Member> PackAdoption::judge(const ChunkMember& member, cons
   const auto quarantined = quarantined_.find(header.sequence);
   if (*is_removed || *is_lone || (quarantined != quarantined_.end() && quarantined->second == header.id))
     return Member::elsewhere;
+  if (work_.changes.inventory.needs_names() &&
+      !std::ranges::binary_search(work_.groups.packs.at(position.pack_id).names, storage_.packs.name_value(header.id)))
+    return Member::unnamed;  // (R254)
 
   const RouteNumber route = current_route(manifest_, reroutes_.all(), header.sequence, RouteNumber{header.route});
   IndexedRecord& row = change.filed.emplace_back(row_of(header, all_targets(route_of(manifest_, route))));
@@ -204,8 +209,9 @@ Result<void> PackAdoption::record(const PackKey& pack, const GroupedNames::Pack&
     return file.has_own_name && !identified_.contains(name) && !work_.unflushed_names.contains(name);
   };
   const auto lost = static_cast<std::uint64_t>(std::ranges::count_if(file.names, is_lost));
-  if (lost == 0 && change.filed.empty()) return {};
-  const auto kept = lost > 0 ? keep_in_quarantine(storage_, pack) : std::string();
+  const bool must_keep = lost > 0 || reading.unnamed_members > 0;
+  if (!must_keep && change.filed.empty()) return {};
+  const auto kept = must_keep ? keep_in_quarantine(storage_, pack) : std::string();
   if (!kept) return kept.error();
   change.found = true;
   change.add.taken += lost;
@@ -219,9 +225,14 @@ Result<void> PackAdoption::record(const PackKey& pack, const GroupedNames::Pack&
   const Durability durability = is_final ? Durability::durable : Durability::lazy;
   auto applied =
       catalog_.where_room_may_be(RoomFor::what_has_files, [&] { return catalog_.apply(change, durability); });
-  if (!applied && applied.error().kind == ErrorKind::full && lost > 0) HOLDFAST_TRY(undone(storage_.fs.remove(*kept)));
+  if (!applied && applied.error().kind == ErrorKind::full && must_keep) HOLDFAST_TRY(undone(storage_.fs.remove(*kept)));
   HOLDFAST_TRY(applied);
   catalog_.lock_state()->custody.send_all_back();
+  if (reading.unnamed_members > 0)
+    storage_.life.notice(
+        fmt::format("{} records in {} have no name, and are not sent; an earlier release has delivered or discarded "
+                    "them, unless their directory is damaged too",
+                    reading.unnamed_members, *kept));
   if (lost == 0) return {};
   work_.changes.inventory.note_unreadable(lost);
   storage_.repairs.note_beyond_repair(pack);

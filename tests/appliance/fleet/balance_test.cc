@@ -504,6 +504,19 @@ TEST(ReportedMarks, MarkThatARestoredHubHasForgotten_ComesBeforeThoseOfItsLaterR
   EXPECT_TRUE(totals.is_partial);
 }
 
+TEST(ReportedMarks, MarkOfAFormerHub_ComesBeforeThoseOfARebuiltOne) {
+  ModelDevice device;
+  const HubMark lost{9, 1, 110, 76};
+  device.receive(lost, 76);
+  device.report();
+  device.report();
+  device.receive({5, 1, 4, 4}, 4);
+  device.receive({5, 2, 8, 7}, 3);
+  const SpoolTotals totals = device.report();
+  EXPECT_EQ(totals.marks, (std::vector<HubMark>{lost, {5, 1, 4, 4}}));
+  EXPECT_TRUE(totals.is_partial);
+}
+
 TEST(ReportedMarks, ReceiptsOutOfOrder_AddNothing) {
   ModelDevice device;
   device.receive({9, 2, 40, 30}, 10);

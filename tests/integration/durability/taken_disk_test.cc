@@ -38,9 +38,10 @@ std::jthread keep_full(const std::string& disk) {
   std::jthread writer([path = disk + "/messages.log"](const std::stop_token& stop) {
     const Descriptor log(::open(path.c_str(), O_WRONLY | O_CREAT | O_APPEND | O_CLOEXEC, 0600));
     const std::string block(4096, 'x');
-    while (!stop.stop_requested()) {
-      if (::write(log.get(), block.data(), block.size()) < 0) std::this_thread::sleep_for(20ms);
-    }
+    const auto has_written = [&] {
+      return stop.stop_requested() || ::write(log.get(), block.data(), block.size()) > 0;
+    };
+    while (!stop.stop_requested()) eventually(has_written, kPatience, 20ms);
   });
   EXPECT_TRUE(eventually([&] {
     struct statvfs space{};

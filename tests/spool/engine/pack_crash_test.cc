@@ -221,6 +221,9 @@ TEST_P(PackCrash, PowerLossAtEveryStep_LosesNothing) {
 TEST_P(PackCrash, PowerLossAtEveryStep_WithFileByFileSyncs_LosesNothing) {
   prepared.fs.set_type("older", true, false);
   at_every_step({}, [](PackWorld& world, std::uint64_t step) { world.lose_power(step + 1000); });
+  // The index is then ahead of the directories (R231).
+  if (GetParam().run == unlink)
+    at_every_step({}, [](PackWorld& world, std::uint64_t) { world.lose_power(Loss::keep_bytes); });
 }
 
 TEST_P(PackCrash, PowerLossAtEveryStep_AndAgainDuringRecovery_LosesNothing) {

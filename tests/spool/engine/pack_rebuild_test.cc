@@ -76,6 +76,19 @@ TEST_F(PairOfDamage, IndexAndShortNames_LoseNothing_AndTheNamesReturn) {
   expect_rebuild(world, 0, 0);
 }
 
+TEST_F(PairOfDamage, IndexAndShortNames_OfAnEarlierRelease_AreReportedAndKept) {
+  const Bytes pack = world.fs.bytes(large_pack);
+  for (const std::uint64_t number : {3U, 20U, 41U}) world.fs.erase(world.path(number));
+  world.fs.erase(kInventoryPath);
+  damage_index(world);
+  ASSERT_TRUE(world.start()) << world.last_error;
+  world.drain();
+  EXPECT_EQ(world.delivered.size(), kRecords - 3);
+  EXPECT_TRUE(world.has_notice("3 records in quarantine/damaged-0.bin have no name"));
+  ASSERT_TRUE(world.fs.there("quarantine/damaged-0.bin"));
+  EXPECT_TRUE(world.fs.bytes("quarantine/damaged-0.bin") == pack);
+}
+
 TEST_F(PairOfDamage, IndexAndAPack_CountTheUnreadableRecords_WithoutAnInventoryToo) {
   for (const std::uint64_t blocks : {6U, 30U, 200U}) {
     for (const bool has_inventory : {true, false}) {
@@ -87,6 +100,7 @@ TEST_F(PairOfDamage, IndexAndAPack_CountTheUnreadableRecords_WithoutAnInventoryT
       const Bytes remains = damaged.fs.bytes(large_pack);
       if (!has_inventory) damaged.fs.erase(kInventoryPath);
       expect_rebuild(damaged, 1, blocks == 6 ? 16 : kInLargePack);
+      ASSERT_TRUE(damaged.fs.there("quarantine/damaged-0.bin"));
       EXPECT_TRUE(damaged.fs.bytes("quarantine/damaged-0.bin") == remains);
     }
   }

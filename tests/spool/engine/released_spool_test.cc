@@ -21,6 +21,7 @@ struct Fixture {
   const char* name;
   std::size_t pending;
   std::size_t finished_names = 0;  // of records that were finished just before a kill
+  std::size_t converted_names = 0;
 };
 
 constexpr std::array kFixtures{
@@ -36,8 +37,8 @@ constexpr std::array kFixtures{
     Fixture{"nats-0.4.0+b41d1449", 20},
     Fixture{"device-0.4.0+b41d1449", 60},
     Fixture{"renamed-0.4.0+b41d1449", 17},
-    Fixture{"half-delivered-stopped-0.4.0+b41d1449", 116},
-    Fixture{"half-delivered-killed-0.4.0+b41d1449", 70, 48},
+    Fixture{"half-delivered-stopped-0.4.0+b41d1449", 116, 0, 115},
+    Fixture{"half-delivered-killed-0.4.0+b41d1449", 70, 48, 66},
 };
 
 void copy_with_links(const std::string& directory, SimulatedFileSystem& fs) {
@@ -104,7 +105,9 @@ TEST_P(ReleasedSpool, DrainsWhole_OnAFullDisk_AndBesideNewPacks) {
   EXPECT_EQ(mixed.version("manifest.0"), 5);
   EXPECT_EQ(std::erase_if(old_files, [&](const auto& file) { return !mixed.fs.there(file.first); }),
             GetParam().finished_names);
-  for (const auto& [name, content] : old_files) EXPECT_TRUE(mixed.fs.bytes(name) == content);
+  // Only a pack from which records were removed is converted (R244). The drain below compares its records.
+  const auto is_converted = [&](const auto& file) { return mixed.fs.bytes(file.first) != file.second; };
+  EXPECT_EQ(std::ranges::count_if(old_files, is_converted), GetParam().converted_names);
   for (const std::uint64_t number : PackWorld::range(1001, 1020))
     expected.emplace(mixed.message(number).identity.key, mixed.message(number).envelope);
   EXPECT_EQ(drain_all_targets(mixed), expected);
