@@ -42,12 +42,13 @@ holdfast_unit(sql_targets SMALL forwarder/targets/sql forwarder/targets/sql/* fo
 
 holdfast_unit(intake appliance/base appliance/http appliance/intake appliance/intake/* appliance/sources
               appliance/sources/http)
-holdfast_unit(broker_sources appliance/sources/mqtt appliance/sources/mqtt/* appliance/sources/nats)
+holdfast_unit(broker_sources appliance/sources/mqtt appliance/sources/mqtt/* appliance/sources/nats
+              appliance/sources/gateway)
 holdfast_unit(service SMALL appliance/config appliance/control appliance/service)
 holdfast_unit(file_transfer SMALL appliance/carry appliance/sources/directory appliance/sources/directory/*)
 holdfast_unit(views SMALL appliance/demo appliance/status appliance/web)
 holdfast_unit(fleet SMALL appliance/balance appliance/fleet)
-holdfast_unit(gateway SMALL appliance/gateway appliance/gateway/*)
+holdfast_unit(gateway SMALL appliance/gateway appliance/gateway/* appliance/outbox)
 holdfast_unit(setup SMALL appliance/install appliance/setup)
 holdfast_unit(cli SMALL appliance/cli appliance/cli/* appliance/terminal)
 

@@ -59,6 +59,7 @@ struct DeviceHealth {
   std::map<Reason, std::uint64_t> quarantine_reasons{};
   bool asks_time = false;               // only in an empty bundle
   std::optional<SpoolTotals> totals{};  // from version 0.5.0
+  bool takes_messages = false;          // from the hub; only with totals
 
   bool operator==(const DeviceHealth&) const = default;
 };

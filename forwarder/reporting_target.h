@@ -8,6 +8,7 @@
 
 #include "forwarder/outcome.h"
 #include "spool/base/clock.h"
+#include "spool/base/result.h"
 
 namespace holdfast {
 
@@ -22,6 +23,8 @@ class ReportingTarget {
   virtual bool has_reported(std::optional<Nanoseconds> /*since*/) const { return true; }
   // The next call carries a report, even if the last one is recent.
   virtual void make_report_due() {}
+  // Sends a report that asks for up to so many bytes of messages. The answer goes to DeviceContext::downlink.
+  virtual Result<void> fetch(std::size_t /*bytes*/) { return {}; }
   // After a failed call: the hold from an earlier receipt, if the upstream has refused the call because it still lasts.
   virtual const Outcome* lasting_hold() const { return nullptr; }
 };

@@ -16,10 +16,12 @@
 #pragma once
 
 #include <functional>
+#include <memory>
 #include <span>
 #include <string>
 
 #include "forwarder/device_health.h"
+#include "forwarder/downlink.h"
 #include "forwarder/outcome.h"
 #include "forwarder/retention.h"
 #include "spool/spool.h"
@@ -55,6 +57,7 @@ struct DeviceContext {
   TargetStorage storage = {};
   // May be empty. Called with the outcomes of a receipt, before they are reported.
   std::function<void(std::span<const Outcome>)> note_receipt = {};
+  std::shared_ptr<Downlink> downlink = {};  // null unless the target fetches messages from its hub
 };
 
 // Called once for a record of the window, by its place in it; from the thread that called deliver.

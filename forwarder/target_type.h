@@ -31,7 +31,9 @@ struct SourceTraits {
   std::string payload_omitted_by;     // the key that turns payloads off; empty: messages have their payload
   std::any origin;   // where it reads from, so that a target of the same protocol can avoid delivering there
   std::string id{};  // stays the same when the source is renamed
+  std::string gateway_target{};  // through which it takes messages from a hub; empty for other sources
 
+  bool is_from_hub() const { return !gateway_target.empty(); }
   bool omits_payload() const { return !payload_omitted_by.empty(); }
   // Whether one of its messages could match `pattern`.
   bool may_produce(std::string_view pattern) const;
@@ -67,6 +69,7 @@ struct TargetConfig {
   double fresh_share = 0;             // of the link, from 0 to 1, for new records while a backlog drains
   Nanoseconds gather{0};              // records wait until the oldest has this age
   bool has_fast_link = false;         // at a hub: TargetFactory::records_at_once() may always be in flight
+  bool takes_messages = false;        // a source names it as its gateway_target
   std::shared_ptr<const TargetFactory> factory;
   KeyLines lines;
 };

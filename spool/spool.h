@@ -124,6 +124,8 @@ class Spool {
   // or retargeted. A caller that holds records then asks which of them those are. The result keeps their order.
   std::uint64_t removals() const;
   Result<std::vector<Sequence>> no_longer_due(TargetNumber target, std::span<const Sequence> sequences);
+  // Durably drops a record that has a deadline of its own, and counts it as expired. It may have left already.
+  Result<void> expire(Sequence sequence);
   // Calls back, from any thread and with no lock held, when something became due or removals() has changed. At most one
   // listener.
   void on_due(std::function<void()> wake);

@@ -48,8 +48,8 @@ inline constexpr auto kAlertTypes = std::to_array<AlertType>({
      "disk space or raise the spool's limits. This loss alert lasts for 10 minutes.",
      DataEffect::loss, std::chrono::minutes(10)},
     {AlertGroup::spool, "records_expired", "records expired before delivery",
-     "Warning: records were dropped after their route's `expire_after`. Restore delivery, or raise that value. This "
-     "loss alert lasts for 10 minutes.",
+     "Warning: records were dropped after their route's `expire_after`, or messages from the hub after their deadline. "
+     "Restore delivery, or raise that value. This loss alert lasts for 10 minutes.",
      DataEffect::loss, std::chrono::minutes(10)},
     {AlertGroup::spool, "site_changed", "it has records from a former site name",
      "Warning: `site` has changed, and records that were accepted under a former name are still queued. They are "
@@ -72,6 +72,12 @@ inline constexpr auto kAlertTypes = std::to_array<AlertType>({
     {AlertGroup::source, "certificate_expires", "a listener's certificate expires soon, or has expired",
      "A certificate in `tls_cert` of an HTTP source, an MQTT listener or a gateway expires within 14 days, or has "
      "expired. Until then, this is a warning. Renew it and replace the files; no reload is needed."},
+    {AlertGroup::source, "downlink_unsupported", "its gateway is too old to send messages",
+     "Warning: the device has a gateway source, but its gateway is of release 0.4.0 or earlier. Uploads continue. "
+     "Upgrade the gateway."},
+    {AlertGroup::source, "downlink_waits_for_budget", "a message for it waits for its budget",
+     "Warning: the next message from the hub does not fit into what is left of the uplink's budget, and later messages "
+     "wait behind it. Raise the budget, use `uplink open --bytes`, or cancel the message."},
     {AlertGroup::source, "mqtt_client_id_conflict", "another MQTT client uses its client id",
      "The broker keeps closing the connection, probably because another client has the same id. Give each its own "
      "`client_id`."},
@@ -160,7 +166,7 @@ inline constexpr auto kAlertTypes = std::to_array<AlertType>({
      "Messages are waiting, but the consumer makes no progress."},
     {AlertGroup::source, "source_state_unsaved", "a source cannot save its state",
      "Warning: a directory source cannot write its list of claimed files in the state directory. Files still pass. "
-     "With `follow`, it cannot write a position, and new lines wait. "
+     "With `follow`, it cannot write a position, and new lines wait. A gateway source cannot save its receipt. "
      "Free space there, or make it writable."},
     {AlertGroup::target, "budget_wasted", "failed attempts have used up its budget",
      "Warning: records wait for an uplink's budget, and over a fifth of what was spent went on failed attempts. Fix "
@@ -254,6 +260,15 @@ inline constexpr auto kAlertTypes = std::to_array<AlertType>({
     {AlertGroup::gateway, "not_listening", "", "The HTTP transport has failed. The gateway retries it until it works."},
     {AlertGroup::gateway, "not_subscribed", "",
      "The NATS transport has failed. The gateway retries it until it works."},
+    {AlertGroup::gateway, "outbox_damaged", "",
+     "Warning: files of the outbox are damaged, so some messages cannot be sent or listed. Other messages are sent. "
+     "This loss alert stays until it is cleared. It is also raised while the outbox cannot be read or written.",
+     DataEffect::loss},
+    {AlertGroup::gateway, "outbox_undelivered", "",
+     "Warning: messages for devices are `refused`, `expired` or `unconfirmed`. See `outbox list`. This loss alert "
+     "stays "
+     "until it is cleared, or those messages are no longer listed.",
+     DataEffect::loss},
     {AlertGroup::gateway, "records_dropped", "",
      "Warning: an optional target will never get some records. This loss alert lasts for 10 minutes.", DataEffect::loss,
      std::chrono::minutes(10)},

@@ -43,6 +43,7 @@ struct RouteConfig {
   Nanoseconds expire_after{0};           // 0: never
   KeyLines lines;
   bool ignore = false;  // its messages are acknowledged and not stored; it has no targets
+  std::vector<std::string> sources{};  // empty: all, except a gateway source
 };
 
 struct ControlConfig {

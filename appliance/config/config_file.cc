@@ -269,6 +269,7 @@ TargetConfig read_target(ConfigTable& in, const Config& config) {
   }
   std::vector<const SourceTraits*> sources;
   for (const SourceConfig& source : config.sources) sources.push_back(&source);
+  target.takes_messages = !target.name.empty() && std::ranges::count(config.sources, target.name, &SourceConfig::gateway_target) > 0;
   const TargetContext context{config.appliance.site, target.name, sources};
   read_type_keys(in, named != nullptr, [&](ConfigTable& keys) {
     std::unique_ptr<TargetFactory> factory = type.parse(keys, context);
@@ -290,6 +291,7 @@ RouteConfig read_route(ConfigTable& in) {
   route.lines = in.lines();
   if (!in.has("subjects")) in.complain("subjects", "is missing; list the subjects to match, or \">\" for all");
   in.texts("subjects", route.subjects, pattern_rule, "is empty; add an entry");
+  in.texts("sources", route.sources, name_rule, "is empty; list a source, or remove the key to match all");
   in.flag("ignore", route.ignore);
   for (const char* key : {"targets", "priority", "expire_after", "identity"}) {
     if (route.ignore && in.has(key))

@@ -6,6 +6,7 @@
 #include <string>
 
 #include "appliance/config/route_reach.h"
+#include "appliance/config/route_sources.h"
 #include "appliance/config/uplink_rules.h"
 #include "forwarder/settings/suggest.h"
 
@@ -52,25 +53,38 @@ void check_route_targets(const Config& config, const RouteConfig& route, Finding
                      find_target(config, route.targets.front())->lines.elsewhere("required"));
 }
 
+std::vector<std::string> subjects_routed_for(std::span<const RouteConfig> routes, const SourceConfig& source) {
+  std::vector<std::string> subjects;
+  for (const RouteConfig& route : routes) {
+    if (is_open_to(route, source)) subjects.insert(subjects.end(), route.subjects.begin(), route.subjects.end());
+  }
+  return subjects;
+}
+
 // An earlier route takes everything that this one could.
 void warn_of_unreachable_routes(const Config& config, Findings& findings) {
-  std::vector<std::string> earlier;
   for (const RouteConfig& route : config.routes) {
-    const bool hidden = !route.subjects.empty() && std::all_of(route.subjects.begin(), route.subjects.end(),
-                                                               [&](const auto& s) { return take_all(earlier, s); });
-    if (hidden)
+    const auto is_hidden_for = [&](const SourceConfig& source) {
+      const std::vector<std::string> earlier = subjects_routed_for({config.routes.data(), &route}, source);
+      return !is_open_to(route, source) || std::ranges::all_of(route.subjects, [&](const auto& s) { return take_all(earlier, s); });
+    };
+    // A gateway has no sources, and an unknown name has its own error.
+    const auto is_open = [&](const SourceConfig& source) { return is_open_to(route, source); };
+    const bool hidden = std::ranges::any_of(config.sources, is_open) ? std::ranges::all_of(config.sources, is_hidden_for)
+                                                                     : route.sources.empty() && is_hidden_for(SourceConfig());
+    if (hidden && !route.subjects.empty())
       findings.warning(route.lines, "subjects", "route is unreachable: earlier routes match all its subjects");
-    earlier.insert(earlier.end(), route.subjects.begin(), route.subjects.end());
   }
 }
 
 void warn_of_idle_routes(const Config& config, Findings& findings) {
-  std::vector<std::string> incoming;
-  for (const SourceConfig& source : config.sources) {
-    if (source.subjects.empty()) return;  // takes whatever its stream has: nothing can be said
-    incoming.insert(incoming.end(), source.subjects.begin(), source.subjects.end());
-  }
   for (const RouteConfig& route : config.routes) {
+    std::vector<std::string> incoming;
+    for (const SourceConfig& source : config.sources) {
+      if (!is_open_to(route, source)) continue;
+      if (source.subjects.empty()) incoming.emplace_back(">");  // takes whatever its stream has
+      incoming.insert(incoming.end(), source.subjects.begin(), source.subjects.end());
+    }
     for (const std::string& subject : route.subjects) {
       if (!incoming.empty() && !take_some(incoming, subject))
         findings.warning(route.lines, "subjects", "no source receives " + in_quotes(subject));
@@ -80,10 +94,8 @@ void warn_of_idle_routes(const Config& config, Findings& findings) {
 
 void warn_of_unrouted_subjects(const Config& config, Findings& findings) {
   if (config.routes.empty()) return;
-  std::vector<std::string> routed;
-  for (const RouteConfig& route : config.routes)
-    routed.insert(routed.end(), route.subjects.begin(), route.subjects.end());
   for (const SourceConfig& source : config.sources) {
+    const std::vector<std::string> routed = subjects_routed_for(config.routes, source);
     for (const std::string& subject : source.subjects) {
       if (!take_some(routed, subject)) {
         findings.warning(source.lines, "subjects",
@@ -257,6 +269,7 @@ void check_rules(const Config& config, Findings& findings) {
   }
   check_target_pairs(config, findings);
   for (const RouteConfig& route : config.routes) check_route_targets(config, route, findings);
+  check_route_sources(config, findings);
   check_spool(config, findings);
   check_optional_backlogs(config, findings);
 

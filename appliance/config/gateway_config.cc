@@ -225,6 +225,7 @@ void read_gateway_file(ConfigTable& top, GatewayConfig& config, const ClaimWrite
   top.each("target", [&](ConfigTable& in) { read_gateway_target(in, config, claim, findings); });
   top.each("route", [&](ConfigTable& in) {
     refuse_device_keys(in, {"priority", "identity"}, "because the device's routes decide it");
+    refuse_device_keys(in, {"sources"}, "because it has no [[source]]");
     if (!config.takes_custody) refuse_device_keys(in, {"expire_after"}, "unless it has a [spool]");
     config.routes.push_back(read_route(in));
     if (config.routes.back().ignore && !config.takes_custody)

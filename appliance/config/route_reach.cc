@@ -3,6 +3,7 @@
 #include <algorithm>
 #include <optional>
 
+#include "appliance/config/route_sources.h"
 #include "spool/record/subject.h"
 
 namespace holdfast {
@@ -56,10 +57,11 @@ bool take_some(const std::vector<std::string>& patterns, std::string_view subjec
 }
 
 bool reaches(const Config& config, const SourceConfig& source, const RouteConfig& route) {
+  if (!is_open_to(route, source)) return false;
   std::vector<std::string> earlier;
   for (const RouteConfig& one : config.routes) {
     if (&one == &route) break;
-    earlier.insert(earlier.end(), one.subjects.begin(), one.subjects.end());
+    if (is_open_to(one, source)) earlier.insert(earlier.end(), one.subjects.begin(), one.subjects.end());
   }
   for (const std::string& given : source.subjects.empty() ? std::vector<std::string>{">"} : source.subjects) {
     if (given.size() > kMaxSubject) continue;  // already reported; intersection() recurses once per token
@@ -78,24 +80,24 @@ bool reaches(const Config& config, const SourceConfig& source, const TargetConfi
 }
 
 bool reaches_both(const Config& config, const TargetConfig& one, const TargetConfig& other, std::string_view first,
-                  std::string_view second, std::vector<std::string> except) {
-  std::vector<std::string> incoming;
-  for (const SourceConfig& source : config.sources) {
-    if (source.subjects.empty()) incoming.emplace_back(">");
-    incoming.insert(incoming.end(), source.subjects.begin(), source.subjects.end());
-  }
-  if (config.sources.empty()) incoming.emplace_back(">");
-  incoming = intersections(intersections({std::string(first)}, {std::string(second)}), incoming);
-  const auto some_remain = [&](const std::vector<std::string>& patterns) {
-    return std::ranges::any_of(patterns, [&](const std::string& pattern) { return !take_all(except, pattern); });
+                  std::string_view second, const std::vector<std::string>& except) {
+  const auto does_from = [&](const SourceConfig& source) {
+    const std::vector<std::string> incoming = intersections(intersections({std::string(first)}, {std::string(second)}),
+                                                            source.subjects.empty() ? std::vector<std::string>{">"} : source.subjects);
+    std::vector<std::string> taken = except;
+    const auto some_remain = [&](const std::vector<std::string>& patterns) {
+      return std::ranges::any_of(patterns, [&](const std::string& pattern) { return !take_all(taken, pattern); });
+    };
+    for (const RouteConfig& route : config.routes) {
+      if (!is_open_to(route, source)) continue;
+      const bool to_both =
+          std::ranges::count(route.targets, one.name) > 0 && std::ranges::count(route.targets, other.name) > 0;
+      if (to_both && some_remain(intersections(incoming, route.subjects))) return true;
+      taken.insert(taken.end(), route.subjects.begin(), route.subjects.end());
+    }
+    return config.routes.empty() && some_remain(incoming);
   };
-  for (const RouteConfig& route : config.routes) {
-    const bool to_both =
-        std::ranges::count(route.targets, one.name) > 0 && std::ranges::count(route.targets, other.name) > 0;
-    if (to_both && some_remain(intersections(incoming, route.subjects))) return true;
-    except.insert(except.end(), route.subjects.begin(), route.subjects.end());
-  }
-  return config.routes.empty() && some_remain(incoming);
+  return config.sources.empty() ? does_from(SourceConfig()) : std::ranges::any_of(config.sources, does_from);
 }
 
 std::vector<const SourceTraits*> inputs_of(const Config& config, const TargetConfig& target) {

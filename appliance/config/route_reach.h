@@ -22,7 +22,7 @@ bool reaches(const Config& config, const SourceConfig& source, const TargetConfi
 // Some record is routed to both targets with a subject that matches `first`, `second` and none of `except`. Without
 // sources, as at a gateway, any subject can arrive.
 bool reaches_both(const Config& config, const TargetConfig& one, const TargetConfig& other, std::string_view first,
-                  std::string_view second, std::vector<std::string> except);
+                  std::string_view second, const std::vector<std::string>& except);
 
 // The sources that reach the target.
 std::vector<const SourceTraits*> inputs_of(const Config& config, const TargetConfig& target);

@@ -1,6 +1,7 @@
 #include "appliance/control/commands.h"
 
 #include <algorithm>
+#include <numeric>
 #include <array>
 
 #include "appliance/control/alert_commands.h"
@@ -54,10 +55,17 @@ Result<Json> begin_catch_up(const Premises& premises, const Json&) {
 Json catch_up_of_sources(const Premises& premises) {
   constexpr std::array kStates{"done", "connecting", "reading", "not_ready", "spool_full", "blocked", "unreachable",
                                "handshake"};
+  // A gateway source asks last, so that the bundle with the other sources' records can carry its question (M6).
+  std::vector<std::size_t> order(premises.catch_up ? premises.sources.size() : 0);
+  std::iota(order.begin(), order.end(), std::size_t{0});
+  std::ranges::stable_partition(order, [&](std::size_t index) { return !premises.sources[index].is_from_hub(); });
+  bool is_reading = false;
   Json::List sources;
-  for (std::size_t index = 0; index < premises.sources.size() && premises.catch_up; ++index) {
+  for (const std::size_t index : order) {
     if (premises.sources[index].factory->listen_address()) continue;
-    const std::optional<CatchUp> answer = premises.catch_up(index);
+    const bool waits = is_reading && premises.sources[index].is_from_hub();
+    const std::optional<CatchUp> answer = waits ? CatchUp{CatchUp::State::connecting} : premises.catch_up(index);
+    is_reading = is_reading || (answer && answer->state == CatchUp::State::reading);
     sources.emplace_back(
         Json::Fields{{"name", premises.sources[index].name},
                      {"state", answer ? kStates.at(static_cast<std::size_t>(answer->state)) : "not_asked"},
@@ -445,6 +453,10 @@ Result<Requeued> requeue_records(const Premises& premises, const RecordFilter& f
     const auto routed = premises.router.route(envelope);
     const Routed* way = std::get_if<Routed>(&routed);
     if (way == nullptr) return std::nullopt;
+    const SourceConfig* source = find_source_of(premises.sources, envelope);
+    // A message from the hub keeps its key. Without its source, it must not take the routes of others (M7).
+    if (source == nullptr && !envelope.provenance && find_header(envelope, kExpiresHeader)) return std::nullopt;
+    if (source != nullptr && source->is_from_hub() && !envelope.provenance) return NewWay(way->route, std::nullopt);
     return NewWay(way->route, identity_now(premises, envelope));
   };
   // Nothing is written unless a record moves.

@@ -99,6 +99,7 @@ std::optional<DeviceHealth> health_from_json(const Json& fields) {
   if (fields["stamp"].is_fields()) health.stamp = stamp_from_json(fields["stamp"]);
   for (const auto& [name, count] : fields["quarantine_reasons"].fields())
     health.quarantine_reasons[reason_from_text(name).value_or(Reason::none)] += count.count();
+  health.takes_messages = fields["takes_messages"].flag();
   if (fields["totals"].is_fields()) health.totals = totals_from_json(fields["totals"]);
   // Other clients can write to the bucket, so the limits of a bundle are applied again.
   return decode_health(encode_health(health));
@@ -206,6 +207,7 @@ std::string fleet_value(const FleetContact& contact) {
   if (!contact.gateway_key.empty()) fields.emplace_back("gateway_key", contact.gateway_key);
   if (contact.health) {
     append_health_fields(fields, contact.health.copy());
+    if (contact.health->takes_messages) fields.emplace_back("takes_messages", true);
     if (contact.health->stamp) fields.emplace_back("stamp", stamp_json(*contact.health->stamp));
     if (contact.former_spool != kUnknownSpool) fields.emplace_back("former_spool", std::uint64_t{contact.former_spool});
     if (contact.health->totals) fields.emplace_back("totals", totals_json(*contact.health->totals));

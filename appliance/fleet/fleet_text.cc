@@ -30,7 +30,7 @@ Json fleet_row_answer(const FleetRow& row) {
                       {"last_contact", time_or_null(row.last_contact)},
                       {"expected_by", time_or_null(row.expected_by)},
                       {"reported_at", time_or_null(row.reported_at)}};
-  constexpr std::size_t kFieldsOfARow = 32;
+  constexpr std::size_t kFieldsOfARow = 36;
   fields.reserve(kFieldsOfARow);
   append_health_fields(fields, row.health);
   append_balance_fields(fields, row);
@@ -38,6 +38,8 @@ Json fleet_row_answer(const FleetRow& row) {
   fields.emplace_back("unconfirmed", json_list(row.unconfirmed));
   fields.emplace_back("unloaded_records", row.health ? Json(row.unloaded) : Json());
   fields.emplace_back("gateway_key", row.gateway_key.empty() ? Json() : Json(row.gateway_key));
+  fields.emplace_back("takes_messages", row.health ? Json(row.health->takes_messages) : Json());
+  fields.emplace_back("outbox_waiting", row.outbox_waiting ? Json(std::uint64_t{*row.outbox_waiting}) : Json());
   Json answer(std::move(fields));
   if (row.reported() != Health::ok) answer.set("health", health_name(row.reported()));
   if (row.is_unknown()) answer.set("health", Json());

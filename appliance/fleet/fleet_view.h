@@ -41,6 +41,7 @@ struct FleetRow {
   std::vector<std::string> on_stick;  // of `refused`: the records are on a stick, which must be unloaded again
   bool shares_site = false;           // another enrolled key has the same site
   SiteBalance balance;
+  std::optional<std::uint32_t> outbox_waiting = 0;  // messages for its site; empty if the outbox cannot be read
 
   // The site, with as much of the fingerprint as `gateway remove` needs if the site has several keys.
   std::string label() const;

@@ -82,6 +82,9 @@ Html fleet_item(const FleetRow& row, const AwaitedTargets& awaited, Nanoseconds 
   if (!row.last_contact) add("No gateway that shares this view has accepted a bundle from it");
   if (row.last_contact && !row.health) add("No report has arrived yet");
   if (row.health) add(reported_details(row, *row.health, now));
+  if (const std::uint32_t waiting = row.outbox_waiting.value_or(0); waiting > 0)
+    add(fmt::format("{} waiting in the outbox{}", counted(waiting, "message"),
+                    row.health && !row.health->takes_messages ? ", but the device has no gateway source" : ""));
   return Html::markup(R"(<li><div class="head"><b>{}</b><span class="badge {}">{}</span></div>{}</li>)",
                       {row.label(), fleet_tone(row), fleet_state_text(row, now), lines});
 }

@@ -24,7 +24,8 @@ std::optional<Bytes> time_answer_to(const AuthenticBundle& bundle, const Clock& 
   if (!bundle.content.records.empty() || !health || !health->asks_time) return std::nullopt;
   const WallTime now = clock.wall();
   if (!now.trusted) return std::nullopt;
-  return seal_time_answer(bundle.channel, {bundle.digest, now.since_1970, is_busy});
+  return seal_reply(bundle.channel, MessageKind::time_answer,
+                    encode_time_answer({bundle.digest, now.since_1970, is_busy}), bundle.outbox_answer);
 }
 
 }  // namespace
@@ -37,6 +38,7 @@ Gateway::Gateway(const GatewayConfig& config, const Authenticator& authenticator
       certificate_(config.listener ? config.listener->tls_cert : "", config.listener ? config.listener->tls_key : ""),
       refusals_(log),
       claims_(config.state_dir, authenticator, log),
+      outbox_(config.state_dir, clock_),
       fleet_(fleet),
       requests_(
           config, sender_check(), readiness_, uploads_,
@@ -107,6 +109,8 @@ void Gateway::open(ReceivedBundle received) {
   if (!received.memory->resize(bundle->bytes))
     return refuse(request, {Refusal::gateway_busy, true, bundle->refusal(Refusal::gateway_busy), received.device,
                             bundle->device.site});
+  if (report && report->takes_messages)
+    ask_outbox(*std::get<std::shared_ptr<AuthenticBundle>>(opened), *received.memory);
   if (bundle->content.records.empty() && probes_.refuses(received.device, sink_->outage_for(bundle->device)))
     return requests_.reply(request,
                            time_answer_to(*bundle, clock_, true).value_or(bundle->refusal(Refusal::gateway_busy)));
@@ -121,6 +125,14 @@ void Gateway::open(ReceivedBundle received) {
     auto outcomes = interim();
     return outcomes ? bundle->receipt(*std::move(outcomes)) : Bytes();
   });
+}
+
+// Only an empty bundle gets messages, so that they never delay the receipt of records.
+void Gateway::ask_outbox(AuthenticBundle& bundle, MemoryBudget::Lease& memory) {
+  DownlinkRequest request = bundle.content.origin.downlink;
+  if (!bundle.content.records.empty() || !memory.resize(bundle.bytes + request.bytes)) request.bytes = 0;
+  bundle.outbox_answer = outbox_.answer(bundle.device.site, request);
+  (void)memory.resize(bundle.bytes + bundle.outbox_answer.size());
 }
 
 void Gateway::complete(std::uint64_t request, const AuthenticBundle& bundle, std::vector<Outcome> outcomes) {
@@ -194,6 +206,7 @@ GatewayStatus Gateway::status() const {
   if (auto alert = certificate_.alert()) alerts.push_back(*std::move(alert));
   if (was_asked_time_ && !clock_.wall().trusted) alerts.push_back(untrusted_gateway_clock_alert());
   if (auto alert = claims_.alert()) alerts.push_back(*std::move(alert));
+  for (Alert& alert : outbox_.alerts()) alerts.push_back(std::move(alert));
   if (auto alert = parts_.alert()) alerts.push_back(*std::move(alert));
   for (Alert& alert : key_sites_.alerts(Progress::now())) alerts.push_back(std::move(alert));
   if (status.devices == 0) alerts.push_back(no_devices_alert());
@@ -203,7 +216,9 @@ GatewayStatus Gateway::status() const {
 }
 
 FleetView Gateway::fleet_view() const {
-  return fleet_.view(fleet_members(*authenticator_.devices(), fleet_config_));
+  FleetView view = fleet_.view(fleet_members(*authenticator_.devices(), fleet_config_));
+  outbox_.add_to(view);
+  return view;
 }
 
 }  // namespace holdfast

@@ -25,6 +25,7 @@
 #include "appliance/gateway/transport/request_servers.h"
 #include "appliance/gateway/transport/sink_status.h"
 #include "appliance/http/certificate_watch.h"
+#include "appliance/outbox/outbox_service.h"
 
 namespace holdfast {
 
@@ -76,6 +77,7 @@ class Gateway {
   void receive(std::uint64_t request, ByteView message);
   void open_bundles();
   void open(ReceivedBundle received);
+  void ask_outbox(AuthenticBundle& bundle, MemoryBudget::Lease& memory);
   void refuse(std::uint64_t request, RefusedBundle refused);
   PartService::Hooks part_hooks();
   void complete(std::uint64_t request, const AuthenticBundle& bundle, std::vector<Outcome> outcomes);
@@ -92,6 +94,7 @@ class Gateway {
   // Each uses only those above it.
   RefusalLog refusals_;
   ClaimReceiver claims_;
+  mutable OutboxService outbox_;
   SharedKeySites key_sites_;
   ProbeRefusals probes_;
   const std::shared_ptr<BodyMemory> uploads_ = std::make_shared<BodyMemory>();

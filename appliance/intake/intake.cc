@@ -61,6 +61,22 @@ bool has_new_key(const Incoming& message, const Arrival& arrival) {
   return message.has_new_id || is_generated_key(arrival.identity.key);
 }
 
+// The hub keeps what the device refuses, so the caller stores no refused arrival (M7).
+Arrival make_hub_arrival(const IntakeRules& rules, const Router& router, Envelope envelope, std::string key) {
+  Arrival arrival;
+  const auto routed = router.route(envelope);
+  if (const Routed* way = std::get_if<Routed>(&routed)) {
+    arrival.route = way->route;
+    arrival.priority = way->priority;
+    if (encoded_size(key, envelope) > rules.max_record_bytes) arrival.refused = Reason::too_large;
+  } else {
+    arrival.refused = std::get<Reason>(routed);
+  }
+  arrival.identity = {std::move(key), Strategy::message_id};
+  arrival.envelope = std::move(envelope);
+  return arrival;
+}
+
 }  // namespace
 
 Arrival make_arrival(const IntakeRules& rules, const Router& router, Envelope envelope, Reason unreadable,
@@ -196,8 +212,13 @@ void Intake::receive(std::vector<Incoming> pulled) {
   arrivals_.reserve(incoming_.size());
   for (Incoming& one : incoming_) {
     const Router& router = *access_.router;
-    one.ignored = router.ignores(one.routed_as.empty() ? one.envelope.subject : one.routed_as);
-    if (one.ignored) {
+    Envelope& envelope = one.envelope;
+    if (!envelope.provenance && !rules_.source_name.empty() && envelope.source != rules_.source_name)
+      envelope.source = rules_.source_name;
+    one.ignored = router.ignores(one.routed_as.empty() ? envelope.subject : one.routed_as, envelope);
+    if (rules_.is_from_hub) {
+      one.ignored = arrivals_.emplace_back(make_hub_arrival(rules_, router, std::move(envelope), one.key)).refused != Reason::none;
+    } else if (one.ignored) {
       arrivals_.emplace_back().envelope = std::move(one.envelope);
     } else if (one.envelope.provenance) {
       arrivals_.push_back(make_relayed_arrival(rules_, router, std::move(one.envelope), one.key, one.priority));

@@ -42,6 +42,7 @@ struct IntakeRules {
   Activity* activity = nullptr;           // told when messages have been pulled
   std::string source_id{};                // in keys, in place of the source's name; empty: the name
   std::string source_name{};              // in envelopes, because a running source may have been renamed
+  bool is_from_hub = false;               // see Incoming::key
 };
 
 // What became of a source's messages that one strategy named: how many, and which was the last of those that somebody

@@ -39,6 +39,7 @@ struct Incoming {
   std::string routed_as{};  // if set, this subject chooses the route instead of the message's own
   bool ignored = false;     // set by Intake: a route ignores it, so it has no verdict and no key
   // For an envelope with a provenance, the source sets this and `key`. No identity rule or route overrides them.
+  // A source of messages from the hub sets `key` too. One that cannot be stored is `ignored`, and never quarantined.
   Priority priority = kNormalPriority;
   // If the source wants it, Intake sets for a duplicate what has become of the earlier record.
   bool wants_fate = false;

@@ -101,6 +101,8 @@ class SourceFactory {
     const auto listen = listen_address();
     return listen ? listen->text() : "";
   }
+  // What connects the source to the targets, if it has a gateway_target. May read its state file.
+  virtual std::shared_ptr<Downlink> downlink() const { return nullptr; }
   // Where the source accepts connections, if it does.
   virtual std::optional<ListenAddress> listen_address() const { return std::nullopt; }
 };

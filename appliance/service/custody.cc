@@ -11,6 +11,7 @@
 #include <cstring>
 
 #include "appliance/base/locked_file.h"
+#include "appliance/config/route_sources.h"
 #include "appliance/status/loss_alerts.h"
 #include "forwarder/uplink/uplink_renames.h"
 #include "spool/fs/overlay_file_system.h"
@@ -61,12 +62,12 @@ Result<void> number_routes(const Config& config, Custody& custody) {
   std::vector<RouteRule> rules;
   for (const RouteConfig& route : config.routes) {
     if (route.ignore) {
-      rules.push_back({.subjects = route.subjects, .ignore = true});
+      rules.push_back({.subjects = route.subjects, .ignore = true, .sources = source_filter(config, route)});
       continue;
     }
     const auto number = spool.route_number(ends_of(config, custody.targets, &route), route.expire_after);
     if (!number) return number.error();
-    rules.push_back({route.subjects, *number, route.priority, route.identity});
+    rules.push_back({route.subjects, *number, route.priority, route.identity, false, source_filter(config, route)});
   }
   if (config.routes.empty()) {
     const auto number = spool.route_number(ends_of(config, custody.targets, nullptr));

@@ -3,6 +3,7 @@
 #include <map>
 #include <utility>
 
+#include "appliance/config/route_sources.h"
 #include "appliance/status/device_report.h"
 #include "forwarder/settings/config_values.h"
 
@@ -63,6 +64,8 @@ ForwarderOptions forwarder_options(const Config& config, const Custody& custody,
   forwarder.expire_after = expiry_of_records(config, custody);
   forwarder.times = custody.times;
   forwarder.clock_wait = config.appliance.clock_wait;
+  if (const SourceConfig* hub = find_hub_source(config)) forwarder.downlink = hub->factory->downlink();
+  forwarder.fetches_messages = target.takes_messages;
   return forwarder;
 }
 
@@ -99,10 +102,15 @@ Deliveries::Deliveries(const Config& config, const Custody& custody, const Deliv
       if (custody.reports) custody.reports->note_receipt(target.name, outcomes, ReportMemo::Path::link);
     };
     const TargetStorage storage{custody.spool.get(), forwarder.number, custody.state_files.get()};
+    const auto downlink = forwarder.fetches_messages ? forwarder.downlink : nullptr;
     made->set_device({[this, &target] { return health_for(target); },
-                      [&spool = *custody.spool] { return spool.next_sequence(); }, confirmed, storage, note_receipt});
+                      [&spool = *custody.spool] { return spool.next_sequence(); }, confirmed, storage, note_receipt,
+                      downlink});
     targets_.push_back(std::make_unique<TargetLoop>(std::move(made), *custody.spool, std::move(forwarder),
                                                     options.paused.contains(target.name), end, activity));
+    if (!downlink) continue;
+    downlink_ = downlink;
+    downlink_->on_wake([&loop = *targets_.back()] { loop.network_changed(); });
   }
   custody.spool->on_due([this, activity] {
     if (activity != nullptr) activity->note();
@@ -149,6 +157,7 @@ StatusBySettings Deliveries::status_by_settings() const {
 }
 
 void Deliveries::stop() {
+  if (downlink_) downlink_->on_wake({});
   for (const auto& target : targets_) target->stop();
 }
 

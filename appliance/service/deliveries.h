@@ -74,8 +74,9 @@ class Deliveries {
   std::optional<ApplianceStatus> status_;
   std::vector<WriterName> writers_;  // of a gateway's targets, which they outlive
   std::vector<std::unique_ptr<TargetLoop>> targets_;
-  std::vector<std::string> settings_;  // of each target
-  std::unique_ptr<Worker> monitor_;    // null without uplinks
+  std::vector<std::string> settings_;   // of each target
+  std::shared_ptr<Downlink> downlink_;  // null without a gateway source; it wakes a target until stop()
+  std::unique_ptr<Worker> monitor_;     // null without uplinks
   std::optional<NetworkWatch> network_watch_;
 };
 

@@ -46,6 +46,7 @@ SpoolGate::Access SourceStarter::access(const SourceConfig& source, Activity* ac
                   config_.spool.limits.max_record_bytes, own_outputs_.at(source.type).get(), activity});
   if (source.id != source.name) rules->source_id = source.id;
   rules->source_name = source.name;
+  rules->is_from_hub = source.is_from_hub();
   return {&spool, &custody_.router, std::move(rules)};
 }
 

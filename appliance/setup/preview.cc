@@ -4,6 +4,7 @@
 #include <map>
 #include <utility>
 
+#include "appliance/config/route_sources.h"
 #include "appliance/intake/intake.h"
 #include "crypto/plain_digest.h"
 #include "crypto/text.h"
@@ -77,7 +78,8 @@ Router router_by_position(const Config& config) {
   std::vector<RouteRule> rules;
   rules.reserve(config.routes.size());
   for (const RouteConfig& route : config.routes)
-    rules.push_back({route.subjects, static_cast<RouteNumber>(rules.size() + 1), route.priority, route.identity});
+    rules.push_back({route.subjects, static_cast<RouteNumber>(rules.size() + 1), route.priority, route.identity, false,
+                     source_filter(config, route)});
   if (rules.empty()) rules.push_back({{">"}, RouteNumber{1}});
   return Router(std::move(rules));
 }

@@ -101,17 +101,6 @@ class PayloadReader {
   LineSplitter splitter_;
 };
 
-Result<Header> parse_header_option(std::string_view text) {
-  const std::size_t colon = text.find(':');
-  const std::string_view name = text.substr(0, colon);
-  const auto is_visible = [](unsigned char c) { return c > 0x20 && c < 0x7f; };
-  const auto is_control = [](unsigned char c) { return (c < 0x20 && c != '\t') || c == 0x7f; };
-  if (colon == std::string_view::npos || name.empty() || !std::ranges::all_of(name, is_visible) ||
-      std::ranges::any_of(text, is_control))
-    return bad_argument("--header must be like 'Name: value', without control characters");
-  return Header{std::string(name), std::string(trim_ends(text.substr(colon + 1), " \t"))};
-}
-
 // Without its payload.
 Result<OutgoingMessage> message_from(const SendOptions& options) {
   if (!valid_subject(options.subject))
@@ -257,6 +246,17 @@ Error send_serial_lines(const Config& config, const SourceConfig& source, const 
 
 }  // namespace
 
+Result<Header> parse_header_option(std::string_view text) {
+  const std::size_t colon = text.find(':');
+  const std::string_view name = text.substr(0, colon);
+  const auto is_visible = [](unsigned char c) { return c > 0x20 && c < 0x7f; };
+  const auto is_control = [](unsigned char c) { return (c < 0x20 && c != '\t') || c == 0x7f; };
+  if (colon == std::string_view::npos || name.empty() || !std::ranges::all_of(name, is_visible) ||
+      std::ranges::any_of(text, is_control))
+    return bad_argument("--header must be like 'Name: value', without control characters");
+  return Header{std::string(name), std::string(trim_ends(text.substr(colon + 1), " \t"))};
+}
+
 Result<SendReport> send_messages(const Config& config, const SendOptions& options,
                                  const std::function<void(const std::string&)>& warn) {
   auto message = message_from(options);
@@ -338,7 +338,9 @@ Result<std::optional<Error>> read_messages(const SendOptions& options, std::uint
 
 Result<const SourceConfig*> choose_source(const Config& config, const std::string& name) {
   if (config.sources.empty()) return bad_argument("the configuration has no source; add a [[source]]");
-  if (name.empty() && config.sources.size() == 1) return &config.sources.front();
+  const auto is_local = [](const SourceConfig& source) { return !source.is_from_hub(); };
+  if (name.empty() && std::ranges::count_if(config.sources, is_local) == 1)
+    return &*std::ranges::find_if(config.sources, is_local);
   for (const SourceConfig& source : config.sources) {
     if (source.name == name) return &source;
   }

@@ -23,6 +23,9 @@ struct SendOptions {
   bool nmea = false;  // other lines are skipped
 };
 
+// Of the option --header.
+Result<Header> parse_header_option(std::string_view text);
+
 struct SendReport {
   std::uint64_t stored = 0;
   std::uint64_t duplicates = 0;  // not counted in `stored`

@@ -21,6 +21,10 @@ Alert link_wait(const ApplianceStatus& status, const ForwarderStatus& target) {
              Health::ok};
   if (link.wait == LinkWait::gathering) wait.action = "no action is needed. `holdfast sync` sends them now";
   if (link.wait == LinkWait::clock) wait.action = "no action is needed. appliance.clock_wait limits this wait";
+  if (link.wait == LinkWait::hub_clock) {
+    wait.action = "the gateway's next reply ends this wait. Without a gateway source, run `holdfast spool discard`";
+    wait.severity = Health::waiting;
+  }
   if (link.wait == LinkWait::stick)
     wait.action = "no action is needed. `holdfast carry load` puts records on a stick and applies its receipts";
 

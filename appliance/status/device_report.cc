@@ -156,6 +156,7 @@ DeviceHealth device_report(const ApplianceStatus& status, const TargetConfig& ta
   health.quarantine_reasons = status.spool.quarantined_by_reason;
   health.stamp = report_stamp(status);
   health.totals = spool_totals(status, queue == status.spool.targets.end() ? nullptr : &*queue);
+  health.takes_messages = target.takes_messages;
   health.disk_bytes = status.spool.disk_bytes;
   health.disk_free_bytes = status.spool.free_bytes;
   for (const UplinkStatus& uplink : status.uplinks) {

@@ -33,7 +33,8 @@ std::vector<Alert> counted_losses(const ApplianceStatus& status) {
       {"records_evicted", "", "the spool was full, so it dropped records of the priorities in spool.evict",
        "restore delivery, free disk space or raise the spool's limits"});
   add({epoch, spool.totals.expired},
-      {"records_expired", "", "records were not delivered within their route's expire_after",
+      {"records_expired", "",
+       "records were not delivered within their route's expire_after, or the deadline that the hub set",
        "restore delivery, or raise expire_after"});
   for (const TargetStatus& target : spool.targets) {
     add({run, target.duplicates_unexpected},

@@ -50,6 +50,8 @@ const char* link_wait_code(LinkWait wait) {
       return "stick";
     case LinkWait::clock:
       return "clock";
+    case LinkWait::hub_clock:
+      return "hub_clock";
   }
   return "unknown";
 }

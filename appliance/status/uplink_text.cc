@@ -124,6 +124,7 @@ std::string link_wait_text(const Json& link) {
     return fmt::format("waits for more budget on uplink {}{}{}", names, limit, need);
   }
   if (wait == "clock") return "waits for the clock to be synchronised" + limit;
+  if (wait == "hub_clock") return "waits for the hub's time, because messages from the hub have deadlines";
   if (wait == "stick") return names.empty() ? "delivers only by stick" : "waits for the receipts from a stick";
   if (wait != "no_route") return "";
   const std::string& interface = link["route_interface"].text();

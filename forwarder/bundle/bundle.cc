@@ -45,7 +45,7 @@ OrRefusal<Bundle> read_records(ByteView metadata, ByteView payloads) {
   if (origin.key_site.empty()) origin.key_site = origin.site;
   // A report that cannot be read must not keep the records back.
   const std::string_view report = in.text(kLongestHealthReport);
-  origin.health = decode_health(as_bytes(report));
+  origin.health = decode_health(as_bytes(report), &origin.downlink);
   origin.reads_marks = report == kReadsMarks || (origin.health && origin.health->totals);
   const std::uint64_t count = in.number();
   ColumnReader columns(in, payloads);
@@ -94,7 +94,7 @@ Bytes encode_bundle(const BundleOrigin& origin, std::span<const Delivery> record
   metadata.text(origin.site);
   metadata.text(origin.key_site == origin.site ? std::string_view() : origin.key_site);
   if (origin.health) {
-    metadata.text(as_text(encode_health(*origin.health)));
+    metadata.text(as_text(encode_health(*origin.health, origin.downlink)));
   } else {
     metadata.text(origin.reads_marks ? kReadsMarks : "");
   }

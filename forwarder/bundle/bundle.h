@@ -6,6 +6,7 @@
 #include <string>
 #include <vector>
 
+#include "forwarder/bundle/downlink_request.h"
 #include "forwarder/bundle/sealed_message.h"
 #include "forwarder/device_health.h"
 #include "forwarder/target.h"
@@ -25,7 +26,8 @@ struct BundleOrigin {
   std::string site;      // as configured
   std::string key_site;  // under which the records were accepted; it differs after the device was renamed
   std::optional<DeviceHealth> health{};
-  bool reads_marks = false;  // its receipt may have a HubMark; implied by a report with totals
+  bool reads_marks = false;    // its receipt may have a HubMark; implied by a report with totals
+  DownlinkRequest downlink{};  // if the report says that the device takes messages
 };
 
 struct Bundle {

@@ -111,9 +111,26 @@ std::optional<SpoolTotals> read_totals(VarintReader& in) {
   return in.good() ? std::optional(std::move(totals)) : std::nullopt;
 }
 
+void write_downlink_request(VarintWriter& out, const DownlinkRequest& request) {
+  out.number(std::min(request.bytes, kMostRequestedBytes));
+  for (const auto* digests : {&request.receipt.received, &request.receipt.refused}) {
+    out.number(digests->size());
+    for (const MessageDigest& digest : *digests) out.raw(digest);
+  }
+}
+
+std::optional<DownlinkRequest> read_downlink_request(VarintReader& in) {
+  DownlinkRequest request{in.size(kMostRequestedBytes)};
+  for (auto* digests : {&request.receipt.received, &request.receipt.refused}) {
+    digests->resize(in.size(kMostMessagesInReply - request.receipt.received.size()));
+    for (MessageDigest& digest : *digests) std::ranges::copy(in.raw(digest.size()), digest.begin());
+  }
+  return in.good() ? std::optional(std::move(request)) : std::nullopt;
+}
+
 }  // namespace
 
-Bytes encode_health(const DeviceHealth& health) {
+Bytes encode_health(const DeviceHealth& health, const DownlinkRequest& request) {
   VarintWriter out;
   out.text(std::string_view(health.version).substr(0, kLongestHealthText));
   for (const std::uint64_t number :
@@ -132,10 +149,11 @@ Bytes encode_health(const DeviceHealth& health) {
   }
   if (health.asks_time || health.totals) out.number(health.asks_time ? 1 : 0);
   if (health.totals) write_totals(out, *health.totals);
+  if (health.totals && health.takes_messages) write_downlink_request(out, request);
   return out.bytes();
 }
 
-std::optional<DeviceHealth> decode_health(ByteView bytes) {
+std::optional<DeviceHealth> decode_health(ByteView bytes, DownlinkRequest* request) {
   VarintReader in(bytes);
   DeviceHealth health;
   health.version = read_health_text(in);
@@ -155,6 +173,9 @@ std::optional<DeviceHealth> decode_health(ByteView bytes) {
   health.quarantine_reasons = read_reasons(in);
   health.asks_time = in.number() == 1;
   health.totals = read_totals(in);
+  auto downlink = health.totals ? read_downlink_request(in) : std::nullopt;
+  health.takes_messages = downlink.has_value();
+  if (downlink && request != nullptr) *request = *std::move(downlink);
   return health;
 }
 

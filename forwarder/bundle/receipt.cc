@@ -201,6 +201,12 @@ Refusal as_reply_refusal(Refusal refusal) {
   return refusal == Refusal::bundle_version ? Refusal::receipt_malformed : Refusal::receipt_forged;
 }
 
+OrRefusal<std::vector<Outcome>> outcomes_of_receipt(Receipt receipt, std::size_t records) {
+  if (receipt.refusal) return *receipt.refusal;
+  if (receipt.outcomes.size() != records) return Refusal::receipt_malformed;
+  return std::move(receipt.outcomes);
+}
+
 OrRefusal<std::vector<Outcome>> outcomes_of_reply(const Channel& channel, ByteView reply, const ShortDigest& bundle,
                                                   std::size_t records) {
   if (const auto refusal = read_clear_refusal(reply)) return *refusal;
@@ -208,9 +214,7 @@ OrRefusal<std::vector<Outcome>> outcomes_of_reply(const Channel& channel, ByteVi
   if (const auto* refusal = std::get_if<Refusal>(&opened)) return *refusal;
   auto& receipt = std::get<Receipt>(opened);
   if (receipt.bundle != bundle) return Refusal::receipt_stale;
-  if (receipt.refusal) return *receipt.refusal;
-  if (receipt.outcomes.size() != records) return Refusal::receipt_malformed;
-  return std::move(receipt.outcomes);
+  return outcomes_of_receipt(std::move(receipt), records);
 }
 
 }  // namespace holdfast

@@ -40,6 +40,8 @@ OrRefusal<Receipt> open_receipt(const Channel& channel, ByteView message);
 // What a refusal of open_message() means if the message is a reply.
 Refusal as_reply_refusal(Refusal refusal);
 
+// For a receipt that names the right bundle.
+OrRefusal<std::vector<Outcome>> outcomes_of_receipt(Receipt receipt, std::size_t records);
 // One outcome for each record of the bundle, if `reply` is an authentic receipt for exactly that bundle. Otherwise the
 // cause of a hold: the gateway's refusal, authentic or not, or what is wrong with the reply.
 OrRefusal<std::vector<Outcome>> outcomes_of_reply(const Channel& channel, ByteView reply, const ShortDigest& bundle,

@@ -20,7 +20,7 @@ OrRefusal<MessageHeader> read_message_header(ByteView bytes) {
   if (in.u8() != kMessageVersion) return Refusal::bundle_version;
   MessageHeader header;
   header.kind = static_cast<MessageKind>(in.u8());
-  if (header.kind < MessageKind::bundle || header.kind > MessageKind::time_answer) return Refusal::not_a_bundle;
+  if (header.kind < MessageKind::bundle || header.kind > MessageKind::outbox_reply) return Refusal::not_a_bundle;
   std::ranges::copy(in.raw(header.device.size()), header.device.begin());
   std::ranges::copy(in.raw(header.gateway.size()), header.gateway.begin());
   header.size = in.u32();

@@ -22,7 +22,8 @@ enum class MessageKind : std::uint8_t {
   offer = 3,
   part = 4,
   part_answer = 5,
-  time_answer = 6
+  time_answer = 6,
+  outbox_reply = 7
 };
 
 // Not authentic until open_message() has succeeded.

@@ -94,6 +94,8 @@ bool Batch::fits_object(const TrackedRecord& pending) const {
 bool Batch::takes(const TrackedRecord& pending, Nanoseconds now) {
   if (entries_.empty()) return true;
   if (backlog_.sends_objects() && !fits_object(pending)) return false;
+  // Behind other records, its attempt could begin after its deadline (M4).
+  if (pending.deadline && !backlog_.sends_objects() && !backlog_.in_flight().empty()) return false;
   const bool urgent = is_urgent(pending.record);
   if (backlog_.bytes_in_flight() >= backlog_.window().bytes && (!urgent || pending.is_large())) return false;
   if (deliveries_.size() + (urgent ? 0 : kUrgentPlaces) >= deliveries_.capacity()) return false;

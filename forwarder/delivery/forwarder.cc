@@ -55,7 +55,7 @@ Forwarder::Forwarder(Spool& spool, Target& target, const Clock& clock, Forwarder
       clock_(clock),
       options_(std::move(options)),
       link_(options_.by_stick_only ? nullptr : options_.link, target, clock, options_.carried),
-      times_(options_.times, options_.clock_wait, options_.number, target, clock),
+      times_(options_.times, options_.clock_wait, options_.number, target, clock, options_.downlink),
       backlog_(spool, clock, link_, times_,
                {options_.number, options_.window, options_.fresh_share, options_.on_read, options_.expire_after,
                 options_.window.keep_order && target.keep_subjects_in_order()}),
@@ -63,6 +63,7 @@ Forwarder::Forwarder(Spool& spool, Target& target, const Clock& clock, Forwarder
       scheduler_(backlog_, blame_, link_, options_.past_rejections),
       batch_(backlog_, blame_, scheduler_, link_, target, options_.adapt_to_link),
       heartbeat_(options_.contact_at_start && !options_.by_stick_only, options_.heartbeat, clock.monotonic()),
+      downloads_(options_.fetches_messages ? options_.downlink : nullptr, link_, clock, seed),
       random_(seed) {
   target_.let_grow([this] { return grow(); });
   target_.on_unsent([this](std::size_t place) {
@@ -154,7 +155,9 @@ void Forwarder::obey() {
   scheduler_.flush();
   scheduler_.reconsider();
   if (!kicked) return;
-  kicked_at_ = std::chrono::floor<std::chrono::milliseconds>(clock_.monotonic());  // as in a report
+  // In milliseconds, as in a report.
+  kicked_at_ = std::chrono::floor<std::chrono::milliseconds>(downloads_.take_sync_start().value_or(clock_.monotonic()));
+  downloads_.forget_failures();
   withdraw_fault();
   target_.note_kick();
   heartbeat_.retry_now();
@@ -175,8 +178,11 @@ Result<Nanoseconds> Forwarder::wait_for_stick() {
 Result<Nanoseconds> Forwarder::advance() {
   const bool link_changed = link_.choose_uplink();
   if (link_changed) blame_.skip_waits(false);
+  if (link_changed) downloads_.skip_wait();
   if (link_changed || !link_.is_open()) heartbeat_.forget_failures();
   HOLDFAST_TRY(forget_removed());
+  const DownloadGate::Request download = downloads_.plan(held_);
+  if (download.begins_sync) scheduler_.flush();
   if (held_) {
     backlog_.pause();
     plan_ = {.reason = link_.status().wait};
@@ -190,7 +196,14 @@ Result<Nanoseconds> Forwarder::advance() {
   }
   HOLDFAST_TRY(read(kReadsPerStep));
   HOLDFAST_TRY(make_plan());
-  if (asks_time_on_credit()) return Nanoseconds(0);
+  if (asks_time_on_credit(download.lacks_uplink)) return Nanoseconds(0);
+  if (download.at <= clock_.monotonic()) {
+    reporter_->make_report_due();  // the records' bundle may save the request (M6)
+    if (downloads_.takes_turn(plan_.first != nullptr)) {
+      fetch(download);
+      return Nanoseconds(0);
+    }
+  }
   // The gateway may have learned the time since the records began to wait for it.
   const bool asks_again = plan_.reason == LinkWait::clock && times_.seeks_time() &&
                           link_.fit(0, false) == BudgetFit::fits &&
@@ -209,9 +222,10 @@ Result<Nanoseconds> Forwarder::advance() {
   const Nanoseconds for_rate = batch_.rate_wait().value_or(LinkGate::kPollEvery);
   if (plan_.first == nullptr || for_rate >= LinkGate::kPollEvery) backlog_.drop_payloads();
   if (plan_.first != nullptr) return for_rate;
+  if (sent_ && options_.fetches_messages) return Nanoseconds(0);  // a reply may have announced messages
   if (backlog_.has_unread() && (!blame_.is_unreachable() || backlog_.seeks_small())) return Nanoseconds(0);
   const Nanoseconds look_at = look_for_news();
-  return std::max(std::min({plan_.until, contact_at(), look_at}) - clock_.monotonic(), Nanoseconds(0));
+  return std::max(std::min({plan_.until, contact_at(), look_at, download.at}) - clock_.monotonic(), Nanoseconds(0));
 }
 
 Result<void> Forwarder::forget_removed() {
@@ -306,14 +320,26 @@ bool Forwarder::contact() {
 }
 
 // While records wait for a budget, the time may show that it has renewed (D10).
-bool Forwarder::asks_time_on_credit() {
+bool Forwarder::asks_time_on_credit(bool download_waits) {
   if (plan_.first != nullptr || !times_.wants_time()) return false;
   const bool is_spent = !link_.is_open() || link_.fit(0, false) != BudgetFit::fits;
-  if (plan_.reason != LinkWait::budget && (!is_spent || backlog_.is_empty())) return false;
+  if (plan_.reason != LinkWait::budget && (!is_spent || (backlog_.is_empty() && !download_waits))) return false;
   return link_.lend_time_request([this] {
     const WorkingScope working(options_.on_working);
     publish();
     return contact();
+  });
+}
+
+// A failure is charged to no record, so that uploads do not wait for it (M9).
+void Forwarder::fetch(const DownloadGate::Request& request) {
+  downloads_.fetch(request, [this](std::size_t bytes) {
+    const WorkingScope working(options_.on_working);
+    publish();
+    Result<void> result = reporter_->fetch(bytes);
+    link_.note_activity();
+    if (result.ok()) heartbeat_.heard(clock_.monotonic());
+    return result;
   });
 }
 

@@ -4,6 +4,7 @@
 //   Backlog    what is pending          Scheduler  what goes next, or why nothing does
 //   Blame      what failures mean       Batch      what is in flight, and its outcomes
 //   LinkGate   what the uplinks allow   ClockGate  what waits for the true time
+//   DownloadGate  when a gateway is asked for messages
 //
 // A step reads, asks the scheduler for a plan and carries it out. Exactly what the target reports is settled, while the
 // delivery still runs. Everything else is sent again under the same key, so a crash costs only duplicates.
@@ -18,6 +19,7 @@
 #include <set>
 
 #include "forwarder/delivery/batch.h"
+#include "forwarder/delivery/download_gate.h"
 #include "forwarder/delivery/heartbeat.h"
 #include "forwarder/delivery/news_pacing.h"
 #include "forwarder/reporting_target.h"
@@ -49,6 +51,8 @@ struct ForwarderOptions {
   ForwarderStatus before_reload{};  // of the same target, if its settings are unchanged
   std::shared_ptr<Timekeeper> times{};  // null: records keep the times of their frames
   Nanoseconds clock_wait{0};
+  std::shared_ptr<Downlink> downlink{};  // null unless the device takes messages from a hub
+  bool fetches_messages = false;         // for that downlink; only a ReportingTarget can
 };
 
 class Forwarder : private TransferControl {
@@ -93,7 +97,8 @@ class Forwarder : private TransferControl {
   Nanoseconds look_for_news();
   bool wants_ordered_report() const;
   bool contact();
-  bool asks_time_on_credit();
+  bool asks_time_on_credit(bool download_waits);
+  void fetch(const DownloadGate::Request& request);
   bool probe();
   Result<void> contact_for_time();
   Result<void> deliver();
@@ -131,6 +136,7 @@ class Forwarder : private TransferControl {
   Scheduler scheduler_;
   Batch batch_;
   Heartbeat heartbeat_;
+  DownloadGate downloads_;
   ReportingTarget* const reporter_ = dynamic_cast<ReportingTarget*>(&target_);  // null for other targets
   NewsPacing news_;
   bool report_ordered_ = false;  // by a kick, until look_for_news() has acted on it

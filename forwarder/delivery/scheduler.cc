@@ -52,6 +52,8 @@ Plan Scheduler::plan(Nanoseconds now) {
     const Nanoseconds until = std::min(choice.until, backlog_.next_fetch());
     if (is_gathering_)
       return {.until = std::min(until, for_target), .reason = LinkWait::gathering, .gathered_at = for_target};
+    if (backlog_.waits_for_hub_clock())
+      return {.until = std::min(until, now + ClockGate::kPollEvery), .reason = LinkWait::hub_clock};
     if (backlog_.waits_for_time())
       return {.until = std::min(until, now + ClockGate::kPollEvery), .reason = LinkWait::clock};
     return {.until = until, .reason = until == kNever ? reason_for_silence() : LinkWait::none};
@@ -227,7 +229,8 @@ Scheduler::Choice Scheduler::choose_waiting(Nanoseconds now) {
   std::tuple<std::uint64_t, Priority, std::int64_t, Backlog::Place> best;
   const auto consider = [&](TrackedRecord& pending) {
     const Lane* lane = backlog_.lane_of(pending.record);
-    const Nanoseconds at = allowed_at(pending, lane, share);
+    // A late message is chosen only to be dropped, so that it does not block its subject (M4).
+    const Nanoseconds at = std::min(allowed_at(pending, lane, share), backlog_.times().late_at(pending));
     if (at > now) {
       choice.until = std::min(choice.until, at);
       return;

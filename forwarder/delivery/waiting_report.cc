@@ -204,6 +204,7 @@ LinkStatus describe_link(Backlog& backlog, const LinkGate& link, const Plan& pla
     status.wait = plan.reason;
     status.waits_for = std::max(backlog.times().waits_until().value_or(now) - now, Nanoseconds(0));
   }
+  if (plan.reason == LinkWait::hub_clock) status.wait = plan.reason;
   if (plan.reason == LinkWait::gathering) {
     status.wait = plan.reason;
     status.waits_for = plan.gathered_at - now;

@@ -211,6 +211,7 @@ void TargetLink::measure() {
   if (measured != 0 || used != 0) current_->settle(measured, used);
   measured_at_ = environment_.clock.monotonic();
   admitted_since_measure_ = 0;
+  download_carried_ += measured;
   if (!flight_began_) return;
   flight_carried_ += measured;
   sample_.measured += bytes;
@@ -309,6 +310,28 @@ std::int64_t TargetLink::landed() {
   current_->end_flight(failed.records == 0 && accepted.records > 0 ? carried : 0, took);
   if (accepted.records == 0) return carried;
   return failed.records == 0 ? 0 : std::min(expected + excess, carried);
+}
+
+std::optional<Nanoseconds> TargetLink::begin_download(std::int64_t cost) {
+  const std::lock_guard lock(mutex_);
+  if (current_ == nullptr || superseded_) return Nanoseconds::max();
+  measure();
+  const auto wait = current_->admit(target_, {cost, false}, false);
+  if (wait != Nanoseconds(0)) return wait;
+  current_->begin_flight();
+  download_prepaid_ = cost;
+  download_carried_ = 0;
+  return wait;
+}
+
+std::int64_t TargetLink::end_download(std::int64_t estimate) {
+  const std::lock_guard lock(mutex_);
+  if (current_ == nullptr) return 0;
+  if (connected_) estimated_ += estimate + (std::exchange(has_new_connection_, false) ? kConnectionBytes : 0);
+  measure();
+  current_->settle(0, std::exchange(download_prepaid_, 0));
+  current_->end_flight(0, Nanoseconds(0));
+  return download_carried_;
 }
 
 void TargetLink::monitor() {

@@ -63,6 +63,11 @@ class TargetLink : public ConnectObserver {
   // Nothing is in flight any more. Returns what the link has carried in vain since the first record was admitted.
   std::int64_t landed();
 
+  // Between batches. As admit(), for a request whose reply may cost so many bytes on the wire.
+  std::optional<Nanoseconds> begin_download(std::int64_t cost);
+  // After that has returned zero. Returns what the link has carried, or `estimate` if that is not measured.
+  std::int64_t end_download(std::int64_t estimate);
+
   // Call once a second. Ends connections whose uplink has closed or whose route has changed.
   void monitor();
   // What these records would cost on the wire.
@@ -124,6 +129,7 @@ class TargetLink : public ConnectObserver {
   std::optional<Nanoseconds> flight_began_;
   std::int64_t flight_carried_ = 0;
   std::int64_t prepaid_ = 0, admitted_since_measure_ = 0;
+  std::int64_t download_prepaid_ = 0, download_carried_ = 0;
   Nanoseconds measured_at_{0};
 };
 

@@ -66,6 +66,7 @@ enum class LinkWait : std::uint8_t {
   budget,     // the next record does not fit into what is left of the budget
   stick,      // its records travel by stick: the target has no network, or they were loaded and await their receipt
   clock,      // its records wait for the true time; also without uplinks
+  hub_clock,  // messages from the hub wait for its time, because they have deadlines; likewise
 };
 
 struct LinkStatus {

@@ -352,6 +352,20 @@ Result<std::uint64_t> Spool::discard(const RecordFilter& filter, bool dry_run, c
   return discard.deleted + discard.kept;
 }
 
+Result<void> Spool::expire(Sequence sequence) {
+  Parts& parts = *parts_;
+  if (const auto error = parts.storage.life.over()) return *error;
+  const auto drop = [&]() -> Result<void> {
+    const auto upkeep = parts.upkeep.lock();
+    const auto found = find_queued(parts.catalog, upkeep, sequence);
+    if (!found) return found.error();
+    const std::optional<PendingRecord>& record = *found;
+    if (!record) return {};
+    return drop_records(parts.storage, parts.catalog, upkeep->changes, DropCause::expired, {&*record, 1});
+  };
+  return parts.storage.life.checked(drop());
+}
+
 Result<std::uint64_t> Spool::retarget(TargetNumber from, TargetNumber to) {
   Parts& parts = *parts_;
   if (from == to) return Error{ErrorKind::invalid, "cannot retarget: the old and the new target are the same"};

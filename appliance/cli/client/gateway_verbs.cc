@@ -17,6 +17,7 @@
 #include "appliance/control/commands.h"
 #include "appliance/gateway/service/gateway_check.h"
 #include "appliance/gateway/status/gateway_losses.h"
+#include "appliance/outbox/outbox_summary.h"
 #include "appliance/status/status_answer.h"
 #include "appliance/status/status_text.h"
 #include "appliance/terminal/console.h"
@@ -116,16 +117,24 @@ int clear_at_gateway(const CommonOptions& options, const std::string& command, c
   const auto config = config_of_stopped_gateway(options.config);
   if (!config) return kExitUsage;
   const std::string &code = arguments["code"].text(), &site = arguments["site"].text();
+  const bool is_outbox_alert = code == kOutboxDamaged || code == kOutboxUndelivered;
   const bool in_view = arguments["code"].is_null() || is_balance_alert(code);
-  const bool in_spool = config->takes_custody && arguments["site"].is_null() && !is_balance_alert(code);
-  const std::vector<std::string_view> codes(kLossGroupAlerts.begin(), kLossGroupAlerts.end());
-  if ((!in_view && !in_spool) || (!arguments["site"].is_null() && site.empty()))
+  const bool in_spool =
+      config->takes_custody && arguments["site"].is_null() && !is_balance_alert(code) && !is_outbox_alert;
+  std::vector<std::string_view> codes(kLossGroupAlerts.begin(), kLossGroupAlerts.end());
+  codes.insert(codes.end(), {kOutboxDamaged, kOutboxUndelivered});
+  if ((!in_view && !in_spool && !is_outbox_alert) || (!arguments["site"].is_null() && site.empty()))
     return fail(
         {ErrorKind::invalid, fmt::format("nothing was cleared; name a site of `holdfast fleet`, or one of the codes {}",
                                          fmt::join(codes, ", "))},
         kExitUsage);
   Result<Json::List> cleared = in_view ? clear_balance(*config, code, site) : Json::List();
   if (!cleared) return fail(cleared.error(), exit_code(cleared.error()));
+  if (arguments["code"].is_null() || is_outbox_alert) {
+    const auto ended = clear_outbox_alerts(config->state_dir, code, site);
+    if (!ended) return fail(ended.error(), exit_code(ended.error()));
+    std::ranges::copy(alerts_answer(*ended, Nanoseconds(0)).list(), std::back_inserter(*cleared));
+  }
   const auto print = [&] { return print_answer(options, command, Json::Fields{{"cleared", *cleared}}); };
   if (!in_spool) return print();
   return with_respondent(options, [&](Respondent& respondent, const Config&) {

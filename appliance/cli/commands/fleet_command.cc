@@ -14,6 +14,7 @@
 #include "appliance/fleet/balance_text.h"
 #include "appliance/fleet/fleet_text.h"
 #include "appliance/gateway/fleet_notes.h"
+#include "appliance/outbox/outbox_summary.h"
 #include "appliance/status/status_text.h"
 #include "appliance/status/uplink_text.h"
 #include "appliance/terminal/console.h"
@@ -27,8 +28,8 @@ namespace holdfast {
 namespace {
 
 // The table omits these while no row has a value.
-constexpr std::size_t kFirstBalanceColumn = 7, kLastBalanceColumn = 11;
-constexpr std::size_t kGatewayKeyColumn = 14;
+constexpr std::size_t kFirstBalanceColumn = 7, kLastBalanceColumn = 12;
+constexpr std::size_t kGatewayKeyColumn = 15;
 
 struct FleetCommandOptions {
   bool only_late = false;
@@ -37,19 +38,19 @@ struct FleetCommandOptions {
 using GatewayKeyFiles = std::map<std::string, std::string>;  // by key id
 
 TableLine fleet_cells(const FleetRow& row, Nanoseconds now) {
-  TableLine cells(17, "-");
+  TableLine cells(18, "-");
   cells[0] = row.label();
   cells[1] = fleet_state_text(row, now);
   if (row.last_contact) cells[2] = duration_text(now - *row.last_contact) + " ago";
   if (!row.gateway_key.empty()) cells[kGatewayKeyColumn] = row.gateway_key;
-  cells[16] = fmt::format("{}", fmt::join(row.codes(), ", "));
+  cells[17] = fmt::format("{}", fmt::join(row.codes(), ", "));
   const SiteBalance& balance = row.balance;
   if (balance.complete_until)
     cells[3] = duration_text(std::max(now - *balance.complete_until, Nanoseconds(0))) + " ago";
   std::size_t column = kFirstBalanceColumn;
   for (const std::optional<std::uint64_t> records :
        {std::optional(balance.hub_waiting), std::optional(balance.hub_quarantined), balance.gone, balance.unaccounted,
-        std::optional(balance.untrusted_times)})
+        std::optional(balance.untrusted_times), std::optional<std::uint64_t>(row.outbox_waiting)})
     cells[column++] = records ? count_text(*records) : "-";
   if (!row.health) return cells;
   const DeviceHealth& health = *row.health;
@@ -58,9 +59,9 @@ TableLine fleet_cells(const FleetRow& row, Nanoseconds now) {
     cells[4] = count_text(queued) + (row.unloaded > 0 ? " (" + count_text(row.unloaded) + " unloaded)" : "");
   if (const auto oldest = row.oldest_age(now)) cells[5] = duration_text(*oldest);
   cells[6] = quarantine_text(health);
-  cells[12] = bytes_text(health.disk_free_bytes);
-  if (health.budget_left) cells[13] = billed_bytes_text(*health.budget_left);
-  cells[15] = health.version;
+  cells[13] = bytes_text(health.disk_free_bytes);
+  if (health.budget_left) cells[14] = billed_bytes_text(*health.budget_left);
+  cells[16] = health.version;
   return cells;
 }
 
@@ -96,8 +97,8 @@ std::string gateway_keys_text(const FleetTotals& totals, const std::vector<std::
 std::string fleet_table(const FleetView& view, bool shows_keys) {
   if (view.rows.empty()) return "";
   std::vector<TableLine> lines{{"site", "state", "last contact", "complete until", "queued", "oldest", "quarantine",
-                                "hub waiting", "hub quarantine", "gone", "unaccounted", "untrusted times", "disk free",
-                                "budget left", "gateway key", "version", "alerts"}};
+                                "hub waiting", "hub quarantine", "gone", "unaccounted", "untrusted times", "outbox",
+                                "disk free", "budget left", "gateway key", "version", "alerts"}};
   for (const FleetRow& row : view.rows) lines.push_back(fleet_cells(row, view.now));
   const auto remove_column = [&](std::size_t column) {
     for (TableLine& cells : lines) cells.erase(cells.begin() + static_cast<std::ptrdiff_t>(column));
@@ -181,6 +182,9 @@ int show_fleet(const CommonOptions& options, const FleetCommandOptions& own) {
 
   Result<FleetView> view = read_fleet(fleet_options(config).place, *members);
   if (!view) return fail(view.error(), kExitTemporary);
+  OutboxSummary outbox(config.state_dir, system_clock());
+  outbox.refresh();
+  outbox.add_to(*view);
   if (until) return show_incomplete(options, *std::move(view), *until);
   if (own.only_late) std::erase_if(view->rows, [](const FleetRow& row) { return row.state != FleetState::late; });
   const std::string keys = gateway_keys_text(view->totals, config.key_files);

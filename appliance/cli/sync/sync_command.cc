@@ -94,7 +94,13 @@ Result<Json> follow_sync(SyncBackend& backend, const SyncOptions& options, Nanos
       return Error{ErrorKind::not_found, "the running version cannot sync; restart the service"};
     if (!backlog) return backlog.error();
     if (!bar) HOLDFAST_TRY(check_sync_target(options, targets_in(*backlog)));
-    for (const std::string& target : tracker.note(*backlog, elapsed())) {
+    const std::vector<std::string> kicks = tracker.note(*backlog, elapsed());
+    // First, so that the reply to a delivery counts for a gateway source (M6).
+    if (tracker.sources().must_ask()) {
+      HOLDFAST_TRY(backend.ask("source catch-up", Json::Fields(), kSyncResponseLimit));
+      tracker.sources().note_asked();
+    }
+    for (const std::string& target : kicks) {
       // The next response shows if the target has just been paused or removed, or the service has restarted.
       const Json kick = Json::Fields{{"target", target},
                                      {"keep_record_waits", tracker.is_repeated_kick(target)},
@@ -102,10 +108,6 @@ Result<Json> follow_sync(SyncBackend& backend, const SyncOptions& options, Nanos
                                      {"report", options.report}};
       const auto kicked = backend.ask("target kick", kick, kSyncResponseLimit);
       if (!kicked && kicked.error().kind == ErrorKind::invalid) return kicked.error();
-    }
-    if (tracker.sources().must_ask()) {
-      HOLDFAST_TRY(backend.ask("source catch-up", Json::Fields(), kSyncResponseLimit));
-      tracker.sources().note_asked();
     }
     if (std::exchange(bar_total, tracker.total()) != tracker.total() || !bar) bar.emplace("Delivering", bar_total);
     bar->update(tracker.done());

@@ -132,6 +132,7 @@ SyncTracker::Obstacle SyncTracker::obstacle_of(const Json& target, const Json& b
             lasting};
   }
   if (wait == "clock") return {"clock", "it " + link_wait_text(link) + "; raise --timeout, or lower clock_wait"};
+  if (wait == "hub_clock") return {"clock", "it " + link_wait_text(link) + "; check the link to the gateway"};
   if (wait == "no_route") return {"no_route", "it " + link_wait_text(link) + "; check the modem or the network"};
   if (target["hung"].flag()) return {"hung", "it hangs in its client library; restart holdfast if this persists"};
   if (state == "retrying" || state == "holding" || target["lanes_on_hold"].count() + target["set_apart"].count() > 0)

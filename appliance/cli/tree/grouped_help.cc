@@ -15,7 +15,7 @@ std::string GroupedHelp::make_subcommands(const CLI::App* app, CLI::AppFormatMod
       {"Setup commands", {"demo", "init", "check", "preview", "certify", "run", "install"}},
       {"Record commands", {"spool", "quarantine", "audit", "replay"}},
       {"Delivery commands", {"target", "uplink", "carry"}},
-      {"Fleet commands", {"fleet", "gateway", "image"}},
+      {"Fleet commands", {"fleet", "outbox", "gateway", "image"}},
       {"Key commands", {"keygen", "key"}}};
   std::vector<const CLI::App*> others = subcommands_of(*app);
   std::string text;

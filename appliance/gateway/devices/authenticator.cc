@@ -68,11 +68,12 @@ const std::string& AuthenticBundle::site() const {
 
 Bytes AuthenticBundle::receipt(std::vector<Outcome> outcomes) const {
   CHECK(outcomes.size() == content.records.size());
-  return seal_receipt(channel, {digest, std::nullopt, std::move(outcomes)});
+  return seal_reply(channel, MessageKind::receipt, encode_receipt({digest, std::nullopt, std::move(outcomes)}),
+                    outbox_answer);
 }
 
 Bytes AuthenticBundle::refusal(Refusal refusal) const {
-  return seal_receipt(channel, {digest, refusal, {}});
+  return seal_reply(channel, MessageKind::receipt, encode_receipt({digest, refusal, {}}), outbox_answer);
 }
 
 struct Authenticator::Parties {

@@ -15,6 +15,7 @@
 #include "forwarder/bundle/bundle.h"
 #include "forwarder/bundle/claim.h"
 #include "forwarder/bundle/part.h"
+#include "forwarder/bundle/reply.h"
 #include "forwarder/net/file_stamp.h"
 
 namespace holdfast {
@@ -29,6 +30,7 @@ struct AuthenticBundle {
   bool is_joined = false;  // it is one record that arrived in parts
   // Of an AuthenticPart's sender: the size of the payload that its record lacks.
   std::size_t payload_in_parts = 0;
+  Bytes outbox_answer{};  // encoded; if there is one, each reply carries it
 
   // The site under which targets store the records: a former one only if the devices file grants it.
   const std::string& site() const;

@@ -82,7 +82,8 @@ bool MqttOwnOutput::would_loop(const Claim& claim, const Envelope& message, cons
   const Entry entry = find(claim.key);
   if (entry.passes >= kOwnOutputPasses) return true;
   if (entry.subject == 0) return false;  // its route is unknown, and a few more copies are better than a loss
-  return route_of_subject(router, message.subject) == route_of_subject(router, subjects_[entry.subject]);
+  return route_of_subject(router, message.subject, message) ==
+         route_of_subject(router, subjects_[entry.subject], message);
 }
 
 bool MqttOwnOutput::remembers(const Claim& claim, const Envelope& message) const {

@@ -69,16 +69,16 @@ bool NatsOwnOutput::would_loop(const Claim& claim, const Envelope& message, cons
     const auto wire = wire_for(delivery, to, std::string(claim.site));
     return wire && wire->subject == message.subject;
   });
-  const auto route = route_of_subject(router, message.subject);
+  const auto route = route_of_subject(router, message.subject, message);
   if (!our_subject || !route) return false;
-  if (route == route_of_subject(router, claim.subject)) return true;
+  if (route == route_of_subject(router, claim.subject, message)) return true;
   // A cycle through several routes. One earlier pass is no proof: it may have been through another appliance.
   std::size_t earlier = 0;
   for (std::size_t i = 1; i < message.headers.size(); ++i) {
     const Header& subject = message.headers[i - 1];
     const Header& site = message.headers[i];
     const bool ours = subject.name == kSubjectHeader && names_this_device(site);
-    if (ours && route_of_subject(router, subject.value) == route) ++earlier;
+    if (ours && route_of_subject(router, subject.value, message) == route) ++earlier;
   }
   return earlier > 1;
 }

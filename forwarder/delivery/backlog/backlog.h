@@ -60,6 +60,7 @@ class Backlog {
   Place place_of(Mark mark) const { return {window().drain == Drain::priority ? mark.priority : 0, mark.sequence}; }
   const ClockGate& times() const { return times_; }
   bool waits_for_time() const;  // whether times() holds any record
+  bool waits_for_hub_clock() const;
   Records& ready() { return ready_; }
   Records& parked() { return parked_; }
   Lanes& lanes() { return lanes_; }
@@ -104,7 +105,7 @@ class Backlog {
   Result<void> read(Reading reading, int turns);
   // Parks the target's newest record for a test.
   Result<void> fetch_newest();
-  // Gives the record its payload. False if it is no longer pending or is left to a stick; it is then forgotten.
+  // Gives the record its payload. False if it has left, has expired or is left to a stick; it is then forgotten.
   Result<bool> load(TrackedRecord& pending);
   // Forgets the records that have expired, or were evicted, discarded, retargeted or settled by a receipt (R116).
   Result<void> forget_removed();

@@ -64,6 +64,8 @@ TrackedRecord Backlog::describe(DueRecord record) const {
                             (wall.trusted && pending.record.clock_trusted);
   // The second half of its time is for the transfer and for retries.
   if (expiry > Nanoseconds(0)) pending.send_by = pending.accepted_at + (age_is_known ? expiry / 2 : Nanoseconds(0));
+  pending.deadline = times_.deadline_of(pending.record);
+  if (pending.deadline) pending.send_by = pending.accepted_at;  // neither gathering nor clock_wait applies
   return pending;
 }
 
@@ -350,6 +352,12 @@ Result<void> Backlog::fetch_untracked() {
 
 Result<bool> Backlog::load(TrackedRecord& pending) {
   DueRecord& record = pending.record;
+  if (pending.deadline && clock_.monotonic() >= times_.late_at(pending)) {  // (M4)
+    // On a full disk it stays in the spool until it is read again, because other records must go on.
+    HOLDFAST_TRY(unless_full(spool_.expire(record.sequence)));
+    forget(pending);
+    return false;
+  }
   if (!pending.loaded) {
     DueCursor cursor = cursor_from(pending.mark());
     auto found = due(Drain::priority, cursor, 1, window().bytes);
@@ -377,6 +385,11 @@ Result<void> Backlog::stamp(TrackedRecord& pending) {
   HOLDFAST_TRY(times_.stamp(pending.record));
   if (options_.on_read && pending.record.accepted_wall_ns != as_read) options_.on_read(pending.record);
   return {};
+}
+
+bool Backlog::waits_for_hub_clock() const {
+  const auto is_held = [&](const auto& entry) { return times_.lacks_hub_clock(entry.second); };
+  return std::ranges::any_of(ready_, is_held) || std::ranges::any_of(parked_, is_held);
 }
 
 bool Backlog::waits_for_time() const {

@@ -3,6 +3,7 @@
 #include <algorithm>
 
 #include "forwarder/code.h"
+#include "forwarder/encoding/utc_time.h"
 
 namespace holdfast {
 namespace {
@@ -17,12 +18,13 @@ constexpr int kAskPauseGrowth = 8;
 }  // namespace
 
 ClockGate::ClockGate(std::shared_ptr<Timekeeper> times, Nanoseconds wait, TargetNumber number, Target& target,
-                     const Clock& clock)
+                     const Clock& clock, std::shared_ptr<Downlink> downlink)
     : times_(std::move(times)),
       wait_(wait),
       number_(number),
       gateway_(times_ ? dynamic_cast<TimeTellingTarget*>(&target) : nullptr),
-      clock_(clock) {
+      clock_(clock),
+      downlink_(std::move(downlink)) {
   if (gateway_ != nullptr) gateway_->set_time_listener(this);
 }
 
@@ -32,6 +34,7 @@ ClockGate::~ClockGate() {
 }
 
 Result<void> ClockGate::refresh(Purpose purpose) {
+  if (downlink_) hub_offset_ = downlink_->hub_clock_offset();
   if (!times_) return {};
   HOLDFAST_TRY(times_->observe());
   const bool may_wait = wait_ > Nanoseconds(0) && times_->expects_fix();
@@ -46,6 +49,14 @@ bool ClockGate::would_gain(const TrackedRecord& pending) const {
   const DueRecord& record = pending.record;
   if (record.from_other_device()) return false;  // its times are final
   return !is_urgent(record) && is_of_this_boot(record) && clock_.monotonic() < pending.send_by;
+}
+
+// The key decides, because any producer can set the header.
+std::optional<Nanoseconds> ClockGate::deadline_of(const DueRecord& record) const {
+  if (!record.key.starts_with(kHubKeyPrefix) || record.from_other_device()) return std::nullopt;
+  if (downlink_ && !hub_offset_) downlink_->want_hub_clock();
+  const std::int64_t time = parse_time(find_header(record.envelope, kExpiresHeader).value_or("")).value_or(0);
+  return std::clamp(Nanoseconds(time), Nanoseconds(0), kNever / 2);
 }
 
 bool ClockGate::needs_contact(const TrackedRecord& first) const {

@@ -1,4 +1,5 @@
-// One target's share of D10: when its records wait for the true time, and when a gateway is asked for it.
+// One target's share of D10: when its records wait for the true time, and when a gateway is asked for it. Also
+// the deadlines of messages from the hub (M4).
 //
 // Threads: the forwarder's. The target and the clock outlive it. Errors are those of Timekeeper.
 #pragma once
@@ -15,9 +16,9 @@ class ClockGate final : private TimeListener {
   // The kernel does not announce that its clock is synchronised.
   static constexpr Nanoseconds kPollEvery = std::chrono::milliseconds(500);
 
-  // Without `times`, it holds and changes nothing.
+  // Without `times`, it changes nothing. Without `downlink`, messages from a hub wait for ever.
   ClockGate(std::shared_ptr<Timekeeper> times, Nanoseconds wait, TargetNumber number, Target& target,
-            const Clock& clock);
+            const Clock& clock, std::shared_ptr<Downlink> downlink = nullptr);
   ~ClockGate() override;
   ClockGate(const ClockGate&) = delete;
   ClockGate& operator=(const ClockGate&) = delete;
@@ -26,8 +27,18 @@ class ClockGate final : private TimeListener {
   enum class Purpose : std::uint8_t { plan, batch };
   Result<void> refresh(Purpose purpose);
   bool is_holding() const { return is_holding_; }
-  bool holds(const TrackedRecord& pending) const { return is_holding_ && would_gain(pending); }
+  bool holds(const TrackedRecord& pending) const {
+    return (is_holding_ && would_gain(pending)) || lacks_hub_clock(pending);
+  }
   std::optional<Nanoseconds> waits_until() const { return waits_until_; }
+
+  // Needs the headers. It asks for the hub's clock if that is needed.
+  std::optional<Nanoseconds> deadline_of(const DueRecord& record) const;
+  bool lacks_hub_clock(const TrackedRecord& pending) const { return pending.deadline && !hub_offset_; }
+  // The monotonic time from which no attempt may begin.
+  Nanoseconds late_at(const TrackedRecord& pending) const {
+    return pending.deadline && hub_offset_ ? *pending.deadline - *hub_offset_ : kNever;
+  }
 
   // Whether Target::contact() must precede a batch that begins with this record.
   bool needs_contact(const TrackedRecord& first) const;
@@ -54,6 +65,8 @@ class ClockGate final : private TimeListener {
   const TargetNumber number_;
   TimeTellingTarget* const gateway_;  // null for other targets
   const Clock& clock_;
+  const std::shared_ptr<Downlink> downlink_;
+  std::optional<Nanoseconds> hub_offset_;  // as of the last refresh()
   bool awaits_contact_ = false, is_holding_ = false;
   std::optional<Nanoseconds> waits_until_;
   Nanoseconds ask_at_{0}, ask_pause_{0};

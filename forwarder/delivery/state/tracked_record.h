@@ -48,6 +48,7 @@ struct TrackedRecord {
   bool loaded = true;
   Nanoseconds accepted_at{0};
   Nanoseconds send_by = Nanoseconds::max();  // to arrive before it expires (D6)
+  std::optional<Nanoseconds> deadline{};     // of a message from the hub, by the hub's clock (M4)
   Failures failures{};
   std::uint64_t round = 0;  // Backlog::round() when it was read or last failed
 

@@ -9,7 +9,6 @@
 
 #include "forwarder/bundle/bundle.h"
 #include "forwarder/bundle/receipt.h"
-#include "forwarder/bundle/time_answer.h"
 #include "forwarder/former_site.h"
 #include "forwarder/net/nats_url.h"
 #include "forwarder/send_queue.h"
@@ -86,6 +85,16 @@ class GatewayTarget::Exchange {
     return {};
   }
 
+  Result<void> fetch(std::size_t bytes) {
+    constexpr std::size_t kReplyOverhead = 1024;
+    // The server limits replies too.
+    const std::size_t most = link_.max_payload() - std::min(link_.max_payload(), kReplyOverhead);
+    requested_bytes_ = link_.max_payload_is_known() ? std::min(bytes, most) : bytes;
+    asks_time_ = target_.time_listener_ != nullptr && target_.time_listener_->wants_time();
+    make_health_due();
+    return send_empty_bundle();
+  }
+
   Result<void> send_empty_bundle() {
     HOLDFAST_TRY(send({}, seal({}, true)));
     for (;;) {
@@ -111,6 +120,7 @@ class GatewayTarget::Exchange {
     std::optional<Moment> health_at;  // if it carries a health report
     std::optional<DeviceHealth> health{};
     bool checked_backlog = false;
+    DownlinkRequest downlink{};
   };
   struct SentBundle {
     BundlePlanner::Plan records;
@@ -119,6 +129,8 @@ class GatewayTarget::Exchange {
     std::optional<Moment> health_at;
     std::size_t receipts_before = 0;  // for any bundle
     std::optional<DeviceHealth> health{};
+    DownlinkRequest downlink{};
+    Nanoseconds asked_at{0};  // by the boot clock
     Moment sent_at = std::chrono::steady_clock::now();
   };
   struct Conclusion {
@@ -321,6 +333,8 @@ class GatewayTarget::Exchange {
         sealed.health_at = now;
       }
     }
+    if (origin.health && target_.receiver_ != nullptr)
+      origin.downlink = sealed.downlink = {requested_bytes_, target_.receiver_->receipt()};
     std::vector<Delivery> records;
     records.reserve(plan.size());
     // The gateway derives the wire key again.
@@ -370,7 +384,7 @@ class GatewayTarget::Exchange {
   }
 
   Result<void> send(BundlePlanner::Plan plan, const Sealed& sealed) {
-    if (asks_time_) asked_at_ = system_clock().monotonic();
+    const Nanoseconds asked_at = system_clock().monotonic();
     const auto request = link_.send(sealed.message, std::ranges::any_of(plan, &BundlePlanner::Entry::urgent));
     if (!request.ok()) return request.error();
     if (sealed.health_at) report_is_inexact_ = first_sent_at_.has_value();
@@ -378,17 +392,33 @@ class GatewayTarget::Exchange {
     if (!first_sent_at_) first_sent_at_ = std::chrono::steady_clock::now();
     BundlePlanner::Load load{sealed.message.size(), 0};
     for (const BundlePlanner::Entry& entry : plan) load.bundled += entry.bundled;
-    in_flight_[*request] = {std::move(plan), short_digest(sealed.message), load, sealed.health_at, receipts_,
-                            sealed.health};
+    in_flight_[*request] = {std::move(plan),
+                            short_digest(sealed.message),
+                            load,
+                            sealed.health_at,
+                            receipts_,
+                            sealed.health,
+                            sealed.downlink,
+                            asked_at};
     load_ = {load_.sealed + load.sealed, load_.bundled + load.bundled};
     return {};
   }
 
   OrRefusal<std::vector<Outcome>> read_reply(ByteView reply, const SentBundle& bundle) const {
-    auto outcomes = outcomes_of_reply(channel_, reply, bundle.digest, bundle.records.size());
+    const Nanoseconds round_trip = system_clock().monotonic() - bundle.asked_at;
+    GatewayReply opened = open_reply(channel_, reply, bundle.digest, bundle.records.size());
+    auto outcomes = read_time(opened, reply, round_trip);
+    // A refusal without the outbox's answer does not show that the gateway is old.
+    const bool is_answer = opened.outbox || !std::holds_alternative<Refusal>(outcomes);
+    if (bundle.health && target_.receiver_ != nullptr && is_answer)
+      target_.receiver_->note_reply(bundle.downlink, bundle.asked_at, std::move(opened.outbox));
+    return outcomes;
+  }
+
+  OrRefusal<std::vector<Outcome>> read_time(GatewayReply& opened, ByteView reply, Nanoseconds round_trip) const {
+    auto outcomes = std::move(opened.outcomes);
     if (!asks_time_) return outcomes;
-    const Nanoseconds round_trip = system_clock().monotonic() - asked_at_;
-    if (const auto answer = open_time_answer(channel_, reply, bundle.digest)) {
+    if (const auto& answer = opened.time) {
       target_.time_listener_->note_time(answer->since_1970, round_trip);
       if (answer->is_busy) return Refusal::gateway_busy;
       return std::vector<Outcome>();
@@ -558,7 +588,7 @@ class GatewayTarget::Exchange {
   std::map<std::size_t, Outcome> without_parts_;  // by place: the outcome if no bundle can carry it either
   bool was_cut_ = false, delivered_in_parts_ = false, report_is_inexact_ = false;
   bool asks_time_ = false;
-  Nanoseconds asked_at_{0};
+  std::size_t requested_bytes_ = 0;      // of messages from the hub
   std::optional<Moment> first_sent_at_;  // of the bundles
   std::optional<Moment> report_transfer_at_;
   Moment parts_turn_ends_{};
@@ -608,6 +638,10 @@ bool GatewayTarget::has_news(bool waits_for_budget) {
 
 Result<void> GatewayTarget::probe() {
   return exchange([](Exchange& bundles) { return bundles.probe(); });
+}
+
+Result<void> GatewayTarget::fetch(std::size_t bytes) {
+  return exchange([bytes](Exchange& bundles) { return bundles.fetch(bytes); });
 }
 
 // A call ends when all its requests have, or with a dead link. So the next call sees no response of an earlier one.

@@ -21,6 +21,7 @@
 #include <string>
 
 #include "forwarder/bundle/open_transfers.h"
+#include "forwarder/bundle/reply.h"
 #include "forwarder/clients/nats/nats_connection.h"
 #include "forwarder/net/bounded_call.h"
 #include "forwarder/reporting_target.h"
@@ -64,12 +65,16 @@ class GatewayTarget final : public ResumableTarget,
   std::size_t wire_bytes(const DueRecord& record) const override { return planner_.wire_bytes(record); }
   bool goes_in_parts(std::size_t bytes) const override;
   std::size_t transfer_window() const override { return 4 * pacing_.part_bytes(); }
-  void set_device(const DeviceContext& device) override { device_ = device; }
+  void set_device(const DeviceContext& device) override {
+    device_ = device;
+    receiver_ = dynamic_cast<MessageReceiver*>(device.downlink.get());
+  }
   bool has_news(bool waits_for_budget) override;
   bool has_reported(std::optional<Nanoseconds> since) const override {
     return since ? reported_.covers(*since) : !reported_.lags();
   }
   void make_report_due() override { health_received_.reset(); }
+  Result<void> fetch(std::size_t bytes) override;
   const Outcome* lasting_hold() const override { return hold_lasts_ && gateway_hold_ ? &*gateway_hold_ : nullptr; }
   void set_time_listener(TimeListener* listener) override { time_listener_ = listener; }
 
@@ -81,6 +86,7 @@ class GatewayTarget final : public ResumableTarget,
 
   const GatewayTargetOptions options_;
   DeviceContext device_;
+  MessageReceiver* receiver_ = nullptr;  // the device's downlink, if it has one
   TimeListener* time_listener_ = nullptr;
   ChannelFiles keys_;
   ClaimSender claims_;

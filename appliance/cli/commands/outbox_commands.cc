@@ -1,0 +1,292 @@
+// `holdfast outbox send`, `list` and `cancel`.
+
+#include <fcntl.h>
+#include <fmt/format.h>
+#include <unistd.h>
+
+#include <algorithm>
+#include <cstring>
+#include <memory>
+#include <set>
+
+#include "appliance/cli/tree/gateway_config_option.h"
+#include "appliance/config/gateway_config.h"
+#include "appliance/gateway/devices/device_table.h"
+#include "appliance/outbox/outbox.h"
+#include "appliance/outbox/outbox_directory.h"
+#include "appliance/setup/send.h"
+#include "appliance/status/status_text.h"
+#include "appliance/terminal/console.h"
+#include "appliance/terminal/terminal_text.h"
+#include "forwarder/encoding/utc_time.h"
+#include "forwarder/settings/quantity.h"
+#include "spool/fs/posix_file.h"
+
+namespace holdfast {
+namespace {
+
+constexpr Nanoseconds kCommandLockLimit = std::chrono::minutes(1);
+
+struct OutboxArguments {
+  std::optional<std::string> id;
+  std::string site, subject, file, expire_after = "7d";
+  std::vector<std::string> headers;
+  bool replace = false;
+};
+
+// Only '*' is special, because a site may contain any other character.
+bool site_matches(std::string_view pattern, std::string_view site) {
+  const std::size_t star = pattern.find('*');
+  if (star == std::string_view::npos) return pattern == site;
+  if (!site.starts_with(pattern.substr(0, star))) return false;
+  site.remove_prefix(star);
+  pattern.remove_prefix(star + 1);
+  for (std::size_t next = 0; (next = pattern.find('*')) != std::string_view::npos; pattern.remove_prefix(next + 1)) {
+    const std::size_t found = site.find(pattern.substr(0, next));
+    if (found == std::string_view::npos) return false;
+    site.remove_prefix(found + next);
+  }
+  return site.ends_with(pattern);
+}
+
+// Reads one byte more than a message may have.
+Result<Bytes> read_outbox_payload(const std::string& file) {
+  const bool is_standard_input = file.empty() || file == "-";
+  if (is_standard_input && ::isatty(STDIN_FILENO) != 0) say("holdfast: reading standard input; end it with Ctrl-D");
+  const Descriptor input(is_standard_input ? ::dup(STDIN_FILENO) : ::open(file.c_str(), O_RDONLY | O_CLOEXEC));
+  Bytes payload(kLargestHubPayload + 1);
+  std::size_t filled = 0;
+  ssize_t got = input ? 1 : -1;
+  while (got > 0 && filled < payload.size()) {
+    got = uninterrupted([&] { return ::read(input.get(), &payload[filled], payload.size() - filled); });
+    filled += static_cast<std::size_t>(std::max<ssize_t>(got, 0));
+  }
+  if (got < 0)
+    return Error{
+        ErrorKind::invalid,
+        fmt::format("cannot read {}: {}", is_standard_input ? "the input" : escape_line(file), std::strerror(errno))};
+  payload.resize(filled);
+  return payload;
+}
+
+Json outbox_entry_json(const QueuedMessage& message) {
+  const OutboxEntry& entry = message.entry;
+  return Json::Fields{{"site", message.site},
+                      {"id", entry.id},
+                      {"key", entry.key()},
+                      {"subject", entry.subject},
+                      {"state", message_state_name(entry.state)},
+                      {"queued_at", format_time(entry.queued_at.count())},
+                      {"expires_at", format_time(entry.expires_at.count())},
+                      {"ended_at", entry.is_waiting() ? Json() : Json(format_time(entry.ended_at.count()))}};
+}
+
+std::string message_sites_text(const std::vector<QueuedMessage>& messages, bool is_new) {
+  const auto count = static_cast<std::uint64_t>(std::ranges::count(messages, is_new, &QueuedMessage::is_new));
+  if (count != 1) return count == 0 ? "" : counted(count, "site");
+  return std::ranges::find(messages, is_new, &QueuedMessage::is_new)->site;
+}
+
+class OutboxCommand {
+ public:
+  OutboxCommand(const GatewayConfig& config, const OutboxArguments& arguments, bool json)
+      : config_(config), arguments_(arguments), json_(json) {}
+
+  Result<int> send() {
+    const auto sites = enrolled_sites();
+    if (!sites) return sites.error();
+    if (sites->empty()) return unknown_site();
+    auto message = new_message();
+    if (!message) return message.error();
+    HOLDFAST_TRY(create_outbox_directory(config_.state_dir));
+    HOLDFAST_TRY(open());
+    if (!outbox_) return Error{ErrorKind::io, "the outbox was removed; run the command again"};
+    const auto queued = outbox_->send(*sites, *std::move(message));
+    if (!queued) return within("nothing was queued", queued.error());
+    std::uint64_t replaced = 0;
+    for (const QueuedMessage& one : *queued) replaced += one.replaced;
+    if (replaced > 0) (void)outbox_->tidy();
+    const auto added = std::ranges::find_if(*queued, &QueuedMessage::is_new);
+    std::string text;
+    if (added != queued->end())
+      text = fmt::format("Queued message {} for {}. It expires at {}.\n", added->entry.id,
+                         message_sites_text(*queued, true), wall_text(added->entry.expires_at.count()));
+    if (replaced > 0) text += fmt::format("It replaces {}.\n", counted(replaced, "message"));
+    if (const auto known = std::ranges::find(*queued, false, &QueuedMessage::is_new); known != queued->end())
+      text += fmt::format("Message {} is already listed for {}, and was not queued again. For {} it is {}.\n",
+                          known->entry.id, message_sites_text(*queued, false), known->site,
+                          message_state_name(known->entry.state));
+    print(*queued, text, {{"id", queued->front().entry.id}, {"replaced", replaced}});
+    return kExitGood;
+  }
+
+  Result<int> list() {
+    const auto sites = listed_sites();
+    if (!sites) return sites.error();
+    std::vector<QueuedMessage> all;
+    std::uint64_t damaged = 0;
+    for (const std::string& site : *sites) {
+      auto messages = outbox_ ? outbox_->read(site) : SiteMessages();
+      if (!messages) return messages.error();
+      for (OutboxEntry& entry : messages->entries) all.push_back({site, std::move(entry)});
+      damaged += messages->damaged;
+      if (messages->damaged > 0)
+        say(fmt::format("holdfast: warning: files of site {} are damaged, which affects about {}; check the disk",
+                        escape_line(site), counted(messages->damaged, "message")));
+    }
+    std::ranges::stable_sort(all, {}, [](const QueuedMessage& message) { return message.entry.queued_at; });
+    std::vector<TableLine> lines{{"site", "id", "subject", "state", "queued", "expires"}};
+    for (const QueuedMessage& message : json_ ? std::span<QueuedMessage>() : all) {
+      const OutboxEntry& entry = message.entry;
+      lines.push_back({message.site, entry.id, entry.subject, std::string(message_state_name(entry.state)),
+                       wall_text(entry.queued_at.count()), wall_text(entry.expires_at.count())});
+    }
+    print(all, all.empty() ? "No messages.\n" : aligned_table(lines), {{"damaged", damaged}});
+    return kExitGood;
+  }
+
+  Result<int> cancel() {
+    const auto sites = listed_sites();
+    if (!sites) return sites.error();
+    const std::string id = arguments_.id.value_or("");
+    const auto found = outbox_ ? outbox_->cancel(*sites, id) : std::vector<QueuedMessage>();
+    if (!found) return found.error();
+    if (found->empty())
+      return Error{ErrorKind::invalid,
+                   fmt::format("message \"{}\" not found; see `holdfast outbox list`", escape_line(id))};
+    if (outbox_) (void)outbox_->tidy();
+    const std::string cancelled = message_sites_text(*found, true);
+    print(*found, cancelled.empty() ? "" : fmt::format("Cancelled message {} for {}.\n", id, cancelled), {});
+    const auto other = std::ranges::find(*found, false, &QueuedMessage::is_new);
+    if (other == found->end()) return kExitGood;
+    return Error{ErrorKind::invalid,
+                 fmt::format("cannot cancel message {} for {}, because it is no longer queued. For {} it is {}", id,
+                             message_sites_text(*found, false), other->site, message_state_name(other->entry.state))};
+  }
+
+ private:
+  Result<void> open() {
+    HOLDFAST_TRY(owner_.emplace(config_.state_dir).result());
+    auto files = open_outbox_directory(config_.state_dir);
+    if (!files)
+      return Error{ErrorKind::io, files.error().text + "; run the command as the gateway's user or with sudo"};
+    files_ = *std::move(files);
+    if (files_) outbox_.emplace(*files_, system_clock(), kCommandLockLimit);
+    return {};
+  }
+
+  Error unknown_site() const {
+    return {ErrorKind::invalid, fmt::format("no enrolled site matches \"{}\"; `holdfast gateway list` shows the sites",
+                                            escape_line(arguments_.site))};
+  }
+
+  Result<std::vector<std::string>> enrolled_sites() const {
+    const auto table = DeviceTable::read(config_.devices);
+    if (!table) return table.error();
+    std::set<std::string> sites;
+    for (const EnrolledDevice& device : table->devices()) {
+      if (site_matches(arguments_.site, device.site)) sites.insert(device.site);
+    }
+    return std::vector(sites.begin(), sites.end());
+  }
+
+  // Opens the outbox. A site that is no longer enrolled is listed with all others, and under its own name.
+  Result<std::vector<std::string>> listed_sites() {
+    auto sites = arguments_.site.empty() ? std::vector<std::string>() : enrolled_sites();
+    HOLDFAST_TRY(open());
+    if (!sites || !sites->empty()) return sites;
+    if (outbox_) sites = outbox_->sites();
+    if (!sites || arguments_.site.empty()) return sites;
+    if (std::ranges::count(*sites, arguments_.site) == 0) return unknown_site();
+    return std::vector{arguments_.site};
+  }
+
+  Result<NewMessage> new_message() const {
+    const auto expire_after = parse_duration(arguments_.expire_after);
+    if (!expire_after) return Error{ErrorKind::invalid, "--expire-after " + duration_problem(arguments_.expire_after)};
+    // An unset shell variable must not turn a repeat into a new message.
+    if (arguments_.id == "") return Error{ErrorKind::invalid, "--id is empty; give an id, or leave the option out"};
+    NewMessage message{arguments_.id.value_or(""), arguments_.subject, {}, {}, *expire_after, arguments_.replace};
+    for (const std::string& text : arguments_.headers) {
+      auto header = parse_header_option(text);
+      if (!header) return header.error();
+      message.headers.push_back(*std::move(header));
+    }
+    auto payload = read_outbox_payload(arguments_.file);
+    if (!payload) return payload.error();
+    message.payload = *std::move(payload);
+    return message;
+  }
+
+  void print(const std::vector<QueuedMessage>& messages, const std::string& text, Json::Fields fields) const {
+    if (!json_) return put(escape_text(text));
+    fields.emplace_back("messages", json_list(messages, outbox_entry_json));
+    put(escape_json(pretty_json_text(Json(std::move(fields)))) + '\n');
+  }
+
+  const GatewayConfig& config_;
+  const OutboxArguments& arguments_;
+  const bool json_;
+  std::optional<OutboxOwnerScope> owner_;
+  std::unique_ptr<FileSystem> files_;
+  std::optional<Outbox> outbox_;  // empty if nothing has ever been sent
+};
+
+using OutboxAction = Result<int> (OutboxCommand::*)();
+
+int run_outbox_command(const CommonOptions& options, const OutboxArguments& arguments, OutboxAction action) {
+  if (!guard_secrets()) return kExitTemporary;
+  const LoadedGatewayConfig loaded = load_gateway_config(options.config);
+  tell_errors(options.config, common_part(loaded));
+  if (!loaded.ok()) return kExitUsage;
+  const Result<int> code = (OutboxCommand(loaded.config, arguments, options.json).*action)();
+  if (code) return *code;
+  return fail(code.error(), code.error().kind == ErrorKind::unavailable ? kExitTemporary : kExitFailed);
+}
+
+}  // namespace
+
+void add_outbox_commands(CommandTree& tree) {
+  const auto arguments = std::make_shared<OutboxArguments>();
+  CLI::App& outbox = tree.add_group("outbox", "Send messages from a hub to its devices");
+  const auto add_command = [&](OutboxAction action, const char* name, const char* what, const char* examples) {
+    CLI::App* command = tree.add_configured(outbox, name, what, examples);
+    default_to_gateway_config(*command);
+    tree.add_json(command);
+    tree.on_run(command,
+                [&tree, arguments, action] { return run_outbox_command(gateway_options(tree), *arguments, action); });
+    return command;
+  };
+  constexpr const char* kSiteHelp = "The device's site; * stands for any text";
+  const auto set_id = [arguments](const std::string& id) { arguments->id = id; };
+
+  CLI::App* send = add_command(&OutboxCommand::send, "send", "Queue a message for devices",
+                               "  echo 600 | holdfast outbox send pump-7 cmd.interval --replace\n"
+                               "  holdfast outbox send 'truck-*' config.app app.json --id app-12\n\n"
+                               "Exit codes: 0 queued, 1 refused, 2 usage or configuration error,\n"
+                               "75 the outbox is locked.");
+  send->add_option("site", arguments->site, kSiteHelp)->required();
+  send->add_option("subject", arguments->subject, "The subject, which selects the device's route")->required();
+  send->add_option("file", arguments->file, "The payload (default: standard input)")->type_name("FILE");
+  send->add_option_function<std::string>("--id", set_id, "Makes a repeated command harmless (default: random)")
+      ->type_name("ID");
+  send->add_option("--expire-after", arguments->expire_after, "Never deliver it later")
+      ->type_name("TIME")
+      ->capture_default_str();
+  send->add_flag("--replace", arguments->replace, "Cancel the queued messages of this subject");
+  send->add_option("-H,--header", arguments->headers, "Add a header, like 'Name: value'; can be repeated")
+      ->type_name("HEADER")
+      ->allow_extra_args(false);
+
+  add_command(&OutboxCommand::list, "list", "List messages and what has become of them",
+              "  holdfast outbox list\n  holdfast outbox list pump-7 --json")
+      ->add_option("site", arguments->site, kSiteHelp);
+
+  CLI::App* cancel = add_command(&OutboxCommand::cancel, "cancel", "Cancel a message that has not left the hub",
+                                 "  holdfast outbox cancel pump-7 app-12\n\n"
+                                 "The exit code is 1 unless the message was queued.");
+  cancel->add_option("site", arguments->site, kSiteHelp)->required();
+  cancel->add_option_function<std::string>("id", set_id, "From `holdfast outbox list`")->required();
+}
+
+}  // namespace holdfast

@@ -1,0 +1,89 @@
+#include "forwarder/bundle/reply.h"
+
+#include <algorithm>
+#include <utility>
+
+#include "forwarder/encoding/utc_time.h"
+
+namespace holdfast {
+namespace {
+
+constexpr std::uint64_t kLatestHubMilliseconds = std::uint64_t{1} << 42;  // the year 2109, so that sums cannot overflow
+
+bool is_hub_message(const DueRecord& record) {
+  const Envelope& envelope = record.envelope;
+  return record.key.starts_with(kHubKeyPrefix) && !envelope.payload_omitted &&
+         parse_time(find_header(envelope, kExpiresHeader).value_or("")).has_value();
+}
+
+std::optional<OutboxAnswer> read_outbox_answer(VarintReader& in) {
+  OutboxAnswer answer;
+  if (const std::uint64_t time = in.number(kLatestHubMilliseconds); time > 0)
+    answer.hub_time = std::chrono::milliseconds(time);
+  if (const std::size_t next = in.size(kMostRequestedBytes + 1); next > 0) answer.next_bytes = next - 1;
+  const ByteView body = as_bytes(in.text());
+  if (!in.good()) return std::nullopt;
+  if (body.empty()) return answer;
+  auto decoded = decode_bundle(body);
+  Bundle* bundle = std::get_if<Bundle>(&decoded);
+  if (bundle == nullptr || !answer.hub_time || !answer.next_bytes || bundle->records.size() > kMostMessagesInReply ||
+      !std::ranges::all_of(bundle->records, is_hub_message))
+    return std::nullopt;
+  answer.messages = std::move(bundle->records);
+  return answer;
+}
+
+GatewayReply decode_outbox_reply(ByteView body, const ShortDigest& bundle, std::size_t records) {
+  VarintReader in(body);
+  const auto kind = static_cast<MessageKind>(in.number(UINT8_MAX));
+  const ByteView inner = as_bytes(in.text());
+  std::optional<OutboxAnswer> outbox = read_outbox_answer(in);
+  if (!outbox) return {Refusal::receipt_malformed};
+  if (kind == MessageKind::time_answer) {
+    const auto time = decode_time_answer(inner);
+    if (!time) return {Refusal::receipt_malformed};
+    if (time->question != bundle) return {Refusal::receipt_stale};
+    return {Refusal::receipt_forged, time, std::move(outbox)};
+  }
+  auto decoded = decode_receipt(inner);
+  Receipt* receipt = std::get_if<Receipt>(&decoded);
+  if (kind != MessageKind::receipt || receipt == nullptr) return {Refusal::receipt_malformed};
+  if (receipt->bundle != bundle) return {Refusal::receipt_stale};  // (M2)
+  if (!receipt->refusal && receipt->outcomes.size() != records) return {Refusal::receipt_malformed};
+  return {outcomes_of_receipt(std::move(*receipt), records), std::nullopt, std::move(outbox)};
+}
+
+}  // namespace
+
+Bytes encode_outbox_answer(const OutboxAnswer& answer, const std::string& site) {
+  const auto time = std::chrono::ceil<std::chrono::milliseconds>(answer.hub_time.value_or(Nanoseconds(0)));
+  std::vector<Delivery> messages;
+  messages.reserve(answer.messages.size());
+  for (const DueRecord& message : answer.messages) messages.push_back({&message, {}});
+  VarintWriter out;
+  out.number(std::min(static_cast<std::uint64_t>(time.count()), kLatestHubMilliseconds));
+  out.number(answer.next_bytes ? *answer.next_bytes + 1 : 0);
+  out.text(as_text(messages.empty() ? Bytes() : encode_bundle({site, site}, messages, true)));
+  return out.bytes();
+}
+
+Bytes seal_reply(const Channel& channel, MessageKind kind, ByteView body, ByteView outbox) {
+  if (outbox.empty()) return seal_message(kind, channel, body);
+  VarintWriter out;
+  out.number(static_cast<std::uint64_t>(kind));
+  out.text(as_text(body));
+  out.raw(outbox);
+  return seal_message(MessageKind::outbox_reply, channel, out.bytes());
+}
+
+GatewayReply open_reply(const Channel& channel, ByteView reply, const ShortDigest& bundle, std::size_t records) {
+  const auto parsed = read_message_header(reply);
+  const auto* header = std::get_if<MessageHeader>(&parsed);
+  if (header == nullptr || header->kind != MessageKind::outbox_reply)
+    return {outcomes_of_reply(channel, reply, bundle, records), open_time_answer(channel, reply, bundle)};
+  const auto body = open_message(MessageKind::outbox_reply, channel, reply);
+  if (const auto* refusal = std::get_if<Refusal>(&body)) return {as_reply_refusal(*refusal)};
+  return decode_outbox_reply(std::get<Bytes>(body), bundle, records);
+}
+
+}  // namespace holdfast

@@ -1,0 +1,44 @@
+// A gateway's reply to a bundle: a receipt or the time, and for a device that takes messages also the answer of the
+// outbox (FORMAT.md, "Messages from the hub"). Pure, except for nonces.
+#pragma once
+
+#include <optional>
+#include <string>
+#include <vector>
+
+#include "forwarder/bundle/bundle.h"
+#include "forwarder/bundle/time_answer.h"
+#include "forwarder/downlink.h"
+
+namespace holdfast {
+
+struct OutboxAnswer {
+  std::optional<Nanoseconds> hub_time{};  // since 1970; empty if the hub's clock is not set
+  // Of the first waiting message that is not in `messages`, or zero. Empty if the outbox could not be used, so the
+  // request's receipt must be repeated.
+  std::optional<std::size_t> next_bytes{};
+  std::vector<DueRecord> messages{};  // each has a key with kHubKeyPrefix, and a deadline
+};
+
+Bytes encode_outbox_answer(const OutboxAnswer& answer, const std::string& site);
+// `outbox` is from encode_outbox_answer(). If it is empty, the result is a plain message of that kind.
+Bytes seal_reply(const Channel& channel, MessageKind kind, ByteView body, ByteView outbox);
+
+struct GatewayReply {
+  OrRefusal<std::vector<Outcome>> outcomes;  // as from outcomes_of_reply(); a refusal if it is the time
+  // These are authentic, and answer that very bundle.
+  std::optional<TimeAnswer> time{};
+  std::optional<OutboxAnswer> outbox{};
+};
+
+GatewayReply open_reply(const Channel& channel, ByteView reply, const ShortDigest& bundle, std::size_t records);
+
+// The gateway target's side of a Downlink. Its calls may wait for the disk.
+class MessageReceiver : public Downlink {
+ public:
+  virtual MessageReceipt receipt() const = 0;
+  // For the reply to a report that left at the monotonic time `asked_at`. An old gateway's has no answer.
+  virtual void note_reply(const DownlinkRequest& request, Nanoseconds asked_at, std::optional<OutboxAnswer> answer) = 0;
+};
+
+}  // namespace holdfast
