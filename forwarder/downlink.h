@@ -19,13 +19,12 @@ namespace holdfast {
 inline constexpr std::string_view kHubKeyPrefix = "hub:";
 // The deadline of such a record, by the hub's clock.
 inline constexpr std::string_view kExpiresHeader = "Holdfast-Expires";
-// For so long, `sync` waits for a gateway that cannot be reached, because a modem may be dialling.
-inline constexpr Nanoseconds kSyncPatience = std::chrono::seconds(10);
 
 struct DownlinkState {
   bool is_running = false;                 // its source
   bool takes_more = false;                 // earlier messages are committed, and the spool has space
   bool needs_answer = false;               // there is a receipt to send, or a message waits for the hub's time
+  bool is_awaited = false;                 // by a `sync` that has not given up
   std::size_t next_bytes = 0;              // of the next message at the hub; zero if there is none
   std::uint64_t messages = 0;              // that have been downloaded
   std::optional<Nanoseconds> answered_at;  // when the latest request left that the gateway has answered

@@ -280,6 +280,8 @@ TEST(Tidy, OnlyListedFilesSyncOrRename) {
       "forwarder/targets/file/archive_segment.cc", "forwarder/targets/file/archive_target.cc",
       "forwarder/targets/file/file_permissions.cc", "forwarder/targets/file/file_target.cc",
       "forwarder/targets/file/batch_directory.cc",
+      // It replaces many files with one sync.
+      "appliance/outbox/outbox.cc",
       // A log that several gateways append to.
       "appliance/fleet/fleet_file.cc",
       // They rename or remove a state file.

@@ -269,7 +269,8 @@ TargetConfig read_target(ConfigTable& in, const Config& config) {
   }
   std::vector<const SourceTraits*> sources;
   for (const SourceConfig& source : config.sources) sources.push_back(&source);
-  target.takes_messages = !target.name.empty() && std::ranges::count(config.sources, target.name, &SourceConfig::gateway_target) > 0;
+  target.takes_messages =
+      !target.name.empty() && std::ranges::count(config.sources, target.name, &SourceConfig::gateway_target) > 0;
   const TargetContext context{config.appliance.site, target.name, sources};
   read_type_keys(in, named != nullptr, [&](ConfigTable& keys) {
     std::unique_ptr<TargetFactory> factory = type.parse(keys, context);

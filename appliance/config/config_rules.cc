@@ -66,12 +66,14 @@ void warn_of_unreachable_routes(const Config& config, Findings& findings) {
   for (const RouteConfig& route : config.routes) {
     const auto is_hidden_for = [&](const SourceConfig& source) {
       const std::vector<std::string> earlier = subjects_routed_for({config.routes.data(), &route}, source);
-      return !is_open_to(route, source) || std::ranges::all_of(route.subjects, [&](const auto& s) { return take_all(earlier, s); });
+      return !is_open_to(route, source) ||
+             std::ranges::all_of(route.subjects, [&](const auto& s) { return take_all(earlier, s); });
     };
     // A gateway has no sources, and an unknown name has its own error.
     const auto is_open = [&](const SourceConfig& source) { return is_open_to(route, source); };
-    const bool hidden = std::ranges::any_of(config.sources, is_open) ? std::ranges::all_of(config.sources, is_hidden_for)
-                                                                     : route.sources.empty() && is_hidden_for(SourceConfig());
+    const bool hidden = std::ranges::any_of(config.sources, is_open)
+                            ? std::ranges::all_of(config.sources, is_hidden_for)
+                            : route.sources.empty() && is_hidden_for(SourceConfig());
     if (hidden && !route.subjects.empty())
       findings.warning(route.lines, "subjects", "route is unreachable: earlier routes match all its subjects");
   }

@@ -82,8 +82,9 @@ bool reaches(const Config& config, const SourceConfig& source, const TargetConfi
 bool reaches_both(const Config& config, const TargetConfig& one, const TargetConfig& other, std::string_view first,
                   std::string_view second, const std::vector<std::string>& except) {
   const auto does_from = [&](const SourceConfig& source) {
-    const std::vector<std::string> incoming = intersections(intersections({std::string(first)}, {std::string(second)}),
-                                                            source.subjects.empty() ? std::vector<std::string>{">"} : source.subjects);
+    const std::vector<std::string> incoming =
+        intersections(intersections({std::string(first)}, {std::string(second)}),
+                      source.subjects.empty() ? std::vector<std::string>{">"} : source.subjects);
     std::vector<std::string> taken = except;
     const auto some_remain = [&](const std::vector<std::string>& patterns) {
       return std::ranges::any_of(patterns, [&](const std::string& pattern) { return !take_all(taken, pattern); });

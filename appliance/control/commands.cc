@@ -1,8 +1,8 @@
 #include "appliance/control/commands.h"
 
 #include <algorithm>
-#include <numeric>
 #include <array>
+#include <numeric>
 
 #include "appliance/control/alert_commands.h"
 #include "appliance/control/command_progress.h"
@@ -70,6 +70,7 @@ Json catch_up_of_sources(const Premises& premises) {
         Json::Fields{{"name", premises.sources[index].name},
                      {"state", answer ? kStates.at(static_cast<std::size_t>(answer->state)) : "not_asked"},
                      {"text", answer ? answer->text : ""}});
+    if (premises.sources[index].is_from_hub()) sources.back().set("target", premises.sources[index].gateway_target);
     if (answer && answer->found_loss) sources.back().set("found_loss", true);
     if (answer && answer->state == CatchUp::State::not_ready)
       sources.back().set("ready_in_s",

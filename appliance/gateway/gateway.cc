@@ -103,7 +103,9 @@ void Gateway::open(ReceivedBundle received) {
   const std::shared_ptr<const AuthenticBundle> bundle = std::get<std::shared_ptr<AuthenticBundle>>(opened);
   note_arrived(fleet_, *bundle);
   const std::optional<DeviceHealth>& report = bundle->content.origin.health;
-  if (report && report->asks_time) was_asked_time_ = !clock_.wall().trusted;
+  // The outbox needs a date too.
+  const bool needs_date = report && report->takes_messages && clock_.wall().since_1970 < kEarliestTrueTime;
+  if (needs_date || (report && report->asks_time)) was_asked_time_ = !clock_.wall().trusted;
   if (reports_empty_backlog(*bundle)) parts_.note_empty_backlog(received.device);
   key_sites_.note(*bundle, *authenticator_.devices(), Progress::now());
   if (!received.memory->resize(bundle->bytes))

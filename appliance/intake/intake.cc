@@ -217,7 +217,8 @@ void Intake::receive(std::vector<Incoming> pulled) {
       envelope.source = rules_.source_name;
     one.ignored = router.ignores(one.routed_as.empty() ? envelope.subject : one.routed_as, envelope);
     if (rules_.is_from_hub) {
-      one.ignored = arrivals_.emplace_back(make_hub_arrival(rules_, router, std::move(envelope), one.key)).refused != Reason::none;
+      one.ignored = arrivals_.emplace_back(make_hub_arrival(rules_, router, std::move(envelope), one.key)).refused !=
+                    Reason::none;
     } else if (one.ignored) {
       arrivals_.emplace_back().envelope = std::move(one.envelope);
     } else if (one.envelope.provenance) {

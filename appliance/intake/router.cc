@@ -19,14 +19,16 @@ Priority priority_of(const Envelope& envelope, Priority otherwise) {
 
 bool SourceFilter::admits(const Envelope& envelope) const {
   const auto& provenance = envelope.provenance;
-  const bool is_listed = std::ranges::count(provenance ? streams : names, provenance ? provenance->via.stream : envelope.source) > 0;
+  const bool is_listed =
+      std::ranges::count(provenance ? streams : names, provenance ? provenance->via.stream : envelope.source) > 0;
   return is_listed != excludes;  // (M7)
 }
 
 bool Router::ignores(std::string_view subject, const Envelope& envelope) const {
   if (std::ranges::none_of(rules_, &RouteRule::ignore)) return false;  // saves matching each message twice
-  const auto first =
-      std::ranges::find_if(rules_, [&](const RouteRule& rule) { return rule.sources.admits(envelope) && any_pattern_matches(rule.subjects, subject); });
+  const auto first = std::ranges::find_if(rules_, [&](const RouteRule& rule) {
+    return rule.sources.admits(envelope) && any_pattern_matches(rule.subjects, subject);
+  });
   return first != rules_.end() && first->ignore;
 }
 

@@ -50,7 +50,8 @@ Result<void> check_new_message(const NewMessage& message) {
     return refused_message("the message is larger than " + bytes_text(kLargestHubPayload) + "; send a link to it");
   std::size_t header_bytes = 0;
   for (const Header& header : message.headers) {
-    if (in_lower_case(header.name).starts_with("holdfast-") && !equal_ignoring_case(header.name, kPathHeader))
+    const std::string name = in_lower_case(header.name);
+    if ((name.starts_with("holdfast-") || name == "nats-sinks-priority") && !equal_ignoring_case(name, kPathHeader))
       return refused_message(
           fmt::format("the header {} is reserved; of Holdfast-*, only {} can be set", header.name, kPathHeader));
     header_bytes += header.name.size() + header.value.size() + 4;

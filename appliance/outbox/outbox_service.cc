@@ -12,7 +12,8 @@ namespace {
 
 // Other devices' bundles wait meanwhile. A device that gets no answer asks again.
 constexpr Nanoseconds kAnswerLockLimit = std::chrono::milliseconds(500);
-constexpr Nanoseconds kShortestTidyPause = std::chrono::seconds(2);
+constexpr Nanoseconds kShortestTidyPause = std::chrono::seconds(2), kEmptyOutboxPause = std::chrono::minutes(1);
+constexpr Nanoseconds kOutboxErrorLasts = std::chrono::minutes(10);
 // Work on all files is followed by a pause of so many times its duration.
 constexpr int kOutboxPauseFactor = 30;
 
@@ -42,6 +43,7 @@ Bytes OutboxService::answer(const std::string& site, const DownlinkRequest& requ
   if (answer ? !answer->messages.empty() || !request.receipt.empty() : !was_locked_) {
     const std::lock_guard lock(error_mutex_);
     error_ = answer ? "" : answer.error().text;
+    error_until_ = Progress::now() + kOutboxErrorLasts;
   }
   if (!answer) answer = OutboxAnswer();
   answer->hub_time = now;
@@ -59,7 +61,7 @@ void OutboxService::refresh() {
 Nanoseconds OutboxService::tidy() {
   std::unique_lock lock(mutex_);
   refresh();
-  if (!std::exchange(needs_tidying_, false)) return kShortestTidyPause;
+  if (!std::exchange(needs_tidying_, false)) return summary_.is_empty() ? kEmptyOutboxPause : kShortestTidyPause;
   lock.unlock();
   const Nanoseconds began = Progress::now();
   const auto files = open_outbox_directory(state_dir_);
@@ -75,11 +77,11 @@ std::vector<Alert> OutboxService::alerts() {
   refresh();
   std::vector<Alert> alerts = summary_.alerts();
   const std::lock_guard error_lock(error_mutex_);
-  if (!error_.empty() && std::ranges::count(alerts, kOutboxDamaged, &Alert::code) == 0)
+  if (!error_.empty() && Progress::now() < error_until_ &&
+      std::ranges::count(alerts, kOutboxDamaged, &Alert::code) == 0)
     alerts.push_back({kOutboxDamaged, "", "the last attempt to use the outbox failed: " + error_,
-                      "free disk space, or correct the owner and mode of " + outbox_path(state_dir_) +
-                          ". The alert ends when a device has fetched a message",
-                      Health::attention, false, "the messages wait"});
+                      "free disk space, or correct the owner and mode of " + outbox_path(state_dir_), Health::attention,
+                      false, "the messages wait"});
   return alerts;
 }
 

@@ -35,8 +35,9 @@ class OutboxService {
   OutboxSummary summary_;
   Nanoseconds refresh_at_{0};
   bool needs_tidying_ = true;
-  std::mutex error_mutex_;  // guards the next one, so that an answer never waits for a refresh
+  std::mutex error_mutex_;  // guards the next two, so that an answer never waits for a refresh
   std::string error_;       // of a request, until one has changed the outbox
+  Nanoseconds error_until_{0};
 
   Worker worker_;
 };

@@ -21,6 +21,7 @@ class OutboxSummary {
 
   // Returns whether anything has changed. With `only_site`, it ignores the others.
   bool refresh(const std::string& only_site = {});
+  bool is_empty() const { return sites_.empty(); }
   std::vector<Alert> alerts() const;
   void add_to(FleetView& view) const;
 

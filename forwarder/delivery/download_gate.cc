@@ -35,7 +35,7 @@ bool DownloadGate::fits(std::size_t bytes) const {
   if (uplinks == nullptr) return true;
   const std::int64_t cost = request_cost(bytes);
   if (uplinks->fit(0, false, cost + (bytes > 0 ? kConnectionBytes : 0)) != BudgetFit::fits) return false;
-  const auto share = failed_at_ ? link_.retry_share() : std::nullopt;
+  const auto share = failed_at_ || (bytes > 0 && download_has_failed_) ? link_.retry_share() : std::nullopt;
   return !share || share->used + cost <= share->bytes || (cost > share->bytes && share->used < share->bytes / 2);
 }
 
@@ -46,9 +46,12 @@ DownloadGate::Request DownloadGate::plan(bool is_paused) {
   Request request;
   request.begins_sync = std::exchange(sync_at_, state.sync_at) != state.sync_at;
   if (request.begins_sync) unused_sync_at_ = sync_at_;
+  if (request.begins_sync) skip_wait();
   // The reply to a delivery shows that an outage is over, but not that a download would succeed.
-  const bool is_back = failed_at_ && state.answered_at > failed_at_ && (!download_has_failed_ || state.next_bytes == 0);
-  if (request.begins_sync || is_back) forget_failures();
+  if (failed_at_ && state.answered_at > failed_at_) failed_at_.reset();
+  if (!failed_at_ && (!download_has_failed_ || state.next_bytes == 0) && !cause_.empty()) forget_failures();
+  if (link_.is_open() && std::exchange(openings_, link_.access().openings) != link_.access().openings)
+    forget_failures();
 
   const bool is_open = !is_paused && link_.is_open();
   const bool next_fits = is_open && fits(state.next_bytes);
@@ -62,7 +65,7 @@ DownloadGate::Request DownloadGate::plan(bool is_paused) {
   const Nanoseconds due = is_wanted ? now : poll_at(state);
   if (is_open && fits(0)) request.at = std::max(due, retry_at_);
 
-  DownlinkWait wait = failed_at_ ? DownlinkWait::failure : DownlinkWait::none;
+  DownlinkWait wait = cause_.empty() ? DownlinkWait::none : DownlinkWait::failure;
   request.lacks_uplink = !is_paused && !next_fits && (due <= now || state.next_bytes > 0);
   if (request.lacks_uplink) wait = is_open ? DownlinkWait::budget : DownlinkWait::uplink;
   if (is_paused) wait = DownlinkWait::paused;
@@ -84,6 +87,7 @@ void DownloadGate::fetch(const Request& request, const std::function<Result<void
     retry_at_ = began + std::min(wait.value_or(kNever), LinkGate::kPollEvery);
     return;
   }
+  downlink_->note_wait(DownlinkWait::none, cause_);
   const Result<void> result = ask(request.bytes);
   const DownlinkState after = downlink_->state();
   const bool has_messages = after.messages > before.messages;
@@ -91,13 +95,12 @@ void DownloadGate::fetch(const Request& request, const std::function<Result<void
       uplinks != nullptr ? uplinks->end_download(request_cost(has_messages ? request.bytes : 0)) : 0;
   const bool is_withheld = !has_messages && after.next_bytes > 0 && after.next_bytes <= request.bytes;
   if (after.answered_at >= began && !is_withheld) {
-    // A question that succeeds does not make a failed download worth repeating.
-    if (has_messages || !download_has_failed_) forget_failures();
+    failed_at_.reset();
+    if (has_messages) forget_failures();
   } else {
     link_.note_waste(cost, cost);
-    note_failure(before, result.ok() || after.answered_at >= began
-                             ? "the gateway cannot hand out its messages now; see `holdfast status` there"
-                             : std::string(detail_of(result.error())));
+    note_failure(before, result.ok() ? "the gateway cannot hand out its messages now; see `holdfast status` there"
+                                     : std::string(detail_of(result.error())));
   }
   (void)plan(false);  // for the status
 }
@@ -105,17 +108,21 @@ void DownloadGate::fetch(const Request& request, const std::function<Result<void
 void DownloadGate::note_failure(const DownlinkState& before, std::string cause) {
   const Nanoseconds now = clock_.monotonic();
   const BackoffOptions options = link_.is_metered() ? kMeteredDownloadBackoff : BackoffOptions{};
-  const bool is_awaited = sync_at_ && now < *sync_at_ + kSyncPatience;
-  retry_at_ = now + (is_awaited ? kSyncRetryPause : options.first + backoff_.next(options, random_()));
+  retry_at_ =
+      now + (downlink_->state().is_awaited ? kSyncRetryPause : options.first + backoff_.next(options, random_()));
   failed_at_ = now;
-  download_has_failed_ = before.next_bytes > 0;
-  cause_ = std::move(cause);
+  download_has_failed_ = download_has_failed_ || before.next_bytes > 0;
+  cause_ = cause.empty() ? "no reply" : std::move(cause);
+}
+
+void DownloadGate::skip_wait() {
+  retry_at_ = Nanoseconds(0);
+  failed_at_.reset();
 }
 
 void DownloadGate::forget_failures() {
   backoff_.reset();
-  retry_at_ = Nanoseconds(0);
-  failed_at_.reset();
+  skip_wait();
   download_has_failed_ = false;
   cause_.clear();
 }

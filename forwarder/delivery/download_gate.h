@@ -33,14 +33,15 @@ class DownloadGate {
   bool takes_turn(bool has_records);
   // Pays for the request, calls `ask` with its bytes, and judges the answer. Does nothing if the rate demands a wait.
   void fetch(const Request& request, const std::function<Result<void>(std::size_t)>& ask);
-  void skip_wait() { retry_at_ = Nanoseconds(0); }
-  void forget_failures();
+  // The next request is due at once. One that repeats a failed download is still paid from the retry share.
+  void skip_wait();
   // The start of a recent `sync`, once. A report from then on is new enough for that sync.
   std::optional<Nanoseconds> take_sync_start();
 
  private:
   Nanoseconds poll_at(const DownlinkState& state) const;
   bool fits(std::size_t bytes) const;
+  void forget_failures();
   void note_failure(const DownlinkState& before, std::string cause);
 
   const std::shared_ptr<Downlink> downlink_;
@@ -52,7 +53,8 @@ class DownloadGate {
   Nanoseconds retry_at_{0};
   std::optional<Nanoseconds> failed_at_, sync_at_, unused_sync_at_;
   std::string cause_;                 // of the last failure
-  bool download_has_failed_ = false;  // and not only a question
+  bool download_has_failed_ = false;  // until one succeeds; `failed_at_` ends with any answer
+  std::uint64_t openings_ = 0;
   bool has_yielded_ = false;
 };
 

@@ -157,7 +157,7 @@ void Forwarder::obey() {
   if (!kicked) return;
   // In milliseconds, as in a report.
   kicked_at_ = std::chrono::floor<std::chrono::milliseconds>(downloads_.take_sync_start().value_or(clock_.monotonic()));
-  downloads_.forget_failures();
+  downloads_.skip_wait();
   withdraw_fault();
   target_.note_kick();
   heartbeat_.retry_now();
@@ -199,7 +199,8 @@ Result<Nanoseconds> Forwarder::advance() {
   if (asks_time_on_credit(download.lacks_uplink)) return Nanoseconds(0);
   if (download.at <= clock_.monotonic()) {
     reporter_->make_report_due();  // the records' bundle may save the request (M6)
-    if (downloads_.takes_turn(plan_.first != nullptr)) {
+    const bool has_alarm = plan_.first != nullptr && is_urgent(plan_.first->record) && plan_.first->is_untried();
+    if (!has_alarm && downloads_.takes_turn(plan_.first != nullptr)) {
       fetch(download);
       return Nanoseconds(0);
     }

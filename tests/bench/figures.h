@@ -106,6 +106,9 @@ void measure_photo_memory(const Scale& scale);
 void measure_fleet(const Scale& scale);
 void measure_gateway_failover(const Scale& scale);
 void measure_stick_parts(const Scale& scale);
+void measure_outbox_bytes(const Scale& scale);
+void measure_outbox_slow_link(const Scale& scale);  // needs root
+void measure_outbox_fleet(const Scale& scale);
 
 // Between network namespaces; skipped without root. The first is the next two in parallel.
 void measure_uplink(const Scale& scale);

@@ -4,6 +4,7 @@
 #include <random>
 
 #include "tests/delivery_sim/boots_without_time.h"
+#include "tests/delivery_sim/downloads.h"
 #include "tests/delivery_sim/script_rig.h"
 
 namespace holdfast::sim {
@@ -344,6 +345,7 @@ void run_script(std::uint64_t seed, Journal& journal) {
   if (seed % 5 == 2 && journal.violations.empty()) Script(seed, journal).rejected_run();
   if (seed % 10 == 5 && journal.violations.empty()) Script(seed, journal).quiet_subjects();
   if (seed % 10 == 1 && journal.violations.empty()) run_boots_without_time(seed, journal);
+  if (seed % 3 == 1 && journal.violations.empty()) run_downloads(seed, journal);
 }
 
 }  // namespace holdfast::sim

@@ -93,6 +93,11 @@ Result<void> Spool::settle(TargetNumber target, std::span<const Settlement> sett
   return {};
 }
 
+// No simulated record has a deadline of its own.
+Result<void> Spool::expire(Sequence /*sequence*/) {
+  std::abort();
+}
+
 std::uint64_t Spool::removals() const {
   return parts_->model.removals();
 }

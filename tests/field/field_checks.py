@@ -12,10 +12,12 @@ from field_database import Row
 from field_device import BootClock, Device, Message
 from field_host import Json
 from field_hub import Gateway
+from field_outbox import ATTEMPT_S
 from field_world import World
 
 TIME_TOLERANCE_S = 2  # of a corrected time; see docs/guides/times.md
 ALERT_FOR = {"gone": "records_gone", "unaccounted": "records_unaccounted", "losses": "devices_lost_data"}
+EXPIRY_ALERTS = {"records_expired", "records_gone"}
 
 
 class Check(Enum):
@@ -26,10 +28,10 @@ class Check(Enum):
 
 
 def loss_alerts() -> set[str]:
-    """A boot that never learned the time is harmless, and rightly raises `times_untrusted`."""
+    """A boot that never learned the time is harmless, and rightly raises `times_untrusted`. So do deadlines."""
     manual = (Path(__file__).resolve().parents[2] / "docs/reference/alerts.md").read_text()
     documented = re.findall(r"^- `(\w+)`: .*loss alert", manual, re.MULTILINE)
-    return {*documented, *ALERT_FOR.values(), "gateway_clock_untrusted"} - {"times_untrusted"}
+    return {*documented, *ALERT_FOR.values(), "gateway_clock_untrusted"} - {"times_untrusted", "outbox_undelivered"}
 
 
 LOSS_ALERTS = loss_alerts()
@@ -101,10 +103,35 @@ class Judge:
             if overlooked := accepted_before(claimed, device, missing):
                 self.fail(Check.HONESTY, f"--complete {rfc3339(claimed)} passed without {listed(overlooked)}")
             self.check_covered(row, accepted_before(complete_until(row), device, missing))
-            shows_loss = any(row[field] for field in ALERT_FOR) or LOSS_ALERTS.intersection(row["holds"] or [])
+            expired = self.expired_commands(device)
+            shows_loss = (
+                (row["gone"] or 0) > expired
+                or any(row[field] for field in ("unaccounted", "losses"))
+                or (LOSS_ALERTS - (EXPIRY_ALERTS if expired else set())).intersection(row["holds"] or [])
+            )
             if shows_loss and not self.world.destructive_events:
                 self.fail(Check.NO_FALSE_ALARM, f"{device.site} has {balance(row)} and the alerts {row['holds']}")
         return fleet
+
+    def expired_commands(self, device: Device) -> int:
+        """The most messages from the hub that can have expired on the device."""
+        arrived = {key for key, _, _ in device.application.arrivals}
+        soon = self.world.time.now() + ATTEMPT_S
+        return sum(each.key not in arrived and each.deadline < soon for each in device.application.commands)
+
+    def check_commands(self) -> None:
+        """Call this after a `sync` has succeeded on each device."""
+        world = self.world
+        world.list_outboxes()
+        for device in world.devices:
+            application = device.application
+            expired = device.status()["accounting"]["expired"] if application.commands else 0
+            for text in application.untrue_states(expired):
+                self.fail(Check.HONESTY, text)
+            # Messages at another gateway, or for a former name of the site, wait until they expire.
+            waiting = world.gateway.run("outbox", "list", device.site, "--json").json()["messages"]
+            if stuck := [each["key"] for each in waiting if each["state"] in ("queued", "sent")]:
+                self.fail(Check.PROGRESS, f"{stuck} still wait for {device.site}")
 
     def is_complete(self, gateway: Gateway, until: float) -> bool:
         passed = gateway.run("fleet", "--complete", rfc3339(until), allow=[1]).status == 0
@@ -121,6 +148,8 @@ class Judge:
         """Call this before the first destructive event, or else at the end."""
         # Release 0.4.0 raises this for an identical record that has reached two gateways, and the alert is stored.
         inherited = {"duplicate_unexpected"} if self.world.has_upgrades and self.world.programs.old else set()
+        if any(map(self.expired_commands, self.world.devices)):
+            inherited |= EXPIRY_ALERTS
         for host in self.world.hosts:
             host.status()
             for code in (LOSS_ALERTS - inherited) & host.alerts_seen.keys():
@@ -147,6 +176,9 @@ class Judge:
 
     def check_values(self) -> None:
         hub = self.world.hub
+        for receiver in self.world.devices:
+            for text in receiver.application.wrong_values():
+                self.fail(Check.VALUES, text)
         produced = {message.id: (device, message) for device in self.world.devices for message in device.messages}
         seen: set[str] = set()
         for row in hub.table.rows():

@@ -13,6 +13,7 @@ from field_clock import HostClock
 from field_host import Host, Json, reserve_port, wait_until
 from field_hub import SPOOL, Hub
 from field_logger import Logger
+from field_outbox import Application
 from field_relay import Relay
 from soak_producers import HOST, DirectoryProducer, HttpProducer, MqttProducer
 
@@ -73,6 +74,9 @@ class Device(Host):
         self.clock_at_shutdown = clock.true_time.now() - 3600
         self.has_used_stick = False
         self.keys = 0
+        self.application = Application(clock.true_time)
+        self.application_port = self.application.listen(cleanup)
+        self.takes_messages = False
         self.erase_files()
         self.run("keygen", "spool.key")
         self.add_key()
@@ -154,6 +158,25 @@ subjects = [">"]
 targets = ["hub"]
 priority = "low"
 
+{self.downlink() if self.takes_messages else ""}
+"""
+
+    def downlink(self) -> str:
+        return f"""[[source]]
+name = "commands"
+type = "gateway"
+target = "hub"
+
+[[target]]
+name = "application"
+type = "http"
+url = "http://{HOST}:{self.application_port}/"
+keep_order = true
+
+[[route]]
+sources = ["commands"]
+subjects = ["cmd.>"]
+targets = ["application"]
 """
 
     def boot(self) -> None:
@@ -187,7 +210,8 @@ priority = "low"
     def sync(self, timeout_s: int) -> Json:
         self.boot()
         report = super().sync(timeout_s)
-        if report["sources"] and all(source["complete"] for source in report["sources"]):
+        local = [source for source in report["sources"] if source["name"] != "commands"]
+        if local and all(source["complete"] for source in local):
             now = self.clock.true_time.now()
             for message in self.messages:
                 message.accepted_by = min(message.accepted_by, now)

@@ -8,11 +8,13 @@ import math
 import shutil
 from collections.abc import Callable, Sequence
 from dataclasses import dataclass
+from datetime import datetime
 from typing import Any, TypeVar
 
 from field_device import BootClock, Device, Uplink
 from field_host import Host, reserve_port
 from field_hub import Gateway, Hub
+from field_outbox import Command
 from field_relay import Condition
 from field_world import HOUR_S, World
 
@@ -106,6 +108,29 @@ def time_passes(world: World, hub: Hub) -> None:
 @event(lambda world: [device for device in running_devices(world) if device.plan.boot_clock is not BootClock.NTP])
 def ntp_sets_clock(world: World, device: Device) -> None:
     device.clock.synchronise()
+
+
+# Messages from the hub
+
+
+def receiving_devices(world: World) -> list[Device]:
+    return [] if world.gateway in world.awaiting_upgrade else [each for each in world.devices if each.takes_messages]
+
+
+@event(receiving_devices, weight=5)
+def send_from_hub(world: World, device: Device) -> None:
+    dice, gateway = world.dice, world.gateway
+    for _ in range(dice.randint(1, 3)):
+        payload = dice.randbytes(dice.choice([10, 100, 30_000]))
+        (gateway.directory / "payload").write_bytes(payload)
+        options = ["--expire-after", dice.choice(["2s", "2h", "30d"]), *dice.choice([[], [], ["--replace"]])]
+        queued = gateway.run("outbox", "send", device.site, "cmd.set", "payload", "--json", *options).json()
+        message = queued["messages"][0]
+        deadline = datetime.fromisoformat(message["expires_at"]).timestamp()
+        device.application.commands.append(Command(message["key"], payload, deadline, gateway.name))
+        world.note(f"  {message['key']} {' '.join(options)}")
+    if dice.random() < 0.6:
+        world.sync(device)
 
 
 # Followed files
@@ -360,6 +385,11 @@ def endanger(device: Device) -> None:
         message.endangered = True
 
 
+def endanger_commands(device: Device) -> None:
+    for command in device.application.commands:
+        command.device_forgot = True
+
+
 def confirm_without_delivering(world: World, gateway: Gateway) -> None:
     """Usually leaves the only copy of some records in the gateway's spool."""
     if world.dice.random() < 0.8:
@@ -371,6 +401,9 @@ def confirm_without_delivering(world: World, gateway: Gateway) -> None:
         world.deliver(device)
     for device in world.devices if world.hub_plan.has_spool else []:
         endanger(device)
+    for device in world.devices:
+        for command in device.application.commands:
+            command.hub_forgot |= command.gateway == gateway.name
 
 
 def report_backlog(world: World, device: Device) -> float:
@@ -414,6 +447,7 @@ def replace_card(world: World, device: Device) -> None:
     world.produce(device)
     device.cut_power()
     endanger(device)
+    endanger_commands(device)
     for message in device.messages[device.messages_on_former_cards :]:
         if message.accepted_by >= reported:
             message.loss_code = "spool_replaced"
@@ -446,6 +480,7 @@ def damage_index_and_records(world: World, device: Device) -> None:
             file.unlink()
     if damage != "short names":
         endanger(device)
+        endanger_commands(device)
     device.start()
     device.link.change(before)
 

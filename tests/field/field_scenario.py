@@ -29,6 +29,7 @@ class Scenario:
         self.play_events()
         self.end_faults()
         if self.drain():
+            self.judge.check_commands()
             self.report_next_day()
             self.check_balance()
         self.judge.check_values()
@@ -151,7 +152,7 @@ class Scenario:
         self.expect(self.is_up_to_date)
         self.judge.check_missing(self.fleet)
         self.judge.check_untrusted_count(self.fleet)
-        if self.world.destructive_events:
+        if self.world.destructive_events or any(row["gone"] for row in self.fleet.values()):
             self.expect(self.has_alerts, Check.HONESTY)
             self.world.gateway.run("alert", "clear")
         if not self.judge.failures:

@@ -66,12 +66,26 @@ class World:
         self.hosts: list[Host] = [*self.hub.gateways, *self.devices]
         self.awaiting_upgrade = list(self.hosts) if self.has_upgrades else []
         self.hub.devices_file.write_text("".join(f"{device.public_key} {device.site} >\n" for device in self.devices))
+        for device in self.devices:
+            # While upgrades are mixed, a device gets its source with its upgrade, also if its gateway is still old.
+            device.takes_messages = not self.has_upgrades and self.may_take_messages(device)
         for host in self.hosts:
             host.configure()
         self.start_gateways()
         self.note(str(self.hub_plan))
         for plan in self.device_plans:
             self.note(f"{plan.name} has {plan.uplink.value}, and boots with {plan.boot_clock.value}")
+
+    def may_take_messages(self, device: Device) -> bool:
+        return device.plan.uplink is not Uplink.STICK and (self.seed + self.devices.index(device)) % 3 != 0
+
+    def list_outboxes(self) -> None:
+        """An outcome is listed only for 30 days, so this is called before time passes."""
+        for gateway in self.hub.gateways:
+            if any(each.gateway == gateway.name for device in self.devices for each in device.application.commands):
+                output = gateway.run("outbox", "list", "--json").output
+                for device in self.devices:
+                    device.application.note_list(gateway.name, output)
 
     def new_clock(self, name: str) -> HostClock:
         (self.directory / name).mkdir()
@@ -141,6 +155,7 @@ class World:
         """Everything is off meanwhile, because the timers of a running program cannot be staged."""
         for device in self.devices:
             device.shut_down()
+        self.list_outboxes()
         for gateway in self.hub.gateways:
             gateway.status()  # some alerts end with time
             gateway.stop()
@@ -154,5 +169,8 @@ class World:
         host.stop()
         host.program = self.programs.current
         self.awaiting_upgrade.remove(host)
+        if isinstance(host, Device):
+            host.takes_messages = self.may_take_messages(host)
+            host.configure()
         if was_running:
             host.start()

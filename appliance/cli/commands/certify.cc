@@ -12,6 +12,7 @@
 #include "appliance/cli/client/report.h"
 #include "appliance/cli/tree/command_tree.h"
 #include "appliance/config/any_config.h"
+#include "appliance/config/route_sources.h"
 #include "appliance/control/interruptible.h"
 #include "appliance/terminal/console.h"
 #include "appliance/terminal/progress_bar.h"
@@ -169,7 +170,9 @@ int exit_code(Safety safety) {
 }  // namespace
 
 std::optional<std::string> certification_subject(const Config& config, const std::string& target) {
+  const SourceConfig* hub = find_hub_source(config);
   for (const RouteConfig& route : config.routes) {
+    if (hub != nullptr && is_open_to(route, *hub)) continue;  // an application would take test records for commands
     const bool leads = std::find(route.targets.begin(), route.targets.end(), target) != route.targets.end();
     if (leads && !route.subjects.empty()) return without_wildcards(route.subjects.front());
   }

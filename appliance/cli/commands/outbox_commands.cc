@@ -102,6 +102,8 @@ class OutboxCommand {
     HOLDFAST_TRY(open());
     if (!outbox_) return Error{ErrorKind::io, "the outbox was removed; run the command again"};
     const auto queued = outbox_->send(*sites, *std::move(message));
+    if (!queued && queued.error().kind == ErrorKind::io)
+      return within("the message may be queued for some sites, so see `holdfast outbox list` first", queued.error());
     if (!queued) return within("nothing was queued", queued.error());
     std::uint64_t replaced = 0;
     for (const QueuedMessage& one : *queued) replaced += one.replaced;

@@ -40,13 +40,14 @@ bool SyncSources::TrackedSource::is_excused(Nanoseconds now) const {
   return state == "unreachable" && !was_reached && now - since >= kSourceResponseLimit;
 }
 
-bool SyncSources::note(const Json& backlog, Nanoseconds now, Nanoseconds time_left) {
+bool SyncSources::note(const Json& backlog, Nanoseconds now, Nanoseconds time_left, const std::string& only_target) {
   noted_at_ = now;
   const bool is_current = asked_ || backlog["sources"].is_null();
   auto before = std::exchange(sources_, {});  // a reload may have removed some
   bool may_have_committed = false;
   const Json listed = sources_of_backlog(backlog);
   for (const Json& fields : listed.list()) {
+    if (!only_target.empty() && !fields["target"].is_null() && fields["target"].text() != only_target) continue;
     TrackedSource& source = sources_[fields["name"].text()] = before[fields["name"].text()];
     if (source.state == "done") continue;
     const std::string state = is_current ? fields["state"].text() : "not_asked";

@@ -17,7 +17,8 @@ inline constexpr Nanoseconds kSourceResponseLimit = std::chrono::seconds(5);
 class SyncSources {
  public:
   // Returns whether a source may have committed records of this sync's backlog since the previous response.
-  bool note(const Json& backlog, Nanoseconds now, Nanoseconds time_left);
+  // With `only_target`, a gateway source counts only if it uses that target.
+  bool note(const Json& backlog, Nanoseconds now, Nanoseconds time_left, const std::string& only_target = {});
   // Instead of note(), if no source is started (source_survey.h).
   void note_survey(const Json& survey);
 

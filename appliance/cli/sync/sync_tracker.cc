@@ -76,6 +76,13 @@ std::string shut_uplinks_text(const std::vector<const Json*>& uplinks, const Jso
   return text;
 }
 
+// Null if there is none.
+const Json* gateway_source_of(const Json& backlog) {
+  const Json::List& sources = backlog["sources"].list();
+  const auto found = std::ranges::find_if(sources, [](const Json& source) { return !source["target"].is_null(); });
+  return found == sources.end() ? nullptr : &*found;
+}
+
 // Each of a gateway's targets has its own cause and its own records.
 std::string hub_failures_text(const Json& causes) {
   std::string text = "delivery is failing";
@@ -132,7 +139,12 @@ SyncTracker::Obstacle SyncTracker::obstacle_of(const Json& target, const Json& b
             lasting};
   }
   if (wait == "clock") return {"clock", "it " + link_wait_text(link) + "; raise --timeout, or lower clock_wait"};
-  if (wait == "hub_clock") return {"clock", "it " + link_wait_text(link) + "; check the link to the gateway"};
+  if (wait == "hub_clock") {
+    const Json* source = gateway_source_of(backlog);
+    const bool is_lasting = source == nullptr || (*source)["state"].text() == "blocked";
+    return {is_lasting ? "failing" : "clock", "it " + link_wait_text(link) + "; check the link to the gateway",
+            is_lasting};
+  }
   if (wait == "no_route") return {"no_route", "it " + link_wait_text(link) + "; check the modem or the network"};
   if (target["hung"].flag()) return {"hung", "it hangs in its client library; restart holdfast if this persists"};
   if (state == "retrying" || state == "holding" || target["lanes_on_hold"].count() + target["set_apart"].count() > 0)
@@ -221,6 +233,18 @@ bool SyncTracker::worth_waiting_for(const TrackedTarget& target, Nanoseconds now
   if (target.needed) return true;
   return now - target.progress_at <
          std::min(target.obstacle.code.empty() ? kOptionalSilent : kOptionalFailing, timeout_ / 2);
+}
+
+// As for records, because a modem may be dialling.
+bool SyncTracker::awaits_uplink_for_messages(const Json& backlog, Nanoseconds now) const {
+  const Json* source = gateway_source_of(backlog);
+  if (spool_only_ || source == nullptr || (*source)["state"].text() != "blocked") return false;
+  const std::string& name = (*source)["target"].text();
+  return targets_.contains(name) && std::ranges::any_of(backlog["status"]["targets"].list(), [&](const Json& target) {
+           if (target["name"].text() != name) return false;
+           const Obstacle obstacle = obstacle_of(target, backlog, timeout_ - now);
+           return !obstacle.lasting && (obstacle.code == "uplink_closed" || obstacle.code == "no_route");
+         });
 }
 
 bool SyncTracker::waits_for_needed() const {
@@ -331,7 +355,7 @@ void SyncTracker::note_clock(const Json& clock) {
 }
 
 std::vector<std::string> SyncTracker::note(const Json& backlog, Nanoseconds now) {
-  note_targets(backlog, now, !spool_only_ && sources_.note(backlog, now, timeout_ - now));
+  note_targets(backlog, now, !spool_only_ && sources_.note(backlog, now, timeout_ - now, only_target_));
   const Json& status = backlog["status"];
   note_clock(status["clock"]);
   std::vector<std::string> kicks;
@@ -351,6 +375,7 @@ std::vector<std::string> SyncTracker::note(const Json& backlog, Nanoseconds now)
   const std::pair spool_state(backlog["next_sequence"].count(), status["backlog"]["records"].count());
   if (std::exchange(spool_state_, spool_state) != spool_state) spool_changed_at_ = now;
   if (!all_at_limit() && sources_.worth_waiting_for(now, now - spool_changed_at_ < kFullSpoolLimit)) finished_ = false;
+  if (awaits_uplink_for_messages(backlog, now)) finished_ = false;
   // The startup check may still find records that the index lacks.
   if (!waits_for_needed() && status["reconciling"].flag()) finished_ = false;
   if (finished_) ask_for_reports(backlog, now, kicks);

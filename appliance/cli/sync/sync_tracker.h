@@ -86,6 +86,7 @@ class SyncTracker {
   void note_fault(TrackedTarget& target, const Json& fields, const Json& fault, Nanoseconds now) const;
   bool take_kick(TrackedTarget& target, const Json& fields, Nanoseconds now) const;
   void ask_for_reports(const Json& backlog, Nanoseconds now, std::vector<std::string>& kicks);
+  bool awaits_uplink_for_messages(const Json& backlog, Nanoseconds now) const;
   bool waits_for_needed() const;
   bool all_at_limit() const;
   bool worth_waiting_for(const TrackedTarget& target, Nanoseconds now) const;

@@ -1,10 +1,8 @@
-// `type = "gateway"` sources, which take the messages of a hub's outbox.
+#include "appliance/sources/gateway/gateway_source.h"
 
 #include <atomic>
 #include <mutex>
 #include <utility>
-
-#include "appliance/sources/gateway/message_inbox.h"
 
 namespace holdfast {
 namespace {
@@ -49,7 +47,7 @@ class GatewaySourceFactory final : public StatefulSourceFactory {
   void check_environment(const KeyLines& /*lines*/, Findings& /*findings*/) const override {}
 
   std::unique_ptr<Source> create(const SourceConfig& /*source*/, SpoolGate& /*gate*/) const override {
-    return std::make_unique<GatewaySource>(inbox());
+    return make_gateway_source(inbox());
   }
   std::shared_ptr<Downlink> downlink() const override { return inbox(); }
   SourceInput input() const override { return {kInboxStateKind, "hub"}; }
@@ -87,6 +85,10 @@ std::unique_ptr<SourceFactory> parse_gateway_source(ConfigTable& in, SourceTrait
 }
 
 }  // namespace
+
+std::unique_ptr<Source> make_gateway_source(std::shared_ptr<MessageInbox> inbox) {
+  return std::make_unique<GatewaySource>(std::move(inbox));
+}
 
 SourceType gateway_source_type() {
   return {"gateway", parse_gateway_source, IdentityRule{Strategy::message_id}};

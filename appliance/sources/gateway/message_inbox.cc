@@ -14,6 +14,9 @@ namespace {
 // The saved offset is a little higher, so that the varying delay of requests causes no write.
 constexpr Nanoseconds kSavedOffsetMargin = std::chrono::seconds(1), kLargestOffsetExcess = std::chrono::seconds(30);
 
+// For so long, `sync` lets a failed request be repeated. It asks the source several times a second.
+constexpr Nanoseconds kSyncPatience = std::chrono::seconds(10), kSyncPollsWithin = std::chrono::seconds(2);
+
 std::string digests_text(const std::vector<MessageDigest>& digests) {
   std::string text;
   for (const MessageDigest& digest : digests) text += as_text(digest);
@@ -73,6 +76,7 @@ DownlinkState MessageInbox::state() const {
   return {.is_running = is_running_,
           .takes_more = is_running_ && !is_paused_ && uncommitted_ == 0,
           .needs_answer = !is_unsupported_ && (has_receipt || (wants_clock_ && !offset_)),
+          .is_awaited = polled_at_ && clock_.monotonic() - *polled_at_ < kSyncPollsWithin && is_patient(),
           .next_bytes = next_bytes_,
           .messages = downloaded_,
           .answered_at = answered_at_,
@@ -83,6 +87,7 @@ DownlinkState MessageInbox::state() const {
 void MessageInbox::note_wait(DownlinkWait wait, const std::string& cause) {
   const std::lock_guard lock(mutex_);
   wait_ = wait;
+  if (wait != DownlinkWait::none && !stalled_at_) stalled_at_ = clock_.monotonic();
   cause_ = cause;
 }
 
@@ -133,6 +138,7 @@ void MessageInbox::note_reply(const DownlinkRequest& request, Nanoseconds asked_
     }
     uncommitted_ = messages_.size();
     downloaded_ += messages_.size();
+    if (!messages_.empty()) stalled_at_.reset();
     arrived_.notify_all();
   } else if (!answer->messages.empty()) {
     next_bytes_ = 1;  // they still wait at the hub, and the next reply gives their size
@@ -153,7 +159,6 @@ void MessageInbox::set_running(bool is_running) {
 
 std::vector<Incoming> MessageInbox::take(std::size_t max, Nanoseconds wait) {
   std::unique_lock lock(mutex_);
-  has_pulled_ = true;
   arrived_.wait_for(lock, wait, [this] { return !messages_.empty() || is_interrupted_; });
   std::vector<Incoming> taken;
   for (; !messages_.empty() && taken.size() < max; messages_.pop_front()) taken.push_back(std::move(messages_.front()));
@@ -182,6 +187,7 @@ void MessageInbox::conclude(std::span<const Incoming> messages) {
 
 void MessageInbox::pause(bool paused) {
   const std::lock_guard lock(mutex_);
+  has_stepped_ = true;
   if (std::exchange(is_paused_, paused) != paused) wake();
 }
 
@@ -194,13 +200,15 @@ void MessageInbox::interrupt() {
 // A sync without the service starts the source last. A delivery may have asked before that (M6).
 void MessageInbox::begin_catch_up() {
   const std::lock_guard lock(mutex_);
-  catch_up_began_ = has_pulled_ ? clock_.monotonic() : created_at_;
+  catch_up_began_ = has_stepped_ ? clock_.monotonic() : created_at_;
 }
 
 CatchUp MessageInbox::catch_up() {
   using enum CatchUp::State;
   const std::lock_guard lock(mutex_);
+  polled_at_ = clock_.monotonic();
   if (std::exchange(sync_at_, catch_up_began_) != catch_up_began_) {
+    stalled_at_.reset();
     wake();
     return {connecting};
   }
@@ -211,8 +219,11 @@ CatchUp MessageInbox::catch_up() {
   if (wait_ == DownlinkWait::none) return {connecting};
   // The gateway may be about to tell the time, which can renew a budget.
   const bool may_end = wait_ != DownlinkWait::paused && (wait_ != DownlinkWait::budget || !is_answered);
-  const bool is_patient = may_end && clock_.monotonic() < sync_at_.value_or(created_at_) + kSyncPatience;
-  return {is_patient ? connecting : blocked, wait_text()};
+  return {may_end && is_patient() ? connecting : blocked, wait_text()};
+}
+
+bool MessageInbox::is_patient() const {
+  return !stalled_at_ || clock_.monotonic() < *stalled_at_ + kSyncPatience;
 }
 
 std::string MessageInbox::wait_text() const {

@@ -45,6 +45,7 @@ class MessageInbox final : public MessageReceiver {
  private:
   // These need `mutex_`.
   void wake() const;
+  bool is_patient() const;
   std::string wait_text() const;
   // Needs `file_mutex_`, and not the other.
   void save(const MessageReceipt& receipt);
@@ -66,10 +67,12 @@ class MessageInbox final : public MessageReceiver {
   MessageReceipt receipt_;
   OriginCounter origins_;
   std::optional<Nanoseconds> offset_, answered_at_, catch_up_began_, sync_at_;
+  std::optional<Nanoseconds> polled_at_;   // by catch_up()
+  std::optional<Nanoseconds> stalled_at_;  // the first wait since the last messages, or since the sync began
   std::size_t next_bytes_ = 0;
   DownlinkWait wait_ = DownlinkWait::none;
   std::string cause_, save_error_;
-  bool is_running_ = false, has_pulled_ = false, is_paused_ = false, is_interrupted_ = false;
+  bool is_running_ = false, has_stepped_ = false, is_paused_ = false, is_interrupted_ = false;
   bool wants_clock_ = false, is_unsupported_ = false;
   std::uint64_t downloaded_ = 0, acknowledged_ = 0, refused_ = 0;
 };

@@ -92,7 +92,12 @@ class GatewayTarget::Exchange {
     requested_bytes_ = link_.max_payload_is_known() ? std::min(bytes, most) : bytes;
     asks_time_ = target_.time_listener_ != nullptr && target_.time_listener_->wants_time();
     make_health_due();
-    return send_empty_bundle();
+    HOLDFAST_TRY(send_empty_bundle());
+    if (target_.receiver_ == nullptr || requested_bytes_ == bytes ||
+        target_.receiver_->state().next_bytes <= requested_bytes_)
+      return {};
+    return Error{ErrorKind::unavailable,
+                 "the next message exceeds the NATS server's max_payload; raise that, or cancel the message"};
   }
 
   Result<void> send_empty_bundle() {

@@ -6,6 +6,7 @@
 #include <random>
 #include <sstream>
 
+#include "tests/integration/gateway/custody_scene.h"
 #include "tests/integration/sync_device.h"
 #include "tests/support/device_clock.h"
 #include "tests/support/example_deployment.h"
@@ -190,6 +191,65 @@ TEST(WeatherStation, SevenWakeUps_DeliverEachGoodValueOnceWithItsTrueTime) {
   const Json& budget = status["uplinks"].list().at(0)["budget"];
   EXPECT_EQ(budget["bytes"].count(), 5'000'000U) << json_text(budget);
   EXPECT_LT(station.modem.bytes(), 500'000U) << "all wake-ups together need less than a tenth of one day's budget";
+}
+
+TEST(WeatherStation, MessagesSentDuringItsSleep_ReachTheApplicationOnlyIfStillWanted) {
+  if (const std::string why = DatabaseServer::why_none(DatabaseKind::postgres); !why.empty()) GTEST_SKIP() << why;
+  ExampleStation station;
+  const ExampleDeployment& example = station.example;
+  const std::string listen = fmt::format("127.0.0.1:{}", free_port()),
+                    hub_file = example.path("/etc/holdfast/gateway.toml");
+  HubEndpoint application("application");
+  std::ofstream(station.box.config_file(), std::ios::app) << example.text(
+      "messages.toml", {{"hub.example:8443", listen}, {":8081", fmt::format(":{}", application.stub().port())}});
+  example.write("/etc/holdfast/gateway.toml", example.text("gateway.toml", {{"0.0.0.0:8443", listen}}));
+  example.write("/etc/holdfast/devices", "");
+  example.make_directory("/srv/answers");
+  DeviceClock hub_clock;
+  hub_clock.synchronise();
+  const auto at_hub = [&](const std::string& line) {
+    const std::string script = fmt::format("cd '{}'; export HOLDFAST_CONFIG='{}'; holdfast() {{ '{}' \"$@\"; }}; {}",
+                                           example.path("/etc/holdfast"), hub_file, holdfast_binary(), line);
+    const ProgramAnswer answer = run_program(hub_clock.command({"sh", "-c", script}));
+    EXPECT_EQ(answer.code, 0) << line << ": " << answer.err;
+    return answer.out;
+  };
+  at_hub("holdfast keygen --pair gateway.key && holdfast keygen --pair device.key");
+  at_hub("holdfast gateway add device.key.pub ridge-3 answer");
+  ASSERT_TRUE(exits_saying(station.run({"check"}), 0, "valid"));
+
+  std::istringstream readme(example.text("README.md"));
+  for (std::string line; std::getline(readme, line);) {
+    if (line.starts_with("    ") && has(line, "holdfast outbox")) at_hub(line);
+  }
+  // The messages are sent an hour before the wake-up.
+  hub_clock.set(std::chrono::hours(1), DeviceClock::Kernel::synchronised);
+  Program gateway;
+  gateway.start({holdfast_binary(), "gateway", "--config", hub_file}, {hub_file + ".log", hub_file + ".log"},
+                hub_clock.environment());
+  ASSERT_TRUE(
+      eventually([&] { return HttpConnection(port_of(listen)).exchange("GET / HTTP/1.0\r\n\r\n").status != 0; }));
+
+  station.wake();
+  station.modem.refuse(false);
+  EXPECT_TRUE(exits_saying(station.run({"sync", "--timeout", "2m"}), 0, "1 record to application"));
+  const std::vector<StubRequest> commands = application.stored();
+  ASSERT_EQ(commands.size(), 1U);
+  EXPECT_EQ(commands[0].body, "300\n");
+  const std::string answer = fmt::format(R"({{"done":"{}"}})", commands[0].header("idempotency-key"));
+  EXPECT_EQ(HttpConnection(station.port).exchange(post_request("/answer", answer)).status, 201);
+  station.sync(0);
+  station.expect_all_delivered();
+  EXPECT_EQ(station.select("clock"), "trusted\ntrusted\ntrusted\ntrusted\ntrusted\n")
+      << "the gateway has told the time";
+
+  const Json listed = parse_json(at_hub("holdfast outbox list --json")).value_or(Json());
+  std::string states;
+  for (const Json& message : listed["messages"].list()) states += message["state"].text() + ' ';
+  ASSERT_EQ(states, "cancelled received expired ");
+  const auto answers = example.files("/srv/answers");
+  ASSERT_EQ(answers.size(), 1U);
+  EXPECT_EQ(answers.begin()->second, fmt::format(R"({{"done":"{}"}})", listed["messages"].list()[1]["key"].text()));
 }
 
 }  // namespace

@@ -1,0 +1,261 @@
+#include "tests/delivery_sim/downloads.h"
+
+#include <algorithm>
+#include <deque>
+#include <random>
+
+#include "forwarder/delivery/forwarder.h"
+#include "forwarder/uplink/uplinks.h"
+#include "tests/delivery_sim/link.h"
+#include "tests/delivery_sim/spool_model.h"
+#include "tests/delivery_sim/uplink_store_model.h"
+#include "tests/support/sim/simulated_file_system.h"
+
+namespace holdfast::sim {
+namespace {
+
+constexpr double kDownloadBudget = 1'000'000, kHandshakeBytes = 6000, kQuestionOnLink = 450, kDownloadSpeed = 8000;
+constexpr std::size_t kCommandBytes = 300, kUploadBytes = 1000;
+
+// The device, its source and its gateway. A message is committed as soon as it arrives.
+class FetchingDevice : public Target, public ReportingTarget, private Downlink, private Clock {
+ public:
+  FetchingDevice(const Scenario& scenario, Journal& journal, UplinkConfig uplink, Nanoseconds poll)
+      : scenario_(scenario),
+        journal_(journal),
+        uplink_(std::move(uplink)),
+        timeline_(scenario, [](const Event&) {}),
+        link_(scenario, timeline_),
+        spool_(scenario, [](std::size_t, const Settlement&) {}) {
+    erase_uplink_state();
+    state_ = {.is_running = true, .takes_more = true, .answered_at = {}, .sync_at = {}, .poll = poll};
+    const Clock& clock = *this;
+    ForwarderOptions options{SpoolModel::number_of(0), "office", {.drain = Drain::priority}};
+    TargetConfig target;
+    target.name = options.name;
+    target.uplinks = {uplink_.name};
+    uplinks_.emplace(std::span(&uplink_, 1), std::span(&target, 1), UplinkEnvironment{files_, clock, link_});
+    options.link = uplinks_->link_of(target.name);
+    options.downlink = std::shared_ptr<Downlink>(std::shared_ptr<Downlink>(), static_cast<Downlink*>(this));
+    options.fetches_messages = true;
+    forwarder_.emplace(spool_.spool(), static_cast<Target&>(*this), clock, std::move(options), scenario.seed);
+  }
+
+  void run_until(Nanoseconds end) {
+    for (int at_once = 0; now_ < end && journal_.violations.empty();) {
+      const Nanoseconds began = now_;
+      const Result<Nanoseconds> sleep = forwarder_->step();
+      CHECK(sleep.ok());
+      uplinks_->monitor();
+      // The forwarder polls each second, which would only make an idle day slow to simulate.
+      pass(*sleep == LinkGate::kPollEvery ? forwarder_->idle_sleep() : *sleep);
+      at_once = now_ == began ? at_once + 1 : 0;
+      expect(at_once < 1000, Rule::d1, "the forwarder steps without end");
+    }
+  }
+  void sync() {
+    state_.sync_at = monotonic();
+    forwarder_->kick();
+  }
+  template <typename... Values>
+  void expect(bool holds, Rule rule, std::string_view format, const Values&... values) {
+    if (!holds) journal_.fail(rule, now_, "", format, values...);
+  }
+
+  std::deque<std::size_t> outbox;  // sizes
+  bool cuts_downloads = false, holds_uploads = false;
+  double bytes = 0, wasted = 0;
+  std::size_t requests = 0, uploaded = 0;
+  Nanoseconds longest_urgent_delay{0}, longest_silence{0};
+  DownlinkWait wait = DownlinkWait::none;
+
+ private:
+  Nanoseconds monotonic() const override { return now_ + 100s; }
+  WallTime wall() const override { return {kWallAtStart + now_, true}; }
+  void pass(Nanoseconds time) {
+    now_ += time;
+    while (spool_.next_sequence() <= scenario_.records.size() && scenario_.record(spool_.next_sequence()).at <= now_)
+      spool_.add(scenario_.record(spool_.next_sequence()), wall());
+  }
+
+  DownlinkState state() const override { return state_; }
+  void note_wait(DownlinkWait why, const std::string& /*cause*/) override { wait = why; }
+  std::optional<Nanoseconds> hub_clock_offset() const override { return std::nullopt; }
+  void want_hub_clock() override {}
+  void on_wake(std::function<void()> /*wake*/) override {}
+  bool has_news(bool /*waits_for_budget*/) override { return false; }
+  void make_report_due() override { is_report_due_ = true; }
+
+  void carry(double size) {
+    link_.carry(socket_, size);
+    bytes += size;
+    pass(from_seconds(size / kDownloadSpeed));
+  }
+  Result<void> connect() {
+    if (socket_ >= 0 && !link_.socket(socket_).broken) return {};
+    disconnect();
+    socket_ = link_.open_socket(0);
+    if (!ConnectScope::current()->admit_connection(socket_, {})) return Error{ErrorKind::unavailable, "no connection"};
+    carry(kHandshakeBytes);
+    return {};
+  }
+  void disconnect() override {
+    if (socket_ >= 0) link_.socket(std::exchange(socket_, -1)).closed = true;
+  }
+
+  Result<void> fetch(std::size_t most) override {
+    const Nanoseconds asked_at = monotonic();
+    const double before = bytes;
+    HOLDFAST_TRY(connect());
+    ++requests;
+    std::size_t count = 0, size = 0;
+    while (count < std::min<std::size_t>(outbox.size(), 64) && size + outbox[count] <= most) size += outbox[count++];
+    carry(kQuestionOnLink + static_cast<double>(size));
+    if (cuts_downloads && count > 0) {
+      wasted += bytes - before;
+      disconnect();
+      return Error{ErrorKind::unavailable, "the connection was lost"};
+    }
+    outbox.erase(outbox.begin(), outbox.begin() + static_cast<std::ptrdiff_t>(count));
+    state_.messages += count;
+    note_answer(asked_at);
+    state_.needs_answer = count > 0;
+    return {};
+  }
+  void note_answer(Nanoseconds asked_at) {
+    longest_silence = std::max(longest_silence, asked_at - state_.answered_at.value_or(asked_at));
+    state_.answered_at = asked_at;
+    state_.next_bytes = outbox.empty() ? 0 : outbox.front();
+    state_.needs_answer = is_report_due_ = false;
+  }
+  Result<void> deliver(std::span<const Delivery> window, const Report& report) override {
+    HOLDFAST_TRY(connect());
+    if (is_report_due_) note_answer(monotonic());
+    for (std::size_t place = 0; place < window.size(); ++place) {
+      const Record& record = scenario_.record(window[place].record->sequence);
+      carry(static_cast<double>(record.bytes));
+      if (record.urgent()) longest_urgent_delay = std::max(longest_urgent_delay, now_ - record.at);
+      uploaded += holds_uploads ? 0 : 1;
+      report(place, holds_uploads ? hold_target("refused") : accepted());
+    }
+    return {};
+  }
+
+  const Scenario& scenario_;
+  Journal& journal_;
+  const UplinkConfig uplink_;
+  Timeline timeline_;
+  Link link_;
+  SpoolModel spool_;
+  SimulatedFileSystem files_;
+  DownlinkState state_;
+  bool is_report_due_ = false;
+  int socket_ = -1;
+  Nanoseconds now_{0};
+  std::optional<Uplinks> uplinks_;
+  std::optional<Forwarder> forwarder_;
+};
+
+class DownloadScript {
+ public:
+  DownloadScript(std::uint64_t seed, Journal& journal) : journal_(journal), random_(seed) {
+    scenario_.seed = seed;
+    scenario_.targets.resize(1);
+    uplink_.name = "cell";
+    uplink_.interface = seed % 2 == 0 ? "wwan0" : "";
+  }
+
+  // Uploads are held at the hub, or downloads are cut.
+  void one_direction_fails() {
+    const bool is_metered = between(0, 1) == 1, cuts_downloads = between(0, 1) == 1;
+    if (is_metered) add_budget();
+    add_readings(20, 1min);
+    FetchingDevice device(scenario_, journal_, uplink_, 1min);
+    device.outbox.assign(cuts_downloads ? 3 : 50, cuts_downloads ? between(300, 150'000) : kCommandBytes);
+    const auto size = static_cast<double>(device.outbox.front());
+    (cuts_downloads ? device.cuts_downloads : device.holds_uploads) = true;
+    for (int sync = 1; cuts_downloads && sync <= 30; ++sync) {
+      device.run_until(sync * 5min);
+      device.sync();
+    }
+    device.run_until(cuts_downloads ? 3h : 5min);
+    device.expect(cuts_downloads ? device.uploaded == 20 : device.outbox.empty(), Rule::d1,
+                  "{} records were uploaded, and {} messages wait", device.uploaded, device.outbox.size());
+    const double allowed = kDownloadBudget / 10 + std::max(size, 16'384.0) + 2 * kHandshakeBytes;
+    device.expect(!is_metered || device.wasted <= allowed, Rule::d4, "failed downloads have cost {} B", device.wasted);
+    device.cuts_downloads = device.holds_uploads = false;
+    device.run_until(is_metered ? 26h : 4h);
+    device.expect(device.outbox.empty() && device.uploaded == 20, Rule::d1, "it has not recovered");
+  }
+
+  void both_are_busy() {
+    add_readings(200, 0s);
+    for (int alarm = 1; alarm <= 10; ++alarm)
+      scenario_.records.push_back({scenario_.records.size() + 1, 40s + alarm * 9s, kAlarms, kUrgentPriority, 200});
+    FetchingDevice device(scenario_, journal_, uplink_, 0s);
+    device.outbox.assign(1000, between(600, 1200));
+    device.run_until(5min);
+    device.expect(device.outbox.empty() && device.uploaded == 210, Rule::d1, "one direction has not finished");
+    device.expect(device.longest_urgent_delay <= 15s, Rule::d2, "an alarm waited {} s",
+                  to_seconds(device.longest_urgent_delay));
+    const std::size_t requests = device.requests;
+    device.run_until(65min);
+    device.expect(device.longest_silence <= 5min + 10s && device.requests - requests <= 13, Rule::d1,
+                  "an idle hour had {} requests", device.requests - requests);
+  }
+
+  void budget_runs_out() {
+    add_budget();
+    scenario_.records.push_back({1, 2h, kAlarms, kUrgentPriority, 10'000});
+    FetchingDevice device(scenario_, journal_, uplink_, 0s);
+    device.outbox.assign(5, between(200'000, 250'000));
+    device.run_until(2h - 1min);
+    device.expect(device.bytes <= 0.8 * kDownloadBudget && device.outbox.size() <= 3, Rule::d4,
+                  "{} B were spent, and {} messages wait", device.bytes, device.outbox.size());
+    device.expect(device.wait == DownlinkWait::budget, Rule::d7, "the wait for the budget is not shown");
+    device.run_until(3h);
+    device.expect(device.uploaded == 1, Rule::d2, "the urgent reserve is gone");
+    device.run_until(25h);
+    device.expect(device.outbox.empty(), Rule::d1, "the next period has not fetched the rest");
+  }
+
+  void hours() {
+    const std::string window = "02:00-03:00";
+    uplink_.hours = *Schedule::parse({&window, 1});
+    FetchingDevice device(scenario_, journal_, uplink_, 0s);
+    device.outbox.assign(between(1, 200), kCommandBytes);
+    device.run_until(2h - 10s);
+    device.expect(device.bytes == 0, Rule::d4, "{} B were spent outside the hours", device.bytes);
+    device.run_until(3h);
+    device.expect(device.outbox.empty(), Rule::d1, "messages still wait after the hours");
+  }
+
+ private:
+  std::size_t between(std::size_t least, std::size_t most) { return least + random_() % (most - least + 1); }
+  void add_budget() {
+    Budget& budget = uplink_.budget.emplace();
+    budget.bytes = static_cast<std::uint64_t>(kDownloadBudget);
+    budget.period.unit = BudgetPeriod::Unit::day;
+    budget.gather = 10min;
+  }
+  void add_readings(Sequence count, Nanoseconds pause) {
+    for (Sequence sequence = 1; sequence <= count; ++sequence)
+      scenario_.records.push_back({sequence, static_cast<int>(sequence) * pause, 0, Priority{4}, kUploadBytes});
+  }
+
+  Journal& journal_;
+  std::mt19937_64 random_;
+  Scenario scenario_;
+  UplinkConfig uplink_;
+};
+
+}  // namespace
+
+void run_downloads(std::uint64_t seed, Journal& journal) {
+  constexpr std::array kCases{&DownloadScript::one_direction_fails, &DownloadScript::both_are_busy,
+                              &DownloadScript::one_direction_fails, &DownloadScript::budget_runs_out,
+                              &DownloadScript::hours};
+  std::invoke(kCases.at(seed % kCases.size()), DownloadScript(seed, journal));
+}
+
+}  // namespace holdfast::sim

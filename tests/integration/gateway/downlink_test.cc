@@ -1,0 +1,222 @@
+// Messages from a real gateway to real devices, over both transports and in both modes.
+#include <sys/stat.h>
+#include <unistd.h>
+
+#include <random>
+
+#include "tests/integration/gateway/receiving_device.h"
+#include "tests/integration/sync_device.h"
+
+namespace holdfast {
+namespace {
+
+// Over NATS the gateway has no spool, and over HTTP it has one, unless a case says otherwise.
+class RealDownlink : public testing::TestWithParam<Transport> {
+ protected:
+  void start(bool swaps_mode = false) {
+    if ((GetParam() == Transport::http) != swaps_mode) return hub.start(hub.warehouse.table());
+    hub.configure_stateless(hub.warehouse.table());
+    hub.gateway.start();
+  }
+  void configure() const { hub.configure_stateless(hub.warehouse.table()); }
+
+  ProgramAnswer send(const std::string& site, const std::string& subject, const std::string& payload,
+                     std::vector<std::string> options = {}) const {
+    replace_file(hub.office.directory / "payload", payload);
+    options.insert(options.begin(), {"outbox", "send", site, subject, hub.office.directory / "payload"});
+    return hub.command(options);
+  }
+  Json listed() const { return parse_json(hub.command({"outbox", "list", "--json"}).out).value_or(Json())["messages"]; }
+  std::string states() const {
+    std::string text;
+    const Json messages = listed();
+    for (const Json& message : messages.list()) text += (text.empty() ? "" : " ") + message["state"].text();
+    return text;
+  }
+  Json fleet_row(const std::string& site) const {
+    const Json fleet = parse_json(hub.command({"fleet", "--json"}).out).value_or(Json());
+    for (const Json& row : fleet["devices"].list()) {
+      if (row["site"].text() == site) return row;
+    }
+    return {};
+  }
+
+  CustodyScene hub{GetParam()};
+  ReceivingDevice truck{hub, hub.truck};
+};
+
+TEST_P(RealDownlink, KilledGateway_DeliversInOrderToTwoSleepingDevices) {
+  const ReceivingDevice other(hub, hub.other);
+  configure();
+  ASSERT_TRUE(exits_saying(send("truck-*", "cmd.rate", "1", {"--id", "first", "-H", "Content-Type: text/plain"}), 0,
+                           "2 sites"));
+  start(true);
+  ASSERT_EQ(send("truck-1", "cmd.rate", "2").code, 0);
+  hub.gateway.program.kill();
+  ASSERT_EQ(send("*", "cmd.rate", "3").code, 0);
+  hub.gateway.start();
+  EXPECT_EQ(fleet_row("truck-1")["outbox_waiting"].count(), 3U);
+  EXPECT_TRUE(eventually([&] { return has(hub.gateway.get("/").body, "3 messages waiting in the outbox"); }));
+
+  EXPECT_TRUE(exits_saying(truck.sync(), 0, "3 records to plc"));
+  EXPECT_EQ(states(), "received queued received received queued");
+  EXPECT_TRUE(exits_saying(other.sync(), 0, "2 records to plc"));
+  EXPECT_EQ(truck.received(), "1 2 3");
+  EXPECT_EQ(other.received(), "1 3");
+  const StubRequest first = truck.application.stored().at(0);
+  EXPECT_EQ(first.header("idempotency-key"), listed().list().at(0)["key"].text());
+  EXPECT_TRUE(first.header("idempotency-key").starts_with("hub:first:"));
+  EXPECT_EQ(first.header("content-type"), "text/plain");
+  EXPECT_TRUE(eventually([&] { return fleet_row("truck-1")["takes_messages"].flag(); }));
+  EXPECT_EQ(fleet_row("truck-1")["outbox_waiting"].count(), 0U);
+}
+
+TEST_P(RealDownlink, RunningDevice_PollsAcrossAReload_AndKeepsTheRoutesApart) {
+  start();
+  truck.configure("", "poll = '1s'");
+  truck.box.start();
+  ASSERT_EQ(send("truck-1", "engine.rpm", "9000").code, 0);
+  ASSERT_EQ(send("truck-1", "cmd.valve", "open").code, 0);
+  truck.post("/cmd/valve");
+  EXPECT_TRUE(eventually([&] { return states() == "refused received"; })) << states();
+  EXPECT_TRUE(hub.warehouse.gets(1) && truck.application.gets(1));
+  EXPECT_EQ(hub.warehouse.stored().at(0).body, "21.5");
+  EXPECT_EQ(truck.box.status()["accounting"]["quarantined"].count(), 0U);
+  EXPECT_TRUE(hub.raises("code", "outbox_undelivered"));
+  EXPECT_TRUE(exits_saying(hub.command({"alert", "clear"}), 0, "1 message"));
+  EXPECT_TRUE(eventually([&] { return hub.alert("code", "outbox_undelivered").is_null(); }));
+
+  truck.configure("", "poll = '1s'\nbatch = 1");
+  ASSERT_EQ(truck.box.command({"reload"}).code, 0);
+  ASSERT_EQ(send("truck-1", "cmd.valve", "close").code, 0);
+  EXPECT_TRUE(truck.application.gets(2));
+  EXPECT_EQ(truck.received(), "open close");
+}
+
+TEST_P(RealDownlink, Sync_SucceedsOnlyAfterTheGatewayHasAnswered) {
+  start();
+  EXPECT_TRUE(exits_saying(truck.sync(), 0, "nothing to deliver"));
+  truck.box.start();
+  for (const char* payload : {"1", "2"}) {
+    ASSERT_EQ(send("truck-1", "cmd.rate", payload).code, 0);
+    EXPECT_EQ(truck.sync().code, 0);
+    EXPECT_TRUE(truck.received().ends_with(payload));
+    EXPECT_TRUE(states().ends_with("received"));
+  }
+  ASSERT_EQ(hub.stop(), 0);
+  EXPECT_TRUE(exits_saying(truck.sync("2s"), 75, "source hub"));
+  ASSERT_EQ(truck.box.terminate(), 0);
+  EXPECT_TRUE(exits_saying(truck.sync("2s"), 75, "source hub"));
+}
+
+TEST_P(RealDownlink, HeldUploads_DoNotDelayMessages) {
+  hub.warehouse.answer(503);
+  hub.configure_stateless(hub.warehouse.table());
+  hub.gateway.start();
+  truck.configure("", "poll = '1s'");
+  truck.box.start();
+  truck.post("/reading");
+  ASSERT_TRUE(eventually([&] { return hub.warehouse.stub().requests() >= 2; }));
+  ASSERT_EQ(send("truck-1", "cmd.valve", "open").code, 0);
+  EXPECT_TRUE(eventually([&] { return states() == "received"; }));
+  EXPECT_TRUE(truck.application.gets(1));
+}
+
+TEST_P(RealDownlink, Budget_KeepsALargeMessageAtTheHub) {
+  start();
+  std::mt19937 random(1);  // NOLINT(cert-msc32-c,cert-msc51-cpp): only noise
+  std::string large(200'000, '\0');
+  for (char& byte : large) byte = static_cast<char>(random());
+  ASSERT_EQ(send("truck-1", "cmd.file", large).code, 0);
+  ASSERT_EQ(send("truck-1", "cmd.rate", "1").code, 0);
+  truck.configure("100kB/day");
+  truck.box.start();
+  EXPECT_TRUE(exits_saying(truck.sync(), 75, "does not fit"));
+  EXPECT_TRUE(truck.raises("downlink_waits_for_budget"));
+  EXPECT_EQ(states(), "queued queued");
+  EXPECT_LT(truck.link.bytes(), 5000U);
+
+  ASSERT_EQ(truck.box.command({"uplink", "open", "modem", "--bytes", "1MB"}).code, 0);
+  EXPECT_TRUE(truck.application.gets(2));
+  EXPECT_TRUE(truck.received() == large + " 1");
+}
+
+TEST_P(RealDownlink, EmptyOutbox_AddsNoRequestToADelivery) {
+  hub.configure_stateless(hub.warehouse.table());
+  hub.gateway.start();
+  const auto requests_of = [&](const std::optional<std::string>& source, bool with_service) {
+    truck.configure("10MB/day", source);
+    truck.box.start();
+    truck.post("/reading");
+    if (!with_service) truck.box.terminate();
+    const double before = hub.gateway.metric("bundles_total");
+    EXPECT_EQ(truck.sync().code, 0);
+    if (with_service) truck.box.terminate();
+    return hub.gateway.metric("bundles_total") - before;
+  };
+  for (const bool with_service : {false, true}) {
+    const double usual = requests_of(std::nullopt, with_service);
+    EXPECT_EQ(usual, 1);
+    EXPECT_EQ(requests_of("", with_service), usual) << with_service;
+  }
+}
+
+HOLDFAST_OVER_BOTH_TRANSPORTS(RealDownlink);
+
+class OutboxCommands : public RealDownlink {};
+
+TEST_P(OutboxCommands, BadInput_QueuesNothing) {
+  configure();
+  EXPECT_TRUE(exits_saying(hub.command({"outbox", "list"}), 0, "No messages"));
+  EXPECT_TRUE(exits_saying(send("truck-3", "cmd.rate", "1"), 1, "no enrolled site"));
+  EXPECT_TRUE(exits_saying(send("*-3", "cmd.rate", "1"), 1, "no enrolled site"));
+  EXPECT_TRUE(exits_saying(send("truck-1", "cmd.>", "1"), 1, "subject"));
+  EXPECT_TRUE(exits_saying(send("truck-1", "cmd.rate", std::string(300'000, 'x')), 1, "256 KiB"));
+  EXPECT_TRUE(exits_saying(send("truck-1", "cmd.rate", "1", {"--expire-after", "366d"}), 1, "365d"));
+  EXPECT_TRUE(exits_saying(send("truck-1", "cmd.rate", "1", {"-H", "Holdfast-Priority: flash"}), 1, "reserved"));
+  EXPECT_EQ(states(), "");
+
+  const std::vector<std::string> options{"--id", "a", "-H", "Holdfast-Path: rate.txt"};
+  EXPECT_EQ(send("t*k*1", "cmd.rate", "1", options).code, 0);
+  EXPECT_TRUE(exits_saying(send("truck-1", "cmd.rate", "1", options), 0, "not queued again"));
+  EXPECT_TRUE(exits_saying(send("truck-*", "cmd.rate", "2", options), 1, "other content"));
+  EXPECT_EQ(states(), "queued");
+  EXPECT_EQ(hub.command({"outbox", "cancel", "truck-1", "a"}).code, 0);
+  EXPECT_TRUE(exits_saying(hub.command({"outbox", "cancel", "truck-1", "a"}), 1, "cancelled"));
+  EXPECT_TRUE(exits_saying(hub.command({"outbox", "cancel", "truck-2", "a"}), 1, "not found"));
+}
+
+TEST_P(OutboxCommands, DamagedFile_RaisesAnAlert_AndBlocksNothing) {
+  start();
+  ASSERT_EQ(send("truck-1", "cmd.rate", "1").code, 0);
+  replace_file(hub.office.directory / "gateway-state/outbox/site-truck-1", "garbage");
+  EXPECT_TRUE(hub.raises("code", "outbox_damaged"));
+  ASSERT_EQ(send("truck-1", "cmd.rate", "2").code, 0);
+  EXPECT_EQ(truck.sync().code, 0);
+  EXPECT_EQ(truck.received(), "2");
+  EXPECT_TRUE(exits_saying(hub.command({"outbox", "list"}), 0, "damaged"));
+  EXPECT_TRUE(exits_saying(hub.command({"alert", "clear", "outbox_damaged"}), 0, "damaged"));
+  EXPECT_TRUE(eventually([&] { return hub.alert("code", "outbox_damaged").is_null(); }));
+}
+
+TEST_P(OutboxCommands, UnderSudo_WriteFilesOfTheGatewaysUser) {
+  if (::geteuid() != 0) GTEST_SKIP() << "needs root";
+  constexpr uid_t kNobody = 65534;
+  configure();
+  const std::string state = hub.office.directory / "gateway-state";
+  std::filesystem::create_directory(state);
+  ASSERT_EQ(::chmod(hub.office.directory.path().c_str(), 0755), 0);
+  ASSERT_EQ(::chown(state.c_str(), kNobody, kNobody), 0);
+  ASSERT_TRUE(exits_saying(send("truck-1", "cmd.rate", "1"), 0, "Queued"));
+  for (const auto& entry : std::filesystem::recursive_directory_iterator(state)) {
+    struct stat facts{};
+    ASSERT_EQ(::stat(entry.path().c_str(), &facts), 0);
+    EXPECT_EQ(facts.st_uid, kNobody) << entry.path();
+    EXPECT_EQ(facts.st_mode & 077, 0U) << entry.path();
+  }
+}
+
+INSTANTIATE_TEST_SUITE_P(Over, OutboxCommands, testing::Values(Transport::http), testing::PrintToStringParamName());
+
+}  // namespace
+}  // namespace holdfast
