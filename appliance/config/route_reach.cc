@@ -3,7 +3,6 @@
 #include <algorithm>
 #include <optional>
 
-#include "appliance/config/route_sources.h"
 #include "spool/record/subject.h"
 
 namespace holdfast {
@@ -39,7 +38,32 @@ std::vector<std::string> intersections(const std::vector<std::string>& some, con
   return all;
 }
 
+// A stored record may have the source's first name.
+void add_source_names(const Config& config, const SourceConfig& source, std::vector<std::string>& names) {
+  names.push_back(source.name);
+  if (std::ranges::count(config.sources, source.id, &SourceConfig::name) == 0) names.push_back(source.id);
+}
+
 }  // namespace
+
+const SourceConfig* find_hub_source(const Config& config) {
+  const auto found = std::ranges::find_if(config.sources, &SourceConfig::is_from_hub);
+  return found == config.sources.end() ? nullptr : &*found;
+}
+
+bool is_open_to(const RouteConfig& route, const SourceConfig& source) {
+  return route.sources.empty() ? !source.is_from_hub() : std::ranges::count(route.sources, source.name) > 0;
+}
+
+SourceFilter source_filter(const Config& config, const RouteConfig& route) {
+  SourceFilter filter{.excludes = route.sources.empty()};
+  for (const SourceConfig& source : config.sources) {
+    if (is_open_to(route, source) == filter.excludes) continue;
+    add_source_names(config, source, filter.names);
+    if (!source.stream.empty()) filter.streams.push_back(source.stream);
+  }
+  return filter;
+}
 
 bool take_all(const std::vector<std::string>& patterns, std::string_view subject) {
   if (std::ranges::any_of(patterns, [&](const std::string& one) { return pattern_covers(one, subject); })) return true;

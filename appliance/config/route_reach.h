@@ -6,8 +6,17 @@
 #include <vector>
 
 #include "appliance/config/config.h"
+#include "appliance/intake/router.h"
 
 namespace holdfast {
+
+// Null if the device takes no messages from a hub.
+const SourceConfig* find_hub_source(const Config& config);
+
+// By the key `sources`, whatever the subject (M7).
+bool is_open_to(const RouteConfig& route, const SourceConfig& source);
+// The same for a router.
+SourceFilter source_filter(const Config& config, const RouteConfig& route);
 
 // Every subject that matches `subject` matches one of the patterns: several may share it between them.
 bool take_all(const std::vector<std::string>& patterns, std::string_view subject);

@@ -11,7 +11,7 @@
 #include <cstring>
 
 #include "appliance/base/locked_file.h"
-#include "appliance/config/route_sources.h"
+#include "appliance/config/route_reach.h"
 #include "appliance/status/loss_alerts.h"
 #include "forwarder/uplink/uplink_renames.h"
 #include "spool/fs/overlay_file_system.h"

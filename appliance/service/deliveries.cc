@@ -3,7 +3,7 @@
 #include <map>
 #include <utility>
 
-#include "appliance/config/route_sources.h"
+#include "appliance/config/route_reach.h"
 #include "appliance/status/device_report.h"
 #include "forwarder/settings/config_values.h"
 

@@ -4,7 +4,7 @@
 #include <map>
 #include <utility>
 
-#include "appliance/config/route_sources.h"
+#include "appliance/config/route_reach.h"
 #include "appliance/intake/intake.h"
 #include "crypto/plain_digest.h"
 #include "crypto/text.h"

@@ -79,7 +79,9 @@ class Application:
             if command.state is None and not command.hub_forgot:
                 yield f"{command.key} is not listed"
         missing = [
-            each.key for each in self.commands if each.state == "received" and each.key not in arrived and not each.device_forgot
+            each.key
+            for each in self.commands
+            if each.state == "received" and each.key not in arrived and not each.device_forgot
         ]
         if len(missing) > expired_on_device:
             yield f"{missing} are listed as received, but did not arrive, and only {expired_on_device} expired"

@@ -12,7 +12,7 @@
 #include "appliance/cli/client/report.h"
 #include "appliance/cli/tree/command_tree.h"
 #include "appliance/config/any_config.h"
-#include "appliance/config/route_sources.h"
+#include "appliance/config/route_reach.h"
 #include "appliance/control/interruptible.h"
 #include "appliance/terminal/console.h"
 #include "appliance/terminal/progress_bar.h"

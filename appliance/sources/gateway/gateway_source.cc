@@ -41,7 +41,7 @@ class GatewaySourceFactory final : public StatefulSourceFactory {
     }
   }
 
-  // The checks need the targets and the routes; see appliance/config/route_sources.h.
+  // The checks need the targets and the routes; see appliance/config/config_rules.cc.
   void validate(const SourceConfig& /*source*/, std::span<const AppliedIdentity> /*identities*/,
                 std::span<const SourceConfig> /*earlier*/, Findings& /*findings*/) const override {}
   void check_environment(const KeyLines& /*lines*/, Findings& /*findings*/) const override {}

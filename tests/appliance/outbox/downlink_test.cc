@@ -1,6 +1,6 @@
 // Rules M1, M2, M4, M6 and M7 of appliance/outbox/RULES.md, on simulated disks and clocks.
 #include "appliance/config/config_file.h"
-#include "appliance/config/route_sources.h"
+#include "appliance/config/route_reach.h"
 #include "forwarder/bundle/health_report.h"
 #include "tests/appliance/outbox/downlink_world.h"
 
