@@ -221,9 +221,25 @@ TEST_P(PackCrash, PowerLossAtEveryStep_LosesNothing) {
 TEST_P(PackCrash, PowerLossAtEveryStep_WithFileByFileSyncs_LosesNothing) {
   prepared.fs.set_type("older", true, false);
   at_every_step({}, [](PackWorld& world, std::uint64_t step) { world.lose_power(step + 1000); });
-  // The index is then ahead of the directories (R231).
-  if (GetParam().run == unlink)
-    at_every_step({}, [](PackWorld& world, std::uint64_t) { world.lose_power(Loss::keep_bytes); });
+}
+
+// The loss keeps what was written to the index, and undoes each removal that was not synced.
+TEST(PackRemoval, PowerLossAtEveryStep_BringsBackNoDeliveredRecord) {
+  PackWorld prepared;
+  backlog(prepared);
+  prepared.fs.set_type("older", true, false);
+  bool struck = true;
+  for (std::uint64_t step = 1; struck && !HasFailure(); ++step) {
+    PackWorld world;
+    world.copy_from(prepared);
+    ASSERT_TRUE(world.start() && world.deliver(world.hub) == 8 && world.spool->sync_settlements().ok());
+    world.fs.fail_at(world.fs.steps() + step, {});
+    (void)(world.remove_names() && world.close());
+    struck = world.fs.counts().struck > 0;
+    world.lose_power(Loss::keep_bytes);
+    ASSERT_TRUE(world.start()) << world.last_error;
+    EXPECT_EQ(world.queued(), PackWorld::Numbers()) << "step " << step;
+  }
 }
 
 TEST_P(PackCrash, PowerLossAtEveryStep_AndAgainDuringRecovery_LosesNothing) {
