@@ -14,7 +14,7 @@
 namespace holdfast::sim {
 namespace {
 
-constexpr double kDownloadBudget = 1'000'000, kHandshakeBytes = 6000, kQuestionOnLink = 450, kDownloadSpeed = 8000;
+constexpr double kDownloadBudget = 1'000'000, kConnectOnLink = 6000, kQuestionOnLink = 450, kDownloadSpeed = 8000;
 constexpr std::size_t kCommandBytes = 300, kUploadBytes = 1000;
 
 // The device, its source and its gateway. A message is committed as soon as it arrives.
@@ -96,7 +96,7 @@ class FetchingDevice : public Target, public ReportingTarget, private Downlink, 
     disconnect();
     socket_ = link_.open_socket(0);
     if (!ConnectScope::current()->admit_connection(socket_, {})) return Error{ErrorKind::unavailable, "no connection"};
-    carry(kHandshakeBytes);
+    carry(kConnectOnLink);
     return {};
   }
   void disconnect() override {
@@ -181,7 +181,7 @@ class DownloadScript {
     device.run_until(cuts_downloads ? 3h : 5min);
     device.expect(cuts_downloads ? device.uploaded == 20 : device.outbox.empty(), Rule::d1,
                   "{} records were uploaded, and {} messages wait", device.uploaded, device.outbox.size());
-    const double allowed = kDownloadBudget / 10 + std::max(size, 16'384.0) + 2 * kHandshakeBytes;
+    const double allowed = kDownloadBudget / 10 + std::max(size, 16'384.0) + 2 * kConnectOnLink;
     device.expect(!is_metered || device.wasted <= allowed, Rule::d4, "failed downloads have cost {} B", device.wasted);
     device.cuts_downloads = device.holds_uploads = false;
     device.run_until(is_metered ? 26h : 4h);

@@ -34,8 +34,8 @@ TEST(Router, FirstMatch_Decides) {
 }
 
 TEST(Router, SubjectAlone_GivesItsRouteOrNothing) {
-  EXPECT_EQ(route_of_subject(kRouter, "telemetry.left.engine"), RouteNumber{2});
-  EXPECT_FALSE(route_of_subject(kRouter, "log.x").has_value());
+  EXPECT_EQ(route_of_subject(kRouter, "telemetry.left.engine", {}), RouteNumber{2});
+  EXPECT_FALSE(route_of_subject(kRouter, "log.x", {}).has_value());
 }
 
 TEST(Router, NoMatch_IsAReason) {

@@ -65,7 +65,7 @@ TEST(Outbox, ReplaceAndCancel_AffectOnlyQueuedMessages) {
   EXPECT_EQ(hub.states(), "sent:unconfirmed old:cancelled other:cancelled new:expired");
   EXPECT_TRUE(hub.fetch().messages.empty());
   ASSERT_TRUE(hub.outbox.tidy().ok());
-  EXPECT_EQ(hub.disk.find("payload of"), std::vector<std::string>());
+  EXPECT_EQ(hub.disk.files("message-"), std::vector<std::string>());
 }
 
 TEST(Outbox, MessageThatDoesNotFit_BlocksLaterOnes) {

@@ -1,6 +1,7 @@
 // Prints every alert with sample values, and checks their form and the gateway's views.
 #include <gtest/gtest.h>
 
+#include <fstream>
 #include <iostream>
 #include <set>
 #include <sstream>
@@ -16,6 +17,8 @@
 #include "appliance/gateway/status/gateway_web.h"
 #include "appliance/http/certificate_watch.h"
 #include "appliance/intake/rows/line_splitter.h"
+#include "appliance/outbox/outbox_directory.h"
+#include "appliance/outbox/outbox_summary.h"
 #include "appliance/sources/directory/files/blocked_files.h"
 #include "appliance/sources/directory/files/lost_files.h"
 #include "appliance/sources/directory/files/unstored_claims.h"
@@ -31,6 +34,7 @@
 #include "appliance/status/watch.h"
 #include "appliance/web/health.h"
 #include "forwarder/producer_request.h"
+#include "tests/appliance/outbox/downlink_world.h"
 #include "tests/support/net/certificates.h"
 #include "tests/support/sim/simulated_file_system.h"
 #include "tests/support/temporary_directory.h"
@@ -155,6 +159,29 @@ void add_nats_samples(SourceStatus& source) {
   source.alerts.push_back(health.alerts("holdfast", consumer, false).front());
 }
 
+void add_downlink_samples(SourceStatus& source) {
+  DownlinkWorld world;
+  EXPECT_TRUE(world.send(hub_message("a")) && world.exchange(0));
+  world.inbox->note_wait(DownlinkWait::budget, "");
+  add_samples(source.alerts, world.inbox->status().alerts);
+  world.inbox->note_reply({}, world.device.clock.monotonic(), std::nullopt);
+  world.inbox->note_wait(DownlinkWait::failure, "connection refused");
+  add_samples(source.alerts, world.inbox->status().alerts);
+}
+
+std::vector<Alert> outbox_samples() {
+  const TemporaryDirectory state;
+  SimulatedClock clock;
+  EXPECT_TRUE(create_outbox_directory(state.path()).ok());
+  const auto files = open_outbox_directory(state.path());
+  EXPECT_TRUE(Outbox(**files, clock, 0s).send(std::vector<std::string>{"pump"}, hub_message("a")).ok());
+  std::ofstream(outbox_path(state.path()) + '/' + site_file_name("buoy")) << "damaged";
+  clock.advance(2h);
+  OutboxSummary summary(state.path(), clock);
+  summary.refresh();
+  return summary.alerts();
+}
+
 std::vector<Alert> silence_samples() {
   SimulatedFileSystem files;
   std::vector<SourceConfig> sources(1);
@@ -172,6 +199,7 @@ std::vector<Alert> source_samples() {
   add_directory_samples(source);
   add_mqtt_samples(source);
   add_nats_samples(source);
+  add_downlink_samples(source);
   for (const auto causes : {http_refusal_causes(), listener_refusal_causes()}) {
     RefusalTally tally(causes);
     for (const RefusalCause& cause : causes) {
@@ -304,7 +332,7 @@ TEST(AlertText, EveryAlert_HasASample_InShortSentences) {
   std::set<std::string_view> codes;
   for (const auto& samples :
        {device_samples(), source_samples(), attentions(with_failing_targets()), uplink_and_stick_samples(),
-        gateway_samples(), with_failing_relay().alerts, balance_samples()}) {
+        gateway_samples(), with_failing_relay().alerts, balance_samples(), outbox_samples()}) {
     for (const Alert& alert : samples) {
       codes.insert(alert.code);
       const std::string text = alert.text();

@@ -232,16 +232,18 @@ TEST(WeatherStation, MessagesSentDuringItsSleep_ReachTheApplicationOnlyIfStillWa
 
   station.wake();
   station.modem.refuse(false);
-  EXPECT_TRUE(exits_saying(station.run({"sync", "--timeout", "2m"}), 0, "1 record to application"));
+  // Messages need no clock. The database's certificate does, so the readings wait for NTP.
+  const ProgramAnswer in_1970 = station.run({"sync", "--timeout", "2m"});
+  EXPECT_TRUE(exits_saying(in_1970, 75, "1 record to application"));
+  EXPECT_TRUE(exits_saying(in_1970, 75, "certificate_refused"));
+  EXPECT_FALSE(has(in_1970.out + in_1970.err, "source hub"));
   const std::vector<StubRequest> commands = application.stored();
   ASSERT_EQ(commands.size(), 1U);
   EXPECT_EQ(commands[0].body, "300\n");
   const std::string answer = fmt::format(R"({{"done":"{}"}})", commands[0].header("idempotency-key"));
   EXPECT_EQ(HttpConnection(station.port).exchange(post_request("/answer", answer)).status, 201);
-  station.sync(0);
-  station.expect_all_delivered();
-  EXPECT_EQ(station.select("clock"), "trusted\ntrusted\ntrusted\ntrusted\ntrusted\n")
-      << "the gateway has told the time";
+  station.connect_and_sync(0);
+  station.expect_true_times({});
 
   const Json listed = parse_json(at_hub("holdfast outbox list --json")).value_or(Json());
   std::string states;

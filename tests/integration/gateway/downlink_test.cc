@@ -195,7 +195,7 @@ TEST_P(OutboxCommands, DamagedFile_RaisesAnAlert_AndBlocksNothing) {
   EXPECT_EQ(truck.sync().code, 0);
   EXPECT_EQ(truck.received(), "2");
   EXPECT_TRUE(exits_saying(hub.command({"outbox", "list"}), 0, "damaged"));
-  EXPECT_TRUE(exits_saying(hub.command({"alert", "clear", "outbox_damaged"}), 0, "damaged"));
+  EXPECT_TRUE(exits_saying(hub.command({"alert", "clear", "--code", "outbox_damaged"}), 0, "damaged"));
   EXPECT_TRUE(eventually([&] { return hub.alert("code", "outbox_damaged").is_null(); }));
 }
 

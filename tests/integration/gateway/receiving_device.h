@@ -9,8 +9,8 @@ namespace holdfast {
 
 // Its application is an HTTP endpoint, and its link passes through a relay.
 struct ReceivingDevice {
-  ReceivingDevice(const CustodyScene& hub, const TestDevice& identity)
-      : hub(hub), identity(identity), link(port_of(hub.url)) {
+  ReceivingDevice(const CustodyScene& its_hub, const TestDevice& enrolled)
+      : hub(its_hub), identity(enrolled), link(port_of(hub.url)) {
     write_key_pair(box.directory() + "/device.key", identity.key);
     configure();
   }
@@ -25,7 +25,7 @@ struct ReceivingDevice {
     if (!budget.empty())
       tables += fmt::format("uplinks = ['modem']\n[[uplink]]\nname = 'modem'\nbudget = '{}'\n", budget);
     if (source)
-      tables += application.table("keep_order = true") +
+      tables += application.table("keep_order = true\nkeep_headers = ['Content-Type']") +
                 "[[source]]\nname = 'hub'\ntype = 'gateway'\ntarget = 'office'\n" + *source +
                 "\n[[route]]\nsources = ['hub']\nsubjects = ['cmd.>']\ntargets = ['plc']\n";
     ApplianceSetup setup{tables + route({">"}, {"office"}), "journal_bytes = '4MiB'"};
