@@ -22,7 +22,9 @@ Alert link_wait(const ApplianceStatus& status, const ForwarderStatus& target) {
   if (link.wait == LinkWait::gathering) wait.action = "no action is needed. `holdfast sync` sends them now";
   if (link.wait == LinkWait::clock) wait.action = "no action is needed. appliance.clock_wait limits this wait";
   if (link.wait == LinkWait::hub_clock) {
-    wait.action = "the gateway's next reply ends this wait. Without a gateway source, run `holdfast spool discard`";
+    wait.action =
+        "the gateway's next reply ends this wait. If its source was removed, add it again or run `holdfast spool "
+        "discard`";
     wait.severity = Health::waiting;
   }
   if (link.wait == LinkWait::stick)

@@ -135,7 +135,10 @@ void add_source_details(const Json& source, const Json& alerts, std::vector<std:
   for (const std::string& note :
        source_notes(source["topics"].text(), source["waiting"].text(), source["session_expiry"].text()))
     out.push_back("  " + escape_line(note));
-  if (source["ignored"].count() > 0) out.push_back("  ignored by a route: " + count_text(source["ignored"].count()));
+  if (const std::uint64_t refused = source["messages_refused"].count(); refused > 0)
+    out.push_back("  refused as too large, or because no route takes them: " + count_text(refused));
+  else if (source["ignored"].count() > 0)
+    out.push_back("  ignored by a route: " + count_text(source["ignored"].count()));
   for (const auto& [counter, what] : kSourceCounts) {
     if (const std::uint64_t count = source[counter].count(); count > 0)
       out.push_back(fmt::format("  {}: {}", what, count_text(count)));

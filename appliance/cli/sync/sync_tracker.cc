@@ -142,8 +142,9 @@ SyncTracker::Obstacle SyncTracker::obstacle_of(const Json& target, const Json& b
   if (wait == "hub_clock") {
     const Json* source = gateway_source_of(backlog);
     const bool is_lasting = source == nullptr || (*source)["state"].text() == "blocked";
-    return {is_lasting ? "failing" : "clock", "it " + link_wait_text(link) + "; check the link to the gateway",
-            is_lasting};
+    const char* action = source != nullptr ? "; check the link to the gateway"
+                                           : "; add the gateway source again, or run `holdfast spool discard`";
+    return {is_lasting ? "failing" : "clock", "it " + link_wait_text(link) + action, is_lasting};
   }
   if (wait == "no_route") return {"no_route", "it " + link_wait_text(link) + "; check the modem or the network"};
   if (target["hung"].flag()) return {"hung", "it hangs in its client library; restart holdfast if this persists"};
