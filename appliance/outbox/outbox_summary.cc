@@ -97,7 +97,7 @@ void OutboxSummary::add_to(FleetView& view) const {
 Result<std::vector<Alert>> clear_outbox_alerts(const std::string& state_dir, std::string_view code,
                                                const std::string& site) {
   const OutboxOwnerScope owner(state_dir);
-  HOLDFAST_TRY(owner.result());
+  if (!owner.result()) return owner.result().error();
   const auto files = open_outbox_directory(state_dir);
   // Other alerts can be cleared without access to the state directory.
   if (!files && !code.empty()) return files.error();

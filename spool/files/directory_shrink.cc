@@ -42,7 +42,7 @@ Result<void> exchange_with_copy(FileSystem& fs, const std::string& path, const s
     HOLDFAST_TRY((*directory)->link(name, kTemporaryLink));
     auto moved = fs.rename(path + '/' + kTemporaryLink, in_temporary_directory(name), Rename::replace);
     if (!moved && moved.error().kind != ErrorKind::io) (void)(*directory)->remove(kTemporaryLink);
-    HOLDFAST_TRY(moved);
+    if (!moved) return moved.error();
   }
   HOLDFAST_TRY(fs.sync_directory(kTemporaryDirectory));
   return fs.rename(kTemporaryDirectory, path, Rename::exchange);

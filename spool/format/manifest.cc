@@ -388,7 +388,7 @@ Result<void> save_manifest(FileSystem& fs, const Manifest& manifest, std::uint64
   auto saved = replace_copy(fs, (first_is_older ? first : second).name, bytes);
   if (saved.ok()) saved = replace_copy(fs, (first_is_older ? second : first).name, bytes);
   if (!saved.ok() && saved.error().kind == ErrorKind::full) saved = overwrite_copies(fs, bytes, saved.error());
-  HOLDFAST_TRY(saved);
+  if (!saved) return saved.error();
   generation = next;
   return {};
 }

@@ -80,7 +80,7 @@ Result<void> renew_wal(FileSystem& fs, const std::string& database) {
     HOLDFAST_TRY(unless_missing(fs.remove(copy)));
     renewed = write_unsaved_blocks(fs, wal, size);
   }
-  HOLDFAST_TRY(renewed);
+  if (!renewed) return renewed.error();
   return fs.sync_directory(parent_path(database));
 }
 

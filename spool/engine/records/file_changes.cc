@@ -64,7 +64,7 @@ Result<void> FileChanges::truncate(std::span<const IndexedPack> packs) {
   for (const Sequence directory : directories) HOLDFAST_TRY(storage_.fs.sync_directory(record_directory(directory)));
   for (const auto& [pack, file] : files) {
     const auto truncated = file->truncate(0);
-    if (!truncated && truncated.error().kind == ErrorKind::io) return truncated;
+    if (!truncated && truncated.error().kind == ErrorKind::io) return truncated.error();
     if (truncated) leaving.members.note_freed(pack->key, allocated(pack->bytes));
   }
   return {};

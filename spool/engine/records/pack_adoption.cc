@@ -226,7 +226,7 @@ Result<void> PackAdoption::record(const PackKey& pack, const GroupedNames::Pack&
   auto applied =
       catalog_.where_room_may_be(RoomFor::what_has_files, [&] { return catalog_.apply(change, durability); });
   if (!applied && applied.error().kind == ErrorKind::full && must_keep) HOLDFAST_TRY(undone(storage_.fs.remove(*kept)));
-  HOLDFAST_TRY(applied);
+  if (!applied) return applied.error();
   catalog_.lock_state()->custody.send_all_back();
   if (reading.unnamed_members > 0)
     storage_.life.notice(

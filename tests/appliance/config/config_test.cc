@@ -304,9 +304,11 @@ const BadFile kBadFiles[] = {
     {"SourceName", "name = \"local\"", "name = \"lo cal\"",
      "h.toml:8: source.name: must be 1 to 64 letters, digits, '-', '_' or '.'\n"},
     {"NoSourceType", "type = \"nats\"", "",
-     "h.toml:7: source.type: is missing; must be one of \"nats\", \"http\", \"mqtt\", \"directory\"\n"},
+     "h.toml:7: source.type: is missing; must be one of \"nats\", \"http\", \"mqtt\", \"directory\", "
+     "\"gateway\"\n"},
     {"SourceType", "type = \"nats\"", "type = \"kafka\"",
-     "h.toml:9: source.type: \"kafka\" is invalid; must be one of \"nats\", \"http\", \"mqtt\", \"directory\"\n"},
+     "h.toml:9: source.type: \"kafka\" is invalid; must be one of \"nats\", \"http\", \"mqtt\", \"directory\", "
+     "\"gateway\"\n"},
     {"NoUrl", "url = \"nats://127.0.0.1:4222\"", "", "h.toml:7: source.url: is missing; it has no default\n"},
     {"UrlScheme", "url = \"nats://127.0.0.1:4222\"", "url = \"http://127.0.0.1\"",
      "h.toml:10: source.url: has an unsupported scheme; must be like \"nats://host:4222\" or \"tls://host:4222\"\n"},

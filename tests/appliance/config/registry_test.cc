@@ -18,7 +18,7 @@ namespace {
 // Whether a page in the folder shows how to select the type.
 bool is_documented(const std::string& folder, std::string_view type) {
   std::ostringstream pages;
-  for (const auto& page : std::filesystem::directory_iterator(source_dir() + "/docs/reference/" + folder))
+  for (const auto& page : std::filesystem::directory_iterator(source_dir() + "/docs/" + folder))
     pages << std::ifstream(page.path()).rdbuf();
   return pages.str().find(fmt::format("type = \"{}\"", type)) != std::string::npos;
 }
@@ -50,7 +50,7 @@ TEST(Registry, EverySourceType_HasAUniqueNameAPageAndTests) {
   std::set<std::string_view> names;
   for (const SourceType& type : source_types()) {
     EXPECT_TRUE(names.insert(type.name).second) << type.name;
-    EXPECT_TRUE(is_documented("sources", type.name)) << type.name;
+    EXPECT_TRUE(is_documented(type.name == "gateway" ? "guides/fleet" : "reference/sources", type.name)) << type.name;
     const std::string tests =
         fmt::format("{0}/tests/appliance/sources/{1}/{1}_source_test.cc", source_dir(), type.name);
     EXPECT_TRUE(std::filesystem::exists(tests)) << tests;

@@ -131,8 +131,9 @@ TEST_F(Backlog, SyncWhoseRecordsExpire_ExitsWith75) {
   EXPECT_EQ(sync.code, 75);
   EXPECT_EQ(sync.out,
             "backlog not delivered\n  5 records expired, discarded or lost meanwhile; see `holdfast audit`\n"
-            "  warning (records_expired): records were not delivered within their route's expire_after. 5 records "
-            "are lost. Restore delivery, or raise expire_after. `holdfast alert clear` ends this alert.\n");
+            "  warning (records_expired): records were not delivered within their route's expire_after, or the "
+            "deadline that the hub set. 5 records are lost. Restore delivery, or raise expire_after. "
+            "`holdfast alert clear` ends this alert.\n");
 }
 
 }  // namespace

@@ -218,12 +218,13 @@ TEST(WeatherStation, MessagesSentDuringItsSleep_ReachTheApplicationOnlyIfStillWa
   at_hub("holdfast gateway add device.key.pub ridge-3 answer");
   ASSERT_TRUE(exits_saying(station.run({"check"}), 0, "valid"));
 
+  // The messages are sent an hour before the wake-up.
+  hub_clock.set(-std::chrono::hours(1), DeviceClock::Kernel::synchronised);
   std::istringstream readme(example.text("README.md"));
   for (std::string line; std::getline(readme, line);) {
     if (line.starts_with("    ") && has(line, "holdfast outbox")) at_hub(line);
   }
-  // The messages are sent an hour before the wake-up.
-  hub_clock.set(std::chrono::hours(1), DeviceClock::Kernel::synchronised);
+  hub_clock.synchronise();
   Program gateway;
   gateway.start({holdfast_binary(), "gateway", "--config", hub_file}, {hub_file + ".log", hub_file + ".log"},
                 hub_clock.environment());

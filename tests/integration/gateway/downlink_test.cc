@@ -3,6 +3,7 @@
 #include <unistd.h>
 
 #include <random>
+#include <regex>
 
 #include "tests/integration/gateway/receiving_device.h"
 #include "tests/integration/sync_device.h"
@@ -107,6 +108,26 @@ TEST_P(RealDownlink, Sync_SucceedsOnlyAfterTheGatewayHasAnswered) {
   EXPECT_TRUE(exits_saying(truck.sync("2s"), 75, "source hub"));
   ASSERT_EQ(truck.box.terminate(), 0);
   EXPECT_TRUE(exits_saying(truck.sync("2s"), 75, "source hub"));
+}
+
+// S1, S2 and S4 of appliance/sources/RULES.md.
+TEST_P(RealDownlink, SourceRules_HoldForABacklogThatExceedsTheSpool_AndAcrossARename) {
+  start();
+  const auto edit = [&](const std::string& from, const std::string& to) {
+    const std::string file = truck.box.config_file();
+    replace_file(file, std::regex_replace(file_text(file), std::regex(from), to));
+  };
+  edit("journal_bytes", "max_records = 3\njournal_bytes");
+  for (int number = 1; number <= 8; ++number) ASSERT_EQ(send("truck-1", "cmd.rate", std::to_string(number)).code, 0);
+  EXPECT_TRUE(exits_saying(truck.sync(), 0, "8 records to plc"));
+
+  ASSERT_EQ(send("truck-1", "cmd.rate", "9").code, 0);
+  EXPECT_EQ(truck.box.command({"status"}).code, 75);
+  EXPECT_TRUE(states().ends_with("received queued"));
+  edit("'hub'", "'owner'");
+  EXPECT_TRUE(exits_saying(truck.sync(), 0, "1 record to plc"));
+  EXPECT_EQ(truck.received(), "1 2 3 4 5 6 7 8 9");
+  EXPECT_TRUE(states().ends_with("received received"));
 }
 
 TEST_P(RealDownlink, HeldUploads_DoNotDelayMessages) {

@@ -185,6 +185,8 @@ constexpr SourceVariant kListeningSources[] = {
 
 TEST(SourceTypes, EachIsInTheContractSuite) {
   for (const SourceType& type : source_types()) {
+    // It needs a hub and routes of its own, and S1 differs. RealDownlink.SourceRules_* checks it.
+    if (type.name == "gateway") continue;
     const auto count_in = [&](const auto& variants) {
       return std::ranges::count(variants, type.name, &SourceVariant::type);
     };
