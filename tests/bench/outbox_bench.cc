@@ -93,7 +93,7 @@ std::vector<Figure> outbox_slow_link_round(const std::string& /*program*/) {
   const Appliance box(holdfast_binary(), setup);
   const Nanoseconds began = system_clock().monotonic();
   CHECK(box.command({"sync"}).code == 0 && application.distinct() == kMessages);
-  return {{"outbox_slow_link", seconds_since(began), 2 * kMessages * kHubMessageBytes / kBytesPerSecond + 30, "s"},
+  return {{"outbox_slow_link", seconds_since(began), 2.0 * kMessages * kHubMessageBytes / kBytesPerSecond + 30, "s"},
           {"outbox_slow_link_bytes", static_cast<double>(link.bytes()) / kMessages, 0, "bytes/message"}};
 }
 
@@ -102,7 +102,8 @@ std::vector<Figure> outbox_fleet_round(const std::string& /*program*/) {
   CustodyScene hub;
   std::vector<TestDevice> devices;
   std::string lines;
-  while (devices.size() < kSites) lines += devices.emplace_back(fmt::format("truck-{}", devices.size())).line();
+  while (devices.size() < kSites)
+    lines += devices.emplace_back(TestDevice{fmt::format("truck-{}", devices.size())}).line();
   hub.office.enroll(lines);
   hub.start(hub.warehouse.table());
   replace_file(hub.office.directory / "payload", std::string(kHubMessageBytes, 'x'));

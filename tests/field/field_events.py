@@ -123,7 +123,9 @@ def send_from_hub(world: World, device: Device) -> None:
     for _ in range(dice.randint(1, 3)):
         payload = dice.randbytes(dice.choice([10, 100, 30_000]))
         (gateway.directory / "payload").write_bytes(payload)
-        options = ["--expire-after", dice.choice(["2s", "2h", "30d"]), *dice.choice([[], [], ["--replace"]])]
+        options = ["--expire-after", dice.choice(["2s", "2h", "30d"])]
+        if dice.choice([False, False, True]):
+            options.append("--replace")
         queued = gateway.run("outbox", "send", device.site, "cmd.set", "payload", "--json", *options).json()
         message = queued["messages"][0]
         deadline = datetime.fromisoformat(message["expires_at"]).timestamp()
