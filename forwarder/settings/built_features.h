@@ -12,6 +12,7 @@
 namespace holdfast {
 
 constexpr bool is_built(std::string_view feature) {
+  // NOLINTNEXTLINE(readability-redundant-string-init): the macro is empty only in the full program
   for (std::string_view rest = HOLDFAST_LEFT_OUT; !rest.empty();) {
     const std::string_view name = rest.substr(0, rest.find(','));
     if (name == feature) return false;
