@@ -62,7 +62,7 @@ std::vector<Figure> discard_readings(const Scale& scale, const std::string& prog
   box.start();
   CHECK(eventually([&] { return !box.status()["reconciling"].flag(); }));
   const double before = bytes_written_to_device_of(disk.path());
-  CHECK(box.command({"spool", "discard", "subject=test.>", "--yes"}).code == 0);
+  CHECK(box.command({"spool", "discard", "subject=test.>", "--reason", "benchmark"}).code == 0);
   CHECK(box.status()["accounting"]["discarded"].count() == kDiscarded && box.terminate() == 0);
   const double bytes = bytes_written_to_device_of(disk.path()) - before;
   return {{one_in == 1 ? "discard_wear" : fmt::format("discard_wear_one_in_{}", one_in), bytes / kDiscarded,
