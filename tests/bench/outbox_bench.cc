@@ -68,6 +68,7 @@ std::vector<Figure> outbox_slow_link_round(const std::string& /*program*/) {
   constexpr int kMessages = 1000;
   constexpr double kBytesPerSecond = 8000;
   const NetworkNamespace at_device, at_hub;
+  at_hub.ip(fmt::format("address add {}/32 dev lo", kHubAddress));
   const NetworkLink link(at_device, at_hub, 1, {"sat0", LinkMedium::modem, {kBytesPerSecond, 300ms}});
   const Office office;
   const TestDevice identity{"truck-1"};
