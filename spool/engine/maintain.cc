@@ -184,6 +184,12 @@ Result<void> Spool::close(Nanoseconds deadline) {
   while (!full && parts.storage.clock.monotonic() < deadline && !parts.storage.journal->in_use().empty())
     HOLDFAST_TRY(step(upkeep->flusher.retire_oldest()));
   if (!parts.storage.journal->in_use().empty()) HOLDFAST_TRY(step(write_done_frames(parts.storage, parts.catalog)));
+  // Settlements that found no space there are kept only if their records' segments are retired (R253).
+  for (std::size_t left = parts.catalog.lock_state()->unsettled_segments; left > 0; --left) {
+    const auto retired = upkeep->flusher.retire_oldest();
+    HOLDFAST_TRY(step(retired));
+    if (!retired || parts.storage.clock.monotonic() >= deadline) break;
+  }
   HOLDFAST_TRY(step(apply_settled(parts.catalog, upkeep->changes.leaving)));
   for (bool more = true; more && parts.storage.clock.monotonic() < deadline;) {
     const auto went = upkeep->changes.unlink_some();

@@ -547,7 +547,7 @@ Result<void> write_done_frames(Storage& storage, Catalog& catalog) {
   }
   // Without room there is no frame: a cut then costs a duplicate, and the settling goes on.
   if (!storage.journal->fits(size)) {
-    catalog.lock_state()->lacked_journal_space = true;
+    catalog.lock_state()->unsettled_segments = storage.journal->in_use().size();
     return {};
   }
   HOLDFAST_TRY(storage.journal->append(done, frames, 0));

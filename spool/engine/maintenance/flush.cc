@@ -323,13 +323,13 @@ Result<void> Flusher::retire_oldest() {
   }
   const auto in_memory = [&](const StateLock& state) {
     recovered_damage_ = {};
-    state->lacked_journal_space = false;
+    if (state->unsettled_segments > 0) --state->unsettled_segments;
     state->custody.drop_oldest_segment(delivered);
     storage_.journal->retire_oldest();
   };
   auto retired = catalog_.apply(change, Durability::durable, in_memory);
   const bool lacks_space = !retired && retired.error().kind == ErrorKind::full;
-  if (!lacks_space || !catalog_.lock_state()->lacked_journal_space) return retired;
+  if (!lacks_space || catalog_.lock_state()->unsettled_segments == 0) return retired;
   // Otherwise each run would deliver the journal's records again. Forgetting them risks fewer duplicates (R253).
   change.remember.clear();
   return catalog_.apply(change, Durability::durable, in_memory);

@@ -45,7 +45,7 @@ struct MemoryState {
   std::function<void()> wake;
   bool rebuilt_without_inventory = false;  // so missing files may have gone unnoticed (R246)
   std::uint64_t reroute_disk_bytes = 0, inventory_disk_bytes = 0;
-  bool lacked_journal_space = false;  // for settlements, since a segment was last retired
+  std::size_t unsettled_segments = 0;  // how many of the oldest were in use when settlements found no journal space
   Memo memo;
 };
 

@@ -81,6 +81,22 @@ TEST(TakenDisk, ManyShortRuns_SettleTheJournal) {
   expect_settled(world, 22'000);
 }
 
+TEST(TakenDisk, StopRightAfterTheLastDelivery_SettlesTheJournal) {
+  PackWorld world;
+  world.streamless = true;
+  world.options.journal_bytes = std::uint64_t{64} << 20;
+  world.options.linger = 1h;
+  ASSERT_TRUE(world.open() && world.pass(2s) && world.maintain(4));
+  for (std::uint64_t first = 1; first < 22'000; first += 2000) ASSERT_TRUE(world.put(first, 2000));
+  take_every_block(world);
+  ASSERT_EQ(world.deliver(world.hub, 21'900), 21'900);
+  // Each of these runs takes a segment for its settlement, until none is free.
+  for (int run = 0; run < 6; ++run) ASSERT_TRUE(world.restart() && world.deliver(world.hub, 1) == 1);
+  ASSERT_TRUE(world.restart() && world.deliver(world.hub, 100) > 0 && world.restart()) << world.last_error;
+  EXPECT_EQ(world.spool->status().in_custody, 0U);
+  expect_settled(world, 22'000);
+}
+
 TEST(TakenDisk, FaultAtEveryStepOfAStartAndADrain_LosesNothing) {
   PackWorld stopped;
   ASSERT_TRUE(stopped.open() && stopped.put(1, 6) && stopped.pass(2s) && stopped.put(7, 2));
