@@ -1,6 +1,7 @@
 // A disk on which the spool can never allocate another block, and directories that give their space back.
 #include <gtest/gtest.h>
 
+#include "spool/format/manifest.h"
 #include "spool/fs/path.h"
 #include "tests/spool/engine/pack_world.h"
 
