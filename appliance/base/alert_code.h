@@ -266,8 +266,7 @@ inline constexpr auto kAlertTypes = std::to_array<AlertType>({
      DataEffect::loss},
     {AlertGroup::gateway, "outbox_undelivered", "",
      "Warning: messages for devices are `refused`, `expired` or `unconfirmed`. See `outbox list`. This loss alert "
-     "stays "
-     "until it is cleared, or those messages are no longer listed.",
+     "stays until it is cleared, or those messages are no longer listed.",
      DataEffect::loss},
     {AlertGroup::gateway, "records_dropped", "",
      "Warning: an optional target will never get some records. This loss alert lasts for 10 minutes.", DataEffect::loss,
