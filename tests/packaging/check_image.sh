@@ -5,8 +5,10 @@
 set -euo pipefail
 # shellcheck source=tests/packaging/scenario.sh
 . "$(dirname "$0")/scenario.sh"
+# shellcheck source=tests/packaging/code_blocks.sh
+. "$sources/tests/packaging/code_blocks.sh"
 
-block() { sed -n "/^\`\`\`$1\$/,/^\`\`\`\$/{/^\`/!p}" "$sources/docs/guides/fleet/cloning.md"; }
+block() { blocks_of_kind "$1" "$sources/docs/guides/fleet/cloning.md"; }
 sudo() { [ "$1" = systemctl ] || "$@"; }
 on() { HOLDFAST_CONFIG=$1/holdfast.toml "${@:2}"; }
 first_boot() { on "$1" holdfast image first-boot --user "$(id -un)"; }

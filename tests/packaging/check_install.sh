@@ -6,12 +6,6 @@ set -euo pipefail
 # shellcheck source=tests/packaging/private_machine.sh
 . "$(dirname "$0")/private_machine.sh"
 
-# expect CODE TEXT COMMAND...
-expect() {
-  local code=0 output
-  output=$("${@:3}" 2>&1 </dev/null) || code=$?
-  [[ $code -eq $1 && $output == *"$2"* ]] || fail "${*:3}: expected $1 and '$2', got $code and: $output"
-}
 snapshot() {
   find /etc/holdfast /var/lib /srv /home -printf '%p %u:%g %m\n' -type f -exec cksum {} + | sort
 }
@@ -22,14 +16,6 @@ refused() {
   expect "$1" "$2" sudo "${@:4}" holdfast install "$3"
   diff <(echo "$before") <(snapshot) || fail "a refused installation changed something"
 }
-# start_trial ARGUMENT...
-start_trial() {
-  : >/run/test/trial.log
-  setpriv --reuid nobody --regid nogroup --clear-groups holdfast "$@" >>/run/test/trial.log 2>&1 &
-  trial=$!
-  eventually grep -q ' ready site=\|gateway starting' /run/test/trial.log || fail "the trial did not start"
-}
-stop_trial() { kill $trial && wait $trial; }
 has_access() { [ "$(stat -c '%U:%G %a' "$1")" = "$2" ] || fail "$1 is not $2: $(ls -ld "$1")"; }
 link_counts() { (cd "$1" && find . -type f -printf '%p %n\n' | sort); }
 delivered() { [ "$(find /srv/holdfast/out -type f -not -name '.*' -exec awk 1 {} + | sort -n)" = "$1" ]; }

@@ -1,11 +1,13 @@
 #!/usr/bin/env bash
 # Stands in for systemctl in private_machine.sh. It runs a packaged unit's command as its user, with its directories and
 # its credential, and without the home and temporary directories.
-#     systemctl enable --now UNIT | systemctl stop UNIT
+#     systemctl enable --now UNIT | systemctl stop UNIT | systemctl start ONESHOT_UNIT
+# A timer is enabled, but never fires.
 set -euo pipefail
 # shellcheck source=tests/support/eventually.sh
 . /run/test/eventually.sh
-unit=${*: -1}
+name=${*: -1}
+unit=${name%.service}
 log=/run/test/$unit.log
 pid_file=/run/test/$unit.pid
 
@@ -13,13 +15,26 @@ setting() { sed -n "s/^$1=//p" "/run/test/$unit.service"; }
 has_ended() { ! grep -qs '^State:.[^Z]' "/proc/$(cat "$pid_file")/status"; }
 is_ready() { grep -q ' ready site=\|gateway starting' "$log"; }
 is_ready_or_has_ended() { is_ready || has_ended; }
+# run_commands SETTING: as root, until one fails.
+run_commands() {
+  { setting Environment | sed 's/^/export /' && setting "$1" | sed 's,^/usr/bin/holdfast,holdfast,; s/\$\$/$/g'; } |
+    (cd / && sh -e) >>"/run/test/$(setting SyslogIdentifier).log" 2>&1
+}
 
 case "$*" in
-  "stop $unit")
+  "stop $name")
     kill "$(cat "$pid_file")"
     eventually has_ended
     exit ;;
-  "enable --now $unit") ;;
+  "start $name")
+    [ "$(setting Type)" = oneshot ]
+    result=success
+    run_commands ExecStart || result=exit-code
+    SERVICE_RESULT=$result run_commands ExecStopPost
+    [ $result = success ]
+    exit ;;
+  "enable --now "*.timer) exec /usr/bin/systemctl --root=/ enable "$name" ;;
+  "enable --now $name") ;;
   *) exit 1 ;;
 esac
 

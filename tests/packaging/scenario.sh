@@ -3,6 +3,8 @@
 sources=$(realpath "$(dirname "${BASH_SOURCE[0]}")/../..")
 # shellcheck source=tests/support/eventually.sh
 . "$sources/tests/support/eventually.sh"
+# shellcheck source=tests/packaging/expect.sh
+. "$sources/tests/packaging/expect.sh"
 program=$(realpath "$1")
 scratch=$(mktemp -d /var/tmp/holdfast-packaging.XXXXXX)
 service=
@@ -12,13 +14,6 @@ export no_proxy='*'
 
 holdfast() { "$program" "$@"; }
 fail() { echo "FAIL: $*"; exit 1; }
-
-# expect CODE TEXT COMMAND...: the command exits with CODE and prints TEXT.
-expect() {
-  local code=0 output
-  output=$("${@:3}" 2>&1 </dev/null) || code=$?
-  [[ "$code" -eq "$1" && "$output" == *"$2"* ]] || fail "${*:3}: expected $1 and '$2', got $code and: $output"
-}
 
 # start COMMAND...: a command that becomes `holdfast run`, until it is ready.
 start() {
