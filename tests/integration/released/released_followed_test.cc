@@ -18,8 +18,8 @@ namespace {
 namespace fs = std::filesystem;
 using namespace std::string_view_literals;
 
-// Of a position of 0.4.0: the checksum, magic, id and key; and the flags and three times.
-constexpr std::size_t kBytesBeforeTexts = 36, kBytesBeforeInode = 25;
+// Of a position: the checksum, magic, id and key; and the three times between its flags and its inode.
+constexpr std::size_t kBytesBeforeTexts = 36, kBytesOfTimes = 24;
 
 class ReleasedFollowed : public ReleasedFixture {
  protected:
@@ -44,6 +44,7 @@ class ReleasedFollowed : public ReleasedFixture {
   // This does not use holdfast's codec, which need not write the format of that release.
   void record_current_inodes() const {
     for (const auto& entry : fs::directory_iterator(box.state() + "/source-gauge+positions.state")) {
+      if (entry.path().extension() != ".position") continue;
       std::string position = file_text(entry.path());
       ByteReader in(as_bytes(position));
       in.raw(kBytesBeforeTexts);
@@ -53,7 +54,11 @@ class ReleasedFollowed : public ReleasedFixture {
       struct stat info{};
       if (::stat(file.c_str(), &info) != 0) continue;
       Bytes bytes(position.begin(), position.end());
-      store_le(&bytes.at(bytes.size() - in.remaining() + kBytesBeforeInode), std::uint64_t{info.st_ino});
+      const bool is_first_version = GetParam() == kRelease040;
+      in.raw((is_first_version ? sizeof(std::uint8_t) : sizeof(std::uint32_t)) + kBytesOfTimes);
+      store_le(&bytes.at(bytes.size() - in.remaining()), std::uint64_t{info.st_ino});
+      // The inode's time of creation becomes unknown.
+      if (!is_first_version) store_le(&bytes.at(bytes.size() - sizeof(std::uint64_t)), std::uint64_t{0});
       store_le(bytes.data(), crc32c(ByteView(bytes).subspan(sizeof(std::uint32_t))));
       std::ofstream(entry.path()) << as_text(bytes);
     }
@@ -173,7 +178,7 @@ TEST_P(ReleasedFollowed, RowsReadAgainAfterTheKill_KeepTheirSubject) {
   expect_no_loss(26);
 }
 
-INSTANTIATE_TEST_SUITE_P(Releases, ReleasedFollowed, testing::Values(kRelease040));
+INSTANTIATE_TEST_SUITE_P(Releases, ReleasedFollowed, testing::Values(kRelease040, "0.5.0"));
 
 }  // namespace
 }  // namespace holdfast

@@ -147,7 +147,9 @@ TEST_P(ReleasedHalfDelivered, IndexLostAfterTheFirstRun_BringsBackNoRemovedRecor
   deliver_backlog();
   Backlog rest = stopped_backlog();
   rest.api = live_except(81, 141, {90, 100, 140});
-  rest.picky = rest.named = live_except(32, 141, {64, 65, 100, 140});
+  rest.picky = live_except(32, 141, {64, 65, 100, 140});
+  // A pack that needs no conversion keeps its delivered members, and a rebuild repeats them (R243).
+  if (GetParam() == kRelease040) rest.named = rest.picky;
   rest.picky.erase("req:test:in::/live:110");
   expect_drained_after_rebuild(rest);
 }
@@ -169,7 +171,7 @@ TEST_P(ReleasedHalfDelivered, RepeatedRequests_AreRecognisedInEveryState) {
   expect_drained(killed_backlog());
 }
 
-INSTANTIATE_TEST_SUITE_P(Releases, ReleasedHalfDelivered, testing::Values(kRelease040));
+INSTANTIATE_TEST_SUITE_P(Releases, ReleasedHalfDelivered, testing::Values(kRelease040, "0.5.0"));
 
 }  // namespace
 }  // namespace holdfast
