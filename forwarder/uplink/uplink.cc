@@ -226,22 +226,23 @@ std::optional<Nanoseconds> Uplink::admit(const std::string& target, RecordCost c
   return Nanoseconds(0);
 }
 
-Uplink::Waste& Uplink::waste() {
-  if (const std::int64_t start = account_.record().period_start; start != waste_.period_start) waste_ = {start};
-  return waste_;
+Uplink::RetryCosts& Uplink::retry_costs() {
+  const std::int64_t start = account_.record().period_start;
+  if (start != retry_costs_.period_start) retry_costs_ = {start};
+  return retry_costs_;
 }
 
 std::optional<RetryShare> Uplink::retry_share() {
   if (!config_.budget) return std::nullopt;
   const auto bytes = static_cast<std::int64_t>(config_.budget->bytes / kRetryShareDivisor);
   const std::lock_guard lock(mutex_);
-  return RetryShare{bytes, waste().of_retry_share, waste().period_start};
+  return RetryShare{bytes, retry_costs().bytes, retry_costs().period_start};
 }
 
 void Uplink::note_waste(std::int64_t bytes, std::int64_t of_retry_share) {
   const std::lock_guard lock(mutex_);
-  waste().bytes += bytes;
-  waste().of_retry_share = std::max<std::int64_t>(waste().of_retry_share + of_retry_share, 0);
+  account_.add_waste(bytes);
+  retry_costs().bytes = std::max<std::int64_t>(retry_costs().bytes + of_retry_share, 0);
 }
 
 bool Uplink::may_request_time() {
@@ -379,7 +380,7 @@ UplinkStatus Uplink::status(std::int64_t backlog) {
                                  budget->bytes - at_least_zero(ordinary_share(*budget)),
                                  budget->period,
                                  account_.renews_in(),
-                                 std::min(spent, at_least_zero(waste().bytes))};
+                                 std::min(spent, at_least_zero(record.wasted))};
   }
   if (now.reason == UplinkReason::operator_opened && record.opened_up_to)
     status.opened_bytes_left = at_least_zero(*record.opened_up_to - record.total);

@@ -103,11 +103,11 @@ class Uplink {
     std::optional<Limits> limits;
   };
 
-  struct Waste {  // in the period that began at this total
-    std::int64_t period_start = 0, bytes = 0, of_retry_share = 0;
+  struct RetryCosts {  // of this run, in the period that began at this total
+    std::int64_t period_start = 0, bytes = 0;
   };
 
-  Waste& waste();
+  RetryCosts& retry_costs();
   Nanoseconds refresh(bool at_once = false);
   bool counts_interface() const;
   std::optional<Limits> budget_limits() const;
@@ -133,7 +133,7 @@ class Uplink {
   SchedulePhase phase_;
   bool link_up_ = true;
   std::int64_t prepaid_ = 0;  // admitted, and not measured yet
-  Waste waste_;
+  RetryCosts retry_costs_;
   int flights_ = 0;
   bool ordinary_in_flight_ = false;  // one was admitted since the uplink last had no flight
   bool traffic_is_urgent_ = false;   // what is measured now is charged to the allowance of urgent records too

@@ -74,6 +74,7 @@ void UplinkAccount::restore(UplinkRecord saved) {
   }
   // The first reservation must reach the file, which may describe another boot or counter.
   saved.reserved = saved_total_ = saved.total;
+  saved_waste_ = saved.wasted;
   record_ = std::move(saved);
 }
 
@@ -102,6 +103,7 @@ void UplinkAccount::advance() {
     if (!time_request_ && record_.renewal.advance(length, wall_, record_.running_time)) {
       record_.period_start = record_.total - std::min(std::exchange(record_.time_debt, 0), largest_time_debt());
       record_.time_pause = Nanoseconds(0);
+      record_.wasted = 0;
       load_error_.clear();
       changed = true;
     }
@@ -121,8 +123,8 @@ void UplinkAccount::advance() {
   // Other programs and idle connections spend without a reservation.
   const bool overdrawn = config_.budget && record_.total > std::max(record_.reserved, saved_total_ + step());
   const bool timed = config_.budget || !config_.hours.always_open();
-  const Nanoseconds interval =
-      overdrawn || !save_error_.empty() ? kFirstSave : std::clamp(saved_at_ - started_, kFirstSave, kSaveEvery);
+  const bool is_due_soon = overdrawn || record_.wasted != saved_waste_ || !save_error_.empty();
+  const Nanoseconds interval = is_due_soon ? kFirstSave : std::clamp(saved_at_ - started_, kFirstSave, kSaveEvery);
   if (changed || ((timed || !save_error_.empty()) && now - saved_at_ >= interval)) (void)save();
 }
 
@@ -154,8 +156,8 @@ void UplinkAccount::reserve(std::int64_t bytes) {
 }
 
 void UplinkAccount::release() {
-  if (record_.reserved <= record_.total && record_.total == saved_total_ && !reserved_allowance_ &&
-      record_.monotonic - saved_at_ < kFirstSave)
+  if (record_.reserved <= record_.total && record_.total == saved_total_ && record_.wasted == saved_waste_ &&
+      !reserved_allowance_ && record_.monotonic - saved_at_ < kFirstSave)
     return;
   record_.reserved = record_.total;
   reserved_allowance_.reset();
@@ -206,7 +208,7 @@ Result<void> UplinkAccount::set_closed() {
 
 Result<void> UplinkAccount::set_spent(std::int64_t bytes) {
   record_.period_start = record_.total - bytes;
-  record_.time_debt = 0;
+  record_.time_debt = record_.wasted = 0;
   record_.time_pause = Nanoseconds(0);
   load_error_.clear();
   return save();
@@ -219,6 +221,7 @@ Result<void> UplinkAccount::save() {
   if (time_request_) charge_time_request(saved, time_request_->estimate);
   saved_at_ = record_.monotonic;
   saved_total_ = record_.total;
+  saved_waste_ = record_.wasted;
   const Result<void> result = store_.save(saved);
   save_error_.clear();
   if (result) return {};

@@ -58,6 +58,9 @@ class UplinkAccount {
   void read_interface(bool charge);
   // For traffic that is not charged through the interface's counter.
   void add(std::int64_t bytes) { record_.total += bytes; }
+  // Failed attempts have cost so much of the total. A negative amount corrects an estimate. It is saved by release(),
+  // or within half a minute.
+  void add_waste(std::int64_t bytes) { record_.wasted += bytes; }
   // A negative amount is a refund.
   void use_allowance(std::int64_t bytes, bool urgent);
   // Makes sure that the file covers so many bytes beyond the total.
@@ -96,7 +99,7 @@ class UplinkAccount {
   std::optional<std::int64_t> reserved_urgent_;     // likewise, for `urgent_spent`
   std::optional<TimeRequest> time_request_;         // in progress
   Nanoseconds started_{0}, saved_at_{0};            // monotonic
-  std::int64_t saved_total_ = 0;
+  std::int64_t saved_total_ = 0, saved_waste_ = 0;
   std::string load_error_, save_error_;
 };
 

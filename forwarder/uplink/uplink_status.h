@@ -31,7 +31,7 @@ struct BudgetStatus {
   std::uint64_t reserve = 0;  // the part of `bytes` that is kept for urgent records
   BudgetPeriod period;
   Nanoseconds renews_in{0};  // of running time, if the clock is not trusted
-  std::uint64_t wasted = 0;  // the part of `spent` that failed attempts have cost since holdfast started
+  std::uint64_t wasted = 0;  // the part of `spent` that failed attempts have cost
 };
 
 struct UplinkStatus {

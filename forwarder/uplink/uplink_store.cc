@@ -28,7 +28,7 @@ void visit_fields(Record& record, Visit&& visit) {
   each(record.opened_until, record.opened_up_to);
   // Earlier releases ignore these, and write zeros in their place.
   each(record.had_budget, record.interface, record.position, record.removed, record.urgent_spent);
-  each(record.time_debt, record.time_pause);
+  each(record.time_debt, record.time_pause, record.wasted);
 }
 
 // Every number takes 64 bits. Text and lists begin with their size, and an optional value with a flag.

@@ -28,6 +28,7 @@ struct UplinkRecord {
   Nanoseconds next_allowance{0};
   std::int64_t time_debt = 0;  // what requests for the time have added to `total` since the budget last renewed
   Nanoseconds time_pause{0};   // uptime that must pass before the next such request
+  std::int64_t wasted = 0;     // what failed attempts have cost since the budget last renewed
   bool closed = false;         // by the operator
   bool had_budget = false;
   // These identify the uplink when it is renamed (uplink_renames.h).

@@ -391,6 +391,33 @@ TEST_F(UplinkTest, FullDisk_StillSavesSpending) {
   EXPECT_EQ(uplink->status().state_error, "");
 }
 
+TEST_F(UplinkTest, CostOfFailedAttempts_SurvivesKills_UntilTheBudgetRenews) {
+  const auto wasted = [&] { return uplink->status().budget.value_or(BudgetStatus{}).wasted; };
+  with_budget({BudgetPeriod::Unit::day});
+  start();
+  ASSERT_TRUE(send(false, 200'000));
+  uplink->disconnected();
+  uplink->note_waste(50'000, 0);
+  uplink->disconnected();
+  cut_power_and_boot();
+  EXPECT_EQ(wasted(), 50'000U);
+
+  // In a long run, regular saves are rare. The target stays connected.
+  for (int step = 0; step < 20; ++step, clock.advance(10min)) ASSERT_EQ(wasted(), 50'000U);
+  uplink->note_waste(20'000, 0);
+  clock.advance(30s);
+  EXPECT_EQ(wasted(), 70'000U);
+  kill();
+  start();
+  EXPECT_EQ(wasted(), 70'000U);
+
+  clock.advance(kDay);
+  ASSERT_TRUE(send(false, 200'000));
+  EXPECT_EQ(wasted(), 0U);
+  cut_power_and_boot();
+  EXPECT_EQ(wasted(), 0U);
+}
+
 TEST_F(UplinkTest, DamagedState_IsReportedUntilTheSpendingIsSet) {
   with_budget();
   files.plant("uplink-satellite.state", as_bytes("damaged"));
