@@ -36,7 +36,7 @@ h1 path{fill:none;stroke:var(--tint);stroke-width:2.4;stroke-linecap:round;strok
 #summary li+li{margin-top:.75rem;padding-top:.75rem;border-top:1px solid #8884}
 .action{margin-top:.35rem}
 .action b{color:var(--tone)}
-.safety{margin-top:.75rem;font-weight:600}
+.safety{margin-bottom:.75rem;font-weight:600}
 dl{display:grid;grid-template-columns:1fr 1fr;gap:1rem}
 dd b{display:block;font-size:1.4rem;line-height:1.3;font-weight:650}
 .bar{height:.4rem;margin:.2rem 0 .3rem;border-radius:1rem;background:var(--rule);overflow:hidden}

@@ -1,6 +1,7 @@
 #include "appliance/web/status_page.h"
 
 #include <fmt/format.h>
+#include <fmt/ranges.h>
 
 #include <algorithm>
 #include <array>
@@ -69,15 +70,21 @@ std::string safety_text(const PageInput& page) {
   for (const Alert& issue : page.report.issues) worst = std::max(worst, issue.code.type().effect);
   const ApplianceStatus& status = page.status;
   std::string text = page.report.not_ready.empty() ? "" : "New messages may not be accepted. ";
-  if (worst == DataEffect::loss) return text + "Some records were dropped or may be lost";
-  if (worst == DataEffect::risk) return text + "Records are at risk";
   const std::uint64_t queued = status.spool.in_custody;
+  if (worst != DataEffect::none) {
+    text += worst == DataEffect::loss ? "Some records were dropped or may be lost" : "Records are at risk";
+    return queued == 0 ? text : fmt::format("{}. The backlog is {}", text, counted(queued, "record"));
+  }
   if (queued == 0) return text + (status.spool.quarantined == 0 ? "No records are waiting" : "The records are safe");
   text += fmt::format("{} {} safe on this {}", counted(queued, "queued record"), queued == 1 ? "is" : "are",
                       page_role(page));
-  if (status.expires && status.evicts) return text + ", unless expire_after passes or the spool fills";
-  if (status.expires) return text + ", unless expire_after passes";
-  return status.evicts ? text + ", unless the spool fills" : text;
+  std::vector<std::string_view> exceptions;
+  if (status.expires) exceptions.emplace_back("expire_after passes");
+  if (status.evicts) exceptions.emplace_back("the spool fills");
+  if (std::ranges::any_of(status.spool.targets,
+                          [](const auto& one) { return one.optional && one.waiting_records > 0; }))
+    exceptions.emplace_back("an optional target reaches its backlog limit");
+  return exceptions.empty() ? text : fmt::format("{}, unless {}", text, fmt::join(exceptions, " or "));
 }
 
 Html summary_section(const PageInput& page) {
@@ -91,11 +98,9 @@ Html summary_section(const PageInput& page) {
   } else if (page.status.is_gateway) {
     entries.push_back(html_sentence("commands for this gateway need `--config` with its file"));
   }
-  const Html safety = page.report.issues.empty()
-                          ? Html()
-                          : Html::markup("<p class=\"safety\">{}</p>", {html_sentence(safety_text(page))});
+  const Html safety = page.report.issues.empty() ? Html() : safety_line(safety_text(page));
   return summary_card(page.report.health, page_headline(page.report),
-                      Html::markup("{}{}", {bounded_list(entries), safety}));
+                      Html::markup("{}{}", {safety, bounded_list(entries)}));
 }
 
 // `unseen`: it has happened, but holdfast does not know when, as with a delivery by stick.

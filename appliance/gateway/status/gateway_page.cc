@@ -44,7 +44,11 @@ Html gateway_summary(const GatewayStatus& status) {
   const char* headline = health != Health::waiting ? "Needs attention"
                          : only_targets            ? "Waiting for a target"
                                                    : "Waiting";
-  return summary_card(health, status.is_ready() ? headline : "Not receiving", bounded_list(entries, kGatewayListBytes));
+  const bool is_safe =
+      std::ranges::all_of(alerts, [](const Alert& one) { return one.code.type().effect == DataEffect::none; });
+  const Html safety = is_safe && !alerts.empty() ? safety_line(alerts.front().safety) : Html();
+  return summary_card(health, status.is_ready() ? headline : "Not receiving",
+                      Html::markup("{}{}", {safety, bounded_list(entries, kGatewayListBytes)}));
 }
 
 Html gateway_figures(const GatewayStatus& status, const GatewayDetails& details) {

@@ -8,6 +8,7 @@
 #include <mutex>
 #include <regex>
 #include <set>
+#include <tuple>
 
 #include "appliance/cli/client/report.h"
 #include "appliance/config/config_file.h"
@@ -415,16 +416,22 @@ TEST(Health, ProducerThatAFullQuarantineTurnedAway_IsAWarning) {
 
 TEST(Page, SaysWhetherTheRecordsAreSafe) {
   ApplianceStatus status = failing("credentials_refused");
-  EXPECT_TRUE(has(page_of(status), "</h1><ul><li><p>Target hub: authentication failed"));
-  EXPECT_TRUE(has(page_of(status), "1,234,567 queued records are safe on this device."));
+  const std::string page = page_of(status);
+  EXPECT_TRUE(has(page,
+                  "</h1><p class=\"safety\">1,234,567 queued records are safe on this device.</p>"
+                  "<ul><li><p>Target hub: authentication failed"));
+  EXPECT_EQ(page.find(" safe "), page.rfind(" safe ")) << "it says so once";
   ApplianceStatus hub = status;
   hub.is_gateway = true;
   EXPECT_TRUE(has(page_of(hub), "safe on this gateway."));
   EXPECT_TRUE(has(page_of(hub), "Commands for this gateway need"));
   status.expires = true;
   EXPECT_TRUE(has(page_of(status), "safe on this device, unless expire_after passes."));
+  status.spool.targets[0].optional = true;
+  EXPECT_TRUE(has(page_of(status), "unless expire_after passes or an optional target reaches its backlog limit."));
+  status.spool.targets[0].optional = false;
   status.spool.unsafe_file_system = true;
-  EXPECT_TRUE(has(page_of(status), "Records are at risk."));
+  EXPECT_TRUE(has(page_of(status), "Records are at risk. The backlog is 1,234,567 records."));
   status.spool.targets[0].duplicates_unexpected = 1;
   EXPECT_TRUE(has(page_of(status), "Some records were dropped or may be lost."));
   EXPECT_FALSE(has(page_of(status), " safe on"));
@@ -700,16 +707,18 @@ TEST(Page, LeadsWithOneState_AndShowsTheFigures) {
 }
 
 TEST(Page, WaitForAnUplink_LeadsThePage_AndIsNoAlert) {
-  for (const auto& [wait, headline] :
-       {std::pair(LinkWait::closed, "All is well</h1><ul><li><p>Target hub waits for uplink satellite to open"),
-        std::pair(LinkWait::no_route, "Waiting for hub</h1><ul><li><p>Target hub waits for a route"),
-        std::pair(LinkWait::budget, "All is well</h1><ul><li><p>Target hub waits for more budget"),
-        std::pair(LinkWait::gathering, "All is well</h1><ul><li><p>Target hub gathers records")}) {
+  for (const auto& [wait, headline, first_entry] :
+       {std::tuple(LinkWait::closed, "All is well</h1>",
+                   "</p><ul><li><p>Target hub waits for uplink satellite to open"),
+        std::tuple(LinkWait::no_route, "Waiting for hub</h1>", "</p><ul><li><p>Target hub waits for a route"),
+        std::tuple(LinkWait::budget, "All is well</h1>", "</p><ul><li><p>Target hub waits for more budget"),
+        std::tuple(LinkWait::gathering, "All is well</h1>", "</p><ul><li><p>Target hub gathers records")}) {
     const ApplianceStatus status = waiting_for_uplink(wait);
     const std::string page = std::regex_replace(page_of(status), std::regex("\u00a0"), " ");
     const std::string metrics = metrics_of(status);
-    for (const char* part : {headline, "Closed for 2 h 0 min: outside its hours", "120 MB spent of 300 MB a month",
-                             "180 MB left", "renews after 2 d", "delivered in about 3 h"})
+    for (const char* part :
+         {headline, first_entry, "Closed for 2 h 0 min: outside its hours", "120 MB spent of 300 MB a month",
+          "180 MB left", "renews after 2 d", "delivered in about 3 h"})
       EXPECT_TRUE(has(page, part)) << part;
     EXPECT_FALSE(has(metrics, "holdfast_alert"));
     const std::vector<std::pair<std::string, double>> expected{

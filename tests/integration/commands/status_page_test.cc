@@ -36,6 +36,10 @@ onload = () => {
       injected: page.querySelectorAll('script, img').length + page.querySelectorAll('h1').length - 1,
       requests: frame.contentWindow.performance.getEntriesByType('resource').length,
       action_visible: box('.action').top < frame.height,
+      backlog: [...page.querySelectorAll('.safety, #figures dl > div')]
+        .filter(one => /queued record|^Backlog/.test(one.innerText))
+        .filter(one => one.getBoundingClientRect().bottom <= frame.height)
+        .map(one => one.innerText).join(' '),
       chart_share: box('.chart svg').width / width,
       columns: box('#sources').top === box('#targets').top ? 2 : 1,
     };
@@ -143,6 +147,7 @@ TEST_F(StatusPage, InEachState_FitsAPhoneAndADesktop_AndShowsNoMessageContent) {
     EXPECT_EQ(seen["injected"].number(), 0);
     EXPECT_EQ(seen["requests"].number(), 0);
     EXPECT_TRUE(seen["action_visible"].flag());
+    EXPECT_TRUE(has(seen["backlog"].text(), index < 2 ? "0" : "25")) << "the first screen shows the backlog";
     EXPECT_GT(seen["chart_share"].number(), 0.6);
     EXPECT_EQ(seen["columns"].count(), 1 + index % 2);
   }
