@@ -37,7 +37,11 @@ Result<std::vector<Outcome>> send_carried_message(ControlClient& gateway, ByteVi
   if (!response && has_code(response.error(), kUnknownCommand))
     return Error{ErrorKind::unavailable, "the gateway was started without [spool]; restart it, and unload again"};
   if (!response) return response.error();
-  auto decoded = decode_receipt(from_base64((*response)["outcomes"].text()).value_or(Bytes()));
+  return carried_outcomes(*response, records);
+}
+
+Result<std::vector<Outcome>> carried_outcomes(const Json& response, std::size_t records) {
+  auto decoded = decode_receipt(from_base64(response["outcomes"].text()).value_or(Bytes()));
   auto* receipt = std::get_if<Receipt>(&decoded);
   if (receipt == nullptr || receipt->outcomes.size() != records)
     return Error{ErrorKind::unavailable, "invalid response from the gateway; restart it, and unload again"};
@@ -45,7 +49,7 @@ Result<std::vector<Outcome>> send_carried_message(ControlClient& gateway, ByteVi
 }
 
 Result<Json> CarriedMessages::receive(const Json& request) {
-  const auto message = assemble(request);
+  const auto message = uploads_.assemble(request);
   if (!message) return message.error();
   if (!request["last"].flag()) return Json(Json::Fields());
   auto bundle = open(*message);
@@ -63,7 +67,7 @@ Result<Json> CarriedMessages::receive(const Json& request) {
   return Json(Json::Fields{{"outcomes", to_base64(encode_receipt({(*bundle)->digest, std::nullopt, outcomes.get()}))}});
 }
 
-Result<Bytes> CarriedMessages::assemble(const Json& request) {
+Result<Bytes> CarriedUploads::assemble(const Json& request) {
   const std::optional<Bytes> piece = from_base64(request["data"].text());
   Upload upload{request["upload"].text(), {}};
   const std::lock_guard lock(mutex_);

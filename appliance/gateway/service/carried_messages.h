@@ -21,6 +21,24 @@ namespace holdfast {
 
 // Returns one outcome for each of the message's `records`.
 Result<std::vector<Outcome>> send_carried_message(ControlClient& gateway, ByteView message, std::size_t records);
+// The outcomes in the response to a message's last request.
+Result<std::vector<Outcome>> carried_outcomes(const Json& response, std::size_t records);
+
+// Joins the pieces of messages. An invalid request ends its upload. Threads: any.
+class CarriedUploads {
+ public:
+  // The whole message after its last request, and otherwise an empty one.
+  Result<Bytes> assemble(const Json& request);
+
+ private:
+  struct Upload {
+    std::string name;
+    Bytes message;
+  };
+
+  std::mutex mutex_;
+  std::deque<Upload> uploads_;  // unfinished ones, the least recently used first; needs mutex_
+};
 
 // Threads: any.
 class CarriedMessages {
@@ -34,13 +52,6 @@ class CarriedMessages {
   void stop() { is_stopping_ = true; }
 
  private:
-  struct Upload {
-    std::string name;
-    Bytes message;
-  };
-
-  // The whole message after its last request, and otherwise an empty one.
-  Result<Bytes> assemble(const Json& request);
   Result<std::shared_ptr<AuthenticBundle>> open(ByteView message) const;
 
   const PartReceiver parts_;
@@ -48,8 +59,7 @@ class CarriedMessages {
   GatewayFiles& files_;
   BundleSink& sink_;
   std::atomic<bool> is_stopping_{false};
-  std::mutex mutex_;
-  std::deque<Upload> uploads_;  // unfinished ones, the least recently used first; needs mutex_
+  CarriedUploads uploads_;
 };
 
 }  // namespace holdfast
