@@ -169,6 +169,7 @@ void Intake::adopt(const SpoolGate::Access& access) {
 }
 
 Result<IntakeRound> Intake::step(Nanoseconds now, Nanoseconds wait) {
+  has_only_ignored_ = false;
   SpoolGate::Lease lease = enter();
   if (!lease) return IntakeRound::paused;
   const bool paused = spool().pressure().paused();
@@ -352,6 +353,7 @@ Result<IntakeRound> Intake::commit(Nanoseconds now, SpoolGate::Lease& lease) {
     return IntakeRound::paused;
   }
   CHECK(verdicts->size() == arrivals_.size());
+  has_only_ignored_ = std::ranges::all_of(incoming_, &Incoming::ignored);
   tally(*verdicts);
   find_fates(*verdicts);
   const std::size_t taken = acknowledge(*verdicts, now, lease);

@@ -81,6 +81,8 @@ class Intake {
   // round without messages.
   Result<IntakeRound> step(Nanoseconds now, Nanoseconds wait);
 
+  // Whether routes ignored every message of the last round. Only for the thread of step().
+  bool has_only_ignored() const { return has_only_ignored_; }
   // False while it pauses the source, pulls or acknowledges a batch.
   bool holds_spool() const { return holds_spool_; }
   // Messages pulled that the spool has not taken yet.
@@ -125,6 +127,7 @@ class Intake {
   std::vector<Incoming> incoming_;  // their envelopes are in arrivals_ until these are committed
   std::vector<Arrival> arrivals_;
   std::vector<Incoming> shut_out_;
+  bool has_only_ignored_ = false;
   Nanoseconds offer_again_at_{0};  // these
   std::atomic<std::size_t> in_hand_{0}, shut_out_count_{0};
   std::atomic<bool> held_{false};

@@ -118,7 +118,8 @@ Nanoseconds SourceLoop::take() {
   const Nanoseconds now = Progress::now();
   if (*round == IntakeRound::idle) return now - began < kPullWait / 2 ? kIdleRest : 0s;
   took_at_.store(now.count(), std::memory_order_relaxed);
-  received_at_.store(system_clock().monotonic(), std::memory_order_relaxed);
+  // An ignored message, such as a bridge's heartbeat, must not hide that the instrument is silent.
+  if (!intake_->has_only_ignored()) received_at_.store(system_clock().monotonic(), std::memory_order_relaxed);
   return 0s;
 }
 

@@ -51,5 +51,27 @@ TEST(ExpectEvery, DeadInstrument_ShowsOnTheDeviceAndAtTheHub_UntilItSendsAgain) 
   }));
 }
 
+TEST(ExpectEvery, IgnoredMessages_DoNotEndASilence) {
+  const TemporaryDirectory delivered;
+  const int port = free_port();
+  Appliance box(holdfast_binary(),
+                {fmt::format("[[source]]\nname = 'gauge'\ntype = 'http'\nlisten = '127.0.0.1:{}'\nexpect_every = '2s'\n"
+                             "[[route]]\nsubjects = ['bridge.>']\nignore = true\n"
+                             "[[route]]\nsubjects = ['level']\ntargets = ['out']\n",
+                             port) +
+                     file_target("out", delivered.path()),
+                 "journal_bytes = '4MiB'"});
+  box.start();
+  ASSERT_TRUE(eventually([&] { return web_request(port, "/ping").status != 0; }));
+  const auto condition_after = [&](const char* path) {
+    EXPECT_LT(HttpConnection(port).exchange(post_request(path, "1")).status, 300);
+    return box.status()["sources"].list().at(0)["condition"].text();
+  };
+  ASSERT_TRUE(eventually([&] { return condition_after("/bridge/health") == "silent"; }));
+  EXPECT_EQ(condition_after("/bridge/availability"), "silent");
+  EXPECT_TRUE(box.status()["sources"].list().at(0)["last_received_s"].is_null());
+  EXPECT_TRUE(eventually([&] { return condition_after("/level") != "silent"; }));
+}
+
 }  // namespace
 }  // namespace holdfast
