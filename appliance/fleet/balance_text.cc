@@ -7,6 +7,7 @@
 #include <functional>
 #include <utility>
 
+#include "appliance/balance/report_balance.h"
 #include "appliance/fleet/alert_phrases.h"
 #include "appliance/status/status_text.h"
 #include "forwarder/settings/quantity.h"
@@ -33,7 +34,9 @@ std::string period_text(const SiteBalance& balance, LossGroup group) {
     from = std::min(from, loss.from);
     until = std::max(until, loss.until);
   }
-  const char* verb = group == LossGroup::untrusted_times ? "delivered" : "accepted";
+  const char* verb = group == LossGroup::untrusted_times ? "delivered"
+                     : group == LossGroup::uncounted     ? "noticed"
+                                                         : "accepted";
   if (from == Nanoseconds(0)) return fmt::format("{} before {}", verb, wall_text(until.count()));
   return fmt::format("{} between {} and {}", verb, wall_text(from.count()), wall_text(until.count()));
 }
@@ -52,7 +55,8 @@ std::string uncounted_causes(const SiteBalance& balance) {
 // "50 records, accepted between ... and ...".
 std::string amount_text(const SiteBalance& balance, LossGroup group) {
   if (group == LossGroup::uncounted)
-    return fmt::format("{}. That concerns data {}", uncounted_causes(balance), period_text(balance, group));
+    return fmt::format("{}. That was {}, and the gap may begin earlier", uncounted_causes(balance),
+                       period_text(balance, group));
   std::uint64_t on_former = 0;
   for (const SiteLoss& loss : balance.losses) on_former += loss.kind == LossKind::former_spool ? loss.records : 0;
   const std::uint64_t records = balance.records(group);
@@ -161,6 +165,8 @@ std::vector<std::string> incomplete_clauses(const FleetRow& row, Nanoseconds unt
   } else {
     clauses.emplace_back("unknown: its oldest records have no trusted time, or no report has shown that they arrived");
   }
+  if (const std::string_view code = row.health ? unread_input_code(*row.health) : ""; !code.empty())
+    clauses.push_back(fmt::format("unread input: {} ({})", device_alert_phrase(code), code));
   add(row.health ? row.health->backlog_records - row.unloaded : 0, "waiting on the device");
   add(balance.hub_waiting, "waiting at the hub");
   return clauses;

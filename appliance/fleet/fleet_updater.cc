@@ -117,7 +117,9 @@ void FleetUpdater::balance_report(Device& device, const FleetEvent& event, const
   const ReceivedReport* previous = stored ? &*stored : nullptr;
   const Nanoseconds complete = complete_until_of(entry, event);
   BalanceEntry balance = entry.balance;
-  bool changed = note_totals(balance, arrived, complete);
+  // `complete` passes quarantined records, so one that is gone may be of any age.
+  const bool had_quarantine = previous != nullptr && previous->health.quarantined > 0;
+  bool changed = note_totals(balance, arrived, had_quarantine ? Nanoseconds(0) : complete);
   if (is_newest) changed = note_newest(balance, arrived, previous, complete, event.hubs) || changed;
   if (changed) store_losses(device, event, std::move(balance), true);
   if (is_newest && report.health->totals)

@@ -282,6 +282,42 @@ TEST(BalanceRules, CompleteUntil_IsUnknownWhileRequeuedRecordsMayWait) {
   EXPECT_TRUE(site.is_complete());
 }
 
+TEST(BalanceRules, CompleteUntil_StaysWhileASourceCannotReadItsInput_AndUntilThatHasArrived) {
+  for (const char* code : {"source_file_blocked", "source_not_connected", "source_on_hold"}) {
+    BalancedSite site;
+    site.report(site.make());
+    const Nanoseconds first = site.now;
+    for (const std::uint64_t backlog : {0U, 3U}) {
+      DeviceHealth health = site.make(backlog);
+      health.oldest_age = 1s;
+      health.holds = {"slow_disk", code};
+      site.report(health);
+      site.deliver(backlog, health.stamp);
+      EXPECT_EQ(site.balance().complete_until, first) << code;
+    }
+    EXPECT_TRUE(site.view().rows.at(0).is_complete(first));
+    EXPECT_TRUE(incomplete_clauses(site.view().rows.at(0), site.now).at(1).ends_with(std::string(code) + ")"));
+
+    // The source has read its old rows, which have new times of receipt.
+    DeviceHealth health = site.make(85);
+    health.oldest_age = 10s;
+    site.report(health);
+    EXPECT_FALSE(site.balance().complete_until > first);
+    site.report(site.make());
+    EXPECT_TRUE(site.is_complete());
+  }
+}
+
+TEST(BalanceRules, Totals_OfADroppedQuarantine_HaveAPeriodWithoutAStart) {
+  BalancedSite site;
+  DeviceHealth health = site.make();
+  health.quarantined = 2;
+  site.report(health);
+  site.totals.gone = 2;
+  site.report(site.make());
+  EXPECT_TRUE(loss_clauses(site.balance()).at(0).starts_with("gone: 2 records, accepted before "));
+}
+
 TEST(BalanceRules, CompleteUntil_NeverFollowsAWrongClockIntoTheFuture) {
   for (const bool by_stick : {false, true}) {
     for (const bool knows_time : {false, true}) {
