@@ -184,6 +184,10 @@ bool Batch::should_pause(Nanoseconds now) const {
   return target_hold_ || now - entries_.front().sent_at >= (lacks_places ? kShortestTransfer : kLongestTransfer);
 }
 
+bool Batch::has_had_turn(Nanoseconds now) const {
+  return !entries_.empty() && now - entries_.front().sent_at >= kShortestTransfer;
+}
+
 void Batch::report(std::size_t place, const Outcome& outcome, Nanoseconds now) {
   Entry& entry = entries_.at(place);
   if (std::exchange(entry.is_reported, true)) return;

@@ -34,6 +34,8 @@ class Batch {
   TransferControl::Grant admit_part(std::size_t place, std::size_t least, std::size_t most, std::size_t left);
   void end_part(std::size_t place, std::size_t granted, bool arrived);
   bool should_pause(Nanoseconds now) const;
+  // Whether the batch has lasted long enough for a transfer to give way to other work.
+  bool has_had_turn(Nanoseconds now) const;
   void note_paused(std::size_t place) { entries_.at(place).is_unsent = true; }
   // A second outcome for a place changes nothing.
   void report(std::size_t place, const Outcome& outcome, Nanoseconds now);

@@ -29,6 +29,12 @@ Nanoseconds DownloadGate::poll_at(const DownlinkState& state) const {
   return link_.is_metered() ? began_ + std::min(poll, kFirstMeteredPoll) : began_;
 }
 
+Nanoseconds DownloadGate::due_at(const DownlinkState& state, bool may_download, Nanoseconds now) const {
+  const bool is_wanted =
+      state.needs_answer || state.answered_at < state.sync_at || (state.next_bytes > 0 && may_download);
+  return is_wanted ? now : poll_at(state);
+}
+
 // A download leaves enough for the connection of its receipt. One that exceeds the retry share can still be repeated.
 bool DownloadGate::fits(std::size_t bytes) const {
   TargetLink* uplinks = link_.uplinks();
@@ -60,9 +66,7 @@ DownloadGate::Request DownloadGate::plan(bool is_paused) {
     while (request.bytes > state.next_bytes && !fits(request.bytes))
       request.bytes = std::max(request.bytes / 2, state.next_bytes);
   }
-  const bool is_wanted =
-      state.needs_answer || state.answered_at < state.sync_at || (state.next_bytes > 0 && request.bytes > 0);
-  const Nanoseconds due = is_wanted ? now : poll_at(state);
+  const Nanoseconds due = due_at(state, request.bytes > 0, now);
   if (is_open && fits(0)) request.at = std::max(due, retry_at_);
 
   DownlinkWait wait = cause_.empty() ? DownlinkWait::none : DownlinkWait::failure;
@@ -71,6 +75,13 @@ DownloadGate::Request DownloadGate::plan(bool is_paused) {
   if (is_paused) wait = DownlinkWait::paused;
   downlink_->note_wait(wait, cause_);
   return request;
+}
+
+bool DownloadGate::is_due() const {
+  const Nanoseconds now = clock_.monotonic();
+  if (!downlink_ || now < retry_at_ || !link_.is_open()) return false;
+  const DownlinkState state = downlink_->state();
+  return due_at(state, state.takes_more && fits(state.next_bytes), now) <= now && fits(0);
 }
 
 bool DownloadGate::takes_turn(bool has_records) {

@@ -29,6 +29,8 @@ class DownloadGate {
 
   // Once in each step, after the uplink has been chosen.
   Request plan(bool is_paused);
+  // Whether the next plan would have a request that is due. It changes nothing.
+  bool is_due() const;
   // Whether a request that is due goes before these records. The two directions take turns.
   bool takes_turn(bool has_records);
   // Pays for the request, calls `ask` with its bytes, and judges the answer. Does nothing if the rate demands a wait.
@@ -40,6 +42,7 @@ class DownloadGate {
 
  private:
   Nanoseconds poll_at(const DownlinkState& state) const;
+  Nanoseconds due_at(const DownlinkState& state, bool may_download, Nanoseconds now) const;
   bool fits(std::size_t bytes) const;
   void forget_failures();
   void note_failure(const DownlinkState& before, std::string cause);

@@ -441,7 +441,9 @@ void Forwarder::report(std::size_t place, Outcome outcome) {
 }
 
 bool Forwarder::should_pause() {
-  return held_ || finishing_ || !spool_result_.ok() || batch_.should_pause(clock_.monotonic());
+  const Nanoseconds now = clock_.monotonic();
+  if (held_ || finishing_ || !spool_result_.ok() || batch_.should_pause(now)) return true;
+  return batch_.has_had_turn(now) && downloads_.is_due();  // M9
 }
 
 // What was reported is settled before anything is read, or it would be read again.

@@ -50,8 +50,10 @@ Plan Scheduler::plan(Nanoseconds now) {
       return {.probes = now >= due, .until = due};
     }
     const Nanoseconds until = std::min(choice.until, backlog_.next_fetch());
-    if (is_gathering_)
-      return {.until = std::min(until, for_target), .reason = LinkWait::gathering, .gathered_at = for_target};
+    if (is_gathering_) {
+      const Nanoseconds gathered = std::max(for_target, gathered_for_link_at(now));
+      return {.until = std::min(until, for_target), .reason = LinkWait::gathering, .gathered_at = gathered};
+    }
     if (backlog_.waits_for_hub_clock())
       return {.until = std::min(until, now + ClockGate::kPollEvery), .reason = LinkWait::hub_clock};
     if (backlog_.waits_for_time())

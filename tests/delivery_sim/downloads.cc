@@ -15,10 +15,10 @@ namespace holdfast::sim {
 namespace {
 
 constexpr double kDownloadBudget = 1'000'000, kConnectOnLink = 6000, kQuestionOnLink = 450, kDownloadSpeed = 8000;
-constexpr std::size_t kCommandBytes = 300, kUploadBytes = 1000;
+constexpr std::size_t kCommandBytes = 300, kUploadBytes = 1000, kPhotoPartBytes = 16'384;
 
 // The device, its source and its gateway. A message is committed as soon as it arrives.
-class FetchingDevice : public Target, public ReportingTarget, private Downlink, private Clock {
+class FetchingDevice : public ResumableTarget, public ReportingTarget, private Downlink, private Clock {
  public:
   FetchingDevice(const Scenario& scenario, Journal& journal, UplinkConfig uplink, Nanoseconds poll)
       : scenario_(scenario),
@@ -128,12 +128,31 @@ class FetchingDevice : public Target, public ReportingTarget, private Downlink, 
     state_.next_bytes = outbox.empty() ? 0 : outbox.front();
     state_.needs_answer = is_report_due_ = false;
   }
+  bool goes_in_parts(std::size_t size) const override { return size > 8 * kPhotoPartBytes; }
+  std::size_t transfer_window() const override { return 0; }
+  // Returns whether the gateway has the whole record. The scenario has only one that goes in parts.
+  bool send_parts(std::size_t place, std::size_t size) {
+    while (arrived_in_parts_ < size && !control()->should_pause()) {
+      const std::size_t granted = control()->admit_part(place, 1, kPhotoPartBytes, size - arrived_in_parts_).bytes;
+      CHECK(granted > 0);
+      carry(static_cast<double>(granted));
+      control()->end_part(place, granted, true);
+      arrived_in_parts_ += granted;
+    }
+    return arrived_in_parts_ >= size;
+  }
   Result<void> deliver(std::span<const Delivery> window, const Report& report) override {
     HOLDFAST_TRY(connect());
     if (is_report_due_) note_answer(monotonic());
     for (std::size_t place = 0; place < window.size(); ++place) {
       const Record& record = scenario_.record(window[place].record->sequence);
-      carry(static_cast<double>(record.bytes));
+      if (!goes_in_parts(record.bytes)) {
+        carry(static_cast<double>(record.bytes));
+      } else if (!send_parts(place, record.bytes)) {
+        control()->note_paused(place);
+        report(place, retry(""));
+        continue;
+      }
       if (record.urgent()) longest_urgent_delay = std::max(longest_urgent_delay, now_ - record.at);
       uploaded += holds_uploads ? 0 : 1;
       report(place, holds_uploads ? hold_target("refused") : accepted());
@@ -151,6 +170,7 @@ class FetchingDevice : public Target, public ReportingTarget, private Downlink, 
   DownlinkState state_;
   bool is_report_due_ = false;
   int socket_ = -1;
+  std::size_t arrived_in_parts_ = 0;
   Nanoseconds now_{0};
   std::optional<Uplinks> uplinks_;
   std::optional<Forwarder> forwarder_;
@@ -204,6 +224,21 @@ class DownloadScript {
                   "an idle hour had {} requests", device.requests - requests);
   }
 
+  // The photo alone takes 500 s. Between its turns, a reply brings 13 messages.
+  void photo_is_uploaded() {
+    scenario_.records.push_back({1, 0s, 0, Priority{4}, 4'000'000});
+    const Nanoseconds poll = std::chrono::seconds(between(1, 60));
+    FetchingDevice device(scenario_, journal_, uplink_, poll);
+    device.run_until(1min);
+    device.outbox.assign(between(1, 100), 1200);
+    device.run_until(4min);
+    device.expect(device.outbox.empty() && device.longest_silence <= poll + 30s, Rule::d1,
+                  "{} messages wait for a photo, and the device did not ask for {} s", device.outbox.size(),
+                  to_seconds(device.longest_silence));
+    device.run_until(10min);
+    device.expect(device.uploaded == 1, Rule::d1, "the photo waits for the messages");
+  }
+
   void budget_runs_out() {
     add_budget();
     scenario_.records.push_back({1, 2h, kAlarms, kUrgentPriority, 10'000});
@@ -252,9 +287,10 @@ class DownloadScript {
 }  // namespace
 
 void run_downloads(std::uint64_t seed, Journal& journal) {
-  constexpr std::array kCases{&DownloadScript::one_direction_fails, &DownloadScript::both_are_busy,
-                              &DownloadScript::one_direction_fails, &DownloadScript::budget_runs_out,
-                              &DownloadScript::hours};
+  constexpr std::array kCases{
+      &DownloadScript::one_direction_fails, &DownloadScript::both_are_busy, &DownloadScript::one_direction_fails,
+      &DownloadScript::budget_runs_out,     &DownloadScript::hours,         &DownloadScript::photo_is_uploaded,
+      &DownloadScript::both_are_busy};
   std::invoke(kCases.at(seed % kCases.size()), DownloadScript(seed, journal));
 }
 

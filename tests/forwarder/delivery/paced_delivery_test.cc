@@ -600,6 +600,20 @@ TEST_F(PacedDelivery, GatheredObject_IsNotSplitByTheUplink) {
   EXPECT_LT(delay_of(newest), 15min);
 }
 
+TEST_F(PacedDelivery, GatheringOfTargetAndUplink_ShowsTheLongerWait) {
+  options.window.gather = 10min;
+  add_uplink("satellite", "wwan0", 10'000'000).budget.value().gather = 6h;
+  start();
+  const std::uint64_t reading = put(1);
+  run_for(1min);
+  EXPECT_EQ(link().wait, LinkWait::gathering);
+  EXPECT_GT(link().waits_for, 5h + 58min);
+  EXPECT_LE(link().waits_for, 6h);
+  run_for(6h);
+  EXPECT_GT(delay_of(reading), 5h + 58min);
+  EXPECT_LT(delay_of(reading), 6h + 1min);
+}
+
 TEST_F(PacedDelivery, Budget_RefusedObject_IsRetriedWithinTheShare) {
   options.window.object_records = 1000;
   network.has_counters = false;  // the socket carries nothing
