@@ -6,11 +6,13 @@
 #include <unistd.h>
 
 #include <algorithm>
+#include <any>
 #include <bit>
 #include <cstring>
 #include <thread>
 
 #include "appliance/control/control_client.h"
+#include "appliance/intake/drop_directory.h"
 #include "appliance/intake/rows/line_splitter.h"
 #include "appliance/setup/serial_lines.h"
 #include "crypto/nonce.h"
@@ -244,6 +246,17 @@ Error send_serial_lines(const Config& config, const SourceConfig& source, const 
   }
 }
 
+// Without a name, a source that only follows files is no candidate, because it takes no messages.
+Result<const SourceConfig*> choose_receiving_source(const Config& config, const std::string& name) {
+  const auto receives = [](const SourceConfig& source) {
+    const auto* drop = std::any_cast<DropDirectory>(&source.origin);
+    return !source.is_from_hub() && (drop == nullptr || !drop->only_reads);
+  };
+  if (name.empty() && std::ranges::count_if(config.sources, receives) == 1)
+    return &*std::ranges::find_if(config.sources, receives);
+  return choose_source(config, name);
+}
+
 }  // namespace
 
 Result<Header> parse_header_option(std::string_view text) {
@@ -263,7 +276,7 @@ Result<SendReport> send_messages(const Config& config, const SendOptions& option
   if (!message) return message.error();
   const auto retry_for = parse_duration(options.retry_for);
   if (!retry_for) return bad_argument("--retry-for " + duration_problem(options.retry_for));
-  const auto source = choose_source(config, options.source);
+  const auto source = choose_receiving_source(config, options.source);
   if (!source) return source.error();
   if (options.baud != 0) return send_serial_lines(config, **source, options, *std::move(message), warn);
   const auto input = open_input(options.file);

@@ -526,6 +526,19 @@ TEST(Send, ThroughEitherSource_StoresFilesAndLinesOnce) {
   }
 }
 
+TEST(Send, BesideAFollowedDirectory_NeedsNoSourceOption) {
+  Shell shell;
+  shell.init("box --to out --listen " + free_address());
+  std::filesystem::create_directory(shell / "logs");
+  std::ofstream(shell / "box/holdfast.toml", std::ios::app)
+      << "\n[[source]]\nname = 'logs'\ntype = 'directory'\nsubject = 'log'\nsplit = 'lines'\nfollow = true\ndirectory "
+         "= '"
+      << std::string(shell / "logs") << "'\n";
+  shell.start();
+  EXPECT_TRUE(shell.ok("printf 21.5 | holdfast send t.a -c box/holdfast.toml").starts_with("stored as "));
+  shell.expect_delivered({"21.5"});
+}
+
 TEST(Send, ConvertsUtf16_WarnsOfLikelyMistakes_AndIgnoresSuccessStatus) {
   Shell shell;
   shell.init("box --to out");
