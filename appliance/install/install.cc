@@ -313,7 +313,9 @@ Result<InstalledService> install_service(const std::string& trial, const CheckCo
   if (::geteuid() != 0) return Error{ErrorKind::invalid, "only root can install the service; use sudo"};
   const passwd* account = ::getpwnam(kInstalledUser);
   if (account == nullptr)
-    return Error{ErrorKind::invalid, "there is no user holdfast; install the package, which also provides the units"};
+    return Error{ErrorKind::invalid,
+                 "there is no user holdfast; install the package, which also provides the units. For the "
+                 "portable build, follow \"As a service\" in its README.md"};
   const uid_t user = account->pw_uid;
   const gid_t group = account->pw_gid;
   ::umask(022);  // the service must be able to enter new parent directories

@@ -19,7 +19,8 @@ namespace {
 
 constexpr Code kCodes[] = {
     {"forbidden", "access forbidden", "check the account's permissions and any content filter"},
-    {"no_endpoint", "endpoint not found or request not supported", "check url, method and content_type"},
+    {"no_endpoint", "endpoint not found or request not supported",
+     "check url, method and content_type, and that what the URL names, such as a database, exists"},
     {"no_verdict", "the batch response omits some records", "fix the endpoint or set batch = 1"},
     {"not_sendable", "cannot build the request", "check the URL and the headers"},
     {"proxy_refused", "the proxy refused the request", "check proxy and proxy_login_file"},

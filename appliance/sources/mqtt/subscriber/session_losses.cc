@@ -37,7 +37,8 @@ void SessionLosses::report(SourceStatus& status) const {
   const std::string latest = notice_.details().empty() ? std::string() : notice_.details().back();
   if (latest == kForgottenDetail) {
     alert.problem = session_loss_text(SubscriberSession::Loss::forgotten);
-    alert.action = "turn on the broker's persistence, and stop it cleanly. ";
+    alert.action =
+        "turn on the broker's persistence, let it save often (Mosquitto's autosave_interval), and stop it cleanly. ";
   } else if (latest == kAbandonedDetail) {
     alert.problem = session_loss_text(SubscriberSession::Loss::abandoned);
     alert.action = "to collect them, restore the previous settings for a while. ";

@@ -340,8 +340,8 @@ std::variant<SqlRow, Outcome> sql_row(const SqlDialect& dialect, const SqlTable&
     return *std::move(refusal);
   if (const SqlColumn* column = unmatched_column(table, envelope, row)) {
     return rejected(Reason::field_missing,
-                    fmt::format("no field: column of table {} matches the payload (column {}: {}); correct `columns`, "
-                                "or add a \"payload\" column",
+                    fmt::format("no `field:` column of table {} matches the payload (column {}: {}); correct "
+                                "`columns`, or add a \"payload\" column",
                                 table.name, column->name, explain_null_field(*column, envelope, row.table_rows()[0])));
   }
   return row;
