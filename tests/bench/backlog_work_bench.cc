@@ -71,7 +71,7 @@ std::vector<Figure> discard_readings(const Scale& scale, const std::string& prog
 
 double seconds_of_a_start(const std::string& directory, const std::string& key_file) {
   const std::clock_t began = std::clock();
-  BenchSpool box(directory, key_file);
+  BenchSpool box(directory, key_file, {.awaits_reconciling = false});
   while (box.spool().status().reconciling) {
     for (int round = 0; round < 50; ++round) CHECK(box.spool().maintain().ok());
   }
@@ -97,7 +97,7 @@ void measure_start_after_runs(const Scale& scale) {
   std::vector<double> seconds;
   for (std::uint64_t runs = 1; runs <= 10 * few; ++runs) {
     {
-      BenchSpool spool(box.spool(), box.key_file());
+      BenchSpool spool(box.spool(), box.key_file(), {.awaits_reconciling = false});
       std::vector<Arrival> arrivals = spool.readings(3);
       for (Arrival& arrival : arrivals) {
         arrival.envelope.origin = {};

@@ -65,7 +65,7 @@ BenchSpool::BenchSpool(const std::string& directory, const std::string& key_file
   // As it is a moment after a start: files and index compared, the first segment ready.
   do {
     CHECK(spool_->maintain().ok());
-  } while (spool_->status().reconciling);
+  } while (setup.awaits_reconciling && spool_->status().reconciling);
 }
 
 BenchSpool::~BenchSpool() {

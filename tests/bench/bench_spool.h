@@ -26,6 +26,7 @@ struct BenchSetup {
   bool pack = true;
   const Clock* clock = &system_clock();
   Nanoseconds interval = std::chrono::microseconds(1);  // between the stream timestamps of two messages
+  bool awaits_reconciling = true;                       // in the constructor
 };
 
 class BenchSpool {
