@@ -128,7 +128,8 @@ Json totals_json(const SpoolTotals& totals) {
                       {"gone", totals.gone},
                       {"taken", totals.taken},
                       {"made_at", std::int64_t{totals.made_at.count()}},
-                      {"knows_time", totals.knows_time}};
+                      {"knows_time", totals.knows_time},
+                      {"is_partial", totals.is_partial}};
 }
 
 SpoolTotals totals_from_json(const Json& fields) {
@@ -139,7 +140,7 @@ SpoolTotals totals_from_json(const Json& fields) {
           std::chrono::seconds(static_cast<std::uint32_t>(fields["made_at"].count())),
           fields["knows_time"].flag(),
           false,
-          false,
+          fields["is_partial"].flag(),
           {},
           stored_count(fields["taken"])};
 }

@@ -1,7 +1,6 @@
 #include "appliance/balance/report_balance.h"
 
 #include <algorithm>
-#include <array>
 #include <set>
 
 #include "appliance/status/loss_alerts.h"
@@ -11,11 +10,6 @@ namespace {
 
 constexpr Nanoseconds kLongestReportDelay = std::chrono::minutes(10);  // over a link
 constexpr Nanoseconds kHubAbsentAfter = 6 * kRenewHubEntryEvery;
-
-// With these alerts, a source cannot read input that it may accept later.
-constexpr std::array<AlertCode, 8> kUnreadInputAlerts{
-    "source_file_blocked",  "source_file_too_large", "source_hung",    "source_no_stream",
-    "source_not_connected", "source_not_permitted",  "source_on_hold", "source_stalled"};
 
 std::uint64_t epoch_id(const SpoolTotals& totals) {
   return std::uint64_t{totals.spool} << 16 | totals.epoch;
@@ -113,12 +107,6 @@ bool note_absent_hubs(BalanceEntry& entry, const ReceivedReport& report, Nanosec
 
 }  // namespace
 
-std::string_view unread_input_code(const DeviceHealth& health) {
-  const auto found = std::ranges::find_if(
-      kUnreadInputAlerts, [&](std::string_view code) { return std::ranges::count(health.holds, code) > 0; });
-  return found == kUnreadInputAlerts.end() ? AlertCode() : *found;
-}
-
 // An untrusted clock that agrees with the hub's is as good, because the records have its times.
 Nanoseconds made_at(const ReceivedReport& report) {
   const std::optional<SpoolTotals>& totals = report.health.totals;
@@ -167,23 +155,23 @@ DeviceBound bound_of(const ReceivedReport& report, const ReceivedReport* previou
   if (health.oldest_age && totals.knows_oldest_age && !totals.is_partial)
     bound.until = std::max(made_at(report) - *health.oldest_age - std::chrono::seconds(1), Nanoseconds(0));
   if (bound.until != Nanoseconds(0)) bound.earlier = std::min(bound.earlier, bound.until);
-  const bool has_unread_input = !unread_input_code(health).empty();
-  if (has_unread_input) bound.until = Nanoseconds(0);
   if (previous == nullptr) return bound;
   // A requeued record keeps its time, but joins the end of the backlog.
   if (previous->bound != nullptr && bound.until < previous->bound->requeued_at)
     bound.requeued_at = previous->bound->requeued_at;
   const std::uint64_t gone_before = previous->health.totals.value_or(totals).gone;
-  if (health.quarantined + totals.gone < previous->health.quarantined + gone_before) bound.requeued_at = report.at;
-  // So does input that a source could not read before.
-  if (!has_unread_input && !unread_input_code(previous->health).empty()) bound.requeued_at = report.at;
-  if (bound.requeued_at != Nanoseconds(0)) bound.until = bound.earlier = Nanoseconds(0);
+  if (health.quarantined + totals.gone < previous->health.quarantined + gone_before) {
+    bound.requeued_at = report.at;
+    bound.earlier = Nanoseconds(0);
+  }
+  // So does what the previous report omitted, but the earlier time has not passed that.
+  if (previous->health.totals.value_or(totals).is_partial && !totals.is_partial) bound.requeued_at = report.at;
+  if (bound.requeued_at != Nanoseconds(0)) bound.until = Nanoseconds(0);
   return bound;
 }
 
 DeviceBound closed_bound(const ReceivedReport& report, DeviceBound bound, const std::optional<HubMark>& mark) {
-  if (report.health.totals.value_or(SpoolTotals()).is_partial || !unread_input_code(report.health).empty())
-    return bound;
+  if (report.health.totals.value_or(SpoolTotals()).is_partial) return bound;
   bound.until = made_at(report);
   bound.requeued_at = Nanoseconds(0);
   if (!mark) return bound;

@@ -3,7 +3,6 @@
 
 #include <cstdint>
 #include <optional>
-#include <string_view>
 
 #include "appliance/balance/site_balance.h"
 
@@ -17,8 +16,6 @@ struct ReceivedReport {
   std::uint64_t delivered = 0;         // of a stored one's backlog, since then
 };
 
-// The code of an alert by which a source cannot read its input, or nothing. Such a report proves no time (B4).
-std::string_view unread_input_code(const DeviceHealth& health);
 // The report was made at this time or later.
 Nanoseconds made_at(const ReceivedReport& report);
 

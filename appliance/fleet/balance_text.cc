@@ -7,7 +7,6 @@
 #include <functional>
 #include <utility>
 
-#include "appliance/balance/report_balance.h"
 #include "appliance/fleet/alert_phrases.h"
 #include "appliance/status/status_text.h"
 #include "forwarder/settings/quantity.h"
@@ -165,8 +164,9 @@ std::vector<std::string> incomplete_clauses(const FleetRow& row, Nanoseconds unt
   } else {
     clauses.emplace_back("unknown: its oldest records have no trusted time, or no report has shown that they arrived");
   }
-  if (const std::string_view code = row.health ? unread_input_code(*row.health) : ""; !code.empty())
-    clauses.push_back(fmt::format("unread input: {} ({})", device_alert_phrase(code), code));
+  if (row.health && row.health->totals && row.health->totals->is_partial && !row.health->holds.empty())
+    clauses.push_back(
+        fmt::format("data may wait outside its backlog; it reports {}", fmt::join(row.health->holds, ", ")));
   add(row.health ? row.health->backlog_records - row.unloaded : 0, "waiting on the device");
   add(balance.hub_waiting, "waiting at the hub");
   return clauses;

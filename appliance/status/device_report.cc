@@ -4,6 +4,7 @@
 #include <sys/stat.h>
 
 #include <algorithm>
+#include <array>
 
 #include "appliance/status/assessment.h"
 #include "appliance/status/loss_alerts.h"
@@ -73,9 +74,20 @@ bool says_unreachable(const ApplianceStatus& status, const Alert& alert, const s
          (alert.code == "target_on_hold" && std::ranges::any_of(status.targets, fails));
 }
 
+// Whether a source cannot read input that it may accept later. A source that is still connecting does not count, and
+// nor do messages from the hub.
+bool leaves_input_unread(const Alert& alert) {
+  constexpr std::array<AlertCode, 10> kCodes{"intake_paused",        "source_file_blocked", "source_file_too_large",
+                                             "source_hung",          "source_no_stream",    "source_not_connected",
+                                             "source_not_permitted", "source_on_hold",      "source_stalled",
+                                             "source_state_unsaved"};
+  return alert.on_hold && alert.severity == Health::attention && std::ranges::count(kCodes, alert.code) > 0;
+}
+
 void add_assessment(DeviceHealth& health, const ApplianceStatus& status, const std::string& target, ReportPath path) {
   Assessment assessment = assess(status);
   std::vector<Alert>& alerts = assessment.alerts;
+  if (health.totals && std::ranges::any_of(alerts, leaves_input_unread)) health.totals->is_partial = true;  // B4
   std::stable_partition(alerts.begin(), alerts.end(), [](const Alert& alert) { return alert.on_hold; });
   // A report has space for only eight codes, and a gateway that confirms it must have learned of every loss.
   std::stable_partition(alerts.begin(), alerts.end(), [](const Alert& alert) { return alert.is_loss(); });

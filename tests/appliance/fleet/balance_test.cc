@@ -283,29 +283,33 @@ TEST(BalanceRules, CompleteUntil_IsUnknownWhileRequeuedRecordsMayWait) {
 }
 
 TEST(BalanceRules, CompleteUntil_StaysWhileASourceCannotReadItsInput_AndUntilThatHasArrived) {
-  for (const char* code : {"source_file_blocked", "source_not_connected", "source_on_hold"}) {
-    BalancedSite site;
-    site.report(site.make());
-    const Nanoseconds first = site.now;
-    for (const std::uint64_t backlog : {0U, 3U}) {
-      DeviceHealth health = site.make(backlog);
-      health.oldest_age = 1s;
-      health.holds = {"slow_disk", code};
-      site.report(health);
-      site.deliver(backlog, health.stamp);
-      EXPECT_EQ(site.balance().complete_until, first) << code;
-    }
-    EXPECT_TRUE(site.view().rows.at(0).is_complete(first));
-    EXPECT_TRUE(incomplete_clauses(site.view().rows.at(0), site.now).at(1).ends_with(std::string(code) + ")"));
-
-    // The source has read its old rows, which have new times of receipt.
-    DeviceHealth health = site.make(85);
-    health.oldest_age = 10s;
+  BalancedSite site;
+  site.report(site.make());
+  const Nanoseconds first = site.now;
+  site.totals.is_partial = true;
+  for (const std::uint64_t backlog : {0U, 3U}) {
+    DeviceHealth health = site.make(backlog);
+    health.oldest_age = 1s;
+    health.holds = {"source_file_blocked"};
     site.report(health);
-    EXPECT_FALSE(site.balance().complete_until > first);
-    site.report(site.make());
-    EXPECT_TRUE(site.is_complete());
+    site.deliver(backlog, health.stamp);
+    EXPECT_EQ(site.balance().complete_until, first);
   }
+  EXPECT_TRUE(site.view().rows.at(0).is_complete(first));
+  EXPECT_TRUE(incomplete_clauses(site.view().rows.at(0), site.now).at(1).ends_with("source_file_blocked"));
+
+  // The source has read its old rows, which have new times of receipt.
+  site.totals.is_partial = false;
+  for (const std::chrono::seconds age : {10s, 3605s}) {
+    DeviceHealth health = site.make(85);
+    health.oldest_age = age;
+    site.report(health);
+    EXPECT_EQ(site.balance().complete_until, first);
+  }
+  DeviceHealth health = site.make(2);
+  health.oldest_age = 10s;
+  site.report(health);
+  EXPECT_EQ(site.balance().complete_until, site.now - 11s);
 }
 
 TEST(BalanceRules, Totals_OfADroppedQuarantine_HaveAPeriodWithoutAStart) {

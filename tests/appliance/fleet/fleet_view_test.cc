@@ -118,6 +118,24 @@ TEST_F(DeviceReport, HasTheTargetsBacklog_AndOnlyAlertsThatCanBeTrue) {
   EXPECT_EQ(report().oldest_age, std::nullopt) << "the clock was not set then";
 }
 
+TEST_F(DeviceReport, IsPartial_WhileASourceCannotReadItsInput) {
+  const auto is_partial = [&] { return report().totals.value_or(SpoolTotals()).is_partial; };
+  status.uptime = 1s;
+  SourceStatus& source = status.sources.emplace_back().status;
+  EXPECT_FALSE(is_partial()) << "its first connection";
+  source.why = "connection refused";
+  EXPECT_TRUE(is_partial());
+  source.why.clear();
+  source.state = SourceState::flowing;
+  source.alerts = {{"source_not_connected", "", "cannot fetch messages from the hub", "", Health::waiting}};
+  EXPECT_FALSE(is_partial());
+  source.alerts = {{"source_file_blocked", "", "cannot read a file", "", Health::attention, true}};
+  EXPECT_TRUE(is_partial());
+  source.alerts.clear();
+  status.sources[0].hung = true;
+  EXPECT_TRUE(is_partial());
+}
+
 TEST_F(DeviceReport, UrgentWaitForBudget_IsReportedOnlyByStick) {
   add_uplink("lte", {}, 1'000'000);
   status.uplinks[0].state = UplinkState::closed;
