@@ -78,6 +78,7 @@ Result<void> Batch::fill(Nanoseconds now) {
     if (!*loaded) continue;
     if (!admit(*pending, in_parts, now)) break;
     HOLDFAST_TRY(stamp_admitted(*pending, in_parts));
+    has_urgent_transfer_ = has_urgent_transfer_ || (in_parts && urgent);
     add(*pending, *slot, now);
   }
   return {};
@@ -180,12 +181,13 @@ void Batch::end_part(std::size_t place, std::size_t granted, bool arrived) {
 
 bool Batch::should_pause(Nanoseconds now) const {
   if (entries_.empty()) return false;
+  if (gives_way_) return true;
   const bool lacks_places = deliveries_.size() + kUrgentPlaces >= deliveries_.capacity();
   return target_hold_ || now - entries_.front().sent_at >= (lacks_places ? kShortestTransfer : kLongestTransfer);
 }
 
-bool Batch::has_had_turn(Nanoseconds now) const {
-  return !entries_.empty() && now - entries_.front().sent_at >= kShortestTransfer;
+bool Batch::may_give_way(Nanoseconds now) const {
+  return !entries_.empty() && !has_urgent_transfer_ && now - entries_.front().sent_at >= kShortestTransfer;
 }
 
 void Batch::report(std::size_t place, const Outcome& outcome, Nanoseconds now) {
@@ -269,7 +271,7 @@ void Batch::finish(const Result<void>& result, Nanoseconds now) {
     blame_.target_down(*code != '\0' ? code : "refused", named ? named->retry_after : std::nullopt, now);
   }
   if (backlog_.sends_objects()) judge_object(cost, is_cut, now);
-  has_ordinary_ = false;
+  has_ordinary_ = has_urgent_transfer_ = gives_way_ = false;
   limit_.end_batch(is_cut);
   entries_.clear();
   deliveries_.clear();

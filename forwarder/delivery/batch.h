@@ -34,8 +34,10 @@ class Batch {
   TransferControl::Grant admit_part(std::size_t place, std::size_t least, std::size_t most, std::size_t left);
   void end_part(std::size_t place, std::size_t granted, bool arrived);
   bool should_pause(Nanoseconds now) const;
-  // Whether the batch has lasted long enough for a transfer to give way to other work.
-  bool has_had_turn(Nanoseconds now) const;
+  // Whether the transfers may give way to other work: they have had their turn, and none is urgent.
+  bool may_give_way(Nanoseconds now) const;
+  // Transfers pause for the rest of this batch.
+  void give_way() { gives_way_ = true; }
   void note_paused(std::size_t place) { entries_.at(place).is_unsent = true; }
   // A second outcome for a place changes nothing.
   void report(std::size_t place, const Outcome& outcome, Nanoseconds now);
@@ -87,6 +89,7 @@ class Batch {
   std::uint64_t accepted_before_ = 0;
   bool has_progressed_ = false;  // a part has arrived
   std::size_t open_parts_ = 0;
+  bool has_urgent_transfer_ = false, gives_way_ = false;
   bool has_ordinary_ = false;           // a record that is not urgent
   std::optional<Outcome> target_hold_;  // the one with the longest wait
   std::optional<Nanoseconds> rate_wait_;

@@ -33,6 +33,8 @@ class DownloadGate {
   bool is_due() const;
   // Whether a request that is due goes before these records. The two directions take turns.
   bool takes_turn(bool has_records);
+  // Records have just had their turn.
+  void claim_turn() { has_yielded_ = true; }
   // Pays for the request, calls `ask` with its bytes, and judges the answer. Does nothing if the rate demands a wait.
   void fetch(const Request& request, const std::function<Result<void>(std::size_t)>& ask);
   // The next request is due at once. One that repeats a failed download is still paid from the retry share.

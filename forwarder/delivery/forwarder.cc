@@ -442,8 +442,11 @@ void Forwarder::report(std::size_t place, Outcome outcome) {
 
 bool Forwarder::should_pause() {
   const Nanoseconds now = clock_.monotonic();
-  if (held_ || finishing_ || !spool_result_.ok() || batch_.should_pause(now)) return true;
-  return batch_.has_had_turn(now) && downloads_.is_due();  // M9
+  if (batch_.may_give_way(now) && downloads_.is_due()) {  // M9
+    batch_.give_way();
+    downloads_.claim_turn();
+  }
+  return held_ || finishing_ || !spool_result_.ok() || batch_.should_pause(now);
 }
 
 // What was reported is settled before anything is read, or it would be read again.

@@ -65,7 +65,7 @@ class FetchingDevice : public ResumableTarget, public ReportingTarget, private D
   std::deque<std::size_t> outbox;  // sizes
   bool cuts_downloads = false, holds_uploads = false;
   double bytes = 0, wasted = 0;
-  std::size_t requests = 0, uploaded = 0;
+  std::size_t requests = 0, uploaded = 0, pauses = 0;
   Nanoseconds longest_urgent_delay{0}, longest_silence{0};
   DownlinkWait wait = DownlinkWait::none;
 
@@ -149,6 +149,7 @@ class FetchingDevice : public ResumableTarget, public ReportingTarget, private D
       if (!goes_in_parts(record.bytes)) {
         carry(static_cast<double>(record.bytes));
       } else if (!send_parts(place, record.bytes)) {
+        ++pauses;
         control()->note_paused(place);
         report(place, retry(""));
         continue;
@@ -232,11 +233,21 @@ class DownloadScript {
     device.run_until(1min);
     device.outbox.assign(between(1, 100), 1200);
     device.run_until(4min);
-    device.expect(device.outbox.empty() && device.longest_silence <= poll + 30s, Rule::d1,
+    device.expect(device.outbox.empty() && device.longest_silence <= poll + 20s, Rule::d1,
                   "{} messages wait for a photo, and the device did not ask for {} s", device.outbox.size(),
                   to_seconds(device.longest_silence));
     device.run_until(10min);
     device.expect(device.uploaded == 1, Rule::d1, "the photo waits for the messages");
+  }
+
+  void urgent_photo_is_uploaded() {
+    scenario_.records.push_back({1, 0s, kAlarms, kUrgentPriority, 1'000'000});
+    FetchingDevice device(scenario_, journal_, uplink_, 5s);
+    device.outbox.assign(3, kCommandBytes);
+    device.run_until(3min);
+    device.expect(device.uploaded == 1 && device.pauses == 0, Rule::d2, "an urgent photo paused {} times",
+                  device.pauses);
+    device.expect(device.outbox.empty(), Rule::d1, "messages still wait after the photo");
   }
 
   void budget_runs_out() {
@@ -288,9 +299,9 @@ class DownloadScript {
 
 void run_downloads(std::uint64_t seed, Journal& journal) {
   constexpr std::array kCases{
-      &DownloadScript::one_direction_fails, &DownloadScript::both_are_busy, &DownloadScript::one_direction_fails,
-      &DownloadScript::budget_runs_out,     &DownloadScript::hours,         &DownloadScript::photo_is_uploaded,
-      &DownloadScript::both_are_busy};
+      &DownloadScript::one_direction_fails,     &DownloadScript::both_are_busy, &DownloadScript::one_direction_fails,
+      &DownloadScript::budget_runs_out,         &DownloadScript::hours,         &DownloadScript::photo_is_uploaded,
+      &DownloadScript::urgent_photo_is_uploaded};
   std::invoke(kCases.at(seed % kCases.size()), DownloadScript(seed, journal));
 }
 
