@@ -2,6 +2,7 @@
 
 #include <algorithm>
 #include <functional>
+#include <set>
 
 #include "appliance/status/status_text.h"
 #include "forwarder/settings/quantity.h"
@@ -61,18 +62,24 @@ Html summary_card(Health health, std::string_view headline, const Html& body) {
       {health_name(health), health_icon(health), headline, body});
 }
 
-Html safety_line(std::string_view clause) {
-  return Html::markup("<p class=\"safety\">{}</p>", {html_sentence(clause)});
-}
-
 Html summary_entry(const Alert& alert, Nanoseconds now) {
   const std::string age = alert.cause.empty() ? alert_age_text(alert.age(now)) : "";  // else the problem has it
   Html entry = Html::markup("<p>{}</p>", {html_sentence(as_sentence(alert.problem) + age)});
-  if (alert.code.type().effect != DataEffect::none && !alert.safety.empty())
-    entry += Html::markup("<p>{}</p>", {html_sentence(alert.safety)});
+  if (!alert.safety.empty()) entry += Html::markup("<p>{}</p>", {html_sentence(alert.safety)});
   if (!alert.action.empty())
     entry += Html::markup("<p class=\"action\"><b>What to do:</b> {}</p>", {html_sentence(alert.action)});
   return entry;
+}
+
+std::vector<Html> summary_entries(std::vector<Alert> alerts, Nanoseconds now) {
+  std::set<std::string> said;
+  std::vector<Html> entries;
+  entries.reserve(alerts.size());
+  for (Alert& alert : alerts) {
+    if (!alert.is_loss() && !said.insert(alert.safety).second) alert.safety.clear();
+    entries.push_back(summary_entry(alert, now));
+  }
+  return entries;
 }
 
 }  // namespace holdfast

@@ -29,9 +29,9 @@ Html key_figure(const char* label, const std::string& value, const std::string& 
 
 // An icon, the headline, and `body` below them.
 Html summary_card(Health health, std::string_view headline, const Html& body);
-// Whether the records are safe. A page says so once, above its alerts.
-Html safety_line(std::string_view clause);
-// What is wrong and since when, which records are lost or at risk, and what to do. `now` is monotonic.
+// What is wrong and since when, whether the records are safe, and what to do. `now` is monotonic.
 Html summary_entry(const Alert& alert, std::chrono::nanoseconds now = {});
+// One for each alert, without repeating a sentence about safety.
+std::vector<Html> summary_entries(std::vector<Alert> alerts, std::chrono::nanoseconds now);
 
 }  // namespace holdfast

@@ -6,6 +6,7 @@
 #include <algorithm>
 #include <array>
 #include <cmath>
+#include <utility>
 #include <vector>
 
 #include "appliance/status/source_notes.h"
@@ -87,10 +88,19 @@ std::string safety_text(const PageInput& page) {
   return exceptions.empty() ? text : fmt::format("{}, unless {}", text, fmt::join(exceptions, " or "));
 }
 
+// Whether safety_text() covers what the alert says about the records.
+bool has_usual_safety(const Alert& alert) {
+  const AlertType type = alert.code.type();
+  return type.effect == DataEffect::none &&
+         (alert.code.empty() || type.group == AlertGroup::target || alert.safety == kStoredAreSafe);
+}
+
 Html summary_section(const PageInput& page) {
-  std::vector<Html> entries;
-  entries.reserve(page.report.issues.size());
-  for (const Alert& issue : page.report.issues) entries.push_back(summary_entry(issue, page.status.monotonic));
+  std::vector<Alert> issues = page.report.issues;
+  for (Alert& issue : issues) {
+    if (has_usual_safety(issue)) issue.safety.clear();
+  }
+  std::vector<Html> entries = summary_entries(std::move(issues), page.status.monotonic);
   if (entries.empty()) {
     const char* text = page.status.spool.in_custody == 0 ? "holdfast accepts messages and has nothing left to deliver"
                                                          : "holdfast accepts messages and is delivering them";
@@ -98,7 +108,9 @@ Html summary_section(const PageInput& page) {
   } else if (page.status.is_gateway) {
     entries.push_back(html_sentence("commands for this gateway need `--config` with its file"));
   }
-  const Html safety = page.report.issues.empty() ? Html() : safety_line(safety_text(page));
+  const Html safety = page.report.issues.empty()
+                          ? Html()
+                          : Html::markup("<p class=\"safety\">{}</p>", {html_sentence(safety_text(page))});
   return summary_card(page.report.health, page_headline(page.report),
                       Html::markup("{}{}", {safety, bounded_list(entries)}));
 }

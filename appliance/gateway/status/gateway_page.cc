@@ -29,9 +29,7 @@ bool is_about_target(const Alert& alert) {
 Html gateway_summary(const GatewayStatus& status) {
   const std::vector<Alert>& alerts = status.alerts;
   const bool target_fails = std::ranges::any_of(alerts, [](const Alert& alert) { return !alert.about.empty(); });
-  std::vector<Html> entries;
-  entries.reserve(alerts.size());
-  for (const Alert& alert : alerts) entries.push_back(summary_entry(alert, status.uptime));
+  std::vector<Html> entries = summary_entries(alerts, status.uptime);
 
   if (!status.is_ready()) {
     if (entries.empty()) entries.push_back(html_sentence(status.stopping ? "it is stopping" : "it is starting"));
@@ -44,11 +42,7 @@ Html gateway_summary(const GatewayStatus& status) {
   const char* headline = health != Health::waiting ? "Needs attention"
                          : only_targets            ? "Waiting for a target"
                                                    : "Waiting";
-  const bool is_safe =
-      std::ranges::all_of(alerts, [](const Alert& one) { return one.code.type().effect == DataEffect::none; });
-  const Html safety = is_safe && !alerts.empty() ? safety_line(alerts.front().safety) : Html();
-  return summary_card(health, status.is_ready() ? headline : "Not receiving",
-                      Html::markup("{}{}", {safety, bounded_list(entries, kGatewayListBytes)}));
+  return summary_card(health, status.is_ready() ? headline : "Not receiving", bounded_list(entries, kGatewayListBytes));
 }
 
 Html gateway_figures(const GatewayStatus& status, const GatewayDetails& details) {

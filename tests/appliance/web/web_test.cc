@@ -437,6 +437,17 @@ TEST(Page, SaysWhetherTheRecordsAreSafe) {
   EXPECT_FALSE(has(page_of(status), " safe on"));
 }
 
+TEST(Page, KeepsWhatAnAlertSaysAboutUnstoredMessages_ButSaysItOnce) {
+  ApplianceStatus status = healthy();
+  status.sources[0].declined_recently = true;
+  status.sources.push_back(status.sources[0]);
+  status.sources.back().status.name = "second";
+  const std::string page = page_of(status);
+  EXPECT_TRUE(has(page, "Source second: the quarantine was full"));
+  EXPECT_TRUE(has(page, "They were not stored."));
+  EXPECT_EQ(page.find("They were not stored."), page.rfind("They were not stored."));
+}
+
 TEST(Page, Repairs_WarnOfAFailingDisk_InEveryView) {
   ApplianceStatus status = healthy();
   status.spool.relinked_names = 480;
