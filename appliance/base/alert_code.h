@@ -161,7 +161,7 @@ inline constexpr auto kAlertTypes = std::to_array<AlertType>({
      "names the producer, the cause and the remedy."},
     {AlertGroup::source, "source_silent", "a source receives no messages",
      "The source has run for its `expect_every` without a message. Check the instrument or program that sends to it. "
-     "The next message ends the alert."},
+     "The next message that no route ignores ends the alert."},
     {AlertGroup::source, "source_stalled", "a source makes no progress",
      "Messages are waiting, but the consumer makes no progress."},
     {AlertGroup::source, "source_state_unsaved", "a source cannot save its state",
