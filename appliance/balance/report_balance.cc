@@ -164,7 +164,7 @@ DeviceBound bound_of(const ReceivedReport& report, const ReceivedReport* previou
     bound.requeued_at = report.at;
     bound.earlier = Nanoseconds(0);
   }
-  // So does what the previous report omitted, but the earlier time has not passed that.
+  // Input that the previous report omitted also joins the end of the backlog. The earlier time stays valid.
   if (previous->health.totals.value_or(totals).is_partial && !totals.is_partial) bound.requeued_at = report.at;
   if (bound.requeued_at != Nanoseconds(0)) bound.until = Nanoseconds(0);
   return bound;
