@@ -184,7 +184,7 @@ void continue_causes(WindowStatus& window, const WindowStatus& before, const Win
     earlier = same_cause(before_reload.causes, cause);
     if (earlier == nullptr || earlier->since != cause.since || cause.first_failed > earlier->first_failed) continue;
     if (cause.stuck == 0 && earlier->stuck > 0) {
-      cause.stuck = std::min<std::size_t>(earlier->stuck, cause.records);
+      cause.stuck = static_cast<std::size_t>(std::min<std::uint64_t>(earlier->stuck, cause.records));
       window.stuck += cause.stuck;
       if (!window.costliest) window.costliest = before_reload.costliest;
     }

@@ -4,7 +4,6 @@
 #include <fmt/ranges.h>
 
 #include <algorithm>
-#include <ctime>
 #include <map>
 #include <memory>
 
@@ -23,6 +22,7 @@
 #include "forwarder/bundle/key_files.h"
 #include "forwarder/encoding/utc_time.h"
 #include "forwarder/settings/quantity.h"
+#include "forwarder/uplink/local_time.h"
 
 namespace holdfast {
 namespace {
@@ -137,11 +137,9 @@ std::optional<Nanoseconds> parse_complete_time(const std::string& text, Nanoseco
   for (const char* rest : {"Z", ":00Z", "T00:00:00Z"}) {
     const auto as_utc = parse_time(stamp + rest);
     if (!as_utc) continue;
-    const std::time_t seconds = std::chrono::floor<std::chrono::seconds>(Nanoseconds(*as_utc)).count();
-    std::tm local{};
-    ::gmtime_r(&seconds, &local);
-    local.tm_isdst = -1;
-    return Nanoseconds(*as_utc) + std::chrono::seconds(std::mktime(&local) - seconds);
+    const Nanoseconds local(*as_utc);
+    // The second look-up matters within hours of a change of the offset.
+    return local - utc_offset_at(local - utc_offset_at(local));
   }
   return std::nullopt;
 }

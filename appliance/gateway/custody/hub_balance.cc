@@ -10,6 +10,7 @@
 
 #include "appliance/base/progress.h"
 #include "crypto/nonce.h"
+#include "spool/base/new_stop_source.h"
 #include "spool/fs/state_file.h"
 
 namespace holdfast {
@@ -314,7 +315,7 @@ void HubBalance::publish(FleetService& fleet, const DeviceTable& devices, const 
 }
 
 void HubBalance::publish_within(FleetService& fleet, const DeviceTable& devices, Nanoseconds limit) {
-  std::stop_source late;
+  std::stop_source late = new_stop_source();
   const std::jthread timer([&](const std::stop_token& done) {
     std::mutex mutex;
     std::unique_lock lock(mutex);

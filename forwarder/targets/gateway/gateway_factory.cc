@@ -1,6 +1,8 @@
 #include "forwarder/targets/gateway/gateway_factory.h"
 
+#include <algorithm>
 #include <filesystem>
+#include <iterator>
 #include <utility>
 #include <vector>
 
@@ -158,7 +160,7 @@ CertifiedTarget GatewayTargetFactory::for_certification(const std::string& /*sub
 TargetType gateway_target_type() {
   static const std::vector<Code> codes = [] {
     std::vector<Code> all(std::begin(kGatewayCodes), std::end(kGatewayCodes));
-    all.insert(all.end(), bundle_codes().begin(), bundle_codes().end());
+    std::ranges::copy(bundle_codes(), std::back_inserter(all));
     return all;
   }();
   return {"gateway", parse_target<GatewayTargetFactory>, codes};

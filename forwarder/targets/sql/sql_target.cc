@@ -10,6 +10,7 @@
 #include "forwarder/targets/sql/checks/sql_inspection.h"
 #include "forwarder/targets/sql/checks/sql_privileges.h"
 #include "spool/base/ascii.h"
+#include "spool/base/new_stop_source.h"
 #include "spool/record/identity.h"
 #include "spool/record/subject.h"
 
@@ -136,7 +137,7 @@ Result<void> SqlTarget::begin() {
   const std::lock_guard lock(mutex_);
   if (std::exchange(interrupted_, false)) return interrupted_error();
   calling_ = true;
-  stop_ = {};
+  stop_ = new_stop_source();
   return {};
 }
 
