@@ -17,7 +17,7 @@ struct DeviceBound {
   Nanoseconds until{0};          // counts once the hubs' entries cover `marks`
   std::vector<HubMark> marks{};  // of the receipts for what the device accepted until then
   Nanoseconds earlier{0};        // the site's `complete_until` before this report
-  Nanoseconds requeued_at{0};    // the backlog may have records of any age that were requeued before this time
+  Nanoseconds requeued_at{0};    // before this time, requeued records or input of any age joined the backlog
 };
 
 // What one hub's spool holds of the device. Only that hub writes it.
