@@ -199,3 +199,11 @@ expect 0 "" sudo holdfast gateway init /etc/holdfast --spool --to /srv/holdfast/
 has_access /etc/holdfast/gateway-spool.key 'root:root 600'
 systemctl enable --now holdfast-gateway || fail "the gateway did not start"
 expect 0 "" sudo holdfast audit -c /etc/holdfast/gateway.toml
+
+echo "Commands use the gateway's configuration until a device is set up on its host"
+expect 0 "using /etc/holdfast/gateway.toml" sudo holdfast audit
+expect 2 "this command needs a device's" sudo holdfast send pump.7
+sed -i 's/^site = ""/site = "office"/' /etc/holdfast/holdfast.toml
+expect 2 "holdfast.toml:1: target: is missing" sudo holdfast check
+rm /etc/holdfast/holdfast.toml
+expect 0 "gateway.toml: valid" sudo holdfast check
