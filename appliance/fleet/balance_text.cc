@@ -166,7 +166,7 @@ std::vector<std::string> incomplete_clauses(const FleetRow& row, Nanoseconds unt
   }
   if (row.health && row.health->totals && row.health->totals->is_partial && !row.health->holds.empty())
     clauses.push_back(
-        fmt::format("data may wait outside its backlog; it reports {}", fmt::join(row.health->holds, ", ")));
+        fmt::format("data may wait outside its backlog; its alerts: {}", fmt::join(row.health->holds, ", ")));
   add(row.health ? row.health->backlog_records - row.unloaded : 0, "waiting on the device");
   add(balance.hub_waiting, "waiting at the hub");
   return clauses;

@@ -77,11 +77,15 @@ bool says_unreachable(const ApplianceStatus& status, const Alert& alert, const s
 // Whether a source cannot read input that it may accept later. A source that is still connecting does not count, and
 // nor do messages from the hub.
 bool leaves_input_unread(const Alert& alert) {
-  constexpr std::array<AlertCode, 10> kCodes{"intake_paused",        "source_file_blocked", "source_file_too_large",
-                                             "source_hung",          "source_no_stream",    "source_not_connected",
-                                             "source_not_permitted", "source_on_hold",      "source_stalled",
-                                             "source_state_unsaved"};
-  return alert.on_hold && alert.severity == Health::attention && std::ranges::count(kCodes, alert.code) > 0;
+  constexpr std::array<AlertCode, 4> kUnreadFiles{"source_file_blocked", "source_file_changing",
+                                                  "source_file_too_large", "source_line_unfinished"};
+  // As warnings, these do not keep a source from reading.
+  constexpr std::array<AlertCode, 11> kIfBlocking{
+      "intake_paused",  "mqtt_client_id_conflict", "mqtt_subscription_refused", "quarantine_full",
+      "source_hung",    "source_no_stream",        "source_not_connected",      "source_not_permitted",
+      "source_on_hold", "source_stalled",          "source_state_unsaved"};
+  if (std::ranges::count(kUnreadFiles, alert.code) > 0) return true;
+  return alert.on_hold && alert.severity == Health::attention && std::ranges::count(kIfBlocking, alert.code) > 0;
 }
 
 void add_assessment(DeviceHealth& health, const ApplianceStatus& status, const std::string& target, ReportPath path) {

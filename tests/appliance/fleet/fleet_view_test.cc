@@ -25,6 +25,7 @@
 #include "appliance/gateway/fleet_notes.h"
 #include "appliance/gateway/status/gateway_assessment.h"
 #include "appliance/gateway/status/gateway_page.h"
+#include "appliance/sources/directory/files/blocked_files.h"
 #include "appliance/status/device_report.h"
 #include "crypto/text.h"
 #include "forwarder/bundle/health_report.h"
@@ -129,8 +130,15 @@ TEST_F(DeviceReport, IsPartial_WhileASourceCannotReadItsInput) {
   source.state = SourceState::flowing;
   source.alerts = {{"source_not_connected", "", "cannot fetch messages from the hub", "", Health::waiting}};
   EXPECT_FALSE(is_partial());
-  source.alerts = {{"source_file_blocked", "", "cannot read a file", "", Health::attention, true}};
+  for (const Alert& warning : {not_a_file_alert("two.log", 1, false), changing_file_alert("photo.jpg", 1, 5s),
+                               unfinished_line_alert("one.log", 1, 1h)}) {
+    source.alerts = {warning};
+    EXPECT_TRUE(is_partial()) << warning.text();
+  }
+  source.alerts = {{"mqtt_subscription_refused", "", "the broker refused a filter", "", Health::attention, true}};
   EXPECT_TRUE(is_partial());
+  source.alerts = {{"source_state_unsaved", "", "cannot save the list of claimed files", "", Health::attention, false}};
+  EXPECT_FALSE(is_partial());
   source.alerts.clear();
   status.sources[0].hung = true;
   EXPECT_TRUE(is_partial());
