@@ -127,6 +127,13 @@ Result<FleetView> read_fleet(const FleetPlace& place, std::span<const FleetMembe
   return make_fleet_view(members, {}, system_clock().wall().since_1970);
 }
 
+// A change of the zone's offset repeats or skips some local times. The later of their meanings checks more records.
+Nanoseconds latest_moment_of(Nanoseconds local) {
+  const Nanoseconds offset_before = utc_offset_at(local - std::chrono::days(1));
+  const Nanoseconds offset_after = utc_offset_at(local + std::chrono::days(1));
+  return local - (utc_offset_at(local - offset_after) == offset_after ? offset_after : offset_before);
+}
+
 // An age, a time with its offset, or a local date with an optional time.
 std::optional<Nanoseconds> parse_complete_time(const std::string& text, Nanoseconds now) {
   // `complete_until` has whole seconds.
@@ -137,9 +144,7 @@ std::optional<Nanoseconds> parse_complete_time(const std::string& text, Nanoseco
   for (const char* rest : {"Z", ":00Z", "T00:00:00Z"}) {
     const auto as_utc = parse_time(stamp + rest);
     if (!as_utc) continue;
-    const Nanoseconds local(*as_utc);
-    // The second look-up matters within hours of a change of the offset.
-    return local - utc_offset_at(local - utc_offset_at(local));
+    return latest_moment_of(Nanoseconds(*as_utc));
   }
   return std::nullopt;
 }

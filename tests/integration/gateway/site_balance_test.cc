@@ -124,15 +124,18 @@ TEST_P(Balance, Complete_OnlyOnceTheTargetHasTheRecords) {
   EXPECT_EQ(site.warehouse.distinct(), 35U);
   EXPECT_TRUE(exits_saying(site.complete("yesterday"), 2, "24h"));
 
-  // In this zone, summer time begins on 2026-03-29 at 01:00 UTC.
+  // In 2026, this zone skips 02:30 on March 29, and has it twice on October 25.
   const auto complete_in_zone = [&](const char* local_time) {
     return run_program({"env", "TZ=CET-1CEST,M3.5.0,M10.5.0/3", holdfast_binary(), "fleet", "--complete", local_time,
                         "--config", site.gateway.config_file()});
   };
   EXPECT_TRUE(exits_saying(complete_in_zone("2026-01-01 06:00"), 0, "until 2026-01-01 05:00:00Z"));
   EXPECT_TRUE(exits_saying(complete_in_zone("2026-03-29 01:30"), 0, "until 2026-03-29 00:30:00Z"));
+  EXPECT_TRUE(exits_saying(complete_in_zone("2026-03-29 02:30"), 0, "until 2026-03-29 01:30:00Z"));
   EXPECT_TRUE(exits_saying(complete_in_zone("2026-03-29 03:30"), 0, "until 2026-03-29 01:30:00Z"));
-  EXPECT_TRUE(exits_saying(complete_in_zone("2045-07-01"), 1, "until 2045-06-30 22:00:00Z"));
+  EXPECT_TRUE(exits_saying(complete_in_zone("2026-10-25 01:30"), 0, "until 2026-10-24 23:30:00Z"));
+  EXPECT_TRUE(exits_saying(complete_in_zone("2026-10-25 02:30"), 0, "until 2026-10-25 01:30:00Z"));
+  EXPECT_TRUE(exits_saying(complete_in_zone("2045-01-01"), 1, "until 2044-12-31 23:00:00Z"));
 }
 
 TEST_P(Balance, NewCard_ShowsTheBacklogOfTheFormerOne) {
