@@ -106,7 +106,7 @@ Html summary_section(const PageInput& page) {
                                                          : "holdfast accepts messages and is delivering them";
     entries.push_back(summary_entry({"", "", text, "nothing"}));
   } else if (page.status.is_gateway) {
-    entries.push_back(html_sentence("commands for this gateway need `--config` with its file"));
+    entries.push_back(html_sentence("commands for this gateway may need `--config` with its file"));
   }
   const Html safety = page.report.issues.empty()
                           ? Html()

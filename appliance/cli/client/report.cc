@@ -91,7 +91,7 @@ std::string headline(const Json& status) {
   if (configured != status["site"].text()) out += fmt::format("  (the configured site is {})\n", configured);
   out += alert_lines(status);
   if (!status["config"].is_null() && !status["attention"].list().empty())
-    out += "  Commands for this gateway need `--config " + shell_word(status["config"].text()) + "`.\n";
+    out += "  Commands for this gateway may need `--config " + shell_word(status["config"].text()) + "`.\n";
   for (const Json& one : status["waits"].list()) {
     if (one["severity"].text() != "ok") out += "  - " + wrapped(one["text"].text(), 4) + '\n';
   }

@@ -52,8 +52,7 @@ void CommandTree::choose_config(const CLI::App& command) {
   common_.config = CommonOptions().config;
   // A gateway's command has another default.
   const CLI::Option* option = command.get_option_no_throw("--config");
-  if (option != nullptr && option->get_default_str() == common_.config)
-    common_.config = default_config(common_.config);
+  if (option != nullptr && option->get_default_str() == common_.config) common_.config = default_config(common_.config);
 }
 
 CLI::App* CommandTree::add(CLI::App& parent, const std::string& name, const std::string& what,

@@ -424,7 +424,7 @@ TEST(Page, SaysWhetherTheRecordsAreSafe) {
   ApplianceStatus hub = status;
   hub.is_gateway = true;
   EXPECT_TRUE(has(page_of(hub), "safe on this gateway."));
-  EXPECT_TRUE(has(page_of(hub), "Commands for this gateway need"));
+  EXPECT_TRUE(has(page_of(hub), "Commands for this gateway may need"));
   status.expires = true;
   EXPECT_TRUE(has(page_of(status), "safe on this device, unless expire_after passes."));
   status.spool.targets[0].optional = true;
