@@ -46,14 +46,14 @@ class CsvHeaderSearch {
         delimiters_(options.delimiter ? std::string(1, *options.delimiter) : "\t;,"),
         data_line_(options.data_line.value_or(0)) {}
 
-  Result<MaybeCsvLayout> run() {
+  Result<MaybeCsvLayout> run(std::optional<Error>* missing_header) {
     if (std::ranges::any_of(delimiters_, [&](char delimiter) { return !shape_from(1, delimiter); }))
       return MaybeCsvLayout();
     const bool fits_toa5 = options_.header_line.value_or(kToa5HeaderLine) == kToa5HeaderLine;
     toa5_ = fits_toa5 && std::ranges::any_of(delimiters_, [&](char delimiter) { return begins_toa5(delimiter); });
     if (toa5_ && data_line_ == 0) data_line_ = kToa5DataLine;
     if (toa5_) return with_header_at(kToa5HeaderLine);
-    if (!options_.header_line) return detect();
+    if (!options_.header_line) return detect(missing_header);
     return *options_.header_line == 0 ? without_header() : with_header_at(*options_.header_line);
   }
 
@@ -141,15 +141,17 @@ class CsvHeaderSearch {
     return layout_of(*best);
   }
 
-  Result<MaybeCsvLayout> detect() {
+  Result<MaybeCsvLayout> detect(std::optional<Error>* missing_header) {
     for (const char delimiter : delimiters_) try_delimiter(delimiter);
     const bool found = best_.header.filled > 0;
     if (names_without_rows_ > best_.header.filled && (found ? !ended_ : !saw_rows_)) return MaybeCsvLayout();
     if (best_.follows_table)
       return header_error("a second CSV table begins at line " + std::to_string(best_.header.line));
     if (best_.is_widest) return layout_of(best_.header);
-    if (!ended_ && !found && !saw_rows_) return MaybeCsvLayout();  // only titles so far
-    return header_error("no CSV header was found in the first 100 lines");
+    Error error = header_error("no CSV header was found in the first 100 lines");
+    if (ended_ || found || saw_rows_) return error;
+    if (missing_header != nullptr) *missing_header = std::move(error);
+    return MaybeCsvLayout();  // only titles so far
   }
 
   void try_delimiter(char delimiter) {
@@ -320,8 +322,9 @@ std::vector<std::string> unique_column_names(CsvCells cells) {
 }
 
 Result<std::optional<CsvLayout>> find_csv_layout(const CsvOptions& options, const LineSplitter& lines,
-                                                 std::string_view text, bool ended) {
-  return CsvHeaderSearch(options, lines, text, ended).run();
+                                                 std::string_view text, bool ended,
+                                                 std::optional<Error>* missing_header) {
+  return CsvHeaderSearch(options, lines, text, ended).run(missing_header);
 }
 
 }  // namespace holdfast

@@ -33,6 +33,7 @@ std::vector<std::string> unique_column_names(CsvCells cells);
 // `text` begins after the byte order mark, and so does the offset in the result. `lines` is as for CsvReader. The
 // results are those of CsvSplitter::open().
 Result<std::optional<CsvLayout>> find_csv_layout(const CsvOptions& options, const LineSplitter& lines,
-                                                 std::string_view text, bool ended);
+                                                 std::string_view text, bool ended,
+                                                 std::optional<Error>* missing_header);
 
 }  // namespace holdfast

@@ -25,7 +25,8 @@ bool grows_too_much(const CsvRecord& record) {
 
 }  // namespace
 
-Result<std::optional<CsvSplitter>> CsvSplitter::open(const CsvOptions& options, std::string_view start, bool ended) {
+Result<std::optional<CsvSplitter>> CsvSplitter::open(const CsvOptions& options, std::string_view start, bool ended,
+                                                     std::optional<Error>* missing_header) {
   ended = ended && start.size() <= kCsvStartBytes;
   start = start.substr(0, kCsvStartBytes);
   LineSplitter lines;
@@ -36,7 +37,7 @@ Result<std::optional<CsvSplitter>> CsvSplitter::open(const CsvOptions& options, 
   if (!read) return read.error();
   if (const std::optional<std::string_view>& first = *read) {
     const auto mark = static_cast<std::size_t>(first->data() - start.data());
-    auto found = find_csv_layout(options, lines, start.substr(mark), ended);
+    auto found = find_csv_layout(options, lines, start.substr(mark), ended, missing_header);
     if (!found) return found.error();
     if (std::optional<CsvLayout>& layout = *found) {
       layout->data_offset += mark;

@@ -52,7 +52,9 @@ class CsvSplitter {
   // `start` is the first kCsvStartBytes of the file, or all that exists so far. `ended` says that nothing follows it,
   // now or later. Returns nothing if there is no row to decide by: a growing file waits, and an ended one is empty.
   // An error blocks the file, and its text has the remedy. A growing file may pass later, so try again when it changes.
-  static Result<std::optional<CsvSplitter>> open(const CsvOptions& options, std::string_view start, bool ended);
+  // If all lines so far may be titles, `missing_header` gets the error to report in case no header follows.
+  static Result<std::optional<CsvSplitter>> open(const CsvOptions& options, std::string_view start, bool ended,
+                                                 std::optional<Error>* missing_header = nullptr);
 
   const CsvLayout& layout() const { return layout_; }
   const CsvState& state() const { return state_; }

@@ -93,6 +93,21 @@ TEST(CsvSplitter, GrowingFile_NeverGivesAWrongRowOrAnError) {
   }
 }
 
+TEST(CsvSplitter, HeaderThatAwaitsItsFirstRow_IsNotMissing) {
+  const auto lacks_header = [](std::string_view text) {
+    std::optional<Error> missing;
+    EXPECT_TRUE(CsvSplitter::open({}, text, false, &missing).ok()) << text;
+    return missing.has_value();
+  };
+  for (const Sample& sample : logger_samples()) {
+    std::size_t first_row = 0;
+    for (int line = std::stoi(sample.rows); line > 1; --line) first_row = sample.text.find('\n', first_row) + 1;
+    EXPECT_FALSE(lacks_header(sample.text.substr(0, first_row))) << sample.text;
+  }
+  EXPECT_FALSE(lacks_header("Serial,1234\nSite,Mill\nInterval,60\nTime,Level,Temp\n"));
+  EXPECT_TRUE(lacks_header("2026-03-01 06:00,1.5\n"));
+}
+
 TEST(CsvSplitter, RestartOfTheLogger_RepeatsOnlyItsRows) {
   for (const Sample& sample : logger_samples()) {
     const std::string rows = rows_of(sample.text + "\0\0\0\n \n"s + std::string(kUtf8Bom) + sample.text + '\x1a');

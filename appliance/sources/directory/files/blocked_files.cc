@@ -140,7 +140,7 @@ std::vector<Alert> BlockedFiles::alerts(const std::vector<const BlockedFiles*>& 
     alerts.push_back(
         {"source_file_blocked", "",
          fmt::format("cannot {} {}{}: {}", problem.verb, printable_path(path), and_others(other), problem.cause),
-         problem.remedy, Health::attention, true, "nothing is lost, and other files pass"});
+         problem.remedy, Health::attention, true, "it is left in place, and other files pass"});
   }
   return alerts;
 }

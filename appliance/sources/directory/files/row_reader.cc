@@ -68,7 +68,8 @@ Result<bool> RowReader::inspect_start(File& file, bool ended, RowChunk& chunk) {
   if (!begun.ok() || !*begun) return false;
   RowCursor first{hole + text.size() - rest.size(), 1};
   if (options_->csv) {
-    auto opened = CsvSplitter::open(*options_->csv, text, ended && hole + text.size() >= chunk.file_size);
+    auto opened = CsvSplitter::open(*options_->csv, text, ended && hole + text.size() >= chunk.file_size,
+                                    chunk.has_fragment ? nullptr : &chunk.missing_header);
     if (!opened) chunk.not_text = opened.error();
     if (!opened.ok() || !opened->has_value()) return false;
     csv_ = *std::move(opened);

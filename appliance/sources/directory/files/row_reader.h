@@ -37,6 +37,7 @@ struct RowChunk {
   bool saw_carriage_return = false;
   // Why there are no rows.
   std::optional<Error> not_text;
+  std::optional<Error> missing_header;  // its lines can be read only if they are titles, and a CSV header follows
   bool is_too_large = false;
 };
 

@@ -30,7 +30,7 @@ std::optional<std::uint64_t> count_rows_after(const DirectoryOptions& options, F
   std::uint64_t count = 0;
   for (RowCursor cursor = position.cursor; !stop.stop_requested();) {
     const auto chunk = reader.read(file, cursor, SIZE_MAX, position.is_rotated || content->is_archive);
-    if (!chunk || chunk->not_text || chunk->is_too_large) break;
+    if (!chunk || chunk->not_text || chunk->missing_header || chunk->is_too_large) break;
     count += chunk->rows.size();
     if (chunk->is_last) return count;
     cursor = chunk->rows.back().end;

@@ -71,6 +71,7 @@ void FollowedFile::observe(FileSystem& fs) {
   } else if (now() >= quiet_at() && ((has_fragment_ && may_end()) || is_unfinished_archive_)) {
     wants_read_ = true;
   }
+  if (awaits_header() && now() >= header_due_at_) wants_read_ = true;
 }
 
 void FollowedFile::displace() {
@@ -399,11 +400,24 @@ Result<std::optional<RowChunk>> FollowedFile::read_unless_changed(FileSystem& fs
   return read_from(*content->file, seen->size, max, seen->is_archive || (ended && stamp_ == seen->stamp));
 }
 
+bool FollowedFile::was_quiet_when_found() const {
+  return !has_changed_ &&
+         context_.clock.wall().since_1970 - context_.options.quiet > Nanoseconds(position_.modified_ns);
+}
+
+// Changes do not extend the wait, because a logger may keep overwriting its only row.
+void FollowedFile::refuse_if_header_is_overdue(RowChunk& chunk) {
+  if (!chunk.missing_header) {
+    header_due_at_ = Nanoseconds::max();
+    return;
+  }
+  header_due_at_ = std::min(header_due_at_, was_quiet_when_found() ? now() : quiet_at());
+  if (now() >= header_due_at_) chunk.not_text = chunk.missing_header;
+}
+
 // An archive that is still being written is no fault.
 std::optional<RowChunk> FollowedFile::refuse_archive(const Error& error) {
-  const bool is_old =
-      !has_changed_ && context_.clock.wall().since_1970 - context_.options.quiet > Nanoseconds(position_.modified_ns);
-  is_unfinished_archive_ = error.kind == ErrorKind::corrupt && now() < quiet_at() && !is_old;
+  is_unfinished_archive_ = error.kind == ErrorKind::corrupt && now() < quiet_at() && !was_quiet_when_found();
   open_.reset();
   RowChunk chunk;
   chunk.file_size = position_.size;
@@ -560,6 +574,7 @@ void FollowedFile::start_anew() {
 void FollowedFile::take(RowChunk chunk, std::vector<Incoming>* messages) {
   unblock();
   if (chunk.saw_carriage_return) context_.carriage_return_at = now();
+  if (!is_detached_) refuse_if_header_is_overdue(chunk);
   has_fragment_ = chunk.has_fragment && !chunk.not_text;
   is_blocked_ = chunk.is_too_large || chunk.not_text;
   if (chunk.not_text) context_.blocked.note_not_text(path(), *chunk.not_text);
@@ -736,6 +751,7 @@ void FollowedFile::add_to(MarkedFiles& marked) const {
   if (is_unfinished_archive_ && !wants_read_) return waits_until(quiet_at());
   if (displaced_at_ && !is_blocked_) return waits_until(*displaced_at_ + context_.options.quiet);
   if (is_waiting()) return waits_until(copy_wait_until_);
+  if (awaits_header() && !wants_read_) return waits_until(header_due_at_);
   if (is_readable() && is_behind) {
     marked.has_unread = true;
   } else if (is_blocked_ || (wants_read_ && !batch_ && is_behind)) {

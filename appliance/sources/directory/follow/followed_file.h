@@ -156,6 +156,8 @@ class FollowedFile {
   Nanoseconds now() const { return context_.clock.monotonic(); }
   bool is_present() const { return !position_.is_missing || is_detached_; }
   Nanoseconds quiet_at() const { return changed_at_ + context_.options.quiet; }
+  bool was_quiet_when_found() const;
+  bool awaits_header() const { return header_due_at_ != Nanoseconds::max() && !is_blocked_ && !is_detached_; }
   bool may_end() const { return is_detached_ ? ends_when_quiet_ : position_.is_rotated; }
   bool keeps_former_subject() const { return may_repeat_ && position_.subject != context_.options.subject; }
   Result<bool> is_in_place(FileSystem& fs);
@@ -168,6 +170,7 @@ class FollowedFile {
   Result<std::optional<RowChunk>> read_unless_changed(FileSystem& fs, std::size_t max);
   Result<std::optional<RowChunk>> read_from(File& file, std::uint64_t size, std::size_t max, bool ended);
   std::optional<RowChunk> refuse_archive(const Error& error);
+  void refuse_if_header_is_overdue(RowChunk& chunk);
   Result<void> seek_equal_rows(File& file, std::uint64_t size);
   void replay(RowChunk& chunk);
   void remember_content(const RowChunk& chunk);
@@ -209,6 +212,7 @@ class FollowedFile {
 
   bool wants_read_ = true, has_fragment_ = false, is_blocked_ = false;
   bool is_unfinished_archive_ = false;
+  Nanoseconds header_due_at_ = Nanoseconds::max();
   Nanoseconds retry_at_ = Nanoseconds::min();
   CopyWait copy_wait_ = CopyWait::none;
   Nanoseconds copy_wait_until_{0};

@@ -724,7 +724,8 @@ TEST(DirectorySource, OversizedClaim_AdviceAnnouncesTheNoticeThatItsRemovalRaise
 
 TEST(DirectorySource, UnreadableFileOrDirectory_StaysAndRaisesAnAlert_WhileOthersPass) {
   for (const auto& [verb, path, alert] :
-       {std::tuple("open", "in/a", "cannot read in/a: Refused. Nothing is lost, and other files pass. Let the service"),
+       {std::tuple("open", "in/a",
+                   "cannot read in/a: Refused. It is left in place, and other files pass. Let the service"),
         {"inspect", "in/a", "cannot inspect in/a: Refused"},
         {"list", "in", "cannot enter in: Refused"}}) {
     Drop drop(Ready::renamed);

@@ -267,6 +267,56 @@ TEST_P(Follow, CsvHeader_IsNeverARow_AndIsReadAgainAfterATruncation) {
   EXPECT_EQ(find_header(latest, kLineHeader), "4");
 }
 
+TEST(FollowSource, CsvLinesThatNoHeaderFollows_BlockTheFile_UntilASettingReadsThem) {
+  for (const auto& [text, rows] :
+       {std::pair("level\n1.5\n", 2), std::pair("2026-03-01 06:00,1.5\n", 1), std::pair("open\nclosed\nopen\n", 3)}) {
+    SCOPED_TRACE(text);
+    FollowedLogs logs;
+    logs.split_csv();
+    logs.write("a.csv", "");
+    logs.after();
+    logs.append("a.csv", text);
+    logs.source->begin_catch_up();
+    EXPECT_EQ(logs.after(), "");
+    EXPECT_EQ(logs.alerts(), "");
+    EXPECT_EQ(logs.source->catch_up().state, CatchUp::State::not_ready);
+    EXPECT_EQ(logs.after(30s), "");
+    EXPECT_TRUE(logs.has_alert("source_file_blocked: cannot split a.csv: no CSV header")) << logs.alerts();
+    EXPECT_EQ(logs.source->catch_up().state, CatchUp::State::blocked);
+
+    CsvOptions csv;
+    csv.header_line = 0;
+    csv.names = {"a", "b"};
+    logs.options.csv = csv;
+    logs.start();
+    EXPECT_EQ(std::ranges::count(logs.after(), '\n'), rows);
+    EXPECT_EQ(logs.alerts(), "");
+  }
+}
+
+TEST_P(Follow, OverwrittenCsvRowWithoutAHeader_BlocksTheFile) {
+  split_csv();
+  for (int n = 0; n < 5; ++n) {
+    write("latest.csv", fmt::format("2026-03-01 06:00:{}0,1.5\n", n));
+    EXPECT_EQ(after(10s), "");
+  }
+  EXPECT_TRUE(has_alert("source_file_blocked"));
+}
+
+TEST_P(Follow, LateCsvHeader_EndsTheAlert_AndMayWaitForItsFirstRow) {
+  split_csv();
+  append("a.csv", "Gauge at the mill\n");
+  after();
+  after(30s);
+  EXPECT_TRUE(has_alert("source_file_blocked"));
+  append("a.csv", "n,level\n");
+  after();
+  after(1h);
+  EXPECT_EQ(alerts(), "");
+  append("a.csv", "1,2.5\n");
+  EXPECT_EQ(after(), "{\"n\":1,\"level\":2.5}\n");
+}
+
 TEST(FollowSource, Utf16ThatGrowsByteByByte_GivesWholeRows_AcrossRestarts) {
   for (const bool is_csv : {false, true}) {
     FollowedLogs logs;
