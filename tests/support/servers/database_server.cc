@@ -29,8 +29,9 @@ constexpr unsigned kNobody = 65534;  // the user and the group
 std::string find_program(const std::string& name) {
   std::vector<std::string> places{"/usr/sbin/" + name, "/usr/bin/" + name, "/usr/local/bin/" + name};
   std::error_code none;
+  // These come first, because Debian's /usr/bin/psql is a Perl script that takes longer than most queries.
   for (const auto& version : fs::directory_iterator("/usr/lib/postgresql", none))
-    places.push_back(version.path().string() + "/bin/" + name);
+    places.insert(places.begin(), version.path().string() + "/bin/" + name);
   for (const std::string& place : places) {
     if (::access(place.c_str(), X_OK) == 0) return place;
   }
