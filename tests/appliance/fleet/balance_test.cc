@@ -26,7 +26,9 @@ struct BalancedSite {
   // A report that is made now.
   DeviceHealth make(std::uint64_t backlog = 0) {
     now += 1h;
-    DeviceHealth health{.version = "0.5.0", .backlog_records = backlog};
+    DeviceHealth health;
+    health.version = "0.5.0";
+    health.backlog_records = backlog;
     const auto seconds = std::chrono::floor<std::chrono::seconds>(now);
     health.stamp =
         ReportStamp{totals.spool, run, static_cast<std::uint64_t>(now / 1ms), next_sequence += backlog, seconds};
@@ -596,7 +598,9 @@ TEST(ReportedMarks, SeveralRestoresOfOneBackup_GiveTheSumOfTheLosses_WithOrWitho
 
 TEST(BalanceWire, StaysWithinItsBytes_AndIsReadBack) {
   const HubMark mark{UINT32_MAX, UINT16_MAX, (1U << 28U) - 1, (1U << 28U) - 1};
-  DeviceHealth health{.version = "0.5.0", .stamp = ReportStamp{1, 1, 1, 1}};
+  DeviceHealth health;
+  health.version = "0.5.0";
+  health.stamp = ReportStamp{1, 1, 1, 1};
   const std::size_t plain_report = encode_health(health).size();
   health.totals = {UINT32_MAX, 3, 5, mark.records, 1'800'000'000s, true, true, true, {mark, mark}, mark.records};
   EXPECT_LE(encode_health(health).size(), plain_report + 48);

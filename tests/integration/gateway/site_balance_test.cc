@@ -118,7 +118,9 @@ TEST_P(Balance, Complete_OnlyOnceTheTargetHasTheRecords) {
   EXPECT_TRUE(GetParam() == HubMode::with_spool ? site.shows("hub_waiting", 30) : site.shows("backlog_records", 30));
   EXPECT_TRUE(exits_saying(site.complete(after), 1, "30 records"));
   site.warehouse.answer(HubEndpoint::kAccepts);
-  if (GetParam() == HubMode::with_spool) EXPECT_TRUE(exits_saying(site.command({"sync"}), 0, ""));
+  if (GetParam() == HubMode::with_spool) {
+    EXPECT_TRUE(exits_saying(site.command({"sync"}), 0, ""));
+  }
   EXPECT_TRUE(eventually([&] { return site.box.command({"sync"}).code == 0; }));
   EXPECT_TRUE(site.becomes_complete(after));
   EXPECT_EQ(site.warehouse.distinct(), 35U);

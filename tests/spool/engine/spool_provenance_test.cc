@@ -187,7 +187,9 @@ TEST(SpoolCensus, PowerLossAtEveryStep_EachRecordIsHeldOrCountedAsDropped) {
       ASSERT_EQ(world.deliver(world.hub, 1, Fate::rejected), 1);
       ASSERT_TRUE(world.settle_down());
       world.fs.fail_at(world.fs.steps() + step, {});
-      const RecordFilter all{.everything = true}, one_site{.site = "boat-1"};
+      RecordFilter all, one_site;
+      all.everything = true;
+      one_site.site = "boat-1";
       finished = world.spool->drop_quarantined(all, false).ok() && world.spool->discard(one_site, false).ok() &&
                  world.pass(std::chrono::minutes(2)) && world.pass(std::chrono::minutes(2));
       world.forget();

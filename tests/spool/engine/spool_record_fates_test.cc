@@ -8,6 +8,19 @@ namespace {
 
 using namespace std::chrono_literals;
 
+RecordFilter all_records() {
+  RecordFilter filter;
+  filter.everything = true;
+  return filter;
+}
+
+RecordFilter one_record(const RecordId& id, std::optional<TargetNumber> target = {}) {
+  RecordFilter filter;
+  filter.target = target;
+  filter.id_prefix = id.hex();
+  return filter;
+}
+
 struct FateWorld : SpoolWorld {
   FateWorld() {
     streamless = true;
@@ -24,7 +37,7 @@ struct FateWorld : SpoolWorld {
       ids.push_back(spool->put_batch({&arrival, 1})->front().id);
     }
   }
-  bool discard(std::size_t number) { return spool->discard({.id_prefix = ids.at(number - 1).hex()}, false).ok(); }
+  bool discard(std::size_t number) { return spool->discard(one_record(ids.at(number - 1)), false).ok(); }
   std::string fates() {
     std::string names;
     for (const RecordId& id : ids) {
@@ -47,7 +60,7 @@ TEST(RecordFates, FollowEachRecord_InTheJournalAndInFiles_AndAfterARestart) {
     ASSERT_TRUE(world.deliver(world.hub, 1) == 1 && world.deliver(world.hub, 1, Fate::rejected) == 1);
     ASSERT_TRUE(world.settle_down() && world.discard(3));
     EXPECT_EQ(world.fates(), "delivered quarantined discarded queued queued");
-    ASSERT_TRUE(world.spool->drop_quarantined({.everything = true}, false).ok() && world.pass(2h) && world.pass(1min));
+    ASSERT_TRUE(world.spool->drop_quarantined(all_records(), false).ok() && world.pass(2h) && world.pass(1min));
     EXPECT_EQ(world.fates(), "delivered discarded discarded expired expired");
     ASSERT_TRUE(world.close() && world.open());
     EXPECT_EQ(world.fates(), "delivered discarded discarded expired expired");
@@ -60,7 +73,7 @@ TEST(RecordFates, RequeuedRecord_IsQueuedAndThenDelivered) {
   world.store_five();
   ASSERT_TRUE(world.deliver(world.hub, 1, Fate::rejected) == 1 && world.settle_down());
   const auto same_way = [&](const Envelope&) { return NewWay(world.route, world.message(1).identity); };
-  ASSERT_TRUE(world.spool->requeue({.everything = true}, same_way).ok());
+  ASSERT_TRUE(world.spool->requeue(all_records(), same_way).ok());
   EXPECT_EQ(world.fates(), "queued queued queued queued queued");
   ASSERT_TRUE(world.deliver(world.hub) == 5 && world.pass(20min));
   EXPECT_EQ(world.fates(), "delivered delivered delivered delivered delivered");
@@ -72,7 +85,7 @@ TEST(RecordFates, DiscardForOneRequiredTarget_IsNeverCalledDelivered) {
   ASSERT_TRUE(world.close() && world.open());
   world.store_five();
   const auto discard_for_shore = [&](std::size_t index) {
-    return world.spool->discard({.target = world.shore, .id_prefix = world.ids[index].hex()}, false).ok();
+    return world.spool->discard(one_record(world.ids[index], world.shore), false).ok();
   };
   ASSERT_TRUE(discard_for_shore(0) && discard_for_shore(1));
   EXPECT_EQ(world.fates(), "discarded discarded queued queued queued");
@@ -90,8 +103,8 @@ TEST(RecordFates, PowerLossAtEveryStep_NoRemovedRecordCountsAsDelivered) {
       world.store_five();
       ASSERT_TRUE(world.deliver(world.hub, 1, Fate::rejected) == 1 && world.settle_down());
       world.fs.fail_at(world.fs.steps() + step, {});
-      finished = world.spool->drop_quarantined({.everything = true}, false).ok() && world.discard(2) &&
-                 world.pass(2h) && world.pass(1min);
+      finished = world.spool->drop_quarantined(all_records(), false).ok() && world.discard(2) && world.pass(2h) &&
+                 world.pass(1min);
       world.forget();
       world.fs.clear_faults();
       world.fs.lose_power(loss);
