@@ -71,7 +71,7 @@ ForwarderOptions forwarder_options(const Config& config, const Custody& custody,
 
 Deliveries::Deliveries(const Config& config, const Custody& custody, const DeliveriesOptions& options,
                        const EndOfLife& end)
-    : config_(config), custody_(custody) {
+    : config_(config), custody_(custody), unread_(options.unread) {
   Activity* const activity = options.activity;
   ConfigValues values = config_values(options.config_text);
   for (std::size_t place = 0; place < config.targets.size(); ++place) {
@@ -133,10 +133,21 @@ void Deliveries::note_status(const ApplianceStatus& status) {
   status_ = status;
 }
 
+void Deliveries::note_unread(UnreadInput unread) {
+  const std::lock_guard lock(mutex_);
+  unread_ = std::move(unread);
+}
+
 // Runs on the target's thread, possibly before the constructor has returned. The backlog and the budget are read anew,
 // because the next contact depends on what has arrived in the last second.
 DeviceHealth Deliveries::health_for(const TargetConfig& target) const {
+  // Before the backlog, which then includes whatever has been read.
+  UnreadInput unread = [this] {
+    const std::lock_guard lock(mutex_);
+    return unread_;
+  }();
   ApplianceStatus status = idle_status(config_, custody_);
+  status.sources = std::move(unread.blocked_sources);
   if (const std::lock_guard lock(mutex_); status_) {
     status.uptime = status_->uptime;
     status.sources = status_->sources;
@@ -146,6 +157,7 @@ DeviceHealth Deliveries::health_for(const TargetConfig& target) const {
     status.config_changed = status_->config_changed;
   }
   DeviceHealth report = device_report(status, target, config_.uplinks, ReportPath::network);
+  if (report.totals && unread.may_exist) report.totals->is_partial = true;  // B4
   if (custody_.reports) custody_.reports->complete(target.name, report);
   return report;
 }

@@ -23,6 +23,12 @@ namespace holdfast {
 // The status of targets by their settings, so that a reload passes it on only to those that it leaves unchanged.
 using StatusBySettings = std::map<std::string, ForwarderStatus>;
 
+// What the sources of a `sync` without the service have yet to read.
+struct UnreadInput {
+  bool may_exist = false;
+  std::vector<SourceView> blocked_sources{};
+};
+
 struct DeliveriesOptions {
   std::set<std::string> paused{};  // targets that start paused
   bool contact_at_start = true;    // even if no record is pending
@@ -32,6 +38,7 @@ struct DeliveriesOptions {
   std::string_view config_text{};
   StatusBySettings before_reload{};
   std::map<std::string, RecordLimit>* limits = nullptr;  // for each target, or null; outlives the deliveries
+  UnreadInput unread{};
 };
 
 // What the configuration sets for the target at `place`. The custody must outlive the result.
@@ -55,6 +62,7 @@ class Deliveries {
 
   // Supplies the status for the health reports to gateways. Until the first call they show only spool and uplinks.
   void note_status(const ApplianceStatus& status);
+  void note_unread(UnreadInput unread);
 
   // For a reload. Call it before stop(), because an interrupted delivery looks like a failure.
   StatusBySettings status_by_settings() const;
@@ -70,8 +78,9 @@ class Deliveries {
 
   const Config& config_;
   const Custody& custody_;
-  mutable std::mutex mutex_;  // guards status_
+  mutable std::mutex mutex_;  // guards the next two members
   std::optional<ApplianceStatus> status_;
+  UnreadInput unread_;
   std::vector<WriterName> writers_;  // of a gateway's targets, which they outlive
   std::vector<std::unique_ptr<TargetLoop>> targets_;
   std::vector<std::string> settings_;   // of each target

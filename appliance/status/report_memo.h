@@ -52,6 +52,7 @@ class ReportMemo {
     // Of the last report. `run` is 0 without one, and `seconds` unless the device knew the time.
     std::uint64_t run = 0, monotonic_ms = 0, seconds = 0, gone = 0;
     std::vector<KeptMark> marks;  // the last to arrive comes last
+    bool was_partial = false;     // the last report of this run; not saved
   };
 
   void save();

@@ -24,11 +24,16 @@ std::map<std::string, RecordLimit> record_limits(const Config& config, const Cus
   return limits;
 }
 
+bool has_input_to_read(const SourceConfig& source) {
+  return !source.factory->listen_address() && !source.is_from_hub();
+}
+
 DeliveriesOptions local_options(const Config& config, const std::string& only_target, const SourceStarter& starter,
                                 std::map<std::string, RecordLimit>& limits) {
   DeliveriesOptions options;
   options.on_read_for_loop = [&starter](const DueRecord& record) { starter.note_output(record); };
   options.contact_at_start = false;
+  options.unread.may_exist = std::ranges::any_of(config.sources, has_input_to_read);
   if (!limits.empty()) options.limits = &limits;
   for (const TargetConfig& target : config.targets) {
     if (!only_target.empty() && target.name != only_target) options.paused.insert(target.name);
@@ -66,6 +71,20 @@ std::vector<SourceView> LocalDelivery::source_views() {
   return views;
 }
 
+UnreadInput LocalDelivery::unread_input() {
+  UnreadInput unread;
+  for (std::size_t index = 0; index < config_.sources.size(); ++index) {
+    if (!has_input_to_read(config_.sources[index])) continue;
+    const auto source = sources_.find(index);
+    const CatchUp::State state =
+        source == sources_.end() ? CatchUp::State::unreachable : source->second.catch_up().state;
+    if (state != CatchUp::State::done) unread.may_exist = true;
+    if (state != CatchUp::State::blocked) continue;
+    if (auto view = source->second.view()) unread.blocked_sources.push_back(*std::move(view));
+  }
+  return unread;
+}
+
 void LocalDelivery::fail(const Error& error) {
   const std::lock_guard lock(mutex_);
   if (health_) health_ = error;
@@ -96,6 +115,7 @@ Result<Json> LocalDelivery::ask(const std::string& command, const Json& argument
     reached.set(target, *is_reached);
   }
   Result<Json> answer = run_command(premises, command, arguments);
+  if (!finishing_) deliveries_.note_unread(unread_input());
   if (answer) answer->set("is_local", true);
   if (answer) answer->set("limits_reached", std::move(reached));
   return answer;

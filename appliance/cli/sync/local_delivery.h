@@ -33,6 +33,7 @@ class LocalDelivery {
  private:
   std::optional<Nanoseconds> maintain();
   std::vector<SourceView> source_views();
+  UnreadInput unread_input();
   void fail(const Error& error);
 
   const Config& config_;

@@ -3,6 +3,7 @@
 #include <gtest/gtest.h>
 
 #include <filesystem>
+#include <fstream>
 
 #include "forwarder/encoding/utc_time.h"
 #include "tests/integration/gateway/custody_scene.h"
@@ -218,6 +219,27 @@ TEST_P(Balance, IdleDevice_ReportsWithEachSync_ButOnABudgetOnlyWhenDue) {
   EXPECT_TRUE(
       exits_saying(run_program(next_boot.command({holdfast_binary(), "sync", "-c", site.box.config_file()})), 0, ""));
   EXPECT_GT(site.gateway.metric("bundles_total"), bundles);
+}
+
+TEST_P(Balance, CompleteAfterASyncWithoutTheService_OnlyIfItsSourcesWereRead) {
+  site.deliver(1);
+  site.box.terminate();
+  const TemporaryDirectory logs;
+  site.configure_device(
+      fmt::format("url = '{}'\nuplinks = ['cell']\n[[uplink]]\nname = 'cell'\nbudget = '10MB/day'\n[[source]]\n"
+                  "name = 'gauge'\ntype = 'directory'\ndirectory = '{}'\nfollow = true\nsplit = 'csv'",
+                  site.url, logs.path()));
+  std::ofstream(logs / "good.csv") << "n,level\n1,2.5\n";
+  std::ofstream(logs / "headless.csv") << "7,1.5\n8,1.6\n";
+  const std::string time = BalanceSite::next_second();
+  EXPECT_TRUE(exits_saying(site.box.command({"sync", "--report", "--spool-only"}), 0, ""));
+  EXPECT_TRUE(exits_saying(site.box.command({"sync", "--report"}), 75, "no CSV header"));
+  EXPECT_TRUE(eventually([&] { return site.warehouse.distinct() == 2; }));
+  ASSERT_TRUE(eventually([&] { return bool(exits_saying(site.complete(time), 1, "source_file_blocked")); }));
+
+  std::ofstream(logs / "headless.csv") << "n,level\n7,1.5\n8,1.6\n";
+  EXPECT_TRUE(site.becomes_complete());
+  EXPECT_EQ(site.warehouse.distinct(), 4U);
 }
 
 TEST_P(Balance, Stick_CompletesASiteThatKnowsTheTime_WithoutARunningGateway) {
