@@ -70,7 +70,7 @@ Result<bool> RowReader::inspect_start(File& file, bool ended, RowChunk& chunk) {
   if (options_->csv) {
     auto opened = CsvSplitter::open(*options_->csv, text, ended && hole + text.size() >= chunk.file_size,
                                     chunk.has_fragment ? nullptr : &chunk.missing_header);
-    if (!opened) chunk.not_text = opened.error();
+    if (!opened) chunk.not_text = chunk.missing_header = opened.error();
     if (!opened.ok() || !opened->has_value()) return false;
     csv_ = *std::move(opened);
     first = {hole + csv_->layout().data_offset, csv_->layout().data_line, csv_->state()};

@@ -37,7 +37,7 @@ struct RowChunk {
   bool saw_carriage_return = false;
   // Why there are no rows.
   std::optional<Error> not_text;
-  std::optional<Error> missing_header;  // its lines can be read only if they are titles, and a CSV header follows
+  std::optional<Error> missing_header;  // of CSV lines; without `not_text`, they may be titles that it will follow
   bool is_too_large = false;
 };
 

@@ -351,6 +351,8 @@ void FollowedFile::take_rest_of(FollowedFile& original) {
   read_departed(std::move(original.open_));
   original.is_detached_ = false;
   marked_size_ = original.marked_size_;
+  // An editor that adds the header replaces the file, which is no loss.
+  if (!position_.has_moved_away) header_due_at_ = original.header_due_at_;
   // It has no history of its own. If the original's cannot be read, known rows are repeated.
   if (original.position_.is_matching && position_.size > position_.cursor.offset &&
       original.known_.load(context_.store, original.position_).ok()) {
@@ -406,13 +408,15 @@ bool FollowedFile::was_quiet_when_found() const {
 }
 
 // Changes do not extend the wait, because a logger may keep overwriting its only row.
-void FollowedFile::refuse_if_header_is_overdue(RowChunk& chunk) {
+void FollowedFile::judge_missing_header(RowChunk& chunk) {
   if (!chunk.missing_header) {
     header_due_at_ = Nanoseconds::max();
     return;
   }
+  if (position_.is_missing && !lacks_header()) context_.note_loss(context_.lost, kFollowedLossPrefix + path());
   header_due_at_ = std::min(header_due_at_, was_quiet_when_found() ? now() : quiet_at());
   if (now() >= header_due_at_) chunk.not_text = chunk.missing_header;
+  if (position_.is_missing) chunk.not_text.reset();  // no file is left to repair
 }
 
 // An archive that is still being written is no fault.
@@ -574,7 +578,7 @@ void FollowedFile::start_anew() {
 void FollowedFile::take(RowChunk chunk, std::vector<Incoming>* messages) {
   unblock();
   if (chunk.saw_carriage_return) context_.carriage_return_at = now();
-  if (!is_detached_) refuse_if_header_is_overdue(chunk);
+  judge_missing_header(chunk);
   has_fragment_ = chunk.has_fragment && !chunk.not_text;
   is_blocked_ = chunk.is_too_large || chunk.not_text;
   if (chunk.not_text) context_.blocked.note_not_text(path(), *chunk.not_text);

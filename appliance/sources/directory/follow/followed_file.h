@@ -54,6 +54,8 @@ class FollowedFile {
   bool is_blank() const { return is_unread() && position_.count == 0 && !batch_; }
   // Whether rows that were seen exist only in the file.
   bool has_unstored() const;
+  // Whether it has lines that cannot be read without a CSV header.
+  bool lacks_header() const { return header_due_at_ != Nanoseconds::max(); }
   // Whether it and `rows` begin alike, as far as both are known.
   bool begins_like(std::span<const FileRow> rows) const;
 
@@ -157,7 +159,7 @@ class FollowedFile {
   bool is_present() const { return !position_.is_missing || is_detached_; }
   Nanoseconds quiet_at() const { return changed_at_ + context_.options.quiet; }
   bool was_quiet_when_found() const;
-  bool awaits_header() const { return header_due_at_ != Nanoseconds::max() && !is_blocked_ && !is_detached_; }
+  bool awaits_header() const { return lacks_header() && !is_blocked_ && !is_detached_; }
   bool may_end() const { return is_detached_ ? ends_when_quiet_ : position_.is_rotated; }
   bool keeps_former_subject() const { return may_repeat_ && position_.subject != context_.options.subject; }
   Result<bool> is_in_place(FileSystem& fs);
@@ -170,7 +172,7 @@ class FollowedFile {
   Result<std::optional<RowChunk>> read_unless_changed(FileSystem& fs, std::size_t max);
   Result<std::optional<RowChunk>> read_from(File& file, std::uint64_t size, std::size_t max, bool ended);
   std::optional<RowChunk> refuse_archive(const Error& error);
-  void refuse_if_header_is_overdue(RowChunk& chunk);
+  void judge_missing_header(RowChunk& chunk);
   Result<void> seek_equal_rows(File& file, std::uint64_t size);
   void replay(RowChunk& chunk);
   void remember_content(const RowChunk& chunk);

@@ -439,7 +439,8 @@ void FollowedFiles::settle_without_heir(FileSystem& fs, FollowedFile& file, cons
                                         (stamp.ok() && file.is_unread() && stamp->inode == position.inode));
   const bool may_lack = owns_path && may_lack_rows(file, listing), departed = has_departed(fs, file);
   if (!stamp || stamp->type != NameType::file || !keeps_path) {
-    if (!departed && file.has_unstored() && !is_read_as_archive(file)) note_loss(file);
+    const bool loses_lines = file.lacks_header() || (!departed && file.has_unstored());
+    if (loses_lines && !is_read_as_archive(file)) note_loss(file);
     if (may_lack && is_newest(file)) context_.note_loss(context_.replaced, kRemovedFilePrefix + file.path());
     if (!departed) file.close();
     release_path(file);

@@ -303,6 +303,31 @@ TEST_P(Follow, OverwrittenCsvRowWithoutAHeader_BlocksTheFile) {
   EXPECT_TRUE(has_alert("source_file_blocked"));
 }
 
+TEST_P(Follow, CsvFileWithoutAHeader_IsLostIfDeleted_ButNotIfAnEditorRepairsIt) {
+  split_csv();
+  for (const auto& [name, text] : {std::pair("a.csv", "1,2.5\n"), std::pair("b.csv", "2,2.6\n3,2.7\n4,2.8\n")}) {
+    write(name, text);
+    after();
+    after(30s);
+    EXPECT_TRUE(has_alert("source_file_blocked"));
+    write("edited", std::string("n,level\n") + text);
+    rename("edited", name);
+    after();
+    after(1min);
+    EXPECT_EQ(alerts(), "");
+  }
+  EXPECT_EQ(std::ranges::count(stored, '\n'), 4);
+  for (const auto& [name, text] : {std::pair("c.csv", "5,2.5\n"), std::pair("d.csv", "6,2.6\n7,2.7\n8,2.8\n")}) {
+    write(name, text);
+    after();
+    remove(name);
+    after();
+    after(1min);
+    EXPECT_TRUE(has_alert("source_file_lost") && has_alert(name)) << alerts();
+    EXPECT_FALSE(has_alert("source_file_blocked")) << alerts();
+  }
+}
+
 TEST_P(Follow, LateCsvHeader_EndsTheAlert_AndMayWaitForItsFirstRow) {
   split_csv();
   append("a.csv", "Gauge at the mill\n");
