@@ -100,6 +100,12 @@ class GatewayTarget::Exchange {
                  "the next message exceeds the NATS server's max_payload; raise that, or cancel the message"};
   }
 
+  // A report that had no space for all new marks proves no time, and the next contact may be a day later (B4).
+  Result<void> complete_partial_report() {
+    if (!target_.reported_.may_lack_marks()) return {};
+    return target_.device_.health().totals.value_or(SpoolTotals()).is_partial ? Result<void>() : send_final_report();
+  }
+
   Result<void> send_empty_bundle() {
     HOLDFAST_TRY(send({}, seal({}, true)));
     for (;;) {
@@ -642,7 +648,10 @@ bool GatewayTarget::has_news(bool waits_for_budget) {
 }
 
 Result<void> GatewayTarget::probe() {
-  return exchange([](Exchange& bundles) { return bundles.probe(); });
+  return exchange([](Exchange& bundles) -> Result<void> {
+    HOLDFAST_TRY(bundles.probe());
+    return bundles.complete_partial_report();
+  });
 }
 
 Result<void> GatewayTarget::fetch(std::size_t bytes) {

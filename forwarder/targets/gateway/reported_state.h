@@ -29,6 +29,9 @@ class ReportedState {
   // Whether only another report can tell the hub that the backlog of this one has arrived.
   bool is_open() const { return is_open_; }
   bool awaits_closing() const { return is_open_ && known_.backlog_records == 0; }
+  bool may_lack_marks() const {
+    return known_.totals && known_.totals->is_partial && known_.totals->marks.size() == SpoolTotals::kMostMarks;
+  }
   // Whether the hub knows of all that has happened up to this time.
   bool covers(Nanoseconds time) const { return made_at_ && made_at_ >= time && !lags(); }
   bool lags() const { return awaits_closing() || delivered_later_at_; }

@@ -314,6 +314,28 @@ TEST(HubBalance, RecordsThatWaitUnderARemovedKey_KeepTheSiteIncomplete) {
   }
 }
 
+TEST(HubBalance, CompleteAfterOneSync_EvenWithMoreNewMarksThanAReportHolds) {
+  BalanceSite site;
+  site.configure_device(
+      fmt::format("url = '{}'\nuplinks = ['cell']\n[[uplink]]\nname = 'cell'\nbudget = '10MB/day'", site.url),
+      "trust_clock = true");
+  for (int hub = 0; hub < 3; ++hub) {
+    site.box.start();
+    site.post(1);
+    site.box.terminate();
+    fs::remove_all(site.hub_state);
+    site.gateway.start();
+    ASSERT_TRUE(exits_saying(site.box.command({"sync"}), 0, ""));
+    ASSERT_TRUE(exits_saying(site.command({"sync"}), 0, ""));
+    ASSERT_EQ(site.stop(), 0);
+  }
+  site.gateway.start();
+  const std::string time = BalanceSite::next_second();
+  ASSERT_TRUE(exits_saying(site.box.command({"sync", "--report"}), 0, ""));
+  EXPECT_TRUE(eventually([&] { return site.row()["complete_until"].text() >= time; })) << pretty_json_text(site.row());
+  EXPECT_TRUE(site.shows("unaccounted", 2));
+}
+
 TEST(HubBalance, HubWithoutTheTime_WarnsAndCountsTheUntrustedTimes) {
   BalanceSite site(HubMode::with_spool, false);
   DeviceClock hub_clock;
