@@ -38,6 +38,9 @@ struct Arrival {
   // The caller knows that no spool has been offered this identity before, so the ledger and the files are not searched
   // for it (R236). It must be false when a batch is offered again.
   bool is_new = false;
+  // The monotonic time at which the envelope's timestamp was read from the spool's clock; 0 if it has another origin.
+  // If the wall clock is stepped before the commit, the stored timestamp follows it. The key does not change.
+  Nanoseconds stamped_at{0};
 };
 
 // What can no longer be redelivered.

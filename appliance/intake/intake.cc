@@ -227,6 +227,7 @@ void Intake::receive(std::vector<Incoming> pulled) {
     } else {
       arrivals_.push_back(make_arrival(rules_, router, std::move(one.envelope), one.unreadable, one.routed_as));
     }
+    arrivals_.back().stamped_at = one.stamped_at;
   }
   count_hand();
   if (rules_.activity != nullptr) rules_.activity->note();

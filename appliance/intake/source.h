@@ -44,6 +44,7 @@ struct Incoming {
   // If the source wants it, Intake sets for a duplicate what has become of the earlier record.
   bool wants_fate = false;
   RecordFate fate = RecordFate::unknown;
+  Nanoseconds stamped_at{0};  // as in Arrival; the source sets it if the timestamp is the time of receipt
 };
 
 enum class SourceState : std::uint8_t {

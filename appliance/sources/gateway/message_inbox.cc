@@ -134,6 +134,7 @@ void MessageInbox::note_reply(const DownlinkRequest& request, Nanoseconds asked_
       Incoming& incoming = messages_.emplace_back();
       incoming.envelope = std::move(message.envelope);
       incoming.envelope.origin = origins_.next(clock_.wall().since_1970.count());
+      incoming.stamped_at = clock_.monotonic();
       incoming.receipt = incoming.key = std::move(message.key);
     }
     uncommitted_ = messages_.size();

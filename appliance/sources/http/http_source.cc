@@ -172,7 +172,10 @@ Result<std::vector<Incoming>> HttpSource::pull(std::size_t max, Nanoseconds wait
     }
     Submission& submission = started_[static_cast<std::size_t>(unfinished_ - first_started_)].submission;
     std::string receipt = std::to_string(unfinished_) + ':' + std::to_string(submission.next_index());
-    batch.push_back({.envelope = submission.next_message(origins_), .receipt = std::move(receipt), .wants_fate = true});
+    batch.push_back({.envelope = submission.next_message(origins_),
+                     .receipt = std::move(receipt),
+                     .wants_fate = true,
+                     .stamped_at = submission.stamped_at()});
     if (submission.messages_left() == 0) ++unfinished_;
   }
   pulled_ += batch.size();

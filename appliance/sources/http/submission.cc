@@ -93,6 +93,7 @@ std::variant<Submission, ServerResponse> Submission::parse(const HttpSourceOptio
   common.subject = std::move(*subject);
   common.payload = std::move(request.body);
   common.origin.timestamp_ns = system_clock().wall().since_1970.count();
+  submission.stamped_at_ = system_clock().monotonic();
   bool keyed = false;
   for (Header& header : request.headers) {
     if (equal_ignoring_case(header.name, kIdempotencyKeyHeader)) {

@@ -38,6 +38,7 @@ class Submission {
   bool is_complete() const { return finished_ == count_; }
   // Call it once, when the submission is complete.
   ServerResponse take_response();
+  Nanoseconds stamped_at() const { return stamped_at_; }
 
  private:
   struct Line {
@@ -59,6 +60,7 @@ class Submission {
 
   const HttpSourceOptions* options_;
   Envelope common_;  // its payload is the whole body
+  Nanoseconds stamped_at_{0};
   bool has_body_and_query_ = false;
   Success success_ = Success::standard;
   LineSplitter splitter_;

@@ -26,6 +26,20 @@ bool same_content(const Arrival& a, const Arrival& b) {
          a.envelope.original_size == b.envelope.original_size;
 }
 
+// A record has one flag for whether its times are trusted, so both must come from the same setting of the clock.
+void encode_arrival(const Prepared& prepared, const Accepted& accepted, Bytes& out) {
+  constexpr Nanoseconds kSmallestStep = std::chrono::seconds(1);
+  const Arrival& arrival = *prepared.arrival;
+  const Nanoseconds received = accepted.wall.since_1970 - (accepted.monotonic - arrival.stamped_at);
+  if (arrival.stamped_at == Nanoseconds(0) ||
+      std::chrono::abs(received - Nanoseconds(arrival.envelope.origin.timestamp_ns)) < kSmallestStep)
+    return encode_body(prepared.key(), arrival.envelope, out);
+  Envelope corrected = arrival.envelope;
+  // The nanoseconds keep the messages of one request apart.
+  corrected.origin.timestamp_ns = received.count() + corrected.origin.timestamp_ns % 1'000'000;
+  encode_body(prepared.key(), corrected, out);
+}
+
 // Returns the number of frames. The memo comes first, so a torn batch cannot keep the settlements without it (R240).
 std::uint32_t append_settlements(Storage& storage, std::vector<TargetSettlement>& settlements, const Memo& memo,
                                  Bytes& out) {
@@ -345,7 +359,7 @@ Result<Verdict> Commit::quarantine(Prepared& prepared, Verdict verdict) {
   const Sequence sequence = storage_.take_sequence(commit_lock_);
   FrameHeader header = header_of(prepared, sequence);
   Bytes body, frame, note;
-  encode_body(prepared.key(), prepared.arrival->envelope, body);
+  encode_arrival(prepared, accepted_, body);
   storage_.sealer.seal(header, body, frame);
   storage_.sealer.append_note(header, verdict.reason, TargetNumber{}, "", note);
   HOLDFAST_TRY(storage_.files.write_quarantined(prepared.id, sequence, frame, note));
@@ -379,7 +393,7 @@ Result<Sequence> Commit::add_to_batch(Prepared& prepared) {
   Bytes& batch = commit_lock_->batch;
   const std::size_t end = batch.size() + spot.size;
   batch.resize(batch.size() + kFrameHeaderSize);
-  encode_body(prepared.key(), prepared.arrival->envelope, batch);
+  encode_arrival(prepared, accepted_, batch);
   CHECK(batch.size() + kFrameTagSize == end);
   batch.resize(end);
   JournalRecord& record =
@@ -484,7 +498,7 @@ Result<Sequence> Commit::add_to_files(Prepared& prepared) {
   // Encrypted in place, so that a large record is in memory only twice.
   Bytes frame(kFrameHeaderSize);
   frame.reserve(static_cast<std::size_t>(prepared.frame_size));
-  encode_body(prepared.key(), prepared.arrival->envelope, frame);
+  encode_arrival(prepared, accepted_, frame);
   const std::size_t body_size = frame.size() - kFrameHeaderSize;
   frame.resize(frame.size() + kFrameTagSize);
   storage_.sealer.seal_at(frame, header, ByteView(frame).subspan(kFrameHeaderSize, body_size));

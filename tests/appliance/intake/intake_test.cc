@@ -117,6 +117,27 @@ class IntakeTest : public ::testing::Test {
   std::optional<Intake> intake_;
 };
 
+TEST_F(IntakeTest, TimeOfReceipt_FollowsAClockStepBeforeTheCommit_ButNotAWait) {
+  std::vector<std::int64_t> expected, stored;
+  for (const Nanoseconds clock_step : {1h, -1h, 0h}) {
+    for (const bool is_time_of_receipt : {true, false}) {
+      const Nanoseconds stamp = world_.clock.wall().since_1970;
+      Incoming& one = source_.waiting.emplace_back(incoming(expected.size() + 1));
+      one.envelope.origin.timestamp_ns = stamp.count() + 7;
+      if (is_time_of_receipt) one.stamped_at = world_.clock.monotonic();
+      expected.push_back((is_time_of_receipt ? stamp + clock_step : stamp).count() + 7);
+    }
+    world_.clock.advance(5min);
+    world_.clock.set_wall(world_.clock.wall().since_1970 + clock_step);
+    ASSERT_EQ(step(), IntakeRound::took);
+  }
+  DueCursor cursor;
+  const auto records = world_.spool->due(world_.hub, Drain::fifo, cursor, 10, 1u << 20);
+  ASSERT_TRUE(records.ok());
+  for (const DueRecord& record : *records) stored.push_back(record.envelope.origin.timestamp_ns);
+  EXPECT_EQ(stored, expected);
+}
+
 TEST_F(IntakeTest, WhatIsPulled_IsInCustodyBeforeItIsAcknowledged) {
   arrive(1, 100);
   source_.on_acknowledge = [this](std::span<const Incoming> committed) {

@@ -627,6 +627,7 @@ void FollowedFile::hand_out(RowChunk chunk, std::size_t skipped, std::vector<Inc
   // Without the file's time, the timestamp counts as a time of receipt, and is corrected if the clock was wrong.
   common.envelope.headers = {dropped_file_headers(position_.first_path, 0).front()};
   common.envelope.origin.timestamp_ns = context_.clock.wall().since_1970.count();
+  common.stamped_at = now();
   const RowCursor end = chunk.rows.back().end;
   Batch batch{.digests = {}, .end = end, .examined = chunk.is_last ? chunk.file_size : end.offset};
   for (FileRow& row : std::span(chunk.rows).subspan(skipped)) {
@@ -647,6 +648,7 @@ Incoming FollowedFile::message_of(FileRow row, std::uint64_t digest, std::uint64
   Envelope& envelope = message.envelope;
   // With 62 bits and a count, the sequence stays a positive SQL integer.
   envelope.origin.sequence = ((row.is_bad ? digest : load_le<std::uint64_t>(position_.id.data())) >> 2U) + count;
+  if (row.is_bad || row.time_ns) message.stamped_at = Nanoseconds(0);
   if (row.is_bad) {
     message.unreadable = Reason::bad_row;
     envelope.origin.timestamp_ns =

@@ -30,6 +30,7 @@ Incoming incoming_of(MqttPublish publish, const std::string& source, std::string
   envelope.source = source;
   envelope.subject = subject_of_topic(publish.topic);
   envelope.origin = origins.next(system_clock().wall().since_1970.count());
+  message.stamped_at = system_clock().monotonic();
   const std::optional<std::uint32_t> lifetime = publish.properties.message_expiry_seconds;
   envelope.headers = headers_of_properties(std::move(publish.properties));
   std::erase_if(envelope.headers, is_dropped_property);
