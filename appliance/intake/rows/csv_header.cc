@@ -282,6 +282,9 @@ class CsvHeaderSearch {
     for (Cursor cursor = cursor_at(1, header.delimiter); const auto record = cursor.next();) {
       if (record->line >= layout.data_line || layout.heading.size() > kCsvHeaderSearchLines) break;
       const CsvCells cells = record->cells;
+      const auto is_name = [&](std::string_view cell) { return std::ranges::count(layout.heading.front(), cell) > 0; };
+      // An earlier header without rows. If it returns, it renames the columns.
+      if (record->line < header.line && count_filled_cells(cells) >= 2 && std::ranges::all_of(cells, is_name)) continue;
       const bool is_title = record->line < header.line && count_filled_cells(cells) < header.filled;
       if (record->line != header.line &&
           (is_title || is_toa5_heading(*record) || std::ranges::none_of(cells, is_csv_measurement)))

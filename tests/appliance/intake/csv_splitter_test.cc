@@ -108,6 +108,11 @@ TEST(CsvSplitter, HeaderThatAwaitsItsFirstRow_IsNotMissing) {
   EXPECT_TRUE(lacks_header("2026-03-01 06:00,1.5\n"));
 }
 
+TEST(CsvSplitter, FirstHeaderWithoutRows_RenamesTheColumnsWhenItReturns) {
+  EXPECT_EQ(rows_of("a,b\nb,a\n1,2\na,b\n3,4\n"), joined({R"(3 {"b":1,"a":2})", R"(5 {"a":3,"b":4})"}));
+  EXPECT_EQ(rows_of("a,c\na,b,c\n1,2,3\na,c\n4,5\n"), joined({R"(3 {"a":1,"b":2,"c":3})", R"(5 {"a":4,"c":5})"}));
+}
+
 TEST(CsvSplitter, RestartOfTheLogger_RepeatsOnlyItsRows) {
   for (const Sample& sample : logger_samples()) {
     const std::string rows = rows_of(sample.text + "\0\0\0\n \n"s + std::string(kUtf8Bom) + sample.text + '\x1a');
