@@ -154,6 +154,18 @@ bool LossStore::has_unreported(std::string_view gateway) {
   });
 }
 
+std::uint64_t LossStore::missing_from_totals(std::string_view gateway) {
+  const std::lock_guard lock(mutex_);
+  std::uint64_t records = 0;
+  for (const StoredLoss& loss : losses_) {
+    const Alert& alert = loss.alert;
+    if (!is_in_totals(alert.code) || !(alert.about.empty() || alert.about == gateway)) continue;
+    if (std::ranges::count(loss.confirmed_by, crc32c(as_bytes(gateway))) == 0)
+      records += loss.count - std::min(loss.count, alert.tally.count);
+  }
+  return records;
+}
+
 void LossStore::add_confirmation(StoredLoss& loss, std::string_view gateway) {
   const std::uint32_t name = crc32c(as_bytes(gateway));
   if (std::ranges::count(loss.confirmed_by, name) > 0) return;

@@ -40,6 +40,8 @@ class LossStore {
 
   // Whether the gateway has yet to confirm an alert, or the end of one.
   bool has_unreported(std::string_view gateway);
+  // The records of alerts that the gateway has not confirmed, and that the spool's totals have lost with an index.
+  std::uint64_t missing_from_totals(std::string_view gateway);
   // The gateway has confirmed a report of this run.
   void confirm(std::string_view gateway, const DeviceHealth& report);
   // The report is in the bundle with this digest, on a stick. Its receipt may arrive in a later run.

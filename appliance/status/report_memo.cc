@@ -144,6 +144,12 @@ Result<void> ReportMemo::note_withheld(std::string_view target, std::uint64_t re
   return unless_full(spool_.sync_memo());
 }
 
+void ReportMemo::carry_over(std::string_view target, std::uint64_t records) {
+  const std::lock_guard lock(mutex_);
+  const auto found = targets_.find(memo_key(target));
+  if (found != targets_.end()) found->second.withheld = std::max(found->second.withheld, records);
+}
+
 bool ReportMemo::is_due(std::string_view name, const DeviceHealth& now, const TimeSource* times) const {
   const std::lock_guard lock(mutex_);
   const auto found = targets_.find(memo_key(name));

@@ -39,6 +39,8 @@ class ReportMemo {
   void note_reported(std::string_view target, const DeviceHealth& report);
   // An operator has taken records from this target that stay for others, so the spool's totals omit them.
   Result<void> note_withheld(std::string_view target, std::uint64_t records);
+  // The reports add at least so many records to the spool's total of those that are gone (B1).
+  void carry_over(std::string_view target, std::uint64_t records);
   // `now` is a report that has just been made. `times` may be null.
   bool is_due(std::string_view target, const DeviceHealth& now, const TimeSource* times) const;
 

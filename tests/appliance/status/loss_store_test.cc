@@ -58,6 +58,21 @@ struct LossDevice {
   std::unique_ptr<LossStore> store;
 };
 
+TEST(LossStore, UnreportedLossesOfAFormerIndex_AreMissingFromTheTotals) {
+  LossDevice device({"hub", "other"});
+  device.status.spool.totals.lost = 19;
+  device.store->confirm("other", device.report());
+  device.restart();
+  EXPECT_EQ(device.store->missing_from_totals("hub"), 0U);
+  device.status.spool.era = "since boot 3";
+  for (const std::uint64_t lost_since : {0U, 5U, 5U}) {
+    device.status.spool.totals.lost = lost_since;
+    device.restart();
+    EXPECT_EQ(device.store->missing_from_totals("hub"), 19U);
+    EXPECT_EQ(device.store->missing_from_totals("other"), 0U);
+  }
+}
+
 TEST(LossStore, EveryLossAlert_OutlastsAPowerLossOnAFullDisk_UntilItIsCleared) {
   for (const AlertType& type : kAlertTypes) {
     if (type.effect != DataEffect::loss) continue;
