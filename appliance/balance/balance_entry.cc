@@ -10,7 +10,7 @@
 namespace holdfast {
 namespace {
 
-constexpr std::string_view kLossesPrefix = "losses.", kClearedPrefix = "cleared.", kHubPrefix = "hub.";
+constexpr std::string_view kClearedPrefix = "cleared.", kHubPrefix = "hub.";
 constexpr std::size_t kHubIdDigits = 8;
 constexpr std::size_t kMostHubsOfADevice = 64;
 constexpr std::uint64_t kLargestStoredCount = std::uint64_t{1} << 48;

@@ -49,6 +49,8 @@ struct BalanceEntry {
   bool is_empty() const { return losses.empty() && cleared == ClearedAt{} && hubs.empty(); }
 };
 
+inline constexpr std::string_view kLossesPrefix = "losses.";
+
 // A key and its JSON value.
 struct BalanceValue {
   std::string key, text;

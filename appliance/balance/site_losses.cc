@@ -27,6 +27,20 @@ void remove_one_loss(SiteLosses& losses, const ClearedAt& cleared) {
   losses.erase(removed);
 }
 
+// Both writers have changed this counter. Each counts its own untrusted times, but both read the same `gone`.
+void merge_loss_counter(SiteLosses& losses, const SiteLoss& base, SiteLoss own, const ClearedAt& cleared) {
+  const std::uint64_t growth = own.reading - std::min(own.reading, base.reading);
+  // Such as the records that remove_one_loss() has moved here.
+  const std::uint64_t inherited = own.records - std::min(own.records, base.records + growth);
+  const auto stored = find_loss(losses, own.kind, own.id);
+  stored->records += inherited;
+  if (own.reading < base.reading) stored->reading = std::min(stored->reading, own.reading);
+  if (growth == 0) return;
+  if (own.kind == LossKind::untrusted_time) own.reading = stored->reading + growth;
+  own.until = std::max(own.until, stored->until);
+  note_reading(losses, std::move(own), cleared);
+}
+
 }  // namespace
 
 LossGroup SiteLoss::group() const {
@@ -69,6 +83,38 @@ bool lower_reading(SiteLosses& losses, LossKind kind, std::uint64_t id, std::uin
   if (known == losses.end() || known->reading <= reading) return false;
   known->reading = reading;
   return true;
+}
+
+void merge_losses(SiteLosses& losses, LossChange change, const ClearedAt& cleared) {
+  if (losses == change.before) {
+    losses = std::move(change.after);
+    return;
+  }
+  for (const SiteLoss& loss : change.before) {
+    if (find_loss(change.after, loss.kind, loss.id, loss.code) == change.after.end()) std::erase(losses, loss);
+  }
+  for (SiteLoss& own : change.after) {
+    const auto former = find_loss(change.before, own.kind, own.id, own.code);
+    const SiteLoss base = former == change.before.end() ? SiteLoss() : *former;
+    if (own == base) continue;
+    const auto stored = find_loss(losses, own.kind, own.id, own.code);
+    const bool is_stored = stored != losses.end();
+    if (is_stored && *stored != base) {
+      if (own.code.empty() && (own.kind == LossKind::gone || own.kind == LossKind::untrusted_time)) {
+        merge_loss_counter(losses, base, own, cleared);
+        continue;
+      }
+      own.until = std::max(own.until, stored->until);
+      if (!is_cleared(*stored, cleared)) {
+        own.records = std::max(own.records, stored->records);
+        own.from = std::min(own.from, stored->from);
+      }
+    } else if (is_stored && own.noticed == base.noticed) {
+      *stored = own;  // a lowered reading does not undo a clear
+      continue;
+    }
+    raise_loss(losses, own, cleared);
+  }
 }
 
 Json stored_time_json(Nanoseconds time) {

@@ -55,6 +55,14 @@ bool note_reading(SiteLosses& losses, SiteLoss seen, const ClearedAt& cleared);
 // For a counter that has gone back, so that its next growth is not hidden. Returns whether it had.
 bool lower_reading(SiteLosses& losses, LossKind kind, std::uint64_t id, std::uint64_t reading);
 
+// One writer's change to its copy of the losses.
+struct LossChange {
+  SiteLosses before, after;
+  ClearedAt cleared{};  // as that writer knew it
+};
+// Applies `change` to `losses`, which another writer may have changed too (B2). In doubt it counts too much.
+void merge_losses(SiteLosses& losses, LossChange change, const ClearedAt& cleared);
+
 Json losses_json(const SiteLosses& losses);
 SiteLosses losses_from_json(const Json& list);
 // A time in the fleet's store. Null and anything unreadable are zero.

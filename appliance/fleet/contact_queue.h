@@ -3,6 +3,7 @@
 
 #include <cstddef>
 #include <deque>
+#include <optional>
 #include <string>
 #include <unordered_map>
 #include <vector>
@@ -16,6 +17,9 @@ struct BucketWrite {
   FleetContact contact;
   std::string balance{};   // the value, in place of `contact`
   bool must_sync = false;  // a power cut must not undo it (B2)
+  // Only for a device's losses: the changes that the fleet file has yet to merge, oldest first.
+  std::optional<std::vector<LossChange>> changes{};
+  Nanoseconds changed_at{0};
 
   std::string value() const { return balance.empty() ? fleet_value(contact) : balance; }
 };
@@ -29,7 +33,7 @@ class ContactQueue {
   void add(BucketWrite write);
   // The keys that have waited longest.
   std::vector<BucketWrite> take(std::size_t most);
-  // For a write that failed. A newer value of its key is kept.
+  // For a write that failed. A newer value of its key is kept, with the changes of both.
   void put_back(BucketWrite write);
   std::size_t size() const { return pending_.size(); }
 

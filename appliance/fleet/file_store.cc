@@ -45,7 +45,10 @@ bool FleetFileStore::exchange(bool must_write) {
   problem_.set(fmt::format("cannot write the fleet file {} ({}), so `holdfast fleet` is out of date", path_,
                            appended.error().text));
   lock.lock();
-  for (BucketWrite& write : writes) queue_.put_back(std::move(write));
+  for (BucketWrite& write : writes) {
+    if (file_.has_written() && write.changes) write.changes->clear();
+    queue_.put_back(std::move(write));
+  }
   return false;
 }
 

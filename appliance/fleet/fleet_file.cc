@@ -42,6 +42,12 @@ Descriptor open_fleet_file(const std::string& path) {
   return Descriptor(::open(path.c_str(), O_RDONLY | O_NOFOLLOW | O_NONBLOCK | O_CLOEXEC));
 }
 
+void apply_loss_lines(FleetEntries& entries, std::string_view text) {
+  for (std::size_t end = 0; (end = text.find('\n')) != std::string_view::npos; text.remove_prefix(end + 1)) {
+    if (text.starts_with(kLossesPrefix)) apply_fleet_lines(entries, text.substr(0, end + 1));
+  }
+}
+
 }  // namespace
 
 std::size_t apply_fleet_lines(FleetEntries& entries, std::string_view text) {
@@ -78,6 +84,7 @@ Result<void> FleetFile::read_from(int file) {
     const std::string_view text(chunk.data(), static_cast<std::size_t>(got));
     std::size_t used = kFleetFileHeader.size();
     if (offset_ > 0) {
+      apply_loss_lines(stored_losses_, text);
       const std::lock_guard lock(mutex_);
       used = apply_fleet_lines(entries_, text);
       lines_ += static_cast<std::uint64_t>(std::ranges::count(text, '\n'));
@@ -93,25 +100,41 @@ Result<void> FleetFile::read_from(int file) {
 }
 
 Result<void> FleetFile::append(std::span<const BucketWrite> writes) {
-  std::string text;
-  for (const BucketWrite& write : writes) text += fleet_line(write.key, write.value());
-  Result<void> appended = append_text(text, std::ranges::any_of(writes, &BucketWrite::must_sync));
+  has_written_ = false;
+  Result<void> appended = lock_and_append(writes);
   if (!appended) {
     const std::lock_guard lock(mutex_);
-    apply_fleet_lines(entries_, text);
+    for (const BucketWrite& write : writes) apply_fleet_lines(entries_, fleet_line(write.key, write.value()));
   }
   return appended;
 }
 
-Result<void> FleetFile::append_text(std::string text, bool must_sync) {
+std::string FleetFile::merged_value(const BucketWrite& write) const {
+  if (!write.changes) return write.value();
+  const std::vector<LossChange>& changes = *write.changes;
+  const std::string fingerprint = write.key.substr(kLossesPrefix.size());
+  const auto stored = stored_losses_.find(fingerprint);
+  BalanceEntry balance = stored == stored_losses_.end() ? BalanceEntry() : stored->second.balance;
+  const ClearedAt cleared = find(fingerprint).balance.cleared;
+  for (const LossChange& change : changes) merge_losses(balance.losses, change, cleared);
+  // Not earlier than either writer's cached copy, so that both adopt the result.
+  balance.losses_at = std::max(write.changed_at, balance.losses_at + Nanoseconds(1));
+  return losses_value(fingerprint, balance).text;
+}
+
+Result<void> FleetFile::lock_and_append(std::span<const BucketWrite> writes) {
   const auto locked = LockedFile::open(path_, FileKind::log);
   if (!locked) return Error{ErrorKind::unavailable, locked.error().text};
   const int file = locked->descriptor();
   HOLDFAST_TRY(read_from(file));
   // What follows the last complete line is left from a writer that crashed.
   if (::ftruncate(file, static_cast<off_t>(offset_)) != 0) return fleet_file_errno();
+  std::string text;
+  for (const BucketWrite& write : writes) text += fleet_line(write.key, merged_value(write));
   if (offset_ == 0) text.insert(0, kFleetFileHeader);
   HOLDFAST_TRY(write_fleet_text(file, text));
+  has_written_ = true;
+  const bool must_sync = std::ranges::any_of(writes, &BucketWrite::must_sync);
   if (must_sync && (::fdatasync(file) != 0 || !sync_directory_of_file(path_))) return fleet_file_errno();
   HOLDFAST_TRY(read_from(file));
   const std::uint64_t most_lines = std::max<std::uint64_t>(kLinesPerDevice * entries_.size(), 2 * compacted_lines_);

@@ -32,21 +32,26 @@ class FleetFile {
   // file, which is never changed.
   Result<void> read();
   // Also reads. Creates the file and its directory; root gives them to the owner of the directory above. The entries
-  // have the values even after an error.
+  // have the values even after an error. Losses are merged with the stored ones, so give their key only once.
   Result<void> append(std::span<const BucketWrite> writes);
+  // Whether the last append() wrote its lines, even if it failed afterwards. A retry must then omit their `changes`.
+  bool has_written() const { return has_written_; }
 
   FleetEntry find(const std::string& fingerprint) const;
   FleetView view(std::span<const FleetMember> members, Nanoseconds now) const;
 
  private:
   Result<void> read_from(int file);
-  Result<void> append_text(std::string text, bool must_sync);
+  Result<void> lock_and_append(std::span<const BucketWrite> writes);
+  std::string merged_value(const BucketWrite& write) const;
   Result<void> compact(int old_file);
 
   const std::string path_;
   Descriptor followed_;  // the file that was read last; while it is open, no other file gets its inode number
   std::uint64_t offset_ = 0, lines_ = 0;
   std::uint64_t compacted_lines_ = 0;  // that the last compaction left
+  FleetEntries stored_losses_;         // as read from the file; entries_ also has the values of failed writes
+  bool has_written_ = false;
 
   mutable std::mutex mutex_;  // guards changes of entries_, and reads by other threads
   FleetEntries entries_;

@@ -102,7 +102,9 @@ FleetUpdater::Values FleetUpdater::remember(Device& device, Values values) {
 void FleetUpdater::store_losses(Device& device, const FleetEvent& event, BalanceEntry balance, bool must_sync) {
   balance.losses_at = std::max(event.at, balance.losses_at + kJustAfter);
   BalanceValue value = losses_value(event.fingerprint, balance);
-  changed_losses_ = BucketWrite{std::move(value.key), {}, std::move(value.text), must_sync};
+  std::vector<LossChange> changes{{known_entry(device, event).balance.losses, balance.losses, balance.cleared}};
+  changed_losses_ =
+      BucketWrite{std::move(value.key), {}, std::move(value.text), must_sync, std::move(changes), balance.losses_at};
   device.written.balance = {std::move(balance.losses), balance.losses_at, {}, {}};
 }
 

@@ -969,6 +969,51 @@ TEST_F(FleetFiles, TwoWriters_LoseNothing_AndTheFileStaysSmall) {
   EXPECT_LT(std::ranges::count(file_text(path), '\n'), 300);
 }
 
+using SharedLosses = FleetFiles;
+
+TEST_F(SharedLosses, CountsOfTwoWriters_AddUp_AlsoAfterARetry) {
+  const std::string device(32, 'a');
+  FleetFile gateway_file(path), unload_file(path);
+  FleetUpdater gateway(false, Nanoseconds(1)), unload(true, Nanoseconds(1));
+  Nanoseconds at = std::chrono::seconds(1'800'000'000);
+  const auto count = [&](FleetUpdater& updater, const FleetFile& file, std::uint64_t records) {
+    at += std::chrono::seconds(1);
+    updater.count_untrusted({device, "truck", at, file.find(device)}, records);
+    return updater.take_losses().value_or(BucketWrite());
+  };
+  const auto total = [&] { return gateway_file.find(device).balance.losses.at(0).records; };
+  ASSERT_TRUE(gateway_file.append(std::vector{count(gateway, gateway_file, 16)}));
+  ASSERT_TRUE(unload_file.append(std::vector{count(unload, unload_file, 42)}));
+  ASSERT_TRUE(gateway_file.append(std::vector{count(gateway, gateway_file, 1)}));
+  EXPECT_EQ(total(), 59U);
+  ASSERT_TRUE(gateway_file.append(std::vector{count(gateway, gateway_file, 1)}));
+  EXPECT_EQ(total(), 60U);
+
+  ContactQueue queue;
+  const BucketWrite failed = count(gateway, gateway_file, 5);
+  for (int i = 0; i < 30; ++i) queue.add(count(gateway, gateway_file, 1));
+  queue.put_back(failed);
+  ASSERT_TRUE(unload_file.append(std::vector{count(unload, unload_file, 5)}));
+  ASSERT_TRUE(gateway_file.append(queue.take(1)));
+  EXPECT_EQ(total(), 100U);
+}
+
+TEST_F(SharedLosses, DifferentLossesSurvive_AndRemovedOrLoweredOnesStaySo) {
+  const auto loss = [](LossKind kind, std::uint64_t reading) {
+    return SiteLoss{kind, 1, reading, Nanoseconds(1), Nanoseconds(2), "", 9, Nanoseconds(2)};
+  };
+  const SiteLoss gone = loss(LossKind::gone, 9), lowered = loss(LossKind::gone, 3);
+  const SiteLoss removed = loss(LossKind::former_spool, 9);
+  const SiteLoss absent = loss(LossKind::absent_hub, 9), untrusted = loss(LossKind::untrusted_time, 9);
+  const SiteLosses base{gone, removed}, one{lowered, absent}, other{gone, removed, untrusted};
+  SiteLosses merged = one;
+  merge_losses(merged, {base, other}, {});
+  EXPECT_EQ(merged, (SiteLosses{lowered, absent, untrusted}));
+  merged = other;
+  merge_losses(merged, {base, one}, {});
+  EXPECT_EQ(merged, (SiteLosses{lowered, untrusted, absent}));
+}
+
 TEST_F(FleetFiles, FileThatIsCutAnywhere_KeepsItsWholeLines_AndIsRepaired) {
   FleetFile first(path);
   ASSERT_TRUE(write(first, 0, 1));
