@@ -133,8 +133,10 @@ Result<void> load_state(const Config& config, const SecretKey& key, Custody& cus
                                                          next_sequence, !custody.spool->former_sites().empty()));
   }
   if (carries) custody.reports = std::make_unique<ReportMemo>(*custody.spool, gateway_target_names(config));
-  for (const std::string& gateway : gateway_target_names(config))
-    custody.reports->carry_over(gateway, custody.losses->missing_from_totals(gateway));
+  if (custody.spool->status().index_was_damaged) {
+    for (const std::string& gateway : gateway_target_names(config))
+      custody.reports->carry_over(gateway, custody.losses->missing_from_totals(gateway));
+  }
   if (carries) custody.carry = make_stick_service(config, key, custody);
   if (config.uplinks.empty()) {
     find_renamed_uplinks({}, *custody.state_files);  // marks the last one as removed

@@ -147,7 +147,9 @@ Result<void> ReportMemo::note_withheld(std::string_view target, std::uint64_t re
 void ReportMemo::carry_over(std::string_view target, std::uint64_t records) {
   const std::lock_guard lock(mutex_);
   const auto found = targets_.find(memo_key(target));
-  if (found != targets_.end()) found->second.withheld = std::max(found->second.withheld, records);
+  if (found == targets_.end() || records <= found->second.withheld) return;
+  found->second.withheld = records;
+  save();
 }
 
 bool ReportMemo::is_due(std::string_view name, const DeviceHealth& now, const TimeSource* times) const {
