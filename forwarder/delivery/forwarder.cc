@@ -304,8 +304,7 @@ bool Forwarder::wants_ordered_report() const {
   if (!options_.is_report_due || link_.fit(0, false) != BudgetFit::fits) return false;
   const auto asked_at = std::chrono::floor<std::chrono::milliseconds>(report_asked_at_.load());
   if (asked_at > Nanoseconds(0) && !reporter_->has_reported(asked_at)) return true;
-  if (!link_.is_metered()) return !reporter_->has_reported(kicked_at_);
-  return !reporter_->has_reported(std::nullopt) || options_.is_report_due();
+  return !reporter_->has_reported(link_.is_metered() ? std::nullopt : kicked_at_) || options_.is_report_due();
 }
 
 bool Forwarder::contact() {
