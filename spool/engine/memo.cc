@@ -1,4 +1,4 @@
-// The caller's memo. It is written only together with settlements, or by another transaction of the index (R240).
+// The caller's memo. It is written only with settlements, a transaction of the index, or the inventory (R240).
 
 #include <utility>
 

@@ -23,8 +23,10 @@ struct Inventory {
   bool operator==(const Inventory&) const = default;
 };
 
-Bytes encode_inventory(const Inventory& inventory, const Namer& namer);
+Bytes encode_inventory(const Inventory& inventory, const Namer& namer, const Memo& memo = {});
 // Ignores the rest of the slot.
 std::optional<Inventory> decode_inventory(ByteView slot, const Namer& namer);
+// The version is 0 if the slot has no valid memo.
+Memo decode_inventory_memo(ByteView slot, const Namer& namer);
 
 }  // namespace holdfast

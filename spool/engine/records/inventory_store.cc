@@ -34,8 +34,12 @@ std::uint64_t adoptable_records(const IndexLock& index) {
 
 Result<void> InventoryStore::load() {
   const Namer& namer = storage_.keyring.namer();
-  const auto loaded =
-      file_.load([&](ByteView slot) { return decode_inventory(slot, namer).value_or(Inventory()).generation; });
+  const auto loaded = file_.load([&](ByteView slot) {
+    // Both slots count, because a torn write can leave the newer one valid but without its memo.
+    Memo memo = decode_inventory_memo(slot, namer);
+    if (const auto state = catalog_.lock_state(); memo.version > state->memo.version) state->memo = std::move(memo);
+    return decode_inventory(slot, namer).value_or(Inventory()).generation;
+  });
   if (!loaded.read && is_spool_failure(loaded.read.error().kind)) return loaded.read;
   saved_ = decode_inventory(loaded.slot, namer).value_or(Inventory());
   if (file_.has_valid_slot()) catalog_.lock_state()->inventory_disk_bytes = 2 * kInventorySlotBytes;
@@ -129,7 +133,8 @@ Result<void> InventoryStore::save(Inventory next, std::uint64_t allowance) {
   next.records -= std::min(next.records, allowance);
   ++next.generation;
   saved_at_ = storage_.clock.monotonic();
-  auto saved = file_.save(encode_inventory(next, storage_.keyring.namer()), FileSync::content);
+  const Memo memo = catalog_.lock_state()->memo;  // R240
+  auto saved = file_.save(encode_inventory(next, storage_.keyring.namer(), memo), FileSync::content);
   if (saved) {
     saved_ = next;
     valid_until_ = catalog_.removed_rows() + allowance;

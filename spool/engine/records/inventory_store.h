@@ -1,6 +1,7 @@
 // Keeps the inventory: how many records the files hold at least, stored outside the index. When the index is lost
 // together with files or names, it shows how many records are missing (R246). It also keeps the journal from bringing
-// back discarded records (R245). A full disk is no error. Threads: one at a time (see Upkeep).
+// back discarded records (R245), and has a copy of the memo (R240). A full disk is no error.
+// Threads: one at a time (see Upkeep).
 #pragma once
 
 #include <map>

@@ -239,6 +239,28 @@ TEST(SpoolMemo, PowerLossAtEveryStep_KeepsTheMemoOfEachRemovedRecord) {
   }
 }
 
+TEST(SpoolMemo, BacklogWithPowerLossAtEveryStep_KeepsTheMemoWithoutIndexAndJournal) {
+  const Bytes older(Spool::kMostMemoBytes, 1), newer(1000, 2);
+  bool finished = false;
+  for (std::uint64_t step = 1; !finished; ++step) {
+    SCOPED_TRACE(step);
+    HubSpool world;
+    world.spool->set_memo(older);
+    ASSERT_TRUE(world.put(1, 2) && world.pass(std::chrono::minutes(11)) && world.pass(std::chrono::minutes(2)));
+    world.spool->set_memo(newer);
+    world.fs.fail_at(world.fs.steps() + step, {});
+    finished = world.put(3, 2) && world.close();
+    world.forget();
+    world.fs.clear_faults();
+    world.fs.lose_power(Loss::random);
+    world.fs.erase("journal");
+    for (const std::string& file : world.fs.files("index.sqlite3")) world.fs.erase(file);
+    ASSERT_TRUE(world.open()) << world.last_error;
+    const Bytes memo = world.spool->memo();
+    ASSERT_TRUE(memo == newer || (memo == older && !finished)) << memo.size();
+  }
+}
+
 TEST(SpoolMemo, AddsNoStepOnTheDiskToSettlements_AndSurvivesAStopWithoutOne) {
   const auto steps_of_a_trickle = [](SpoolWorld& world, bool has_memo) {
     const std::uint64_t before = world.fs.steps();
