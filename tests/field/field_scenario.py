@@ -20,7 +20,8 @@ class Scenario:
         self.judge = judge
         self.patience_s = patience_s
         self.drained_at = 0.0
-        self.may_have_quarantine = False
+        self.rejected_subject: str | None = None  # until the faults ended
+        self.quarantined_in_time: dict[Host, set[str]] = {}  # record ids, when the faults ended
         self.fleet: dict[str, Json] = {}  # the last view
         self.obstacle = ""  # why the last wait has not ended
 
@@ -28,7 +29,7 @@ class Scenario:
         self.make_first_contact()
         self.play_events()
         self.end_faults()
-        if self.drain():
+        if self.drain() and (not self.requeue_late_rejections() or self.drain()):
             self.judge.check_commands()
             self.report_next_day()
             self.check_balance()
@@ -70,16 +71,34 @@ class Scenario:
         for host in list(world.awaiting_upgrade):
             world.upgrade(host)
         repair_database(world, world.hub)
-        self.may_have_quarantine = world.hub.table.rejected_subject is not None
+        self.rejected_subject = world.hub.table.rejected_subject
         world.hub.table.reject(None)
         for device in world.devices:
             device.link.change(Condition.UP)
             device.start()
+        if self.rejected_subject:
+            self.quarantined_in_time = {host: self.rejected_records(host) for host in world.hosts_with_spool()}
         self.requeue(world.hosts_with_spool())
 
     def requeue(self, hosts: Iterable[Host]) -> None:
-        for host in hosts if self.may_have_quarantine else []:
+        for host in hosts if self.rejected_subject else []:
             host.run("quarantine", "requeue", "all")
+
+    def rejected_records(self, host: Host) -> set[str]:
+        listing = host.run("quarantine", "list", f"subject={self.rejected_subject}", "--json", "--limit", "1000").json()
+        return {record["id"] for record in listing["records"] if record["reason"] == "rejected"}
+
+    def requeue_late_rejections(self) -> bool:
+        """A rejection that was on its way when the table was repaired can reach the quarantine after the requeue."""
+        late = [
+            (host, record)
+            for host, earlier in self.quarantined_in_time.items()
+            for record in self.rejected_records(host) - earlier
+        ]
+        for host, record in late:
+            self.world.note(f"  {host.name} got the rejection of {record} after the requeue")
+            host.run("quarantine", "requeue", f"id={record}")
+        return bool(late)
 
     def expect(self, condition: Callable[[], bool], check: Check = Check.PROGRESS) -> bool:
         holds = wait_until(condition, self.patience_s)
