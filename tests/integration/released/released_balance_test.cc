@@ -77,6 +77,7 @@ TEST_P(ReleasedBalance, MarksOnAStick_RevealARestoredHub) {
 }
 
 TEST_P(ReleasedBalance, MemoInTheIndex_KeepsTheMarksAndTheWithheldRecord) {
+  ASSERT_TRUE(std::filesystem::remove(box.spool() + "/inventory"));
   report_to_the_backup();
   expect_truck(7, 5);
 }
@@ -87,6 +88,13 @@ TEST_P(ReleasedBalance, MemoInTheJournal_OutlastsTheIndex) {
   std::filesystem::remove(box.spool() + "/index.sqlite3-wal");
   report_to_the_backup();
   expect_truck(6, 5);
+}
+
+TEST_P(ReleasedBalance, MemoInTheInventory_OutlastsTheIndexAndTheJournal) {
+  ASSERT_TRUE(std::filesystem::remove(box.spool() + "/index.sqlite3"));
+  ASSERT_GT(std::filesystem::remove_all(box.spool() + "/journal"), 0U);
+  report_to_the_backup();
+  expect_truck(7, 5);
 }
 
 TEST_P(ReleasedBalance, ReceiptOnAStick_SettlesItsRecords_AndGivesItsMark) {
