@@ -35,7 +35,7 @@ struct SpoolTotals {
   std::chrono::seconds made_at{0};  // since 1970, by the best clock that the device has
   bool knows_time = false;          // `made_at` is trusted
   bool knows_oldest_age = false;    // DeviceHealth::oldest_age is no guess
-  bool is_partial = false;          // it omits a new mark, records for a removed target, or unread input
+  bool is_partial = false;          // it omits a new mark, unread input, or records not in the target's backlog
   std::vector<HubMark> marks{};
   std::uint64_t taken = 0;  // in this epoch; it goes back on a restored card
 

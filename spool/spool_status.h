@@ -92,6 +92,7 @@ struct SpoolStatus {
   Nanoseconds slowest_sync{0};  // of the last minute
   bool slow_disk = false;       // a sync of the last minute took over 1 s
   bool reconciling = false;     // files and index are still being compared after the start
+  bool rebuilding = false;      // the index was lost, so the counts omit the files that have yet to be compared
   bool packing = false;  // small records share files
   bool unsafe_file_system = false;
   bool site_changed = false;  // records that were accepted under a former site are in custody

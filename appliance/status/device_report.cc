@@ -146,6 +146,7 @@ SpoolTotals spool_totals(const ApplianceStatus& status, const TargetStatus* queu
   // Those may be the records of this very gateway, under the target's former name.
   report.is_partial = std::ranges::any_of(
       status.spool.targets, [](const TargetStatus& one) { return !one.active && one.waiting_records > 0; });
+  if (status.spool.rebuilding) report.is_partial = true;  // B4
   report.loss_digest = loss_digest(status);
   report.gone = totals.expired + totals.discarded + totals.lost + (queue != nullptr ? queue->left_without : 0);
   report.made_at = std::chrono::floor<std::chrono::seconds>(status.clock.true_time.value_or(status.wall.since_1970));

@@ -146,8 +146,7 @@ Result<void> take_census(Spool::Parts& parts, SiteCensus& census, const std::sto
 
 Result<void> Spool::count_by_site(SiteCensus& census, const std::stop_token& stop) {
   if (const auto error = parts_->storage.life.over()) return *error;
-  if (parts_->catalog.lock_index()->rebuilt() && !parts_->catalog.reconciled())
-    return Error{ErrorKind::unavailable, "the index is being rebuilt"};
+  if (parts_->catalog.rebuilding()) return Error{ErrorKind::unavailable, "the index is being rebuilt"};
   const SpoolStatus now = status();
   const auto departures = departures_of(now, removals());
   // The status counts settlements before the rows show them.

@@ -165,6 +165,7 @@ SpoolStatus status_as_stored(Spool::Parts& parts, const IndexLock& index, std::v
   status.site_changed = holds_records_of_former_site(index, state, parts.storage.run.sites);
   status.unsafe_file_system = parts.storage.run.unsafe_fs;
   status.reconciling = !parts.catalog.reconciled();
+  status.rebuilding = parts.catalog.rebuilding();
   status.boot = parts.storage.run.boot;
   status.next_sequence = parts.storage.next_sequence();
   for (const auto& [when, took] : state->slow_syncs) {

@@ -342,6 +342,7 @@ Result<void> recover(Storage& storage, Catalog& catalog, const UpkeepLock& upkee
   HOLDFAST_TRY(upkeep->reroutes.load());
   InventoryStore& inventory = upkeep->changes.inventory;
   HOLDFAST_TRY(inventory.load());
+  if (catalog.lock_index()->rebuilt() || inventory.is_comparing()) catalog.note_lost_index();
   const auto recovery =
       recover_journal(storage, catalog, upkeep->manifest, upkeep->reroutes.highest_sequence(), inventory, found);
   if (!recovery && recovery.error().kind == ErrorKind::corrupt) {

@@ -94,6 +94,9 @@ class Catalog {
   // Until the index has been reconciled with the files, a record may be in a file that has no row (R46).
   bool reconciled() const { return reconciled_; }
   void mark_reconciled() { reconciled_ = true; }
+  // The index was lost, in this run or an interrupted one. Until it is reconciled, any record may lack its row.
+  bool rebuilding() const { return lost_index_ && !reconciled_; }
+  void note_lost_index() { lost_index_ = true; }
   // See Spool::removals(). apply() notes expired and discarded records by itself.
   void note_removal() { ++removals_; }
   std::uint64_t removals() const { return removals_; }
@@ -110,7 +113,7 @@ class Catalog {
   std::atomic<std::uint64_t> leaving_pack_bytes_;
   Guarded<Index, FairMutex> index_;
   Guarded<MemoryState> state_;
-  std::atomic<bool> reconciled_{false};
+  std::atomic<bool> reconciled_{false}, lost_index_{false};
   std::atomic<std::uint64_t> removals_{0}, removals_announced_{0}, removed_rows_{0};
 };
 

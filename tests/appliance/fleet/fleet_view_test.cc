@@ -144,6 +144,13 @@ TEST_F(DeviceReport, IsPartial_WhileASourceCannotReadItsInput) {
   EXPECT_TRUE(is_partial());
 }
 
+TEST_F(DeviceReport, IsPartial_WhileTheIndexIsRebuilt_ButNotAfterAnOrdinaryStart) {
+  status.spool.reconciling = true;
+  EXPECT_FALSE(report().totals.value_or(SpoolTotals()).is_partial);
+  status.spool.rebuilding = true;
+  EXPECT_TRUE(report().totals.value_or(SpoolTotals()).is_partial);
+}
+
 TEST_F(DeviceReport, UrgentWaitForBudget_IsReportedOnlyByStick) {
   add_uplink("lte", {}, 1'000'000);
   status.uplinks[0].state = UplinkState::closed;

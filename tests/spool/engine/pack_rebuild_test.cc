@@ -67,6 +67,25 @@ class PairOfDamage : public testing::Test {
   std::string large_pack;
 };
 
+TEST_F(PairOfDamage, Rebuild_ShowsInTheStatus_UntilEachRecordIsFoundOrLost_AlsoAfterARestart) {
+  world.fs.erase(parent_path(large_pack));
+  damage_index(world);
+  ASSERT_TRUE(world.open());
+  EXPECT_TRUE(world.spool->status().rebuilding);
+  ASSERT_TRUE(world.close() && world.open());
+  ASSERT_TRUE(world.spool->status().rebuilding);
+  SiteCensus census;
+  EXPECT_FALSE(world.spool->count_by_site(census).ok());
+  for (int round = 0; round < 100 && world.spool->status().rebuilding; ++round) ASSERT_TRUE(world.maintain());
+  EXPECT_EQ(world.spool->status().in_custody, kRecords - kInLargePack);
+  EXPECT_EQ(world.spool->status().totals.lost, kInLargePack);
+  EXPECT_TRUE(world.spool->count_by_site(census).ok());
+
+  ASSERT_TRUE(world.close() && world.open());
+  EXPECT_TRUE(world.spool->status().reconciling);
+  EXPECT_FALSE(world.spool->status().rebuilding);
+}
+
 TEST_F(PairOfDamage, IndexAndShortNames_LoseNothing_AndTheNamesReturn) {
   const std::vector<std::string> before = world.fs.files("records/");
   for (std::size_t record = 20; record < 69; ++record) world.fs.erase(world.path(record));
