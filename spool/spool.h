@@ -130,8 +130,8 @@ class Spool {
   // listener.
   void on_due(std::function<void()> wake);
 
-  // For a caller that reads records without calling maintain(). Indexes the record files that have no row, either
-  // always or only if the index was rebuilt, and applies recovered settlements. Counts nothing as lost.
+  // For a caller that reads records without calling maintain(). Applies recovered settlements. `always` indexes the
+  // record files that have no row, and counts nothing as lost. `after_rebuild` finishes the rebuild of a lost index.
   enum class FileScan : std::uint8_t { after_rebuild, always };
   Result<void> update_index(FileScan scan);
 

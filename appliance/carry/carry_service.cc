@@ -145,6 +145,9 @@ CarryService::CarryService(const Config& config, const std::vector<TargetNumber>
 Result<Json> CarryService::run(const Premises& premises, CarryStep step, const Json& arguments) {
   const std::lock_guard lock(command_mutex_);
   if (step == CarryStep::list) return list_loads();
+  // Until a lost index is rebuilt, a load would omit records, and a receipt would not find its own.
+  if ((step == CarryStep::begin || step == CarryStep::receipt) && spool_.status().rebuilding)
+    HOLDFAST_TRY(unless_full(spool_.update_index(Spool::FileScan::after_rebuild)));
   if (step == CarryStep::begin) return begin(arguments);
   if (step == CarryStep::receipt) return receive_receipt(arguments);
   if (step == CarryStep::bundle) return next_bundle(premises, arguments);

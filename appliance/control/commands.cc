@@ -122,7 +122,8 @@ Result<Json> backlog_of_targets(const Premises& premises, const Json& arguments)
   Json sources = catch_up_of_sources(premises);
   const Sequence next = premises.spool.next_sequence();
   Json oldest{Json::Fields()};
-  for (const TargetStatus& target : premises.spool.status().targets) {
+  const SpoolStatus before = premises.spool.status();
+  for (const TargetStatus& target : before.targets) {
     const auto sequence = premises.spool.oldest_due(target.number);
     if (!sequence) return sequence.error();
     if (*sequence) oldest.set(target.name, **sequence);
@@ -137,6 +138,7 @@ Result<Json> backlog_of_targets(const Premises& premises, const Json& arguments)
   return with_sticks(premises, Json::Fields{{"next_sequence", next},
                                             {"oldest_sequences", std::move(oldest)},
                                             {"unreadable", std::move(unreadable)},
+                                            {"rebuilding", before.rebuilding},
                                             {"settlements_unsaved", !written.ok()},
                                             {"dropped_in_this_run", std::move(dropped)},
                                             {"faults", faults_of_targets(status)},

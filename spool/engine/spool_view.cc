@@ -17,9 +17,10 @@ bool index_needs_rebuild(FileSystem& overlay) {
 Result<void> Spool::update_index(FileScan scan) {
   Parts& parts = *parts_;
   if (const auto error = parts.storage.life.over()) return *error;
+  while (scan == FileScan::after_rebuild && parts.catalog.rebuilding())
+    HOLDFAST_TRY(parts.storage.life.checked(parts.upkeep.lock()->reconciler.reconcile_step()));
   const auto upkeep = parts.upkeep.lock();
-  const bool rebuilt = parts.catalog.lock_index()->rebuilt() || parts.catalog.rebuilding();
-  if (rebuilt || scan == FileScan::always) HOLDFAST_TRY(parts.storage.life.checked(upkeep->reconciler.adopt_all()));
+  if (scan == FileScan::always) HOLDFAST_TRY(parts.storage.life.checked(upkeep->reconciler.adopt_all()));
   HOLDFAST_TRY(parts.storage.life.checked(unless_full(upkeep->quarantine.set_aside_rejected())));
   return parts.storage.life.checked(apply_settled(parts.catalog, upkeep->changes.leaving));
 }

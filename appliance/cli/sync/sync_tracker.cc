@@ -289,6 +289,7 @@ void SyncTracker::note_counts(const Json& backlog, Nanoseconds now) {
 }
 
 void SyncTracker::note_targets(const Json& backlog, Nanoseconds now, bool grows) {
+  is_rebuilding_ = backlog["rebuilding"].flag();
   const bool first = !backlog_end_;
   const std::uint64_t next = backlog["next_sequence"].count(), end = grows ? next : backlog_end_.value_or(next);
   const bool has_grown = std::exchange(backlog_end_, end).value_or(end) != end;
@@ -378,7 +379,7 @@ std::vector<std::string> SyncTracker::note(const Json& backlog, Nanoseconds now)
   if (!all_at_limit() && sources_.worth_waiting_for(now, now - spool_changed_at_ < kFullSpoolLimit)) finished_ = false;
   if (awaits_uplink_for_messages(backlog, now)) finished_ = false;
   // The startup check may still find records that the index lacks.
-  if (!waits_for_needed() && status["reconciling"].flag()) finished_ = false;
+  if (!waits_for_needed() && (is_rebuilding_ || status["reconciling"].flag())) finished_ = false;
   if (finished_) ask_for_reports(backlog, now, kicks);
   return kicks;
 }
@@ -400,7 +401,8 @@ std::uint64_t SyncTracker::done() const {
 }
 
 Json SyncTracker::result(Nanoseconds now, bool interrupted, const std::string& error) const {
-  const bool emptied = backlog_end_.has_value() && !waits_for_needed() && (sources_.is_complete() || all_at_limit());
+  const bool emptied =
+      backlog_end_.has_value() && !is_rebuilding_ && !waits_for_needed() && (sources_.is_complete() || all_at_limit());
   const bool limited = std::ranges::any_of(targets_, [](auto& one) { return one.second.at_limit; });
   std::uint64_t dropped = dropped_.sum;
   Json::List targets;
@@ -424,13 +426,15 @@ Json SyncTracker::result(Nanoseconds now, bool interrupted, const std::string& e
     fields.set("text", unhindered ? "delivery had not finished; run `holdfast sync` again" : target.obstacle.text);
   }
   const char* unfinished = interrupted ? "interrupted" : finished_ ? "blocked" : "timeout";
+  const bool awaits_index = is_rebuilding_ && !waits_for_needed() && error.empty();
+  const char* rebuilding = "the spool's index is still being rebuilt; run `holdfast sync` with a longer --timeout";
   const char* ending = missed_ ? "dropped" : limited ? "limit" : "delivered";
   return Json::Fields{{"delivered", emptied && !missed_ && !limited},
                       {"outcome", emptied ? ending : unfinished},
                       {"elapsed_s", std::round(std::chrono::duration<double>(now).count() * 1000) / 1000},
                       {"quarantined_records", quarantined_.sum},
                       {"dropped_records", dropped},
-                      {"error", error},
+                      {"error", awaits_index ? rebuilding : error},
                       {"sources", sources_.result()},
                       {"targets", std::move(targets)}};
 }

@@ -107,6 +107,7 @@ class SyncTracker {
   bool missed_ = false;  // records that a needed target waited for were dropped or lost
   bool clock_is_unset_ = false, clock_is_trusted_ = false, time_is_known_ = false;
   bool finished_ = false;
+  bool is_rebuilding_ = false;  // the spool's index, so the backlog is not yet known
 };
 
 // One line for the outcome, and one for each source or target that has something left.

@@ -56,6 +56,7 @@ class Sync : public testing::Test {
                                       {"sources", sources},
                                       {"faults", faults},
                                       {"unreadable", unreadable},
+                                      {"rebuilding", status.spool.rebuilding},
                                       {"unreported_losses", Json::Fields{{"hub", has_unreported_loss}}},
                                       {"status", status_answer(status)}};
     return tracker->note(backlog, at);
@@ -488,6 +489,17 @@ TEST_F(Sync, RecordsOfARemovedTarget_AreNotDelivered) {
   EXPECT_TRUE(gives_up());
   EXPECT_FALSE(delivered());
   EXPECT_TRUE(text().ends_with("`holdfast spool retarget hub NEW`\n")) << text();
+}
+
+TEST_F(Sync, TimeoutWhileTheIndexIsRebuilt_IsNoSuccess) {
+  deliver(0, 100);
+  status.spool.rebuilding = true;
+  EXPECT_FALSE(gives_up());
+  EXPECT_FALSE(delivered());
+  EXPECT_NE(text().find("still being rebuilt"), std::string::npos) << text();
+  status.spool.rebuilding = false;
+  note(4s);
+  EXPECT_TRUE(delivered());
 }
 
 TEST_F(Sync, WithoutAResponseOrBeforeTheStartupCheck_ItIsNotFinished) {

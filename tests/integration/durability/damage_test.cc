@@ -208,6 +208,7 @@ TEST_F(Damage, GarbageForAnIndex_IsRebuiltFromTheFiles) {
   std::ofstream(scene.box.spool() + "/index.sqlite3", std::ios::binary) << std::string(100'000, '#');
   scene.hub.start();
   scene.box.start();
+  ASSERT_TRUE(eventually([&] { return !scene.box.status()["reconciling"].flag(); }, kPatience));
   ASSERT_TRUE(eventually([&] { return scene.box.status()["accounting"]["in_custody"].count() == 0; }, kPatience));
   EXPECT_EQ(arrivals(scene.hub, kHubStream, kBacklog), kEachOnce);
   EXPECT_TRUE(scene.box.log_has("the index was missing or corrupt")) << scene.box.log_of_this_start();
@@ -244,6 +245,7 @@ TEST(LostIndex, WithRecordsForDifferentTargets_DeliversEachToItsOwn) {
   one.start();
   two.start();
   box.start();
+  ASSERT_TRUE(eventually([&] { return !box.status()["reconciling"].flag(); }, kPatience));
   ASSERT_TRUE(eventually([&] { return box.status()["accounting"]["in_custody"].count() == 0; }, kPatience))
       << pretty_json_text(box.status());
   EXPECT_EQ(subjects_on(one), (std::set<std::string>{"telemetry.one", "telemetry.both"}));

@@ -86,6 +86,15 @@ TEST_F(PairOfDamage, Rebuild_ShowsInTheStatus_UntilEachRecordIsFoundOrLost_AlsoA
   EXPECT_FALSE(world.spool->status().rebuilding);
 }
 
+TEST_F(PairOfDamage, Rebuild_IsFinishedByACommand_WithoutMaintenance) {
+  world.fs.erase(parent_path(large_pack));
+  damage_index(world);
+  ASSERT_TRUE(world.open() && world.spool->update_index(Spool::FileScan::after_rebuild).ok());
+  ASSERT_TRUE(world.close() && world.open());
+  EXPECT_FALSE(world.spool->status().rebuilding);
+  EXPECT_EQ(world.spool->status().totals.lost, kInLargePack);
+}
+
 TEST_F(PairOfDamage, IndexAndShortNames_LoseNothing_AndTheNamesReturn) {
   const std::vector<std::string> before = world.fs.files("records/");
   for (std::size_t record = 20; record < 69; ++record) world.fs.erase(world.path(record));
