@@ -281,7 +281,7 @@ TEST(HubBalance, RowsHaveWhatWaitsIsQuarantinedAndIsDroppedAtTheHub) {
   EXPECT_TRUE(site.shows("hub_waiting", 30));
   ASSERT_EQ(site.stop(), 0);
   ASSERT_TRUE(exits_saying(site.command({"spool", "discard", "all", "--reason", "test", "--yes"}), 0, "30"));
-  EXPECT_EQ(site.complete(BalanceSite::now()).code, 1);
+  EXPECT_EQ(site.complete(BalanceSite::next_second()).code, 1);
   site.gateway.start();
   EXPECT_TRUE(site.shows("gone", 30));
   EXPECT_TRUE(site.shows("hub_waiting", 0));
