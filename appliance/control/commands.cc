@@ -58,7 +58,8 @@ Json catch_up_of_sources(const Premises& premises) {
   // A gateway source asks last, so that the bundle with the other sources' records can carry its question (M6).
   std::vector<std::size_t> order(premises.catch_up ? premises.sources.size() : 0);
   std::iota(order.begin(), order.end(), std::size_t{0});
-  std::ranges::stable_partition(order, [&](std::size_t index) { return !premises.sources[index].is_from_hub(); });
+  std::stable_partition(order.begin(), order.end(),
+                        [&](std::size_t index) { return !premises.sources[index].is_from_hub(); });
   bool is_reading = false;
   Json::List sources;
   for (const std::size_t index : order) {
