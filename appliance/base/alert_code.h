@@ -62,7 +62,7 @@ inline constexpr auto kAlertTypes = std::to_array<AlertType>({
     {AlertGroup::spool, "spool_repaired", "its disk may be failing",
      "Warning: holdfast has repaired a damaged pack, rebuilt a damaged index, or restored missing names of record "
      "files. Unless somebody changed these files, the disk is failing: replace it. "
-     "The warning lasts until the next start or reload.",
+     "The warning lasts until the next start or reload. It also appears while a missing index is being rebuilt.",
      DataEffect::risk},
     {AlertGroup::spool, "status_stale", "its spool does not respond",
      "Only on the status page and in the metrics: the spool has not responded for 10 seconds. They show the last "

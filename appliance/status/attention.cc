@@ -111,6 +111,10 @@ std::string paused_text(const ApplianceStatus& status) {
 }
 
 Alert repair_alert(const SpoolStatus& spool) {
+  if (spool.rebuilding)
+    return warning_alert("spool_repaired", "the spool is rebuilding its index, so its counts are not yet complete",
+                         "more records may be found, and some may be sent again",
+                         "keep holdfast running, and check the status again when the rebuild has ended");
   const bool is_damaged = spool.repaired_packs > 0 || spool.index_was_damaged;
   std::vector<std::string> repairs;
   if (spool.index_was_damaged) repairs.emplace_back("rebuilt its damaged index");
@@ -136,7 +140,8 @@ void look_at_disk(const ApplianceStatus& status, std::vector<Alert>& out) {
                     rounded_duration_text(*status.full_in)),
         status.evicts ? "records of the priorities in spool.evict will then be lost" : kStoredAreSafe,
         "restore delivery, free disk space or raise the spool's limits"));
-  if (spool.repaired_packs + spool.relinked_names > 0 || spool.index_was_damaged) out.push_back(repair_alert(spool));
+  if (spool.repaired_packs + spool.relinked_names > 0 || spool.index_was_damaged || spool.rebuilding)
+    out.push_back(repair_alert(spool));
   if (spool.slow_disk)
     out.push_back(warning_alert("slow_disk",
                                 fmt::format("the disk is slow: a sync took {:.1f} s",

@@ -717,6 +717,15 @@ TEST(Page, LeadsWithOneState_AndShowsTheFigures) {
   EXPECT_FALSE(has(page_of(draining, {}, "refresh=off"), "http-equiv=\"refresh\""));
 }
 
+TEST(Page, WhileTheIndexIsRebuilt_AnEmptyBacklogIsNotOk) {
+  ApplianceStatus status = healthy();
+  status.spool.rebuilding = true;
+  expect_everywhere(status, Health::attention);
+  const std::string page = page_of(status);
+  EXPECT_TRUE(has(page, "counts are not yet complete"));
+  for (const char* claim : {"nothing left", "No records are waiting"}) EXPECT_FALSE(has(page, claim)) << claim;
+}
+
 TEST(Page, WaitForAnUplink_LeadsThePage_AndIsNoAlert) {
   for (const auto& [wait, headline, first_entry] :
        {std::tuple(LinkWait::closed, "All is well</h1>",
