@@ -33,7 +33,10 @@ TEST_P(BrokenDisk, EndsTheLife_AndTheNextOneGoesOnWhenItIsMended) {
   box.start();
   ASSERT_TRUE(eventually([&] { return box.status()["accounting"]["taken"].count() == kBefore; }, kPatience));
   ASSERT_TRUE(eventually([&] { return box.has_whole_journal(); }));  // else it may fail in the middle of making it
-  if (!disk.fail()) GTEST_SKIP() << "this kernel cannot be told that an ext4 is damaged";
+  box.freeze();  // lets a sync in progress end, which ext4 would fail with EIO instead of EROFS
+  const bool has_failed = disk.fail();
+  box.thaw();
+  if (!has_failed) GTEST_SKIP() << "this kernel cannot be told that an ext4 is damaged";
 
   JetStreamClient(edge.url()).publish_many(kSubject, kBefore + 1, kAll - kBefore, 300);
   if (GetParam().ends) {
