@@ -216,9 +216,9 @@ class FollowedFile {
   bool is_unfinished_archive_ = false;
   Nanoseconds header_due_at_ = Nanoseconds::max();
   Nanoseconds retry_at_ = Nanoseconds::min();
-  CopyWait copy_wait_ = CopyWait::none;
-  Nanoseconds copy_wait_until_{0};
   std::optional<std::uint64_t> marked_size_;
+  Nanoseconds copy_wait_until_{0};
+  CopyWait copy_wait_ = CopyWait::none;
 
   bool must_save_first_ = true;  // F1
   bool has_saved_ = false;
