@@ -266,14 +266,17 @@ void SyncTracker::note_totals(const Json& backlog, bool first) {
   lost_.note(totals["lost"].count(), !first);
   // A service of an earlier release has no counts by target.
   const bool any_counts = only_target_.empty() || backlog["dropped_in_this_run"].is_null();
-  if (waits_for_needed() && (any_counts ? dropped_.sum > dropped : lost_.sum > lost)) missed_ = true;
+  const bool had_backlog = waits_for_needed() || is_rebuilding_;
+  if (had_backlog && (any_counts ? dropped_.sum > dropped : lost_.sum > lost)) missed_ = true;
 }
 
 void SyncTracker::note_warnings(const Json& status) {
   warnings_.clear();
   for (const Json& alert : status["attention"].list()) {
     const AlertType type = AlertCode::find(alert["code"].text()).type();
-    const bool is_risk = type.effect == DataEffect::risk && type.group != AlertGroup::spool;
+    // A repair is forgotten with the run, so without the service nothing else would show it.
+    const bool is_risk =
+        (type.effect == DataEffect::risk && type.group != AlertGroup::spool) || type.code == "spool_repaired";
     if (is_risk || type.effect == DataEffect::loss || type.code == "clock_unset" || type.code == "source_silent")
       warnings_.emplace_back(Json::Fields{{"code", alert["code"]}, {"about", alert["about"]}, {"text", alert["text"]}});
   }
@@ -289,7 +292,6 @@ void SyncTracker::note_counts(const Json& backlog, Nanoseconds now) {
 }
 
 void SyncTracker::note_targets(const Json& backlog, Nanoseconds now, bool grows) {
-  is_rebuilding_ = backlog["rebuilding"].flag();
   const bool first = !backlog_end_;
   const std::uint64_t next = backlog["next_sequence"].count(), end = grows ? next : backlog_end_.value_or(next);
   const bool has_grown = std::exchange(backlog_end_, end).value_or(end) != end;
@@ -297,6 +299,7 @@ void SyncTracker::note_targets(const Json& backlog, Nanoseconds now, bool grows)
   const Json& status = backlog["status"];
   const bool restarted = std::exchange(run_, status["life"].count()) != status["life"].count();
   note_totals(backlog, first);
+  is_rebuilding_ = backlog["rebuilding"].flag();
   note_warnings(status);
   for (const Json& fields : status["targets"].list()) {
     const std::string& name = fields["name"].text();

@@ -502,6 +502,17 @@ TEST_F(Sync, TimeoutWhileTheIndexIsRebuilt_IsNoSuccess) {
   EXPECT_TRUE(delivered());
 }
 
+TEST_F(Sync, LossThatARebuildFinds_IsNoSuccess_AndTheRepairIsAWarning) {
+  deliver(0, 100);
+  status.spool.rebuilding = status.spool.index_was_damaged = true;
+  note(0s);
+  status.spool.rebuilding = false;
+  status.spool.totals.lost = 5;
+  note(1s);
+  EXPECT_EQ(tracker->result(now, false, "")["outcome"].text(), "dropped");
+  EXPECT_NE(json_text(tracker->warnings()).find("spool_repaired"), std::string::npos);
+}
+
 TEST_F(Sync, WithoutAResponseOrBeforeTheStartupCheck_ItIsNotFinished) {
   EXPECT_FALSE(delivered());
   deliver(0, 100);
