@@ -53,6 +53,7 @@ struct Journal::Parts {
   Open* active = nullptr;           // the newest in `order`, when it is ours to append to
   bool no_room = false;             // for another segment: those that are there must do
   bool retired_known = false;       // else segments between those that are read may have been given back
+  bool count_jumps = false;         // between two segments that were read
   std::uint64_t offset = 0;
   std::uint32_t next_batch = 0;
   std::uint64_t puts_so_far = 0;
@@ -160,19 +161,21 @@ Result<std::uint64_t> Journal::Parts::first_put(SegmentReader& reader, std::size
 }
 
 // Synced first, then read from the medium: what only the page cache has is not believed (R37).
-Result<JournalRecovery> Journal::recover(std::uint64_t retired_base, const JournalVisitor& visitor) {
+Result<JournalRecovery> Journal::recover(std::uint64_t retired_base, const JournalVisitor& visitor,
+                                         std::uint64_t erased_base) {
   bool from_medium = true;
   std::vector<Parts::Use> uses;
   for (auto& [number, segment] : parts_->segments) {
     HOLDFAST_TRY(segment.file->sync());
     auto use = parts_->use_of(segment, from_medium);
     if (!use) return use.error();
-    if (use->base > retired_base) uses.push_back(*use);
+    if (use->base > std::max(retired_base, erased_base)) uses.push_back(*use);
     if (use->base == 0 && segment.unread) ++parts_->untold;
   }
   std::ranges::sort(uses, {}, &Parts::Use::base);
-  // While the one is here that the count began with, none has been given back since.
-  parts_->retired_known = retired_base > 0 || (!uses.empty() && uses.front().puts_before == 0);
+  // Segment 0 is reused first. While it is the oldest, no later use has been overwritten.
+  const bool none_reused = !uses.empty() && uses.front().segment == 0 && uses.front().puts_before == 0;
+  parts_->retired_known = retired_base > 0 || none_reused;
   for (std::size_t i = 0; i < uses.size(); ++i) {
     auto& segment = parts_->segments.at(uses[i].segment);
     segment.base = uses[i].base;
@@ -184,7 +187,7 @@ Result<JournalRecovery> Journal::recover(std::uint64_t retired_base, const Journ
   }
   HOLDFAST_TRY(parts_->drop_misfit_segments());
   const bool unread = std::ranges::any_of(parts_->segments, [](const auto& entry) { return entry.second.unread; });
-  return JournalRecovery{from_medium, unread, parts_->untold > 0};
+  return JournalRecovery{from_medium, unread, parts_->untold > 0, retired_base == 0 && parts_->count_jumps};
 }
 
 // A batch tells how many records lay before it: those that are missing were acknowledged, in whichever segment they
@@ -197,6 +200,7 @@ Result<void> Journal::Parts::visit(const Open& segment, SegmentReader& reader, c
   HOLDFAST_TRY(visitor.segment_begins(segment.base));
   std::size_t expected = 0;
   std::uint64_t puts = puts_so_far;
+  if (has_batches && !order.empty() && (*batch)->header.puts_before != puts) count_jumps = true;
   // Nothing is known of what lay before the oldest.
   if (order.empty() && !has_batches) retired_known = false;
   if (has_batches && (order.empty() || !retired_known)) puts = (*batch)->header.puts_before;

@@ -60,6 +60,8 @@ struct JournalRecovery {
   bool from_medium = true;
   bool unread = false;  // of some segment the medium does not give back much
   bool untold = false;  // and nothing tells how many records were there, if any
+  // Without the index, retired segments were read, and the running count jumps between them. Retire them all (R255).
+  bool count_jumps = false;
 };
 
 class Journal {
@@ -70,8 +72,9 @@ class Journal {
   // Syncs every segment and reads it from the medium, past the page cache: what an earlier life wrote is not known to
   // be there, and the cache shows what was written, not what is stored. Segments whose base is at or below
   // `retired_base` are free. Once, before anything else. `corrupt`: the medium answers, and does not give back much of
-  // a segment (R81).
-  Result<JournalRecovery> recover(std::uint64_t retired_base, const JournalVisitor& visitor);
+  // a segment (R81). Segments up to `erased_base` are free too, but later ones may have been retired and reused.
+  Result<JournalRecovery> recover(std::uint64_t retired_base, const JournalVisitor& visitor,
+                                  std::uint64_t erased_base = 0);
   // Those of them that are free are the journal's no more once `move` has put their file elsewhere. Before any append.
   Result<void> give_up_unread(const std::function<Result<void>(const std::string& path)>& move);
 

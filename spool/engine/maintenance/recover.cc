@@ -115,10 +115,10 @@ Result<JournalRecovery> recover_journal(Storage& storage, Catalog& catalog, Mani
     return recover_frame(storage, catalog, header, bytes, spot, found);
   };
   visitor.damage = [&](const JournalDamage& damage) { return recover_damage(storage, catalog, damage, found); };
-  const std::uint64_t retired_base = std::max(catalog.lock_index()->retired_base(), inventory.retired_base());  // R245
-  auto recovery = storage.journal->recover(retired_base, visitor);
+  const std::uint64_t retired_base = catalog.lock_index()->retired_base();
+  auto recovery = storage.journal->recover(retired_base, visitor, inventory.retired_base());  // R245
   if (!recovery) return recovery.error();
-  HOLDFAST_TRY(start_above(storage, catalog, manifest, std::max(highest, retired_base)));
+  HOLDFAST_TRY(start_above(storage, catalog, manifest, std::max({highest, retired_base, inventory.retired_base()})));
   return recovery;
 }
 
@@ -371,7 +371,8 @@ Result<void> recover(Storage& storage, Catalog& catalog, const UpkeepLock& upkee
   upkeep->flusher.set_damage(found.damage);
   HOLDFAST_TRY(update_pressure(storage, catalog, upkeep));
   HOLDFAST_TRY(unless_full(restore_reroutes(catalog, upkeep)));
-  const bool doubtful = !recovery->from_medium || recovery->unread || !(found.damage == Totals{});
+  const bool doubtful =
+      !recovery->from_medium || recovery->unread || recovery->count_jumps || !(found.damage == Totals{});
   while (doubtful && !storage.journal->in_use().empty()) {
     auto retired = upkeep->flusher.retire_oldest();
     if (!retired && retired.error().kind == ErrorKind::full) break;

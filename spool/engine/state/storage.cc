@@ -177,7 +177,7 @@ Result<OpenedStorage> open_storage(FileSystem& fs, const Clock& clock, const Spo
         "a key rotation is unfinished, so more than one key opens the spool; stop the service and finish it with "
         "`holdfast key rotate`");
   if (catalog->lock_index()->rebuilt() && next.boot > 1)
-    storage->life.notice("the index was missing or corrupt; it is being rebuilt from the record files");
+    storage->life.notice("the index was missing or corrupt, so this run began with a rebuild from the record files");
   return OpenedStorage{std::move(storage), std::move(catalog), std::move(known->loaded), *unread};
 }
 

@@ -2,6 +2,8 @@
 #include <fmt/format.h>
 #include <gtest/gtest.h>
 
+#include <random>
+
 #include "spool/format/inventory.h"
 #include "spool/fs/path.h"
 #include "tests/spool/engine/pack_world.h"
@@ -225,6 +227,82 @@ TEST_F(PairOfDamage, PowerLossAtEveryStepOfTheRebuild_CountsTheLossOnce) {
     cut.expect_losses(kInLargePack + 1);
     if (finished) break;
   }
+}
+
+// Without the index, retired segments are read again, but those between them may have been overwritten.
+class ReusedSegments : public testing::Test {
+ protected:
+  ReusedSegments() { world.options.journal_bytes = std::uint64_t{256} << 10; }
+
+  // Each takes one of a segment's 16 blocks.
+  bool commit(std::uint64_t count) {
+    for (; count > 0; --count) {
+      if (!world.put(++last, 1) || !world.maintain()) return false;
+    }
+    return true;
+  }
+  // The second run overwrites segment 0, which the first has used between segments 3 and 1.
+  void leave_a_gap() { ASSERT_TRUE(commit(80) && world.restart() && commit(1) && world.close()) << world.last_error; }
+
+  PackWorld world;
+  std::uint64_t last = 0;
+};
+
+TEST_F(ReusedSegments, AfterADiscard_AreNoLoss) {
+  ASSERT_TRUE(world.start() && commit(1) && world.spool->discard(PackWorld::everything(), false).ok());
+  leave_a_gap();
+  damage_index(world);
+  ASSERT_TRUE(world.start());
+  EXPECT_EQ(world.queued(), PackWorld::range(2, last));
+  world.expect_losses(0);
+}
+
+TEST_F(ReusedSegments, AfterARebuildAndAPowerLoss_AreNoLoss) {
+  ASSERT_TRUE(world.start());
+  leave_a_gap();
+  damage_index(world);
+  ASSERT_TRUE(world.start());
+  world.lose_power(Loss::drop_all);
+  ASSERT_TRUE(world.start());
+  EXPECT_EQ(world.queued(), PackWorld::range(1, last));
+  world.expect_losses(0);
+}
+
+// The gap can still count as a loss if the power fails while the segments before it are retired.
+TEST_F(ReusedSegments, PowerLossAtEveryStepOfTheStart_KeepsEveryRecord) {
+  ASSERT_TRUE(world.start());
+  leave_a_gap();
+  damage_index(world);
+  for (std::uint64_t step = 1; !HasFailure(); ++step) {
+    SCOPED_TRACE(step);
+    PackWorld cut;
+    cut.copy_from(world);
+    cut.fs.fail_at(cut.fs.steps() + step, {});
+    const bool finished = cut.open();
+    cut.lose_power(step);
+    ASSERT_TRUE(cut.start()) << cut.last_error;
+    EXPECT_EQ(cut.queued(), PackWorld::range(1, last));
+    EXPECT_TRUE(cut.spool->audit()->balanced());
+    if (finished) break;
+  }
+}
+
+TEST_F(ReusedSegments, InManyRunsOfRandomLength_AreNoLoss) {
+  ASSERT_TRUE(world.start());
+  for (std::uint32_t seed = 1; seed <= 150 && !HasFailure(); ++seed) {
+    SCOPED_TRACE(seed);
+    std::mt19937 random(seed);
+    const std::uint64_t most = random() % 2 == 0 ? 2 : 70;
+    ASSERT_TRUE(commit(random() % most)) << world.last_error;
+    if (random() % 2 == 0) world.drain();
+    ASSERT_TRUE(random() % 2 == 0 || world.close());
+    world.lose_power(Loss::drop_all);
+    if (random() % 2 == 0) world.erase_index();
+    ASSERT_TRUE(world.start()) << world.last_error;
+    world.expect_losses(0);
+  }
+  world.drain();
+  EXPECT_EQ(world.delivered.size(), last);
 }
 
 // The journal is large enough to keep every record in a segment that was retired, but not reused.
