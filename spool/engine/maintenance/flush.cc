@@ -297,35 +297,40 @@ Result<void> Flusher::flush(const std::vector<JournalRecord*>& to_file) {
 // The oldest segment goes back to the ring (R30). Before that is said anywhere: its live records are in synced files
 // with rows (R31), its identities in the ledger (R32), its settlements counted and their unlinks synced (R33); all in
 // one durable transaction (R34).
-Result<void> Flusher::retire_oldest() {
+Result<void> Flusher::retire_oldest(std::size_t count) {
   // The active segment may be the oldest: then nothing is appended while it goes.
   std::optional<CommitLock> commit_lock;
-  if (storage_.journal->in_use().size() == 1) commit_lock = storage_.lock_commit();
-  JournalRecords::Segment& segment = catalog_.lock_state()->custody.records().segments().front();
-  HOLDFAST_TRY(empty_segment(segment));
+  if (storage_.journal->in_use().size() == count) commit_lock = storage_.lock_commit();
+  for (std::size_t i = 0; i < count; ++i) {
+    JournalRecords::Segment& segment = catalog_.lock_state()->custody.records().segments().at(i);
+    HOLDFAST_TRY(empty_segment(segment));
+  }
   HOLDFAST_TRY(changes_.sync_files());
   IndexChange change;
-  std::uint64_t delivered = 0;
-  {
+  change.add = recovered_damage_;
+  std::vector<std::uint64_t> delivered(count);
+  for (std::size_t i = 0; i < count; ++i) {
     const auto state = catalog_.lock_state();
-    change.add = recovered_damage_;
-    change.remember.reserve(segment.records.size());
+    const JournalRecords::Segment& segment = state->custody.records().segments().at(i);
+    change.remember.reserve(change.remember.size() + segment.records.size());
     for (const JournalRecord& record : segment.records) {
-      delivered += record.place == Place::journal ? 1u : 0u;
+      delivered[i] += record.place == Place::journal ? 1u : 0u;
       for_each_target(state->custody.route(record.route), record.without,
                       [&](TargetNumber target) { ++change.add.without[target]; });
       change.remember.push_back(ledger_entry(record));
     }
     change.add.taken += segment.records.size();
-    change.add.delivered += delivered;
+    change.add.delivered += delivered[i];
     // The next one's base is above all that it held: that tells which it was when its headers are gone (R80).
     change.retired_base = segment.records.empty() ? segment.base : segment.records.back().sequence;
   }
   const auto in_memory = [&](const StateLock& state) {
     recovered_damage_ = {};
-    if (state->unsettled_segments > 0) --state->unsettled_segments;
-    state->custody.drop_oldest_segment(delivered);
-    storage_.journal->retire_oldest();
+    for (const std::uint64_t from_segment : delivered) {
+      if (state->unsettled_segments > 0) --state->unsettled_segments;
+      state->custody.drop_oldest_segment(from_segment);
+      storage_.journal->retire_oldest();
+    }
   };
   auto retired = catalog_.apply(change, Durability::durable, in_memory);
   const bool lacks_space = !retired && retired.error().kind == ErrorKind::full;

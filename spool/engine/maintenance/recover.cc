@@ -371,8 +371,9 @@ Result<void> recover(Storage& storage, Catalog& catalog, const UpkeepLock& upkee
   upkeep->flusher.set_damage(found.damage);
   HOLDFAST_TRY(update_pressure(storage, catalog, upkeep));
   HOLDFAST_TRY(unless_full(restore_reroutes(catalog, upkeep)));
-  const bool doubtful =
-      !recovery->from_medium || recovery->unread || recovery->count_jumps || !(found.damage == Totals{});
+  if (recovery->count_jumps)  // R255
+    HOLDFAST_TRY(unless_full(upkeep->flusher.retire_oldest(storage.journal->in_use().size())));
+  const bool doubtful = !recovery->from_medium || recovery->unread || !(found.damage == Totals{});
   while (doubtful && !storage.journal->in_use().empty()) {
     auto retired = upkeep->flusher.retire_oldest();
     if (!retired && retired.error().kind == ErrorKind::full) break;

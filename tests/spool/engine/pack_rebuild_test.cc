@@ -268,8 +268,7 @@ TEST_F(ReusedSegments, AfterARebuildAndAPowerLoss_AreNoLoss) {
   world.expect_losses(0);
 }
 
-// The gap can still count as a loss if the power fails while the segments before it are retired.
-TEST_F(ReusedSegments, PowerLossAtEveryStepOfTheStart_KeepsEveryRecord) {
+TEST_F(ReusedSegments, PowerLossAtEveryStepOfTheStart_IsNoLoss) {
   ASSERT_TRUE(world.start());
   leave_a_gap();
   damage_index(world);
@@ -282,7 +281,7 @@ TEST_F(ReusedSegments, PowerLossAtEveryStepOfTheStart_KeepsEveryRecord) {
     cut.lose_power(step);
     ASSERT_TRUE(cut.start()) << cut.last_error;
     EXPECT_EQ(cut.queued(), PackWorld::range(1, last));
-    EXPECT_TRUE(cut.spool->audit()->balanced());
+    cut.expect_losses(0);
     if (finished) break;
   }
 }
