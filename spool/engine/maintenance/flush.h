@@ -25,7 +25,7 @@ class Flusher {
 
   Result<bool> flush_lingering();  // true: there are more
   Result<void> flush(const std::vector<JournalRecord*>& to_file);
-  Result<void> retire_oldest(std::size_t count = 1);  // all `count` segments in one transaction  // may take the commit lock
+  Result<void> retire_oldest(std::size_t count = 1);  // in one transaction; may take the commit lock
   Result<void> free_a_segment();
 
   // Records that recovery missed in the journal are counted when the next segment is retired, or by count_damage().
