@@ -333,6 +333,16 @@ Result<void> give_up_unread(Storage& storage, Flusher& flusher) {
   });
 }
 
+// Otherwise the next start would take the jump for a loss (R255).
+Result<void> retire_after_jump(Storage& storage, Flusher& flusher) {
+  storage.life.notice(
+      "without the index, gaps between journal segments cannot be checked; if the disk is damaged, compare the "
+      "destination with the sources");
+  const bool is_view = !storage.options.removes_dead_names;  // it has no next start, and little space
+  if (is_view) return {};
+  return unless_full(flusher.retire_oldest(storage.journal->in_use().size()));
+}
+
 }  // namespace
 
 Result<void> recover(Storage& storage, Catalog& catalog, const UpkeepLock& upkeep, std::uint64_t unread) {
@@ -371,8 +381,7 @@ Result<void> recover(Storage& storage, Catalog& catalog, const UpkeepLock& upkee
   upkeep->flusher.set_damage(found.damage);
   HOLDFAST_TRY(update_pressure(storage, catalog, upkeep));
   HOLDFAST_TRY(unless_full(restore_reroutes(catalog, upkeep)));
-  if (recovery->count_jumps)  // R255
-    HOLDFAST_TRY(unless_full(upkeep->flusher.retire_oldest(storage.journal->in_use().size())));
+  if (recovery->count_jumps) HOLDFAST_TRY(retire_after_jump(storage, upkeep->flusher));
   const bool doubtful = !recovery->from_medium || recovery->unread || !(found.damage == Totals{});
   while (doubtful && !storage.journal->in_use().empty()) {
     auto retired = upkeep->flusher.retire_oldest();

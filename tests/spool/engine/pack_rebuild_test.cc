@@ -268,6 +268,16 @@ TEST_F(ReusedSegments, AfterARebuildAndAPowerLoss_AreNoLoss) {
   world.expect_losses(0);
 }
 
+TEST_F(ReusedSegments, InAView_StayInTheJournal_WithANotice) {
+  ASSERT_TRUE(world.start());
+  leave_a_gap();
+  damage_index(world);
+  world.options.removes_dead_names = false;
+  ASSERT_TRUE(world.open());
+  EXPECT_GT(world.spool->status().in_journal, 0U);
+  EXPECT_TRUE(world.has_notice("cannot be checked"));
+}
+
 TEST_F(ReusedSegments, PowerLossAtEveryStepOfTheStart_IsNoLoss) {
   ASSERT_TRUE(world.start());
   leave_a_gap();
