@@ -3,6 +3,8 @@
 // start goes on, and nothing that was acknowledged is missing.
 #include <gtest/gtest.h>
 
+#include <filesystem>
+
 #include "appliance/base/exit_code.h"
 #include "tests/integration/scene.h"
 #include "tests/support/loop_disk.h"
@@ -33,6 +35,9 @@ TEST_P(BrokenDisk, EndsTheLife_AndTheNextOneGoesOnWhenItIsMended) {
   box.start();
   ASSERT_TRUE(eventually([&] { return box.status()["accounting"]["taken"].count() == kBefore; }, kPatience));
   ASSERT_TRUE(eventually([&] { return box.has_whole_journal(); }));  // else it may fail in the middle of making it
+  // A failed sync of the first inventory would end the process too. The audit waits for maintenance in progress.
+  ASSERT_TRUE(GetParam().ends || eventually([&] { return std::filesystem::exists(box.spool() + "/inventory"); }));
+  ASSERT_TRUE(box.audit()["balanced"].flag());
   box.freeze();  // lets a sync in progress end, which ext4 would fail with EIO instead of EROFS
   const bool has_failed = disk.fail();
   box.thaw();
