@@ -111,11 +111,12 @@ std::string paused_text(const ApplianceStatus& status) {
 }
 
 Alert repair_alert(const SpoolStatus& spool) {
+  const bool is_damaged = spool.repaired_packs > 0 || spool.index_was_damaged;
   if (spool.rebuilding)
     return warning_alert("spool_repaired", "the spool is rebuilding its index, so its counts are not yet complete",
                          "more records may be found, and some may be sent again",
-                         "keep holdfast running, and check the status again when the rebuild has ended");
-  const bool is_damaged = spool.repaired_packs > 0 || spool.index_was_damaged;
+                         is_damaged ? "keep holdfast running until the rebuild has ended, and replace the disk soon"
+                                    : "keep holdfast running, and check the status again when the rebuild has ended");
   std::vector<std::string> repairs;
   if (spool.index_was_damaged) repairs.emplace_back("rebuilt its damaged index");
   if (spool.repaired_packs > 0) repairs.push_back("repaired " + counted(spool.repaired_packs, "damaged pack"));

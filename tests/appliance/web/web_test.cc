@@ -726,6 +726,14 @@ TEST(Page, WhileTheIndexIsRebuilt_AnEmptyBacklogIsNotOk) {
   for (const char* claim : {"nothing left", "No records are waiting"}) EXPECT_FALSE(has(page, claim)) << claim;
 }
 
+TEST(Page, WhileTheIndexIsRebuilt_OnlyDamageAsksForANewDisk) {
+  ApplianceStatus status = healthy();
+  status.spool.rebuilding = true;
+  EXPECT_FALSE(has(page_of(status), "replace the disk"));
+  status.spool.index_was_damaged = true;
+  EXPECT_TRUE(has(page_of(status), "replace the disk"));
+}
+
 TEST(Page, WaitForAnUplink_LeadsThePage_AndIsNoAlert) {
   for (const auto& [wait, headline, first_entry] :
        {std::tuple(LinkWait::closed, "All is well</h1>",
