@@ -248,6 +248,28 @@ TEST(ReadPosition, MessageThatIsRemovedInTransit_IsNotLost) {
   EXPECT_EQ(position.look({stream, consumer}).gone, (ReadPosition::Gaps{{1, 1}, {3, 5}}));
 }
 
+TEST(ReadPosition, MessageThatIsPublishedDuringALook_IsNotTakenAsRead) {
+  for (const bool is_seen_waiting : {false, true}) {
+    StreamInfo stream;
+    stream.subjects = {"s.>"};
+    ConsumerInfo consumer;
+    consumer.config.filters = {"s.a"};
+    const ReadPosition::Look paused{.stream = stream, .consumer = consumer, .is_paused = true};
+    ReadPosition position(0, {});
+    position.look({.stream = stream, .consumer = consumer, .was_away = true});
+    stream.first_sequence = 1;
+    stream.last_sequence = 5;
+    position.look(paused);
+    stream.last_sequence = 6;  // after the consumer has reported that nothing is pending
+    position.look(paused);
+    EXPECT_EQ(position.reached(), 5U);
+    if (is_seen_waiting) position.note_waiting(stream, 6);
+    stream.first_sequence = 7;
+    EXPECT_EQ(position.look(paused).unknown, is_seen_waiting ? 0U : 1U);
+    EXPECT_EQ(position.look(paused).gone.contains(6), is_seen_waiting);
+  }
+}
+
 TEST(ReadPosition, PendingMessageThatArrivesBeforeTheLook_DoesNotMakeAFilteredSourceLate) {
   StreamInfo stream;
   stream.subjects = {"s.>"};
