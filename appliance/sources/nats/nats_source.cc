@@ -116,7 +116,14 @@ void NatsSource::note_unstored() {
 }
 
 // Only a paused source notes a waiting message. It has no use for one that is about to arrive.
-void NatsSource::watch_removals(NatsConnection& connection, const StreamInfo& stream, const ConsumerInfo& consumer) {
+void NatsSource::watch_removals(NatsConnection& connection, const StreamInfo& stream, ConsumerInfo consumer) {
+  // The stream was asked last, so it may have a message that the consumer had not yet counted.
+  if (consumer.pending == 0 && !reads_every_sequence(stream, consumer.config)) {
+    const auto reply = consumer_binding_.consumer_info(connection, consumer_);
+    const auto* current = reply.ok() ? std::get_if<ConsumerInfo>(&*reply) : nullptr;
+    if (current == nullptr || current->created != consumer.created) return;
+    consumer.pending = current->pending;
+  }
   std::unique_lock lock(mutex_);
   const bool paused = paused_;
   lock.unlock();

@@ -74,7 +74,7 @@ class NatsSource final : public Source, private ConsumerBinding::Owner {
   void await_work(std::unique_lock<std::mutex>& lock, Nanoseconds tick, const std::stop_token& stop);
   void set_idle(bool idle, Moment now);  // under the lock
   bool still_good(const Connection& connection, bool check_stream_too);
-  void watch_removals(NatsConnection& connection, const StreamInfo& stream, const ConsumerInfo& consumer);
+  void watch_removals(NatsConnection& connection, const StreamInfo& stream, ConsumerInfo consumer);
   void watch_removals_at_stop(NatsConnection& connection);
   void note_unstored();  // under the lock
   void check_goal(NatsConnection& connection);

@@ -108,10 +108,7 @@ ReadPosition::Removed ReadPosition::look(const Look& look) {
   was_paused_ = look.is_paused;
   // The pending messages may have arrived since the consumer was asked.
   is_behind_ = look.consumer.pending > 0 && caught_up_at_ <= look.consumer.delivered_sequence;
-  // Its count covers only the messages that existed when it was asked. Only a binding asks for the stream first.
-  const std::uint64_t previous_last = std::exchange(last_before_, stream.last_sequence);
-  if (look.consumer.pending == 0)
-    note_caught_up(look.was_away ? stream.last_sequence : std::min(previous_last, stream.last_sequence));
+  if (look.consumer.pending == 0) note_caught_up(stream.last_sequence);
   if (!may_replace_messages(stream)) return found;
   unread_.clear();
   is_behind_ = false;

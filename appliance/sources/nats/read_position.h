@@ -68,7 +68,6 @@ class ReadPosition {
   bool is_behind_ = false;            // messages have been pending without a break since the last look
   std::uint64_t caught_up_at_ = 0;    // the last message of this binding that had none pending behind it
   std::uint64_t removed_before_ = 0;  // the last removed sequence, at the last look
-  std::uint64_t last_before_ = 0;     // the stream's last sequence, at the last look
 };
 
 // In decimal: the sequence that was reached, and then the first and last sequence of each gap.

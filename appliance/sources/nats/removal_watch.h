@@ -36,7 +36,7 @@ class RemovalWatch {
 
   // Before the first pull of each binding. `went_back`: the stream's sequences now belong to other messages.
   void note_bound(const StreamInfo& stream, const ConsumerInfo& consumer, bool went_back);
-  // While it is bound. Ask for the consumer first.
+  // While it is bound. Ask for the consumer first. With a filter, a `pending` of 0 must be newer than `stream`.
   void look(const StreamInfo& stream, const ConsumerInfo& consumer, bool is_paused);
   void note_received(std::uint64_t sequence, std::uint64_t pending);
   // For messages that the source has dropped without storing them.

@@ -67,6 +67,12 @@ void NatsRelay::drop_acks(bool drop) {
   dropping_ = drop;
 }
 
+void NatsRelay::before_next(std::string subject, std::function<void()> action) {
+  const std::lock_guard lock(mutex_);
+  awaited_subject_ = std::move(subject);
+  action_ = std::move(action);
+}
+
 RelayCounts NatsRelay::counts() const {
   const std::lock_guard lock(mutex_);
   return counts_;
@@ -138,6 +144,7 @@ void NatsRelay::sort(Way& way) {
   for (;;) {
     const auto frame = way.frames.first();
     if (!frame) return;
+    if (action_ && frame->subject == awaited_subject_) std::exchange(action_, nullptr)();
     if (frame->is_ack()) ++(dropping_ ? counts_.acks_dropped : counts_.acks_passed);
     if (frame->is_delivery()) ++way.deliveries;
     if (!frame->is_ack() || !dropping_) way.out.append(frame->bytes);

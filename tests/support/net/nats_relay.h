@@ -5,6 +5,7 @@
 #pragma once
 
 #include <cstdint>
+#include <functional>
 #include <mutex>
 #include <string>
 #include <thread>
@@ -30,6 +31,8 @@ class NatsRelay {
   std::string url() const;
   // Until told otherwise no +ACK reaches the server.
   void drop_acks(bool drop);
+  // Runs `action` once, in the relay's thread, before the next message with that subject passes.
+  void before_next(std::string subject, std::function<void()> action);
   // Ends all connections; what they held is lost. New ones are accepted.
   void cut();
   RelayCounts counts() const;
@@ -65,6 +68,8 @@ class NatsRelay {
   std::vector<Link> links_;
   RelayCounts counts_;
   bool dropping_ = false;
+  std::string awaited_subject_;
+  std::function<void()> action_;
 
   std::jthread thread_;  // last: stops first
 };

@@ -5,6 +5,7 @@
 
 #include "forwarder/clients/nats/nats_stream.h"
 #include "tests/appliance/sources/nats/source_scene.h"
+#include "tests/support/net/nats_relay.h"
 
 namespace holdfast {
 namespace {
@@ -70,6 +71,10 @@ class RemovedMessages : public NatsSourceTest {
     }
     return "";
   }
+  Json consumer() {
+    const auto reply = client_.connection().request(consumer_info_subject("S", "holdfast"), "", kPatience);
+    return parse_json(reply.ok() ? reply->payload : "").value_or(Json());
+  }
   static std::string lost(int count) {
     return fmt::format("stream S removed {} messages before the source had read that far. They are lost", count);
   }
@@ -82,10 +87,6 @@ class RemovedMessages : public NatsSourceTest {
   JetStreamClient client_{server_.url()};
 
  private:
-  Json consumer() {
-    const auto reply = client_.connection().request(consumer_info_subject("S", "holdfast"), "", kPatience);
-    return parse_json(reply.ok() ? reply->payload : "").value_or(Json());
-  }
   std::uint64_t open_pulls() { return consumer()["num_waiting"].count(); }
   bool has_pulled() { return consumer()["num_ack_pending"].count() > 0; }
 
@@ -189,6 +190,22 @@ TEST_F(RemovedMessages, FilteredSource_ClaimsOnlyWhatItKnows) {
   EXPECT_TRUE(alert().starts_with("stream S removed 7 messages")) << alert();
 }
 
+TEST_F(RemovedMessages, MessageThatIsPublishedDuringACheck_IsNotTakenAsRead) {
+  make_stream("limits", kTenMessages);
+  NatsRelay relay(server_.port());
+  options_.nats.url = relay.url();
+  options_.consumer.subjects = {"s.a"};
+  run_paused();
+  relay.before_next(stream_info_subject("S"), [&] {
+    publish("s.a", 1);
+    EXPECT_TRUE(eventually([&] { return consumer()["num_pending"].count() == 1; }));
+  });
+  EXPECT_EQ(alert(), "");
+  purge();
+  EXPECT_EQ(alert(), "stream S removed 1 message before the source had read that far. It is lost");
+  stop();
+}
+
 TEST_F(RemovedMessages, WorkQueue_ThatOthersEmptyDuringAStop_RaisesNoAlert) {
   make_stream("workqueue", kTenMessages);
   options_.consumer.subjects = {"s.a"};
@@ -246,28 +263,6 @@ TEST(ReadPosition, MessageThatIsRemovedInTransit_IsNotLost) {
   EXPECT_TRUE(position.look({stream, consumer}).gone.empty());
   position.note_received(2, 0);
   EXPECT_EQ(position.look({stream, consumer}).gone, (ReadPosition::Gaps{{1, 1}, {3, 5}}));
-}
-
-TEST(ReadPosition, MessageThatIsPublishedDuringALook_IsNotTakenAsRead) {
-  for (const bool is_seen_waiting : {false, true}) {
-    StreamInfo stream;
-    stream.subjects = {"s.>"};
-    ConsumerInfo consumer;
-    consumer.config.filters = {"s.a"};
-    const ReadPosition::Look paused{.stream = stream, .consumer = consumer, .is_paused = true};
-    ReadPosition position(0, {});
-    position.look({.stream = stream, .consumer = consumer, .was_away = true});
-    stream.first_sequence = 1;
-    stream.last_sequence = 5;
-    position.look(paused);
-    stream.last_sequence = 6;  // after the consumer has reported that nothing is pending
-    position.look(paused);
-    EXPECT_EQ(position.reached(), 5U);
-    if (is_seen_waiting) position.note_waiting(stream, 6);
-    stream.first_sequence = 7;
-    EXPECT_EQ(position.look(paused).unknown, is_seen_waiting ? 0U : 1U);
-    EXPECT_EQ(position.look(paused).gone.contains(6), is_seen_waiting);
-  }
 }
 
 TEST(ReadPosition, PendingMessageThatArrivesBeforeTheLook_DoesNotMakeAFilteredSourceLate) {
