@@ -18,7 +18,9 @@ std::optional<std::chrono::seconds> offset_of_zone_setting(std::string_view name
     if (name.empty()) return std::chrono::seconds(0);
   }
   if (name.find_first_of("+-") != 0 || name.find_last_not_of("0123456789:") != 0) return std::nullopt;
-  return parse_written_time("2026-01-02 UTC" + std::string(name)).value_or(WrittenTime()).offset;
+  const auto time = parse_written_time("2026-01-02 UTC" + std::string(name));
+  if (!time) return std::nullopt;
+  return time->offset;
 }
 
 bool load_named_zone(const std::string& name, cctz::time_zone& zone) {
