@@ -51,7 +51,7 @@ prepare() {
       version=$("$directory/usr/sbin/nats-server" --version | sed 's/.* v//') || return
       environment=("HOLDFAST_NATS_SERVER=$directory/usr/sbin/nats-server")
       programs=(forwarder_nats_{upstream,target,bucket,connection}_test appliance_{nats_source,source_history}_test
-        appliance_low_wear_test integration_{nats_source,certify,fleet,format_v1,setup}_test) ;;
+        appliance_{low_wear,removal_watch}_test integration_{nats_source,certify,fleet,format_v1,setup}_test) ;;
     mysql)
       directory=$(install_from_conda_forge mysql-server mysql-client) || return
       version=$("$directory/bin/mysqld" --version | sed -E 's/.* Ver ([^ ]+).*/\1/') || return
