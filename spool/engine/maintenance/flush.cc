@@ -294,9 +294,9 @@ Result<void> Flusher::flush(const std::vector<JournalRecord*>& to_file) {
   return catalog_.where_room_may_be(RoomFor::files, [&] { return put_into_files(to_file); });
 }
 
-// The oldest segment goes back to the ring (R30). Before that is said anywhere: its live records are in synced files
-// with rows (R31), its identities in the ledger (R32), its settlements counted and their unlinks synced (R33); all in
-// one durable transaction (R34).
+// Frees the oldest `count` segments for reuse (R30). Before that, their live records are in synced files with rows
+// (R31), their identities are in the ledger (R32), and their settlements are counted, with the unlinks synced (R33).
+// The index records all of this in one durable transaction (R34).
 Result<void> Flusher::retire_oldest(std::size_t count) {
   // The active segment may be the oldest: then nothing is appended while it goes.
   std::optional<CommitLock> commit_lock;
