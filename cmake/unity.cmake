@@ -23,7 +23,7 @@ holdfast_unit(spool_base spool/base spool/format spool/fs spool/record spool/sql
               spool/files/older_files.cc spool/journal/unread_starts.cc spool/ledger/id_ledger.cc)
 holdfast_unit(spool_storage spool/files spool/index spool/journal spool/ledger
               spool/record/priority.cc spool/sqlite/wal_renewal.cc)
-holdfast_unit(spool_pack spool/columns spool/pack)
+holdfast_unit(spool_pack spool/columns spool/kept spool/pack)
 holdfast_unit(spool_engine spool/engine spool/engine/* spool/index/index_rows.cc)
 
 holdfast_unit(delivery forwarder forwarder/bundle forwarder/delivery forwarder/delivery/* forwarder/encoding

@@ -9,6 +9,7 @@
 #include <vector>
 
 #include "forwarder/hub_mark.h"
+#include "forwarder/refill_link.h"
 #include "spool/record/reason.h"
 
 namespace holdfast {
@@ -70,9 +71,10 @@ struct DeviceHealth {
   // Reports of earlier releases have neither of these.
   std::optional<ReportStamp> stamp{};
   std::map<Reason, std::uint64_t> quarantine_reasons{};
-  bool asks_time = false;               // only in an empty bundle
-  std::optional<SpoolTotals> totals{};  // from version 0.5.0
-  bool takes_messages = false;          // from the hub; only with totals
+  bool asks_time = false;                // only in an empty bundle
+  std::optional<SpoolTotals> totals{};   // from version 0.5.0
+  bool takes_messages = false;           // from the hub; only with totals
+  std::optional<RefillReport> refill{};  // if it keeps delivered records; only with totals
 
   bool operator==(const DeviceHealth&) const = default;
 };

@@ -23,6 +23,7 @@
 #include "forwarder/device_health.h"
 #include "forwarder/downlink.h"
 #include "forwarder/outcome.h"
+#include "forwarder/refill_link.h"
 #include "forwarder/retention.h"
 #include "spool/spool.h"
 
@@ -60,6 +61,7 @@ struct DeviceContext {
   std::shared_ptr<Downlink> downlink = {};  // null unless the target fetches messages from its hub
   // May be empty. Called before `health` if the result will be sent; can wait for the disk.
   std::function<void()> prepare_report = {};
+  std::shared_ptr<RefillLink> refills = {};  // null unless the spool keeps delivered records
 };
 
 // Called once for a record of the window, by its place in it; from the thread that called deliver.

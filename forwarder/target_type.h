@@ -70,6 +70,7 @@ struct TargetConfig {
   Nanoseconds gather{0};              // records wait until the oldest has this age
   bool has_fast_link = false;         // at a hub: TargetFactory::records_at_once() may always be in flight
   bool takes_messages = false;        // a source names it as its gateway_target
+  bool ignores_repeats = false;       // an old record that arrives again changes nothing
   std::shared_ptr<const TargetFactory> factory;
   KeyLines lines;
 };
@@ -126,6 +127,10 @@ class TargetFactory {
   virtual bool compresses() const { return false; }
   // Whether a delivered record can come back through one of this appliance's sources.
   virtual bool may_loop_back() const { return false; }
+  // The default of TargetConfig::ignores_repeats.
+  virtual bool ignores_repeats() const { return false; }
+  // What `refill start` warns of, as a clause with its remedy; may be empty.
+  virtual std::string refill_note() const { return {}; }
   virtual TargetDefaults defaults() const { return {}; }
   // The records of `in_flight` requests or of one batch; zero if the type has neither key.
   virtual std::size_t records_at_once() const { return 0; }

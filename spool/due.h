@@ -36,9 +36,12 @@ struct DueRecord {
   const std::string* former_site = nullptr;
   RunTime accepted_in{};  // the times above are as the frame has them, until a Timekeeper corrects them
   bool has_one_json_form = false;  // no release before 0.4.0 can have sent it; set by a Timekeeper
+  RefillId refill = 0;             // not 0 for a copy (Spool::copy_route), whose `key` is that of its first delivery
+  std::optional<Priority> copied_priority{};  // of that delivery
 
   // Targets send only what these return. `sequence` and the times above are this spool's, for scheduling and ages.
   bool from_other_device() const { return envelope.provenance.has_value(); }
+  Priority first_priority() const { return copied_priority.value_or(priority); }
   Acceptance first_accepted() const {
     return envelope.provenance ? envelope.provenance->accepted : Acceptance{sequence, accepted_wall_ns, clock_trusted};
   }

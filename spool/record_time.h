@@ -23,6 +23,9 @@ class TimeSource {
   virtual ~TimeSource() = default;
   // Since 1970; empty if that boot has not learned the time. A result never changes.
   virtual std::optional<Nanoseconds> true_time(RunTime at) const = 0;
+  // As true_time(), but empty if the target may have got that record uncorrected. Fails with `io` or `unavailable`.
+  virtual Result<std::optional<Nanoseconds>> time_as_sent(TargetNumber target, RunTime at, Priority priority,
+                                                          Sequence sequence) const = 0;
   // Empty unless the moment lies in the current boot.
   virtual std::optional<Nanoseconds> time_since(RunTime at) const = 0;
   // Reads the system clock, and saves what is new. Fails only with `io`.

@@ -30,6 +30,7 @@
 #include "spool/base/clock.h"
 #include "spool/due.h"
 #include "spool/fs/file_system.h"
+#include "spool/kept_records.h"
 #include "spool/record/record_fate.h"
 #include "spool/record_list.h"
 #include "spool/site_census.h"
@@ -129,6 +130,25 @@ class Spool {
   // Calls back, from any thread and with no lock held, when something became due or removals() has changed. At most one
   // listener.
   void on_due(std::function<void()> wake);
+
+  // The next delivered records of a period, behind the cursor, which moves on: kept ones, and those that are still held
+  // for other targets. Never copies, messages from the hub, or dropped records (K6). The limits are those of due(). One
+  // call reads a bounded number of files. `unavailable`: try again, also while the index is being rebuilt.
+  Result<KeptPage> read_kept(const KeptQuery& query, KeptCursor& cursor, std::size_t max_records,
+                             std::size_t max_bytes);
+  // What read_kept() would return from a new cursor. It reads those records. `unavailable` also after `stop`.
+  Result<KeptCount> count_kept(const KeptQuery& query, const std::stop_token& stop = {});
+  KeptStatus kept() const;  // as in status(), and cheaper
+  // Durably notes that records accepted up to this time may be missing, for a reason that only the caller knows.
+  Result<void> raise_horizon(Nanoseconds accepted);
+  // A record is a copy exactly if it has such a route, on which each target is required and nothing expires. Give it a
+  // provenance and a copy_key(). The first call makes earlier releases refuse the spool (R278).
+  Result<RouteNumber> copy_route(const std::vector<TargetNumber>& targets);
+  // Decrypts the copies. Those that cannot be read count under the id 0.
+  Result<std::map<RefillId, HeldCopies>> held_copies();
+  std::uint64_t dropped_copies(RefillId refill) const;  // evicted or discarded, in this accounting epoch
+  // Discards the waiting and quarantined copies of a refill, and returns their number.
+  Result<std::uint64_t> discard_copies(RefillId refill);
 
   // For a caller that reads records without calling maintain(). Applies recovered settlements. `always` indexes the
   // record files that have no row, and counts nothing as lost. `after_rebuild` finishes the rebuild of a lost index.

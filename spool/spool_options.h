@@ -58,6 +58,7 @@ struct SpoolOptions {
   bool removes_dead_names = true;  // not on an overlay, which would have to remember each of them
   // For tests of collisions: a short name has only this many bytes of the record id, and then zeros.
   unsigned short_name_bytes = 8;
+  Nanoseconds keep_delivered{0};  // how long delivered records stay in spare space; 0 deletes those that were kept
 };
 
 }  // namespace holdfast

@@ -67,6 +67,16 @@ struct DroppedRecords {
   std::vector<std::string> targets{};                   // of the route
 };
 
+// Delivered records that can be sent again. Times are acceptance times, since 1970.
+struct KeptStatus {
+  bool enabled = false;                  // spool.keep_delivered is set
+  std::uint64_t records = 0, bytes = 0;  // in kept files; the latest records are still in the journal or their packs
+  // No delivered record that is missing is later. Empty if none is missing; the maximum while no clock can tell.
+  std::optional<Nanoseconds> horizon{};
+  // How far back a refill is complete: just after the horizon, or else when keeping began. Empty if that is not known.
+  std::optional<Nanoseconds> since{};
+};
+
 struct SpoolStatus {
   std::string era;
   Totals totals;
@@ -104,6 +114,7 @@ struct SpoolStatus {
   std::uint64_t relinked_names = 0;  // in this run: missing, and linked to their packs again
   // What a record in a file takes on average, with its name and row. 0 while no record is compressed.
   std::uint64_t stored_record_bytes = 0;
+  KeptStatus kept{};  // its files count as free space above, and not as disk_bytes (K2)
 };
 
 struct AuditReport {
@@ -112,6 +123,7 @@ struct AuditReport {
   std::uint64_t files_without_row = 0, rows_without_file = 0;
   std::map<std::string, std::uint64_t> left_without;  // of the delivered: what an optional target has not got
   std::uint64_t evicted = 0;  // of the discarded
+  CopyTotals copies{};        // included above
   bool balanced() const {
     return taken == delivered + in_custody + quarantined + expired + discarded + lost && rows_without_file == 0;
   }

@@ -90,7 +90,7 @@ function(add_entries program)
     add_entry(${program}_every_step ${program} SHARDS ${long_crash_shards} EXTENDED)
   endif()
   # A suite that takes SpoolWorld's default runs twice: with packs, and with one file per record.
-  if(file_of_${program} MATCHES "^spool/(engine|files)/" AND NOT program MATCHES "pack|released|retention|expiry|gauge|unwritten")
+  if(file_of_${program} MATCHES "^spool/(engine|files)/" AND NOT program MATCHES "kept|pack|released|retention|expiry|gauge|unwritten")
     add_entry(${program}_unpacked ${program} SHARDS ${shards} ENVIRONMENT HOLDFAST_TEST_UNPACKED=1 EXTENDED)
   endif()
 endfunction()

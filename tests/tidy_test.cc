@@ -273,7 +273,7 @@ TEST(Tidy, OnlyListedFilesSyncOrRename) {
       // The file system, and the spool's stores.
       "spool/files/older_files.cc", "spool/files/record_files.cc", "spool/files/unread_file.cc",
       "spool/files/pack_directory.cc", "spool/files/pack_files.cc", "spool/files/directory_shrink.cc",
-      "spool/engine/records/file_changes.cc", "spool/engine/state/spare_manifest.cc",
+      "spool/engine/records/file_changes.cc", "spool/engine/state/spare_manifest.cc", "spool/kept/kept_store.cc",
       "spool/format/manifest.cc", "spool/fs/file_system.cc", "spool/fs/file_system.h",
       "spool/fs/overlay_file_system.cc", "spool/fs/posix_file_system.cc", "spool/fs/posix_path.cc",
       "spool/fs/posix_path.h", "spool/fs/reserve.cc", "spool/fs/state_file.cc", "spool/index/index.cc",

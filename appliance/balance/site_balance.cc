@@ -82,6 +82,8 @@ SiteBalance site_balance(const DeviceBound* bound, const BalanceEntry& entry, Kn
   if (bound != nullptr) balance.first_report_at = bound->first_report_at;
   const auto add = [&](const SiteLosses& losses) {
     for (const SiteLoss& loss : losses) {
+      if (loss.kind == LossKind::former_spool)
+        balance.former_spool_until = std::max(balance.former_spool_until, loss.until);
       const bool is_loss = loss.records > 0 || loss.group() == LossGroup::uncounted;
       if (is_loss && !is_cleared(loss, entry.cleared) && !has_returned(loss, entry, hubs))
         balance.losses.push_back(loss);

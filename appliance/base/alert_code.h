@@ -93,6 +93,7 @@ inline constexpr auto kAlertTypes = std::to_array<AlertType>({
     {AlertGroup::target, "record_exceeds_budget", "a record is larger than its budget"},
     {AlertGroup::target, "record_not_carried", "a stick cannot deliver a large record"},
     {AlertGroup::target, "records_unreadable", "it cannot read some queued records", DataEffect::risk},
+    {AlertGroup::target, "refill_incomplete", "a refill could not send every record again", DataEffect::loss},
     {AlertGroup::target, "target_at_risk", "a target may lose records", DataEffect::risk},
     {AlertGroup::target, "target_gone", "records wait for a target that was removed"},
     {AlertGroup::target, "target_held", "an operator has paused a target"},

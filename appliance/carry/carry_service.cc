@@ -347,6 +347,7 @@ Result<CarryService::Selection> CarryService::select(const Gateway& gateway, con
         cursor.after.at(record.priority) = kPastAllSequences;
         continue;
       }
+      if (record.refill != 0) continue;  // a gateway takes copies only over a link
       if (std::string site = site_of(record); site != wanted) {
         chosen.priority = record.priority;
         chosen.after = record.sequence;

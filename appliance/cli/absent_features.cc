@@ -44,4 +44,8 @@ std::shared_ptr<StickService> make_stick_service(const Config& /*config*/, const
   std::abort();
 }
 
+Result<std::unique_ptr<RefillService>> make_refill_service(const Config& /*config*/, const Custody& /*custody*/) {
+  return std::unique_ptr<RefillService>();
+}
+
 }  // namespace holdfast

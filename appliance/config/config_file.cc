@@ -228,6 +228,7 @@ void read_spool(ConfigTable& in, Config& config) {
   in.choice<SyncMode>("sync", spool.sync, {{"auto", SyncMode::automatic}, {"files", SyncMode::files}});
   read_evict(in, spool.evict);
   in.flag("allow_unsafe_fs", spool.allow_unsafe_fs);
+  in.duration("keep_delivered", spool.keep_delivered, 0ns, 10 * kYear);
   in.duration("ledger_window", spool.ledger_window, 1s, 10 * kYear);
   if (!equal_ignoring_case(in.written("requeue_every"), "never"))
     in.duration("requeue_every", config.requeue_every, 1s, 10 * kYear);
@@ -254,6 +255,7 @@ TargetConfig read_target(ConfigTable& in, const Config& config) {
   target.type = type.name;
   in.flag("required", target.required);
   in.flag("allow_discard", target.allow_discard);
+  in.flag("ignores_repeats", target.ignores_repeats);
   in.count("window", target.window, 1, 65536);
   in.bytes("window_bytes", target.window_bytes, 64 * kKiB, kGiB);
   in.texts("uplinks", target.uplinks, name_rule, "is empty; list an uplink, or remove the key to send without limits");
@@ -280,6 +282,9 @@ TargetConfig read_target(ConfigTable& in, const Config& config) {
   });
   if (!in.has("window")) target.window = target.factory->defaults().window;
   if (!in.has("gather")) target.gather = target.factory->defaults().gather;
+  if (!in.has("ignores_repeats")) target.ignores_repeats = target.factory->ignores_repeats();
+  if (in.has("ignores_repeats") && target.factory->bundle_settings() != nullptr)
+    in.complain("ignores_repeats", "does not apply to a gateway; set it on the hub's targets", "type");
   // Several bundles must be in flight, each large enough to compress well.
   if (target.factory->bundle_settings() != nullptr && !in.has("window")) target.window = 4096;
   if (!target.uplinks.empty() && !target.factory->uses_network())

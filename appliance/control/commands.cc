@@ -8,6 +8,7 @@
 #include "appliance/control/command_progress.h"
 #include "appliance/control/control_wire.h"
 #include "appliance/control/record_queries.h"
+#include "appliance/control/refill_service.h"
 #include "appliance/control/rejections.h"
 #include "appliance/control/uplink_commands.h"
 #include "appliance/intake/state/source_ids.h"
@@ -285,6 +286,21 @@ Result<Json> carry_step(const Premises& premises, const Json& arguments) {
   return invalid("no target has type = \"gateway\", so nothing can be carried; see docs/guides/fleet/carry.md");
 }
 
+Result<Json> refill_start(const Premises& premises, const Json& arguments) {
+  return premises.refills != nullptr ? premises.refills->start(arguments) : nothing_is_kept();
+}
+
+Result<Json> refill_list(const Premises& premises, const Json&) {
+  const Json all = status_answer(premises.status());
+  return Json(
+      Json::Fields{{"refills", all["refills"].list()}, {"kept_since", all["kept_since"]}, {"kept", all["kept"]}});
+}
+
+Result<Json> refill_cancel(const Premises& premises, const Json& arguments) {
+  if (premises.refills != nullptr) return premises.refills->cancel(arguments);
+  return Json(Json::Fields{{"refills", Json::List()}});
+}
+
 namespace rows {
 
 using enum CommandEffect;
@@ -397,6 +413,9 @@ constexpr Command kCommands[]{
     {.name = "source catch-up", .effect = changes, .run = begin_catch_up, .needs_service = true},
     {"backlog", reads, backlog_of_targets, Form::backlog},
     {"progress", reads, progress_of_command},
+    {"refill start", changes, refill_start},
+    {"refill list", reads, refill_list},
+    {"refill cancel", changes, refill_cancel},
     {"carry list", reads, carry_step<CarryStep::list>},
     {"carry begin", changes, carry_step<CarryStep::begin>},
     {"carry lookup", changes, carry_step<CarryStep::lookup>},
@@ -424,7 +443,7 @@ const Command& find_command(std::string_view name) {
 std::string about(const Json& arguments) {
   std::string text;
   const auto add = [&](const std::string& word) { text += (text.empty() ? "" : " ") + word; };
-  for (const char* name : {"id", "from", "to", "target", "uplink", "for", "bytes", "spent", "code"}) {
+  for (const char* name : {"id", "from", "to", "target", "uplink", "for", "bytes", "spent", "code", "since", "until"}) {
     const std::string value = quantity_argument(arguments[name]);
     if (!value.empty()) add(std::string(name) + "=" + value);
   }
@@ -467,7 +486,12 @@ Result<Requeued> requeue_records(const Premises& premises, const RecordFilter& f
   };
   // Nothing is written unless a record moves.
   bool has_begun = false;
+  std::uint64_t left_for_refill = 0;
   const auto admit_and_begin = [&](const QuarantinedRecord& record, std::span<const TargetNumber> targets) {
+    if (premises.refills != nullptr && premises.refills->has_yet_to_read(record, targets)) {
+      ++left_for_refill;
+      return false;
+    }
     if (admit && !admit(record, targets)) return false;
     if (has_begun) return true;
     for (const auto& sent : premises.sent) sent->begin_requeue();
@@ -475,6 +499,10 @@ Result<Requeued> requeue_records(const Premises& premises, const RecordFilter& f
     return true;
   };
   Result<Requeued> done = premises.spool.requeue(filter, reroute, progress, admit_and_begin);
+  if (done && left_for_refill > 0 && !filter.only_retriable)
+    done = Error{ErrorKind::unavailable, "requeued " + std::to_string(done->changed) + ", but left " +
+                                             std::to_string(left_for_refill) +
+                                             " that a refill has yet to read; try again when it has ended"};
   if (!has_begun) return done;
   for (const auto& sent : premises.sent) sent->end_requeue();
   return done;

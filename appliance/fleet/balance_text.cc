@@ -8,6 +8,8 @@
 #include <utility>
 
 #include "appliance/fleet/alert_phrases.h"
+#include "appliance/fleet/fleet_text.h"
+#include "appliance/status/refill_answer.h"
 #include "appliance/status/status_text.h"
 #include "forwarder/settings/quantity.h"
 
@@ -63,7 +65,10 @@ std::string amount_text(const SiteBalance& balance, LossGroup group) {
   if (group == LossGroup::gone && on_former > 0)
     text += on_former == records ? " on a former spool"
                                  : fmt::format(", {} of them on a former spool", count_text(on_former));
-  return text + ", " + period_text(balance, group);
+  text += ", " + period_text(balance, group);
+  const bool has_remainder = group == LossGroup::unaccounted && !balance.refill_remainder.empty();
+  if (has_remainder) text.append(". ").append(as_sentence(balance.refill_remainder)).pop_back();
+  return text;
 }
 
 Alert loss_alert_of(LossGroup group) {
@@ -73,7 +78,8 @@ Alert loss_alert_of(LossGroup group) {
       return {code,
               "",
               "records were confirmed to devices, but this hub has no account of them",
-              "if the hub was restored or rebuilt, replay that period from its archive or from those of the devices",
+              "the hub asks devices with `keep_delivered` for that period. See `holdfast refill list`. Refill what "
+              "remains with `holdfast refill start`, or replay it from an archive",
               Health::attention,
               true,
               "they may be missing at the targets"};
@@ -147,12 +153,19 @@ std::vector<std::string> loss_clauses(const SiteBalance& balance) {
   return clauses;
 }
 
+std::string refill_clause(const RefillStatus& refill) {
+  return fmt::format("refill{}: {}, {}{}", refill.targets.empty() ? "" : " for " + targets_text(refill.targets),
+                     refill_state_name(refill.state), refill_progress_text(refill_json(refill)),
+                     refill.detail.empty() ? "" : " (" + refill.detail + ')');
+}
+
 std::vector<std::string> missing_clauses(const FleetRow& row) {
   SiteBalance balance = row.balance;
   std::erase_if(balance.losses, [](const SiteLoss& loss) { return loss.group() == LossGroup::untrusted_times; });
   std::vector<std::string> clauses = loss_clauses(balance);
   add_count(clauses, row.health ? row.health->quarantined : 0, "quarantined on the device");
   add_count(clauses, balance.hub_quarantined, "quarantined at the hub");
+  for (const RefillStatus& refill : row.refills) clauses.push_back(refill_clause(refill));
   return clauses;
 }
 

@@ -14,6 +14,8 @@ void append_balance_fields(Json::Fields& fields, const FleetTotals& totals);
 
 // A clause for each group of losses, with its period: "gone: 50 records, accepted between ... and ...".
 std::vector<std::string> loss_clauses(const SiteBalance& balance);
+// Such as "refill for target db: sending, 40 of 100 sent".
+std::string refill_clause(const RefillStatus& refill);
 // What is lost or quarantined, at any time.
 std::vector<std::string> missing_clauses(const FleetRow& row);
 // Why the site is not complete until this time; empty if it is.

@@ -68,6 +68,9 @@ Html balance_problems(const FleetRow& row) {
   for (const std::string& clause : loss_clauses(row.balance)) lines += Html::markup("{} ", {html_sentence(clause)});
   if (row.balance.hub_quarantined > 0)
     lines += Html::markup("Quarantined at the hub: {}. ", {counted(row.balance.hub_quarantined, "record")});
+  constexpr std::size_t kMostShownRefills = 2;
+  for (const RefillStatus& refill : std::span(row.refills).first(std::min(row.refills.size(), kMostShownRefills)))
+    lines += Html::markup("{} ", {html_sentence(refill_clause(refill))});
   return lines;
 }
 
@@ -98,6 +101,10 @@ Html balance_time_line(const FleetRow& row, Nanoseconds now, Nanoseconds span) {
       parts +=
           time_line_part("attention", percent_of_span(loss.from, now, span), percent_of_span(loss.until, now, span));
   }
+  for (const RefillStatus& refill : row.refills)
+    parts += time_line_part(has_ended(refill.state) ? "attention" : "waiting",
+                            percent_of_span(refill.period.since, now, span),
+                            percent_of_span(refill.period.until, now, span));
   return Html::markup(R"(<span class="line">{}</span>)", {parts});
 }
 

@@ -105,6 +105,11 @@ std::optional<DeviceHealth> health_from_json(const Json& fields) {
     health.quarantine_reasons[reason_from_text(name).value_or(Reason::none)] += count.count();
   health.takes_messages = fields["takes_messages"].flag();
   if (fields["totals"].is_fields()) health.totals = totals_from_json(fields["totals"]);
+  if (fields["keeps_delivered"].flag()) {
+    RefillReport& refill = health.refill.emplace();
+    if (const auto since = fleet_time(fields["kept_since"]))
+      refill.kept_since = std::chrono::ceil<std::chrono::seconds>(*since);
+  }
   // Other clients can write to the bucket, so the limits of a bundle are applied again.
   return decode_health(encode_health(health));
 }
@@ -213,6 +218,10 @@ std::string fleet_value(const FleetContact& contact) {
   if (contact.health) {
     append_health_fields(fields, contact.health.copy());
     if (contact.health->takes_messages) fields.emplace_back("takes_messages", true);
+    if (const std::optional<RefillReport>& refill = contact.health->refill) {
+      fields.emplace_back("keeps_delivered", true);
+      if (refill->kept_since) fields.emplace_back("kept_since", format_time(Nanoseconds(*refill->kept_since).count()));
+    }
     if (contact.health->stamp) fields.emplace_back("stamp", stamp_json(*contact.health->stamp));
     if (contact.former_spool != kUnknownSpool) fields.emplace_back("former_spool", std::uint64_t{contact.former_spool});
     if (contact.health->totals) fields.emplace_back("totals", totals_json(*contact.health->totals));

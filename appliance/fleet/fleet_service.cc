@@ -1,5 +1,6 @@
 #include "appliance/fleet/fleet_service.h"
 
+#include <algorithm>
 #include <thread>
 #include <utility>
 #include <vector>
@@ -146,6 +147,21 @@ void FleetService::put_hub(const HubEntry& entry, std::string_view fingerprint, 
   own_hub_ = entry;
   awaits_hub_ = false;
   (void)must_defer();
+}
+
+SiteBalance FleetService::balance_of(const std::string& fingerprint) {
+  const std::lock_guard lock(mutex_);
+  const FleetEntry entry =
+      updater_.latest_entry({fingerprint, "", system_clock().wall().since_1970, find(fingerprint)});
+  return site_balance(entry.bound(), entry.balance, find(std::string(kWholeHub)).balance.hubs);
+}
+
+void FleetService::clear(const std::string& fingerprint, LossGroup group, Nanoseconds noticed) {
+  ClearedAt cleared = find(fingerprint).balance.cleared;
+  Nanoseconds& at = cleared.at(static_cast<std::size_t>(group));
+  at = std::max(at, noticed);
+  BalanceValue value = cleared_value(fingerprint, cleared);
+  store_->put({std::move(value.key), {}, std::move(value.text), true});
 }
 
 std::optional<Alert> FleetService::alert() {

@@ -55,6 +55,10 @@ class FleetService {
   void put_hub(const HubEntry& entry, std::string_view fingerprint = kWholeHub, bool must_sync = false);
   // Empty until the store has been read.
   FleetEntry find(const std::string& fingerprint) const { return store_->find(fingerprint); }
+  // Of one key. It includes the losses that this gateway has just found.
+  SiteBalance balance_of(const std::string& fingerprint);
+  // As `alert clear`, for the losses that were noticed until then.
+  void clear(const std::string& fingerprint, LossGroup group, Nanoseconds noticed);
   bool is_loading() const { return store_->is_loading(); }
 
   // Why the store cannot be written or read, and what to do. It also stores the reports that have waited for the store.

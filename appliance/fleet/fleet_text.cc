@@ -10,6 +10,7 @@
 
 #include "appliance/fleet/alert_phrases.h"
 #include "appliance/fleet/balance_text.h"
+#include "appliance/status/refill_answer.h"
 #include "appliance/status/status_text.h"
 #include "forwarder/encoding/utc_time.h"
 #include "forwarder/settings/quantity.h"
@@ -30,7 +31,7 @@ Json fleet_row_answer(const FleetRow& row, std::optional<Nanoseconds> until) {
                       {"last_contact", time_or_null(row.last_contact)},
                       {"expected_by", time_or_null(row.expected_by)},
                       {"reported_at", time_or_null(row.reported_at)}};
-  constexpr std::size_t kFieldsOfARow = 38;
+  constexpr std::size_t kFieldsOfARow = 41;
   fields.reserve(kFieldsOfARow);
   append_health_fields(fields, row.health);
   append_balance_fields(fields, row);
@@ -43,6 +44,9 @@ Json fleet_row_answer(const FleetRow& row, std::optional<Nanoseconds> until) {
   fields.emplace_back("takes_messages", row.health ? Json(row.health->takes_messages) : Json());
   fields.emplace_back("outbox_waiting", row.outbox_waiting ? Json(std::uint64_t{*row.outbox_waiting}) : Json());
   fields.emplace_back("messages_on_device", row.outbox_waiting ? Json(std::uint64_t{row.messages_on_device}) : Json());
+  fields.emplace_back("keeps_delivered", row.health ? Json(row.health->refill.has_value()) : Json());
+  fields.emplace_back("kept_since", time_or_null(row.kept_since()));
+  fields.emplace_back("refills", json_list(row.refills, refill_json));
   Json answer(std::move(fields));
   if (row.reported() != Health::ok) answer.set("health", health_name(row.reported()));
   if (row.is_unknown()) answer.set("health", Json());

@@ -56,6 +56,8 @@ class FleetUpdater {
                   const std::optional<ReportStamp>& stamp = {});
   // Whether the last report that outcomes() has seen shows that the device keeps checkpoints.
   bool keeps_checkpoints(const FleetEvent& event) { return device_of(event).keeps_checkpoints; }
+  // `event.stored`, with what the calls above have returned since.
+  FleetEntry latest_entry(const FleetEvent& event) { return known_entry(device_of(event), event); }
   // Adds records that were delivered with an untrusted time; outcomes() does so for its own.
   void count_untrusted(const FleetEvent& event, std::uint64_t records);
   // The bundles of a stick's next file may belong to another report.

@@ -16,6 +16,7 @@ namespace {
 
 // A device whose records a target holds tries again sooner than this: without a budget, and with one.
 constexpr Nanoseconds kRetryWithin = std::chrono::minutes(65), kMeteredRetryWithin = std::chrono::hours(13);
+constexpr Nanoseconds kContactNotedWithin = std::chrono::minutes(1);
 constexpr std::size_t kLongestStoredSite = 64;  // other clients can write to the bucket
 
 void remove_hold_alerts(DeviceHealth& health) {
@@ -128,6 +129,14 @@ void add_other_keys(FleetRow& row, const FleetEntry& own, const SiteKeys& keys, 
     balance.losses.push_back(*std::move(loss));
   }
   row.balance = site_balance(own.bound(), balance, hubs);
+  for (const auto* some : {&keys.enrolled, &keys.removed}) {
+    for (const StoredKey key : *some) {
+      const SpoolTotals* totals = totals_of_entry(key->second);
+      if (totals != nullptr && current != nullptr && totals->spool != current->spool)
+        row.balance.former_spool_until = std::max(
+            row.balance.former_spool_until, key->second.last_contact().value_or(Nanoseconds(0)) + kContactNotedWithin);
+    }
+  }
 }
 
 // The removed keys are in order, the latest first.
@@ -269,7 +278,7 @@ std::string FleetRow::label() const {
 }
 
 Health FleetRow::reported() const {
-  if (!balance.losses.empty() || balance.hub_quarantined > 0) return Health::attention;
+  if (!balance.losses.empty() || balance.hub_quarantined > 0 || has_incomplete_refill()) return Health::attention;
   Health worst = Health::ok;
   for (const std::string& code : refused) worst = std::max(worst, severity_of(code));
   // A hub target's fault needs attention at the gateway, which has its own alert.
@@ -290,6 +299,7 @@ std::vector<std::string> FleetRow::codes() const {
   std::vector<std::string> all = refused;
   if (health) all.insert(all.end(), health->holds.begin(), health->holds.end());
   if (balance.hub_quarantined > 0) all.emplace_back("hub_quarantine");
+  if (has_incomplete_refill()) all.emplace_back(kSiteRefillIncomplete);
   if (balance.losses.empty()) return all;
   for (const auto& more : {balance.alert_codes(), balance.loss_codes()}) {
     for (const std::string& code : more) {
@@ -303,8 +313,17 @@ bool FleetRow::has_loss() const {
   return std::ranges::any_of(balance.losses, [](const SiteLoss& loss) { return loss.may_precede(Nanoseconds::max()); });
 }
 
+bool FleetRow::has_incomplete_refill() const {
+  return std::ranges::count(refills, RefillState::incomplete, &RefillStatus::state) > 0;
+}
+
+std::optional<Nanoseconds> FleetRow::kept_since() const {
+  return health && health->refill ? health->refill->kept_since : std::nullopt;
+}
+
 // B10.
 SiteVerdict FleetRow::verdict(Nanoseconds until) const {
+  if (!refills.empty()) return SiteVerdict::missing;  // K8
   const bool can_date = balance.first_report_at > Nanoseconds(0) && until >= balance.first_report_at;
   const Nanoseconds limit = can_date ? until : Nanoseconds::max();
   const bool has_quarantine = balance.hub_quarantined > 0 || (health && health->quarantined > 0);

@@ -9,6 +9,7 @@
 #include "appliance/balance/site_balance.h"
 #include "appliance/fleet/fleet_entry.h"
 #include "crypto/key_pair.h"
+#include "forwarder/refill.h"
 
 namespace holdfast {
 
@@ -27,6 +28,8 @@ const char* fleet_state_name(FleetState state);
 // Whether a site's data from before some time has arrived. From worst to best.
 enum class SiteVerdict : std::uint8_t { missing, unknown, late, complete };
 const char* verdict_name(SiteVerdict verdict);
+
+inline constexpr AlertCode kSiteRefillIncomplete = "refill_incomplete";
 
 // Times are since 1970.
 struct FleetRow {
@@ -48,6 +51,7 @@ struct FleetRow {
   std::optional<std::uint32_t> outbox_waiting = 0;  // messages for its site; empty if the outbox cannot be read
   bool is_removed = false;                          // the site has no enrolled key, and only its balance is left
   std::uint32_t messages_on_device = 0;             // that its site has received, and that wait for a target there
+  std::vector<RefillStatus> refills;                // of its site: open, or incomplete and not cleared
 
   // The site, with as much of the fingerprint as `gateway remove` needs if the site has several keys.
   std::string label() const;
@@ -67,6 +71,9 @@ struct FleetRow {
   // For all that it has reported.
   SiteVerdict verdict() const;
   bool has_loss() const;
+  bool has_incomplete_refill() const;
+  // How far back the device can refill. Empty if it keeps nothing, or cannot tell.
+  std::optional<Nanoseconds> kept_since() const;
   // `refused`, then the codes of the report and of the balance.
   std::vector<std::string> codes() const;
 };

@@ -41,6 +41,8 @@ std::string reported_details(const FleetRow& row, const DeviceHealth& health, Na
   if (row.unloaded > 0) text += fmt::format(" · {} unloaded from a stick", count_text(row.unloaded));
   text += fmt::format(" · {} of disk free", bytes_text(health.disk_free_bytes));
   if (health.budget_left) text += fmt::format(" · {} of budget left", billed_bytes_text(*health.budget_left));
+  if (const auto since = row.kept_since())
+    text += " · can refill the last " + unbroken_duration(std::max(now - *since, Nanoseconds(0)));
   return text + " · version " + health.version;
 }
 
@@ -111,7 +113,7 @@ Html gateway_keys_line(const FleetTotals& totals) {
 
 bool only_waits(const FleetRow& row, const AwaitedTargets& awaited) {
   return awaited.contains(&row) && row.state != FleetState::late && depends_only_on_hub(row, awaited) &&
-         row.balance.losses.empty();
+         row.balance.losses.empty() && row.refills.empty();
 }
 
 Html waiting_group(const std::vector<std::string>& targets, const std::vector<const FleetRow*>& rows) {

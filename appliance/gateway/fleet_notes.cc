@@ -102,6 +102,7 @@ void note_unloaded(FleetService& fleet, const AuthenticBundle& bundle) {
 }
 
 void note_concluded(FleetService& fleet, const AuthenticBundle& bundle, std::span<Outcome> outcomes) {
+  if (bundle.content.origin.refill != 0) return;  // the balance leaves copies out
   std::vector<FleetOutcome> noted;
   noted.reserve(outcomes.size());
   for (std::size_t place = 0; place < outcomes.size(); ++place) {

@@ -18,20 +18,19 @@ constexpr std::size_t kReceivedBookkeeping = 512;  // its entries in the queue a
 constexpr Nanoseconds kOpenBound = std::chrono::minutes(1);
 constexpr Nanoseconds kFinishBundlesLimit = std::chrono::seconds(5);
 
-// Empty unless the bundle asks for the time, and the gateway knows it.
+// Its body. Empty unless the bundle asks for the time, and the gateway knows it.
 std::optional<Bytes> time_answer_to(const AuthenticBundle& bundle, const Clock& clock, bool is_busy) {
   const std::optional<DeviceHealth>& health = bundle.content.origin.health;
   if (!bundle.content.records.empty() || !health || !health->asks_time) return std::nullopt;
   const WallTime now = clock.wall();
   if (!now.trusted) return std::nullopt;
-  return seal_reply(bundle.channel, MessageKind::time_answer,
-                    encode_time_answer({bundle.digest, now.since_1970, is_busy}), bundle.outbox_answer);
+  return encode_time_answer({bundle.digest, now.since_1970, is_busy});
 }
 
 }  // namespace
 
 Gateway::Gateway(const GatewayConfig& config, const Authenticator& authenticator, std::shared_ptr<BundleSink> sink,
-                 FleetService& fleet, Log& log)
+                 FleetService& fleet, Log& log, RefillCustody custody)
     : authenticator_(authenticator),
       fleet_config_(config.fleet),
       clock_(system_clock(config.appliance.trust_clock)),
@@ -43,6 +42,8 @@ Gateway::Gateway(const GatewayConfig& config, const Authenticator& authenticator
       requests_(
           config, sender_check(), readiness_, uploads_,
           [this](std::uint64_t request, ByteView message) { receive(request, message); }, log),
+      refills_(
+          config, fleet, [this] { return stored_fleet_view(); }, std::move(custody)),
       sink_(std::move(sink)),
       parts_(config, authenticator, part_queue_, *sink_, part_hooks()),
       opener_([this] { open_bundles(); }) {
@@ -98,7 +99,7 @@ void Gateway::open_bundles() {
 
 void Gateway::open(ReceivedBundle received) {
   const std::uint64_t request = received.request;
-  OpenedBundle opened = authenticator_.open(received.message, received.memory->limit());
+  OpenedBundle opened = authenticator_.open(received.message, received.memory->limit(), Copies::taken);
   if (auto* refused = std::get_if<RefusedBundle>(&opened)) return refuse(request, std::move(*refused));
   const std::shared_ptr<const AuthenticBundle> bundle = std::get<std::shared_ptr<AuthenticBundle>>(opened);
   note_arrived(fleet_, *bundle);
@@ -113,9 +114,14 @@ void Gateway::open(ReceivedBundle received) {
                             bundle->device.site});
   if (report && report->takes_messages)
     ask_outbox(*std::get<std::shared_ptr<AuthenticBundle>>(opened), *received.memory);
-  if (bundle->content.records.empty() && probes_.refuses(received.device, sink_->outage_for(bundle->device)))
+  if (bundle->content.records.empty() && probes_.refuses(received.device, sink_->outage_for(bundle->device))) {
+    const std::optional<Bytes> time = time_answer_to(*bundle, clock_, true);
     return requests_.reply(request,
-                           time_answer_to(*bundle, clock_, true).value_or(bundle->refusal(Refusal::gateway_busy)));
+                           time ? seal_reply(bundle->channel, MessageKind::time_answer, *time, bundle->outbox_answer)
+                                : bundle->refusal(Refusal::gateway_busy));
+  }
+  if (const auto refusal = refills_.admit(*std::get<std::shared_ptr<AuthenticBundle>>(opened)))
+    return requests_.reply(request, bundle->refusal(*refusal));
   ++bundles_;
   bundle_bytes_ += received.message.size();
   records_ += bundle->content.records.size();
@@ -153,8 +159,15 @@ void Gateway::complete(std::uint64_t request, const AuthenticBundle& bundle, std
   for (const auto& [reason, records] : rejected)
     refusals_.note_rejected(reason, bundle.channel.device(), bundle.device.site, records);
   note_concluded(fleet_, bundle, outcomes);
-  if (auto time = time_answer_to(bundle, clock_, false)) return requests_.reply(request, *std::move(time));
-  requests_.reply(request, bundle.receipt(std::move(outcomes)));
+  refills_.note_outcomes(bundle, outcomes);
+  const std::optional<Bytes> time = time_answer_to(bundle, clock_, false);
+  const MessageKind kind = time ? MessageKind::time_answer : MessageKind::receipt;
+  Bytes body = time ? *time : encode_receipt({bundle.digest, std::nullopt, std::move(outcomes)});
+  auto reply = [this, request, kind, channel = bundle.channel, body = std::move(body),
+                outbox = bundle.outbox_answer](const std::optional<RefillAnswer>& refill) {
+    requests_.reply(request, seal_reply(channel, kind, body, outbox, refill));
+  };
+  refills_.answer(bundle, std::move(reply));
 }
 
 PartService::Hooks Gateway::part_hooks() {
@@ -166,6 +179,7 @@ PartService::Hooks Gateway::part_hooks() {
     note_arrived(fleet_, sender);
     key_sites_.note(sender, *authenticator_.devices(), Progress::now());
   };
+  hooks.admit = [this](AuthenticBundle& sender) { return refills_.admit(sender); };
   hooks.joined = [this] { ++records_; };
   hooks.concluded = [this](const AuthenticBundle& sender, Outcome& outcome) {
     if (!is_verdict(outcome)) readiness_.note_failure(sender.channel.device());
@@ -174,6 +188,7 @@ PartService::Hooks Gateway::part_hooks() {
     if (outcome.kind == OutcomeKind::rejected)
       refusals_.note_rejected(outcome.reason, sender.channel.device(), sender.device.site, 1);
     note_concluded(fleet_, sender, {&outcome, 1});
+    refills_.note_outcomes(sender, {&outcome, 1});
   };
   return hooks;
 }
@@ -196,6 +211,7 @@ GatewayStatus Gateway::status() const {
   status.records = records_;
   status.memory_bytes = memory_.used();
   status.refusals = refusals_.counts();
+  status.site_refills = refills_.open_refills();
 
   std::vector<Alert>& alerts = status.alerts;
   for (const RequestServer::State& transport : status.transports) {
@@ -216,6 +232,7 @@ GatewayStatus Gateway::status() const {
     return sites.contains(site);
   };
   for (Alert& alert : outbox_.alerts(is_enrolled)) alerts.push_back(std::move(alert));
+  for (Alert& alert : refills_.alerts()) alerts.push_back(std::move(alert));
   if (auto alert = parts_.alert()) alerts.push_back(*std::move(alert));
   for (Alert& alert : key_sites_.alerts(Progress::now())) alerts.push_back(std::move(alert));
   if (status.devices == 0) alerts.push_back(no_devices_alert());
@@ -224,8 +241,13 @@ GatewayStatus Gateway::status() const {
   return status;
 }
 
+FleetView Gateway::stored_fleet_view() const {
+  return fleet_.view(fleet_members(*authenticator_.devices(), fleet_config_));
+}
+
 FleetView Gateway::fleet_view() const {
-  FleetView view = fleet_.view(fleet_members(*authenticator_.devices(), fleet_config_));
+  FleetView view = stored_fleet_view();
+  refills_.add_to(view);
   outbox_.add_to(view);
   return view;
 }

@@ -18,6 +18,7 @@
 #include "appliance/gateway/devices/shared_key_sites.h"
 #include "appliance/gateway/parts/part_service.h"
 #include "appliance/gateway/probe_refusals.h"
+#include "appliance/gateway/refill/site_refill_service.h"
 #include "appliance/gateway/refusal_log.h"
 #include "appliance/gateway/transport/bundle_queue.h"
 #include "appliance/gateway/transport/bundle_sink.h"
@@ -40,7 +41,8 @@ struct GatewayStatus {
   std::uint64_t memory_bytes = 0;
   RefusalCounts refusals;
   std::vector<RelayTargetStatus> targets;
-  std::vector<Alert> alerts;  // complete only after assess_gateway(); `since` is an uptime
+  std::vector<Alert> alerts;               // complete only after assess_gateway(); `since` is an uptime
+  std::vector<RefillStatus> site_refills;  // some of the open ones
 
   bool is_ready() const { return requests.receiving && !stopping && !is_full; }
 };
@@ -58,13 +60,15 @@ class Gateway {
  public:
   // `authenticator`, `fleet` and `log` outlive it. A sink that outlives it must have answered all bundles by then.
   Gateway(const GatewayConfig& config, const Authenticator& authenticator, std::shared_ptr<BundleSink> sink,
-          FleetService& fleet, Log& log);
+          FleetService& fleet, Log& log, RefillCustody custody = {});
   ~Gateway();
   Gateway(const Gateway&) = delete;
   Gateway& operator=(const Gateway&) = delete;
 
   // Refuses new bundles, and gives those in progress a few seconds. Returns whether all have their replies.
   bool stop();
+
+  SiteRefillService& refills() { return refills_; }
 
   bool is_hung() const;
   // Without `targets`.
@@ -74,6 +78,7 @@ class Gateway {
 
  private:
   SenderCheck sender_check();
+  FleetView stored_fleet_view() const;
   void receive(std::uint64_t request, ByteView message);
   void open_bundles();
   void open(ReceivedBundle received);
@@ -103,6 +108,7 @@ class Gateway {
   FleetService& fleet_;
   GatewayReadiness readiness_{authenticator_};
   RequestServers requests_;
+  mutable SiteRefillService refills_;
   const std::shared_ptr<BundleSink> sink_;
   PartService parts_;
   std::thread opener_;

@@ -6,6 +6,7 @@
 
 #include "appliance/base/alert_texts.h"
 #include "crypto/frame.h"
+#include "spool/record/copy_key.h"
 #include "spool/record/site_component.h"
 
 namespace holdfast {
@@ -121,7 +122,9 @@ Arrival make_relayed_arrival(const IntakeRules& rules, const Router& router, Env
   const auto routed = router.route(envelope);
   if (const Routed* way = std::get_if<Routed>(&routed)) {
     arrival.route = way->route;
-    if (encoded_size(key, envelope) > rules.max_record_bytes) arrival.refused = Reason::too_large;
+    const std::optional<CopyKey> copy = parse_copy_key(key);
+    const std::size_t size = copy ? encoded_size(std::string(copy->key), envelope) : encoded_size(key, envelope);
+    if (size > rules.max_record_bytes) arrival.refused = Reason::too_large;
   } else {
     arrival.refused = std::get<Reason>(routed);
   }
@@ -224,6 +227,7 @@ void Intake::receive(std::vector<Incoming> pulled) {
       arrivals_.emplace_back().envelope = std::move(one.envelope);
     } else if (one.envelope.provenance) {
       arrivals_.push_back(make_relayed_arrival(rules_, router, std::move(one.envelope), one.key, one.priority));
+      if (one.copy_route) arrivals_.back().route = *one.copy_route;
     } else {
       arrivals_.push_back(make_arrival(rules_, router, std::move(one.envelope), one.unreadable, one.routed_as));
     }

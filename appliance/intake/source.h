@@ -45,6 +45,7 @@ struct Incoming {
   bool wants_fate = false;
   RecordFate fate = RecordFate::unknown;
   Nanoseconds stamped_at{0};  // as in Arrival; the source sets it if the timestamp is the time of receipt
+  std::optional<RouteNumber> copy_route{};  // for a copy with a provenance, in place of the route of its subject
 };
 
 enum class SourceState : std::uint8_t {

@@ -37,20 +37,21 @@ Result<void> create_outbox_directory(const std::string& state_dir) {
   return created ? Result<void>() : created.error();
 }
 
-Result<void> check_may_change_outbox(const std::string& state_dir) {
+Result<void> check_may_change_outbox(const std::string& state_dir, const char* name) {
+  const std::string path = state_dir + '/' + name;
   struct stat owner{};
-  if (::stat(outbox_path(state_dir).c_str(), &owner) != 0 && ::stat(state_dir.c_str(), &owner) != 0) return {};
+  if (::stat(path.c_str(), &owner) != 0 && ::stat(state_dir.c_str(), &owner) != 0) return {};
   // A directory of root's that others may write to does not show who runs the gateway.
   if (owner.st_uid == 0 || owner.st_uid == ::geteuid()) return {};
-  return Error{ErrorKind::invalid, "cannot change " + outbox_path(state_dir) +
+  return Error{ErrorKind::invalid, "cannot change " + path +
                                        ", because its owner could not read this user's files; run the command as the "
                                        "gateway's user or with sudo"};
 }
 
-OutboxOwnerScope::OutboxOwnerScope(const std::string& state_dir) : former_group_(::getegid()) {
+OutboxOwnerScope::OutboxOwnerScope(const std::string& state_dir, const char* name) : former_group_(::getegid()) {
   struct stat owner{};
   if (::geteuid() != 0 || ::stat(state_dir.c_str(), &owner) != 0) return;
-  const std::string outbox = outbox_path(state_dir);
+  const std::string outbox = state_dir + '/' + name;
   if (owner.st_uid == 0 && ::lstat(outbox.c_str(), &owner) != 0) return;
   if (owner.st_uid == 0 && (::stat(outbox.c_str(), &owner) != 0 || owner.st_uid == 0)) return;
   // `chown USER` leaves root's group on the directory.

@@ -98,6 +98,7 @@ std::vector<std::string> gateway_target_names(const Config& config) {
 std::unique_ptr<LossStore> open_losses(const Config& config, const Custody& custody) {
   ApplianceStatus status;
   status.spool = custody.spool->status();
+  if (custody.refills) custody.refills->add_to_status(status);
   std::map<std::string, std::string> ids;
   for (const SourceConfig& source : config.sources) {
     SourceStatus& stored = status.sources.emplace_back().status;
@@ -126,6 +127,9 @@ Result<void> load_state(const Config& config, const SecretKey& key, Custody& cus
   custody.times = std::move(*times);
   custody.spool->set_time_source(custody.times);
   custody.rejections = std::make_unique<Rejections>(*custody.spool, *custody.state_files, key);
+  auto refills = make_refill_service(config, custody);
+  if (!refills) return within(config.appliance.state_dir, refills.error());
+  custody.refills = std::move(*refills);
   custody.losses = open_losses(config, custody);
   custody.silences = std::make_unique<SourceSilences>(*custody.state_files, config.sources);
   const auto next_sequence = [&spool = *custody.spool] { return spool.next_sequence(); };
@@ -271,6 +275,7 @@ ApplianceStatus idle_status(const Config& config, const Custody& custody) {
   if (custody.rejections) status.rejections = custody.rejections->views();
   if (custody.silences) status.silent_sources = custody.silences->alerts();
   if (custody.carry) custody.carry->add_to_status(status);
+  if (custody.refills) custody.refills->add_to_status(status);
   update_losses(custody, status);
   return status;
 }

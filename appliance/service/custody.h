@@ -6,6 +6,7 @@
 #include <vector>
 
 #include "appliance/config/config.h"
+#include "appliance/control/refill_service.h"
 #include "appliance/control/rejections.h"
 #include "appliance/control/stick_service.h"
 #include "appliance/intake/router.h"
@@ -37,6 +38,7 @@ struct Custody {
   std::unique_ptr<SourceSilences> silences;  // null without state_files
   std::unique_ptr<ReportMemo> reports;  // null without gateway targets
   std::shared_ptr<StickService> carry;  // null without gateway targets
+  std::unique_ptr<RefillService> refills;  // null unless records are kept, or refills are listed
 };
 
 // Makes the directories when they are missing (0700), and takes them back when there will be no spool in them.
@@ -57,6 +59,8 @@ Result<Custody> open_custody_in_view(const Config& config, const SecretKey& key,
 
 // Defined by the feature "sticks", or else in appliance/cli/absent_features.cc.
 std::shared_ptr<StickService> make_stick_service(const Config& config, const SecretKey& key, const Custody& custody);
+// Likewise for the feature "refill". `config` outlives the result, which may be null.
+Result<std::unique_ptr<RefillService>> make_refill_service(const Config& config, const Custody& custody);
 
 // The status without sources and targets, as it is when the service is not running. It stores new losses.
 ApplianceStatus idle_status(const Config& config, const Custody& custody);

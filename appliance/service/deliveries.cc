@@ -72,6 +72,7 @@ ForwarderOptions forwarder_options(const Config& config, const Custody& custody,
   forwarder.clock_wait = config.appliance.clock_wait;
   if (const SourceConfig* hub = find_hub_source(config)) forwarder.downlink = hub->factory->downlink();
   forwarder.fetches_messages = target.takes_messages;
+  if (custody.refills) forwarder.refills = custody.refills->of_target(target.name);
   return forwarder;
 }
 
@@ -119,7 +120,7 @@ Deliveries::Deliveries(const Config& config, const Custody& custody, const Deliv
     const auto downlink = is_other_gateway ? nullptr : forwarder.downlink;
     made->set_device({[this, &target] { return health_for(target); },
                       [&spool = *custody.spool] { return spool.next_sequence(); }, confirmed, storage, note_receipt,
-                      downlink, prepare_report});
+                      downlink, prepare_report, forwarder.refills});
     targets_.push_back(std::make_unique<TargetLoop>(std::move(made), *custody.spool, std::move(forwarder),
                                                     options.paused.contains(target.name), end, activity));
     if (!downlink || !target.takes_messages) continue;
@@ -130,6 +131,11 @@ Deliveries::Deliveries(const Config& config, const Custody& custody, const Deliv
     if (activity != nullptr) activity->note();
     for (const auto& target : targets_) target->records_are_due();
   });
+  if (custody.refills) {
+    custody.refills->on_work([this] {
+      for (const auto& target : targets_) target->network_changed();
+    });
+  }
   if (custody.uplinks->empty()) return;
   const auto monitor = [&uplinks = *custody.uplinks] {
     uplinks.monitor();
@@ -186,6 +192,7 @@ StatusBySettings Deliveries::status_by_settings() const {
 }
 
 void Deliveries::stop() {
+  if (custody_.refills) custody_.refills->on_work({});
   if (downlink_) downlink_->on_wake({});
   for (const auto& target : targets_) target->stop();
 }

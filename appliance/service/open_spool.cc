@@ -69,6 +69,7 @@ Premises premises_of(const Config& config, const Custody& custody) {
   premises.sent = custody.sent;
   premises.losses = custody.losses.get();
   premises.reports = custody.reports.get();
+  premises.refills = custody.refills.get();
   premises.rejections = custody.rejections.get();
   if (custody.carry) {
     premises.carry = std::bind_front(&StickService::run, custody.carry);

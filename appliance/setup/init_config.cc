@@ -52,6 +52,9 @@ void write_spool(const InitPlan& plan, ConfigWriter& out) {
   out.line("\n[spool]");
   out.set(plan.is_service ? "credential" : "key_file", plan.takes_custody ? kGatewaySpoolKeyFile : kInitKeyFile,
           "back it up: queued records cannot be read without it");
+  const bool keeps = !plan.keep_delivered.empty();
+  out.set(keeps ? "keep_delivered" : "#keep_delivered", keeps ? plan.keep_delivered : "30d",
+          "keep delivered records in spare space, for `holdfast refill`");
   if (plan.is_service) return;
   out.line("# These limits were chosen for this disk. When the spool is full, intake pauses and nothing is dropped.");
   out.set("max_bytes", size_value(plan.limits.max_bytes), "including the journal and the quarantine");

@@ -44,6 +44,8 @@ Result<void> check_text(std::string_view option, std::string_view text) {
 }
 
 Result<void> check_options(const InitOptions& options) {
+  if (options.keep_delivered && !parse_duration(*options.keep_delivered))
+    return bad_option("--keep-delivered", duration_problem(*options.keep_delivered));
   HOLDFAST_TRY(check_text("the directory", options.directory));
   HOLDFAST_TRY(check_text("--to", options.to));
   HOLDFAST_TRY(check_text("--from", options.from));
@@ -432,6 +434,7 @@ std::vector<std::string> InitPlan::source_subjects() const {
 Result<InitPlan> plan_installation(const InitOptions& options) {
   HOLDFAST_TRY(check_options(options));
   InitPlan plan;
+  plan.keep_delivered = options.keep_delivered.value_or("");
   const auto directory = resolve_directory("the directory", options.directory);
   if (!directory) return directory.error();
   plan.directory = *directory;
@@ -457,6 +460,7 @@ Result<InitPlan> plan_installation(const InitOptions& options) {
 Result<InitPlan> plan_gateway(const InitOptions& options) {
   HOLDFAST_TRY(check_options(options));
   InitPlan plan;
+  plan.keep_delivered = options.keep_delivered.value_or("");
   const auto directory = resolve_directory("the directory", options.directory);
   if (!directory) return directory.error();
   plan.directory = *directory;

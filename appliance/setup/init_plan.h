@@ -55,6 +55,7 @@ struct InitOptions {
   bool follow = false;                 // of a directory source
   std::string split{};
   bool relay = false;  // pass HTTP requests on as they came
+  std::optional<std::string> keep_delivered{};
 };
 
 struct PlannedColumn {
@@ -75,6 +76,7 @@ struct InitPlan {
   std::string control_socket;
   SpoolLimits limits;
   std::uint64_t journal_bytes = 0;
+  std::string keep_delivered;      // a valid duration, or empty
   std::string unsafe_file_system;  // its type, if it can lose synced data
 
   std::optional<ListenAddress> listen;  // of the HTTP source or the MQTT listener

@@ -10,6 +10,7 @@
 #include "appliance/intake/intake.h"
 #include "appliance/intake/source.h"
 #include "forwarder/delivery/state/forwarder_status.h"
+#include "forwarder/refill.h"
 #include "spool/base/clock.h"
 #include "spool/spool_status.h"
 
@@ -81,6 +82,7 @@ struct ApplianceStatus {
   bool is_gateway = false;
   std::vector<Alert> gateway_alerts{};
   std::vector<Alert> silent_sources{};
+  std::vector<RefillStatus> refills{};  // of this spool, oldest first
 };
 
 // The alerts, as `status --json` lists them under `attention`. Pure. assessment.h derives the overall state.

@@ -145,7 +145,7 @@ SpoolTotals spool_totals(const ApplianceStatus& status, const TargetStatus* queu
   const Totals& totals = status.spool.totals;
   SpoolTotals report;
   report.epoch = static_cast<std::uint8_t>(crc32c(as_bytes(status.spool.era)));
-  report.taken = totals.taken;
+  report.taken = totals.taken - totals.copies.taken;
   // Those may be the records of this very gateway, under the target's former name.
   report.is_partial = std::ranges::any_of(
       status.spool.targets, [](const TargetStatus& one) { return !one.active && one.waiting_records > 0; });
@@ -153,7 +153,8 @@ SpoolTotals spool_totals(const ApplianceStatus& status, const TargetStatus* queu
   if (std::ranges::any_of(status.sources, [](const SourceView& one) { return one.status.missed.awaits_retry; }))
     report.is_partial = true;  // B9
   report.loss_digest = loss_digest(status);
-  report.gone = totals.expired + totals.discarded + totals.lost + (queue != nullptr ? queue->left_without : 0);
+  report.gone = totals.expired + totals.discarded - totals.copies.discarded + totals.lost +
+                (queue != nullptr ? queue->left_without : 0);
   report.made_at = std::chrono::floor<std::chrono::seconds>(status.clock.true_time.value_or(status.wall.since_1970));
   report.knows_time = status.clock.true_time.has_value();
   report.knows_oldest_age =
@@ -179,6 +180,10 @@ DeviceHealth device_report(const ApplianceStatus& status, const TargetConfig& ta
   health.stamp = report_stamp(status);
   health.totals = spool_totals(status, queue == status.spool.targets.end() ? nullptr : &*queue);
   health.takes_messages = target.takes_messages;
+  if (const KeptStatus& kept = status.spool.kept; kept.enabled) {
+    health.refill.emplace();
+    if (kept.since) health.refill->kept_since = std::chrono::ceil<std::chrono::seconds>(*kept.since);
+  }
   health.disk_bytes = status.spool.disk_bytes;
   health.disk_free_bytes = status.spool.free_bytes;
   for (const UplinkStatus& uplink : status.uplinks) {

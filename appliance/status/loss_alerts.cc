@@ -2,8 +2,10 @@
 
 #include <fmt/format.h>
 
+#include <map>
 #include <utility>
 
+#include "appliance/status/refill_answer.h"
 #include "appliance/status/status_text.h"
 #include "crypto/digest.h"
 
@@ -12,6 +14,7 @@ namespace holdfast {
 std::string lost_records_text(AlertCode code, std::uint64_t records) {
   if (code == "target_left_behind")
     return fmt::format("{} reached the required targets, but not this one", counted(records, "record"));
+  if (code == "refill_incomplete") return "the target may still lack records of that period";
   if (code == "records_dropped") return counted(records, "record") + " will not be sent to it again";
   if (code == "duplicate_unexpected") return counted(records, "record") + " may be lost";
   return counted(records, "record") + (records == 1 ? " is lost" : " are lost");
@@ -29,7 +32,7 @@ std::vector<Alert> counted_losses(const ApplianceStatus& status) {
   };
   add({epoch, spool.totals.lost}, {"lost", "", "acknowledged records are missing from the disk or corrupt",
                                    "check the disk, and run `holdfast audit`", Health::attention, true});
-  add({epoch, spool.totals.evicted},
+  add({epoch, without_copies(spool.totals).evicted},
       {"records_evicted", "", "the spool was full, so it dropped records of the priorities in spool.evict",
        "restore delivery, free disk space or raise the spool's limits"});
   add({epoch, spool.totals.expired},
@@ -45,6 +48,17 @@ std::vector<Alert> counted_losses(const ApplianceStatus& status) {
     add({epoch, target.left_without},
         {"target_left_behind", target.name, "optional target " + target.name + " fell too far behind",
          "repair the target, or raise its backlog_records and backlog_bytes"});
+  }
+  // The latest of each target. A hub raises the alert for its own requests.
+  std::map<std::string, const RefillStatus*> incomplete;
+  for (const RefillStatus& refill : status.refills) {
+    if (refill.state == RefillState::incomplete && !refill.is_from_hub) incomplete[refill.targets.at(0)] = &refill;
+  }
+  for (const auto& [target, refill] : incomplete) {
+    add({refill->id, 1},
+        {"refill_incomplete", target,
+         fmt::format("refill {} to target {} is incomplete", refill_id_text(refill->id), target),
+         "see the cause in `holdfast refill list`, and restore what is missing from a backup or an archive"});
   }
   for (const SourceView& source : status.sources) {
     for (Alert& alert : losses_of_source(source.status)) losses.push_back(std::move(alert));

@@ -6,6 +6,7 @@
 
 #include "appliance/status/assessment.h"
 #include "appliance/status/record_age.h"
+#include "appliance/status/refill_answer.h"
 #include "appliance/status/spool_use.h"
 #include "appliance/status/target_alerts.h"
 #include "appliance/status/uplink_answer.h"
@@ -285,17 +286,38 @@ Json disk_fields(const ApplianceStatus& status) {
   return json;
 }
 
+void add_copy_totals(Json& json, const CopyTotals& copies) {
+  if (copies.taken == 0) return;
+  json.set("copies", Json::Fields{{"taken", copies.taken},
+                                  {"delivered", copies.delivered},
+                                  {"discarded", copies.discarded},
+                                  {"held", copies.held()}});
+}
+
+void add_refill_fields(Json& json, const ApplianceStatus& status) {
+  const KeptStatus& kept = status.spool.kept;
+  if (kept.enabled) {
+    // Rounded up, so that a refill from the shown time is complete.
+    const Nanoseconds since = std::chrono::ceil<std::chrono::seconds>(kept.since.value_or(Nanoseconds(0)));
+    json.set("kept_since", kept.since ? Json(wall_text(since.count())) : Json());
+    json.set("kept", Json::Fields{{"records", kept.records}, {"bytes", kept.bytes}, {"text", kept_reach_text(kept)}});
+  }
+  if (kept.enabled || !status.refills.empty()) json.set("refills", json_list(status.refills, refill_json));
+}
+
 Json accounting_fields(const SpoolStatus& spool) {
+  const Totals totals = without_copies(spool.totals);
   Json json;
   json.set("era", spool.era);
-  json.set("taken", spool.totals.taken);
-  json.set("delivered", spool.totals.delivered);
+  json.set("taken", totals.taken);
+  json.set("delivered", totals.delivered);
   json.set("in_custody", spool.in_custody);
   json.set("quarantined", spool.quarantined);
-  json.set("expired", spool.totals.expired);
-  json.set("discarded", spool.totals.discarded);
-  json.set("evicted", spool.totals.evicted);
-  json.set("lost", spool.totals.lost);
+  json.set("expired", totals.expired);
+  json.set("discarded", totals.discarded);
+  json.set("evicted", totals.evicted);
+  json.set("lost", totals.lost);
+  add_copy_totals(json, totals.copies);
   return json;
 }
 
@@ -367,6 +389,7 @@ Json status_answer(const ApplianceStatus& status) {
   json.set("spool_directory", status.spool_directory);
   json.set("verdicts", verdict_fields(status.spool.verdicts));
   json.set("accounting", accounting_fields(status.spool));
+  add_refill_fields(json, status);
   json.set("reconciling", status.spool.reconciling);
   json.set("notices", json_list(status.spool.notices));
   return json;
@@ -382,17 +405,19 @@ Json alerts_answer(const std::vector<Alert>& alerts, Nanoseconds now) {
 }
 
 Json audit_answer(const AuditReport& report) {
+  const AuditReport accepted = without_copies(report);
   Json json;
   json.set("balanced", report.balanced());
   json.set("era", report.era);
-  json.set("taken", report.taken);
-  json.set("delivered", report.delivered);
+  json.set("taken", accepted.taken);
+  json.set("delivered", accepted.delivered);
   json.set("in_custody", report.in_custody);
   json.set("quarantined", report.quarantined);
   json.set("expired", report.expired);
-  json.set("discarded", report.discarded);
-  json.set("evicted", report.evicted);
+  json.set("discarded", accepted.discarded);
+  json.set("evicted", accepted.evicted);
   json.set("lost", report.lost);
+  add_copy_totals(json, report.copies);
   json.set("left_without", Json::Fields(report.left_without.begin(), report.left_without.end()));
   json.set("files_without_row", report.files_without_row);
   json.set("rows_without_file", report.rows_without_file);

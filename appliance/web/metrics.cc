@@ -1,4 +1,5 @@
 #include "appliance/web/metrics.h"
+#include "appliance/status/refill_answer.h"
 
 #include <algorithm>
 #include <set>
@@ -54,12 +55,13 @@ void add_spool_metrics(MetricSet& out, const ApplianceStatus& status, const Heal
 }
 
 void add_record_metrics(MetricSet& out, const SpoolStatus& spool) {
-  out.add("records_accepted_total", "Records stored in the spool.", spool.totals.taken);
-  out.add("records_delivered_total", "Records delivered and removed from the spool.", spool.totals.delivered);
-  out.add("records_expired_total", "Records dropped after their route's expire_after.", spool.totals.expired);
-  out.add("records_discarded_total", "Records deleted by an operator or evicted.", spool.totals.discarded);
-  out.add("records_evicted_total", "Discarded records that were evicted from a full spool.", spool.totals.evicted);
-  out.add("records_lost_total", "Acknowledged records that are missing or corrupt.", spool.totals.lost);
+  const Totals totals = without_copies(spool.totals);
+  out.add("records_accepted_total", "Records stored in the spool.", totals.taken);
+  out.add("records_delivered_total", "Records delivered and removed from the spool.", totals.delivered);
+  out.add("records_expired_total", "Records dropped after their route's expire_after.", totals.expired);
+  out.add("records_discarded_total", "Records deleted by an operator or evicted.", totals.discarded);
+  out.add("records_evicted_total", "Discarded records that were evicted from a full spool.", totals.evicted);
+  out.add("records_lost_total", "Acknowledged records that are missing or corrupt.", totals.lost);
   out.add("quarantine_records", "Records in quarantine.", spool.quarantined);
   out.add("quarantine_bytes", "Size of the quarantine.", spool.quarantine_bytes);
   for (const auto& [reason, records] : spool.quarantined_by_reason)

@@ -9,6 +9,7 @@
 #include <utility>
 #include <vector>
 
+#include "appliance/status/refill_answer.h"
 #include "appliance/status/source_notes.h"
 #include "appliance/status/status_text.h"
 #include "appliance/status/uplink_answer.h"
@@ -344,7 +345,7 @@ Html quarantine_section(const PageInput& page) {
 }
 
 Html dropped_section(const PageInput& page) {
-  const Totals& totals = page.status.spool.totals;
+  const Totals totals = without_copies(page.status.spool.totals);
   std::vector<PageRow> rows;
   if (totals.expired > 0)
     rows.push_back(
@@ -355,9 +356,25 @@ Html dropped_section(const PageInput& page) {
   return rows_section("dropped", "Dropped", std::move(rows));
 }
 
+Html kept_section(const PageInput& page) {
+  std::vector<PageRow> rows;
+  if (const KeptStatus& kept = page.status.spool.kept; kept.enabled)
+    rows.push_back({"kept", Health::ok, bytes_text(kept.bytes), as_sentence(kept_reach_text(kept))});
+  for (const RefillStatus& refill : page.status.refills) {
+    if (has_ended(refill.state) && &refill != &page.status.refills.back()) continue;
+    rows.push_back(
+        {refill_id_text(refill.id), refill.state == RefillState::incomplete ? Health::waiting : Health::ok,
+         std::string(refill_state_name(refill.state)),
+         fmt::format("To {} · {}", fmt::join(refill.targets, ", "), refill_progress_text(refill_json(refill))),
+         refill.detail.empty() ? Html() : html_sentence(refill.detail)});
+  }
+  return rows_section("kept", "Kept records and refills", std::move(rows));
+}
+
 // In the order in which they appear.
-constexpr std::array kPageSections{summary_section, figures_section,    sources_section, targets_section,
-                                   uplinks_section, quarantine_section, dropped_section, history_section};
+constexpr std::array kPageSections{summary_section, figures_section, sources_section,
+                                   targets_section, uplinks_section, quarantine_section,
+                                   dropped_section, kept_section,    history_section};
 
 Html page_footer(const PageInput& page) {
   const ApplianceStatus& status = page.status;

@@ -1,6 +1,7 @@
 #include "forwarder/bundle/bundle.h"
 
 #include "forwarder/bundle/health_report.h"
+#include "forwarder/bundle/refill_fields.h"
 #include "forwarder/bundle/section.h"
 #include "forwarder/former_site.h"
 #include "forwarder/settings/rules.h"
@@ -49,6 +50,7 @@ OrRefusal<Bundle> read_records(ByteView metadata, ByteView payloads) {
   origin.reads_marks = report == kReadsMarks || (origin.health && origin.health->totals);
   const std::uint64_t count = in.number();
   ColumnReader columns(in, payloads);
+  origin.refill = read_named_refill(in);
   if (!in.done() || !is_bundle_site(origin.site) || !is_bundle_site(origin.key_site)) return Refusal::bundle_malformed;
   if (count > kMaxBundleRecords) return Refusal::bundle_too_large;
   bundle.records.reserve(static_cast<std::size_t>(count));
@@ -56,7 +58,7 @@ OrRefusal<Bundle> read_records(ByteView metadata, ByteView payloads) {
   while (bundle.records.size() < count) {
     auto record = read_bundled_record(columns, origin.key_site, budget);
     if (const auto* refusal = std::get_if<Refusal>(&record)) return *refusal;
-    bundle.records.push_back(std::get<DueRecord>(std::move(record)));
+    bundle.records.emplace_back(std::get<DueRecord>(std::move(record))).refill = origin.refill;
   }
   if (!columns.done()) return Refusal::bundle_malformed;
   return bundle;
@@ -87,8 +89,8 @@ Bytes encode_bundle(const BundleOrigin& origin, std::span<const Delivery> record
   ColumnWriter columns;
   for (const Delivery& delivery : records) {
     const DueRecord& record = *delivery.record;
-    columns.add(record.key, key_rule_of(record.key, origin.key_site, record.envelope), record.envelope, record.priority,
-                record.first_accepted());
+    columns.add(record.key, key_rule_of(record.key, origin.key_site, record.envelope), record.envelope,
+                record.first_priority(), record.first_accepted());
   }
   VarintWriter metadata;
   metadata.text(origin.site);
@@ -100,6 +102,7 @@ Bytes encode_bundle(const BundleOrigin& origin, std::span<const Delivery> record
   }
   metadata.number(records.size());
   columns.write_to(metadata);
+  write_named_refill(origin.refill, metadata);
   // Apart, because numbers and payloads have different statistics.
   VarintWriter body;
   write_section(metadata.bytes(), compress, body);

@@ -28,6 +28,7 @@ struct BundleOrigin {
   std::optional<DeviceHealth> health{};
   bool reads_marks = false;    // its receipt may have a HubMark; implied by a report with totals
   DownlinkRequest downlink{};  // if the report says that the device takes messages
+  RefillId refill = 0;         // if the records are copies: the request for them
 };
 
 struct Bundle {

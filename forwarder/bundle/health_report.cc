@@ -6,6 +6,7 @@
 #include <utility>
 #include <vector>
 
+#include "forwarder/bundle/refill_fields.h"
 #include "forwarder/hub_mark_codec.h"
 #include "spool/columns/varint.h"
 
@@ -177,16 +178,16 @@ Bytes encode_health(const DeviceHealth& health, const DownlinkRequest& request) 
     write_reasons(out, health.quarantine_reasons);
   }
   if (health.asks_time || health.totals) out.number(health.asks_time ? 1 : 0);
-  if (health.totals) write_totals(out, *health.totals);
-  if (health.totals && health.takes_messages) write_downlink_request(out, request);
-  if (health.totals && health.totals->confirmed) {
-    if (!health.takes_messages) out.raw(kNoDownlinkRequest);
-    out.text(as_text(encode_confirmed(*health.totals->confirmed)));
-  }
-  if (health.totals && health.takes_messages && request.receipt.progress) {
-    if (!health.totals->confirmed) out.text("");
-    write_message_progress(out, *request.receipt.progress);
-  }
+  if (!health.totals) return out.bytes();
+  write_totals(out, *health.totals);
+  if (health.takes_messages) write_downlink_request(out, request);
+  const std::optional<ConfirmedCount>& confirmed = health.totals->confirmed;
+  const bool has_progress = health.takes_messages && (request.receipt.progress || health.refill);
+  if (!confirmed && !has_progress && !health.refill) return out.bytes();
+  if (!health.takes_messages) out.raw(kNoDownlinkRequest);
+  out.text(as_text(confirmed ? encode_confirmed(*confirmed) : Bytes()));
+  if (has_progress) write_message_progress(out, request.receipt.progress.value_or(MessageProgress()));
+  if (health.refill) out.text(as_text(encode_refill_report(*health.refill)));
   return out.bytes();
 }
 
@@ -214,6 +215,7 @@ std::optional<DeviceHealth> decode_health(ByteView bytes, DownlinkRequest* reque
   if (health.totals) health.totals->confirmed = decode_confirmed(as_bytes(in.text()));
   health.takes_messages = downlink.has_value();
   if (downlink) downlink->receipt.progress = read_message_progress(in);
+  if (health.totals) health.refill = decode_refill_report(as_bytes(in.text()));
   if (downlink && request != nullptr) *request = *std::move(downlink);
   return health;
 }

@@ -4,6 +4,7 @@
 #include <utility>
 
 #include "forwarder/bundle/receipt.h"
+#include "forwarder/bundle/refill_fields.h"
 #include "forwarder/bundle/section.h"
 #include "forwarder/settings/rules.h"
 #include "spool/record/subject.h"
@@ -20,7 +21,7 @@ Bytes encode_other_fields(const DueRecord& record) {
   const Envelope& envelope = record.envelope;
   VarintWriter out;
   const Acceptance accepted = record.first_accepted();
-  out.number(record.priority | (accepted.clock_trusted ? kContentClockTrusted : 0) |
+  out.number(record.first_priority() | (accepted.clock_trusted ? kContentClockTrusted : 0) |
              (envelope.payload_omitted ? kContentPayloadOmitted : 0));
   out.text(envelope.source);
   out.text(envelope.origin.stream);
@@ -116,6 +117,7 @@ TransferId transfer_id(const KeyId& device, const Offer& offer) {
   VarintWriter out;
   out.raw(device);
   write_record_name(offer, out);
+  write_named_refill(offer.refill, out);
   return short_digest(out.bytes());
 }
 
@@ -133,15 +135,18 @@ SplitRecord::SplitRecord(const BundleOrigin& origin, const DueRecord& record)
              record.envelope.subject,
              payload_.size() + fields_.size(),
              payload_.size(),
-             digest_of_content(payload_, fields_)} {}
+             digest_of_content(payload_, fields_),
+             record.refill} {}
 
 std::size_t SplitRecord::overhead() const {
-  return kMessageHeaderBytes + start_with_offer(offer_).bytes().size() + kPartNumbersBytes + Channel::kTagBytes;
+  return kMessageHeaderBytes + start_with_offer(offer_).bytes().size() + kPartNumbersBytes +
+         (offer_.refill != 0 ? sizeof offer_.refill : 0) + Channel::kTagBytes;
 }
 
 Bytes SplitRecord::seal_offer(const Channel& channel, bool is_finished, const Nonce& nonce) const {
   VarintWriter body = start_with_offer(offer_);
   body.number(is_finished ? 1 : 0);
+  write_named_refill(offer_.refill, body);
   return seal_message(MessageKind::offer, channel, body.bytes(), nonce);
 }
 
@@ -155,6 +160,7 @@ Bytes SplitRecord::seal_part(const Channel& channel, ByteRange range, bool compr
   VarintWriter body = start_with_offer(offer_);
   body.number(first);
   write_section(data.bytes(), compress, body);
+  write_named_refill(offer_.refill, body);
   return seal_message(MessageKind::part, channel, body.bytes(), nonce);
 }
 
@@ -176,6 +182,7 @@ OrRefusal<Part> decode_offer_or_part(MessageKind kind, ByteView body) {
     if (const auto* data = std::get_if<ByteView>(&section)) part.data.assign(data->begin(), data->end());
     if (!is_part_range(part.range(), part.offer.size)) in.fail();
   }
+  part.offer.refill = read_named_refill(in);
   if (!in.done()) return Refusal::bundle_malformed;
   return part;
 }
@@ -195,6 +202,7 @@ std::optional<DueRecord> join_record(const Offer& offer, Bytes content) {
   if (!record || (record->envelope.payload_omitted && offer.payload_size > 0)) return std::nullopt;
   content.resize(offer.payload_size);
   record->key = offer.key;
+  record->refill = offer.refill;
   record->envelope.subject = offer.subject;
   record->envelope.payload = std::move(content);
   record->bytes = bundled_size(*record);

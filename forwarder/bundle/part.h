@@ -26,11 +26,12 @@ struct Offer {
   std::string key, subject;
   std::size_t size = 0, payload_size = 0;
   ShortDigest digest{};
+  RefillId refill = 0;  // of a copy
 
   bool operator==(const Offer&) const = default;
 };
 
-// Binds the device's key, the idempotency key, the subject, the size and the digest. It is the same after a restart.
+// Binds the device's key and the whole offer except its sites. It is the same after a restart.
 using TransferId = ShortDigest;
 TransferId transfer_id(const KeyId& device, const Offer& offer);
 

@@ -7,7 +7,7 @@ namespace {
 
 constexpr std::chrono::seconds kEnrolmentBackoff{10};
 
-constexpr auto kLastRefusal = static_cast<std::uint64_t>(Refusal::receipt_malformed);
+constexpr auto kLastRefusal = static_cast<std::uint64_t>(Refusal::refill_unknown);
 
 // The refusals come first, in the order of their numbers.
 constexpr Code kBundleCodes[] = {
@@ -29,6 +29,7 @@ constexpr Code kBundleCodes[] = {
     {"receipt_foreign", "the receipt is for another device or from another gateway", "check who else replies"},
     {"receipt_stale", "the receipt is for another bundle", "check who else replies"},
     {"receipt_malformed", "the receipt cannot be read", "upgrade this device"},
+    {"refill_unknown", "the gateway has no request for these copies", "if this persists, check the device's disk"},
     {kSubjectForbidden, "the gateway does not allow this subject for the device",
      "extend its line in the devices file"},
     {kGatewayNoRoute, "no route at the gateway matches the subject", "add a [[route]] there"},

@@ -28,6 +28,7 @@ enum class Refusal : std::uint8_t {
   receipt_foreign = 12,
   receipt_stale = 13,
   receipt_malformed = 14,
+  refill_unknown = 15,
 };
 
 // Its name, which is a status code, and what to do about it.

@@ -19,8 +19,8 @@ bool is_hub_message(const DueRecord& record) {
 // Empty if there is none, or if it is not valid.
 std::optional<MessagePart> read_message_part(VarintReader& in) {
   MessagePart part;
+  if (VarintReader(in).number() == 0) return std::nullopt;
   const ByteView bytes = as_bytes(in.text(kMessagePartBytes));
-  if (bytes.empty()) return std::nullopt;
   part.bytes.assign(bytes.begin(), bytes.end());
   std::ranges::copy(in.raw(part.message.size()), part.message.begin());
   part.checksum = static_cast<std::uint32_t>(in.number(UINT32_MAX));
@@ -51,18 +51,20 @@ GatewayReply decode_outbox_reply(ByteView body, const ShortDigest& bundle, std::
   const ByteView inner = as_bytes(in.text());
   std::optional<OutboxAnswer> outbox = read_outbox_answer(in);
   if (!outbox) return {Refusal::receipt_malformed};
+  in.number(0);
+  const std::optional<RefillAnswer> refill = decode_refill_answer(as_bytes(in.text()));
   if (kind == MessageKind::time_answer) {
     const auto time = decode_time_answer(inner);
     if (!time) return {Refusal::receipt_malformed};
     if (time->question != bundle) return {Refusal::receipt_stale};
-    return {Refusal::receipt_forged, time, std::move(outbox)};
+    return {Refusal::receipt_forged, time, std::move(outbox), refill};
   }
   auto decoded = decode_receipt(inner);
   Receipt* receipt = std::get_if<Receipt>(&decoded);
   if (kind != MessageKind::receipt || receipt == nullptr) return {Refusal::receipt_malformed};
   if (receipt->bundle != bundle) return {Refusal::receipt_stale};  // (M2)
   if (!receipt->refusal && receipt->outcomes.size() != records) return {Refusal::receipt_malformed};
-  return {outcomes_of_receipt(std::move(*receipt), records), std::nullopt, std::move(outbox)};
+  return {outcomes_of_receipt(std::move(*receipt), records), std::nullopt, std::move(outbox), refill};
 }
 
 }  // namespace
@@ -99,12 +101,18 @@ Bytes encode_outbox_answer(const OutboxAnswer& answer, const std::string& site) 
   return out.bytes();
 }
 
-Bytes seal_reply(const Channel& channel, MessageKind kind, ByteView body, ByteView outbox) {
-  if (outbox.empty()) return seal_message(kind, channel, body);
+Bytes seal_reply(const Channel& channel, MessageKind kind, ByteView body, ByteView outbox,
+                 const std::optional<RefillAnswer>& refill) {
+  if (outbox.empty() && !refill) return seal_message(kind, channel, body);
   VarintWriter out;
   out.number(static_cast<std::uint64_t>(kind));
   out.text(as_text(body));
   out.raw(outbox);
+  if (refill) {
+    if (outbox.empty()) out.raw(encode_outbox_answer({}, ""));
+    out.number(0);
+    out.text(as_text(encode_refill_answer(*refill)));
+  }
   return seal_message(MessageKind::outbox_reply, channel, out.bytes());
 }
 

@@ -7,6 +7,7 @@
 #include <vector>
 
 #include "forwarder/bundle/bundle.h"
+#include "forwarder/bundle/refill_fields.h"
 #include "forwarder/bundle/time_answer.h"
 #include "forwarder/downlink.h"
 
@@ -34,14 +35,16 @@ Bytes encode_messages(std::span<const DueRecord> messages, const std::string& si
 std::optional<std::vector<DueRecord>> decode_messages(ByteView body);
 
 Bytes encode_outbox_answer(const OutboxAnswer& answer, const std::string& site);
-// `outbox` is from encode_outbox_answer(). If it is empty, the result is a plain message of that kind.
-Bytes seal_reply(const Channel& channel, MessageKind kind, ByteView body, ByteView outbox);
+// `outbox` is from encode_outbox_answer(). Without it and `refill`, the result is a plain message of that kind.
+Bytes seal_reply(const Channel& channel, MessageKind kind, ByteView body, ByteView outbox,
+                 const std::optional<RefillAnswer>& refill = {});
 
 struct GatewayReply {
   OrRefusal<std::vector<Outcome>> outcomes;  // as from outcomes_of_reply(); a refusal if it is the time
   // These are authentic, and answer that very bundle.
   std::optional<TimeAnswer> time{};
   std::optional<OutboxAnswer> outbox{};
+  std::optional<RefillAnswer> refill{};
 };
 
 GatewayReply open_reply(const Channel& channel, ByteView reply, const ShortDigest& bundle, std::size_t records);

@@ -243,7 +243,7 @@ void Batch::settle(const DueRecord& record, const Outcome& outcome) {
   Settlement settlement;
   settlement.sequence = record.sequence;
   if (outcome.kind == OutcomeKind::duplicate) {
-    const bool unexpected = record.surely_unsent && !outcome.harmless;
+    const bool unexpected = record.surely_unsent && !outcome.harmless && record.refill == 0;
     settlement.fate = unexpected ? Fate::duplicate_unexpected : Fate::duplicate;
     ++(unexpected ? fates_.duplicates_unexpected : fates_.duplicates);
   } else if (outcome.kind == OutcomeKind::rejected) {

@@ -5,6 +5,7 @@
 
 #include "forwarder/certificate_fault.h"
 #include "forwarder/code.h"
+#include "forwarder/delivery/copy_allowance.h"
 #include "forwarder/delivery/fault_report.h"
 #include "forwarder/delivery/waiting_report.h"
 #include "forwarder/net/fast_link.h"
@@ -21,6 +22,7 @@ constexpr int kReadsPerStep = 16, kReadsInBatch = 3;
 // During a batch, outcomes are settled and new records are read after so many outcomes, or after this time.
 constexpr std::size_t kSettleTogether = 128;
 constexpr Nanoseconds kCatchUpEvery = std::chrono::milliseconds(100);
+constexpr std::size_t kMostCountedRefills = 4096;  // each reader of the status copies them
 
 bool is_troubled(ForwarderState state) {
   return state == ForwarderState::retrying || state == ForwarderState::holding;
@@ -87,6 +89,7 @@ void Forwarder::inherit_failures() {
   status_.step_entered.reset();
   status_.fault = {};
   status_.window.fates = {};
+  status_.duplicate_copies.clear();
   delivered_at_ = before.last_delivered;
   trouble_began_ = is_troubled(before.state) ? before.since : before.window.causes.front().since;
   to_retry_.emplace();
@@ -134,13 +137,14 @@ Result<Nanoseconds> Forwarder::step() {
   publish();
   HOLDFAST_TRY(note_stall());
   window_full_ = options_.by_stick_only || backlog_.takes_nothing();
+  const bool is_refilling = has_refill();  // it may wait for space
   const FaultStatus fault =
       planned_ ? describe_fault(backlog_, blame_, scheduler_, link_, plan_, clock_.monotonic()) : FaultStatus();
   const std::lock_guard lock(mutex_);
   status_.step_entered.reset();
   status_.fault = fault;
   if (!blame_.holds_new_records()) status_.fault.before_sequence = std::min(fault.before_sequence, next_sequence);
-  const bool polls = options_.link || options_.by_stick_only;
+  const bool polls = options_.link || options_.by_stick_only || is_refilling;
   const Nanoseconds change =
       std::min(status_.link.waits_for.value_or(kNever), link_.access().changes_in.value_or(kNever));
   idle_sleep_ =
@@ -201,6 +205,8 @@ Result<Nanoseconds> Forwarder::advance() {
     return Nanoseconds(0);
   }
   HOLDFAST_TRY(read(kReadsPerStep));
+  const Result<bool> refill_continues = advance_refill();
+  if (!refill_continues.ok()) return refill_continues.error();
   HOLDFAST_TRY(make_plan());
   if (asks_time_on_credit(download.lacks_uplink)) return Nanoseconds(0);
   if (download.at <= clock_.monotonic()) {
@@ -229,10 +235,31 @@ Result<Nanoseconds> Forwarder::advance() {
   const Nanoseconds for_rate = batch_.rate_wait().value_or(LinkGate::kPollEvery);
   if (plan_.first == nullptr || for_rate >= LinkGate::kPollEvery) backlog_.drop_payloads();
   if (plan_.first != nullptr) return for_rate;
+  if (*refill_continues || (sent_ && has_refill())) return Nanoseconds(0);
   if (sent_ && options_.fetches_messages) return Nanoseconds(0);  // a reply may have announced messages
   if (backlog_.has_unread() && (!blame_.is_unreachable() || backlog_.seeks_small())) return Nanoseconds(0);
   const Nanoseconds look_at = look_for_news();
   return std::max(std::min({plan_.until, contact_at(), look_at, download.at}) - clock_.monotonic(), Nanoseconds(0));
+}
+
+// Returns whether the next step should follow at once. A refill that fails does not keep other records back.
+Result<bool> Forwarder::advance_refill() {
+  if (finishing_ || !has_refill()) return false;
+  const Result<RefillStep> step = options_.refills->step(copy_allowance(backlog_, blame_, link_));
+  if (!step.ok() && step.error().kind == ErrorKind::io) return step.error();
+  if (!step.ok()) {
+    note_error(step.error());
+    return false;
+  }
+  if (*step == RefillStep::committed) {
+    scheduler_.flush();  // no further copy would arrive while these gather
+    HOLDFAST_TRY(read(kReadsPerStep));
+  }
+  if (*step == RefillStep::ended && reporter_ != nullptr) {
+    reporter_->make_report_due();
+    heartbeat_.hasten(clock_.monotonic());
+  }
+  return *step != RefillStep::waits;
 }
 
 Result<void> Forwarder::forget_removed() {
@@ -448,9 +475,21 @@ void Forwarder::report(std::size_t place, Outcome outcome) {
     options_.on_rejected(record, outcome, scheduler_.retry_charge(record));
   if (to_retry_) to_retry_->erase(record.sequence);
   const bool ends_message = messages_.note_outcome(record, outcome, now);
+  const RefillId refill = record.refill;
+  const std::size_t unsettled = batch_.unsettled();
   batch_.report(place, outcome, now);
+  if (refill != 0 && batch_.unsettled() > unsettled) note_settled_copy(refill, outcome);
   const bool is_due = ends_message || batch_.unsettled() >= kSettleTogether || now - read_at_ >= kCatchUpEvery;
   if (is_due && spool_result_.ok()) spool_result_ = catch_up();
+}
+
+void Forwarder::note_settled_copy(RefillId refill, const Outcome& outcome) {
+  if (options_.refills) options_.refills->note_settled(refill, outcome);
+  if (outcome.kind != OutcomeKind::duplicate) return;
+  const std::lock_guard lock(mutex_);
+  auto& counts = status_.duplicate_copies;
+  if (counts.size() >= kMostCountedRefills && !counts.contains(refill)) counts.erase(counts.begin());
+  ++counts[refill];
 }
 
 bool Forwarder::should_pause() {

@@ -24,6 +24,7 @@
 #include "forwarder/delivery/heartbeat.h"
 #include "forwarder/delivery/message_results.h"
 #include "forwarder/delivery/news_pacing.h"
+#include "forwarder/refill.h"
 #include "forwarder/reporting_target.h"
 
 namespace holdfast {
@@ -55,6 +56,7 @@ struct ForwarderOptions {
   Nanoseconds clock_wait{0};
   std::shared_ptr<Downlink> downlink{};  // null unless the device takes messages from a hub
   bool fetches_messages = false;         // for that downlink; only a ReportingTarget can
+  std::shared_ptr<TargetRefills> refills{};  // null unless the spool keeps delivered records
 };
 
 class Forwarder : private TransferControl {
@@ -95,6 +97,8 @@ class Forwarder : private TransferControl {
   Result<void> forget_removed();
   Result<void> read(int turns);
   Result<void> make_plan();
+  bool has_refill() const { return options_.refills && options_.refills->has_work(); }
+  Result<bool> advance_refill();
   Nanoseconds contact_at() const;
   Nanoseconds look_for_news();
   bool wants_ordered_report() const;
@@ -106,6 +110,7 @@ class Forwarder : private TransferControl {
   Result<void> deliver();
   std::span<const Delivery> grow();
   void report(std::size_t place, Outcome outcome);
+  void note_settled_copy(RefillId refill, const Outcome& outcome);
   Grant admit_part(std::size_t place, std::size_t least, std::size_t most, std::size_t left) override {
     return batch_.admit_part(place, least, most, left);
   }

@@ -221,6 +221,17 @@ void TargetLink::measure() {
   sample_ = {};
 }
 
+std::optional<std::int64_t> TargetLink::smallest_budget() const {
+  std::optional<std::int64_t> smallest;
+  for (const Uplink* uplink : uplinks_) {
+    const std::optional<Budget>& budget = uplink->config().budget;
+    if (!budget) continue;
+    const auto bytes = static_cast<std::int64_t>(budget->bytes);
+    smallest = std::min(smallest.value_or(bytes), bytes);
+  }
+  return smallest;
+}
+
 // An urgent record is always worth an attempt, and the budget's next period too.
 std::int64_t TargetLink::cost_locked(std::size_t bytes, bool urgent) const {
   const bool expects_response = response_bytes_ > 0 && !urgent && current_ != nullptr &&

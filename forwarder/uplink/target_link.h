@@ -34,6 +34,7 @@ class TargetLink : public ConnectObserver {
              const UplinkEnvironment& environment, bool compressed);
 
   std::vector<std::string> uplink_names() const;
+  std::optional<std::int64_t> smallest_budget() const;  // in bytes; empty if no uplink has one
   // The first uplink that is open and carries the route to the target.
   LinkChoice choose();
   // New connections may use this uplink; null allows none. Call disconnected() first.

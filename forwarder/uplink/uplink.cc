@@ -160,6 +160,18 @@ Uplink::Verdict Uplink::verdict() const {
   return result;
 }
 
+std::optional<CopyShare> Uplink::copy_share(const Verdict& verdict) const {
+  if (verdict.on_allowance) return CopyShare{};  // the hours are unknown, and the allowance is for new records
+  if (!verdict.limits) return std::nullopt;
+  const UplinkRecord& record = account_.record();
+  const std::int64_t usable = verdict.limits->ordinary - record.total;
+  const std::int64_t half = config_.budget ? static_cast<std::int64_t>(config_.budget->bytes / 2) : 0;
+  std::int64_t left = half - account_.spent();
+  if (verdict.reason == UplinkReason::operator_opened && record.opened_up_to)
+    left = std::max(left, *record.opened_up_to - record.total);
+  return CopyShare{std::max(half, left), std::min(left, usable) - prepaid_ - kConnectionBytes};
+}
+
 UplinkAccess Uplink::access() {
   const std::lock_guard lock(mutex_);
   refresh();
@@ -173,7 +185,8 @@ UplinkAccess Uplink::access() {
           .metered = now.limits || config_.budget || now.on_allowance,
           .gather = config_.budget && !opened ? config_.budget->gather : Nanoseconds(0),
           .changes_in = now.changes_in,
-          .openings = openings_};
+          .openings = openings_,
+          .copy_share = copy_share(now)};
 }
 
 void Uplink::attach() {

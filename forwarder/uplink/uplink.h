@@ -17,6 +17,11 @@ namespace holdfast {
 
 inline constexpr std::int64_t kConnectionBytes = std::int64_t{8} << 10;  // a TLS handshake, a login and the close
 
+// What a refill's copies may spend: they stop when half of the budget is spent, on whatever (K5).
+struct CopyShare {
+  std::int64_t bytes = 0, left = 0;
+};
+
 struct UplinkAccess {
   bool open = false;        // for urgent records at least
   bool may_finish = false;  // what is in flight may continue
@@ -24,7 +29,8 @@ struct UplinkAccess {
   bool metered = false;     // an idle connection costs money
   Nanoseconds gather{0};
   std::optional<Nanoseconds> changes_in;
-  std::uint64_t openings = 0;  // counts `holdfast uplink open`
+  std::uint64_t openings = 0;             // counts `holdfast uplink open`
+  std::optional<CopyShare> copy_share{};  // empty if nothing limits them
 };
 
 struct RecordCost {
@@ -115,6 +121,7 @@ class Uplink {
   std::optional<Verdict> by_operator(const Verdict& scheduled) const;
   Verdict within_limits(Verdict verdict) const;
   Verdict verdict() const;
+  std::optional<CopyShare> copy_share(const Verdict& verdict) const;
   bool is_available() const { return link_up_ && !account_.record().closed; }
   bool lends_time_request() const { return config_.budget && is_available() && account_.may_request_time(); }
   BudgetFit fit_under(const Verdict& verdict, RecordCost cost) const;

@@ -64,6 +64,8 @@ Result<AuditReport> Spool::audit(const OnProgress& progress) {
   const auto state = parts.catalog.lock_state();
   report.taken = totals.taken + state->custody.counts().taken - *found;
   report.delivered = totals.delivered + state->custody.counts().delivered;
+  report.copies = totals.copies;
+  report.copies.add(state->custody.counts().copies);
   report.discarded = totals.discarded;
   report.evicted = totals.evicted;
   report.expired = totals.expired;

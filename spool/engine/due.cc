@@ -6,6 +6,7 @@
 #include "spool/engine/parts.h"
 #include "spool/engine/records/record_reader.h"
 #include "spool/engine/records/true_times.h"
+#include "spool/record/copy_key.h"
 
 namespace holdfast {
 namespace {
@@ -283,6 +284,16 @@ void open_members(Spool::Parts& parts, ChunkCache& cache, std::span<const DuePla
   });
 }
 
+// Only its route makes a record a copy (R278).
+void restore_first_key(Catalog& catalog, RouteNumber route, DueRecord& record) {
+  const auto copy = parse_copy_key(record.key);
+  if (!copy || !is_copy_route(catalog.lock_state()->manifest, route)) return;
+  record.refill = copy->refill;
+  record.copied_priority = copy->priority;
+  record.surely_unsent = false;
+  record.key.erase(0, record.key.size() - copy->key.size());
+}
+
 }  // namespace
 
 Result<std::optional<Sequence>> Spool::oldest_due(TargetNumber target) {
@@ -345,6 +356,7 @@ Result<std::vector<DueRecord>> Spool::due(TargetNumber target, Drain drain, DueC
     due.push_back({place.sequence, header.id, place.priority, std::move(body.key), std::move(body.envelope),
                    header.accepted_wall_ns, header.clock_trusted, place.surely_unsent, size, former_site,
                    run_time_of(header)});
+    restore_first_key(parts.catalog, RouteNumber{header.route}, due.back());
   }
   const auto state = parts.catalog.lock_state();
   for (const DueRecord& record : due) {

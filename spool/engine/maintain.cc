@@ -111,6 +111,7 @@ Result<Nanoseconds> one_round(Spool::Parts& parts) {
   HOLDFAST_TRY(step(upkeep->flusher.flush_lingering()));
   HOLDFAST_TRY(step(upkeep->reconciler.reconcile_step()));
   HOLDFAST_TRY(step(upkeep->rewriter.compact_step()));
+  HOLDFAST_TRY(step(upkeep->keeper.step()));
   HOLDFAST_TRY(step(update_pressure(parts.storage, parts.catalog, upkeep)));
   if (!short_of_space && space_is_short(parts.catalog.lock_state(), leaving)) {
     // No record is evicted for space that delivered ones hold.
@@ -130,7 +131,7 @@ bool holds_no_record(Catalog& catalog) {
 
 }  // namespace
 
-Result<void> update_pressure(Storage& storage, Catalog& catalog, const UpkeepLock& upkeep) {
+Result<void> update_pressure(Storage& storage, Catalog& catalog, const UpkeepLock& upkeep, std::uint64_t arriving) {
   auto space = storage.fs.space();
   if (!space) return space.error();
   PressureGauge::Used used;
@@ -142,6 +143,14 @@ Result<void> update_pressure(Storage& storage, Catalog& catalog, const UpkeepLoc
     used.file_bytes = index->file_bytes();
     used.quarantine_bytes = index->quarantine_bytes();
     used.quarantined = index->quarantined();
+  }
+  if (upkeep->keeper.is_enabled()) {
+    // The journal creates its segments when it needs them.
+    const std::uint64_t journal = catalog.lock_state()->journal_disk_bytes, ring = storage.options.journal_bytes;
+    const std::uint64_t unwritten =
+        arriving + catalog.lock_state()->custody.bytes_to_flush() + ring - std::min(ring, journal);
+    const std::uint64_t others = journal + upkeep->changes.leaving.bytes() + storage.files.directory_bytes();
+    HOLDFAST_TRY(upkeep->keeper.give_way(*space, used.bytes + others + unwritten, unwritten));
   }
   const auto state = catalog.lock_state();
   used.bytes += state->reroute_disk_bytes + state->inventory_disk_bytes;
@@ -155,6 +164,7 @@ Result<void> update_pressure(Storage& storage, Catalog& catalog, const UpkeepLoc
 
 Result<bool> evict_some(Storage& storage, Catalog& catalog, const UpkeepLock& upkeep) {
   // Everything else gives way before a record does (R161).
+  if (upkeep->keeper.is_erasing()) return upkeep->keeper.step();
   auto reclaimed = shrink_a_directory(storage, catalog, upkeep->changes);
   if (reclaimed && !*reclaimed) reclaimed = reclaim_space(storage, catalog, upkeep->changes.leaving.bytes());
   if (reclaimed && *reclaimed) HOLDFAST_TRY(update_pressure(storage, catalog, upkeep));
@@ -208,6 +218,12 @@ Result<void> Spool::close(Nanoseconds deadline) {
     more = erased && *erased;
     HOLDFAST_TRY(step(erased));
   }
+  for (bool more = true; more && parts.storage.clock.monotonic() < deadline;) {
+    const auto removed = upkeep->keeper.step();
+    more = removed && *removed;
+    HOLDFAST_TRY(step(removed));
+  }
+  if (upkeep->keeper.keeps()) HOLDFAST_TRY(step(update_pressure(parts.storage, parts.catalog, upkeep)));
   HOLDFAST_TRY(step(upkeep->changes.sync_files()));
   HOLDFAST_TRY(step(upkeep->changes.inventory.refresh(InventoryStore::Refresh::now)));
   HOLDFAST_TRY(step(upkeep->expiry.save_ages()));

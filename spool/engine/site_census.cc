@@ -33,7 +33,7 @@ Result<std::map<Sequence, CensusRow>> next_census_page(Catalog& catalog, Sequenc
     std::size_t found = 0;
     if (custody.counts().live == 0) break;
     custody.records().for_each_above(priority, after, [&](const JournalRecord& record) {
-      if (!custody.in_custody(record)) return true;
+      if (!custody.in_custody(record) || is_copy_route(state->manifest, record.route)) return true;
       page[record.sequence] = {record.id, false,
                                is_required(custody.route(record.route), custody.waiting_targets(record)),
                                record.spot.size > kLargestPackedFrame};
@@ -44,8 +44,10 @@ Result<std::map<Sequence, CensusRow>> next_census_page(Catalog& catalog, Sequenc
   if (!rows) return rows.error();
   const auto state = catalog.lock_state();
   for (const IndexedRecord& row : *rows)
-    page[row.sequence] = {row.id, true, is_required(state->custody.route(row.route), row.waiting),
-                          row.size > kLargestPackedFrame};
+    page[row.sequence] = {
+        row.id, true,
+        !is_copy_route(state->manifest, row.route) && is_required(state->custody.route(row.route), row.waiting),
+        row.size > kLargestPackedFrame};
   while (!page.empty() && (page.size() > kPage || page.rbegin()->first >= end)) page.erase(std::prev(page.end()));
   return page;
 }
@@ -100,6 +102,7 @@ Result<void> count_quarantined(Spool::Parts& parts, SiteCensus& census, const st
   std::map<Sequence, std::string> found;
   Result<void> result;
   const auto visit = [&](const QuarantinedRecord& row) {
+    if (is_copy_route(parts.catalog.lock_state()->manifest, row.route)) return;
     if (const auto known = census.quarantined.find(row.sequence); known != census.quarantined.end()) {
       found.insert(*known);
       return;

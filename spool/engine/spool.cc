@@ -39,13 +39,32 @@ void evict_until_resumed(Spool::Parts& parts, std::span<const Arrival> refused) 
 
 // An older release would quarantine such records as undecodable, so it must refuse the spool first (R170).
 Result<void> allow_provenance_of(Spool::Parts& parts, std::span<const Arrival> arrivals) {
-  const auto has_provenance = [](const Arrival& arrival) { return arrival.envelope.provenance.has_value(); };
+  const auto has_provenance = [&](const Arrival& arrival) {
+    return arrival.envelope.provenance && !is_copy_route(parts.catalog.lock_state()->manifest, arrival.route);
+  };
   if (parts.allows_provenance || std::ranges::none_of(arrivals, has_provenance)) return {};
   const auto upkeep = parts.upkeep.lock();
   if (const auto error = parts.storage.life.over()) return *error;
   HOLDFAST_TRY(parts.storage.life.checked(upkeep->manifest.allow_provenance()));
   parts.allows_provenance = true;
   return {};
+}
+
+// A burst or a large record must not find its space taken by kept files between two rounds of maintenance (R274).
+Result<void> clear_way_for(Spool::Parts& parts, std::span<const Arrival> arrivals) {
+  const SpoolOptions& options = parts.storage.options;
+  if (options.keep_delivered.count() == 0) return {};
+  const bool packs = options.pack && options.linger.count() > 0;
+  std::uint64_t bytes = 0;
+  for (const Arrival& arrival : arrivals) {
+    const std::uint64_t size = sealed_frame_size(encoded_size(arrival.identity.key, arrival.envelope));
+    bytes += packs ? size : allocated(size);
+  }
+  if ((parts.storage.intake_before_measuring -= static_cast<std::int64_t>(bytes)) >= 0) return {};
+  if (parts.catalog.lock_state()->kept.bytes == 0) return {};
+  const auto upkeep = parts.upkeep.lock();
+  if (const auto error = parts.storage.life.over()) return *error;
+  return parts.storage.life.checked(update_pressure(parts.storage, parts.catalog, upkeep, bytes));
 }
 
 }  // namespace
@@ -68,7 +87,9 @@ Result<std::unique_ptr<Spool>> Spool::Parts::open(FileSystem& fs, FileSystem* st
   auto opened = open_storage(fs, state, clock, options, key);
   if (!opened) return opened.error();
   const std::uint64_t unread_starts = opened->unread_starts;
+  const bool replaces_another = opened->replaces_another;
   auto parts = std::make_unique<Parts>(std::move(*opened), key);
+  HOLDFAST_TRY(parts->upkeep.lock()->keeper.open(replaces_another));
   HOLDFAST_TRY(recover(parts->storage, parts->catalog, parts->upkeep.lock(), unread_starts));
   HOLDFAST_TRY(update_pressure(parts->storage, parts->catalog, parts->upkeep.lock()));
   return std::unique_ptr<Spool>(new Spool(std::move(parts)));
@@ -112,6 +133,7 @@ void Spool::on_due(std::function<void()> wake) {
 
 Result<std::vector<Verdict>> Spool::put_batch(std::span<const Arrival> arrivals) {
   HOLDFAST_TRY(allow_provenance_of(*parts_, arrivals));
+  HOLDFAST_TRY(clear_way_for(*parts_, arrivals));
   if (parts_->storage.options.evict.empty()) return parts_->committer.put_batch(arrivals);
   evict_until_resumed(*parts_, {});
   auto verdicts = parts_->committer.put_batch(arrivals);

@@ -82,6 +82,7 @@ void count_settled_row(const StateLock& state, const IndexedRecord& row, std::sp
   --status.in_files;
   --status.in_custody;
   ++status.totals.delivered;
+  if (is_copy_route(state->manifest, row.route)) ++status.totals.copies.delivered;
 }
 
 // Settlements count before the index has them (R195). One batch is enough: the next round writes a full one.
@@ -140,6 +141,8 @@ SpoolStatus status_as_stored(Spool::Parts& parts, const IndexLock& index, std::v
   const JournalCustody::Counts& journal = state->custody.counts();
   status.totals.taken += journal.taken;
   status.totals.delivered += journal.delivered;
+  status.totals.copies.add(journal.copies);
+  status.kept = state->kept;
   status.in_journal = journal.live;
   status.in_custody = status.in_files + status.in_journal;
   status.disk_bytes += state->journal_disk_bytes + parts.leaving_bytes() + parts.storage.files.directory_bytes();

@@ -58,6 +58,9 @@ class LeavingNames {
                const std::atomic<std::uint64_t>& pack_bytes)
       : files_(files), lot_(lot), removers_(removers), tombstones_(std::move(tombstones)), pack_bytes_(pack_bytes) {}
 
+  // To be called before records lose their rows by delivery (R270).
+  std::function<Result<void>(std::span<const LeavingFile>)> before_delivery;
+
   Result<void> remove(std::span<const LeavingFile> left);
   void remove_later(const std::vector<LeavingFile>& left);
   // Whether records leave faster than a step can remove names, and few enough wait. To be asked every round.

@@ -17,7 +17,7 @@ namespace {
 constexpr std::array<std::string_view, 2> kNames{"manifest.0", "manifest.1"};
 constexpr std::string_view kTemporaryName = "manifest.tmp";
 constexpr std::string_view kMagic = "HFM1";
-constexpr auto kNewestVersion = static_cast<std::uint8_t>(FormatVersion::v5);
+constexpr auto kNewestVersion = static_cast<std::uint8_t>(FormatVersion::v6);
 constexpr std::size_t kMacSize = 16;
 constexpr std::size_t kChecksumSize = 32;
 // Magic, version, zeros: the same in every version, as is the checksum at the end.
@@ -91,11 +91,12 @@ Result<void> read_routes(ByteReader& in, std::size_t targets, std::vector<std::v
   return {};
 }
 
-Result<void> read_expiries(ByteReader& in, std::size_t routes, std::vector<Nanoseconds>& expiries) {
+Result<void> read_expiries(ByteReader& in, Manifest& manifest) {
+  const Nanoseconds least = manifest.version >= FormatVersion::v6 ? kCopyRouteMark : Nanoseconds(0);
   const std::uint32_t count = in.u32();
-  if (bad_count(in, count, 8) || count > routes) return refuse("invalid expiry count");
+  if (bad_count(in, count, 8) || count > manifest.routes.size()) return refuse("invalid expiry count");
   for (std::uint32_t i = 0; i < count; ++i) {
-    if (expiries.emplace_back(static_cast<std::int64_t>(in.u64())).count() < 0) return refuse("invalid expiry");
+    if (manifest.expiries.emplace_back(static_cast<std::int64_t>(in.u64())) < least) return refuse("invalid expiry");
   }
   return {};
 }
@@ -338,7 +339,7 @@ Result<LoadedManifest> decode_manifest(ByteView bytes) {
   HOLDFAST_TRY(read_slots(in, manifest.slots));
   HOLDFAST_TRY(read_targets(in, manifest.targets));
   HOLDFAST_TRY(read_routes(in, manifest.targets.size(), manifest.routes));
-  if (manifest.version != FormatVersion::v1) HOLDFAST_TRY(read_expiries(in, manifest.routes.size(), manifest.expiries));
+  if (manifest.version != FormatVersion::v1) HOLDFAST_TRY(read_expiries(in, manifest));
   if (manifest.version >= FormatVersion::v3) HOLDFAST_TRY(read_renames(in, manifest.renames));
   const std::uint8_t provenance = manifest.version >= FormatVersion::v5 ? in.u8() : 0;
   if (provenance > 1) return refuse("invalid provenance flag");

@@ -22,8 +22,8 @@
 namespace holdfast {
 
 // Version 2 allows frame packs and routes that expire, version 3 a change of site, version 4 records with a provenance,
-// and version 5 packs of chunks. A spool keeps the lowest version that it needs.
-enum class FormatVersion : std::uint8_t { v1 = 1, v2 = 2, v3 = 3, v4 = 4, v5 = 5 };
+// version 5 packs of chunks, and version 6 copies. A spool keeps the lowest version that it needs.
+enum class FormatVersion : std::uint8_t { v1 = 1, v2 = 2, v3 = 3, v4 = 4, v5 = 5, v6 = 6 };
 
 // The site under which records were accepted from a sequence on.
 struct SitePeriod {
@@ -53,6 +53,12 @@ struct Manifest {
 inline Nanoseconds expiry_of(const Manifest& manifest, RouteNumber route) {
   const auto place = static_cast<std::size_t>(route);
   return place == 0 || place > manifest.expiries.size() ? Nanoseconds(0) : manifest.expiries[place - 1];
+}
+
+// In place of an expiry, this marks a route of copies. A retarget leaves such a route unchanged (R278).
+inline constexpr Nanoseconds kCopyRouteMark{-1};
+inline bool is_copy_route(const Manifest& manifest, RouteNumber route) {
+  return expiry_of(manifest, route) == kCopyRouteMark;
 }
 
 struct LoadedManifest {

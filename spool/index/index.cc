@@ -165,6 +165,7 @@ Result<void> Index::Parts::open(const Uuid& uuid, const std::string& new_era) {
   const auto evicted = read_evicted_count(*database);
   if (!evicted.ok()) return evicted.error();
   tally.totals.evicted = *evicted;
+  HOLDFAST_TRY(read_copy_totals(*database, tally.totals.copies));
   auto marks = read_age_marks(*database);
   if (!marks.ok()) return marks.error();
   age_marks = *std::move(marks);
@@ -250,6 +251,7 @@ Result<void> Index::Parts::apply(const IndexChange& change, Durability durabilit
     HOLDFAST_TRY(rows->write_tally(tally, next));
     next.totals.evicted += change.add.evicted;
     if (change.add.evicted > 0) HOLDFAST_TRY(write_evicted_count(*database, next.totals.evicted));
+    HOLDFAST_TRY(add_copy_totals(*database, change.add.copies, next.totals.copies));
     if (change.age_marks) HOLDFAST_TRY(write_age_marks(*database, *change.age_marks));
     if (change.memo) HOLDFAST_TRY(write_memo(*database, *change.memo, memo.version == 0));
     HOLDFAST_TRY(add_dropped_by_site(*database, change.dropped_by_site));
@@ -449,6 +451,10 @@ Result<RecordFate> Index::fate_of(Sequence sequence) {
   if (!quarantined.ok()) return quarantined.error();
   if (!quarantined->empty() && quarantined->front().sequence == sequence) return RecordFate::quarantined;
   return noted;
+}
+
+Sequence Index::fates_unknown_until() const {
+  return parts_->undelivered.unknown_until();
 }
 
 Result<Sequence> Index::highest_sequence() {

@@ -149,6 +149,7 @@ class Index {
   Result<std::vector<QuarantinedRecord>> list_quarantine(Sequence after, std::size_t limit);
   // Of a record that is not in the journal's custody.
   Result<RecordFate> fate_of(Sequence sequence);
+  Sequence fates_unknown_until() const;  // the fates of records up to this one may have been forgotten
   Result<bool> is_tombstone(Sequence sequence);
   // The records from `first` to `last` that count as lost, sorted. Their tombstones prove no removal (R256).
   Result<std::vector<Sequence>> lost_between(Sequence first, Sequence last);

@@ -5,8 +5,9 @@
 namespace holdfast {
 namespace {
 
-// Both tables have one row, which holds a list of little-endian 64-bit numbers.
+// Each table has one row, which holds a list of little-endian 64-bit numbers.
 constexpr const char* kEvictedTable = "evicted";
+constexpr const char* kCopiesTable = "copies";
 constexpr const char* kAgeMarksTable = "age_marks";
 
 Result<std::vector<std::uint64_t>> read_side_table(Database& database, const std::string& table, std::size_t per_item) {
@@ -40,6 +41,13 @@ Result<std::uint64_t> read_evicted_count(Database& database) {
   return numbers->empty() ? 0 : numbers->front();
 }
 
+Result<void> read_copy_totals(Database& database, CopyTotals& totals) {
+  const auto numbers = read_side_table(database, kCopiesTable, 4);
+  if (!numbers) return numbers.error();
+  if (!numbers->empty()) totals = {(*numbers)[0], (*numbers)[1], (*numbers)[2], (*numbers)[3]};
+  return {};
+}
+
 Result<std::vector<AgeMark>> read_age_marks(Database& database) {
   const auto numbers = read_side_table(database, kAgeMarksTable, 2);
   if (!numbers) return numbers.error();
@@ -53,6 +61,15 @@ Result<void> write_evicted_count(Database& database, std::uint64_t records) {
   Bytes numbers;
   ByteWriter(numbers).u64(records);
   return write_side_table(database, kEvictedTable, numbers);
+}
+
+Result<void> add_copy_totals(Database& database, const CopyTotals& added, CopyTotals& totals) {
+  if (added == CopyTotals()) return {};
+  totals.add(added);
+  Bytes numbers;
+  ByteWriter out(numbers);
+  for (const std::uint64_t number : {totals.taken, totals.delivered, totals.discarded, totals.evicted}) out.u64(number);
+  return write_side_table(database, kCopiesTable, numbers);
 }
 
 Result<void> write_age_marks(Database& database, const std::vector<AgeMark>& marks) {

@@ -12,10 +12,12 @@ namespace holdfast {
 
 // Zero or empty if the table does not exist.
 Result<std::uint64_t> read_evicted_count(Database& database);
+Result<void> read_copy_totals(Database& database, CopyTotals& totals);
 Result<std::vector<AgeMark>> read_age_marks(Database& database);
 
 // Inside the caller's transaction. Each replaces the stored value.
 Result<void> write_evicted_count(Database& database, std::uint64_t records);
+Result<void> add_copy_totals(Database& database, const CopyTotals& added, CopyTotals& totals);
 Result<void> write_age_marks(Database& database, const std::vector<AgeMark>& marks);
 
 }  // namespace holdfast

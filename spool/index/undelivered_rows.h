@@ -21,6 +21,7 @@ class UndeliveredRows {
   Result<UndeliveredRows> write(Database& database, const IndexChange& change, const Totals& totals) const;
   // As if the record were neither queued nor quarantined.
   Result<RecordFate> fate_of(Database& database, Sequence sequence) const;
+  Sequence unknown_until() const { return unknown_until_; }
   Result<std::vector<Sequence>> lost_between(Database& database, Sequence first, Sequence last) const;
   Result<void> forget_losses(Database& database, std::span<const Sequence> found) const;  // `found` is sorted
 

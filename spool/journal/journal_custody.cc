@@ -14,16 +14,19 @@ void JournalCustody::add(JournalRecord record) {
   count_waiting(added, added.waiting, true);
   count_live(added, true);
   ++counts_.taken;
+  counts_.copies.taken += copies_in(added);
 }
 
 void JournalCustody::count_recovered() {
   for (auto& segment : records_.segments()) {
     for (JournalRecord& record : segment.records) {
       ++counts_.taken;
+      counts_.copies.taken += copies_in(record);
       if (record.place != Place::journal) continue;
       for_each_target(route(record.route), record.without, [&](TargetNumber number) { ++target(number).without; });
       if (delivered(record)) {
         ++counts_.delivered;
+        counts_.copies.delivered += copies_in(record);
       } else {
         count_live(record, true);
         count_waiting(record, record.waiting, true);
@@ -66,12 +69,14 @@ void JournalCustody::stop_waiting(JournalRecord& record, TargetBits bits) {
   if (!delivered(record)) return;
   count_live(record, false);
   ++counts_.delivered;
+  counts_.copies.delivered += copies_in(record);
 }
 
 void JournalCustody::leave(JournalRecord& record, Place to) {
   if (record.place == Place::journal) {
     if (delivered(record)) {
       --counts_.delivered;
+      counts_.copies.delivered -= copies_in(record);
     } else {
       count_live(record, false);
     }
@@ -82,7 +87,11 @@ void JournalCustody::leave(JournalRecord& record, Place to) {
 }
 
 void JournalCustody::drop_oldest_segment(std::uint64_t delivered) {
-  for (JournalRecord& record : records_.segments().front().records) forget_without(record, record.without);
+  for (JournalRecord& record : records_.segments().front().records) {
+    forget_without(record, record.without);
+    counts_.copies.taken -= copies_in(record);
+    if (record.place == Place::journal) counts_.copies.delivered -= copies_in(record);
+  }
   counts_.taken -= records_.segments().front().records.size();
   counts_.delivered -= delivered;
   records_.drop_oldest_segment();

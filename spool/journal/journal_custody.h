@@ -35,6 +35,7 @@ class JournalCustody {
     std::uint64_t packed_bytes = 0;  // the same, if the small ones are packed and do not compress
     std::uint64_t delivered = 0;   // from the journal, not yet counted in the index
     std::uint64_t taken = 0;       // committed by segments that are not retired
+    CopyTotals copies;             // their share of the last two
   };
   const Counts& counts() const { return counts_; }
   // Whether small records will be packed.
@@ -45,6 +46,8 @@ class JournalCustody {
   JournalRecords& records() { return records_; }
 
   const Route& route(RouteNumber number) const { return route_of(tables_, number); }
+  // 1 for a copy, otherwise 0.
+  std::uint64_t copies_in(const JournalRecord& record) const { return is_copy_route(tables_, record.route) ? 1 : 0; }
   // Every required target has it; it may wait for optional ones.
   bool released(const JournalRecord& record) const { return has_every_required(route(record.route), record.waiting); }
   bool in_custody(const JournalRecord& record) const { return record.place == Place::journal && !delivered(record); }

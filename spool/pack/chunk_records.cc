@@ -158,6 +158,17 @@ std::optional<std::size_t> DecodedChunk::find(Sequence wanted) const {
   return static_cast<std::size_t>(found - entries_.begin());
 }
 
+RecordStamp DecodedChunk::stamp(std::size_t number) const {
+  const Entry& entry = entries_.at(number);
+  RecordStamp result{entry.record.accepted, entry.boot, entry.accepted_mono_ns};
+  if (entry.provenance != 0) {
+    const auto& [site, via_stream, numbers, clock_trusted] = provenances_[entry.provenance - 1];
+    result.site = site;
+    result.at_site = {numbers.sequence, static_cast<std::int64_t>(numbers.accepted), clock_trusted};
+  }
+  return result;
+}
+
 RecordId DecodedChunk::id(std::size_t number, const Namer& namer) const {
   const Entry& entry = entries_.at(number);
   const auto key = entry.record.key(entry.key_site);

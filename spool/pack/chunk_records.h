@@ -51,6 +51,15 @@ struct ChunkMember {
   RecordBody body;
 };
 
+// When a record was accepted. It is much cheaper to get than the record.
+struct RecordStamp {
+  Acceptance local;  // with the next two: as in the frame
+  std::uint32_t boot = 0;
+  std::uint64_t mono_ns = 0;
+  std::string_view site{};  // with the next: of the provenance; empty without one
+  Acceptance at_site{};
+};
+
 // Holds the expanded plaintext, and builds a record only when asked. Threads: any.
 class DecodedChunk {
  public:
@@ -67,6 +76,7 @@ class DecodedChunk {
   // The number of the member with that sequence.
   std::optional<std::size_t> find(Sequence wanted) const;
   ChunkMember member(std::size_t number, const Namer& namer, MemberDigests digests) const;
+  RecordStamp stamp(std::size_t number) const;
   RecordId id(std::size_t number, const Namer& namer) const;
   std::size_t memory_bytes() const;
 

@@ -12,6 +12,7 @@
 namespace holdfast {
 
 using Sequence = std::uint64_t;
+using RefillId = std::uint64_t;  // of a request to send delivered records again; never 0
 
 // Sequences whose files share a directory: its names fill 400 blocks.
 inline constexpr Sequence kDirectorySequences = Sequence{1} << 14U;
@@ -49,6 +50,21 @@ struct Memo {
 // A keyed digest of a site's name, which must not reach the disk as text (I7).
 enum class SiteTag : std::uint64_t {};
 
+// The share of copies in the totals of the same names. A copy that is lost is not told apart.
+struct CopyTotals {
+  std::uint64_t taken = 0, delivered = 0, discarded = 0, evicted = 0;
+
+  void add(const CopyTotals& more) {
+    taken += more.taken;
+    delivered += more.delivered;
+    discarded += more.discarded;
+    evicted += more.evicted;
+  }
+  // In custody or in the quarantine.
+  std::uint64_t held() const { return taken > delivered + discarded ? taken - delivered - discarded : 0; }
+  bool operator==(const CopyTotals&) const = default;
+};
+
 // The accounting (I3): taken = delivered + in custody + quarantined + expired + discarded + lost. These are the sums
 // that cannot be looked at.
 struct Totals {
@@ -59,6 +75,7 @@ struct Totals {
   std::uint64_t lost = 0;
   std::map<TargetNumber, std::uint64_t> without{};  // of the delivered: optional targets that have not got them
   std::uint64_t evicted = 0;                        // of the discarded
+  CopyTotals copies{};
   bool operator==(const Totals&) const = default;
 };
 

@@ -50,6 +50,7 @@ BenchSpool::BenchSpool(const std::string& directory, const std::string& key_file
   options.limits.max_bytes = 1ull << 40;
   options.limits.max_records = 1ull << 40;
   options.pack = setup.pack;
+  options.keep_delivered = setup.keep_delivered;
   options.allow_unsafe_fs = true;
   options.helpers = helpers_of_this_machine();
   options.removers = kRemovers;

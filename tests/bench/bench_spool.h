@@ -27,6 +27,7 @@ struct BenchSetup {
   const Clock* clock = &system_clock();
   Nanoseconds interval = std::chrono::microseconds(1);  // between the stream timestamps of two messages
   bool awaits_reconciling = true;                       // in the constructor
+  Nanoseconds keep_delivered{0};
 };
 
 class BenchSpool {

@@ -72,6 +72,9 @@ void measure_backlog_wear(const Scale& scale);
 void measure_wear_by_rate(const Scale& scale);
 void measure_backlog_speed(const Scale& scale);
 void measure_large_backlog(const Scale& scale);
+void measure_kept_wear(const Scale& scale);
+void measure_kept_speed(const Scale& scale);
+void measure_many_kept(const Scale& scale);
 void measure_capacity(const Scale& scale);
 void measure_http_capacity(const Scale& scale);
 void measure_density(const Scale& scale);
@@ -82,6 +85,7 @@ void measure_outage_wear(const Scale& scale);
 void measure_gzip_drain(const Scale& scale);
 void measure_discard_wear(const Scale& scale);
 void measure_start_after_runs(const Scale& scale);
+void measure_refill(const Scale& scale);
 void measure_cycle(const Scale& scale);
 void measure_large_cycle(const Scale& scale);
 

@@ -36,6 +36,12 @@
 # https_wire_bytes sends readings through nginx and tinyproxy. https_fleet (1,000 devices over HTTPS, 50 of them
 # uploading slowly) runs only when named.
 #
+# kept_wear (with kept_bytes) and kept_speed (kept_intake, kept_drain) compare runs with and without keep_delivered,
+# and are part of the default. kept_10m (kept_start, kept_rss, kept_read_hour) runs only when named.
+#
+# refill compares a refill of a million readings with their drain. It also reports refill_bytes and refill_rss, and runs
+# only when named.
+#
 # outbox_bytes measures messages from the hub. outbox_slow_link (needs root) and outbox_10k run only when named.
 #
 # intake_mqtt compares the MQTT listener with Mosquitto. It also reports intake_mqtt_serial and intake_mqtt_rss.
@@ -88,6 +94,7 @@ while [ $# -gt 0 ]; do
     commits | servers | intake_http | http | s3 | databases | odbc | far | identities | backlog | web | device) names+=("$1") ;;
     backlog_bytes | backlog_wear | wear_by_rate | backlog_speed | backlog_10m | capacity_4g) names+=("$1") ;;
     https_wire_bytes | https_fleet) names+=("$1") ;;
+    refill) names+=("$1") ;;
     outbox_bytes | outbox_slow_link | outbox_10k) names+=("$1") ;;
     follow_csv | follow_growth | follow_append | follow_idle) names+=("$1") ;;
     intake_mqtt | held_topics) names+=("$1") ;;

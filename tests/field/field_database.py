@@ -90,6 +90,14 @@ class Table:
     def restore(self) -> None:
         self.server.query(f"DELETE FROM {self.name} WHERE effect_key NOT IN (TABLE {self.name}_backup)")
 
+    def lose_rows(self) -> None:
+        """Deletes three of four rows."""
+        self.server.query(f"CREATE TABLE {self.name}_whole AS TABLE {self.name}")
+        self.server.query(f"DELETE FROM {self.name} WHERE md5(payload) >= '4'")
+
+    def put_lost_rows_back(self) -> None:
+        self.server.query(f"INSERT INTO {self.name} TABLE {self.name}_whole ON CONFLICT DO NOTHING")
+
     def reject(self, subject: str | None) -> None:
         """Makes the table reject new rows with this subject, or none."""
         add = f", ADD CONSTRAINT narrow CHECK (subject <> '{subject}') NOT VALID" if subject else ""

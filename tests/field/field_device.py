@@ -80,6 +80,8 @@ class Device(Host):
         self.application = Application(clock.true_time)
         self.application_port = self.application.listen(cleanup)
         self.takes_messages = False
+        self.keeps_delivered = False
+        self.has_new_card = False
         self.erase_files()
         self.run("keygen", "spool.key")
         self.add_key()
@@ -95,6 +97,10 @@ class Device(Host):
     def add_key(self) -> None:
         self.keys += 1
         self.run("keygen", "--pair", f"device-{self.keys}.key")
+
+    def erase_state(self) -> None:
+        super().erase_state()
+        self.has_new_card = True
 
     def erase_files(self) -> None:
         for name in ("camera", "logger"):
@@ -114,6 +120,7 @@ class Device(Host):
             link += 'uplinks = ["modem"]\n\n[[uplink]]\nname = "modem"\nbudget = "20MB/day"\n'
         limit = f"max_records = {self.max_records}\n" if self.max_records else ""
         limit += 'evict = ["low"]\n' if self.max_records and self.evicts else ""
+        limit += 'keep_delivered = "365d"\n' if self.keeps_delivered else ""
         return f"""[appliance]
 site = "{self.site}"
 state_dir = "state"

@@ -160,6 +160,9 @@ targets = ["database"]
             (self.directory / "spool.key").write_bytes(self.backed_up_key)
         self.start()
 
+    def refills(self) -> list[Json]:
+        return list(self.run("refill", "list", "--json").json()["refills"])
+
     def fleet(self) -> dict[str, Json]:
         """Returns the row of each site that is in service."""
         rows = self.run("fleet", "--json", allow=[1]).json()["devices"]

@@ -8,6 +8,7 @@ from field_events import draw_event, linked_devices, repair_database, report_bac
 from field_gaps import drain_and_report, out_of_range
 from field_host import Host, Json, interrupted, wait_until
 from field_hub import SPARE
+from field_refill import RestoredDestination, is_open
 from field_relay import Condition
 from field_world import HOUR_S, SYNC_S, World
 from soak_producers import PATIENCE_S
@@ -34,11 +35,13 @@ class Scenario:
         if self.drain() and (not self.requeue_late_rejections() or self.drain()):
             self.judge.check_commands()
             self.report_next_day()
+            self.expect(self.have_refills_ended)
             self.check_balance()
         self.judge.check_values()
         if not self.world.destructive_events:
             self.judge.check_alerts()
         if not self.judge.failures:
+            self.check_restored_destination()
             self.check_parked_fleet()
             for device in linked_devices(self.world)[:1] if self.world.seed % 4 == 1 else []:
                 self.check_blocked_file(device)
@@ -192,6 +195,24 @@ class Scenario:
             return outcome.status == status
 
         self.expect(has_status, Check.HONESTY if status else Check.NO_FALSE_ALARM)
+
+    def have_refills_ended(self) -> bool:
+        world = self.world
+        sites = {device.site: device for device in linked_devices(world)}
+        waiting = [each for each in world.gateway.refills() if is_open(each) and each["site"] in sites]
+        for site in {each["site"] for each in waiting}:
+            sites[site].sync(SYNC_S, "--report")
+        self.obstacle = f"these refills do not end: {waiting}"
+        return not waiting
+
+    def check_restored_destination(self) -> None:
+        restored = RestoredDestination(self.world, self.judge)
+        restored.start_refills()
+        self.expect_status(1, self.drained_at, "--allow-late", "7d", "--site", f"!{SPARE}")
+        restored.interrupt()
+        if self.expect(self.have_refills_ended):
+            restored.check(self.judge.verdicts(self.world.gateway, self.drained_at))
+        restored.clean_up()
 
     def check_parked_fleet(self) -> None:
         """Asks as if every device had been off for three days."""

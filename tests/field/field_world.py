@@ -72,6 +72,7 @@ class World:
         for device in self.devices:
             # While upgrades are mixed, a device gets its source with its upgrade, also if its gateway is still old.
             device.takes_messages = not self.has_upgrades and self.may_take_messages(device)
+            device.keeps_delivered = not self.has_upgrades and self.may_keep(device)
         for host in self.hosts:
             host.configure()
         if self.has_spare:
@@ -85,6 +86,9 @@ class World:
 
     def may_take_messages(self, device: Device) -> bool:
         return device.plan.uplink is not Uplink.STICK and (self.seed + self.devices.index(device)) % 3 != 0
+
+    def may_keep(self, device: Device) -> bool:
+        return (self.seed + self.devices.index(device)) % 3 != 2
 
     def list_outboxes(self) -> None:
         """An outcome is listed only for 30 days, so this is called before time passes."""
@@ -178,6 +182,7 @@ class World:
         self.awaiting_upgrade.remove(host)
         if isinstance(host, Device):
             host.takes_messages = self.may_take_messages(host)
+            host.keeps_delivered = self.may_keep(host)
             host.configure()
         if was_running:
             host.start()

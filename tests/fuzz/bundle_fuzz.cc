@@ -27,7 +27,7 @@ extern "C" int LLVMFuzzerTestOneInput(const std::uint8_t* data, std::size_t size
   CHECK(total <= kMaxBundledRecordBytes);
   const auto again = std::get<Bundle>(decode_bundle(encode_bundle(bundle->origin, deliveries, size % 2 == 0)));
   CHECK(again.origin.key_site == bundle->origin.key_site && again.origin.health == bundle->origin.health);
-  CHECK(again.records.size() == bundle->records.size());
+  CHECK(again.origin.refill == bundle->origin.refill && again.records.size() == bundle->records.size());
   for (std::size_t i = 0; i < again.records.size(); ++i) {
     const DueRecord& first = bundle->records[i];
     const DueRecord& second = again.records[i];

@@ -36,6 +36,11 @@ constexpr std::uint64_t kRedeliveredRecent = 300;
 constexpr std::uint64_t kRedeliveredOthers = 700;
 constexpr std::size_t kRedeliveredTogether = 1000;
 
+// See run.sh --keep.
+bool keeps_delivered() {
+  return std::filesystem::exists("/keep");
+}
+
 SpoolOptions small_options() {
   SpoolOptions options;
   options.site = kSite;
@@ -45,6 +50,7 @@ SpoolOptions small_options() {
   options.limits.min_free_bytes = 8u << 20;
   options.limits.max_bytes = 64u << 20;
   options.ledger_window = std::chrono::hours(24 * 365 * 50);  // however many days are skipped
+  if (keeps_delivered()) options.keep_delivered = options.ledger_window;
   return options;
 }
 
@@ -91,6 +97,7 @@ struct Box::Parts {
   std::mutex mutex;
   std::condition_variable ended;
   bool end = false;
+  std::uint64_t kept_checked = 0;
   std::array<std::vector<std::uint64_t>, 2> settled;  // each by its own thread
 
   TargetNumber target(Upstream upstream) const { return targets[static_cast<std::size_t>(upstream)]; }
@@ -112,6 +119,8 @@ struct Box::Parts {
   std::vector<bool> look_at_due(Upstream upstream);
   void expect_here_or_there(const Waiting& waiting);
   void expect_account(const Waiting& waiting);
+  Sequence horizon();
+  void expect_kept(const Waiting& waiting, bool everything);
   void expect_remembered(const Waiting& waiting, Dice& dice, bool everything);
   bool redeliver(std::span<const std::uint64_t> numbers);
   void take_in(std::uint32_t seed, const std::function<void(std::uint64_t)>& acknowledged);
@@ -140,7 +149,8 @@ Result<void> Box::Parts::read_and_rotate_key() {
 
 // About a quarter of the starts have only the spare manifest, unless the power cut has torn it.
 Result<void> Box::Parts::lose_manifests() {
-  if (SecretKey::random().bytes()[0] % 4 != 0 || outside.acknowledged() == 0) return {};
+  const int starts = keeps_delivered() ? 32 : 4;  // such a start raises the horizon, and leaves nothing to check
+  if (SecretKey::random().bytes()[0] % starts != 0 || outside.acknowledged() == 0) return {};
   SpareManifest spare(state.get());
   HOLDFAST_TRY(spare.load());
   if (spare.state() == SpareManifest::State::absent) return Error{ErrorKind::not_found, "it is missing"};
@@ -191,6 +201,7 @@ void Box::check(std::uint32_t seed, bool everything) {
   for (const Upstream upstream : kUpstreams) waiting[static_cast<std::size_t>(upstream)] = parts.look_at_due(upstream);
   parts.expect_here_or_there(waiting);
   parts.expect_account(waiting);
+  if (keeps_delivered()) parts.expect_kept(waiting, everything);
   parts.expect_remembered(waiting, dice, everything);
 }
 
@@ -265,6 +276,51 @@ void Box::Parts::expect_account(const Waiting& waiting) {
   }
   if (audit->quarantined < aside)
     wrong(fmt::format("{} are in quarantine, where {} must be", audit->quarantined, aside));
+}
+
+// The lowest cursor that meets no gap.
+Sequence Box::Parts::horizon() {
+  Sequence low = 0, high = spool->next_sequence();
+  while (low < high) {
+    const Sequence middle = std::midpoint(low, high);
+    KeptCursor cursor{middle};
+    if (const auto page = spool->read_kept({.below = 1}, cursor, 1, 1); !page) wrong("horizon: " + page.error().text);
+    if (cursor.has_gap) low = middle + 1;
+    if (!cursor.has_gap) high = middle;
+  }
+  return low;
+}
+
+// I10, for the last runs or for all. A torn batch is sent again, so only batches are in order.
+void Box::Parts::expect_kept(const Waiting& waiting, bool everything) {
+  constexpr Sequence kLastRuns = Sequence{4} << 32;
+  constexpr std::uint64_t kLargestBatch = 256;
+  const Sequence next = spool->next_sequence();
+  const Sequence after = std::max(horizon(), everything ? 0 : next - std::min(next, kLastRuns));
+  std::set<std::uint64_t> found;
+  KeptCursor cursor{after};
+  for (bool more = true; more;) {
+    // For no target: each of the two has gaps where the other let records expire.
+    const auto page = spool->read_kept({}, cursor, 4 * kPage, 4u << 20);
+    if (!page) return wrong("read_kept: " + page.error().text);
+    for (const DueRecord& record : page->records) {
+      const std::uint64_t number = number_of(record.key, record.envelope);
+      const bool is_expected = number != 0 && (outside.has(Upstream::hub, number) || waiting[0][number]);
+      if (!is_expected || !found.insert(number).second)
+        wrong(fmt::format("kept sequence {} is changed, undelivered or repeated", record.sequence));
+    }
+    more = !page->is_last;
+  }
+  // The index forgets scattered expiries. That is a gap too, but not before so many of them.
+  constexpr std::uint64_t kRememberedDrops = 2000;
+  if (cursor.has_gap && spool->status().totals.expired < kRememberedDrops) wrong("a kept file is missing or damaged");
+  if (cursor.has_gap || (found.empty() && after != 0)) return;
+  const std::uint64_t acknowledged = outside.acknowledged();
+  for (std::uint64_t number = after == 0 ? 1 : *found.begin() + kLargestBatch; number <= acknowledged; ++number) {
+    if (is_refused(number) || is_rejected(number) || may_expire(number) || waiting[0][number]) continue;
+    if (!found.contains(number)) return wrong(fmt::format("delivered message {} is not kept", number));
+    ++kept_checked;
+  }
 }
 
 // I5: a redelivery makes no second record. Of everything, or of much where that would take an emulated machine minutes.
@@ -407,9 +463,12 @@ bool Box::close() {
 
 std::string Box::summary() const {
   const SpoolStatus status = parts_->spool->status();
-  return fmt::format("boot {} acknowledged {} in custody {} quarantined {} expired {} delivered twice {} packs {}",
+  const std::string kept =
+      status.kept.enabled ? fmt::format(" kept {} checked {}", status.kept.records, parts_->kept_checked) : "";
+  return fmt::format("boot {} acknowledged {} in custody {} quarantined {} expired {} delivered twice {} packs {}{}",
                      status.boot, parts_->outside.acknowledged(), status.in_custody, status.quarantined,
-                     status.totals.expired, parts_->outside.repeats(), count_names(parts_->directory).packs);
+                     status.totals.expired, parts_->outside.repeats(), count_names(parts_->directory).packs,
+                     kept);
 }
 
 }  // namespace holdfast

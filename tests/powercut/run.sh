@@ -2,7 +2,7 @@
 # Cuts the power of a real kernel under the real spool, again and again, and looks at what each start finds.
 #
 #     tests/powercut/run.sh [--no-install] [--cuts N] [--states N] [--flushes N] [--seed S] [--fs ext4|xfs|btrfs] [--build DIR]
-#                           [--workload spool|sources] [--mutant NAME]
+#                           [--workload spool|sources] [--mutant NAME] [--keep]
 #
 # Boots Debian's cloud kernel under qemu (software emulation) with a program of ours as its first process (guest_main.cc).
 # --cuts: the guest is killed, what it flushed is there. --states: the writes of a life are logged, and the disk is made as
@@ -13,6 +13,8 @@
 # --workload: `spool` commits, delivers and expires records. `sources` runs the MQTT listener and a drop directory, and
 # checks that no acknowledged message and no deleted file is lost. It also follows logs, whose lines must each get one key.
 # Without it: `spool`, then `sources` with half the numbers.
+#
+# --keep: the workload `spool` with keep_delivered. Each delivered record beyond the horizon must be readable again.
 #
 # --mutant: the spool with one rule taken out (tests/powercut/mutants); exit status 0 means that this was found. Without a
 # number: within 40 cuts and 40 states.
@@ -29,10 +31,11 @@ cannot() {
   exit 0
 }
 
-install=yes cuts='' states='' flushes='' seed='' fs=ext4 build=build/release mutant='' workload=''
+install=yes cuts='' states='' flushes='' seed='' fs=ext4 build=build/release mutant='' workload='' keep=no
 while [ $# -gt 0 ]; do
   case "$1" in
     --no-install) install=no; shift; continue ;;
+    --keep) keep=yes; shift; continue ;;
     -h | --help) sed -n '2,/^set /s/^# \{0,1\}//p' "$0"; exit 0 ;;
   esac
   [ $# -ge 2 ] || die "$1 needs a value"
@@ -62,6 +65,10 @@ case "$fs" in
   *) die "--fs is ext4, xfs or btrfs" ;;
 esac
 case "$workload" in '' | spool | sources) ;; *) die "--workload is spool or sources" ;; esac
+if [ "$keep" = yes ]; then
+  [ "$workload" != sources ] || die "--keep needs the workload spool"
+  workload=spool
+fi
 if [ -z "$workload$mutant" ]; then
   common=(--seed "$seed" --fs "$fs" --build "$build")
   [ "$install" = yes ] || common+=(--no-install)
@@ -95,6 +102,7 @@ unpack_kernel "$kernel_dir" || cannot "$why_no_kernel"
 root=$work/root.$guest.$fs
 rm -rf "$root"
 mkdir -p "$root"/{dev,proc,sys,disk,modules}
+[ "$keep" = no ] || touch "$root/keep"
 # shellcheck disable=SC2086  # a list
 copy_modules "$kernel_dir" "$root/modules" virtio_ring virtio virtio_pci_legacy_dev virtio_pci_modern_dev virtio_pci virtio_blk $modules
 program=$build/tests/powercut/$guest

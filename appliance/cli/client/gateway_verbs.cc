@@ -15,6 +15,7 @@
 #include "appliance/config/config_sections.h"
 #include "appliance/config/gateway_config.h"
 #include "appliance/control/commands.h"
+#include "appliance/gateway/refill/request_views.h"
 #include "appliance/gateway/service/gateway_check.h"
 #include "appliance/gateway/status/gateway_losses.h"
 #include "appliance/outbox/outbox_summary.h"
@@ -118,17 +119,28 @@ int clear_at_gateway(const CommonOptions& options, const std::string& command, c
   if (!config) return kExitUsage;
   const std::string &code = arguments["code"].text(), &site = arguments["site"].text();
   const bool is_outbox_alert = code == kOutboxDamaged || code == kOutboxUndelivered;
+  const bool is_refill_alert = code == kSiteRefillIncomplete;
   const bool in_view = arguments["code"].is_null() || is_balance_alert(code);
   const bool in_spool =
       config->takes_custody && arguments["site"].is_null() && !is_balance_alert(code) && !is_outbox_alert;
   std::vector<std::string_view> codes(kLossGroupAlerts.begin(), kLossGroupAlerts.end());
-  codes.insert(codes.end(), {kOutboxDamaged, kOutboxUndelivered});
-  if ((!in_view && !in_spool && !is_outbox_alert) || (!arguments["site"].is_null() && site.empty()))
+  codes.insert(codes.end(), {kOutboxDamaged, kOutboxUndelivered, kSiteRefillIncomplete});
+  if ((!in_view && !in_spool && !is_outbox_alert && !is_refill_alert) || (!arguments["site"].is_null() && site.empty()))
     return fail(
         {ErrorKind::invalid, fmt::format("nothing was cleared; name a site of `holdfast fleet`, or one of the codes {}",
                                          fmt::join(codes, ", "))},
         kExitUsage);
   Result<Json::List> cleared = in_view ? clear_balance(*config, code, site) : Json::List();
+  // Other alerts can be cleared without access to the state directory.
+  const bool in_refills =
+      is_refill_alert || (arguments["code"].is_null() && ::access(config->state_dir.c_str(), X_OK) == 0);
+  const bool may_be_former_site = !cleared && cleared.error().kind == ErrorKind::invalid && !site.empty();
+  if (in_refills && (cleared || may_be_former_site)) {
+    const auto ended = clear_incomplete_refills(config->state_dir, site);
+    if (!ended) return fail(ended.error(), exit_code(ended.error()));
+    if (!cleared && !ended->empty()) cleared = Json::List();
+    if (cleared) std::ranges::copy(alerts_answer(*ended, Nanoseconds(0)).list(), std::back_inserter(*cleared));
+  }
   if (!cleared) return fail(cleared.error(), exit_code(cleared.error()));
   if (arguments["code"].is_null() || is_outbox_alert) {
     const auto ended = clear_outbox_alerts(config->state_dir, code, site);

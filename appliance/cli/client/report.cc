@@ -7,6 +7,7 @@
 
 #include "appliance/base/quoting.h"
 #include "appliance/control/commands.h"
+#include "appliance/status/refill_answer.h"
 #include "appliance/status/source_notes.h"
 #include "appliance/status/status_text.h"
 #include "appliance/status/uplink_text.h"
@@ -322,6 +323,31 @@ std::string dropped_block(const Json& accounting) {
   return line("dropped", fmt::format("{} expired, {} evicted", count_text(expired), count_text(evicted)));
 }
 
+std::string kept_block(const Json& status) {
+  if (status["kept"].is_null()) return "";
+  return line("kept", bytes_text(status["kept"]["bytes"].count()) + "; " + status["kept"]["text"].text());
+}
+
+// Only those that have not ended.
+std::string refills_block(const Json& status) {
+  constexpr std::size_t kMostLines = 10;  // a hub may ask thousands of sites
+  std::vector<std::string> lines;
+  Json::List refills = status["refills"].list();
+  for (const Json& one : status["site_refills"].list()) refills.push_back(one);
+  for (const Json& one : refills) {
+    if (!is_open_refill(one)) continue;
+    if (lines.size() >= kMostLines) {
+      lines.emplace_back("`holdfast refill list` shows the others");
+      break;
+    }
+    const std::string from = one["site"].text() == status["site"].text() ? "" : " from " + one["site"].text();
+    lines.push_back(fmt::format("{}{} to {}: {}, {}", one["id"].text(), from, joined_texts(one["targets"]),
+                                one["state"].text(), refill_progress_text(one)));
+    if (!one["detail"].text().empty()) lines.push_back("  " + one["detail"].text());
+  }
+  return block("refills", lines);
+}
+
 std::string clock_line(const Json& clock) {
   if (!clock["trusted"].flag() && !clock["true_time"].is_null())
     return clock["now"].text() + ", not synchronised; records are dated " + clock["true_time"].text();
@@ -369,7 +395,7 @@ std::string gateway_status_report(const Json& status) {
     }
     targets.push_back(std::move(counts));
   }
-  out += '\n' + gateway_intake_block(status) + block("targets", targets);
+  out += '\n' + gateway_intake_block(status) + block("targets", targets) + refills_block(status);
   return out + line("process", fmt::format("running for {}, version {}", seconds_text(status["uptime_s"]),
                                            status["version"].text()));
 }
@@ -384,6 +410,7 @@ std::string status_report(const Json& status) {
   out += uplinks_block(status);
   out += line("quarantine", quarantine_line(status["quarantine"]));
   out += dropped_block(status["accounting"]);
+  out += kept_block(status) + refills_block(status);
   out += line("disk", disk_line(status["disk"]));
   out += ledger_block(status["disk"]);
   out += line("clock", clock_line(status["clock"]));
@@ -411,6 +438,10 @@ std::string audit_report(const Json& audit) {
                        count_text(audit[part].count()));
   if (const std::uint64_t evicted = audit["evicted"].count(); evicted > 0)
     out += fmt::format("discarded records that were evicted from a full spool: {}\n", count_text(evicted));
+  if (const Json& copies = audit["copies"]; !copies.is_null())
+    out += fmt::format("copies for refills: {} delivered, {} discarded, {} counted above\n",
+                       count_text(copies["delivered"].count()), count_text(copies["discarded"].count()),
+                       count_text(copies["held"].count()));
   for (const auto& [target, records] : audit["left_without"].fields())
     out += fmt::format("delivered records that skipped optional target {}: {}\n", target, count_text(records.count()));
   out += fmt::format("{:<28}{:>16}\n", "files missing from the index", count_text(audit["files_without_row"].count()));

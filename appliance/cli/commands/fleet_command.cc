@@ -11,12 +11,16 @@
 
 #include "appliance/cli/tree/command_tree.h"
 #include "appliance/cli/tree/gateway_config_option.h"
+#include "appliance/cli/tree/time_option.h"
 #include "appliance/config/gateway_config.h"
 #include "appliance/fleet/balance_text.h"
 #include "appliance/fleet/fleet_text.h"
 #include "appliance/gateway/fleet_notes.h"
+#include "appliance/gateway/refill/refill_targets.h"
+#include "appliance/gateway/refill/request_views.h"
 #include "appliance/outbox/outbox_directory.h"
 #include "appliance/outbox/outbox_summary.h"
+#include "appliance/status/refill_answer.h"
 #include "appliance/status/status_text.h"
 #include "appliance/status/uplink_text.h"
 #include "appliance/terminal/console.h"
@@ -25,14 +29,13 @@
 #include "forwarder/bundle/key_files.h"
 #include "forwarder/encoding/utc_time.h"
 #include "forwarder/settings/quantity.h"
-#include "forwarder/uplink/local_time.h"
 
 namespace holdfast {
 namespace {
 
 // The table omits these while no row has a value.
-constexpr std::size_t kFirstBalanceColumn = 7, kLastBalanceColumn = 12;
-constexpr std::size_t kGatewayKeyColumn = 15;
+constexpr std::size_t kFirstBalanceColumn = 7, kLastBalanceColumn = 14;
+constexpr std::size_t kGatewayKeyColumn = 17;
 
 struct FleetCommandOptions {
   bool only_late = false;
@@ -42,12 +45,12 @@ struct FleetCommandOptions {
 using GatewayKeyFiles = std::map<std::string, std::string>;  // by key id
 
 TableLine fleet_cells(const FleetRow& row, Nanoseconds now) {
-  TableLine cells(18, "-");
+  TableLine cells(20, "-");
   cells[0] = row.label();
   cells[1] = fleet_state_text(row, now);
   if (row.last_contact) cells[2] = duration_text(now - *row.last_contact) + " ago";
   if (!row.gateway_key.empty()) cells[kGatewayKeyColumn] = row.gateway_key;
-  cells[17] = fmt::format("{}", fmt::join(row.codes(), ", "));
+  cells[19] = fmt::format("{}", fmt::join(row.codes(), ", "));
   const SiteBalance& balance = row.balance;
   if (balance.complete_until)
     cells[3] = duration_text(std::max(now - *balance.complete_until, Nanoseconds(0))) + " ago";
@@ -57,7 +60,12 @@ TableLine fleet_cells(const FleetRow& row, Nanoseconds now) {
         std::optional(balance.untrusted_times), std::optional<std::uint64_t>(row.outbox_waiting)})
     cells[column++] = records ? count_text(*records) : "-";
   if (row.messages_on_device > 0)
-    cells[kLastBalanceColumn] += " (" + count_text(row.messages_on_device) + " waiting on the device)";
+    cells[12] += " (" + count_text(row.messages_on_device) + " waiting on the device)";
+  if (const auto since = row.kept_since()) cells[13] = duration_text(std::max(now - *since, Nanoseconds(0))) + " ago";
+  if (!row.refills.empty()) {
+    const RefillStatus& first = row.refills.front();
+    cells[14] = fmt::format("{}, {}", refill_state_name(first.state), refill_progress_text(refill_json(first)));
+  }
   if (!row.health) return cells;
   const DeviceHealth& health = *row.health;
   const std::uint64_t queued = health.backlog_records - row.unloaded;
@@ -65,9 +73,9 @@ TableLine fleet_cells(const FleetRow& row, Nanoseconds now) {
     cells[4] = count_text(queued) + (row.unloaded > 0 ? " (" + count_text(row.unloaded) + " unloaded)" : "");
   if (const auto oldest = row.oldest_age(now)) cells[5] = duration_text(*oldest);
   cells[6] = quarantine_text(health);
-  cells[13] = bytes_text(health.disk_free_bytes);
-  if (health.budget_left) cells[14] = billed_bytes_text(*health.budget_left);
-  cells[16] = health.version;
+  cells[15] = bytes_text(health.disk_free_bytes);
+  if (health.budget_left) cells[16] = billed_bytes_text(*health.budget_left);
+  cells[18] = health.version;
   return cells;
 }
 
@@ -102,9 +110,10 @@ std::string gateway_keys_text(const FleetTotals& totals, const std::vector<std::
 
 std::string fleet_table(const FleetView& view, bool shows_keys) {
   if (view.rows.empty()) return "";
-  std::vector<TableLine> lines{{"site", "state", "last contact", "complete until", "queued", "oldest", "quarantine",
-                                "hub waiting", "hub quarantine", "gone", "unaccounted", "untrusted times", "outbox",
-                                "disk free", "budget left", "gateway key", "version", "alerts"}};
+  std::vector<TableLine> lines{{"site",        "state",           "last contact", "complete until", "queued",
+                                "oldest",      "quarantine",      "hub waiting",  "hub quarantine", "gone",
+                                "unaccounted", "untrusted times", "outbox",       "kept since",     "refill",
+                                "disk free",   "budget left",     "gateway key",  "version",        "alerts"}};
   for (const FleetRow& row : view.rows) lines.push_back(fleet_cells(row, view.now));
   const auto remove_column = [&](std::size_t column) {
     for (TableLine& cells : lines) cells.erase(cells.begin() + static_cast<std::ptrdiff_t>(column));
@@ -133,26 +142,20 @@ Result<FleetView> read_fleet(const FleetPlace& place, std::span<const FleetMembe
   return make_fleet_view(members, {}, system_clock().wall().since_1970);
 }
 
-// A change of the zone's offset repeats or skips some local times. The later of their meanings checks more records.
-Nanoseconds latest_moment_of(Nanoseconds local) {
-  const Nanoseconds offset_before = utc_offset_at(local - std::chrono::days(1));
-  const Nanoseconds offset_after = utc_offset_at(local + std::chrono::days(1));
-  return local - (utc_offset_at(local - offset_after) == offset_after ? offset_after : offset_before);
-}
-
-// An age, a time with its offset, or a local date with an optional time.
-std::optional<Nanoseconds> parse_complete_time(const std::string& text, Nanoseconds now) {
-  // `complete_until` has whole seconds.
-  if (const auto age = parse_duration(text)) return std::chrono::floor<std::chrono::seconds>(now - *age);
-  std::string stamp = text;
-  std::ranges::replace(stamp, ' ', 'T');
-  if (const auto time = parse_time(stamp)) return Nanoseconds(*time);
-  for (const char* rest : {"Z", ":00Z", "T00:00:00Z"}) {
-    const auto as_utc = parse_time(stamp + rest);
-    if (!as_utc) continue;
-    return latest_moment_of(Nanoseconds(*as_utc));
-  }
-  return std::nullopt;
+// Without a spool that keeps records, the user needs no access to the state directory.
+Result<void> add_stored_refills(const GatewayConfig& config, FleetView& view) {
+  const OutboxOwnerScope owner(config.state_dir, kRequestsDirectory);
+  const RequestStore store(config.state_dir);
+  RequestsBySite all;
+  Result<void> read = owner.result() ? store.refresh(all) : owner.result();
+  const bool hub_keeps = config.takes_custody && config.spool.keep_delivered > Nanoseconds(0);
+  if (read && hub_keeps) read = add_own_refills(view, custody_directory(config), config.appliance.site);
+  const auto keeps = [](const FleetRow& row) { return row.health && row.health->refill; };
+  add_site_refills(view, all, RefillTargets(config).required());
+  if (read || (!hub_keeps && std::ranges::none_of(view.rows, keeps))) return {};
+  return Error{ErrorKind::unavailable,
+               fmt::format("cannot read the refills in {} ({}); run this as the gateway's user or with sudo",
+                           config.state_dir, read.error().text)};
 }
 
 // A pattern that begins with `!` leaves sites out. One that selects nothing is an error, because it may be misspelt.
@@ -239,7 +242,8 @@ int show_incomplete(const CommonOptions& options, FleetView view, const Complete
 }
 
 int show_fleet(const CommonOptions& options, const FleetCommandOptions& own) {
-  const auto until = own.complete ? parse_complete_time(*own.complete, system_clock().wall().since_1970) : std::nullopt;
+  const auto until =
+      own.complete ? parse_time_option(*own.complete, system_clock().wall().since_1970, PeriodEdge::end) : std::nullopt;
   if (own.complete && !until)
     return fail(
         {ErrorKind::invalid, fmt::format("--complete cannot use \"{}\"; give an age such as 24h, a local time such "
@@ -263,6 +267,10 @@ int show_fleet(const CommonOptions& options, const FleetCommandOptions& own) {
   OutboxSummary outbox(config.state_dir, system_clock());
   if (const OutboxOwnerScope owner(config.state_dir); owner.result()) outbox.refresh();
   outbox.add_to(*view);
+  if (const Result<void> added = add_stored_refills(config, *view); !added) {
+    if (until) return fail(added.error(), kExitTemporary);
+    say("holdfast: " + added.error().text);
+  }
   // A key may be removed only when no device of the whole fleet uses it.
   const std::string keys = until ? "" : gateway_keys_text(view->totals, config.key_files);
   if (const auto selected = select_sites(*view, own.sites); !selected) return fail(selected.error(), kExitUsage);

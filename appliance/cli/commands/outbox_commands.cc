@@ -36,21 +36,6 @@ struct OutboxArguments {
   bool replace = false;
 };
 
-// Only '*' is special, because a site may contain any other character.
-bool site_matches(std::string_view pattern, std::string_view site) {
-  const std::size_t star = pattern.find('*');
-  if (star == std::string_view::npos) return pattern == site;
-  if (!site.starts_with(pattern.substr(0, star))) return false;
-  site.remove_prefix(star);
-  pattern.remove_prefix(star + 1);
-  for (std::size_t next = 0; (next = pattern.find('*')) != std::string_view::npos; pattern.remove_prefix(next + 1)) {
-    const std::size_t found = site.find(pattern.substr(0, next));
-    if (found == std::string_view::npos) return false;
-    site.remove_prefix(found + next);
-  }
-  return site.ends_with(pattern);
-}
-
 // Reads one byte more than a message may have.
 Result<Bytes> read_outbox_payload(const std::string& file) {
   const bool is_standard_input = file.empty() || file == "-";

@@ -85,6 +85,12 @@ CLI::Option* add_target_options(CLI::App& init, InitOptions& options) {
   return to;
 }
 
+CLI::Option* add_keep_option(CLI::App& init, InitOptions& options) {
+  const auto set = [&options](const std::string& time) { options.keep_delivered = time; };
+  return init.add_option_function<std::string>("--keep-delivered", set, "Keep delivered records so long, for refills")
+      ->type_name("TIME");
+}
+
 void add_init_command(CommandTree& tree) {
   const auto options = std::make_shared<InitOptions>();
   CLI::App* init =
@@ -127,6 +133,7 @@ void add_init_command(CommandTree& tree) {
       ->allow_extra_args(false);
   init->add_option("--web", options->web, "Address of the status page (default: 127.0.0.1:8480)");
   init->add_option("--site", options->site, "This device's name (default: the host name and\nrandom digits)");
+  add_keep_option(*init, *options);
   init->add_flag("--create-stream", options->create_stream, "Create missing NATS streams without asking");
   init->add_option("--subjects", options->subjects,
                    "Subjects of a new stream, or to send to the gateway,\nseparated by commas")
@@ -184,7 +191,8 @@ void add_gateway_init_command(CommandTree& tree, CLI::App& gateway) {
   CLI::Option* certificate =
       init->add_option("--tls-cert", options->tls_cert, "Certificate chain, to listen for HTTPS");
   certificate->needs(init->add_option("--tls-key", options->tls_key, "Its private key")->needs(certificate));
-  init->add_flag("--spool", options->spool, "Store records at the hub, and retry from there");
+  CLI::Option* spool = init->add_flag("--spool", options->spool, "Store records at the hub, and retry from there");
+  add_keep_option(*init, *options)->needs(spool);
   init->add_option("--web", options->web, "Address of the gateway's page (default: 127.0.0.1:8481)");
   init->add_flag("--create-stream", options->create_stream, "Create a missing NATS stream without asking");
   init->add_option("--subjects", options->subjects, "Subjects of a new stream, separated by commas")

@@ -8,6 +8,7 @@
 
 #include "appliance/base/alert_code.h"
 #include "appliance/cli/client/report.h"
+#include "appliance/status/refill_answer.h"
 #include "appliance/status/uplink_text.h"
 #include "forwarder/certificate_fault.h"
 #include "forwarder/code.h"
@@ -83,6 +84,15 @@ const Json* gateway_source_of(const Json& backlog) {
   return found == sources.end() ? nullptr : &*found;
 }
 
+// The target's oldest refill that has not ended; null if there is none.
+const Json* open_refill_of(const std::string& target, const Json& backlog) {
+  const Json::List& refills = backlog["status"]["refills"].list();
+  const auto found = std::ranges::find_if(refills, [&](const Json& refill) {
+    return is_open_refill(refill) && std::ranges::count(refill["targets"].list(), target, &Json::text) > 0;
+  });
+  return found == refills.end() ? nullptr : &*found;
+}
+
 // Each of a gateway's targets has its own cause and its own records.
 std::string hub_failures_text(const Json& causes) {
   std::string text = "delivery is failing";
@@ -116,7 +126,7 @@ void SyncTracker::Growth::note(std::uint64_t value, bool counts) {
   last = value;
 }
 
-SyncTracker::Obstacle SyncTracker::obstacle_of(const Json& target, const Json& backlog, Nanoseconds time_left) {
+SyncTracker::Obstacle SyncTracker::obstacle_of(const Json& target, const Json& backlog, Nanoseconds time_left) const {
   const std::string& name = target["name"].text();
   const std::string& state = target["state"].text();
   if (!target["configured"].flag())
@@ -150,6 +160,12 @@ SyncTracker::Obstacle SyncTracker::obstacle_of(const Json& target, const Json& b
   if (target["hung"].flag()) return {"hung", "it hangs in its client library; restart holdfast if this persists"};
   if (state == "retrying" || state == "holding" || target["lanes_on_hold"].count() + target["set_apart"].count() > 0)
     return {"failing", target_failure_text(target, target["code"].text()), false, true};
+  // A refill's wait holds no record of the backlog.
+  const Json* refill = open_refill_of(name, backlog);
+  const Json& oldest = backlog["oldest_sequences"][name];
+  if (refill != nullptr && !(*refill)["wait"].text().empty() && (oldest.is_null() || oldest.count() >= backlog_end_))
+    return {(*refill)["wait"].text() == "budget" ? "uplink_budget" : "refill",
+            fmt::format("refill {} {}", (*refill)["id"].text(), (*refill)["detail"].text()), true};
   // After a kick, a target gathers again only when it has sent all that it can.
   const bool has_unsent =
       target["may_be_sending"].flag() || !target["code"].text().empty() || link["needed_bytes"].count() > 0;
@@ -306,7 +322,9 @@ void SyncTracker::note_targets(const Json& backlog, Nanoseconds now, bool grows)
     if (!only_target_.empty() && name != only_target_) continue;
     const Json& oldest = backlog["oldest_sequences"][name];
     const bool at_limit = !oldest.is_null() && backlog["limits_reached"][name].flag();
-    const bool pending = oldest.is_null() ? backlog["unreadable"][name].flag() : !at_limit && oldest.count() < end;
+    const Json* refill = open_refill_of(name, backlog);
+    const bool has_records = oldest.is_null() ? backlog["unreadable"][name].flag() : oldest.count() < end;
+    const bool pending = !at_limit && (has_records || refill != nullptr);
     const std::uint64_t dropped = backlog["dropped_in_this_run"][name].count();
     // Without the service, this sync has opened the spool, and records may have expired before the first response.
     const bool dropped_at_start = first && !status["running"].flag() && dropped > 0;
@@ -338,10 +356,19 @@ void SyncTracker::note_targets(const Json& backlog, Nanoseconds now, bool grows)
     target.pending = pending;
     target.at_limit = at_limit;
     target.queued = fields["waiting_records"].count();
+    if (refill != nullptr) note_refill(target, *refill);
     const std::uint64_t finished = target.delivered.sum + target.rejected.sum;
-    if (added || grows) target.to_deliver = finished + (pending ? target.queued : 0);
+    if (added || grows || refill != nullptr) target.to_deliver = finished + (pending ? target.queued : 0);
     target.is_listed = target.is_listed || pending || target.to_deliver + target.dropped.sum + target.skipped.sum > 0;
   }
+}
+
+// The sync waits for it even at an optional target (K5), and then reports its end to the hub.
+void SyncTracker::note_refill(TrackedTarget& target, const Json& refill) {
+  const std::uint64_t sent = refill["sent"].count();
+  target.queued = std::max(target.queued, std::max(refill["total"].count(), sent) - sent);
+  target.needed = true;
+  target.has_asked_at_end = false;
 }
 
 // What failed under a wrong clock gets a new attempt.

@@ -81,8 +81,9 @@ class SyncTracker {
   void note_clock(const Json& clock);
   void note_warnings(const Json& status);
   void note_totals(const Json& backlog, bool first);
-  static Obstacle obstacle_of(const Json& target, const Json& backlog, Nanoseconds time_left);
+  Obstacle obstacle_of(const Json& target, const Json& backlog, Nanoseconds time_left) const;
   void note_targets(const Json& backlog, Nanoseconds now, bool grows);
+  static void note_refill(TrackedTarget& target, const Json& refill);
   void note_fault(TrackedTarget& target, const Json& fields, const Json& fault, Nanoseconds now) const;
   bool take_kick(TrackedTarget& target, const Json& fields, Nanoseconds now) const;
   void ask_for_reports(const Json& backlog, Nanoseconds now, std::vector<std::string>& kicks);

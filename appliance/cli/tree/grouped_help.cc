@@ -13,7 +13,7 @@ std::string GroupedHelp::make_subcommands(const CLI::App* app, CLI::AppFormatMod
   const std::vector<std::pair<const char*, std::vector<const char*>>> groups = {
       {"Daily commands", {"status", "sync", "send", "alert", "reload"}},
       {"Setup commands", {"demo", "init", "check", "preview", "certify", "run", "install"}},
-      {"Record commands", {"spool", "quarantine", "audit", "replay"}},
+      {"Record commands", {"spool", "quarantine", "audit", "refill", "replay"}},
       {"Delivery commands", {"target", "uplink", "carry"}},
       {"Fleet commands", {"fleet", "outbox", "gateway", "image"}},
       {"Key commands", {"keygen", "key"}}};

@@ -7,6 +7,7 @@
 #include "appliance/status/spool_use.h"
 #include "crypto/text.h"
 #include "forwarder/uplink/target_link.h"
+#include "spool/record/copy_key.h"
 
 namespace holdfast {
 namespace {
@@ -28,13 +29,18 @@ Outcome hold_for_declined(const Incoming& record) {
 }
 
 // C2, C3.
-Incoming incoming_of(const AuthenticBundle& bundle, const DueRecord& record, std::size_t slot) {
+Incoming incoming_of(const AuthenticBundle& bundle, std::size_t place, std::size_t slot) {
+  const DueRecord& record = bundle.content.records[place];
   Incoming incoming;
   incoming.envelope = record.envelope;
   incoming.envelope.provenance = Provenance{bundle.site(), record.first_accepted()};
   incoming.key = record.key;
   incoming.priority = record.priority;
   incoming.receipt = std::to_string(slot);
+  if (record.refill == 0) return incoming;
+  incoming.key = copy_key(record.refill, record.priority, record.sequence, record.key);
+  incoming.priority = kPriorities - 1;
+  incoming.copy_route = bundle.copy_routes.at(place);
   return incoming;
 }
 
@@ -93,7 +99,7 @@ std::optional<Outcome> BundleInbox::outage_for(const EnrolledDevice& device) con
 std::optional<Outcome> BundleInbox::admit(const EnrolledDevice& device, const DueRecord& record) {
   if (!device.may_send(record.envelope.subject)) return device.forbidden_subject();
   std::optional<Outcome> hold = site_hold(device);
-  if (!hold || !is_urgent(record) || general_hold()) return hold;
+  if (!hold || !is_urgent(record) || record.refill != 0 || general_hold()) return hold;
   const std::size_t bytes = encoded_size(record.key, record.envelope);
   if (!shares_.has_reserve(device.site, step_, bytes)) return hold;
   shares_.use_reserve(device.site, bytes);
@@ -161,11 +167,15 @@ std::vector<Incoming> BundleInbox::take(std::size_t most) {
       waiting_.pop_front();
       if (urgent_ > 0) --urgent_;
     }
+    if (!bundle.wants(slot.index)) {
+      set_outcome(slot, accepted());
+      continue;
+    }
     if (std::optional<Outcome> hold = admit(bundle.device, record)) {
       set_outcome(slot, *std::move(hold));
       continue;
     }
-    Incoming incoming = incoming_of(bundle, record, taken_.size());
+    Incoming incoming = incoming_of(bundle, slot.index, taken_.size());
     const std::size_t size = encoded_size(incoming.key, incoming.envelope);
     bytes += size;
     unmeasured_.add(size);
@@ -186,6 +196,7 @@ void BundleInbox::add_marks(std::span<const Incoming> records, std::span<const S
       job.outcomes[slots[end].index].is_repeat_at_hub = !is_new;
       added += is_new ? 1U : 0U;
     }
+    if (records[first].copy_route) continue;  // the balance leaves copies out
     const std::optional<HubMark> mark = balance_->note_commit(job.fingerprint, job.stored_site, added);
     for (const Slot& slot : slots.subspan(first, end - first)) job.outcomes[slot.index].mark = mark;
   }

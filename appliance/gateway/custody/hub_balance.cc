@@ -17,6 +17,7 @@ namespace holdfast {
 namespace {
 
 constexpr const char* kAccountsFile = "accounts.state";
+constexpr const char* kDeliveredTimesFile = "delivered.json";
 constexpr std::size_t kMostAccountsBytes = std::size_t{64} << 20;
 // A larger file is saved less often, at about 10 KB a second.
 constexpr Nanoseconds kSaveAccountsEvery = std::chrono::seconds(5), kSavePausePerByte = std::chrono::microseconds(100);
@@ -35,6 +36,20 @@ SiteAccounts load_accounts(const std::string& directory) {
   Bytes bytes;
   if (!files || !read_file_into(**files, kAccountsFile, kMostAccountsBytes, bytes)) return {};
   return SiteAccounts::decode(bytes).value_or(SiteAccounts());
+}
+
+std::map<std::string, Nanoseconds> load_delivered_times(const std::string& directory) {
+  const auto files = open_posix_file_system(directory);
+  Bytes bytes;
+  if (!files || !read_file_into(**files, kDeliveredTimesFile, kMostAccountsBytes, bytes)) return {};
+  const Json stored = parse_json(as_text(bytes)).value_or(Json());
+  std::map<std::string, Nanoseconds> times;
+  for (const auto& [fingerprint, time] : stored.fields()) times[fingerprint] = stored_time(time);
+  return times;
+}
+
+bool reports_kept_records(const FleetEntry& entry) {
+  return entry.report && entry.report->health && entry.report->health->refill;
 }
 
 }  // namespace
@@ -86,6 +101,23 @@ void HubBalance::save() {
   has_saved_run_ = has_saved_run_ || saved.ok();
 }
 
+// An earlier or a missing time only makes a refill longer, so a failure is no alert.
+void HubBalance::save_delivered_times(const FleetService& fleet, const DeviceTable& devices) {
+  const std::vector<HubEntry> hubs = fleet.find(std::string(kWholeHub)).balance.hubs;
+  std::map<std::string, Nanoseconds> times;
+  Json::Fields fields;
+  for (const EnrolledDevice& device : devices.devices()) {
+    const std::string fingerprint = device.key.fingerprint();
+    const FleetEntry stored = fleet.find(fingerprint);
+    const Nanoseconds time = delivered_until(stored.bound(), stored.balance, hubs);
+    if (reports_kept_records(stored) && time > Nanoseconds(0))
+      fields.emplace_back(fingerprint, stored_time_json(times[fingerprint] = time));
+  }
+  if (std::exchange(delivered_times_, times) == times) return;
+  if (const auto files = open_posix_file_system(directory_))
+    (void)replace_file(**files, kDeliveredTimesFile, as_bytes(json_text(std::move(fields))), FileSync::content);
+}
+
 std::optional<Alert> HubBalance::alert() const {
   const std::lock_guard lock(mutex_);
   if (save_error_.empty()) return std::nullopt;
@@ -105,7 +137,15 @@ void HubBalance::note_bundle(const AuthenticBundle& bundle) {
   if (!origin.health || !origin.health->totals) return;
   const auto unaccounted = account.unaccounted;
   if (accounts_.check_report(account, origin.health->totals->marks)) is_unsaved_ = has_news_ = true;
-  has_finding_ = has_finding_ || account.unaccounted != unaccounted;
+  if (account.unaccounted == unaccounted) return;
+  has_finding_ = true;
+  losses_found_at_[fingerprint] = system_clock().wall().since_1970;
+}
+
+Nanoseconds HubBalance::loss_found_at(const std::string& fingerprint) const {
+  const std::lock_guard lock(mutex_);
+  const auto found = losses_found_at_.find(fingerprint);
+  return found == losses_found_at_.end() ? Nanoseconds(0) : found->second;
 }
 
 void HubBalance::note_position() {
@@ -155,7 +195,12 @@ void HubBalance::check_stored_reports(const FleetService& fleet, const DeviceTab
     std::vector<HubMark> marks =
         own != nullptr && !published_.contains(fingerprint) ? own->marks : std::vector<HubMark>();
     if (names_hub) marks.insert(marks.end(), bound->marks.begin(), bound->marks.end());
+    const auto unaccounted = account.unaccounted;
     if (accounts_.check(account, marks)) is_unsaved_ = has_finding_ = true;
+    if (account.unaccounted == unaccounted) continue;
+    losses_found_at_[fingerprint] = system_clock().wall().since_1970;
+    // The view has outlived the spool, so its times are later than the start of the loss.
+    if (reports_kept_records(stored)) delivered_times_.try_emplace(fingerprint, 0);
   }
 }
 
@@ -229,6 +274,9 @@ void HubBalance::publish_device(FleetService& fleet, const std::string& fingerpr
   bool has_loss = false;
   for (SiteLoss seen : readings) {
     seen.from = delivered;
+    if (const auto saved = delivered_times_.find(fingerprint);
+        saved != delivered_times_.end() && seen.kind == LossKind::unaccounted)
+      seen.from = std::min(delivered, saved->second);
     seen.until = entry.at;
     lower_reading(entry.losses, seen.kind, seen.id, seen.reading);
     has_loss = note_reading(entry.losses, seen, stored.balance.cleared) || has_loss;
@@ -294,9 +342,13 @@ void HubBalance::publish(FleetService& fleet, const DeviceTable& devices, Pace p
   const bool may_count = pace == Pace::at_once || now - counted_at_ >= kCensusPauseFactor * cost;
   const bool is_full_pass = !full_pass_at_ || now - *full_pass_at_ >= kFullPassEvery;
   if (may_count && !fleet.is_loading() && is_due(status, devices.devices().size(), is_full_pass)) {
+    if (!full_pass_at_) delivered_times_.merge(load_delivered_times(directory_));
     if (is_full_pass) check_stored_reports(fleet, devices);
     if (count_and_publish(fleet, devices, stop)) {
-      if (is_full_pass) full_pass_at_ = now;
+      if (is_full_pass) {
+        full_pass_at_ = now;
+        save_delivered_times(fleet, devices);
+      }
       counted_at_ = Progress::now();
       census_took_ = counted_at_ - now;
       counted_records_ = records;

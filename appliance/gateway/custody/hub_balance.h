@@ -2,7 +2,7 @@
 // of reports, counts what the spool holds of each site, and writes the result to the fleet's store.
 //
 // Its file is <state_dir>/custody/accounts.state. If a run cannot be saved there, records are still stored, and the
-// next run reports them as unaccounted.
+// next run reports them as unaccounted. delivered.json beside it tells where the refill after a restore begins (K7).
 //
 // Threads: any.
 #pragma once
@@ -46,6 +46,8 @@ class HubBalance {
   void publish(FleetService& fleet, const DeviceTable& devices, const std::stop_token& stop);
   // Counts now, and gives up after `limit`.
   void publish_within(FleetService& fleet, const DeviceTable& devices, Nanoseconds limit);
+  // When a report of the device last showed unaccounted records in this run, since 1970; or zero.
+  Nanoseconds loss_found_at(const std::string& fingerprint) const;
   // Why the file cannot be written.
   std::optional<Alert> alert() const;
 
@@ -71,6 +73,7 @@ class HubBalance {
   void publish_device(FleetService& fleet, const std::string& fingerprint, const SiteAccount& account,
                       const DeviceFigures& figures, const SiteAccounts::SpoolState& spool);
   bool count_and_publish(FleetService& fleet, const DeviceTable& devices, const std::stop_token& stop);
+  void save_delivered_times(const FleetService& fleet, const DeviceTable& devices);
   void save();
 
   const std::string directory_;
@@ -85,12 +88,15 @@ class HubBalance {
   bool is_loaded_ = false, has_saved_run_ = false, is_unsaved_ = false, has_news_ = true, has_finding_ = false;
   Nanoseconds save_at_{0};
   std::string save_error_;
+  std::map<std::string, Nanoseconds> losses_found_at_;  // by fingerprint
 
   std::mutex publish_mutex_;  // guards the rest; taken before the others
   SiteCensus census_;
   std::uint32_t counted_run_ = 0;
   std::optional<std::array<std::uint64_t, 5>> counted_state_;
   std::map<std::string, Published> published_;
+  // By fingerprint, for devices that keep records. Unlike the fleet view, these are always restored with the spool.
+  std::map<std::string, Nanoseconds> delivered_times_;
   Nanoseconds counted_at_{0}, census_took_{0};
   std::int64_t counted_records_ = 0;
   std::optional<Nanoseconds> full_pass_at_;

@@ -10,6 +10,7 @@
 #include "forwarder/former_site.h"
 #include "forwarder/net/secret_file.h"
 #include "spool/columns/varint.h"
+#include "spool/record/copy_key.h"
 #include "spool/record/identity.h"
 #include "spool/record/site_component.h"
 
@@ -54,10 +55,10 @@ std::optional<ForeignSite> foreign_site(const Bundle& bundle, const EnrolledDevi
   return std::nullopt;
 }
 
-// Only wire_key() makes this form, which would hide the site.
-bool has_hashed_key(const DueRecord& record) {
+// Only wire_key() makes a hashed key, which would hide the site. That of a copy would keep the copy out of a ledger.
+bool has_reserved_key(const DueRecord& record) {
   constexpr std::size_t kHashedKeyBytes = 66;
-  return record.key.size() == kHashedKeyBytes && record.key.starts_with("h:");
+  return (record.key.size() == kHashedKeyBytes && record.key.starts_with("h:")) || is_copy_key(record.key);
 }
 
 }  // namespace
@@ -204,7 +205,7 @@ OrRefusal<Claim> Authenticator::open_claim(ByteView message) const {
   return Refusal::gateway_key_unknown;
 }
 
-OpenedBundle Authenticator::open(ByteView message, std::size_t most_bytes) const {
+OpenedBundle Authenticator::open(ByteView message, std::size_t most_bytes, Copies copies) const {
   auto identified = identify(message);
   if (auto* refused = std::get_if<RefusedBundle>(&identified)) return std::move(*refused);
   const auto& parties = std::get<Parties>(identified);
@@ -225,7 +226,8 @@ OpenedBundle Authenticator::open(ByteView message, std::size_t most_bytes) const
   bundle->content = std::get<Bundle>(std::move(decoded));
   if (const auto foreign = foreign_site(bundle->content, device, *parties.table))
     return refuse(Refusal::site_refused, *foreign);
-  if (std::ranges::any_of(bundle->content.records, has_hashed_key)) return refuse(Refusal::bundle_malformed);
+  if (std::ranges::any_of(bundle->content.records, has_reserved_key)) return refuse(Refusal::bundle_malformed);
+  if (bundle->content.origin.refill != 0 && copies == Copies::refused) return refuse(Refusal::refill_unknown);
   bundle->bytes = kBundleBookkeeping;
   for (DueRecord& record : bundle->content.records) {
     bundle->bytes += record.bytes + kRecordBookkeeping;
@@ -236,7 +238,7 @@ OpenedBundle Authenticator::open(ByteView message, std::size_t most_bytes) const
   return bundle;
 }
 
-OpenedPart Authenticator::open_part(ByteView message) const {
+OpenedPart Authenticator::open_part(ByteView message, Copies copies) const {
   auto identified = identify(message);
   if (auto* refused = std::get_if<RefusedBundle>(&identified)) return std::move(*refused);
   const auto& parties = std::get<Parties>(identified);
@@ -255,13 +257,14 @@ OpenedPart Authenticator::open_part(ByteView message) const {
   opened.part = std::get<Part>(std::move(part));
   const Offer& offer = opened.part.offer;
   sender.payload_in_parts = offer.payload_size;
-  sender.content.origin = {offer.site, offer.key_site};
+  sender.content.origin = {.site = offer.site, .key_site = offer.key_site, .refill = offer.refill};
   DueRecord& record = sender.content.records.emplace_back();
   record.key = offer.key;
   record.envelope.subject = offer.subject;
   if (const auto foreign = foreign_site(sender.content, device, *parties.table))
     return refuse(Refusal::site_refused, *foreign);
-  if (has_hashed_key(record)) return refuse(Refusal::bundle_malformed);
+  if (has_reserved_key(record)) return refuse(Refusal::bundle_malformed);
+  if (offer.refill != 0 && copies == Copies::refused) return refuse(Refusal::refill_unknown);
   return opened;
 }
 

@@ -31,7 +31,11 @@ struct AuthenticBundle {
   // Of an AuthenticPart's sender: the size of the payload that its record lacks.
   std::size_t payload_in_parts = 0;
   Bytes outbox_answer{};  // encoded; if there is one, each reply carries it
+  // If the records are copies: the route of each in the hub's spool, or empty if no requested target takes it.
+  std::vector<std::optional<RouteNumber>> copy_routes{};
 
+  // If not, a sink confirms the record without storing it.
+  bool wants(std::size_t place) const { return content.origin.refill == 0 || copy_routes.at(place).has_value(); }
   // The site under which targets store the records: a former one only if the devices file grants it.
   const std::string& site() const;
   // The message for the device. `outcomes` has one entry for each record.
@@ -61,6 +65,9 @@ struct AuthenticPart {
 
 using OpenedPart = std::variant<AuthenticPart, RefusedBundle>;
 
+// A caller that takes copies must pass each message to SiteRefillService::admit().
+enum class Copies : std::uint8_t { refused, taken };
+
 class Authenticator {
  public:
   // What refresh() has read.
@@ -72,9 +79,9 @@ class Authenticator {
   static Result<std::unique_ptr<Authenticator>> create(std::vector<std::string> key_files, std::string devices_file);
 
   // `message` is exactly one bundle. If it declares more than `most_bytes` uncompressed, the refusal is gateway_busy.
-  OpenedBundle open(ByteView message, std::size_t most_bytes = kMaxBundleBytes) const;
+  OpenedBundle open(ByteView message, std::size_t most_bytes = kMaxBundleBytes, Copies copies = Copies::refused) const;
   // The same for a message that is_offer_or_part().
-  OpenedPart open_part(ByteView message) const;
+  OpenedPart open_part(ByteView message, Copies copies = Copies::refused) const;
   // The checks that need no cryptography, which open() also makes. Returns the device that the header claims.
   std::variant<KeyId, RefusedBundle> screen(ByteView message) const;
   // With whichever of the gateway's keys it names. The device need not be enrolled.

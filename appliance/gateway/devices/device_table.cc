@@ -228,4 +228,18 @@ bool DeviceTable::is_key_site_of_another(std::string_view escaped_site, const En
   return has_owner;
 }
 
+bool site_matches(std::string_view pattern, std::string_view site) {
+  const std::size_t star = pattern.find('*');
+  if (star == std::string_view::npos) return pattern == site;
+  if (!site.starts_with(pattern.substr(0, star))) return false;
+  site.remove_prefix(star);
+  pattern.remove_prefix(star + 1);
+  for (std::size_t next = 0; (next = pattern.find('*')) != std::string_view::npos; pattern.remove_prefix(next + 1)) {
+    const std::size_t found = site.find(pattern.substr(0, next));
+    if (found == std::string_view::npos) return false;
+    site.remove_prefix(found + next);
+  }
+  return site.ends_with(pattern);
+}
+
 }  // namespace holdfast

@@ -82,4 +82,7 @@ class DeviceTable {
   std::vector<Finding> problems_, warnings_;
 };
 
+// Only '*' is special, because a site may contain any other character.
+bool site_matches(std::string_view pattern, std::string_view site);
+
 }  // namespace holdfast

@@ -134,10 +134,14 @@ void PartService::note_empty_backlog(const KeyId& device) {
 
 void PartService::receive(ReceivedBundle received) {
   const std::uint64_t request = received.request;
-  OpenedPart opened = authenticator_.open_part(received.message);
+  OpenedPart opened = authenticator_.open_part(received.message, Copies::taken);
   if (auto* refused = std::get_if<RefusedBundle>(&opened)) return hooks_.refuse(request, std::move(*refused));
-  const auto& part = std::get<AuthenticPart>(opened);
+  auto& part = std::get<AuthenticPart>(opened);
   hooks_.opened(part.sender, received.message.size());
+  if (const auto refusal = part.part.is_finished ? std::nullopt : hooks_.admit(part.sender)) {
+    if (refusal == Refusal::refill_unknown) receiver_.cache().remove(part.sender.channel, part.part.offer);
+    return hooks_.reply(request, part.sender.refusal(*refusal));
+  }
   const bool asks = part.part.data.empty() && !part.part.is_finished;
   if (asks && wait_for_whole(part, received, nullptr)) return;
   if (answer_if_accepted(part, request)) return;

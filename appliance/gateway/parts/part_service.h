@@ -30,6 +30,7 @@ class PartService {
     std::function<void(std::uint64_t request, Bytes reply)> reply;
     std::function<void(std::uint64_t request, RefusedBundle refused)> refuse;
     std::function<void(const AuthenticBundle& sender, std::size_t message_bytes)> opened;
+    std::function<std::optional<Refusal>(AuthenticBundle& sender)> admit;
     std::function<void()> joined;
     std::function<void(const AuthenticBundle& sender, Outcome& outcome)> concluded;  // may add a mark
   };

@@ -12,6 +12,7 @@ ShortDigest identity_of(const AuthenticBundle& bundle, const DueRecord& record) 
   identity.text(record.key);
   identity.text(record.envelope.subject);
   identity.number(record.sequence);
+  identity.number(record.refill);
   identity.number(static_cast<std::uint64_t>(record.accepted_wall_ns));
   identity.raw(short_digest(record.envelope.payload));
   return short_digest(identity.bytes());

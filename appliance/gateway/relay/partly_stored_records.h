@@ -21,7 +21,8 @@ class PartlyStoredRecords {
  public:
   void add(const KeyId& device, const DueRecord& record, const std::string& server_text) {
     const std::lock_guard lock(mutex_);
-    const auto [entry, is_new] = texts_.try_emplace(Key(device, record.sequence, record.key), server_text);
+    const auto [entry, is_new] =
+        texts_.try_emplace(Key(device, record.sequence, record.key, record.refill), server_text);
     if (is_new) by_age_.push_back(entry);
     if (by_age_.size() <= kMostRecords) return;
     texts_.erase(by_age_.front());
@@ -31,13 +32,13 @@ class PartlyStoredRecords {
   std::optional<Outcome> outcome_of(const KeyId& device, const DueRecord& record) const {
     const std::lock_guard lock(mutex_);
     if (texts_.empty()) return std::nullopt;
-    const auto entry = texts_.find(Key(device, record.sequence, record.key));
+    const auto entry = texts_.find(Key(device, record.sequence, record.key, record.refill));
     if (entry == texts_.end()) return std::nullopt;
     return rejected(Reason::partly_stored, entry->second);
   }
 
  private:
-  using Key = std::tuple<KeyId, Sequence, std::string>;
+  using Key = std::tuple<KeyId, Sequence, std::string, RefillId>;
   static constexpr std::size_t kMostRecords = 4096;  // of about 1 KiB each
 
   mutable std::mutex mutex_;

@@ -163,6 +163,7 @@ Relay::Interim Relay::submit(const std::shared_ptr<const AuthenticBundle>& bundl
   std::vector<std::pair<std::size_t, std::shared_ptr<LateOutcome>>> repeated;  // by index
   for (std::size_t index = 0; index < places.size(); ++index) {
     const DueRecord& record = bundle->content.records.at(places[index]);
+    if (!bundle->wants(places[index])) continue;
     if (!bundle->device.may_send(record.envelope.subject)) {
       outcomes[index] = bundle->device.forbidden_subject();
       continue;

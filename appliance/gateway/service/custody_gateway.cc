@@ -3,6 +3,8 @@
 #include <fmt/format.h>
 
 #include <filesystem>
+#include <functional>
+#include <map>
 #include <mutex>
 #include <thread>
 #include <utility>
@@ -51,12 +53,17 @@ class CustodyGateway final : public ServiceExtension {
     return result;
   }
 
-  void attach(Spool& spool) override { balance_->attach(spool); }
+  void attach(Spool& spool) override {
+    balance_->attach(spool);
+    copies_.attach(spool);
+    discard_abandoned_copies(first().state_dir, copies_);
+  }
 
   // So that `holdfast fleet` is right while the gateway is stopped.
   void detach() override {
     if (ending_.stop_requested()) publish_within(kLastCensusWithin);
     balance_->detach();
+    copies_.detach();
   }
 
   void start(Log& log) override {
@@ -73,7 +80,8 @@ class CustodyGateway final : public ServiceExtension {
       balance_->publish(*fleet_, *authenticator_->devices(), ending_.get_token());
       return StepPause(kPublishBalanceEvery);
     });
-    gateway_ = std::make_unique<Gateway>(first(), *authenticator_, inbox_, *fleet_, log);
+    const RefillCustody custody{&copies_, std::bind_front(&HubBalance::loss_found_at, balance_.get())};
+    gateway_ = std::make_unique<Gateway>(first(), *authenticator_, inbox_, *fleet_, log, custody);
     refresher_ = std::make_unique<Worker>("gateway files", [this] {
       files_->refresh(false);
       return StepPause(kFilesTick);
@@ -86,6 +94,7 @@ class CustodyGateway final : public ServiceExtension {
   void reloaded(Json& answer) override {
     const GatewayConfig& config = loaded_.loaded.config;
     inbox_->set_limits(config.spool.limits);
+    gateway_->refills().reconfigure(config);
     if (const Result<void> used = files_->use(config); !used)
       log_->error("cannot read the gateway's files; keeping the previous ones", {{"error", used.error()}});
     std::vector<std::string> keys = keys_for_restart(first_.values, loaded_.values);
@@ -120,6 +129,10 @@ class CustodyGateway final : public ServiceExtension {
   bool is_hung() const override { return gateway_->is_hung(); }
 
   std::vector<Alert> alerts(const ApplianceStatus& status) override {
+    std::map<RefillId, std::uint64_t> duplicates;
+    for (const TargetView& target : status.targets)
+      duplicates.insert(target.status.duplicate_copies.begin(), target.status.duplicate_copies.end());
+    gateway_->refills().note_duplicates(std::move(duplicates));
     GatewayStatus gateway = gateway_->status();
     std::vector<Alert> all = std::move(gateway.alerts);
     if (auto alert = inbox_->alert()) all.push_back(*std::move(alert));
@@ -183,6 +196,7 @@ class CustodyGateway final : public ServiceExtension {
   Log* log_ = nullptr;
   std::unique_ptr<Authenticator> authenticator_;
   std::unique_ptr<HubBalance> balance_;
+  HubCopies copies_;
   std::shared_ptr<BundleInbox> inbox_;
   std::unique_ptr<GatewayFiles> files_;
   std::unique_ptr<CarriedMessages> carried_;

@@ -153,6 +153,7 @@ class GatewayProcess {
     if (!candidate.errors.empty()) return refuse_reload(candidate.errors);
 
     log_.configure(config.appliance.log_level, config.appliance.log_format);
+    gateway_.refills().reconfigure(config);
     relay_.reconfigure(config, candidate.unchanged_targets, kRetireTargetsLimit);
     configs_.adopt(candidate);
     release_free_memory();

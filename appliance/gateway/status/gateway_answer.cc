@@ -4,6 +4,7 @@
 
 #include "appliance/gateway/status/gateway_assessment.h"
 #include "appliance/gateway/status/target_waits.h"
+#include "appliance/status/refill_answer.h"
 #include "appliance/status/status_answer.h"
 
 namespace holdfast {
@@ -64,6 +65,7 @@ Json gateway_status_answer(const GatewayStatus& status, const std::string& name,
       {"bundles", status.bundles},
       {"bundle_bytes", status.bundle_bytes},
       {"records", status.records},
+      {"site_refills", json_list(status.site_refills, refill_json)},
       {"targets", json_list(status.targets, with_fleet)}};
 }
 

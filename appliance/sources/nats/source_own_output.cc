@@ -33,8 +33,11 @@ bool NatsOwnOutput::names_this_device(const Header& header) const {
 }
 
 void NatsOwnOutput::note(const DueRecord& record) {
-  fingerprints_[record.sequence % kRemembered] =
-      fingerprint(record.accepted_wall_ns, wire_key(record.key), record.envelope.subject, record.envelope.payload);
+  // A refill's copy returns with the sequence and time of its first delivery.
+  const Acceptance sent =
+      record.refill != 0 ? record.first_accepted() : Acceptance{record.sequence, record.accepted_wall_ns};
+  fingerprints_[sent.sequence % kRemembered] =
+      fingerprint(sent.wall_ns, wire_key(record.key), record.envelope.subject, record.envelope.payload);
 }
 
 // Each appliance puts its headers in front of those it received, and its Holdfast-Subject before its Holdfast-Site.

@@ -82,7 +82,12 @@ Result<void> PlanStore::enlarge(std::size_t slot_bytes) {
 }
 
 PlanDigest PlanStore::digest(const DueRecord& record) const {
-  if (access_.spool != nullptr) return access_.spool->content_digest(record).bytes;
+  if (access_.spool != nullptr) {
+    // A refill's copy must not match the plan of its first delivery, whose object may be gone (K4).
+    PlanDigest keyed = access_.spool->content_digest(record).bytes;
+    store_le(keyed.data(), load_le<RefillId>(keyed.data()) ^ record.refill);
+    return keyed;
+  }
   Bytes names;
   ByteWriter out(names);
   out.prefixed(as_bytes(record.key));

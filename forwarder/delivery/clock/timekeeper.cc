@@ -86,7 +86,10 @@ bool Timekeeper::save() {
   state_.clock_was_set = clock_.wall().since_1970 >= kEarliestTrueTime;
   std::vector<BootTimes>& boots = state_.boots;
   Bytes copy = encode();
+  Result<void> saved;
   for (; copy.size() > kClockCopyBytes && (boots.size() > 1 || boots.front().fixes.size() > 1); copy = encode()) {
+    saved = archive_.save_oldest_fix(state_);
+    if (!saved) break;
     std::vector<ClockFix>& oldest = boots.front().fixes;
     if (oldest.size() > 1) {
       oldest.erase(oldest.begin());
@@ -94,7 +97,7 @@ bool Timekeeper::save() {
       boots.erase(boots.begin());
     }
   }
-  const Result<void> saved = file_.save(std::move(copy));
+  if (saved) saved = file_.save(std::move(copy));
   if (!saved && saved.error().kind == ErrorKind::io) health_ = saved;
   resources_ = !saved && saved.error().kind == ErrorKind::unavailable ? saved : Result<void>();
   has_unsaved_refusal_ = false;
@@ -136,10 +139,30 @@ void Timekeeper::learn(Nanoseconds time, Nanoseconds at) {
   if (time >= kEarliestTrueTime && !clock_.wall().trusted) add_fix(time - at);
 }
 
+Result<const BootTimes*> Timekeeper::find_boot(RunTime at) const {
+  const BootTimes* boot = boot_of_run(state_.boots, at.run);
+  const bool was_dropped = boot == nullptr ? at.run < state_.boots.front().first_run
+                                           : !boot->fixes.empty() && !boot->true_time(at.boot_clock);
+  if (!was_dropped) return boot;
+  auto archived = archive_.find(state_.spool, at);
+  if (archived && *archived == nullptr) return boot;
+  return archived;
+}
+
 std::optional<Nanoseconds> Timekeeper::true_time(RunTime at) const {
   const std::lock_guard lock(mutex_);
-  const BootTimes* boot = boot_of_run(state_.boots, at.run);
-  return boot == nullptr ? std::nullopt : boot->true_time(at.boot_clock);
+  const auto boot = find_boot(at);
+  return !boot || *boot == nullptr ? std::nullopt : (*boot)->true_time(at.boot_clock);
+}
+
+Result<std::optional<Nanoseconds>> Timekeeper::time_as_sent(TargetNumber target, RunTime at, Priority priority,
+                                                            Sequence sequence) const {
+  const std::lock_guard lock(mutex_);
+  const auto boot = find_boot(at);
+  if (!boot) return boot.error();
+  if (*boot == nullptr || lists_record((*boot)->uncorrected, target, Mark{sequence, priority}.position()))
+    return std::optional<Nanoseconds>();
+  return (*boot)->true_time(at.boot_clock);
 }
 
 std::optional<Nanoseconds> Timekeeper::time_since(RunTime at) const {
@@ -190,7 +213,9 @@ Result<void> Timekeeper::stamp(TargetNumber target, DueRecord& record) {
   const std::lock_guard lock(mutex_);
   if (has_unsaved_refusal_ || !resources_) save();
   if (!resources_) return resources_;
-  BootTimes* boot = boot_of_run(state_.boots, record.accepted_in.run);
+  const auto found = find_boot(record.accepted_in);
+  if (!found) return found.error();
+  const BootTimes* boot = *found;
   if (boot == nullptr) return health_;
   const std::uint64_t position = Mark{record.sequence, record.priority}.position();
   const bool may_have_it = lists_record(boot->uncorrected, target, position);

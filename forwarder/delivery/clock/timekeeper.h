@@ -13,6 +13,7 @@
 #include <memory>
 #include <mutex>
 
+#include "forwarder/delivery/clock/clock_archive.h"
 #include "forwarder/delivery/clock/clock_file.h"
 #include "forwarder/delivery/state/forwarder_status.h"
 
@@ -25,6 +26,8 @@ class Timekeeper final : public TimeSource {
                                                   const std::string& boot_id);
 
   std::optional<Nanoseconds> true_time(RunTime at) const override;
+  Result<std::optional<Nanoseconds>> time_as_sent(TargetNumber target, RunTime at, Priority priority,
+                                                  Sequence sequence) const override;
   std::optional<Nanoseconds> time_since(RunTime at) const override;
   Result<void> observe() override;
   Result<void> note_requeue(RunTime accepted, Priority priority, Sequence from, Sequence to) override;
@@ -53,11 +56,12 @@ class Timekeeper final : public TimeSource {
   ClockStatus status() const;
 
  private:
-  Timekeeper(FileSystem& files, const Clock& clock) : clock_(clock), file_(files) {}
+  Timekeeper(FileSystem& files, const Clock& clock) : clock_(clock), file_(files), archive_(files) {}
 
   // These need the mutex.
   void begin_run(Spool::Run run, const std::string& boot_id);
   void add_fix(Nanoseconds booted_at);
+  Result<const BootTimes*> find_boot(RunTime at) const;  // in the state, or else in the archive; may be null
   bool lacks_expected_fix() const;
   void add_in_flight(BootTimes& boot) const;
   Bytes encode() const;
@@ -71,6 +75,7 @@ class Timekeeper final : public TimeSource {
 
   mutable std::mutex mutex_;  // guards the rest
   ClockFile file_;
+  mutable ClockArchive archive_;
   ClockState state_;
   // By target and position: the open attempts of uncorrected records that no other attempt may have stored.
   std::map<std::pair<TargetNumber, std::uint64_t>, int> in_flight_;

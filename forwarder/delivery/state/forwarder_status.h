@@ -3,6 +3,7 @@
 #pragma once
 
 #include <cstdint>
+#include <map>
 #include <optional>
 #include <string>
 #include <vector>
@@ -108,6 +109,7 @@ struct ForwarderStatus {
   const char* contact_code = "";  // why the last attempt at a first contact failed
   std::vector<RetentionFinding> retention;
   LinkStatus link;
+  std::map<RefillId, std::uint64_t> duplicate_copies{};  // that the target already had, in this run
 };
 
 }  // namespace holdfast

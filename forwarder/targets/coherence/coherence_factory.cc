@@ -58,6 +58,7 @@ class CoherenceTargetFactory final : public TargetFactory {
     in.bytes("max_message_bytes", options_.max_message_bytes, 64U << 10U, 256U << 20U);
   }
 
+  bool ignores_repeats() const override { return options_.on_existing != OnExisting::replace; }
   std::string address() const override { return http_origin_text(options_.url); }
 
   void validate(const TargetConfig& target, SourceList /*inputs*/, Findings& findings) const override {

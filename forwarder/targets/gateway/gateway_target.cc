@@ -11,6 +11,7 @@
 #include "forwarder/bundle/receipt.h"
 #include "forwarder/former_site.h"
 #include "forwarder/net/nats_url.h"
+#include "forwarder/refill.h"
 #include "forwarder/send_queue.h"
 #include "forwarder/targets/gateway/http_gateway_link.h"
 #include "forwarder/targets/gateway/nats_gateway_link.h"
@@ -108,6 +109,15 @@ class GatewayTarget::Exchange {
     return target_.device_.health().totals.value_or(SpoolTotals()).is_partial ? Result<void>() : send_final_report();
   }
 
+  // The hub gives an abandoned refill a new attempt only after a report, and the next one may be a day away.
+  Result<void> report_stopped_refill() {
+    constexpr int kMostReports = 2;  // one gets the request again, and one says that it has ended
+    for (int sent = 0; sent < kMostReports && std::exchange(has_stopped_refill_, false) && target_.device_.health;
+         ++sent)
+      HOLDFAST_TRY(send_final_report());
+    return {};
+  }
+
   Result<void> send_empty_bundle() {
     HOLDFAST_TRY(send({}, seal({}, true)));
     for (;;) {
@@ -145,6 +155,12 @@ class GatewayTarget::Exchange {
     DownlinkRequest downlink{};
     Nanoseconds asked_at{0};  // by the boot clock
     Moment sent_at = std::chrono::steady_clock::now();
+  };
+  // What the records of a bundle have in common.
+  struct Group {
+    std::string site;
+    RefillId refill = 0;
+    bool operator==(const Group&) const = default;
   };
   struct Conclusion {
     BundlePlanner::Plan records;
@@ -226,13 +242,13 @@ class GatewayTarget::Exchange {
   }
 
   std::size_t group_of(const Delivery& delivery) {
-    std::string site = accepting_site(delivery, sites_.front());
-    const auto group = static_cast<std::size_t>(std::ranges::find(sites_, site) - sites_.begin());
-    if (group == sites_.size()) sites_.push_back(std::move(site));
+    Group own{accepting_site(delivery, target_.options_.site), delivery.record->refill};
+    const auto group = static_cast<std::size_t>(std::ranges::find(groups_, own) - groups_.begin());
+    if (group == groups_.size()) groups_.push_back(std::move(own));
     return group;
   }
-  const std::string& site_of(const BundlePlanner::Plan& plan) const {
-    return sites_[plan.empty() ? 0 : plan.front().group];
+  const Group& group_of(const BundlePlanner::Plan& plan) const {
+    return groups_[plan.empty() ? 0 : plan.front().group];
   }
 
   // A bundle occupies its connection until the gateway's targets have responded. If they are slow, a stream of small
@@ -315,7 +331,7 @@ class GatewayTarget::Exchange {
   Sealed seal(const BundlePlanner::Plan& plan, bool may_add_health) const {
     const GatewayTargetOptions& options = target_.options_;
     const DeviceContext& device = target_.device_;
-    BundleOrigin origin{options.site, site_of(plan), {}, true};
+    BundleOrigin origin{options.site, group_of(plan).site, {}, true, {}, group_of(plan).refill};
     Sealed sealed;
     const Nanoseconds now = system_clock().monotonic();
     if (may_add_health && device.health) sealed.need = schedule_.need_of(content_of(plan), now);
@@ -328,6 +344,7 @@ class GatewayTarget::Exchange {
         origin.health = sealed.health = std::move(health);
     }
     if (sealed.health) sealed.health_at = now;
+    if (origin.health && device.refills) origin.health->refill = device.refills->report();
     if (origin.health && target_.receiver_ != nullptr)
       origin.downlink = sealed.downlink = {requested_bytes_, target_.receiver_->receipt()};
     std::vector<Delivery> records;
@@ -381,7 +398,7 @@ class GatewayTarget::Exchange {
     return {};
   }
 
-  OrRefusal<std::vector<Outcome>> read_reply(ByteView reply, const SentBundle& bundle) const {
+  OrRefusal<std::vector<Outcome>> read_reply(ByteView reply, const SentBundle& bundle) {
     const Nanoseconds round_trip = system_clock().monotonic() - bundle.asked_at;
     GatewayReply opened = open_reply(channel_, reply, bundle.digest, bundle.records.size());
     auto outcomes = read_time(opened, reply, round_trip);
@@ -389,6 +406,12 @@ class GatewayTarget::Exchange {
     const bool is_answer = opened.outbox || !std::holds_alternative<Refusal>(outcomes);
     if (bundle.health && target_.receiver_ != nullptr && is_answer)
       target_.receiver_->note_reply(bundle.downlink, bundle.asked_at, std::move(opened.outbox));
+    // Replies can overtake each other. After a failure, the next one repeats the request.
+    if (opened.refill && target_.device_.refills && bundle.asked_at >= target_.refill_asked_at_) {
+      target_.refill_asked_at_ = bundle.asked_at;
+      (void)target_.device_.refills->follow(opened.refill->order);
+      has_stopped_refill_ = opened.refill->order && has_ended(target_.device_.refills->report().state);
+    }
     return outcomes;
   }
 
@@ -421,10 +444,12 @@ class GatewayTarget::Exchange {
     }
     if (response.failure != nullptr) return {std::move(bundle.records), response.failure, {}};
     auto outcomes = read_reply(response.reply, bundle);
-    if (const auto* refusal = std::get_if<Refusal>(&outcomes)) return refused(std::move(bundle.records), *refusal);
+    if (const auto* refusal = std::get_if<Refusal>(&outcomes))
+      return refused(std::move(bundle.records), *refusal, response.reply);
     note_receipt();
     confirm_report(bundle, std::get<std::vector<Outcome>>(outcomes));
-    if (target_.device_.note_receipt) target_.device_.note_receipt(std::get<std::vector<Outcome>>(outcomes));
+    if (target_.device_.note_receipt && group_of(bundle.records).refill == 0)
+      target_.device_.note_receipt(std::get<std::vector<Outcome>>(outcomes));
     return {std::move(bundle.records), nullptr, std::get<std::vector<Outcome>>(std::move(outcomes))};
   }
 
@@ -433,8 +458,8 @@ class GatewayTarget::Exchange {
     const ReportStamp stamp = bundle.health->stamp.value_or(ReportStamp());
     std::uint64_t delivered = 0;
     for (std::size_t at = 0; at < outcomes.size(); ++at) {
-      if (is_accepted(outcomes[at]) && window_[bundle.records[at].place].record->sequence < stamp.next_sequence)
-        ++delivered;
+      const DueRecord& record = *window_[bundle.records[at].place].record;
+      if (is_accepted(outcomes[at]) && record.refill == 0 && record.sequence < stamp.next_sequence) ++delivered;
     }
     if (schedule_.note_confirmed(*bundle.health, *bundle.health_at, delivered) && target_.device_.health_confirmed)
       target_.device_.health_confirmed(*bundle.health);
@@ -446,10 +471,23 @@ class GatewayTarget::Exchange {
     target_.claims_.note_enrolled();
   }
 
+  // Returns whether the copies may be dropped. A gateway that does not know refills finds their message malformed.
+  bool abandons_refill(RefillId refill, Refusal refusal, ByteView reply) const {
+    const bool is_unwanted = refusal == Refusal::refill_unknown || refusal == Refusal::bundle_malformed;
+    if (refill == 0 || !is_unwanted || read_clear_refusal(reply)) return false;
+    RefillLink* link = target_.device_.refills.get();
+    return link == nullptr || link->report().id != refill || link->follow(std::nullopt).ok();
+  }
+
   // The refusal does not say which of the bundle's two sites is meant. While that is unclear, the target is held, and
   // the probe that follows tests the configured site alone.
-  Conclusion refused(BundlePlanner::Plan records, Refusal refusal) {
-    const std::string &own = sites_.front(), &site = site_of(records);
+  Conclusion refused(BundlePlanner::Plan records, Refusal refusal, ByteView reply) {
+    if (abandons_refill(group_of(records).refill, refusal, reply)) {
+      has_stopped_refill_ = true;
+      std::vector<Outcome> dropped(records.size(), harmless_duplicate());
+      return {std::move(records), nullptr, std::move(dropped)};
+    }
+    const std::string &own = target_.options_.site, &site = group_of(records).site;
     if (refusal == Refusal::site_refused && site == own) target_.site_accepted_ = false;
     if (refusal != Refusal::site_refused || !target_.site_accepted_)
       return {std::move(records), refusal_code(refusal).code, {}};
@@ -470,7 +508,7 @@ class GatewayTarget::Exchange {
     if (verdict.failed) {
       const BundlePlanner::Plan plan{{.place = *verdict.failed, .group = group_of(window_[*verdict.failed])}};
       const Conclusion conclusion =
-          verdict.refusal ? refused(plan, *verdict.refusal) : Conclusion{{}, response.failure, {}};
+          verdict.refusal ? refused(plan, *verdict.refusal, response.reply) : Conclusion{{}, response.failure, {}};
       if (conclusion.failure != nullptr) return hold_waiting(hold_for(conclusion.failure, response), report);
       parts_.end(*verdict.failed, PartSender::Cause::failed, conclusion.outcomes.front());
     }
@@ -498,7 +536,7 @@ class GatewayTarget::Exchange {
       }
       // A record whose parts break the link must count as attempted, or it would always be the next test.
       if (held && end.unsent && (!is_own || end.ratio == 0)) target_.note_unsent(end.place);
-      if (target_.device_.note_receipt) target_.device_.note_receipt({&end.outcome, 1});
+      if (target_.device_.note_receipt && record.refill == 0) target_.device_.note_receipt({&end.outcome, 1});
       report_outcome(end.place, std::move(end.outcome), report);
     }
     return !ended.empty();
@@ -564,12 +602,13 @@ class GatewayTarget::Exchange {
   std::map<std::size_t, Outcome> without_parts_;  // by place: the outcome if no bundle can carry it either
   bool was_cut_ = false;
   bool asks_time_ = false;
+  bool has_stopped_refill_ = false;  // and the hub may not know
   std::size_t requested_bytes_ = 0;  // of messages from the hub
   Moment parts_turn_ends_{};
   std::span<const Delivery> window_;
-  std::vector<std::string> sites_{target_.options_.site};  // by the planner's group
-  std::map<std::uint64_t, SentBundle> in_flight_;          // by request
-  BundlePlanner::Load load_;                               // of those
+  std::vector<Group> groups_{Group{target_.options_.site}};  // by the planner's group
+  std::map<std::uint64_t, SentBundle> in_flight_;            // by request
+  BundlePlanner::Load load_;                                 // of those
   std::size_t receipts_ = 0;
   Moment grown_at_ = std::chrono::steady_clock::now();
 };
@@ -627,6 +666,7 @@ Result<void> GatewayTarget::exchange(const std::function<Result<void>(Exchange&)
     link_->choose_gateway(*channel, std::exchange(call_failed_, false));
     Exchange bundles(*this, *channel);
     Result<void> result = claims_.explained(work(bundles));
+    if (result.ok()) result = bundles.report_stopped_refill();
     claims_.send_if_due(*link_);
     return result;
   };

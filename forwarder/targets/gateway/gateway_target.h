@@ -5,7 +5,7 @@
 // first needed.
 //
 // Records that were accepted under a former site go in bundles of their own. If the gateway refuses that site, only
-// they are held.
+// they are held. The copies of a refill go apart too, and are dropped if the gateway does not want them.
 //
 // Bundles and receipts are authentic and secret without TLS. While the clock is untrusted, the target therefore ignores
 // the dates of certificates, so that it can ask for the time. It never does if TLS protects a login.
@@ -94,6 +94,7 @@ class GatewayTarget final : public ResumableTarget,
   GatewayPatience patience_;
   ReportSchedule schedule_{{options_.health_every, options_.backlog_every, options_.report_transfer_after}};
   std::optional<Outcome> gateway_hold_;  // the last hold_target in a receipt, until a probe succeeds
+  Nanoseconds refill_asked_at_{0};       // of the latest report whose reply had a RefillAnswer
   bool hold_lasts_ = false;              // it has made the last call fail
   bool site_accepted_ = false;           // by the gateway, when it last responded to the configured site
   bool link_checks_dates_ = true;        // of certificates

@@ -21,7 +21,7 @@ bool MqttMessage::assign(const Delivery& delivery, const MqttTargetOptions& opti
   head_.qos = 1;
   head_.properties.message_expiry_seconds =
       remaining_lifetime(delivery.record->envelope, system_clock().wall().since_1970);
-  head_.retain = options.keeps_retain && was_retained(delivery.record->envelope);
+  head_.retain = options.keeps_retain && delivery.record->refill == 0 && was_retained(delivery.record->envelope);
   payload_ = delivery.record->envelope.payload;
   // Only an empty payload clears a retained message.
   if (options.sends_envelope && !(head_.retain && payload_.empty())) {

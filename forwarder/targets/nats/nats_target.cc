@@ -44,6 +44,13 @@ Error interrupted() {
   return {ErrorKind::unavailable, "interrupted"};
 }
 
+// A device's copies of its own records have a provenance too.
+bool is_relayed_record(const DueRecord& record, const Spool* spool) {
+  if (record.refill == 0 || spool == nullptr) return record.from_other_device();
+  const std::string& site = record.site(spool->site());
+  return site != spool->site() && std::ranges::count(spool->former_sites(), site) == 0;
+}
+
 }  // namespace
 
 // What the library's threads bring, and the connection that they bring it from. A number is given to one request, ever.
@@ -498,7 +505,7 @@ Result<void> NatsTarget::deliver(std::span<const Delivery> window, const Report&
   if (!connected.ok()) return connected.error();
   const std::shared_ptr<Link> link = link_;
   Round round(window, report, *link, *this);
-  Result<void> result = upstream_->begin_batch(window.front().record->from_other_device());
+  Result<void> result = upstream_->begin_batch(is_relayed_record(*window.front().record, spool_));
   if (result.ok()) result = drain(round);
   if (result.ok()) result = publish(round);
   if (result.ok()) result = collect(round);

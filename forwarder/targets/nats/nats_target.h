@@ -48,6 +48,7 @@ class NatsTarget : public Target {
   // Until a delivery has been answered, it also fails if the server shows that no stream could take a record.
   Result<void> contact() override;
   // When no call is in progress, the next one returns at once.
+  void set_device(const DeviceContext& device) override { spool_ = device.storage.spool; }
   void interrupt() override;
   void disconnect() override;
 
@@ -65,6 +66,7 @@ class NatsTarget : public Target {
   bool take_interruption();
 
   const NatsTargetOptions options_;
+  const Spool* spool_ = nullptr;  // may stay null
   const std::unique_ptr<NatsUpstream> upstream_;
   // The most progress limits that bytes in flight add to a wait. Doubles when that was too short.
   std::size_t max_allowance_ = 32;

@@ -6,6 +6,7 @@
 #include "crypto/text.h"
 #include "forwarder/encoding/stored_credentials.h"
 #include "forwarder/settings/rules.h"
+#include "spool/record/copy_key.h"
 #include "spool/record/subject.h"
 
 namespace holdfast {
@@ -14,7 +15,7 @@ namespace {
 // Targets rely on these limits for paths and headers, as they do for the records of a bundle.
 bool has_valid_names(const RecordBody& body, const Provenance& provenance) {
   constexpr std::size_t kLongestProvenanceSite = 64;
-  return is_printable_word(provenance.site, kLongestProvenanceSite, "/") &&
+  return is_printable_word(provenance.site, kLongestProvenanceSite, "/") && !is_copy_key(body.key) &&
          is_printable_word(body.key, body.key.size(), "") && valid_subject(body.envelope.subject);
 }
 
@@ -38,7 +39,7 @@ std::string provenance_header(const DueRecord& record, const std::string& site) 
                                  .payload_omitted = whole.payload_omitted,
                                  .original_size = whole.original_size,
                                  .provenance = Provenance{record.site(site), record.first_accepted()}};
-  Bytes bytes{record.priority};
+  Bytes bytes{record.first_priority()};
   encode_body(record.key, without_payload, bytes);
   return to_base64(bytes);
 }

@@ -95,6 +95,7 @@ class NosqlTargetFactory final : public TargetFactory {
                                                     std::chrono::milliseconds(1));
   }
 
+  bool ignores_repeats() const override { return options_.requests.on_existing != OnExisting::replace; }
   std::string address() const override { return http_origin_text(options_.endpoint); }
 
   void validate(const TargetConfig& target, SourceList /*inputs*/, Findings& findings) const override {

@@ -727,6 +727,19 @@ std::vector<std::string> SqlTargetFactory::subjects() const {
   return all;
 }
 
+bool SqlTargetFactory::ignores_repeats() const {
+  return std::ranges::none_of(options_.tables, [](const SqlTable& table) {
+    return table.mode == SqlMode::append || (table.mode == SqlMode::upsert && table.version_column.empty());
+  });
+}
+
+std::string SqlTargetFactory::refill_note() const {
+  const auto table = std::ranges::find(options_.tables, SqlMode::inbox, &SqlTable::mode);
+  if (table == options_.tables.end()) return {};
+  return "mode \"inbox\" restores no row whose entry remains in the table " + table->inbox +
+         "; after deleting rows, delete their entries too";
+}
+
 std::optional<std::string> SqlTargetFactory::schema() const {
   return sql_schema(dialect_, options_.tables) + sql_grants(dialect_, options_.tables, options_.server.user);
 }

@@ -16,6 +16,8 @@ class SqlTargetFactory : public TargetFactory, public KeepsTargetState {
   void validate_against(const TargetConfig& target, const TargetConfig& earlier, const ReachesBoth& reaches_both,
                         Findings& findings) const override;
   void check_environment(const KeyLines& lines, Findings& findings) const override;
+  bool ignores_repeats() const override;
+  std::string refill_note() const override;
   std::size_t records_at_once() const override { return options_.batch; }
   std::unique_ptr<Target> create() const override;
   TargetPreview preview(const Delivery& delivery) const override;

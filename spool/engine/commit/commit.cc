@@ -11,6 +11,7 @@
 #include "spool/engine/state/lost_segments.h"
 #include "spool/fs/reserve.h"
 #include "spool/record/compared_payload.h"
+#include "spool/record/copy_key.h"
 #include "spool/record/derived_key.h"
 #include "spool/record/site_component.h"
 
@@ -275,7 +276,10 @@ Result<void> Commit::remember_witnesses() {
 }
 
 bool Commit::is_too_large(const Prepared& prepared) const {
-  return prepared.frame_size > storage_.options.limits.max_record_bytes + kFrameHeaderSize + kFrameTagSize;
+  constexpr std::uint64_t kCopyOverhead = 1024;  // its key's prefix and its provenance
+  const std::uint64_t limit =
+      storage_.options.limits.max_record_bytes + (is_copy_key(prepared.key()) ? kCopyOverhead : 0);
+  return prepared.frame_size > limit + kFrameHeaderSize + kFrameTagSize;
 }
 
 Result<Verdict> Commit::take_in(Prepared& prepared, Verdict verdict) {

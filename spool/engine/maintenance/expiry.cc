@@ -46,7 +46,7 @@ Sequence list_journal_page(const StateLock& state, Sequence first, Sequence belo
 Nanoseconds effective_expiry(const Manifest& manifest, RouteNumber route, const std::vector<RouteNumber>& configured) {
   const Nanoseconds never{0};
   const Nanoseconds own = expiry_of(manifest, route);
-  if (own == never) return never;
+  if (own == never || own == kCopyRouteMark) return never;
   std::set<Nanoseconds> offered;
   for (const RouteNumber other : configured) {
     if (target_set(manifest, other) == target_set(manifest, route)) offered.insert(expiry_of(manifest, other));

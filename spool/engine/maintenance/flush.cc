@@ -142,8 +142,10 @@ Result<void> Flusher::add_rows(std::span<Flushed> written, Durability durability
       // Settled while it was written: it has a file now, so it leaves as those do, with a tombstone (R20).
       change.left.push_back(record.sequence);
       left.push_back({record.id, record.sequence, 0, file.packed});
+      change.add.copies.delivered += state->custody.copies_in(record);
     }
   }
+  HOLDFAST_TRY(changes_.leaving.before_delivery(left));
   change.add.delivered = left.size();
   HOLDFAST_TRY(
       catalog_.apply(change, left.empty() ? durability : Durability::durable, [&](const StateLock& state) {
@@ -305,6 +307,8 @@ Result<void> Flusher::retire_oldest(std::size_t count) {
     JournalRecords::Segment& segment = catalog_.lock_state()->custody.records().segments().at(i);
     HOLDFAST_TRY(empty_segment(segment));
   }
+  HOLDFAST_TRY(changes_.keeper.keep_segments(count, crew_));  // (R270)
+  if (recovered_damage_.delivered > 0) HOLDFAST_TRY(changes_.keeper.raise_horizon());
   HOLDFAST_TRY(changes_.sync_files());
   IndexChange change;
   change.add = recovered_damage_;
@@ -315,6 +319,8 @@ Result<void> Flusher::retire_oldest(std::size_t count) {
     change.remember.reserve(change.remember.size() + segment.records.size());
     for (const JournalRecord& record : segment.records) {
       delivered[i] += record.place == Place::journal ? 1u : 0u;
+      change.add.copies.taken += state->custody.copies_in(record);
+      if (record.place == Place::journal) change.add.copies.delivered += state->custody.copies_in(record);
       for_each_target(state->custody.route(record.route), record.without,
                       [&](TargetNumber target) { ++change.add.without[target]; });
       change.remember.push_back(ledger_entry(record));

@@ -49,6 +49,7 @@ Result<std::vector<Sequence>> Rerouting::apply(Catalog& catalog, const UpkeepLoc
     if (!found) return found.error();
     std::optional<IndexedRecord>& row = *found;
     if (!row || std::erase(row->waiting, from) == 0) continue;
+    if (to != TargetNumber{} && is_copy_route(upkeep->manifest.current(), row->route)) continue;  // (R278)
     if (to != TargetNumber{} && std::ranges::count(row->waiting, to) == 0) row->waiting.push_back(to);
     if (row->waiting.empty()) continue;
     const Manifest& manifest = upkeep->manifest.current();

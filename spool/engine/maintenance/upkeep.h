@@ -15,8 +15,9 @@ struct Upkeep {
   Upkeep(Storage& storage, Catalog& catalog, Crew& crew, const LoadedManifest& saved, const SecretKey& key)
       : removers(storage.options.removers),
         manifest(storage, catalog, saved, key),
-        changes(storage, catalog, removers),
         reroutes(storage, catalog),
+        keeper(storage, catalog, manifest.current(), reroutes),
+        changes(storage, catalog, keeper, removers),
         pack_check(storage, catalog, changes, manifest.current(), reroutes),
         rewriter(storage, catalog, changes, pack_check),
         quarantine(storage, catalog, changes, rewriter, manifest.current()),
@@ -27,8 +28,9 @@ struct Upkeep {
 
   Crew removers;
   ManifestStore manifest;
-  FileChanges changes;
   RerouteStore reroutes;
+  Keeper keeper;
+  FileChanges changes;
   PackCheck pack_check;
   PackRewriter rewriter;
   Quarantine quarantine;
@@ -43,8 +45,8 @@ using UpkeepLock = GuardedUpkeep::Locked;
 
 // Replays the journal, once, before other threads use the spool. `unread`: OpenedStorage::unread_starts.
 Result<void> recover(Storage& storage, Catalog& catalog, const UpkeepLock& upkeep, std::uint64_t unread);
-// Measures the disk and decides whether intake must pause.
-Result<void> update_pressure(Storage& storage, Catalog& catalog, const UpkeepLock& upkeep);
+// Measures the disk and decides whether intake must pause. Kept files also give way to `arriving` bytes.
+Result<void> update_pressure(Storage& storage, Catalog& catalog, const UpkeepLock& upkeep, std::uint64_t arriving = 0);
 // One step of reclaiming space, or else of eviction. True: another may help.
 Result<bool> evict_some(Storage& storage, Catalog& catalog, const UpkeepLock& upkeep);
 

@@ -38,9 +38,34 @@ void note_dropped(const StateLock& state, DropCause cause, const IndexedRecord& 
 
 void count_dropped(const StateLock& state, const PendingRecord& pending) {
   const JournalRecord* record = pending.in_file ? nullptr : state->custody.records().find(pending.row.sequence);
+  if (is_copy_route(state->manifest, pending.row.route)) return;  // no accepted record is lost with a copy
   for (const TargetNumber target : record != nullptr ? state->custody.waiting_targets(*record) : pending.row.waiting) {
     if (!state->unwritten.hides(pending.row.sequence, target)) ++state->custody.target(target).dropped;
   }
+}
+
+// Includes a target whose settlement or rejection has not reached the row.
+std::vector<TargetNumber> targets_that_may_have(const StateLock& state, const PendingRecord& pending) {
+  const JournalRecord* record = pending.in_file ? nullptr : state->custody.records().find(pending.row.sequence);
+  const auto waiting = record != nullptr ? state->custody.waiting_targets(*record) : pending.row.waiting;
+  std::vector<TargetNumber> targets = all_targets(state->custody.route(pending.row.route));
+  std::erase_if(targets, [&](TargetNumber target) {
+    return std::ranges::count(waiting, target) > 0 && !state->unwritten.hides(pending.row.sequence, target);
+  });
+  return targets;
+}
+
+// A refill of those targets will lack these records (R279).
+Result<void> note_confirmed_drops(Storage& storage, Catalog& catalog, Keeper& keeper,
+                                  const std::vector<const PendingRecord*>& dropped) {
+  if (!keeper.keeps()) return {};
+  for (const PendingRecord* record : dropped) {
+    const std::vector<TargetNumber> confirmed = targets_that_may_have(catalog.lock_state(), *record);
+    if (confirmed.empty()) continue;
+    auto read = read_queued_record(storage, catalog, record->row.id, record->row.sequence, record->in_file);
+    HOLDFAST_TRY(keeper.note_dropped(std::move(read), confirmed));
+  }
+  return keeper.refresh();
 }
 
 // Without a cause, an operator discards them.
@@ -58,6 +83,7 @@ IndexChange removal_of(std::optional<DropCause> cause, const std::vector<const P
 
 Result<void> remove_dropped(Storage& storage, Catalog& catalog, FileChanges& changes, std::optional<DropCause> cause,
                             const std::vector<const PendingRecord*>& dropped) {
+  HOLDFAST_TRY(note_confirmed_drops(storage, catalog, changes.keeper, dropped));
   IndexChange change = removal_of(cause, dropped);
   for (const PendingRecord* record : dropped)
     count_against_site(storage, catalog, record->row, record->in_file, record->is_from_hub, change);

@@ -25,6 +25,7 @@ Result<void> FileChanges::unlink(std::span<const LeavingFile> left) {
   std::vector<LeavingFile> frames, members;
   for (const LeavingFile& file : left) (file.packed.is_member() ? members : frames).push_back(file);
   leaving.remove_later(members);
+  keeper.note_removed(members);
   if (!frames.empty()) HOLDFAST_TRY(inventory.before_removal(InventoryStore::Removal::frames));
   HOLDFAST_TRY(leaving.remove(frames));
   return sync_many_unlinks();
@@ -72,6 +73,7 @@ Result<void> FileChanges::truncate(std::span<const IndexedPack> packs) {
 
 Result<bool> FileChanges::truncate_emptied_packs() {
   constexpr std::size_t kMostOpenPacks = 64;
+  if (keeper.is_enabled()) return false;  // they are kept when their names go
   // A few small packs wait for their names to go, which saves a sync.
   if (leaving.members.count() < kMaxPackRecords || catalog_.removed_rows() == removed_at_last_search_) return false;
   std::vector<IndexedPack> emptied;

@@ -5,6 +5,7 @@
 #include <span>
 
 #include "spool/engine/records/inventory_store.h"
+#include "spool/engine/records/keeper.h"
 #include "spool/engine/state/storage.h"
 #include "spool/files/leaving_names.h"
 
@@ -12,7 +13,7 @@ namespace holdfast {
 
 class FileChanges {
  public:
-  FileChanges(Storage& storage, Catalog& catalog, Crew& removers)
+  FileChanges(Storage& storage, Catalog& catalog, Keeper& keeper_in, Crew& removers)
       : lot(storage.files, storage.run.whole_sync),
         leaving(
             storage.files, lot, removers,
@@ -21,8 +22,11 @@ class FileChanges {
             },
             catalog.leaving_pack_bytes()),
         inventory(storage, catalog),
+        keeper(keeper_in),
         storage_(storage),
-        catalog_(catalog) {}
+        catalog_(catalog) {
+    leaving.before_delivery = [this](std::span<const LeavingFile> files) { return keeper.keep_files(files); };
+  }
 
   Result<void> sync_files();  // and records in the index which unlinks are now durable
   // The names of pack members only begin to wait: see PackCheck::remove_dead_names().
@@ -34,6 +38,7 @@ class FileChanges {
   FileLot lot;
   LeavingNames leaving;
   InventoryStore inventory;
+  Keeper& keeper;
 
  private:
   Result<void> sync_many_unlinks();

@@ -42,8 +42,8 @@ Result<RouteNumber> ManifestStore::number_of_route(const Route& route, Nanosecon
   }
   Manifest changed = manifest_;
   changed.routes.push_back(route);
-  if (expire_after.count() > 0) {
-    changed.version = std::max(changed.version, FormatVersion::v2);
+  if (expire_after.count() != 0) {
+    changed.version = std::max(changed.version, expire_after == kCopyRouteMark ? FormatVersion::v6 : FormatVersion::v2);
     changed.expiries.resize(changed.routes.size());
     changed.expiries.back() = expire_after;
   }

@@ -38,9 +38,12 @@ Result<void> PackCheck::record(Sequence directory, NameRepair& repair) {
   IndexChange& change = repair.change;
   changes_.leaving.members.add_directory(directory);
   auto recorded = repair.needs_sync ? changes_.sync_files() : Result<void>();  // (R231)
+  // Keeping can tell a removed pack from a lost one only in the directory that it handled last.
+  const bool was_kept = changes_.keeper.keeps() && !change.packs_removed.empty();
+  const Durability durability = was_kept ? Durability::durable : Durability::lazy;
   if (recorded && !(change.pack_names.empty() && change.packs_removed.empty()))
-    recorded =
-        catalog_.where_room_may_be(RoomFor::name_counts, [&] { return catalog_.apply(change, Durability::lazy); });
+    recorded = catalog_.where_room_may_be(RoomFor::name_counts, [&] { return catalog_.apply(change, durability); });
+  if (recorded) changes_.keeper.note_removed(change.packs_removed);
   if (recorded) unrecorded_.erase(directory);
   if (!recorded) unrecorded_.insert(directory);
   if (recorded && !repair.is_unfinished) changes_.leaving.members.forget(directory);
@@ -51,6 +54,7 @@ Result<void> PackCheck::record(Sequence directory, NameRepair& repair) {
 Result<bool> PackCheck::remove_all(Sequence directory, const PackNames& names, std::span<const IndexedPack> packs) {
   auto opened = storage_.packs.directory(directory);
   if (!opened) return opened.error().kind == ErrorKind::not_found ? Result<bool>(false) : opened.error();
+  HOLDFAST_TRY(changes_.keeper.keep_emptied_packs(directory));
   HOLDFAST_TRY(changes_.inventory.before_removal(InventoryStore::Removal::packs));
   changes_.lot.name_went(directory);
   Result<void> removed;
@@ -80,10 +84,12 @@ Result<void> PackCheck::examine(Sequence directory, const PackNames& names, Chec
         storage_, catalog_, changes_, directory, *std::move(opened), *std::move(groups), unflushed_names(directory)};
     HOLDFAST_TRY(adopt_packs(work, checked.long_names, manifest_, reroutes_));
     if (work.groups.has_unreadable_name) storage_.life.notice(out_of_reach_text(record_directory(directory)));
+    HOLDFAST_TRY(changes_.keeper.keep_emptied_packs(directory));
     auto repaired = repair_names(work);
     if (!repaired) return repaired.error();
     repair = *std::move(repaired);
   } else {
+    HOLDFAST_TRY(changes_.keeper.keep_emptied_packs(directory));
     const auto packs = catalog_.lock_index()->packs_in(directory);
     if (!packs) return packs.error();
     for (const IndexedPack& pack : *packs) {

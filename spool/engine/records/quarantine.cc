@@ -470,7 +470,8 @@ Result<bool> Quarantine::requeue_one(const QuarantinedRecord& record, const Spoo
   Opened opened = open_quarantined(*bytes, storage_.keyring);
   if (!opened.record) return stays(RequeueFailure::unreadable);
   RecordBody& body = opened.record->body;
-  const auto way = reroute(body.envelope);
+  const bool is_copy = is_copy_route(manifest_, record.route);
+  const auto way = is_copy ? NewWay(record.route) : reroute(body.envelope);  // (R278)
   if (!way) return stays(RequeueFailure::no_route);
   std::vector<TargetNumber> waiting = all_targets(route_of(manifest_, way->route));
   const auto is_finished = [&](TargetNumber target) { return std::ranges::count(opened.note.finished, target) > 0; };
@@ -479,6 +480,8 @@ Result<bool> Quarantine::requeue_one(const QuarantinedRecord& record, const Spoo
     if (admit && !admit(record, waiting)) return false;
     IndexChange change;
     change.add.delivered = 1;
+    change.add.copies.delivered = is_copy ? 1 : 0;
+    HOLDFAST_TRY(changes_.keeper.keep_record(*std::move(opened.record)));
     HOLDFAST_TRY(drop_from_quarantine(record, std::move(change)));
     return true;
   }
@@ -537,16 +540,30 @@ Result<Requeued> Quarantine::requeue(const RecordFilter& filter, const Spool::Re
   return done;
 }
 
+Result<void> Quarantine::drop_one(const QuarantinedRecord& record) {
+  if (Keeper& keeper = changes_.keeper; keeper.keeps() && route_of(manifest_, record.route).size() > 1) {
+    for (const TargetNumber target : all_targets(route_of(manifest_, record.route))) {
+      auto read = read_quarantined_for(storage_, record, target);
+      if (!read) HOLDFAST_TRY(keeper.note_dropped(read.error(), {&target, 1}));
+      if (read && *read) HOLDFAST_TRY(keeper.note_dropped(std::move(**read), {&target, 1}));
+    }
+    HOLDFAST_TRY(keeper.refresh());  // (R279)
+  }
+  IndexChange change;
+  change.add.discarded = 1;
+  const bool is_copy = is_copy_route(manifest_, record.route);
+  change.add.copies.discarded = is_copy ? 1 : 0;
+  if (const auto opened = read_quarantined(storage_, record))
+    count_against_site(storage_, opened->body, is_copy, change);
+  HOLDFAST_TRY(drop_from_quarantine(record, std::move(change)));
+  changes_.inventory.note_discarded(record.sequence);
+  return {};
+}
+
 Result<Requeued> Quarantine::drop(const RecordFilter& filter, bool dry_run, const OnProgress& progress) {
   return for_each_quarantined(storage_, catalog_, filter, progress,
                               [&](const QuarantinedRecord& record) -> Result<bool> {
-                                if (dry_run) return true;
-                                IndexChange change;
-                                change.add.discarded = 1;
-                                if (const auto opened = read_quarantined(storage_, record))
-                                  count_against_site(storage_, opened->body, change);
-                                HOLDFAST_TRY(drop_from_quarantine(record, std::move(change)));
-                                changes_.inventory.note_discarded(record.sequence);
+                                if (!dry_run) HOLDFAST_TRY(drop_one(record));
                                 return true;
                               });
 }
@@ -582,6 +599,16 @@ Result<OpenedRecord> read_quarantined(Storage& storage, const QuarantinedRecord&
   shown.reason = row.reason;
   shown.words = std::move(opened.note.words);
   return shown;
+}
+
+Result<std::optional<BodyOrReason>> read_quarantined_for(Storage& storage, const QuarantinedRecord& row,
+                                                         TargetNumber target) {
+  const auto bytes = storage.files.read_quarantined(row.id, row.sequence);
+  if (!bytes) return bytes.error();
+  Opened opened = open_quarantined(*bytes, storage.keyring);
+  if (!opened.record) return std::optional<BodyOrReason>(Reason::damaged);
+  if (std::ranges::count(opened.note.finished, target) == 0) return std::optional<BodyOrReason>();
+  return std::optional<BodyOrReason>(*std::move(opened.record));
 }
 
 Result<QuarantinedRecord> describe_quarantined(Storage& storage, const RecordId& id, Sequence sequence,

@@ -20,6 +20,7 @@ class Quarantine {
   Result<Requeued> requeue(const RecordFilter& filter, const Spool::Reroute& reroute, const OnProgress& progress,
                            const Spool::AdmitRequeue& admit);
   Result<Requeued> drop(const RecordFilter& filter, bool dry_run, const OnProgress& progress);
+  Result<void> drop_one(const QuarantinedRecord& record);
 
  private:
   Result<void> remove_begun(const Rejection& rejection);
@@ -51,6 +52,9 @@ class Quarantine {
 bool quarantine_admits(const Storage& storage, Catalog& catalog, std::uint64_t frame_size);
 // Decrypts as much of a quarantine file as is readable. Needs no lock.
 Result<OpenedRecord> read_quarantined(Storage& storage, const QuarantinedRecord& row);
+// The same for a refill. Empty if the target is known not to have got the record.
+Result<std::optional<BodyOrReason>> read_quarantined_for(Storage& storage, const QuarantinedRecord& row,
+                                                         TargetNumber target);
 // Rebuilds the index row of a quarantine file that has none. Adds its identity to `remember` only if the record is
 // intact, because a torn file must not make the resend a duplicate (R86).
 Result<QuarantinedRecord> describe_quarantined(Storage& storage, const RecordId& id, Sequence sequence,

@@ -41,7 +41,10 @@ Sequence RerouteStore::highest_sequence() const {
 
 Result<void> RerouteStore::add(std::span<const Reroute> added, Sequence oldest) {
   std::vector<Reroute> next = reroutes_;
-  std::erase_if(next, [&](const Reroute& one) { return one.last < oldest; });
+  // A refill must not send what was discarded for its target (R275).
+  const bool keeps_discards = storage_.options.keep_delivered.count() > 0 && next.size() < kMaxReroutes / 2;
+  std::erase_if(next,
+                [&](const Reroute& one) { return one.last < oldest && !(keeps_discards && one.to == TargetNumber{}); });
   for (const Reroute& reroute : added) {
     if (!next.empty() && next.back() == Reroute{reroute.from, reroute.to, reroute.first, next.back().last}) {
       next.back().last = std::max(next.back().last, reroute.last);

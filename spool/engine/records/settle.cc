@@ -91,6 +91,7 @@ void settle_row(const StateLock& state, const IndexedRecord& row, Words said, Se
   settling.change.settled.resize(settled_before);
   settling.change.left.push_back(row.sequence);
   settling.left.push_back(leaving_file(row));
+  if (is_copy_route(state->manifest, row.route)) ++settling.change.add.copies.delivered;
 }
 
 // One durable transaction, and the unlinks after it: a file that is gone always has a tombstone (R24).
@@ -108,6 +109,7 @@ Result<void> settle_filed(Catalog& catalog, LeavingNames& leaving, const std::ve
     if (!row) return row.error();
     if (*row != nullptr) settle_row(catalog.lock_state(), **row, {first, next}, settling);
   }
+  HOLDFAST_TRY(leaving.before_delivery(settling.left));
   settling.change.add.delivered = settling.left.size();
   const bool durable = !settling.left.empty() || catalog.lock_state()->unwritten.index_sync_is_due();
   HOLDFAST_TRY(catalog.apply(settling.change, durable ? Durability::durable : Durability::lazy));

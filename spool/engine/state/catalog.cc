@@ -8,11 +8,19 @@ Sequence oldest_in_journal(const StateLock& state) {
   return segments.empty() ? INT64_MAX : segments.front().base;
 }
 
+// Records that are taken with their rows: they bypass the journal, or are adopted.
+void count_taken_copies(const StateLock& state, IndexChange& change) {
+  const auto is_copy = [&](const auto& row) { return is_copy_route(state->manifest, row.route); };
+  const auto copies = std::ranges::count_if(change.filed, is_copy) + std::ranges::count_if(change.set_aside, is_copy);
+  if (copies > 0) change.add.copies.taken = std::min(change.add.taken, static_cast<std::uint64_t>(copies));
+}
+
 }  // namespace
 
 Result<void> Catalog::apply(IndexChange& change, Durability durability,
                             const std::function<void(const StateLock&)>& in_memory) {
   change.running_time = running_time();
+  if (change.add.taken > 0) count_taken_copies(lock_state(), change);
   const auto index = lock_index();
   if (const auto state = lock_state(); state->memo.version > index->memo().version) change.memo = state->memo;  // R240
   // A pack that the index does not know yet may have a copy of a removed record (R230).

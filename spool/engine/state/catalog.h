@@ -47,6 +47,7 @@ struct MemoryState {
   std::uint64_t reroute_disk_bytes = 0, inventory_disk_bytes = 0;
   std::size_t unsettled_segments = 0;  // how many of the oldest were in use when settlements found no journal space
   Memo memo;
+  KeptStatus kept;
 };
 
 // Fair, because maintenance takes the lock many times in a row and would make a reader wait for all of them.

@@ -9,6 +9,7 @@
 #include "spool/files/older_files.h"
 #include "spool/fs/reserve.h"
 #include "spool/journal/unread_starts.h"
+#include "spool/kept/kept_store.h"
 #include "spool/sizing.h"
 #include "spool/stored_facts.h"
 
@@ -70,6 +71,10 @@ Result<void> count_lost_spool(Catalog& catalog, Sequence first_sequence) {
 
 }  // namespace
 
+std::string era_of_run(std::uint32_t run) {
+  return fmt::format("since boot {}", run);
+}
+
 Result<LockedManifest> lock_manifest(FileSystem& fs, FileSystem* state, const SecretKey& key) {
   RunInfo run;
   HOLDFAST_TRY(check_directory(fs));
@@ -103,6 +108,8 @@ Result<OpenedStorage> open_storage(FileSystem& fs, FileSystem* state, const Cloc
   if (known->follows_lost_spool) HOLDFAST_TRY(spare.set_state(SpareManifest::State::lost));  // (R260)
   const bool was_lost = spare.state() == SpareManifest::State::lost;
   const bool replaces_another = known->loaded.manifest.boot == 0 && spare.state() == SpareManifest::State::in_use;
+  const bool follows_another =
+      replaces_another || (known->loaded.manifest.boot == 0 && spare.state() == SpareManifest::State::empty);
   Manifest& next = known->loaded.manifest;
   Keyring& keyring = known->keyring;
   // A life that was cut may have sealed this much without writing it down.
@@ -110,6 +117,7 @@ Result<OpenedStorage> open_storage(FileSystem& fs, FileSystem* state, const Cloc
   const bool rotating = has_several_keys(next);  // the other key could not open a new data key (R95)
   if (next.data_key_bytes >= options.data_key_bytes && !rotating) keyring.add_data_key(next, key);
   run.boot = ++next.boot;
+  if (options.keep_delivered.count() > 0) HOLDFAST_TRY(announce_keeping_run(fs, keyring.namer(), run.boot));
   // Durable before the first sequence is given (R5).
   const Sequence first_sequence = next.sequence_floor;
   next.sequence_floor += kFloorStep;
@@ -123,7 +131,7 @@ Result<OpenedStorage> open_storage(FileSystem& fs, FileSystem* state, const Cloc
   RecordFiles files(fs, keyring.namer());  // the namer keeps its address when the keyring is moved
   HOLDFAST_TRY(files.prepare());
   HOLDFAST_TRY(unless_full(with_the_reserve(fs, [&] { return move_older_files(fs, files, run.whole_sync); })));
-  auto index = Index::open(fs, next.uuid, fmt::format("since boot {}", next.boot));
+  auto index = Index::open(fs, next.uuid, era_of_run(next.boot));
   if (!index) return index.error();
   const auto space = fs.space();
   if (!space) return space.error();
@@ -173,7 +181,7 @@ Result<OpenedStorage> open_storage(FileSystem& fs, FileSystem* state, const Cloc
         "`holdfast key rotate`");
   if (catalog->lock_index()->rebuilt() && next.boot > 1)
     storage->life.notice("the index was missing or corrupt, so this run began with a rebuild from the record files");
-  return OpenedStorage{std::move(storage), std::move(catalog), std::move(known->loaded), *unread};
+  return OpenedStorage{std::move(storage), std::move(catalog), std::move(known->loaded), *unread, follows_another};
 }
 
 }  // namespace holdfast

@@ -73,6 +73,8 @@ class Storage {
   PackRepairs repairs{life};
   ChunkCache lookups;                     // for every reader that is not a target
   std::atomic<bool> commit_waits{false};  // for a free segment
+  // How many more bytes may arrive before kept files might be in their way (R274).
+  std::atomic<std::int64_t> intake_before_measuring{0};
   const std::unique_ptr<Journal> journal;
   std::shared_ptr<TimeSource> times;  // may be null
 
@@ -82,11 +84,15 @@ class Storage {
   std::atomic<Sequence> next_sequence_{0};
 };
 
+// The name of the accounting epoch of an index that was created in this run.
+std::string era_of_run(std::uint32_t run);
+
 struct OpenedStorage {
   std::unique_ptr<Storage> storage;
   std::unique_ptr<Catalog> catalog;
   LoadedManifest saved;
   std::uint64_t unread_starts = 0;  // consecutive starts that could not read the journal (R81)
+  bool replaces_another = false;    // this spool is new, and another was in its place
 };
 // Locks the directory, saves the manifest of a new run, and opens the rest. The journal is not read yet.
 Result<OpenedStorage> open_storage(FileSystem& fs, FileSystem* state, const Clock& clock, const SpoolOptions& options,

@@ -168,7 +168,7 @@ TEST(Example, NamesEveryKey) {
   }
   const std::set<std::string> of_all_targets{"required",     "allow_discard", "order",      "window",
                                              "window_bytes", "uplinks",       "fresh_share", "keep_order",
-                                             "gather"},
+                                             "gather",       "ignores_repeats"},
       of_optional_ones{"backlog_records", "backlog_bytes"};
   for (const auto& [type, keys] : known) {
     EXPECT_GE(keys.size(), 1u) << type;

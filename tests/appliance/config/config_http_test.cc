@@ -262,7 +262,7 @@ const Bad kBad[] = {
      "backlog_bytes, backlog_records, "
      "basic_file, batch, bearer_file, body, compression, connect_timeout, content_type, duplicate_on, expect, "
      "fresh_share, gather, "
-     "header_files, headers, in_flight, keep_headers, "
+     "header_files, headers, ignores_repeats, in_flight, keep_headers, "
      "keep_order, key_header, method, name, oauth2, order, proxy, "
      "proxy_login_file, "
      "reject_on, relay, required, "

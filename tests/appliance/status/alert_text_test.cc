@@ -64,6 +64,7 @@ std::vector<Alert> device_samples() {
   SpoolStatus& spool = status.spool;
   status.config_changed = spool.slow_disk = spool.unsafe_file_system = spool.site_changed = true;
   status.clock.misdated = 25;
+  status.refills.push_back({.id = 1, .targets = {"archive"}, .state = RefillState::incomplete});
   spool.repaired_packs = 2;
   spool.relinked_names = 480;
   spool.slowest_sync = 2400ms;

@@ -135,6 +135,39 @@ TEST_F(TimekeeperTest, FullFile_ForgetsTheOldestBoots) {
   EXPECT_EQ(disk.bytes(kClockFile).size(), 2 * kClockCopyBytes);
 }
 
+TEST_F(TimekeeperTest, FullFile_BesideKeptRecords_ForgetsNoTime_WheneverThePowerFails) {
+  disk.plant_directory("spool/kept");
+  start();
+  const DueRecord early = send(accept()), late = accept();
+  learn();
+  ClockState full = *decode_clock_state(disk.bytes(kClockFile));
+  const std::size_t size = encode_clock_state(full).size(), boot_bytes = 32;
+  for (std::size_t left = (kClockCopyBytes - size) / boot_bytes; left > 0; --left) {
+    ++run.number;
+    full.boots.push_back({run.number, run.number, {{ClockFix::kWholeBoot, kTruth}}});
+  }
+  for (const std::size_t copy : {std::size_t{0}, kClockCopyBytes})
+    disk.overwrite(kClockFile, copy, encode_clock_state(full));
+  const auto before = disk.copy();
+  clock.set_wall(kTruth + 1h);
+  bool finished = false;
+  for (std::uint64_t step = 1; !finished; ++step) {
+    SCOPED_TRACE(step);
+    disk.restore(*before);
+    disk.fail_at(disk.steps() + step, {});
+    ++run.number;
+    finished = Timekeeper::open(disk, clock, run, "").ok();
+    disk.clear_faults();
+    disk.lose_power(step);
+    for (int boot = 0; boot < 4; ++boot) start("");
+    ASSERT_GT(decode_clock_state(disk.bytes(kClockFile))->boots.front().first_run, 1U);
+    EXPECT_EQ(*keeper->time_as_sent(kTarget, early.accepted_in, 0, early.sequence), std::nullopt);
+    EXPECT_EQ(*keeper->time_as_sent(kTarget, late.accepted_in, 0, late.sequence), kTruth);
+    EXPECT_EQ(send(late).accepted_wall_ns, kTruth.count());
+  }
+  EXPECT_EQ(disk.files("spool/kept/").size(), 1U);
+}
+
 TEST_F(TimekeeperTest, LargeRefusedBatch_IsCorrectedAfterAKill) {
   start();
   std::vector<DueRecord> records(1000);

@@ -15,7 +15,10 @@ namespace holdfast {
 namespace {
 
 // Enough for each row that has no example.
-Json request_arguments() {
+Json request_arguments(const Command& row) {
+  const char* time = "2026-01-01T00:00:00Z";
+  if (row.name == "refill start")
+    return Json::Fields{{"target", "hub"}, {"since", time}, {"until", time}, {"allow_repeats", true}};
   return Json::Fields{{"target", "office"}, {"step", "withdraw"}, {"file", std::string(32, '0')}};
 }
 
@@ -45,10 +48,12 @@ class CommandTable : public testing::Test {
   void route_only(const std::string& subject) {
     const std::string link = "uplinks = [\"satellite\"]\n";
     const std::string nobody = fmt::format("nats://127.0.0.1:{}", free_port());
-    box_.configure(truck_.setup(url_, "truck",
-                                link + nats_target("hub", nobody, link) + nats_target("old-hub", nobody, link) +
-                                    "[[uplink]]\nname = \"satellite\"\nbudget = \"300MB/month\"\n" +
-                                    route({subject}, {"office", "old-hub"})));
+    ApplianceSetup setup = truck_.setup(url_, "truck",
+                                        link + nats_target("hub", nobody, link) + nats_target("old-hub", nobody, link) +
+                                            "[[uplink]]\nname = \"satellite\"\nbudget = \"300MB/month\"\n" +
+                                            route({subject}, {"office", "old-hub"}));
+    setup.spool += "\nkeep_delivered = \"1d\"";
+    box_.configure(setup);
   }
 
   Result<Json> request(std::string_view name, const Json& arguments) const {
@@ -58,7 +63,7 @@ class CommandTable : public testing::Test {
 
   void expect_to_run(const Command& row, bool succeeds) const {
     if (row.help == nullptr) {
-      const auto answer = request(row.name, request_arguments());
+      const auto answer = request(row.name, request_arguments(row));
       ASSERT_EQ(answer.ok(), succeeds) << (answer ? "" : answer.error().text);
       EXPECT_TRUE(answer || answer.error().kind == ErrorKind::unavailable);
       return;
@@ -94,7 +99,7 @@ TEST_F(CommandTable, Service_RunsEachRow) {
     SCOPED_TRACE(row.name);
     EXPECT_EQ(&find_command(row.name), &row) << "two rows have this name";
     if (row.needs_gateway) {
-      const auto answer = request(row.name, request_arguments());
+      const auto answer = request(row.name, request_arguments(row));
       EXPECT_TRUE(!answer && has_code(answer.error(), kUnknownCommand));
       continue;
     }
@@ -129,7 +134,7 @@ TEST(CommandTableAtGateway, RunsOnlyTheRowsThatNeedNoSpool) {
       if (!is_refused) continue;
       EXPECT_TRUE(answer.code == 2 && has(answer.err, "[spool]")) << answer.err;
     }
-    const auto answer = ask_service(socket, std::string(row.name), request_arguments());
+    const auto answer = ask_service(socket, std::string(row.name), request_arguments(row));
     EXPECT_TRUE(row.needs_spool ? !answer && has_code(answer.error(), kUnknownCommand) : answer.ok());
   }
 }

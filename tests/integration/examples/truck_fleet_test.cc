@@ -211,10 +211,11 @@ struct RecoveryGuide {
       ASSERT_TRUE(std::string_view(line).starts_with("systemctl") || answer.code == 0) << line << '\n' << answer.err;
     }
   }
-  // The target that the guide adds to a device.
-  std::string device_archive(const ExampleTruck& truck) const {
-    const std::size_t begin = text.find("[[target]]");
-    return replace_matches(text.substr(begin, text.find("```", begin) - begin), "\"/var", '"' + truck.path("/var"));
+  // Whether the check of step 3, for a time an hour ago, comes to exit with that code and text.
+  testing::AssertionResult check(int code, const std::string& words) const {
+    const auto ask = [&] { return exits_saying(fleet.at_hub({"fleet", "--complete", "1h"}), code, words); };
+    (void)eventually(ask, kPatience, std::chrono::milliseconds(100));
+    return ask();
   }
 
   ExampleFleet& fleet;
@@ -229,22 +230,19 @@ TEST(TruckFleet, RecoveryGuide_LeadsFromARestoredHubAndDatabase_ToEveryRow) {
   fleet.configure_hub(32);
   ASSERT_NO_FATAL_FAILURE(fleet.start_hub());
   ExampleTruck truck("truck-01", fleet.address), stolen("truck-03", fleet.address);
-  truck.make_directory("/var/lib/holdfast/archive");
-  std::ofstream(truck.box().config_file(), std::ios::app) << guide.device_archive(truck);
   for (ExampleTruck* one : {&truck, &stolen}) ASSERT_NO_FATAL_FAILURE(fleet.enrol(*one));
   fleet.drive(truck, 0);
   ASSERT_TRUE(exits_saying(fleet.at_hub({"sync", "--target", "database"}), 0, ""));
   guide.run_all({"systemctl stop holdfast-gateway", "tar -C / -cf hub.tar etc/holdfast var/lib/holdfast-gateway",
                  "systemctl start holdfast-gateway"});
 
-  // Twenty readings reach only the hub's archive, and twenty no target. The database is restored too.
+  // Twenty readings reach only the hub's archive, and twenty no target.
   guide.run_all({"holdfast gateway remove truck-03"});
   ASSERT_TRUE(exits_saying(fleet.at_hub({"target", "hold", "database"}), 0, ""));
   fleet.drive(truck, 20);
   ASSERT_TRUE(exits_saying(fleet.at_hub({"sync", "--target", "archive"}), 0, ""));
   ASSERT_TRUE(exits_saying(fleet.at_hub({"target", "hold", "archive"}), 0, ""));
   fleet.drive(truck, 40);
-  fleet.database.query("DELETE FROM readings WHERE odometer_km >= 15");
 
   guide.run_all({"systemctl stop holdfast-gateway", "mv /var/lib/holdfast-gateway /var/lib/holdfast-gateway.old",
                  "tar -C / -xf hub.tar"});
@@ -252,30 +250,53 @@ TEST(TruckFleet, RecoveryGuide_LeadsFromARestoredHubAndDatabase_ToEveryRow) {
   guide.run_all({"holdfast gateway remove truck-03", "systemctl start holdfast-gateway"});
   ASSERT_EQ(HttpConnection(stolen.port).exchange(post_request("/reading", "{}")).status, 201);
   EXPECT_TRUE(exits_saying(stolen.box().command({"sync", "--timeout", "1s"}), 75, "device_unknown"));
-  ASSERT_TRUE(exits_saying(truck.box().command({"sync", "--report"}), 0, ""));
-  const auto check = [&] { return fleet.at_hub({"fleet", "--complete", "1h"}); };
-  EXPECT_TRUE(eventually([&] { return exits_saying(check(), 1, "unaccounted for: 40 records"); })) << check().out;
-
-  const ProgramAnswer replayed = guide.run("holdfast replay /srv/archive --target database");
-  EXPECT_TRUE(exits_saying(replayed, 0, "sent 25 records"));
-  EXPECT_TRUE(exits_saying(replayed, 0, "only the inbox was checked"));
-  const std::string archive = truck.path("/var/lib/holdfast/archive");
-  std::filesystem::copy(archive, fleet.hub.box().directory() + "/truck-01-archive",
-                        std::filesystem::copy_options::recursive);
-  EXPECT_TRUE(exits_saying(guide.run("holdfast replay truck-01-archive --target database"), 0, "sent 20 records"));
+  const auto report = [](ExampleTruck& one) { return exits_saying(one.box().command({"sync", "--report"}), 0, ""); };
+  ASSERT_TRUE(exits_saying(fleet.at_hub({"target", "hold", "database"}), 0, ""));
+  ASSERT_TRUE(report(truck));
+  EXPECT_TRUE(guide.check(1, "unaccounted for: 40 records"));
+  ASSERT_TRUE(exits_saying(fleet.at_hub({"target", "resume", "database"}), 0, ""));
+  ASSERT_TRUE(guide.check(0, "1 of 1 device complete"));
   EXPECT_EQ(fleet.rows(), fleet.all_rows);
-  EXPECT_EQ(fleet.database.query("SELECT DISTINCT clock FROM readings WHERE odometer_km < 15"), "trusted\n");
-
-  // Through the hub, the other targets get what it has forgotten, and the device is told about the rest.
-  const ProgramAnswer through_hub = truck.box().command({"replay", archive, "--target", "hub"});
-  EXPECT_TRUE(exits_saying(through_hub, 1, "sent 40 records to hub; 20 already there"));
-  EXPECT_TRUE(exits_saying(through_hub, 1, "run `holdfast replay` at the hub"));
-  EXPECT_TRUE(exits_saying(fleet.at_hub({"sync"}), 0, ""));
   EXPECT_EQ(fleet.archived(), fleet.readings);
-  EXPECT_EQ(fleet.rows(), fleet.all_rows);
+  EXPECT_EQ(fleet.dispatched(), fleet.readings);
 
-  guide.run_all({"holdfast alert clear --site truck-01"});
-  EXPECT_TRUE(eventually([&] { return check().code == 0; })) << check().out;
+  // The database is restored. A second truck has kept nothing, so its rows must come from the archive.
+  ExampleTruck plain("truck-02", fleet.address);
+  const std::string without_key = replace_matches(file_text(plain.box().config_file()), "keep_delivered", "#");
+  std::ofstream(plain.box().config_file()) << without_key;
+  const std::string first_trucks_rows = fleet.all_rows;
+  ASSERT_NO_FATAL_FAILURE(fleet.enrol(plain));
+  fleet.drive(plain, 100);
+  ASSERT_TRUE(exits_saying(fleet.at_hub({"sync"}), 0, ""));
+  const std::string whole_rows = "SELECT * FROM readings ORDER BY effect_key",
+                    before = fleet.database.query(whole_rows);
+  fleet.database.query("DELETE FROM readings WHERE odometer_km >= 15");
+  guide.run_all({"holdfast refill start --site '*' --target database --since 3d"});
+  EXPECT_TRUE(guide.check(1, "0 of 2 devices complete"));
+  ASSERT_TRUE(report(truck));
+  ASSERT_TRUE(guide.check(1, "1 of 2 devices complete"));
+  EXPECT_EQ(fleet.rows(), first_trucks_rows);
+  EXPECT_TRUE(eventually(
+      [&] { return exits_saying(guide.run("holdfast refill list"), 0, "60 of 60 sent, 15 already there"); }));
+  const ProgramAnswer replayed = guide.run("holdfast replay /srv/archive --target database");
+  EXPECT_TRUE(exits_saying(replayed, 0, "sent 20 records"));
+  EXPECT_TRUE(exits_saying(replayed, 0, "only the inbox was checked"));
+  EXPECT_EQ(fleet.database.query(whole_rows), before);
+  guide.run_all({"holdfast alert clear --site truck-02"});
+  EXPECT_TRUE(guide.check(0, "2 of 2 devices complete"));
+}
+
+TEST(TruckFleet, ReplayOnATruck_SaysWhichRecordsTheHubKnew) {
+  if (const std::string why = DatabaseServer::why_none(DatabaseKind::postgres); !why.empty()) GTEST_SKIP() << why;
+  ExampleFleet fleet;
+  ASSERT_NO_FATAL_FAILURE(fleet.start_hub());
+  ExampleTruck truck("truck-01", fleet.address);
+  ASSERT_NO_FATAL_FAILURE(fleet.enrol(truck));
+  fleet.drive(truck, 0);
+  ASSERT_TRUE(exits_saying(fleet.at_hub({"sync", "--target", "archive"}), 0, ""));
+  const ProgramAnswer replayed = truck.box().command({"replay", fleet.hub.path("/srv/archive"), "--target", "hub"});
+  EXPECT_TRUE(exits_saying(replayed, 1, "20 already there"));
+  EXPECT_TRUE(exits_saying(replayed, 1, "at the hub"));
 }
 
 }  // namespace

@@ -97,6 +97,17 @@ TEST_F(MqttRetain, EmptyMessage_ClearsARetainedEnvelope) {
   EXPECT_EQ(retained(), Retained{});
 }
 
+TEST_F(MqttRetain, Refill_ReplacesNoRetainedValue) {
+  box.configure({listener() + target("keep_retain = true\nallow_discard = true"), "keep_delivered = '1d'"});
+  start(box);
+  publish(port, "door", {"-r", "-m", "closed"});
+  ASSERT_TRUE(delivered(box, 1));
+  publish(hub.port(), "door", {"-r", "-m", "open"});
+  ASSERT_EQ(box.command({"refill", "start", "--target", "hub", "--since", "1h", "--allow-repeats"}).code, 0);
+  ASSERT_TRUE(eventually([&] { return box.target("hub")["delivered"].count() == 2; }));
+  EXPECT_EQ(retained(), Retained{"door open"});
+}
+
 TEST_F(MqttRetain, WithoutTheKey_NothingIsRetained) {
   start(listener() + target("allow_discard = true"));
   publish(port, "door", {"-r", "-m", "open"});

@@ -207,9 +207,21 @@ TEST(ManifestBytes, OfVersionFive_AreThoseOfTheDocument) {
   EXPECT_EQ(decode_manifest(flagged).error().kind, ErrorKind::corrupt);
 }
 
+TEST(ManifestBytes, RouteOfCopies_NeedsVersionSix) {
+  Manifest manifest = document_manifest();
+  manifest.expiries = {Nanoseconds(0), kCopyRouteMark};
+  manifest.version = FormatVersion::v5;
+  EXPECT_EQ(decode_manifest(encode_manifest(manifest, 7)).error().kind, ErrorKind::corrupt);
+  manifest.version = FormatVersion::v6;
+  const Manifest decoded = decode_manifest(encode_manifest(manifest, 7))->manifest;
+  EXPECT_TRUE(is_copy_route(decoded, RouteNumber{2}) && !is_copy_route(decoded, RouteNumber{1}));
+  manifest.expiries[0] = Nanoseconds(-2);
+  EXPECT_EQ(decode_manifest(encode_manifest(manifest, 7)).error().kind, ErrorKind::corrupt);
+}
+
 TEST(ManifestBytes, OfANewerVersion_AreInvalidAndNotCorrupt) {
   Bytes bytes = encode_manifest(document_manifest(), 7);
-  bytes[4] = 6;
+  bytes[4] = 7;
   rechecksum(bytes);
   const auto decoded = decode_manifest(bytes);
   ASSERT_FALSE(decoded.ok());
@@ -469,7 +481,7 @@ TEST(LoadManifest, WithACopyOfANewerRelease_IsInvalid_AndTouchesNothing) {
     SimulatedFileSystem fs;
     save(fs, facts(1), 0);
     Bytes newer = encode_manifest(facts(2), 2);
-    newer[4] = 6;
+    newer[4] = 7;
     rechecksum(newer);
     fs.plant(name, newer);
     const std::uint64_t steps = fs.steps();

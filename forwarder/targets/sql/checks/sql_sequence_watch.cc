@@ -35,6 +35,7 @@ RetentionFinding sequence_went_back(const SqlTable& table, const std::string& si
 bool SqlSequenceWatch::went_back(std::string_view table, std::string_view key, const Delivery& delivery,
                                  Sequence stored, Nanoseconds now) {
   const DueRecord& record = *delivery.record;
+  if (record.refill != 0) return false;  // a copy is expected to be older than its row
   if (!record.from_other_device()) return next_sequence_ && stored >= next_sequence_();  // `certify` has no spool
 
   const std::size_t row = std::hash<std::string>()(fmt::format("{} {}", table, key));

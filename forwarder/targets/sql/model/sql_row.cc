@@ -171,7 +171,7 @@ Value value_of(const SqlDialect& dialect, const SqlColumn& column, const SqlType
     case ColumnSource::clock:
       return sql_text(record.first_accepted().clock_trusted ? "trusted" : "untrusted");
     case ColumnSource::priority:
-      return sql_text(std::to_string(record.priority));
+      return sql_text(std::to_string(record.first_priority()));
   }
   return sql_null();
 }

@@ -113,6 +113,44 @@ TEST_P(GatewayTransport, RepliesOtherThanItsOwnReceipt_HoldTheTargetWithTheirCod
   expect_delivered(*target, random_records(3, 10));
 }
 
+struct FollowedRefill final : RefillLink {
+  RefillReport report() const override { return {.id = id}; }
+  Result<void> follow(const std::optional<RefillOrder>& order) override {
+    if (is_disk_full) return Error{ErrorKind::full, "full"};
+    id = order ? order->id : 0;
+    return {};
+  }
+
+  RefillId id = 7;
+  bool is_disk_full = false;
+};
+
+// Release 0.5.0 refuses copies as malformed.
+TEST_P(GatewayTransport, RefusedCopies_AreDroppedOnlyAfterAnAuthenticRefusalAndASavedCancel) {
+  GatewayWorld world(GetParam());
+  std::vector<DueRecord> records = random_records(5, 10);
+  records[1].refill = records[3].refill = 7;
+  for (const Refusal refusal : {Refusal::refill_unknown, Refusal::bundle_malformed}) {
+    const auto link = std::make_shared<FollowedRefill>();
+    const auto target = world.target();
+    target->set_device({.health = {}, .refills = link});
+    world.script([refusal](const Request&) { return clear_refusal(refusal); });
+    expect_held(deliver(*target, std::vector{records[1]}), refusal_code(refusal).code);
+    world.script([&world, refusal](const Request& request) {
+      const bool has_copies = request.bundle.origin.refill != 0;
+      return seal_receipt(world.channel(), has_copies ? Receipt{request.digest, refusal, {}} : confirming(request));
+    });
+    link->is_disk_full = true;
+    expect_held(deliver(*target, std::vector{records[1]}), refusal_code(refusal).code);
+    EXPECT_EQ(link->id, 7U);
+    link->is_disk_full = false;
+    const Delivered delivered = deliver(*target, records);
+    EXPECT_EQ(delivered.count(OutcomeKind::delivered), 3U);
+    EXPECT_EQ(delivered.count(OutcomeKind::duplicate), 2U);
+    EXPECT_EQ(link->id, 0U);
+  }
+}
+
 TEST_P(GatewayTransport, ReplayedReceiptForTheSameRecords_IsStale) {
   GatewayWorld world(GetParam());
   const auto target = world.target();

@@ -15,6 +15,7 @@
 #include "tests/support/servers/jetstream_client.h"
 #include "tests/support/servers/nats_cluster.h"
 #include "tests/support/servers/nats_server.h"
+#include "tests/support/sim/spool_world.h"
 
 namespace holdfast {
 namespace {
@@ -244,6 +245,23 @@ TEST_F(NatsLeaf, ThroughTheEdgeServer_TheHubConfirms) {
       EXPECT_EQ(deliver(target, records(sent + 1, 5)).count(kDelivered), 5u) << sent;
   }
   EXPECT_EQ(at_hub.stream("HUB").messages, sent);
+}
+
+TEST_F(NatsLeaf, ThroughTheEdgeServer_OnlyCopiesOfOwnRecordsNeedNoDomain) {
+  at_hub.make_stream("HUB", {"up.>"});
+  await_interest(hub, edge);
+  SpoolWorld world;
+  ASSERT_TRUE(world.open());
+  const auto deliver_copy = [&](std::uint64_t number, const std::string& site) {
+    NatsTarget target(via(edge, "", "up.{subject}"));
+    target.set_device({.health = {}, .storage = {world.spool.get()}});
+    std::vector<DueRecord> copy = records(number, 1);
+    copy[0].refill = 7;
+    copy[0].envelope.provenance = Provenance{site, copy[0].first_accepted()};
+    return deliver(target, copy);
+  };
+  EXPECT_EQ(deliver_copy(1, world.spool->site()).count(kDelivered), 1u);
+  EXPECT_TRUE(held(deliver_copy(2, "another-site"), "wrong_stream"));
 }
 
 TEST_F(NatsLeaf, ThroughALeafWithoutJetStream_NoSiteConfirms) {

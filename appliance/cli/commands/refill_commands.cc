@@ -1,0 +1,222 @@
+// `holdfast refill start`, `list` and `cancel`.
+
+#include <fmt/format.h>
+
+#include <algorithm>
+#include <memory>
+
+#include "appliance/cli/client/session.h"
+#include "appliance/cli/commands/refill_sites.h"
+#include "appliance/cli/tree/gateway_config_option.h"
+#include "appliance/cli/tree/time_option.h"
+#include "appliance/config/any_config.h"
+#include "appliance/control/refill_service.h"
+#include "appliance/status/refill_answer.h"
+#include "appliance/status/status_text.h"
+#include "appliance/terminal/console.h"
+#include "appliance/terminal/terminal_text.h"
+#include "forwarder/encoding/utc_time.h"
+#include "forwarder/settings/quantity.h"
+
+namespace holdfast {
+namespace {
+
+struct RefillArguments {
+  std::string target, since, id;
+  std::optional<std::string> until, site;
+  bool allow_repeats = false;
+};
+
+Result<Nanoseconds> parse_refill_time(const char* option, const std::string& text, Nanoseconds now, PeriodEdge edge) {
+  if (const auto time = parse_time_option(text, now, edge)) return std::max(*time, Nanoseconds(0));
+  return Error{ErrorKind::invalid,
+               fmt::format("{} \"{}\" is not a time; write an age like 7d, or a date like 2026-03-01 or "
+                           "2026-03-01T12:00:00Z",
+                           option, escape_line(text))};
+}
+
+int fail_refill(const Error& error) {
+  return fail(error, error.kind == ErrorKind::unavailable ? kExitTemporary : kExitFailed);
+}
+
+std::string refill_table(const Json::List& refills) {
+  if (refills.empty()) return "No refills.\n";
+  std::vector<TableLine> lines{{"id", "site", "targets", "since", "state", "progress"}};
+  std::string details;
+  for (const Json& one : refills) {
+    lines.push_back({one["id"].text(), one["site"].text(), joined_texts(one["targets"]),
+                     wall_text(parse_time(one["since"].text()).value_or(0)), one["state"].text(),
+                     refill_progress_text(one)});
+    if (!one["detail"].text().empty())
+      details += fmt::format("{} at {}: {}\n", one["id"].text(), one["site"].text(), one["detail"].text());
+  }
+  return aligned_table(lines) + details;
+}
+
+// A refill is either a hub's request to its sites or one of the local spool, so each action may consult both.
+class RefillCommand {
+ public:
+  RefillCommand(const CommonOptions& options, const RefillArguments& arguments)
+      : options_(options), arguments_(arguments), file_(options.config), loaded_(file_.load()) {}
+
+  int run(int (RefillCommand::*action)()) {
+    if (!guard_secrets()) return kExitTemporary;
+    if (!file_.is_gateway() || loaded_.ok()) return (this->*action)();
+    tell_errors(options_.config, loaded_);
+    return kExitUsage;
+  }
+
+  int start() {
+    const Nanoseconds now = system_clock().wall().since_1970;
+    const auto since = parse_refill_time("--since", arguments_.since, now, PeriodEdge::start);
+    const auto until = arguments_.until ? parse_refill_time("--until", *arguments_.until, now, PeriodEdge::end) : now;
+    if (!since || !until) return fail(since ? until.error() : since.error(), kExitUsage);
+    const RefillPeriod period{*since, arguments_.site ? std::min(*until, now) : *until};
+    if (period.since > period.until)
+      return fail_refill({ErrorKind::invalid, fmt::format("the period begins at {}, after its end at {}; check --since "
+                                                          "and --until",
+                                                          wall_text(since->count()), wall_text(period.until.count()))});
+    const int code = arguments_.site ? start_at_sites(*arguments_.site, period) : start_locally(period);
+    const bool has_age = parse_duration(arguments_.since) || parse_duration(arguments_.until.value_or(""));
+    if (code == kExitGood && has_age && !system_clock(loaded_.config.appliance.trust_clock).wall().trusted)
+      say("holdfast: note: the clock is not synchronised; if it is not " + wall_text(now.count()) + ", give dates");
+    const TargetConfig* target = loaded_.ok() ? find_target(loaded_.config, arguments_.target) : nullptr;
+    if (code == kExitGood && target != nullptr && !target->factory->refill_note().empty())
+      say("holdfast: note: " + target->factory->refill_note());
+    return code;
+  }
+
+  int list() {
+    if (const auto listed = file_.is_gateway() ? add(list_site_refills(options_)) : Result<void>(); !listed)
+      return fail_refill(listed.error());
+    if (const int code = ask_spool("refill list", Json::Fields()); code != kExitGood) return code;
+    return print(refill_table(refills_) +
+                 (answer_["kept"].is_null() ? "" : "This spool " + answer_["kept"]["text"].text() + ".\n"));
+  }
+
+  int cancel() {
+    const std::optional<RefillId> id = parse_refill_id(arguments_.id);
+    if (const auto done = id && file_.is_gateway() ? add(cancel_site_refills(options_, *id)) : Result<void>(); !done)
+      return fail_refill(done.error());
+    if (id && refills_.empty()) {
+      if (const int code = ask_spool("refill cancel", Json::Fields{{"id", arguments_.id}}); code != kExitGood)
+        return code;
+    }
+    const auto is_cancelled = [](const Json& one) {
+      return one["state"].text() == refill_state_name(RefillState::cancelled);
+    };
+    if (std::ranges::any_of(refills_, is_cancelled)) return print("Cancelled refill " + arguments_.id + ".\n");
+    return fail_refill(
+        {ErrorKind::invalid, fmt::format("refill \"{}\" {}; see `holdfast refill list`", escape_line(arguments_.id),
+                                         refills_.empty() ? "not found" : "has already ended")});
+  }
+
+ private:
+  int start_at_sites(const std::string& sites, RefillPeriod period) {
+    if (!file_.is_gateway())
+      return fail_refill({ErrorKind::invalid, "--site needs a gateway's configuration; name it with -c"});
+    const auto started =
+        add(start_site_refills(options_, {sites, arguments_.target, period, arguments_.allow_repeats}));
+    if (!started) return fail_refill(started.error());
+    CHECK(!refills_.empty());
+    answer_.set("id", refills_.front()["id"]);
+    return print(refill_table(refills_) +
+                 "A device begins at its next contact. `holdfast refill list` shows the progress.\n");
+  }
+
+  int start_locally(RefillPeriod period) {
+    const Json request = Json::Fields{{"target", arguments_.target},
+                                      {"since", format_time(period.since.count())},
+                                      {"until", arguments_.until ? Json(format_time(period.until.count())) : Json()},
+                                      {"allow_repeats", arguments_.allow_repeats}};
+    if (const int code = ask_spool("refill start", request); code != kExitGood) return code;
+    if (refills_.empty() && file_.role() == ConfigRole::stateless_gateway)
+      return fail_refill({ErrorKind::invalid, "this gateway has no spool; ask its devices with --site '*'"});
+    if (refills_.empty()) return fail_refill(nothing_is_kept());
+    const Json& total = refills_.front()["total"];
+    print(fmt::format("Refill {} will send {} to {}{}. `holdfast refill list` shows the progress.\n",
+                      answer_["id"].text(), total.is_null() ? "the kept records" : counted(total.count(), "record"),
+                      arguments_.target, is_running_ ? "" : " when the service or `holdfast sync` runs"));
+    if (!answer_["warning"].is_null()) say("holdfast: warning: " + answer_["warning"].text());
+    return kExitGood;
+  }
+
+  Result<void> add(const Result<std::vector<RefillStatus>>& refills) {
+    if (!refills) return refills.error();
+    for (const RefillStatus& refill : *refills) refills_.push_back(refill_json(refill));
+    return {};
+  }
+
+  // Adds nothing if there is no spool.
+  int ask_spool(const std::string& request, const Json& arguments) {
+    if (file_.role() == ConfigRole::stateless_gateway) return kExitGood;
+    return with_respondent(options_, [&](Respondent& respondent, const Config&) -> int {
+      const Result<Json> answer = respondent.ask(request, arguments);
+      is_running_ = respondent.is_running();
+      if (!answer && !is_running_ && answer.error().kind == ErrorKind::not_found) return kExitGood;
+      if (!answer) return fail_refill(answer.error());
+      answer_ = *answer;
+      std::ranges::copy(answer_["refills"].list(), std::back_inserter(refills_));
+      return kExitGood;
+    });
+  }
+
+  int print(const std::string& text) {
+    answer_.set("refills", refills_);
+    put(options_.json ? escape_json(pretty_json_text(answer_)) + '\n' : escape_text(text));
+    return kExitGood;
+  }
+
+  const CommonOptions& options_;
+  const RefillArguments& arguments_;
+  const ConfigFile file_;
+  const AnyConfig loaded_;
+  Json answer_;
+  Json::List refills_;
+  bool is_running_ = false;
+};
+
+}  // namespace
+
+void add_refill_commands(CommandTree& tree) {
+  const auto arguments = std::make_shared<RefillArguments>();
+  CLI::App& refill = tree.add_group("refill", "Send delivered records to a target again");
+  const auto add_command = [&](int (RefillCommand::*action)(), const char* name, const char* what,
+                               const char* examples) {
+    CLI::App* command = tree.add_configured(refill, name, what, examples);
+    tree.add_json(command);
+    tree.add_key_file(command);
+    tree.on_run(command, [&tree, arguments, action] {
+      const CommonOptions options = arguments->site ? gateway_options(tree) : tree.common();
+      return RefillCommand(options, *arguments).run(action);
+    });
+    return command;
+  };
+
+  CLI::App* start = add_command(&RefillCommand::start, "start", "Request the kept records of a period",
+                                "  holdfast refill start --target db --since 7d\n"
+                                "  holdfast refill start --target db --since 2026-03-01 --site 'truck-*'\n\n"
+                                "Needs keep_delivered in [spool]. The service or `holdfast sync` sends them.\n"
+                                "Exit codes: 0 stored, 1 refused, 2 usage or configuration error,\n"
+                                "75 the spool is locked.");
+  start->add_option("--target", arguments->target, "The target that lacks them")->type_name(kTargetType)->required();
+  start->add_option("--since", arguments->since, "Accepted at or after this age or date")
+      ->type_name("TIME")
+      ->required();
+  const auto set_until = [arguments](const std::string& time) { arguments->until = time; };
+  start->add_option_function<std::string>("--until", set_until, "And not after this one (default: now)")
+      ->type_name("TIME");
+  const auto set_site = [arguments](const std::string& site) { arguments->site = site; };
+  start->add_option_function<std::string>("--site", set_site, "At a hub: ask these devices; * is any text")
+      ->type_name("SITE");
+  start->add_flag("--allow-repeats", arguments->allow_repeats, "Even if the target lacks ignores_repeats");
+
+  add_command(&RefillCommand::list, "list", "List refills and their progress",
+              "  holdfast refill list\n  holdfast refill list --json | jq '.refills[].state'");
+  add_command(&RefillCommand::cancel, "cancel", "Stop a refill, and remove its queued copies",
+              "  holdfast refill cancel 5f0c6e1d2a9b8c47")
+      ->add_option("id", arguments->id, "From `holdfast refill list`")
+      ->required();
+}
+
+}  // namespace holdfast

@@ -1,0 +1,26 @@
+// The part of `holdfast refill` that concerns a hub's requests to its devices. `options.config` is a gateway's file
+// that loads without errors. Nothing here prints. `unavailable` ends the command with 75, and other errors with 1.
+#pragma once
+
+#include <string>
+#include <vector>
+
+#include "appliance/cli/client/verbs.h"
+#include "forwarder/refill.h"
+
+namespace holdfast {
+
+struct SiteRefillOrder {
+  std::string sites;  // '*' stands for any text
+  std::string target;
+  RefillPeriod period;  // not reversed, and not beyond the present
+  bool allow_repeats = false;
+};
+
+// Returns one entry for each site. After an error, nothing is stored.
+Result<std::vector<RefillStatus>> start_site_refills(const CommonOptions& options, const SiteRefillOrder& order);
+Result<std::vector<RefillStatus>> list_site_refills(const CommonOptions& options);
+// Returns the entries with that id as they are afterwards; none if it is unknown.
+Result<std::vector<RefillStatus>> cancel_site_refills(const CommonOptions& options, RefillId id);
+
+}  // namespace holdfast

@@ -1,0 +1,18 @@
+// What local refills and a hub's requests to its sites have in common.
+#pragma once
+
+#include <string>
+#include <vector>
+
+#include "forwarder/refill.h"
+#include "forwarder/target_type.h"
+
+namespace holdfast {
+
+// Random, and never 0.
+RefillId new_refill_id();
+
+// `invalid` if the target is unknown, is a gateway, or would store a repeat without `allow_repeats`.
+Result<void> check_refill_target(const std::vector<TargetConfig>& targets, const std::string& name, bool allow_repeats);
+
+}  // namespace holdfast

@@ -1,0 +1,87 @@
+// Keeps delivered records before the spool frees them, and removes them when they are old or in the way (I10). When a
+// keep_ call has succeeded, its records are durably kept or behind the horizon. Without `keep_delivered`, and in a
+// view, those calls do nothing.
+//
+// Errors are those of KeptStore, and a call can be repeated after any but `io`.
+// Threads: one at a time (see Upkeep); the caller holds neither the index nor the state.
+#pragma once
+
+#include <mutex>
+#include <set>
+
+#include "spool/engine/records/kept_content.h"
+#include "spool/engine/records/removed_members.h"
+#include "spool/files/leaving_names.h"
+#include "spool/kept/kept_store.h"
+
+namespace holdfast {
+
+class Keeper {
+ public:
+  Keeper(Storage& storage, Catalog& catalog, const Manifest& manifest, const RerouteStore& reroutes);
+
+  // Before recovery, which may retire segments.
+  Result<void> open(bool replaces_another_spool);
+  bool is_enabled() const { return storage_.options.keep_delivered.count() > 0; }
+  bool is_erasing() const { return is_erasing_; }  // the key was removed, and kept files are left
+  bool keeps() const { return is_enabled() && storage_.options.removes_dead_names; }
+
+  // Before the oldest segments are retired. They have no record in custody.
+  Result<void> keep_segments(std::size_t count, Crew& crew);
+  // Before these records lose their rows by delivery. Members stay in their packs for now.
+  Result<void> keep_files(std::span<const LeavingFile> delivered);
+  // Before the directory's packs without a live member lose their names.
+  Result<void> keep_emptied_packs(Sequence directory);
+  Result<void> keep_record(OpenedBody record);
+  // Before a record that these targets have confirmed is dropped. refresh() makes it durable (R279).
+  Result<void> note_dropped(Result<BodyOrReason> read, std::span<const TargetNumber> confirmed);
+  void note_removed(std::span<const LeavingFile> members);  // for whatever reason
+  void note_removed(std::span<const PackKey> packs);        // the index no longer has them
+  // Without a time, it rises to the present.
+  Result<void> raise_horizon(std::optional<Nanoseconds> accepted = std::nullopt);
+
+  // Removes what exceeds the share of kept files, given that the spool has or is about to have `used` bytes, of which
+  // `unwritten` are not on the disk yet. Then adds the files to the free `space` (R274).
+  Result<void> give_way(SpaceInfo& space, std::uint64_t used, std::uint64_t unwritten);
+  // Removes files that are old, or all of them without the key. True: there is more to do.
+  Result<bool> step();
+  // Takes losses and a newly trusted clock into account, commits, and updates the status.
+  Result<void> refresh();
+
+  // For readers: whether the pack's delivered members are in the store, and whether they were if it is missing.
+  bool has_kept(const PackKey& pack) const { return kept_packs_.contains(pack); }
+  bool may_be_gone(const IndexedPack& pack) const {
+    return pack.live == 0 && pack.key.directory == freed_before_start_ && !catalog_.reconciled();
+  }
+
+  KeptStore store;
+  RemovedMembers removed;
+
+ private:
+  class Writer;
+
+  std::optional<Nanoseconds> true_now() const;
+  KeptHorizon present() const;
+  KeptFile describe(const KeptSpan& span, std::uint64_t size, bool is_pack) const;
+  Result<void> write(const KeptSpan& span, ByteView content, bool is_pack);
+  Result<void> link(const KeptFile& file, const std::string& name);
+  Result<void> keep_journal_records(std::span<const JournalRecord* const> records);
+  Result<void> keep_file(const LeavingFile& file, Writer& writer);
+  Result<void> keep_pack(const IndexedPack& pack);
+  Result<void> shrink_to(std::uint64_t bytes, std::uint64_t files);
+
+  Storage& storage_;
+  Catalog& catalog_;
+  const Manifest& manifest_;
+  std::mutex writing_;                // guards the store and the next member while the crew works
+  std::uint64_t writable_bytes_ = 0;  // until the disk is measured again
+  bool is_erasing_ = false;
+  Sequence freed_before_start_ = UINT64_MAX;         // see KeptState::freed_directory
+  Nanoseconds next_age_check_{0}, next_halving_{0};  // monotonic
+  // What has been kept, but perhaps not freed yet. On a full disk, the caller tries again and again.
+  Sequence journal_kept_through_ = 0;
+  std::set<Sequence> kept_files_;
+  std::set<PackKey> kept_packs_;
+};
+
+}  // namespace holdfast

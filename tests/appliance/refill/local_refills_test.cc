@@ -1,0 +1,363 @@
+// Refills through a real spool, forwarder and uplink, on a simulated disk and clock.
+#include "appliance/refill/local_refills.h"
+
+#include <fmt/format.h>
+#include <gtest/gtest.h>
+
+#include "appliance/config/config_file.h"
+#include "appliance/status/refill_answer.h"
+#include "forwarder/delivery/forwarder.h"
+#include "forwarder/encoding/utc_time.h"
+#include "forwarder/uplink/uplinks.h"
+#include "tests/forwarder/uplink/fake_network.h"
+#include "tests/support/sim/scripted_target.h"
+#include "tests/support/sim/spool_world.h"
+
+namespace holdfast {
+namespace {
+
+using namespace std::chrono_literals;
+
+constexpr const char* kRefilledHttp = "type = 'http'\nurl = 'http://127.0.0.1:1/'\nignores_repeats = true\n";
+constexpr const char* kRefilledGateway =
+    "type = 'gateway'\nurl = 'http://127.0.0.1:1'\ngateway_key = '/g.pub'\nkey_file = '/d.key'\n";
+
+Config config_with_target(const std::string& target) {
+  const LoadedConfig loaded = parse_config(
+      "[appliance]\nsite = 'truck-07'\n[spool]\nkey_file = '/k'\n"
+      "[[source]]\nname = 'local'\ntype = 'http'\nlisten = '127.0.0.1:2'\n[[target]]\nname = 'hub'\n" +
+      target);
+  EXPECT_TRUE(loaded.ok()) << target;
+  return loaded.config;
+}
+
+struct RefillRig {
+  explicit RefillRig(const std::string& target_keys = kRefilledHttp) : config(config_with_target(target_keys)) {
+    world.options.keep_delivered = std::chrono::days(30);
+    network.interfaces = {{"wwan0", {}}};
+    network.route = "wwan0";
+    target.script([this](const Delivery& delivery) {
+      const std::uint64_t number = message_number(delivery.record->envelope);
+      std::optional<Outcome> outcome = respond(number);
+      if (!outcome && delivery.record->refill != 0) copies.push_back(number);
+      return outcome;
+    });
+    EXPECT_TRUE(open()) << world.last_error;
+  }
+
+  void kill() {
+    forwarder.reset();
+    uplinks.reset();
+    refills.reset();
+    world.forget();
+  }
+  bool open() {
+    if (!world.open()) return false;
+    config.spool = world.options;
+    auto opened = LocalRefills::open({config, *world.spool, world.fs, world.clock, Router({}), {world.hub}, {}});
+    if (!opened) return false;
+    refills = *std::move(opened);
+    uplinks.emplace(config.uplinks, config.targets, UplinkEnvironment{uplink_files, world.clock, network, 0});
+    ForwarderOptions options{world.hub, "hub", {}};
+    options.window.records = kWindow;
+    options.window.gather = config.targets.at(0).gather;
+    options.link = uplinks->link_of("hub");
+    options.refills = refills->of_target("hub");
+    forwarder = std::make_unique<Forwarder>(*world.spool, target, world.clock, options, 1);
+    return true;
+  }
+  void restart() {
+    kill();
+    world.fs.restart_without_power_loss();
+    ASSERT_TRUE(open()) << world.last_error;
+  }
+  // Delivered to a target that has since lost them.
+  void keep(std::uint64_t count) {
+    ASSERT_TRUE(world.put(1, count));
+    while (world.deliver(world.hub) > 0) ASSERT_TRUE(world.write_settlements());
+    ASSERT_TRUE(world.spool->sync_settlements().ok());
+  }
+  Result<Json> start() const { return refills->start(Json::Fields{{"target", "hub"}, {"since", format_time(0)}}); }
+  // False if the spool has failed.
+  bool run_for(Nanoseconds time) {
+    const Nanoseconds end = world.clock.monotonic() + time;
+    for (int without_sleep = 0; world.clock.monotonic() < end;) {
+      const auto sleep = forwarder->step();
+      if (!sleep || !world.maintain()) return false;
+      world.clock.advance(std::min<Nanoseconds>(*sleep, 1s));
+      without_sleep = *sleep == 0s ? without_sleep + 1 : 0;
+      CHECK(without_sleep < 500);
+    }
+    return true;
+  }
+  std::vector<RefillStatus> list() const {
+    ApplianceStatus status;
+    refills->add_to_status(status);
+    return status.refills;
+  }
+  std::string progress(std::size_t index = 0) const {
+    const RefillStatus refill = list().at(index);
+    return fmt::format("{} {}/{}", refill_state_name(refill.state), refill.sent, refill.total.value_or(0));
+  }
+
+  static constexpr std::size_t kWindow = 10;
+  SpoolWorld world;
+  Config config;
+  SimulatedFileSystem uplink_files;
+  FakeNetwork network;
+  ScriptedTarget target;
+  std::function<std::optional<Outcome>(std::uint64_t)> respond = [](std::uint64_t) { return std::nullopt; };
+  std::vector<std::uint64_t> copies;  // that the target has accepted
+  std::unique_ptr<RefillService> refills;
+  std::optional<Uplinks> uplinks;
+  std::unique_ptr<Forwarder> forwarder;
+};
+
+TEST(LocalRefill, PowerCutAtEveryStep_ResumesAndSendsEveryRecord) {
+  for (std::uint64_t step = 1; !HasFailure(); ++step) {
+    SCOPED_TRACE(step);
+    RefillRig rig;
+    rig.keep(25);
+    rig.world.fs.fail_at(rig.world.fs.steps() + step, {FaultKind::power_cut});
+    const bool was_stored = rig.start().ok();
+    if (was_stored && rig.run_for(1s) && !rig.world.fs.power_is_off()) {
+      EXPECT_EQ(rig.progress(), "done 25/25");
+      return;
+    }
+    const bool was_done = was_stored && rig.list().at(0).state == RefillState::done;
+    const std::size_t sent = rig.copies.size();
+    rig.kill();
+    rig.world.fs.lose_power(step);
+    ASSERT_TRUE(rig.open()) << rig.world.last_error;
+    ASSERT_TRUE(!rig.list().empty() || (!was_stored && rig.start().ok()));
+    ASSERT_TRUE(rig.run_for(3s));
+    EXPECT_EQ(rig.progress(), "done 25/25");
+    EXPECT_EQ(rig.target.taken().size(), 25U);
+    EXPECT_LE(rig.copies.size(), was_done ? sent : 25 + RefillRig::kWindow);
+    EXPECT_EQ(rig.world.spool->status().totals.copies.taken, 25U);
+  }
+}
+
+TEST(LocalRefill, DiskFullAtEveryStep_OnlyDelaysIt) {
+  for (std::uint64_t step = 1; !HasFailure(); ++step) {
+    SCOPED_TRACE(step);
+    RefillRig rig;
+    rig.keep(25);
+    rig.world.fs.fail_at(rig.world.fs.steps() + step, {FaultKind::full});
+    ASSERT_TRUE(rig.start().ok() || (rig.list().empty() && rig.start().ok()));
+    ASSERT_TRUE(rig.run_for(1s));
+    if (rig.world.fs.counts().struck == 0) return;
+    ASSERT_TRUE(rig.run_for(1min));
+    EXPECT_EQ(rig.progress(), "done 25/25");
+    EXPECT_EQ(rig.copies.size(), 25U);
+  }
+}
+
+TEST(LocalRefill, NewRecord_WaitsForAtMostOneWindow_AndCopiesDoNotGather) {
+  RefillRig rig(std::string(kRefilledHttp) + "gather = '1h'\n");
+  rig.keep(95);
+  std::size_t copies_before_it = SIZE_MAX;
+  rig.respond = [&](std::uint64_t number) {
+    EXPECT_TRUE(number != 31 || rig.world.put(1000, 1));
+    if (number == 1000) copies_before_it = rig.copies.size();
+    return std::nullopt;
+  };
+  ASSERT_TRUE(rig.start().ok() && rig.run_for(1s));
+  EXPECT_EQ(rig.progress(), "done 95/95");
+  EXPECT_LE(copies_before_it, 30 + RefillRig::kWindow);
+  EXPECT_TRUE(std::ranges::is_sorted(rig.copies));
+}
+
+TEST(LocalRefill, SteadyNewRecords_DoNotStarveIt) {
+  RefillRig rig;
+  rig.keep(30);
+  ASSERT_TRUE(rig.start().ok());
+  for (std::uint64_t number = 100; number < 110; ++number)
+    ASSERT_TRUE(rig.world.put(number, 1) && rig.forwarder->step().ok());
+  EXPECT_EQ(rig.progress(), "done 30/30");
+}
+
+TEST(LocalRefill, Budget_LeavesHalfToNewRecords_AndGoesOnInTheNextPeriod) {
+  RefillRig rig(std::string(kRefilledHttp) + "uplinks = ['sat']\n[[uplink]]\nname = 'sat'\nbudget = '300kB/day'\n");
+  rig.respond = [&](std::uint64_t) {
+    rig.uplinks->find("sat")->settle(800, 0);
+    return std::nullopt;
+  };
+  rig.keep(300);
+  ASSERT_TRUE(rig.start().ok() && rig.run_for(10s));
+  const auto spent = [&] { return rig.uplinks->find("sat")->status().budget.value().spent; };
+  EXPECT_GT(spent(), 140'000U);
+  EXPECT_LE(spent(), 150'000U);
+  EXPECT_EQ(rig.list().at(0).wait, RefillWait::budget);
+
+  const std::size_t first_day = rig.copies.size();
+  ASSERT_TRUE(rig.world.put(1000, 100) && rig.run_for(10s));
+  EXPECT_EQ(rig.target.taken().size(), first_day + 100);
+  rig.restart();
+  ASSERT_TRUE(rig.run_for(10s));
+  EXPECT_EQ(rig.progress(), fmt::format("sending {}/300", first_day));
+
+  rig.world.clock.advance(24h);
+  ASSERT_TRUE(rig.run_for(10s));
+  EXPECT_EQ(rig.progress(), "done 300/300");
+  EXPECT_EQ(rig.copies.size(), 300U);
+}
+
+TEST(LocalRefill, ClosedUplink_GetsNoCopy_AndBytesFromTheOperatorExceedTheHalf) {
+  RefillRig rig(std::string(kRefilledHttp) + "uplinks = ['sat']\n[[uplink]]\nname = 'sat'\nbudget = '300kB/day'\n");
+  rig.keep(20);
+  Uplink& uplink = *rig.uplinks->find("sat");
+  ASSERT_TRUE(uplink.set_spent(160'000).ok() && uplink.close().ok() && rig.start().ok() && rig.run_for(5s));
+  EXPECT_EQ(rig.progress(), "waiting 0/20");
+  ASSERT_TRUE(uplink.open(1h, std::nullopt).ok() && rig.run_for(5s));
+  EXPECT_EQ(rig.world.spool->status().totals.copies.taken, 0U);
+  ASSERT_TRUE(uplink.open(1h, 100'000).ok() && rig.run_for(5s));
+  EXPECT_EQ(rig.progress(), "done 20/20");
+}
+
+TEST(LocalRefill, SmallSpool_IsNeverFilledByCopies) {
+  RefillRig rig;
+  rig.keep(40);
+  rig.world.options.limits.max_records = 8;
+  rig.restart();
+  rig.respond = [&](std::uint64_t) {
+    EXPECT_LE(rig.world.spool->status().in_custody, 4U);
+    return std::nullopt;
+  };
+  ASSERT_TRUE(rig.start().ok() && rig.run_for(10s));
+  EXPECT_EQ(rig.progress(), "done 40/40");
+}
+
+TEST(LocalRefill, RejectedCopyAtTheEndOfAWindow_MakesItIncomplete) {
+  RefillRig rig;
+  rig.keep(25);
+  rig.respond = [](std::uint64_t number) {
+    return number == RefillRig::kWindow ? std::optional(rejected(Reason::rejected)) : std::nullopt;
+  };
+  ASSERT_TRUE(rig.start().ok() && rig.run_for(30s));
+  EXPECT_EQ(rig.progress(), "incomplete 24/25");
+}
+
+TEST(LocalRefill, RejectedCopies_DoNotFillTheQuarantine) {
+  RefillRig rig;
+  rig.keep(200);
+  rig.world.options.limits.quarantine_max_bytes = std::uint64_t{200} << 10;
+  rig.restart();
+  rig.respond = [](std::uint64_t number) {
+    return number % 2 == 1 ? std::optional(rejected(Reason::rejected)) : std::nullopt;
+  };
+  ASSERT_TRUE(rig.start().ok() && rig.run_for(2min));
+  EXPECT_EQ(rig.list().at(0).wait, RefillWait::space);
+  EXPECT_LT(rig.world.spool->status().quarantine_bytes, rig.world.options.limits.quarantine_max_bytes);
+  rig.respond = [](std::uint64_t) { return std::nullopt; };
+  RecordFilter all;
+  all.everything = true;
+  ASSERT_TRUE(rig.world.spool->requeue(all, [&](const Envelope&) { return NewWay(rig.world.route); }).ok());
+  ASSERT_TRUE(rig.run_for(2min));
+  EXPECT_EQ(rig.progress(), "done 200/200");
+}
+
+TEST(LocalRefill, ClockThatIsBehind_DoesNotShortenAPeriodWithoutAnEnd) {
+  RefillRig rig;
+  rig.keep(5);
+  rig.world.clock.set_wall(10s, false);
+  ASSERT_TRUE(rig.start().ok() && rig.run_for(1s));
+  EXPECT_EQ(rig.progress(), "done 5/5");
+}
+
+TEST(LocalRefill, DiscardedCopies_MakeItIncompleteAlsoAfterARestart) {
+  for (const bool restarts : {false, true}) {
+    RefillRig rig;
+    rig.keep(25);
+    rig.target.cut_off(true);
+    ASSERT_TRUE(rig.start().ok() && rig.run_for(30s));
+    RecordFilter all;
+    all.everything = true;
+    EXPECT_EQ(*rig.world.spool->discard(all, false), RefillRig::kWindow);
+    if (restarts) rig.restart();
+    rig.target.cut_off(false);
+    ASSERT_TRUE(rig.run_for(2min));
+    EXPECT_EQ(rig.progress(), "incomplete 15/25");
+  }
+}
+
+TEST(LocalRefill, Queue_HoldsSixteen_RunsOneAtATime_AndForgetsOutcomesAfterThirtyDays) {
+  RefillRig rig;
+  rig.keep(3);
+  rig.target.cut_off(true);
+  for (std::size_t count = 0; count < kMostOpenRefills; ++count) ASSERT_TRUE(rig.start().ok());
+  EXPECT_FALSE(rig.start().ok());
+  ASSERT_TRUE(rig.run_for(5s));
+  EXPECT_EQ(rig.progress(1), "waiting 0/3");
+  ASSERT_TRUE(rig.refills->cancel(Json::Fields{{"id", refill_id_text(rig.list().at(0).id)}}).ok());
+  rig.target.cut_off(false);
+  ASSERT_TRUE(rig.run_for(1min));
+  EXPECT_EQ(rig.progress(0), "cancelled 0/3");
+  EXPECT_EQ(rig.copies.size(), 15U * 3);
+  EXPECT_EQ(rig.list().back().already_there, 3U);
+  EXPECT_EQ(rig.forwarder->status().window.fates.duplicates_unexpected, 0U);
+  rig.world.clock.advance(kRefillsListedFor - 1h);
+  EXPECT_EQ(rig.list().size(), kMostOpenRefills);
+  rig.world.clock.advance(2h);
+  EXPECT_TRUE(rig.list().empty());
+}
+
+TEST(LocalRefill, RemovedKey_EndsItAsIncomplete) {
+  RefillRig rig;
+  rig.keep(25);
+  rig.target.cut_off(true);
+  ASSERT_TRUE(rig.start().ok() && rig.run_for(1s));
+  rig.world.options.keep_delivered = 0s;
+  rig.restart();
+  EXPECT_EQ(rig.progress(), "incomplete 0/25");
+  EXPECT_EQ(rig.world.due_count(rig.world.hub), 0U);
+  EXPECT_FALSE(rig.start().ok());
+}
+
+TEST(LocalRefill, HubsOrder_RunsOnce_AndAnotherOrderCancelsIt) {
+  RefillRig rig(kRefilledGateway);
+  rig.keep(25);
+  EXPECT_FALSE(rig.start().ok());
+  const auto follow = [&](RefillId id) {
+    return rig.refills->of_target("hub")->follow(RefillOrder{id, 0s, rig.world.clock.wall().since_1970}).ok();
+  };
+  rig.target.cut_off(true);
+  ASSERT_TRUE(follow(1) && rig.run_for(1s) && follow(2));
+  rig.target.cut_off(false);
+  ASSERT_TRUE(rig.run_for(1min));
+  rig.restart();
+  ASSERT_TRUE(follow(2) && rig.run_for(1s));
+  EXPECT_EQ(rig.progress(0), "cancelled 0/25");
+  EXPECT_EQ(rig.copies.size(), 25U);
+  const RefillReport report = rig.refills->of_target("hub")->report();
+  EXPECT_EQ(report, (RefillReport{report.kept_since, 2, RefillState::done, 25, 25}));
+}
+
+TEST(LocalRefill, File_HoldsTheLongestList_AndDetectsDamage) {
+  SimulatedFileSystem files;
+  const std::vector refills(kMostListedRefills, StoredRefill{.id = 7, .target = std::string(64, 't'), .total = 0});
+  RefillFile file(files);
+  ASSERT_TRUE(file.load().ok() && file.save(refills, FileSync::content).ok());
+  files.flip(kRefillFile, 100);
+  EXPECT_EQ(*RefillFile(files).load(), refills);
+  files.flip(kRefillFile, files.bytes(kRefillFile).size() / 2 + 100);
+  EXPECT_FALSE(RefillFile(files).load().ok());
+}
+
+TEST(LocalRefill, IgnoresRepeats_HasADefaultForEachKindOfTarget) {
+  const std::string file = "type = 'file'\ndirectory = '/out'\n", nats = "type = 'nats'\nurl = 'nats://127.0.0.1:1'\n";
+  const std::string sql =
+      "type = 'postgres'\nhost = '127.0.0.1'\ndatabase = 'd'\nuser = 'u'\n"
+      "[[target.table]]\ntable = 't'\ncolumns = { v = 'timestamp_ns', p = 'payload' }\n";
+  for (const std::string& keys : {file, file + "format = 'ndjson'", nats + "bucket = 'b'", sql, sql + "mode = 'insert'",
+                                  sql + "mode = 'upsert'\nversion_column = 'v'", std::string(kRefilledHttp)})
+    EXPECT_TRUE(config_with_target(keys).targets.at(0).ignores_repeats) << keys;
+  for (const std::string& keys :
+       {file + "on_existing = 'replace'", file + "format = 'batches'", file + "ignores_repeats = false", nats,
+        nats + "bucket = 'b'\non_existing = 'replace'", sql + "mode = 'append'\nallow_duplicates = true",
+        sql + "mode = 'upsert'", std::string("type = 'mqtt'\nurl = 'mqtt://127.0.0.1:1'")})
+    EXPECT_FALSE(config_with_target(keys).targets.at(0).ignores_repeats) << keys;
+}
+
+}  // namespace
+}  // namespace holdfast

@@ -1,0 +1,25 @@
+// Any bytes as the name of a kept file, a slot of kept.state, and the key of a copy. Each has only one spelling.
+#include "crypto/secret.h"
+#include "spool/base/check.h"
+#include "spool/kept/kept_format.h"
+#include "spool/record/copy_key.h"
+#include "tests/fuzz/fuzz_case.h"
+
+extern "C" int LLVMFuzzerTestOneInput(const std::uint8_t* data, std::size_t size) {
+  using namespace holdfast;
+  CHECK(init_crypto());
+  static const Namer namer(SecretKey::random());
+  const ByteView input(data, size);
+  const std::string_view text = as_text(input);
+  if (const auto file = parse_kept_name(text)) CHECK(kept_path(*file).ends_with(text));
+  if (const auto group = parse_kept_group(text)) CHECK(kept_group_path(*group).ends_with(text));
+  if (const auto copy = parse_copy_key(text))
+    CHECK(copy_key(copy->refill, copy->priority, copy->sequence, copy->key) == text);
+  CHECK(parse_copy_key(copy_key(size + 1, 3, size, text)).value_or(CopyKey()).refill == size + 1);
+  CHECK(!decode_kept_state(input, namer));
+  const Bytes written = encode_kept_state({1, 2, 3, 4, 5 + size, 6, 7, 8, 9, 10}, namer);
+  Bytes slot = written;
+  ByteWriter(slot).raw(input);
+  CHECK(encode_kept_state(decode_kept_state(slot, namer).value_or(KeptState()), namer) == written);
+  return 0;
+}

@@ -1,0 +1,214 @@
+// `holdfast refill` on a device without a gateway, judged by what arrives at its targets.
+#include <fmt/format.h>
+#include <fmt/ranges.h>
+#include <gtest/gtest.h>
+
+#include "forwarder/encoding/utc_time.h"
+#include "tests/integration/shell.h"
+#include "tests/integration/sync_device.h"
+#include "tests/support/document.h"
+#include "tests/support/net/http_connection.h"
+#include "tests/support/servers/database_server.h"
+#include "tests/support/status_alerts.h"
+#include "tests/support/web_client.h"
+
+namespace holdfast {
+namespace {
+
+// It has the HTTP target "api" and the file target "files".
+class RefillCommands : public testing::Test {
+ protected:
+  // `rest` continues the table of "api".
+  void configure(const std::string& rest = "", const std::string& keep = "30d") {
+    ApplianceSetup setup{fmt::format("[web]\nlisten = '127.0.0.1:{}'\n[[source]]\nname = 'in'\ntype = 'http'\n"
+                                     "listen = '127.0.0.1:{}'\nsplit = 'lines'\n{}{}{}\n",
+                                     web_port_, port_, file_target("files", out_.path()), api_.table(), rest),
+                         fmt::format("journal_bytes = '4MiB'\nkeep_delivered = '{}'", keep)};
+    setup.appliance = "trust_clock = true";  // an untrusted time lies in every period (K9)
+    box_.configure(setup);
+  }
+  void deliver(const std::string& path, int count) {
+    std::string body;
+    for (int line = 0; line < count; ++line) body += fmt::format("reading {}\n", ++posted_);
+    ASSERT_TRUE(eventually([&] { return HttpConnection(port_).exchange(post_request(path, body)).status == 201; }));
+    ASSERT_TRUE(exits_saying(box_.command({"sync"}), 0, ""));
+  }
+  ProgramAnswer start(const std::string& target, Lines options = {"--since", "1h"}) const {
+    options.insert(options.begin(), {"refill", "start", "--target", target});
+    return box_.command(options);
+  }
+  Json::List list() const {
+    return parse_json(box_.command({"refill", "list", "--json"}).out).value()["refills"].list();
+  }
+  void empty_files() const {
+    for (const auto& entry : fs::directory_iterator(out_.path())) fs::remove_all(entry);
+  }
+
+  const int port_ = free_port(), web_port_ = free_port();
+  const TemporaryDirectory out_;
+  SyncEndpoint api_;
+  Appliance box_{holdfast_binary(), {}};
+  int posted_ = 0;
+};
+
+TEST_F(RefillCommands, EmptiedTarget_GetsTheSameFiles_AndTheOtherTargetNothing) {
+  configure();
+  box_.start();
+  deliver("/pump", 20);
+  const Texts first = files_below(out_.path());
+  const int requests = api_.requests();
+  empty_files();
+  for (const std::uint64_t already_there : {0U, 20U}) {
+    ASSERT_TRUE(exits_saying(start("files"), 0, "20 records"));
+    ASSERT_TRUE(exits_saying(box_.command({"sync"}), 0, ""));
+    EXPECT_EQ(files_below(out_.path()), first);
+    EXPECT_EQ(list().back()["state"].text(), "done");
+    EXPECT_EQ(list().back()["already_there"].count(), already_there);
+  }
+  EXPECT_EQ(api_.requests(), requests);
+  EXPECT_EQ(json_text(alerts_except_slow_disk(box_.status())), "[]");
+  const Json audit = box_.audit();
+  EXPECT_TRUE(audit["balanced"].flag());
+  EXPECT_EQ(audit["taken"].count(), 20U);
+  EXPECT_EQ(audit["copies"]["delivered"].count(), 40U);
+  EXPECT_TRUE(eventually([&] { return web_request(web_port_, "/").body.find("20 of 20 sent") != std::string::npos; }));
+}
+
+TEST_F(RefillCommands, EmptiedTargetWithBatches_GetsItsLatestObjectAgain) {
+  const TemporaryDirectory objects;
+  configure(file_target("lake", objects.path(), "format = 'batches'"));
+  box_.start();
+  deliver("/pump", 5);
+  const Texts first = files_below(objects.path());
+  ASSERT_FALSE(first.empty());
+  for (const auto& entry : fs::directory_iterator(objects.path())) fs::remove_all(entry);
+  ASSERT_EQ(start("lake", {"--since", "1h", "--allow-repeats"}).code, 0);
+  ASSERT_TRUE(exits_saying(box_.command({"sync"}), 0, ""));
+  EXPECT_EQ(files_below(objects.path()), first);
+}
+
+TEST_F(RefillCommands, OnlyThePeriodAndThePresentRoutes_AreSent) {
+  const auto now = [] { return format_time(system_clock().wall().since_1970.count()); };
+  configure();
+  box_.start();
+  deliver("/pump", 1);
+  const std::string since = now();
+  deliver("/pump", 2);
+  deliver("/debug", 4);
+  const std::string until = now();
+  deliver("/pump", 8);
+  ASSERT_EQ(box_.terminate(), 0);
+  configure(route({"pump"}, {"api", "files"}) + route({">"}, {"api"}));
+  empty_files();
+  ASSERT_TRUE(exits_saying(start("files", {"--since", since, "--until", until}), 0, "2 records"));
+  EXPECT_TRUE(exits_saying(box_.command({"status"}), 75, "waiting, 0 of 2 sent"));
+  ASSERT_TRUE(exits_saying(box_.command({"sync"}), 0, "2 records"));
+  EXPECT_EQ(files_below(out_.path()).size(), 2U);
+  EXPECT_EQ(list().back()["state"].text(), "done");
+
+  configure(route({"pump"}, {"api", "files"}));
+  ASSERT_TRUE(exits_saying(start("files"), 0, "match no route"));
+  EXPECT_TRUE(exits_saying(box_.command({"sync"}), 0, "refill_incomplete"));
+}
+
+TEST_F(RefillCommands, RecordThatAnotherTargetRejected_IsRequeuedOnlyAfterTheRefill) {
+  configure();
+  box_.start();
+  deliver("/pump", 1);
+  ASSERT_EQ(HttpConnection(port_).exchange(post_request("/pump", "bad")).status, 201);
+  ASSERT_TRUE(eventually([&] { return box_.target("api")["code"].text() == "rejected_unproven"; }));
+  deliver("/pump", 1);
+  ASSERT_EQ(box_.terminate(), 0);
+  empty_files();
+  ASSERT_EQ(start("files").code, 0);
+  EXPECT_TRUE(exits_saying(box_.command({"quarantine", "requeue", "all"}), 75, "left 1"));
+  ASSERT_TRUE(exits_saying(box_.command({"sync"}), 0, ""));
+  EXPECT_EQ(files_below(out_.path()).size(), 3U);
+  EXPECT_TRUE(exits_saying(box_.command({"quarantine", "requeue", "all"}), 0, "1 record"));
+}
+
+TEST_F(RefillCommands, Budget_SyncExitsWith75UntilTheCopiesAreSent) {
+  configure("uplinks = ['sat']\n[[uplink]]\nname = 'sat'\nbudget = '300kB/month'");
+  box_.start();
+  deliver("/pump", 100);
+  ASSERT_EQ(box_.terminate(), 0);
+  const int requests = api_.requests();
+  ASSERT_EQ(box_.command({"uplink", "set-spent", "sat", "130kB"}).code, 0);
+  ASSERT_EQ(start("api", {"--since", "1h", "--allow-repeats"}).code, 0);
+  EXPECT_TRUE(exits_saying(box_.command({"sync"}), 75, "kept for new records"));
+  EXPECT_GT(api_.requests(), requests);
+  ASSERT_EQ(box_.command({"uplink", "set-spent", "sat", "0B"}).code, 0);
+  EXPECT_TRUE(exits_saying(box_.command({"sync"}), 0, ""));
+  EXPECT_EQ(api_.requests(), requests + 100);
+}
+
+TEST_F(RefillCommands, PeriodBeforeTheKey_IsIncompleteWithAnAlertUntilCleared) {
+  configure("", "0s");
+  box_.start();
+  deliver("/pump", 2);
+  EXPECT_TRUE(exits_saying(start("files"), 1, "keep_delivered"));
+  configure();
+  ASSERT_EQ(box_.command({"reload"}).code, 0);
+  deliver("/pump", 3);
+  ASSERT_TRUE(exits_saying(start("files"), 0, "will end as incomplete"));
+  ASSERT_TRUE(exits_saying(box_.command({"sync"}), 0, "refill_incomplete"));
+  box_.kill9();
+  EXPECT_TRUE(exits_saying(box_.command({"status", "--json"}), 75, "refill_incomplete"));
+  ASSERT_EQ(box_.command({"alert", "clear"}).code, 0);
+  EXPECT_FALSE(exits_saying(box_.command({"status", "--json"}), 75, "refill_incomplete"));
+  EXPECT_EQ(list().at(0)["state"].text(), "incomplete");
+}
+
+TEST_F(RefillCommands, BadRequest_StoresNothing_AndACancelledOneSendsNothing) {
+  configure();
+  box_.start();
+  deliver("/pump", 2);
+  EXPECT_TRUE(exits_saying(start("filez"), 1, "not found"));
+  EXPECT_TRUE(exits_saying(start("api"), 1, "--allow-repeats"));
+  EXPECT_TRUE(exits_saying(start("files", {"--since", "1h", "--until", "2h"}), 1, "after its end"));
+  EXPECT_TRUE(exits_saying(start("files", {"--since", "soon"}), 2, "not a time"));
+  EXPECT_TRUE(exits_saying(start("files", {"--since", "1h", "--site", "*"}), 1, "gateway"));
+  EXPECT_TRUE(exits_saying(box_.command({"refill", "cancel", "1234"}), 1, "not found"));
+  EXPECT_TRUE(list().empty());
+
+  ASSERT_EQ(box_.terminate(), 0);
+  ASSERT_EQ(start("files").code, 0);
+  EXPECT_EQ(box_.command({"refill", "cancel", list().at(0)["id"].text()}).code, 0);
+  EXPECT_TRUE(exits_saying(box_.command({"sync"}), 0, "nothing to deliver"));
+}
+
+TEST(RefillGuide, WronglyMappedColumn_GetsTheRightValues) {
+  if (const std::string why = DatabaseServer::why_none(DatabaseKind::postgres); !why.empty()) GTEST_SKIP() << why;
+  const std::string guide = "docs/guides/replay.md", config = "box/holdfast.toml";
+  const DatabaseServer database({});
+  Shell shell;
+  const auto run = [&](const std::string& line) { return shell.ok("export HOLDFAST_CONFIG=box; " + line); };
+  shell.init(
+      fmt::format("box --site pump-7 --keep-delivered 30d --table readings --column temp:real=field:humidity "
+                  "--column urgency=priority --column number=spool_sequence --column accepted=accepted_at "
+                  "--to postgres://box:stay%20afloat@127.0.0.1:{}/upstream",
+                  database.port()));
+  database.query(run("holdfast target schema db") + "GRANT ALL ON readings, inbox TO box;");
+  shell.start();
+  run(R"(seq 50 | sed 's/.*/{"temp":&,"humidity":99}/' | holdfast send --lines pump && holdfast sync)");
+  // The guide's statement leaves this row alone, although the refill covers it.
+  database.query(
+      "UPDATE readings SET recorded_at = now() - interval '180 hours', temp = 1 "
+      "WHERE number = (SELECT min(number) FROM readings)");
+  const std::string others = "SELECT record_key, site, recorded_at, urgency, number, accepted FROM readings ORDER BY 5";
+  const std::string before = database.query(others);
+
+  run("sed -i s/field:humidity/field:temp/ " + config + " && holdfast reload");
+  database.query(fmt::format("{}", fmt::join(document_lines(guide, "sql"), "\n")));
+  ASSERT_EQ(database.query("SELECT count(*) FROM readings"), "1\n");
+  std::string output;
+  for (const std::string& line : page_commands(guide))
+    output = run(replaced(line, {{"sudo ", ""}, {"warehouse", "db"}}));
+  EXPECT_CONTAINS(output, "done");
+  EXPECT_CONTAINS(output, "50 of 50 sent, 1 already there");
+  EXPECT_EQ(database.query("SELECT temp FROM readings ORDER BY number"), run("seq 50"));
+  EXPECT_EQ(database.query(others), before);
+}
+
+}  // namespace
+}  // namespace holdfast

@@ -1,0 +1,362 @@
+// A hub's requests to a real device, judged by what its targets receive (appliance/gateway/refill/RULES.md).
+#include <fmt/format.h>
+#include <gtest/gtest.h>
+
+#include <filesystem>
+#include <random>
+#include <set>
+
+#include "tests/integration/gateway/balance_site.h"
+#include "tests/support/pattern.h"
+
+namespace holdfast {
+namespace {
+
+constexpr const char* kIgnoresRepeats = "ignores_repeats = true";
+
+// Readings go to both targets, and the subject "other" only to the webhook. Both programs are running.
+struct RefilledSite : BalanceSite {
+  explicit RefilledSite(HubMode own_mode = HubMode::with_spool, const char* webhook_keys = kIgnoresRepeats,
+                        const std::string& spool = "")
+      : BalanceSite(own_mode) {
+    const std::string tables = fmt::format("[appliance]\ntrust_clock = true\nstate_dir = '{}'\n", hub_state) +
+                               warehouse.table(kIgnoresRepeats) + webhook.table(webhook_keys) +
+                               "[[route]]\nsubjects = ['other']\ntargets = ['webhook']\n"
+                               "[[route]]\nsubjects = ['>']\ntargets = ['warehouse', 'webhook']\n";
+    own_mode == HubMode::with_spool ? configure(tables, spool) : configure_stateless(tables);
+    gateway.start();
+    start_device("30d");
+  }
+
+  void start_device(const char* keep) {
+    configure_device(fmt::format("url = '{}'", url), "trust_clock = true", fmt::format("keep_delivered = '{}'", keep));
+    box.start();
+  }
+  void deliver_all(int records) {
+    deliver(records);
+    ASSERT_TRUE(warehouse.gets(static_cast<std::size_t>(posted)));
+  }
+  ProgramAnswer ask_for(const char* target, const char* sites = "truck-*", const char* option = "--json") const {
+    return command({"refill", "start", "--site", sites, "--target", target, "--since", "1970-01-01T00:00:00Z", option});
+  }
+  Json::List refills() const {
+    return parse_json(command({"refill", "list", "--json"}).out).value_or(Json())["refills"].list();
+  }
+  testing::AssertionResult reports() const { return exits_saying(box.command({"sync", "--report"}), 0, ""); }
+  testing::AssertionResult reaches(const char* state) const {
+    const auto has_it = [&] {
+      const Json::List all = refills();
+      return !all.empty() && all.back()["state"].text() == state;
+    };
+    if (eventually(has_it, kPatience, std::chrono::milliseconds(100))) return testing::AssertionSuccess();
+    return testing::AssertionFailure() << pretty_json_text(refills());
+  }
+  // Returns when the warehouse has refused a copy.
+  void begin_with_warehouse_down() {
+    warehouse.answer(503);
+    const int before = warehouse.stub().requests();
+    ASSERT_TRUE(exits_saying(ask_for("warehouse"), 0, "waiting"));
+    box.terminate();
+    box.start();
+    ASSERT_TRUE(eventually([&] { return warehouse.stub().requests() > before; }));
+  }
+  void back_up() {
+    ASSERT_EQ(stop(), 0);
+    copy_tree(hub_state, backup);
+    gateway.start();
+  }
+  void restore(const std::string& part = "") {
+    gateway.program.kill();
+    copy_tree(backup + part, hub_state + part);
+    gateway.start();
+  }
+  // The headers and the body of each request that the warehouse has accepted since the previous call.
+  std::multiset<std::string> arrivals() {
+    std::multiset<std::string> found;
+    for (const std::vector<StubRequest> stored = warehouse.stored(); seen < stored.size(); ++seen) {
+      std::string text = std::to_string(std::hash<std::string>()(stored[seen].body));
+      for (const auto& [name, value] : stored[seen].headers) text += fmt::format(" {}={}", name, value);
+      found.insert(text);
+    }
+    return found;
+  }
+
+  std::size_t seen = 0;
+};
+
+class SiteRefill : public testing::TestWithParam<HubMode> {
+ protected:
+  static bool has_spool() { return GetParam() == HubMode::with_spool; }
+};
+INSTANTIATE_TEST_SUITE_P(BothModes, SiteRefill, testing::Values(HubMode::stateless, HubMode::with_spool),
+                         [](const auto& mode) { return mode.param == HubMode::stateless ? "Stateless" : "WithSpool"; });
+
+TEST_P(SiteRefill, Copies_EqualTheFirstDelivery_AndFollowTheRoutes) {
+  RefilledSite site(GetParam());
+  std::string photo(900'000, 'x');  // travels in parts
+  std::ranges::generate(photo, [random = std::minstd_rand()]() mutable { return static_cast<char>(random()); });
+  site.post(1, photo);
+  ASSERT_EQ(HttpConnection(site.port).exchange(post_request("/other", "x")).status, 201);
+  site.deliver_all(20);
+  ASSERT_TRUE(site.webhook.gets(22));
+  const auto first = site.arrivals();
+  EXPECT_FALSE(std::filesystem::exists(site.hub_state + "/refills"));
+  for (const std::size_t round : {1U, 2U}) {
+    site.box.terminate();
+    ASSERT_TRUE(exits_saying(site.ask_for("warehouse"), 0, "waiting"));
+    EXPECT_TRUE(exits_saying(site.complete("1h"), 1, "refill for target warehouse: waiting"));
+    EXPECT_TRUE(eventually([&] { return has(site.gateway.get("/").body, "Refill for target warehouse: waiting"); }));
+    EXPECT_TRUE(has(site.command({"status"}).out, site.refills().back()["id"].text()));
+    ASSERT_TRUE(site.reports());  // one `sync` without the service does it all
+    ASSERT_TRUE(site.reaches("done"));
+    EXPECT_EQ(site.arrivals(), first);
+    EXPECT_EQ(site.webhook.stored().size(), has_spool() ? 22 : 22 + 21 * round);
+    EXPECT_EQ(site.refills().back()["sent"].count(), 21U);
+    EXPECT_EQ(site.refills().back()["total"].count(), 21U);
+    site.box.start();
+  }
+  EXPECT_TRUE(site.becomes_complete());
+  EXPECT_FALSE(site.row()["kept_since"].is_null());
+  EXPECT_TRUE(has(site.gateway.get("/").body, "can refill the last"));
+  EXPECT_EQ(site.row()["health"].text(), "ok") << pretty_json_text(site.row());
+}
+
+TEST_P(SiteRefill, BadRequest_StoresNothing) {
+  const RefilledSite site(GetParam(), "");
+  EXPECT_TRUE(exits_saying(site.ask_for("nowhere"), 1, "not found"));
+  EXPECT_TRUE(exits_saying(site.ask_for("webhook"), 1, "--allow-repeats"));
+  EXPECT_TRUE(exits_saying(site.ask_for("webhook", "van-*", "--allow-repeats"), 1, "matches no enrolled site"));
+  EXPECT_TRUE(site.refills().empty());
+  EXPECT_TRUE(has_spool() ? exits_saying(site.ask_for("warehouse"), 0, "truck-9")
+                          : exits_saying(site.ask_for("warehouse"), 1, "\"webhook\""));
+}
+
+TEST_P(SiteRefill, ForgedCopies_AreRefused) {
+  RefilledSite site(GetParam());
+  std::vector<DueRecord> records = CustodyScene::readings(site.truck, 1);
+  records[0].key = "k";
+  const Bytes bundle = site.identity.seal(site.office.key, records, {.site = "", .key_site = "", .refill = 7});
+  const Bytes reply = ask_gateway(site.url, site.identity.key.public_key().id(), bundle);
+  EXPECT_EQ(site.identity.verdict(site.office.key, bundle, reply, 1), "refill_unknown");
+  records[0].key = "refill:0000000000000007:5:1:k";
+  EXPECT_EQ(site.send(site.identity, records), "bundle_malformed");
+  site.deliver_all(1);
+  EXPECT_EQ(site.arrivals().size(), 1U);
+}
+
+TEST_P(SiteRefill, DeviceWithoutTheKey_IsIncompleteUntilCleared) {
+  RefilledSite site(GetParam());
+  site.deliver_all(3);
+  site.box.terminate();
+  ASSERT_TRUE(exits_saying(site.ask_for("warehouse"), 0, "waiting"));
+  site.start_device("0s");
+  ASSERT_TRUE(site.reaches("incomplete"));
+  EXPECT_TRUE(site.raises("code", "refill_incomplete"));
+  EXPECT_TRUE(exits_saying(site.complete("1h"), 1, "keeps no delivered records"));
+  EXPECT_TRUE(exits_saying(site.command({"alert", "clear", "--site", "truck-9"}), 0, ""));
+  EXPECT_TRUE(site.becomes_complete());
+  EXPECT_TRUE(eventually([&] { return site.alert("code", "refill_incomplete").is_null(); }));
+}
+
+TEST_P(SiteRefill, NewCard_IsIncomplete_EvenAfterItsAlertWasCleared) {
+  RefilledSite site(GetParam());
+  site.deliver_all(3);
+  site.box.terminate();
+  std::filesystem::remove_all(site.box.state());
+  site.box.start();
+  site.deliver_all(2);
+  ASSERT_TRUE(eventually([&] { return has(site.command({"alert", "clear"}).out, "spool"); }));
+  site.arrivals();
+  ASSERT_TRUE(exits_saying(site.ask_for("warehouse"), 0, ""));
+  ASSERT_TRUE(site.reports());
+  EXPECT_TRUE(site.reaches("incomplete"));
+  EXPECT_EQ(site.arrivals().size(), 2U);
+}
+
+TEST_P(SiteRefill, Cancel_DropsTheCopiesWhereverTheyWait_WithoutALoss) {
+  RefilledSite site(GetParam());
+  site.deliver_all(10);
+  site.arrivals();
+  ASSERT_NO_FATAL_FAILURE(site.begin_with_warehouse_down());
+  ASSERT_EQ(site.stop(), 0);
+  ASSERT_TRUE(exits_saying(site.command({"refill", "cancel", site.refills().at(0)["id"].text()}), 0, "Cancelled"));
+  site.warehouse.answer(HubEndpoint::kAccepts);
+  site.gateway.start();
+  site.deliver_all(1);
+  EXPECT_TRUE(site.becomes_complete());
+  EXPECT_EQ(site.arrivals().size(), 1U);
+}
+
+TEST_P(SiteRefill, KillOfBothSides_DoesNotBeginAgain) {
+  RefilledSite site(GetParam());
+  site.deliver_all(10);
+  const auto first = site.arrivals();
+  ASSERT_NO_FATAL_FAILURE(site.begin_with_warehouse_down());
+  site.box.kill9();
+  site.gateway.program.kill();
+  site.warehouse.answer(HubEndpoint::kAccepts);
+  site.gateway.start();
+  ASSERT_TRUE(site.reports());
+  ASSERT_TRUE(site.reaches("done"));
+  const auto again = site.arrivals();
+  EXPECT_TRUE(std::ranges::includes(again, first));
+  const Json on_device = parse_json(site.box.command({"refill", "list", "--json"}).out).value_or(Json());
+  EXPECT_EQ(on_device["refills"].list().size(), 1U);
+}
+
+TEST_P(SiteRefill, RestoredHub_BeginsAnOpenRequestAgain) {
+  RefilledSite site(GetParam());
+  site.deliver_all(10);
+  site.box.terminate();
+  ASSERT_TRUE(exits_saying(site.ask_for("warehouse"), 0, ""));
+  site.back_up();
+  const auto first = site.arrivals();
+  for (int round = 0; round < 2; ++round) {
+    site.restore();
+    ASSERT_TRUE(site.reports());
+    ASSERT_TRUE(site.reaches("done"));
+    EXPECT_TRUE(std::ranges::includes(site.arrivals(), first));
+  }
+}
+
+TEST_P(SiteRefill, RestoredHub_FillsItsGapWithoutACommand) {
+  RefilledSite site(GetParam());
+  site.deliver_all(5);
+  site.back_up();
+  site.arrivals();
+  site.deliver_all(10);
+  site.box.terminate();
+  const auto forgotten = site.arrivals();
+  site.restore();
+  ASSERT_TRUE(site.reports());
+  ASSERT_TRUE(site.reaches("done"));
+  EXPECT_TRUE(std::ranges::includes(site.arrivals(), forgotten));
+  EXPECT_TRUE(site.becomes_complete());
+  EXPECT_EQ(site.refills().size(), 1U);
+}
+
+TEST(HubRefill, RebuiltHub_KeepsItsLossUntilEveryRequiredTargetIsRefilled) {
+  RefilledSite site(HubMode::with_spool, "", "keep_delivered = '30d'");
+  site.deliver_all(10);
+  ASSERT_TRUE(site.webhook.gets(10));
+  const auto first = site.arrivals();
+  site.gateway.program.kill();
+  std::filesystem::remove_all(site.hub_state);
+  site.warehouse.answer(503);
+  site.gateway.start();
+  ASSERT_TRUE(site.reports());
+  ASSERT_TRUE(site.reaches("sending"));
+  EXPECT_TRUE(site.shows("unaccounted", 10));
+  site.warehouse.answer(HubEndpoint::kAccepts);
+  ASSERT_TRUE(exits_saying(site.command({"sync"}), 0, ""));
+  ASSERT_TRUE(site.reaches("done"));
+  EXPECT_EQ(site.arrivals(), first);
+  EXPECT_EQ(site.webhook.stored().size(), 10U);
+  EXPECT_TRUE(exits_saying(site.complete("1h"), 1, "may be missing at target webhook:"));
+  ASSERT_TRUE(exits_saying(site.ask_for("webhook", "*", "--allow-repeats"), 0, ""));
+  ASSERT_TRUE(site.reports());
+  EXPECT_TRUE(site.becomes_complete());
+  EXPECT_EQ(site.webhook.stored().size(), 20U);
+
+  // The hub itself has not kept that period.
+  ASSERT_TRUE(exits_saying(site.command({"refill", "start", "--target", "warehouse", "--since", "1h"}), 0, ""));
+  ASSERT_TRUE(site.raises("code", "refill_incomplete"));
+  EXPECT_TRUE(exits_saying(site.complete("1h"), 1, "incomplete"));
+  ASSERT_TRUE(exits_saying(site.command({"alert", "clear"}), 0, ""));
+  EXPECT_TRUE(site.becomes_complete());
+}
+
+TEST(HubRefill, RestoredSpoolAlone_GetsItsWaitingCopiesAgain) {
+  RefilledSite site;
+  site.deliver_all(10);
+  site.back_up();
+  const auto first = site.arrivals();
+  ASSERT_NO_FATAL_FAILURE(site.begin_with_warehouse_down());
+  ASSERT_TRUE(site.reports());
+  site.restore("/custody");
+  site.warehouse.answer(HubEndpoint::kAccepts);
+  ASSERT_TRUE(site.reports());
+  ASSERT_TRUE(site.reaches("done"));
+  EXPECT_TRUE(std::ranges::includes(site.arrivals(), first));
+}
+
+TEST(HubRefill, RestoredSpoolUnderALaterFleetView_GetsAllSinceItsBackup) {
+  RefilledSite site;
+  const auto deliver_and_report = [&](int records) {
+    site.deliver_all(records);
+    BalanceSite::next_second();
+    EXPECT_TRUE(site.becomes_complete());
+  };
+  deliver_and_report(3);
+  site.back_up();
+  site.back_up();  // the start in between has saved the time
+  site.arrivals();
+  deliver_and_report(10);
+  const auto forgotten = site.arrivals();
+  site.restore("/custody");
+  ASSERT_TRUE(site.reports());
+  ASSERT_TRUE(site.reaches("done"));
+  EXPECT_EQ(site.arrivals(), forgotten);
+  EXPECT_TRUE(site.becomes_complete());
+}
+
+TEST(HubRefill, RebuiltHubWithoutTheRoute_KeepsItsLoss) {
+  RefilledSite site;
+  site.deliver_all(3);
+  site.gateway.program.kill();
+  std::filesystem::remove_all(site.hub_state);
+  replace_file(site.gateway.config_file(), replace_matches(file_text(site.gateway.config_file()), "'>'", "'photo'"));
+  site.gateway.start();
+  ASSERT_TRUE(site.reports());
+  ASSERT_TRUE(site.reaches("incomplete"));
+  EXPECT_TRUE(exits_saying(site.complete("1h"), 1, "match no route"));
+  EXPECT_TRUE(site.shows("unaccounted", 3));
+}
+
+TEST(HubRefill, SiteThatIsRemovedMeanwhile_IsIncompleteUntilCleared) {
+  RefilledSite site(HubMode::stateless);
+  site.deliver_all(1);
+  ASSERT_EQ(site.stop(), 0);
+  site.office.enroll(site.identity.line() + site.other.line());
+  ASSERT_TRUE(exits_saying(site.ask_for("warehouse", "truck-2"), 0, "waiting"));
+  site.office.enroll(site.identity.line());
+  site.gateway.start();
+  ASSERT_TRUE(site.reaches("incomplete"));
+  EXPECT_TRUE(exits_saying(site.complete("1h"), 1, "renamed or removed"));
+  EXPECT_TRUE(exits_saying(site.command({"alert", "clear", "--site", "truck-2"}), 0, ""));
+  EXPECT_TRUE(site.becomes_complete());
+}
+
+TEST(HubRefill, RecordsOnAStick_AreRefilledOnceItsReceiptIsBack) {
+  RefilledSite site;
+  const TemporaryDirectory stick;
+  site.deliver_all(2);
+  ASSERT_TRUE(exits_saying(site.box.command({"target", "hold", "office"}), 0, ""));
+  site.post(3);
+  for (const char* step : {"prepare", "load"}) ASSERT_EQ(site.box.command({"carry", step, stick.path()}).code, 0);
+  ASSERT_TRUE(exits_saying(site.command({"carry", "unload", stick.path()}), 0, ""));
+  ASSERT_TRUE(site.warehouse.gets(5));
+  const auto first = site.arrivals();
+  ASSERT_TRUE(exits_saying(site.ask_for("warehouse"), 0, ""));
+  ASSERT_TRUE(exits_saying(site.box.command({"target", "resume", "office"}), 0, ""));
+  (void)site.box.command({"sync", "--report", "--timeout", "1s"});
+  ASSERT_EQ(site.box.command({"carry", "load", stick.path()}).code, 0);
+  ASSERT_TRUE(site.reports());
+  ASSERT_TRUE(site.reaches("done"));
+  EXPECT_EQ(site.arrivals(), first);
+}
+
+TEST(HubRefill, DiscardedCopies_MakeItIncomplete) {
+  RefilledSite site;
+  site.deliver_all(4);
+  ASSERT_TRUE(exits_saying(site.command({"sync"}), 0, ""));
+  ASSERT_NO_FATAL_FAILURE(site.begin_with_warehouse_down());
+  ASSERT_TRUE(site.reports());
+  ASSERT_TRUE(exits_saying(site.command({"spool", "discard", "all", "--reason", "test", "--yes"}), 0, ""));
+  ASSERT_TRUE(site.reaches("incomplete"));
+  EXPECT_TRUE(exits_saying(site.complete("1h"), 1, "dropped 4 of the copies"));
+  EXPECT_TRUE(site.shows("gone", 0));
+}
+
+}  // namespace
+}  // namespace holdfast
