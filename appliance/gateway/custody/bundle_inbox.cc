@@ -17,6 +17,8 @@ constexpr std::size_t kMostCommitBytes = std::size_t{2} << 20;  // a commit copi
 constexpr std::size_t kQuarantinedPerCommit = 32;
 constexpr Nanoseconds kMeasureSpaceEvery = std::chrono::milliseconds(500);
 constexpr std::uint64_t kSpaceSteps = 32;  // a site can exceed its share by about one of them
+// The copies of all refills have one share, so that they use up no site's. No site has this name.
+constexpr const char* kShareOfCopies = "";
 
 Outcome busy_hold(const char* detail) {
   return with_detail(hold_target(refusal_code(Refusal::gateway_busy).code), detail);
@@ -99,6 +101,10 @@ std::optional<Outcome> BundleInbox::outage_for(const EnrolledDevice& device) con
 std::optional<Outcome> BundleInbox::admit(const EnrolledDevice& device, const DueRecord& record) {
   if (!device.may_send(record.envelope.subject)) return device.forbidden_subject();
   std::optional<Outcome> hold = site_hold(device);
+  // On the device, copies have lanes of their own, so its new records go on.
+  if (!hold && record.refill != 0 && shares_.is_over(kShareOfCopies))
+    return with_detail(hold_lane(refusal_code(Refusal::gateway_busy).code),
+                       "refills have used their share of the gateway's spool; they go on as its targets catch up");
   if (!hold || !is_urgent(record) || record.refill != 0 || general_hold()) return hold;
   const std::size_t bytes = encoded_size(record.key, record.envelope);
   if (!shares_.has_reserve(device.site, step_, bytes)) return hold;
@@ -120,6 +126,7 @@ void BundleInbox::set_limits(const SpoolLimits& limits) {
 std::optional<Alert> BundleInbox::alert() const {
   const std::lock_guard lock(mutex_);
   std::vector<std::string> sites = shares_.sites_over();
+  std::erase(sites, kShareOfCopies);
   if (is_paused_ || sites.empty()) return std::nullopt;
   return site_over_share_alert(std::move(sites));
 }
@@ -215,7 +222,8 @@ void BundleInbox::conclude(std::span<const Incoming> records, bool are_durable) 
     const Slot slot = std::exchange(taken_.at(parse_decimal<std::size_t>(record.receipt).value_or(taken_.size())), {});
     CHECK(slot.job != nullptr);
     if (are_durable && record.verdict.sequence != 0)
-      shares_.note_stored(slot.job->site, encoded_size(record.key, record.envelope));
+      shares_.note_stored(record.copy_route ? kShareOfCopies : slot.job->site,
+                          encoded_size(record.key, record.envelope));
     set_outcome(slot, are_durable ? accepted() : hold_for_declined(record));
     if (has_marks) slots.push_back(slot);
   }

@@ -346,6 +346,29 @@ TEST(HubRefill, RecordsOnAStick_AreRefilledOnceItsReceiptIsBack) {
   EXPECT_EQ(site.arrivals(), first);
 }
 
+TEST(HubRefill, CopiesForATargetThatIsDown_LeaveSpaceForNewRecords) {
+  RefilledSite site(HubMode::with_spool, kIgnoresRepeats, "max_records = 64");
+  for (int round = 0; round < 5; ++round) {
+    site.deliver_all(20);
+    ASSERT_TRUE(exits_saying(site.command({"sync"}), 0, ""));
+  }
+  const auto first = site.arrivals();
+  ASSERT_NO_FATAL_FAILURE(site.begin_with_warehouse_down());
+  ASSERT_TRUE(eventually([&] { return has(site.box.command({"status"}).out, "refills have used their share"); }));
+  ASSERT_EQ(HttpConnection(site.port).exchange(post_request("/other", "x")).status, 201);
+  EXPECT_TRUE(site.webhook.gets(101));
+  EXPECT_TRUE(site.alert("code", "site_over_share").is_null());
+
+  site.warehouse.answer(HubEndpoint::kAccepts);
+  const auto has_all = [&] {
+    (void)site.command({"sync"});
+    (void)site.box.command({"sync", "--report"});
+    return site.refills().back()["state"].text() == "done";
+  };
+  ASSERT_TRUE(eventually(has_all));
+  EXPECT_EQ(site.arrivals(), first);
+}
+
 TEST(HubRefill, DiscardedCopies_MakeItIncomplete) {
   RefilledSite site;
   site.deliver_all(4);
