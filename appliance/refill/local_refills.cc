@@ -7,6 +7,7 @@
 #include <utility>
 
 #include "appliance/refill/refill_rules.h"
+#include "appliance/refill/superseded_copies.h"
 #include "appliance/status/refill_answer.h"
 #include "forwarder/encoding/utc_time.h"
 
@@ -94,6 +95,11 @@ class LocalRefills::OfTarget final : public TargetRefills {
     RefillSender& sender = owner_.sender_ ? *owner_.sender_ : owner_.sender_.emplace(owner_.sender_for(*refill));
     const RefillState before = refill->state;
     Result<RefillStep> result = sender.step(*refill, allowance);
+    // Before the outcome is saved, so that a crash repeats it.
+    if (result && refill->state == RefillState::done) {
+      if (const auto dropped = drop_superseded_copies(owner_.environment_.spool, *refill, refills); !dropped)
+        result = dropped.error();
+    }
     if (result && *refill != saved_) {
       saved_ = *refill;
       const auto stored =

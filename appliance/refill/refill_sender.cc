@@ -101,6 +101,7 @@ Result<RefillStep> RefillSender::step(StoredRefill& refill, const CopyAllowance&
 
 void RefillSender::note_settled(StoredRefill& refill, const Outcome& outcome) {
   queued_ -= std::min<std::uint64_t>(queued_, 1);
+  copy_space_.note_settled(clock_.monotonic());
   if (is_accepted(outcome)) refill.sent = std::min(refill.sent + 1, refill.committed);
   if (outcome.kind == OutcomeKind::duplicate) ++refill.already_there;
 }
@@ -116,8 +117,9 @@ RefillSender::Space RefillSender::free_space(const StoredRefill& refill) const {
   if (std::min(failed, status.spool.quarantined) >= kMostQuarantinedCopies ||
       (failed > 0 && status.spool.quarantine_bytes > options_.limits.quarantine_max_bytes / 2))
     return {};
-  return {(status.max_records - status.spool.in_custody) / kWindowsPerFreeSpace + 1,
-          (capacity_bytes(status) - status.spool.disk_bytes) / kWindowsPerFreeSpace};
+  const std::uint64_t unused = capacity_bytes(status) - status.spool.disk_bytes;
+  return {(status.max_records - status.spool.in_custody) / kWindowsPerFreeSpace + 1, unused / kWindowsPerFreeSpace,
+          copy_space_.left(unused, status.spool.kept.bytes, queued_, clock_.monotonic())};
 }
 
 bool RefillSender::needs_recount(const CopyAllowance& allowance) const {
@@ -148,9 +150,9 @@ Result<RefillStep> RefillSender::commit_window(StoredRefill& refill, const CopyA
     if (next_bytes_ > 0 && !fits_budget_alone(next_bytes_, allowance)) wait_ = RefillWait::budget;
     return wait_ != RefillWait::none;
   };
-  if (next_must_wait()) return RefillStep::waits;
+  if (next_must_wait() || (space.bytes > 0 && space.beside_kept == 0)) return RefillStep::waits;
   const auto records = std::min<std::uint64_t>(allowance.records - queued_, std::max<std::uint64_t>(space.records, 1));
-  const auto bytes = std::min<std::uint64_t>({allowance.bytes, space.bytes, kRefillPageBytes});
+  const auto bytes = std::min<std::uint64_t>({allowance.bytes, space.bytes, space.beside_kept, kRefillPageBytes});
   KeptCursor cursor = refill.cursor;
   auto page = read_page(cursor, static_cast<std::size_t>(records), static_cast<std::size_t>(bytes));
   if (!page) return page.error();
@@ -173,6 +175,7 @@ Result<void> RefillSender::commit(RefillId id, std::span<DueRecord> records) {
   if (!route) return route.error();
   std::vector<Arrival> copies;
   copies.reserve(records.size());
+  for (const DueRecord& record : records) copy_space_.note_committed(record.bytes);
   for (DueRecord& record : records)
     copies.emplace_back(copy_of(std::move(record), id, *route, spool_.site())).is_new = is_first_sender_;
   const auto verdicts = spool_.put_batch(copies);

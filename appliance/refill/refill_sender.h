@@ -6,6 +6,7 @@
 // Threads: one at a time. Errors are the spool's; after one, use a new sender with the last saved state.
 #pragma once
 
+#include "appliance/refill/copy_space.h"
 #include "appliance/refill/refill_file.h"
 #include "spool/spool.h"
 
@@ -35,6 +36,7 @@ class RefillSender {
  private:
   struct Space {
     std::uint64_t records = 0, bytes = 0;
+    std::uint64_t beside_kept = 0;  // bytes that displace no kept record; one copy may exceed them if they are not 0
   };
 
   Result<KeptPage> read_page(KeptCursor& cursor, std::size_t records, std::size_t bytes);
@@ -55,6 +57,7 @@ class RefillSender {
   std::uint64_t counted_ = 0;
   std::uint64_t queued_ = 0;  // copies that wait for the target
   std::optional<Nanoseconds> recounted_at_;
+  CopySpace copy_space_;
   std::uint64_t removals_ = 0;    // Spool::removals() at that time
   std::size_t next_bytes_ = 0;    // of a record that did not fit, so that a wait reads nothing
   bool is_first_sender_ = false;  // so no copy beyond the cursor has been committed (R236)

@@ -69,6 +69,7 @@ Result<void> each_quarantined_copy(Spool::Parts& parts, const UpkeepLock& upkeep
 }  // namespace
 
 Result<RouteNumber> Spool::copy_route(const std::vector<TargetNumber>& targets) {
+  parts_->upkeep.lock()->keeper.expect_copies();
   Route route;
   for (const TargetNumber target : std::set(targets.begin(), targets.end())) route.push_back({target, true});
   return route_number(route, kCopyRouteMark);

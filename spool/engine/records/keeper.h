@@ -43,6 +43,8 @@ class Keeper {
   // Removes what exceeds the share of kept files, given that the spool has or is about to have `used` bytes, of which
   // `unwritten` are not on the disk yet. Then adds the files to the free `space` (R274).
   Result<void> give_way(SpaceInfo& space, std::uint64_t used, std::uint64_t unwritten);
+  // Copies are about to be committed. They must not displace the records that they come from (R280).
+  void expect_copies();
   // Removes files that are old, or all of them without the key. True: there is more to do.
   Result<bool> step();
   // Takes losses and a newly trusted clock into account, commits, and updates the status.
@@ -68,6 +70,7 @@ class Keeper {
   Result<void> keep_journal_records(std::span<const JournalRecord* const> records);
   Result<void> keep_file(const LeavingFile& file, Writer& writer);
   Result<void> keep_pack(const IndexedPack& pack);
+  bool makes_space_for_copies();
   Result<void> shrink_to(std::uint64_t bytes, std::uint64_t files);
 
   Storage& storage_;
@@ -76,8 +79,8 @@ class Keeper {
   std::mutex writing_;                // guards the store and the next member while the crew works
   std::uint64_t writable_bytes_ = 0;  // until the disk is measured again
   bool is_erasing_ = false;
-  Sequence freed_before_start_ = UINT64_MAX;         // see KeptState::freed_directory
-  Nanoseconds next_age_check_{0}, next_halving_{0};  // monotonic
+  Sequence freed_before_start_ = UINT64_MAX;                              // see KeptState::freed_directory
+  Nanoseconds next_age_check_{0}, next_halving_{0}, copies_freed_at_{0};  // monotonic
   // What has been kept, but perhaps not freed yet. On a full disk, the caller tries again and again.
   Sequence journal_kept_through_ = 0;
   std::set<Sequence> kept_files_;

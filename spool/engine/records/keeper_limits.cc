@@ -11,6 +11,7 @@ namespace {
 constexpr int kKeptRemovalShare = 32;
 constexpr Nanoseconds kLongestKeptAgePause = std::chrono::minutes(10);
 constexpr Nanoseconds kKeptHalvingPause = std::chrono::seconds(1);
+constexpr Nanoseconds kCopiesFreedWithin = std::chrono::seconds(15);  // of their settlement
 constexpr int kKeptGroupsAtOnce = 16;  // bounds how long a commit or a round waits for unlinks
 
 std::uint64_t less_or_zero(std::uint64_t whole, std::uint64_t part) {
@@ -60,7 +61,7 @@ Result<void> Keeper::refresh() {
     if (lost > 0) store.note_missing();
   }
   const auto now = true_now();
-  if (now && state.began.count() == 0) store.change().began = *now;
+  if (now && state.began.count() == 0) store.change().began = *now - catalog_.running_time();
   for (const auto horizon : {&KeptState::horizon, &KeptState::dropped}) {
     if (!now || (state.*horizon).undated.run == 0) continue;
     const RunTime moment = std::exchange((store.change().*horizon).undated, {});
@@ -90,6 +91,17 @@ Result<void> Keeper::shrink_to(std::uint64_t bytes, std::uint64_t files) {
   return refresh();
 }
 
+void Keeper::expect_copies() {
+  copies_freed_at_ = storage_.clock.monotonic() + kCopiesFreedWithin;
+}
+
+bool Keeper::makes_space_for_copies() {
+  CopyTotals copies = catalog_.lock_index()->totals().copies;
+  copies.add(catalog_.lock_state()->custody.counts().copies);
+  if (copies.held() > 0) expect_copies();
+  return storage_.clock.monotonic() < copies_freed_at_;
+}
+
 Result<void> Keeper::give_way(SpaceInfo& space, std::uint64_t used, std::uint64_t unwritten) {
   if (!is_enabled()) return {};
   const SpoolLimits& limits = storage_.options.limits;
@@ -112,6 +124,8 @@ Result<void> Keeper::give_way(SpaceInfo& space, std::uint64_t used, std::uint64_
   if (now >= next_halving_ && catalog_.lock_state()->gauge.pressure().kind == PressureKind::disk_full) {
     next_halving_ = now + kKeptHalvingPause;
     bytes = std::min(bytes, store.state().bytes / 2);
+  } else if (makes_space_for_copies()) {
+    bytes += bytes / 3;  // (R280)
   }
   if (store.state().bytes <= bytes && store.files() <= files) return {};
   return unless_full(shrink_to(bytes - bytes / kKeptRemovalShare, files - files / kKeptRemovalShare));

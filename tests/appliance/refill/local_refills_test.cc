@@ -228,6 +228,33 @@ TEST(LocalRefill, SmallSpool_IsNeverFilledByCopies) {
   EXPECT_EQ(rig.progress(), "done 40/40");
 }
 
+TEST(LocalRefill, KeptFilesAtTheirLimit_AreNotDisplacedByTheirCopies) {
+  for (const bool fails_at_first : {false, true}) {
+    RefillRig rig;
+    rig.world.options.limits.max_bytes = std::uint64_t{12} << 20;
+    rig.restart();
+    for (std::uint64_t number = 1; number <= 50; ++number) {
+      Arrival arrival = rig.world.message(number);
+      resize_with_noise(arrival.envelope, 200'000);
+      ASSERT_TRUE(rig.world.spool->put_batch({&arrival, 1}).ok() && rig.run_for(5s));
+    }
+    ASSERT_TRUE(rig.world.spool->close(rig.world.clock.monotonic() + 1min).ok());
+    rig.restart();
+    ASSERT_TRUE(rig.run_for(5s));
+    const KeptStatus before = rig.world.spool->kept();
+    ASSERT_TRUE(before.horizon && before.since && before.records > 10);
+
+    rig.target.cut_off(fails_at_first);
+    const Json period = Json::Fields{{"target", "hub"}, {"since", format_time(before.since->count())}};
+    ASSERT_TRUE(rig.refills->start(period).ok() && rig.run_for(20min));
+    rig.target.cut_off(false);
+    ASSERT_TRUE(rig.run_for(5min));
+    EXPECT_EQ(rig.progress(), fmt::format("done {0}/{0}", before.records));
+    // The index has grown a little.
+    EXPECT_GE(rig.world.spool->kept().records, before.records - 1);
+  }
+}
+
 TEST(LocalRefill, RejectedCopyAtTheEndOfAWindow_MakesItIncomplete) {
   RefillRig rig;
   rig.keep(25);
@@ -236,6 +263,32 @@ TEST(LocalRefill, RejectedCopyAtTheEndOfAWindow_MakesItIncomplete) {
   };
   ASSERT_TRUE(rig.start().ok() && rig.run_for(30s));
   EXPECT_EQ(rig.progress(), "incomplete 24/25");
+}
+
+TEST(LocalRefill, RejectedCopy_StaysUntilALaterRefillHasDeliveredItsRecord) {
+  RefillRig rig(kRefilledGateway);
+  const auto later = [&] {
+    rig.world.clock.advance(1h);
+    return rig.world.clock.wall().since_1970;
+  };
+  const Nanoseconds first = later();
+  rig.keep(5);
+  const Nanoseconds second = later();
+  ASSERT_TRUE(rig.world.put(6, 5) && rig.run_for(10s));
+  const Nanoseconds end = later();
+  std::size_t orders = 0;
+  const auto refill_since = [&](Nanoseconds since) {
+    EXPECT_TRUE(rig.refills->of_target("hub")->follow(RefillOrder{++orders, since, end}).ok() && rig.run_for(1min));
+    return fmt::format("{}, {} rejected", rig.progress(orders - 1), rig.world.spool->status().quarantined);
+  };
+  rig.respond = [](std::uint64_t number) {
+    return number == 2 || number == 7 ? std::optional(rejected(Reason::rejected)) : std::nullopt;
+  };
+  EXPECT_EQ(refill_since(first), "incomplete 8/10, 2 rejected");
+  EXPECT_EQ(refill_since(second), "incomplete 4/5, 3 rejected");
+  rig.respond = [](std::uint64_t) { return std::nullopt; };
+  EXPECT_EQ(refill_since(second), "done 5/5, 1 rejected");
+  EXPECT_EQ(refill_since(first), "done 10/10, 0 rejected");
 }
 
 TEST(LocalRefill, RejectedCopies_DoNotFillTheQuarantine) {

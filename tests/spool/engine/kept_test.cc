@@ -250,6 +250,16 @@ TEST(KeptSpace, LargeRecord_GetsTheSpaceOfKeptFilesAtOnce) {
   EXPECT_TRUE(world.put_sized(3, 4'000'000));
 }
 
+TEST(KeptClock, ClockThatIsTrustedLate_StillReachesTheFirstRecord) {
+  KeptWorld world;
+  const Nanoseconds began = world.now();
+  world.clock.set_wall(1h, false);
+  ASSERT_TRUE(world.start() && world.put(1, 2) && world.deliver(world.hub) == 2 && world.pass(10min));
+  world.clock.set_wall(began + 10min);
+  ASSERT_TRUE(world.pass(5s));
+  EXPECT_LE(world.spool->kept().since.value_or(Nanoseconds::max()), began + 1s);
+}
+
 TEST(KeptClock, UntrustedDate_RemovesNothingEarly) {
   KeptWorld world;
   const Nanoseconds began = world.now();
