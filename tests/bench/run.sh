@@ -94,7 +94,7 @@ while [ $# -gt 0 ]; do
     commits | servers | intake_http | http | s3 | databases | odbc | far | identities | backlog | web | device) names+=("$1") ;;
     backlog_bytes | backlog_wear | wear_by_rate | backlog_speed | backlog_10m | capacity_4g) names+=("$1") ;;
     https_wire_bytes | https_fleet) names+=("$1") ;;
-    refill) names+=("$1") ;;
+    refill | kept_wear | kept_speed | kept_10m) names+=("$1") ;;
     outbox_bytes | outbox_slow_link | outbox_10k) names+=("$1") ;;
     follow_csv | follow_growth | follow_append | follow_idle) names+=("$1") ;;
     intake_mqtt | held_topics) names+=("$1") ;;
