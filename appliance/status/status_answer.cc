@@ -299,7 +299,7 @@ void add_refill_fields(Json& json, const ApplianceStatus& status) {
   if (kept.enabled) {
     // Rounded up, so that a refill from the shown time is complete.
     const Nanoseconds since = std::chrono::ceil<std::chrono::seconds>(kept.since.value_or(Nanoseconds(0)));
-    json.set("kept_since", kept.since ? Json(wall_text(since.count())) : Json());
+    json.set("kept_since", kept.since ? Json(format_time(since.count())) : Json());
     json.set("kept", Json::Fields{{"records", kept.records}, {"bytes", kept.bytes}, {"text", kept_reach_text(kept)}});
   }
   if (kept.enabled || !status.refills.empty()) json.set("refills", json_list(status.refills, refill_json));

@@ -59,8 +59,7 @@ TableLine fleet_cells(const FleetRow& row, Nanoseconds now) {
        {std::optional(balance.hub_waiting), std::optional(balance.hub_quarantined), balance.gone, balance.unaccounted,
         std::optional(balance.untrusted_times), std::optional<std::uint64_t>(row.outbox_waiting)})
     cells[column++] = records ? count_text(*records) : "-";
-  if (row.messages_on_device > 0)
-    cells[12] += " (" + count_text(row.messages_on_device) + " waiting on the device)";
+  if (row.messages_on_device > 0) cells[12] += " (" + count_text(row.messages_on_device) + " waiting on the device)";
   if (const auto since = row.kept_since()) cells[13] = duration_text(std::max(now - *since, Nanoseconds(0))) + " ago";
   if (!row.refills.empty()) {
     const RefillStatus& first = row.refills.front();

@@ -41,12 +41,15 @@ int fail_refill(const Error& error) {
 
 std::string refill_table(const Json::List& refills) {
   if (refills.empty()) return "No refills.\n";
-  std::vector<TableLine> lines{{"id", "site", "targets", "since", "state", "progress"}};
+  std::vector<TableLine> lines{{"id", "site", "targets", "since", "until", "state", "progress"}};
   std::string details;
   for (const Json& one : refills) {
-    lines.push_back({one["id"].text(), one["site"].text(), joined_texts(one["targets"]),
-                     wall_text(parse_time(one["since"].text()).value_or(0)), one["state"].text(),
-                     refill_progress_text(one)});
+    const auto time = [&](const char* field) {
+      const auto parsed = parse_time(one[field].text());
+      return parsed ? wall_text(*parsed) : "its start";
+    };
+    lines.push_back({one["id"].text(), one["site"].text(), joined_texts(one["targets"]), time("since"), time("until"),
+                     one["state"].text(), refill_progress_text(one)});
     if (!one["detail"].text().empty())
       details += fmt::format("{} at {}: {}\n", one["id"].text(), one["site"].text(), one["detail"].text());
   }

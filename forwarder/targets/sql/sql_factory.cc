@@ -735,7 +735,10 @@ bool SqlTargetFactory::ignores_repeats() const {
 
 std::string SqlTargetFactory::refill_note() const {
   const auto table = std::ranges::find(options_.tables, SqlMode::inbox, &SqlTable::mode);
-  if (table == options_.tables.end()) return {};
+  if (table == options_.tables.end()) {
+    const bool inserts = std::ranges::count(options_.tables, SqlMode::insert, &SqlTable::mode) > 0;
+    return inserts ? "a refill corrects no row that is already there; delete wrong rows first" : "";
+  }
   return "mode \"inbox\" restores no row whose entry remains in the table " + table->inbox +
          "; after deleting rows, delete their entries too";
 }
