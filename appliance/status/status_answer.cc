@@ -13,6 +13,7 @@
 #include "crypto/text.h"
 #include "forwarder/delivery/fault_report.h"
 #include "forwarder/encoding/stored_credentials.h"
+#include "forwarder/encoding/utc_time.h"
 #include "forwarder/settings/quantity.h"
 
 namespace holdfast {
