@@ -11,6 +11,7 @@
 #     coherence                Oracle Coherence CE from Maven Central; needs Maven and JDK 17 or later
 #     hivemq                   the MQTT broker HiveMQ CE, likewise
 #     oracle-nosql             no server: compares holdfast's codec with Oracle's SDK; needs node and npm
+#     recipes                  the recipes with modpoll, Bugsink and SDKs from PyPI; needs root and python3-venv
 #     arm64, armhf             cross-builds the package and the portable archives, and tests them under qemu-user
 #
 # The servers are unpacked into a cache; delete its directory to get newer versions. --no-install leaves system packages
@@ -28,11 +29,13 @@ for argument in "$@"; do
     --no-install) install=no ;;
     nats-2.10 | nats-newest | mysql | minio | duckdb | oracle-nosql | coherence | hivemq | arm64 | armhf)
       servers+=("$argument") ;;
+    recipes) servers+=(recipes) ;;
     -h | --help) sed -n '2,/^set /s/^# \{0,1\}//p' "$0"; exit 0 ;;
     *) die "unknown argument '$argument'; see tests/interop/run.sh --help" ;;
   esac
 done
-[ ${#servers[@]} -gt 0 ] || servers=(nats-2.10 nats-newest mysql minio duckdb oracle-nosql coherence hivemq arm64 armhf)
+[ ${#servers[@]} -gt 0 ] ||
+  servers=(nats-2.10 nats-newest mysql minio duckdb oracle-nosql coherence hivemq recipes arm64 armhf)
 purposes=()
 for server in "${servers[@]}"; do
   if [[ $server == arm* ]]; then purposes+=("cross-$server" deb emulate); fi
@@ -88,6 +91,7 @@ prepare() {
       environment=("HOLDFAST_HIVEMQ=$directory" "GTEST_FILTER=$(IFS=: && echo "${cases[*]}")")
       programs=(forwarder_{mqtt_target,target_contract}_test appliance_mqtt_source_test
         integration_mqtt_{target,subscriber}_test) ;;
+    recipes) version=- programs=(holdfast) ;;
     arm*)
       [ "$1" != "$(dpkg --print-architecture)" ] || { say "cannot emulate $1 on $1; use tests/run.sh"; return 1; }
       package=$(packaging/build_deb.sh --no-install --arch "$1") || return
@@ -99,6 +103,7 @@ prepare() {
 
 run_tests() {
   case "$1" in
+    recipes) tests/interop/recipes.sh build/dev/holdfast ;;
     arm*) tests/interop/emulate.sh "$package" "build/deb-$1" build/dev ;;
     *)
       env "${environment[@]}" ctest --test-dir build/dev --verbose --no-tests=error -j "$((4 * $(nproc)))" \
