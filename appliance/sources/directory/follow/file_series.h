@@ -22,7 +22,14 @@ class FileSeries {
   bool has_successor(const std::string& path, const WritingPeriod& period);
 
  private:
-  using ByName = std::map<std::string, std::vector<WritingPeriod>>;
+  struct Member {
+    Member(const std::string& path, const WritingPeriod& written);
+
+    WritingPeriod period;
+    std::string undecided_names;  // of directories like "sensor-101", whose number may be a date or a logger's
+    bool are_dates = true;        // each of those numbers agrees with the period
+  };
+  using ByName = std::map<std::string, std::vector<Member>>;
 
   ByName& neighbours_of(const std::string& path);
 

@@ -3,6 +3,7 @@
 // 1. Each reading that holdfast could see arrives under its own file and column names, or an alert names its file.
 // 2. Appended rows, and rows with a date and a time, get one key.
 // 3. If nothing was removed unread or overwritten, there is no loss alert.
+// 4. If a file in use is removed during a stop, an alert names it, even if another logger has begun a file since.
 //
 // The limits in docs/guides/follow.md are the only exceptions, and model_logger.h marks the readings that they cover.
 //
@@ -28,15 +29,20 @@ using namespace std::chrono_literals;
 
 class FollowScenario {
  public:
-  explicit FollowScenario(std::uint32_t seed) : dice_(seed) {
+  explicit FollowScenario(std::uint32_t seed) : dice_(seed), has_numbered_loggers_(seed % 16 == 0) {
     options_.split_lines = dice_.one_in(3);
     if (!options_.split_lines) options_.csv.emplace();
     if (dice_.one_in(2)) options_.include = {"*.csv"};
     trace_ = fmt::format("{}, include [{}]\n", disk_.type(), fmt::join(options_.include, ""));
-    loggers_.emplace_back(disk_, dice_, "", !options_.split_lines, trace_);
-    if (dice_.one_in(4))
-      loggers_.emplace_back(disk_, dice_, "north-", !options_.split_lines, trace_)
-          .share_directory_with(loggers_.front());
+    clock_.set_wall(ModelLogger::kFirstDay.time_since_epoch());
+    if (has_numbered_loggers_) {
+      const std::string name = std::array{"sensor-10", "10", "pump-0", "1"}.at(dice_.below(4));
+      add_logger(name + "4/", ModelLogger::Habit::append);
+      add_logger(name + "5/", ModelLogger::Habit::append);
+    } else {
+      add_logger("");
+      if (dice_.one_in(4)) add_logger("north-");
+    }
   }
 
   // Returns the first violation and the steps that led to it, or nothing.
@@ -46,7 +52,11 @@ class FollowScenario {
     for (int step = 0; step < kSteps && violation_.empty(); ++step) {
       for (ModelLogger& logger : loggers_) {
         clock_.advance(dice_.one_in(3) ? 3001ms : 1h);
-        logger.step();
+        if (has_numbered_loggers_) {
+          step_numbered_logger(logger, step < kSteps / 4);
+        } else {
+          logger.step();
+        }
       }
       step_holdfast();
     }
@@ -57,6 +67,18 @@ class FollowScenario {
  private:
   void fail(const std::string& what) {
     if (violation_.empty()) violation_ = what + '\n' + trace_;
+  }
+
+  void add_logger(const std::string& prefix, std::optional<ModelLogger::Habit> habit = {}) {
+    ModelLogger& added = loggers_.emplace_back(disk_, clock_, dice_, prefix, !options_.split_lines, trace_, habit);
+    if (loggers_.size() > 1) added.share_directory_with(loggers_.front());
+  }
+
+  // The first logger pauses when the second begins, so its file looks like that of an earlier day.
+  void step_numbered_logger(ModelLogger& logger, bool is_early) {
+    const bool is_first = &logger == &loggers_.front();
+    if (is_first == is_early) return logger.step();
+    if (is_first && logger.has_known_file() && dice_.one_in(4)) logger.lose_file(source_ == nullptr);
   }
 
   void step_holdfast() {
@@ -151,7 +173,7 @@ class FollowScenario {
       for (const ModelReading& reading : logger.readings) {
         if (reading.has_arrived || reading.is_hidden) continue;
         if (reading.is_on_disk) fail(fmt::format("missing: {} {}", reading.path, reading.record));
-        if (reading.was_scanned && losses.find(' ' + reading.path) == std::string::npos)
+        if ((reading.was_scanned || reading.needs_alert) && losses.find(' ' + reading.path) == std::string::npos)
           fail(fmt::format("lost without an alert: {} {}", reading.path, reading.record));
       }
     }
@@ -191,6 +213,7 @@ class FollowScenario {
   }
 
   ModelDice dice_;
+  const bool has_numbered_loggers_;
   std::string trace_, violation_;
   SimulatedClock clock_;
   SimulatedFileSystem state_;

@@ -26,13 +26,22 @@ struct TimedLogs : FollowedLogs {
   LoggerDisk logger{clock, "ext4"};
 };
 
-// Appends to the paths in turn, and removes the first one during a stop.
-bool is_removal_reported(const std::vector<std::string>& paths) {
+// Appends to the paths in turn, from the time `start` and with a `pause` after each. Removes the first during a stop.
+bool is_removal_reported(const std::vector<std::string>& paths, std::optional<Nanoseconds> start = {},
+                         Nanoseconds pause = {}) {
   TimedLogs logs;
-  for (const std::string& path : paths) logs.log(path, path + '\n');
+  if (start) logs.clock.set_wall(*start);
+  for (const std::string& path : paths) {
+    logs.log(path, path + '\n');
+    logs.clock.advance(pause);
+  }
   EXPECT_EQ(logs.sync(), "");
   logs.logger.remove(paths.front());
   return !logs.sync().empty();
+}
+
+Nanoseconds midnight_of(std::chrono::month_day day) {
+  return std::chrono::sys_days(2026y / day).time_since_epoch();
 }
 
 TEST(FollowRemoval, LaterFileOfAnotherLogger_DoesNotHideIt) {
@@ -41,6 +50,9 @@ TEST(FollowRemoval, LaterFileOfAnotherLogger_DoesNotHideIt) {
   EXPECT_TRUE(is_removal_reported({"north/0302.csv", "south/0303.csv"}));
   EXPECT_TRUE(is_removal_reported({"station1/log", "station2/log"}));
   EXPECT_TRUE(is_removal_reported({"sensor101/log", "sensor102/log"}));
+  EXPECT_TRUE(is_removal_reported({"sensor-101/log", "sensor-102/log"}));
+  EXPECT_TRUE(is_removal_reported({"101/log", "102/log"}));
+  EXPECT_TRUE(is_removal_reported({"01/0302.csv", "02/0303.csv"}));
   EXPECT_TRUE(is_removal_reported({"1/log", "2/log"}));
   EXPECT_TRUE(is_removal_reported({"pump-01/0302.csv", "pump-02/0303.csv"}));
   EXPECT_TRUE(is_removal_reported({"north-Mon", "south-Tue"}));
@@ -58,9 +70,28 @@ TEST(FollowRemoval, LaterFileOfTheSameLogger_MakesItHousekeeping) {
                                     {"week9/Sun", "week10/Mon"},
                                     {"export-0302/a", "export-0303/a"},
                                     {"rain-02/28", "rain-03/01"},
-                                    {"north-101/log", "north-102/log"},  // days of the year
+                                    {"2026/north-101/log", "2026/north-102/log"},
+                                    {"Mar/01/log", "Mar/02/log"},
+                                    {"02/28/1400.csv", "03/01/1400.csv"},
                                     {"0302-bolts", "0303-nuts"}})
     EXPECT_FALSE(is_removal_reported({first, next})) << first;
+}
+
+TEST(FollowRemoval, NumberOfADirectory_IsADate_OnlyIfItsFileWasWrittenThen) {
+  using namespace std::chrono;
+  const Nanoseconds day_101 = midnight_of(April / 11);
+  for (const std::string prefix : {"", "north-"}) {
+    const std::vector<std::string> paths{prefix + "101/log", prefix + "102/log"};
+    for (const hours late : {-12h, 0h, 23h, 47h}) EXPECT_FALSE(is_removal_reported(paths, day_101 + late, 24h));
+    for (const hours late : {-72h, 72h}) EXPECT_TRUE(is_removal_reported(paths, day_101 + late, 24h));
+    EXPECT_TRUE(is_removal_reported(paths, day_101, days(7))) << "only the first number agrees";
+    EXPECT_TRUE(is_removal_reported({paths[0], paths[0], paths[0], paths[0], paths[1]}, day_101 - 72h, 24h))
+        << "the first was written for days";
+  }
+  EXPECT_FALSE(is_removal_reported({"north-365/log", "north-001/log"}, midnight_of(December / 31), 24h));
+  EXPECT_FALSE(is_removal_reported({"28/log", "01/log"}, midnight_of(February / 28), 24h));
+  EXPECT_FALSE(is_removal_reported({"03/2026-03-31.csv", "04/2026-04-01.csv"}, midnight_of(March / 31), 24h));
+  EXPECT_FALSE(is_removal_reported({"sensor-101/1.csv", "sensor-101/2.csv"}, day_101, days(7))) << "one logger";
 }
 
 TEST(FollowRemoval, CopyOfAnUndatedFile_IsNoLoss_AndContinuesItIfItsNameIsRelated) {

@@ -8,6 +8,7 @@
 #include <array>
 #include <ctime>
 #include <deque>
+#include <optional>
 #include <random>
 
 #include "forwarder/encoding/compression.h"
@@ -34,6 +35,7 @@ struct ModelReading {
   bool is_on_disk = false;
   bool is_hidden = false;  // without a date, in the unchanged beginning of an overwritten file
   bool was_scanned = false, has_arrived = false;
+  bool needs_alert = false;  // holdfast knew its file, which was removed during a stop while it was still in use
 };
 
 // Each is in one kind of odd line. Such a line may arrive as a row or be quarantined.
@@ -42,10 +44,18 @@ inline constexpr std::array<const char*, 3> kOddWords{"WARN", "ERROR", "Door"};
 class ModelLogger {
  public:
   enum class Habit : std::uint8_t { append, rotate, daily, report, window, ring };
+  static constexpr std::chrono::sys_days kFirstDay = std::chrono::year(2026) / 2 / 26;  // the clock must not be earlier
 
   // The references outlive it. Each of its paths begins with `prefix`.
-  ModelLogger(LoggerDisk& disk, ModelDice& dice, std::string prefix, bool is_csv, std::string& trace)
-      : disk_(disk), dice_(dice), trace_(trace), prefix_(std::move(prefix)), is_csv_(is_csv) {
+  ModelLogger(LoggerDisk& disk, SimulatedClock& clock, ModelDice& dice, std::string prefix, bool is_csv,
+              std::string& trace, std::optional<Habit> habit = {})
+      : disk_(disk),
+        clock_(clock),
+        dice_(dice),
+        trace_(trace),
+        prefix_(std::move(prefix)),
+        habit_(habit ? *habit : static_cast<Habit>(dice.below(6))),
+        is_csv_(is_csv) {
     constexpr std::array kHabits{"append", "rotate", "daily", "report", "window", "ring"};
     trace_ += fmt::format("logger '{}': {}\n", prefix_, kHabits.at(static_cast<std::size_t>(habit_)));
   }
@@ -66,12 +76,23 @@ class ModelLogger {
   void step() {
     if (habit_ >= Habit::report) return overwrite();
     if (torn_ != nullptr) return finish_torn_row();
-    if (files_.empty() || (habit_ != Habit::append && row_ > 0 && dice_.one_in(3))) begin_file();
+    if (files_.empty() || is_day_over() || (habit_ != Habit::append && row_ > 0 && dice_.one_in(3))) begin_file();
     for (std::size_t rows = dice_.below(4); rows > 0 && torn_ == nullptr; --rows) append_row();
   }
 
+  // For a logger that appends: it adds a row, and someone removes its file. It must not step again.
+  void lose_file(bool is_holdfast_stopped) {
+    if (torn_ != nullptr) finish_torn_row();
+    ModelReading& last = new_row();
+    append(last);
+    last.needs_alert = is_holdfast_stopped;
+    remove_oldest();
+  }
+  bool has_known_file() const { return !files_.empty() && files_.back().is_known; }
+
   // holdfast has read everything, and saved its positions.
   void note_caught_up() {
+    if (!files_.empty()) files_.back().is_known = true;
     for (LogFile& file : files_) file.is_finished = &file != &files_.back();
     std::erase_if(beginnings_, [&](const Beginning& one) { return !one.whole.starts_with(disk_.text(path())); });
     unsaved_from_ = readings.size();
@@ -84,7 +105,7 @@ class ModelLogger {
     std::string path;
     std::vector<ModelReading*> readings{};
     std::string text{};
-    bool is_finished = false;
+    bool is_finished = false, is_known = false;
   };
 
   // The start of an overwritten file's text, up to the end of a row.
@@ -106,9 +127,15 @@ class ModelLogger {
   static constexpr std::array kDailyNames{"%Y-%m-%d.csv", "%Y/%b/%d.csv", "%m/%d.csv", "%a-%b-%d.csv", "%j/data.csv"};
 
   bool is_dated() const { return time_format_ >= 2; }
+  // Only the time of writing tells a day of the year from a logger's number. Other loggers' clocks are arbitrary.
+  bool has_true_clock() const { return habit_ == Habit::daily && daily_name_.starts_with("%j"); }
+  std::size_t true_day() const {
+    return static_cast<std::size_t>((clock_.wall().since_1970 - kFirstDay.time_since_epoch()) / std::chrono::days(1));
+  }
+  bool is_day_over() const { return has_true_clock() && true_day() > day_; }
   std::string time_text(const std::string& format) const {
-    constexpr std::size_t kFirstDay = 1'772'064'000;  // 2026-02-26
-    const auto time = static_cast<std::time_t>(kFirstDay + day_ * 86'400 + row_ * 60);
+    const std::time_t time =
+        std::chrono::system_clock::to_time_t(kFirstDay) + static_cast<std::time_t>(day_ * 86'400 + row_ * 60);
     return format == "%s" ? std::to_string(time) : fmt::format(fmt::runtime("{:" + format + '}'), fmt::gmtime(time));
   }
   std::string path() const { return prefix_ + (habit_ == Habit::daily ? time_text(daily_name_) : "log.csv"); }
@@ -198,7 +225,8 @@ class ModelLogger {
   void begin_file() {
     if (files_.size() >= kept_files_) remove_oldest();
     if (habit_ == Habit::rotate) rotate();
-    ++day_;
+    if (has_true_clock() && !is_day_over()) clock_.advance(std::chrono::days(1));
+    day_ = has_true_clock() ? true_day() : day_ + 1;
     row_ = 0;
     files_.push_back({path()});
     append(heading());
@@ -293,10 +321,11 @@ class ModelLogger {
   }
 
   LoggerDisk& disk_;
+  SimulatedClock& clock_;
   ModelDice& dice_;
   std::string& trace_;
   const std::string prefix_;
-  const Habit habit_ = static_cast<Habit>(dice_.below(6));
+  const Habit habit_;
   const std::size_t time_format_ = dice_.below(dice_.one_in(2) ? 2 : kTimeFormats.size());
   const std::string daily_name_ = kDailyNames.at(dice_.below(kDailyNames.size()));
   const std::size_t calm_ = 1 + 4 * dice_.below(3);  // one in so many values is random, and the others are 0
