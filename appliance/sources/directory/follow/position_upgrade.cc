@@ -30,22 +30,25 @@ bool PositionUpgrade::apply(FollowContext& context, File& file, FilePosition& po
   position.heading = heading_digest(position, *first);
   const FileRow& row = first->rows.front();
   const bool has_other_lines = end_.line - row.line > run_end_ - run_start_;
-  if (has_other_lines && !is_dated(row) && end_.offset <= kMostUpgradedBytes && holds(tail_))
-    add_skipped_rows(context, file, position);
+  if (has_other_lines && !is_dated(row) && end_.offset <= kMostUpgradedBytes)
+    add_skipped_rows(context, file, position, holds(tail_) ? end_.offset : std::min(head_.size, end_.offset));
   return true;
 }
 
-// If the file has all stored rows in their order, and the last one ends where it did, any others were skipped.
-void PositionUpgrade::add_skipped_rows(FollowContext& context, File& file, FilePosition& position) const {
+// Of the rows in the unchanged part, those that the history lacks were skipped. Beyond that part, a skipped line may
+// have had another day's name, so it is not added, and the rows below it repeat.
+void PositionUpgrade::add_skipped_rows(FollowContext& context, File& file, FilePosition& position,
+                                       std::uint64_t unchanged_bytes) const {
   if (position.run_start != run_start_ || position.history_end() != run_end_) return;
   RowReader reader(context.options);
   KnownRows history;
   std::vector<std::uint64_t> digests;
   std::uint64_t next = run_start_;
   RowCursor cursor;
-  while (cursor.offset < end_.offset) {
-    const auto chunk = reader.read(file, end_.offset, cursor, SIZE_MAX, false);
-    if (!chunk || chunk->rows.empty()) return;
+  while (cursor.offset < unchanged_bytes) {
+    const auto chunk = reader.read(file, unchanged_bytes, cursor, SIZE_MAX, false);
+    if (!chunk) return;
+    if (chunk->rows.empty()) break;
     for (const FileRow& row : chunk->rows) {
       if (next == run_end_) return;
       const auto stored = history.digest_at(context.store, position, next);
@@ -54,7 +57,13 @@ void PositionUpgrade::add_skipped_rows(FollowContext& context, File& file, FileP
     }
     cursor = chunk->rows.back().end;
   }
-  if (next != run_end_ || cursor.line != end_.line || digests.size() == run_end_ - run_start_) return;
+  if (unchanged_bytes == end_.offset && (next != run_end_ || cursor.line != end_.line)) return;
+  if (digests.size() == next - run_start_) return;
+  for (; next < run_end_; ++next) {
+    const auto stored = history.digest_at(context.store, position, next);
+    if (!stored) return;
+    digests.push_back(*stored);
+  }
   position.recent.insert(position.recent.end(), digests.begin(), digests.end());
   position.run_start = position.former_start = run_end_;
   position.former_end = position.history_end();

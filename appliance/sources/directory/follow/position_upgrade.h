@@ -20,7 +20,8 @@ class PositionUpgrade {
   bool apply(FollowContext& context, File& file, FilePosition& position) const;
 
  private:
-  void add_skipped_rows(FollowContext& context, File& file, FilePosition& position) const;
+  void add_skipped_rows(FollowContext& context, File& file, FilePosition& position,
+                        std::uint64_t unchanged_bytes) const;
 
   FileAnchor head_, tail_;
   RowCursor end_;

@@ -380,6 +380,36 @@ TEST(FollowRewrite, RemarkThatTheSecondVersionSkipped_RepeatsNoRow) {
   }
 }
 
+TEST(FollowRewrite, RemarkThatTheSecondVersionSkipped_EndsTheBeginning_OnlyIfItMayHaveChanged) {
+  const auto rows = [](int first, int last) {
+    std::string text;
+    for (int n = first; n <= last; ++n) text += fmt::format("Article {},0,0\n", n);
+    return text;
+  };
+  const auto rows_sent = [&](int above, const std::string& day, std::uint64_t power_cut_step = 0) {
+    const auto report = [&](const std::string& remark, const char* total) {
+      return fmt::format("Item,a,b\n{}{}\n{}Total,{},0\n", rows(1, above), remark, rows(above + 1, 400), total);
+    };
+    FollowedLogs logs;
+    follow_with_second_version(logs, report("Day,Monday", "5"), "Day,Monday");
+    if (power_cut_step != 0) logs.state.fail_at(logs.state.steps() + power_cut_step, {FaultKind::power_cut});
+    upload_to(logs, report("Day," + day, "6"));
+    const bool was_cut = logs.state.power_is_off();
+    logs.kill();
+    logs.after();
+    EXPECT_TRUE(logs.stored.ends_with("{\"Item\":\"Total\",\"a\":6,\"b\":0}\n")) << power_cut_step;
+    return std::pair(std::ranges::count(logs.stored, '\n'), was_cut);
+  };
+  EXPECT_EQ(rows_sent(2, "Monday").first, 1);
+  EXPECT_EQ(rows_sent(2, "Friday").first, 400);
+  EXPECT_EQ(rows_sent(350, "Friday").first, 52) << "below the head anchor";
+  for (std::uint64_t step = 1; !HasFailure(); ++step) {
+    const auto [count, was_cut] = rows_sent(2, "Monday", step);
+    EXPECT_EQ(count, 1) << step;
+    if (!was_cut) break;
+  }
+}
+
 TEST(FollowRewrite, PositionOfPlainLines_KeepsTheSecondVersion) {
   FollowedLogs logs;
   upload_to(logs, readings(1, 2));
