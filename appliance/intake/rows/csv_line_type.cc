@@ -24,8 +24,7 @@ bool is_csv_units_line(CsvCells cells, std::span<const std::string> header) {
 bool begins_like_csv_header(CsvCells cells, const CsvHeaders& headers) {
   const std::string_view cell = cells.front();
   return !cell.empty() &&
-         (equal_ignoring_case(cell, headers.first.front()) || equal_ignoring_case(cell, headers.current.front()) ||
-          (!headers.has_labels && is_time_name(cell)));
+         (equal_ignoring_case(cell, headers.current.front()) || (!headers.has_labels && is_time_name(cell)));
 }
 
 std::string folded_csv_name(std::string_view name) {
@@ -80,19 +79,16 @@ CsvLineType csv_line_type(const CsvRecord& line, const CsvHeaders& headers, bool
   if (count_filled_cells(cells) == 1)
     return line.width < header.size() && line.raw.size() <= kLongestRemark ? CsvLineType::remark : CsvLineType::row;
 
-  const auto is_cell = [cells](std::string_view name) {
-    return std::ranges::any_of(cells, [name](std::string_view cell) { return equal_ignoring_case(cell, name); });
-  };
-  const bool only_adds = cells.size() >= header.size() && std::ranges::equal(cells.first(header.size()), header);
-  if (only_adds || (cells.size() == header.size() && std::ranges::all_of(header, is_cell))) return CsvLineType::header;
+  if (cells.size() >= header.size() && std::ranges::equal(cells.first(header.size()), header))
+    return CsvLineType::header;
   const std::size_t names = headers.count_names(cells);
-  if (names >= 2 || begins_like_csv_header(cells, headers)) return CsvLineType::possible_header;
-  const bool is_wider = cells.size() > header.size();
-  if (names == 1)
-    return begins_with_severity(cells.front()) && !is_wider ? CsvLineType::row : CsvLineType::possible_header;
+  if (names >= 2 || begins_like_csv_header(cells, headers) || (names == 1 && cells.size() > header.size()))
+    return CsvLineType::possible_header;
+
+  // Too little links the line to the header, so it renames no column.
   const bool lacks_values = headers.has_labels || cells.back() == cells[cells.size() - 2];  // "Tea,none" or "-,-"
-  if (is_wider || lacks_values || reads_as_csv_message(cells, headers)) return CsvLineType::row;
-  if (cells.size() == header.size()) return CsvLineType::doubtful;
+  if ((names == 0 && lacks_values) || reads_as_csv_message(cells, headers)) return CsvLineType::row;
+  if (names == 1 || cells.size() >= header.size()) return CsvLineType::doubtful;
   // A footer like "End of data, 20 rows" must not wait for a row.
   return cells.front().find(' ') != std::string_view::npos ? CsvLineType::row : CsvLineType::possible_header;
 }

@@ -147,7 +147,11 @@ bool CsvSplitter::is_row_by_settings(CsvCells cells, CsvLineType guess) const {
   const auto is_missing = [&](std::string_view cell) {
     return !cell.empty() && std::ranges::find(options_.missing, cell) != options_.missing.end();
   };
-  if (guess != CsvLineType::units && std::ranges::any_of(cells, is_missing)) return true;  // "-" is also a unit
+  // "-" is also a unit, so only another one makes a line of units. A label like "A" does not.
+  const auto is_other_unit = [&](std::string_view cell) { return is_csv_unit(cell) && !is_missing(cell); };
+  if (std::ranges::any_of(cells, is_missing) &&
+      (guess != CsvLineType::units || std::ranges::none_of(cells.subspan(layout_.has_labels ? 1 : 0), is_other_unit)))
+    return true;
   RowTimeOrder order = state_.order;
   return !time_columns_.empty() && time_of(cells, order).has_value();
 }

@@ -314,7 +314,8 @@ TEST(CsvSplitter, WarningAmongRows_ArrivesOrIsQuarantined_AndChangesNoOtherRow) 
   const std::vector<Sample> warnings{
       {"WARN,Level,timeout", R"({"Time":"WARN","Temp":"Level","Level":"timeout"})"},
       {"ERROR,Temp", R"({"Time":"ERROR","Temp":"Temp","Level":null})"},
-      {"Level,Level,low", ""},
+      {"Level,Level,low", R"({"Time":"Level","Temp":"Level","Level":"low"})"},
+      {"Sensor,Temp,failed", R"({"Time":"Sensor","Temp":"Temp","Level":"failed"})"},
       {"Mon Mar  2 10:01:00 2026", R"({"Time":"Mon Mar  2 10:01:00 2026","Temp":null,"Level":null})"},
       {"WARN,Level,Temp", ""},
       {"Checked,Temp,Level", ""},
@@ -345,12 +346,22 @@ TEST(CsvSplitter, WarningAmongRows_ArrivesOrIsQuarantined_AndChangesNoOtherRow) 
   EXPECT_EQ(rows_of("Time,Temp\nWARN,Level,timeout\n10:00,1\n"), "blocked");
 }
 
+TEST(CsvSplitter, WarningAboveATornRow_RenamesNoColumn) {
+  for (const std::string lines : {"WARN,Level,Temp\n10:01,1,2\n", "Time,Set\n10:01\n"}) {
+    EXPECT_TRUE(rows_of("Time,Temp,Level,Flow\n10:00,1,2,3\n" + lines + "10:02,4,5,6\n")
+                    .ends_with(joined({R"(5 {"Time":"10:02","Temp":4,"Level":5,"Flow":6})"})))
+        << lines;
+  }
+}
+
 TEST(CsvSplitter, ChangedHeader_Applies_EvenAboveATornRowOrAWarning) {
   const std::vector<Sample> changes{
       {"Timestamp,Level,Temp\n3,4,5\n", R"({"Timestamp":3,"Level":4,"Temp":5})"},
       {"Stamp,Level,Temp\n3,4,5\n", R"({"Stamp":3,"Level":4,"Temp":5})"},
       {"Stamp,Level,Depth\n3,4,5\n", R"({"Stamp":3,"Level":4,"Depth":5})"},
       {"Time,Temp,Error\n3,4,5\n", R"({"Time":3,"Temp":4,"Error":5})"},
+      {"Level,Temp,Time\n3,4,5\n", R"({"Level":3,"Temp":4,"Time":5})"},
+      {"No,Temp,Flow,Rain\n3,4,5,6\n", R"({"No":3,"Temp":4,"Flow":5,"Rain":6})"},
       {"No,Time,Temp,Level\n3,4,5,6\n", R"({"No":3,"Time":4,"Temp":5,"Level":6})"},
       {"Time,Temp,Level,Note\n3,4,5\n3,4,5,6\n", R"({"Time":3,"Temp":4,"Level":5,"Note":6})"},
       {"time,level,temp\n3,4,5\n", R"({"time":3,"level":4,"temp":5})"},
@@ -437,8 +448,10 @@ TEST(CsvSplitter, TextRowNearTheStart_BlocksOnlyIfItMayBeTheHeader) {
   EXPECT_EQ(rows_of("maker,Acme\ngain,2\ndepth,temp\n1,5\n2,6\n"), "blocked");
   EXPECT_TRUE(rows_of("Tag,Weight\nA17,410\nB22,error\n1234,395\n").starts_with(R"(2 {"Tag":"A17")"));
   EXPECT_TRUE(rows_of("Time,Temp\nboot,0\nWARN,low battery\n10:00,1.5\n").starts_with(R"(2 {"Time":"boot")"));
-  for (const std::string start : {"Site,V\nnorth,1\nsouth,offline\n", "Date,Monday\nversion,2\ntime,temp\n",
-                                  "model,Probe\nch1,2\nch1,ch2\n", "model,Temp\nversion,2\ntime,temp\n"}) {
+  EXPECT_TRUE(rows_of("Time,V\nboot,0\n10:00,1\nDoor,Open\n10:01,2\n").starts_with(R"(2 {"Time":"boot")"));
+  for (const std::string start :
+       {"Site,V\nnorth,1\nsouth,offline\n", "Date,Monday\nversion,2\nDate,temp\n",
+        "Date,Monday\nversion,2\ntime,temp\n", "model,Probe\nch1,2\nch1,ch2\n", "model,Temp\nversion,2\ntime,temp\n"}) {
     const auto opened = CsvSplitter::open({}, start + "10:00,1\nWARN,low\n10:01,2\n10:02,3\n", true);
     ASSERT_FALSE(opened.ok()) << start;
     for (const char* part : {"header_line = 1 ", "header_line = 3 ", "above the header are not sent"})
@@ -469,6 +482,15 @@ TEST(CsvSplitter, Settings_OverrideTheGuessAboutALine) {
   EXPECT_TRUE(rows_with("{ names = ['t', 'v'] }", "t,a\n1,2\nt,not,set\n3\n4,5\n").ends_with("\"v\":5}\n"));
   EXPECT_EQ(rows_with("{ time = 't', time_format = 'D%Y-%j' }", "t,v\nD2026-061,1\nD2026-062\nEND\n"),
             joined({R"(2 {"t":"D2026-061","v":1})", R"(3 {"t":"D2026-062","v":null})"}));
+}
+
+TEST(CsvSplitter, FirstRowWithOnlyMissingValues_IsNoLineOfUnits) {
+  for (const std::string site : {"north", "A"}) {
+    EXPECT_EQ(rows_with("{ missing = ['-'] }", "site,a,b\n" + site + ",-,-\nB,1,2\n"),
+              joined({R"(2 {"site":")" + site + R"(","a":null,"b":null})", R"(3 {"site":"B","a":1,"b":2})"}));
+  }
+  EXPECT_EQ(rows_with("{ missing = ['-'] }", "site,a,b\n-,-,m\nB,1,2\n"), joined({R"(3 {"site":"B","a":1,"b":2})"}));
+  EXPECT_EQ(rows_with("{ missing = ['-'] }", "t,pH\ns,-\n1,7\n"), joined({R"(3 {"t":1,"pH":7})"}));
 }
 
 TEST(CsvSplitter, DecimalPoint_HoldsAgainstAList) {
