@@ -458,9 +458,10 @@ bool FollowedFiles::may_lack_rows(const FollowedFile& file, const Listing& listi
     if (!file.is_unread()) continue;
     // A file without rows is known only by its inode and its time.
     const bool is_untouched = stamp.modified_ns == position.modified_ns && stamp.size == position.size;
-    if (path == file.path() ? is_untouched || has_new_inodes_ || !is_local_disk_
-                            : is_untouched || (position.has_inode_of(stamp) && has_stem_of(path, file.path())))
-      is_explained = true;
+    // Another logger's file of the same name may have reused the inode.
+    const bool is_renamed =
+        position.has_inode_of(stamp) && has_stem_of(path, file.path()) && last_name(path) != last_name(file.path());
+    if (is_untouched || (path == file.path() ? has_new_inodes_ || !is_local_disk_ : is_renamed)) is_explained = true;
   }
   return !is_explained;
 }

@@ -94,6 +94,25 @@ TEST(FollowRemoval, NumberOfADirectory_IsADate_OnlyIfItsFileWasWrittenThen) {
   EXPECT_FALSE(is_removal_reported({"sensor-101/1.csv", "sensor-101/2.csv"}, day_101, days(7))) << "one logger";
 }
 
+TEST(FollowRemoval, EmptyFileWhoseInodeIsReused_IsReported_UnlessItWasMoved) {
+  for (const bool is_moved : {true, false}) {
+    TimedLogs logs;
+    LoggerDisk share(logs.clock, "nfs");
+    logs.open_other_disk = [&] { return share.open(); };
+    share.write("14/log", "");
+    logs.sync();
+    share.append("14/log", readings(1, 1));
+    if (is_moved) {
+      share.rename("14/log", "14/done/log");
+    } else {
+      share.remove("14/log");
+      share.write("15/log", "");
+    }
+    EXPECT_EQ(logs.sync().empty(), is_moved);
+    EXPECT_EQ(logs.stored, is_moved ? readings(1, 1) : "");
+  }
+}
+
 TEST(FollowRemoval, CopyOfAnUndatedFile_IsNoLoss_AndContinuesItIfItsNameIsRelated) {
   for (const std::string copy : {"done/rain.csv", "rain-old.csv", "saved.csv"}) {
     for (const bool stops : {true, false}) {
