@@ -36,6 +36,10 @@ struct S3Naming {
   bool by_path = false;     // layout = "path"
   bool keeps_both = false;  // of two records with one path
   bool in_batches = false;  // each delivery is a finished object of a BatchTarget
+
+  bool joins_pieces() const {
+    return by_path && !in_batches && format == FileFormat::raw && compression == Compression::none;
+  }
 };
 
 // No byte of the name has two spellings in a URL, so no client, proxy or server can disagree on it or on its signature.
