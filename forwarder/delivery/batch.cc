@@ -256,6 +256,7 @@ void Batch::settle(const DueRecord& record, const Outcome& outcome) {
     fates_.maybe_repeated += record.surely_unsent ? 0U : 1U;
   }
   settlements_.push_back(std::move(settlement));
+  backlog_.note_settled(record);
 }
 
 void Batch::finish(const Result<void>& result, Nanoseconds now) {

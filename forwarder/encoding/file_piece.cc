@@ -69,10 +69,7 @@ PieceDigest chain_digest(const PieceDigest& so_far, const PieceDigest& piece_sha
 
 std::optional<PieceDigest> parse_piece_digest(std::string_view hex) {
   PieceDigest digest{};
-  if (!is_lower_hex(hex, 2 * digest.size())) return std::nullopt;
-  const auto value = [](char digit) { return digit <= '9' ? digit - '0' : digit - 'a' + 10; };
-  for (std::size_t n = 0; n < digest.size(); ++n)
-    digest.at(n) = static_cast<std::uint8_t>((value(hex[2 * n]) * 16) + value(hex[(2 * n) + 1]));
+  if (!is_lower_hex(hex, 2 * digest.size()) || !read_hex(hex, digest)) return std::nullopt;
   return digest;
 }
 

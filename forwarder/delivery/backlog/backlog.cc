@@ -69,6 +69,19 @@ bool Backlog::waits_for_transfers(const DueRecord& record) const {
          link_.goes_in_parts(record.bytes);
 }
 
+// The test of a lane must not wait for records that the lane holds. With keep_order, the order decides.
+bool Backlog::waits_for_pieces(const DueRecord& record) {
+  return pieces_.holds(record.sequence) && !window().keep_order && lane_of(record) == nullptr;
+}
+
+// A closing piece that came too early has failed for a reason that this piece may have ended.
+void Backlog::note_settled(const DueRecord& record) {
+  for (const Sequence closing : pieces_.remove(record.sequence)) {
+    TrackedRecord* failed = find_parked(Mark{closing, record.priority});
+    if (failed != nullptr && !failed->blocks && failed->failures.rejections == 0) failed->failures = {};
+  }
+}
+
 // What a record takes of the window for reading ahead. Where records go in parts, a very large one waits without its
 // payload, so that those behind it are read too. It still counts, because reading it takes time.
 std::size_t Backlog::weight(const DueRecord& record) const {
