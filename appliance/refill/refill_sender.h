@@ -57,7 +57,7 @@ class RefillSender {
   KeptCursor count_cursor_;
   std::uint64_t counted_ = 0;
   RefilledFiles counted_files_, sent_files_;  // by this sender
-  std::uint64_t queued_ = 0;  // copies that wait for the target
+  std::uint64_t queued_ = 0;                  // copies that wait for the target
   std::optional<Nanoseconds> recounted_at_;
   std::uint64_t removals_ = 0;    // Spool::removals() at that time
   std::size_t next_bytes_ = 0;    // of a record that did not fit, so that a wait reads nothing

@@ -11,8 +11,8 @@
 namespace holdfast {
 namespace {
 
-// So long a piece waits for its join in one call. After 8 s, a gateway would take the target for silent.
-constexpr auto kJoinPatience = std::chrono::seconds(4);
+// So long a piece waits for its join in one call. After 2 s, a gateway would report the target as slow.
+constexpr auto kJoinPatience = std::chrono::milliseconds(1500);
 constexpr auto kJoinPoll = std::chrono::milliseconds(20);  // the most that a join delays a new record
 constexpr std::size_t kMostGrowth = 32768;                 // of one call of the target; more records need another
 

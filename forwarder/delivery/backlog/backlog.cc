@@ -74,11 +74,16 @@ bool Backlog::waits_for_pieces(const DueRecord& record) {
   return pieces_.holds(record.sequence) && !window().keep_order && lane_of(record) == nullptr;
 }
 
-// A closing piece that came too early has failed for a reason that this piece may have ended.
+// D11. The file gets on, so its closing piece may now succeed, and a cut was the link's fault and no piece's.
 void Backlog::note_settled(const DueRecord& record) {
-  for (const Sequence closing : pieces_.remove(record.sequence)) {
-    TrackedRecord* failed = find_parked(Mark{closing, record.priority});
-    if (failed != nullptr && !failed->blocks && failed->failures.rejections == 0) failed->failures = {};
+  for (const Sequence other : pieces_.remove(record.sequence)) {
+    for (Records* records : {&parked_, &in_flight_}) {
+      const auto found = records->find(place_of({other, record.priority}));
+      if (found == records->end() || found->second.blocks || found->second.failures.rejections > 0) continue;
+      const std::string_view code = found->second.failures.code;
+      const bool was_cut = code == "no_answer" || code == "unreachable";
+      if (code == "pieces_missing" || (was_cut && !link_.is_metered())) found->second.failures = {};
+    }
   }
 }
 

@@ -25,8 +25,10 @@ std::vector<Sequence> PendingPieces::remove(Sequence sequence) {
   if (!removed) return {};
   if (--data_counts_[removed.mapped()] == 0) data_counts_.erase(removed.mapped());
   std::vector<Sequence> of_file;
-  for (const auto& [closing, file] : closing_) {
-    if (file == removed.mapped()) of_file.push_back(closing);
+  for (const auto* pieces : {&data_, &closing_}) {
+    for (const auto& [other, file] : *pieces) {
+      if (file == removed.mapped()) of_file.push_back(other);
+    }
   }
   return of_file;
 }

@@ -14,7 +14,7 @@ class PendingPieces {
  public:
   // Of any record, with its payload. It may be read again.
   void note_read(const DueRecord& record);
-  // It was settled or removed. Returns the closing pieces of its file.
+  // It was settled or removed. For a data piece, returns the other pieces of its file.
   std::vector<Sequence> remove(Sequence sequence);
   // Whether it is a closing piece, and data pieces of its file are pending.
   bool holds(Sequence sequence) const;

@@ -78,12 +78,14 @@ class DirectoryJoin final : public JoinStore {
     return in_directory<PieceDigest>([&](FileSystem& fs) { return concatenate(fs, transfer); });
   }
   Result<NameHolds> inspect(const TargetTransfer& transfer, JoinedName name) override {
-    return in_directory<NameHolds>([&](FileSystem& fs) { return compare(fs, transfer, path_of(name)); });
+    return in_directory<NameHolds>([&](FileSystem& fs) -> Result<NameHolds> {
+      HOLDFAST_TRY(make_way(fs, destination_.directory));
+      return compare(fs, transfer, path_of(name));
+    });
   }
   // An equal file is replaced too, because an earlier sync may have failed to write it.
   Result<void> publish(const TargetTransfer& /*transfer*/, JoinedName name, NameHolds found) override {
     return in_directory<void>([&](FileSystem& fs) -> Result<void> {
-      HOLDFAST_TRY(make_way(fs, destination_.directory));
       HOLDFAST_TRY(
           fs.rename(temporary_, path_of(name), found == NameHolds::nothing ? Rename::no_replace : Rename::replace));
       temporary_.clear();

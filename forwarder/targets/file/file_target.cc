@@ -162,7 +162,8 @@ Result<void> Round::write_one(std::size_t place) {
 }
 
 // The second name is made of the key, so a repeat finds its file under either name.
-Result<std::string> Round::choose_name(std::size_t place, const FileDestination& destination, const FileContent& content) {
+Result<std::string> Round::choose_name(std::size_t place, const FileDestination& destination,
+                                       const FileContent& content) {
   std::string first = destination.path_of(destination.name);
   if (destination.second_name.empty()) return first;
   std::string second = destination.path_of(destination.second_name);

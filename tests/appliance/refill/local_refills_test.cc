@@ -145,7 +145,8 @@ void keep_large_file(RefillRig& rig, std::size_t first, char id_digit) {
   for (int number = 11; number <= 34; ++number) content += fmt::format("{} ", number);
   std::vector<Arrival> arrivals;
   for (const DueRecord& piece : pieced_records("a.mp4", content, 3, id_digit)) {
-    Arrival& arrival = arrivals.emplace_back(rig.world.message((100 * static_cast<std::uint64_t>(id_digit)) + arrivals.size()));
+    Arrival& arrival =
+        arrivals.emplace_back(rig.world.message((100 * static_cast<std::uint64_t>(id_digit)) + arrivals.size()));
     arrival.envelope.headers = piece.envelope.headers;
     arrival.envelope.payload = piece.envelope.payload;
   }

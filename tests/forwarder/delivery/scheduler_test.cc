@@ -160,6 +160,26 @@ TEST_F(Scheduling, ClosingPiece_GoesOnceAFailingPieceIsRemoved) {
   EXPECT_EQ(hub.arrived, (Numbers{1, 0}));
 }
 
+TEST_F(Scheduling, PieceThatWasCut_IsRetriedAsSoonAsAnotherHasArrived) {
+  last = 10;
+  answer([&](std::uint64_t number) { return number == 1 && !has_arrived(2); }, retry("no_answer"));
+  put_pieces(world, {1});
+  for (int minute = 0; minute < 200; ++minute) {
+    put(1, "files");
+    run_for(1min);
+  }
+  put_pieces(world, {2});
+  run_for(2s);
+  EXPECT_TRUE(has_arrived(1));
+}
+
+TEST_F(Scheduling, ClosingPiece_AsksAgainWithoutABackoff_WhileItsJoinGoesOn) {
+  answer([&](std::uint64_t number) { return number == 0 && attempts_of(0) < 100; }, retry("join_in_progress"));
+  put_pieces(world, {1, 2, 0});
+  run_for(2s);
+  EXPECT_EQ(hub.arrived, (Numbers{1, 2, 0}));
+}
+
 // At a hub, a stick can bring the closing piece days before the others.
 TEST_F(Scheduling, EarlyClosingPiece_IsRetriedAsSoonAsTheOthersHaveArrived) {
   last = 10;

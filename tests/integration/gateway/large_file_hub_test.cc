@@ -63,6 +63,7 @@ TEST_P(LargeFileAtHub, TargetThatCannotJoin_HoldsOnlyThePieces_UntilItCan) {
   drop_film();
   site_.box.start();
   ASSERT_TRUE(hub_alerts("films", "cannot join the pieces"));
+  EXPECT_FALSE(has(pretty_json_text(site_.status()), "check parts_dir"));
   site_.post(3);
   const auto files = [&] {
     return std::ranges::count_if(std::filesystem::directory_iterator(out_.path()),
@@ -82,7 +83,7 @@ TEST_P(LargeFileAtHub, LostPiece_IsNamed_AndTheSiteIsCompleteOnlyAfterTheJoin) {
   start_hub(file_target("films", out_.path(), "layout = 'path'"));
   drop_film();
   site_.box.start();
-  ASSERT_TRUE(hub_alerts("films", "directory_taken"));
+  ASSERT_TRUE(eventually([&] { return has(pretty_json_text(site_.status()), "directory_taken"); }));
   const std::filesystem::path piece =
       std::filesystem::directory_iterator(out_ / ".holdfast-pieces/truck-9")->path() / "00001";
   std::filesystem::rename(piece, out_ / "piece");

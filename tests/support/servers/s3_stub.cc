@@ -79,7 +79,7 @@ StubAnswer S3Stub::answer(const StubRequest& request) {
   if (request.method == "PUT") ++puts_[key];
   std::optional<StubAnswer> said = first_ ? first_(request) : std::nullopt;
   if (!said) said = refuse(request);
-  if (const std::size_t mark = key.find('?'); !said && mark != std::string::npos && key.find("upload", mark) != key.npos)
+  if (const std::size_t mark = key.find('?'); !said && key.find("upload", mark) != std::string::npos)
     said = multipart(request, key.substr(0, mark), key.substr(mark + 1));
   if (!said && request.method == "PUT") said = put(request, key);
   if (!said && request.method == "DELETE") {

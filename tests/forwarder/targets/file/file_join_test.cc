@@ -80,7 +80,8 @@ TEST_F(FileJoin, File_AppearsOnlyWhole_WithItsTime) {
 
 TEST_F(FileJoin, ClosingPieceFirstInItsWindow_WaitsForTheOthers) {
   const Delivered delivered = deliver(*target_, {pieces_[3], pieces_[2], pieces_[0], pieces_[1]});
-  EXPECT_EQ(delivered.count(OutcomeKind::delivered), 4U);
+  EXPECT_STRNE(delivered.outcomes[0].value_or(retry("pieces_missing")).state, "pieces_missing");
+  ASSERT_TRUE(accepts_all(*target_, {pieces_[3]}));
   EXPECT_EQ(files(), whole_);
 }
 
@@ -161,6 +162,15 @@ TEST_F(FileJoin, TakenName_GivesASecondOne_AsForASmallFile) {
   const std::string tag = to_hex(sha256(as_bytes(wire_key(pieces_.back().key)))).substr(0, 16);
   EXPECT_EQ(files(),
             (JoinedFiles{{"boat/day/a.mp4", varied_content(2500, 2)}, {"boat/day/a~" + tag + ".mp4", content_}}));
+}
+
+TEST_F(FileJoin, FileInPlaceOfTheSitesDirectory_HoldsTheJoin) {
+  std::ofstream(out_ / "boat") << "in the way";
+  ASSERT_TRUE(accepts_all(*target_, data_pieces(pieces_)));
+  EXPECT_STREQ(outcome_of_piece(*target_, pieces_.back()).state, "directory_taken");
+  std::filesystem::remove(out_ / "boat");
+  ASSERT_TRUE(accepts_all(*target_, {pieces_.back()}));
+  EXPECT_EQ(files(), whole_);
 }
 
 TEST_F(FileJoin, OnExisting_AppliesAsUsual) {
