@@ -231,9 +231,9 @@ TEST(LocalRefill, SmallSpool_IsNeverFilledByCopies) {
 TEST(LocalRefill, KeptFilesAtTheirLimit_AreNotDisplacedByTheirCopies) {
   for (const bool fails_at_first : {false, true}) {
     RefillRig rig;
-    rig.world.options.limits.max_bytes = std::uint64_t{12} << 20;
+    rig.world.options.limits.max_bytes = std::uint64_t{24} << 20;
     rig.restart();
-    for (std::uint64_t number = 1; number <= 50; ++number) {
+    for (std::uint64_t number = 1; number <= 80; ++number) {
       Arrival arrival = rig.world.message(number);
       resize_with_noise(arrival.envelope, 200'000);
       ASSERT_TRUE(rig.world.spool->put_batch({&arrival, 1}).ok() && rig.run_for(5s));
@@ -242,7 +242,7 @@ TEST(LocalRefill, KeptFilesAtTheirLimit_AreNotDisplacedByTheirCopies) {
     rig.restart();
     ASSERT_TRUE(rig.run_for(5s));
     const KeptStatus before = rig.world.spool->kept();
-    ASSERT_TRUE(before.horizon && before.since && before.records > 10);
+    ASSERT_TRUE(before.horizon && before.since && before.records > 10) << before.records;
 
     rig.target.cut_off(fails_at_first);
     const Json period = Json::Fields{{"target", "hub"}, {"since", format_time(before.since->count())}};

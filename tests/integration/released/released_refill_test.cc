@@ -38,7 +38,7 @@ TEST_P(ReleasedRefill, QueuedCopies_ArriveUnderTheirFirstKeys) {
   staged({"sync"});
   EXPECT_EQ(api.take(), kept_messages());
   EXPECT_EQ(states(staged({"refill", "list"})), "done 11;done 11;");
-  EXPECT_TRUE(staged({"audit"})["accounting"]["balanced"].flag());
+  EXPECT_TRUE(staged({"audit"})["balanced"].flag());
 }
 
 TEST_P(ReleasedRefill, KeptRecords_AreSentAgain) {
