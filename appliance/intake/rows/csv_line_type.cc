@@ -85,10 +85,11 @@ CsvLineType csv_line_type(const CsvRecord& line, const CsvHeaders& headers, bool
   if (names >= 2 || begins_like_csv_header(cells, headers) || (names == 1 && cells.size() > header.size()))
     return CsvLineType::possible_header;
 
-  // Too little links the line to the header, so it renames no column.
+  // Too little links the line to the header, so it renames no column. "ID,Level,Error" may still be a new one.
+  if (names == 1) return begins_with_severity(cells.front()) ? CsvLineType::row : CsvLineType::doubtful;
   const bool lacks_values = headers.has_labels || cells.back() == cells[cells.size() - 2];  // "Tea,none" or "-,-"
-  if ((names == 0 && lacks_values) || reads_as_csv_message(cells, headers)) return CsvLineType::row;
-  if (names == 1 || cells.size() >= header.size()) return CsvLineType::doubtful;
+  if (lacks_values || reads_as_csv_message(cells, headers)) return CsvLineType::row;
+  if (cells.size() >= header.size()) return CsvLineType::doubtful;
   // A footer like "End of data, 20 rows" must not wait for a row.
   return cells.front().find(' ') != std::string_view::npos ? CsvLineType::row : CsvLineType::possible_header;
 }

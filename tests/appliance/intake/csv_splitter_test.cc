@@ -314,8 +314,8 @@ TEST(CsvSplitter, WarningAmongRows_ArrivesOrIsQuarantined_AndChangesNoOtherRow) 
   const std::vector<Sample> warnings{
       {"WARN,Level,timeout", R"({"Time":"WARN","Temp":"Level","Level":"timeout"})"},
       {"ERROR,Temp", R"({"Time":"ERROR","Temp":"Temp","Level":null})"},
-      {"Level,Level,low", R"({"Time":"Level","Temp":"Level","Level":"low"})"},
-      {"Sensor,Temp,failed", R"({"Time":"Sensor","Temp":"Temp","Level":"failed"})"},
+      {"Level,Level,low", ""},
+      {"ID,Level,Error", ""},
       {"Mon Mar  2 10:01:00 2026", R"({"Time":"Mon Mar  2 10:01:00 2026","Temp":null,"Level":null})"},
       {"WARN,Level,Temp", ""},
       {"Checked,Temp,Level", ""},
