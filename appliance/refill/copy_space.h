@@ -15,6 +15,7 @@ class CopySpace {
     ++committed_;
     committed_bytes_ += bytes;
   }
+  bool knows_a_size() const { return committed_ > 0; }
   void note_settled(Nanoseconds now) {
     if (now >= freed_at_) unfreed_ = 0;
     ++unfreed_;

@@ -160,6 +160,10 @@ Result<RefillStep> RefillSender::commit_window(StoredRefill& refill, const CopyA
   next_bytes_ = found.empty() ? 0 : found.front().bytes;
   if (next_must_wait()) return RefillStep::waits;
   next_bytes_ = 0;
+  if (queued_ > 0 && !found.empty() && !copy_space_.knows_a_size()) {
+    copy_space_.note_committed(found.front().bytes);  // it stands for the copies of an earlier run
+    return RefillStep::continues;
+  }
   const std::size_t taken = found.empty() ? 0 : records_within_budget(found, allowance);
   if (taken < found.size()) cursor.after = found[taken - 1].sequence;
   if (taken > 0) HOLDFAST_TRY(commit(refill.id, found.first(taken)));

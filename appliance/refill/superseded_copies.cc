@@ -1,6 +1,7 @@
 #include "appliance/refill/superseded_copies.h"
 
 #include <map>
+#include <utility>
 
 namespace holdfast {
 namespace {
@@ -12,14 +13,33 @@ bool covers_period(const RefillPeriod& outer, const RefillPeriod& inner) {
 }
 
 // `earlier` has the periods of the target's refills whose copies may be in the quarantine.
-bool is_superseded(const OpenedRecord& record, const std::map<RefillId, RefillPeriod>& earlier,
-                   const RefillPeriod& delivered) {
-  const std::optional<Provenance>& first = record.body.envelope.provenance;
-  const auto refill = earlier.find(parse_copy_key(record.body.key).value_or(CopyKey()).refill);
+Result<bool> is_superseded(Spool& spool, const QuarantinedRecord& row, const std::map<RefillId, RefillPeriod>& earlier,
+                           const RefillPeriod& delivered) {
+  const auto read = spool.read(row);
+  if (!read) return read.error();
+  const auto* record = std::get_if<OpenedRecord>(&*read);
+  if (record == nullptr || row.target == TargetNumber{}) return false;
+  const std::optional<Provenance>& first = record->body.envelope.provenance;
+  const auto refill = earlier.find(parse_copy_key(record->body.key).value_or(CopyKey()).refill);
   if (!first || refill == earlier.end()) return false;
+  const auto route = spool.copy_route({row.target});
+  if (!route) return route.error();
   // Of a record without a trusted time, only the period of its refill is known.
   const Nanoseconds accepted(first->accepted.wall_ns);
-  return covers_period(delivered, first->accepted.clock_trusted ? RefillPeriod{accepted, accepted} : refill->second);
+  const RefillPeriod period = first->accepted.clock_trusted ? RefillPeriod{accepted, accepted} : refill->second;
+  return row.route == *route && covers_period(delivered, period);  // (R278)
+}
+
+// Only the caller's thread quarantines records for their target, so none can have come between them.
+Result<void> drop_neighbours(Spool& spool, std::span<const QuarantinedRecord> rows) {
+  if (rows.empty()) return {};
+  RecordFilter filter;
+  filter.target = rows.front().target;
+  filter.after = rows.front().sequence - 1;
+  filter.through = rows.back().sequence;
+  filter.at_most = rows.size();
+  HOLDFAST_TRY(spool.drop_quarantined(filter, false));
+  return {};
 }
 
 }  // namespace
@@ -34,17 +54,18 @@ Result<void> drop_superseded_copies(Spool& spool, const StoredRefill& done, std:
     const auto rows = spool.list_quarantine(after, kQuarantineRowsAtOnce);
     if (!rows) return rows.error();
     if (rows->empty()) break;
+    // Each deletion also rewrites files, so neighbours go together.
+    std::span<const QuarantinedRecord> run;
     for (const QuarantinedRecord& row : *rows) {
-      const auto read = spool.read(row);
-      if (!read) return read.error();
-      const auto* record = std::get_if<OpenedRecord>(&*read);
-      if (record == nullptr || !is_superseded(*record, earlier, done.period)) continue;
-      RecordFilter one;
-      one.sequence = row.sequence;
-      one.after = row.sequence - 1;
-      one.through = row.sequence;
-      HOLDFAST_TRY(spool.drop_quarantined(one, false));
+      const auto goes = is_superseded(spool, row, earlier, done.period);
+      if (!goes) return goes.error();
+      if (*goes) {
+        run = {run.empty() ? &row : run.data(), run.size() + 1};
+      } else {
+        HOLDFAST_TRY(drop_neighbours(spool, std::exchange(run, {})));
+      }
     }
+    HOLDFAST_TRY(drop_neighbours(spool, run));
     after = rows->back().sequence;
   }
   return {};

@@ -8,7 +8,8 @@
 
 namespace holdfast {
 
-// `done` is one of `refills`, and has that state. Errors are the spool's, and the call can be repeated.
+// `done` is one of `refills`, and has that state. Call it on its target's thread.
+// Errors are the spool's, and the call can be repeated.
 Result<void> drop_superseded_copies(Spool& spool, const StoredRefill& done, std::span<const StoredRefill> refills);
 
 }  // namespace holdfast

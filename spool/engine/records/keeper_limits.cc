@@ -98,7 +98,8 @@ void Keeper::expect_copies() {
 bool Keeper::makes_space_for_copies() {
   CopyTotals copies = catalog_.lock_index()->totals().copies;
   copies.add(catalog_.lock_state()->custody.counts().copies);
-  if (copies.held() > 0) expect_copies();
+  // Rejected copies can stay for weeks, and kept files would grow into the space for the next refill.
+  if (copies.held() > catalog_.lock_index()->quarantined()) expect_copies();
   return storage_.clock.monotonic() < copies_freed_at_;
 }
 
