@@ -51,7 +51,7 @@ start_server() {
 }
 stop() { kill "$1" && { wait "$1" || true; }; }
 stop_server() { stop "$server"; }
-# serve_api APPLICATION: a WSGI application as https://api.example.
+# serve_api APPLICATION: a WSGI application as https://api.example
 serve_api() {
   start_server 443 gunicorn --bind 127.0.0.1:443 --certfile /run/test/cert.pem --keyfile /run/test/key.pem \
     --no-control-socket --pythonpath /run/test "$1"
