@@ -15,7 +15,8 @@ class CopySpace {
     ++committed_;
     committed_bytes_ += bytes;
   }
-  bool knows_a_size() const { return committed_ > 0; }
+  // 0 before the first copy.
+  std::uint64_t average_bytes() const { return committed_bytes_ / std::max<std::uint64_t>(committed_, 1); }
   void note_settled(Nanoseconds now) {
     if (now >= freed_at_) unfreed_ = 0;
     ++unfreed_;
@@ -26,7 +27,7 @@ class CopySpace {
   // at most one copy is queued, because that copy may need the next as proof of its rejection (D1).
   std::uint64_t left(std::uint64_t unused, std::uint64_t kept_bytes, std::uint64_t queued, Nanoseconds now) const {
     const std::uint64_t copies = queued + (now < freed_at_ ? unfreed_ : 0);
-    const std::uint64_t used = copies * (committed_bytes_ / std::max<std::uint64_t>(committed_, 1));
+    const std::uint64_t used = copies * average_bytes();
     const std::uint64_t spare = unused / 2 - std::min(unused / 2, 2 * kept_bytes);
     const std::uint64_t allowed = std::max(spare, kept_bytes / 3);
     if (used < allowed) return allowed - used;

@@ -96,7 +96,12 @@ Result<RefillStep> RefillSender::step(StoredRefill& refill, const CopyAllowance&
   if (needs_recount(allowance)) HOLDFAST_TRY(recount(refill));
   if (refill.is_read) return queued_ == 0 ? end(refill) : RefillStep::waits;
   // Copies that have failed stay in the window, and the rest of it can show that the target works.
-  return queued_ < allowance.records ? commit_window(refill, allowance) : RefillStep::waits;
+  if (queued_ >= allowance.records) return RefillStep::waits;
+  // The allowance knows nothing of the copies that wait in a held lane.
+  CopyAllowance rest = allowance;
+  if (rest.cost)
+    rest.left -= static_cast<std::int64_t>(queued_) * rest.cost(static_cast<std::size_t>(copy_space_.average_bytes()));
+  return commit_window(refill, rest);
 }
 
 void RefillSender::note_settled(StoredRefill& refill, const Outcome& outcome) {
@@ -160,7 +165,7 @@ Result<RefillStep> RefillSender::commit_window(StoredRefill& refill, const CopyA
   next_bytes_ = found.empty() ? 0 : found.front().bytes;
   if (next_must_wait()) return RefillStep::waits;
   next_bytes_ = 0;
-  if (queued_ > 0 && !found.empty() && !copy_space_.knows_a_size()) {
+  if (queued_ > 0 && !found.empty() && copy_space_.average_bytes() == 0) {
     copy_space_.note_committed(found.front().bytes);  // it stands for the copies of an earlier run
     return RefillStep::continues;
   }

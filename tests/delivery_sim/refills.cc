@@ -63,6 +63,7 @@ class RefillingDevice : private Target, private TargetRefills, private Clock {
     uplinks_.emplace(std::span(&setup_.uplink, 1), std::span(&target, 1), UplinkEnvironment{files_, clock, link_});
     sender_.emplace(spool_.spool(), spool_options_, clock, KeptQuery{SpoolModel::number_of(0)}, RefillRouting());
     ForwarderOptions options{SpoolModel::number_of(0), target.name, setup_.window};
+    options.adapt_to_link = true;
     options.link = uplinks_->link_of(target.name);
     options.refills = std::shared_ptr<TargetRefills>(std::shared_ptr<void>(), static_cast<TargetRefills*>(this));
     forwarder_.emplace(spool_.spool(), static_cast<Target&>(*this), clock, std::move(options), scenario_.seed);
