@@ -164,12 +164,11 @@ Html figures_section(const PageInput& page) {
   const char* unit = spool.in_custody == 1 ? "record" : "records";
   std::string size = fmt::format("{}, {}", unit, bytes_text(page.report.backlog_bytes));
   if (page.status.source_bytes > 0) size += fmt::format(", and {} in files", bytes_text(page.status.source_bytes));
-  return Html::markup(
-      "<section id=\"figures\"><dl>{}{}{}{}{}{}</dl></section>",
-      {received_figure(page.status), delivered_figure(page.status),
-       key_figure("Backlog", count_text(spool.in_custody), size),
-       oldest_figure(page), key_figure("Spool used", percent, bytes_text(spool.disk_bytes) + " on disk", bar),
-       forecast_figure(page.status)});
+  return Html::markup("<section id=\"figures\"><dl>{}{}{}{}{}{}</dl></section>",
+                      {received_figure(page.status), delivered_figure(page.status),
+                       key_figure("Backlog", count_text(spool.in_custody), size), oldest_figure(page),
+                       key_figure("Spool used", percent, bytes_text(spool.disk_bytes) + " on disk", bar),
+                       forecast_figure(page.status)});
 }
 
 Html history_section(const PageInput& page) {
