@@ -39,14 +39,14 @@ std::set<std::string> sites_that_keep_nothing(const GatewayConfig& config, const
 Result<void> change_requests_as_owner(const std::string& state_dir, std::span<const std::string> sites,
                                       const RequestChange& change) {
   const OutboxOwnerScope owner(state_dir, kRequestsDirectory);
-  HOLDFAST_TRY(owner.result());
+  if (!owner.result()) return owner.result().error();
   if (!sites.empty()) HOLDFAST_TRY(check_may_change_outbox(state_dir, kRequestsDirectory));
   return RequestStore(state_dir).change(sites, change);
 }
 
 Result<std::vector<RefillStatus>> stored_site_refills(const std::string& state_dir) {
   const OutboxOwnerScope owner(state_dir, kRequestsDirectory);
-  HOLDFAST_TRY(owner.result());
+  if (!owner.result()) return owner.result().error();
   RequestsBySite all;
   HOLDFAST_TRY(RequestStore(state_dir).refresh(all));
   std::vector<RefillStatus> refills;
