@@ -1,8 +1,6 @@
 // Asks the appliance's real alerts about one target.
 #pragma once
 
-#include "spool/record/types.h"  // for forwarder_status.h
-
 #include "forwarder/delivery/state/forwarder_status.h"
 #include "tests/delivery_sim/world.h"
 

@@ -2,8 +2,6 @@
 // wait_checks.cc how long records wait, and transfer_checks.cc the records that go in parts.
 #pragma once
 
-#include "spool/record/types.h"  // for forwarder_status.h
-
 #include "forwarder/delivery/state/forwarder_status.h"
 #include "tests/delivery_sim/history.h"
 

@@ -12,6 +12,7 @@
 #include "forwarder/delivery/state/wait_cause.h"
 #include "forwarder/retention.h"
 #include "forwarder/uplink/uplink_status.h"
+#include "spool/record/types.h"
 
 namespace holdfast {
 
