@@ -5,6 +5,7 @@
 #include <algorithm>
 #include <set>
 
+#include "appliance/config/config_sections.h"
 #include "appliance/config/gateway_config.h"
 #include "appliance/gateway/fleet_notes.h"
 #include "appliance/gateway/refill/refill_targets.h"
