@@ -174,7 +174,7 @@ class CsvHeaderSearch {
     if (is_configured || best_.row.lead == CsvLead::time || best_.row.width < 2) return layout_of(best_.header);
     const bool is_metadata = is_metadata_name(names.front()) && is_metadata_line(best_.row);
     for (const char delimiter : delimiters_) {
-      if (const auto row = first_row_of_other_table(delimiter, is_metadata)) return two_headers_error(*row);
+      if (const auto row = first_row_of_other_table(names, delimiter, is_metadata)) return two_headers_error(*row);
     }
     if (!is_metadata) return layout_of(best_.header);
     Error error{ErrorKind::invalid,
@@ -205,7 +205,8 @@ class CsvHeaderSearch {
 
   // Titles like "model,Probe" and "version,2.4" resemble a table. The real one differs in what its rows begin with,
   // whereas the rows around a warning are alike.
-  std::optional<CsvShape> first_row_of_other_table(char delimiter, bool is_metadata) const {
+  std::optional<CsvShape> first_row_of_other_table(const std::vector<std::string>& names, char delimiter,
+                                                   bool is_metadata) const {
     std::vector<CsvShape> lines = shapes_of(delimiter);
     std::erase_if(lines, [&](const CsvShape& one) { return one.line <= best_.row.line || one.width < 2; });
     const auto differs = [&](const CsvShape& one) {
@@ -215,6 +216,7 @@ class CsvHeaderSearch {
       if (!line->may_be_header()) continue;
       const std::vector<std::string> cells = cells_of(*line);
       if (begins_with_severity(cells.front()) || ends_with_outcome(cells.back())) continue;
+      if (!is_metadata && std::ranges::find_first_of(cells, names) != cells.end()) break;  // may be a later header
       const auto row = line + 1;
       if (!is_metadata && row->lead == CsvLead::number && row + 1 == lines.end()) break;  // may be a numbered label
       const auto is_alike = [&](const CsvShape& one) { return one.lead == row->lead && one.width == row->width; };

@@ -449,9 +449,9 @@ TEST(CsvSplitter, TextRowNearTheStart_BlocksOnlyIfItMayBeTheHeader) {
   EXPECT_TRUE(rows_of("Tag,Weight\nA17,410\nB22,error\n1234,395\n").starts_with(R"(2 {"Tag":"A17")"));
   EXPECT_TRUE(rows_of("Time,Temp\nboot,0\nWARN,low battery\n10:00,1.5\n").starts_with(R"(2 {"Time":"boot")"));
   EXPECT_TRUE(rows_of("Time,V\nboot,0\n10:00,1\nDoor,Open\n10:01,2\n").starts_with(R"(2 {"Time":"boot")"));
-  for (const std::string start :
-       {"Site,V\nnorth,1\nsouth,offline\n", "Date,Monday\nversion,2\nDate,temp\n",
-        "Date,Monday\nversion,2\ntime,temp\n", "model,Probe\nch1,2\nch1,ch2\n", "model,Temp\nversion,2\ntime,temp\n"}) {
+  EXPECT_TRUE(rows_of("id,v\nA1,1\nv,id\n2,A2\n3,A3\n4,A4\n").ends_with(joined({R"(6 {"v":4,"id":"A4"})"})));
+  for (const std::string start : {"Site,V\nnorth,1\nsouth,offline\n", "Date,Monday\nversion,2\ntime,temp\n",
+                                  "model,Probe\nch1,2\nch1,ch2\n", "model,Temp\nversion,2\ntime,temp\n"}) {
     const auto opened = CsvSplitter::open({}, start + "10:00,1\nWARN,low\n10:01,2\n10:02,3\n", true);
     ASSERT_FALSE(opened.ok()) << start;
     for (const char* part : {"header_line = 1 ", "header_line = 3 ", "above the header are not sent"})
