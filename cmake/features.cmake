@@ -27,7 +27,9 @@ holdfast_feature(directories appliance/sources/directory/)
 holdfast_feature(sql forwarder/targets/sql/)
 holdfast_feature(oracle_nosql forwarder/targets/oracle_nosql/)
 holdfast_feature(coherence forwarder/targets/coherence/)
-holdfast_feature(objects appliance/cli/replay/ forwarder/clients/batches/ forwarder/targets/file/ forwarder/targets/s3/)
+holdfast_feature(objects
+  appliance/cli/replay/ forwarder/clients/batches/ forwarder/clients/pieces/join forwarder/targets/file/
+  forwarder/targets/s3/)
 holdfast_feature(setup
   appliance/install/ appliance/setup/ appliance/cli/commands/image_ appliance/cli/commands/install_
   appliance/cli/commands/preview_ appliance/cli/commands/setup_)

@@ -34,7 +34,7 @@ holdfast_unit(message_targets forwarder/targets forwarder/targets/http forwarder
 holdfast_unit(uplink SMALL forwarder/targets/file forwarder/targets/gateway forwarder/uplink
               forwarder/targets/sql/mysql forwarder/certify/fault_proxy.cc)
 holdfast_unit(store_targets SMALL forwarder/certify forwarder/targets/coherence forwarder/targets/oracle_nosql
-              forwarder/targets/s3 forwarder/clients/batches)
+              forwarder/targets/s3 forwarder/clients/batches forwarder/clients/pieces)
 holdfast_unit(settings SMALL forwarder/settings forwarder/net/guarded_connect.cc)
 holdfast_unit(sql_targets SMALL forwarder/targets/sql forwarder/targets/sql/* forwarder/time
               forwarder/certify/certification_faults.cc forwarder/targets/file/archive_target.cc

@@ -5,6 +5,7 @@
 
 #include <functional>
 #include <memory>
+#include <optional>
 #include <string>
 #include <vector>
 
@@ -50,6 +51,9 @@ struct CertifiedTarget {
   // Set if records with different keys can describe one effect. Returns copies of the record that are about its effect,
   // each with another value that must not differ.
   std::function<std::vector<DueRecord>(const DueRecord& record)> with_other_values;
+  // Set if the target joins pieces. Returns the file that this closing piece has completed, if it is there, and removes
+  // it together with all else that its pieces have left.
+  std::function<Result<std::optional<Bytes>>(const Delivery& end)> take_joined_file;
 };
 
 }  // namespace holdfast

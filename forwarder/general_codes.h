@@ -20,6 +20,14 @@ inline constexpr Code kGeneralCodes[] = {
     {"disk_full", "the target's disk is full", "free some space"},
     {"certificate_refused", "invalid server certificate",
      "check the clock, the certificate's dates and name, and tls_ca"},
+    {"pieces_unsupported", "the target cannot join the pieces of a large file",
+     "route them only to file or s3 targets with layout = \"path\", raw and uncompressed"},
+    {"pieces_missing", "a piece of a large file is missing",
+     "unless it is still on its way, send the file again and discard this record"},
+    {"pieces_damaged", "the pieces of a large file do not match its digest",
+     "send the file again and discard this record"},
+    {"join_in_progress", "the pieces of a large file are being joined", "", CodeKind::outage},
+    {"join_failed", "cannot join the pieces of a large file", "check the destination's disk or log"},
     {"no_answer", "no response to the request", "check the server and the network", CodeKind::outage},
 };
 

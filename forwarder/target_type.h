@@ -127,6 +127,8 @@ class TargetFactory {
   virtual bool compresses() const { return false; }
   // Whether a delivered record can come back through one of this appliance's sources.
   virtual bool may_loop_back() const { return false; }
+  // Whether it joins the pieces of a large file, or passes them to a gateway (forwarder/encoding/file_piece.h).
+  virtual bool takes_pieces() const { return false; }
   // The default of TargetConfig::ignores_repeats.
   virtual bool ignores_repeats() const { return false; }
   // What `refill start` warns of, as a clause with its remedy; may be empty.

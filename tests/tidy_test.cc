@@ -285,7 +285,7 @@ TEST(Tidy, OnlyListedFilesSyncOrRename) {
       "appliance/terminal/data_output.cc", "forwarder/targets/file/archive_keys.cc",
       "forwarder/targets/file/archive_segment.cc", "forwarder/targets/file/archive_target.cc",
       "forwarder/targets/file/file_permissions.cc", "forwarder/targets/file/file_target.cc",
-      "forwarder/targets/file/batch_directory.cc",
+      "forwarder/targets/file/batch_directory.cc", "forwarder/targets/file/file_join.cc",
       // It replaces many files with one sync.
       "appliance/outbox/outbox.cc",
       // A log that several gateways append to.

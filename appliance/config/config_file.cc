@@ -124,7 +124,8 @@ SourceConfig read_source(ConfigTable& in, const Config& config) {
     if (auto* stateful = dynamic_cast<StatefulSourceFactory*>(factory.get()))
       stateful->set_context(
           {config.appliance.site, config.appliance.state_dir, config.spool.limits.max_record_bytes, source.id,
-           false, config.spool.ledger_window});
+           false, config.spool.ledger_window, config.spool.limits.max_bytes, config.spool.limits.max_records,
+           !config.spool.evict.empty()});
     source.factory = std::move(factory);
   });
   source.identity = read_identity(in, type.default_identity);

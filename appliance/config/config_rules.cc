@@ -233,6 +233,16 @@ void check_omitted_payloads(const Config& config, const RouteConfig& route, Find
   }
 }
 
+void check_targets_of_pieces(const Config& config, const SourceConfig& source, Findings& findings) {
+  for (const TargetConfig& target : config.targets) {
+    if (target.factory->takes_pieces() || !reaches(config, source, target)) continue;
+    findings.error(source.lines, "pieces_above",
+                   "would send pieces to target " + in_quotes(target.name) +
+                       ", which cannot join them; route this source only to a gateway, or to file or s3 targets with "
+                       "layout = \"path\" that store files unchanged, or remove the key");
+  }
+}
+
 void check_spool(const Config& config, Findings& findings) {
   const SpoolOptions& spool = config.spool;
   if (spool.limits.quarantine_max_bytes > spool.limits.max_bytes)
@@ -334,6 +344,7 @@ void check_rules(const Config& config, Findings& findings) {
     const std::span earlier(config.sources.data(), &source);
     source.factory->validate(source, identities_of(config, source), earlier, findings);
     if (source.omits_payload()) check_omitted_payloads(config, source, findings);
+    if (source.factory->sends_pieces()) check_targets_of_pieces(config, source, findings);
   }
   for (const RouteConfig& route : config.routes) check_omitted_payloads(config, route, findings);
   for (const TargetConfig& target : config.targets) {

@@ -278,6 +278,7 @@ FleetUpdater::Values FleetUpdater::outcomes(const FleetEvent& event, std::span<c
   bool changed = confirmed > 0;
   std::map<std::string_view, SubjectOutcomes> subjects;
   for (const FleetOutcome& outcome : outcomes) {
+    if (outcome.code == "join_in_progress") continue;  // neither settled nor held
     if (had_holds || !outcome.code.empty()) {
       auto& [hold, first_sequence] = subjects[outcome.subject];
       first_sequence = std::min(first_sequence, outcome.sequence);

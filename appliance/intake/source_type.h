@@ -87,6 +87,11 @@ class SourceFactory {
   virtual Result<SourceBacklog> count_waiting(const std::string& /*site*/, const std::stop_token& /*stop*/) const {
     return SourceBacklog();
   }
+  // Whether large files travel in pieces, which its targets must join (forwarder/clients/pieces/RULES.md).
+  virtual bool sends_pieces() const { return false; }
+  // Of such files, what is not in the spool yet. Above 0 until the closing piece of each is committed (P6). It reads
+  // only the state directory, so it also works while the source is stopped or hangs.
+  virtual std::uint64_t unstored_bytes() const { return 0; }
   // For `holdfast send`.
   virtual Result<std::unique_ptr<Sender>> create_sender() const {
     return Error{ErrorKind::invalid, "this type of source does not support `holdfast send`"};

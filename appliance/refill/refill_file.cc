@@ -53,7 +53,8 @@ std::string why_incomplete(const StoredRefill& refill) {
   if (refill.was_unconfigured) return "its target or keep_delivered was removed from the configuration";
   std::string text;
   const auto add = [&](const std::string& cause) { text += (text.empty() ? "" : ", and ") + cause; };
-  if (refill.cursor.has_gap) add("some records of the period may not have been kept or match no route");
+  if (refill.cursor.has_gap)
+    add("some records of the period may not have been kept, match no route, or are only a part of a large file");
   if (refill.sent < refill.committed)
     add(counted(refill.committed - refill.sent, "record") + " went to the quarantine or had to be dropped");
   if (refill.may_have_lost_copies) add("the spool lost records or its index meanwhile");

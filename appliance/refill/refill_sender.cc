@@ -69,7 +69,10 @@ Result<void> RefillSender::count(StoredRefill& refill) {
   const auto page = read_page(count_cursor_, kRefillPageRecords, kRefillPageBytes);
   if (!page) return page.error();
   counted_ += page->records.size();
-  if (page->is_last) refill.total = counted_;
+  for (const DueRecord& record : page->records) counted_files_.note(record);
+  if (!page->is_last) return {};
+  refill.total = counted_;
+  if (!counted_files_.are_all_whole()) refill.cursor.has_gap = true;  // K10
   return {};
 }
 
@@ -171,12 +174,23 @@ Result<RefillStep> RefillSender::commit_window(StoredRefill& refill, const CopyA
   }
   const std::size_t taken = found.empty() ? 0 : records_within_budget(found, allowance);
   if (taken < found.size()) cursor.after = found[taken - 1].sequence;
-  if (taken > 0) HOLDFAST_TRY(commit(refill.id, found.first(taken)));
+  for (const DueRecord& record : found.first(taken)) sent_files_.note(record);
+  const std::size_t copied = cursor.has_gap ? leave_out_cut_files(found.first(taken)) : taken;
+  if (copied > 0) HOLDFAST_TRY(commit(refill.id, found.first(copied)));
   refill.cursor = cursor;
   refill.is_read = page->is_last && taken == found.size();
-  refill.committed += taken;
+  refill.committed += copied;
   refill.total = std::max(refill.total.value_or(0), refill.committed);
-  return taken > 0 ? RefillStep::committed : RefillStep::continues;
+  return copied > 0 ? RefillStep::committed : RefillStep::continues;
+}
+
+// K10. A closing piece without its data would wait for ever, and the refill would never end. Returns the number of
+// other records, which it moves to the front.
+std::size_t RefillSender::leave_out_cut_files(std::span<DueRecord> records) {
+  const auto left_out = std::ranges::remove_if(records, [&](const DueRecord& record) {
+    return counted_files_.lacks_data_for(record) || sent_files_.is_early_end(record);
+  });
+  return records.size() - left_out.size();
 }
 
 Result<void> RefillSender::commit(RefillId id, std::span<DueRecord> records) {

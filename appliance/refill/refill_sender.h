@@ -8,6 +8,7 @@
 
 #include "appliance/refill/copy_space.h"
 #include "appliance/refill/refill_file.h"
+#include "appliance/refill/refilled_files.h"
 #include "spool/spool.h"
 
 namespace holdfast {
@@ -26,6 +27,7 @@ class RefillSender {
   void continue_count_of(const RefillSender& other) {
     count_cursor_ = other.count_cursor_;
     counted_ = other.counted_;
+    counted_files_ = other.counted_files_;
   }
   bool has_counted_gap() const { return count_cursor_.has_gap; }
 
@@ -44,6 +46,7 @@ class RefillSender {
   bool needs_recount(const CopyAllowance& allowance) const;
   Result<void> recount(StoredRefill& refill);
   Result<RefillStep> commit_window(StoredRefill& refill, const CopyAllowance& allowance);
+  std::size_t leave_out_cut_files(std::span<DueRecord> records);
   Result<void> commit(RefillId id, std::span<DueRecord> records);
   Result<RefillStep> end(StoredRefill& refill);
 
@@ -55,7 +58,8 @@ class RefillSender {
 
   KeptCursor count_cursor_;
   std::uint64_t counted_ = 0;
-  std::uint64_t queued_ = 0;  // copies that wait for the target
+  RefilledFiles counted_files_, sent_files_;  // by this sender
+  std::uint64_t queued_ = 0;                  // copies that wait for the target
   std::optional<Nanoseconds> recounted_at_;
   CopySpace copy_space_;
   std::uint64_t removals_ = 0;    // Spool::removals() at that time

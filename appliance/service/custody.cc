@@ -269,6 +269,8 @@ ApplianceStatus idle_status(const Config& config, const Custody& custody) {
   status.min_free_bytes = config.spool.limits.min_free_bytes;
   status.evicts = !config.spool.evict.empty();
   for (const RouteConfig& route : config.routes) status.expires |= route.expire_after > Nanoseconds(0);
+  // First, so that a piece which is committed meanwhile counts in at least one of the two (P6).
+  for (const SourceConfig& source : config.sources) status.source_bytes += source.factory->unstored_bytes();
   status.spool = spool.status();
   status.spool_directory = spool_directory(config);
   status.uplinks = custody.uplinks->status(status.spool);

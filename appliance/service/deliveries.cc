@@ -7,6 +7,7 @@
 #include "appliance/config/route_reach.h"
 #include "appliance/status/device_report.h"
 #include "appliance/status/hub_message_counts.h"
+#include "forwarder/clients/pieces/piece_filter.h"
 #include "forwarder/settings/config_values.h"
 
 namespace holdfast {
@@ -34,7 +35,7 @@ std::function<Nanoseconds(const DueRecord&)> expiry_of_records(const Config& con
 // A gateway claims the same name in both modes, so it continues its archive after a switch or a move of its state.
 std::unique_ptr<Target> make_hub_target(TargetConfig target, const WriterName& writer) {
   if (auto renamed = target.factory->for_site(writer.text())) target.factory = std::move(renamed);
-  return make_target(target);
+  return hold_pieces_unless_taken(make_target(target), *target.factory);
 }
 
 }  // namespace

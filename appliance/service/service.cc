@@ -8,6 +8,7 @@
 #include "appliance/base/exit_code.h"
 #include "appliance/base/systemd.h"
 #include "appliance/control/commands.h"
+#include "appliance/status/spool_use.h"
 #include "forwarder/settings/quantity.h"
 
 namespace holdfast {
@@ -220,6 +221,7 @@ void Service::watch() {
   {
     const std::lock_guard lock(mutex_);
     forecast_ = forecaster_.note(now, status.spool);
+    byte_progress_.note(now, bytes_left(status).bytes);
   }
   deliveries_->note_status(status);
   tell_notices(status.spool);
@@ -295,8 +297,15 @@ ApplianceStatus Service::view() const {
   const auto on_sticks = custody_.carry ? custody_.carry->targets_on_sticks() : std::set<std::string>();
   const std::lock_guard lock(mutex_);
   if (status.spool.in_custody > 0) status.drained_in = forecast_.drained_in;
+  if (bytes_left(status).is_large) {
+    status.bytes_per_second = byte_progress_.per_second();
+    status.drained_in = byte_progress_.time_left();
+  }
   withhold_drain_forecasts(status, on_sticks);
-  if (status.spool.in_custody > 0 && !status.spool.pressure.paused()) status.full_in = forecast_.full_in;
+  if (!status.drained_in) status.bytes_per_second.reset();
+  const bool grows_by_pieces = status.source_bytes > 0 && spool_fill(status) < 0.5;  // and they stop there (P4)
+  if (status.spool.in_custody > 0 && !status.spool.pressure.paused() && !grows_by_pieces)
+    status.full_in = forecast_.full_in;
   return status;
 }
 

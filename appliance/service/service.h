@@ -25,6 +25,7 @@
 #include "appliance/service/target_loop.h"
 #include "appliance/service/uplink_log.h"
 #include "appliance/service/watchdog.h"
+#include "appliance/status/byte_progress.h"
 #include "appliance/status/forecast.h"
 #include "appliance/status/watch.h"
 #include "appliance/web/web_service.h"
@@ -97,9 +98,10 @@ class Service {
   std::atomic<bool> stopping_ = false;
   Activity& activity_;
 
-  mutable std::mutex mutex_;  // guards the next two members
+  mutable std::mutex mutex_;  // guards the next three members
   std::set<std::string> paused_;
   Forecast forecast_;
+  ByteProgress byte_progress_;
 
   std::mutex first_reads_mutex_;          // guards the next two members; taken before mutex_
   std::vector<std::size_t> first_reads_;  // the sources that have yet to read what waited at the start

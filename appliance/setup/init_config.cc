@@ -140,6 +140,9 @@ void write_drop_source(const InitPlan& plan, ConfigWriter& out) {
   } else {
     out.set("#ready", "renamed", "at once, for writers that rename; default: after 30 s unchanged");
   }
+  const bool joins_pieces = plan.has_only_whole_files() && (!plan.to || plan.delivers_to_s3());
+  if (plan.split.empty() && (plan.gateway || joins_pieces))
+    out.set("pieces_above", "64MiB", "a larger file travels in pieces, and survives a broken link");
   if (!plan.split.empty()) out.set("split", plan.split, "`holdfast preview` shows the result");
   if (plan.split == "csv") out.entry(R"(#csv = { missing = ["-9999"] })", "the header and the delimiter are detected");
 }

@@ -83,6 +83,9 @@ struct ApplianceStatus {
   std::vector<Alert> gateway_alerts{};
   std::vector<Alert> silent_sources{};
   std::vector<RefillStatus> refills{};  // of this spool, oldest first
+  std::uint64_t source_bytes = 0;       // of large files, not yet in the spool; read before `spool`
+  // At which the backlog and source_bytes shrink together. Empty unless they consist of large records.
+  std::optional<double> bytes_per_second{};
 };
 
 // The alerts, as `status --json` lists them under `attention`. Pure. assessment.h derives the overall state.

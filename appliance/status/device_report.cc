@@ -151,7 +151,8 @@ SpoolTotals spool_totals(const ApplianceStatus& status, const TargetStatus* queu
       status.spool.targets, [](const TargetStatus& one) { return !one.active && one.waiting_records > 0; });
   if (status.spool.rebuilding) report.is_partial = true;  // B4
   if (std::ranges::any_of(status.sources, [](const SourceView& one) { return one.status.missed.awaits_retry; }))
-    report.is_partial = true;  // B9
+    report.is_partial = true;                             // B9
+  if (status.source_bytes > 0) report.is_partial = true;  // P6
   report.loss_digest = loss_digest(status);
   report.gone = totals.expired + totals.discarded - totals.copies.discarded + totals.lost +
                 (queue != nullptr ? queue->left_without : 0);

@@ -252,6 +252,8 @@ Json backlog_fields(const ApplianceStatus& status) {
   json.set("in_journal", status.spool.in_journal);
   json.set("in_files", status.spool.in_files);
   json.set("bytes", bytes);
+  if (status.source_bytes > 0) json.set("source_bytes", status.source_bytes);
+  if (status.bytes_per_second) json.set("bytes_per_second", static_cast<std::uint64_t>(*status.bytes_per_second));
   add_oldest(json, oldest, oldest_age(status));
   if (status.drained_in) json.set("drained_in_s", seconds(*status.drained_in));
   if (status.full_in) json.set("full_in_s", seconds(*status.full_in));

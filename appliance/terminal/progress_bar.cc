@@ -50,12 +50,16 @@ ProgressBar::ProgressBar(std::string label, std::uint64_t total)
 void ProgressBar::update(std::uint64_t done) {
   const Nanoseconds now = system_clock().monotonic();
   if (!visible_ || (drawn_ && done < total_ && now - drawn_at_ < kRedrawInterval / 2)) return;
+  draw(progress_text(label_, done, total_, now - began_));
+}
+
+void ProgressBar::draw(const std::string& line) {
+  if (!can_draw_progress()) return;
   // A line that wraps could not be erased.
-  const std::string text =
-      progress_text(label_, done, total_, now - began_).substr(0, terminal_size(STDERR_FILENO).columns - 1);
+  const std::string text = line.substr(0, terminal_size(STDERR_FILENO).columns - 1);
   std::fputs(('\r' + text + "\x1b[K").c_str(), stderr);
   drawn_ = true;
-  drawn_at_ = now;
+  drawn_at_ = system_clock().monotonic();
 }
 
 void ProgressBar::erase() {

@@ -29,6 +29,8 @@ class ProgressBar {
 
   bool visible() const { return visible_; }
   void update(std::uint64_t done);
+  // In place of update(), with a whole line of the caller's.
+  void draw(const std::string& line);
   // Call before printing anything else. The next update draws the bar again.
   void erase();
 

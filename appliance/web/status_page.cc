@@ -148,7 +148,9 @@ Html oldest_figure(const PageInput& page) {
 }
 
 Html forecast_figure(const ApplianceStatus& status) {
-  const char* note = "at the current rate";
+  std::string note = "at the current rate";
+  if (status.bytes_per_second)
+    note = fmt::format("at {}/s", bytes_text(static_cast<std::uint64_t>(*status.bytes_per_second)));
   if (status.spool.pressure.paused()) return key_figure("Intake", "Paused", "the spool is full");
   if (status.drained_in) return key_figure("Drained in", duration_text(*status.drained_in), note);
   return status.full_in ? key_figure("Full in", rounded_duration_text(*status.full_in), note) : Html();
@@ -160,13 +162,13 @@ Html figures_section(const PageInput& page) {
   const Html bar = Html::markup("<div class=\"bar {}\"><i style=\"width:{}\"></i></div>",
                                 {page.report.fill >= kFillWarning ? "attention" : "ok", percent});
   const char* unit = spool.in_custody == 1 ? "record" : "records";
-  return Html::markup(
-      "<section id=\"figures\"><dl>{}{}{}{}{}{}</dl></section>",
-      {received_figure(page.status), delivered_figure(page.status),
-       key_figure("Backlog", count_text(spool.in_custody),
-                  fmt::format("{}, {}", unit, bytes_text(page.report.backlog_bytes))),
-       oldest_figure(page), key_figure("Spool used", percent, bytes_text(spool.disk_bytes) + " on disk", bar),
-       forecast_figure(page.status)});
+  std::string size = fmt::format("{}, {}", unit, bytes_text(page.report.backlog_bytes));
+  if (page.status.source_bytes > 0) size += fmt::format(", and {} in files", bytes_text(page.status.source_bytes));
+  return Html::markup("<section id=\"figures\"><dl>{}{}{}{}{}{}</dl></section>",
+                      {received_figure(page.status), delivered_figure(page.status),
+                       key_figure("Backlog", count_text(spool.in_custody), size), oldest_figure(page),
+                       key_figure("Spool used", percent, bytes_text(spool.disk_bytes) + " on disk", bar),
+                       forecast_figure(page.status)});
 }
 
 Html history_section(const PageInput& page) {

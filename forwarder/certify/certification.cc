@@ -32,6 +32,7 @@ class Certification {
       for (const Check& check : fault_checks()) try_out(check.name, check.run);
       for (const Provocation& provocation : trial_.about().provocations)
         try_out(provocation.name, [&](Trial&) { return judge(provocation); });
+      if (trial_.about().take_joined_file) try_out("join", check_join);
       ask_conditions();
       try_out("in_the_end", check_in_the_end);
       try_out("other_content", check_other_content);

@@ -21,6 +21,9 @@ Judgement check_delivery(Trial& trial);
 std::span<const Check> stored_checks();  // certification_checks.cc: content, repeats, order
 std::span<const Check> fault_checks();   // certification_faults.cc: what a bad link does
 
+// certification_join.cc: a file in pieces, for a target that joins them.
+Judgement check_join(Trial& trial);
+
 // What all that was confirmed has come to, in the end.
 Judgement check_in_the_end(Trial& trial);
 // Another record under a key that it has. Last, for what was confirmed need not be there afterwards.

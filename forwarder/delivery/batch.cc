@@ -204,6 +204,8 @@ void Batch::report(std::size_t place, const Outcome& outcome, Nanoseconds now) {
                         (is_partly_stored || pending.deadline || pending.failures.has_proof(blame_.accepted()));
   // While parts arrive, a cut is the link's fault and no record's.
   if (holds_target && pending.in_parts && has_progressed_) entry.is_unsent = true;
+  // A gateway has waited a while for its join, and the closing piece may ask again at once (D11).
+  if (!link_.is_metered() && outcome.state == std::string_view("join_in_progress")) entry.is_unsent = true;
   const bool was_not_tried = entry.is_unsent && (holds_target || outcome.kind == OutcomeKind::retry);
   entry.has_failed = entry.is_charged = !is_accepted(outcome) && !was_not_tried;
   if (entry.has_failed && !is_final) ++fates_.failed;
@@ -256,6 +258,7 @@ void Batch::settle(const DueRecord& record, const Outcome& outcome) {
     fates_.maybe_repeated += record.surely_unsent ? 0U : 1U;
   }
   settlements_.push_back(std::move(settlement));
+  backlog_.note_settled(record);
 }
 
 void Batch::finish(const Result<void>& result, Nanoseconds now) {

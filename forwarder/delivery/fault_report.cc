@@ -18,7 +18,7 @@ constexpr Nanoseconds kWaitOfAFault = std::chrono::minutes(1);
 bool can_test_untried(Backlog& backlog, const Blame& blame, const LinkGate& link, Nanoseconds now) {
   const auto can_go_soon = [&](const auto& entry) {
     const DueRecord& record = entry.second.record;
-    return link.fit(record.bytes, is_urgent(record)) == BudgetFit::fits &&
+    return link.fit(record.bytes, is_urgent(record)) == BudgetFit::fits && !backlog.waits_for_pieces(record) &&
            (is_urgent(record) || blame.paid_at(record.bytes) - now <= kTestedSoon);
   };
   const auto is_or_hides_untried = [&](const auto& entry) {
@@ -47,7 +47,9 @@ FaultStatus describe_fault(Backlog& backlog, const Blame& blame, const Scheduler
   const auto can_move = [&](Sequence sequence) { fault.before_sequence = std::min(fault.before_sequence, sequence); };
   if (!holds_all) {
     if (backlog.has_unread() || backlog.is_full() || (plan.first != nullptr && plan.first->parked)) return {};
-    for (const auto& [place, pending] : backlog.ready()) can_move(pending.record.sequence);
+    for (const auto& [place, pending] : backlog.ready()) {
+      if (!backlog.waits_for_pieces(pending.record)) can_move(pending.record.sequence);
+    }
   }
   const std::optional<RetryShare> share = link.retry_share();
   // Most records share a code, and looking one up is slow.

@@ -219,7 +219,8 @@ TrackedRecord* Scheduler::first_ready_where(std::optional<bool> fresh) {
     }
     const SubjectKey subject = subject_key(pending.record);
     if (waiting.contains(subject) || (backlog_.is_in_flight(subject) && !backlog_.may_join(pending)) ||
-        backlog_.waits_for_transfers(pending.record) || backlog_.times().holds(pending)) {
+        backlog_.waits_for_transfers(pending.record) || backlog_.waits_for_pieces(pending.record) ||
+        backlog_.times().holds(pending)) {
       if (backlog_.window().keep_order) waiting.insert(subject);
       continue;
     }
@@ -319,6 +320,7 @@ Nanoseconds Scheduler::allowed_at(const TrackedRecord& pending, const Lane* lane
   if (backlog_.is_in_flight(subject_key(record)) || (lane != nullptr && lane->in_test)) return kNever;
   if (lane != nullptr && waits_for_oldest(pending, *lane, share)) return kNever;
   if (backlog_.waits_for_transfers(record) || backlog_.times().holds(pending)) return kNever;
+  if (backlog_.waits_for_pieces(record)) return kNever;
   if (pending.failures.awaits_cost && pending.failures.attempts >= kQuickAttempts && !urgent) return kNever;
   // A smaller test may be about to be read.
   if (link_.is_metered() && pending.is_large() && !urgent && backlog_.seeks_small()) return kNever;

@@ -114,6 +114,12 @@ void measure_outbox_bytes(const Scale& scale);
 void measure_outbox_slow_link(const Scale& scale);  // needs root
 void measure_outbox_fleet(const Scale& scale);
 
+// Large files in pieces. The last two need $HOLDFAST_MINIO, and the last one $HOLDFAST_RCLONE.
+void measure_file_kills(const Scale& scale);
+void measure_file_alarm(const Scale& scale);
+void measure_file_cuts(const Scale& scale);
+void measure_file_rate(const Scale& scale);
+
 // Between network namespaces; skipped without root. The first is the next two in parallel.
 void measure_uplink(const Scale& scale);
 void measure_rate_error(const Scale& scale);

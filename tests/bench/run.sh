@@ -63,6 +63,9 @@
 #
 # stick_parts (a record of 60 MB on sticks of 25 MB) runs only when named.
 #
+# file_kills, file_alarm, file_cuts and file_rate send large files in pieces, and run only when named. The last two
+# install MinIO and rclone from conda-forge, and are skipped without micromamba, mamba or conda.
+#
 # uplink consists of rate_error and idle_bytes, which can also be named. slow_link (ten minutes) and fresh_latency (a
 # million pending records) run only when named. All of these use network namespaces and need root.
 #
@@ -99,6 +102,7 @@ while [ $# -gt 0 ]; do
     follow_csv | follow_growth | follow_append | follow_idle) names+=("$1") ;;
     intake_mqtt | held_topics) names+=("$1") ;;
     drop_waiting | drop_delay | stick_parts) names+=("$1") ;;
+    file_kills | file_alarm | file_cuts | file_rate) names+=("$1") ;;
     coherence | drain_mqtt | fleet_10k) names+=("$1") ;;
     idle | idle_wakeups | idle_cpu) names+=(idle) ;;
     intake_sequential | restart_rss | drain_cpu | wear_nats_source) names+=("$1") ;;
@@ -130,5 +134,11 @@ if [[ " ${names[*]} " == *" wear_nats_source "* ]]; then
 fi
 if is_selected coherence && unpacked=$(install_from_maven coherence); then
   export HOLDFAST_COHERENCE=$unpacked
+fi
+if [[ " ${names[*]} " =~ " file_"(cuts|rate)" " ]] && unpacked=$(install_from_conda_forge minio-server); then
+  export HOLDFAST_MINIO=$unpacked/bin/minio
+fi
+if [[ " ${names[*]} " == *" file_rate "* ]] && unpacked=$(install_from_conda_forge rclone); then
+  export HOLDFAST_RCLONE=$unpacked/bin/rclone
 fi
 exec build/release/tests/bench/holdfast_bench "${quick[@]}" "${inputs[@]}" "$directory" "${names[@]}"

@@ -19,6 +19,7 @@ from field_relay import Relay
 from soak_producers import HOST, DirectoryProducer, HttpProducer, MqttProducer
 
 PHOTO_BYTES = (2_000, 20_000, 300_000)  # the largest travels in parts
+PIECE_BYTES = 8 << 20
 
 
 class Uplink(Enum):
@@ -81,6 +82,7 @@ class Device(Host):
         self.application_port = self.application.listen(cleanup)
         self.takes_messages = False
         self.keeps_delivered = False
+        self.records_films = False
         self.has_new_card = False
         self.erase_files()
         self.run("keygen", "spool.key")
@@ -144,6 +146,7 @@ type = "directory"
 directory = "{self.directory}/camera"
 subject = "photo.camera"
 ready = "renamed"
+{f"pieces_above = {PIECE_BYTES}" if self.records_films else ""}
 
 [[source]]
 name = "logger"
@@ -279,4 +282,11 @@ targets = ["application"]
     def take_photo(self, dice: Random) -> None:
         message = self.new_message("photo.camera", dice)
         message.content = dice.randbytes(dice.choice(PHOTO_BYTES))
+        DirectoryProducer(self.directory / "camera").send("photo", message.id, message.content)
+
+    def record_film(self, dice: Random) -> None:
+        """It travels in two or three pieces, which compress well."""
+        message = self.new_message("photo.camera", dice)
+        frame = dice.randbytes(10_007)
+        message.content = frame * (dice.randint(PIECE_BYTES, 5 * PIECE_BYTES // 2) // len(frame) + 1)
         DirectoryProducer(self.directory / "camera").send("photo", message.id, message.content)

@@ -228,7 +228,7 @@ class Scenario:
         world.note(f"{device.name} starts with a file that is too large")
         film = device.directory / "camera/film.jpg"
         with open(film, "wb") as file:
-            file.truncate(300_000_000)
+            file.truncate(100_000_000_000)  # more than 10,000 pieces
         reported_at = world.gateway.fleet()[device.site]["reported_at"]
         device.start()
         device.sync(SYNC_S, "--report", "--spool-only")

@@ -32,6 +32,7 @@ class World:
     def __init__(self, seed: int, programs: Programs, server: Postgres, directory: Path) -> None:
         self.dice = dice = Random(seed)
         self.programs = programs
+        self.film_dice = Random(f"films {seed}")  # of their own, so that films do not change a seed's events
         self.server = server
         self.seed = seed
         self.directory = directory
@@ -73,6 +74,7 @@ class World:
             # While upgrades are mixed, a device gets its source with its upgrade, also if its gateway is still old.
             device.takes_messages = not self.has_upgrades and self.may_take_messages(device)
             device.keeps_delivered = not self.has_upgrades and self.may_keep(device)
+            device.records_films = self.may_record_films(device)
         for host in self.hosts:
             host.configure()
         if self.has_spare:
@@ -89,6 +91,11 @@ class World:
 
     def may_keep(self, device: Device) -> bool:
         return (self.seed + self.devices.index(device)) % 3 != 2
+
+    def may_record_films(self, device: Device) -> bool:
+        """A film without one of its pieces waits for an operator, and an earlier release cannot join pieces."""
+        has_old_program = self.has_upgrades and self.programs.old is not None
+        return not self.is_destructive and not has_old_program and device.plan.uplink is not Uplink.BUDGET
 
     def list_outboxes(self) -> None:
         """An outcome is listed only for 30 days, so this is called before time passes."""
@@ -143,6 +150,9 @@ class World:
         device.log_rows(self.dice.choice([0, 1, 5]), self.dice)
         if self.dice.random() < 0.3:
             device.take_photo(self.dice)
+        if device.records_films and self.film_dice.random() < 0.15:
+            device.record_film(self.film_dice)
+            self.note(f"  {device.messages[-1].id} is a film")
 
     def sync(self, device: Device) -> None:
         works = device.link.condition is Condition.UP and (

@@ -11,6 +11,8 @@ extern "C" int LLVMFuzzerTestOneInput(const std::uint8_t* data, std::size_t size
   const std::string_view text = as_text(ByteView(data, size));
   const std::string_view code = s3_error_code(text);
   CHECK(code.size() <= 64 && std::ranges::all_of(code, [](char c) { return c > 0x20 && c < 0x7f; }));
+  const std::string_view tag = s3_element_text(text, "ETag");
+  CHECK(tag.size() <= 1024 && std::ranges::all_of(tag, [](char c) { return c >= 0x20 && c < 0x7f && c != '<'; }));
   HttpResponse response;
   response.status = 400;
   response.body = text;

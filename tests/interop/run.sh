@@ -7,6 +7,7 @@
 #
 #     nats-2.10, nats-newest   nats-server from Debian 13 and unstable
 #     mysql, minio             Oracle MySQL and MinIO from conda-forge; needs micromamba, mamba or conda
+#     seaweedfs                SeaweedFS from conda-forge, for the join of large files
 #     duckdb                   DuckDB reads the batched objects that MinIO holds; both from conda-forge
 #     coherence                Oracle Coherence CE from Maven Central; needs Maven and JDK 17 or later
 #     hivemq                   the MQTT broker HiveMQ CE, likewise
@@ -27,7 +28,7 @@ servers=()
 for argument in "$@"; do
   case "$argument" in
     --no-install) install=no ;;
-    nats-2.10 | nats-newest | mysql | minio | duckdb | oracle-nosql | coherence | hivemq | arm64 | armhf)
+    nats-2.10 | nats-newest | mysql | minio | seaweedfs | duckdb | oracle-nosql | coherence | hivemq | arm64 | armhf)
       servers+=("$argument") ;;
     recipes) servers+=(recipes) ;;
     -h | --help) sed -n '2,/^set /s/^# \{0,1\}//p' "$0"; exit 0 ;;
@@ -35,7 +36,7 @@ for argument in "$@"; do
   esac
 done
 [ ${#servers[@]} -gt 0 ] ||
-  servers=(nats-2.10 nats-newest mysql minio duckdb oracle-nosql coherence hivemq recipes arm64 armhf)
+  servers=(nats-2.10 nats-newest mysql minio seaweedfs duckdb oracle-nosql coherence hivemq recipes arm64 armhf)
 purposes=()
 for server in "${servers[@]}"; do
   if [[ $server == arm* ]]; then purposes+=("cross-$server" deb emulate); fi
@@ -63,8 +64,13 @@ prepare() {
     minio)
       directory=$(install_from_conda_forge minio-server) || return
       version=$(basename "$directory"/conda-meta/minio-server-*.json | cut -d- -f3 | cut -d. -f1-3)
-      environment=("HOLDFAST_MINIO=$directory/bin/minio" 'GTEST_FILTER=Minio.*-*DuckDb*')
-      programs=(integration_http_endpoints_test) ;;
+      environment=("HOLDFAST_MINIO=$directory/bin/minio" 'GTEST_FILTER=Minio.*:*/Minio-*DuckDb*')
+      programs=(integration_http_endpoints_test forwarder_s3_join_test) ;;
+    seaweedfs)
+      directory=$(install_from_conda_forge seaweedfs) || return
+      version=$(basename "$directory"/conda-meta/seaweedfs-*.json | cut -d- -f2)
+      environment=("HOLDFAST_SEAWEEDFS=$directory/bin/weed" 'GTEST_FILTER=*/SeaweedFs')
+      programs=(forwarder_s3_join_test) ;;
     duckdb)
       directory=$(install_from_conda_forge duckdb-cli minio-server) || return
       version=$("$directory/bin/duckdb" --version | sed -E 's/^v([^ ]+).*/\1/') || return

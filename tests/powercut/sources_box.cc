@@ -251,7 +251,8 @@ void Box::work(std::uint32_t seed, Nanoseconds time, const std::function<void(st
   drop_options.site = kSite;
   drop_options.state_dir = parts.state_dir;
   drop_options.ready = Ready::renamed;
-  DirectorySource drop(drop_options);
+  SpoolGate unused_gate;  // only pieces need one
+  DirectorySource drop(drop_options, unused_gate);
   FollowSource logs(parts.log_options);
 
   std::vector<std::jthread> threads;

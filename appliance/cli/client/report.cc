@@ -199,8 +199,13 @@ std::string backlog_line(const Json& status) {
 std::string backlog_block(const Json& status) {
   std::vector<std::string> lines{backlog_line(status)};
   const Json& backlog = status["backlog"];
-  if (backlog["records"].count() > 0 && !backlog["drained_in_s"].is_null())
+  const std::uint64_t at_source = backlog["source_bytes"].count();
+  if (at_source > 0) lines.push_back(fmt::format("  large files: {} more in the directory", bytes_text(at_source)));
+  if (backlog["records"].count() + at_source > 0 && !backlog["drained_in_s"].is_null()) {
     lines.push_back("  time remaining: about " + seconds_text(std::max(1.0, backlog["drained_in_s"].number())));
+    if (const Json& rate = backlog["bytes_per_second"]; !rate.is_null())
+      lines.back() += fmt::format(", at {}/s", bytes_text(rate.count()));
+  }
   if (backlog["records"].count() > 0 && !backlog["full_in_s"].is_null())
     lines.push_back("  growing: the spool will be full in about " +
                     rounded_duration_text(std::chrono::seconds(std::llround(backlog["full_in_s"].number()))));

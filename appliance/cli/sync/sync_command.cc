@@ -110,6 +110,11 @@ Result<Json> follow_sync(SyncBackend& backend, const SyncOptions& options, Nanos
       const auto kicked = backend.ask("target kick", kick, kSyncResponseLimit);
       if (!kicked && kicked.error().kind == ErrorKind::invalid) return kicked.error();
     }
+    if (const std::string line = tracker.byte_progress_text(); !line.empty()) {
+      if (!bar) bar.emplace("", 0);
+      bar->draw(line);
+      return {};
+    }
     if (std::exchange(bar_total, tracker.total()) != tracker.total() || !bar) bar.emplace("Delivering", bar_total);
     bar->update(tracker.done());
     return {};

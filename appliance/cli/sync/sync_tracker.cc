@@ -10,6 +10,7 @@
 #include "appliance/cli/client/report.h"
 #include "appliance/status/refill_answer.h"
 #include "appliance/status/uplink_text.h"
+#include "appliance/terminal/progress_bar.h"
 #include "forwarder/certificate_fault.h"
 #include "forwarder/code.h"
 #include "forwarder/delivery/state/forwarder_status.h"
@@ -390,6 +391,9 @@ std::vector<std::string> SyncTracker::note(const Json& backlog, Nanoseconds now)
   note_targets(backlog, now, !spool_only_ && sources_.note(backlog, now, timeout_ - now, only_target_));
   const Json& status = backlog["status"];
   note_clock(status["clock"]);
+  const BytesLeft left = bytes_left(status, only_target_);
+  bytes_.note(now, left.bytes);
+  has_large_records_ = has_large_records_ || left.is_large;
   std::vector<std::string> kicks;
   finished_ = true;
   for (const Json& fields : status["targets"].list()) {
@@ -428,6 +432,16 @@ std::uint64_t SyncTracker::done() const {
     sum += target.pending ? std::min(target.delivered.sum + target.rejected.sum, most) : target.to_deliver;
   }
   return sum;
+}
+
+std::string SyncTracker::byte_progress_text() const {
+  if (!has_large_records_) return "";
+  const std::uint64_t done = bytes_.done(), total = std::max<std::uint64_t>(bytes_.total(), 1);
+  // Without a label, it fits 80 columns.
+  std::string text = fmt::format("{} {} of {}", bar_text(done, total), bytes_text(done), bytes_text(total));
+  if (const auto rate = bytes_.per_second()) text += ", " + bytes_text(static_cast<std::uint64_t>(*rate)) + "/s";
+  if (const auto time = bytes_.time_left()) text += ", " + duration_text(*time) + " left";
+  return text;
 }
 
 Json SyncTracker::result(Nanoseconds now, bool interrupted, const std::string& error) const {

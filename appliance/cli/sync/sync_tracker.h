@@ -10,6 +10,7 @@
 
 #include "appliance/base/json.h"
 #include "appliance/cli/sync/sync_sources.h"
+#include "appliance/status/byte_progress.h"
 #include "spool/base/clock.h"
 
 namespace holdfast {
@@ -37,6 +38,8 @@ class SyncTracker {
   // For a progress bar. A record counts once for each of its targets.
   std::uint64_t total() const;
   std::uint64_t done() const;
+  // The bar's line in bytes, once the backlog has had large records. Otherwise empty.
+  std::string byte_progress_text() const;
 
   // What `sync --json` prints. `error` says why there is no current response, if there is none.
   Json result(Nanoseconds now, bool interrupted, const std::string& error) const;
@@ -96,6 +99,8 @@ class SyncTracker {
   const Nanoseconds timeout_;
   const bool spool_only_;
   SyncSources sources_;
+  ByteProgress bytes_;
+  bool has_large_records_ = false;
   std::pair<std::uint64_t, std::uint64_t> spool_state_;  // the next sequence, and the number of records
   Nanoseconds spool_changed_at_{0};
   std::optional<std::uint64_t> backlog_end_;  // the first sequence that is not part of it

@@ -8,6 +8,7 @@
 
 #include "appliance/base/progress.h"
 #include "appliance/gateway/relay/relay_target.h"
+#include "forwarder/clients/pieces/piece_filter.h"
 #include "forwarder/uplink/target_link.h"
 #include "spool/record/subject.h"
 
@@ -105,7 +106,8 @@ void Relay::reconfigure(const Config& config, const std::set<std::string>& uncha
     }
     Targets predecessors;
     std::ranges::copy_if(next.retired, std::back_inserter(predecessors), has_its_name);
-    next.targets.push_back(std::make_shared<RelayTarget>(target, make_(target), mode_, on_every_route, prepare_,
+    auto made = hold_pieces_unless_taken(make_(target), *target.factory);
+    next.targets.push_back(std::make_shared<RelayTarget>(target, std::move(made), mode_, on_every_route, prepare_,
                                                          std::move(predecessors), missed_));
   }
   use(next);

@@ -6,6 +6,7 @@
 #include <utility>
 
 #include "appliance/base/progress.h"
+#include "forwarder/clients/pieces/piece_filter.h"
 #include "forwarder/delivery/state/forwarder_status.h"
 #include "forwarder/net/backoff.h"
 
@@ -280,13 +281,14 @@ void RelayTarget::observe(const RelayWork& work, const RelayWork::Item& item, Ou
   if (required_ && outcome.reason == Reason::partly_stored) partly_stored_.add(device, record, outcome.words);
   const bool is_unproven = outcome.kind == OutcomeKind::rejected && outcome.reason != Reason::partly_stored &&
                            !proof_.note_rejected(record.key);
+  const bool is_joining = std::string_view(outcome.state) == kJoinInProgress;  // the target works, and needs no alert
   {
     const std::lock_guard lock(mutex_);  // so that offer() cannot come between the counts and their use
     Nanoseconds now = heard_at_.load(std::memory_order_relaxed);
     if (now == Nanoseconds::max()) now = Progress::now();  // between calls, as at a stop
     if (is_unproven) {
       progress_.note(device, record.sequence, as_unproven(outcome), now);
-    } else {
+    } else if (!is_joining) {
       progress_.note(device, record.sequence, outcome, now);
     }
     --queued_;
@@ -313,6 +315,7 @@ void RelayTarget::observe(const RelayWork& work, const RelayWork::Item& item, Ou
     gate_.note_success();
     return;
   }
+  if (is_joining) return;
   if (pauses_lanes_) lane_pauses_.note(device, record.envelope.subject, outcome, Progress::now());
   if (serves_some_routes_ && is_unproven) outcome = as_unproven(outcome);
   if (outcome.kind != OutcomeKind::rejected) outcome = at_hub_target(std::move(outcome), name_);

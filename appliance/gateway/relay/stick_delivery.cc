@@ -5,6 +5,7 @@
 #include <algorithm>
 #include <thread>
 
+#include "forwarder/clients/pieces/piece_filter.h"
 #include "forwarder/delivery/state/forwarder_status.h"
 #include "spool/record/subject.h"
 
@@ -69,6 +70,7 @@ std::vector<StickDelivery::Concluded> StickDelivery::deliver(const std::shared_p
   }
   const std::vector<std::size_t> places = places_to_attempt(delivered);
   attempt(delivered, places, is_repeat_);
+  await_joins(delivered);
   retry_records(delivered);
   note_timeouts(delivered, places);
   remember_accepted(delivered);
@@ -187,6 +189,19 @@ void StickDelivery::retry_records(Delivered& delivered) {
     if (hangs || wait > kLongestUnloadPause) return;
     std::this_thread::sleep_for(wait);
     attempt(delivered, places, true);
+    await_joins(delivered);
+  }
+}
+
+// A join would end with this process, so it is given all the time that it needs. Each attempt waits for it a while.
+void StickDelivery::await_joins(Delivered& delivered) {
+  for (;;) {
+    std::vector<std::size_t> places = places_with_outcome(delivered.outcomes, OutcomeKind::retry);
+    std::erase_if(places, [&](std::size_t place) {
+      return std::string_view(delivered.outcomes[place].state) != kJoinInProgress;
+    });
+    if (places.empty()) return;
+    attempt(delivered, places, is_repeat_);
   }
 }
 

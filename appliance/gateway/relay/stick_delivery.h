@@ -58,6 +58,7 @@ class StickDelivery {
   void note_attempt(Delivered& delivered, std::span<const std::size_t> places, const RelayTargetStatus& before,
                     const RelayTargetStatus& after, std::size_t target);
   void retry_records(Delivered& delivered);
+  void await_joins(Delivered& delivered);
   void remember_accepted(const Delivered& delivered);
   bool is_provable(const Delivered& delivered, bool last_resort);
   std::vector<Concluded> conclude(std::size_t most_left);

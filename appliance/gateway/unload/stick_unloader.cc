@@ -17,6 +17,7 @@
 #include "appliance/gateway/fleet_notes.h"
 #include "appliance/gateway/unload/earlier_outcomes.h"
 #include "appliance/gateway/unload/stick_parts.h"
+#include "forwarder/encoding/file_piece.h"
 
 namespace holdfast {
 namespace {
@@ -57,12 +58,20 @@ class StickUnloader {
     for (const StickFile& file : *files) total += file.size;
     for (const StickFile& file : *part_files) total += file.size;
     const auto reached = [&](std::uint64_t end) { progress("Unloading", done + end, total); };
-    for (const StickFile& file : *files) {
-      reached(0);
-      HOLDFAST_TRY(unload_file(file, reached));
-      done += file.size;
-    }
-    fleet_.end_file();
+    const auto unload_files = [&](std::span<const StickFile> some) -> Result<void> {
+      for (const StickFile& file : some) {
+        reached(0);
+        HOLDFAST_TRY(unload_file(file, reached));
+        done += file.size;
+      }
+      fleet_.end_file();
+      return {};
+    };
+    // The piece that closes a large file must follow the others, which are in the files of parts.
+    const auto after_parts =
+        part_files->empty() ? files->end()
+                            : std::ranges::find_if(*files, std::bind_front(&StickUnloader::closes_large_file, this));
+    HOLDFAST_TRY(unload_files({files->begin(), after_parts}));
     if (!part_files->empty()) make_directory(config_.parts.directory);
     PartUnloader parts(
         stick_, config_.parts, authenticator_, delivery_, report_,
@@ -76,6 +85,7 @@ class StickUnloader {
       done += file.size;
     }
     parts.finish();
+    HOLDFAST_TRY(unload_files({after_parts, files->end()}));
     for (const Alert& alert : key_sites_.alerts(Nanoseconds(0)))
       report_.add(CarrySeverity::note, kSharedKeySite, alert.text());
     HOLDFAST_TRY(stick_.sync());
@@ -92,6 +102,21 @@ class StickUnloader {
   // A failure must not keep back the records of bundles, which need no directory.
   void make_directory(const std::string& path) {
     if (const Result<void> made = make_directory_(path); !made) report_.add(made.error());
+  }
+
+  // Faults are left for unload_file() to report.
+  bool closes_large_file(const StickFile& file) const {
+    bool closes = false;
+    (void)stick_.scan(file, [&](const MessageHeader&, ByteView message, std::uint64_t) {
+      const OpenedBundle opened = authenticator_.open(message);
+      const auto* bundle = std::get_if<std::shared_ptr<AuthenticBundle>>(&opened);
+      if (bundle == nullptr) return MessageCheck::unchecked;
+      closes = std::ranges::any_of((*bundle)->content.records, [](const DueRecord& record) {
+        return record.envelope.payload.empty() && is_piece(record.envelope);
+      });
+      return closes ? MessageCheck::stop : MessageCheck::authentic;
+    });
+    return closes;
   }
 
   // A claim stays until its device is enrolled. One that cannot be opened may be for another hub.

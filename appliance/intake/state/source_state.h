@@ -52,6 +52,8 @@ struct SourceContext {
   std::string id{};             // as in SourceConfig
   bool may_be_renamed = false;  // as in KnownSource
   Nanoseconds ledger_window{0};
+  std::uint64_t spool_max_bytes = 0, spool_max_records = 0;
+  bool spool_evicts = false;
 };
 
 // A factory that needs settings from outside its table. They are set right after parsing, before validate().

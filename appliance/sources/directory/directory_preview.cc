@@ -44,6 +44,8 @@ Result<void> preview_file(const DirectoryOptions& options, OutgoingMessage file,
   } else if (preview.inputs++ == 0 && !takes_file(options, name)) {
     preview.warn("the source would skip a file of this name; see its `include` and `exclude`");
   }
+  if (travels_in_pieces(options, name, file.payload.size()))
+    return Error{ErrorKind::invalid, "the file would travel in pieces, which the target joins; preview a smaller one"};
   if (!options.follows && !fits_in_record(options, name, file.payload.size()))
     return Error{ErrorKind::invalid, "the file exceeds spool.max_record_bytes; raise that, or make smaller files"};
   const std::int64_t now = system_clock().wall().since_1970.count();

@@ -30,7 +30,7 @@ class DirectorySender final : public Sender {
         fmt::format("sent-{}-{:06}", to_hex(ByteView(run_).first(kRunBytes)), ++count_);  // in the order of sending
     const auto name = name_for(message, unique);
     if (!name) return name.error();
-    if (!fits_in_record(options_, *name, message.payload.size()))
+    if (!can_be_sent(options_, *name, message.payload.size()))
       return refusal("cannot take the file, because with its headers it exceeds spool.max_record_bytes");
     HOLDFAST_TRY(count_messages(options_, message.payload, 1));
     const std::string temporary = '.' + unique;

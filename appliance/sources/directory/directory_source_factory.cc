@@ -1,6 +1,7 @@
 // The configuration of `type = "directory"` sources. appliance/config/drop_rules.h keeps other files out of the
 // directory.
 
+#include <fmt/format.h>
 #include <sys/stat.h>
 #include <unistd.h>
 
@@ -14,6 +15,8 @@
 #include "appliance/sources/directory/files/name_filter.h"
 #include "appliance/sources/directory/follow/follow_source.h"
 #include "forwarder/settings/file_keys.h"
+#include "forwarder/settings/quantity.h"
+#include "spool/base/ascii.h"
 #include "spool/record/subject.h"
 
 namespace holdfast {
@@ -39,6 +42,7 @@ class DirectorySourceFactory final : public StatefulSourceFactory {
                      {{"quiet", Ready::quiet}, {"renamed", Ready::renamed}, {"marker", Ready::marker}});
     in.duration("quiet", options_.quiet, std::chrono::milliseconds(100), std::chrono::days(7));
     read_split(in);
+    read_pieces_above(in);
     if (valid_subject(options_.subject)) traits.subjects = {options_.subject};
     if (!options_.directory.empty())
       traits.origin = DropDirectory{options_.directory, options_.exclude, options_.follows};
@@ -51,6 +55,7 @@ class DirectorySourceFactory final : public StatefulSourceFactory {
       findings.error(
           source.lines, "on_duplicate",
           "cannot be \"quarantine\": a restart reads files again, and would quarantine them; remove the key");
+    if (sends_pieces()) validate_pieces(source, identities, findings);
   }
 
   void check_environment(const KeyLines& lines, Findings& findings) const override {
@@ -65,9 +70,9 @@ class DirectorySourceFactory final : public StatefulSourceFactory {
       findings.warning(lines, "directory", "this user " + *why);
   }
 
-  std::unique_ptr<Source> create(const SourceConfig& /*source*/, SpoolGate& /*gate*/) const override {
+  std::unique_ptr<Source> create(const SourceConfig& /*source*/, SpoolGate& gate) const override {
     if (options_.follows) return std::make_unique<FollowSource>(options());
-    return std::make_unique<DirectorySource>(options());
+    return std::make_unique<DirectorySource>(options(), gate);
   }
 
   Result<SourceBacklog> count_waiting(const std::string& /*site*/, const std::stop_token& stop) const override {
@@ -89,6 +94,14 @@ class DirectorySourceFactory final : public StatefulSourceFactory {
                          "file"};
   }
 
+  bool sends_pieces() const override { return options_.pieces_above > 0; }
+  std::uint64_t unstored_bytes() const override {
+    if (!sends_pieces()) return 0;
+    const auto transfers =
+        load_file_transfers({context().state_dir, context().id + kFileTransfersSuffix, kFileTransfersKind});
+    return transfers ? uncommitted_bytes(*transfers) : 1;  // a file may be unfinished
+  }
+
   SourceInput input() const override { return {kUnstoredClaimsKind, options_.directory}; }
   std::optional<SourceInput> saved_input(const std::string& id) const override {
     // A wrong match changes no key that was used, because a source without this file has never claimed a file.
@@ -96,8 +109,12 @@ class DirectorySourceFactory final : public StatefulSourceFactory {
     return SourceInput{kUnstoredClaimsKind};
   }
   Dependencies dependencies(const std::string& site) const override {
-    return {site + ' ' + std::to_string(context().max_record_bytes) + ' ' +
-            std::to_string(options_.follows ? context().ledger_window.count() : 0)};
+    const SourceContext& with = context();
+    std::string settings =
+        fmt::format("{} {} {}", site, with.max_record_bytes, options_.follows ? with.ledger_window.count() : 0);
+    if (sends_pieces())
+      settings += fmt::format(" {} {} {}", with.spool_max_bytes, with.spool_max_records, with.spool_evicts);
+    return {settings};
   }
   Result<std::string> discover_subject() const override { return options_.subject; }
   Result<void> preview(OutgoingMessage&& message, SourcePreview& into) const override {
@@ -124,6 +141,32 @@ class DirectorySourceFactory final : public StatefulSourceFactory {
       in.complain("ready", "cannot be used with `follow`, which reads each line once it is complete; remove the key");
   }
 
+  void read_pieces_above(ConfigTable& in) {
+    if (equal_ignoring_case(in.written("pieces_above"), "never")) return;
+    in.bytes("pieces_above", options_.pieces_above, kPieceBytes, kPieceBytes * kMaxPieces);
+    if (!sends_pieces() || (!options_.splits() && !options_.follows)) return;
+    in.complain("pieces_above",
+                fmt::format("cannot be used with `{}`, which sends a file's lines; remove one of the keys",
+                            options_.follows ? "follow" : "split"));
+    options_.pieces_above = 0;
+  }
+
+  void validate_pieces(const SourceConfig& source, std::span<const AppliedIdentity> identities,
+                       Findings& findings) const {
+    // A piece has the file's path once more.
+    if (context().max_record_bytes < kPieceBytes + (2 * kMostFileOverhead))
+      findings.error(source.lines, "pieces_above",
+                     fmt::format("needs records of {} plus headers; raise spool.max_record_bytes to at least 9MiB",
+                                 bytes_text(kPieceBytes)));
+    for (const AppliedIdentity& identity : identities) {
+      if (identity.rule.strategy == Strategy::request || identity.rule.strategy == Strategy::stream_sequence) continue;
+      findings.error(identity.lines, "identity",
+                     fmt::format("must be \"request\" for source \"{}\", which has pieces_above and gives each piece "
+                                 "its own key; remove one of the keys",
+                                 source.name));
+    }
+  }
+
   DirectoryOptions options() const {
     DirectoryOptions options = options_;
     options.id = context().id;
@@ -131,6 +174,9 @@ class DirectorySourceFactory final : public StatefulSourceFactory {
     options.state_dir = context().state_dir;
     options.max_record_bytes = context().max_record_bytes;
     options.ledger_window = context().ledger_window;
+    options.spool_max_bytes = context().spool_max_bytes;
+    options.spool_max_records = context().spool_max_records;
+    options.spool_evicts = context().spool_evicts;
     return options;
   }
 

@@ -399,6 +399,16 @@ HttpCapacity HttpClient::capacity() const {
   return {going_.size(), options_.window, ramp_ ? ramp_->limit() : 1, going_.size() >= 2 && room_.is_full()};
 }
 
+std::size_t HttpClient::unsent_bytes() const {
+  std::size_t unsent = 0;
+  for (const auto& one : going_) {
+    curl_off_t uploaded = 0;
+    (void)curl_easy_getinfo(one->easy, CURLINFO_SIZE_UPLOAD_T, &uploaded);
+    unsent += one->body_bytes - std::min(one->body_bytes, static_cast<std::size_t>(uploaded));
+  }
+  return unsent;
+}
+
 Nanoseconds HttpClient::time_without_progress() const {
   const auto latest = going_.empty() ? timer_.progress_at() : std::max(timer_.progress_at(), going_.back()->began);
   return std::chrono::steady_clock::now() - latest;

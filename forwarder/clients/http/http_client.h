@@ -145,6 +145,8 @@ class HttpClient {
   // Moves the open exchanges. Waits at most `wait` for something to happen, and not at all once one has ended.
   Result<void> advance(const Ended& ended, Nanoseconds wait);
   HttpCapacity capacity() const;
+  // Of the open requests' bodies: what has not been written to a socket yet.
+  std::size_t unsent_bytes() const;
   // Since an exchange last began, uploaded something or was answered.
   Nanoseconds time_without_progress() const;
 

@@ -69,6 +69,24 @@ bool Backlog::waits_for_transfers(const DueRecord& record) const {
          link_.goes_in_parts(record.bytes);
 }
 
+// The test of a lane must not wait for records that the lane holds. With keep_order, the order decides.
+bool Backlog::waits_for_pieces(const DueRecord& record) {
+  return pieces_.holds(record.sequence) && !window().keep_order && lane_of(record) == nullptr;
+}
+
+// D11. The file gets on, so its closing piece may now succeed, and a cut was the link's fault and no piece's.
+void Backlog::note_settled(const DueRecord& record) {
+  for (const Sequence other : pieces_.remove(record.sequence)) {
+    for (Records* records : {&parked_, &in_flight_}) {
+      const auto found = records->find(place_of({other, record.priority}));
+      if (found == records->end() || found->second.blocks || found->second.failures.rejections > 0) continue;
+      const std::string_view code = found->second.failures.code;
+      const bool was_cut = code == "no_answer" || code == "unreachable";
+      if (code == "pieces_missing" || (was_cut && !link_.is_metered())) found->second.failures = {};
+    }
+  }
+}
+
 // What a record takes of the window for reading ahead. Where records go in parts, a very large one waits without its
 // payload, so that those behind it are read too. It still counts, because reading it takes time.
 std::size_t Backlog::weight(const DueRecord& record) const {

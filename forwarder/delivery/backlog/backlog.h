@@ -25,6 +25,7 @@
 #include "forwarder/delivery/backlog/lanes.h"
 #include "forwarder/delivery/backlog/link_gate.h"
 #include "forwarder/delivery/backlog/message_queue.h"
+#include "forwarder/delivery/backlog/pending_pieces.h"
 #include "forwarder/delivery/clock/clock_gate.h"
 #include "forwarder/delivery/state/sent_records.h"
 #include "spool/spool.h"
@@ -79,6 +80,8 @@ class Backlog {
   std::size_t bytes_in_flight() const { return bytes_in_flight_; }  // without transfers
   // Whether the record would go in parts, and earlier transfers leave no space for it (D9).
   bool waits_for_transfers(const DueRecord& record) const;
+  // Whether it is the closing piece of a large file whose other pieces are pending (D11).
+  bool waits_for_pieces(const DueRecord& record);
   bool is_in_flight(const SubjectKey& subject) const { return subjects_in_flight_.contains(subject); }  // keep_order
   // Whether a ready record may go although its subject is in flight (D5).
   bool may_join(const TrackedRecord& pending) const;
@@ -129,6 +132,7 @@ class Backlog {
   // Returns the argument for release().
   std::size_t land(TrackedRecord& pending);
   void release(std::size_t landed) { landed_.at(landed) = {}; }
+  void note_settled(const DueRecord& record);
   void end_batch();
   // For a record that was not attempted, or whose failure says nothing about it.
   void put_back(TrackedRecord pending);
@@ -200,8 +204,9 @@ class Backlog {
   Result<void> fetch_untracked();
   Result<void> fetch_next_message();
   void reconsider_skipped();
+  Result<void> forget_lost_pieces();
 
-  TrackedRecord describe(DueRecord record) const;
+  TrackedRecord describe(DueRecord record);
   bool is_tracked(Mark mark) const;
   void offer(DueRecord record);
   void place(TrackedRecord pending);
@@ -251,6 +256,8 @@ class Backlog {
   Lanes lanes_;
   DormantLanes dormant_;
   MessageQueue messages_;
+  PendingPieces pieces_;
+  Nanoseconds pieces_checked_at_{0};
   RangeSet refused_with_subject_;
   bool lacked_lanes_ = false;  // records of refused subjects are untracked
   Skipped over_budget_, on_stick_;

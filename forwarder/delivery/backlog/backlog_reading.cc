@@ -58,7 +58,8 @@ Result<std::optional<DueRecord>> Backlog::first_due(DueCursor cursor) {
 }
 
 // A record of unknown age may have waited long.
-TrackedRecord Backlog::describe(DueRecord record) const {
+TrackedRecord Backlog::describe(DueRecord record) {
+  pieces_.note_read(record);
   const WallTime wall = clock_.wall();
   const Nanoseconds age = times_.age_of(record).value_or(kLongAgo);
   TrackedRecord pending{std::move(record)};
@@ -92,6 +93,7 @@ Backlog::Room Backlog::room(std::size_t ordinary_limit) const {
 Result<void> Backlog::read(Reading reading, int turns) {
   ordinary_limit_ = reading.needs_few ? std::min(kFewRecords, window().records) : window().records;
   reconsider_skipped();
+  HOLDFAST_TRY(forget_lost_pieces());
   if (std::exchange(is_rewound_, false)) drop_beyond_cursor();
   bool more = true;
   for (int turn = 0; turn < turns && more; ++turn) {
@@ -429,6 +431,17 @@ bool Backlog::waits_for_time() const {
   return times_.is_holding() && (std::ranges::any_of(ready_, is_held) || std::ranges::any_of(parked_, is_held));
 }
 
+// A damaged record leaves the spool without notice, and its file's closing piece must then report it.
+Result<void> Backlog::forget_lost_pieces() {
+  constexpr Nanoseconds kCheckEvery = std::chrono::seconds(10);
+  if (pieces_.is_empty() || clock_.monotonic() - pieces_checked_at_ < kCheckEvery) return {};
+  pieces_checked_at_ = clock_.monotonic();
+  const auto gone = spool_.no_longer_due(options_.number, pieces_.sequences());
+  if (!gone.ok()) return gone.error();
+  for (const Sequence sequence : *gone) (void)pieces_.remove(sequence);
+  return {};
+}
+
 Result<void> Backlog::forget_removed() {
   std::vector<Sequence> known = messages_.waiting();
   for (const Records* records : {&ready_, &parked_}) {
@@ -437,11 +450,15 @@ Result<void> Backlog::forget_removed() {
   for (const auto& [name, lane] : lanes_) {
     if (lane.last != 0) known.push_back(lane.last);
   }
+  for (const Sequence sequence : pieces_.sequences()) known.push_back(sequence);
   std::ranges::sort(known);
   known.erase(std::unique(known.begin(), known.end()), known.end());
   const auto gone = spool_.no_longer_due(options_.number, known);
   if (!gone.ok()) return gone.error();
-  for (const Sequence sequence : *gone) messages_.remove(sequence);
+  for (const Sequence sequence : *gone) {
+    messages_.remove(sequence);
+    (void)pieces_.remove(sequence);
+  }
   const auto is_gone = [&](Sequence sequence) { return std::ranges::binary_search(*gone, sequence); };
   for (Records* records : {&ready_, &parked_}) {
     // Forgetting one record can drop others.

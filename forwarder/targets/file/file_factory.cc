@@ -9,6 +9,7 @@
 #include "forwarder/settings/quantity.h"
 #include "forwarder/targets/file/batch_directory.h"
 #include "forwarder/targets/file/file_directory.h"
+#include "forwarder/targets/file/file_join.h"
 #include "forwarder/targets/file/file_readback.h"
 #include "spool/fs/transient_path.h"
 
@@ -66,6 +67,15 @@ OpenDirectory directory_for_writer(const std::string& path, const std::optional<
                                    const std::string& writer) {
   if (!permissions) return directory_at(path);
   return directory_at(path, *permissions, writer);
+}
+
+std::unique_ptr<Target> joining_in(std::unique_ptr<Target> target, const std::string& path,
+                                   const std::optional<FilePermissions>& permissions,
+                                   const FileTargetOptions& options) {
+  const auto open = [path, permissions](const std::string& writer) {
+    return directory_for_writer(path, permissions, writer);
+  };
+  return with_file_joins(std::move(target), open, options);
 }
 
 }  // namespace
@@ -134,6 +144,7 @@ std::unique_ptr<Target> FileTargetFactory::create() const {
   }
   target->check_permissions_at_contact(directory_);
   if (batches_) return std::make_unique<BatchTarget>(std::move(target), *batches_);
+  if (takes_pieces()) return joining_in(std::move(target), directory_, permissions_, options_);
   return target;
 }
 
@@ -180,13 +191,16 @@ CertifiedTarget FileTargetFactory::for_certification(const std::string& /*subjec
     own.writer += "-certify-" + std::to_string(++writers);
     OpenDirectory for_writing = directory_for_writer(path, permissions, own.writer);
     if (in_batches) return std::make_unique<BatchDirectory>(std::move(for_writing), own.writer);
-    return std::make_unique<FileTarget>(std::move(for_writing), std::move(own));
+    auto made = std::make_unique<FileTarget>(std::move(for_writing), own);
+    if (joins_pieces(own)) return joining_in(std::move(made), path, permissions, own);
+    return made;
   };
   if (batches_) {
     target.readback = make_batch_directory_readback(open);
     return certified_in_batches(std::move(target), *batches_);
   }
   target.readback = make_file_readback(open, options_);
+  if (takes_pieces()) target.take_joined_file = std::bind_front(take_joined_file, open, options_);
   return target;
 }
 

@@ -7,8 +7,10 @@
 #include <set>
 #include <vector>
 
+#include "forwarder/encoding/file_piece.h"
 #include "forwarder/producer_request.h"
 #include "forwarder/targets/file/file_directory.h"
+#include "forwarder/targets/file/file_tree.h"
 #include "spool/fs/file_times.h"
 #include "spool/fs/path.h"
 
@@ -19,32 +21,6 @@ namespace {
 constexpr std::size_t kWorthSyncingWhole = 16;
 // How much longer than ours the file of the same record may be: another arrival's headers.
 constexpr std::size_t kMostOtherHeaders = 64u << 20;
-// Leaves room for a name and a tag below PATH_MAX.
-constexpr std::size_t kLongestTaggedDirectory = 3820;
-
-struct Destination {
-  std::string directory;
-  std::string name;
-  std::string second_name{};  // empty: it has none
-  std::optional<std::int64_t> modified_ns{};
-
-  std::string path_of(const std::string& file) const { return directory.empty() ? file : directory + '/' + file; }
-};
-
-// Nothing: the record's path is refused.
-std::optional<Destination> destination_of(const Delivery& delivery, const FileTargetOptions& options) {
-  const Envelope& envelope = delivery.record->envelope;
-  const std::string suffix = std::string(file_suffix(options.format)) + compression_suffix(options.compression);
-  const auto by_key = [&](const std::string& directory) {
-    return Destination{directory, record_file_name(delivery.wire_key, suffix)};
-  };
-  if (options.layout != FileLayout::path) return by_key(record_directory(options.layout, envelope, options.keep_case));
-  const auto file =
-      dropped_file_of(envelope, delivery.record->site(options.site), delivery.wire_key, suffix, options.name_bytes);
-  if (!file) return std::nullopt;
-  if (file->name.empty()) return by_key(file->directory);
-  return Destination{file->directory, file->name, file->second_name, file->modified_ns};
-}
 
 // One window on its way into the directory.
 class Round {
@@ -82,21 +58,24 @@ class Round {
     for (const Written& written : written_) {
       if (!written.named) continue;
       const bool existed = written.replaces || written.overwrites;
-      report_(written.place, existed ? outcome_of_existing(options_.on_existing, written.replaces) : accepted());
+      report_(written.place, existed ? outcome_of_existing(on_existing(written.place), written.replaces) : accepted());
     }
     for (const std::size_t place : skipped_) report_(place, outcome_of_existing(OnExisting::skip, false));
     return {};
   }
 
+  // A piece replaces a damaged copy of itself.
+  OnExisting on_existing(std::size_t place) const {
+    const bool piece = joins_pieces(options_) && is_piece(window_[place].record->envelope);
+    return piece ? OnExisting::replace : options_.on_existing;
+  }
+
   Result<void> write_all();
   Result<void> write_one(std::size_t place);
-  Result<std::optional<NameType>> type_of(const std::string& path);
-  Result<std::string> choose_directory(const std::string& wanted);
-  Result<std::string> choose_name(std::size_t place, const Destination& destination, const FileContent& content);
+  Result<std::string> choose_name(std::size_t place, const FileDestination& destination, const FileContent& content);
   Result<bool> has_time(std::size_t place, const std::string& name, std::int64_t modified_ns);
   Result<void> skip(std::size_t place, const std::string& name);
   void sync_name_later(const std::string& name);
-  Result<bool> make_way(const std::string& directory);
   Result<There> look(const std::string& name, const FileContent& content, Bytes& existing);
   Result<std::unique_ptr<File>> create_temporary(const std::string& name);
   Result<void> write_temporary(const std::string& name, ByteView bytes, std::optional<std::int64_t> modified_ns);
@@ -112,8 +91,7 @@ class Round {
   bool syncs_whole_ = false;
   bool lost_times_ = false;                     // the file system refused to set one
   std::map<std::string, std::size_t> planned_;  // first names that a record of this window will get, and its place
-  std::set<std::string> coming_;                // the names in written_
-  std::set<std::string> there_;  // directories that are
+  FileTree tree_{fs_};
   std::set<std::string> named_;  // those that hold a new name, or hold one that does
   std::vector<Written> written_;
   std::vector<std::size_t> skipped_;  // duplicates, once the existing files' names are synced
@@ -141,7 +119,7 @@ Result<void> Round::write_one(std::size_t place) {
   const Delivery& delivery = window_[place];
   auto destination = destination_of(delivery, options_);
   if (destination && options_.layout == FileLayout::path) {
-    auto directory = choose_directory(destination->directory);
+    auto directory = tree_.choose_directory(destination->directory);
     if (!directory.ok()) return directory.error();
     destination->directory = *std::move(directory);
   }
@@ -149,7 +127,7 @@ Result<void> Round::write_one(std::size_t place) {
     report_(place, rejected(Reason::unencodable));
     return {};
   }
-  const Result<bool> way = make_way(destination->directory);
+  const Result<bool> way = tree_.make_way(destination->directory);
   if (!way.ok()) return way.error();
   if (!*way) {
     report_(place, hold_lane("directory_taken"));
@@ -161,8 +139,8 @@ Result<void> Round::write_one(std::size_t place) {
   Bytes existing;
   const Result<There> there = look(*name, content, existing);
   if (!there.ok()) return there.error();
-  const bool other = *there == There::something_else, replacing = options_.on_existing == OnExisting::replace;
-  if (other && options_.on_existing == OnExisting::skip) return skip(place, *name);
+  const bool other = *there == There::something_else, replacing = on_existing(place) == OnExisting::replace;
+  if (other && on_existing(place) == OnExisting::skip) return skip(place, *name);
   if (*there == There::no_file || (other && !replacing)) {
     report_(place, outcome_of_existing(OnExisting::fail, false));
     return {};
@@ -176,54 +154,16 @@ Result<void> Round::write_one(std::size_t place) {
       write_temporary(temporary, compresses ? compressed : uncompressed, destination->modified_ns);
   if (written.ok()) {
     written_.push_back({place, temporary, *name, replaces, false, other});
-    coming_.insert(*name);
+    tree_.note_coming(*name);
   } else {
     (void)fs_.remove(temporary);
   }
   return written;
 }
 
-// As it will be once this window's files have their names. Nothing: the name is free.
-Result<std::optional<NameType>> Round::type_of(const std::string& path) {
-  using Type = std::optional<NameType>;
-  if (coming_.contains(path)) return Type(NameType::file);
-  if (there_.contains(path)) return Type(NameType::directory);
-  const auto info = fs_.inspect(path);
-  if (info.ok()) return Type(info->type);
-  if (info.error().kind == ErrorKind::not_found) return Type();
-  return info.error();
-}
-
-// A directory below the site's gets its second name if a file has the first. It keeps that name for as long as it
-// exists, so a repeat finds its file. A link is not a dropped file, so it is left for make_way() to refuse.
-Result<std::string> Round::choose_directory(const std::string& wanted) {
-  std::size_t end = wanted.find('/');
-  std::string chosen = wanted.substr(0, end);
-  while (end != std::string::npos) {
-    const auto above = type_of(chosen);
-    if (!above.ok()) return above.error();
-    if (above->value_or(NameType::directory) != NameType::directory) return chosen + wanted.substr(end);
-    const std::size_t begin = end + 1;
-    end = wanted.find('/', begin);
-    std::string name = wanted.substr(begin, end - begin);
-    chosen += '/';
-    for (bool is_taken = true; is_taken;) {
-      if (chosen.size() + name.size() > kLongestTaggedDirectory) return chosen + name;
-      std::string second_name = second_directory_name(name);
-      const auto first = type_of(chosen + name);
-      if (!first.ok()) return first.error();
-      const auto second = type_of(chosen + second_name);
-      if (!second.ok()) return second.error();
-      is_taken = *first == NameType::file || *second == NameType::directory;
-      if (is_taken) name = std::move(second_name);
-    }
-    chosen += name;
-  }
-  return chosen;
-}
-
 // The second name is made of the key, so a repeat finds its file under either name.
-Result<std::string> Round::choose_name(std::size_t place, const Destination& destination, const FileContent& content) {
+Result<std::string> Round::choose_name(std::size_t place, const FileDestination& destination,
+                                       const FileContent& content) {
   std::string first = destination.path_of(destination.name);
   if (destination.second_name.empty()) return first;
   std::string second = destination.path_of(destination.second_name);
@@ -231,7 +171,7 @@ Result<std::string> Round::choose_name(std::size_t place, const Destination& des
   if (info.ok()) return second;
   if (info.error().kind != ErrorKind::not_found) return info.error();
   if (!options_.keeps_both) {  // on_existing is about files, not about a directory of that name
-    const auto type = type_of(first);
+    const auto type = tree_.type_of(first);
     if (!type.ok()) return type.error();
     return *type == NameType::directory ? second : first;
   }
@@ -286,22 +226,6 @@ Result<void> Round::skip(std::size_t place, const std::string& name) {
 void Round::sync_name_later(const std::string& name) {
   std::string directory = parent_path(name);
   while (named_.insert(directory).second && !directory.empty()) directory = parent_path(directory);
-}
-
-// False: something else than a directory is in the way.
-Result<bool> Round::make_way(const std::string& directory) {
-  if (directory.empty() || there_.contains(directory)) return true;
-  const auto above = make_way(parent_path(directory));
-  if (!above.ok() || !*above) return above;
-  const Result<void> made = fs_.make_directory(directory);
-  if (!made.ok() && made.error().kind != ErrorKind::exists) return made.error();
-  if (!made.ok()) {
-    const auto info = fs_.inspect(directory);
-    if (!info.ok()) return info.error();
-    if (info->type != NameType::directory) return false;
-  }
-  there_.insert(directory);
-  return true;
 }
 
 Result<Round::There> Round::look(const std::string& name, const FileContent& content, Bytes& existing) {

@@ -47,6 +47,11 @@ struct FileTargetOptions {
   NameBytes name_bytes = NameBytes::any;
 };
 
+inline bool joins_pieces(const FileTargetOptions& options) {
+  return options.layout == FileLayout::path && options.format == FileFormat::raw &&
+         options.compression == Compression::none;
+}
+
 using OpenDirectory = std::function<Result<std::unique_ptr<FileSystem>>()>;
 // The directory of a path. `invalid` also when it is on a medium that can only be read, or is so for this process alone
 // (a sandbox): what is written there would be told that there is no room.

@@ -19,6 +19,7 @@ class GatewayTargetFactory final : public TargetFactory {
   bool uses_network() const override { return has_url_; }
   const BundleSettings* bundle_settings() const override { return &options_.bundles; }
   bool compresses() const override { return options_.bundles.compress; }
+  bool takes_pieces() const override { return true; }
   // The gateway can publish to a hub whose messages reach this device's stream over a leaf connection.
   bool may_loop_back() const override { return true; }
 

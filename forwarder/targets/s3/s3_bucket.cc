@@ -53,13 +53,15 @@ std::int64_t S3Bucket::now() const {
 }
 
 HttpRequest S3Bucket::request(std::string method, std::string_view key, const S3Credentials& credentials,
-                              std::vector<Header> headers, ByteView body, std::string_view body_sha256) {
+                              std::vector<Header> headers, ByteView body, std::string_view body_sha256,
+                              std::string_view query) {
   HttpRequest request;
   request.method = std::move(method);
   request.body = body;
   request.headers = std::move(headers);
   const std::string path = base_path_ + sigv4_encoded_path(key);
   request.url = scheme_ + "://" + authority_ + path;
+  if (!query.empty()) request.url.append("?").append(query);
   const std::string date = sigv4_date(now());
   request.headers.push_back({"Host", authority_});
   request.headers.push_back({"x-amz-date", date});
@@ -67,7 +69,7 @@ HttpRequest S3Bucket::request(std::string method, std::string_view key, const S3
   if (!credentials.token.empty()) request.headers.push_back({"x-amz-security-token", credentials.token});
   request.headers.push_back(
       {"Authorization", signer_.authorization(credentials.access_key, credentials.secret, date,
-                                              {request.method, path, "", request.headers, body_sha256})});
+                                              {request.method, path, query, request.headers, body_sha256})});
   return request;
 }
 

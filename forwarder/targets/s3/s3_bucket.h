@@ -40,8 +40,10 @@ class S3Bucket {
   S3Bucket(const S3Place& place, const Clock& clock);
 
   // `headers`: with all that is to be signed beside host, date and digest. `body_sha256`: in hexadecimal.
+  // `query`: as in SigV4Request.
   HttpRequest request(std::string method, std::string_view key, const S3Credentials& credentials,
-                      std::vector<Header> headers, ByteView body, std::string_view body_sha256);
+                      std::vector<Header> headers, ByteView body, std::string_view body_sha256,
+                      std::string_view query = {});
   // A request without a body.
   HttpRequest request(std::string method, std::string_view key, const S3Credentials& credentials);
 

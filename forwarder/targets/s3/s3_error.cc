@@ -132,6 +132,14 @@ std::string_view s3_error_code(std::string_view body) {
   }
 }
 
+std::string_view s3_element_text(std::string_view body, std::string_view name) {
+  Scan scan(body);
+  if (!scan.take_until('<' + std::string(name) + '>')) return {};
+  const std::string_view text = scan.take_until("</" + std::string(name) + '>').value_or("");
+  const bool is_plain = std::ranges::all_of(text, [](char c) { return c >= ' ' && c <= '~' && c != '<'; });
+  return is_plain && text.size() <= kMostWords ? text : std::string_view();
+}
+
 Outcome outcome_of_s3_refusal(const HttpResponse& response) {
   Outcome outcome = classify(response);
   if (outcome.kind == OutcomeKind::retry) outcome.retry_after = retry_after(response);

@@ -15,6 +15,10 @@ namespace holdfast {
 // takes only letters, digits and dots, at most 64.
 std::string_view s3_error_code(std::string_view body);
 
+// The text of the first element with this name, still escaped. Empty if there is none, or if it is longer than 1 KiB or
+// has more than printable ASCII.
+std::string_view s3_element_text(std::string_view body, std::string_view name);
+
 // Of a response that is no success (its status is not 2xx) and has arrived whole, or at least its head.
 Outcome outcome_of_s3_refusal(const HttpResponse& response);
 

@@ -10,6 +10,8 @@
 #include "forwarder/settings/file_keys.h"
 #include "forwarder/settings/suggest.h"
 #include "forwarder/targets/s3/s3_conditions.h"
+#include "forwarder/targets/s3/s3_join.h"
+#include "spool/base/ascii.h"
 
 namespace holdfast {
 namespace {
@@ -23,6 +25,8 @@ constexpr Code kCodes[] = {
      CodeKind::unfit},
     {"condition_unsupported", "the store lacks conditional writes", "conditional = \"if_supported\" accepts the risk",
      CodeKind::unfit},
+    {"join_refused", "the store refuses to join the pieces of a large file",
+     "check that it supports multipart uploads and UploadPartCopy"},
     {"no_bucket", "bucket not found", "create the bucket or correct its name"},
     {"not_an_object_store", "the response is not from an S3 store", "correct endpoint, or check for a captive portal"},
     {"read_refused", "permission to check for an existing object denied",
@@ -183,9 +187,8 @@ void S3TargetFactory::check_environment(const KeyLines& lines, Findings& finding
 }
 
 std::unique_ptr<Target> S3TargetFactory::create() const {
-  auto target = std::make_unique<S3Target>(options_);
-  if (batches_) return std::make_unique<BatchTarget>(std::move(target), *batches_);
-  return target;
+  if (batches_) return std::make_unique<BatchTarget>(std::make_unique<S3Target>(options_), *batches_);
+  return make_s3_target(options_);
 }
 
 std::string S3TargetFactory::address() const {
@@ -203,6 +206,13 @@ CertifiedTarget S3TargetFactory::for_certification(const std::string& /*subject*
   CertifiedTarget target = certified_over_http<S3Target>(options_, url);
   target.readback = make_s3_readback(options_);
   target.stores_by_key = true;
+  if (takes_pieces()) {
+    // Only the checks of faults go through the proxy, and they send no pieces.
+    target.make = [make = std::move(target.make), options = options_](const std::string& connect_to) {
+      return connect_to.empty() ? make_s3_target(options) : make(connect_to);
+    };
+    target.take_joined_file = std::bind_front(take_joined_object, options_);
+  }
   if (batches_) {
     std::vector<Condition> conditions;
     if (options_.conditional == S3Conditional::if_supported)

@@ -6,6 +6,7 @@
 
 #include "crypto/digest.h"
 #include "crypto/text.h"
+#include "forwarder/clients/pieces/join_store.h"
 #include "forwarder/encoding/dropped_file.h"
 #include "forwarder/encoding/hex_escape.h"
 #include "forwarder/encoding/utc_time.h"
@@ -121,6 +122,11 @@ S3Object s3_batch_object(std::string key, Bytes content) {
   return object;
 }
 
+std::vector<Header> s3_headers_of_piece(std::vector<Header> configured) {
+  std::erase_if(configured, [](const Header& one) { return one.name == "x-amz-storage-class"; });
+  return configured;
+}
+
 S3Object s3_object(const Delivery& delivery, const S3Naming& naming) {
   if (naming.in_batches) return s3_batch_object(naming.prefix + delivery.wire_key, delivery.record->envelope.payload);
   S3Object object;
@@ -137,7 +143,11 @@ S3Object s3_object(const Delivery& delivery, const S3Naming& naming) {
   object.sha256 = as_it_is && naming.format == FileFormat::raw ? digest : to_hex(sha256(object.content));
   object.crc32c = crc32c_text(object.content);
   object.metadata = metadata_of(delivery, digest, naming.site);
-  if (naming.by_path) {
+  object.is_piece = naming.joins_pieces() && is_piece(delivery.record->envelope);
+  if (object.is_piece) {
+    if (const auto transfer = transfer_of(delivery, naming.site))
+      object.key = naming.prefix + transfer->path_of(transfer->piece.number);
+  } else if (naming.by_path) {
     name_by_path(delivery, naming, object);
   } else {
     object.key = s3_object_key(naming.prefix, delivery.wire_key, naming.suffix);

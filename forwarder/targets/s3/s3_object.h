@@ -25,6 +25,7 @@ struct S3Object {
   std::function<Bytes(JsonForm)> earlier_content{};
   std::string second_key{};  // for when `key` holds another record; empty: it has none
   Compression compression = Compression::none;  // of the content, unless it is a batch
+  bool is_piece = false;                        // of a large file
 };
 
 struct S3Naming {
@@ -36,12 +37,18 @@ struct S3Naming {
   bool by_path = false;     // layout = "path"
   bool keeps_both = false;  // of two records with one path
   bool in_batches = false;  // each delivery is a finished object of a BatchTarget
+
+  bool joins_pieces() const {
+    return by_path && !in_batches && format == FileFormat::raw && compression == Compression::none;
+  }
 };
 
 // No byte of the name has two spellings in a URL, so no client, proxy or server can disagree on it or on its signature.
 std::string s3_object_key(std::string_view prefix, std::string_view wire_key, std::string_view suffix);
 S3Object s3_object(const Delivery& delivery, const S3Naming& naming);
 S3Object s3_batch_object(std::string key, Bytes content);
+// Those of the configured headers that a piece gets. An archive class cannot be copied, and others charge for a month.
+std::vector<Header> s3_headers_of_piece(std::vector<Header> configured);
 
 enum class S3Likeness : std::uint8_t {
   same_try,      // this very record put it there

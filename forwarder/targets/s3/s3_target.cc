@@ -8,6 +8,7 @@
 #include "forwarder/clients/batches/batch_target.h"
 #include "forwarder/clients/http/http_outcome.h"
 #include "forwarder/code.h"
+#include "forwarder/net/fast_link.h"
 #include "forwarder/producer_request.h"
 #include "forwarder/targets/s3/s3_error.h"
 
@@ -127,6 +128,7 @@ class S3Target::Round : public RequestLoop {
   const S3TargetOptions& options_;
   const std::string& proxy_login_;
   std::map<std::string, std::size_t> first_keys_;  // the place of the record that may put an object there
+  bool has_sent_piece_ = false;
 };
 
 S3Target::Round::Step S3Target::Round::first_step() const {
@@ -165,6 +167,11 @@ void S3Target::Round::batch_look_ended(std::size_t place, const Going& going, co
 // Until it is known what the store makes of the condition, one record goes at a time, unless that one is slow.
 void S3Target::Round::limit_capacity(HttpCapacity& capacity) const {
   if (of_.condition_ == Condition::unproven && options_.on_existing != OnExisting::replace) capacity.advised = 1;
+  // Pieces go one after the other, or a cut would waste several. The next starts while the last awaits its response.
+  if (has_sent_piece_ && !FastLinkScope::is_active()) {
+    capacity.advised = std::max<std::size_t>(capacity.advised, of_.condition_ == Condition::unproven ? 2 : 0);
+    capacity.link_is_full = capacity.link_is_full || of_.client_.unsent_bytes() >= kLargeRecordBytes;
+  }
 }
 
 S3Target::Round::Going& S3Target::Round::going_of(std::size_t place) {
@@ -174,6 +181,7 @@ S3Target::Round::Going& S3Target::Round::going_of(std::size_t place) {
   const bool checksum = of_.checksum_ != Checksum::refused;
   Going going{s3_object(delivery(place), options_.naming), first_step(), checksum};
   if (options_.naming.in_batches) going.step = batch_step(going.object);
+  if (going.object.is_piece) going.step = Step::put_bare;  // only this piece has its name, and a repeat repairs it
   going.contested = !going.object.second_key.empty() && is_contested(place, going.object.key);
   return keep(place, std::move(going));
 }
@@ -196,6 +204,7 @@ S3Target::Round::RequestOrOutcome S3Target::Round::request(const Places& places)
   Going& going = going_of(places.front());
   if (going.object.key.empty()) return rejected(Reason::unencodable);
   going.lessons = of_.bucket_.lessons();
+  has_sent_piece_ = has_sent_piece_ || going.object.is_piece;
   const auto bare = [&](const char* method) {
     return of_.bucket_.request(method, going.object.key, of_.credentials_.credentials());
   };
@@ -215,7 +224,8 @@ HttpRequest S3Target::Round::put_request(const Going& going, const Envelope& env
   headers.push_back({"Content-Type", content_type(options_, envelope)});
   if (going.checksum) headers.push_back({"x-amz-checksum-crc32c", object.crc32c});
   if (going.step != Step::put_bare) headers.push_back({"If-None-Match", "*"});
-  headers.insert(headers.end(), options_.headers.begin(), options_.headers.end());
+  const std::vector<Header> configured = object.is_piece ? s3_headers_of_piece(options_.headers) : options_.headers;
+  headers.insert(headers.end(), configured.begin(), configured.end());
   return of_.bucket_.request("PUT", object.key, of_.credentials_.credentials(), std::move(headers), object.content,
                              object.sha256);
 }

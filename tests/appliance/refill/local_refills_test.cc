@@ -9,6 +9,7 @@
 #include "forwarder/delivery/forwarder.h"
 #include "forwarder/encoding/utc_time.h"
 #include "forwarder/uplink/uplinks.h"
+#include "tests/forwarder/clients/pieces/pieced_records.h"
 #include "tests/forwarder/uplink/fake_network.h"
 #include "tests/support/sim/scripted_target.h"
 #include "tests/support/sim/spool_world.h"
@@ -135,6 +136,47 @@ TEST(LocalRefill, PowerCutAtEveryStep_ResumesAndSendsEveryRecord) {
     EXPECT_EQ(rig.target.taken().size(), 25U);
     EXPECT_LE(rig.copies.size(), was_done ? sent : 25 + RefillRig::kWindow);
     EXPECT_EQ(rig.world.spool->status().totals.copies.taken, 25U);
+  }
+}
+
+// The data pieces have the numbers 11 to 34, and the closing piece has 0. Only those from `first` on are kept.
+void keep_large_file(RefillRig& rig, std::size_t first, char id_digit) {
+  std::string content;
+  for (int number = 11; number <= 34; ++number) content += fmt::format("{} ", number);
+  std::vector<Arrival> arrivals;
+  for (const DueRecord& piece : pieced_records("a.mp4", content, 3, id_digit)) {
+    Arrival& arrival =
+        arrivals.emplace_back(rig.world.message((100 * static_cast<std::uint64_t>(id_digit)) + arrivals.size()));
+    arrival.envelope.headers = piece.envelope.headers;
+    arrival.envelope.payload = piece.envelope.payload;
+  }
+  ASSERT_TRUE(rig.world.spool->put_batch(std::span(arrivals).subspan(first)).ok());
+  ASSERT_TRUE(rig.run_for(10s));
+}
+
+TEST(LocalRefill, LargeFile_IsSentWhole_AlsoAfterARestart) {
+  RefillRig rig;
+  keep_large_file(rig, 0, 'a');
+  rig.respond = [](std::uint64_t number) { return number > 15 ? std::optional(hold_target("refused")) : std::nullopt; };
+  ASSERT_TRUE(rig.start().ok() && rig.run_for(5s));
+  rig.restart();
+  rig.respond = [](std::uint64_t) { return std::nullopt; };
+  ASSERT_TRUE(rig.run_for(1min));
+  EXPECT_EQ(rig.progress(), "done 25/25");
+  EXPECT_EQ(rig.copies.back(), 0U);
+}
+
+TEST(LocalRefill, LargeFileThatThePeriodCuts_IsLeftOut_AndMakesItIncomplete) {
+  for (const bool restarts : {false, true}) {
+    RefillRig rig;
+    keep_large_file(rig, 1, 'a');
+    keep_large_file(rig, 0, 'b');
+    ASSERT_TRUE(rig.start().ok());
+    if (restarts) rig.restart();
+    ASSERT_TRUE(rig.run_for(1min));
+    EXPECT_EQ(rig.list().at(0).state, RefillState::incomplete);
+    EXPECT_EQ(std::ranges::count(rig.copies, 0), 1);
+    EXPECT_EQ(rig.copies.size(), restarts ? 25U + 23U : 25U);
   }
 }
 

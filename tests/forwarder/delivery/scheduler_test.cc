@@ -8,6 +8,7 @@
 
 #include "forwarder/delivery/forwarder.h"
 #include "forwarder/former_site.h"
+#include "tests/forwarder/clients/pieces/pieced_records.h"
 #include "tests/support/sim/spool_world.h"
 
 namespace holdfast {
@@ -119,6 +120,78 @@ std::string causes_text(const WindowStatus& window) {
   for (const WaitCause& cause : window.causes)
     text += cause.hub_target + ':' + cause.code + ':' + (cause.holds_all ? "all" : std::to_string(cause.records)) + ' ';
   return text;
+}
+
+// The data pieces have the numbers 1 and 2, and the closing piece has 0.
+void put_pieces(SpoolWorld& world, const Numbers& numbers) {
+  const auto pieces = pieced_records("a.mp4", "1 2 ", 2);
+  for (const std::uint64_t number : numbers) {
+    std::vector<Arrival> arrivals{world.message(1000 + number)};
+    arrivals[0].envelope.subject = "files";
+    arrivals[0].envelope.headers = pieces[(number + 2) % 3].envelope.headers;
+    arrivals[0].envelope.payload = pieces[(number + 2) % 3].envelope.payload;
+    EXPECT_TRUE(world.spool->put_batch(arrivals).ok());
+  }
+}
+
+TEST_F(Scheduling, ClosingPiece_WaitsForTheOthers_WithoutKeepingAFaultFromSync) {
+  last = 10;
+  answer([](std::uint64_t number) { return number == 2; }, retry("disk_full"));
+  put_pieces(world, {1, 2, 0});
+  const std::uint64_t reading = put(1, "files");
+  run_for(10min);
+  EXPECT_EQ(hub.arrived, (Numbers{1, reading}));
+  EXPECT_EQ(attempts_of(0), 0);
+  EXPECT_STREQ(forwarder->status().fault.code, "disk_full");
+  EXPECT_GE(forwarder->status().fault.before_sequence, world.spool->next_sequence());
+  heal();
+  run_for(10min);
+  EXPECT_EQ(hub.arrived, (Numbers{1, reading, 2, 0}));
+}
+
+TEST_F(Scheduling, ClosingPiece_GoesOnceAFailingPieceIsRemoved) {
+  answer([](std::uint64_t number) { return number == 2; }, retry("disk_full"));
+  put_pieces(world, {1, 2});
+  const Sequence failing = world.spool->next_sequence() - 1;
+  put_pieces(world, {0});
+  run_for(1min);
+  ASSERT_TRUE(world.spool->expire(failing).ok());
+  run_for(1min);
+  EXPECT_EQ(hub.arrived, (Numbers{1, 0}));
+}
+
+TEST_F(Scheduling, PieceThatWasCut_IsRetriedAsSoonAsAnotherHasArrived) {
+  last = 10;
+  answer([&](std::uint64_t number) { return number == 1 && !has_arrived(2); }, retry("no_answer"));
+  put_pieces(world, {1});
+  for (int minute = 0; minute < 200; ++minute) {
+    put(1, "files");
+    run_for(1min);
+  }
+  put_pieces(world, {2});
+  run_for(2s);
+  EXPECT_TRUE(has_arrived(1));
+}
+
+TEST_F(Scheduling, ClosingPiece_AsksAgainWithoutABackoff_WhileItsJoinGoesOn) {
+  answer([&](std::uint64_t number) { return number == 0 && attempts_of(0) < 100; }, retry("join_in_progress"));
+  put_pieces(world, {1, 2, 0});
+  run_for(2s);
+  EXPECT_EQ(hub.arrived, (Numbers{1, 2, 0}));
+}
+
+// At a hub, a stick can bring the closing piece days before the others.
+TEST_F(Scheduling, EarlyClosingPiece_IsRetriedAsSoonAsTheOthersHaveArrived) {
+  last = 10;
+  answer([&](std::uint64_t number) { return number == 0 && !has_arrived(2); }, retry("pieces_missing"));
+  put_pieces(world, {0});
+  for (int minute = 0; minute < 200; ++minute) {
+    put(1, "files");
+    run_for(1min);
+  }
+  put_pieces(world, {1, 2});
+  run_for(2s);
+  EXPECT_TRUE(has_arrived(0));
 }
 
 TEST_F(Scheduling, EachCause_KeepsItsOwnRecordsAndStart_AlsoDuringAnOutage) {

@@ -2,6 +2,7 @@
 #include <fmt/format.h>
 #include <gtest/gtest.h>
 
+#include "tests/integration/camera_scene.h"
 #include "tests/integration/certify/certify_scene.h"
 #include "tests/integration/gateway/custody_scene.h"
 #include "tests/support/batch_lines.h"
@@ -18,6 +19,7 @@ struct ExampleVessel {
   ExampleVessel() {
     example.write("/etc/holdfast/s3.credentials",
                   "[default]\naws_access_key_id = AKIDEXAMPLE\naws_secret_access_key = s\n");
+    example.make_directory("/srv/sonar");
   }
 
   void restart() {
@@ -40,7 +42,7 @@ struct ExampleVessel {
   void send_until(const std::function<bool()>& done) {
     const auto kick_unless_done = [&] {
       if (done()) return true;
-      box.ask("target kick", Json::Fields{{"target", "lake"}});
+      for (const char* target : {"lake", "archive"}) box.ask("target kick", Json::Fields{{"target", target}});
       return !box.running();
     };
     ASSERT_TRUE(eventually(kick_unless_done, kPatience, std::chrono::milliseconds(50)) && box.running()) << box.log();
@@ -57,6 +59,7 @@ struct ExampleVessel {
     const std::string field = "\"payload\":";
     std::vector<std::string> stored;
     for (const auto& [name, object] : store.objects()) {
+      if (name.starts_with("sonar/")) continue;
       for (const std::string& line : batch_lines(as_bytes(object.content))) {
         ASSERT_TRUE(name.starts_with("readings/date%3D" + batch_field(line, "time").substr(0, 10))) << name << line;
         ASSERT_EQ(batch_field(line, "site"), "rv-petrel");
@@ -113,6 +116,29 @@ TEST(SurveyVessel, DayWithOutagesKillsAndLostResponses_PutsEachReadingIntoOneObj
   EXPECT_EQ(vessel.posted.size(), 43'200U);
   vessel.expect_each_reading_once();
   EXPECT_LE(vessel.store.objects().size(), 150U);
+}
+
+TEST(SurveyVessel, SonarFile_ArrivesWholeThroughCutsAndAKill_BesideTheReadings) {
+  ExampleVessel vessel;
+  const std::string recording = random_photo(20'000'000), name = "sonar/rv-petrel/line-7/0001.kmall";
+  vessel.satellite.cut_every(12'000'000);
+  vessel.restart();
+  vessel.example.write("/srv/sonar/line-7/0001.kmall", recording);
+  vessel.survey(1);
+  const auto stored_bytes = [&] {
+    std::size_t bytes = 0;
+    for (const auto& [key, object] : vessel.store.objects())
+      bytes += key.starts_with("sonar/") ? object.content.size() : 0;
+    return bytes;
+  };
+  vessel.send_until([&] { return stored_bytes() > 0; });
+  vessel.restart();
+  vessel.send_until([&] { return vessel.box.status()["accounting"]["delivered"].count() == vessel.posted.size() + 4; });
+
+  EXPECT_TRUE(vessel.store.objects()[name].content == recording);
+  EXPECT_EQ(stored_bytes(), recording.size()) << "no piece may stay";
+  EXPECT_TRUE(vessel.example.files("/srv/sonar").empty());
+  vessel.expect_each_reading_once();
 }
 
 TEST(SurveyVessel, OneHour_TakesSixObjectsAndAtMost35BytesAReading) {

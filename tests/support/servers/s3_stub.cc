@@ -79,6 +79,8 @@ StubAnswer S3Stub::answer(const StubRequest& request) {
   if (request.method == "PUT") ++puts_[key];
   std::optional<StubAnswer> said = first_ ? first_(request) : std::nullopt;
   if (!said) said = refuse(request);
+  if (const std::size_t mark = key.find('?'); !said && key.find("upload", mark) != std::string::npos)
+    said = multipart(request, key.substr(0, mark), key.substr(mark + 1));
   if (!said && request.method == "PUT") said = put(request, key);
   if (!said && request.method == "DELETE") {
     objects_.erase(key);
@@ -120,6 +122,42 @@ StubAnswer S3Stub::put(const StubRequest& request, const std::string& key) {
   if (!manners_.keeps_bytes && !object.content.empty()) object.content.back() ^= 1;
   if (manners_.keeps_objects) objects_[key] = std::move(object);
   return {200, {{"ETag", "\"1\""}, {"x-amz-checksum-crc32c", checksum(request.body)}}, ""};
+}
+
+std::size_t S3Stub::open_uploads() const {
+  const std::lock_guard lock(mutex_);
+  return uploads_.size();
+}
+
+// Parts can only be copied, and may have any size.
+StubAnswer S3Stub::multipart(const StubRequest& request, const std::string& key, const std::string& query) {
+  if (query == "uploads=") {
+    Upload& upload = uploads_[fmt::format("up%2F{}", next_upload_)];
+    for (const auto& [name, value] : request.headers) {
+      if (manners_.keeps_metadata && name.starts_with("x-amz-meta-")) upload.object.metadata.emplace(name, value);
+    }
+    return {200, {}, fmt::format("<Result><UploadId>up/{}</UploadId></Result>", next_upload_++)};
+  }
+  const auto upload = uploads_.find(query.substr(query.rfind('=') + 1));
+  if (upload == uploads_.end()) return refusal(404, "NoSuchUpload");
+  if (request.method == "PUT") {
+    const auto source = objects_.find(request.header("x-amz-copy-source").substr(bucket().size() + 2));
+    if (!manners_.may_read) return refusal(403, "AccessDenied");
+    if (source == objects_.end()) return refusal(404, "NoSuchKey");
+    upload->second.parts[std::stoi(query.substr(query.find('=') + 1))] = source->second.content;
+    return {200, {}, "<CopyPartResult><ETag>&quot;1&quot;</ETag></CopyPartResult>"};
+  }
+  if (request.method == "POST") {
+    const bool conditional = request.header("if-none-match") == "*";
+    if (conditional && manners_.condition == Condition::not_implemented) return refusal(501, "NotImplemented");
+    if (conditional && manners_.condition == Condition::kept && objects_.contains(key))
+      return refusal(412, "PreconditionFailed");
+    Object& object = objects_[key] = upload->second.object;
+    for (const auto& [number, content] : upload->second.parts) object.content += content;
+    if (!manners_.keeps_bytes) object.content.pop_back();
+  }
+  uploads_.erase(upload);
+  return request.method == "POST" ? StubAnswer{200, {}, "  \n<CompleteMultipartUploadResult/>"} : StubAnswer();
 }
 
 StubAnswer S3Stub::get(const std::string& key) const {

@@ -49,6 +49,8 @@ class S3Stub {
   void erase(const std::string& key);
   std::size_t puts(const std::string& key) const;  // requests to put it, whatever came of them
 
+  std::size_t open_uploads() const;                // multipart ones, neither completed nor aborted
+
   // Asked before all else; nothing: it answers as it does.
   using First = std::function<std::optional<StubAnswer>(const StubRequest& request)>;
   void first_ask(First first);
@@ -59,6 +61,7 @@ class S3Stub {
   StubAnswer answer(const StubRequest& request);
   std::optional<StubAnswer> refuse(const StubRequest& request) const;
   StubAnswer put(const StubRequest& request, const std::string& key);
+  StubAnswer multipart(const StubRequest& request, const std::string& key, const std::string& query);
   StubAnswer get(const std::string& key) const;
   std::int64_t now() const;
 
@@ -67,6 +70,12 @@ class S3Stub {
   First first_;
   std::map<std::string, Object> objects_;
   std::map<std::string, std::size_t> puts_;
+  struct Upload {
+    Object object;
+    std::map<int, std::string> parts;
+  };
+  std::map<std::string, Upload> uploads_;  // by id, as it is in a query
+  int next_upload_ = 1;
   HttpStub stub_;  // last: it calls
 };
 

@@ -76,11 +76,12 @@ void SwiftServer::configure() {
         "mount_check = false\nfallocate_reserve = 0\nlog_address = /dev/null\n",
         ports_[n], user_name(), directory_, file("devices"));
     if (n == 0) {
-      conf << "[pipeline:main]\npipeline = catch_errors cache s3api tempauth proxy-server\n"
+      conf << "[pipeline:main]\npipeline = catch_errors cache s3api tempauth copy slo proxy-server\n"
               "[filter:catch_errors]\nuse = egg:swift#catch_errors\n"
               // It asks for one, and does without when nobody is there.
               "[filter:cache]\nuse = egg:swift#memcache\nmemcache_servers = 127.0.0.1:1\n"
               "[filter:s3api]\nuse = egg:swift#s3api\n"
+              "[filter:copy]\nuse = egg:swift#copy\n[filter:slo]\nuse = egg:swift#slo\n"  // for multipart uploads
               "[filter:tempauth]\nuse = egg:swift#tempauth\nuser_test_tester = testing .admin\n"
               "[app:proxy-server]\nuse = egg:swift#proxy\naccount_autocreate = true\n";
       continue;

@@ -29,7 +29,7 @@ void ClaimTracker::add(std::vector<ClaimedFile> files) {
     tracked.lingers = options_.ready == Ready::quiet || committed_at.has_value();
     // A time in the future is of an earlier boot, and no process of that boot has the file open.
     if (committed_at) tracked.delete_at = *committed_at > now ? now : *committed_at + kClaimLingers;
-    const std::uint64_t receipt = next_receipt_++;
+    const std::uint64_t receipt = tracked.receipt = next_receipt_++;
     unread_.push_back(receipt);
     schedule(receipt, files_.emplace(receipt, std::move(tracked)).first->second);
   }
@@ -61,14 +61,18 @@ void ClaimTracker::start_reading(std::uint64_t receipt) {
   Tracked& tracked = files_.at(receipt);
   const ClaimedFile& file = tracked.file;
   FileTimes& times = times_of(store_->fs());
-  const auto failed = [&](const Error& error) {
-    if (error.kind == ErrorKind::not_found) return vanished(receipt);
-    blocked_.note_error(block(tracked, clock_.monotonic() + kRetryBlockedClaim), "read", error);
-    schedule(receipt, tracked);
-  };
+  const auto failed = [&](const Error& error) { read_failed(receipt, error); };
   const auto before = times.stamp(file.location());
   if (!before) return failed(before.error());
   tracked.stamp = *before;
+  if (pieces_ != nullptr && travels_in_pieces(options_, file.path, before->size)) {
+    unblock(tracked);
+    set_state(tracked, State::in_pieces);
+    const bool has_begun = pieces_->begin(file, subjects_.of(file.claim->id), *before);
+    large_.insert(has_begun ? large_.begin() : large_.end(), &tracked);
+    return;
+  }
+  if (pieces_ != nullptr) pieces_->abandon(file.location());
   // A recovered claim that is refused here or below may have grown since its commit.
   if (!fits_in_record(options_, file.path, before->size)) {
     unstored_.add(file.location());
@@ -106,6 +110,34 @@ void ClaimTracker::start_reading(std::uint64_t receipt) {
     return schedule(receipt, tracked);
   }
   begin(*std::move(messages), nullptr);
+}
+
+void ClaimTracker::read_failed(std::uint64_t receipt, const Error& error) {
+  if (error.kind == ErrorKind::not_found) return vanished(receipt);
+  Tracked& tracked = files_.at(receipt);
+  blocked_.note_error(block(tracked, clock_.monotonic() + kRetryBlockedClaim), "read", error);
+  schedule(receipt, tracked);
+}
+
+bool ClaimTracker::read_large_file() {
+  if (large_.empty()) return false;
+  Tracked& tracked = *large_.front();
+  const auto step = pieces_->step(*store_, tracked.file, tracked.stamp);
+  if (!step) {
+    read_failed(tracked.receipt, step.error());
+  } else if (*step == PieceSender::Step::stored) {
+    committed(tracked.receipt, tracked);
+  } else if (*step == PieceSender::Step::changed) {
+    changed(tracked, tracked.stamp);  // its next check gets the new stamp
+    tracked.changed_since_mark = true;
+    schedule_at(tracked.receipt, tracked, clock_.monotonic());
+  } else {
+    // Of a recovered claim, whose time may be that of another file.
+    tracked.delete_at.reset();
+    unstored_.add(tracked.file.location());
+    return *step == PieceSender::Step::continues;
+  }
+  return true;
 }
 
 // This precedes the acknowledgement of the previous part, so the file cannot count as committed between the two.
@@ -193,6 +225,8 @@ MarkedFiles ClaimTracker::marked_files(std::uint64_t end) const {
     if (tracked.state == State::kept) continue;
     if (!tracked.blocked_as.empty()) {
       ++files.blocked;
+    } else if (tracked.state == State::in_pieces) {
+      ++files.in_pieces;
     } else {
       ++(tracked.changed_since_mark ? files.changing : files.not_quiet);
       if (!tracked.changed_since_mark) files.first_quiet_at = std::min(files.first_quiet_at, tracked.read_at);
@@ -221,6 +255,7 @@ void ClaimTracker::release_files() {
 void ClaimTracker::vanished(std::uint64_t receipt) {
   const Tracked& tracked = files_.at(receipt);
   unstored_.note_vanished(tracked.file.location());
+  if (pieces_ != nullptr) pieces_->abandon(tracked.file.location());
   store_->forget(tracked.file);
   erase(receipt);
 }
@@ -244,7 +279,7 @@ void ClaimTracker::check_one(std::uint64_t receipt) {
     changed(tracked, *stamp);
     tracked.changed_since_mark = !is_first_since_mark;  // that change may precede the mark
   } else if (tracked.state != State::kept) {
-    if (now >= tracked.read_at) {
+    if (tracked.state != State::in_pieces && now >= tracked.read_at) {
       set_state(tracked, State::unread);
       unread_.push_back(receipt);
     }
@@ -282,6 +317,7 @@ void ClaimTracker::unblock(Tracked& tracked) {
 void ClaimTracker::set_state(Tracked& tracked, State state) {
   if (tracked.state == State::kept) --kept_;
   if (tracked.state == State::changing) --changing_;
+  if (tracked.state == State::in_pieces) std::erase(large_, &tracked);
   tracked.state = state;
   if (state == State::kept) ++kept_;
   if (state == State::changing) ++changing_;

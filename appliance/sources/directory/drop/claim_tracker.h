@@ -6,6 +6,8 @@
 // After a restart every claim is read again, and the spool recognises what it has. The ten minutes then go on from the
 // last commit, and a reboot ends them, so that a device with short uptimes deletes its files too.
 //
+// A large file is left to the PieceSender, one at a time. It counts as acknowledged with its closing piece.
+//
 // Every file is checked regularly, whatever its state, so that UnstoredClaims learns of one that vanishes.
 //
 // Threads: one.
@@ -20,6 +22,7 @@
 #include "appliance/intake/source.h"
 #include "appliance/sources/directory/drop/claim_store.h"
 #include "appliance/sources/directory/drop/claim_subjects.h"
+#include "appliance/sources/directory/drop/piece_sender.h"
 #include "appliance/sources/directory/files/blocked_files.h"
 #include "appliance/sources/directory/files/file_messages.h"
 #include "appliance/sources/directory/files/marked_files.h"
@@ -33,11 +36,13 @@ inline constexpr Nanoseconds kClaimLingers = std::chrono::minutes(10);
 class ClaimTracker {
  public:
   // The store's file system offers FileTimes. The references outlive it. Receipts start at `first_receipt`.
+  // `pieces` is null without `pieces_above`.
   ClaimTracker(std::unique_ptr<ClaimStore> store, UnstoredClaims& unstored, const ClaimSubjects& subjects,
-               const DirectoryOptions& options, const Clock& clock, std::uint64_t first_receipt)
+               PieceSender* pieces, const DirectoryOptions& options, const Clock& clock, std::uint64_t first_receipt)
       : store_(std::move(store)),
         unstored_(unstored),
         subjects_(subjects),
+        pieces_(pieces),
         options_(options),
         clock_(clock),
         next_receipt_(first_receipt) {}
@@ -48,6 +53,8 @@ class ClaimTracker {
   bool has_unread() const { return reading_.has_value() || !unread_.empty(); }
   // At most `max` messages, and no more once they have `bytes`.
   std::vector<Incoming> read(std::size_t max, std::uint64_t bytes);
+  // Lets the PieceSender work on the first large file. Returns false if it has to wait, or there is none.
+  bool read_large_file();
   // Ignores the receipts of other trackers.
   void acknowledge(const Incoming& message);
 
@@ -63,6 +70,7 @@ class ClaimTracker {
   std::size_t size() const { return files_.size(); }
   std::size_t kept() const { return kept_; }  // committed, and waiting for their deletion
   std::size_t changing() const { return changing_; }
+  std::size_t in_pieces() const { return large_.size(); }
   const BlockedFiles& blocked() const { return blocked_; }
   std::uint64_t next_receipt() const { return next_receipt_; }
   // Whether a line since the previous call contained a CR.
@@ -74,9 +82,10 @@ class ClaimTracker {
 
  private:
   using Checks = std::multimap<Nanoseconds, std::uint64_t>;
-  enum class State : std::uint8_t { unread, committing, kept, changing, blocked };
+  enum class State : std::uint8_t { unread, committing, in_pieces, kept, changing, blocked };
   struct Tracked {
     ClaimedFile file;
+    std::uint64_t receipt = 0;
     State state = State::unread;
     PathStamp stamp{};
     Nanoseconds read_at{0};                  // changing or blocked: when to read it, if the stamp stays
@@ -100,6 +109,7 @@ class ClaimTracker {
   };
 
   void start_reading(std::uint64_t receipt);
+  void read_failed(std::uint64_t receipt, const Error& error);
   // Ends the reading, unless its file has more rows.
   void read_next_part(Reading& reading);
   void read_rows(Reading& reading, Tracked& tracked);
@@ -120,11 +130,13 @@ class ClaimTracker {
   const std::unique_ptr<ClaimStore> store_;
   UnstoredClaims& unstored_;
   const ClaimSubjects& subjects_;
+  PieceSender* const pieces_;
   const DirectoryOptions& options_;
   const Clock& clock_;
   std::uint64_t next_receipt_;
   std::map<std::uint64_t, Tracked> files_;  // by receipt
   std::deque<std::uint64_t> unread_;        // may name files that have vanished
+  std::deque<Tracked*> large_;              // those in the state in_pieces
   std::optional<Reading> reading_;
   Checks checks_;  // one for each file
   BlockedFiles blocked_;

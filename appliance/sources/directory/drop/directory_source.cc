@@ -19,20 +19,32 @@ constexpr std::size_t kMostFilesInClaim = 256;
 constexpr std::size_t kMostClaimedFiles = 200'000;  // about 50 MiB
 constexpr Nanoseconds kRetryClaims = std::chrono::seconds(5);
 constexpr Nanoseconds kRecoverySlice = std::chrono::seconds(1);
+constexpr Nanoseconds kAskSpoolAgain = std::chrono::milliseconds(500);  // whether it has space for a piece
+
+std::unique_ptr<PieceSender> make_piece_sender(const DirectoryOptions& options, SpoolGate& gate) {
+  if (options.pieces_above == 0) return nullptr;
+  const SourceStateFile state(options.state_dir, options.id_or_name() + kFileTransfersSuffix, kFileTransfersKind);
+  return std::make_unique<PieceSender>(options, state, gate, system_clock());
+}
 
 }  // namespace
 
-DirectorySource::DirectorySource(const DirectoryOptions& options)
+DirectorySource::DirectorySource(const DirectoryOptions& options, SpoolGate& gate)
     : DirectorySource(
           options, [directory = options.directory] { return open_posix_file_system(directory); },
-          UnstoredClaims(options.state_dir, options.id_or_name()), system_clock()) {
+          UnstoredClaims(options.state_dir, options.id_or_name()), system_clock(), make_piece_sender(options, gate)) {
   const std::string& id = options.id_or_name();
   subjects_ = ClaimSubjects({options.state_dir, id + kClaimSubjectsSuffix, kClaimSubjectsKind}, options.subject,
                             options.has_default_subject ? kDefaultSubjectPrefix + id : options.subject);
 }
 
-DirectorySource::DirectorySource(DirectoryOptions options, Open open, UnstoredClaims unstored, const Clock& clock)
-    : options_(std::move(options)), open_(std::move(open)), clock_(clock), unstored_(std::move(unstored)) {
+DirectorySource::DirectorySource(DirectoryOptions options, Open open, UnstoredClaims unstored, const Clock& clock,
+                                 std::unique_ptr<PieceSender> pieces)
+    : options_(std::move(options)),
+      open_(std::move(open)),
+      clock_(clock),
+      unstored_(std::move(unstored)),
+      pieces_(std::move(pieces)) {
   if (const auto opened = open_(); !opened) scan_error_ = hold_text(opened.error());
   publish_status();
 }
@@ -44,11 +56,7 @@ Result<std::vector<Incoming>> DirectorySource::pull(std::size_t max, Nanoseconds
     // If that hung, a reload may have replaced this source, and the directory may have another use now.
     if (const std::lock_guard lock(mutex_); interrupted_) return std::vector<Incoming>();
     if (may_claim()) note_claim_result(claim_ready(max));
-    std::vector<Incoming> batch;
-    if (claims_) {
-      batch = claims_->read(max, kDirectoryBatchBytes);
-      if (claims_->take_carriage_return()) line_alert_until_ = clock_.monotonic() + kLineEndingAlertLasts;
-    }
+    std::vector<Incoming> batch = read(max);
     pulled_ += batch.size();
     publish_status();
     const Nanoseconds left = deadline - Progress::now(), now = clock_.monotonic();
@@ -57,9 +65,32 @@ Result<std::vector<Incoming>> DirectorySource::pull(std::size_t max, Nanoseconds
   }
 }
 
+// A piece is a batch of its own, because the spool has space for just that. Pieces and other files take turns (P4).
+std::vector<Incoming> DirectorySource::read(std::size_t max) {
+  std::vector<Incoming> batch;
+  const auto read_files = [&] {
+    if (!claims_ || !batch.empty()) return;
+    batch = claims_->read(max, kDirectoryBatchBytes);
+    if (claims_->take_carriage_return()) line_alert_until_ = clock_.monotonic() + kLineEndingAlertLasts;
+  };
+  const bool has_large_file = claims_ && claims_->in_pieces() > 0;
+  if (std::exchange(last_was_piece_, false) || !has_large_file) read_files();
+  if (!pieces_ || !batch.empty()) return batch;
+  has_piece_work_ = claims_ && claims_->read_large_file();
+  if (std::optional<Incoming> piece = pieces_->take()) {
+    batch.push_back(*std::move(piece));
+    last_was_piece_ = true;
+  }
+  read_files();
+  return batch;
+}
+
 Result<void> DirectorySource::acknowledge(std::span<const Incoming> committed) {
   acknowledged_ += committed.size();
-  for (const Incoming& message : committed) unstored_.acknowledge(message);
+  for (const Incoming& message : committed) {
+    unstored_.acknowledge(message);
+    if (pieces_) pieces_->acknowledge(message);
+  }
   if (claims_) {
     for (const Incoming& message : committed) claims_->acknowledge(message);
     claims_->check();
@@ -98,6 +129,7 @@ CatchUp DirectorySource::assess_catch_up(const std::vector<Alert>& of_blocked_fi
     claimed = claims_->marked_files(end);
   }
   if (claimed.has_unread) return {reading};
+  if (claimed.in_pieces > 0 || (pieces_ && pieces_->has_closing_piece())) return assess_pieces();
   std::string text;
   append_files(text, dropped.not_quiet + claimed.not_quiet, "not yet quiet");
   if (!text.empty())
@@ -108,6 +140,14 @@ CatchUp DirectorySource::assess_catch_up(const std::vector<Alert>& of_blocked_fi
   append_files(text, dropped.changing + claimed.changing, "still changing");
   append_files(text, scanner_.untracked().without_marker, "without a marker");
   return {done, text.empty() ? "" : fmt::format("incomplete files stay in {}: {}", options_.directory, text)};
+}
+
+CatchUp DirectorySource::assess_pieces() const {
+  using enum CatchUp::State;
+  if (const std::optional<Alert> alert = pieces_->blocking_alert()) return {blocked, alert->text()};
+  const std::string rest = bytes_text(pieces_->unstored_bytes()) + " of large files is not in the spool yet";
+  if (!pieces_->waits_for_space()) return {reading, rest + "; run `holdfast sync` again"};
+  return {spool_full, rest + ", and follows as its pieces are delivered"};
 }
 
 void DirectorySource::maintain() {
@@ -143,6 +183,7 @@ Result<void> DirectorySource::scan() {
     if (!root) return root.error();
     if (*root != claims_root_) close_claims();  // another disk is mounted there now
     unstored_.look_for_lost(*scanned_);
+    if (pieces_) pieces_->look_for_gone(*scanned_);
     const auto found = claims_ ? false : ClaimStore::has_claims(*scanned_);
     if (!found) return found.error();
     found_claims_ = *found;
@@ -158,7 +199,8 @@ Result<void> DirectorySource::open_claims() {
   if (!root) return root.error();
   auto store = ClaimStore::open(*std::move(opened));
   if (!store) return store.error();
-  claims_ = std::make_unique<ClaimTracker>(*std::move(store), unstored_, subjects_, options_, clock_, next_receipt_);
+  claims_ = std::make_unique<ClaimTracker>(*std::move(store), unstored_, subjects_, pieces_.get(), options_, clock_,
+                                           next_receipt_);
   claims_root_ = *root;
   found_claims_ = false;
   return {};
@@ -220,9 +262,11 @@ void DirectorySource::note_claim_result(const Result<void>& result) {
 }
 
 Nanoseconds DirectorySource::next_work() const {
-  if (scanner_.is_scanning() || may_recover() || may_claim() || (claims_ && claims_->has_unread()))
+  if (scanner_.is_scanning() || may_recover() || may_claim() || has_piece_work_ || (claims_ && claims_->has_unread()))
     return Nanoseconds::min();
-  return std::min(scanner_.next_scan(), claims_ ? claims_->next_check() : Nanoseconds::max());
+  if (!claims_) return scanner_.next_scan();
+  const Nanoseconds next_piece = claims_->in_pieces() > 0 ? clock_.monotonic() + kAskSpoolAgain : Nanoseconds::max();
+  return std::min({scanner_.next_scan(), claims_->next_check(), next_piece});
 }
 
 std::string DirectorySource::hold_text(const Error& error) const {
@@ -247,11 +291,12 @@ void DirectorySource::publish_status() {
 
   std::vector<const BlockedFiles*> all_blocked{&scanner_.blocked_directories(), &scanner_.blocked_files()};
   if (claims_) all_blocked.push_back(&claims_->blocked());
-  status.alerts = BlockedFiles::alerts(all_blocked, options_.max_record_bytes);
+  status.alerts = BlockedFiles::alerts(all_blocked, options_);
   std::optional<CatchUp> assessed;
   if (catches_up_) assessed = assess_catch_up(status.alerts);
   unstored_.save(clock_.monotonic());  // so that a loss is on disk before it is shown
   unstored_.report(status);
+  if (pieces_) pieces_->report(status);
   if (auto alert = scanner_.never_quiet_alert()) status.alerts.push_back(*std::move(alert));
   if (clock_.monotonic() < line_alert_until_) status.alerts.push_back(line_endings_alert());
 
@@ -264,7 +309,8 @@ void DirectorySource::publish_status() {
   if (options_.ready == Ready::quiet)
     not_quiet += untracked.beyond_limit + minus(scanner_.tracked(), scanner_.ready() + scanner_.blocked_files().size());
   status.pending = scanner_.tracked() + untracked.beyond_limit + untracked.without_marker + claimed;
-  const std::uint64_t ready = minus(status.pending, not_quiet + untracked.without_marker + blocked);
+  const std::uint64_t in_pieces = claims_ ? claims_->in_pieces() : 0;
+  const std::uint64_t ready = minus(status.pending, not_quiet + untracked.without_marker + blocked + in_pieces);
   status.counters = {{"files_ready", ready},
                      {"files_not_quiet", not_quiet},
                      {"files_without_marker", untracked.without_marker},
@@ -272,7 +318,9 @@ void DirectorySource::publish_status() {
                      {"files_skipped", untracked.skipped},
                      {"files_kept", kept}};
   if (options_.csv) status.counters["lines_skipped"] = claims_ ? claims_->skipped_lines() : 0;
+  if (pieces_) status.counters["files_in_pieces"] = in_pieces;
   std::string waiting;
+  append_files(waiting, in_pieces, "being sent in pieces");
   append_files(waiting, ready, kept >= kMostClaimedFiles ? "ready, until kept files are deleted" : "ready");
   append_files(waiting, not_quiet, "not yet quiet");
   append_files(waiting, untracked.without_marker, "without a marker");

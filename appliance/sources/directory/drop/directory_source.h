@@ -17,17 +17,22 @@ namespace holdfast {
 
 class DirectorySource final : public PolledSource {
  public:
-  explicit DirectorySource(const DirectoryOptions& options);
+  // `gate` outlives it.
+  DirectorySource(const DirectoryOptions& options, SpoolGate& gate);
   // `open` opens the drop directory, and its result must offer FileTimes. `clock` outlives it.
-  DirectorySource(DirectoryOptions options, Open open, UnstoredClaims unstored, const Clock& clock);
+  // `pieces` is needed with `pieces_above`.
+  DirectorySource(DirectoryOptions options, Open open, UnstoredClaims unstored, const Clock& clock,
+                  std::unique_ptr<PieceSender> pieces = nullptr);
 
   Result<std::vector<Incoming>> pull(std::size_t max, Nanoseconds wait) override;
   Result<void> acknowledge(std::span<const Incoming> committed) override;
   void pause(bool paused) override;
 
  private:
+  std::vector<Incoming> read(std::size_t max);
   void mark_if_asked();
   CatchUp assess_catch_up(const std::vector<Alert>& of_blocked_files);
+  CatchUp assess_pieces() const;
   void maintain();
   Result<void> scan();
   Result<void> open_claims();
@@ -50,6 +55,9 @@ class DirectorySource final : public PolledSource {
   std::unique_ptr<FileSystem> scanned_;  // during a scan
   UnstoredClaims unstored_;
   ClaimSubjects subjects_{options_.subject};
+  const std::unique_ptr<PieceSender> pieces_;
+  bool has_piece_work_ = false;  // that needs no wait
+  bool last_was_piece_ = false;
   std::unique_ptr<ClaimTracker> claims_;
   RootIdentity claims_root_;
   bool found_claims_ = false;  // on the disk, and claims_ does not have them

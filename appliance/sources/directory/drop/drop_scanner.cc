@@ -175,7 +175,7 @@ DropScanner::Entry* DropScanner::observe(FileSystem& fs, const std::string& path
     entry.state = State::waiting;
     entry.ready_at = waits ? clock_.monotonic() + options_.quiet : before;
     blocked_files_.clear(path);
-    if (!fits_in_record(options_, path, stamp->size)) {
+    if (!can_be_sent(options_, path, stamp->size)) {
       entry.state = State::blocked;
       entry.ready_at = Nanoseconds::max();
       blocked_files_.note_too_large(path, stamp->size);

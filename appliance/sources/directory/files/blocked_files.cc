@@ -19,9 +19,20 @@ std::string remedy_for_file(ErrorKind kind) {
   return kind == ErrorKind::full ? "free some space on its disk, or mount it writable" : "check its disk";
 }
 
+std::string why_too_large(const DirectoryOptions& options, std::uint64_t size) {
+  const std::string limit = "spool.max_record_bytes, " + bytes_text(options.max_record_bytes);
+  if (size == 0) return "is not read further, because a line exceeds " + limit;
+  if (options.pieces_above == 0)
+    return fmt::format("stays in the directory, because its {} and headers exceed {}", bytes_text(size), limit);
+  return fmt::format("stays in the directory, because its {} need more than {} pieces of {}", bytes_text(size),
+                     count_text(kMaxPieces), bytes_text(options.piece_bytes));
+}
+
 // A claim that disappears counts as lost, whoever removed it.
-std::string remedy_for_large_file(const std::string& path) {
+std::string remedy_for_large_file(const DirectoryOptions& options, const std::string& path) {
   std::string remedy = "raise that limit, or split or remove the file";
+  if (!options.splits()) remedy = "set pieces_above = \"64MiB\" on the source to send it in pieces, or remove the file";
+  if (options.pieces_above > 0) remedy = "split or remove the file";
   if (!path.starts_with(fmt::format("{}/", kClaimsDirectory))) return remedy;
   return remedy + ". It is claimed, so removing it raises source_file_lost. `holdfast alert clear` ends that";
 }
@@ -116,6 +127,13 @@ void BlockedFiles::clear(const std::string& path) {
 }
 
 std::vector<Alert> BlockedFiles::alerts(const std::vector<const BlockedFiles*>& all, std::uint64_t max_record_bytes) {
+  DirectoryOptions options;
+  options.split_lines = true;
+  options.max_record_bytes = max_record_bytes;
+  return alerts(all, options);
+}
+
+std::vector<Alert> BlockedFiles::alerts(const std::vector<const BlockedFiles*>& all, const DirectoryOptions& options) {
   std::size_t too_large = 0, other = 0;
   const BlockedFiles *with_large = nullptr, *with_other = nullptr;
   for (const BlockedFiles* one : all) {
@@ -127,13 +145,9 @@ std::vector<Alert> BlockedFiles::alerts(const std::vector<const BlockedFiles*>& 
   std::vector<Alert> alerts;
   if (with_large != nullptr) {
     const auto& [path, size] = *with_large->too_large_.begin();
-    const std::string why =
-        size == 0 ? "is not read further, because a line exceeds"
-                  : fmt::format("stays in the directory, because its {} and headers exceed", bytes_text(size));
     alerts.push_back({"source_file_too_large", "",
-                      fmt::format("{}{} {} spool.max_record_bytes, {}", printable_path(path), and_others(too_large),
-                                  why, bytes_text(max_record_bytes)),
-                      remedy_for_large_file(path), Health::attention, true, "other files pass"});
+                      fmt::format("{}{} {}", printable_path(path), and_others(too_large), why_too_large(options, size)),
+                      remedy_for_large_file(options, path), Health::attention, true, "other files pass"});
   }
   if (with_other != nullptr) {
     const auto& [path, problem] = *with_other->other_.begin();

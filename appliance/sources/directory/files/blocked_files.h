@@ -7,6 +7,7 @@
 #include <vector>
 
 #include "appliance/base/alert.h"
+#include "appliance/sources/directory/files/directory_options.h"
 #include "spool/base/result.h"
 
 namespace holdfast {
@@ -47,6 +48,8 @@ class BlockedFiles {
 
   // One alert for each code that occurs in `all`, with one example.
   static std::vector<Alert> alerts(const std::vector<const BlockedFiles*>& all, std::uint64_t max_record_bytes);
+  // For dropped files, which may travel in pieces.
+  static std::vector<Alert> alerts(const std::vector<const BlockedFiles*>& all, const DirectoryOptions& options);
 
  private:
   struct Problem {

@@ -7,6 +7,7 @@
 #include <vector>
 
 #include "appliance/intake/rows/csv_options.h"
+#include "forwarder/encoding/file_piece.h"
 #include "spool/base/clock.h"
 
 namespace holdfast {
@@ -37,6 +38,10 @@ struct DirectoryOptions {
   bool has_default_subject = false;
   std::string id{};  // as in SourceConfig
   Nanoseconds ledger_window = std::chrono::days(7);
+  std::uint64_t pieces_above = 0;           // 0: never
+  std::uint64_t piece_bytes = kPieceBytes;  // smaller only in tests
+  std::uint64_t spool_max_bytes = 0, spool_max_records = 0;
+  bool spool_evicts = false;
 
   bool splits() const { return split_lines || csv.has_value(); }
   const std::string& id_or_name() const { return id.empty() ? name : id; }

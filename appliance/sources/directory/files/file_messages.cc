@@ -32,13 +32,17 @@ std::string id_with_checksum(const std::string& file_id, const Envelope& message
 }  // namespace
 
 bool fits_in_record(const DirectoryOptions& options, const std::string& path, std::uint64_t size) {
-  constexpr std::uint64_t kMostOverhead = std::uint64_t{64} << 10;  // with a path of PATH_MAX, encoded twice
   if (options.csv) return true;
   if (size > options.max_record_bytes) return false;
-  if (options.splits() || options.max_record_bytes - size >= kMostOverhead) return true;
+  if (options.splits() || options.max_record_bytes - size >= kMostFileOverhead) return true;
   const Envelope empty = FileMessages::of(options, "", path, 0, {})->next().envelope;
   const auto identified = identify(IdentityRule{Strategy::request}, options.site, empty);
   return size + encoded_size(std::get<Identity>(identified).key, empty) <= options.max_record_bytes;
+}
+
+bool travels_in_pieces(const DirectoryOptions& options, const std::string& path, std::uint64_t size) {
+  if (options.pieces_above == 0 || size == 0 || size > options.piece_bytes * kMaxPieces) return false;
+  return size > options.pieces_above || !fits_in_record(options, path, size);
 }
 
 Result<std::size_t> count_messages(const DirectoryOptions& options, ByteView content, std::size_t enough) {

@@ -17,9 +17,17 @@
 
 namespace holdfast {
 
+// Of a record's key and headers, with a path of PATH_MAX that is encoded twice.
+inline constexpr std::uint64_t kMostFileOverhead = std::uint64_t{64} << 10;
+
 // Whether a file of this size is within max_record_bytes, together with its key and headers unless it is split.
 // A CSV file is read in parts, and can have any size.
 bool fits_in_record(const DirectoryOptions& options, const std::string& path, std::uint64_t size);
+// With `pieces_above`: whether it exceeds that or a record, and has at most kMaxPieces.
+bool travels_in_pieces(const DirectoryOptions& options, const std::string& path, std::uint64_t size);
+inline bool can_be_sent(const DirectoryOptions& options, const std::string& path, std::uint64_t size) {
+  return fits_in_record(options, path, size) || travels_in_pieces(options, path, size);
+}
 
 // The number of a file's messages. It may stop counting at `enough`. An error says why the text cannot be split, and
 // what to do.

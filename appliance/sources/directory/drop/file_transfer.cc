@@ -1,0 +1,97 @@
+#include "appliance/sources/directory/drop/file_transfer.h"
+
+#include <algorithm>
+#include <utility>
+
+#include "spool/fs/path.h"
+
+namespace holdfast {
+namespace {
+
+void read_transfer_digest(ByteReader& in, PieceDigest& digest) {
+  std::ranges::copy(in.raw(digest.size()), digest.begin());
+}
+
+bool is_valid_transfer(const FileTransfer& transfer) {
+  const PiecedFile& file = transfer.file;
+  if (transfer.phase > TransferPhase::cancelling || !is_inner_path(file.path)) return false;
+  if (file.id.size() != kFileIdDigits || file.id.find_first_not_of("0123456789abcdef") != std::string::npos)
+    return false;
+  if (file.piece_bytes > kPieceBytes || file.size == 0 || file.size > file.piece_bytes * kMaxPieces) return false;
+  const auto is_committed = [&](const QueuedPiece& one) { return one.number >= 1 && one.number <= transfer.committed; };
+  return transfer.committed <= file.count() - (transfer.offered ? 1 : 0) &&
+         std::ranges::all_of(transfer.queued, is_committed);
+}
+
+}  // namespace
+
+std::string encode_file_transfer(const FileTransfer& transfer) {
+  const PiecedFile& file = transfer.file;
+  Bytes bytes;
+  ByteWriter out(bytes);
+  out.u8(static_cast<std::uint8_t>(transfer.phase));
+  for (const std::string* text : {&transfer.location, &transfer.subject, &transfer.destination, &file.id, &file.path})
+    out.prefixed(as_bytes(*text));
+  out.u64(file.size);
+  out.u64(file.piece_bytes);
+  out.u64(static_cast<std::uint64_t>(file.modified_ns));
+  out.u64(static_cast<std::uint64_t>(transfer.changed_ns));
+  out.u32(transfer.committed);
+  out.raw(transfer.digest);
+  out.u8(transfer.offered ? 1 : 0);
+  out.raw(transfer.offered.value_or(PieceDigest()));
+  for (const QueuedPiece& piece : transfer.queued) {
+    out.u32(piece.number);
+    out.raw(piece.record.bytes);
+  }
+  return std::string(as_text(bytes));
+}
+
+std::optional<FileTransfer> decode_file_transfer(std::string_view entry) {
+  FileTransfer transfer;
+  PiecedFile& file = transfer.file;
+  ByteReader in(as_bytes(entry));
+  transfer.phase = static_cast<TransferPhase>(in.u8());
+  for (std::string* text : {&transfer.location, &transfer.subject, &transfer.destination, &file.id, &file.path})
+    *text = as_text(in.prefixed());
+  file.size = in.u64();
+  file.piece_bytes = in.u64();
+  file.modified_ns = static_cast<std::int64_t>(in.u64());
+  transfer.changed_ns = static_cast<std::int64_t>(in.u64());
+  transfer.committed = in.u32();
+  read_transfer_digest(in, transfer.digest);
+  const bool has_offered = in.u8() != 0;
+  read_transfer_digest(in, transfer.offered.emplace());
+  if (!has_offered) transfer.offered.reset();
+  while (in.remaining() > 0) {
+    QueuedPiece& piece = transfer.queued.emplace_back();
+    piece.number = in.u32();
+    read_transfer_digest(in, piece.record.bytes);
+  }
+  if (!in.done() || !is_valid_transfer(transfer)) return std::nullopt;
+  return transfer;
+}
+
+Result<std::vector<FileTransfer>> load_file_transfers(const SourceStateFile& file) {
+  const auto entries = file.load();
+  if (!entries) return entries.error();
+  std::vector<FileTransfer> transfers;
+  for (const std::string& entry : *entries) {
+    auto transfer = decode_file_transfer(entry);
+    if (!transfer) return Error{ErrorKind::corrupt, "it has an invalid entry"};
+    transfers.push_back(*std::move(transfer));
+  }
+  return transfers;
+}
+
+std::uint64_t uncommitted_bytes(const std::vector<FileTransfer>& transfers) {
+  std::uint64_t bytes = 0;
+  for (const FileTransfer& transfer : transfers) {
+    if (transfer.phase != TransferPhase::sending && transfer.phase != TransferPhase::ending) continue;
+    const PiecedFile& file = transfer.file;
+    bytes += transfer.committed < file.count() ? file.size - file.offset_of(transfer.committed + 1) : 1;
+  }
+  return bytes;
+}
+
+}  // namespace holdfast

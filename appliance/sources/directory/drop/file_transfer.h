@@ -1,0 +1,66 @@
+// How far each large file has been committed in pieces (forwarder/clients/pieces/RULES.md). Values.
+//
+// Each transfer is one entry of source-<id>+pieces.state (source_state.h). Numbers are little-endian, and a text
+// follows its length as a u32:
+//
+//     u8 phase, texts: location, subject, destination, id, path
+//     u64 each: size, piece bytes, modification time, change time
+//     u32 committed, 32 bytes digest, u8 has an offered piece, 32 bytes its digest
+//     to the end: u32 number and 32 bytes record id of each queued piece
+//
+// An entry with an unknown phase, an invalid id or path, or a piece that the file does not have is invalid.
+#pragma once
+
+#include <cstdint>
+#include <deque>
+#include <optional>
+#include <string>
+#include <vector>
+
+#include "appliance/intake/state/source_state.h"
+#include "crypto/digest.h"
+#include "forwarder/encoding/file_piece.h"
+
+namespace holdfast {
+
+inline constexpr const char* kFileTransfersKind = "file transfers";
+inline constexpr const char* kFileTransfersSuffix = "+pieces";  // after the source's id, in the file's name
+
+enum class TransferPhase : std::uint8_t {
+  sending,
+  ending,      // the piece that ends it may be committed, so it is never cancelled
+  ended,       // that piece is committed
+  cancelling,  // until the piece that cancels it is committed
+};
+
+struct QueuedPiece {
+  std::uint32_t number = 0;
+  RecordId record;
+  bool operator==(const QueuedPiece&) const = default;
+};
+
+struct FileTransfer {
+  TransferPhase phase = TransferPhase::sending;
+  std::string location;  // of the claim; empty once that has other content or is gone
+  std::string subject;
+  std::string destination;  // the site and the route of its pieces; empty before the first
+  PiecedFile file;
+  std::int64_t changed_ns = 0;         // of the inode, when the content was last known to match `digest`
+  std::uint32_t committed = 0;         // pieces
+  PieceDigest digest{};                // of those
+  std::optional<PieceDigest> offered;  // the digest with the next piece, if that may be committed too
+  std::deque<QueuedPiece> queued;      // committed, and not known to be delivered
+
+  bool operator==(const FileTransfer&) const = default;
+};
+
+std::string encode_file_transfer(const FileTransfer& transfer);
+std::optional<FileTransfer> decode_file_transfer(std::string_view entry);
+
+// `corrupt`: the file or an entry is invalid.
+Result<std::vector<FileTransfer>> load_file_transfers(const SourceStateFile& file);
+
+// What is not committed. At least 1 for each file whose closing piece is not.
+std::uint64_t uncommitted_bytes(const std::vector<FileTransfer>& transfers);
+
+}  // namespace holdfast

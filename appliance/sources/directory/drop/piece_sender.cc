@@ -1,0 +1,346 @@
+#include "appliance/sources/directory/drop/piece_sender.h"
+
+#include <fmt/format.h>
+
+#include <algorithm>
+#include <utility>
+
+#include "appliance/intake/drop_directory.h"
+#include "appliance/intake/intake.h"
+#include "crypto/nonce.h"
+#include "crypto/text.h"
+#include "forwarder/settings/quantity.h"
+#include "spool/fs/path.h"
+#include "spool/record/identity.h"
+
+namespace holdfast {
+namespace {
+
+constexpr std::string_view kPieceReceipt = "piece";
+constexpr Nanoseconds kComparisonSlice = std::chrono::seconds(1);  // the intake's watchdog allows a minute
+constexpr Nanoseconds kRetryTransferSave = std::chrono::seconds(1);
+constexpr Nanoseconds kSpaceIsFreedWithin = std::chrono::minutes(1);  // after the last delivery
+
+// P4. One piece at a time may go beyond half, or a small spool or a large quarantine would stop the file for ever.
+bool has_space_for_piece(const SpoolStatus& spool, const DirectoryOptions& options, bool is_only_piece) {
+  const std::uint64_t piece = options.piece_bytes;
+  const std::uint64_t spare = spool.free_bytes - std::min(spool.free_bytes, spool.keep_free_bytes);
+  const std::uint64_t capacity = std::min(options.spool_max_bytes, spool.disk_bytes + spare);
+  const auto stays_within = [&](std::uint64_t percent, std::uint64_t pieces) {
+    return spool.disk_bytes + (pieces * piece) <= capacity / 100 * percent &&
+           (spool.in_custody + pieces) * 100 <= options.spool_max_records * percent &&
+           (spool.total_inodes == 0 || spool.free_inodes > spool.keep_free_inodes + pieces);
+  };
+  if (stays_within(50, 2) || (is_only_piece && stays_within(80, 1))) return true;
+  // The file itself may have filled the disk, and then only its delivery frees space.
+  return spool.in_custody == 0 && !options.spool_evicts && spool.free_bytes > 2 * piece &&
+         spool.disk_bytes + piece < options.spool_max_bytes;
+}
+
+// Forgets the oldest pieces that have left the spool for a target or the quarantine, and finds the first that has left
+// in another way. Only with `checks_all` does it look beyond the first that is queued.
+Result<std::optional<QueuedPiece>> find_dropped_piece(Spool& spool, std::deque<QueuedPiece>& pieces, bool checks_all) {
+  for (auto piece = pieces.begin(); piece != pieces.end();) {
+    const auto found = spool.fate(piece->record);
+    if (!found) return found.error();
+    const RecordFate fate = found->value_or(RecordFate::unknown);
+    if (fate == RecordFate::delivered || fate == RecordFate::quarantined) {
+      piece = pieces.erase(piece);
+    } else if (fate != RecordFate::queued) {
+      return std::optional(*piece);
+    } else if (checks_all) {
+      ++piece;
+    } else {
+      break;
+    }
+  }
+  return std::optional<QueuedPiece>();
+}
+
+// False if the file no longer has this stamp.
+Result<bool> is_unchanged(ClaimStore& store, const ClaimedFile& file, const PathStamp& stamp) {
+  const auto now = times_of(store.fs()).stamp(file.location());
+  if (!now) return now.error();
+  return *now == stamp;
+}
+
+// Likewise.
+Result<bool> read_piece(ClaimStore& store, const ClaimedFile& file, const PathStamp& stamp, const PiecedFile& pieces,
+                        std::uint32_t number, Bytes& content) {
+  const auto opened = store.open_file(file);
+  if (!opened) return opened.error();
+  content.resize(static_cast<std::size_t>(pieces.bytes_of(number)));
+  const auto read = (*opened)->read_at(pieces.offset_of(number), content);
+  auto unchanged = is_unchanged(store, file, stamp);
+  if (!unchanged || !*unchanged) return unchanged;
+  if (!read) return read.error();
+  if (*read != content.size()) return Error{ErrorKind::corrupt, "it ends before its size"};
+  return true;
+}
+
+// Whether the claim is gone for good. Without the directory of claims, its disk may only be absent.
+bool is_claim_gone(FileSystem& fs, const std::string& location) {
+  const auto found = fs.inspect(location);
+  if (found || found.error().kind != ErrorKind::not_found) return false;
+  for (std::string directory = parent_path(location); !directory.empty(); directory = parent_path(directory)) {
+    const auto synced = fs.sync_directory(directory);
+    if (synced || synced.error().kind != ErrorKind::not_found) return synced.ok();
+  }
+  return false;
+}
+
+bool is_closing(const FileTransfer& transfer) {
+  return transfer.phase == TransferPhase::ending || transfer.phase == TransferPhase::cancelling;
+}
+
+}  // namespace
+
+PieceSender::PieceSender(DirectoryOptions options, SourceStateFile state, SpoolGate& gate, const Clock& clock)
+    : options_(std::move(options)), state_(std::move(state)), gate_(gate), clock_(clock) {
+  if (auto loaded = load_file_transfers(state_)) {
+    transfers_ = *std::move(loaded);
+  } else {
+    load_error_ = loaded.error().text;
+  }
+  // The previous process may have ended before the file's name was synced.
+  is_unsaved_ = !transfers_.empty() || !load_error_.empty();
+}
+
+FileTransfer* PieceSender::find(const std::string& location) {
+  const auto found = std::ranges::find(transfers_, location, &FileTransfer::location);
+  return found == transfers_.end() ? nullptr : &*found;
+}
+
+bool PieceSender::begin(const ClaimedFile& file, const std::string& subject, const PathStamp& stamp) {
+  const std::string location = file.location();
+  if (const FileTransfer* known = find(location)) {
+    if (known->file.size == stamp.size && known->file.modified_ns == stamp.modified_ns) return known->committed > 0;
+    abandon(location);
+  }
+  FileTransfer& transfer = transfers_.emplace_back();
+  transfer.location = location;
+  transfer.subject = subject;
+  transfer.file = {to_hex(ByteView(fresh_nonce()).first(kFileIdDigits / 2)), file.path, stamp.size,
+                   options_.piece_bytes, stamp.modified_ns};
+  transfer.changed_ns = stamp.changed_ns;
+  is_unsaved_ = true;
+  return false;
+}
+
+void PieceSender::abandon(const std::string& location) {
+  FileTransfer* transfer = find(location);
+  if (transfer == nullptr) return;
+  transfer->location.clear();
+  if (transfer->phase == TransferPhase::sending) {
+    const bool has_pieces = transfer->committed > 0 || transfer->offered.has_value();
+    transfer->phase = has_pieces ? TransferPhase::cancelling : TransferPhase::ended;
+  }
+  if (transfer->phase == TransferPhase::ended) transfers_.erase(transfers_.begin() + (transfer - transfers_.data()));
+  is_unsaved_ = true;
+}
+
+// P5
+PieceSender::Step PieceSender::restart(const ClaimedFile& file, const PathStamp& stamp) {
+  const std::string subject = find(file.location())->subject;
+  abandon(file.location());
+  begin(file, subject, stamp);
+  return Step::continues;
+}
+
+void PieceSender::look_for_gone(FileSystem& fs) {
+  std::vector<std::string> gone;
+  for (const FileTransfer& transfer : transfers_) {
+    if (!transfer.location.empty() && is_claim_gone(fs, transfer.location)) gone.push_back(transfer.location);
+  }
+  for (const std::string& location : gone) abandon(location);
+  (void)save();
+}
+
+Result<PieceSender::Step> PieceSender::step(ClaimStore& store, const ClaimedFile& file, const PathStamp& stamp) {
+  waits_for_space_ = false;
+  FileTransfer* const found = find(file.location());
+  if (found == nullptr) return Step::changed;  // it was gone
+  FileTransfer& transfer = *found;
+  if (offer_ || !save()) return Step::waits;
+  if (has_closing_piece()) return Step::continues;
+  if (transfer.changed_ns != stamp.changed_ns) return compare(transfer, store, file, stamp);
+  if (transfer.phase == TransferPhase::ended) return Step::stored;
+
+  const std::optional<Plan> plan = make_plan(transfer);
+  if (!plan) return Step::waits;
+  // A target can join only the pieces that it has got itself, from one site.
+  if (!transfer.destination.empty() && transfer.destination != plan->destination) return restart(file, stamp);
+  if (!plan->dropped && transfer.committed == transfer.file.count()) {
+    const auto unchanged = is_unchanged(store, file, stamp);
+    if (!unchanged) return unchanged.error();
+    if (!*unchanged) return Step::changed;
+    transfer.phase = TransferPhase::ending;
+    transfer.queued.clear();
+    is_unsaved_ = true;
+    return Step::continues;
+  }
+  waits_for_space_ = !plan->has_space;
+  if (waits_for_space_) return Step::waits;
+
+  const Offer offer{transfer.file.id, PieceKind::data, plan->dropped ? plan->dropped->number : transfer.committed + 1};
+  // The ledger would take a dropped piece under its first key for a duplicate.
+  Incoming message = message_of(transfer, offer, plan->dropped ? '-' + plan->dropped->record.short_hex() : "");
+  const auto unchanged = read_piece(store, file, stamp, transfer.file, offer.number, message.envelope.payload);
+  if (!unchanged) return unchanged.error();
+  if (!*unchanged) return Step::changed;
+  if (!plan->dropped) {
+    const PieceDigest digest = chain_digest(transfer.digest, sha256(message.envelope.payload));
+    if (transfer.offered.value_or(digest) != digest) return restart(file, stamp);
+    transfer.offered = digest;
+    transfer.destination = plan->destination;
+    is_unsaved_ = true;
+  }
+  if (!save()) return Step::waits;
+  offer_ = offer;
+  untaken_ = std::move(message);
+  return Step::continues;
+}
+
+// The change time also follows a new mode or ACL, and FAT does not keep it. Reading costs less than sending again.
+Result<PieceSender::Step> PieceSender::compare(FileTransfer& transfer, ClaimStore& store, const ClaimedFile& file,
+                                               const PathStamp& stamp) {
+  if (comparison_.id != transfer.file.id || comparison_.changed_ns != stamp.changed_ns)
+    comparison_ = {transfer.file.id, stamp.changed_ns};
+  const Nanoseconds until = clock_.monotonic() + kComparisonSlice;
+  for (Bytes content; comparison_.pieces < transfer.committed; ++comparison_.pieces) {
+    if (clock_.monotonic() >= until) return Step::continues;
+    const auto unchanged = read_piece(store, file, stamp, transfer.file, comparison_.pieces + 1, content);
+    if (!unchanged) return unchanged.error();
+    if (!*unchanged) return Step::changed;
+    comparison_.digest = chain_digest(comparison_.digest, sha256(content));
+  }
+  if (std::exchange(comparison_, {}).digest != transfer.digest) return restart(file, stamp);
+  transfer.changed_ns = stamp.changed_ns;
+  is_unsaved_ = true;
+  return Step::continues;
+}
+
+// Nothing while the spool cannot tell. The intake meets its errors too.
+std::optional<PieceSender::Plan> PieceSender::make_plan(FileTransfer& transfer) {
+  const SpoolGate::Lease lease = gate_.try_enter();
+  if (!lease) return std::nullopt;
+  Spool& spool = *lease->spool;
+  const SpoolStatus status = spool.status();
+  if (status.rebuilding) return std::nullopt;
+  const auto dropped = find_dropped_piece(spool, transfer.queued, transfer.committed == transfer.file.count());
+  if (!dropped) return std::nullopt;
+
+  Envelope sample;
+  sample.source = lease->rules->source_name.empty() ? options_.name : lease->rules->source_name;
+  sample.subject = options_.subject;
+  const auto routed = lease->router->route(sample);
+  const Routed* way = std::get_if<Routed>(&routed);
+  Plan plan;
+  plan.destination =
+      fmt::format("{} {}", spool.site(), way == nullptr ? "none" : std::to_string(static_cast<unsigned>(way->route)));
+  plan.dropped = *dropped;
+  plan.has_space = has_space_for_piece(status, options_, transfer.queued.size() == (plan.dropped ? 1U : 0U));
+  if (plan.has_space || status.in_custody > 0) {
+    lacks_space_since_.reset();
+  } else if (!lacks_space_since_) {
+    lacks_space_since_ = clock_.monotonic();
+  }
+  return plan;
+}
+
+Incoming PieceSender::message_of(const FileTransfer& transfer, const Offer& offer, const std::string& attempt) const {
+  const PiecedFile& file = transfer.file;
+  Incoming message;
+  message.receipt = kPieceReceipt;
+  if (transfer.subject != options_.subject) message.routed_as = options_.subject;
+  Envelope& envelope = message.envelope;
+  envelope.source = options_.name;
+  envelope.subject = transfer.subject;
+  envelope.headers = piece_headers({file, offer.kind, offer.number, transfer.digest});
+  // The key also has the piece's path, which tells the two closing pieces apart.
+  const std::string id = fmt::format("{}#{}{}", file.id, offer.number, attempt);
+  envelope.headers.push_back({std::string(kIdempotencyKeyHeader), id});
+  // As for a whole file, the sequence stays a positive SQL integer.
+  envelope.origin = {"", load_le<std::uint64_t>(sha256(as_bytes(id)).data()) >> 2U,
+                     std::max<std::int64_t>(file.modified_ns, 0)};
+  return message;
+}
+
+std::optional<Incoming> PieceSender::take() {
+  if (offer_) return std::exchange(untaken_, std::nullopt);
+  const auto closing = std::ranges::find_if(transfers_, is_closing);
+  if (!save() || closing == transfers_.end()) return std::nullopt;
+  const Offer offer{closing->file.id, closing->phase == TransferPhase::ending ? PieceKind::end : PieceKind::cancel};
+  offer_ = offer;
+  return message_of(*closing, offer, "");
+}
+
+void PieceSender::acknowledge(const Incoming& message) {
+  if (message.receipt != kPieceReceipt || !offer_) return;
+  const Offer offer = *offer_;
+  offer_.reset();
+  const auto transfer = std::ranges::find(transfers_, offer.id, [](const FileTransfer& one) { return one.file.id; });
+  CHECK(transfer != transfers_.end());
+  if (offer.kind == PieceKind::data) {
+    if (offer.number > transfer->committed) {
+      transfer->committed = offer.number;
+      transfer->digest = std::exchange(transfer->offered, std::nullopt).value_or(PieceDigest());
+    }
+    std::erase_if(transfer->queued, [&](const QueuedPiece& one) { return one.number == offer.number; });
+    if (!message.ignored && message.verdict.kind != VerdictKind::refused)
+      transfer->queued.push_back({offer.number, message.verdict.id});
+  } else if (transfer->location.empty()) {
+    transfers_.erase(transfer);
+  } else {
+    transfer->phase = TransferPhase::ended;
+  }
+  is_unsaved_ = true;
+  (void)save();
+}
+
+bool PieceSender::save() {
+  if (!is_unsaved_) return true;
+  if (clock_.monotonic() < retry_save_at_) return false;
+  std::vector<std::string> entries(transfers_.size());
+  std::ranges::transform(transfers_, entries.begin(), encode_file_transfer);
+  const auto saved = state_.save(entries);
+  save_error_ = saved ? "" : saved.error().text;
+  if (!saved) retry_save_at_ = clock_.monotonic() + kRetryTransferSave;
+  is_unsaved_ = !saved;
+  return saved.ok();
+}
+
+bool PieceSender::has_closing_piece() const {
+  return std::ranges::any_of(transfers_, is_closing);
+}
+
+std::optional<Alert> PieceSender::blocking_alert() const {
+  const char* safety = "large files wait in the directory, and others pass";
+  if (!save_error_.empty() && !transfers_.empty())
+    return Alert{"source_state_unsaved",
+                 "",
+                 "cannot save the progress of large files: " + save_error_,
+                 "make the state directory writable, or free disk space",
+                 Health::attention,
+                 true,
+                 safety};
+  if (!waits_for_space_ || unstored_bytes() == 0 || !lacks_space_since_ ||
+      clock_.monotonic() - *lacks_space_since_ < kSpaceIsFreedWithin)
+    return std::nullopt;
+  return Alert{"source_file_blocked",
+               "",
+               fmt::format("even the empty spool has no space for a piece of {}", bytes_text(options_.piece_bytes)),
+               "free space on the spool's disk, raise spool.max_bytes, or drop quarantined records",
+               Health::attention,
+               true,
+               safety};
+}
+
+void PieceSender::report(SourceStatus& status) const {
+  if (auto alert = blocking_alert()) status.alerts.push_back(*std::move(alert));
+  if (load_error_.empty()) return;
+  ++status.finds;
+  status.last_find = "cannot read the progress of large files, so each is sent from its start: " + load_error_;
+}
+
+}  // namespace holdfast

@@ -1,0 +1,214 @@
+#include "forwarder/clients/pieces/join.h"
+
+#include <fmt/format.h>
+
+#include <algorithm>
+#include <atomic>
+#include <deque>
+#include <mutex>
+#include <thread>
+#include <utility>
+
+#include "forwarder/clients/pieces/piece_filter.h"
+#include "forwarder/net/bounded_call.h"
+
+namespace holdfast {
+namespace {
+
+// Of joins whose closing pieces have not returned. Without its result, a piece finds the marker or joins again.
+constexpr std::size_t kMostJoinResults = 64;
+constexpr auto kJoinStopLimit = std::chrono::seconds(2);
+
+Outcome outcome_of_join_error(const Error& error) {
+  return with_detail(retry(code_of(error)), std::string(detail_of(error)));
+}
+
+Outcome cannot_join(const char* code, const TargetTransfer& transfer, std::string_view why) {
+  return with_detail(retry(code),
+                     fmt::format("cannot join {}, because {}; {}", transfer.name, why, code_named(code).remedy));
+}
+
+// The same choice as for a small file.
+Result<Outcome> name_joined_file(JoinStore& store, const TargetTransfer& transfer, const JoinOptions& options) {
+  JoinedName name = JoinedName::second;
+  auto found = store.inspect(transfer, name);
+  if (!found.ok()) return found.error();
+  if (*found == NameHolds::nothing) {
+    const auto first = store.inspect(transfer, JoinedName::first);
+    if (!first.ok()) return first.error();
+    if (*first != NameHolds::no_file && (*first != NameHolds::other_file || !options.keeps_both)) {
+      name = JoinedName::first;
+      found = first;
+    }
+  }
+  const bool is_other = *found == NameHolds::other_file;
+  if (*found == NameHolds::no_file || (is_other && options.on_existing == OnExisting::fail))
+    return outcome_of_existing(OnExisting::fail, false);
+  const bool skips = is_other && options.on_existing == OnExisting::skip;
+  HOLDFAST_TRY(skips ? store.keep_existing(transfer, name) : store.publish(transfer, name, *found));
+  if (*found == NameHolds::nothing) return accepted();
+  return outcome_of_existing(options.on_existing, *found == NameHolds::same_file);
+}
+
+// P1.
+Result<Outcome> join_pieces(JoinStore& store, const TargetTransfer& transfer, const JoinOptions& options) {
+  const auto missing = store.find_missing(transfer);
+  if (!missing.ok()) return missing.error();
+  if (*missing != 0) {
+    return cannot_join("pieces_missing", transfer,
+                       fmt::format("piece {} of {} is missing", *missing, transfer.piece.file.count()));
+  }
+  const auto digest = store.prepare(transfer);
+  if (!digest.ok()) return digest.error();
+  if (*digest != transfer.piece.digest)
+    return cannot_join("pieces_damaged", transfer, "its pieces do not match its digest");
+  return name_joined_file(store, transfer, options);
+}
+
+// The file is durable before the marker, and the marker before any piece is removed. A marker that is found may not be
+// durable yet, so it is written again.
+Result<void> end_transfer(JoinStore& store, const TargetTransfer& transfer, std::uint32_t first, std::uint32_t last) {
+  HOLDFAST_TRY(store.write_marker(transfer));
+  return store.remove_pieces(transfer, first, last);
+}
+
+// P6.
+Result<Outcome> close_transfer(JoinStore& store, const TargetTransfer& transfer, const JoinOptions& options) {
+  const auto has_ended = store.has_marker(transfer);
+  if (!has_ended.ok()) return has_ended.error();
+  Result<Outcome> outcome = *has_ended ? harmless_duplicate() : accepted();
+  if (!*has_ended && transfer.piece.kind == PieceKind::end) {
+    outcome = join_pieces(store, transfer, options);
+    store.discard();
+  }
+  if (!outcome.ok() || !is_accepted(*outcome)) {
+    const auto by_another = store.has_marker(transfer);  // another gateway may have taken the pieces away
+    if (!by_another.ok() || !*by_another) return outcome;
+    outcome = harmless_duplicate();
+  }
+  HOLDFAST_TRY(end_transfer(store, transfer, 1, transfer.piece.file.count()));
+  return outcome;
+}
+
+class Joiner final : public PieceHandler {
+ public:
+  Joiner(MakeJoinStore make_store, JoinOptions options)
+      : make_store_(std::move(make_store)), options_(std::move(options)), store_(make_store_()) {}
+  Joiner(const Joiner&) = delete;
+  Joiner& operator=(const Joiner&) = delete;
+  Joiner(Joiner&&) = delete;
+  Joiner& operator=(Joiner&&) = delete;
+  ~Joiner() override {
+    interrupt_job();
+    if (call_) (void)call_->wait_until(std::chrono::steady_clock::now() + kJoinStopLimit);
+  }
+
+  bool passes(const Delivery& piece) override {
+    const auto transfer = transfer_of(piece, options_.site);
+    return transfer && transfer->piece.kind == PieceKind::data;
+  }
+  Outcome after_storing(const Delivery& piece, Outcome stored) override {
+    uses_store_ = true;
+    Outcome outcome = remove_if_repeated(piece, std::move(stored));
+    uses_store_ = false;
+    return outcome;
+  }
+  std::optional<Outcome> conclude(const Delivery& piece, Nanoseconds wait) override;
+  void interrupt() override {
+    interrupt_job();
+    if (uses_store_) store_->interrupt();  // otherwise it would fail its next use
+  }
+  void disconnect() override { store_->disconnect(); }
+
+ private:
+  struct Job {
+    TargetTransfer transfer;
+    std::unique_ptr<JoinStore> store;
+    Outcome outcome{};
+  };
+  using JoinResult = std::pair<TargetTransfer, Outcome>;
+
+  Outcome remove_if_repeated(const Delivery& piece, Outcome stored);
+  void start(TargetTransfer transfer);
+  void collect(Nanoseconds wait);
+  std::optional<Outcome> take_result(const TargetTransfer& transfer);
+  void interrupt_job() {
+    const std::scoped_lock lock(mutex_);
+    if (job_) job_->store->interrupt();
+  }
+
+  const MakeJoinStore make_store_;
+  const JoinOptions options_;
+  const std::unique_ptr<JoinStore> store_;  // of the target's thread
+  std::atomic<bool> uses_store_ = false;
+  std::mutex mutex_;  // to change job_, and to read it from another thread
+  std::shared_ptr<Job> job_;
+  std::optional<BoundedCall> call_;
+  std::deque<JoinResult> results_;
+};
+
+// P3. The marker is read after the piece is stored, so no join can come between the two and miss the piece.
+Outcome Joiner::remove_if_repeated(const Delivery& piece, Outcome stored) {
+  const auto transfer = transfer_of(piece, options_.site);
+  if (!transfer) return rejected(Reason::unencodable);
+  const auto has_ended = store_->has_marker(*transfer);
+  // Sending the piece again would not help. The closing piece meets the same refusal, and reports it.
+  if (!has_ended.ok())
+    return has_ended.error().kind == ErrorKind::invalid ? stored : outcome_of_join_error(has_ended.error());
+  if (!*has_ended) return stored;
+  const Result<void> removed = end_transfer(*store_, *transfer, transfer->piece.number, transfer->piece.number);
+  if (!removed.ok() && removed.error().kind != ErrorKind::invalid) return outcome_of_join_error(removed.error());
+  return harmless_duplicate();
+}
+
+std::optional<Outcome> Joiner::conclude(const Delivery& piece, Nanoseconds wait) {
+  const auto transfer = transfer_of(piece, options_.site);
+  if (!transfer) return rejected(Reason::unencodable);
+  collect(Nanoseconds(0));
+  if (auto outcome = take_result(*transfer)) return outcome;
+  if (!call_) start(*transfer);
+  collect(wait);
+  return take_result(*transfer);
+}
+
+void Joiner::start(TargetTransfer transfer) {
+  const auto job = std::make_shared<Job>(Job{std::move(transfer), make_store_()});
+  const std::scoped_lock lock(mutex_);
+  call_ = BoundedCall::start([job, options = options_] {
+    const Result<Outcome> outcome = close_transfer(*job->store, job->transfer, options);
+    job->outcome = outcome.ok() ? *outcome : outcome_of_join_error(outcome.error());
+    job->store->disconnect();
+  });
+  if (call_) job_ = job;
+}
+
+void Joiner::collect(Nanoseconds wait) {
+  if (!call_) {  // no thread could be had
+    std::this_thread::sleep_for(wait);
+    return;
+  }
+  if (!call_->wait_until(std::chrono::steady_clock::now() + wait)) return;
+  if (results_.size() >= kMostJoinResults) results_.pop_front();
+  results_.emplace_back(job_->transfer, job_->outcome);
+  call_.reset();
+  const std::scoped_lock lock(mutex_);
+  job_.reset();
+}
+
+std::optional<Outcome> Joiner::take_result(const TargetTransfer& transfer) {
+  const auto found = std::ranges::find_if(results_, [&](const JoinResult& one) {
+    return one.first.marker == transfer.marker && one.first.piece == transfer.piece;
+  });
+  if (found == results_.end()) return std::nullopt;
+  Outcome outcome = std::move(found->second);
+  results_.erase(found);
+  return outcome;
+}
+
+}  // namespace
+
+std::unique_ptr<Target> with_joins(std::unique_ptr<Target> target, MakeJoinStore make_store, JoinOptions options) {
+  return filter_pieces(std::move(target), std::make_unique<Joiner>(std::move(make_store), std::move(options)));
+}
+
+}  // namespace holdfast

@@ -1,0 +1,685 @@
+// Large files as small pieces, from a simulated directory through a real spool, and the key `pieces_above`.
+#include <fmt/format.h>
+#include <gtest/gtest.h>
+
+#include <map>
+#include <random>
+#include <set>
+
+#include "appliance/config/config_file.h"
+#include "appliance/intake/intake.h"
+#include "appliance/sources/directory/drop/directory_source.h"
+#include "forwarder/encoding/file_piece.h"
+#include "forwarder/settings/quantity.h"
+#include "tests/support/sim/spool_world.h"
+#include "tests/support/sim/timed_disk.h"
+
+namespace holdfast {
+namespace {
+
+using namespace std::chrono_literals;
+using testing::IsSubstring;
+
+using Contents = std::vector<std::string>;
+constexpr std::size_t kTestPiece = 1000;
+constexpr const char* kVideo = "dives/a.mp4";
+
+std::string noise(std::size_t bytes, std::uint64_t seed = 1) {
+  std::mt19937_64 random(seed);
+  std::string text(bytes, '\0');
+  for (char& byte : text) byte = static_cast<char>(random());
+  return text;
+}
+
+// What a target that joins pieces has received.
+struct JoiningDestination {
+  struct File {
+    PiecedFile file;
+    std::map<std::uint32_t, std::string> pieces;
+    std::set<std::string> keys;
+    std::optional<PieceDigest> end;
+    bool is_cancelled = false;
+  };
+
+  void receive(const DueRecord& record) {
+    const std::string content(as_text(record.envelope.payload));
+    if (!is_piece(record.envelope)) return whole.push_back(content);
+    const Piece piece = parse_piece(record.envelope).value_or(Piece());
+    File& known = files.try_emplace(piece.file.id, File{piece.file, {}, {}, {}}).first->second;
+    EXPECT_TRUE(!piece.file.id.empty() && known.file == piece.file);
+    known.keys.insert(record.key);
+    if (piece.kind == PieceKind::end) known.end = piece.digest;
+    if (piece.kind == PieceKind::cancel) known.is_cancelled = true;
+    EXPECT_FALSE(known.end && known.is_cancelled) << "the cancellation could overtake the end";
+    if (piece.kind != PieceKind::data) return;
+    EXPECT_TRUE(known.pieces.try_emplace(piece.number, content).first->second == content) << "two contents";
+  }
+  // Of the files that have ended. Each must match its digest.
+  Contents joined() const {
+    Contents contents;
+    for (const auto& [id, file] : files) {
+      if (!file.end) continue;
+      std::string& content = contents.emplace_back();
+      PieceDigest digest{};
+      for (const auto& [number, piece] : file.pieces) {
+        content += piece;
+        digest = chain_digest(digest, sha256(as_bytes(piece)));
+      }
+      EXPECT_TRUE(digest == file.end && content.size() == file.file.size) << id << " cannot be joined";
+    }
+    std::ranges::sort(contents);
+    return contents;
+  }
+  std::size_t cancelled() const {
+    return static_cast<std::size_t>(std::ranges::count_if(files, [](auto& one) { return one.second.is_cancelled; }));
+  }
+  std::size_t keys() const {
+    std::size_t count = 0;
+    for (const auto& [id, file] : files) count += file.keys.size();
+    return count;
+  }
+
+  std::map<std::string, File> files;  // by id
+  Contents whole;
+};
+
+class PieceDevice {
+ public:
+  explicit PieceDevice(std::uint64_t seed = 1) : world(seed), disk(seed), state(seed) {
+    options.name = "camera";
+    options.directory = "/srv/drop";
+    options.subject = "files.camera";
+    options.ready = Ready::renamed;
+    options.pieces_above = 2 * kTestPiece;
+    options.piece_bytes = kTestPiece;
+  }
+
+  void stop() {
+    intake_.reset();
+    source.reset();
+    gate_.reset();
+  }
+  void start() {
+    stop();
+    if (!world.spool && !world.open()) return;
+    options.spool_max_bytes = world.options.limits.max_bytes;
+    options.spool_max_records = world.options.limits.max_records;
+    options.spool_evicts = !world.options.evict.empty();
+    router_ = std::make_unique<Router>(std::vector<RouteRule>{{{">"}, world.route}});
+    gate_ = std::make_unique<SpoolGate>();
+    gate_->open({world.spool.get(), router_.get(),
+                 std::make_shared<const IntakeRules>(IntakeRules{world.spool->site(), {Strategy::request}})});
+    const auto open = [this]() -> Result<std::unique_ptr<FileSystem>> {
+      return std::unique_ptr<FileSystem>(std::make_unique<TimedDisk>(*mounted, faults));
+    };
+    source = std::make_unique<DirectorySource>(options, open, UnstoredClaims(state, options.name), clock,
+                                               std::make_unique<PieceSender>(options, transfers(), *gate_, clock));
+    intake_ = std::make_unique<Intake>(*source, *gate_, dead_letters_, progress_);
+  }
+  // Each takes a second, and commits at most one batch.
+  void rounds(int count) {
+    if (!source) start();
+    for (; count > 0 && source; --count) {
+      clock.advance(1s);
+      if (!intake_->step(clock.monotonic(), 0s) || !world.spool->maintain()) return;
+    }
+  }
+  void deliver() {
+    DueCursor cursor;
+    const auto due = world.spool->due(world.hub, Drain::fifo, cursor, 1000, SIZE_MAX);
+    if (!due) return;
+    std::vector<Settlement> settlements;
+    for (const DueRecord& record : *due) {
+      destination.receive(record);
+      settlements.push_back({record.sequence, Fate::delivered, Reason::none, ""});
+    }
+    if (world.spool->settle(world.hub, settlements) && world.spool->sync_settlements()) (void)world.spool->maintain();
+  }
+  void finish(int count = 30) {
+    for (; count > 0; --count) {
+      rounds(1);
+      ASSERT_TRUE(source) << world.last_error;
+      deliver();
+    }
+  }
+  // Of data pieces that the source has committed.
+  void commit_pieces(std::uint32_t count) {
+    for (int round = 0; round < 100 && (saved().empty() || saved().front().committed < count); ++round) rounds(1);
+    ASSERT_EQ(saved().at(0).committed, count);
+  }
+
+  SourceStateFile transfers() { return {state, "camera+pieces", kFileTransfersKind}; }
+  std::vector<FileTransfer> saved() { return *load_file_transfers(transfers()); }
+  Contents left() const {
+    Contents found = disk.files();
+    std::erase_if(found, [](const std::string& path) { return path == ".holdfast/lock" || path.ends_with(".tmp"); });
+    return found;
+  }
+  std::string alerts() const {
+    std::string text = source->status().why;
+    for (const Alert& alert : source->status().alerts) text += fmt::format("{}: {}\n", alert.code, alert.text());
+    return text;
+  }
+  CatchUp catch_up() {
+    source->begin_catch_up();
+    rounds(3);
+    return source->catch_up();
+  }
+  void expect_all_gone() {
+    EXPECT_EQ(left(), Contents{});
+    EXPECT_TRUE(saved().empty());
+    EXPECT_EQ(alerts(), "");
+  }
+
+  SpoolWorld world;
+  SimulatedFileSystem disk, state;
+  SimulatedFileSystem* mounted = &disk;
+  Gate faults = [](std::string_view, std::string_view) { return std::optional<Error>(); };
+  SimulatedClock clock;
+  DirectoryOptions options;
+  JoiningDestination destination;
+
+ private:
+  DeadLetters dead_letters_{nullptr, ""};
+  Progress progress_;
+  std::unique_ptr<Router> router_;
+  std::unique_ptr<SpoolGate> gate_;
+
+ public:
+  std::unique_ptr<DirectorySource> source;
+
+ private:
+  std::unique_ptr<Intake> intake_;
+};
+
+class PieceSource : public testing::Test, public PieceDevice {
+ protected:
+  void SetUp() override { disk.plant(kVideo, as_bytes(video)); }
+  void write(std::size_t offset, const std::string& text) {
+    disk.overwrite(left().at(0), offset, as_bytes(text));
+    video.replace(offset, text.size(), text);
+  }
+  void finish_when_quiet() {
+    rounds(2);
+    clock.advance(options.quiet);
+    finish();
+    clock.advance(kClaimLingers);
+    rounds(3);
+  }
+
+  std::string video = noise((6 * kTestPiece) + 1);
+};
+
+TEST_F(PieceSource, FilesAboveTheKeyOrTheRecordLimit_TravelInPieces_AndOthersWhole) {
+  const std::string at_key = noise(2 * kTestPiece), above = noise((2 * kTestPiece) + 1), even = noise(3 * kTestPiece);
+  for (const std::string& content : {at_key, above, even})
+    disk.plant(std::to_string(content.size()), as_bytes(content));
+  finish(40);
+  EXPECT_TRUE(destination.whole == Contents{at_key});
+  EXPECT_TRUE(destination.joined() == (Contents{above, even, video}));
+  EXPECT_EQ(destination.keys(), 4U + 4U + 8U);
+  expect_all_gone();
+
+  options.max_record_bytes = options.pieces_above;
+  disk.plant("b", as_bytes(at_key));
+  start();
+  finish();
+  EXPECT_EQ(destination.joined().size(), 4U) << "with its headers, it fits no record";
+}
+
+TEST_F(PieceSource, File_StaysUntilItsClosingPieceIsAcknowledged) {
+  commit_pieces(7);
+  const std::vector<Incoming> batch = *source->pull(256, 0s);
+  ASSERT_EQ(batch.size(), 1U);
+  EXPECT_EQ(parse_piece(batch[0].envelope).value_or(Piece()).kind, PieceKind::end);
+  source->begin_catch_up();
+  for (int hour = 0; hour < 3; ++hour) {
+    clock.advance(1h);
+    EXPECT_TRUE(source->pull(256, 0s)->empty());
+  }
+  EXPECT_EQ(left().size(), 1U);
+  EXPECT_EQ(uncommitted_bytes(saved()), 1U);
+  EXPECT_EQ(source->catch_up().state, CatchUp::State::reading);
+  ASSERT_TRUE(source->acknowledge(batch).ok());
+  rounds(3);
+  EXPECT_EQ(source->catch_up().state, CatchUp::State::done);
+  expect_all_gone();
+}
+
+TEST_F(PieceSource, SmallFile_PassesALargeOne) {
+  commit_pieces(1);
+  disk.plant("photo", as_bytes(std::string_view("small")));
+  finish(2);
+  EXPECT_EQ(destination.whole, Contents{"small"});
+  EXPECT_EQ(source->status().labels.at("waiting"), "1 being sent in pieces");
+  EXPECT_EQ(uncommitted_bytes(saved()), (4 * kTestPiece) + 1);
+}
+
+TEST_F(PieceSource, FileOfTooManyPieces_StaysWithAnAlert) {
+  options.piece_bytes = 1;
+  options.max_record_bytes = 4096;
+  disk.plant(kVideo, as_bytes(noise(kMaxPieces + 1)));
+  rounds(3);
+  EXPECT_EQ(left(), Contents{kVideo});
+  EXPECT_PRED_FORMAT2(IsSubstring, "source_file_too_large: dives/a.mp4 stays", alerts());
+  EXPECT_PRED_FORMAT2(IsSubstring, "more than 10,000 pieces", alerts());
+  disk.plant(kVideo, as_bytes(noise(kMaxPieces)));
+  commit_pieces(2);
+  EXPECT_EQ(alerts(), "");
+}
+
+TEST_F(PieceSource, WithoutTheKey_TheAlertNamesIt) {
+  options.pieces_above = 0;
+  options.max_record_bytes = 4096;
+  rounds(3);
+  EXPECT_PRED_FORMAT2(IsSubstring, "pieces_above = \"64MiB\"", alerts());
+  options.split_lines = true;
+  start();
+  rounds(3);
+  EXPECT_PRED_FORMAT2(IsSubstring, "Raise that limit", alerts());
+}
+
+TEST_F(PieceSource, RestartsWhileTheFileIsKept_RepeatNothing_EvenIfTheLedgerIsGone) {
+  options.ready = Ready::quiet;
+  options.quiet = 1s;
+  finish();
+  ASSERT_EQ(left().size(), 1U);
+  stop();
+  world.forget();
+  world.fs.restore(*SpoolWorld().fs.copy());
+  finish();
+  EXPECT_EQ(world.spool->status().totals.taken, 0U);
+  clock.advance(kClaimLingers);
+  rounds(3);
+  EXPECT_TRUE(destination.joined() == Contents{video});
+  expect_all_gone();
+}
+
+// --- P5
+
+TEST_F(PieceSource, ChangeOfACommittedPiece_StartsAgain_AlsoWithTheSameSizeAndTime) {
+  commit_pieces(3);
+  write(10, "edited");
+  finish_when_quiet();
+  EXPECT_TRUE(destination.joined() == Contents{video});
+  EXPECT_EQ(destination.cancelled(), 1U);
+  expect_all_gone();
+}
+
+TEST_F(PieceSource, ChangeOfSizeDuringAStop_StartsAgain) {
+  commit_pieces(3);
+  stop();
+  write(video.size(), "more");
+  finish();
+  EXPECT_TRUE(destination.joined() == Contents{video});
+  EXPECT_EQ(destination.cancelled(), 1U);
+  expect_all_gone();
+}
+
+TEST_F(PieceSource, ChangeThatLeavesTheCommittedPiecesAsTheyWere_RepeatsNone) {
+  commit_pieces(3);
+  write(5 * kTestPiece, "edited");
+  finish_when_quiet();
+  EXPECT_TRUE(destination.joined() == Contents{video});
+  EXPECT_EQ(destination.keys(), 8U);
+}
+
+TEST_F(PieceSource, ChangeOfAPieceWhoseCommitWasNotSaved_StartsAgain) {
+  commit_pieces(2);
+  // The save before the third piece succeeds, and the one after its commit does not.
+  world.fs.observe([&](std::uint64_t, std::string_view, std::string_view) { state.fail_next({}); });
+  rounds(1);
+  world.fs.observe({});
+  stop();
+  state.clear_faults();
+  state.lose_power(Loss::drop_all);
+  ASSERT_TRUE(saved().at(0).committed == 2 && world.spool->status().in_custody == 3);
+  write(2 * kTestPiece, "edited");
+  finish();
+  EXPECT_TRUE(destination.joined() == Contents{video});
+  EXPECT_EQ(world.spool->status().quarantined, 0U);
+}
+
+TEST_F(PieceSource, ChangeWhileAPieceIsRead_IsNotSentTorn) {
+  bool is_armed = false;
+  faults = [&](std::string_view verb, std::string_view) {
+    if (verb == "read" && std::exchange(is_armed, false)) write(0, noise(video.size(), 2));
+    return std::optional<Error>();
+  };
+  commit_pieces(6);
+  is_armed = true;
+  finish_when_quiet();
+  EXPECT_FALSE(is_armed);
+  EXPECT_TRUE(destination.joined() == Contents{video});
+}
+
+TEST_F(PieceSource, ChangeAfterTheClosingPiece_IsASecondFile) {
+  options.ready = Ready::quiet;
+  options.quiet = 1s;
+  const std::string first = video;
+  finish();
+  write(video.size(), "more");
+  finish_when_quiet();
+  EXPECT_TRUE(destination.joined() == (Contents{first, video}));
+  expect_all_gone();
+}
+
+TEST_F(PieceSource, ChangeToASmallFile_CancelsThePieces) {
+  commit_pieces(3);
+  disk.plant(left().at(0), as_bytes(std::string_view("small")));
+  finish_when_quiet();
+  EXPECT_EQ(destination.whole, Contents{"small"});
+  EXPECT_EQ(destination.cancelled(), 1U);
+  expect_all_gone();
+}
+
+TEST_F(PieceSource, ChangeOfSiteOrRoute_StartsAgain) {
+  commit_pieces(3);
+  stop();
+  ASSERT_TRUE(world.close());
+  world.options.site = "truck-08";
+  finish(4);
+  EXPECT_EQ(destination.cancelled(), 1U);
+  world.route = *world.spool->route_number({{world.hub}}, 24h);
+  start();
+  finish();
+  EXPECT_EQ(destination.cancelled(), 2U);
+  EXPECT_TRUE(destination.joined() == Contents{video});
+}
+
+TEST_F(PieceSource, NextFileOfTheSameName_DoesNotMixWithIt) {
+  commit_pieces(3);
+  const std::string next = noise(video.size(), 2);
+  disk.plant(kVideo, as_bytes(next));
+  finish();
+  EXPECT_TRUE(destination.joined() == (Contents{std::min(video, next), std::max(video, next)}));
+}
+
+// --- Pieces, files and state that go missing
+
+TEST_F(PieceSource, DroppedPieces_AreSentAgain_WhileTheFileIsThere) {
+  commit_pieces(2);
+  deliver();
+  commit_pieces(7);
+  RecordFilter everything;
+  everything.everything = true;
+  ASSERT_EQ(*world.spool->discard(everything, false), 5U);
+  finish();
+  EXPECT_TRUE(destination.joined() == Contents{video});
+  EXPECT_EQ(destination.keys(), 8U);
+  expect_all_gone();
+}
+
+TEST_F(PieceSource, DroppedWithTheWholeSpool_TheQueuedPiecesAreSentAgain) {
+  commit_pieces(4);
+  stop();
+  world.forget();
+  world.fs.restore(*SpoolWorld().fs.copy());
+  finish();
+  EXPECT_TRUE(destination.joined() == Contents{video});
+}
+
+TEST_F(PieceSource, DroppedByExpiry_APieceIsSentAgain) {
+  ASSERT_TRUE(world.open());
+  world.route = *world.spool->route_number({{world.hub}}, 1h);
+  world.spool->set_configured_routes({world.route});
+  commit_pieces(3);
+  for (int minute = 0; minute < 90; ++minute) ASSERT_TRUE(world.pass(1min));
+  ASSERT_EQ(world.spool->status().totals.expired, 3U);
+  finish();
+  EXPECT_TRUE(destination.joined() == Contents{video});
+}
+
+TEST_F(PieceSource, RemovedClaim_IsALoss_AndItsPiecesAreCancelled) {
+  for (const bool is_stopped : {false, true}) {
+    commit_pieces(3);
+    if (is_stopped) stop();
+    disk.erase(left().at(0));
+    finish(5);
+    EXPECT_PRED_FORMAT2(IsSubstring, "source_file_lost: dives/a.mp4", alerts());
+    EXPECT_EQ(destination.cancelled(), is_stopped ? 2U : 1U);
+    EXPECT_TRUE(saved().empty());
+    disk.plant(kVideo, as_bytes(video));
+  }
+}
+
+TEST_F(PieceSource, DiskThatWasAbsent_Continues) {
+  commit_pieces(3);
+  SimulatedFileSystem mount_point;
+  mounted = &mount_point;
+  start();
+  finish(5);
+  EXPECT_GT(uncommitted_bytes(saved()), 0U);
+  mounted = &disk;
+  finish();
+  EXPECT_TRUE(destination.joined() == Contents{video});
+  EXPECT_EQ(destination.keys(), 8U);
+}
+
+TEST_F(PieceSource, DamagedState_IsReported_AndTheFileStartsAgain) {
+  commit_pieces(3);
+  state.flip(source_state_name("camera+pieces"), 40);
+  start();
+  finish();
+  EXPECT_TRUE(destination.joined() == Contents{video});
+  EXPECT_PRED_FORMAT2(IsSubstring, "each is sent from its start", source->status().last_find);
+  expect_all_gone();
+}
+
+TEST_F(PieceSource, UnwritableState_HoldsOnlyLargeFiles) {
+  state.set_read_only(true);
+  disk.plant("photo", as_bytes(std::string_view("small")));
+  finish(5);
+  EXPECT_EQ(destination.whole, Contents{"small"});
+  EXPECT_EQ(destination.keys(), 0U);
+  EXPECT_PRED_FORMAT2(IsSubstring, "source_state_unsaved: cannot save the progress", alerts());
+  EXPECT_EQ(catch_up().state, CatchUp::State::blocked);
+  state.set_read_only(false);
+  finish();
+  EXPECT_TRUE(destination.joined() == Contents{video});
+  expect_all_gone();
+}
+
+TEST_F(PieceSource, ReadError_BlocksTheFile_WhichThenContinues) {
+  bool fails = false;
+  faults = [&](std::string_view verb, std::string_view) {
+    return fails && verb == "read" ? std::optional(Error{ErrorKind::corrupt, "a bad block"}) : std::nullopt;
+  };
+  commit_pieces(3);
+  fails = true;
+  finish(3);
+  EXPECT_PRED_FORMAT2(IsSubstring, "source_file_blocked: cannot read", alerts());
+  fails = false;
+  finish(50);
+  EXPECT_TRUE(destination.joined() == Contents{video});
+  EXPECT_EQ(destination.keys(), 8U);
+}
+
+// --- P4
+
+class PieceSpace : public testing::Test, public PieceDevice {
+ protected:
+  void SetUp() override {
+    options.piece_bytes = 512 * kKiB;
+    world.options.limits.max_bytes = 24 * kMiB;  // the index reserves 8 MiB of it
+    world.options.evict = {kNormalPriority};
+  }
+  void drop(std::size_t bytes) {
+    video = noise(bytes);
+    disk.plant(kVideo, as_bytes(video));
+  }
+  void expect_delivery() {
+    finish(40);
+    EXPECT_TRUE(destination.joined() == Contents{video});
+    EXPECT_EQ(world.spool->status().totals.evicted, 0U);
+    expect_all_gone();
+  }
+  std::uint64_t queued_bytes() const { return world.spool->status().targets.at(0).waiting_bytes; }
+
+  std::string video;
+};
+
+TEST_F(PieceSpace, Pieces_StopAtHalfOfTheSpool_AndSmallFilesPass) {
+  drop(6 * kMiB);
+  rounds(15);
+  EXPECT_GE(queued_bytes(), kMiB);
+  EXPECT_LE(world.spool->status().disk_bytes, 12 * kMiB);
+  const CatchUp answer = catch_up();
+  EXPECT_EQ(answer.state, CatchUp::State::spool_full);
+  EXPECT_PRED_FORMAT2(IsSubstring, "iB of large files is not in the spool yet", answer.text);
+  const std::uint64_t before = world.spool->taken();
+  disk.plant("photo", as_bytes(std::string_view("small")));
+  rounds(2);
+  EXPECT_EQ(world.spool->taken(), before + 1);
+  expect_delivery();
+}
+
+TEST_F(PieceSpace, SmallDisk_CountsInPlaceOfMaxBytes) {
+  world.options.limits.max_bytes = kGiB;
+  world.fs.set_capacity(28 * kMiB, 100'000);
+  drop(7 * kMiB);
+  rounds(16);
+  EXPECT_GE(queued_bytes(), kMiB);
+  EXPECT_LE(world.spool->status().disk_bytes, 14 * kMiB);
+  expect_delivery();
+}
+
+TEST_F(PieceSpace, RecordLimit_IsSharedLikewise) {
+  options.piece_bytes = kTestPiece;
+  world.options.limits.max_records = 10;
+  drop(20 * kTestPiece);
+  rounds(22);
+  EXPECT_EQ(world.spool->status().in_custody, 4U);
+  expect_delivery();
+}
+
+TEST_F(PieceSpace, SpoolThatOthersHaveFilled_GetsNoPiece) {
+  start();
+  world.noise_bytes = 200 * kKiB;
+  for (std::uint64_t number = 1; world.spool->status().disk_bytes < 19 * kMiB; ++number) {
+    ASSERT_TRUE(world.put(number, 1) && world.maintain());
+  }
+  const std::uint64_t before = world.spool->taken();
+  drop(2 * kMiB);
+  rounds(100);
+  EXPECT_EQ(world.spool->taken(), before);
+  EXPECT_EQ(alerts(), "");
+  expect_delivery();
+}
+
+TEST_F(PieceSpace, DiskBelowItsFloor_TakesOnePieceAtATime_UnlessThatWouldEvict) {
+  world.fs.set_capacity(20 * kMiB, 100'000);
+  world.options.limits.min_free_bytes = 20 * kMiB;
+  world.options.limits.min_free_is_default = true;
+  drop(2 * kMiB);
+  rounds(70);
+  EXPECT_EQ(world.spool->taken(), 0U);
+  EXPECT_PRED_FORMAT2(IsSubstring, "source_file_blocked: even the empty spool has no space", alerts());
+  EXPECT_EQ(catch_up().state, CatchUp::State::blocked);
+  stop();
+  ASSERT_TRUE(world.close());
+  world.options.evict.clear();
+  rounds(5);
+  EXPECT_EQ(world.spool->taken(), 1U);
+  expect_delivery();
+}
+
+// --- P2
+
+// Stops the directory's disk, the state directory and the spool at their n-th step together, for n = 1, 2, 3, ...
+void crash_at_every_step(const std::function<void(SimulatedFileSystem&, std::uint64_t step)>& end_run) {
+  const std::string video = noise((2 * kTestPiece) + 1);
+  for (std::uint64_t step = 1; !testing::Test::HasFailure(); ++step) {
+    SCOPED_TRACE(step);
+    PieceDevice device;
+    device.disk.plant(kVideo, as_bytes(video));
+    device.start();
+    const std::array disks{&device.disk, &device.state, &device.world.fs};
+    std::uint64_t steps = 0;
+    std::vector<std::unique_ptr<SimulatedFileSystem>> stopped;
+    JoiningDestination received;
+    for (SimulatedFileSystem* disk : disks) {
+      disk->observe([&, disk](std::uint64_t, std::string_view verb, std::string_view) {
+        // The spool has its own tests, so its syncs are enough.
+        if ((disk == &device.world.fs && verb.find("sync") == std::string_view::npos) || ++steps != step) return;
+        for (const SimulatedFileSystem* each : disks) stopped.push_back(each->copy());
+        received = device.destination;
+      });
+    }
+    device.finish(8);
+    for (SimulatedFileSystem* disk : disks) disk->observe({});
+    device.stop();
+    device.world.forget();
+    if (stopped.empty()) {
+      EXPECT_GT(step, 40U);
+      return;
+    }
+    device.destination = received;
+    for (std::size_t index = 0; index < disks.size(); ++index) {
+      disks.at(index)->restore(*stopped[index]);
+      disks.at(index)->observe({});
+      end_run(*disks.at(index), step);
+    }
+    // The simulated disk, unlike a real one, can leave a file under both names of a rename that was not synced.
+    const std::size_t copies = std::max<std::size_t>(device.left().size(), 1);
+    device.finish(16);
+    EXPECT_TRUE(device.destination.joined() == Contents(copies, video));
+    EXPECT_EQ(device.destination.keys(), 4 * copies) << "it must continue with the same keys";
+    device.expect_all_gone();
+  }
+}
+
+TEST(PieceCrash, PowerLossAtEveryStep_ContinuesWithTheSameKeys) {
+  crash_at_every_step([](SimulatedFileSystem& disk, std::uint64_t) { disk.lose_power(Loss::drop_all); });
+}
+
+TEST(PieceCrash, RandomLossAtEveryStep_ContinuesWithTheSameKeys) {
+  crash_at_every_step([](SimulatedFileSystem& disk, std::uint64_t step) { disk.lose_power(step); });
+}
+
+TEST(PieceCrash, KillAtEveryStep_ContinuesWithTheSameKeys) {
+  crash_at_every_step([](SimulatedFileSystem& disk, std::uint64_t) { disk.restart_without_power_loss(); });
+}
+
+// --- Configuration
+
+constexpr const char* kJoiningTarget = "[[target]]\nname = 'out'\ntype = 'file'\ndirectory = '/srv/out'\n";
+
+std::string errors_of_pieces(const std::string& keys, const std::string& tables = "layout = 'path'",
+                             const std::string& spool = "") {
+  const LoadedConfig loaded = parse_config(
+      fmt::format("[appliance]\nsite = 'truck-07'\n[spool]\ncredential = 'spool.key'\n{}\n[[source]]\nname = 'camera'\n"
+                  "type = 'directory'\ndirectory = '/srv/drop'\n{}\n{}{}\n",
+                  spool, keys, kJoiningTarget, tables));
+  std::string text;
+  for (const Finding& finding : loaded.errors) text += finding.key + ' ' + finding.text + '\n';
+  return text;
+}
+
+TEST(PieceConfig, Key_IsRefusedWhereItCannotWork) {
+  const std::string key = "pieces_above = '64MiB'\n", path = "layout = 'path'\n";
+  EXPECT_EQ(errors_of_pieces(key, path, "max_record_bytes = '9MiB'"), "");
+  EXPECT_EQ(errors_of_pieces("pieces_above = 'never'\nsplit = 'lines'", ""), "");
+  EXPECT_PRED_FORMAT2(IsSubstring, "source.pieces_above", errors_of_pieces("pieces_above = '1MiB'"));
+  EXPECT_PRED_FORMAT2(IsSubstring, "cannot be used with `split`", errors_of_pieces(key + "split = 'lines'"));
+  EXPECT_PRED_FORMAT2(IsSubstring, "with `follow`", errors_of_pieces(key + "split = 'csv'\nfollow = true"));
+  EXPECT_PRED_FORMAT2(IsSubstring, "raise spool.max_record_bytes",
+                      errors_of_pieces(key, path, "max_record_bytes = '8MiB'"));
+  EXPECT_PRED_FORMAT2(IsSubstring, "source.identity must be", errors_of_pieces(key + "identity = 'payload_hash'"));
+  EXPECT_PRED_FORMAT2(
+      IsSubstring, "route.identity must be",
+      errors_of_pieces(key, path + "[[route]]\nsubjects = ['>']\ntargets = ['out']\nidentity = 'payload_hash'"));
+}
+
+TEST(PieceConfig, TargetThatCannotJoin_IsRefusedOnlyIfTheSourceReachesIt) {
+  const std::string key = "pieces_above = '64MiB'";
+  EXPECT_PRED_FORMAT2(IsSubstring, "target \"out\", which cannot join", errors_of_pieces(key, "layout = 'flat'"));
+  const std::string two = "layout = 'path'\n[[target]]\nname = 'api'\ntype = 'http'\nurl = 'https://example.org/'\n";
+  EXPECT_PRED_FORMAT2(IsSubstring, "target \"api\", which cannot join", errors_of_pieces(key, two));
+  EXPECT_EQ(errors_of_pieces(key, two + "[[route]]\nsubjects = ['files.>']\ntargets = ['out']\n"
+                                        "[[route]]\nsubjects = ['>']\ntargets = ['api']"),
+            "");
+}
+
+}  // namespace
+}  // namespace holdfast

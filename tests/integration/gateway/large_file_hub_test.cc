@@ -1,0 +1,107 @@
+// Pieces that a hub cannot join, with the real program on both sides.
+#include <gtest/gtest.h>
+
+#include <filesystem>
+#include <fstream>
+
+#include "tests/integration/camera_scene.h"
+#include "tests/integration/gateway/balance_site.h"
+
+namespace holdfast {
+namespace {
+
+class LargeFileAtHub : public testing::TestWithParam<HubMode> {
+ protected:
+  LargeFileAtHub() {
+    site_.configure_device(fmt::format("url = '{}'\n[[source]]\nname = 'camera'\ntype = 'directory'\ndirectory = '{}'\n"
+                                       "subject = 'photo.film'\nready = 'renamed'\npieces_above = '8MiB'\n",
+                                       site_.url, drop_.path()),
+                           "trust_clock = true");
+  }
+
+  void start_hub(const std::string& tables) {
+    const std::string all =
+        fmt::format("[appliance]\ntrust_clock = true\nstate_dir = '{}'\n{}", site_.hub_state, tables);
+    GetParam() == HubMode::with_spool ? site_.configure(all) : site_.configure_stateless(all);
+    site_.gateway.start();
+  }
+  void drop_film() const {
+    std::ofstream(drop_ / ".new", std::ios::binary) << film_;
+    std::filesystem::rename(drop_ / ".new", drop_ / "film.mp4");
+  }
+  // Whoever has the record retries it.
+  void kick(const char* hub_target) {
+    site_.box.ask("target kick", Json::Fields{{"target", "office"}});
+    (void)site_.ask("target kick", Json::Fields{{"target", hub_target}});
+  }
+  testing::AssertionResult hub_alerts(const char* target, const std::string& text) {
+    const auto alerts = [&] { return pretty_json_text(site_.status()["attention"]); };
+    const auto shows = [&] {
+      kick(target);
+      return has(alerts(), text);
+    };
+    return testing::AssertionResult(eventually(shows, kPatience, std::chrono::milliseconds(500))) << alerts();
+  }
+  bool film_arrives(const char* target) {
+    const auto has_arrived = [&] {
+      kick(target);
+      return std::filesystem::exists(arrived_);
+    };
+    return eventually(has_arrived, kPatience, std::chrono::milliseconds(200)) && file_text(arrived_) == film_;
+  }
+
+  const TemporaryDirectory drop_, out_;
+  const std::string film_ = random_photo(9U << 20U);
+  const std::string arrived_ = out_ / "truck-9/film.mp4";
+  BalanceSite site_{HubMode::stateless};
+};
+
+INSTANTIATE_TEST_SUITE_P(Modes, LargeFileAtHub, testing::Values(HubMode::stateless, HubMode::with_spool));
+
+TEST_P(LargeFileAtHub, TargetThatCannotJoin_HoldsOnlyThePieces_UntilItCan) {
+  start_hub(file_target("films", out_.path()));
+  drop_film();
+  site_.box.start();
+  ASSERT_TRUE(hub_alerts("films", "cannot join the pieces"));
+  EXPECT_FALSE(has(pretty_json_text(site_.status()), "check parts_dir"));
+  site_.post(3);
+  const auto files = [&] {
+    return std::ranges::count_if(std::filesystem::directory_iterator(out_.path()),
+                                 [](const auto& entry) { return entry.path().extension() == ".json"; });
+  };
+  EXPECT_TRUE(eventually([&] { return files() == 3; })) << files();
+
+  ASSERT_EQ(site_.stop(), 0);
+  EXPECT_EQ(files(), 3);
+  start_hub(file_target("films", out_.path(), "layout = 'path'"));
+  EXPECT_TRUE(film_arrives("films"));
+}
+
+// A file in the way stops the join until the piece is gone.
+TEST_P(LargeFileAtHub, LostPiece_IsNamed_AndTheSiteIsCompleteOnlyAfterTheJoin) {
+  std::ofstream(out_ / "truck-9") << "in the way";
+  start_hub(file_target("films", out_.path(), "layout = 'path'"));
+  drop_film();
+  site_.box.start();
+  ASSERT_TRUE(eventually([&] { return has(pretty_json_text(site_.status()), "directory_taken"); }));
+  const std::filesystem::path piece =
+      std::filesystem::directory_iterator(out_ / ".holdfast-pieces/truck-9")->path() / "00001";
+  std::filesystem::rename(piece, out_ / "piece");
+  ASSERT_TRUE(hub_alerts("films", "cannot join truck-9/film.mp4, because piece 1 of 2 is missing"));
+  std::filesystem::remove(out_ / "truck-9");
+
+  const std::string time = BalanceSite::next_second();
+  const ProgramAnswer synced = site_.box.command({"sync"});
+  if (GetParam() == HubMode::stateless) {
+    EXPECT_NE(synced.code, 0);
+    EXPECT_TRUE(has(synced.out + synced.err, "truck-9/film.mp4")) << synced.out << synced.err;
+  }
+  EXPECT_EQ(site_.complete(time).code, 1);
+
+  std::filesystem::rename(out_ / "piece", piece);
+  EXPECT_TRUE(film_arrives("films"));
+  EXPECT_TRUE(site_.becomes_complete());
+}
+
+}  // namespace
+}  // namespace holdfast
