@@ -235,7 +235,14 @@ void check_omitted_payloads(const Config& config, const RouteConfig& route, Find
 
 void check_targets_of_pieces(const Config& config, const SourceConfig& source, Findings& findings) {
   for (const TargetConfig& target : config.targets) {
-    if (target.factory->takes_pieces() || !reaches(config, source, target)) continue;
+    if (!reaches(config, source, target)) continue;
+    if (target.factory->takes_pieces()) {
+      if (target.required) continue;
+      findings.warning(source.lines, "pieces_above",
+                       "sends pieces to the optional target " + in_quotes(target.name) +
+                           ", which gets no file if it misses one of them; make that target required");
+      continue;
+    }
     findings.error(source.lines, "pieces_above",
                    "would send pieces to target " + in_quotes(target.name) +
                        ", which cannot join them; route this source only to a gateway, or to file or s3 targets with "

@@ -297,7 +297,8 @@ ApplianceStatus Service::view() const {
   const auto on_sticks = custody_.carry ? custody_.carry->targets_on_sticks() : std::set<std::string>();
   const std::lock_guard lock(mutex_);
   if (status.spool.in_custody > 0) status.drained_in = forecast_.drained_in;
-  if (bytes_left(status).is_large) {
+  // The rate of delivery says nothing about a spool that grows, unless a file's pieces are what fills it.
+  if (bytes_left(status).is_large && (status.source_bytes > 0 || !forecast_.full_in)) {
     status.bytes_per_second = byte_progress_.per_second();
     status.drained_in = byte_progress_.time_left();
   }

@@ -167,7 +167,8 @@ std::string target_steps(const Installation& made, const char* config_file) {
   if (!plan.delivers_to_s3()) return "";
   std::string text =
       fmt::format("\nBucket {} must exist, and the key needs s3:PutObject and s3:GetObject.\n", url.bucket);
-  if (plan.has_only_whole_files()) text += "For files above 64 MiB, it also needs s3:ListBucket and s3:DeleteObject.\n";
+  if (plan.has_only_whole_files())
+    text += "For files above 64 MiB, it also needs s3:ListBucket, s3:DeleteObject and s3:AbortMultipartUpload.\n";
   if (url.secret.empty())
     text += step("Provide the key, in a file with the profile [default]",
                  "install -m 0600 ~/.aws/credentials " + file_in_directory(made, url.secret_file(plan.target_name())));

@@ -23,6 +23,12 @@ bool delays_too_long(const TrackedRecord& oldest, const TrackedRecord& successor
   return oldest.is_large() && wait_for_waste(oldest.failures.wasted, is_metered) > std::chrono::minutes(1);
 }
 
+// A closing piece that waits for its data pieces takes no part in gathering (D11).
+bool has_ready_to_gather(Backlog& backlog) {
+  return std::ranges::any_of(backlog.ready(),
+                             [&](const auto& entry) { return !backlog.waits_for_pieces(entry.second.record); });
+}
+
 }  // namespace
 
 // The ready records that may go next: with keep_order, the first of each subject (D5).
@@ -50,7 +56,7 @@ Plan Scheduler::plan(Nanoseconds now) {
   is_gathering_ = for_target > now;
   if (is_gathering_) backlog_.take_urgent_news();  // no urgent record is ready
   const Choice choice = choose(now);
-  if (backlog_.ready().empty() && !backlog_.has_unread()) is_draining_ = false;
+  if (!has_ready_to_gather(backlog_) && !backlog_.has_unread()) is_draining_ = false;
   if (choice.pending == nullptr) {
     // A budget is not spent on a target that has nothing to receive.
     if (blame_.is_down() && backlog_.is_empty() && !link_.is_metered()) {
@@ -109,6 +115,7 @@ Nanoseconds Scheduler::gather_until(Nanoseconds age, Nanoseconds now) {
   if (std::ranges::any_of(backlog_.parked(), needs_evidence)) return now;
   Nanoseconds at = access.changes_in ? now + *access.changes_in - kSendBeforeClose : kNever;
   for (const auto& [place, pending] : backlog_.ready()) {
+    if (backlog_.waits_for_pieces(pending.record)) continue;
     if (is_urgent(pending.record)) return now;
     at = std::min({at, pending.accepted_at + age, pending.send_by});
   }
@@ -119,7 +126,7 @@ Nanoseconds Scheduler::gather_until(Nanoseconds age, Nanoseconds now) {
 Nanoseconds Scheduler::gathered_for_target_at(Nanoseconds now) {
   const WindowOptions& window = backlog_.window();
   const Backlog::Records& ready = backlog_.ready();
-  if (window.gather == Nanoseconds(0) || ready.empty() || blame_.holds_new_records()) return now;
+  if (window.gather == Nanoseconds(0) || !has_ready_to_gather(backlog_) || blame_.holds_new_records()) return now;
   if (backlog_.sends_objects() && ready.size() >= window.object_records) {
     const auto last = std::next(ready.begin(), static_cast<std::ptrdiff_t>(window.object_records) - 1);
     gathered_before_ = std::max(gathered_before_, last->first.second + 1);
@@ -127,6 +134,10 @@ Nanoseconds Scheduler::gathered_for_target_at(Nanoseconds now) {
   }
   Sequence last = 0;
   for (auto first = ready.begin(); first != ready.end();) {  // of each priority
+    if (backlog_.waits_for_pieces(first->second.record)) {
+      ++first;
+      continue;
+    }
     if (first->first.second < gathered_before_) return now;
     first = ready.upper_bound({first->first.first, ~Sequence{0}});
     last = std::max(last, std::prev(first)->first.second);

@@ -315,7 +315,10 @@ void RelayTarget::observe(const RelayWork& work, const RelayWork::Item& item, Ou
     gate_.note_success();
     return;
   }
-  if (is_joining) return;
+  if (is_joining) {
+    if (!required_) note_miss(work, item, false);  // it gets no second attempt, so the join's result stays unknown
+    return;
+  }
   if (pauses_lanes_) lane_pauses_.note(device, record.envelope.subject, outcome, Progress::now());
   if (serves_some_routes_ && is_unproven) outcome = as_unproven(outcome);
   if (outcome.kind != OutcomeKind::rejected) outcome = at_hub_target(std::move(outcome), name_);

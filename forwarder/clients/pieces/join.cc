@@ -3,6 +3,7 @@
 #include <fmt/format.h>
 
 #include <algorithm>
+#include <array>
 #include <atomic>
 #include <deque>
 #include <mutex>
@@ -18,6 +19,10 @@ namespace {
 // Of joins whose closing pieces have not returned. Without its result, a piece finds the marker or joins again.
 constexpr std::size_t kMostJoinResults = 64;
 constexpr auto kJoinStopLimit = std::chrono::seconds(2);
+// A closing piece is retried like any small record, but each attempt may copy a whole file. So after repeated failures,
+// the last result is given again for a growing multiple of the time that the join took.
+constexpr Nanoseconds kCostlyJoin = std::chrono::seconds(1), kLongestJoinPause = std::chrono::hours(6);
+constexpr std::array kJoinPauseFactors{0, 4, 16, 64};
 
 Outcome outcome_of_join_error(const Error& error) {
   return with_detail(retry(code_of(error)), std::string(detail_of(error)));
@@ -124,13 +129,22 @@ class Joiner final : public PieceHandler {
   struct Job {
     TargetTransfer transfer;
     std::unique_ptr<JoinStore> store;
+    std::size_t costly_failures = 0;  // of earlier joins of this transfer
     Outcome outcome{};
+    Nanoseconds duration{0};
   };
-  using JoinResult = std::pair<TargetTransfer, Outcome>;
+  struct JoinResult {
+    TargetTransfer transfer;
+    Outcome outcome;
+    std::size_t costly_failures = 0;
+    std::chrono::steady_clock::time_point repeats_until;
+    bool is_taken = false;
+  };
 
   Outcome remove_if_repeated(const Delivery& piece, Outcome stored);
   void start(TargetTransfer transfer);
   void collect(Nanoseconds wait);
+  std::deque<JoinResult>::iterator find_result(const TargetTransfer& transfer);
   std::optional<Outcome> take_result(const TargetTransfer& transfer);
   void interrupt_job() {
     const std::scoped_lock lock(mutex_);
@@ -151,6 +165,10 @@ class Joiner final : public PieceHandler {
 Outcome Joiner::remove_if_repeated(const Delivery& piece, Outcome stored) {
   const auto transfer = transfer_of(piece, options_.site);
   if (!transfer) return rejected(Reason::unencodable);
+  // The piece may be what a failed join lacked.
+  std::erase_if(results_, [&](const JoinResult& one) {
+    return one.costly_failures > 0 && one.transfer.directory == transfer->directory;
+  });
   const auto has_ended = store_->has_marker(*transfer);
   // Sending the piece again would not help. The closing piece meets the same refusal, and reports it.
   if (!has_ended.ok())
@@ -172,10 +190,17 @@ std::optional<Outcome> Joiner::conclude(const Delivery& piece, Nanoseconds wait)
 }
 
 void Joiner::start(TargetTransfer transfer) {
+  const auto earlier = find_result(transfer);
   const auto job = std::make_shared<Job>(Job{std::move(transfer), make_store_()});
+  if (earlier != results_.end()) {
+    job->costly_failures = earlier->costly_failures;
+    results_.erase(earlier);
+  }
   const std::scoped_lock lock(mutex_);
   call_ = BoundedCall::start([job, options = options_] {
+    const auto began = std::chrono::steady_clock::now();
     const Result<Outcome> outcome = close_transfer(*job->store, job->transfer, options);
+    job->duration = std::chrono::steady_clock::now() - began;
     job->outcome = outcome.ok() ? *outcome : outcome_of_join_error(outcome.error());
     job->store->disconnect();
   });
@@ -189,19 +214,30 @@ void Joiner::collect(Nanoseconds wait) {
   }
   if (!call_->wait_until(std::chrono::steady_clock::now() + wait)) return;
   if (results_.size() >= kMostJoinResults) results_.pop_front();
-  results_.emplace_back(job_->transfer, job_->outcome);
+  JoinResult& result = results_.emplace_back(JoinResult{job_->transfer, job_->outcome, 0, {}});
+  if (!is_accepted(job_->outcome) && job_->duration >= kCostlyJoin) {
+    const int factor = kJoinPauseFactors.at(std::min(job_->costly_failures, kJoinPauseFactors.size() - 1));
+    result.costly_failures = job_->costly_failures + 1;
+    result.repeats_until = std::chrono::steady_clock::now() + std::min(job_->duration * factor, kLongestJoinPause);
+  }
   call_.reset();
   const std::scoped_lock lock(mutex_);
   job_.reset();
 }
 
-std::optional<Outcome> Joiner::take_result(const TargetTransfer& transfer) {
-  const auto found = std::ranges::find_if(results_, [&](const JoinResult& one) {
-    return one.first.marker == transfer.marker && one.first.piece == transfer.piece;
+std::deque<Joiner::JoinResult>::iterator Joiner::find_result(const TargetTransfer& transfer) {
+  return std::ranges::find_if(results_, [&](const JoinResult& one) {
+    return one.transfer.marker == transfer.marker && one.transfer.piece == transfer.piece;
   });
+}
+
+std::optional<Outcome> Joiner::take_result(const TargetTransfer& transfer) {
+  const auto found = find_result(transfer);
   if (found == results_.end()) return std::nullopt;
-  Outcome outcome = std::move(found->second);
-  results_.erase(found);
+  const bool was_taken = std::exchange(found->is_taken, true);
+  if (was_taken && std::chrono::steady_clock::now() >= found->repeats_until) return std::nullopt;
+  Outcome outcome = found->outcome;
+  if (found->costly_failures == 0) results_.erase(found);
   return outcome;
 }
 

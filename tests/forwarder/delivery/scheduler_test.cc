@@ -149,6 +149,25 @@ TEST_F(Scheduling, ClosingPiece_WaitsForTheOthers_WithoutKeepingAFaultFromSync) 
   EXPECT_EQ(hub.arrived, (Numbers{1, reading, 2, 0}));
 }
 
+TEST_F(Scheduling, ClosingPieceThatWaits_LeavesGatheringIntact) {
+  last = 10;
+  options.window.gather = 10min;
+  answer([](std::uint64_t number) { return number == 2; }, retry("disk_full"));
+  put_pieces(world, {1, 2, 0});
+  put(1, "files");
+  run_for(11min);
+  put(1, "files");  // it shows that the fault is the piece's
+  run_for(11min);
+  const std::uint64_t reading = put(1, "files");
+  run_for(9min);
+  EXPECT_FALSE(has_arrived(reading));
+  run_for(2min);
+  EXPECT_TRUE(has_arrived(reading));
+  heal();
+  run_for(2h);
+  EXPECT_TRUE(has_arrived(0));
+}
+
 TEST_F(Scheduling, ClosingPiece_GoesOnceAFailingPieceIsRemoved) {
   answer([](std::uint64_t number) { return number == 2; }, retry("disk_full"));
   put_pieces(world, {1, 2});

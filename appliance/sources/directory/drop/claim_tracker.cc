@@ -73,6 +73,16 @@ void ClaimTracker::start_reading(std::uint64_t receipt) {
     return;
   }
   if (pieces_ != nullptr) pieces_->abandon(file.location());
+  // A target that replaces files must get the newer one last (P4).
+  const auto earlier = std::find_if(large_.rbegin(), large_.rend(), [&](const Tracked* other) {
+    return other->receipt < receipt && other->file.path == file.path;
+  });
+  if (earlier != large_.rend()) {
+    unblock(tracked);
+    set_state(tracked, State::in_pieces);
+    large_.insert(earlier.base(), &tracked);
+    return;
+  }
   // A recovered claim that is refused here or below may have grown since its commit.
   if (!fits_in_record(options_, file.path, before->size)) {
     unstored_.add(file.location());
@@ -122,6 +132,11 @@ void ClaimTracker::read_failed(std::uint64_t receipt, const Error& error) {
 bool ClaimTracker::read_large_file() {
   if (large_.empty()) return false;
   Tracked& tracked = *large_.front();
+  if (!travels_in_pieces(options_, tracked.file.path, tracked.stamp.size)) {
+    set_state(tracked, State::unread);
+    unread_.push_back(tracked.receipt);
+    return true;
+  }
   const auto step = pieces_->step(*store_, tracked.file, tracked.stamp);
   if (!step) {
     read_failed(tracked.receipt, step.error());

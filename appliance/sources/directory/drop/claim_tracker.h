@@ -7,6 +7,7 @@
 // last commit, and a reboot ends them, so that a device with short uptimes deletes its files too.
 //
 // A large file is left to the PieceSender, one at a time. It counts as acknowledged with its closing piece.
+// A later small file of the same path waits for it in the same state.
 //
 // Every file is checked regularly, whatever its state, so that UnstoredClaims learns of one that vanishes.
 //

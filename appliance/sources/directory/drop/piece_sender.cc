@@ -37,24 +37,27 @@ bool has_space_for_piece(const SpoolStatus& spool, const DirectoryOptions& optio
          spool.disk_bytes + piece < options.spool_max_bytes;
 }
 
-// Forgets the oldest pieces that have left the spool for a target or the quarantine, and finds the first that has left
-// in another way. Only with `checks_all` does it look beyond the first that is queued.
-Result<std::optional<QueuedPiece>> find_dropped_piece(Spool& spool, std::deque<QueuedPiece>& pieces, bool checks_all) {
-  for (auto piece = pieces.begin(); piece != pieces.end();) {
+struct PieceFates {
+  std::optional<QueuedPiece> dropped;  // the first that is neither delivered nor in the spool
+  bool is_any_queued = false;
+};
+
+// Forgets the pieces that were delivered. A quarantined one stays listed, because an operator may drop it. Only with
+// `checks_all` does it look beyond the first that is queued.
+Result<PieceFates> check_pieces(Spool& spool, std::deque<QueuedPiece>& pieces, bool checks_all) {
+  PieceFates fates;
+  for (auto piece = pieces.begin(); piece != pieces.end() && (checks_all || !fates.is_any_queued);) {
     const auto found = spool.fate(piece->record);
     if (!found) return found.error();
     const RecordFate fate = found->value_or(RecordFate::unknown);
-    if (fate == RecordFate::delivered || fate == RecordFate::quarantined) {
-      piece = pieces.erase(piece);
-    } else if (fate != RecordFate::queued) {
-      return std::optional(*piece);
-    } else if (checks_all) {
-      ++piece;
-    } else {
-      break;
+    if (fate == RecordFate::queued) {
+      fates.is_any_queued = true;
+    } else if (fate != RecordFate::delivered && fate != RecordFate::quarantined && !fates.dropped) {
+      fates.dropped = *piece;
     }
+    piece = fate == RecordFate::delivered ? pieces.erase(piece) : std::next(piece);
   }
-  return std::optional<QueuedPiece>();
+  return fates;
 }
 
 // False if the file no longer has this stamp.
@@ -227,8 +230,8 @@ std::optional<PieceSender::Plan> PieceSender::make_plan(FileTransfer& transfer) 
   Spool& spool = *lease->spool;
   const SpoolStatus status = spool.status();
   if (status.rebuilding) return std::nullopt;
-  const auto dropped = find_dropped_piece(spool, transfer.queued, transfer.committed == transfer.file.count());
-  if (!dropped) return std::nullopt;
+  const auto fates = check_pieces(spool, transfer.queued, transfer.committed == transfer.file.count());
+  if (!fates) return std::nullopt;
 
   Envelope sample;
   sample.source = lease->rules->source_name.empty() ? options_.name : lease->rules->source_name;
@@ -238,8 +241,8 @@ std::optional<PieceSender::Plan> PieceSender::make_plan(FileTransfer& transfer) 
   Plan plan;
   plan.destination =
       fmt::format("{} {}", spool.site(), way == nullptr ? "none" : std::to_string(static_cast<unsigned>(way->route)));
-  plan.dropped = *dropped;
-  plan.has_space = has_space_for_piece(status, options_, transfer.queued.size() == (plan.dropped ? 1U : 0U));
+  plan.dropped = fates->dropped;
+  plan.has_space = has_space_for_piece(status, options_, !fates->is_any_queued);
   if (plan.has_space || status.in_custody > 0) {
     lacks_space_since_.reset();
   } else if (!lacks_space_since_) {

@@ -255,6 +255,20 @@ TEST_F(PieceSource, SmallFile_PassesALargeOne) {
   EXPECT_EQ(uncommitted_bytes(saved()), (4 * kTestPiece) + 1);
 }
 
+TEST_F(PieceSource, SmallFilesOfTheSamePath_FollowTheLargeOneInOrder) {
+  commit_pieces(1);
+  for (const std::string_view version : {"second", "third"}) {
+    disk.plant(kVideo, as_bytes(version));
+    rounds(2);
+  }
+  for (int round = 0; round < 30; ++round) {
+    finish(1);
+    EXPECT_TRUE(destination.whole.empty() || !destination.joined().empty()) << "a small file has passed";
+  }
+  EXPECT_EQ(destination.whole, (Contents{"second", "third"}));
+  expect_all_gone();
+}
+
 TEST_F(PieceSource, FileOfTooManyPieces_StaysWithAnAlert) {
   options.piece_bytes = 1;
   options.max_record_bytes = 4096;
@@ -408,6 +422,31 @@ TEST_F(PieceSource, DroppedPieces_AreSentAgain_WhileTheFileIsThere) {
   EXPECT_TRUE(destination.joined() == Contents{video});
   EXPECT_EQ(destination.keys(), 8U);
   expect_all_gone();
+}
+
+TEST_F(PieceSource, DroppedFromTheQuarantine_PiecesAreSentAgain_ButNotRequeuedOnes) {
+  RecordFilter everything;
+  everything.everything = true;
+  for (const bool is_dropped : {false, true}) {
+    destination = {};
+    commit_pieces(2);
+    DueCursor cursor;
+    const auto due = world.spool->due(world.hub, Drain::fifo, cursor, 1000, SIZE_MAX);
+    for (const DueRecord& record : *due) {
+      const std::vector<Settlement> rejection{{record.sequence, Fate::rejected, Reason::rejected, ""}};
+      ASSERT_TRUE(world.spool->settle(world.hub, rejection).ok());
+    }
+    ASSERT_TRUE(world.spool->sync_settlements().ok());
+    commit_pieces(5);
+    ASSERT_EQ(world.spool->status().quarantined, 2U);
+    ASSERT_TRUE(is_dropped ? world.spool->drop_quarantined(everything, false).ok()
+                           : world.spool->requeue(everything, {}).ok());
+    finish();
+    EXPECT_TRUE(destination.joined() == Contents{video});
+    EXPECT_EQ(destination.keys(), 8U);
+    expect_all_gone();
+    disk.plant(kVideo, as_bytes(video));
+  }
 }
 
 TEST_F(PieceSource, DroppedWithTheWholeSpool_TheQueuedPiecesAreSentAgain) {
@@ -653,6 +692,9 @@ std::string errors_of_pieces(const std::string& keys, const std::string& tables 
                   spool, keys, kJoiningTarget, tables));
   std::string text;
   for (const Finding& finding : loaded.errors) text += finding.key + ' ' + finding.text + '\n';
+  for (const Finding& finding : loaded.warnings) {
+    if (finding.key == "source.pieces_above") text += "warning: " + finding.text + '\n';
+  }
   return text;
 }
 
@@ -669,6 +711,13 @@ TEST(PieceConfig, Key_IsRefusedWhereItCannotWork) {
   EXPECT_PRED_FORMAT2(
       IsSubstring, "route.identity must be",
       errors_of_pieces(key, path + "[[route]]\nsubjects = ['>']\ntargets = ['out']\nidentity = 'payload_hash'"));
+}
+
+TEST(PieceConfig, OptionalTarget_GetsAWarning) {
+  EXPECT_PRED_FORMAT2(IsSubstring, "warning: sends pieces to the optional target \"copy\"",
+                      errors_of_pieces("pieces_above = '64MiB'",
+                                       "layout = 'path'\n[[target]]\nname = 'copy'\ntype = 'file'\n"
+                                       "directory = '/srv/copy'\nlayout = 'path'\nrequired = false"));
 }
 
 TEST(PieceConfig, TargetThatCannotJoin_IsRefusedOnlyIfTheSourceReachesIt) {

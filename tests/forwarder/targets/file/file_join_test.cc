@@ -240,6 +240,39 @@ TEST(LongJoin, DelaysNoOtherRecord_AndOutlastsItsCall) {
   EXPECT_EQ(as_text(disk.bytes("boat/a.mp4")), "0123456789");
 }
 
+TEST(LongJoin, ThatKeepsFailing_IsPaused_UntilAPieceArrives) {
+  SimulatedFileSystem disk;
+  std::counting_semaphore may_fail(0);
+  std::atomic<int> joins = 0;
+  std::atomic<bool> is_broken = false;
+  const auto target = joining_target(gated_disk(disk, [&](std::string_view verb, std::string_view) {
+    if (verb != "set_modified" || !is_broken) return std::optional<Error>();
+    ++joins;
+    (void)may_fail.try_acquire_for(kPatience);
+    return std::optional(Error{ErrorKind::io, "input/output error"});
+  }));
+  const auto pieces = pieced_records("a.mp4", "0123456789", 4);
+  ASSERT_TRUE(accepts_all(*target, data_pieces(pieces)));
+  const auto attempt = [&] {
+    const std::vector<Delivery> window{{&pieces.back(), "end"}};
+    std::string code;
+    EXPECT_TRUE(target->deliver(window, [&](std::size_t, const Outcome& outcome) { code = outcome.state; }).ok());
+    return code;
+  };
+  is_broken = true;
+  std::string failure;
+  for (int join = 1; join <= 2; ++join) {
+    ASSERT_EQ(attempt(), "join_in_progress");
+    may_fail.release();
+    failure = outcome_of_piece(*target, pieces.back()).state;
+    ASSERT_EQ(joins, join);
+  }
+  EXPECT_EQ(attempt(), failure);
+  EXPECT_EQ(joins, 2);
+  is_broken = false;
+  EXPECT_TRUE(accepts_all(*target, {pieces.front(), pieces.back()}));
+}
+
 TEST(LongJoin, DiskWithoutSpaceForTheFile_IsNotFilled) {
   SimulatedFileSystem disk;
   const auto target = joining_target(gated_disk(disk));
