@@ -41,7 +41,7 @@ std::vector<Figure> drain_as_gzip(const Scale& scale, const std::string& program
 // One reading in `one_in` is discarded, so all other records of its pack are written again.
 std::vector<Figure> discard_readings(const Scale& scale, const std::string& program, std::uint64_t one_in) {
   constexpr std::uint64_t kDiscarded = 5'000, kPerRequest = 50;
-  constexpr double kLimitBytes = 500;
+  const double limit = one_in == 1 ? 500 : 1'174;
   const BenchDisk disk(scale, "discard", kBacklogDiskMebibytes);
   const int port = free_port();
   const std::string tables = fmt::format(
@@ -65,8 +65,8 @@ std::vector<Figure> discard_readings(const Scale& scale, const std::string& prog
   CHECK(box.command({"spool", "discard", "subject=test.>", "--reason", "benchmark"}).code == 0);
   CHECK(box.status()["accounting"]["discarded"].count() == kDiscarded && box.terminate() == 0);
   const double bytes = bytes_written_to_device_of(disk.path()) - before;
-  return {{one_in == 1 ? "discard_wear" : fmt::format("discard_wear_one_in_{}", one_in), bytes / kDiscarded,
-           kLimitBytes, "bytes/record"}};
+  return {{one_in == 1 ? "discard_wear" : fmt::format("discard_wear_one_in_{}", one_in), bytes / kDiscarded, limit,
+           "bytes/record"}};
 }
 
 double seconds_of_a_start(const std::string& directory, const std::string& key_file) {

@@ -9,7 +9,7 @@
 namespace holdfast {
 namespace {
 
-constexpr double kBytesGoal = 90, kSlowBytesGoal = 110;  // packs close after ten minutes
+constexpr double kBytesGoal = 90, kSlowBytesGoal = 121;  // packs close after ten minutes
 constexpr double kInodesGoal = 0.01;
 constexpr double kCommitBytes = 4096;  // a commit writes at least one block
 

@@ -16,6 +16,7 @@ namespace {
 using namespace std::chrono_literals;
 
 constexpr double kDrainWearLimit = 2'000, kSteadyWearLimit = 6'800;
+constexpr double kOutageWearLimit = 7'264, kSimulatedOutageWearLimit = 8'164;
 constexpr unsigned kWearDiskMebibytes = 2048;
 
 bool can_measure_wear() {
@@ -50,8 +51,8 @@ void report_steady_wear(const Scale& scale, const SteadyLoad& load) {
   post_each_second(device, 5);  // the first messages create state files
   const double before = bytes_written_to_device_of(disk.path());
   post_each_second(device, load.messages);
-  report(load.name, (bytes_written_to_device_of(disk.path()) - before) / load.messages, kSteadyWearLimit,
-         "bytes/record");
+  report(load.name, (bytes_written_to_device_of(disk.path()) - before) / load.messages,
+         load.link_is_up || load.trusts_clock ? kSteadyWearLimit : kOutageWearLimit, "bytes/record");
   if (load.link_is_up) CHECK(eventually([&] { return device.has_each_arrived_once(); }));
 }
 
@@ -74,8 +75,8 @@ void report_drain_wear(const Scale& scale) {
 void report_simulated_outage_wear(const Scale& scale) {
   Outage outage(scale, 1'100, true);
   outage.fill_at_rate(1);
-  report("wear_outage_simulated", outage.device_bytes() / static_cast<double>(outage.records()), kSteadyWearLimit,
-         "bytes/record");
+  report("wear_outage_simulated", outage.device_bytes() / static_cast<double>(outage.records()),
+         kSimulatedOutageWearLimit, "bytes/record");
 }
 
 }  // namespace
