@@ -137,6 +137,7 @@ packages_for() {
       lint) echo clang-format-19 shellcheck mypy ;; # versions format differently, and both releases have 19
       clang-tidy) echo clang-tidy-22 ;; # it skips system headers, which halves its time
       fuzz) echo clang llvm libclang-rt-dev ;;
+      bench) echo valgrind ;;
       emulate) echo qemu-user ;;
       powercut) echo qemu-system-x86 busybox-static cpio xz-utils e2fsprogs xfsprogs btrfs-progs ;;
       *) die "unknown package group '$purpose'; see packaging/packages.sh" ;;

@@ -96,6 +96,13 @@ void measure_drain_cpu(const Scale& scale);
 void measure_restart_memory(const Scale& scale);
 void measure_nats_source_wear(const Scale& scale);  // needs root, $HOLDFAST_NATS_2_10 and $HOLDFAST_NATS_NEWEST
 
+// Instructions and allocations for each record. They need valgrind.
+void measure_gzip_work(const Scale& scale);
+void measure_http_work(const Scale& scale);
+void measure_nats_work(const Scale& scale);
+void measure_gateway_work(const Scale& scale);
+void measure_intake_work(const Scale& scale);
+
 // Through a gateway. The second needs root.
 void measure_wire_bytes(const Scale& scale);
 void measure_bundle_drain_thin(const Scale& scale);

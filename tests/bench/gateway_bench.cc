@@ -17,6 +17,7 @@
 #include "forwarder/encoding/compression.h"
 #include "tests/bench/bench_disk.h"
 #include "tests/bench/drain.h"
+#include "tests/bench/gateway_hub.h"
 #include "tests/bench/hub_spool.h"
 #include "tests/bench/meter.h"
 #include "tests/support/appliance.h"
@@ -44,49 +45,6 @@ void publish_readings(const std::string& url, std::uint64_t count) {
   const auto next = [&](std::uint64_t) { return readings.next(); };
   CHECK((*edge)->publish_each(count, next, [](std::uint64_t) { return true; }).ok());
 }
-
-// A nats-server with a stream, and a gateway in front of it that knows one device.
-class Hub {
- public:
-  Hub() : Hub("") {}
-  // The gateway has a spool below `spool_disk`, unless that is empty.
-  explicit Hub(const std::string& spool_disk, const std::string& more_targets = "")
-      : files_(spool_disk.empty() ? temporary_root("/tmp") : spool_disk) {
-    client_.make_stream("HUB", {"telemetry.>"});
-    for (const char* name : {"gateway.key", "device.key"})
-      CHECK(run_program({holdfast_binary(), "keygen", "--pair", files_ / name}).code == 0);
-    std::string key;
-    std::ifstream(files_ / "device.key.pub") >> key;
-    std::ofstream(files_ / "devices") << key << ' ' << kBenchSite << " telemetry.>\n";
-    std::ofstream(files_ / "gateway.toml")
-        << fmt::format("[gateway]\nurl = \"{}\"\nkey_files = [\"gateway.key\"]\ndevices = \"devices\"\n", server_.url())
-        << nats_target("hub", server_.url()) << more_targets
-        << (spool_disk.empty() ? "" : hub_spool_tables(files_ / "state"));
-    gateway_.start({holdfast_binary(), "gateway", "--config", files_ / "gateway.toml"},
-                   {files_ / "gateway.log", files_ / "gateway.log"});
-    CHECK(eventually([&] {
-      const auto reply = client_.connection().request("holdfast.gateway", "?", 1s);
-      return reply.ok() && reply->status == 0;
-    }));
-  }
-
-  int port() const { return server_.port(); }
-  std::uint64_t stored() { return client_.stream("HUB").messages; }
-  // The device's [[target]], named "hub".
-  std::string target(bool bundles, const std::string& address, const std::string& keys = "") const {
-    if (!bundles) return nats_target("hub", "nats://" + address, keys);
-    return fmt::format(
-        "[[target]]\nname = \"hub\"\ntype = \"gateway\"\nurl = \"nats://{}\"\ngateway_key = \"{}\"\nkey_file = "
-        "\"{}\"\n{}\n",
-        address, files_ / "gateway.key.pub", files_ / "device.key", keys);
-  }
-
- private:
-  TemporaryDirectory files_;
-  NatsServer server_;
-  JetStreamClient client_{server_.url()};
-  Program gateway_;
-};
 
 std::unique_ptr<FaultProxy> counting_link(int port) {
   auto link = FaultProxy::start(fmt::format("127.0.0.1:{}", port), 5s);
@@ -173,7 +131,7 @@ double http_wire_bytes(const std::string& body, const std::function<void(Applian
 
 double wire_bytes(bool bundles, const std::string& keys, const std::function<void(Appliance&)>& store,
                   const std::string& spool_disk = "") {
-  Hub hub(spool_disk);
+  GatewayHub hub(spool_disk);
   const auto link = counting_link(hub.port());
   Appliance box(holdfast_binary(), {});
   store(box);
@@ -221,7 +179,7 @@ double thin_drain(bool bundles, Nanoseconds time) {
   const NetworkNamespace device, shore;
   shore.ip(fmt::format("address add {}/32 dev lo", kHubAddress));
   const NetworkLink link(device, shore, 0, {.interface = "sat0", .shape = {.bytes_per_second = 8000, .delay = 300ms}});
-  std::optional<Hub> hub;
+  std::optional<GatewayHub> hub;
   std::optional<NatsServer> edge;
   {
     const NetworkNamespace::Scope inside(shore);
@@ -244,7 +202,7 @@ double thin_drain(bool bundles, Nanoseconds time) {
 double loopback_drain(bool bundles, std::uint64_t count, const std::string& spool_disk = "") {
   const NatsServer edge;
   publish_readings(edge.url(), count);
-  Hub hub(spool_disk);
+  GatewayHub hub(spool_disk);
   Appliance box(holdfast_binary(), {});
   store_burst(box, edge, count);
   box.configure({hub.target(bundles, fmt::format("127.0.0.1:{}", hub.port()))});
@@ -280,7 +238,7 @@ class HubWebhook {
 double uplink_bytes_beside(Webhook state, const Scale& scale) {
   const std::uint64_t per_run = scale.quick ? 1000 : 5000;
   const HubWebhook webhook(state);
-  Hub hub(scale.directory, webhook.table());
+  GatewayHub hub(scale.directory, webhook.table());
   const auto link = counting_link(hub.port());
   const NatsServer edge;
   const auto stream = DemoStream::open(edge.url(), "EDGE", "telemetry.>");
@@ -306,7 +264,7 @@ double seconds_beside(Webhook state, const Scale& scale) {
   const NatsServer edge;
   publish_readings(edge.url(), count);
   const HubWebhook webhook(state);
-  Hub hub(scale.directory, webhook.table());
+  GatewayHub hub(scale.directory, webhook.table());
   Appliance box(holdfast_binary(), {});
   store_burst(box, edge, count);
   box.configure({hub.target(true, fmt::format("127.0.0.1:{}", hub.port()))});
@@ -348,7 +306,7 @@ void measure_gateway_wear(const Scale& scale) {
   }
   const LoopDisk disk(scale.directory + "/wear_gateway.image", 2048, 0);
   CHECK(disk.mounted());
-  Hub hub(scale.directory);
+  GatewayHub hub(scale.directory);
   const int port = free_port();
   Appliance box(holdfast_binary(),
                 {fmt::format("[[source]]\nname = 'in'\ntype = 'http'\nlisten = '127.0.0.1:{}'\n", port) +
@@ -405,7 +363,7 @@ void measure_gateway_drain_cpu(const Scale& scale) {
   publish_readings(edge.url(), count);
   int round = 0;
   report_rounds(scale, scale.quick ? 1 : 5, [&](const std::string& program) -> std::vector<Figure> {
-    Hub hub;
+    GatewayHub hub;
     Appliance box(program, {});
     store_burst(box, edge, count, fmt::format("consumer = 'round-{}'", ++round));
     box.configure({hub.target(true, fmt::format("127.0.0.1:{}", hub.port()))});
