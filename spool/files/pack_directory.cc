@@ -61,8 +61,9 @@ Result<GroupedNames> PackDirectory::group(const PackNames& names) {
   }
   std::vector<std::uint64_t> sorted = names.members;
   std::ranges::sort(sorted);
+  std::string buffer;
   for (const std::uint64_t name : sorted) {
-    const auto id = file_of(short_name(name));
+    const auto id = file_of(short_name(name, buffer));
     if (!id) {
       HOLDFAST_TRY(skip(id.error()));
     } else if (*id == 0 || *id == kBlankFile) {

@@ -1,31 +1,46 @@
 #include "spool/files/pack_names.h"
 
+#include <array>
 #include <optional>
 
+#include "spool/base/hex_digits.h"
 #include "spool/files/record_files.h"
 
 namespace holdfast {
 namespace {
 
 constexpr std::string_view kPackSuffix = ".pack";
-constexpr std::size_t kShortNameDigits = 16;
+constexpr std::uint8_t kNotADigit = 16;
+constexpr auto kDigitValues = [] {
+  std::array<std::uint8_t, 256> values{};
+  values.fill(kNotADigit);
+  for (std::uint8_t value = 0; value < 16; ++value)
+    values[static_cast<std::uint8_t>("0123456789abcdef"[value])] = value;
+  return values;
+}();
 
 std::optional<std::uint64_t> parse_short_name(std::string_view name) {
-  if (name.size() != kShortNameDigits) return std::nullopt;
+  if (name.size() != kHexDigits) return std::nullopt;
   std::uint64_t value = 0;
-  for (const char digit : name) {
-    const bool is_letter = digit >= 'a' && digit <= 'f';
-    if (!is_letter && (digit < '0' || digit > '9')) return std::nullopt;
-    value = value << 4U | static_cast<std::uint64_t>(is_letter ? digit - 'a' + 10 : digit - '0');
+  for (const char character : name) {
+    const std::uint8_t digit = kDigitValues[static_cast<std::uint8_t>(character)];
+    if (digit == kNotADigit) return std::nullopt;
+    value = value << 4U | digit;
   }
   return value;
 }
 
 }  // namespace
 
+const std::string& short_name(std::uint64_t value, std::string& buffer) {
+  buffer.resize(kHexDigits);
+  write_hex_digits(value, buffer.data());
+  return buffer;
+}
+
 std::string short_name(std::uint64_t value) {
-  std::string name(kShortNameDigits, '0');
-  for (auto digit = name.rbegin(); digit != name.rend(); ++digit, value >>= 4U) *digit = "0123456789abcdef"[value % 16];
+  std::string name;
+  short_name(value, name);
   return name;
 }
 

@@ -13,6 +13,8 @@ namespace holdfast {
 
 // `value` is a short_name_value().
 std::string short_name(std::uint64_t value);
+// The same in `buffer`, which saves an allocation for each name of a directory.
+const std::string& short_name(std::uint64_t value, std::string& buffer);
 std::string short_record_path(const RecordId& id, Sequence sequence);
 
 std::string pack_name(std::uint64_t pack_id);

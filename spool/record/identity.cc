@@ -7,6 +7,7 @@
 
 #include "crypto/digest.h"
 #include "spool/base/ascii.h"
+#include "spool/base/hex_digits.h"
 #include "spool/record/payload_field.h"
 
 namespace holdfast {
@@ -24,7 +25,9 @@ bool stays_as_it_is(char c) {
 
 void append_escaped(std::string& out, std::string_view component) {
   constexpr std::string_view kDigits = "0123456789ABCDEF";
-  for (const char c : component) {
+  const auto plain = static_cast<std::size_t>(std::ranges::find_if_not(component, stays_as_it_is) - component.begin());
+  out.append(component.data(), plain);
+  for (const char c : component.substr(plain)) {
     if (stays_as_it_is(c)) {
       out.push_back(c);
       continue;
@@ -65,25 +68,22 @@ std::string_view message_id(const Envelope& envelope) {
 
 // `gen:{site}:{timestamp_ns}{sequence}`, each number as 16 hexadecimal digits.
 std::string generated_key(std::string_view site, const Origin& origin) {
-  std::array<char, 32> digits;
-  char* next = digits.data();
-  for (const std::uint64_t number : {static_cast<std::uint64_t>(origin.timestamp_ns), origin.sequence}) {
-    for (int shift = 60; shift >= 0; shift -= 4) *next++ = "0123456789abcdef"[(number >> shift) & 0xf];
-  }
+  std::array<char, 1 + (2 * kHexDigits)> numbers{':'};
+  write_hex_digits(static_cast<std::uint64_t>(origin.timestamp_ns), &numbers[1]);
+  write_hex_digits(origin.sequence, &numbers[1 + kHexDigits]);
   std::string key;
-  key.reserve(site.size() + sizeof "gen:" + digits.size());
-  key = "gen:";
+  key.reserve(site.size() + sizeof "gen:" + numbers.size());
+  key.append("gen:");
   append_escaped(key, site);
-  key.append(":").append(digits.data(), digits.size());
+  key.append(numbers.data(), numbers.size());
   return key;
 }
 
 std::string request_key(std::string_view site, const Envelope& envelope) {
   const auto header = [&](std::string_view name) { return escape_component(find_header(envelope, name).value_or("")); };
-  const std::string id = header(kIdempotencyKeyHeader);
-  if (id.empty()) return generated_key(site, envelope.origin);
+  if (find_header(envelope, kIdempotencyKeyHeader).value_or("").empty()) return generated_key(site, envelope.origin);
   return fmt::format("req:{}:{}:{}:{}:{}", escape_component(site), escape_component(envelope.source),
-                     header(kClientHeader), header(kPathHeader), id);
+                     header(kClientHeader), header(kPathHeader), header(kIdempotencyKeyHeader));
 }
 
 std::string message_id_key(MessageIdScope scope, std::string_view site, std::string_view stream, std::string_view id) {

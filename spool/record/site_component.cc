@@ -28,9 +28,10 @@ std::optional<std::string_view> site_component(std::string_view key) {
 }
 
 std::string unescaped_site(std::string_view key) {
-  std::string site;
+  std::string_view rest = site_component(key).value_or("");
+  std::string site(rest.substr(0, rest.find('%')));
   // A site is printable, so only these two characters are escaped.
-  for (std::string_view rest = site_component(key).value_or(""); !rest.empty();) {
+  for (rest.remove_prefix(site.size()); !rest.empty();) {
     const bool is_colon = rest.starts_with("%3A");
     site += is_colon ? ':' : rest.front();
     rest.remove_prefix(is_colon || rest.starts_with("%25") ? 3 : 1);

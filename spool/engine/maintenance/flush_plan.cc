@@ -77,12 +77,17 @@ FlushBatch stalled_records(const StateLock& state, Nanoseconds now) {
   const bool overdue = a_name_is_overdue(state, now);
   if (stalled.empty() && !overdue) return batch;
   std::size_t cost = 0;
+  const JournalRecord* judged = nullptr;  // most of its successors wait for the same targets
+  bool waits = false;
   for (auto& segment : state->custody.records().segments()) {
     for (JournalRecord& record : segment.records) {
       if (!awaits_flush(record) || !has_waited(record, state->options.linger, now)) continue;
-      bool waits = overdue;
-      for_each_target(state->custody.route(record.route), state->custody.waited_for(record),
-                      [&](TargetNumber target) { waits = waits || stalled.contains(target); });
+      if (judged == nullptr || judged->route != record.route || judged->waiting != record.waiting) {
+        judged = &record;
+        waits = overdue;
+        for_each_target(state->custody.route(record.route), state->custody.waited_for(record),
+                        [&](TargetNumber target) { waits = waits || stalled.contains(target); });
+      }
       if (!waits) continue;
       batch.records.push_back(&record);
       cost += flush_cost(state, record);

@@ -20,8 +20,8 @@ Result<SharedChunk> search_pack(Storage& storage, File& file, const RecordId& id
   for (const ChunkHeader& header : headers) {
     ChunkRead opened = open_chunk(*content, header.offset, storage.keyring);
     if (!opened.chunk) continue;
-    SharedChunk chunk = std::make_shared<const OpenChunk>(content->id, std::move(opened.chunk), namer);
-    if (std::ranges::find(chunk->ids, id) == chunk->ids.end()) continue;
+    SharedChunk chunk = std::make_shared<const OpenChunk>(content->id, std::move(opened.chunk));
+    if (!chunk->has_member(id, namer)) continue;
     storage.lookups.add(chunk);
     return chunk;
   }
@@ -40,13 +40,14 @@ Result<NamedMember> find_member(Storage& storage, const RecordId& id, Sequence n
   if (from == ReadFrom::cache) {
     const auto pack_id = read_pack_id(**file, namer);
     if (!pack_id) return pack_id.error();
-    chunk = storage.lookups.find(pack_id->value_or(0), id);
+    chunk = storage.lookups.find(pack_id->value_or(0), id, namer);
   }
   if (!*chunk) chunk = search_pack(storage, **file, id, near);
   if (!chunk) return chunk.error();
   if (!*chunk) return Error{ErrorKind::not_found, path + " does not hold that record"};
   const OpenChunk& open = **chunk;
-  const auto member = static_cast<std::size_t>(std::ranges::find(open.ids, id) - open.ids.begin());
+  const std::vector<RecordId>& ids = open.ids(namer);
+  const auto member = static_cast<std::size_t>(std::ranges::find(ids, id) - ids.begin());
   return NamedMember{open.records->member(member, namer, MemberDigests::id_and_content).header, open.key.first};
 }
 

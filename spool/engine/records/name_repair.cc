@@ -164,8 +164,9 @@ Result<bool> NameRepairer::unlink(const std::string& name) {
 Result<void> NameRepairer::remove_dead_names() {
   if (dead_.empty() || !storage_.options.removes_dead_names) return {};
   work_.changes.lot.name_went(work_.first);
+  std::string buffer;
   for (auto name = dead_.begin(); name != dead_.end();) {
-    const auto removed = unlink(short_name(*name));
+    const auto removed = unlink(short_name(*name, buffer));
     if (!removed) return removed.error();
     if (*removed) gone_.insert(gone_.end(), dead_.extract(name++));
     if (!*removed) ++name;

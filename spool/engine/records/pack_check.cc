@@ -58,8 +58,9 @@ Result<bool> PackCheck::remove_all(Sequence directory, const PackNames& names, s
   HOLDFAST_TRY(changes_.inventory.before_removal(InventoryStore::Removal::packs));
   changes_.lot.name_went(directory);
   Result<void> removed;
+  std::string buffer;
   for (const std::uint64_t name : names.members) {
-    if (removed) removed = opened->remove(short_name(name));
+    if (removed) removed = opened->remove(short_name(name, buffer));
   }
   NameRepair repair;
   repair.needs_sync = true;

@@ -112,7 +112,7 @@ Result<void> PackRewriter::visit_members(const std::optional<PackContent>& conte
       loaded = chunk_key(row.packed);
       const ChunkRead read = open_chunk(*content, row.packed.offset, storage_.keyring);
       chunk = read.failure;
-      if (read.chunk) chunk = std::make_shared<const OpenChunk>(content->id, read.chunk, storage_.keyring.namer());
+      if (read.chunk) chunk = std::make_shared<const OpenChunk>(content->id, read.chunk);
     }
     BodyOrReason member = member_of(storage_, chunk, row.sequence, row.packed);
     if (std::holds_alternative<Reason>(member)) {

@@ -15,7 +15,7 @@ Result<ChunkOrReason> load_chunk(Storage& storage, ChunkCache& cache, Sequence s
   if (!read) return read.error();
   if (!read->chunk) return ChunkOrReason(read->failure);
   if (read->repaired) storage.repairs.note_repaired(pack);
-  SharedChunk chunk = std::make_shared<const OpenChunk>(pack.id, std::move(read->chunk), storage.keyring.namer());
+  SharedChunk chunk = std::make_shared<const OpenChunk>(pack.id, std::move(read->chunk));
   cache.add(chunk);
   return ChunkOrReason(std::move(chunk));
 }
@@ -23,10 +23,9 @@ Result<ChunkOrReason> load_chunk(Storage& storage, ChunkCache& cache, Sequence s
 BodyOrReason member_of(const Storage& storage, const ChunkOrReason& chunk, Sequence sequence,
                        const PackPosition& position) {
   if (const Reason* reason = std::get_if<Reason>(&chunk)) return *reason;
-  const OpenChunk& open = *std::get<SharedChunk>(chunk);
-  if (position.member >= open.ids.size() || open.records->sequence(position.member) != sequence) return Reason::damaged;
-  ChunkMember member = open.records->member(position.member, storage.keyring.namer(), MemberDigests::none);
-  member.header.id = open.ids[position.member];
+  const DecodedChunk& records = *std::get<SharedChunk>(chunk)->records;
+  if (position.member >= records.size() || records.sequence(position.member) != sequence) return Reason::damaged;
+  ChunkMember member = records.member(position.member, storage.keyring.namer(), MemberDigests::id);
   return OpenedBody{member.header, std::move(member.body)};
 }
 
@@ -106,7 +105,8 @@ Result<void> add_member_ids(Storage& storage, Catalog& catalog, std::span<Indexe
     if (is_new) {
       const auto chunk = load_chunk(storage, cache, row.sequence, row.packed);
       if (!chunk && is_spool_failure(chunk.error().kind)) return chunk.error();
-      if (const SharedChunk* open = chunk ? std::get_if<SharedChunk>(&*chunk) : nullptr) known->second = (*open)->ids;
+      if (const SharedChunk* open = chunk ? std::get_if<SharedChunk>(&*chunk) : nullptr)
+        known->second = (*open)->ids(storage.keyring.namer());
     }
     if (row.packed.member < known->second.size()) row.id = known->second[row.packed.member];
   }

@@ -59,7 +59,8 @@ class RowsInOrder {
 struct Settling {
   IndexChange change;
   std::vector<LeavingFile> left;
-  std::vector<Rejection> rejected;  // that waited for one of these words
+  std::vector<Rejection> rejected;     // that waited for one of these words
+  std::vector<TargetNumber> required;  // of the current record; a member, so that its memory is reused
 };
 
 // The settlements of one record, by target. Where a target has two, the one that delivered it comes first.
@@ -71,7 +72,9 @@ void settle_row(const StateLock& state, const IndexedRecord& row, Words said, Se
   const auto word_of = [&](TargetNumber target) { return std::ranges::find(said, target, &TargetSettlement::target); };
   for (const TargetSettlement& word : said) state->lag.end(word.target, row.sequence);
   const Route& route = state->custody.route(row.route);
-  std::vector<TargetNumber> required = required_of(route, row.waiting);
+  std::vector<TargetNumber>& required = settling.required;
+  required = row.waiting;
+  required = required_of(route, std::move(required));
   const bool before = required.empty();
   std::erase_if(required, [&](TargetNumber target) { return word_of(target) != said.end(); });
   if (const auto rejection = last_word(state, row.sequence, required)) settling.rejected.push_back(*rejection);

@@ -9,10 +9,19 @@ constexpr std::size_t kMaxCachedChunks = 64, kMaxCachedChunkBytes = std::size_t{
 
 }  // namespace
 
-OpenChunk::OpenChunk(std::uint64_t pack_id, std::shared_ptr<const DecodedChunk> decoded, const Namer& namer)
-    : key(pack_id, decoded->header().offset), records(std::move(decoded)) {
-  ids.reserve(records->size());
-  for (std::size_t member = 0; member < records->size(); ++member) ids.push_back(records->id(member, namer));
+OpenChunk::OpenChunk(std::uint64_t pack_id, std::shared_ptr<const DecodedChunk> decoded)
+    : key(pack_id, decoded->header().offset), records(std::move(decoded)) {}
+
+const std::vector<RecordId>& OpenChunk::ids(const Namer& namer) const {
+  std::call_once(has_ids_, [&] {
+    ids_.resize(records->size());
+    for (std::size_t member = 0; member < ids_.size(); ++member) ids_[member] = records->id(member, namer);
+  });
+  return ids_;
+}
+
+bool OpenChunk::has_member(const RecordId& id, const Namer& namer) const {
+  return std::ranges::count(ids(namer), id) > 0;
 }
 
 SharedChunk ChunkCache::find(const ChunkKey& key) const {
@@ -21,10 +30,10 @@ SharedChunk ChunkCache::find(const ChunkKey& key) const {
   return found == chunks_.end() ? nullptr : *found;
 }
 
-SharedChunk ChunkCache::find(std::uint64_t pack_id, const RecordId& member) const {
+SharedChunk ChunkCache::find(std::uint64_t pack_id, const RecordId& member, const Namer& namer) const {
   const std::lock_guard lock(mutex_);
   for (const SharedChunk& chunk : chunks_) {
-    if (chunk->key.first == pack_id && std::ranges::find(chunk->ids, member) != chunk->ids.end()) return chunk;
+    if (chunk->key.first == pack_id && chunk->has_member(member, namer)) return chunk;
   }
   return nullptr;
 }

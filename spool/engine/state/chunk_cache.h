@@ -19,12 +19,20 @@ inline ChunkKey chunk_key(const PackPosition& position) {
   return {position.pack_id, position.offset};
 }
 
-struct OpenChunk {
-  OpenChunk(std::uint64_t pack_id, std::shared_ptr<const DecodedChunk> decoded, const Namer& namer);
+class OpenChunk {
+ public:
+  OpenChunk(std::uint64_t pack_id, std::shared_ptr<const DecodedChunk> decoded);
 
-  ChunkKey key;
-  std::shared_ptr<const DecodedChunk> records;
-  std::vector<RecordId> ids;  // of each member
+  // Of each member. The first call computes them, because only a search by id needs them all.
+  const std::vector<RecordId>& ids(const Namer& namer) const;
+  bool has_member(const RecordId& id, const Namer& namer) const;
+
+  const ChunkKey key;
+  const std::shared_ptr<const DecodedChunk> records;
+
+ private:
+  mutable std::once_flag has_ids_;
+  mutable std::vector<RecordId> ids_;
 };
 using SharedChunk = std::shared_ptr<const OpenChunk>;
 
@@ -33,7 +41,7 @@ using SharedChunk = std::shared_ptr<const OpenChunk>;
 class ChunkCache {
  public:
   SharedChunk find(const ChunkKey& key) const;
-  SharedChunk find(std::uint64_t pack_id, const RecordId& member) const;
+  SharedChunk find(std::uint64_t pack_id, const RecordId& member, const Namer& namer) const;
   void add(const SharedChunk& chunk);
   void clear();
 
