@@ -26,13 +26,8 @@ void append_origin_form(std::string& out, std::string_view target) {
     target.remove_prefix(std::min(target.size(), target.find_first_of("/?", scheme.size())));
     if (!target.starts_with('/')) out += '/';
   }
-  for (const char c : target) {
-    if (c == ' ') {
-      out += "%20";
-    } else {
-      out += c;
-    }
-  }
+  while (target.find(' ') != std::string_view::npos) out.append(take_until(target, " ")).append("%20");
+  out += target;
 }
 
 // A line without a version is refused: a line break inside a query would otherwise cut a reading short unnoticed.

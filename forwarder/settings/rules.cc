@@ -56,7 +56,8 @@ const char* subject_rule(std::string_view value) {
 }
 
 bool is_printable_word(std::string_view value, std::size_t max_size, std::string_view forbidden) {
-  return !value.empty() && value.size() <= max_size && value.find_first_of(forbidden) == std::string_view::npos &&
+  return !value.empty() && value.size() <= max_size &&
+         std::ranges::none_of(forbidden, [&](char c) { return value.find(c) != std::string_view::npos; }) &&
          std::ranges::all_of(value, [](char c) { return c > 0x20 && c < 0x7f; });
 }
 

@@ -1,6 +1,8 @@
 #include "forwarder/clients/http/http_client.h"
 
 #include <algorithm>
+#include <array>
+#include <cstring>
 
 #include "crypto/text.h"
 #include "forwarder/clients/http/curl_handle.h"
@@ -17,7 +19,7 @@ namespace {
 using std::chrono::milliseconds;
 
 constexpr milliseconds kLook{250};  // the library is asked before that where it has something to do
-constexpr std::size_t kMostHeaders = 100;
+constexpr std::size_t kUsualHeaders = 8, kMostHeaders = 100;
 constexpr std::size_t kMostHeaderBytes = 64u << 10;
 constexpr std::size_t kOrdinaryHeaderBytes = 2048;            // of a request: the deadline itself covers these
 
@@ -42,6 +44,35 @@ ConnectionCost connection_cost(std::string_view url) {
   return is_on_this_machine(url) && !ConnectScope::current() ? ConnectionCost::none : ConnectionCost::time;
 }
 
+// The header lines of a request, as the list that libcurl reads. Its memory serves the next request too, whereas
+// curl_slist_append() allocates twice for each line.
+class HeaderLines {
+ public:
+  void clear() {
+    text_.clear();
+    nodes_.clear();
+  }
+  // No part contains a zero byte.
+  void add(std::string_view name, std::string_view separator = "", std::string_view value = "") {
+    text_.append(name).append(separator).append(value).push_back('\0');
+    nodes_.emplace_back();
+  }
+  std::size_t bytes() const { return text_.size() - nodes_.size(); }
+  // Valid until the next change. There is at least one line.
+  curl_slist* list() {
+    char* line = text_.data();
+    for (curl_slist& node : nodes_) {
+      node = {line, &node == &nodes_.back() ? nullptr : &node + 1};
+      line += std::strlen(line) + 1;
+    }
+    return nodes_.data();
+  }
+
+ private:
+  std::string text_;
+  std::vector<curl_slist> nodes_;
+};
+
 }  // namespace
 
 struct HttpClient::Multi {
@@ -57,12 +88,11 @@ struct HttpClient::Exchange {
   explicit Exchange(const HttpClientOptions& of) : options(of) {}
   Exchange(const Exchange&) = delete;
   Exchange& operator=(const Exchange&) = delete;
-  ~Exchange() { curl_slist_free_all(headers); }
 
   const HttpClientOptions& options;
   CurlHandle handle;
   CURL* const easy = handle.get();
-  curl_slist* headers = nullptr;
+  HeaderLines headers;
   std::size_t tag = 0;
   std::size_t body_bytes = 0;
   std::size_t request_bytes = 0;  // the body, and headers beyond kOrdinaryHeaderBytes
@@ -137,27 +167,21 @@ bool HttpClient::Exchange::ask(const HttpRequest& request) {
   metered = on_metered_uplink();
   whole_body_statuses = request.whole_body_statuses;
   response = {};
+  response.headers.reserve(kUsualHeaders);
   header_bytes = 0;
   head_is_whole = too_large = error_cut = false;
-  curl_slist_free_all(std::exchange(headers, nullptr));
-  std::size_t head_bytes = 0;
-  const auto append = [&](const std::string& line) {
-    head_bytes += line.size();
-    curl_slist* longer = curl_slist_append(headers, line.c_str());
-    if (longer != nullptr) headers = longer;
-    return longer != nullptr;
-  };
+  headers.clear();
   bool typed = false;
   for (const Header& header : request.headers) {
     if (!http_header_fits(header)) return false;
     typed |= equal_ignoring_case(header.name, "Content-Type");
     // The library takes "name:" for one that is to be left out.
-    if (!append(header.value.empty() ? header.name + ";" : header.name + ": " + header.value)) return false;
+    headers.add(header.name, header.value.empty() ? ";" : ": ", header.value);
   }
-  if (!typed && !append("Content-Type:")) return false;
-  if (options.frugal && !append("Accept:")) return false;
-  if (!append("Expect:")) return false;  // the body goes at once: one way of a slow link less
-  request_bytes = body_bytes + head_bytes - std::min(head_bytes, kOrdinaryHeaderBytes);
+  if (!typed) headers.add("Content-Type:");
+  if (options.frugal) headers.add("Accept:");
+  headers.add("Expect:");  // the body goes at once: one way of a slow link less
+  request_bytes = body_bytes + headers.bytes() - std::min(headers.bytes(), kOrdinaryHeaderBytes);
 
   CurlOptions to(easy);
   const bool has_body = request.method == "POST" || request.method == "PUT" || request.method == "PATCH" ||
@@ -172,7 +196,7 @@ bool HttpClient::Exchange::ask(const HttpRequest& request) {
   }
   to.text(CURLOPT_PROXYUSERPWD, request.proxy_login);
   to.set(CURLOPT_CUSTOMREQUEST, request.method.c_str());
-  to.set(CURLOPT_HTTPHEADER, headers);
+  to.set(CURLOPT_HTTPHEADER, headers.list());
   to.set(CURLOPT_CONNECT_ONLY, connect_only ? 1L : 0L);
   return to.good();
 }
@@ -186,9 +210,11 @@ bool HttpClient::Exchange::take_header(std::string_view line) {
     head_is_whole = false;
     return true;
   }
-  head_is_whole |= trim_ends(line, " \t\r\n").empty();
   const std::size_t colon = line.find(':');
-  if (colon == std::string_view::npos) return true;
+  if (colon == std::string_view::npos) {
+    head_is_whole |= trim_ends(line, " \t\r\n").empty();
+    return true;
+  }
   header_bytes += line.size();
   too_large = header_bytes > kMostHeaderBytes || response.headers.size() >= kMostHeaders;
   if (too_large) return false;
@@ -466,7 +492,13 @@ bool http2_is_enabled() {
 }
 
 bool is_http_token_character(char c) {
-  return is_alphanumeric_or(c, "!#$%&'*+-.^_`|~");
+  static const auto is_token = [] {
+    std::array<bool, 256> table{};
+    for (std::size_t byte = 0; byte < table.size(); ++byte)
+      table[byte] = is_alphanumeric_or(static_cast<char>(byte), "!#$%&'*+-.^_`|~");
+    return table;
+  }();
+  return is_token[static_cast<unsigned char>(c)];
 }
 
 bool http_header_fits(const Header& header) {

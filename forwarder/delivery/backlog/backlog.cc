@@ -48,7 +48,11 @@ std::size_t Backlog::window_bytes() const {
 
 bool Backlog::is_tracked(Mark mark) const {
   const Place place = place_of(mark);
-  return ready_.contains(place) || in_flight_.contains(place) || parked_.contains(place);
+  // A record that was just read usually follows all others.
+  const auto has = [&](const Records& records) {
+    return !records.empty() && place <= records.rbegin()->first && records.contains(place);
+  };
+  return has(ready_) || has(in_flight_) || has(parked_);
 }
 
 // A record that has failed goes alone, and so does the first that passes a rejected one.
@@ -124,7 +128,7 @@ void Backlog::forget(TrackedRecord& pending) {
   if (blocks && lane != lanes_.end()) release_lane(lane);
 }
 
-void Backlog::offer(DueRecord record) {
+void Backlog::offer(DueRecord&& record) {
   if (is_tracked({record.sequence, record.priority}) ||
       untracked_.contains(Mark{record.sequence, record.priority}.position()))
     return;
@@ -136,7 +140,7 @@ void Backlog::offer(DueRecord record) {
   place(describe(std::move(record)));
 }
 
-void Backlog::place(TrackedRecord pending) {
+void Backlog::place(TrackedRecord&& pending) {
   if (Lane* lane = lane_of(pending.record)) {
     const bool is_newest = pending.record.sequence > lane->last;
     lane->skip(pending.mark());
@@ -274,7 +278,7 @@ bool Backlog::put_back_if_joined(const TrackedRecord& pending) {
   const Sequence sequence = pending.record.sequence;
   if (sequence <= put_back_until_) singly_until_ = std::max(singly_until_, sequence);
   put_back_until_ = std::max(put_back_until_, sequence);
-  place(pending);
+  place(TrackedRecord(pending));
   return true;
 }
 

@@ -206,10 +206,10 @@ class Backlog {
   void reconsider_skipped();
   Result<void> forget_lost_pieces();
 
-  TrackedRecord describe(DueRecord record);
+  TrackedRecord describe(DueRecord&& record);
   bool is_tracked(Mark mark) const;
-  void offer(DueRecord record);
-  void place(TrackedRecord pending);
+  void offer(DueRecord&& record);
+  void place(TrackedRecord&& pending);
   void skip(Skipped& group, Sequence sequence);
   void keep_as_newest(std::optional<Mark>& newest, TrackedRecord pending);
   void drop_if_untried(Mark mark);

@@ -58,18 +58,19 @@ Result<std::optional<DueRecord>> Backlog::first_due(DueCursor cursor) {
 }
 
 // A record of unknown age may have waited long.
-TrackedRecord Backlog::describe(DueRecord record) {
+TrackedRecord Backlog::describe(DueRecord&& record) {
   pieces_.note_read(record);
-  const WallTime wall = clock_.wall();
   const Nanoseconds age = times_.age_of(record).value_or(kLongAgo);
   TrackedRecord pending{std::move(record)};
   pending.accepted_at = clock_.monotonic() - std::min(age, kLongAgo);
   pending.round = round_;
   const Nanoseconds expiry = options_.expire_after ? options_.expire_after(pending.record) : Nanoseconds(0);
-  const bool age_is_known = pending.record.sequence >= first_of_run_ || times_.is_of_this_boot(pending.record) ||
-                            (wall.trusted && pending.record.clock_trusted);
-  // The second half of its time is for the transfer and for retries.
-  if (expiry > Nanoseconds(0)) pending.send_by = pending.accepted_at + (age_is_known ? expiry / 2 : Nanoseconds(0));
+  if (expiry > Nanoseconds(0)) {
+    const bool age_is_known = pending.record.sequence >= first_of_run_ || times_.is_of_this_boot(pending.record) ||
+                              (clock_.wall().trusted && pending.record.clock_trusted);
+    // The second half of its time is for the transfer and for retries.
+    pending.send_by = pending.accepted_at + (age_is_known ? expiry / 2 : Nanoseconds(0));
+  }
   pending.deadline = times_.deadline_of(pending.record);
   if (pending.deadline) pending.send_by = pending.accepted_at;  // neither gathering nor clock_wait applies
   return pending;

@@ -171,9 +171,10 @@ std::optional<Nanoseconds> Timekeeper::time_since(RunTime at) const {
 }
 
 std::optional<Nanoseconds> Timekeeper::age_of(const DueRecord& record) const {
+  if (const auto age = time_since(record.accepted_in)) return age;
   const Nanoseconds written(record.accepted_wall_ns);
   const Nanoseconds accepted = record.clock_trusted ? written : true_time(record.accepted_in).value_or(written);
-  return record_age(accepted, time_since(record.accepted_in), status().true_time.value_or(clock_.wall().since_1970));
+  return record_age(accepted, std::nullopt, status().true_time.value_or(clock_.wall().since_1970));
 }
 
 bool Timekeeper::lacks_expected_fix() const {

@@ -11,6 +11,7 @@
 #pragma once
 
 #include <memory>
+#include <memory_resource>
 #include <mutex>
 
 #include "forwarder/delivery/clock/clock_archive.h"
@@ -77,8 +78,9 @@ class Timekeeper final : public TimeSource {
   ClockFile file_;
   mutable ClockArchive archive_;
   ClockState state_;
+  std::pmr::unsynchronized_pool_resource attempt_nodes_;  // on a device without a time source, every record needs one
   // By target and position: the open attempts of uncorrected records that no other attempt may have stored.
-  std::map<std::pair<TargetNumber, std::uint64_t>, int> in_flight_;
+  std::pmr::map<std::pair<TargetNumber, std::uint64_t>, int> in_flight_{&attempt_nodes_};
   RecordsByTarget reserved_;             // uncorrected in the file, until the boot's first fix
   bool has_unsaved_refusal_ = false;     // since the first fix
   std::optional<Nanoseconds> retry_at_;  // the file could not be written

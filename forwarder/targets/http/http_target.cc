@@ -83,9 +83,13 @@ class HttpTarget::Round : public RequestLoop {
 };
 
 HttpTarget::Round::RequestOrOutcome HttpTarget::Round::request(const Places& places) {
-  std::vector<Delivery> records;
-  records.reserve(places.size());
-  for (const std::size_t place : places) records.push_back(delivery(place));
+  // Records that are adjacent in the window need no copy.
+  const auto has_gap = [](std::size_t place, std::size_t next) { return next != place + 1; };
+  std::vector<Delivery> gathered;
+  if (std::ranges::adjacent_find(places, has_gap) != places.end()) {
+    for (const std::size_t place : places) gathered.push_back(delivery(place));
+  }
+  const std::span records(gathered.empty() ? &delivery(places.front()) : gathered.data(), places.size());
   std::optional<BuiltRequest> built = builder_.build(records, form_at(places.front()));
   if (!built) return rejected(Reason::unencodable, kNoRequestForRecord);
   for (const Delivery& one : records) {

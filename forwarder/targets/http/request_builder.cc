@@ -84,11 +84,21 @@ std::string payload_encoding(const Envelope& envelope) {
 
 // Receivers skip an empty line, and a control character is a line break or a sign of binary data.
 bool fits_on_a_line(ByteView payload) {
-  return !payload.empty() && std::ranges::none_of(payload, [](std::uint8_t c) { return c < ' ' && c != '\t'; });
+  if (payload.empty()) return false;
+  constexpr std::size_t kBlock = 16;  // the compiler finds the least byte of a block in a few instructions
+  for (; payload.size() >= kBlock; payload = payload.subspan(kBlock)) {
+    std::uint8_t least = UINT8_MAX;
+    for (const std::uint8_t c : payload.first<kBlock>()) least = std::min(least, c);
+    if (least < ' ') break;
+  }
+  return std::ranges::none_of(payload, [](std::uint8_t c) { return c < ' ' && c != '\t'; });
 }
 
 Bytes payload_lines(std::span<const Delivery> records, HttpBody body, std::string_view url) {
+  std::size_t bytes = records.size();
+  for (const Delivery& delivery : records) bytes += delivery.record->envelope.payload.size();
   Bytes lines;
+  lines.reserve(bytes);
   for (const Delivery& delivery : records) {
     const Envelope& envelope = delivery.record->envelope;
     if (body == HttpBody::influx) {
@@ -163,14 +173,18 @@ std::optional<std::string> RequestBuilder::batch_key(const Delivery& delivery) c
   const Envelope& envelope = delivery.record->envelope;
   const Form form = form_of(envelope);
   if (form != Form::line && form != Form::envelope) return std::nullopt;
-  const auto url = url_.expand(delivery, options_.site);
-  if (!url) return std::nullopt;
+  // It leaves out what the configuration fixes, so that it usually needs no allocation.
+  std::optional<std::string> key = url_.has_variables() ? url_.expand(delivery, options_.site) : std::string();
+  if (!key) return std::nullopt;
+  key->push_back('\n');
+  const std::string& site = delivery.record->site(options_.site);  // a request has one Holdfast-Site
+  if (site != options_.site) key->append(site);
+  key->push_back('\n');
+  if (options_.relay) key->append(request_method(options_, envelope));
   std::vector<Header> kept = kept_headers(envelope);
   for (Header& header : kept) header.name = in_lower_case(header.name);
   std::ranges::stable_sort(kept, {}, &Header::name);
-  std::string key = *url + '\n' + delivery.record->site(options_.site);  // a request has one Holdfast-Site
-  key.append("\n").append(request_method(options_, envelope));
-  for (const Header& header : kept) key.append("\n").append(header.name).append(":").append(header.value);
+  for (const Header& header : kept) key->append("\n").append(header.name).append(":").append(header.value);
   return key;
 }
 
