@@ -7,12 +7,12 @@
 
 namespace holdfast {
 
-inline constexpr std::size_t kHexDigits = 16;
+inline constexpr std::size_t kDigitsOfHex64 = 16;
 
-// `out` has space for kHexDigits characters.
-inline void write_hex_digits(std::uint64_t number, char* out) {
+// `out` has space for kDigitsOfHex64 characters.
+inline void write_hex64(std::uint64_t number, char* out) {
 #pragma GCC unroll 16
-  for (std::size_t at = 0; at < kHexDigits; ++at) out[at] = "0123456789abcdef"[(number >> (60 - (4 * at))) & 0xf];
+  for (std::size_t at = 0; at < kDigitsOfHex64; ++at) out[at] = "0123456789abcdef"[(number >> (60 - (4 * at))) & 0xf];
 }
 
 }  // namespace holdfast

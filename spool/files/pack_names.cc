@@ -20,7 +20,7 @@ constexpr auto kDigitValues = [] {
 }();
 
 std::optional<std::uint64_t> parse_short_name(std::string_view name) {
-  if (name.size() != kHexDigits) return std::nullopt;
+  if (name.size() != kDigitsOfHex64) return std::nullopt;
   std::uint64_t value = 0;
   for (const char character : name) {
     const std::uint8_t digit = kDigitValues[static_cast<std::uint8_t>(character)];
@@ -33,8 +33,8 @@ std::optional<std::uint64_t> parse_short_name(std::string_view name) {
 }  // namespace
 
 const std::string& short_name(std::uint64_t value, std::string& buffer) {
-  buffer.resize(kHexDigits);
-  write_hex_digits(value, buffer.data());
+  buffer.resize(kDigitsOfHex64);
+  write_hex64(value, buffer.data());
   return buffer;
 }
 

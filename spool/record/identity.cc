@@ -68,9 +68,9 @@ std::string_view message_id(const Envelope& envelope) {
 
 // `gen:{site}:{timestamp_ns}{sequence}`, each number as 16 hexadecimal digits.
 std::string generated_key(std::string_view site, const Origin& origin) {
-  std::array<char, 1 + (2 * kHexDigits)> numbers{':'};
-  write_hex_digits(static_cast<std::uint64_t>(origin.timestamp_ns), &numbers[1]);
-  write_hex_digits(origin.sequence, &numbers[1 + kHexDigits]);
+  std::array<char, 1 + (2 * kDigitsOfHex64)> numbers{':'};
+  write_hex64(static_cast<std::uint64_t>(origin.timestamp_ns), &numbers[1]);
+  write_hex64(origin.sequence, &numbers[1 + kDigitsOfHex64]);
   std::string key;
   key.reserve(site.size() + sizeof "gen:" + numbers.size());
   key.append("gen:");
