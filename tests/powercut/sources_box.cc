@@ -2,6 +2,7 @@
 // on the same machine. Message n is acknowledged once its PUBACK has arrived, or once its file is synced in the
 // directory. From then on it must be in the directory, in the spool or at the hub, whole. Repeats are allowed.
 // Some messages are lines of followed files. Each must be stored or still unread, and may have only one key.
+// The larger files travel in pieces, which are joined on the same disk. No file there may be partial.
 #include <fmt/format.h>
 #include <net/if.h>
 #include <sys/ioctl.h>
@@ -24,6 +25,7 @@
 #include "crypto/text.h"
 #include "spool/fs/path.h"
 #include "tests/powercut/box.h"
+#include "tests/powercut/joining_hub.h"
 #include "tests/support/net/mqtt_socket.h"
 
 namespace holdfast {
@@ -34,6 +36,7 @@ using std::chrono::milliseconds;
 constexpr std::uint16_t kPort = 1883;  // the guest has no other program
 constexpr std::uint64_t kGroup = 32, kFilesInGroup = 8, kLinesInGroup = 2, kGroupsInLog = 32;
 constexpr std::size_t kLineBytes = 64;  // divides a sector, so that no power cut tears a line
+constexpr std::uint64_t kPiecesAbove = 5000, kSmallPieceBytes = 2500, kSpoolBytes = 64U << 20;
 
 // Each group of numbers begins with files.
 bool is_file(std::uint64_t number) {
@@ -95,7 +98,8 @@ struct Box::Parts {
   std::unique_ptr<Spool> spool;
   TargetNumber hub{};
   RouteNumber route{};
-  std::uint64_t files_found = 0, lines_stored = 0;
+  JoiningHub joining_hub{state_dir + "/joined", std::string(kSite)};
+  std::uint64_t files_found = 0, files_joined = 0, lines_stored = 0;
 
   std::mutex mutex;
   std::condition_variable ended;
@@ -115,6 +119,8 @@ struct Box::Parts {
   Result<void> open();
   void find_in_spool(std::vector<bool>& found);
   void find_in_directory(std::vector<bool>& found);
+  void find_joined(std::vector<bool>& found);
+  bool deliver_piece(const DueRecord& piece);
   void check_lines(const std::vector<bool>& found);
   void check_key(std::uint64_t number, const std::string& record_key);
   void take_in(Source& source);
@@ -132,6 +138,7 @@ Box::~Box() = default;
 Result<void> Box::Parts::open() {
   if (!bring_up_loopback()) return Error{ErrorKind::io, "there is no loopback interface"};
   ::mkdir(drop_dir.c_str(), 0700);
+  ::mkdir((state_dir + "/joined").c_str(), 0700);
   ::mkdir(log_options.directory.c_str(), 0700);
   auto log_files = open_posix_file_system(log_options.directory);
   auto state_files = open_posix_file_system(state_dir);
@@ -148,7 +155,7 @@ Result<void> Box::Parts::open() {
   options.journal_bytes = std::size_t{1} << 20;
   options.linger = milliseconds(200);
   options.limits.min_free_bytes = 8U << 20;
-  options.limits.max_bytes = 64U << 20;
+  options.limits.max_bytes = kSpoolBytes;
   auto opened = Spool::open(*fs, system_clock(), options, key);
   if (!opened) return opened.error();
   spool = std::move(*opened);
@@ -177,6 +184,7 @@ void Box::check(std::uint32_t /*seed*/, bool /*everything*/) {
   std::vector<bool> found(kOutsideBytes, false);
   parts.find_in_spool(found);
   parts.find_in_directory(found);
+  parts.find_joined(found);
   parts.check_lines(found);
   for (std::uint64_t number = 1; number <= parts.outside.acknowledged(); ++number) {
     if (is_line(number) || found[number] || parts.outside.has(Upstream::hub, number)) continue;
@@ -187,12 +195,23 @@ void Box::check(std::uint32_t /*seed*/, bool /*everything*/) {
     parts.wrong("the account does not balance, or has lost or quarantined records");
 }
 
+bool Box::Parts::deliver_piece(const DueRecord& piece) {
+  const std::string failure = joining_hub.deliver(piece);
+  if (!failure.empty()) wrong(failure);
+  return failure.empty();
+}
+
+// It also delivers the pieces, so that each file whose closing piece is in the spool gets joined.
 void Box::Parts::find_in_spool(std::vector<bool>& found) {
   for (DueCursor cursor;;) {
     const auto due = spool->due(hub, Drain::fifo, cursor, 256, 4U << 20);
     if (!due) return wrong("due: " + due.error().text);
     if (due->empty()) return;
     for (const DueRecord& record : *due) {
+      if (is_piece(record.envelope)) {
+        if (!deliver_piece(record)) return;
+        continue;
+      }
       const std::uint64_t number = number_of_payload(as_text(record.envelope.payload));
       if (number == 0) wrong(fmt::format("sequence {} is not a message that was sent", record.sequence));
       found[number] = true;
@@ -209,6 +228,15 @@ void Box::Parts::find_in_directory(std::vector<bool>& found) {
     content << std::ifstream(entry.path(), std::ios::binary).rdbuf();
     found[number_of_payload(content.str())] = true;
     ++files_found;
+  }
+}
+
+void Box::Parts::find_joined(std::vector<bool>& found) {
+  for (const std::string& content : joining_hub.joined_files()) {
+    const std::uint64_t number = number_of_payload(content);
+    if (number == 0) wrong("a joined file is not a message that was sent");
+    found[number] = true;
+    ++files_joined;
   }
 }
 
@@ -251,8 +279,15 @@ void Box::work(std::uint32_t seed, Nanoseconds time, const std::function<void(st
   drop_options.site = kSite;
   drop_options.state_dir = parts.state_dir;
   drop_options.ready = Ready::renamed;
-  SpoolGate unused_gate;  // only pieces need one
-  DirectorySource drop(drop_options, unused_gate);
+  drop_options.pieces_above = kPiecesAbove;
+  drop_options.piece_bytes = kSmallPieceBytes;
+  drop_options.spool_max_bytes = kSpoolBytes;
+  drop_options.spool_max_records = SpoolLimits().max_records;
+  const Router router({{{">"}, parts.route}});
+  SpoolGate gate;
+  gate.open({parts.spool.get(), &router,
+             std::make_shared<const IntakeRules>(IntakeRules{std::string(kSite), {Strategy::request}})});
+  DirectorySource drop(drop_options, gate);
   FollowSource logs(parts.log_options);
 
   std::vector<std::jthread> threads;
@@ -351,11 +386,15 @@ void Box::Parts::deliver_and_maintain(std::uint32_t seed) {
     std::vector<std::uint64_t> numbers;
     std::vector<Settlement> settlements;
     for (const DueRecord& record : due ? *due : std::vector<DueRecord>()) {
+      settlements.push_back({record.sequence, Fate::delivered, Reason::none, {}});
+      if (is_piece(record.envelope)) {
+        if (!deliver_piece(record)) return;
+        continue;
+      }
       const std::uint64_t number = number_of_payload(as_text(record.envelope.payload));
       if (number == 0) return wrong(fmt::format("sequence {} is not a message that was sent", record.sequence));
       check_key(number, record.key);
       numbers.push_back(number);
-      settlements.push_back({record.sequence, Fate::delivered, Reason::none, {}});
     }
     outside.deliver(Upstream::hub, numbers);
     if (failed("settle", spool->settle(hub, settlements))) return;
@@ -371,9 +410,10 @@ bool Box::close() {
 
 std::string Box::summary() const {
   const SpoolStatus status = parts_->spool->status();
-  return fmt::format("boot {} acknowledged {} in the directory {} in custody {} delivered twice {} lines stored {}",
-                     status.boot, parts_->outside.acknowledged(), parts_->files_found, status.in_custody,
-                     parts_->outside.repeats(), parts_->lines_stored);
+  return fmt::format(
+      "boot {} acknowledged {} in the directory {} joined {} in custody {} delivered twice {} lines stored {}",
+      status.boot, parts_->outside.acknowledged(), parts_->files_found, parts_->files_joined, status.in_custody,
+      parts_->outside.repeats(), parts_->lines_stored);
 }
 
 }  // namespace holdfast

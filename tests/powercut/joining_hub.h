@@ -1,0 +1,55 @@
+// The destination of files in pieces: a real file target on the disk whose power is cut.
+#pragma once
+
+#include <fmt/format.h>
+
+#include <filesystem>
+#include <fstream>
+#include <sstream>
+#include <string>
+#include <vector>
+
+#include "forwarder/targets/file/file_join.h"
+#include "spool/record/identity.h"
+
+namespace holdfast {
+
+class JoiningHub {
+ public:
+  JoiningHub(const std::string& directory, const std::string& site) : joined_(directory + "/" + site) {
+    const FileTargetOptions options{.layout = FileLayout::path, .site = site};
+    const OpenDirectory open = directory_at(directory);
+    target_ = with_file_joins(
+        std::make_unique<FileTarget>(open, options), [open](const std::string&) { return open; }, options);
+  }
+
+  // Returns what is wrong, or nothing once the piece is confirmed.
+  std::string deliver(const DueRecord& piece) {
+    const std::vector<Delivery> window{{&piece, wire_key(piece.key)}};
+    Outcome outcome;
+    do {
+      outcome = retry("unreported");
+      (void)target_->deliver(window, [&](std::size_t, const Outcome& reported) { outcome = reported; });
+    } while (std::string_view(outcome.state) == "join_in_progress");
+    if (is_accepted(outcome)) return "";
+    return fmt::format("the piece with sequence {} fails: {} {}", piece.sequence, outcome.state, outcome.detail);
+  }
+
+  // The content of each file that has its name.
+  std::vector<std::string> joined_files() const {
+    std::vector<std::string> contents;
+    std::error_code absent;
+    for (const auto& entry : std::filesystem::directory_iterator(joined_, absent)) {
+      std::ostringstream content;
+      content << std::ifstream(entry.path(), std::ios::binary).rdbuf();
+      contents.push_back(content.str());
+    }
+    return contents;
+  }
+
+ private:
+  const std::string joined_;
+  std::unique_ptr<Target> target_;
+};
+
+}  // namespace holdfast
