@@ -14,6 +14,7 @@
 #include "forwarder/bundle/bundle.h"
 #include "forwarder/bundle/claim_files.h"
 #include "forwarder/bundle/key_files.h"
+#include "forwarder/encoding/file_piece.h"
 #include "forwarder/former_site.h"
 #include "forwarder/settings/quantity.h"
 #include "forwarder/uplink/target_link.h"
@@ -290,6 +291,7 @@ Result<Json> CarryService::begin(const Json& arguments) {
     if (updated) updated = spool_.sync_settlements();
     if (!updated && updated.error().kind == ErrorKind::io) return updated.error();
   }
+  files_left_behind_.clear();
   Json::List targets, devices;
   std::uint64_t most_listed = kSpareListedRecords;
   for (const Gateway& gateway : gateways_) {
@@ -317,6 +319,12 @@ Result<Json> CarryService::begin(const Json& arguments) {
                            {"devices", std::move(devices)},
                            {"end", spool_.next_sequence()},
                            {"began", static_cast<std::uint64_t>(clock_.wall().since_1970.count())}});
+}
+
+// At the hub, it could only fail (D11).
+bool CarryService::closes_file_left_behind(const DueRecord& record) const {
+  const auto piece = files_left_behind_.empty() ? std::nullopt : parse_piece(record.envelope);
+  return piece && piece->kind != PieceKind::data && files_left_behind_.contains(piece->file.id);
 }
 
 Result<CarryService::Selection> CarryService::select(const Gateway& gateway, const Json& arguments) {
@@ -348,6 +356,7 @@ Result<CarryService::Selection> CarryService::select(const Gateway& gateway, con
         continue;
       }
       if (record.refill != 0) continue;  // a gateway takes copies only over a link
+      if (closes_file_left_behind(record)) continue;
       if (std::string site = site_of(record); site != wanted) {
         chosen.priority = record.priority;
         chosen.after = record.sequence;
@@ -399,13 +408,14 @@ Result<Json> CarryService::next_bundle(const Premises& premises, const Json& arg
   Json::List skipped;  // a record that does not fit must not keep smaller ones off the stick (D1)
   while (!records.empty()) {
     message = seal_records(*channel, origin, records, target.factory->bundle_settings()->compress);
-    if (message.size() <= max_bytes) break;
+    if (message.size() <= max_bytes && !closes_file_left_behind(records.front())) break;
     if (records.size() > 1) {
       records = records.first(records.size() / 2);
       continue;
     }
     full = max_bytes < kLeastSpaceToFill;
     if (full) break;
+    if (const auto piece = parse_piece(records.front().envelope)) files_left_behind_.insert(piece->file.id);
     skipped.push_back(position_json(records.front(), message.size()));
     records = std::span(chosen->records).subspan(skipped.size(), skipped.size() < chosen->records.size() ? 1 : 0);
   }

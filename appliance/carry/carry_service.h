@@ -104,6 +104,7 @@ class CarryService final : public StickService {
   std::uint64_t waiting_for(const Gateway& gateway) const;
   ContentDigest digest_of(const DueRecord& record) const;
   bool is_marked(const std::string& target, const DueRecord& record);
+  bool closes_file_left_behind(const DueRecord& record) const;
   Result<Selection> select(const Gateway& gateway, const Json& arguments);
   Result<Json> apply_receipt(ByteView message);
   Result<Json> apply_to_bundle(const Gateway& gateway, const BundleList& list, const Receipt& receipt);
@@ -134,7 +135,8 @@ class CarryService final : public StickService {
   std::optional<std::vector<Alert>> alerts_;
   std::set<std::string> targets_on_sticks_;
 
-  std::mutex command_mutex_;  // guards the rest
+  std::mutex command_mutex_;                 // guards the rest
+  std::set<std::string> files_left_behind_;  // the ids of large files of which this load has skipped a piece
   std::string upload_id_;
   Bytes upload_;
   std::unique_ptr<PartFile> part_file_;  // holds a large record in memory

@@ -5,6 +5,7 @@
 #include <algorithm>
 #include <map>
 #include <set>
+#include <thread>
 #include <utility>
 
 #include "appliance/carry/carry_service.h"
@@ -23,6 +24,9 @@ namespace {
 constexpr std::size_t kReceiptPartBytes = std::size_t{32} << 10, kDigestsPerRequest = 1000;
 // Records that will fit the next stick. After so many, the search for smaller ones ends.
 constexpr std::uint64_t kMostLeftForNextStick = 64;
+// A source that has committed no piece for so long has filled its share of the spool.
+constexpr auto kPiecesHaveStoppedAfter = std::chrono::seconds(5);
+constexpr auto kPollPiecesEvery = std::chrono::milliseconds(200);
 
 class StickLoader {
  public:
@@ -40,6 +44,7 @@ class StickLoader {
     report_settlements();
     if (!applied) return applied.error();
     HOLDFAST_TRY(check_old_parts());
+    if (tally_.counts().contains("delivered")) await_pieces();
     const auto plan = ask_("carry begin", Json::Fields{{"target", options_.target}, {"prune", true}});
     if (!plan) return plan.error();
     HOLDFAST_TRY(remove_superseded_bundles());
@@ -99,6 +104,22 @@ class StickLoader {
       done += file.size;
     }
     return {};
+  }
+
+  // The receipts have made space for the next pieces of a large file. Without them, every second trip would be empty.
+  void await_pieces() {
+    std::uint64_t first = 0, left = 0;
+    for (auto changed_at = std::chrono::steady_clock::now();; std::this_thread::sleep_for(kPollPiecesEvery)) {
+      const auto status = ask_("status", Json::Fields());
+      if (!status || !(*status)["running"].flag()) return;
+      const std::uint64_t at_source = (*status)["backlog"]["source_bytes"].count();
+      const auto now = std::chrono::steady_clock::now();
+      if (at_source < left) changed_at = now;
+      if (at_source == 0 || now - changed_at >= kPiecesHaveStoppedAfter) return;
+      left = at_source;
+      first = std::max(first, left);
+      progress_("Waiting for pieces", first - left, first);
+    }
   }
 
   Result<void> apply_file(const StickFile& file, const std::function<void(std::uint64_t)>& reached) {

@@ -300,7 +300,11 @@ ApplianceStatus Service::view() const {
   // The rate of delivery says nothing about a spool that grows, unless a file's pieces are what fills it.
   if (bytes_left(status).is_large && (status.source_bytes > 0 || !forecast_.full_in)) {
     status.bytes_per_second = byte_progress_.per_second();
+    const auto waits_for_link = [](const TargetView& view) {
+      return view.status.link.wait == LinkWait::budget || view.status.link.wait == LinkWait::closed;
+    };
     status.drained_in = byte_progress_.time_left();
+    if (std::ranges::any_of(status.targets, waits_for_link)) status.drained_in.reset();
   }
   withhold_drain_forecasts(status, on_sticks);
   if (!status.drained_in) status.bytes_per_second.reset();

@@ -298,6 +298,10 @@ std::string next_gateway_steps(const Installation& made, const std::string& host
 std::string next_steps(const Installation& made) {
   std::string text = created_text(made) + warnings_text(made, kInitConfigFile) + stream_steps(made);
   text += target_steps(made, kInitConfigFile);
+  if (made.plan.gateway && !made.options.from.empty() && made.plan.split.empty())
+    text +=
+        "\nFiles above 64 MiB travel in pieces. To join them, the hub needs holdfast 0.6.0 or later, and a file or s3\n"
+        "target with layout = \"path\".\n";
   if (made.plan.gateway) text += enrolment_step(made, *made.plan.gateway);
   const bool splits_files = !made.plan.split.empty();
   if (splits_files)

@@ -103,8 +103,9 @@ Html summary_section(const PageInput& page) {
   }
   std::vector<Html> entries = summary_entries(std::move(issues), page.status.monotonic);
   if (entries.empty()) {
-    const char* text = page.status.spool.in_custody == 0 ? "holdfast accepts messages and has nothing left to deliver"
-                                                         : "holdfast accepts messages and is delivering them";
+    const bool is_empty = page.status.spool.in_custody == 0 && page.status.source_bytes == 0;
+    const char* text = is_empty ? "holdfast accepts messages and has nothing left to deliver"
+                                : "holdfast accepts messages and is delivering them";
     entries.push_back(summary_entry({"", "", text, "nothing"}));
   } else if (page.status.is_gateway) {
     entries.push_back(html_sentence("commands for this gateway may need `--config` with its file"));

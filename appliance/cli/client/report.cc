@@ -191,7 +191,7 @@ std::string age_text(const Json& of, const Json& clock) {
 std::string backlog_line(const Json& status) {
   const Json& backlog = status["backlog"];
   const std::uint64_t records = backlog["records"].count();
-  if (records == 0) return "empty";
+  if (records == 0) return backlog["source_bytes"].count() == 0 ? "empty" : "none in the spool";
   return fmt::format("{}, {}{}", records_text(records), bytes_text(backlog["bytes"].count()),
                      age_text(backlog, status["clock"]));
 }

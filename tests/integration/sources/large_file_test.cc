@@ -164,7 +164,7 @@ class LargeFileByGateway : public testing::TestWithParam<HubMode> {
     GetParam() == HubMode::with_spool ? site.configure(tables) : site.configure_stateless(tables);
     site.gateway.start();
   }
-  void configure_device(const std::string& url_key) {
+  void configure_device(const std::string& url_key, const char* spool = kSmallSpool) {
     ApplianceSetup setup{
         fmt::format("{}[[source]]\nname = 'in'\ntype = 'http'\nlisten = '127.0.0.1:{}'\n"
                     "[[target]]\nname = 'office'\ntype = 'gateway'\norder = 'priority'\ngateway_key = '{}'\n"
@@ -172,7 +172,7 @@ class LargeFileByGateway : public testing::TestWithParam<HubMode> {
                     "[[route]]\nsubjects = ['reading']\ntargets = ['office']\npriority = 'urgent'\n{}",
                     film.source_table(), site.port, site.office.directory / "office.key.pub", site.box.directory(),
                     url_key, route({">"}, {"office"})),
-        kSmallSpool};
+        spool};
     setup.site = site.identity.site;
     setup.appliance = "trust_clock = true";
     site.box.configure(setup);
@@ -257,6 +257,35 @@ TEST_P(LargeFileByGateway, Sticks_CarryItInSeveralTrips_AndNoReportCallsTheSiteC
   (void)BalanceSite::next_second();
   trip();
   expect_complete(time);
+}
+
+TEST_P(LargeFileByGateway, Sticks_AreNeverEmptyWhileTheServiceRuns) {
+  configure_device("");
+  const TemporaryDirectory stick;
+  ASSERT_EQ(run_program({holdfast_binary(), "carry", "prepare", stick.path()}).code, 0);
+  film.put_film();
+  site.box.start();
+  ASSERT_TRUE(eventually([&] { return site.box.status()["backlog"]["records"].count() == 1; }));
+  for (int trip = 1; trip <= 3; ++trip) {
+    EXPECT_TRUE(exits_saying(site.box.command({"carry", "load", stick.path()}), 0, " MiB).")) << trip;
+    EXPECT_TRUE(exits_saying(site.command({"carry", "unload", stick.path()}), 0, ""));
+  }
+  EXPECT_TRUE(eventually([&] { return film.has_arrived(); }));
+}
+
+TEST_P(LargeFileByGateway, SmallSticks_GetTheClosingPieceLast) {
+  configure_device("", "");
+  const TemporaryDirectory stick;
+  ASSERT_EQ(run_program({holdfast_binary(), "carry", "prepare", stick.path()}).code, 0);
+  film.put_film();
+  site.box.start();
+  ASSERT_TRUE(eventually([&] { return site.box.status()["backlog"]["records"].count() == 4; }));
+  for (const std::uint64_t expected : {1U, 1U, 2U}) {
+    const ProgramAnswer loaded = site.box.command({"carry", "load", stick.path(), "--max-size", "9MiB"});
+    EXPECT_TRUE(has(loaded.out + loaded.err, fmt::format("Loaded {} record", expected))) << loaded.out << loaded.err;
+    EXPECT_TRUE(exits_saying(site.command({"carry", "unload", stick.path()}), 0, ""));
+  }
+  EXPECT_TRUE(eventually([&] { return film.has_arrived(); }));
 }
 
 TEST(LargeFileInit, DirectorySource_GetsTheKeyIfItsTargetCanJoin) {
