@@ -286,6 +286,7 @@ TEST(Tidy, OnlyListedFilesSyncOrRename) {
       "forwarder/targets/file/archive_segment.cc", "forwarder/targets/file/archive_target.cc",
       "forwarder/targets/file/file_permissions.cc", "forwarder/targets/file/file_target.cc",
       "forwarder/targets/file/batch_directory.cc", "forwarder/targets/file/file_join.cc",
+      "appliance/sources/directory/drop/piece_sender.cc",
       // It replaces many files with one sync.
       "appliance/outbox/outbox.cc",
       // A log that several gateways append to.
@@ -384,7 +385,8 @@ TEST(Tidy, NoMachineOfOursIsNamed) {
   expect_none(
       lines_that_match(files, std::string("(^|[^A-Za-z0-9_.])/(wo") + "rk|ho" + "me|Us" + "ers|mn" + "t)/[a-z]"),
       "a path of somebody's machine");
-  const boost::regex url("[a-z0-9+]://(?:[^/@\\s\"']*@)?([A-Za-z0-9][A-Za-z0-9.-]*)");
+  // The name of an XML namespace is no address.
+  const boost::regex url("[a-z0-9+](?<!xmlns=\"http)://(?:[^/@\\s\"']*@)?([A-Za-z0-9][A-Za-z0-9.-]*)");
   for (const auto& line : lines_that_match(files, "://")) {
     for (auto match = boost::sregex_iterator(line.text.begin(), line.text.end(), url);
          match != boost::sregex_iterator(); ++match)

@@ -427,6 +427,7 @@ TEST_F(PieceSource, DroppedPieces_AreSentAgain_WhileTheFileIsThere) {
 TEST_F(PieceSource, DroppedFromTheQuarantine_PiecesAreSentAgain_ButNotRequeuedOnes) {
   RecordFilter everything;
   everything.everything = true;
+  const auto as_before = [&](const Envelope&) { return std::optional(NewWay(world.route)); };
   for (const bool is_dropped : {false, true}) {
     destination = {};
     commit_pieces(2);
@@ -440,7 +441,7 @@ TEST_F(PieceSource, DroppedFromTheQuarantine_PiecesAreSentAgain_ButNotRequeuedOn
     commit_pieces(5);
     ASSERT_EQ(world.spool->status().quarantined, 2U);
     ASSERT_TRUE(is_dropped ? world.spool->drop_quarantined(everything, false).ok()
-                           : world.spool->requeue(everything, {}).ok());
+                           : world.spool->requeue(everything, as_before).ok());
     finish();
     EXPECT_TRUE(destination.joined() == Contents{video});
     EXPECT_EQ(destination.keys(), 8U);
