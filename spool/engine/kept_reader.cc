@@ -61,7 +61,8 @@ class KeptPageReader {
 Result<bool> KeptPageReader::is_wanted(const RecordStamp& stamp) {
   const Sequence sequence = stamp.local.sequence;
   // After a crash, a record may have been kept twice.
-  if (!range_.contains(sequence) || records_.contains(sequence)) return false;
+  const bool follows_all = records_.empty() || sequence > records_.rbegin()->first;
+  if (!range_.contains(sequence) || (!follows_all && records_.contains(sequence))) return false;
   auto in_period = neighbours_.may_be_in_period(stamp);
   const auto discard = keeper_.removed.find_discard(sequence, query_.target);
   if (!in_period || !*in_period || !discard) return in_period;
