@@ -13,7 +13,6 @@ namespace {
 
 constexpr std::size_t kReadTogether = 16;          // records: what a helper of the crew takes at once
 constexpr std::size_t kChunksTogether = 4;         // likewise
-constexpr std::size_t kCheapTogether = 512;        // likewise, of records up to kCheapFrameBytes
 constexpr std::uint32_t kReadAtOnce = 256u << 10;  // bytes of the journal
 constexpr std::uint64_t kCheapFrameBytes = 1024;   // about 2 µs to decrypt
 
@@ -221,15 +220,13 @@ void open_neighbours(Storage& storage, std::span<const DuePlace> places, std::sp
   }
 }
 
-// A few hundred small records that are read together decrypt faster than a helper can be woken and hand them back.
+// Small records that are read together decrypt faster than a helper can be woken and hand them back.
 std::size_t records_per_helper(std::span<const DuePlace> places, bool reconciled) {
   const auto is_cheap = [&](const DuePlace& place) {
     if (place.packed.is_member()) return true;  // open_members() reads it
     return place.size <= kCheapFrameBytes && (place.spot || (reconciled && place.packed.is_packed()));
   };
-  if (std::ranges::all_of(places, [](const DuePlace& place) { return place.packed.is_member(); }))
-    return std::max(places.size(), kReadTogether);
-  return std::ranges::all_of(places, is_cheap) ? kCheapTogether : kReadTogether;
+  return std::ranges::all_of(places, is_cheap) ? std::max(places.size(), kReadTogether) : kReadTogether;
 }
 
 // Until names and rows have been compared, a row may have lost its name. Each record is then read by its own (R101).
