@@ -84,8 +84,11 @@ std::vector<Header> piece_headers(const Piece& piece) {
     ending = "cancelled";
     position = kCancelWord;
   }
+  // A target could not parse a time beyond this, and would reject the pieces.
+  constexpr std::int64_t kFarthestTime = 9'000'000'000'000'000'000;
   std::vector<Header> headers = dropped_file_headers(
-      fmt::format("{}.{}.{}", shortened_path(file.path), file.id.substr(0, kIdDigitsInName), ending), file.modified_ns);
+      fmt::format("{}.{}.{}", shortened_path(file.path), file.id.substr(0, kIdDigitsInName), ending),
+      std::clamp(file.modified_ns, -kFarthestTime, kFarthestTime));
   headers.push_back({std::string(kPieceFileHeader), dropped_file_headers(file.path, 0).front().value});
   headers.push_back(
       {std::string(kPieceHeader), fmt::format("{} {} {} {}", file.id, file.size, file.piece_bytes, position)});

@@ -94,7 +94,7 @@ class DirectoryJoin final : public JoinStore {
   }
   Result<void> keep_existing(const TargetTransfer& /*transfer*/, JoinedName name) override {
     return in_directory<void>([&](FileSystem& fs) -> Result<void> {
-      const Result<void> synced = sync_file(fs, path_of(name));
+      Result<void> synced = sync_file(fs, path_of(name));
       // Without read permission, only its name can be synced.
       if (!synced.ok() && synced.error().kind != ErrorKind::invalid) return synced;
       return sync_names_above(fs, path_of(name));
@@ -150,7 +150,7 @@ class DirectoryJoin final : public JoinStore {
     HOLDFAST_TRY(unless_missing(is_all ? remove_names(fs, transfer.directory, [](std::string_view) { return true; })
                                        : fs.remove(transfer.path_of(first))));
     HOLDFAST_TRY(unless_missing(fs.sync_directory(transfer.directory)));
-    const Result<void> removed = unless_missing(fs.remove_directory(transfer.directory));
+    Result<void> removed = unless_missing(fs.remove_directory(transfer.directory));
     if (!removed.ok() && removed.error().kind != ErrorKind::invalid) return removed;
     return fs.sync_directory(parent_path(transfer.directory));
   }

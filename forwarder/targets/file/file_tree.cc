@@ -65,7 +65,7 @@ Result<std::string> FileTree::choose_directory(const std::string& wanted) {
 
 Result<bool> FileTree::make_way(const std::string& directory) {
   if (directory.empty() || there_.contains(directory)) return true;
-  const auto above = make_way(parent_path(directory));
+  auto above = make_way(parent_path(directory));
   if (!above.ok() || !*above) return above;
   const Result<void> made = fs_.make_directory(directory);
   if (!made.ok() && made.error().kind != ErrorKind::exists) return made.error();
