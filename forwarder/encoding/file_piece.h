@@ -19,10 +19,10 @@
 #include <vector>
 
 #include "spool/record/envelope.h"
+#include "spool/record/piece_header.h"
 
 namespace holdfast {
 
-inline constexpr std::string_view kPieceHeader = "Holdfast-Piece";
 inline constexpr std::string_view kPieceFileHeader = "Holdfast-File";
 
 inline constexpr std::uint64_t kPieceBytes = 8U << 20U;  // S3 joins only parts of at least 5 MiB

@@ -8,6 +8,7 @@
 #include "spool/engine/records/record_reader.h"
 #include "spool/engine/records/site_tags.h"
 #include "spool/pack/chunk_records.h"
+#include "spool/record/piece_header.h"
 
 namespace holdfast {
 namespace {
@@ -69,7 +70,9 @@ Result<void> count_queued_record(Spool::Parts& parts, Sequence sequence, const C
       if (const auto filed = parts.catalog.lock_index()->find(sequence); !filed || !*filed) return {};
     } else if (const auto& provenance = opened->body.envelope.provenance) {
       const Acceptance& accepted = provenance->accepted;
-      origin = {provenance->site, Nanoseconds(accepted.clock_trusted ? accepted.wall_ns : 0)};
+      // A piece holds back its whole file, which began at an unknown earlier time (P6).
+      const bool has_time = accepted.clock_trusted && !find_header(opened->body.envelope, kPieceHeader);
+      origin = {provenance->site, Nanoseconds(has_time ? accepted.wall_ns : 0)};
     } else {
       return {};
     }
