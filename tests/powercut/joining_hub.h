@@ -18,9 +18,9 @@ class JoiningHub {
  public:
   JoiningHub(const std::string& directory, const std::string& site) : joined_(directory + "/" + site) {
     const FileTargetOptions options{.layout = FileLayout::path, .site = site};
-    const OpenDirectory open = directory_at(directory);
     target_ = with_file_joins(
-        std::make_unique<FileTarget>(open, options), [open](const std::string&) { return open; }, options);
+        std::make_unique<FileTarget>(directory_at(directory), options),
+        [directory](const std::string&) { return directory_at(directory); }, options);
   }
 
   // Returns what is wrong, or nothing once the piece is confirmed.

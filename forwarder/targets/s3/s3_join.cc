@@ -170,7 +170,7 @@ Result<std::uint32_t> BucketJoin::find_missing(const TargetTransfer& transfer) {
         digests_[index] = *digest;
         return {};
       });
-  if (missing == 0) HOLDFAST_TRY(asked);
+  if (missing == 0 && !asked.ok()) return asked.error();
   return missing;
 }
 
@@ -266,7 +266,7 @@ Result<void> BucketJoin::publish(const TargetTransfer& transfer, JoinedName name
   const std::string upload = "uploadId=" + hex_escaped(id, '%', is_unreserved);
 
   const auto parts = copy_pieces(transfer, key, upload);
-  const Result<void> completed =
+  Result<void> completed =
       parts.ok()
           ? complete(transfer, {"POST", key, upload, {{"Content-Type", "application/xml"}}, *parts}, is_conditional)
           : parts.error();
