@@ -677,6 +677,20 @@ TEST(PieceCrash, RandomLossAtEveryStep_ContinuesWithTheSameKeys) {
   crash_at_every_step([](SimulatedFileSystem& disk, std::uint64_t step) { disk.lose_power(step); });
 }
 
+TEST(PieceCrash, PowerLossAfterTheLastStep_RepeatsNothing) {
+  const std::string video = noise((2 * kTestPiece) + 1);
+  PieceDevice device;
+  device.disk.plant(kVideo, as_bytes(video));
+  device.commit_pieces(1);
+  for (int round = 0; round < 30 && !device.saved().empty(); ++round) device.finish(1);
+  ASSERT_TRUE(device.saved().empty());
+  device.stop();
+  device.disk.lose_power(Loss::drop_all);
+  device.finish(16);
+  EXPECT_TRUE(device.destination.joined() == Contents{video});
+  device.expect_all_gone();
+}
+
 TEST(PieceCrash, KillAtEveryStep_ContinuesWithTheSameKeys) {
   crash_at_every_step([](SimulatedFileSystem& disk, std::uint64_t) { disk.restart_without_power_loss(); });
 }
