@@ -2,7 +2,9 @@
 #pragma once
 
 #include <fmt/format.h>
+#include <unistd.h>
 
+#include <cerrno>
 #include <filesystem>
 #include <fstream>
 #include <sstream>
@@ -16,7 +18,8 @@ namespace holdfast {
 
 class JoiningHub {
  public:
-  JoiningHub(const std::string& directory, const std::string& site) : joined_(directory + "/" + site) {
+  JoiningHub(const std::string& directory, const std::string& site)
+      : directory_(directory), joined_(directory + "/" + site) {
     const FileTargetOptions options{.layout = FileLayout::path, .site = site};
     target_ = with_file_joins(
         std::make_unique<FileTarget>(directory_at(directory), options),
@@ -32,6 +35,8 @@ class JoiningHub {
       (void)target_->deliver(window, [&](std::size_t, const Outcome& reported) { outcome = reported; });
     } while (std::string_view(outcome.state) == "join_in_progress");
     if (is_accepted(outcome)) return "";
+    // The guest accepts this text only if it has made the disk read-only itself.
+    if (::access(directory_.c_str(), W_OK) != 0 && errno == EROFS) return "Read-only file system";
     return fmt::format("the piece with sequence {} fails: {} {}", piece.sequence, outcome.state, outcome.detail);
   }
 
@@ -48,7 +53,7 @@ class JoiningHub {
   }
 
  private:
-  const std::string joined_;
+  const std::string directory_, joined_;
   std::unique_ptr<Target> target_;
 };
 
