@@ -42,6 +42,15 @@ Work read_profile(const std::string& path) {
   return work;
 }
 
+// Copies it into $HOLDFAST_PROFILES, numbered in the order of the runs.
+void keep_profile(const std::string& path) {
+  static int runs = 0;
+  if (const char* directory = std::getenv("HOLDFAST_PROFILES")) {
+    std::filesystem::copy_file(path, fmt::format("{}/callgrind.{}", directory, ++runs),
+                               std::filesystem::copy_options::overwrite_existing);
+  }
+}
+
 // A device with an HTTP source. With $PROFILE, its program runs under callgrind and writes that file at its exit.
 class CountedDevice {
  public:
@@ -104,6 +113,7 @@ class CountedDevice {
     ::kill(box_.pid(), SIGTERM);
     CHECK(eventually([&] { return !box_.running(); }, 10min, 100ms));
     const Work work = read_profile(files_ / "profile");
+    keep_profile(files_ / "profile");
     std::filesystem::remove(files_ / "profile");
     return work;
   }
