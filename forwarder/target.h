@@ -65,7 +65,7 @@ struct DeviceContext {
 };
 
 // Called once for a record of the window, by its place in it; from the thread that called deliver.
-using Report = std::function<void(std::size_t place, Outcome outcome)>;
+using Report = std::function<void(std::size_t place, const Outcome& outcome)>;
 
 // The window that is being delivered, with what can join it at its end; what was in it stays where it is.
 using Grow = std::function<std::span<const Delivery>()>;

@@ -4,6 +4,7 @@
 #include <array>
 #include <cstdint>
 #include <string>
+#include <variant>
 
 #include "crypto/digest.h"
 #include "spool/record/envelope.h"
@@ -24,7 +25,8 @@ enum class Drain : std::uint8_t { fifo, priority };
 
 struct DueRecord {
   Sequence sequence = 0;
-  RecordId id;
+  // The id, or the spool's Namer that derives it from `key`. A pack stores no ids, and most deliveries need none.
+  std::variant<RecordId, const Namer*> id_source;
   Priority priority = 0;
   std::string key;  // canonical
   Envelope envelope;
@@ -38,6 +40,12 @@ struct DueRecord {
   bool has_one_json_form = false;  // no release before 0.4.0 can have sent it; set by a Timekeeper
   RefillId refill = 0;             // not 0 for a copy (Spool::copy_route), whose `key` is that of its first delivery
   std::optional<Priority> copied_priority{};  // of that delivery
+
+  // Needs the spool to be open.
+  RecordId id() const {
+    const auto* namer = std::get_if<const Namer*>(&id_source);
+    return namer != nullptr ? (*namer)->record_id(key) : std::get<RecordId>(id_source);
+  }
 
   // Targets send only what these return. `sequence` and the times above are this spool's, for scheduling and ages.
   bool from_other_device() const { return envelope.provenance.has_value(); }

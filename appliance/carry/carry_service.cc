@@ -58,7 +58,7 @@ const char* list_state_text(ListState state) {
 }
 
 Json position_json(const DueRecord& record, std::size_t bytes) {
-  return Json::Fields{{"id", record.id.short_hex()},
+  return Json::Fields{{"id", record.id().short_hex()},
                       {"bytes", std::uint64_t{bytes}},
                       {"priority", std::uint64_t{record.priority}},
                       {"sequence", record.sequence}};
@@ -223,10 +223,10 @@ std::uint64_t CarryService::waiting_for(const Gateway& gateway) const {
 ContentDigest CarryService::digest_of(const DueRecord& record) const {
   // Encoding copies the payload. For a record that no bundle can carry, the digest of its parts stands in.
   if (record.envelope.payload.size() > kMaxBundleBytes)
-    return namer_.content_digest(record.id, "parts", transfer_id({}, SplitRecord({}, record).offer()));
+    return namer_.content_digest(record.id(), "parts", transfer_id({}, SplitRecord({}, record).offer()));
   Bytes body;
   encode_body(record.key, record.envelope, body);
-  return namer_.content_digest(record.id, "", body);
+  return namer_.content_digest(record.id(), "", body);
 }
 
 std::string CarryService::site_of(const DueRecord& record) const {
@@ -435,7 +435,7 @@ Result<Json> CarryService::next_bundle(const Premises& premises, const Json& arg
   marks.reserve(records.size());
   for (const DueRecord& record : records) {
     marks.push_back({record.sequence, record.priority});
-    list.records.push_back({record.priority, record.sequence, record.id, digests.at(record.sequence)});
+    list.records.push_back({record.priority, record.sequence, record.id(), digests.at(record.sequence)});
     highest_loaded_ = std::max(highest_loaded_.load(), record.sequence);
   }
   HOLDFAST_TRY(lists_.add(short_digest(message), list));
@@ -552,7 +552,7 @@ Result<CarryService::Matches> CarryService::still_matching(const Gateway& gatewa
       for (; next < records.size() && std::pair(records[next].priority, records[next].sequence) <= position; ++next) {
         const ListedRecord& listed = records[next];
         matches.matching[next] =
-            listed.sequence == record.sequence && listed.id == record.id && listed.digest == digest_of(record);
+            listed.sequence == record.sequence && listed.id == record.id() && listed.digest == digest_of(record);
         if (matches.matching[next] && matches.site.empty()) matches.site = site_of(record);
       }
     }

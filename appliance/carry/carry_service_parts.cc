@@ -93,7 +93,7 @@ Result<Json> CarryService::offer_record(const Json& arguments) {
   }
   const BundleOrigin origin{site_, site_of(due->front())};
   BundleList list{load_of(gateway, *channel, arguments),
-                  {{mark.priority, sequence, due->front().id, digest_of(due->front())}}};
+                  {{mark.priority, sequence, due->front().id(), digest_of(due->front())}}};
   StickTimes times(times_.get(), gateway.number);
   HOLDFAST_TRY(times.stamp(due->front()));
   auto file = std::make_unique<PartFile>(*channel, origin, std::move(due->front()),

@@ -24,7 +24,7 @@ class StickTimes {
     if (times_ == nullptr) return {};
     if (not_loaded_.empty()) HOLDFAST_TRY(times_->observe());
     HOLDFAST_TRY(times_->stamp(target_, record));
-    not_loaded_[record.sequence] = {record.sequence, record.id, record.priority, {}, {}, record.accepted_wall_ns};
+    not_loaded_[record.sequence] = {record.sequence, {}, record.priority, {}, {}, record.accepted_wall_ns};
     return {};
   }
   void note_loaded(Sequence sequence) {

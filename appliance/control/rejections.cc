@@ -53,7 +53,7 @@ void Rejections::load() {
 }
 
 void Rejections::note(TargetNumber target, const DueRecord& record, const Outcome& outcome, RetryCharge charge) {
-  LastRejection rejection{target, record.sequence, record.id.short_hex(), rejection_error(outcome),
+  LastRejection rejection{target, record.sequence, record.id().short_hex(), rejection_error(outcome),
                           outcome.words.substr(0, kMostRejectionTextBytes)};
   if (outcome.kind != OutcomeKind::rejected) {
     rejection.error = outcome.response.empty() ? std::string(outcome.state) : outcome.response + ", " + outcome.state;
@@ -105,7 +105,7 @@ PastRejections Rejections::past(TargetNumber target, const DueRecord& record) co
   const auto entries = entries_.find(target);
   if (entries == entries_.end()) return {};
   const auto entry = entries->second.find(record.sequence);
-  if (entry == entries->second.end() || entry->second.rejection.id != record.id.short_hex()) return {};
+  if (entry == entries->second.end() || entry->second.rejection.id != record.id().short_hex()) return {};
   return {entry->second.rejection.count, entry->second.rejection.retried_in, charges_.at(target)};
 }
 

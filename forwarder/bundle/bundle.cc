@@ -84,7 +84,8 @@ std::string accepting_site(const Delivery& delivery, const std::string& own) {
   return site.empty() ? delivery.record->site(own) : site;
 }
 
-Bytes encode_bundle(const BundleOrigin& origin, std::span<const Delivery> records, bool compress) {
+Bytes encode_bundle(const BundleOrigin& origin, std::span<const Delivery> records, bool compress,
+                    SectionWriter* reused) {
   CHECK(records.size() <= kMaxBundleRecords);
   ColumnWriter columns;
   for (const Delivery& delivery : records) {
@@ -105,8 +106,10 @@ Bytes encode_bundle(const BundleOrigin& origin, std::span<const Delivery> record
   write_named_refill(origin.refill, metadata);
   // Apart, because numbers and payloads have different statistics.
   VarintWriter body;
-  write_section(metadata.bytes(), compress, body);
-  write_section(columns.payloads(), compress, body);
+  SectionWriter own(kBundleZstdLevel);
+  SectionWriter& sections = reused != nullptr ? *reused : own;
+  sections.write(metadata.bytes(), compress, body);
+  sections.write(columns.payloads(), compress, body);
   return body.bytes();
 }
 
@@ -121,9 +124,9 @@ OrRefusal<Bundle> decode_bundle(ByteView body) {
   return read_records(std::get<ByteView>(metadata), std::get<ByteView>(payloads));
 }
 
-Bytes seal_bundle(const Channel& channel, const BundleOrigin& origin, std::span<const Delivery> records,
-                  bool compress) {
-  return seal_message(MessageKind::bundle, channel, encode_bundle(origin, records, compress));
+Bytes seal_bundle(const Channel& channel, const BundleOrigin& origin, std::span<const Delivery> records, bool compress,
+                  SectionWriter* reused) {
+  return seal_message(MessageKind::bundle, channel, encode_bundle(origin, records, compress, reused));
 }
 
 OrRefusal<Bundle> open_bundle(const Channel& channel, ByteView message) {

@@ -10,6 +10,7 @@
 #include "forwarder/bundle/sealed_message.h"
 #include "forwarder/device_health.h"
 #include "forwarder/target.h"
+#include "spool/columns/section.h"
 
 namespace holdfast {
 
@@ -41,12 +42,15 @@ struct Bundle {
 std::string accepting_site(const Delivery& delivery, const std::string& own);
 
 // The caller keeps within kMaxBundleRecords and kMaxBundledRecordBytes. No records make an empty bundle.
-Bytes encode_bundle(const BundleOrigin& origin, std::span<const Delivery> records, bool compress);
+// With `reused`, which has kBundleZstdLevel, a series of bundles sets up the compressor only once.
+Bytes encode_bundle(const BundleOrigin& origin, std::span<const Delivery> records, bool compress,
+                    SectionWriter* reused = nullptr);
 // Subjects are valid, and each site is 1 to 64 printable characters. Never allocates much more than the limits.
 OrRefusal<Bundle> decode_bundle(ByteView body);
 
 // The same, encrypted. A receipt names a bundle by the short_digest() of its whole message.
-Bytes seal_bundle(const Channel& channel, const BundleOrigin& origin, std::span<const Delivery> records, bool compress);
+Bytes seal_bundle(const Channel& channel, const BundleOrigin& origin, std::span<const Delivery> records, bool compress,
+                  SectionWriter* reused = nullptr);
 OrRefusal<Bundle> open_bundle(const Channel& channel, ByteView message);
 
 }  // namespace holdfast

@@ -1,13 +1,6 @@
 #include "forwarder/bundle/section.h"
 
-#include "spool/columns/section.h"
-
 namespace holdfast {
-namespace {
-
-constexpr int kBundleZstdLevel = 6;
-
-}  // namespace
 
 void write_section(ByteView bytes, bool compress, VarintWriter& out) {
   SectionWriter(kBundleZstdLevel).write(bytes, compress, out);

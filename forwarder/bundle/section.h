@@ -2,9 +2,11 @@
 #pragma once
 
 #include "forwarder/bundle/refusal.h"
-#include "spool/columns/varint.h"
+#include "spool/columns/section.h"
 
 namespace holdfast {
+
+inline constexpr int kBundleZstdLevel = 6;
 
 void write_section(ByteView bytes, bool compress, VarintWriter& out);
 // The result has at most `most` bytes, and points into the input or into `buffer`.

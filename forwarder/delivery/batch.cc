@@ -242,7 +242,7 @@ void Batch::report(std::size_t place, const Outcome& outcome, Nanoseconds now) {
 }
 
 void Batch::settle(const DueRecord& record, const Outcome& outcome) {
-  Settlement settlement;
+  Settlement& settlement = settlements_.emplace_back();
   settlement.sequence = record.sequence;
   if (outcome.kind == OutcomeKind::duplicate) {
     const bool unexpected = record.surely_unsent && !outcome.harmless && record.refill == 0;
@@ -257,7 +257,6 @@ void Batch::settle(const DueRecord& record, const Outcome& outcome) {
     ++fates_.delivered;
     fates_.maybe_repeated += record.surely_unsent ? 0U : 1U;
   }
-  settlements_.push_back(std::move(settlement));
   backlog_.note_settled(record);
 }
 

@@ -248,7 +248,7 @@ void Blame::park_refused(TrackedRecord pending, const Outcome& outcome, Nanoseco
   WaitCauses causes = causes_of(outcome, now);
   if (outcome.kind == OutcomeKind::rejected)
     causes = {{.code = kRejectedUnproven,
-               .detail = rejection_text(pending.record.id.short_hex(), rejection_error(outcome)),
+               .detail = rejection_text(pending.record.id().short_hex(), rejection_error(outcome)),
                .seen_at = now}};
   pending.failures.causes = std::make_shared<const WaitCauses>(std::move(causes));
   if (Lane* lane = backlog_.lane_of(pending.record)) lane->causes = pending.failures.causes;

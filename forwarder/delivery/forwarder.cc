@@ -458,10 +458,14 @@ std::span<const Delivery> Forwarder::grow() {
   return batch_.deliveries();
 }
 
-void Forwarder::report(std::size_t place, Outcome outcome) {
+void Forwarder::report(std::size_t place, const Outcome& outcome) {
   // The refusal of an object is about none of its records (D6).
   const bool is_refusal = outcome.kind == OutcomeKind::retry || outcome.kind == OutcomeKind::hold_lane;
-  if (backlog_.sends_objects() && is_refusal && *outcome.state != '\0') outcome.kind = OutcomeKind::hold_target;
+  if (backlog_.sends_objects() && is_refusal && *outcome.state != '\0') {
+    Outcome hold = outcome;
+    hold.kind = OutcomeKind::hold_target;
+    return report(place, hold);
+  }
   const Nanoseconds now = clock_.monotonic();
   note_outcome(outcome);
   if (is_accepted(outcome)) {

@@ -109,7 +109,7 @@ class Forwarder : private TransferControl {
   Result<void> contact_for_time();
   Result<void> deliver();
   std::span<const Delivery> grow();
-  void report(std::size_t place, Outcome outcome);
+  void report(std::size_t place, const Outcome& outcome);
   void note_settled_copy(RefillId refill, const Outcome& outcome);
   Grant admit_part(std::size_t place, std::size_t least, std::size_t most, std::size_t left) override {
     return batch_.admit_part(place, least, most, left);

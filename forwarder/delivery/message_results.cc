@@ -9,16 +9,16 @@ bool MessageResults::note_outcome(const DueRecord& record, const Outcome& outcom
   const bool is_rejected = outcome.kind == OutcomeKind::rejected;
   if (observer_ != nullptr && !is_accepted(outcome)) {
     const Reason reason = outcome.reason == Reason::none ? Reason::rejected : outcome.reason;
-    observer_->note_failure({record.key, record.id, record.sequence, target_,
+    observer_->note_failure({record.key, record.id(), record.sequence, target_,
                              is_rejected ? reason_text(reason) : outcome.state, outcome.response, is_rejected});
   }
   if (is_accepted(outcome) || is_rejected) {
-    unsynced_.push_back(record.id);
+    unsynced_.push_back(record.id());
     backlog_.messages().remove(record.sequence);
     return true;
   }
   // A device that runs for only seconds at a time would never reach a time limit.
-  const bool is_old = observer_ != nullptr && observer_->failed_in_earlier_run(record.id, outcome.state);
+  const bool is_old = observer_ != nullptr && observer_->failed_in_earlier_run(record.id(), outcome.state);
   const Nanoseconds age = is_old ? backlog_.times().age_of(record).value_or(std::chrono::days(1)) : Nanoseconds(0);
   backlog_.messages().note_failure(outcome, now - age);
   return false;

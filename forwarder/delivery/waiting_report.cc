@@ -150,7 +150,7 @@ WindowStatus describe_window(Backlog& backlog, const Blame& blame, const Schedul
     ++status.stuck;
     const auto wasted = static_cast<std::uint64_t>(std::max<std::int64_t>(failures.wasted, 0));
     if (lacks_evidence || (status.costliest && status.costliest->wasted_bytes >= wasted)) return;
-    status.costliest = {pending.record.id,
+    status.costliest = {pending.record.id(),
                         failures.code,
                         pending.record.bytes,
                         failures.attempts,

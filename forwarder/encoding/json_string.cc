@@ -2,6 +2,8 @@
 
 #include <algorithm>
 
+#include "spool/base/byte_scan.h"
+
 namespace holdfast {
 namespace {
 
@@ -20,7 +22,11 @@ void append_json_escape(std::string& out, char c, JsonEscapes style) {
 }  // namespace
 
 void append_json_escaped(std::string& out, std::string_view text, JsonEscapes style) {
-  const auto needs_escape = [](char c) { return c == '"' || c == '\\' || static_cast<unsigned char>(c) < 0x20; };
+  const auto needs_escape = [](std::uint8_t c) { return c == '"' || c == '\\' || c < 0x20; };
+  if (!any_byte(text, needs_escape)) {
+    out.append(text);
+    return;
+  }
   while (true) {
     const auto plain = static_cast<std::size_t>(std::ranges::find_if(text, needs_escape) - text.begin());
     out.append(text.substr(0, plain));

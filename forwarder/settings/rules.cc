@@ -55,12 +55,6 @@ const char* subject_rule(std::string_view value) {
   return right ? nullptr : "must be a subject without wildcards or a leading '$', like \"dead.telemetry\"";
 }
 
-bool is_printable_word(std::string_view value, std::size_t max_size, std::string_view forbidden) {
-  return !value.empty() && value.size() <= max_size &&
-         std::ranges::none_of(forbidden, [&](char c) { return value.find(c) != std::string_view::npos; }) &&
-         std::ranges::all_of(value, [](char c) { return c > 0x20 && c < 0x7f; });
-}
-
 void check_tls_pair(const KeyLines& lines, const std::string& cert, const std::string& key, Findings& findings) {
   if (cert.empty() == key.empty()) return;
   findings.error(lines, key.empty() ? "tls_key" : "tls_cert", "is missing; set both tls_cert and tls_key",

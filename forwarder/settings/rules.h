@@ -6,6 +6,7 @@
 #include <string_view>
 
 #include "forwarder/settings/config_finding.h"
+#include "spool/base/byte_scan.h"
 
 namespace holdfast {
 
@@ -27,7 +28,11 @@ std::string resolve_path(std::string_view path, const std::string& directory);
 std::string from_mqtt_pattern(std::string_view pattern);
 
 // Whether `value` has 1 to `max_size` printable ASCII characters, with no space and none of `forbidden`.
-bool is_printable_word(std::string_view value, std::size_t max_size, std::string_view forbidden);
+inline bool is_printable_word(std::string_view value, std::size_t max_size, std::string_view forbidden) {
+  return !value.empty() && value.size() <= max_size &&
+         std::ranges::none_of(forbidden, [&](char c) { return value.find(c) != std::string_view::npos; }) &&
+         !any_byte(value, [](std::uint8_t byte) { return byte <= 0x20 || byte >= 0x7f; });
+}
 
 void check_tls_pair(const KeyLines& lines, const std::string& cert, const std::string& key, Findings& findings);
 

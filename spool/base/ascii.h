@@ -20,9 +20,8 @@ inline std::string in_lower_case(std::string_view text) {
 }
 
 constexpr bool equal_ignoring_case(std::string_view a, std::string_view b) {
-  return a.size() == b.size() && std::equal(a.begin(), a.end(), b.begin(), [](char x, char y) {
-           return x == y || ascii_lower(x) == ascii_lower(y);
-         });
+  const auto same = [](char x, char y) { return ascii_lower(x) == ascii_lower(y); };
+  return a.size() == b.size() && (a == b || std::equal(a.begin(), a.end(), b.begin(), same));
 }
 
 // Removes any of `characters` from both ends.

@@ -57,7 +57,7 @@ std::optional<std::string> computed_key(std::size_t rule, std::string_view site,
 }  // namespace
 
 std::size_t key_rule_of(std::string_view key, std::string_view site, const Envelope& envelope) {
-  constexpr std::array<std::pair<std::string_view, std::size_t>, 7> kRulesByPrefix{
+  static constexpr std::array<std::pair<std::string_view, std::size_t>, 7> kRulesByPrefix{
       {{"seq:", 1}, {"req:", 2}, {"gen:", 2}, {"msg:", 3}, {"msg:", 4}, {"msg:", 5}, {"hash:", 6}}};
   for (const auto& [prefix, rule] : kRulesByPrefix) {
     if (key.starts_with(prefix) && computed_key(rule, site, envelope) == key) return rule;
@@ -118,16 +118,22 @@ std::uint64_t ColumnRecord::expanded_size(std::size_t header_overhead) const {
   return size;
 }
 
+void ColumnRecord::expand(Envelope& into, bool with_payload) const {
+  into.source += source;
+  into.subject += subject;
+  into.headers.reserve(headers.size());
+  for (const auto& [name, value] : headers) into.headers.push_back({std::string(name), std::string(value)});
+  if (with_payload) into.payload = Bytes(payload.begin(), payload.end());
+  into.origin.stream += stream;
+  into.origin.sequence = origin_sequence;
+  into.origin.timestamp_ns = origin_time_ns;
+  into.payload_omitted = payload_omitted;
+  into.original_size = original_size;
+}
+
 Envelope ColumnRecord::envelope(bool with_payload) const {
-  Envelope expanded{std::string(source),
-                    std::string(subject),
-                    {},
-                    with_payload ? Bytes(payload.begin(), payload.end()) : Bytes(),
-                    {std::string(stream), origin_sequence, origin_time_ns},
-                    payload_omitted,
-                    original_size};
-  expanded.headers.reserve(headers.size());
-  for (const auto& [name, value] : headers) expanded.headers.push_back({std::string(name), std::string(value)});
+  Envelope expanded;
+  expand(expanded, with_payload);
   return expanded;
 }
 

@@ -40,9 +40,17 @@ class ColumnWriter {
   void clear();
 
  private:
+  // Most comparisons need only the sizes.
+  struct ShorterFirst {
+    using is_transparent = void;
+    bool operator()(std::string_view a, std::string_view b) const {
+      return a.size() != b.size() ? a.size() < b.size() : a < b;
+    }
+  };
+
   std::array<VarintWriter, kRecordColumns> columns_;
   VarintWriter payloads_;
-  std::map<std::string, std::size_t, std::less<>> table_;
+  std::map<std::string, std::size_t, ShorterFirst> table_;
   PreviousColumnValues previous_;
 };
 
@@ -62,6 +70,8 @@ struct ColumnRecord {
   // limit this first.
   std::uint64_t expanded_size(std::size_t header_overhead) const;
   Envelope envelope(bool with_payload = true) const;
+  // The same, into an empty envelope.
+  void expand(Envelope& into, bool with_payload = true) const;
   // `expanded` is envelope(). Nothing if the rule does not apply to it.
   std::optional<std::string> key(std::string_view site, const Envelope& expanded) const;
   // The same, and copies the payload only if the rule needs it.

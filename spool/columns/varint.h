@@ -3,6 +3,7 @@
 
 #include <cstdint>
 #include <string_view>
+#include <utility>
 
 #include "crypto/bytes.h"
 
@@ -40,17 +41,8 @@ class VarintReader {
   explicit VarintReader(ByteView in = {}) : rest_(in) {}
 
   std::uint64_t number(std::uint64_t most = UINT64_MAX) {
-    std::uint64_t value = 0;
-    for (unsigned shift = 0; shift < 64 && !rest_.empty(); shift += 7) {
-      const std::uint64_t byte = rest_.front();
-      rest_ = rest_.subspan(1);
-      value |= (byte & 0x7f) << shift;
-      if (byte >= 0x80) continue;
-      if (value <= most && (shift < 63 || byte <= 1)) return value;
-      break;
-    }
-    fail();
-    return 0;
+    if (rest_.empty() || rest_.front() >= 0x80 || rest_.front() > most) return number_of_any_size(most);
+    return std::exchange(rest_, rest_.subspan(1)).front();
   }
   std::size_t size(std::size_t most) { return static_cast<std::size_t>(number(most)); }
   // Adds the next delta to `previous`, and returns the sum.
@@ -74,6 +66,20 @@ class VarintReader {
   bool done() const { return good_ && rest_.empty(); }
 
  private:
+  std::uint64_t number_of_any_size(std::uint64_t most) {
+    std::uint64_t value = 0;
+    for (unsigned shift = 0; shift < 64 && !rest_.empty(); shift += 7) {
+      const std::uint64_t byte = rest_.front();
+      rest_ = rest_.subspan(1);
+      value |= (byte & 0x7f) << shift;
+      if (byte >= 0x80) continue;
+      if (value <= most && (shift < 63 || byte <= 1)) return value;
+      break;
+    }
+    fail();
+    return 0;
+  }
+
   ByteView rest_;
   bool good_ = true;
 };

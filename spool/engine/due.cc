@@ -29,10 +29,42 @@ struct DuePlace {
   std::size_t offset() const { return spot ? spot->offset : packed.offset; }
 };
 
+// The reading of one record, which is built where the caller of due() gets it.
 struct DueFrame {
+  explicit DueFrame(DueRecord& into) : record(into) {}
+
+  void set_opened(BodyOrReason&& opened) {
+    if (const Reason* reason = std::get_if<Reason>(&opened)) {
+      fault = *reason;
+      return;
+    }
+    auto& [header, body] = std::get<OpenedBody>(opened);
+    record.id_source = header.id;
+    record.key = std::move(body.key);
+    record.envelope = std::move(body.envelope);
+    finish(header.route, {header.sequence, header.accepted_wall_ns, header.clock_trusted}, run_time_of(header));
+  }
+
+  void set_member(const DecodedChunk& chunk, std::size_t number, const Namer& namer) {
+    record.id_source = &namer;
+    chunk.expand(number, record.key, record.envelope);
+    const RecordStamp stamp = chunk.stamp(number);
+    finish(chunk.header().route, stamp.local, {stamp.boot, Nanoseconds(static_cast<std::int64_t>(stamp.mono_ns))});
+  }
+
+  DueRecord& record;
   Result<void> read;  // only `unavailable` and `io` are failures
-  std::size_t size = 0;
-  std::variant<OpenedBody, Reason> opened = Reason::damaged;
+  std::optional<Reason> fault = Reason::damaged;
+  RouteNumber route{};
+
+ private:
+  void finish(std::uint32_t route_number, const Acceptance& accepted, RunTime accepted_in) {
+    fault.reset();
+    route = RouteNumber{route_number};
+    record.accepted_wall_ns = accepted.wall_ns;
+    record.clock_trusted = accepted.clock_trusted;
+    record.accepted_in = accepted_in;
+  }
 };
 
 struct Buffers {
@@ -138,10 +170,11 @@ Result<std::vector<DuePlace>> due_places(const Storage& storage, Catalog& catalo
   const Sequence horizon = storage.next_sequence();
   add_journalled(catalog.lock_state(), target, cursor, horizon, limit, places);
   HOLDFAST_TRY(add_filed(catalog, target, cursor, horizon, limit, places));
-  std::ranges::sort(places, [&](const DuePlace& a, const DuePlace& b) {
+  const auto precedes = [&](const DuePlace& a, const DuePlace& b) {
     if (drain == Drain::priority && a.priority != b.priority) return a.priority < b.priority;
     return a.sequence < b.sequence;
-  });
+  };
+  if (!std::ranges::is_sorted(places, precedes)) std::ranges::sort(places, precedes);
   // Not std::ranges::unique, whose subrange clang 14 cannot read with this library.
   const auto same = [](const DuePlace& a, const DuePlace& b) { return a.sequence == b.sequence; };
   places.erase(std::unique(places.begin(), places.end(), same), places.end());
@@ -200,11 +233,13 @@ void open_neighbours(Storage& storage, std::span<const DuePlace> places, std::sp
     const std::size_t offset = places[i].offset() - places.front().offset();
     if (read && offset + places[i].size <= buffers.run.size()) {
       frame = ByteView(buffers.run).subspan(offset, static_cast<std::size_t>(places[i].size));
-      frames[i].size = frame.size();
-      frames[i].opened = open_record(frame, storage.keyring, buffers.plain);
-      const auto* whole = std::get_if<OpenedBody>(&frames[i].opened);
-      if (whole != nullptr && whole->header.sequence == places[i].sequence) continue;
-      frames[i].opened = Reason::damaged;
+      frames[i].record.bytes = frame.size();
+      auto opened = open_record(frame, storage.keyring, buffers.plain);
+      const auto* whole = std::get_if<OpenedBody>(&opened);
+      if (whole != nullptr && whole->header.sequence == places[i].sequence) {
+        frames[i].set_opened(std::move(opened));
+        continue;
+      }
     }
     if (read ? !is_frame_of(frame, places[i].sequence, storage.keyring) : places[i].filed) {
       read = storage.files.read(places[i].id, places[i].sequence, buffers.file);
@@ -213,10 +248,10 @@ void open_neighbours(Storage& storage, std::span<const DuePlace> places, std::sp
     if (!read && (read.error().kind == ErrorKind::unavailable || read.error().kind == ErrorKind::io))
       frames[i].read = read;
     if (!read) continue;
-    frames[i].size = frame.size();
+    frames[i].record.bytes = frame.size();
     const bool is_large_file = frame.size() > kReadAtOnce && frame.data() == buffers.file.data();
-    frames[i].opened = is_large_file ? open_and_free_record(buffers.file, storage.keyring)
-                                     : open_record(frame, storage.keyring, buffers.plain);
+    frames[i].set_opened(is_large_file ? open_and_free_record(buffers.file, storage.keyring)
+                                       : open_record(frame, storage.keyring, buffers.plain));
   }
 }
 
@@ -230,18 +265,17 @@ std::size_t records_per_helper(std::span<const DuePlace> places, bool reconciled
 }
 
 // Until names and rows have been compared, a row may have lost its name. Each record is then read by its own (R101).
-std::vector<DueFrame> open_frames(Storage& storage, Crew& crew, std::span<const DuePlace> places, bool reconciled) {
-  std::vector<DueFrame> frames(places.size());
+void open_frames(Storage& storage, Crew& crew, std::span<const DuePlace> places, std::span<DueFrame> frames,
+                 bool reconciled) {
   crew.share(places.size(), records_per_helper(places, reconciled), [&](std::size_t first, std::size_t last) {
     Buffers buffers;
     for (std::size_t count = 0; first < last; first += count) {
       const auto rest = places.subspan(first, last - first);
       count = !rest.front().spot && reconciled ? neighbours_in_pack(rest) : neighbours(rest);
       if (rest.front().packed.is_member()) continue;
-      open_neighbours(storage, rest.first(count), std::span(frames).subspan(first, count), buffers);
+      open_neighbours(storage, rest.first(count), frames.subspan(first, count), buffers);
     }
   });
-  return frames;
 }
 
 // `members` are the positions of places in one chunk.
@@ -250,18 +284,23 @@ void open_chunk_members(Spool::Parts& parts, ChunkCache& cache, std::span<const 
   Storage& storage = parts.storage;
   const DuePlace& first = places[members.front()];
   const auto chunk = load_chunk(storage, cache, first.sequence, first.packed);
+  const SharedChunk* open = chunk ? std::get_if<SharedChunk>(&*chunk) : nullptr;
+  const Reason fault = chunk && open == nullptr ? std::get<Reason>(*chunk) : Reason::damaged;
   // The quarantine must see the same damage.
-  if (!chunk || !std::holds_alternative<SharedChunk>(*chunk)) storage.lookups.clear();
+  if (open == nullptr) storage.lookups.clear();
   for (const std::size_t i : members) {
     const DuePlace& place = places[i];
     DueFrame& frame = frames[i];
-    frame.size = static_cast<std::size_t>(place.size);
-    if (chunk) frame.opened = member_of(storage, *chunk, place.sequence, place.packed);
-    if (std::holds_alternative<OpenedBody>(frame.opened)) continue;
+    frame.record.bytes = static_cast<std::size_t>(place.size);
+    if (open != nullptr && (*open)->records->has_member(place.packed.member, place.sequence)) {
+      frame.set_member(*(*open)->records, place.packed.member, storage.keyring.namer());
+      continue;
+    }
+    frame.fault = fault;
     auto other = read_member_elsewhere(storage, parts.catalog, place.sequence, place.packed,
-                                       chunk ? Result<BodyOrReason>(frame.opened) : chunk.error());
+                                       chunk ? Result<BodyOrReason>(fault) : chunk.error());
     if (other) {
-      frame.opened = *std::move(other);
+      frame.set_opened(*std::move(other));
     } else if (is_spool_failure(other.error().kind)) {
       frame.read = other.error();
     }
@@ -291,6 +330,7 @@ void restore_first_key(Catalog& catalog, RouteNumber route, DueRecord& record) {
   record.refill = copy->refill;
   record.copied_priority = copy->priority;
   record.surely_unsent = false;
+  record.id_source = record.id();  // of the stored key
   record.key.erase(0, record.key.size() - copy->key.size());
 }
 
@@ -327,22 +367,23 @@ Result<std::vector<DueRecord>> Spool::due(TargetNumber target, Drain drain, DueC
   if (!places) return parts.storage.life.fail(places.error());
   const std::size_t listed = places->size();
   keep_within(max_bytes, *places);
-  auto frames = open_frames(parts.storage, parts.crew, *places, parts.catalog.reconciled());
+  std::vector<DueRecord> due(places->size());
+  std::vector<DueFrame> frames(due.begin(), due.end());
+  open_frames(parts.storage, parts.crew, *places, frames, parts.catalog.reconciled());
   ChunkCache& cache = parts.catalog.lock_state()->chunk_caches[target];
   open_members(parts, cache, *places, frames);
   if (places->size() == listed && listed < max_records) cache.clear();  // the end of the backlog
-  std::vector<DueRecord> due;
-  due.reserve(places->size());
+  std::size_t count = 0;
   for (std::size_t i = 0; i < places->size(); ++i) {
     const DuePlace& place = (*places)[i];
-    auto& [read, size, opened] = frames[i];
+    const Result<void>& read = frames[i].read;
     if (!read && read.error().kind == ErrorKind::unavailable) {
-      if (due.empty()) return read.error();
+      if (count == 0) return read.error();
       break;
     }
     if (!read) return parts.storage.life.fail(read.error());
     cursor.after[place.priority] = place.sequence;
-    if (const Reason* bad = std::get_if<Reason>(&opened)) {
+    if (const std::optional<Reason> bad = frames[i].fault) {
       // One record that cannot be opened is never in the way of the others (I6): housekeeping looks at it again, and
       // sets it aside.
       const auto state = parts.catalog.lock_state();
@@ -350,14 +391,16 @@ Result<std::vector<DueRecord>> Spool::due(TargetNumber target, Drain drain, DueC
       state->unwritten.note_unreadable(place.sequence, target);
       continue;
     }
-    auto& [header, body] = std::get<OpenedBody>(opened);
-    const std::string* former_site =
-        body.envelope.provenance ? nullptr : parts.storage.run.sites.former_site_of(place.sequence, body.key);
-    due.push_back({place.sequence, header.id, place.priority, std::move(body.key), std::move(body.envelope),
-                   header.accepted_wall_ns, header.clock_trusted, place.surely_unsent, size, former_site,
-                   run_time_of(header)});
-    restore_first_key(parts.catalog, RouteNumber{header.route}, due.back());
+    DueRecord& record = due[count];
+    if (count++ != i) record = std::move(due[i]);
+    record.sequence = place.sequence;
+    record.priority = place.priority;
+    record.surely_unsent = place.surely_unsent;
+    if (!record.from_other_device())
+      record.former_site = parts.storage.run.sites.former_site_of(place.sequence, record.key);
+    restore_first_key(parts.catalog, frames[i].route, record);
   }
+  due.resize(count);
   const auto state = parts.catalog.lock_state();
   for (const DueRecord& record : due) {
     JournalRecord* known = state->custody.records().find(record.sequence);

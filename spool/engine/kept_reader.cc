@@ -93,7 +93,7 @@ Result<void> KeptPageReader::add(OpenedBody opened) {
   }
   const std::string* former_site = is_own ? storage_.run.sites.former_site_of(header.sequence, body.key) : nullptr;
   DueRecord record{.sequence = header.sequence,
-                   .id = {},
+                   .id_source = {},
                    .priority = header.priority,
                    .key = std::move(body.key),
                    .envelope = std::move(body.envelope),

@@ -34,7 +34,7 @@ Result<void> Spool::sync_settlements() {
 }
 
 ContentDigest Spool::content_digest(const DueRecord& record) const {
-  return parts_->storage.keyring.namer().content_digest(record.id, record.envelope.subject, record.envelope.payload);
+  return parts_->storage.keyring.namer().content_digest(record.id(), record.envelope.subject, record.envelope.payload);
 }
 
 }  // namespace holdfast

@@ -21,13 +21,14 @@ constexpr auto kDigitValues = [] {
 
 std::optional<std::uint64_t> parse_short_name(std::string_view name) {
   if (name.size() != kDigitsOfHex64) return std::nullopt;
-  std::uint64_t value = 0;
+  std::uint64_t value = 0, all_digits = 0;
+#pragma GCC unroll 16
   for (const char character : name) {
-    const std::uint8_t digit = kDigitValues[static_cast<std::uint8_t>(character)];
-    if (digit == kNotADigit) return std::nullopt;
+    const std::uint64_t digit = kDigitValues[static_cast<std::uint8_t>(character)];
+    all_digits |= digit;
     value = value << 4U | digit;
   }
-  return value;
+  return all_digits < kNotADigit ? std::optional(value) : std::nullopt;
 }
 
 }  // namespace

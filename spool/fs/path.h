@@ -4,15 +4,21 @@
 #include <string>
 #include <string_view>
 
+#include "spool/base/byte_scan.h"
+
 namespace holdfast {
+
+// One component of a path beneath the root.
+inline bool is_inner_name(std::string_view name) {
+  return !name.empty() && name != "." && name != ".." &&
+         !any_byte(name, [](std::uint8_t byte) { return byte == '/' || byte == 0; });
+}
 
 // Relative, components parted by single slashes, none of them ".", ".." or empty, no NUL. "" (the root) is not one.
 inline bool is_inner_path(std::string_view path) {
-  if (path.find('\0') != std::string_view::npos) return false;
   for (;;) {
     const std::size_t slash = path.find('/');
-    const std::string_view name = path.substr(0, slash);
-    if (name.empty() || name == "." || name == "..") return false;
+    if (!is_inner_name(path.substr(0, slash))) return false;
     if (slash == std::string_view::npos) return true;
     path.remove_prefix(slash + 1);
   }

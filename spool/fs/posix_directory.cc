@@ -15,7 +15,7 @@ class PosixDirectory final : public Directory {
       : directory_(std::move(directory)), path_(std::move(path)), root_(std::move(root)) {}
 
   Result<void> link(const std::string& from, const std::string& to) override {
-    CHECK(is_one_name(from) && is_one_name(to));
+    CHECK(is_inner_name(from) && is_inner_name(to));
     if (::linkat(directory_.get(), from.c_str(), directory_.get(), to.c_str(), 0) == 0) return {};
     const int code = errno;
     Error error = failed("link", to, code, Effect::makes);
@@ -24,23 +24,19 @@ class PosixDirectory final : public Directory {
   }
 
   Result<void> remove(const std::string& name) override {
-    CHECK(is_one_name(name));
+    CHECK(is_inner_name(name));
     if (uninterrupted([&] { return ::unlinkat(directory_.get(), name.c_str(), 0); }) == 0) return {};
     return failed("remove", name, errno, Effect::looks);
   }
 
   Result<std::uint64_t> file_number(const std::string& name) override {
-    CHECK(is_one_name(name));
+    CHECK(is_inner_name(name));
     struct stat about{};
     if (::fstatat(directory_.get(), name.c_str(), &about, AT_SYMLINK_NOFOLLOW) == 0) return std::uint64_t{about.st_ino};
     return failed("inspect", name, errno, Effect::looks);
   }
 
  private:
-  static bool is_one_name(const std::string& name) {
-    return name.find('/') == std::string::npos && is_inner_path(name);
-  }
-
   Error failed(const char* verb, const std::string& name, int code, Effect effect) const {
     return name_error(verb, path_ + "/" + name, code, effect, root_->get());
   }

@@ -99,6 +99,7 @@ std::optional<MemberRow> decode_member_row(ByteView bytes) {
   for (MemberRow::Member& member : row.members) {
     const Sequence previous = fields[kRowSequence]++;
     const std::uint64_t mask = in.number((1U << kRowFields) - 1);
+#pragma GCC unroll 4
     for (unsigned i = 0; i < kRowNumber; ++i) {
       if ((mask >> i & 1U) != 0) in.delta(fields[i]);
     }

@@ -26,7 +26,9 @@ constexpr const char* kTables =
 
 // Of one id the latest record first.
 bool before(const IdEntry& a, const IdEntry& b) {
-  return a.prefix < b.prefix || (a.prefix == b.prefix && a.record > b.record);
+  if (a.prefix[0] != b.prefix[0]) return a.prefix[0] < b.prefix[0];  // saves most calls of memcmp
+  const auto order = a.prefix <=> b.prefix;
+  return order < 0 || (order == 0 && a.record > b.record);
 }
 bool same(const IdEntry& a, const IdEntry& b) {
   return a.prefix == b.prefix;

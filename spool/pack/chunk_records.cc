@@ -184,21 +184,26 @@ std::size_t DecodedChunk::memory_bytes() const {
   return total;
 }
 
-ChunkMember DecodedChunk::member(std::size_t number, const Namer& namer, MemberDigests digests) const {
+void DecodedChunk::expand(std::size_t number, std::string& key, Envelope& envelope) const {
   const Entry& entry = entries_.at(number);
-  ChunkMember result{{}, {{}, entry.record.envelope()}};
-  RecordBody& body = result.body;
-  auto key = entry.record.key(entry.key_site, body.envelope);
-  CHECK(key.has_value());
-  body.key = std::move(*key);
+  entry.record.expand(envelope);
+  auto computed = entry.record.key(entry.key_site, envelope);
+  CHECK(computed.has_value());
+  key = std::move(*computed);
   if (entry.provenance != 0) {
     const auto& [site, via_stream, numbers, clock_trusted] = provenances_[entry.provenance - 1];
-    body.envelope.provenance =
+    envelope.provenance =
         Provenance{std::string(site),
                    {numbers.sequence, static_cast<std::int64_t>(numbers.accepted), clock_trusted},
                    {std::string(via_stream), numbers.origin_sequence, static_cast<std::int64_t>(numbers.origin_time)}};
   }
+}
 
+ChunkMember DecodedChunk::member(std::size_t number, const Namer& namer, MemberDigests digests) const {
+  const Entry& entry = entries_.at(number);
+  ChunkMember result;
+  RecordBody& body = result.body;
+  expand(number, body.key, body.envelope);
   FrameHeader& frame = result.header;
   frame.clock_trusted = entry.record.accepted.clock_trusted;
   frame.body_size = static_cast<std::uint32_t>(encoded_size(body.key, body.envelope) + kFrameTagSize);

@@ -73,9 +73,12 @@ class DecodedChunk {
   const ChunkHeader& header() const { return header_; }
   std::size_t size() const { return entries_.size(); }
   Sequence sequence(std::size_t number) const { return entries_.at(number).record.accepted.sequence; }
+  bool has_member(std::size_t number, Sequence wanted) const { return number < size() && sequence(number) == wanted; }
   // The number of the member with that sequence.
   std::optional<std::size_t> find(Sequence wanted) const;
   ChunkMember member(std::size_t number, const Namer& namer, MemberDigests digests) const;
+  // Only the body, into an empty envelope.
+  void expand(std::size_t number, std::string& key, Envelope& envelope) const;
   RecordStamp stamp(std::size_t number) const;
   RecordId id(std::size_t number, const Namer& namer) const;
   std::size_t memory_bytes() const;

@@ -26,10 +26,6 @@ void make_room(Bytes& out, std::size_t more) {
   if (needed > out.capacity()) out.reserve(std::max(needed, 2 * out.capacity()));
 }
 
-std::string prefixed_text(ByteReader& in) {
-  return std::string(as_text(in.prefixed()));
-}
-
 void write_origin(const Origin& origin, ByteWriter& out) {
   out.prefixed(as_bytes(origin.stream));
   out.u64(origin.sequence);
@@ -37,7 +33,7 @@ void write_origin(const Origin& origin, ByteWriter& out) {
 }
 
 void read_origin(ByteReader& in, Origin& origin) {
-  origin.stream = prefixed_text(in);
+  origin.stream = as_text(in.prefixed());
   origin.sequence = in.u64();
   origin.timestamp_ns = static_cast<std::int64_t>(in.u64());
 }
@@ -52,7 +48,7 @@ void write_provenance(const Provenance& provenance, ByteWriter& out) {
 }
 
 bool read_provenance(ByteReader& in, Provenance& provenance) {
-  provenance.site = prefixed_text(in);
+  provenance.site = as_text(in.prefixed());
   provenance.accepted.sequence = in.u64();
   provenance.accepted.wall_ns = static_cast<std::int64_t>(in.u64());
   const std::uint8_t clock = in.u8();
@@ -108,9 +104,9 @@ std::optional<RecordBody> decode_body(ByteView bytes) {
 
   RecordBody body;
   Envelope& envelope = body.envelope;
-  body.key = prefixed_text(in);
-  envelope.source = prefixed_text(in);
-  envelope.subject = prefixed_text(in);
+  body.key = as_text(in.prefixed());
+  envelope.source = as_text(in.prefixed());
+  envelope.subject = as_text(in.prefixed());
   read_origin(in, envelope.origin);
   if ((flags & kFlagProvenance) != 0 && !read_provenance(in, envelope.provenance.emplace())) return std::nullopt;
   envelope.original_size = in.u64();
@@ -119,8 +115,9 @@ std::optional<RecordBody> decode_body(ByteView bytes) {
   if (headers > in.remaining() / kSmallestHeader) return std::nullopt;
   envelope.headers.reserve(headers);
   for (std::uint32_t i = 0; i < headers && in.good(); ++i) {
-    std::string name = prefixed_text(in);
-    envelope.headers.push_back({std::move(name), prefixed_text(in)});
+    Header& header = envelope.headers.emplace_back();
+    header.name = as_text(in.prefixed());
+    header.value = as_text(in.prefixed());
   }
   const ByteView payload = in.prefixed();
   envelope.payload_omitted = (flags & kFlagPayloadOmitted) != 0;

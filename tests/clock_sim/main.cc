@@ -70,7 +70,7 @@ class Upstream : public Target {
     may_have_reserved = mode == Mode::accepts || mode == Mode::rejects_some || !history_.expects_fix;
     if (mode == Mode::down) note_unsent(0, window.size());
     for (std::size_t place = 0; place < window.size() && mode != Mode::down; ++place) {
-      if (auto outcome = respond(*window[place].record)) report(place, *std::move(outcome));
+      if (auto outcome = respond(*window[place].record)) report(place, *outcome);
     }
     if (mode == Mode::down || mode == Mode::loses_responses) return Error{ErrorKind::unavailable, "no response"};
     return {};

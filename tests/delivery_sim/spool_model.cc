@@ -181,7 +181,7 @@ std::vector<DueRecord> SpoolModel::due(TargetNumber target, Drain drain, DueCurs
     cursor.after.at(record.priority) = sequence;
     DueRecord& due = found.emplace_back();
     due.sequence = sequence;
-    std::memcpy(due.id.bytes.data(), &sequence, sizeof sequence);
+    std::memcpy(due.id_source.emplace<RecordId>().bytes.data(), &sequence, sizeof sequence);
     due.priority = record.priority;
     due.key = std::to_string(sequence);
     due.envelope.subject =

@@ -12,6 +12,7 @@
 #include "forwarder/net/connect_hook.h"
 #include "forwarder/send_queue.h"
 #include "spool/base/ascii.h"
+#include "spool/base/byte_scan.h"
 
 namespace holdfast {
 namespace {
@@ -492,7 +493,7 @@ bool http2_is_enabled() {
 }
 
 bool is_http_token_character(char c) {
-  static const auto is_token = [] {
+  static constexpr auto is_token = [] {
     std::array<bool, 256> table{};
     for (std::size_t byte = 0; byte < table.size(); ++byte)
       table[byte] = is_alphanumeric_or(static_cast<char>(byte), "!#$%&'*+-.^_`|~");
@@ -503,7 +504,7 @@ bool is_http_token_character(char c) {
 
 bool http_header_fits(const Header& header) {
   if (header.name.empty() || !std::ranges::all_of(header.name, is_http_token_character)) return false;
-  if (std::ranges::any_of(header.value, [](unsigned char c) { return c < 0x20 || c == 0x7f; })) return false;
+  if (any_byte(header.value, [](unsigned char c) { return c < 0x20 || c == 0x7f; })) return false;
   return header.value.empty() || (header.value.front() != ' ' && header.value.back() != ' ');
 }
 

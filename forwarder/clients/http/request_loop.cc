@@ -279,14 +279,18 @@ void RequestLoop::settle(std::size_t place, const Outcome& outcome) {
 }
 
 void RequestLoop::report(std::size_t place, const Outcome& outcome) {
-  if (settings_.keep_order && !is_accepted(outcome)) failed_subjects_.emplace(subject_at(place), outcome);
-  Outcome reported = outcome;
-  reported.not_stored = !is_accepted(outcome) && !entries_[place].may_be_stored;
-  // The server's text was about another record.
-  if (!entries_[place].sent && outcome.kind != OutcomeKind::rejected) reported.words = std::string();
-  entries_[place] = {};  // what was kept may refer to the record
+  Entry& entry = entries_[place];
+  std::optional<Outcome> failure;
+  if (!is_accepted(outcome)) {
+    if (settings_.keep_order) failed_subjects_.emplace(subject_at(place), outcome);
+    failure = outcome;
+    failure->not_stored = !entry.may_be_stored;
+    // The server's text was about another record.
+    if (!entry.sent && outcome.kind != OutcomeKind::rejected) failure->words.clear();
+  }
+  entry = {};  // what was kept may refer to the record
   ++reported_;
-  report_(place, std::move(reported));
+  report_(place, failure ? *failure : outcome);
 }
 
 void RequestLoop::send_again(Places places) {

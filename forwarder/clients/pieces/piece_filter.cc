@@ -146,7 +146,7 @@ void PieceFilter::report_passed(std::size_t place, Outcome outcome) {
   passed_.reported.push_back(place);
   if (storing_.erase(outer) > 0 && is_accepted(outcome))
     outcome = handler_->after_storing(window_[outer], std::move(outcome));
-  (*report_)(outer, std::move(outcome));
+  (*report_)(outer, outcome);
 }
 
 // A piece whose join goes on counts as unsent, so that its next attempt follows at once and costs it nothing.

@@ -13,6 +13,12 @@ namespace {
 constexpr BackoffOptions kUntrackedBackoff{.first = std::chrono::minutes(2), .cap = std::chrono::hours(1)};
 constexpr std::size_t kFullWeightBytes = 256U << 10, kWeightDivisor = 16;
 
+// Records usually leave in order, which needs no search.
+Backlog::Records::node_type extract_record(Backlog::Records& records, Backlog::Place place) {
+  const bool is_first = !records.empty() && records.begin()->first == place;
+  return is_first ? records.extract(records.begin()) : records.extract(place);
+}
+
 }  // namespace
 
 Backlog::Backlog(Spool& spool, const Clock& clock, const LinkGate& link, const ClockGate& times, BacklogOptions options)
@@ -240,7 +246,7 @@ void Backlog::send(TrackedRecord& pending) {
       pending.record.bytes;
   if (window().keep_order) subjects_in_flight_.insert(subject_key(pending.record));
   if (window().keep_order && pending.parked) subjects_in_retry_.insert(subject_key(pending.record));
-  in_flight_.insert(in_flight_.end(), (pending.parked ? parked_ : ready_).extract(place_of(pending.mark())));
+  in_flight_.insert(in_flight_.end(), extract_record(pending.parked ? parked_ : ready_, place_of(pending.mark())));
 }
 
 std::size_t Backlog::land(TrackedRecord& pending) {
@@ -251,7 +257,7 @@ std::size_t Backlog::land(TrackedRecord& pending) {
   subjects_in_retry_.erase(subject_key(pending.record));
   pending.unload();
   if (dormant_.find(pending.record) != nullptr) wake(dormant_.take(pending.record));
-  landed_.push_back(in_flight_.extract(place_of(pending.mark())));
+  landed_.push_back(extract_record(in_flight_, place_of(pending.mark())));
   return landed_.size() - 1;
 }
 

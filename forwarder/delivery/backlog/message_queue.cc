@@ -58,7 +58,7 @@ std::vector<Sequence> MessageQueue::late_at(Nanoseconds hub_time) const {
 }
 
 void MessageQueue::begin_turn(const DueRecord& record) {
-  current_ = {{record.sequence, record.priority}, record.id, record.key};
+  current_ = {{record.sequence, record.priority}, record.id(), record.key};
   subject_ = subject_hash_of(record);
   failures_ = 0;
   failing_since_ = kNever;

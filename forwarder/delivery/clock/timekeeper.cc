@@ -64,8 +64,8 @@ void Timekeeper::begin_run(Spool::Run run, const std::string& boot_id) {
 }
 
 void Timekeeper::add_in_flight(BootTimes& boot) const {
-  for (const auto& [record, attempts] : in_flight_)
-    boot.uncorrected[record.first].insert({record.second, record.second + 1});
+  in_flight_.for_each(
+      [&](TargetNumber target, std::uint64_t position) { boot.uncorrected[target].insert({position, position + 1}); });
 }
 
 Bytes Timekeeper::encode() const {
@@ -220,10 +220,10 @@ Result<void> Timekeeper::stamp(TargetNumber target, DueRecord& record) {
   if (boot == nullptr) return health_;
   const std::uint64_t position = Mark{record.sequence, record.priority}.position();
   const bool may_have_it = lists_record(boot->uncorrected, target, position);
-  if (may_have_it) in_flight_.erase({target, position});
+  if (may_have_it) in_flight_.end(target, position, OpenAttempts::Which::all);
   if (boot->fixes.empty()) {
     if (!lists_record(reserved_, target, position)) HOLDFAST_TRY(reserve(target, position));
-    if (!may_have_it) ++in_flight_[{target, position}];
+    if (!may_have_it) in_flight_.begin(target, position);
   } else if (const auto time = boot->true_time(record.accepted_in.boot_clock); time && !may_have_it) {
     correct_times(*time, accepted, record.envelope);
     record.accepted_wall_ns = accepted.since_1970.count();
@@ -240,9 +240,8 @@ void Timekeeper::conclude(TargetNumber target, const DueRecord& record, Attempt 
     misdated_at_ = clock_.monotonic();
   }
   const std::uint64_t position = Mark{record.sequence, record.priority}.position();
-  const auto open = in_flight_.find({target, position});
-  if (open == in_flight_.end() || (attempt == Attempt::not_stored && --open->second > 0)) return;
-  in_flight_.erase(open);
+  const auto which = attempt == Attempt::not_stored ? OpenAttempts::Which::one : OpenAttempts::Which::all;
+  if (!in_flight_.end(target, position, which)) return;
   BootTimes& boot = state_.boots.back();
   if (attempt != Attempt::not_stored) return boot.uncorrected[target].insert({position, position + 1});
   // The first fix came during this attempt. One range too many would close a gap of records that were sent corrected.

@@ -11,11 +11,11 @@
 #pragma once
 
 #include <memory>
-#include <memory_resource>
 #include <mutex>
 
 #include "forwarder/delivery/clock/clock_archive.h"
 #include "forwarder/delivery/clock/clock_file.h"
+#include "forwarder/delivery/clock/open_attempts.h"
 #include "forwarder/delivery/state/forwarder_status.h"
 
 namespace holdfast {
@@ -78,9 +78,7 @@ class Timekeeper final : public TimeSource {
   ClockFile file_;
   mutable ClockArchive archive_;
   ClockState state_;
-  std::pmr::unsynchronized_pool_resource attempt_nodes_;  // on a device without a time source, every record needs one
-  // By target and position: the open attempts of uncorrected records that no other attempt may have stored.
-  std::pmr::map<std::pair<TargetNumber, std::uint64_t>, int> in_flight_{&attempt_nodes_};
+  OpenAttempts in_flight_;               // of uncorrected records that no other attempt may have stored
   RecordsByTarget reserved_;             // uncorrected in the file, until the boot's first fix
   bool has_unsaved_refusal_ = false;     // since the first fix
   std::optional<Nanoseconds> retry_at_;  // the file could not be written

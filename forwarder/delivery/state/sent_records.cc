@@ -49,6 +49,10 @@ RangeSet RangeSet::read(ByteReader& in) {
 
 void RangeSet::insert(Range range) {
   if (range.first >= range.end) return;
+  if (!ranges_.empty() && ranges_.back().end == range.first) {  // the usual case
+    ranges_.back().end = range.end;
+    return;
+  }
   const auto first = std::ranges::lower_bound(ranges_, range.first, {}, &Range::end);
   const auto last = std::ranges::upper_bound(ranges_, range.end, {}, &Range::first);
   if (first == last) {

@@ -281,10 +281,10 @@ Result<bool> Round::write_piece(File& file, ByteView bytes) {
 
 Result<void> ArchiveTarget::deliver(std::span<const Delivery> window, const Report& report) {
   std::vector<bool> reported(window.size());
-  const Report note = [&](std::size_t place, Outcome outcome) {
+  const Report note = [&](std::size_t place, const Outcome& outcome) {
     if (reported[place]) return;
     reported[place] = true;
-    report(place, std::move(outcome));
+    report(place, outcome);
   };
   bool may_have_written = false;
   const auto carry = [&]() -> Result<void> {

@@ -114,7 +114,7 @@ BundlePlanner::Plan BundlePlanner::next(Load in_flight, std::size_t max_bytes, N
     bundled += entry.bundled;
   }
   for (; !skipped.empty(); skipped.pop_back()) put_back(skipped.back());
-  std::ranges::sort(plan, {}, &Entry::place);
+  if (!std::ranges::is_sorted(plan, {}, &Entry::place)) std::ranges::sort(plan, {}, &Entry::place);
   return plan;
 }
 

@@ -9,6 +9,7 @@
 
 #include "forwarder/bundle/bundle.h"
 #include "forwarder/bundle/receipt.h"
+#include "forwarder/bundle/section.h"
 #include "forwarder/former_site.h"
 #include "forwarder/net/nats_url.h"
 #include "forwarder/refill.h"
@@ -209,7 +210,7 @@ class GatewayTarget::Exchange {
     for (std::size_t place = std::exchange(window_, window).size(); place < window.size(); ++place) {
       if (auto refusal = refuse_unbundled(*window[place].record)) {
         target_.note_unsent(place);
-        report(place, *std::move(refusal));
+        report(place, *refusal);
       } else {
         route(place, now);
       }
@@ -230,9 +231,9 @@ class GatewayTarget::Exchange {
     schedule_.note_transfer_began(record.sequence, system_clock().monotonic());
   }
 
-  void report_outcome(std::size_t place, Outcome outcome, const Report& report) {
+  void report_outcome(std::size_t place, const Outcome& outcome, const Report& report) {
     if (is_accepted(outcome)) schedule_.note_delivered(window_[place].record->sequence, system_clock().monotonic());
-    report(place, std::move(outcome));
+    report(place, outcome);
   }
 
   // Only a cut that may have wasted much is a reason for smaller parts.
@@ -328,7 +329,7 @@ class GatewayTarget::Exchange {
     }
   }
 
-  Sealed seal(const BundlePlanner::Plan& plan, bool may_add_health) const {
+  Sealed seal(const BundlePlanner::Plan& plan, bool may_add_health) {
     const GatewayTargetOptions& options = target_.options_;
     const DeviceContext& device = target_.device_;
     BundleOrigin origin{options.site, group_of(plan).site, {}, true, {}, group_of(plan).refill};
@@ -351,7 +352,7 @@ class GatewayTarget::Exchange {
     records.reserve(plan.size());
     // The gateway derives the wire key again.
     for (const BundlePlanner::Entry& entry : plan) records.push_back({window_[entry.place].record, {}});
-    sealed.message = seal_bundle(channel_, origin, records, options.bundles.compress);
+    sealed.message = seal_bundle(channel_, origin, records, options.bundles.compress, &sections_);
     return sealed;
   }
 
@@ -578,7 +579,7 @@ class GatewayTarget::Exchange {
     if (response.too_large) return planner_.shorten(conclusion.records, 0);
     const Outcome hold = hold_for(conclusion.failure != nullptr ? conclusion.failure : "", response);
     for (std::size_t at = 0; at < conclusion.records.size(); ++at) {
-      Outcome outcome = conclusion.failure != nullptr ? Outcome(hold) : std::move(conclusion.outcomes[at]);
+      const Outcome& outcome = conclusion.failure != nullptr ? hold : conclusion.outcomes[at];
       if (conclusion.failure == nullptr && outcome.kind == OutcomeKind::hold_target) target_.gateway_hold_ = outcome;
       const std::string_view code = outcome.state;
       // A retry that is noted as unsent would count as no attempt, although the bundle was uploaded.
@@ -587,7 +588,7 @@ class GatewayTarget::Exchange {
         target_.note_unsent(conclusion.records[at].place);
       if (response.failure == nullptr && conclusion.records[at].content >= kLargeRecordBytes)
         choice_.note_large_outcome(is_accepted(outcome));
-      report_outcome(conclusion.records[at].place, std::move(outcome), report);
+      report_outcome(conclusion.records[at].place, outcome, report);
     }
     if (conclusion.failure != nullptr) hold_waiting(hold, report);
   }
@@ -610,6 +611,7 @@ class GatewayTarget::Exchange {
   std::map<std::uint64_t, SentBundle> in_flight_;            // by request
   BundlePlanner::Load load_;                                 // of those
   std::size_t receipts_ = 0;
+  SectionWriter sections_{kBundleZstdLevel};
   Moment grown_at_ = std::chrono::steady_clock::now();
 };
 
@@ -624,10 +626,11 @@ Result<void> GatewayTarget::deliver(std::span<const Delivery> window, const Repo
   bool connected = false;
   Result<void> result = exchange([&](Exchange& bundles) {
     connected = true;
-    return bundles.deliver(window, [&](std::size_t place, Outcome outcome) {
+    return bundles.deliver(window, [&](std::size_t place, const Outcome& outcome) {
       const bool is_pause = outcome.kind == OutcomeKind::retry && *outcome.state == '\0';
       call_failed_ = call_failed_ || !(is_verdict(outcome) || is_pause);
-      report(place, claims_.explained(std::move(outcome)));
+      if (outcome.kind == OutcomeKind::hold_target) return report(place, claims_.explained(outcome));
+      report(place, outcome);
     });
   });
   if (!connected) note_unsent(0, window.size());

@@ -135,7 +135,7 @@ void HttpTarget::Round::judge(const Places& places, const HttpResponse& response
   if (!declared && is_accepted(outcome) && expect.body.empty()) {
     if (auto refusal = outcome_of_items(api, response.body)) outcome = *std::move(refusal);
   }
-  outcome = with_http_status(apply_retry_after(std::move(outcome), response), response);
+  if (!is_accepted(outcome)) outcome = with_http_status(apply_retry_after(std::move(outcome), response), response);
   mask_credentials(delivery(places.front()).record->envelope, outcome.words);
   if (outcome.reason == Reason::partly_stored) return conclude(places, outcome);  // halving would repeat stored items
   // A declared duplicate, like a rejection, may be about only one record of the batch.

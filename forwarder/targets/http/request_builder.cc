@@ -11,6 +11,7 @@
 #include "forwarder/producer_request.h"
 #include "forwarder/targets/http/kept_headers.h"
 #include "spool/base/ascii.h"
+#include "spool/base/byte_scan.h"
 #include "spool/base/check.h"
 #include "spool/record/identity.h"
 
@@ -79,19 +80,12 @@ std::string payload_encoding(const Envelope& envelope) {
     if (header.value.empty() || equal_ignoring_case(header.value, "identity")) continue;
     codings.append(codings.empty() ? "" : ", ").append(header.value);
   }
-  return codings.empty() || envelope.payload.empty() || payload_is_query(envelope) ? "" : codings;
+  return codings.empty() || envelope.payload.empty() || payload_is_query(envelope) ? std::string() : codings;
 }
 
 // Receivers skip an empty line, and a control character is a line break or a sign of binary data.
 bool fits_on_a_line(ByteView payload) {
-  if (payload.empty()) return false;
-  constexpr std::size_t kBlock = 16;  // the compiler finds the least byte of a block in a few instructions
-  for (; payload.size() >= kBlock; payload = payload.subspan(kBlock)) {
-    std::uint8_t least = UINT8_MAX;
-    for (const std::uint8_t c : payload.first<kBlock>()) least = std::min(least, c);
-    if (least < ' ') break;
-  }
-  return std::ranges::none_of(payload, [](std::uint8_t c) { return c < ' ' && c != '\t'; });
+  return !payload.empty() && !any_byte(as_text(payload), [](std::uint8_t c) { return c < ' ' && c != '\t'; });
 }
 
 Bytes payload_lines(std::span<const Delivery> records, HttpBody body, std::string_view url) {

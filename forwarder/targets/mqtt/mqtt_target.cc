@@ -179,9 +179,9 @@ class MqttTarget::Round {
     return true;
   }
 
-  void report_unsent(std::size_t place, Outcome outcome) {
+  void report_unsent(std::size_t place, const Outcome& outcome) {
     target_.note_unsent(place);
-    report_(place, std::move(outcome));
+    report_(place, outcome);
   }
 
   // Brokers may acknowledge out of order. An id that is not in flight confirms nothing.
@@ -206,7 +206,7 @@ class MqttTarget::Round {
     Outcome outcome = outcome_of_puback(ack, target_.retention().allows_discard());
     if (outcome.kind == OutcomeKind::hold_target) hold_ = outcome;
     if (is_accepted(outcome) && ack.reason == MqttReason::no_matching_subscribers) target_.note_discard(now_);
-    report_(place, std::move(outcome));
+    report_(place, outcome);
   }
 
   // The oldest record's time runs from when it has left and all before it were answered. New records do not extend it.

@@ -241,12 +241,12 @@ struct NatsTarget::Round {
            now - std::max(oldest->sent_at, answered_at) >= options.progress_limit;
   }
 
-  void settle(std::size_t place, Outcome outcome) {
+  void settle(std::size_t place, const Outcome& outcome) {
     if (std::exchange(slots[place].reported, true)) return;
     --open;
     if (outcome.kind == OutcomeKind::hold_lane) upstream.not_accepted(slots[place].stream);
     if (!slots[place].sent) target.note_unsent(place);
-    report(place, std::move(outcome));
+    report(place, outcome);
   }
   // Answers to earlier rounds are dropped: those records are on their way again, or settled.
   Result<void> hear(std::vector<Link::Answer> answers, const std::vector<std::string>& refused) {

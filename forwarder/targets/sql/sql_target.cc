@@ -91,7 +91,7 @@ struct SqlTarget::Round {
     const bool unsent = std::exchange(progress[place], Progress::reported) == Progress::waiting;
     if (unsent && outcome.kind != OutcomeKind::retry) target.note_unsent(place);
     if (unsent) outcome.not_stored = true;
-    report_to(place, std::move(outcome));
+    report_to(place, outcome);
   }
   void tell() {
     for (auto& [place, outcome] : std::exchange(known, {})) report(place, std::move(outcome));

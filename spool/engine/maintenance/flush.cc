@@ -165,9 +165,10 @@ Result<void> Flusher::sync_and_add_rows(std::span<Flushed> written) {
   // A pack gets all its rows in one transaction, because a member of a known pack that has no row is removed (R243).
   std::map<std::uint64_t, Sequence> firsts;  // by pack
   for (const Flushed& file : written) firsts.try_emplace(file.packed.pack_id, file.record->sequence);
-  std::ranges::stable_sort(written, {}, [&](const Flushed& file) {
+  const auto order = [&](const Flushed& file) {
     return file.packed.is_member() ? firsts[file.packed.pack_id] : file.record->sequence;
-  });
+  };
+  if (!std::ranges::is_sorted(written, {}, order)) std::ranges::stable_sort(written, {}, order);
   const auto splits_pack = [&](std::size_t at) {
     return at < written.size() && written[at].packed.is_member() &&
            written[at].packed.pack_id == written[at - 1].packed.pack_id;

@@ -15,6 +15,17 @@ Names names_without(const Names& all, const Names& some) {
   return rest;
 }
 
+bool has_name(const Names& names, std::uint64_t name) {
+  return std::ranges::binary_search(names, name);
+}
+
+void add_names(Names& names, const Names& more) {
+  Names both;
+  both.reserve(names.size() + more.size());
+  std::ranges::set_union(names, more, std::back_inserter(both));
+  names = std::move(both);
+}
+
 // First finds the dead names and the missing ones. A dead name may be the missing name of a rewritten pack.
 class NameRepairer {
  public:
@@ -41,8 +52,8 @@ class NameRepairer {
   PackDirectoryWork& work_;
   Storage& storage_ = work_.storage;
   std::map<std::uint64_t, Pack> packs_;  // by id
-  std::set<std::uint64_t> dead_;         // in the end: those that could not be removed
-  std::set<std::uint64_t> gone_;         // no longer lead where they did
+  Names dead_;                           // sorted after plan(); in the end: those that could not be removed
+  Names gone_;                           // no longer lead where they did
   NameRepair result_;
 };
 
@@ -55,11 +66,13 @@ Result<NameRepair> NameRepairer::run() {
     packs_[row.key.id].row = row;
     packs_[row.key.id].is_known = true;
   }
-  dead_.insert(groups.blank.begin(), groups.blank.end());
+  dead_ = groups.blank;
   for (const std::uint64_t name : groups.others) {
-    if (work_.unflushed_names.contains(name)) dead_.insert(name);  // a torn pack (R208)
+    if (work_.unflushed_names.contains(name)) dead_.push_back(name);  // a torn pack (R208)
   }
   for (auto& [id, pack] : packs_) HOLDFAST_TRY(plan(id, pack));
+  std::ranges::sort(dead_);
+  dead_.erase(std::unique(dead_.begin(), dead_.end()), dead_.end());
   const auto is_removed = [](const auto& entry) {
     return entry.second.row.live == 0 && !entry.second.file.is_left_alone;
   };
@@ -69,7 +82,7 @@ Result<NameRepair> NameRepairer::run() {
   HOLDFAST_TRY(remove_dead_names());
   for (auto& [id, pack] : packs_) HOLDFAST_TRY(conclude(id, pack));
   for (const std::uint64_t name : groups.others)
-    result_.unexplained += gone_.contains(name) || dead_.contains(name) ? 0U : 1U;
+    result_.unexplained += has_name(gone_, name) || has_name(dead_, name) ? 0U : 1U;
   return std::move(result_);
 }
 
@@ -80,7 +93,7 @@ Result<void> NameRepairer::plan(std::uint64_t id, Pack& pack) {
     return {};
   }
   if (pack.row.live == 0) {
-    dead_.insert(names.begin(), names.end());
+    dead_.insert(dead_.end(), names.begin(), names.end());
     return {};
   }
   if (!work_.groups.packs.contains(id)) {
@@ -92,7 +105,7 @@ Result<void> NameRepairer::plan(std::uint64_t id, Pack& pack) {
   if (!read) return read.error();
   // If a live member is unreadable, any name may be its own.
   if (const std::optional<Names>& live = *read) {
-    for (const std::uint64_t name : names_without(names, *live)) dead_.insert(name);
+    for (const std::uint64_t name : names_without(names, *live)) dead_.push_back(name);
     pack.missing = names_without(*live, names);
   }
   return {};
@@ -128,18 +141,21 @@ Result<void> NameRepairer::link_missing(Pack& pack) {
     const auto linked = link(source, own_name, false);
     if (!linked) return linked.error();
     if (*linked) storage_.repairs.note_relinked(work_.first);
-    if (!*linked) dead_.erase(pack.file.names.front());  // it may be the last way to the pack
+    if (!*linked) std::erase(dead_, pack.file.names.front());  // it may be the last way to the pack
   }
-  Names added;
+  Names added, replaced;
   for (const std::uint64_t name : pack.missing) {
-    const bool replaces = dead_.contains(name) || std::ranges::binary_search(work_.groups.others, name);
+    const bool replaces = has_name(dead_, name) || std::ranges::binary_search(work_.groups.others, name);
     const auto linked = link(source, short_name(name), replaces);
     if (!linked) return linked.error();
     if (!*linked) continue;
     added.push_back(name);
-    dead_.erase(name);
-    if (replaces) gone_.insert(name);
+    if (replaces) replaced.push_back(name);
     if (!replaces && pack.row.names.count > 0) storage_.repairs.note_relinked(work_.first);
+  }
+  if (!replaced.empty()) {
+    dead_ = names_without(dead_, replaced);
+    add_names(gone_, replaced);
   }
   pack.missing = std::move(added);
   return {};
@@ -165,12 +181,14 @@ Result<void> NameRepairer::remove_dead_names() {
   if (dead_.empty() || !storage_.options.removes_dead_names) return {};
   work_.changes.lot.name_went(work_.first);
   std::string buffer;
-  for (auto name = dead_.begin(); name != dead_.end();) {
-    const auto removed = unlink(short_name(*name, buffer));
+  Names stuck;
+  for (const std::uint64_t name : dead_) {
+    const auto removed = unlink(short_name(name, buffer));
     if (!removed) return removed.error();
-    if (*removed) gone_.insert(gone_.end(), dead_.extract(name++));
-    if (!*removed) ++name;
+    if (!*removed) stuck.push_back(name);
   }
+  add_names(gone_, names_without(dead_, stuck));
+  dead_ = std::move(stuck);
   return {};
 }
 
@@ -178,7 +196,7 @@ Result<void> NameRepairer::remove_dead_names() {
 Result<void> NameRepairer::conclude(std::uint64_t id, Pack& pack) {
   if (pack.file.is_left_alone) return {};
   const PackKey key{work_.first, id};
-  std::erase_if(pack.file.names, [&](std::uint64_t name) { return gone_.contains(name); });
+  std::erase_if(pack.file.names, [&](std::uint64_t name) { return has_name(gone_, name); });
   ShortNames names = summarise_names(pack.file.names);
   names.add(summarise_names(pack.missing));
   if (pack.row.live > 0) {

@@ -24,7 +24,7 @@ BodyOrReason member_of(const Storage& storage, const ChunkOrReason& chunk, Seque
                        const PackPosition& position) {
   if (const Reason* reason = std::get_if<Reason>(&chunk)) return *reason;
   const DecodedChunk& records = *std::get<SharedChunk>(chunk)->records;
-  if (position.member >= records.size() || records.sequence(position.member) != sequence) return Reason::damaged;
+  if (!records.has_member(position.member, sequence)) return Reason::damaged;
   ChunkMember member = records.member(position.member, storage.keyring.namer(), MemberDigests::id);
   return OpenedBody{member.header, std::move(member.body)};
 }

@@ -100,7 +100,8 @@ void settle_row(const StateLock& state, const IndexedRecord& row, Words said, Se
 // One durable transaction, and the unlinks after it: a file that is gone always has a tombstone (R24).
 Result<void> settle_filed(Catalog& catalog, LeavingNames& leaving, const std::vector<TargetSettlement>& settlements) {
   std::vector<TargetSettlement> sorted = settlements;
-  std::ranges::sort(sorted, {}, [](const auto& one) { return std::tuple(one.sequence, one.target, one.without); });
+  const auto order = [](const auto& one) { return std::tuple(one.sequence, one.target, one.without); };
+  if (!std::ranges::is_sorted(sorted, {}, order)) std::ranges::sort(sorted, {}, order);
   Settling settling;
   RowsInOrder rows(catalog);
   auto beyond = sorted.begin();  // the neighbours of the current record

@@ -16,7 +16,9 @@ bool Lag::wait(TargetNumber target, Sequence sequence, std::uint64_t size) {
 }
 
 void Lag::end(TargetNumber target, Sequence sequence) {
-  auto& [files, bytes] = waiting_[target];
+  const auto known = waiting_.find(target);
+  if (known == waiting_.end()) return;
+  auto& [files, bytes] = known->second;
   const auto file = files.find(sequence);
   if (file == files.end()) return;
   bytes -= file->second;

@@ -10,6 +10,7 @@
 #include "crypto/key_slot.h"
 #include "forwarder/bundle/key_files.h"
 #include "forwarder/bundle/receipt.h"
+#include "forwarder/bundle/section.h"
 #include "spool/record/identity.h"
 #include "tests/support/paths.h"
 #include "tests/support/seed.h"
@@ -92,6 +93,17 @@ class BundleTest : public testing::Test {
   BundleOrigin origin{"truck-07", "truck-07"};
   std::vector<DueRecord> records{2};
 };
+
+TEST_F(BundleTest, ReusedCompressor_WritesTheSameBytes) {
+  SectionWriter reused(kBundleZstdLevel);
+  for (const int numbers : {50'000, 10, 3000, 50'000}) {
+    std::string text;
+    for (int number = 0; number < numbers; ++number) text += std::to_string(number % 977 * number);
+    records[0].envelope.payload = bytes_of(text);
+    EXPECT_EQ(encode_bundle(origin, deliveries_of(records), true, &reused),
+              encode_bundle(origin, deliveries_of(records), true));
+  }
+}
 
 TEST_F(BundleTest, BundleVectors_GiveTheirResults) {
   const auto all = vectors("bundle");

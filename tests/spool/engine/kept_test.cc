@@ -318,6 +318,22 @@ TEST(KeptClock, AtAHub_OnlyTheSameSiteIsANeighbour) {
   EXPECT_FALSE(world.refill({.since = world.now() - 1h}).has_gap);
 }
 
+TEST(Copies, InAPack_HaveTheIdsOfTheirStoredKeys) {
+  KeptWorld world;
+  world.options.linger = 1s;
+  ASSERT_TRUE(world.start());
+  for (std::uint64_t number = 1; number <= 5; ++number) {
+    Arrival copy = world.message(number);
+    copy.identity.key = copy_key(7, 2, number, copy.identity.key);
+    copy.route = *world.spool->copy_route({world.hub});
+    ASSERT_TRUE(world.put_one(copy));
+  }
+  const RecordId in_journal = world.due_for(world.hub).at(0).id();
+  ASSERT_TRUE(world.restart());
+  ASSERT_EQ(world.packs().size(), 1U);
+  EXPECT_EQ(world.due_for(world.hub).at(0).id(), in_journal);
+}
+
 TEST(Copies, KeepTheirRoute_AreCountedApart_AndAreNotKept) {
   for (const Nanoseconds linger : {Nanoseconds(0s), Nanoseconds(1s)}) {
     KeptWorld world;

@@ -570,9 +570,9 @@ void put_varied_messages(PackWorld& world, std::vector<Arrival>& sent) {
 auto facts_of_due(const PackWorld& world) {
   std::vector<std::pair<std::string, Envelope>> facts;
   for (const DueRecord& one : world.due_for(world.hub)) {
-    facts.emplace_back(fmt::format("{} {} {} {} {} {} {} {}", one.id.hex(), one.key, one.priority, one.accepted_wall_ns,
-                                   one.clock_trusted, one.accepted_in.run, one.accepted_in.boot_clock.count(),
-                                   one.site(world.spool->site())),
+    facts.emplace_back(fmt::format("{} {} {} {} {} {} {} {}", one.id().hex(), one.key, one.priority,
+                                   one.accepted_wall_ns, one.clock_trusted, one.accepted_in.run,
+                                   one.accepted_in.boot_clock.count(), one.site(world.spool->site())),
                        one.envelope);
   }
   return facts;

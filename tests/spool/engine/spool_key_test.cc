@@ -102,7 +102,7 @@ TEST(KeyRotation, Finished_OldKeyOpensNothing_AndRecordsKeepTheirIds) {
     DueCursor cursor;
     std::vector<std::string> names;
     for (const DueRecord& record : *world.spool->due(world.hub, Drain::fifo, cursor, 100, 1u << 20))
-      names.push_back(record.id.hex() + record.key);
+      names.push_back(record.id().hex() + record.key);
     return names;
   };
   world.options.data_key_bytes = SpoolOptions().data_key_bytes;

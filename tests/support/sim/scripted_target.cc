@@ -52,7 +52,7 @@ Result<void> ScriptedTarget::deliver(std::span<const Delivery> window, const Rep
     std::unique_lock lock(mutex_);
     Outcome outcome = take(window[place]);
     lock.unlock();
-    if (!fault.break_after_taking && fault.leave_out != place) report(place, std::move(outcome));
+    if (!fault.break_after_taking && fault.leave_out != place) report(place, outcome);
     if (asks_for_more && place + 1 == window.size()) window = grown(window);
   }
   return fault.break_after || fault.break_after_taking ? Result<void>(broken()) : Result<void>();
