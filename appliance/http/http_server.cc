@@ -11,7 +11,6 @@
 #include <boost/asio/steady_timer.hpp>
 #include <boost/asio/write.hpp>
 #include <boost/beast/core/flat_buffer.hpp>
-#include <boost/beast/http/parser.hpp>
 #include <boost/beast/http/status.hpp>
 #include <deque>
 #include <map>
@@ -23,6 +22,7 @@
 #include "appliance/base/progress.h"
 #include "appliance/http/loop_loan.h"
 #include "appliance/http/request_head.h"
+#include "appliance/http/request_parser.h"
 #include "appliance/http/server_certificate.h"
 #include "appliance/http/server_socket.h"
 #include "appliance/http/tls_stream.h"
@@ -53,29 +53,6 @@ constexpr Nanoseconds kSweepInterval = std::chrono::milliseconds(250);
 constexpr std::size_t kResponsesPerTurn = 16;
 
 class Connection;
-
-// A Beast body type. Unlike vector_body, it allocates nothing for bytes that are only announced.
-struct GrowingBody {
-  using value_type = Bytes;
-
-  class reader {
-   public:
-    template <typename Head>
-    reader(Head& /*head*/, Bytes& body) : body_(body) {}
-
-    void init(const boost::optional<std::uint64_t>& /*length*/, NetError& failed) { failed = {}; }
-    std::size_t put(asio::const_buffer piece, NetError& failed) {
-      const auto* bytes = static_cast<const std::uint8_t*>(piece.data());
-      body_.insert(body_.end(), bytes, bytes + piece.size());
-      failed = {};
-      return piece.size();
-    }
-    void finish(NetError& failed) { failed = {}; }
-
-   private:
-    Bytes& body_;
-  };
-};
 
 // The capacity for `needed` bytes of a body of at most `largest`. Capacities are `largest` halved repeatedly, so that
 // the two copies that exist while a body is moved are together no larger than the new capacity.
@@ -277,11 +254,10 @@ class Connection : public std::enable_shared_from_this<Connection> {
 
   void await_request(Nanoseconds limit) {
     if (phase_ == Phase::closed) return;
-    parser_ = std::make_unique<Parser>();
+    parser_ = std::make_unique<RequestParser>();
     parser_->header_limit(static_cast<std::uint32_t>(options_.max_header_bytes));
     // Set in on_headers() instead, so that `screen` comes first.
     parser_->body_limit(UINT64_MAX);
-    request_ = {};
     head_.clear();
     head_only_ = had_authorization_ = upload_counted_ = false;
     enter(Phase::idle, limit);
@@ -306,7 +282,7 @@ class Connection : public std::enable_shared_from_this<Connection> {
     if (phase_ == Phase::closing) return drain();
     if (phase_ == Phase::body) {
       // The minimum rate counts payload only, so that endless chunk framing earns no time.
-      const auto earned = std::chrono::seconds(parser_->get().body().size() / options_.min_bytes_per_second);
+      const auto earned = std::chrono::seconds(parser_->request().body.size() / options_.min_bytes_per_second);
       deadline_ = std::min(Progress::now(), body_began_ + earned) + options_.timeout;
     }
     parse();
@@ -385,7 +361,7 @@ class Connection : public std::enable_shared_from_this<Connection> {
   }
 
   bool parse_body() {
-    // Beast does not limit chunk headers and trailers, and throws if a trailer exceeds 64 KiB.
+    // Beast does not limit chunk headers and trailers.
     const std::string_view piece = unparsed().substr(0, parser_->chunked() ? options_.max_header_bytes : input_.size());
     NetError failed;
     const std::size_t used = parser_->put(asio::const_buffer(piece.data(), piece.size()), failed);
@@ -407,7 +383,7 @@ class Connection : public std::enable_shared_from_this<Connection> {
   }
 
   bool make_space() {
-    Bytes& body = parser_->get().body();
+    Bytes& body = parser_->request().body;
     const std::size_t needed = std::min(largest_, body.size() + input_.size());
     if (needed > std::max(kSmallBodyBytes, reserved_)) {
       wanted_ = body_capacity(needed, largest_);
@@ -422,20 +398,15 @@ class Connection : public std::enable_shared_from_this<Connection> {
   }
 
   bool on_headers() {
-    const auto& message = parser_->get();
-    request_.method = std::string(message.method_string());
-    request_.target = std::string(message.target());
-    request_.headers.reserve(static_cast<std::size_t>(std::distance(message.begin(), message.end())));
-    for (const auto& field : message)
-      request_.headers.push_back({std::string(field.name_string()), std::string(field.value())});
-    head_only_ = request_.method == "HEAD";
-    old_protocol_ = message.version() < 11;
-    had_authorization_ = request_.header("Authorization").has_value();
-    if (auto refusal = screen()) {
+    const ServerRequest& request = parser_->request();
+    head_only_ = request.method == "HEAD";
+    old_protocol_ = parser_->is_http_1_0();
+    had_authorization_ = request.header("Authorization").has_value();
+    if (auto refusal = screen(request)) {
       refuse(*refusal);
       return false;
     }
-    expects_continue_ = !old_protocol_ && equal_ignoring_case(request_.header("Expect").value_or(""), "100-continue");
+    expects_continue_ = !old_protocol_ && equal_ignoring_case(request.header("Expect").value_or(""), "100-continue");
     // From here on, Beast compares the declared size of each chunk with the limit.
     parser_->body_limit(client_.max_body_bytes);
     largest_ = static_cast<std::size_t>(parser_->content_length().value_or(client_.max_body_bytes));
@@ -444,23 +415,23 @@ class Connection : public std::enable_shared_from_this<Connection> {
     return true;
   }
 
-  std::optional<ServerResponse> screen() {
+  std::optional<ServerResponse> screen(const ServerRequest& request) {
     // The handler comes first, so that each refusal has the client's name.
     client_.name.clear();
     client_.max_body_bytes = options_.max_body_bytes;
-    auto refusal = server_.handlers.screen ? server_.handlers.screen(request_, client_) : std::nullopt;
+    auto refusal = server_.handlers.screen ? server_.handlers.screen(request, client_) : std::nullopt;
     if (surplus_)
       return error_response(429, "too_many_connections",
                             fmt::format("all {} connections are in use; try again", options_.max_connections));
     // Beast would take the body for the next request.
-    if (request_.header("Transfer-Encoding") && !parser_->chunked())
+    if (request.header("Transfer-Encoding") && !parser_->chunked())
       return malformed_response("unsupported Transfer-Encoding; use chunked or Content-Length");
-    if (parser_->chunked() && has_other_transfer_coding(request_))
+    if (parser_->chunked() && has_other_transfer_coding(request))
       return error_response(501, "transfer_encoding",
                             "Transfer-Encoding can only be chunked; name any compression in Content-Encoding");
     if (refusal) return refusal;
     if (parser_->content_length().value_or(0) > client_.max_body_bytes) return body_too_large();
-    if (request_.lacks_length()) {
+    if (request.lacks_length()) {
       // A body that follows would be acknowledged and lost.
       const std::string_view following = unparsed().substr(leading_line_ends(unparsed()));
       if (!following.empty() && !starts_like_request(following)) return length_required_response();
@@ -473,10 +444,9 @@ class Connection : public std::enable_shared_from_this<Connection> {
     deadline_ = Nanoseconds::max();
     // HTTP/1.0 has no chunks, so a proxy may have framed this request differently (RFC 9112, section 6.1).
     keep_alive_ = parser_->keep_alive() && !(old_protocol_ && parser_->chunked());
-    lacked_length_ = request_.lacks_length();
-    request_.body = std::move(parser_->get().body());
+    lacked_length_ = parser_->request().lacks_length();
     if (reserved_ > 0) input_.shrink_to_fit();
-    server_.handlers.handle(std::move(request_),
+    server_.handlers.handle(std::move(parser_->request()),
                             [server = server_.weak_from_this(), weak = weak_from_this()](ServerResponse response) {
                               if (const auto running = server.lock()) running->send(weak, std::move(response));
                             });
@@ -544,8 +514,6 @@ class Connection : public std::enable_shared_from_this<Connection> {
     server_.remove(shared_from_this());
   }
 
-  using Parser = http::request_parser<GrowingBody>;
-
   HttpServer::State& server_;
   const ServerOptions& options_;
   Tcp::socket socket_;
@@ -557,8 +525,7 @@ class Connection : public std::enable_shared_from_this<Connection> {
   Phase phase_ = Phase::idle;
   Nanoseconds deadline_{0}, body_began_{0}, wait_began_{0}, request_began_{0}, heard_at_ = Progress::now();
   boost::beast::flat_buffer input_;
-  std::unique_ptr<Parser> parser_;
-  ServerRequest request_;
+  std::unique_ptr<RequestParser> parser_;
   std::string output_;
   std::size_t reserved_ = 0, wanted_ = 0, largest_ = 0;
   bool head_only_ = false, old_protocol_ = false, expects_continue_ = false, keep_alive_ = false;

@@ -6,6 +6,7 @@
 #include "crypto/text.h"
 #include "forwarder/encoding/hex_escape.h"
 #include "forwarder/settings/rules.h"
+#include "spool/base/byte_scan.h"
 #include "spool/record/subject.h"
 
 namespace holdfast {
@@ -19,6 +20,7 @@ std::optional<std::string> dotted(std::string_view path) {
   if (path.ends_with('/')) path.remove_suffix(1);
   std::string text(path);
   std::ranges::replace(text, '/', '.');
+  if (text.find('%') == std::string::npos) return text;
   return percent_decoded(text);
 }
 
@@ -45,7 +47,8 @@ bool has_dot_segment(std::string_view path) {
 // Null if a producer may use the subject.
 const char* subject_fault(std::string_view subject) {
   if (subject.size() > kMaxSubject) return "the subject would exceed 1024 bytes; shorten the path";
-  if (subject.find_first_of("*>") != std::string_view::npos) return "the path must not contain the wildcards * and >";
+  if (any_byte(subject, [](std::uint8_t c) { return c == '*' || c == '>'; }))
+    return "the path must not contain the wildcards * and >";
   if (subject.starts_with('$') || subject.starts_with("_INBOX"))
     return "subjects that start with $ or _INBOX are reserved by NATS; choose another path";
   if (!valid_subject(subject) || !is_utf8(subject))
@@ -69,7 +72,9 @@ std::optional<RequestSubject> RequestSubject::parse(std::string_view text) {
 Result<std::string> RequestSubject::of_path(std::string_view path, std::string_view root, bool any_path) const {
   const auto middle = path.starts_with('/') ? dotted(path) : std::nullopt;
   if (!middle) return Error{ErrorKind::invalid, "the path must start with /, and % must be followed by two hex digits"};
-  std::string subject = uses_path_ ? prefix_ + *middle + suffix_ : prefix_;
+  std::string subject = prefix_;
+  if (uses_path_) subject.append(*middle).append(suffix_);
+  if (subject_fault(subject) == nullptr) return subject;
   if (uses_path_ && !valid_subject(subject) && !has_dot_segment(path)) {
     const std::string tokens = tidied(*middle);
     subject = prefix_ + (tokens.empty() ? std::string(root) : tokens) + suffix_;

@@ -36,7 +36,7 @@ bool is_dropped(std::string_view name) {
                              [&](auto start) { return equal_ignoring_case(name.substr(0, start.size()), start); });
 }
 
-void store_header(Header header, bool relays, std::vector<Header>& stored) {
+void store_header(Header&& header, bool relays, std::vector<Header>& stored) {
   if (relays && is_credential_header(header.name)) {
     header.name.insert(0, kCredentialPrefix);
   } else if (is_dropped(header.name) && !(relays && describes_client(header.name))) {
