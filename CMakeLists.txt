@@ -88,6 +88,7 @@ target_link_libraries(holdfast_appliance PUBLIC holdfast_forwarder
                       PRIVATE PkgConfig::systemd Boost::headers Boost::json spdlog::spdlog fmt::fmt Threads::Threads)
 
 add_executable(holdfast appliance/cli/main.cc)
+holdfast_link_fast_units_first(holdfast holdfast_spool holdfast_forwarder holdfast_appliance)
 target_link_libraries(holdfast PRIVATE holdfast_appliance)
 holdfast_link_optimized_strings(holdfast)
 holdfast_link_quickly(holdfast)

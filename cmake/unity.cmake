@@ -27,11 +27,11 @@ holdfast_unit(spool_pack spool/columns spool/kept spool/pack)
 holdfast_unit(spool_engine spool/engine spool/engine/* spool/index/index_rows.cc)
 
 holdfast_unit(delivery forwarder forwarder/bundle forwarder/delivery forwarder/delivery/* forwarder/encoding
-              forwarder/net)
+              forwarder/net forwarder/targets/gateway)
 holdfast_unit(clients forwarder/clients forwarder/clients/http forwarder/clients/mqtt forwarder/clients/nats)
 holdfast_unit(message_targets forwarder/targets forwarder/targets/http forwarder/targets/mqtt forwarder/targets/nats
               forwarder/clients/nats/nats_headers.cc)
-holdfast_unit(uplink SMALL forwarder/targets/file forwarder/targets/gateway forwarder/uplink
+holdfast_unit(uplink SMALL forwarder/targets/file forwarder/uplink
               forwarder/targets/sql/mysql forwarder/certify/fault_proxy.cc)
 holdfast_unit(store_targets SMALL forwarder/certify forwarder/targets/coherence forwarder/targets/oracle_nosql
               forwarder/targets/s3 forwarder/clients/batches forwarder/clients/pieces)
@@ -114,5 +114,16 @@ function(holdfast_compile_in_units target)
   if(CMAKE_UNITY_BUILD)
     # GCC treats an included source as a header, and would warn about its file-local types.
     target_compile_options(${target} PRIVATE $<$<CXX_COMPILER_ID:GNU>:-Wno-subobject-linkage>)
+  endif()
+endfunction()
+
+# Each object has its own copies of the templates that it uses, and the linker takes the first. So the units that work on
+# every record come first in a release, or they would call copies that were compiled for size.
+function(holdfast_link_fast_units_first program)
+  if(CMAKE_BUILD_TYPE STREQUAL RelWithDebInfo)
+    set(fast "/units/(spool_|delivery|clients|message_targets|intake)")
+    foreach(library ${ARGN})
+      target_link_libraries(${program} PRIVATE "$<FILTER:$<TARGET_OBJECTS:${library}>,INCLUDE,${fast}>")
+    endforeach()
   endif()
 endfunction()
