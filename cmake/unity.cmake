@@ -111,6 +111,9 @@ function(holdfast_compile_in_units target)
     endif()
   endforeach()
   set_property(SOURCE ${small} PROPERTY COMPILE_OPTIONS $<$<CONFIG:RelWithDebInfo>:-Os>)
+  # Asio and Beast would use up GCC's allowance for inlining in this unit.
+  set_property(SOURCE ${CMAKE_BINARY_DIR}/units/intake.cxx PROPERTY COMPILE_OPTIONS
+               $<$<AND:$<CONFIG:RelWithDebInfo>,$<CXX_COMPILER_ID:GNU>>:--param=inline-unit-growth=150>)
   if(CMAKE_UNITY_BUILD)
     # GCC treats an included source as a header, and would warn about its file-local types.
     target_compile_options(${target} PRIVATE $<$<CXX_COMPILER_ID:GNU>:-Wno-subobject-linkage>)
