@@ -10,6 +10,7 @@
 
 #include "crypto/text.h"
 #include "forwarder/encoding/json_string.h"
+#include "spool/base/byte_scan.h"
 
 namespace holdfast {
 namespace {
@@ -64,7 +65,7 @@ void append_json_string(std::string& out, std::string_view text) {
   out.reserve(out.size() + text.size() + kSlack);
   out += '"';
   // Most text is ASCII, base64 in particular. as_utf8() would copy a large payload.
-  const bool ascii = std::ranges::all_of(text, [](char c) { return static_cast<unsigned char>(c) < 0x80; });
+  const bool ascii = !any_byte(text, [](std::uint8_t byte) { return byte >= 0x80; });
   append_json_escaped(out, ascii ? text : as_utf8(text), JsonEscapes::shortest);
   out += '"';
 }

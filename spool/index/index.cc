@@ -406,8 +406,8 @@ Result<std::optional<IndexedRecord>> Index::find(Sequence sequence) {
   return std::optional(std::move(next->front()));
 }
 
-Result<std::vector<IndexedRecord>> Index::list(Sequence after, std::size_t limit) {
-  return parts_->rows->list(after, limit, parts_->tally);
+Result<std::vector<IndexedRecord>> Index::list(Sequence after, std::size_t limit, std::vector<IndexedRecord> reused) {
+  return parts_->rows->list(after, limit, parts_->tally, std::move(reused));
 }
 
 Result<std::vector<QuarantinedRecord>> Index::list_quarantine(Sequence after, std::size_t limit) {

@@ -143,8 +143,8 @@ class Index {
   // Records in files that wait for the target, of one priority, above `after`, in order.
   Result<std::vector<DueRow>> due(TargetNumber target, Priority priority, Sequence after, std::size_t limit);
   Result<std::optional<IndexedRecord>> find(Sequence sequence);
-  // The next records above `after`, in order.
-  Result<std::vector<IndexedRecord>> list(Sequence after, std::size_t limit);
+  // The next records above `after`, in order. The result takes over the memory of `reused`, an earlier result.
+  Result<std::vector<IndexedRecord>> list(Sequence after, std::size_t limit, std::vector<IndexedRecord> reused = {});
   // All those of one sequence come together, even above the limit.
   Result<std::vector<QuarantinedRecord>> list_quarantine(Sequence after, std::size_t limit);
   // Of a record that is not in the journal's custody.

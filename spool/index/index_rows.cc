@@ -549,8 +549,9 @@ Result<std::vector<DueRow>> IndexRows::due(TargetNumber target, Priority priorit
   return merge_by_sequence(*std::move(members), std::move(rows), limit);
 }
 
-Result<std::vector<IndexedRecord>> IndexRows::list(Sequence after, std::size_t limit, const Tally& tally) {
-  auto members = members_.list(after, limit);
+Result<std::vector<IndexedRecord>> IndexRows::list(Sequence after, std::size_t limit, const Tally& tally,
+                                                   std::vector<IndexedRecord> reused) {
+  auto members = members_.list(after, limit, std::move(reused));
   if (!members.ok()) return members;
   auto frames = list_frames(after, last_that_fits(*members, limit), limit, tally);
   if (!frames.ok()) return frames;

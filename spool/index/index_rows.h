@@ -26,7 +26,8 @@ class IndexRows {
   Result<void> write_tally(const Tally& before, const Tally& tally);
 
   Result<std::vector<DueRow>> due(TargetNumber target, Priority priority, Sequence after, std::size_t limit);
-  Result<std::vector<IndexedRecord>> list(Sequence after, std::size_t limit, const Tally& tally);
+  Result<std::vector<IndexedRecord>> list(Sequence after, std::size_t limit, const Tally& tally,
+                                          std::vector<IndexedRecord> reused);
   Result<std::vector<IndexedRecord>> list_frames(Sequence after, Sequence last, std::size_t limit, const Tally& tally);
   Result<std::vector<QuarantinedRecord>> list_quarantine(Sequence after, std::size_t limit);
   Result<bool> is_tombstone(Sequence sequence);

@@ -51,6 +51,10 @@ std::vector<MemberRow::Member>::iterator MemberRow::at_or_above(Sequence sequenc
 }
 
 MemberRow::Member* MemberRow::find(Sequence sequence) {
+  if (!members.empty() && sequence - members.front().sequence < members.size()) {  // most rows have no gap
+    Member& guess = members[static_cast<std::size_t>(sequence - members.front().sequence)];
+    if (guess.sequence == sequence) return &guess;
+  }
   const auto found = at_or_above(sequence);
   return found != members.end() && found->sequence == sequence ? &*found : nullptr;
 }

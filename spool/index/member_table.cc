@@ -43,6 +43,7 @@ void describe_member(const MemberRow::Member& member, const MemberRow::Group& gr
 
 void describe_member(const MemberRow::Member& member, const MemberRow::Group& group, IndexedRecord& into) {
   into.sequence = member.sequence;
+  into.id = {};
   into.route = group.route;
   into.priority = group.priority;
   into.size = member.size;
@@ -292,10 +293,11 @@ Result<void> MemberTable::set_names(const PackKey& key, const ShortNames& names)
 
 // --- Queries
 
+// It overwrites `answers`, whose elements keep their memory.
 template <typename Answer, typename Wanted>
-Result<std::vector<Answer>> MemberTable::select(const Query& query, Wanted wanted) {
-  std::vector<Answer> answers;
-  if (!exists_ || query.limit == 0 || query.after >= INT64_MAX) return answers;
+Result<std::vector<Answer>> MemberTable::select(const Query& query, Wanted wanted, std::vector<Answer> answers) {
+  if (!exists_ || query.limit == 0 || query.after >= INT64_MAX) return std::vector<Answer>();
+  std::size_t count = 0;
   bool valid = true;
   HOLDFAST_TRY(each_row_while(select_.bind(1, query.list).bind(2, query.after), [&] {
     const auto row = decode_member_row(select_.blob(0));
@@ -306,12 +308,14 @@ Result<std::vector<Answer>> MemberTable::select(const Query& query, Wanted wante
     for (const MemberRow::Member& member : row->members) {
       if (member.sequence > query.last) return false;
       if (member.sequence <= query.after || !groups[member.group]) continue;
-      describe_member(member, row->groups[member.group], answers.emplace_back());
-      if (answers.size() == query.limit) return false;
+      describe_member(member, row->groups[member.group],
+                      count < answers.size() ? answers[count] : answers.emplace_back());
+      if (++count == query.limit) return false;
     }
     return true;
   }));
   if (!valid) return database_.damaged("invalid member row");
+  answers.resize(count);
   return answers;
 }
 
@@ -341,9 +345,11 @@ Result<std::vector<DueRow>> MemberTable::due(TargetNumber target, Priority prior
   });
 }
 
-Result<std::vector<IndexedRecord>> MemberTable::list(Sequence after, std::size_t limit) {
+Result<std::vector<IndexedRecord>> MemberTable::list(Sequence after, std::size_t limit,
+                                                     std::vector<IndexedRecord> reused) {
   const Query query{.list = state_list(MemberState::live), .after = after, .limit = limit};
-  return select<IndexedRecord>(query, [](const MemberRow::Group& group) { return group.state == MemberState::live; });
+  return select<IndexedRecord>(
+      query, [](const MemberRow::Group& group) { return group.state == MemberState::live; }, std::move(reused));
 }
 
 Result<std::vector<IndexedRecord>> MemberTable::members_where(Sequence directory, const Index::MemberFilter& filter) {

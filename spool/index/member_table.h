@@ -41,7 +41,7 @@ class MemberTable {
   Result<std::optional<IndexedRecord>> find(Sequence sequence);
   Result<bool> is_tombstone(Sequence sequence);
   Result<std::vector<DueRow>> due(TargetNumber target, Priority priority, Sequence after, std::size_t limit);
-  Result<std::vector<IndexedRecord>> list(Sequence after, std::size_t limit);
+  Result<std::vector<IndexedRecord>> list(Sequence after, std::size_t limit, std::vector<IndexedRecord> reused);
   Result<std::vector<IndexedRecord>> members_where(Sequence directory, const Index::MemberFilter& filter);
   Result<std::vector<IndexedRecord>> live_members(const PackKey& pack);
   Result<Sequence> highest_sequence();
@@ -73,7 +73,7 @@ class MemberTable {
   Result<void> write(const Loaded& loaded);
   Result<void> store(Sequence key, const MemberRow& row, const Lists& stored_lists);
   template <typename Answer, typename Wanted>
-  Result<std::vector<Answer>> select(const Query& query, Wanted wanted);
+  Result<std::vector<Answer>> select(const Query& query, Wanted wanted, std::vector<Answer> answers = {});
 
   Database& database_;
   PackTable packs_;

@@ -86,6 +86,7 @@ bool Backlog::waits_for_pieces(const DueRecord& record) {
 
 // D11. The file gets on, so its closing piece may now succeed, and a cut was the link's fault and no piece's.
 void Backlog::note_settled(const DueRecord& record) {
+  if (pieces_.is_empty()) return;
   for (const Sequence other : pieces_.remove(record.sequence)) {
     for (Records* records : {&parked_, &in_flight_}) {
       const auto found = records->find(place_of({other, record.priority}));

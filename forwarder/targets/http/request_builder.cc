@@ -167,11 +167,13 @@ std::optional<std::string> RequestBuilder::batch_key(const Delivery& delivery) c
   const Envelope& envelope = delivery.record->envelope;
   const Form form = form_of(envelope);
   if (form != Form::line && form != Form::envelope) return std::nullopt;
+  const std::string& site = delivery.record->site(options_.site);  // a request has one Holdfast-Site
+  const bool varies = url_.has_variables() || options_.relay || !options_.keep_headers.empty();
+  if (!varies && site == options_.site) return std::make_optional<std::string>();
   // It leaves out what the configuration fixes, so that it usually needs no allocation.
   std::optional<std::string> key = url_.has_variables() ? url_.expand(delivery, options_.site) : std::string();
   if (!key) return std::nullopt;
   key->push_back('\n');
-  const std::string& site = delivery.record->site(options_.site);  // a request has one Holdfast-Site
   if (site != options_.site) key->append(site);
   key->push_back('\n');
   if (options_.relay) key->append(request_method(options_, envelope));

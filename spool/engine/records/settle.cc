@@ -41,10 +41,10 @@ class RowsInOrder {
     while (next_ < rows_.size() && rows_[next_].sequence < sequence) ++next_;
     if (next_ == rows_.size()) {
       const auto count = static_cast<std::size_t>(last - sequence + 1);
-      auto some = catalog_.lock_index()->list(std::max<Sequence>(sequence, 1) - 1, count);
+      auto some = catalog_.lock_index()->list(std::max<Sequence>(sequence, 1) - 1, count, std::exchange(rows_, {}));
+      next_ = 0;
       if (!some) return some.error();
       rows_ = std::move(*some);
-      next_ = 0;
     }
     const bool there = next_ < rows_.size() && rows_[next_].sequence == sequence;
     return there ? &rows_[next_] : nullptr;
@@ -103,6 +103,7 @@ Result<void> settle_filed(Catalog& catalog, LeavingNames& leaving, const std::ve
   const auto order = [](const auto& one) { return std::tuple(one.sequence, one.target, one.without); };
   if (!std::ranges::is_sorted(sorted, {}, order)) std::ranges::sort(sorted, {}, order);
   Settling settling;
+  settling.left.reserve(sorted.size());
   RowsInOrder rows(catalog);
   auto beyond = sorted.begin();  // the neighbours of the current record
   for (auto first = sorted.begin(), next = first; first != sorted.end(); first = next) {
