@@ -66,7 +66,7 @@ struct IndexChange {
   std::vector<QuarantinedRecord> set_aside{};         // beside what the record tables say: `left` is said apart
   std::vector<std::pair<RecordId, Sequence>> quarantine_dropped{};
   Totals add{};  // added to the totals
-  std::vector<LedgerEntry> remember{};
+  LedgerBatch remember{};
   std::optional<std::uint64_t> retired_base{};  // segments up to this base are applied and counted; never goes back
   Nanoseconds running_time{0};                  // now, for the ledger's age; never goes back
   std::optional<std::vector<AgeMark>> age_marks{};  // replaces the stored ones

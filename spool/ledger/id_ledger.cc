@@ -303,18 +303,18 @@ Result<std::optional<IdEntry>> IdLedger::find_in(const Run& run, const IdPrefix&
 Result<std::vector<IdEntry>> IdLedger::only_new(std::vector<IdEntry> entries) {
   std::stable_sort(entries.begin(), entries.end(), before);
   entries.erase(std::unique(entries.begin(), entries.end(), same), entries.end());
-  std::vector<IdEntry> fresh;
-  fresh.reserve(entries.size());
+  std::size_t fresh = 0;
   for (const IdEntry& entry : entries) {
     const auto found = find(entry.prefix, entry.record);
     if (!found.ok()) return found.error();
-    if (!*found || (*found)->record < entry.record) fresh.push_back(entry);
+    if (!*found || (*found)->record < entry.record) entries[fresh++] = entry;
   }
-  return fresh;
+  entries.resize(fresh);
+  return entries;
 }
 
 Result<void> IdLedger::remember(std::vector<IdEntry> entries, Nanoseconds now) {
-  const auto fresh = only_new(std::move(entries));
+  auto fresh = only_new(std::move(entries));
   if (!fresh.ok()) return fresh.error();
   for (std::span<const IdEntry> rest(*fresh); !rest.empty();) {
     const auto part = rest.first(std::min<std::size_t>(rest.size(), static_cast<std::size_t>(largest_run_)));
@@ -325,13 +325,15 @@ Result<void> IdLedger::remember(std::vector<IdEntry> entries, Nanoseconds now) {
     if (!run.ok()) return run.error();
     adopt(*std::move(run));
   }
+  const std::uint64_t piece = kMergePiece + 2 * fresh->size();
+  *fresh = std::vector<IdEntry>();  // the merge's pages can use its memory
   HOLDFAST_TRY(remove_doomed());
   if (!merge_) {
     Runs candidates = merge_candidates(now);
     if (candidates.size() < 2) return {};
     HOLDFAST_TRY(begin_merge(std::move(candidates)));
   }
-  return merge_piece(kMergePiece + 2 * fresh->size());
+  return merge_piece(piece);
 }
 
 void IdLedger::adopt(std::shared_ptr<const Run> run) {

@@ -1,22 +1,11 @@
 #include "spool/ledger/ledger.h"
 
 #include <algorithm>
-#include <map>
 
 #include "spool/ledger/id_ledger.h"
 #include "spool/ledger/position_ledger.h"
 
 namespace holdfast {
-
-namespace {
-
-std::array<std::uint8_t, 4> prefix_of(const ContentDigest& digest) {
-  std::array<std::uint8_t, 4> prefix;
-  std::copy_n(digest.bytes.begin(), prefix.size(), prefix.begin());
-  return prefix;
-}
-
-}  // namespace
 
 Ledger::Ledger(Database& database, std::unique_ptr<PositionLedger> positions, std::unique_ptr<IdLedger> ids)
     : database_(database), positions_(std::move(positions)), ids_(std::move(ids)) {}
@@ -30,17 +19,10 @@ Result<std::unique_ptr<Ledger>> Ledger::open(Database& database) {
   return std::unique_ptr<Ledger>(new Ledger(database, *std::move(positions), *std::move(ids)));
 }
 
-Result<void> Ledger::remember(std::span<const LedgerEntry> entries, Nanoseconds now) {
-  std::map<std::uint64_t, std::vector<PositionEntry>> positions;  // by stream
-  std::vector<IdEntry> ids;
-  for (const LedgerEntry& entry : entries) {
-    const auto content = prefix_of(entry.content);
-    if (const auto& position = entry.position)
-      positions[position->stream_tag].push_back({position->sequence, position->timestamp_ns, content, entry.record});
-    if (!entry.positional) ids.push_back({prefix_of(entry.id), content, entry.record});
-  }
-  for (auto& [stream, of_stream] : positions) HOLDFAST_TRY(positions_->remember(stream, std::move(of_stream)));
-  return ids.empty() ? Result<void>{} : ids_->remember(std::move(ids), now);
+Result<void> Ledger::remember(const LedgerBatch& batch, Nanoseconds now) {
+  for (const auto& [stream, of_stream] : batch.positions())
+    HOLDFAST_TRY(positions_->remember(stream, {of_stream.begin(), of_stream.end()}));
+  return batch.ids().empty() ? Result<void>{} : ids_->remember(batch.ids(), now);
 }
 
 void Ledger::keep() {

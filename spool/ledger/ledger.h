@@ -22,27 +22,17 @@
 #include "crypto/digest.h"
 #include "spool/base/clock.h"
 #include "spool/ledger/floor_history.h"
+#include "spool/ledger/ledger_batch.h"
 #include "spool/record/identity.h"
 #include "spool/sqlite/database.h"
 
 namespace holdfast {
-
-struct LedgerEntry {
-  RecordId id;
-  std::optional<StreamPosition> position;  // nothing: it could not be read
-  bool positional = false;                 // the position is the identity; else the id is
-  ContentDigest content;
-  std::uint64_t record = 0;  // its sequence in the spool; 0: there is none
-};
 
 // What is remembered of an identity: the first 4 bytes of its content digest, and which record it was.
 struct Seen {
   std::array<std::uint8_t, 4> content{};
   std::uint64_t record = 0;
 };
-
-class IdLedger;
-class PositionLedger;
 
 class Ledger {
  public:
@@ -53,7 +43,7 @@ class Ledger {
   // Inside a transaction of the caller's, whose end is told: keep() when it was committed, undo() when it was rolled
   // back. `now` is running time: monotonic time summed over lives. Idempotent: an entry remembered twice is one, with
   // the content and the age that it had first. An id that comes again as a later record is that one from then on.
-  Result<void> remember(std::span<const LedgerEntry> entries, Nanoseconds now);
+  Result<void> remember(const LedgerBatch& batch, Nanoseconds now);
   void keep();
   void undo();
 

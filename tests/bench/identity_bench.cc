@@ -47,7 +47,7 @@ void remember_many(const std::string& spool) {
     std::vector<LedgerEntry> entries(kAtOnce);
     for (LedgerEntry& entry : entries) entry.id = random_id(dice);
     CHECK((*database)->begin(Durability::lazy).ok());
-    CHECK((*ledger)->remember(entries, std::chrono::seconds(1)).ok());
+    CHECK((*ledger)->remember(LedgerBatch(entries), std::chrono::seconds(1)).ok());
     CHECK((*database)->commit().ok());
     (*ledger)->keep();
   }

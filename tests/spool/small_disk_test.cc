@@ -192,7 +192,7 @@ void bloat_index(SpoolWorld& world, std::uint64_t ids) {
     // Far enough apart not to be merged, and older than the spool's own.
     const Nanoseconds age = -24h * static_cast<int>((ids - made) / entries.size());
     ASSERT_TRUE((*database)->begin(Durability::durable).ok());
-    ASSERT_TRUE((*ledger)->remember(entries, age).ok());
+    ASSERT_TRUE((*ledger)->remember(LedgerBatch(entries), age).ok());
     ASSERT_TRUE((*database)->commit().ok());
     (*ledger)->keep();
   }

@@ -271,7 +271,7 @@ Result<bool> Commit::was_at_place(const Prepared& prepared) {
 Result<void> Commit::remember_witnesses() {
   if (witnesses_.empty()) return {};
   IndexChange change;
-  change.remember = std::exchange(witnesses_, {});
+  change.remember = LedgerBatch(std::exchange(witnesses_, {}));
   return catalog_.apply(change, Durability::durable);
 }
 

@@ -317,7 +317,7 @@ Result<void> Flusher::retire_oldest(std::size_t count) {
   for (std::size_t i = 0; i < count; ++i) {
     const auto state = catalog_.lock_state();
     const JournalRecords::Segment& segment = state->custody.records().segments().at(i);
-    change.remember.reserve(change.remember.size() + segment.records.size());
+    change.remember.reserve_more(segment.records.size());
     for (const JournalRecord& record : segment.records) {
       delivered[i] += record.place == Place::journal ? 1u : 0u;
       change.add.copies.taken += state->custody.copies_in(record);
@@ -343,7 +343,7 @@ Result<void> Flusher::retire_oldest(std::size_t count) {
   const bool lacks_space = !retired && retired.error().kind == ErrorKind::full;
   if (!lacks_space || catalog_.lock_state()->unsettled_segments == 0) return retired;
   // Otherwise each run would deliver the journal's records again. Forgetting them risks fewer duplicates (R253).
-  change.remember.clear();
+  change.remember = {};
   return catalog_.apply(change, Durability::durable, in_memory);
 }
 

@@ -139,8 +139,9 @@ Result<void> Reconciler::judge(Sequence first, const RecordId& id, Rowless& file
   files.change.filed.push_back(row_of(*header, all_targets(route_of(manifest_, route))));
   files.change.filed.back().route = route;
   files.change.filed.back().packed = located->packed;
-  files.change.remember.push_back({id, {}, false, header->content, sequence});
-  if (read) storage_.places.note(frame, files.change.remember.back());
+  LedgerEntry identity{id, {}, false, header->content, sequence};
+  if (read) storage_.places.note(frame, identity);
+  files.change.remember.push_back(identity);
   return {};
 }
 

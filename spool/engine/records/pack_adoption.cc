@@ -186,8 +186,9 @@ Result<PackAdoption::Member> PackAdoption::judge(const ChunkMember& member, cons
   row.id = {};
   row.packed = position;
   ++change.add.taken;
-  change.remember.push_back({header.id, {}, false, header.content, header.sequence});
-  storage_.places.note(member.body, change.remember.back());
+  LedgerEntry identity{header.id, {}, false, header.content, header.sequence};
+  storage_.places.note(member.body, identity);
+  change.remember.push_back(identity);
   return Member::adopted;
 }
 

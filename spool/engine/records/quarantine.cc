@@ -612,7 +612,7 @@ Result<std::optional<BodyOrReason>> read_quarantined_for(Storage& storage, const
 }
 
 Result<QuarantinedRecord> describe_quarantined(Storage& storage, const RecordId& id, Sequence sequence,
-                                               std::vector<LedgerEntry>& remember) {
+                                               LedgerBatch& remember) {
   const auto about = storage.fs.inspect(quarantine_path(id, sequence));
   if (!about) return about.error();
   const auto bytes = storage.files.read_quarantined_durable(id, sequence);

@@ -58,6 +58,6 @@ Result<std::optional<BodyOrReason>> read_quarantined_for(Storage& storage, const
 // Rebuilds the index row of a quarantine file that has none. Adds its identity to `remember` only if the record is
 // intact, because a torn file must not make the resend a duplicate (R86).
 Result<QuarantinedRecord> describe_quarantined(Storage& storage, const RecordId& id, Sequence sequence,
-                                               std::vector<LedgerEntry>& remember);
+                                               LedgerBatch& remember);
 
 }  // namespace holdfast

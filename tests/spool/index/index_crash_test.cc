@@ -176,7 +176,8 @@ TEST(IndexCrash, OnAFullDisk_SettlingGetsTheReserve_FilingDoesNot_AndBothGoOnWhe
 
   for (IndexedRecord& record : filing.filed) record.sequence += 2000;
   filing.add.taken = 5;
-  filing.remember = {{id_of(1), std::nullopt, false, {}}, {id_of(2), StreamPosition{1, 2, 3}, true, {}}};
+  filing.remember.push_back({id_of(1), std::nullopt, false, {}});
+  filing.remember.push_back({id_of(2), StreamPosition{1, 2, 3}, true, {}});
   EXPECT_EQ(index->apply(filing, Durability::durable).error().kind, ErrorKind::full);
   EXPECT_EQ(index->records(), 2000u) << "nothing changed";
   EXPECT_FALSE(*index->find(2001));

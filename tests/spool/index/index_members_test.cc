@@ -409,7 +409,7 @@ double closed_bytes_per_reading(bool with_ids) {
       entries.push_back(
           {record.id, StreamPosition{1, record.sequence, kEpoch + number * 50'000}, !with_ids, {}, record.sequence});
     }
-    if (entries.size() == kReadings / 4) change.remember.swap(entries);
+    if (entries.size() == kReadings / 4) change.remember = LedgerBatch(std::exchange(entries, {}));
     EXPECT_TRUE(index->apply(change, Durability::lazy).ok());
   }
   EXPECT_TRUE(index->close().ok());

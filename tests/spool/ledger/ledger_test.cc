@@ -65,7 +65,7 @@ struct House {
   Result<void> remember(const std::vector<LedgerEntry>& entries, Nanoseconds now,
                         Durability durability = Durability::lazy) {
     HOLDFAST_TRY(database->begin(durability));
-    auto done = ledger->remember(entries, now);
+    auto done = ledger->remember(LedgerBatch(entries), now);
     if (!done.ok()) database->rollback();
     if (done.ok()) done = database->commit();
     done.ok() ? ledger->keep() : ledger->undo();
@@ -73,7 +73,7 @@ struct House {
   }
   void remember_and_undo(const std::vector<LedgerEntry>& entries, Nanoseconds now) {
     ASSERT_TRUE(database->begin(Durability::lazy).ok());
-    ASSERT_TRUE(ledger->remember(entries, now).ok());
+    ASSERT_TRUE(ledger->remember(LedgerBatch(entries), now).ok());
     database->rollback();
     ledger->undo();
   }
