@@ -24,7 +24,7 @@ Result<std::multimap<RefillId, PendingRecord>> next_copies(Spool::Parts& parts, 
   std::vector<PendingRecord> pending;
   {
     const auto state = parts.catalog.lock_state();
-    for (const auto& [base, records] : state->custody.records().segments()) {
+    for (const auto& [base, records, positions] : state->custody.records().segments()) {
       auto record = std::ranges::upper_bound(records, after, {}, &JournalRecord::sequence);
       for (; record != records.end() && record->sequence <= last; ++record) {
         if (!is_copy_route(manifest, record->route) || !state->custody.in_custody(*record)) continue;

@@ -184,7 +184,7 @@ Result<void> KeptPageReader::add_journal() {
   std::vector<IndexedRecord> rows;
   {
     const auto state = catalog_.lock_state();
-    for (const auto& [base, records] : state->custody.records().segments()) {
+    for (const auto& [base, records, positions] : state->custody.records().segments()) {
       auto record = std::ranges::lower_bound(records, range_.first, {}, &JournalRecord::sequence);
       for (; record != records.end() && record->sequence <= range_.last && rows.size() < kHeldRecordsPerPage;
            ++record) {

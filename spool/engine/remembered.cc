@@ -13,8 +13,8 @@ using Tags = std::array<std::uint64_t, 2>;
 template <typename Visit>
 void visit_journal(JournalRecords& records, const Tags& tags, Visit visit) {
   for (const auto& segment : records.segments()) {
-    for (const JournalRecord& record : segment.records) {
-      if (record.position && std::ranges::count(tags, record.position->stream_tag) > 0) visit(*record.position);
+    for (const auto& [record, position] : segment.positions) {
+      if (std::ranges::count(tags, position.stream_tag) > 0) visit(position);
     }
   }
 }

@@ -7,10 +7,10 @@
 
 namespace holdfast {
 
-void JournalCustody::add(JournalRecord record) {
+void JournalCustody::add(NewJournalRecord record) {
   record.place = Place::journal;
   record.waiting = all_bits(route(record.route));
-  const JournalRecord& added = records_.add(std::move(record));
+  const JournalRecord& added = records_.add(record);
   count_waiting(added, added.waiting, true);
   count_live(added, true);
   ++counts_.taken;

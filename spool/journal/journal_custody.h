@@ -56,7 +56,7 @@ class JournalCustody {
   }
 
   // It is on the medium: from here on it is in custody, and waits for every target of its route.
-  void add(JournalRecord record);
+  void add(NewJournalRecord record);
   // All that recovery has put into records().
   void count_recovered();
   // The target has it, though it may have been let go. False: that is known, or not ours to know. When it waits for

@@ -7,8 +7,8 @@
 
 namespace holdfast {
 
-JournalRecord journal_record(const FrameHeader& header, FrameSpot spot, const LedgerEntry& identity) {
-  JournalRecord record;
+NewJournalRecord journal_record(const FrameHeader& header, FrameSpot spot, const LedgerEntry& identity) {
+  NewJournalRecord record;
   record.sequence = header.sequence;
   record.id = header.id;
   record.content = header.content;
@@ -36,11 +36,12 @@ IndexedRecord row_of(const FrameHeader& header, std::vector<TargetNumber> waitin
           std::move(waiting)};
 }
 
-JournalRecord& JournalRecords::add(JournalRecord record) {
+JournalRecord& JournalRecords::add(const NewJournalRecord& record) {
   CHECK(!segments_.empty() && record.priority < kPriorities);
   auto& records = segments_.back().records;
   CHECK(records.empty() || records.back().sequence < record.sequence);
-  records.push_back(std::move(record));
+  records.push_back(record);
+  if (record.position) segments_.back().positions.push_back({record.sequence, *record.position});
   JournalRecord& added = records.back();
   if (const auto [known, fresh] = by_id_.insert(&added); !fresh) {
     by_id_.erase(known);
@@ -83,6 +84,19 @@ JournalRecord* JournalRecords::find(Sequence sequence) {
     return at != records.end() && at->sequence == sequence ? &*at : nullptr;
   }
   return nullptr;
+}
+
+std::optional<StreamPosition> JournalRecords::position_of(Sequence sequence) const {
+  for (const Segment& segment : segments_) {
+    const auto& positions = segment.positions;
+    if (positions.empty() || sequence < positions.front().record || sequence > positions.back().record) continue;
+    // Usually every record of a segment has a position, or none has.
+    const auto guess = static_cast<std::size_t>(sequence - positions.front().record);
+    if (guess < positions.size() && positions[guess].record == sequence) return positions[guess].position;
+    const auto at = std::ranges::lower_bound(positions, sequence, {}, &RecordPosition::record);
+    if (at->record == sequence) return at->position;
+  }
+  return std::nullopt;
 }
 
 }  // namespace holdfast

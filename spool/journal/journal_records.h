@@ -35,7 +35,6 @@ struct JournalRecord {
   TargetBits without = 0;     // optional targets it has left without, or will, that the index has not counted
   std::int64_t accepted_wall_ns = 0;
   Nanoseconds accepted{0};  // monotonic, of this boot
-  std::optional<StreamPosition> position;
   bool positional = false;  // as LedgerEntry
   Priority priority = 0;
   Place place = Place::journal;
@@ -43,6 +42,12 @@ struct JournalRecord {
   bool unproven = false;
   bool this_life = false;  // taken by this life
   bool unfiled = false;    // no file can be made of it: it stays in the journal while that can be (R18, R82)
+};
+static_assert(sizeof(JournalRecord) <= 120, "a full journal has 200,000 of these in memory");
+
+// Most sources have no stream positions, so JournalRecords stores them apart.
+struct NewJournalRecord : JournalRecord {
+  std::optional<StreamPosition> position;
 };
 
 // For sets of pointers to what has an id, in which it is found by that id: a quarter of a map's size, and so mostly in
@@ -66,10 +71,10 @@ struct SameId {
 };
 
 // What the header of its frame says of it, and how it is identified.
-JournalRecord journal_record(const FrameHeader& header, FrameSpot spot, const LedgerEntry& identity);
+NewJournalRecord journal_record(const FrameHeader& header, FrameSpot spot, const LedgerEntry& identity);
 // As the ledger is to remember it.
-inline LedgerEntry ledger_entry(const JournalRecord& record) {
-  return {record.id, record.position, record.positional, record.content, record.sequence};
+inline LedgerEntry ledger_entry(const JournalRecord& record, const std::optional<StreamPosition>& position) {
+  return {record.id, position, record.positional, record.content, record.sequence};
 }
 
 // Its row in the index, once it is in a file.
@@ -78,14 +83,19 @@ IndexedRecord row_of(const FrameHeader& header, std::vector<TargetNumber> waitin
 
 class JournalRecords {
  public:
+  struct RecordPosition {
+    Sequence record = 0;
+    StreamPosition position;
+  };
   struct Segment {
     std::uint64_t base = 0;
-    std::deque<JournalRecord> records;  // in order of sequence
+    std::deque<JournalRecord> records;     // in order of sequence
+    std::deque<RecordPosition> positions;  // of the records that have one, in the same order
   };
 
-  void begin_segment(std::uint64_t base) { segments_.push_back({base, {}}); }
+  void begin_segment(std::uint64_t base) { segments_.push_back({base, {}, {}}); }
   // Its sequence is above all others.
-  JournalRecord& add(JournalRecord record);
+  JournalRecord& add(const NewJournalRecord& record);
   void drop_oldest_segment();
 
   JournalRecord* find(const RecordId& id);
@@ -94,6 +104,7 @@ class JournalRecords {
     const JournalRecord* record = find(sequence);
     return record == nullptr ? std::nullopt : std::optional(record->spot);
   }
+  std::optional<StreamPosition> position_of(Sequence sequence) const;
   std::deque<Segment>& segments() { return segments_; }
 
   // Records of one priority above `after`, in order, until `visit` returns false.

@@ -242,7 +242,7 @@ Result<bool> Commit::is_redelivery(const Prepared& prepared) {
   {
     const auto state = catalog_.lock_state();
     if (const JournalRecord* record = state->custody.records().find(prepared.id);
-        record && record->position == prepared.position)
+        record && state->custody.records().position_of(record->sequence) == prepared.position)
       return true;
   }
   const auto index = catalog_.lock_index();
@@ -491,7 +491,7 @@ Result<void> Commit::append() {
 // The batch is on the medium: from here on its records are in custody.
 void Commit::take_custody(FrameSpot first) {
   const auto state = catalog_.lock_state();
-  for (JournalRecord& record : batched_) {
+  for (NewJournalRecord& record : batched_) {
     record.spot.segment = first.segment;
     record.spot.offset += first.offset;
     state->custody.add(std::move(record));
@@ -529,9 +529,9 @@ Result<void> Commit::file_direct() {
   IndexChange change;
   {
     const auto state = catalog_.lock_state();
-    for (const JournalRecord& record : direct_) {
+    for (const NewJournalRecord& record : direct_) {
       change.filed.push_back(row_of(record, all_targets(state->custody.route(record.route))));
-      change.remember.push_back(ledger_entry(record));
+      change.remember.push_back(ledger_entry(record, record.position));
     }
   }
   change.add.taken = direct_.size();

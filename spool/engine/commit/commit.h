@@ -107,9 +107,9 @@ class Commit {
   CommitLock commit_lock_ = storage_.lock_commit();
   const Accepted accepted_ = storage_.sealer.now();
   boost::unordered_flat_set<const Prepared*, IdHash, SameId> in_group_;
-  std::vector<JournalRecord> batched_;  // in the batch, not appended yet; spots are relative to its first frame
+  std::vector<NewJournalRecord> batched_;  // in the batch, not appended yet; spots are relative to its first frame
   std::vector<Prepared*> unsealed_;     // one for each of these, until all is there
-  std::vector<JournalRecord> direct_;   // in files, not synced yet
+  std::vector<NewJournalRecord> direct_;   // in files, not synced yet
   std::vector<LedgerEntry> witnesses_;  // of duplicates: they answer for the stream, too
   std::uint32_t frames_ = 0;
   bool looked_ahead_ = false;  // and nobody else has put anything since

@@ -324,7 +324,7 @@ Result<void> Flusher::retire_oldest(std::size_t count) {
       if (record.place == Place::journal) change.add.copies.delivered += state->custody.copies_in(record);
       for_each_target(state->custody.route(record.route), record.without,
                       [&](TargetNumber target) { ++change.add.without[target]; });
-      change.remember.push_back(ledger_entry(record));
+      change.remember.push_back(ledger_entry(record, state->custody.records().position_of(record.sequence)));
     }
     change.add.taken += segment.records.size();
     change.add.delivered += delivered[i];

@@ -80,10 +80,10 @@ Result<void> recover_frame(Storage& storage, Catalog& catalog, const FrameHeader
   found.last_put = header.sequence;
   LedgerEntry identity{header.id, {}, false, header.content};
   storage.places.note(bytes, identity);
-  JournalRecord record = journal_record(header, spot, identity);
+  NewJournalRecord record = journal_record(header, spot, identity);
   const auto state = catalog.lock_state();
   record.waiting = all_bits(state->custody.route(record.route));
-  state->custody.records().add(std::move(record));
+  state->custody.records().add(record);
   return {};
 }
 

@@ -59,7 +59,7 @@ Result<void> KeptNeighbours::add_held(Sequence around) {
   if (!rows) return rows.error();
   {
     const auto state = catalog_.lock_state();
-    for (const auto& [base, records] : state->custody.records().segments()) {
+    for (const auto& [base, records, positions] : state->custody.records().segments()) {
       const auto at = std::ranges::lower_bound(records, around, {}, &JournalRecord::sequence);
       const auto end = at + std::min(kNeighbourFrames, records.end() - at);
       for (auto record = at - std::min(kNeighbourFrames, at - records.begin()); record != end; ++record)

@@ -205,7 +205,7 @@ Result<void> Quarantine::move_to_quarantine(const QuarantinedRecord& record, con
     const auto state = catalog_.lock_state();
     const JournalRecord* journalled = state->custody.records().find(record.sequence);
     if (journalled != nullptr && journalled->place == Place::journal)
-      change.remember.push_back(ledger_entry(*journalled));
+      change.remember.push_back(ledger_entry(*journalled, state->custody.records().position_of(record.sequence)));
   }
   HOLDFAST_TRY(catalog_.apply(change, Durability::durable,
                               [&](const StateLock& state) { give_up_place(state, record.sequence); }));
