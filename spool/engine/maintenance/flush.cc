@@ -100,10 +100,11 @@ Result<void> Flusher::write_files(const std::vector<JournalRecord*>& to_file, st
     storage_.life.notice("the file system has no hard links, so each record takes a file of its own");
   }
   Result<void> failed;
+  written.reserve(to_file.size());
   for (std::size_t i = 0; i < to_file.size(); ++i) {
     JournalRecord& record = *to_file[i];
-    const auto& [filing, result, packed] = writer.attempt(i);
-    if (filing == Filing::tried && !result && result.error().kind == ErrorKind::exists) {
+    const auto& [filing, error, packed] = writer.attempt(i);
+    if (error && error->kind == ErrorKind::exists) {
       // The one that has the name may have left.
       HOLDFAST_TRY(changes_.inventory.before_removal(InventoryStore::Removal::frames));
       const auto went = changes_.leaving.remove_waiting(record.id);
@@ -113,12 +114,12 @@ Result<void> Flusher::write_files(const std::vector<JournalRecord*>& to_file, st
     if (filing == Filing::not_tried) continue;
     if (filing == Filing::damaged) {
       reject(catalog_.lock_state(), record, Reason::damaged);
-    } else if (result) {
+    } else if (!error) {
       written.push_back({&record, 0, packed});
-    } else if (concerns_one_name(result.error().kind)) {
-      keep_without_file(record, result.error().kind);
-    } else if (failed || result.error().kind == ErrorKind::io) {
-      failed = result;
+    } else if (concerns_one_name(error->kind)) {
+      keep_without_file(record, error->kind);
+    } else if (failed || error->kind == ErrorKind::io) {
+      failed = *error;
     }
   }
   return failed;

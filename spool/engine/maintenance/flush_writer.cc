@@ -48,7 +48,7 @@ void FlushWriter::write_packs(const PlannedPack& plan) {
   for (const std::size_t record : plan.members) {
     if (stopped_ || lacks_hard_links_) return;
     const JournalRecord& known = *records_[record];
-    if (auto read = storage_.journal->read(known.spot, frame); !read) return note(record, std::move(read));
+    if (auto read = storage_.journal->read(known.spot, frame); !read) return note(record, read);
     const auto opened = open_record(frame, storage_.keyring, plain);
     const OpenedBody* whole = std::get_if<OpenedBody>(&opened);
     if (whole == nullptr || whole->header.sequence != known.sequence) continue;
@@ -74,7 +74,7 @@ void FlushWriter::write_pack(const BuiltPack& built, std::span<const Member> mem
       if (auto removed = undone(storage_.fs.remove(pack_path(pack))); !removed) done = std::move(removed);
     }
   }
-  if (!done && !concerns_one_name(done.error().kind)) note(members.back().record, std::move(done));
+  if (!done && !concerns_one_name(done.error().kind)) note(members.back().record, done);
 }
 
 Result<void> FlushWriter::link_members(const BuiltPack& built, std::span<const Member> members) {
@@ -118,9 +118,9 @@ bool FlushWriter::read_frame(std::size_t record, Bytes& frame) {
   return false;
 }
 
-void FlushWriter::note(std::size_t record, Result<void> result, PackPosition packed) {
+void FlushWriter::note(std::size_t record, const Result<void>& result, PackPosition packed) {
   if (!result && !concerns_one_name(result.error().kind)) stopped_ = true;
-  attempts_[record] = {Filing::tried, std::move(result), packed};
+  attempts_[record] = {Filing::tried, result ? nullptr : std::make_unique<Error>(result.error()), packed};
 }
 
 }  // namespace holdfast

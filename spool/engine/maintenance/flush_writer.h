@@ -3,6 +3,7 @@
 #pragma once
 
 #include <atomic>
+#include <memory>
 #include <mutex>
 #include <span>
 #include <vector>
@@ -19,7 +20,7 @@ class FlushWriter {
  public:
   struct Attempt {
     Filing filing = Filing::not_tried;
-    Result<void> result{};  // as RecordFiles::write
+    std::unique_ptr<Error> error{};  // as RecordFiles::write; not a Result, which would double the size
     PackPosition packed{};
   };
 
@@ -43,7 +44,7 @@ class FlushWriter {
   void write_pack(const BuiltPack& built, std::span<const Member> members);
   Result<void> link_members(const BuiltPack& built, std::span<const Member> members);
   bool read_frame(std::size_t record, Bytes& frame);
-  void note(std::size_t record, Result<void> result, PackPosition packed = {});
+  void note(std::size_t record, const Result<void>& result, PackPosition packed = {});
 
   Storage& storage_;
   FileLot& lot_;
