@@ -309,7 +309,9 @@ Result<std::unique_ptr<Directory>> PosixFileSystem::open_directory(const std::st
 
 Result<NameInfo> PosixFileSystem::inspect(const std::string& path) {
   if (!path.empty() && !is_inner_path(path)) return not_a_path("inspect", path);
-  const Descriptor parent = open_parent(path);
+  const bool is_in_root = path.find('/') == std::string::npos;
+  const Descriptor opened = is_in_root ? Descriptor() : open_parent(path);
+  const Descriptor& parent = is_in_root ? *root_ : opened;
   struct stat about {};
   const std::string name = path.empty() ? "." : last_name(path);
   if (!parent || ::fstatat(parent.get(), name.c_str(), &about, AT_SYMLINK_NOFOLLOW) != 0) {

@@ -92,6 +92,7 @@ struct Index::Parts {
   std::uint64_t wal_limit = kLargestWalBytes;
   std::uint64_t kept_wal = kKeptWalBytes;
   NoRoom no_room_to_shrink;
+  std::map<TargetNumber, std::optional<std::int64_t>> oldest_waiting;  // cached until the next apply()
 };
 
 Index::Index(std::unique_ptr<Parts> parts) : parts_(std::move(parts)) {}
@@ -242,6 +243,7 @@ Result<void> Index::Parts::apply(const IndexChange& change, Durability durabilit
   const auto is_member = [](const IndexedRecord& record) { return record.packed.is_member(); };
   if (!rows->members().exists() && (!change.pack_names.empty() || std::ranges::any_of(change.filed, is_member)))
     HOLDFAST_TRY(rows->members().create());
+  oldest_waiting.clear();
   Tally next = tally;
   Result<UndeliveredRows> next_undelivered = undelivered;
   const bool adds_rows = !change.filed.empty() || !change.remember.empty();
@@ -464,7 +466,11 @@ Result<Sequence> Index::highest_sequence() {
 }
 
 Result<std::optional<std::int64_t>> Index::oldest_waiting(TargetNumber target) {
-  return parts_->rows->oldest_waiting(target);
+  auto& cached = parts_->oldest_waiting;
+  if (const auto known = cached.find(target); known != cached.end()) return known->second;
+  auto oldest = parts_->rows->oldest_waiting(target);
+  if (oldest.ok()) cached.emplace(target, *oldest);
+  return oldest;
 }
 
 Result<SegmentBases> Index::segments() {

@@ -132,6 +132,7 @@ Result<void> InventoryStore::save(Inventory next, std::uint64_t allowance) {
   const bool former_is_valid = valid_until_ >= catalog_.removed_rows();
   next.records -= std::min(next.records, allowance);
   ++next.generation;
+  current_at_.reset();
   saved_at_ = storage_.clock.monotonic();
   const Memo memo = catalog_.lock_state()->memo;  // R240
   auto saved = file_.save(encode_inventory(next, storage_.keyring.namer(), memo), FileSync::content);
@@ -157,6 +158,8 @@ Result<void> InventoryStore::before_removal(Removal what) {
 
 Result<void> InventoryStore::refresh(Refresh when) {
   if (is_comparing_) return {};
+  const std::uint64_t changes = catalog_.changes();
+  if (when == Refresh::when_due && current_at_ == changes && valid_until_ && discarded_ == 0) return {};
   const bool has_paused = !saved_at_ || storage_.clock.monotonic() >= *saved_at_ + kInventoryPause;
   const bool has_grown = adoptable_records(catalog_.lock_index()) >= saved_.records + kMostUncountedRecords;
   if (when == Refresh::when_due && !has_paused && !(has_grown && file_.has_valid_slot())) return {};
@@ -166,6 +169,7 @@ Result<void> InventoryStore::refresh(Refresh when) {
   const bool adds_records = now->records > 0 && (now->end > saved_.end || now->records > saved_.records);
   const bool is_doubtful = saved_.records > 0 && (!valid_until_ || now->epoch != saved_.epoch);
   if (adds_records || is_doubtful || now->retired_base != saved_.retired_base) return save(*now, 0);
+  current_at_ = changes;
   return {};
 }
 

@@ -55,6 +55,7 @@ class InventoryStore {
   std::optional<Nanoseconds> saved_at_;
   // The saved count is right until Catalog::removed_rows() exceeds this. Nothing if that is not known.
   std::optional<std::uint64_t> valid_until_;
+  std::optional<std::uint64_t> current_at_;  // Catalog::changes() when refresh() found nothing to save
   Sequence discarded_ = 0;
   bool is_comparing_ = false, needs_names_ = false;
   std::uint64_t found_ = 0;

@@ -27,6 +27,7 @@ Result<void> Catalog::apply(IndexChange& change, Durability durability,
   if (reconciled()) change.forget_tombstones_below = oldest_in_journal(lock_state());
   if (change.segments && change.lost_segments.empty()) change.memo.reset();  // such a note settles nothing (R257)
   HOLDFAST_TRY(index->apply(change, durability));
+  ++changes_;
   removed_rows_ += change.left.size();
   leaving_pack_bytes_ = index->pack_totals().leaving_bytes;
   // What has left is not written again from the journal, whatever was in doubt about its file (R53).

@@ -102,6 +102,7 @@ class Catalog {
   void note_removal() { ++removals_; }
   std::uint64_t removals() const { return removals_; }
   std::uint64_t removed_rows() const { return removed_rows_; }  // in this run, for whatever reason
+  std::uint64_t changes() const { return changes_; }            // that the index has applied in this run
 
   const std::atomic<std::uint64_t>& leaving_pack_bytes() const { return leaving_pack_bytes_; }  // see PackTotals
 
@@ -115,7 +116,7 @@ class Catalog {
   Guarded<Index, FairMutex> index_;
   Guarded<MemoryState> state_;
   std::atomic<bool> reconciled_{false}, lost_index_{false};
-  std::atomic<std::uint64_t> removals_{0}, removals_announced_{0}, removed_rows_{0};
+  std::atomic<std::uint64_t> removals_{0}, removals_announced_{0}, removed_rows_{0}, changes_{0};
 };
 
 // How many delivered records this optional target did not get.

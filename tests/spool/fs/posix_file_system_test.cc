@@ -139,7 +139,7 @@ TEST(PosixFileSystem, NoDescriptorLeft_IsUnavailable) {
               STORY_EXPECT(::setrlimit(RLIMIT_NOFILE, &none) == 0);
               STORY_EXPECT(fs->open("a", OpenMode::read).error().kind == ErrorKind::unavailable);
               STORY_EXPECT(fs->open("b", OpenMode::create_new).error().kind == ErrorKind::unavailable);
-              STORY_EXPECT(fs->inspect("a").error().kind == ErrorKind::unavailable);
+              STORY_EXPECT(fs->inspect("d/a").error().kind == ErrorKind::unavailable);
               // A sync that could not be tried has not succeeded.
               STORY_EXPECT(fs->sync_directory("").error().kind == ErrorKind::io);
               return kGood;
