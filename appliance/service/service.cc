@@ -83,6 +83,7 @@ Service::Service(std::shared_ptr<const ServiceConfig> config, Custody custody, c
       forecaster_(config_.spool.limits, total_inodes(*custody_.files)) {
   start_loops(paused, sources, before_reload);
   const auto live = [this] { return !stopping_ && loops_run(loops_seen(Progress::now())); };
+  const std::lock_guard lock(web_mutex_);
   web_ = start_web_service(config_, {[this] { return view(); }, live, &activity_, service_config_->extension}, log_);
 }
 
@@ -217,7 +218,7 @@ void Service::watch() {
   const Nanoseconds now = Progress::now();
   for (const auto& source : sources_) source->look(now);
   for (const auto& target : deliveries_->targets()) target->look(now);
-  const ApplianceStatus status = view();
+  ApplianceStatus status = view();
   {
     const std::lock_guard lock(mutex_);
     forecast_ = forecaster_.note(now, status.spool);
@@ -241,6 +242,7 @@ void Service::watch() {
   const std::string waiting = count_text(status.spool.in_custody) + " records queued";
   const std::string line = looks.empty() ? waiting : waiting + "; " + looks.front().text();
   if (std::exchange(status_line_, line) != line) notify_status(line);
+  if (const std::lock_guard lock(web_mutex_); web_) web_->offer(std::move(status), now);
 }
 
 void Service::tell_notices(const SpoolStatus& spool) {
@@ -370,7 +372,7 @@ bool Service::stop_loops(Nanoseconds began, const StopLimits& limits) {
 }
 
 Service::Closed Service::close(Nanoseconds began, const StopLimits& limits) {
-  web_.reset();
+  if (const std::lock_guard lock(web_mutex_); web_) web_.reset();
   if (ServiceExtension* gateway = service_config_->extension) gateway->detach();
   watcher_->stop();
   upkeep_->stop();

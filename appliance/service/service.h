@@ -113,8 +113,9 @@ class Service {
   std::unique_ptr<Deliveries> deliveries_;
   Progress upkeep_progress_, watch_progress_;
   std::unique_ptr<Worker> upkeep_;
-  std::unique_ptr<Worker> watcher_;
+  std::mutex web_mutex_;  // guards the next member; taken before mutex_
   std::unique_ptr<WebService> web_;
+  std::unique_ptr<Worker> watcher_;
   Forecaster forecaster_;
   UplinkLog uplink_log_{log_};
   RefusedRequestLog refused_request_log_{log_};

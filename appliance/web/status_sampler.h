@@ -1,7 +1,7 @@
 // Reads the appliance's status on a thread of its own, so that a request never waits for the spool's locks or the disk.
 // It also records the backlog's history and saves it.
 //
-// Threads: latest() may be called from any.
+// Threads: latest() and offer() may be called from any.
 #pragma once
 
 #include <condition_variable>
@@ -33,10 +33,13 @@ class StatusSampler {
 
   // A new sample if one can be taken within a few milliseconds, otherwise the previous one.
   std::shared_ptr<const StatusSample> latest();
+  // See WebService::offer().
+  void offer(ApplianceStatus status, Nanoseconds taken_at);
 
  private:
   StepPause step();
-  std::shared_ptr<const StatusSample> sample();
+  void sample();
+  void publish(ApplianceStatus status, Nanoseconds taken_at);
   void save();
 
   const std::function<ApplianceStatus()> read_;
@@ -45,13 +48,15 @@ class StatusSampler {
 
   // Used by the sampling thread.
   const Nanoseconds started_at_;
-  BacklogHistory history_;
-  Nanoseconds recorded_at_, save_at_;
+  Nanoseconds save_at_;
   bool save_failed_ = false;
 
   std::mutex mutex_;  // guards the following
   std::condition_variable changed_;
+  BacklogHistory history_;
+  Nanoseconds recorded_at_;
   std::shared_ptr<const StatusSample> latest_;
+  bool was_asked_ = false, was_offered_ = false;  // since the last step
   std::optional<Nanoseconds> busy_since_;
 
   std::unique_ptr<Worker> worker_;

@@ -37,6 +37,7 @@ class StatusServer final : public WebService {
   }
 
   bool listens() const { return server_ != nullptr; }
+  void offer(ApplianceStatus status, Nanoseconds taken_at) override { sampler_.offer(std::move(status), taken_at); }
 
  private:
   static HealthReport report_of(const StatusSample& sample) {

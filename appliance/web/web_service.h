@@ -35,6 +35,9 @@ struct ServiceProbe {
 class WebService {
  public:
   virtual ~WebService() = default;
+  // A status that the owner began to read at `taken_at`, by Progress::now(). It saves the next periodic call of the
+  // probe. Any thread may call this, and it never waits for the probe.
+  virtual void offer(ApplianceStatus status, Nanoseconds taken_at) = 0;
 };
 
 // Null without a [web] section. A failure to listen is logged and does not stop the service. `config` and `log` outlive

@@ -9,6 +9,7 @@
 #include <set>
 #include <tuple>
 
+#include "appliance/base/progress.h"
 #include "appliance/cli/client/report.h"
 #include "appliance/config/config_file.h"
 #include "appliance/demo/child_process.h"
@@ -950,6 +951,19 @@ TEST_F(StatusServerTest, ServesFourPaths_ReadOnly_AndOnlyUnderItsOwnNames) {
   EXPECT_EQ(get("/v1/status").status, 404);
   EXPECT_EQ(get("/metrics").header("Content-Type"), "text/plain; version=0.0.4; charset=utf-8");
   EXPECT_TRUE(get("/").header("Content-Security-Policy").value_or("").starts_with("default-src 'none'"));
+}
+
+TEST_F(StatusServerTest, OfferedStatus_IsServedUntilANewerOneIsRead) {
+  ApplianceStatus full = healthy();
+  full.spool.pressure.kind = PressureKind::max_bytes;
+  {
+    const std::lock_guard lock(spool_lock_);
+    const Nanoseconds now = Progress::now();
+    service_->offer(full, now);
+    service_->offer(healthy(), now - Nanoseconds(1));
+    EXPECT_TRUE(has(get("/ready").body, "spool.max_bytes"));
+  }
+  EXPECT_TRUE(eventually([&] { return get("/ready").status == 200; }));
 }
 
 TEST_F(StatusServerTest, FullSpool_FailsOnlyReady_AndStoppedLoopsFailBoth) {
