@@ -8,6 +8,7 @@
 #include <cmath>
 #include <concepts>
 
+#include "appliance/base/json_stream.h"
 #include "crypto/text.h"
 #include "forwarder/encoding/json_string.h"
 #include "spool/base/byte_scan.h"
@@ -168,6 +169,31 @@ std::string pretty_json_text(const Json& value) {
   JsonText text{.pretty = true};
   text.write(value);
   return std::move(text.out);
+}
+
+void stream_pretty_json(const Json::Fields& fields, const StreamedJsonList& list, const JsonTextSink& sink) {
+  constexpr std::size_t kPieceBytes = 32U << 10U;  // few writes, and a piece still fits into a pipe
+  JsonText text{.pretty = true, .out = "{", .depth = 1};
+  for (const auto& field : fields) {
+    text.new_line();
+    text.write(field);
+    text.out += ',';
+  }
+  text.new_line();
+  text(list.name);
+  text.out += ": [";
+  ++text.depth;
+  for (std::size_t index = 0; index < list.size; ++index) {
+    if (index > 0) text.out += ',';
+    text.new_line();
+    text.write(list.item(index));
+    if (text.out.size() < kPieceBytes) continue;
+    sink(text.out);
+    text.out.clear();
+  }
+  --text.depth;
+  if (list.size > 0) text.new_line();
+  sink(text.out + "]\n}");
 }
 
 std::optional<Json> parse_json(std::string_view text) {

@@ -108,9 +108,7 @@ std::string quarantine_counts(const DeviceHealth& health, std::string_view (*nam
   return reasons.empty() ? total : fmt::format("{} ({})", total, fmt::join(reasons, ", "));
 }
 
-}  // namespace
-
-Json fleet_answer(const FleetView& view, std::optional<Nanoseconds> until) {
+Json answer_without_devices(const FleetView& view) {
   const FleetTotals& totals = view.totals;
   Json answer;
   answer.set("now", time_or_null(view.now));
@@ -132,6 +130,18 @@ Json fleet_answer(const FleetView& view, std::optional<Nanoseconds> until) {
   keys.reserve(totals.gateway_keys.size());
   for (const auto& [key, devices] : totals.gateway_keys) keys.emplace_back(key.empty() ? "unknown" : key, devices);
   answer.set("gateway_keys", std::move(keys));
+  return answer;
+}
+
+}  // namespace
+
+void stream_fleet_answer(const FleetView& view, const JsonTextSink& sink) {
+  const auto device = [&](std::size_t row) { return fleet_row_answer(view.rows[row], std::nullopt); };
+  stream_pretty_json(answer_without_devices(view).fields(), {"devices", view.rows.size(), device}, sink);
+}
+
+Json fleet_answer(const FleetView& view, std::optional<Nanoseconds> until) {
+  Json answer = answer_without_devices(view);
   answer.set("devices", json_list(view.rows, [until](const FleetRow& row) { return fleet_row_answer(row, until); }));
   return answer;
 }

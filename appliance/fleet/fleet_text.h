@@ -5,12 +5,15 @@
 #include <string>
 #include <vector>
 
+#include "appliance/base/json_stream.h"
 #include "appliance/fleet/fleet_view.h"
 
 namespace holdfast {
 
 // The output of `holdfast fleet --json`. The verdicts are for the time `until`, if there is one.
 Json fleet_answer(const FleetView& view, std::optional<Nanoseconds> until = {});
+// The indented text of fleet_answer(view), which takes more than a kilobyte for each device.
+void stream_fleet_answer(const FleetView& view, const JsonTextSink& sink);
 
 // "12 devices: 1 late, 2 with alerts, 9 ok".
 std::string fleet_summary(const FleetTotals& totals);

@@ -3,6 +3,7 @@
 #include <fmt/format.h>
 #include <fmt/ranges.h>
 #include <fnmatch.h>
+#include <sched.h>
 
 #include <algorithm>
 #include <functional>
@@ -135,6 +136,9 @@ Result<std::vector<FleetMember>> read_fleet_members(const GatewayConfig& config)
 }
 
 Result<FleetView> read_fleet(const FleetPlace& place, std::span<const FleetMember> members) {
+  // The threads of libnats inherit this. They would otherwise preempt each other for every value in the bucket.
+  const sched_param none{};
+  (void)::sched_setscheduler(0, SCHED_BATCH, &none);
   Result<FleetView> view = read_fleet_store(place, members);
   if (view || view.error().kind != ErrorKind::not_found) return view;
   say("holdfast: " + view.error().text);
@@ -275,8 +279,12 @@ int show_fleet(const CommonOptions& options, const FleetCommandOptions& own) {
   if (const auto selected = select_sites(*view, own.sites); !selected) return fail(selected.error(), kExitUsage);
   if (until) return show_incomplete(options, *std::move(view), {*until, *allow_late});
   if (own.only_late) std::erase_if(view->rows, [](const FleetRow& row) { return row.state != FleetState::late; });
-  put(options.json ? escape_json(pretty_json_text(fleet_answer(*view))) + '\n'
-                   : fleet_summary(view->totals) + '\n' + fleet_table(*view, !keys.empty()) + keys);
+  if (options.json) {
+    stream_fleet_answer(*view, [](std::string_view piece) { put(escape_json(piece)); });
+    put("\n");
+  } else {
+    put(fleet_summary(view->totals) + '\n' + fleet_table(*view, !keys.empty()) + keys);
+  }
   return view->totals.late > 0 ? kExitFailed : kExitGood;
 }
 

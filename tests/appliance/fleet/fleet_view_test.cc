@@ -294,6 +294,19 @@ class FleetViews : public testing::Test {
   FleetEntries entries;
 };
 
+TEST_F(FleetViews, StreamedAnswer_IsTheSameText_InSmallPieces) {
+  for (const std::size_t devices : {0U, 1U, 200U}) {
+    while (members.size() < devices) store(enrol(), 1h, health_of(3));
+    const FleetView view = make_fleet_view(members, entries, kNoon);
+    std::string text;
+    stream_fleet_answer(view, [&](std::string_view piece) {
+      EXPECT_LT(piece.size(), 65'536U);
+      text += piece;
+    });
+    EXPECT_EQ(text, pretty_json_text(fleet_answer(view))) << devices;
+  }
+}
+
 TEST_F(FleetViews, WorstComeFirst_AndADeviceIsLateByItsOwnAnnouncement) {
   store(enrol("idle"), 25h, health_of(0));
   store(enrol("stick"), 400 * 24h, health_of(5, std::nullopt));
