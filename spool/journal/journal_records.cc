@@ -36,6 +36,12 @@ IndexedRecord row_of(const FrameHeader& header, std::vector<TargetNumber> waitin
           std::move(waiting)};
 }
 
+void JournalRecords::begin_segment(std::uint64_t base) {
+  const std::size_t expected = segments_.empty() ? 0 : segments_.back().records.size();
+  segments_.push_back({base, {}, {}});
+  by_id_.emplace_back().reserve(expected);
+}
+
 JournalRecord& JournalRecords::add(const NewJournalRecord& record) {
   CHECK(!segments_.empty() && record.priority < kPriorities);
   auto& records = segments_.back().records;
@@ -43,9 +49,9 @@ JournalRecord& JournalRecords::add(const NewJournalRecord& record) {
   records.push_back(record);
   if (record.position) segments_.back().positions.push_back({record.sequence, *record.position});
   JournalRecord& added = records.back();
-  if (const auto [known, fresh] = by_id_.insert(&added); !fresh) {
-    by_id_.erase(known);
-    by_id_.insert(&added);
+  if (const auto [known, fresh] = by_id_.back().insert(&added); !fresh) {
+    by_id_.back().erase(known);
+    by_id_.back().insert(&added);
   }
   by_priority_[added.priority].push_back(&added);
   return added;
@@ -55,18 +61,19 @@ void JournalRecords::drop_oldest_segment() {
   CHECK(!segments_.empty());
   Segment& oldest = segments_.front();
   for (JournalRecord& record : oldest.records) {
-    const auto known = by_id_.find(record.id);
-    if (known != by_id_.end() && *known == &record) by_id_.erase(known);
     auto& order = by_priority_[record.priority];
     CHECK(!order.empty() && order.front() == &record);
     order.pop_front();
   }
+  by_id_.pop_front();
   segments_.pop_front();
 }
 
 JournalRecord* JournalRecords::find(const RecordId& id) {
-  const auto known = by_id_.find(id);
-  return known == by_id_.end() ? nullptr : *known;
+  for (auto ids = by_id_.rbegin(); ids != by_id_.rend(); ++ids) {
+    if (const auto known = ids->find(id); known != ids->end()) return *known;
+  }
+  return nullptr;
 }
 
 JournalRecord* JournalRecords::find(Sequence sequence) {

@@ -93,7 +93,7 @@ class JournalRecords {
     std::deque<RecordPosition> positions;  // of the records that have one, in the same order
   };
 
-  void begin_segment(std::uint64_t base) { segments_.push_back({base, {}, {}}); }
+  void begin_segment(std::uint64_t base);
   // Its sequence is above all others.
   JournalRecord& add(const NewJournalRecord& record);
   void drop_oldest_segment();
@@ -121,7 +121,9 @@ class JournalRecords {
 
  private:
   std::deque<Segment> segments_;
-  boost::unordered_flat_set<JournalRecord*, IdHash, SameId> by_id_;  // of equals the newest
+  // One for each segment, with the newest of equal ids. A shared table would never shrink, and would be rebuilt in a
+  // second copy after many removals.
+  std::deque<boost::unordered_flat_set<JournalRecord*, IdHash, SameId>> by_id_;
   std::array<std::deque<JournalRecord*>, kPriorities> by_priority_;
 };
 

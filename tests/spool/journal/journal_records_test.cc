@@ -33,5 +33,22 @@ TEST(JournalRecords, MixedSources_KeepTheirPositionsUntilTheSegmentIsDropped) {
   EXPECT_EQ(records.position_of(28), expected(28));
 }
 
+TEST(JournalRecords, RepeatedId_FindsTheNewestRecord) {
+  JournalRecords records;
+  NewJournalRecord record;
+  for (const Sequence base : {0U, 10U}) {
+    records.begin_segment(base);
+    for (record.sequence = base + 1; record.sequence < base + 3; ++record.sequence) records.add(record);
+  }
+  records.begin_segment(20);
+  const JournalRecord* newest = records.find(Sequence{12});
+  ASSERT_NE(newest, nullptr);
+  EXPECT_EQ(records.find(record.id), newest);
+  records.drop_oldest_segment();
+  EXPECT_EQ(records.find(record.id), newest);
+  records.drop_oldest_segment();
+  EXPECT_EQ(records.find(record.id), nullptr);
+}
+
 }  // namespace
 }  // namespace holdfast
