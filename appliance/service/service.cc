@@ -5,6 +5,7 @@
 #include <algorithm>
 #include <utility>
 
+#include "appliance/base/allocator.h"
 #include "appliance/base/exit_code.h"
 #include "appliance/base/systemd.h"
 #include "appliance/control/commands.h"
@@ -227,6 +228,7 @@ void Service::watch() {
   deliveries_->note_status(status);
   tell_notices(status.spool);
   spool_.tick(now);
+  if (bursts_.has_ended(status.spool.totals.taken, status.spool.in_journal)) release_free_memory();
   uplink_log_.note(status);
   refused_request_log_.note(status);
   for (std::size_t place = 0; place < status.sources.size(); ++place)

@@ -16,6 +16,7 @@
 #include "appliance/base/log.h"
 #include "appliance/control/control_socket.h"
 #include "appliance/control/control_wire.h"
+#include "appliance/service/burst_detector.h"
 #include "appliance/service/deliveries.h"
 #include "appliance/service/open_spool.h"
 #include "appliance/service/refused_request_log.h"
@@ -117,6 +118,7 @@ class Service {
   std::unique_ptr<WebService> web_;
   std::unique_ptr<Worker> watcher_;
   Forecaster forecaster_;
+  BurstDetector bursts_;
   UplinkLog uplink_log_{log_};
   RefusedRequestLog refused_request_log_{log_};
   std::string status_line_;  // the last one sent to systemd
