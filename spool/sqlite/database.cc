@@ -143,7 +143,7 @@ Result<void> Database::connect() {
               "PRAGMA page_size=4096;"
               "PRAGMA temp_store=MEMORY;"
               "PRAGMA cache_size=-256;"    // KiB. Rows are read in order, and the kernel caches the file
-              "PRAGMA cache_spill=-4096;"  // a transaction may exceed the cache, so that each page is written once
+              "PRAGMA cache_spill=-1024;"  // a transaction may exceed the cache, so that few pages are written twice
               "PRAGMA mmap_size=0;"
               "PRAGMA secure_delete=OFF;"
               "PRAGMA cell_size_check=ON;"

@@ -353,6 +353,21 @@ TEST(Database, FullDisk_IsFull_RollsBack_AndGoesOnWhenThereIsRoom) {
   EXPECT_EQ(transactions(*must_open(fs)), n);
 }
 
+TEST(Database, FullDiskWhileSpilling_RollsBack_AndASmallTransactionStillFits) {
+  SimulatedFileSystem fs;
+  const auto database = must_open(fs);
+  ASSERT_TRUE(make_table(*database).ok());
+  fs.set_capacity(512 << 10, 100);
+  ASSERT_TRUE(database->begin(Durability::durable).ok());
+  Result<void> written;
+  for (std::uint64_t n = 0; n < 400 && written.ok(); ++n) written = write_rows(*database, n);  // over 2 MiB
+  ASSERT_FALSE(written.ok());
+  EXPECT_EQ(database->commit_or_roll_back(written).error().kind, ErrorKind::full);
+  EXPECT_EQ(transactions(*database), 0u);
+  ASSERT_TRUE(transact(*database, 0, Durability::durable).ok());
+  EXPECT_EQ(transactions(*database), 1u);
+}
+
 TEST(Database, FullAtEveryStep_IsFullOrDone_NeverTorn) {
   for (std::uint64_t step = 1;; ++step) {
     SimulatedFileSystem fs(step);
