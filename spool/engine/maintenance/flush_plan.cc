@@ -23,7 +23,7 @@ constexpr std::size_t kBytesWorthCompressing = std::size_t{256} << 10;
 constexpr Nanoseconds kLongestWithoutName = std::chrono::seconds(594);
 constexpr Nanoseconds kLongestWithoutNameAfterStart = std::chrono::seconds(30);
 constexpr Nanoseconds kIntakeIsQuiet = std::chrono::seconds(3);
-// Each record takes 140 to 175 bytes of memory until its segment is freed, also after a restart.
+// Each record takes 145 to 180 bytes of memory until its segment is freed, also after a restart.
 constexpr std::size_t kRecordsWorthFreeing = 8192;
 
 bool needs_its_frame(const StateLock& state, const JournalRecord& record) {
