@@ -316,7 +316,8 @@ void RelayTarget::observe(const RelayWork& work, const RelayWork::Item& item, Ou
     return;
   }
   if (is_joining) {
-    if (!required_) note_miss(work, item, false);  // it gets no second attempt, so the join's result stays unknown
+    // The device does not ask again for an optional target. Each attempt waits for the join a while.
+    if (!required_) offer({work.bundle, nullptr, {item}, work.urgent, work.target, work.misses});
     return;
   }
   if (pauses_lanes_) lane_pauses_.note(device, record.envelope.subject, outcome, Progress::now());

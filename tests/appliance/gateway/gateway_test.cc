@@ -580,6 +580,20 @@ TEST_F(Hub, OptionalTarget_LosesOnlyRecordsThatTheDeviceWillNotResend) {
   EXPECT_EQ(relay->status()[1].dropped, 1u);
 }
 
+TEST_F(Hub, SlowJoinAtAnOptionalTarget_IsMissedOnlyIfItFails) {
+  start(target_table("one") + target_table("copy", "required = false"));
+  for (const bool fails : {false, true}) {
+    targets[1]->script([fails, attempts = std::make_shared<int>(0)](const Delivery&) {
+      if (++*attempts <= 3) return retry("join_in_progress");
+      return fails ? retry("pieces_missing") : accepted();
+    });
+    EXPECT_EQ(deliver(a, {"t.x"}), "delivered");
+    ASSERT_TRUE(relay->drain(kPatience));
+    EXPECT_EQ(relay->status()[1].delivered, 1U);
+    EXPECT_EQ(relay->missed().at("copy"), fails ? 1U : 0U);
+  }
+}
+
 TEST_F(Hub, Stop_HoldsWhatHasNoOutcome) {
   start(target_table("one"));
   targets[0]->hang();
