@@ -452,6 +452,7 @@ DeviceHealth CarryService::stick_report(const Premises& premises, const TargetCo
   const ApplianceStatus status = premises.status();
   DeviceHealth report = device_report(status, target, uplinks_, ReportPath::stick);
   leave_out_hub_messages(premises.spool, status.spool, report);
+  add_large_files(premises.spool, status, target.name, report);
   if (reports_ != nullptr) reports_->complete(target.name, report);
   return report;
 }

@@ -11,6 +11,7 @@
 
 #include "appliance/http/listen_address.h"
 #include "appliance/intake/dead_letters.h"
+#include "appliance/intake/large_file.h"
 #include "appliance/intake/own_output.h"
 #include "appliance/intake/sender.h"
 #include "appliance/intake/source.h"
@@ -89,9 +90,9 @@ class SourceFactory {
   }
   // Whether large files travel in pieces, which its targets must join (forwarder/clients/pieces/RULES.md).
   virtual bool sends_pieces() const { return false; }
-  // Of such files, what is not in the spool yet. Above 0 until the closing piece of each is committed (P6). It reads
-  // only the state directory, so it also works while the source is stopped or hangs.
-  virtual std::uint64_t unstored_bytes() const { return 0; }
+  // Such files, unless they are known to be delivered (P6). It reads only the state directory, so it also works while
+  // the source is stopped or hangs.
+  virtual std::vector<LargeFile> large_files() const { return {}; }
   // For `holdfast send`.
   virtual Result<std::unique_ptr<Sender>> create_sender() const {
     return Error{ErrorKind::invalid, "this type of source does not support `holdfast send`"};

@@ -6,8 +6,10 @@
 
 #include <condition_variable>
 #include <cstddef>
+#include <functional>
 #include <memory>
 #include <mutex>
+#include <optional>
 
 #include "spool/base/clock.h"
 
@@ -23,6 +25,7 @@ class SpoolGate {
     Spool* spool = nullptr;
     const Router* router = nullptr;
     std::shared_ptr<const IntakeRules> rules{};
+    std::function<std::optional<Nanoseconds>()> true_time{};  // since 1970, if the device knows it; may be null
   };
   struct Release {
     SpoolGate* gate;

@@ -270,7 +270,14 @@ ApplianceStatus idle_status(const Config& config, const Custody& custody) {
   status.evicts = !config.spool.evict.empty();
   for (const RouteConfig& route : config.routes) status.expires |= route.expire_after > Nanoseconds(0);
   // First, so that a piece which is committed meanwhile counts in at least one of the two (P6).
-  for (const SourceConfig& source : config.sources) status.source_bytes += source.factory->unstored_bytes();
+  for (const SourceConfig& source : config.sources) {
+    const std::vector<LargeFile> files = source.factory->large_files();
+    for (const LargeFile& file : files) status.source_bytes += file.unstored_bytes;
+    for (const TargetConfig& target : config.targets) {
+      if (!files.empty() && reaches(config, source, target))
+        std::ranges::copy(files, std::back_inserter(status.large_files[target.name]));
+    }
+  }
   status.spool = spool.status();
   status.spool_directory = spool_directory(config);
   status.uplinks = custody.uplinks->status(status.spool);

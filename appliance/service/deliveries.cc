@@ -181,6 +181,7 @@ DeviceHealth Deliveries::health_for(const TargetConfig& target) const {
   }
   DeviceHealth report = device_report(status, target, config_.uplinks, ReportPath::network);
   leave_out_hub_messages(*custody_.spool, status.spool, report);
+  add_large_files(*custody_.spool, status, target.name, report);
   if (report.totals && unread.may_exist) report.totals->is_partial = true;  // B4
   if (custody_.reports) custody_.reports->complete(target.name, report);
   return report;

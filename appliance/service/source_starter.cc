@@ -47,7 +47,10 @@ SpoolGate::Access SourceStarter::access(const SourceConfig& source, Activity* ac
   if (source.id != source.name) rules->source_id = source.id;
   rules->source_name = source.name;
   rules->is_from_hub = source.is_from_hub();
-  return {&spool, &custody_.router, std::move(rules)};
+  const auto true_time = [times = custody_.times.get()] {
+    return times != nullptr ? times->status().true_time : std::nullopt;
+  };
+  return {&spool, &custody_.router, std::move(rules), true_time};
 }
 
 const Result<void>& SourceStarter::save_ids() const {

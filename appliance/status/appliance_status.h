@@ -2,12 +2,14 @@
 // looks.
 #pragma once
 
+#include <map>
 #include <optional>
 #include <string>
 #include <vector>
 
 #include "appliance/base/alert.h"
 #include "appliance/intake/intake.h"
+#include "appliance/intake/large_file.h"
 #include "appliance/intake/source.h"
 #include "forwarder/delivery/state/forwarder_status.h"
 #include "forwarder/refill.h"
@@ -86,6 +88,7 @@ struct ApplianceStatus {
   std::uint64_t source_bytes = 0;       // of large files, not yet in the spool; read before `spool`
   // At which the backlog and source_bytes shrink together. Empty unless they consist of large records.
   std::optional<double> bytes_per_second{};
+  std::map<std::string, std::vector<LargeFile>> large_files{};  // by target; read before `spool`
 };
 
 // The alerts, as `status --json` lists them under `attention`. Pure. assessment.h derives the overall state.

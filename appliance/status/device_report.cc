@@ -151,8 +151,7 @@ SpoolTotals spool_totals(const ApplianceStatus& status, const TargetStatus* queu
       status.spool.targets, [](const TargetStatus& one) { return !one.active && one.waiting_records > 0; });
   if (status.spool.rebuilding) report.is_partial = true;  // B4
   if (std::ranges::any_of(status.sources, [](const SourceView& one) { return one.status.missed.awaits_retry; }))
-    report.is_partial = true;                             // B9
-  if (status.source_bytes > 0) report.is_partial = true;  // P6
+    report.is_partial = true;  // B9
   report.loss_digest = loss_digest(status);
   report.gone = totals.expired + totals.discarded - totals.copies.discarded + totals.lost +
                 (queue != nullptr ? queue->left_without : 0);
@@ -195,6 +194,29 @@ DeviceHealth device_report(const ApplianceStatus& status, const TargetConfig& ta
   health.next_contact_in = next_contact(status, target, uplinks);
   add_assessment(health, status, target.name, path);
   return health;
+}
+
+void add_large_files(Spool& spool, const ApplianceStatus& status, const std::string& target, DeviceHealth& report) {
+  using std::chrono::seconds;
+  const auto files = status.large_files.find(target);
+  if (files == status.large_files.end() || !report.totals) return;
+  const bool has_queue = report.backlog_records > 0;
+  seconds began = seconds::max();
+  for (const LargeFile& file : files->second) {
+    if (!file.closing) {
+      ++report.backlog_records;
+      report.backlog_bytes += file.unstored_bytes;
+      began = std::min(began, file.began);
+    } else if (has_queue && file.began < began && fate_of_closing(spool, *file.closing) == RecordFate::queued) {
+      began = file.began;
+    }
+  }
+  if (began == seconds::max()) return;
+
+  SpoolTotals& totals = *report.totals;
+  const bool has_age = began != seconds(0) && totals.knows_time && (!has_queue || report.oldest_age.has_value());
+  if (has_age) report.oldest_age = std::max(report.oldest_age.value_or(seconds(0)), totals.made_at - began);
+  totals.knows_oldest_age = has_age && (!has_queue || totals.knows_oldest_age);
 }
 
 }  // namespace holdfast

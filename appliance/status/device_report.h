@@ -20,4 +20,8 @@ enum class ReportPath : std::uint8_t { network, stick };
 DeviceHealth device_report(const ApplianceStatus& status, const TargetConfig& target,
                            std::span<const UplinkConfig> uplinks, ReportPath path);
 
+// Makes each large file count like one record that was accepted when the file began, so that the hub needs no rule of
+// its own (P6 in forwarder/clients/pieces/RULES.md). The report was made from `status`. It may read the spool's index.
+void add_large_files(Spool& spool, const ApplianceStatus& status, const std::string& target, DeviceHealth& report);
+
 }  // namespace holdfast

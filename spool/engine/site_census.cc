@@ -4,6 +4,7 @@
 #include <algorithm>
 #include <utility>
 
+#include "crypto/text.h"
 #include "spool/engine/parts.h"
 #include "spool/engine/records/record_reader.h"
 #include "spool/engine/records/site_tags.h"
@@ -53,6 +54,14 @@ Result<std::map<Sequence, CensusRow>> next_census_page(Catalog& catalog, Sequenc
   return page;
 }
 
+// Zero if it is not known. A closing piece, which has no payload, stands for its whole file (P6).
+Nanoseconds census_time(const Envelope& envelope, const Acceptance& accepted) {
+  const Nanoseconds own(accepted.clock_trusted ? accepted.wall_ns : 0);
+  if (!envelope.payload.empty() || !find_header(envelope, kPieceHeader)) return own;
+  const auto began = parse_decimal<std::uint32_t>(find_header(envelope, kFileBeganHeader).value_or(""));
+  return std::min<Nanoseconds>(own, std::chrono::seconds(began.value_or(0)));
+}
+
 using LargeRecords = decltype(SiteCensus::large);
 
 // `known` has the large records of the previous count.
@@ -69,10 +78,7 @@ Result<void> count_queued_record(Spool::Parts& parts, Sequence sequence, const C
       // It has usually been delivered since it was listed.
       if (const auto filed = parts.catalog.lock_index()->find(sequence); !filed || !*filed) return {};
     } else if (const auto& provenance = opened->body.envelope.provenance) {
-      const Acceptance& accepted = provenance->accepted;
-      // A piece holds back its whole file, which began at an unknown earlier time (P6).
-      const bool has_time = accepted.clock_trusted && !find_header(opened->body.envelope, kPieceHeader);
-      origin = {provenance->site, Nanoseconds(has_time ? accepted.wall_ns : 0)};
+      origin = {provenance->site, census_time(opened->body.envelope, provenance->accepted)};
     } else {
       return {};
     }

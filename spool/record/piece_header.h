@@ -6,5 +6,7 @@
 namespace holdfast {
 
 inline constexpr std::string_view kPieceHeader = "Holdfast-Piece";
+// In a closing piece, if the device knew the time: when its source began the file, in seconds since 1970.
+inline constexpr std::string_view kFileBeganHeader = "Holdfast-Began";
 
 }  // namespace holdfast

@@ -95,11 +95,12 @@ class DirectorySourceFactory final : public StatefulSourceFactory {
   }
 
   bool sends_pieces() const override { return options_.pieces_above > 0; }
-  std::uint64_t unstored_bytes() const override {
-    if (!sends_pieces()) return 0;
+  std::vector<LargeFile> large_files() const override {
+    if (!sends_pieces()) return {};
     const auto transfers =
         load_file_transfers({context().state_dir, context().id + kFileTransfersSuffix, kFileTransfersKind});
-    return transfers ? uncommitted_bytes(*transfers) : 1;  // a file may be unfinished
+    if (!transfers) return {LargeFile{.unstored_bytes = 1}};  // a file may be unfinished
+    return large_files_of(*transfers);
   }
 
   SourceInput input() const override { return {kUnstoredClaimsKind, options_.directory}; }

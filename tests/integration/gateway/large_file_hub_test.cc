@@ -12,13 +12,14 @@ namespace {
 
 class LargeFileAtHub : public testing::TestWithParam<HubMode> {
  protected:
-  LargeFileAtHub() {
-    site_.configure_device(fmt::format("url = '{}'\n[[source]]\nname = 'camera'\ntype = 'directory'\ndirectory = '{}'\n"
-                                       "subject = 'photo.film'\nready = 'renamed'\npieces_above = '8MiB'\n",
-                                       site_.url, drop_.path()),
-                           "trust_clock = true");
-  }
+  LargeFileAtHub() { configure_device(fmt::format("url = '{}'", site_.url)); }
 
+  void configure_device(const std::string& url_key, const std::string& spool = "") {
+    site_.configure_device(fmt::format("{}\n[[source]]\nname = 'camera'\ntype = 'directory'\ndirectory = '{}'\n"
+                                       "subject = 'photo.film'\nready = 'renamed'\npieces_above = '8MiB'\n",
+                                       url_key, drop_.path()),
+                           "trust_clock = true", spool);
+  }
   void start_hub(const std::string& tables) {
     const std::string all =
         fmt::format("[appliance]\ntrust_clock = true\nstate_dir = '{}'\n{}", site_.hub_state, tables);
@@ -50,6 +51,29 @@ class LargeFileAtHub : public testing::TestWithParam<HubMode> {
     return eventually(has_arrived, kPatience, std::chrono::milliseconds(200)) && file_text(arrived_) == film_;
   }
 
+  // Leaves a stopped device whose spool has space for only the first piece, and a hub that cannot join the film.
+  // Returns a time after the film began, and seconds before any further piece.
+  std::string begin_film() {
+    std::ofstream(out_ / "truck-9") << "in the way";
+    start_hub(file_target("films", out_.path(), "layout = 'path'"));
+    configure_device("", "max_bytes = '48MiB'");
+    drop_film();
+    site_.box.start();
+    EXPECT_TRUE(eventually([&] { return site_.box.status()["backlog"]["records"].count() == 1; }));
+    EXPECT_EQ(site_.box.terminate(), 0);
+    std::string time = BalanceSite::next_second();
+    for (int second = 0; second < 2; ++second) (void)BalanceSite::next_second();  // a report rounds down
+    return time;
+  }
+  bool only_the_closing_piece_waits() {
+    const bool at_hub = GetParam() == HubMode::with_spool;
+    return eventually([&] {
+      const Json backlog = site_.box.status()["backlog"];
+      return backlog["source_bytes"].count() == 0 && backlog["records"].count() == (at_hub ? 0U : 1U);
+    });
+  }
+
+  const std::string before_film_ = format_time((system_clock().wall().since_1970 - std::chrono::seconds(3)).count());
   const TemporaryDirectory drop_, out_;
   const std::string film_ = random_photo(9U << 20U);
   const std::string arrived_ = out_ / "truck-9/film.mp4";
@@ -101,6 +125,57 @@ TEST_P(LargeFileAtHub, LostPiece_IsNamed_AndTheSiteIsCompleteOnlyAfterTheJoin) {
   std::filesystem::rename(out_ / "piece", piece);
   EXPECT_TRUE(film_arrives("films"));
   EXPECT_TRUE(site_.becomes_complete());
+}
+
+TEST_P(LargeFileAtHub, WaitingClosingPiece_HoldsTheSiteAtTheStartOfItsFile_OverALink) {
+  const std::string during = begin_film();
+  configure_device("");
+  site_.box.start();
+  ASSERT_TRUE(eventually([&] { return site_.box.status()["backlog"]["records"].count() == 3; }));
+  ASSERT_EQ(site_.box.terminate(), 0);
+  configure_device(fmt::format("url = '{}'", site_.url));
+  site_.box.start();
+  ASSERT_TRUE(only_the_closing_piece_waits());
+  site_.box.kill9();
+  site_.box.start();
+  (void)site_.box.command({"sync", "--report"});
+  if (GetParam() == HubMode::with_spool) {
+    ASSERT_TRUE(site_.shows("hub_waiting", 1));
+    EXPECT_TRUE(site_.becomes_complete(before_film_));
+  }
+  EXPECT_EQ(site_.complete(during).code, 1);
+
+  std::filesystem::remove(out_ / "truck-9");
+  EXPECT_TRUE(film_arrives("films"));
+  EXPECT_TRUE(site_.becomes_complete());
+}
+
+TEST_P(LargeFileAtHub, WaitingClosingPiece_HoldsTheSiteAtTheStartOfItsFile_ByStick) {
+  const std::string during = begin_film();
+  const TemporaryDirectory stick;
+  ASSERT_EQ(run_program({holdfast_binary(), "carry", "prepare", stick.path()}).code, 0);
+  const auto trip = [&] {
+    (void)site_.box.command({"carry", "load", stick.path()});
+    (void)site_.command({"carry", "unload", stick.path()});
+  };
+  const auto expect_held_after_a_trip = [&](const char* stage) {
+    trip();
+    EXPECT_TRUE(site_.becomes_complete(before_film_)) << stage;
+    EXPECT_EQ(site_.complete(during).code, 1) << stage;
+  };
+  expect_held_after_a_trip("the whole spool is on the stick");
+  expect_held_after_a_trip("the spool is empty");
+  site_.box.start();
+  ASSERT_TRUE(eventually([&] { return site_.box.status()["backlog"]["records"].count() == 2; }));
+  expect_held_after_a_trip("the closing piece is committed");
+  ASSERT_EQ(site_.box.terminate(), 0);
+  expect_held_after_a_trip("only the closing piece waits");
+
+  std::filesystem::remove(out_ / "truck-9");
+  trip();
+  EXPECT_TRUE(film_arrives("films"));
+  trip();
+  EXPECT_TRUE(site_.becomes_complete(during));
 }
 
 }  // namespace

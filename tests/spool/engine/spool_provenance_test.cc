@@ -175,6 +175,46 @@ TEST(SpoolCensus, FollowsEachSite_ThroughTheJournalFilesAndTheQuarantine) {
   EXPECT_EQ(census.unattributed, 0U);
 }
 
+constexpr std::chrono::seconds kPieceAccepted(5000);
+
+// `began` is the header of a closing piece, which lacks it if that is empty. A data piece has none.
+void store_piece(const HubSpool& world, std::uint64_t number, const std::optional<std::string>& began = {}) {
+  Arrival piece = world.from("boat-1", number);
+  piece.envelope.provenance = Provenance{"boat-1", {number, Nanoseconds(kPieceAccepted).count(), true}};
+  piece.envelope.headers.push_back({"Holdfast-Piece", "any"});
+  if (began) piece.envelope.payload.clear();
+  if (began && !began->empty()) piece.envelope.headers.push_back({"Holdfast-Began", *began});
+  ASSERT_EQ(world.store(piece), VerdictKind::accepted);
+}
+
+TEST(SpoolCensus, LargeFiles_HoldTheSiteAtTheStartOfTheOldest_WhileSomePieceAlwaysWaits) {
+  HubSpool world;
+  SiteCensus census;
+  const auto oldest_after = [&](std::size_t delivered) {
+    EXPECT_GT(world.deliver(world.hub, delivered), 0);
+    EXPECT_TRUE(world.pass(kSettlementsWritten));
+    census = census_of(world, census);
+    return census.sites.at("boat-1").oldest;
+  };
+  store_piece(world, 1);
+  store_piece(world, 2, "1000");
+  store_piece(world, 3);
+  store_piece(world, 4, "2000");
+  store_piece(world, 5);
+  EXPECT_EQ(oldest_after(1), std::chrono::seconds(1000));
+  EXPECT_EQ(oldest_after(1), std::chrono::seconds(2000));
+  EXPECT_EQ(oldest_after(2), kPieceAccepted) << "the device has the closing piece, and reports that file's start";
+}
+
+TEST(SpoolCensus, LargeFileWithoutAValidStart_ProvesNoTime_AndNoStartIsLaterThanItsPiece) {
+  for (const std::string began : {"", "soon", "-1", "99999999999999999999", "6000"}) {
+    const HubSpool world;
+    store_piece(world, 1, began);
+    EXPECT_EQ(census_of(world).sites.at("boat-1").oldest, began == "6000" ? kPieceAccepted : std::chrono::seconds(0))
+        << began;
+  }
+}
+
 TEST(SpoolCensus, PowerLossAtEveryStep_EachRecordIsHeldOrCountedAsDropped) {
   for (const Loss loss : {Loss::drop_all, Loss::random}) {
     bool finished = false;

@@ -40,6 +40,11 @@ std::string encode_file_transfer(const FileTransfer& transfer) {
   out.raw(transfer.digest);
   out.u8(transfer.offered ? 1 : 0);
   out.raw(transfer.offered.value_or(PieceDigest()));
+  out.u32(static_cast<std::uint32_t>(transfer.began.count()));
+  const ClosingRecord closing = transfer.closing.value_or(ClosingRecord());
+  out.u8(transfer.closing ? 1 : 0);
+  out.raw(closing.id.bytes);
+  out.u64(closing.sequence);
   for (const QueuedPiece& piece : transfer.queued) {
     out.u32(piece.number);
     out.raw(piece.record.bytes);
@@ -63,6 +68,12 @@ std::optional<FileTransfer> decode_file_transfer(std::string_view entry) {
   const bool has_offered = in.u8() != 0;
   read_transfer_digest(in, transfer.offered.emplace());
   if (!has_offered) transfer.offered.reset();
+  transfer.began = std::chrono::seconds(in.u32());
+  const bool has_closing = in.u8() != 0;
+  ClosingRecord closing;
+  read_transfer_digest(in, closing.id.bytes);
+  closing.sequence = in.u64();
+  if (has_closing) transfer.closing = closing;
   while (in.remaining() > 0) {
     QueuedPiece& piece = transfer.queued.emplace_back();
     piece.number = in.u32();
@@ -86,12 +97,22 @@ Result<std::vector<FileTransfer>> load_file_transfers(const SourceStateFile& fil
 
 std::uint64_t uncommitted_bytes(const std::vector<FileTransfer>& transfers) {
   std::uint64_t bytes = 0;
-  for (const FileTransfer& transfer : transfers) {
-    if (transfer.phase != TransferPhase::sending && transfer.phase != TransferPhase::ending) continue;
-    const PiecedFile& file = transfer.file;
-    bytes += transfer.committed < file.count() ? file.size - file.offset_of(transfer.committed + 1) : 1;
-  }
+  for (const LargeFile& file : large_files_of(transfers)) bytes += file.unstored_bytes;
   return bytes;
+}
+
+std::vector<LargeFile> large_files_of(const std::vector<FileTransfer>& transfers) {
+  std::vector<LargeFile> files;
+  for (const FileTransfer& transfer : transfers) {
+    const PiecedFile& file = transfer.file;
+    if (transfer.phase == TransferPhase::sending || transfer.phase == TransferPhase::ending) {
+      const bool has_data = transfer.committed < file.count();
+      files.push_back({transfer.began, has_data ? file.size - file.offset_of(transfer.committed + 1) : 1});
+    } else if (transfer.closing) {
+      files.push_back({transfer.began, 0, transfer.closing});
+    }
+  }
+  return files;
 }
 
 }  // namespace holdfast

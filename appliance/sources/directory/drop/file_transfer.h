@@ -6,6 +6,7 @@
 //     u8 phase, texts: location, subject, destination, id, path
 //     u64 each: size, piece bytes, modification time, change time
 //     u32 committed, 32 bytes digest, u8 has an offered piece, 32 bytes its digest
+//     u32 when it began, u8 has a closing record, 32 bytes its id, u64 its sequence
 //     to the end: u32 number and 32 bytes record id of each queued piece
 //
 // An entry with an unknown phase, an invalid id or path, or a piece that the file does not have is invalid.
@@ -17,6 +18,7 @@
 #include <string>
 #include <vector>
 
+#include "appliance/intake/large_file.h"
 #include "appliance/intake/state/source_state.h"
 #include "crypto/digest.h"
 #include "forwarder/encoding/file_piece.h"
@@ -29,7 +31,7 @@ inline constexpr const char* kFileTransfersSuffix = "+pieces";  // after the sou
 enum class TransferPhase : std::uint8_t {
   sending,
   ending,      // the piece that ends it may be committed, so it is never cancelled
-  ended,       // that piece is committed
+  ended,       // that piece is committed; the entry stays until the claim and that record are gone
   cancelling,  // until the piece that cancels it is committed
 };
 
@@ -50,6 +52,8 @@ struct FileTransfer {
   PieceDigest digest{};                // of those
   std::optional<PieceDigest> offered;  // the digest with the next piece, if that may be committed too
   std::deque<QueuedPiece> queued;      // committed, and not known to be delivered
+  std::chrono::seconds began{0};       // as in LargeFile
+  std::optional<ClosingRecord> closing;  // of an ended transfer, while the spool may have it
 
   bool operator==(const FileTransfer&) const = default;
 };
@@ -62,5 +66,7 @@ Result<std::vector<FileTransfer>> load_file_transfers(const SourceStateFile& fil
 
 // What is not committed. At least 1 for each file whose closing piece is not.
 std::uint64_t uncommitted_bytes(const std::vector<FileTransfer>& transfers);
+// Without those that are cancelled, or known to be delivered.
+std::vector<LargeFile> large_files_of(const std::vector<FileTransfer>& transfers);
 
 }  // namespace holdfast

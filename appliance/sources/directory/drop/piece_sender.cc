@@ -17,6 +17,7 @@ namespace holdfast {
 namespace {
 
 constexpr std::string_view kPieceReceipt = "piece";
+constexpr std::string_view kFileHasChanged = "it has changed";
 constexpr Nanoseconds kComparisonSlice = std::chrono::seconds(1);  // the intake's watchdog allows a minute
 constexpr Nanoseconds kRetryTransferSave = std::chrono::seconds(1);
 constexpr Nanoseconds kSpaceIsFreedWithin = std::chrono::minutes(1);  // after the last delivery
@@ -96,6 +97,10 @@ bool is_closing(const FileTransfer& transfer) {
   return transfer.phase == TransferPhase::ending || transfer.phase == TransferPhase::cancelling;
 }
 
+bool is_transfer_over(const FileTransfer& transfer) {
+  return transfer.phase == TransferPhase::ended && transfer.location.empty() && !transfer.closing;
+}
+
 }  // namespace
 
 PieceSender::PieceSender(DirectoryOptions options, SourceStateFile state, SpoolGate& gate, const Clock& clock)
@@ -115,19 +120,24 @@ FileTransfer* PieceSender::find(const std::string& location) {
 }
 
 bool PieceSender::begin(const ClaimedFile& file, const std::string& subject, const PathStamp& stamp) {
-  const std::string location = file.location();
-  if (const FileTransfer* known = find(location)) {
+  if (const FileTransfer* known = find(file.location())) {
     if (known->file.size == stamp.size && known->file.modified_ns == stamp.modified_ns) return known->committed > 0;
-    abandon(location);
+    restart(file, stamp, kFileHasChanged);
+  } else {
+    undated_[add_transfer(file, subject, stamp).file.id] = clock_.monotonic();
   }
+  return false;
+}
+
+FileTransfer& PieceSender::add_transfer(const ClaimedFile& file, const std::string& subject, const PathStamp& stamp) {
   FileTransfer& transfer = transfers_.emplace_back();
-  transfer.location = location;
+  transfer.location = file.location();
   transfer.subject = subject;
   transfer.file = {to_hex(ByteView(fresh_nonce()).first(kFileIdDigits / 2)), file.path, stamp.size,
                    options_.piece_bytes, stamp.modified_ns};
   transfer.changed_ns = stamp.changed_ns;
   is_unsaved_ = true;
-  return false;
+  return transfer;
 }
 
 void PieceSender::abandon(const std::string& location) {
@@ -138,16 +148,63 @@ void PieceSender::abandon(const std::string& location) {
     const bool has_pieces = transfer->committed > 0 || transfer->offered.has_value();
     transfer->phase = has_pieces ? TransferPhase::cancelling : TransferPhase::ended;
   }
-  if (transfer->phase == TransferPhase::ended) transfers_.erase(transfers_.begin() + (transfer - transfers_.data()));
+  std::erase_if(transfers_, is_transfer_over);
   is_unsaved_ = true;
 }
 
-// P5
-PieceSender::Step PieceSender::restart(const ClaimedFile& file, const PathStamp& stamp) {
-  const std::string subject = find(file.location())->subject;
+// P5. A file whose pieces are cancelled has still waited since it first began (P6).
+PieceSender::Step PieceSender::restart(const ClaimedFile& file, const PathStamp& stamp, std::string_view cause) {
+  const FileTransfer former = *find(file.location());
   abandon(file.location());
-  begin(file, subject, stamp);
+  FileTransfer& transfer = add_transfer(file, former.subject, stamp);
+  if (former.phase != TransferPhase::sending) {
+    undated_[transfer.file.id] = clock_.monotonic();
+  } else if (const auto undated = undated_.find(former.file.id); undated != undated_.end()) {
+    undated_[transfer.file.id] = undated->second;
+  } else {
+    transfer.began = former.began;
+  }
+  if (former.committed > 0) {
+    ++restarts_;
+    last_restart_ = fmt::format("{} is sent again from its start, because {}", printable_path(file.path), cause);
+  }
   return Step::continues;
+}
+
+// P6. The device may learn the time only after a file has begun.
+void PieceSender::date_transfers() {
+  if (undated_.empty()) return;
+  const SpoolGate::Lease lease = gate_.try_enter();
+  const std::optional<Nanoseconds> now = lease && lease->true_time ? lease->true_time() : std::nullopt;
+  auto undated = std::exchange(undated_, {});
+  for (FileTransfer& transfer : transfers_) {
+    auto entry = undated.extract(transfer.file.id);
+    if (entry.empty()) continue;
+    if (now) {
+      transfer.began = std::chrono::floor<std::chrono::seconds>(*now - (clock_.monotonic() - entry.mapped()));
+      is_unsaved_ = true;
+    } else {
+      undated_.insert(std::move(entry));
+    }
+  }
+}
+
+// P6. A quarantined closing piece may be requeued. Only with `checks_all` does it look beyond the first that waits.
+void PieceSender::forget_delivered(bool checks_all) {
+  if (transfers_.empty()) return;
+  const SpoolGate::Lease lease = gate_.try_enter();
+  if (!lease || lease->spool->status().rebuilding) return;
+  for (FileTransfer& transfer : transfers_) {
+    if (!transfer.closing) continue;
+    const RecordFate fate = fate_of_closing(*lease->spool, *transfer.closing);
+    if (fate != RecordFate::queued && fate != RecordFate::quarantined) {
+      transfer.closing.reset();
+      is_unsaved_ = true;
+    } else if (!checks_all) {
+      break;
+    }
+  }
+  std::erase_if(transfers_, is_transfer_over);
 }
 
 void PieceSender::look_for_gone(FileSystem& fs) {
@@ -156,6 +213,7 @@ void PieceSender::look_for_gone(FileSystem& fs) {
     if (!transfer.location.empty() && is_claim_gone(fs, transfer.location)) gone.push_back(transfer.location);
   }
   for (const std::string& location : gone) abandon(location);
+  forget_delivered(/*checks_all=*/!gone.empty());
   (void)save();
 }
 
@@ -172,7 +230,8 @@ Result<PieceSender::Step> PieceSender::step(ClaimStore& store, const ClaimedFile
   const std::optional<Plan> plan = make_plan(transfer);
   if (!plan) return Step::waits;
   // A target can join only the pieces that it has got itself, from one site.
-  if (!transfer.destination.empty() && transfer.destination != plan->destination) return restart(file, stamp);
+  if (!transfer.destination.empty() && transfer.destination != plan->destination)
+    return restart(file, stamp, "its site or its route has changed");
   if (!plan->dropped && transfer.committed == transfer.file.count()) {
     const auto unchanged = is_unchanged(store, file, stamp);
     if (!unchanged) return unchanged.error();
@@ -193,7 +252,7 @@ Result<PieceSender::Step> PieceSender::step(ClaimStore& store, const ClaimedFile
   if (!*unchanged) return Step::changed;
   if (!plan->dropped) {
     const PieceDigest digest = chain_digest(transfer.digest, sha256(message.envelope.payload));
-    if (transfer.offered.value_or(digest) != digest) return restart(file, stamp);
+    if (transfer.offered.value_or(digest) != digest) return restart(file, stamp, kFileHasChanged);
     transfer.offered = digest;
     transfer.destination = plan->destination;
     is_unsaved_ = true;
@@ -217,7 +276,7 @@ Result<PieceSender::Step> PieceSender::compare(FileTransfer& transfer, ClaimStor
     if (!*unchanged) return Step::changed;
     comparison_.digest = chain_digest(comparison_.digest, sha256(content));
   }
-  if (std::exchange(comparison_, {}).digest != transfer.digest) return restart(file, stamp);
+  if (std::exchange(comparison_, {}).digest != transfer.digest) return restart(file, stamp, kFileHasChanged);
   transfer.changed_ns = stamp.changed_ns;
   is_unsaved_ = true;
   return Step::continues;
@@ -260,6 +319,8 @@ Incoming PieceSender::message_of(const FileTransfer& transfer, const Offer& offe
   envelope.source = options_.name;
   envelope.subject = transfer.subject;
   envelope.headers = piece_headers({file, offer.kind, offer.number, transfer.digest});
+  if (offer.kind != PieceKind::data && transfer.began.count() != 0)
+    envelope.headers.push_back({std::string(kFileBeganHeader), std::to_string(transfer.began.count())});
   // The key also has the piece's path, which tells the two closing pieces apart.
   const std::string id = fmt::format("{}#{}{}", file.id, offer.number, attempt);
   envelope.headers.push_back({std::string(kIdempotencyKeyHeader), id});
@@ -292,16 +353,18 @@ void PieceSender::acknowledge(const Incoming& message) {
     std::erase_if(transfer->queued, [&](const QueuedPiece& one) { return one.number == offer.number; });
     if (!message.ignored && message.verdict.kind != VerdictKind::refused)
       transfer->queued.push_back({offer.number, message.verdict.id});
-  } else if (transfer->location.empty()) {
-    transfers_.erase(transfer);
   } else {
     transfer->phase = TransferPhase::ended;
+    if (offer.kind == PieceKind::end && !message.ignored)
+      transfer->closing = ClosingRecord{message.verdict.id, message.verdict.sequence};
+    std::erase_if(transfers_, is_transfer_over);
   }
   is_unsaved_ = true;
   (void)save();
 }
 
 bool PieceSender::save() {
+  date_transfers();
   if (!is_unsaved_) return true;
   if (clock_.monotonic() < retry_save_at_) return false;
   std::vector<std::string> entries(transfers_.size());
@@ -341,9 +404,12 @@ std::optional<Alert> PieceSender::blocking_alert() const {
 
 void PieceSender::report(SourceStatus& status) const {
   if (auto alert = blocking_alert()) status.alerts.push_back(*std::move(alert));
-  if (load_error_.empty()) return;
-  ++status.finds;
-  status.last_find = "cannot read the progress of large files, so each is sent from its start: " + load_error_;
+  if (!load_error_.empty()) {
+    ++status.finds;
+    status.last_find = "cannot read the progress of large files, so each is sent from its start: " + load_error_;
+  }
+  status.finds += restarts_;
+  if (restarts_ > 0) status.last_find = last_restart_;
 }
 
 }  // namespace holdfast

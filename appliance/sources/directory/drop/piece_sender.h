@@ -1,4 +1,4 @@
-// Turns large claimed files into pieces, one record at a time (P2, P4 and P5 in forwarder/clients/pieces/RULES.md).
+// Turns large claimed files into pieces, one record at a time (P2 and P4 to P6 in forwarder/clients/pieces/RULES.md).
 //
 // A piece is offered only after the state with its digest is synced. So after a crash, the one piece that may have been
 // committed is offered again under its key, and only if it has the same content. If the state is lost, each file starts
@@ -7,6 +7,7 @@
 // It outlives the ClaimTracker, and holds at most one piece in memory. Threads: one.
 #pragma once
 
+#include <map>
 #include <optional>
 #include <string>
 #include <vector>
@@ -38,7 +39,7 @@ class PieceSender {
   Result<Step> step(ClaimStore& store, const ClaimedFile& file, const PathStamp& stamp);
   // Cancels its transfer, if it has one.
   void abandon(const std::string& location);
-  // Ends the transfers of claims that are gone. `fs` is rooted in the drop directory.
+  // Ends the transfers of claims that are gone, and forgets delivered files. `fs` is rooted in the drop directory.
   void look_for_gone(FileSystem& fs);
 
   // The next piece. There is no other until it is acknowledged.
@@ -74,7 +75,10 @@ class PieceSender {
   };
 
   FileTransfer* find(const std::string& location);
-  Step restart(const ClaimedFile& file, const PathStamp& stamp);
+  FileTransfer& add_transfer(const ClaimedFile& file, const std::string& subject, const PathStamp& stamp);
+  Step restart(const ClaimedFile& file, const PathStamp& stamp, std::string_view cause);
+  void date_transfers();
+  void forget_delivered(bool checks_all);
   Result<Step> compare(FileTransfer& transfer, ClaimStore& store, const ClaimedFile& file, const PathStamp& stamp);
   std::optional<Plan> make_plan(FileTransfer& transfer);
   Incoming message_of(const FileTransfer& transfer, const Offer& offer, const std::string& attempt) const;
@@ -88,6 +92,9 @@ class PieceSender {
   std::optional<Offer> offer_;       // from its reading to its acknowledgement
   std::optional<Incoming> untaken_;  // its message
   Comparison comparison_;
+  std::map<std::string, Nanoseconds> undated_;  // by id: the monotonic time at which it began, if that was in this run
+  std::uint64_t restarts_ = 0;
+  std::string last_restart_;
   bool is_unsaved_ = false, waits_for_space_ = false;
   Nanoseconds retry_save_at_ = Nanoseconds::min();
   std::optional<Nanoseconds> lacks_space_since_;  // although the spool has no record

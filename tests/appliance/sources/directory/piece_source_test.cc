@@ -6,9 +6,11 @@
 #include <random>
 #include <set>
 
+#include "appliance/balance/report_balance.h"
 #include "appliance/config/config_file.h"
 #include "appliance/intake/intake.h"
 #include "appliance/sources/directory/drop/directory_source.h"
+#include "appliance/status/device_report.h"
 #include "forwarder/encoding/file_piece.h"
 #include "forwarder/settings/quantity.h"
 #include "tests/support/sim/spool_world.h"
@@ -49,6 +51,7 @@ struct JoiningDestination {
     EXPECT_TRUE(!piece.file.id.empty() && known.file == piece.file);
     known.keys.insert(record.key);
     if (piece.kind == PieceKind::end) known.end = piece.digest;
+    if (piece.kind == PieceKind::end) last_began = find_header(record.envelope, kFileBeganHeader).value_or("");
     if (piece.kind == PieceKind::cancel) known.is_cancelled = true;
     EXPECT_FALSE(known.end && known.is_cancelled) << "the cancellation could overtake the end";
     if (piece.kind != PieceKind::data) return;
@@ -81,6 +84,7 @@ struct JoiningDestination {
 
   std::map<std::string, File> files;  // by id
   Contents whole;
+  std::string last_began;  // the header of the last file that has ended
 };
 
 class PieceDevice {
@@ -108,7 +112,8 @@ class PieceDevice {
     router_ = std::make_unique<Router>(std::vector<RouteRule>{{{">"}, world.route}});
     gate_ = std::make_unique<SpoolGate>();
     gate_->open({world.spool.get(), router_.get(),
-                 std::make_shared<const IntakeRules>(IntakeRules{world.spool->site(), {Strategy::request}})});
+                 std::make_shared<const IntakeRules>(IntakeRules{world.spool->site(), {Strategy::request}}),
+                 [this] { return knows_time ? std::optional<Nanoseconds>(now()) : std::nullopt; }});
     const auto open = [this]() -> Result<std::unique_ptr<FileSystem>> {
       return std::unique_ptr<FileSystem>(std::make_unique<TimedDisk>(*mounted, faults));
     };
@@ -124,9 +129,9 @@ class PieceDevice {
       if (!intake_->step(clock.monotonic(), 0s) || !world.spool->maintain()) return;
     }
   }
-  void deliver() {
+  void deliver(std::size_t records = 1000) {
     DueCursor cursor;
-    const auto due = world.spool->due(world.hub, Drain::fifo, cursor, 1000, SIZE_MAX);
+    const auto due = world.spool->due(world.hub, Drain::fifo, cursor, records, SIZE_MAX);
     if (!due) return;
     std::vector<Settlement> settlements;
     for (const DueRecord& record : *due) {
@@ -148,6 +153,9 @@ class PieceDevice {
     ASSERT_EQ(saved().at(0).committed, count);
   }
 
+  std::chrono::seconds now() const {
+    return 1'800'000'000s + std::chrono::floor<std::chrono::seconds>(clock.monotonic());
+  }
   SourceStateFile transfers() { return {state, "camera+pieces", kFileTransfersKind}; }
   std::vector<FileTransfer> saved() { return *load_file_transfers(transfers()); }
   Contents left() const {
@@ -176,6 +184,7 @@ class PieceDevice {
   SimulatedFileSystem* mounted = &disk;
   Gate faults = [](std::string_view, std::string_view) { return std::optional<Error>(); };
   SimulatedClock clock;
+  bool knows_time = true;
   DirectoryOptions options;
   JoiningDestination destination;
 
@@ -241,6 +250,7 @@ TEST_F(PieceSource, File_StaysUntilItsClosingPieceIsAcknowledged) {
   EXPECT_EQ(uncommitted_bytes(saved()), 1U);
   EXPECT_EQ(source->catch_up().state, CatchUp::State::reading);
   ASSERT_TRUE(source->acknowledge(batch).ok());
+  deliver();
   rounds(3);
   EXPECT_EQ(source->catch_up().state, CatchUp::State::done);
   expect_all_gone();
@@ -315,6 +325,8 @@ TEST_F(PieceSource, ChangeOfACommittedPiece_StartsAgain_AlsoWithTheSameSizeAndTi
   commit_pieces(3);
   write(10, "edited");
   finish_when_quiet();
+  EXPECT_EQ(source->status().finds, 1U);
+  EXPECT_EQ(source->status().last_find, "dives/a.mp4 is sent again from its start, because it has changed");
   EXPECT_TRUE(destination.joined() == Contents{video});
   EXPECT_EQ(destination.cancelled(), 1U);
   expect_all_gone();
@@ -533,6 +545,142 @@ TEST_F(PieceSource, ReadError_BlocksTheFile_WhichThenContinues) {
   finish(50);
   EXPECT_TRUE(destination.joined() == Contents{video});
   EXPECT_EQ(destination.keys(), 8U);
+}
+
+// --- P6
+
+class PieceReport : public PieceSource {
+ protected:
+  // The time that a report proves at a hub. Each queued record counts as new, so only a file can hold it back.
+  std::chrono::seconds proven() {
+    ApplianceStatus status;
+    status.large_files["hub"] = large_files_of(saved());
+    DeviceHealth report;
+    report.backlog_records = world.spool->status().in_custody;
+    if (report.backlog_records > 0) report.oldest_age = 0s;
+    report.totals =
+        SpoolTotals{.made_at = now(), .knows_time = knows_time, .knows_oldest_age = report.backlog_records > 0};
+    add_large_files(*world.spool, status, "hub", report);
+    return std::chrono::floor<std::chrono::seconds>(bound_of({report, now()}, nullptr, {}, {}).until);
+  }
+  // Returns the second before the file began.
+  std::chrono::seconds begin_file() {
+    for (int round = 0; round < 10 && saved().empty(); ++round) rounds(1);
+    return now() - 1s;
+  }
+  void leave_only_the_closing_piece() {
+    rounds(20);
+    deliver(world.spool->status().in_custody - 1);
+    rounds(3);
+    ASSERT_TRUE(left().empty() && destination.joined().empty());
+  }
+};
+
+TEST_F(PieceReport, File_HoldsTheTimeAtItsStart_UntilItsClosingPieceIsDelivered_AlsoAcrossRestarts) {
+  const auto before = begin_file();
+  finish(3);
+  ASSERT_EQ(world.spool->status().in_custody, 0U);
+  EXPECT_EQ(proven(), before);
+  start();
+  leave_only_the_closing_piece();
+  EXPECT_EQ(proven(), before);
+  stop();
+  ASSERT_TRUE(world.close() && world.open());
+  state.lose_power(Loss::drop_all);
+  EXPECT_EQ(proven(), before);
+  rounds(3);
+  EXPECT_EQ(proven(), before);
+
+  stop();
+  deliver();
+  EXPECT_EQ(destination.last_began, std::to_string(before.count() + 1));
+  EXPECT_EQ(proven(), now());
+  ASSERT_TRUE(world.put(1, 1));
+  EXPECT_EQ(proven(), now() - 1s) << "although the stopped source still lists the file";
+  rounds(3);
+  expect_all_gone();
+}
+
+TEST_F(PieceReport, FilesThatAlwaysOverlap_AdvanceTheTime_ToTheStartOfTheOldest) {
+  std::vector<std::chrono::seconds> before{begin_file()};
+  rounds(2);  // so that some pieces are always queued
+  for (std::size_t round = 0; round < 60; ++round) {
+    if (round % 8 == 0) {
+      disk.plant(std::to_string(round), as_bytes(video));
+      before.push_back(now());
+    }
+    rounds(1);
+    if (world.spool->status().in_custody > 2) deliver(1);
+    const auto oldest = before.at(destination.joined().size());
+    ASSERT_GE(proven(), oldest) << round;
+    ASSERT_LE(proven(), oldest + 1s) << round;  // a piece may precede the new file
+    ASSERT_LE(saved().size(), before.size() - destination.joined().size() + 1);
+  }
+  EXPECT_GE(destination.joined().size(), 5U);
+}
+
+TEST_F(PieceReport, FileThatStartsAgain_KeepsItsFirstTime) {
+  const auto before = begin_file();
+  commit_pieces(3);
+  stop();
+  write(video.size(), "more");
+  leave_only_the_closing_piece();
+  EXPECT_EQ(destination.cancelled(), 1U);
+  EXPECT_EQ(proven(), before);
+}
+
+TEST_F(PieceReport, TimeThatIsLearnedInTheSameRun_DatesTheFile) {
+  knows_time = false;
+  const auto before = begin_file();
+  finish(2);
+  knows_time = true;
+  EXPECT_EQ(proven(), 0s);
+  rounds(1);
+  EXPECT_EQ(proven(), before);
+}
+
+TEST_F(PieceReport, FileOfARunWithoutTheTime_ProvesNoTime_UntilItIsDelivered) {
+  knows_time = false;
+  begin_file();
+  start();
+  knows_time = true;
+  leave_only_the_closing_piece();
+  EXPECT_EQ(proven(), 0s);
+  deliver();
+  EXPECT_EQ(destination.last_began, "");
+  EXPECT_EQ(proven(), now());
+}
+
+TEST_F(PieceReport, RequeuedClosingPiece_HoldsTheTimeAgain) {
+  const auto before = begin_file();
+  leave_only_the_closing_piece();
+  const std::vector<Settlement> rejection{
+      {world.spool->list(0, 1)->at(0).sequence, Fate::rejected, Reason::rejected, ""}};
+  ASSERT_TRUE(world.spool->settle(world.hub, rejection) && world.spool->sync_settlements());
+  rounds(3);
+  ASSERT_EQ(world.spool->status().quarantined, 1U);
+  RecordFilter everything;
+  everything.everything = true;
+  ASSERT_TRUE(
+      world.spool->requeue(everything, [&](const Envelope&) { return std::optional(NewWay(world.route)); }).ok());
+  EXPECT_EQ(proven(), before);
+}
+
+TEST_F(PieceReport, ClosingPieceThatTheLedgerHasForgotten_StillHoldsTheTime) {
+  world.options.ledger_max = 1;
+  const auto before = begin_file();
+  leave_only_the_closing_piece();
+  const RecordId id = saved().at(0).closing.value_or(ClosingRecord()).id;
+  for (int day = 0; day < 10 && world.spool->fate(id)->has_value(); ++day) {
+    stop();
+    ASSERT_TRUE(world.close() && world.open() && world.pass(24h));
+    for (int photo = 0; photo < 20; ++photo) disk.plant(std::to_string(photo), as_bytes(std::string_view("small")));
+    rounds(3);
+  }
+  ASSERT_FALSE(world.spool->fate(id)->has_value());
+  EXPECT_EQ(proven(), before);
+  deliver(1);
+  EXPECT_EQ(proven(), now() - 1s);
 }
 
 // --- P4
