@@ -1,4 +1,5 @@
-// The destination of files in pieces: a real file target on the disk whose power is cut.
+// The destination of files in pieces: a real file target on the disk whose power is cut. It tells the rig of each join
+// on the serial line: JOINING, and then JOINED, or REPEATED if the file was already there.
 #pragma once
 
 #include <fmt/format.h>
@@ -29,11 +30,14 @@ class JoiningHub {
   // Returns what is wrong, or nothing once the piece is confirmed.
   std::string deliver(const DueRecord& piece) {
     const std::vector<Delivery> window{{&piece, wire_key(piece.key)}};
+    const bool closes = piece.envelope.payload.empty();
+    if (closes) tell_rig("JOINING\n");
     Outcome outcome;
     do {
       outcome = retry("unreported");
       (void)target_->deliver(window, [&](std::size_t, const Outcome& reported) { outcome = reported; });
     } while (std::string_view(outcome.state) == "join_in_progress");
+    if (closes && is_accepted(outcome)) tell_rig(outcome.kind == OutcomeKind::delivered ? "JOINED\n" : "REPEATED\n");
     if (is_accepted(outcome)) return "";
     // The guest accepts this text only if it has made the disk read-only itself.
     if (::access(directory_.c_str(), W_OK) != 0 && errno == EROFS) return "Read-only file system";
@@ -53,6 +57,10 @@ class JoiningHub {
   }
 
  private:
+  static void tell_rig(std::string_view line) {
+    [[maybe_unused]] const ssize_t written = ::write(STDOUT_FILENO, line.data(), line.size());
+  }
+
   const std::string directory_, joined_;
   std::unique_ptr<Target> target_;
 };

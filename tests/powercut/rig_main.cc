@@ -1,12 +1,16 @@
 // Cuts the power of a box again and again, and counts what each start finds.
 //
 //   powercut_rig --kernel FILE --initrd FILE --disk FILE --fs NAME [--cuts N] [--states N] [--flushes N] [--seed S]
+//                [--joins 1]
 //
 // A cut: the guest is killed while it works, or while it starts. What it had flushed, and what the host had taken, is
 // there; what was only in the guest's memory is not. A state: of a life whose writes were logged, the disk as a loss of
 // power could have left it at some moment: all that was flushed, and of the rest some, in any order, some torn. Moments
 // are taken by the dice (--states), or every flush of a short life in its turn (--flushes, so many lives). All go on
 // from what earlier lives left. `--disk` is a made file system with place behind it (outside.h).
+//
+// --joins: the guest joins files from pieces (joining_hub.h). Every third cut is then aimed at a join, and a life whose
+// states are taken by the dice lasts until it has joined a file. A guest that reaches no join is a finding.
 #include <fmt/format.h>
 #include <sys/stat.h>
 
@@ -37,6 +41,7 @@ constexpr Nanoseconds kBootLimit = seconds(60);    // to the first word of ours:
 constexpr int kBoots = 5;                          // so often in a row
 constexpr Nanoseconds kStartLimit = seconds(120);  // a box that has said its first word and no other is a finding
 constexpr Nanoseconds kWorkLimit = seconds(30);    // for a first acknowledgement, which a full box does not give
+constexpr Nanoseconds kJoinLimit = seconds(120);
 constexpr Nanoseconds kLookLimit = seconds(300);
 constexpr std::uint64_t kShortLife = 10;  // commits
 constexpr std::size_t kDisksOfALook = 12;
@@ -44,8 +49,10 @@ constexpr std::uint64_t kLogBytes = 2ull << 30;  // sparse
 
 struct Orders {
   std::string kernel, initrd, disk, fs = "ext4";
-  std::uint64_t cuts = 10, states = 0, flushes = 0, seed = 1;
+  std::uint64_t cuts = 10, states = 0, flushes = 0, seed = 1, joins = 0;
 };
+
+enum class Aim : std::uint8_t { anywhere, in_join, after_join };
 
 // What one life said on the serial line.
 struct Said {
@@ -58,14 +65,19 @@ struct Said {
       if (line.starts_with("WRONG ")) wrong.push_back(line.substr(6));
       if (line.starts_with("GOOD ")) good.push_back(line.substr(5));
       if (line.find("Kernel panic") != line.npos) wrong.push_back(line);
+      if (line == "JOINING" || line == "JOINED" || line == "REPEATED") is_joining = line == "JOINING";
+      // The check at the start also joins files, which do not count.
+      if (line == "JOINING" && !good.empty()) ++joins_begun;
+      if (line == "JOINED" && !good.empty()) ++joins;
       begun = begun || line.starts_with("OPENING ");
       ended = ended || line == "END";
     }
   }
-  std::uint64_t acked = 0, commits = 0;
+  std::uint64_t acked = 0, commits = 0, joins_begun = 0, joins = 0;
   std::vector<std::string> wrong, good;
   bool begun = false;  // our program has
   bool ended = false;
+  bool is_joining = false;
 };
 
 class Rig {
@@ -80,6 +92,8 @@ class Rig {
     if (orders_.cuts > 0 && good()) look_at({orders_.disk}, true);
     while (states_ < orders_.states && good()) lose_writes();
     for (std::uint64_t life = 0; life < orders_.flushes && good(); ++life) stop_at_every_flush();
+    if (orders_.joins != 0)
+      fmt::print("powercut: {} files joined at work, {} cuts during a join\n", joins_, cuts_in_join_);
     fmt::print(
         "powercut: {} on {}: {} cuts ({} while it started), {} states after lost writes, {} lives looked at, "
         "{} messages acknowledged, {} wrong\n",
@@ -164,11 +178,11 @@ class Rig {
   Said said() const { return Said(file_text(serial())); }
 
   // A life that works until its power goes: at a moment that the dice say, or after so many commits.
-  Said live_and_die(const std::vector<std::string>& argv, const std::string& where,
+  Said live_and_die(const std::vector<std::string>& argv, const std::string& where, Aim aim,
                     std::optional<std::uint64_t> commits = std::nullopt) {
     Program qemu;
     if (!boot(qemu, argv)) wrong(where, "the guest does not boot");
-    const bool in_start = !commits && one_in(6);
+    const bool in_start = !commits && aim == Aim::anywhere && one_in(6);
     if (!in_start) {
       eventually([&] { return !qemu.running() || !said().good.empty() || !said().wrong.empty(); }, kStartLimit);
       if (said().good.empty() && said().wrong.empty()) wrong(where, "the guest did not come to work");
@@ -176,23 +190,39 @@ class Rig {
       const auto enough = [&] { return said().commits >= commits.value_or(1); };
       eventually([&] { return !qemu.running() || enough() || !said().wrong.empty(); }, kWorkLimit);
     }
-    const Nanoseconds rest = in_start ? milliseconds(dice_() % 500) : milliseconds(50 + dice_() % 2500);
+    Nanoseconds rest = in_start ? milliseconds(dice_() % 500) : milliseconds(50 + dice_() % 2500);
+    if (aim != Aim::anywhere) {
+      await_join(qemu, where, aim);
+      const std::uint32_t longest = 50U << (dice_() % 5);  // a join's duration depends on the host's load
+      rest = milliseconds(dice_() % longest);
+    }
     if (!commits) stays([&] { return qemu.running(); }, rest);
     qemu.kill();
     cuts_in_start_ += in_start ? 1u : 0u;
+    joins_ += said().joins;
     return said();
+  }
+
+  void await_join(Program& qemu, const std::string& where, Aim aim) {
+    const std::uint64_t earlier = said().joins_begun;
+    const auto is_reached = [&] { return aim == Aim::in_join ? said().joins_begun > earlier : said().joins > 0; };
+    if (!eventually([&] { return !qemu.running() || is_reached() || !said().wrong.empty(); }, kJoinLimit))
+      wrong(where, "the guest reached no join");
   }
 
   void cut_once(std::uint64_t cut) {
     const std::string where = fmt::format("cut {}", cut);
     auto argv = machine("work");
+    const Aim aim = orders_.joins != 0 && cut % 3 == 1 ? Aim::in_join : Aim::anywhere;
     // Some lives end as they should; some by force, where the kernel makes its disks read-only a moment before.
-    const bool ends = one_in(8);
+    const bool ends = aim == Aim::anywhere && one_in(8);
     argv.back() += fmt::format(" holdfast.ms={}", ends ? 500 : 600'000);
-    if (!ends && one_in(4)) argv.back() += fmt::format(" holdfast.readonly={}", 1 + dice_() % 4);
+    if (aim == Aim::anywhere && !ends && one_in(4))
+      argv.back() += fmt::format(" holdfast.readonly={}", 1 + dice_() % 4);
     add_disk(argv, orders_.disk);
-    const Said heard = live_and_die(argv, where);
+    const Said heard = live_and_die(argv, where, aim);
     ++cuts_;
+    if (heard.is_joining) ++cuts_in_join_;
     note(heard, where);
     if (!heard.good.empty()) fmt::print("powercut: {}: {}\n", where, heard.good.front());
   }
@@ -249,7 +279,8 @@ class Rig {
     argv.back() += " holdfast.ms=600000";
     add_logged_disk(argv, orders_.disk);
     const std::string where = fmt::format("the life before state {}", states_ + 1);
-    const Said heard = live_and_die(argv, where, commits);
+    const Aim aim = orders_.joins != 0 && !commits ? Aim::after_join : Aim::anywhere;
+    const Said heard = live_and_die(argv, where, aim, commits);
     note(heard, where);
     most_acked_ = std::max(most_acked_, acked_);
     acked_ = acked_before;  // a state may be older than all that the life has acknowledged
@@ -296,14 +327,18 @@ class Rig {
   std::mt19937 dice_;
   const std::string directory_;
   std::uint64_t acked_ = 0, most_acked_ = 0, cuts_ = 0, cuts_in_start_ = 0, states_ = 0, looked_ = 0, wrong_ = 0;
+  std::uint64_t joins_ = 0, cuts_in_join_ = 0;
 };
 
 std::optional<Orders> read_orders(int argc, char** argv) {
   Orders orders;
   const std::map<std::string_view, std::string*> texts{
       {"--kernel", &orders.kernel}, {"--initrd", &orders.initrd}, {"--disk", &orders.disk}, {"--fs", &orders.fs}};
-  const std::map<std::string_view, std::uint64_t*> numbers{
-      {"--cuts", &orders.cuts}, {"--states", &orders.states}, {"--flushes", &orders.flushes}, {"--seed", &orders.seed}};
+  const std::map<std::string_view, std::uint64_t*> numbers{{"--cuts", &orders.cuts},
+                                                           {"--states", &orders.states},
+                                                           {"--flushes", &orders.flushes},
+                                                           {"--seed", &orders.seed},
+                                                           {"--joins", &orders.joins}};
   for (int i = 1; i + 1 < argc; i += 2) {
     if (const auto text = texts.find(argv[i]); text != texts.end()) {
       *text->second = argv[i + 1];
@@ -327,7 +362,7 @@ int main(int argc, char** argv) {
   if (!orders) {
     std::fputs(
         "powercut_rig --kernel FILE --initrd FILE --disk FILE --fs NAME [--cuts N] [--states N] [--flushes N] "
-        "[--seed S]\n",
+        "[--seed S] [--joins 1]\n",
         stderr);
     return 2;
   }

@@ -12,6 +12,7 @@
 #
 # --workload: `spool` commits, delivers and expires records. `sources` runs the MQTT listener and a drop directory, and
 # checks that no acknowledged message and no deleted file is lost. It also follows logs, whose lines must each get one key.
+# Its large files travel in pieces, and every third cut is aimed at a join.
 # Without it: `spool`, then `sources` with half the numbers.
 #
 # --keep: the workload `spool` with keep_delivered. Each delivered record beyond the horizon must be readable again.
@@ -88,7 +89,8 @@ if [ -n "$mutant" ] && grep -qs is_mutant "tests/powercut/mutants/$mutant.patch"
   die "the patch '$mutant' holds several mutants, which run only on the simulated disk; use tests/run.sh --only spool_mutant"
 fi
 guest=powercut_guest${mutant:+_$mutant}
-if [ "$workload$mutant" = sources ]; then guest=powercut_sources; fi
+joins=0
+if [ "$workload$mutant" = sources ]; then guest=powercut_sources joins=1; fi
 cmake --build "$build" -j "$(build_jobs)" --target "$guest" powercut_rig >"$build/powercut.build.log" 2>&1 ||
   { tail -n 30 "$build/powercut.build.log" >&2; die "the guest does not build"; }
 work=$PWD/$build/powercut
@@ -132,7 +134,7 @@ truncate -s "$((size + 1))M" "$disk"
 say "power cuts${workload:+ of the $workload} on $fs: ${cuts:-0} cuts, ${states:-0} states, every flush of ${flushes:-0} lives, seed $seed${mutant:+, with the rule '$mutant' taken out}"
 status=0
 "$build/tests/powercut/powercut_rig" --kernel "$kernel" --initrd "$initrd" --disk "$disk" --fs "$fs" \
-  --cuts "${cuts:-0}" --states "${states:-0}" --flushes "${flushes:-0}" --seed "$seed" || status=$?
+  --cuts "${cuts:-0}" --states "${states:-0}" --flushes "${flushes:-0}" --seed "$seed" --joins "$joins" || status=$?
 if [ "$status" -ne 0 ] && [ -z "$mutant" ]; then
   trap - EXIT
   say "what it found is kept in $run"

@@ -36,7 +36,9 @@ using std::chrono::milliseconds;
 constexpr std::uint16_t kPort = 1883;  // the guest has no other program
 constexpr std::uint64_t kGroup = 32, kFilesInGroup = 8, kLinesInGroup = 2, kGroupsInLog = 32;
 constexpr std::size_t kLineBytes = 64;  // divides a sector, so that no power cut tears a line
-constexpr std::uint64_t kPiecesAbove = 5000, kSmallPieceBytes = 2500, kSpoolBytes = 64U << 20;
+constexpr std::uint64_t kSpoolBytes = 64U << 20;
+// Each piece takes several syncs, and a run lasts seconds. So a large file has only two, or none would be joined.
+constexpr std::size_t kLargeMessageBytes = 80'000, kPiecedFileBytes = 81'000, kSmallPieceBytes = 50'000;
 
 // Each group of numbers begins with files.
 bool is_file(std::uint64_t number) {
@@ -56,7 +58,8 @@ std::string payload_of(std::uint64_t number) {
   if (is_line(number)) return fmt::format("{:<{}}", number, kLineBytes - 1);
   std::minstd_rand dice(static_cast<std::uint32_t>(number));
   std::string payload = fmt::format("{} ", number);
-  const std::size_t size = number % 61 == 3 ? 80'000 : 100 + dice() % 6000;
+  std::size_t size = number % 61 == 3 ? kLargeMessageBytes : 100 + dice() % 6000;
+  if (number % (4 * kGroup) == 1) size = kPiecedFileBytes;
   while (payload.size() < size) payload += static_cast<char>(dice() >> 8);
   return payload;
 }
@@ -279,7 +282,7 @@ void Box::work(std::uint32_t seed, Nanoseconds time, const std::function<void(st
   drop_options.site = kSite;
   drop_options.state_dir = parts.state_dir;
   drop_options.ready = Ready::renamed;
-  drop_options.pieces_above = kPiecesAbove;
+  drop_options.pieces_above = kLargeMessageBytes;
   drop_options.piece_bytes = kSmallPieceBytes;
   drop_options.spool_max_bytes = kSpoolBytes;
   drop_options.spool_max_records = SpoolLimits().max_records;
