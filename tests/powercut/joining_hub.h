@@ -1,5 +1,5 @@
 // The destination of files in pieces: a real file target on the disk whose power is cut. It tells the rig of each join
-// on the serial line: JOINING, and then JOINED, or REPEATED if the file was already there.
+// on the serial line: JOINING, and then JOINED. A repeated closing piece, whose file is already there, is no join.
 #pragma once
 
 #include <fmt/format.h>
@@ -12,6 +12,7 @@
 #include <string>
 #include <vector>
 
+#include "forwarder/encoding/file_piece.h"
 #include "forwarder/targets/file/file_join.h"
 #include "spool/record/identity.h"
 
@@ -30,14 +31,15 @@ class JoiningHub {
   // Returns what is wrong, or nothing once the piece is confirmed.
   std::string deliver(const DueRecord& piece) {
     const std::vector<Delivery> window{{&piece, wire_key(piece.key)}};
-    const bool closes = piece.envelope.payload.empty();
-    if (closes) tell_rig("JOINING\n");
+    const Piece parsed = parse_piece(piece.envelope).value_or(Piece());
+    const bool joins = parsed.kind == PieceKind::end && ::access((joined_ + '/' + parsed.file.path).c_str(), F_OK) != 0;
+    if (joins) tell_rig("JOINING\n");
     Outcome outcome;
     do {
       outcome = retry("unreported");
       (void)target_->deliver(window, [&](std::size_t, const Outcome& reported) { outcome = reported; });
     } while (std::string_view(outcome.state) == "join_in_progress");
-    if (closes && is_accepted(outcome)) tell_rig(outcome.kind == OutcomeKind::delivered ? "JOINED\n" : "REPEATED\n");
+    if (joins && is_accepted(outcome)) tell_rig("JOINED\n");
     if (is_accepted(outcome)) return "";
     // The guest accepts this text only if it has made the disk read-only itself.
     if (::access(directory_.c_str(), W_OK) != 0 && errno == EROFS) return "Read-only file system";

@@ -65,7 +65,7 @@ struct Said {
       if (line.starts_with("WRONG ")) wrong.push_back(line.substr(6));
       if (line.starts_with("GOOD ")) good.push_back(line.substr(5));
       if (line.find("Kernel panic") != line.npos) wrong.push_back(line);
-      if (line == "JOINING" || line == "JOINED" || line == "REPEATED") is_joining = line == "JOINING";
+      if (line == "JOINING" || line == "JOINED") is_joining = line == "JOINING";
       // The check at the start also joins files, which do not count.
       if (line == "JOINING" && !good.empty()) ++joins_begun;
       if (line == "JOINED" && !good.empty()) ++joins;
