@@ -1,8 +1,12 @@
 #include "appliance/sources/directory/drop/claim_tracker.h"
 
+#include <fmt/format.h>
+
 #include <algorithm>
+#include <tuple>
 #include <utility>
 
+#include "appliance/intake/drop_directory.h"
 #include "crypto/text.h"
 
 namespace holdfast {
@@ -16,7 +20,7 @@ constexpr std::size_t kRowsInClaimPart = 1024;
 
 }  // namespace
 
-void ClaimTracker::add(std::vector<ClaimedFile> files) {
+void ClaimTracker::add(std::vector<ClaimedFile> files, bool are_recovered) {
   const Nanoseconds now = clock_.monotonic();
   for (ClaimedFile& file : files) {
     const std::optional<std::chrono::seconds> committed_at = file.claim->committed_at;
@@ -31,8 +35,90 @@ void ClaimTracker::add(std::vector<ClaimedFile> files) {
     if (committed_at) tracked.delete_at = *committed_at > now ? now : *committed_at + kClaimLingers;
     const std::uint64_t receipt = tracked.receipt = next_receipt_++;
     unread_.push_back(receipt);
-    schedule(receipt, files_.emplace(receipt, std::move(tracked)).first->second);
+    Tracked& added = files_.emplace(receipt, std::move(tracked)).first->second;
+    schedule(receipt, added);
+    if (!are_recovered || pieces_ == nullptr) continue;
+    added.seniority = Seniority::recovered;
+    for (const FileTransfer* transfer : pieces_->unfinished(added.file.path)) {
+      if (transfer->location != added.file.location()) continue;
+      if (transfer->committed > 0) added.seniority = Seniority::partly_committed;
+      added.stamp.modified_ns = transfer->file.modified_ns;
+      join_queue(added);
+    }
   }
+}
+
+void ClaimTracker::join_queue(Tracked& tracked) {
+  std::vector<Tracked*>& queue = queues_[tracked.file.path];
+  if (std::ranges::count(queue, &tracked) > 0) return;
+  const auto rank = [](const Tracked* one) {
+    return std::tuple(one->seniority, one->seniority == Seniority::in_this_run ? 0 : one->stamp.modified_ns,
+                      one->receipt);
+  };
+  queue.insert(std::ranges::find_if(queue, [&](const Tracked* other) { return rank(&tracked) < rank(other); }),
+               &tracked);
+}
+
+void ClaimTracker::leave_queue(Tracked& tracked) {
+  const auto queue = queues_.find(tracked.file.path);
+  if (queue == queues_.end()) return;
+  std::erase(queue->second, &tracked);
+  if (queue->second.empty()) {
+    queues_.erase(queue);
+  } else if (Tracked& next = *queue->second.front(); next.state == State::held) {
+    read_again(next);
+  }
+}
+
+// An earlier claim may not be recovered yet.
+bool ClaimTracker::is_held(const Tracked& tracked) const {
+  if (queues_.at(tracked.file.path).front() != &tracked) return true;
+  const auto is_of_another = [&](const FileTransfer* one) { return one->location != tracked.file.location(); };
+  return !store_->is_recovered() && tracked.seniority != Seniority::partly_committed &&
+         std::ranges::any_of(pieces_->unfinished(tracked.file.path), is_of_another);
+}
+
+// P4. A target that replaces files must get the newer one last.
+bool ClaimTracker::hold_if_later(Tracked& tracked, bool is_large) {
+  if (pieces_ == nullptr) return false;
+  const auto queue = queues_.find(tracked.file.path);
+  if (queue == queues_.end()) {
+    if (!is_large && (store_->is_recovered() || pieces_->unfinished(tracked.file.path).empty())) return false;
+  } else if (tracked.delete_at && !is_large && tracked.stamp.modified_ns < queue->second.front()->stamp.modified_ns) {
+    return false;  // an earlier version that was only kept, and must be repeated while the ledger knows it
+  }
+  join_queue(tracked);
+  if (!is_held(tracked)) return false;
+  unblock(tracked);
+  set_state(tracked, State::held);
+  tracked.held_since = clock_.monotonic();
+  return true;
+}
+
+void ClaimTracker::read_again(Tracked& tracked) {
+  set_state(tracked, State::unread);
+  unread_.push_back(tracked.receipt);
+}
+
+std::optional<Alert> ClaimTracker::held_alert(Nanoseconds at_least) const {
+  const auto has_waited = [&](const Tracked* one) {
+    return one->state == State::held && clock_.monotonic() - one->held_since >= at_least;
+  };
+  for (const auto& [path, queue] : queues_) {
+    const Tracked& first = *queue.front();
+    const bool is_changing = first.state == State::changing;
+    if ((!is_changing && first.state != State::blocked) || std::ranges::none_of(queue, has_waited)) continue;
+    return Alert{"source_file_blocked",
+                 "",
+                 fmt::format("a newer {} waits for the earlier file {}, which is {}", printable_path(path),
+                             printable_path(first.file.location()), is_changing ? "still changing" : "blocked"),
+                 is_changing ? "stop the program that writes to the earlier file, or remove that file"
+                             : "repair or remove the earlier file",
+                 Health::attention,
+                 true,
+                 "both are left in place, and files with other paths pass"};
+  }
+  return std::nullopt;
 }
 
 std::vector<Incoming> ClaimTracker::read(std::size_t max, std::uint64_t bytes) {
@@ -66,23 +152,15 @@ void ClaimTracker::start_reading(std::uint64_t receipt) {
   if (!before) return failed(before.error());
   tracked.stamp = *before;
   if (pieces_ != nullptr && travels_in_pieces(options_, file.path, before->size)) {
+    const bool has_begun = pieces_->begin(file, subjects_.of(file.claim->id), *before);
+    if (hold_if_later(tracked, /*is_large=*/true)) return;
     unblock(tracked);
     set_state(tracked, State::in_pieces);
-    const bool has_begun = pieces_->begin(file, subjects_.of(file.claim->id), *before);
     large_.insert(has_begun ? large_.begin() : large_.end(), &tracked);
     return;
   }
   if (pieces_ != nullptr) pieces_->abandon(file.location());
-  // A target that replaces files must get the newer one last (P4).
-  const auto earlier = std::find_if(large_.rbegin(), large_.rend(), [&](const Tracked* other) {
-    return other->receipt < receipt && other->file.path == file.path;
-  });
-  if (earlier != large_.rend()) {
-    unblock(tracked);
-    set_state(tracked, State::in_pieces);
-    large_.insert(earlier.base(), &tracked);
-    return;
-  }
+  if (hold_if_later(tracked, /*is_large=*/false)) return;
   // A recovered claim that is refused here or below may have grown since its commit.
   if (!fits_in_record(options_, file.path, before->size)) {
     unstored_.add(file.location());
@@ -132,11 +210,7 @@ void ClaimTracker::read_failed(std::uint64_t receipt, const Error& error) {
 bool ClaimTracker::read_large_file() {
   if (large_.empty()) return false;
   Tracked& tracked = *large_.front();
-  if (!travels_in_pieces(options_, tracked.file.path, tracked.stamp.size)) {
-    set_state(tracked, State::unread);
-    unread_.push_back(tracked.receipt);
-    return true;
-  }
+  if (hold_if_later(tracked, /*is_large=*/true)) return true;  // an earlier file may have been read since
   const auto step = pieces_->step(*store_, tracked.file, tracked.stamp);
   if (!step) {
     read_failed(tracked.receipt, step.error());
@@ -212,6 +286,7 @@ void ClaimTracker::committed(std::uint64_t receipt, Tracked& tracked) {
   }
   unstored_.note_stored(tracked.file.location());
   set_state(tracked, State::kept);
+  leave_queue(tracked);
   schedule(receipt, tracked);
 }
 
@@ -238,7 +313,8 @@ MarkedFiles ClaimTracker::marked_files(std::uint64_t end) const {
     if (tracked.awaits_check || tracked.state == State::unread || tracked.state == State::committing)
       return {.has_unread = true};
     if (tracked.state == State::kept) continue;
-    if (!tracked.blocked_as.empty()) {
+    if (tracked.state == State::held && !is_held(tracked)) return {.has_unread = true};
+    if (!tracked.blocked_as.empty() || tracked.state == State::held) {
       ++files.blocked;
     } else if (tracked.state == State::in_pieces) {
       ++files.in_pieces;
@@ -293,11 +369,10 @@ void ClaimTracker::check_one(std::uint64_t receipt) {
   if (*stamp != tracked.stamp) {
     changed(tracked, *stamp);
     tracked.changed_since_mark = !is_first_since_mark;  // that change may precede the mark
+  } else if (tracked.state == State::held) {
+    if (!is_held(tracked)) read_again(tracked);
   } else if (tracked.state != State::kept) {
-    if (tracked.state != State::in_pieces && now >= tracked.read_at) {
-      set_state(tracked, State::unread);
-      unread_.push_back(receipt);
-    }
+    if (tracked.state != State::in_pieces && now >= tracked.read_at) read_again(tracked);
   } else if (now >= tracked.delete_at.value_or(now)) {
     const auto removed = store_->remove(tracked.file);
     return removed ? erase(receipt) : try_later("delete", removed.error());
@@ -361,6 +436,7 @@ void ClaimTracker::erase(std::uint64_t receipt) {
   unschedule(tracked);
   unblock(tracked);
   set_state(tracked, State::unread);
+  leave_queue(tracked);
   files_.erase(receipt);
 }
 

@@ -7,7 +7,7 @@
 // last commit, and a reboot ends them, so that a device with short uptimes deletes its files too.
 //
 // A large file is left to the PieceSender, one at a time. It counts as acknowledged with its closing piece.
-// A later small file of the same path waits for it in the same state.
+// Later files of the same path are held until then, even while it is blocked or changing, and follow in order (P4).
 //
 // Every file is checked regularly, whatever its state, so that UnstoredClaims learns of one that vanishes.
 //
@@ -49,7 +49,7 @@ class ClaimTracker {
         next_receipt_(first_receipt) {}
 
   ClaimStore& store() { return *store_; }
-  void add(std::vector<ClaimedFile> files);
+  void add(std::vector<ClaimedFile> files, bool are_recovered);
 
   bool has_unread() const { return reading_.has_value() || !unread_.empty(); }
   // At most `max` messages, and no more once they have `bytes`.
@@ -73,6 +73,8 @@ class ClaimTracker {
   std::size_t changing() const { return changing_; }
   std::size_t in_pieces() const { return large_.size(); }
   const BlockedFiles& blocked() const { return blocked_; }
+  // About a file that has been held for `at_least`, and whose predecessor is blocked or changing.
+  std::optional<Alert> held_alert(Nanoseconds at_least) const;
   std::uint64_t next_receipt() const { return next_receipt_; }
   // Whether a line since the previous call contained a CR.
   bool take_carriage_return() { return std::exchange(saw_carriage_return_, false); }
@@ -83,11 +85,15 @@ class ClaimTracker {
 
  private:
   using Checks = std::multimap<Nanoseconds, std::uint64_t>;
-  enum class State : std::uint8_t { unread, committing, in_pieces, kept, changing, blocked };
+  enum class State : std::uint8_t { unread, held, committing, in_pieces, kept, changing, blocked };
+  // Claims are recovered in no order. A file with committed pieces was first, and the others go by modification time.
+  enum class Seniority : std::uint8_t { partly_committed, recovered, in_this_run };
   struct Tracked {
     ClaimedFile file;
     std::uint64_t receipt = 0;
     State state = State::unread;
+    Seniority seniority = Seniority::in_this_run;
+    Nanoseconds held_since{0};
     PathStamp stamp{};
     Nanoseconds read_at{0};                  // changing or blocked: when to read it, if the stamp stays
     std::optional<Nanoseconds> delete_at{};  // unless a later read yields a new record
@@ -109,6 +115,12 @@ class ClaimTracker {
     RowCursor cursor{};
   };
 
+  void join_queue(Tracked& tracked);
+  void leave_queue(Tracked& tracked);
+  bool is_held(const Tracked& tracked) const;
+  // Returns whether it must wait for an earlier file of its path.
+  bool hold_if_later(Tracked& tracked, bool is_large);
+  void read_again(Tracked& tracked);
   void start_reading(std::uint64_t receipt);
   void read_failed(std::uint64_t receipt, const Error& error);
   // Ends the reading, unless its file has more rows.
@@ -138,6 +150,8 @@ class ClaimTracker {
   std::map<std::uint64_t, Tracked> files_;  // by receipt
   std::deque<std::uint64_t> unread_;        // may name files that have vanished
   std::deque<Tracked*> large_;              // those in the state in_pieces
+  // By path, from a large file on: the files that are not committed, the earliest first. No queue is empty.
+  std::map<std::string, std::vector<Tracked*>> queues_;
   std::optional<Reading> reading_;
   Checks checks_;  // one for each file
   BlockedFiles blocked_;

@@ -18,6 +18,7 @@ constexpr std::uint64_t kDirectoryBatchBytes = std::uint64_t{8} << 20;
 constexpr std::size_t kMostFilesInClaim = 256;
 constexpr std::size_t kMostClaimedFiles = 200'000;  // about 50 MiB
 constexpr Nanoseconds kRetryClaims = std::chrono::seconds(5);
+constexpr Nanoseconds kHeldWithoutAlert = std::chrono::minutes(1);  // a blocked claim is tried twice in this time
 constexpr Nanoseconds kRecoverySlice = std::chrono::seconds(1);
 constexpr Nanoseconds kAskSpoolAgain = std::chrono::milliseconds(500);  // whether it has space for a piece
 
@@ -136,7 +137,11 @@ CatchUp DirectorySource::assess_catch_up(const std::vector<Alert>& of_blocked_fi
     return {not_ready, fmt::format("{}; allow more time than quiet, which is {}", text, duration_text(options_.quiet)),
             std::min(dropped.first_quiet_at, claimed.first_quiet_at)};
   catches_up_ = false;
-  if (dropped.blocked + claimed.blocked > 0) return {blocked, join_each(of_blocked_files, ". Also, ", &Alert::text)};
+  if (dropped.blocked + claimed.blocked > 0) {
+    std::vector<Alert> alerts = of_blocked_files;
+    if (auto held = claims_ ? claims_->held_alert(Nanoseconds(0)) : std::nullopt) alerts.push_back(*std::move(held));
+    return {blocked, join_each(alerts, ". Also, ", &Alert::text)};
+  }
   append_files(text, dropped.changing + claimed.changing, "still changing");
   append_files(text, scanner_.untracked().without_marker, "without a marker");
   return {done, text.empty() ? "" : fmt::format("incomplete files stay in {}: {}", options_.directory, text)};
@@ -225,7 +230,7 @@ Result<void> DirectorySource::recover_claims() {
     auto files = claims_->store().recover();
     if (!files) return files.error();
     for (const ClaimedFile& file : *files) subjects_.note_recovered(file.claim->id);
-    claims_->add(*std::move(files));
+    claims_->add(*std::move(files), /*are_recovered=*/true);
   }
   return {};
 }
@@ -248,7 +253,7 @@ Result<void> DirectorySource::claim_ready(std::size_t max) {
   if (!claimed) return claimed.error();
   for (const ClaimedFile& file : claimed->files) scanner_.forget(file.path);
   for (const auto& [path, error] : claimed->refused) scanner_.block(path, "move", error);
-  claims_->add(std::move(claimed->files));
+  claims_->add(std::move(claimed->files), /*are_recovered=*/false);
   unstored_.save(clock_.monotonic());
   return {};
 }
@@ -297,6 +302,8 @@ void DirectorySource::publish_status() {
   unstored_.save(clock_.monotonic());  // so that a loss is on disk before it is shown
   unstored_.report(status);
   if (pieces_) pieces_->report(status);
+  if (auto held = claims_ ? claims_->held_alert(options_.quiet + kHeldWithoutAlert) : std::nullopt)
+    status.alerts.push_back(*std::move(held));
   if (auto alert = scanner_.never_quiet_alert()) status.alerts.push_back(*std::move(alert));
   if (clock_.monotonic() < line_alert_until_) status.alerts.push_back(line_endings_alert());
 

@@ -119,6 +119,15 @@ FileTransfer* PieceSender::find(const std::string& location) {
   return found == transfers_.end() ? nullptr : &*found;
 }
 
+std::vector<const FileTransfer*> PieceSender::unfinished(const std::string& path) const {
+  std::vector<const FileTransfer*> found;
+  for (const FileTransfer& transfer : transfers_) {
+    if (transfer.phase != TransferPhase::ended && !transfer.location.empty() && transfer.file.path == path)
+      found.push_back(&transfer);
+  }
+  return found;
+}
+
 bool PieceSender::begin(const ClaimedFile& file, const std::string& subject, const PathStamp& stamp) {
   if (const FileTransfer* known = find(file.location())) {
     if (known->file.size == stamp.size && known->file.modified_ns == stamp.modified_ns) return known->committed > 0;

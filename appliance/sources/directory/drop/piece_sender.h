@@ -37,6 +37,8 @@ class PieceSender {
   bool begin(const ClaimedFile& file, const std::string& subject, const PathStamp& stamp);
   // Works on a file after begin(), for about a second at most. An error is about reading it.
   Result<Step> step(ClaimStore& store, const ClaimedFile& file, const PathStamp& stamp);
+  // The transfers of claims of this path whose closing pieces are not committed. Valid until another call.
+  std::vector<const FileTransfer*> unfinished(const std::string& path) const;
   // Cancels its transfer, if it has one.
   void abandon(const std::string& location);
   // Ends the transfers of claims that are gone, and forgets delivered files. `fs` is rooted in the drop directory.

@@ -23,6 +23,7 @@ using namespace std::chrono_literals;
 using testing::IsSubstring;
 
 using Contents = std::vector<std::string>;
+using FileSizes = std::vector<std::uint64_t>;
 constexpr std::size_t kTestPiece = 1000;
 constexpr const char* kVideo = "dives/a.mp4";
 
@@ -45,6 +46,7 @@ struct JoiningDestination {
 
   void receive(const DueRecord& record) {
     const std::string content(as_text(record.envelope.payload));
+    if (!is_piece(record.envelope)) sizes.push_back(content.size());
     if (!is_piece(record.envelope)) return whole.push_back(content);
     const Piece piece = parse_piece(record.envelope).value_or(Piece());
     File& known = files.try_emplace(piece.file.id, File{piece.file, {}, {}, {}}).first->second;
@@ -52,6 +54,7 @@ struct JoiningDestination {
     known.keys.insert(record.key);
     if (piece.kind == PieceKind::end) known.end = piece.digest;
     if (piece.kind == PieceKind::end) last_began = find_header(record.envelope, kFileBeganHeader).value_or("");
+    if (piece.kind == PieceKind::end) sizes.push_back(piece.file.size);
     if (piece.kind == PieceKind::cancel) known.is_cancelled = true;
     EXPECT_FALSE(known.end && known.is_cancelled) << "the cancellation could overtake the end";
     if (piece.kind != PieceKind::data) return;
@@ -84,6 +87,7 @@ struct JoiningDestination {
 
   std::map<std::string, File> files;  // by id
   Contents whole;
+  FileSizes sizes;         // of all files, in the order in which they got their names
   std::string last_began;  // the header of the last file that has ended
 };
 
@@ -545,6 +549,88 @@ TEST_F(PieceSource, ReadError_BlocksTheFile_WhichThenContinues) {
   finish(50);
   EXPECT_TRUE(destination.joined() == Contents{video});
   EXPECT_EQ(destination.keys(), 8U);
+}
+
+// --- P4: versions of one path
+
+class PieceOrder : public PieceSource {
+ protected:
+  void SetUp() override {
+    PieceSource::SetUp();
+    faults = [this](std::string_view verb, std::string_view path) {
+      const bool fails = is_unreadable && verb == "read" && path == first;
+      return fails ? std::optional(Error{ErrorKind::corrupt, "a bad block"}) : std::nullopt;
+    };
+    commit_pieces(2);
+    first = left().at(0);
+  }
+  void drop(const std::string& path, std::size_t bytes) {
+    disk.plant(path, as_bytes(noise(bytes)));
+    finish(2);
+  }
+
+  std::string first;  // the claim of the first version
+  bool is_unreadable = false;
+};
+
+TEST_F(PieceOrder, BlockedFile_HoldsNewerVersionsWithAnAlert_ButNoOtherPath) {
+  is_unreadable = true;
+  for (const std::size_t bytes : {3001U, 5U, 3002U}) drop(kVideo, bytes);
+  drop("photo", 7);
+  drop("film", 3003);
+  EXPECT_PRED_FORMAT2(testing::IsNotSubstring, "a newer", alerts());
+  clock.advance(options.quiet + 1min);
+  finish(10);
+  EXPECT_EQ(destination.sizes, (FileSizes{7, 3003}));
+  EXPECT_PRED_FORMAT2(IsSubstring, "a bad block", alerts());
+  EXPECT_PRED_FORMAT2(IsSubstring, "a newer dives/a.mp4 waits for the earlier file " + first, alerts());
+  EXPECT_EQ(catch_up().state, CatchUp::State::blocked);
+  is_unreadable = false;
+  finish(70);
+  EXPECT_EQ(destination.sizes, (FileSizes{7, 3003, video.size(), 3001, 5, 3002}));
+  expect_all_gone();
+}
+
+TEST_F(PieceOrder, ChangingFile_HoldsANewerVersionWithAnAlert) {
+  const auto keep_changing = [&](int times) {
+    for (; times > 0; --times) {
+      disk.overwrite(first, video.size(), as_bytes(std::string_view("x")));
+      video += 'x';
+      finish(2);
+    }
+  };
+  keep_changing(1);
+  drop(kVideo, 5);
+  source->begin_catch_up();
+  keep_changing(3);
+  EXPECT_EQ(source->catch_up().state, CatchUp::State::blocked);
+  EXPECT_PRED_FORMAT2(IsSubstring, "which is still changing", source->catch_up().text);
+  EXPECT_EQ(alerts(), "");
+  keep_changing(static_cast<int>((options.quiet + 1min) / 2s));
+  EXPECT_PRED_FORMAT2(IsSubstring, "source_file_blocked: a newer dives/a.mp4", alerts());
+  finish_when_quiet();
+  EXPECT_EQ(destination.sizes, (FileSizes{video.size(), 5}));
+  expect_all_gone();
+}
+
+TEST_F(PieceOrder, Restart_KeepsTheFileFirst_WhicheverClaimIsRecoveredFirst) {
+  stop();
+  const std::size_t digits = first.find("/dives") - first.find('/') - 1;
+  for (const char digit : {'0', 'f'})
+    disk.plant(fmt::format(".holdfast/{}/{}", std::string(digits, digit), kVideo), as_bytes(noise(5)));
+  finish();
+  EXPECT_EQ(destination.sizes, (FileSizes{video.size(), 5, 5}));
+  expect_all_gone();
+}
+
+TEST_F(PieceOrder, RemovedFile_HoldsNothing) {
+  is_unreadable = true;
+  drop(kVideo, 5);
+  finish(5);
+  EXPECT_EQ(destination.sizes, FileSizes{});
+  disk.erase(first);
+  finish(5);
+  EXPECT_EQ(destination.sizes, FileSizes{5});
 }
 
 // --- P6
