@@ -128,6 +128,7 @@ class Joiner final : public PieceHandler {
  private:
   struct Job {
     TargetTransfer transfer;
+    Sequence sequence = 0;  // of the closing piece
     std::unique_ptr<JoinStore> store;
     std::size_t costly_failures = 0;  // of earlier joins of this transfer
     Outcome outcome{};
@@ -135,6 +136,7 @@ class Joiner final : public PieceHandler {
   };
   struct JoinResult {
     TargetTransfer transfer;
+    Sequence sequence = 0;
     Outcome outcome;
     std::size_t costly_failures = 0;
     std::chrono::steady_clock::time_point repeats_until;
@@ -142,7 +144,7 @@ class Joiner final : public PieceHandler {
   };
 
   Outcome remove_if_repeated(const Delivery& piece, Outcome stored);
-  void start(TargetTransfer transfer);
+  void start(TargetTransfer transfer, Sequence sequence);
   void collect(Nanoseconds wait);
   std::deque<JoinResult>::iterator find_result(const TargetTransfer& transfer);
   std::optional<Outcome> take_result(const TargetTransfer& transfer);
@@ -183,15 +185,20 @@ std::optional<Outcome> Joiner::conclude(const Delivery& piece, Nanoseconds wait)
   const auto transfer = transfer_of(piece, options_.site);
   if (!transfer) return rejected(Reason::unencodable);
   collect(Nanoseconds(0));
+  // A requeue gives the piece another sequence, and the operator may have removed the cause of its rejection.
+  const Sequence sequence = piece.record->sequence;
+  const auto earlier = find_result(*transfer);
+  if (earlier != results_.end() && earlier->outcome.kind == OutcomeKind::rejected && earlier->sequence != sequence)
+    results_.erase(earlier);
   if (auto outcome = take_result(*transfer)) return outcome;
-  if (!call_) start(*transfer);
+  if (!call_) start(*transfer, sequence);
   collect(wait);
   return take_result(*transfer);
 }
 
-void Joiner::start(TargetTransfer transfer) {
+void Joiner::start(TargetTransfer transfer, Sequence sequence) {
   const auto earlier = find_result(transfer);
-  const auto job = std::make_shared<Job>(Job{std::move(transfer), make_store_()});
+  const auto job = std::make_shared<Job>(Job{std::move(transfer), sequence, make_store_()});
   if (earlier != results_.end()) {
     job->costly_failures = earlier->costly_failures;
     results_.erase(earlier);
@@ -214,7 +221,7 @@ void Joiner::collect(Nanoseconds wait) {
   }
   if (!call_->wait_until(std::chrono::steady_clock::now() + wait)) return;
   if (results_.size() >= kMostJoinResults) results_.pop_front();
-  JoinResult& result = results_.emplace_back(JoinResult{job_->transfer, job_->outcome, 0, {}});
+  JoinResult& result = results_.emplace_back(JoinResult{job_->transfer, job_->sequence, job_->outcome, 0, {}});
   if (!is_accepted(job_->outcome) && job_->duration >= kCostlyJoin) {
     const int factor = kJoinPauseFactors.at(std::min(job_->costly_failures, kJoinPauseFactors.size() - 1));
     result.costly_failures = job_->costly_failures + 1;

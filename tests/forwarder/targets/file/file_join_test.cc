@@ -273,6 +273,41 @@ TEST(LongJoin, ThatKeepsFailing_IsPaused_UntilAPieceArrives) {
   EXPECT_TRUE(accepts_all(*target, {pieces.front(), pieces.back()}));
 }
 
+TEST(LongJoin, ThatIsRejected_IsPaused_UntilItsClosingPieceIsRequeued) {
+  SimulatedFileSystem disk;
+  disk.plant("boat/a.mp4", as_bytes(std::string_view("earlier")));
+  std::counting_semaphore may_end(0);
+  std::atomic<int> joins = 0;
+  std::atomic<bool> is_slow = false;
+  const auto gate = [&](std::string_view verb, std::string_view) {
+    if (verb == "set_modified" && is_slow) {
+      ++joins;
+      (void)may_end.try_acquire_for(kPatience);
+    }
+    return std::optional<Error>();
+  };
+  FileTargetOptions options = joining_options();
+  options.keeps_both = false;
+  options.on_existing = OnExisting::fail;
+  const auto target = joining_target(gated_disk(disk, gate), options);
+  auto pieces = pieced_records("a.mp4", "0123456789", 4);
+  ASSERT_TRUE(accepts_all(*target, data_pieces(pieces)));
+  is_slow = true;
+  for (int join = 1; join <= 2; ++join) {
+    ASSERT_STREQ(deliver(*target, {pieces.back()}).outcomes[0].value_or(accepted()).state, "join_in_progress");
+    may_end.release();
+    ASSERT_EQ(outcome_of_piece(*target, pieces.back()).reason, Reason::exists_otherwise);
+  }
+  EXPECT_EQ(outcome_of_piece(*target, pieces.back()).reason, Reason::exists_otherwise);
+  EXPECT_EQ(joins, 2);
+
+  is_slow = false;
+  disk.erase("boat/a.mp4");
+  ++pieces.back().sequence;
+  ASSERT_TRUE(accepts_all(*target, {pieces.back()}));
+  EXPECT_EQ(as_text(disk.bytes("boat/a.mp4")), "0123456789");
+}
+
 TEST(LongJoin, DiskWithoutSpaceForTheFile_IsNotFilled) {
   SimulatedFileSystem disk;
   const auto target = joining_target(gated_disk(disk));
