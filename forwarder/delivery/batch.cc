@@ -207,7 +207,13 @@ void Batch::report(std::size_t place, const Outcome& outcome, Nanoseconds now) {
   if (holds_target && pending.in_parts && has_progressed_) entry.is_unsent = true;
   // A gateway has waited a while for its join, and the closing piece may ask again at once (D11).
   if (!link_.is_metered() && outcome.state == std::string_view("join_in_progress")) entry.is_unsent = true;
-  const bool was_not_tried = entry.is_unsent && (holds_target || outcome.kind == OutcomeKind::retry);
+  // As a lane's test, a closing piece can do no better before its data pieces. They go next, and it waits (D11).
+  const bool has_passed_test = entry.attempt.tests_lane && !is_partial && !holds_target &&
+                               outcome.state == std::string_view("pieces_missing") &&
+                               backlog_.precedes_its_pieces(pending.record);
+  if (has_passed_test) blame_.record_progressed(entry.attempt);
+  const bool was_not_tried = (has_passed_test && backlog_.waits_for_pieces(pending.record)) ||
+                             (entry.is_unsent && (holds_target || outcome.kind == OutcomeKind::retry));
   entry.has_failed = entry.is_charged = !is_accepted(outcome) && !was_not_tried;
   if (entry.has_failed && !is_final) ++fates_.failed;
   entry.attempt.refuses_subject = !is_partial && refuses_subject(outcome, entry.is_unsent);

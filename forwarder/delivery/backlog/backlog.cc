@@ -79,9 +79,14 @@ bool Backlog::waits_for_transfers(const DueRecord& record) const {
          link_.goes_in_parts(record.bytes);
 }
 
-// The test of a lane must not wait for records that the lane holds. With keep_order, the order decides.
+// With keep_order, the order decides.
+bool Backlog::precedes_its_pieces(const DueRecord& record) const {
+  return pieces_.holds(record.sequence) && !window().keep_order;
+}
+
+// The test of a lane must not wait for records that the lane holds.
 bool Backlog::waits_for_pieces(const DueRecord& record) {
-  return pieces_.holds(record.sequence) && !window().keep_order && lane_of(record) == nullptr;
+  return precedes_its_pieces(record) && lane_of(record) == nullptr;
 }
 
 // D11. The file gets on, so its closing piece may now succeed, and a cut was the link's fault and no piece's.

@@ -199,6 +199,38 @@ TEST_F(Scheduling, ClosingPiece_AsksAgainWithoutABackoff_WhileItsJoinGoesOn) {
   EXPECT_EQ(hub.arrived, (Numbers{1, 2, 0}));
 }
 
+TEST_F(Scheduling, ClosingPieceThatTestsARepairedLane_ReleasesIt_AndIsNoFault) {
+  hub.answer = [&](std::uint64_t number) {
+    if (attempts_of(0) < 3) return hold_lane("pieces_unsupported");
+    return number == 0 && hub.arrived.size() < 2 ? retry("pieces_missing") : accepted();
+  };
+  put_pieces(world, {1, 2, 0});
+  for (int second = 0; second < 3600 && attempts_of(0) < 3; ++second) run_for(1s);
+  EXPECT_EQ(causes_text(window()), "");
+  EXPECT_STREQ(forwarder->status().fault.code, "");
+  EXPECT_EQ(hub.arrived, (Numbers{1, 2, 0}));
+}
+
+TEST_F(Scheduling, ClosingPieceThatTestsALane_LeavesTheFaultAndTheWaitsOfItsDataPieces) {
+  hub.answer = [](std::uint64_t number) { return number == 0 ? retry("pieces_missing") : hold_lane("disk_full"); };
+  put_pieces(world, {1, 2, 0});
+  run_for(1h);
+  EXPECT_STREQ(forwarder->status().fault.code, "disk_full");
+  EXPECT_LT(hub.attempts.size(), 200U);
+  heal();
+  run_for(2min);
+  EXPECT_EQ(hub.arrived.size(), 3U);
+}
+
+TEST_F(Scheduling, ClosingPieceThatTestsALane_IsAFault_IfNoDataPieceIsPending) {
+  answer(always, hold_lane("pieces_unsupported"));
+  put_pieces(world, {0});
+  run_for(1min);
+  answer(always, retry("pieces_missing"));
+  run_for(10min);
+  EXPECT_STREQ(forwarder->status().fault.code, "pieces_missing");
+}
+
 // At a hub, a stick can bring the closing piece days before the others.
 TEST_F(Scheduling, EarlyClosingPiece_IsRetriedAsSoonAsTheOthersHaveArrived) {
   last = 10;

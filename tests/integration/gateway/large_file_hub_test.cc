@@ -20,10 +20,13 @@ class LargeFileAtHub : public testing::TestWithParam<HubMode> {
                                        url_key, drop_.path()),
                            "trust_clock = true", spool);
   }
-  void start_hub(const std::string& tables) {
+  void configure_hub(const std::string& tables) {
     const std::string all =
         fmt::format("[appliance]\ntrust_clock = true\nstate_dir = '{}'\n{}", site_.hub_state, tables);
     GetParam() == HubMode::with_spool ? site_.configure(all) : site_.configure_stateless(all);
+  }
+  void start_hub(const std::string& tables) {
+    configure_hub(tables);
     site_.gateway.start();
   }
   void drop_film() const {
@@ -99,6 +102,18 @@ TEST_P(LargeFileAtHub, TargetThatCannotJoin_HoldsOnlyThePieces_UntilItCan) {
   EXPECT_EQ(files(), 3);
   start_hub(file_target("films", out_.path(), "layout = 'path'"));
   EXPECT_TRUE(film_arrives("films"));
+}
+
+TEST_P(LargeFileAtHub, TargetThatCanJoinAfterAReload_LetsTheFirstSyncPass) {
+  start_hub(file_target("films", out_.path()));
+  drop_film();
+  site_.box.start();
+  ASSERT_TRUE(hub_alerts("films", "cannot join the pieces"));
+  configure_hub(file_target("films", out_.path(), "layout = 'path'"));
+  ASSERT_TRUE(exits_saying(site_.command({"reload"}), 0, ""));
+  EXPECT_TRUE(exits_saying(site_.box.command({"sync"}), 0, ""));
+  EXPECT_TRUE(film_arrives("films"));
+  EXPECT_FALSE(has(site_.box.log(), "is missing")) << site_.box.log();
 }
 
 // A file in the way stops the join until the piece is gone.
