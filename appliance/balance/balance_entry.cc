@@ -7,6 +7,8 @@
 #include <optional>
 #include <utility>
 
+#include "forwarder/partial_report.h"
+
 namespace holdfast {
 namespace {
 
@@ -139,6 +141,7 @@ Json totals_json(const SpoolTotals& totals) {
                       {"made_at", std::int64_t{totals.made_at.count()}},
                       {"knows_time", totals.knows_time},
                       {"is_partial", totals.is_partial}};
+  if (omits_only_large_files(totals)) fields.emplace_back("omits_only_large_files", true);
   if (const auto& count = totals.confirmed)
     fields.emplace_back("confirmed", Json::List{std::uint64_t{count->series}, count->records, count->durable,
                                                 marks_json(count->checkpoints)});
@@ -152,7 +155,7 @@ SpoolTotals totals_from_json(const Json& fields) {
           stored_count(fields["gone"]),
           std::chrono::seconds(static_cast<std::uint32_t>(fields["made_at"].count())),
           fields["knows_time"].flag(),
-          false,
+          fields["omits_only_large_files"].flag(),
           fields["is_partial"].flag(),
           {},
           stored_count(fields["taken"]),

@@ -6,6 +6,7 @@
 #include "appliance/balance/checkpoints.h"
 #include "appliance/balance/spool_history.h"
 #include "appliance/status/loss_alerts.h"
+#include "forwarder/partial_report.h"
 
 namespace holdfast {
 namespace {
@@ -201,7 +202,7 @@ DeviceBound bound_of(const ReceivedReport& report, const ReceivedReport* previou
     }
   }
   if (health.backlog_records == 0) return closed_bound(report, bound, {});
-  if (health.oldest_age && totals.knows_oldest_age && !totals.is_partial)
+  if (health.oldest_age && totals.knows_oldest_age && !omits_undated_input(totals))
     bound.until = std::max(made_at(report) - *health.oldest_age - std::chrono::seconds(1), Nanoseconds(0));
   if (bound.until != Nanoseconds(0)) bound.earlier = std::min(bound.earlier, bound.until);
   if (previous == nullptr) return bound;
@@ -214,7 +215,8 @@ DeviceBound bound_of(const ReceivedReport& report, const ReceivedReport* previou
     bound.earlier = std::min(bound.earlier, unquarantined);
   }
   // Input that the previous report omitted also joins the end of the backlog. The earlier time stays valid.
-  if (previous->health.totals.value_or(totals).is_partial && !totals.is_partial) bound.requeued_at = report.at;
+  if (omits_undated_input(previous->health.totals.value_or(totals)) && !omits_undated_input(totals))
+    bound.requeued_at = report.at;
   if (bound.requeued_at != Nanoseconds(0)) bound.until = Nanoseconds(0);
   return bound;
 }

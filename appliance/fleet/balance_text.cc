@@ -11,6 +11,7 @@
 #include "appliance/fleet/fleet_text.h"
 #include "appliance/status/refill_answer.h"
 #include "appliance/status/status_text.h"
+#include "forwarder/partial_report.h"
 #include "forwarder/settings/quantity.h"
 
 namespace holdfast {
@@ -185,7 +186,7 @@ std::vector<std::string> incomplete_clauses(const FleetRow& row, Nanoseconds unt
   } else {
     clauses.emplace_back("unknown: its oldest records have no trusted time, or no report has shown that they arrived");
   }
-  if (row.health && row.health->totals && row.health->totals->is_partial && !row.health->holds.empty())
+  if (row.health && row.health->totals && omits_undated_input(*row.health->totals) && !row.health->holds.empty())
     clauses.push_back(
         fmt::format("data may wait outside its backlog; its alerts: {}", fmt::join(row.health->holds, ", ")));
   add_count(clauses, row.health ? row.health->backlog_records - row.unloaded : 0, "waiting on the device");

@@ -6,6 +6,7 @@
 
 #include "appliance/balance/report_balance.h"
 #include "crypto/key_pair.h"
+#include "forwarder/partial_report.h"
 
 namespace holdfast {
 namespace {
@@ -68,6 +69,12 @@ bool add_hold(std::vector<FleetHold>& holds, const FleetHold& hold) {
   }
   const FleetHold former = std::exchange(*place, hold);
   return !is_alike(former) || former.last_on_stick != hold.last_on_stick;
+}
+
+// P6. Repeats and later pieces must not settle the record that stands for the rest of a large file.
+std::uint64_t deliverable_records(const DeviceHealth& report) {
+  const bool has_large_file = report.backlog_records > 0 && report.totals && omits_only_large_files(*report.totals);
+  return report.backlog_records - (has_large_file ? 1 : 0);
 }
 
 }  // namespace
@@ -264,7 +271,7 @@ FleetUpdater::Values FleetUpdater::outcomes(const FleetEvent& event, std::span<c
 
   const DeviceHealth* reported = entry.report && entry.report->health ? &*entry.report->health : nullptr;
   const bool after_link_report = by_stick_ && entry.report && !entry.report->by_stick;
-  const std::uint64_t backlog = reported != nullptr ? reported->backlog_records : 0;
+  const std::uint64_t backlog = reported != nullptr ? deliverable_records(*reported) : 0;
   const ReportStamp stamp = reported != nullptr ? reported->stamp.value_or(ReportStamp()) : ReportStamp();
   const auto is_in_report = [&](const FleetOutcome& outcome) {
     if (reported == nullptr || (stamp.spool != kUnknownSpool && outcome.sequence >= stamp.next_sequence)) return false;

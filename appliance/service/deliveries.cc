@@ -8,6 +8,7 @@
 #include "appliance/status/device_report.h"
 #include "appliance/status/hub_message_counts.h"
 #include "forwarder/clients/pieces/piece_filter.h"
+#include "forwarder/partial_report.h"
 #include "forwarder/settings/config_values.h"
 
 namespace holdfast {
@@ -182,7 +183,7 @@ DeviceHealth Deliveries::health_for(const TargetConfig& target) const {
   DeviceHealth report = device_report(status, target, config_.uplinks, ReportPath::network);
   leave_out_hub_messages(*custody_.spool, status.spool, report);
   add_large_files(*custody_.spool, status, target.name, report);
-  if (report.totals && unread.may_exist) report.totals->is_partial = true;  // B4
+  if (report.totals && unread.may_exist) note_undated_input(*report.totals);  // B4
   if (custody_.reports) custody_.reports->complete(target.name, report);
   return report;
 }

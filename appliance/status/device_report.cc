@@ -11,6 +11,7 @@
 #include "appliance/status/record_age.h"
 #include "appliance/status/target_alerts.h"
 #include "crypto/key_pair.h"
+#include "forwarder/partial_report.h"
 
 namespace holdfast {
 namespace {
@@ -91,7 +92,7 @@ bool leaves_input_unread(const Alert& alert) {
 void add_assessment(DeviceHealth& health, const ApplianceStatus& status, const std::string& target, ReportPath path) {
   Assessment assessment = assess(status);
   std::vector<Alert>& alerts = assessment.alerts;
-  if (health.totals && std::ranges::any_of(alerts, leaves_input_unread)) health.totals->is_partial = true;  // B4
+  if (health.totals && std::ranges::any_of(alerts, leaves_input_unread)) note_undated_input(*health.totals);  // B4
   std::stable_partition(alerts.begin(), alerts.end(), [](const Alert& alert) { return alert.on_hold; });
   // A report has space for only eight codes, and a gateway that confirms it must have learned of every loss.
   std::stable_partition(alerts.begin(), alerts.end(), [](const Alert& alert) { return alert.is_loss(); });
@@ -159,7 +160,24 @@ SpoolTotals spool_totals(const ApplianceStatus& status, const TargetStatus* queu
   report.knows_time = status.clock.true_time.has_value();
   report.knows_oldest_age =
       queue != nullptr && queue->oldest_is_exact && (report.knows_time || queue->oldest_age_in_this_boot);
+  if (report.is_partial) note_undated_input(report);
   return report;
+}
+
+// The record stays in the spool until every required target has it. In doubt it waits.
+bool closing_waits_for(Spool& spool, const ClosingRecord& closing, TargetNumber target) {
+  if (fate_of_closing(spool, closing) != RecordFate::queued) return false;
+  Sequence sequence = 0;
+  const auto listed = spool.list(std::max<Sequence>(closing.sequence, 1) - 1, 1);
+  if (listed && !listed->empty() && listed->front().id == closing.id) {
+    sequence = listed->front().sequence;
+  } else {
+    const auto found = spool.show(closing.id.short_hex());  // a requeue gives it another sequence
+    if (!found) return true;
+    sequence = found->summary.sequence;
+  }
+  const auto settled = spool.no_longer_due(target, {&sequence, 1});
+  return !settled || settled->empty();
 }
 
 }  // namespace
@@ -200,23 +218,26 @@ void add_large_files(Spool& spool, const ApplianceStatus& status, const std::str
   using std::chrono::seconds;
   const auto files = status.large_files.find(target);
   if (files == status.large_files.end() || !report.totals) return;
-  const bool has_queue = report.backlog_records > 0;
+  SpoolTotals& totals = *report.totals;
+  const auto queue = std::ranges::find(status.spool.targets, target, &TargetStatus::name);
+  const bool has_queue = report.backlog_records > 0 && queue != status.spool.targets.end();
+  const bool knows_other_ages = !totals.is_partial && (!has_queue || totals.knows_oldest_age);
   seconds began = seconds::max();
   for (const LargeFile& file : files->second) {
     if (!file.closing) {
+      totals.is_partial = true;
       ++report.backlog_records;
       report.backlog_bytes += file.unstored_bytes;
       began = std::min(began, file.began);
-    } else if (has_queue && file.began < began && fate_of_closing(spool, *file.closing) == RecordFate::queued) {
+    } else if (has_queue && file.began < began && closing_waits_for(spool, *file.closing, queue->number)) {
       began = file.began;
     }
   }
   if (began == seconds::max()) return;
 
-  SpoolTotals& totals = *report.totals;
   const bool has_age = began != seconds(0) && totals.knows_time && (!has_queue || report.oldest_age.has_value());
   if (has_age) report.oldest_age = std::max(report.oldest_age.value_or(seconds(0)), totals.made_at - began);
-  totals.knows_oldest_age = has_age && (!has_queue || totals.knows_oldest_age);
+  totals.knows_oldest_age = has_age && knows_other_ages;
 }
 
 }  // namespace holdfast

@@ -7,6 +7,7 @@
 
 #include "crypto/digest.h"
 #include "forwarder/hub_mark_codec.h"
+#include "forwarder/partial_report.h"
 
 namespace holdfast {
 namespace {
@@ -170,8 +171,8 @@ void ReportMemo::complete(std::string_view target, DeviceHealth& report) const {
   for (const KeptMark& kept : marks) {
     if (totals.marks.size() < SpoolTotals::kMostMarks) {
       totals.marks.push_back(kept.mark);
-    } else {
-      totals.is_partial = totals.is_partial || kept.reports == 0;
+    } else if (kept.reports == 0) {
+      note_undated_input(totals);
     }
   }
 }
@@ -185,7 +186,7 @@ void ReportMemo::note_reported(std::string_view name, const DeviceHealth& report
   target.monotonic_ms = report.stamp->monotonic_ms;
   target.seconds = report.totals->knows_time ? static_cast<std::uint64_t>(report.totals->made_at.count()) : 0;
   target.gone = report.totals->gone;
-  target.was_partial = report.totals->is_partial;
+  target.was_partial = omits_undated_input(*report.totals);
   if (report.totals->confirmed) target.count.note_reported(*report.totals->confirmed);
   std::vector<KeptMark>& marks = target.marks;
   for (KeptMark& kept : marks) kept.reports += std::ranges::count(report.totals->marks, kept.mark) > 0 ? 1U : 0U;
@@ -223,7 +224,8 @@ bool ReportMemo::is_due(std::string_view name, const DeviceHealth& now, const Ti
   const auto found = targets_.find(memo_key(name));
   if (!now.totals || found == targets_.end()) return false;
   const Target& last = found->second;
-  if (last.run == 0 || last.gone != now.totals->gone || (last.was_partial && !now.totals->is_partial)) return true;
+  if (last.run == 0 || last.gone != now.totals->gone || (last.was_partial && !omits_undated_input(*now.totals)))
+    return true;
   const RunTime at{static_cast<std::uint32_t>(last.run), std::chrono::milliseconds(last.monotonic_ms)};
   if (const auto since = times != nullptr ? times->time_since(at) : std::nullopt) return *since >= kReportEvery;
   if (last.seconds == 0 || !now.totals->knows_time) return true;

@@ -12,6 +12,7 @@
 #include "forwarder/bundle/section.h"
 #include "forwarder/former_site.h"
 #include "forwarder/net/nats_url.h"
+#include "forwarder/partial_report.h"
 #include "forwarder/refill.h"
 #include "forwarder/send_queue.h"
 #include "forwarder/targets/gateway/http_gateway_link.h"
@@ -107,7 +108,8 @@ class GatewayTarget::Exchange {
   // A report that had no space for all new marks proves no time, and the next contact may be a day later (B4).
   Result<void> complete_partial_report() {
     if (!schedule_.may_lack_marks()) return {};
-    return target_.device_.health().totals.value_or(SpoolTotals()).is_partial ? Result<void>() : send_final_report();
+    const SpoolTotals totals = target_.device_.health().totals.value_or(SpoolTotals());
+    return omits_undated_input(totals) ? Result<void>() : send_final_report();
   }
 
   // The hub gives an abandoned refill a new attempt only after a report, and the next one may be a day away.

@@ -3,6 +3,8 @@
 #include <algorithm>
 #include <utility>
 
+#include "forwarder/partial_report.h"
+
 namespace holdfast {
 namespace {
 
@@ -81,7 +83,7 @@ bool ReportSchedule::take_report_between_parts(bool has_bundles_in_flight, Nanos
 }
 
 bool ReportSchedule::may_lack_marks() const {
-  return known_.totals && known_.totals->is_partial && known_.totals->marks.size() == SpoolTotals::kMostMarks;
+  return known_.totals && omits_undated_input(*known_.totals) && known_.totals->marks.size() == SpoolTotals::kMostMarks;
 }
 
 // A backlog that only grows is no news, except once when it begins to wait for the budget.
@@ -91,7 +93,7 @@ bool ReportSchedule::is_outdated_by(const DeviceHealth& health, bool waits_for_b
   if (health.totals && known_.totals) {
     const SpoolTotals &totals = *health.totals, &known = *known_.totals;
     if (totals.gone != known.gone || totals.loss_digest != known.loss_digest) return true;
-    if (known.is_partial && !totals.is_partial) return true;
+    if (omits_undated_input(known) && !omits_undated_input(totals)) return true;
   }
   if (!waits_for_budget || health.backlog_records == 0) return false;
   const std::uint64_t margin = std::max(kLeastBudgetChange, health.budget_bytes.value_or(0) / 20);

@@ -14,6 +14,7 @@
 #include "forwarder/bundle/health_report.h"
 #include "forwarder/bundle/part.h"
 #include "forwarder/bundle/receipt.h"
+#include "forwarder/partial_report.h"
 #include "tests/support/sim/spool_world.h"
 
 namespace holdfast {
@@ -284,6 +285,41 @@ TEST(BalanceRules, CompleteUntil_IsUnknownWhileRequeuedRecordsMayWait) {
   }
   site.report(site.make());
   EXPECT_TRUE(site.is_complete());
+}
+
+TEST(BalanceRules, RestOfALargeFile_IsSettledByNoRepeat_AndLetsTheTimeAdvance) {
+  for (const bool by_stick : {false, true}) {
+    BalancedSite site(by_stick);
+    site.totals.confirmed.emplace();
+    for (const bool has_rest : {true, true, false}) {
+      site.totals.is_partial = has_rest;
+      DeviceHealth health = site.make(4);
+      health.oldest_age = 10s;
+      site.report(health);
+      EXPECT_EQ(site.balance().complete_until, site.now - 11s);
+      site.deliver(3, health.stamp);
+      site.deliver(1, health.stamp);
+      const FleetRow row = site.view().rows.at(0);
+      EXPECT_EQ(row.health.value_or(DeviceHealth()).backlog_records - row.unloaded, has_rest ? 1U : 0U);
+      EXPECT_EQ(row.verdict(), has_rest ? SiteVerdict::late : SiteVerdict::complete);
+      EXPECT_FALSE(has_rest && site.is_complete());
+    }
+  }
+}
+
+TEST(BalanceRules, RestOfALargeFile_ProvesNoTime_BesideOrDirectlyAfterUndatedInput) {
+  BalancedSite site;
+  site.totals.confirmed.emplace();
+  site.report(site.make());
+  const Nanoseconds first = site.now;
+  note_undated_input(site.totals);
+  for (int report = 0; report < 2; ++report) {
+    DeviceHealth health = site.make(4);
+    health.oldest_age = 10s;
+    site.report(health);
+    EXPECT_EQ(site.balance().complete_until, first);
+    site.totals.knows_oldest_age = true;
+  }
 }
 
 TEST(BalanceRules, CompleteUntil_StaysWhileASourceCannotReadItsInput_AndUntilThatHasArrived) {

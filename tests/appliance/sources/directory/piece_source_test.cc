@@ -12,6 +12,7 @@
 #include "appliance/sources/directory/drop/directory_source.h"
 #include "appliance/status/device_report.h"
 #include "forwarder/encoding/file_piece.h"
+#include "forwarder/partial_report.h"
 #include "forwarder/settings/quantity.h"
 #include "tests/support/sim/spool_world.h"
 #include "tests/support/sim/timed_disk.h"
@@ -637,17 +638,24 @@ TEST_F(PieceOrder, RemovedFile_HoldsNothing) {
 
 class PieceReport : public PieceSource {
  protected:
-  // The time that a report proves at a hub. Each queued record counts as new, so only a file can hold it back.
-  std::chrono::seconds proven() {
+  // Each queued record counts as new, so only a file can hold the time back.
+  DeviceHealth make_report(const std::string& target = "hub") {
     ApplianceStatus status;
-    status.large_files["hub"] = large_files_of(saved());
+    status.spool = world.spool->status();
+    status.large_files[target] = large_files_of(saved());
     DeviceHealth report;
     report.backlog_records = world.spool->status().in_custody;
     if (report.backlog_records > 0) report.oldest_age = 0s;
     report.totals =
         SpoolTotals{.made_at = now(), .knows_time = knows_time, .knows_oldest_age = report.backlog_records > 0};
-    add_large_files(*world.spool, status, "hub", report);
-    return std::chrono::floor<std::chrono::seconds>(bound_of({report, now()}, nullptr, {}, {}).until);
+    if (has_unread_input) note_undated_input(*report.totals);
+    report.totals->confirmed.emplace();
+    add_large_files(*world.spool, status, target, report);
+    return report;
+  }
+  // The time that a report proves at a hub.
+  std::chrono::seconds proven(const std::string& target = "hub") {
+    return std::chrono::floor<std::chrono::seconds>(bound_of({make_report(target), now()}, nullptr, {}, {}).until);
   }
   // Returns the second before the file began.
   std::chrono::seconds begin_file() {
@@ -660,7 +668,46 @@ class PieceReport : public PieceSource {
     rounds(3);
     ASSERT_TRUE(left().empty() && destination.joined().empty());
   }
+
+  bool has_unread_input = false;
 };
+
+TEST_F(PieceReport, Report_IsPartial_OnlyWhilePartOfTheFileIsAtTheSource) {
+  begin_file();
+  EXPECT_TRUE(omits_only_large_files(make_report().totals.value_or(SpoolTotals())));
+  leave_only_the_closing_piece();
+  EXPECT_FALSE(make_report().totals.value_or(SpoolTotals()).is_partial);
+}
+
+TEST_F(PieceReport, File_DoesNotDateOtherUnreadInput) {
+  begin_file();
+  deliver();
+  has_unread_input = true;
+  EXPECT_EQ(proven(), 0s);
+}
+
+TEST_F(PieceReport, ClosingPiece_HoldsTheTime_OnlyForTargetsThatLackIt_AlsoAfterARequeue) {
+  world.two_targets = true;
+  const auto before = begin_file();
+  leave_only_the_closing_piece();
+  EXPECT_EQ(proven(), before);
+  deliver();
+  rounds(3);
+  EXPECT_EQ(proven(), now() - 1s);
+  EXPECT_EQ(proven("shore"), before);
+
+  const std::vector<Settlement> rejection{{world.spool->next_sequence() - 1, Fate::rejected, Reason::rejected, ""}};
+  ASSERT_TRUE(world.spool->settle(world.shore, rejection) && world.spool->sync_settlements());
+  ASSERT_TRUE(world.put(1, 1));
+  rounds(3);
+  ASSERT_EQ(world.spool->status().quarantined, 1U);
+  RecordFilter everything;
+  everything.everything = true;
+  ASSERT_TRUE(
+      world.spool->requeue(everything, [&](const Envelope&) { return std::optional(NewWay(world.route)); }).ok());
+  EXPECT_EQ(proven(), now() - 1s);
+  EXPECT_EQ(proven("shore"), before);
+}
 
 TEST_F(PieceReport, File_HoldsTheTimeAtItsStart_UntilItsClosingPieceIsDelivered_AlsoAcrossRestarts) {
   const auto before = begin_file();
