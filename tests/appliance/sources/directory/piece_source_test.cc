@@ -614,14 +614,18 @@ TEST_F(PieceOrder, ChangingFile_HoldsANewerVersionWithAnAlert) {
   expect_all_gone();
 }
 
+// The simulated disk lists sorted names in a fixed permutation, so the other claim sorts first once, and last once.
 TEST_F(PieceOrder, Restart_KeepsTheFileFirst_WhicheverClaimIsRecoveredFirst) {
-  stop();
   const std::size_t digits = first.find("/dives") - first.find('/') - 1;
-  for (const char digit : {'0', 'f'})
+  for (const char digit : {'0', 'f'}) {
+    commit_pieces(2);
+    stop();
     disk.plant(fmt::format(".holdfast/{}/{}", std::string(digits, digit), kVideo), as_bytes(noise(5)));
-  finish();
-  EXPECT_EQ(destination.sizes, (FileSizes{video.size(), 5, 5}));
-  expect_all_gone();
+    finish();
+    EXPECT_EQ(std::exchange(destination.sizes, {}), (FileSizes{video.size(), 5}));
+    expect_all_gone();
+    disk.plant(kVideo, as_bytes(video));
+  }
 }
 
 TEST_F(PieceOrder, RemovedFile_HoldsNothing) {
