@@ -5,7 +5,8 @@
 // 3. If nothing was removed unread or overwritten, there is no loss alert.
 // 4. If a file in use is removed during a stop, an alert names it, even if another logger has begun a file since.
 //
-// The limits in docs/guides/follow.md are the only exceptions, and model_logger.h marks the readings that they cover.
+// The limits in docs/guides/follow.md and docs/reference/sources/directory.md are the only exceptions, and
+// model_logger.h marks the readings that they cover.
 //
 // HOLDFAST_SEED is the first seed, and HOLDFAST_FOLLOW_SEEDS their number.
 #include <gtest/gtest.h>
