@@ -31,7 +31,9 @@ std::optional<std::string> why_not_renamable_in(const std::string& directory) {
     if (errno == ENOENT) return std::nullopt;
     if (errno == EROFS) return because("it is read-only; check its mount and the unit's ReadWritePaths");
     return because(
-        fmt::format("{}; give the service's user read and write access; {}", std::strerror(errno), kAclMaskAdvice));
+        fmt::format("{}; give the service's user read and write access, as with "
+                    "`setfacl -R -m u:holdfast:rwX -m d:u:holdfast:rwX DIRECTORY`; {}",
+                    std::strerror(errno), kAclMaskAdvice));
   }
   struct stat facts{};
   if (::geteuid() != 0 && ::stat(directory.c_str(), &facts) == 0 && (facts.st_mode & S_ISVTX) != 0 &&

@@ -1632,6 +1632,7 @@ TEST(DirectoryCheck, ServiceUser_IsTriedInEachSubdirectory) {
   if (has(why(0777, 0777), directory.path() + ": Permission")) GTEST_SKIP() << "only root can reach $TMPDIR";
   EXPECT_EQ(why(0777, 0777), "");
   EXPECT_TRUE(has(why(0755, 0777), "cannot rename files in " + directory.path() + ": Permission denied"));
+  EXPECT_TRUE(has(why(0755, 0777), "`setfacl -R -m u:holdfast:rwX"));
   EXPECT_TRUE(has(why(0777, 0755), "cannot rename files in " + day + ": Permission denied"));
   const TemporaryDirectory etc;
   std::ofstream(etc / "holdfast.toml") << "[[source]]\ntype = 'directory'\ndirectory = '/drop/'\nexclude = ['day/']\n";
