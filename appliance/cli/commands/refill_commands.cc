@@ -46,7 +46,7 @@ std::string refill_table(const Json::List& refills) {
   for (const Json& one : refills) {
     const auto time = [&](const char* field) {
       const auto parsed = parse_time(one[field].text());
-      return parsed ? wall_text(*parsed) : "its start";
+      return parsed ? wall_text(*parsed) : "the request";
     };
     lines.push_back({one["id"].text(), one["site"].text(), joined_texts(one["targets"]), time("since"), time("until"),
                      one["state"].text(), refill_progress_text(one)});
@@ -82,7 +82,8 @@ class RefillCommand {
     const int code = arguments_.site ? start_at_sites(*arguments_.site, period) : start_locally(period);
     const bool has_age = parse_duration(arguments_.since) || parse_duration(arguments_.until.value_or(""));
     if (code == kExitGood && has_age && !system_clock(loaded_.config.appliance.trust_clock).wall().trusted)
-      say("holdfast: note: the clock is not synchronised; if it is not " + wall_text(now.count()) + ", give dates");
+      say("holdfast: note: the clock is not synchronised; if it is not " + wall_text(now.count()) +
+          " now, start the refill again with dates in place of ages");
     const TargetConfig* target = loaded_.ok() ? find_target(loaded_.config, arguments_.target) : nullptr;
     if (code == kExitGood && target != nullptr && !target->factory->refill_note().empty())
       say("holdfast: note: " + target->factory->refill_note());
