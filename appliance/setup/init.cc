@@ -26,6 +26,7 @@ namespace {
 Error option_error(const InitPlan& plan, const Finding& finding) {
   if (finding.key == "appliance.site") return {ErrorKind::invalid, "--site " + finding.text};
   const char* option = finding.key == "target.table.table"       ? "--table"
+                       : finding.key == "target.table.rows"      ? "--rows"
                        : finding.key.starts_with("target.table") ? "--column"
                        : finding.key == "target.endpoint"        ? "--endpoint"
                        : finding.key == "target.region"          ? "--region"

@@ -245,6 +245,7 @@ void write_database_target(const InitPlan& plan, const ServerUrl& url, ConfigWri
   out.line(fmt::format("\n# `holdfast target schema {}` prints these tables and their grants.", name));
   out.line("[[target.table]]");
   out.set("table", plan.table);
+  if (!plan.rows.empty()) out.set("rows", plan.rows, R"(one row per element, whose fields "item:a.b" reads)");
   out.line(R"(# "field:a.b" reads a JSON payload, and "payload" keeps all of it.)");
   out.line("columns = " + column_table(plan.columns, &PlannedColumn::source));
   if (const std::string types = column_table(plan.columns, &PlannedColumn::type); !types.empty())
@@ -269,6 +270,7 @@ void write_bucket_target(const InitPlan& plan, const ServerUrl& url, ConfigWrite
     out.set("layout", "path", "objects keep the files' names");
   } else {
     out.set("#format", "json", R"(adds the subject and headers; default: "raw")");
+    out.set("#layout", "path", "for dropped files: keeps their names, and joins large ones");
   }
 }
 

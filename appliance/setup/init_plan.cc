@@ -52,6 +52,7 @@ Result<void> check_options(const InitOptions& options) {
   HOLDFAST_TRY(check_text("--site", options.site));
   HOLDFAST_TRY(check_text("--table", options.table));
   for (const std::string& column : options.columns) HOLDFAST_TRY(check_text("--column", column));
+  HOLDFAST_TRY(check_text("--rows", options.rows));
   HOLDFAST_TRY(check_text("--endpoint", options.endpoint));
   HOLDFAST_TRY(check_text("--region", options.region));
   if (options.directory.empty()) return bad_option("the directory", "is empty; use . for the current directory");
@@ -188,6 +189,8 @@ Result<void> plan_gateway_access(const InitOptions& options, InitPlan& plan) {
 // The configuration's reader judges the names, types and sources.
 Result<void> plan_table(const InitOptions& options, InitPlan& plan) {
   plan.table = options.table.empty() ? "records" : options.table;
+  plan.rows = options.rows;
+  const char* default_source = plan.rows.empty() ? "field:" : "item:";
   plan.columns = {{"site", "site"}, {"subject", "subject"}, {"recorded_at", "timestamp"}};
   if (options.columns.empty())
     plan.columns.push_back(
@@ -199,7 +202,7 @@ Result<void> plan_table(const InitOptions& options, InitPlan& plan) {
     PlannedColumn column;
     column.name = declared.substr(0, colon);
     if (colon != std::string::npos) column.type = declared.substr(colon + 1);
-    column.source = sign == std::string::npos ? "field:" + column.name : typed.substr(sign + 1);
+    column.source = sign == std::string::npos ? default_source + column.name : typed.substr(sign + 1);
     if (column.name.empty()) return bad_option("--column", "must be NAME[:TYPE][=SOURCE], like temp:real");
     std::erase_if(plan.columns, [&](const PlannedColumn& earlier) { return earlier.name == column.name; });
     plan.columns.push_back(std::move(column));
@@ -211,6 +214,8 @@ Result<void> plan_table(const InitOptions& options, InitPlan& plan) {
 Result<void> plan_target_details(const InitOptions& options, InitPlan& plan) {
   if (!plan.delivers_to_database() && (!options.table.empty() || !options.columns.empty()))
     return bad_option("--table and --column", "need a postgres:// or mysql:// URL in --to");
+  if (!options.rows.empty() && options.columns.empty())
+    return bad_option("--rows", "needs a --column for each field of an element");
   if (!plan.delivers_to_s3() && (!options.endpoint.empty() || !options.region.empty()))
     return bad_option("--endpoint and --region", "need an s3:// URL in --to");
   if (plan.writes_files() && !options.tls_ca.empty()) return bad_option("--tls-ca", "needs a URL in --to");

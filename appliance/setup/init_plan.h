@@ -51,6 +51,7 @@ struct InitOptions {
   std::vector<std::string> topics{};
   std::string table{};                 // of a database target
   std::vector<std::string> columns{};  // each NAME[:TYPE][=SOURCE]
+  std::string rows{};                  // the path of an array whose elements become rows
   std::string endpoint{}, region{};    // of an S3 target
   bool follow = false;                 // of a directory source
   std::string split{};
@@ -100,6 +101,7 @@ struct InitPlan {
   bool low_wear = false;       // for the NATS source
   std::string table;           // of a database, with `columns`
   std::vector<PlannedColumn> columns;
+  std::string rows;              // empty for one row per message
   std::string endpoint, region;  // of an object store
 
   std::shared_ptr<const KeyPair> key_pair;  // of a gateway, or of a device that has one

@@ -175,23 +175,32 @@ std::string target_steps(const Installation& made, const char* config_file) {
   return text;
 }
 
+std::string json_at_path(std::string_view path, std::string_view value) {
+  std::string opening = "{\"", closing = "}";
+  for (const char c : path) {
+    opening += c == '.' ? std::string("\":{\"") : std::string(1, c);
+    if (c == '.') closing += '}';
+  }
+  return fmt::format("{}\":{}{}", opening, value, closing);
+}
+
 // A table with fields would quarantine a bare number.
-std::string example_payload(const InitPlan& plan) {
-  constexpr std::string_view kField = "field:";
+std::string example_row(const InitPlan& plan, std::string_view prefix) {
   for (const PlannedColumn& column : plan.columns) {
-    if (!column.source.starts_with(kField)) continue;
+    if (!column.source.starts_with(prefix)) continue;
     const std::string type = in_lower_case(column.type);
     const char* value = type.starts_with("bool")                                    ? "true"
                         : type.starts_with("date") || type.starts_with("timestamp") ? R"("2026-01-02T00:00:00Z")"
                                                                                     : "21";
-    std::string opening = "{\"", closing = "}";
-    for (const char c : column.source.substr(kField.size())) {
-      opening += c == '.' ? std::string("\":{\"") : std::string(1, c);
-      if (c == '.') closing += '}';
-    }
-    return shell_word(fmt::format("{}\":{}{}", opening, value, closing));
+    return json_at_path(std::string_view(column.source).substr(prefix.size()), value);
   }
   return "21.5";
+}
+
+std::string example_payload(const InitPlan& plan) {
+  if (plan.rows.empty()) return shell_word(example_row(plan, "field:"));
+  const std::string array = '[' + example_row(plan, "item:") + ']';
+  return shell_word(plan.rows == "." ? array : json_at_path(plan.rows, array));
 }
 
 std::string mqtt_publish_command(const Installation& made, const ListenAddress& listen) {

@@ -79,6 +79,8 @@ CLI::Option* add_target_options(CLI::App& init, InitOptions& options) {
   init.add_option("--column", options.columns,
                   "NAME[:TYPE][=SOURCE]: a column, by default for the JSON\nfield NAME; can be repeated")
       ->allow_extra_args(false);
+  init.add_option("--rows", options.rows,
+                  "A JSON array with one row in each element, or . if\nthe message is that array");
   init.add_option("--endpoint", options.endpoint, "URL of the S3 server");
   init.add_option("--region", options.region, "The bucket's region (default: us-east-1)");
   init.add_option("--tls-ca", options.tls_ca, "The CA certificate of the target, if it is private");

@@ -174,6 +174,8 @@ TEST(Init, BadOptions_AreNamed_AndLeaveNothing) {
            {"--to out --from /dev/ttyUSB7", "names a device"},
            {"--to out --from /etc/passwd", "add --follow"},
            {"--to out --from ./logs --split rows", "--split must be"},
+           {"--to postgres://u:secret@db.example/plant --rows .", "--rows needs a --column"},
+           {"--to postgres://u:secret@db.example/plant --rows a..b --column a", "--rows cannot be used"},
            {"--to out --column a", "need a postgres://"},
            {"--to out --region north", "need an s3://"},
            {"--to out --from postgres://u:secret@db.example/plant", "--from must be"},
@@ -264,6 +266,32 @@ TEST(Init, Database_GetsTypedColumns_AndAStepThatCreatesThem) {
     for (const char* part : {"readings", " real", " decimal(4,1)", "payload", "record_key", "GRANT ", "writer"})
       EXPECT_CONTAINS(schema, part);
   }
+}
+
+TEST(Init, Rows_MapsTheFieldsOfEachElement) {
+  Shell shell;
+  const std::string options = " --to postgres://u:secret@db.example/plant --column temp:real --rows ";
+  EXPECT_CONTAINS(shell.init("nested" + options + "a.b"), R"(curl -d '{"a":{"b":[{"temp":21}]}}' )");
+  EXPECT_CONTAINS(shell.init("box" + options + '.'), R"(curl -d '[{"temp":21}]' )");
+  shell.expect_clean_check();
+  const std::string rows = shell.ok(R"(echo '[{"temp":1.5},{"temp":2.5}]' | holdfast preview pump -c box)");
+  for (const char* part : {"temp = 1.5", "temp = 2.5"}) EXPECT_CONTAINS(rows, part);
+}
+
+TEST(Init, ArrayForFieldColumns_IsRefusedWithTheSettingThatReadsIt) {
+  Shell shell;
+  const std::string options = " --to postgres://u:secret@db.example/plant --column temp=field:temp";
+  const std::string preview = R"(echo '[{"temp":1.5}]' | holdfast preview pump -c )";
+  shell.init("plain" + options);
+  EXPECT_CONTAINS(shell.run(preview + "plain").out, R"(set rows = ".")");
+  shell.init("rows --rows ." + options);
+  EXPECT_CONTAINS(shell.run(preview + "rows").out, "`item:` reads a field of an element");
+}
+
+TEST(Init, GatewayForABucket_OffersTheLayoutForFiles) {
+  Shell shell;
+  shell.ok("holdfast gateway init hub --to s3://AKID:secret@backups --endpoint https://s3.example");
+  EXPECT_CONTAINS(file_text(shell / "hub/gateway.toml"), "\n#layout = \"path\"");
 }
 
 TEST(Init, Bucket_GetsACredentialsFile) {

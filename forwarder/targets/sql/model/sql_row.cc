@@ -13,6 +13,7 @@
 #include "forwarder/targets/sql/model/sql_json.h"
 #include "forwarder/targets/sql/model/sql_non_finite.h"
 #include "forwarder/targets/sql/model/sql_repeat.h"
+#include "spool/base/text_encoding.h"
 #include "spool/record/payload_field.h"
 
 namespace holdfast {
@@ -226,6 +227,13 @@ const SqlColumn* unmatched_column(const SqlTable& table, const Envelope& envelop
   return is_generated_test_record(envelope) ? nullptr : first;
 }
 
+const char* unmatched_advice(const SqlTable& table, std::string_view payload) {
+  if (table.rows) return "correct `columns`, in which `item:` reads a field of an element";
+  if (trim_blanks(payload).starts_with('['))
+    return R"(for one row per element, set rows = "." and change `field:` to `item:` in `columns`)";
+  return R"(correct `columns`, or add a "payload" column)";
+}
+
 // Who is asked why finds the column's name beside the record.
 Outcome refused(Reason reason, const std::string& column) {
   return rejected(reason, "column " + column);
@@ -409,10 +417,10 @@ std::variant<SqlRow, Outcome> sql_row(const SqlDialect& dialect, const SqlTable&
   if (auto refusal = table.rows ? filler.fill_items(row, *table.rows) : filler.fill(row, {}, nullptr))
     return *std::move(refusal);
   if (const SqlColumn* column = unmatched_column(table, envelope, row)) {
-    return rejected(Reason::field_missing,
-                    fmt::format("no `field:` column of table {} matches the payload (column {}: {}); correct "
-                                "`columns`, or add a \"payload\" column",
-                                table.name, column->name, explain_null_field(*column, envelope, row.table_rows()[0])));
+    return rejected(
+        Reason::field_missing,
+        fmt::format("no `field:` column of table {} matches the payload (column {}: {}); {}", table.name, column->name,
+                    explain_null_field(*column, envelope, row.table_rows()[0]), unmatched_advice(table, row.payload)));
   }
   return row;
 }
