@@ -23,9 +23,10 @@ constexpr bool is_alphanumeric_or(std::string_view text, std::string_view others
 // Replaces each byte with `mark` and two hexadecimal digits, unless is_plain(byte, index).
 template <typename IsPlain>
 std::string hex_escaped(std::string_view text, char mark, IsPlain is_plain, const char* digits = "0123456789ABCDEF") {
-  std::string out;
-  out.reserve(text.size());
-  for (std::size_t at = 0; at < text.size(); ++at) {
+  std::size_t at = 0;
+  while (at < text.size() && is_plain(text[at], at)) ++at;
+  std::string out(text.substr(0, at));
+  for (; at < text.size(); ++at) {
     const auto byte = static_cast<unsigned char>(text[at]);
     if (is_plain(text[at], at)) {
       out.push_back(text[at]);

@@ -45,20 +45,31 @@ ConnectionCost connection_cost(std::string_view url) {
   return is_on_this_machine(url) && !ConnectScope::current() ? ConnectionCost::none : ConnectionCost::time;
 }
 
+std::string_view without_white_space(std::string_view text) {
+  const auto is_space = [](char c) { return c == ' ' || c == '\t' || c == '\r' || c == '\n'; };
+  while (!text.empty() && is_space(text.front())) text.remove_prefix(1);
+  while (!text.empty() && is_space(text.back())) text.remove_suffix(1);
+  return text;
+}
+
 // The header lines of a request, as the list that libcurl reads. Its memory serves the next request too, whereas
 // curl_slist_append() allocates twice for each line.
 class HeaderLines {
  public:
   void clear() {
-    text_.clear();
+    used_ = 0;
     nodes_.clear();
   }
   // No part contains a zero byte.
   void add(std::string_view name, std::string_view separator = "", std::string_view value = "") {
-    text_.append(name).append(separator).append(value).push_back('\0');
+    const std::size_t end = used_ + name.size() + separator.size() + value.size() + 1;
+    if (end > text_.size()) text_.resize(2 * end);
+    char* out = std::ranges::copy(name, &text_[std::exchange(used_, end)]).out;
+    out = std::ranges::copy(separator, out).out;
+    *std::ranges::copy(value, out).out = '\0';
     nodes_.emplace_back();
   }
-  std::size_t bytes() const { return text_.size() - nodes_.size(); }
+  std::size_t bytes() const { return used_ - nodes_.size(); }
   // Valid until the next change. There is at least one line.
   curl_slist* list() {
     char* line = text_.data();
@@ -71,6 +82,7 @@ class HeaderLines {
 
  private:
   std::string text_;
+  std::size_t used_ = 0;  // of text_
   std::vector<curl_slist> nodes_;
 };
 
@@ -213,14 +225,15 @@ bool HttpClient::Exchange::take_header(std::string_view line) {
   }
   const std::size_t colon = line.find(':');
   if (colon == std::string_view::npos) {
-    head_is_whole |= trim_ends(line, " \t\r\n").empty();
+    head_is_whole |= without_white_space(line).empty();
     return true;
   }
   header_bytes += line.size();
   too_large = header_bytes > kMostHeaderBytes || response.headers.size() >= kMostHeaders;
   if (too_large) return false;
-  response.headers.push_back(
-      {std::string(line.substr(0, colon)), std::string(trim_ends(line.substr(colon + 1), " \t\r\n"))});
+  Header& header = response.headers.emplace_back();
+  header.name += line.substr(0, colon);
+  header.value += without_white_space(line.substr(colon + 1));
   return true;
 }
 
