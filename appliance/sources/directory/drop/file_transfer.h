@@ -47,12 +47,12 @@ struct FileTransfer {
   std::string subject;
   std::string destination;  // the site and the route of its pieces; empty before the first
   PiecedFile file;
-  std::int64_t changed_ns = 0;         // of the inode, when the content was last known to match `digest`
-  std::uint32_t committed = 0;         // pieces
-  PieceDigest digest{};                // of those
-  std::optional<PieceDigest> offered;  // the digest with the next piece, if that may be committed too
-  std::deque<QueuedPiece> queued;      // committed, and not known to be delivered
-  std::chrono::seconds began{0};       // as in LargeFile
+  std::int64_t changed_ns = 0;           // of the inode, when the content was last known to match `digest`
+  std::uint32_t committed = 0;           // pieces
+  PieceDigest digest{};                  // of those
+  std::optional<PieceDigest> offered;    // the digest with the next piece, if that may be committed too
+  std::deque<QueuedPiece> queued;        // committed, and not known to be delivered
+  std::chrono::seconds began{0};         // as in LargeFile
   std::optional<ClosingRecord> closing;  // of an ended transfer, while the spool may have it
 
   bool operator==(const FileTransfer&) const = default;
