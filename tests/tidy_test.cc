@@ -50,7 +50,7 @@ const std::map<std::string, Names> kDoors = {
       "forwarder/targets/oracle_nosql/nosql_json.cc", "forwarder/targets/coherence/coherence_entry.cc",
       "forwarder/encoding/json_document.h", "appliance/base/json.cc"}},
     {"boost/asio", {"appliance/control/control_", "appliance/http/", "appliance/http/tls_stream.h"}},
-    {"boost/beast", {"appliance/control/control_", "appliance/http/"}},
+    {"boost/beast", {"appliance/control/control_", "appliance/http/", "appliance/http/request_parser.h"}},
     {"openssl/", {"appliance/http/", "appliance/http/tls_stream.h", "forwarder/clients/http/raw_connection.cc",
                   "forwarder/clients/nats/nats_life.cc", "forwarder/clients/nats/nats_trust.cc",
                   "forwarder/encoding/file_content.cc", "forwarder/clients/http/curl_handle.cc"}},

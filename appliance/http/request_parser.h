@@ -3,7 +3,7 @@
 #pragma once
 
 #include <boost/beast/http/basic_parser.hpp>
-#include <boost/version.hpp>
+#include <boost/beast/version.hpp>
 
 #include "appliance/http/http_server.h"
 #include "spool/base/ascii.h"
@@ -49,7 +49,7 @@ class RequestParser final : public boost::beast::http::basic_parser<true> {
   void on_body_init_impl(const boost::optional<std::uint64_t>& /*length*/, ParseError& /*error*/) override {}
   void on_chunk_header_impl(std::uint64_t /*size*/, Text /*extensions*/, ParseError& /*error*/) override {}
   void on_finish_impl(ParseError& /*error*/) override {}
-#if BOOST_VERSION >= 109000
+#if BOOST_BEAST_VERSION >= 359  // Boost 1.90
   void on_trailer_field_impl(FieldName /*field*/, Text /*name*/, Text /*value*/, ParseError& /*error*/) override {}
 #endif
 

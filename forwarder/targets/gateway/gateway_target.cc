@@ -540,7 +540,7 @@ class GatewayTarget::Exchange {
       // A record whose parts break the link must count as attempted, or it would always be the next test.
       if (held && end.unsent && (!is_own || end.ratio == 0)) target_.note_unsent(end.place);
       if (target_.device_.note_receipt && record.refill == 0) target_.device_.note_receipt({&end.outcome, 1});
-      report_outcome(end.place, std::move(end.outcome), report);
+      report_outcome(end.place, end.outcome, report);
     }
     return !ended.empty();
   }
