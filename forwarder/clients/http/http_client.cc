@@ -64,9 +64,10 @@ class HeaderLines {
   void add(std::string_view name, std::string_view separator = "", std::string_view value = "") {
     const std::size_t end = used_ + name.size() + separator.size() + value.size() + 1;
     if (end > text_.size()) text_.resize(2 * end);
-    char* out = std::ranges::copy(name, &text_[std::exchange(used_, end)]).out;
-    out = std::ranges::copy(separator, out).out;
-    *std::ranges::copy(value, out).out = '\0';
+    char* out = &text_[std::exchange(used_, end)];
+    out += name.copy(out, name.size());
+    out += separator.copy(out, separator.size());
+    out[value.copy(out, value.size())] = '\0';
     nodes_.emplace_back();
   }
   std::size_t bytes() const { return used_ - nodes_.size(); }
