@@ -20,7 +20,6 @@ constexpr Nanoseconds kUrgentPassEvery = std::chrono::seconds(5);  // so often a
 // A transfer pauses so that its batch can end: after the first time, or after the second if few places are left.
 constexpr Nanoseconds kLongestTransfer = std::chrono::minutes(5), kShortestTransfer = std::chrono::seconds(10);
 constexpr std::size_t kOfferBytes = 512;
-constexpr std::size_t kUsualSettlements = 128;  // between two calls of take_settlements()
 
 // What the uplink is asked for in place of a record that goes in parts.
 DueRecord message_of(const DueRecord& record, std::size_t bytes) {
@@ -249,7 +248,7 @@ void Batch::report(std::size_t place, const Outcome& outcome, Nanoseconds now) {
 }
 
 void Batch::settle(const DueRecord& record, const Outcome& outcome) {
-  if (settlements_.empty()) settlements_.reserve(std::min(backlog_.in_flight().size(), kUsualSettlements));
+  if (settlements_.empty()) settlements_.reserve(std::min(backlog_.in_flight().size(), kSettleTogether));
   Settlement& settlement = settlements_.emplace_back();
   settlement.sequence = record.sequence;
   if (outcome.kind == OutcomeKind::duplicate) {

@@ -13,6 +13,9 @@
 
 namespace holdfast {
 
+// So many outcomes are worth a call of take_settlements().
+inline constexpr std::size_t kSettleTogether = 128;
+
 class Batch {
  public:
   // Without `adapts_to_link`, only the window limits what is in flight.

@@ -19,8 +19,7 @@ constexpr Nanoseconds kLongestSleep = std::chrono::minutes(1);
 constexpr Nanoseconds kSpoolPause = std::chrono::seconds(1);  // the spool is out of descriptors or memory
 // Bound the time of one read, however many records are skipped.
 constexpr int kReadsPerStep = 16, kReadsInBatch = 3;
-// During a batch, outcomes are settled and new records are read after so many outcomes, or after this time.
-constexpr std::size_t kSettleTogether = 128;
+// During a batch, outcomes are settled and new records are read after kSettleTogether outcomes, or after this time.
 constexpr Nanoseconds kCatchUpEvery = std::chrono::milliseconds(100);
 constexpr std::size_t kMostCountedRefills = 4096;  // each reader of the status copies them
 

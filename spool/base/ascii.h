@@ -9,6 +9,8 @@
 
 namespace holdfast {
 
+inline constexpr std::string_view kWhiteSpace = " \t\r\n";
+
 constexpr char ascii_lower(char c) {
   return c >= 'A' && c <= 'Z' ? static_cast<char>(c - 'A' + 'a') : c;
 }
@@ -26,8 +28,11 @@ constexpr bool equal_ignoring_case(std::string_view a, std::string_view b) {
 
 // Removes any of `characters` from both ends.
 constexpr std::string_view trim_ends(std::string_view text, std::string_view characters) {
-  text.remove_prefix(std::min(text.find_first_not_of(characters), text.size()));
-  return text.substr(0, text.find_last_not_of(characters) + 1);
+  // find_first_not_of() would call memchr() for each character.
+  const auto is_trimmed = [characters](char c) { return std::ranges::find(characters, c) != characters.end(); };
+  while (!text.empty() && is_trimmed(text.front())) text.remove_prefix(1);
+  while (!text.empty() && is_trimmed(text.back())) text.remove_suffix(1);
+  return text;
 }
 
 // Returns what is before the separator, and leaves what is after it.

@@ -45,13 +45,6 @@ ConnectionCost connection_cost(std::string_view url) {
   return is_on_this_machine(url) && !ConnectScope::current() ? ConnectionCost::none : ConnectionCost::time;
 }
 
-std::string_view without_white_space(std::string_view text) {
-  const auto is_space = [](char c) { return c == ' ' || c == '\t' || c == '\r' || c == '\n'; };
-  while (!text.empty() && is_space(text.front())) text.remove_prefix(1);
-  while (!text.empty() && is_space(text.back())) text.remove_suffix(1);
-  return text;
-}
-
 // The header lines of a request, as the list that libcurl reads. Its memory serves the next request too, whereas
 // curl_slist_append() allocates twice for each line.
 class HeaderLines {
@@ -226,7 +219,7 @@ bool HttpClient::Exchange::take_header(std::string_view line) {
   }
   const std::size_t colon = line.find(':');
   if (colon == std::string_view::npos) {
-    head_is_whole |= without_white_space(line).empty();
+    head_is_whole |= trim_ends(line, kWhiteSpace).empty();
     return true;
   }
   header_bytes += line.size();
@@ -234,7 +227,7 @@ bool HttpClient::Exchange::take_header(std::string_view line) {
   if (too_large) return false;
   Header& header = response.headers.emplace_back();
   header.name += line.substr(0, colon);
-  header.value += without_white_space(line.substr(colon + 1));
+  header.value += trim_ends(line.substr(colon + 1), kWhiteSpace);
   return true;
 }
 
