@@ -4,6 +4,7 @@
 
 #include "forwarder/clients/http/http_outcome.h"
 #include "forwarder/clients/http/retry_after.h"
+#include "spool/base/ascii.h"
 
 namespace holdfast {
 namespace {
@@ -11,7 +12,8 @@ namespace {
 constexpr std::size_t kMostWords = 1024;
 
 std::string words_of(const HttpResponse& response) {
-  if (!response.body.empty()) return response.body.substr(0, kMostWords);
+  const std::string_view body = trim_ends(response.body, kWhiteSpace);
+  if (!body.empty()) return std::string(body.substr(0, kMostWords));
   return std::string(response.header("WWW-Authenticate").value_or("").substr(0, kMostWords));
 }
 

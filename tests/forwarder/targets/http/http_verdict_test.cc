@@ -158,6 +158,11 @@ TEST(HttpVerdict, WordsOfARejection_AreKept_AndBounded) {
   EXPECT_EQ(outcome.words.size(), 1024u);
 }
 
+TEST(HttpVerdict, TextOfARejection_LosesOnlyItsOuterWhiteSpace) {
+  EXPECT_EQ(outcome_of_response(answer(400, {}, "line 1:\n  no unit\r\n"), {}).words, "line 1:\n  no unit");
+  EXPECT_EQ(outcome_of_response(answer(401, {{"WWW-Authenticate", "Bearer"}}, "\n"), {}).words, "Bearer");
+}
+
 TEST(HttpVerdict, Faults_ThatCannotDependOnTheRecord_HoldTheTarget) {
   const auto code = [](HttpFault fault) {
     HttpResponse response;
