@@ -136,6 +136,8 @@ class RefillCommand {
     if (const int code = ask_spool("refill start", request); code != kExitGood) return code;
     if (refills_.empty() && file_.role() == ConfigRole::stateless_gateway)
       return fail_refill({ErrorKind::invalid, "this gateway has no spool; ask its devices with --site '*'"});
+    if (refills_.empty() && loaded_.config.spool.keep_delivered > Nanoseconds(0))
+      return fail_refill({ErrorKind::invalid, "there is no spool yet, so no record is kept; start the service"});
     if (refills_.empty()) return fail_refill(nothing_is_kept());
     const Json& total = refills_.front()["total"];
     print(fmt::format("Refill {} will send {} to {}{}. `holdfast refill list` shows the progress.\n",

@@ -142,6 +142,13 @@ TEST_F(RefillCommands, Budget_SyncExitsWith75UntilTheCopiesAreSent) {
   EXPECT_EQ(api_.requests(), requests + 100);
 }
 
+TEST_F(RefillCommands, BeforeTheFirstStart_TheErrorAsksForTheKeyOnlyIfItIsMissing) {
+  configure("", "0s");
+  EXPECT_TRUE(exits_saying(start("files"), 1, "set keep_delivered"));
+  configure();
+  EXPECT_TRUE(exits_saying(start("files"), 1, "there is no spool yet"));
+}
+
 TEST_F(RefillCommands, PeriodBeforeTheKey_IsIncompleteWithAnAlertUntilCleared) {
   configure("", "0s");
   box_.start();
