@@ -14,6 +14,7 @@
 #include <cstring>
 #include <deque>
 
+#include "appliance/base/quoting.h"
 #include "forwarder/encoding/hex_escape.h"
 #include "spool/base/ascii.h"
 #include "spool/fs/posix_file.h"
@@ -23,6 +24,11 @@ namespace {
 
 constexpr std::size_t kMostCheckedNames = 10'000;  // `check` and a reload must stay quick
 
+std::string grant_command(std::string_view rights, const std::string& directory) {
+  const std::string word = printable_path(directory) == directory ? shell_word(directory) : "DIRECTORY";
+  return fmt::format("`setfacl -R -m u:holdfast:{0} -m d:u:holdfast:{0} {1}`", rights, word);
+}
+
 std::optional<std::string> why_not_renamable_in(const std::string& directory) {
   const auto because = [&](std::string_view cause) {
     return fmt::format("cannot rename files in {}: {}", printable_path(directory), cause);
@@ -30,10 +36,9 @@ std::optional<std::string> why_not_renamable_in(const std::string& directory) {
   if (::faccessat(AT_FDCWD, directory.c_str(), R_OK | W_OK | X_OK, AT_EACCESS) != 0) {
     if (errno == ENOENT) return std::nullopt;
     if (errno == EROFS) return because("it is read-only; check its mount and the unit's ReadWritePaths");
-    return because(
-        fmt::format("{}; give the service's user read and write access, as with "
-                    "`setfacl -R -m u:holdfast:rwX -m d:u:holdfast:rwX DIRECTORY`; {}",
-                    std::strerror(errno), kAclMaskAdvice));
+    const char* cause = std::strerror(errno);
+    return because(fmt::format("{}; give the service's user read and write access, as with {}; {}", cause,
+                               grant_command("rwX", directory), kAclMaskAdvice));
   }
   struct stat facts{};
   if (::geteuid() != 0 && ::stat(directory.c_str(), &facts) == 0 && (facts.st_mode & S_ISVTX) != 0 &&
@@ -45,7 +50,8 @@ std::optional<std::string> why_not_renamable_in(const std::string& directory) {
 std::optional<std::string> why_not_listable(const std::string& directory) {
   if (::faccessat(AT_FDCWD, directory.c_str(), R_OK | X_OK, AT_EACCESS) == 0 || errno == ENOENT) return std::nullopt;
   const char* cause = std::strerror(errno);
-  return fmt::format("cannot read {}: {}; give the service's user read access", printable_path(directory), cause);
+  return fmt::format("cannot read {}: {}; give the service's user read access, as with {}", printable_path(directory),
+                     cause, grant_command("rX", directory));
 }
 
 }  // namespace

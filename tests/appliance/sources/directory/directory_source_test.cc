@@ -1632,7 +1632,7 @@ TEST(DirectoryCheck, ServiceUser_IsTriedInEachSubdirectory) {
   if (has(why(0777, 0777), directory.path() + ": Permission")) GTEST_SKIP() << "only root can reach $TMPDIR";
   EXPECT_EQ(why(0777, 0777), "");
   EXPECT_TRUE(has(why(0755, 0777), "cannot rename files in " + directory.path() + ": Permission denied"));
-  EXPECT_TRUE(has(why(0755, 0777), "`setfacl -R -m u:holdfast:rwX"));
+  EXPECT_TRUE(has(why(0755, 0777), "`setfacl -R -m u:holdfast:rwX -m d:u:holdfast:rwX " + directory.path() + '`'));
   EXPECT_TRUE(has(why(0777, 0755), "cannot rename files in " + day + ": Permission denied"));
   const TemporaryDirectory etc;
   std::ofstream(etc / "holdfast.toml") << "[[source]]\ntype = 'directory'\ndirectory = '/drop/'\nexclude = ['day/']\n";
@@ -1640,6 +1640,18 @@ TEST(DirectoryCheck, ServiceUser_IsTriedInEachSubdirectory) {
   EXPECT_EQ(why_user_cannot_take_files(directory.path(), "nobody", exclude).value_or(""), "");
   EXPECT_TRUE(has(why(0755, 0777), "mask"));
   EXPECT_TRUE(has(why(01777, 0777), "sticky bit"));
+}
+
+TEST(DirectoryCheck, UnreadableFollowedDirectory_GetsACommandWithItsQuotedName) {
+  if (::geteuid() != 0) GTEST_SKIP() << "acting as another user takes root";
+  const TemporaryDirectory parent;
+  const auto why = [&](const std::string& name) {
+    const std::string directory = parent / name;
+    EXPECT_EQ(::mkdir(directory.c_str(), 0700), 0);
+    return why_user_cannot_take_files(directory, "nobody", {}, true).value_or("");
+  };
+  EXPECT_TRUE(has(why("my logs"), "-m u:holdfast:rX -m d:u:holdfast:rX '" + parent.path() + "/my logs'`"));
+  EXPECT_TRUE(has(why("\x1b[2J"), "d:u:holdfast:rX DIRECTORY`"));
 }
 
 }  // namespace
