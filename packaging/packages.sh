@@ -136,7 +136,7 @@ packages_for() {
       deb) echo "$(packages_for pack-deb pack-portable)" fakeroot lintian umoci skopeo ;;
       lint) echo clang-format-19 shellcheck mypy ;; # versions format differently, and both releases have 19
       clang-tidy) echo clang-tidy-22 ;; # it skips system headers, which halves its time
-      fuzz) echo clang llvm libclang-rt-dev ;;
+      fuzz) echo clang-19 llvm-19 libclang-rt-19-dev ;; # Debian 12's default, Clang 14, cannot compile std::ranges
       bench) echo valgrind ;;
       emulate) echo qemu-user ;;
       powercut) echo qemu-system-x86 busybox-static cpio xz-utils e2fsprogs xfsprogs btrfs-progs ;;
