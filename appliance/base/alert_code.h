@@ -137,15 +137,10 @@ inline constexpr auto kAlertTypes = std::to_array<AlertType>({
 class AlertCode : public std::string_view {
  public:
   constexpr AlertCode() = default;
-#if defined(__clang__) && __clang_major__ < 15 && !defined(__clang_analyzer__)
-  // Debian 12's Clang, which builds the fuzzers, crashes on calls of the checking constructor.
-  constexpr AlertCode(const char* code) : std::string_view(code) {}
-#else
   consteval AlertCode(const char* code) : std::string_view(code) {
     const auto matches = [code](const AlertType& type) { return type.code == code; };
     if (!empty() && std::none_of(kAlertTypes.begin(), kAlertTypes.end(), matches)) code_is_not_registered();
   }
-#endif
 
   // A gateway reports a target's status code or retention finding under that code, which must be a string literal.
   static constexpr AlertCode of_target(std::string_view code) { return {code, Unchecked()}; }

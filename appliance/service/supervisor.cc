@@ -121,9 +121,8 @@ int Supervisor::run(Custody custody) {
   loop_.every(watchdog_interval(), [this] { tick(); });
   notify_ready();
   const SpoolStatus status = spool.status();
-  constexpr Fixed kVersion(HOLDFAST_VERSION);  // Clang 14 crashes on a temporary here
   log_.info("ready", {{"site", ConfigName{config.appliance.site}},
-                      {"version", kVersion},
+                      {"version", Fixed{HOLDFAST_VERSION}},
                       {"life", status.boot},
                       {"in_custody", status.in_custody},
                       {"start", Progress::now() - began},
