@@ -51,6 +51,8 @@ class Message:
     accepted_by: float = math.inf
     # Set by a destructive event that may have destroyed it.
     endangered: bool = False
+    # It was still queued when the device began to evict.
+    may_be_evicted: bool = False
     # The code in the site's `losses` that accounts for it, if the hub cannot count it.
     loss_code: str | None = None
 

@@ -5,6 +5,7 @@ happen now. A destructive event also marks the messages that it may destroy, wit
 """
 
 import math
+import re
 import shutil
 from collections.abc import Callable, Sequence
 from dataclasses import dataclass
@@ -498,6 +499,9 @@ def damage_index_and_records(world: World, device: Device) -> None:
 def evict(world: World, device: Device) -> None:
     before = device.link.condition
     device.link.change(Condition.DOWN)
+    queued = device.run("spool", "export", allow=[1]).output  # an earlier event may have damaged records
+    for message in device.messages:
+        message.may_be_evicted |= re.search(rf"\b{message.id}\b", queued) is not None
     device.max_records = SMALL_SPOOL_RECORDS
     device.configure()
     device.start()

@@ -51,7 +51,8 @@ class RestoredDestination:
             own = [each for each in refills if each["site"] == device.site]
             world.note(f"  {device.name}: {[(each['state'], each['sent'], each['detail']) for each in own]}")
             is_done = [each["state"] for each in own] == ["done", "done"]
-            lost = [message.id for message in missing if message not in self.missing_before[device]]
+            # A record can arrive by stick, and be evicted before its receipt does. It is then not kept (K6).
+            lost = [each.id for each in missing if each not in self.missing_before[device] and not each.may_be_evicted]
             if is_done and lost and not self.has_unknown_former_card(device):
                 fail(Check.HONESTY, f"the refills of {device.site} are done, but {lost} are missing")
             if is_done != (verdicts[device.site] == "complete"):
