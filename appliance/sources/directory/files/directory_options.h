@@ -29,13 +29,13 @@ struct DirectoryOptions {
   std::string state_dir{};
   std::vector<std::string> include{};  // empty: every file
   std::vector<std::string> exclude{};  // files and directories; overrides `include`
+  bool has_default_subject = false;
+  bool split_lines = false;
+  bool follows = false;
   Ready ready = Ready::quiet;
   Nanoseconds quiet = std::chrono::seconds(30);
-  bool split_lines = false;
   std::optional<CsvOptions> csv{};  // with split = "csv"
-  bool follows = false;
   std::uint64_t max_record_bytes = std::uint64_t{64} << 20;
-  bool has_default_subject = false;
   std::string id{};  // as in SourceConfig
   Nanoseconds ledger_window = std::chrono::days(7);
   std::uint64_t pieces_above = 0;           // 0: never
