@@ -35,6 +35,13 @@ class ReleasedBucket : public ReleasedFixture {
   Json written_row(const std::string& site) const {
     return row(parse_json(file_text(path("fleet.json"))).value_or(Json()), site);
   }
+  FleetEntry stored_entry(const std::string& site) const {
+    constexpr std::string_view kPrefix = "$KV.holdfast_fleet.";
+    FleetEntries entries;
+    for (const SeenMessage& value : JetStreamClient(server.url()).read_all(kStream))
+      apply_fleet_value(entries, value.subject.substr(kPrefix.size()), value.payload);
+    return entries[written_row(site)["fingerprint"].text()];
+  }
 
   static constexpr const char* kStream = "KV_holdfast_fleet";
   NatsServer server;
@@ -62,13 +69,17 @@ TEST_P(ReleasedBucket, Fleet_ListsWhatTheReleaseListed) {
 
 // `holdfast fleet` hides a refusal from the future, so this case decodes the values itself.
 TEST_P(ReleasedBucket, Refusal_KeepsItsCode) {
-  constexpr std::string_view kPrefix = "$KV.holdfast_fleet.";
-  FleetEntries entries;
-  for (const SeenMessage& value : JetStreamClient(server.url()).read_all(kStream))
-    apply_fleet_value(entries, value.subject.substr(kPrefix.size()), value.payload);
-  const FleetContact refusal = entries[written_row("bus")["fingerprint"].text()].refusal.value_or(FleetContact());
+  const FleetContact refusal = stored_entry("bus").refusal.value_or(FleetContact());
   EXPECT_EQ(refusal.refused, "site_refused");
   EXPECT_TRUE(refusal.authentic);
+}
+
+TEST_P(ReleasedBucket, HubQuarantine_KeepsItsTime) {
+  const std::vector<HubEntry> hubs = stored_entry("truck").balance.hubs;
+  ASSERT_EQ(hubs.size(), 1U);
+  // Release 0.5.0 stored no time, so its quarantine may concern any.
+  const std::chrono::seconds since(GetParam() == kRelease050 ? 0 : 1'799'038'057);
+  EXPECT_EQ(hubs[0].quarantined_since, since);
 }
 
 TEST_P(ReleasedBucket, NextReport_AddsOnlyItsNewLoss) {
@@ -80,7 +91,7 @@ TEST_P(ReleasedBucket, NextReport_AddsOnlyItsNewLoss) {
   EXPECT_EQ(json_text(truck["hub_waiting"]), "0");
 }
 
-INSTANTIATE_TEST_SUITE_P(Releases, ReleasedBucket, testing::Values(kRelease050));
+INSTANTIATE_TEST_SUITE_P(Releases, ReleasedBucket, testing::Values(kRelease050, "0.6.0"));
 
 }  // namespace
 }  // namespace holdfast

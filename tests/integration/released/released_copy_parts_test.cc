@@ -1,0 +1,48 @@
+// Resumes a refill's copy whose parts a released gateway got over a link (tests/fixtures/README.md).
+#include <fmt/format.h>
+#include <gtest/gtest.h>
+
+#include "tests/integration/released/staged_fixture.h"
+#include "tests/support/net/free_port.h"
+#include "tests/support/net/tcp_relay.h"
+#include "tests/support/web_client.h"
+
+namespace holdfast {
+namespace {
+
+class ReleasedCopyParts : public StagedFixture {
+ protected:
+  void SetUp() override {
+    ASSERT_NO_FATAL_FAILURE(unpack("copy-parts"));
+    set_clock(std::chrono::minutes(10));
+    box.configure({office_target() + fmt::format("url = 'http://127.0.0.1:{}'\n", link.port()),
+                   std::string(kFixtureJournal) + "\nkeep_delivered = '30d'"});
+    configure_gateway(fmt::format("listen = '127.0.0.1:{}'\n{}ignores_repeats = true\n", port, hub.target("api")));
+
+    std::vector<std::string> argv = staged_environment();
+    argv.insert(argv.begin(), "/usr/bin/env");
+    argv.insert(argv.end(), {holdfast_binary(), "gateway", "--config", path("gateway.toml")});
+    const std::string log = path("gateway.log");
+    gateway.start(argv, {log, log});
+    ASSERT_TRUE(eventually([&] { return web_request(port, "/").status != 0; }, kPatience)) << file_text(log);
+  }
+
+  const int port = free_port();
+  TcpRelay link{port};
+  Program gateway;
+};
+
+TEST_P(ReleasedCopyParts, UnfinishedCopy_NeedsOnlyItsMissingBytes) {
+  // The overhead is for HTTP, offers, answers and reports. The smallest cached part would exceed it.
+  constexpr std::size_t kMissingBytes = 61'440, kOverheadBytes = 4096;
+  staged({"sync"});
+  EXPECT_TRUE(hub.take() == (PayloadsByKey{{"req:test:in::/large:1", numbered_lines(8000)}}));
+  EXPECT_GT(link.bytes(), kMissingBytes);
+  EXPECT_LT(link.bytes(), kMissingBytes + kOverheadBytes);
+  EXPECT_EQ(staged({"refill", "list"})["refills"].list().at(0)["state"].text(), "done");
+}
+
+INSTANTIATE_TEST_SUITE_P(Releases, ReleasedCopyParts, testing::Values("0.6.0"));
+
+}  // namespace
+}  // namespace holdfast
