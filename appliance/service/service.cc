@@ -223,7 +223,7 @@ void Service::watch() {
   {
     const std::lock_guard lock(mutex_);
     forecast_ = forecaster_.note(now, status.spool);
-    byte_progress_.note(now, bytes_left(status).bytes);
+    byte_progress_.note(now, bytes_left(status));
   }
   deliveries_->note_status(status);
   tell_notices(status.spool);

@@ -11,6 +11,7 @@ namespace {
 
 // While it is committed, a piece counts at its source and in the spool.
 constexpr std::uint64_t kCountedTwice = kPieceBytes + (64 * kKiB);
+constexpr Nanoseconds kCountedTwiceFor = std::chrono::seconds(5);  // at most, on a busy disk
 constexpr Nanoseconds kByteRatePeriod = std::chrono::seconds(30);
 constexpr std::size_t kFewestByteSteps = 4;  // on a slow link, one piece takes longer than that period
 constexpr Nanoseconds kShortestByteSample = std::chrono::seconds(1);
@@ -20,6 +21,7 @@ constexpr double kLongestTimeLeft = 3650.0 * 24 * 3600;
 void add_queue(BytesLeft& left, std::uint64_t at_source, std::uint64_t records, std::uint64_t bytes,
                std::uint64_t arrived) {
   left.bytes = std::max(left.bytes, at_source + bytes - std::min(bytes, arrived));
+  left.at_source = at_source;
   left.is_large = left.is_large || at_source > 0 || (records > 0 && bytes / records >= kMiB);
 }
 
@@ -46,12 +48,30 @@ BytesLeft bytes_left(const Json& status, const std::string& only_target) {
   return left;
 }
 
-void ByteProgress::note(Nanoseconds now, std::uint64_t left) {
+void ByteProgress::note(Nanoseconds now, const BytesLeft& left) {
   noted_at_ = now;
+  const bool has_stored_piece = left.at_source < std::exchange(at_source_, left.at_source);
   if (left_ == 0) steps_.assign({{now, done_}});
-  if (left_ == 0 || left > left_ + kCountedTwice) left_ = left;
-  if (left >= left_) return;
-  done_ += std::exchange(left_, left) - left;
+  if (left_ == 0 || left.bytes > left_ + kCountedTwice) {
+    left_ = left.bytes;
+    input_at_ = now;
+    done_at_input_ = done_;
+  }
+  if (left.bytes >= left_) return;
+  // The first figure for new input may have counted a piece twice, and its correction looks like a delivery.
+  const bool may_be_correction =
+      has_stored_piece && now - input_at_ < kCountedTwiceFor && done_ - done_at_input_ < kPieceBytes;
+  const std::uint64_t fall = std::exchange(left_, left.bytes) - left.bytes;
+  done_ += fall;
+  if (may_be_correction) {
+    // The rate omits these bytes and their time.
+    const Nanoseconds interval = now - std::max(steps_.back().first, input_at_);
+    for (auto& [time, done] : steps_) {
+      time += interval;
+      done += fall;
+    }
+    return;
+  }
   steps_.emplace_back(now, done_);
   while (steps_.size() > kFewestByteSteps && now - steps_[1].first >= kByteRatePeriod) steps_.pop_front();
 }

@@ -16,7 +16,8 @@ struct ApplianceStatus;
 // What the slowest target lacks, including the parts of large files that are still at their source.
 struct BytesLeft {
   std::uint64_t bytes = 0;
-  bool is_large = false;  // part of a file is at its source, or the queued records are large on average
+  std::uint64_t at_source = 0;  // of those
+  bool is_large = false;        // part of a file is at its source, or the queued records are large on average
 };
 
 BytesLeft bytes_left(const ApplianceStatus& status);
@@ -26,7 +27,7 @@ BytesLeft bytes_left(const Json& status, const std::string& only_target);
 class ByteProgress {
  public:
   // Call it regularly. A rise of `left` is new input.
-  void note(Nanoseconds now, std::uint64_t left);
+  void note(Nanoseconds now, const BytesLeft& left);
 
   std::uint64_t done() const { return done_; }
   std::uint64_t total() const { return done_ + left_; }
@@ -35,8 +36,9 @@ class ByteProgress {
   std::optional<Nanoseconds> time_left() const;
 
  private:
-  std::uint64_t done_ = 0, left_ = 0;
-  Nanoseconds noted_at_{0};
+  std::uint64_t done_ = 0, left_ = 0, at_source_ = 0;
+  std::uint64_t done_at_input_ = 0;
+  Nanoseconds noted_at_{0}, input_at_{0};
   std::deque<std::pair<Nanoseconds, std::uint64_t>> steps_;  // done_, at its latest changes
 };
 

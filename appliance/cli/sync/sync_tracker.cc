@@ -392,7 +392,7 @@ std::vector<std::string> SyncTracker::note(const Json& backlog, Nanoseconds now)
   const Json& status = backlog["status"];
   note_clock(status["clock"]);
   const BytesLeft left = bytes_left(status, only_target_);
-  bytes_.note(now, left.bytes);
+  bytes_.note(now, left);
   has_large_records_ = has_large_records_ || left.is_large;
   std::vector<std::string> kicks;
   finished_ = true;
