@@ -230,6 +230,9 @@ class TargetContract : public ::testing::TestWithParam<TargetCase> {
   static void expect_all(const Delivered& delivered, std::size_t count, OutcomeKind kind) {
     ASSERT_TRUE(delivered.result.ok()) << delivered.result.error().text;
     EXPECT_EQ(delivered.count(kind), count);
+    for (const auto& outcome : delivered.outcomes) {
+      if (outcome && outcome->kind != kind) ADD_FAILURE() << static_cast<int>(outcome->kind) << ' ' << outcome->state;
+    }
     EXPECT_EQ(delivered.kinds().size(), count);
   }
   std::set<std::string> keys() {

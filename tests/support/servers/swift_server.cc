@@ -73,7 +73,9 @@ void SwiftServer::configure() {
     std::ofstream conf(file(name + ".conf"));
     conf << fmt::format(
         "[DEFAULT]\nbind_ip = 127.0.0.1\nbind_port = {}\nworkers = 0\nuser = {}\nswift_dir = {}\ndevices = {}\n"
-        "mount_check = false\nfallocate_reserve = 0\nlog_address = /dev/null\n",
+        "mount_check = false\nfallocate_reserve = 0\nlog_address = /dev/null\n"
+        // On a busy machine, the default half second fails requests and leaves objects out of the listing.
+        "conn_timeout = 60\nnode_timeout = 60\ncontainer_update_timeout = 60\n",
         ports_[n], user_name(), directory_, file("devices"));
     if (n == 0) {
       conf << "[pipeline:main]\npipeline = catch_errors cache s3api tempauth copy slo proxy-server\n"
