@@ -228,6 +228,8 @@ TEST(OldPack, Truncated_PowerLossAtEveryStep_CountsEachLossOnce) {
       ASSERT_TRUE(world.open() && world.settle_down()) << world.last_error;
       world.drain();
       expect_only_losses(world, packed ? 2 : 1);
+      // The audit omits a loss whose record was adopted again (R256).
+      EXPECT_EQ(world.spool->status().totals.lost, packed ? 2U : 1U);
       EXPECT_FALSE(world.fs.files("quarantine/damaged-").empty());
       if (finished || HasFailure()) break;
     }
