@@ -2,6 +2,8 @@
 #include <fmt/format.h>
 #include <gtest/gtest.h>
 
+#include <filesystem>
+
 #include "tests/integration/released/staged_fixture.h"
 #include "tests/support/net/free_port.h"
 #include "tests/support/net/tcp_relay.h"
@@ -15,6 +17,9 @@ class ReleasedCopyParts : public StagedFixture {
   void SetUp() override {
     ASSERT_NO_FATAL_FAILURE(unpack("copy-parts"));
     set_clock(std::chrono::minutes(10));
+    // The cache forgets a record by the time of its directory, which the staged clock does not cover.
+    for (const auto& entry : std::filesystem::directory_iterator(path("gateway-state/parts")))
+      ASSERT_EQ(run_program({"touch", "-d", "2026-03-01T12:00Z", entry.path()}).code, 0);
     box.configure({office_target() + fmt::format("url = 'http://127.0.0.1:{}'\n", link.port()),
                    std::string(kFixtureJournal) + "\nkeep_delivered = '30d'"});
     configure_gateway(fmt::format("listen = '127.0.0.1:{}'\n{}ignores_repeats = true\n", port, hub.target("api")));
