@@ -65,7 +65,7 @@ void ByteProgress::note(Nanoseconds now, const BytesLeft& left) {
   done_ += fall;
   if (may_be_correction) {
     // The rate omits these bytes and their time.
-    const Nanoseconds interval = now - std::max(steps_.back().first, input_at_);
+    const Nanoseconds interval = now - steps_.back().first;
     for (auto& [time, done] : steps_) {
       time += interval;
       done += fall;

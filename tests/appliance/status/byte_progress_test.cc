@@ -37,16 +37,16 @@ TEST(ByteProgress, PieceCountedTwiceAtTheStart_IsNotInTheRate) {
 }
 
 TEST(ByteProgress, PieceCountedTwiceInASecondFile_IsNotInTheRate) {
-  EXPECT_EQ(mib_per_second({{20, 0}, {19, 0}, {18, 0}, {46, 20}, {37, 0}, {36, 0}}), 0.75);
+  EXPECT_EQ(mib_per_second({{20, 0}, {19, 0}, {18, 0}, {46, 20}, {37, 0}, {36, 0}}), 1);
 }
 
 TEST(ByteProgress, PieceCountedTwiceLater_IsNotNewInput) {
-  const auto samples = {ByteSample{90, 50}, {89, 50}, {96, 50}, {87, 50}};
+  const auto samples = {ByteSample{90, 50}, {89, 50}, {96, 50}, {87, 42}};
   EXPECT_EQ(mib_per_second(samples), 1);
   EXPECT_EQ(progress_after(samples).total(), 90 * kMiB);
 }
 
-TEST(ByteProgress, ExactStart_KeepsItsRateAndItsTotal) {
+TEST(ByteProgress, ExactStart_KeepsItsTotal_AndHasItsRateOneSampleLater) {
   const auto samples = {ByteSample{20, 12}, {19, 0}, {18, 0}};
   EXPECT_EQ(mib_per_second(samples), 1);
   EXPECT_EQ(progress_after(samples).done(), 2 * kMiB);
@@ -65,6 +65,8 @@ TEST(ByteProgress, SlowLinkThatConfirmsWholePieces_HasARateAfterTheFirst) {
 TEST(ByteProgress, WholePieceInTheFirstSeconds_DoesNotLowerTheRate) {
   const ByteSample first{90, 50}, second{82, 42};
   EXPECT_EQ(mib_per_second({first, first, first, first, second, second, second, second, {74, 34}}), 2);
+  const ByteSample more{190, 150}, then{182, 142};
+  EXPECT_EQ(mib_per_second({first, first, first, more, then, then, then, then, {174, 134}}), 2) << "of a second file";
 }
 
 }  // namespace
