@@ -83,8 +83,8 @@ Result<std::map<RefillId, HeldCopies>> Spool::held_copies() {
   if (!*may_hold) return held;
   for (Sequence after = 0;;) {
     const auto upkeep = parts.upkeep.lock();
-    const auto copies = parts.storage.life.checked(next_copies(parts, upkeep, after));
-    if (!copies) return copies.error();
+    const auto copies = next_copies(parts, upkeep, after);
+    if (!copies) return parts.storage.life.fail(copies.error());
     for (const auto& [refill, copy] : *copies) ++held[refill].waiting;
     if (after != 0) continue;
     // Under the same lock, so that a copy that is being requeued is not missed.

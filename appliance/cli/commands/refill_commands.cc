@@ -209,10 +209,10 @@ void add_refill_commands(CommandTree& tree) {
   start->add_option("--since", arguments->since, "Accepted at or after this age or date")
       ->type_name("TIME")
       ->required();
-  const auto set_until = [arguments](const std::string& time) { arguments->until = time; };
+  const auto set_until = [&until = arguments->until](const std::string& time) { until = time; };
   start->add_option_function<std::string>("--until", set_until, "And not after this one (default: now)")
       ->type_name("TIME");
-  const auto set_site = [arguments](const std::string& site) { arguments->site = site; };
+  const auto set_site = [&site = arguments->site](const std::string& pattern) { site = pattern; };
   start->add_option_function<std::string>("--site", set_site, "At a hub: ask these devices; * is any text")
       ->type_name("SITE");
   start->add_flag("--allow-repeats", arguments->allow_repeats, "Even if the target lacks ignores_repeats");
