@@ -303,13 +303,13 @@ void add_fleet_command(CommandTree& tree) {
   CLI::Option* late = command->add_flag("--late", own->only_late, "List only devices that missed a contact");
   CLI::Option* complete = command
                               ->add_option_function<std::string>(
-                                  "--complete", [own](const std::string& time) { own->complete = time; },
+                                  "--complete", [&value = own->complete](const std::string& time) { value = time; },
                                   "List the sites that are incomplete at this time or age")
                               ->type_name("TIME")
                               ->excludes(late);
   command
       ->add_option_function<std::string>(
-          "--allow-late", [own](const std::string& time) { own->allow_late = time; },
+          "--allow-late", [&value = own->allow_late](const std::string& time) { value = time; },
           "Pass a site that is only behind by less than this")
       ->type_name("DURATION")
       ->needs(complete);

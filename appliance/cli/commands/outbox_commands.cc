@@ -322,7 +322,7 @@ void add_outbox_commands(CommandTree& tree) {
     return command;
   };
   constexpr const char* kSiteHelp = "The device's site; * stands for any text";
-  const auto set_id = [arguments](const std::string& id) { arguments->id = id; };
+  const auto set_id = [&value = arguments->id](const std::string& id) { value = id; };
 
   CLI::App* send = add_command(&OutboxCommand::send, "send", "Queue a message for devices",
                                "  echo 600 | holdfast outbox send pump-7 cmd.interval --replace\n"
@@ -338,7 +338,7 @@ void add_outbox_commands(CommandTree& tree) {
       ->type_name("TIME")
       ->capture_default_str();
   send->add_flag("--replace", arguments->replace, "Cancel this subject's messages that wait at the hub");
-  const auto set_wait = [arguments](const std::string& time) { arguments->wait = time; };
+  const auto set_wait = [&wait = arguments->wait](const std::string& time) { wait = time; };
   send->add_option_function<std::string>("--wait", set_wait, "Wait so long for the device's target to take it")
       ->type_name("TIME");
   send->add_option("-H,--header", arguments->headers, "Add a header, like 'Name: value'; can be repeated")

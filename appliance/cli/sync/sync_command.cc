@@ -241,7 +241,8 @@ void add_sync_command(CommandTree& tree) {
                           "configuration error, 75 not delivered.");
   command
       ->add_option_function<std::string>(
-          "--target", [options](const std::string& name) { options->target = name; }, "Only this target (default: all)")
+          "--target", [&target = options->target](const std::string& name) { target = name; },
+          "Only this target (default: all)")
       ->type_name(kTargetType);
   command->add_option("--timeout", options->timeout, "Time limit")->type_name("TIME")->capture_default_str();
   command->add_option("--max-records", options->max_records, "Send each target at most N records")
