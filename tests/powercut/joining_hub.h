@@ -2,7 +2,9 @@
 // on the serial line: JOINING, and then JOINED. A repeated closing piece, whose file is already there, is no join.
 #pragma once
 
+#include <fcntl.h>
 #include <fmt/format.h>
+#include <sys/stat.h>
 #include <unistd.h>
 
 #include <cerrno>
@@ -42,7 +44,7 @@ class JoiningHub {
     if (joins && is_accepted(outcome)) tell_rig("JOINED\n");
     if (is_accepted(outcome)) return "";
     // The guest accepts this text only if it has made the disk read-only itself.
-    if (::access(directory_.c_str(), W_OK) != 0 && errno == EROFS) return "Read-only file system";
+    if (is_read_only()) return "Read-only file system";
     return fmt::format("the piece with sequence {} fails: {} {}", piece.sequence, outcome.state, outcome.detail);
   }
 
@@ -59,6 +61,9 @@ class JoiningHub {
   }
 
  private:
+  // It tries a write, because access() succeeds until a forced remount has finished, while writes already fail.
+  bool is_read_only() const { return ::utimensat(AT_FDCWD, directory_.c_str(), nullptr, 0) != 0 && errno == EROFS; }
+
   static void tell_rig(std::string_view line) {
     [[maybe_unused]] const ssize_t written = ::write(STDOUT_FILENO, line.data(), line.size());
   }
