@@ -90,8 +90,9 @@ TEST_F(FleetCommand, ListsEnrolledDevices_AndExitsByWhetherOneIsLate) {
   start_gateway();
   Appliance truck(holdfast_binary(), truck_setup(server.url()));
   truck.start();
-  ASSERT_TRUE(eventually([&] { return listed()["totals"]["never_seen"].count() == 1; }, kPatience, 100ms))
-      << truck.log();
+  // Until a gateway has read its new bucket, it stores the contact and defers the report.
+  ASSERT_TRUE(eventually([&] { return !row_of("truck")["version"].text().empty(); }, kPatience, 100ms)) << truck.log();
+  EXPECT_EQ(listed()["totals"]["never_seen"].count(), 1U);
   const Json devices = listed()["devices"];
   const Json& entry = devices.list().at(devices.list().at(0)["site"].text() == "truck" ? 0 : 1);
   EXPECT_EQ(entry["fingerprint"].text(), key_of("truck").fingerprint());
