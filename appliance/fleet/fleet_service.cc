@@ -14,11 +14,14 @@ namespace {
 // A stick's reports may be older than the stored ones, and are gone once they are unloaded.
 constexpr Nanoseconds kFirstReadLimit = std::chrono::seconds(10), kFirstReadOfAGateway = std::chrono::seconds(2);
 constexpr Nanoseconds kFirstReadCheck = std::chrono::milliseconds(20);
+// About 5 MB. Beyond it, a device's backlog is shown too high until its next report.
+constexpr std::size_t kMostDeferredOutcomes = 40'000;
 
 }  // namespace
 
 FleetService::FleetService(const FleetOptions& options, Log& log)
-    : gives_checkpoints_(options.gives_checkpoints),
+    : by_stick_(options.by_stick),
+      gives_checkpoints_(options.gives_checkpoints),
       checkpoints_(load_le<std::uint32_t>(fresh_nonce().data())),
       store_(open_fleet_store(options.place, options.shown, options.by_stick ? &log : nullptr)),
       updater_(options.by_stick, options.contact_every),
@@ -81,6 +84,7 @@ void FleetService::update(FleetEvent event, const Update& update) {
 
 bool FleetService::must_defer() {
   if (awaits_hub_ || store_->is_loading()) return true;
+  deferred_outcomes_ = 0;
   for (const auto& [fingerprint, waited] : std::exchange(deferred_, {})) {
     const Deferred& one = waited;
     const FleetEvent event{fingerprint, one.site, one.at};
@@ -90,8 +94,30 @@ bool FleetService::must_defer() {
       updater_.count_untrusted(at, one.untrusted);
       return FleetUpdater::Values();
     });
+    for (const Delivered& message : one.delivered) {
+      update(event, [&](FleetEvent at) {
+        // An earlier time would lose to the contacts that have been stored since the report.
+        at.at = updater_.latest_entry(at).last_contact().value_or(at.at);
+        return updater_.outcomes(at, message.outcomes, message.stamp);
+      });
+    }
   }
   return false;
+}
+
+void FleetService::defer_delivered(Deferred& deferred, std::span<const FleetOutcome> outcomes,
+                                   const std::optional<ReportStamp>& stamp) {
+  // The bundles on a stick may belong to another report.
+  if (by_stick_ || !deferred.health || deferred_outcomes_ + outcomes.size() > kMostDeferredOutcomes) return;
+  Delivered message{{}, stamp};
+  for (FleetOutcome outcome : outcomes) {
+    if (!outcome.code.empty() || outcome.rejected) continue;
+    outcome.subject = outcome.code = {};
+    outcome.hub_faults = {};
+    message.outcomes.push_back(outcome);
+  }
+  deferred_outcomes_ += message.outcomes.size();
+  if (!message.outcomes.empty()) deferred.delivered.push_back(std::move(message));
 }
 
 template <typename Update>
@@ -129,6 +155,7 @@ bool FleetService::note_outcomes(const PublicKey& device, const std::string& sit
     std::vector<FleetOutcome> without_times(outcomes.begin(), outcomes.end());
     for (FleetOutcome& outcome : without_times)
       deferred->untrusted += std::exchange(outcome.has_untrusted_time, false) ? 1U : 0U;
+    defer_delivered(*deferred, without_times, stamp);
     return updater_.outcomes(event, without_times);
   });
   return gives_checkpoints_ && keeps_checkpoints;

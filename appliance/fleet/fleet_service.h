@@ -11,6 +11,7 @@
 #include <span>
 #include <string>
 #include <string_view>
+#include <vector>
 
 #include "appliance/balance/checkpoints.h"
 #include "appliance/fleet/fleet_store.h"
@@ -67,16 +68,24 @@ class FleetService {
   FleetView view(std::span<const FleetMember> members) const;
 
  private:
+  // The delivered records of one message, without their subjects and faults.
+  struct Delivered {
+    std::vector<FleetOutcome> outcomes;
+    std::optional<ReportStamp> stamp;
+  };
   // A report must be compared with the stored one, so it waits while the store is being read.
   struct Deferred {
     std::string site, gateway_key;
     Nanoseconds at{0};
     std::optional<DeviceHealth> health;
     std::uint64_t untrusted = 0;
+    std::vector<Delivered> delivered{};  // since the report; they are subtracted from its backlog once it is stored
   };
 
   // These need the mutex.
   bool must_defer();
+  void defer_delivered(Deferred& deferred, std::span<const FleetOutcome> outcomes,
+                       const std::optional<ReportStamp>& stamp);
   template <typename Update>
   void update(FleetEvent event, const Update& update);
 
@@ -86,7 +95,7 @@ class FleetService {
   void name_view();
   void begin_checkpoint();  // needs checkpoint_mutex_
 
-  const bool gives_checkpoints_;
+  const bool by_stick_, gives_checkpoints_;
   std::mutex checkpoint_mutex_;  // guards the next member; the store's thread uses all three
   CheckpointRun checkpoints_;
   std::condition_variable checkpoint_stored_;
@@ -97,6 +106,7 @@ class FleetService {
   bool awaits_hub_;
   std::optional<HubEntry> own_hub_;
   std::map<std::string, Deferred> deferred_;  // by fingerprint
+  std::size_t deferred_outcomes_ = 0;
 };
 
 }  // namespace holdfast
