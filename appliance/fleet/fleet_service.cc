@@ -14,8 +14,8 @@ namespace {
 // A stick's reports may be older than the stored ones, and are gone once they are unloaded.
 constexpr Nanoseconds kFirstReadLimit = std::chrono::seconds(10), kFirstReadOfAGateway = std::chrono::seconds(2);
 constexpr Nanoseconds kFirstReadCheck = std::chrono::milliseconds(20);
-// About 5 MB. Beyond it, a device's backlog is shown too high until its next report.
-constexpr std::size_t kMostDeferredOutcomes = 40'000;
+// At most about 5 MB. Beyond it, a device's backlog is shown too high until its next report.
+constexpr std::size_t kMostDeferredOutcomes = 20'000;
 
 }  // namespace
 
@@ -88,15 +88,22 @@ bool FleetService::must_defer() {
   for (const auto& [fingerprint, waited] : std::exchange(deferred_, {})) {
     const Deferred& one = waited;
     const FleetEvent event{fingerprint, one.site, one.at};
-    if (one.health)
-      update(event, [&](const FleetEvent& at) { return updater_.contact(at, one.health, one.gateway_key); });
+    bool is_newest = false;  // another gateway may have stored a later report
+    if (one.health) {
+      update(event, [&](const FleetEvent& at) {
+        FleetUpdater::Values values = updater_.contact(at, one.health, one.gateway_key);
+        is_newest = !values.empty() && values.front().health;
+        return values;
+      });
+    }
     update(event, [&](const FleetEvent& at) {
       updater_.count_untrusted(at, one.untrusted);
       return FleetUpdater::Values();
     });
+    if (!is_newest) continue;
     for (const Delivered& message : one.delivered) {
       update(event, [&](FleetEvent at) {
-        // An earlier time would lose to the contacts that have been stored since the report.
+        // A contact with an earlier time than the stored one would be ignored.
         at.at = updater_.latest_entry(at).last_contact().value_or(at.at);
         return updater_.outcomes(at, message.outcomes, message.stamp);
       });
@@ -107,7 +114,7 @@ bool FleetService::must_defer() {
 
 void FleetService::defer_delivered(Deferred& deferred, std::span<const FleetOutcome> outcomes,
                                    const std::optional<ReportStamp>& stamp) {
-  // The bundles on a stick may belong to another report.
+  // The bundles on a stick may belong to another report, so they must not be subtracted from this one.
   if (by_stick_ || !deferred.health || deferred_outcomes_ + outcomes.size() > kMostDeferredOutcomes) return;
   Delivered message{{}, stamp};
   for (FleetOutcome outcome : outcomes) {
@@ -137,6 +144,7 @@ void FleetService::note_bundle(const PublicKey& device, const std::string& site,
   const std::string key = gateway_key ? to_hex(*gateway_key) : "";
   record(device, site, [&](const FleetEvent& event, Deferred* deferred) {
     if (deferred == nullptr || !health || !health->totals) return updater_.contact(event, health, key);
+    for (const Delivered& message : deferred->delivered) deferred_outcomes_ -= message.outcomes.size();
     *deferred = {site, key, event.at, health, deferred->untrusted};
     return updater_.contact(event, std::nullopt, key);
   });

@@ -20,12 +20,15 @@ class DeferredReport : public testing::Test {
     return made;
   }
   ReportStamp report(std::uint64_t backlog, std::uint64_t next_sequence) {
+    return report_to(gateway, backlog, next_sequence);
+  }
+  ReportStamp report_to(FleetService& receiver, std::uint64_t backlog, std::uint64_t next_sequence) const {
     DeviceHealth health{};
     health.version = "1.2.3";
     health.backlog_records = backlog;
     health.stamp = ReportStamp{7, 1, next_sequence, next_sequence, made_at};
     health.totals = SpoolTotals{.spool = 7, .made_at = made_at, .knows_time = true, .taken = next_sequence - 1};
-    gateway.note_bundle(device.key, device.site, health);
+    receiver.note_bundle(device.key, device.site, health);
     return *health.stamp;
   }
   void conclude(const std::vector<FleetOutcome>& outcomes, const std::optional<ReportStamp>& stamp = {}) {
@@ -82,6 +85,24 @@ TEST_F(DeferredReport, RecordsBeforeANewerReport_AreNotSubtractedFromIt) {
   const FleetRow row = row_after_start();
   EXPECT_EQ(backlog_of(row), 2U);
   EXPECT_FALSE(is_complete(row));
+}
+
+TEST_F(DeferredReport, RecordsBeforeANewerReportToAnotherGateway_AreNotSubtractedFromIt) {
+  conclude({{"a", 1}, {"a", 2}}, report(2, 3));
+  FleetService second({options().place}, log);
+  report_to(second, 3, 6);
+  ASSERT_TRUE(eventually([&] { return gateway.view({&device, 1}).totals.backlog_records == 3; }));
+  EXPECT_EQ(backlog_of(row_after_start()), 3U);
+}
+
+TEST_F(DeferredReport, RecordsOfReplacedReports_DoNotCountTowardsTheLimit) {
+  constexpr std::uint64_t kRecords = 1000;
+  for (std::uint64_t first = 1; first < 50 * kRecords; first += kRecords) {
+    std::vector<FleetOutcome> outcomes(kRecords, {"a"});
+    for (std::uint64_t place = 0; place < kRecords; ++place) outcomes[place].sequence = first + place;
+    conclude(outcomes, report(kRecords, first + kRecords));
+  }
+  EXPECT_EQ(backlog_of(row_after_start()), 0U);
 }
 
 TEST_F(DeferredReport, RecordWithAnUntrustedTime_IsCountedOnce) {
