@@ -13,9 +13,12 @@ namespace {
 
 class DeferredReport : public testing::Test {
  protected:
-  FleetOptions options() const {
+  explicit DeferredReport(bool by_stick = false) : gateway(options(by_stick), log) {}
+
+  FleetOptions options(bool by_stick = false) const {
     FleetOptions made{{{}, "", directory / "fleet.db"}};
     made.contact_every = Nanoseconds(1);
+    made.by_stick = by_stick;
     made.awaits_hub = true;
     return made;
   }
@@ -34,6 +37,11 @@ class DeferredReport : public testing::Test {
   void conclude(const std::vector<FleetOutcome>& outcomes, const std::optional<ReportStamp>& stamp = {}) {
     (void)gateway.note_outcomes(device.key, device.site, outcomes, stamp);
   }
+  void deliver_range(std::uint64_t first, std::uint64_t records, const ReportStamp& stamp) {
+    std::vector<FleetOutcome> outcomes(records, {"a"});
+    for (std::uint64_t place = 0; place < records; ++place) outcomes[place].sequence = first + place;
+    conclude(outcomes, stamp);
+  }
   // The row once it shows every earlier write: the store keeps their order, and the other device's comes last.
   FleetRow row_after_start() {
     gateway.put_hub({1, system_clock().wall().since_1970});
@@ -49,7 +57,7 @@ class DeferredReport : public testing::Test {
   const FleetMember device{PublicKey{{1}}, "truck"}, other{PublicKey{{2}}, "boat"};
   TemporaryDirectory directory;
   Log log{LogLevel::error, LogFormat::text};
-  FleetService gateway{options(), log};
+  FleetService gateway;
 };
 
 TEST_F(DeferredReport, RecordsThatTravelWithIt_EmptyTheBacklog_AndCompleteTheSite) {
@@ -97,12 +105,17 @@ TEST_F(DeferredReport, RecordsBeforeANewerReportToAnotherGateway_AreNotSubtracte
 
 TEST_F(DeferredReport, RecordsOfReplacedReports_DoNotCountTowardsTheLimit) {
   constexpr std::uint64_t kRecords = 1000;
-  for (std::uint64_t first = 1; first < 50 * kRecords; first += kRecords) {
-    std::vector<FleetOutcome> outcomes(kRecords, {"a"});
-    for (std::uint64_t place = 0; place < kRecords; ++place) outcomes[place].sequence = first + place;
-    conclude(outcomes, report(kRecords, first + kRecords));
-  }
+  for (std::uint64_t first = 1; first < 50 * kRecords; first += kRecords)
+    deliver_range(first, kRecords, report(kRecords, first + kRecords));
   EXPECT_EQ(backlog_of(row_after_start()), 0U);
+}
+
+TEST_F(DeferredReport, RecordsBeyondTheLimit_StayInTheBacklog) {
+  const ReportStamp stamp = report(21'000, 21'001);
+  for (std::uint64_t first = 1; first < 21'000; first += 1000) deliver_range(first, 1000, stamp);
+  const FleetRow row = row_after_start();
+  EXPECT_EQ(backlog_of(row), 1000U);
+  EXPECT_FALSE(is_complete(row));
 }
 
 TEST_F(DeferredReport, RecordWithAnUntrustedTime_IsCountedOnce) {
@@ -110,6 +123,20 @@ TEST_F(DeferredReport, RecordWithAnUntrustedTime_IsCountedOnce) {
   outcome.has_untrusted_time = true;
   conclude({outcome}, report(1, 2));
   EXPECT_EQ(row_after_start().balance.untrusted_times, 1U);
+}
+
+class DeferredStickReport : public DeferredReport {
+ protected:
+  DeferredStickReport() : DeferredReport(true) {}
+};
+
+TEST_F(DeferredStickReport, RepeatInAnotherFile_DoesNotCompleteTheSite) {
+  conclude({{"a", 1}}, report(2, 3));
+  gateway.end_file();
+  conclude({{"a", 1}});
+  const FleetRow row = row_after_start();
+  EXPECT_EQ(backlog_of(row), 2U);
+  EXPECT_FALSE(is_complete(row));
 }
 
 }  // namespace
