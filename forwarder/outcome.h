@@ -59,6 +59,7 @@ struct Outcome {
   // Accepted by a hub's spool. The mark is only for a device that can read it.
   std::optional<HubMark> mark = {};
   bool is_repeat_at_hub = false;  // the hub knew the record, and does not pass it on again
+  bool judges_record = false;     // rejected by a gateway's target with TargetFactory::judges_each_record()
 };
 
 inline Outcome accepted(OutcomeKind kind = OutcomeKind::delivered) {

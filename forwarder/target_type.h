@@ -117,6 +117,8 @@ class TargetFactory {
   virtual TargetPreview preview(const Delivery& /*delivery*/) const { return {.destination = address()}; }
   // The codes of failures that the key `reject_on` can turn into rejections. Alerts about them suggest that key.
   virtual std::vector<std::string_view> rejectable_codes() const { return {}; }
+  // False if a rejection may mean that the upstream refuses everything for a while (D5).
+  virtual bool judges_each_record() const { return bundle_settings() == nullptr; }
   // False if it writes locally, so that uplinks do not apply.
   virtual bool uses_network() const { return true; }
   // Where it creates files; empty if it does not.

@@ -52,6 +52,7 @@ ForwarderOptions forwarder_options(const Config& config, const Custody& custody,
   forwarder.window.bytes = target.window_bytes;
   forwarder.window.drain = target.order;
   forwarder.window.keep_order = target.keep_order;
+  forwarder.window.judges_records = target.factory->judges_each_record();
   forwarder.window.gather = target.gather;
   forwarder.window.object_records = target.factory->records_per_object();
   if (target.has_fast_link) forwarder.window.least_in_flight = target.factory->records_at_once();

@@ -19,6 +19,8 @@ constexpr std::size_t kLongestCode = 64, kLongestOutcomeText = 1024, kMostReceip
 constexpr std::int64_t kLongestRetryMilliseconds = std::int64_t{1} << 32;
 constexpr std::size_t kLongestResponse = 160;
 constexpr std::size_t kMostHubFaults = 16;  // a run repeats them for each of its records
+// In place of Reason::rejected, with Outcome::judges_record. Released devices take an unknown reason as `rejected`.
+constexpr std::uint16_t kJudgedRejection = 45;
 
 // Released devices read a receipt strictly, so these facts are parts of the detail. They must not be reworded.
 constexpr std::string_view kPartlyMark = "at the gateway, partly delivered; waiting for ";
@@ -84,7 +86,8 @@ OutcomeKind kind_on_wire(const Outcome& outcome) {
 bool is_same_outcome(const Outcome& first, const Outcome& second) {
   if (kind_on_wire(first) != kind_on_wire(second)) return false;
   return is_accepted(first) ||
-         (first.reason == second.reason && std::string_view(first.state) == second.state &&
+         (first.reason == second.reason && first.judges_record == second.judges_record &&
+          std::string_view(first.state) == second.state &&
           first.retry_after == second.retry_after &&
           (first.kind != OutcomeKind::rejected || first.words == second.words) && first.detail == second.detail &&
           first.scope == second.scope && first.partly_delivered == second.partly_delivered &&
@@ -99,7 +102,8 @@ void write_outcome(const Outcome& outcome, VarintWriter& out) {
   if (is_accepted(outcome)) return;
   const std::size_t longest = out.bytes().size() < kMostReceiptText ? kLongestOutcomeText : 0;
   if (outcome.kind == OutcomeKind::rejected) {
-    out.number(static_cast<std::uint64_t>(outcome.reason));
+    const bool is_judged = outcome.judges_record && outcome.reason == Reason::rejected;
+    out.number(is_judged ? kJudgedRejection : static_cast<std::uint64_t>(outcome.reason));
     out.text(std::string_view(outcome.words).substr(0, longest));
     return;
   }
@@ -116,7 +120,9 @@ Outcome read_outcome(VarintReader& in) {
   if (outcome.kind == OutcomeKind::rejected) {
     const auto reason = static_cast<Reason>(in.number(UINT16_MAX));
     const bool known = reason_from_text(reason_text(reason)) == reason && reason != Reason::none;
-    return rejected(known ? reason : Reason::rejected, std::string(in.text(kLongestOutcomeText)));
+    outcome = rejected(known ? reason : Reason::rejected, std::string(in.text(kLongestOutcomeText)));
+    outcome.judges_record = static_cast<std::uint16_t>(reason) == kJudgedRejection;
+    return outcome;
   }
   outcome.state = known_code(in.text(kLongestCode));
   if (const auto wait = static_cast<std::int64_t>(in.number(kLongestRetryMilliseconds)); wait > 0)

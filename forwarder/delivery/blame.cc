@@ -296,11 +296,12 @@ void Blame::note_in_run(Lane& lane, const TrackedRecord& pending, const Outcome&
   if (pending.blocks) run.successor = pending.mark();
   const bool was_passable = std::exchange(run.passable_before, 0) != 0, is_oldest = run.oldest == pending.mark();
   if (outcome.kind != OutcomeKind::rejected) return;
-  if (was_passable && !is_oldest && streak_.new_rejected > 0) run.note_risk(pending, now);
+  const bool may_reject_all = !backlog_.window().judges_records && !outcome.judges_record;
+  if (may_reject_all && was_passable && !is_oldest && streak_.new_rejected > 0) run.note_risk(pending, now);
   const Nanoseconds round_trip = now - (begins ? sent_at : run.rejected_at);
   run.rejected_at = now;
-  const bool is_searching = (begins || (was_passable && !is_oldest)) && passes_rejected();
-  if (is_searching && !link_.is_metered() && outcome.reason != Reason::oversize)
+  const bool is_searching = may_reject_all && (begins || (was_passable && !is_oldest)) && passes_rejected();
+  if (is_searching && !link_.is_metered() && outcome.reason <= Reason::rejected)
     search_delay_.extend(run, pending, round_trip, delivered_.contains(pending.record));
   if (now < run.delayed_until) return;
   if (!is_oldest && !(was_passable && passes_rejected() && now >= run.resumes_at())) return;

@@ -44,7 +44,7 @@ enum class Reason : std::uint16_t {
   exists_otherwise = 43,  // it has other content under the same key
   // A target has refused some of its items, and may have stored others. A repeat would store those twice, so this
   // rejection is final at once (D1), and `requeue_every` leaves it alone.
-  partly_stored = 44,
+  partly_stored = 44,  // receipts use 45 (forwarder/bundle/FORMAT.md)
   // decided by an operator or a policy
   discarded = 60,
   expired = 61,

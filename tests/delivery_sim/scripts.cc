@@ -423,6 +423,27 @@ class Script {
     rig.expect_stored(scenario_.records.back(), 5min + (is_large ? 1s : 125s), Rule::d3);
   }
 
+  // A database, directly or behind a gateway, has judged each bad row, so nothing is gained by waiting.
+  void good_row_after_bad_ones() {
+    const bool is_direct = pick({false, true});
+    const int bad_rows = pick({1, 3, 3, 40});
+    scenario_.round_trip = pick({2ms, 50ms});
+    const Nanoseconds every = pick({0s, 1s, 7s}), good_at = 2s + bad_rows * every;
+    add(1s, 0);
+    for (int row = 0; row < bad_rows; ++row) add(2s + row * every, 0);
+    add(good_at, 0);
+    ScriptRig rig = start({.keep_order = true, .judges_records = is_direct});
+    Outcome rejection = rejected(Reason::rejected);
+    rejection.judges_record = !is_direct;
+    rig.respond = [&](const Record& record, Nanoseconds) {
+      return record.sequence == 1 || record.sequence == scenario_.records.size() ? accepted() : rejection;
+    };
+    rig.run_until(good_at + 1min);
+    rig.expect_stored(scenario_.records.back(), good_at + 10s, Rule::d3);
+    rig.expect(std::cmp_equal(rig.forwarder().status().window.fates.rejected, bad_rows), Rule::d1,
+               "rejections stay open");
+  }
+
   // `sync --max-records`: not even the tests of a failing target use a later record.
   void record_limit() {
     constexpr std::size_t kOrdinary = 600;
@@ -491,6 +512,7 @@ void run_script(std::uint64_t seed, Journal& journal) {
   if (seed % 10 == 1 && journal.violations.empty()) Script(seed, journal).expiring_record_after_a_bad_one();
   if (seed % 4 == 2 && journal.violations.empty()) Script(seed, journal).repeat_after_lost_response();
   if (seed % 5 == 3 && journal.violations.empty()) Script(seed, journal).good_record_after_bad_ones();
+  if (seed % 3 == 1 && journal.violations.empty()) Script(seed, journal).good_row_after_bad_ones();
   if (seed % 10 == 9 && journal.violations.empty()) Script(seed, journal).time_spent_passing();
   if (seed % 10 == 5 && journal.violations.empty()) Script(seed, journal).quiet_subjects();
   if (seed % 10 == 1 && journal.violations.empty()) run_boots_without_time(seed, journal);

@@ -278,6 +278,7 @@ void RelayTarget::observe(const RelayWork& work, const RelayWork::Item& item, Ou
   const AuthenticBundle& bundle = *work.bundle;
   const DueRecord& record = bundle.content.records[item.place];
   const KeyId device = bundle.channel.device();
+  outcome.judges_record = outcome.kind == OutcomeKind::rejected && factory_->judges_each_record();
   if (required_ && outcome.reason == Reason::partly_stored) partly_stored_.add(device, record, outcome.words);
   const bool is_unproven = outcome.kind == OutcomeKind::rejected && outcome.reason != Reason::partly_stored &&
                            !proof_.note_rejected(record.key);
