@@ -32,9 +32,15 @@ std::vector<Alert> counted_losses(const ApplianceStatus& status) {
   };
   add({epoch, spool.totals.lost}, {"lost", "", "acknowledged records are missing from the disk or corrupt",
                                    "check the disk, and run `holdfast audit`", Health::attention, true});
-  add({epoch, without_copies(spool.totals).evicted},
-      {"records_evicted", "", "the spool was full, so it dropped records of the priorities in spool.evict",
-       "restore delivery, free disk space or raise the spool's limits"});
+  Alert evicted{"records_evicted", "", "the spool was full, so it dropped records of the priorities in spool.evict",
+                "restore delivery, free disk space or raise the spool's limits"};
+  if (!status.evicts || spool.quarantined_by_reason.contains(Reason::partly_stored)) {  // R281
+    evicted = {"records_evicted", "",
+               (status.evicts ? evicted.problem + ", or " : "") +
+                   "a target has refused a part of more requests than the quarantine can keep",
+               "see the target's reason in `holdfast quarantine list`, and repair the cause"};
+  }
+  add({epoch, without_copies(spool.totals).evicted}, std::move(evicted));
   add({epoch, spool.totals.expired},
       {"records_expired", "",
        "records were not delivered within their route's expire_after, or the deadline that the hub set",

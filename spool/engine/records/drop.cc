@@ -139,6 +139,11 @@ Result<std::uint64_t> discard_records(Storage& storage, Catalog& catalog, FileCh
   return std::uint64_t{discarded.size()};
 }
 
+Result<void> evict_rejected(Storage& storage, Catalog& catalog, FileChanges& changes,
+                            const std::vector<const PendingRecord*>& records) {
+  return remove_dropped(storage, catalog, changes, DropCause::evicted, records);
+}
+
 Sequence committed_below(Storage& storage) {
   const auto commit_lock = storage.lock_commit();
   return storage.next_sequence();

@@ -24,6 +24,10 @@ Result<void> drop_records(Storage& storage, Catalog& catalog, FileChanges& chang
 Result<std::uint64_t> discard_records(Storage& storage, Catalog& catalog, FileChanges& changes,
                                       std::span<const PendingRecord> records);
 
+// Likewise as an eviction, for records in custody that every required target has settled or rejected (R281).
+Result<void> evict_rejected(Storage& storage, Catalog& catalog, FileChanges& changes,
+                            const std::vector<const PendingRecord*>& records);
+
 // The lowest sequence that may still be assigned to a record. Waits for the commit in progress, so that every record
 // below it can be found in the journal's custody or in the index.
 Sequence committed_below(Storage& storage);

@@ -38,6 +38,16 @@ bool goes_on(const StateLock& state, const Rejection& rejection, const Row& row)
   return true;
 }
 
+// Whether each required target that lacks the record has stored a part of it. All of them have rejected it.
+bool is_partly_stored(const StateLock& state, const Rejection& rejection, const IndexedRecord& row) {
+  const auto has_part = [&](TargetNumber target) {
+    const Rejection* own = target == rejection.target ? &rejection : state->unwritten.remembered(row.sequence, target);
+    return own != nullptr && own->reason == Reason::partly_stored;
+  };
+  return rejection.reason == Reason::partly_stored &&
+         std::ranges::all_of(required_of(state->custody.route(row.route), row.waiting), has_part);
+}
+
 // The targets that have the record, and the optional ones whose rejection is final (R69).
 std::vector<TargetNumber> finished_targets(const StateLock& state, const Rejection& rejection, const Row& row) {
   const JournalRecord* record = row ? nullptr : state->custody.records().find(rejection.sequence);
@@ -324,24 +334,35 @@ bool Quarantine::may_copy_from_pack(bool only_rejected_remain) {
          (pressure == PressureKind::disk_full && only_rejected_remain);
 }
 
+// R281. Half of the quarantine stays free for records that are stored nowhere.
+bool Quarantine::has_space_for_partly_stored(std::uint64_t size, bool is_spool_full) {
+  constexpr std::uint64_t kLongestNote = 2048;
+  const auto index = catalog_.lock_index();
+  const std::uint64_t bytes = index->quarantine_bytes() + allocated(size + kLongestNote);
+  const std::uint64_t limit = std::min(storage_.options.limits.quarantine_max_bytes,
+                                       quarantine_ceiling(storage_.options, catalog_.lock_state()->gauge.space()));
+  if (!index->quarantined_by_reason().contains(Reason::partly_stored)) return bytes <= limit;
+  return bytes <= limit / 2 && !is_spool_full;
+}
+
 Result<bool> Quarantine::set_aside(Rejection& rejection, bool only_rejected_remain) {
+  constexpr std::size_t kMostWaitingForSpace = 64;  // rejections; more could keep the spool full by themselves
   const Sequence sequence = rejection.sequence;
   const auto row = catalog_.lock_index()->find(sequence);
   if (!row) return row.error();
-  std::optional<RecordId> id;
+  Row found = *row;
+  bool is_partial = false, cannot_wait = false;
   {
     const auto state = catalog_.lock_state();
-    JournalRecord* record = state->custody.records().find(sequence);
-    if (*row) {
-      id = (*row)->id;
-    } else if (record != nullptr && state->custody.in_custody(*record)) {
-      id = record->id;
-    } else {
-      state->unwritten.show(sequence);
-    }
-    if (id && goes_on(state, rejection, *row)) return true;
+    const JournalRecord* record = found ? nullptr : state->custody.records().find(sequence);
+    if (record != nullptr && state->custody.in_custody(*record))
+      found = row_of(*record, state->custody.waiting_targets(*record));
+    if (!found) state->unwritten.show(sequence);
+    if (found && goes_on(state, rejection, *row)) return true;
+    is_partial = found && !rejection.begun && is_partly_stored(state, rejection, *found);
+    cannot_wait = is_partial && (only_rejected_remain || state->unwritten.rejections() >= kMostWaitingForSpace);
   }
-  if (!id) {
+  if (!found) {
     HOLDFAST_TRY(remove_begun(rejection));
     return true;
   }
@@ -349,19 +370,36 @@ Result<bool> Quarantine::set_aside(Rejection& rejection, bool only_rejected_rema
   const bool is_readable = rejection.target != TargetNumber{} || rejection.reason == Reason::unfiled;
   const bool packed = *row && ((*row)->packed.is_packed() || ((*row)->packed.is_member() && is_readable));
   rejection.packed = packed && rejection.target != TargetNumber{};
-  if (rejection.packed && !may_copy_from_pack(only_rejected_remain)) return false;
+  const bool lacks_space = rejection.packed && !may_copy_from_pack(only_rejected_remain);
+  if (is_partial && !has_space_for_partly_stored(found->size, lacks_space && cannot_wait)) {
+    unkept_.try_emplace(sequence, rejection, PendingRecord{*found, row->has_value()});
+    return true;
+  }
+  if (lacks_space && !cannot_wait) return false;
   // From its own file to another is no more than there was; from the journal or out of a pack it is. The reserve is
   // for settlements, as long as there can be any (R100).
   const RoomFor room = *row && (!packed || only_rejected_remain) ? RoomFor::what_has_files : RoomFor::files;
   auto kept = room == RoomFor::files ? check_space_for_settlements(storage_.fs, 0) : Result<void>();
-  if (kept) kept = catalog_.where_room_may_be(room, [&] { return keep(rejection, *id, *row); });
+  if (kept) kept = catalog_.where_room_may_be(room, [&] { return keep(rejection, found->id, *row); });
   if (!kept && kept.error().kind == ErrorKind::full && rejection.packed) return false;
   HOLDFAST_TRY(kept);
   return true;
 }
 
-// Records that wait in their packs are no failure: nothing else has to wait for them.
 Result<void> Quarantine::set_aside_rejected() {
+  const Result<void> kept = set_aside_each();
+  auto unkept = std::exchange(unkept_, {});
+  if (unkept.empty() || (!kept && kept.error().kind == ErrorKind::io)) return kept;
+  std::vector<const PendingRecord*> records;
+  for (const auto& [sequence, entry] : unkept) records.push_back(&entry.second);
+  const Result<void> evicted = evict_rejected(storage_, catalog_, changes_, records);
+  if (evicted) return kept;
+  for (auto& [sequence, entry] : unkept) catalog_.lock_state()->unwritten.put_back(std::move(entry.first));
+  return evicted;
+}
+
+// Records that wait in their packs are no failure: nothing else has to wait for them.
+Result<void> Quarantine::set_aside_each() {
   std::size_t left = 0;
   std::uint64_t in_custody = catalog_.lock_index()->records();
   {
@@ -374,8 +412,9 @@ Result<void> Quarantine::set_aside_rejected() {
   for (bool packs_wait = false; left > 0; --left) {
     std::optional<Rejection> rejection = catalog_.lock_state()->unwritten.take_rejection();
     if (!rejection) break;
-    const auto done =
-        packs_wait && rejection->packed ? Result<bool>(false) : set_aside(*rejection, only_rejected_remain);
+    if (unkept_.contains(rejection->sequence)) continue;
+    const bool waits = packs_wait && rejection->packed && rejection->reason != Reason::partly_stored;
+    const auto done = waits ? Result<bool>(false) : set_aside(*rejection, only_rejected_remain);
     if (done && *done) continue;
     catalog_.lock_state()->unwritten.put_back(std::move(*rejection));
     if (!done) return done.error();

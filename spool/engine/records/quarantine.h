@@ -2,8 +2,10 @@
 // Threads: one at a time (see Upkeep).
 #pragma once
 
+#include <map>
 #include <optional>
 
+#include "spool/engine/records/drop.h"
 #include "spool/engine/records/file_changes.h"
 #include "spool/engine/records/pack_rewriter.h"
 #include "spool/spool.h"
@@ -32,7 +34,9 @@ class Quarantine {
   Result<void> keep_frame(Rejection& rejection, const RecordId& id, const std::optional<IndexedRecord>& row,
                           ByteView frame);
   bool may_copy_from_pack(bool only_rejected_remain);
+  bool has_space_for_partly_stored(std::uint64_t size, bool is_spool_full);
   Result<bool> set_aside(Rejection& rejection, bool only_rejected_remain);  // false: it has to wait for space
+  Result<void> set_aside_each();
   Result<void> drop_from_quarantine(const QuarantinedRecord& record, IndexChange change);
   Result<bool> is_taken(const CommitLock&, const LedgerEntry& identity, bool renamed);
   Result<bool> is_taken_at_other_site(const CommitLock& commit_lock, LedgerEntry identity, const std::string& key);
@@ -45,6 +49,7 @@ class Quarantine {
   FileChanges& changes_;
   PackRewriter& rewriter_;
   const Manifest& manifest_;
+  std::map<Sequence, std::pair<Rejection, PendingRecord>> unkept_;  // until set_aside_rejected() evicts them together
 };
 
 // Whether a refused message of this size may be stored. It gets no space that records are about to need (R162).
