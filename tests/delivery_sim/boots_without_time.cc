@@ -100,6 +100,7 @@ class ClocklessDevice : public Target, public TimeTellingTarget, private Clock {
     if (socket_ >= 0) link_.socket(std::exchange(socket_, -1)).closed = true;
   }
   Result<void> contact() override {
+    journal_.note(now_, "", "request for the time");
     HOLDFAST_TRY(connect());
     carry(kTimeRequestBytes);
     ++traffic_.requests;

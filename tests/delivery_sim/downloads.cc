@@ -20,7 +20,9 @@ constexpr std::size_t kCommandBytes = 300, kUploadBytes = 1000, kPhotoPartBytes 
 // The device, its source and its gateway. A message is committed as soon as it arrives.
 class FetchingDevice : public ResumableTarget, public ReportingTarget, private Downlink, private Clock {
  public:
-  FetchingDevice(const Scenario& scenario, Journal& journal, UplinkConfig uplink, Nanoseconds poll)
+  // Without `poll`, it fetches no messages.
+  FetchingDevice(const Scenario& scenario, Journal& journal, UplinkConfig uplink, std::optional<Nanoseconds> poll,
+                 std::optional<Nanoseconds> heartbeat = std::nullopt)
       : scenario_(scenario),
         journal_(journal),
         uplink_(std::move(uplink)),
@@ -28,7 +30,7 @@ class FetchingDevice : public ResumableTarget, public ReportingTarget, private D
         link_(scenario, timeline_),
         spool_(scenario, [](std::size_t, const Settlement&) {}) {
     erase_uplink_state();
-    state_ = {.is_running = true, .takes_more = true, .answered_at = {}, .sync_at = {}, .poll = poll};
+    state_ = {.is_running = true, .takes_more = true, .answered_at = {}, .sync_at = {}, .poll = poll.value_or(0s)};
     const Clock& clock = *this;
     ForwarderOptions options{SpoolModel::number_of(0), "office", {.drain = Drain::priority}};
     TargetConfig target;
@@ -37,7 +39,10 @@ class FetchingDevice : public ResumableTarget, public ReportingTarget, private D
     uplinks_.emplace(std::span(&uplink_, 1), std::span(&target, 1), UplinkEnvironment{files_, clock, link_});
     options.link = uplinks_->link_of(target.name);
     options.downlink = std::shared_ptr<Downlink>(std::shared_ptr<Downlink>(), static_cast<Downlink*>(this));
-    options.fetches_messages = true;
+    options.fetches_messages = poll.has_value();
+    options.heartbeat = heartbeat;
+    options.contact_at_start = heartbeat.has_value();
+    if (heartbeat) options.is_report_due = [] { return false; };
     forwarder_.emplace(spool_.spool(), static_cast<Target&>(*this), clock, std::move(options), scenario.seed);
   }
 
@@ -57,13 +62,18 @@ class FetchingDevice : public ResumableTarget, public ReportingTarget, private D
     state_.sync_at = monotonic();
     forwarder_->kick();
   }
+  Forwarder& forwarder() { return *forwarder_; }
+  Nanoseconds now() const { return now_; }
   template <typename... Values>
   void expect(bool holds, Rule rule, std::string_view format, const Values&... values) {
     if (!holds) journal_.fail(rule, now_, "", format, values...);
   }
 
   std::deque<std::size_t> outbox;  // sizes
-  bool cuts_downloads = false, holds_uploads = false;
+  bool cuts_downloads = false, holds_uploads = false, is_gateway_down = false;
+  bool has_unreported_news = false;
+  Nanoseconds reported_at{0};  // monotonic
+  std::size_t contacts = 0;
   double bytes = 0, wasted = 0;
   std::size_t requests = 0, uploaded = 0, pauses = 0;
   Nanoseconds longest_urgent_delay{0}, longest_silence{0};
@@ -83,7 +93,8 @@ class FetchingDevice : public ResumableTarget, public ReportingTarget, private D
   std::optional<Nanoseconds> hub_clock_offset() const override { return std::nullopt; }
   void want_hub_clock() override {}
   void on_wake(std::function<void()> /*wake*/) override {}
-  bool has_news(bool /*waits_for_budget*/) override { return false; }
+  bool has_news(bool /*waits_for_budget*/) override { return has_unreported_news; }
+  bool has_reported(std::optional<Nanoseconds> since) const override { return reported_at >= since.value_or(0s); }
   void make_report_due() override { is_report_due_ = true; }
 
   void carry(double size) {
@@ -92,6 +103,7 @@ class FetchingDevice : public ResumableTarget, public ReportingTarget, private D
     pass(from_seconds(size / kDownloadSpeed));
   }
   Result<void> connect() {
+    if (is_gateway_down) return Error{ErrorKind::unavailable, "no connection"};
     if (socket_ >= 0 && !link_.socket(socket_).broken) return {};
     disconnect();
     socket_ = link_.open_socket(0);
@@ -103,7 +115,16 @@ class FetchingDevice : public ResumableTarget, public ReportingTarget, private D
     if (socket_ >= 0) link_.socket(std::exchange(socket_, -1)).closed = true;
   }
 
+  Result<void> contact() override {
+    journal_.note(now_, "", "contact, with news {}, with a due report {}", has_unreported_news, is_report_due_);
+    ++contacts;
+    HOLDFAST_TRY(connect());
+    note_answer(monotonic());
+    carry(kQuestionOnLink);
+    return {};
+  }
   Result<void> fetch(std::size_t most) override {
+    journal_.note(now_, "", "request for {} B of messages", most);
     const Nanoseconds asked_at = monotonic();
     const double before = bytes;
     HOLDFAST_TRY(connect());
@@ -124,7 +145,8 @@ class FetchingDevice : public ResumableTarget, public ReportingTarget, private D
   }
   void note_answer(Nanoseconds asked_at) {
     longest_silence = std::max(longest_silence, asked_at - state_.answered_at.value_or(asked_at));
-    state_.answered_at = asked_at;
+    state_.answered_at = reported_at = asked_at;
+    has_unreported_news = false;
     state_.next_bytes = outbox.empty() ? 0 : outbox.front();
     state_.needs_answer = is_report_due_ = false;
   }
@@ -142,6 +164,7 @@ class FetchingDevice : public ResumableTarget, public ReportingTarget, private D
     return arrived_in_parts_ >= size;
   }
   Result<void> deliver(std::span<const Delivery> window, const Report& report) override {
+    journal_.note(now_, "", "upload of {} records", window.size());
     HOLDFAST_TRY(connect());
     if (is_report_due_) note_answer(monotonic());
     for (std::size_t place = 0; place < window.size(); ++place) {
@@ -276,6 +299,36 @@ class DownloadScript {
     device.expect(device.outbox.empty(), Rule::d1, "messages still wait after the hours");
   }
 
+  // Quiet hours, news, a sync, and an outage of the gateway.
+  void reports() {
+    const bool is_metered = between(0, 1) == 1;
+    if (is_metered) add_budget();
+    add_readings(between(0, 3), 11min);
+    const auto poll = between(0, 3) == 0 ? std::optional<Nanoseconds>(20min) : std::nullopt;
+    FetchingDevice device(scenario_, journal_, uplink_, poll, 1h);
+    device.run_until(3h + std::chrono::seconds(between(0, 3000)));
+    device.expect(device.reported_at > 0s && device.longest_silence <= 2h && device.contacts <= 5, Rule::d7,
+                  "{} contacts in the quiet hours", device.contacts);
+    device.has_unreported_news = true;
+    device.forwarder().hurry();
+    device.run_until(device.now() + 1min);
+    device.expect(!device.has_unreported_news, Rule::d7, "the news was not reported");
+    const Nanoseconds reported_before = device.reported_at;
+    if (is_metered) device.forwarder().ask_for_report();
+    device.sync();
+    device.run_until(device.now() + 20s);
+    device.expect(device.reported_at > reported_before && !device.forwarder().status().may_report_soon, Rule::d7,
+                  "a sync has sent no report");
+    device.is_gateway_down = device.has_unreported_news = true;
+    device.contacts = 0;
+    device.run_until(device.now() + 2h);
+    device.expect(device.contacts <= (is_metered ? 8U : 40U), Rule::d4, "{} contacts in an outage", device.contacts);
+    device.is_gateway_down = false;
+    if (between(0, 1) == 1) device.sync();
+    device.run_until(device.now() + (is_metered ? 13h : 20min));
+    device.expect(!device.has_unreported_news, Rule::d7, "no report has followed the outage");
+  }
+
  private:
   std::size_t between(std::size_t least, std::size_t most) { return least + random_() % (most - least + 1); }
   void add_budget() {
@@ -303,6 +356,7 @@ void run_downloads(std::uint64_t seed, Journal& journal) {
       &DownloadScript::budget_runs_out,         &DownloadScript::hours,         &DownloadScript::photo_is_uploaded,
       &DownloadScript::urgent_photo_is_uploaded};
   std::invoke(kCases.at(seed % kCases.size()), DownloadScript(seed, journal));
+  if (journal.violations.empty()) DownloadScript(seed, journal).reports();
 }
 
 }  // namespace holdfast::sim
