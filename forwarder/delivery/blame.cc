@@ -18,8 +18,6 @@ constexpr std::uint32_t kPatienceFactor = 4, kMostPatience = 1U << 16, kMostMete
 constexpr std::uint64_t kAcceptedToResetPatience = 16;
 constexpr std::uint32_t kTestsOfAnOutage = 6;  // after so many failed, it was no false alarm
 constexpr std::uint32_t kTestsBeforeLaneIsSuspected = 3;
-// If the oldest record of a held subject fails so often for other reasons, it may be at fault itself.
-constexpr std::uint32_t kOtherFailuresOfOldest = 3;
 // Among many held subjects, those that have never been delivered reach the longest wait so much sooner.
 constexpr std::uint32_t kUnreadBackoffFactor = 3;
 constexpr std::uint32_t kMostPassedRecords = 1024;   // about as many as are tracked singly (D8)
@@ -31,11 +29,11 @@ const char* code_for_status(const Outcome& outcome) {
 }
 
 // The lane that a failure may be about. `is_cut`: there was no response.
-std::string lane_name(const DueRecord& record, const Outcome& outcome, bool is_cut) {
-  std::string name;
+LaneKey lane_name(const DueRecord& record, const Outcome& outcome, bool is_cut) {
+  LaneKey name;
   if (is_cut || scope_of(outcome) == FailureScope::size) name = size_lane(record);
   if (scope_of(outcome) == FailureScope::site) name = site_lane(record);
-  return name.empty() ? subject_lane(record) : name;
+  return name.is_none() ? subject_lane(record) : name;
 }
 
 bool has_no_response(const Outcome& outcome) {
@@ -43,7 +41,7 @@ bool has_no_response(const Outcome& outcome) {
 }
 
 // A failure of one of a gateway's targets says nothing about the link or about other subjects.
-std::string refused_lane(const DueRecord& record, const Outcome& outcome) {
+LaneKey refused_lane(const DueRecord& record, const Outcome& outcome) {
   return lane_name(record, outcome, has_no_response(outcome) && outcome.scope != FailureScope::hub_target);
 }
 
@@ -94,11 +92,12 @@ SendAttempt Blame::begin(TrackedRecord& pending, Nanoseconds now) {
   SendAttempt attempt{&pending, holds_new_records() || (pending.parked && pause().is_active())};
   attempt.began = now;
   Lane* lane = pending.parked ? backlog_.lane_of(pending.record) : nullptr;
-  if (lane != nullptr) attempt.tests_lane = lane->in_test = true;
+  attempt.tests_lane = lane != nullptr;
+  if (lane != nullptr) lane->begin_test();
   if (attempt.tests_target) ++tests_;
   if (is_urgent(pending.record) && backlog_.take_urgent_news()) {
     if (attempt.tests_target) (holds_new_records() ? streak_.outage : streak_.retries).note_new_urgent(now);
-    if (lane != nullptr) lane->pause.note_new_urgent(now);
+    if (lane != nullptr) lane->pause().note_new_urgent(now);
   }
   return attempt;
 }
@@ -107,16 +106,16 @@ SendAttempt Blame::begin(TrackedRecord& pending, Nanoseconds now) {
 Lane* Blame::end_attempt(const SendAttempt& attempt) {
   if (attempt.tests_target) --tests_;
   Lane* lane = attempt.tests_lane ? backlog_.lane_of(attempt.pending->record) : nullptr;
-  if (lane != nullptr) lane->in_test = false;
+  if (lane != nullptr) lane->end_test();
   return lane;
 }
 
 void Blame::record_accepted(const SendAttempt& attempt) {
   const Lane* tested = end_attempt(attempt);
   if (attempt.tests_target || attempt.tests_lane) failed_tests_ = 0;
-  const bool passed_a_run = tested != nullptr && attempt.pending->is_newest && tested->skipped > patience_;
+  const bool passed_a_run = tested != nullptr && attempt.pending->is_newest && tested->skipped() > patience_;
   if (streak_.lost_patience || passed_a_run) patience_ = std::min(patience_ * kPatienceFactor, kMostPatience);
-  const std::uint32_t failed_tests = std::max(streak_.outage.failures(), tested ? tested->pause.failures() : 0);
+  const std::uint32_t failed_tests = std::max(streak_.outage.failures(), tested ? tested->pause().failures() : 0);
   if (++accepted_ - accepted_at_failure_ >= kAcceptedToResetPatience || failed_tests >= kTestsOfAnOutage)
     patience_ = kLeastPatience;
   const DueRecord& record = attempt.pending->record;
@@ -133,19 +132,20 @@ void Blame::record_accepted(const SendAttempt& attempt) {
   if (RejectedRun* run = backlog_.run_of(record); run != nullptr && !attempt.pending->blocks) {
     run->passable_before = 0;
     const auto lane = find_lane(lanes, record);
-    lane->second.pause.skip(false);
+    lane->second.pause().skip(false);
     backlog_.leave_run(lane, attempt.pending->mark(), false);
   }
   for (auto lane = find_lane(lanes, attempt.pending->record); lane != lanes.end();) {
-    if ((lane->second.is_blocked || lane->second.run) && !attempt.pending->blocks) break;
+    if ((lane->second.is_blocked() || lane->second.run()) && !attempt.pending->blocks) break;
     // It was sent before the refusal.
-    const std::optional<Mark>& oldest = lane->second.oldest;
+    const std::optional<Mark>& oldest = lane->second.oldest();
     if (oldest && !attempt.tests_lane && record.sequence < oldest->sequence) break;
     backlog_.release_lane(lane);
     lane = find_lane(lanes, attempt.pending->record);
   }
-  for (auto at = lanes.lower_bound({kPartlyDeliveredLane}); at != lanes.end() && at->second.partial; ++at) {
-    if (at->second.partial->note_accepted(record.envelope.subject) || awaits_recovery_) at->second.pause.skip(false);
+  for (auto at = first_partial_lane(lanes); at != lanes.end() && at->second.partial(); ++at) {
+    if (at->second.partial()->note_accepted(record.envelope.subject) || awaits_recovery_)
+      at->second.pause().skip(false);
   }
   awaits_recovery_ = is_unconfirmed_ = false;
   end_streak();
@@ -161,14 +161,14 @@ void Blame::end_streak() {
 void Blame::record_progressed(SendAttempt& attempt) {
   // Parts that reach a gateway say nothing about the targets for which partly delivered records wait.
   const Lane* own = backlog_.lane_of(attempt.pending->record);
-  if (own != nullptr && !own->partly_delivered.empty()) return;
+  if (own != nullptr && own->partial()) return;
   end_attempt(attempt);
   attempt.tests_target = attempt.tests_lane = false;
   TrackedRecord& pending = *attempt.pending;
   if (pending.failures.rejections == 0) pending.failures = {};
   Lanes& lanes = backlog_.lanes();
-  for (auto lane = find_lane(lanes, pending.record); lane != lanes.end() && !lane->second.is_blocked;) {
-    if (lane->second.run) break;
+  for (auto lane = find_lane(lanes, pending.record); lane != lanes.end() && !lane->second.is_blocked();) {
+    if (lane->second.run()) break;
     backlog_.release_lane(lane);
     lane = find_lane(lanes, pending.record);
   }
@@ -180,9 +180,9 @@ void Blame::record_quarantined(const SendAttempt& attempt) {
   streak_.is_down = false;
   const auto lane = find_lane(backlog_.lanes(), attempt.pending->record);
   if (lane == backlog_.lanes().end()) return;
-  if (lane->second.run && !attempt.pending->was_passed) search_delay_.note_bad_records(*lane->second.run);
-  if (lane->second.run) return backlog_.leave_run(lane, attempt.pending->mark(), attempt.pending->blocks);
-  if (attempt.pending->blocks || !lane->second.partly_delivered.empty()) backlog_.release_lane(lane);
+  if (lane->second.run() && !attempt.pending->was_passed) search_delay_.note_bad_records(*lane->second.run());
+  if (lane->second.run()) return backlog_.leave_run(lane, attempt.pending->mark(), attempt.pending->blocks);
+  if (attempt.pending->blocks || lane->second.partial()) backlog_.release_lane(lane);
 }
 
 void Blame::record_unsent(const SendAttempt& attempt) {
@@ -194,16 +194,8 @@ void Blame::record_unsent(const SendAttempt& attempt) {
 TrackedRecord Blame::charge(const SendAttempt& attempt, const Outcome& outcome, bool is_strike, Nanoseconds now) {
   TrackedRecord pending = *attempt.pending;
   if (Lane* lane = end_attempt(attempt)) {
-    lane->is_proven = lane->is_proven || (lane->pause.is_active() && accepted_ > lane->accepted_before);
-    if (lane->is_proven && !lane->causes) lane->causes = std::make_shared<const WaitCauses>(causes_of(outcome, now));
-    if (pending.is_untried() && !pending.is_newest) lane->has_next = false;
-    if (!lane->pause.is_active()) lane->accepted_before = accepted_;
-    if (lane->refuses_subject && !attempt.refuses_subject &&
-        (++lane->other_failures >= kOtherFailuresOfOldest || outcome.kind == OutcomeKind::rejected)) {
-      lane->refuses_subject = lane->has_next = false;
-      lane->oldest.reset();
-    }
-    extend(lane->pause, outcome.kind == OutcomeKind::hold_lane ? outcome.retry_after : std::nullopt, now);
+    lane->fail_test(pending, outcome, attempt.refuses_subject, accepted_, now);
+    extend(lane->pause(), outcome.kind == OutcomeKind::hold_lane ? outcome.retry_after : std::nullopt, now);
   }
   const bool is_rejection = outcome.kind == OutcomeKind::rejected;
   Failures& failures = pending.failures;
@@ -251,19 +243,16 @@ void Blame::park_refused(TrackedRecord pending, const Outcome& outcome, Nanoseco
                .detail = rejection_text(pending.record.id().short_hex(), rejection_error(outcome)),
                .seen_at = now}};
   pending.failures.causes = std::make_shared<const WaitCauses>(std::move(causes));
-  if (Lane* lane = backlog_.lane_of(pending.record)) lane->causes = pending.failures.causes;
+  if (Lane* lane = backlog_.lane_of(pending.record)) lane->note_causes(pending.failures.causes);
   backlog_.park(std::move(pending));
 }
 
 // False if too many lanes are held already.
-bool Blame::hold(const std::string& name, const Outcome& outcome, Nanoseconds now) {
+bool Blame::hold(const LaneKey& name, const Outcome& outcome, Nanoseconds now) {
   Lane* lane = backlog_.hold_lane(name);
   if (lane == nullptr) return false;
   const bool is_named = outcome.kind == OutcomeKind::hold_lane;
-  lane->is_proven = lane->is_proven || is_named;
-  if (lane->pause.is_active()) return true;
-  lane->accepted_before = accepted_;
-  extend(lane->pause, is_named ? outcome.retry_after : std::nullopt, now);
+  if (lane->hold(is_named, accepted_)) extend(lane->pause(), is_named ? outcome.retry_after : std::nullopt, now);
   return true;
 }
 
@@ -272,41 +261,32 @@ void Blame::block_subject(TrackedRecord& pending, const Outcome& outcome, Nanose
   const bool may_block = pending.failures.rejections < kQuickAttempts;
   if (may_block) hold(subject_lane(pending.record), outcome, now);
   Lane* lane = backlog_.lane_of(pending.record);
-  if (lane != nullptr && (pending.blocks || !lane->is_blocked)) lane->is_blocked = pending.blocks = may_block;
-  if (lane != nullptr && passes_rejected()) lane->pause.skip(false);
   if (lane == nullptr) return;
-  note_in_run(*lane, pending, outcome, sent_at, now);
-  // One site's subjects must not use up the lanes of all.
-  if (pending.blocks && !lane->run && !relayed_site(pending.record).empty()) lane->oldest = pending.mark();
-  lane->has_delivered = delivered_.contains(pending.record);
-  if (!lane->is_blocked) {
-    lane->oldest.reset();
-    lane->refuses_subject = false;
-  }
+  const bool had_run = lane->run() != nullptr;
+  lane->note_failure_in_order(pending, may_block, delivered_.contains(pending.record), now);
+  if (passes_rejected()) lane->pause().skip(false);
+  if (lane->run()) note_in_run(*lane, pending, outcome, had_run ? std::nullopt : std::optional(sent_at), now);
 }
 
 // D5. A rejection of the oldest record lets a successor go, unless the search is delayed. So does a successor's, while
 // the run may be passed.
-void Blame::note_in_run(Lane& lane, const TrackedRecord& pending, const Outcome& outcome, Nanoseconds sent_at,
-                        Nanoseconds now) {
-  const bool begins = !lane.run && !lane.is_blocked && RejectedRun::is_member(pending);
-  if (begins) lane.run = std::make_unique<RejectedRun>(RejectedRun{.oldest = pending.mark(), .began = now});
-  if (!lane.run) return;
-  RejectedRun& run = *lane.run;
+void Blame::note_in_run(Lane& lane, const TrackedRecord& pending, const Outcome& outcome,
+                        std::optional<Nanoseconds> first_sent_at, Nanoseconds now) {
+  RejectedRun& run = *lane.run();
   if (pending.blocks) run.successor = pending.mark();
   const bool was_passable = std::exchange(run.passable_before, 0) != 0, is_oldest = run.oldest == pending.mark();
   if (outcome.kind != OutcomeKind::rejected) return;
   const bool may_reject_all = !backlog_.window().judges_records && !outcome.judges_record;
   if (may_reject_all && was_passable && !is_oldest && streak_.new_rejected > 0) run.note_risk(pending, now);
-  const Nanoseconds round_trip = now - (begins ? sent_at : run.rejected_at);
+  const Nanoseconds round_trip = now - first_sent_at.value_or(run.rejected_at);
   run.rejected_at = now;
-  const bool is_searching = may_reject_all && (begins || (was_passable && !is_oldest)) && passes_rejected();
+  const bool is_searching = may_reject_all && (first_sent_at || (was_passable && !is_oldest)) && passes_rejected();
   if (is_searching && !link_.is_metered() && outcome.reason <= Reason::rejected)
     search_delay_.extend(run, pending, round_trip, delivered_.contains(pending.record));
   if (now < run.delayed_until) return;
   if (!is_oldest && !(was_passable && passes_rejected() && now >= run.resumes_at())) return;
   run.passable_before = backlog_.next_sequence();
-  if (lane.can_supply_next()) lane.pause.skip(false);
+  if (lane.can_supply_next()) lane.pause().skip(false);
 }
 
 void Blame::make_dormant(const DueRecord& record) {
@@ -315,7 +295,7 @@ void Blame::make_dormant(const DueRecord& record) {
 }
 
 // Records of a lane that the target has named count as one.
-void Blame::doubt(const SendAttempt& attempt, const std::string& held_lane, Nanoseconds now) {
+void Blame::doubt(const SendAttempt& attempt, const LaneKey& held_lane, Nanoseconds now) {
   const Sequence sequence = attempt.pending->record.sequence;
   const std::string_view site = relayed_site(attempt.pending->record);
   if (is_urgent(attempt.pending->record)) ++streak_.urgent_failed;
@@ -324,7 +304,7 @@ void Blame::doubt(const SendAttempt& attempt, const std::string& held_lane, Nano
   if (streak_.first_failed == 0) {
     streak_.first_failed = sequence;
     streak_.first_held_lane = held_lane;
-  } else if (sequence != streak_.first_failed && (held_lane.empty() || held_lane != streak_.first_held_lane)) {
+  } else if (sequence != streak_.first_failed && (held_lane.is_none() || held_lane != streak_.first_held_lane)) {
     streak_.several_failed = true;
   }
   if (streak_.several_failed && (attempt.tests_target || !streak_.retries.is_active()))
@@ -342,12 +322,13 @@ FailureKind Blame::kind_of(const SendAttempt& attempt, const Outcome& outcome) c
   if (outcome.kind == OutcomeKind::rejected) return FailureKind::rejected;
   if (outcome.kind != OutcomeKind::hold_lane) return FailureKind::retry;
   const Lane* own = attempt.refuses_subject ? backlog_.lane_of(attempt.pending->record) : nullptr;
-  return attempt.refuses_subject && (own == nullptr || !own->partial) ? FailureKind::of_subject : FailureKind::of_lane;
+  return attempt.refuses_subject && (own == nullptr || !own->partial()) ? FailureKind::of_subject
+                                                                        : FailureKind::of_lane;
 }
 
 FailureEvidence Blame::gather_evidence(const SendAttempt& attempt, const Outcome& outcome, bool was_alone) const {
   const TrackedRecord& pending = *attempt.pending;
-  const std::string lane = refused_lane(pending.record, outcome);
+  const LaneKey lane = refused_lane(pending.record, outcome);
   const std::string_view site = relayed_site(pending.record);
   return {
       .kind = kind_of(attempt, outcome),
@@ -377,7 +358,7 @@ FailureEvidence Blame::gather_evidence(const SendAttempt& attempt, const Outcome
 }
 
 void Blame::note_evidence(const DueRecord& record, const Outcome& outcome, const FailureCharge& decided) {
-  const std::string lane = refused_lane(record, outcome);
+  const LaneKey lane = refused_lane(record, outcome);
   if (decided.counts_named_lane) ++streak_.lanes_named;
   if (decided.counts_site_lane) sites_.count_lane(record, lane);
   if (decided.counts_site && streak_.new_sites.size() < 2) streak_.new_sites.emplace(relayed_site(record));
@@ -410,8 +391,8 @@ bool Blame::record_failed(const SendAttempt& attempt, const Outcome& outcome, bo
 void Blame::apply_refusal(const SendAttempt& attempt, const Outcome& outcome, const FailureCharge& decided,
                           Nanoseconds now) {
   TrackedRecord pending = charge(attempt, outcome, decided.strike, now);
-  const std::string lane = refused_lane(pending.record, outcome);
-  doubt(attempt, outcome.kind == OutcomeKind::hold_lane ? lane : std::string(), now);
+  const LaneKey lane = refused_lane(pending.record, outcome);
+  doubt(attempt, outcome.kind == OutcomeKind::hold_lane ? lane : LaneKey(), now);
   note_evidence(pending.record, outcome, decided);
   if (decided.site) hold(site_lane(pending.record), retry(outcome.state), now);
   if (backlog_.window().keep_order) {
@@ -440,23 +421,25 @@ void Blame::apply_held_subject(const SendAttempt& attempt, const Outcome& outcom
   const bool has_delivered = delivered_.contains(record);
   Lane* lane = backlog_.hold_subject(record, has_delivered);
   if (lane == nullptr) return backlog_.keep_without_lane(pending);
-  const bool begins_wait = attempt.tests_lane || !lane->pause.is_active();
+  const bool begins_wait = attempt.tests_lane || !lane->pause().is_active();
   hold(subject_lane(record), outcome, now);
   if (backlog_.window().keep_order) block_subject(pending, outcome, attempt.began, now);
-  lane->causes = pending.failures.causes;
-  if (backlog_.window().keep_order && (!pending.blocks || lane->run)) return backlog_.park(std::move(pending));
+  lane->note_causes(pending.failures.causes);
+  if (backlog_.window().keep_order && (!pending.blocks || lane->run())) return backlog_.park(std::move(pending));
 
   // The failure of the whole target is over if it has affected this subject.
-  if (std::exchange(lane->other_failures, 0) > 0) end_streak();
-  lane->has_delivered = has_delivered;
-  const bool was_receiving = std::exchange(lane->is_receiving, false);
+  if (lane->has_other_failures()) end_streak();
+  const bool was_receiving = lane->is_receiving();
+  lane->restart_subject_tests(has_delivered);
   const std::uint32_t factor = backlog_.has_many_lanes() && lane->rank() > 0 ? kUnreadBackoffFactor : 1;
-  if (begins_wait) lane->pause.set_wait(until_subject_test(backoff(), factor * lane->pause.failures(), now + phase_));
+  if (begins_wait)
+    lane->pause().set_wait(until_subject_test(backoff(), factor * lane->pause().failures(), now + phase_));
   pending.failures.backoff_until = now;
   backlog_.keep_in_subject(*lane, std::move(pending), attempt.pending->is_untried());
-  if (was_receiving || is_urgent(lane->newest) || !may_be_quiet(*lane, backlog_, link_)) return make_dormant(record);
+  if (was_receiving || is_urgent(lane->newest()) || !may_be_quiet(*lane, backlog_, link_)) return make_dormant(record);
   const auto held = find_subject(backlog_.lanes(), record);
-  backlog_.make_dormant(held, std::max(lane->test_at(), now + until_quiet_test(backoff(), held->first, now + phase_)));
+  backlog_.make_dormant(held,
+                        std::max(lane->test_at(), now + until_quiet_test(backoff(), held->first.name, now + phase_)));
 }
 
 // For the target and the record's other lanes this counts as a success. The record joins a lane of its own kind, which
@@ -470,22 +453,20 @@ void Blame::apply_partial_delivery(const SendAttempt& attempt, const Outcome& ou
   streak_ = {};
   Lanes& lanes = backlog_.lanes();
   for (auto lane = find_lane(lanes, pending.record); lane != lanes.end(); lane = find_lane(lanes, pending.record)) {
-    if (PartialLane* partial = lane->second.partial.get(); partial != nullptr && !partial->shows_repair(outcome)) {
-      if (partial->note_failed_test(subject, outcome, link_.is_metered())) lane->second.pause.skip(false);
+    if (PartialLane* partial = lane->second.partial(); partial != nullptr && !partial->shows_repair(outcome)) {
+      if (partial->note_failed_test(subject, outcome, link_.is_metered())) lane->second.pause().skip(false);
       pending.failures.backoff_until = now;  // the lane's stands for it
       return park_refused(std::move(pending), outcome, now);
     }
     backlog_.release_lane(lane);
   }
-  const std::string name = kPartlyDeliveredLane + hub_faults_key(outcome);
+  const LaneKey name{LaneKind::partly_delivered, hub_faults_key(outcome)};
   const bool is_first = !lanes.contains(name);
   if (is_first && !hold(name, hold_lane(outcome.state, outcome.retry_after), now))
     return park_refused(std::move(pending), outcome, now);
   awaits_recovery_ = awaits_recovery_ || is_first;
   Lane& lane = lanes.at(name);
-  lane.partly_delivered.insert(pending.record.sequence);
-  if (is_first) lane.partial = std::make_unique<PartialLane>(outcome);
-  if (lane.partial->add(subject)) return park_refused(std::move(pending), outcome, now);
+  if (lane.add_partly_delivered(pending.record, outcome)) return park_refused(std::move(pending), outcome, now);
   lane.skip(pending.mark());
 }
 
@@ -494,16 +475,16 @@ void Blame::apply_partial_delivery(const SendAttempt& attempt, const Outcome& ou
 void Blame::pass_over_site(const DueRecord& record, const Outcome& outcome, Nanoseconds now) {
   constexpr Nanoseconds kTimeToReadPast = std::chrono::seconds(10);
   if (relayed_site(record).empty() || !streak_.several_failed || !backlog_.is_full()) return;
-  const std::string name = lane_at_site("", record);  // of its ordinary records
+  const LaneKey name = ordinary_site_lane(record);
   hold(name, outcome, now);
-  backlog_.lanes().at(name).pause.set_wait(kTimeToReadPast);
+  backlog_.lanes().at(name).pause().set_wait(kTimeToReadPast);
 }
 
 // The target's own wait begins in target_down(), once for the batch.
 void Blame::apply_target_failure(const SendAttempt& attempt, const Outcome& outcome, const FailureEvidence& seen,
                                  const FailureCharge& decided, Nanoseconds now) {
   TrackedRecord pending = charge(attempt, outcome, decided.strike, now);
-  const std::string lane = lane_name(pending.record, outcome, true);
+  const LaneKey lane = lane_name(pending.record, outcome, true);
   doubt(attempt, {}, now);
   if (seen.keeps_order) {
     block_subject(pending, outcome, attempt.began, now);
@@ -543,8 +524,8 @@ void Blame::skip_waits(bool by_operator) {
   streak_.outage.skip(by_operator);
   streak_.retries.skip(by_operator);
   for (auto& [name, lane] : backlog_.lanes()) {
-    lane.pause.skip(by_operator);
-    if (by_operator && lane.run) lane.run->delayed_until = Nanoseconds(0);
+    lane.pause().skip(by_operator);
+    if (by_operator && lane.run()) lane.run()->delayed_until = Nanoseconds(0);
   }
   for (auto& [place, pending] : backlog_.parked()) pending.failures.skip_wait(by_operator);
   backlog_.dormant().skip_waits(by_operator);

@@ -1,4 +1,5 @@
-// Charges each failure to the target, a lane or a record (D3), and keeps the target's state. Pure; times are monotonic.
+// Charges each failure to the target, a lane or a record (D3), and keeps the target's state. It holds and releases the
+// backlog's lanes and parks its records, but does no I/O. Times are monotonic.
 //
 //   working  new records go at once, and failed ones after their own wait
 //   doubted  several records have failed and none was accepted since: failed records go one at a time, as tests
@@ -9,7 +10,7 @@
 #pragma once
 
 #include <cstdint>
-#include <map>
+#include <optional>
 #include <random>
 #include <set>
 #include <string>
@@ -117,10 +118,10 @@ class Blame {
     Pause outage, retries;
     const char* code = "";
     Sequence first_failed = 0;
-    std::string first_held_lane;
+    LaneKey first_held_lane;
     bool several_failed = false;
     std::uint32_t new_failed = 0, lanes_named = 0;  // at first attempts
-    std::string first_new_lane;
+    LaneKey first_new_lane;
     std::set<std::string, std::less<>> sites, new_sites;  // at a hub; each has at most kFewSites + 1
     bool several_new_lanes = false, lost_patience = false;
     std::uint32_t failed_batches = 0, urgent_failed = 0;
@@ -145,11 +146,12 @@ class Blame {
                             const FailureCharge& decided, Nanoseconds now);
   TrackedRecord charge(const SendAttempt& attempt, const Outcome& outcome, bool is_strike, Nanoseconds now);
   void park_refused(TrackedRecord pending, const Outcome& outcome, Nanoseconds now);
-  bool hold(const std::string& name, const Outcome& outcome, Nanoseconds now);
+  bool hold(const LaneKey& name, const Outcome& outcome, Nanoseconds now);
   void block_subject(TrackedRecord& pending, const Outcome& outcome, Nanoseconds sent_at, Nanoseconds now);
-  void note_in_run(Lane& lane, const TrackedRecord& pending, const Outcome& outcome, Nanoseconds sent_at,
-                   Nanoseconds now);
-  void doubt(const SendAttempt& attempt, const std::string& held_lane, Nanoseconds now);
+  // `first_sent_at` is set if this attempt has begun the run.
+  void note_in_run(Lane& lane, const TrackedRecord& pending, const Outcome& outcome,
+                   std::optional<Nanoseconds> first_sent_at, Nanoseconds now);
+  void doubt(const SendAttempt& attempt, const LaneKey& held_lane, Nanoseconds now);
   void pass_over_site(const DueRecord& record, const Outcome& outcome, Nanoseconds now);
   void make_dormant(const DueRecord& record);
   std::uint32_t patience() const;
@@ -162,7 +164,7 @@ class Blame {
   ObjectLimit objects_;
   FailingSites sites_;
   DeliveredSubjects delivered_;
-  std::map<std::string, std::uint64_t> accepted_by_subject_;  // for accepted_beside()
+  LaneMap<std::uint64_t> accepted_by_subject_;  // for accepted_beside()
   SearchDelay search_delay_;
   Streak streak_;
   std::uint64_t accepted_ = 0, accepted_at_failure_ = 0;

@@ -5,7 +5,7 @@
 #include <map>
 #include <string>
 
-#include "forwarder/delivery/backlog/lanes.h"
+#include "forwarder/delivery/backlog/lane_key.h"
 
 namespace holdfast {
 
@@ -23,12 +23,12 @@ class FailingSites {
     if (!relayed_site(record).empty()) entry_of(record).turn = ++failures_;
   }
   // What count_lane() would return.
-  std::uint32_t lanes_with(const DueRecord& record, const std::string& lane) const {
+  std::uint32_t lanes_with(const DueRecord& record, const LaneKey& lane) const {
     const auto found = sites_.find(relayed_site(record));
     return found == sites_.end() ? 1 : found->second.lanes + (found->second.last_lane != lane ? 1 : 0);
   }
   // Returns about how many of the site's lanes have failed at a first attempt.
-  std::uint32_t count_lane(const DueRecord& record, const std::string& lane) {
+  std::uint32_t count_lane(const DueRecord& record, const LaneKey& lane) {
     Site& site = entry_of(record);
     if (std::exchange(site.last_lane, lane) != lane) ++site.lanes;
     return site.lanes;
@@ -38,7 +38,7 @@ class FailingSites {
   struct Site {
     std::uint64_t turn = 0;
     std::uint32_t lanes = 0;
-    std::string last_lane;
+    LaneKey last_lane;
   };
   static constexpr std::size_t kMostSites = 1024;  // with more, the target is at fault
 

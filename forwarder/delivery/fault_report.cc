@@ -25,8 +25,8 @@ bool can_test_untried(Backlog& backlog, const Blame& blame, const LinkGate& link
     const TrackedRecord& pending = entry.second;
     if (pending.is_untried()) return can_go_soon(entry);
     const Lane* lane = backlog.lane_of(pending.record);
-    return lane != nullptr &&
-           (lane->can_supply_next() || (pending.blocks && lane->last > pending.record.sequence && can_go_soon(entry)));
+    return lane != nullptr && (lane->can_supply_next() ||
+                               (pending.blocks && lane->last() > pending.record.sequence && can_go_soon(entry)));
   };
   return (blame.holds_new_records() && std::ranges::any_of(backlog.ready(), can_go_soon)) ||
          std::ranges::any_of(backlog.parked(), is_or_hides_untried);

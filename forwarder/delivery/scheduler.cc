@@ -87,9 +87,9 @@ void Scheduler::make_lanes_dormant(Nanoseconds now) {
   for (auto next = backlog_.lanes().begin(); next != backlog_.lanes().end();) {
     const auto held = next++;
     const Lane& lane = held->second;
-    if (!lane.oldest) continue;
+    if (!lane.oldest()) continue;
     Nanoseconds at = backlog_.needs_newest(lane) ? lane.test_at() : kNever;
-    for (const TrackedRecord* test : {backlog_.find_parked(lane.oldest), backlog_.find_parked(lane.newest)}) {
+    for (const TrackedRecord* test : {backlog_.find_parked(lane.oldest()), backlog_.find_parked(lane.newest())}) {
       if (test != nullptr) at = std::min(at, allowed_at(*test, &lane, share));
     }
     if (at > now) backlog_.make_dormant(held, std::min(at, now + blame_.backoff().cap));
@@ -110,7 +110,7 @@ Nanoseconds Scheduler::gather_until(Nanoseconds age, Nanoseconds now) {
   const auto needs_evidence = [&](const auto& entry) {
     if (entry.second.is_untried() || blame_.accepted() != entry.second.failures.accepted_at_first) return false;
     const Lane* lane = backlog_.lane_of(entry.second.record);
-    return lane == nullptr || !(lane->partial || lane->refuses_subject);
+    return lane == nullptr || !(lane->partial() || lane->refuses_subject());
   };
   if (std::ranges::any_of(backlog_.parked(), needs_evidence)) return now;
   Nanoseconds at = access.changes_in ? now + *access.changes_in - kSendBeforeClose : kNever;
@@ -260,7 +260,7 @@ Scheduler::Choice Scheduler::choose_waiting(Nanoseconds now) {
     const Backlog::Place place = backlog_.place_of(pending.mark());
     const bool goes_first = is_urgent(pending.record) && (urgent_first || pending.failures.attempts < kQuickAttempts);
     const Priority tier = varies ? static_cast<Priority>(goes_first ? 0 : 1) : place.first;
-    const bool tests_lane = lane != nullptr && lane->pause.is_active();
+    const bool tests_lane = lane != nullptr && lane->pause().is_active();
     const std::int64_t cost = varies || tests_lane ? test_cost(pending, tests_lane ? lane : nullptr) : 0;
     choice.has_retry = choice.has_retry || pending.parked;
     const std::uint64_t turn = turn_of(pending, lane);
@@ -276,10 +276,11 @@ Scheduler::Choice Scheduler::choose_waiting(Nanoseconds now) {
 // Tests take turns among sites, and among the subjects of partly delivered records (D3). The lowest goes first.
 std::uint64_t Scheduler::turn_of(const TrackedRecord& pending, const Lane* lane) const {
   const bool is_costly = link_.is_metered() && pending.is_large();
-  if (lane != nullptr && lane->partial)
-    return lane->partial->turn_of(pending.record.envelope.subject) + (is_costly ? kTurnsOfALargeTest : 0);
+  if (lane != nullptr && lane->partial())
+    return lane->partial()->turn_of(pending.record.envelope.subject) + (is_costly ? kTurnsOfALargeTest : 0);
   if (relayed_site(pending.record).empty() || !blame_.pause().is_active()) return 0;
-  if (is_urgent(pending.record) && pending.failures.attempts < kQuickAttempts && (lane == nullptr || !lane->is_proven))
+  if (is_urgent(pending.record) && pending.failures.attempts < kQuickAttempts &&
+      (lane == nullptr || !lane->is_proven()))
     return 0;
   return 1 + blame_.sites().turn_of(pending.record) + (is_costly ? kTurnsOfALargeTest : 0);
 }
@@ -288,9 +289,9 @@ std::uint64_t Scheduler::turn_of(const TrackedRecord& pending, const Lane* lane)
 // left for the oldest, which would otherwise block the subject until the next period.
 bool Scheduler::waits_for_oldest(const TrackedRecord& pending, const Lane& lane,
                                  const std::optional<RetryShare>& share) const {
-  if (!lane.refuses_subject || lane.oldest == pending.mark()) return false;
-  const TrackedRecord* oldest = backlog_.find_parked(lane.oldest);
-  if (oldest == nullptr || lane.newest != pending.mark()) return true;
+  if (!lane.refuses_subject() || lane.oldest() == pending.mark()) return false;
+  const TrackedRecord* oldest = backlog_.find_parked(lane.oldest());
+  if (oldest == nullptr || lane.newest() != pending.mark()) return true;
   if (is_urgent(pending.record) && !is_urgent(oldest->record)) return false;
   return can_afford(*oldest, share);
 }
@@ -306,12 +307,13 @@ std::int64_t Scheduler::test_cost(const TrackedRecord& pending, const Lane* lane
   const auto doublings = static_cast<std::int64_t>(std::bit_width(pending.record.bytes / kLargeRecordBytes));
   // A lane's tests advance through its untried records instead.
   const auto age = lane ? 0 : static_cast<std::int64_t>((backlog_.round() - pending.round) / kRoundsPerAttempt);
-  if (lane != nullptr && lane->run && lane->run->lets_pass(pending)) return -3 * kAlways;
+  if (lane != nullptr && lane->run() && lane->run()->lets_pass(pending)) return -3 * kAlways;
   if (!pending.is_untried() && pending.round == backlog_.round()) return kAlways + doublings;  // the last test
-  if (lane != nullptr && lane->refuses_subject && lane->rank() == 0 && !blame_.pause().is_active()) return doublings;
+  if (lane != nullptr && lane->refuses_subject() && lane->rank() == 0 && !blame_.pause().is_active()) return doublings;
   const bool is_affordable = !link_.is_metered() || !pending.is_large();
-  if (pending.is_newest && is_affordable && prefers_newest(lane ? lane->pause : blame_.pause())) return -2 * kAlways;
-  const bool is_cheap_news = link_.is_metered() && is_affordable && pending.is_untried() && !(lane && lane->is_proven);
+  if (pending.is_newest && is_affordable && prefers_newest(lane ? lane->pause() : blame_.pause())) return -2 * kAlways;
+  const bool is_cheap_news =
+      link_.is_metered() && is_affordable && pending.is_untried() && !(lane && lane->is_proven());
   if (is_cheap_news) return -kAlways + (pending.is_newest ? 1 : 0);
   return (link_.is_metered() ? 2 : 1) * doublings + pending.failures.attempts + (pending.is_newest ? 2 : -age);
 }
@@ -326,9 +328,9 @@ bool Scheduler::wants_newest(Nanoseconds now) const {
 Nanoseconds Scheduler::allowed_at(const TrackedRecord& pending, const Lane* lane,
                                   const std::optional<RetryShare>& share) const {
   const DueRecord& record = pending.record;
-  const bool urgent = is_urgent(record), has_run = lane != nullptr && lane->run;
-  if ((has_run && lane->run->waits_for_oldest(pending)) || !can_afford(pending, share)) return kNever;
-  if (backlog_.is_in_flight(subject_key(record)) || (lane != nullptr && lane->in_test)) return kNever;
+  const bool urgent = is_urgent(record), has_run = lane != nullptr && lane->run();
+  if ((has_run && lane->run()->waits_for_oldest(pending)) || !can_afford(pending, share)) return kNever;
+  if (backlog_.is_in_flight(subject_key(record)) || (lane != nullptr && lane->in_test())) return kNever;
   if (lane != nullptr && waits_for_oldest(pending, *lane, share)) return kNever;
   if (backlog_.waits_for_transfers(record) || backlog_.times().holds(pending)) return kNever;
   if (backlog_.waits_for_pieces(record)) return kNever;
@@ -342,7 +344,7 @@ Nanoseconds Scheduler::allowed_at(const TrackedRecord& pending, const Lane* lane
 // As in a held subject, the oldest is left out if the budget has nothing left for it.
 Nanoseconds Scheduler::allowed_in_run_at(const TrackedRecord& pending, const Lane& lane,
                                          const std::optional<RetryShare>& share) const {
-  const RejectedRun& run = *lane.run;
+  const RejectedRun& run = *lane.run();
   const Nanoseconds paid = pending.failures.kicked ? Nanoseconds(0) : pending.failures.paid_at(link_.is_metered());
   if (run.lets_pass(pending)) return paid;
   const Nanoseconds own = end_of_waits(pending, &lane);
@@ -367,15 +369,16 @@ Nanoseconds Scheduler::end_of_waits(const TrackedRecord& pending, const Lane* la
   const Urgency urgency = urgent ? Urgency::urgent : Urgency::ordinary;
   Nanoseconds at = std::max(own_wait(pending), urgent ? Nanoseconds(0) : blame_.paid_at(record.bytes));
   // D2: a new urgent record brings the next test forward.
-  const bool hurries = urgent && backlog_.has_urgent_news() && !(lane != nullptr && lane->partial);
-  const bool is_subject_test = lane != nullptr && lane->refuses_subject;
-  if (is_subject_test && lane->other_failures == 0 && !blame_.holds_new_records()) return std::max(at, lane->test_at());
+  const bool hurries = urgent && backlog_.has_urgent_news() && !(lane != nullptr && lane->partial());
+  const bool is_subject_test = lane != nullptr && lane->refuses_subject();
+  if (is_subject_test && !lane->has_other_failures() && !blame_.holds_new_records())
+    return std::max(at, lane->test_at());
   const bool waits_for_target = blame_.pause().is_active() && (!is_new_urgent || blame_.holds_new_records()) &&
                                 !(pending.blocks && blame_.passes_rejected());
   // The target's backoff stands for that of a lane which has only failed with it.
   // A rejection that only needs confirming is no test of its lane.
-  if (lane != nullptr && (lane->is_proven || !waits_for_target) && !pending.failures.has_proof(blame_.accepted()))
-    at = std::max(at, lane->pause.end(hurries ? Urgency::new_urgent : urgency));
+  if (lane != nullptr && (lane->is_proven() || !waits_for_target) && !pending.failures.has_proof(blame_.accepted()))
+    at = std::max(at, lane->pause().end(hurries ? Urgency::new_urgent : urgency));
   if (!waits_for_target) return at;
   if (blame_.is_in_test() && !hurries) return kNever;
   if (pending.is_untried() && (blame_.suspects_one_record() || blame_.suspects_other_sites(record)))
@@ -405,8 +408,8 @@ bool Scheduler::fits_retry_share(const TrackedRecord& pending, const std::option
   if (cost > share->bytes) return pending.failures.retried_in != share->period;
   const Failures& failures = pending.failures;
   const Lane* lane = backlog_.lane_of(pending.record);
-  const bool may_work = lane != nullptr && lane->refuses_subject && backlog_.has_many_lanes()
-                            ? lane->has_delivered
+  const bool may_work = lane != nullptr && lane->refuses_subject() && backlog_.has_many_lanes()
+                            ? lane->has_delivered()
                             : failures.others_accepted(blame_.accepted());
   const bool is_promising = !pending.is_large() && failures.strikes == 0 && may_work;
   return share->used == 0 || share->used + cost <= (is_promising ? share->bytes : share->bytes / 5 * 4);

@@ -13,7 +13,7 @@ constexpr Nanoseconds kStuckWait = std::chrono::minutes(1);
 
 // Partly delivered records join their lane in any order, so Lane::skipped misses some.
 std::uint64_t records_of_lane(const Lane& lane) {
-  return std::max(lane.skipped, lane.partly_delivered.size());
+  return std::max(lane.skipped(), lane.partly_delivered().size());
 }
 
 template <typename Causes>
@@ -96,16 +96,16 @@ WindowStatus describe_window(Backlog& backlog, const Blame& blame, const Schedul
   status.apart = backlog.untracked();
   const auto count_lane = [](const Lane& lane, WaitCause& cause) {
     cause.records += records_of_lane(lane);
-    if (!lane.is_proven) return;
+    if (!lane.is_proven()) return;
     ++cause.lanes;
-    if (lane.is_blocked) ++cause.subjects_blocked;
+    if (lane.is_blocked()) ++cause.subjects_blocked;
   };
   for (const auto& [name, lane] : backlog.lanes()) {
-    if (lane.causes) tally(status.causes, *lane.causes, std::bind_front(count_lane, std::cref(lane)));
-    if (!lane.is_proven) continue;
+    if (lane.causes()) tally(status.causes, *lane.causes(), std::bind_front(count_lane, std::cref(lane)));
+    if (!lane.is_proven()) continue;
     ++status.lanes_held;
     status.lane_records += records_of_lane(lane);
-    if (lane.is_blocked) ++status.subjects_blocked;
+    if (lane.is_blocked()) ++status.subjects_blocked;
   }
   for (const DormantLanes::Total& total : backlog.dormant().totals()) {
     tally(status.causes, *total.causes, [&](WaitCause& cause) {
@@ -121,8 +121,8 @@ WindowStatus describe_window(Backlog& backlog, const Blame& blame, const Schedul
   const auto count = [&](const TrackedRecord& pending) {
     const Failures& failures = pending.failures;
     const Lane* lane = backlog.lane_of(pending.record);
-    const bool in_lane = lane != nullptr && lane->is_proven, is_rejected = failures.rejections > 0;
-    const bool is_counted = lane != nullptr && (pending.was_skipped || !lane->partly_delivered.empty());
+    const bool in_lane = lane != nullptr && lane->is_proven(), is_rejected = failures.rejections > 0;
+    const bool is_counted = lane != nullptr && (pending.was_skipped || lane->partial());
     if (in_lane && !is_counted) ++status.lane_records;
     if (!in_lane) ++(is_rejected ? status.apart : status.refused);
 
@@ -140,8 +140,8 @@ WindowStatus describe_window(Backlog& backlog, const Blame& blame, const Schedul
       cause.first_failed = std::min(cause.first_failed, pending.record.sequence);
     };
     // Few records of a held lane are tried again, so the lane's cause is the more recent.
-    const bool by_lane = lane != nullptr && lane->causes && !is_rejected;
-    if (const SharedCauses& causes = by_lane ? lane->causes : failures.causes) {
+    const bool by_lane = lane != nullptr && lane->causes() && !is_rejected;
+    if (const SharedCauses& causes = by_lane ? lane->causes() : failures.causes) {
       tally(status.causes, *causes, count_record);
     } else if (!blame.is_down() && (status.standing == StandingKind::good || is_stuck)) {
       tally(status.causes, {{failures.code}}, count_record);

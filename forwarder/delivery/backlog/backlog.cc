@@ -36,7 +36,7 @@ Backlog::Backlog(Spool& spool, const Clock& clock, const LinkGate& link, const C
 Lane* Backlog::lane_of(const DueRecord& record) {
   const auto found = find_lane(lanes_, record);
   Lane* awake = found == lanes_.end() ? nullptr : &found->second;
-  if (awake != nullptr && (awake->oldest || awake->partial)) return awake;
+  if (awake != nullptr && (awake->oldest() || awake->partial())) return awake;
   Lane* dormant = dormant_.find(record);
   return dormant != nullptr ? dormant : awake;
 }
@@ -132,11 +132,11 @@ void Backlog::forget(TrackedRecord& pending) {
   const auto lane = find_lane(lanes_, pending.record);
   const bool blocks = pending.blocks;
   const Mark mark = pending.mark();
-  if (lane != lanes_.end() && pending.is_untried() && !pending.is_newest) lane->second.has_next = false;
+  if (lane != lanes_.end()) lane->second.release_test(pending);
   has_unread_ = true;  // there is room again
   messages_.remove(mark.sequence);
   erase((pending.parked ? parked_ : ready_).find(place_of(mark)));
-  if (lane != lanes_.end() && lane->second.run) return leave_run(lane, mark, blocks);
+  if (lane != lanes_.end() && lane->second.run()) return leave_run(lane, mark, blocks);
   if (blocks && lane != lanes_.end()) release_lane(lane);
 }
 
@@ -146,22 +146,22 @@ void Backlog::offer(DueRecord&& record) {
     return;
   if (!window().keep_order && link_.leaves_to_stick(record)) return skip(on_stick_, record.sequence);
   const Lane* lane = lane_of(record);
-  if (lane != nullptr && lane->oldest && lane->oldest->sequence == record.sequence) return;
-  if (is_urgent(record) && (lane == nullptr || (record.sequence > lane->last && !lane->refuses_subject)))
+  if (lane != nullptr && lane->oldest() && lane->oldest()->sequence == record.sequence) return;
+  if (is_urgent(record) && (lane == nullptr || (record.sequence > lane->last() && !lane->refuses_subject())))
     urgent_news_ = true;
   place(describe(std::move(record)));
 }
 
 void Backlog::place(TrackedRecord&& pending) {
   if (Lane* lane = lane_of(pending.record)) {
-    const bool is_newest = pending.record.sequence > lane->last;
+    const bool is_newest = pending.record.sequence > lane->last();
     lane->skip(pending.mark());
     pending.was_skipped = true;
-    if (lane->oldest) {
+    if (lane->oldest()) {
       if (is_newest) note_newest(*lane, pending);
       return dormant_.refresh(pending.record);
     }
-    if (is_newest && !window().keep_order) keep_as_newest(lane->newest, std::move(pending));
+    if (is_newest && !window().keep_order) lane->choose_newest(keep_as_newest(lane->newest(), std::move(pending)));
     return;
   }
   if (weight(pending.record) < pending.record.bytes && has_reduced_weight()) pending.unload();
@@ -185,7 +185,7 @@ bool Backlog::skip_if_over_budget(TrackedRecord& pending) {
   if (window().keep_order) {
     TrackedRecord blocker = std::move(pending);
     erase(ready_.find(place_of(blocker.mark())));
-    hold_lane(subject_lane(blocker.record))->is_blocked = blocker.blocks = true;
+    hold_lane(subject_lane(blocker.record))->block(blocker);
     park(std::move(blocker));
     return true;
   }
@@ -198,16 +198,17 @@ bool Backlog::skip_if_over_budget(TrackedRecord& pending) {
 }
 
 // An urgent record is replaced only by another.
-void Backlog::keep_as_newest(std::optional<Mark>& newest, TrackedRecord pending) {
+Mark Backlog::keep_as_newest(std::optional<Mark> newest, TrackedRecord pending) {
   if (newest) {
     const auto before = parked_.find(place_of(*newest));
     const bool waits = before != parked_.end() && before->second.is_untried();
-    if (waits && is_urgent(before->second.record) && !is_urgent(pending.record)) return;
+    if (waits && is_urgent(before->second.record) && !is_urgent(pending.record)) return *newest;
     drop_if_untried(*newest);
   }
-  newest = pending.mark();
+  const Mark mark = pending.mark();
   pending.is_newest = true;
   park(std::move(pending));
+  return mark;
 }
 
 // The cursor comes by it again, or it counts as skipped in its lane.
@@ -215,7 +216,7 @@ void Backlog::drop_if_untried(Mark mark) {
   const auto found = parked_.find(place_of(mark));
   if (found == parked_.end() || !found->second.is_untried()) return;
   if (Lane* lane = lane_of(found->second.record)) {
-    lane->first = std::min(lane->first == 0 ? mark.sequence : lane->first, mark.sequence);
+    lane->return_to(mark.sequence);
   } else {
     read_again(mark.sequence);
   }
@@ -271,7 +272,7 @@ std::size_t Backlog::land(TrackedRecord& pending) {
 void Backlog::end_batch() {
   landed_.clear();
   batch_has_retries_ = false;
-  for (auto& [name, lane] : lanes_) lane.in_test = false;
+  for (auto& [name, lane] : lanes_) lane.end_test();
 }
 
 void Backlog::put_back(TrackedRecord pending) {
@@ -331,7 +332,7 @@ void Backlog::untrack_one() {
   Lane* lane = window().keep_order ? nullptr : lane_of(chosen->record);
   if (lane != nullptr) {
     lane->skip(mark);
-    if (lane->oldest) lane->take_back(mark, true);
+    if (lane->oldest()) lane->take_back(mark, true);
   } else if (mark.sequence <= cursor_.after.at(mark.priority)) {
     untrack(mark);
     untracked_without_strikes_ = untracked_without_strikes_ || chosen->failures.strikes == 0;
@@ -356,17 +357,17 @@ void Backlog::pause_untracked() {
   untracked_pause_.extend({}, 0, wait, clock_.monotonic());
 }
 
-Lane* Backlog::hold_lane(const std::string& name) {
+Lane* Backlog::hold_lane(const LaneKey& name) {
   return lanes_.contains(name) || lanes_.size() < window().held || window().keep_order ? &add_lane(name) : nullptr;
 }
 
-Lane& Backlog::add_lane(const std::string& name) {
+Lane& Backlog::add_lane(const LaneKey& name) {
   if (const auto found = lanes_.find(name); found != lanes_.end()) return found->second;
   Lane& lane = lanes_[name];
-  const bool is_subject = name.front() > ' ';
+  const bool is_subject = name.kind == LaneKind::subject;
   for (auto at = ready_.begin(); at != ready_.end();) {
     const DueRecord& record = at->second.record;
-    const bool is_member = (!is_subject || name.starts_with(record.envelope.subject)) && lane_of(record) == &lane;
+    const bool is_member = (!is_subject || name.name.starts_with(record.envelope.subject)) && lane_of(record) == &lane;
     if (!is_member) {
       ++at;
       continue;
@@ -386,12 +387,12 @@ void Backlog::release_lane(Lanes::iterator lane) {
     read_again(pending.record.sequence);
     return true;
   });
-  if (lane->second.first != 0) read_again(lane->second.first);
-  if (lane->second.refuses_subject && std::exchange(lacked_lanes_, false)) untracked_pause_.skip(true);
+  if (lane->second.first() != 0) read_again(lane->second.first());
+  if (lane->second.refuses_subject() && std::exchange(lacked_lanes_, false)) untracked_pause_.skip(true);
   // The quiet subjects may have found a reader or lost their records too. Those that this wakes do not repeat it.
-  const bool has_waited = lane->second.test_at() > lane->second.pause.asked_until();
+  const bool has_waited = lane->second.test_at() > lane->second.pause().asked_until();
   if (has_waited && may_be_quiet(lane->second, *this, link_)) {
-    for (auto& [name, other] : lanes_) other.pause.skip(false);
+    for (auto& [name, other] : lanes_) other.pause().skip(false);
     dormant_.skip_waits(false);
   }
   lanes_.erase(lane);
@@ -404,8 +405,8 @@ void Backlog::note_recovery(bool from_outage) {
   // Little is read during an outage. The rest should come before a large retry.
   if (from_outage) has_unread_ = is_rewound_ = true;
   for (auto& [name, lane] : lanes_) {
-    if (!lane.is_proven) lane.pause.skip(false);
-    if (!lane.is_proven && from_outage) lane.pause = {};
+    if (!lane.is_proven()) lane.pause().skip(false);
+    if (!lane.is_proven() && from_outage) lane.pause() = {};
   }
   if (untracked_from_ == 0 && std::exchange(untracked_without_strikes_, false)) untracked_pause_.skip(true);
 }

@@ -22,7 +22,7 @@
 
 #include "forwarder/delivery/backlog/dormant_lanes.h"
 #include "forwarder/delivery/backlog/fresh_share.h"
-#include "forwarder/delivery/backlog/lanes.h"
+#include "forwarder/delivery/backlog/lane.h"
 #include "forwarder/delivery/backlog/link_gate.h"
 #include "forwarder/delivery/backlog/message_queue.h"
 #include "forwarder/delivery/backlog/pending_pieces.h"
@@ -144,7 +144,7 @@ class Backlog {
   bool put_back_if_joined(const TrackedRecord& pending);
 
   // Returns null if too many lanes are held. With keep_order it never does.
-  Lane* hold_lane(const std::string& name);
+  Lane* hold_lane(const LaneKey& name);
   void release_lane(Lanes::iterator lane);
   // For a subject that the target refuses as a whole. Far more of these can be held.
   Lane* hold_subject(const DueRecord& record, bool has_delivered);
@@ -213,14 +213,15 @@ class Backlog {
   void offer(DueRecord&& record);
   void place(TrackedRecord&& pending);
   void skip(Skipped& group, Sequence sequence);
-  void keep_as_newest(std::optional<Mark>& newest, TrackedRecord pending);
+  // Returns which record is the newest afterwards.
+  Mark keep_as_newest(std::optional<Mark> newest, TrackedRecord pending);
   void drop_if_untried(Mark mark);
   std::size_t weight(const DueRecord& record) const;
   bool has_reduced_weight() const;
   void count(const TrackedRecord& pending, bool add);
   Records::iterator erase(Records::iterator at);
   void forget(TrackedRecord& pending);
-  Lane& add_lane(const std::string& name);
+  Lane& add_lane(const LaneKey& name);
   std::size_t subjects_awake() const;
   void keep_behind(Lane& lane, TrackedRecord pending, bool was_untried);
   void note_newest(Lane& lane, const TrackedRecord& pending);

@@ -231,9 +231,9 @@ void Backlog::reconsider_skipped() {
 
 // Not if its next test is certain to use its newest record.
 bool Backlog::needs_next(const Lane& lane) const {
-  const auto newest = lane.newest ? parked_.find(place_of(*lane.newest)) : parked_.end();
+  const auto newest = lane.newest() ? parked_.find(place_of(*lane.newest())) : parked_.end();
   const bool has_newest = newest != parked_.end() && newest->second.is_untried();
-  return lane.can_supply_next() && !(has_newest && prefers_newest(lane.pause) && !link_.is_metered());
+  return lane.can_supply_next() && !(has_newest && prefers_newest(lane.pause()) && !link_.is_metered());
 }
 
 Nanoseconds Backlog::next_fetch() const {
@@ -254,11 +254,11 @@ Result<void> Backlog::fetch_oldest(Nanoseconds now) {
       const auto held = next++;
       Lane& lane = held->second;
       if (!is_due(lane)) continue;
-      lane.search_from = std::max({lane.search_from, lane.first, Sequence{1}});
-      if (lane.search_from > lane.last) {
+      lane.search_at_least_from(std::max(lane.first(), Sequence{1}));
+      if (lane.search_from() > lane.last()) {
         release_lane(held);
       } else {
-        from = std::min(from, lane.search_from);
+        from = std::min(from, lane.search_from());
       }
     }
     if (from == kBeyondAll) break;
@@ -269,57 +269,53 @@ Result<void> Backlog::fetch_oldest(Nanoseconds now) {
       const auto held = find_subject(lanes_, record);
       if (held == lanes_.end() || lane_of(record) != &held->second) continue;
       Lane& lane = held->second;
-      if (!is_due(lane) || record.sequence < lane.search_from) continue;
+      if (!is_due(lane) || record.sequence < lane.search_from()) continue;
       TrackedRecord oldest = describe(std::move(record));
-      lane.oldest = oldest.mark();
-      lane.search_from = oldest.record.sequence + 1;
-      if (lane.newest == lane.oldest) lane.newest.reset();
+      lane.replace_oldest(oldest.mark());
       oldest.was_skipped = true;
       if (!is_tracked(oldest.mark())) park(std::move(oldest));
     }
     const Sequence reached = std::ranges::max(cursor.after);
     for (auto& [name, lane] : lanes_) {
-      if (is_due(lane)) lane.search_from = std::max(lane.search_from, (reached < from ? lane.last : reached) + 1);
+      if (is_due(lane)) lane.search_at_least_from((reached < from ? lane.last() : reached) + 1);
     }
   }
   return {};
 }
 
 Result<void> Backlog::fetch_newest_of(Lane& lane) {
-  const Mark mark = lane.newest.value_or(Mark{});
+  const Mark mark = lane.newest().value_or(Mark{});
   auto read = first_due(cursor_from(mark));
   if (!read.ok()) return read.error();
   std::optional<DueRecord>& found = *read;
-  lane.newest.reset();
+  lane.choose_newest(std::nullopt);
   if (!found || found->sequence != mark.sequence || link_.leaves_to_stick(*found)) return {};
   TrackedRecord newest = describe(std::move(*found));
   newest.was_skipped = true;
-  keep_as_newest(lane.newest, std::move(newest));
+  lane.choose_newest(keep_as_newest(std::nullopt, std::move(newest)));
   return {};
 }
 
 // Parks the lane's first untried record, so that its tests advance through it (D1).
 Result<void> Backlog::fetch_for_lane(Lanes::iterator held, int& searches) {
   Lane& lane = held->second;
-  if (lane.oldest) return needs_newest(lane) ? fetch_newest_of(lane) : Result<void>();
-  if (window().keep_order && held->first.front() == ' ') {  // see Blame::pass_over_site()
+  if (lane.oldest()) return needs_newest(lane) ? fetch_newest_of(lane) : Result<void>();
+  if (window().keep_order && held->first.kind == LaneKind::site) {  // see Blame::pass_over_site()
     release_lane(held);
     return {};
   }
   for (; searches > 0 && needs_next(lane); --searches) {
-    auto read = first_due(fixed_cursor(std::max(lane.search_from, lane.first) - 1));
+    auto read = first_due(fixed_cursor(std::max(lane.search_from(), lane.first()) - 1));
     if (!read.ok()) return read.error();
     std::optional<DueRecord>& found = *read;
-    lane.search_from = (found ? found->sequence : lane.last) + 1;
+    lane.continue_search_at((found ? found->sequence : lane.last()) + 1);
     if (!found || lane_of(*found) != &lane) continue;
     TrackedRecord next = describe(std::move(*found));
     if (is_tracked(next.mark()) || untracked_.contains(next.mark().position())) continue;
-    lane.has_next = next.was_skipped = true;
-    lane.is_blocked = next.blocks = window().keep_order;
-    if (lane.run) lane.run->set_successor(next);
+    lane.take_next(next, window().keep_order);
     park(std::move(next));
   }
-  if (lane.can_supply_next() || lane.in_test || lane.is_blocked) return {};
+  if (lane.can_supply_next() || lane.in_test() || lane.is_blocked()) return {};
   const auto is_member = [&](const auto& entry) { return lane_of(entry.second.record) == &lane; };
   if (std::ranges::none_of(parked_, is_member) && std::ranges::none_of(in_flight_, is_member)) release_lane(held);
   return {};
@@ -337,7 +333,7 @@ Result<void> Backlog::fetch_newest() {
     const Mark mark = newest.mark();
     if (const auto ready = ready_.find(place_of(mark)); ready != ready_.end()) ready->second.is_newest = true;
     const bool is_unread = mark.sequence > cursor_.after.at(mark.priority) && !is_tracked(mark);
-    if (is_unread && lane_of(newest.record) == nullptr) keep_as_newest(newest_, std::move(newest));
+    if (is_unread && lane_of(newest.record) == nullptr) newest_ = keep_as_newest(newest_, std::move(newest));
     break;
   }
   return {};
@@ -449,7 +445,7 @@ Result<void> Backlog::forget_removed() {
     for (const auto& [place, pending] : *records) known.push_back(place.second);
   }
   for (const auto& [name, lane] : lanes_) {
-    if (lane.last != 0) known.push_back(lane.last);
+    if (lane.last() != 0) known.push_back(lane.last());
   }
   for (const Sequence sequence : pieces_.sequences()) known.push_back(sequence);
   std::ranges::sort(known);
@@ -472,7 +468,8 @@ Result<void> Backlog::forget_removed() {
   // The oldest records go first, so a lane that has lost its last is probably empty.
   for (auto lane = lanes_.begin(); lane != lanes_.end();) {
     const auto current = lane++;
-    if (is_gone(current->second.last) && !current->second.is_blocked && !current->second.run) release_lane(current);
+    if (is_gone(current->second.last()) && !current->second.is_blocked() && !current->second.run())
+      release_lane(current);
   }
   if (untracked() == 0 && over_budget_.first == 0 && on_stick_.first == 0 && lanes_.empty() && dormant_.empty())
     return {};

@@ -8,7 +8,7 @@ namespace holdfast {
 
 std::size_t Backlog::subjects_awake() const {
   return static_cast<std::size_t>(
-      std::ranges::count_if(lanes_, [](const auto& entry) { return entry.second.oldest.has_value(); }));
+      std::ranges::count_if(lanes_, [](const auto& entry) { return entry.second.oldest().has_value(); }));
 }
 
 TrackedRecord* Backlog::find_parked(const std::optional<Mark>& mark) {
@@ -18,22 +18,19 @@ TrackedRecord* Backlog::find_parked(const std::optional<Mark>& mark) {
 
 // Subjects that nobody reads must not take the last lanes.
 Lane* Backlog::hold_subject(const DueRecord& record, bool has_delivered) {
-  const std::string name = subject_lane(record);
+  const LaneKey name = subject_lane(record);
   const std::size_t most = window().held * (kSubjectsPerHeld + (has_delivered ? 1 : 0));
   const bool has_lane = lanes_.contains(name) || lanes_.size() + dormant_.size() < most || window().keep_order;
   return has_lane ? &add_lane(name) : nullptr;
 }
 
 void Backlog::keep_in_subject(Lane& lane, TrackedRecord pending, bool was_untried) {
-  if (!std::exchange(lane.refuses_subject, true)) lane.search_from = 0;
-  if (lane.newest == pending.mark()) lane.newest.reset();
-  if (lane.oldest && lane.oldest->sequence < pending.record.sequence)
-    return keep_behind(lane, std::move(pending), was_untried);
-  if (TrackedRecord* later = find_parked(lane.oldest)) {
+  const std::optional<Mark> replaced = lane.refuse_subject(pending.mark());
+  if (lane.oldest() != pending.mark()) return keep_behind(lane, std::move(pending), was_untried);
+  if (TrackedRecord* later = find_parked(replaced)) {
     const bool has_failed_once = later->failures.attempts <= 1;
     keep_behind(lane, std::move(parked_.extract(place_of(later->mark())).mapped()), has_failed_once);
   }
-  lane.oldest = pending.mark();
   park(std::move(pending));
 }
 
@@ -54,32 +51,32 @@ void Backlog::keep_without_lane(const TrackedRecord& pending) {
 void Backlog::note_newest(Lane& lane, const TrackedRecord& pending) {
   const Nanoseconds now = clock_.monotonic();
   const bool urgent = is_urgent(pending.record);
-  lane.is_receiving = true;
-  if (urgent && now >= lane.pause.end(Urgency::new_urgent)) {
-    lane.pause.note_new_urgent(now);
-    lane.pause.skip(false);
+  lane.note_arrival();
+  if (urgent && now >= lane.pause().end(Urgency::new_urgent)) {
+    lane.pause().note_new_urgent(now);
+    lane.pause().skip(false);
   }
-  if (window().keep_order || (!urgent && is_urgent(lane.newest))) return;
-  if (lane.newest) drop_if_untried(*lane.newest);
-  lane.newest = pending.mark();
+  if (window().keep_order || (!urgent && is_urgent(lane.newest()))) return;
+  if (lane.newest()) drop_if_untried(*lane.newest());
+  lane.choose_newest(pending.mark());
 }
 
 bool Backlog::needs_oldest(const Lane& lane) const {
-  return lane.refuses_subject && !window().keep_order && lane.oldest && !is_tracked(*lane.oldest);
+  return lane.refuses_subject() && !window().keep_order && lane.oldest() && !is_tracked(*lane.oldest());
 }
 
 // See Scheduler::waits_for_oldest().
 bool Backlog::needs_newest(const Lane& lane) const {
-  return lane.refuses_subject && lane.newest && !is_tracked(*lane.newest) &&
-         (link_.is_metered() || (is_urgent(lane.newest) && !is_urgent(lane.oldest)));
+  return lane.refuses_subject() && lane.newest() && !is_tracked(*lane.newest()) &&
+         (link_.is_metered() || (is_urgent(lane.newest()) && !is_urgent(lane.oldest())));
 }
 
 // A few lanes stay awake, so that status can describe their records.
 void Backlog::make_dormant(Lanes::iterator held, Nanoseconds until) {
   Lane& lane = held->second;
-  TrackedRecord* oldest = find_parked(lane.oldest);
-  if (oldest == nullptr || !lane.causes || lane.in_test || subjects_awake() <= kFewLanes) return;
-  if (lane.newest) drop_if_untried(*lane.newest);
+  TrackedRecord* oldest = find_parked(lane.oldest());
+  if (oldest == nullptr || !lane.causes() || lane.in_test() || subjects_awake() <= kFewLanes) return;
+  if (lane.newest()) drop_if_untried(*lane.newest());
   oldest->unload();
   auto node = parked_.extract(place_of(oldest->mark()));
   dormant_.add(held->first, std::move(lane), std::move(node.mapped()), until);

@@ -13,7 +13,7 @@ constexpr Nanoseconds kWaitPerRank = std::chrono::hours(1);
 void DormantLanes::enqueue(Entries::iterator at) {
   Entry& entry = at->second;
   entry.rank = entry.lane.rank();
-  entry.records = entry.lane.skipped + (entry.oldest.was_skipped ? 0 : 1);
+  entry.records = entry.lane.skipped() + (entry.oldest.was_skipped ? 0 : 1);
   entry.total->records += entry.records;
   queues_.at(entry.rank).emplace(std::pair(entry.due, entry.oldest.record.sequence), at);
 }
@@ -23,13 +23,14 @@ void DormantLanes::dequeue(const Entry& entry) {
   queues_.at(entry.rank).erase({entry.due, entry.oldest.record.sequence});
 }
 
-void DormantLanes::add(std::string name, Lane lane, TrackedRecord oldest, Nanoseconds due) {
+void DormantLanes::add(LaneKey name, Lane lane, TrackedRecord oldest, Nanoseconds due) {
   auto total = std::ranges::find_if(
-      totals_, [&](const Total& one) { return std::ranges::equal(*one.causes, *lane.causes, &WaitCause::is_same); });
-  if (total == totals_.end()) total = totals_.insert(total, {lane.causes});
-  lane.causes = oldest.failures.causes = total->causes;  // one copy of the texts
+      totals_, [&](const Total& one) { return std::ranges::equal(*one.causes, *lane.causes(), &WaitCause::is_same); });
+  if (total == totals_.end()) total = totals_.insert(total, {lane.causes()});
+  oldest.failures.causes = total->causes;  // one copy of the texts
+  lane.note_causes(total->causes);
   ++total->lanes;
-  if (lane.is_blocked) ++total->blocked;
+  if (lane.is_blocked()) ++total->blocked;
   const auto [at, is_new] = entries_.emplace(std::move(name), Entry{std::move(lane), std::move(oldest), due, total});
   CHECK(is_new);
   enqueue(at);
@@ -53,7 +54,7 @@ void DormantLanes::skip_waits(bool by_operator) {
   for (auto at = entries_.begin(); at != entries_.end(); ++at) {
     Entry& entry = at->second;
     dequeue(entry);
-    entry.lane.pause.skip(by_operator);
+    entry.lane.pause().skip(by_operator);
     entry.oldest.failures.skip_wait(by_operator);
     entry.due = entry.lane.test_at();
     enqueue(at);
@@ -81,7 +82,7 @@ DormantLanes::Woken DormantLanes::take(Entries::iterator at) {
   auto node = entries_.extract(at);
   Entry& entry = node.mapped();
   dequeue(entry);
-  if (entry.lane.is_blocked) --entry.total->blocked;
+  if (entry.lane.is_blocked()) --entry.total->blocked;
   if (--entry.total->lanes == 0) totals_.erase(entry.total);
   return {std::move(node.key()), std::move(entry.lane), std::move(entry.oldest)};
 }

@@ -5,17 +5,16 @@
 #include <array>
 #include <list>
 #include <map>
-#include <string>
 #include <utility>
 
-#include "forwarder/delivery/backlog/lanes.h"
+#include "forwarder/delivery/backlog/lane.h"
 
 namespace holdfast {
 
 class DormantLanes {
  public:
   struct Woken {
-    std::string name;
+    LaneKey name;
     Lane lane;
     TrackedRecord oldest;
   };
@@ -32,7 +31,7 @@ class DormantLanes {
   Nanoseconds next_due() const;
 
   // The lane must have causes.
-  void add(std::string name, Lane lane, TrackedRecord oldest, Nanoseconds due);
+  void add(LaneKey name, Lane lane, TrackedRecord oldest, Nanoseconds due);
   Lane* find(const DueRecord& record);
   // Call after the record has been skipped in its lane, whether or not that is dormant.
   void refresh(const DueRecord& record);
@@ -52,7 +51,7 @@ class DormantLanes {
     std::size_t rank = 0;       // of its queue
     std::uint64_t records = 0;  // in its total
   };
-  using Entries = std::map<std::string, Entry>;
+  using Entries = LaneMap<Entry>;
 
   void enqueue(Entries::iterator at);
   void dequeue(const Entry& entry);

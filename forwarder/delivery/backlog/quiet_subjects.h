@@ -13,8 +13,8 @@ namespace holdfast {
 // Whether the subject counts as quiet while it receives no records. On a budget, D4's tenth limits the tests instead.
 inline bool may_be_quiet(const Lane& lane, Backlog& backlog, const LinkGate& link) {
   constexpr std::uint32_t kTestsBeforeQuiet = 16;  // more than ten minutes
-  return lane.refuses_subject && lane.rank() > 0 && lane.pause.failures() >= kTestsBeforeQuiet && !link.is_metered() &&
-         backlog.lanes().size() + backlog.dormant().size() > backlog.window().held;
+  return lane.refuses_subject() && lane.rank() > 0 && lane.pause().failures() >= kTestsBeforeQuiet &&
+         !link.is_metered() && backlog.lanes().size() + backlog.dormant().size() > backlog.window().held;
 }
 
 // As until_subject_test(), but only some quiet subjects have their turn at each of the shared moments.

@@ -7,7 +7,7 @@
 #include <bitset>
 #include <string_view>
 
-#include "forwarder/delivery/backlog/lanes.h"
+#include "forwarder/delivery/backlog/lane.h"
 #include "forwarder/outcome.h"
 
 namespace holdfast {

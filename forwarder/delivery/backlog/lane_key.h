@@ -1,0 +1,93 @@
+// The names of a record's lanes (D3). Pure.
+#pragma once
+
+#include <bit>
+#include <cstdint>
+#include <map>
+#include <string>
+#include <string_view>
+#include <utility>
+
+#include "forwarder/former_site.h"
+#include "forwarder/send_queue.h"
+
+namespace holdfast {
+
+// Lanes are sorted, and so visited, in this order.
+enum class LaneKind : std::uint8_t {
+  none,              // the record has no lane of the kind that was asked for
+  size,              // a site's large records of about one size
+  partly_delivered,  // the records that wait for the same targets of a gateway
+  site,
+  subject,  // of one site
+};
+
+struct LaneKey {
+  LaneKind kind = LaneKind::none;
+  std::string name{};
+
+  bool operator==(const LaneKey&) const = default;
+  bool is_none() const { return kind == LaneKind::none; }
+};
+
+// For a lookup that needs no copy of the name.
+struct LaneKeyView {
+  LaneKind kind = LaneKind::none;
+  std::string_view name{};
+};
+
+struct LaneOrder {
+  using is_transparent = void;
+  bool operator()(const auto& left, const auto& right) const {
+    return left.kind != right.kind ? left.kind < right.kind : std::string_view(left.name) < right.name;
+  }
+};
+
+template <typename Value>
+using LaneMap = std::map<LaneKey, Value, LaneOrder>;
+
+// At a hub, the site that has sent the record. Empty for this appliance's own records.
+inline std::string_view relayed_site(const DueRecord& record) {
+  return record.envelope.provenance ? std::string_view(record.envelope.provenance->site) : std::string_view();
+}
+
+// What keep_order keeps in order: a subject and a site. It points into the record.
+using SubjectKey = std::pair<std::string_view, std::string_view>;
+inline SubjectKey subject_key(const DueRecord& record) {
+  return {record.envelope.subject, relayed_site(record)};
+}
+
+inline LaneKey lane_at_site(LaneKind kind, std::string name, const DueRecord& record) {
+  if (!relayed_site(record).empty()) name.append(" ").append(relayed_site(record));
+  return {kind, std::move(name)};
+}
+inline LaneKey subject_lane(const DueRecord& record) {
+  return lane_at_site(LaneKind::subject, record.envelope.subject, record);
+}
+// Looks up subject_lane() in a LaneMap.
+template <typename Map>
+auto find_subject(Map& map, const DueRecord& record) {
+  if (map.empty()) return map.end();
+  return relayed_site(record).empty() ? map.find(LaneKeyView{LaneKind::subject, record.envelope.subject})
+                                      : map.find(subject_lane(record));
+}
+
+// At a hub.
+inline LaneKey ordinary_site_lane(const DueRecord& record) {
+  return {LaneKind::site, std::string(relayed_site(record))};
+}
+inline LaneKey site_lane(const DueRecord& record) {
+  // A site's ordinary records never hold its alarms (D2).
+  if (!relayed_site(record).empty())
+    return is_urgent(record) ? lane_at_site(LaneKind::site, "urgent", record) : ordinary_site_lane(record);
+  std::string site = site_named_by_key(record.key);
+  if (site.empty() && record.former_site != nullptr) site = *record.former_site;
+  return site.empty() ? LaneKey() : LaneKey{LaneKind::site, std::move(site)};
+}
+inline LaneKey size_lane(const DueRecord& record) {
+  if (record.bytes < kLargeRecordBytes) return {};
+  const auto size_class = (std::bit_width(record.bytes / kLargeRecordBytes) + 1) / 2;  // a factor of four each
+  return lane_at_site(LaneKind::size, std::to_string(size_class), record);
+}
+
+}  // namespace holdfast
