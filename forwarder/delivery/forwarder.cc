@@ -63,8 +63,10 @@ Forwarder::Forwarder(Spool& spool, Target& target, const Clock& clock, Forwarder
       blame_(backlog_, link_, seed),
       scheduler_(backlog_, blame_, link_, options_.past_rejections),
       batch_(backlog_, blame_, scheduler_, link_, target, options_.adapt_to_link),
-      heartbeat_(options_.contact_at_start && !options_.by_stick_only, options_.heartbeat, clock.monotonic()),
       downloads_(options_.fetches_messages ? options_.downlink : nullptr, link_, clock, seed),
+      contacts_({options_.contact_at_start && !options_.by_stick_only, options_.heartbeat, options_.has_unreported_loss,
+                 options_.is_report_due},
+                reporter_, clock.monotonic()),
       random_(seed) {
   target_.let_grow([this] { return grow(); });
   target_.on_unsent([this](std::size_t place) {
@@ -75,7 +77,7 @@ Forwarder::Forwarder(Spool& spool, Target& target, const Clock& clock, Forwarder
   status_.link = link_.status();
   if (options_.by_stick_only) status_.link.wait = LinkWait::stick;
   status_.target = options_.name;
-  status_.reached = heartbeat_.has_reached();
+  status_.reached = contacts_.has_reached();
   status_.since = clock_.monotonic();
   inherit_failures();
 }
@@ -153,20 +155,18 @@ Result<Nanoseconds> Forwarder::step() {
 
 void Forwarder::obey() {
   held_ = hold_ordered_;
-  orders_seen_ = orders_;
+  contacts_.see_orders();
   const bool kicked = kick_ordered_.exchange(false);
   if (!hurry_ordered_.exchange(false) && !kicked) return;
-  report_ordered_ = true;
+  contacts_.order_report();
   blame_.skip_waits(kicked);
   scheduler_.flush();
   scheduler_.reconsider();
   if (!kicked) return;
-  // In milliseconds, as in a report.
-  kicked_at_ = std::chrono::floor<std::chrono::milliseconds>(downloads_.take_sync_start().value_or(clock_.monotonic()));
+  contacts_.note_kick(downloads_.take_sync_start().value_or(clock_.monotonic()));
   downloads_.skip_wait();
   withdraw_fault();
   target_.note_kick();
-  heartbeat_.retry_now();
   link_.forget_time_requests();
   if (TargetLink* uplinks = link_.uplinks()) uplinks->forget_responses();
 }
@@ -185,11 +185,11 @@ Result<Nanoseconds> Forwarder::advance() {
   const bool link_changed = link_.choose_uplink();
   if (link_changed) blame_.skip_waits(false);
   if (link_changed) downloads_.skip_wait();
-  if (link_changed || !link_.is_open()) heartbeat_.forget_failures();
+  if (link_changed || !link_.is_open()) contacts_.forget_failures();
   HOLDFAST_TRY(forget_removed());
   // `sync` ends with a kick, and the hub should then know every outcome.
-  if (options_.fetches_messages)
-    HOLDFAST_TRY(messages_.review(std::exchange(orders_reviewed_, orders_seen_) != orders_seen_));
+  const std::uint64_t orders = contacts_.orders_seen();
+  if (options_.fetches_messages) HOLDFAST_TRY(messages_.review(std::exchange(orders_reviewed_, orders) != orders));
   const DownloadGate::Request download = downloads_.plan(held_);
   if (download.begins_sync) scheduler_.flush();
   if (held_) {
@@ -198,7 +198,7 @@ Result<Nanoseconds> Forwarder::advance() {
     return kLongestSleep;
   }
   // A step of its own: an interrupt that ends the contact must not be followed by a delivery.
-  if (contact_at() <= clock_.monotonic()) {
+  if (contacts_.next(plan_, contact_link()).at <= clock_.monotonic()) {
     const WorkingScope working(options_.on_working);
     contact();
     return Nanoseconds(0);
@@ -207,20 +207,9 @@ Result<Nanoseconds> Forwarder::advance() {
   const Result<bool> refill_continues = advance_refill();
   if (!refill_continues.ok()) return refill_continues.error();
   HOLDFAST_TRY(make_plan());
-  if (asks_time_on_credit(download.lacks_uplink)) return Nanoseconds(0);
-  if (download.at <= clock_.monotonic()) {
-    reporter_->make_report_due();  // the records' bundle may save the request (M6)
-    const bool has_alarm = plan_.first != nullptr && is_urgent(plan_.first->record) && plan_.first->is_untried();
-    if (!has_alarm && downloads_.takes_turn(plan_.first != nullptr)) {
-      fetch(download);
-      return Nanoseconds(0);
-    }
-  }
-  // The gateway may have learned the time since the records began to wait for it.
-  const bool asks_again = plan_.reason == LinkWait::clock && times_.seeks_time() &&
-                          link_.fit(0, false) == BudgetFit::fits &&
-                          (!blame_.is_down() || clock_.monotonic() >= blame_.pause().end(Urgency::ordinary));
-  if (asks_again || (plan_.first != nullptr && times_.needs_contact(*plan_.first))) HOLDFAST_TRY(contact_for_time());
+  const Result<bool> ends_step = contact_before_records(download);
+  if (!ends_step.ok()) return ends_step.error();
+  if (*ends_step) return Nanoseconds(0);
   if (plan_.first != nullptr || plan_.probes) {
     // New records alone can keep it busy, and then the fault of earlier ones must stay visible.
     if (plan_.probes || plan_.first->parked || blame_.holds_new_records()) withdraw_fault();
@@ -237,8 +226,10 @@ Result<Nanoseconds> Forwarder::advance() {
   if (*refill_continues || (sent_ && has_refill())) return Nanoseconds(0);
   if (sent_ && options_.fetches_messages) return Nanoseconds(0);  // a reply may have announced messages
   if (backlog_.has_unread() && (!blame_.is_unreachable() || backlog_.seeks_small())) return Nanoseconds(0);
-  const Nanoseconds look_at = look_for_news();
-  return std::max(std::min({plan_.until, contact_at(), look_at, download.at}) - clock_.monotonic(), Nanoseconds(0));
+  const ContactLink link = contact_link();
+  const Nanoseconds look_at = contacts_.look_for_news(plan_, link, sent_, clock_.monotonic());
+  const Nanoseconds until = std::min({plan_.until, contacts_.next(plan_, link).at, look_at, download.at});
+  return std::max(until - clock_.monotonic(), Nanoseconds(0));
 }
 
 // Returns whether the next step should follow at once. A refill that fails does not keep other records back.
@@ -254,10 +245,7 @@ Result<bool> Forwarder::advance_refill() {
     scheduler_.flush();  // no further copy would arrive while these gather
     HOLDFAST_TRY(read(kReadsPerStep));
   }
-  if (*step == RefillStep::ended && reporter_ != nullptr) {
-    reporter_->make_report_due();
-    heartbeat_.hasten(clock_.monotonic());
-  }
+  if (*step == RefillStep::ended) contacts_.report_now(clock_.monotonic());
   return *step != RefillStep::waits;
 }
 
@@ -303,66 +291,44 @@ Result<void> Forwarder::make_plan() {
   }
 }
 
-// While records are pending, their attempts take the place of contacts.
-Nanoseconds Forwarder::contact_at() const {
-  const bool has_attempt = plan_.first != nullptr || (plan_.until != kNever && plan_.reason == LinkWait::none);
-  const bool is_tested = blame_.is_down() && has_attempt;
-  return heartbeat_.due(link_.is_open() && !link_.is_metered() && !has_attempt, link_.is_open() && !is_tested);
+ContactLink Forwarder::contact_link() const {
+  return {link_.is_open(), link_.is_metered(), link_.fit(0, false) == BudgetFit::fits,
+          blame_.is_down() ? std::optional(blame_.pause().end(Urgency::ordinary)) : std::nullopt};
 }
 
-// While nothing can be sent. Returns when to look again. Records that are gathered or retried will carry a report.
-Nanoseconds Forwarder::look_for_news() {
-  const Nanoseconds now = clock_.monotonic();
-  const bool may_report = reporter_ != nullptr && options_.heartbeat && !heartbeat_.is_overdue(now) &&
-                          link_.is_open() && !blame_.is_down() && plan_.reason != LinkWait::gathering;
-  if (may_report && std::exchange(report_ordered_, false) && wants_ordered_report()) {
-    kicked_at_.reset();
-    reporter_->make_report_due();
-    heartbeat_.hasten(now);
-    return kNever;
+// Returns whether the step must end.
+Result<bool> Forwarder::contact_before_records(const DownloadGate::Request& download) {
+  const ContactNeeds needs{.has_records = !backlog_.is_empty(),
+                           .wants_time = times_.wants_time(),
+                           .seeks_time = times_.seeks_time(),
+                           .first_needs_time = plan_.first != nullptr && times_.needs_contact(*plan_.first),
+                           .download_at = download.at,
+                           .download_lacks_uplink = download.lacks_uplink};
+  for (const ContactReason reason : Contacts::before_records(plan_, contact_link(), needs, clock_.monotonic())) {
+    if (reason == ContactReason::time_on_credit && contact_on_credit()) return true;
+    // The records' bundle may save the request (M6).
+    if (reason == ContactReason::download || reason == ContactReason::download_by_alarm) reporter_->make_report_due();
+    if (reason == ContactReason::download && downloads_.takes_turn(plan_.first != nullptr)) {
+      fetch(download);
+      return true;
+    }
+    if (reason == ContactReason::time) HOLDFAST_TRY(contact_for_time());
   }
-  if (!report_ordered_) kicked_at_.reset();
-  if (contact_at() > now) orders_answered_ = orders_seen_;
-  if (!may_report) return kNever;
-  const bool in_reserve = link_.fit(0, false) != BudgetFit::fits;
-  if (const Nanoseconds look_at = news_.next_look(in_reserve); now < look_at) return look_at;
-  const bool lacks_budget = plan_.reason == LinkWait::budget;
-  if (reporter_->has_news(lacks_budget)) {
-    news_.found(link_.is_metered(), in_reserve, now);
-    heartbeat_.hasten(now);
-  } else {
-    news_.found_none(now);
-  }
-  // Alerts follow the outcomes of this step with a delay.
-  return sent_ ? news_.next_look(in_reserve) : kNever;
-}
-
-// So that the hub learns until when this site is complete (B4). Only a loss is worth the urgent reserve.
-bool Forwarder::wants_ordered_report() const {
-  if (options_.has_unreported_loss && options_.has_unreported_loss()) return true;
-  if (!options_.is_report_due || link_.fit(0, false) != BudgetFit::fits) return false;
-  const auto asked_at = std::chrono::floor<std::chrono::milliseconds>(report_asked_at_.load());
-  if (asked_at > Nanoseconds(0) && !reporter_->has_reported(asked_at)) return true;
-  return !reporter_->has_reported(link_.is_metered() ? std::nullopt : kicked_at_) || options_.is_report_due();
+  return false;
 }
 
 bool Forwarder::contact() {
   const Result<void> result = target_.contact();
-  if (!report_ordered_ || !result.ok()) orders_answered_ = orders_seen_;
   if (result.ok()) {
-    heartbeat_.heard(clock_.monotonic());
+    contacts_.note_success(clock_.monotonic());
     return true;
   }
   note_target_error(result.error());
-  heartbeat_.failed(code_of(result.error()), link_.is_metered(), random_(), clock_.monotonic());
+  contacts_.note_failure(code_of(result.error()), link_.is_metered(), random_(), clock_.monotonic());
   return false;
 }
 
-// While records wait for a budget, the time may show that it has renewed (D10).
-bool Forwarder::asks_time_on_credit(bool download_waits) {
-  if (plan_.first != nullptr || !times_.wants_time()) return false;
-  const bool is_spent = !link_.is_open() || link_.fit(0, false) != BudgetFit::fits;
-  if (plan_.reason != LinkWait::budget && (!is_spent || (backlog_.is_empty() && !download_waits))) return false;
+bool Forwarder::contact_on_credit() {
   return link_.lend_time_request([this] {
     const WorkingScope working(options_.on_working);
     publish();
@@ -377,7 +343,7 @@ void Forwarder::fetch(const DownloadGate::Request& request) {
     publish();
     Result<void> result = reporter_->fetch(bytes);
     link_.note_activity();
-    if (result.ok()) heartbeat_.heard(clock_.monotonic());
+    if (result.ok()) contacts_.note_heard(clock_.monotonic());
     return result;
   });
 }
@@ -402,7 +368,7 @@ Result<void> Forwarder::contact_for_time() {
   link_.note_activity();
   const Result<bool> is_reached = times_.note_contact(result);
   if (!is_reached.ok()) return is_reached.error();
-  if (result.ok()) heartbeat_.heard(clock_.monotonic());
+  if (result.ok()) contacts_.note_heard(clock_.monotonic());
   if (!*is_reached) {
     note_target_error(result.error());
     blame_.probe_failed(code_of(result.error()), began, clock_.monotonic());
@@ -468,7 +434,7 @@ void Forwarder::report(std::size_t place, const Outcome& outcome) {
   const Nanoseconds now = clock_.monotonic();
   note_outcome(outcome);
   if (is_accepted(outcome)) {
-    heartbeat_.heard(now);
+    contacts_.note_heard(now);
     delivered_at_ = now;
     none_accepted_ = stalled_ = false;
   }
@@ -590,7 +556,7 @@ void Forwarder::note_outcome(const Outcome& outcome) {
   // These outcomes can arise without any response.
   const bool local = outcome.kind == OutcomeKind::hold_target || outcome.kind == OutcomeKind::rejected ||
                      outcome.state == std::string_view("no_answer");
-  if (!local) heartbeat_.responded();
+  if (!local) contacts_.note_response();
   if (*outcome.state == '\0') return;
   WaitCauses causes = causes_of(outcome, clock_.monotonic());
   const char* code = causes.front().code;
@@ -630,9 +596,9 @@ ForwarderState Forwarder::state_of(const WindowStatus& window) const {
 
 void Forwarder::publish() {
   const Nanoseconds now = clock_.monotonic();
-  if (!blame_.is_down() && heartbeat_.has_reached() && batch_.deliveries().empty()) target_causes_.clear();
+  if (!blame_.is_down() && contacts_.has_reached() && batch_.deliveries().empty()) target_causes_.clear();
   WindowStatus window = describe_window(backlog_, blame_, scheduler_, link_, target_causes_, now);
-  const bool contact_fails = !heartbeat_.has_reached() && *heartbeat_.code() != '\0';
+  const bool contact_fails = !contacts_.has_reached() && *contacts_.code() != '\0';
   if (*window.code == '\0' && contact_fails) window.causes = target_causes_;
   const ForwarderStatus& before = options_.before_reload;
   continue_causes(window, status_.window, before.window, now);
@@ -659,8 +625,8 @@ void Forwarder::publish() {
   status_.link = std::move(link);
   gathered_at_ = options_.link ? kNever : plan_.gathered_at;
   status_.detail = window.causes.empty() ? "" : window.causes.front().located_detail();
-  status_.reached = heartbeat_.has_reached() || (is_inherited && before.reached);
-  status_.contact_code = heartbeat_.code();
+  status_.reached = contacts_.has_reached() || (is_inherited && before.reached);
+  status_.contact_code = contacts_.code();
   status_.next_attempt = held_ || rests || next == kNever ? std::nullopt : std::optional(next);
   status_.last_delivered = delivered_at_;
 }
@@ -672,7 +638,7 @@ ForwarderStatus Forwarder::status() const {
   // Without an uplink to poll, the last step can be a minute ago.
   if (gathered_at_ != kNever) status.link.waits_for = std::max(gathered_at_ - clock_.monotonic(), Nanoseconds(0));
   status.sends_reports = options_.heartbeat.has_value();
-  status.may_report_soon = status.sends_reports && orders_ != orders_answered_;
+  status.may_report_soon = contacts_.may_report_soon();
   status.retention = target_.retention().findings();
   // A new target finds the others by asking its server, but this one only with the next such record.
   const auto is_of_query = [](const RetentionFinding& one) { return std::string_view(one.code) == kQueryDropped; };
@@ -696,13 +662,13 @@ void Forwarder::resume() {
 
 void Forwarder::hurry() {
   hurry_ordered_ = true;
-  ++orders_;
+  contacts_.count_order();
   if (wake_) wake_();
 }
 
 void Forwarder::kick() {
   kick_ordered_ = true;
-  ++orders_;
+  contacts_.count_order();
   if (wake_) wake_();
 }
 

@@ -5,6 +5,7 @@
 //   Blame      what failures mean       Batch      what is in flight, and its outcomes
 //   LinkGate   what the uplinks allow   ClockGate  what waits for the true time
 //   DownloadGate  when a gateway is asked for messages
+//   Contacts   when the target is contacted without a record
 //   MessageResults  what becomes of those messages at a local target
 //
 // A step reads, asks the scheduler for a plan and carries it out. Exactly what the target reports is settled, while the
@@ -20,10 +21,9 @@
 #include <set>
 
 #include "forwarder/delivery/batch.h"
+#include "forwarder/delivery/contacts.h"
 #include "forwarder/delivery/download_gate.h"
-#include "forwarder/delivery/heartbeat.h"
 #include "forwarder/delivery/message_results.h"
-#include "forwarder/delivery/news_pacing.h"
 #include "forwarder/refill.h"
 #include "forwarder/reporting_target.h"
 
@@ -78,7 +78,7 @@ class Forwarder : private TransferControl {
   void resume();  // and try now
   void kick();    // try now, whatever was to be waited for, except an uplink
   void hurry();   // ends gathering and backoffs, but no wait that a record has earned or the target has asked for
-  void ask_for_report() { report_asked_at_ = clock_.monotonic(); }  // the next kick sends one even on a budget
+  void ask_for_report() { contacts_.ask_for_report(clock_.monotonic()); }  // the next kick sends one even on a budget
   void finish() { finishing_ = true; }  // the owner is about to stop: the flight in progress should end soon
   // Set before the first step.
   void on_wake(std::function<void()> wake) { wake_ = std::move(wake); }
@@ -99,11 +99,10 @@ class Forwarder : private TransferControl {
   Result<void> make_plan();
   bool has_refill() const { return options_.refills && options_.refills->has_work(); }
   Result<bool> advance_refill();
-  Nanoseconds contact_at() const;
-  Nanoseconds look_for_news();
-  bool wants_ordered_report() const;
+  ContactLink contact_link() const;
+  Result<bool> contact_before_records(const DownloadGate::Request& download);
   bool contact();
-  bool asks_time_on_credit(bool download_waits);
+  bool contact_on_credit();
   void fetch(const DownloadGate::Request& request);
   bool probe();
   Result<void> contact_for_time();
@@ -142,18 +141,11 @@ class Forwarder : private TransferControl {
   Blame blame_;
   Scheduler scheduler_;
   Batch batch_;
-  Heartbeat heartbeat_;
   DownloadGate downloads_;
   MessageResults messages_{spool_, options_.number, backlog_, blame_, options_.downlink.get()};
-  std::uint64_t orders_reviewed_ = 0;  // `orders_seen_` when the hub's messages were last looked up
+  std::uint64_t orders_reviewed_ = 0;  // Contacts::orders_seen() when the hub's messages were last looked up
   ReportingTarget* const reporter_ = dynamic_cast<ReportingTarget*>(&target_);  // null for other targets
-  NewsPacing news_;
-  bool report_ordered_ = false;  // by a kick, until look_for_news() has acted on it
-  std::optional<Nanoseconds> kicked_at_;  // likewise; empty for hurry()
-  // Calls of kick() and hurry(): all, those that obey() has seen, and those whose report is sent, or will not be.
-  std::atomic<std::uint64_t> orders_{0}, orders_answered_{0};
-  std::uint64_t orders_seen_ = 0;
-  std::atomic<Nanoseconds> report_asked_at_{Nanoseconds(0)};
+  Contacts contacts_;
   std::mt19937_64 random_;
   std::function<void()> wake_;
 
