@@ -173,7 +173,8 @@ void write_relay_target(const InitPlan& plan, const ServerUrl& url, ConfigWriter
   out.entry("relay = true", "send the producer's method, credentials and Idempotency-Key");
   out.set("content_type", "", "add none if the producer sent none");
   out.set("response_bytes", "32MiB", "the response to a bulk request lists every item");
-  out.entry("#keep_order = true", "set it if a request replaces earlier ones to its path");
+  out.line("# One request at a time, so a backlog drains at one request per round trip.");
+  out.entry("keep_order = true", "remove it if the server takes requests in any order");
 }
 
 void write_nats_source(const ServerUrl& from, const InitPlan& plan, ConfigWriter& out) {

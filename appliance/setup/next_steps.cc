@@ -74,8 +74,8 @@ std::string single_url_text(const InitPlan& plan) {
 std::string relay_step(const Installation& made, const ListenAddress& listen) {
   return fmt::format(
       "\nPoint your clients at http://{} in place of the URL in --to.\n"
-      "Each POST, PUT, PATCH and DELETE is passed on with its path, query, headers and body, in no fixed order.\n"
-      "Set keep_order if the order matters, as it does for PUT, PATCH, DELETE and metrics.\n"
+      "Each POST, PUT, PATCH and DELETE is passed on with its path, query, headers and body, in order.\n"
+      "If the order does not matter, remove keep_order: a backlog then drains in parallel.\n"
       "The clients' credentials are stored encrypted and passed on. If they can expire during an outage, set\n"
       "bearer_file or oauth2 in {}.\n",
       listen.local_text(), file_in_directory(made, kInitConfigFile));

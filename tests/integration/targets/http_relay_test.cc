@@ -201,6 +201,14 @@ TEST_F(HttpRelay, Url_GetsEachVariableOnce) {
   }
 }
 
+TEST_F(HttpRelay, Init_KeepsTheOrder_OnlyForARelay) {
+  EXPECT_CONTAINS(shell_.init("box --relay --to " + server_.url("")), "remove keep_order");
+  EXPECT_CONTAINS(file_text(shell_ / "box/holdfast.toml"), "\nkeep_order = true");
+  shell_.expect_clean_check();
+  shell_.init("plain --to " + server_.url());
+  EXPECT_EQ(file_text(shell_ / "plain/holdfast.toml").find("\nkeep_order"), std::string::npos);
+}
+
 TEST_F(HttpRelay, InitWithoutTheFlag_KeepsItsUrl_AndNamesTheFlag) {
   const std::string output = shell_.init("box --to " + server_.url());
   EXPECT_CONTAINS(output, "--relay");
