@@ -32,6 +32,7 @@ struct SourceTraits {
   std::any origin;   // where it reads from, so that a target of the same protocol can avoid delivering there
   std::string id{};  // stays the same when the source is renamed
   std::string gateway_target{};  // through which it takes messages from a hub; empty for other sources
+  bool relays = false;           // it takes requests for any path of an HTTP API
 
   bool is_from_hub() const { return !gateway_target.empty(); }
   bool omits_payload() const { return !payload_omitted_by.empty(); }
@@ -119,6 +120,8 @@ class TargetFactory {
   virtual std::vector<std::string_view> rejectable_codes() const { return {}; }
   // False if a rejection may mean that the upstream refuses everything for a while (D5).
   virtual bool judges_each_record() const { return bundle_settings() == nullptr; }
+  // Whether it repeats a producer's HTTP requests.
+  virtual bool relays() const { return false; }
   // False if it writes locally, so that uplinks do not apply.
   virtual bool uses_network() const { return true; }
   // Where it creates files; empty if it does not.

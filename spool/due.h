@@ -40,6 +40,10 @@ struct DueRecord {
   bool has_one_json_form = false;  // no release before 0.4.0 can have sent it; set by a Timekeeper
   RefillId refill = 0;             // not 0 for a copy (Spool::copy_route), whose `key` is that of its first delivery
   std::optional<Priority> copied_priority{};  // of that delivery
+  std::string shared_order{};                 // set by a forwarder if the record keeps its order with other subjects
+
+  // With keep_order, records with the same value go in order. No subject equals a `shared_order`.
+  const std::string& order_subject() const { return shared_order.empty() ? envelope.subject : shared_order; }
 
   // Needs the spool to be open.
   RecordId id() const {

@@ -1,6 +1,7 @@
 #include "appliance/service/deliveries.h"
 
 #include <map>
+#include <set>
 #include <utility>
 
 #include "appliance/base/progress.h"
@@ -30,6 +31,22 @@ std::function<Nanoseconds(const DueRecord&)> expiry_of_records(const Config& con
     const Routed* way = std::get_if<Routed>(&routed);
     const auto found = way == nullptr ? expiries.end() : expiries.find(way->route);
     return found == expiries.end() ? Nanoseconds(0) : found->second;
+  };
+}
+
+// Which records are a relay's requests on their way to its API (D5). The settings of another device's source are not
+// known, and a source that is not in the configuration may have been renamed.
+std::function<bool(const Envelope&)> relayed_requests(const Config& config, const TargetConfig& target) {
+  const bool to_api = target.factory->relays();
+  if (!target.keep_order || (!to_api && target.factory->bundle_settings() == nullptr)) return {};
+  std::set<std::string> others;
+  for (const SourceConfig& source : config.sources) {
+    if (!source.relays) others.insert(source.name);
+  }
+  const bool has_relay = others.size() < config.sources.size();
+  return [to_api, has_relay, others = std::move(others)](const Envelope& envelope) {
+    if (!envelope.origin.stream.empty()) return false;
+    return envelope.provenance ? to_api : has_relay && !others.contains(envelope.source);
   };
 }
 
@@ -71,6 +88,7 @@ ForwarderOptions forwarder_options(const Config& config, const Custody& custody,
     forwarder.past_rejections = std::bind_front(&Rejections::past, custody.rejections.get(), forwarder.number);
   }
   forwarder.expire_after = expiry_of_records(config, custody);
+  forwarder.is_relayed_request = relayed_requests(config, target);
   forwarder.times = custody.times;
   forwarder.clock_wait = config.appliance.clock_wait;
   if (const SourceConfig* hub = find_hub_source(config)) forwarder.downlink = hub->factory->downlink();

@@ -195,6 +195,29 @@ void Batch::report(std::size_t place, const Outcome& outcome, Nanoseconds now) {
   if (std::exchange(entry.is_reported, true)) return;
   TrackedRecord& pending = *entry.attempt.pending;
   backlog_.times().note_outcome(pending.record, outcome, entry.is_unsent && !pending.in_parts);
+  const bool follows_run = pending.blocks && backlog_.run_of(pending.record) != nullptr;
+  const std::optional<Outcome> rejection = final_answers_.judge(pending, outcome, follows_run, now);
+  const bool passes_requests = follows_run && is_relayed_request(pending.record);
+  apply(place, rejection ? *rejection : outcome, now);
+  if (passes_requests) settle_passed_requests(now);
+}
+
+// D12. Another attempt could succeed because of the later request, such as a POST after the DELETE that undoes it.
+void Batch::settle_passed_requests(Nanoseconds now) {
+  std::erase_if(backlog_.parked(), [&](const auto& entry) {
+    const TrackedRecord& passed = entry.second;
+    const Outcome* rejection = passed.was_passed ? passed.failures.rejection.get() : nullptr;
+    if (rejection == nullptr) return false;
+    final_answers_.note_proven(*rejection, now);
+    if (refuses_credentials(*rejection)) return false;
+    settle(passed.record, *rejection);
+    return true;
+  });
+}
+
+void Batch::apply(std::size_t place, const Outcome& outcome, Nanoseconds now) {
+  Entry& entry = entries_[place];
+  TrackedRecord& pending = *entry.attempt.pending;
   // With keep_order, later records must not reach the failing target first.
   const bool is_partial = outcome.partly_delivered && !backlog_.window().keep_order;
   const bool holds_target = outcome.kind == OutcomeKind::hold_target && !is_partial;
@@ -215,7 +238,8 @@ void Batch::report(std::size_t place, const Outcome& outcome, Nanoseconds now) {
                              (entry.is_unsent && (holds_target || outcome.kind == OutcomeKind::retry));
   entry.has_failed = entry.is_charged = !is_accepted(outcome) && !was_not_tried;
   if (entry.has_failed && !is_final) ++fates_.failed;
-  entry.attempt.refuses_subject = !is_partial && refuses_subject(outcome, entry.is_unsent);
+  entry.attempt.refuses_subject =
+      !is_partial && !pending.failures.patience_ends && refuses_subject(outcome, entry.is_unsent);
   const bool has_crossed = entry.attempt.refuses_subject && !entry.is_unsent && !pending.is_large();
   // The target may know better by now how well the record compresses.
   const bool is_carried = adapts_to_link_ && (is_accepted(outcome) || is_partial || has_crossed);
@@ -265,6 +289,7 @@ void Batch::settle(const DueRecord& record, const Outcome& outcome) {
     fates_.maybe_repeated += record.surely_unsent ? 0U : 1U;
   }
   backlog_.note_settled(record);
+  if (record.refill != 0 && on_copy_settled_) on_copy_settled_(record.refill, outcome);
 }
 
 void Batch::finish(const Result<void>& result, Nanoseconds now) {

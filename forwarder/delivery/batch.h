@@ -4,10 +4,12 @@
 // Threads: one. The arguments outlive it.
 #pragma once
 
+#include <functional>
 #include <optional>
 #include <span>
 #include <vector>
 
+#include "forwarder/delivery/final_answers.h"
 #include "forwarder/delivery/flight_limit.h"
 #include "forwarder/delivery/scheduler.h"
 
@@ -47,6 +49,8 @@ class Batch {
   // Records without an outcome count against the target, whatever `result` says.
   void finish(const Result<void>& result, Nanoseconds now);
 
+  // Called with the outcome that settles each copy of a refill.
+  void on_copy_settled(std::function<void(RefillId, const Outcome&)> call) { on_copy_settled_ = std::move(call); }
   std::size_t unsettled() const { return settlements_.size(); }
   std::vector<Settlement> take_settlements() { return std::exchange(settlements_, {}); }
   const FateCounts& fates() const { return fates_; }
@@ -71,7 +75,9 @@ class Batch {
   bool admit(const TrackedRecord& pending, bool in_parts, Nanoseconds now);
   Result<void> stamp_admitted(TrackedRecord& pending, bool in_parts);
   void add(TrackedRecord& pending, const FlightLimit::Slot& slot, Nanoseconds now);
+  void apply(std::size_t place, const Outcome& outcome, Nanoseconds now);
   void settle(const DueRecord& record, const Outcome& outcome);
+  void settle_passed_requests(Nanoseconds now);
   bool fits_object(const TrackedRecord& pending) const;
   void judge_object(std::int64_t cost, bool is_cut, Nanoseconds now);
   std::int64_t account_for_waste(std::int64_t measured);
@@ -83,6 +89,7 @@ class Batch {
   const Target& target_;
   const bool adapts_to_link_;
   FlightLimit limit_;
+  FinalAnswers final_answers_;
 
   std::vector<Entry> entries_;
   std::vector<Delivery> deliveries_;
@@ -99,6 +106,7 @@ class Batch {
   Nanoseconds next_urgent_pass_{0};
   std::vector<Settlement> settlements_;
   FateCounts fates_;
+  std::function<void(RefillId, const Outcome&)> on_copy_settled_;
 };
 
 }  // namespace holdfast

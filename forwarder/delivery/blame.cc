@@ -7,6 +7,7 @@
 #include "forwarder/code.h"
 #include "forwarder/delivery/backlog/quiet_subjects.h"
 #include "forwarder/delivery/fault_report.h"
+#include "forwarder/delivery/final_answers.h"
 
 namespace holdfast {
 namespace {
@@ -24,8 +25,8 @@ constexpr std::uint32_t kMostPassedRecords = 1024;   // about as many as are tra
 constexpr std::uint32_t kMostPassedRepeats = 16384;  // the requests of five seconds, on a fast link
 
 const char* code_for_status(const Outcome& outcome) {
-  if (outcome.kind == OutcomeKind::rejected) return kRejectedUnproven;
-  return *outcome.state != '\0' ? outcome.state : "refused";
+  if (*outcome.state != '\0') return outcome.state;
+  return outcome.kind == OutcomeKind::rejected ? kRejectedUnproven : "refused";
 }
 
 // The lane that a failure may be about. `is_cut`: there was no response.
@@ -55,8 +56,8 @@ StandingKind Blame::standing() const {
 // An ordered receiver rejects what it already has. A long run of other rejections may mean that the target rejects
 // everything for a while, and each attempt to pass it puts the order at risk.
 bool Blame::passes_rejected() const {
-  if (!backlog_.window().keep_order || holds_new_records() || std::string_view(streak_.code) != kRejectedUnproven)
-    return false;
+  const bool was_rejected = std::string_view(streak_.code) == kRejectedUnproven || streak_.code == streak_.final_code;
+  if (!backlog_.window().keep_order || holds_new_records() || !was_rejected) return false;
   if (!link_.is_metered()) return streak_.new_rejected <= kMostPassedRecords && streak_.rejected <= kMostPassedRepeats;
   const std::optional<RetryShare> share = link_.retry_share();
   return streak_.new_rejected == 0 && (!share || share->used + streak_.rejected_cost <= share->bytes / 2);
@@ -125,8 +126,11 @@ void Blame::record_accepted(const SendAttempt& attempt) {
     at->second = accepted_;
   if (attempt.pending->blocks) {
     if (RejectedRun* run = backlog_.run_of(record)) search_delay_.note_bad_records(*run);
-    for (auto& [place, other] : backlog_.parked())
-      other.was_passed |= other.record.sequence < record.sequence && subject_key(other.record) == subject_key(record);
+    for (auto& [place, other] : backlog_.parked()) {
+      if (other.record.sequence >= record.sequence || subject_key(other.record) != subject_key(record)) continue;
+      other.was_passed = true;
+      other.failures.needs_successor = false;
+    }
   }
   Lanes& lanes = backlog_.lanes();
   if (RejectedRun* run = backlog_.run_of(record); run != nullptr && !attempt.pending->blocks) {
@@ -221,12 +225,18 @@ TrackedRecord Blame::charge(const SendAttempt& attempt, const Outcome& outcome, 
     accepted_by_subject_.try_emplace(subject_lane(pending.record), 0);
   }
   failures.code = streak_.code = code_for_status(outcome);
+  const bool is_final_answer = is_rejection && failures.patience_ends;
+  streak_.final_code = is_final_answer ? streak_.code : nullptr;
+  if (is_rejection) failures.needs_successor = is_final_answer && !pending.was_passed;
+  if (is_relayed_request(pending.record))
+    failures.rejection = is_rejection ? std::make_shared<Outcome>(outcome) : nullptr;
   failures.last_at = now;
   failures.asked_until = now + asked_wait(backlog_.window().backoff, outcome.retry_after);
   failures.accepted_at_last = accepted_at_failure_ = accepted_;
   failures.kicked = false;
   failures.awaits_cost = link_.is_metered();
   failures.back_off(backlog_.window().backoff, link_.is_metered(), random_());
+  if (failures.patience_ends > now) failures.backoff_until = std::min(failures.backoff_until, *failures.patience_ends);
   if (attempt.tests_target || attempt.tests_lane) {
     backlog_.next_round();
     if ((failures.attempts == 1 || pending.blocks) && !passes_rejected()) ++failed_tests_;
@@ -238,7 +248,7 @@ TrackedRecord Blame::charge(const SendAttempt& attempt, const Outcome& outcome, 
 
 void Blame::park_refused(TrackedRecord pending, const Outcome& outcome, Nanoseconds now) {
   WaitCauses causes = causes_of(outcome, now);
-  if (outcome.kind == OutcomeKind::rejected)
+  if (outcome.kind == OutcomeKind::rejected && !pending.failures.patience_ends)
     causes = {{.code = kRejectedUnproven,
                .detail = rejection_text(pending.record.id().short_hex(), rejection_error(outcome)),
                .seen_at = now}};
@@ -265,6 +275,7 @@ void Blame::block_subject(TrackedRecord& pending, const Outcome& outcome, Nanose
   const bool had_run = lane->run() != nullptr;
   lane->note_failure_in_order(pending, may_block, delivered_.contains(pending.record), now);
   if (passes_rejected()) lane->pause().skip(false);
+  if (pending.failures.patience_ends > now) lane->pause().end_by(*pending.failures.patience_ends);
   if (lane->run()) note_in_run(*lane, pending, outcome, had_run ? std::nullopt : std::optional(sent_at), now);
 }
 
@@ -276,7 +287,8 @@ void Blame::note_in_run(Lane& lane, const TrackedRecord& pending, const Outcome&
   if (pending.blocks) run.successor = pending.mark();
   const bool was_passable = std::exchange(run.passable_before, 0) != 0, is_oldest = run.oldest == pending.mark();
   if (outcome.kind != OutcomeKind::rejected) return;
-  const bool may_reject_all = !backlog_.window().judges_records && !outcome.judges_record;
+  const bool may_reject_all =
+      !backlog_.window().judges_records && !outcome.judges_record && !refuses_credentials(outcome);
   if (may_reject_all && was_passable && !is_oldest && streak_.new_rejected > 0) run.note_risk(pending, now);
   const Nanoseconds round_trip = now - first_sent_at.value_or(run.rejected_at);
   run.rejected_at = now;

@@ -117,6 +117,7 @@ class Blame {
     bool is_down = false, is_failing = false, was_reached = false;
     Pause outage, retries;
     const char* code = "";
+    const char* final_code = nullptr;  // equals `code` after an answer that counts as a rejection (D12)
     Sequence first_failed = 0;
     LaneKey first_held_lane;
     bool several_failed = false;

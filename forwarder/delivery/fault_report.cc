@@ -4,6 +4,7 @@
 #include <limits>
 
 #include "forwarder/code.h"
+#include "forwarder/delivery/final_answers.h"
 
 namespace holdfast {
 namespace {
@@ -14,6 +15,13 @@ constexpr Nanoseconds kTestedSoon = std::chrono::seconds(15);
 constexpr Nanoseconds kConfirmedSoon = std::chrono::seconds(10);
 // A record that fails among accepted ones is at fault, whatever its code, once it must wait so long.
 constexpr Nanoseconds kWaitOfAFault = std::chrono::minutes(1);
+
+// A device that only runs `sync` must get past such a request too (D12). A new one shows its fault at once.
+bool will_be_passed(const TrackedRecord& pending, const Lane* lane, Nanoseconds now) {
+  const std::optional<Nanoseconds>& ends = pending.failures.patience_ends;
+  return ends && now < *ends + kTestedSoon && now - pending.accepted_at >= kLongestRelayLag && lane != nullptr &&
+         lane->last() > pending.record.sequence && (!lane->run() || lane->run()->oldest == pending.mark());
+}
 
 bool can_test_untried(Backlog& backlog, const Blame& blame, const LinkGate& link, Nanoseconds now) {
   const auto can_go_soon = [&](const auto& entry) {
@@ -64,12 +72,13 @@ FaultStatus describe_fault(Backlog& backlog, const Blame& blame, const Scheduler
     const Nanoseconds next = scheduler.own_wait(pending);
     const bool ends_by_itself = outage.second ? failures.strikes == 0 || next - failures.last_at <= kWaitOfAFault
                                               : failures.has_proof(blame.accepted()) && next - now <= kConfirmedSoon;
-    if (ends_by_itself && scheduler.fits_retry_share(pending, share)) {
+    if ((ends_by_itself || will_be_passed(pending, backlog.lane_of(pending.record), now)) &&
+        scheduler.fits_retry_share(pending, share)) {
       can_move(pending.record.sequence);
     } else if (*fault.code == '\0') {
       fault.code = failures.code;
     }
-    has_rejection = has_rejection || failures.rejections > 0;
+    has_rejection = has_rejection || (failures.rejections > 0 && !failures.needs_successor);
   }
   // Unlike a held lane, a rejection says nothing about other records.
   fault.needs_tests =

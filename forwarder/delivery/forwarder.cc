@@ -21,6 +21,7 @@ constexpr Nanoseconds kSpoolPause = std::chrono::seconds(1);  // the spool is ou
 constexpr int kReadsPerStep = 16, kReadsInBatch = 3;
 // During a batch, outcomes are settled and new records are read after kSettleTogether outcomes, or after this time.
 constexpr Nanoseconds kCatchUpEvery = std::chrono::milliseconds(100);
+constexpr Nanoseconds kSettlementsDurableAfter = std::chrono::seconds(6);  // by the spool's own maintenance (R190)
 constexpr std::size_t kMostCountedRefills = 4096;  // each reader of the status copies them
 
 bool is_troubled(ForwarderState state) {
@@ -59,7 +60,7 @@ Forwarder::Forwarder(Spool& spool, Target& target, const Clock& clock, Forwarder
       times_(options_.times, options_.clock_wait, options_.number, target, clock, options_.downlink),
       backlog_(spool, clock, link_, times_,
                {options_.number, options_.window, options_.fresh_share, options_.on_read, options_.expire_after,
-                options_.window.keep_order && target.keep_subjects_in_order()}),
+                options_.window.keep_order && target.keep_subjects_in_order(), options_.is_relayed_request}),
       blame_(backlog_, link_, seed),
       scheduler_(backlog_, blame_, link_, options_.past_rejections),
       batch_(backlog_, blame_, scheduler_, link_, target, options_.adapt_to_link),
@@ -73,6 +74,7 @@ Forwarder::Forwarder(Spool& spool, Target& target, const Clock& clock, Forwarder
     const DueRecord& record = batch_.record_at(place);
     if (batch_.note_unsent(place) && options_.sent) options_.sent->withdraw({record.sequence, record.priority});
   });
+  batch_.on_copy_settled(std::bind_front(&Forwarder::note_settled_copy, this));
   if (ResumableTarget* resumable = link_.resumable()) resumable->set_control(this);
   status_.link = link_.status();
   if (options_.by_stick_only) status_.link.wait = LinkWait::stick;
@@ -385,6 +387,7 @@ Result<void> Forwarder::deliver() {
   // Again, because a probe can take long.
   HOLDFAST_TRY(forget_removed());
   if (plan_.probes) HOLDFAST_TRY(read(1));
+  HOLDFAST_TRY(sync_requests());
   HOLDFAST_TRY(times_.refresh(ClockGate::Purpose::batch));
   spool_result_ = batch_.fill(clock_.monotonic());
   if (batch_.deliveries().empty()) return spool_result_;
@@ -418,6 +421,7 @@ std::span<const Delivery> Forwarder::grow() {
   const bool must_read = now - read_at_ >= kCatchUpEvery ||
                          (!defers && (backlog_.is_rewound() || runs_dry || backlog_.skipped_record_fits()));
   spool_result_ = must_read ? catch_up() : forget_removed();
+  if (spool_result_.ok() && !backlog_.ready().empty()) spool_result_ = sync_requests();
   if (spool_result_.ok()) spool_result_ = batch_.fill(now);
   note_sent(before);
   return batch_.deliveries();
@@ -444,10 +448,11 @@ void Forwarder::report(std::size_t place, const Outcome& outcome) {
     options_.on_rejected(record, outcome, scheduler_.retry_charge(record));
   if (to_retry_) to_retry_->erase(record.sequence);
   const bool ends_message = messages_.note_outcome(record, outcome, now);
-  const RefillId refill = record.refill;
   const std::size_t unsettled = batch_.unsettled();
+  // A receiver of batched lines must tolerate repeats.
+  const bool must_not_repeat = is_relayed_request(record) && !backlog_.joins_subjects();
   batch_.report(place, outcome, now);
-  if (refill != 0 && batch_.unsettled() > unsettled) note_settled_copy(refill, outcome);
+  if (must_not_repeat && batch_.unsettled() > unsettled) request_settled_at_ = now;
   const bool is_due = ends_message || batch_.unsettled() >= kSettleTogether || now - read_at_ >= kCatchUpEvery;
   if (is_due && spool_result_.ok()) spool_result_ = catch_up();
 }
@@ -524,6 +529,15 @@ Result<void> Forwarder::settle() {
   const std::lock_guard lock(mutex_);
   status_.last_settled = clock_.monotonic();
   return {};
+}
+
+// D5. A crash then repeats only the request in flight. A full disk must not keep the next one back.
+Result<void> Forwarder::sync_requests() {
+  const std::optional<Nanoseconds> settled_at = std::exchange(request_settled_at_, std::nullopt);
+  if (!settled_at) return {};
+  HOLDFAST_TRY(settle());
+  return clock_.monotonic() - *settled_at > kSettlementsDurableAfter ? Result<void>()
+                                                                     : unless_full(spool_.sync_settlements());
 }
 
 void Forwarder::withdraw_fault() {

@@ -57,6 +57,8 @@ struct ForwarderOptions {
   std::shared_ptr<Downlink> downlink{};  // null unless the device takes messages from a hub
   bool fetches_messages = false;         // for that downlink; only a ReportingTarget can
   std::shared_ptr<TargetRefills> refills{};  // null unless the spool keeps delivered records
+  // With keep_order: such records have one order for each source, whatever their subjects (D5). May be empty.
+  std::function<bool(const Envelope&)> is_relayed_request{};
 };
 
 class Forwarder : private TransferControl {
@@ -122,6 +124,7 @@ class Forwarder : private TransferControl {
   void note_sent(std::size_t first_place);
   Result<void> note_stall();
   Result<void> settle();
+  Result<void> sync_requests();
   void withdraw_fault();
   void note_error(const Error& error);
   void note_target_error(const Error& error);
@@ -158,6 +161,7 @@ class Forwarder : private TransferControl {
   Result<void> spool_result_;            // the first failure of the spool during a batch
   Nanoseconds read_at_{0}, idle_sleep_{0};
   std::optional<Nanoseconds> delivered_at_;
+  std::optional<Nanoseconds> request_settled_at_;    // of a relay, until that is durable
   std::optional<Nanoseconds> trouble_began_;         // since something was settled
   WaitCauses target_causes_;                         // of the last failure of the whole target
   std::optional<std::set<Sequence>> to_retry_;       // while the status is inherited: a record for each cause

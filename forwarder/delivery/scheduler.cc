@@ -353,7 +353,8 @@ Nanoseconds Scheduler::allowed_in_run_at(const TrackedRecord& pending, const Lan
     if (oldest == nullptr || !can_afford(*oldest, share)) return own;
     return delays_too_long(*oldest, pending, backlog_.window().drain, link_.is_metered()) ? own : kNever;
   }
-  if (pending.mark() != run.oldest || pending.failures.code != std::string_view(kRejectedUnproven)) return own;
+  const bool was_rejected = pending.failures.rejection || pending.failures.code == std::string_view(kRejectedUnproven);
+  if (pending.mark() != run.oldest || !was_rejected) return own;
   const TrackedRecord* successor = backlog_.find_parked(run.successor);
   if (successor == nullptr || !successor->blocks || !can_afford(*successor, share) ||
       backlog_.times().holds(*successor) || backlog_.waits_for_transfers(successor->record))

@@ -11,6 +11,7 @@ constexpr int kDelayInRoundTrips = 200;  // the order is at risk for 0.5% of the
 constexpr Nanoseconds kMostDelayCredit = std::chrono::seconds(2);
 // How long bad records may block their subject: a single one, and several that have already waited in a backlog.
 constexpr Nanoseconds kLongestFirstDelay = std::chrono::seconds(10), kLongestBacklogDelay = std::chrono::minutes(1);
+constexpr Nanoseconds kLongestDelayInOutage = std::chrono::seconds(30);  // a successor has two attempts
 // A producer that often sends bad records is delayed only so often.
 constexpr Nanoseconds kBadRunMemory = std::chrono::hours(1);
 
@@ -33,15 +34,16 @@ void SearchDelay::extend(RejectedRun& run, const TrackedRecord& rejected, Nanose
   const Sequence sequence = rejected.record.sequence;
   const Nanoseconds now = run.rejected_at;
   const bool is_first = run.oldest == rejected.mark();
-  if (is_urgent(rejected.record) || (!has_delivered && sequence < first_new_.value_or(0))) return;
+  // Such an answer is usual in an outage too, so the delays never end (D12).
+  const bool may_be_outage = rejected.failures.needs_successor;
+  if (is_urgent(rejected.record) || (!may_be_outage && !has_delivered && sequence < first_new_.value_or(0))) return;
   // A receiver that restarts also fails first and rejects later, so the first delay applies to such a record too.
-  if (!is_first && maybe_stored_.contains(sequence)) return;
+  if (!is_first && !may_be_outage && maybe_stored_.contains(sequence)) return;
   if (is_first || rejected.failures.rejections == 1) ++run.unexplained;
   // A delay costs another attempt of the oldest record.
   if (run.unexplained < 2 * known_length(now) || (is_first && rejected.is_large())) return;
-  const Nanoseconds latest =
-      is_first ? now + kLongestFirstDelay
-               : std::max(run.began + kLongestBacklogDelay, rejected.accepted_at + RejectedRun::kBacklogAge);
+  Nanoseconds latest = std::max(run.began + kLongestBacklogDelay, rejected.accepted_at + RejectedRun::kBacklogAge);
+  if (is_first || may_be_outage) latest = now + (is_first ? kLongestFirstDelay : kLongestDelayInOutage);
   const Nanoseconds from = std::max({run.delayed_until, run.began, now - kMostDelayCredit});
   run.delayed_until = std::min({from + kDelayInRoundTrips * round_trip, latest, rejected.send_by});
 }

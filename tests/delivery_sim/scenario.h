@@ -122,6 +122,7 @@ struct Scenario {
   std::optional<UplinkConfig> uplink;
   std::string hours;
   bool loses_clock = false;
+  bool is_relay = false;  // only in scripts: the subjects are the paths of one API
   std::vector<TargetSetup> targets;
   std::vector<Record> records;  // by sequence, from 1
   std::vector<Fault> faults;

@@ -18,6 +18,7 @@ ScriptRig::ScriptRig(const Scenario& scenario, Journal& journal, const WindowOpt
   ForwarderOptions options{SpoolModel::number_of(0), "one", window};
   if (max_records > 0) options.window.limit = &limit_;
   options.adapt_to_link = true;
+  if (scenario.is_relay) options.is_relayed_request = [](const Envelope&) { return true; };
   options.on_read = [this](const DueRecord&) { ++reads; };
   options.expire_after = [this](const DueRecord& due) { return scenario_.record(due.sequence).expire_after; };
   Target& target = *this;

@@ -94,7 +94,7 @@ Result<void> Spool::settle(TargetNumber target, std::span<const Settlement> sett
 }
 
 Result<void> Spool::sync_settlements() {
-  parts_->model.on_sync();
+  if (parts_->model.on_sync) parts_->model.on_sync();
   return {};
 }
 

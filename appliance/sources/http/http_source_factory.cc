@@ -32,6 +32,7 @@ class HttpSourceFactory final : public SourceFactory {
       in.warn("token_parameter", "is removed from requests but not checked; set token_file to require a token");
     in.flag("accept_get", options_.accept_get);
     in.flag("relay", options_.relay);
+    traits.relays = options_.relay;
     in.count("success_status", options_.success_status, 200, 204);
     in.choice<bool>("split", options_.split_lines, {{"none", false}, {"lines", true}});
     if (std::string pattern = options_.subject.pattern(); pattern != ">") traits.subjects = {std::move(pattern)};

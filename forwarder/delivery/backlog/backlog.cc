@@ -367,7 +367,7 @@ Lane& Backlog::add_lane(const LaneKey& name) {
   const bool is_subject = name.kind == LaneKind::subject;
   for (auto at = ready_.begin(); at != ready_.end();) {
     const DueRecord& record = at->second.record;
-    const bool is_member = (!is_subject || name.name.starts_with(record.envelope.subject)) && lane_of(record) == &lane;
+    const bool is_member = (!is_subject || name.name.starts_with(record.order_subject())) && lane_of(record) == &lane;
     if (!is_member) {
       ++at;
       continue;

@@ -39,6 +39,7 @@ struct BacklogOptions {
   std::function<void(const DueRecord&)> on_read;
   std::function<Nanoseconds(const DueRecord&)> expire_after;
   bool joins_subjects = false;  // see Target::keep_subjects_in_order
+  std::function<bool(const Envelope&)> is_relayed_request{};
 };
 
 class Backlog {
@@ -73,6 +74,7 @@ class Backlog {
   Lane* lane_of(const DueRecord& record);  // dormant or not
   TrackedRecord* find_parked(const std::optional<Mark>& mark);
   bool sends_objects() const { return window().object_records > 0; }
+  bool joins_subjects() const { return options_.joins_subjects; }
   Sequence next_sequence() const { return spool_.next_sequence(); }
   FreshShare* fresh() { return fresh_ ? &*fresh_ : nullptr; }
   const Records& in_flight() const { return in_flight_; }

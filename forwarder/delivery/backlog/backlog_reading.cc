@@ -39,6 +39,10 @@ Result<std::vector<DueRecord>> Backlog::due(Drain drain, DueCursor& cursor, std:
   if (found.ok() && window().limit != nullptr) HOLDFAST_TRY(window().limit->apply(*found, cursor));
   if (found.ok() && options_.on_read) std::ranges::for_each(*found, options_.on_read);
   if (!found.ok() || !window().keep_order || sends_objects()) return found;
+  for (DueRecord& record : *found) {
+    if (options_.is_relayed_request && options_.is_relayed_request(record.envelope))
+      record.shared_order = '*' + record.envelope.source;
+  }
   std::erase_if(*found, [this](const DueRecord& record) {
     const std::optional<Nanoseconds> deadline = times_.deadline_of(record);
     return deadline && messages_.holds_back(record, *deadline);

@@ -51,10 +51,15 @@ inline std::string_view relayed_site(const DueRecord& record) {
   return record.envelope.provenance ? std::string_view(record.envelope.provenance->site) : std::string_view();
 }
 
+// With keep_order, all requests of a relay count as one subject (D5).
+inline bool is_relayed_request(const DueRecord& record) {
+  return !record.shared_order.empty();
+}
+
 // What keep_order keeps in order: a subject and a site. It points into the record.
 using SubjectKey = std::pair<std::string_view, std::string_view>;
 inline SubjectKey subject_key(const DueRecord& record) {
-  return {record.envelope.subject, relayed_site(record)};
+  return {record.order_subject(), relayed_site(record)};
 }
 
 inline LaneKey lane_at_site(LaneKind kind, std::string name, const DueRecord& record) {
@@ -62,13 +67,13 @@ inline LaneKey lane_at_site(LaneKind kind, std::string name, const DueRecord& re
   return {kind, std::move(name)};
 }
 inline LaneKey subject_lane(const DueRecord& record) {
-  return lane_at_site(LaneKind::subject, record.envelope.subject, record);
+  return lane_at_site(LaneKind::subject, record.order_subject(), record);
 }
 // Looks up subject_lane() in a LaneMap.
 template <typename Map>
 auto find_subject(Map& map, const DueRecord& record) {
   if (map.empty()) return map.end();
-  return relayed_site(record).empty() ? map.find(LaneKeyView{LaneKind::subject, record.envelope.subject})
+  return relayed_site(record).empty() ? map.find(LaneKeyView{LaneKind::subject, record.order_subject()})
                                       : map.find(subject_lane(record));
 }
 

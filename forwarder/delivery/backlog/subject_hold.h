@@ -43,7 +43,7 @@ class DeliveredSubjects {
 
   static std::size_t bit_for(const DueRecord& record) {
     const std::hash<std::string_view> hash;
-    return (hash(record.envelope.subject) + 3 * hash(relayed_site(record))) % kBits;
+    return (hash(record.order_subject()) + 3 * hash(relayed_site(record))) % kBits;
   }
 
   std::bitset<kBits> bits_;

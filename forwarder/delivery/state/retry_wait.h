@@ -1,7 +1,9 @@
 // How long a record, a lane or a target waits after failures (D2, D4). Pure; times are monotonic.
 #pragma once
 
+#include <algorithm>
 #include <cstdint>
+#include <memory>
 #include <optional>
 
 #include "forwarder/delivery/state/wait_cause.h"
@@ -31,6 +33,7 @@ class Pause {
   void extend(const BackoffOptions& options, std::uint64_t random, std::optional<Nanoseconds> asked, Nanoseconds now);
   // Replaces the wait that extend() has chosen. It follows any wait that the target has asked for.
   void set_wait(Nanoseconds wait) { until_ = asked_until_ + wait; }
+  void end_by(Nanoseconds time) { until_ = std::min(until_, time); }
   std::uint32_t failures() const { return backoff_.failures(); }
   bool is_active() const { return failures() > 0; }
   // When a record of this urgency may be tried.
@@ -61,13 +64,20 @@ struct Failures {
   bool kicked = false;                       // the next attempt needs no wait and no retry share
   bool of_one_route = false;                 // it last failed at a gateway's target that only some routes use
 
+  // Only for the requests of an ordered relay (D12).
+  std::optional<Nanoseconds> patience_ends{};  // while its answers may be final: from then on they are rejections
+  std::shared_ptr<const Outcome> rejection{};  // of its last attempt
+  bool needs_successor = false;                // only a later request of the relay is proof against it
+
   void skip_wait(bool by_operator) {
     if (strikes == 0) backoff_until = Nanoseconds(0);
     kicked = kicked || by_operator;
   }
   bool others_accepted(std::uint64_t accepted) const { return attempts > 0 && accepted > accepted_at_last; }
   // Whether another rejection would be final.
-  bool has_proof(std::uint64_t accepted) const { return rejections > 0 && accepted > accepted_at_rejection; }
+  bool has_proof(std::uint64_t accepted) const {
+    return rejections > 0 && accepted > accepted_at_rejection && !needs_successor;
+  }
   // Sets backoff_until, after the other fields have been updated.
   void back_off(const BackoffOptions& options, bool metered, std::uint64_t random);
   // The end of the wait that no news about the target shortens.

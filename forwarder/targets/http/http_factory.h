@@ -18,6 +18,7 @@ class HttpTargetFactory final : public TargetFactory {
   CertifiedTarget for_certification(const std::string& subject) const override;
   std::string address() const override;
   bool judges_each_record() const override { return false; }
+  bool relays() const override { return options_.relay; }
   std::vector<std::string_view> rejectable_codes() const override;
   bool compresses() const override {
     return options_.batch > 1 && (options_.body == HttpBody::lines || options_.compression != Compression::none);

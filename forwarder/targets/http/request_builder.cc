@@ -258,13 +258,16 @@ Outcome RequestBuilder::narrow_hold(Outcome outcome, int status, const Envelope&
     outcome = with_detail(std::move(outcome),
                           "HTTP 401, authentication failed, and the target has no login of its own; see the server's "
                           "reason with `holdfast spool list`, and set bearer_file or header_files if it needs one");
-  const bool refuses_producer = status == 401 && !producer_credentials(options_, envelope).empty();
+  // Behind a relay, another producer may have credentials that this one lacks, or use another method.
+  const bool refuses_producer = (status == 401 && !producer_credentials(options_, envelope).empty()) ||
+                                (options_.relay && (lacks_login || (status == 405 && !url_.has_variables())));
   if ((status == 415 && has_own_headers) || refuses_producer || (lacks_login && may_carry_login) ||
       (about_url && url_.varies_within_subject(envelope))) {
     outcome.kind = OutcomeKind::retry;
   } else if (about_url && url_.has_variables()) {
     outcome.kind = OutcomeKind::hold_lane;
-    outcome.scope = FailureScope::subject;
+    // An API may also answer so because of one request's body.
+    if (!options_.relay) outcome.scope = FailureScope::subject;
   }
   return outcome;
 }

@@ -62,15 +62,16 @@ TEST_F(PartlyStored, OtherTarget_GetsTheRecordFirst_AndItsRejectionKeepsIt) {
   EXPECT_EQ(counts(world), PackWorld::Numbers({0, 7, 5}));
 }
 
-TEST_F(PartlyStored, FullDisk_DoesNotKeepThemQueued) {
+TEST_F(PartlyStored, FullSpool_KeepsAFewWaiting_ButNotWhenNothingElseCanFreeIt) {
   world.options.limits.quarantine_max_bytes = std::uint64_t{1} << 20;
-  world.fill(100);
-  world.fill_disk();
-  ASSERT_TRUE(world.pass(std::chrono::seconds(5)) && world.spool->pressure().paused());
-  ASSERT_TRUE(reject(world, world.hub, Reason::partly_stored) && world.pass(std::chrono::seconds(5)));
-  const PackWorld::Numbers after = counts(world);
-  EXPECT_EQ(after.at(0), 0U);
-  EXPECT_GE(after.at(1), 1U);
+  world.fill(30);
+  world.options.limits.min_free_is_default = false;
+  world.options.limits.min_free_bytes = std::uint64_t{1} << 60;
+  ASSERT_TRUE(world.restart() && world.spool->pressure().paused());
+  ASSERT_TRUE(reject(world, world.hub, Reason::partly_stored, 3));
+  EXPECT_EQ(counts(world), PackWorld::Numbers({30, 0, 0}));
+  ASSERT_TRUE(reject(world, world.hub, Reason::partly_stored));
+  EXPECT_EQ(counts(world), PackWorld::Numbers({0, 1, 29}));
 }
 
 TEST_F(PartlyStored, PowerLossAtEveryStep_AccountsForEachRecordOnce) {
