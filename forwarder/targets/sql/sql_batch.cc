@@ -8,11 +8,11 @@
 #include <string_view>
 
 #include "crypto/text.h"
-#include "forwarder/targets/sql/checks/sql_doubt.h"
 #include "forwarder/targets/sql/checks/sql_rename_watch.h"
+#include "forwarder/targets/sql/checks/sql_sequence_watch.h"
+#include "forwarder/targets/sql/checks/sql_unmapped.h"
 #include "forwarder/targets/sql/model/sql_repeat.h"
 #include "forwarder/targets/sql/model/sql_schema.h"
-#include "forwarder/targets/sql/checks/sql_sequence_watch.h"
 #include "forwarder/targets/sql/model/sql_statement.h"
 #include "forwarder/targets/sql/model/sql_version.h"
 
@@ -317,12 +317,12 @@ class Transaction {
         }
       }
       HOLDFAST_TRY(reject_different(differences));
-      for (const auto& [place, row] : found) judge_missing_fields(place, *row, known);
+      for (const auto& [place, row] : found) judge_missing_fields(place, *row);
       return {};
     });
   }
 
-  void judge_missing_fields(std::size_t place, const SqlStoredRow& stored, Known known) {
+  void judge_missing_fields(std::size_t place, const SqlStoredRow& stored) {
     const SqlRow& row = row_at(place);
     if (!is_accepted(outcomes_[place]) || proves_payload(dialect_, table_, layout_, row, stored)) return;
     const auto may_be_renamed = [&](std::size_t column) {
@@ -331,14 +331,12 @@ class Transaction {
       return batch_.renames != nullptr &&
              batch_.renames->may_be_renamed(column, rows_[record].other_site, rows_.first(record));
     };
-    const auto doubt = doubt_about({table_, layout_, row, stored,
-                                    table_.mode == SqlMode::inbox && known == Known::effect,
-                                    known == Known::claim || is_keyed_by_record(table_), may_be_renamed});
-    if (!doubt) return;
-    const SqlColumn& column = table_.columns[doubt->column];
-    const char* why = column.is_payload() ? kUnreadableColumn : kMissingInBoth;
-    outcomes_[place] = doubt->rejects ? rejected(Reason::exists_otherwise, "column " + column.name + ": " + why)
-                                      : accepted(OutcomeKind::duplicate);
+    if (const auto i = doubtful_column(table_, layout_, row, stored, may_be_renamed)) {
+      outcomes_[place] =
+          rejected(Reason::exists_otherwise, "column " + table_.columns[*i].name + ": " + kMissingInBoth);
+    } else if (!waived_columns(table_, layout_).empty()) {
+      outcomes_[place] = accepted(OutcomeKind::duplicate);  // not harmless, so a first delivery raises an alert
+    }
   }
 
   // By their effect keys.

@@ -579,6 +579,17 @@ bool has_own_effect_key(const SqlTable& table) {
   return !is_keyed_by_record(table) && (table.mode == SqlMode::inbox || table.mode == SqlMode::insert_ignore);
 }
 
+void warn_of_unprotected_key(const SqlTable& table, Findings& findings) {
+  std::vector<std::size_t> fields = compared_fields(table);
+  std::erase_if(fields, [&](std::size_t i) { return table.columns[i].rarely_filled; });
+  if (!has_own_effect_key(table) || fields.empty() || table.has_payload_column() ||
+      std::ranges::any_of(fields, [&](std::size_t i) { return table.columns[i].required; }))
+    return;
+  findings.warning(table.line, "target.table.effect_key",
+                   "if a producer renames a field, another operation with this key is dropped as a duplicate; list "
+                   "the columns that tell operations apart in `required`, or add a payload to `optional_columns`");
+}
+
 // A read may scan the whole table and is not retried, so limits that were shortened for inserts do not apply to it.
 SqlServer for_reading_back(SqlServer server) {
   const SqlServer defaults;
@@ -633,6 +644,7 @@ void SqlTargetFactory::validate(const TargetConfig& target, SourceList inputs, F
     });
     if (idle) findings.warning(table.line, "target.table.subjects", "table is unreachable: earlier tables match first");
     taken.insert(taken.end(), table.subjects.begin(), table.subjects.end());
+    warn_of_unprotected_key(table, findings);
     warn_of_missing_version(table, findings);
     warn_of_sequence_version(table, findings);
     warn_of_missing_tokens(table, findings);

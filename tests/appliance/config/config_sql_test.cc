@@ -82,6 +82,26 @@ bool warns_of_inbox(const std::string& targets) {
   return warns(device.warnings);
 }
 
+TEST(ConfigSql, EffectKeyWithoutAPayloadOrARequiredField_IsAWarning) {
+  const auto warns = [](const std::string& keys, const std::string& more_columns = "") {
+    const LoadedConfig loaded =
+        parse_config(kGood.substr(0, kGood.find("[[target.table]]")) + "[[target.table]]\ntable = 't'\n" + keys +
+                     "\ncolumns = { id = 'field:id', amount = 'field:amount'" + more_columns + " }\n");
+    EXPECT_EQ(said(loaded.errors), "") << keys;
+    return said(loaded.warnings).find("target.table.effect_key: if a producer renames") != std::string::npos;
+  };
+  const std::string key = "effect_key = { payload_field = 'id' }\n";
+  for (const std::string& keys : {key, key + "mode = 'insert_ignore'", key + "required = ['id']",
+                                  key + "optional_columns = { k = 'key' }", std::string("effect_key = ['field:id']")})
+    EXPECT_TRUE(warns(keys)) << keys;
+  for (const char* more : {"required = ['amount']", "optional_columns = { body = 'payload' }", "mode = 'insert'",
+                           "mode = 'upsert'", "may_differ = ['*']", "rarely_filled = ['amount']"})
+    EXPECT_FALSE(warns(key + more)) << more;
+  EXPECT_FALSE(warns(key, ", body = 'payload'"));
+  EXPECT_FALSE(warns("mode = 'insert_ignore'"));
+  EXPECT_FALSE(warns(""));
+}
+
 TEST(ConfigSql, SharedInbox_IsAWarningWithItsRemedy) {
   const std::string head = kGood.substr(0, kGood.find("[[target]]"));
   const LoadedConfig loaded = parse_config(head + sql_target("one") + sql_target("two"));

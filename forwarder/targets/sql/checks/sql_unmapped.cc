@@ -4,6 +4,10 @@
 #include <set>
 #include <utility>
 
+#include "crypto/text.h"
+#include "forwarder/targets/sql/model/sql_non_finite.h"
+#include "forwarder/targets/sql/model/sql_number.h"
+#include "spool/base/ascii.h"
 #include "spool/record/payload_field.h"
 
 namespace holdfast {
@@ -47,6 +51,37 @@ std::string member_name(std::string_view written) {
   return value != nullptr ? std::move(value->text) : std::string();
 }
 
+// A number, quoted or not. A longer one is taken for a Unix time or an id.
+bool is_quantity(std::string_view json) {
+  constexpr int kMostQuantityDigits = 9;
+  const auto number = parse_sql_number(trim_ends(json, "\""));
+  return number && whole_digits(*number) <= kMostQuantityDigits;
+}
+
+// Empty if the row has none.
+Bytes stored_payload(const SqlTable& table, const SqlLayout& layout, const SqlStoredRow& stored) {
+  for (const auto& [i, cell] : stored) {
+    if (!cell || !table.columns[i].is_payload()) continue;
+    Bytes payload(cell->begin(), cell->end());
+    if (layout.types[i].kind == SqlType::Kind::binary && !layout.types[i].bound_last) {
+      payload.resize(cell->size() / 2);
+      if (!read_hex(*cell, payload)) continue;
+    }
+    return with_non_finite_as_null(payload).value_or(payload);
+  }
+  return {};
+}
+
+// The row's unmapped fields, without those that `payload` has too.
+SqlFields differing_fields(const SqlTable& table, const SqlRow& row, ByteView payload) {
+  SqlFields fields = unmapped_fields(table, row.payload, row.item_json);
+  for (const auto& [path, value] : unmapped_fields(table, as_text(payload), {})) {
+    const auto own = fields.find(path);
+    if (own != fields.end() && read_json_value(own->second) == read_json_value(value)) fields.erase(own);
+  }
+  return fields;
+}
+
 }  // namespace
 
 SqlFields unmapped_fields(const SqlTable& table, std::string_view payload, std::string_view item) {
@@ -78,6 +113,33 @@ bool lacks_field(const SqlColumn& column, const SqlRow& row) {
     if (!source.reads_json() || source.field.keys.empty()) return false;
     return !field_as_written(source.field, as_bytes(source.uses_item() ? row.item_json : row.payload));
   });
+}
+
+std::optional<std::size_t> doubtful_column(const SqlTable& table, const SqlLayout& layout, const SqlRow& row,
+                                           const SqlStoredRow& stored,
+                                           const std::function<bool(std::size_t column)>& may_be_renamed) {
+  std::vector<std::size_t> missing = compared_fields(table);
+  const bool has_value =
+      std::erase_if(missing, [&](std::size_t i) { return row.values[i].form != SqlValue::Form::null; }) > 0;
+  std::erase_if(missing,
+                [&](std::size_t i) { return table.columns[i].rarely_filled || !lacks_field(table.columns[i], row); });
+  if (missing.empty()) return std::nullopt;
+  const Bytes payload = stored_payload(table, layout, stored);
+  const bool has_digest = std::ranges::any_of(stored, [&](const auto& cell) {
+    return cell.second && table.columns[cell.first].source == ColumnSource::digest;
+  });
+  const SqlFields fields = differing_fields(table, row, payload);
+  if (fields.empty() || (payload.empty() && !has_digest)) return std::nullopt;
+  // Two reports of one operation usually differ in their sender or time.
+  const bool differs_in_substance =
+      !has_value || std::ranges::any_of(fields, [](const auto& field) { return is_quantity(field.second); });
+  for (const std::size_t i : missing) {
+    using enum SqlType::Kind;
+    const SqlType::Kind kind = layout.types[i].kind;
+    const bool could_hold_it = !has_value || kind == decimal || kind == floating || kind == text;
+    if ((!payload.empty() && differs_in_substance && could_hold_it) || may_be_renamed(i)) return i;
+  }
+  return std::nullopt;
 }
 
 }  // namespace holdfast

@@ -1,11 +1,12 @@
 // The fields of a JSON payload that no column stores. One of them may be the new name of a missing field. Pure.
 #pragma once
 
+#include <functional>
 #include <map>
 #include <string>
 #include <string_view>
 
-#include "forwarder/targets/sql/model/sql_row.h"
+#include "forwarder/targets/sql/model/sql_repeat.h"
 
 namespace holdfast {
 
@@ -17,5 +18,12 @@ SqlFields unmapped_fields(const SqlTable& table, std::string_view payload, std::
 
 // Whether the row's message lacks a field that the column reads. A field that is null is not missing.
 bool lacks_field(const SqlColumn& column, const SqlRow& row);
+
+// The column that is NULL both in `row` and in `stored` perhaps only because its field has another name now. It needs
+// a stored payload or digest, for which proves_payload() has failed, because an optional field is missing just the
+// same.
+std::optional<std::size_t> doubtful_column(const SqlTable& table, const SqlLayout& layout, const SqlRow& row,
+                                           const SqlStoredRow& stored,
+                                           const std::function<bool(std::size_t column)>& may_be_renamed);
 
 }  // namespace holdfast

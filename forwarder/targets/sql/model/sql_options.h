@@ -110,6 +110,11 @@ struct SqlTable {
   // Written only if the server's table has them: see with_optional_columns(). They never cause or prevent a rejection
   // of a new record, so a value that does not fit is NULL.
   std::vector<SqlColumn> optional_columns{};
+
+  bool has_payload_column() const {
+    return std::ranges::any_of(columns, &SqlColumn::is_payload) ||
+           std::ranges::any_of(optional_columns, &SqlColumn::is_payload);
+  }
 };
 
 enum class SqlTls : std::uint8_t { off, verify_full };

@@ -128,6 +128,14 @@ std::vector<std::size_t> compared_columns(const SqlTable& table) {
   return compared;
 }
 
+std::vector<std::size_t> compared_fields(const SqlTable& table) {
+  std::vector<std::size_t> fields = compared_columns(table);
+  std::erase_if(fields, [&](std::size_t i) {
+    return !table.columns[i].reads_json() || is_part_of_effect_key(table, table.columns[i]);
+  });
+  return fields;
+}
+
 std::vector<std::size_t> waived_columns(const SqlTable& table, const SqlLayout& layout) {
   if (layout.unreadable.empty()) return {};
   const bool has_fields = std::ranges::any_of(table.columns, [&](const SqlColumn& column) {

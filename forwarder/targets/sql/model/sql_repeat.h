@@ -20,6 +20,9 @@ bool is_keyed_by_record(const SqlTable& table);
 // without SqlColumn::may_differ. Empty in a mode that does not compare.
 std::vector<std::size_t> compared_columns(const SqlTable& table);
 
+// Those of them that read a JSON field other than the effect key's.
+std::vector<std::size_t> compared_fields(const SqlTable& table);
+
 // The compared columns that are left out, because the user may not read them. Grants for release 0.5.0 had to cover
 // only the fields, or the payload if the table has no field but its key.
 std::vector<std::size_t> waived_columns(const SqlTable& table, const SqlLayout& layout);

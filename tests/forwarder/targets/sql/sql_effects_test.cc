@@ -350,26 +350,36 @@ constexpr const char* kPayloadCopy = "optional_columns = { payload = 'payload' }
 TEST_P(SqlEffects, SecondSale_WhoseAmountHasAnotherName_IsKept) {
   const DueRecord first = made_record(1, R"({"id":1,"d":"mo","sum":{"total":500}})");
   const DueRecord second = made_record(2, R"({"id":1,"d":"mo","sum":{"total":9900}})");
-  for (const std::string& keys : {modes_[0], modes_[1], modes_[0] + kPayloadCopy, modes_[1] + kPayloadCopy}) {
-    create_with_optional_columns(keys + kSaleKey + "columns = { d = 'field:d', amount = 'field:sum.amount' }");
-    EXPECT_EQ(send({first, second}), (Kinds{delivered, rejected})) << keys;
-    EXPECT_EQ(send({second, first}), (Kinds{rejected, duplicate})) << keys;
-    if (keys.ends_with(kPayloadCopy)) {
-      EXPECT_EQ(send({made_record(3, R"({"by":"bank","id":1,"d":"mo","sum":{"total":500.0}})")}), Kinds{duplicate});
-    }
+  const std::string columns = std::string(kSaleKey) + "columns = { d = 'field:d', amount = 'field:sum.amount' }\n";
+  for (const std::string& mode : modes_) {
+    create_with_optional_columns(mode + columns + kPayloadCopy);
+    EXPECT_EQ(send({first, second}), (Kinds{delivered, rejected})) << mode;
+    EXPECT_EQ(send({second, first}), (Kinds{rejected, duplicate})) << mode;
+    EXPECT_EQ(send({made_record(3, R"({"by":"bank","id":1,"d":"mo","sum":{"total":500.0}})")}), Kinds{duplicate});
+    create(mode + columns + "required = ['amount']");
+    EXPECT_EQ(send({first, second}), Kinds(2, rejected)) << mode;
   }
 }
 
-TEST_P(SqlEffects, SecondSale_AfterARename_IsKeptWithoutOptionalColumns) {
+TEST_P(SqlEffects, SecondSale_AfterATextFieldWasRenamed_IsKeptByAPayloadOrADigest) {
   const DueRecord second = made_record(3, R"({"id":2,"n":1,"article":"c"})");
-  for (const std::string& mode : modes_) {
-    create(mode + kSaleKey + "columns = { n = 'field:n', sku = 'field:sku' }");
+  for (const std::string& keys : {modes_[0] + kPayloadCopy, modes_[1]}) {
+    create_with_optional_columns(keys + kSaleKey + "columns = { n = 'field:n', sku = 'field:sku' }");
     EXPECT_EQ(send({made_record(1, R"({"id":1,"n":1,"sku":"a"})"), made_record(2, R"({"id":2,"n":1,"article":"b"})"),
-                    second}),
-              (Kinds{delivered, delivered, rejected}))
-        << mode;
-    EXPECT_EQ(send({second}), Kinds{rejected}) << mode;
+                    second, made_record(4, R"({"id":2,"n":1,"article":"b"})")}),
+              (Kinds{delivered, delivered, rejected, duplicate}))
+        << keys;
+    EXPECT_EQ(send({second}), Kinds{rejected}) << keys;
   }
+}
+
+TEST_P(SqlEffects, SecondSale_InARenamedElement_IsKept) {
+  create_with_optional_columns(std::string(kSaleKey) + kPayloadCopy +
+                               "rows = 'r'\ncolumns = { amount = 'item:amount' }");
+  constexpr const char* kSale = R"({"id":1,"r":[{"total":1},{"total":2}]})";
+  EXPECT_EQ(
+      send({made_record(1, kSale), made_record(2, kSale), made_record(3, R"({"id":1,"r":[{"total":1},{"total":3}]})")}),
+      (Kinds{delivered, duplicate, rejected}));
 }
 
 TEST_P(SqlEffects, SecondSale_WithAnEqualQuantity_IsKeptIfItsPayloadDiffers) {
@@ -380,14 +390,20 @@ TEST_P(SqlEffects, SecondSale_WithAnEqualQuantity_IsKeptIfItsPayloadDiffers) {
       (Kinds{delivered, rejected}));
 }
 
-TEST_P(SqlEffects, RecordThatMayBeARepeatOrAnotherSale_IsAnUnexpectedDuplicate) {
-  create(modes_[1] + kSaleKey + "columns = { d = 'field:d', note = 'field:note' }");
-  const std::vector records{made_record(1, R"({"id":1,"d":"mo","total":5})"), made_record(2, R"({"id":2,"d":"mo"})")};
-  ASSERT_EQ(send(records), Kinds(2, delivered));
-  const Delivered again = deliver(*target_, records);
-  ASSERT_EQ(again.kinds(), Kinds(2, duplicate));
-  EXPECT_FALSE(again.outcomes[0].value_or(Outcome()).harmless);
-  EXPECT_TRUE(again.outcomes[1].value_or(Outcome()).harmless);
+TEST_P(SqlEffects, TrueRepeat_WithAMissingFieldAndAnUnmappedNumber_IsAHarmlessDuplicate) {
+  for (const char* event : {R"({"id":2,"state":"open","battery":87})", R"({"id":2,"battery":87})"}) {
+    for (const std::string& mode : modes_) {
+      for (const bool has_copy : {false, true}) {
+        const std::string keys =
+            mode + kSaleKey + kPayloadCopy + "columns = { state = 'field:state', note = 'field:note' }";
+        has_copy ? create_with_optional_columns(keys) : create(keys);
+        ASSERT_EQ(send({made_record(1, R"({"id":1,"state":"open","note":"x"})"), made_record(2, event)}),
+                  Kinds(2, delivered));
+        const Outcome again = deliver(*target_, {made_record(3, event)}).outcomes.at(0).value_or(Outcome());
+        EXPECT_TRUE(again.kind == duplicate && again.harmless) << event << mode << has_copy;
+      }
+    }
+  }
 }
 
 TEST_P(SqlEffects, RefundWithoutAnOptionalField_HasOneEffect) {
@@ -423,9 +439,11 @@ TEST_P(SqlEffectsWithUsers, GrantOnTheFieldsAlone_StillSuffices) {
          "columns = { state = 'field:state', body = 'payload', shop = '{2}', unit = 'header:Unit', site = 'site' }");
   connect_as_new_user();
   query("GRANT INSERT, SELECT (effect_key, state) ON {0} TO {0}; GRANT INSERT, SELECT ON {0}_inbox TO {0}");
-  EXPECT_EQ(send({made_record(1, kOpenSale), made_record(2, kOpenSale), made_record(3, kVoidSale),
-                  made_record(4, R"({"id":1,"state":"open","cents":9900})")}),
-            (Kinds{delivered, duplicate, rejected, rejected}));
+  EXPECT_EQ(send({made_record(1, kOpenSale), made_record(2, kOpenSale), made_record(3, kVoidSale)}),
+            (Kinds{delivered, duplicate, rejected}));
+  const DueRecord unverified = made_record(4, R"({"id":1,"state":"open","cents":9900})");
+  const Outcome outcome = deliver(*target_, {unverified}).outcomes.at(0).value_or(Outcome());
+  EXPECT_TRUE(outcome.kind == duplicate && !outcome.harmless);
   EXPECT_TRUE(std::ranges::any_of(target_->retention().findings(), [](const RetentionFinding& one) {
     return one.text.find("body, shop, unit") != std::string::npos;
   }));
