@@ -1,7 +1,8 @@
 // Any bytes as a payload to make rows of, as a field history, and as a time format with a value on the next line.
 #include <set>
 
-#include "forwarder/targets/sql/checks/sql_field_history.h"
+#include "crypto/text.h"
+#include "forwarder/targets/sql/checks/sql_rename_watch.h"
 #include "forwarder/targets/sql/checks/sql_unmapped.h"
 #include "forwarder/targets/sql/model/sql_items.h"
 #include "forwarder/targets/sql/model/sql_non_finite.h"
@@ -32,8 +33,15 @@ extern "C" int LLVMFuzzerTestOneInput(const std::uint8_t* data, std::size_t size
   table.rows = FieldPath{"r.0", {"r", "0"}};
   for (const auto& [path, value] : unmapped_fields(table, text, {}))
     CHECK(payload_as_written(as_bytes(value)) == value);
-  const std::string history = SqlFieldHistory(table, text).text();
-  CHECK(SqlFieldHistory(table, history).text() == history);
+  SqlRenameWatch first(table), second(table);
+  const SqlRow row{.key = {}, .effect = {}, .values = {sql_null(), sql_null()}};
+  const Outcome outcome = accepted();
+  SqlRenameWatch sample(table);
+  (void)sample.note({&row, 1}, {&outcome, 1});
+  first.read_line(sample.lines().substr(0, sample.lines().rfind('\t') + 1) + std::string(text));
+  const std::string line = first.lines();
+  second.read_line(std::string_view(line).substr(0, line.find('\n')));
+  CHECK(second.lines() == line && line.empty() != is_utf8(text));
   const auto format = SqlTimeFormat::parse(take_until(text, "\n"));
   if (const auto time = format ? format->read(text) : std::nullopt)
     CHECK(parse_written_time(*time).has_value() && SqlLocalZone().to_utc(*time, false).ok());

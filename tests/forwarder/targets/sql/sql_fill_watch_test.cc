@@ -170,6 +170,36 @@ TEST_F(SqlFillCounts, SparseOrPausingField_DoesNotWarn) {
   }
 }
 
+TEST_F(SqlFillCounts, FieldThatHasComeBack_IsOptional_AlsoAfterARestart) {
+  for (const std::string site : {"", "other"}) {
+    for (const int first_absence : {20, 150}) {
+      const auto kept = std::make_shared<StateInMemory>();
+      const auto run = [&](int absence, const char* without) {
+        WatchedTable one(kept);
+        for (const auto& [rows, payload] : {std::pair(50, kBeforeRename), {absence, without}, {1, kBeforeRename}}) {
+          const DueRecord record = made_record(1, payload);
+          one.add_record(rows, site.empty() ? record : relayed_from(site, record));
+          EXPECT_TRUE(rows == first_absence || one.finding().empty()) << site << first_absence << payload;
+        }
+      };
+      run(first_absence, R"({"id":1,"error":"no fix"})");
+      run(500, R"({"id":1,"error":"no fix"})");
+      run(500, R"({"id":1,"warning":7})");
+    }
+  }
+}
+
+TEST_F(SqlFillCounts, FieldThatOnlyPausedOrSkippedAHeartbeat_CanStillBeRenamed) {
+  for (const auto& [rows, payload] : {std::pair(500, kWithoutTemp), {3, R"({"id":1,"uptime":7})"}}) {
+    WatchedTable fresh(std::make_shared<StateInMemory>());
+    fresh.add(50, kBeforeRename);
+    fresh.add(rows, payload);
+    fresh.add(50, kBeforeRename);
+    fresh.add(100, kAfterRename);
+    EXPECT_NE(fresh.finding(), "") << payload;
+  }
+}
+
 TEST_F(SqlFillCounts, AlternatingFields_CauseFewWrites) {
   for (int row = 0; row < 2000; ++row) table.add(1, row % 2 == 0 ? kBeforeRename : kAfterRename);
   EXPECT_EQ(table.finding(), "");
