@@ -8,7 +8,7 @@
 #include "crypto/digest.h"
 #include "spool/base/ascii.h"
 #include "spool/base/hex_digits.h"
-#include "spool/record/payload_field.h"
+#include "spool/record/non_finite.h"
 
 namespace holdfast {
 namespace {
@@ -129,7 +129,7 @@ std::string hash_key(std::string_view subject, ByteView payload) {
 using KeyOrReason = std::variant<std::string, Reason>;
 
 KeyOrReason key_of_field(const FieldPath& path, ByteView payload) {
-  const auto found = find_field(path, payload);
+  const auto found = find_key_field(path, payload);
   if (const Reason* reason = std::get_if<Reason>(&found)) return *reason;
   return field_key(path, std::get<FieldValue>(found));
 }

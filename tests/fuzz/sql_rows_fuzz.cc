@@ -5,11 +5,11 @@
 #include "forwarder/targets/sql/checks/sql_rename_watch.h"
 #include "forwarder/targets/sql/checks/sql_unmapped.h"
 #include "forwarder/targets/sql/model/sql_items.h"
-#include "forwarder/targets/sql/model/sql_non_finite.h"
 #include "forwarder/time/sql_local_time.h"
 #include "forwarder/time/sql_time_format.h"
 #include "forwarder/time/sql_time_parser.h"
 #include "spool/base/ascii.h"
+#include "spool/record/non_finite.h"
 #include "spool/record/payload_field.h"
 #include "tests/fuzz/fuzz_case.h"
 

@@ -5,9 +5,9 @@
 #include <utility>
 
 #include "crypto/text.h"
-#include "forwarder/targets/sql/model/sql_non_finite.h"
 #include "forwarder/targets/sql/model/sql_number.h"
 #include "spool/base/ascii.h"
+#include "spool/record/non_finite.h"
 #include "spool/record/payload_field.h"
 
 namespace holdfast {

@@ -11,9 +11,9 @@
 #include "forwarder/targets/sql/model/sql_dialect.h"
 #include "forwarder/targets/sql/model/sql_fit.h"
 #include "forwarder/targets/sql/model/sql_json.h"
-#include "forwarder/targets/sql/model/sql_non_finite.h"
 #include "forwarder/targets/sql/model/sql_repeat.h"
 #include "spool/base/text_encoding.h"
+#include "spool/record/non_finite.h"
 #include "spool/record/payload_field.h"
 
 namespace holdfast {
@@ -43,9 +43,7 @@ Value text_value(std::string_view text) {
 // See SqlRow::finite.
 std::shared_ptr<const Envelope> finite_envelope(const SqlTable& table, std::span<const SqlType> types,
                                                 const Envelope& envelope) {
-  const bool needs_json = table.rows || !is_keyed_by_record(table) ||
-                          std::ranges::any_of(table.columns, &SqlColumn::reads_json) ||
-                          std::ranges::any_of(table.effect_parts, &SqlColumn::reads_json) ||
+  const bool needs_json = table.rows || std::ranges::any_of(table.columns, &SqlColumn::reads_json) ||
                           std::ranges::any_of(types, &SqlType::holds_json);
   auto json = needs_json ? with_non_finite_as_null(envelope.payload) : std::nullopt;
   if (!json) return nullptr;
@@ -56,11 +54,6 @@ std::shared_ptr<const Envelope> finite_envelope(const SqlTable& table, std::span
 
 bool has_json_field(const FieldPath& path, const Envelope& envelope) {
   return !path.keys.empty() && std::holds_alternative<JsonValue>(find_json_value(path, envelope.payload));
-}
-
-// A payload that is not strictly JSON has the fields of nats-sinks' envelope, and stored keys may be made of them.
-const Envelope& envelope_for_key(const FieldPath& path, const Envelope& original, const Envelope& finite) {
-  return &finite == &original || has_json_field(path, original) ? original : finite;
 }
 
 // For the sources `field` and `item`.
@@ -123,8 +116,10 @@ Value value_of(const SqlDialect& dialect, const SqlColumn& column, const SqlType
                            column.source == ColumnSource::payload_text ||
                                (type != nullptr && type->kind != SqlType::Kind::binary));
     case ColumnSource::field: {
-      const bool is_own = &finite == &envelope || has_json_field(column.field, finite);
-      return field_value(dialect, column, is_own ? finite : envelope_for_key(column.field, envelope, finite), type, {});
+      // A payload that is not strictly JSON has the fields of nats-sinks' envelope.
+      const bool of_envelope =
+          &finite != &envelope && !has_json_field(column.field, finite) && has_json_field(column.field, envelope);
+      return field_value(dialect, column, of_envelope ? envelope : finite, type, {});
     }
     case ColumnSource::item:
       return field_value(dialect, column, finite, type, item);
@@ -267,19 +262,19 @@ Outcome refused_value(Reason reason, const SqlColumn& column, const SqlType* typ
 
 // `list:{value}:{value}`, or the record's rejection.
 std::variant<std::string, Outcome> listed_effect_key(const SqlDialect& dialect, const SqlTable& table,
-                                                     const std::string& site, const Delivery& delivery,
-                                                     const Envelope& finite) {
+                                                     const std::string& site, const Delivery& delivery) {
+  const Envelope& envelope = delivery.record->envelope;
   std::string key = "list";
   for (const SqlColumn& part : table.effect_parts) {
     if (part.source == ColumnSource::field) {
-      const Envelope& envelope = envelope_for_key(part.field, delivery.record->envelope, finite);
-      const auto found = envelope.payload_omitted ? Reason::payload_omitted : find_field(part.field, envelope.payload);
+      const auto found =
+          envelope.payload_omitted ? Reason::payload_omitted : find_key_field(part.field, envelope.payload);
       if (const Reason* why = std::get_if<Reason>(&found))
         return refused_field(*why, table.effect_column, part.field, envelope);
       key += ':' + escape_component(std::get<FieldValue>(found).text);
       continue;
     }
-    const Value value = value_of(dialect, part, nullptr, site, delivery, finite, {});
+    const Value value = value_of(dialect, part, nullptr, site, delivery, envelope, {});
     const auto* text = std::get_if<SqlValue>(&value);
     if (text == nullptr || text->view().empty())
       return refused(Reason::no_identity, table.effect_column + ": the record has no value for " + part.source_text);
@@ -401,12 +396,12 @@ std::variant<SqlRow, Outcome> sql_row(const SqlDialect& dialect, const SqlTable&
   if (table.effect_key) {
     row.effect = delivery.wire_key;
     if (const EffectKey& own = *table.effect_key) {
-      auto identity = identify(*own, delivery.record->site(site), envelope_for_key(own->field, original, envelope));
+      auto identity = identify(*own, delivery.record->site(site), original);
       if (const Reason* why = std::get_if<Reason>(&identity))
-        return refused_field(*why, table.effect_column, own->field, envelope);
+        return refused_field(*why, table.effect_column, own->field, original);
       row.effect = wire_key(std::get<Identity>(identity).key);
     } else if (!table.effect_parts.empty()) {
-      auto listed = listed_effect_key(dialect, table, site, delivery, envelope);
+      auto listed = listed_effect_key(dialect, table, site, delivery);
       if (auto* refusal = std::get_if<Outcome>(&listed)) return std::move(*refusal);
       row.effect = std::get<std::string>(std::move(listed));
     }

@@ -1,10 +1,9 @@
-#include "forwarder/targets/sql/model/sql_non_finite.h"
+#include "spool/record/non_finite.h"
 
 #include <string>
 #include <string_view>
 
 #include "spool/base/ascii.h"
-#include "spool/record/payload_field.h"
 
 namespace holdfast {
 namespace {
@@ -47,6 +46,13 @@ std::optional<Bytes> with_non_finite_as_null(ByteView payload) {
   json.append(text.substr(copied));
   if (payload_as_written(as_bytes(json)).value_or("null") == "null") return std::nullopt;
   return Bytes(json.begin(), json.end());
+}
+
+std::variant<FieldValue, Reason> find_key_field(const FieldPath& path, ByteView payload) {
+  auto found = find_field(path, payload);
+  const auto json = found == decltype(found)(Reason::not_json) ? with_non_finite_as_null(payload) : std::nullopt;
+  auto other = json ? find_field(path, *json) : Reason::not_json;
+  return std::holds_alternative<FieldValue>(other) ? std::move(other) : std::move(found);
 }
 
 }  // namespace holdfast
