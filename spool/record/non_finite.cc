@@ -26,10 +26,8 @@ std::size_t end_of_quoted(std::string_view text, std::size_t at) {
   return text.size();
 }
 
-}  // namespace
-
 // A match within a longer word needs no care, because the result is then not JSON.
-std::optional<Bytes> with_non_finite_as_null(ByteView payload) {
+std::optional<Bytes> replace_non_finite(ByteView payload, bool quotes_infinity) {
   const std::string_view text = as_text(payload);
   std::string json;
   std::size_t copied = 0;
@@ -38,7 +36,9 @@ std::optional<Bytes> with_non_finite_as_null(ByteView payload) {
     if (c == '"') at = end_of_quoted(text, at);
     const std::size_t size = c == 'n' || c == 'i' || c == '-' || c == '+' ? non_finite_size(text.substr(at)) : 0;
     if (size == 0) continue;
-    json.append(text.substr(copied, at - copied)).append("null");
+    const char* infinity = c == '-' ? R"("-Infinity")" : R"("Infinity")";
+    const bool is_null = !quotes_infinity || ascii_lower(text[at + size - 1]) == 'n';
+    json.append(text.substr(copied, at - copied)).append(is_null ? "null" : infinity);
     copied = at + size;
     at = copied - 1;
   }
@@ -48,9 +48,16 @@ std::optional<Bytes> with_non_finite_as_null(ByteView payload) {
   return Bytes(json.begin(), json.end());
 }
 
+}  // namespace
+
+// The first pass refuses such a word as a member's name.
+std::optional<Bytes> without_non_finite(ByteView payload) {
+  return replace_non_finite(payload, false) ? replace_non_finite(payload, true) : std::nullopt;
+}
+
 std::variant<FieldValue, Reason> find_key_field(const FieldPath& path, ByteView payload) {
   auto found = find_field(path, payload);
-  const auto json = found == decltype(found)(Reason::not_json) ? with_non_finite_as_null(payload) : std::nullopt;
+  const auto json = found == decltype(found)(Reason::not_json) ? replace_non_finite(payload, false) : std::nullopt;
   auto other = json ? find_field(path, *json) : Reason::not_json;
   return std::holds_alternative<FieldValue>(other) ? std::move(other) : std::move(found);
 }

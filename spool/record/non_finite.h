@@ -5,9 +5,9 @@
 
 namespace holdfast {
 
-// The object or array with null for each `nan`, `inf` or `infinity`, in any case and with any sign. Nothing if it has
-// none, or would still not be JSON. Time is linear in the payload.
-std::optional<Bytes> with_non_finite_as_null(ByteView payload);
+// The object or array with null for each `nan`, and the string "Infinity" or "-Infinity" for each `inf` or `infinity`,
+// in any case and with any sign. Nothing if it has none, or would still not be JSON. Time is linear in the payload.
+std::optional<Bytes> without_non_finite(ByteView payload);
 
 // Like find_field(), but such words in other fields do no harm.
 std::variant<FieldValue, Reason> find_key_field(const FieldPath& path, ByteView payload);

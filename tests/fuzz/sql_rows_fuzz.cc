@@ -25,8 +25,8 @@ extern "C" int LLVMFuzzerTestOneInput(const std::uint8_t* data, std::size_t size
     for (const SqlItem& item : *items)
       CHECK(payload_as_written(as_bytes(item.json)) == item.json && keys.insert(sql_item_key("k", item)).second);
   }
-  if (const auto json = with_non_finite_as_null(envelope.payload))
-    CHECK(!payload_as_written(envelope.payload) && payload_as_written(*json) && !with_non_finite_as_null(*json));
+  if (const auto json = without_non_finite(envelope.payload))
+    CHECK(!payload_as_written(envelope.payload) && payload_as_written(*json) && !without_non_finite(*json));
   std::string_view text = as_text(envelope.payload);
   SqlTable table;
   table.columns.resize(2);

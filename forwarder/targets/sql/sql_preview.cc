@@ -86,7 +86,9 @@ TargetPreview preview_sql(const SqlDialect& dialect, const SqlTargetOptions& opt
         return {.failure = rejected(Reason::rejected, "column " + column.name + ": type " + column.type +
                                                           " needs a number; correct the producer, or change the type"),
                 .table = table.name};
-      cells.push_back(preview_cell(column, row.values[i], envelope, row));
+      const bool is_dropped = std::ranges::count(row.dropped_infinity, i) > 0;
+      cells.push_back(is_dropped ? PreviewCell{column.name, std::nullopt, "the column cannot store Infinity"}
+                                 : preview_cell(column, row.values[i], envelope, row));
     }
   }
   std::string note = note_on_untyped_columns(table);

@@ -47,6 +47,20 @@ void omit_optional_payload(const SqlTable& table, SqlRow& record) {
   }
 }
 
+// The finding stays until the target is recreated.
+void note_dropped_infinity(RetentionCheck& retention, const SqlTable& table, const SqlRow& record) {
+  for (const SqlRow& row : record.table_rows()) {
+    for (const std::size_t i : row.dropped_infinity) {
+      if (table.columns[i].allow_rounding) continue;
+      const std::string text = "column " + table.columns[i].name + " of table " + table.name +
+                               " cannot store Infinity, and got NULL; list it in `required` to quarantine such "
+                               "records, or in `allow_rounding` to accept that";
+      (void)retention.verify(text, system_clock(),
+                             [&] { return std::vector{RetentionFinding{Risk::weak, "infinity_dropped", text}}; });
+    }
+  }
+}
+
 }  // namespace
 
 // The records of a window that go to one table, and have the same urgency.
@@ -363,6 +377,7 @@ std::optional<SqlRow> SqlTarget::make_row(Lot& lot, std::size_t place) {
   } else if (std::get<SqlRow>(row).bytes > connection_->max_statement()) {
     lot.round.report(place, rejected(Reason::oversize));
   } else {
+    note_dropped_infinity(retention(), lot.table, std::get<SqlRow>(row));
     return std::get<SqlRow>(std::move(row));
   }
   return std::nullopt;

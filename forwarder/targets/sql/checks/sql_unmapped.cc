@@ -67,7 +67,7 @@ Bytes stored_payload(const SqlTable& table, const SqlLayout& layout, const SqlSt
       payload.resize(cell->size() / 2);
       if (!read_hex(*cell, payload)) continue;
     }
-    return with_non_finite_as_null(payload).value_or(payload);
+    return without_non_finite(payload).value_or(payload);
   }
   return {};
 }

@@ -45,11 +45,20 @@ std::shared_ptr<const Envelope> finite_envelope(const SqlTable& table, std::span
                                                 const Envelope& envelope) {
   const bool needs_json = table.rows || std::ranges::any_of(table.columns, &SqlColumn::reads_json) ||
                           std::ranges::any_of(types, &SqlType::holds_json);
-  auto json = needs_json ? with_non_finite_as_null(envelope.payload) : std::nullopt;
+  auto json = needs_json ? without_non_finite(envelope.payload) : std::nullopt;
   if (!json) return nullptr;
   auto finite = std::make_shared<Envelope>(envelope);
   finite->payload = *std::move(json);
   return finite;
+}
+
+// An infinite version would keep every later record out.
+bool is_unfit_infinity(const SqlDialect& dialect, const SqlType& type, bool is_version, SqlValue value) {
+  using enum SqlType::Kind;
+  if (as_text(value.view()) != "Infinity" && as_text(value.view()) != "-Infinity") return false;
+  const bool may_hold =
+      type.kind == floating || type.kind == text || type.kind == binary || type.declaration == "numeric";
+  return is_version || !may_hold || !dialect.fit_value(type, false, value);
 }
 
 bool has_json_field(const FieldPath& path, const Envelope& envelope) {
@@ -201,6 +210,7 @@ bool is_generated_test_record(const Envelope& envelope) {
 // The first `field:` column, if the row would keep nothing of the payload. A field that is JSON null counts as found.
 const SqlColumn* unmatched_column(const SqlTable& table, const Envelope& envelope, const SqlRow& row) {
   for (const SqlRow& one : row.table_rows()) {
+    if (!one.dropped_infinity.empty()) return nullptr;
     for (std::size_t i = 0; i < table.columns.size(); ++i) {
       if (table.columns[i].is_optional) continue;
       if (table.columns[i].needs_payload() && one.values[i].form != SqlValue::Form::null) return nullptr;
@@ -333,6 +343,12 @@ struct RowFiller {
       value = sql_null();
     }
     auto& made = std::get<SqlValue>(value);
+    if (row.finite && type != nullptr && is_unfit_infinity(dialect, *type, column.name == table.version_column, made)) {
+      if (column.required)
+        return refused(Reason::rejected, column.name + ": it is required, and cannot store Infinity");
+      row.dropped_infinity.push_back(row.values.size());
+      made = sql_null();
+    }
     const bool lacks_sequence = column.source == ColumnSource::spool_sequence && made.form == SqlValue::Form::null;
     if (lacks_sequence && column.name == table.version_column)
       return refused(Reason::rejected, column.name + ": the record has no spool sequence to be its version; replay "

@@ -33,8 +33,9 @@ struct SqlRow {
   std::vector<SqlRow> items{};
   std::string_view item_json{};  // of such a row; points into the payload
   bool key_is_exclusive = false;  // see has_exclusive_key()
-  // If the payload has NaN or Infinity: the message with null for them, from which fields and items are read.
+  // If the payload has NaN or Infinity: the message as valid JSON, from which fields and items are read.
   std::shared_ptr<const Envelope> finite{};
+  std::vector<std::size_t> dropped_infinity{};  // the columns that have NULL in its place
   std::string_view payload{};  // from which the fields were read
   std::string other_site{};    // of a record from another device; empty in its items
   bool has_own_time = false;   // its timestamp is the time of receipt, not that of a file or a row

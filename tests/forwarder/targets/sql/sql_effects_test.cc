@@ -302,6 +302,53 @@ TEST_P(SqlEffects, NumberThatIsNotFinite_AffectsOnlyItsColumn) {
   }
 }
 
+TEST_P(SqlEffects, Infinity_IsStoredWhereItFits_AndReportedElsewhere) {
+  const auto reports = [&](const std::string& column) {
+    return std::ranges::any_of(target_->retention().findings(), [&](const RetentionFinding& one) {
+      return one.risk == Risk::weak && one.text.starts_with("column " + column + " ");
+    });
+  };
+  for (const std::string& mode : modes_) {
+    create(mode + kSaleKey +
+           "columns = { id = 'field:id', f = 'field:v', r = 'field:v', t = 'field:v', n = 'field:v', q = 'field:v' }\n"
+           "types = { f = 'double precision', r = 'real', n = 'numeric(6,2)', q = 'integer' }\nallow_rounding = ['q']");
+    ASSERT_EQ(send({made_record(1, R"({"id":1,"v":NaN})")}), Kinds{delivered});
+    EXPECT_FALSE(reports("f") || reports("n"));
+    constexpr const char* kHigh = R"({"id":2,"v":inf})";
+    EXPECT_EQ(send({made_record(2, kHigh), made_record(3, R"({"id":3,"v":-Infinity})"), made_record(4, kHigh),
+                    made_record(5, R"({"id":2,"v":-inf})"), made_record(6, R"({"id":Infinity,"v":1})"),
+                    made_record(7, R"({"id":4,inf:1})")}),
+              (Kinds{delivered, delivered, duplicate, rejected, rejected, rejected}));
+    EXPECT_EQ(query("SELECT t, n, q FROM {0} ORDER BY id"),
+              "NULL|NULL|NULL\nInfinity|NULL|NULL\n-Infinity|NULL|NULL\n");
+    EXPECT_EQ(query("SELECT f, r FROM {0} WHERE f IS NOT NULL OR r IS NOT NULL ORDER BY id"),
+              is("Postgres") ? "Infinity|Infinity\n-Infinity|-Infinity\n" : "");
+    EXPECT_EQ(reports("f"), !is("Postgres"));
+    EXPECT_TRUE(reports("n"));
+    EXPECT_FALSE(reports("t") || reports("q"));
+  }
+}
+
+TEST_P(SqlEffects, Infinity_AsTheOnlyValue_IsDelivered_UnlessARequiredColumnCannotHoldIt) {
+  for (const std::string type : {"integer", "double precision"}) {
+    const std::string keys = "columns = { v = 'field:v' }\ntypes = { v = '" + type + "' }\n";
+    create(keys);
+    EXPECT_EQ(send({made_record(1, R"({"v":Infinity})")}), Kinds{delivered});
+    create(keys + "required = ['v']");
+    EXPECT_EQ(send({made_record(1, R"({"v":Infinity})")}),
+              Kinds{is("Postgres") && type != "integer" ? delivered : rejected});
+  }
+}
+
+TEST_P(PostgresEffects, Infinity_FitsArraysAndJson_ButIsNoVersion) {
+  create(std::string(kSaleKey) +
+         "mode = 'upsert'\nversion_column = 'v'\n"
+         "columns = { a = 'field:a', j = 'payload', n = 'field:v', v = 'field:v' }\n"
+         "types = { a = 'real[]', j = 'json', n = 'numeric', v = 'real' }");
+  EXPECT_EQ(send({made_record(1, R"({"id":1,"a":[1,-inf,nan,inf],"v":inf})")}), Kinds{delivered});
+  EXPECT_EQ(query("SELECT a, j -> 'v', n, v FROM {0}"), "{1,-Infinity,NULL,Infinity}|\"Infinity\"|Infinity|NULL\n");
+}
+
 TEST_P(SqlEffects, NumberThatIsNotFinite_StaysInThePayloadAndItsDigest) {
   create("rows = '.'\ncolumns = { k = 'item_key', v = 'item', body = 'payload:text' }");
   EXPECT_EQ(send({made_record(1, "[NaN,7]"), made_record(1, "[null,7]"), made_record(2, "NaN")}),
