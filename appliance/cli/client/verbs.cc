@@ -23,6 +23,7 @@
 #include "appliance/terminal/terminal.h"
 #include "appliance/terminal/terminal_text.h"
 #include "forwarder/settings/quantity.h"
+#include "forwarder/target_tables.h"
 #include "spool/base/error_code.h"
 
 namespace holdfast {
@@ -149,6 +150,16 @@ int print_status(const CommonOptions& options, const Json& arguments) {
   });
 }
 
+// Whether another site can derive the same key from a message. A gateway does not know its devices' rules.
+bool has_global_keys(const Config& config) {
+  const auto is_global = [](const std::optional<IdentityRule>& rule) {
+    return rule &&
+           (is_of_payload(*rule) || (rule->strategy == Strategy::message_id && rule->scope == MessageIdScope::global));
+  };
+  return std::ranges::any_of(config.sources, is_global, &SourceConfig::identity) ||
+         std::ranges::any_of(config.routes, is_global, &RouteConfig::identity);
+}
+
 }  // namespace
 
 int print_answer(const CommonOptions& options, const std::string& command, const Json& answer) {
@@ -190,6 +201,11 @@ int target_schema(const CommonOptions& options, const std::string& name) {
   const TargetConfig* target = find_target(loaded.config, name);
   if (target == nullptr) {
     say(fmt::format("holdfast: target \"{}\" not found in {}", name, options.config));
+  } else if (const auto* tables = dynamic_cast<const HasTables*>(target->factory.get())) {
+    const auto schema = tables->schema_for(has_global_keys(loaded.config));
+    if (!schema) return fail(schema.error(), kExitUsage);
+    put(*schema);
+    return kExitGood;
   } else if (const auto schema = target->factory->schema()) {
     put(*schema);
     return kExitGood;

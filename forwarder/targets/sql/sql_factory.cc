@@ -755,8 +755,9 @@ std::string SqlTargetFactory::refill_note() const {
          "; after deleting rows, delete their entries too";
 }
 
-std::optional<std::string> SqlTargetFactory::schema() const {
-  return sql_schema(dialect_, options_.tables) + sql_grants(dialect_, options_.tables, options_.server.user);
+Result<std::string> SqlTargetFactory::schema_for(bool has_global_keys) const {
+  return sql_schema(dialect_, options_.tables, !has_global_keys) +
+         sql_grants(dialect_, options_.tables, options_.server.user);
 }
 
 TargetType postgres_target_type() {

@@ -2,12 +2,13 @@
 // table, with the rules between their values.
 #pragma once
 
+#include "forwarder/target_tables.h"
 #include "forwarder/target_type.h"
 #include "forwarder/targets/sql/sql_target.h"
 
 namespace holdfast {
 
-class SqlTargetFactory : public TargetFactory, public KeepsTargetState {
+class SqlTargetFactory : public TargetFactory, public KeepsTargetState, public HasTables {
  public:
   // Without `needs_address`, the keys `host`, `database` and `user` are optional.
   SqlTargetFactory(ConfigTable& in, const TargetContext& context, const SqlDialect& dialect, bool needs_address = true);
@@ -24,7 +25,8 @@ class SqlTargetFactory : public TargetFactory, public KeepsTargetState {
   CertifiedTarget for_certification(const std::string& subject) const override;
   std::string address() const override;
   std::vector<std::string> subjects() const override;
-  std::optional<std::string> schema() const override;
+  std::optional<std::string> schema() const override { return *schema_for(false); }
+  Result<std::string> schema_for(bool has_global_keys) const override;
   std::string unfilled_columns() const override;
 
   const SqlTargetOptions& options() const { return options_; }

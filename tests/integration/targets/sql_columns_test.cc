@@ -101,6 +101,24 @@ TEST_P(MappedColumns, MissingTableOrValueThatDoesNotFit_EndsASyncEarlyWithTheCau
   EXPECT_EQ(query("SELECT a FROM mapped"), "22\n");
 }
 
+TEST_P(MappedColumns, Schema_ReusesAnInbox_OnlyIfNoOtherConfigurationCanHaveTheSameKeys) {
+  const auto reuses = [](const std::string& sources) {
+    const Appliance box(holdfast_binary(), {sources + target()});
+    const ProgramAnswer answer = box.command({"target", "schema", "db"});
+    EXPECT_TRUE(exits_saying(answer, 0, "mapped_inbox")) << sources;
+    return has(answer.out, "CREATE TABLE IF NOT EXISTS");
+  };
+  const std::string http =
+      fmt::format("[[source]]\nname = 'in'\ntype = 'http'\nlisten = '127.0.0.1:{}'\n", free_port());
+  EXPECT_TRUE(reuses(http));
+  EXPECT_FALSE(reuses(http + "identity = { payload_field = 'id' }\n"));
+  EXPECT_FALSE(reuses(http + "[[route]]\nsubjects = ['>']\ntargets = ['db']\nidentity = 'payload_hash'\n"));
+  const std::string nats = "[[source]]\nname = 'in'\ntype = 'nats'\nurl = 'nats://127.0.0.1:1'\nstream = 'S'\n";
+  EXPECT_TRUE(reuses(nats));
+  EXPECT_FALSE(reuses(nats + "identity = 'message_id'\n"));
+  EXPECT_TRUE(reuses(nats + "identity = 'message_id'\nmessage_id_scope = 'site'\n"));
+}
+
 TEST_P(MappedColumns, Gateway_CountsAcrossAKill_AndWarnsUntilTheFirstValue) {
   const Office office;
   const std::string url = new_gateway_url(), alert = R"(alert{about="db",code="column_never_filled"})";

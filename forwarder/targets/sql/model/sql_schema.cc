@@ -13,12 +13,14 @@
 namespace holdfast {
 namespace {
 
-// Projects in one database may share the inbox. A clash of data tables remains an error.
-std::string inbox_schema(const SqlDialect& dialect, const std::string& inbox) {
+std::string inbox_schema(const SqlDialect& dialect, const std::string& inbox, bool reuses) {
+  constexpr const char* kIfTaken =
+      "-- If another configuration has this inbox, a message that both receive would reach only one table.\n"
+      "-- In that case, set `inbox` to another name in [[target.table]].\n";
   const SqlSchemaTypes& types = dialect.traits().types;
   const auto name = [&](const char* column) { return quoted(dialect, column); };
-  return fmt::format("CREATE TABLE {}{} (\n  {} {} NOT NULL PRIMARY KEY,\n  {} {},\n  {} {}\n){};\n",
-                     dialect.traits().has_if_not_exists ? "IF NOT EXISTS " : "",
+  return fmt::format("{}CREATE TABLE {}{} (\n  {} {} NOT NULL PRIMARY KEY,\n  {} {},\n  {} {}\n){};\n",
+                     reuses ? "" : kIfTaken, reuses && dialect.traits().has_if_not_exists ? "IF NOT EXISTS " : "",
                      quoted(dialect, inbox), name(kInboxKey), types.key, name(kDigestColumn), types.digest,
                      name("taken_at"), types.inserted_at, dialect.traits().table_options);
 }
@@ -101,14 +103,14 @@ std::string sql_column_type(const SqlDialect& dialect, const SqlColumn& column) 
   return "";
 }
 
-std::string sql_schema(const SqlDialect& dialect, const std::vector<SqlTable>& tables) {
+std::string sql_schema(const SqlDialect& dialect, const std::vector<SqlTable>& tables, bool reuses_inbox) {
   std::set<std::string> made;
   std::string out;
   const auto add = [&](const std::string& name, const std::string& text) {
     if (made.insert(name).second) out += (out.empty() ? "" : "\n") + text;
   };
   for (const SqlTable& table : tables) {
-    if (table.mode == SqlMode::inbox) add(table.inbox, inbox_schema(dialect, table.inbox));
+    if (table.mode == SqlMode::inbox) add(table.inbox, inbox_schema(dialect, table.inbox, reuses_inbox));
     add(table.name, table_schema(dialect, table));
   }
   return out;

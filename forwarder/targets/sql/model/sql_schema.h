@@ -17,7 +17,8 @@ namespace holdfast {
 inline constexpr const char* kInboxKey = "message_id";
 
 // CREATE TABLE statements for everything that the tables name, each once. For an operator to read, change and run.
-std::string sql_schema(const SqlDialect& dialect, const std::vector<SqlTable>& tables);
+// The statement of a table that exists fails, except for an inbox with `reuses_inbox`.
+std::string sql_schema(const SqlDialect& dialect, const std::vector<SqlTable>& tables, bool reuses_inbox = false);
 // The type that it prints for a column.
 std::string sql_column_type(const SqlDialect& dialect, const SqlColumn& column);
 

@@ -374,7 +374,7 @@ TEST_P(SqlEffectsWithUsers, SchemaOfASecondProject_KeepsTheInbox) {
   const std::string inbox = table().inbox;
   configure(kWithCopies);
   table().inbox = inbox;
-  query(sql_schema(dialect(), options_.tables));
+  query(sql_schema(dialect(), options_.tables, true));
   EXPECT_EQ(send({made_record(2, kOpenSale)}), Kinds{delivered});
   EXPECT_EQ(query("SELECT count(*) FROM " + inbox), "2\n");
 }

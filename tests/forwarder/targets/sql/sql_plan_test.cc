@@ -86,7 +86,7 @@ TEST(SqlStatement, AnUpsertWithAVersion_KeepsWhatIsNewer) {
 }
 
 TEST(SqlSchema, PrintsEachTableOnce) {
-  EXPECT_EQ(sql_schema(postgres_dialect(), {refunds(), refunds()}),
+  EXPECT_EQ(sql_schema(postgres_dialect(), {refunds(), refunds()}, true),
             "CREATE TABLE IF NOT EXISTS \"inbox\" (\n"
             "  \"message_id\" text COLLATE \"C\" NOT NULL PRIMARY KEY,\n"
             "  \"content_digest\" bytea,\n"

@@ -1,0 +1,16 @@
+// What `holdfast target schema` asks of a target that has several tables and an inbox.
+#pragma once
+
+#include "spool/base/result.h"
+
+namespace holdfast {
+
+// A second base class for a TargetFactory.
+class HasTables {
+ public:
+  virtual ~HasTables() = default;
+  // With `has_global_keys`, an existing inbox must cause an error.
+  virtual Result<std::string> schema_for(bool has_global_keys) const = 0;
+};
+
+}  // namespace holdfast
