@@ -9,8 +9,8 @@ namespace holdfast {
 class HasTables {
  public:
   virtual ~HasTables() = default;
-  // With `has_global_keys`, an existing inbox must cause an error.
-  virtual Result<std::string> schema_for(bool has_global_keys) const = 0;
+  // An empty `table` stands for all. With `has_global_keys`, an existing inbox must cause an error.
+  virtual Result<std::string> schema_for(const std::string& table, bool has_global_keys) const = 0;
 };
 
 }  // namespace holdfast

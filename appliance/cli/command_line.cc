@@ -33,7 +33,7 @@ class CommandLine : public CommandTree {
   int run_row(const Command& row);
 
   Json arguments_;
-  std::string target_, reason_;
+  std::string target_, table_, reason_;
   std::vector<std::string> filter_;
   std::uint64_t after_ = 0;
   std::uint64_t limit_ = 100;
@@ -57,7 +57,8 @@ void CommandLine::add_target_schema() {
       add_configured(*root().get_subcommand("target"), "schema", "Print the SQL that creates the target's tables",
                      "  holdfast target schema ledger | psql ops");
   schema->add_option("name", target_, "Name of a SQL target")->type_name(kTargetType)->required();
-  on_run(schema, [this] { return target_schema(common(), target_); });
+  schema->add_option("--table", table_, "Print only this table, to add it to the others")->type_name("NAME");
+  on_run(schema, [this] { return target_schema(common(), target_, table_); });
 }
 
 void CommandLine::add_row(const Command& row) {

@@ -195,17 +195,19 @@ int print_reload_answer(const CommonOptions& options, const Result<Json>& answer
   return kExitGood;
 }
 
-int target_schema(const CommonOptions& options, const std::string& name) {
+int target_schema(const CommonOptions& options, const std::string& name, const std::string& table) {
   const AnyConfig loaded = ConfigFile(options.config).load();
   if (!tell_findings(options.config, loaded)) return kExitUsage;
   const TargetConfig* target = find_target(loaded.config, name);
   if (target == nullptr) {
     say(fmt::format("holdfast: target \"{}\" not found in {}", name, options.config));
   } else if (const auto* tables = dynamic_cast<const HasTables*>(target->factory.get())) {
-    const auto schema = tables->schema_for(has_global_keys(loaded.config));
+    const auto schema = tables->schema_for(table, has_global_keys(loaded.config));
     if (!schema) return fail(schema.error(), kExitUsage);
     put(*schema);
     return kExitGood;
+  } else if (!table.empty()) {
+    say(fmt::format("holdfast: --table needs a SQL target, and \"{}\" is not one", name));
   } else if (const auto schema = target->factory->schema()) {
     put(*schema);
     return kExitGood;

@@ -23,7 +23,7 @@ class ServiceExtension;
 int run_foreground(const CommonOptions& options, ServiceExtension* extension = nullptr);
 int check(const CommonOptions& options);
 // The tables that a target of a database needs.
-int target_schema(const CommonOptions& options, const std::string& name);
+int target_schema(const CommonOptions& options, const std::string& name, const std::string& table);
 // A command of commands.h.
 int operate(const CommonOptions& options, const std::string& command, const Json& arguments);
 

@@ -755,9 +755,14 @@ std::string SqlTargetFactory::refill_note() const {
          "; after deleting rows, delete their entries too";
 }
 
-Result<std::string> SqlTargetFactory::schema_for(bool has_global_keys) const {
-  return sql_schema(dialect_, options_.tables, !has_global_keys) +
-         sql_grants(dialect_, options_.tables, options_.server.user);
+Result<std::string> SqlTargetFactory::schema_for(const std::string& table, bool has_global_keys) const {
+  std::vector<SqlTable> chosen, others;
+  for (const SqlTable& one : options_.tables) (table.empty() || one.name == table ? chosen : others).push_back(one);
+  const std::string names = join_each(others, ", ", [](const SqlTable& one) { return one.name; });
+  if (chosen.empty()) return Error{ErrorKind::invalid, "the target has no table " + table + "; choose from " + names};
+  const auto shares = [&](const SqlTable& one) { return one.mode == SqlMode::inbox && one.inbox == chosen[0].inbox; };
+  return sql_schema(dialect_, chosen, !has_global_keys || std::ranges::any_of(others, shares)) +
+         sql_grants(dialect_, chosen, options_.server.user);
 }
 
 TargetType postgres_target_type() {

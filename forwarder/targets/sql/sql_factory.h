@@ -25,8 +25,8 @@ class SqlTargetFactory : public TargetFactory, public KeepsTargetState, public H
   CertifiedTarget for_certification(const std::string& subject) const override;
   std::string address() const override;
   std::vector<std::string> subjects() const override;
-  std::optional<std::string> schema() const override { return *schema_for(false); }
-  Result<std::string> schema_for(bool has_global_keys) const override;
+  std::optional<std::string> schema() const override { return *schema_for("", false); }
+  Result<std::string> schema_for(const std::string& table, bool has_global_keys) const override;
   std::string unfilled_columns() const override;
 
   const SqlTargetOptions& options() const { return options_; }

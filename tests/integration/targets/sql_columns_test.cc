@@ -13,7 +13,7 @@ class MappedColumns : public testing::TestWithParam<DatabaseKind> {
  protected:
   void SetUp() override {
     if (const std::string why = DatabaseServer::why_none(GetParam()); !why.empty()) GTEST_SKIP() << why;
-    query("DROP TABLE IF EXISTS mapped; DROP TABLE IF EXISTS mapped_inbox");
+    query("DROP TABLE IF EXISTS mapped; DROP TABLE IF EXISTS mapped_inbox; DROP TABLE IF EXISTS added");
   }
 
   static std::string query(const std::string& text) { return shared_server(GetParam()).query(text); }
@@ -117,6 +117,24 @@ TEST_P(MappedColumns, Schema_ReusesAnInbox_OnlyIfNoOtherConfigurationCanHaveTheS
   EXPECT_TRUE(reuses(nats));
   EXPECT_FALSE(reuses(nats + "identity = 'message_id'\n"));
   EXPECT_TRUE(reuses(nats + "identity = 'message_id'\nmessage_id_scope = 'site'\n"));
+}
+
+TEST_P(MappedColumns, SchemaOfOneTable_AddsItToTheOthers) {
+  const NatsServer edge;
+  JetStreamClient(edge.url()).make_stream(kEdgeStream, {"telemetry.>"});
+  const std::string first = nats_source(edge.url(), kEdgeStream) + "identity = 'payload_hash'\n" + target() +
+                            "subjects = ['telemetry.other']\n";
+  Appliance box(holdfast_binary(), {first});
+  create_tables(box.config_file());
+  box.configure({first + "[[target.table]]\ntable = 'added'\ninbox = 'mapped_inbox'\ncolumns = { h = 'field:Hum' }\n"});
+  const std::string schema = box.command({"target", "schema", "db", "--table", "added"}).out;
+  const std::string added = GetParam() == DatabaseKind::postgres ? "\"added\"" : "`added`";
+  EXPECT_TRUE(has(schema, "CREATE TABLE " + added)) << "an unrelated table of that name must cause an error";
+  query(schema);
+  publish(edge, 1);
+  EXPECT_TRUE(exits_saying(box.command({"sync"}), 0, "sent 1 record to db"));
+  EXPECT_EQ(query("SELECT h FROM added"), "40\n");
+  EXPECT_TRUE(exits_saying(box.command({"target", "schema", "db", "--table", "adde"}), 2, "mapped, added"));
 }
 
 TEST_P(MappedColumns, Gateway_CountsAcrossAKill_AndWarnsUntilTheFirstValue) {
