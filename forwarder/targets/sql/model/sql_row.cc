@@ -236,6 +236,8 @@ const char* unmatched_advice(const SqlTable& table, std::string_view payload) {
   if (table.rows) return "correct `columns`, in which `item:` reads a field of an element";
   if (trim_blanks(payload).starts_with('['))
     return R"(for one row per element, set rows = "." and change `field:` to `item:` in `columns`)";
+  if (table.has_payload_column())
+    return "correct `columns`, or move the payload from `optional_columns` to `columns` to store such records";
   return R"(correct `columns`, or add a "payload" column)";
 }
 

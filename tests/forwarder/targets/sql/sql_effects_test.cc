@@ -235,6 +235,17 @@ TEST_P(SqlEffects, OptionalColumns_KeepARenamedField_InEveryMode) {
   }
 }
 
+TEST_P(SqlEffects, PayloadThatFillsNoColumn_AdvisesAPayloadColumnOnlyIfThereIsNone) {
+  for (const bool has_copy : {true, false}) {
+    create_with_optional_columns(has_copy ? kWithCopies : "columns = { id = 'field:id' }");
+    ASSERT_EQ(send({made_record(1, kOpenSale)}), Kinds{delivered});
+    const Outcome refusal = deliver(*target_, {made_record(2, R"({"other":1})")}).outcomes.at(0).value_or(Outcome());
+    EXPECT_NE(refusal.words.find(has_copy ? "from `optional_columns` to `columns`" : R"(add a "payload" column)"),
+              std::string::npos)
+        << refusal.words;
+  }
+}
+
 TEST_P(SqlEffects, OptionalColumns_MayBeAbsentOrUnfit) {
   for (const std::string type : {"", "integer", "varchar(5)", "varchar(5) DEFAULT 'own' NOT NULL",
                                  "varchar(200) GENERATED ALWAYS AS (amount) STORED"}) {
