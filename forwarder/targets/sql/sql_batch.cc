@@ -341,9 +341,7 @@ class Transaction {
 
   // By their effect keys.
   Result<std::map<std::string, SqlStoredRow>> fetch_rows(const Places& part) {
-    std::vector<SqlValue> keys;
-    for (const std::size_t place : part) keys.push_back(lent_text(row_at(place).effect));
-    HOLDFAST_TRY(ask(contents_statement(dialect_, table_, layout_, part.size()), std::move(keys)));
+    HOLDFAST_TRY(ask(contents_statement(dialect_, table_, layout_, part.size()), keys_of(part, effect_key)));
     const std::vector<std::size_t> columns = fetched_columns(table_, layout_);
     std::map<std::string, SqlStoredRow> stored;
     for (auto& cells : rows_back_.rows) {
@@ -461,10 +459,7 @@ class Transaction {
   Result<void> read_stored_sequences() {
     std::map<std::string, Sequence> stored;
     const auto read_part = [&](const Places& part) -> Result<void> {
-      std::vector<SqlValue> keys;
-      keys.reserve(part.size());
-      for (const std::size_t place : part) keys.push_back(lent_text(row_at(place).effect));
-      HOLDFAST_TRY(ask(versions_statement(dialect_, table_, true, part.size()), std::move(keys)));
+      HOLDFAST_TRY(ask(versions_statement(dialect_, table_, true, part.size()), keys_of(part, effect_key)));
       for (const auto& row : rows_back_.rows) stored[row.at(0).value_or("")] = stored_sequence(row.at(1).value_or(""));
       return {};
     };
@@ -614,12 +609,10 @@ class Transaction {
   // Which of them are there.
   Result<void> look(const SqlInto& into, const std::string& key, KeyOf key_of, const Places& part, bool digest,
                     Holdings& holdings) {
-    std::vector<SqlValue> keys;
-    for (const std::size_t place : part) keys.push_back(lent_text(key_of(row_at(place))));
     HOLDFAST_TRY(ask(locks_rows()
                          ? versions_statement(dialect_, table_, layout_.text_version, part.size()) + " FOR UPDATE"
                          : existing_statement(dialect_, into.table, key, digest, part.size()),
-                     std::move(keys)));
+                     keys_of(part, key_of)));
     for (const auto& row : rows_back_.rows) {
       const auto held = holdings.find(row.at(0).value_or(""));
       if (held == holdings.end()) continue;
@@ -643,6 +636,11 @@ class Transaction {
 
   static SqlValue lent_text(const std::string& text) { return {SqlValue::Form::text, {}, as_bytes(text)}; }
 
+  std::vector<SqlValue> keys_of(const Places& places, KeyOf key_of) const {
+    std::vector<SqlValue> keys(places.size());
+    std::ranges::transform(places, keys.begin(), [&](std::size_t place) { return lent_text(key_of(row_at(place))); });
+    return keys;
+  }
   std::vector<SqlValue> values_for(const SqlInto& into, const Places& places) const {
     return into.table == table_.name ? values_for_table(places) : values_for_inbox(places);
   }

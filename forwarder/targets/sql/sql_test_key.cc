@@ -131,8 +131,7 @@ Result<void> set_test_key(const SqlTable& table, std::string_view run, DueRecord
   if (const EffectKey rule = test_key_rule(table)) return set_test_key(*rule, run, record);
   if (const SqlColumn* part = generated_part(table)) {
     record.envelope.headers.push_back({part->header, test_key_value(TestKeyForm::text, run, record).text});
-  } else if (!table.effect_parts.empty() &&
-             std::ranges::count(table.effect_parts, ColumnSource::key, &SqlColumn::source) == 0) {
+  } else if (!is_keyed_by_record(table)) {
     return Error{ErrorKind::invalid,
                  "each test record needs its own effect key, but that has no field or header; certify a copy of the "
                  "table whose effect_key also lists \"key\""};
