@@ -189,6 +189,15 @@ TEST_F(SqlFillCounts, FieldThatHasComeBack_IsOptional_AlsoAfterARestart) {
   }
 }
 
+TEST_F(SqlFillCounts, StoredHistory_TellsARegularFieldFromAnOptionalOne) {
+  for (const std::string word : {"0", "?"}) {
+    state->text = "readings\ttemp\tfield:temp\tfilled\t\n#fields\t2056556060\t\t0 " + word + " \n";
+    WatchedTable restarted(state);
+    restarted.add(100, kAfterRename);
+    EXPECT_EQ(restarted.finding().empty(), word == "?");
+  }
+}
+
 TEST_F(SqlFillCounts, FieldThatOnlyPausedOrSkippedAHeartbeat_CanStillBeRenamed) {
   for (const auto& [rows, payload] : {std::pair(500, kWithoutTemp), {3, R"({"id":1,"uptime":7})"}}) {
     WatchedTable fresh(std::make_shared<StateInMemory>());
