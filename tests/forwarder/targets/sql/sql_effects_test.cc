@@ -433,7 +433,7 @@ TEST_P(SqlEffects, SecondSale_AfterATextFieldWasRenamed_IsKeptByAPayloadOrADiges
 
 TEST_P(SqlEffects, SecondSale_InARenamedElement_IsKept) {
   create_with_optional_columns(std::string(kSaleKey) + kPayloadCopy +
-                               "rows = 'r'\ncolumns = { amount = 'item:amount' }");
+                               "rows = 'r'\ncolumns = { id = 'field:id', amount = 'item:amount' }");
   constexpr const char* kSale = R"({"id":1,"r":[{"total":1},{"total":2}]})";
   EXPECT_EQ(
       send({made_record(1, kSale), made_record(2, kSale), made_record(3, R"({"id":1,"r":[{"total":1},{"total":3}]})")}),
@@ -452,8 +452,8 @@ TEST_P(SqlEffects, TrueRepeat_WithAMissingFieldAndAnUnmappedNumber_IsAHarmlessDu
   for (const char* event : {R"({"id":2,"state":"open","battery":87})", R"({"id":2,"battery":87})"}) {
     for (const std::string& mode : modes_) {
       for (const bool has_copy : {false, true}) {
-        const std::string keys =
-            mode + kSaleKey + kPayloadCopy + "columns = { state = 'field:state', note = 'field:note' }";
+        const std::string keys = mode + kSaleKey + kPayloadCopy +
+                                 "columns = { id = 'field:id', state = 'field:state', note = 'field:note' }";
         has_copy ? create_with_optional_columns(keys) : create(keys);
         ASSERT_EQ(send({made_record(1, R"({"id":1,"state":"open","note":"x"})"), made_record(2, event)}),
                   Kinds(2, delivered));
