@@ -37,14 +37,14 @@ struct CsvShape {
   std::uint64_t line = 0, next_line = 0;
   std::size_t width = 0, filled = 0;
   bool has_measurement = false;
-  bool is_padding = false;   // the delimiter is a tab that only follows the real one
-  bool is_like_row = false;  // it has several cells, and begins with a measurement
-  bool is_reading = false;   // and has a second one, unlike the titles in a list of channels
+  bool is_padding = false;  // the delimiter is a tab that only follows the real one
   std::size_t measurements = 0;
   CsvLead lead = CsvLead::text;
   std::size_t delimited = 0;  // the width with the empty cells at the end
 
   bool may_be_header() const { return filled >= 2 && !has_measurement && !is_padding; }
+  bool is_like_row() const { return width >= 2 && lead != CsvLead::text; }
+  bool is_reading() const { return is_like_row() && measurements >= 2; }  // unlike the titles in a list of channels
 };
 
 class CsvHeaderSearch {
@@ -84,7 +84,6 @@ class CsvHeaderSearch {
       const bool is_padding =
           delimiter == '\t' && !cells.empty() && (cells[0].ends_with(',') || cells[0].ends_with(';'));
       const auto measurements = std::ranges::count_if(cells, is_csv_measurement);
-      const bool is_like_row = cells.size() >= 2 && is_csv_measurement(cells[0]);
       return CsvShape{delimiter,
                       record->line,
                       line,
@@ -92,8 +91,6 @@ class CsvHeaderSearch {
                       count_filled_cells(cells),
                       measurements > 0,
                       is_padding,
-                      is_like_row,
-                      is_like_row && measurements >= 2,
                       static_cast<std::size_t>(measurements),
                       lead_of_cells(cells),
                       record->width};
@@ -261,15 +258,18 @@ class CsvHeaderSearch {
       const auto row = std::find_if(header, shapes.end(), is_row);
       if (row == shapes.end() || !row->has_measurement) continue;
       // Below a line of text, a row that is mostly text makes a table of text.
-      if (from > data_line_after(*header) && !row->is_like_row && 2 * row->measurements <= row->filled &&
+      if (from > data_line_after(*header) && !row->is_like_row() && 2 * row->measurements <= row->filled &&
           cells_of(*(header + 1)) != cells_of(*header))
         continue;
+      const bool is_short = row->delimited < header->width;  // below a warning, or a header with an unused last column
       const bool continues_table =
-          follows_table || (has_earlier && row->lead == best_.row.lead && row->delimited < header->width);
+          follows_table || (has_earlier && is_short && row->lead == best_.row.lead &&
+                            (is_table({shapes.begin(), header}) || is_message(*header, best_.header)));
       if (continues_table && row->width <= best_.header.width) continue;  // a warning between two rows
       // A warning directly below the header, or a header above a short row.
-      const bool is_unclear = header != shapes.begin() && (header - 1)->may_be_header() &&
-                              (header - 1)->width == row->width && row->delimited < header->width;
+      const bool is_unclear = is_short && header != shapes.begin() && (header - 1)->may_be_header() &&
+                              (header - 1)->width == row->width &&
+                              (is_message(*header, *(header - 1)) || is_time_name(cells_of(*(header - 1)).front()));
       if (row->width <= std::max(header->width, options_.names.size()))
         consider({*header, is_widest && !is_unclear && !are_readings({shapes.begin(), header}),
                   row->width == header->width, follows_table, *row});
@@ -288,6 +288,19 @@ class CsvHeaderSearch {
     return {cells.begin(), cells.end()};
   }
 
+  bool is_message(const CsvShape& line, const CsvShape& header) const {
+    Cursor cursor = cursor_at(line.line, line.delimiter);
+    return reads_as_csv_message(cursor.next().value_or(CsvRecord()).cells, cells_of(header));
+  }
+
+  // Whether the lines below the best header so far are rows like "10:00,1" or "Tea,4", and not titles like "Range,50".
+  bool is_table(std::span<const CsvShape> lines) const {
+    const auto is_text = [&](const CsvShape& one) { return one.line > best_.row.line && !one.has_measurement; };
+    return best_.row.lead != CsvLead::text ||
+           (best_.is_widest && lines.back().line > best_.row.line && std::ranges::none_of(lines, is_text) &&
+            !is_metadata_name(cells_of(best_.header).front()));
+  }
+
   // Whether the last line has the names of the first, and no row lies between them.
   bool reorders(std::span<const CsvShape> lines) const {
     return lines.size() >= 2 && std::ranges::none_of(lines, &CsvShape::has_measurement) &&
@@ -297,7 +310,7 @@ class CsvHeaderSearch {
   // As in a file that was begun without a header. They must not be taken for titles.
   static bool are_readings(std::span<const CsvShape> lines) {
     return lines.size() >= 2 && std::ranges::all_of(lines, [&](const CsvShape& one) {
-             return one.is_reading && one.width == lines.front().width;
+             return one.is_reading() && one.width == lines.front().width;
            });
   }
 
@@ -305,7 +318,7 @@ class CsvHeaderSearch {
   // most a remark follows them, because a list of notes among the titles looks the same.
   bool has_rows_of_best(std::span<const CsvShape> lines) const {
     const CsvShape& header = best_.header;
-    const auto is_reading = [&](const CsvShape& one) { return one.line > header.line && one.is_reading; };
+    const auto is_reading = [&](const CsvShape& one) { return one.line > header.line && one.is_reading(); };
     const auto is_row = [&](const CsvShape& one) {
       return one.line > header.line && one.has_measurement && one.width == header.width;
     };

@@ -27,12 +27,6 @@ bool begins_like_csv_header(CsvCells cells, const CsvHeaders& headers) {
          (equal_ignoring_case(cell, headers.current.front()) || (!headers.has_labels && is_time_name(cell)));
 }
 
-std::string folded_csv_name(std::string_view name) {
-  std::string folded;
-  for (const char c : name) folded += ascii_lower(c);
-  return folded;
-}
-
 // The last cell has only small letters, unlike the first, as in "Pump,switched,off".
 bool is_spelled_as_sentence(const auto& cells) {
   const auto is_plain = [](std::string_view cell) {
@@ -41,21 +35,21 @@ bool is_spelled_as_sentence(const auto& cells) {
   return !is_plain(cells.front()) && is_plain(cells.back());
 }
 
-bool reads_as_csv_message(CsvCells cells, const CsvHeaders& headers) {
-  return begins_with_severity(cells.front()) || ends_with_outcome(cells.back()) ||
-         (is_spelled_as_sentence(cells) && !is_spelled_as_sentence(headers.current));
-}
-
 }  // namespace
+
+bool reads_as_csv_message(CsvCells cells, std::span<const std::string> header) {
+  return begins_with_severity(cells.front()) || ends_with_outcome(cells.back()) ||
+         (is_spelled_as_sentence(cells) && !is_spelled_as_sentence(header));
+}
 
 std::size_t CsvHeaders::count_names(CsvCells cells) const {
   std::set<std::string> known;
   for (const std::span<const std::string> names : {first, current}) {
-    for (const std::string& name : names) known.insert(folded_csv_name(name));
+    for (const std::string& name : names) known.insert(in_lower_case(name));
   }
   const std::set<std::string_view> different(cells.begin(), cells.end());
   return static_cast<std::size_t>(std::ranges::count_if(
-      different, [&](std::string_view cell) { return !cell.empty() && known.contains(folded_csv_name(cell)); }));
+      different, [&](std::string_view cell) { return !cell.empty() && known.contains(in_lower_case(cell)); }));
 }
 
 std::size_t count_filled_cells(CsvCells cells) {
@@ -88,7 +82,7 @@ CsvLineType csv_line_type(const CsvRecord& line, const CsvHeaders& headers, bool
   // Too little links the line to the header, so it renames no column. "ID,Level,Error" may still be a new one.
   if (names == 1) return begins_with_severity(cells.front()) ? CsvLineType::row : CsvLineType::doubtful;
   const bool lacks_values = headers.has_labels || cells.back() == cells[cells.size() - 2];  // "Tea,none" or "-,-"
-  if (lacks_values || reads_as_csv_message(cells, headers)) return CsvLineType::row;
+  if (lacks_values || reads_as_csv_message(cells, header)) return CsvLineType::row;
   if (cells.size() >= header.size()) return CsvLineType::doubtful;
   // A footer like "End of data, 20 rows" must not wait for a row.
   return cells.front().find(' ') != std::string_view::npos ? CsvLineType::row : CsvLineType::possible_header;
@@ -105,7 +99,7 @@ CsvLineType resolve_csv_header(const CsvRecord& line, const CsvRecord* row, cons
   if (fits_header && !fits_line) return CsvLineType::doubtful;
 
   const bool begins = begins_like_csv_header(cells, headers);
-  const bool is_message = reads_as_csv_message(cells, headers);
+  const bool is_message = reads_as_csv_message(cells, headers.current);
   const bool changes_width = fits_line && !fits_header;
   // A torn row can be narrower by accident, but not wider.
   const bool widens = changes_width && cells.size() > headers.current.size();

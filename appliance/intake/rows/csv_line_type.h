@@ -33,6 +33,7 @@ struct CsvHeaders {
 
 std::size_t count_filled_cells(CsvCells cells);
 
+bool reads_as_csv_message(CsvCells cells, std::span<const std::string> header);
 // Whether a cell is a number, a date, a time or NaN.
 bool has_csv_value(CsvCells cells);
 

@@ -1,9 +1,9 @@
 #include "appliance/intake/rows/csv_splitter.h"
 
 #include <algorithm>
+#include <array>
 #include <utility>
 
-#include "appliance/intake/rows/binary_file.h"
 #include "appliance/intake/rows/csv_value.h"
 #include "appliance/intake/rows/csv_words.h"
 #include "forwarder/encoding/json_string.h"
@@ -36,9 +36,10 @@ bool has_certain_decimal_point(std::string_view cell) {
   return point == 0 || point > 3 || cell.front() == '0' || cell.size() != point + 4;
 }
 
-// By its column's name, or by the cell before it, as in "10:00;Firmware;2.4".
-bool is_csv_version(CsvCells cells, std::size_t column, std::span<const std::string> header) {
-  return (column < header.size() && is_metadata_name(header[column])) ||
+// "10.00" by its column's name. A version also by the cell before it, as in "10:00;Firmware;2.4".
+bool is_csv_time_or_version(CsvCells cells, std::size_t column, std::string_view name) {
+  const bool has_minutes = cells[column].size() <= 5 && cells[column].find('.') + 3 == cells[column].size();
+  return (has_minutes && is_time_name(name)) || is_metadata_name(name) ||
          (column > 0 && is_metadata_name(cells[column - 1]));
 }
 
@@ -48,6 +49,25 @@ std::size_t csv_column_of(const auto& names, std::string_view name) {
   if (found == names.end())
     found = std::ranges::find_if(names, [name](std::string_view one) { return equal_ignoring_case(one, name); });
   return static_cast<std::size_t>(found - names.begin());
+}
+
+// PNG, JPEG, GIF, PDF, an old Excel workbook, or an SQLite database.
+bool has_binary_signature(std::string_view start) {
+  constexpr auto kSignatures = std::to_array<std::string_view>(
+      {"\x89PNG", "\xff\xd8\xff", "GIF87a", "GIF89a", "%PDF-", "\xd0\xcf\x11\xe0", "SQLite format 3"});
+  return std::ranges::any_of(kSignatures, [start](std::string_view one) { return start.starts_with(one); });
+}
+
+// Only a hint, because a damaged text file has them too. Instruments frame their text with a few control characters, so
+// only different ones count. Not for UTF-16.
+bool has_many_control_bytes(std::string_view start) {
+  constexpr std::size_t kSearchedBytes = 4096;
+  constexpr int kMostInText = 8;
+  std::array<bool, ' '> seen{};
+  for (const char c : start.substr(0, kSearchedBytes)) {
+    if (const auto byte = static_cast<unsigned char>(c); byte < seen.size()) seen.at(byte) = true;
+  }
+  return std::ranges::count(seen, true) > kMostInText;
 }
 
 Error not_text_error() {
@@ -270,7 +290,8 @@ char CsvSplitter::decimal_mark_of(const CsvRecord& record) {
   const bool has_point = has('.');
   if (has(',')) return has_point && state_.has_decimal_point ? ',' : decide(',');
   for (std::size_t column = 0; has_point && column < record.cells.size(); ++column) {
-    if (!has_decimal_mark(record.cells[column], '.') || is_csv_version(record.cells, column, header_)) continue;
+    const std::string_view name = column < header_.size() ? header_[column] : std::string_view();
+    if (!has_decimal_mark(record.cells[column], '.') || is_csv_time_or_version(record.cells, column, name)) continue;
     if (has_certain_decimal_point(record.cells[column])) return decide('.');
     state_.has_decimal_comma = state_.has_decimal_point = true;
   }

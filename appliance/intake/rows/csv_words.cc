@@ -50,9 +50,7 @@ bool is_csv_unit(std::string_view cell) {
       "avg max tot std ";
   constexpr std::size_t kLongestUnit = 20;
   if (cell.size() > kLongestUnit) return false;
-  std::string word = " ";
-  for (const char c : cell) word += ascii_lower(c);
-  word += ' ';
+  const std::string word = ' ' + in_lower_case(cell) + ' ';
   const auto has = [&](std::string_view part) { return word.find(part) != std::string::npos; };
   if (has(" n/a ") || has(" date/time ")) return false;
   if (cell.find_first_of("[(") == 0 || has("hh:mm") || has("yy") || has(" deg ")) return true;

@@ -346,6 +346,31 @@ TEST(CsvSplitter, WarningAmongRows_ArrivesOrIsQuarantined_AndChangesNoOtherRow) 
   EXPECT_EQ(rows_of("Time,Temp\nWARN,Level,timeout\n10:00,1\n"), "blocked");
 }
 
+TEST(CsvSplitter, HeaderWithAnUnusedLastColumn_IsFoundBelowTitles) {
+  for (const std::string titles :
+       {"Station,Mill\nRange,50\n", "Plant,North\nRange,50\n", "Station,Mill\nRange,50\nInterval,60\n", "Plant,North\n",
+        "Plant,North\nRange,50\nUnit,m\n", "Plant,North\nOwner,Ada\nRange,50\nGain,2\n",
+        "Plant,North\nRange,50\nData\n"}) {
+    const std::string row =
+        std::to_string(std::ranges::count(titles, '\n') + 2) + R"( {"Tag":"Tank","Value":17.1,"Comment":null})";
+    for (const bool ended : {true, false})
+      EXPECT_EQ(rows_of(titles + "Tag,Value,Comment\nTank,17.1\n", {}, ended), joined({row})) << titles;
+  }
+}
+
+TEST(CsvSplitter, WarningThatIsWiderThanTheTable_RenamesNoColumn) {
+  for (const std::string start :
+       {"Site,V\nnorth,1\nWARN,Level,timeout\n", "Site,V\nnorth,1\nPump,switched,off\n",
+        "Site,V\nnorth,1\nPump,Start,Failed\n", "Item,V\nTea,4\nCake,2\nPump,Switched,Off\n"}) {
+    const std::string rows = rows_of(start + "south,3\n");
+    EXPECT_TRUE(rows.starts_with("2 {") && rows.ends_with("\"south\",\"V\":3}\n")) << rows;
+  }
+  EXPECT_EQ(rows_of("Time,V\n10:00,1\nPump,Switched,Off\n10:01,2\n"),
+            joined({R"(2 {"Time":"10:00","V":1})", "3 !Pump,Switched,Off", R"(4 {"Time":"10:01","V":2})"}));
+  for (const char* text : {"Time,V\nPump,Switched,Off\n10:01,2\n", "Site,V\nWARN,Level,timeout\nnorth,2\n"})
+    EXPECT_EQ(rows_of(text), "blocked") << text;
+}
+
 TEST(CsvSplitter, WarningAboveATornRow_RenamesNoColumn) {
   for (const std::string lines : {"WARN,Level,Temp\n10:01,1,2\n", "Time,Set\n10:01\n"}) {
     EXPECT_TRUE(rows_of("Time,Temp,Level,Flow\n10:00,1,2,3\n" + lines + "10:02,4,5,6\n")
@@ -434,6 +459,16 @@ TEST(CsvSplitter, Version_SetsNoDecimalMark) {
     EXPECT_TRUE(rows_of("t;" + name + ";v\n1;2.4;1\n2;2.4;1,5\n").ends_with("\"2.4\",\"v\":1.5}\n")) << name;
   EXPECT_TRUE(rows_of("t;what;v\n1;Firmware;2.4\n2;Level;1,5\n").ends_with("1.5}\n"));
   EXPECT_TRUE(rows_of("t;Fw;v\n1;2.4;1.5\n2;2.4;1,2\n").ends_with("\"1,2\"}\n"));
+}
+
+TEST(CsvSplitter, TimeOfDayWithAPoint_SetsNoDecimalMark) {
+  EXPECT_EQ(
+      rows_of("Date;Time;Rain\n2.3.2026;10.00;0\n2.3.2026;10.10;0,2\n2.3.2026;10.20;0\n"),
+      joined({R"(2 {"Date":"2.3.2026","Time":10.00,"Rain":0})", R"(3 {"Date":"2.3.2026","Time":"10.10","Rain":0.2})",
+              R"(4 {"Date":"2.3.2026","Time":"10.20","Rain":0})"}));
+  EXPECT_TRUE(rows_of("Uhrzeit;Regen\n9.50;0\n10.00;0,2\n").ends_with("0.2}\n"));
+  for (const std::string start : {"Level;List\n10.00;1\n", "Time;List\n0.5;1\n", "Time;List\n1772359200.25;1\n"})
+    EXPECT_TRUE(rows_of(start + "11.00;1,2\n").ends_with("11.00,\"List\":\"1,2\"}\n")) << start;
 }
 
 TEST(CsvSplitter, HeaderInAnotherCase_KeepsEarlierRowsAndSettings) {
