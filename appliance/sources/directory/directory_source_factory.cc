@@ -136,6 +136,9 @@ class DirectorySourceFactory final : public StatefulSourceFactory {
     CsvOptions csv = read_csv_options(in, split == Split::csv);
     if (split == Split::csv) options_.csv = std::move(csv);
     in.flag("follow", options_.follows);
+    if (in.has("rows_are_unique")) in.flag("rows_are_unique", options_.rows_are_unique.emplace());
+    if (options_.rows_are_unique.has_value() && !options_.follows)
+      in.complain("rows_are_unique", "needs follow = true, because each dropped file is sent whole; remove the key");
     if (!options_.follows) return;
     if (!options_.splits()) in.complain("follow", R"(needs split = "lines" or split = "csv"; add one of them)");
     if (in.has("ready"))

@@ -102,11 +102,13 @@ std::vector<Alert> device_samples() {
 
 void add_directory_samples(SourceStatus& source) {
   add_samples(source.alerts, {changing_file_alert("snapshot.jpg", 1, 30s), damaged_position_alert()});
-  add_samples(source.alerts, {unfinished_line_alert("monday.csv", 2, 24h)});
+  add_samples(source.alerts, {unfinished_line_alert("monday.csv", 2, 24h), repeated_rows_alert("export.csv")});
   BlockedFiles blocked;
   blocked.note_too_large(".holdfast/1/video.mp4", 90'000'000);
   blocked.note_error("b.jpg", "read", {ErrorKind::invalid, "Permission denied"});
-  add_samples(source.alerts, BlockedFiles::alerts({&blocked}, 16 << 20));
+  DirectoryOptions options;
+  options.split_lines = true;
+  add_samples(source.alerts, BlockedFiles::alerts({&blocked}, options));
   SimulatedFileSystem files;
   LossNotice replaced(files, replaced_files_notice("in"));
   for (const char* detail : {"/a.log", "/b.log"}) replaced.add(detail);

@@ -180,6 +180,16 @@ TEST_P(ReleasedFollowed, UploadThatDropsItsOldestRows_IsSentAgainWithoutDates_An
   expect_no_loss(29);
 }
 
+TEST_P(ReleasedFollowed, UploadThatDropsItsOldestRows_RepeatsNone_IfRowsAreUnique) {
+  record_current_inodes();
+  std::string config = file_text(box.config_file());
+  std::ofstream(box.config_file()) << config.insert(config.find("follow = "), "rows_are_unique = true\n");
+  std::ofstream(log("upload.csv")) << "row,rain\n5,10\n6,10\n7,10\n";
+  expect_row("upload.csv", 7, 4, R"({"row":7,"rain":10})");
+  expect_delivery();
+  expect_no_loss(27);
+}
+
 // The position is behind the spool. With another subject, the rows that are read again would be conflicts.
 TEST_P(ReleasedFollowed, RowsReadAgainAfterTheKill_KeepTheirSubject) {
   record_current_inodes();

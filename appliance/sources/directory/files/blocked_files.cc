@@ -70,6 +70,13 @@ Alert damaged_position_alert() {
           "its lines are sent again under new keys"};
 }
 
+Alert repeated_rows_alert(const std::string& path) {
+  return {"source_position_damaged", "",
+          printable_path(path) + " was overwritten, and rows that equal earlier ones were sent again under new keys",
+          "if equal rows of a file are always the same reading, set `rows_are_unique = true` in the source. If they "
+          "can be new readings, as in a daily report, set it to false to end this warning"};
+}
+
 Alert not_a_file_alert(const std::string& first_path, std::size_t files, bool is_all) {
   return {"source_file_blocked",
           "",
@@ -124,13 +131,6 @@ void BlockedFiles::note_not_text(const std::string& path, const Error& error) {
 void BlockedFiles::clear(const std::string& path) {
   too_large_.erase(path);
   other_.erase(path);
-}
-
-std::vector<Alert> BlockedFiles::alerts(const std::vector<const BlockedFiles*>& all, std::uint64_t max_record_bytes) {
-  DirectoryOptions options;
-  options.split_lines = true;
-  options.max_record_bytes = max_record_bytes;
-  return alerts(all, options);
 }
 
 std::vector<Alert> BlockedFiles::alerts(const std::vector<const BlockedFiles*>& all, const DirectoryOptions& options) {

@@ -16,6 +16,7 @@ inline constexpr std::chrono::minutes kLineEndingAlertLasts{10};
 
 Alert changing_file_alert(const std::string& first_path, std::size_t files, std::chrono::nanoseconds quiet);
 Alert damaged_position_alert();
+Alert repeated_rows_alert(const std::string& path);
 // `is_all`: the source has no other file.
 Alert not_a_file_alert(const std::string& first_path, std::size_t files, bool is_all);
 Alert unfinished_line_alert(const std::string& first_path, std::size_t files, std::chrono::nanoseconds unchanged);
@@ -47,8 +48,6 @@ class BlockedFiles {
   std::size_t size() const { return too_large_.size() + other_.size(); }
 
   // One alert for each code that occurs in `all`, with one example.
-  static std::vector<Alert> alerts(const std::vector<const BlockedFiles*>& all, std::uint64_t max_record_bytes);
-  // For dropped files, which may travel in pieces.
   static std::vector<Alert> alerts(const std::vector<const BlockedFiles*>& all, const DirectoryOptions& options);
 
  private:

@@ -42,8 +42,10 @@ struct DirectoryOptions {
   std::uint64_t piece_bytes = kPieceBytes;  // smaller only in tests
   std::uint64_t spool_max_bytes = 0, spool_max_records = 0;
   bool spool_evicts = false;
+  std::optional<bool> rows_are_unique{};  // unset: as false, but a row that is sent again raises a warning
 
   bool splits() const { return split_lines || csv.has_value(); }
+  bool has_unique_rows() const { return rows_are_unique.value_or(false); }
   const std::string& id_or_name() const { return id.empty() ? name : id; }
 };
 

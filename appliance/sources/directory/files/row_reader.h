@@ -30,6 +30,10 @@ struct FileRow {
 
 // Whether it has a date and a time. Only then is an equal row in other content the same reading.
 bool is_dated(const FileRow& row);
+// Within one file, the source's `rows_are_unique` says the same of every row.
+inline bool is_known_by_text(const FileRow& row, const DirectoryOptions& options) {
+  return options.has_unique_rows() || is_dated(row);
+}
 
 struct RowChunk {
   std::vector<FileRow> rows;

@@ -3,6 +3,7 @@
 
 #include <optional>
 #include <string>
+#include <utility>
 
 #include "appliance/intake/state/loss_notice.h"
 #include "appliance/sources/directory/files/blocked_files.h"
@@ -22,6 +23,7 @@ struct FollowContext {
   FileContents contents{};
   BlockedFiles blocked{};
   std::optional<Nanoseconds> damage_at{}, carriage_return_at{};
+  std::optional<std::pair<std::string, Nanoseconds>> repeat{};  // the latest file that sent a stored row again
   bool wants_scan = false;
   Nanoseconds seeks_copies_until = Nanoseconds::min();  // a file that is not yet known by its rows has changed
   std::uint64_t losses = 0;                             // in this run

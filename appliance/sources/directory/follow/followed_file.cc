@@ -206,13 +206,10 @@ void FollowedFile::rewind() {
   matcher_.begin();
 }
 
-void FollowedFile::forget_former_content() {
+void FollowedFile::forget_former_content(bool is_certain) {
+  if (is_certain) matcher_.note_other_file();
   matcher_.forget_beginning();
   if (batch_) batch_->precedes_other_file = true;
-}
-
-void FollowedFile::note_replaced() {
-  position_.was_replaced = true;
 }
 
 void FollowedFile::judge_replacement() {
@@ -522,7 +519,7 @@ void FollowedFile::take(RowChunk chunk, std::vector<Incoming>* messages) {
   }
   if (matcher_.has_skipped_new_rows()) {
     rewind();
-    return forget_former_content();
+    return forget_former_content(false);
   }
   if (*skipped == chunk.rows.size()) {
     if (chunk.is_last) set_examined(chunk.file_size);
@@ -565,7 +562,7 @@ void FollowedFile::acknowledge(const Incoming& message) {
   position_.recent.insert(position_.recent.end(), batch.digests.begin(), batch.digests.end());
   position_.count += batch.messages;
   saver_.note_committed(batch.messages);
-  if (batch.precedes_other_file) position_.run_start = position_.history_end();
+  if (batch.precedes_other_file) matcher_.forget_beginning();
   if (batch.is_of_former_content) {
     position_.former_end = position_.history_end();
   } else {

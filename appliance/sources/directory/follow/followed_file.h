@@ -58,10 +58,10 @@ class FollowedFile {
   void continue_at(const std::string& path, const Sighting& seen);
   // That file is read from its start, and known rows are skipped.
   void restart_at(const std::string& path, const Sighting& seen);
-  // After restart_at(): the content is another file's, so only rows with a date and time can be known.
-  void forget_former_content();
+  // After restart_at(): the content is another file's, so at most dated rows can be known.
+  void forget_former_content(bool is_certain);
   // After restart_at(): rows may have come and gone unseen. Unless its rows show that none is missing, that is a loss.
-  void note_replaced();
+  void note_replaced() { position_.was_replaced = true; }
   // If its file is still open, it is detached. Otherwise the caller reports any loss.
   void note_missing();
   // Whether it has been missing for the ledger's window.

@@ -598,7 +598,7 @@ void FollowedFiles::restart(FileSystem& fs, FollowedFile& file, const std::strin
     files_.emplace_front(context_, file.position_of_rest()).take_rest_of(file);
   }
   file.restart_at(path, {stamp});
-  if (is_other_file) file.forget_former_content();
+  if (is_other_file) file.forget_former_content(true);
 }
 
 std::size_t FollowedFiles::hand_over_caught(FileSystem& fs) {
@@ -735,7 +735,7 @@ bool FollowedFiles::introduce(FileSystem& fs, FollowedFile& file, std::span<cons
   const PathStamp stamp = file.stamp();
   const Sighting seen{stamp, file.position().size, file.position().archive_size != 0};
   const bool has_grown = by_content != nullptr && seen.size > former->position().size;
-  const bool is_other_file = !has_grown && reuses_name_of(*former, file);
+  const bool is_other_file = !has_grown && !options_.has_unique_rows() && reuses_name_of(*former, file);
   // Its disk was only absent.
   if (by_content != nullptr && stamp.modified_ns == former->position().modified_ns &&
       seen.size > former->position().size)
@@ -747,7 +747,7 @@ bool FollowedFiles::introduce(FileSystem& fs, FollowedFile& file, std::span<cons
     former->continue_at(file.path(), seen);
   } else {
     restart(fs, *former, file.path(), stamp);
-    if (is_other_file) former->forget_former_content();
+    if (is_other_file) former->forget_former_content(false);
   }
   former->keep_open(fs, was_open);
   former->mark();
@@ -827,7 +827,7 @@ MarkedFiles FollowedFiles::marked_files() const {
 }
 
 std::vector<Alert> FollowedFiles::obstacles() const {
-  std::vector<Alert> alerts = BlockedFiles::alerts({&unlisted_, &context_.blocked}, options_.max_record_bytes);
+  std::vector<Alert> alerts = BlockedFiles::alerts({&unlisted_, &context_.blocked}, options_);
   // With no `include`, a link among other files is usually another name for one of them.
   if (!links_.empty() && (!options_.include.empty() || owners_.empty()) &&
       std::ranges::none_of(alerts, [](const Alert& alert) { return alert.code == "source_file_blocked"; }))
@@ -848,6 +848,9 @@ void FollowedFiles::report(SourceStatus& status) const {
   const Nanoseconds now = context_.clock.monotonic();
   if (context_.damage_at && now < *context_.damage_at + kFollowWarningLasts)
     status.alerts.push_back(damaged_position_alert());
+  else if (context_.repeat && !options_.rows_are_unique.has_value() &&
+           now < context_.repeat->second + kFollowWarningLasts)
+    status.alerts.push_back(repeated_rows_alert(context_.repeat->first));
   if (context_.carriage_return_at && now < *context_.carriage_return_at + kLineEndingAlertLasts)
     status.alerts.push_back(line_endings_alert());
   const Nanoseconds wall = context_.clock.wall().since_1970;

@@ -275,7 +275,8 @@ bool keeps_unstored_rows(FollowContext& context, const FilePosition& position, F
     if (!chunk || chunk->rows.empty()) break;
     for (const FileRow& row : chunk->rows) {
       if (position.digest(row.content()) != *last) continue;
-      return is_dated(row) && row.end.offset < stored && chunk->file_size >= row.end.offset + position.size - stored;
+      return is_known_by_text(row, context.options) && row.end.offset < stored &&
+             chunk->file_size >= row.end.offset + position.size - stored;
     }
     at = chunk->rows.back().end;
   }

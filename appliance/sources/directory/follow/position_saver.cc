@@ -58,7 +58,8 @@ void PositionSaver::note_idle() {
 }
 
 bool PositionSaver::prepare_for(std::span<const FileRow> rows) {
-  if (std::exchange(position_.may_reuse_keys, false) && !std::ranges::all_of(rows, is_dated)) {  // F8
+  const auto is_known = [this](const FileRow& row) { return is_known_by_text(row, context_.options); };
+  if (std::exchange(position_.may_reuse_keys, false) && !std::ranges::all_of(rows, is_known)) {  // F8
     position_.count += kMostRepeatedRows;
     must_save_first_ = true;
   }

@@ -147,13 +147,13 @@ Result<std::vector<std::uint64_t>> PositionStore::read_block(const FilePosition&
 
 Result<void> PositionStore::save(FilePosition& position) {
   HOLDFAST_TRY(write_blocks(position));
-  std::uint64_t segment = position.first / kDigestsInSegment;
   const std::uint64_t remembered = position.run_start - std::min(position.run_start, kRememberedEarlierRows);
   position.first =
       std::max(position.first, position.is_matching ? std::min(remembered, position.former_start) : remembered);
   const Bytes bytes = encode_file_position(position);
   HOLDFAST_TRY(replace_file(state_, position_path(position), bytes, FileSync::content_and_name));
-  for (; segment < position.first / kDigestsInSegment; ++segment) (void)state_.remove(segment_path(position, segment));
+  std::uint64_t segment = position.first / kDigestsInSegment;
+  while (segment > 0 && state_.remove(segment_path(position, segment - 1)).ok()) --segment;
   return {};
 }
 

@@ -21,8 +21,10 @@ class RowMatcher {
 
   // The file is read from its start again, and its rows so far become the former content.
   void begin();
-  // After begin(): the file has no unchanged beginning, so only dated rows can be known.
-  void forget_beginning() { position_.run_start = position_.history_end(); }
+  // After begin(): the file has no unchanged beginning, so only dated rows can be known. With unique rows, none can.
+  void forget_beginning();
+  // After begin(): the former content was seen to be another file's, so an equal row is no sign of a repeat.
+  void note_other_file() { is_other_file_ = true; }
   // For a position without a history that reads the rest of the original's file. After an error, known rows repeat.
   void take_over(RowMatcher& original);
   // The file has grown after it had been quiet.
@@ -58,7 +60,7 @@ class RowMatcher {
   KnownRows known_;
   Nanoseconds matched_at_{0};
   Growth growth_ = Growth::none;
-  bool is_before_new_row_ = false, ends_with_new_row_ = false, has_saved_rewrite_ = false;
+  bool is_before_new_row_ = false, ends_with_new_row_ = false, has_saved_rewrite_ = false, is_other_file_ = false;
 };
 
 }  // namespace holdfast

@@ -1615,7 +1615,7 @@ TEST(DirectoryCheck, DirectoryThatThePackagedUnitCannotWrite_IsAWarning) {
 TEST(BlockedFiles, DeniedAccess_NamesTheMaskThatRsyncLowers) {
   BlockedFiles blocked;
   blocked.note_error("a.jpg", "claim", {ErrorKind::invalid, "Permission denied"});
-  const std::string alert = BlockedFiles::alerts({&blocked}, 1).at(0).text();
+  const std::string alert = BlockedFiles::alerts({&blocked}, DirectoryOptions()).at(0).text();
   EXPECT_TRUE(has(alert, "mask") && has(alert, "--chmod")) << alert;
 }
 

@@ -1,7 +1,7 @@
 // Random loggers write, rotate, overwrite and remove files, while holdfast runs, sleeps and crashes. It must hold that:
 //
 // 1. Each reading that holdfast could see arrives under its own file and column names, or an alert names its file.
-// 2. Appended rows, and rows with a date and a time, get one key.
+// 2. Appended rows, rows with a date and a time, and rows that are declared unique get one key.
 // 3. If nothing was removed unread or overwritten, there is no loss alert.
 // 4. If a file in use is removed during a stop, an alert names it, even if another logger has begun a file since.
 //
@@ -34,7 +34,9 @@ class FollowScenario {
     options_.split_lines = dice_.one_in(3);
     if (!options_.split_lines) options_.csv.emplace();
     if (dice_.one_in(2)) options_.include = {"*.csv"};
-    trace_ = fmt::format("{}, include [{}]\n", disk_.type(), fmt::join(options_.include, ""));
+    if (seed % 8 == 1) options_.rows_are_unique = true;
+    trace_ = fmt::format("{}, include [{}], unique {}\n", disk_.type(), fmt::join(options_.include, ""),
+                         options_.has_unique_rows());
     clock_.set_wall(ModelLogger::kFirstDay.time_since_epoch());
     if (has_numbered_loggers_) {
       const std::string name = std::array{"sensor-10", "10", "pump-0", "1"}.at(dice_.below(4));
@@ -72,6 +74,7 @@ class FollowScenario {
 
   void add_logger(const std::string& prefix, std::optional<ModelLogger::Habit> habit = {}) {
     ModelLogger& added = loggers_.emplace_back(disk_, clock_, dice_, prefix, !options_.split_lines, trace_, habit);
+    added.has_unique_rows = options_.has_unique_rows();
     if (loggers_.size() > 1) added.share_directory_with(loggers_.front());
   }
 

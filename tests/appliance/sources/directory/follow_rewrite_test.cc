@@ -2,6 +2,7 @@
 #include <fmt/ranges.h>
 
 #include <algorithm>
+#include <filesystem>
 #include <random>
 
 #include "forwarder/encoding/dropped_file.h"
@@ -131,6 +132,111 @@ TEST(FollowRewrite, ReportWithAnotherTitle_IsSentWhole) {
   }
   EXPECT_EQ(logs.after(), "");
   EXPECT_EQ(logs.alerts(), "");
+}
+
+// A recording whose title counts its rows.
+std::string export_of(int first, int last) {
+  std::string text = fmt::format("Samples: {}\nSeconds,Temp\n", last);
+  for (int n = first; n <= last; ++n) text += fmt::format("{},17.2\n", 10 * n);
+  return text;
+}
+
+TEST(FollowRewrite, GrowingExportOrWindow_SendsEachRowOnce_OnlyIfItsRowsAreUnique) {
+  for (const bool slides : {false, true}) {
+    for (const std::optional<bool> are_unique : {std::optional<bool>(), std::optional(false), std::optional(true)}) {
+      FollowedLogs logs;
+      logs.split_csv();
+      logs.options.rows_are_unique = are_unique;
+      for (int last = 40; last <= 46; last += 2) {
+        if (last == 44) logs.source.reset();
+        upload_to(logs, export_of(slides ? last - 39 : 1, last));
+      }
+      const int with_repeats = slides ? 160 : 172;
+      EXPECT_EQ(std::ranges::count(logs.stored, '\n'), logs.options.has_unique_rows() ? 46 : with_repeats);
+      EXPECT_EQ(logs.alerts().empty(), are_unique.has_value()) << logs.alerts();
+    }
+  }
+}
+
+TEST(FollowRewrite, RowThatIsSentAgain_RaisesAWarningForADay) {
+  FollowedLogs logs;
+  upload_to(logs, "Monday\nTea 4\n");
+  upload_to(logs, "Tuesday\nTea 5\n");
+  upload_to(logs, "Tuesday\nTea 5\nCake 1\n");
+  EXPECT_EQ(logs.alerts(), "");
+  EXPECT_EQ(upload_to(logs, "Friday\nTea 5\n"), "Friday\nTea 5\n");
+  EXPECT_TRUE(logs.has_alert("source_position_damaged: log was overwritten") &&
+              logs.has_alert("rows_are_unique = true"));
+  EXPECT_FALSE(logs.source->status().alerts.at(0).on_hold);
+  logs.after(25h);
+  EXPECT_EQ(logs.alerts(), "");
+}
+
+TEST(FollowRewrite, UniqueRows_NeedNoDate_AndSurviveAStalledUpload) {
+  FollowedLogs logs(true);
+  logs.options.rows_are_unique = true;
+  upload_to(logs, "00:15 1\n00:30 2\n00:45 3\n");
+  logs.write("log", "00:15 1\n");
+  ASSERT_TRUE(times_of(*logs.files).set_modified("log", 1).ok());
+  EXPECT_EQ(logs.after(), "");
+  logs.append("log", "00:30 2\n");
+  EXPECT_EQ(logs.run_again(), "");
+  EXPECT_EQ(upload_to(logs, "00:45 3\n01:00 4\n"), "01:00 4\n");
+  EXPECT_EQ(logs.alerts(), "");
+}
+
+TEST(FollowRewrite, UniqueRows_DoNotHideAGapBehindATitle) {
+  FollowedLogs logs;
+  logs.options.rows_are_unique = true;
+  upload_to(logs, "Export 1\nSeconds Temp\n" + readings(1, 3));
+  logs.source.reset();
+  EXPECT_EQ(upload_to(logs, "Export 2\nSeconds Temp\n" + readings(7, 9)), "Export 2\n" + readings(7, 9));
+  EXPECT_TRUE(logs.has_alert("source_file_replaced"));
+}
+
+TEST(FollowRewrite, RingWithUniqueRows_LosesNoUnstoredRow) {
+  FollowedLogs logs;
+  logs.options.rows_are_unique = true;
+  upload_to(logs, readings(11, 20));
+  logs.append("log", readings(21, 22));
+  logs.pause_for(1s);
+  upload_to(logs, readings(18, 23));
+  logs.after(1min);
+  EXPECT_EQ(logs.stored, readings(11, 23));
+  EXPECT_EQ(logs.alerts(), "");
+}
+
+TEST(FollowRewrite, SuccessorOfAFileThatMovedAway_IsSentWhole_WithoutAWarning) {
+  for (const std::optional<bool> are_unique : {std::optional<bool>(), std::optional(true)}) {
+    FollowedLogs logs(true);
+    const TemporaryDirectory elsewhere;
+    logs.options.rows_are_unique = are_unique;
+    upload_to(logs, "0 17.2\n10 17.2\n20 17.3\n");
+    std::filesystem::rename(logs.full_path("log"), elsewhere.path() + "/log");
+    EXPECT_EQ(upload_to(logs, "0 17.1\n10 17.2\n"), "0 17.1\n10 17.2\n");
+    EXPECT_EQ(logs.alerts(), "");
+    if (!are_unique) continue;
+    logs.after(1min);
+    logs.source.reset();
+    EXPECT_EQ(upload_to(logs, "10 17.2\n20 17.3\n"), "20 17.3\n");
+  }
+}
+
+TEST(FollowRewrite, UniqueRows_GetOneKey_WithAPowerLossAtEveryStep) {
+  bool was_cut = true;
+  for (std::uint64_t step = 1; was_cut && !HasFailure(); ++step) {
+    FollowedLogs logs;
+    logs.options.rows_are_unique = true;
+    upload_to(logs, readings(1, 600));
+    logs.source.reset();
+    logs.write("log", readings(3, 602));
+    logs.state.fail_at(logs.state.steps() + step, {FaultKind::power_cut});
+    logs.after();
+    was_cut = logs.state.power_is_off();
+    logs.kill();
+    upload_to(logs, readings(5, 604));
+    EXPECT_EQ(logs.stored, readings(1, 604)) << step;
+  }
 }
 
 TEST(FollowRewrite, StateThatReturns_IsSentAgain) {

@@ -364,6 +364,7 @@ TEST_F(FollowRotation, DailyFileThatBeginsLikeARemovedOne_IsReadWhole) {
 }
 
 TEST_F(FollowRotation, DailyFileWhoseNameReturns_IsReadWhole) {
+  options.rows_are_unique = false;
   const std::array names{"Mon", "Tue", "Wed", "Thu"};
   for (std::size_t n = 0; n < 8; ++n) {
     if (n >= 2) remove(names.at((n - 2) % names.size()));

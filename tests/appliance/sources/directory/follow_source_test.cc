@@ -461,6 +461,7 @@ TEST_P(Follow, OverlappingUploadDuringAStop_IsNotReported) {
 }
 
 TEST_P(Follow, CsvUploadThatOverlapsByOneRow_IsNotReported) {
+  options.rows_are_unique = false;
   split_csv();
   replace_between_runs(*this, {"n,m\n1,0\n2,0\n", "n,m\n2,0\n3,0\n"});
   EXPECT_EQ(stored, "{\"n\":1,\"m\":0}\n{\"n\":2,\"m\":0}\n{\"n\":2,\"m\":0}\n{\"n\":3,\"m\":0}\n");
@@ -482,6 +483,7 @@ TEST(FollowSource, UploadsThatEndInAFooter_AreReportedOnlyAfterAGap) {
   for (const bool is_csv : {false, true}) {
     FollowedLogs logs;
     if (is_csv) logs.split_csv();
+    if (!is_csv) logs.options.rows_are_unique = false;  // the footer is a line, and is sent again
     const auto upload = [](int first, int last) {
       std::string text = "n,level\n";
       for (int n = first; n <= last; ++n) text += fmt::format("2026-03-01 10:{:02},5\n", n);

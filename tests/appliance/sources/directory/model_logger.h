@@ -61,6 +61,7 @@ class ModelLogger {
   }
 
   std::deque<ModelReading> readings;
+  bool has_unique_rows = false;  // rows without a date have a serial number, and the source has `rows_are_unique`
   // Whether it has overwritten a file without an overlap, or removed one that holdfast could not know to be complete.
   bool may_have_lost() const { return may_have_lost_; }
 
@@ -144,14 +145,14 @@ class ModelLogger {
 
   ModelReading& add(std::string line, std::string record, bool has_date) {
     if (!is_csv_ && record.starts_with('{')) record = line;
-    return readings.emplace_back(
-        ModelReading{path(), line.append("\n"), std::move(record), has_date, !has_date && habit_ >= Habit::report});
+    return readings.emplace_back(ModelReading{path(), line.append("\n"), std::move(record), has_date,
+                                              !has_date && !has_unique_rows && habit_ >= Habit::report});
   }
 
   // A power loss may cut a row short, so that it lacks its last value.
   ModelReading& new_row(bool is_cut = false) {
     constexpr std::array kItems{"Tea", "Coffee", "Cake"};
-    const std::string format = kTimeFormats.at(time_format_);
+    const std::string format = has_unique_rows && !is_dated() ? "n%j%H%M" : kTimeFormats.at(time_format_);
     std::string line = format.empty() ? kItems.at(row_ % kItems.size()) : time_text(format);
     std::string json = "{\"Time\":" + (format == "%s" ? line : '"' + line + '"');
     for (const std::string& column : columns_) {
@@ -299,7 +300,8 @@ class ModelLogger {
     for (std::size_t n = unsaved_from_; has_crashed_ && n < readings.size(); ++n) readings[n].may_repeat = true;
     const bool is_all_stored = !has_crashed_ && std::ranges::all_of(table_, &ModelReading::has_arrived);
     advance_table();
-    const bool shows_overlap = is_dated() && is_all_stored && std::ranges::any_of(table_, &ModelReading::has_arrived);
+    const bool shows_overlap =
+        (is_dated() || has_unique_rows) && is_all_stored && std::ranges::any_of(table_, &ModelReading::has_arrived);
     std::string text = heading(), whole = text;
     for (const ModelReading* reading : table_) whole += reading->line;
     for (ModelReading* reading : table_) {

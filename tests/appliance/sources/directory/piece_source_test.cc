@@ -1013,6 +1013,12 @@ TEST(PieceConfig, Key_IsRefusedWhereItCannotWork) {
       errors_of_pieces(key, path + "[[route]]\nsubjects = ['>']\ntargets = ['out']\nidentity = 'payload_hash'"));
 }
 
+TEST(DirectoryConfig, RowsAreUnique_NeedsFollow) {
+  EXPECT_EQ(errors_of_pieces("split = 'csv'\nfollow = true\nrows_are_unique = true", ""), "");
+  EXPECT_PRED_FORMAT2(IsSubstring, "source.rows_are_unique needs follow",
+                      errors_of_pieces("split = 'csv'\nrows_are_unique = true", ""));
+}
+
 TEST(PieceConfig, OptionalTarget_GetsAWarning) {
   EXPECT_PRED_FORMAT2(IsSubstring, "warning: sends pieces to the optional target \"copy\"",
                       errors_of_pieces("pieces_above = '64MiB'",
