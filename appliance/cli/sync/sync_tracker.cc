@@ -291,9 +291,9 @@ void SyncTracker::note_warnings(const Json& status) {
   warnings_.clear();
   for (const Json& alert : status["attention"].list()) {
     const AlertType type = AlertCode::find(alert["code"].text()).type();
-    // A repair is forgotten with the run, so without the service nothing else would show it.
-    const bool is_risk =
-        (type.effect == DataEffect::risk && type.group != AlertGroup::spool) || type.code == "spool_repaired";
+    // A repair or a repeat is forgotten with the run, so without the service nothing else would show it.
+    const bool is_risk = (type.effect == DataEffect::risk && type.group != AlertGroup::spool) ||
+                         type.code == "spool_repaired" || type.code == "source_position_damaged";
     if (is_risk || type.effect == DataEffect::loss || type.code == "clock_unset" || type.code == "source_silent")
       warnings_.emplace_back(Json::Fields{{"code", alert["code"]}, {"about", alert["about"]}, {"text", alert["text"]}});
   }

@@ -42,6 +42,21 @@ TEST_P(ReleasedHeadings, RewriteWithAnotherTitle_SendsEqualRows) {
                                    row("sales.csv", R"({"item":"Cake","sold":2})", 4)}));
 }
 
+TEST_P(ReleasedHeadings, RewriteWithAnotherTitle_IsAWarningOfSync) {
+  std::ofstream(path("logs/sales.csv")) << "Sales of Friday\nitem,sold\nTea,4\nCake,2\n";
+  const auto run = box.command({"sync"});
+  EXPECT_EQ(run.code, 0) << run.err;
+  for (const char* part : {"warning (source_position_damaged)", "sales.csv", "rows_are_unique"})
+    EXPECT_NE(run.out.find(part), std::string::npos) << run.out;
+}
+
+TEST_P(ReleasedHeadings, RewriteWithAnotherTitle_RepeatsNoRow_IfRowsAreUnique) {
+  std::string config = file_text(box.config_file());
+  std::ofstream(box.config_file()) << config.insert(config.find("follow = "), "rows_are_unique = true\n");
+  std::ofstream(path("logs/sales.csv")) << "Sales until Friday\nitem,sold\nCake,2\nSoup,1\n";
+  EXPECT_EQ(sync(), PayloadsByKey{row("sales.csv", R"({"item":"Soup","sold":1})", 3)});
+}
+
 // The first run records the new inode, so the second does not read the earlier row.
 TEST_P(ReleasedHeadings, DecimalPoint_StillApplies) {
   EXPECT_TRUE(sync().empty());
