@@ -104,6 +104,7 @@ void add_assessment(DeviceHealth& health, const ApplianceStatus& status, const s
     if (path == ReportPath::network && says_unreachable(status, alert, target)) continue;
     // As news, it would cause a report that spends what is left of the urgent reserve.
     if (path == ReportPath::network && code == "urgent_waits_for_budget") continue;
+    if (alert.severity == Health::ok) continue;  // a gateway takes every code for a fault or an outage
     worst = std::max(worst, alert.severity);
     if (!code.empty() && std::ranges::count(health.holds, code) == 0) health.holds.emplace_back(code);
   }

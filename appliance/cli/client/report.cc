@@ -61,7 +61,7 @@ std::string block(std::string_view label, const std::vector<std::string>& lines)
 const char* health_word(const Json& status) {
   if (!status["running"].flag()) return "NOT RUNNING";
   if (status["health"].text() == "waiting") return "WAITING";
-  return status["good"].flag() ? "OK" : "NEEDS ATTENTION";
+  return status["good"].flag() || status["health"].text() == "ok" ? "OK" : "NEEDS ATTENTION";
 }
 
 const std::string& condition_word(const Json& one) {

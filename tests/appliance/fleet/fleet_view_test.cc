@@ -156,6 +156,13 @@ TEST_F(DeviceReport, IsPartial_WhileASourceCannotReadItsInput) {
   EXPECT_TRUE(is_partial());
 }
 
+TEST_F(DeviceReport, AlertThatLeavesTheDeviceOk_IsLeftOut) {
+  Alert& alert = status.sources.emplace_back().status.alerts.emplace_back(Alert{"source_position_damaged", "", "rows"});
+  EXPECT_EQ(std::ranges::count(report().holds, "source_position_damaged"), 1);
+  alert.severity = Health::ok;
+  EXPECT_EQ(std::ranges::count(report().holds, "source_position_damaged"), 0);
+}
+
 TEST_F(DeviceReport, IsPartial_WhileTheIndexIsRebuilt_ButNotAfterAnOrdinaryStart) {
   status.spool.reconciling = true;
   EXPECT_FALSE(report().totals.value_or(SpoolTotals()).is_partial);
