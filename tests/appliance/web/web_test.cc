@@ -13,6 +13,7 @@
 #include "appliance/cli/client/report.h"
 #include "appliance/config/config_file.h"
 #include "appliance/demo/child_process.h"
+#include "appliance/sources/directory/files/blocked_files.h"
 #include "appliance/status/status_answer.h"
 #include "appliance/web/backlog_chart.h"
 #include "appliance/web/history_file.h"
@@ -179,6 +180,15 @@ TEST(Health, OutageAndFault_HaveTheSameWordEverywhere_AndTheSameExitStatus) {
       }
     }
   }
+}
+
+TEST(Health, RowsThatAreSentAgain_AreShown_ButNeedNoAttention) {
+  ApplianceStatus status = healthy();
+  status.sources[0].status.alerts = {repeated_rows_alert("sales.csv")};
+  expect_everywhere(status, Health::ok);
+  EXPECT_TRUE(has(status_text_of(status), "sales.csv") && has(page_of(status), "sales.csv"));
+  status.sources[0].status.alerts = {damaged_position_alert()};
+  expect_everywhere(status, Health::attention);
 }
 
 TEST(Health, ConfiguredWait_IsOk_ButALinkThatIsDownIsAnOutage) {

@@ -73,8 +73,9 @@ Alert damaged_position_alert() {
 Alert repeated_rows_alert(const std::string& path) {
   return {"source_position_damaged", "",
           printable_path(path) + " was overwritten, and rows that equal earlier ones were sent again under new keys",
-          "if equal rows of a file are always the same reading, set `rows_are_unique = true` in the source. If they "
-          "can be new readings, as in a daily report, set it to false to end this warning"};
+          "if equal rows are always the same reading, set `rows_are_unique = true` in the source. If they can be new, "
+          "set it to false",
+          Health::ok};  // a daily report has such rows too
 }
 
 Alert not_a_file_alert(const std::string& first_path, std::size_t files, bool is_all) {

@@ -168,6 +168,7 @@ TEST(FollowRewrite, RowThatIsSentAgain_RaisesAWarningForADay) {
   EXPECT_TRUE(logs.has_alert("source_position_damaged: log was overwritten") &&
               logs.has_alert("rows_are_unique = true"));
   EXPECT_FALSE(logs.source->status().alerts.at(0).on_hold);
+  EXPECT_EQ(logs.source->status().alerts.at(0).severity, Health::ok);
   logs.after(25h);
   EXPECT_EQ(logs.alerts(), "");
 }
