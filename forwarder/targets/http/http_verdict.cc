@@ -4,6 +4,7 @@
 
 #include "forwarder/clients/http/http_outcome.h"
 #include "forwarder/clients/http/retry_after.h"
+#include "forwarder/targets/http/success_verdict.h"
 #include "spool/base/ascii.h"
 
 namespace holdfast {
@@ -15,15 +16,6 @@ std::string words_of(const HttpResponse& response) {
   const std::string_view body = trim_ends(response.body, kWhiteSpace);
   if (!body.empty()) return std::string(body.substr(0, kMostWords));
   return std::string(response.header("WWW-Authenticate").value_or("").substr(0, kMostWords));
-}
-
-// A success counts when all of it came.
-Outcome outcome_of_success(const HttpResponse& response, const HttpExpect& expect) {
-  if (response.fault == HttpFault::too_large) return retry("response_too_large");
-  if (response.fault != HttpFault::none) return retry("response_cut");
-  if (!is_expected(response, expect)) return hold_lane("unexpected_answer");
-  const auto replayed = response.header("Idempotent-Replayed");
-  return accepted(replayed == "true" ? OutcomeKind::duplicate : OutcomeKind::delivered);
 }
 
 Outcome outcome_of_refusal(const HttpResponse& response) {
