@@ -7,6 +7,7 @@
 #include "crypto/plain_digest.h"
 #include "crypto/text.h"
 #include "spool/base/ascii.h"
+#include "spool/record/identity.h"
 
 namespace holdfast {
 namespace {
@@ -45,6 +46,20 @@ bool is_credential_header(std::string_view name) {
 bool describes_client(std::string_view name) {
   const std::string lower = in_lower_case(name);
   return lower == "user-agent" || (lower.starts_with("accept") && lower != "accept-encoding");
+}
+
+void remove_hop_by_hop_headers(std::vector<Header>& headers) {
+  std::set<std::string> named;
+  for (const Header& header : headers) {
+    if (!equal_ignoring_case(header.name, "Connection")) continue;
+    for (std::string_view rest = header.value; !rest.empty();)
+      named.insert(in_lower_case(trim_ends(take_until(rest, ","), kWhiteSpace)));
+  }
+  std::erase_if(named, [](const std::string& name) {
+    return is_id_header(name) || name == "holdfast-priority" || name == "content-encoding";
+  });
+  if (named.empty()) return;
+  std::erase_if(headers, [&](const Header& header) { return named.contains(in_lower_case(header.name)); });
 }
 
 std::string sender_hash(const ServerRequest& request) {

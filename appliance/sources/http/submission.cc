@@ -111,6 +111,7 @@ std::variant<Submission, ServerResponse> Submission::parse(const HttpSourceOptio
   submission.stamped_at_ = now - age;
   std::string sender = client;
   if (options.relay && request.header(kIdempotencyKeyHeader)) sender += kSenderMark + sender_hash(request);
+  if (options.relay) remove_hop_by_hop_headers(request.headers);  // after the hash, which has always covered them
   bool keyed = false;
   for (Header& header : request.headers) {
     if (equal_ignoring_case(header.name, kIdempotencyKeyHeader)) {

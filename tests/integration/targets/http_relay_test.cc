@@ -276,6 +276,58 @@ TEST_F(HttpRelay, PartlyStoredRequests_AreQuarantined_WithoutARepeat) {
   EXPECT_CONTAINS(list, "3 items were refused: old");
 }
 
+TEST_F(HttpRelay, HeadersThatConnectionNames_AreNotPassedOn_ExceptThoseThatHoldfastReads) {
+  ASSERT_NO_FATAL_FAILURE(start());
+  const StubRequest request{"POST",
+                            "/orders",
+                            {{"connection", "keep-alive, X-Hop,\tx-hop-token"},
+                             {"Connection", "X-Other-Hop, Idempotency-Key, Content-Encoding"},
+                             {"x-hop", "secret"},
+                             {"x-hop-token", "secret"},
+                             {"x-other-hop", "secret"},
+                             {"x-hop-count", "2"},
+                             {"content-encoding", "br"},
+                             {"idempotency-key", "7"}},
+                            "{}"};
+  EXPECT_CONTAINS(submit(request).body, R"("duplicate":false)");
+  EXPECT_CONTAINS(submit(request).body, R"("duplicate":true)");
+  ASSERT_TRUE(counts("delivered", 1));
+  const StubRequest relayed = arrived_at("/orders");
+  for (const auto& [name, value] : relayed.headers) EXPECT_NE(value, "secret") << name;
+  EXPECT_EQ(relayed.header("x-hop-count"), "2");
+  EXPECT_EQ(relayed.header("content-encoding"), "br");
+  EXPECT_EQ(relayed.header("idempotency-key"), "7");
+}
+
+// The mock stores the events before a bad one and responds with 400, as Splunk's HTTP Event Collector does.
+TEST_F(HttpRelay, SplitLines_StoresTheEventsAroundABadOneOnce) {
+  Texts events;
+  server_.answer_with([&](const StubRequest& request) {
+    const std::lock_guard lock(mutex_);
+    std::istringstream lines(request.body);
+    for (std::string line; std::getline(lines, line); events.insert(line)) {
+      if (line == "{}") return StubAnswer{400, {}, R"({"text":"No data","code":5})"};
+    }
+    return StubAnswer{200, {}, R"({"text":"Success","code":0})"};
+  });
+  shell_.init(fmt::format("box --relay --listen 127.0.0.1:{} --to {}", port_, server_.url("")));
+  shell_.ok("sed -i 's/^#split/split/' box/holdfast.toml");
+  shell_.expect_clean_check();
+  ASSERT_NO_FATAL_FAILURE(shell_.start());
+  ASSERT_EQ(submit({"POST", "/services/collector", {}, "{\"event\":1}\n{}\n{\"event\":2}"}).status, 200);
+  ASSERT_TRUE(counts("delivered", 2));
+  ASSERT_TRUE(eventually(
+      [&] {
+        return output_of("spool list").find("No data") != std::string::npos ||
+               output_of("quarantine list").find("No data") != std::string::npos;
+      },
+      kLimit, kPause));
+  ASSERT_EQ(submit({"POST", "/services/collector", {}, "{\"event\":3}"}).status, 200);
+  ASSERT_TRUE(counts("quarantined", 1) && counts("delivered", 3));
+  const std::lock_guard lock(mutex_);
+  EXPECT_EQ(events, (Texts{"{\"event\":1}", "{\"event\":2}", "{\"event\":3}"}));
+}
+
 TEST_F(HttpRelay, SplitInfluxRequest_KeepsItsRow_AndEveryValue) {
   shell_.init(fmt::format("box --listen 127.0.0.1:{} --to {}", port_, server_.url("/{key}")));
   shell_.ok(R"(sed -i 's/^#split/split/; s/^#body.*/body = "influx"/' box/holdfast.toml)");
