@@ -196,9 +196,7 @@ CertifiedTarget certified_mqtt_target(const MqttTargetOptions& options, const st
   target.readback = std::make_unique<MqttReadback>(options);
   target.keeps_order = true;
   // The largest batch has 16 records.
-  const Nanoseconds paced = options.records_per_second == 0
-                                ? Nanoseconds(0)
-                                : Nanoseconds(std::chrono::seconds(16)) / options.records_per_second;
+  const Nanoseconds paced = SendPace(options.records_per_second).time_for(16);
   target.deadline = 2 * options.client.connect_timeout + options.client.timeout + paced + kConnectSlack;
   target.conditions = [options](const DueRecord&) { return mqtt_conditions(options); };
   target.provocations = mqtt_provocations(options, subject);

@@ -24,7 +24,6 @@ constexpr Code kMqttCodes[] = {
 };
 
 constexpr std::size_t kLeastMessageBytes = 1024;
-constexpr std::uint32_t kMostRecordsPerSecond = 1'000'000;
 
 const char* topic_template_rule(std::string_view value) {
   return value.size() <= kMaxSubject && TopicTemplate::parse(value)
@@ -44,7 +43,7 @@ class MqttTargetFactory final : public TargetFactory {
     in.choice<bool>("body", options_.sends_envelope, {{"raw", false}, {"envelope", true}});
     in.choice<bool>("properties", options_.sends_all_properties, {{"all", true}, {"key", false}});
     in.bytes("max_message_bytes", options_.max_message_bytes, kLeastMessageBytes, kMqttMaxRemaining + 1);
-    in.count("records_per_second", options_.records_per_second, 1, kMostRecordsPerSecond);
+    read_records_per_second(in, options_.records_per_second);
     in.flag("keep_retain", options_.keeps_retain);
     if (in.has("properties") && !options_.has_properties())
       in.warn("properties", "has no effect, because MQTT 3.1.1 has none; use {key} in topic, or body = \"envelope\"");

@@ -10,10 +10,10 @@
 #include <optional>
 
 #include "forwarder/clients/mqtt/mqtt_connection.h"
+#include "forwarder/clients/send_pace.h"
 #include "forwarder/target.h"
 #include "forwarder/target_preview.h"
 #include "forwarder/targets/mqtt/mqtt_options.h"
-#include "forwarder/targets/mqtt/publish_pace.h"
 #include "forwarder/targets/mqtt/retained_order.h"
 #include "forwarder/targets/mqtt/suspect_records.h"
 #include "forwarder/targets/mqtt/unread_retained.h"
@@ -62,7 +62,7 @@ class MqttTarget final : public Target {
   bool retain_available_ = true;
   std::uint64_t published_ = 0;
 
-  PublishPace pace_;
+  SendPace pace_;
   SuspectRecords suspects_;
   RetainedOrder retained_order_;
   UnreadRetained unread_retained_;

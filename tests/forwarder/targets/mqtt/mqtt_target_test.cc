@@ -496,19 +496,6 @@ TEST(MqttFlow, PacketIds_WrapAround) {
     ASSERT_EQ(deliver(target, records).count(OutcomeKind::delivered), records.size());
 }
 
-TEST(PublishPace, NoSecond_HoldsMoreThanTheRate_AndLateWakeUpsCostLittle) {
-  for (const std::uint32_t rate : {1U, 80U, 100U, 5000U}) {
-    PublishPace pace(rate);
-    std::vector<Nanoseconds> times;
-    for (Nanoseconds now = 1h; now < 1h + 5s; now += 3ms) {
-      for (; pace.wait(now) == 0ns; pace.sent(now)) times.push_back(now);
-    }
-    EXPECT_GE(times.size(), std::size_t{rate} * 49 / 10) << rate;
-    for (std::size_t first = 0; first + rate < times.size(); ++first)
-      ASSERT_GE(times[first + rate] - times[first], 1s) << rate;
-  }
-}
-
 TEST(MqttFlow, RecordsPerSecond_HoldsAcrossCalls_AndAnUrgentRecordGoesNext) {
   const BrokerWithSubscriber at;
   MqttTargetOptions options = mqtt_options(at.broker.port());
