@@ -9,6 +9,7 @@
 #     mysql, minio             Oracle MySQL and MinIO from conda-forge; needs micromamba, mamba or conda
 #     seaweedfs                SeaweedFS from conda-forge, for the join of large files
 #     duckdb                   DuckDB reads the batched objects that MinIO holds; both from conda-forge
+#     opensearch               OpenSearch from conda-forge, for the responses of its bulk API
 #     coherence                Oracle Coherence CE from Maven Central; needs Maven and JDK 17 or later
 #     hivemq                   the MQTT broker HiveMQ CE, likewise
 #     oracle-nosql             no server: compares holdfast's codec with Oracle's SDK; needs node and npm
@@ -30,13 +31,14 @@ for argument in "$@"; do
     --no-install) install=no ;;
     nats-2.10 | nats-newest | mysql | minio | seaweedfs | duckdb | oracle-nosql | coherence | hivemq | arm64 | armhf)
       servers+=("$argument") ;;
-    recipes) servers+=(recipes) ;;
+    opensearch | recipes) servers+=("$argument") ;;
     -h | --help) sed -n '2,/^set /s/^# \{0,1\}//p' "$0"; exit 0 ;;
     *) die "unknown argument '$argument'; see tests/interop/run.sh --help" ;;
   esac
 done
 [ ${#servers[@]} -gt 0 ] ||
-  servers=(nats-2.10 nats-newest mysql minio seaweedfs duckdb oracle-nosql coherence hivemq recipes arm64 armhf)
+  servers=(nats-2.10 nats-newest mysql minio seaweedfs duckdb opensearch oracle-nosql coherence hivemq recipes arm64
+    armhf)
 purposes=()
 for server in "${servers[@]}"; do
   if [[ $server == arm* ]]; then purposes+=("cross-$server" deb emulate); fi
@@ -77,6 +79,13 @@ prepare() {
       environment=("HOLDFAST_MINIO=$directory/bin/minio" "HOLDFAST_DUCKDB=$directory/bin/duckdb"
         'GTEST_FILTER=Minio.DuckDb*')
       programs=(integration_http_endpoints_test) ;;
+    opensearch)
+      directory=$(install_from_conda_forge opensearch) || return
+      version=$(basename "$directory"/conda-meta/opensearch-*.json | cut -d- -f2)
+      # The package lacks these empty folders, and the server's user cannot create them.
+      mkdir -p "$directory"/libexec/opensearch/{plugins,extensions} || return
+      environment=("HOLDFAST_OPENSEARCH=$directory")
+      programs=(integration_http_bulk_test) ;;
     oracle-nosql)
       version=5.5.4
       directory=$(install_from_npm "oracle-nosqldb@$version") || return

@@ -109,6 +109,7 @@ struct HttpClient::Exchange {
   std::chrono::steady_clock::time_point uploaded_at{};  // when its upload last moved
   bool metered = false;
   std::span<const int> whole_body_statuses;
+  std::size_t response_bytes = 0;
   bool error_cut = false;  // at kMeteredErrorBytes
   HttpResponse response;
   std::size_t header_bytes = 0;
@@ -139,10 +140,10 @@ struct HttpClient::Exchange {
       self.error_cut = true;
       return 0;
     }
-    self.too_large = size > self.options.response_bytes - self.response.body.size();
-    if (self.too_large) return 0;
-    self.response.body.append(bytes, size);
-    return size;
+    const std::size_t room = self.response_bytes - self.response.body.size();
+    self.too_large = size > room;
+    self.response.body.append(bytes, std::min(size, room));
+    return self.too_large ? 0 : size;
   }
 };
 
@@ -173,6 +174,7 @@ bool HttpClient::Exchange::ask(const HttpRequest& request) {
   began = uploaded_at = std::chrono::steady_clock::now();
   metered = on_metered_uplink();
   whole_body_statuses = request.whole_body_statuses;
+  response_bytes = std::max(options.response_bytes, request.response_bytes);
   response = {};
   response.headers.reserve(kUsualHeaders);
   header_bytes = 0;
@@ -245,6 +247,7 @@ void HttpClient::Exchange::end(CURLcode code) {
   (void)curl_easy_getinfo(easy, CURLINFO_HTTP_CONNECTCODE, &proxy_status);
   if (is_unwanted_repeat()) code = CURLE_RECV_ERROR;
   response.may_have_arrived = is_unwanted_repeat() || is_sent(easy);
+  response.was_repeated = starts > 1;
   response.fault = too_large ? HttpFault::too_large : fault_of_curl(code, response.may_have_arrived);
   if (response.fault == HttpFault::certificate) response.certificate = handle.certificate_fault();
   // What said 100 to 199 was about to answer. A head that ends in its middle is taken for a whole one by the library.
@@ -329,6 +332,7 @@ Result<bool> HttpClient::start(const HttpRequest& request) {
 
 Result<void> HttpClient::fill(const Choose& next, const Ended& ended) {
   for (;;) {
+    ask_again_within_.reset();
     const std::optional<HttpRequest> request = next(capacity());
     if (!request) return {};
     if (!ramp_) ramp_.emplace(options_.window, connection_cost(request->url));
@@ -456,13 +460,15 @@ Result<void> HttpClient::carry(const Choose& next, const Ended& ended) {
   if (interrupted_.exchange(false)) return interrupted();
   HOLDFAST_TRY(prepare());
   Result<void> result = fill(next, ended);
-  while (result.ok() && !going_.empty()) {
+  const auto is_over = [&] { return !result.ok() || (going_.empty() && !ask_again_within_); };
+  while (!is_over()) {
     result = step(ended);
     const std::size_t running = going_.size();
     if (result.ok()) result = fill(next, ended);
-    if (!result.ok() || going_.empty()) break;
+    if (is_over()) break;
     if (running < going_.size()) continue;  // a new one has not begun yet
-    (void)curl_multi_poll(multi_->handle, nullptr, 0, static_cast<int>(kLook.count()), nullptr);
+    const milliseconds wait = std::min(kLook, std::chrono::ceil<milliseconds>(ask_again_within_.value_or(kLook)));
+    (void)curl_multi_poll(multi_->handle, nullptr, 0, static_cast<int>(wait.count()), nullptr);
   }
   abandon();
   return result;

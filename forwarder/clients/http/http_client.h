@@ -71,6 +71,7 @@ struct HttpRequest {
   bool connect_only = false;     // connect, complete the TLS handshake and send nothing
   // Exempt from kMeteredErrorBytes. Lives until the exchange has ended.
   std::span<const int> whole_body_statuses = {};
+  std::size_t response_bytes = 0;  // replaces the client's limit if it is higher
 };
 
 // On a metered uplink, the body of a response other than 2xx ends after so many bytes, without a fault.
@@ -115,6 +116,7 @@ struct HttpResponse {
   std::string body;               // as much as came, bounded
   CertificateFault certificate = CertificateFault::unknown;  // with HttpFault::certificate
   bool over_tls = false;
+  bool was_repeated = false;  // by libcurl, so the server may have got the request twice
 
   std::optional<std::string_view> header(std::string_view name) const;  // the first, without regard to case
 };
@@ -137,6 +139,8 @@ class HttpClient {
   // Likewise, but the caller decides whether there is room. It is asked about four times a second or more.
   using Choose = std::function<std::optional<HttpRequest>(const HttpCapacity&)>;
   Result<void> carry(const Choose& next, const Ended& ended);
+  // For `next`, when it has a request that is not due yet. carry() then goes on, and asks again within `wait`.
+  void ask_again_within(Nanoseconds wait) { ask_again_within_ = wait; }
   // One exchange.
   Result<HttpResponse> exchange(HttpRequest request);
 
@@ -176,6 +180,7 @@ class HttpClient {
   bool suspect_ = false;                                     // a connection timed out
   std::chrono::steady_clock::time_point looked_at_{};        // at what should have ended
   StallTimer timer_{options_.deadline, options_.slowest_link, options_.longest_transfer};
+  std::optional<Nanoseconds> ask_again_within_;
   std::atomic<bool> interrupted_ = false;
 
   std::mutex mutex_;  // of the handle itself: interrupt() uses it

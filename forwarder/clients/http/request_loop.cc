@@ -57,6 +57,7 @@ std::optional<HttpRequest> RequestLoop::next(HttpCapacity capacity) {
   for (Places places; !(places = take(capacity)).empty();) {
     RequestOrOutcome built = request(places);
     if (auto* ready = std::get_if<HttpRequest>(&built)) {
+      if (settings_.pace != nullptr) settings_.pace->sent(system_clock().monotonic(), places.size());
       ready->tag = places.front();
       open_.at(ready->tag).body_bytes = ready->body.size();
       return std::move(*ready);
@@ -124,6 +125,8 @@ RequestLoop::Places RequestLoop::take(const HttpCapacity& capacity) {
   const Time now = std::chrono::steady_clock::now();
   if (hold_ && (!settings_.finishes_started || hold_->retry_after)) return {};
   if (!hold_) grow(capacity, now);
+  const std::size_t due = records_due();
+  if (due == 0) return {};
   for (const bool urgent : {true, false}) {
     if (resumed_.empty() && waiting_.places(urgent).empty()) continue;
     const Slot slot = slot_for(urgent, capacity, now);
@@ -132,7 +135,7 @@ RequestLoop::Places RequestLoop::take(const HttpCapacity& capacity) {
       return waiting_.is_urgent(*window_[entry.first].record) == urgent;
     };
     const bool resumes = hold_ || std::ranges::any_of(resumed_, has_urgency);
-    Places places = resumes ? take_resumed(urgent, slot) : take_waiting(urgent, slot);
+    Places places = resumes ? take_resumed(urgent, slot, due) : take_waiting(urgent, slot, due);
     if (places.empty()) continue;
     open_[places.front()] = {places, now, payload_bytes(places), answers_, urgent};
     has_free_connection_ = false;
@@ -140,6 +143,15 @@ RequestLoop::Places RequestLoop::take(const HttpCapacity& capacity) {
   }
   has_free_connection_ = false;
   return {};
+}
+
+// How many records the next request may have.
+std::size_t RequestLoop::records_due() {
+  if (settings_.pace == nullptr) return settings_.batch;
+  const Nanoseconds now = system_clock().monotonic(), wait = settings_.pace->wait(now);
+  if (wait == Nanoseconds(0)) return std::min(settings_.batch, settings_.pace->allowance(now));
+  if (!waiting_.empty() || !resumed_.empty()) wait_for_pace(wait);
+  return 0;
 }
 
 void RequestLoop::grow(const HttpCapacity& capacity, Time now) {
@@ -192,7 +204,7 @@ RequestLoop::Slot RequestLoop::slot_for(bool urgent, const HttpCapacity& capacit
   return all_slow && capacity.open <= capacity.advised ? Slot::small : Slot::none;
 }
 
-RequestLoop::Places RequestLoop::take_resumed(bool urgent, Slot slot) {
+RequestLoop::Places RequestLoop::take_resumed(bool urgent, Slot slot, std::size_t most_records) {
   const auto first = std::ranges::find_if(
       resumed_, [&](const auto& entry) { return waiting_.is_urgent(*window_[entry.first].record) == urgent; });
   if (first == resumed_.end() || (slot == Slot::small && payload_bytes(first->second) >= kLargeRecordBytes)) return {};
@@ -203,7 +215,7 @@ RequestLoop::Places RequestLoop::take_resumed(bool urgent, Slot slot) {
   auto rest = places.begin() + 1;
   for (std::size_t size = batch_size_at(places.front()); rest != places.end(); ++rest) {
     size += batch_size_at(*rest);
-    if (size > most_batch_size()) break;
+    if (size > most_batch_size() || static_cast<std::size_t>(rest - places.begin()) >= most_records) break;
   }
   if (rest != places.end()) send_again({rest, places.end()});
   places.erase(rest, places.end());
@@ -211,12 +223,12 @@ RequestLoop::Places RequestLoop::take_resumed(bool urgent, Slot slot) {
 }
 
 // Large and small records never share a request.
-RequestLoop::Places RequestLoop::take_waiting(bool urgent, Slot slot) {
+RequestLoop::Places RequestLoop::take_waiting(bool urgent, Slot slot, std::size_t most_records) {
   std::deque<std::size_t>& queue = waiting_.places(urgent);
   const std::size_t most_bytes = slot == Slot::small ? kLargeRecordBytes - 1 : kBatchBytes;
   Places places, passed;
   std::set<std::string_view> blocked = busy_subjects();  // and those of passed records that must not be overtaken
-  for (std::size_t bytes = 0, size = 0; !queue.empty() && places.size() < settings_.batch; queue.pop_front()) {
+  for (std::size_t bytes = 0, size = 0; !queue.empty() && places.size() < most_records; queue.pop_front()) {
     const DueRecord& record = *window_[queue.front()].record;
     if (places.empty() && blocked.contains(record.envelope.subject)) {
       passed.push_back(queue.front());

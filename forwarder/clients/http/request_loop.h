@@ -5,6 +5,7 @@
 //   small records pass it. They stay unused while small requests are being answered.
 // - After several temporary refusals in a row, the waiting records are reported with the same outcome, as unsent.
 // - On a metered uplink, requests go one at a time until one has been answered, and again after a refusal.
+// - With a pace, each record of each request counts, and the call waits until the next one is due.
 // - A record that no request has carried is noted as unsent, before its report if it gets one.
 //
 // Threads: the one that calls deliver.
@@ -24,6 +25,7 @@
 
 #include "forwarder/clients/http/batch_size_limit.h"
 #include "forwarder/clients/http/http_client.h"
+#include "forwarder/clients/send_pace.h"
 #include "forwarder/send_queue.h"
 
 namespace holdfast {
@@ -64,6 +66,7 @@ class RequestLoop {
     // A subject is in one request at a time. When a record fails, those that follow it are reported too.
     bool keep_order = false;
     BatchSizeLimit* size_limit = nullptr;  // for shrinks_after(); it outlives the call
+    SendPace* pace = nullptr;              // likewise; it needs wait_for_pace()
   };
 
   RequestLoop(const RequestTarget& target, std::span<const Delivery> window, const Report& report, Options options);
@@ -78,6 +81,8 @@ class RequestLoop {
   virtual bool can_store(std::size_t /*place*/) { return true; }
   // May lower the number of concurrent requests.
   virtual void limit_capacity(HttpCapacity& /*capacity*/) const {}
+  // Must make the client ask for the next request within `wait`, even if no other is open.
+  virtual void wait_for_pace(Nanoseconds /*wait*/) {}
 
   const Delivery& delivery(std::size_t place) const { return window_[place]; }
   // Holds one value, such as a request's body, until the record at `place` is reported or the value is replaced.
@@ -149,8 +154,9 @@ class RequestLoop {
   void grow(const HttpCapacity& capacity, Time now);
   Slot slot_for(bool urgent, const HttpCapacity& capacity, Time now) const;
   bool outlasts_lost_contact() const;
-  Places take_resumed(bool urgent, Slot slot);
-  Places take_waiting(bool urgent, Slot slot);
+  std::size_t records_due();
+  Places take_resumed(bool urgent, Slot slot, std::size_t most_records);
+  Places take_waiting(bool urgent, Slot slot, std::size_t most_records);
   std::size_t payload_bytes(const Places& places) const;
   std::size_t batch_size_at(std::size_t place) const;
   std::size_t most_batch_size() const {

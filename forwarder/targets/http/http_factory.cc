@@ -49,6 +49,11 @@ bool has_batches_without_keys(const HttpTargetOptions& http) {
   return has_lines(http.body) && http.batch > 1;
 }
 
+// A hold, a reload and a stop wait for the window, so it should not hold more than the rate allows in two seconds.
+std::size_t paced_window(const HttpTargetOptions& http) {
+  return http.records_per_second == 0 ? SIZE_MAX : std::size_t{2} * http.records_per_second;
+}
+
 bool may_send_line_protocol(const HttpTargetOptions& http) {
   const auto has = [&](std::string_view part) { return http.url.find(part) != std::string::npos; };
   if (http.body != HttpBody::raw && http.body != HttpBody::lines) return false;
@@ -236,11 +241,15 @@ HttpTargetFactory::HttpTargetFactory(ConfigTable& in, const TargetContext& conte
   in.pairs("header_files", header_files, extra_header_name_rule, path_rule);
   for (const auto& [name, path] : header_files) options_.header_files.push_back({name, path});
   in.count("batch", options_.batch, 1, kMostInBatch);
+  read_records_per_second(in, options_.records_per_second);
+  // A full window would end the gathering of records.
+  if (!in.has("gather") && !in.has("uplinks")) defaults_.window = std::min(defaults_.window, paced_window(options_));
   in.inner("expect", [&](ConfigTable& expect) { read_response_pattern(expect, options_.expect, 299); });
   read_rules(in, "duplicate_on", options_.rules.duplicate);
   read_rules(in, "reject_on", options_.rules.reject);
   read_http_client(in, options_.client, options_.proxy_login_file);
   in.bytes("response_bytes", options_.client.response_bytes, 1u << 10, 64u << 20);
+  if (in.has("response_bytes")) options_.bulk_response_bytes = options_.client.response_bytes;
   in.text("bearer_file", options_.bearer_file, path_rule);
   in.text("basic_file", options_.basic_file, path_rule);
   read_oauth2(in, options_.oauth2, allow_plain);
@@ -270,7 +279,7 @@ void HttpTargetFactory::validate(const TargetConfig& target, SourceList inputs, 
   }
   check_header_sources(lines, options_, findings);
   check_duplicate_rules(lines, options_, findings);
-  if (options_.client.window * options_.batch > target.window)
+  if (std::min(records_at_once(), paced_window(options_)) > target.window)
     findings.warning(
         lines, "window",
         "is less than in_flight times batch, which limits concurrency; raise it" + lines.beside("in_flight"), "batch");
@@ -302,6 +311,8 @@ TargetPreview HttpTargetFactory::preview(const Delivery& delivery) const {
 
 CertifiedTarget HttpTargetFactory::for_certification(const std::string& /*subject*/) const {
   CertifiedTarget target = certified_over_http<HttpTarget>(options_, parse_http_url(server_url(options_)));
+  // The largest batch has 16 records, and a new target waits for up to a second.
+  if (const std::uint32_t rate = options_.records_per_second) target.deadline += SendPace(rate).time_for(16 + rate);
   if (has_batches_without_keys(options_)) {
     // The endpoint never learns the keys, so verify_url could not find the records.
     target.conditions = [](const DueRecord&) { return std::vector<Condition>{{"repeats", kRepeatedLines}}; };

@@ -14,6 +14,7 @@ class HttpTargetFactory final : public TargetFactory {
   void check_environment(const KeyLines& lines, Findings& findings) const override;
   std::size_t records_at_once() const override { return options_.client.window * options_.batch; }
   std::unique_ptr<Target> create() const override { return std::make_unique<HttpTarget>(options_); }
+  TargetDefaults defaults() const override { return defaults_; }
   TargetPreview preview(const Delivery& delivery) const override;
   CertifiedTarget for_certification(const std::string& subject) const override;
   std::string address() const override;
@@ -30,6 +31,7 @@ class HttpTargetFactory final : public TargetFactory {
  private:
   HttpTargetOptions options_;
   HttpTargetOptions masked_;  // for previews
+  TargetDefaults defaults_;
   std::string verify_url_;  // where certification asks for copies; empty: not at all
 };
 

@@ -36,6 +36,8 @@ struct HttpTargetOptions {
   HttpExpect expect;
   HttpRules rules;
   std::size_t batch = 1;         // records in a request; above 1 only for envelopes and lines
+  std::uint32_t records_per_second = 0;  // 0: no limit
+  std::size_t bulk_response_bytes = 32U << 20;  // such a response lists every item
   std::string bearer_file;       // a token
   std::string basic_file;        // "user:password"
   std::string proxy_login_file;  // likewise

@@ -7,6 +7,7 @@
 #include "forwarder/encoding/stored_credentials.h"
 #include "forwarder/producer_request.h"
 #include "forwarder/targets/http/item_refusals.h"
+#include "forwarder/targets/http/success_verdict.h"
 #include "spool/base/ascii.h"
 
 namespace holdfast {
@@ -48,11 +49,14 @@ class HttpTarget::Round : public RequestLoop {
                      .batch = target.options_.batch,
                      .batch_key = [&target](const Delivery& one) { return target.builder_.batch_key(one); },
                      .keep_order = target.keeps_order_,
-                     .size_limit = &target.size_limit_}),
+                     .size_limit = &target.size_limit_,
+                     .pace = target.pace_ ? &*target.pace_ : nullptr}),
         options_(target.options_),
         builder_(target.builder_),
         retention_(target.retention()),
         token_(target.token_),
+        client_(target.client_),
+        bulk_(target.bulk_),
         secrets_(secrets) {}
 
  private:
@@ -65,6 +69,9 @@ class HttpTarget::Round : public RequestLoop {
   // An incomplete success has codes of its own.
   bool is_answer(const HttpResponse& response) const override { return response.status != 0; }
   void judge(const Places& places, const HttpResponse& response) override;
+  void wait_for_pace(Nanoseconds wait) override { client_.ask_again_within(wait); }
+  void judge_usable(const Places& places, const HttpResponse& response, bool is_cut);
+  Outcome outcome_of_items(const Places& places, ItemApi api, const HttpResponse& response, bool is_cut);
   void hear_verdicts(const Places& places, HttpVerdicts said);
   bool may_conflict_with_earlier_body(const Places& places, const HttpResponse& response) const;
   JsonForm form_at(std::size_t place) const {
@@ -75,6 +82,8 @@ class HttpTarget::Round : public RequestLoop {
   const RequestBuilder& builder_;
   RetentionCheck& retention_;
   OAuth2Token& token_;
+  HttpClient& client_;
+  BulkRetries& bulk_;
   const HttpSecrets& secrets_;
   const std::vector<int> whole_body_statuses_ = statuses_judged_by_body(options_);
   std::map<std::size_t, JsonForm> earlier_forms_;  // by place
@@ -90,7 +99,14 @@ HttpTarget::Round::RequestOrOutcome HttpTarget::Round::request(const Places& pla
     for (const std::size_t place : places) gathered.push_back(delivery(place));
   }
   const std::span records(gathered.empty() ? &delivery(places.front()) : gathered.data(), places.size());
-  std::optional<BuiltRequest> built = builder_.build(records, form_at(places.front()));
+  std::optional<BuiltRequest> built;
+  if (std::optional<DueRecord> rest = bulk_.begin_attempt(records.front(), system_clock().monotonic())) {
+    const Delivery reduced{&*rest, records.front().wire_key};
+    built = builder_.build({&reduced, 1});
+    if (built && !built->body) built->body = std::move(rest->envelope.payload);
+  } else {
+    built = builder_.build(records, form_at(places.front()));
+  }
   if (!built) return rejected(Reason::unencodable, kNoRequestForRecord);
   for (const Delivery& one : records) {
     if (builder_.omits_query(one.record->envelope))
@@ -111,12 +127,22 @@ HttpTarget::Round::RequestOrOutcome HttpTarget::Round::request(const Places& pla
   request.whole_body_statuses = whole_body_statuses_;
   request.headers = std::move(built->headers);
   request.headers.insert(request.headers.end(), secrets_.headers.begin(), secrets_.headers.end());
-  open_requests_[places.front()] = {token_.authorize(request), item_api_of(request.url)};
+  const ItemApi api = item_api_of(request.url);
+  if (api == ItemApi::bulk) request.response_bytes = options_.bulk_response_bytes;
+  open_requests_[places.front()] = {token_.authorize(request), api};
   request.body = built->body ? keep(places.front(), *std::move(built->body)) : records.front().record->envelope.payload;
   return request;
 }
 
 void HttpTarget::Round::judge(const Places& places, const HttpResponse& response) {
+  std::optional<HttpResponse> beginning = usable_beginning(response, options_.expect, options_.rules);
+  // Verdicts in the rest may refuse any record.
+  if (beginning && options_.batch > 1 && options_.body == HttpBody::envelope && parse_http_verdicts(response).present)
+    beginning.reset();
+  judge_usable(places, beginning ? *beginning : response, beginning.has_value());
+}
+
+void HttpTarget::Round::judge_usable(const Places& places, const HttpResponse& response, bool is_cut) {
   const auto [serial, api] = open_requests_.extract(places.front()).mapped();
   if (token_.note_response(serial, response.status) && reauthorized_.insert(places.front()).second)
     return send_again(places);
@@ -133,8 +159,12 @@ void HttpTarget::Round::judge(const Places& places, const HttpResponse& response
   }
   Outcome outcome = declared ? *declared : outcome_of_response(response, expect);
   if (!declared && is_accepted(outcome) && expect.body.empty()) {
-    if (auto refusal = outcome_of_items(api, response.body)) outcome = *std::move(refusal);
+    Outcome of_items = outcome_of_items(places, api, response, is_cut);
+    if (of_items.kind != OutcomeKind::delivered) outcome = std::move(of_items);
   }
+  if (api == ItemApi::bulk) bulk_.end_attempt(delivery(places.front()), outcome);
+  // The server may have stored the first copy, whose response was lost.
+  if (outcome.kind == OutcomeKind::duplicate && response.was_repeated) outcome.harmless = true;
   if (!is_accepted(outcome)) outcome = with_http_status(apply_retry_after(std::move(outcome), response), response);
   mask_credentials(delivery(places.front()).record->envelope, outcome.words);
   if (outcome.reason == Reason::partly_stored) return conclude(places, outcome);  // halving would repeat stored items
@@ -146,6 +176,17 @@ void HttpTarget::Round::judge(const Places& places, const HttpResponse& response
     return send_again(places);
   }
   conclude(places, builder_.narrow_hold(outcome, response.status, delivery(places.front()).record->envelope));
+}
+
+Outcome HttpTarget::Round::outcome_of_items(const Places& places, ItemApi api, const HttpResponse& response,
+                                            bool is_cut) {
+  if (api == ItemApi::otlp) return outcome_of_otlp(response.body, is_cut).value_or(accepted());
+  if (api != ItemApi::bulk) return accepted();
+  const Nanoseconds now = system_clock().monotonic();
+  const bool is_alone = places.size() == 1 && options_.body != HttpBody::envelope;
+  Outcome outcome = bulk_.judge(is_alone ? &delivery(places.front()) : nullptr, response, is_cut, now);
+  if (const auto hold = bulk_.hold(now)) stop(*hold);
+  return outcome;
 }
 
 // An endpoint may refuse a known key with another body, and earlier releases sent fewer fields. A gateway
@@ -206,6 +247,11 @@ Result<void> HttpTarget::contact() {
 }
 
 Result<void> HttpTarget::deliver(std::span<const Delivery> window, const Report& report) {
+  const Nanoseconds now = system_clock().monotonic();
+  if (const auto hold = bulk_.hold(now)) return hold_all(window, report, *hold);
+  // Before a reload or a restart, another instance may have sent its last records just now.
+  if (const std::uint32_t rate = options_.records_per_second; rate > 0 && !pace_)
+    pace_.emplace(rate).sent(now, options_.batch > 1 ? rate : 1);
   const Result<HttpSecrets> secrets = credentials_.read();
   if (!secrets.ok()) return hold_all(window, report, hold_target("file_unusable"));
   if (!window.empty() && !interrupted_) {
@@ -219,6 +265,11 @@ Result<void> HttpTarget::deliver(std::span<const Delivery> window, const Report&
   Result<void> result = Round(*this, *secrets, window, report).run(client_);
   if (!result.ok()) interrupted_ = false;
   return result;
+}
+
+void HttpTarget::note_kick() {
+  token_.discard_if_refused();
+  bulk_.end_pause();
 }
 
 void HttpTarget::interrupt() {

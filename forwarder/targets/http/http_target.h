@@ -12,6 +12,7 @@
 #pragma once
 
 #include "forwarder/clients/http/request_loop.h"
+#include "forwarder/targets/http/bulk_retries.h"
 #include "forwarder/targets/http/http_credentials.h"
 #include "forwarder/targets/http/http_options.h"
 #include "forwarder/targets/http/oauth2_token.h"
@@ -30,7 +31,7 @@ class HttpTarget : public RequestTarget {
   bool keep_subjects_in_order() override;
   // Ends the delivery in progress, or the next one if there is none.
   void interrupt() override;
-  void note_kick() override { token_.discard_if_refused(); }
+  void note_kick() override;
   void disconnect() override { client_.disconnect(); }
 
  private:
@@ -44,6 +45,8 @@ class HttpTarget : public RequestTarget {
   HttpClient client_;
   bool keeps_order_ = false;
   BatchSizeLimit size_limit_;
+  std::optional<SendPace> pace_;  // with records_per_second, from the first delivery on
+  BulkRetries bulk_;
 };
 
 }  // namespace holdfast

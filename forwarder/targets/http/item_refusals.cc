@@ -1,5 +1,7 @@
 #include "forwarder/targets/http/item_refusals.h"
 
+#include <algorithm>
+#include <set>
 #include <string>
 #include <utility>
 #include <vector>
@@ -26,66 +28,98 @@ std::uint64_t positive_member(const boost::json::value& object, const char* name
   return parse_decimal<std::uint64_t>(json_string_view(value)).value_or(0);
 }
 
+Outcome unreadable_items() {
+  return rejected(Reason::partly_stored,
+                  "the response exceeds response_bytes, so it is unknown which items were stored; raise that limit");
+}
+
+// Such as "3 items were refused: number 4, 17-18 of 1000; the first with ...".
+std::string refusals_text(const std::vector<bool>& refused, const std::string& first_refusal) {
+  std::string numbers;
+  for (auto first = std::find(refused.begin(), refused.end(), true); first != refused.end();) {
+    if (numbers.size() > kMostItemTextBytes / 2) {
+      numbers += " and more";
+      break;
+    }
+    const auto end = std::find(first, refused.end(), false);
+    numbers.append(numbers.empty() ? "" : ", ").append(std::to_string(first - refused.begin() + 1));
+    if (end - first > 1) numbers.append("-").append(std::to_string(end - refused.begin()));
+    first = std::find(end, refused.end(), true);
+  }
+  return refused_items_text(
+      static_cast<std::uint64_t>(std::count(refused.begin(), refused.end(), true)),
+      "number " + numbers + " of " + std::to_string(refused.size()) + "; the first with " + first_refusal);
+}
+
+// Empty if the server has not named the document, as when it would have chosen the id.
+std::string document_of(const boost::json::value& result) {
+  const std::string_view id = json_string_view(json_member(result, "_id"));
+  return id.empty() ? "" : std::string(json_string_view(json_member(result, "_index"))).append("/").append(id);
+}
+
+// The items of one response.
 struct BulkTally {
-  std::uint64_t items = 0, refused = 0, conflicts = 0;
-  std::vector<std::pair<std::uint64_t, std::uint64_t>> ranges;  // of refused items, counted from 1
-  bool may_have_stored = false;
+  BulkProgress progress;
+  bool is_first = false;
+  std::uint64_t refusals = 0, conflicts = 0;
+  bool has_existing_document = false, may_have_stored = false, is_throttled = false;
   Outcome if_none_stored = rejected(Reason::rejected);
-  std::string first_refusal;
+  std::string first_open = {};
+  std::set<std::string> open_documents = {};
+  bool is_overtaken = false;  // an open item would undo a later one
 
   // An item is like {"index": {...}}.
-  void add(const boost::json::value& item) {
-    ++items;
+  void add(std::size_t number, const boost::json::value& item) {
     const bool has_action = item.is_object() && item.get_object().size() == 1;
     const boost::json::value& result = has_action ? item.get_object().begin()->value() : item;
     const std::uint64_t status = positive_member(result, "status");
     const boost::json::value& error = json_member(result, "error");
     // Without a status, filter_path may have hidden the items that were stored.
     may_have_stored = may_have_stored || status < 300;
+    progress.open[number] = status == 429 || status == 503;
     const bool is_conflict =
         status == 409 || json_string_view(json_member(error, "type")) == "version_conflict_engine_exception";
     if (is_conflict && json_member(item, "update").is_null()) {  // an update has lost to a concurrent write
       ++conflicts;
+      if (json_member(item, "create").is_null()) return;  // the producer has asked for a comparison of versions
+      has_existing_document = true;
+      if (is_first) refuse(number, result);
       return;
     }
-    if (error.is_null() && (status < 300 || status == 404)) return;  // 404: there was nothing to delete
-    if (refused++ == 0) first_refusal = boost::json::serialize(result);
-    if (ranges.empty() || ranges.back().second + 1 < items) ranges.emplace_back(items, items);
-    ranges.back().second = items;
+    if (error.is_null() && (status < 300 || status == 404)) {  // 404: there was nothing to delete
+      is_overtaken = is_overtaken || (!open_documents.empty() && open_documents.contains(document_of(result)));
+      return;
+    }
+    ++refusals;
+    is_throttled = is_throttled || status == 429;
     if (status == 403) if_none_stored = hold_lane("forbidden");
     if (status == 429) if_none_stored = retry("throttled");
     if (status >= 500) if_none_stored = retry("server_error");
+    if (!progress.open[number]) return refuse(number, result);
+    if (first_open.empty()) first_open = boost::json::serialize(result);
+    if (std::string document = document_of(result); !document.empty()) open_documents.insert(std::move(document));
   }
 
-  // Such as "4, 17-45 of 1000".
-  std::string positions() const {
-    std::string text;
-    for (const auto& [first, last] : ranges) {
-      if (text.size() > kMostItemTextBytes / 2) return text + " and more of " + std::to_string(items);
-      text.append(text.empty() ? "" : ", ").append(std::to_string(first));
-      if (last > first) text.append("-").append(std::to_string(last));
-    }
-    return text + " of " + std::to_string(items);
+  void refuse(std::size_t number, const boost::json::value& result) {
+    progress.refused[number] = true;
+    if (progress.first_refusal.empty())
+      progress.first_refusal = boost::json::serialize(result).substr(0, kMostItemTextBytes);
+  }
+
+  // Names the open items too.
+  std::string text() const {
+    std::vector<bool> failed = progress.refused;
+    for (std::size_t number = 0; number < failed.size(); ++number)
+      failed[number] = failed[number] || progress.open[number];
+    const auto first = static_cast<std::size_t>(std::find(failed.begin(), failed.end(), true) - failed.begin());
+    return refusals_text(failed, progress.open[first] ? first_open : progress.first_refusal);
   }
 };
 
-std::optional<Outcome> outcome_of_bulk(std::string_view body) {
-  if (body.find(R"("errors":false)") != std::string_view::npos) return std::nullopt;  // saves parsing every item
-  const boost::json::value document = parse_json_document(body);
-  BulkTally tally;
-  if (const boost::json::array* items = json_member(document, "items").if_array()) {
-    for (const boost::json::value& item : *items) tally.add(item);
-  }
-  if (tally.refused == 0) {
-    const bool* flag = json_member(document, "errors").if_bool();
-    const bool has_errors = flag != nullptr ? *flag : body.find(R"("errors":true)") != std::string_view::npos;
-    if (!has_errors || tally.conflicts > 0) return std::nullopt;
-    return rejected(Reason::partly_stored, std::string(body.substr(0, kMostItemTextBytes)));
-  }
-  Outcome outcome = tally.may_have_stored ? rejected(Reason::partly_stored) : std::move(tally.if_none_stored);
-  outcome.words =
-      refused_items_text(tally.refused, "number " + tally.positions() + "; the first with " + tally.first_refusal);
-  return outcome;
+// Once no item is open any more.
+Outcome final_bulk_outcome(const BulkProgress& progress, OutcomeKind if_none_refused) {
+  if (progress.first_refusal.empty()) return accepted(if_none_refused);
+  return rejected(Reason::partly_stored, refusals_text(progress.refused, progress.first_refusal));
 }
 
 struct ProtobufValue {
@@ -115,8 +149,57 @@ ProtobufValue protobuf_field(std::string_view message, std::uint64_t field) {
   return found;
 }
 
+}  // namespace
+
+ItemApi item_api_of(std::string_view url) {
+  url = url.substr(0, url.find('?'));
+  if (url.ends_with('/')) url.remove_suffix(1);
+  if (url.ends_with("/_bulk")) return ItemApi::bulk;
+  const bool is_otlp = url.ends_with("/v1/traces") || url.ends_with("/v1/metrics") || url.ends_with("/v1/logs");
+  return is_otlp ? ItemApi::otlp : ItemApi::none;
+}
+
+BulkVerdict judge_bulk_response(std::string_view body, bool is_cut, const BulkProgress& before, bool is_first) {
+  const auto mentions = [&](const std::string& name, const std::string& value) {
+    return body.find('"' + name + "\":" + value) != std::string_view::npos ||
+           body.find('"' + name + "\" : " + value) != std::string_view::npos;
+  };
+  if (mentions("errors", "false")) return {final_bulk_outcome(before, OutcomeKind::delivered)};  // saves the parsing
+  if (is_cut) return {unreadable_items(), mentions("status", "429")};
+  const auto unexplained = [&]() -> BulkVerdict {
+    return {rejected(Reason::partly_stored, std::string(body.substr(0, kMostItemTextBytes)))};
+  };
+  const boost::json::value document = parse_json_document(body);
+  const boost::json::array none;
+  const boost::json::array* listed = json_member(document, "items").if_array();
+  const boost::json::array& items = listed != nullptr ? *listed : none;
+  const bool is_rest = !before.open.empty();
+  BulkTally tally{before, is_first};
+  if (!is_rest) tally.progress = {std::vector(items.size(), true), std::vector(items.size(), false), ""};
+  const std::vector<bool> sent = tally.progress.open;
+  if (!items.empty() && std::ssize(items) != std::count(sent.begin(), sent.end(), true)) return unexplained();
+  for (std::size_t number = 0, index = 0; index < items.size(); ++number) {
+    if (sent[number]) tally.add(number, items[index++]);
+  }
+  if (tally.refusals == 0) {
+    const bool* flag = json_member(document, "errors").if_bool();
+    if ((flag != nullptr ? *flag : mentions("errors", "true")) && tally.conflicts == 0) return unexplained();
+    const OutcomeKind kind = tally.has_existing_document ? OutcomeKind::duplicate : OutcomeKind::delivered;
+    // A duplicate raises an alert only at the record's first delivery. After that, the quarantine reports the conflict.
+    return {is_rest ? final_bulk_outcome(tally.progress, kind) : accepted(kind)};
+  }
+  const bool may_have_stored = is_rest || tally.may_have_stored;
+  BulkVerdict verdict{may_have_stored ? rejected(Reason::partly_stored) : tally.if_none_stored, tally.is_throttled};
+  verdict.outcome.words = tally.text();
+  if (!tally.first_open.empty() && !tally.is_overtaken &&
+      (may_have_stored || (is_first && tally.has_existing_document)))
+    verdict.rest = std::move(tally.progress);
+  return verdict;
+}
+
 // A message without a count is only a warning. The response does not say whether anything was stored.
-std::optional<Outcome> outcome_of_otlp(std::string_view body) {
+std::optional<Outcome> outcome_of_otlp(std::string_view body, bool is_cut) {
+  if (is_cut) return unreadable_items();
   constexpr std::uint64_t kPartialSuccessField = 1, kCountField = 1, kMessageField = 2;
   const std::string_view encoded = protobuf_field(body, kPartialSuccessField).bytes;
   if (const std::uint64_t count = protobuf_field(encoded, kCountField).number; count > 0)
@@ -132,21 +215,6 @@ std::optional<Outcome> outcome_of_otlp(std::string_view body) {
     }
   }
   return std::nullopt;
-}
-
-}  // namespace
-
-ItemApi item_api_of(std::string_view url) {
-  url = url.substr(0, url.find('?'));
-  if (url.ends_with('/')) url.remove_suffix(1);
-  if (url.ends_with("/_bulk")) return ItemApi::bulk;
-  const bool is_otlp = url.ends_with("/v1/traces") || url.ends_with("/v1/metrics") || url.ends_with("/v1/logs");
-  return is_otlp ? ItemApi::otlp : ItemApi::none;
-}
-
-std::optional<Outcome> outcome_of_items(ItemApi api, std::string_view body) {
-  if (api == ItemApi::none) return std::nullopt;
-  return api == ItemApi::bulk ? outcome_of_bulk(body) : outcome_of_otlp(body);
 }
 
 }  // namespace holdfast

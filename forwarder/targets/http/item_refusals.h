@@ -4,7 +4,9 @@
 
 #include <cstdint>
 #include <optional>
+#include <string>
 #include <string_view>
+#include <vector>
 
 #include "forwarder/outcome.h"
 
@@ -15,7 +17,27 @@ enum class ItemApi : std::uint8_t { none, bulk, otlp };
 // By the end of the URL's path.
 ItemApi item_api_of(std::string_view url);
 
-// Nothing if the body reports no refusal. If the request may have stored anything, the reason is `partly_stored`.
-std::optional<Outcome> outcome_of_items(ItemApi api, std::string_view body);
+// What earlier responses have reported about a bulk request. The vectors have an entry for each of its items, and are
+// empty before the first response.
+struct BulkProgress {
+  std::vector<bool> open;     // refused for now, and still to be sent
+  std::vector<bool> refused;  // for good
+  std::string first_refusal;
+};
+
+struct BulkVerdict {
+  // Unless `rest` is sent. If the request may have stored anything, a rejection has the reason `partly_stored`.
+  Outcome outcome;
+  bool is_throttled = false;  // an item got 429
+  // Set if the open items may be sent again, and the others must not be.
+  std::optional<BulkProgress> rest = {};
+};
+
+// `body` answers the open items of `before`, or else the whole request. `is_first`: no earlier attempt can have stored
+// them. `is_cut`: the body is only the beginning of the response.
+BulkVerdict judge_bulk_response(std::string_view body, bool is_cut, const BulkProgress& before, bool is_first);
+
+// Nothing if the body reports no refusal. Otherwise the reason is `partly_stored`.
+std::optional<Outcome> outcome_of_otlp(std::string_view body, bool is_cut);
 
 }  // namespace holdfast

@@ -107,15 +107,10 @@ Bytes payload_lines(std::span<const Delivery> records, HttpBody body, std::strin
 
 // A whole request's points, decompressed. Nothing if they all have a time, or cannot be read.
 std::optional<Bytes> points_with_times(const Envelope& envelope, const std::string& encoding, std::string_view url) {
-  constexpr std::size_t kMostExpandedBytes = std::size_t{64} << 20;
-  Bytes expanded, points;
-  if (!encoding.empty()) {
-    const std::string name = in_lower_case(encoding);
-    const ExpandFunction expand = name == "zstd" ? expand_zstd : name == "deflate" ? expand_deflate : expand_gzip;
-    if (expand(envelope.payload, collect_into(expanded, kMostExpandedBytes)) != Expansion::complete)
-      return std::nullopt;
-  }
-  const std::string_view lines = as_text(encoding.empty() ? envelope.payload : expanded);
+  const std::optional<Bytes> decoded = encoding.empty() ? Bytes() : decoded_payload(envelope);
+  if (!decoded) return std::nullopt;
+  const std::string_view lines = as_text(encoding.empty() ? envelope.payload : *decoded);
+  Bytes points;
   if (!append_with_influx_times(lines, influx_time(url, envelope.origin.timestamp_ns), points)) return std::nullopt;
   return points;
 }
@@ -131,6 +126,16 @@ Bytes compressed_body(ByteView body, Compression compression, std::size_t record
 }
 
 }  // namespace
+
+std::optional<Bytes> decoded_payload(const Envelope& envelope) {
+  constexpr std::size_t kMostExpandedBytes = std::size_t{64} << 20;
+  const std::string name = in_lower_case(payload_encoding(envelope));
+  if (name.empty()) return envelope.payload;
+  const ExpandFunction expand = name == "zstd" ? expand_zstd : name == "deflate" ? expand_deflate : expand_gzip;
+  Bytes expanded;
+  if (expand(envelope.payload, collect_into(expanded, kMostExpandedBytes)) != Expansion::complete) return std::nullopt;
+  return expanded;
+}
 
 RequestBuilder::RequestBuilder(const HttpTargetOptions& options)
     : options_(options), url_(validated_template(options.url)) {}

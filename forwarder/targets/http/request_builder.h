@@ -26,6 +26,9 @@ inline constexpr const char* kNoRequestForRecord =
     "a variable of the URL has no value, the path has a dot segment, Content-Encoding is invalid, or the request is a "
     "DELETE and the target lacks `relay = true`";
 
+// The payload without its Content-Encoding. Nothing if it cannot be decoded, or exceeds 64 MiB then.
+std::optional<Bytes> decoded_payload(const Envelope& envelope);
+
 class RequestBuilder {
  public:
   // `options` must outlive the builder, and its URL must be a valid template.

@@ -80,6 +80,25 @@ TEST(ConfigHttp, Defaults_AreTheDocumentedOnes) {
   EXPECT_TRUE(http.client.https_only);
 }
 
+TEST(ConfigHttp, RecordsPerSecond_LimitsTheDefaultWindow_UnlessRecordsGather) {
+  const std::vector<std::pair<const char*, std::size_t>> cases{{"records_per_second = 5", 10},
+                                                               {"records_per_second = 5000", 1024},
+                                                               {"records_per_second = 5\nwindow = 64", 64},
+                                                               {"records_per_second = 5\ngather = '1m'", 1024}};
+  for (const auto& [keys, window] : cases) {
+    const LoadedConfig loaded = parse_config(kGood + kTarget + kUrl + keys);
+    ASSERT_TRUE(loaded.ok()) << findings_text(loaded.errors);
+    EXPECT_EQ(findings_text(loaded.warnings), "");
+    EXPECT_EQ(loaded.config.targets[0].window, window) << keys;
+  }
+  EXPECT_FALSE(parse_config(kGood + kTarget + kUrl + "records_per_second = 0").ok());
+}
+
+TEST(ConfigHttp, BulkResponses_MayBeLarge_UnlessResponseBytesIsSet) {
+  EXPECT_EQ(read("").options().bulk_response_bytes, 32U << 20);
+  EXPECT_EQ(read("response_bytes = '1MiB'").options().bulk_response_bytes, 1U << 20);
+}
+
 TEST(ConfigHttp, EveryKeyThatIsWritten_IsUsed) {
   const HttpTargetFactory config = read(
       "method = \"PATCH\"\nkey_header = \"X-Key\"\nbody = \"envelope\"\nbatch = 50\n"
@@ -265,7 +284,7 @@ const Bad kBad[] = {
      "header_files, headers, ignores_repeats, in_flight, keep_headers, "
      "keep_order, key_header, method, name, oauth2, order, proxy, "
      "proxy_login_file, "
-     "reject_on, relay, required, "
+     "records_per_second, reject_on, relay, required, "
      "response_bytes, timeout, tls_ca, tls_cert, tls_key, type, uplinks, url, verify_url, window, window_bytes\n"},
 };
 
