@@ -105,6 +105,7 @@ print(Project.objects.create(name="pumps").sentry_key.hex)')
   bugsink-runsnappea >/run/test/worker.log 2>&1 &
   worker=$!
   follow "$(commands 'Any HTTP API')"
+  add_to_target "$(quoted 'records_per_second = 1')"
   through_outage_and_kill start_bugsink send_event
   expect_soon "$(printf 'pump %s stalled\n' 1 2 3 4 5)" events
 
