@@ -230,7 +230,7 @@ RequestLoop::Places RequestLoop::take_waiting(bool urgent, Slot slot, std::size_
   std::set<std::string_view> blocked = busy_subjects();  // and those of passed records that must not be overtaken
   for (std::size_t bytes = 0, size = 0; !queue.empty() && places.size() < most_records; queue.pop_front()) {
     const DueRecord& record = *window_[queue.front()].record;
-    if (places.empty() && blocked.contains(record.envelope.subject)) {
+    if (places.empty() && blocked.contains(record.order_subject())) {
       passed.push_back(queue.front());
       continue;
     }
@@ -238,8 +238,8 @@ RequestLoop::Places RequestLoop::take_waiting(bool urgent, Slot slot, std::size_
       const auto& batch_key = entries_[places.front()].batch_key;
       const auto& key = entries_[queue.front()].batch_key;
       if (!batch_key || passed.size() >= kLookAhead * settings_.batch) break;
-      if (!key || (settings_.keep_order && key != batch_key)) blocked.insert(record.envelope.subject);
-      if (key != batch_key || blocked.contains(record.envelope.subject)) {
+      if (!key || (settings_.keep_order && key != batch_key)) blocked.insert(record.order_subject());
+      if (key != batch_key || blocked.contains(record.order_subject())) {
         passed.push_back(queue.front());
         continue;
       }

@@ -167,7 +167,7 @@ class RequestLoop {
   Places take_remaining(bool resumed_too);
   std::set<std::string_view> busy_subjects() const;
   void report_successors();
-  const std::string& subject_at(std::size_t place) const { return window_[place].record->envelope.subject; }
+  const std::string& subject_at(std::size_t place) const { return window_[place].record->order_subject(); }
 
   const RequestTarget& owner_;
   const Options settings_;
