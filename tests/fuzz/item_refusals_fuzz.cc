@@ -14,9 +14,11 @@ extern "C" int LLVMFuzzerTestOneInput(const std::uint8_t* data, std::size_t size
     CHECK(is_accepted(outcome) == outcome.words.empty() && outcome.words.size() <= 1024);
   };
   (void)item_api_of(text);
+  CHECK(count_otlp_items(text, ItemApi::otlp_metrics) <= size);
   const BulkProgress half{{true, false, true, false}, {false, true, false, false}, "{}"};
   for (const bool is_cut : {false, true}) {
-    check_text(outcome_of_otlp(text, is_cut).value_or(accepted()));
+    check_text(
+        outcome_of_otlp(text, is_cut, [&] { return count_otlp_items(text, ItemApi::otlp); }).value_or(accepted()));
     for (const bool is_first : {false, true}) {
       const BulkVerdict whole = judge_bulk_response(text, is_cut, {}, is_first);
       check_text(whole.outcome);

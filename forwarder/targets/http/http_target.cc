@@ -180,8 +180,12 @@ void HttpTarget::Round::judge_usable(const Places& places, const HttpResponse& r
 
 Outcome HttpTarget::Round::outcome_of_items(const Places& places, ItemApi api, const HttpResponse& response,
                                             bool is_cut) {
-  if (api == ItemApi::otlp) return outcome_of_otlp(response.body, is_cut).value_or(accepted());
-  if (api != ItemApi::bulk) return accepted();
+  if (api == ItemApi::none) return accepted();
+  const auto count_items = [&]() -> std::uint64_t {
+    const auto request = places.size() == 1 ? decoded_payload(delivery(places.front()).record->envelope) : std::nullopt;
+    return request ? count_otlp_items(as_text(*request), api) : 0;
+  };
+  if (api != ItemApi::bulk) return outcome_of_otlp(response.body, is_cut, count_items).value_or(accepted());
   const Nanoseconds now = system_clock().monotonic();
   const bool is_alone = places.size() == 1 && options_.body != HttpBody::envelope;
   Outcome outcome = bulk_.judge(is_alone ? &delivery(places.front()) : nullptr, response, is_cut, now);

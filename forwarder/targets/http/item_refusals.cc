@@ -1,7 +1,9 @@
 #include "forwarder/targets/http/item_refusals.h"
 
 #include <algorithm>
+#include <array>
 #include <set>
+#include <span>
 #include <string>
 #include <utility>
 #include <vector>
@@ -127,10 +129,9 @@ struct ProtobufValue {
   std::string_view bytes;
 };
 
-// Empty if the field is missing or the message is malformed.
-ProtobufValue protobuf_field(std::string_view message, std::uint64_t field) {
+// Calls `visit` with each field's number and value. Returns false if the message is malformed.
+bool visit_protobuf(std::string_view message, const std::function<void(std::uint64_t, ProtobufValue)>& visit) {
   constexpr std::uint64_t kVarint = 0, kFixed64 = 1, kDelimited = 2, kFixed32 = 5;
-  ProtobufValue found;
   for (VarintReader in(as_bytes(message)); !in.done();) {
     const std::uint64_t tag = in.number(), type = tag % 8;
     ProtobufValue value;
@@ -143,10 +144,42 @@ ProtobufValue protobuf_field(std::string_view message, std::uint64_t field) {
     } else {
       in.fail();
     }
-    if (!in.good()) return {};
-    if (tag / 8 == field) found = value;
+    if (!in.good()) return false;
+    visit(tag / 8, value);
   }
-  return found;
+  return true;
+}
+
+// Empty if the field is missing or the message is malformed.
+ProtobufValue protobuf_field(std::string_view message, std::uint64_t field) {
+  ProtobufValue found;
+  const auto keep = [&](std::uint64_t number, ProtobufValue value) { found = number == field ? value : found; };
+  return visit_protobuf(message, keep) ? found : ProtobufValue();
+}
+
+// Each element of `path` has a bit for each field that leads on.
+std::uint64_t count_protobuf_path(std::string_view message, std::span<const std::uint32_t> path) {
+  if (path.empty()) return 1;
+  std::uint64_t count = 0;
+  const auto descend = [&](std::uint64_t field, ProtobufValue value) {
+    if (field < 32 && (path.front() >> field & 1U) != 0) count += count_protobuf_path(value.bytes, path.subspan(1));
+  };
+  return visit_protobuf(message, descend) ? count : 0;
+}
+
+// The parser limits the depth. Attribute names are values, so they cannot be taken for these members.
+std::uint64_t count_json_items(const boost::json::value& value) {
+  constexpr std::array<std::string_view, 5> kLists{"spans", "logRecords", "log_records", "dataPoints", "data_points"};
+  std::uint64_t count = 0;
+  if (const boost::json::array* elements = value.if_array()) {
+    for (const boost::json::value& element : *elements) count += count_json_items(element);
+  } else if (const boost::json::object* members = value.if_object()) {
+    for (const auto& member : *members) {
+      const bool is_list = member.value().is_array() && std::ranges::count(kLists, std::string_view(member.key())) > 0;
+      count += is_list ? member.value().get_array().size() : count_json_items(member.value());
+    }
+  }
+  return count;
 }
 
 }  // namespace
@@ -155,8 +188,8 @@ ItemApi item_api_of(std::string_view url) {
   url = url.substr(0, url.find('?'));
   if (url.ends_with('/')) url.remove_suffix(1);
   if (url.ends_with("/_bulk")) return ItemApi::bulk;
-  const bool is_otlp = url.ends_with("/v1/traces") || url.ends_with("/v1/metrics") || url.ends_with("/v1/logs");
-  return is_otlp ? ItemApi::otlp : ItemApi::none;
+  if (url.ends_with("/v1/metrics")) return ItemApi::otlp_metrics;
+  return url.ends_with("/v1/traces") || url.ends_with("/v1/logs") ? ItemApi::otlp : ItemApi::none;
 }
 
 BulkVerdict judge_bulk_response(std::string_view body, bool is_cut, const BulkProgress& before, bool is_first) {
@@ -197,13 +230,25 @@ BulkVerdict judge_bulk_response(std::string_view body, bool is_cut, const BulkPr
   return verdict;
 }
 
-// A message without a count is only a warning. The response does not say whether anything was stored.
-std::optional<Outcome> outcome_of_otlp(std::string_view body, bool is_cut) {
+std::uint64_t count_otlp_items(std::string_view request, ItemApi api) {
+  // Resources, scopes and their items. A metric has one of five types, which lists its points.
+  constexpr std::uint32_t kMetricTypes = 1U << 5 | 1U << 7 | 1U << 9 | 1U << 10 | 1U << 11;
+  constexpr std::array<std::uint32_t, 5> kPath{1U << 1, 1U << 2, 1U << 2, kMetricTypes, 1U << 1};
+  const std::uint64_t count = count_protobuf_path(request, std::span(kPath).first(api == ItemApi::otlp ? 3 : 5));
+  return count > 0 ? count : count_json_items(parse_json_document(request));
+}
+
+// A message without a count is only a warning.
+std::optional<Outcome> outcome_of_otlp(std::string_view body, bool is_cut,
+                                       const std::function<std::uint64_t()>& items) {
   if (is_cut) return unreadable_items();
+  const auto refusal = [&](std::uint64_t count, std::string_view why) {
+    return rejected(count == items() ? Reason::rejected : Reason::partly_stored, refused_items_text(count, why));
+  };
   constexpr std::uint64_t kPartialSuccessField = 1, kCountField = 1, kMessageField = 2;
   const std::string_view encoded = protobuf_field(body, kPartialSuccessField).bytes;
   if (const std::uint64_t count = protobuf_field(encoded, kCountField).number; count > 0)
-    return rejected(Reason::partly_stored, refused_items_text(count, protobuf_field(encoded, kMessageField).bytes));
+    return refusal(count, protobuf_field(encoded, kMessageField).bytes);
 
   const boost::json::value document = parse_json_document(body);
   for (const char* spelling : {"partialSuccess", "partial_success"}) {
@@ -211,7 +256,7 @@ std::optional<Outcome> outcome_of_otlp(std::string_view body, bool is_cut) {
     for (const char* name : {"rejectedSpans", "rejectedDataPoints", "rejectedLogRecords", "rejected_spans",
                              "rejected_data_points", "rejected_log_records"}) {
       if (const std::uint64_t count = positive_member(partial, name); count > 0)
-        return rejected(Reason::partly_stored, refused_items_text(count, boost::json::serialize(partial)));
+        return refusal(count, boost::json::serialize(partial));
     }
   }
   return std::nullopt;

@@ -3,6 +3,7 @@
 #pragma once
 
 #include <cstdint>
+#include <functional>
 #include <optional>
 #include <string>
 #include <string_view>
@@ -12,7 +13,7 @@
 
 namespace holdfast {
 
-enum class ItemApi : std::uint8_t { none, bulk, otlp };
+enum class ItemApi : std::uint8_t { none, bulk, otlp, otlp_metrics };
 
 // By the end of the URL's path.
 ItemApi item_api_of(std::string_view url);
@@ -37,7 +38,10 @@ struct BulkVerdict {
 // them. `is_cut`: the body is only the beginning of the response.
 BulkVerdict judge_bulk_response(std::string_view body, bool is_cut, const BulkProgress& before, bool is_first);
 
-// Nothing if the body reports no refusal. Otherwise the reason is `partly_stored`.
-std::optional<Outcome> outcome_of_otlp(std::string_view body, bool is_cut);
+// The spans, log records or data points of a request in protobuf or JSON. Zero if it cannot be read.
+std::uint64_t count_otlp_items(std::string_view request, ItemApi api);
+// Nothing if the body reports no refusal. The reason is `partly_stored`, unless all of the request's items were
+// refused.
+std::optional<Outcome> outcome_of_otlp(std::string_view body, bool is_cut, const std::function<std::uint64_t()>& items);
 
 }  // namespace holdfast

@@ -378,6 +378,27 @@ TEST_F(RefusedItems, OtlpPartialSuccess_NeedsACount) {
   }
 }
 
+// A partly stored record may be dropped for space, so one that is stored nowhere must not count as such.
+TEST_F(RefusedItems, OtlpRefusalOfEveryItem_IsAPlainRejection) {
+  const auto field = [](int number, const std::string& bytes) {
+    return std::string{static_cast<char>(number * 8 + 2), static_cast<char>(bytes.size())} + bytes;
+  };
+  const std::string point = field(1, "\x10\x01"), span = field(2, field(5, "name"));
+  const std::string metrics = field(2, field(1, "m") + field(5, point + point)) + field(2, field(9, point));
+  const std::vector<std::pair<std::string, std::string>> three_items{
+      {"/v1/traces", field(1, field(2, span + span)) + field(1, field(2, span))},
+      {"/v1/metrics", field(1, field(2, metrics))},
+      {"/v1/logs", R"({"resourceLogs":[{"scopeLogs":[{"logRecords":[{},{}]},{"logRecords":[{}]}]}]})"},
+      {"/v1/metrics", R"({"resourceMetrics":[{"scopeMetrics":[{"metrics":[{"sum":{"dataPoints":[{},{},{}]}}]}]}]})"}};
+  for (const char refused : {'\x02', '\x03'}) {
+    stub_.answer_with([=](const StubRequest&) { return StubAnswer{200, {}, std::string("\n\x02\x08") + refused}; });
+    for (const auto& [path, request] : three_items)
+      EXPECT_EQ(send({posted(path, request)}).outcomes.at(0)->reason,
+                refused == 3 ? Reason::rejected : Reason::partly_stored)
+          << request;
+  }
+}
+
 TEST_F(RefusedItems, OtherPathOrConfiguredPattern_TakesPrecedence) {
   EXPECT_EQ(result_of("/in?next=/_bulk", bulk_errors({429})), "delivered");
   options_.expect.body = "*";
