@@ -81,7 +81,8 @@ std::vector<Alert> losses_of_source(const SourceStatus& source) {
     Alert alert{"source_input_refused", source.name,
                 fmt::format("it has missed the data of {}. The latest was refused because {}",
                             counted(missed.requests, "refused request"), missed.problem),
-                "resolve the cause, and send that data again if the producer still has it"};
+                "resolve the cause, and send that data again if the producer still has it. If the producers resend "
+                "refused data by themselves, set producers_retry = true on the source"};
     alert.safety = "that data was not stored";
     alert.tally = {missed.series, missed.requests};
     losses.push_back(std::move(alert));

@@ -11,26 +11,22 @@ constexpr Nanoseconds kFurtherRetryWithin = std::chrono::hours(1);  // a backoff
 
 }  // namespace
 
-void InputGaps::add(std::uint64_t requests, std::string_view problem, Nanoseconds now) {
+void InputGaps::note_missed(std::uint64_t requests, std::string_view problem, Nanoseconds now) {
   if (requests == 0) return;
   if (missed_.requests == 0) missed_.series = static_cast<std::uint64_t>(now.count()) | 1;
   missed_.requests += requests;
   missed_.problem = problem;
 }
 
-void InputGaps::note_rejected(std::string_view problem, Nanoseconds now) {
-  add(1, problem, now);
-}
-
 void InputGaps::note_deferred(std::uint32_t digest, Nanoseconds now) {
   const bool is_known = awaited_.contains(digest);
-  if (!is_known && awaited_.size() == kMostAwaited) return add(1, kNotRetried, now);
+  if (!is_known && awaited_.size() == kMostAwaited) return note_missed(1, kNotRetried, now);
   awaited_[digest] = {now, is_known};
 }
 
 void InputGaps::give_up(Nanoseconds now) {
   // A producer that has been repeating its request goes on after the restart.
-  add(std::erase_if(awaited_, [](const auto& entry) { return !entry.second.was_repeated; }), kNotRetried, now);
+  note_missed(std::erase_if(awaited_, [](const auto& entry) { return !entry.second.was_repeated; }), kNotRetried, now);
 }
 
 MissedInput InputGaps::assess(Nanoseconds now) {
@@ -41,7 +37,7 @@ MissedInput InputGaps::assess(Nanoseconds now) {
   const auto is_overdue = [now](const auto& entry) {
     return now - entry.second.refused_at >= (entry.second.was_repeated ? kFurtherRetryWithin : kRetryWithin);
   };
-  add(std::erase_if(awaited_, is_overdue), kNotRetried, now);
+  note_missed(std::erase_if(awaited_, is_overdue), kNotRetried, now);
   missed_.awaits_retry = awaits_retry();
   return missed_;
 }

@@ -23,8 +23,8 @@ class InputGaps {
   static constexpr Nanoseconds kManyRetryWithin = std::chrono::seconds(10);
   static constexpr std::size_t kMostAwaited = 4096;  // further requests are missed at once
 
-  // A retry would fail too. `problem` is a string literal.
-  void note_rejected(std::string_view problem, Nanoseconds now);
+  // For requests whose data will not arrive. `problem` is a string literal.
+  void note_missed(std::uint64_t requests, std::string_view problem, Nanoseconds now);
   void note_deferred(std::uint32_t digest, Nanoseconds now);
   void note_accepted(std::uint32_t digest) { awaited_.erase(digest); }
   // The listener stops, so it will see no retry.
@@ -38,8 +38,6 @@ class InputGaps {
     Nanoseconds refused_at{0};
     bool was_repeated = false;
   };
-
-  void add(std::uint64_t requests, std::string_view problem, Nanoseconds now);
 
   std::unordered_map<std::uint32_t, Awaited> awaited_;
   MissedInput missed_;

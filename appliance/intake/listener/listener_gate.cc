@@ -7,10 +7,9 @@
 namespace holdfast {
 namespace {
 
-// These refuse well-formed data for good. Other causes let a retry succeed, or are what port scans and browsers cause.
-constexpr auto kCausesOfMissedInput =
-    std::to_array<std::string_view>({"encoded_body", "headers_too_large", "invalid_key", "invalid_subject",
-                                     "length_required", "method_not_allowed", "too_large", "transfer_encoding"});
+// These refuse a message for good. With other causes, a retry can succeed, or the request was never a message.
+constexpr auto kCausesOfMissedInput = std::to_array<std::string_view>(
+    {"encoded_body", "headers_too_large", "invalid_key", "too_large", "transfer_encoding"});
 
 }  // namespace
 
@@ -46,9 +45,10 @@ std::uint64_t ListenerGate::token_version() {
 void ListenerGate::note(const ServerRefusal& refusal) {
   const std::lock_guard lock(mutex_);
   refused_.note(refusal, system_clock().monotonic());
+  if (retries_too_large_ && refusal.code == "too_large") return;
   const bool is_producer = !needs_token_ || !refusal.client.name.empty();
   if (is_producer && refusal.carried_data && std::ranges::count(kCausesOfMissedInput, refusal.code) > 0)
-    gaps_.note_rejected(refused_.problem_of(refusal.code), system_clock().monotonic());
+    gaps_.note_missed(1, refused_.problem_of(refusal.code), system_clock().monotonic());
 }
 
 void ListenerGate::note_deferred(std::uint32_t digest) {

@@ -21,10 +21,13 @@ namespace holdfast {
 
 class ListenerGate {
  public:
-  // An empty `token_file` means that producers need no token. `causes` is as for RefusalTally.
-  ListenerGate(const ServerOptions& server, const std::string& token_file, std::span<const RefusalCause> causes)
+  // An empty `token_file` means that producers need no token. `causes` is as for RefusalTally. With
+  // `retries_too_large`, producers send the data of a request that was too large again, so it is not missed.
+  ListenerGate(const ServerOptions& server, const std::string& token_file, std::span<const RefusalCause> causes,
+               bool retries_too_large)
       : address_(server.listen.text()),
         needs_token_(!token_file.empty()),
+        retries_too_large_(retries_too_large),
         certificate_(server.tls_cert, server.tls_key),
         tokens_(token_file),
         refused_(causes) {}
@@ -53,7 +56,7 @@ class ListenerGate {
   Result<void> refresh_tokens();
 
   const std::string address_;
-  const bool needs_token_;
+  const bool needs_token_, retries_too_large_;
   std::atomic<bool> may_await_retry_ = false;  // spares an accepted request the lock
   CertificateWatch certificate_;
 

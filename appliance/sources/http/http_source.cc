@@ -83,7 +83,9 @@ std::uint32_t retry_digest(const ServerRequest& request) {
 
 HttpSource::HttpSource(HttpSourceOptions options)
     : options_(std::move(options)),
-      gate_(options_.server, options_.token_file, http_refusal_causes()),
+      // Without lines, a body is one message, which a producer cannot send in smaller requests.
+      gate_(options_.server, options_.token_file, http_refusal_causes(),
+            options_.producers_retry && options_.split_lines),
       expander_(options_.server, body_memory_, not_accepting(kStopping),
                 [this](ServerRequest request, Respond respond) { submit(std::move(request), std::move(respond)); }) {
   keep_alive();
@@ -135,6 +137,7 @@ std::optional<ServerResponse> HttpSource::screen(const ServerRequest& request, S
 }
 
 ServerResponse HttpSource::noted(ServerResponse response, std::uint32_t digest) {
+  if (options_.producers_retry) return response;
   if (response.status == 503) {
     gate_.note_deferred(digest);
   } else if (response.status != 401) {

@@ -31,6 +31,7 @@ class HttpSourceFactory final : public SourceFactory {
     if (in.text("token_parameter", options_.token_parameter, token_parameter_rule) && !in.has("token_file"))
       in.warn("token_parameter", "is removed from requests but not checked; set token_file to require a token");
     in.flag("accept_get", options_.accept_get);
+    in.flag("producers_retry", options_.producers_retry);
     in.flag("relay", options_.relay);
     traits.relays = options_.relay;
     in.count("success_status", options_.success_status, 200, 204);

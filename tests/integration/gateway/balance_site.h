@@ -31,9 +31,9 @@ struct BalanceSite : CustodyScene {
   // `tables` follow the gateway target's keys.
   void configure_device(const std::string& tables, const std::string& appliance = "", const std::string& spool = "") {
     ApplianceSetup setup{
-        fmt::format("[[source]]\nname = 'in'\ntype = 'http'\nlisten = '127.0.0.1:{}'\n[[target]]\n"
+        fmt::format("[[source]]\nname = 'in'\ntype = 'http'\nlisten = '127.0.0.1:{}'\n{}\n[[target]]\n"
                     "name = 'office'\ntype = 'gateway'\ngateway_key = '{}'\nkey_file = '{}/device.key'\n{}\n",
-                    port, office.directory / "office.key.pub", box.directory(), tables),
+                    port, source_keys, office.directory / "office.key.pub", box.directory(), tables),
         "journal_bytes = '4MiB'\n" + spool};
     setup.site = identity.site;
     setup.appliance = "clock_wait = '0s'\n" + appliance;
@@ -87,6 +87,7 @@ struct BalanceSite : CustodyScene {
   const TestDevice identity{"truck-9"};
   const int port = free_port();
   int posted = 0;
+  std::string source_keys;  // for the next configure_device()
   Appliance box{holdfast_binary(), {}};
 };
 

@@ -244,7 +244,27 @@ TEST(SiteGaps, RefusedInput_OutlastsARestart_UnlessItWasSentAgain) {
     }
   }
   EXPECT_TRUE(has(site.box.command({"status"}).out, "1 refused request"));
+  EXPECT_TRUE(has(site.box.command({"status"}).out, "producers_retry"));
   EXPECT_TRUE(eventually([&] { return bool(exits_saying(site.complete("1h"), 1, "it refused input")); }));
+}
+
+TEST(SiteGaps, RefusedInput_WithProducersRetry_IsNoLossAfterARestart) {
+  BalanceSite site(HubMode::stateless);
+  site.source_keys = "producers_retry = true";
+  site.configure_device(fmt::format("url = '{}'", site.url), "", "max_records = 10");
+  site.gateway.start();
+  site.box.start();
+  const auto post = [&] {
+    return HttpConnection(site.port).exchange(post_request("/reading", std::to_string(site.posted))).status;
+  };
+  ASSERT_TRUE(exits_saying(site.box.command({"target", "hold", "office"}), 0, ""));
+  ASSERT_TRUE(eventually([&] { return ++site.posted > 0 && post() == 503; }));
+  ASSERT_TRUE(exits_saying(site.box.command({"target", "resume", "office"}), 0, ""));
+  site.box.terminate();
+  site.box.start();
+  ASSERT_TRUE(eventually([&] { return post() == 201; }));
+  EXPECT_TRUE(site.becomes_complete());
+  EXPECT_FALSE(has(json_text(site.box.status()["attention"]), "source_input_refused"));
 }
 
 TEST(SiteGaps, BlockedFile_KeepsTheFirstReportOfARunFromCompletingTheSite) {

@@ -70,7 +70,7 @@ std::span<const RefusalCause> listener_refusal_causes() {
 
 ListenerContext::ListenerContext(MqttListenerOptions options_in, SourceStateFile sessions_file, Nanoseconds now_in)
     : options(std::move(options_in)),
-      gate(options.server, options.token_file, listener_refusal_causes()),
+      gate(options.server, options.token_file, listener_refusal_causes(), options.producers_retry),
       inbox(options.on_conflict),
       sessions(std::move(sessions_file), now_in),
       now(now_in) {

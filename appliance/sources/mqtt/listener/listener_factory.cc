@@ -16,6 +16,7 @@ class ListenerFactory final : public StatefulSourceFactory {
     options_.name = traits.name;
     read_listener_keys(in, options_.server, options_.token_file);
     in.flag("keep_wills", options_.keeps_wills);
+    in.flag("producers_retry", options_.producers_retry);
     const ListenAddress& listen = options_.server.listen;
     traits.origin = MqttListenerOrigin{{false, listen.is_wildcard() ? "127.0.0.1" : listen.host, listen.port}};
     for (const char* key : {"url", "topics"}) {

@@ -31,6 +31,7 @@ struct MqttListenerOptions {
   OnConflict on_conflict = OnConflict::quarantine;  // only explains verdicts to `holdfast send`
   std::string id{};                                 // as in SourceConfig
   bool keeps_wills = false;
+  bool producers_retry = false;  // clients keep a message that is too large, so it is no missed input
 
   const std::string& id_or_name() const { return id.empty() ? name : id; }
 };

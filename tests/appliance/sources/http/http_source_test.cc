@@ -107,6 +107,56 @@ class HttpSourceTest : public ::testing::Test {
   std::unique_ptr<Intake> intake_;
 };
 
+class HttpMissedInput : public HttpSourceTest, public testing::WithParamInterface<bool> {
+ protected:
+  static bool producers_retry() { return GetParam(); }
+  void start_with(const std::string& keys) {
+    start(keys + (producers_retry() ? "\nproducers_retry = true" : "") + "\nmax_body_bytes = 1024");
+  }
+  int status_of(const std::string& request) const { return HttpConnection(port_).exchange(request).status; }
+  // A refusal is counted on the server's thread, which has then finished with it.
+  std::uint64_t missed() const {
+    (void)status_of("GET / HTTP/1.1\r\n\r\n");
+    return source_->status().missed.requests;
+  }
+};
+INSTANTIATE_TEST_SUITE_P(ProducersRetry, HttpMissedInput, testing::Bool());
+
+TEST_P(HttpMissedInput, GrowingBatch_IsMissedAtAStop_UnlessProducersRetry) {
+  start_with("split = 'lines'");
+  source_->pause(true);
+  for (const char* batch : {"1\n", "1\n2\n"}) EXPECT_EQ(status_of(post_request("/pump/7", batch)), 503);
+  source_->pause(false);
+  EXPECT_EQ(post("/pump/7", "1\n2\n3\n").status, 201);
+  EXPECT_EQ(source_->status().missed.awaits_retry, !producers_retry());
+  source_->interrupt();
+  EXPECT_EQ(missed(), producers_retry() ? 0U : 2U);
+}
+
+TEST_P(HttpMissedInput, OversizeBatch_IsMissed_UnlessProducersRetry) {
+  start_with("split = 'lines'");
+  const std::string half = std::string(600, 'x') + '\n';
+  EXPECT_EQ(status_of(post_request("/pump/7", half + half)), 413);
+  EXPECT_EQ(post("/pump/7", half).status, 201);
+  EXPECT_EQ(missed(), producers_retry() ? 0U : 1U);
+}
+
+TEST_P(HttpMissedInput, MessageThatNoRetryCanDeliver_IsMissed) {
+  start_with("");
+  EXPECT_EQ(status_of(post_request("/pump/7", std::string(1025, 'x'))), 413);
+  EXPECT_EQ(status_of(post_request("/pump/7", "1", "Idempotency-Key: 1\r\nIdempotency-Key: 2\r\n")), 400);
+  EXPECT_EQ(missed(), 2U);
+}
+
+TEST_P(HttpMissedInput, RequestThatWasNeverAMessage_IsNotMissed) {
+  start_with("");
+  EXPECT_EQ(status_of(post_request("/pump/*", "1")), 400);
+  EXPECT_EQ(status_of("GET /query?q=1 HTTP/1.1\r\n\r\n"), 405);
+  EXPECT_EQ(status_of("POST /pump/7 HTTP/1.1\r\n\r\n"), 411);
+  EXPECT_EQ(missed(), 0U);
+  EXPECT_EQ(source_->status().refused_requests.size(), 3U);
+}
+
 TEST_F(HttpSourceTest, Response_ComesOnlyAfterTheCommit_AndNamesTheKey) {
   start();
   HttpConnection client(port_);

@@ -378,6 +378,18 @@ TEST_F(MqttListenerTest, MosquittoPub_FailsWhileTheSpoolIsFull_AndForAnOversizeM
   EXPECT_EQ(payloads(), Texts{std::string(1024, 'x')});
 }
 
+TEST_F(MqttListenerTest, OversizeMessage_IsMissedInput_UnlessProducersRetry) {
+  for (const bool retries : {false, true}) {
+    run(fmt::format("max_body_bytes = 1024\nproducers_retry = {}", retries));
+    MqttSocket client = logged_in();
+    client.publish(reading(0, 0), std::string(1025, 'x'));
+    EXPECT_TRUE(reports_dropped(1)) << "nobody resends at QoS 0";
+    client.publish(reading(1), std::string(1025, 'x'));
+    ASSERT_TRUE(eventually([&] { return refused("too_large") == 2; }));
+    EXPECT_EQ(source_->status().missed.requests, retries ? 0U : 2U);
+  }
+}
+
 TEST_F(MqttListenerTest, Paho_InThreeVersions_ResendsWhatAFullSpoolDidNotTake) {
   start();
   source_->pause(true);
