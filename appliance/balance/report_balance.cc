@@ -13,7 +13,6 @@ namespace {
 
 constexpr Nanoseconds kLongestReportDelay = std::chrono::minutes(10);  // over a link
 constexpr Nanoseconds kHubAbsentAfter = 6 * kRenewHubEntryEvery;
-constexpr Nanoseconds kExtendSilenceEvery = std::chrono::hours(1);  // each time takes a synced write
 
 std::uint64_t epoch_id(const SpoolTotals& totals) {
   return std::uint64_t{totals.spool} << 16 | totals.epoch;
@@ -50,21 +49,23 @@ bool note_device_alerts(BalanceEntry& entry, const ReceivedReport& report, const
   const std::optional<SpoolTotals>& totals = report.health.totals;
   const std::uint64_t digest = totals ? totals->loss_digest : 0;
   bool changed = false;
-  for (const std::string& code : report.health.holds) {
-    const bool is_silence = code == "source_silent";  // B9
-    if (!is_silence && (AlertCode::find(code).type().effect != DataEffect::loss || (totals && is_in_totals(code))))
-      continue;
+  for (const std::string& held : report.health.holds) {
+    const std::string code = held == kSilentNow ? kSilenceLoss : held;  // B9
+    if (AlertCode::find(code).type().effect != DataEffect::loss || (totals && is_in_totals(code))) continue;
     const auto known = find_loss(entry.losses, LossKind::device_alert, 0, code);
     const bool is_known = known != entry.losses.end();
-    const bool has_grown = is_known && is_silence &&
-                           (is_cleared(*known, entry.cleared) || report.at - known->until >= kExtendSilenceEvery);
-    if (is_known && (previous == nullptr ||
-                     (!has_grown && known->reading == digest && std::ranges::count(previous->health.holds, code) > 0)))
+    if (is_known && previous == nullptr) continue;
+    if (is_known && code == kSilenceLoss && std::ranges::count(previous->health.holds, kSilentNow) > 0) {
+      // The same silence lasts or has ended. It keeps the time of its notice, so that a clear covers all of it.
+      const bool is_open = !is_cleared(*known, entry.cleared);
+      if (known->reading == digest && !(is_open && report.at - known->until >= kExtendSilenceEvery)) continue;
+      known->reading = digest;
+      if (is_open) known->until = report.at;
+      changed = true;
       continue;
-    Nanoseconds from = delivered_until;
-    // A report does not tell when a silence began. What was cleared of it stays cleared.
-    if (is_silence) from = is_known ? known->until : Nanoseconds(0);
-    if (is_known && !is_cleared(*known, entry.cleared)) from = known->from;
+    }
+    if (is_known && known->reading == digest && std::ranges::count(previous->health.holds, held) > 0) continue;
+    const Nanoseconds from = is_known && !is_cleared(*known, entry.cleared) ? known->from : delivered_until;
     raise_loss(entry.losses, {LossKind::device_alert, 0, digest, from, report.at, code}, entry.cleared);
     changed = true;
   }

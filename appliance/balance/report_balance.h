@@ -8,6 +8,10 @@
 
 namespace holdfast {
 
+// B9: the device's alert during a silence, and the one loss that stands for both that and its end.
+inline constexpr const char *kSilentNow = "source_silent", *kSilenceLoss = "source_was_silent";
+inline constexpr Nanoseconds kExtendSilenceEvery = std::chrono::hours(1);  // each time takes a synced write
+
 struct ReceivedReport {
   const DeviceHealth& health;
   Nanoseconds at{0};  // of its arrival

@@ -54,7 +54,7 @@ bool SiteLoss::may_precede(Nanoseconds time) const {
   if (kind == LossKind::untrusted_time) return false;
   // For other alerts, `from` tells only when they were noticed. A lost file or stream may be of any age.
   const bool is_dated = kind != LossKind::device_alert || code == "source_input_refused" ||
-                        code == "mqtt_messages_dropped" || code == "source_silent";
+                        code == "mqtt_messages_dropped" || code == "source_silent" || code == "source_was_silent";
   return !is_dated || from < time;
 }
 

@@ -189,6 +189,8 @@ std::vector<std::string> incomplete_clauses(const FleetRow& row, Nanoseconds unt
   if (row.health && row.health->totals && omits_undated_input(*row.health->totals) && !row.health->holds.empty())
     clauses.push_back(
         fmt::format("data may wait outside its backlog; its alerts: {}", fmt::join(row.health->holds, ", ")));
+  if (row.health && std::ranges::count(row.health->holds, "source_silent") > 0)
+    clauses.push_back(device_alert_phrase("source_silent"));
   add_count(clauses, row.health ? row.health->backlog_records - row.unloaded : 0, "waiting on the device");
   add_count(clauses, balance.hub_waiting, "waiting at the hub");
   return clauses;

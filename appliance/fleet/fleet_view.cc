@@ -8,6 +8,7 @@
 #include <unordered_set>
 #include <utility>
 
+#include "appliance/balance/report_balance.h"
 #include "appliance/fleet/alert_phrases.h"
 #include "appliance/fleet/fleet_text.h"
 
@@ -18,6 +19,14 @@ namespace {
 constexpr Nanoseconds kRetryWithin = std::chrono::minutes(65), kMeteredRetryWithin = std::chrono::hours(13);
 constexpr Nanoseconds kContactNotedWithin = std::chrono::minutes(1);
 constexpr std::size_t kLongestStoredSite = 64;  // other clients can write to the bucket
+
+// B9: a clear covers the rest of a silence, but the site is late until that has ended.
+void set_balance(FleetRow& row, const DeviceBound* bound, const BalanceEntry& entry, KnownHubs hubs) {
+  row.balance = site_balance(bound, entry, hubs);
+  const auto loss = std::ranges::find(entry.losses, kSilenceLoss, &SiteLoss::code);
+  if (loss != entry.losses.end() && row.health && std::ranges::count(row.health->holds, kSilentNow) > 0)
+    row.balance.complete_until = std::min(row.balance.complete_until, {loss->until + kExtendSilenceEvery});
+}
 
 void remove_hold_alerts(DeviceHealth& health) {
   const auto is_hold = [](const std::string& code) { return code == "lane_on_hold" || code == "target_on_hold"; };
@@ -128,7 +137,7 @@ void add_other_keys(FleetRow& row, const FleetEntry& own, const SiteKeys& keys, 
     if (!row.is_removed && balance.cleared.at(static_cast<std::size_t>(loss->group())) == loss->until) continue;
     balance.losses.push_back(*std::move(loss));
   }
-  row.balance = site_balance(own.bound(), balance, hubs);
+  set_balance(row, own.bound(), balance, hubs);
   for (const auto* some : {&keys.enrolled, &keys.removed}) {
     for (const StoredKey key : *some) {
       const SpoolTotals* totals = totals_of_entry(key->second);
@@ -213,7 +222,7 @@ FleetRow make_fleet_row(const FleetMember& member, const FleetEntries& entries, 
     row.reported_at = entry.report->at;
     row.health = entry.report->health.copy();
   }
-  row.balance = site_balance(entry.bound(), entry.balance, hubs);
+  set_balance(row, entry.bound(), entry.balance, hubs);
   if (row.health) apply_progress(row, *row.health, entry);
   if (const auto refusal = entry.open_refusal(now)) row.refused.push_back(refusal->refused);
   row.gateway_key = entry.gateway_key();

@@ -133,12 +133,18 @@ std::optional<ReportStamp> report_stamp(const ApplianceStatus& status) {
 
 std::uint16_t loss_digest(const ApplianceStatus& status) {
   std::string losses;
+  std::uint64_t last_silence = 0;  // alone, so that the end of an earlier one's alert is no further loss (B9)
   for (const Alert& alert : status.losses.value_or(std::vector<Alert>())) {
+    if (alert.code == "source_was_silent") {
+      last_silence = std::max(last_silence, alert.tally.series);
+      continue;
+    }
     if (!is_in_totals(alert.code)) losses.append(alert.code).append(std::to_string(alert.tally.count) + alert.problem);
     // A source counts anew in each run, so a further loss can have the same count.
     if (alert.code.type().group == AlertGroup::source && alert.tally.series != 0)
       losses += std::to_string(alert.tally.series);
   }
+  if (last_silence != 0) losses += std::to_string(last_silence);
   return losses.empty() ? 0 : static_cast<std::uint16_t>(crc32c(as_bytes(losses)) % kLargestLossDigest + 1);
 }
 

@@ -539,20 +539,78 @@ TEST(BalanceRules, Verdict_OnMonday_SurvivesFridaysQuarantineRequeueAndLoss) {
   expect_friday(site.make(), SiteVerdict::missing);
 }
 
-TEST(BalanceRules, Silence_StaysAfterItsEnd_AndAClearCoversNoLaterDays) {
-  BalancedSite site;
-  for (int day = 0; day < 2; ++day) {
-    site.clear();
-    DeviceHealth health = site.make();
-    health.holds = {"source_silent"};
-    site.report(health);
-    EXPECT_FALSE(site.is_complete());
-    EXPECT_EQ(site.view().rows.at(0).is_complete(site.now - 1h), day > 0) << "what was cleared stays so";
+// A site that was complete until `friday`.
+struct SilentSite : BalancedSite {
+  SilentSite() {
+    for (int day = 0; day < 2; ++day) report_after(24h, {});
+    friday = now;
   }
-  site.report(site.make());
-  EXPECT_FALSE(site.is_complete());
+  void report_after(Nanoseconds time, std::vector<std::string> alerts, std::uint16_t digest = 0) {
+    now += time - 1h;
+    totals.loss_digest = digest;
+    DeviceHealth health = make();
+    health.holds = std::move(alerts);
+    report(health);
+  }
+  SiteVerdict verdict(Nanoseconds until) const { return view().rows.at(0).verdict(until); }
+
+  Nanoseconds friday{0};
+};
+
+TEST(BalanceRules, Silence_IsOneLoss_ThatLeavesEarlierDaysComplete) {
+  for (const bool reports_meanwhile : {true, false}) {
+    SilentSite site;
+    const auto expect_one_dated_loss = [&] {
+      EXPECT_EQ(site.verdict(site.friday - 24h), SiteVerdict::complete);
+      EXPECT_EQ(site.verdict(site.friday), SiteVerdict::complete);
+      EXPECT_EQ(site.verdict(site.friday + 1s), SiteVerdict::missing);
+      EXPECT_EQ(site.balance().loss_codes(), std::vector<std::string>{"source_was_silent"});
+    };
+    for (int day = 0; reports_meanwhile && day < 2; ++day) {
+      site.report_after(24h, {"source_silent"});
+      expect_one_dated_loss();
+    }
+    site.report_after(24h, {"source_was_silent"}, 1);
+    expect_one_dated_loss();
+    EXPECT_EQ(site.balance().losses.at(0).until, site.now);
+    site.report_after(24h, {});
+    expect_one_dated_loss();
+    site.clear();
+    EXPECT_TRUE(site.is_complete());
+  }
+}
+
+TEST(BalanceRules, Silence_StaysCleared_ButTheSiteIsLateWhileItLasts) {
+  SilentSite site;
+  for (int day = 0; day < 2; ++day) site.report_after(24h, {"source_silent"});
+  const Nanoseconds sunday = site.now;
   site.clear();
   EXPECT_TRUE(site.is_complete());
+  site.report_after(24h, {"source_silent"});
+  EXPECT_EQ(site.verdict(sunday), SiteVerdict::complete);
+  EXPECT_EQ(site.verdict(site.now), SiteVerdict::late);
+  EXPECT_EQ(incomplete_clauses(site.view().rows.at(0), site.now).back(), "a source receives no messages");
+
+  // Two instruments return, one after the other.
+  site.report_after(1h, {"source_was_silent", "source_silent"}, 1);
+  for (int report = 0; report < 2; ++report) {
+    site.report_after(1h, {"source_was_silent"}, 2);
+    EXPECT_TRUE(site.is_complete());
+    EXPECT_TRUE(site.balance().losses.empty());
+  }
+}
+
+TEST(BalanceRules, Silence_AfterAClearedOne_IsAFurtherLoss) {
+  for (const char* alert : {"source_silent", "source_was_silent"}) {
+    SilentSite site;
+    site.report_after(24h, {"source_silent"});
+    site.clear();
+    site.report_after(24h, {"source_was_silent"}, 1);
+    const Nanoseconds returned = site.now;
+    site.report_after(24h, {alert}, 2);
+    EXPECT_EQ(site.verdict(returned), SiteVerdict::complete) << alert;
+    EXPECT_EQ(site.verdict(returned + 1s), SiteVerdict::missing) << alert;
+  }
 }
 
 TEST(BalanceRules, RemovedSite_KeepsARowOnlyForWhatItsSpoolHeldLast) {

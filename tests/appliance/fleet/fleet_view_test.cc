@@ -104,6 +104,18 @@ TEST_F(DeviceReport, EqualLossOfALaterRun_ChangesTheDigest) {
   EXPECT_NE(digest_of_run(3), first);
 }
 
+TEST_F(DeviceReport, Digest_ChangesWithAFurtherSilence_ButNotWhenAnEarlierOnesAlertEnds) {
+  const auto digest_of = [this](const std::vector<std::uint64_t>& ends) {
+    status.losses.emplace();
+    for (const std::uint64_t end : ends)
+      status.losses->emplace_back(Alert{"source_was_silent", "in" + std::to_string(end), "silent"}).tally = {end, 1};
+    return report().totals.value_or(SpoolTotals()).loss_digest;
+  };
+  EXPECT_NE(digest_of({1}), digest_of({}));
+  EXPECT_NE(digest_of({1, 3}), digest_of({1}));
+  EXPECT_EQ(digest_of({3}), digest_of({1, 3}));
+}
+
 TEST_F(DeviceReport, HasTheTargetsBacklog_AndOnlyAlertsThatCanBeTrue) {
   add_uplink("lte", {}, 1'000'000);
   status.spool.targets[0].waiting_records = 7;

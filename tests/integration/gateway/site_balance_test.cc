@@ -5,6 +5,7 @@
 #include <filesystem>
 #include <fstream>
 
+#include "appliance/intake/state/source_state.h"
 #include "forwarder/encoding/utc_time.h"
 #include "tests/integration/gateway/balance_site.h"
 #include "tests/integration/sync_device.h"
@@ -265,6 +266,31 @@ TEST(SiteGaps, RefusedInput_WithProducersRetry_IsNoLossAfterARestart) {
   ASSERT_TRUE(eventually([&] { return post() == 201; }));
   EXPECT_TRUE(site.becomes_complete());
   EXPECT_FALSE(has(json_text(site.box.status()["attention"]), "source_input_refused"));
+}
+
+TEST(SiteGaps, Silence_LeavesEarlierTimesComplete_AndItsClearOutlastsItsEnd) {
+  BalanceSite site(HubMode::stateless);
+  site.source_keys = "expect_every = '1h'";
+  site.configure_device(fmt::format("url = '{}'", site.url));
+  site.gateway.start();
+  site.box.start();
+  site.deliver(1);
+  const std::string before = BalanceSite::next_second();
+  ASSERT_TRUE(site.becomes_complete());
+  site.box.terminate();
+  // The source has run for two hours without a message.
+  ASSERT_TRUE(SourceStateFile(site.box.state(), "in+silence", "silence").save({"7200000"}).ok());
+  site.box.start();
+  ASSERT_TRUE(eventually([&] { return !site.row()["losses"].list().empty(); }));
+  EXPECT_TRUE(exits_saying(site.complete(before), 0, "1 of 1 device complete"));
+  EXPECT_TRUE(exits_saying(site.complete(BalanceSite::next_second()), 1, "received no messages"));
+
+  ASSERT_TRUE(exits_saying(site.command({"alert", "clear"}), 0, ""));
+  site.post(1);
+  ASSERT_TRUE(eventually([&] { return has(json_text(site.box.status()["attention"]), "source_was_silent"); }));
+  BalanceSite::next_second();
+  EXPECT_TRUE(site.becomes_complete());
+  EXPECT_TRUE(has(json_text(site.row()["holds"]), "source_was_silent"));
 }
 
 TEST(SiteGaps, BlockedFile_KeepsTheFirstReportOfARunFromCompletingTheSite) {
