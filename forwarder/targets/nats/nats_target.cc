@@ -40,6 +40,12 @@ std::uint64_t sequence_in(std::string_view json) {
   return parse_decimal<std::uint64_t>(json.substr(0, json.find_first_of(", }"))).value_or(0);
 }
 
+// Nothing responded in time, or the server reported that nothing listens.
+bool is_missing_response(const Outcome& outcome) {
+  const std::string_view code = outcome.state;
+  return code == "no_answer" || code == "no_stream";
+}
+
 Error interrupted() {
   return {ErrorKind::unavailable, "interrupted"};
 }
@@ -127,6 +133,7 @@ struct NatsTarget::Round {
     std::size_t bytes = 0;
     NatsCatalog::Stream* stream = nullptr;
     bool sent = false;
+    bool has_no_stream = false;  // as in NatsUpstream::Route
     Step step = first_put;     // of its latest request
     std::uint64_t serial = 0;  // likewise: its position on the connection
   };
@@ -175,6 +182,8 @@ struct NatsTarget::Round {
   std::map<std::uint64_t, StreamId> bystanders;  // by number: a responder that did not settle the record
   std::optional<std::size_t> confirmed;          // the place of the first record that the intended stream confirmed
   bool sampled = false;
+  bool any_answered = false;    // something has responded to a record
+  bool any_unanswered = false;  // nothing has responded to a record for which a stream may exist
   std::vector<Next> next;       // what the answers ask for
   std::size_t published = 0;
   std::size_t open = 0;
@@ -245,7 +254,13 @@ struct NatsTarget::Round {
     if (std::exchange(slots[place].reported, true)) return;
     --open;
     if (outcome.kind == OutcomeKind::hold_lane) upstream.not_accepted(slots[place].stream);
-    if (!slots[place].sent) target.note_unsent(place);
+    if (!slots[place].sent) {
+      target.note_unsent(place);
+    } else if (!is_missing_response(outcome)) {
+      any_answered = true;
+    } else if (!slots[place].has_no_stream) {
+      any_unanswered = true;
+    }
     report(place, outcome);
   }
   // Answers to earlier rounds are dropped: those records are on their way again, or settled.
@@ -470,6 +485,7 @@ Result<void> NatsTarget::connect() {
     at->changed.notify_all();
   };
   NatsOptions nats = options_.nats;
+  nats.url = urls_;
   nats.pings_time_out = false;
   nats.stall_limit = std::max(nats.stall_limit, kStallLimits * options_.progress_limit);
   auto connection = NatsConnection::connect(nats, std::move(events), stop.get_token(), &connect_slowdown_);
@@ -488,6 +504,14 @@ Result<void> NatsTarget::connect() {
   const std::lock_guard lock(mutex_);
   link_ = link;
   return {};
+}
+
+// The connection may be to a later URL, if the first is down. A further batch without a response then moves on again.
+void NatsTarget::leave_server() {
+  const std::size_t comma = urls_.find(',');
+  if (comma == std::string::npos) return;
+  urls_ = urls_.substr(comma + 1) + ',' + urls_.substr(0, comma);
+  disconnect();
 }
 
 bool NatsTarget::take_interruption() {
@@ -517,6 +541,11 @@ Result<void> NatsTarget::deliver(std::span<const Delivery> window, const Report&
   }
   if (!result.ok() && take_interruption()) return interrupted();
   delivery_answered_ = delivery_answered_ || result.ok();
+  if (round.any_answered) {
+    urls_ = options_.nats.url;
+  } else if (round.any_unanswered) {
+    leave_server();
+  }
   return result;
 }
 
@@ -549,7 +578,7 @@ Result<void> NatsTarget::put(Round& round, std::size_t place, Wire wire, bool ag
   const HeaderBlock& headers = round.headers;
   wire_headers(delivery, options_.site, wire, round.headers);
   Round::Slot& slot = round.slots[place];
-  slot = {false, wire.subject, stored_size(wire, headers, payload), route->stream, slot.sent};
+  slot = {false, wire.subject, stored_size(wire, headers, payload), route->stream, slot.sent, route->has_no_stream};
 
   auto refusal = refuse_unsent(wire, headers, payload, round.max_payload);
   if (!refusal) refusal = std::move(route->hold);

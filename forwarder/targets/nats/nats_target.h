@@ -3,7 +3,8 @@
 //
 // `delivered` means that the intended stream (nats_upstream.h) has acknowledged that very record (a single server may
 // acknowledge before its disk has it: the manual says so). Connects when first needed, and keeps the connection until
-// it fails or nothing moves on it for the progress limit.
+// it fails or nothing moves on it for the progress limit. Of several URLs, it tries the next after a batch that no
+// stream answered, because a server that is cut off from its cluster still accepts connections and answers pings.
 //
 // In a bucket a record is created: put on the condition that its key has no value. Where it has one the server says so,
 // the last message on the key is read (STREAM.MSG.GET, which asks the leader and no lagging replica), and what is done
@@ -57,6 +58,7 @@ class NatsTarget : public Target {
   struct Round;      // one deliver
   class Publishing;  // while it is there, an interruption ends the connection
   Result<void> connect();
+  void leave_server();
   Result<void> publish(Round& round);
   Result<void> put(Round& round, std::size_t place, Wire wire, bool again);
   Result<void> go_on(Round& round);
@@ -73,6 +75,7 @@ class NatsTarget : public Target {
   int connect_slowdown_ = 1;    // multiplies the connect limit
   std::shared_ptr<Link> link_;  // replaced by the calling thread only, under the mutex; read by interrupt
   bool delivery_answered_ = false;
+  std::string urls_ = options_.nats.url;  // in the order in which the next connect tries them
 
   std::mutex mutex_;
   bool interrupted_ = false;

@@ -143,6 +143,7 @@ Result<NatsUpstream::Route> NatsUpstream::route(const std::string& subject, cons
     auto hold = hold_unrouted(subject);
     if (!hold.ok()) return hold.error();
     route.hold = *std::move(hold);
+    route.has_no_stream = !lookup_failed_;
   } else if (route.stream->known->settings.no_ack) {
     route.hold = with_detail(hold_lane("no_answer"), describe(route.stream->address) +
                                                          " has no_ack set and never confirms a record; unset no_ack");
@@ -162,9 +163,11 @@ Result<NatsCatalog::Stream*> NatsUpstream::find_stream(const std::string& subjec
   }
   const auto name = named_.empty() ? catalog_.name_for(subject) : Result<std::string>(named_);
   if (!name.ok()) return name.error();
+  lookup_failed_ = catalog_.lookup_failed();
   if (name->empty()) return none;
   auto stream = catalog_.stream({*name, options_.to.domain});
   if (!stream.ok()) return stream;
+  lookup_failed_ = !(*stream)->known && !(*stream)->missing;
   if (!takes(**stream, subject)) return none;
   if (const StreamSettings& settings = (*stream)->known->settings; is_source(settings)) {
     // A pipeline from one source's stream into another's. If it is a loop after all, that source acknowledges the

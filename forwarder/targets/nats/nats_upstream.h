@@ -23,6 +23,7 @@ class NatsUpstream {
     NatsCatalog::Stream* stream = nullptr;  // null: not known yet
     std::optional<Outcome> hold = {};
     bool expect_stream = false;  // other streams may receive the message, so Nats-Expected-Stream is needed
+    bool has_no_stream = false;  // the API has shown that, so a missing response says nothing about the server
   };
 
   NatsUpstream(const NatsTargetOptions& options, RetentionCheck& retention);
@@ -95,6 +96,7 @@ class NatsUpstream {
 
   // Per batch.
   bool relayed_ = false;
+  bool lookup_failed_ = false;  // in the last find_stream()
   std::vector<NatsCatalog::Stream*> current_;
   std::map<StreamId, Route> admitted_;
 };

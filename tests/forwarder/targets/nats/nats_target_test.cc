@@ -15,6 +15,7 @@
 #include "tests/support/net/odd_peer.h"
 #include "tests/support/net/tcp_relay.h"
 #include "tests/support/servers/jetstream_client.h"
+#include "tests/support/servers/nats_cluster.h"
 #include "tests/support/servers/nats_server.h"
 
 namespace holdfast {
@@ -452,6 +453,77 @@ TEST_F(NatsTargetTest, ServerFrozen_IsUnavailableAtTheLimitAndNoAnswerIsTakenFor
   ASSERT_TRUE(eventually([&] { return sending.to(target).ok(); }));
   EXPECT_EQ(sending.count(OutcomeKind::delivered) + sending.count(OutcomeKind::duplicate), 50u);
   EXPECT_TRUE(eventually([&] { return client.stream("HUB").messages == 50; }));
+}
+
+// Makes the server pass publishes on to something that never responds, as it does with a dead route.
+void listen_silently(JetStreamClient& client) {
+  ASSERT_TRUE(client.connection().subscribe("s.>", [](const NatsMessage&) {}).ok());
+  ASSERT_TRUE(client.connection().flush(kPatience).ok());
+}
+
+std::string url_of(const TcpRelay& relay) {
+  return "nats://127.0.0.1:" + std::to_string(relay.port());
+}
+
+TEST_F(NatsTargetTest, ServerCutOffFromItsCluster_IsLeftForTheNextUrl) {
+  NatsCluster hub;
+  hub.make_stream({.name = "HUB", .subjects = {"s.>"}});
+  NatsServer& cut_off = hub.member(0);
+  cut_off.kill();
+  cut_off.options().extra = "server_name: member-0\ncluster { name: hub, listen: \"127.0.0.1:" +
+                            std::to_string(free_port()) + "\", routes: [\"nats://127.0.0.1:" +
+                            std::to_string(free_port()) + "\"] }";
+  cut_off.start();
+  JetStreamClient listener(cut_off.url());
+  Sequence sequence = 0;
+  for (const std::string code : {"no_stream", "no_answer"}) {
+    if (code == "no_answer") listen_silently(listener);
+    NatsTarget target(options_for(hub.url()));
+    Sending sending;
+    sending.add(record_for(++sequence, "s.a", "x"));
+    ASSERT_TRUE(sending.to(target).ok());
+    EXPECT_EQ(sending.outcome(0).state, code);
+    // The other two may have to elect a leader.
+    EXPECT_TRUE(eventually([&] { return sending.to(target).ok() && is_accepted(sending.outcome(0)); })) << code;
+  }
+}
+
+TEST_F(NatsTargetTest, OnlyServer_KeepsItsConnectionWithoutAnswers) {
+  NatsServer server({.jetstream = false});
+  JetStreamClient listener(server.url());
+  listen_silently(listener);
+  TcpRelay relay(server.port());
+  NatsTarget target(options_for(url_of(relay)));
+  Sending sending;
+  sending.add(record_for(1, "s.a", "x"));
+  ASSERT_TRUE(target.probe().ok());
+  relay.hold_answer_to("CONNECT {");
+  ASSERT_TRUE(sending.to(target).ok());
+  EXPECT_STREQ(sending.outcome(0).state, "no_answer");
+  EXPECT_TRUE(target.probe().ok());
+  EXPECT_FALSE(relay.holding());
+}
+
+TEST_F(NatsTargetTest, SlowLinkOrSubjectWithoutAStream_IsNoReasonToLeaveAServer) {
+  NatsServer server;
+  JetStreamClient client(server.url());
+  client.make_stream("HUB", {"up.>"});
+  listen_silently(client);
+  TcpRelay first(server.port());
+  const TcpRelay second(server.port());
+  first.slow_down(16 << 10);
+  NatsTarget target(options_for(url_of(first) + ',' + url_of(second)));
+  Sequence sequence = 0;
+  const auto state_of = [&](const std::string& subject, std::size_t bytes) -> std::string {
+    Sending sending;
+    sending.add(record_for(++sequence, subject, std::string(bytes, 'x')));
+    return sending.to(target).ok() ? sending.outcome(0).state : "failed";
+  };
+  EXPECT_EQ(state_of("other.a", 1), "no_stream");
+  EXPECT_EQ(state_of("s.a", 1), "no_answer");
+  EXPECT_EQ(state_of("up.a", 48 << 10), "") << "it takes longer than the progress limit";
+  EXPECT_TRUE(target.probe().ok());
+  EXPECT_EQ(second.bytes(), 0U);
 }
 
 TEST_F(NatsTargetTest, KilledInTheMiddle_WhatWasReportedIsThere) {
