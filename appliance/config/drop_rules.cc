@@ -24,6 +24,7 @@ struct ProtectedPath {
   };
   Kind kind;
   std::string path, problem;
+  bool may_lie_below = false;  // of a tree: it may be in a subdirectory, because the source enters none
 
   bool is_tree() const { return kind == Kind::tree || kind == Kind::drop; }
 };
@@ -54,7 +55,7 @@ bool overlaps_as_written(const ProtectedPath& other, const std::string& drop) {
     return (path + '/').starts_with(directory.ends_with('/') ? directory : directory + '/');
   };
   if (other.kind == ProtectedPath::Kind::possible_file) return false;
-  return is_within(other.path, drop) || (other.is_tree() && is_within(drop, other.path));
+  return (!other.may_lie_below && is_within(other.path, drop)) || (other.is_tree() && is_within(drop, other.path));
 }
 
 bool overlaps_on_disk(const ProtectedPath& other, const std::string& drop) {
@@ -63,7 +64,7 @@ bool overlaps_on_disk(const ProtectedPath& other, const std::string& drop) {
     return false;
   // That source makes this check itself before it takes a file.
   if (other.kind == ProtectedPath::Kind::drop && !drop_directory_responds(other.path)) return false;
-  return leads_into(other.path, drop) || (other.is_tree() && resolves_into(drop, other.path));
+  return (!other.may_lie_below && leads_into(other.path, drop)) || (other.is_tree() && resolves_into(drop, other.path));
 }
 
 std::string first_overlap(const std::vector<ProtectedPath>& paths, const std::string& drop,
@@ -104,12 +105,33 @@ std::vector<ProtectedPath> protected_paths(const Config& config, const ConfigPla
   return paths;
 }
 
-void protect_drop_directories(std::span<const SourceConfig> sources, std::vector<ProtectedPath>& paths) {
+bool reads_only_named_files(const DropDirectory& drop) {
+  return !drop.named_files.empty() && std::ranges::count(drop.exclude, kEverySubdirectory) > 0;
+}
+
+// Such a source reaches no subdirectory, and no file of another name.
+void narrow_to_named_files(const DropDirectory& drop, std::vector<ProtectedPath>& paths) {
+  std::erase_if(paths, [&](const ProtectedPath& other) {
+    return !other.is_tree() && !matches_any_pattern(drop.named_files, std::filesystem::path(other.path).filename());
+  });
+  for (ProtectedPath& other : paths) other.may_lie_below = other.is_tree();
+}
+
+void protect_drop_directories(std::span<const SourceConfig> sources, const DropDirectory& own,
+                              std::vector<ProtectedPath>& paths) {
   for (const SourceConfig& source : sources) {
-    if (const auto* drop = std::any_cast<DropDirectory>(&source.origin))
-      paths.push_back({ProtectedPath::Kind::drop, drop->path,
-                       fmt::format("overlaps the directory of source \"{}\"; give each source its own{}", source.name,
-                                   source.lines.elsewhere("directory"))});
+    const auto* drop = std::any_cast<DropDirectory>(&source.origin);
+    if (drop == nullptr) continue;
+    const bool both_name_files = !own.named_files.empty() && !drop->named_files.empty();
+    if (both_name_files && std::ranges::find_first_of(own.named_files, drop->named_files) == own.named_files.end())
+      continue;
+    const std::string problem = fmt::format("overlaps the directory of source \"{}\"; give each source its own{}",
+                                            source.name, source.lines.elsewhere("directory"));
+    if (!reads_only_named_files(*drop)) {
+      paths.push_back({ProtectedPath::Kind::drop, drop->path, problem, reads_only_named_files(own)});
+    } else if (!reads_only_named_files(own) || own.path == drop->path) {
+      paths.push_back({ProtectedPath::Kind::path, drop->path, problem});
+    }
   }
 }
 
@@ -122,10 +144,11 @@ void check_drop_directories(Config& config, const ConfigPlaces& places, Findings
     const auto* drop = std::any_cast<DropDirectory>(&source.origin);
     if (drop == nullptr) continue;
     std::vector<ProtectedPath> paths = protected_paths(config, places);
-    protect_drop_directories(sources.first(index), paths);
+    if (reads_only_named_files(*drop)) narrow_to_named_files(*drop, paths);
+    protect_drop_directories(sources.first(index), *drop, paths);
     if (const std::string problem = first_overlap(paths, drop->path, overlaps_as_written); !problem.empty())
       findings.error(source.lines, "directory", problem);
-    protect_drop_directories(sources.subspan(index + 1), paths);
+    protect_drop_directories(sources.subspan(index + 1), *drop, paths);
     source.find_overlap = [paths = std::move(paths), path = drop->path] {
       return first_overlap(paths, path, overlaps_on_disk);
     };

@@ -68,7 +68,7 @@ bool matches_any_pattern(std::span<const std::string> patterns, const std::strin
   const char* name = path.c_str() + (path.rfind('/') + 1);
   return std::ranges::any_of(patterns, [&](const std::string& pattern) {
     const char* text = pattern.find('/') == std::string::npos ? name : path.c_str();
-    return ::fnmatch(pattern.c_str(), text, FNM_PATHNAME | FNM_CASEFOLD) == 0;
+    return ::fnmatch(pattern.c_str() + (pattern.starts_with("./") ? 2 : 0), text, FNM_PATHNAME | FNM_CASEFOLD) == 0;
   });
 }
 
@@ -76,6 +76,7 @@ bool enters_directory(const std::string& path, std::span<const std::string> excl
   constexpr std::array kOfTheSystem{
       "lost+found", "System Volume Information", "$RECYCLE.BIN", "#recycle", "#snapshot", "@eaDir",
       "@Recycle",   "@Recently-Snapshot"};
+  if (std::ranges::count(exclude, kEverySubdirectory) > 0) return false;
   const std::string_view name = std::string_view(path).substr(path.rfind('/') + 1);
   const auto is_name = [name](std::string_view other) { return equal_ignoring_case(name, other); };
   return !is_temporary_name(name) && std::ranges::none_of(kOfTheSystem, is_name) && !matches_any_pattern(exclude, path);

@@ -14,7 +14,12 @@ struct DropDirectory {
   std::string path;
   std::vector<std::string> exclude{};
   bool only_reads = false;
+  std::vector<std::string> named_files{};  // `include`, if the source only reads and no pattern there has * or [
 };
+
+// In a list of `exclude` patterns, for `subdirectories = false`. It matches no file, and no configured pattern ends
+// with a slash.
+inline constexpr const char* kEverySubdirectory = "*/";
 
 // Below a drop directory, where its source keeps the files that it has taken.
 inline constexpr const char* kClaimsDirectory = ".holdfast";
@@ -24,7 +29,7 @@ inline constexpr const char* kAclMaskAdvice =
     "with an ACL, check its mask, which rsync lowers without --no-perms --chmod=ugo=rwX";
 
 // For `include` and `exclude`, ignoring case. `path` is relative to the drop directory. A pattern with a slash applies
-// to all of it, and any other to its last name.
+// to all of it, and any other to its last name. A leading "./" counts as such a slash.
 bool matches_any_pattern(std::span<const std::string> patterns, const std::string& path);
 // Whether a source looks for files in this subdirectory, once it has entered the parent.
 bool enters_directory(const std::string& path, std::span<const std::string> exclude);

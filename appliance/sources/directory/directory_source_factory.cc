@@ -5,6 +5,8 @@
 #include <sys/stat.h>
 #include <unistd.h>
 
+#include <algorithm>
+
 #include "appliance/intake/drop_directory.h"
 #include "appliance/intake/listener/listener_config.h"
 #include "appliance/intake/state/source_state.h"
@@ -38,6 +40,9 @@ class DirectorySourceFactory final : public StatefulSourceFactory {
     for (std::string& pattern : options_.exclude) {
       if (pattern.ends_with('/')) pattern.pop_back();
     }
+    bool enters_subdirectories = true;
+    in.flag("subdirectories", enters_subdirectories);
+    if (!enters_subdirectories) options_.exclude.emplace_back(kEverySubdirectory);
     in.choice<Ready>("ready", options_.ready,
                      {{"quiet", Ready::quiet}, {"renamed", Ready::renamed}, {"marker", Ready::marker}});
     in.duration("quiet", options_.quiet, std::chrono::milliseconds(100), std::chrono::days(7));
@@ -45,7 +50,7 @@ class DirectorySourceFactory final : public StatefulSourceFactory {
     read_pieces_above(in);
     if (valid_subject(options_.subject)) traits.subjects = {options_.subject};
     if (!options_.directory.empty())
-      traits.origin = DropDirectory{options_.directory, options_.exclude, options_.follows};
+      traits.origin = DropDirectory{options_.directory, options_.exclude, options_.follows, named_files()};
   }
 
   void validate(const SourceConfig& source, std::span<const AppliedIdentity> identities,
@@ -129,6 +134,12 @@ class DirectorySourceFactory final : public StatefulSourceFactory {
   std::string address() const override { return options_.directory; }
 
  private:
+  std::vector<std::string> named_files() const {
+    const auto is_open = [](const std::string& pattern) { return pattern.find_first_of("*[") != std::string::npos; };
+    if (!options_.follows || std::ranges::any_of(options_.include, is_open)) return {};
+    return options_.include;
+  }
+
   void read_split(ConfigTable& in) {
     enum class Split : std::uint8_t { none, lines, csv } split = Split::none;
     in.choice<Split>("split", split, {{"none", Split::none}, {"lines", Split::lines}, {"csv", Split::csv}});

@@ -12,6 +12,7 @@ namespace {
 const char* name_pattern_rule(std::string_view pattern) {
   if (pattern.find("**") != std::string_view::npos)
     return "must not contain \"**\"; a pattern without a slash, like \"*.jpg\", applies in every subdirectory";
+  if (pattern.starts_with("./")) pattern.remove_prefix(2);
   if (!is_inner_path(pattern)) return R"(must be a pattern like "*.jpg", or a relative one like "north/*.jpg")";
   return nullptr;
 }
