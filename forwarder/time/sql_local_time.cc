@@ -56,6 +56,10 @@ Result<SqlLocalZone> SqlLocalZone::load(const std::string& name) {
   return loaded;
 }
 
+std::string SqlLocalZone::name() const {
+  return rules_ ? rules_->name : "UTC";
+}
+
 std::optional<UtcTimes> SqlLocalZone::utc_times(std::chrono::seconds local) const {
   if (!rules_) return UtcTimes{local, local};
   const auto found = rules_->zone.lookup(cctz::civil_second() + local.count());

@@ -27,6 +27,8 @@ class SqlLocalZone {
   Result<std::string> to_utc(std::string_view text, bool take_earlier) const;
   // `local` counts from 1970-01-01 00:00 on the zone's clock. Nothing for a time that the zone skips.
   std::optional<UtcTimes> utc_times(std::chrono::seconds local) const;
+  // As it was configured.
+  std::string name() const;
 
  private:
   struct Rules;

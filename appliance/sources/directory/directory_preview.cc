@@ -57,6 +57,7 @@ Result<void> preview_file(const DirectoryOptions& options, OutgoingMessage file,
   }
   if (const std::optional<CsvSplitter>& csv = messages->csv()) {
     preview.csv = csv_settings_json(*csv);
+    if (options.csv && !options.csv->time.columns.empty()) preview.csv.set("time_zone", options.csv->time.zone.name());
     preview.csv_lines = csv_lines_json(*csv);
   }
   return {};

@@ -5,6 +5,7 @@
 
 #include "crypto/text.h"
 #include "forwarder/targets/sql/model/sql_dialect.h"
+#include "forwarder/targets/sql/model/sql_fit.h"
 #include "forwarder/targets/sql/model/sql_name.h"
 #include "forwarder/targets/sql/model/sql_number.h"
 #include "forwarder/targets/sql/model/sql_row.h"
@@ -63,6 +64,16 @@ std::string note_on_untyped_columns(const SqlTable& table) {
   return names.empty() ? "" : "these columns are not in `types`, so they are shown as text: " + names;
 }
 
+std::string note_on_time_zone(const SqlTable& table, const std::vector<SqlType>& types) {
+  for (std::size_t i = 0; i < types.size(); ++i) {
+    const SqlColumn& column = table.columns[i];
+    if (!column.time_format && (types[i].kind != SqlType::Kind::timestamp || !takes_unix_times(column))) continue;
+    return "table " + table.name + " reads times without an offset as " +
+           (column.time_zone ? column.time_zone->name() : "UTC, because it has no time_zone");
+  }
+  return "";
+}
+
 }  // namespace
 
 TargetPreview preview_sql(const SqlDialect& dialect, const SqlTargetOptions& options, const Delivery& delivery) {
@@ -92,6 +103,8 @@ TargetPreview preview_sql(const SqlDialect& dialect, const SqlTargetOptions& opt
     }
   }
   std::string note = note_on_untyped_columns(table);
+  if (const std::string zone = note_on_time_zone(table, types); !zone.empty())
+    note.append(note.empty() ? "" : "; ").append(zone);
   for (const SqlColumn& column : table.optional_columns) {
     if (!column.is_payload()) continue;
     note.append(note.empty() ? "" : "; ")
