@@ -6,6 +6,7 @@
 #include <unistd.h>
 
 #include <algorithm>
+#include <array>
 
 #include "appliance/config/config_file.h"
 #include "appliance/config/gateway_config.h"
@@ -25,20 +26,34 @@ namespace {
 // Reports an error in the generated configuration as one in the option that it came from.
 Error option_error(const InitPlan& plan, const Finding& finding) {
   if (finding.key == "appliance.site") return {ErrorKind::invalid, "--site " + finding.text};
-  const char* option = finding.key == "target.table.table"       ? "--table"
-                       : finding.key == "target.table.rows"      ? "--rows"
-                       : finding.key.starts_with("target.table") ? "--column"
-                       : finding.key == "target.endpoint"        ? "--endpoint"
-                       : finding.key == "target.region"          ? "--region"
-                       : finding.key == "target.tls_ca"          ? "--tls-ca"
-                       : finding.key.starts_with("target.")      ? (plan.gateway ? "--gateway" : "--to")
-                       : finding.key.starts_with("gateway.tls")  ? "--tls-cert and --tls-key"
-                       : finding.key == "gateway.listen"         ? "--listen"
-                       : finding.key == "source.listen"          ? "--listen"
-                       : finding.key == "source.topics"          ? "--topics"
-                       : finding.key.starts_with("source.")      ? "--from"
-                       : finding.key.starts_with("web.")         ? "--web"
-                                                                 : "the directory";
+  // The first prefix that matches applies.
+  static constexpr auto kOptions = std::to_array<std::pair<std::string_view, const char*>>({
+      {"target.table.table", "--table"},
+      {"target.table.rows", "--rows"},
+      {"target.table.time_zone", "--time-zone"},
+      {"target.table", "--column"},
+      {"target.endpoint", "--endpoint"},
+      {"target.region", "--region"},
+      {"target.tls_ca", "--tls-ca"},
+      {"target.topic", "--topic"},
+      {"target.keep_order", "--keep-order"},
+      {"gateway.tls", "--tls-cert and --tls-key"},
+      {"gateway.listen", "--listen"},
+      {"source.listen", "--listen"},
+      {"source.topics", "--topics"},
+      {"source.expect_every", "--expect-every"},
+      {"source.csv.time_zone", "--time-zone"},
+      {"source.csv.time_format", "--time-format"},
+      {"source.csv.time", "--time-column"},
+      {"source.", "--from"},
+      {"route.", "--ignore"},
+      {"web.", "--web"},
+  });
+  const auto* const row =
+      std::ranges::find_if(kOptions, [&](const auto& one) { return finding.key.starts_with(one.first); });
+  const char* option = "the directory";
+  if (finding.key.starts_with("target.")) option = plan.gateway ? "--gateway" : "--to";
+  if (row != kOptions.end()) option = row->second;
   return {ErrorKind::invalid, fmt::format("{} cannot be used: {} {}", option, finding.key, finding.text)};
 }
 

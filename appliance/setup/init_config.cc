@@ -17,6 +17,10 @@ std::string size_value(std::uint64_t bytes) {
   return bytes % kGiB == 0 ? fmt::format("{}GiB", bytes / kGiB) : fmt::format("{}MiB", bytes / kMiB);
 }
 
+std::string string_list(const std::vector<std::string>& texts) {
+  return '[' + join_each(texts, ", ", config_string) + ']';
+}
+
 class ConfigWriter {
  public:
   void line(std::string_view text) { text_.append(text).push_back('\n'); }
@@ -102,9 +106,11 @@ void write_mqtt_subscriber(const ServerUrl& from, const std::vector<std::string>
       "\n# Subscribes at QoS 1, and acknowledges each message after the sync to disk. pump/7 becomes the subject "
       "pump.7.");
   out.line(
-      "# While holdfast is stopped, messages wait at the broker: raise its queue limit, such as max_queued_messages.");
+      "# While holdfast is stopped, the broker drops messages at QoS 0, and any beyond its queue limit. For "
+      "Mosquitto,");
+  out.line("# set upgrade_outgoing_qos, max_queued_messages and persistence.");
   out.begin("[[source]]", kInitMqttSource, "mqtt");
-  out.entry(fmt::format("topics = [{}]", join_each(topics, ", ", config_string)), "filters; none may contain another");
+  out.entry("topics = " + string_list(topics), "filters; none may contain another");
   write_broker(from, kInitMqttSource, "", out);
 }
 
@@ -117,6 +123,15 @@ void write_mqtt_listener(const ListenAddress& listen, ConfigWriter& out) {
           "passwords, one per line; required unless listen is loopback");
   out.set("#tls_cert", "server.pem", "with tls_key: accept only TLS");
   out.set("#tls_key", "server.key");
+}
+
+void write_csv_keys(const InitPlan& plan, ConfigWriter& out) {
+  if (plan.time_columns.empty())
+    return out.entry(R"(#csv = { missing = ["-9999"] })", "the header and the delimiter are detected");
+  std::string keys = "time = " + string_list(plan.time_columns);
+  if (!plan.time_format.empty()) keys += ", time_format = " + config_string(plan.time_format);
+  if (!plan.time_zone.empty()) keys += ", time_zone = " + config_string(plan.time_zone);
+  out.entry(fmt::format("csv = {{ {} }}", keys), "the row's own time");
 }
 
 void write_drop_source(const InitPlan& plan, ConfigWriter& out) {
@@ -133,7 +148,8 @@ void write_drop_source(const InitPlan& plan, ConfigWriter& out) {
     out.entry(plan.split.empty() ? R"(#include = ["*.jpg"])" : R"(#include = ["*.csv", "*.log"])",
               "default: all but dot files and temporary files");
   } else {
-    out.set("include", plan.followed_name, "its rotated copies are read too");
+    out.set("include", "./" + plan.followed_name, "its rotated copies are read too");
+    if (plan.skips_subdirectories) out.entry("subdirectories = false", "holdfast's own files are below this directory");
   }
   if (plan.follows) {
     out.entry("follow = true", "without it, files are deleted once they are stored");
@@ -144,7 +160,7 @@ void write_drop_source(const InitPlan& plan, ConfigWriter& out) {
   if (plan.split.empty() && (plan.gateway || joins_pieces))
     out.set("pieces_above", "64MiB", "a larger file travels in pieces, and survives a broken link");
   if (!plan.split.empty()) out.set("split", plan.split, "`holdfast preview` shows the result");
-  if (plan.split == "csv") out.entry(R"(#csv = { missing = ["-9999"] })", "the header and the delimiter are detected");
+  if (plan.split == "csv") write_csv_keys(plan, out);
 }
 
 void write_http_source(const ListenAddress& listen, ConfigWriter& out) {
@@ -173,8 +189,6 @@ void write_relay_target(const InitPlan& plan, const ServerUrl& url, ConfigWriter
   out.entry("relay = true", "send the producer's method, credentials and Idempotency-Key");
   out.set("content_type", "", "add none if the producer sent none");
   out.set("response_bytes", "32MiB", "the response to a bulk request lists every item");
-  out.line("# One request at a time, so a backlog drains at one request per round trip.");
-  out.entry("keep_order = true", "remove it if the server takes requests in any order");
 }
 
 void write_nats_source(const ServerUrl& from, const InitPlan& plan, ConfigWriter& out) {
@@ -184,6 +198,21 @@ void write_nats_source(const ServerUrl& from, const InitPlan& plan, ConfigWriter
   out.set("stream", plan.stream);
   if (plan.low_wear) out.entry("low_wear = true", "the server writes less to its disk");
   out.entry(R"(#subjects = ["telemetry.>"])", "default: every subject of the stream");
+}
+
+void write_sources(const InitPlan& plan, ConfigWriter& out) {
+  const auto end_source = [&] {
+    if (!plan.expect_every.empty()) out.set("expect_every", plan.expect_every, "a longer silence raises an alert");
+  };
+  if (plan.listen) {
+    (plan.listens_for_mqtt ? write_mqtt_listener : write_http_source)(*plan.listen, out);
+    if (plan.relays) write_relay_intake(out);
+    end_source();
+  }
+  if (plan.from && plan.reads_nats()) write_nats_source(*plan.from, plan, out);
+  if (plan.from && plan.reads_mqtt()) write_mqtt_subscriber(*plan.from, plan.topics, out);
+  if (!plan.drop_directory.empty()) write_drop_source(plan, out);
+  if (plan.from || !plan.drop_directory.empty()) end_source();
 }
 
 void write_gateway_target(const GatewayAccess& gateway, const std::string& tls_ca, ConfigWriter& out) {
@@ -243,7 +272,10 @@ void write_database_target(const InitPlan& plan, const ServerUrl& url, ConfigWri
   out.set(url.tls.empty() ? "#tls" : "tls", url.tls.empty() ? "off" : url.tls,
           R"(default: "verify-full", or "off" on this machine)");
   write_authority(plan.tls_ca, out);
-  out.line(fmt::format("\n# `holdfast target schema {}` prints these tables and their grants.", name));
+}
+
+void write_table(const InitPlan& plan, ConfigWriter& out) {
+  out.line(fmt::format("\n# `holdfast target schema {}` prints these tables and their grants.", plan.target_name()));
   out.line("[[target.table]]");
   out.set("table", plan.table);
   if (!plan.rows.empty()) out.set("rows", plan.rows, R"(one row per element, whose fields "item:a.b" reads)");
@@ -251,6 +283,8 @@ void write_database_target(const InitPlan& plan, const ServerUrl& url, ConfigWri
   out.line("columns = " + column_table(plan.columns, &PlannedColumn::source));
   if (const std::string types = column_table(plan.columns, &PlannedColumn::type); !types.empty())
     out.line("types = " + types);
+  out.set(plan.time_zone.empty() ? "#time_zone" : "time_zone",
+          plan.time_zone.empty() ? "Europe/Berlin" : plan.time_zone, "of times without an offset; default: UTC");
   if (const std::string optional = column_table(columns_for_repairs(plan), &PlannedColumn::source); !optional.empty()) {
     out.line("# Filled if the table has them, so that rows can be traced and repaired.");
     out.line("optional_columns = " + optional);
@@ -275,12 +309,21 @@ void write_bucket_target(const InitPlan& plan, const ServerUrl& url, ConfigWrite
   }
 }
 
+void write_keep_order(const InitPlan& plan, ConfigWriter& out) {
+  if (plan.relays) {
+    out.line("# One request at a time, so a backlog drains at one request per round trip.");
+    out.entry("keep_order = true", "remove it if the server takes requests in any order");
+  } else if (plan.keeps_order) {
+    out.entry("keep_order = true", "no old value replaces a new one; one record per subject and round trip");
+  } else if (plan.gateway && plan.gateway->url && (plan.listens_for_mqtt || plan.reads_mqtt())) {
+    out.entry("#keep_order = true", "set it if the hub is an MQTT broker; one record per topic and round trip");
+  }
+}
+
 void write_target(const InitPlan& plan, ConfigWriter& out) {
   const std::string name = plan.target_name();
   if (plan.gateway) {
     write_gateway_target(*plan.gateway, plan.tls_ca, out);
-    if (plan.gateway->url && (plan.listens_for_mqtt || plan.reads_mqtt()))
-      out.entry("#keep_order = true", "set it if the hub is an MQTT broker; one record per topic and round trip");
   } else if (!plan.to && plan.has_only_whole_files()) {
     out.line("\n# Writes each file to SITE/PATH, with its modification time.");
     out.begin("[[target]]", name, "file");
@@ -307,14 +350,14 @@ void write_target(const InitPlan& plan, ConfigWriter& out) {
     out.line("\n# Publishes at QoS 1. A record stays queued until the broker has acknowledged it.");
     out.begin("[[target]]", name, "mqtt");
     write_broker(*plan.to, name, plan.tls_ca, out);
-    if (plan.topic_prefix.empty()) {
+    if (!plan.topic.empty()) {
+      out.set("topic", plan.topic, "{topic} is the message's own topic, and {site} the device's name");
+    } else if (plan.topic_prefix.empty()) {
       out.set("#topic", "{site}/{topic}", R"(default: "{topic}")");
     } else {
       out.set("topic", plan.topic_prefix + "{topic}", "the source must not subscribe to these topics");
     }
     out.entry("keep_retain = true", "pass on the retain flag; remove it if the broker refuses that");
-    if (plan.listens_for_mqtt || plan.reads_mqtt() || plan.takes_custody)
-      out.entry("keep_order = true", "no old value replaces a new one; one record per topic and round trip");
     out.entry("#records_per_second = 80", "a fast drain can overflow a subscriber's queue at the broker");
   } else if (plan.relays) {
     write_relay_target(plan, *plan.to, out);
@@ -329,6 +372,18 @@ void write_target(const InitPlan& plan, ConfigWriter& out) {
     out.set("#body", "envelope", R"(JSON with the subject and headers; or "lines"; default: "raw")");
     out.set("#compression", "gzip", R"(or "zstd", if the endpoint accepts it)");
   }
+  write_keep_order(plan, out);
+  if (plan.delivers_to_database()) write_table(plan, out);
+}
+
+void write_routes(const InitPlan& plan, ConfigWriter& out) {
+  if (plan.ignored.empty()) return;
+  out.line("\n# These messages are acknowledged and counted, but not stored.\n[[route]]");
+  out.line("subjects = " + string_list(plan.ignored));
+  out.line("ignore = true");
+  out.line("\n# All other messages. A message takes the first route that matches.\n[[route]]");
+  out.line(R"(subjects = [">"])");
+  out.line("targets = " + string_list({plan.target_name()}));
 }
 
 }  // namespace
@@ -339,12 +394,9 @@ std::string initial_config(const InitPlan& plan) {
   out.line("# Relative paths start at this file's directory. After an edit, run `holdfast check -c FILE`.");
   write_appliance(plan, out);
   write_spool(plan, out);
-  if (plan.listen) (plan.listens_for_mqtt ? write_mqtt_listener : write_http_source)(*plan.listen, out);
-  if (plan.relays) write_relay_intake(out);
-  if (plan.from && plan.reads_nats()) write_nats_source(*plan.from, plan, out);
-  if (plan.from && plan.reads_mqtt()) write_mqtt_subscriber(*plan.from, plan.topics, out);
-  if (!plan.drop_directory.empty()) write_drop_source(plan, out);
+  write_sources(plan, out);
   write_target(plan, out);
+  write_routes(plan, out);
   out.line("\n# The read-only status page, /metrics, /live and /ready.\n[web]");
   out.set("listen", plan.web.text());
   out.line("\n# `holdfast status` and the other commands reach the service through this socket.\n[control]");
@@ -379,6 +431,7 @@ std::string initial_gateway_config(const InitPlan& plan) {
     out.line("\n# If devices set keep_order, set it on each target here too: bundles do not carry it.");
   }
   write_target(plan, out);
+  write_routes(plan, out);
   out.line("\n# The read-only page with the fleet, /metrics, /live and /ready.\n[web]");
   out.set("listen", plan.web.text());
   return out.text();

@@ -55,6 +55,12 @@ Result<void> check_options(const InitOptions& options) {
   HOLDFAST_TRY(check_text("--rows", options.rows));
   HOLDFAST_TRY(check_text("--endpoint", options.endpoint));
   HOLDFAST_TRY(check_text("--region", options.region));
+  HOLDFAST_TRY(check_text("--time-zone", options.time_zone));
+  for (const std::string& column : options.time_columns) HOLDFAST_TRY(check_text("--time-column", column));
+  HOLDFAST_TRY(check_text("--time-format", options.time_format));
+  HOLDFAST_TRY(check_text("--topic", options.topic));
+  HOLDFAST_TRY(check_text("--expect-every", options.expect_every));
+  for (const std::string& pattern : options.ignore) HOLDFAST_TRY(check_text("--ignore", pattern));
   if (options.directory.empty()) return bad_option("the directory", "is empty; use . for the current directory");
   HOLDFAST_TRY(check_text("--gateway", options.gateway));
   if (options.gateway.empty() != options.gateway_key.empty())
@@ -222,6 +228,9 @@ Result<void> plan_target_details(const InitOptions& options, InitPlan& plan) {
   const auto authority = resolve_file("--tls-ca", options.tls_ca);
   if (!authority) return authority.error();
   plan.tls_ca = *authority;
+  if (!options.topic.empty() && !plan.delivers_to_mqtt())
+    return bad_option("--topic", "names where to publish, so it needs an mqtt:// URL in --to; --topics subscribes");
+  plan.topic = options.topic;
   if (plan.delivers_to_database()) return plan_table(options, plan);
   if (!plan.delivers_to_s3()) return {};
   if (options.endpoint.empty()) return bad_option("--to", "needs --endpoint, the URL of the S3 server");
@@ -343,13 +352,58 @@ Result<void> plan_sources(const InitOptions& options, InitPlan& plan) {
 
 // On the source's own broker, unchanged topics would return to the source.
 Result<void> avoid_mqtt_loop(InitPlan& plan) {
-  if (!plan.from || !plan.to || !plan.reads_mqtt() || !plan.delivers_to_mqtt() ||
+  if (!plan.from || !plan.to || !plan.reads_mqtt() || !plan.delivers_to_mqtt() || !plan.topic.empty() ||
       !is_same_broker(*parse_mqtt_url(plan.from->address), *parse_mqtt_url(plan.to->address)))
     return {};
   plan.topic_prefix = "forwarded/";
   const auto returns = [&](const std::string& filter) { return mqtt_filters_overlap(filter, plan.topic_prefix + '#'); };
   if (std::ranges::none_of(plan.topics, returns)) return {};
   return bad_option("--to", "is the broker of --from, so records would return; narrow --topics, like 'sensors/#'");
+}
+
+Result<void> plan_times(const InitOptions& options, InitPlan& plan) {
+  if (!options.time_columns.empty() && plan.split != "csv")
+    return bad_option("--time-column", "names columns of CSV files; add --from and --split csv");
+  if (!options.time_format.empty() && options.time_columns.empty())
+    return bad_option("--time-format", "needs --time-column");
+  if (!options.time_zone.empty() && options.time_columns.empty() && plan.table.empty())
+    return bad_option("--time-zone",
+                      "applies to a database's columns, and to CSV rows with --time-column; with a gateway, give it "
+                      "for the hub's table");
+  plan.time_columns = options.time_columns;
+  plan.time_format = options.time_format;
+  plan.time_zone = options.time_zone;
+  return {};
+}
+
+// A subject has a slash only beside a dot, where it stands for an MQTT topic's empty level or dot.
+Result<std::vector<std::string>> subject_patterns(std::string_view option, const std::vector<std::string>& typed) {
+  std::vector<std::string> patterns;
+  for (const std::string& text : typed) {
+    const bool is_filter = text.find_first_of("+#") != std::string::npos ||
+                           (text.find('/') != std::string::npos && text.find('.') == std::string::npos);
+    const bool is_valid = is_filter ? mqtt_filter_rule(text) == nullptr && text.find_first_of("*>") == std::string::npos
+                                    : valid_pattern(text);
+    if (!is_valid)
+      return bad_option(option, "must be subjects like 'tele.*.STATE', or MQTT filters like 'tele/+/STATE'");
+    std::ranges::move(is_filter ? patterns_of_filter(text) : std::vector{text}, std::back_inserter(patterns));
+  }
+  return patterns;
+}
+
+// The options that concern both the sources and the target.
+Result<void> plan_flow(const InitOptions& options, InitPlan& plan) {
+  HOLDFAST_TRY(plan_times(options, plan));
+  auto ignored = subject_patterns("--ignore", options.ignore);
+  if (!ignored) return ignored.error();
+  plan.ignored = *std::move(ignored);
+  plan.expect_every = options.expect_every;
+  const bool passes_on_topics = plan.listens_for_mqtt || plan.reads_mqtt() || plan.takes_custody;
+  plan.keeps_order = options.keep_order || options.relay || (plan.delivers_to_mqtt() && passes_on_topics);
+  // Otherwise subdirectories stay in reach, because rotated copies may be moved there.
+  plan.skips_subdirectories = !plan.followed_name.empty() && (is_within(plan.directory, plan.drop_directory) ||
+                                                              is_within(plan.out_directory, plan.drop_directory));
+  return {};
 }
 
 std::string random_digits(std::size_t bytes) {
@@ -455,6 +509,7 @@ Result<InitPlan> plan_installation(const InitOptions& options) {
   if (plan.reads_nats() && plan.to && plan.from->address == plan.to->address && plan.from->user == plan.to->user)
     plan.subject_prefix = "forwarded.";
   HOLDFAST_TRY(avoid_mqtt_loop(plan));
+  HOLDFAST_TRY(plan_flow(options, plan));
   plan.site = options.site.empty() ? unique_site(plan.key_pair.get()) : options.site;
   plan.control_socket = choose_control_socket(plan.directory);
   HOLDFAST_TRY(check_nothing_exists(options.directory, plan, device_file_names(plan)));
@@ -492,6 +547,7 @@ Result<InitPlan> plan_gateway(const InitOptions& options) {
       options.directory, plan,
       {kGatewayConfigFile, kInitGatewayKeyFile, std::string(kInitGatewayKeyFile) + ".pub", kInitDevicesFile}));
   plan.takes_custody = options.spool;
+  HOLDFAST_TRY(plan_flow(options, plan));
   if (!plan.takes_custody) return plan;
   HOLDFAST_TRY(check_nothing_exists(options.directory, plan, {kGatewaySpoolKeyFile, kInitStateDirectory}));
   // The service's spool is elsewhere, and fits its default limits to that disk.

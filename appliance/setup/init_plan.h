@@ -57,6 +57,13 @@ struct InitOptions {
   std::string split{};
   bool relay = false;  // pass HTTP requests on as they came
   std::optional<std::string> keep_delivered{};
+  std::string time_zone{};                  // of a table's columns, and of `time_columns`
+  std::vector<std::string> time_columns{};  // of CSV rows
+  std::string time_format{};
+  bool keep_order = false;
+  std::string topic{};  // of an MQTT target
+  std::string expect_every{};
+  std::vector<std::string> ignore{};  // subject patterns or MQTT filters
 };
 
 struct PlannedColumn {
@@ -89,7 +96,13 @@ struct InitPlan {
   std::filesystem::path drop_directory;  // empty: there is no such source
   bool follows = false;
   std::string followed_name;  // of the one file there that is followed; empty: all are
-  std::string split;          // empty: whole files
+  bool skips_subdirectories = false;
+  std::string split;                      // empty: whole files
+  std::vector<std::string> time_columns;  // of CSV rows, with `time_format`
+  std::string time_format;
+  std::string time_zone;  // of those, and of a table; empty: UTC
+  std::string expect_every;
+  std::vector<std::string> ignored;  // subject patterns
   ListenAddress web;
 
   std::optional<ServerUrl> to;  // none: the target is `gateway` or `out_directory`
@@ -97,9 +110,11 @@ struct InitPlan {
   std::filesystem::path out_directory;
   std::string subject_prefix;  // such as "out."; a NATS target adds it to every subject
   std::string topic_prefix;    // likewise for an MQTT target
-  std::string tls_ca;          // of `to` or `gateway`
-  bool low_wear = false;       // for the NATS source
-  std::string table;           // of a database, with `columns`
+  std::string topic;           // a template, instead of that prefix
+  bool keeps_order = false;
+  std::string tls_ca;     // of `to` or `gateway`
+  bool low_wear = false;  // for the NATS source
+  std::string table;      // of a database, with `columns`
   std::vector<PlannedColumn> columns;
   std::string rows;              // empty for one row per message
   std::string endpoint, region;  // of an object store
@@ -125,6 +140,7 @@ struct InitPlan {
   bool has_only_whole_files() const { return has_only_files() && split.empty(); }
   std::string from_name() const { return reads_mqtt() ? kInitMqttSource : kInitNatsSource; }
   std::string target_name() const {
+    if (gateway) return kInitGatewayTarget;
     if (delivers_to_database()) return "db";
     if (delivers_to_s3()) return "store";
     return !to ? "out" : delivers_to_nats() ? "hub" : delivers_to_mqtt() ? "cloud" : "api";

@@ -6,6 +6,7 @@
 #include <algorithm>
 
 #include "appliance/base/quoting.h"
+#include "appliance/setup/assumptions.h"
 #include "forwarder/bundle/claim.h"
 #include "forwarder/clients/mqtt/mqtt_config.h"
 #include "forwarder/clients/mqtt/mqtt_topic.h"
@@ -130,15 +131,35 @@ std::string stream_step(const MissingStream& stream) {
                                    request.retention == "workqueue" ? "--retention work" : "--dupe-window 24h"));
 }
 
+// Where the target publishes the example message.
+std::string published_filter(const Installation& made) {
+  const InitPlan& plan = made.plan;
+  const std::string topic = topic_of_subject(made.streams.example_subject);
+  if (plan.topic.empty()) return plan.topic_prefix + topic;
+  std::string filter = plan.topic;
+  for (const auto& [name, value] : {std::pair{std::string_view("{topic}"), topic}, {"{site}", plan.site}}) {
+    if (const std::size_t at = filter.find(name); at != std::string::npos) filter.replace(at, name.size(), value);
+  }
+  const std::size_t variable = filter.find('{');
+  return variable == std::string::npos ? filter : filter.substr(0, filter.rfind('/', variable) + 1) + '#';
+}
+
+std::string broker_step(const InitPlan& plan) {
+  if (!plan.reads_mqtt()) return "";
+  return "\nWhile holdfast is stopped, a broker drops messages at QoS 0, and any beyond its queue limit.\n"
+         "For Mosquitto, add these lines to its configuration, and restart it:\n"
+         "  persistence true\n  max_queued_messages 1000000\n  upgrade_outgoing_qos true\n";
+}
+
 std::string mqtt_read_command(const Installation& made, const ServerUrl& broker) {
   const MqttUrl url = *parse_mqtt_url(broker.address);
   std::string command = fmt::format("mosquitto_sub -h {} -p {}", shell_word(url.host), url.port);
-  if (url.tls) command += " --capath /etc/ssl/certs";
+  if (url.tls)
+    command += made.plan.tls_ca.empty() ? " --capath /etc/ssl/certs" : " --cafile " + shell_word(made.plan.tls_ca);
   if (!broker.user.empty()) command += " -u " + shell_word(broker.user);
   if (!broker.secret.empty())
     command += fmt::format(" -P \"$(cat {})\"", file_in_directory(made, broker.secret_file(made.plan.target_name())));
-  return command + " -q 1 -v -C 1 -t " +
-         shell_word(made.plan.topic_prefix + topic_of_subject(made.streams.example_subject));
+  return command + " -q 1 -v -C 1 -t " + shell_word(published_filter(made));
 }
 
 // The client's command for an administrator. On this machine, Debian's servers know one by the system user.
@@ -301,12 +322,12 @@ std::string next_gateway_steps(const Installation& made, const std::string& host
   return text +
          fmt::format("\nThat prints the command that enrols the device here. See the fleet at http://{}/\n",
                      plan.web.local_text()) +
-         service_hint(made);
+         service_hint(made) + assumptions_text(plan, {.target = true, .spool = plan.takes_custody});
 }
 
 std::string next_steps(const Installation& made) {
   std::string text = created_text(made) + warnings_text(made, kInitConfigFile) + stream_steps(made);
-  text += target_steps(made, kInitConfigFile);
+  text += broker_step(made.plan) + target_steps(made, kInitConfigFile);
   if (made.plan.gateway && !made.options.from.empty() && made.plan.split.empty())
     text +=
         "\nFiles above 64 MiB travel in pieces. To join them, the hub needs holdfast 0.6.0 or later, and a file or s3\n"
@@ -328,7 +349,7 @@ std::string next_steps(const Installation& made) {
   return text +
          step(fmt::format("See the status at http://{}/ or with", made.plan.web.local_text()),
               holdfast_command(made, "status")) +
-         service_hint(made);
+         service_hint(made) + assumptions_text(made.plan, {.sources = true, .target = true, .spool = true});
 }
 
 }  // namespace holdfast

@@ -70,21 +70,92 @@ int run_send(const CommonOptions& common, const SendOptions& options) {
   return fail(*failure, exit_code(*failure) == kExitTemporary ? kExitTemporary : kExitFailed);
 }
 
+constexpr const char* kSourceGroup = "Source";
+constexpr const char* kTargetGroup = "Target";
+constexpr const char* kMonitoringGroup = "Monitoring";
+
+// The options that are added next are listed under this heading.
+void begin_group(CLI::App& command, const char* heading) {
+  command.option_defaults()->group(heading);
+}
+
+CLI::Option* add_list_option(CLI::App& command, const char* name, std::vector<std::string>& into, const char* help) {
+  return command.add_option(name, into, help)->delimiter(',')->allow_extra_args(false);
+}
+
+void add_source_options(CLI::App& command, InitOptions& options, const char* listen_help) {
+  begin_group(command, kSourceGroup);
+  command.add_option("--listen", options.listen, listen_help);
+  command.add_option(
+      "--from", options.from,
+      "A NATS server (needs --stream), an MQTT broker, or a\ndirectory whose files are sent and then deleted");
+  command.add_option("--stream", options.stream, "The stream to pull from");
+  add_list_option(command, "--topics", options.topics,
+                  "MQTT filters to subscribe to, separated by commas\n(default: #)");
+  command.add_flag("--follow", options.follow, "Keep the files, and send new rows; --from may then\nname one file");
+  command.add_option("--split", options.split, "Send files as csv rows or as lines\n(default with --follow: csv)");
+  add_list_option(command, "--time-column", options.time_columns, "The CSV columns with a row's time, like Date,Time");
+  command.add_option("--time-format", options.time_format,
+                     "Their format, like '%d.%m.%Y %H:%M' (default: ISO 8601\nor a Unix time)");
+}
+
+CLI::Option* add_ignore_option(CLI::App& command, InitOptions& options) {
+  return add_list_option(command, "--ignore", options.ignore,
+                         "Subjects or MQTT filters not to store, separated by\ncommas");
+}
+
 // Returns --to.
-CLI::Option* add_target_options(CLI::App& init, InitOptions& options) {
-  CLI::Option* to = init.add_option("--to", options.to,
-                                    "Where to deliver: a directory, or an https://, nats://,\ntls://, mqtt://, "
-                                    "mqtts://, postgres://, mysql:// or\ns3:// URL");
-  init.add_option("--table", options.table, "The database's table (default: records)");
-  init.add_option("--column", options.columns,
+CLI::Option* add_target_options(CLI::App& command, InitOptions& options) {
+  begin_group(command, kTargetGroup);
+  CLI::Option* to = command.add_option("--to", options.to,
+                                       "Where to deliver: a directory, or an https://, nats://,\ntls://, mqtt://, "
+                                       "mqtts://, postgres://, mysql:// or\ns3:// URL");
+  command.add_flag("--keep-order", options.keep_order, "Deliver each subject's messages in order, one at a time");
+  command.add_option("--topic", options.topic, "Where to publish at a broker, like '{site}/{topic}'");
+  command.add_option("--table", options.table, "The database's table (default: records)");
+  command
+      .add_option("--column", options.columns,
                   "NAME[:TYPE][=SOURCE]: a column, by default for the JSON\nfield NAME; can be repeated")
       ->allow_extra_args(false);
-  init.add_option("--rows", options.rows,
-                  "A JSON array with one row in each element, or . if\nthe message is that array");
-  init.add_option("--endpoint", options.endpoint, "URL of the S3 server");
-  init.add_option("--region", options.region, "The bucket's region (default: us-east-1)");
-  init.add_option("--tls-ca", options.tls_ca, "The CA certificate of the target, if it is private");
+  command.add_option("--rows", options.rows,
+                     "A JSON array with one row in each element, or . if\nthe message is that array");
+  command.add_option("--time-zone", options.time_zone,
+                     "The zone of times without an offset, like Europe/Berlin\n(default: UTC)");
+  command.add_option("--endpoint", options.endpoint, "URL of the S3 server");
+  command.add_option("--region", options.region, "The bucket's region (default: us-east-1)");
+  command.add_option("--tls-ca", options.tls_ca, "The CA certificate of the target, if it is private");
+  command.add_flag("--create-stream", options.create_stream, "Create missing NATS streams without asking");
   return to;
+}
+
+// Those of a device, after add_target_options().
+void add_device_target_options(CLI::App& command, InitOptions& options) {
+  command.add_flag("--relay", options.relay,
+                   "Pass HTTP requests on to --to with their methods,\npaths, queries and headers");
+  CLI::Option* gateway =
+      command.add_option("--gateway", options.gateway, "Instead of --to: a gateway's URL, or `stick`")
+          ->excludes("--to");
+  CLI::Option* key = command.add_option("--gateway-key", options.gateway_key,
+                                        "A gateway's public key, or its file; --to is then\nthat gateway's URL");
+  gateway->needs(key);
+  command
+      .add_option("--enrolment-token", options.enrolment_token, "A token from `holdfast gateway token`, or its file")
+      ->needs(key);
+}
+
+// With --gateway-key, --to means --gateway.
+Result<void> resolve_gateway_option(const CLI::App& command, InitOptions& options) {
+  if (command.count("--to") == 0 || command.count("--gateway-key") == 0) return {};
+  // Without the key, the gateway's URL would be taken for an ordinary endpoint.
+  if (options.gateway_key.empty()) return Error{ErrorKind::invalid, "--gateway-key is empty"};
+  options.gateway.swap(options.to);
+  return {};
+}
+
+void add_monitoring_options(CLI::App& command, InitOptions& options) {
+  begin_group(command, kMonitoringGroup);
+  command.add_option("--expect-every", options.expect_every, "Raise an alert if a source is silent for longer")
+      ->type_name("TIME");
 }
 
 CLI::Option* add_keep_option(CLI::App& init, InitOptions& options) {
@@ -111,43 +182,22 @@ void add_init_command(CommandTree& tree) {
                "Overwrites nothing. A login in a URL is moved to a file that only you can read.");
   init->add_option("directory", options->directory, "Directory for the key, the configuration and the spool")
       ->required();
-  CLI::Option* to = add_target_options(*init, *options);
-  CLI::Option* gateway =
-      init->add_option("--gateway", options->gateway, "Instead of --to: a gateway's URL, or `stick`")->excludes(to);
-  CLI::Option* gateway_key = init->add_option("--gateway-key", options->gateway_key,
-                                              "A gateway's public key, or its file; --to is then\nthat gateway's URL");
-  gateway->needs(gateway_key);
-  init->add_option("--enrolment-token", options->enrolment_token, "A token from `holdfast gateway token`, or its file")
-      ->needs(gateway_key);
-  init->add_option(
-      "--listen", options->listen,
-      "Address of the HTTP source (default: 127.0.0.1:8080,\nor none with --from); mqtt://ADDRESS for MQTT instead");
-  init->add_option(
-      "--from", options->from,
-      "A NATS server (needs --stream), an MQTT broker, or a\ndirectory whose files are sent and then deleted");
-  init->add_flag("--relay", options->relay,
-                 "Pass HTTP requests on to --to with their methods,\npaths, queries and headers");
-  init->add_flag("--follow", options->follow, "Keep the directory's files, and send new rows");
-  init->add_option("--split", options->split, "Send files as csv rows or as lines\n(default with --follow: csv)");
-  init->add_option("--stream", options->stream, "The stream to pull from");
-  init->add_option("--topics", options->topics, "MQTT filters to subscribe to, separated by commas\n(default: #)")
-      ->delimiter(',')
-      ->allow_extra_args(false);
-  init->add_option("--web", options->web, "Address of the status page (default: 127.0.0.1:8480)");
   init->add_option("--site", options->site, "This device's name (default: the host name and\nrandom digits)");
   add_keep_option(*init, *options);
-  init->add_flag("--create-stream", options->create_stream, "Create missing NATS streams without asking");
-  init->add_option("--subjects", options->subjects,
-                   "Subjects of a new stream, or to send to the gateway,\nseparated by commas")
-      ->delimiter(',')
-      ->allow_extra_args(false);
-  tree.on_run(init, [options, to, gateway, gateway_key] {
-    if (to->count() > 0 && gateway_key->count() > 0) {
-      // Without the key, the gateway's URL would be taken for an ordinary endpoint.
-      if (options->gateway_key.empty()) return fail({ErrorKind::invalid, "--gateway-key is empty"}, kExitUsage);
-      options->gateway.swap(options->to);
-    }
-    if (to->count() + gateway->count() > 0) return run_init(*options, initialize);
+  add_source_options(
+      *init, *options,
+      "Address of the HTTP source (default: 127.0.0.1:8080,\nor none with --from); mqtt://ADDRESS for MQTT instead");
+  add_ignore_option(*init, *options);
+  add_target_options(*init, *options);
+  add_device_target_options(*init, *options);
+  add_list_option(*init, "--subjects", options->subjects,
+                  "Subjects of a new stream, or to send to the gateway,\nseparated by commas");
+  add_monitoring_options(*init, *options);
+  init->add_option("--web", options->web, "Address of the status page (default: 127.0.0.1:8480)");
+  tree.on_run(init, [options, init] {
+    if (const auto resolved = resolve_gateway_option(*init, *options); !resolved)
+      return fail(resolved.error(), kExitUsage);
+    if (init->count("--to") + init->count("--gateway") > 0) return run_init(*options, initialize);
     return fail({ErrorKind::invalid, "--to or --gateway is required; see `holdfast init --help`"}, kExitUsage);
   });
 }
@@ -188,18 +238,18 @@ void add_gateway_init_command(CommandTree& tree, CLI::App& gateway) {
                             "records are encrypted either way.");
   init->add_option("directory", options->directory, "Directory for the key, the configuration and the devices")
       ->required();
-  add_target_options(*init, *options)->required();
+  CLI::Option* spool = init->add_flag("--spool", options->spool, "Store records at the hub, and retry from there");
+  add_keep_option(*init, *options)->needs(spool);
+  begin_group(*init, kSourceGroup);
   init->add_option("--listen", options->listen, "Address for the devices (default: 0.0.0.0:8443)");
   CLI::Option* certificate =
       init->add_option("--tls-cert", options->tls_cert, "Certificate chain, to listen for HTTPS");
   certificate->needs(init->add_option("--tls-key", options->tls_key, "Its private key")->needs(certificate));
-  CLI::Option* spool = init->add_flag("--spool", options->spool, "Store records at the hub, and retry from there");
-  add_keep_option(*init, *options)->needs(spool);
+  add_ignore_option(*init, *options)->needs(spool);
+  add_target_options(*init, *options)->required();
+  add_list_option(*init, "--subjects", options->subjects, "Subjects of a new stream, separated by commas");
+  begin_group(*init, kMonitoringGroup);
   init->add_option("--web", options->web, "Address of the gateway's page (default: 127.0.0.1:8481)");
-  init->add_flag("--create-stream", options->create_stream, "Create a missing NATS stream without asking");
-  init->add_option("--subjects", options->subjects, "Subjects of a new stream, separated by commas")
-      ->delimiter(',')
-      ->allow_extra_args(false);
   tree.on_run(init, [options] { return run_init(*options, initialize_gateway); });
 }
 
