@@ -50,6 +50,7 @@ holdfast_unit(views SMALL appliance/demo appliance/status appliance/web)
 holdfast_unit(fleet SMALL appliance/balance appliance/fleet)
 holdfast_unit(gateway SMALL appliance/gateway appliance/gateway/* appliance/outbox)
 holdfast_unit(setup SMALL appliance/install appliance/setup)
+holdfast_unit(setup_add SMALL appliance/setup/add)
 holdfast_unit(cli SMALL appliance/cli appliance/cli/* appliance/terminal)
 
 # A source that is being edited compiles in a tenth of its unit's time. tests/run.sh --only sets this list.

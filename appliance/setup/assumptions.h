@@ -7,13 +7,6 @@
 
 namespace holdfast {
 
-// The parts of a plan that the command has written.
-struct WrittenParts {
-  bool sources = false;
-  bool target = false;
-  bool spool = false;
-};
-
 // A heading and at most five lines, those that can spoil data first. Empty if nothing was assumed.
 std::string assumptions_text(const InitPlan& plan, WrittenParts written);
 

@@ -17,13 +17,10 @@ std::string size_value(std::uint64_t bytes) {
   return bytes % kGiB == 0 ? fmt::format("{}GiB", bytes / kGiB) : fmt::format("{}MiB", bytes / kMiB);
 }
 
-std::string string_list(const std::vector<std::string>& texts) {
-  return '[' + join_each(texts, ", ", config_string) + ']';
-}
-
 class ConfigWriter {
  public:
   void line(std::string_view text) { text_.append(text).push_back('\n'); }
+  void append(std::string_view lines) { text_.append(lines); }
   // `assignment` is valid TOML, or a commented-out example.
   void entry(std::string_view assignment, std::string_view comment) {
     line(comment.empty() ? std::string(assignment) : fmt::format("{:<34}  # {}", assignment, comment));
@@ -78,12 +75,27 @@ void write_authority(const std::string& tls_ca, ConfigWriter& out) {
           "if the server's certificate is from a private CA");
 }
 
-void write_server(const ServerUrl& url, const std::string& owner, const std::string& tls_ca, ConfigWriter& out) {
+// A source or a target that connects to a server.
+struct ServerClient {
+  const ServerUrl& url;
+  std::string owner, login_file, tls_ca;
+};
+
+ServerClient source_client(const InitPlan& plan, const ServerUrl& url) {
+  return {url, plan.source_name(), plan.files.from_login, ""};
+}
+
+ServerClient target_client(const InitPlan& plan, const ServerUrl& url) {
+  return {url, plan.target_name(), plan.files.target_login, plan.tls_ca};
+}
+
+void write_server(const ServerClient& client, ConfigWriter& out) {
+  const auto& [url, owner, login_file, tls_ca] = client;
   out.set("url", url.address);
   if (url.is_plain_http) out.entry("allow_plain_http = true", "records travel unencrypted");
   if (!url.user.empty()) out.set("user", url.user);
   if (!url.secret.empty()) {
-    out.set(url.secret_key(), url.secret_file(owner));
+    out.set(url.secret_key(), login_file);
   } else if (url.protocol == ServerUrl::Protocol::nats) {
     out.set("#creds_file", owner + ".creds", "or user and password_file, token_file, nkey_file");
   } else if (url.protocol == ServerUrl::Protocol::mqtt) {
@@ -94,14 +106,14 @@ void write_server(const ServerUrl& url, const std::string& owner, const std::str
   write_authority(tls_ca, out);
 }
 
-void write_broker(const ServerUrl& url, const std::string& owner, const std::string& tls_ca, ConfigWriter& out) {
-  write_server(url, owner, tls_ca, out);
+void write_broker(const ServerClient& client, ConfigWriter& out) {
+  write_server(client, out);
   out.set("#tls_cert", "client.pem", "with tls_key, if the broker asks for a certificate");
   out.set("#tls_key", "client.key");
   out.set("#protocol", "3.1.1", R"(for a broker without MQTT 5; default: "5")");
 }
 
-void write_mqtt_subscriber(const ServerUrl& from, const std::vector<std::string>& topics, ConfigWriter& out) {
+void write_mqtt_subscriber(const ServerUrl& from, const InitPlan& plan, ConfigWriter& out) {
   out.line(
       "\n# Subscribes at QoS 1, and acknowledges each message after the sync to disk. pump/7 becomes the subject "
       "pump.7.");
@@ -109,18 +121,22 @@ void write_mqtt_subscriber(const ServerUrl& from, const std::vector<std::string>
       "# While holdfast is stopped, the broker drops messages at QoS 0, and any beyond its queue limit. For "
       "Mosquitto,");
   out.line("# set upgrade_outgoing_qos, max_queued_messages and persistence.");
-  out.begin("[[source]]", kInitMqttSource, "mqtt");
-  out.entry("topics = " + string_list(topics), "filters; none may contain another");
-  write_broker(from, kInitMqttSource, "", out);
+  out.begin("[[source]]", plan.source_name(), "mqtt");
+  out.entry("topics = " + string_list(plan.topics), "filters; none may contain another");
+  write_broker(source_client(plan, from), out);
 }
 
-void write_mqtt_listener(const ListenAddress& listen, ConfigWriter& out) {
+void write_token_file(const InitPlan& plan, std::string_view comment, ConfigWriter& out) {
+  if (plan.needs_token()) return out.set("token_file", plan.files.token, comment);
+  out.set("#token_file", plan.listener_name() + ".token", comment);
+}
+
+void write_mqtt_listener(const ListenAddress& listen, const InitPlan& plan, ConfigWriter& out) {
   out.line("\n# A PUBLISH to pump/7 becomes a message with the subject pump.7. PUBACK is sent after the sync to disk.");
-  out.begin("[[source]]", kInitHttpSource, "mqtt");
+  out.begin("[[source]]", plan.listener_name(), "mqtt");
   out.set("listen", listen.text());
   out.entry("keep_wills = true", "store a client's will when its connection is lost");
-  out.set(listen.is_loopback() ? "#token_file" : "token_file", kInitTokenFile,
-          "passwords, one per line; required unless listen is loopback");
+  write_token_file(plan, "passwords, one per line; required unless listen is loopback", out);
   out.set("#tls_cert", "server.pem", "with tls_key: accept only TLS");
   out.set("#tls_key", "server.key");
 }
@@ -142,7 +158,7 @@ void write_drop_source(const InitPlan& plan, ConfigWriter& out) {
   } else {
     out.line("\n# Each line becomes one message. The file is deleted after the sync to disk.");
   }
-  out.begin("[[source]]", kInitDropSource, "directory");
+  out.begin("[[source]]", plan.source_name(), "directory");
   out.set("directory", plan.drop_directory.string());
   if (plan.followed_name.empty()) {
     out.entry(plan.split.empty() ? R"(#include = ["*.jpg"])" : R"(#include = ["*.csv", "*.log"])",
@@ -156,19 +172,18 @@ void write_drop_source(const InitPlan& plan, ConfigWriter& out) {
   } else {
     out.set("#ready", "renamed", "at once, for writers that rename; default: after 30 s unchanged");
   }
-  const bool joins_pieces = plan.has_only_whole_files() && (!plan.to || plan.delivers_to_s3());
+  const bool joins_pieces = plan.has_only_whole_files() && (plan.writes_files() || plan.delivers_to_s3());
   if (plan.split.empty() && (plan.gateway || joins_pieces))
     out.set("pieces_above", "64MiB", "a larger file travels in pieces, and survives a broken link");
   if (!plan.split.empty()) out.set("split", plan.split, "`holdfast preview` shows the result");
   if (plan.split == "csv") write_csv_keys(plan, out);
 }
 
-void write_http_source(const ListenAddress& listen, ConfigWriter& out) {
+void write_http_source(const ListenAddress& listen, const InitPlan& plan, ConfigWriter& out) {
   out.line("\n# POST /pump/7 becomes a message with the subject pump.7. The response is sent after the sync to disk.");
-  out.begin("[[source]]", kInitHttpSource, "http");
+  out.begin("[[source]]", plan.listener_name(), "http");
   out.set("listen", listen.text());
-  out.set(listen.is_loopback() ? "#token_file" : "token_file", kInitTokenFile,
-          "bearer tokens, one per line; required unless listen is loopback");
+  write_token_file(plan, "bearer tokens, one per line; required unless listen is loopback", out);
   out.set("#split", "lines", "one message per line of the body");
   out.set("#tls_cert", "server.pem", "with tls_key: accept HTTPS instead of HTTP");
   out.set("#tls_key", "server.key");
@@ -184,7 +199,7 @@ void write_relay_intake(ConfigWriter& out) {
 void write_relay_target(const InitPlan& plan, const ServerUrl& url, ConfigWriter& out) {
   out.line("\n# Repeats each request until the server accepts it. A login that is set here replaces the client's.");
   out.begin("[[target]]", plan.target_name(), "http");
-  write_server(url, plan.target_name(), plan.tls_ca, out);
+  write_server(target_client(plan, url), out);
   out.entry(R"(keep_headers = ["*"])", "the producer's headers to send unchanged");
   out.entry("relay = true", "send the producer's method, credentials and Idempotency-Key");
   out.set("content_type", "", "add none if the producer sent none");
@@ -193,8 +208,8 @@ void write_relay_target(const InitPlan& plan, const ServerUrl& url, ConfigWriter
 
 void write_nats_source(const ServerUrl& from, const InitPlan& plan, ConfigWriter& out) {
   out.line("\n# Pulls from a JetStream stream, and acknowledges each message after the sync to disk.");
-  out.begin("[[source]]", kInitNatsSource, "nats");
-  write_server(from, kInitNatsSource, "", out);
+  out.begin("[[source]]", plan.source_name(), "nats");
+  write_server(source_client(plan, from), out);
   out.set("stream", plan.stream);
   if (plan.low_wear) out.entry("low_wear = true", "the server writes less to its disk");
   out.entry(R"(#subjects = ["telemetry.>"])", "default: every subject of the stream");
@@ -205,30 +220,30 @@ void write_sources(const InitPlan& plan, ConfigWriter& out) {
     if (!plan.expect_every.empty()) out.set("expect_every", plan.expect_every, "a longer silence raises an alert");
   };
   if (plan.listen) {
-    (plan.listens_for_mqtt ? write_mqtt_listener : write_http_source)(*plan.listen, out);
+    (plan.listens_for_mqtt ? write_mqtt_listener : write_http_source)(*plan.listen, plan, out);
     if (plan.relays) write_relay_intake(out);
     end_source();
   }
   if (plan.from && plan.reads_nats()) write_nats_source(*plan.from, plan, out);
-  if (plan.from && plan.reads_mqtt()) write_mqtt_subscriber(*plan.from, plan.topics, out);
+  if (plan.from && plan.reads_mqtt()) write_mqtt_subscriber(*plan.from, plan, out);
   if (!plan.drop_directory.empty()) write_drop_source(plan, out);
   if (plan.from || !plan.drop_directory.empty()) end_source();
 }
 
-void write_gateway_target(const GatewayAccess& gateway, const std::string& tls_ca, ConfigWriter& out) {
+void write_gateway_target(const GatewayAccess& gateway, const InitPlan& plan, ConfigWriter& out) {
   out.line("\n# Sends encrypted bundles. A record stays queued until the gateway has confirmed it.");
   out.line("# A gateway with a spool confirms once it has stored the record; others wait for their targets.");
-  out.begin("[[target]]", kInitGatewayTarget, "gateway");
+  out.begin("[[target]]", plan.target_name(), "gateway");
   if (const std::optional<ServerUrl>& url = gateway.url) {
     out.set("url", url->address);
     if (!url->user.empty()) out.set("user", url->user);
-    if (!url->secret.empty()) out.set(url->secret_key(), url->secret_file(kInitGatewayTarget));
+    if (!url->secret.empty()) out.set(url->secret_key(), plan.files.target_login);
   } else {
     out.set("#url", "https://hub.example:8443", "without it, records travel only by `holdfast carry`");
   }
-  write_authority(tls_ca, out);
-  out.set("gateway_key", std::string(kInitGatewayKeyFile) + ".pub");
-  out.set("key_file", kInitDeviceKeyFile, "it never leaves this device");
+  write_authority(plan.tls_ca, out);
+  out.set("gateway_key", plan.files.gateway_key);
+  out.set("key_file", plan.files.device_key, "it never leaves this device");
 }
 
 // An inline table of the columns that have `value`.
@@ -268,7 +283,7 @@ void write_database_target(const InitPlan& plan, const ServerUrl& url, ConfigWri
   if (url.port != 0) out.entry(fmt::format("port = {}", url.port), "");
   out.set("database", url.database);
   out.set("user", url.user);
-  out.set(url.secret.empty() ? "#password_file" : "password_file", url.secret_file(name));
+  out.set(url.secret.empty() ? "#password_file" : "password_file", plan.files.target_login);
   out.set(url.tls.empty() ? "#tls" : "tls", url.tls.empty() ? "off" : url.tls,
           R"(default: "verify-full", or "off" on this machine)");
   write_authority(plan.tls_ca, out);
@@ -278,6 +293,9 @@ void write_table(const InitPlan& plan, ConfigWriter& out) {
   out.line(fmt::format("\n# `holdfast target schema {}` prints these tables and their grants.", plan.target_name()));
   out.line("[[target.table]]");
   out.set("table", plan.table);
+  if (!plan.table_subjects.empty())
+    out.entry("subjects = " + string_list(plan.table_subjects), "a record goes to the first table that matches");
+  if (!plan.inbox.empty()) out.set("inbox", plan.inbox, "the keys of this target's records");
   if (!plan.rows.empty()) out.set("rows", plan.rows, R"(one row per element, whose fields "item:a.b" reads)");
   out.line(R"(# "field:a.b" reads a JSON payload, and "payload" keeps all of it.)");
   out.line("columns = " + column_table(plan.columns, &PlannedColumn::source));
@@ -299,7 +317,7 @@ void write_bucket_target(const InitPlan& plan, const ServerUrl& url, ConfigWrite
   out.set(plan.region.empty() ? "#region" : "region", plan.region.empty() ? "us-east-1" : plan.region);
   out.set("bucket", url.bucket);
   if (!url.prefix.empty()) out.set("prefix", url.prefix);
-  out.set(url.secret_key(), url.secret_file(name), "in the format of AWS's tools");
+  out.set(url.secret_key(), plan.files.target_login, "in the format of AWS's tools");
   write_authority(plan.tls_ca, out);
   if (plan.has_only_whole_files()) {
     out.set("layout", "path", "objects keep the files' names");
@@ -315,7 +333,7 @@ void write_keep_order(const InitPlan& plan, ConfigWriter& out) {
     out.entry("keep_order = true", "remove it if the server takes requests in any order");
   } else if (plan.keeps_order) {
     out.entry("keep_order = true", "no old value replaces a new one; one record per subject and round trip");
-  } else if (plan.gateway && plan.gateway->url && (plan.listens_for_mqtt || plan.reads_mqtt())) {
+  } else if (plan.gateway && plan.gateway->url && plan.inputs.has_mqtt) {
     out.entry("#keep_order = true", "set it if the hub is an MQTT broker; one record per topic and round trip");
   }
 }
@@ -323,7 +341,7 @@ void write_keep_order(const InitPlan& plan, ConfigWriter& out) {
 void write_target(const InitPlan& plan, ConfigWriter& out) {
   const std::string name = plan.target_name();
   if (plan.gateway) {
-    write_gateway_target(*plan.gateway, plan.tls_ca, out);
+    write_gateway_target(*plan.gateway, plan, out);
   } else if (!plan.to && plan.has_only_whole_files()) {
     out.line("\n# Writes each file to SITE/PATH, with its modification time.");
     out.begin("[[target]]", name, "file");
@@ -343,13 +361,13 @@ void write_target(const InitPlan& plan, ConfigWriter& out) {
   } else if (plan.delivers_to_nats()) {
     out.line("\n# Publishes to JetStream. A record stays queued until a stream on this server has confirmed it.");
     out.begin("[[target]]", name, "nats");
-    write_server(*plan.to, name, plan.tls_ca, out);
+    write_server(target_client(plan, *plan.to), out);
     out.set(plan.subject_prefix.empty() ? "#subject" : "subject", plan.subject_prefix + "{subject}",
             "the subject on this server; may also use {site}");
   } else if (plan.delivers_to_mqtt()) {
     out.line("\n# Publishes at QoS 1. A record stays queued until the broker has acknowledged it.");
     out.begin("[[target]]", name, "mqtt");
-    write_broker(*plan.to, name, plan.tls_ca, out);
+    write_broker(target_client(plan, *plan.to), out);
     if (!plan.topic.empty()) {
       out.set("topic", plan.topic, "{topic} is the message's own topic, and {site} the device's name");
     } else if (plan.topic_prefix.empty()) {
@@ -365,28 +383,63 @@ void write_target(const InitPlan& plan, ConfigWriter& out) {
     out.line("\n# Sends one POST per message, with an Idempotency-Key header, and retries until it is accepted.");
     out.line("# End the URL with {path}{query} to pass on the path and query of the producer's request.");
     out.begin("[[target]]", name, "http");
-    write_server(*plan.to, name, plan.tls_ca, out);
+    write_server(target_client(plan, *plan.to), out);
     out.entry(R"(keep_headers = ["Content-Type"])", "the producer's headers to send unchanged");
-    if (plan.split == "csv")
+    if (plan.inputs.has_csv)
       out.set("content_type", "application/json", "CSV rows become JSON; remove this if you set body");
     out.set("#body", "envelope", R"(JSON with the subject and headers; or "lines"; default: "raw")");
     out.set("#compression", "gzip", R"(or "zstd", if the endpoint accepts it)");
   }
   write_keep_order(plan, out);
+  out.append(plan.further_target_lines);
   if (plan.delivers_to_database()) write_table(plan, out);
 }
 
 void write_routes(const InitPlan& plan, ConfigWriter& out) {
   if (plan.ignored.empty()) return;
-  out.line("\n# These messages are acknowledged and counted, but not stored.\n[[route]]");
-  out.line("subjects = " + string_list(plan.ignored));
-  out.line("ignore = true");
-  out.line("\n# All other messages. A message takes the first route that matches.\n[[route]]");
-  out.line(R"(subjects = [">"])");
-  out.line("targets = " + string_list({plan.target_name()}));
+  out.append(ignoring_route_text(plan.ignored, {}) + route_text({}, {plan.target_name()}));
+}
+
+std::string text_from(void (*write)(const InitPlan&, ConfigWriter&), const InitPlan& plan) {
+  ConfigWriter out;
+  write(plan, out);
+  return out.text();
+}
+
+std::string sources_line(const std::vector<std::string>& sources) {
+  return sources.empty() ? "" : "sources = " + string_list(sources) + '\n';
 }
 
 }  // namespace
+
+std::string string_list(const std::vector<std::string>& texts) {
+  return '[' + join_each(texts, ", ", config_string) + ']';
+}
+
+std::string sources_text(const InitPlan& plan) {
+  return text_from(write_sources, plan);
+}
+
+std::string target_text(const InitPlan& plan) {
+  return text_from(write_target, plan);
+}
+
+std::string table_text(const InitPlan& plan) {
+  return text_from(write_table, plan);
+}
+
+std::string ignoring_route_text(const std::vector<std::string>& subjects, const std::vector<std::string>& sources) {
+  return fmt::format(
+      "\n# These messages are acknowledged and counted, but not stored.\n[[route]]\n{}subjects = {}\nignore = true\n",
+      sources_line(sources), string_list(subjects));
+}
+
+std::string route_text(const std::vector<std::string>& sources, const std::vector<std::string>& targets) {
+  return fmt::format("\n# {}\n[[route]]\n{}subjects = [\">\"]\ntargets = {}\n",
+                     sources.empty() ? "All other messages. A message takes the first route that matches."
+                                     : "This source's messages go nowhere else.",
+                     sources_line(sources), string_list(targets));
+}
 
 std::string initial_config(const InitPlan& plan) {
   ConfigWriter out;

@@ -8,7 +8,7 @@
 #include <algorithm>
 
 #include "appliance/config/writer_name.h"
-#include "appliance/setup/new_files.h"
+#include "appliance/setup/init_files.h"
 #include "crypto/secret.h"
 #include "crypto/text.h"
 #include "forwarder/bundle/claim_files.h"
@@ -43,6 +43,12 @@ Result<void> check_text(std::string_view option, std::string_view text) {
   return {};
 }
 
+// Then --subjects chooses the table's messages.
+bool names_only_a_table(const InitOptions& options) {
+  return !options.table.empty() && options.to.empty() && options.gateway.empty() && options.from.empty() &&
+         options.listen.empty();
+}
+
 Result<void> check_options(const InitOptions& options) {
   if (options.keep_delivered && !parse_duration(*options.keep_delivered))
     return bad_option("--keep-delivered", duration_problem(*options.keep_delivered));
@@ -65,13 +71,13 @@ Result<void> check_options(const InitOptions& options) {
   HOLDFAST_TRY(check_text("--gateway", options.gateway));
   if (options.gateway.empty() != options.gateway_key.empty())
     return bad_option(options.gateway.empty() ? "--gateway" : "--gateway-key", "is empty");
-  if (options.to.empty() && options.gateway.empty()) return bad_option("--to", "is empty; give a directory or a URL");
   if (!options.stream.empty() && (options.from.empty() || is_mqtt_url(options.from)))
     return bad_option("--stream", "names the stream of a NATS source; add --from nats://HOST:PORT");
   if (const char* why = options.stream.empty() ? nullptr : nats_name_rule(options.stream))
     return bad_option("--stream", why);
   for (const std::string& pattern : options.subjects) {
     HOLDFAST_TRY(check_text("--subjects", pattern));
+    if (names_only_a_table(options)) continue;
     if (pattern == ">" && options.stream.empty() && !options.gateway.empty()) continue;
     if (!valid_pattern(pattern) || pattern.starts_with('>') || pattern.starts_with('*') ||
         pattern.find_first_of("#+") != std::string::npos)
@@ -128,6 +134,7 @@ bool is_within(const fs::path& inner, const fs::path& outer) {
 }
 
 Result<void> plan_target(const std::string& to, InitPlan& plan) {
+  if (to.empty()) return bad_option("--to", "is empty; give a directory or a URL");
   if (to.find("://") != std::string::npos) {
     auto url = parse_server_url(to);
     if (!url) return bad_option("--to", url.error().text);
@@ -199,8 +206,7 @@ Result<void> plan_table(const InitOptions& options, InitPlan& plan) {
   const char* default_source = plan.rows.empty() ? "field:" : "item:";
   plan.columns = {{"site", "site"}, {"subject", "subject"}, {"recorded_at", "timestamp"}};
   if (options.columns.empty())
-    plan.columns.push_back(
-        {"payload", plan.drop_directory.empty() || !plan.split.empty() ? "payload:text" : "payload"});
+    plan.columns.push_back({"payload", plan.inputs.has_whole_files ? "payload" : "payload:text"});
   for (const std::string& typed : options.columns) {
     const std::size_t sign = typed.find('=');
     const std::string declared = typed.substr(0, sign);
@@ -218,20 +224,21 @@ Result<void> plan_table(const InitOptions& options, InitPlan& plan) {
 
 // The options that only some types of target have.
 Result<void> plan_target_details(const InitOptions& options, InitPlan& plan) {
-  if (!plan.delivers_to_database() && (!options.table.empty() || !options.columns.empty()))
+  const bool has_table = plan.delivers_to_database() || (!plan.has_target() && !options.table.empty());
+  if (!has_table && (!options.table.empty() || !options.columns.empty()))
     return bad_option("--table and --column", "need a postgres:// or mysql:// URL in --to");
   if (!options.rows.empty() && options.columns.empty())
     return bad_option("--rows", "needs a --column for each field of an element");
   if (!plan.delivers_to_s3() && (!options.endpoint.empty() || !options.region.empty()))
     return bad_option("--endpoint and --region", "need an s3:// URL in --to");
-  if (plan.writes_files() && !options.tls_ca.empty()) return bad_option("--tls-ca", "needs a URL in --to");
+  if (!plan.to && !plan.gateway && !options.tls_ca.empty()) return bad_option("--tls-ca", "needs a URL in --to");
   const auto authority = resolve_file("--tls-ca", options.tls_ca);
   if (!authority) return authority.error();
   plan.tls_ca = *authority;
   if (!options.topic.empty() && !plan.delivers_to_mqtt())
     return bad_option("--topic", "names where to publish, so it needs an mqtt:// URL in --to; --topics subscribes");
   plan.topic = options.topic;
-  if (plan.delivers_to_database()) return plan_table(options, plan);
+  if (has_table) return plan_table(options, plan);
   if (!plan.delivers_to_s3()) return {};
   if (options.endpoint.empty()) return bad_option("--to", "needs --endpoint, the URL of the S3 server");
   if (options.endpoint.find('@') != std::string::npos)
@@ -336,7 +343,7 @@ Result<void> plan_from(const InitOptions& options, InitPlan& plan) {
   return {};
 }
 
-Result<void> plan_sources(const InitOptions& options, InitPlan& plan) {
+Result<void> plan_sources(const InitOptions& options, bool needs_source, InitPlan& plan) {
   plan.follows = options.follow;
   if (!options.from.empty()) HOLDFAST_TRY(plan_from(options, plan));
   plan.split = options.follow && options.split.empty() ? likely_split(plan) : options.split;
@@ -346,8 +353,16 @@ Result<void> plan_sources(const InitOptions& options, InitPlan& plan) {
     return bad_option("--split", "must be csv or lines");
   if (!options.topics.empty() && !plan.reads_mqtt())
     return bad_option("--topics", "names what to subscribe to; add --from mqtt://BROKER");
-  if (!options.from.empty() && options.listen.empty()) return {};
-  return plan_listener("--listen", options.listen, plan);
+  if (!options.listen.empty() || (options.from.empty() && needs_source))
+    HOLDFAST_TRY(plan_listener("--listen", options.listen, plan));
+  if (!plan.has_source()) return {};
+  const bool has_whole_files = !plan.drop_directory.empty() && plan.split.empty();
+  plan.inputs = {.has_http = plan.listen && !plan.listens_for_mqtt,
+                 .has_mqtt = plan.listens_for_mqtt || plan.reads_mqtt(),
+                 .has_csv = plan.split == "csv",
+                 .has_whole_files = has_whole_files,
+                 .has_only_whole_files = has_whole_files && !plan.listen};
+  return {};
 }
 
 // On the source's own broker, unchanged topics would return to the source.
@@ -391,19 +406,46 @@ Result<std::vector<std::string>> subject_patterns(std::string_view option, const
   return patterns;
 }
 
+// The URL's own path becomes a prefix, and its own query stays.
+Result<void> plan_relay(InitPlan& plan) {
+  plan.relays = true;
+  if (plan.has_source() && plan.inputs.has_http && !plan.has_target()) return {};  // for an existing target
+  if (!plan.to || !plan.has_http_at_both_ends())
+    return Error{ErrorKind::invalid,
+                 "--relay passes on HTTP requests; it needs an http:// or https:// URL in --to, and an HTTP source"};
+  std::string& url = plan.to->address;
+  if (url.find("{query}") == std::string::npos) url += "{query}";
+  if (url.find("{path}") == std::string::npos) url.insert(std::min(url.find('?'), url.find("{query}")), "{path}");
+  return {};
+}
+
 // The options that concern both the sources and the target.
 Result<void> plan_flow(const InitOptions& options, InitPlan& plan) {
+  if (options.relay) HOLDFAST_TRY(plan_relay(plan));
   HOLDFAST_TRY(plan_times(options, plan));
   auto ignored = subject_patterns("--ignore", options.ignore);
   if (!ignored) return ignored.error();
   plan.ignored = *std::move(ignored);
   plan.expect_every = options.expect_every;
-  const bool passes_on_topics = plan.listens_for_mqtt || plan.reads_mqtt() || plan.takes_custody;
+  const bool passes_on_topics = plan.inputs.has_mqtt || plan.takes_custody;
   plan.keeps_order = options.keep_order || options.relay || (plan.delivers_to_mqtt() && passes_on_topics);
   // Otherwise subdirectories stay in reach, because rotated copies may be moved there.
   plan.skips_subdirectories = !plan.followed_name.empty() && (is_within(plan.directory, plan.drop_directory) ||
                                                               is_within(plan.out_directory, plan.drop_directory));
   return {};
+}
+
+// Once a device's sources and the type of its target are known.
+Result<void> plan_connection(const InitOptions& options, InitPlan& plan) {
+  HOLDFAST_TRY(plan_target_details(options, plan));
+  if (!plan.reads_nats() && !plan.gateway && !plan.delivers_to_nats() && !options.subjects.empty() &&
+      !names_only_a_table(options))
+    return bad_option("--subjects", "applies to a NATS stream, but neither --from nor --to is a NATS server");
+  // On the source's own server, unchanged subjects would return to the source stream.
+  if (plan.reads_nats() && plan.to && plan.from->address == plan.to->address && plan.from->user == plan.to->user)
+    plan.subject_prefix = "forwarded.";
+  HOLDFAST_TRY(avoid_mqtt_loop(plan));
+  return plan_flow(options, plan);
 }
 
 std::string random_digits(std::size_t bytes) {
@@ -458,21 +500,8 @@ Result<void> fit_to_disk(InitPlan& plan) {
   return {};
 }
 
-std::vector<std::string> device_file_names(const InitPlan& plan) {
-  std::vector<std::string> names = {kInitConfigFile, kInitKeyFile, kInitStateDirectory};
-  if (plan.needs_token()) names.emplace_back(kInitTokenFile);
-  if (plan.from && !plan.from->secret.empty()) names.push_back(plan.from->secret_file(plan.from_name()));
-  if (!plan.gateway) return names;
-  names.insert(names.end(), {kInitDeviceKeyFile, std::string(kInitDeviceKeyFile) + ".pub",
-                             std::string(kInitGatewayKeyFile) + ".pub"});
-  if (!plan.gateway->token.empty()) names.emplace_back(kEnrolmentTokenFile);
-  if (const auto& url = plan.gateway->url; url && !url->secret.empty())
-    names.push_back(url->secret_file(kInitGatewayTarget));
-  return names;
-}
-
 Result<void> check_nothing_exists(const std::string& typed, const InitPlan& plan, std::vector<std::string> names) {
-  if (plan.to && !plan.to->secret.empty()) names.push_back(plan.to->secret_file(plan.target_name()));
+  std::ranges::move(access_file_names(plan, {.sources = true, .target = true}), std::back_inserter(names));
   for (const std::string& name : names) {
     if (name_exists(plan.directory / name))
       return Error{ErrorKind::exists, (fs::path(typed) / name).string() +
@@ -484,10 +513,36 @@ Result<void> check_nothing_exists(const std::string& typed, const InitPlan& plan
 }  // namespace
 
 std::vector<std::string> InitPlan::source_subjects() const {
-  if (!drop_directory.empty()) return {std::string("files.") + kInitDropSource};
+  if (!drop_directory.empty()) return {"files." + source_name()};
   std::vector<std::string> patterns;
   for (const std::string& filter : topics) std::ranges::move(patterns_of_filter(filter), std::back_inserter(patterns));
   return patterns;
+}
+
+void InitPlan::name_files() {
+  files = {};
+  if (needs_token()) files.token = listener_name() + ".token";
+  if (from) files.from_login = from->secret_file(source_name());
+  if (const ServerUrl* server = target_server()) files.target_login = server->secret_file(target_name());
+  if (!gateway) return;
+  files.device_key = kInitDeviceKeyFile;
+  files.gateway_key = std::string(kInitGatewayKeyFile) + ".pub";
+}
+
+Result<InitPlan> plan_extension(const InitOptions& options, InitPlan plan) {
+  HOLDFAST_TRY(check_options(options));
+  HOLDFAST_TRY(plan_sources(options, false, plan));
+  if (!options.gateway.empty()) HOLDFAST_TRY(plan_gateway_access(options, plan));
+  if (!options.to.empty()) HOLDFAST_TRY(plan_target(options.to, plan));
+  if (options.keep_order && !plan.has_target()) return bad_option("--keep-order", "needs a new target");
+  if (!options.expect_every.empty() && !plan.has_source()) return bad_option("--expect-every", "needs a new source");
+  HOLDFAST_TRY(plan_connection(options, plan));
+  if (!names_only_a_table(options)) return plan;
+  if (options.subjects.empty()) return bad_option("--table", "needs a new source, or --subjects for its messages");
+  auto subjects = subject_patterns("--subjects", options.subjects);
+  if (!subjects) return subjects.error();
+  plan.table_subjects = *std::move(subjects);
+  return plan;
 }
 
 Result<InitPlan> plan_installation(const InitOptions& options) {
@@ -500,19 +555,13 @@ Result<InitPlan> plan_installation(const InitOptions& options) {
   const auto web = resolve_address("--web", options.web, "127.0.0.1:8480");
   if (!web) return web.error();
   plan.web = *web;
-  HOLDFAST_TRY(plan_sources(options, plan));
+  HOLDFAST_TRY(plan_sources(options, true, plan));
   HOLDFAST_TRY(options.gateway.empty() ? plan_target(options.to, plan) : plan_gateway_access(options, plan));
-  HOLDFAST_TRY(plan_target_details(options, plan));
-  if (!plan.reads_nats() && !plan.gateway && !plan.delivers_to_nats() && !options.subjects.empty())
-    return bad_option("--subjects", "applies to a NATS stream, but neither --from nor --to is a NATS server");
-  // On the source's own server, unchanged subjects would return to the source stream.
-  if (plan.reads_nats() && plan.to && plan.from->address == plan.to->address && plan.from->user == plan.to->user)
-    plan.subject_prefix = "forwarded.";
-  HOLDFAST_TRY(avoid_mqtt_loop(plan));
-  HOLDFAST_TRY(plan_flow(options, plan));
+  HOLDFAST_TRY(plan_connection(options, plan));
+  plan.name_files();
   plan.site = options.site.empty() ? unique_site(plan.key_pair.get()) : options.site;
   plan.control_socket = choose_control_socket(plan.directory);
-  HOLDFAST_TRY(check_nothing_exists(options.directory, plan, device_file_names(plan)));
+  HOLDFAST_TRY(check_nothing_exists(options.directory, plan, {kInitConfigFile, kInitKeyFile, kInitStateDirectory}));
   HOLDFAST_TRY(fit_to_disk(plan));
   return plan;
 }
@@ -525,6 +574,7 @@ Result<InitPlan> plan_gateway(const InitOptions& options) {
   if (!directory) return directory.error();
   plan.directory = *directory;
   std::error_code ignored;
+  plan.is_gateway = true;
   plan.is_service = plan.directory == fs::weakly_canonical(kServiceConfigDirectory, ignored);
   const auto web = resolve_address("--web", options.web, "127.0.0.1:8481");
   if (!web) return web.error();
@@ -543,6 +593,7 @@ Result<InitPlan> plan_gateway(const InitOptions& options) {
   if (!plan.delivers_to_nats() && !options.subjects.empty())
     return bad_option("--subjects", "applies to a NATS stream, but --to is not a NATS server");
   plan.key_pair = std::make_shared<const KeyPair>(KeyPair::random());
+  plan.name_files();
   HOLDFAST_TRY(check_nothing_exists(
       options.directory, plan,
       {kGatewayConfigFile, kInitGatewayKeyFile, std::string(kInitGatewayKeyFile) + ".pub", kInitDevicesFile}));

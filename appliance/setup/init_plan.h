@@ -18,7 +18,6 @@ namespace holdfast {
 
 // Names in the new directory.
 inline constexpr const char* kInitKeyFile = "spool.key";
-inline constexpr const char* kInitTokenFile = "devices.token";
 inline constexpr const char* kInitStateDirectory = "state";
 inline constexpr const char* kInitDeviceKeyFile = "device.key";
 inline constexpr const char* kInitGatewayKeyFile = "gateway.key";  // a device gets only its .pub file
@@ -78,6 +77,27 @@ struct GatewayAccess {
   std::string token{};  // a secret; empty if there is none
 };
 
+// What the sources that reach the target are like.
+struct TargetInputs {
+  bool has_http = false, has_mqtt = false, has_csv = false;
+  bool has_whole_files = false, has_only_whole_files = false;
+};
+
+// In the configuration's directory. A name is empty if the plan needs no such file, except for those of logins.
+struct InitFileNames {
+  std::string token;  // of the listener
+  std::string from_login, target_login;
+  std::string device_key, gateway_key;
+};
+
+// The parts of a plan that a command writes.
+struct WrittenParts {
+  bool sources = false;
+  bool target = false;
+  bool table = false;  // without the target of the plan's `to`
+  bool spool = false;
+};
+
 struct InitPlan {
   std::filesystem::path directory;  // absolute
   std::string site;
@@ -125,21 +145,42 @@ struct InitPlan {
   bool is_service = false;  // the packaged unit will run it
   bool takes_custody = false;
 
-  bool writes_files() const { return !to && !gateway; }
-  bool needs_token() const { return listen && !listen->is_loopback(); }
+  bool is_gateway = false;
+
+  TargetInputs inputs;
+  InitFileNames files;
+
+  // Only for `holdfast add`. An empty name selects the usual one.
+  std::string chosen_source_name, chosen_target_name;
+  std::string further_target_lines;  // TOML
+  std::string inbox;
+  std::vector<std::string> table_subjects;  // empty: all
+  bool extends_target = false;              // the table joins others
+
+  bool has_source() const { return !is_gateway && (listen || from || !drop_directory.empty()); }
+  bool has_target() const { return to || gateway || writes_files(); }
+  bool writes_files() const { return !out_directory.empty(); }
+  // Null unless the target is a server or a gateway with a URL.
+  const ServerUrl* target_server() const { return to ? &*to : gateway && gateway->url ? &*gateway->url : nullptr; }
+  bool needs_token() const { return !is_gateway && listen && !listen->is_loopback(); }
   bool delivers_to_nats() const { return to && to->protocol == ServerUrl::Protocol::nats; }
   bool delivers_to_mqtt() const { return to && to->protocol == ServerUrl::Protocol::mqtt; }
   bool delivers_to_database() const { return to && to->is_database(); }
   bool delivers_to_s3() const { return to && to->protocol == ServerUrl::Protocol::s3; }
-  bool has_http_at_both_ends() const {
-    return listen && !listens_for_mqtt && to && to->protocol == ServerUrl::Protocol::http;
-  }
+  bool has_http_at_both_ends() const { return inputs.has_http && to && to->protocol == ServerUrl::Protocol::http; }
   bool reads_nats() const { return from && from->protocol == ServerUrl::Protocol::nats; }
   bool reads_mqtt() const { return from && from->protocol == ServerUrl::Protocol::mqtt; }
   bool has_only_files() const { return !drop_directory.empty() && !listen; }
-  bool has_only_whole_files() const { return has_only_files() && split.empty(); }
-  std::string from_name() const { return reads_mqtt() ? kInitMqttSource : kInitNatsSource; }
+  bool has_only_whole_files() const { return inputs.has_only_whole_files; }
+  std::string listener_name() const { return chosen_source_name.empty() ? kInitHttpSource : chosen_source_name; }
+  // Of the source that --from names, or else of the listener.
+  std::string source_name() const {
+    if (!chosen_source_name.empty()) return chosen_source_name;
+    if (from) return reads_mqtt() ? kInitMqttSource : kInitNatsSource;
+    return drop_directory.empty() ? kInitHttpSource : kInitDropSource;
+  }
   std::string target_name() const {
+    if (!chosen_target_name.empty()) return chosen_target_name;
     if (gateway) return kInitGatewayTarget;
     if (delivers_to_database()) return "db";
     if (delivers_to_s3()) return "store";
@@ -147,11 +188,15 @@ struct InitPlan {
   }
   // Patterns for all that an MQTT subscriber or a drop directory produces; empty for the other sources.
   std::vector<std::string> source_subjects() const;
+  // Sets `files` from the names of the sources and the target.
+  void name_files();
 };
 
 // Errors: `invalid` names the option that is wrong, `exists` a file that would be overwritten, and `full` a disk that
 // is too small.
 Result<InitPlan> plan_installation(const InitOptions& options);
 Result<InitPlan> plan_gateway(const InitOptions& options);
+// For `holdfast add`: completes `plan`, which describes an existing installation, with the parts that the options name.
+Result<InitPlan> plan_extension(const InitOptions& options, InitPlan plan);
 
 }  // namespace holdfast

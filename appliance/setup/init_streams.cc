@@ -45,6 +45,14 @@ bool has_subject(const std::vector<StreamSettings>& streams, std::string_view pa
                              [&](const auto& stream) { return std::ranges::count(stream.subjects, pattern) > 0; });
 }
 
+Error stream_refused(const ServerUrl& server, const std::string& stream, const Error& cause) {
+  return {ErrorKind::io,
+          fmt::format("cannot create stream {} on {}: {}. Check that JetStream is enabled, that the user "
+                      "may manage streams, and that no other stream takes the same subjects",
+                      stream, server.address, cause.text),
+          cause.code};
+}
+
 class Surveyor {
  public:
   Surveyor(const InitOptions& options, const InitPlan& plan, const Confirm& confirm)
@@ -179,12 +187,17 @@ class Surveyor {
 
 }  // namespace
 
-Error stream_refused(const ServerUrl& server, const std::string& stream, const Error& cause) {
-  return {ErrorKind::io,
-          fmt::format("cannot create stream {} on {}: {}. Check that JetStream is enabled, that the user "
-                      "may manage streams, and that no other stream takes the same subjects",
-                      stream, server.address, cause.text),
-          cause.code};
+Result<void> create_streams(StreamSurvey& survey) {
+  for (MissingStream& stream : survey.missing) {
+    if (!stream.create) continue;
+    const auto created = create_stream(stream.server, stream.request);
+    if (created) continue;
+    if (created.error().kind != ErrorKind::unavailable)
+      return stream_refused(stream.server, stream.request.name, created.error());
+    stream.create = false;
+    stream.doubt = created.error().text;
+  }
+  return {};
 }
 
 Result<StreamSurvey> survey_streams(const InitOptions& options, const InitPlan& plan, const Confirm& confirm) {

@@ -1,4 +1,4 @@
-// Finds out which streams a new installation lacks, at its NATS source and at its NATS target. Creates nothing.
+// Finds out which streams a new installation lacks, at its NATS source and at its NATS target, and creates them.
 #pragma once
 
 #include <functional>
@@ -30,10 +30,9 @@ struct StreamSurvey {
   bool source_is_work_queue = true;  // as a missing stream will be
 };
 
-// The error for a server that refuses to create a stream.
-Error stream_refused(const ServerUrl& server, const std::string& stream, const Error& cause);
-
 // Fails only if --create-stream is given and a server refuses to answer.
 Result<StreamSurvey> survey_streams(const InitOptions& options, const InitPlan& plan, const Confirm& confirm);
+// Creates those marked `create`. One whose server cannot be reached loses that mark.
+Result<void> create_streams(StreamSurvey& survey);
 
 }  // namespace holdfast

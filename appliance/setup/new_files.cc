@@ -5,8 +5,11 @@
 #include <sys/stat.h>
 #include <unistd.h>
 
+#include <algorithm>
 #include <cstdio>
 #include <cstring>
+#include <fstream>
+#include <iterator>
 
 #include "appliance/config/key_file.h"
 #include "spool/fs/posix_file.h"
@@ -53,6 +56,26 @@ Result<std::string> NewFiles::add_key(const std::filesystem::path& path) {
 bool name_exists(const std::filesystem::path& path) {
   struct stat facts{};
   return ::lstat(path.c_str(), &facts) == 0;
+}
+
+bool has_content(const std::filesystem::path& path, std::string_view content) {
+  std::error_code error;
+  if (std::filesystem::file_size(path, error) != content.size() || error) return false;
+  std::ifstream file(path, std::ios::binary);
+  return std::equal(content.begin(), content.end(), std::istreambuf_iterator<char>(file), {});
+}
+
+Result<void> sync_existing_file(const std::filesystem::path& path) {
+  const Descriptor file(::open(path.c_str(), O_RDONLY | O_CLOEXEC));
+  if (!file || ::fsync(file.get()) != 0) return file_error("sync", path);
+  return sync_parent(path);
+}
+
+Result<void> set_owner_durably(const std::filesystem::path& path, uid_t user, gid_t group, mode_t mode) {
+  const Descriptor file(::open(path.c_str(), O_RDONLY | O_NOFOLLOW | O_NONBLOCK | O_CLOEXEC));
+  if (!file || ::fchown(file.get(), user, group) != 0 || ::fchmod(file.get(), mode) != 0 || ::fsync(file.get()) != 0)
+    return file_error("set the owner of", path);
+  return {};
 }
 
 Error file_error(const char* verb, const std::filesystem::path& path) {

@@ -34,6 +34,12 @@ class NewFiles {
 
 // Also true for a symbolic link without a target.
 bool name_exists(const std::filesystem::path& path);
+// False also if the file cannot be read.
+bool has_content(const std::filesystem::path& path, std::string_view content);
+// With its name. An interrupted run may have written it without syncing.
+Result<void> sync_existing_file(const std::filesystem::path& path);
+// Of a file or a directory. It follows no symbolic link.
+Result<void> set_owner_durably(const std::filesystem::path& path, uid_t user, gid_t group, mode_t mode);
 // "cannot VERB PATH", with the cause in errno.
 Error file_error(const char* verb, const std::filesystem::path& path);
 

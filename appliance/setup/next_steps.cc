@@ -25,23 +25,21 @@ std::string file_in_directory(const Installation& made, const std::string& name)
 }
 
 std::string holdfast_command(const Installation& made, std::string_view arguments) {
-  return fmt::format("{} {} -c {}", shell_word(made.program), arguments, file_in_directory(made, kInitConfigFile));
+  return fmt::format("{} {} -c {}", shell_word(made.program), arguments, file_in_directory(made, made.config_name));
 }
 
 std::string step(std::string_view purpose, std::string_view command) {
   return fmt::format("\n{}:\n    {}\n", purpose, command);
 }
 
-std::string created_login_text(const Installation& made, const std::optional<ServerUrl>& url,
-                               const std::string& owner) {
+std::string created_login_text(const Installation& made, const std::optional<ServerUrl>& url, const std::string& file) {
   if (!url || url->secret.empty()) return "";
-  return fmt::format("Created {} with the login for {}.\n", file_in_directory(made, url->secret_file(owner)),
-                     url->address);
+  return fmt::format("Created {} with the login for {}.\n", file_in_directory(made, file), url->address);
 }
 
 std::string created_for_target_text(const Installation& made) {
   const InitPlan& plan = made.plan;
-  std::string text = created_login_text(made, plan.to, plan.target_name());
+  std::string text = created_login_text(made, plan.to, plan.files.target_login);
   for (const MissingStream& stream : made.streams.missing) {
     if (stream.create)
       text += fmt::format("Created stream {} for {} on {}, with one replica.\n", stream.request.name,
@@ -79,27 +77,33 @@ std::string relay_step(const Installation& made, const ListenAddress& listen) {
       "If the order does not matter, remove keep_order: a backlog then drains in parallel.\n"
       "The clients' credentials are stored encrypted and passed on. If they can expire during an outage, set\n"
       "bearer_file or oauth2 in {}.\n",
-      listen.local_text(), file_in_directory(made, kInitConfigFile));
+      listen.local_text(), file_in_directory(made, made.config_name));
+}
+
+std::string created_for_sources_text(const Installation& made) {
+  const InitPlan& plan = made.plan;
+  std::string text;
+  if (plan.needs_token())
+    text += fmt::format("Created {}. Devices must send it as {}.\n", file_in_directory(made, plan.files.token),
+                        plan.listens_for_mqtt ? "their password" : "a bearer token");
+  return text + created_login_text(made, plan.from, plan.files.from_login) + source_topics_text(made);
 }
 
 std::string created_text(const Installation& made) {
   const InitPlan& plan = made.plan;
-  std::string text = fmt::format("Created {} for site {}.\n", file_in_directory(made, kInitConfigFile), plan.site);
+  std::string text = fmt::format("Created {} for site {}.\n", file_in_directory(made, made.config_name), plan.site);
   text += fmt::format("Created {} (key id {}). Back it up: queued records cannot be read without it.\n",
                       file_in_directory(made, kInitKeyFile), made.key_id);
-  if (plan.needs_token())
-    text += fmt::format("Created {}. Devices must send it as {}.\n", file_in_directory(made, kInitTokenFile),
-                        plan.listens_for_mqtt ? "their password" : "a bearer token");
-  text += created_login_text(made, plan.from, plan.from_name()) + source_topics_text(made);
+  text += created_for_sources_text(made);
   if (plan.gateway) {
-    text += fmt::format("Created {} with fingerprint {}.\n", file_in_directory(made, kInitDeviceKeyFile),
+    text += fmt::format("Created {} with fingerprint {}.\n", file_in_directory(made, plan.files.device_key),
                         plan.key_pair->public_key().fingerprint());
-    text += created_login_text(made, plan.gateway->url, kInitGatewayTarget);
+    text += created_login_text(made, plan.gateway->url, plan.files.target_login);
   }
   return text + created_for_target_text(made) + single_url_text(plan);
 }
 
-std::string warnings_text(const Installation& made, const char* config_file) {
+std::string warnings_text(const Installation& made) {
   std::string text;
   if (!made.plan.unsafe_file_system.empty())
     text += fmt::format(
@@ -114,7 +118,7 @@ std::string warnings_text(const Installation& made, const char* config_file) {
     text += fmt::format("\nWarning: the service deletes every file below {} once it has stored it.\n",
                         as_argument(made.options.from));
   for (const Finding& finding : made.warnings)
-    text += fmt::format("\nWarning: {}\n", finding_text(file_in_directory(made, config_file), finding));
+    text += fmt::format("\nWarning: {}\n", finding_text(file_in_directory(made, made.config_name), finding));
   return text;
 }
 
@@ -158,7 +162,7 @@ std::string mqtt_read_command(const Installation& made, const ServerUrl& broker)
     command += made.plan.tls_ca.empty() ? " --capath /etc/ssl/certs" : " --cafile " + shell_word(made.plan.tls_ca);
   if (!broker.user.empty()) command += " -u " + shell_word(broker.user);
   if (!broker.secret.empty())
-    command += fmt::format(" -P \"$(cat {})\"", file_in_directory(made, broker.secret_file(made.plan.target_name())));
+    command += fmt::format(" -P \"$(cat {})\"", file_in_directory(made, made.plan.files.target_login));
   return command + " -q 1 -v -C 1 -t " + shell_word(published_filter(made));
 }
 
@@ -176,15 +180,25 @@ std::string database_client(const ServerUrl& url) {
                      url.port == 0 ? std::string() : fmt::format(" -P {}", url.port), database);
 }
 
-// What a database or an object store needs before the first record.
-std::string target_steps(const Installation& made, const char* config_file) {
+// `add` knows no client for a database behind ODBC.
+std::string schema_step(const Installation& made) {
   const InitPlan& plan = made.plan;
+  const std::string command =
+      holdfast_command(made, "target schema " + shell_word(plan.target_name()) +
+                                 (plan.extends_target ? " --table " + shell_word(plan.table) : ""));
+  const std::string purpose =
+      "As the database's administrator, create the " + std::string(plan.extends_target ? "table" : "tables");
+  if (!plan.to) return step(purpose + " with the statements from", command);
+  return step(fmt::format("{} and grant {} access to {}", purpose, plan.to->user, plan.extends_target ? "it" : "them"),
+              command + " | " + database_client(*plan.to));
+}
+
+// What a database or an object store needs before the first record.
+std::string target_steps(const Installation& made) {
+  const InitPlan& plan = made.plan;
+  if (!plan.table.empty()) return schema_step(made);
   if (!plan.to) return "";
   const ServerUrl& url = *plan.to;
-  if (url.is_database())
-    return step(fmt::format("As the database's administrator, create the tables and grant {} access to them", url.user),
-                fmt::format("{} target schema {} -c {} | {}", shell_word(made.program), plan.target_name(),
-                            file_in_directory(made, config_file), database_client(url)));
   if (!plan.delivers_to_s3()) return "";
   std::string text =
       fmt::format("\nBucket {} must exist, and the key needs s3:PutObject and s3:GetObject.\n", url.bucket);
@@ -192,7 +206,7 @@ std::string target_steps(const Installation& made, const char* config_file) {
     text += "For files above 64 MiB, it also needs s3:ListBucket, s3:DeleteObject and s3:AbortMultipartUpload.\n";
   if (url.secret.empty())
     text += step("Provide the key, in a file with the profile [default]",
-                 "install -m 0600 ~/.aws/credentials " + file_in_directory(made, url.secret_file(plan.target_name())));
+                 "install -m 0600 ~/.aws/credentials " + file_in_directory(made, plan.files.target_login));
   return text;
 }
 
@@ -226,7 +240,7 @@ std::string example_payload(const InitPlan& plan) {
 
 std::string mqtt_publish_command(const Installation& made, const ListenAddress& listen) {
   const MqttUrl url = *parse_mqtt_url(listen.local_text());
-  const std::string login = fmt::format(" -u device -P \"$(cat {})\"", file_in_directory(made, kInitTokenFile));
+  const std::string login = fmt::format(" -u device -P \"$(cat {})\"", file_in_directory(made, made.plan.files.token));
   return fmt::format("mosquitto_pub -h {} -p {}{} -q 1 -t {} -m {}", url.host, url.port,
                      made.plan.needs_token() ? login : "", shell_word(topic_of_subject(made.streams.example_subject)),
                      example_payload(made.plan));
@@ -243,7 +257,7 @@ std::string submit_command(const Installation& made) {
   std::ranges::replace(path, '.', '/');
   std::string command = fmt::format("curl -d {} ", payload);
   if (made.plan.needs_token())
-    command += fmt::format("-H \"Authorization: Bearer $(cat {})\" ", file_in_directory(made, kInitTokenFile));
+    command += fmt::format("-H \"Authorization: Bearer $(cat {})\" ", file_in_directory(made, made.plan.files.token));
   return command + shell_word(fmt::format("http://{}/{}", listen->local_text(), path));
 }
 
@@ -286,7 +300,38 @@ std::string enrolment_step(const Installation& made, const GatewayAccess& gatewa
                           shell_word(site), subjects));
 }
 
+std::string gateway_steps(const Installation& made) {
+  if (!made.plan.gateway) return "";
+  std::string text;
+  if (!made.plan.drop_directory.empty() && made.plan.split.empty())
+    text =
+        "\nFiles above 64 MiB travel in pieces. To join them, the hub needs holdfast 0.6.0 or later, and a file or s3\n"
+        "target with layout = \"path\".\n";
+  return text + enrolment_step(made, *made.plan.gateway);
+}
+
+std::string preview_hint(const Installation& made) {
+  if (made.plan.split.empty()) return "";
+  return fmt::format("\nTo see what one of your files would become, run `{}`.\n",
+                     holdfast_command(made, "preview " + made.plan.source_subjects().front() + " FILE"));
+}
+
 }  // namespace
+
+std::string added_steps(const Installation& made, WrittenParts written) {
+  const InitPlan& plan = made.plan;
+  std::string text = written.sources ? created_for_sources_text(made) : "";
+  if (written.target && plan.gateway)
+    text += fmt::format("This device's key is {}, with fingerprint {}.\n",
+                        file_in_directory(made, plan.files.device_key), plan.key_pair->public_key().fingerprint());
+  if (written.target) text += created_for_target_text(made);
+  text += warnings_text(made) + stream_steps(made);
+  if (written.sources) text += broker_step(plan);
+  if (written.target || written.table) text += target_steps(made);
+  if (written.target) text += gateway_steps(made);
+  if (written.sources) text += preview_hint(made);
+  return text + assumptions_text(plan, written);
+}
 
 std::string next_gateway_steps(const Installation& made, const std::string& host) {
   const InitPlan& plan = made.plan;
@@ -309,7 +354,7 @@ std::string next_gateway_steps(const Installation& made, const std::string& host
     text +=
         "\nThe gateway listens for plain HTTP. Records are encrypted anyway, but key ids and sizes are visible.\n"
         "For HTTPS, set tls_cert and tls_key, or put a reverse proxy in front.\n";
-  text += warnings_text(made, kGatewayConfigFile) + stream_steps(made) + target_steps(made, kGatewayConfigFile);
+  text += warnings_text(made) + stream_steps(made) + target_steps(made);
   text +=
       step("Start the gateway", plan.is_service ? "systemctl enable --now holdfast-gateway"
                                                 : fmt::format("{} gateway -c {}", shell_word(made.program), config));
@@ -326,17 +371,10 @@ std::string next_gateway_steps(const Installation& made, const std::string& host
 }
 
 std::string next_steps(const Installation& made) {
-  std::string text = created_text(made) + warnings_text(made, kInitConfigFile) + stream_steps(made);
-  text += broker_step(made.plan) + target_steps(made, kInitConfigFile);
-  if (made.plan.gateway && !made.options.from.empty() && made.plan.split.empty())
-    text +=
-        "\nFiles above 64 MiB travel in pieces. To join them, the hub needs holdfast 0.6.0 or later, and a file or s3\n"
-        "target with layout = \"path\".\n";
-  if (made.plan.gateway) text += enrolment_step(made, *made.plan.gateway);
+  std::string text = created_text(made) + warnings_text(made) + stream_steps(made);
+  text += broker_step(made.plan) + target_steps(made);
+  text += gateway_steps(made) + preview_hint(made);
   const bool splits_files = !made.plan.split.empty();
-  if (splits_files)
-    text += fmt::format("\nTo see what one of your files would become, run `{}`.\n",
-                        holdfast_command(made, "preview " + made.plan.source_subjects().front() + " FILE"));
   text += step("Start the service", holdfast_command(made, "run"));
   if (made.plan.relays && made.plan.listen) text += relay_step(made, *made.plan.listen);
   // An invented message belongs neither in an existing API nor among a logger's files.

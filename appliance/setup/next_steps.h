@@ -1,4 +1,4 @@
-// What `holdfast init` prints when it has finished. Commands are indented, and can be pasted into a shell. Pure.
+// What `init` and `add` print when they have finished. Commands are indented, and can be pasted into a shell. Pure.
 #pragma once
 
 #include <string>
@@ -17,11 +17,14 @@ struct Installation {
   const std::string& key_id;
   const std::vector<Finding>& warnings;  // about the new configuration
   const std::string& program;
+  std::string config_name;  // in the options' directory
 };
 
 // Contains no secret.
 std::string next_steps(const Installation& made);
 // After `holdfast gateway init`. Devices reach a listener on all addresses as `host`.
 std::string next_gateway_steps(const Installation& made, const std::string& host);
+// After `holdfast add`: only what the new parts need.
+std::string added_steps(const Installation& made, WrittenParts written);
 
 }  // namespace holdfast

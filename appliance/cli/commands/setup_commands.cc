@@ -1,4 +1,4 @@
-// `holdfast init`, `holdfast gateway init` and `holdfast send`.
+// `holdfast init`, `holdfast gateway init`, `holdfast add` and `holdfast send`.
 
 #include "appliance/cli/commands/setup_commands.h"
 
@@ -10,7 +10,10 @@
 #include <iostream>
 #include <memory>
 
+#include "appliance/cli/client/session.h"
 #include "appliance/cli/tree/command_tree.h"
+#include "appliance/control/commands.h"
+#include "appliance/setup/add/add.h"
 #include "appliance/setup/init.h"
 #include "appliance/setup/send.h"
 #include "appliance/terminal/console.h"
@@ -202,6 +205,66 @@ void add_init_command(CommandTree& tree) {
   });
 }
 
+// A target that never had a record is unknown to the spool, which itself may not exist yet.
+int move_backlog(const CommonOptions& common, const std::string& from, const std::string& to) {
+  const int code = with_respondent(common, [&](Respondent& respondent, const Config&) {
+    const Json arguments = Json::Fields{{"from", from}, {"to", to}};
+    const auto answer = respondent.ask("spool retarget", arguments);
+    if (!answer)
+      return answer.error().kind == ErrorKind::not_found ? int{kExitGood}
+                                                         : fail(answer.error(), exit_code(answer.error()));
+    if (!respondent.is_running()) note_offline("spool retarget", arguments, *answer);
+    return int{kExitGood};
+  });
+  if (code != kExitGood)
+    say(
+        fmt::format("holdfast: the configuration has changed, but records still wait for {0}; run `holdfast spool "
+                    "retarget {0} {1}`",
+                    from, to));
+  return code;
+}
+
+int run_add(const CommonOptions& common, const AddOptions& options) {
+  if (!guard_secrets()) return kExitTemporary;
+  const auto report = add_to_config(common.config, options, program_invocation_name, offer_on_terminal);
+  if (!report) return fail(report.error(), report.error().kind == ErrorKind::invalid ? kExitUsage : kExitFailed);
+  if (!report->obstacle.empty())
+    say(fmt::format("holdfast: nothing was changed, because {}; edit {} as follows, and reload", report->obstacle,
+                    common.config));
+  put(report->text);
+  if (!report->obstacle.empty()) return kExitFailed;
+  return report->heir.empty() ? kExitGood : move_backlog(common, options.replace, report->heir);
+}
+
+void add_add_command(CommandTree& tree) {
+  const auto options = std::make_shared<AddOptions>();
+  CLI::App* add = tree.add_configured(
+      tree.root(), "add", "Add a source, a target or a table to a configuration",
+      "  holdfast add --to https://archive.example/in\n"
+      "  holdfast add --from /srv/logger --follow --table levels --column level:real\n"
+      "  holdfast add --table power --subjects 'tele/+/ENERGY' --column watts:real\n"
+      "  holdfast add --replace db --to https://hub.example:8443 --gateway-key holdfast-public-1:...\n\n"
+      "A target gets all new messages too, and a source goes where unrouted messages go.\n"
+      "With both, or with --table, the new source goes only there. A running service is reloaded.");
+  add->add_option("--name", options->name, "Name of the new source and target");
+  add->add_option("--replace", options->replace, "The target whose routes and backlog the new one takes\nover")
+      ->type_name(kTargetType);
+  add->add_flag("--dry-run", options->dry_run, "Only print the difference");
+  InitOptions& init = options->init;
+  add_source_options(*add, init, "Address of an HTTP source; mqtt://ADDRESS for MQTT");
+  add_ignore_option(*add, init);
+  add_target_options(*add, init);
+  add_device_target_options(*add, init);
+  add_list_option(*add, "--subjects", init.subjects,
+                  "Subjects of a new table or stream, or to send to the\ngateway, separated by commas");
+  add_monitoring_options(*add, init);
+  tree.on_run(add, [&tree, options, add] {
+    if (const auto resolved = resolve_gateway_option(*add, options->init); !resolved)
+      return fail(resolved.error(), kExitUsage);
+    return run_add(tree.common(), *options);
+  });
+}
+
 void add_send_command(CommandTree& tree) {
   const auto options = std::make_shared<SendOptions>();
   CLI::App* send = tree.add_configured(tree.root(), "send", "Submit a message through the configured source",
@@ -265,6 +328,7 @@ void add_message_options(CLI::App& command, SendOptions& options) {
 
 void add_setup_commands(CommandTree& tree) {
   add_init_command(tree);
+  add_add_command(tree);
   add_install_command(tree);
   add_send_command(tree);
   add_preview_command(tree);
