@@ -127,6 +127,7 @@ class Shell {
   // the spool's lock.
   void start(const std::string& command = "holdfast run -c box/holdfast.toml") {
     const std::string log = root_ / fmt::format("service-{}.log", services_.size());
+    fs::remove(log);  // that of a stopped service says that it is ready
     Program& service = services_.emplace_back();
     service.start(arguments("exec " + command), {log, log});
     const auto is_up = [&] {
