@@ -140,6 +140,7 @@ std::string UrlTemplate::example() const {
 std::optional<std::string> UrlTemplate::expand(const Delivery& delivery, const std::string& site) const {
   if (!has_variables_) return origin_;
   const Envelope& envelope = delivery.record->envelope;
+  if (!default_path_.empty() && producer_query(envelope).empty()) return origin_ + default_path_;
   const auto append_value = [&](std::string& out, const Part& part) {
     const auto value = part.variable ? part.variable->render(delivery, site) : std::string();
     if (value) out += escaped_component(*value);

@@ -8,6 +8,7 @@
 #include <optional>
 #include <string>
 #include <string_view>
+#include <utility>
 #include <vector>
 
 #include "forwarder/clients/subject_template.h"
@@ -21,6 +22,9 @@ class UrlTemplate {
  public:
   // Checks only the variables and their places. The caller checks example() as it would any URL.
   static Result<UrlTemplate> parse(std::string_view text);
+
+  // For a record without a producer's query, `path` then replaces all that follows the host. It may have a query.
+  void set_default_path(std::string path) { default_path_ = std::move(path); }
 
   // The URL with a letter for each variable.
   std::string example() const;
@@ -45,7 +49,7 @@ class UrlTemplate {
 
   std::string origin_;  // the whole URL if it has no variables
   Parts path_, query_;  // without the '?' and {query}
-  std::string own_query_;
+  std::string own_query_, default_path_;
   bool has_variables_ = false, has_path_variable_ = false, has_query_variable_ = false, has_key_variable_ = false;
 };
 

@@ -205,6 +205,12 @@ void check_header_sources(const KeyLines& lines, const HttpTargetOptions& http, 
   }
 }
 
+const char* default_path_rule(std::string_view value) {
+  constexpr std::size_t kLongestPath = 2048;
+  const bool right = value.starts_with('/') && is_printable_word(value, kLongestPath, "#{}\\");
+  return right ? nullptr : "must be a path with an optional query and no variables, like \"/write?db=plant\"";
+}
+
 }  // namespace
 
 HttpTargetFactory::HttpTargetFactory(ConfigTable& in, const TargetContext& context) {
@@ -214,6 +220,9 @@ HttpTargetFactory::HttpTargetFactory(ConfigTable& in, const TargetContext& conte
   in.flag("allow_plain_http", allow_plain);
   if (!in.has("url")) in.complain("url", "is missing; it has no default");
   read_url_template(in, "url", options_.url, allow_plain);
+  if (in.text("default_path", options_.default_path, default_path_rule) &&
+      options_.url.find("{query}") == std::string::npos)
+    in.complain("default_path", "applies only if url has {query}; put the path into url instead", "url");
   in.choice<std::string>("method", options_.method,
                          {{"POST", "POST"}, {"PUT", "PUT"}, {"PATCH", "PATCH"}, {"GET", "GET"}});
   in.flag("relay", options_.relay);

@@ -24,6 +24,7 @@ struct OAuth2Options {
 struct HttpTargetOptions {
   std::string site;
   std::string url;  // a UrlTemplate
+  std::string default_path;  // for records without a producer's query; empty: `url` applies to them too
   std::string method = "POST";
   bool relay = false;  // use the producer's method, credentials and Idempotency-Key
   std::string key_header = "Idempotency-Key";

@@ -54,6 +54,7 @@ std::string with_query_masked(std::string_view url) {
 
 HttpTargetOptions with_variables_masked(HttpTargetOptions options, ConfigTable& in) {
   options.url = url_without_variables(options.url, in.written("url"));
+  if (mentions_variable(in.written("default_path"))) options.default_path = std::string("/") + kPreviewMask;
   for (Header& header : options.headers) {
     if (mentions_variable(in.written("headers", header.name))) header.value = kPreviewMask;
   }

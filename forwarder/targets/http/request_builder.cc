@@ -21,9 +21,10 @@ namespace {
 constexpr const char* kContentType = "Content-Type";
 constexpr const char* kContentEncoding = "Content-Encoding";
 
-UrlTemplate validated_template(const std::string& url) {
-  auto parsed = UrlTemplate::parse(url);
+UrlTemplate validated_template(const HttpTargetOptions& options) {
+  auto parsed = UrlTemplate::parse(options.url);
   CHECK(parsed.ok());
+  parsed->set_default_path(options.default_path);
   return *std::move(parsed);
 }
 
@@ -138,7 +139,7 @@ std::optional<Bytes> decoded_payload(const Envelope& envelope) {
 }
 
 RequestBuilder::RequestBuilder(const HttpTargetOptions& options)
-    : options_(options), url_(validated_template(options.url)) {}
+    : options_(options), url_(validated_template(options)) {}
 
 RequestBuilder::Form RequestBuilder::form_of(const Envelope& envelope) const {
   if (options_.body == HttpBody::envelope) return Form::envelope;

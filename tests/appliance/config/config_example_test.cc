@@ -94,6 +94,7 @@ const std::map<std::string, std::pair<std::string, std::string>> kTakes{
     {"update_columns", {"", "mode = \"upsert\""}},
     {"uplinks", {"", "[[uplink]]\nname = \"satellite\""}},
     {"csv", {"", "split = \"csv\""}},
+    {"default_path", {"url = \"https://ingest.example/v1/events\"", "url = \"https://h{path}{query}\""}},
     {"kms_key", {"", "encryption = \"aws:kms\""}},
 };
 
