@@ -28,13 +28,15 @@ std::string assumptions_text(const InitPlan& plan, WrittenParts written) {
   const bool has_time_column = std::ranges::any_of(plan.columns, may_hold_producer_time);
   const bool writes_table = !plan.table.empty() && (written.target || written.table);
   const bool reads_times = (writes_table && has_time_column) || !plan.time_columns.empty();
-  const bool posts = plan.to && plan.to->protocol == ServerUrl::Protocol::http;
+  const bool posts = plan.to && plan.to->protocol == ServerUrl::Protocol::http && plan.preset == nullptr;
   assume(reads_times && plan.time_zone.empty(), "Times without an offset are UTC (--time-zone).");
   assume(plan.split == "csv" && !reads_times,
          "A record has the time of its file or reading, not its row's (--time-column).");
   assume(writes_table && !reads_times && plan.split != "csv",
          "A row has the time of receipt, not one from its message (--column NAME:timestamptz=field:NAME).");
   assume(!plan.drop_directory.empty() && !plan.follows, "Sent files are deleted (--follow).");
+  assume(written.target && posts,
+         "A server that stamps data on arrival gives a backlog the time of its delivery (--preset).");
   assume(written.target && !plan.keeps_order && (posts || plan.delivers_to_mqtt()),
          "Messages may arrive in any order (--keep-order).");
   assume(written.sources && plan.expect_every.empty(), "A source that falls silent raises no alert (--expect-every).");

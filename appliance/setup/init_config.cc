@@ -94,7 +94,9 @@ void write_server(const ServerClient& client, ConfigWriter& out) {
   out.set("url", url.address);
   if (url.is_plain_http) out.entry("allow_plain_http = true", "records travel unencrypted");
   if (!url.user.empty()) out.set("user", url.user);
-  if (!url.secret.empty()) {
+  if (url.has_header_login) {
+    out.line(fmt::format("header_files = {{ Authorization = {} }}", config_string(login_file)));
+  } else if (!url.secret.empty()) {
     out.set(url.secret_key(), login_file);
   } else if (url.protocol == ServerUrl::Protocol::nats) {
     out.set("#creds_file", owner + ".creds", "or user and password_file, token_file, nkey_file");
@@ -179,12 +181,36 @@ void write_drop_source(const InitPlan& plan, ConfigWriter& out) {
   if (plan.split == "csv") write_csv_keys(plan, out);
 }
 
+void write_preset_intake(const Preset& preset, const InitPlan& plan, ConfigWriter& out) {
+  if (preset.token_parameter != nullptr)
+    out.set(plan.needs_token() ? "token_parameter" : "#token_parameter", preset.token_parameter,
+            "with token_file: for a login in the query");
+  for (const PresetKey& key : preset.source_keys) out.entry(key.assignment, key.comment);
+  if (plan.passes_on_logins) out.entry("relay = true", "store the client's login, for the server");
+}
+
+void write_preset_target(const Preset& preset, const InitPlan& plan, const ServerUrl& url, ConfigWriter& out) {
+  out.line(fmt::format("\n# {}", preset.target_comment));
+  out.begin("[[target]]", plan.target_name(), "http");
+  write_server(target_client(plan, url), out);
+  if (!plan.default_path.empty()) out.set("default_path", plan.default_path, "for messages that came without a query");
+  for (const PresetKey& key : preset.target_keys) out.entry(key.assignment, key.comment);
+  if (plan.passes_on_logins) out.entry("relay = true", "send the client's login, unless one is set here");
+}
+
 void write_http_source(const ListenAddress& listen, const InitPlan& plan, ConfigWriter& out) {
-  out.line("\n# POST /pump/7 becomes a message with the subject pump.7. The response is sent after the sync to disk.");
+  const Preset* preset = plan.preset;
+  out.line(fmt::format(
+      "\n# {} The response is sent after the sync to disk.",
+      preset != nullptr ? preset->source_comment : "POST /pump/7 becomes a message with the subject pump.7."));
   out.begin("[[source]]", plan.listener_name(), "http");
   out.set("listen", listen.text());
   write_token_file(plan, "bearer tokens, one per line; required unless listen is loopback", out);
-  out.set("#split", "lines", "one message per line of the body");
+  if (preset != nullptr) {
+    write_preset_intake(*preset, plan, out);
+  } else {
+    out.set("#split", "lines", "one message per line of the body");
+  }
   out.set("#tls_cert", "server.pem", "with tls_key: accept HTTPS instead of HTTP");
   out.set("#tls_key", "server.key");
 }
@@ -377,6 +403,8 @@ void write_target(const InitPlan& plan, ConfigWriter& out) {
     }
     out.entry("keep_retain = true", "pass on the retain flag; remove it if the broker refuses that");
     out.entry("#records_per_second = 80", "a fast drain can overflow a subscriber's queue at the broker");
+  } else if (plan.preset != nullptr) {
+    write_preset_target(*plan.preset, plan, *plan.to, out);
   } else if (plan.relays) {
     write_relay_target(plan, *plan.to, out);
   } else {

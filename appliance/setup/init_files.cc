@@ -17,7 +17,10 @@ struct AccessFile {
 // Without the device's key pair.
 std::vector<AccessFile> access_files(const InitPlan& plan, WrittenParts written) {
   std::vector<AccessFile> files;
-  if (written.sources && plan.needs_token()) files.push_back({plan.files.token, to_hex(SecretKey::random().bytes())});
+  if (written.sources && plan.needs_token()) {
+    const std::string own = to_hex(SecretKey::random().bytes());
+    files.push_back({plan.files.token, plan.clients_secret.empty() ? own : own + '\n' + plan.clients_secret});
+  }
   if (written.sources && plan.from && !plan.from->secret.empty())
     files.push_back({plan.files.from_login, plan.from->secret});
   if (!written.target) return files;

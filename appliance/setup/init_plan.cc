@@ -419,16 +419,46 @@ Result<void> plan_relay(InitPlan& plan) {
   return {};
 }
 
+// With a gateway, the device's preset writes the source, and the hub's the target.
+Result<void> plan_preset(const InitOptions& options, InitPlan& plan) {
+  plan.preset = find_preset(options.preset);
+  if (plan.preset == nullptr)
+    return bad_option("--preset",
+                      "must be one of " + join_each(presets(), ", ", [](const Preset& one) { return one.name; }));
+  plan.passes_on_logins = options.relay;
+  if (plan.gateway || !plan.has_target()) {
+    if (plan.has_source() && plan.inputs.has_http) return {};
+    return bad_option("--preset",
+                      "needs an HTTP source, or an http:// or https:// URL in --to; with a gateway, give the target's "
+                      "preset at the hub");
+  }
+  if (!plan.to || plan.to->protocol != ServerUrl::Protocol::http)
+    return bad_option("--preset", "needs an http:// or https:// URL in --to, or a gateway");
+  if (plan.to->address.find('{') != std::string::npos) return bad_option("--to", "takes no variables with --preset");
+  return plan.preset->plan_server(plan);
+}
+
+// A stateless gateway leaves the order to its devices, and a stick has none.
+bool preset_keeps_order(const InitPlan& plan) {
+  return plan.preset != nullptr && plan.preset->keeps_order && plan.target_server() != nullptr &&
+         (!plan.is_gateway || plan.takes_custody);
+}
+
 // The options that concern both the sources and the target.
 Result<void> plan_flow(const InitOptions& options, InitPlan& plan) {
-  if (options.relay) HOLDFAST_TRY(plan_relay(plan));
+  if (!options.preset.empty()) {
+    HOLDFAST_TRY(plan_preset(options, plan));
+  } else if (options.relay) {
+    HOLDFAST_TRY(plan_relay(plan));
+  }
   HOLDFAST_TRY(plan_times(options, plan));
   auto ignored = subject_patterns("--ignore", options.ignore);
   if (!ignored) return ignored.error();
   plan.ignored = *std::move(ignored);
   plan.expect_every = options.expect_every;
   const bool passes_on_topics = plan.inputs.has_mqtt || plan.takes_custody;
-  plan.keeps_order = options.keep_order || options.relay || (plan.delivers_to_mqtt() && passes_on_topics);
+  plan.keeps_order =
+      options.keep_order || plan.relays || preset_keeps_order(plan) || (plan.delivers_to_mqtt() && passes_on_topics);
   // Otherwise subdirectories stay in reach, because rotated copies may be moved there.
   plan.skips_subdirectories = !plan.followed_name.empty() && (is_within(plan.directory, plan.drop_directory) ||
                                                               is_within(plan.out_directory, plan.drop_directory));

@@ -10,6 +10,7 @@
 
 #include "appliance/config/any_config.h"
 #include "appliance/http/listen_address.h"
+#include "appliance/setup/presets.h"
 #include "appliance/setup/server_url.h"
 #include "crypto/key_pair.h"
 #include "spool/spool_options.h"
@@ -63,6 +64,7 @@ struct InitOptions {
   std::string topic{};  // of an MQTT target
   std::string expect_every{};
   std::vector<std::string> ignore{};  // subject patterns or MQTT filters
+  std::string preset{};
 };
 
 struct PlannedColumn {
@@ -146,6 +148,11 @@ struct InitPlan {
   bool takes_custody = false;
 
   bool is_gateway = false;
+
+  const Preset* preset = nullptr;  // for the HTTP source and the HTTP target
+  std::string default_path;
+  bool passes_on_logins = false;  // of the preset's clients
+  std::string clients_secret;     // which they already have, and the listener accepts beside its own token
 
   TargetInputs inputs;
   InitFileNames files;

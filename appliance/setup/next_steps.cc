@@ -34,7 +34,8 @@ std::string step(std::string_view purpose, std::string_view command) {
 
 std::string created_login_text(const Installation& made, const std::optional<ServerUrl>& url, const std::string& file) {
   if (!url || url->secret.empty()) return "";
-  return fmt::format("Created {} with the login for {}.\n", file_in_directory(made, file), url->address);
+  return fmt::format("Created {} with the login for {}.\n", file_in_directory(made, file),
+                     url->address.substr(0, url->address.find('{')));
 }
 
 std::string created_for_target_text(const Installation& made) {
@@ -65,7 +66,9 @@ std::string source_topics_text(const Installation& made) {
 }
 
 std::string single_url_text(const InitPlan& plan) {
-  if (!plan.to || !plan.has_http_at_both_ends() || plan.to->address.find('{') != std::string::npos) return "";
+  if (!plan.to || !plan.has_http_at_both_ends() || plan.preset != nullptr ||
+      plan.to->address.find('{') != std::string::npos)
+    return "";
   return "Every request goes to the one URL in --to, whatever its path, and its headers are renamed.\n"
          "To put holdfast in front of an existing API, run init with --relay instead.\n";
 }
@@ -76,16 +79,36 @@ std::string relay_step(const Installation& made, const ListenAddress& listen) {
       "Each POST, PUT, PATCH and DELETE is passed on with its path, query, headers and body, in order.\n"
       "If the order does not matter, remove keep_order: a backlog then drains in parallel.\n"
       "The clients' credentials are stored encrypted and passed on. If they can expire during an outage, set\n"
-      "bearer_file or oauth2 in {}.\n",
-      listen.local_text(), file_in_directory(made, made.config_name));
+      "bearer_file or oauth2 in {}.\n"
+      "For these servers, run init with --preset instead: {}.\n",
+      listen.local_text(), file_in_directory(made, made.config_name),
+      join_each(presets(), ", ", [](const Preset& one) { return one.name; }));
+}
+
+// Empty unless the listener is for a protocol's own clients.
+std::string clients_step(const Installation& made) {
+  const InitPlan& plan = made.plan;
+  if (!plan.listen || plan.listens_for_mqtt) return "";
+  if (plan.relays) return relay_step(made, *plan.listen);
+  if (plan.preset == nullptr) return "";
+  std::string text =
+      '\n' + fmt::format(fmt::runtime(plan.preset->clients_step), "http://" + plan.listen->local_text()) + '\n';
+  if (plan.listen->is_wildcard()) text += "On other hosts, use this host's address in that URL.\n";
+  return text;
 }
 
 std::string created_for_sources_text(const Installation& made) {
   const InitPlan& plan = made.plan;
   std::string text;
-  if (plan.needs_token())
+  if (plan.needs_token() && !plan.clients_secret.empty()) {
+    text += fmt::format("Created {}. Clients can keep the login in --to. Add any other password or token as a line.\n",
+                        file_in_directory(made, plan.files.token));
+  } else if (plan.needs_token()) {
     text += fmt::format("Created {}. Devices must send it as {}.\n", file_in_directory(made, plan.files.token),
-                        plan.listens_for_mqtt ? "their password" : "a bearer token");
+                        plan.listens_for_mqtt    ? "their password"
+                        : plan.preset != nullptr ? "their password or token"
+                                                 : "a bearer token");
+  }
   return text + created_login_text(made, plan.from, plan.files.from_login) + source_topics_text(made);
 }
 
@@ -199,6 +222,7 @@ std::string target_steps(const Installation& made) {
   if (!plan.table.empty()) return schema_step(made);
   if (!plan.to) return "";
   const ServerUrl& url = *plan.to;
+  if (plan.preset != nullptr) return fmt::format("\n{}\n", plan.preset->server_step);
   if (!plan.delivers_to_s3()) return "";
   std::string text =
       fmt::format("\nBucket {} must exist, and the key needs s3:PutObject and s3:GetObject.\n", url.bucket);
@@ -329,7 +353,7 @@ std::string added_steps(const Installation& made, WrittenParts written) {
   if (written.sources) text += broker_step(plan);
   if (written.target || written.table) text += target_steps(made);
   if (written.target) text += gateway_steps(made);
-  if (written.sources) text += preview_hint(made);
+  if (written.sources) text += preview_hint(made) + clients_step(made);
   return text + assumptions_text(plan, written);
 }
 
@@ -376,9 +400,9 @@ std::string next_steps(const Installation& made) {
   text += gateway_steps(made) + preview_hint(made);
   const bool splits_files = !made.plan.split.empty();
   text += step("Start the service", holdfast_command(made, "run"));
-  if (made.plan.relays && made.plan.listen) text += relay_step(made, *made.plan.listen);
+  text += clients_step(made);
   // An invented message belongs neither in an existing API nor among a logger's files.
-  if (!made.plan.relays && (!splits_files || !made.plan.has_only_files()))
+  if (!made.plan.relays && made.plan.preset == nullptr && (!splits_files || !made.plan.has_only_files()))
     text += step(made.plan.has_only_files()
                      ? "In another terminal, drop a file. It is taken once it has not changed for 30 s"
                      : "In another terminal, send a message",

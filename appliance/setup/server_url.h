@@ -12,11 +12,12 @@ namespace holdfast {
 struct ServerUrl {
   enum class Protocol : std::uint8_t { nats, http, mqtt, postgres, mysql, s3 };
   Protocol protocol = Protocol::nats;
-  std::string address;         // without the login, so it may be shown
-  std::string with_login;      // a secret
-  std::string user;            // percent-decoded; empty for a NATS token
-  std::string secret;          // the content of the login file; empty without a login
-  bool is_plain_http = false;  // to another machine
+  std::string address;            // without the login, so it may be shown
+  std::string with_login;         // a secret
+  std::string user;               // percent-decoded; empty for a NATS token
+  std::string secret;             // the content of the login file; empty without a login
+  bool is_plain_http = false;     // to another machine
+  bool has_header_login = false;  // `secret` is the value of HTTP's Authorization header
 
   // Of a database.
   std::string host{}, database{};

@@ -113,6 +113,9 @@ CLI::Option* add_target_options(CLI::App& command, InitOptions& options) {
   CLI::Option* to = command.add_option("--to", options.to,
                                        "Where to deliver: a directory, or an https://, nats://,\ntls://, mqtt://, "
                                        "mqtts://, postgres://, mysql:// or\ns3:// URL");
+  const auto name_of = [](const Preset& preset) { return preset.name; };
+  command.add_option("--preset", options.preset, "Settings for this protocol's clients and servers")
+      ->type_name('{' + join_each(presets(), ",", name_of) + '}');
   command.add_flag("--keep-order", options.keep_order, "Deliver each subject's messages in order, one at a time");
   command.add_option("--topic", options.topic, "Where to publish at a broker, like '{site}/{topic}'");
   command.add_option("--table", options.table, "The database's table (default: records)");
@@ -174,6 +177,7 @@ void add_init_command(CommandTree& tree) {
                "  holdfast init box --to ./out\n"
                "  holdfast init box --to https://ingest.example/v1/events --listen 0.0.0.0:8080\n"
                "  holdfast init box --relay --to https://api.example\n"
+               "  holdfast init box --preset influxdb --to 'https://user:password@db.example:8086?db=boat'\n"
                "  holdfast init box --to postgres://user:password@db.example/plant --column temp:real\n"
                "  holdfast init box --to s3://KEY_ID:SECRET@bucket/prefix --endpoint https://s3.example\n"
                "  holdfast init box --to https://hub.example:8443 --gateway-key holdfast-public-1:...\n"

@@ -1,5 +1,5 @@
-// Runs the blocks of docs/guides/recipes.md across an outage of the server. Only ports and paths are replaced, and the
-// sending Prometheus gets something to scrape and small batches.
+// Runs the blocks of docs/guides/recipes.md across an outage of the server, and its presets across a kill too. Only
+// ports and paths are replaced, and the sending Prometheus gets something to scrape and small batches.
 // Servers are found on PATH, so other versions can be tried.
 #include <fmt/format.h>
 #include <gtest/gtest.h>
@@ -76,7 +76,8 @@ class Server {
 
 class Recipe : public testing::Test {
  protected:
-  explicit Recipe(const std::string& heading) {
+  // `init_options` are those of a recipe that has a preset in place of TOML.
+  explicit Recipe(const std::string& heading, std::string init_options = "") : init_options_(std::move(init_options)) {
     const std::string page = file_text(source_dir() + "/docs/guides/recipes.md");
     const std::size_t begin = page.find("\n## " + heading + '\n');
     CHECK(begin != std::string::npos);
@@ -86,14 +87,15 @@ class Recipe : public testing::Test {
     write("tokens", "pump-7 YOUR-OWN-LONG-TOKEN\n");
   }
 
-  // The recipe's n-th block in this language.
+  // The recipe's n-th block in this language, apart from holdfast's own commands.
   std::string block(const std::string& language, int n = 0) const {
     const std::string fence = "```" + language + '\n';
     std::size_t begin = 0;
-    for (; n >= 0; --n) {
+    while (n >= 0) {
       begin = section_.find(fence, begin);
       CHECK(begin != std::string::npos);
       begin += fence.size();
+      if (!std::string_view(section_).substr(begin).starts_with("holdfast ")) --n;
     }
     return section_.substr(begin, section_.find("```", begin) - begin);
   }
@@ -103,14 +105,23 @@ class Recipe : public testing::Test {
     std::filesystem::permissions(files_ / name, std::filesystem::perms(0600));
   }
 
-  void remove_line(const std::string& line) {
-    ASSERT_NE(section_.find(line + '\n'), std::string::npos);
-    section_ = replaced(section_, line + '\n', "");
+  // The sources and targets that `init` writes.
+  std::string preset_tables() const {
+    const std::string directory = files_ / "box";
+    const ProgramAnswer made =
+        run_program({"sh", "-c", fmt::format(R"("$0" init "$1" --listen {}:{} {})", listen_host_, port_, init_options_),
+                     holdfast_binary(), directory});
+    EXPECT_EQ(made.code, 0) << made.err;
+    std::string text = file_text(directory + "/holdfast.toml");
+    text = text.substr(0, text.find("[web]\n")).substr(text.find("\n[[source]]"));
+    return replaced(replaced(text, "_file = \"", "_file = \"" + directory + '/'), R"(name = "api")",
+                    R"(name = "server")");
   }
 
   // `server` takes the place of the server's address on the page.
-  void start_holdfast(const std::string& server) {
-    std::string tables = block("toml");
+  void start_holdfast(const std::string& server, const std::string& removed_key = "") {
+    std::string tables = init_options_.empty() ? block("toml") : preset_tables();
+    if (!removed_key.empty()) tables.insert(tables.find('\n' + removed_key + " = ") + 1, "#");
     const std::size_t begin = tables.find("127.0.0.1:", tables.find("\nurl = "));
     tables.replace(begin, tables.find_first_of("/{", begin) - begin, server);
     box_.configure({tables, "journal_bytes = \"4MiB\""});
@@ -139,9 +150,13 @@ class Recipe : public testing::Test {
     ASSERT_NO_FATAL_FAILURE(produce());
     ASSERT_TRUE(comes_true([&] { return target("failed_tries") > failed && target("waiting_records") >= 2; }));
     const std::uint64_t taken = box_.status()["accounting"]["taken"].count();
+    if (kills_) {
+      box_.kill9();
+      box_.start();
+    }
     ASSERT_NO_FATAL_FAILURE(server.start());
     box_.ask("target kick", Json::Fields{{"target", "server"}});
-    ASSERT_TRUE(comes_true([&] { return target("delivered") >= taken; }));
+    ASSERT_TRUE(comes_true([&] { return delivered() >= taken; }));
     EXPECT_EQ(box_.status()["accounting"]["quarantined"].count(), 0u);
   }
 
@@ -151,11 +166,16 @@ class Recipe : public testing::Test {
   }
   std::uint64_t target(const char* counter) { return box_.target("server")[counter].count(); }
 
+  std::uint64_t delivered() { return box_.status()["accounting"]["delivered"].count(); }
+
+  bool kills_ = false;  // holdfast, during the outage
+  std::string listen_host_ = "127.0.0.1";
   Server server_;
   const int port_ = free_port();
   Appliance box_{holdfast_binary(), {}};
 
  private:
+  const std::string init_options_;
   const TemporaryDirectory files_;
   std::string section_;
 };
@@ -178,11 +198,23 @@ Texts prometheus_samples(const Server& server) {
 
 class RemoteWrite : public Recipe {
  protected:
-  RemoteWrite() : Recipe("Prometheus remote write") {}
+  RemoteWrite() : Recipe("Prometheus remote write", "--preset prometheus --to http://127.0.0.1:9090/api/v1/write") {}
+
+  void expect_every_sample(const std::string& server_configuration);
 };
 
 // Prometheus rejects a sample that is older than the newest of its series.
 TEST_F(RemoteWrite, PrometheusStoresEverySample) {
+  expect_every_sample("");
+}
+
+// Without the window, it also rejects the requests that are repeated after the kill.
+TEST_F(RemoteWrite, WithTheWindowThatInitNames_PrometheusStoresEverySample_AcrossAKill) {
+  kills_ = true;
+  expect_every_sample("storage: {tsdb: {out_of_order_time_window: 1h}}");
+}
+
+void RemoteWrite::expect_every_sample(const std::string& server_configuration) {
   if (!has_program("prometheus")) GTEST_SKIP() << "prometheus is not installed";
   const HttpStub exporter([level = 0](const StubRequest&) mutable {
     return StubAnswer{200, {{"Content-Type", "text/plain; version=0.0.4"}}, fmt::format("level {}\n", ++level)};
@@ -199,7 +231,7 @@ scrape_configs:
                                                                 exporter.port());
   Server sender;
   define_prometheus(sender, configuration, "--log.level=info");
-  define_prometheus(server_, "", "--web.enable-remote-write-receiver");
+  define_prometheus(server_, server_configuration, "--web.enable-remote-write-receiver");
   ASSERT_NO_FATAL_FAILURE(sender.start());
   ASSERT_NO_FATAL_FAILURE(server_.start());
   ASSERT_NO_FATAL_FAILURE(start_holdfast(server_.address()));
@@ -224,8 +256,9 @@ std::int64_t unix_seconds() {
 }
 
 void define_victoria_metrics(Server& server, Texts flags = {}) {
-  flags.insert(flags.begin(), {"victoria-metrics", "-httpListenAddr=" + server.address(),
-                               "-storageDataPath=" + server.directory / "data"});
+  // It would otherwise store a point twice that is repeated after a kill.
+  flags.insert(flags.begin(), {"victoria-metrics", "-dedup.minScrapeInterval=1ms",
+                               "-httpListenAddr=" + server.address(), "-storageDataPath=" + server.directory / "data"});
   server.define(std::move(flags), "/health");
 }
 
@@ -244,16 +277,24 @@ Texts victoria_metrics_values(const Server& server, const std::string& metric, s
 
 class LineProtocol : public Recipe {
  protected:
-  LineProtocol() : Recipe("InfluxDB line protocol") { write("influx.login", "writer:secret\n"); }
+  LineProtocol()
+      : Recipe("InfluxDB line protocol", "--preset influxdb --to 'http://writer:secret@127.0.0.1:8086?db=plant'") {
+    kills_ = true;
+  }
 
   void SetUp() override {
     if (!has_python_module("influxdb")) GTEST_SKIP() << "python3-influxdb is not installed";
   }
 
-  void start_victoria_metrics() {
+  void start_influxdb();
+  HttpResponse query(const std::string& text) const {
+    return web_request(server_.port, "/query?db=plant&q=" + replaced(text, " ", "+"), login_, "POST");
+  }
+
+  void start_victoria_metrics(const std::string& removed_key = "") {
     define_victoria_metrics(server_, {"-httpAuth.username=writer", "-httpAuth.password=secret"});
     ASSERT_NO_FATAL_FAILURE(server_.start());
-    start_holdfast(server_.address());
+    start_holdfast(server_.address(), removed_key);
   }
 
   // Only points with a time during this test count. A wrong precision puts a point decades away.
@@ -267,8 +308,7 @@ class LineProtocol : public Recipe {
   const std::int64_t began_ = unix_seconds();
 };
 
-TEST_F(LineProtocol, InfluxDbStoresEveryPointAtItsTime) {
-  if (!has_program("influxd")) GTEST_SKIP() << "influxdb is not installed";
+void LineProtocol::start_influxdb() {
   // Debian's build has its own name for the reporting switch.
   std::ofstream(server_.directory / "influxdb.conf") << fmt::format(
       "reporting-disabled = true\nreporting-enabled = false\nbind-address = '127.0.0.1:{0}'\n"
@@ -277,13 +317,44 @@ TEST_F(LineProtocol, InfluxDbStoresEveryPointAtItsTime) {
       free_port(), server_.directory.path(), server_.address());
   server_.define({"influxd", "-config", server_.directory / "influxdb.conf"}, "/ping");
   ASSERT_NO_FATAL_FAILURE(server_.start());
-  const auto query = [&](const std::string& text) {
-    return web_request(server_.port, "/query?db=plant&q=" + replaced(text, " ", "+"), login_, "POST");
-  };
   ASSERT_EQ(query("CREATE USER writer WITH PASSWORD 'secret' WITH ALL PRIVILEGES").status, 200);
   ASSERT_EQ(query("CREATE DATABASE plant").status, 200);
-  ASSERT_NO_FATAL_FAILURE(start_holdfast(server_.address()));
+  start_holdfast(server_.address());
+}
 
+// The first request is like those of Node-RED's InfluxDB node, which has its login in the query.
+TEST_F(LineProtocol, ClientsOnOtherHosts_KeepTheirLoginAndDatabase_AndPointsTheirTimeOfReceipt) {
+  if (!has_program("influxd")) GTEST_SKIP() << "influxdb is not installed";
+  listen_host_ = "0.0.0.0";
+  ASSERT_NO_FATAL_FAILURE(start_influxdb());
+  ASSERT_EQ(query("CREATE DATABASE boat").status, 200);
+  const auto now = [] { return static_cast<std::uint64_t>(system_clock().wall().since_1970 / 1ms); };
+  std::vector<std::pair<std::uint64_t, std::uint64_t>> sent_between;
+  ASSERT_NO_FATAL_FAILURE(across_an_outage(server_, [&] {
+    const std::string point = fmt::format("battery volts={}i", sent_between.size());
+    const std::uint64_t before = now();
+    for (const char* path : {"/write?db=boat&p=secret&precision=n&rp=&u=writer", "/pump/7"}) {
+      const char* login = path[1] == 'w' ? "" : "Authorization: Bearer secret\r\n";
+      ASSERT_EQ(HttpConnection(port_).exchange(post_request(path, point, login)).status, 204);
+    }
+    const std::uint64_t after = sent_between.emplace_back(before, now()).second;
+    ASSERT_TRUE(eventually([&] { return now() > after; }));
+  }));
+  for (const char* database : {"boat", "plant"}) {
+    const Json volts =
+        parse_json(query(fmt::format("SELECT volts FROM {}..battery&epoch=ms", database)).body).value_or(Json());
+    const Json::List& points = volts["results"].list().at(0)["series"].list().at(0)["values"].list();
+    ASSERT_EQ(points.size(), sent_between.size()) << database;
+    for (const Json& point : points) {
+      const auto [before, after] = sent_between.at(point.list().at(1).count());
+      EXPECT_TRUE(point.list()[0].count() >= before && point.list()[0].count() <= after) << json_text(point);
+    }
+  }
+}
+
+TEST_F(LineProtocol, InfluxDbStoresEveryPointAtItsTime) {
+  if (!has_program("influxd")) GTEST_SKIP() << "influxdb is not installed";
+  ASSERT_NO_FATAL_FAILURE(start_influxdb());
   ASSERT_NO_FATAL_FAILURE(across_an_outage(server_, [&] { send("python"); }));
   const std::string body = query(fmt::format("SELECT speed FROM pump WHERE time %3E= {}s", began_)).body;
   const Json answer = parse_json(body).value_or(Json());
@@ -302,7 +373,7 @@ TEST_F(LineProtocol, InfluxDbStoresEveryPointAtItsTime) {
     ASSERT_TRUE(eventually([&] { return now() > after; }));
   }
   ASSERT_EQ(box_.command({"target", "resume", "server"}).code, 0);
-  ASSERT_TRUE(comes_true([&] { return target("delivered") >= 33; }));
+  ASSERT_TRUE(comes_true([&] { return delivered() >= 33; }));
   const Json levels = parse_json(query("SELECT level FROM tank&epoch=ms").body).value_or(Json());
   const Json::List& points = levels["results"].list().at(0)["series"].list().at(0)["values"].list();
   ASSERT_EQ(points.size(), sent_between.size());
@@ -324,8 +395,7 @@ TEST_F(LineProtocol, VictoriaMetricsStoresPlainAndCompressedRequests) {
 
 TEST_F(LineProtocol, WithoutSplit_VictoriaMetricsCanDecodeACompressedRequest) {
   if (!has_program("victoria-metrics")) GTEST_SKIP() << "victoria-metrics is not installed";
-  remove_line("split = \"lines\"");
-  ASSERT_NO_FATAL_FAILURE(start_victoria_metrics());
+  ASSERT_NO_FATAL_FAILURE(start_victoria_metrics("split"));
   ASSERT_NO_FATAL_FAILURE(across_an_outage(server_, [&] { send("sh"); }));
   expect_speeds(Texts(3, "3"));
 }
@@ -384,7 +454,7 @@ TEST_F(RemoteWrite, RunOfRejectedRepeats_IsPassedByOneSync) {
 
 class Otlp : public Recipe {
  protected:
-  Otlp() : Recipe("OTLP over HTTP") {}
+  Otlp() : Recipe("OTLP over HTTP", "--preset otlp --to http://127.0.0.1:4318") { kills_ = true; }
 
   // An ExportMetricsServiceRequest with one point of the gauge `level`, which counts from 0, a second apart.
   void send_point() {
@@ -414,6 +484,8 @@ TEST_F(Otlp, AMockGetsThePathTheTypeAndTheEncoding) {
   ASSERT_NO_FATAL_FAILURE(start_holdfast(fmt::format("127.0.0.1:{}", mock.port())));
   ASSERT_NO_FATAL_FAILURE(across_an_outage(mock, [&] { send_point(); }));
   mock.stop();
+  // The kill can repeat the first request.
+  received.erase(std::unique(received.begin(), received.end()), received.end());
   EXPECT_EQ(received, sent_);
 }
 

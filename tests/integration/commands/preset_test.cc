@@ -1,0 +1,150 @@
+// `--preset` in `init`, `gateway init` and `add`, against a mock. tests/integration/examples/recipes_test.cc has the
+// real clients and servers. Nothing here or there runs InfluxDB 2, whose requests follow its documentation.
+#include <fmt/format.h>
+#include <gtest/gtest.h>
+
+#include <mutex>
+
+#include "forwarder/encoding/compression.h"
+#include "tests/integration/shell.h"
+#include "tests/support/net/http_connection.h"
+#include "tests/support/servers/http_stub.h"
+
+namespace holdfast {
+namespace {
+
+class PresetOption : public testing::Test {
+ protected:
+  std::string server_url(const std::string& login, const std::string& rest) const {
+    return shell_word(fmt::format("http://{}127.0.0.1:{}{}", login, server_.port(), rest));
+  }
+  std::string listen(const char* host = "127.0.0.1") const { return fmt::format(" --listen {}:{}", host, port_); }
+  int post(const std::string& path, const std::string& body, const std::string& headers = "") const {
+    return HttpConnection(port_).exchange(post_request(path, body, headers)).status;
+  }
+  void expect_requests(const Texts& expected) {
+    const auto seen = [&] {
+      const std::scoped_lock lock(mutex_);
+      return seen_;
+    };
+    eventually([&] { return seen().size() >= expected.size(); }, kLimit, kPause);
+    EXPECT_EQ(seen(), expected);
+  }
+
+  std::mutex mutex_;
+  Texts seen_;  // "PATH|AUTHORIZATION|BODY"
+  HttpStub server_{[this](const StubRequest& request) {
+    const std::scoped_lock lock(mutex_);
+    const bool is_packed = request.header("content-encoding") == "gzip";
+    const std::string body =
+        is_packed ? std::string(as_text(gunzip(as_bytes(request.body), 1000).value_or(Bytes()))) : request.body;
+    if (request.method == "POST")
+      seen_.insert(fmt::format("{}|{}|{}", request.path, request.header("authorization"), body));
+    return StubAnswer();
+  }};
+  const int port_ = free_port();
+  Shell shell_;
+};
+
+TEST_F(PresetOption, InfluxdbToken_GoesToAFile_AndOnlyMessagesWithoutAQueryGoToTheBucket) {
+  const std::string output = shell_.init("box --preset influxdb --to " +
+                                         server_url("t0ken==@", "/db/?org=farm&bucket=barn") + listen("0.0.0.0"));
+  EXPECT_EQ((output + file_text(shell_ / "box/holdfast.toml")).find("t0ken"), std::string::npos);
+  shell_.start();
+  const std::string login = "Authorization: Token t0ken==\r\n";
+  EXPECT_EQ(post("/api/v2/write?org=o&bucket=own&precision=s", "m a=1 5", login), 204);
+  EXPECT_EQ(post("/write?db=old&u=me&p=t0ken%3D%3D", "m a=2 6"), 204);
+  EXPECT_EQ(post("/pump/7", "m a=3 7", login), 204);
+  EXPECT_EQ(post("/write?db=old&u=me&p=wrong", "m a=4 8"), 401);
+  expect_requests({"/db/api/v2/write?org=o&bucket=own&precision=s|Token t0ken==|m a=1 5\n",
+                   "/db/write?db=old&u=me|Token t0ken==|m a=2 6\n",
+                   "/db/api/v2/write?org=farm&bucket=barn|Token t0ken==|m a=3 7\n"});
+}
+
+TEST_F(PresetOption, InfluxdbWithoutALogin_PassesOnThatOfEachClient) {
+  shell_.init("box --preset influxdb --to " + server_url("", "/write?db=boat") + listen());
+  shell_.expect_clean_check();
+  shell_.start();
+  EXPECT_EQ(post("/write?db=a", "m a=1 5", "Authorization: Basic dTpw\r\n"), 204);
+  EXPECT_EQ(post("/write?db=b&u=me&p=mine", "m a=2 6"), 204);
+  expect_requests({"/write?db=a|Basic dTpw|m a=1 5\n", "/write?db=b&u=me&p=mine||m a=2 6\n"});
+}
+
+TEST_F(PresetOption, WithAGateway_TheDeviceGetsTheSource_AndTheHubTheTarget) {
+  const std::string hub = free_address();
+  shell_.ok(fmt::format("holdfast gateway init hub --preset influxdb --listen {} --web {} --to {}", hub, free_address(),
+                        server_url("u:p@", "?db=boat")));
+  shell_.init(
+      fmt::format("box --site s --preset influxdb --to http://{} --gateway-key hub/gateway.key.pub{}", hub, listen()));
+  shell_.ok("holdfast gateway add -c hub/gateway.toml \"$(cat box/device.key.pub)\" s '>'");
+  shell_.start("holdfast gateway -c hub/gateway.toml");
+  shell_.start();
+  EXPECT_EQ(post("/write?db=own&precision=s", "m a=1 5"), 204);
+  EXPECT_EQ(post("/pump", "m a=2 6"), 204);
+  expect_requests({"/write?db=own&precision=s|Basic dTpw|m a=1 5\n", "/write?db=boat|Basic dTpw|m a=2 6\n"});
+}
+
+TEST_F(PresetOption, Order_IsKeptWhereRecordsWait) {
+  const std::string to = " --preset prometheus --to https://metrics.example/api/v1/write";
+  EXPECT_CONTAINS(shell_.init("box" + to), "out_of_order_time_window");
+  shell_.expect_clean_check();
+  shell_.ok("holdfast gateway init stateless" + to + " && holdfast gateway init hub --spool" + to);
+  shell_.init("van --preset prometheus --to https://hub.example --gateway-key hub/gateway.key.pub");
+  for (const char* file : {"box/holdfast.toml", "van/holdfast.toml", "hub/gateway.toml"})
+    EXPECT_CONTAINS(file_text(shell_ / file), "\nkeep_order = true");
+  EXPECT_EQ(file_text(shell_ / "stateless/gateway.toml").find("\nkeep_order"), std::string::npos);
+  EXPECT_CONTAINS(file_text(shell_ / "van/holdfast.toml"), "\nproducers_retry = true");
+}
+
+TEST_F(PresetOption, Add_GivesADeviceBothEndsOfAProtocol) {
+  shell_.init("box --to out");
+  shell_.start();
+  const std::string command = "holdfast add -c box --preset otlp --to " + server_url("", "/otel/v1/traces") + listen();
+  EXPECT_CONTAINS(shell_.ok(command), fmt::format("OTEL_EXPORTER_OTLP_ENDPOINT=http://127.0.0.1:{} ", port_));
+  EXPECT_CONTAINS(shell_.ok(command), "has these settings already");
+  EXPECT_EQ(post("/v1/logs", "{}"), 200);
+  expect_requests({"/otel/v1/logs||{}"});
+  EXPECT_EQ(files_below(shell_ / "out"), Texts());
+}
+
+TEST_F(PresetOption, Relay_NamesThePresets_AndCanBeReplacedByOneWithItsBacklog) {
+  server_.stop();
+  EXPECT_CONTAINS(shell_.init("box --relay --to " + server_url("", "") + listen()), "--preset instead: influxdb");
+  shell_.start();
+  EXPECT_EQ(post("/write?db=a", "m a=1 5"), 200);
+  shell_.ok("holdfast add -c box --replace api --preset influxdb --to " + server_url("", "?db=boat"));
+  server_.start();
+  shell_.ok("holdfast target kick api -c box");
+  expect_requests({"/write?db=a||m a=1 5\n"});
+}
+
+TEST_F(PresetOption, PresetThatCannotApply_IsRefused_AndLeavesNothing) {
+  for (const auto& [options, complaint] : Replacements{
+           {"--preset graphite --to https://a.example", "must be one of influxdb, otlp"},
+           {"--preset otlp --to out", "needs an http://"},
+           {"--preset otlp --to 'https://a.example{path}'", "takes no variables"},
+           {"--preset prometheus --to https://a.example/", "whole remote write URL"},
+           {"--preset influxdb --to https://a.example --from mqtt://127.0.0.1", "names no database"},
+           {"--preset influxdb --to 'https://a.example?org=farm'", "names no database"},
+           {"--preset influxdb --to 'https://a.example?db=a&u=me&p=secret'", "password in its query"},
+       }) {
+    const ProgramAnswer answer = shell_.run("holdfast init box " + options);
+    EXPECT_EQ(answer.code, 2) << options;
+    EXPECT_CONTAINS(answer.err, complaint);
+    EXPECT_EQ(answer.err.find("secret"), std::string::npos) << answer.err;
+    EXPECT_TRUE(fs::is_empty(shell_.home())) << options;
+  }
+}
+
+TEST_F(PresetOption, DefaultPath_MustBeAPath_AndNeedsAUrlWithTheQuery) {
+  shell_.init("box --preset influxdb --to 'https://a.example?db=a'");
+  for (const char* edit : {"s,\"/write,\"write,", "s,db=a,db={site},", "s,{query},,"}) {
+    const ProgramAnswer answer =
+        shell_.run(fmt::format("cd box && sed '{}' holdfast.toml > e.toml && holdfast check -c e.toml", edit));
+    EXPECT_EQ(answer.code, 2) << edit;
+    EXPECT_CONTAINS(answer.err, "target.default_path");
+  }
+}
+
+}  // namespace
+}  // namespace holdfast
