@@ -13,7 +13,7 @@ inline constexpr Code kGeneralCodes[] = {
     {"refused", "the target asked for a retry", "", CodeKind::outage},
     {"rejected_unproven", "a record was rejected and none accepted since", "check that the target expects this data"},
     {"no_resources", "the server is out of storage or other resources", "check the server's log and limits"},
-    {"in_progress", "the server is still storing the record", "", CodeKind::outage},
+    {"in_progress", "the server reports a conflict, or is still storing the record", "", CodeKind::outage},
     {"unknown_error", "unrecognised server error", "see the server's log"},
     {"object_refused", "the store refuses a batched object", "raise its size limit, or shorten prefix"},
     {"plan_not_saved", "cannot save the plan of a batched object", "check the space and permissions of state_dir"},

@@ -35,10 +35,11 @@ std::vector<Alert> counted_losses(const ApplianceStatus& status) {
   Alert evicted{"records_evicted", "", "the spool was full, so it dropped records of the priorities in spool.evict",
                 "restore delivery, free disk space or raise the spool's limits"};
   if (!status.evicts || spool.quarantined_by_reason.contains(Reason::partly_stored)) {  // R281
-    evicted = {"records_evicted", "",
-               (status.evicts ? evicted.problem + ", or " : "") +
-                   "a target has refused a part of more requests than the quarantine can keep",
-               "see the target's reason in `holdfast quarantine list`, and repair the cause"};
+    evicted = {
+        "records_evicted", "",
+        (status.evicts ? evicted.problem + ", or " : "") +
+            "a target has refused a part of more requests than the quarantine can keep, and has only their other parts",
+        "see its reason in `holdfast quarantine list`, and repair that or set expect = { body = \"*\" }"};
   }
   add({epoch, without_copies(spool.totals).evicted}, std::move(evicted));
   add({epoch, spool.totals.expired},

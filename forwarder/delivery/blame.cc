@@ -226,6 +226,9 @@ TrackedRecord Blame::charge(const SendAttempt& attempt, const Outcome& outcome, 
   }
   failures.code = streak_.code = code_for_status(outcome);
   const bool is_final_answer = is_rejection && failures.patience_ends;
+  // The oldest record has shown that this answer lasts, so a successor needs no second attempt.
+  if (is_final_answer && pending.blocks && backlog_.run_of(pending.record) != nullptr)
+    failures.rejections = std::max(failures.rejections, kQuickAttempts);
   streak_.final_code = is_final_answer ? streak_.code : nullptr;
   if (is_rejection) failures.needs_successor = is_final_answer && !pending.was_passed;
   if (is_relayed_request(pending.record))

@@ -3,6 +3,9 @@
 #include <algorithm>
 #include <string_view>
 
+#include "forwarder/delivery/backlog/lane_key.h"
+#include "forwarder/delivery/final_answers.h"
+
 namespace holdfast {
 namespace {
 
@@ -11,9 +14,16 @@ constexpr int kDelayInRoundTrips = 200;  // the order is at risk for 0.5% of the
 constexpr Nanoseconds kMostDelayCredit = std::chrono::seconds(2);
 // How long bad records may block their subject: a single one, and several that have already waited in a backlog.
 constexpr Nanoseconds kLongestFirstDelay = std::chrono::seconds(10), kLongestBacklogDelay = std::chrono::minutes(1);
-constexpr Nanoseconds kLongestDelayInOutage = std::chrono::seconds(30);  // a successor has two attempts
 // A producer that often sends bad records is delayed only so often.
 constexpr Nanoseconds kBadRunMemory = std::chrono::hours(1);
+
+// A short run, such as the changes to a missing order, is passed within two minutes on an ordinary link.
+Nanoseconds longest_delay_in_outage(const RejectedRun& run, Nanoseconds round_trip) {
+  constexpr std::uint32_t kShortRun = 12;
+  constexpr Nanoseconds kInShortRun = std::chrono::seconds(4), kInLongRun = std::chrono::minutes(1);
+  return run.unexplained > kShortRun ? kInLongRun
+                                     : std::clamp(kDelayInRoundTrips / 4 * round_trip, kInShortRun, kInLongRun);
+}
 
 }  // namespace
 
@@ -39,11 +49,13 @@ void SearchDelay::extend(RejectedRun& run, const TrackedRecord& rejected, Nanose
   if (is_urgent(rejected.record) || (!may_be_outage && !has_delivered && sequence < first_new_.value_or(0))) return;
   // A receiver that restarts also fails first and rejects later, so the first delay applies to such a record too.
   if (!is_first && !may_be_outage && maybe_stored_.contains(sequence)) return;
-  if (is_first || rejected.failures.rejections == 1) ++run.unexplained;
+  if (is_first || may_be_outage || rejected.failures.rejections == 1) ++run.unexplained;
   // A delay costs another attempt of the oldest record.
   if (run.unexplained < 2 * known_length(now) || (is_first && rejected.is_large())) return;
-  Nanoseconds latest = std::max(run.began + kLongestBacklogDelay, rejected.accepted_at + RejectedRun::kBacklogAge);
-  if (is_first || may_be_outage) latest = now + (is_first ? kLongestFirstDelay : kLongestDelayInOutage);
+  const Nanoseconds lag = is_relayed_request(rejected.record) ? kLongestRelayLag : RejectedRun::kBacklogAge;
+  Nanoseconds latest = std::max(run.began + kLongestBacklogDelay, rejected.accepted_at + lag);
+  if (may_be_outage) latest = now + longest_delay_in_outage(run, round_trip);
+  if (is_first) latest = now + kLongestFirstDelay;
   const Nanoseconds from = std::max({run.delayed_until, run.began, now - kMostDelayCredit});
   run.delayed_until = std::min({from + kDelayInRoundTrips * round_trip, latest, rejected.send_by});
 }

@@ -63,6 +63,21 @@ class RelayScript {
     expect_in_order(rig, 1);
   }
 
+  // A producer goes on changing an order that does not exist.
+  void short_run() {
+    scenario_.round_trip = pick({2ms, 50ms});
+    const int status = pick({400, 404, 409, 500});
+    const Sequence length = pick({2U, 5U, 12U});
+    add_requests(length + 3, 1s, 0s);
+    ScriptRig rig = start();
+    rig.respond = [&](const Record& record, Nanoseconds) {
+      return record.sequence > 1 && record.sequence <= length + 1 ? answer(status) : accepted();
+    };
+    rig.run_until(5min);
+    rig.expect_stored(scenario_.records.back(), 2min, Rule::d1);
+    expect_in_order(rig, length);
+  }
+
   // A conflict ends after some time, also if an outage has preceded or interrupted it.
   void conflict_ends() {
     const Nanoseconds down_at = pick({0s, 20s}), up_at = down_at + pick({0min, 5min});
@@ -101,7 +116,7 @@ class RelayScript {
                "status does not name the server's answer");
     rig.run_until(ends + 15min);
     const Nanoseconds request = scenario_.round_trip + 1ms;
-    rig.expect(status == 401 || at_risk <= ends / (request < 150ms ? 150 : 40) + request, Rule::d5,
+    rig.expect(status == 401 || at_risk <= ends / (request < 150ms ? 200 : 100) + 13 * request, Rule::d5,
                "the order was at risk for {:.1f} s", to_seconds(at_risk));
     expect_in_order(rig, 0);
   }
@@ -174,8 +189,9 @@ class RelayScript {
 }  // namespace
 
 void run_relay(std::uint64_t seed, Journal& journal) {
-  for (const auto script : {&RelayScript::outage, &RelayScript::final_answer, &RelayScript::conflict_ends,
-                            &RelayScript::all_are_refused, &RelayScript::one_producer_fails}) {
+  for (const auto script :
+       {&RelayScript::outage, &RelayScript::final_answer, &RelayScript::short_run, &RelayScript::conflict_ends,
+        &RelayScript::all_are_refused, &RelayScript::one_producer_fails}) {
     if (journal.violations.empty()) std::invoke(script, RelayScript(seed, journal));
   }
 }
