@@ -290,8 +290,9 @@ void Blame::note_in_run(Lane& lane, const TrackedRecord& pending, const Outcome&
   if (pending.blocks) run.successor = pending.mark();
   const bool was_passable = std::exchange(run.passable_before, 0) != 0, is_oldest = run.oldest == pending.mark();
   if (outcome.kind != OutcomeKind::rejected) return;
-  const bool may_reject_all =
-      !backlog_.window().judges_records && !outcome.judges_record && !refuses_credentials(outcome);
+  // After a 401, other credentials further on may be valid, however many requests lie between.
+  const bool may_reject_all = !backlog_.window().judges_records && !outcome.judges_record &&
+                              !(refuses_credentials(outcome) && lane.has_several_credentials());
   if (may_reject_all && was_passable && !is_oldest && streak_.new_rejected > 0) run.note_risk(pending, now);
   const Nanoseconds round_trip = now - first_sent_at.value_or(run.rejected_at);
   run.rejected_at = now;

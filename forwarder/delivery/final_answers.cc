@@ -47,6 +47,8 @@ std::optional<Outcome> FinalAnswers::judge(TrackedRecord& pending, const Outcome
                                            Nanoseconds now) {
   std::optional<Nanoseconds>& ends = pending.failures.patience_ends;
   if (!may_be_final(pending.record, outcome)) {
+    // The answer has ended by itself, so the next such request gets its whole time again.
+    if (ends && is_accepted(outcome)) by_code_[pending.failures.code].recurs = false;
     ends.reset();
     return std::nullopt;
   }
@@ -54,7 +56,8 @@ std::optional<Outcome> FinalAnswers::judge(TrackedRecord& pending, const Outcome
   if (!ends) {
     ends = now + kAnswerPatience;
     // After a lost response, the first attempt may still be in progress.
-    if (pending.is_untried() && now < seen.proven_until) ends = std::min(*ends, pending.accepted_at + kLongestRelayLag);
+    if (pending.is_untried() && seen.recurs && now < seen.proven_until)
+      ends = std::min(*ends, pending.accepted_at + kLongestRelayLag);
     if (pending.is_untried() && follows_run && now < seen.lasting_until) ends = now;
   }
   if (now < *ends) return std::nullopt;
@@ -67,7 +70,10 @@ std::optional<Outcome> FinalAnswers::judge(TrackedRecord& pending, const Outcome
 }
 
 void FinalAnswers::note_proven(const Outcome& rejection, Nanoseconds now) {
-  by_code_[rejection.state].proven_until = now + kAnswerMemory;
+  Seen& seen = by_code_[rejection.state];
+  if (seen.proven_until == now + kAnswerMemory) return;  // another request of the same run
+  seen.recurs = now < seen.proven_until;
+  seen.proven_until = now + kAnswerMemory;
 }
 
 }  // namespace holdfast

@@ -30,6 +30,7 @@ class FinalAnswers {
  private:
   struct Seen {
     Nanoseconds lasting_until{0}, proven_until{0};
+    bool recurs = false;  // it has proved final twice, each time within the memory of the last
   };
 
   std::map<std::string_view, Seen> by_code_;

@@ -17,12 +17,12 @@ constexpr Nanoseconds kLongestFirstDelay = std::chrono::seconds(10), kLongestBac
 // A producer that often sends bad records is delayed only so often.
 constexpr Nanoseconds kBadRunMemory = std::chrono::hours(1);
 
-// A short run, such as the changes to a missing order, is passed within two minutes on an ordinary link.
+// A short run, such as the changes to a missing order, is passed within two minutes on an ordinary link. The order is
+// then at risk for at most 2% of the time, however slowly the server answers.
 Nanoseconds longest_delay_in_outage(const RejectedRun& run, Nanoseconds round_trip) {
   constexpr std::uint32_t kShortRun = 12;
-  constexpr Nanoseconds kInShortRun = std::chrono::seconds(4), kInLongRun = std::chrono::minutes(1);
-  return run.unexplained > kShortRun ? kInLongRun
-                                     : std::clamp(kDelayInRoundTrips / 4 * round_trip, kInShortRun, kInLongRun);
+  if (run.unexplained > kShortRun) return kDelayInRoundTrips * round_trip;
+  return std::max<Nanoseconds>(kDelayInRoundTrips / 4 * round_trip, std::chrono::seconds(4));
 }
 
 }  // namespace
@@ -51,11 +51,11 @@ void SearchDelay::extend(RejectedRun& run, const TrackedRecord& rejected, Nanose
   if (!is_first && !may_be_outage && maybe_stored_.contains(sequence)) return;
   if (is_first || may_be_outage || rejected.failures.rejections == 1) ++run.unexplained;
   // A delay costs another attempt of the oldest record.
-  if (run.unexplained < 2 * known_length(now) || (is_first && rejected.is_large())) return;
+  if (run.unexplained < 2 * known_length(now) || (is_first && rejected.is_large() && !may_be_outage)) return;
   const Nanoseconds lag = is_relayed_request(rejected.record) ? kLongestRelayLag : RejectedRun::kBacklogAge;
   Nanoseconds latest = std::max(run.began + kLongestBacklogDelay, rejected.accepted_at + lag);
-  if (may_be_outage) latest = now + longest_delay_in_outage(run, round_trip);
   if (is_first) latest = now + kLongestFirstDelay;
+  if (may_be_outage) latest = now + longest_delay_in_outage(run, round_trip);
   const Nanoseconds from = std::max({run.delayed_until, run.began, now - kMostDelayCredit});
   run.delayed_until = std::min({from + kDelayInRoundTrips * round_trip, latest, rejected.send_by});
 }

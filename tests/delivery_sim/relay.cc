@@ -48,18 +48,21 @@ class RelayScript {
     const int status = pick({400, 401, 403, 404, 409, 409, 412, 500});
     bool loses_response = pick({false, true});
     add_requests(10, 1s, pick({0s, 2s}));
+    const Nanoseconds up_at = pick({0min, 3min});
     ScriptRig rig = start();
     Nanoseconds locked_until = kNever;
     rig.respond = [&](const Record& record, Nanoseconds at) -> std::optional<Outcome> {
+      if (at < up_at) return std::nullopt;
       if (record.sequence == 3 && std::exchange(loses_response, false)) return std::nullopt;
       if (record.sequence == 3 && (status == 401 || rig.stored_at(scenario_.record(4)) == kNever))
         return answer(status);
       if (record.sequence == 7) locked_until = std::min(locked_until, at + 8s);
       return record.sequence == 7 && at < locked_until ? answer(409) : accepted();
     };
-    rig.run_until(5min);
-    rig.expect_stored(scenario_.record(4), scenario_.record(3).at + 1min, Rule::d1);
-    rig.expect_stored(scenario_.record(10), 2min, Rule::d1);
+    rig.run_until(10min);
+    const Nanoseconds first_attempt = std::max(rig.stored_at(scenario_.record(2)), scenario_.record(3).at);
+    rig.expect_stored(scenario_.record(4), first_attempt + 1min + 50 * scenario_.round_trip, Rule::d1);
+    rig.expect_stored(scenario_.record(10), first_attempt + 2min, Rule::d1);
     expect_in_order(rig, 1);
   }
 
@@ -99,6 +102,7 @@ class RelayScript {
   void all_are_refused() {
     const int status = pick({401, 404, 500});
     const Nanoseconds ends = pick({1min, 10min});
+    if (pick({false, false, true})) scenario_.round_trip = 5s;  // as after a timeout in the application
     add_requests(100, 0s, pick({0s, 5s}));
     ScriptRig rig = start();
     Nanoseconds previous = 0s, responded_at = 0s, at_risk = 0s;
@@ -114,9 +118,9 @@ class RelayScript {
     rig.run_until(ends - 1s);
     rig.expect(rig.forwarder().status().window.code == std::string_view(answer(status).state), Rule::d7,
                "status does not name the server's answer");
-    rig.run_until(ends + 15min);
+    rig.run_until(ends + 30min);
     const Nanoseconds request = scenario_.round_trip + 1ms;
-    rig.expect(status == 401 || at_risk <= ends / (request < 150ms ? 200 : 100) + 13 * request, Rule::d5,
+    rig.expect(at_risk <= std::min(ends / 200 + 13 * request, ends / 50 + request), Rule::d5,
                "the order was at risk for {:.1f} s", to_seconds(at_risk));
     expect_in_order(rig, 0);
   }
@@ -128,6 +132,7 @@ class RelayScript {
     const int status = is_queued ? 401 : pick({401, 404, 409, 500});
     add_requests(300, 1s, is_queued ? 0s : 2s);
     const auto fails = [&](Sequence sequence) { return is_queued ? sequence <= 200 : sequence % 5 == 2; };
+    for (Record& record : scenario_.records) record.has_new_token = status == 401 && !fails(record.sequence);
     ScriptRig rig = start();
     rig.respond = [&](const Record& record, Nanoseconds) {
       return fails(record.sequence) ? answer(status) : accepted();

@@ -33,6 +33,7 @@ struct Record {
   std::size_t bytes = 0;
   Nanoseconds expire_after{0};  // zero: never
   std::size_t site = 0;         // zero: the appliance's own
+  bool has_new_token = false;   // behind a relay
 
   bool large() const { return bytes >= std::size_t{16} << 10; }
   bool urgent() const { return priority <= kUrgentPriority; }

@@ -187,6 +187,7 @@ std::vector<DueRecord> SpoolModel::due(TargetNumber target, Drain drain, DueCurs
     due.envelope.subject =
         record.subject < kSubjects.size() ? kSubjects.at(record.subject) : "topic." + std::to_string(record.subject);
     if (record.site != 0) due.envelope.provenance.emplace().site = "site-" + std::to_string(record.site);
+    if (record.has_new_token) due.envelope.headers.push_back({"Holdfast-Credential-Authorization", "new"});
     due.accepted_wall_ns = accepted_.at(sequence - 1).since_1970.count();
     due.clock_trusted = accepted_.at(sequence - 1).trusted;
     due.surely_unsent = sequence >= first_of_run_ && !queue.handed_out[sequence];

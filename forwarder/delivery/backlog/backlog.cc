@@ -156,6 +156,7 @@ void Backlog::place(TrackedRecord&& pending) {
   if (Lane* lane = lane_of(pending.record)) {
     const bool is_newest = pending.record.sequence > lane->last();
     lane->skip(pending.mark());
+    lane->note_credentials(pending.credentials);
     pending.was_skipped = true;
     if (lane->oldest()) {
       if (is_newest) note_newest(*lane, pending);

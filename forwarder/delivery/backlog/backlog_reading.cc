@@ -3,8 +3,10 @@
 #include <limits>
 #include <utility>
 
+#include "crypto/digest.h"
 #include "forwarder/delivery/backlog/backlog.h"
 #include "forwarder/delivery/backlog/record_limit.h"
+#include "forwarder/encoding/stored_credentials.h"
 
 namespace holdfast {
 namespace {
@@ -68,6 +70,10 @@ TrackedRecord Backlog::describe(DueRecord&& record) {
   TrackedRecord pending{std::move(record)};
   pending.accepted_at = clock_.monotonic() - std::min(age, kLongAgo);
   pending.round = round_;
+  for (const Header& header : pending.record.envelope.headers) {
+    if (is_relayed_request(pending.record) && is_stored_credential(header))
+      pending.credentials ^= crc32c(as_bytes(header.value));
+  }
   const Nanoseconds expiry = options_.expire_after ? options_.expire_after(pending.record) : Nanoseconds(0);
   if (expiry > Nanoseconds(0)) {
     const bool age_is_known = pending.record.sequence >= first_of_run_ || times_.is_of_this_boot(pending.record) ||

@@ -55,6 +55,12 @@ class Lane {
   // A record has failed. It blocks the lane if it may, and if no other does.
   void note_failure_in_order(TrackedRecord& failed, bool may_block, bool has_delivered, Nanoseconds now);
   void end_run() { run_.reset(); }
+  // Whether the requests that it has skipped differ in TrackedRecord::credentials (D12).
+  bool has_several_credentials() const { return has_several_credentials_; }
+  void note_credentials(std::uint32_t credentials) {
+    has_several_credentials_ = has_several_credentials_ || credentials_.value_or(credentials) != credentials;
+    credentials_ = credentials;
+  }
 
   // A subject that the target refuses as a whole.
   bool refuses_subject() const { return refuses_subject_; }
@@ -112,6 +118,8 @@ class Lane {
   std::uint64_t accepted_before_ = 0;  // when the hold began
   bool is_proven_ = false, in_test_ = false, is_blocked_ = false;
   std::unique_ptr<RejectedRun> run_;
+  std::optional<std::uint32_t> credentials_;
+  bool has_several_credentials_ = false;
   SequenceRanges partly_delivered_;
   std::unique_ptr<PartialLane> partial_;
 

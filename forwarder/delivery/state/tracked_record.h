@@ -51,7 +51,8 @@ struct TrackedRecord {
   Nanoseconds send_by = Nanoseconds::max();  // to arrive before it expires (D6)
   std::optional<Nanoseconds> deadline{};     // of a message from the hub, by the hub's clock (M4)
   Failures failures{};
-  std::uint64_t round = 0;  // Backlog::round() when it was read or last failed
+  std::uint32_t credentials = 0;  // of a relayed request: a checksum of its producer's
+  std::uint64_t round = 0;        // Backlog::round() when it was read or last failed
 
   bool parked = false;        // it has failed, or is kept for a test
   bool blocks = false;        // with keep_order: its subject waits for it

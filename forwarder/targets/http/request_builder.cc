@@ -272,8 +272,7 @@ Outcome RequestBuilder::narrow_hold(Outcome outcome, int status, const Envelope&
     outcome.kind = OutcomeKind::retry;
   } else if (about_url && url_.has_variables()) {
     outcome.kind = OutcomeKind::hold_lane;
-    // An API may also answer so because of one request's body.
-    if (!options_.relay) outcome.scope = FailureScope::subject;
+    outcome.scope = FailureScope::subject;
   }
   return outcome;
 }
