@@ -95,6 +95,7 @@ const std::map<std::string, std::pair<std::string, std::string>> kTakes{
     {"uplinks", {"", "[[uplink]]\nname = \"satellite\""}},
     {"csv", {"", "split = \"csv\""}},
     {"default_path", {"url = \"https://ingest.example/v1/events\"", "url = \"https://h{path}{query}\""}},
+    {"rows_are_unique", {"", "follow = true\nsplit = \"lines\""}},
     {"kms_key", {"", "encryption = \"aws:kms\""}},
 };
 

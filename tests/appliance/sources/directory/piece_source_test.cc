@@ -1013,7 +1013,7 @@ TEST(PieceConfig, Key_IsRefusedWhereItCannotWork) {
       errors_of_pieces(key, path + "[[route]]\nsubjects = ['>']\ntargets = ['out']\nidentity = 'payload_hash'"));
 }
 
-TEST(DirectoryConfig, RowsAreUnique_NeedsFollow) {
+TEST(RowsAreUniqueKey, NeedsFollow) {
   EXPECT_EQ(errors_of_pieces("split = 'csv'\nfollow = true\nrows_are_unique = true", ""), "");
   EXPECT_PRED_FORMAT2(IsSubstring, "source.rows_are_unique needs follow",
                       errors_of_pieces("split = 'csv'\nrows_are_unique = true", ""));
