@@ -49,8 +49,12 @@ Html balance_summary(const FleetView& view, Nanoseconds span) {
   const auto lacks_time = [](const FleetRow& row) { return !row.is_removed && !row.balance.complete_until; };
   const auto unknown = static_cast<std::uint64_t>(std::ranges::count_if(view.rows, lacks_time));
   std::string text = fmt::format("For {}, it is not known what has arrived.", counted(unknown, "device"));
-  if (const auto age = age_of_time(totals.complete_until, view.now))
-    text = fmt::format("Nothing older than {} still waits.", duration_text(*age));
+  if (const auto age = age_of_time(totals.complete_until, view.now)) {
+    const bool has_gaps = std::ranges::any_of(
+        view.rows, [&](const FleetRow& row) { return row.verdict(*totals.complete_until) == SiteVerdict::missing; });
+    text = fmt::format("All records older than {} have been delivered{}.", duration_text(*age),
+                       has_gaps ? ", except where a site shows gaps" : "");
+  }
   for (const auto& [records, state] :
        {std::pair{totals.unaccounted, "Unaccounted for"}, std::pair{totals.gone, "Gone"},
         std::pair{totals.hub_quarantined, "Quarantined here"}, std::pair{totals.hub_waiting, "Waiting here"}}) {
@@ -81,7 +85,7 @@ std::string time_line_text(const FleetRow& row, Nanoseconds now) {
   if (const auto& until = balance.complete_until) {
     const std::string age = duration_text(std::max(now - *until, Nanoseconds(0)));
     text = row.is_complete(*until) ? fmt::format("Complete until {} ago", age)
-                                   : fmt::format("Nothing older than {} waits", age);
+                                   : fmt::format("Delivered until {} ago, with gaps", age);
   }
   if (balance.hub_waiting > 0) text += fmt::format(" · {} waiting at the hub", count_text(balance.hub_waiting));
   return text;

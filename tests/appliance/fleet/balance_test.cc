@@ -648,6 +648,20 @@ TEST(BalanceRules, Loss_ComesBeforeLateDevices) {
   EXPECT_LT(page.find("<b>truck"), page.find("<b>parked"));
 }
 
+TEST(BalanceRules, Page_SaysUntilWhenRecordsAreDelivered_AndAdmitsGaps) {
+  BalancedSite site;
+  const auto page_has = [&](const char* text) {
+    site.report(site.make());
+    site.now += 437s;
+    return fleet_section(site.view()).source().find(text) != std::string::npos;
+  };
+  EXPECT_TRUE(page_has("All records older than 7 min 17 s have been delivered.<"));
+  EXPECT_TRUE(page_has("Complete until 7 min 17 s ago"));
+  site.totals.gone = 2;
+  EXPECT_TRUE(page_has("older than 7 min 17 s have been delivered, except where a site shows gaps. Gone: 2 records."));
+  EXPECT_TRUE(page_has("Delivered until 7 min 17 s ago, with gaps"));
+}
+
 TEST(RefusedInput, RepeatedRequest_IsNoGap_AlsoAcrossAStop) {
   InputGaps gaps;
   for (Nanoseconds now = 0s; now < 1h; now += 1min) {
