@@ -1,5 +1,6 @@
 #include "appliance/cli/tree/command_tree.h"
 
+#include <algorithm>
 #include <cstdio>
 #include <cstdlib>
 #include <memory>
@@ -96,6 +97,8 @@ int CommandTree::run(int argc, char** argv) {
     put(complete_words(*this, std::vector<std::string>(argv + 2, argv + argc)));
     return kExitGood;
   }
+  const std::vector<std::string> words(argv + std::min(argc, 1), argv + argc);
+  if (const auto missing = missing_value_text(app_, words)) return fail({ErrorKind::invalid, *missing}, kExitUsage);
   common_.config = kConfigNotNamed;
   try {
     app_.parse(argc, argv);

@@ -38,7 +38,50 @@ std::string unknown_option_text(const CLI::App& command, const std::string& word
                      closest ? fmt::format("Did you mean --{}?", *closest) : help_hint(command));
 }
 
+// The option that `word` is, as in -c, --config or --config=FILE. Otherwise null.
+const CLI::Option* option_in_word(const CLI::App& command, const std::string& word) {
+  if (word.starts_with("--")) return command.get_option_no_throw(word.substr(0, word.find('=')));
+  return word.size() == 2 && word.front() == '-' ? command.get_option_no_throw(word) : nullptr;
+}
+
+bool needs_value(const CLI::Option* option) {
+  return option != nullptr && std::min(option->get_type_size_min(), option->get_items_expected_min()) > 0;
+}
+
+// The option in `word` whose value must be the next word. Otherwise null.
+const CLI::Option* option_awaiting_value(const CLI::App& command, std::string word) {
+  // Short flags can precede a short option, as in -yc.
+  while (word.size() > 2 && !word.starts_with("--")) {
+    const CLI::Option* first = option_in_word(command, word.substr(0, 2));
+    if (first == nullptr || needs_value(first)) return nullptr;
+    word.erase(1, 1);
+  }
+  const CLI::Option* option = option_in_word(command, word);
+  return needs_value(option) && word.find('=') >= word.size() - 1 ? option : nullptr;
+}
+
+// " (TIME)". CLI11's own names for types mean nothing to a user.
+std::string value_type_note(const CLI::Option& option) {
+  const std::string type = option.get_type_name();
+  const bool is_generic = type.empty() || type.starts_with("TEXT") || type.starts_with("UINT") ||
+                          type.starts_with("INT") || type.starts_with("FLOAT");
+  return is_generic ? "" : " (" + type + ')';
+}
+
 }  // namespace
+
+std::optional<std::string> missing_value_text(const CLI::App& root, std::span<const std::string> words) {
+  const CLI::App* command = &root;
+  for (auto word = words.begin(); word != words.end() && *word != "--"; ++word) {
+    if (const CLI::App* inner = find_subcommand(*command, *word)) command = inner;
+    const CLI::Option* option = option_awaiting_value(*command, *word);
+    if (option == nullptr) continue;
+    if (++word == words.end() || option_in_word(*command, *word) != nullptr)
+      return fmt::format("{} is missing its value{}. {}", option->get_name(), value_type_note(*option),
+                         help_hint(*command));
+  }
+  return std::nullopt;
+}
 
 std::string unknown_command_text(const CLI::App& parent, const std::string& word) {
   std::string similar;

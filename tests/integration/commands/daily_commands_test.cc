@@ -346,6 +346,41 @@ TEST(CommandLine, UnknownWord_GetsASuggestion) {
   }
 }
 
+TEST(CommandLine, OptionWithoutItsValue_IsNamed) {
+  const std::vector<std::pair<Words, std::string>> cases = {
+      {{"fleet", "--complete", "-c", "hub"}, "--complete is missing its value (TIME). Run `holdfast fleet --help`"},
+      {{"fleet", "-c", "hub", "--complete"}, "--complete is missing its value (TIME)"},
+      {{"fleet", "--complete=", "--config=hub"}, "--complete is missing its value (TIME)"},
+      {{"fleet", "--site", "--json", "-c", "hub"}, "--site is missing its value (PATTERN)"},
+      {{"status", "-c", "--json"}, "--config is missing its value (FILE)"},
+      {{"-c", "F", "spool", "discard", "all", "--reason", "--dry-run"}, "--reason is missing its value. Run"},
+      {{"spool", "discard", "all", "-yc", "--json"}, "--config is missing its value"},
+      {{"spool", "list", "--limit", "--json", "-c", "F"}, "--limit is missing its value. Run"}};
+  for (const auto& [words, text] : cases) {
+    const ProgramAnswer answer = run_holdfast(words);
+    EXPECT_EQ(answer.code, 2) << text;
+    EXPECT_TRUE(has(answer.err, text)) << answer.err;
+  }
+}
+
+TEST(CommandLine, ValueThatBeginsWithAHyphen_IsAccepted) {
+  const TemporaryDirectory out;
+  Appliance box(holdfast_binary(), {nats_source("nats://127.0.0.1:1", kEdgeStream) + file_target("disk", out.path())});
+  box.start();
+  for (const Words& reason : std::vector<Words>{{"--reason", "-"},
+                                                {"--reason", "-04:00"},
+                                                {"--reason", "-cold room"},
+                                                {"--reason", "--old--"},
+                                                {"--reason", "list"},
+                                                {"--reason=--json"},
+                                                {"--reason=a="}}) {
+    Words words{"spool", "discard", "all", "--dry-run"};
+    words.insert(words.end(), reason.begin(), reason.end());
+    const ProgramAnswer answer = box.command(words);
+    EXPECT_EQ(answer.code, 0) << reason.back() << ": " << answer.err;
+  }
+}
+
 TEST(CommandLine, Certify_CountsItsSteps) {
   const TemporaryDirectory out;
   const Appliance box(holdfast_binary(),
