@@ -128,6 +128,7 @@ void add_mqtt_samples(SourceStatus& source) {
   health.note_disconnected({ErrorKind::unavailable, "closed"}, MqttReason::session_taken_over, 0s);
   health.note_saved(Error{ErrorKind::full, "No space left on device"});
   health.note_dropped(Qos0Loss::too_large, 0s);
+  health.note_message("sensors/a", 0, 0s);
   health.report(source, 0s);
   const TemporaryDirectory state;
   SessionLosses sessions(state.path(), "in");

@@ -95,6 +95,44 @@ TEST_F(MqttSubscription, LostSession_IsShownWithoutTheService_UntilItIsCleared) 
   EXPECT_FALSE(needs_attention(box_, "mqtt_session_lost"));
 }
 
+TEST_F(MqttSubscription, Qos0Messages_RaiseAWarningThatLeavesTheDeviceOk_UntilTheBrokerUpgradesThem) {
+  const auto publish_at_qos0 = [&](const char* number) {
+    ASSERT_EQ(mosquitto_pub(broker_.port(), {"-q", "0", "-t", "telemetry/b", "-m", number}), 0);
+  };
+  broker_.stop();
+  broker_.options().persistence = true;
+  broker_.start();
+  start();
+  publish(1, 1);
+  ASSERT_TRUE(delivered(box_, 1));
+  EXPECT_FALSE(needs_attention(box_, "source_differs"));
+
+  publish_at_qos0("2");
+  ASSERT_TRUE(delivered(box_, 2));
+  EXPECT_TRUE(needs_attention(box_, "source_differs"));
+  const Json warned = box_.status();
+  if (!needs_attention(box_, "slow_disk")) {
+    EXPECT_EQ(warned["health"].text(), "ok");
+    EXPECT_TRUE(warned["good"].flag());
+  }
+  const ProgramAnswer status = box_.command({"status"});
+  EXPECT_EQ(status.code, 0);
+  EXPECT_NE(status.out.find("upgrade_outgoing_qos true"), std::string::npos) << status.out;
+  EXPECT_EQ(box_.command({"sync"}).code, 0);
+
+  broker_.stop();
+  broker_.options().extra = "max_queued_messages 1000000\nupgrade_outgoing_qos true";
+  broker_.start();
+  publish_at_qos0("3");
+  ASSERT_TRUE(delivered(box_, 3));
+  EXPECT_FALSE(needs_attention(box_, "source_differs"));
+  ASSERT_EQ(box_.terminate(), 0);
+  publish_at_qos0("4");
+  start();
+  EXPECT_TRUE(delivered(box_, 4));
+  EXPECT_EQ(arrivals(hub_, kHubStream, 4), kEachOnce);
+}
+
 TEST_F(MqttSubscription, RepeatedKills_LoseNothing) {
   const std::uint64_t kills = is_long_run() ? 20 : 5;
   const Arrivals arrived = interrupted_rounds(kills, is_long_run() ? 5000 : 1000, [&](std::uint64_t) {

@@ -244,7 +244,7 @@ void MqttSubscriber::receive(MqttPublish publish) {
 
   const std::lock_guard lock(mutex_);
   if (publish.dup && (inbox_.is_resend(ticket) || inbox_.adopt_waiting(ticket, publish.payload))) return;
-  health_.note_message(publish.topic, now);
+  health_.note_message(publish.topic, publish.qos, now);
   if (is_repeat) {
     inbox_.skip(ticket);
     health_.note_retained_skipped();

@@ -16,6 +16,18 @@ constexpr Nanoseconds kBlockedAcksHoldAfter = std::chrono::seconds(2);  // longe
 constexpr int kQuickDisconnectsOfConflict = 3;
 // A session that ends sooner may not outlast a restart or an upgrade of the device.
 constexpr std::uint32_t kShortSessionSeconds = 3600;
+constexpr Nanoseconds kQos0WarningLasts = std::chrono::hours(24);  // so that a sensor with one reading a day keeps it
+
+// Most sensors publish at QoS 0, so this leaves the device OK.
+Alert qos0_alert() {
+  return {.code = "source_differs",
+          .about = "",
+          .problem = "messages arrive at QoS 0, so the broker may drop them while holdfast is stopped or disconnected",
+          .action =
+              "publish at QoS 1, or configure the broker. For Mosquitto, set `upgrade_outgoing_qos true`, "
+              "`persistence true` and `max_queued_messages 1000000`, and restart it",
+          .severity = Health::ok};
+}
 
 }  // namespace
 
@@ -35,6 +47,7 @@ void SubscriberHealth::note_connected(const MqttConnack& connack, SubscriberSess
   connected_at_ = now;
   session_expiry_seconds_ = connack.session_expiry_seconds;
   why_.clear();
+  qos0_at_.reset();  // the broker may have been restarted with other settings
   if (loss != SubscriberSession::Loss::none) note_find(session_loss_text(loss));
 }
 
@@ -52,7 +65,13 @@ void SubscriberHealth::note_disconnected(const Error& error, std::optional<MqttR
   why_ = reason == MqttReason::session_taken_over ? "another client took over the session" : detail_of(error);
 }
 
-void SubscriberHealth::note_message(std::string_view topic, Nanoseconds now) {
+void SubscriberHealth::note_message(std::string_view topic, std::uint8_t qos, Nanoseconds now) {
+  if (qos == 0) {
+    qos0_at_ = now;
+    qos0_topic_ = topic;
+  } else if (topic == qos0_topic_) {
+    qos0_at_.reset();
+  }
   for (Filter& filter : filters_) {
     if (mqtt_filter_matches(filter.text, topic)) filter.last_message = now;
   }
@@ -107,6 +126,10 @@ void SubscriberHealth::add_alerts(std::vector<Alert>& alerts, Nanoseconds now) c
   if (!save_error_.empty())
     alerts.push_back({"mqtt_state_unsaved", "", "cannot save the list of filters: " + save_error_,
                       "make the state directory writable, or free disk space"});
+  // If the broker grants only QoS 0, weakness() has the remedy.
+  if (qos0_at_ && now - *qos0_at_ < kQos0WarningLasts &&
+      std::ranges::count(filters_, MqttReason::success, &Filter::suback) == 0)
+    alerts.push_back(qos0_alert());
 }
 
 void SubscriberHealth::report(SourceStatus& status, Nanoseconds now) const {

@@ -30,7 +30,7 @@ class SubscriberHealth {
   // `reason` is that of the broker's DISCONNECT, if it sent one.
   void note_disconnected(const Error& error, std::optional<MqttReason> reason, Nanoseconds now);
 
-  void note_message(std::string_view topic, Nanoseconds now);
+  void note_message(std::string_view topic, std::uint8_t qos, Nanoseconds now);
   void note_retained_skipped() { ++retained_skipped_; }
   void note_filters_without_retain(std::size_t count) { filters_without_retain_ = count; }
   void note_dropped(Qos0Loss cause, Nanoseconds now) { losses_.note(cause, 1, now); }
@@ -60,6 +60,9 @@ class SubscriberHealth {
   std::optional<Nanoseconds> connected_at_;  // nothing while it is not connected
   std::optional<Nanoseconds> blocked_at_;
   std::optional<std::uint32_t> session_expiry_seconds_;
+  // The latest message at QoS 0 on this connection, until its topic arrives at QoS 1.
+  std::optional<Nanoseconds> qos0_at_;
+  std::string qos0_topic_;
   std::string why_, last_find_, save_error_;
   Qos0Losses losses_;
   int quick_disconnects_ = 0;  // in a row

@@ -747,6 +747,29 @@ TEST(SubscriberHealth, SessionLimitOfTheBroker_IsShown) {
   EXPECT_EQ(notes(std::nullopt), Texts{});
 }
 
+TEST(SubscriberHealth, Qos0Warning_EndsWithQos1OnItsTopic_ANewConnection_OrADay) {
+  SubscriberHealth health({"#"}, "id");
+  const auto warns = [&](Nanoseconds now) {
+    SourceStatus status;
+    health.report(status, now);
+    return !status.alerts.empty();
+  };
+  health.note_message("a", 1, 0s);
+  EXPECT_FALSE(warns(0s));
+  health.note_message("a", 0, 0s);
+  health.note_message("b", 1, 0s);
+  EXPECT_TRUE(warns(23h));
+  EXPECT_FALSE(warns(24h));
+  health.note_message("a", 1, 0s);
+  EXPECT_FALSE(warns(0s));
+  health.note_message("a", 0, 0s);
+  health.note_connected({}, SubscriberSession::Loss::none, 0s);
+  EXPECT_FALSE(warns(0s));
+  health.note_suback(0, MqttReason::success);
+  health.note_message("a", 0, 0s);
+  EXPECT_FALSE(warns(0s)) << "the broker grants only QoS 0, which needs another remedy";
+}
+
 TEST_F(Subscriber, BrokerThatGrantsOnlyQos0_IsReported) {
   start_broker({.extra = "max_qos 0"});
   start();
