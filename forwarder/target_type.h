@@ -74,6 +74,7 @@ struct TargetConfig {
   bool ignores_repeats = false;       // an old record that arrives again changes nothing
   std::shared_ptr<const TargetFactory> factory;
   KeyLines lines;
+  std::vector<std::string> login_files{};  // named if the login is refused
 };
 
 // For two targets: whether one record can be routed to both with a subject that matches `first`, `second` and none of

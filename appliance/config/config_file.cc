@@ -19,6 +19,7 @@
 #include "appliance/intake/state/source_ids.h"
 #include "appliance/sources/registry.h"
 #include "forwarder/encoding/hex_escape.h"
+#include "forwarder/settings/login_files.h"
 #include "forwarder/settings/quantity.h"
 #include "forwarder/targets/registry.h"
 #include "spool/base/ascii.h"
@@ -276,7 +277,9 @@ TargetConfig read_target(ConfigTable& in, const Config& config) {
       !target.name.empty() && std::ranges::count(config.sources, target.name, &SourceConfig::gateway_target) > 0;
   const TargetContext context{config.appliance.site, target.name, sources};
   read_type_keys(in, named != nullptr, [&](ConfigTable& keys) {
+    ConfiguredPaths paths;
     std::unique_ptr<TargetFactory> factory = type.parse(keys, context);
+    target.login_files = login_files_among(paths.all());
     if (auto* stateful = dynamic_cast<KeepsTargetState*>(factory.get()))
       stateful->set_state(target_state_file(config.appliance.state_dir, target.name));
     target.factory = std::move(factory);

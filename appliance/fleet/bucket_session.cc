@@ -3,6 +3,7 @@
 #include <utility>
 
 #include "appliance/base/json.h"
+#include "forwarder/clients/nats/nats_config.h"
 #include "forwarder/clients/nats/nats_stream.h"
 #include "spool/base/error_code.h"
 
@@ -26,7 +27,7 @@ Result<std::unique_ptr<BucketSession>> BucketSession::open(NatsOptions server, c
     if (on_refused) on_refused(subject);
   };
   auto connection = NatsConnection::connect(server, std::move(events), stop);
-  if (!connection) return with_kind(ErrorKind::unavailable, connection.error());
+  if (!connection) return with_kind(ErrorKind::unavailable, with_login_files(connection.error(), server));
   session->connection_ = std::move(*connection);
   session->on_stop_.emplace(stop, [&link = *session->connection_] { link.abort(); });
   HOLDFAST_TRY(session->api_.attach(*session->connection_, [] { return kBucketPatience; }));

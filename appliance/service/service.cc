@@ -37,6 +37,7 @@ void add_endpoints(ApplianceStatus& status, const Config& config) {
     status.targets[index].type = target.type;
     status.targets[index].address = target.factory->address();
     status.targets[index].rejectable_codes = target.factory->rejectable_codes();
+    status.targets[index].login_files = target.login_files;
   }
 }
 

@@ -39,6 +39,7 @@ struct TargetView {
   bool hung = false;
   std::string type{}, address{};                     // as configured, without a login
   std::vector<std::string_view> rejectable_codes{};  // see TargetFactory
+  std::vector<std::string> login_files{};
 };
 
 // One target's records that are on their way in parts.

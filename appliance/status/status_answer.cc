@@ -172,6 +172,7 @@ void add_forwarder(Json& json, const TargetView& view, Nanoseconds now) {
   const ForwarderStatus& status = view.status;
   json.set("type", view.type);
   json.set("address", view.address);
+  if (!view.login_files.empty()) json.set("login_files", json_list(view.login_files));
   json.set("state", forwarder_state_text(status.state));
   json.set("code", status.window.code);
   json.set("detail", status.detail);

@@ -11,6 +11,7 @@
 #include "forwarder/code.h"
 #include "forwarder/producer_request.h"
 #include "forwarder/send_queue.h"
+#include "forwarder/settings/login_files.h"
 #include "forwarder/settings/quantity.h"
 #include "forwarder/target_state.h"
 
@@ -38,13 +39,14 @@ std::string cause_text(const WaitCause& cause) {
                      text.empty() ? "unrecognised failure" : text, cause.code);
 }
 
-std::string remedy_text(const WaitCause& cause) {
+std::string remedy_text(const WaitCause& cause, const TargetView& view) {
   const std::string remedy = has_own_remedy(cause) ? "" : code_named(cause.code).remedy;
   if (is_at_hub(cause)) return remedy.empty() ? "`holdfast status` at the hub shows more" : "at the hub: " + remedy;
   if (is_outage(cause.code))
     return remedy.empty() ? "no action is needed if the outage is expected"
                           : remedy + ". No action is needed if the outage is expected";
-  return (remedy.empty() ? "fix the cause" : remedy) + ". Delivery then resumes by itself";
+  return (remedy.empty() ? "fix the cause" : remedy) + login_files_note(cause.code, view.login_files) +
+         ". Delivery then resumes by itself";
 }
 
 // If no cause is known singly, the window's totals are those of one.
@@ -130,7 +132,7 @@ class TargetAlerts {
   // `effect` follows the subject of a sentence. Several alerts can have the same cause, and only one explains it.
   Alert& add_for(AlertCode code, const WaitCause& cause, const std::string& effect, bool may_be_record = false) {
     const bool is_unknown = *cause.code == '\0';
-    Alert& alert = add(code, name_ + ' ' + effect, remedy_text(cause),
+    Alert& alert = add(code, name_ + ' ' + effect, remedy_text(cause, view_),
                        is_unknown && !target_.reached ? Health::waiting : severity_of(cause.code));
     alert.since = cause.since;
     alert.hub_target = cause.hub_target;
@@ -218,7 +220,7 @@ class TargetAlerts {
   std::string record_action(const FailingRecord& record, const WaitCause& cause) const {
     if (!may_blame_record(record.others_accepted))
       return fmt::format("{}. Once the target works again, `holdfast target kick {}` retries at once",
-                         remedy_text(cause), target_.target);
+                         remedy_text(cause, view_), target_.target);
     const std::string_view remedy = has_own_remedy(cause) ? "" : code_named(cause.code).remedy;
     return fmt::format(
         "{3}{4} `holdfast target kick {0}` to retry now. To give the record up, run `holdfast spool discard id={1} "
@@ -249,8 +251,8 @@ class TargetAlerts {
     if (!stopped || out_.size() > before || std::ranges::any_of(causes_, has_lanes)) return;
     const char* place = std::ranges::all_of(causes_, is_at_hub) ? "because of a fault at the hub, " : "";
     const std::string records = counted(window_.refused + window_.apart + window_.lane_records, "record");
-    add("target_on_hold", fmt::format("{}{} has not accepted {}", place, name_, records), remedy_text(causes_.front()),
-        severity_of(causes_.front().code));
+    add("target_on_hold", fmt::format("{}{} has not accepted {}", place, name_, records),
+        remedy_text(causes_.front(), view_), severity_of(causes_.front().code));
   }
 
   void add_failure(const WaitCause& cause, bool stopped, std::size_t stuck, const FailingRecord* record) {

@@ -17,7 +17,7 @@ struct ConfiguredPath {
   bool only_reads = false;  // likewise: its source has `follow`
 };
 
-// While it lives, it gets every path that a ConfigTable reads on this thread. One at a time on a thread.
+// While it lives, it gets every path that a ConfigTable reads on this thread. An outer one gets them when it ends.
 class ConfiguredPaths {
  public:
   ConfiguredPaths();
@@ -29,6 +29,7 @@ class ConfiguredPaths {
 
  private:
   std::vector<ConfiguredPath> paths_;
+  std::vector<ConfiguredPath>* outer_;
 };
 
 }  // namespace holdfast

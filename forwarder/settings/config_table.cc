@@ -113,13 +113,13 @@ std::string quoted_list(const std::vector<std::string_view>& words) {
 
 }  // namespace
 
-ConfiguredPaths::ConfiguredPaths() {
-  CHECK(collected_paths == nullptr);
+ConfiguredPaths::ConfiguredPaths() : outer_(collected_paths) {
   collected_paths = &paths_;
 }
 
 ConfiguredPaths::~ConfiguredPaths() {
-  collected_paths = nullptr;
+  if (outer_ != nullptr) outer_->insert(outer_->end(), paths_.begin(), paths_.end());
+  collected_paths = outer_;
 }
 
 struct ConfigTable::Inside {

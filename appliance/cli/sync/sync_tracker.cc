@@ -14,6 +14,7 @@
 #include "forwarder/certificate_fault.h"
 #include "forwarder/code.h"
 #include "forwarder/delivery/state/forwarder_status.h"
+#include "forwarder/settings/login_files.h"
 #include "forwarder/settings/quantity.h"
 
 namespace holdfast {
@@ -117,7 +118,11 @@ std::string target_failure_text(const Json& target, const std::string& code) {
   if (code == kRejectedUnproven && !target["rejected_record"].is_null())
     cause = target["rejected_record"]["text"].text();
   if (code.empty() || cause.empty()) return "delivery is failing; see `holdfast status`";
-  return fmt::format("delivery is failing ({}): {}", code, cause);
+  std::vector<std::string> files;
+  for (const Json& file : target["login_files"].list()) files.push_back(file.text());
+  // An older gateway passes on the code of its own target without that target's name.
+  if (target["type"].text() == "gateway" && target["reached"].flag()) files.clear();
+  return fmt::format("delivery is failing ({}): {}{}", code, cause, login_files_note(code, files));
 }
 
 }  // namespace

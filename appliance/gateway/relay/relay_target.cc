@@ -39,6 +39,7 @@ RelayTarget::RelayTarget(const TargetConfig& config, std::unique_ptr<Target> tar
                          std::vector<std::shared_ptr<RelayTarget>> predecessors, std::shared_ptr<MissedRecords> missed)
     : name_(config.name),
       type_(config.type),
+      login_files_(config.login_files),
       required_(config.required),
       pauses_lanes_(mode == RelayMode::live && required_),
       gives_up_(mode == RelayMode::plain && required_),
@@ -154,6 +155,7 @@ bool RelayTarget::ended_by(Nanoseconds deadline) {
 RelayTargetStatus RelayTarget::status() const {
   RelayTargetStatus status{name_, required_};
   status.type = type_;
+  status.login_files = login_files_;
   status.queued = queued_;
   status.delivered = delivered_;
   status.duplicates = duplicates_;

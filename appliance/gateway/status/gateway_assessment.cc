@@ -9,6 +9,7 @@
 #include "appliance/fleet/fleet_text.h"
 #include "appliance/gateway/status/target_waits.h"
 #include "appliance/status/status_text.h"
+#include "forwarder/settings/login_files.h"
 #include "forwarder/settings/quantity.h"
 
 namespace holdfast {
@@ -40,8 +41,9 @@ void add_relay_alerts(const RelayTargetStatus& target, std::vector<Alert>& alert
       remedy = "repair the target, and delivery resumes by itself";
     }
     alerts.push_back({AlertCode::of_target(name), target.name,
-                      fmt::format("target {}: {}{}", target.name, cause, effect), remedy, severity_of(name),
-                      target.required, target.required ? "" : "the target is optional, so it misses these records"});
+                      fmt::format("target {}: {}{}", target.name, cause, effect),
+                      remedy + login_files_note(name, target.login_files), severity_of(name), target.required,
+                      target.required ? "" : "the target is optional, so it misses these records"});
   };
   if (*target.code != '\0') add(target.code, target.failure, "");
   for (const HoldCause& hold : target.holds) {

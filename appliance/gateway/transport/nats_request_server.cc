@@ -7,6 +7,7 @@
 #include <utility>
 
 #include "appliance/base/progress.h"
+#include "forwarder/clients/nats/nats_config.h"
 #include "forwarder/net/backoff.h"
 #include "spool/record/subject.h"
 
@@ -189,7 +190,7 @@ Result<void> NatsRequestServer::connect_and_serve() {
     log_.error("a reply was not permitted; allow the gateway's user to publish to the devices' inboxes");
   };
   const auto connected = NatsConnection::connect(server_, std::move(events), stop_.get_token());
-  if (!connected) return connected.error();
+  if (!connected) return with_login_files(connected.error(), server_);
   NatsConnection& connection = **connected;
   is_addressable_ = true;
   HOLDFAST_TRY(connection.subscribe(subject_, [this](const NatsMessage& message) { receive_broadcast(message); }));

@@ -42,6 +42,7 @@ struct RelayTargetStatus {
   bool accepts_nothing = false;
   HoldCause failure{};  // explains `code`
   ProgressReport progress{};
+  std::vector<std::string> login_files{};
 };
 
 }  // namespace holdfast

@@ -9,6 +9,7 @@
 
 #include "appliance/sources/nats/stream_backlog.h"
 #include "crypto/text.h"
+#include "forwarder/clients/nats/nats_config.h"
 #include "forwarder/clients/nats/nats_limits.h"
 #include "forwarder/net/backoff.h"
 #include "forwarder/targets/nats/provenance_header.h"
@@ -217,7 +218,7 @@ void NatsSource::run(const std::stop_token& stop) {
     };
     auto made = handshake_.during([&] { return NatsConnection::connect(options_.nats, std::move(events), stop); });
     if (!made.ok()) {
-      fail(made.error().text);
+      fail(with_login_files(made.error(), options_.nats).text);
     } else {
       const Connection connection = *std::move(made);
       {

@@ -6,7 +6,9 @@
 #include "forwarder/net/nats_url.h"
 #include "forwarder/settings/environment.h"
 #include "forwarder/settings/file_keys.h"
+#include "forwarder/settings/login_files.h"
 #include "spool/base/ascii.h"
+#include "spool/base/error_code.h"
 #include "spool/record/subject.h"
 
 namespace holdfast {
@@ -107,6 +109,12 @@ void check_address_files(const NatsOptions& address, const KeyLines& lines, Find
   check_secret(address.password_file, "password_file", lines, findings, SecretKind::password);
   check_secret(address.token_file, "token_file", lines, findings);
   check_tls_files(address, lines, findings);
+}
+
+Error with_login_files(Error error, const NatsOptions& address) {
+  error.text += login_files_note(code_of(error), {address.password_file, address.token_file, address.creds_file,
+                                                  address.nkey_file, address.tls_cert});
+  return error;
 }
 
 }  // namespace holdfast

@@ -16,4 +16,7 @@ NatsOptions read_address(ConfigTable& in, const std::string& name);
 void check_address(const NatsOptions& address, const KeyLines& lines, Findings& findings);
 void check_address_files(const NatsOptions& address, const KeyLines& lines, Findings& findings);
 
+// `error` is from NatsConnection::connect(). If the login was refused, the result also names its files.
+Error with_login_files(Error error, const NatsOptions& address);
+
 }  // namespace holdfast

@@ -304,6 +304,7 @@ ApplianceStatus failing_behind_gateway(ApplianceStatus status) {
 
 TEST(Health, EachFailureBehindAGateway_HasItsOwnAlert_AndTheWorstDecides) {
   ApplianceStatus status = failing_behind_gateway(healthy());
+  status.targets[0].login_files = {"/etc/holdfast/nats.token"};  // not the login that was refused
   expect_target_everywhere(status, Health::waiting);
   status.targets[0].status.window.causes.push_back({.code = "credentials_refused",
                                                     .response = "HTTP 401",

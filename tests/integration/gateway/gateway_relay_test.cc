@@ -350,6 +350,30 @@ TEST_F(GatewayControlTest, StatusAndTargetList_HaveTheExitCodesOfADevice) {
   EXPECT_FALSE(std::filesystem::exists(gateway.config_file() + ".sock"));
 }
 
+TEST_F(GatewayControlTest, RefusedLoginAtATarget_NamesItsFile) {
+  Receiver receiver;
+  receiver.refuses_login = true;
+  const std::string file = office.directory / "api.token";
+  replace_file(file, "hush-hush\n");
+  GatewayProgram gateway(office, url, receiver.table("api", "bearer_file = \"api.token\""));
+  gateway.start();
+  ASSERT_NE(send("a"), "delivered");
+  EXPECT_TRUE(eventually([&] { return !alert_with(status_of(gateway), "(the login is in " + file + ')').is_null(); }))
+      << pretty_json_text(status_of(gateway));
+  EXPECT_FALSE(has(pretty_json_text(status_of(gateway)) + gateway.log(), "hush-hush"));
+}
+
+TEST_F(GatewayControlTest, RefusedLoginAtItsNatsServer_NamesItsFile) {
+  const NatsServer closed({.extra = "authorization { token: other }"});
+  const std::string file = office.directory / "nats.token";
+  replace_file(file, "hush-hush\n");
+  const Receiver receiver;
+  GatewayProgram gateway(office, closed.url(), receiver.table("api"), "token_file = \"nats.token\"\n");
+  gateway.launch();
+  EXPECT_TRUE(eventually([&] { return has(pretty_json_text(status_of(gateway)), "(the login is in " + file + ')'); }))
+      << pretty_json_text(status_of(gateway));
+}
+
 TEST_F(GatewayControlTest, Reload_AppliesTargetsAndRoutes_KeepsTheOldOnesAfterAnError_AndNamesWhatNeedsARestart) {
   Receiver first, second;
   GatewayProgram gateway(office, url, first.table("first") + route({"a"}, {"first"}));

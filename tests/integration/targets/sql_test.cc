@@ -123,6 +123,8 @@ TEST_P(BoxAndDatabase, APasswordThatIsWrong_IsSaid) {
   box->start();
   EXPECT_TRUE(eventually(
       [&] { return pretty_json_text(box->status()).find("credentials_refused") != std::string::npos; }, kPatience));
+  const std::string note = "(the login is in " + server->password_file() + ')';
+  EXPECT_TRUE(eventually([&] { return pretty_json_text(box->status()).find(note) != std::string::npos; }, kPatience));
   EXPECT_EQ(box->log().find("stay afloat"), std::string::npos);
 }
 

@@ -10,6 +10,7 @@
 #include "crypto/nonce.h"
 #include "forwarder/clients/mqtt/mqtt_writer.h"
 #include "forwarder/net/backoff.h"
+#include "forwarder/settings/login_files.h"
 
 namespace holdfast {
 namespace {
@@ -119,8 +120,10 @@ bool MqttSubscriber::connect() {
       .limits = {.payload_bytes = options_.max_payload_bytes, .property_bytes = kSubscriberPropertyBytes}};
   const auto connack = handshake_.during([&] { return connection_.connect(session); });
   if (!connack) {
+    std::string why = options_.client.url.address() + ": " + std::string(detail_of(connack.error()));
+    why += login_files_note(code_of(connack.error()), {options_.client.password_file, options_.client.tls_cert});
     const std::lock_guard lock(mutex_);
-    health_.note_connect_failure(options_.client.url.address() + ": " + std::string(detail_of(connack.error())));
+    health_.note_connect_failure(std::move(why));
     return false;
   }
   const SubscriberSession::Loss loss = session_.begin_connection(connack->session_present);
