@@ -48,7 +48,7 @@ const std::map<std::string, Names> kDoors = {
     {"boost/json",
      {"spool/record/payload_field.cc", "forwarder/clients/nats/nats_json", "forwarder/targets/http/http_json.cc",
       "forwarder/targets/oracle_nosql/nosql_json.cc", "forwarder/targets/coherence/coherence_entry.cc",
-      "forwarder/encoding/json_document.h", "appliance/base/json.cc"}},
+      "forwarder/encoding/json_document.h", "appliance/base/json.cc", "forwarder/clients/http/added_time.cc"}},
     {"boost/asio", {"appliance/control/control_", "appliance/http/", "appliance/http/tls_stream.h"}},
     {"boost/beast", {"appliance/control/control_", "appliance/http/", "appliance/http/request_parser.h"}},
     {"openssl/", {"appliance/http/", "appliance/http/tls_stream.h", "forwarder/clients/http/raw_connection.cc",

@@ -234,6 +234,9 @@ HttpTargetFactory::HttpTargetFactory(ConfigTable& in, const TargetContext& conte
     in.complain("method", "\"GET\" has no body, so it needs {query} in url and body = \"raw\"");
   if (in.has("content_type") && options_.body == HttpBody::envelope)
     in.complain("content_type", "requires body = \"raw\" or \"lines\"", "body");
+  options_.add_time = AddedTime::read(in);
+  if (options_.add_time && options_.body != HttpBody::raw && options_.body != HttpBody::lines)
+    in.complain("add_time", R"(requires body = "raw" or "lines"; envelopes and points have a time already)", "body");
   if (has_lines(options_.body)) options_.content_type = "text/plain";
   in.text("content_type", options_.content_type, media_type_rule);
   in.texts("keep_headers", options_.keep_headers, kept_header_rule, nullptr);

@@ -4,6 +4,7 @@
 #include <string>
 #include <vector>
 
+#include "forwarder/clients/http/added_time.h"
 #include "forwarder/clients/http/http_client.h"
 #include "forwarder/encoding/compression.h"
 #include "forwarder/targets/http/http_request.h"
@@ -44,6 +45,7 @@ struct HttpTargetOptions {
   std::string proxy_login_file;  // likewise
   HttpClientOptions client;
   OAuth2Options oauth2;
+  std::optional<AddedTime> add_time;  // for raw bodies and lines
 };
 
 }  // namespace holdfast

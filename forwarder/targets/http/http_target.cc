@@ -233,6 +233,7 @@ HttpTarget::HttpTarget(HttpTargetOptions options, const Clock& clock)
 
 std::size_t HttpTarget::wire_bytes(const DueRecord& record) const {
   const bool raw = options_.body != HttpBody::envelope;
+  if (options_.add_time) return record.bytes + options_.add_time->most_added_bytes();
   return raw ? record.bytes : record.bytes + record.bytes / 3;  // base64
 }
 

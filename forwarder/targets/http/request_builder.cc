@@ -89,16 +89,17 @@ bool fits_on_a_line(ByteView payload) {
   return !payload.empty() && !any_byte(as_text(payload), [](std::uint8_t c) { return c < ' ' && c != '\t'; });
 }
 
-Bytes payload_lines(std::span<const Delivery> records, HttpBody body, std::string_view url) {
-  std::size_t bytes = records.size();
+Bytes payload_lines(std::span<const Delivery> records, const HttpTargetOptions& options, std::string_view url) {
+  const std::optional<AddedTime>& add_time = options.add_time;
+  std::size_t bytes = records.size() * (1 + (add_time ? add_time->most_added_bytes() : 0));
   for (const Delivery& delivery : records) bytes += delivery.record->envelope.payload.size();
   Bytes lines;
   lines.reserve(bytes);
   for (const Delivery& delivery : records) {
     const Envelope& envelope = delivery.record->envelope;
-    if (body == HttpBody::influx) {
+    if (options.body == HttpBody::influx) {
       append_with_influx_times(as_text(envelope.payload), influx_time(url, envelope.origin.timestamp_ns), lines);
-    } else {
+    } else if (!add_time || !add_time->append(envelope, envelope.payload, lines)) {
       lines.insert(lines.end(), envelope.payload.begin(), envelope.payload.end());
     }
     lines.push_back('\n');
@@ -106,14 +107,14 @@ Bytes payload_lines(std::span<const Delivery> records, HttpBody body, std::strin
   return lines;
 }
 
-// A whole request's points, decompressed. Nothing if they all have a time, or cannot be read.
-std::optional<Bytes> points_with_times(const Envelope& envelope, const std::string& encoding, std::string_view url) {
-  const std::optional<Bytes> decoded = encoding.empty() ? Bytes() : decoded_payload(envelope);
-  if (!decoded) return std::nullopt;
-  const std::string_view lines = as_text(encoding.empty() ? envelope.payload : *decoded);
-  Bytes points;
-  if (!append_with_influx_times(lines, influx_time(url, envelope.origin.timestamp_ns), points)) return std::nullopt;
-  return points;
+// A whole payload with the times that it lacks. Nothing if it lacks none.
+std::optional<Bytes> payload_with_times(const HttpTargetOptions& options, const Envelope& envelope, ByteView payload,
+                                        std::string_view url) {
+  Bytes body;
+  const bool has_added = options.add_time ? options.add_time->append(envelope, payload, body)
+                                          : append_with_influx_times(
+                                                as_text(payload), influx_time(url, envelope.origin.timestamp_ns), body);
+  return has_added ? std::optional(std::move(body)) : std::nullopt;
 }
 
 // A high level of zstd saves a tenth of a batch of small records. On a large body it would take too much time and
@@ -217,9 +218,11 @@ std::optional<BuiltRequest> RequestBuilder::build(std::span<const Delivery> reco
   BuiltRequest request{request_method(options_, envelope), *std::move(url), record_headers(records, form),
                        std::nullopt};
   if (form == Form::no_body) request.body.emplace();
-  if (form == Form::line) request.body = payload_lines(records, options_.body, request.url);
-  if (form == Form::payload && options_.body == HttpBody::influx) {
-    request.body = points_with_times(envelope, encoding, request.url);
+  if (form == Form::line) request.body = payload_lines(records, options_, request.url);
+  if (form == Form::payload && (options_.body == HttpBody::influx || options_.add_time)) {
+    const std::optional<Bytes> decoded = encoding.empty() ? std::nullopt : decoded_payload(envelope);
+    const ByteView plain = encoding.empty() ? envelope.payload : decoded ? ByteView(*decoded) : ByteView();
+    request.body = payload_with_times(options_, envelope, plain, request.url);
     if (request.body) encoding.clear();
   }
   if (form == Form::envelope) request.body = http_envelopes(records, options_.site, json);

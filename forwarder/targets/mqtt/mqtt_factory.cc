@@ -41,6 +41,9 @@ class MqttTargetFactory final : public TargetFactory {
     in.text("topic", topic, topic_template_rule);
     options_.topic = TopicTemplate::parse(topic).value_or(TopicTemplate());
     in.choice<bool>("body", options_.sends_envelope, {{"raw", false}, {"envelope", true}});
+    options_.add_time = AddedTime::read(in);
+    if (options_.add_time && options_.sends_envelope)
+      in.complain("add_time", R"(requires body = "raw"; an envelope has a time already)", "body");
     in.choice<bool>("properties", options_.sends_all_properties, {{"all", true}, {"key", false}});
     in.bytes("max_message_bytes", options_.max_message_bytes, kLeastMessageBytes, kMqttMaxRemaining + 1);
     read_records_per_second(in, options_.records_per_second);

@@ -3,8 +3,10 @@
 
 #include <cstddef>
 #include <cstdint>
+#include <optional>
 #include <string>
 
+#include "forwarder/clients/http/added_time.h"
 #include "forwarder/clients/mqtt/mqtt_config.h"
 #include "forwarder/targets/mqtt/topic_template.h"
 
@@ -22,6 +24,7 @@ struct MqttTargetOptions {
   std::size_t max_message_bytes = 0;     // of a whole PUBLISH packet; 0: not set
   std::uint32_t records_per_second = 0;  // 0: no limit
   bool keeps_retain = false;
+  std::optional<AddedTime> add_time;  // never with envelopes
 
   bool has_properties() const { return client.protocol == MqttVersion::v5; }
 };

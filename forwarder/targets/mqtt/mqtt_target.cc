@@ -61,7 +61,11 @@ TargetPreview preview_mqtt(const MqttTargetOptions& options, const Delivery& del
   const std::size_t bytes = mqtt_publish_size(options.client.protocol, message.head(), message.payload().size());
   if (const MqttPacketLimit limit = mqtt_packet_limit(options, 0); bytes > limit.bytes)
     return {.failure = oversize_packet(bytes, limit)};
-  return {.destination = message.head().topic, .note = "the destination is a topic at " + options.client.url.text()};
+  TargetPreview preview{.destination = message.head().topic,
+                        .note = "the destination is a topic at " + options.client.url.text()};
+  if (options.add_time)
+    preview.request = {"PUBLISH", preview.destination, {}, Bytes(message.payload().begin(), message.payload().end())};
+  return preview;
 }
 
 class MqttTarget::Round {
@@ -360,7 +364,8 @@ void MqttTarget::disconnect() {
 
 std::size_t MqttTarget::wire_bytes(const DueRecord& record) const {
   const std::size_t base64 = options_.sends_envelope ? record.bytes / 3 : 0;
-  return record.bytes + base64 + (options_.has_properties() && options_.sends_all_properties ? kAllPropertiesBytes : 0);
+  const std::size_t body = record.bytes + base64 + (options_.add_time ? options_.add_time->most_added_bytes() : 0);
+  return body + (options_.has_properties() && options_.sends_all_properties ? kAllPropertiesBytes : 0);
 }
 
 void MqttTarget::note_retain_unavailable() {

@@ -25,9 +25,12 @@ bool MqttMessage::assign(const Delivery& delivery, const MqttTargetOptions& opti
   payload_ = delivery.record->envelope.payload;
   // Only an empty payload clears a retained message.
   if (options.sends_envelope && !(head_.retain && payload_.empty())) {
-    envelope_ = FileContent(*delivery.record, delivery.wire_key, FileFormat::json, delivery.record->site(options.site))
-                    .take_bytes();
-    payload_ = envelope_;
+    body_ = FileContent(*delivery.record, delivery.wire_key, FileFormat::json, delivery.record->site(options.site))
+                .take_bytes();
+    payload_ = body_;
+  } else if (options.add_time) {
+    body_.clear();
+    if (options.add_time->append(delivery.record->envelope, payload_, body_)) payload_ = body_;
   }
   return true;
 }

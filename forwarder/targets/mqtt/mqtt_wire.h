@@ -32,7 +32,7 @@ class MqttMessage {
   bool assign_properties(const Delivery& delivery, const MqttTargetOptions& options);
 
   MqttPublish head_;
-  Bytes envelope_;
+  Bytes body_;  // if the payload is not the record's own
   ByteView payload_;
 };
 

@@ -1,0 +1,45 @@
+// The key `add_time` of HTTP and MQTT targets: writes a record's time into its JSON payload (docs/guides/times.md).
+// The same payload and time give the same bytes. Pure; accepts any bytes.
+#pragma once
+
+#include <cstdint>
+#include <optional>
+#include <string>
+#include <string_view>
+
+#include "spool/record/envelope.h"
+
+namespace holdfast {
+
+class ConfigTable;
+
+class AddedTime {
+ public:
+  // Each value but the first is the number of nanoseconds in the unit.
+  enum class Format : std::uint32_t {
+    rfc3339 = 0,
+    unix_s = 1'000'000'000,
+    unix_ms = 1'000'000,
+    unix_us = 1'000,
+    unix_ns = 1
+  };
+
+  // The names are UTF-8. With an empty `wrap`, the field joins the payload's own members.
+  AddedTime(std::string field, Format format, std::string_view wrap);
+  // Nothing if the target lacks the key.
+  static std::optional<AddedTime> read(ConfigTable& target);
+
+  // Appends `payload`, which is the envelope's own or its decoded form, with the envelope's time. Returns false and
+  // appends nothing if it must stay as it is.
+  bool append(const Envelope& envelope, ByteView payload, Bytes& out) const;
+  // By how much a payload can grow.
+  std::size_t most_added_bytes() const;
+
+ private:
+  std::string field_;
+  Format format_;
+  std::string before_time_, after_time_;  // JSON text
+  bool wraps_;
+};
+
+}  // namespace holdfast

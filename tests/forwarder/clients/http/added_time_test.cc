@@ -1,0 +1,76 @@
+// The bytes that `add_time` makes of a payload.
+#include "forwarder/clients/http/added_time.h"
+
+#include <gtest/gtest.h>
+
+#include "forwarder/encoding/file_piece.h"
+#include "forwarder/settings/config_table.h"
+
+namespace holdfast {
+namespace {
+
+using namespace std::string_literals;
+using Format = AddedTime::Format;
+
+std::string with_time(const AddedTime& added, std::string_view payload, std::vector<Header> headers = {}) {
+  Envelope envelope;
+  envelope.origin.timestamp_ns = 1'790'000'000'123'456'789;
+  envelope.headers = std::move(headers);
+  Bytes out{'>'};
+  const bool has_changed = added.append(envelope, as_bytes(payload), out);
+  EXPECT_EQ(has_changed, out.size() > 1);
+  return has_changed ? std::string(as_text(out).substr(1)) : "unchanged";
+}
+
+TEST(AddedTime, Object_GainsTheField_AndKeepsItsOtherBytes) {
+  const AddedTime added("ts", Format::unix_s, "");
+  EXPECT_EQ(with_time(added, R"({ "a" : 1.50, "b":"\u00e9" })"), R"({"ts":1790000000, "a" : 1.50, "b":"\u00e9" })");
+  EXPECT_EQ(with_time(added, "{ }"), R"({"ts":1790000000 })");
+  EXPECT_EQ(with_time(added, R"({"a":{}})"), R"({"ts":1790000000,"a":{}})");
+  EXPECT_EQ(with_time(added, R"({"a":[{"ts":1}],"tsx":"ts","t\u0074":1})"),
+            R"({"ts":1790000000,"a":[{"ts":1}],"tsx":"ts","t\u0074":1})");
+  EXPECT_EQ(with_time(added, "\xef\xbb\xbf {\"a\":1}\r\n\0"s), "\xef\xbb\xbf {\"ts\":1790000000,\"a\":1}\r\n\0"s);
+}
+
+TEST(AddedTime, BareNumber_BecomesTheValueOfAnObject) {
+  EXPECT_EQ(with_time({"ts", Format::unix_s, ""}, "-21.50\n"), "{\"ts\":1790000000,\"value\":-21.50}\n");
+  EXPECT_EQ(with_time({"ts", Format::unix_ms, "values"}, "7"), R"({"ts":1790000000123,"values":{"value":7}})");
+}
+
+TEST(AddedTime, Wrap_PutsTheMessageBesideTheTime) {
+  const AddedTime added("ts", Format::unix_ms, "values");
+  EXPECT_EQ(with_time(added, R"({"a":1})"), R"({"ts":1790000000123,"values":{"a":1}})");
+  EXPECT_EQ(with_time(added, R"({"ts":5,"values":{"a":1}})"), "unchanged");
+}
+
+TEST(AddedTime, EachFormat_HasItsUnit_AndNamesAreEscaped) {
+  EXPECT_EQ(with_time({"a\"b", Format::rfc3339, ""}, "{}"), R"({"a\"b":"2026-09-21T14:13:20.123456789Z"})");
+  EXPECT_EQ(with_time({"t", Format::unix_us, ""}, "{}"), R"({"t":1790000000123456})");
+  EXPECT_EQ(with_time({"t", Format::unix_ns, ""}, "{}"), R"({"t":1790000000123456789})");
+}
+
+TEST(AddedTime, OtherPayloads_AreUnchanged) {
+  const AddedTime added("ts", Format::rfc3339, "");
+  for (const char* payload : {"", " ", "ON", "true", "[1]", "\"1\"", "021", "1.2.3", "-", "{\"a\":NaN}", "{}\n{}", "{",
+                              "{\"a\":\"\xff\"}", R"({"a":1,"ts":null})", R"({"t\u0073":1})"})
+    EXPECT_EQ(with_time(added, payload), "unchanged") << payload;
+  Piece piece;
+  piece.file.size = piece.file.piece_bytes = 1;
+  piece.number = 1;
+  EXPECT_EQ(with_time(added, "7", piece_headers(piece)), "unchanged");
+}
+
+TEST(AddedTime, WrongSettings_AreRefused) {
+  const auto errors = [](const std::string& value) {
+    Findings findings;
+    (void)ConfigTable::parse("add_time = " + value, findings, [](ConfigTable& in) { (void)AddedTime::read(in); });
+    return findings.errors().size();
+  };
+  EXPECT_EQ(errors("{ field = 'value', wrap = 'data', format = 'unix_ms' }"), 0U);
+  for (const char* value : {"'time'", "{}", "{ field = '' }", "{ field = 'value' }", "{ field = 'a', wrap = 'a' }",
+                            "{ field = 'a', format = 'local' }"})
+    EXPECT_GT(errors(value), 0U) << value;
+}
+
+}  // namespace
+}  // namespace holdfast
