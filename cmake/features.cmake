@@ -23,6 +23,7 @@ holdfast_feature(refill appliance/cli/commands/refill_ appliance/refill/ applian
 holdfast_feature(sticks appliance/carry/ appliance/cli/commands/carry_ appliance/service/stick_service_factory.)
 holdfast_feature(nats appliance/sources/nats/ forwarder/clients/nats/ forwarder/targets/nats/)
 holdfast_feature(mqtt appliance/sources/mqtt/ forwarder/clients/mqtt/ forwarder/targets/mqtt/)
+holdfast_feature(points forwarder/clients/points/)
 holdfast_feature(directories appliance/sources/directory/)
 holdfast_feature(sql forwarder/targets/sql/)
 holdfast_feature(oracle_nosql forwarder/targets/oracle_nosql/)

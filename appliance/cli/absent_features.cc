@@ -6,6 +6,8 @@
 #include "appliance/cli/client/gateway_hooks.h"
 #include "appliance/config/any_config.h"
 #include "appliance/service/custody.h"
+#include "forwarder/clients/point_encoder.h"
+#include "forwarder/settings/config_table.h"
 
 namespace holdfast {
 
@@ -46,6 +48,11 @@ std::shared_ptr<StickService> make_stick_service(const Config& /*config*/, const
 
 Result<std::unique_ptr<RefillService>> make_refill_service(const Config& /*config*/, const Custody& /*custody*/) {
   return std::unique_ptr<RefillService>();
+}
+
+std::shared_ptr<const PointEncoder> read_point_encoder(ConfigTable& target, const std::string& /*site*/) {
+  if (target.has("point")) target.complain("point", missing_feature_text("points"));
+  return nullptr;
 }
 
 }  // namespace holdfast

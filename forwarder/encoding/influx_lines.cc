@@ -105,6 +105,15 @@ std::string influx_time(std::string_view url, std::int64_t ns_since_1970) {
   return std::to_string(ns_since_1970);
 }
 
+std::string without_influx_precision(std::string_view url) {
+  std::string kept(take_until(url, "?"));
+  for (char joint = '?'; !url.empty();) {
+    const std::string_view parameter = take_until(url, "&");
+    if (!parameter.starts_with("precision=")) kept.append(1, std::exchange(joint, '&')).append(parameter);
+  }
+  return kept;
+}
+
 bool append_with_influx_times(std::string_view lines, std::string_view time, Bytes& out) {
   bool has_added = false;
   ByteWriter writer(out);

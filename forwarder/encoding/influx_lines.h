@@ -14,6 +14,9 @@ namespace holdfast {
 // The time in the unit that the URL's parameter `precision` names, or else in nanoseconds.
 std::string influx_time(std::string_view url, std::int64_t ns_since_1970);
 
+// The URL for points whose times are in nanoseconds.
+std::string without_influx_precision(std::string_view url);
+
 // Appends `lines` to `out`, with `time` after each point that has none. Returns whether there was such a point.
 bool append_with_influx_times(std::string_view lines, std::string_view time, Bytes& out);
 

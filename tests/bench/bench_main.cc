@@ -68,6 +68,7 @@ int main(int argc, char** argv) {
                               {"drain_gzip_cpu", measure_gzip_drain, false},
                               {"drain_gateway_cpu", measure_gateway_drain_cpu, false},
                               {"work_gzip", measure_gzip_work, false, false},
+                              {"work_json", measure_json_work, false, false},
                               {"work_http", measure_http_work, false, false},
                               {"work_nats", measure_nats_work, false, false},
                               {"work_gateway", measure_gateway_work, false, false},

@@ -98,6 +98,7 @@ void measure_nats_source_wear(const Scale& scale);  // needs root, $HOLDFAST_NAT
 
 // Instructions and allocations for each record. They need valgrind.
 void measure_gzip_work(const Scale& scale);
+void measure_json_work(const Scale& scale);
 void measure_http_work(const Scale& scale);
 void measure_nats_work(const Scale& scale);
 void measure_gateway_work(const Scale& scale);

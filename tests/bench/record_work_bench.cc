@@ -163,6 +163,16 @@ void measure_gzip_work(const Scale& scale) {
                     scale.quick ? 20'000 : 100'000);
 }
 
+void measure_json_work(const Scale& scale) {
+  const std::pair<const char*, const char*> bodies[] = {{"work_lines", "body = 'lines'"},
+                                                        {"work_add_time", "body = 'lines'\nadd_time.field = 'time'"},
+                                                        {"work_points", "body = 'influx'"}};
+  for (const auto& [name, keys] : bodies) {
+    report_http_drain(scale, name, fmt::format("{}\nbatch = 1000\nwindow = 4096\ncompression = 'gzip'", keys),
+                      scale.quick ? 20'000 : 100'000);
+  }
+}
+
 void measure_http_work(const Scale& scale) {
   report_http_drain(scale, "work_http", "", scale.quick ? 10'000 : 30'000);
 }

@@ -29,8 +29,8 @@
 #
 # drain_gzip_cpu and drain_gateway_cpu are the CPU time of a drain, with the removal of all names. discard_wear counts
 # the bytes that `spool discard` writes (needs root). These three are part of the default, and use --against.
-# work_gzip, work_http, work_nats, work_gateway and work_intake count instructions and allocations for each reading,
-# with valgrind. They use --against, and run only when named.
+# work_gzip, work_json, work_http, work_nats, work_gateway and work_intake count instructions and allocations for each
+# reading, with valgrind. They use --against, and run only when named.
 # start_after_runs compares a start after 5,000 runs of one outage with one after 500, and runs only when named.
 #
 # s3_batches counts the objects and bytes of a day of readings with format = "batches".
@@ -95,7 +95,7 @@ while [ $# -gt 0 ]; do
       shift ;;
     density | damage | wear | wear_gateway | wear_outage | cycle | cycle_10m | capacity_4g_http) names+=("$1") ;;
     drain_gzip_cpu | drain_gateway_cpu | discard_wear | start_after_runs) names+=("$1") ;;
-    work_gzip | work_http | work_nats | work_gateway | work_intake) names+=("$1") ;;
+    work_gzip | work_json | work_http | work_nats | work_gateway | work_intake) names+=("$1") ;;
     s3_batches) names+=("$1") ;;
     commits | servers | intake_http | http | s3 | databases | odbc | far | identities | backlog | web | device) names+=("$1") ;;
     backlog_bytes | backlog_wear | wear_by_rate | backlog_speed | backlog_10m | capacity_4g) names+=("$1") ;;

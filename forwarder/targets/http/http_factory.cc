@@ -70,8 +70,8 @@ void warn_of_late_times(const KeyLines& lines, SourceList inputs, Findings& find
     if (!input->lines.keys.contains("directory") && !input->lines.keys.contains("topics")) continue;
     findings.warning(lines, "body",
                      fmt::format("cannot tell when a point without a time was measured, because the input of source "
-                                 "\"{}\" can wait. Such points are late and can overwrite each other; have the "
-                                 "producer write a timestamp in each line",
+                                 "\"{}\" can wait. Such points are late, and those of line protocol can overwrite each "
+                                 "other; have the producer write the time, and name a JSON field in point.time",
                                  input->name));
   }
 }
@@ -237,6 +237,11 @@ HttpTargetFactory::HttpTargetFactory(ConfigTable& in, const TargetContext& conte
   options_.add_time = AddedTime::read(in);
   if (options_.add_time && options_.body != HttpBody::raw && options_.body != HttpBody::lines)
     in.complain("add_time", R"(requires body = "raw" or "lines"; envelopes and points have a time already)", "body");
+  if (options_.body == HttpBody::influx) {
+    options_.points = read_point_encoder(in, context.site);
+  } else if (in.has("point")) {
+    in.complain("point", "requires body = \"influx\"", "body");
+  }
   if (has_lines(options_.body)) options_.content_type = "text/plain";
   in.text("content_type", options_.content_type, media_type_rule);
   in.texts("keep_headers", options_.keep_headers, kept_header_rule, nullptr);
@@ -282,7 +287,8 @@ void HttpTargetFactory::validate(const TargetConfig& target, SourceList inputs, 
     findings.warning(lines, "body",
                      "adds no times; if this is InfluxDB line protocol, points without one are late and overwrite each "
                      "other after an outage. Set body = \"influx\"");
-  if (options_.body == HttpBody::influx) warn_of_late_times(lines, inputs, findings);
+  if (options_.body == HttpBody::influx && !(options_.points && options_.points->reads_time()))
+    warn_of_late_times(lines, inputs, findings);
   if (has_batches_without_keys(options_) && options_.body == HttpBody::lines)
     findings.warning(lines, "body", kRepeatedLines, "batch");
   for (const Header& header : options_.headers) {

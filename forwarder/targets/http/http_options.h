@@ -6,6 +6,7 @@
 
 #include "forwarder/clients/http/added_time.h"
 #include "forwarder/clients/http/http_client.h"
+#include "forwarder/clients/point_encoder.h"
 #include "forwarder/encoding/compression.h"
 #include "forwarder/targets/http/http_request.h"
 #include "forwarder/targets/http/http_verdict.h"
@@ -46,6 +47,7 @@ struct HttpTargetOptions {
   HttpClientOptions client;
   OAuth2Options oauth2;
   std::optional<AddedTime> add_time;  // for raw bodies and lines
+  std::shared_ptr<const PointEncoder> points;  // with body = "influx"; may be null
 };
 
 }  // namespace holdfast

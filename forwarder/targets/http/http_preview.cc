@@ -67,7 +67,7 @@ TargetPreview preview_http(const HttpTargetOptions& options, HttpTargetOptions m
   masked.compression = Compression::none;
   const auto plain = build(masked);
   if (!built || !plain || (options.url != masked.url && !build(options)))
-    return {.failure = rejected(Reason::unencodable, kNoRequestForRecord)};
+    return {.failure = RequestBuilder(options).rejection(delivery)};
   PreviewRequest request{built->method, with_query_masked(built->url), built->headers,
                          plain->body.value_or(delivery.record->envelope.payload)};
   for (Header& header : request.headers) {

@@ -107,7 +107,7 @@ HttpTarget::Round::RequestOrOutcome HttpTarget::Round::request(const Places& pla
   } else {
     built = builder_.build(records, form_at(places.front()));
   }
-  if (!built) return rejected(Reason::unencodable, kNoRequestForRecord);
+  if (!built) return builder_.rejection(records.front());
   for (const Delivery& one : records) {
     if (builder_.omits_query(one.record->envelope))
       note_dropped_query(retention_, one.record->envelope, "end url with {query}");

@@ -6,6 +6,7 @@
 #include "forwarder/clients/http/http_outcome.h"
 #include "forwarder/clients/http/producer_method.h"
 #include "forwarder/encoding/expansion.h"
+#include "forwarder/encoding/file_piece.h"
 #include "forwarder/encoding/influx_lines.h"
 #include "forwarder/encoding/stored_credentials.h"
 #include "forwarder/producer_request.h"
@@ -145,9 +146,25 @@ RequestBuilder::RequestBuilder(const HttpTargetOptions& options)
 RequestBuilder::Form RequestBuilder::form_of(const Envelope& envelope) const {
   if (options_.body == HttpBody::envelope) return Form::envelope;
   if (url_.has_query_variable() && payload_is_query(envelope)) return Form::no_body;
+  if (is_point(envelope, envelope.payload) && payload_encoding(envelope).empty()) return Form::point;
   const bool is_line =
       has_lines(options_.body) && fits_on_a_line(envelope.payload) && payload_encoding(envelope).empty();
   return is_line ? Form::line : Form::payload;
+}
+
+bool RequestBuilder::is_point(const Envelope& envelope, ByteView decoded) const {
+  return options_.points && options_.points->takes(decoded) && !is_piece(envelope);
+}
+
+Outcome RequestBuilder::rejection(const Delivery& delivery) const {
+  const Envelope& envelope = delivery.record->envelope;
+  const Bytes decoded = options_.points ? decoded_payload(envelope).value_or(Bytes()) : Bytes();
+  if (Bytes point; is_point(envelope, decoded)) {
+    if (auto outcome = options_.points->append(delivery, decoded, point)) return *std::move(outcome);
+  }
+  return rejected(Reason::unencodable,
+                  "a variable of the URL has no value, the path has a dot segment, Content-Encoding is invalid, or the "
+                  "request is a DELETE and the target lacks `relay = true`");
 }
 
 // The configuration's own headers take precedence. Content-Encoding follows the body, whatever `keep_headers` says.
@@ -173,14 +190,18 @@ std::vector<Header> RequestBuilder::kept_headers(const Envelope& envelope) const
 std::optional<std::string> RequestBuilder::batch_key(const Delivery& delivery) const {
   const Envelope& envelope = delivery.record->envelope;
   const Form form = form_of(envelope);
-  if (form != Form::line && form != Form::envelope) return std::nullopt;
+  if (form == Form::no_body || form == Form::payload) return std::nullopt;
+  // A record that gives no point must be rejected alone.
+  if (Bytes point; form == Form::point && options_.points->append(delivery, envelope.payload, point))
+    return std::nullopt;
+  const char* const mark = form == Form::point ? " " : "";         // their URL may differ from that of lines
   const std::string& site = delivery.record->site(options_.site);  // a request has one Holdfast-Site
   const bool varies = url_.has_variables() || options_.relay || !options_.keep_headers.empty();
-  if (!varies && site == options_.site) return std::make_optional<std::string>();
+  if (!varies && site == options_.site) return mark;
   // It leaves out what the configuration fixes, so that it usually needs no allocation.
   std::optional<std::string> key = url_.has_variables() ? url_.expand(delivery, options_.site) : std::string();
   if (!key) return std::nullopt;
-  key->push_back('\n');
+  key->append(mark).push_back('\n');
   if (site != options_.site) key->append(site);
   key->push_back('\n');
   if (options_.relay) key->append(request_method(options_, envelope));
@@ -198,7 +219,7 @@ std::vector<Header> RequestBuilder::record_headers(std::span<const Delivery> rec
     headers.push_back({"Holdfast-Site", first.record->site(options_.site)});
     return headers;
   }
-  const HttpBody body = form == Form::line || form == Form::envelope ? options_.body : HttpBody::raw;
+  const HttpBody body = form == Form::no_body || form == Form::payload ? HttpBody::raw : options_.body;
   std::vector<Header> own = http_record_headers(first, options_.site, body, headers);
   own.push_back({options_.key_header, idempotency_key_for(options_, first)});
   own.insert(own.end(), headers.begin(), headers.end());
@@ -219,12 +240,20 @@ std::optional<BuiltRequest> RequestBuilder::build(std::span<const Delivery> reco
                        std::nullopt};
   if (form == Form::no_body) request.body.emplace();
   if (form == Form::line) request.body = payload_lines(records, options_, request.url);
-  if (form == Form::payload && (options_.body == HttpBody::influx || options_.add_time)) {
-    const std::optional<Bytes> decoded = encoding.empty() ? std::nullopt : decoded_payload(envelope);
-    const ByteView plain = encoding.empty() ? envelope.payload : decoded ? ByteView(*decoded) : ByteView();
-    request.body = payload_with_times(options_, envelope, plain, request.url);
-    if (request.body) encoding.clear();
+  const bool may_change = form == Form::payload && (options_.body == HttpBody::influx || options_.add_time);
+  const bool decodes = may_change && !encoding.empty();
+  const Bytes decoded = decodes ? decoded_payload(envelope).value_or(Bytes()) : Bytes();
+  if (form == Form::point || is_point(envelope, decoded)) {
+    request.url = without_influx_precision(request.url);
+    std::erase_if(request.headers, [](const Header& header) { return equal_ignoring_case(header.name, kContentType); });
+    Bytes& points = request.body.emplace();
+    for (const Delivery& one : records) {
+      if (options_.points->append(one, decodes ? decoded : one.record->envelope.payload, points)) return std::nullopt;
+    }
+  } else if (may_change) {
+    request.body = payload_with_times(options_, envelope, decodes ? decoded : envelope.payload, request.url);
   }
+  if (request.body) encoding.clear();
   if (form == Form::envelope) request.body = http_envelopes(records, options_.site, json);
   const ByteView body = request.body ? *request.body : envelope.payload;
   if (request.method == "GET" && !body.empty()) request.method = "POST";

@@ -21,11 +21,6 @@ struct BuiltRequest {
   std::optional<Bytes> body;  // nothing: the payload of the one record, unchanged
 };
 
-// Why build() returns nothing.
-inline constexpr const char* kNoRequestForRecord =
-    "a variable of the URL has no value, the path has a dot segment, Content-Encoding is invalid, or the request is a "
-    "DELETE and the target lacks `relay = true`";
-
 // The payload without its Content-Encoding. Nothing if it cannot be decoded, or exceeds 64 MiB then.
 std::optional<Bytes> decoded_payload(const Envelope& envelope);
 
@@ -38,6 +33,8 @@ class RequestBuilder {
   std::optional<std::string> batch_key(const Delivery& delivery) const;
   // For one record, or several with the same batch key. Nothing if no request can carry the one record.
   std::optional<BuiltRequest> build(std::span<const Delivery> records, JsonForm json = JsonForm::current) const;
+  // Why build() returns nothing for this record.
+  Outcome rejection(const Delivery& delivery) const;
 
   // Whether neither the URL nor an envelope carries the record's query.
   bool omits_query(const Envelope& envelope) const;
@@ -45,9 +42,10 @@ class RequestBuilder {
   Outcome narrow_hold(Outcome outcome, int status, const Envelope& envelope) const;
 
  private:
-  enum class Form : std::uint8_t { no_body, payload, line, envelope };
+  enum class Form : std::uint8_t { no_body, payload, line, point, envelope };
 
   Form form_of(const Envelope& envelope) const;
+  bool is_point(const Envelope& envelope, ByteView decoded) const;
   bool keeps(const Header& header) const;
   std::vector<Header> kept_headers(const Envelope& envelope) const;
   std::vector<Header> record_headers(std::span<const Delivery> records, Form form) const;

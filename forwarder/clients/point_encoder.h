@@ -1,0 +1,31 @@
+// Turns a JSON message into a point of InfluxDB's line protocol (docs/reference/targets/http.md). The HTTP target is in
+// the core and knows only this interface; forwarder/clients/points implements it. Threads: any.
+#pragma once
+
+#include <memory>
+#include <optional>
+#include <string>
+
+#include "forwarder/target.h"
+
+namespace holdfast {
+
+class ConfigTable;
+
+class PointEncoder {
+ public:
+  virtual ~PointEncoder() = default;
+
+  // Whether the payload is for append(). No such payload is valid line protocol.
+  virtual bool takes(ByteView payload) const = 0;
+  // Appends the point with its time in nanoseconds and a line feed, or else returns a rejection and appends nothing.
+  // `payload` is the record's own or its decoded form. The same record always gives the same bytes.
+  virtual std::optional<Outcome> append(const Delivery& delivery, ByteView payload, Bytes& out) const = 0;
+  // Whether the time comes from the message.
+  virtual bool reads_time() const = 0;
+};
+
+// Reads the target's table `point`, which may be missing. Null in a program without the feature.
+std::shared_ptr<const PointEncoder> read_point_encoder(ConfigTable& target, const std::string& site);
+
+}  // namespace holdfast

@@ -1,0 +1,191 @@
+// JSON messages as points. tests/integration/targets/late_times_test.cc has what InfluxDB makes of them.
+#include <gtest/gtest.h>
+
+#include <set>
+
+#include "forwarder/clients/point_encoder.h"
+#include "forwarder/encoding/compression.h"
+#include "forwarder/settings/config_table.h"
+#include "forwarder/targets/http/request_builder.h"
+#include "tests/forwarder/delivered.h"
+
+namespace holdfast {
+namespace {
+
+using namespace std::string_literals;
+
+std::shared_ptr<const PointEncoder> encoder_of(const std::string& table, Findings& findings) {
+  std::shared_ptr<const PointEncoder> encoder;
+  const auto read = [&](ConfigTable& in) { encoder = read_point_encoder(in, "farm"); };
+  EXPECT_FALSE(ConfigTable::parse(table.empty() ? "" : "point = " + table, findings, read).has_value()) << table;
+  return encoder;
+}
+
+std::shared_ptr<const PointEncoder> encoder_of(const std::string& table = "") {
+  Findings findings;
+  auto encoder = encoder_of(table, findings);
+  EXPECT_TRUE(findings.errors().empty()) << table;
+  return encoder;
+}
+
+DueRecord reading(std::string_view payload, const std::string& subject = "barn.7", std::uint64_t sequence = 42) {
+  DueRecord record = made_record(sequence, payload, subject);
+  record.envelope.origin.timestamp_ns = 1'790'000'000'123'456'789;
+  return record;
+}
+
+// Without the line feed; or else "REASON: WORDS".
+std::string point_of(const DueRecord& record, const std::string& table = "") {
+  const auto encoder = encoder_of(table);
+  if (!encoder->takes(record.envelope.payload)) return "no JSON";
+  Bytes out;
+  const auto rejection = encoder->append({&record, "key"}, record.envelope.payload, out);
+  EXPECT_EQ(rejection.has_value(), out.empty());
+  if (rejection) return std::string(reason_text(rejection->reason)) + ": " + rejection->words;
+  return std::string(as_text(out).substr(0, out.size() - 1));
+}
+
+std::string fields_of(std::string_view payload) {
+  const std::string point = point_of(reading(payload));
+  if (!point.starts_with("barn,")) return point;
+  const std::size_t begin = point.find(' ') + 1;
+  return point.substr(begin, point.rfind(' ') - begin);
+}
+
+TEST(JsonPoints, ByDefault_TheSubjectNamesTheSeries) {
+  EXPECT_EQ(point_of(reading(R"({"t":21})")), "barn,site=farm,subject=barn.7 t=21 1790000000123000042");
+  EXPECT_EQ(point_of(relayed_from("van", reading("-2.5e3\n"))),
+            "barn,site=van,subject=barn.7 value=-2.5e3 1790000000123000042");
+  EXPECT_EQ(point_of(reading("1", "#a b,c=d\\.\n\xff")),
+            R"(%23a\ b\,c=d%5C,site=farm,subject=#a\ b\,c\=d\.%0A%FF value=1 1790000000123000042)");
+}
+
+TEST(JsonPoints, Fields_AreFlattenedAndEscaped) {
+  const std::pair<std::string, std::string> cases[] = {
+      {R"({"a":{"b":1,"c":{"d":true}},"e":null,"f":false})", "a_b=1,a_c_d=true,f=false"},
+      {R"({"a":[1,null,[2,{"b":3}],{},4],"c":5})", "a_0=1,a_2_0=2,a_2_1_b=3,a_4=4,c=5"},
+      {R"({"time":1,"":2,"site":3,"_field":4,"a":{"time":5}})", "time_=1,_=2,site_=3,_field_=4,a_time=5"},
+      {R"({"a b,c=d":1,"e\\":2,"f\ng":3,"h\\i":4,"\u00b0C":5})", "a\\ b\\,c\\=d=1,e%5C=2,f%0Ag=3,h\\i=4,\u00b0C=5"},
+      {R"({"s":"a\"b\\\nc","t":""})", "s=\"a\\\"b\\\\\nc\",t=\"\""},
+      {R"({"n":123456789012345678901234567890,"m":1e-999})", "n=123456789012345678901234567890,m=1e-999"},
+      {"\xef\xbb\xbf{\n \"a\": 1\n}\r\n\0"s, "a=1"}};
+  for (const auto& [payload, fields] : cases) EXPECT_EQ(fields_of(payload), fields);
+}
+
+TEST(JsonPoints, MessageThatGivesNoWholePoint_IsRejectedWithTheCause) {
+  std::string many = "{", swelling = "{\"" + std::string(1000, 'a') + "\":[0";
+  for (int i = 0; i < 100; ++i) {
+    many += "\"f" + std::to_string(i) + "\":1,";
+    swelling += ",0";
+  }
+  const std::pair<std::string, std::string> cases[] = {{"{}", "field_missing: a point needs a field"},
+                                                       {R"({"a":null,"b":[]})", "field_missing: a point needs a field"},
+                                                       {R"({"a":1,"b":NaN})", "not_json: NaN at byte 11"},
+                                                       {"{\"a\":1}\n{\"a\":2}", "not_json: more data follows"},
+                                                       {"021", "not_json: "},
+                                                       {R"({"a":1,"b":-1e309})", "field_absurd_number: the field `b`"},
+                                                       {R"({"a":1e99999999999})", "field_absurd_number: "},
+                                                       {R"({"a":{"b":1},"a_b":2})", "field_repeated: the field `a_b`"},
+                                                       {many + "\"f99\":2}", "field_repeated: the field `f99`"},
+                                                       {swelling + "]}", "oversize: "}};
+  for (const auto& [payload, start] : cases) EXPECT_TRUE(fields_of(payload).starts_with(start)) << fields_of(payload);
+}
+
+TEST(JsonPoints, LineProtocol_IsNotTaken) {
+  for (const char* line : {"m a=1", "1 a=1 5", "{m} a=1", "{m a=\"}\"", "{m a=1\n # }", "# {}", "", "[1]", "ON"})
+    EXPECT_EQ(fields_of(line), "no JSON") << line;
+}
+
+TEST(JsonPoints, RecordsWithOneTimestamp_GetDifferentTimes_AlsoAcrossRestarts) {
+  const auto encoder = encoder_of();
+  std::set<Bytes> points;
+  for (std::uint64_t run = 1; run <= 3; ++run) {
+    for (std::uint64_t row = 0; row < 50'000; ++row) {
+      const DueRecord record = reading("1", "a", (run << 32U) + row);
+      Bytes point;
+      ASSERT_FALSE(encoder->append({&record, ""}, record.envelope.payload, point).has_value());
+      ASSERT_NE(as_text(point).find(" 1790000000123"), std::string_view::npos);
+      points.insert(std::move(point));
+    }
+  }
+  EXPECT_EQ(points.size(), 150'000U);
+}
+
+TEST(JsonPoints, Table_ChoosesTheSeries_WhichKeepsTheSiteUnlessTheMessageHasATime) {
+  const DueRecord record = reading(R"({"type":"air","dev":{"id":"a b"},"t":21,"ts":1790000001})");
+  const std::string tags = "tags = { id = 'field:dev.id', pen = '{2}', none = '{3}', h = 'header:X' }";
+  EXPECT_EQ(point_of(record, "{ measurement = 'field:type', " + tags + " }"),
+            "air,id=a\\ b,pen=7,site=farm t=21,ts=1790000001 1790000000123000042");
+  EXPECT_EQ(point_of(record, "{ measurement = 'my air', time = 'field:ts', " + tags + " }"),
+            "my\\ air,id=a\\ b,pen=7 type=\"air\",t=21 1790000001000000000");
+  EXPECT_EQ(point_of(reading("1"), "{ tags = { site = '{2}' } }"),
+            "barn,site=7,site_=farm value=1 1790000000123000042");
+  EXPECT_EQ(point_of(reading("1"), "{ tags = { at = 'site' } }"), "barn,at=farm value=1 1790000000123000042");
+  EXPECT_TRUE(point_of(record, "{ measurement = '{3}' }").starts_with("field_missing: the point has no measurement"));
+}
+
+TEST(JsonPoints, TimeField_IsReadExactly_OrTheRecordIsRejected) {
+  const char* const berlin = ", time_zone = 'Europe/Berlin'";
+  const char* const cases[][3] = {{"1790000001.25", "", " 1790000001250000000"},
+                                  {"\"1790000001250\"", "", " 1790000001250000000"},
+                                  {"1790000001000000007", ", time_unit = 'ns'", " 1790000001000000007"},
+                                  {"5", ", time_unit = 'ms'", " 5000000"},
+                                  {"\"2026-09-21T16:13:20.5+02:00\"", "", " 1790000000500000000"},
+                                  {"\"2026-09-21T16:13:20\"", berlin, " 1790000000000000000"},
+                                  {"\"21.9.2026 14:13\"", ", time_format = '%d.%m.%Y %H:%M'", " 1789999980000000000"},
+                                  {"12345", "", "set point.time_unit"},
+                                  {"1790000001250", ", time_unit = 's'", "is not between 1970 and 2261"},
+                                  {"\"2026-10-25T02:30:00\"", berlin, "occurs twice in Europe/Berlin"},
+                                  {"\"soon\"", "", "set point.time_format"},
+                                  {"null", "", "field_missing: the point has no time: `ts` is null"}};
+  for (const auto& [value, keys, expected] : cases) {
+    const std::string point =
+        point_of(reading("{\"a\":1,\"ts\":"s + value + '}'), "{ time = 'field:ts'"s + keys + " }");
+    EXPECT_NE(point.find(expected), std::string::npos) << point;
+  }
+  EXPECT_EQ(point_of(reading(R"({"d":"2026-09-21","t":["14:13:20"],"a":1})"),
+                     "{ tags = {}, time = ['field:d', 'field:t[0]'] }"),
+            "barn a=1 1790000000000000000");
+}
+
+TEST(JsonPoints, WrongSettings_AreRefused) {
+  for (const char* table :
+       {"'m'", "{ measurement = '' }", "{ measurement = 'filed:a' }", "{ tags = { time = 'site' } }",
+        "{ tags = { a = 'payload' } }", "{ time = 'site' }", "{ time_zone = 'UTC' }",
+        "{ time = 'field:t', time_zone = 'Mars/Base' }", "{ fields = 1 }"}) {
+    Findings findings;
+    encoder_of(table, findings);
+    EXPECT_FALSE(findings.errors().empty()) << table;
+  }
+}
+
+TEST(JsonPoints, ShareRequestsInNanoseconds_ApartFromLinesAndRejectedRecords) {
+  HttpTargetOptions options;
+  options.url = "https://h/write?precision=s&db=d";
+  options.body = HttpBody::influx;
+  options.points = encoder_of("{ tags = {} }");
+  const RequestBuilder builder(options);
+  const DueRecord first = reading("1", "m", 1), second = reading("{\n\"a\":2}", "m", 2);
+  const DueRecord line = reading("m a=3"), empty = reading("{}");
+  const std::vector<Delivery> all{{&first, "a"}, {&second, "b"}, {&line, "c"}, {&empty, "d"}};
+  EXPECT_TRUE(builder.batch_key(all[0]) && builder.batch_key(all[0]) == builder.batch_key(all[1]));
+  EXPECT_NE(builder.batch_key(all[0]), builder.batch_key(all[2]));
+  EXPECT_FALSE(builder.batch_key(all[3]) || builder.build({&all[3], 1}));
+  EXPECT_EQ(builder.rejection(all[3]).reason, Reason::field_missing);
+  const auto sent = [&](std::span<const Delivery> records) {
+    const BuiltRequest request = builder.build(records).value_or(BuiltRequest());
+    return request.url + ' ' + std::string(as_text(request.body.value_or(Bytes())));
+  };
+  EXPECT_EQ(sent({all.data(), 2}),
+            "https://h/write?db=d m,site=farm value=1 1790000000123000001\nm,site=farm a=2 1790000000123000002\n");
+  EXPECT_EQ(sent({&all[2], 1}), "https://h/write?precision=s&db=d m a=3 1790000000\n");
+
+  DueRecord packed = first;
+  packed.envelope.payload = compress(first.envelope.payload, Compression::gzip);
+  packed.envelope.headers = {{"Content-Encoding", "gzip"}};
+  const Delivery decoded{&packed, "a"};
+  EXPECT_EQ(sent({&decoded, 1}), sent({all.data(), 1}));
+}
+
+}  // namespace
+}  // namespace holdfast

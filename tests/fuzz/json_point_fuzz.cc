@@ -1,0 +1,69 @@
+// Any bytes as a subject, a line feed and a payload. A point is one line with a time, whatever its names and strings
+// contain. `add_time` leaves JSON with the field, and nothing to add the second time.
+#include "crypto/text.h"
+#include "forwarder/clients/http/added_time.h"
+#include "forwarder/clients/point_encoder.h"
+#include "forwarder/encoding/influx_lines.h"
+#include "forwarder/settings/config_table.h"
+#include "spool/base/ascii.h"
+#include "spool/base/check.h"
+#include "spool/record/payload_field.h"
+#include "tests/fuzz/fuzz_case.h"
+
+namespace holdfast {
+namespace {
+
+std::shared_ptr<const PointEncoder> fuzzed_encoder(std::string_view keys) {
+  std::shared_ptr<const PointEncoder> encoder;
+  Findings findings;
+  CHECK(!ConfigTable::parse(keys, findings, [&](ConfigTable& in) { encoder = read_point_encoder(in, "farm"); }));
+  CHECK(findings.errors().empty());
+  return encoder;
+}
+
+void check_point(const PointEncoder& encoder, const DueRecord& record) {
+  const ByteView payload = record.envelope.payload;
+  if (!encoder.takes(payload)) return;
+  Bytes point, with_time;
+  if (const auto rejection = encoder.append({&record, "key"}, payload, point)) {
+    CHECK(point.empty() && !rejection->words.empty());
+    return;
+  }
+  // The scanner of line protocol must find exactly one point, which ends where the time was.
+  const std::string_view text = as_text(point), start = text.substr(0, text.rfind(' '));
+  const std::string_view time = text.substr(start.size() + 1, text.size() - start.size() - 2);
+  CHECK(parse_decimal<std::int64_t>(time).has_value());
+  CHECK(append_with_influx_times(std::string(start) + '\n', time, with_time) && with_time == point);
+}
+
+void check_added_time(const AddedTime& added, const Envelope& envelope) {
+  Bytes once, twice;
+  if (!added.append(envelope, envelope.payload, once)) {
+    CHECK(once.empty());
+    return;
+  }
+  CHECK(!added.append(envelope, once, twice));
+  const auto found = find_field({"ts", {"ts"}}, once);
+  // Wrapping can pass the limit of depth.
+  CHECK(std::holds_alternative<FieldValue>(found) || envelope.payload.size() >= 2 * kMaxJsonDepth);
+}
+
+}  // namespace
+}  // namespace holdfast
+
+extern "C" int LLVMFuzzerTestOneInput(const std::uint8_t* data, std::size_t size) {
+  using namespace holdfast;
+  static const auto kPlain = fuzzed_encoder("");
+  static const auto kMapped =
+      fuzzed_encoder("point = { measurement = 'field:m', tags = { id = 'field:id', n = '{2}' }, time = 'field:t' }");
+  std::string_view text = as_text(ByteView(data, size));
+  DueRecord record;
+  record.envelope.subject = take_until(text, "\n");
+  record.envelope.payload.assign(text.begin(), text.end());
+  record.envelope.origin.timestamp_ns = 1'790'000'000'000'000'000;
+  check_point(*kPlain, record);
+  check_point(*kMapped, record);
+  check_added_time({"ts", AddedTime::Format::rfc3339, ""}, record.envelope);
+  check_added_time({"ts", AddedTime::Format::unix_ms, "values"}, record.envelope);
+  return 0;
+}

@@ -1,0 +1,270 @@
+// JSON readings that wait through an outage and a kill, with their values and times at a real InfluxDB or Mosquitto.
+#include <fmt/format.h>
+#include <gtest/gtest.h>
+
+#include <atomic>
+#include <map>
+#include <mutex>
+
+#include "appliance/base/json.h"
+#include "forwarder/encoding/compression.h"
+#include "forwarder/encoding/utc_time.h"
+#include "tests/integration/shell.h"
+#include "tests/support/appliance.h"
+#include "tests/support/mosquitto.h"
+#include "tests/support/net/http_connection.h"
+#include "tests/support/servers/http_stub.h"
+#include "tests/support/web_client.h"
+
+namespace holdfast {
+namespace {
+
+using namespace std::chrono_literals;
+
+std::uint64_t wall_milliseconds() {
+  return static_cast<std::uint64_t>(system_clock().wall().since_1970 / 1ms);
+}
+
+class LateTimes : public testing::Test {
+ protected:
+  void start(const std::string& tables) {
+    box_.configure({fmt::format("[[source]]\nname = 'in'\ntype = 'http'\nlisten = '127.0.0.1:{}'\n{}", port_, tables)});
+    box_.start();
+  }
+  void post(const std::string& path, const std::string& body, const std::string& headers = "") const {
+    EXPECT_EQ(HttpConnection(port_).exchange(post_request(path, body, headers)).status / 100, 2) << body;
+  }
+  // Notes when the reading {"n":NUMBER} was received.
+  void post_reading() {
+    const std::uint64_t before = wall_milliseconds();
+    post("/barn/7", fmt::format(R"({{"n":{}}})", received_.size()));
+    const std::uint64_t after = received_.emplace_back(before, wall_milliseconds()).second;
+    ASSERT_TRUE(eventually([&] { return wall_milliseconds() > after; }));
+  }
+  void expect_time_of_receipt(std::uint64_t number, std::uint64_t milliseconds) const {
+    ASSERT_LT(number, received_.size());
+    EXPECT_GE(milliseconds, received_[number].first);
+    EXPECT_LE(milliseconds, received_[number].second);
+  }
+  std::uint64_t count(const char* counter) { return box_.status()["accounting"][counter].count(); }
+  void settle(std::uint64_t records) {
+    const auto is_done = [&] {
+      box_.ask("target kick", Json::Fields{{"target", "up"}});
+      return count("delivered") + count("quarantined") >= records;
+    };
+    ASSERT_TRUE(eventually(is_done, kPatience, kPause)) << json_text(box_.status()) << box_.log();
+  }
+  std::string preview(const std::string& payload) const {
+    std::ofstream(files_ / "sample") << payload;
+    return box_.command({"preview", "--source", "in", "barn.7", files_ / "sample"}).out;
+  }
+
+  const TemporaryDirectory files_;
+  const int port_ = free_port();
+  Appliance box_{holdfast_binary(), {}};
+  std::vector<std::pair<std::uint64_t, std::uint64_t>> received_;
+};
+
+TEST_F(LateTimes, MosquittosSubscriber_GetsTheTimeOfReceipt) {
+  Mosquitto broker({.persistence = true});
+  const MosquittoSub subscriber(broker.port(), {"-V", "5", "-q", "1", "-c", "-i", "reader", "-t", "#"}, "%p");
+  start(
+      fmt::format("[[target]]\nname = 'up'\ntype = 'mqtt'\nurl = '{}'\n"
+                  "add_time = {{ field = 'ts', format = 'unix_ms', wrap = 'values' }}\n",
+                  broker.url()));
+  EXPECT_CONTAINS(preview("21.5"), R"(,"values":{"value":21.5}})");
+  broker.stop();
+  for (int i = 0; i < 5; ++i) post_reading();
+  post("/barn/door", "open");
+  box_.kill9();
+  box_.start();
+  broker.start();
+  ASSERT_NO_FATAL_FAILURE(settle(6));
+  std::set<std::uint64_t> numbers;
+  for (const std::string& message : subscriber.wait_for(6)) {
+    if (message == "open") continue;
+    const Json json = parse_json(message).value_or(Json());
+    expect_time_of_receipt(*numbers.insert(json["values"]["n"].count()).first, json["ts"].count());
+  }
+  EXPECT_EQ(numbers.size(), 5U);
+}
+
+TEST_F(LateTimes, CompressedLines_HaveTheSameBytesInEachAttempt) {
+  std::mutex mutex;
+  std::map<std::string, int> attempts;  // by line
+  std::atomic<int> status = 503;
+  const HttpStub server([&](const StubRequest& request) {
+    const std::scoped_lock lock(mutex);
+    std::istringstream lines(std::string(as_text(gunzip(as_bytes(request.body), 10'000).value_or(Bytes()))));
+    for (std::string line; std::getline(lines, line);) ++attempts[line];
+    StubAnswer answer;
+    answer.status = status;
+    return answer;
+  });
+  start(
+      fmt::format("[[target]]\nname = 'up'\ntype = 'http'\nurl = 'http://127.0.0.1:{}'\nbody = 'lines'\nbatch = 10\n"
+                  "compression = 'gzip'\nadd_time = {{ field = 'time' }}\n",
+                  server.port()));
+  EXPECT_CONTAINS(preview("{}"), R"({"time":"20)");
+  post_reading();
+  ASSERT_TRUE(eventually([&] { return box_.target("up")["failed_tries"].count() > 0; }, kPatience, kPause));
+  post_reading();
+  const std::uint64_t before = wall_milliseconds();
+  post("/barn/7", std::string(as_text(compress(as_bytes(R"({"n":2})"), Compression::gzip))),
+       "Content-Encoding: gzip\r\n");
+  received_.emplace_back(before, wall_milliseconds());
+  box_.kill9();
+  status = 200;
+  box_.start();
+  ASSERT_NO_FATAL_FAILURE(settle(3));
+  const std::scoped_lock lock(mutex);
+  EXPECT_EQ(attempts.size(), 3U);
+  for (const auto& [line, times] : attempts) {
+    const Json json = parse_json(line).value_or(Json());
+    expect_time_of_receipt(json["n"].count(), parse_time(json["time"].text()).value_or(0) / 1'000'000);
+    EXPECT_TRUE(json["n"].count() > 0 || times > 1);
+  }
+}
+
+class InfluxPoints : public LateTimes {
+ protected:
+  static constexpr const char* kInfluxd = "/usr/bin/influxd";
+
+  void SetUp() override {
+    if (::access(kInfluxd, X_OK) != 0) GTEST_SKIP() << kInfluxd << " is not installed";
+    // Debian's build has its own name for the reporting switch.
+    std::ofstream(files_ / "influxdb.conf") << fmt::format(
+        "reporting-disabled = true\nreporting-enabled = false\nbind-address = '{0}'\n"
+        "[meta]\ndir = '{1}/meta'\n[data]\ndir = '{1}/data'\nwal-dir = '{1}/wal'\n"
+        "[monitor]\nstore-enabled = false\n[http]\nbind-address = '127.0.0.1:{2}'\n",
+        free_address(), files_.path(), influx_port_);
+    ASSERT_NO_FATAL_FAILURE(start_influxdb());
+    ASSERT_EQ(web_request(influx_port_, "/query?q=CREATE+DATABASE+d", {}, "POST").status, 200);
+  }
+  void start_influxdb() {
+    influxd_.start({kInfluxd, "-config", files_ / "influxdb.conf"}, {files_ / "log", files_ / "log"});
+    ASSERT_TRUE(eventually([&] { return web_request(influx_port_, "/ping").status == 204; }, kPatience, kPause));
+  }
+  std::string influx_url() const { return fmt::format("http://127.0.0.1:{}", influx_port_); }
+  std::string target(const std::string& name = "up") const {
+    return fmt::format(
+        "[[target]]\nname = '{}'\ntype = 'http'\nurl = '{}/write?db=d&precision=h'\nbody = 'influx'\nbatch = 1000\n"
+        "compression = 'gzip'\n",
+        name, influx_url());
+  }
+  // Each row by the names of its columns, with the time in milliseconds.
+  Json::List rows(const std::string& query) const {
+    const std::string path = "/query?db=d&epoch=ms&q=" + replaced(query, {{" ", "+"}});
+    const Json answer = parse_json(web_request(influx_port_, path).body).value_or(Json());
+    Json::List found;
+    for (const Json& series : answer["results"].list().at(0)["series"].list()) {
+      for (const Json& values : series["values"].list()) {
+        Json& row = found.emplace_back(Json::Fields{});
+        for (std::size_t i = 0; i < values.list().size(); ++i)
+          row.set(series["columns"].list().at(i).text(), values.list()[i]);
+      }
+    }
+    return found;
+  }
+
+  const int influx_port_ = free_port();
+  Program influxd_;
+};
+
+// The second target repeats every point.
+TEST_F(InfluxPoints, ReadingsFromABrokerAndRowsOfAFile_ArriveOnceEach_WithTheirTimes) {
+  const Mosquitto broker;
+  fs::create_directory(files_ / "in");
+  start(fmt::format(
+      "[[source]]\nname = 'files'\ntype = 'directory'\ndirectory = '{}'\nsubject = 'rows'\nsplit = 'lines'\n"
+      "ready = 'renamed'\n"
+      "[[source]]\nname = 'broker'\ntype = 'mqtt'\nurl = '{}'\ntopics = ['plug/#']\n{}{}",
+      files_ / "in", broker.url(), target(), target("again")));
+  EXPECT_CONTAINS(preview(R"({"t":21})"), "barn,site=test,subject=barn.7 t=21 ");
+  post_reading();
+  ASSERT_NO_FATAL_FAILURE(settle(1));
+  influxd_.signal(SIGTERM);
+  ASSERT_TRUE(influxd_.wait(kPatience).has_value());
+
+  for (int i = 0; i < 10; ++i) post_reading();
+  std::string lines;
+  for (int i = 1; i <= 2000; ++i) lines += fmt::format("{}\n", i);
+  for (const char* name : {"a", "b"}) {
+    std::ofstream(files_ / name) << lines;
+    fs::last_write_time(files_ / name, fs::last_write_time(files_ / "influxdb.conf"));
+    fs::rename(files_ / name, files_ / "in/" + name);
+  }
+  ASSERT_TRUE(eventually([&] { return broker.log().find("plug/#") != std::string::npos; }, kPatience, kPause));
+  ASSERT_EQ(mosquitto_pub(broker.port(), {"-q", "1", "-t", "plug/a", "-l"}, "21\n21.5\n21\n"), 0);
+  constexpr std::uint64_t kRecords = 11 + 4000 + 3;
+  ASSERT_TRUE(eventually([&] { return count("taken") >= kRecords; }, kPatience, kPause)) << box_.log();
+  box_.kill9();
+  box_.start();
+  ASSERT_NO_FATAL_FAILURE(start_influxdb());
+  box_.ask("target kick", Json::Fields{{"target", "again"}});
+  ASSERT_NO_FATAL_FAILURE(settle(kRecords));
+
+  EXPECT_EQ(count("quarantined"), 0U);
+  const Json::List readings = rows("SELECT n FROM barn");
+  EXPECT_EQ(readings.size(), 11U);
+  for (const Json& row : readings) expect_time_of_receipt(row["n"].count(), row["time"].count());
+  const Json of_files = rows("SELECT count(value), sum(value) FROM rows").at(0);
+  EXPECT_EQ(of_files["count"].count(), 4000U);
+  EXPECT_EQ(of_files["sum"].count(), 2000U * 2001);
+  EXPECT_EQ(json_text(rows("SELECT sum(value) FROM plug").at(0)["sum"]), "63.5");
+}
+
+TEST_F(InfluxPoints, AwkwardNamesAndStrings_AreStored_AndOnlyUnusableMessagesAreQuarantined) {
+  start(target() + "point = { measurement = 'field:m', tags = { id = 'field:id' } }\n");
+  const Lines texts{"a b,c=d", "q\"q", "\"",  "x=\"y",    "#",       "C:\\dir",
+                    "end\\",   "\\\"", "\\ ", "a\nb\r\n", "\u00b0C", "\\\\"};
+  const Lines names{"a b,c=d", "q\"q",  "\"",   "x=\"y",       "#",       "C:\\dir",
+                    "end%5C",  "%5C\"", "%5C ", "a%0Ab%0D%0A", "\u00b0C", "%5C%5C"};
+  for (const char* unusable : {R"({"m":"m"})", R"({"m":"m","a":NaN})"}) post("/a", unusable);
+  for (std::size_t i = 0; i < texts.size(); ++i) {
+    const std::string text = json_text(Json(texts[i]));
+    post("/a", fmt::format(R"({{"m":{0},"id":{0},"n":{1},{0}:{0},"time":true,"":[1E+2],"z":{0}}})", text, i));
+  }
+  post("/a", "plain v=1 5");
+  ASSERT_NO_FATAL_FAILURE(settle(texts.size() + 3));
+  EXPECT_EQ(count("quarantined"), 2U);
+  EXPECT_EQ(rows("SELECT v FROM plain").at(0)["time"].count(), 5U * 3'600'000);
+  std::size_t stored = 0;
+  for (const Json& row : rows("SELECT * FROM /.*/")) {
+    if (row["n"].is_null()) continue;
+    const std::size_t i = row["n"].count();
+    EXPECT_EQ(row["id"].text(), names.at(i));
+    EXPECT_EQ(row[names.at(i)].text(), texts.at(i)) << json_text(row);
+    EXPECT_EQ(row["z"].text(), texts.at(i));
+    EXPECT_TRUE(row["time_"].flag() && row["_0"].count() == 100) << json_text(row);
+    ++stored;
+  }
+  EXPECT_EQ(stored, texts.size());
+}
+
+TEST_F(InfluxPoints, BehindAGateway_EachDeviceHasItsOwnSeries) {
+  Shell shell;
+  const std::string hub = free_address();
+  shell.ok(fmt::format("holdfast gateway init hub --preset influxdb --listen {} --web {} --to '{}?db=d'", hub,
+                       free_address(), influx_url()));
+  const std::map<std::string, int> devices{{"boat", free_port()}, {"van", free_port()}};
+  for (const auto& [site, port] : devices) {
+    shell.init(fmt::format("{0} --site {0} --to http://{1} --gateway-key hub/gateway.key.pub --listen 127.0.0.1:{2}",
+                           site, hub, port));
+    shell.ok(fmt::format("holdfast gateway add -c hub/gateway.toml \"$(cat {0}/device.key.pub)\" {0} '>'", site));
+  }
+  shell.start("holdfast gateway -c hub/gateway.toml");
+  for (const auto& [site, port] : devices) {
+    shell.start("holdfast run -c " + site);
+    const std::uint64_t before = wall_milliseconds();
+    const std::string reading = fmt::format(R"({{"n":{}}})", received_.size());
+    ASSERT_EQ(HttpConnection(port).exchange(post_request("/barn", reading)).status, 201);
+    received_.emplace_back(before, wall_milliseconds());
+  }
+  ASSERT_TRUE(eventually([&] { return rows("SELECT * FROM barn").size() == 2; }, kPatience, kPause));
+  for (const Json& row : rows("SELECT * FROM barn"))
+    expect_time_of_receipt(row["site"].text() == "boat" ? 0 : 1, row["time"].count());
+}
+
+}  // namespace
+}  // namespace holdfast
