@@ -91,6 +91,8 @@ void read_mqtt_client(ConfigTable& in, std::string_view site, std::string_view n
   in.text("client_id", into.client_id, mqtt_name_rule);
   in.duration("keep_alive", into.keep_alive, 1s, kLongestKeepAlive);
   in.text("user", into.user, mqtt_name_rule);
+  if (in.text("user_file", into.user_file, path_rule) && in.has("user"))
+    in.complain("user_file", "conflicts with user; keep one of them", "user");
   in.text("password_file", into.password_file, path_rule);
   read_tls_files(in, into);
   read_proxy(in, into.proxy, into.proxy_login_file);
@@ -104,14 +106,17 @@ void check_mqtt_client(const MqttClientOptions& options, const KeyLines& lines, 
   for (const char* key : {"tls_ca", "tls_cert", "tls_key"}) {
     if (!options.url.tls && lines.keys.contains(key)) findings.error(lines, key, "requires an mqtts:// url", "url");
   }
+  if (!options.user_file.empty() && !options.url.tls && !options.url.is_loopback())
+    findings.warning(lines, "user_file", "the token is sent unencrypted; use an mqtts:// url", "url");
   if (options.password_file.empty()) return;
-  if (options.user.empty() && options.protocol != MqttVersion::v5)
+  if (options.user.empty() && options.user_file.empty() && options.protocol != MqttVersion::v5)
     findings.error(lines, "password_file", "requires user under MQTT 3.1.1");
   if (!options.url.tls && !options.url.is_loopback())
     findings.warning(lines, "password_file", "the password is sent unencrypted; use an mqtts:// url", "url");
 }
 
 void check_mqtt_files(const MqttClientOptions& options, const KeyLines& lines, Findings& findings) {
+  check_secret(options.user_file, "user_file", lines, findings, SecretKind::password);
   check_secret(options.password_file, "password_file", lines, findings, SecretKind::password);
   check_secret(options.proxy_login_file, "proxy_login_file", lines, findings, SecretKind::password);
   check_tls_files(options, lines, findings);

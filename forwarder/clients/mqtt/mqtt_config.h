@@ -36,6 +36,7 @@ struct MqttClientOptions {
   std::string client_id;
   Nanoseconds keep_alive = std::chrono::seconds(60);
   std::string user;
+  std::string user_file;      // in its place, if the name is a token
   std::string password_file;  // this and the other files are read for each connection
   std::string tls_ca;         // none: the system's
   std::string tls_cert;

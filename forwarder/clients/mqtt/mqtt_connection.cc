@@ -8,6 +8,7 @@
 #include <utility>
 
 #include "forwarder/clients/http/http_outcome.h"
+#include "forwarder/clients/mqtt/mqtt_topic.h"
 #include "forwarder/clients/mqtt/mqtt_writer.h"
 #include "forwarder/net/secret_file.h"
 #include "forwarder/net/slowest_link.h"
@@ -122,6 +123,12 @@ Result<void> MqttConnection::queue_connect(const MqttSessionOptions& session) {
   packet.keep_alive_seconds = static_cast<std::uint16_t>(keep_alive_.count());
   packet.client_id = options_.client_id;
   if (!options_.user.empty()) packet.user = options_.user;
+  if (SecretFile file(options_.user_file, SecretKind::password); file.is_named()) {
+    const auto user = file.read();
+    if (!user) return user.error();
+    if (!is_mqtt_text(*user)) return unusable_secret(options_.user_file, "MQTT does not allow this user name");
+    packet.user = *user;
+  }
   if (SecretFile file(options_.password_file, SecretKind::password); file.is_named()) {
     const auto password = file.read();
     if (!password) return password.error();
@@ -129,6 +136,7 @@ Result<void> MqttConnection::queue_connect(const MqttSessionOptions& session) {
     packet.password = *password;
   }
   append_mqtt(queued_, packet);
+  if (packet.user) wipe_secret(*packet.user);
   if (packet.password) wipe_secret(*packet.password);
   return {};
 }
