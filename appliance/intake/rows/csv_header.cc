@@ -41,6 +41,7 @@ struct CsvShape {
   std::size_t measurements = 0;
   CsvLead lead = CsvLead::text;
   std::size_t delimited = 0;  // the width with the empty cells at the end
+  bool is_metadata = false;   // like "Model,Probe" or "Version,2.4"
 
   bool may_be_header() const { return filled >= 2 && !has_measurement && !is_padding; }
   bool is_like_row() const { return width >= 2 && lead != CsvLead::text; }
@@ -93,7 +94,8 @@ class CsvHeaderSearch {
                       is_padding,
                       static_cast<std::size_t>(measurements),
                       lead_of_cells(cells),
-                      record->width};
+                      record->width,
+                      count_filled_cells(cells) == 2 && is_metadata_name(cells[0])};
     }
   };
 
@@ -169,7 +171,7 @@ class CsvHeaderSearch {
     const bool is_configured = data_line_ != 0 || !options_.names.empty() ||
                                std::ranges::find_first_of(names, options_.time.columns) != names.end();
     if (is_configured || best_.row.lead == CsvLead::time || best_.row.width < 2) return layout_of(best_.header);
-    const bool is_metadata = is_metadata_name(names.front()) && is_metadata_line(best_.row);
+    const bool is_metadata = is_metadata_name(names.front()) && best_.row.is_metadata;
     for (const char delimiter : delimiters_) {
       if (const auto row = first_row_of_other_table(names, delimiter, is_metadata)) return two_headers_error(*row);
     }
@@ -181,10 +183,6 @@ class CsvHeaderSearch {
     if (ended_) return error;
     if (missing_header != nullptr) *missing_header = std::move(error);
     return MaybeCsvLayout();
-  }
-
-  bool is_metadata_line(const CsvShape& line) const {
-    return line.filled == 2 && is_metadata_name(cells_of(line).front());
   }
 
   Error two_headers_error(const CsvShape& later_row) const {
@@ -207,7 +205,7 @@ class CsvHeaderSearch {
     std::vector<CsvShape> lines = shapes_of(delimiter);
     std::erase_if(lines, [&](const CsvShape& one) { return one.line <= best_.row.line || one.width < 2; });
     const auto differs = [&](const CsvShape& one) {
-      return is_metadata ? one.has_measurement && !is_metadata_line(one) : one.lead > best_.row.lead;
+      return is_metadata ? one.has_measurement && !one.is_metadata : one.lead > best_.row.lead;
     };
     for (auto line = lines.begin(); line != lines.end() && line + 1 != lines.end(); ++line) {
       if (!line->may_be_header()) continue;
@@ -262,14 +260,13 @@ class CsvHeaderSearch {
           cells_of(*(header + 1)) != cells_of(*header))
         continue;
       const bool is_short = row->delimited < header->width;  // below a warning, or a header with an unused last column
+      const bool is_below_titles = is_short && follows_titles(*header, {shapes.begin(), header});
       const bool continues_table =
-          follows_table || (has_earlier && is_short && row->lead == best_.row.lead &&
-                            (is_table({shapes.begin(), header}) || is_message(*header, best_.header)));
+          follows_table || (has_earlier && is_short && !is_below_titles && row->lead == best_.row.lead);
       if (continues_table && row->width <= best_.header.width) continue;  // a warning between two rows
       // A warning directly below the header, or a header above a short row.
       const bool is_unclear = is_short && header != shapes.begin() && (header - 1)->may_be_header() &&
-                              (header - 1)->width == row->width &&
-                              (is_message(*header, *(header - 1)) || is_time_name(cells_of(*(header - 1)).front()));
+                              (header - 1)->width == row->width && !(is_below_titles && (header - 1)->is_metadata);
       if (row->width <= std::max(header->width, options_.names.size()))
         consider({*header, is_widest && !is_unclear && !are_readings({shapes.begin(), header}),
                   row->width == header->width, follows_table, *row});
@@ -288,17 +285,18 @@ class CsvHeaderSearch {
     return {cells.begin(), cells.end()};
   }
 
-  bool is_message(const CsvShape& line, const CsvShape& header) const {
+  // "Station,Mill" and "Range,50" have the shape of a table. Titles are not sent, so each line that may be a row must
+  // be outweighed by one with a metadata word. One such line alone may be the header.
+  bool follows_titles(const CsvShape& line, std::span<const CsvShape> above) const {
+    const auto titles = std::ranges::count_if(above, [&](const CsvShape& one) {
+      return one.is_metadata && (one.line <= best_.header.line || one.line >= best_.row.line);  // not a repeated header
+    });
+    const auto rows = std::ranges::count_if(above, [&](const CsvShape& one) {
+      return !one.is_metadata && (one.has_measurement || (best_.is_widest && one.filled >= 2));
+    });
+    if (rows > titles || rows + titles < 2 || best_.row.lead != CsvLead::text) return false;
     Cursor cursor = cursor_at(line.line, line.delimiter);
-    return reads_as_csv_message(cursor.next().value_or(CsvRecord()).cells, cells_of(header));
-  }
-
-  // Whether the lines below the best header so far are rows like "10:00,1" or "Tea,4", and not titles like "Range,50".
-  bool is_table(std::span<const CsvShape> lines) const {
-    const auto is_text = [&](const CsvShape& one) { return one.line > best_.row.line && !one.has_measurement; };
-    return best_.row.lead != CsvLead::text ||
-           (best_.is_widest && lines.back().line > best_.row.line && std::ranges::none_of(lines, is_text) &&
-            !is_metadata_name(cells_of(best_.header).front()));
+    return !reads_as_csv_message(cursor.next().value_or(CsvRecord()).cells, cells_of(above.front()));
   }
 
   // Whether the last line has the names of the first, and no row lies between them.

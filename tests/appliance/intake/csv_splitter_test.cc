@@ -348,9 +348,9 @@ TEST(CsvSplitter, WarningAmongRows_ArrivesOrIsQuarantined_AndChangesNoOtherRow) 
 
 TEST(CsvSplitter, HeaderWithAnUnusedLastColumn_IsFoundBelowTitles) {
   for (const std::string titles :
-       {"Station,Mill\nRange,50\n", "Plant,North\nRange,50\n", "Station,Mill\nRange,50\nInterval,60\n", "Plant,North\n",
-        "Plant,North\nRange,50\nUnit,m\n", "Plant,North\nOwner,Ada\nRange,50\nGain,2\n",
-        "Plant,North\nRange,50\nData\n"}) {
+       {"Station,Mill\nRange,50\n", "Station,Mill\nRange,50\nInterval,60\n", "Station,Mill\nOperator,Ada\n",
+        "Station,Mill\nRange,50\nOperator,Ada\n", "Station,Mill\nOwner,Ada\nRange,50\n", "Model,Probe\nVersion,2.4\n",
+        "Station,Mill\nSerial,17\nRange,50\nGain,2\n", "Station,Mill\nRange,50\nData\n"}) {
     const std::string row =
         std::to_string(std::ranges::count(titles, '\n') + 2) + R"( {"Tag":"Tank","Value":17.1,"Comment":null})";
     for (const bool ended : {true, false})
@@ -358,16 +358,32 @@ TEST(CsvSplitter, HeaderWithAnUnusedLastColumn_IsFoundBelowTitles) {
   }
 }
 
-TEST(CsvSplitter, WarningThatIsWiderThanTheTable_RenamesNoColumn) {
-  for (const std::string start :
-       {"Site,V\nnorth,1\nWARN,Level,timeout\n", "Site,V\nnorth,1\nPump,switched,off\n",
-        "Site,V\nnorth,1\nPump,Start,Failed\n", "Item,V\nTea,4\nCake,2\nPump,Switched,Off\n"}) {
-    const std::string rows = rows_of(start + "south,3\n");
-    EXPECT_TRUE(rows.starts_with("2 {") && rows.ends_with("\"south\",\"V\":3}\n")) << rows;
+TEST(CsvSplitter, WarningThatIsWiderThanTheTable_IsQuarantined_AndChangesNoRow) {
+  const auto check = [](const std::string& above, const std::string& warning, const std::string& row) {
+    const std::string quarantined = std::to_string(std::ranges::count(above, '\n') + 1) + " !" + warning + '\n';
+    std::string rows = rows_of(above + warning + '\n' + row);
+    ASSERT_NE(rows.find(quarantined), std::string::npos) << above << rows;
+    rows.erase(rows.find(quarantined), quarantined.size());
+    EXPECT_EQ(rows, rows_of(above + '\n' + row)) << above;
+  };
+  for (const std::string header : {"Station,Level\n", "Device,Temp\n", "ID,Value\n", "Location,Temp\n", "Item,N\n"}) {
+    for (const std::string& rows :
+         {times(40, "North,1.5\n"), "Tea,4\nCake,2\n"s, "Tea,4\nMilk,none\n"s, "Tea,4\nMilk,none\nEgg,3\n"s,
+          "Tea,4\nShift change\nEgg,3\n"s, "Tea,4\nWARN,x,timeout\nEgg,3\n"s, header + "Tea,4\nCake,2\n"})
+      check(header + rows, "Pump,Switched,Off", "West,2\n");
+    for (const char* message : {"WARN,Level,timeout", "Pump,switched,off", "Pump,Start,Failed"})
+      check(header + "North,1\n", message, "West,2\n");
+    check(header + "1,5\n", "Pump,Switched,Off", "2,6\n");
   }
-  EXPECT_EQ(rows_of("Time,V\n10:00,1\nPump,Switched,Off\n10:01,2\n"),
-            joined({R"(2 {"Time":"10:00","V":1})", "3 !Pump,Switched,Off", R"(4 {"Time":"10:01","V":2})"}));
-  for (const char* text : {"Time,V\nPump,Switched,Off\n10:01,2\n", "Site,V\nWARN,Level,timeout\nnorth,2\n"})
+  check("Item,N\nTea,4\n", "Pump,Switched,Off", "Jam,2\n");
+  check("Time,V\n10:00,1\n", "Pump,Switched,Off", "10:01,2\n");
+}
+
+TEST(CsvSplitter, WideLineThatMayBeAWarningOrTheHeader_BlocksTheFile) {
+  for (const char* text : {"Time,V\nPump,Switched,Off\n10:01,2\n", "Depth,Temp\nPump,Switched,Off\n1,1\n",
+                           "Station,Level\nPump,Switched,Off\nWest,2\n", "Site,V\nWARN,Level,timeout\nnorth,2\n",
+                           "Model,Probe\nSerial,17\nTime,V\nPump,Switched,Off\n10:01,2\n",
+                           "Report,Daily\nItem,N\nTea,4\nCake,2\nPump,Switched,Off\nJam,2\n"})
     EXPECT_EQ(rows_of(text), "blocked") << text;
 }
 
