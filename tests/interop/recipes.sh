@@ -35,7 +35,7 @@ require initdb psql jq openssl
 read_page docs/guides/recipes.md
 # tests/integration/examples/recipes_test.cc runs these sections.
 sed -Ei '/^[a-z]+\t(Prometheus remote write|InfluxDB line protocol|Multipart upload|A logger .*)\t/d
-  /^sh\tOTLP over HTTP\t/d' /run/test/page.code
+  /^sh\tOTLP over HTTP\t2\t/d' /run/test/page.code
 cp "$here"/recipes/*.py /run/test
 echo '127.0.0.1 api.example plc.example' >>/etc/hosts
 openssl req -x509 -newkey ec -pkeyopt ec_paramgen_curve:P-256 -nodes -subj /CN=api.example \
@@ -159,9 +159,7 @@ gauges() {
 }
 recipe_otlp() {
   local port=4318 tls=()
-  follow "$(quoted 'holdfast init box --to ./out')"
-  sed -i '/^\[\[\(source\|target\)\]\]/,/^$/d' box/holdfast.toml
-  block 'OTLP over HTTP' | sed "s,{path},$(quoted '/opentelemetry{path}')," >>box/holdfast.toml
+  follow "$(commands 'OTLP over HTTP')$(quoted /opentelemetry)"
   start_trial run -c box
   through_outage_and_kill start_victoria send_gauge
   expect_soon "$(<sent)" gauges http://127.0.0.1:4318

@@ -277,12 +277,12 @@ const Bad kBad[] = {
     {"compression = \"gzip\"\nheaders = { content-encoding = \"gzip\" }\n",
      "h.toml:17: target.headers: must not set Content-Encoding with compression or body = \"lines\"; remove it\n"},
     {"directory = \"/x\"\n",
-     "h.toml:16: target.directory: unknown key in [target]; valid keys: allow_discard, allow_plain_http, "
+     "h.toml:16: target.directory: unknown key in [target]; valid keys: add_time, allow_discard, allow_plain_http, "
      "backlog_bytes, backlog_records, "
-     "basic_file, batch, bearer_file, body, compression, connect_timeout, content_type, duplicate_on, expect, "
-     "fresh_share, gather, "
+     "basic_file, batch, bearer_file, body, compression, connect_timeout, content_type, default_path, "
+     "duplicate_on, expect, fresh_share, gather, "
      "header_files, headers, ignores_repeats, in_flight, keep_headers, "
-     "keep_order, key_header, method, name, oauth2, order, proxy, "
+     "keep_order, key_header, method, name, oauth2, order, point, proxy, "
      "proxy_login_file, "
      "records_per_second, reject_on, relay, required, "
      "response_bytes, timeout, tls_ca, tls_cert, tls_key, type, uplinks, url, verify_url, window, window_bytes\n"},
