@@ -35,10 +35,10 @@ std::string assumptions_text(const InitPlan& plan, WrittenParts written) {
   assume(writes_table && !reads_times && plan.split != "csv",
          "A row has the time of receipt, not one from its message (--column NAME:timestamptz=field:NAME).");
   assume(!plan.drop_directory.empty() && !plan.follows, "Sent files are deleted (--follow).");
-  assume(written.target && posts,
-         "A server that stamps data on arrival gives a backlog the time of its delivery (--preset).");
-  assume(written.target && !plan.keeps_order && (posts || plan.delivers_to_mqtt()),
-         "Messages may arrive in any order (--keep-order).");
+  const bool sends_messages = written.target && (posts || (plan.delivers_to_mqtt() && plan.preset == nullptr));
+  assume(sends_messages && plan.add_time.empty(),
+         "A message without a time of its own gets that of its delivery (--add-time or --preset).");
+  assume(sends_messages && !plan.keeps_order, "Messages may arrive in any order (--keep-order).");
   assume(written.sources && plan.expect_every.empty(), "A source that falls silent raises no alert (--expect-every).");
   assume(written.spool && plan.keep_delivered.empty(), "Delivered records are not kept (--keep-delivered).");
   std::string text = lines.empty() ? "" : "\nAssumed, with the option that changes it:\n";

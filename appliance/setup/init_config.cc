@@ -191,7 +191,7 @@ void write_preset_intake(const Preset& preset, const InitPlan& plan, ConfigWrite
 
 void write_preset_target(const Preset& preset, const InitPlan& plan, const ServerUrl& url, ConfigWriter& out) {
   out.line(fmt::format("\n# {}", preset.target_comment));
-  out.begin("[[target]]", plan.target_name(), "http");
+  out.begin("[[target]]", plan.target_name(), plan.delivers_to_mqtt() ? "mqtt" : "http");
   write_server(target_client(plan, url), out);
   if (!plan.default_path.empty()) out.set("default_path", plan.default_path, "for messages that came without a query");
   for (const PresetKey& key : preset.target_keys) out.entry(key.assignment, key.comment);
@@ -199,7 +199,7 @@ void write_preset_target(const Preset& preset, const InitPlan& plan, const Serve
 }
 
 void write_http_source(const ListenAddress& listen, const InitPlan& plan, ConfigWriter& out) {
-  const Preset* preset = plan.preset;
+  const Preset* preset = plan.has_preset_clients() ? plan.preset : nullptr;
   out.line(fmt::format(
       "\n# {} The response is sent after the sync to disk.",
       preset != nullptr ? preset->source_comment : "POST /pump/7 becomes a message with the subject pump.7."));
@@ -380,6 +380,8 @@ void write_target(const InitPlan& plan, ConfigWriter& out) {
     out.set("format", "raw", R"(only the payload; "json" adds the subject and headers)");
     out.set("layout", "subject", R"(pump.7 goes to pump/7/; or "flat", "date", "path" (original file names))");
     out.entry("keep_case = true", "Pump.7 goes to Pump/7/, unless the file system ignores case");
+  } else if (plan.preset != nullptr) {
+    write_preset_target(*plan.preset, plan, *plan.to, out);
   } else if (plan.delivers_to_database()) {
     write_database_target(plan, *plan.to, out);
   } else if (plan.delivers_to_s3()) {
@@ -403,8 +405,6 @@ void write_target(const InitPlan& plan, ConfigWriter& out) {
     }
     out.entry("keep_retain = true", "pass on the retain flag; remove it if the broker refuses that");
     out.entry("#records_per_second = 80", "a fast drain can overflow a subscriber's queue at the broker");
-  } else if (plan.preset != nullptr) {
-    write_preset_target(*plan.preset, plan, *plan.to, out);
   } else if (plan.relays) {
     write_relay_target(plan, *plan.to, out);
   } else {
@@ -418,6 +418,9 @@ void write_target(const InitPlan& plan, ConfigWriter& out) {
     out.set("#body", "envelope", R"(JSON with the subject and headers; or "lines"; default: "raw")");
     out.set("#compression", "gzip", R"(or "zstd", if the endpoint accepts it)");
   }
+  if (!plan.add_time.empty())
+    out.entry(fmt::format("add_time = {{ field = {} }}", config_string(plan.add_time)),
+              "a JSON message gains its record's time");
   write_keep_order(plan, out);
   out.append(plan.further_target_lines);
   if (plan.delivers_to_database()) write_table(plan, out);

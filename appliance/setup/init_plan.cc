@@ -65,6 +65,7 @@ Result<void> check_options(const InitOptions& options) {
   for (const std::string& column : options.time_columns) HOLDFAST_TRY(check_text("--time-column", column));
   HOLDFAST_TRY(check_text("--time-format", options.time_format));
   HOLDFAST_TRY(check_text("--topic", options.topic));
+  HOLDFAST_TRY(check_text("--add-time", options.add_time));
   HOLDFAST_TRY(check_text("--expect-every", options.expect_every));
   for (const std::string& pattern : options.ignore) HOLDFAST_TRY(check_text("--ignore", pattern));
   if (options.directory.empty()) return bad_option("the directory", "is empty; use . for the current directory");
@@ -238,6 +239,11 @@ Result<void> plan_target_details(const InitOptions& options, InitPlan& plan) {
   if (!options.topic.empty() && !plan.delivers_to_mqtt())
     return bad_option("--topic", "names where to publish, so it needs an mqtt:// URL in --to; --topics subscribes");
   plan.topic = options.topic;
+  const bool takes_json = plan.delivers_to_mqtt() || (plan.to && plan.to->protocol == ServerUrl::Protocol::http);
+  if (!options.add_time.empty() && (!takes_json || !options.preset.empty()))
+    return bad_option("--add-time",
+                      "needs an HTTP or MQTT URL in --to, and no --preset; with a gateway, give it at the hub");
+  plan.add_time = options.add_time;
   if (has_table) return plan_table(options, plan);
   if (!plan.delivers_to_s3()) return {};
   if (options.endpoint.empty()) return bad_option("--to", "needs --endpoint, the URL of the S3 server");
@@ -425,15 +431,18 @@ Result<void> plan_preset(const InitOptions& options, InitPlan& plan) {
   if (plan.preset == nullptr)
     return bad_option("--preset",
                       "must be one of " + join_each(presets(), ", ", [](const Preset& one) { return one.name; }));
+  if (options.relay && !plan.has_preset_clients()) return bad_option("--relay", "does not apply with this --preset");
   plan.passes_on_logins = options.relay;
   if (plan.gateway || !plan.has_target()) {
-    if (plan.has_source() && plan.inputs.has_http) return {};
-    return bad_option("--preset",
-                      "needs an HTTP source, or an http:// or https:// URL in --to; with a gateway, give the target's "
-                      "preset at the hub");
+    if (plan.has_source() && plan.inputs.has_http && plan.has_preset_clients()) return {};
+    return bad_option(
+        "--preset",
+        "needs its server's URL in --to, or an HTTP source for its clients; with a gateway, give the target's "
+        "preset at the hub");
   }
-  if (!plan.to || plan.to->protocol != ServerUrl::Protocol::http)
-    return bad_option("--preset", "needs an http:// or https:// URL in --to, or a gateway");
+  if (!plan.to || plan.to->protocol != plan.preset->protocol)
+    return bad_option("--preset", plan.has_preset_clients() ? "needs an http:// or https:// URL in --to, or a gateway"
+                                                            : "needs an mqtt:// or mqtts:// URL in --to");
   if (plan.to->address.find('{') != std::string::npos) return bad_option("--to", "takes no variables with --preset");
   return plan.preset->plan_server(plan);
 }

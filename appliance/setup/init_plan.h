@@ -65,6 +65,7 @@ struct InitOptions {
   std::string expect_every{};
   std::vector<std::string> ignore{};  // subject patterns or MQTT filters
   std::string preset{};
+  std::string add_time{};  // a JSON field
 };
 
 struct PlannedColumn {
@@ -149,8 +150,9 @@ struct InitPlan {
 
   bool is_gateway = false;
 
-  const Preset* preset = nullptr;  // for the HTTP source and the HTTP target
+  const Preset* preset = nullptr;  // for the HTTP source and the target
   std::string default_path;
+  std::string add_time;           // the field
   bool passes_on_logins = false;  // of the preset's clients
   std::string clients_secret;     // which they already have, and the listener accepts beside its own token
 
@@ -165,6 +167,7 @@ struct InitPlan {
   bool extends_target = false;              // the table joins others
 
   bool has_source() const { return !is_gateway && (listen || from || !drop_directory.empty()); }
+  bool has_preset_clients() const { return preset != nullptr && preset->source_comment != nullptr; }
   bool has_target() const { return to || gateway || writes_files(); }
   bool writes_files() const { return !out_directory.empty(); }
   // Null unless the target is a server or a gateway with a URL.

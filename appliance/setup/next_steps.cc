@@ -90,7 +90,7 @@ std::string clients_step(const Installation& made) {
   const InitPlan& plan = made.plan;
   if (!plan.listen || plan.listens_for_mqtt) return "";
   if (plan.relays) return relay_step(made, *plan.listen);
-  if (plan.preset == nullptr) return "";
+  if (!plan.has_preset_clients()) return "";
   std::string text =
       '\n' + fmt::format(fmt::runtime(plan.preset->clients_step), "http://" + plan.listen->local_text()) + '\n';
   if (plan.listen->is_wildcard()) text += "On other hosts, use this host's address in that URL.\n";
@@ -105,9 +105,9 @@ std::string created_for_sources_text(const Installation& made) {
                         file_in_directory(made, plan.files.token));
   } else if (plan.needs_token()) {
     text += fmt::format("Created {}. Devices must send it as {}.\n", file_in_directory(made, plan.files.token),
-                        plan.listens_for_mqtt    ? "their password"
-                        : plan.preset != nullptr ? "their password or token"
-                                                 : "a bearer token");
+                        plan.listens_for_mqtt       ? "their password"
+                        : plan.has_preset_clients() ? "their password or token"
+                                                    : "a bearer token");
   }
   return text + created_login_text(made, plan.from, plan.files.from_login) + source_topics_text(made);
 }
@@ -288,7 +288,8 @@ std::string submit_command(const Installation& made) {
 std::string arrival_step(const Installation& made) {
   const InitPlan& plan = made.plan;
   if (plan.writes_files()) return step("Read it", "grep -r '' " + as_argument(made.options.to));
-  if (plan.to && plan.delivers_to_mqtt()) return step("Read it", mqtt_read_command(made, *plan.to));
+  if (plan.to && plan.delivers_to_mqtt() && plan.preset == nullptr)
+    return step("Read it", mqtt_read_command(made, *plan.to));
   if (!plan.delivers_to_nats()) return "";
   return step("Read it with the NATS client",
               fmt::format("nats --server {} stream get {} --last-for {}", shell_word(plan.to->address),
@@ -402,7 +403,7 @@ std::string next_steps(const Installation& made) {
   text += step("Start the service", holdfast_command(made, "run"));
   text += clients_step(made);
   // An invented message belongs neither in an existing API nor among a logger's files.
-  if (!made.plan.relays && made.plan.preset == nullptr && (!splits_files || !made.plan.has_only_files()))
+  if (!made.plan.relays && !made.plan.has_preset_clients() && (!splits_files || !made.plan.has_only_files()))
     text += step(made.plan.has_only_files()
                      ? "In another terminal, drop a file. It is taken once it has not changed for 30 s"
                      : "In another terminal, send a message",

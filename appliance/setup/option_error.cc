@@ -18,6 +18,7 @@ Error option_error(const InitPlan& plan, const Finding& finding) {
       {"target.endpoint", "--endpoint"},
       {"target.region", "--region"},
       {"target.tls_ca", "--tls-ca"},
+      {"target.add_time", "--add-time"},
       {"target.topic", "--topic"},
       {"target.keep_order", "--keep-order"},
       {"target.name", "--name"},

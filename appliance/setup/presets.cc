@@ -72,6 +72,18 @@ Result<void> plan_otlp(InitPlan& plan) {
   return {};
 }
 
+// A login with a password is the device's "MQTT Basic" credentials.
+Result<void> plan_thingsboard(InitPlan& plan) {
+  ServerUrl& server = *plan.to;
+  if (server.user.empty()) return bad_server("has no access token; write it like mqtts://TOKEN@host");
+  if (!plan.topic.empty())
+    return Error{ErrorKind::invalid, "--topic does not apply, because ThingsBoard has a fixed one"};
+  plan.topic_prefix.clear();
+  server.has_secret_user = server.secret.empty();
+  if (server.has_secret_user) server.secret.swap(server.user);
+  return {};
+}
+
 }  // namespace
 
 std::span<const Preset> presets() {
@@ -118,6 +130,21 @@ std::span<const Preset> presets() {
        .server_step = "Start a Prometheus server with --web.enable-remote-write-receiver, and set its\n"
                       "storage.tsdb.out_of_order_time_window to your longest outage, or it refuses late samples.",
        .plan_server = plan_prometheus},
+      {.name = "thingsboard",
+       .protocol = ServerUrl::Protocol::mqtt,
+       .source_comment = nullptr,
+       .source_keys = {},
+       .token_parameter = nullptr,
+       .clients_step = nullptr,
+       .target_comment = "Publishes each message as telemetry of one ThingsBoard device, with its time of receipt.",
+       .target_keys = {{R"(topic = "v1/devices/me/telemetry")", ""},
+                       {R"(add_time = { field = "ts", format = "unix_ms", wrap = "values" })", ""},
+                       {R"(properties = "key")", ""},
+                       {R"(max_message_bytes = "64KiB")", "ThingsBoard's default limit"},
+                       {"#records_per_second = 1", "keeps a backlog within the device's rate limits"}},
+       .keeps_order = false,
+       .server_step = "If ThingsBoard limits the device's rate, set records_per_second on the target, for backlogs.",
+       .plan_server = plan_thingsboard},
   };
   return kPresets;
 }

@@ -7,6 +7,7 @@
 #include <string_view>
 #include <vector>
 
+#include "appliance/setup/server_url.h"
 #include "spool/base/result.h"
 
 namespace holdfast {
@@ -20,12 +21,13 @@ struct PresetKey {
 
 struct Preset {
   std::string_view name;
-  const char* source_comment;
-  std::vector<PresetKey> source_keys;  // of an HTTP source
-  const char* token_parameter;         // where else its clients put their secret; may be null
-  const char* clients_step;            // "{}" stands for the listener's URL
+  ServerUrl::Protocol protocol = ServerUrl::Protocol::http;  // of the target
+  const char* source_comment;                                // null if the protocol has no clients at the device
+  std::vector<PresetKey> source_keys;                        // of an HTTP source
+  const char* token_parameter;                               // where else its clients put their secret; may be null
+  const char* clients_step;                                  // "{}" stands for the listener's URL
   const char* target_comment;
-  std::vector<PresetKey> target_keys;  // of an HTTP target
+  std::vector<PresetKey> target_keys;
   bool keeps_order;
   const char* server_step;
   // Turns the URL in --to, which the plan has, into the target's.

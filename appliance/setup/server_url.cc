@@ -155,6 +155,7 @@ bool is_mqtt_url(std::string_view text) {
 const char* ServerUrl::secret_key() const {
   if (protocol == Protocol::http) return "basic_file";
   if (protocol == Protocol::s3) return "credentials_file";
+  if (has_secret_user) return "user_file";
   return user.empty() ? "token_file" : "password_file";
 }
 

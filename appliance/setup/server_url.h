@@ -18,6 +18,7 @@ struct ServerUrl {
   std::string secret;             // the content of the login file; empty without a login
   bool is_plain_http = false;     // to another machine
   bool has_header_login = false;  // `secret` is the value of HTTP's Authorization header
+  bool has_secret_user = false;   // `secret` is MQTT's user name
 
   // Of a database.
   std::string host{}, database{};

@@ -117,6 +117,8 @@ CLI::Option* add_target_options(CLI::App& command, InitOptions& options) {
   command.add_option("--preset", options.preset, "Settings for this protocol's clients and servers")
       ->type_name('{' + join_each(presets(), ",", name_of) + '}');
   command.add_flag("--keep-order", options.keep_order, "Deliver each subject's messages in order, one at a time");
+  command.add_option("--add-time", options.add_time, "Add the record's time to each JSON message, as this field")
+      ->type_name("FIELD");
   command.add_option("--topic", options.topic, "Where to publish at a broker, like '{site}/{topic}'");
   command.add_option("--table", options.table, "The database's table (default: records)");
   command

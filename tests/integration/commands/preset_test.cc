@@ -5,9 +5,12 @@
 
 #include <mutex>
 
+#include "appliance/base/json.h"
 #include "forwarder/encoding/compression.h"
 #include "tests/integration/shell.h"
+#include "tests/support/mosquitto.h"
 #include "tests/support/net/http_connection.h"
+#include "tests/support/pattern.h"
 #include "tests/support/servers/http_stub.h"
 
 namespace holdfast {
@@ -118,9 +121,50 @@ TEST_F(PresetOption, Relay_NamesThePresets_AndCanBeReplacedByOneWithItsBacklog) 
   expect_requests({"/write?db=a||m a=1 5\n"});
 }
 
+TEST_F(PresetOption, AddTime_DatesAJsonMessage_AndIsNamedIfItIsMissing) {
+  EXPECT_CONTAINS(shell_.init("plain --to mqtts://broker.example"), "(--add-time or --preset)");
+  EXPECT_EQ(shell_.ok("echo {} | holdfast preview a -c plain").find("seen"), std::string::npos);
+  EXPECT_EQ(shell_.init("box --add-time seen --to https://api.example/in").find("--add-time"), std::string::npos);
+  shell_.expect_clean_check();
+  EXPECT_TRUE(has_match(shell_.ok("printf {} | holdfast preview a -c box"), R"("seen":"20\d\d-)"));
+}
+
+// Mosquitto stands in for ThingsBoard. Only the token's user may use the topic.
+TEST_F(PresetOption, Thingsboard_GetsEachValueWithItsTimeOfReceipt_AfterAnOutageAndAKill) {
+  if (shell_.run("command -v mosquitto_sub").code != 0) GTEST_SKIP() << "mosquitto-clients is not installed";
+  Mosquitto broker({.acl = "user t0ken\ntopic readwrite v1/devices/me/telemetry\n", .persistence = true});
+  const std::string read = fmt::format(
+      "mosquitto_sub -h 127.0.0.1 -p {} -u t0ken -i reader -c -q 1 -t v1/devices/me/telemetry ", broker.port());
+  shell_.ok(read + "-E");
+  broker.stop();
+  const std::string output =
+      shell_.init(fmt::format("box --preset thingsboard --to mqtt://t0ken@127.0.0.1:{}{}", broker.port(), listen()));
+  EXPECT_EQ((output + file_text(shell_ / "box/holdfast.toml")).find("t0ken"), std::string::npos);
+  shell_.expect_clean_check();
+  shell_.start();
+  const auto now = [] {
+    return static_cast<std::uint64_t>(system_clock().wall().since_1970 / std::chrono::milliseconds(1));
+  };
+  const std::uint64_t before = now();
+  ASSERT_EQ(post("/pump/7", R"({"temp":21.5})"), 201);
+  const std::uint64_t after = now();
+  shell_.stop();
+  broker.start();
+  shell_.start();
+  const Json message = parse_json(shell_.ok(read + "-C 1")).value_or(Json());
+  EXPECT_EQ(json_text(message["values"]), json_text(*parse_json(R"({"temp":21.5})")));
+  EXPECT_TRUE(message["ts"].count() >= before && message["ts"].count() <= after) << json_text(message);
+}
+
 TEST_F(PresetOption, PresetThatCannotApply_IsRefused_AndLeavesNothing) {
   for (const auto& [options, complaint] : Replacements{
            {"--preset graphite --to https://a.example", "must be one of influxdb, otlp"},
+           {"--preset thingsboard --to https://a.example", "needs an mqtt://"},
+           {"--preset thingsboard --to mqtts://a.example", "has no access token"},
+           {"--preset thingsboard --to mqtts://secret@a.example --topic a", "fixed one"},
+           {"--preset thingsboard --to mqtts://secret@a.example --add-time t", "--add-time needs"},
+           {"--to out --add-time t", "--add-time needs"},
+           {"--to https://a.example --add-time value", "--add-time cannot be used"},
            {"--preset otlp --to out", "needs an http://"},
            {"--preset otlp --to 'https://a.example{path}'", "takes no variables"},
            {"--preset prometheus --to https://a.example/", "whole remote write URL"},
