@@ -354,7 +354,7 @@ void write_bucket_target(const InitPlan& plan, const ServerUrl& url, ConfigWrite
 }
 
 void write_keep_order(const InitPlan& plan, ConfigWriter& out) {
-  if (plan.relays) {
+  if (plan.relays && plan.keeps_order) {
     out.line("# One request at a time, so a backlog drains at one request per round trip.");
     out.entry("keep_order = true", "remove it if the server takes requests in any order");
   } else if (plan.keeps_order) {

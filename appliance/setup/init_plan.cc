@@ -415,10 +415,13 @@ Result<std::vector<std::string>> subject_patterns(std::string_view option, const
 // The URL's own path becomes a prefix, and its own query stays.
 Result<void> plan_relay(InitPlan& plan) {
   plan.relays = true;
-  if (plan.has_source() && plan.inputs.has_http && !plan.has_target()) return {};  // for an existing target
-  if (!plan.to || !plan.has_http_at_both_ends())
+  // The target exists already, or is at the hub.
+  if (plan.has_source() && plan.inputs.has_http && (!plan.has_target() || plan.gateway)) return {};
+  const bool is_hubs_target = plan.is_gateway && plan.to && plan.to->protocol == ServerUrl::Protocol::http;
+  if (!is_hubs_target && (!plan.to || !plan.has_http_at_both_ends()))
     return Error{ErrorKind::invalid,
-                 "--relay passes on HTTP requests; it needs an http:// or https:// URL in --to, and an HTTP source"};
+                 "--relay passes on HTTP requests; it needs an http:// or https:// URL in --to, or a gateway, and on a "
+                 "device an HTTP source"};
   std::string& url = plan.to->address;
   if (url.find("{query}") == std::string::npos) url += "{query}";
   if (url.find("{path}") == std::string::npos) url.insert(std::min(url.find('?'), url.find("{query}")), "{path}");
@@ -448,8 +451,8 @@ Result<void> plan_preset(const InitOptions& options, InitPlan& plan) {
 }
 
 // A stateless gateway leaves the order to its devices, and a stick has none.
-bool preset_keeps_order(const InitPlan& plan) {
-  return plan.preset != nullptr && plan.preset->keeps_order && plan.target_server() != nullptr &&
+bool protocol_keeps_order(const InitPlan& plan) {
+  return (plan.relays || (plan.preset != nullptr && plan.preset->keeps_order)) && plan.target_server() != nullptr &&
          (!plan.is_gateway || plan.takes_custody);
 }
 
@@ -466,8 +469,7 @@ Result<void> plan_flow(const InitOptions& options, InitPlan& plan) {
   plan.ignored = *std::move(ignored);
   plan.expect_every = options.expect_every;
   const bool passes_on_topics = plan.inputs.has_mqtt || plan.takes_custody;
-  plan.keeps_order =
-      options.keep_order || plan.relays || preset_keeps_order(plan) || (plan.delivers_to_mqtt() && passes_on_topics);
+  plan.keeps_order = options.keep_order || protocol_keeps_order(plan) || (plan.delivers_to_mqtt() && passes_on_topics);
   // Otherwise subdirectories stay in reach, because rotated copies may be moved there.
   plan.skips_subdirectories = !plan.followed_name.empty() && (is_within(plan.directory, plan.drop_directory) ||
                                                               is_within(plan.out_directory, plan.drop_directory));

@@ -74,6 +74,11 @@ std::string single_url_text(const InitPlan& plan) {
 }
 
 std::string relay_step(const Installation& made, const ListenAddress& listen) {
+  if (made.plan.gateway)
+    return fmt::format(
+        "\nPoint your clients at http://{} in place of their API's URL.\n"
+        "The hub needs a target from `gateway init --relay` or `add --relay`, or it sends every request as a POST.\n",
+        listen.local_text());
   return fmt::format(
       "\nPoint your clients at http://{} in place of the URL in --to.\n"
       "Each POST, PUT, PATCH and DELETE is passed on with its path, query, headers and body, in order.\n"

@@ -116,6 +116,8 @@ CLI::Option* add_target_options(CLI::App& command, InitOptions& options) {
   const auto name_of = [](const Preset& preset) { return preset.name; };
   command.add_option("--preset", options.preset, "Settings for this protocol's clients and servers")
       ->type_name('{' + join_each(presets(), ",", name_of) + '}');
+  command.add_flag("--relay", options.relay,
+                   "Pass HTTP requests on to --to with their methods,\npaths, queries and headers");
   command.add_flag("--keep-order", options.keep_order, "Deliver each subject's messages in order, one at a time");
   command.add_option("--add-time", options.add_time, "Add the record's time to each JSON message, as this field")
       ->type_name("FIELD");
@@ -138,8 +140,6 @@ CLI::Option* add_target_options(CLI::App& command, InitOptions& options) {
 
 // Those of a device, after add_target_options().
 void add_device_target_options(CLI::App& command, InitOptions& options) {
-  command.add_flag("--relay", options.relay,
-                   "Pass HTTP requests on to --to with their methods,\npaths, queries and headers");
   CLI::Option* gateway =
       command.add_option("--gateway", options.gateway, "Instead of --to: a gateway's URL, or `stick`")
           ->excludes("--to");

@@ -63,15 +63,10 @@ class RelayOrder : public testing::TestWithParam<Way> {
       return start();
     }
     const std::string hub = free_address();
-    const bool has_spool = GetParam() == Way::gateway_with_spool;
-    shell_.ok(fmt::format("holdfast gateway init hub {} --listen {} --web {} --to {}", has_spool ? "--spool" : "", hub,
-                          free_address(), shell_word(api_.url("{path}{query}"))));
-    shell_.ok(fmt::format(R"(sed -i '/^type = "http"/a relay = true{}' hub/gateway.toml)",
-                          has_spool ? "\\nkeep_order = true" : ""));
-    shell_.init(
-        fmt::format("box --site s --listen 127.0.0.1:{} --to http://{} --gateway-key hub/gateway.key.pub", port_, hub));
-    shell_.ok(R"(sed -i '/^type = "http"/a relay = true' box/holdfast.toml)");
-    shell_.ok(R"(sed -i '/^type = "gateway"/a keep_order = true' box/holdfast.toml)");
+    shell_.ok(fmt::format("holdfast gateway init hub --relay {} --listen {} --web {} --to {}",
+                          GetParam() == Way::gateway_with_spool ? "--spool" : "", hub, free_address(), api_.url("")));
+    shell_.init(fmt::format("box --relay --site s --listen 127.0.0.1:{} --to http://{} --gateway-key {}", port_, hub,
+                            "hub/gateway.key.pub"));
     shell_.ok("holdfast gateway add -c hub/gateway.toml \"$(cat box/device.key.pub)\" s '>'");
     start();
   }
