@@ -11,6 +11,7 @@
 #include "forwarder/targets/sql/checks/sql_rename_watch.h"
 #include "forwarder/targets/sql/checks/sql_sequence_watch.h"
 #include "forwarder/targets/sql/checks/sql_unmapped.h"
+#include "forwarder/targets/sql/model/sql_json.h"
 #include "forwarder/targets/sql/model/sql_repeat.h"
 #include "forwarder/targets/sql/model/sql_schema.h"
 #include "forwarder/targets/sql/model/sql_statement.h"
@@ -395,7 +396,10 @@ class Transaction {
       std::vector<SqlValue> values;
       for (const Difference& one : part) {
         types.push_back(&layout_.types[one.column]);
-        values.push_back(sql_lent(row_at(one.place).values[one.column]));
+        const SqlRow& row = row_at(one.place);
+        const SqlValue sent = sql_lent(row.values[one.column]);
+        const bool may_be_null = row.finite && one.stored->value_or("").find("Infinity") == std::string::npos;
+        values.push_back(may_be_null ? without_infinity(sent).value_or(sent) : sent);
       }
       HOLDFAST_TRY(ask(casts_statement(dialect_, types), std::move(values)));
       for (std::size_t n = 0; n < part.size(); ++n) {

@@ -9,6 +9,7 @@
 #include "forwarder/send_queue.h"
 #include "forwarder/targets/sql/checks/sql_inspection.h"
 #include "forwarder/targets/sql/checks/sql_privileges.h"
+#include "forwarder/targets/sql/model/sql_json.h"
 #include "spool/base/ascii.h"
 #include "spool/base/new_stop_source.h"
 #include "spool/record/identity.h"
@@ -45,6 +46,20 @@ void omit_optional_payload(const SqlTable& table, SqlRow& record) {
     record.bytes -= values[i].view().size();
     values[i] = sql_null();
   }
+}
+
+// Returns whether a column that is not required had an Infinity.
+bool drop_infinity(const SqlTable& table, SqlRow& row) {
+  bool dropped = false;
+  for (SqlRow& item : row.items) dropped |= drop_infinity(table, item);
+  for (std::size_t i = 0; row.finite && i < row.values.size(); ++i) {
+    auto finite = without_infinity(row.values[i]);
+    if (!finite || table.columns[i].required || !table.columns[i].reads_json()) continue;
+    row.values[i] = *std::move(finite);
+    row.dropped_infinity.push_back(i);
+    dropped = true;
+  }
+  return dropped;
 }
 
 // The finding stays until the target is recreated.
@@ -417,6 +432,13 @@ Result<void> SqlTarget::carry_part(Lot& lot, std::span<const SqlRow> rows) {
   // The statement may have been prepared for a column type that has changed since. The refusal has discarded it.
   if (!std::exchange(lot.refused, true) && rows.size() == 1 && meaning.outcome.reason == Reason::rejected)
     return carry_part(lot, rows);
+  // A constraint or an older server may refuse an Infinity that the column's type seems to allow.
+  if (SqlRow row = rows.size() == 1 && verdict ? rows[0] : SqlRow(); drop_infinity(lot.table, row)) {
+    auto result = carry_part(lot, {&row, 1});
+    if (!result.ok() || lot.round.known.back().second.kind != OutcomeKind::rejected)
+      note_dropped_infinity(retention(), lot.table, row);
+    return result;
+  }
   if (rows.size() == 1 || meaning.blame == SqlBlame::all || (hardly_theirs && !verdict)) {
     ++lot.refused_alone;
     lot.settle(rows, meaning.outcome);

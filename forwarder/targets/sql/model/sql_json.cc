@@ -78,6 +78,23 @@ struct SqlArrayWriter {
 
 }  // namespace
 
+std::optional<SqlValue> without_infinity(const SqlValue& value) {
+  std::string text(as_text(value.view()));
+  for (const std::string_view word : {R"("Infinity")", R"("-Infinity")"}) {
+    if (text == word || text == word.substr(1, word.size() - 2)) return sql_null();
+    std::string rest;
+    std::size_t copied = 0;
+    for (std::size_t at = text.find(word, 1); at != std::string::npos; at = text.find(word, at + word.size())) {
+      if (text[at - 1] == '\\') continue;
+      rest.append(text, copied, at - copied).append("null");
+      copied = at + word.size();
+    }
+    text = rest.append(text, copied);
+  }
+  if (text.size() == value.view().size()) return std::nullopt;
+  return SqlValue{value.form, std::move(text), {}};
+}
+
 void append_quoted_element(std::string& literal, const SqlValue& value) {
   literal += '"';
   for (const char c : as_text(value.view())) literal.append(c == '"' || c == '\\' ? "\\" : "").push_back(c);

@@ -21,6 +21,10 @@ inline bool keeps_spelling(const SqlType* type) {
 // `unencodable` for a NUL. `type` is null if it is not known.
 std::variant<SqlValue, Reason> sql_value_of_json(const SqlDialect& dialect, const SqlType* type, JsonValue value);
 
+// The value with null for each Infinity that without_non_finite() has quoted, also within JSON or an array literal.
+// Nothing if it has none.
+std::optional<SqlValue> without_infinity(const SqlValue& value);
+
 // For a literal of an array or a range.
 void append_quoted_element(std::string& literal, const SqlValue& value);
 

@@ -6,6 +6,7 @@
 
 #include "forwarder/encoding/dropped_file.h"
 #include "forwarder/targets/sql/model/sql_compare.h"
+#include "forwarder/targets/sql/model/sql_json.h"
 #include "forwarder/targets/sql/model/sql_number.h"
 #include "spool/base/ascii.h"
 
@@ -170,7 +171,12 @@ std::vector<std::size_t> unproven_columns(const SqlDialect& dialect, const SqlTa
   std::vector<std::size_t> unproven = compared_columns(table);
   for (const std::size_t i : waived_columns(table, layout)) std::erase(unproven, i);
   std::erase_if(unproven, [&](std::size_t i) {
-    return stored.contains(i) && is_stored_as(dialect, layout.types.at(i), row.values[i], stored.at(i));
+    const auto is_stored = [&](const SqlValue& value) {
+      return stored.contains(i) && is_stored_as(dialect, layout.types.at(i), value, stored.at(i));
+    };
+    // Release 0.6.0 stored NULL for Infinity, and so does the second attempt after a rejection.
+    const auto finite = row.finite ? without_infinity(row.values[i]) : std::nullopt;
+    return is_stored(row.values[i]) || (finite && is_stored(*finite));
   });
   if (unproven.empty()) return {};
   const RowEvidence evidence = evidence_in_row(dialect, table, layout, row, stored);

@@ -55,9 +55,13 @@ std::shared_ptr<const Envelope> finite_envelope(const SqlTable& table, std::span
 // An infinite version would keep every later record out.
 bool is_unfit_infinity(const SqlDialect& dialect, const SqlType& type, bool is_version, SqlValue value) {
   using enum SqlType::Kind;
-  if (as_text(value.view()) != "Infinity" && as_text(value.view()) != "-Infinity") return false;
-  const bool may_hold =
-      type.kind == floating || type.kind == text || type.kind == binary || type.declaration == "numeric";
+  if (as_text(value.view()) != "Infinity" && as_text(value.view()) != "-Infinity") {
+    if (!type.is_array() || !without_infinity(value)) return false;
+    const SqlType element = dialect.parse_type(type.declaration.substr(0, type.declaration.rfind('[')));
+    return is_unfit_infinity(dialect, element, is_version, sql_text("-Infinity"));
+  }
+  const bool may_hold = type.kind == floating || type.kind == text || type.kind == binary || type.holds_json() ||
+                        type.declaration == "numeric";
   return is_version || !may_hold || !dialect.fit_value(type, false, value);
 }
 
@@ -349,7 +353,7 @@ struct RowFiller {
       if (column.required)
         return refused(Reason::rejected, column.name + ": it is required, and cannot store Infinity");
       row.dropped_infinity.push_back(row.values.size());
-      made = sql_null();
+      made = without_infinity(made).value_or(sql_null());
     }
     const bool lacks_sequence = column.source == ColumnSource::spool_sequence && made.form == SqlValue::Form::null;
     if (lacks_sequence && column.name == table.version_column)

@@ -88,6 +88,12 @@ class SqlEffects : public testing::TestWithParam<std::string> {
     return deliver(*target_, records).kinds();
   }
 
+  bool reports(const std::string& column) const {
+    return std::ranges::any_of(target_->retention().findings(), [&](const RetentionFinding& one) {
+      return one.risk == Risk::weak && one.text.starts_with("column " + column + " ");
+    });
+  }
+
   SqlTable& table() { return options_.tables.at(0); }
 
   const std::vector<std::string> modes_{"mode = 'inbox'\n", "mode = 'insert_ignore'\n"};
@@ -314,11 +320,6 @@ TEST_P(SqlEffects, NumberThatIsNotFinite_AffectsOnlyItsColumn) {
 }
 
 TEST_P(SqlEffects, Infinity_IsStoredWhereItFits_AndReportedElsewhere) {
-  const auto reports = [&](const std::string& column) {
-    return std::ranges::any_of(target_->retention().findings(), [&](const RetentionFinding& one) {
-      return one.risk == Risk::weak && one.text.starts_with("column " + column + " ");
-    });
-  };
   for (const std::string& mode : modes_) {
     create(mode + kSaleKey +
            "columns = { id = 'field:id', f = 'field:v', r = 'field:v', t = 'field:v', n = 'field:v', q = 'field:v' }\n"
@@ -358,6 +359,74 @@ TEST_P(PostgresEffects, Infinity_FitsArraysAndJson_ButIsNoVersion) {
          "types = { a = 'real[]', j = 'json', n = 'numeric', v = 'real' }");
   EXPECT_EQ(send({made_record(1, R"({"id":1,"a":[1,-inf,nan,inf],"v":inf})")}), Kinds{delivered});
   EXPECT_EQ(query("SELECT a, j -> 'v', n, v FROM {0}"), "{1,-Infinity,NULL,Infinity}|\"Infinity\"|Infinity|NULL\n");
+}
+
+TEST_P(PostgresEffects, Infinity_InAnArrayThatCannotHoldIt_IsANullElement) {
+  const std::string keys =
+      "columns = { i = 'field:v', n = 'field:v', r = 'field:v', j = 'field:v', t = 'field:t' }\n"
+      "types = { i = 'integer[]', n = 'numeric(8,2)[]', r = 'real[]', j = 'jsonb[]', t = 'text[]' }\n";
+  const DueRecord finite = made_record(1, R"({"v":[2,NaN]})");
+  const DueRecord infinite = made_record(2, R"({"v":[1,Infinity,-inf],"t":[inf]})");
+  create(keys);
+  EXPECT_EQ(send({finite}), Kinds{delivered});
+  EXPECT_FALSE(reports("i") || reports("n"));
+  EXPECT_EQ(send({infinite}), Kinds{delivered});
+  EXPECT_EQ(query("SELECT i, n, r, j[2], t FROM {0} WHERE i[1] = 1"),
+            "{1,NULL,NULL}|{1.00,NULL,NULL}|{1,Infinity,-Infinity}|\"Infinity\"|{Infinity}\n");
+  EXPECT_TRUE(reports("i") && reports("n"));
+  EXPECT_FALSE(reports("r") || reports("j") || reports("t"));
+  create(keys + "required = ['i']");
+  EXPECT_EQ(send({finite, infinite}), (Kinds{delivered, rejected}));
+}
+
+TEST_P(SqlEffects, Infinity_InARepeat_EqualsAStoredNull_ButNoNumber) {
+  for (const std::string& mode : modes_) {
+    create(mode + kSaleKey + "columns = { f = 'field:f', t = 'field:t' }\ntypes = { f = 'real' }");
+    ASSERT_EQ(send({made_record(1, R"({"id":1,"f":null,"t":null})"), made_record(2, R"({"id":2,"f":1,"t":null})")}),
+              Kinds(2, delivered));
+    EXPECT_EQ(send({made_record(3, R"({"id":1,"f":Infinity,"t":-inf})"), made_record(4, R"({"id":2,"f":Infinity})"),
+                    made_record(5, R"({"id":1,"f":1,"t":inf})"), made_record(6, R"({"id":1,"t":"Infinity"})")}),
+              (Kinds{duplicate, rejected, rejected, rejected}));
+  }
+}
+
+TEST_P(PostgresEffects, Infinity_InARepeat_EqualsANullInAnArrayOrJson) {
+  constexpr const char* kInfinite = R"({"id":2,"a":[1,inf],"v":inf})";
+  for (const std::string& mode : modes_) {
+    create(mode + kSaleKey +
+           "columns = { a = 'field:a', j = 'field:a', v = 'field:v' }\n"
+           "types = { a = 'real[]', j = 'jsonb', v = 'jsonb' }");
+    ASSERT_EQ(send({made_record(1, R"({"id":1,"a":[1,null],"v":null})"), made_record(2, kInfinite)}),
+              Kinds(2, delivered));
+    EXPECT_EQ(send({made_record(3, R"({"id":1,"a":[1,inf],"v":inf})"), made_record(4, kInfinite),
+                    made_record(5, R"({"id":1,"a":[2,inf],"v":inf})"),
+                    made_record(6, R"({"id":2,"a":[1,-inf],"v":inf})")}),
+              (Kinds{duplicate, duplicate, rejected, rejected}));
+  }
+}
+
+TEST_P(PostgresEffects, Infinity_ThatTheServerRejects_BecomesNull_UnlessItIsRequired) {
+  const DueRecord high = made_record(3, R"([{"id":3,"v":Infinity}])");
+  for (const std::string& mode : {modes_[0], modes_[1], std::string("mode = 'append'\n")}) {
+    for (const std::string columns : {"columns = { id = 'field:0.id', v = 'field:0.v' }",
+                                      "rows = '.'\ncolumns = { id = 'item:id', v = 'item:v' }"}) {
+      const std::string keys = mode + columns + "\ntypes = { id = 'integer', v = 'real' }\n";
+      create(keys);
+      query("ALTER TABLE {0} ADD CHECK (v < 1000 AND id > 0)");
+      EXPECT_EQ(send({made_record(1, R"([{"id":0,"v":inf}])"), made_record(2, R"([{"id":2,"v":1000}])")}),
+                Kinds(2, rejected));
+      EXPECT_FALSE(reports("v"));
+      EXPECT_EQ(send({high, made_record(4, R"([{"id":4,"v":-inf}])")}), Kinds(2, delivered));
+      EXPECT_EQ(query("SELECT id, v FROM {0} ORDER BY id"), "3|NULL\n4|-Infinity\n");
+      EXPECT_TRUE(reports("v"));
+      if (mode == modes_[0] || mode == modes_[1]) {
+        EXPECT_EQ(send({high}), Kinds{duplicate});
+      }
+      create(keys + "required = ['v']");
+      query("ALTER TABLE {0} ALTER v DROP NOT NULL, ADD CHECK (v < 1000)");
+      EXPECT_EQ(send({high}), Kinds{rejected});
+    }
+  }
 }
 
 TEST_P(SqlEffects, NumberThatIsNotFinite_StaysInThePayloadAndItsDigest) {
