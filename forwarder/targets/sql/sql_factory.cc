@@ -580,11 +580,7 @@ bool has_own_effect_key(const SqlTable& table) {
 }
 
 void warn_of_unprotected_key(const SqlTable& table, Findings& findings) {
-  std::vector<std::size_t> fields = compared_fields(table);
-  std::erase_if(fields, [&](std::size_t i) { return table.columns[i].rarely_filled; });
-  if (!has_own_effect_key(table) || fields.empty() || table.has_payload_column() ||
-      std::ranges::any_of(fields, [&](std::size_t i) { return table.columns[i].required; }))
-    return;
+  if (!has_unprotected_key(table)) return;
   findings.warning(table.line, "target.table.effect_key",
                    "if a producer renames a field, another operation with this key is dropped as a duplicate; list "
                    "the columns that tell operations apart in `required`, or add a payload to `optional_columns`");

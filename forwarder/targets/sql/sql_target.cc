@@ -520,7 +520,7 @@ Result<void> SqlTarget::contact() {
   }());
 }
 
-// Remembers nothing, so that the first delivery sees the tables as they are then.
+// Remembers only what is not verified, so that the first delivery sees the tables as they are then.
 Result<std::optional<Outcome>> SqlTarget::check_tables() {
   for (const SqlTable& table : options_.tables) {
     const auto inspection = inspect_table(dialect_, *connection_, table, retention().allows_discard());
@@ -529,6 +529,10 @@ Result<std::optional<Outcome>> SqlTarget::check_tables() {
       if (hold->kind == OutcomeKind::hold_target || code_named(hold->state).scope == FailureScope::subject) return hold;
       continue;  // a lock timeout, for example, which must not count as a failure of the whole target
     }
+    std::vector<RetentionFinding> notes = inspection->findings;
+    std::erase_if(notes, [](const RetentionFinding& one) { return one.risk != Risk::unverified; });
+    const std::string destination = "table " + std::to_string(&table - options_.tables.data());
+    (void)retention().verify(destination, system_clock(), [&] { return notes; });
     const auto missing = missing_privilege(dialect_, *connection_, delivery_needs(table));
     if (!missing.ok()) return missing.error();
     if (!missing->empty()) return std::optional(explained(hold_lane("no_privilege"), "the user lacks " + *missing));

@@ -11,6 +11,10 @@ namespace {
 
 using Facts = std::vector<SqlColumnFact>;
 
+constexpr const char* kLacksPayload =
+    " has no usable payload column, so if a producer renames a field, another operation with the same effect key is "
+    "dropped as a duplicate; add the column, or list the columns that tell operations apart in `required`";
+
 bool is_denied(const SqlDialect& dialect, const Result<SqlAnswer>& answer) {
   const auto* refusal = answer.ok() ? std::get_if<SqlRefusal>(&*answer) : nullptr;
   return refusal != nullptr && std::string_view(meaning_of(dialect, *refusal, {}).outcome.state) == "no_privilege";
@@ -124,6 +128,8 @@ struct Inspector {
     const std::string waived =
         join_each(waived_columns(written, layout), ", ", [&](std::size_t i) { return written.columns[i].name; });
     if (!waived.empty()) not_verified("duplicates", table.name, ("the columns " + waived + " (SELECT)").c_str());
+    if (table.has_payload_column() && has_unprotected_key(written))
+      result.findings.push_back({Risk::unverified, "table_definition", "table " + table.name + kLacksPayload});
     if (!facts.front().may_skip) return;
     layout.count_rows = !allow_discard;
     layout.may_discard = allow_discard;

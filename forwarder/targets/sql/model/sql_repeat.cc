@@ -137,6 +137,13 @@ std::vector<std::size_t> compared_fields(const SqlTable& table) {
   return fields;
 }
 
+bool has_unprotected_key(const SqlTable& table) {
+  std::vector<std::size_t> fields = compared_fields(table);
+  std::erase_if(fields, [&](std::size_t i) { return table.columns[i].rarely_filled; });
+  return !is_keyed_by_record(table) && !fields.empty() && !table.has_payload_column() &&
+         std::ranges::none_of(fields, [&](std::size_t i) { return table.columns[i].required; });
+}
+
 std::vector<std::size_t> waived_columns(const SqlTable& table, const SqlLayout& layout) {
   if (layout.unreadable.empty()) return {};
   const bool has_fields = std::ranges::any_of(table.columns, [&](const SqlColumn& column) {

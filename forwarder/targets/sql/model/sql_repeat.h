@@ -23,6 +23,9 @@ std::vector<std::size_t> compared_columns(const SqlTable& table);
 // Those of them that read a JSON field other than the effect key's.
 std::vector<std::size_t> compared_fields(const SqlTable& table);
 
+// Whether a renamed field would make another operation look like a duplicate.
+bool has_unprotected_key(const SqlTable& table);
+
 // The compared columns that are left out, because the user may not read them. Grants for release 0.5.0 had to cover
 // only the fields, or the payload if the table has no field but its key.
 std::vector<std::size_t> waived_columns(const SqlTable& table, const SqlLayout& layout);

@@ -398,16 +398,16 @@ TEST_P(PostgresEffects, Infinity_InARepeat_EqualsANullInAnArrayOrJson) {
            "types = { a = 'real[]', j = 'jsonb', v = 'jsonb' }");
     ASSERT_EQ(send({made_record(1, R"({"id":1,"a":[1,null],"v":null})"), made_record(2, kInfinite)}),
               Kinds(2, delivered));
-    EXPECT_EQ(send({made_record(3, R"({"id":1,"a":[1,inf],"v":inf})"), made_record(4, kInfinite),
-                    made_record(5, R"({"id":1,"a":[2,inf],"v":inf})"),
-                    made_record(6, R"({"id":2,"a":[1,-inf],"v":inf})")}),
-              (Kinds{duplicate, duplicate, rejected, rejected}));
+    EXPECT_EQ(
+        send({made_record(3, R"({"id":1,"a":[1,inf],"v":inf})"), made_record(4, kInfinite),
+              made_record(5, R"({"id":1,"a":[2,inf],"v":inf})"), made_record(6, R"({"id":2,"a":[1,-inf],"v":inf})")}),
+        (Kinds{duplicate, duplicate, rejected, rejected}));
   }
 }
 
 TEST_P(PostgresEffects, Infinity_ThatTheServerRejects_BecomesNull_UnlessItIsRequired) {
   const DueRecord high = made_record(3, R"([{"id":3,"v":Infinity}])");
-  for (const std::string& mode : {modes_[0], modes_[1], std::string("mode = 'append'\n")}) {
+  for (const std::string& mode : {modes_[0], modes_[1], std::string("mode = 'append'\nallow_duplicates = true\n")}) {
     for (const std::string columns : {"columns = { id = 'field:0.id', v = 'field:0.v' }",
                                       "rows = '.'\ncolumns = { id = 'item:id', v = 'item:v' }"}) {
       const std::string keys = mode + columns + "\ntypes = { id = 'integer', v = 'real' }\n";
@@ -486,6 +486,30 @@ TEST_P(SqlEffects, SecondSale_WhoseAmountHasAnotherName_IsKept) {
     create(mode + columns + "required = ['amount']");
     EXPECT_EQ(send({first, second}), Kinds(2, rejected)) << mode;
   }
+}
+
+TEST_P(SqlEffects, EffectKey_WhoseOptionalPayloadColumnIsMissing_IsNotVerified) {
+  const auto expect_note = [&](bool expected) {
+    const auto has_note = [&] {
+      return std::ranges::any_of(target_->retention().findings(), [](const RetentionFinding& one) {
+        return one.risk == Risk::unverified && one.text.find("no usable payload column") != std::string::npos;
+      });
+    };
+    target_ = std::make_unique<SqlTarget>(dialect(), options_, opener());
+    EXPECT_TRUE(target_->contact().ok());
+    EXPECT_EQ(has_note(), expected);
+    EXPECT_EQ(send({made_record(1, R"({"id":1,"amount":5})")}), Kinds{delivered});
+    EXPECT_EQ(has_note(), expected);
+  };
+  const std::string keys = std::string(kPayloadCopy) + "columns = { amount = 'field:amount' }\n";
+  create(keys + kSaleKey);
+  expect_note(true);
+  create_with_optional_columns(keys + kSaleKey);
+  expect_note(false);
+  create(keys + kSaleKey + "required = ['amount']");
+  expect_note(false);
+  create(keys + modes_[1]);
+  expect_note(false);
 }
 
 TEST_P(SqlEffects, SecondSale_AfterATextFieldWasRenamed_IsKeptByAPayloadOrADigest) {
