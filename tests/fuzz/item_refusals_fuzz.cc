@@ -15,15 +15,16 @@ extern "C" int LLVMFuzzerTestOneInput(const std::uint8_t* data, std::size_t size
   };
   (void)item_api_of(text);
   CHECK(count_otlp_items(text, ItemApi::otlp_metrics) <= size);
-  const BulkProgress half{{true, false, true, false}, {false, true, false, false}, "{}"};
+  const BulkProgress half{{true, false, true, false}, {false, true, false, false}, "{}", true};
+  const auto four = [] { return std::size_t{4}; };
   for (const bool is_cut : {false, true}) {
     check_text(
         outcome_of_otlp(text, is_cut, [&] { return count_otlp_items(text, ItemApi::otlp); }).value_or(accepted()));
     for (const bool is_first : {false, true}) {
-      const BulkVerdict whole = judge_bulk_response(text, is_cut, {}, is_first);
+      const BulkVerdict whole = judge_bulk_response(text, is_cut, {}, is_first, four);
       check_text(whole.outcome);
       if (whole.rest) CHECK(std::count(whole.rest->open.begin(), whole.rest->open.end(), true) > 0);
-      const BulkVerdict rest = judge_bulk_response(text, is_cut, half, is_first);
+      const BulkVerdict rest = judge_bulk_response(text, is_cut, half, is_first, four);
       check_text(rest.outcome);
       CHECK(rest.outcome.reason == Reason::partly_stored);
       if (rest.rest) CHECK(!rest.rest->open[1] && !rest.rest->open[3] && rest.rest->refused[1]);

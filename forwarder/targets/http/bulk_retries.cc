@@ -17,6 +17,9 @@ constexpr std::size_t kMostUnfinishedRequests = 4096;
 // Twice a record's longest wait (D4). The record has then expired or was removed.
 constexpr Nanoseconds kAbandonedAfter = std::chrono::hours(24);
 constexpr Nanoseconds kFirstBulkPause = std::chrono::seconds(1), kLongestBulkPause = std::chrono::minutes(1);
+// How long a busy index may hold up requests, and how often that wait begins again.
+constexpr Nanoseconds kBusyIndexPatience = std::chrono::seconds(40), kBusyIndexMemory = std::chrono::minutes(10);
+constexpr std::size_t kMostBusyIndices = 1024;
 
 // A requeued or refilled record has another sequence, and starts afresh.
 std::string bulk_request_name(const Delivery& delivery) {
@@ -85,21 +88,53 @@ Outcome BulkRetries::judge(const Delivery* alone, const HttpResponse& response, 
   const bool is_rest = found != unfinished_.end();
   const bool is_first = alone != nullptr && !response.was_repeated &&
                         (is_rest ? found->second.attempts == 1 : alone->record->surely_unsent);
-  BulkVerdict verdict =
-      judge_bulk_response(response.body, is_cut, is_rest ? found->second.progress : BulkProgress(), is_first);
+  const auto count_items = [&]() -> std::size_t {
+    const auto request = alone != nullptr ? decoded_payload(alone->record->envelope) : std::nullopt;
+    return request ? split_bulk_request(as_text(*request)).size() : 0;
+  };
+  BulkVerdict verdict = judge_bulk_response(response.body, is_cut, is_rest ? found->second.progress : BulkProgress(),
+                                            is_first, count_items);
+  // A refused item is all of a line, so that record is stored nowhere. Halving the batch finds it.
+  if (alone == nullptr && verdict.outcome.reason == Reason::partly_stored) verdict.outcome.reason = Reason::rejected;
+  forget_busy_indices(verdict, response.body, is_rest, now);
+  const bool is_partly_stored = verdict.outcome.reason == Reason::partly_stored;
+  const bool gives_up = is_partly_stored && stays_busy(verdict, now);
   // An item that got 503 may be stored all the same.
   const unsigned attempts = is_first && verdict.is_throttled ? 0 : 1;
-  if (alone != nullptr && verdict.rest && remember(*alone, {*std::move(verdict.rest), attempts, now})) {
+  if (!gives_up && alone != nullptr && verdict.rest && remember(*alone, {*std::move(verdict.rest), attempts, now})) {
     Outcome outcome = retry(verdict.is_throttled ? "throttled" : "server_error");
     outcome.words = std::move(verdict.outcome.words);
     return outcome;
   }
   if (now >= paused_until_) {  // otherwise the request was sent before the pause
-    const bool pauses = verdict.is_throttled && verdict.outcome.reason == Reason::partly_stored;
+    const bool pauses = verdict.is_throttled && is_partly_stored && !gives_up;
     pause_ = pauses ? std::clamp(2 * pause_, kFirstBulkPause, kLongestBulkPause) : Nanoseconds(0);
     paused_until_ = now + pause_;
   }
   return std::move(verdict.outcome);
+}
+
+// A 503 may come from a single shard, and an unnamed index may be any. Then only a resent item shows a recovery.
+void BulkRetries::forget_busy_indices(const BulkVerdict& verdict, std::string_view body, bool is_rest,
+                                      Nanoseconds now) {
+  std::erase_if(busy_since_, [&](const auto& entry) {
+    const auto& [index, status] = entry.first;
+    if (!is_rest && now - entry.second >= kBusyIndexMemory) return true;
+    if (!is_rest && (status != 429 || index.empty())) return false;
+    if (!verdict.busy.empty()) return verdict.storing_indices.contains(index);
+    return index.empty() || body.find('"' + index + '"') != std::string_view::npos ||
+           (is_rest && body.find("\"_index\"") == std::string_view::npos);
+  });
+}
+
+bool BulkRetries::stays_busy(const BulkVerdict& verdict, Nanoseconds now) {
+  bool is_any_recent = false;
+  for (const BusyIndex& index : verdict.busy) {
+    if (busy_since_.size() < kMostBusyIndices) busy_since_.emplace(index, now);
+    const auto found = busy_since_.find(index);
+    is_any_recent = is_any_recent || (found != busy_since_.end() && now - found->second < kBusyIndexPatience);
+  }
+  return !verdict.busy.empty() && !is_any_recent;
 }
 
 bool BulkRetries::remember(const Delivery& delivery, Unfinished request) {
@@ -117,7 +152,8 @@ bool BulkRetries::remember(const Delivery& delivery, Unfinished request) {
 void BulkRetries::end_attempt(const Delivery& delivery, Outcome& outcome) {
   const bool is_rejection = outcome.kind == OutcomeKind::rejected;
   if (unfinished_.empty() || !(is_rejection || is_accepted(outcome))) return;
-  if (unfinished_.erase(bulk_request_name(delivery)) > 0 && is_rejection) outcome.reason = Reason::partly_stored;
+  const auto finished = unfinished_.extract(bulk_request_name(delivery));
+  if (finished && finished.mapped().progress.has_stored && is_rejection) outcome.reason = Reason::partly_stored;
 }
 
 std::optional<Outcome> BulkRetries::hold(Nanoseconds now) const {

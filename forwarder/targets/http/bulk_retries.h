@@ -1,5 +1,6 @@
 // Sends again only those items of a bulk request that a busy server has refused, so that the others are not stored
 // twice. If the request cannot be taken apart, it is quarantined, and the target pauses to spare the next ones.
+// Both end for an index that stays busy, because it would block the documents of all others.
 //
 // Nothing survives a restart or a reload of the target. The whole request is then sent again.
 //
@@ -42,8 +43,12 @@ class BulkRetries {
   };
 
   bool remember(const Delivery& delivery, Unfinished request);
+  void forget_busy_indices(const BulkVerdict& verdict, std::string_view body, bool is_rest, Nanoseconds now);
+  // Notes the busy indices. True if there are some, and all of them have been busy for too long.
+  bool stays_busy(const BulkVerdict& verdict, Nanoseconds now);
 
   std::map<std::string, Unfinished> unfinished_;
+  std::map<BusyIndex, Nanoseconds> busy_since_;
   Nanoseconds pause_{0}, paused_until_{0};
 };
 

@@ -17,6 +17,7 @@ namespace holdfast {
 namespace {
 
 constexpr std::size_t kMostItemTextBytes = 900;  // with the count, it fits the 1 KiB that is stored
+constexpr std::size_t kLongestIndexName = 255;
 
 std::string refused_items_text(std::uint64_t count, std::string_view why) {
   const std::string text = std::to_string(count) + (count == 1 ? " item was refused" : " items were refused");
@@ -30,8 +31,12 @@ std::uint64_t positive_member(const boost::json::value& object, const char* name
   return parse_decimal<std::uint64_t>(json_string_view(value)).value_or(0);
 }
 
-Outcome unreadable_items() {
-  return rejected(Reason::partly_stored,
+Reason reason_for(bool has_stored) {
+  return has_stored ? Reason::partly_stored : Reason::rejected;
+}
+
+Outcome unreadable_items(bool has_stored) {
+  return rejected(reason_for(has_stored),
                   "the response exceeds response_bytes, so it is unknown which items were stored; raise that limit");
 }
 
@@ -59,16 +64,25 @@ std::string document_of(const boost::json::value& result) {
   return id.empty() ? "" : std::string(json_string_view(json_member(result, "_index"))).append("/").append(id);
 }
 
+// For a request that has stored nothing. `earlier` stands for its other items.
+Outcome after_item_status(std::uint64_t status, Outcome earlier) {
+  if (status == 403) return hold_lane("forbidden");
+  if (status == 429) return retry("throttled");
+  return status >= 500 ? retry("server_error") : std::move(earlier);
+}
+
 // The items of one response.
 struct BulkTally {
   BulkProgress progress;
   bool is_first = false;
   std::uint64_t refusals = 0, conflicts = 0;
-  bool has_existing_document = false, may_have_stored = false, is_throttled = false;
+  bool has_existing_document = false, lacks_status = false, is_throttled = false;
   Outcome if_none_stored = rejected(Reason::rejected);
   std::string first_open = {};
   std::set<std::string> open_documents = {};
   bool is_overtaken = false;  // an open item would undo a later one
+  std::set<BusyIndex> busy = {};
+  std::set<std::string> storing_indices = {};
 
   // An item is like {"index": {...}}.
   void add(std::size_t number, const boost::json::value& item) {
@@ -76,9 +90,14 @@ struct BulkTally {
     const boost::json::value& result = has_action ? item.get_object().begin()->value() : item;
     const std::uint64_t status = positive_member(result, "status");
     const boost::json::value& error = json_member(result, "error");
-    // Without a status, filter_path may have hidden the items that were stored.
-    may_have_stored = may_have_stored || status < 300;
+    const std::string_view index = json_string_view(json_member(result, "_index")).substr(0, kLongestIndexName);
+    lacks_status = lacks_status || status == 0;
+    if (error.is_null() && status < 300) {
+      progress.has_stored = true;
+      storing_indices.emplace(index);
+    }
     progress.open[number] = status == 429 || status == 503;
+    if (progress.open[number]) busy.emplace(index, status);
     const bool is_conflict =
         status == 409 || json_string_view(json_member(error, "type")) == "version_conflict_engine_exception";
     if (is_conflict && json_member(item, "update").is_null()) {  // an update has lost to a concurrent write
@@ -94,9 +113,7 @@ struct BulkTally {
     }
     ++refusals;
     is_throttled = is_throttled || status == 429;
-    if (status == 403) if_none_stored = hold_lane("forbidden");
-    if (status == 429) if_none_stored = retry("throttled");
-    if (status >= 500) if_none_stored = retry("server_error");
+    if_none_stored = after_item_status(status, std::move(if_none_stored));
     if (!progress.open[number]) return refuse(number, result);
     if (first_open.empty()) first_open = boost::json::serialize(result);
     if (std::string document = document_of(result); !document.empty()) open_documents.insert(std::move(document));
@@ -192,15 +209,27 @@ ItemApi item_api_of(std::string_view url) {
   return url.ends_with("/v1/traces") || url.ends_with("/v1/logs") ? ItemApi::otlp : ItemApi::none;
 }
 
-BulkVerdict judge_bulk_response(std::string_view body, bool is_cut, const BulkProgress& before, bool is_first) {
+BulkVerdict judge_bulk_response(std::string_view body, bool is_cut, const BulkProgress& before, bool is_first,
+                                const std::function<std::size_t()>& count_items) {
   const auto mentions = [&](const std::string& name, const std::string& value) {
     return body.find('"' + name + "\":" + value) != std::string_view::npos ||
            body.find('"' + name + "\" : " + value) != std::string_view::npos;
   };
   if (mentions("errors", "false")) return {final_bulk_outcome(before, OutcomeKind::delivered)};  // saves the parsing
-  if (is_cut) return {unreadable_items(), mentions("status", "429")};
+  const bool shows_stored = before.has_stored || mentions("status", "20");
+  if (is_cut) {
+    BulkVerdict verdict{unreadable_items(shows_stored), mentions("status", "429")};
+    if (verdict.is_throttled) verdict.busy.emplace("", 429);
+    const std::string words = verdict.outcome.words;
+    for (const std::uint64_t status : {403U, 500U, 503U, 429U}) {
+      if (!shows_stored && mentions("status", std::to_string(status)))
+        verdict.outcome = after_item_status(status, std::move(verdict.outcome));
+    }
+    verdict.outcome.words = words;
+    return verdict;
+  }
   const auto unexplained = [&]() -> BulkVerdict {
-    return {rejected(Reason::partly_stored, std::string(body.substr(0, kMostItemTextBytes)))};
+    return {rejected(reason_for(shows_stored), std::string(body.substr(0, kMostItemTextBytes)))};
   };
   const boost::json::value document = parse_json_document(body);
   const boost::json::array none;
@@ -221,11 +250,15 @@ BulkVerdict judge_bulk_response(std::string_view body, bool is_cut, const BulkPr
     // A duplicate raises an alert only at the record's first delivery. After that, the quarantine reports the conflict.
     return {is_rest ? final_bulk_outcome(tally.progress, kind) : accepted(kind)};
   }
-  const bool may_have_stored = is_rest || tally.may_have_stored;
-  BulkVerdict verdict{may_have_stored ? rejected(Reason::partly_stored) : tally.if_none_stored, tally.is_throttled};
+  BulkVerdict verdict{tally.if_none_stored, tally.is_throttled, {}, tally.busy, tally.storing_indices};
+  const bool may_have_stored = tally.progress.has_stored || tally.lacks_status;
+  // Without a status, filter_path may have hidden the items that were stored.
+  if (may_have_stored)
+    verdict.outcome = rejected(reason_for(tally.progress.has_stored || count_items() > items.size()));
   verdict.outcome.words = tally.text();
+  tally.progress.has_stored = verdict.outcome.reason == Reason::partly_stored;
   if (!tally.first_open.empty() && !tally.is_overtaken &&
-      (may_have_stored || (is_first && tally.has_existing_document)))
+      (is_rest || may_have_stored || (is_first && tally.has_existing_document)))
     verdict.rest = std::move(tally.progress);
   return verdict;
 }
@@ -241,7 +274,7 @@ std::uint64_t count_otlp_items(std::string_view request, ItemApi api) {
 // A message without a count is only a warning.
 std::optional<Outcome> outcome_of_otlp(std::string_view body, bool is_cut,
                                        const std::function<std::uint64_t()>& items) {
-  if (is_cut) return unreadable_items();
+  if (is_cut) return unreadable_items(false);
   const auto refusal = [&](std::uint64_t count, std::string_view why) {
     return rejected(count == items() ? Reason::rejected : Reason::partly_stored, refused_items_text(count, why));
   };

@@ -27,6 +27,15 @@ std::string bulk_response_of(const std::vector<int>& statuses, const char* actio
                      join_each(statuses, ",", item));
 }
 
+// Each item is an index and a status.
+std::string response_of_indices(const std::vector<std::pair<const char*, int>>& items) {
+  const auto text = [](const auto& item) {
+    return fmt::format(R"({{"index":{{"_index":"{}","status":{}}}}})", item.first, item.second);
+  };
+  const bool has_errors = std::ranges::any_of(items, [](const auto& item) { return item.second > 201; });
+  return fmt::format(R"({{"errors":{},"items":[{}]}})", has_errors, join_each(items, ",", text));
+}
+
 class BulkAttempts : public testing::Test {
  protected:
   BulkAttempts() {
@@ -165,6 +174,25 @@ TEST_F(BulkAttempts, ResponseAboveTheLimit_IsJudgedByItsBeginning) {
   expect_quarantine_and_pause(bulk_response_of(statuses));
 }
 
+TEST_F(BulkAttempts, ResponseAboveTheLimit_WithoutAStoredItem_IsNotPartlyStored) {
+  options_.bulk_response_bytes = options_.client.response_bytes = 1024;
+  EXPECT_EQ(with_items(std::vector(200, 429)), "throttled");
+  EXPECT_EQ(outcome_.kind, OutcomeKind::retry);
+  EXPECT_EQ(with_items(std::vector(200, 503)), "server_error");
+  EXPECT_EQ(with_items(std::vector(200, 400)), "rejected");
+}
+
+TEST_F(BulkAttempts, FilteredResponse_IsPartlyStored_OnlyIfItListsFewerItemsThanTheRequest) {
+  const std::string item = R"({"create":{"error":{}}})";
+  EXPECT_EQ(with_body(fmt::format(R"({{"items":[{0},{0}]}})", item)), "partly_stored");
+  EXPECT_EQ(with_body(fmt::format(R"({{"items":[{0},{0},{0}]}})", item)), "rejected");
+}
+
+TEST_F(BulkAttempts, RejectedRest_OfARequestThatStoredNothing_IsAPlainRejection) {
+  EXPECT_EQ(with_items({409, 429, 429}), "throttled");
+  EXPECT_EQ(with_items({400, 400}), "rejected");
+}
+
 TEST_F(BulkAttempts, LargeResponseOfAnotherApi_IsRepeatedOnlyIfAPatternNeedsItsEnd) {
   options_.url = stub_.url("/in");
   options_.client.response_bytes = 1024;
@@ -183,7 +211,7 @@ TEST_F(BulkAttempts, LargeResponseOfAnotherApi_IsRepeatedOnlyIfAPatternNeedsItsE
   EXPECT_EQ(result_with("*end*", ""), "response_too_large");
   EXPECT_EQ(result_with("", "*end"), "response_too_large");
   options_.url = stub_.url("/v1/logs");
-  EXPECT_EQ(result_with("", ""), "partly_stored");
+  EXPECT_EQ(result_with("", ""), "rejected");
 }
 
 TEST(BulkRequest, IsSplitIntoItems_OrNotAtAll) {
@@ -197,16 +225,18 @@ TEST(BulkRequest, IsSplitIntoItems_OrNotAtAll) {
 TEST(BulkRetryLimits, PauseDoublesUpToAMinute_AndEndsWithASuccess) {
   BulkRetries retries;
   HttpResponse busy, fine;
-  busy.body = bulk_response_of({201, 429});
+  busy.body = response_of_indices({{"slow", 201}, {"slow", 429}});
+  const DueRecord record = made_record(1, "cannot be taken apart");
+  const Delivery delivery{&record, record.key};
   Nanoseconds now = 1h;
   for (const Nanoseconds pause : {1s, 2s, 4s, 8s, 16s, 32s, 60s, 60s}) {
-    for (const HttpResponse* in_flight : {&busy, &busy, &fine}) retries.judge(nullptr, *in_flight, false, now);
+    for (const HttpResponse* in_flight : {&busy, &busy, &fine}) retries.judge(&delivery, *in_flight, false, now);
     EXPECT_EQ(retries.hold(now).value_or(Outcome()).retry_after, pause);
     now += pause;
   }
-  retries.judge(nullptr, fine, false, now);
+  retries.judge(&delivery, fine, false, now);
   EXPECT_FALSE(retries.hold(now));
-  retries.judge(nullptr, busy, false, now);
+  retries.judge(&delivery, busy, false, now);
   EXPECT_EQ(retries.hold(now).value_or(Outcome()).retry_after, 1s);
 }
 
@@ -222,6 +252,56 @@ TEST(BulkRetryLimits, FullMemory_QuarantinesFurtherRequests_UntilOldOnesAreAband
   for (std::uint64_t number = 0; number < 4096; ++number) ASSERT_EQ(kind_of(number, 1h), OutcomeKind::retry);
   EXPECT_EQ(kind_of(5000, 2h), OutcomeKind::rejected);
   EXPECT_EQ(kind_of(5000, 25h), OutcomeKind::retry);
+}
+
+class BusyIndices : public testing::Test {
+ protected:
+  // One attempt of the request with that number. Returns "resent", "delivered" or the reason.
+  std::string result_of(std::uint64_t number, Nanoseconds now, const std::vector<std::pair<const char*, int>>& items) {
+    const DueRecord record = made_record(number, bulk_request_of({1, 2}));
+    const Delivery delivery{&record, record.key};
+    HttpResponse response;
+    response.body = response_of_indices(items);
+    Outcome outcome = retries_.judge(&delivery, response, false, now);
+    retries_.end_attempt(delivery, outcome);
+    EXPECT_FALSE(retries_.hold(now));
+    if (is_accepted(outcome)) return "delivered";
+    return outcome.kind == OutcomeKind::retry ? "resent" : std::string(reason_text(outcome.reason));
+  }
+
+  BulkRetries retries_;
+};
+
+TEST_F(BusyIndices, LastingRefusal_IsWaitedForOnce_AndAgainAfterTenMinutes) {
+  for (const auto& [index, status] : {std::pair{"red", 503}, {"blocked", 429}, {"", 429}}) {
+    retries_ = {};
+    EXPECT_EQ(result_of(1, 0s, {{"good", 201}, {index, status}}), "resent");
+    EXPECT_EQ(result_of(1, 39s, {{index, status}}), "resent");
+    EXPECT_EQ(result_of(2, 39s, {{"good", 201}, {"good", 201}}), "delivered");
+    EXPECT_EQ(result_of(3, 40s, {{"good", 201}, {index, status}}), "partly_stored");
+    EXPECT_EQ(result_of(4, 41s, {{"good", 201}, {"other", status}}), "resent");
+    EXPECT_EQ(result_of(5, 42s, {{index, status}, {index, status}}), "resent") << "it has stored nothing";
+    EXPECT_EQ(result_of(1, 1h, {{index, status}}), "partly_stored");
+    EXPECT_EQ(result_of(6, 1h, {{"good", 201}, {index, status}}), "resent");
+  }
+}
+
+TEST_F(BusyIndices, StoredResend_StartsTheWaitAfresh) {
+  for (const auto& [index, status] : {std::pair{"red", 503}, {"blocked", 429}, {"", 429}}) {
+    retries_ = {};
+    EXPECT_EQ(result_of(1, 0s, {{"good", 201}, {index, status}}), "resent");
+    EXPECT_EQ(result_of(1, 10s, {{index, 201}}), "delivered");
+    EXPECT_EQ(result_of(2, 50s, {{"good", 201}, {index, status}}), "resent");
+  }
+}
+
+TEST_F(BusyIndices, OtherStoredItem_EndsA429_ButNotThe503OfAShard) {
+  for (const int status : {429, 503}) {
+    retries_ = {};
+    EXPECT_EQ(result_of(1, 0s, {{"good", 201}, {"logs", status}}), "resent");
+    EXPECT_EQ(result_of(2, 10s, {{"logs", 201}, {"logs", 201}}), "delivered");
+    EXPECT_EQ(result_of(3, 50s, {{"good", 201}, {"logs", status}}), status == 429 ? "resent" : "partly_stored");
+  }
 }
 
 }  // namespace

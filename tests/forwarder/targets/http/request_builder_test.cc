@@ -353,9 +353,10 @@ TEST_F(RefusedItems, BulkRequest_IsRepeatedOnlyIfNothingWasStored) {
       {R"({"errors":true,"items":[{"update":{"status":409,"error":{}}}]})", "rejected"},
       {bulk_errors({201, 429}), "partly_stored"},
       {bulk_errors({400, 200, 409}), "partly_stored"},
-      {bulk_errors({}), "partly_stored"},
-      {R"({"errors":true,"items":[{"ind)", "partly_stored"},
-      {R"({"items":[{"index":{"error":{"type":"mapper_parsing_exception"}}}]})", "partly_stored"},
+      {bulk_errors({}), "rejected"},
+      {R"({"errors":true,"items":[{"ind)", "rejected"},
+      {R"({"errors":true,"items":[{"index":{"status":201}},{"ind)", "partly_stored"},
+      {R"({"items":[{"index":{"error":{"type":"mapper_parsing_exception"}}}]})", "rejected"},
       {R"({"items":[{"create":{"error":{"type":"version_conflict_engine_exception"}}}]})", "delivered"}};
   for (const auto& [body, result] : cases) EXPECT_EQ(result_of("/logs/_bulk?refresh=true", body), result) << body;
 }
@@ -407,9 +408,22 @@ TEST_F(RefusedItems, OtherPathOrConfiguredPattern_TakesPrecedence) {
 
 TEST_F(RefusedItems, PartlyStoredBatch_IsNotHalved) {
   use_lines();
-  stub_.answer_with([](const StubRequest&) { return StubAnswer{200, {}, bulk_errors({201, 400})}; });
-  EXPECT_EQ(send({posted("/_bulk", "a"), posted("/_bulk", "b")}).count(OutcomeKind::rejected), 2U);
+  stub_.answer_with([](const StubRequest&) { return StubAnswer{200, {}, "\n\x02\x08\x01"}; });
+  EXPECT_EQ(send({posted("/v1/logs", "a"), posted("/v1/logs", "b")}).count(OutcomeKind::rejected), 2U);
   EXPECT_EQ(stub_.requests(), 1);
+}
+
+TEST_F(RefusedItems, WhollyRefusedRecordOfABatch_IsNotPartlyStored) {
+  use_lines();
+  stub_.answer_with([](const StubRequest& request) {
+    std::vector<int> statuses;
+    if (request.body.find("good") != std::string::npos) statuses.push_back(201);
+    if (request.body.find("bad") != std::string::npos) statuses.push_back(400);
+    return StubAnswer{200, {}, statuses.back() == 201 ? "{}" : bulk_errors(statuses)};
+  });
+  const auto sent = send({posted("/_bulk", "good"), posted("/_bulk", "bad")});
+  EXPECT_TRUE(is_accepted(sent.outcomes.at(0)));
+  EXPECT_EQ(sent.outcomes.at(1).value_or(Outcome()).reason, Reason::rejected);
 }
 
 TEST(SharedPointTime, PointsShareATime_UnlessOneWouldOverwriteAField) {
