@@ -94,8 +94,6 @@ Outcome BulkRetries::judge(const Delivery* alone, const HttpResponse& response, 
   };
   BulkVerdict verdict = judge_bulk_response(response.body, is_cut, is_rest ? found->second.progress : BulkProgress(),
                                             is_first, count_items);
-  // A refused item is all of a line, so that record is stored nowhere. Halving the batch finds it.
-  if (alone == nullptr && verdict.outcome.reason == Reason::partly_stored) verdict.outcome.reason = Reason::rejected;
   forget_busy_indices(verdict, response.body, is_rest, now);
   const bool is_partly_stored = verdict.outcome.reason == Reason::partly_stored;
   const bool gives_up = is_partly_stored && stays_busy(verdict, now);

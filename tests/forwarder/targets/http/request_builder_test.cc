@@ -408,22 +408,9 @@ TEST_F(RefusedItems, OtherPathOrConfiguredPattern_TakesPrecedence) {
 
 TEST_F(RefusedItems, PartlyStoredBatch_IsNotHalved) {
   use_lines();
-  stub_.answer_with([](const StubRequest&) { return StubAnswer{200, {}, "\n\x02\x08\x01"}; });
-  EXPECT_EQ(send({posted("/v1/logs", "a"), posted("/v1/logs", "b")}).count(OutcomeKind::rejected), 2U);
+  stub_.answer_with([](const StubRequest&) { return StubAnswer{200, {}, bulk_errors({201, 400})}; });
+  EXPECT_EQ(send({posted("/_bulk", "a"), posted("/_bulk", "b")}).count(OutcomeKind::rejected), 2U);
   EXPECT_EQ(stub_.requests(), 1);
-}
-
-TEST_F(RefusedItems, WhollyRefusedRecordOfABatch_IsNotPartlyStored) {
-  use_lines();
-  stub_.answer_with([](const StubRequest& request) {
-    std::vector<int> statuses;
-    if (request.body.find("good") != std::string::npos) statuses.push_back(201);
-    if (request.body.find("bad") != std::string::npos) statuses.push_back(400);
-    return StubAnswer{200, {}, statuses.back() == 201 ? "{}" : bulk_errors(statuses)};
-  });
-  const auto sent = send({posted("/_bulk", "good"), posted("/_bulk", "bad")});
-  EXPECT_TRUE(is_accepted(sent.outcomes.at(0)));
-  EXPECT_EQ(sent.outcomes.at(1).value_or(Outcome()).reason, Reason::rejected);
 }
 
 TEST(SharedPointTime, PointsShareATime_UnlessOneWouldOverwriteAField) {
