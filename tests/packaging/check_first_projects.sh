@@ -1,5 +1,5 @@
 #!/usr/bin/env bash
-# Runs the commands of docs/start/first-projects.md against PostgreSQL, nginx and mosquitto_pub, and counts them.
+# Runs the commands of docs/start/first-projects.md against InfluxDB, PostgreSQL, nginx and Mosquitto, and counts them.
 #     check_first_projects.sh PROGRAM        77 = skipped
 # shellcheck disable=SC2033  # after sudo, holdfast is the program and not the function
 set -euo pipefail
@@ -7,13 +7,31 @@ set -euo pipefail
 . "$(dirname "$0")/reader.sh"
 # shellcheck source=tests/packaging/servers.sh
 . "$(dirname "$0")/servers.sh"
-require initdb psql nginx openssl mosquitto_pub
+require influxd initdb psql nginx openssl mosquitto mosquitto_pub
 read_page docs/start/first-projects.md
 
 # at_most COUNT COMMANDS
 at_most() {
   [[ -n $2 && $(wc -l <<<"$2") -le $1 && $2 != *';'* && $2 != *'&&'* ]] || fail "not 1 to $1 commands: $2"
 }
+
+project='MQTT sensors to InfluxDB'
+echo "$project"
+machine barn
+start_influxdb
+start_mosquitto
+at_most 5 "$(commands "$project")"
+follow "$(commands "$project" | sed '$d')"
+eventually grep -q 'sensors/#' /run/test/mosquitto.log || fail "holdfast did not subscribe: $(sudo holdfast status)"
+follow "$(commands "$project" | tail -n 1)"
+has_point() {
+  curl -sG http://localhost:8086/query -d db=farm \
+    --data-urlencode 'q=SELECT temp, door, subject FROM sensors WHERE time > now() - 10m AND time <= now()' |
+    grep -qF ',21.5,"open","sensors.barn"]]'
+}
+eventually has_point || fail "the point did not arrive: $(sudo holdfast status)"
+systemctl stop holdfast
+stop_mosquitto
 
 project='HTTP to PostgreSQL'
 echo "$project"

@@ -18,6 +18,23 @@ has_rows() { gives "$2" sql "$1"; }
 # The user and the database of the first project.
 create_plant() { sudo -u postgres psql -q -c "CREATE USER holdfast PASSWORD 'secret'" -c 'CREATE DATABASE plant'; }
 
+start_influxdb() {
+  local here=/run/test/influxdb
+  # Debian's build has its own name for the reporting switch.
+  printf '%s\n' 'reporting-disabled = true' 'reporting-enabled = false' '[meta]' "dir = '$here/meta'" \
+    '[data]' "dir = '$here/data'" "wal-dir = '$here/wal'" '[monitor]' 'store-enabled = false' >$here.conf
+  influxd -config $here.conf >$here.log 2>&1 &
+  eventually curl -sf http://localhost:8086/ping || fail "InfluxDB did not start"
+}
+
+# Logs its subscriptions in /run/test/mosquitto.log.
+start_mosquitto() {
+  mosquitto -v >/run/test/mosquitto.log 2>&1 &
+  mosquitto_pid=$!
+  eventually mosquitto_pub -t ready -n 2>/dev/null || fail "Mosquitto did not start"
+}
+stop_mosquitto() { kill "$mosquitto_pid" && wait "$mosquitto_pid"; }
+
 # Serves https://ingest.example, and logs each request in /run/test/nginx/posts.
 start_https_server() {
   local here=/run/test/nginx
