@@ -87,8 +87,7 @@ bool is_same_outcome(const Outcome& first, const Outcome& second) {
   if (kind_on_wire(first) != kind_on_wire(second)) return false;
   return is_accepted(first) ||
          (first.reason == second.reason && first.judges_record == second.judges_record &&
-          std::string_view(first.state) == second.state &&
-          first.retry_after == second.retry_after &&
+          std::string_view(first.state) == second.state && first.retry_after == second.retry_after &&
           (first.kind != OutcomeKind::rejected || first.words == second.words) && first.detail == second.detail &&
           first.scope == second.scope && first.partly_delivered == second.partly_delivered &&
           first.hub_faults == second.hub_faults);
