@@ -91,8 +91,9 @@ void choose_file_names(InitPlan& plan) {
   namer.choose_for(plan.files.gateway_key, plan.gateway->key.text());
   namer.choose(plan.files.device_key, [&](const std::filesystem::path& path) {
     auto own = read_key_pair_file(path);
-    if (own) plan.key_pair = std::make_shared<const KeyPair>(*std::move(own));
-    return own.ok();
+    if (!own) return false;
+    plan.key_pair = std::make_shared<const KeyPair>(*std::move(own));
+    return true;
   });
 }
 

@@ -46,7 +46,7 @@ std::string point_of(const DueRecord& record, const std::string& table = "") {
 }
 
 std::string fields_of(std::string_view payload) {
-  const std::string point = point_of(reading(payload));
+  std::string point = point_of(reading(payload));
   if (!point.starts_with("barn,")) return point;
   const std::size_t begin = point.find(' ') + 1;
   return point.substr(begin, point.rfind(' ') - begin);
