@@ -221,9 +221,6 @@ Judgement check_same_effect(Trial& trial) {
   };
   for (const TrialBatch& batch : {first, under_new_key(*first.front())}) {
     const Carried carried = trial.carry(target, batch);
-    // Two missing values prove no repeat, so the target rightly keeps the second record.
-    if (carried.rejected && batch != first && !trial.options().payload)
-      return {Proof::conditional, "not tested: the record lacks the compared fields; give a sample with --payload"};
     if (!carried.all()) return judge_untaken(trial, carried);
   }
   const Judgement once = trial.judge(first, "");

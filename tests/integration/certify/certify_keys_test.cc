@@ -103,7 +103,7 @@ TEST_P(CertifyKeyedTable, TableOfFieldsOnly_IsCertifiedWithoutASample) {
   create(std::string(kByRefund) + "columns = { amount = \"field:amount\" }");
   const Certified certified = certify("");
   expect_certified(certified);
-  EXPECT_EQ(certified.verdict("same_effect"), "conditional") << certified;
+  EXPECT_EQ(certified.verdict("same_effect"), "passed") << certified;
 }
 
 TEST_P(CertifyKeyedTable, WithoutASample_IsCertified) {
