@@ -27,6 +27,28 @@ class PartlyStored : public testing::Test {
     return {status.in_custody, status.quarantined, status.totals.evicted};
   }
 
+  void lose_power_at_every_step() {
+    world.fill(8);
+    ASSERT_TRUE(world.pass(std::chrono::seconds(2)) && world.close());
+    world.fs.erase("journal");  // its copies could hide a loss
+    ASSERT_TRUE(world.start() && world.close());
+    for (const Loss loss : {Loss::drop_all, Loss::keep_names, Loss::keep_names_and_sizes, Loss::keep_all}) {
+      bool struck = true;
+      for (std::uint64_t step = 1; struck && !HasFailure(); ++step) {
+        SCOPED_TRACE(step);
+        PackWorld copy;
+        copy.copy_from(world);
+        ASSERT_TRUE(copy.start() && copy.put(9, 3));
+        copy.fs.fail_at(copy.fs.steps() + step, {});
+        (void)(reject(copy, copy.hub, Reason::partly_stored) && copy.remove_names() && copy.close());
+        struck = copy.fs.counts().struck > 0;
+        copy.lose_power(loss);
+        ASSERT_TRUE(copy.start() && reject(copy, copy.hub, Reason::partly_stored)) << copy.last_error;
+        EXPECT_EQ(counts(copy), PackWorld::Numbers({0, 4, 7}));
+      }
+    }
+  }
+
   PackWorld world;
 };
 
@@ -62,6 +84,13 @@ TEST_F(PartlyStored, OtherTarget_GetsTheRecordFirst_AndItsRejectionKeepsIt) {
   EXPECT_EQ(counts(world), PackWorld::Numbers({0, 7, 5}));
 }
 
+TEST_F(PartlyStored, OtherTarget_HasRejectedItEarlier_SoItIsNotEvicted) {
+  world.two_targets = true;
+  world.fill(12);
+  ASSERT_TRUE(reject(world, world.shore, Reason::rejected) && reject(world, world.hub, Reason::partly_stored));
+  EXPECT_EQ(counts(world), PackWorld::Numbers({4, 8, 0}));
+}
+
 TEST_F(PartlyStored, FullSpool_KeepsAFewWaiting_ButNotWhenNothingElseCanFreeIt) {
   world.options.limits.quarantine_max_bytes = std::uint64_t{1} << 20;
   world.fill(30);
@@ -75,25 +104,12 @@ TEST_F(PartlyStored, FullSpool_KeepsAFewWaiting_ButNotWhenNothingElseCanFreeIt) 
 }
 
 TEST_F(PartlyStored, PowerLossAtEveryStep_AccountsForEachRecordOnce) {
-  world.fill(8);
-  ASSERT_TRUE(world.pass(std::chrono::seconds(2)) && world.close());
-  world.fs.erase("journal");  // its copies could hide a loss
-  ASSERT_TRUE(world.start() && world.close());
-  for (const Loss loss : {Loss::drop_all, Loss::keep_names, Loss::keep_names_and_sizes, Loss::keep_all}) {
-    bool struck = true;
-    for (std::uint64_t step = 1; struck && !HasFailure(); ++step) {
-      SCOPED_TRACE(step);
-      PackWorld copy;
-      copy.copy_from(world);
-      ASSERT_TRUE(copy.start() && copy.put(9, 3));
-      copy.fs.fail_at(copy.fs.steps() + step, {});
-      (void)(reject(copy, copy.hub, Reason::partly_stored) && copy.remove_names() && copy.close());
-      struck = copy.fs.counts().struck > 0;
-      copy.lose_power(loss);
-      ASSERT_TRUE(copy.start() && reject(copy, copy.hub, Reason::partly_stored)) << copy.last_error;
-      EXPECT_EQ(counts(copy), PackWorld::Numbers({0, 4, 7}));
-    }
-  }
+  lose_power_at_every_step();
+}
+
+TEST_F(PartlyStored, PowerLossAtEveryStep_WithOneFileForEachRecord) {
+  world.options.pack = false;
+  lose_power_at_every_step();
 }
 
 }  // namespace
