@@ -113,7 +113,7 @@ packages_for() {
         echo "libboost${boost:-1.81}-dev" "libboost-json${boost:-1.81}-dev" \
           libnats-dev libsodium-dev libsqlite3-dev libsystemd-dev libcurl4-openssl-dev libpq-dev libmariadb-dev \
           zlib1g-dev libdeflate-dev libzstd-dev libfmt-dev libspdlog-dev libtomlplusplus-dev libcli11-dev \
-          prometheus-cpp-dev libssl-dev libnghttp2-dev libprotozero-dev unixodbc-dev libcctz-dev ;;
+          prometheus-cpp-dev libssl-dev libnghttp2-dev libprotozero-dev unixodbc-dev libcctz-dev libsnappy-dev ;;
       demo) echo nats-server curl ;;
       test-build) echo ccache lld libgtest-dev patch ;;
       test)
@@ -167,6 +167,7 @@ libnats-dev           3.4     nats.c, built with TLS
 libnghttp2-dev        1.52    nghttp2
 libpq-dev             15      libpq
 libprotozero-dev      1.7     protozero
+libsnappy-dev         1.1.9   Snappy
 libsodium-dev         1.0.18  libsodium
 libspdlog-dev         1.10    spdlog, built with the same fmt
 libsqlite3-dev        3.40    SQLite

@@ -86,8 +86,8 @@ add_custom_target(room_tests)
 
 # The core alone, with only the libraries that it needs.
 holdfast_add_core_program(holdfast-core PkgConfig::curl PkgConfig::openssl PkgConfig::prometheus PkgConfig::systemd
-                          PkgConfig::zlib PkgConfig::deflate PkgConfig::zstd ${CCTZ_LIBRARY} Boost::json spdlog::spdlog
-                          fmt::fmt Threads::Threads)
+                          PkgConfig::zlib PkgConfig::deflate PkgConfig::zstd PkgConfig::snappy ${CCTZ_LIBRARY}
+                          Boost::json spdlog::spdlog fmt::fmt Threads::Threads)
 
 include(tiers.cmake)
 include(groups.cmake)

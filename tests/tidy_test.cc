@@ -38,6 +38,7 @@ const std::map<std::string, Names> kDoors = {
     {"sqlext.h", {"forwarder/targets/sql/odbc/odbc_driver.cc"}},
     {"cctz/", {"forwarder/time/sql_local_time.cc"}},
     {"libdeflate.h", {"forwarder/encoding/gzip.cc"}},
+    {"snappy-c.h", {"forwarder/encoding/remote_write.cc"}},
     {"zlib.h", {"forwarder/encoding/gzip.cc"}},
     {"zstd", {"forwarder/encoding/zstd.cc", "spool/columns/section.cc"}},
     {"protozero/", {"forwarder/targets/coherence/coherence_protocol.cc"}},

@@ -123,7 +123,7 @@ std::span<const Preset> presets() {
                        {R"(max_body_bytes = "16MiB")", ""},
                        kProducersRetry},
        .token_parameter = nullptr,
-       .clients_step = "Set the sender's remote_write url to {}/api/v1/write, and keep it at protocol version 1.0.",
+       .clients_step = "Set the sender's remote_write url to {}/api/v1/write.",
        .target_comment = "Passes each remote write request on to the server.",
        .target_keys = {{R"(keep_headers = ["Content-Type", "X-Prometheus-*"])", ""}},
        .keeps_order = true,

@@ -10,6 +10,8 @@
 #     seaweedfs                SeaweedFS from conda-forge, for the join of large files
 #     duckdb                   DuckDB reads the batched objects that MinIO holds; both from conda-forge
 #     opensearch               OpenSearch from conda-forge, for the responses of its bulk API
+#     prometheus               Prometheus 3 from Debian unstable, for remote write 2.0
+#     node-red                 Node-RED and its InfluxDB node from npm; needs node and npm
 #     coherence                Oracle Coherence CE from Maven Central; needs Maven and JDK 17 or later
 #     hivemq                   the MQTT broker HiveMQ CE, likewise
 #     oracle-nosql             no server: compares holdfast's codec with Oracle's SDK; needs node and npm
@@ -31,14 +33,14 @@ for argument in "$@"; do
     --no-install) install=no ;;
     nats-2.10 | nats-newest | mysql | minio | seaweedfs | duckdb | oracle-nosql | coherence | hivemq | arm64 | armhf)
       servers+=("$argument") ;;
-    opensearch | recipes) servers+=("$argument") ;;
+    opensearch | prometheus | node-red | recipes) servers+=("$argument") ;;
     -h | --help) sed -n '2,/^set /s/^# \{0,1\}//p' "$0"; exit 0 ;;
     *) die "unknown argument '$argument'; see tests/interop/run.sh --help" ;;
   esac
 done
 [ ${#servers[@]} -gt 0 ] ||
-  servers=(nats-2.10 nats-newest mysql minio seaweedfs duckdb opensearch oracle-nosql coherence hivemq recipes arm64
-    armhf)
+  servers=(nats-2.10 nats-newest mysql minio seaweedfs duckdb opensearch oracle-nosql coherence hivemq recipes
+    prometheus node-red arm64 armhf)
 purposes=()
 for server in "${servers[@]}"; do
   if [[ $server == arm* ]]; then purposes+=("cross-$server" deb emulate); fi
@@ -86,6 +88,16 @@ prepare() {
       mkdir -p "$directory"/libexec/opensearch/{plugins,extensions} || return
       environment=("HOLDFAST_OPENSEARCH=$directory")
       programs=(integration_http_bulk_test) ;;
+    prometheus)
+      directory=$(unpack_from_debian sid prometheus) || return
+      version=$("$directory/usr/bin/prometheus" --version | sed -En '1s/.*version ([0-9.]+).*/\1/p') || return
+      environment=("PATH=$directory/usr/bin:$PATH" 'GTEST_FILTER=RemoteWrite.*')
+      programs=(integration_recipes_test) ;;
+    node-red)
+      version=4.1.18
+      directory=$(install_from_npm "node-red@$version" node-red-contrib-influxdb@0.7.0) || return
+      environment=("HOLDFAST_NODE_MODULES=$directory/node_modules" 'GTEST_FILTER=*.NodeRed*')
+      programs=(integration_recipes_test) ;;
     oracle-nosql)
       version=5.5.4
       directory=$(install_from_npm "oracle-nosqldb@$version") || return

@@ -62,7 +62,7 @@ install_from_conda_forge() {
   echo "$directory"
 }
 
-# install_from_npm PACKAGE@VERSION: runs none of the package's install scripts.
+# install_from_npm PACKAGE@VERSION...: runs none of the packages' install scripts.
 install_from_npm() {
   local directory
   directory=$(cache_dir)/interop/$1
@@ -70,7 +70,7 @@ install_from_npm() {
     command -v npm >/dev/null || die "cannot install $1: it comes from npm. Put node and npm on PATH."
     rm -rf "$directory"
     mkdir -p "$directory"
-    npm install --prefix "$directory" --ignore-scripts --no-audit --no-fund --loglevel error "$1" >&2 || return
+    npm install --prefix "$directory" --ignore-scripts --no-audit --no-fund --loglevel error "$@" >&2 || return
     touch "$directory/done"
   fi
   echo "$directory"

@@ -12,6 +12,7 @@
 #include "appliance/sources/http/relayed_headers.h"
 #include "appliance/sources/http/request_target.h"
 #include "forwarder/clients/http/producer_method.h"
+#include "forwarder/encoding/remote_write.h"
 #include "forwarder/encoding/stored_credentials.h"
 #include "forwarder/producer_request.h"
 #include "spool/base/ascii.h"
@@ -101,6 +102,7 @@ std::variant<Submission, ServerResponse> Submission::parse(const HttpSourceOptio
   }
 
   submission.success_ = success_for(options, request);
+  if (is_remote_write_2(request.headers)) submission.success_headers_ = written_counts(as_text(request.body));
   Envelope& common = submission.common_;
   common.source = options.name;
   common.subject = std::move(*subject);
@@ -224,6 +226,7 @@ void Submission::decline(ServerResponse refusal, std::size_t returned) {
 ServerResponse Submission::take_response() {
   if (refusal_) return *refusal_;
   ServerResponse response = standard_response();
+  if (response.status < 300) response.headers = std::move(success_headers_);
   if (success_ == Success::standard || response.status >= 300) return response;
   response.status = options_->success_status;
   if (success_ == Success::otlp_json) response.body = "{}";

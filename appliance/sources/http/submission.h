@@ -64,6 +64,7 @@ class Submission {
   Nanoseconds stamped_at_{0};
   bool has_body_and_query_ = false;
   Success success_ = Success::standard;
+  std::vector<Header> success_headers_;
   LineSplitter splitter_;
   std::optional<SharedPointTime> point_time_;  // for InfluxDB's paths
   std::vector<Line> lines_;

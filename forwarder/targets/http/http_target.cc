@@ -4,6 +4,7 @@
 #include <map>
 
 #include "forwarder/clients/http/http_outcome.h"
+#include "forwarder/encoding/remote_write.h"
 #include "forwarder/encoding/stored_credentials.h"
 #include "forwarder/producer_request.h"
 #include "forwarder/targets/http/item_refusals.h"
@@ -39,6 +40,17 @@ void mask_credentials(const Envelope& envelope, std::string& text) {
   }
 }
 
+bool has_written_counts(const HttpResponse& response) {
+  return std::ranges::any_of(kWrittenCountHeaders, [&](auto name) { return response.header(name).has_value(); });
+}
+
+// The specification treats such a success like 415.
+Outcome remote_write_2_unsupported() {
+  return with_detail(hold_target("no_endpoint"),
+                     "the server does not count the samples of remote write 2.0, so it may know only 1.0 and ignore "
+                     "them; upgrade the server, or set the sender to version 1.0 and discard these records");
+}
+
 }  // namespace
 
 class HttpTarget::Round : public RequestLoop {
@@ -63,6 +75,7 @@ class HttpTarget::Round : public RequestLoop {
   struct OpenRequest {
     std::uint64_t token_serial = 0;
     ItemApi api = ItemApi::none;
+    bool needs_written_counts = false;
   };
 
   RequestOrOutcome request(const Places& places) override;
@@ -129,7 +142,7 @@ HttpTarget::Round::RequestOrOutcome HttpTarget::Round::request(const Places& pla
   request.headers.insert(request.headers.end(), secrets_.headers.begin(), secrets_.headers.end());
   const ItemApi api = item_api_of(request.url);
   if (api == ItemApi::bulk) request.response_bytes = options_.bulk_response_bytes;
-  open_requests_[places.front()] = {token_.authorize(request), api};
+  open_requests_[places.front()] = {token_.authorize(request), api, is_remote_write_2(request.headers)};
   request.body = built->body ? keep(places.front(), *std::move(built->body)) : records.front().record->envelope.payload;
   return request;
 }
@@ -143,7 +156,7 @@ void HttpTarget::Round::judge(const Places& places, const HttpResponse& response
 }
 
 void HttpTarget::Round::judge_usable(const Places& places, const HttpResponse& response, bool is_cut) {
-  const auto [serial, api] = open_requests_.extract(places.front()).mapped();
+  const auto [serial, api, needs_written_counts] = open_requests_.extract(places.front()).mapped();
   if (token_.note_response(serial, response.status) && reauthorized_.insert(places.front()).second)
     return send_again(places);
   const std::optional<Outcome> declared = outcome_of_rules(response, options_.rules);
@@ -159,6 +172,7 @@ void HttpTarget::Round::judge_usable(const Places& places, const HttpResponse& r
   }
   Outcome outcome = declared ? *declared : outcome_of_response(response, expect);
   if (!declared && is_accepted(outcome) && expect.body.empty()) {
+    if (needs_written_counts && !has_written_counts(response)) return conclude(places, remote_write_2_unsupported());
     Outcome of_items = outcome_of_items(places, api, response, is_cut);
     if (of_items.kind != OutcomeKind::delivered) outcome = std::move(of_items);
   }

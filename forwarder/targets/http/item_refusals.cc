@@ -10,8 +10,8 @@
 
 #include "crypto/text.h"
 #include "forwarder/encoding/json_document.h"
+#include "forwarder/encoding/protobuf_fields.h"
 #include "spool/base/ascii.h"
-#include "spool/columns/varint.h"
 
 namespace holdfast {
 namespace {
@@ -139,32 +139,6 @@ struct BulkTally {
 Outcome final_bulk_outcome(const BulkProgress& progress, OutcomeKind if_none_refused) {
   if (progress.first_refusal.empty()) return accepted(if_none_refused);
   return rejected(Reason::partly_stored, refusals_text(progress.refused, progress.first_refusal));
-}
-
-struct ProtobufValue {
-  std::uint64_t number = 0;
-  std::string_view bytes;
-};
-
-// Calls `visit` with each field's number and value. Returns false if the message is malformed.
-bool visit_protobuf(std::string_view message, const std::function<void(std::uint64_t, ProtobufValue)>& visit) {
-  constexpr std::uint64_t kVarint = 0, kFixed64 = 1, kDelimited = 2, kFixed32 = 5;
-  for (VarintReader in(as_bytes(message)); !in.done();) {
-    const std::uint64_t tag = in.number(), type = tag % 8;
-    ProtobufValue value;
-    if (type == kVarint) {
-      value.number = in.number();
-    } else if (type == kDelimited) {
-      value.bytes = in.text();
-    } else if (type == kFixed64 || type == kFixed32) {
-      in.raw(type == kFixed64 ? 8 : 4);
-    } else {
-      in.fail();
-    }
-    if (!in.good()) return false;
-    visit(tag / 8, value);
-  }
-  return true;
 }
 
 // Empty if the field is missing or the message is malformed.

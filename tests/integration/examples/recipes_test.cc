@@ -200,7 +200,13 @@ class RemoteWrite : public Recipe {
  protected:
   RemoteWrite() : Recipe("Prometheus remote write", "--preset prometheus --to http://127.0.0.1:9090/api/v1/write") {}
 
-  void expect_every_sample(const std::string& server_configuration);
+  // `settings` are further keys of the sender's remote_write entry.
+  void expect_every_sample(const std::string& server_configuration, const std::string& settings = "");
+  static bool has_prometheus_3() {
+    if (!has_program("prometheus")) return false;
+    const ProgramAnswer version = run_program({"prometheus", "--version"});
+    return (version.out + version.err).find("version 2.") == std::string::npos;
+  }
 };
 
 // Prometheus rejects a sample that is older than the newest of its series.
@@ -214,13 +220,21 @@ TEST_F(RemoteWrite, WithTheWindowThatInitNames_PrometheusStoresEverySample_Acros
   expect_every_sample("storage: {tsdb: {out_of_order_time_window: 1h}}");
 }
 
-void RemoteWrite::expect_every_sample(const std::string& server_configuration) {
+TEST_F(RemoteWrite, Version2_PrometheusStoresEverySample_AcrossAKill) {
+  if (!has_prometheus_3()) GTEST_SKIP() << "needs Prometheus 3; run tests/interop/run.sh prometheus";
+  kills_ = true;
+  expect_every_sample("storage: {tsdb: {out_of_order_time_window: 1h}}",
+                      "    protobuf_message: io.prometheus.write.v2.Request");
+}
+
+void RemoteWrite::expect_every_sample(const std::string& server_configuration, const std::string& settings) {
   if (!has_program("prometheus")) GTEST_SKIP() << "prometheus is not installed";
   const HttpStub exporter([level = 0](const StubRequest&) mutable {
     return StubAnswer{200, {{"Content-Type", "text/plain; version=0.0.4"}}, fmt::format("level {}\n", ++level)};
   });
   // With a request for each sample, the outage leaves a hundred requests that could overtake each other.
-  const std::string configuration = block("yaml") + fmt::format(R"(
+  const std::string configuration = block("yaml") + settings +
+                                    fmt::format(R"(
     write_relabel_configs: [{{source_labels: [__name__], regex: level, action: keep}}]
     queue_config: {{max_samples_per_send: 1, max_shards: 1}}
 scrape_configs:
@@ -228,7 +242,7 @@ scrape_configs:
     scrape_interval: 50ms
     static_configs: [{{targets: ["127.0.0.1:{}"]}}]
 )",
-                                                                exporter.port());
+                                                exporter.port());
   Server sender;
   define_prometheus(sender, configuration, "--log.level=info");
   define_prometheus(server_, server_configuration, "--web.enable-remote-write-receiver");
@@ -248,6 +262,10 @@ scrape_configs:
   Texts stored = prometheus_samples(server_);
   stored.resize(scraped.size());
   EXPECT_EQ(stored, scraped);
+  const std::string metrics = web_request(sender.port, "/metrics").body;
+  const std::size_t failed = metrics.find("\nprometheus_remote_storage_samples_failed_total{");
+  ASSERT_NE(failed, std::string::npos);
+  EXPECT_EQ(metrics.substr(metrics.find("} ", failed), 4), "} 0\n");
   fmt::print("{} samples, {} requests\n", scraped.size(), records());
 }
 
@@ -352,6 +370,61 @@ TEST_F(LineProtocol, ClientsOnOtherHosts_KeepTheirLoginAndDatabase_AndPointsThei
   }
 }
 
+// A request to /level?n=N makes Node-RED write that level with each of its two InfluxDB clients.
+void define_node_red(Server& node_red, const std::string& modules, int holdfast_port) {
+  std::ofstream(node_red.directory / "settings.js") << fmt::format(
+      "module.exports = {{uiHost: '127.0.0.1', uiPort: {}, httpAdminRoot: false, credentialSecret: false, "
+      "telemetry: {{enabled: false}}, flowFile: 'flows.json', nodesDir: '{}/node-red-contrib-influxdb'}}",
+      node_red.port, modules);
+  std::ofstream(node_red.directory / "flows_cred.json")
+      << R"({"v1": {"username": "writer", "password": "secret"}, "v2": {"username": "writer", "password": "secret"}})";
+  std::ofstream(node_red.directory / "flows.json") << replaced(R"js([
+    {"id": "t", "type": "tab"},
+    {"id": "v1", "type": "influxdb", "influxdbVersion": "1.x", "protocol": "http", "hostname": "127.0.0.1",
+     "port": "PORT", "database": "plant"},
+    {"id": "v2", "type": "influxdb", "influxdbVersion": "1.8-flux", "url": "http://127.0.0.1:PORT", "timeout": "60"},
+    {"id": "ready", "z": "t", "type": "http in", "url": "/ready", "method": "get", "wires": [["reply"]]},
+    {"id": "in", "z": "t", "type": "http in", "url": "/level", "method": "get", "wires": [["point", "reply"]]},
+    {"id": "reply", "z": "t", "type": "http response"},
+    {"id": "point", "z": "t", "type": "function", "func": "return {payload: {level: Number(msg.payload.n)}}",
+     "outputs": 1, "wires": [["out1", "out2"]]},
+    {"id": "out1", "z": "t", "type": "influxdb out", "influxdb": "v1", "measurement": "one"},
+    {"id": "out2", "z": "t", "type": "influxdb out", "influxdb": "v2", "measurement": "two", "database": "plant",
+     "precisionV18FluxV20": "ms"}])js",
+                                                               "PORT", std::to_string(holdfast_port));
+  node_red.define({"node", modules + "/node-red/red.js", "--userDir", node_red.directory.path()}, "/ready");
+}
+
+TEST_F(LineProtocol, NodeRed_PointsKeepTheirValuesAndTimes) {
+  const char* modules = std::getenv("HOLDFAST_NODE_MODULES");
+  if (modules == nullptr) GTEST_SKIP() << "needs the real program; run tests/interop/run.sh node-red";
+  listen_host_ = "0.0.0.0";
+  ASSERT_NO_FATAL_FAILURE(start_influxdb());
+  Server node_red;
+  define_node_red(node_red, modules, port_);
+  ASSERT_NO_FATAL_FAILURE(node_red.start());
+  const auto now = [] { return static_cast<std::uint64_t>(system_clock().wall().since_1970 / 1ms); };
+  std::vector<std::pair<std::uint64_t, std::uint64_t>> sent_between;
+  ASSERT_NO_FATAL_FAILURE(across_an_outage(server_, [&] {
+    const std::uint64_t before = now(), level = sent_between.size();
+    ASSERT_EQ(web_request(node_red.port, fmt::format("/level?n={}", level)).status, 200);
+    ASSERT_TRUE(comes_true([&] { return box_.status()["accounting"]["taken"].count() == 2 * (level + 1); }));
+    sent_between.emplace_back(before, now());
+  }));
+  for (const char* measurement : {"one", "two"}) {
+    const Json levels =
+        parse_json(query(fmt::format("SELECT level FROM {}&epoch=ms", measurement)).body).value_or(Json());
+    const Json::List& points = levels["results"].list().at(0)["series"].list().at(0)["values"].list();
+    ASSERT_EQ(points.size(), sent_between.size()) << measurement;
+    for (const Json& point : points) {
+      const auto [before, after] = sent_between.at(point.list().at(1).count());
+      EXPECT_TRUE(point.list()[0].count() >= before && point.list()[0].count() <= after) << json_text(point);
+    }
+  }
+  const std::string log = file_text(node_red.directory / "log");
+  EXPECT_EQ(log.find("[error]"), std::string::npos) << log;
+}
+
 TEST_F(LineProtocol, InfluxDbStoresEveryPointAtItsTime) {
   if (!has_program("influxd")) GTEST_SKIP() << "influxdb is not installed";
   ASSERT_NO_FATAL_FAILURE(start_influxdb());
@@ -418,14 +491,20 @@ std::string fixed_field(int number, std::uint64_t value) {
   return field;
 }
 
-// A remote write request with one sample, as a Snappy block of one literal.
-std::string remote_write_request(std::int64_t unix_ms, double level) {
+std::string remote_write_sample(std::int64_t unix_ms, double level) {
   std::string sample = fixed_field(1, std::bit_cast<std::uint64_t>(level)) + '\x10';
   for (; unix_ms >= 128; unix_ms /= 128) sample += static_cast<char>(unix_ms % 128 + 128);
-  sample += static_cast<char>(unix_ms);
-  const std::string name = short_field(1, "__name__") + short_field(2, "level");
-  const std::string message = short_field(1, short_field(1, name) + short_field(2, sample));
+  return sample + static_cast<char>(unix_ms);
+}
+
+// Of at most 60 bytes.
+std::string snappy_literal(const std::string& message) {
   return std::string{static_cast<char>(message.size()), static_cast<char>((message.size() - 1) * 4)} + message;
+}
+
+std::string remote_write_request(std::int64_t unix_ms, double level) {
+  const std::string name = short_field(1, "__name__") + short_field(2, "level");
+  return snappy_literal(short_field(1, short_field(1, name) + short_field(2, remote_write_sample(unix_ms, level))));
 }
 
 // As after a crash, the server already has the oldest records, and rejects all but the last of them.
@@ -450,6 +529,28 @@ TEST_F(RemoteWrite, RunOfRejectedRepeats_IsPassedByOneSync) {
   EXPECT_EQ(prometheus_samples(server_).size(), kSamples) << synced.out << synced.err;
   ASSERT_TRUE(comes_true([&] { return box_.status()["accounting"]["quarantined"].count() == kRejected; }));
   fmt::print("{} rejected repeats took {} ms\n", kRejected, (system_clock().monotonic() - began) / 1ms);
+}
+
+// Prometheus 2 answers 204, and stores nothing.
+TEST_F(RemoteWrite, Version2_WaitsForAServerThatKnowsIt) {
+  if (!has_program("prometheus")) GTEST_SKIP() << "prometheus is not installed";
+  define_prometheus(server_, "", "--web.enable-remote-write-receiver");
+  ASSERT_NO_FATAL_FAILURE(server_.start());
+  ASSERT_NO_FATAL_FAILURE(start_holdfast(server_.address()));
+  const std::string series = short_field(1, "\x01\x02") + short_field(2, remote_write_sample(unix_seconds() * 1000, 7));
+  const std::string body = snappy_literal(short_field(4, "") + short_field(4, "__name__") + short_field(4, "level") +
+                                          short_field(5, series));
+  const char* const headers =
+      "Content-Type: application/x-protobuf;proto=io.prometheus.write.v2.Request\r\nContent-Encoding: snappy\r\n";
+  ASSERT_EQ(HttpConnection(port_).exchange(post_request("/api/v1/write", body, headers)).status, 204);
+  if (has_prometheus_3()) {
+    ASSERT_TRUE(comes_true([&] { return delivered() == 1; }));
+    EXPECT_EQ(prometheus_samples(server_).size(), 1U);
+    return;
+  }
+  ASSERT_TRUE(comes_true([&] { return box_.command({"status"}).out.find("upgrade the server") != std::string::npos; }));
+  EXPECT_EQ(prometheus_samples(server_).size(), 0U);
+  EXPECT_EQ(target("waiting_records"), 1U);
 }
 
 class Otlp : public Recipe {

@@ -413,6 +413,27 @@ TEST_F(HttpSourceTest, SuccessStatus200_GivesOtlpClientsAnEmptyMessageOfTheirTyp
   EXPECT_EQ(body_of(other)["key"].text(), stored().back().key);
 }
 
+TEST_F(HttpSourceTest, RemoteWrite2_GetsItsCounts_OnlyIfItIsValidAndStored) {
+  start("success_status = 204");
+  const std::string version2 = "Content-Type: application/x-protobuf;proto=io.prometheus.write.v2.Request\r\n";
+  // One Snappy literal: a symbol, a series with two samples and an exemplar, and one with a sample and a histogram.
+  const std::string body{0x10, 0x3c, 0x22, 0, 0x2a, 6, 0x12, 0, 0x12, 0, 0x22, 0, 0x2a, 4, 0x12, 0, 0x1a, 0};
+  const HttpReply reply = post("/pump/7", body, version2 + std::string(kKeyOne));
+  EXPECT_EQ(reply.status, 204);
+  for (const char* count : {"Samples-Written: 3", "Histograms-Written: 1", "Exemplars-Written: 1"})
+    EXPECT_NE(reply.head.find(std::string("X-Prometheus-Remote-Write-") + count), std::string::npos) << reply.head;
+  EXPECT_EQ(payloads().back(), body);
+
+  std::string other = body, bad_series = body;
+  other[16] = 0x12;
+  bad_series[7] = 9;
+  for (const HttpReply& uncounted :
+       {post("/pump/7", body, "Content-Type: application/x-protobuf\r\n"), post("/pump/7", body.substr(0, 9), version2),
+        post("/pump/7", bad_series, version2), post("/pump/7", "\xff\xff\xff\xff\x0f", version2),
+        post("/pump/7", other, version2 + std::string(kKeyOne))})
+    EXPECT_EQ(uncounted.head.find("-Written"), std::string::npos) << uncounted.head;
+}
+
 TEST_F(HttpSourceTest, Path_IsStoredWheneverTheSubjectDoesNotImplyIt) {
   start();
   for (const char* path : {"/pump/a.b", "/pump/7/", "//pump/7", "/pump/a.b/c%20d", "/pump/%41", "/pump/a%2Fb"}) {
