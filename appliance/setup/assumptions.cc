@@ -27,13 +27,17 @@ std::string assumptions_text(const InitPlan& plan, WrittenParts written) {
   };
   const bool has_time_column = std::ranges::any_of(plan.columns, may_hold_producer_time);
   const bool writes_table = !plan.table.empty() && (written.target || written.table);
-  const bool reads_times = (writes_table && has_time_column) || !plan.time_columns.empty();
+  const bool reads_times = (writes_table && has_time_column) || !plan.time_columns.empty() || !plan.time_field.empty();
   const bool posts = plan.to && plan.to->protocol == ServerUrl::Protocol::http && plan.preset == nullptr;
   assume(reads_times && plan.time_zone.empty(), "Times without an offset are UTC (--time-zone).");
   assume(plan.split == "csv" && !reads_times,
          "A record has the time of its file or reading, not its row's (--time-column).");
   assume(writes_table && !reads_times && plan.split != "csv",
          "A row has the time of receipt, not one from its message (--column NAME:timestamptz=field:NAME).");
+  assume(written.target && plan.writes_points && !reads_times && plan.split != "csv",
+         "A point from JSON has the time at which holdfast read it, not one from its message (--time-field).");
+  assume(plan.preset != nullptr && plan.delivers_to_mqtt() && plan.inputs.has_mqtt,
+         "All topics are one device's telemetry, where fields with the same name form one series (--topics).");
   assume(!plan.drop_directory.empty() && !plan.follows, "Sent files are deleted (--follow).");
   const bool sends_messages = written.target && (posts || (plan.delivers_to_mqtt() && plan.preset == nullptr));
   assume(sends_messages && plan.add_time.empty(),

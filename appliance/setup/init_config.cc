@@ -143,13 +143,19 @@ void write_mqtt_listener(const ListenAddress& listen, const InitPlan& plan, Conf
   out.set("#tls_key", "server.key");
 }
 
+// Continues an inline table.
+std::string time_syntax(const InitPlan& plan) {
+  std::string keys;
+  if (!plan.time_format.empty()) keys += ", time_format = " + config_string(plan.time_format);
+  if (!plan.time_zone.empty()) keys += ", time_zone = " + config_string(plan.time_zone);
+  return keys;
+}
+
 void write_csv_keys(const InitPlan& plan, ConfigWriter& out) {
   if (plan.time_columns.empty())
     return out.entry(R"(#csv = { missing = ["-9999"] })", "the header and the delimiter are detected");
   std::string keys = "time = " + string_list(plan.time_columns);
-  if (!plan.time_format.empty()) keys += ", time_format = " + config_string(plan.time_format);
-  if (!plan.time_zone.empty()) keys += ", time_zone = " + config_string(plan.time_zone);
-  out.entry(fmt::format("csv = {{ {} }}", keys), "the row's own time");
+  out.entry(fmt::format("csv = {{ {}{} }}", keys, time_syntax(plan)), "the row's own time");
 }
 
 void write_drop_source(const InitPlan& plan, ConfigWriter& out) {
@@ -193,8 +199,11 @@ void write_preset_target(const Preset& preset, const InitPlan& plan, const Serve
   out.line(fmt::format("\n# {}", preset.target_comment));
   out.begin("[[target]]", plan.target_name(), plan.delivers_to_mqtt() ? "mqtt" : "http");
   write_server(target_client(plan, url), out);
-  if (!plan.default_path.empty()) out.set("default_path", plan.default_path, "for messages that came without a query");
+  if (!plan.default_path.empty()) out.set("default_path", plan.default_path, "for all but the clients' own writes");
   for (const PresetKey& key : preset.target_keys) out.entry(key.assignment, key.comment);
+  if (!plan.time_field.empty())
+    out.entry(fmt::format("point = {{ time = {}{} }}", config_string("field:" + plan.time_field), time_syntax(plan)),
+              "a JSON message's own time");
   if (plan.passes_on_logins) out.entry("relay = true", "send the client's login, unless one is set here");
 }
 
@@ -423,7 +432,8 @@ void write_target(const InitPlan& plan, ConfigWriter& out) {
               "a JSON message gains its record's time");
   write_keep_order(plan, out);
   out.append(plan.further_target_lines);
-  if (plan.delivers_to_database()) write_table(plan, out);
+  out.append(plan.kept_tables);
+  if (plan.delivers_to_database() && plan.kept_tables.empty()) write_table(plan, out);
 }
 
 void write_routes(const InitPlan& plan, ConfigWriter& out) {
@@ -468,7 +478,7 @@ std::string ignoring_route_text(const std::vector<std::string>& subjects, const 
 std::string route_text(const std::vector<std::string>& sources, const std::vector<std::string>& targets) {
   return fmt::format("\n# {}\n[[route]]\n{}subjects = [\">\"]\ntargets = {}\n",
                      sources.empty() ? "All other messages. A message takes the first route that matches."
-                                     : "This source's messages go nowhere else.",
+                                     : "This source's messages go only to these targets.",
                      sources_line(sources), string_list(targets));
 }
 

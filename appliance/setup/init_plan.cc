@@ -61,6 +61,7 @@ Result<void> check_options(const InitOptions& options) {
   HOLDFAST_TRY(check_text("--rows", options.rows));
   HOLDFAST_TRY(check_text("--endpoint", options.endpoint));
   HOLDFAST_TRY(check_text("--region", options.region));
+  HOLDFAST_TRY(check_text("--time-field", options.time_field));
   HOLDFAST_TRY(check_text("--time-zone", options.time_zone));
   for (const std::string& column : options.time_columns) HOLDFAST_TRY(check_text("--time-column", column));
   HOLDFAST_TRY(check_text("--time-format", options.time_format));
@@ -385,12 +386,16 @@ Result<void> avoid_mqtt_loop(InitPlan& plan) {
 Result<void> plan_times(const InitOptions& options, InitPlan& plan) {
   if (!options.time_columns.empty() && plan.split != "csv")
     return bad_option("--time-column", "names columns of CSV files; add --from and --split csv");
-  if (!options.time_format.empty() && options.time_columns.empty())
-    return bad_option("--time-format", "needs --time-column");
-  if (!options.time_zone.empty() && options.time_columns.empty() && plan.table.empty())
+  if (!options.time_field.empty() && !plan.writes_points)
+    return bad_option("--time-field", "needs --preset influxdb and its server's URL; for a table, use --column");
+  const bool names_time = !options.time_columns.empty() || !options.time_field.empty();
+  if (!options.time_format.empty() && !names_time)
+    return bad_option("--time-format", "needs --time-column or --time-field");
+  if (!options.time_zone.empty() && !names_time && plan.table.empty())
     return bad_option("--time-zone",
-                      "applies to a database's columns, and to CSV rows with --time-column; with a gateway, give it "
-                      "for the hub's table");
+                      "applies to a database's columns, to CSV rows with --time-column, and to points with "
+                      "--time-field; with a gateway, give it for the hub's table");
+  plan.time_field = options.time_field;
   plan.time_columns = options.time_columns;
   plan.time_format = options.time_format;
   plan.time_zone = options.time_zone;

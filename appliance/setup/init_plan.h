@@ -60,6 +60,7 @@ struct InitOptions {
   std::string time_zone{};                  // of a table's columns, and of `time_columns`
   std::vector<std::string> time_columns{};  // of CSV rows
   std::string time_format{};
+  std::string time_field{};  // of JSON messages that become points
   bool keep_order = false;
   std::string topic{};  // of an MQTT target
   std::string expect_every{};
@@ -152,6 +153,8 @@ struct InitPlan {
 
   const Preset* preset = nullptr;  // for the HTTP source and the target
   std::string default_path;
+  bool writes_points = false;
+  std::string time_field;         // of those
   std::string add_time;           // the field
   bool passes_on_logins = false;  // of the preset's clients
   std::string clients_secret;     // which they already have, and the listener accepts beside its own token
@@ -162,6 +165,7 @@ struct InitPlan {
   // Only for `holdfast add`. An empty name selects the usual one.
   std::string chosen_source_name, chosen_target_name;
   std::string further_target_lines;  // TOML
+  std::string kept_tables;           // TOML, in place of `table`
   std::string inbox;
   std::vector<std::string> table_subjects;  // empty: all
   bool extends_target = false;              // the table joins others

@@ -217,7 +217,8 @@ std::string schema_step(const Installation& made) {
   const std::string purpose =
       "As the database's administrator, create the " + std::string(plan.extends_target ? "table" : "tables");
   if (!plan.to) return step(purpose + " with the statements from", command);
-  return step(fmt::format("{} and grant {} access to {}", purpose, plan.to->user, plan.extends_target ? "it" : "them"),
+  const std::string account = plan.to->user + (plan.to->protocol == ServerUrl::Protocol::mysql ? "@'%'" : "");
+  return step(fmt::format("{} and grant {} access to {}", purpose, account, plan.extends_target ? "it" : "them"),
               command + " | " + database_client(*plan.to));
 }
 
@@ -393,7 +394,10 @@ std::string next_gateway_steps(const Installation& made, const std::string& host
   const std::string url = fmt::format("{}://{}", plan.tls_cert.empty() ? "http" : "https",
                                       by_name ? fmt::format("{}:{}", host, listen.port) : listen.text());
   text += step("On each device, with the address under which it reaches this host",
-               fmt::format("holdfast init box --gateway {} --gateway-key {}", shell_word(url), key));
+               fmt::format("holdfast init box --gateway {} --gateway-key {}{}", shell_word(url), key,
+                           plan.relays                 ? " --relay"
+                           : plan.has_preset_clients() ? fmt::format(" --preset {}", plan.preset->name)
+                                                       : ""));
   return text +
          fmt::format("\nThat prints the command that enrols the device here. See the fleet at http://{}/\n",
                      plan.web.local_text()) +

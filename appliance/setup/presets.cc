@@ -42,11 +42,10 @@ Result<void> plan_influxdb(InitPlan& plan) {
     return bad_server("has a password in its query; write it like https://USER:PASSWORD@host");
   const bool has_bucket = has_parameter(query, "bucket");
   const bool has_only_clients = plan.is_gateway || (plan.inputs.has_http && !plan.from && plan.drop_directory.empty());
-  if (has_bucket || has_parameter(query, "db")) {
-    plan.default_path = path_in(base) + (has_bucket ? "/api/v2/write" : "/write") + query;
-  } else if (!query.empty() || !has_only_clients) {
+  if (!has_bucket && !has_parameter(query, "db") && (!query.empty() || !has_only_clients))
     return bad_server("names no database; end it with ?db=NAME, or for InfluxDB 2 with ?org=NAME&bucket=NAME");
-  }
+  plan.default_path = path_in(base) + (has_bucket ? "/api/v2/write" : "/write") + query;
+  plan.writes_points = true;
   server.address = base + "{path}{query}";
   if (server.secret.empty()) {
     plan.passes_on_logins = true;
@@ -92,7 +91,7 @@ std::span<const Preset> presets() {
       {.name = "influxdb",
        .source_comment = "Takes the write requests of InfluxDB's clients. Each point becomes one message.",
        .source_keys = {{"success_status = 204", "what the clients expect"},
-                       {R"(split = "lines")", "remove it if string fields contain line breaks"},
+                       {R"(split = "influx")", "one message per point or JSON object"},
                        {R"(max_body_bytes = "32MiB")", ""}},
        .token_parameter = "p",
        .clients_step =

@@ -105,6 +105,16 @@ std::string influx_time(std::string_view url, std::int64_t ns_since_1970) {
   return std::to_string(ns_since_1970);
 }
 
+bool is_influx_write_path(std::string_view path) {
+  return path.ends_with("/write") || path.ends_with("/write_lp");
+}
+
+std::size_t influx_point_size(std::string_view lines) {
+  std::string_view point = lines.substr(0, scan_influx_line(lines).size);
+  if (point.ends_with('\n')) point.remove_suffix(point.ends_with("\r\n") ? 2 : 1);
+  return point.size();
+}
+
 std::string without_influx_precision(std::string_view url) {
   std::string kept(take_until(url, "?"));
   for (char joint = '?'; !url.empty();) {

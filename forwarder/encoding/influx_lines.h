@@ -14,6 +14,12 @@ namespace holdfast {
 // The time in the unit that the URL's parameter `precision` names, or else in nanoseconds.
 std::string influx_time(std::string_view url, std::int64_t ns_since_1970);
 
+// Whether InfluxDB 1, 2 or 3 takes points at this path.
+bool is_influx_write_path(std::string_view path);
+
+// The size of the first point of `lines`, without its line ending. A field's string may contain line feeds.
+std::size_t influx_point_size(std::string_view lines);
+
 // The URL for points whose times are in nanoseconds.
 std::string without_influx_precision(std::string_view url);
 

@@ -121,6 +121,8 @@ CLI::Option* add_target_options(CLI::App& command, InitOptions& options) {
   command.add_flag("--keep-order", options.keep_order, "Deliver each subject's messages in order, one at a time");
   command.add_option("--add-time", options.add_time, "Add the record's time to each JSON message, as this field")
       ->type_name("FIELD");
+  command.add_option("--time-field", options.time_field, "With --preset influxdb: the JSON field with a point's time")
+      ->type_name("FIELD");
   command.add_option("--topic", options.topic, "Where to publish at a broker, like '{site}/{topic}'");
   command.add_option("--table", options.table, "The database's table (default: records)");
   command

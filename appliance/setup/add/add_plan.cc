@@ -4,6 +4,7 @@
 
 #include <algorithm>
 #include <array>
+#include <set>
 #include <utility>
 
 #include "appliance/base/quoting.h"
@@ -37,7 +38,9 @@ Result<void> check_combination(const AddOptions& add, bool is_gateway) {
   const bool has_source = !options.from.empty() || !options.listen.empty();
   const bool has_target = !options.to.empty() || !options.gateway.empty();
   if (!has_source && !has_target && options.table.empty() && options.ignore.empty())
-    return refusal("give a source (--from or --listen), a target (--to), --table or --ignore");
+    return refusal(
+        "give a source (--from or --listen), a target (--to), --table or --ignore; to change a target, repeat its --to "
+        "with --replace NAME");
   if (is_gateway && (has_source || !options.gateway.empty()))
     return refusal("this is a gateway's configuration, which takes no source and no other gateway; use --to");
   if (!options.from.empty() && !options.listen.empty())
@@ -99,6 +102,33 @@ std::string inbox_of(std::string target) {
   return "inbox_" + target.substr(0, 50);
 }
 
+// Empty unless the file's tables, CSV sources and points that name a zone all name the same one.
+std::string stated_time_zone(const ConfigDocument& document) {
+  constexpr std::string_view kInlineKey = "time_zone=\"";
+  std::set<std::string> zones;
+  for (const char* kind : {"source", "source.csv", "target", "target.table", "target.point"}) {
+    for (const Section* section : document.sections(kind)) {
+      for (const ConfigDocument::Entry& entry : section->entries) {
+        const std::string text = entry.key + '=' + entry.value;
+        for (auto at = text.find(kInlineKey); at != std::string::npos; at = text.find(kInlineKey, at + 1)) {
+          std::string_view rest = std::string_view(text).substr(at + kInlineKey.size());
+          zones.emplace(take_until(rest, "\""));
+        }
+      }
+    }
+  }
+  return zones.size() == 1 ? *zones.begin() : "";
+}
+
+// As in init, unchanged topics or subjects on a source's own server would return to that source.
+void avoid_loop_with_sources(const ConfigDocument& document, InitPlan& plan) {
+  for (const Section* source : document.sections("source")) {
+    if (!plan.to || plan.has_source() || source->text_of("url") != plan.to->address) continue;
+    if (plan.delivers_to_mqtt() && plan.topic.empty() && plan.preset == nullptr) plan.topic_prefix = "forwarded/";
+    if (plan.delivers_to_nats() && source->text_of("user") == plan.to->user) plan.subject_prefix = "forwarded.";
+  }
+}
+
 class AdditionPlanner {
  public:
   AdditionPlanner(const AddOptions& options, const Config& config, ConfigDocument& document, InitPlan plan)
@@ -107,6 +137,8 @@ class AdditionPlanner {
   }
 
   Result<Addition> run(const Confirm& confirm) {
+    const bool reads_times = !plan_.table.empty() || !plan_.time_columns.empty() || !plan_.time_field.empty();
+    if (reads_times && plan_.time_zone.empty()) plan_.time_zone = stated_time_zone(document_);
     if (plan_.has_source()) HOLDFAST_TRY(name_source());
     auto streams = survey_streams(options_.init, plan_, confirm);
     if (!streams) return streams.error();
@@ -116,6 +148,8 @@ class AdditionPlanner {
     HOLDFAST_TRY(plan_.has_target() ? add_target() : !plan_.table.empty() ? add_table() : Result<void>());
     if (made_.written.sources) add_source();
     add_routes();
+    if (plan_.time_zone != options_.init.time_zone && plan_.kept_tables.empty())
+      note(fmt::format("Times without an offset are in {}, as elsewhere in the file (--time-zone).", plan_.time_zone));
     return std::move(made_);
   }
 
@@ -183,7 +217,47 @@ class AdditionPlanner {
     return target.find("table") != nullptr || std::ranges::any_of(document_.children(target), is_table);
   }
 
+  const Section* target_named(const std::string& name) const {
+    const std::vector<const Section*> all = document_.sections("target");
+    const auto found = std::ranges::find(all, name, [](const Section* one) { return one->text_of("name"); });
+    return found == all.end() ? nullptr : *found;
+  }
+
+  // A new password or host leaves the tables as they are, unless the options describe another.
+  void keep_tables_of_replaced() {
+    const Section* old = target_named(options_.replace);
+    if (old == nullptr) old = target_named(options_.name);  // the command is being repeated
+    if (old == nullptr || !plan_.to || !options_.init.table.empty() || !options_.init.columns.empty() ||
+        !options_.init.time_zone.empty() || !plan_.delivers_to_database() || !database_of(*old))
+      return;
+    for (const Section* child : document_.children(*old)) {
+      if (!child->name.starts_with("target.table")) continue;
+      plan_.kept_tables += '\n' + document_.lines_of({child->heading.begin, child->end});
+    }
+  }
+
+  // What shaped the messages at the former destination, and is missing from the new one.
+  void note_dropped_settings(const Section& old) {
+    const ConfigDocument planned(target_text(plan_));
+    std::vector<std::string> dropped;
+    for (const char* key : {"add_time", "point", "body"}) {
+      if (old.find(key) != nullptr && planned.sections("target").front()->find(key) == nullptr)
+        dropped.emplace_back(key);
+    }
+    for (const Section* child : document_.children(old)) {
+      const std::string table = child->text_of("table");
+      if (child->name == "target.table" && plan_.kept_tables.empty() && table != plan_.table)
+        dropped.push_back("table " + table);
+      if (child->name == "target.point" || child->name == "target.add_time")
+        dropped.push_back(child->name.substr(child->name.find('.') + 1));
+    }
+    if (dropped.empty()) return;
+    note(fmt::format("It lacks these settings of the former target: {}.{}", join_each(dropped, ", "),
+                     plan_.gateway ? " Set them at the hub before you enrol this device." : ""));
+  }
+
   Result<void> add_target() {
+    if (!options_.replace.empty()) keep_tables_of_replaced();
     const bool exists = adopt_existing("target", config_.targets, plan_.chosen_target_name, target_text);
     if (!options_.replace.empty()) return replace_target(exists);
     if (!exists) {
@@ -195,7 +269,7 @@ class AdditionPlanner {
                        plan_.has_source() ? "" : " It gets all new messages."));
     }
     if (plan_.has_source()) only_target_ = plan_.target_name();
-    if (!plan_.has_source() && !exists) add_to_routes();
+    if (!plan_.has_source()) add_to_routes(!exists);
     return {};
   }
 
@@ -229,13 +303,18 @@ class AdditionPlanner {
     return nullptr;
   }
 
-  // Commands from a hub are meant for the targets that their routes name.
-  void add_to_routes() {
+  // Commands from a hub are meant for the targets that their routes name. A target that exists may have been left out
+  // of a source's own route on purpose.
+  void add_to_routes(bool is_new) {
     const SourceConfig* hub = find_hub_source(config_);
     const std::string literal = config_string(plan_.target_name());
     if (!config_.routes.empty()) made_.lines += fmt::format("\n# Add {} to the targets of each route.\n", literal);
     for (std::size_t i = 0; i < config_.routes.size(); ++i) {
       if (config_.routes[i].ignore || (hub != nullptr && is_open_to(config_.routes[i], *hub))) continue;
+      const RouteConfig& route = config_.routes[i];
+      if (!is_new && (!route.sources.empty() || std::ranges::count(route.targets, plan_.target_name()) > 0)) continue;
+      if (!is_new && made_.summary.empty())
+        note(fmt::format("Target {} now gets other sources' messages too.", plan_.target_name()));
       if (const ConfigDocument::Entry* targets = targets_of_route(i)) document_.add_to_list(*targets, literal);
     }
   }
@@ -262,6 +341,7 @@ class AdditionPlanner {
     note(fmt::format(
         "Target {} has taken over the routes and the backlog of the former {}, whose lines are now comments.",
         plan_.target_name(), old_name));
+    if (section != nullptr) note_dropped_settings(*section);
     if (plan_.target_name() != old_name) rename_in_routes();
     return {};
   }
@@ -342,7 +422,7 @@ class AdditionPlanner {
     if (plan_.has_source() && !has_own_subjects()) {
       add_table_in_own_target(database, known);
     } else {
-      add_table_to(database, known);
+      HOLDFAST_TRY(add_table_to(database, known));
     }
     if (plan_.has_source()) only_target_ = plan_.target_name();
     return {};
@@ -353,19 +433,46 @@ class AdditionPlanner {
     return static_cast<std::size_t>(std::ranges::find(all, &target) - all.begin());
   }
 
-  // First, because a record goes to the first table that matches.
-  void add_table_to(const Section& database, const Section* known) {
+  std::vector<std::string> subjects_of(const Section& table) const {
+    const ConfigDocument::Entry* entry = table.find("subjects");
+    if (entry == nullptr) return {">"};
+    std::vector<std::string> subjects;
+    subjects.reserve(entry->strings.size());
+    for (const ConfigDocument::Span& span : entry->strings)
+      subjects.push_back(document_.original().substr(span.begin + 1, span.end - span.begin - 2));
+    return subjects;
+  }
+
+  // A record goes to the first table that matches. So the new one goes first, but after those that it would hide.
+  Result<void> add_table_to(const Section& database, const Section* known) {
     if (plan_.has_source()) plan_.table_subjects = plan_.source_subjects();
     plan_.extends_target = true;
+    const auto covers = [](const std::vector<std::string>& wide, const std::vector<std::string>& narrow) {
+      return std::ranges::all_of(narrow, [&](const std::string& one) { return take_all(wide, one); });
+    };
+    std::vector<const Section*> tables = document_.children(database);
+    std::erase_if(tables, [](const Section* child) { return child->name != "target.table"; });
+    const Section* hidden = nullptr;
+    for (const Section* table : tables) {
+      if (!covers(plan_.table_subjects, subjects_of(*table))) continue;
+      hidden = table;
+      if (covers(subjects_of(*table), plan_.table_subjects))
+        return Error{ErrorKind::exists,
+                     fmt::format("table {} takes these subjects already, with other settings; to change it, edit its "
+                                 "[[target.table]] and run `holdfast reload`",
+                                 table->text_of("table"))};
+    }
     const std::string text = table_section(known);
     made_.lines += fmt::format("\n# Put this before the first table of target {}.{}", plan_.target_name(), text);
-    const std::vector<const Section*> children = document_.children(database);
-    const auto first = std::ranges::find(children, "target.table", &Section::name);
-    if (first == children.end())
-      return obstruct("the tables are written as an array, not as [[target.table]] sections");
-    document_.insert_before(**first, text);
-    note(fmt::format("Added table {} to target {}, for {}.", plan_.table, plan_.target_name(),
-                     join_each(plan_.table_subjects, ", ")));
+    if (tables.empty()) {
+      obstruct("the tables are written as an array, not as [[target.table]] sections");
+      return {};
+    }
+    hidden == nullptr ? document_.insert_before(*tables.front(), text) : document_.insert_after(*hidden, text);
+    note(fmt::format("Added table {} to target {}, for {}{}.", plan_.table, plan_.target_name(),
+                     join_each(plan_.table_subjects, ", "),
+                     hidden == nullptr ? "" : ", apart from narrower tables' subjects"));
+    return {};
   }
 
   // Only a route can tell sources apart whose subjects overlap, and a route chooses targets.
@@ -456,6 +563,7 @@ Result<Addition> plan_addition(const AddOptions& options, const ExistingConfig& 
   auto plan = plan_extension(options.init, std::move(base));
   if (!plan) return plan.error();
   if (!plan->followed_name.empty() && holds_own_files(plan->drop_directory, config)) plan->skips_subdirectories = true;
+  avoid_loop_with_sources(document, *plan);
   return AdditionPlanner(options, config, document, *std::move(plan)).run(confirm);
 }
 

@@ -35,7 +35,12 @@ class HttpSourceFactory final : public SourceFactory {
     in.flag("relay", options_.relay);
     traits.relays = options_.relay;
     in.count("success_status", options_.success_status, 200, 204);
-    in.choice<bool>("split", options_.split_lines, {{"none", false}, {"lines", true}});
+    enum class BodySplit : std::uint8_t { none, lines, influx };
+    BodySplit split = BodySplit::none;
+    in.choice<BodySplit>("split", split,
+                         {{"none", BodySplit::none}, {"lines", BodySplit::lines}, {"influx", BodySplit::influx}});
+    options_.split_lines = split != BodySplit::none;
+    options_.speaks_influx = split == BodySplit::influx;
     if (std::string pattern = options_.subject.pattern(); pattern != ">") traits.subjects = {std::move(pattern)};
   }
 

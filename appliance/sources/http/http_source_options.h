@@ -23,6 +23,7 @@ struct HttpSourceOptions {
   bool relay = false;
   int success_status = 0;  // 0: 201, and 200 for a repeat
   bool split_lines = false;
+  bool speaks_influx = false;    // with split_lines
   bool producers_retry = false;  // a refusal that asks for a retry is no missed input
   // These two only explain verdicts to the client.
   OnConflict on_conflict = OnConflict::quarantine;

@@ -10,6 +10,7 @@ std::span<const RefusalCause> http_refusal_causes() {
       {"foreign_origin", "the request has the Origin header of a web page", "make the producer send no Origin header"},
       {"method_not_allowed", "the method is not allowed",
        "make the producer use POST or PUT, or set accept_get = true for readings in a query"},
+      {"influx_query", "an InfluxDB query is no message", "send it to the server itself", RefusalAlerts::never},
       {"length_required", "the request has no Content-Length", "make the producer send Content-Length or chunks"},
       {"too_large", "the body is too large or has too many lines",
        "raise max_body_bytes, or make the producer send less in each request"},

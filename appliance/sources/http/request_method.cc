@@ -27,6 +27,8 @@ std::optional<ServerResponse> probe_response(const HttpSourceOptions& options, c
 }
 
 std::optional<ServerResponse> method_refusal(const HttpSourceOptions& options, const ServerRequest& request) {
+  if (options.speaks_influx && (request.path() == "/query" || request.path() == "/api/v2/query"))
+    return error_response(403, "influx_query", "holdfast only takes writes; send queries and statements to InfluxDB");
   if (request.method == "POST" || request.method == "PUT") return std::nullopt;
   if (options.relay && is_kept_method(request.method)) return std::nullopt;
   const char* text = "submit a message with POST, like POST /pump/7";

@@ -12,6 +12,7 @@
 #include "appliance/sources/http/relayed_headers.h"
 #include "appliance/sources/http/request_target.h"
 #include "forwarder/clients/http/producer_method.h"
+#include "forwarder/encoding/json_text.h"
 #include "forwarder/encoding/remote_write.h"
 #include "forwarder/encoding/stored_credentials.h"
 #include "forwarder/producer_request.h"
@@ -63,6 +64,16 @@ void declare_utf8(std::vector<Header>& headers) {
   }
 }
 
+bool is_json_over_several_lines(std::string_view body) {
+  const std::string_view json = bare_json_text(body);
+  return (json.starts_with('{') || json.starts_with('[')) && json.find('\n') != std::string_view::npos &&
+         parse_json(json).has_value();
+}
+
+bool may_have_influx_string(std::string_view line) {
+  return line.find("=\"") != std::string_view::npos && !bare_json_text(line).starts_with('{');
+}
+
 std::string refusal_text(const Incoming& message, const FieldPath& field) {
   const Reason reason = message.verdict.reason;
   if (reason == Reason::no_route) return "no route matches the subject; add a [[route]] or change the path";
@@ -91,6 +102,10 @@ std::string accepted_json(std::string_view key, const RecordId& id, std::optiona
 std::variant<Submission, ServerResponse> Submission::parse(const HttpSourceOptions& options, ServerRequest request,
                                                            const std::string& client) {
   take_parameter(request.target, options.token_parameter);
+  // Like a login in a header, it would replace the target's.
+  if (options.speaks_influx && !options.relay && !request.body.empty()) {
+    for (const char* login_parameter : {"u", "p"}) take_parameter(request.target, login_parameter);
+  }
   auto subject = options.subject.of_path(request.path(), options.name, options.relay);
   if (!subject) return error_response(400, "invalid_subject", subject.error().text);
   const ByteView query = as_bytes(query_of(request.target));
@@ -129,8 +144,8 @@ std::variant<Submission, ServerResponse> Submission::parse(const HttpSourceOptio
     common.headers.push_back({std::string(kMethodHeader), request.method});
   if (keyed || request.target != request.path() || !subject_implies_path(common.subject, request.path()))
     common.headers.push_back({std::string(kPathHeader), request.target});
-  if (options.split_lines) {
-    if (request.path().ends_with("/write") || request.path().ends_with("/write_lp")) submission.point_time_.emplace();
+  if (options.split_lines && !(options.speaks_influx && is_json_over_several_lines(as_text(common.payload)))) {
+    if (is_influx_write_path(request.path())) submission.point_time_.emplace();
     if (auto refusal = submission.split_lines()) return std::move(*refusal);
   }
   return submission;
@@ -152,14 +167,20 @@ std::optional<ServerResponse> Submission::split_lines() {
   for (std::size_t number = 1;; ++number) {
     const auto next = splitter_.next(rest, true);
     if (!next) return error_response(415, "encoded_body", next.error().text);
-    const std::optional<std::string_view>& line = *next;
+    std::optional<std::string_view> line = *next;
     if (!line) break;
     if (line->empty()) continue;
     if (splitter_.converts()) {
       if (const auto converted = splitter_.payload(*line); !converted)
         return error_response(415, "encoded_body", fmt::format("line {}: {}", number, converted.error().text));
     }
-    lines_.push_back({static_cast<std::size_t>(line->data() - body.data()), line->size(), number});
+    const auto offset = static_cast<std::size_t>(line->data() - body.data());
+    if (options_->speaks_influx && !splitter_.converts() && may_have_influx_string(*line)) {
+      line = body.substr(offset, std::max(line->size(), influx_point_size(body.substr(offset))));
+      rest = body.substr(offset + line->size());
+      take_until(rest, "\n");
+    }
+    lines_.push_back({offset, line->size(), number});
     if (lines_.size() > kMaxLines)
       return error_response(413, "too_large", "the body has more than 10,000 lines; send it in several requests");
   }

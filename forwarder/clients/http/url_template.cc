@@ -137,10 +137,15 @@ std::string UrlTemplate::example() const {
   return url;
 }
 
+bool UrlTemplate::takes_default_path(const Envelope& envelope) const {
+  return !default_path_.empty() &&
+         (producer_query(envelope).empty() || (may_pass_ != nullptr && !may_pass_(producer_path(envelope))));
+}
+
 std::optional<std::string> UrlTemplate::expand(const Delivery& delivery, const std::string& site) const {
   if (!has_variables_) return origin_;
   const Envelope& envelope = delivery.record->envelope;
-  if (!default_path_.empty() && producer_query(envelope).empty()) return origin_ + default_path_;
+  if (takes_default_path(envelope)) return origin_ + default_path_;
   const auto append_value = [&](std::string& out, const Part& part) {
     const auto value = part.variable ? part.variable->render(delivery, site) : std::string();
     if (value) out += escaped_component(*value);

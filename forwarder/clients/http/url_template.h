@@ -23,8 +23,13 @@ class UrlTemplate {
   // Checks only the variables and their places. The caller checks example() as it would any URL.
   static Result<UrlTemplate> parse(std::string_view text);
 
-  // For a record without a producer's query, `path` then replaces all that follows the host. It may have a query.
-  void set_default_path(std::string path) { default_path_ = std::move(path); }
+  // `path` then replaces all that follows the host for a record without a producer's query, and for one whose path
+  // `may_pass` refuses. It may have a query.
+  void set_default_path(std::string path, bool (*may_pass)(std::string_view) = nullptr) {
+    default_path_ = std::move(path);
+    may_pass_ = may_pass;
+  }
+  bool takes_default_path(const Envelope& envelope) const;
 
   // The URL with a letter for each variable.
   std::string example() const;
@@ -32,6 +37,7 @@ class UrlTemplate {
   std::optional<std::string> expand(const Delivery& delivery, const std::string& site) const;
 
   bool has_variables() const { return has_variables_; }
+  bool ends_in_producer_path() const { return !path_.empty() && path_.back().is_path; }
   bool has_query_variable() const { return has_query_variable_; }
   // Whether another record with this one's site and subject can have a different URL.
   bool varies_within_subject(const Envelope& envelope) const;
@@ -50,6 +56,7 @@ class UrlTemplate {
   std::string origin_;  // the whole URL if it has no variables
   Parts path_, query_;  // without the '?' and {query}
   std::string own_query_, default_path_;
+  bool (*may_pass_)(std::string_view) = nullptr;
   bool has_variables_ = false, has_path_variable_ = false, has_query_variable_ = false, has_key_variable_ = false;
 };
 

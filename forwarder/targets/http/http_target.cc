@@ -122,8 +122,9 @@ HttpTarget::Round::RequestOrOutcome HttpTarget::Round::request(const Places& pla
   }
   if (!built) return builder_.rejection(records.front());
   for (const Delivery& one : records) {
-    if (builder_.omits_query(one.record->envelope))
-      note_dropped_query(retention_, one.record->envelope, "end url with {query}");
+    if (!builder_.omits_query(one.record->envelope)) continue;
+    note_dropped_query(retention_, one.record->envelope,
+                       options_.default_path.empty() ? "end url with {query}" : "have the producer put it in the body");
   }
 
   // One call can outlast many tokens.

@@ -25,7 +25,8 @@ constexpr const char* kContentEncoding = "Content-Encoding";
 UrlTemplate validated_template(const HttpTargetOptions& options) {
   auto parsed = UrlTemplate::parse(options.url);
   CHECK(parsed.ok());
-  parsed->set_default_path(options.default_path);
+  // InfluxDB's other paths would run a producer's statements with the target's login.
+  parsed->set_default_path(options.default_path, options.body == HttpBody::influx ? is_influx_write_path : nullptr);
   return *std::move(parsed);
 }
 
@@ -145,7 +146,8 @@ RequestBuilder::RequestBuilder(const HttpTargetOptions& options)
 
 RequestBuilder::Form RequestBuilder::form_of(const Envelope& envelope) const {
   if (options_.body == HttpBody::envelope) return Form::envelope;
-  if (url_.has_query_variable() && payload_is_query(envelope)) return Form::no_body;
+  if (url_.has_query_variable() && payload_is_query(envelope) && !url_.takes_default_path(envelope))
+    return Form::no_body;
   if (is_point(envelope, envelope.payload) && payload_encoding(envelope).empty()) return Form::point;
   const bool is_line =
       has_lines(options_.body) && fits_on_a_line(envelope.payload) && payload_encoding(envelope).empty();
@@ -153,7 +155,10 @@ RequestBuilder::Form RequestBuilder::form_of(const Envelope& envelope) const {
 }
 
 bool RequestBuilder::is_point(const Envelope& envelope, ByteView decoded) const {
-  return options_.points && options_.points->takes(decoded) && !is_piece(envelope);
+  if (!options_.points || !options_.points->takes(decoded) || is_piece(envelope)) return false;
+  // The server's other paths may expect JSON.
+  return !url_.ends_in_producer_path() || url_.takes_default_path(envelope) ||
+         is_influx_write_path(producer_path(envelope));
 }
 
 Outcome RequestBuilder::rejection(const Delivery& delivery) const {
@@ -276,7 +281,9 @@ std::optional<BuiltRequest> RequestBuilder::build(std::span<const Delivery> reco
 }
 
 bool RequestBuilder::omits_query(const Envelope& envelope) const {
-  return options_.body != HttpBody::envelope && !url_.covers_query(producer_query(envelope));
+  if (options_.body == HttpBody::envelope) return false;
+  const std::string_view query = producer_query(envelope);
+  return url_.takes_default_path(envelope) ? !query.empty() : !url_.covers_query(query);
 }
 
 Outcome RequestBuilder::narrow_hold(Outcome outcome, int status, const Envelope& envelope) const {

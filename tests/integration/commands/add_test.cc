@@ -167,6 +167,60 @@ TEST_F(AddCommand, TableWithSubjects_TakesOnlyThose_AlsoAtAGateway) {
   EXPECT_CONTAINS(refused("--from ./drop", 2).err, "takes no source");
 }
 
+TEST_F(AddCommand, Table_HidesNoOtherTable) {
+  shell_.init(fmt::format("box --to {}", kDatabaseUrl));
+  add("--table power --subjects 'tele/+/ENERGY' --column w:real");
+  EXPECT_CONTAINS(refused("--table power --subjects 'tele/+/ENERGY' --column v:real", 1).err, "table power takes");
+  EXPECT_CONTAINS(refused("--table all --subjects '>'", 1).err, "table records takes");
+  add("--table rest --subjects 'tele/#'");
+  EXPECT_EQ(destinations("tele.a.ENERGY"), "db/power");
+  EXPECT_EQ(destinations("tele.a.STATE"), "db/rest");
+  EXPECT_EQ(destinations("pump.7"), "db/records");
+}
+
+TEST_F(AddCommand, TimeZone_IsSaidOnce_UnlessTheFileHasSeveral) {
+  shell_.init(fmt::format("box --to {} --time-zone Europe/Berlin", kDatabaseUrl));
+  const auto time_in = [&](const std::string& table, const std::string& options = "") {
+    const std::string output =
+        add(fmt::format("--table {0} --subjects {0} --column at:timestamptz=field:Time {1}", table, options));
+    return output + shell_.ok(R"(printf '{"Time":"2027-01-04T13:01:00"}' | holdfast preview -c box )" + table);
+  };
+  const std::string inherited = time_in("a");
+  EXPECT_CONTAINS(inherited, "are in Europe/Berlin, as elsewhere");
+  EXPECT_CONTAINS(inherited, "12:01:00");
+  EXPECT_CONTAINS(time_in("b", "--time-zone Asia/Tokyo"), "04:01:00");
+  EXPECT_CONTAINS(time_in("c"), "are UTC (--time-zone)");
+}
+
+TEST_F(AddCommand, Replace_KeepsADatabasesTables_OrNamesWhatItDrops) {
+  shell_.init(fmt::format("box --to {} --table readings --column n:real", kDatabaseUrl));
+  add("--table power --subjects 'a.>' --column w:real");
+  for (const char* options : {"u:new@db.example/plant", "u:new@other.example/plant --name moved"}) {
+    EXPECT_EQ(add(std::string("--replace db --to postgres://") + options).find("It lacks"), std::string::npos);
+    EXPECT_CONTAINS(destinations("a.b"), "/power");
+    EXPECT_CONTAINS(destinations("pump.7"), "/readings");
+  }
+  EXPECT_CONTAINS(add("--replace moved --to https://api.example/in --add-time at"), "table power, table readings.");
+  EXPECT_CONTAINS(add("--replace moved --to https://api.example/other"), "former target: add_time.");
+}
+
+TEST_F(AddCommand, TargetOfOneSource_CanBeGivenAllMessages) {
+  shell_.init("box --to out");
+  add(fmt::format("--listen {} --to https://api.example/in", free_address()));
+  EXPECT_EQ(destinations("--source devices pump.7"), "out");
+  add("--to https://api.example/in");
+  EXPECT_EQ(destinations("--source devices pump.7"), "out api");
+  EXPECT_EQ(destinations("--source devices-2 pump.7"), "api");
+}
+
+TEST_F(AddCommand, TargetAtASourcesBroker_GetsOtherTopics) {
+  shell_.init("box --from mqtt://127.0.0.1:1 --topics 'tele/#' --to out");
+  add("--to mqtt://127.0.0.1:2");
+  EXPECT_EQ(config().find("forwarded/"), std::string::npos);
+  add("--to mqtt://127.0.0.1:1");
+  EXPECT_CONTAINS(config(), "\ntopic = \"forwarded/{topic}\"");
+}
+
 TEST_F(AddCommand, Ignore_AppliesToAllSources_OrToTheNewOne) {
   shell_.init("box --to out");
   add("--ignore 'noise.>'");

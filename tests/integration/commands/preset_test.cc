@@ -60,8 +60,45 @@ TEST_F(PresetOption, InfluxdbToken_GoesToAFile_AndOnlyMessagesWithoutAQueryGoToT
   EXPECT_EQ(post("/pump/7", "m a=3 7", login), 204);
   EXPECT_EQ(post("/write?db=old&u=me&p=wrong", "m a=4 8"), 401);
   expect_requests({"/db/api/v2/write?org=o&bucket=own&precision=s|Token t0ken==|m a=1 5\n",
-                   "/db/write?db=old&u=me|Token t0ken==|m a=2 6\n",
+                   "/db/write?db=old|Token t0ken==|m a=2 6\n",
                    "/db/api/v2/write?org=farm&bucket=barn|Token t0ken==|m a=3 7\n"});
+}
+
+TEST_F(PresetOption, Influxdb_KeepsPointsAndJsonWhole_AndPassesOnNothingButWrites) {
+  shell_.init("box --site s --time-field t --preset influxdb --to " + server_url("u:p@", "?db=boat") + listen());
+  shell_.start();
+  EXPECT_EQ(post("/write?db=a&u=root&p=stale", "m s=\"x\ny\" 1\r\nm s=\"z\" 2\nm s=\"\\\"\n\" 3"), 204);
+  EXPECT_EQ(post("/barn?id=3", "{\n \"v\": [\n 1,\n 2\n ],\n \"t\": 1790000000\n}\n"), 204);
+  EXPECT_EQ(post("/query?q=DROP+DATABASE+boat", ""), 403);
+  EXPECT_EQ(post("/old/query?q=DROP+DATABASE+boat", ""), 204);
+  expect_requests({"/write?db=a|Basic dTpw|m s=\"x\ny\" 1", "/write?db=a|Basic dTpw|m s=\"z\" 2\n",
+                   "/write?db=a|Basic dTpw|m s=\"\\\"\n\" 3",
+                   "/write?db=boat|Basic dTpw|barn,site=s,subject=barn v_0=1,v_1=2 1790000000000000000\n",
+                   "/write?db=boat|Basic dTpw|q=DROP+DATABASE+boat\n"});
+  EXPECT_TRUE(eventually([&] { return has_match(shell_.run("holdfast status -c box --json").out, "query_dropped"); }));
+  EXPECT_CONTAINS(
+      shell_.ok(R"(printf '{"v":"a=","t":1790000000}\n{"v":"b","t":1790000001}' | holdfast preview a -c box)"),
+      "1790000001000000000");
+}
+
+TEST_F(PresetOption, InfluxBodyWithoutADefaultPath_LeavesJsonForOtherPathsUnchanged) {
+  shell_.init("box --site s --time-field t --preset influxdb --to " + server_url("", "?db=boat") + listen());
+  shell_.ok("sed -i /^default_path/d box/holdfast.toml");
+  shell_.start();
+  for (const char* path : {"/api/v1/import", "/write?db=a"}) EXPECT_EQ(post(path, R"({"t":1790000000,"v":1})"), 204);
+  expect_requests({"/api/v1/import||{\"t\":1790000000,\"v\":1}\n",
+                   "/write?db=a||write,site=s,subject=write v=1 1790000000000000000\n"});
+}
+
+TEST_F(PresetOption, TimeField_IsReadInItsZone_AndIsNamedIfItIsMissing) {
+  const std::string to = " --preset influxdb --to 'https://a.example?db=a'";
+  EXPECT_CONTAINS(shell_.init("plain" + to), "(--time-field)");
+  EXPECT_CONTAINS(shell_.init("utc --time-field Time" + to), "UTC (--time-zone)");
+  shell_.init("box --time-field Time --time-zone Europe/Berlin" + to);
+  const std::string preview = R"(printf '{"Time":"2027-01-04T13:01:00","w":5}' | holdfast preview plug -c )";
+  EXPECT_CONTAINS(shell_.ok(preview + "box"), " w=5 1799064060000000000");
+  EXPECT_CONTAINS(shell_.ok(preview + "utc"), " w=5 1799067660000000000");
+  EXPECT_CONTAINS(shell_.run("holdfast init other --to out --time-field Time").err, "needs --preset influxdb");
 }
 
 TEST_F(PresetOption, InfluxdbWithoutALogin_PassesOnThatOfEachClient) {
@@ -75,8 +112,10 @@ TEST_F(PresetOption, InfluxdbWithoutALogin_PassesOnThatOfEachClient) {
 
 TEST_F(PresetOption, WithAGateway_TheDeviceGetsTheSource_AndTheHubTheTarget) {
   const std::string hub = free_address();
-  shell_.ok(fmt::format("holdfast gateway init hub --preset influxdb --listen {} --web {} --to {}", hub, free_address(),
-                        server_url("u:p@", "?db=boat")));
+  const std::string output =
+      shell_.ok(fmt::format("holdfast gateway init hub --preset influxdb --listen {} --web {} --to {}", hub,
+                            free_address(), server_url("u:p@", "?db=boat")));
+  EXPECT_TRUE(has_match(output, "holdfast init box .* --preset influxdb\n")) << output;
   shell_.init(
       fmt::format("box --site s --preset influxdb --to http://{} --gateway-key hub/gateway.key.pub{}", hub, listen()));
   shell_.ok("holdfast gateway add -c hub/gateway.toml \"$(cat box/device.key.pub)\" s '>'");
