@@ -220,8 +220,30 @@ def json_errors() -> Iterator[str]:
     yield from report(len(found), "JSON fields")
 
 
+def state_pattern(expression: str) -> str:
+    """Evaluates a string, a constant, or a function that puts its argument between two strings."""
+    code = "".join(SOURCES.values()) + (ROOT / "spool/stored_facts.h").read_text()
+    if expression.endswith('("*")'):
+        found = re.search(rf'\b{expression[:-5]}\([^)]*\) {{\s*return "(.*?)" \+ .* \+ "(.*?)";', code)
+        return "*".join(found.groups()) if found else expression
+    found = re.search(rf'\b{re.escape(expression)} = "(.*?)"', code) if expression.startswith("k") else None
+    return found[1] if found else expression.strip('"')
+
+
+def state_errors() -> Iterator[str]:
+    table = SOURCES["appliance/setup/state_entries.cc"]
+    rows = {(state_pattern(name), *rest) for name, *rest in re.findall(r"{(.+), StateRole::(\w+), \w+::(\w+)}", table)}
+    page = (ROOT / "docs/reference/state.md").read_text()
+    described = set(re.findall(r"^\| `(\S+)` \| (\w+) \| (\w+) \|", page, re.MULTILINE))
+    for row in sorted(rows - described):
+        yield f"state.md lacks the row {' | '.join(row)}"
+    for row in sorted(described - rows):
+        yield f"state.md has the row {' | '.join(row)}, which is not in state_entries.cc"
+    yield from report(len(rows), "state entries")
+
+
 def main() -> int:
-    errors = [*key_errors(), *alert_errors(), *json_errors()]
+    errors = [*key_errors(), *alert_errors(), *json_errors(), *state_errors()]
     if len(sys.argv) > 1:
         errors += command_errors(sys.argv[1])
     print(*errors, f"{len(errors)} errors", sep="\n")

@@ -47,6 +47,8 @@ def run_seed(seed: int, options: argparse.Namespace, server: Postgres, directory
         with ExitStack() as cleanup:
             world.build(cleanup)
             Scenario(world, judge, options.patience).run()
+            unlisted = sorted({name for host in world.hosts for name in host.unlisted_state()})
+            problems += [f"docs/reference/state.md has no row for {name}" for name in unlisted]
             produced = sum(len(device.messages) for device in world.devices)
             missing = sum(map(len, judge.missing().values()))
             summary = f"{produced} messages, {missing} missing, --complete passed {judge.claims} times, "

@@ -1,6 +1,7 @@
 """What devices and gateways have in common: a directory, a configuration, a service and commands."""
 
 import json
+import re
 import shutil
 import socket
 import subprocess
@@ -11,7 +12,7 @@ from collections.abc import Callable, Collection
 from contextlib import ExitStack
 from dataclasses import dataclass
 from http.client import HTTPConnection, HTTPException
-from pathlib import Path
+from pathlib import Path, PurePath
 from typing import Any
 
 from field_clock import HostClock
@@ -174,6 +175,15 @@ class Host(ABC):
         """A stick that was written with a former key is refused with 1."""
         report = self.run("carry", verb, stick, "--json", *options, allow=[1, TRY_AGAIN]).json()
         self.note_alerts(report["findings"])
+
+    def unlisted_state(self) -> list[str]:
+        """The entries of the state directory that match no row of the manual's table."""
+        page = (Path(__file__).resolve().parents[2] / "docs/reference/state.md").read_text()
+        rows = re.findall(r"^\| `(\S+)` \| (\w+) \| \w+ \|", page, re.MULTILINE)
+        patterns = [name for name, _ in rows] + [f"custody/{name}" for name, role in rows if role != "gateway"]
+        names = [str(path.relative_to(self.state)) for path in (*self.state.glob("*"), *self.state.glob("custody/*"))]
+        finished = {re.sub(r"\.(new|unfinished)$", "", name) for name in names}
+        return sorted(name for name in finished if not any(PurePath("/", name).match("/" + each) for each in patterns))
 
     def copy_state(self) -> None:
         """Gives the stopped service the same state in new files, as on another disk."""

@@ -95,3 +95,22 @@ echo 'a b' >three/site
 expect 2 "appliance.site_file" on three holdfast check
 sed -i '/^site_file/a site = "x"' three/holdfast.toml
 expect 2 "conflicts with site_file" on three holdfast check
+
+echo "After a refill and a rename, only the operator's files are left"
+mkdir -p used/out
+device_config 'site_file = "site"' $'type = "file"\ndirectory = "out"' |
+  sed '/^\[spool\]/a keep_delivered = "1d"' >used/holdfast.toml
+echo original >used/site
+holdfast keygen used/spool.key >/dev/null 2>&1
+start "$program" run -c used/holdfast.toml
+echo 1 | on used holdfast send telemetry.a
+on used holdfast sync
+on used holdfast refill start --target out --since 1h --allow-repeats
+on used holdfast sync
+stop
+sed -i 's/^name = "out"/name = "archive"/' used/holdfast.toml
+touch used/state/{notes,notes.state,uplink-removed.state,clock.state.new}
+[[ -e used/state/refills.state && -e used/state/sent-out.state ]] || fail "the state is: $(ls used/state)"
+on used holdfast image prepare --yes
+left=$(cd used/state && find . -mindepth 1 | LC_ALL=C sort | xargs)
+[ "$left" = "./notes ./notes.state" ] || fail "the state directory holds: $left"

@@ -8,20 +8,13 @@
 
 #include "appliance/base/locked_file.h"
 #include "appliance/cli/client/respondent.h"
-#include "appliance/config/target_state_file.h"
-#include "appliance/control/rejections.h"
-#include "appliance/intake/state/source_ids.h"
-#include "appliance/intake/state/source_state.h"
-#include "appliance/service/periodic_requeue.h"
+#include "appliance/setup/state_entries.h"
 #include "appliance/terminal/terminal.h"
 #include "forwarder/settings/quantity.h"
 #include "spool/stored_facts.h"
 
 namespace holdfast {
 namespace {
-
-// A spool is renamed before it is deleted, so that an interruption never leaves a part of one in its place.
-constexpr const char* kRetiredSpool = "spool.removing";
 
 bool place_is_taken(const FilePlace& place) {
   const auto found = place.directory->inspect(place.name);
@@ -54,23 +47,17 @@ Result<Custody> open_if_empty(Config& config, const ImageLayout& layout) {
 }
 
 // Only holdfast's own names: the directory may also hold the operator's files.
-std::vector<FilePlace> state_to_remove(const std::shared_ptr<FileSystem>& state, const Config& config) {
+Result<std::vector<FilePlace>> state_to_remove(const std::shared_ptr<FileSystem>& state, const std::string& path) {
   std::vector<FilePlace> places;
   if (!state) return places;
-  for (const char* name : {"spool", kRetiredSpool, "carry", "backlog.history", "control.path", kRejectionsFile,
-                           kRequeueFile, kLossFile, kClockFile, kSpareManifestFile})
-    places.push_back({state, name, config.appliance.state_dir});
-  for (const UplinkConfig& uplink : config.uplinks)
-    places.push_back({state, "uplink-" + uplink.name + ".state", config.appliance.state_dir});
-  for (const TargetConfig& target : config.targets) {
-    places.push_back({state, "sent-" + target.name + ".state", config.appliance.state_dir});
-    places.push_back({state, target_state_name(target.name), config.appliance.state_dir});
-    places.push_back({state, plan_file_name(target.name), config.appliance.state_dir});
+  std::error_code error;
+  for (std::filesystem::directory_iterator file(path, error), end; file != end; file.increment(error)) {
+    const std::string name = file->path().filename();
+    const StateEntry* entry = find_state_entry(name);
+    if (entry != nullptr && entry->in_image == InImage::dropped) places.push_back({state, name, path});
   }
-  // Also those of removed sources, whose client ids every copy could otherwise take over.
-  for (const std::string& name : source_state_owners(config.appliance.state_dir))
-    places.push_back({state, source_state_name(name), config.appliance.state_dir});
-  std::erase_if(places, [](const FilePlace& place) { return !place_is_taken(place); });
+  if (error) return Error{ErrorKind::invalid, fmt::format("cannot list {}: {}", path, error.message())};
+  std::ranges::sort(places, {}, &FilePlace::name);
   return places;
 }
 
@@ -117,7 +104,9 @@ Result<std::vector<std::string>> prepare_image(Config config, const ImageLayout&
     if (!empty) return empty.error();
     custody = std::move(*empty);
   }
-  const std::vector<FilePlace> state_files = state_to_remove(state, config);
+  const auto listed = state_to_remove(state, config.appliance.state_dir);
+  if (!listed) return listed.error();
+  const std::vector<FilePlace>& state_files = *listed;
   const std::vector<FilePlace> identity_files = identity_to_remove(layout.identity);
   std::vector<std::string> paths;
   for (const auto* places : {&state_files, &identity_files})

@@ -3,7 +3,7 @@
 #include <algorithm>
 #include <utility>
 
-#include "crypto/digest.h"
+#include "spool/fs/state_frame.h"
 
 namespace holdfast {
 namespace {
@@ -39,7 +39,7 @@ std::size_t plan_slot_bytes(std::span<const BatchPlan> plans) {
 }
 
 Bytes encode_plan_slot(std::uint64_t generation, std::span<const BatchPlan> plans) {
-  Bytes body, slot(kPlanMagic.begin(), kPlanMagic.end());
+  Bytes body;
   ByteWriter out(body);
   out.u64(generation);
   for (const BatchPlan& plan : plans) {
@@ -54,19 +54,13 @@ Bytes encode_plan_slot(std::uint64_t generation, std::span<const BatchPlan> plan
       out.raw(record.digest);
     }
   }
-  ByteWriter frame(slot);
-  frame.u32(crc32c(body));
-  frame.prefixed(body);
-  return slot;
+  return encode_state_frame(kPlanMagic, body);
 }
 
 std::optional<PlanSlot> decode_plan_slot(ByteView slot) {
-  ByteReader frame(slot);
-  if (as_text(frame.raw(kPlanMagic.size())) != kPlanMagic) return std::nullopt;
-  const std::uint32_t checksum = frame.u32();
-  const ByteView body = frame.prefixed();
-  if (!frame.good() || crc32c(body) != checksum) return std::nullopt;
-  ByteReader in(body);
+  const auto body = decode_state_frame(kPlanMagic, slot);
+  if (!body) return std::nullopt;
+  ByteReader in(*body);
   PlanSlot decoded{in.u64(), {}};
   if (decoded.generation == 0 || decoded.generation >> 63U != 0) return std::nullopt;
   while (in.remaining() > 0) {

@@ -2,7 +2,7 @@
 
 #include <algorithm>
 
-#include "crypto/digest.h"
+#include "spool/fs/state_frame.h"
 
 namespace holdfast {
 namespace {
@@ -76,22 +76,14 @@ Bytes encode_clock_state(const ClockState& state) {
     write_clock_value(since, out);
   }
   for (const BootTimes& boot : state.boots) write_boot(boot, out);
-
-  Bytes copy(kClockMagic.begin(), kClockMagic.end());
-  ByteWriter frame(copy);
-  frame.u32(crc32c(body));
-  frame.prefixed(body);
-  return copy;
+  return encode_state_frame(kClockMagic, body);
 }
 
 std::optional<ClockState> decode_clock_state(ByteView copy) {
-  ByteReader frame(copy);
-  if (as_text(frame.raw(kClockMagic.size())) != kClockMagic) return std::nullopt;
-  const std::uint32_t checksum = frame.u32();
-  const ByteView body = frame.prefixed();
-  if (!frame.good() || crc32c(body) != checksum) return std::nullopt;
+  const auto body = decode_state_frame(kClockMagic, copy);
+  if (!body) return std::nullopt;
 
-  ByteReader in(body);
+  ByteReader in(*body);
   ClockState state;
   state.spool = in.u64();
   state.boot_id = as_text(in.prefixed());
