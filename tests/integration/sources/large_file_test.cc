@@ -246,7 +246,7 @@ TEST_P(LargeFileByGateway, Sticks_CarryItInSeveralTrips_AndNoReportCallsTheSiteC
   for (int number = 1; number <= 3; ++number) {
     SCOPED_TRACE(number);
     EXPECT_FALSE(film.has_arrived());
-    EXPECT_TRUE(exits_saying(site.box.command({"sync", "--timeout", "3s"}), 75, ""));
+    EXPECT_TRUE(exits_saying(site.box.command({"sync"}), 75, ""));
     if (number == 1) time = BalanceSite::next_second();
     trip();
     trip();  // with the receipts, and a report of the empty spool

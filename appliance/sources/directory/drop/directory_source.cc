@@ -78,6 +78,7 @@ std::vector<Incoming> DirectorySource::read(std::size_t max) {
   if (std::exchange(last_was_piece_, false) || !has_large_file) read_files();
   if (!pieces_ || !batch.empty()) return batch;
   has_piece_work_ = claims_ && claims_->read_large_file();
+  if (has_piece_work_) claims_->check();  // a catch-up must not be done before a stored file is deleted
   if (std::optional<Incoming> piece = pieces_->take()) {
     batch.push_back(*std::move(piece));
     last_was_piece_ = true;
@@ -88,12 +89,14 @@ std::vector<Incoming> DirectorySource::read(std::size_t max) {
 
 Result<void> DirectorySource::acknowledge(std::span<const Incoming> committed) {
   acknowledged_ += committed.size();
+  const bool had_closing_piece = pieces_ && pieces_->has_closing_piece();
   for (const Incoming& message : committed) {
     unstored_.acknowledge(message);
     if (pieces_) pieces_->acknowledge(message);
   }
   if (claims_) {
     for (const Incoming& message : committed) claims_->acknowledge(message);
+    if (had_closing_piece) (void)claims_->read_large_file();  // the source may be stopped before its next pull
     claims_->check();
   }
   publish_status();

@@ -255,6 +255,7 @@ TEST_F(PieceSource, File_StaysUntilItsClosingPieceIsAcknowledged) {
   EXPECT_EQ(uncommitted_bytes(saved()), 1U);
   EXPECT_EQ(source->catch_up().state, CatchUp::State::reading);
   ASSERT_TRUE(source->acknowledge(batch).ok());
+  EXPECT_EQ(left(), Contents{}) << "a sync may stop the source now";
   deliver();
   rounds(3);
   EXPECT_EQ(source->catch_up().state, CatchUp::State::done);
