@@ -25,7 +25,7 @@
 #include <vector>
 
 #include "spool/base/clock.h"
-#include "spool/fs/file_system.h"
+#include "spool/fs/file_times.h"
 
 namespace holdfast {
 
@@ -45,7 +45,15 @@ struct ClaimedFile {
   std::string location() const;
 };
 
-class ClaimStore {
+// All that a PieceSender needs of the files. `not_found`: the file is gone.
+class ClaimReader {
+ public:
+  virtual ~ClaimReader() = default;
+  virtual Result<PathStamp> stamp(const ClaimedFile& file) = 0;
+  virtual Result<std::unique_ptr<File>> open_file(const ClaimedFile& file) = 0;
+};
+
+class ClaimStore final : public ClaimReader {
  public:
   struct Refusal {
     std::string path;
@@ -72,7 +80,8 @@ class ClaimStore {
   // Syncs the file first, or a power loss could leave other content under the claim. `invalid`: it exceeds `limit`.
   Result<Bytes> read(const ClaimedFile& file, std::size_t limit);
   // For reading in parts. It syncs the file likewise.
-  Result<std::unique_ptr<File>> open_file(const ClaimedFile& file);
+  Result<std::unique_ptr<File>> open_file(const ClaimedFile& file) override;
+  Result<PathStamp> stamp(const ClaimedFile& file) override { return times_of(*fs_).stamp(file.location()); }
   // Records the time for recover(). Best effort.
   void note_commit(ClaimDirectory& claim, Nanoseconds now);
   Result<void> remove(const ClaimedFile& file);

@@ -62,14 +62,14 @@ Result<PieceFates> check_pieces(Spool& spool, std::deque<QueuedPiece>& pieces, b
 }
 
 // False if the file no longer has this stamp.
-Result<bool> is_unchanged(ClaimStore& store, const ClaimedFile& file, const PathStamp& stamp) {
-  const auto now = times_of(store.fs()).stamp(file.location());
+Result<bool> is_unchanged(ClaimReader& store, const ClaimedFile& file, const PathStamp& stamp) {
+  const auto now = store.stamp(file);
   if (!now) return now.error();
   return *now == stamp;
 }
 
 // Likewise.
-Result<bool> read_piece(ClaimStore& store, const ClaimedFile& file, const PathStamp& stamp, const PiecedFile& pieces,
+Result<bool> read_piece(ClaimReader& store, const ClaimedFile& file, const PathStamp& stamp, const PiecedFile& pieces,
                         std::uint32_t number, Bytes& content) {
   const auto opened = store.open_file(file);
   if (!opened) return opened.error();
@@ -226,7 +226,7 @@ void PieceSender::look_for_gone(FileSystem& fs) {
   (void)save();
 }
 
-Result<PieceSender::Step> PieceSender::step(ClaimStore& store, const ClaimedFile& file, const PathStamp& stamp) {
+Result<PieceSender::Step> PieceSender::step(ClaimReader& store, const ClaimedFile& file, const PathStamp& stamp) {
   waits_for_space_ = false;
   FileTransfer* const found = find(file.location());
   if (found == nullptr) return Step::changed;  // it was gone
@@ -273,7 +273,7 @@ Result<PieceSender::Step> PieceSender::step(ClaimStore& store, const ClaimedFile
 }
 
 // The change time also follows a new mode or ACL, and FAT does not keep it. Reading costs less than sending again.
-Result<PieceSender::Step> PieceSender::compare(FileTransfer& transfer, ClaimStore& store, const ClaimedFile& file,
+Result<PieceSender::Step> PieceSender::compare(FileTransfer& transfer, ClaimReader& store, const ClaimedFile& file,
                                                const PathStamp& stamp) {
   if (comparison_.id != transfer.file.id || comparison_.changed_ns != stamp.changed_ns)
     comparison_ = {transfer.file.id, stamp.changed_ns};

@@ -36,9 +36,10 @@ class PieceSender {
   // Notes that the file waits. Returns whether an earlier transfer of it goes on.
   bool begin(const ClaimedFile& file, const std::string& subject, const PathStamp& stamp);
   // Works on a file after begin(), for about a second at most. An error is about reading it.
-  Result<Step> step(ClaimStore& store, const ClaimedFile& file, const PathStamp& stamp);
+  Result<Step> step(ClaimReader& store, const ClaimedFile& file, const PathStamp& stamp);
   // The transfers of claims of this path whose closing pieces are not committed. Valid until another call.
   std::vector<const FileTransfer*> unfinished(const std::string& path) const;
+  const std::vector<FileTransfer>& transfers() const { return transfers_; }
   // Cancels its transfer, if it has one.
   void abandon(const std::string& location);
   // Ends the transfers of claims that are gone, and forgets delivered files. `fs` is rooted in the drop directory.
@@ -81,7 +82,7 @@ class PieceSender {
   Step restart(const ClaimedFile& file, const PathStamp& stamp, std::string_view cause);
   void date_transfers();
   void forget_delivered(bool checks_all);
-  Result<Step> compare(FileTransfer& transfer, ClaimStore& store, const ClaimedFile& file, const PathStamp& stamp);
+  Result<Step> compare(FileTransfer& transfer, ClaimReader& store, const ClaimedFile& file, const PathStamp& stamp);
   std::optional<Plan> make_plan(FileTransfer& transfer);
   Incoming message_of(const FileTransfer& transfer, const Offer& offer, const std::string& attempt) const;
   bool save();
