@@ -111,7 +111,7 @@ class HubSpool {
     const auto backlog = ask_service(gateway_.control.socket, "backlog", Json());
     if (!backlog) return backlog.error();
     SyncTracker tracker("", kFailingTargetWait, true);
-    (void)tracker.note(*backlog, Nanoseconds(0));
+    (void)tracker.note(parse_sync_backlog(*backlog, ""), Nanoseconds(0));
     return left_in_spool(tracker.result(Nanoseconds(0), false, ""),
                          (*backlog)["status"]["quarantine"]["records"].count(), true);
   }

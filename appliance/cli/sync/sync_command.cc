@@ -67,10 +67,10 @@ Result<void> check_sync_target(const SyncOptions& options, const std::vector<std
                                                        : "`holdfast target list` shows the names.")};
 }
 
-std::vector<std::string_view> targets_in(const Json& backlog) {
+std::vector<std::string_view> targets_in(const SyncBacklog& backlog) {
   std::vector<std::string_view> names;
-  for (const Json& target : backlog["status"]["targets"].list()) {
-    if (target["configured"].flag() || target["waiting_records"].count() > 0) names.emplace_back(target["name"].text());
+  for (const SyncTarget& target : backlog.targets) {
+    if (target.is_configured || target.waiting > 0) names.emplace_back(target.name);
   }
   return names;
 }
@@ -87,6 +87,7 @@ Result<Json> follow_sync(SyncBackend& backend, const SyncOptions& options, Nanos
   const Nanoseconds began = system_clock().monotonic();
   const auto elapsed = [began] { return system_clock().monotonic() - began; };
   SyncTracker tracker(options.target.value_or(""), timeout, options.spool_only);
+  const auto parsed = [&](const Json& response) { return parse_sync_backlog(response, options.target.value_or("")); };
   std::optional<ProgressBar> bar;
   std::uint64_t bar_total = 0;
   const auto poll = [&]() -> Result<void> {
@@ -94,8 +95,9 @@ Result<Json> follow_sync(SyncBackend& backend, const SyncOptions& options, Nanos
     if (!backlog && has_code(backlog.error(), kUnknownCommand))
       return Error{ErrorKind::not_found, "the running version cannot sync; restart the service"};
     if (!backlog) return backlog.error();
-    if (!bar) HOLDFAST_TRY(check_sync_target(options, targets_in(*backlog)));
-    const std::vector<std::string> kicks = tracker.note(*backlog, elapsed());
+    const SyncBacklog current = parsed(*backlog);
+    if (!bar) HOLDFAST_TRY(check_sync_target(options, targets_in(current)));
+    const std::vector<std::string> kicks = tracker.note(current, elapsed());
     // First, so that the reply to a delivery counts for a gateway source (M6).
     if (tracker.sources().must_ask()) {
       HOLDFAST_TRY(backend.ask("source catch-up", Json::Fields(), kSyncResponseLimit));
@@ -133,13 +135,13 @@ Result<Json> follow_sync(SyncBackend& backend, const SyncOptions& options, Nanos
   bool is_unsaved = false;
   if (tracker.finished()) {
     const auto written = backend.ask("backlog", Json::Fields{{"write_settled", true}}, kSyncResponseLimit);
-    if (written) tracker.note_counts(*written, ended);
+    if (written) tracker.note_counts(parsed(*written), ended);
     is_unsaved = written && (*written)["settlements_unsaved"].flag();
   }
   const Result<Json> last = backend.finish();
   if (!polled && polled.error().kind != ErrorKind::unavailable) return polled.error();
   if (!last) return last.error();
-  if (!last->is_null()) tracker.note_counts(*last, ended);
+  if (!last->is_null()) tracker.note_counts(parsed(*last), ended);
   Json result = tracker.result(ended, stop.stop_requested(), polled ? "" : polled.error().text);
   Json::List warnings = tracker.warnings();
   if (is_unsaved)
@@ -162,7 +164,7 @@ Result<Json> sync_without_spool(const Config& config, const SyncOptions& options
   if (std::ranges::any_of(survey.list(), needs_spool)) return Json();
   SyncTracker tracker("", Nanoseconds(0));
   tracker.sources().note_survey(survey);
-  tracker.note_counts(Json(), Nanoseconds(0));
+  tracker.note_counts({}, Nanoseconds(0));
   return tracker.result(Nanoseconds(0), false, "");
 }
 

@@ -6,7 +6,7 @@
 #include <optional>
 #include <string>
 
-#include "appliance/base/json.h"
+#include "appliance/cli/sync/sync_backlog.h"
 #include "spool/base/clock.h"
 
 namespace holdfast {
@@ -18,7 +18,7 @@ class SyncSources {
  public:
   // Returns whether a source may have committed records of this sync's backlog since the previous response.
   // With `only_target`, a gateway source counts only if it uses that target.
-  bool note(const Json& backlog, Nanoseconds now, Nanoseconds time_left, const std::string& only_target = {});
+  bool note(const SyncBacklog& backlog, Nanoseconds now, Nanoseconds time_left, const std::string& only_target = {});
   // Instead of note(), if no source is started (source_survey.h).
   void note_survey(const Json& survey);
 
@@ -34,8 +34,10 @@ class SyncSources {
   Json result() const;
 
  private:
+  using State = SyncSourceState;
   struct TrackedSource {
-    std::string state, text;
+    std::optional<State> state;  // empty before its first response
+    std::string text;
     Nanoseconds since{0};  // in this state
     bool was_reached = false;
     std::optional<Nanoseconds> lost_at{};  // a new connection that reads nothing does not end the loss
@@ -50,8 +52,5 @@ class SyncSources {
   Nanoseconds noted_at_{0};
   bool asked_ = false;
 };
-
-// A line for each entry of result() that has something left.
-std::string sync_sources_text(const Json& sources);
 
 }  // namespace holdfast

@@ -6,15 +6,8 @@
 #include <cmath>
 #include <utility>
 
-#include "appliance/base/alert_code.h"
-#include "appliance/cli/client/report.h"
-#include "appliance/status/refill_answer.h"
-#include "appliance/status/uplink_text.h"
 #include "appliance/terminal/progress_bar.h"
 #include "forwarder/certificate_fault.h"
-#include "forwarder/code.h"
-#include "forwarder/delivery/state/forwarder_status.h"
-#include "forwarder/settings/login_files.h"
 #include "forwarder/settings/quantity.h"
 
 namespace holdfast {
@@ -40,89 +33,18 @@ constexpr Nanoseconds kTimeAnswerLimit = std::chrono::seconds(10);
 constexpr Nanoseconds kLossReportLimit = std::chrono::seconds(10);
 constexpr std::uint64_t kTestsOfAFault = 6;  // they include the newest record
 
-bool happens_within(const Json& seconds, Nanoseconds limit) {
-  return !seconds.is_null() && seconds.number() < std::chrono::duration<double>(limit).count();
+bool happens_within(std::optional<double> seconds, Nanoseconds limit) {
+  return seconds && *seconds < std::chrono::duration<double>(limit).count();
 }
 
 // An uplink that is down counts, because a modem may be dialling.
-bool may_send_within(const Json& uplink, const Json& link, Nanoseconds limit) {
-  const std::string& state = uplink["state"].text();
-  const std::string& wait = link["wait"].text();
-  if (state == "closed") return uplink["reason"].text() == "link_down" || happens_within(uplink["changes_in_s"], limit);
-  const bool is_chosen = link["uplink"].text().empty() || link["uplink"].text() == uplink["name"].text();
-  const bool lacks_budget = (wait == "budget" && is_chosen) || (wait == "closed" && state == "urgent_only");
-  if (lacks_budget && state == "urgent_only" && uplink["reason"].text() == "clock_untrusted")
-    return happens_within(uplink["changes_in_s"], limit);
-  return !lacks_budget || happens_within(uplink["budget"]["renews_in_s"], limit);
-}
-
-std::vector<const Json*> uplinks_of(const Json& link, const Json& uplinks) {
-  std::vector<const Json*> found;
-  for (const Json& name : link["uplinks"].list()) {
-    for (const Json& uplink : uplinks.list()) {
-      if (uplink["name"].text() == name.text()) found.push_back(&uplink);
-    }
-  }
-  return found;
-}
-
-std::string shut_uplinks_text(const std::vector<const Json*>& uplinks, const Json& link) {
-  std::string text;
-  for (const Json* uplink : uplinks) {
-    const bool open = (*uplink)["state"].text() == "open";
-    if (open && link["wait"].text() != "budget") continue;
-    text +=
-        fmt::format("{}uplink {} {}; {}", text.empty() ? "" : ". Also, ", (*uplink)["name"].text(),
-                    open ? "has too little budget left for the next record" : "is " + uplink_condition_text(*uplink),
-                    uplink_remedy_text(*uplink));
-  }
-  return text;
-}
-
-// Null if there is none.
-const Json* gateway_source_of(const Json& backlog) {
-  const Json::List& sources = backlog["sources"].list();
-  const auto found = std::ranges::find_if(sources, [](const Json& source) { return !source["target"].is_null(); });
-  return found == sources.end() ? nullptr : &*found;
-}
-
-// The target's oldest refill that has not ended; null if there is none.
-const Json* open_refill_of(const std::string& target, const Json& backlog) {
-  const Json::List& refills = backlog["status"]["refills"].list();
-  const auto found = std::ranges::find_if(refills, [&](const Json& refill) {
-    return is_open_refill(refill) && std::ranges::count(refill["targets"].list(), target, &Json::text) > 0;
-  });
-  return found == refills.end() ? nullptr : &*found;
-}
-
-// Each of a gateway's targets has its own cause and its own records.
-std::string hub_failures_text(const Json& causes) {
-  std::string text = "delivery is failing";
-  for (const Json& cause : causes.list()) {
-    const std::string &code = cause["code"].text(), &hub_target = cause["hub_target"].text();
-    const std::string_view detail = cause["detail"].text();
-    const std::uint64_t records = cause["records"].count();
-    const char* itself = &cause == &causes.list().front() ? "The gateway" : "It also";
-    text += fmt::format(". {} fails{} ({}): {}", hub_target.empty() ? itself : "The gateway's target " + hub_target,
-                        records == 0 ? "" : " for " + records_text(records), code,
-                        detail.empty() ? code_text(code) : detail);
-  }
-  return text;
-}
-
-std::string target_failure_text(const Json& target, const std::string& code) {
-  const auto names_hub_target = [](const Json& one) { return !one["hub_target"].text().empty(); };
-  if (std::ranges::any_of(target["causes"].list(), names_hub_target)) return hub_failures_text(target["causes"]);
-  std::string_view cause = code_text(code);
-  if (code == target["code"].text() && !target["detail"].text().empty()) cause = target["detail"].text();
-  if (code == kRejectedUnproven && !target["rejected_record"].is_null())
-    cause = target["rejected_record"]["text"].text();
-  if (code.empty() || cause.empty()) return "delivery is failing; see `holdfast status`";
-  std::vector<std::string> files;
-  for (const Json& file : target["login_files"].list()) files.push_back(file.text());
-  // An older gateway passes on the code of its own target without that target's name.
-  if (target["type"].text() == "gateway" && target["reached"].flag()) files.clear();
-  return fmt::format("delivery is failing ({}): {}{}", code, cause, login_files_note(code, files));
+bool may_send_within(const SyncUplink& uplink, LinkWait wait, Nanoseconds limit) {
+  if (uplink.state == UplinkState::closed) return uplink.is_down || happens_within(uplink.changes_in_s, limit);
+  const bool is_urgent_only = uplink.state == UplinkState::urgent_only;
+  const bool lacks_budget =
+      (wait == LinkWait::budget && uplink.is_chosen) || (wait == LinkWait::closed && is_urgent_only);
+  if (lacks_budget && is_urgent_only && uplink.lacks_clock) return happens_within(uplink.changes_in_s, limit);
+  return !lacks_budget || happens_within(uplink.renews_in_s, limit);
 }
 
 }  // namespace
@@ -132,82 +54,69 @@ void SyncTracker::Growth::note(std::uint64_t value, bool counts) {
   last = value;
 }
 
-SyncTracker::Obstacle SyncTracker::obstacle_of(const Json& target, const Json& backlog, Nanoseconds time_left) const {
-  const std::string& name = target["name"].text();
-  const std::string& state = target["state"].text();
-  if (!target["configured"].flag())
-    return {"not_configured",
-            fmt::format("it is no longer configured; restore it, or run `holdfast spool retarget {} NEW`", name), true};
-  if (backlog["unreadable"][name].flag())
-    return {"unreadable", "the spool cannot read them; check the disk, and see the notices of `holdfast status`", true};
-  if (state == "held_by_operator")
-    return {"paused", fmt::format("it is paused; run `holdfast target resume {}`", name), true};
-  const Json& link = target["link"];
-  if (link["wait"].text() == "stick")
-    return {"stick", "it " + link_wait_text(link) + "; see `holdfast carry list`", true};
-  const std::vector<const Json*> own = uplinks_of(link, backlog["status"]["uplinks"]);
-  const auto may_send = [&](const Json* uplink) { return may_send_within(*uplink, link, time_left); };
-  const bool lasting = !own.empty() && std::ranges::none_of(own, may_send);
-  const std::string& wait = link["wait"].text();
-  if (lasting || wait == "closed" || wait == "budget") {
-    const std::string text = shut_uplinks_text(own, link);
-    return {wait == "budget" ? "uplink_budget" : "uplink_closed", text.empty() ? "it " + link_wait_text(link) : text,
-            lasting};
+SyncTracker::Obstacle SyncTracker::obstacle_of(const SyncTarget& target, const SyncBacklog& backlog,
+                                               Nanoseconds time_left) const {
+  const auto passing = [&](SyncObstacle code) { return Obstacle{code, sync_obstacle_text(code, target)}; };
+  const auto lasting = [&](SyncObstacle code) { return Obstacle{code, sync_obstacle_text(code, target), true}; };
+  if (!target.is_configured) return lasting(SyncObstacle::not_configured);
+  if (target.has_only_unreadable) return lasting(SyncObstacle::unreadable);
+  if (target.is_paused) return lasting(SyncObstacle::paused);
+  const LinkWait wait = target.wait;
+  if (wait == LinkWait::stick) return lasting(SyncObstacle::stick);
+  const auto may_send = [&](const SyncUplink& uplink) { return may_send_within(uplink, wait, time_left); };
+  const bool stays_shut = !target.uplinks.empty() && std::ranges::none_of(target.uplinks, may_send);
+  if (stays_shut || wait == LinkWait::closed || wait == LinkWait::budget)
+    return {wait == LinkWait::budget ? SyncObstacle::uplink_budget : SyncObstacle::uplink_closed,
+            shut_uplinks_text(target), stays_shut};
+  if (wait == LinkWait::clock) return passing(SyncObstacle::clock);
+  if (wait == LinkWait::hub_clock) {
+    const SyncSource* source = backlog.gateway_source();
+    const bool is_lasting = source == nullptr || source->state == SyncSourceState::blocked;
+    return {is_lasting ? SyncObstacle::failing : SyncObstacle::clock, hub_clock_wait_text(target, source != nullptr),
+            is_lasting};
   }
-  if (wait == "clock") return {"clock", "it " + link_wait_text(link) + "; raise --timeout, or lower clock_wait"};
-  if (wait == "hub_clock") {
-    const Json* source = gateway_source_of(backlog);
-    const bool is_lasting = source == nullptr || (*source)["state"].text() == "blocked";
-    const char* action = source != nullptr ? "; check the link to the gateway"
-                                           : "; add the gateway source again, or run `holdfast spool discard`";
-    return {is_lasting ? "failing" : "clock", "it " + link_wait_text(link) + action, is_lasting};
-  }
-  if (wait == "no_route") return {"no_route", "it " + link_wait_text(link) + "; check the modem or the network"};
-  if (target["hung"].flag()) return {"hung", "it hangs in its client library; restart holdfast if this persists"};
-  if (state == "retrying" || state == "holding" || target["lanes_on_hold"].count() + target["set_apart"].count() > 0)
-    return {"failing", target_failure_text(target, target["code"].text()), false, true};
+  if (wait == LinkWait::no_route) return passing(SyncObstacle::no_route);
+  if (target.is_hung) return passing(SyncObstacle::hung);
+  if (target.is_failing) return {SyncObstacle::failing, sync_obstacle_text(SyncObstacle::failing, target), false, true};
   // A refill's wait holds no record of the backlog.
-  const Json* refill = open_refill_of(name, backlog);
-  const Json& oldest = backlog["oldest_sequences"][name];
-  if (refill != nullptr && !(*refill)["wait"].text().empty() && (oldest.is_null() || oldest.count() >= backlog_end_))
-    return {(*refill)["wait"].text() == "budget" ? "uplink_budget" : "refill",
-            fmt::format("refill {} {}", (*refill)["id"].text(), (*refill)["detail"].text()), true};
+  const std::optional<SyncRefill>& refill = target.refill;
+  if (refill && refill->wait != SyncRefill::Wait::none &&
+      (!target.oldest_sequence || target.oldest_sequence >= backlog_end_))
+    return {refill->wait == SyncRefill::Wait::budget ? SyncObstacle::uplink_budget : SyncObstacle::refill,
+            refill_wait_text(*refill), true};
   // After a kick, a target gathers again only when it has sent all that it can.
-  const bool has_unsent =
-      target["may_be_sending"].flag() || !target["code"].text().empty() || link["needed_bytes"].count() > 0;
-  if (gathers_beside_stick(target, backlog) && !has_unsent)
-    return {"stick", "it waits for the receipts from a stick; see `holdfast carry list`", true};
-  return {};
+  const bool has_unsent = target.may_be_sending || target.has_error || target.needed_bytes > 0;
+  return target.gathers_beside_stick && !has_unsent ? lasting(SyncObstacle::stick) : passing(SyncObstacle::none);
 }
 
 // A fault is not reported while its record is retried, so it need not be seen without a break.
-void SyncTracker::note_fault(TrackedTarget& target, const Json& fields, const Json& fault, Nanoseconds now) const {
+void SyncTracker::note_fault(TrackedTarget& target, const SyncTarget& listed, Nanoseconds now) const {
   // The fault may be over or due to the clock, and the records that could show this are held.
-  if (target.obstacle.code == "clock") return target.fault_since.reset();
-  if (fault.is_null() || !target.kicked_at || fault["before_sequence"].count() < backlog_end_.value_or(0)) return;
+  if (target.obstacle.code == SyncObstacle::clock) return target.fault_since.reset();
+  const std::optional<SyncFault>& fault = listed.fault;
+  if (!fault || !target.kicked_at || fault->before_sequence < backlog_end_.value_or(0)) return;
   const Nanoseconds since = target.fault_since.value_or(now);
   target.fault_since = since;
-  target.obstacle = {"failing", target_failure_text(fields, fault["code"].text())};
-  if (fields["link"]["wait"].text() == "budget" && fields["link"]["needed_bytes"].count() == 0)
-    target.obstacle.text += ". Retries have used their share of the budget; after a repair, add --retry-rejected";
-  const std::uint64_t tests = fault["failed_tests"].count();
+  target.obstacle = {SyncObstacle::failing, sync_fault_text(listed, *fault)};
+  const std::uint64_t tests = fault->failed_tests;
   const std::uint64_t earlier = std::min(target.earlier_tests.value_or(tests), tests);
   target.earlier_tests = earlier;
-  const bool awaits_clock = clock_is_unset_ && fault["code"].text() == kCertificateRefused;
-  if (fault["needs_tests"].flag() && tests - earlier < kTestsOfAFault) {
+  const bool awaits_clock = clock_is_unset_ && fault->code == kCertificateRefused;
+  if (fault->needs_tests && tests - earlier < kTestsOfAFault) {
     target.awaits_test = true;
   } else if (now - since >= (awaits_clock ? kUnsetClockLimit : kFaultLimit)) {
     target.lasting_since = since;
   }
 }
 
-bool SyncTracker::take_kick(TrackedTarget& target, const Json& fields, Nanoseconds now) const {
-  if (target.obstacle.code == "not_configured" || target.obstacle.code == "paused") return false;
+bool SyncTracker::take_kick(TrackedTarget& target, const SyncTarget& listed, Nanoseconds now) const {
+  if (target.obstacle.code == SyncObstacle::not_configured || target.obstacle.code == SyncObstacle::paused)
+    return false;
   // Records that a source has committed since the last kick would gather.
-  const bool gathers = fields["link"]["wait"].text() == "gathering" && !fields["may_be_sending"].flag();
+  const bool gathers = listed.wait == LinkWait::gathering && !listed.may_be_sending;
   const bool has_grown = backlog_end_ != target.kicked_end;
-  const bool must_hurry =
-      has_grown ? gathers || target.obstacle.code == "stick" : gathers && target.obstacle.code.empty();
+  const bool must_hurry = has_grown ? gathers || target.obstacle.code == SyncObstacle::stick
+                                    : gathers && target.obstacle.code == SyncObstacle::none;
   if (!target.kicked_at) {
     target.kick_interval = kFirstKickInterval;
   } else if (target.obstacle.failing && now - *target.kicked_at >= target.kick_interval) {
@@ -224,18 +133,16 @@ bool SyncTracker::take_kick(TrackedTarget& target, const Json& fields, Nanosecon
 
 // A loss can empty the spool, and then no bundle carries its alert to the hub. A report at the end also tells the hub
 // until when the site is complete, if the target finds that one is due.
-void SyncTracker::ask_for_reports(const Json& backlog, Nanoseconds now, std::vector<std::string>& kicks) {
+void SyncTracker::ask_for_reports(const SyncBacklog& backlog, Nanoseconds now, std::vector<std::string>& kicks) {
   reports_due_by_ = Nanoseconds(0);
-  for (const Json& fields : backlog["status"]["targets"].list()) {
-    const std::string& name = fields["name"].text();
+  for (const SyncTarget& listed : backlog.targets) {
+    const std::string& name = listed.name;
     const auto found = targets_.find(name);
     if (found == targets_.end()) continue;
     TrackedTarget& target = found->second;
-    const Json& reporting = backlog["reporting"][name];
-    const bool must_ask = finished_ && !reporting.is_null() && !target.has_asked_at_end;
-    if (!must_ask && !backlog["unreported_losses"][name].flag() && !(target.has_asked_at_end && reporting.flag()))
-      continue;
-    if (target.pending || obstacle_of(fields, backlog, kLossReportLimit).lasting) continue;
+    const bool must_ask = finished_ && listed.sends_reports && !target.has_asked_at_end;
+    if (!must_ask && !listed.has_unreported_loss && !(target.has_asked_at_end && listed.may_report_soon)) continue;
+    if (target.pending || obstacle_of(listed, backlog, kLossReportLimit).lasting) continue;
     if (must_ask || !target.report_asked_at) {
       target.has_asked_at_end = finished_;
       target.report_asked_at = now;
@@ -248,25 +155,27 @@ void SyncTracker::ask_for_reports(const Json& backlog, Nanoseconds now, std::vec
 
 bool SyncTracker::worth_waiting_for(const TrackedTarget& target, Nanoseconds now) const {
   if (!target.pending) return false;
-  const bool waits_for_uplink = target.obstacle.code == "uplink_budget" || target.obstacle.code == "uplink_closed";
+  const bool waits_for_uplink =
+      target.obstacle.code == SyncObstacle::uplink_budget || target.obstacle.code == SyncObstacle::uplink_closed;
   const bool awaits_time = !time_is_known_ && (clock_is_unset_ || target.is_gateway);
   Nanoseconds limit = awaits_time && waits_for_uplink ? kTimeAnswerLimit : kStatusLag;
-  if (target.obstacle.code == "unreadable") limit = kUnreadableLimit;
+  if (target.obstacle.code == SyncObstacle::unreadable) limit = kUnreadableLimit;
   if (target.lasting_since && now - std::max(*target.lasting_since, grown_at_) >= limit) return false;
   if (target.needed) return true;
   return now - target.progress_at <
-         std::min(target.obstacle.code.empty() ? kOptionalSilent : kOptionalFailing, timeout_ / 2);
+         std::min(target.obstacle.code == SyncObstacle::none ? kOptionalSilent : kOptionalFailing, timeout_ / 2);
 }
 
 // As for records, because a modem may be dialling.
-bool SyncTracker::awaits_uplink_for_messages(const Json& backlog, Nanoseconds now) const {
-  const Json* source = gateway_source_of(backlog);
-  if (spool_only_ || source == nullptr || (*source)["state"].text() != "blocked") return false;
-  const std::string& name = (*source)["target"].text();
-  return targets_.contains(name) && std::ranges::any_of(backlog["status"]["targets"].list(), [&](const Json& target) {
-           if (target["name"].text() != name) return false;
+bool SyncTracker::awaits_uplink_for_messages(const SyncBacklog& backlog, Nanoseconds now) const {
+  const SyncSource* source = backlog.gateway_source();
+  if (spool_only_ || source == nullptr || source->state != SyncSourceState::blocked) return false;
+  const std::string name = source->gateway_target.value_or("");
+  return targets_.contains(name) && std::ranges::any_of(backlog.targets, [&](const SyncTarget& target) {
+           if (target.name != name) return false;
            const Obstacle obstacle = obstacle_of(target, backlog, timeout_ - now);
-           return !obstacle.lasting && (obstacle.code == "uplink_closed" || obstacle.code == "no_route");
+           return !obstacle.lasting &&
+                  (obstacle.code == SyncObstacle::uplink_closed || obstacle.code == SyncObstacle::no_route);
          });
 }
 
@@ -280,31 +189,17 @@ bool SyncTracker::all_at_limit() const {
 }
 
 // The totals survive a restart, but do not tell which target a record was for.
-void SyncTracker::note_totals(const Json& backlog, bool first) {
-  const Json& totals = backlog["status"]["accounting"];
+void SyncTracker::note_totals(const SyncBacklog& backlog, bool first) {
   const std::uint64_t dropped = dropped_.sum, lost = lost_.sum;
-  quarantined_.note(totals["quarantined"].count(), !first);
-  dropped_.note(totals["expired"].count() + totals["discarded"].count() + totals["lost"].count(), !first);
-  lost_.note(totals["lost"].count(), !first);
-  // A service of an earlier release has no counts by target.
-  const bool any_counts = only_target_.empty() || backlog["dropped_in_this_run"].is_null();
+  quarantined_.note(backlog.quarantined, !first);
+  dropped_.note(backlog.dropped, !first);
+  lost_.note(backlog.lost, !first);
+  const bool any_counts = only_target_.empty() || !backlog.counts_drops_by_target;
   const bool had_backlog = waits_for_needed() || is_rebuilding_;
   if (had_backlog && (any_counts ? dropped_.sum > dropped : lost_.sum > lost)) missed_ = true;
 }
 
-void SyncTracker::note_warnings(const Json& status) {
-  warnings_.clear();
-  for (const Json& alert : status["attention"].list()) {
-    const AlertType type = AlertCode::find(alert["code"].text()).type();
-    // A repair or a repeat is forgotten with the run, so without the service nothing else would show it.
-    const bool is_risk = (type.effect == DataEffect::risk && type.group != AlertGroup::spool) ||
-                         type.code == "spool_repaired" || type.code == "source_position_damaged";
-    if (is_risk || type.effect == DataEffect::loss || type.code == "clock_unset" || type.code == "source_silent")
-      warnings_.emplace_back(Json::Fields{{"code", alert["code"]}, {"about", alert["about"]}, {"text", alert["text"]}});
-  }
-}
-
-void SyncTracker::note_counts(const Json& backlog, Nanoseconds now) {
+void SyncTracker::note_counts(const SyncBacklog& backlog, Nanoseconds now) {
   const auto before = targets_;
   note_targets(backlog, now, false);
   // A record has its sequence before its commit, so a later message can turn up below the end of the backlog.
@@ -313,27 +208,26 @@ void SyncTracker::note_counts(const Json& backlog, Nanoseconds now) {
   }
 }
 
-void SyncTracker::note_targets(const Json& backlog, Nanoseconds now, bool grows) {
+void SyncTracker::note_targets(const SyncBacklog& backlog, Nanoseconds now, bool grows) {
   const bool first = !backlog_end_;
-  const std::uint64_t next = backlog["next_sequence"].count(), end = grows ? next : backlog_end_.value_or(next);
+  const std::uint64_t next = backlog.next_sequence, end = grows ? next : backlog_end_.value_or(next);
   const bool has_grown = std::exchange(backlog_end_, end).value_or(end) != end;
   if (has_grown) grown_at_ = now;
-  const Json& status = backlog["status"];
-  const bool restarted = std::exchange(run_, status["life"].count()) != status["life"].count();
+  const bool restarted = std::exchange(run_, backlog.run) != backlog.run;
   note_totals(backlog, first);
-  is_rebuilding_ = backlog["rebuilding"].flag();
-  note_warnings(status);
-  for (const Json& fields : status["targets"].list()) {
-    const std::string& name = fields["name"].text();
+  is_rebuilding_ = backlog.is_rebuilding;
+  warnings_ = backlog.warnings;
+  for (const SyncTarget& listed : backlog.targets) {
+    const std::string& name = listed.name;
     if (!only_target_.empty() && name != only_target_) continue;
-    const Json& oldest = backlog["oldest_sequences"][name];
-    const bool at_limit = !oldest.is_null() && backlog["limits_reached"][name].flag();
-    const Json* refill = open_refill_of(name, backlog);
-    const bool has_records = oldest.is_null() ? backlog["unreadable"][name].flag() : oldest.count() < end;
-    const bool pending = !at_limit && (has_records || refill != nullptr);
-    const std::uint64_t dropped = backlog["dropped_in_this_run"][name].count();
+    const std::optional<std::uint64_t>& oldest = listed.oldest_sequence;
+    const bool at_limit = oldest && listed.has_reached_limit;
+    const std::optional<SyncRefill>& refill = listed.refill;
+    const bool has_records = oldest ? *oldest < end : listed.has_only_unreadable;
+    const bool pending = !at_limit && (has_records || refill);
+    const std::uint64_t dropped = listed.dropped;
     // Without the service, this sync has opened the spool, and records may have expired before the first response.
-    const bool dropped_at_start = first && !status["running"].flag() && dropped > 0;
+    const bool dropped_at_start = first && !backlog.has_service && dropped > 0;
     const auto [place, added] = targets_.try_emplace(name);
     TrackedTarget& target = place->second;
     if (restarted) {
@@ -343,45 +237,44 @@ void SyncTracker::note_targets(const Json& backlog, Nanoseconds now, bool grows)
     }
     const std::uint64_t settled = target.delivered.sum + target.rejected.sum;
     // Without the service, every delivery is this sync's.
-    const bool counts = !added || (first && backlog["is_local"].flag());
-    target.delivered.note(fields["delivered"].count(), counts);
-    target.rejected.note(fields["rejected"].count(), counts);
+    const bool counts = !added || (first && backlog.is_local);
+    target.delivered.note(listed.delivered, counts);
+    target.rejected.note(listed.rejected, counts);
     // New records that pass a stuck backlog are not progress for ever.
     const bool counted = settled < target.to_deliver && target.delivered.sum + target.rejected.sum > settled;
-    const bool advanced = std::exchange(target.oldest, oldest.count()) != oldest.count();
-    if (restarted || counted || advanced || !target.pending || target.obstacle.code == "clock")
+    const bool advanced = std::exchange(target.oldest, oldest.value_or(0)) != oldest.value_or(0);
+    if (restarted || counted || advanced || !target.pending || target.obstacle.code == SyncObstacle::clock)
       target.progress_at = now;
     if (restarted || advanced || has_grown) target.fault_since.reset();
     if (has_grown) target.earlier_tests.reset();
-    target.needed = !only_target_.empty() || fields["required"].flag() || !fields["configured"].flag();
+    target.needed = !only_target_.empty() || listed.is_required || !listed.is_configured;
     const bool has_backlog = target.pending || (grows && !added);
     target.dropped.note(dropped, has_backlog || dropped_at_start);
-    target.skipped.note(fields["left_without"].count(), has_backlog);
+    target.skipped.note(listed.skipped, has_backlog);
     if (target.needed && target.dropped.sum + target.skipped.sum > 0) missed_ = true;
-    target.is_gateway = fields["type"].text() == "gateway";
+    target.is_gateway = listed.is_gateway;
     target.pending = pending;
     target.at_limit = at_limit;
-    target.queued = fields["waiting_records"].count();
-    if (refill != nullptr) note_refill(target, *refill);
+    target.queued = listed.waiting;
+    if (refill) note_refill(target, *refill);
     const std::uint64_t finished = target.delivered.sum + target.rejected.sum;
-    if (added || grows || refill != nullptr) target.to_deliver = finished + (pending ? target.queued : 0);
+    if (added || grows || refill) target.to_deliver = finished + (pending ? target.queued : 0);
     target.is_listed = target.is_listed || pending || target.to_deliver + target.dropped.sum + target.skipped.sum > 0;
   }
 }
 
 // The sync waits for it even at an optional target (K5), and then reports its end to the hub.
-void SyncTracker::note_refill(TrackedTarget& target, const Json& refill) {
-  const std::uint64_t sent = refill["sent"].count();
-  target.queued = std::max(target.queued, std::max(refill["total"].count(), sent) - sent);
+void SyncTracker::note_refill(TrackedTarget& target, const SyncRefill& refill) {
+  target.queued = std::max(target.queued, refill.unsent);
   target.needed = true;
   target.has_asked_at_end = false;
 }
 
 // What failed under a wrong clock gets a new attempt.
-void SyncTracker::note_clock(const Json& clock) {
-  const bool was_unset = std::exchange(clock_is_unset_, clock["now"].text() < "2020");
-  const bool was_trusted = std::exchange(clock_is_trusted_, clock["trusted"].flag());
-  if (!std::exchange(time_is_known_, clock_is_trusted_ || !clock["true_time"].is_null()) && time_is_known_) {
+void SyncTracker::note_clock(const SyncBacklog& backlog) {
+  const bool was_unset = std::exchange(clock_is_unset_, backlog.clock_is_unset);
+  const bool was_trusted = std::exchange(clock_is_trusted_, backlog.clock_is_trusted);
+  if (!std::exchange(time_is_known_, backlog.knows_time) && time_is_known_) {
     for (auto& [name, target] : targets_) target.lasting_since.reset();  // an uplink takes a moment to follow
   }
   if (was_unset == clock_is_unset_ && was_trusted == clock_is_trusted_) return;
@@ -392,33 +285,31 @@ void SyncTracker::note_clock(const Json& clock) {
   }
 }
 
-std::vector<std::string> SyncTracker::note(const Json& backlog, Nanoseconds now) {
+std::vector<std::string> SyncTracker::note(const SyncBacklog& backlog, Nanoseconds now) {
   note_targets(backlog, now, !spool_only_ && sources_.note(backlog, now, timeout_ - now, only_target_));
-  const Json& status = backlog["status"];
-  note_clock(status["clock"]);
-  const BytesLeft left = bytes_left(status, only_target_);
-  bytes_.note(now, left);
-  has_large_records_ = has_large_records_ || left.is_large;
+  note_clock(backlog);
+  bytes_.note(now, backlog.bytes);
+  has_large_records_ = has_large_records_ || backlog.bytes.is_large;
   std::vector<std::string> kicks;
   finished_ = true;
-  for (const Json& fields : status["targets"].list()) {
-    const auto found = targets_.find(fields["name"].text());
+  for (const SyncTarget& listed : backlog.targets) {
+    const auto found = targets_.find(listed.name);
     if (found == targets_.end() || !found->second.pending) continue;
     TrackedTarget& target = found->second;
-    target.obstacle = obstacle_of(fields, backlog, timeout_ - now);
+    target.obstacle = obstacle_of(listed, backlog, timeout_ - now);
     target.lasting_since = target.obstacle.lasting ? std::optional(target.lasting_since.value_or(now)) : std::nullopt;
-    note_fault(target, fields, backlog["faults"][found->first], now);
-    if (take_kick(target, fields, now)) kicks.push_back(found->first);
+    note_fault(target, listed, now);
+    if (take_kick(target, listed, now)) kicks.push_back(found->first);
     // New records keep interrupting this state, so it only has to be seen once after the kick has taken effect.
-    if (target.obstacle.code == "stick") target.lasting_since = target.kicked_at;
+    if (target.obstacle.code == SyncObstacle::stick) target.lasting_since = target.kicked_at;
     if (worth_waiting_for(target, now)) finished_ = false;
   }
-  const std::pair spool_state(backlog["next_sequence"].count(), status["backlog"]["records"].count());
+  const std::pair spool_state(backlog.next_sequence, backlog.records);
   if (std::exchange(spool_state_, spool_state) != spool_state) spool_changed_at_ = now;
   if (!all_at_limit() && sources_.worth_waiting_for(now, now - spool_changed_at_ < kFullSpoolLimit)) finished_ = false;
   if (awaits_uplink_for_messages(backlog, now)) finished_ = false;
   // The startup check may still find records that the index lacks.
-  if (!waits_for_needed() && (is_rebuilding_ || status["reconciling"].flag())) finished_ = false;
+  if (!waits_for_needed() && (is_rebuilding_ || backlog.is_reconciling)) finished_ = false;
   if (finished_) ask_for_reports(backlog, now, kicks);
   return kicks;
 }
@@ -470,9 +361,8 @@ Json SyncTracker::result(Nanoseconds now, bool interrupted, const std::string& e
       fields.set("text", "--max-records was reached");
     }
     if (!target.pending) continue;
-    const bool unhindered = target.obstacle.code.empty();
-    fields.set("reason", unhindered ? "in_progress" : target.obstacle.code);
-    fields.set("text", unhindered ? "delivery had not finished; run `holdfast sync` again" : target.obstacle.text);
+    fields.set("reason", sync_obstacle_name(target.obstacle.code));
+    fields.set("text", target.obstacle.text);
   }
   const char* unfinished = interrupted ? "interrupted" : finished_ ? "blocked" : "timeout";
   const bool awaits_index = is_rebuilding_ && !waits_for_needed() && error.empty();
@@ -486,39 +376,6 @@ Json SyncTracker::result(Nanoseconds now, bool interrupted, const std::string& e
                       {"error", awaits_index ? rebuilding : error},
                       {"sources", sources_.result()},
                       {"targets", std::move(targets)}};
-}
-
-std::string sync_report_text(const Json& result) {
-  const std::string& outcome = result["outcome"].text();
-  const std::string elapsed = duration_text(std::chrono::seconds(std::llround(result["elapsed_s"].number())));
-  std::string text = outcome == "delivered"     ? "backlog delivered in " + elapsed
-                     : outcome == "limit"       ? "record limit reached in " + elapsed
-                     : outcome == "timeout"     ? "backlog not delivered within " + elapsed
-                     : outcome == "interrupted" ? "backlog not delivered: interrupted after " + elapsed
-                                                : "backlog not delivered";
-  if (outcome == "delivered" && result["targets"].list().empty()) text = "nothing to deliver";
-  std::string left = sync_sources_text(result["sources"]);
-  const char* separator = "; sent ";
-  for (const Json& target : result["targets"].list()) {
-    const std::string& name = target["name"].text();
-    if (const std::uint64_t records = target["delivered_records"].count(); records > 0)
-      text += fmt::format("{}{} to {}", std::exchange(separator, ", "), records_text(records), name);
-    if (const std::uint64_t records = target["rejected_records"].count(); records > 0)
-      left += fmt::format("  target {} rejected {}\n", name, records_text(records));
-    if (const std::uint64_t records = target["skipped_records"].count(); records > 0)
-      left += fmt::format("  {} skipped optional target {}\n", records_text(records), name);
-    if (!target["complete"].flag())
-      left += fmt::format("  {}target {} has {} left: {}\n", target["required"].flag() ? "" : "optional ", name,
-                          records_text(target["waiting_records"].count()), target["text"].text());
-  }
-  if (const std::uint64_t records = result["quarantined_records"].count(); records > 0)
-    left += fmt::format("  {} quarantined meanwhile; see `holdfast quarantine list`\n", records_text(records));
-  if (const std::uint64_t records = result["dropped_records"].count(); records > 0)
-    left += fmt::format("  {} expired, discarded or lost meanwhile; see `holdfast audit`\n", records_text(records));
-  for (const Json& warning : result["warnings"].list())
-    left += fmt::format("  warning ({}): {}\n", warning["code"].text(), warning["text"].text());
-  if (!result["error"].text().empty()) left += "  " + result["error"].text() + '\n';
-  return text + '\n' + left;
 }
 
 }  // namespace holdfast

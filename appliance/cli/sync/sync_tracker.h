@@ -10,7 +10,7 @@
 
 #include "appliance/base/json.h"
 #include "appliance/cli/sync/sync_sources.h"
-#include "appliance/status/byte_progress.h"
+#include "appliance/cli/sync/sync_text.h"
 #include "spool/base/clock.h"
 
 namespace holdfast {
@@ -22,12 +22,12 @@ class SyncTracker {
       : only_target_(std::move(only_target)), timeout_(timeout), spool_only_(spool_only) {}
 
   // The backlog grows until the sources have committed what was waiting. Returns the targets to kick now.
-  std::vector<std::string> note(const Json& backlog, Nanoseconds now);
+  std::vector<std::string> note(const SyncBacklog& backlog, Nanoseconds now);
   // Whether such a kick follows an earlier one. Only the first may skip the waits of failed records (rule D4).
   bool is_repeated_kick(const std::string& target) const { return targets_.at(target).kicks > 1; }
   SyncSources& sources() { return sources_; }
   // For a last response after the deliveries were stopped: updates the counts, but not the reasons.
-  void note_counts(const Json& backlog, Nanoseconds now);
+  void note_counts(const SyncBacklog& backlog, Nanoseconds now);
   // The alerts of the latest response about data that is lost, missing, misdated, or at risk at a source or target.
   const Json::List& warnings() const { return warnings_; }
 
@@ -52,8 +52,8 @@ class SyncTracker {
     void note(std::uint64_t value, bool counts);
   };
   struct Obstacle {
-    std::string code;
-    std::string text;
+    SyncObstacle code = SyncObstacle::none;
+    std::string text = sync_obstacle_text(SyncObstacle::none, {});
     bool lasting = false;  // it will not go away before the timeout
     bool failing = false;  // a kick may help
   };
@@ -81,16 +81,15 @@ class SyncTracker {
     std::uint64_t kicked_end = 0;  // the end of the backlog at the last kick
   };
 
-  void note_clock(const Json& clock);
-  void note_warnings(const Json& status);
-  void note_totals(const Json& backlog, bool first);
-  Obstacle obstacle_of(const Json& target, const Json& backlog, Nanoseconds time_left) const;
-  void note_targets(const Json& backlog, Nanoseconds now, bool grows);
-  static void note_refill(TrackedTarget& target, const Json& refill);
-  void note_fault(TrackedTarget& target, const Json& fields, const Json& fault, Nanoseconds now) const;
-  bool take_kick(TrackedTarget& target, const Json& fields, Nanoseconds now) const;
-  void ask_for_reports(const Json& backlog, Nanoseconds now, std::vector<std::string>& kicks);
-  bool awaits_uplink_for_messages(const Json& backlog, Nanoseconds now) const;
+  void note_clock(const SyncBacklog& backlog);
+  void note_totals(const SyncBacklog& backlog, bool first);
+  Obstacle obstacle_of(const SyncTarget& target, const SyncBacklog& backlog, Nanoseconds time_left) const;
+  void note_targets(const SyncBacklog& backlog, Nanoseconds now, bool grows);
+  static void note_refill(TrackedTarget& target, const SyncRefill& refill);
+  void note_fault(TrackedTarget& target, const SyncTarget& listed, Nanoseconds now) const;
+  bool take_kick(TrackedTarget& target, const SyncTarget& listed, Nanoseconds now) const;
+  void ask_for_reports(const SyncBacklog& backlog, Nanoseconds now, std::vector<std::string>& kicks);
+  bool awaits_uplink_for_messages(const SyncBacklog& backlog, Nanoseconds now) const;
   bool waits_for_needed() const;
   bool all_at_limit() const;
   bool worth_waiting_for(const TrackedTarget& target, Nanoseconds now) const;
@@ -115,8 +114,5 @@ class SyncTracker {
   bool finished_ = false;
   bool is_rebuilding_ = false;  // the spool's index, so the backlog is not yet known
 };
-
-// One line for the outcome, and one for each source or target that has something left.
-std::string sync_report_text(const Json& result);
 
 }  // namespace holdfast

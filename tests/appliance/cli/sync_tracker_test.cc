@@ -59,7 +59,7 @@ class Sync : public testing::Test {
                                       {"rebuilding", status.spool.rebuilding},
                                       {"unreported_losses", Json::Fields{{"hub", has_unreported_loss}}},
                                       {"status", status_answer(status)}};
-    return tracker->note(backlog, at);
+    return tracker->note(parse_sync_backlog(backlog, ""), at);
   }
 
   // Whether a new sync stops waiting within seconds.
@@ -149,8 +149,9 @@ TEST_F(Sync, RecordsThatArriveLater_AreNotWaitedFor) {
 TEST_F(Sync, RecordWhoseCommitWasUnderWay_DoesNotUndoTheResult) {
   deliver(0, 100);
   ASSERT_TRUE(gives_up());
-  tracker->note_counts(
-      Json::Fields{{"oldest_sequences", Json::Fields{{"hub", 100}}}, {"status", status_answer(status)}}, now);
+  const Json response =
+      Json::Fields{{"oldest_sequences", Json::Fields{{"hub", 100}}}, {"status", status_answer(status)}};
+  tracker->note_counts(parse_sync_backlog(response, ""), now);
   EXPECT_TRUE(delivered());
 }
 
