@@ -96,7 +96,7 @@ prepare() {
     node-red)
       version=4.1.18
       directory=$(install_from_npm "node-red@$version" node-red-contrib-influxdb@0.7.0) || return
-      environment=("HOLDFAST_NODE_MODULES=$directory/node_modules" 'GTEST_FILTER=*.NodeRed*')
+      environment=("HOLDFAST_NODE_MODULES=$directory/node_modules" 'GTEST_FILTER=NodeRed.*')
       programs=(integration_recipes_test) ;;
     oracle-nosql)
       version=5.5.4

@@ -370,7 +370,7 @@ TEST_F(LineProtocol, ClientsOnOtherHosts_KeepTheirLoginAndDatabase_AndPointsThei
   }
 }
 
-// A request to /level?n=N makes Node-RED write that level with each of its two InfluxDB clients.
+// A request to /v1?n=N or /v2?n=N makes Node-RED write that level with its client for that version of InfluxDB.
 void define_node_red(Server& node_red, const std::string& modules, int holdfast_port) {
   std::ofstream(node_red.directory / "settings.js") << fmt::format(
       "module.exports = {{uiHost: '127.0.0.1', uiPort: {}, httpAdminRoot: false, credentialSecret: false, "
@@ -384,45 +384,74 @@ void define_node_red(Server& node_red, const std::string& modules, int holdfast_
      "port": "PORT", "database": "plant"},
     {"id": "v2", "type": "influxdb", "influxdbVersion": "1.8-flux", "url": "http://127.0.0.1:PORT", "timeout": "60"},
     {"id": "ready", "z": "t", "type": "http in", "url": "/ready", "method": "get", "wires": [["reply"]]},
-    {"id": "in", "z": "t", "type": "http in", "url": "/level", "method": "get", "wires": [["point", "reply"]]},
+    {"id": "in1", "z": "t", "type": "http in", "url": "/v1", "method": "get", "wires": [["point", "reply"]]},
+    {"id": "in2", "z": "t", "type": "http in", "url": "/v2", "method": "get", "wires": [["point", "reply"]]},
     {"id": "reply", "z": "t", "type": "http response"},
-    {"id": "point", "z": "t", "type": "function", "func": "return {payload: {level: Number(msg.payload.n)}}",
-     "outputs": 1, "wires": [["out1", "out2"]]},
-    {"id": "out1", "z": "t", "type": "influxdb out", "influxdb": "v1", "measurement": "one"},
-    {"id": "out2", "z": "t", "type": "influxdb out", "influxdb": "v2", "measurement": "two", "database": "plant",
+    {"id": "point", "z": "t", "type": "function", "outputs": 2, "wires": [["out1"], ["out2"]],
+     "func": "const p = {payload: {level: +msg.payload.n}}; return msg.req.path == '/v1' ? [p, null] : [null, p]"},
+    {"id": "out1", "z": "t", "type": "influxdb out", "influxdb": "v1", "measurement": "tank"},
+    {"id": "out2", "z": "t", "type": "influxdb out", "influxdb": "v2", "measurement": "tank", "database": "plant",
      "precisionV18FluxV20": "ms"}])js",
                                                                "PORT", std::to_string(holdfast_port));
   node_red.define({"node", modules + "/node-red/red.js", "--userDir", node_red.directory.path()}, "/ready");
 }
 
-TEST_F(LineProtocol, NodeRed_PointsKeepTheirValuesAndTimes) {
-  const char* modules = std::getenv("HOLDFAST_NODE_MODULES");
-  if (modules == nullptr) GTEST_SKIP() << "needs the real program; run tests/interop/run.sh node-red";
-  listen_host_ = "0.0.0.0";
-  ASSERT_NO_FATAL_FAILURE(start_influxdb());
-  Server node_red;
-  define_node_red(node_red, modules, port_);
-  ASSERT_NO_FATAL_FAILURE(node_red.start());
-  const auto now = [] { return static_cast<std::uint64_t>(system_clock().wall().since_1970 / 1ms); };
-  std::vector<std::pair<std::uint64_t, std::uint64_t>> sent_between;
-  ASSERT_NO_FATAL_FAILURE(across_an_outage(server_, [&] {
-    const std::uint64_t before = now(), level = sent_between.size();
-    ASSERT_EQ(web_request(node_red.port, fmt::format("/level?n={}", level)).status, 200);
-    ASSERT_TRUE(comes_true([&] { return box_.status()["accounting"]["taken"].count() == 2 * (level + 1); }));
-    sent_between.emplace_back(before, now());
-  }));
-  for (const char* measurement : {"one", "two"}) {
-    const Json levels =
-        parse_json(query(fmt::format("SELECT level FROM {}&epoch=ms", measurement)).body).value_or(Json());
-    const Json::List& points = levels["results"].list().at(0)["series"].list().at(0)["values"].list();
-    ASSERT_EQ(points.size(), sent_between.size()) << measurement;
-    for (const Json& point : points) {
-      const auto [before, after] = sent_between.at(point.list().at(1).count());
-      EXPECT_TRUE(point.list()[0].count() >= before && point.list()[0].count() <= after) << json_text(point);
-    }
+class NodeRed : public LineProtocol {
+ protected:
+  void SetUp() override {
+    if (modules_ == nullptr) GTEST_SKIP() << "needs the real program; run tests/interop/run.sh node-red";
+    listen_host_ = "0.0.0.0";
   }
-  const std::string log = file_text(node_red.directory / "log");
-  EXPECT_EQ(log.find("[error]"), std::string::npos) << log;
+
+  void write_levels(const char* client) {
+    Server node_red;
+    define_node_red(node_red, modules_, port_);
+    ASSERT_NO_FATAL_FAILURE(node_red.start());
+    const auto now = [] { return static_cast<std::uint64_t>(system_clock().wall().since_1970 / 1ms); };
+    ASSERT_NO_FATAL_FAILURE(across_an_outage(server_, [&] {
+      const std::uint64_t before = now(), level = sent_between_.size();
+      ASSERT_EQ(web_request(node_red.port, fmt::format("/{}?n={}", client, level)).status, 200);
+      ASSERT_TRUE(comes_true([&] { return box_.status()["accounting"]["taken"].count() == level + 1; }));
+      sent_between_.emplace_back(before, now());
+    }));
+    const std::string log = file_text(node_red.directory / "log");
+    EXPECT_EQ(log.find("[error]"), std::string::npos) << log;
+  }
+
+  void expect_time(const Json& level, const Json& unix_ms) const {
+    const auto [before, after] = sent_between_.at(level.count());
+    EXPECT_TRUE(unix_ms.count() >= before && unix_ms.count() <= after) << json_text(level) << ' ' << json_text(unix_ms);
+  }
+
+ private:
+  const char* const modules_ = std::getenv("HOLDFAST_NODE_MODULES");
+  std::vector<std::pair<std::uint64_t, std::uint64_t>> sent_between_;
+};
+
+TEST_F(NodeRed, Version1Client_PointsKeepTheirValuesAndTimes) {
+  ASSERT_NO_FATAL_FAILURE(start_influxdb());
+  ASSERT_NO_FATAL_FAILURE(write_levels("v1"));
+  const Json levels = parse_json(query("SELECT level FROM tank&epoch=ms").body).value_or(Json());
+  const Json::List& points = levels["results"].list().at(0)["series"].list().at(0)["values"].list();
+  EXPECT_EQ(points.size(), 3U);
+  for (const Json& point : points) expect_time(point.list().at(1), point.list().at(0));
+}
+
+// InfluxDB 1.6 lacks the path that this client uses.
+TEST_F(NodeRed, Version2Client_PointsKeepTheirValuesAndTimes) {
+  ASSERT_NO_FATAL_FAILURE(start_victoria_metrics());
+  ASSERT_NO_FATAL_FAILURE(write_levels("v2"));
+  ASSERT_TRUE(comes_true([&] { return victoria_metrics_values(server_, "tank_level", began_, login_).size() == 3; }));
+  const std::string path =
+      fmt::format("/api/v1/export/csv?format=__value__,__timestamp__:unix_ms&match=tank_level&start={}&end={}", began_,
+                  unix_seconds() + 1);
+  std::istringstream lines(web_request(server_.port, path, login_).body);
+  std::size_t points = 0;
+  for (std::string line; std::getline(lines, line); ++points) {
+    const Json point = parse_json('[' + line + ']').value_or(Json());
+    expect_time(point.list().at(0), point.list().at(1));
+  }
+  EXPECT_EQ(points, 3U);
 }
 
 TEST_F(LineProtocol, InfluxDbStoresEveryPointAtItsTime) {
