@@ -4,8 +4,10 @@
 // Threads: as for Target.
 #pragma once
 
+#include <functional>
 #include <optional>
 
+#include "forwarder/device_health.h"
 #include "forwarder/outcome.h"
 #include "spool/base/clock.h"
 #include "spool/base/result.h"
@@ -21,6 +23,9 @@ class ReportingTarget {
   // Whether the upstream has confirmed a report that was made at this monotonic time or later, and after the last
   // delivery. Without `since`, only the delivery counts.
   virtual bool has_reported(std::optional<Nanoseconds> /*since*/) const { return true; }
+  // Before the first call, if other targets also have records for the upstream. It then gets the result of `report`,
+  // while DeviceContext::health, with only this target's backlog, still decides when.
+  virtual void set_sent_report(const std::function<DeviceHealth()>& /*report*/) {}
   // The next call carries a report, even if the last one is recent.
   virtual void make_report_due() {}
   // Sends a report that asks for up to so many bytes of messages. The answer goes to DeviceContext::downlink.

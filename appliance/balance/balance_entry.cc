@@ -168,6 +168,8 @@ Json bound_json(const DeviceBound& bound) {
   if (bound.requeued_at != Nanoseconds(0)) fields.emplace_back("requeued_at", stored_time_json(bound.requeued_at));
   if (bound.quarantined_since) fields.emplace_back("quarantined_since", stored_time_json(*bound.quarantined_since));
   fields.emplace_back("first_report_at", stored_time_json(bound.first_report_at));
+  if (bound.unloaded_until != Nanoseconds(0))
+    fields.emplace_back("unloaded_until", stored_time_json(bound.unloaded_until));
   return fields;
 }
 
@@ -177,7 +179,8 @@ DeviceBound bound_from_json(const Json& fields, bool has_quarantine) {
           stored_time(fields["earlier"]),
           stored_time(fields["requeued_at"]),
           has_quarantine ? std::optional(stored_time(fields["quarantined_since"])) : std::nullopt,
-          stored_time(fields["first_report_at"])};
+          stored_time(fields["first_report_at"]),
+          stored_time(fields["unloaded_until"])};
 }
 
 }  // namespace holdfast

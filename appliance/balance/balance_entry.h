@@ -21,6 +21,8 @@ struct DeviceBound {
   // With a quarantine: its records were accepted at this time or later.
   std::optional<Nanoseconds> quarantined_since{};
   Nanoseconds first_report_at{0};  // or the time of its oldest record (B10)
+  // A stick has brought everything until then, so the device keeps such records only for their receipts.
+  Nanoseconds unloaded_until{0};
 };
 
 // What one hub's spool holds of the device. Only that hub writes it.

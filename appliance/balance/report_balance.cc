@@ -149,40 +149,31 @@ bool note_restored_view(BalanceEntry& entry, const ReceivedReport& report, const
   return true;
 }
 
-}  // namespace
-
-// An untrusted clock that agrees with the hub's is as good, because the records have its times.
-Nanoseconds made_at(const ReceivedReport& report) {
-  const std::optional<SpoolTotals>& totals = report.health.totals;
-  if (!totals) return Nanoseconds(0);
-  const Nanoseconds claimed = totals->made_at, earliest = report.at - kLongestReportDelay;
-  if (totals->knows_time) return std::min(claimed, report.at);
-  if (report.by_stick) return Nanoseconds(0);
-  return std::max(claimed >= earliest && claimed <= report.at ? claimed : earliest, Nanoseconds(0));
+bool is_same_spool(const ReceivedReport& one, const ReceivedReport& other) {
+  const std::optional<SpoolTotals>&own = one.health.totals, &theirs = other.health.totals;
+  return own && theirs && epoch_id(*own) == epoch_id(*theirs);
 }
 
-bool note_totals(BalanceEntry& entry, const ReceivedReport& report, Nanoseconds delivered_until) {
-  const bool has_alerts = note_device_alerts(entry, report, nullptr, delivered_until);
-  const std::optional<SpoolTotals>& totals = report.health.totals;
-  if (!totals) return has_alerts;
-  const SiteLoss gone{LossKind::gone, epoch_id(*totals), totals->gone, delivered_until, report.at};
-  return note_reading(entry.losses, gone, entry.cleared) || has_alerts;
+void add_later_mark(DeviceBound& bound, const HubMark& mark) {
+  const auto known = std::ranges::find_if(bound.marks, [&](const HubMark& one) { return one.is_of_same_run(mark); });
+  if (known == bound.marks.end()) {
+    bound.marks.push_back(mark);
+  } else if (known->position < mark.position) {
+    *known = mark;
+  }
 }
 
-bool note_newest(BalanceEntry& entry, const ReceivedReport& report, const ReceivedReport* previous,
-                 Nanoseconds delivered_until, std::optional<KnownHubs> hubs) {
-  bool changed = hubs && note_absent_hubs(entry, report, delivered_until, *hubs);
-  changed = (hubs && note_restored_view(entry, report, previous, delivered_until, *hubs)) || changed;
-  if (previous == nullptr) return changed;
-  // The total falls on a restored card, and when a renamed target forgets what was withheld from it.
-  if (const auto& totals = report.health.totals; totals && is_surely_later(report, *previous))
-    changed = lower_reading(entry.losses, LossKind::gone, epoch_id(*totals), totals->gone) || changed;
-  changed = note_former_spool(entry, report, *previous, delivered_until) || changed;
-  return note_device_alerts(entry, report, previous, delivered_until) || changed;
+// For a report whose backlog has arrived. A quarantined record can return with its old time. The report of a device
+// before 0.7.0 omits the backlog of its other targets for this hub.
+Nanoseconds unloaded_until(const ReceivedReport& report) {
+  const DeviceHealth& health = report.health;
+  const bool has_one_queue = health.version.starts_with("0.5.") || health.version.starts_with("0.6.");
+  const bool is_whole = health.totals && !health.totals->is_partial && health.quarantined == 0 && !has_one_queue;
+  return report.by_stick && is_whole ? made_at(report) : Nanoseconds(0);
 }
 
-DeviceBound bound_of(const ReceivedReport& report, const ReceivedReport* previous, const BalanceEntry& entry,
-                     KnownHubs hubs) {
+DeviceBound reported_bound(const ReceivedReport& report, const ReceivedReport* previous, const BalanceEntry& entry,
+                           KnownHubs hubs) {
   const DeviceHealth& health = report.health;
   const SpoolTotals totals = health.totals.value_or(SpoolTotals());
   const DeviceBound* last = previous != nullptr ? previous->bound : nullptr;
@@ -222,14 +213,71 @@ DeviceBound bound_of(const ReceivedReport& report, const ReceivedReport* previou
   return bound;
 }
 
+}  // namespace
+
+// An untrusted clock that agrees with the hub's is as good, because the records have its times.
+Nanoseconds made_at(const ReceivedReport& report) {
+  const std::optional<SpoolTotals>& totals = report.health.totals;
+  if (!totals) return Nanoseconds(0);
+  const Nanoseconds claimed = totals->made_at, earliest = report.at - kLongestReportDelay;
+  if (totals->knows_time) return std::min(claimed, report.at);
+  if (report.by_stick) return Nanoseconds(0);
+  return std::max(claimed >= earliest && claimed <= report.at ? claimed : earliest, Nanoseconds(0));
+}
+
+bool note_totals(BalanceEntry& entry, const ReceivedReport& report, Nanoseconds delivered_until) {
+  const bool has_alerts = note_device_alerts(entry, report, nullptr, delivered_until);
+  const std::optional<SpoolTotals>& totals = report.health.totals;
+  if (!totals) return has_alerts;
+  const SiteLoss gone{LossKind::gone, epoch_id(*totals), totals->gone, delivered_until, report.at};
+  return note_reading(entry.losses, gone, entry.cleared) || has_alerts;
+}
+
+bool note_newest(BalanceEntry& entry, const ReceivedReport& report, const ReceivedReport* previous,
+                 Nanoseconds delivered_until, std::optional<KnownHubs> hubs) {
+  bool changed = hubs && note_absent_hubs(entry, report, delivered_until, *hubs);
+  changed = (hubs && note_restored_view(entry, report, previous, delivered_until, *hubs)) || changed;
+  if (previous == nullptr) return changed;
+  // The total falls on a restored card, and when a renamed target forgets what was withheld from it.
+  if (const auto& totals = report.health.totals; totals && is_surely_later(report, *previous))
+    changed = lower_reading(entry.losses, LossKind::gone, epoch_id(*totals), totals->gone) || changed;
+  changed = note_former_spool(entry, report, *previous, delivered_until) || changed;
+  return note_device_alerts(entry, report, previous, delivered_until) || changed;
+}
+
+DeviceBound bound_of(const ReceivedReport& report, const ReceivedReport* previous, const BalanceEntry& entry,
+                     KnownHubs hubs) {
+  DeviceBound bound = reported_bound(report, previous, entry, hubs);
+  const DeviceBound* last = previous != nullptr ? previous->bound : nullptr;
+  if (last == nullptr || last->unloaded_until <= bound.until || !is_same_spool(report, *previous)) return bound;
+  // The backlog begins with records that have arrived, and whose receipts have yet to return (B4).
+  DeviceBound carried = bound;
+  carried.until = carried.unloaded_until = last->unloaded_until;
+  for (const HubMark& mark : last->marks) {
+    if (!is_counted(mark, entry, hubs)) add_later_mark(carried, mark);
+  }
+  return carried.marks.size() < HubEntry::kMostMarks ? carried : bound;
+}
+
 DeviceBound closed_bound(const ReceivedReport& report, DeviceBound bound, const std::optional<HubMark>& mark) {
   if (report.health.totals.value_or(SpoolTotals()).is_partial) return bound;
   bound.until = made_at(report);
   bound.requeued_at = Nanoseconds(0);
+  if (report.health.backlog_records > 0) bound.unloaded_until = unloaded_until(report);
   if (!mark) return bound;
   std::erase_if(bound.marks, [&](const HubMark& one) { return one.is_of_same_run(*mark); });
   bound.marks.push_back(*mark);
   return bound;
+}
+
+std::optional<DeviceBound> unloaded_bound(const ReceivedReport& report, const ReceivedReport& stored,
+                                          const std::optional<HubMark>& mark) {
+  if (stored.bound == nullptr || !is_same_spool(report, stored) || unloaded_until(report) <= stored.bound->until)
+    return std::nullopt;
+  DeviceBound bound = *stored.bound;
+  bound.until = bound.unloaded_until = unloaded_until(report);
+  if (mark) add_later_mark(bound, *mark);
+  return bound.marks.size() <= HubEntry::kMostMarks ? std::optional(bound) : std::nullopt;
 }
 
 }  // namespace holdfast

@@ -35,5 +35,8 @@ DeviceBound bound_of(const ReceivedReport& report, const ReceivedReport* previou
                      KnownHubs hubs);
 // The report's whole backlog has been accepted, the last of it with this mark.
 DeviceBound closed_bound(const ReceivedReport& report, DeviceBound bound, const std::optional<HubMark>& mark);
+// The same for a report on a stick that is older than the `stored` one. Empty if it proves nothing new.
+std::optional<DeviceBound> unloaded_bound(const ReceivedReport& report, const ReceivedReport& stored,
+                                          const std::optional<HubMark>& mark);
 
 }  // namespace holdfast

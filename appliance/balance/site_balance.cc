@@ -93,6 +93,8 @@ SiteBalance site_balance(const DeviceBound* bound, const BalanceEntry& entry, Kn
   for (const HubEntry& hub : entry.hubs) {
     add(hub.losses);
     if (is_absent(hub.hub, entry, hubs)) continue;
+    if (const auto& oldest = hub.holdings.oldest)
+      balance.hub_oldest = std::min(balance.hub_oldest.value_or(*oldest), *oldest);
     balance.hub_waiting += hub.holdings.waiting;
     balance.hub_quarantined += hub.holdings.quarantined;
   }

@@ -23,6 +23,7 @@ struct SiteBalance {
   Nanoseconds delivered_until{0}, first_report_at{0};  // see the function below, and DeviceBound
   Nanoseconds former_spool_until{0};                   // until then, the site had another spool; no clear changes it
   std::string refill_remainder;                        // why no refill has ended the unaccounted loss; may be empty
+  std::optional<Nanoseconds> hub_oldest;               // when the site accepted the oldest record that waits at a hub
 
   std::uint64_t records(LossGroup group) const;
   // The codes of the losses that have no number.

@@ -9,7 +9,6 @@
 
 #include "appliance/carry/stick_times.h"
 #include "appliance/status/device_report.h"
-#include "appliance/status/hub_message_counts.h"
 #include "crypto/text.h"
 #include "forwarder/bundle/bundle.h"
 #include "forwarder/bundle/claim_files.h"
@@ -449,10 +448,8 @@ Result<Json> CarryService::next_bundle(const Premises& premises, const Json& arg
 
 DeviceHealth CarryService::stick_report(const Premises& premises, const TargetConfig& target) const {
   if (reports_ != nullptr) reports_->sync_counts(clock_.monotonic());
-  const ApplianceStatus status = premises.status();
-  DeviceHealth report = device_report(status, target, uplinks_, ReportPath::stick);
-  leave_out_hub_messages(premises.spool, status.spool, report);
-  add_large_files(premises.spool, status, target.name, report);
+  const HubScope scope = reports_ != nullptr ? reports_->scope_of(target.name) : HubScope();
+  DeviceHealth report = report_for_hub(premises.spool, premises.status(), target, uplinks_, ReportPath::stick, scope);
   if (reports_ != nullptr) reports_->complete(target.name, report);
   return report;
 }

@@ -173,7 +173,8 @@ Result<Json> spool_retarget(const Premises& premises, const Json& arguments) {
   if (*from == *to) return invalid("the old and new targets must differ");
   const auto count = premises.spool.retarget(*from, *to);
   if (!count) return count.error();
-  if (premises.reports != nullptr) HOLDFAST_TRY(premises.reports->note_withheld(arguments["from"].text(), *count));
+  if (premises.reports != nullptr && !premises.reports->share_hub(arguments["from"].text(), arguments["to"].text()))
+    HOLDFAST_TRY(premises.reports->note_withheld(arguments["from"].text(), *count));
   return Json(Json::Fields{{"changed", *count}});
 }
 

@@ -241,10 +241,11 @@ Result<Json> export_records(const Premises& premises, const Json& arguments, Spo
   Json::List records, bad;
   std::uint64_t bytes = 0;
   const auto add = [&](const auto& record) -> Result<void> {
-    const auto read = spool.read(record);
+    auto read = spool.read(record);
     if (!read) return read.error();
-    if (const auto* opened = std::get_if<OpenedRecord>(&*read)) {
+    if (auto* opened = std::get_if<OpenedRecord>(&*read)) {
       if (!has_wanted_body(*filter, *opened)) return {};
+      if (place == SpoolArea::quarantine) opened->summary.waiting.clear();  // it is not queued for those that lack it
       records.push_back(opened_answer(*opened, names_of(spool), PayloadForm::compact));
       bytes += record.size;
     } else if (const ReadFailure failure = std::get<ReadFailure>(*read); failure != ReadFailure::gone) {

@@ -196,6 +196,17 @@ std::vector<std::string> incomplete_clauses(const FleetRow& row, Nanoseconds unt
   return clauses;
 }
 
+std::vector<std::string> unexcused_clauses(const FleetRow& row, Nanoseconds until) {
+  std::vector<std::string> clauses;
+  if (row.balance.hub_oldest.value_or(until) < until)
+    clauses.emplace_back("--allow-late does not excuse records that wait at the hub; run `holdfast status` there");
+  if (const std::vector<std::string> faults = row.holding_faults(until); !faults.empty())
+    clauses.push_back(fmt::format(
+        "--allow-late does not excuse data that a fault holds back ({}); repair it, and let the device call",
+        fmt::join(faults, ", ")));
+  return clauses;
+}
+
 std::vector<Alert> balance_alerts(const FleetView& view) {
   std::vector<Alert> alerts;
   for (const LossGroup group : kLossGroups) {
@@ -210,7 +221,11 @@ std::vector<Alert> balance_alerts(const FleetView& view) {
     std::uint64_t rest = 0;
     for (const FleetRow* row : rows) {
       if (sites.size() < kMostSitesInAlert) {
-        sites.push_back(fmt::format("Site {}: {}", row->label(), amount_text(row->balance, group)));
+        // Nothing is missing, so the periods of several sites are left to their rows.
+        const bool is_short = group == LossGroup::untrusted_times && rows.size() > 1;
+        sites.push_back(
+            fmt::format("Site {}: {}", row->label(),
+                        is_short ? counted(row->balance.untrusted_times, "record") : amount_text(row->balance, group)));
       } else {
         rest += row->balance.records(group);
       }

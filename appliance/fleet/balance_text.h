@@ -20,6 +20,8 @@ std::string refill_clause(const RefillStatus& refill);
 std::vector<std::string> missing_clauses(const FleetRow& row);
 // Why the site is not complete until this time; empty if it is.
 std::vector<std::string> incomplete_clauses(const FleetRow& row, Nanoseconds until);
+// Why --allow-late does not excuse a late site, other than its age.
+std::vector<std::string> unexcused_clauses(const FleetRow& row, Nanoseconds until);
 
 // The loss alerts, which name the sites. `view` has all rows.
 std::vector<Alert> balance_alerts(const FleetView& view);

@@ -65,6 +65,7 @@ Json hold_json(const FleetHold& hold) {
                       {"at", format_time(hold.at.count())}};
   if (hold.last_on_stick != 0) fields.emplace_back("last_on_stick", hold.last_on_stick);
   if (!hold.other_codes.empty()) fields.emplace_back("other_codes", json_list(hold.other_codes));
+  if (hold.oldest > Nanoseconds(0)) fields.emplace_back("oldest", stored_time_json(hold.oldest));
   return fields;
 }
 
@@ -75,6 +76,7 @@ void read_contact_fields(const Json& fields, FleetContact& contact) {
                              static_cast<std::uint16_t>(hold["subject"].count()),
                              std::min<std::uint64_t>(hold["records"].count(), UINT32_MAX),
                              fleet_time(hold["at"]).value_or(contact.at), hold["last_on_stick"].count()});
+    contact.holds.back().oldest = stored_time(hold["oldest"]);
     for (const Json& code : hold["other_codes"].list())
       contact.holds.back().add_code(fleet_word(code, kLongestFleetCode));
   }

@@ -36,6 +36,7 @@ struct FleetHold {
   // If an `unload` has left them on a stick, their highest sequence; otherwise 0. Later records say nothing about them.
   std::uint64_t last_on_stick = 0;
   std::vector<std::string> other_codes{};  // of further targets that lack them
+  Nanoseconds oldest{0};                   // when the device accepted the oldest; zero if that is unknown
 
   void add_code(std::string_view other);
 };

@@ -64,17 +64,29 @@ bool add_hold(std::vector<FleetHold>& holds, const FleetHold& hold) {
     return true;
   }
   if (place == holds.end()) {
-    if (std::ranges::any_of(holds, is_alike)) return false;
+    if (const auto alike = std::ranges::find_if(holds, is_alike); alike != holds.end())
+      return std::exchange(alike->oldest, std::min(alike->oldest, hold.oldest)) > hold.oldest;
     --place;
   }
   const FleetHold former = std::exchange(*place, hold);
-  return !is_alike(former) || former.last_on_stick != hold.last_on_stick;
+  place->oldest = std::min(former.oldest, hold.oldest);
+  return !is_alike(former) || former.last_on_stick != hold.last_on_stick || hold.oldest < former.oldest;
 }
 
 // P6. Repeats and later pieces must not settle the record that stands for the rest of a large file.
 std::uint64_t deliverable_records(const DeviceHealth& report) {
   const bool has_large_file = report.backlog_records > 0 && report.totals && omits_only_large_files(*report.totals);
   return report.backlog_records - (has_large_file ? 1 : 0);
+}
+
+// Sibling targets (B11) load their records into one file, and each adds a report of all of them.
+bool has_same_backlog(const DeviceHealth& one, const DeviceHealth& other) {
+  return one.stamp && other.stamp && one.stamp->spool == other.stamp->spool && one.stamp->run == other.stamp->run &&
+         one.stamp->next_sequence == other.stamp->next_sequence && one.backlog_records == other.backlog_records;
+}
+
+Nanoseconds unloaded_until_of(const FleetContact& value) {
+  return value.bound ? value.bound->unloaded_until : Nanoseconds(0);
 }
 
 }  // namespace
@@ -89,6 +101,8 @@ FleetEntry FleetUpdater::known_entry(const Device& device, const FleetEvent& eve
   for (const auto slot : {&FleetEntry::report, &FleetEntry::contact, &FleetEntry::refusal}) {
     const std::optional<FleetContact>& own = device.written.*slot;
     std::optional<FleetContact>& stored = entry.*slot;
+    // An `unload` in another process can complete a report without changing its time.
+    if (own && stored && stored->at == own->at && unloaded_until_of(*stored) > unloaded_until_of(*own)) continue;
     // A time in the future comes from a wrong clock.
     if (own && (!stored || stored->at <= own->at || stored->at > event.at + kGatewayClockSkew)) stored = own;
   }
@@ -134,30 +148,39 @@ void FleetUpdater::balance_report(Device& device, const FleetEvent& event, const
 
 // The stored report with a later bound, if these outcomes complete its backlog. Only records that travel with the
 // report count, because any others may be repeats (B4).
-std::optional<FleetContact> FleetUpdater::closed_report(Device& device, const FleetEntry& entry,
+std::optional<FleetContact> FleetUpdater::closed_report(Device& device, const FleetEntry& entry, Nanoseconds now,
                                                         std::span<const FleetOutcome> outcomes,
                                                         const std::optional<ReportStamp>& stamp) const {
-  const std::optional<ReportStamp>& own = by_stick_ ? device.stick_report : stamp;
-  if (!own || !entry.report || !entry.report->health || !entry.report->bound) return std::nullopt;
-  const DeviceHealth& health = *entry.report->health;
-  if (health.stamp != own || health.backlog_records == 0) return std::nullopt;
+  if (!entry.report || !entry.report->health || !entry.report->bound || (by_stick_ && !device.stick_report))
+    return std::nullopt;
+  const DeviceHealth& health = by_stick_ ? *device.stick_report : *entry.report->health;
+  if (!health.stamp || (!by_stick_ && health.stamp != stamp) || health.backlog_records == 0) return std::nullopt;
   std::uint64_t accepted = by_stick_ ? device.accepted_from_stick : 0;
   std::optional<HubMark> mark = by_stick_ ? device.stick_mark : std::nullopt;
   for (const FleetOutcome& outcome : outcomes) {
-    if (!outcome.code.empty() || outcome.rejected || outcome.sequence >= own->next_sequence) continue;
+    if (outcome.sequence >= health.stamp->next_sequence) continue;
+    if (!outcome.code.empty() || outcome.rejected) {
+      device.stick_has_failed = by_stick_;
+      continue;
+    }
     ++accepted;
     if (outcome.mark && (!mark || outcome.mark->position > mark->position)) mark = outcome.mark;
   }
   device.accepted_from_stick = accepted;
   device.stick_mark = mark;
-  if (accepted != health.backlog_records) return std::nullopt;
+  if (accepted != health.backlog_records || device.stick_has_failed) return std::nullopt;
   FleetContact report = *entry.report;
-  report.bound = std::make_shared<DeviceBound>(closed_bound({health, report.at, report.by_stick}, *report.bound, mark));
+  const ReceivedReport stored{*report.health, report.at, report.by_stick, report.bound.get()};
+  const std::optional<DeviceBound> bound = health.stamp == report.health->stamp
+                                               ? closed_bound(stored, *report.bound, mark)
+                                               : unloaded_bound({health, now, true}, stored, mark);
+  if (!bound) return std::nullopt;
+  report.bound = std::make_shared<DeviceBound>(*bound);
   return report;
 }
 
 void FleetUpdater::end_file() {
-  for (auto& [fingerprint, device] : devices_) device.stick_report.reset();
+  for (auto& [fingerprint, device] : devices_) device.stick_report = {};
 }
 
 void FleetUpdater::count_untrusted(const FleetEvent& event, std::uint64_t records) {
@@ -199,9 +222,12 @@ FleetUpdater::Values FleetUpdater::contact(const FleetEvent& event, const std::o
     const ReportAge age = entry.report ? compare_reports(report, *entry.report) : ReportAge::newer;
     if (by_stick_) {
       device.stick_age = age;
-      device.stick_report = health->stamp;
-      device.accepted_from_stick = 0;
-      device.stick_mark.reset();
+      if (!device.stick_report || !has_same_backlog(*device.stick_report, *health)) {
+        device.accepted_from_stick = 0;
+        device.stick_mark.reset();
+        device.stick_has_failed = false;
+      }
+      device.stick_report = health;
     }
     balance_report(device, event, entry, report, age == ReportAge::newer);
     if (age == ReportAge::newer) {
@@ -290,6 +316,8 @@ FleetUpdater::Values FleetUpdater::outcomes(const FleetEvent& event, std::span<c
       auto& [hold, first_sequence] = subjects[outcome.subject];
       first_sequence = std::min(first_sequence, outcome.sequence);
       if (!outcome.code.empty()) {
+        const Nanoseconds accepted = outcome.clock_trusted ? outcome.accepted_at : Nanoseconds(0);
+        hold.oldest = hold.records == 0 ? accepted : std::min(hold.oldest, accepted);
         if (hold.records++ == 0) hold.code = outcome.code;
         for (const HubFault& fault : outcome.hub_faults) hold.add_code(fault.code);
         if (by_stick_) hold.last_on_stick = std::max({hold.last_on_stick, outcome.sequence, std::uint64_t{1}});
@@ -328,7 +356,8 @@ FleetUpdater::Values FleetUpdater::outcomes(const FleetEvent& event, std::span<c
   contact.progress.released |= had_holds && contact.holds.empty();
   Values values;
   if (changed) values.push_back(std::move(contact));
-  if (auto report = closed_report(device, entry, outcomes, report_stamp)) values.push_back(*std::move(report));
+  if (auto report = closed_report(device, entry, event.at, outcomes, report_stamp))
+    values.push_back(*std::move(report));
   return remember(device, std::move(values));
 }
 

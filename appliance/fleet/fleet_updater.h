@@ -32,6 +32,7 @@ struct FleetOutcome {
   std::span<const HubFault> hub_faults{};
   std::optional<HubMark> mark{};
   bool has_untrusted_time = false;  // and it is new at the hub
+  bool clock_trusted = false;       // for `accepted_at`
 };
 
 struct FleetEvent {
@@ -77,10 +78,11 @@ class FleetUpdater {
   };
   struct Device {
     FleetEntry written;
-    // Of the last report from this stick, while its file lasts: how much of its backlog has been accepted.
-    std::optional<ReportStamp> stick_report{};
+    // The last report from this stick, while its file lasts, and how much of its backlog has been accepted.
+    HeapOptional<DeviceHealth> stick_report{};
     std::uint64_t accepted_from_stick = 0;
     std::optional<HubMark> stick_mark{};
+    bool stick_has_failed = false;           // for one of those records
     ReportAge stick_age = ReportAge::newer;  // of the last report from this stick; later bundles belong to it
     std::vector<std::uint16_t> held_here{};  // the subjects that were held during this `unload`
     Nanoseconds refusals_since{0};
@@ -98,7 +100,7 @@ class FleetUpdater {
   void store_losses(Device& device, const FleetEvent& event, BalanceEntry balance, bool must_sync);
   void balance_report(Device& device, const FleetEvent& event, const FleetEntry& entry, FleetContact& report,
                       bool is_newest);
-  std::optional<FleetContact> closed_report(Device& device, const FleetEntry& entry,
+  std::optional<FleetContact> closed_report(Device& device, const FleetEntry& entry, Nanoseconds now,
                                             std::span<const FleetOutcome> outcomes,
                                             const std::optional<ReportStamp>& stamp) const;
   std::uint64_t newly_confirmed(Device& device, std::span<const FleetOutcome> outcomes, Nanoseconds now);

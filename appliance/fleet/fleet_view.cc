@@ -1,6 +1,7 @@
 #include "appliance/fleet/fleet_view.h"
 
 #include <algorithm>
+#include <array>
 #include <functional>
 #include <numeric>
 #include <tuple>
@@ -11,6 +12,8 @@
 #include "appliance/balance/report_balance.h"
 #include "appliance/fleet/alert_phrases.h"
 #include "appliance/fleet/fleet_text.h"
+#include "appliance/status/device_report.h"
+#include "forwarder/partial_report.h"
 
 namespace holdfast {
 namespace {
@@ -73,6 +76,7 @@ void add_holds(FleetRow& row, const FleetContact& contact, Nanoseconds silence) 
         if (std::ranges::count(codes, code) == 0) codes.push_back(code);
       }
     };
+    row.oldest_held = std::min(row.oldest_held.value_or(hold.oldest), hold.oldest);
     const bool is_on_stick = hold.last_on_stick != 0;
     add_to(is_overdue && !is_on_stick && !is_gateway_code(hold.code) ? row.unconfirmed : row.refused);
     if (is_on_stick) add_to(row.on_stick);
@@ -222,9 +226,15 @@ FleetRow make_fleet_row(const FleetMember& member, const FleetEntries& entries, 
     row.reported_at = entry.report->at;
     row.health = entry.report->health.copy();
   }
+  // That release reports the alert for messages from the hub, and counts every other quarantined record (B11).
+  if (row.health && row.health->version == "0.6.0" && row.health->takes_messages && row.health->quarantined == 0)
+    std::erase(row.health->holds, "quarantine");
   set_balance(row, entry.bound(), entry.balance, hubs);
   if (row.health) apply_progress(row, *row.health, entry);
-  if (const auto refusal = entry.open_refusal(now)) row.refused.push_back(refusal->refused);
+  if (const auto refusal = entry.open_refusal(now)) {
+    row.refused.push_back(refusal->refused);
+    row.oldest_held = Nanoseconds(0);
+  }
   row.gateway_key = entry.gateway_key();
   row.last_contact = entry.last_contact();
   if (entry.contact) add_holds(row, *entry.contact, now - row.last_contact.value_or(now));
@@ -349,6 +359,32 @@ SiteVerdict FleetRow::verdict() const {
   const bool omits_input = health && health->totals && health->totals->is_partial;
   return ever == SiteVerdict::late && state != FleetState::late && !waits && !omits_input ? SiteVerdict::complete
                                                                                           : ever;
+}
+
+std::vector<std::string> FleetRow::holding_faults(Nanoseconds until) const {
+  // These keep queued records back even while the link works.
+  constexpr std::array<AlertCode, 5> kQueueFaults{"budget_wasted", "record_exceeds_budget", "record_not_carried",
+                                                  "records_unreadable", "target_held"};
+  std::vector<std::string> faults;
+  if (oldest_held && *oldest_held < until) {
+    faults = refused;
+    faults.insert(faults.end(), unconfirmed.begin(), unconfirmed.end());
+  }
+  if (!health || health->waiting) return faults;
+  const bool omits_input = health->totals && omits_undated_input(*health->totals);
+  const Nanoseconds oldest = health->oldest_age ? reported_at.value_or(until) - *health->oldest_age : Nanoseconds(0);
+  const bool has_earlier_records = health->backlog_records > unloaded && oldest < until;
+  for (const std::string& code : health->holds) {
+    const auto is_among = [&](const auto& codes) { return std::ranges::count(codes, AlertCode::find(code)) > 0; };
+    const bool blocks_input = is_among(kUnreadFileAlerts) || is_among(kBlockedSourceAlerts) || code == "target_gone";
+    if ((omits_input && blocks_input) || (has_earlier_records && is_among(kQueueFaults))) faults.push_back(code);
+  }
+  return faults;
+}
+
+bool FleetRow::is_excused(Nanoseconds until, Nanoseconds allowance) const {
+  return verdict(until) == SiteVerdict::late && until - balance.complete_until.value_or(Nanoseconds(0)) < allowance &&
+         balance.hub_oldest.value_or(until) >= until && holding_faults(until).empty();
 }
 
 const char* verdict_name(SiteVerdict verdict) {

@@ -52,6 +52,8 @@ struct FleetRow {
   bool is_removed = false;                          // the site has no enrolled key, and only its balance is left
   std::uint32_t messages_on_device = 0;             // that its site has received, and that wait for a target there
   std::vector<RefillStatus> refills;                // of its site: open, or incomplete and not cleared
+  // When it accepted the oldest record of `refused` and `unconfirmed`. Zero if that is unknown.
+  std::optional<Nanoseconds> oldest_held;
 
   // The site, with as much of the fingerprint as `gateway remove` needs if the site has several keys.
   std::string label() const;
@@ -70,6 +72,10 @@ struct FleetRow {
   SiteVerdict verdict(Nanoseconds until) const;
   // For all that it has reported.
   SiteVerdict verdict() const;
+  // B12: the codes of the known faults that may keep data from before this time on the device.
+  std::vector<std::string> holding_faults(Nanoseconds until) const;
+  // Whether it is late by less than `allowance`, and only because the device has not called.
+  bool is_excused(Nanoseconds until, Nanoseconds allowance) const;
   bool has_loss() const;
   bool has_incomplete_refill() const;
   // How far back the device can refill. Empty if it keeps nothing, or cannot tell.

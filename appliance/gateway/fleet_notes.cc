@@ -113,7 +113,8 @@ void note_concluded(FleetService& fleet, const AuthenticBundle& bundle, std::spa
                      record.envelope.payload.size() + bundle.payload_in_parts, is_rejected, is_urgent(record),
                      Nanoseconds(record.accepted_wall_ns), outcome.hub_faults,
                      outcome.mark && outcome.mark->is_checkpoint() ? std::nullopt : outcome.mark,
-                     outcome.kind == OutcomeKind::delivered && !outcome.is_repeat_at_hub && !record.clock_trusted});
+                     outcome.kind == OutcomeKind::delivered && !outcome.is_repeat_at_hub && !record.clock_trusted,
+                     record.clock_trusted});
     if (!is_settled && noted.back().code.empty()) noted.back().code = "unknown_error";
   }
   const std::optional<DeviceHealth>& health = bundle.content.origin.health;

@@ -13,7 +13,9 @@
 #include "appliance/base/locked_file.h"
 #include "appliance/config/route_reach.h"
 #include "appliance/status/loss_alerts.h"
+#include "forwarder/net/secret_file.h"
 #include "forwarder/uplink/uplink_renames.h"
+#include "spool/base/text_encoding.h"
 #include "spool/fs/overlay_file_system.h"
 #include "spool/fs/posix_path.h"
 #include "spool/spool_view.h"
@@ -95,6 +97,50 @@ std::vector<std::string> gateway_target_names(const Config& config) {
   return gateways;
 }
 
+bool has_same_gateway_key(const TargetConfig& one, const TargetConfig& other) {
+  const BundleSettings *own = one.factory->bundle_settings(), *theirs = other.factory->bundle_settings();
+  if (own == nullptr || theirs == nullptr) return false;
+  if (own->gateway_key == theirs->gateway_key) return true;
+  constexpr std::size_t kLongestPublicKeyFile = 4096;
+  const auto key = read_secret_text(own->gateway_key, kLongestPublicKeyFile);
+  const auto other_key = read_secret_text(theirs->gateway_key, kLongestPublicKeyFile);
+  return key && other_key && trim_blanks(first_filled_line(*key)) == trim_blanks(first_filled_line(*other_key));
+}
+
+// B11 in appliance/balance/RULES.md. `routes` are the numbers of the configured ones.
+HubScope hub_scope_of(const Config& config, const std::vector<RouteNumber>& routes, const TargetConfig& target) {
+  const auto names = [](const RouteConfig& route, const std::string& name) {
+    return std::ranges::count(route.targets, name) > 0;
+  };
+  HubScope scope;
+  for (const TargetConfig& other : config.targets) {
+    const auto has_own = [&](const RouteConfig& route) { return names(route, other.name) && !names(route, target.name); };
+    if (std::ranges::any_of(config.routes, has_own) && has_same_gateway_key(target, other)) {
+      scope.siblings.push_back(other.name);
+    } else if (other.name != target.name) {
+      scope.local_targets.insert(other.name);
+    }
+  }
+  const auto is_local = [&](const std::string& name) { return scope.local_targets.contains(name); };
+  for (std::size_t place = 0; place < config.routes.size(); ++place) {
+    const RouteConfig& route = config.routes[place];
+    if (!route.ignore && std::ranges::all_of(route.targets, is_local)) scope.local_routes.insert(routes.at(place));
+  }
+  for (const SourceConfig& source : config.sources) {
+    const auto feeds_hub = [&](const TargetConfig& one) { return !is_local(one.name) && reaches(config, source, one); };
+    if (std::ranges::none_of(config.targets, feeds_hub)) scope.local_sources.insert(source.name);
+  }
+  return scope;
+}
+
+std::unique_ptr<ReportMemo> open_report_memo(const Config& config, const Custody& custody) {
+  std::map<std::string, HubScope> scopes;
+  for (const TargetConfig& target : config.targets) {
+    if (target.factory->bundle_settings() != nullptr) scopes[target.name] = hub_scope_of(config, custody.routes, target);
+  }
+  return std::make_unique<ReportMemo>(*custody.spool, gateway_target_names(config), std::move(scopes));
+}
+
 std::unique_ptr<LossStore> open_losses(const Config& config, const Custody& custody) {
   ApplianceStatus status;
   status.spool = custody.spool->status();
@@ -131,13 +177,13 @@ Result<void> load_state(const Config& config, const SecretKey& key, Custody& cus
   if (!refills) return within(config.appliance.state_dir, refills.error());
   custody.refills = std::move(*refills);
   custody.losses = open_losses(config, custody);
-  custody.silences = std::make_unique<SourceSilences>(*custody.state_files, config.sources);
+  custody.silences = std::make_unique<SourceSilences>(*custody.state_files, config.sources, BootTime{system_boot_id(), clock.monotonic(), clock.wall()});
   const auto next_sequence = [&spool = *custody.spool] { return spool.next_sequence(); };
   for (const TargetConfig& target : config.targets) {
     custody.sent.push_back(std::make_shared<SentRecords>(*custody.state_files, target.name, system_clock(),
                                                          next_sequence, !custody.spool->former_sites().empty()));
   }
-  if (carries) custody.reports = std::make_unique<ReportMemo>(*custody.spool, gateway_target_names(config));
+  if (carries) custody.reports = open_report_memo(config, custody);
   if (custody.spool->status().index_was_damaged) {
     for (const std::string& gateway : gateway_target_names(config))
       custody.reports->carry_over(gateway, custody.losses->missing_from_totals(gateway));

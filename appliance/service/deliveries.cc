@@ -7,9 +7,9 @@
 #include "appliance/base/progress.h"
 #include "appliance/config/route_reach.h"
 #include "appliance/status/device_report.h"
-#include "appliance/status/hub_message_counts.h"
 #include "forwarder/clients/pieces/piece_filter.h"
 #include "forwarder/partial_report.h"
+#include "forwarder/reporting_target.h"
 #include "forwarder/settings/config_values.h"
 
 namespace holdfast {
@@ -142,6 +142,9 @@ Deliveries::Deliveries(const Config& config, const Custody& custody, const Deliv
     made->set_device({[this, &target] { return health_for(target); },
                       [&spool = *custody.spool] { return spool.next_sequence(); }, confirmed, storage, note_receipt,
                       downlink, prepare_report, forwarder.refills});
+    auto* const reporting = dynamic_cast<ReportingTarget*>(made.get());
+    if (reporting != nullptr && custody.reports && !custody.reports->scope_of(target.name).siblings.empty())
+      reporting->set_sent_report([this, &target] { return health_for(target, true); });
     targets_.push_back(std::make_unique<TargetLoop>(std::move(made), *custody.spool, std::move(forwarder),
                                                     options.paused.contains(target.name), end, activity));
     if (!downlink || !target.takes_messages) continue;
@@ -182,7 +185,7 @@ void Deliveries::note_unread(UnreadInput unread) {
 
 // Runs on the target's thread, possibly before the constructor has returned. The backlog and the budget are read anew,
 // because the next contact depends on what has arrived in the last second.
-DeviceHealth Deliveries::health_for(const TargetConfig& target) const {
+DeviceHealth Deliveries::health_for(const TargetConfig& target, bool with_siblings) const {
   // Before the backlog, which then includes whatever has been read.
   UnreadInput unread = [this] {
     std::unique_lock lock(mutex_);
@@ -199,9 +202,15 @@ DeviceHealth Deliveries::health_for(const TargetConfig& target) const {
     status.full_in = status_->full_in;
     status.config_changed = status_->config_changed;
   }
-  DeviceHealth report = device_report(status, target, config_.uplinks, ReportPath::network);
-  leave_out_hub_messages(*custody_.spool, status.spool, report);
-  add_large_files(*custody_.spool, status, target.name, report);
+  const HubScope scope = custody_.reports ? custody_.reports->scope_of(target.name) : HubScope();
+  for (TargetStatus& queue : status.spool.targets) {
+    if (!with_siblings && std::ranges::count(scope.siblings, queue.name) > 0) {
+      queue.settling_records = queue.waiting_records;
+      status.large_files.erase(queue.name);
+    }
+  }
+  DeviceHealth report =
+      report_for_hub(*custody_.spool, std::move(status), target, config_.uplinks, ReportPath::network, scope);
   if (report.totals && unread.may_exist) note_undated_input(*report.totals);  // B4
   if (custody_.reports) custody_.reports->complete(target.name, report);
   return report;

@@ -78,7 +78,8 @@ class Deliveries {
   bool ended_by(Nanoseconds interrupt_at, Nanoseconds deadline);
 
  private:
-  DeviceHealth health_for(const TargetConfig& target) const;
+  // `with_siblings` adds their backlog (hub_scope.h).
+  DeviceHealth health_for(const TargetConfig& target, bool with_siblings = false) const;
 
   const Config& config_;
   const Custody& custody_;

@@ -35,8 +35,9 @@ ApplianceStatus OpenSpool::status(std::vector<SourceView> sources, std::vector<T
   status.sources = std::move(sources);
   update_losses(custody_, status);
   if (custody_.silences) {
-    const std::vector<Alert> ended = custody_.silences->note(status);
-    if (custody_.losses && !ended.empty()) status.losses = custody_.losses->update(ended, status.monotonic);
+    custody_.silences->note(status, [&](const Alert& ended) {
+      if (custody_.losses) status.losses = custody_.losses->update({ended}, status.monotonic);
+    });
     status.silent_sources = custody_.silences->alerts();
   }
   return status;

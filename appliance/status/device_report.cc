@@ -4,7 +4,6 @@
 #include <sys/stat.h>
 
 #include <algorithm>
-#include <array>
 
 #include "appliance/status/assessment.h"
 #include "appliance/status/loss_alerts.h"
@@ -78,21 +77,19 @@ bool says_unreachable(const ApplianceStatus& status, const Alert& alert, const s
 // Whether a source cannot read input that it may accept later. A source that is still connecting does not count, and
 // nor do messages from the hub.
 bool leaves_input_unread(const Alert& alert) {
-  constexpr std::array<AlertCode, 4> kUnreadFiles{"source_file_blocked", "source_file_changing",
-                                                  "source_file_too_large", "source_line_unfinished"};
-  // As warnings, these do not keep a source from reading.
-  constexpr std::array<AlertCode, 11> kIfBlocking{
-      "intake_paused",  "mqtt_client_id_conflict", "mqtt_subscription_refused", "quarantine_full",
-      "source_hung",    "source_no_stream",        "source_not_connected",      "source_not_permitted",
-      "source_on_hold", "source_stalled",          "source_state_unsaved"};
-  if (std::ranges::count(kUnreadFiles, alert.code) > 0) return true;
-  return alert.on_hold && alert.severity == Health::attention && std::ranges::count(kIfBlocking, alert.code) > 0;
+  if (std::ranges::count(kUnreadFileAlerts, alert.code) > 0) return true;
+  return alert.on_hold && alert.severity == Health::attention &&
+         std::ranges::count(kBlockedSourceAlerts, alert.code) > 0;
 }
 
-void add_assessment(DeviceHealth& health, const ApplianceStatus& status, const std::string& target, ReportPath path) {
+void add_assessment(DeviceHealth& health, const ApplianceStatus& status, const std::string& target, ReportPath path,
+                    const HubScope& scope) {
   Assessment assessment = assess(status);
   std::vector<Alert>& alerts = assessment.alerts;
-  if (health.totals && std::ranges::any_of(alerts, leaves_input_unread)) note_undated_input(*health.totals);  // B4
+  const auto delays_hub = [&](const Alert& alert) {
+    return leaves_input_unread(alert) && !scope.local_sources.contains(alert.about);
+  };
+  if (health.totals && std::ranges::any_of(alerts, delays_hub)) note_undated_input(*health.totals);  // B4
   std::stable_partition(alerts.begin(), alerts.end(), [](const Alert& alert) { return alert.on_hold; });
   // A report has space for only eight codes, and a gateway that confirms it must have learned of every loss.
   std::stable_partition(alerts.begin(), alerts.end(), [](const Alert& alert) { return alert.is_loss(); });
@@ -148,6 +145,32 @@ std::uint16_t loss_digest(const ApplianceStatus& status) {
   return losses.empty() ? 0 : static_cast<std::uint16_t>(crc32c(as_bytes(losses)) % kLargestLossDigest + 1);
 }
 
+// The queues of the target and its siblings as one. Empty if the spool does not know the target.
+std::optional<TargetStatus> queue_for_hub(const ApplianceStatus& status, const std::string& target,
+                                          const HubScope& scope) {
+  const auto own = std::ranges::find(status.spool.targets, target, &TargetStatus::name);
+  if (own == status.spool.targets.end()) return std::nullopt;
+  TargetStatus all = *own;
+  const auto age = [&](const TargetStatus& queue) { return oldest_age(status, queue).value_or(Nanoseconds::max()); };
+  for (const TargetStatus& queue : status.spool.targets) {
+    if (std::ranges::count(scope.siblings, queue.name) == 0) continue;
+    all.left_without += queue.left_without;
+    if (queue.waiting_records == queue.settling_records) continue;
+    const bool is_first = all.waiting_records == all.settling_records;
+    const bool is_in_boot = queue.oldest_age_in_this_boot && (is_first || all.oldest_age_in_this_boot);
+    // Ages from different boots can be compared only with the true time.
+    all.oldest_is_exact =
+        queue.oldest_is_exact && (is_first || all.oldest_is_exact) && (is_in_boot || status.clock.true_time);
+    if (is_first || age(queue) > age(all)) {
+      all.oldest_accepted_wall_ns = queue.oldest_accepted_wall_ns;
+      all.oldest_age_in_this_boot = queue.oldest_age_in_this_boot;
+    }
+    all.waiting_records += queue.waiting_records - queue.settling_records;
+    all.waiting_bytes += queue.waiting_bytes;
+  }
+  return all;
+}
+
 // ReportMemo::complete() adds the rest.
 SpoolTotals spool_totals(const ApplianceStatus& status, const TargetStatus* queue) {
   const Totals& totals = status.spool.totals;
@@ -190,11 +213,11 @@ bool closing_waits_for(Spool& spool, const ClosingRecord& closing, TargetNumber 
 }  // namespace
 
 DeviceHealth device_report(const ApplianceStatus& status, const TargetConfig& target,
-                           std::span<const UplinkConfig> uplinks, ReportPath path) {
+                           std::span<const UplinkConfig> uplinks, ReportPath path, const HubScope& scope) {
   DeviceHealth health;
   health.version = status.version;
-  const auto queue = std::ranges::find(status.spool.targets, target.name, &TargetStatus::name);
-  if (queue != status.spool.targets.end()) {
+  const std::optional<TargetStatus> queue = queue_for_hub(status, target.name, scope);
+  if (queue) {
     health.backlog_records = queue->waiting_records - queue->settling_records;
     health.backlog_bytes = health.backlog_records == 0 ? 0 : queue->waiting_bytes;
     const auto age = oldest_age(status, *queue);
@@ -203,7 +226,7 @@ DeviceHealth device_report(const ApplianceStatus& status, const TargetConfig& ta
   health.quarantined = status.spool.quarantined;
   health.quarantine_reasons = status.spool.quarantined_by_reason;
   health.stamp = report_stamp(status);
-  health.totals = spool_totals(status, queue == status.spool.targets.end() ? nullptr : &*queue);
+  health.totals = spool_totals(status, queue ? &*queue : nullptr);
   health.takes_messages = target.takes_messages;
   if (const KeptStatus& kept = status.spool.kept; kept.enabled) {
     health.refill.emplace();
@@ -217,8 +240,24 @@ DeviceHealth device_report(const ApplianceStatus& status, const TargetConfig& ta
     health.budget_left = health.budget_left.value_or(0) + uplink.budget->left;
   }
   health.next_contact_in = next_contact(status, target, uplinks);
-  add_assessment(health, status, target.name, path);
+  add_assessment(health, status, target.name, path, scope);
   return health;
+}
+
+DeviceHealth report_for_hub(Spool& spool, ApplianceStatus status, const TargetConfig& target,
+                            std::span<const UplinkConfig> uplinks, ReportPath path, const HubScope& scope) {
+  HubCounts counts = count_for_hub(spool, status.spool, scope, target.takes_messages);
+  const Totals& totals = status.spool.totals;
+  const std::uint64_t dropped = totals.expired + totals.discarded - totals.copies.discarded;
+  // The hub has its own alert for those, which can be cleared there.
+  if (counts.quarantine_has_only_messages) status.spool.quarantined = 0;
+  DeviceHealth report = device_report(status, target, uplinks, path, scope);
+  report.quarantined = counts.quarantined;
+  report.quarantine_reasons = std::move(counts.quarantine_reasons);
+  if (report.totals) report.totals->gone = report.totals->gone - dropped + counts.dropped;
+  add_large_files(spool, status, target.name, report);
+  for (const std::string& sibling : scope.siblings) add_large_files(spool, status, sibling, report);
+  return report;
 }
 
 void add_large_files(Spool& spool, const ApplianceStatus& status, const std::string& target, DeviceHealth& report) {

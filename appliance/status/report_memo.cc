@@ -28,7 +28,8 @@ std::uint32_t memo_key(std::string_view target) {
 
 }  // namespace
 
-ReportMemo::ReportMemo(Spool& spool, const std::vector<std::string>& targets) : spool_(spool) {
+ReportMemo::ReportMemo(Spool& spool, const std::vector<std::string>& targets, std::map<std::string, HubScope> scopes)
+    : spool_(spool), scopes_(std::move(scopes)) {
   for (const std::string& name : targets)
     targets_[memo_key(name)].count.series = static_cast<std::uint16_t>(memo_key(name) + spool.run().number);
   const Bytes memo = spool.memo();
@@ -48,6 +49,16 @@ ReportMemo::ReportMemo(Spool& spool, const std::vector<std::string>& targets) : 
       owner->second.count = {entry.withheld, entry.run, entry.withheld, entry.gone, std::move(entry.marks)};
     }
   }
+}
+
+const HubScope& ReportMemo::scope_of(std::string_view target) const {
+  static const HubScope kWholeSpool;
+  const auto found = scopes_.find(std::string(target));
+  return found == scopes_.end() ? kWholeSpool : found->second;
+}
+
+bool ReportMemo::share_hub(const std::string& one, const std::string& other) const {
+  return std::ranges::count(scope_of(one).siblings, other) + std::ranges::count(scope_of(other).siblings, one) > 0;
 }
 
 void ReportMemo::save() {
@@ -157,6 +168,7 @@ void ReportMemo::complete(std::string_view target, DeviceHealth& report) const {
   SpoolTotals& totals = *report.totals;
   totals.spool = static_cast<std::uint32_t>(spool_.run().spool);
   totals.gone += found->second.withheld;
+  for (const std::string& sibling : scope_of(target).siblings) totals.gone += targets_.at(memo_key(sibling)).withheld;
   const Count& count = found->second.count;
   ConfirmedCount confirmed{static_cast<std::uint16_t>(count.series), count.records, count.durable};
   confirmed.checkpoints.reserve(count.checkpoints.size());

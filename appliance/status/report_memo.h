@@ -18,6 +18,7 @@
 #include <string_view>
 #include <vector>
 
+#include "appliance/status/hub_scope.h"
 #include "forwarder/device_health.h"
 #include "forwarder/outcome.h"
 #include "spool/spool.h"
@@ -30,7 +31,10 @@ class ReportMemo {
   static constexpr Nanoseconds kReportEvery = std::chrono::hours(12);
 
   // `spool` outlives this. `targets` are the names of the gateway targets; what is stored about others is dropped.
-  ReportMemo(Spool& spool, const std::vector<std::string>& targets);
+  ReportMemo(Spool& spool, const std::vector<std::string>& targets, std::map<std::string, HubScope> scopes = {});
+
+  const HubScope& scope_of(std::string_view target) const;
+  bool share_hub(const std::string& one, const std::string& other) const;
 
   enum class Path : std::uint8_t { link, stick };
   // Keeps the receipt's mark, if it has one. Its `records` then include those that the hub has confirmed and forgotten.
@@ -75,6 +79,7 @@ class ReportMemo {
   void save();
 
   Spool& spool_;
+  const std::map<std::string, HubScope> scopes_;
   mutable std::mutex mutex_;                 // guards the next members
   std::map<std::uint32_t, Target> targets_;  // by the checksum of the name
   Nanoseconds syncs_spent_until_{0};

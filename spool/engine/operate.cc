@@ -10,6 +10,7 @@
 #include "spool/engine/maintenance/erasure.h"
 #include "spool/engine/maintenance/rerouting.h"
 #include "spool/engine/records/true_times.h"
+#include "spool/format/route.h"
 #include "spool/record/subject.h"
 
 namespace holdfast {
@@ -282,7 +283,8 @@ Result<ReadRecord> Spool::read(const RecordSummary& record) {
 }
 
 Result<ReadRecord> Spool::read(const QuarantinedRecord& record) {
-  auto opened = read_quarantined(parts_->storage, record);
+  const std::vector<TargetNumber> targets = all_targets(route_of(parts_->catalog.lock_state()->manifest, record.route));
+  auto opened = read_quarantined(parts_->storage, record, targets);
   if (!opened)
     return explain_failed_read(parts_->storage, opened.error(), record,
                                [&] { return list_quarantine(record.sequence - 1, 1); });

@@ -145,11 +145,15 @@ Result<void> take_census(Spool::Parts& parts, SiteCensus& census, const std::sto
   census.sites = census.queued;
   for (const auto& [sequence, site] : census.quarantined) ++census.sites[site].quarantined;
   const auto unreadable = census.sites.extract("");
+  // These count a record several times, and none of them has a site.
+  std::vector<std::string> names = parts.catalog.lock_state()->manifest.targets;
+  names.emplace_back();
   const auto index = parts.catalog.lock_index();
+  DroppedBySite dropped = index->dropped_by_site();
+  for (const std::string& name : names) dropped.erase(site_tag(parts.storage, dropped_for_target(name)));
   const Totals& totals = index->totals();
   census.unattributed = totals.expired + totals.discarded + totals.lost;
-  for (const auto& [site, records] : index->dropped_by_site())
-    census.unattributed -= std::min(census.unattributed, records);
+  for (const auto& [site, records] : dropped) census.unattributed -= std::min(census.unattributed, records);
   if (unreadable) census.unattributed += unreadable.mapped().waiting + unreadable.mapped().quarantined;
   return {};
 }

@@ -7,6 +7,7 @@
 
 #include <algorithm>
 #include <functional>
+#include <iterator>
 #include <map>
 #include <memory>
 
@@ -189,10 +190,7 @@ Result<void> select_sites(FleetView& view, std::span<const std::string> patterns
 struct CompleteQuestion {
   Nanoseconds until, allow_late;
 
-  bool allows(const FleetRow& row) const {
-    return row.verdict(until) == SiteVerdict::late &&
-           until - row.balance.complete_until.value_or(Nanoseconds(0)) < allow_late;
-  }
+  bool allows(const FleetRow& row) const { return row.is_excused(until, allow_late); }
   bool passes(const FleetRow& row) const { return row.is_complete(until) || allows(row); }
 };
 
@@ -206,13 +204,15 @@ std::string completeness_text(const FleetView& view, const CompleteQuestion& que
   std::vector<std::string> allowed;
   std::uint64_t complete = 0;
   for (const FleetRow& row : view.rows) {
-    const std::vector<std::string> clauses = incomplete_clauses(row, question.until);
+    std::vector<std::string> clauses = incomplete_clauses(row, question.until);
     if (row.is_complete(question.until)) {
       complete += row.is_removed ? 0U : 1U;
       later += paragraph(row.label() + " is complete, but lacks later data", missing_clauses(row));
     } else if (question.allows(row)) {
       allowed.push_back(fmt::format("{}: {}", row.label(), fmt::join(clauses, "; ")));
     } else {
+      if (question.allow_late > Nanoseconds(0) && row.verdict(question.until) == SiteVerdict::late)
+        std::ranges::copy(unexcused_clauses(row, question.until), std::back_inserter(clauses));
       (row.verdict(question.until) == SiteVerdict::missing ? missing : behind) += paragraph(row.label(), clauses);
     }
   }
@@ -297,7 +297,8 @@ void add_fleet_command(CommandTree& tree) {
                           "  holdfast fleet --complete 2d --allow-late 7d && ./weekly-report\n\n"
                           "Exit codes: 0 no device is late, 1 a device is late, 2 configuration error,\n"
                           "75 the fleet's bucket or file cannot be read. With --complete: 0 every site is\n"
-                          "complete until TIME, or only as late as allowed, and otherwise 1.");
+                          "complete until TIME, or only as late as allowed and held up by no known fault,\n"
+                          "and otherwise 1.");
   default_to_gateway_config(*command);
   const auto own = std::make_shared<FleetCommandOptions>();
   CLI::Option* late = command->add_flag("--late", own->only_late, "List only devices that missed a contact");

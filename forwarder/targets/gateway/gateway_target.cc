@@ -341,11 +341,12 @@ class GatewayTarget::Exchange {
     if (sealed.need == ReportSchedule::Need::report) {
       if (device.prepare_report) device.prepare_report();
       origin.health = sealed.health = device.health();
-      origin.health->asks_time = asks_time_;
     } else if (sealed.need == ReportSchedule::Need::if_backlog_grew) {
       if (DeviceHealth health = device.health(); schedule_.misses_backlog(health, uncounted_records(plan)))
         origin.health = sealed.health = std::move(health);
     }
+    if (origin.health && target_.sent_report_) origin.health = target_.sent_report_();
+    if (origin.health && sealed.need == ReportSchedule::Need::report) origin.health->asks_time = asks_time_;
     if (sealed.health) sealed.health_at = now;
     if (origin.health && device.refills) origin.health->refill = device.refills->report();
     if (origin.health && target_.receiver_ != nullptr)

@@ -71,6 +71,7 @@ class GatewayTarget final : public ResumableTarget,
   }
   bool has_news(bool waits_for_budget) override;
   bool has_reported(std::optional<Nanoseconds> since) const override { return schedule_.has_reported(since); }
+  void set_sent_report(const std::function<DeviceHealth()>& report) override { sent_report_ = report; }
   void make_report_due() override { schedule_.make_due(); }
   Result<void> fetch(std::size_t bytes) override;
   const Outcome* lasting_hold() const override { return hold_lasts_ && gateway_hold_ ? &*gateway_hold_ : nullptr; }
@@ -84,7 +85,8 @@ class GatewayTarget final : public ResumableTarget,
 
   const GatewayTargetOptions options_;
   DeviceContext device_;
-  MessageReceiver* receiver_ = nullptr;  // the device's downlink, if it has one
+  std::function<DeviceHealth()> sent_report_;  // may be empty
+  MessageReceiver* receiver_ = nullptr;        // the device's downlink, if it has one
   TimeListener* time_listener_ = nullptr;
   ChannelFiles keys_;
   ClaimSender claims_;

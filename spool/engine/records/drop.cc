@@ -1,6 +1,7 @@
 #include "spool/engine/records/drop.h"
 
 #include <algorithm>
+#include <map>
 
 #include "spool/engine/records/settle.h"
 #include "spool/engine/records/site_tags.h"
@@ -36,18 +37,22 @@ void note_dropped(const StateLock& state, DropCause cause, const IndexedRecord& 
   summary.newest_wall_ns = std::max(summary.newest_wall_ns, accepted);
 }
 
-void count_dropped(const StateLock& state, const PendingRecord& pending) {
+// Includes a target whose settlement or rejection has not reached the row.
+std::vector<TargetNumber> waiting_targets_of(const StateLock& state, const PendingRecord& pending) {
   const JournalRecord* record = pending.in_file ? nullptr : state->custody.records().find(pending.row.sequence);
+  return record != nullptr ? state->custody.waiting_targets(*record) : pending.row.waiting;
+}
+
+void count_dropped(const StateLock& state, const PendingRecord& pending) {
   if (is_copy_route(state->manifest, pending.row.route)) return;  // no accepted record is lost with a copy
-  for (const TargetNumber target : record != nullptr ? state->custody.waiting_targets(*record) : pending.row.waiting) {
+  for (const TargetNumber target : waiting_targets_of(state, pending)) {
     if (!state->unwritten.hides(pending.row.sequence, target)) ++state->custody.target(target).dropped;
   }
 }
 
 // Includes a target whose settlement or rejection has not reached the row.
 std::vector<TargetNumber> targets_that_may_have(const StateLock& state, const PendingRecord& pending) {
-  const JournalRecord* record = pending.in_file ? nullptr : state->custody.records().find(pending.row.sequence);
-  const auto waiting = record != nullptr ? state->custody.waiting_targets(*record) : pending.row.waiting;
+  const auto waiting = waiting_targets_of(state, pending);
   std::vector<TargetNumber> targets = all_targets(state->custody.route(pending.row.route));
   std::erase_if(targets, [&](TargetNumber target) {
     return std::ranges::count(waiting, target) > 0 && !state->unwritten.hides(pending.row.sequence, target);
@@ -85,8 +90,12 @@ Result<void> remove_dropped(Storage& storage, Catalog& catalog, FileChanges& cha
                             const std::vector<const PendingRecord*>& dropped) {
   HOLDFAST_TRY(note_confirmed_drops(storage, catalog, changes.keeper, dropped));
   IndexChange change = removal_of(cause, dropped);
-  for (const PendingRecord* record : dropped)
-    count_against_site(storage, catalog, record->row, record->in_file, record->is_from_hub, change);
+  std::map<std::vector<TargetNumber>, std::uint64_t> own;  // by the targets that may lack them
+  for (const PendingRecord* record : dropped) {
+    if (!count_against_site(storage, catalog, record->row, record->in_file, record->is_from_hub, change))
+      ++own[waiting_targets_of(catalog.lock_state(), *record)];
+  }
+  for (const auto& [lacking, records] : own) count_against_targets(storage, catalog, lacking, records, change);
   const auto in_memory = [&](const StateLock& state) {
     for (const PendingRecord* record : dropped) {
       count_dropped(state, *record);

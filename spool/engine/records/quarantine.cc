@@ -592,8 +592,9 @@ Result<void> Quarantine::drop_one(const QuarantinedRecord& record) {
   change.add.discarded = 1;
   const bool is_copy = is_copy_route(manifest_, record.route);
   change.add.copies.discarded = is_copy ? 1 : 0;
-  if (const auto opened = read_quarantined(storage_, record))
-    count_against_site(storage_, opened->body, is_copy, change);
+  const auto opened = read_quarantined(storage_, record, all_targets(route_of(manifest_, record.route)));
+  if (opened && !count_against_site(storage_, opened->body, is_copy, change) && opened->readable)
+    count_against_targets(storage_, catalog_, opened->summary.waiting, 1, change);
   HOLDFAST_TRY(drop_from_quarantine(record, std::move(change)));
   changes_.inventory.note_discarded(record.sequence);
   return {};
@@ -627,12 +628,14 @@ bool quarantine_admits(const Storage& storage, Catalog& catalog, std::uint64_t f
   return !state->quarantine_lacks_space;
 }
 
-Result<OpenedRecord> read_quarantined(Storage& storage, const QuarantinedRecord& row) {
+Result<OpenedRecord> read_quarantined(Storage& storage, const QuarantinedRecord& row,
+                                      std::vector<TargetNumber> targets) {
   auto bytes = storage.files.read_quarantined(row.id, row.sequence);
   if (!bytes) return bytes.error();
   Opened opened = open_quarantined(*bytes, storage.keyring);
   OpenedRecord shown;
-  shown.summary = {row.sequence, row.id, row.route, row.priority, row.size, row.accepted_wall_ns, {}, true};
+  std::erase_if(targets, [&](TargetNumber target) { return std::ranges::count(opened.note.finished, target) > 0; });
+  shown.summary = {row.sequence, row.id, row.route, row.priority, row.size, row.accepted_wall_ns, targets, true};
   if (opened.record) show_opened(storage, std::move(*opened.record), shown);
   shown.readable = opened.record.has_value();
   shown.reason = row.reason;

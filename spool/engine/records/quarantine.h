@@ -55,8 +55,10 @@ class Quarantine {
 // Whether a refused message of this size may be stored. It gets no space that records are about to need (R162).
 // Takes the index and state locks.
 bool quarantine_admits(const Storage& storage, Catalog& catalog, std::uint64_t frame_size);
-// Decrypts as much of a quarantine file as is readable. Needs no lock.
-Result<OpenedRecord> read_quarantined(Storage& storage, const QuarantinedRecord& row);
+// Decrypts as much of a quarantine file as is readable. Needs no lock. The summary lists as waiting those of `targets`
+// that lack the record.
+Result<OpenedRecord> read_quarantined(Storage& storage, const QuarantinedRecord& row,
+                                      std::vector<TargetNumber> targets = {});
 // The same for a refill. Empty if the target is known not to have got the record.
 Result<std::optional<BodyOrReason>> read_quarantined_for(Storage& storage, const QuarantinedRecord& row,
                                                          TargetNumber target);

@@ -662,6 +662,141 @@ TEST(BalanceRules, Page_SaysUntilWhenRecordsAreDelivered_AndAdmitsGaps) {
   EXPECT_TRUE(page_has("Delivered until 7 min 17 s ago, with gaps"));
 }
 
+// Its last report, four days ago, had five records that were an hour old.
+struct ParkedSite : BalancedSite {
+  explicit ParkedSite(std::vector<std::string> alerts = {}, bool omits_input = false) {
+    report(make());
+    DeviceHealth health = make(5);
+    health.oldest_age = 1h;
+    health.holds = std::move(alerts);
+    if (omits_input) note_undated_input(*health.totals);
+    report(health);
+    now += 4 * 24h;
+  }
+  void hold(Nanoseconds accepted, bool clock_trusted = true) {
+    const FleetOutcome held{
+        .subject = "a", .sequence = 1, .code = "unreachable", .accepted_at = accepted, .clock_trusted = clock_trusted};
+    store(updater->outcomes(event(), {&held, 1}));
+  }
+  bool is_excused() const { return view().rows.at(0).is_excused(now - 48h, 7 * 24h); }
+};
+
+TEST(BalanceRules, Excuse_CoversAParkedDevice_AlsoWithABacklogOrAnUnrelatedAlert) {
+  EXPECT_TRUE(ParkedSite().is_excused());
+  for (const char* code : {"slow_disk", "target_on_hold", "source_not_connected"})
+    EXPECT_TRUE(ParkedSite({code}).is_excused()) << code;
+  ParkedSite site;
+  site.now += 6 * 24h;
+  EXPECT_FALSE(site.is_excused());
+}
+
+TEST(BalanceRules, Excuse_DoesNotCoverWhatAFaultOfTheDeviceHoldsBack) {
+  EXPECT_FALSE(ParkedSite({"record_exceeds_budget"}).is_excused());
+  for (const char* code : {"source_file_blocked", "source_not_connected", "target_gone"})
+    EXPECT_FALSE(ParkedSite({code}, true).is_excused()) << code;
+  EXPECT_TRUE(ParkedSite({}, true).is_excused()) << "its sources were still reading";
+}
+
+TEST(BalanceRules, Excuse_DependsOnTheOldestHeldRecord) {
+  ParkedSite site;
+  site.hold(site.now - 1h);
+  EXPECT_TRUE(site.is_excused());
+  site.hold(site.now - 3 * 24h);
+  EXPECT_FALSE(site.is_excused());
+  site.now += 5min;
+  site.hold(site.now);
+  site.now += 20h;
+  EXPECT_FALSE(site.is_excused()) << "the device has not tried again";
+  site.deliver(1);
+  EXPECT_TRUE(site.is_excused());
+  site.hold(site.now, false);
+  EXPECT_FALSE(site.is_excused());
+
+  ParkedSite refused;
+  refused.store(refused.updater->refusal(refused.event(), "site_refused", true));
+  EXPECT_FALSE(refused.is_excused());
+}
+
+TEST(BalanceRules, Excuse_DependsOnTheOldestRecordAtTheHub) {
+  ParkedSite site;
+  for (const Nanoseconds age : {47h, 49h}) {
+    site.store(hub_value(site.fingerprint, {.hub = 1, .at = site.now, .holdings = {50, 0, site.now - age}}));
+    EXPECT_EQ(site.is_excused(), age < 48h);
+  }
+}
+
+// Four photos wait for a stick, and the link reports them before and after it is loaded.
+struct SiteWithPhotos : BalancedSite {
+  SiteWithPhotos() {
+    report(make());
+    next_sequence += 4;
+    taken_at = now;
+    report(with_photos());
+    on_stick = with_photos();
+    loaded_at = now;
+    report(with_photos());
+  }
+  DeviceHealth with_photos() {
+    DeviceHealth health = make();
+    health.version = "0.7.0";
+    health.backlog_records = 4;
+    health.oldest_age = std::chrono::floor<std::chrono::seconds>(now - taken_at);
+    return health;
+  }
+  // Each number is a target's share of the file, which begins with a report.
+  void unload(std::initializer_list<std::uint64_t> shares) {
+    std::unique_ptr<FleetUpdater> gateway = std::exchange(updater, std::make_unique<FleetUpdater>(true, 1min));
+    for (const std::uint64_t records : shares) {
+      ++on_stick.stamp->monotonic_ms;
+      report(on_stick);
+      deliver(records);
+    }
+    updater = std::move(gateway);
+  }
+
+  DeviceHealth on_stick;
+  Nanoseconds taken_at{0}, loaded_at{0};
+};
+
+TEST(BalanceRules, CompleteUntil_FollowsAnUnloadedStick_WhileItsReceiptsAreUnderWay) {
+  SiteWithPhotos site;
+  site.unload({3});
+  EXPECT_LE(site.balance().complete_until, site.taken_at);
+  site.unload({1, 3});
+  EXPECT_EQ(site.balance().complete_until, site.loaded_at);
+  for (int day = 0; day < 2; ++day) site.report(site.with_photos());
+  EXPECT_EQ(site.balance().complete_until, site.loaded_at);
+}
+
+TEST(BalanceRules, CompleteUntil_IgnoresAnEarlierStick_ThatMayOmitRecords) {
+  const std::vector<std::function<void(DeviceHealth&)>> changes{
+      [](DeviceHealth& report) { report.version = "0.6.0"; }, [](DeviceHealth& report) { report.quarantined = 1; },
+      [](DeviceHealth& report) { report.totals->is_partial = true; },
+      [](DeviceHealth& report) { report.totals->knows_time = false; },
+      [](DeviceHealth& report) { ++report.totals->epoch; }};
+  for (const auto& change : changes) {
+    SiteWithPhotos site;
+    change(site.on_stick);
+    site.unload({4});
+    EXPECT_LE(site.balance().complete_until, site.taken_at);
+  }
+}
+
+TEST(BalanceRules, ReleasedDevice_WithOnlyFailedMessagesInItsQuarantine_NeedsNoAttention) {
+  for (const auto& [version, quarantined, health] :
+       {std::tuple{"0.6.0", 0U, Health::ok}, std::tuple{"0.6.0", 1U, Health::attention},
+        std::tuple{"0.7.0", 0U, Health::attention}}) {
+    BalancedSite site;
+    DeviceHealth report = site.make();
+    report.version = version;
+    report.takes_messages = true;
+    report.quarantined = quarantined;
+    report.holds = {"quarantine"};
+    site.report(report);
+    EXPECT_EQ(site.view().rows.at(0).reported(), health) << version << ' ' << quarantined;
+  }
+}
+
 TEST(RefusedInput, RepeatedRequest_IsNoGap_AlsoAcrossAStop) {
   InputGaps gaps;
   for (Nanoseconds now = 0s; now < 1h; now += 1min) {

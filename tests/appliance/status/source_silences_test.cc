@@ -2,6 +2,7 @@
 
 #include <gtest/gtest.h>
 
+#include "crypto/digest.h"
 #include "tests/support/sim/simulated_file_system.h"
 
 namespace holdfast {
@@ -172,6 +173,155 @@ TEST_F(SilentSource, StoredSilence_IsInMilliseconds) {
   EXPECT_FALSE(is_silent());
   run_for(5s);
   EXPECT_TRUE(is_silent());
+}
+
+struct SilenceListenerFactory final : SourceFactory {
+  void validate(const SourceConfig&, std::span<const AppliedIdentity>, std::span<const SourceConfig>,
+                Findings&) const override {}
+  void check_environment(const KeyLines&, Findings&) const override {}
+  std::unique_ptr<Source> create(const SourceConfig&, SpoolGate&) const override { return nullptr; }
+  SourceInput input() const override { return {}; }
+  std::optional<ListenAddress> listen_address() const override { return ListenAddress(); }
+};
+
+// The gauge is a listener that expects a message every hour. It has just got one, after a day with many.
+class SilentListener : public SilentSource {
+ protected:
+  SilentListener() {
+    sources[0].expect_every = 1h;
+    sources[0].factory = std::make_shared<SilenceListenerFactory>();
+    restart_after(0s);
+    for (int message = 0; message < 24 * 60; ++message) {
+      now += 1min;
+      receive();
+    }
+  }
+  // The former process was killed.
+  void restart_after(Nanoseconds time) {
+    now += time;
+    views[0].last_received.reset();
+    silences = std::make_unique<SourceSilences>(files, sources, BootTime{boot_id, now, status.wall});
+  }
+  void reboot(Nanoseconds uptime) {
+    boot_id += '+';
+    now = 0s;
+    restart_after(uptime);
+  }
+
+  std::string boot_id = "boot";
+};
+
+TEST_F(SilentListener, DeadService_IsAGap_FromTheStart_AndUntilItsLossIsStored) {
+  restart_after(48h);
+  ASSERT_TRUE(is_silent());
+  EXPECT_NE(silences->alerts()[0].action.find("holdfast was not running"), std::string::npos);
+  silences->note(status);
+  files.lose_power(Loss::drop_all);
+  reboot(30s);
+  EXPECT_TRUE(is_silent());
+  views[0].last_received = now;
+  int stored = 0;
+  silences->note(status, [&](const Alert& loss) {
+    stored += loss.code == "source_was_silent" ? 1 : 0;
+    EXPECT_FALSE(SourceSilences(files, sources).alerts().empty());
+  });
+  EXPECT_EQ(stored, 1);
+  restart_after(1s);
+  EXPECT_FALSE(is_silent());
+}
+
+TEST_F(SilentListener, Restart_IsAGapOnlyBeyondTheLimit) {
+  restart_after(59min);
+  EXPECT_FALSE(is_silent());
+  restart_after(5min);
+  EXPECT_TRUE(is_silent());
+}
+
+TEST_F(SilentListener, TimeWithoutPower_AndASlowBoot_AreNoGap_ButALateStartIs) {
+  sources[0].expect_every = 1min;
+  reboot(9min);
+  EXPECT_FALSE(is_silent());
+  reboot(48h);
+  EXPECT_TRUE(is_silent());
+}
+
+TEST_F(SilentListener, FirstStart_OrAMoveToARunningMachine_IsNoGap) {
+  status.wall = {std::chrono::years(56), true};
+  now += 5min;
+  receive();
+  status.wall.since_1970 += 20min;
+  reboot(100 * 24h);
+  EXPECT_FALSE(is_silent());
+  for (const Nanoseconds limit : {0h, 1h}) {
+    sources[0].expect_every = limit;
+    restart_after(48h);
+    EXPECT_FALSE(is_silent());
+  }
+}
+
+TEST_F(SilentListener, SourceWhoseInputWaits_HasNoGap) {
+  sources[0].factory = nullptr;
+  restart_after(48h);
+  EXPECT_FALSE(is_silent());
+}
+
+TEST_F(SilentListener, FrequentSyncsOrCrashes_DoNotHideTheGap) {
+  for (int minute = 1; minute <= 65; ++minute) {
+    EXPECT_TRUE(minute > 60 || !is_silent()) << minute;
+    restart_after(1min);
+    silences->note(status);
+    if (minute % 2 == 0) silences->save();
+  }
+  EXPECT_TRUE(is_silent());
+}
+
+TEST_F(SilentListener, PortInUse_Counts_ButAFullSpoolDoesNot) {
+  status.spool.pressure.kind = PressureKind::max_bytes;
+  run_for(3h);
+  restart_after(1min);
+  EXPECT_FALSE(is_silent());
+  status.spool.pressure = {};
+  views[0].status.state = SourceState::connecting;
+  run_for(1h);
+  EXPECT_TRUE(is_silent());
+}
+
+TEST_F(SilentListener, Messages_CauseFewWrites) {
+  const auto steps_for = [&](int messages, Nanoseconds interval) {
+    const std::uint64_t before = files.steps();
+    for (; messages > 0; --messages) {
+      now += interval;
+      receive();
+    }
+    return files.steps() - before;
+  };
+  const std::uint64_t one_write = steps_for(1, 30min);
+  EXPECT_LE(steps_for(3600, 1s), 16 * one_write);
+}
+
+TEST_F(SilentListener, DamagedFile_CountsAsMissing) {
+  const std::string name = source_state_name("gauge+heard");
+  for (std::uint64_t byte = 0; byte < files.inspect(name)->size; ++byte) {
+    files.flip(name, byte);
+    restart_after(2h);
+    EXPECT_FALSE(is_silent()) << byte;
+    files.flip(name, byte);
+  }
+  restart_after(0s);
+  EXPECT_TRUE(is_silent());
+}
+
+// The format, which later releases must read.
+TEST_F(SilentListener, StoredStart_HasItsLayout) {
+  const Bytes stored = *read_file(files, source_state_name("gauge+heard"), 100);
+  ByteReader in(stored);
+  EXPECT_EQ(in.u32(), crc32c(ByteView(stored).subspan(4)));
+  EXPECT_EQ(as_text(in.raw(4)), "HFH1");
+  const Nanoseconds start(in.u64());
+  EXPECT_TRUE(start >= now && start <= now + 225s);
+  EXPECT_EQ(in.u64(), 0U);
+  EXPECT_EQ(as_text(in.prefixed()), "boot");
+  EXPECT_TRUE(in.done());
 }
 
 }  // namespace

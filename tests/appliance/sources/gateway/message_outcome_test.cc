@@ -1,5 +1,5 @@
 // Rules M4 and M9 to M11 of appliance/outbox/RULES.md, on simulated disks and clocks.
-#include "appliance/status/hub_message_counts.h"
+#include "appliance/status/hub_scope.h"
 #include "forwarder/targets/mqtt/mqtt_wire.h"
 #include "tests/appliance/outbox/downlink_world.h"
 
@@ -68,13 +68,8 @@ TEST(MessageOutcomes, FailedAndExpiredMessages_AreNoMissingReadings) {
   const SpoolStatus earlier = spool.status();
   ASSERT_TRUE(world.forward(1s));
   const auto counts = [&](const SpoolStatus& status) {
-    DeviceHealth report;
-    report.takes_messages = true;
-    report.quarantined = status.quarantined;
-    SpoolTotals& totals = report.totals.emplace();
-    totals.gone = status.totals.expired + status.totals.discarded;
-    leave_out_hub_messages(spool, status, report);
-    return fmt::format("{} quarantined, {} gone", report.quarantined, totals.gone);
+    const HubCounts own = count_for_hub(spool, status, {}, true);
+    return fmt::format("{} quarantined, {} gone", own.quarantined, own.dropped);
   };
   EXPECT_EQ(counts(spool.status()), "1 quarantined, 0 gone");
   RecordFilter all;
