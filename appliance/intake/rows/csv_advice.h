@@ -15,4 +15,7 @@ namespace holdfast {
 std::string suggest_csv_settings(const CsvOptions& options, const LineSplitter& lines, std::string_view text,
                                  std::uint64_t from_line);
 
+// Why the search has found no header.
+std::string explain_missing_csv_header(const CsvOptions& options, const LineSplitter& lines, std::string_view text);
+
 }  // namespace holdfast

@@ -31,6 +31,10 @@ CsvLead lead_of_cells(CsvCells cells) {
   return begins_with_date_or_time(cells[0]) ? CsvLead::time : CsvLead::number;
 }
 
+bool is_csv_rule(std::string_view cell) {
+  return cell.find_first_not_of("-=_*~") == std::string_view::npos;
+}
+
 // A record as one delimiter splits it. One with a problem has no cells.
 struct CsvShape {
   char delimiter = ',';
@@ -42,8 +46,9 @@ struct CsvShape {
   CsvLead lead = CsvLead::text;
   std::size_t delimited = 0;  // the width with the empty cells at the end
   bool is_metadata = false;   // like "Model,Probe" or "Version,2.4"
+  bool is_rule = false;       // like "-----,---"
 
-  bool may_be_header() const { return filled >= 2 && !has_measurement && !is_padding; }
+  bool may_be_header() const { return filled >= 2 && !has_measurement && !is_padding && !is_rule; }
   bool is_like_row() const { return width >= 2 && lead != CsvLead::text; }
   bool is_reading() const { return is_like_row() && measurements >= 2; }  // unlike the titles in a list of channels
 };
@@ -95,7 +100,8 @@ class CsvHeaderSearch {
                       static_cast<std::size_t>(measurements),
                       lead_of_cells(cells),
                       record->width,
-                      count_filled_cells(cells) == 2 && is_metadata_name(cells[0])};
+                      count_filled_cells(cells) == 2 && is_metadata_name(cells[0]),
+                      std::ranges::all_of(cells, is_csv_rule)};
     }
   };
 
@@ -150,7 +156,39 @@ class CsvHeaderSearch {
     }
     if (!best || best->line != line || best->width == 0)
       return header_error("line " + std::to_string(line) + " has no CSV header");
+    const auto below = shape_from(data_line_after(*best), best->delimiter);
+    const bool is_row = !toa5_ && is_first_of_rows(*best, below);
+    if (is_row || (!toa5_ && below && is_title_of(*best, *below)))
+      return Error{
+          ErrorKind::invalid,
+          fmt::format("`header_line` is {}, but that line is a {}; files with different numbers of titles need "
+                      "a source each, or no `header_line`. For this file, try {}",
+                      line, is_row ? "row" : "title", suggest_csv_settings(options_, lines_, text_, 1))};
     return layout_of(*best);
+  }
+
+  // Whether the configured header is like the row below it, as in a file with a title fewer. "Time,10,20" is not.
+  bool is_first_of_rows(const CsvShape& line, const std::optional<CsvShape>& row) const {
+    const std::vector<std::string> cells = cells_of(line), next = row ? cells_of(*row) : cells;
+    if (!line.has_measurement || (row ? row->lead != line.lead : !ended_ && line.lead == CsvLead::text)) return false;
+    bool shares_time = false;
+    for (std::size_t column = 0; column < std::min(cells.size(), next.size()); ++column)
+      shares_time = shares_time || (begins_with_date_or_time(cells[column]) && begins_with_date_or_time(next[column]));
+    // With `names`, the setting may only skip a title that has a date.
+    if (!options_.names.empty()) return shares_time && (!row || row->measurements == line.measurements);
+    return shares_time ||
+           (!is_time_name(cells.front()) && std::ranges::any_of(shapes_of(line.delimiter), [&](const CsvShape& one) {
+             return one.line < line.line && one.may_be_header() && one.width >= line.width;
+           }));
+  }
+
+  // Whether the real header follows the configured one, as in a file with a title more.
+  bool is_title_of(const CsvShape& line, const CsvShape& below) const {
+    if (data_line_ != 0 || !options_.names.empty() || !below.may_be_header()) return false;
+    const std::string name = cells_of(below).front();
+    const auto row = shape_from(below.next_line, below.delimiter);
+    return row && row->lead == CsvLead::time && is_time_name(name) && !is_csv_unit(name) &&
+           (line.has_measurement || line.width < below.width);
   }
 
   Result<MaybeCsvLayout> detect(std::optional<Error>* missing_header) {
@@ -160,7 +198,7 @@ class CsvHeaderSearch {
     if (best_.follows_table)
       return header_error("a second CSV table begins at line " + std::to_string(best_.header.line));
     if (best_.is_widest) return layout_unless_title(missing_header);
-    Error error = header_error("no CSV header was found in the first 100 lines");
+    Error error = header_error(explain_missing_csv_header(options_, lines_, text_));
     if (ended_ || found || saw_rows_) return error;
     if (missing_header != nullptr) *missing_header = std::move(error);
     return MaybeCsvLayout();  // only titles so far
@@ -211,7 +249,10 @@ class CsvHeaderSearch {
       if (!line->may_be_header()) continue;
       const std::vector<std::string> cells = cells_of(*line);
       if (begins_with_severity(cells.front()) || ends_with_outcome(cells.back())) continue;
-      if (!is_metadata && std::ranges::find_first_of(cells, names) != cells.end()) break;  // may be a later header
+      if (!is_metadata && cells == names) continue;
+      const auto known =
+          std::ranges::count_if(cells, [&](const auto& cell) { return std::ranges::count(names, cell) > 0; });
+      if (!is_metadata && (known >= 2 || cells.front() == names.front())) break;  // may be a later header
       const auto row = line + 1;
       if (!is_metadata && row->lead == CsvLead::number && row + 1 == lines.end()) break;  // may be a numbered label
       const auto is_alike = [&](const CsvShape& one) { return one.lead == row->lead && one.width == row->width; };

@@ -571,6 +571,69 @@ TEST(CsvSplitter, TitlesThatResembleATable_BlockTheFile_UntilTheHeaderIsSet) {
   EXPECT_TRUE(rows_of("item,n\nTea,4\nMilk,none\n7,3\nJam,2\n").ends_with(joined({R"(5 {"item":"Jam","n":2})"})));
 }
 
+TEST(CsvSplitter, RuledOrRepeatedTitles_NeverNameTheColumns) {
+  for (const std::string rule : {"-----,---\n", "=====,=====\n", "Setting,Value\n"}) {
+    const std::string titles =
+        std::string(rule).append("Firmware,2.4\n").append(rule).append("Samples,20\n").append(rule);
+    for (const char* table : {"Time,Temp\n10:00,5\n10:01,6\n", "Time,Value\n10:00,5\n10:01,6\n"}) {
+      const auto opened = CsvSplitter::open({}, titles + table, true);
+      ASSERT_FALSE(opened.ok()) << titles << table;
+      EXPECT_NE(opened.error().text.find("header_line = 6"), std::string::npos) << opened.error().text;
+    }
+    if (rule.starts_with("Setting")) continue;
+    EXPECT_EQ(rows_of(titles + "Time,Temp,Level\n10:00,5,6\n"), joined({R"(7 {"Time":"10:00","Temp":5,"Level":6})"}));
+  }
+  const std::string ruled = "---,---\nRange,50\n---,---\nTag,Value\nTank,17\n";
+  EXPECT_EQ(rows_of(ruled), "blocked");
+  for (std::size_t size = 0; size < ruled.size(); ++size)
+    EXPECT_EQ(rows_of(ruled.substr(0, size), {}, false).find('{'), std::string::npos) << size;
+  EXPECT_TRUE(rows_of("Time,V\nboot,0\nTime,V\n10:00,1\nDoor,Open\n10:01,2\n").ends_with("\"10:01\",\"V\":2}\n"));
+}
+
+TEST(CsvSplitter, HeaderLineThatIsARowOrATitle_BlocksTheFile) {
+  const std::string dated = "2026-03-02 10:10:00,18.1\n2026-03-02 10:11:00,18.2\n";
+  CsvOptions options;
+  options.header_line = 3;
+  for (const std::string& table : {"Time,Temp\n" + dated, "Time,Temp\n10:10,18.1\n"s, "Seconds,Temp\n10,17.2\n11,17\n"s,
+                                   "Item,N\nTea,4\nCake,2\n"s, "No,Time,Temp\n1,10:10,5\n2,10:11,6\n"s}) {
+    EXPECT_TRUE(rows_with("{ header_line = 3 }", "Mill\nRange,50\n" + table).starts_with("4 {")) << table;
+    for (const bool ended : {true, false}) {
+      const auto opened = CsvSplitter::open(options, "Mill\n" + table, ended);
+      ASSERT_FALSE(opened.ok()) << table;
+      EXPECT_TRUE(opened.error().text.ends_with("`csv = { header_line = 2 }`")) << opened.error().text;
+    }
+  }
+  EXPECT_EQ(rows_with("{ header_line = 1 }", dated), "blocked");
+  EXPECT_EQ(rows_with("{ header_line = 2, names = ['t', 'v'] }", "Time,Temp\n" + dated), "blocked");
+  EXPECT_EQ(rows_with("{ header_line = 2 }", "Mill\nRange,50\nTime,Temp\n" + dated), "blocked");
+}
+
+TEST(CsvSplitter, HeaderLineWithNumbersOrDatesAsNames_IsAccepted) {
+  EXPECT_EQ(rows_with("{ header_line = 1 }", "Time,10,20\n10:00,1,2\n"),
+            joined({R"(2 {"Time":"10:00","10":1,"20":2})"}));
+  for (const char* text : {"Time,10,20\n1,1,2\n", "Site,10,20\nnorth,1,2\n", "0,400,500\n1,2,3\n",
+                           "Site,2026-03-01,2026-03-02\nnorth,1,2\n", "Time,10,20\nUTC,m,m\n10:00,1,2\n"})
+    EXPECT_TRUE(rows_with("{ header_line = 1 }", text).starts_with("2 {")) << text;
+  EXPECT_TRUE(rows_with("{ header_line = 2 }", "Depth,m,m\nTime,10,20\n10:00,1,2\n").starts_with("3 {"));
+  EXPECT_EQ(rows_with("{ header_line = 1 }", "Time,10,20\n"), "");
+  EXPECT_TRUE(rows_with("{ header_line = 1, names = ['t', 'v'] }", "10:00,started\n10:01,5\n").starts_with("2 {"));
+}
+
+TEST(CsvSplitter, SuggestedNames_CanBePasted) {
+  const auto follow_advice = [](const std::string& text, const std::string& cause) {
+    const std::string error = CsvSplitter::open({}, text, true).error().text;
+    EXPECT_TRUE(error.starts_with(cause)) << error;
+    const std::size_t start = error.rfind("{ ");
+    return rows_with(error.substr(start, error.size() - 1 - start), text);
+  };
+  EXPECT_EQ(follow_advice("Time,Lat,\"Lon \"\"E\"\"\"\n10:00,1,2,3\n10:01,1,2,3,4\n", "the rows are wider than line 1"),
+            joined({R"(2 {"Time":"10:00","Lat":1,"Lon \"E\"":2,"column_4":3,"column_5":null})",
+                    R"(3 {"Time":"10:01","Lat":1,"Lon \"E\"":2,"column_4":3,"column_5":4})"}));
+  EXPECT_TRUE(follow_advice("1,2,3,4,5,6\n", "no CSV header").ends_with("\"column_6\":6}\n"));
+  EXPECT_NE(CsvSplitter::open({}, "Site,Mill\nTime,10,20\n10:00,1,2\n", true).error().text.find("header_line = 2 }"),
+            std::string::npos);
+}
+
 TEST(CsvSplitter, DigitsOfADate_AreNoUnixTime_UnlessTheyContinueOne) {
   RowTimeOrder order;
   for (const char* text : {"2026030210", "2026030224", "2603021000", "2026061100000"})
