@@ -9,6 +9,7 @@
 #include "crypto/plain_digest.h"
 #include "crypto/text.h"
 #include "forwarder/encoding/dropped_file.h"
+#include "forwarder/encoding/utc_time.h"
 #include "spool/record/payload_field.h"
 
 namespace holdfast {
@@ -119,9 +120,11 @@ class PreviewRun {
         rules_(preview_intake_rules(config, source)),
         limit_(limit) {}
 
-  void take(Incoming incoming, std::string_view detail) {
+  void take(Incoming incoming, std::string_view detail, bool has_own_time = false) {
     ++total_;
+    const std::int64_t time = incoming.envelope.origin.timestamp_ns;
     Json message = describe(make_arrival(rules_, router_, std::move(incoming.envelope), incoming.unreadable), detail);
+    if (has_own_time && incoming.unreadable == Reason::none) message.set("time", format_time(time));
     const auto is_blocked = [](const Json& target) { return !target["blocked"].is_null(); };
     const bool fails = !message["reason"].is_null() || std::ranges::any_of(message["targets"].list(), is_blocked);
     if (fails && problems_++ == 0 && total_ > limit_) first_problem_ = message;
@@ -229,7 +232,10 @@ Result<Json> preview_messages(const Config& config, const SendOptions& options, 
     source = *chosen;
   }
   PreviewRun run(config, source, limit);
-  SourcePreview preview{[&](Incoming message, std::string_view detail) { run.take(std::move(message), detail); }, warn};
+  SourcePreview preview{{}, warn};
+  preview.take = [&](Incoming message, std::string_view detail) {
+    run.take(std::move(message), detail, !std::as_const(preview.csv)["time_zone"].is_null());
+  };
   if (options.file != "-") preview.file_name = options.file.substr(options.file.rfind('/') + 1);
   const auto take = [&](OutgoingMessage message) -> Result<void> {
     if (source != nullptr) return source->factory->preview(std::move(message), preview);

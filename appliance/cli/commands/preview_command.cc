@@ -68,6 +68,7 @@ class PreviewText {
                     message["line"].is_null() ? "" : fmt::format(", line {}", message["line"].count())));
     add("  subject  " + message["subject"].text());
     add("  key      " + message["key"].text());
+    if (!message["time"].is_null()) add("  time     " + message["time"].text());
     add("  payload  " + content(message["payload_text"]));
     if (!message["route"].is_null()) add(fmt::format("  route    {}", message["route"].count()));
     if (message["ignored"].flag()) add("  ignored by its route");

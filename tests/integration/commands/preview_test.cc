@@ -58,6 +58,15 @@ TEST_F(PreviewCommand, CsvFile_ShowsItsSettingsRowsAndNulls_AndCreatesNothing) {
   EXPECT_EQ(shell.ok("ls -A"), "holdfast.toml\ninput.csv\n");
 }
 
+TEST_F(PreviewCommand, RowsOwnTime_IsShown) {
+  const std::string file = "Time,Level\n2026-03-02 10:00,1\nsoon,2\n";
+  configure(kCsvSource + "csv = { time = 'Time', time_zone = '+01:00' }\n" + kFiles);
+  EXPECT_CONTAINS(text("files.gauge", file, 1), "  time     2026-03-02T09:00:00");
+  EXPECT_TRUE(report("files.gauge", file, 1)["messages"].list().at(1)["time"].is_null());
+  configure(kCsvSource + kFiles);
+  EXPECT_TRUE(message("files.gauge", file)["time"].is_null());
+}
+
 TEST_F(PreviewCommand, CsvLinesThatAreNotRows_AreShown) {
   configure(kCsvSource + kFiles);
   const std::string shown = text("files.gauge", "a,b,c\ns,m,V\n1,2,3\na,c\n4,5\nEND\n");
