@@ -53,6 +53,7 @@ extern "C" int LLVMFuzzerTestOneInput(const std::uint8_t* data, std::size_t size
     CHECK(std::string(as_text(encoded).substr(kChecksumAndMagic)).append(sizeof position->heading, '\0') ==
           as_text(bytes).substr(kChecksumAndMagic));
   }
+  if (as_text(input).starts_with("HFP4")) CHECK(encoded == bytes);
   PositionStore store(files, "gauge");
   KnownRows rows;
   const auto known = rows.extend_beginning(store, *position, 3);

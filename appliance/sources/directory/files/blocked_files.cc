@@ -94,7 +94,7 @@ Alert unfinished_line_alert(const std::string& first_path, std::size_t files, st
           "",
           fmt::format("the last line of {}{} has had no line ending for over {}, so it is not sent",
                       printable_path(first_path), and_others(files), duration_text(unchanged)),
-          "if the line is complete, append a line ending. Otherwise remove the line or the file",
+          "if the line is complete, append a line ending. Removing the line or the file is reported as a loss",
           Health::attention,
           false,
           "the line waits in the file"};

@@ -55,7 +55,7 @@ void report_lost_files(const LossNotice& lost, SourceStatus& status) {
         {"source_file_lost", "", lost_file_names(lost) + " was deleted or overwritten before all its lines were stored",
          "if you have a copy, put it back. If its name is in use again, choose another that `include` "
          "matches. Its stored lines may then be sent again. Keep rotated files in the directory until "
-         "they are read. " +
+         "they are read, and let the logger end its last line. " +
              lost.how_to_clear(),
          Health::attention, true, "those lines may be lost", std::nullopt, lost.tally()});
     return;

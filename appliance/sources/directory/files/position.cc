@@ -11,6 +11,7 @@ namespace holdfast {
 namespace {
 
 constexpr std::string_view kPositionMagic = "HFP3", kSecondPositionMagic = "HFP2", kFirstPositionMagic = "HFP1";
+constexpr std::string_view kWaitingPositionMagic = "HFP4";
 constexpr unsigned kFirstPositionFlags = 15, kReportedPositionFlag = 8, kEqualRowsPositionFlag = 32;
 
 // In the order of the format. Only version 1 has flag 8, and only version 2 has flag 32.
@@ -25,7 +26,11 @@ auto flags_in(auto& position) {
                     std::pair(512U, &position.cursor.csv.is_below_header),
                     std::pair(1024U, &position.has_moved_away),
                     std::pair(2048U, &position.cursor.csv.has_decimal_point),
-                    std::pair(4096U, &position.may_reuse_keys)};
+                    std::pair(4096U, &position.may_reuse_keys),
+                    std::pair(8192U, &position.is_waiting_reported)};
+}
+auto waiting_numbers_in(auto& position) {
+  return std::array{&position.waiting.offset, &position.waiting.size, &position.waiting.digest};
 }
 auto later_numbers_in(auto& position) {
   auto& csv = position.cursor.csv;
@@ -48,10 +53,11 @@ bool is_consistent(const FilePosition& position) {
   const std::uint64_t largest =
       std::max({position.size, position.examined, position.cursor.offset, position.cursor.line, position.count,
                 position.head.offset, position.tail.offset, position.blocks, position.run_start, position.run_length,
-                position.cursor.csv.header_offset});
+                position.cursor.csv.header_offset, position.waiting.offset});
   return largest <= kLargest && is_inner_path(position.first_path) && is_inner_path(position.path) &&
          (position.subject.empty() || valid_subject(position.subject)) && position.cursor.line > 0 &&
-         std::max(position.head.size, position.tail.size) <= kAnchorBytes && position.leading.size() <= kLeadingRows &&
+         std::max({position.head.size, position.tail.size, position.waiting.size}) <= kAnchorBytes &&
+         (position.waiting.size > 0 || !position.is_waiting_reported) && position.leading.size() <= kLeadingRows &&
          position.recent.size() < kDigestsInBlock && position.first <= position.run_start &&
          position.run_start + position.run_length <= position.history_end() &&
          position.former_start <= position.former_end && position.former_end <= position.history_end();
@@ -72,10 +78,12 @@ Bytes encode_file_position(const FilePosition& position) {
   CHECK(position.recent.size() < kDigestsInBlock);
   Bytes bytes(sizeof(std::uint32_t));
   ByteWriter out(bytes);
-  // Where version 2 is enough, release 0.5.0 can continue the file after a downgrade.
+  // With the lowest version that is enough, an earlier release can continue the file after a downgrade.
+  const bool has_waiting_line = position.waiting.size > 0;
   const bool needs_third_version =
       position.heading != 0 || position.cursor.csv.has_decimal_point || position.may_reuse_keys;
-  out.raw(as_bytes(needs_third_version ? kPositionMagic : kSecondPositionMagic));
+  const std::string_view magic = needs_third_version ? kPositionMagic : kSecondPositionMagic;
+  out.raw(as_bytes(has_waiting_line ? kWaitingPositionMagic : magic));
   out.raw(position.id);
   out.raw(position.key);
   out.prefixed(as_bytes(position.first_path));
@@ -93,7 +101,10 @@ Bytes encode_file_position(const FilePosition& position) {
   out.u64(static_cast<std::uint64_t>(position.copies_from_ns));
   for (const std::uint64_t* number : later_numbers_in(position)) out.u64(*number);
   out.u64(static_cast<std::uint64_t>(position.born_ns));
-  if (needs_third_version) out.u64(position.heading);
+  if (needs_third_version || has_waiting_line) out.u64(position.heading);
+  if (has_waiting_line) {
+    for (const std::uint64_t* number : waiting_numbers_in(position)) out.u64(*number);
+  }
   store_le(bytes.data(), crc32c(ByteView(bytes).subspan(sizeof(std::uint32_t))));
   return bytes;
 }
@@ -104,8 +115,9 @@ Result<FilePosition> decode_file_position(ByteView bytes) {
   const std::uint32_t checksum = in.u32();
   if (checksum != crc32c(bytes.last(in.remaining()))) return damaged();
   const std::string_view magic = as_text(in.raw(kPositionMagic.size()));
-  const bool is_first_version = magic == kFirstPositionMagic;
-  if (!is_first_version && magic != kSecondPositionMagic && magic != kPositionMagic) return damaged();
+  const bool is_first_version = magic == kFirstPositionMagic, has_waiting_line = magic == kWaitingPositionMagic;
+  if (!is_first_version && !has_waiting_line && magic != kSecondPositionMagic && magic != kPositionMagic)
+    return damaged();
   FilePosition position;
   std::ranges::copy(in.raw(position.id.size()), position.id.begin());
   std::ranges::copy(in.raw(position.key.size()), position.key.begin());
@@ -136,11 +148,15 @@ Result<FilePosition> decode_file_position(ByteView bytes) {
     for (std::uint64_t* number : later_numbers_in(position)) *number = in.u64();
     position.born_ns = static_cast<std::int64_t>(in.u64());
   }
-  if (magic == kPositionMagic) {
+  if (magic == kPositionMagic || has_waiting_line) {
     position.heading = in.u64();
   } else {
     position.lacks_csv_state = position.cursor.offset > 0;
     flags &= ~kEqualRowsPositionFlag;
+  }
+  if (has_waiting_line) {
+    for (std::uint64_t* number : waiting_numbers_in(position)) *number = in.u64();
+    if (position.waiting.size == 0) return damaged();
   }
   if (!in.done() || flags != 0 || !is_consistent(position)) return damaged();
   return position;

@@ -33,12 +33,13 @@ struct FilePosition {
   std::string first_path, path;
   std::string subject;  // of rows after the cursor that may be stored; empty if there are none
   bool is_rotated = false, is_matching = false, is_missing = false;
-  bool was_replaced = false;     // during a stop, and nothing has yet shown that no row is missing
-  bool has_moved_away = false;   // so the next file at its path is another one
-  bool may_reuse_keys = false;   // it was overwritten while rows of a crashed run were unsaved
-  bool was_edited = false;       // in place, so it is read again from its start
-  bool lacks_csv_state = false;  // the cursor is from an earlier version of the format
-  bool was_reported = false;     // as replaced, by version 1, which withdrew that later; never written
+  bool was_replaced = false;         // during a stop, and nothing has yet shown that no row is missing
+  bool has_moved_away = false;       // so the next file at its path is another one
+  bool may_reuse_keys = false;       // it was overwritten while rows of a crashed run were unsaved
+  bool was_edited = false;           // in place, so it is read again from its start
+  bool lacks_csv_state = false;      // the cursor is from an earlier version of the format
+  bool was_reported = false;         // as replaced, by version 1, which withdrew that later; never written
+  bool is_waiting_reported = false;  // `waiting` is in the loss notice
   std::int64_t created_ns = 0, missing_since_ns = 0, modified_ns = 0;
   std::int64_t copies_from_ns = 0;  // an older rotated copy of `first_path` is not read
   std::int64_t born_ns = 0;         // of the inode, whose number is used again after a removal; 0 if it is unknown
@@ -47,6 +48,7 @@ struct FilePosition {
   RowCursor cursor;
   std::uint64_t count = 0;
   FileAnchor head, tail;
+  FileAnchor waiting;         // the last line while it has no ending, until some content has it whole or it is reported
   std::uint64_t heading = 0;  // digest of a CSV file up to the end of its first row, or 0 if it is unknown
   std::uint64_t first = 0, blocks = 0, run_start = 0, run_length = 0, former_start = 0, former_end = 0;
   std::vector<std::uint64_t> leading, recent;

@@ -109,7 +109,10 @@ Result<bool> FollowedFile::is_in_place(FileSystem& fs) {
     return true;
   }
   if (current.size < position_.size && has_unstored()) return false;
-  auto holds = anchors_hold(*content->file, position_);
+  // Before its first row, only a waiting line shows that the file was rotated.
+  auto holds = is_unread() && (is_touched || current.size != position_.size)
+                   ? anchor_holds(*content->file, position_, position_.waiting)
+                   : anchors_hold(*content->file, position_);
   if (!holds.ok() || !*holds) return holds;
   recheck_at_ = Nanoseconds::max();
   if (stamp_ == current) return true;
@@ -238,8 +241,13 @@ void FollowedFile::note_missing() {
   saver_.save_next();
 }
 
+void FollowedFile::judge_waiting_line(FileSystem& fs) {
+  if (state_ == State::missing && waiting_line_.is_unreported() && (!was_seen() || now() >= quiet_at()))
+    waiting_line_.judge_removal(fs);
+}
+
 bool FollowedFile::check_expiry() {
-  if (state_ != State::missing || batch_) return false;
+  if (state_ != State::missing || batch_ || waiting_line_.is_unreported()) return false;
   const Nanoseconds window = context_.options.ledger_window, wall = context_.clock.wall().since_1970;
   if (is_blank() || (is_rest_ && position_.count == 0) || now() - changed_at_ >= window) return true;
   const Nanoseconds since(position_.missing_since_ns);
@@ -302,8 +310,10 @@ void FollowedFile::close() {
   const bool has_lost_rows = position_.is_missing && has_unstored();
   end_detachment();
   has_fragment_ = false;
-  if (has_lost_rows) context_.note_loss(context_.lost, kFollowedLossPrefix + path());
-  if (has_lost_rows) note_missing();
+  if (!has_lost_rows) return;
+  context_.note_loss(context_.lost, kFollowedLossPrefix + path());
+  forget_waiting_line();
+  note_missing();
 }
 
 std::optional<PathStamp> FollowedFile::departed_stamp(FileSystem& fs) const {
@@ -347,6 +357,12 @@ void FollowedFile::take_rest_of(FollowedFile& original) {
   read_departed(std::move(original.open_));
   original.end_detachment();
   marked_size_ = original.marked_size_;
+  // The next file at the path may bring a line that this one cannot end.
+  if (may_end() || original.awaits_row_) {
+    original.forget_waiting_line();
+  } else if (has_unstored()) {
+    original.waiting_line_.note_unread_end(*open_, position_.size);
+  }
   // An editor that adds the header replaces the file, which is no loss.
   if (!position_.has_moved_away) header_due_at_ = original.header_due_at_;
   matcher_.take_over(original.matcher_);
@@ -423,10 +439,11 @@ std::optional<RowChunk> FollowedFile::refuse_archive(const Error& error) {
 Result<std::optional<RowChunk>> FollowedFile::read_from(File& file, std::uint64_t size, std::size_t max, bool ended) {
   if (upgrade_ && upgrade_->apply(context_, file, position_)) saver_.save_within_a_minute();
   const bool replays = position_.lacks_csv_state && size > position_.cursor.offset;
-  auto chunk =
-      reader_.read(file, size, replays ? replayed_ : position_.cursor, saver_.keeps_former_subject() ? 1 : max, ended);
+  const RowCursor& from = replays ? replayed_ : position_.cursor;
+  auto chunk = reader_.read(file, size, from, saver_.keeps_former_subject() ? 1 : max, ended);
   if (!chunk) return chunk.error();
   if (ended) chunk->has_fragment = false;
+  if (!is_rest_) HOLDFAST_TRY(waiting_line_.examine(file, reader_, from, *chunk));
   // F4. An archive that changes is another one, and going back in it is slow.
   const auto holds = replays && position_.archive_size != 0 ? true : anchors_hold(file, position_);
   if (!holds) return holds.error();
@@ -522,6 +539,7 @@ void FollowedFile::take(RowChunk chunk, std::vector<Incoming>* messages) {
     return forget_former_content(false);
   }
   if (*skipped == chunk.rows.size()) {
+    if (!is_unfinished_archive_) waiting_line_.note_taken(chunk, false, matcher_.repeats_beginning());
     if (chunk.is_last) set_examined(chunk.file_size);
     if (chunk.is_last) judge_replacement();
     wants_read_ = !chunk.is_last && !is_blocked_;
@@ -533,6 +551,7 @@ void FollowedFile::take(RowChunk chunk, std::vector<Incoming>* messages) {
     retry_at_ = saver_.retry_at();
     return;
   }
+  waiting_line_.note_taken(chunk, true, false);
   hand_out(std::move(chunk), *skipped, *messages);
 }
 
@@ -585,6 +604,7 @@ bool FollowedFile::wait_as_copy() {
   copy_wait_ = CopyWait::waiting;
   copy_wait_until_ = now() + context_.options.quiet;
   set_examined(position_.size);  // the deletion of a copy loses nothing
+  if (is_blank()) forget_waiting_line();
   return true;
 }
 

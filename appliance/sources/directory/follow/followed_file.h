@@ -19,6 +19,7 @@
 #include "appliance/sources/directory/follow/position_saver.h"
 #include "appliance/sources/directory/follow/position_upgrade.h"
 #include "appliance/sources/directory/follow/row_matcher.h"
+#include "appliance/sources/directory/follow/waiting_line.h"
 #include "spool/fs/file_times.h"
 
 namespace holdfast {
@@ -64,6 +65,11 @@ class FollowedFile {
   void note_replaced() { position_.was_replaced = true; }
   // If its file is still open, it is detached. Otherwise the caller reports any loss.
   void note_missing();
+  // Reports the unfinished last line of a missing file, once an upload has had time to bring it again.
+  void judge_waiting_line(FileSystem& fs);
+  // Its loss is reported otherwise, or is none.
+  void forget_waiting_line() { waiting_line_.forget(); }
+  void forget_waiting_line_in(FileSystem& fs, const std::string& copy) { waiting_line_.forget_if_in(fs, copy); }
   // Whether it has been missing for the ledger's window.
   bool check_expiry();
   void read_copies_from(std::int64_t modified_ns);
@@ -178,6 +184,7 @@ class FollowedFile {
   FilePosition position_;
   PositionSaver saver_{context_, position_};
   RowMatcher matcher_{context_, position_, saver_};
+  WaitingLine waiting_line_{context_, position_, saver_};
   State state_ = position_.is_missing ? State::missing : State::present;
   RowReader reader_{context_.options};
   std::optional<Batch> batch_;

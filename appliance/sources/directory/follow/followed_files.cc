@@ -95,6 +95,7 @@ Result<void> FollowedFiles::load() {
       note_loss(file);
       file.note_missing();
     } else if (!takes_path(options_, file.path()) && !takes_path(options_, file.position().first_path)) {
+      file.forget_waiting_line();
       file.note_missing();
     } else if (!owners_.emplace(file.path(), &file).second) {
       file.displace();
@@ -197,6 +198,7 @@ Result<void> FollowedFiles::scan(FileSystem& fs, bool marks) {
                  std::max(kPauseInRotation, kPausePerName * static_cast<std::int64_t>(owners_.size()));
   for (FollowedFile& file : files_) {
     file.end_wait(began);
+    file.judge_waiting_line(fs);
     if (marks) file.mark();
   }
   if (std::ranges::none_of(files_, &FollowedFile::is_pending)) context_.contents.release();
@@ -277,6 +279,8 @@ Result<bool> FollowedFiles::arrange(FileSystem& fs, bool marks, Listing& listing
     unseen.erase(path);
   }
   for (const auto& [path, stamp] : unseen) {
+    if (const auto log = owners_.find(listing.originals.at(path)); log != owners_.end() && log->second->is_unread())
+      log->second->forget_waiting_line_in(fs, path);  // no anchor has shown that it was rotated
     const auto owner = owners_.find(path);
     if (!takes_file(options_, path) && (owner == owners_.end() || owner->second->is_displaced()))
       follow(path, stamp, listing.originals.at(path));
@@ -706,11 +710,13 @@ void FollowedFiles::give_path(const std::string& path, FollowedFile& file) {
   FollowedFile* former = std::exchange(owners_[path], &file);
   if (former == nullptr || former->is_displaced()) return;
   former->close();
+  former->forget_waiting_line();
   former->note_missing();
 }
 
-void FollowedFiles::note_loss(const FollowedFile& file) {
+void FollowedFiles::note_loss(FollowedFile& file) {
   context_.note_loss(context_.lost, kFollowedLossPrefix + file.path());
+  file.forget_waiting_line();
 }
 
 bool FollowedFiles::introduce(FileSystem& fs, FollowedFile& file, std::span<const FileRow> rows) {

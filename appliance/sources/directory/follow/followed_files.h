@@ -108,7 +108,7 @@ class FollowedFiles {
   void remove_expired();
   void release_path(const FollowedFile& file);
   void give_path(const std::string& path, FollowedFile& file);
-  void note_loss(const FollowedFile& file);
+  void note_loss(FollowedFile& file);
 
   FollowContext context_;
   const DirectoryOptions& options_ = context_.options;

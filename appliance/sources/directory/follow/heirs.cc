@@ -16,6 +16,11 @@ bool is_numbered_copy_of(const std::string& path, const std::string& original) {
          path != original;
 }
 
+std::ptrdiff_t digits_in_name(const std::string& path) {
+  return std::ranges::count_if(last_name(without_compression_suffix(path)),
+                               [](char c) { return c >= '0' && c <= '9'; });
+}
+
 bool is_unmodified(const FilePosition& position, const PathStamp& stamp) {
   return stamp.modified_ns <= position.modified_ns && position.modified_ns <= latest_time_of(stamp);
 }
@@ -48,20 +53,44 @@ bool is_same_inode(const FollowedFile& file, const PathStamp& stamp) {
   return position.has_inode_of(stamp) && (has_birth || (file.is_open() && position.archive_size == 0));
 }
 
+bool is_in_subdirectory(const std::string& path, const std::string& of_file) {
+  const std::string directory = parent_path(of_file);
+  return parent_path(path) != directory && (directory.empty() || path.starts_with(directory + '/'));
+}
+
 // As from "a.log" to "done/a.log".
 bool is_moved_down(const FilePosition& position, const std::string& path) {
-  const std::string directory = parent_path(position.path);
-  return path != position.path && last_name(path) == last_name(position.path) &&
-         (directory.empty() || path.starts_with(directory + '/'));
+  return last_name(path) == last_name(position.path) && is_in_subdirectory(path, position.path);
+}
+
+// As "south/log" and "south/log.1" are for "north/log": that directory has a log of the same name.
+bool is_of_other_logger(FileSystem& fs, const FilePosition& position, const std::string& path) {
+  const std::string directory = parent_path(path);
+  return directory != parent_path(position.first_path) && directory != parent_path(position.path) &&
+         !is_in_subdirectory(path, position.first_path) &&
+         times_of(fs).stamp((directory.empty() ? "" : directory + '/') + last_name(position.first_path)).ok();
+}
+
+// Where a copy is put: like "done/a.csv" or "2026-03-02.csv" for "current.csv", or outside `include`.
+bool is_place_for_a_copy(const DirectoryOptions& options, const FilePosition& position, const std::string& path) {
+  constexpr std::ptrdiff_t kDigitsOfASerialNumber = 3;
+  return is_in_subdirectory(path, position.path) || !takes_file(options, path) ||
+         digits_in_name(path) >= digits_in_name(position.path) + kDigitsOfASerialNumber;
 }
 
 // Whether something other than its text links the candidate to the file.
-bool is_related(FileSystem& fs, const FollowedFile& file, const std::string& path, const PathStamp& stamp) {
+bool is_related(const DirectoryOptions& options, FileSystem& fs, const FollowedFile& file, const std::string& path,
+                const PathStamp& stamp) {
   const FilePosition& position = file.position();
   if (is_same_inode(file, stamp) || (position.has_inode_of(stamp) && is_moved_down(position, path))) return true;
   const bool is_archive = without_compression_suffix(path) != path;
-  return (is_unmodified(position, stamp) && (is_archive || stamp.size == position.size)) ||
-         is_rotated_copy(fs, position, path, stamp);
+  const bool has_time = is_unmodified(position, stamp) && (is_archive || stamp.size == position.size);
+  // Loggers on one schedule write in the same second.
+  const bool has_fraction = position.modified_ns % Nanoseconds(std::chrono::seconds(1)).count() != 0;
+  if (has_time && ((has_fraction && stamp.modified_ns == position.modified_ns) || position.has_inode_of(stamp)))
+    return true;
+  return ((has_time && is_place_for_a_copy(options, position, path)) || is_rotated_copy(fs, position, path, stamp)) &&
+         !is_of_other_logger(fs, position, path);
 }
 
 // Whether the candidate is a backup of another file, even if their text is equal. A script that copies a log to such a
@@ -80,14 +109,15 @@ bool shares_dated_rows(const DirectoryOptions& options, const FilePosition& posi
   return shared > 0 && is_dated(rows[shared - 1]);
 }
 
-// Unlike a banner or the zeros of a dry day, which many files share. A row's first field may be a time or a counter.
+// Unlike a banner or the zeros of a dry day, which many files share. A row may begin with a counter, a date or a time.
 bool shares_varied_rows(const DirectoryOptions& options, const FilePosition& position, File& candidate) {
   constexpr std::size_t kFewestValues = 3;
   const std::vector<FileRow> rows = first_rows(options, candidate);
   std::set<std::string_view> values;
   for (const FileRow& row : std::span(rows).first(std::min(rows.size(), position.leading.size()))) {
     const std::string_view text = as_text(row.content());
-    values.insert(text.substr(text.find_first_of(",;\t ") + 1));
+    const std::size_t time = is_dated(row) ? text.find(':') : std::string_view::npos;
+    values.insert(text.substr(text.find_first_of(",;\t ", time == std::string_view::npos ? 0 : time) + 1));
   }
   return values.size() >= kFewestValues;
 }
@@ -100,18 +130,47 @@ bool may_have_any_name(const DirectoryOptions& options, FileSystem& fs, const Fi
          (!takes_file(options, path) || times_of(fs).stamp(position.path).ok());
 }
 
-// Whether more than equal text speaks for the candidate. A foreign one belongs to another followed name.
+// Which followed name a candidate belongs to. A `vacant` one is named as the copy of a file that does not exist.
+enum class HeirFamily : std::uint8_t { none, own, vacant, foreign };
+
+HeirFamily family_of_heir(FileSystem& fs, const FilePosition& position, const std::string& path,
+                          const std::map<std::string, std::string>& families) {
+  const auto name = families.find(path);
+  if (name == families.end()) return HeirFamily::none;
+  if (name->second == position.first_path) return HeirFamily::own;
+  return times_of(fs).stamp(name->second).ok() ? HeirFamily::foreign : HeirFamily::vacant;
+}
+
+// For a candidate that is not related. Two loggers write equal rows, even dated ones, so its place must suit a copy.
+bool is_unrelated_copy(const DirectoryOptions& options, FileSystem& fs, const FilePosition& position,
+                       const std::string& path, const OpenContent& content, HeirFamily family, Evidence evidence) {
+  const PathStamp& stamp = content.stamp;
+  const bool has_dates = shares_dated_rows(options, position, *content.file);
+  const bool varies = shares_varied_rows(options, position, *content.file);
+  const bool has_inode = stamp.inode != 0 && position.has_inode_of(stamp) && family != HeirFamily::foreign;
+  if (has_dates && (path == position.path || (varies && has_inode))) return true;
+  if (is_of_other_logger(fs, position, path)) return false;
+  const bool has_place = family == HeirFamily::own || is_place_for_a_copy(options, position, path);
+  const bool may_be_rotated = evidence != Evidence::shorter_copy && !is_other_backup(fs, position, path, stamp) &&
+                              may_have_any_name(options, fs, position, path, stamp);
+  if (!has_dates && (!may_be_rotated || family > HeirFamily::own)) return false;
+  if (has_place) return varies || family != HeirFamily::foreign;
+  // As from "current.csv" to "previous.csv".
+  return may_be_rotated && varies && digits_in_name(position.path) == 0;
+}
+
+// Whether its path, its inode or its time speaks for the candidate.
 bool is_linked(const DirectoryOptions& options, FileSystem& fs, const FollowedFile& file, const std::string& path,
-               const PathStamp& stamp, Evidence evidence, bool is_foreign) {
+               const PathStamp& stamp, Evidence evidence) {
   const FilePosition& position = file.position();
   if (is_other_backup(fs, position, path, stamp)) return false;
   // A rotated archive does not grow.
   if (position.archive_size != 0 && has_path_of_a_copy(position) && stamp.size != position.archive_size &&
       stamp.modified_ns > position.modified_ns && !is_same_inode(file, stamp))
     return false;
-  if (evidence == Evidence::shorter_copy) return is_rotated_copy(fs, position, path, stamp);
-  return path == position.path || is_related(fs, file, path, stamp) ||
-         (!is_foreign && may_have_any_name(options, fs, position, path, stamp));
+  if (evidence == Evidence::shorter_copy)
+    return is_rotated_copy(fs, position, path, stamp) && !is_of_other_logger(fs, position, path);
+  return path == position.path || is_related(options, fs, file, path, stamp);
 }
 
 // What can be ruled out without opening the candidate.
@@ -130,7 +189,7 @@ bool may_be_heir(const DirectoryOptions& options, FileSystem& fs, const Followed
     return has_inode && has_stem_of(path, position.path) &&
            stamp.size >= (position.archive_size != 0 ? position.archive_size : position.size);
   }
-  if (evidence == Evidence::related) return is_related(fs, file, path, stamp);
+  if (evidence == Evidence::related) return is_related(options, fs, file, path, stamp);
   // An old archive outside `include` may begin with the same lines.
   const bool is_recent = may_be_as_recent(path, stamp, position.modified_ns);
   return takes_file(options, path) ||
@@ -195,14 +254,13 @@ std::optional<Heir> find_heir(FollowContext& context, FileSystem& fs, const Foll
     if (!content || content->stamp.inode != stamp.inode) continue;
     const auto seen = compare_content(context.options, file, path, *content, evidence);
     if (!seen) continue;
-    const auto family = families.find(path);
-    const bool is_foreign = family != families.end() && family->second != file.position().first_path;
-    const bool is_copied_down = evidence == Evidence::anchors && !is_foreign && is_moved_down(file.position(), path) &&
+    const HeirFamily family = family_of_heir(fs, file.position(), path, families);
+    const bool is_copied_down = evidence == Evidence::anchors && family <= HeirFamily::own &&
+                                is_moved_down(file.position(), path) &&
                                 may_be_as_recent(path, stamp, file.position().modified_ns) &&
                                 shares_varied_rows(context.options, file.position(), *content->file);
-    // Rows without dates can be equal in two files.
-    if (!is_copied_down && !is_linked(context.options, fs, file, path, stamp, evidence, is_foreign) &&
-        !shares_dated_rows(context.options, file.position(), *content->file))
+    if (!is_copied_down && !is_linked(context.options, fs, file, path, stamp, evidence) &&
+        !is_unrelated_copy(context.options, fs, file.position(), path, *content, family, evidence))
       continue;
     best = Heir(path, *seen);
     if (evidence == Evidence::same_path || is_unmodified(file.position(), stamp)) break;
@@ -259,8 +317,9 @@ bool has_returned(FollowContext& context, FileSystem& fs, const FollowedFile& mi
   const auto holds = content ? anchors_hold(*content->file, position) : content.error();
   if (!holds.ok() || !*holds) return false;
   return (path == position.path && !has_path_of_a_copy(position)) ||
-         (is_related(fs, missing, path, content->stamp) && !is_other_backup(fs, position, path, content->stamp)) ||
-         shares_dated_rows(context.options, position, *content->file);
+         (is_related(context.options, fs, missing, path, content->stamp) &&
+          !is_other_backup(fs, position, path, content->stamp)) ||
+         is_unrelated_copy(context.options, fs, position, path, *content, HeirFamily::foreign, Evidence::anchors);
 }
 
 bool keeps_unstored_rows(FollowContext& context, const FilePosition& position, File& content) {

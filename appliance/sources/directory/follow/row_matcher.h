@@ -38,6 +38,10 @@ class RowMatcher {
   bool has_skipped_new_rows() const { return growth_ == Growth::by_logger; }
   // Whether skip_known() may move the cursor before the next row is handed out.
   bool may_skip() const { return position_.is_matching && !is_before_new_row_; }
+  // Whether the file's rows so far are the beginning of its former content, but not all of it.
+  bool repeats_beginning() const {
+    return position_.is_matching && position_.run_length > 0 && is_inside_former_content();
+  }
   // Call it once for each row after the skipped ones. The first of them is new.
   bool is_new(const FileRow& row, std::uint64_t digest);
 

@@ -4,6 +4,7 @@
 // 2. Appended rows, rows with a date and a time, and rows that are declared unique get one key.
 // 3. If nothing was removed unread or overwritten, there is no loss alert.
 // 4. If a file in use is removed during a stop, an alert names it, even if another logger has begun a file since.
+// 5. These hold for two loggers that write equal files, and for a last line that was seen without its ending.
 //
 // The limits in docs/guides/follow.md and docs/reference/sources/directory.md are the only exceptions, and
 // model_logger.h marks the readings that they cover.
@@ -30,7 +31,12 @@ using namespace std::chrono_literals;
 
 class FollowScenario {
  public:
-  explicit FollowScenario(std::uint32_t seed) : dice_(seed), has_numbered_loggers_(seed % 16 == 0) {
+  explicit FollowScenario(std::uint32_t seed)
+      : dice_(seed),
+        twin_dice_{ModelDice(~seed), ModelDice(~seed)},
+        has_numbered_loggers_(seed % 16 == 0),
+        has_twins_(seed % 8 == 2),
+        omits_last_endings_(seed % 8 == 3) {
     options_.split_lines = dice_.one_in(3);
     if (!options_.split_lines) options_.csv.emplace();
     if (dice_.one_in(2)) options_.include = {"*.csv"};
@@ -42,6 +48,10 @@ class FollowScenario {
       const std::string name = std::array{"sensor-10", "10", "pump-0", "1"}.at(dice_.below(4));
       add_logger(name + "4/", ModelLogger::Habit::append);
       add_logger(name + "5/", ModelLogger::Habit::append);
+    } else if (has_twins_) {
+      loggers_.emplace_back(disk_, clock_, twin_dice_[0], "north/", !options_.split_lines, trace_);
+      loggers_.emplace_back(disk_, clock_, twin_dice_[1], "south/", !options_.split_lines, trace_);
+      steps_behind_ = dice_.below(5);
     } else {
       add_logger("");
       if (dice_.one_in(4)) add_logger("north-");
@@ -57,7 +67,7 @@ class FollowScenario {
         clock_.advance(dice_.one_in(3) ? 3001ms : 1h);
         if (has_numbered_loggers_) {
           step_numbered_logger(logger, step < kSteps / 4);
-        } else {
+        } else if (&logger == &loggers_.front() || std::cmp_greater_equal(step, steps_behind_)) {
           logger.step();
         }
       }
@@ -75,6 +85,7 @@ class FollowScenario {
   void add_logger(const std::string& prefix, std::optional<ModelLogger::Habit> habit = {}) {
     ModelLogger& added = loggers_.emplace_back(disk_, clock_, dice_, prefix, !options_.split_lines, trace_, habit);
     added.has_unique_rows = options_.has_unique_rows();
+    if (omits_last_endings_) added.omit_last_endings(options_.include.empty());
     if (loggers_.size() > 1) added.share_directory_with(loggers_.front());
   }
 
@@ -162,6 +173,7 @@ class FollowScenario {
       if (wait == kMostWaits) return fail("stuck: " + source_->catch_up().text);
       work(wait == 0 ? 1s : 31s);
     }
+    for (int wait = 0; omits_last_endings_ && wait < 2; ++wait) work(31s);  // a removed file may be uploaded again
     trace_ += "  caught up\n";
     check_readings_and_alerts();
     for (ModelLogger& logger : loggers_) logger.note_caught_up();
@@ -173,15 +185,20 @@ class FollowScenario {
     for (const Alert& alert : source_->status().alerts) {
       if (alert.code == "source_file_lost" || alert.code == "source_file_replaced") losses += ' ' + alert.text();
     }
+    bool is_true = false;  // a file that waited as a copy of its twin's may have been rotated before it was read
     for (const ModelLogger& logger : loggers_) {
       for (const ModelReading& reading : logger.readings) {
+        is_true = is_true || (has_twins_ && reading.is_hidden && !reading.has_arrived &&
+                              losses.find(' ' + reading.path) != std::string::npos);
         if (reading.has_arrived || reading.is_hidden) continue;
+        if (reading.is_on_disk && reading.is_waiting) continue;
         if (reading.is_on_disk) fail(fmt::format("missing: {} {}", reading.path, reading.record));
         if ((reading.was_scanned || reading.needs_alert) && losses.find(' ' + reading.path) == std::string::npos)
           fail(fmt::format("lost without an alert: {} {}", reading.path, reading.record));
       }
     }
-    if (!losses.empty() && std::ranges::none_of(loggers_, &ModelLogger::may_have_lost)) fail("false alert: " + losses);
+    if (!losses.empty() && !is_true && std::ranges::none_of(loggers_, &ModelLogger::may_have_lost))
+      fail("false alert: " + losses);
   }
 
   void commit(Incoming& message) {
@@ -217,7 +234,9 @@ class FollowScenario {
   }
 
   ModelDice dice_;
-  const bool has_numbered_loggers_;
+  std::array<ModelDice, 2> twin_dice_;  // for two loggers that write the same
+  std::size_t steps_behind_ = 0;        // of the second logger
+  const bool has_numbered_loggers_, has_twins_, omits_last_endings_;
   std::string trace_, violation_;
   SimulatedClock clock_;
   SimulatedFileSystem state_;
@@ -232,7 +251,7 @@ class FollowScenario {
 TEST(FollowModel, RandomLoggers_LoseAndRepeatNoReading) {
   ASSERT_TRUE(init_crypto());
   const char* given = std::getenv("HOLDFAST_FOLLOW_SEEDS");
-  const std::uint64_t seeds = given == nullptr ? 1000 : std::strtoull(given, nullptr, 10);
+  const std::uint64_t seeds = given == nullptr ? 1400 : std::strtoull(given, nullptr, 10);
   const std::uint32_t first = test_seed(1);
   for (std::uint32_t n = 0; n < seeds; ++n) {
     const std::string violation = FollowScenario(first + n).run();

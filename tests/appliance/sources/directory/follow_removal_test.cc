@@ -1,4 +1,5 @@
 // Which removals and truncations of followed files are losses, on a disk whose times the test controls.
+#include "forwarder/encoding/dropped_file.h"
 #include "tests/appliance/sources/directory/followed_logs.h"
 #include "tests/appliance/sources/directory/logger_disk.h"
 
@@ -190,6 +191,243 @@ TEST(FollowRemoval, UnstoredLineBetweenTheCopyAndTheTruncation_IsReported) {
   logs.logger.write("log", "");
   EXPECT_TRUE(logs.sync().starts_with("source_file_lost"));
   EXPECT_EQ(logs.stored, readings(1, 2));
+}
+
+std::string without_ending(std::string text) {
+  text.pop_back();
+  return text;
+}
+
+struct UploadCase {
+  const char* disk;
+  bool stops, renames;
+};
+
+// Each way in which a file is overwritten, while holdfast runs or between runs.
+class FollowUpload : public testing::TestWithParam<UploadCase>, protected FollowedLogs {
+ protected:
+  FollowUpload() {
+    open_other_disk = [this] { return logger.open(); };
+    options.rows_are_unique = false;
+  }
+  void put(const std::string& path, const std::string& text) {
+    clock.advance(10min + 1ms);
+    logger.write(GetParam().renames ? "upload.part" : path, text);
+    if (GetParam().renames) logger.rename("upload.part", path);
+  }
+  // Returns whether a file is reported as lost afterwards.
+  bool settle() {
+    for (const Nanoseconds pause : {1s, 31s, 31s}) after(pause);
+    const bool is_lost = has_alert("source_file_lost");
+    reported = alerts();
+    if (GetParam().stops) source.reset();
+    return is_lost;
+  }
+  bool upload(const std::string& text) {
+    put("log", text);
+    return settle();
+  }
+
+  LoggerDisk logger{clock, GetParam().disk};
+  std::string reported;
+};
+
+INSTANTIATE_TEST_SUITE_P(Ways, FollowUpload,
+                         testing::Values(UploadCase{"ext4", false, false}, UploadCase{"ext4", false, true},
+                                         UploadCase{"ext4", true, false}, UploadCase{"ext4", true, true},
+                                         UploadCase{"nfs", false, false}, UploadCase{"nfs", false, true}));
+
+TEST_P(FollowUpload, WaitingLineOfARemovedFile_IsReported) {
+  split_csv();
+  put("1000.csv", "Time,V\n2026-03-02 10:00,1\n2026-03-02 10:05,2");
+  put("1010.csv", "Time,V\n2026-03-02 10:10,3");
+  put("1020.csv", "Time,V\n2026-03-02 10:20,4\nEND");
+  put("1030.csv", "Time,V\n2026-03-02 10:30,5\n");
+  EXPECT_FALSE(settle());
+  for (const char* name : {"1000.csv", "1010.csv", "1020.csv"}) logger.remove(name);
+  EXPECT_TRUE(settle());
+  EXPECT_TRUE(settle());
+  EXPECT_TRUE(reported.starts_with("source_file_lost: 1010.csv, 1000.csv was") ||
+              reported.starts_with("source_file_lost: 1000.csv, 1010.csv was"))
+      << reported;
+  EXPECT_EQ(std::ranges::count(stored, '\n'), 3);
+}
+
+TEST_P(FollowUpload, WaitingLineOfAReplacedFile_IsReported) {
+  EXPECT_FALSE(upload(without_ending(dated(1, 5))));
+  EXPECT_TRUE(upload(without_ending(dated(6, 8))));
+  EXPECT_EQ(stored, dated(1, 4) + dated(6, 7));
+}
+
+TEST_P(FollowUpload, OnlyLineOfAReplacedFile_IsReported) {
+  EXPECT_FALSE(upload("level 10.5"));
+  EXPECT_FALSE(upload("level 9.5")) << "it may be the same upload, broken off earlier";
+  EXPECT_TRUE(upload("level 9.6"));
+}
+
+TEST_P(FollowUpload, BrokenUploadThatIsRepeatedWhole_SendsNoFragment_AndReportsNothing) {
+  const std::string whole = dated(1, 9);
+  for (const std::size_t size : {std::size_t{7}, whole.size() - 30, whole.size() - 35, std::size_t{25}, whole.size()}) {
+    upload(whole.substr(0, size));
+    EXPECT_FALSE(reported.starts_with("source_file_lost")) << size;
+  }
+  EXPECT_EQ(stored, whole);
+}
+
+TEST_P(FollowUpload, BrokenUploadThatIsRemovedAndRepeated_LeavesNoAlert) {
+  upload(dated(1, 3) + "2026-03-01 1");
+  logger.remove("log");
+  if (!GetParam().stops) after();
+  logger.write("log", dated(1, 5) + "2026-03-01 1");
+  EXPECT_FALSE(settle());
+  logger.remove("log");
+  EXPECT_TRUE(settle());
+  upload(dated(1, 7));
+  EXPECT_EQ(reported, "");
+  EXPECT_EQ(stored, dated(1, 7));
+}
+
+TEST_P(FollowUpload, WaitingLineThatTheNextWindowHas_ArrivesWithoutAnAlert) {
+  for (const auto& [first, last] : {std::pair(1, 5), {3, 6}, {5, 6}, {5, 12}, {11, 13}}) {
+    upload(without_ending(dated(first, last)));
+    EXPECT_EQ(reported, "") << first;
+  }
+  EXPECT_EQ(stored, dated(1, 12));
+}
+
+TEST_P(FollowUpload, StoredRowOrFooterWithoutAnEnding_IsNoLoss) {
+  split_csv();
+  const auto row = [](int n) { return fmt::format("\n2026-03-02 10:0{},{}", n, n); };
+  EXPECT_FALSE(upload("Time,V" + row(2) + row(1) + "\nReceived 2 records"));
+  EXPECT_FALSE(upload("Time,V" + row(3) + row(2) + row(1) + "\nReceived 3 records"));
+  for (int n = 4; n < 8; ++n) EXPECT_FALSE(upload("Time,V" + row(n) + row(n - 1) + row(n - 2))) << n;
+  EXPECT_EQ(std::ranges::count(stored, '\n'), 7);
+}
+
+TEST(FollowRemoval, WaitingLineInUtf16_IsFoundAgain) {
+  const auto in_utf16 = [](const std::string& text) {
+    std::string wide = "\xff\xfe";
+    for (const char c : text) wide += {c, '\0'};
+    return wide;
+  };
+  TimedLogs logs;
+  for (const auto& [first, last] : {std::pair(1, 3), {1, 4}, {3, 6}, {9, 12}}) {
+    logs.log("log", "");
+    logs.logger.write("log", in_utf16(without_ending(dated(first, last))));
+    EXPECT_EQ(logs.sync().starts_with("source_file_lost"), first == 9) << first << ' ' << last;
+  }
+}
+
+TEST(FollowRemoval, PowerLossAtEveryStep_KeepsTheAlertOfAWaitingLine) {
+  for (const bool is_replaced : {false, true}) {
+    bool was_cut = true;
+    for (std::uint64_t step = 1; was_cut && !HasFailure(); ++step) {
+      TimedLogs logs;
+      logs.log("log", without_ending(dated(1, 3)));
+      logs.sync();
+      logs.logger.remove("log");
+      if (is_replaced) logs.log("log", dated(2, 2) + dated(4, 6));
+      logs.state.fail_at(logs.state.steps() + step, {FaultKind::power_cut});
+      logs.after();
+      was_cut = logs.state.power_is_off();
+      logs.kill();
+      EXPECT_TRUE(logs.sync().starts_with("source_file_lost")) << is_replaced << ", step " << step;
+    }
+  }
+}
+
+// The file comes back unchanged, as when its card was absent, and is removed again.
+TEST(FollowRemoval, PowerLossAtEveryStep_WithdrawsNoAlertOfAWaitingLineForGood) {
+  bool was_cut = true;
+  for (std::uint64_t step = 1; was_cut && !HasFailure(); ++step) {
+    TimedLogs logs;
+    logs.log("log", without_ending(dated(1, 3)));
+    logs.sync();
+    logs.logger.remove("log");
+    logs.sync();
+    logs.log("log", without_ending(dated(1, 3)));
+    logs.state.fail_at(logs.state.steps() + step, {FaultKind::power_cut});
+    logs.after();
+    was_cut = logs.state.power_is_off();
+    logs.kill();
+    logs.logger.remove("log");
+    EXPECT_TRUE(logs.sync().starts_with("source_file_lost")) << "step " << step;
+  }
+}
+
+std::string rain_rows(bool is_dry) {
+  std::string text;
+  for (int hour = 10; hour < 16; ++hour) text += fmt::format("2026-03-02,{}:00:00,{}\n", hour, is_dry ? 0 : hour % 5);
+  return text;
+}
+
+TEST(FollowRemoval, EqualFileOfAnotherLogger_IsSentUnderItsOwnPath) {
+  enum class North : std::uint8_t { removed_earlier, removed, overwritten };
+  for (const auto& [north, south] : {std::pair("north/0302.csv", "south/0302.csv"),
+                                     {"north/rain.csv", "south/rain.csv"},
+                                     {"north-0302.csv", "south-0302.csv"},
+                                     {"gauge1.csv", "gauge2.csv"},
+                                     {"north.csv", "south.csv"}}) {
+    for (const North change : {North::removed_earlier, North::removed, North::overwritten}) {
+      for (unsigned variant = 0; variant < 8; ++variant) {
+        SCOPED_TRACE(fmt::format("{}, change {}, variant {}", north, static_cast<int>(change), variant));
+        const bool stops = (variant & 1U) != 0, is_dry = (variant & 2U) != 0, keeps_time = (variant & 4U) != 0;
+        // With varied values, that is how "current.csv" is rotated to "previous.csv".
+        if (north == std::string("north.csv") && change == North::overwritten && !is_dry) continue;
+        TimedLogs logs;
+        const auto upload = [&](const char* path) {
+          logs.log(path, rain_rows(is_dry));
+          if (keeps_time)
+            logs.logger.stamp(path).modified_ns = Nanoseconds(midnight_of(std::chrono::March / 3)).count();
+        };
+        upload(north);
+        stops ? logs.sync() : logs.after();
+        change == North::overwritten ? logs.logger.write(north, "") : logs.logger.remove(north);
+        if (change == North::removed_earlier) stops ? logs.sync() : logs.after();
+        upload(south);
+        logs.sync();
+        EXPECT_EQ(logs.stored, rain_rows(is_dry) + rain_rows(is_dry));
+        EXPECT_EQ(find_header(logs.latest, kPathHeader), std::string("/") + south);
+      }
+    }
+  }
+}
+
+TEST(FollowRemoval, DatedFileThatIsRenamedCompressedOrCopied_RepeatsNothing) {
+  for (const std::string to : {"done/current.csv", "done/0302.csv", "2026-03-02.csv", "rain-0302.csv", "current.csv.gz",
+                               "done/0302.csv.gz", "current-old.csv"}) {
+    for (unsigned variant = 0; variant < 16; ++variant) {
+      SCOPED_TRACE(fmt::format("{}, variant {}", to, variant));
+      const bool stops = (variant & 1U) != 0, is_dry = (variant & 2U) != 0, renames = (variant & 4U) != 0;
+      TimedLogs logs;
+      LoggerDisk disk(logs.clock, (variant & 8U) != 0 ? "nfs" : "ext4");
+      logs.open_other_disk = [&] { return disk.open(); };
+      const std::string text = rain_rows(is_dry) + "2026-03-02,16:00:00,0\n";
+      disk.write("current.csv", rain_rows(is_dry));
+      stops ? logs.sync() : logs.after();
+      logs.clock.advance(1h);
+      disk.write("current.csv", text);
+      logs.clock.advance(1h);
+      if (renames && !to.ends_with(".gz")) {
+        disk.rename("current.csv", to);
+      } else {
+        disk.write(to, to.ends_with(".gz") ? std::string(as_text(gzip(as_bytes(text), 1))) : text);
+        disk.remove("current.csv");
+      }
+      EXPECT_EQ(logs.sync(), "");
+      EXPECT_EQ(logs.stored, text);
+    }
+  }
+}
+
+TEST(FollowRemoval, CopyUnderAFixedName_ContinuesAFileWithVariedRows) {
+  TimedLogs logs;
+  logs.log("current.csv", rain_rows(false));
+  logs.sync();
+  logs.log("previous.csv", rain_rows(false));
+  logs.logger.write("current.csv", dated(1, 1));
+  EXPECT_EQ(logs.sync(), "");
+  EXPECT_EQ(logs.stored, rain_rows(false) + dated(1, 1));
 }
 
 }  // namespace

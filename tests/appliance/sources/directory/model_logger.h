@@ -35,6 +35,7 @@ struct ModelReading {
   bool is_on_disk = false;
   bool is_hidden = false;  // without a date, in the unchanged beginning of an overwritten file
   bool was_scanned = false, has_arrived = false;
+  bool is_waiting = false;   // the last line of a file that keeps its name, without an ending
   bool needs_alert = false;  // holdfast knew its file, which was removed during a stop while it was still in use
 };
 
@@ -74,6 +75,15 @@ class ModelLogger {
     if (may_be_confused(*this) || may_be_confused(other)) lowest_value_ = 100;
   }
 
+  // It writes a line's ending only before the next line. Its rows are dated, so each lost one can be told.
+  // A rotated copy that `include` matches may pass for an ordinary file, whose last line waits.
+  void omit_last_endings(bool are_copies_included) {
+    are_copies_included_ = are_copies_included;
+    omits_last_ending_ = true;
+    has_odd_lines_ = false;
+    if (!is_dated()) time_format_ += 2;
+  }
+
   void step() {
     if (habit_ >= Habit::report) return overwrite();
     if (torn_ != nullptr) return finish_torn_row();
@@ -94,6 +104,8 @@ class ModelLogger {
   // holdfast has read everything, and saved its positions.
   void note_caught_up() {
     if (!files_.empty()) files_.back().is_known = true;
+    for (ModelReading& reading : readings)
+      reading.was_scanned = reading.was_scanned || (reading.is_waiting && reading.is_on_disk);
     for (LogFile& file : files_) file.is_finished = &file != &files_.back();
     std::erase_if(beginnings_, [&](const Beginning& one) { return !one.whole.starts_with(disk_.text(path())); });
     unsaved_from_ = readings.size();
@@ -106,7 +118,7 @@ class ModelLogger {
     std::string path;
     std::vector<ModelReading*> readings{};
     std::string text{};
-    bool is_finished = false, is_known = false;
+    bool is_finished = false, is_known = false, lacks_ending = false;
   };
 
   // The start of an overwritten file's text, up to the end of a row.
@@ -165,7 +177,14 @@ class ModelLogger {
     return add(line, json + '}', is_dated());
   }
 
-  void append(const std::string& text) {
+  void append(std::string text) {
+    if (omits_last_ending_) {
+      LogFile& file = files_.back();
+      if (file.lacks_ending) text.insert(0, "\n");
+      file.lacks_ending = text.ends_with('\n') && row_ > 0;
+      if (file.lacks_ending) text.pop_back();
+      if (!file.readings.empty()) file.readings.back()->is_waiting = false;
+    }
     trace_ += fmt::format("append {} {:?}\n", path(), text);
     disk_.append(path(), text);
     files_.back().text += text;
@@ -173,6 +192,7 @@ class ModelLogger {
   void append(ModelReading& reading, std::size_t from = 0) {
     append(reading.line.substr(from));
     reading.is_on_disk = true;
+    reading.is_waiting = omits_last_ending_;
     files_.back().readings.push_back(&reading);
     if (habit_ != Habit::rotate || is_dated()) return;
     allow_repeats_among_alike_copies();
@@ -237,7 +257,8 @@ class ModelLogger {
     const LogFile& oldest = files_.front();
     trace_ += fmt::format("remove {}\n", oldest.path);
     disk_.remove(oldest.path);
-    may_have_lost_ = may_have_lost_ || !oldest.is_finished;
+    may_have_lost_ =
+        may_have_lost_ || !oldest.is_finished || (!oldest.readings.empty() && oldest.readings.back()->is_waiting);
     for (ModelReading* reading : oldest.readings) reading->is_on_disk = false;
     if (!oldest.is_finished && habit_ == Habit::rotate && !is_dated()) {
       removed_unseen_.push_back(oldest.text);
@@ -252,6 +273,7 @@ class ModelLogger {
   }
 
   void rotate() {
+    for (ModelReading& reading : readings) reading.is_waiting = reading.is_waiting && are_copies_included_;
     for (std::size_t n = 0; n < files_.size(); ++n) {
       const bool is_current = n + 1 == files_.size();
       if (!is_current && !renumbers_) continue;
@@ -299,6 +321,7 @@ class ModelLogger {
     // POSITIONS.md: a crash can repeat unsaved rows if the file also changes before they are read again.
     for (std::size_t n = unsaved_from_; has_crashed_ && n < readings.size(); ++n) readings[n].may_repeat = true;
     const bool is_all_stored = !has_crashed_ && std::ranges::all_of(table_, &ModelReading::has_arrived);
+    const ModelReading* waiting = omits_last_ending_ && !table_.empty() ? table_.back() : nullptr;
     advance_table();
     const bool shows_overlap =
         (is_dated() || has_unique_rows) && is_all_stored && std::ranges::any_of(table_, &ModelReading::has_arrived);
@@ -317,9 +340,19 @@ class ModelLogger {
       for (ModelReading& reading : readings) reading.was_scanned = reading.was_scanned && reading.is_on_disk;
     }
     may_have_lost_ = may_have_lost_ || (disk_.has(path()) && !shows_overlap);
+    if (omits_last_ending_) drop_last_ending(text, waiting);
     trace_ += fmt::format("{} {} {:?}\n", copies_ ? "overwrite" : "replace", path(), text);
     disk_.write(copies_ ? path() : "upload.part", text);
     if (!copies_) disk_.rename("upload.part", path());
+  }
+
+  void drop_last_ending(std::string& text, const ModelReading* waiting) {
+    text.pop_back();
+    for (ModelReading* reading : table_) reading->is_waiting = reading == table_.back();
+    may_have_lost_ = may_have_lost_ || (waiting != nullptr && std::ranges::count(table_, waiting) == 0);
+    if (table_.size() > 1) return;
+    // POSITIONS.md: a shorter file without a new row may be an upload, so the alert waits for a later one.
+    for (ModelReading& reading : readings) reading.was_scanned = false;
   }
 
   LoggerDisk& disk_;
@@ -328,12 +361,13 @@ class ModelLogger {
   std::string& trace_;
   const std::string prefix_;
   const Habit habit_;
-  const std::size_t time_format_ = dice_.below(dice_.one_in(2) ? 2 : kTimeFormats.size());
+  std::size_t time_format_ = dice_.below(dice_.one_in(2) ? 2 : kTimeFormats.size());
   const std::string daily_name_ = kDailyNames.at(dice_.below(kDailyNames.size()));
   const std::size_t calm_ = 1 + 4 * dice_.below(3);  // one in so many values is random, and the others are 0
   const std::size_t kept_files_ = (habit_ == Habit::daily ? 1 : 2) + dice_.below(4),
                     table_rows_ = dice_.one_in(5) ? 100 : 3 + dice_.below(6);
-  const bool is_csv_, has_title_ = dice_.one_in(3), has_odd_lines_ = dice_.one_in(2);
+  const bool is_csv_, has_title_ = dice_.one_in(3);
+  bool has_odd_lines_ = dice_.one_in(2), omits_last_ending_ = false, are_copies_included_ = false;
   const bool copies_ = dice_.one_in(2), compresses_ = dice_.one_in(2), renumbers_ = dice_.one_in(2);
 
   std::vector<std::string> columns_{"Temp", "Level"};
