@@ -35,7 +35,8 @@ def findings() -> Iterator[str]:
         yield f"README.md and docs/start have {words} words, but may have {MAX_BEGINNER_WORDS}: move details to a guide"
     index = INDEX.read_text()
     for page in sorted(set(INDEX.parent.rglob("*.md")) - {INDEX}):
-        if page.parent == INDEX.parent:
+        # Hosting sites look for the security policy there.
+        if page.parent == INDEX.parent and page.name != "SECURITY.md":
             yield f"{page}: move it to start, guides, reference or development"
         elif f"]({page.relative_to(INDEX.parent)})" not in index:
             yield f"{page}: list it in {INDEX}"
