@@ -49,6 +49,7 @@ holdfast_unit(file_transfer SMALL appliance/carry appliance/sources/directory ap
 holdfast_unit(views SMALL appliance/demo appliance/status appliance/web)
 holdfast_unit(fleet SMALL appliance/balance appliance/fleet)
 holdfast_unit(gateway SMALL appliance/gateway appliance/gateway/* appliance/outbox)
+holdfast_unit(notify SMALL appliance/notify)
 holdfast_unit(setup SMALL appliance/install appliance/setup)
 holdfast_unit(setup_add SMALL appliance/setup/add)
 holdfast_unit(cli SMALL appliance/cli appliance/cli/* appliance/terminal)

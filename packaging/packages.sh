@@ -122,7 +122,7 @@ packages_for() {
           ca-certificates openssl systemd python3 xz-utils odbc-postgresql odbc-mariadb curl iproute2 zsh rsync \
           e2fsprogs btrfs-progs dosfstools exfat-fuse exfatprogs fusefat python3-grpcio python3-werkzeug \
           mosquitto mosquitto-clients python3-paho-mqtt python3-pyftpdlib bindfs tzdata socat rsyslog logrotate \
-          groff-base jq strace ;;
+          groff-base jq strace python3-aiosmtpd ;;
       # For tests/extended_cases.txt.
       test-extended)
         echo swift-proxy swift-account swift-container swift-object libh2-java default-jdk-headless \

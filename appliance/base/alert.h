@@ -7,6 +7,7 @@
 #include <optional>
 #include <string>
 #include <string_view>
+#include <vector>
 
 #include "appliance/base/alert_code.h"
 #include "forwarder/code.h"
@@ -63,6 +64,7 @@ struct Alert {
   std::string hub_target{};  // the gateway's target that has that cause, if any
   // Set while it is only kept from before a reload; see AlertType::lasts.
   std::optional<std::chrono::nanoseconds> kept_until{};
+  std::vector<std::string> sites{};  // of a gateway's alert about devices: all of them, though the text names few
 
   std::chrono::nanoseconds age(std::chrono::nanoseconds now) const { return now - std::min(since.value_or(now), now); }
   bool is_like(const Alert& other) const { return code == other.code && about == other.about; }

@@ -32,6 +32,7 @@ inline constexpr auto kAlertTypes = std::to_array<AlertType>({
     {AlertGroup::spool, "config_changed", "its configuration has changed but was not reloaded"},
     {AlertGroup::spool, "intake_paused", "it is full and accepts no messages"},
     {AlertGroup::spool, "lost", "records were lost", DataEffect::loss},
+    {AlertGroup::spool, "notify_failed", "it cannot send notifications"},
     {AlertGroup::spool, "quarantine", "records are in quarantine"},
     {AlertGroup::spool, "quarantine_full", "its quarantine is full"},
     {AlertGroup::spool, "records_evicted", "records were dropped to make space", DataEffect::loss,

@@ -3,8 +3,10 @@
 
 #include <cstdlib>
 
+#include "appliance/base/notify_config.h"
 #include "appliance/cli/client/gateway_hooks.h"
 #include "appliance/config/any_config.h"
+#include "appliance/control/notifier.h"
 #include "appliance/service/custody.h"
 #include "forwarder/clients/point_encoder.h"
 #include "forwarder/settings/config_table.h"
@@ -48,6 +50,19 @@ std::shared_ptr<StickService> make_stick_service(const Config& /*config*/, const
 
 Result<std::unique_ptr<RefillService>> make_refill_service(const Config& /*config*/, const Custody& /*custody*/) {
   return std::unique_ptr<RefillService>();
+}
+
+std::shared_ptr<const NotifyConfig> read_notify(ConfigTable& top) {
+  if (top.has("notify")) top.complain("notify", missing_feature_text("notify"));
+  return nullptr;
+}
+
+void check_notify_files(const NotifyConfig& /*config*/, Findings& /*findings*/) {
+  std::abort();
+}
+
+std::unique_ptr<Notifier> make_notifier(const Config& /*config*/, const NotifierContext& /*context*/) {
+  std::abort();
 }
 
 std::shared_ptr<const PointEncoder> read_point_encoder(ConfigTable& target, const std::string& /*site*/) {

@@ -3,6 +3,7 @@
 #pragma once
 
 #include <algorithm>
+#include <memory>
 #include <optional>
 #include <string>
 #include <vector>
@@ -51,6 +52,8 @@ struct ControlConfig {
   KeyLines lines;
 };
 
+struct NotifyConfig;
+
 struct Config {
   ApplianceConfig appliance;
   KeyPlace key;
@@ -65,6 +68,7 @@ struct Config {
   // It is a gateway's, with [spool]. appliance.state_dir is then "custody" in the configured directory.
   bool takes_custody = false;
   Nanoseconds requeue_every{0};  // of [spool]; zero: never
+  std::shared_ptr<const NotifyConfig> notify{};  // null without [notify]
 };
 
 inline std::string spool_directory(const Config& config) {

@@ -9,6 +9,7 @@
 #include <cstring>
 #include <filesystem>
 
+#include "appliance/base/notify_config.h"
 #include "appliance/config/any_config.h"
 #include "appliance/config/config_rules.h"
 #include "appliance/config/config_sections.h"
@@ -157,6 +158,7 @@ void read_delivery_tables(ConfigTable& top, Config& config) {
   top.each("uplink", [&](ConfigTable& in) { config.uplinks.push_back(read_named_uplink(in)); });
   top.each("target", [&](ConfigTable& in) { config.targets.push_back(read_target(in, config)); });
   top.each("route", [&](ConfigTable& in) { config.routes.push_back(read_route(in)); });
+  config.notify = read_notify(top);
 }
 
 // `file` holds the text; it may be empty.

@@ -7,6 +7,7 @@
 #include <initializer_list>
 #include <utility>
 
+#include "appliance/base/notify_config.h"
 #include "appliance/config/any_config.h"
 #include "appliance/config/config_rules.h"
 #include "appliance/config/config_sections.h"
@@ -222,6 +223,9 @@ void read_gateway_file(ConfigTable& top, GatewayConfig& config, const ClaimWrite
   config.control.socket.clear();
   top.section("control", false, [&](ConfigTable& in) { read_control(in, config.control); });
   top.section("web", false, [&](ConfigTable& in) { read_web(in, config.web); });
+  config.notify = read_notify(top);
+  if (config.notify && !config.notify->uplinks.empty())
+    findings.error(config.notify->lines, "uplinks", "does not apply to a gateway, which has no [[uplink]]; remove it");
   top.each("target", [&](ConfigTable& in) { read_gateway_target(in, config, claim, findings); });
   top.each("route", [&](ConfigTable& in) {
     refuse_device_keys(in, {"priority", "identity"}, "because the device's routes decide it");

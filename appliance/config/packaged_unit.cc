@@ -6,6 +6,7 @@
 #include <iterator>
 #include <map>
 
+#include "appliance/base/notify_config.h"
 #include "appliance/config/any_config.h"
 #include "appliance/config/config_sections.h"
 #include "appliance/config/installation.h"
@@ -115,6 +116,7 @@ void read_device_paths(ConfigTable& top, std::map<int, DropDirectory>& drops_by_
       drops_by_line[in.lines().of("directory")] = *drop;
   });
   top.each("target", [&](ConfigTable& in) { (void)read_target(in, config); });
+  (void)read_notify(top);
 }
 
 bool seems_meant_for_a_unit(const std::string& config_file) {

@@ -7,6 +7,7 @@
 #include <cstdlib>
 #include <optional>
 
+#include "appliance/base/notify_config.h"
 #include "appliance/config/disk_limits.h"
 #include "appliance/config/drop_rules.h"
 #include "appliance/config/key_file.h"
@@ -82,6 +83,7 @@ void check_surroundings(const Config& config, Findings& findings) {
                            "\" do not respond, so some checks were skipped; check their disk or network share");
   }
   for (const TargetConfig& target : config.targets) target.factory->check_environment(target.lines, findings);
+  if (config.notify) check_notify_files(*config.notify, findings);
 }
 
 }  // namespace holdfast

@@ -7,6 +7,7 @@
 #include <cerrno>
 #include <set>
 
+#include "appliance/base/notify_config.h"
 #include "forwarder/net/connect_hook.h"
 #include "forwarder/net/socket_set.h"
 #include "forwarder/settings/suggest.h"
@@ -58,26 +59,32 @@ void check_uplink_use(const Config& config, Findings& findings) {
   std::vector<std::string_view> names(config.uplinks.size());
   std::ranges::transform(config.uplinks, names.begin(), &UplinkConfig::name);
   std::set<std::string_view> used;
-  for (const TargetConfig& target : config.targets) {
-    if (!target.uplinks.empty() && !connect_hook_is_active())
-      findings.error(target.lines, "uplinks",
+  const auto check_list = [&](const std::vector<std::string>& uplinks, const KeyLines& lines) {
+    if (!uplinks.empty() && !connect_hook_is_active())
+      findings.error(lines, "uplinks",
                      "cannot be enforced, because this build of holdfast does not export connect(); link it without "
                      "--exclude-libs or a version script that hides the symbol");
     std::set<std::string_view> listed;
-    for (const std::string& name : target.uplinks) {
+    for (const std::string& name : uplinks) {
       used.insert(name);
       if (!listed.insert(name).second) {
-        findings.error(target.lines, "uplinks", '"' + name + "\" is listed twice; remove one");
+        findings.error(lines, "uplinks", '"' + name + "\" is listed twice; remove one");
       } else if (std::ranges::count(names, name) == 0) {
         const auto meant = closest_word(name, names);
         if (meant) used.insert(*meant);
         findings.error(
-            target.lines, "uplinks",
+            lines, "uplinks",
             '"' + name + "\" not found; " +
                 (meant ? "did you mean \"" + std::string(*meant) + "\"?" : "correct the name or add that [[uplink]]"));
       }
     }
-  }
+  };
+  for (const TargetConfig& target : config.targets) check_list(target.uplinks, target.lines);
+  if (config.notify) check_list(config.notify->uplinks, config.notify->lines);
+  if (config.notify && !config.uplinks.empty() && !config.notify->lines.keys.contains("uplinks"))
+    findings.error(config.notify->lines, "uplinks",
+                   "is missing; list the uplinks that messages and heartbeats may use, like [\"" +
+                       config.uplinks.front().name + "\"]");
   for (const UplinkConfig& uplink : config.uplinks) {
     if (uplink.name.empty() || used.contains(uplink.name)) continue;
     findings.warning(

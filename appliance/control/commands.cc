@@ -7,6 +7,7 @@
 #include "appliance/control/alert_commands.h"
 #include "appliance/control/command_progress.h"
 #include "appliance/control/control_wire.h"
+#include "appliance/control/notifier.h"
 #include "appliance/control/record_queries.h"
 #include "appliance/control/refill_service.h"
 #include "appliance/control/rejections.h"
@@ -131,6 +132,9 @@ Result<Json> backlog_of_targets(const Premises& premises, const Json& arguments)
     if (*sequence) oldest.set(target.name, **sequence);
   }
   const ApplianceStatus status = premises.status();
+  Notifier* const notifier = premises.notifier;
+  if (const Json& succeeded = arguments["sync_succeeded"]; notifier != nullptr && succeeded.is_flag())
+    notifier->end_sync(status, succeeded.flag());
   Json dropped{Json::Fields()};
   Json unreadable{Json::Fields()};
   for (const TargetStatus& target : status.spool.targets) {
@@ -146,6 +150,7 @@ Result<Json> backlog_of_targets(const Premises& premises, const Json& arguments)
                                             {"faults", faults_of_targets(status)},
                                             {"unreported_losses", unreported_losses(premises, status)},
                                             {"reporting", reports_in_progress(status)},
+                                            {"notifying", notifier != nullptr && notifier->is_ending_sync()},
                                             {"sources", std::move(sources)},
                                             {"status", status_answer(status)}});
 }

@@ -29,6 +29,7 @@ namespace holdfast {
 enum class Right : std::uint8_t { read, change };
 
 class LossStore;
+class Notifier;
 class RefillService;
 class Rejections;
 class ReportMemo;
@@ -58,6 +59,7 @@ struct Premises {
   std::function<void(const ApplianceStatus&, Json& answer)> add_status_fields{};  // of a gateway
   ReportMemo* reports = nullptr;
   RefillService* refills = nullptr;
+  Notifier* notifier = nullptr;
 };
 
 // In rising order. All but `reads` need Right::change. The first two only view a stopped spool. A deletion has a dry

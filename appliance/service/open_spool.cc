@@ -6,15 +6,24 @@
 #include "appliance/base/progress.h"
 
 namespace holdfast {
+namespace {
 
-OpenSpool::OpenSpool(const Config& config, Custody custody) : config_(config), custody_(std::move(custody)) {}
+std::unique_ptr<Notifier> notifier_of(const Config& config, const Custody& custody, Log* log) {
+  return config.notify ? make_notifier(config, {custody.state_files.get(), custody.uplinks.get(), log}) : nullptr;
+}
+
+}  // namespace
+
+OpenSpool::OpenSpool(const Config& config, Custody custody)
+    : config_(config), custody_(std::move(custody)), notifier_(notifier_of(config_, custody_, nullptr)) {}
 
 OpenSpool::OpenSpool(const Config& config, Custody custody, Log& log, PeriodicRequeue::UplinkOf uplink_of)
     : config_(config),
       custody_(std::move(custody)),
       uplink_of_(std::move(uplink_of)),
       requeue_(std::in_place, config_, custody_, log, Progress::now()),
-      drop_log_(std::in_place, config_, custody_, log) {}
+      drop_log_(std::in_place, config_, custody_, log),
+      notifier_(notifier_of(config_, custody_, &log)) {}
 
 Result<Nanoseconds> OpenSpool::maintain() {
   Result<Nanoseconds> pause = custody_.spool->maintain();
@@ -31,6 +40,7 @@ void OpenSpool::tick(Nanoseconds now) {
 ApplianceStatus OpenSpool::status(std::vector<SourceView> sources, std::vector<TargetView> targets) const {
   ApplianceStatus status = idle_status(config_, custody_);
   status.targets = std::move(targets);
+  if (notifier_) status.notify_alerts = notifier_->alerts();
   if (sources.empty()) return status;
   status.sources = std::move(sources);
   update_losses(custody_, status);
@@ -47,6 +57,7 @@ Premises OpenSpool::premises(decltype(Premises::status) status, decltype(Premise
   Premises premises = premises_of(config_, custody_);
   premises.status = std::move(status);
   premises.order = std::move(order);
+  premises.notifier = notifier_.get();
   return premises;
 }
 

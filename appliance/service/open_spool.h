@@ -10,6 +10,7 @@
 
 #include "appliance/base/log.h"
 #include "appliance/control/commands.h"
+#include "appliance/control/notifier.h"
 #include "appliance/service/custody.h"
 #include "appliance/service/drop_log.h"
 #include "appliance/service/periodic_requeue.h"
@@ -27,6 +28,7 @@ class OpenSpool {
 
   const Custody& custody() const { return custody_; }
   Spool& spool() const { return *custody_.spool; }
+  Notifier* notifier() const { return notifier_.get(); }  // null without [notify]
 
   // One round. Returns the pause until the next. `io`: the spool has failed.
   Result<Nanoseconds> maintain();
@@ -53,6 +55,7 @@ class OpenSpool {
   const PeriodicRequeue::UplinkOf uplink_of_;
   std::optional<PeriodicRequeue> requeue_;
   std::optional<DropLog> drop_log_;
+  const std::unique_ptr<Notifier> notifier_;
 };
 
 // Without a status, orders or sources that catch up.

@@ -236,6 +236,7 @@ void Service::watch() {
     tell_changes(sources_told_[place], status.sources[place]);
   sources_told_ = status.sources;
   const std::vector<Alert> looks = attentions(status);
+  if (Notifier* notifier = spool_.notifier()) notifier->note(looks, status);
   const Watch::Changes changes = watch_.look(now, looks);
   for (const Alert& one : changes.began)
     log_.warning(one.severity == Health::waiting ? Fixed("waiting") : Fixed("needs attention"),
@@ -381,6 +382,8 @@ Service::Closed Service::close(Nanoseconds began, const StopLimits& limits) {
   upkeep_->stop();
   const bool watcher_ended = watcher_->ended_by(began + limits.upkeep);
   if (!upkeep_->ended_by(began + limits.upkeep)) return {.upkeep_ended = false};
+  if (Notifier* notifier = spool_.notifier(); notifier != nullptr && !notifier->stop(began + limits.upkeep))
+    return {.upkeep_ended = false};
   for (const auto& source : sources_) source_starter_.note_losses(*source);
   const Nanoseconds flush_time = std::max(began + limits.flush - Progress::now(), Nanoseconds(1s));
   const auto closed = spool_.close({flush_time, source_views(), watcher_ended});

@@ -13,6 +13,7 @@
 #include "appliance/gateway/service/gateway_check.h"
 #include "appliance/setup/init_config.h"
 #include "appliance/setup/init_files.h"
+#include "appliance/setup/init_notify.h"
 #include "appliance/setup/next_steps.h"
 #include "appliance/setup/option_error.h"
 
@@ -109,8 +110,9 @@ Result<std::string> install(const InitSteps& steps, const InitOptions& options, 
   if (!warnings) return warnings.error();
   HOLDFAST_TRY(create_streams(*streams));
   files.keep();
-  return steps.describe(
-      {options, *plan, *streams, *key_id, *warnings, program, plan->is_gateway ? kGatewayConfigFile : kInitConfigFile});
+  return created_for_notify_text(options, *plan) +
+         steps.describe({options, *plan, *streams, *key_id, *warnings, program,
+                         plan->is_gateway ? kGatewayConfigFile : kInitConfigFile});
 }
 
 std::string describe_gateway(const Installation& installation) {

@@ -6,6 +6,7 @@
 #include <algorithm>
 
 #include "appliance/base/quoting.h"
+#include "appliance/setup/init_notify.h"
 #include "forwarder/bundle/claim.h"
 #include "forwarder/settings/quantity.h"
 #include "spool/base/ascii.h"
@@ -491,6 +492,7 @@ std::string initial_config(const InitPlan& plan) {
   write_sources(plan, out);
   write_target(plan, out);
   write_routes(plan, out);
+  out.append(notify_text(notify_keys(plan.notify)));
   out.line("\n# The read-only status page, /metrics, /live and /ready.\n[web]");
   out.set("listen", plan.web.text());
   out.line("\n# `holdfast status` and the other commands reach the service through this socket.\n[control]");
@@ -526,6 +528,7 @@ std::string initial_gateway_config(const InitPlan& plan) {
   }
   write_target(plan, out);
   write_routes(plan, out);
+  out.append(notify_text(notify_keys(plan.notify)));
   out.line("\n# The read-only page with the fleet, /metrics, /live and /ready.\n[web]");
   out.set("listen", plan.web.text());
   return out.text();

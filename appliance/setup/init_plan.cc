@@ -9,6 +9,7 @@
 
 #include "appliance/config/writer_name.h"
 #include "appliance/setup/init_files.h"
+#include "appliance/setup/init_notify.h"
 #include "crypto/secret.h"
 #include "crypto/text.h"
 #include "forwarder/bundle/claim_files.h"
@@ -577,6 +578,7 @@ void InitPlan::name_files() {
 
 Result<InitPlan> plan_extension(const InitOptions& options, InitPlan plan) {
   HOLDFAST_TRY(check_options(options));
+  HOLDFAST_TRY(plan_notifications(options, plan));
   HOLDFAST_TRY(plan_sources(options, false, plan));
   if (!options.gateway.empty()) HOLDFAST_TRY(plan_gateway_access(options, plan));
   if (!options.to.empty()) HOLDFAST_TRY(plan_target(options.to, plan));
@@ -601,6 +603,7 @@ Result<InitPlan> plan_installation(const InitOptions& options) {
   const auto web = resolve_address("--web", options.web, "127.0.0.1:8480");
   if (!web) return web.error();
   plan.web = *web;
+  HOLDFAST_TRY(plan_notifications(options, plan));
   HOLDFAST_TRY(plan_sources(options, true, plan));
   HOLDFAST_TRY(options.gateway.empty() ? plan_target(options.to, plan) : plan_gateway_access(options, plan));
   HOLDFAST_TRY(plan_connection(options, plan));
@@ -621,6 +624,7 @@ Result<InitPlan> plan_gateway(const InitOptions& options) {
   plan.directory = *directory;
   std::error_code ignored;
   plan.is_gateway = true;
+  HOLDFAST_TRY(plan_notifications(options, plan));
   plan.is_service = plan.directory == fs::weakly_canonical(kServiceConfigDirectory, ignored);
   const auto web = resolve_address("--web", options.web, "127.0.0.1:8481");
   if (!web) return web.error();

@@ -66,7 +66,17 @@ struct InitOptions {
   std::string expect_every{};
   std::vector<std::string> ignore{};  // subject patterns or MQTT filters
   std::string preset{};
-  std::string add_time{};  // a JSON field
+  std::string add_time{};                            // a JSON field
+  std::optional<std::string> notify{}, heartbeat{};  // secrets
+  std::string mail_from{};
+  std::vector<std::string> mail_to{};
+};
+
+// A URL is a secret, and goes into its file. It is empty if it was not given.
+struct PlannedNotify {
+  std::string url, url_file, format, from;
+  std::vector<std::string> to;
+  std::string heartbeat_url, heartbeat_file;
 };
 
 struct PlannedColumn {
@@ -159,6 +169,7 @@ struct InitPlan {
   bool passes_on_logins = false;  // of the preset's clients
   std::string clients_secret;     // which they already have, and the listener accepts beside its own token
 
+  PlannedNotify notify;
   TargetInputs inputs;
   InitFileNames files;
 

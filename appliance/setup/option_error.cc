@@ -33,6 +33,10 @@ Error option_error(const InitPlan& plan, const Finding& finding) {
       {"source.csv.time", "--time-column"},
       {"source.", "--from"},
       {"route.", "--ignore"},
+      {"notify.from", "--mail-from"},
+      {"notify.to", "--mail-to"},
+      {"notify.heartbeat", "--heartbeat"},
+      {"notify", "--notify"},
       {"web.", "--web"},
   });
   const auto* const row =

@@ -5,6 +5,7 @@
 #include <vector>
 
 #include "appliance/config/target_state_file.h"
+#include "appliance/control/notifier.h"
 #include "appliance/control/rejections.h"
 #include "appliance/gateway/refill/request_store.h"
 #include "appliance/intake/state/source_state.h"
@@ -23,6 +24,7 @@ std::span<const StateEntry> state_entries() {
       {kSpareManifestFile, StateRole::device, InImage::dropped},
       {kClockFile, StateRole::device, InImage::dropped},
       {kLossFile, StateRole::device, InImage::dropped},
+      {kNotifyFile, StateRole::device, InImage::dropped},
       {kRefillFile, StateRole::device, InImage::dropped},
       {kRejectionsFile, StateRole::device, InImage::dropped},
       {kRequeueFile, StateRole::device, InImage::dropped},
@@ -39,6 +41,7 @@ std::span<const StateEntry> state_entries() {
       {"custody/delivered.json", StateRole::gateway, InImage::kept},
       {"fleet.db", StateRole::gateway, InImage::kept},
       {"losses-*", StateRole::gateway, InImage::kept},
+      {"notify-*.state", StateRole::gateway, InImage::kept},
       {"outbox", StateRole::gateway, InImage::kept},
       {kRequestsDirectory, StateRole::gateway, InImage::kept},
       {"parts", StateRole::gateway, InImage::kept},

@@ -214,6 +214,7 @@ std::vector<Alert> attentions(const ApplianceStatus& status) {
   if (const auto alert = clock_alert(status.clock)) out.push_back(*alert);
   keep_through_reload(status, out);
   if (status.config_changed) out.push_back(config_changed_alert("holdfast reload"));
+  out.insert(out.end(), status.notify_alerts.begin(), status.notify_alerts.end());
   add_starts(out, status.earlier_alerts, status.monotonic);
   return out;
 }

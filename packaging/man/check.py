@@ -19,6 +19,7 @@ ROOT = Path(__file__).resolve().parents[2]
 # The sections that describe the names in a source file, in capitals. The first pattern that matches applies.
 KEY_SECTIONS = {
     "appliance/config/gateway_config.cc": ["[gateway]", "[appliance]"],
+    "appliance/notify/*": ["[notify]"],
     "appliance/config/web_config.cc": ["[web]"],
     "appliance/config/*": ["[appliance]", "[spool]", "[control]", "[[source]]", "[[target]]", "[[route]]"],
     "appliance/intake/rows/*": ["DIRECTORY SOURCES"],
@@ -63,6 +64,10 @@ OTHER_JSON = {
     "appliance/balance/site_losses.cc": "",
     "appliance/fleet/fleet_entry.cc": "append_health_fields",
     "appliance/service/periodic_requeue.cc": "",
+    "appliance/notify/notify_state.cc": "",  # appliance/notify/RULES.md
+    "appliance/notify/notify_message.cc": "",  # `format` in keys.md, like the next
+    "appliance/notify/notify_policy.cc": "",
+    "appliance/cli/sync/sync_notify.cc": "",  # a request
     "appliance/fleet/bucket_session.cc": "",  # the JetStream API
     "appliance/sources/http/submission.cc": "",  # docs/reference/sources/http.md
 }

@@ -12,6 +12,7 @@
 #     opensearch               OpenSearch from conda-forge, for the responses of its bulk API
 #     prometheus               Prometheus 3 from Debian unstable, for remote write 2.0
 #     node-red                 Node-RED and its InfluxDB node from npm; needs node and npm
+#     ntfy                     ntfy from conda-forge, for notifications
 #     coherence                Oracle Coherence CE from Maven Central; needs Maven and JDK 17 or later
 #     hivemq                   the MQTT broker HiveMQ CE, likewise
 #     oracle-nosql             no server: compares holdfast's codec with Oracle's SDK; needs node and npm
@@ -33,14 +34,14 @@ for argument in "$@"; do
     --no-install) install=no ;;
     nats-2.10 | nats-newest | mysql | minio | seaweedfs | duckdb | oracle-nosql | coherence | hivemq | arm64 | armhf)
       servers+=("$argument") ;;
-    opensearch | prometheus | node-red | recipes) servers+=("$argument") ;;
+    opensearch | ntfy | prometheus | node-red | recipes) servers+=("$argument") ;;
     -h | --help) sed -n '2,/^set /s/^# \{0,1\}//p' "$0"; exit 0 ;;
     *) die "unknown argument '$argument'; see tests/interop/run.sh --help" ;;
   esac
 done
 [ ${#servers[@]} -gt 0 ] ||
   servers=(nats-2.10 nats-newest mysql minio seaweedfs duckdb opensearch oracle-nosql coherence hivemq recipes
-    prometheus node-red arm64 armhf)
+    ntfy prometheus node-red arm64 armhf)
 purposes=()
 for server in "${servers[@]}"; do
   if [[ $server == arm* ]]; then purposes+=("cross-$server" deb emulate); fi
@@ -98,6 +99,10 @@ prepare() {
       directory=$(install_from_npm "node-red@$version" node-red-contrib-influxdb@0.7.0) || return
       environment=("HOLDFAST_NODE_MODULES=$directory/node_modules" 'GTEST_FILTER=NodeRed.*')
       programs=(integration_recipes_test) ;;
+    ntfy)
+      directory=$(install_from_conda_forge ntfy) || return
+      version=$(basename "$directory"/conda-meta/ntfy-*.json | cut -d- -f2)
+      programs=(holdfast) ;;
     oracle-nosql)
       version=5.5.4
       directory=$(install_from_npm "oracle-nosqldb@$version") || return
@@ -131,6 +136,9 @@ prepare() {
 run_tests() {
   case "$1" in
     recipes) tests/interop/recipes.sh build/dev/holdfast ;;
+    ntfy)
+      HOLDFAST_NTFY=$(cache_dir)/interop/ntfy/bin/ntfy \
+        tests/integration/notify/notify_cases.py build/dev/holdfast ntfy ;;
     arm*) tests/interop/emulate.sh "$package" "build/deb-$1" build/dev ;;
     *)
       env "${environment[@]}" ctest --test-dir build/dev --verbose --no-tests=error -j "$((4 * $(nproc)))" \

@@ -22,7 +22,7 @@ delivered() { [ "$(find /srv/holdfast/out -type f -not -name '.*' -exec awk 1 {}
 
 echo "A trial with pending records"
 machine device
-holdfast init box --to ./out --listen 0.0.0.0:8080 >/dev/null
+holdfast init box --to ./out --listen 0.0.0.0:8080 --notify http://127.0.0.1:9/pumps >/dev/null
 echo '# my remark' >>box/holdfast.toml
 chmod 555 out
 start_trial run -c box/holdfast.toml
@@ -101,6 +101,7 @@ grep -q 'an earlier one' /etc/holdfast/holdfast.toml.old || fail "an earlier bac
 cmp box/spool.key /etc/holdfast/spool.key
 has_access /etc/holdfast/spool.key 'root:holdfast 600'
 has_access /etc/holdfast/devices.token 'root:holdfast 640'
+has_access /etc/holdfast/notify.url 'root:holdfast 640'
 has_access /var/lib/holdfast 'holdfast:holdfast 700'
 [ -z "$(find /var/lib/holdfast -not -user holdfast)$(find /etc/holdfast /var/lib -name '.installing*')" ] ||
   fail "a file is left over or has the wrong owner"
@@ -108,6 +109,8 @@ diff -r box/state/spool /var/lib/holdfast/spool
 diff <(link_counts box/state/spool) <(link_counts /var/lib/holdfast/spool)
 systemctl enable --now holdfast || fail "the service did not start"
 eventually delivered "$(seq 200)" || fail "the pending records were not delivered: $(sudo holdfast status)"
+expect 0 Reloaded sudo holdfast add --heartbeat http://127.0.0.1:8080/ping
+has_access /etc/holdfast/heartbeat.url 'root:holdfast 640'
 expect 0 "" sudo holdfast audit
 systemctl stop holdfast
 

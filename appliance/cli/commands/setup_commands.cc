@@ -162,8 +162,21 @@ Result<void> resolve_gateway_option(const CLI::App& command, InitOptions& option
   return {};
 }
 
-void add_monitoring_options(CLI::App& command, InitOptions& options) {
+void add_notify_options(CLI::App& command, InitOptions& options) {
   begin_group(command, kMonitoringGroup);
+  const auto add_url = [&command](const char* name, std::optional<std::string>& into, const char* help) {
+    const auto set = [&into](const std::string& url) { into = url; };
+    command.add_option_function<std::string>(name, set, help)->type_name("URL");
+  };
+  add_url("--notify", options.notify,
+          "Where to report alerts: ntfy, Slack, Discord, or an\nsmtp:// or smtps:// server");
+  command.add_option("--mail-from", options.mail_from, "The sender of that mail");
+  add_list_option(command, "--mail-to", options.mail_to, "Its recipients, separated by commas");
+  add_url("--heartbeat", options.heartbeat, "Requested regularly while nothing needs attention");
+}
+
+void add_monitoring_options(CLI::App& command, InitOptions& options) {
+  add_notify_options(command, options);
   command.add_option("--expect-every", options.expect_every, "Raise an alert if a source is silent for longer")
       ->type_name("TIME");
 }
@@ -319,7 +332,7 @@ void add_gateway_init_command(CommandTree& tree, CLI::App& gateway) {
   add_ignore_option(*init, *options)->needs(spool);
   add_target_options(*init, *options)->required();
   add_list_option(*init, "--subjects", options->subjects, "Subjects of a new stream, separated by commas");
-  begin_group(*init, kMonitoringGroup);
+  add_notify_options(*init, *options);
   init->add_option("--web", options->web, "Address of the gateway's page (default: 127.0.0.1:8481)");
   tree.on_run(init, [options] { return run_init(*options, initialize_gateway); });
 }

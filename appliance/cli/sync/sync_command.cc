@@ -18,6 +18,7 @@
 #include "appliance/cli/client/source_survey.h"
 #include "appliance/cli/client/sync_locks.h"
 #include "appliance/cli/sync/sync_backend.h"
+#include "appliance/cli/sync/sync_notify.h"
 #include "appliance/cli/sync/sync_tracker.h"
 #include "appliance/cli/sync/sync_user.h"
 #include "appliance/cli/tree/command_tree.h"
@@ -47,6 +48,7 @@ struct SyncOptions {
   bool spool_only = false;
   bool retry_rejected = false;
   bool report = false;
+  bool notifies = false;
   SyncGivesUp gives_up;
   int max_records = 0;  // 0: all
 };
@@ -79,6 +81,12 @@ void pause_unless_stopped(const std::stop_token& stop, Nanoseconds pause) {
   std::mutex mutex;
   std::unique_lock lock(mutex);
   std::condition_variable_any().wait_for(lock, stop, pause, [] { return false; });
+}
+
+int sync_exit_code(const Json& result) {
+  if (!result["delivered"].flag() && result["outcome"].text() != "limit") return kExitTemporary;
+  const auto found_loss = [](const Json& source) { return source["found_loss"].flag(); };
+  return std::ranges::any_of(result["sources"].list(), found_loss) ? kExitFailed : kExitGood;
 }
 
 // Returns the result of sync_tracker.h.
@@ -138,6 +146,8 @@ Result<Json> follow_sync(SyncBackend& backend, const SyncOptions& options, Nanos
     if (written) tracker.note_counts(parsed(*written), ended);
     is_unsaved = written && (*written)["settlements_unsaved"].flag();
   }
+  if (options.notifies && polled)
+    notify_after_sync(backend, sync_exit_code(tracker.result(ended, false, "")) == kExitGood, stop);
   const Result<Json> last = backend.finish();
   if (!polled && polled.error().kind != ErrorKind::unavailable) return polled.error();
   if (!last) return last.error();
@@ -173,8 +183,8 @@ Result<Json> sync_backlog(const CommandConfig& loaded, const CommonOptions& comm
   const Config& config = loaded.config;
   if (struct stat facts{}; !loaded.has_errors && ::lstat(spool_directory(config).c_str(), &facts) != 0 &&
                            errno == ENOENT && !ControlClient::connect(config.control.socket).ok()) {
-    // Only opening a spool reports that the former one was lost.
-    if (::lstat((config.appliance.state_dir + '/' + kSpareManifestFile).c_str(), &facts) != 0) {
+    // Only opening a spool reports that the former one was lost. A heartbeat needs the uplinks' state.
+    if (!options.notifies && ::lstat((config.appliance.state_dir + '/' + kSpareManifestFile).c_str(), &facts) != 0) {
       if (auto result = sync_without_spool(config, options); !result || !result->is_null()) return result;
     }
     HOLDFAST_TRY(prepare_state_directory(loaded));
@@ -199,13 +209,14 @@ Json::List with_saved_warnings(Json::List warnings, const Config& config) {
   return warnings;
 }
 
-int run_sync(const CommonOptions& common, const SyncOptions& options) {
+int run_sync(const CommonOptions& common, SyncOptions options) {
   const auto timeout = parse_sync_timeout(options.timeout);
   if (!timeout) return fail(timeout.error(), kExitUsage);
   auto loaded = config_for_command(common.config);
   if (!loaded) return kExitUsage;
   // Without the service, a full spool pauses the sources. Eviction would drop the backlog that is to be delivered.
   loaded->config.spool.evict.clear();
+  options.notifies = loaded->config.notify != nullptr || loaded->has_errors;
   if (!guard_secrets()) return kExitTemporary;
   ::umask(077);
   (void)std::signal(SIGPIPE, SIG_IGN);
@@ -217,9 +228,7 @@ int run_sync(const CommonOptions& common, const SyncOptions& options) {
       common.json ? escape_json(pretty_json_text(*result)) + '\n' : escape_text(sync_report_text(*result));
   std::fputs(text.c_str(), stdout);
   std::fflush(stdout);
-  if (!(*result)["delivered"].flag() && (*result)["outcome"].text() != "limit") return kExitTemporary;
-  const auto found_loss = [](const Json& source) { return source["found_loss"].flag(); };
-  return std::ranges::any_of((*result)["sources"].list(), found_loss) ? kExitFailed : kExitGood;
+  return sync_exit_code(*result);
 }
 
 }  // namespace

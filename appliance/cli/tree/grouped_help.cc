@@ -12,7 +12,7 @@ std::string GroupedHelp::make_subcommands(const CLI::App* app, CLI::AppFormatMod
   if (app->get_parent() != nullptr) return Formatter::make_subcommands(app, mode);
   const std::vector<std::pair<const char*, std::vector<const char*>>> groups = {
       {"Daily commands", {"status", "sync", "send", "alert", "reload"}},
-      {"Setup commands", {"demo", "init", "add", "check", "preview", "certify", "run", "install"}},
+      {"Setup commands", {"demo", "init", "add", "check", "preview", "certify", "notify", "run", "install"}},
       {"Record commands", {"spool", "quarantine", "audit", "refill", "replay"}},
       {"Delivery commands", {"target", "uplink", "carry"}},
       {"Fleet commands", {"fleet", "outbox", "gateway", "image"}},

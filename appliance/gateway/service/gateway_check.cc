@@ -7,6 +7,7 @@
 #include <cerrno>
 #include <filesystem>
 
+#include "appliance/base/notify_config.h"
 #include "appliance/config/surroundings.h"
 #include "appliance/gateway/devices/device_table.h"
 #include "appliance/intake/listener/listener_config.h"
@@ -109,6 +110,7 @@ std::size_t check_gateway_environment(const GatewayConfig& config, Findings& fin
     check_surroundings(config, findings);
   } else {
     for (const TargetConfig& target : config.targets) target.factory->check_environment(target.lines, findings);
+    if (config.notify) check_notify_files(*config.notify, findings);
     advise_spool(config, findings);
   }
   return check_devices_file(config, findings);

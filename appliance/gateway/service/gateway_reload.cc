@@ -15,7 +15,8 @@ namespace {
 bool reload_applies(std::string_view key) {
   constexpr std::string_view kApplied[] = {"gateway.key_files", "gateway.devices", "appliance.log_level",
                                            "appliance.log_format"};
-  return key.starts_with("target.") || key.starts_with("route.") || std::ranges::count(kApplied, key) > 0;
+  return key.starts_with("target.") || key.starts_with("route.") || key.starts_with("notify.") ||
+         std::ranges::count(kApplied, key) > 0;
 }
 
 std::map<std::string, std::string> target_values(const GatewayFile& file) {

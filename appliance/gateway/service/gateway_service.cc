@@ -23,6 +23,7 @@
 #include "appliance/gateway/service/gateway_check.h"
 #include "appliance/gateway/service/gateway_control.h"
 #include "appliance/gateway/service/gateway_files.h"
+#include "appliance/gateway/service/gateway_notifier.h"
 #include "appliance/gateway/service/gateway_reload.h"
 #include "appliance/gateway/status/gateway_answer.h"
 #include "appliance/gateway/status/gateway_assessment.h"
@@ -75,7 +76,10 @@ class GatewayProcess {
         log_(log),
         files_(configs.at_start().loaded.config, authenticator, log),
         values_(configs.at_start().values),
-        losses_(configs.at_start().loaded.config.state_dir, file_) {}
+        losses_(configs.at_start().loaded.config.state_dir, file_),
+        notifier_(configs.at_start().loaded.config.state_dir, file_, log) {
+    notifier_.configure(configs.at_start().loaded.config);
+  }
 
   bool is_hung() const { return gateway_.is_hung() || relay_.longest_silence() > kSyncBound; }
 
@@ -86,7 +90,7 @@ class GatewayProcess {
     const bool has_stopped = relay_.stopped_within(kInterruptTargetsLimit);
     const std::lock_guard lock(values_mutex_);
     (void)losses_.update(relay_.missed(), Nanoseconds(0));  // the optional targets have dropped their backlogs
-    return has_stopped;
+    return notifier_.stop() && has_stopped;
   }
 
   // Returns false if the gateway hangs.
@@ -128,7 +132,9 @@ class GatewayProcess {
     if (file_values_ != values_)
       current.alerts.push_back(config_changed_alert("holdfast reload --config " + shell_word(file_)));
     if (!needs_restart_.empty()) current.alerts.push_back(restart_needed_alert(needs_restart_));
+    notifier_.add_alerts(current.alerts);
     current = assess_gateway(std::move(current), fleet);
+    notifier_.note(current.alerts);
     add_starts(current.alerts, watch_.present(), current.uptime);
     log_alerts(watch_.look(current.uptime, current.alerts));
     return current;
@@ -155,6 +161,7 @@ class GatewayProcess {
     log_.configure(config.appliance.log_level, config.appliance.log_format);
     gateway_.refills().reconfigure(config);
     relay_.reconfigure(config, candidate.unchanged_targets, kRetireTargetsLimit);
+    notifier_.configure(config);
     configs_.adopt(candidate);
     release_free_memory();
     const std::string keys = fmt::format("{}", fmt::join(candidate.needs_restart, ", "));
@@ -222,6 +229,7 @@ class GatewayProcess {
   ConfigValues values_;
   std::string needs_restart_;
   GatewayLosses losses_;
+  GatewayNotifier notifier_;
   Watch watch_{Nanoseconds(0)};
   bool ready_ = false;
   Nanoseconds notify_at_{0}, assess_at_{0};

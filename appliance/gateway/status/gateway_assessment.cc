@@ -63,12 +63,27 @@ Nanoseconds longest_lateness(const FleetView& fleet) {
   return longest;
 }
 
+bool concerns_device(const Alert& alert, const FleetRow& row, const AwaitedTargets& awaited) {
+  if (alert.code == "devices_late") return row.state == FleetState::late;
+  if (alert.code == "devices_need_attention") return has_own_fault(row, awaited);
+  if (alert.code == "devices_refused") return std::ranges::count(row.refused, alert.cause) > 0;
+  return std::ranges::any_of(row.balance.losses, [&](const SiteLoss& loss) {
+    return kLossGroupAlerts.at(static_cast<std::size_t>(loss.group())) == alert.code;
+  });
+}
+
 }  // namespace
 
 GatewayStatus assess_gateway(GatewayStatus status, const FleetView& fleet) {
   std::vector<Alert>& alerts = status.alerts;
   for (const RelayTargetStatus& target : status.targets) add_relay_alerts(target, alerts);
-  for (Alert& alert : fleet_alerts(fleet, awaited_targets(status.targets, fleet))) alerts.push_back(std::move(alert));
+  const AwaitedTargets awaited = awaited_targets(status.targets, fleet);
+  for (Alert& alert : fleet_alerts(fleet, awaited)) {
+    for (const FleetRow& row : fleet.rows) {
+      if (concerns_device(alert, row, awaited)) alert.sites.push_back(row.site);
+    }
+    alerts.push_back(std::move(alert));
+  }
   // Advice comes last, so that it never pushes a fault off the page.
   for (const RelayTargetStatus& target : status.targets) add_spool_advice(target, alerts);
   for (Alert& alert : alerts) {

@@ -10,6 +10,7 @@
 #include "appliance/base/quoting.h"
 #include "appliance/config/route_reach.h"
 #include "appliance/intake/drop_directory.h"
+#include "appliance/setup/add/add_notify.h"
 #include "appliance/setup/add/existing_parts.h"
 #include "appliance/setup/init_config.h"
 #include "crypto/text.h"
@@ -37,10 +38,11 @@ Result<void> check_combination(const AddOptions& add, bool is_gateway) {
   const InitOptions& options = add.init;
   const bool has_source = !options.from.empty() || !options.listen.empty();
   const bool has_target = !options.to.empty() || !options.gateway.empty();
-  if (!has_source && !has_target && options.table.empty() && options.ignore.empty())
+  if (!has_source && !has_target && options.table.empty() && options.ignore.empty() && !options.notify &&
+      !options.heartbeat)
     return refusal(
-        "give a source (--from or --listen), a target (--to), --table or --ignore; to change a target, repeat its --to "
-        "with --replace NAME");
+        "give a source (--from or --listen), a target (--to), --table, --ignore, --notify or --heartbeat; to change a "
+        "target, repeat its --to with --replace NAME");
   if (is_gateway && (has_source || !options.gateway.empty()))
     return refusal("this is a gateway's configuration, which takes no source and no other gateway; use --to");
   if (!options.from.empty() && !options.listen.empty())
@@ -150,6 +152,7 @@ class AdditionPlanner {
     add_routes();
     if (plan_.time_zone != options_.init.time_zone && plan_.kept_tables.empty())
       note(fmt::format("Times without an offset are in {}, as elsewhere in the file (--time-zone).", plan_.time_zone));
+    add_notifications(config_, document_, made_);
     return std::move(made_);
   }
 

@@ -81,6 +81,12 @@ std::string unused_name(const std::string& wanted, const std::vector<std::string
   }
 }
 
+void choose_notify_file_names(InitPlan& plan) {
+  FileNamer namer(plan.directory);
+  namer.choose_for(plan.notify.url_file, plan.notify.url);
+  namer.choose_for(plan.notify.heartbeat_file, plan.notify.heartbeat_url);
+}
+
 void choose_file_names(InitPlan& plan) {
   plan.name_files();
   FileNamer namer(plan.directory);

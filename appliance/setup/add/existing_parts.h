@@ -22,5 +22,6 @@ std::string unused_name(const std::string& wanted, const std::vector<std::string
 // Gives the plan file names that overwrite nothing. A file with the right content is used again, and so is a device's
 // key, so that the device stays enrolled.
 void choose_file_names(InitPlan& plan);
+void choose_notify_file_names(InitPlan& plan);
 
 }  // namespace holdfast

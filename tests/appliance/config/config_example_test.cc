@@ -96,6 +96,8 @@ const std::map<std::string, std::pair<std::string, std::string>> kTakes{
     {"csv", {"", "split = \"csv\""}},
     {"default_path", {"url = \"https://ingest.example/v1/events\"", "url = \"https://h{path}{query}\""}},
     {"rows_are_unique", {"", "follow = true\nsplit = \"lines\""}},
+    {"url_file", {"url = \"https://ntfy.example/pumps\"", ""}},
+    {"heartbeat_every", {"", "heartbeat_url = \"https://h\""}},
     {"kms_key", {"", "encryption = \"aws:kms\""}},
 };
 
@@ -182,7 +184,7 @@ TEST(Example, NamesEveryKey) {
       EXPECT_TRUE(named[type].contains(key)) << type << ": " << key;
     }
   }
-  EXPECT_EQ(known.size(), 6u + 4u + 10u) << "six sections; four source types; each target type of the example";
+  EXPECT_EQ(known.size(), 7u + 4u + 10u) << "seven sections; four source types; each target type of the example";
 }
 
 }  // namespace

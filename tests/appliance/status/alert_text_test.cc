@@ -17,6 +17,7 @@
 #include "appliance/gateway/status/gateway_web.h"
 #include "appliance/http/certificate_watch.h"
 #include "appliance/intake/rows/line_splitter.h"
+#include "appliance/notify/notify_alert.h"
 #include "appliance/outbox/outbox_directory.h"
 #include "appliance/outbox/outbox_summary.h"
 #include "appliance/sources/directory/files/blocked_files.h"
@@ -64,6 +65,7 @@ std::vector<Alert> device_samples() {
   SpoolStatus& spool = status.spool;
   status.config_changed = spool.slow_disk = spool.unsafe_file_system = spool.site_changed = true;
   status.clock.misdated = 25;
+  status.notify_alerts = {notify_failed_alert("message", "the server responded with HTTP 404", false)};
   status.refills.push_back({.id = 1, .targets = {"archive"}, .state = RefillState::incomplete});
   spool.repaired_packs = 2;
   spool.relinked_names = 480;

@@ -1,0 +1,383 @@
+#!/usr/bin/env -S python3 -B
+"""Notifications of the real program. tests/appliance/notify has the long waits, on a simulated clock.
+
+Usage: notify_cases.py PROGRAM GROUP    runs the functions whose names begin with GROUP; 77 = skipped
+
+Mail goes to aiosmtpd, and the group `ntfy` to the program in HOLDFAST_NTFY. Slack and Discord are mocks.
+"""
+
+import email
+import json
+import os
+import socket
+import subprocess
+import sys
+import tempfile
+import time
+import traceback
+from contextlib import ExitStack
+from http.client import HTTPConnection
+from pathlib import Path
+
+from notify_world import HOST, Host, Server, World, eventually, free_port, listens
+
+ALL_CLEAR = "all is well again"
+RIGHT_LOGIN = "Basic cHVtcDpyaWdodA=="  # pump:right
+SYSTEM_PYTHON = "/usr/bin/python3"
+MAIL_SERVER = """
+import ssl, sys, threading
+from aiosmtpd.controller import Controller
+from aiosmtpd.handlers import Mailbox
+from aiosmtpd.smtp import AuthResult
+tls = ssl.create_default_context(ssl.Purpose.CLIENT_AUTH)
+tls.load_cert_chain("mail.pem", "mail.key")
+check = lambda server, session, envelope, how, login: AuthResult(success=login.password == b"p@ss", handled=False)
+plain, starttls, smtps = map(int, sys.argv[1:])
+for port, options in (
+    (plain, {}),
+    (starttls, dict(tls_context=tls, require_starttls=True, auth_required=True, authenticator=check)),
+    (smtps, dict(ssl_context=tls, auth_require_tls=False, authenticator=check)),
+):
+    Controller(Mailbox("mail"), hostname="127.0.0.1", port=port, server_hostname="mail.example", **options).start()
+threading.Event().wait()
+"""
+
+
+def with_wrong_password(world: World) -> str:
+    world.target.login = RIGHT_LOGIN
+    return world.target.url.replace("//", "//pump:swordfish@")
+
+
+def repair_password(host: Host) -> None:
+    (login,) = (path for path in host.directory.iterdir() if path.is_file() and b"swordfish" in path.read_bytes())
+    login.write_text("pump:right\n")
+
+
+def await_uptime(host: Host) -> None:
+    """Until a false message would have come: nothing ends in the first ten seconds of a run."""
+    eventually(lambda: host.status()["uptime_s"] > 17)
+
+
+def drop_device(world: World, *options: str) -> Host:
+    return Host(world, "pump", "--from", "drop", *options)
+
+
+def drop_file(world: World, name: str) -> None:
+    path = world.directory / "drop" / name
+    path.write_text("private reading")
+    os.utime(path, (0, 0))
+
+
+def setup_init_keeps_the_urls_in_secret_files(world: World) -> None:
+    for is_gateway in (False, True):
+        urls = ("--notify", world.owner.url, "--heartbeat", world.owner.url)
+        host = Host(world, f"host{is_gateway}", "--to", "out", *urls, is_gateway=is_gateway)
+        files = list(host.directory.glob("*.url"))
+        assert [(file.read_text(), file.stat().st_mode & 0o777) for file in files] == [(urls[1] + "\n", 0o600)] * 2
+        output = host.run("check") + host.run("notify", "test")
+        assert "HTTP 204" in output and "hush" not in output + host.output + host.file.read_text()
+    assert len(world.owner.bodies) == world.owner.gets == 2
+    world.owner.status = 404
+    assert "HTTP 404 no such topic\\x1b" in host.run("notify", "test", status=1)
+    files[0].write_text("hush")
+    assert "hush" not in host.run("check", status=2)
+
+
+def setup_add_sets_and_replaces_the_urls(world: World) -> None:
+    device = Host(world, "pump", "--to", "out")
+    assert "no [notify]" in device.run("notify", "test", status=2)
+    device.start()
+    assert "Reloaded" in device.run("add", "--heartbeat", world.owner.url)
+    eventually(lambda: world.owner.gets)
+    device.stop()
+    device.edit("[notify]\n", f'[notify]\nurl = "{world.target.url}"  # old\nafter = "7m"\n')
+    for url, expected in (
+        ("https://hooks.slack.com/services/hush", 'format = "slack"'),
+        ("https://discord.com/api/webhooks/hush", 'format = "discord"'),
+    ):  # a dry run contacts nobody
+        assert expected in device.run("add", "--dry-run", "--notify", url)
+    assert "--mail-from" in device.run("add", "--notify", f"smtp://{HOST}:1", status=2)
+    mail = ("--notify", f"smtp://{HOST}:1", "--mail-from", "a@plant.example", "--mail-to")
+    assert "--mail-to" in device.run("add", *mail, "nobody", status=2)
+    for options in ((*mail, "b@plant.example,c@plant.example"), ("--notify", world.owner.url)):
+        device.run("add", *options)
+        assert "already" in device.run("add", *options)
+    text = device.file.read_text()
+    assert 'after = "7m"' in text and "hush" not in text and "plant.example" not in text, text
+    device.run("notify", "test")
+    assert len(world.owner.bodies) == 1 and not world.target.requests
+
+
+def setup_uplinks_must_be_named(world: World) -> None:
+    device = Host(world, "pump", "--to", "out")
+    device.edit("[control]", '[[uplink]]\nname = "modem"\nbudget = "5MB/day"\n[control]')
+    assert "modem" in device.run("add", "--notify", world.owner.url)
+    device.edit('uplinks = ["modem"]\n', "")
+    assert "notify.uplinks" in device.run("check", status=2)
+
+
+def setup_formats_of_mocked_slack_and_discord(world: World) -> None:
+    device = Host(world, "pump", "--to", "out", "--notify", world.owner.url)
+    changes = (("text", "slack", "text"), ("slack", "discord", "content"), ("discord", "json", "text"))
+    for before, name, field in changes:
+        device.edit(f'"{before}"', f'"{name}"')
+        device.run("notify", "test")
+        assert "pump: this is a test" in json.loads(world.owner.bodies[-1])[field]
+
+
+def mail_arrives_with_and_without_tls_and_a_login(world: World) -> None:
+    certificate = "openssl req -x509 -newkey ec -pkeyopt ec_paramgen_curve:P-256 -nodes -subj /CN=mail -keyout mail.key"
+    command = [*certificate.split(), "-out", "mail.pem", "-addext", f"subjectAltName=IP:{HOST}"]
+    subprocess.run(command, cwd=world.directory, check=True, capture_output=True)
+    plain, starttls, smtps = ports = [free_port() for _ in range(3)]
+    world.spawn(world.directory / "mail.log", [SYSTEM_PYTHON, "-c", MAIL_SERVER, *map(str, ports)])
+    eventually(lambda: listens(smtps))
+    addresses = ("--mail-from", "pump@plant.example", "--mail-to", "a@plant.example,b@plant.example")
+    device = Host(world, "pump", "--to", with_wrong_password(world), "--notify", f"smtp://{HOST}:{plain}", *addresses)
+    inbox = world.directory / "mail/new"
+    device.start()
+    device.post()
+    eventually(lambda: list(inbox.iterdir()))
+    device.stop()
+    mail = email.message_from_bytes(next(inbox.iterdir()).read_bytes())
+    assert (mail["Subject"], mail["X-RcptTo"]) == ("pump needs attention", "a@plant.example, b@plant.example"), mail
+    assert mail["Date"] and "credentials" in str(mail.get_payload()), mail
+
+    def send_to(url: str, status: int) -> str:
+        (device.directory / "notify.url").write_text(url)
+        return device.run("notify", "test", status=status)
+
+    assert "not trusted" in send_to(f"smtps://ops:p%40ss@{HOST}:{smtps}", 1)
+    device.edit("[notify]\n", '[notify]\ntls_ca = "../mail.pem"\n')
+    assert "250" in send_to(f"smtps://ops:p%40ss@{HOST}:{smtps}", 0)
+    assert "250" in send_to(f"smtp://ops@plant.example:p@ss@{HOST}:{starttls}", 0)
+    assert "535" in send_to(f"smtp://ops:wrong@{HOST}:{starttls}", 1)
+    assert "does not offer TLS" in send_to(f"smtp://ops:p%40ss@{HOST}:{plain}", 1)
+    assert len(list(inbox.iterdir())) == 3
+    with socket.create_server((HOST, 0)) as silent:
+        device.edit("[notify]\n", '[notify]\ntimeout = "1s"\n')
+        send_to(f"smtp://{HOST}:{silent.getsockname()[1]}", 75)
+
+
+def ntfy_shows_the_alert_as_a_message(world: World) -> None:
+    port = free_port()
+    options = ("--listen-http", f"{HOST}:{port}", "--visitor-request-limit-exempt-hosts", HOST)
+    world.spawn(world.directory / "ntfy.log", [os.environ["HOLDFAST_NTFY"], "serve", *options])
+    eventually(lambda: listens(port))
+
+    def messages() -> list[str]:
+        connection = HTTPConnection(HOST, port)
+        connection.request("GET", "/pumps/json?poll=1")
+        return [json.loads(line)["message"] for line in connection.getresponse().read().splitlines()]
+
+    device = Host(world, "pump", "--to", with_wrong_password(world), "--notify", f"http://{HOST}:{port}/pumps")
+    assert '"event":"message"' in device.run("notify", "test")
+    device.start()
+    device.post()
+    eventually(lambda: len(messages()) == 2, messages)
+    repair_password(device)
+    device.run("target", "kick", "api")
+    eventually(lambda: len(messages()) == 3, messages)
+    _, alert, end = messages()
+    assert alert.startswith("pump needs attention: target api") and "\n" in alert and ALL_CLEAR in end, messages()
+
+
+def device_wrong_password_is_reported_once_through_restarts(world: World) -> None:
+    owner = world.owner
+    device = Host(world, "pump", "--to", with_wrong_password(world), "--notify", owner.url, "--heartbeat", owner.url)
+    device.start()
+    device.post()
+    owner.await_message(1, "pump needs attention: target api", "safe in the spool", str(device.directory))
+    heartbeats = owner.gets
+    device.run("reload")
+    device.stop()
+    device.run("sync", "--timeout", "5s", status=75)
+    device.start()
+    await_uptime(device)
+    assert owner.gets == heartbeats
+    repair_password(device)
+    device.run("sync")
+    owner.await_message(2, ALL_CLEAR)
+    assert owner.gets > heartbeats
+    assert not any(secret in " ".join(owner.bodies) for secret in ("swordfish", "private reading"))
+
+
+def device_full_spool_is_reported(world: World) -> None:
+    device = Host(world, "pump", "--to", world.target.url, "--notify", world.owner.url)
+    device.edit("max_records = ", "max_records = 5 #")
+    device.edit('type = "http"\n', 'type = "http"\nproducers_retry = true\n')
+    world.target.status = 503
+    device.start()
+    eventually(lambda: device.post() == 503)
+    world.owner.await_message(1, "intake is paused", "Restore delivery")
+    world.target.status = 204
+    device.run("sync")
+    world.owner.await_message(2, ALL_CLEAR)
+
+
+def device_dead_sensor_is_reported(world: World) -> None:
+    device = Host(world, "pump", "--to", "out", "--expect-every", "8s", "--notify", world.owner.url)
+    device.start()
+    world.owner.await_message(1, "has received no message", "Check the instrument")
+    eventually(lambda: device.post() == 201 and len(world.owner.bodies) > 1)
+    world.owner.await_message(2, ALL_CLEAR)
+
+
+def device_hanging_or_wrong_server_changes_nothing(world: World) -> None:
+    owner = world.owner
+    device = Host(world, "pump", "--to", "out", "--notify", owner.url, "--heartbeat", owner.url)
+    device.edit("[notify]\n", '[notify]\nheartbeat_every = "1s"\ntimeout = "2m"\n')
+    owner.status = None
+    device.start()
+    eventually(lambda: owner.requests)
+    assert [device.post(str(number)) for number in range(50)] == [201] * 50
+    eventually(lambda: device.status()["backlog"]["records"] == 0)
+    assert owner.requests == 1 and not device.alert("notify_failed"), "the request still hangs"
+    device.run("status")
+    device.edit('"2m"', '"1s"')
+    device.run("reload")
+    eventually(lambda: device.alert("notify_failed"))
+    device.run("sync")
+    owner.status = 404
+    eventually(lambda: "HTTP 404" in str(device.alert("notify_failed")))
+    assert "hush" not in device.run("status") + str(device.status()) + device.log.read_text()
+    device.stop()
+    device.run("sync")
+    assert device.alert("notify_failed")
+    owner.status = 204
+    device.run("sync")
+    assert not device.alert("notify_failed") and not owner.bodies
+
+
+def device_without_notify_has_no_thread_or_file(world: World) -> None:
+    device = Host(world, "pump", "--to", "out")
+    device.start()
+
+    def traces() -> list[Path]:
+        assert device.process
+        threads = Path(f"/proc/{device.process.pid}/task").glob("*/comm")
+        return [*(name for name in threads if name.read_text() == "notify\n"), *device.directory.glob("state/notify*")]
+
+    device.post()
+    device.run("sync")
+    assert not traces()
+    device.run("add", "--notify", world.owner.url)
+    eventually(lambda: len(traces()) == 2)
+
+
+def sync_reports_a_lasting_fault_once(world: World) -> None:
+    owner = world.owner
+    device = drop_device(world, "--to", with_wrong_password(world), "--notify", owner.url, "--heartbeat", owner.url)
+    device.edit('type = "directory"\n', 'type = "directory"\nready = "renamed"\n')
+    device.run("sync")
+    assert (owner.gets, owner.bodies) == (1, [])
+    drop_file(world, "a")
+    for _ in range(3):
+        device.run("sync", status=75)
+    owner.await_message(1, "target api", "credentials")
+    repair_password(device)
+    for _ in range(2):
+        device.run("sync")
+    owner.await_message(2, ALL_CLEAR)
+    assert owner.gets == 3
+
+
+def sync_reports_an_outage_but_no_idle_target(world: World) -> None:
+    device = drop_device(world, "--to", world.target.url, "--notify", world.owner.url)
+    device.edit('type = "directory"\n', 'type = "directory"\nready = "renamed"\n')
+    device.edit("[notify]\n", '[notify]\noutage_after = "1s"\n')
+    device.run("add", "--to", "out")
+    began = time.monotonic()
+    eventually(lambda: device.run("sync", "--target", "out") and time.monotonic() > began + 3)
+    assert not world.owner.bodies
+    world.target.status = 503
+    drop_file(world, "a")
+    eventually(lambda: device.run("sync", "--timeout", "3s", status=75) and world.owner.bodies)
+    device.run("sync", "--timeout", "3s", status=75)
+    world.owner.await_message(1, "target api")
+
+
+def sync_obeys_the_uplink(world: World) -> None:
+    owner = world.owner
+    device = drop_device(world, "--to", "out", "--heartbeat", owner.url)
+    device.edit("[notify]\n", '[[uplink]]\nname = "modem"\nbudget = "1MB/day"\n[notify]\nuplinks = ["modem"]\n')
+    device.run("sync")
+    assert owner.gets == 1 and device.status()["uplinks"][0]["budget"]["spent_bytes"] > 0
+    device.run("uplink", "close", "modem")
+    device.run("sync")
+    device.run("uplink", "open", "modem")
+    device.run("uplink", "set-spent", "modem", "1MB")
+    device.run("sync")
+    assert owner.requests == 1 and not device.alert("notify_failed")
+
+
+def enrolled_truck(world: World, hub: Host, name: str) -> Host:
+    key = str(hub.directory / "gateway.key.pub")
+    truck = Host(world, name, "--to", f"http://{HOST}:{hub.port}", "--gateway-key", key)
+    hub.run("gateway", "add", truck.directory / "device.key.pub", name, ">")
+    return truck
+
+
+def gateway_reports_each_loss_in_both_modes(world: World) -> None:
+    for name, mode in (("stateless", ()), ("spooled", ("--spool",))):
+        owner = Server(world.cleanup)
+        hub = Host(world, name, "--to", f"{name}-out", "--notify", owner.url, *mode, is_gateway=True)
+        trucks = [enrolled_truck(world, hub, f"{name}-truck-{number}") for number in (1, 2)]
+        for truck in trucks:
+            truck.start()
+            truck.post()
+            truck.stop()
+            truck.run("spool", "discard", "all", "--reason", "test", "--yes")
+        hub.start()
+        for number, truck in enumerate(trucks, 1):
+            truck.run("sync", "--report")
+            owner.await_message(number, "records are gone", truck.directory.name, "holdfast alert clear")
+        hub.run("reload")
+        hub.stop()
+        hub.start()
+        await_uptime(hub)
+        hub.run("alert", "clear")
+        owner.await_message(3, ALL_CLEAR)
+        hub.stop()
+
+
+def gateway_without_a_spool_reports_a_wrong_password(world: World) -> None:
+    hub = Host(world, "hub", "--to", with_wrong_password(world), is_gateway=True)
+    truck = enrolled_truck(world, hub, "truck")
+    hub.start()
+    hub.run("add", "--notify", world.owner.url)
+    hub.edit("[notify]\n", '[notify]\nafter = "1s"\n')
+    assert "restart" not in hub.run("reload")
+    truck.start()
+    truck.post()
+    world.owner.await_message(1, "target api", "credentials")
+    hub.stop()
+    hub.start()
+    await_uptime(hub)
+    repair_password(hub)
+    hub.run("reload")
+    truck.run("sync", "--report")
+    world.owner.await_message(2, ALL_CLEAR)
+
+
+def main(program: Path, group: str) -> int:
+    if group == "mail" and subprocess.run([SYSTEM_PYTHON, "-c", "import aiosmtpd"], check=False).returncode != 0:
+        print("skipped: python3-aiosmtpd is not installed")
+        return 77
+    cases = {name: case for name, case in globals().items() if name.startswith(group) and callable(case)}
+    failed = not cases
+    for name, case in cases.items():
+        began, result = time.monotonic(), "       OK"
+        with ExitStack() as cleanup:
+            directory = Path(cleanup.enter_context(tempfile.TemporaryDirectory(prefix="holdfast-", dir="/var/tmp")))
+            try:
+                case(World(program, directory, cleanup))
+            except Exception:
+                failed, result = True, "  FAILED "
+                print(traceback.format_exc(), *(log.read_text()[-2000:] for log in directory.glob("*.log")), sep="\n")
+        print(f"[{result} ] {name} ({(time.monotonic() - began) * 1000:.0f} ms)", flush=True)
+    return int(failed)
+
+
+if __name__ == "__main__":
+    sys.exit(main(Path(sys.argv[1]).resolve(), sys.argv[2]))
