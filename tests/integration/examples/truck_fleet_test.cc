@@ -40,7 +40,7 @@ struct ExampleFleet {
     database.query("CREATE USER hub PASSWORD 'long haul';\n" +
                    hub.text("schema.sql", {{"numeric(4,1)", "numeric(3,1)"}}));
     EXPECT_TRUE(exits_saying(run_program({holdfast_binary(), "gateway", "init", hub.path("/etc/holdfast"), "--spool",
-                                          "--to", hub.path("/srv/archive")}),
+                                          "--to", hub.path("/srv/archive"), "--notify", ntfy.url()}),
                              0, ""));
     hub.write("/etc/holdfast/database.password", "long haul\n");
     hub.write("/etc/holdfast/database-ca.pem", file_text(authority.ca()));
@@ -59,6 +59,7 @@ struct ExampleFleet {
         {"port = 5432", fmt::format("port = {}", database.port())},
         {"database = \"fleet\"", fmt::format("database = '{}'", DatabaseServer::kDatabase)},
         {"https://dispatch.example/readings", webhook.url()},
+        {"notify.url\"", "notify.url\"\nafter = '1s'\noutage_after = '1s'"},
         {"in_flight = 2", fmt::format("in_flight = {}", in_flight)}};
     hub.write("/etc/holdfast/gateway.toml", hub.text("gateway.toml", addresses));
   }
@@ -133,12 +134,25 @@ struct ExampleFleet {
     return {204, {}, "", std::chrono::seconds(1)};
   }
 
+  StubAnswer receive_notification(const StubRequest& request) {
+    const std::lock_guard lock(mutex);
+    notifications += request.body + '\n';
+    return {};
+  }
+
+  bool was_told(const std::string& text) {
+    const std::lock_guard lock(mutex);
+    return notifications.find(text) != std::string::npos;
+  }
+
   FleetReadings readings;
   std::string all_rows, fitting_rows;
-  std::mutex mutex;  // guards the next two
+  std::mutex mutex;  // guards the next three
+  std::string notifications;
   std::set<std::string> webhook_keys;
   FleetReadings at_webhook;
   HttpStub webhook{[this](const StubRequest& request) { return receive_slowly(request); }};
+  HttpStub ntfy{[this](const StubRequest& request) { return receive_notification(request); }};
   CertificateAuthority authority;
   const CertificateAuthority::Pair tls = authority.issue("database", "IP:127.0.0.1");
   DatabaseServer database{{.tls_cert = tls.certificate, .tls_key = tls.key}};
@@ -163,6 +177,8 @@ TEST(TruckFleet, ThreeFaultsAreRepairedAtTheHubWhileTheTrucksAreOff_AndEachTarge
     return std::ranges::any_of(status["attention"].list(),
                                [](const Json& alert) { return alert["about"].text() == "database"; });
   }));
+
+  EXPECT_TRUE(eventually([&] { return fleet.was_told("needs attention: target database"); }));
 
   fleet.configure_hub(32);
   ASSERT_TRUE(exits_saying(fleet.at_hub({"reload"}), 0, "reloaded"));

@@ -3,6 +3,7 @@
 #include <gtest/gtest.h>
 
 #include <future>
+#include <mutex>
 #include <random>
 #include <sstream>
 
@@ -17,6 +18,7 @@
 #include "tests/support/pattern.h"
 #include "tests/support/seed.h"
 #include "tests/support/servers/database_server.h"
+#include "tests/support/servers/http_stub.h"
 
 namespace holdfast {
 namespace {
@@ -36,6 +38,8 @@ struct ExampleStation {
     database.query("CREATE USER station PASSWORD 'north wind';\n" + example.text("schema.sql"));
     example.write("/etc/holdfast/database.password", "north wind\n");
     example.write("/etc/holdfast/database-ca.pem", file_text(authority.ca()));
+    example.write("/etc/holdfast/notify.url", owner.url("/station"));
+    example.write("/etc/holdfast/heartbeat.url", owner.url("/heartbeat"));
     example.make_directory("/srv/camera");
     example.make_directory("/srv/photos");
   }
@@ -127,9 +131,24 @@ struct ExampleStation {
     }
   }
 
+  StubAnswer receive_notification(const StubRequest& request) {
+    const std::lock_guard lock(mutex);
+    notifications.push_back(request.method == "GET" ? "heartbeat" : request.body);
+    return {};
+  }
+
+  std::vector<std::string> take_notifications() {
+    const std::lock_guard lock(mutex);
+    return std::exchange(notifications, {});
+  }
+
+  std::mutex mutex;  // guards the next member
+  std::vector<std::string> notifications;
+  HttpStub owner{[this](const StubRequest& request) { return receive_notification(request); }};
   CertificateAuthority authority;
   const CertificateAuthority::Pair tls = authority.issue("database", "IP:127.0.0.1");
-  DatabaseServer database{{.tls_cert = tls.certificate, .tls_key = tls.key}};
+  // Without syncs, its warning would withhold the heartbeat.
+  DatabaseServer database{{.tls_cert = tls.certificate, .tls_key = tls.key, .syncs = true}};
   TcpRelay modem{database.port()};
   DeviceClock clock;
   const int port = free_port();
@@ -192,6 +211,31 @@ TEST(WeatherStation, SevenWakeUps_DeliverEachGoodValueOnceWithItsTrueTime) {
   const Json& budget = status["uplinks"].list().at(0)["budget"];
   EXPECT_EQ(budget["bytes"].count(), 5'000'000U) << json_text(budget);
   EXPECT_LT(station.modem.bytes(), 500'000U) << "all wake-ups together need less than a tenth of one day's budget";
+}
+
+TEST(WeatherStation, ChangedPassword_IsReportedOnce_AndSoIsItsRepair) {
+  if (const std::string why = DatabaseServer::why_none(DatabaseKind::postgres); !why.empty()) GTEST_SKIP() << why;
+  ExampleStation station;
+  const auto wake_and_sync = [&](int code) {
+    station.wake();
+    station.clock.synchronise();
+    station.modem.refuse(false);
+    station.sync(code);
+    return station.take_notifications();
+  };
+  station.example.write("/etc/holdfast/database.password", "south wind\n");
+  EXPECT_EQ(wake_and_sync(75), std::vector<std::string>());
+  const std::vector<std::string> told = wake_and_sync(75);
+  ASSERT_EQ(told.size(), 1U);
+  EXPECT_TRUE(told[0].starts_with("ridge-3 needs attention: target database")) << told[0];
+  EXPECT_TRUE(has(told[0], "database.password") && !has(told[0], "wind")) << told[0];
+  EXPECT_EQ(wake_and_sync(75), std::vector<std::string>());
+
+  station.example.write("/etc/holdfast/database.password", "north wind\n");
+  const std::vector<std::string> repaired = wake_and_sync(0);
+  EXPECT_EQ(std::set(repaired.begin(), repaired.end()),
+            (std::set<std::string>{"ridge-3: all is well again.", "heartbeat"}));
+  station.expect_all_delivered();
 }
 
 TEST(WeatherStation, MessagesSentDuringItsSleep_ReachTheApplicationOnlyIfStillWanted) {
