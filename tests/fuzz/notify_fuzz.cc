@@ -26,7 +26,7 @@ extern "C" int LLVMFuzzerTestOneInput(const std::uint8_t* data, std::size_t size
     CHECK(compose_message("site", *due).text.size() <= 1990);
     policy.message_ended(*due, {}, false);
   }
-  CHECK(decode_notify_state(encode_notify_state({policy.state(), saved.at})).conditions.size() ==
+  CHECK(decode_notify_state(encode_notify_state({policy.state(), saved.at})).state.conditions.size() ==
         policy.state().conditions.size());
   return 0;
 }
