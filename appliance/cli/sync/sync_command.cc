@@ -183,9 +183,12 @@ Result<Json> sync_backlog(const CommandConfig& loaded, const CommonOptions& comm
   const Config& config = loaded.config;
   if (struct stat facts{}; !loaded.has_errors && ::lstat(spool_directory(config).c_str(), &facts) != 0 &&
                            errno == ENOENT && !ControlClient::connect(config.control.socket).ok()) {
-    // Only opening a spool reports that the former one was lost. A heartbeat needs the uplinks' state.
-    if (!options.notifies && ::lstat((config.appliance.state_dir + '/' + kSpareManifestFile).c_str(), &facts) != 0) {
-      if (auto result = sync_without_spool(config, options); !result || !result->is_null()) return result;
+    // Only opening a spool reports that the former one was lost.
+    if (::lstat((config.appliance.state_dir + '/' + kSpareManifestFile).c_str(), &facts) != 0) {
+      auto result = sync_without_spool(config, options);
+      if (options.notifies && result && !result->is_null())
+        notify_without_spool(loaded, offline_key_file(config, common), sync_exit_code(*result) == kExitGood);
+      if (!result || !result->is_null()) return result;
     }
     HOLDFAST_TRY(prepare_state_directory(loaded));
   }

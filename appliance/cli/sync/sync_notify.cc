@@ -2,6 +2,9 @@
 
 #include <thread>
 
+#include "appliance/cli/client/sync_locks.h"
+#include "appliance/cli/sync/sync_user.h"
+
 namespace holdfast {
 
 void notify_after_sync(SyncBackend& backend, bool has_succeeded, const std::stop_token& stop) {
@@ -15,6 +18,15 @@ void notify_after_sync(SyncBackend& backend, bool has_succeeded, const std::stop
     arguments = Json();
     std::this_thread::sleep_for(kPoll);
   }
+}
+
+void notify_without_spool(const CommandConfig& loaded, const std::string& key_file, bool has_succeeded) {
+  if (!prepare_state_directory(loaded)) return;
+  const Result<Descriptor> lock = lock_for_sync(loaded.config);
+  if (!lock) return;
+  SyncBackend backend(loaded, key_file, "", 0);
+  notify_after_sync(backend, has_succeeded, {});
+  (void)backend.finish();
 }
 
 }  // namespace holdfast

@@ -297,6 +297,13 @@ def sync_reports_an_outage_but_no_idle_target(world: World) -> None:
     world.owner.await_message(1, "target api")
 
 
+def sync_that_needs_no_spool_keeps_its_exit_status(world: World) -> None:
+    Host(world, "hub", "--to", "out", "--spool", "--heartbeat", world.owner.url, is_gateway=True).run("sync")
+    device = drop_device(world, "--to", "out", "--heartbeat", world.owner.url)
+    (device.directory / "spool.key").unlink()
+    device.run("sync")
+
+
 def sync_obeys_the_uplink(world: World) -> None:
     owner = world.owner
     device = drop_device(world, "--to", "out", "--heartbeat", owner.url)
