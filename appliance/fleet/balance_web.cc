@@ -57,7 +57,8 @@ Html balance_summary(const FleetView& view, Nanoseconds span) {
   }
   for (const auto& [records, state] :
        {std::pair{totals.unaccounted, "Unaccounted for"}, std::pair{totals.gone, "Gone"},
-        std::pair{totals.hub_quarantined, "Quarantined here"}, std::pair{totals.hub_waiting, "Waiting here"}}) {
+        std::pair{totals.hub_quarantined, "Quarantined here"}, std::pair{totals.hub_waiting, "Waiting here"},
+        std::pair{totals.untrusted_times, "With untrusted times"}}) {
     if (records > 0) text += fmt::format(" {}: {}.", state, counted(records, "record"));
   }
   return Html::markup(

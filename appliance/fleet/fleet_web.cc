@@ -21,7 +21,15 @@ constexpr std::size_t kMostRowsBytes = std::size_t{26} << 10;
 constexpr std::size_t kShownKeyDigits = 8;
 constexpr std::size_t kMostNamedInGroup = 12;
 
+// The site is complete, and the gateway's alert has the remedy.
+bool has_only_untrusted_times(const FleetRow& row) {
+  const std::vector<std::string> codes = row.codes();
+  return row.state == FleetState::alert && row.unconfirmed.empty() && codes.size() == 1 &&
+         row.balance.untrusted_times > 0;
+}
+
 const char* fleet_tone(const FleetRow& row) {
+  if (has_only_untrusted_times(row)) return health_name(Health::waiting);
   if (row.state == FleetState::late) return health_name(Health::attention);
   return health_name(row.state == FleetState::never_seen || row.is_unknown() ? Health::waiting : row.reported());
 }
@@ -50,6 +58,7 @@ Html fleet_problems(const FleetRow& row, const AwaitedTargets& awaited) {
   const auto names = awaited.find(&row);
   const std::string held = names == awaited.end() ? "a target did not take its records: "
                                                   : "it waits for " + targets_text(names->second) + ": ";
+  if (has_only_untrusted_times(row)) return {};
   Html lines = balance_problems(row);
   const auto add = [&](const std::string& text) { lines += Html::markup("{} ", {html_sentence(text)}); };
   for (const std::string& code : row.refused)
@@ -82,15 +91,19 @@ Html fleet_item(const FleetRow& row, const AwaitedTargets& awaited, Nanoseconds 
   }
   if (!row.last_contact) add("No gateway that shares this view has accepted a bundle from it");
   if (row.last_contact && !row.health && !row.is_removed) add("No report has arrived yet");
+  if (has_only_untrusted_times(row)) add(as_sentence(loss_clauses(row.balance).front()));
   if (row.health) add(reported_details(row, *row.health, now));
   if (row.messages_on_device > 0) add(counted(row.messages_on_device, "message") + " waiting on the device");
   if (const std::uint32_t waiting = row.outbox_waiting.value_or(0); waiting > 0)
     add(fmt::format("{} waiting in the outbox{}", counted(waiting, "message"),
                     row.health && !row.health->takes_messages ? ", but the device has no gateway source" : ""));
-  return Html::markup(R"(<li><details><summary><b>{}</b><span class="badge {}">{}</span>{}<span>{}{}</span></summary>)"
-                      "{}</details></li>",
-                      {row.label(), fleet_tone(row), fleet_state_text(row, now), balance_time_line(row, now, span),
-                       fleet_problems(row, awaited), time_line_text(row, now), lines});
+  Html problems = fleet_problems(row, awaited);
+  if (!problems.source().empty()) problems = Html::markup("<span>{}</span>", {problems});
+  return Html::markup(
+      R"(<li><details><summary><b>{}</b><span class="badge {}">{}</span>{}<span>{}</span>{}</summary>)"
+      "{}</details></li>",
+      {row.label(), fleet_tone(row), has_only_untrusted_times(row) ? "untrusted times" : fleet_state_text(row, now),
+       balance_time_line(row, now, span), time_line_text(row, now), problems, lines});
 }
 
 // Only during a rotation.
@@ -131,10 +144,11 @@ Html waiting_group(const std::vector<std::string>& targets, const std::vector<co
       {count_text(rows.size()), rows.size() == 1 ? "device waits" : "devices wait", targets_text(targets), devices});
 }
 
-// The totals, with the devices of the groups counted as waiting.
+// The totals, with the devices of the groups counted as waiting, and those with only untrusted times as ok.
 FleetTotals grouped_totals(const FleetView& view, const AwaitedTargets& awaited) {
   FleetTotals totals = view.totals;
   for (const FleetRow& row : view.rows) {
+    if (has_only_untrusted_times(row) && !row.is_removed) --totals.attention;
     if (!only_waits(row, awaited) || row.reported() == Health::waiting) continue;
     if (row.reported() == Health::attention) --totals.attention;
     if (row.is_unknown()) --totals.unknown;

@@ -74,9 +74,10 @@ footer a{display:inline-block;padding:.6rem 0}
 @media(min-width:46rem){body{padding:1.5rem}main{grid-template-columns:1fr 1fr;gap:1rem}section{padding:1.25rem}
 #summary,#figures,#received,#history,#uplinks,#quarantine,#dropped,#claims,#refusals{grid-column:1/-1}
 #fleet li{margin-top:.3rem;padding-top:.3rem}
-#fleet summary{grid-template-columns:11rem 9.5rem 8rem 1fr}#fleet summary>:nth-child(n+3){grid-column:auto}
+#fleet summary{grid-template-columns:1fr 9.5rem 8rem 1.5fr}#fleet summary>:nth-child(n+3){grid-column:auto}
+#fleet summary>:nth-child(5){grid-column:2/-1}
 #fleet .badge{justify-self:start;max-width:100%}
-#fleet :not([open])>summary>*{overflow:hidden;white-space:nowrap;text-overflow:ellipsis}
+#fleet :not([open])>summary>:nth-child(5){overflow:hidden;white-space:nowrap;text-overflow:ellipsis}
 dl{grid-template-columns:repeat(auto-fit,minmax(8rem,1fr));gap:1.25rem}
 h1{font-size:1.8rem}dd b{font-size:1.55rem}.chart svg{height:11rem}}
 )css";

@@ -69,7 +69,9 @@ const char* page_role(const PageInput& page) {
 
 std::string safety_text(const PageInput& page) {
   DataEffect worst = DataEffect::none;
-  for (const Alert& issue : page.report.issues) worst = std::max(worst, issue.code.type().effect);
+  for (const Alert& issue : page.report.issues) {
+    if (issue.code != "times_untrusted") worst = std::max(worst, issue.code.type().effect);  // it loses no record
+  }
   const ApplianceStatus& status = page.status;
   std::string text = page.report.not_ready.empty() ? "" : "New messages may not be accepted. ";
   const std::uint64_t queued = status.spool.in_custody;

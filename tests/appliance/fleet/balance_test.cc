@@ -11,6 +11,7 @@
 #include "appliance/gateway/custody/site_accounts.h"
 #include "appliance/intake/listener/input_gaps.h"
 #include "appliance/status/report_memo.h"
+#include "appliance/web/page_summary.h"
 #include "forwarder/bundle/health_report.h"
 #include "forwarder/bundle/part.h"
 #include "forwarder/bundle/receipt.h"
@@ -660,6 +661,27 @@ TEST(BalanceRules, Page_SaysUntilWhenRecordsAreDelivered_AndAdmitsGaps) {
   site.totals.gone = 2;
   EXPECT_TRUE(page_has("older than 7 min 17 s have been delivered, except where a site shows gaps. Gone: 2 records."));
   EXPECT_TRUE(page_has("Delivered until 7 min 17 s ago, with gaps"));
+}
+
+TEST(BalanceRules, Page_GivesCompleteUntilBeforeAnyProblem_AndNoAlarmForUntrustedTimesAlone) {
+  BalancedSite site;
+  site.report(site.make());
+  site.updater->count_untrusted(site.event(), 6);
+  site.store(FleetUpdater::Values());
+  std::string page = fleet_section(site.view()).source();
+  EXPECT_NE(page.find(R"(badge waiting">untrusted times<)"), std::string::npos) << page;
+  EXPECT_EQ(page.find("attention<"), std::string::npos) << page;
+  site.totals.gone = 2;
+  site.report(site.make());
+  page = fleet_section(site.view()).source();
+  EXPECT_NE(page.find(R"(badge attention">needs attention<)"), std::string::npos) << page;
+  EXPECT_NE(page.find("with gaps</span><span>Gone: 2 records"), std::string::npos) << page;
+
+  std::vector<Alert> alerts{{"times_untrusted", "", "records", ""}};
+  EXPECT_EQ(summary_entries(alerts, 0s).size(), 1U);
+  alerts.push_back({"gateway_clock_untrusted", "", "clock", ""});
+  ASSERT_EQ(summary_entries(alerts, 0s).size(), 1U);
+  EXPECT_NE(summary_entries(alerts, 0s)[0].source().find("Clock"), std::string::npos);
 }
 
 // Its last report, four days ago, had five records that were an hour old.
