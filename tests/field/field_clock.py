@@ -50,6 +50,11 @@ class HostClock:
         self.numbers[BOOT_SHIFT] = nanoseconds(UPTIME_AT_BOOT_S - time.clock_gettime(time.CLOCK_BOOTTIME))
         self.numbers[WALL_SHIFT] = nanoseconds(shown - time.time())
 
+    def run_for(self, seconds: float) -> None:
+        """The machine has stayed on while the scenario skipped this time."""
+        self.numbers[BOOT_SHIFT] += nanoseconds(seconds)
+        self.numbers[WALL_SHIFT] += nanoseconds(seconds)
+
     def synchronise(self) -> None:
         self.numbers[WALL_SHIFT] = nanoseconds(self.true_time.skipped_s)
         self.numbers[IS_SYNCHRONISED] = 1

@@ -75,7 +75,8 @@ class Device(Host):
         self.mqtt_port = reserve_port(cleanup)
         self.max_records: int | None = None
         self.evicts = True
-        self.expects_readings = False
+        self.expect_every = ""
+        self.more_tables = ""  # targets and routes, which come before the usual routes
         self.is_on = False
         self.clock_at_shutdown = clock.true_time.now() - 3600
         self.has_used_stick = False
@@ -135,7 +136,7 @@ name = "http"
 type = "http"
 listen = "{HOST}:{self.http_port}"
 batch = {100 + self.reloads % 2}
-{'expect_every = "1s"' if self.expects_readings else ""}
+{f'expect_every = "{self.expect_every}"' if self.expect_every else ""}
 
 [[source]]
 name = "mqtt"
@@ -165,6 +166,7 @@ type = "gateway"
 gateway_key = "{self.hub.keys[-1]}.pub"
 key_file = "device-{self.keys}.key"
 {link}
+{self.more_tables}
 [[route]]
 subjects = ["alarm.>"]
 targets = ["hub"]

@@ -215,12 +215,12 @@ def silence_instrument(world: World, device: Device) -> None:
 
     with out_of_range(device):
         device.shut_down()
-        device.expects_readings = True
+        device.expect_every = "1s"
         device.configure()
         device.start()
         miss(world, device.new_message("reading.http", world.dice), "source_was_silent")
         require(lambda: raises("source_silent"), f"{device.name} does not notice the silence")
         require(notes_the_end, f"{device.name} forgets the silence")
         device.cut_power()
-        device.expects_readings = False
+        device.expect_every = ""
         device.configure()

@@ -12,6 +12,7 @@ from soak_producers import HOST
 
 # From the start of an attempt to its arrival, on a loaded machine.
 ATTEMPT_S = 5
+INVALID = b"invalid"  # the application rejects this payload
 
 
 @dataclass
@@ -42,9 +43,11 @@ class Application:
             def do_POST(self) -> None:
                 now = application.time.now()
                 length = int(self.headers["Content-Length"])
-                if len(body := self.rfile.read(length)) == length:
+                body = self.rfile.read(length)
+                if len(body) == length and body != INVALID:
                     application.arrivals.append((self.headers["Idempotency-Key"], body, now))
-                self.send_response(204)
+                self.send_response(422 if body == INVALID else 204)
+                self.send_header("Content-Length", "0")
                 self.end_headers()
 
             def log_message(self, format: str, *args: object) -> None:

@@ -10,6 +10,7 @@ from field_host import Host, Json, interrupted, wait_until
 from field_hub import SPARE
 from field_refill import RestoredDestination, is_open
 from field_relay import Condition
+from field_scope import ScopeEpisodes
 from field_world import HOUR_S, SYNC_S, World
 from soak_producers import PATIENCE_S
 
@@ -43,6 +44,8 @@ class Scenario:
         if not self.judge.failures:
             self.check_restored_destination()
             self.check_parked_fleet()
+            for device in linked_devices(self.world)[-1:] if self.world.seed % 4 != 1 else []:
+                ScopeEpisodes(self.world, self.judge, device, self.expect_status).play_one()
             for device in linked_devices(self.world)[:1] if self.world.seed % 4 == 1 else []:
                 self.check_blocked_file(device)
                 self.check_later_loss(device)

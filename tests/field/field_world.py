@@ -172,10 +172,14 @@ class World:
             device.load(stick)
             self.note(f"  {stick.name} goes from {device.name} to {self.gateway.name} and back")
 
-    def skip_time(self, seconds: float) -> None:
-        """Everything is off meanwhile, because the timers of a running program cannot be staged."""
+    def skip_time(self, seconds: float, powered: Device | None = None) -> None:
+        """No program runs meanwhile, because its timers cannot be staged. Only the `powered` machine stays on."""
         for device in self.devices:
-            device.shut_down()
+            if device is powered:
+                device.kill()
+                device.clock.run_for(seconds)
+            else:
+                device.shut_down()
         self.list_outboxes()
         for gateway in self.hub.gateways:
             gateway.status()  # some alerts end with time
