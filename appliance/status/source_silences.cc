@@ -6,10 +6,10 @@
 #include <utility>
 
 #include "appliance/status/status_text.h"
-#include "crypto/digest.h"
 #include "crypto/text.h"
 #include "forwarder/settings/quantity.h"
 #include "spool/fs/state_file.h"
+#include "spool/fs/state_frame.h"
 
 namespace holdfast {
 namespace {
@@ -28,12 +28,9 @@ constexpr Nanoseconds kLongestBoot = std::chrono::minutes(10);
 // silence that an earlier run has saved.
 Nanoseconds silence_of_listener(FileSystem& files, const std::string& name, const BootTime& now, Nanoseconds stored) {
   const Result<Bytes> bytes = read_file(files, name, kMostHeardBytes);
-  if (!bytes) return stored;
-  ByteReader in(*bytes);
-  const std::uint32_t crc = in.u32();
-  if (!in.good() || crc != crc32c(ByteView(*bytes).subspan(sizeof crc)) ||
-      as_text(in.raw(kHeardMagic.size())) != kHeardMagic)
-    return stored;
+  const std::optional<ByteView> body = bytes ? decode_state_frame(kHeardMagic, *bytes) : std::nullopt;
+  if (!body) return stored;
+  ByteReader in(*body);
   const auto read_time = [&] {
     return Nanoseconds(std::clamp(static_cast<std::int64_t>(in.u64()), INT64_MIN / 2, INT64_MAX / 2));
   };
@@ -119,14 +116,12 @@ void SourceSilences::save_start(Silence& silence) {
   if (silence.heard_file.empty() || start <= silence.saved_start) return;
   // The step covers further messages. Short runs without any must not add it again and again.
   if (silence.saved_start || silence.last_received) start += silence.limit / kHeardStepsPerLimit;
-  Bytes bytes;
-  ByteWriter out(bytes);
-  out.zeros(sizeof(std::uint32_t));
-  out.raw(as_bytes(kHeardMagic));
+  Bytes body;
+  ByteWriter out(body);
   out.u64(static_cast<std::uint64_t>(start.count()));
   out.u64(now_.wall.trusted ? static_cast<std::uint64_t>((now_.wall.since_1970 - silence.length).count()) : 0);
   out.prefixed(as_bytes(now_.boot_id));
-  store_le(bytes.data(), crc32c(ByteView(bytes).subspan(sizeof(std::uint32_t))));
+  const Bytes bytes = encode_state_frame(kHeardMagic, body);
   // An outdated file would turn the time in which messages arrived into a gap.
   if (!overwrite_file(files_, silence.heard_file, bytes, FileSync::none)) (void)files_.remove(silence.heard_file);
   silence.saved_start = start;

@@ -6,9 +6,10 @@
 //
 // A listener misses what is sent while it does not run, so for a listener that time counts too (B9 in
 // appliance/balance/RULES.md). <state_dir>/source-<id>+heard.state tells by when its silence began. It is overwritten
-// without a sync, at most 16 times in each `expect_every`. Little-endian: the CRC-32C of the rest, "HFH1", that moment
-// by the boot clock and by the wall clock as i64 nanoseconds, and the boot id after its length as a u32. The wall time
-// is 0 unless it is trusted. A file of any other form counts as missing.
+// without a sync, at most 16 times in each `expect_every`. It is a frame of spool/fs/state_frame.h with the magic
+// "HFH1". Its body is little-endian: that moment by the boot clock and by the wall clock as i64 nanoseconds, and the
+// boot id after its length as a u32. The wall time is 0 unless it is trusted. A file of any other form counts as
+// missing.
 //
 // Threads: any. The file system outlives it. Times are monotonic.
 #pragma once

@@ -2,7 +2,7 @@
 
 #include <gtest/gtest.h>
 
-#include "crypto/digest.h"
+#include "spool/fs/state_frame.h"
 #include "tests/support/sim/simulated_file_system.h"
 
 namespace holdfast {
@@ -314,9 +314,7 @@ TEST_F(SilentListener, DamagedFile_CountsAsMissing) {
 // The format, which later releases must read.
 TEST_F(SilentListener, StoredStart_HasItsLayout) {
   const Bytes stored = *read_file(files, source_state_name("gauge+heard"), 100);
-  ByteReader in(stored);
-  EXPECT_EQ(in.u32(), crc32c(ByteView(stored).subspan(4)));
-  EXPECT_EQ(as_text(in.raw(4)), "HFH1");
+  ByteReader in(decode_state_frame("HFH1", stored).value_or(ByteView()));
   const Nanoseconds start(in.u64());
   EXPECT_TRUE(start >= now && start <= now + 225s);
   EXPECT_EQ(in.u64(), 0U);
