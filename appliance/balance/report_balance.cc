@@ -126,7 +126,8 @@ bool note_restored_view(BalanceEntry& entry, const ReceivedReport& report, const
     const std::optional<SpoolTotals>& last = previous->health.totals;
     if (last && last->spool == totals->spool && last->confirmed && last->confirmed->series == count.series) {
       known = *last->confirmed;
-      known.records += previous->confirmed;
+      // The device has not counted those whose receipts it has lost. They are still in its backlog.
+      known.records += previous->confirmed - std::min(previous->confirmed, report.health.backlog_records);
       // Losing the index can set the device's count back. Anything that it has delivered since may then be missing.
       if (last->epoch != totals->epoch)
         at_least = std::max(at_least, totals->taken - std::min(totals->taken, report.health.backlog_records));

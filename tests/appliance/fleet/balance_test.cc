@@ -482,6 +482,19 @@ TEST(BalanceRules, Checkpoint_ThatTheViewLacks_GivesTheDifferenceOfTheCounts_Onc
   EXPECT_TRUE(site.is_complete()) << "it was another gateway's, and had not been read yet";
 }
 
+TEST(BalanceRules, Checkpoint_ThatTheViewLacks_IsNotUnderstatedAfterLostReceipts) {
+  BalancedSite site;
+  site.store(hub_value(kWholeHub, next_checkpoint(site, 1)));
+  site.totals.confirmed = ConfirmedCount{1, 2, 2};
+  site.report(site.make());
+  site.deliver(7);
+  const HubEntry lost = next_checkpoint(site, 2);
+  site.store(hub_value(kWholeHub, next_checkpoint(site, 3)));
+  site.totals.confirmed = ConfirmedCount{1, 13, 13, lost.marks};
+  site.report(site.make(7));
+  EXPECT_EQ(site.balance().unaccounted, 11U);
+}
+
 TEST(BalanceRules, Checkpoint_AfterTheDeviceLostItsIndex_CoversAllThatItHasDeliveredSince) {
   BalancedSite site;
   site.store(hub_value(kWholeHub, next_checkpoint(site, 1)));
