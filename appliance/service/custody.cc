@@ -114,7 +114,9 @@ HubScope hub_scope_of(const Config& config, const std::vector<RouteNumber>& rout
   };
   HubScope scope;
   for (const TargetConfig& other : config.targets) {
-    const auto has_own = [&](const RouteConfig& route) { return names(route, other.name) && !names(route, target.name); };
+    const auto has_own = [&](const RouteConfig& route) {
+      return names(route, other.name) && !names(route, target.name);
+    };
     if (std::ranges::any_of(config.routes, has_own) && has_same_gateway_key(target, other)) {
       scope.siblings.push_back(other.name);
     } else if (other.name != target.name) {
@@ -136,7 +138,8 @@ HubScope hub_scope_of(const Config& config, const std::vector<RouteNumber>& rout
 std::unique_ptr<ReportMemo> open_report_memo(const Config& config, const Custody& custody) {
   std::map<std::string, HubScope> scopes;
   for (const TargetConfig& target : config.targets) {
-    if (target.factory->bundle_settings() != nullptr) scopes[target.name] = hub_scope_of(config, custody.routes, target);
+    if (target.factory->bundle_settings() != nullptr)
+      scopes[target.name] = hub_scope_of(config, custody.routes, target);
   }
   return std::make_unique<ReportMemo>(*custody.spool, gateway_target_names(config), std::move(scopes));
 }
@@ -177,7 +180,8 @@ Result<void> load_state(const Config& config, const SecretKey& key, Custody& cus
   if (!refills) return within(config.appliance.state_dir, refills.error());
   custody.refills = std::move(*refills);
   custody.losses = open_losses(config, custody);
-  custody.silences = std::make_unique<SourceSilences>(*custody.state_files, config.sources, BootTime{system_boot_id(), clock.monotonic(), clock.wall()});
+  const BootTime now{system_boot_id(), clock.monotonic(), clock.wall()};
+  custody.silences = std::make_unique<SourceSilences>(*custody.state_files, config.sources, now);
   const auto next_sequence = [&spool = *custody.spool] { return spool.next_sequence(); };
   for (const TargetConfig& target : config.targets) {
     custody.sent.push_back(std::make_shared<SentRecords>(*custody.state_files, target.name, system_clock(),
