@@ -109,8 +109,9 @@ struct CarryService::Selection {
 };
 
 struct CarryService::Matches {
-  std::vector<bool> matching;  // for each listed record
-  std::string site{};          // under which they were accepted
+  std::vector<bool> matching;            // for each listed record
+  std::string site{};                    // under which they were accepted
+  std::vector<std::size_t> file_ends{};  // the places of the matching records that end a large file
 };
 
 CarryService::CarryService(const Config& config, const std::vector<TargetNumber>& numbers,
@@ -119,6 +120,7 @@ CarryService::CarryService(const Config& config, const std::vector<TargetNumber>
                            std::shared_ptr<Timekeeper> times, ReportMemo* reports)
     : site_(config.appliance.site),
       uplinks_(config.uplinks),
+      sources_(config.sources),
       gateways_([&] {
         std::vector<Gateway> gateways;
         for (std::size_t place = 0; place < config.targets.size(); ++place) {
@@ -552,6 +554,7 @@ Result<CarryService::Matches> CarryService::still_matching(const Gateway& gatewa
         matches.matching[next] =
             listed.sequence == record.sequence && listed.id == record.id() && listed.digest == digest_of(record);
         if (matches.matching[next] && matches.site.empty()) matches.site = site_of(record);
+        if (matches.matching[next] && ends_large_file(record)) matches.file_ends.push_back(next);
       }
     }
   }
@@ -596,7 +599,15 @@ Result<Json> CarryService::settle(const Gateway& gateway, const BundleList& list
     }
   }
   gateway.sent->add(attempted, SentRecords::Reserve::none);
-  const Result<void> settled = spool_.settle(gateway.number, settlements);
+  Result<void> settled = spool_.settle(gateway.number, settlements);
+  // P2. Only now, because this receipt may also confirm the file's data pieces.
+  for (const std::size_t place : matches->file_ends) {
+    const ListedRecord& closing = list.records[place];
+    if (!settled || !gateway.config.required || !source_takes_over_join(sources_, spool_, closing.id, outcomes[place]))
+      continue;
+    settlements.push_back({closing.sequence, Fate::duplicate, Reason::none, {}});
+    settled = spool_.settle(gateway.number, std::span(settlements).last(1));
+  }
   ++receipts_;
   if (!settled) return settled.error();
   for (const Settlement& settlement : settlements) gateway.transfers->end(settlement.sequence);

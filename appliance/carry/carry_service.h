@@ -117,6 +117,7 @@ class CarryService final : public StickService {
 
   const std::string site_;
   const std::vector<UplinkConfig> uplinks_;
+  const std::vector<SourceConfig> sources_;
   const std::vector<Gateway> gateways_;
   Spool& spool_;
   const Clock& clock_;

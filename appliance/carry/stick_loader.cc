@@ -44,7 +44,9 @@ class StickLoader {
     report_settlements();
     if (!applied) return applied.error();
     HOLDFAST_TRY(check_old_parts());
-    if (tally_.counts().contains("delivered")) await_pieces();
+    const auto states = tally_.counts();
+    if (states.contains("delivered") || states.contains("pieces_missing") || states.contains("pieces_damaged"))
+      await_pieces();
     const auto plan = ask_("carry begin", Json::Fields{{"target", options_.target}, {"prune", true}});
     if (!plan) return plan.error();
     HOLDFAST_TRY(remove_superseded_bundles());

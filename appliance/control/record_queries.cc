@@ -7,8 +7,10 @@
 
 #include "appliance/control/command_progress.h"
 #include "appliance/control/rejections.h"
+#include "appliance/intake/drop_directory.h"
 #include "appliance/status/status_answer.h"
 #include "forwarder/encoding/dropped_file.h"
+#include "forwarder/encoding/file_piece.h"
 #include "spool/record/identity.h"
 #include "spool/record/payload_field.h"
 
@@ -147,6 +149,8 @@ Result<Json> matching_rows(const Premises& premises, const Json& arguments, Spoo
     if (!may_decrypt) return {};
     if (opened != nullptr && opened->readable) row.set("subject", opened->body.envelope.subject);
     if (opened != nullptr && opened->reason == Reason::bad_row) add_file_and_line(row, opened->body.envelope);
+    if (const auto piece = opened != nullptr ? parse_piece(opened->body.envelope) : std::nullopt)
+      row.set("file", printable_path(piece->file.path));
     if (opened != nullptr && !opened->words.empty()) row.set("target_said", opened->words);
     return {};
   };

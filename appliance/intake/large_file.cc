@@ -2,6 +2,8 @@
 
 #include <algorithm>
 
+#include "appliance/intake/source_type.h"
+#include "forwarder/encoding/file_piece.h"
 #include "spool/spool.h"
 
 namespace holdfast {
@@ -14,6 +16,18 @@ RecordFate fate_of_closing(Spool& spool, const ClosingRecord& closing) {
   if (!next) return RecordFate::queued;
   const bool may_be_queued = !next->empty() && (closing.sequence == 0 || next->front().id == closing.id);
   return may_be_queued ? RecordFate::queued : RecordFate::unknown;
+}
+
+bool ends_large_file(const DueRecord& record) {
+  if (!record.envelope.payload.empty() || record.refill != 0 || !is_piece(record.envelope)) return false;
+  const auto piece = parse_piece(record.envelope);
+  return piece && piece->kind == PieceKind::end;
+}
+
+bool source_takes_over_join(std::span<const SourceConfig> sources, Spool& spool, const RecordId& closing,
+                            const Outcome& answer) {
+  return std::ranges::any_of(
+      sources, [&](const SourceConfig& source) { return source.factory->takes_over_join(spool, closing, answer); });
 }
 
 }  // namespace holdfast

@@ -4,6 +4,7 @@
 
 #include <cstdint>
 #include <optional>
+#include <span>
 
 #include "crypto/digest.h"
 #include "spool/base/clock.h"
@@ -13,6 +14,9 @@
 namespace holdfast {
 
 class Spool;
+struct DueRecord;
+struct Outcome;
+struct SourceConfig;
 
 struct ClosingRecord {
   RecordId id;
@@ -28,5 +32,11 @@ struct LargeFile {
 
 // As Spool::fate(), but it also finds a queued record whose id a full ledger has forgotten. In doubt it is `queued`.
 RecordFate fate_of_closing(Spool& spool, const ClosingRecord& closing);
+
+// Whether its confirmation stands for the join of a file. A refill's copy does not.
+bool ends_large_file(const DueRecord& record);
+// Asks each source, as SourceFactory::takes_over_join().
+bool source_takes_over_join(std::span<const SourceConfig> sources, Spool& spool, const RecordId& closing,
+                            const Outcome& answer);
 
 }  // namespace holdfast

@@ -82,7 +82,7 @@ struct CatchUp {
     connecting,  // the server responds, but it is not yet known whether it has messages
     reading,
     not_ready,    // the rest can be read only later, like a file that is not yet quiet
-    spool_full,   // set by SourceLoop
+    spool_full,   // the rest waits for deliveries
     blocked,      // the rest needs an operator
     unreachable,  // also before the first response, so the caller must allow some time
     handshake,  // only the TCP connection was accepted, which also happens for a server that hangs
@@ -91,6 +91,7 @@ struct CatchUp {
   std::string text{};  // the cause; for `done`, what was left because it is incomplete
   Nanoseconds ready_at{0};  // for `not_ready`: the monotonic time at which the next part can be read
   bool found_loss = false;  // for `done`: the source has raised a loss alert since its last catch-up
+  bool is_dated = false;    // only large files are left, and the device's report has their age (P6)
 };
 
 class Source {

@@ -93,6 +93,11 @@ class SourceFactory {
   // Such files, unless they are known to be delivered (P6). It reads only the state directory, so it also works while
   // the source is stopped or hangs.
   virtual std::vector<LargeFile> large_files() const { return {}; }
+  // A required target has answered the closing piece with this id. True if the source has durably taken over the repair
+  // of a failed join, so that the caller must settle the record (P2). It also works while the source is stopped.
+  virtual bool takes_over_join(Spool& /*spool*/, const RecordId& /*closing*/, const Outcome& /*answer*/) const {
+    return false;
+  }
   // For `holdfast send`.
   virtual Result<std::unique_ptr<Sender>> create_sender() const {
     return Error{ErrorKind::invalid, "this type of source does not support `holdfast send`"};

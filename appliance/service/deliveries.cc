@@ -89,6 +89,13 @@ ForwarderOptions forwarder_options(const Config& config, const Custody& custody,
   }
   forwarder.expire_after = expiry_of_records(config, custody);
   forwarder.is_relayed_request = relayed_requests(config, target);
+  const auto sends_pieces = [](const SourceConfig& source) { return source.factory->sends_pieces(); };
+  if (target.required && std::ranges::any_of(config.sources, sends_pieces)) {
+    forwarder.is_taken_over = [sources = config.sources, &spool = *custody.spool](const DueRecord& record,
+                                                                                  const Outcome& outcome) {
+      return ends_large_file(record) && source_takes_over_join(sources, spool, record.id(), outcome);
+    };
+  }
   forwarder.times = custody.times;
   forwarder.clock_wait = config.appliance.clock_wait;
   if (const SourceConfig* hub = find_hub_source(config)) forwarder.downlink = hub->factory->downlink();

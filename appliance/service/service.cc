@@ -189,7 +189,7 @@ bool Service::check_first_reads() {
   std::erase_if(first_reads_, [this](std::size_t place) {
     const CatchUp read = sources_[place]->catch_up().value_or(CatchUp());
     if (read.found_loss) first_losses_[place] = false;
-    return read.state == CatchUp::State::done || read.state == CatchUp::State::blocked ||
+    return read.state == CatchUp::State::done || read.state == CatchUp::State::blocked || read.is_dated ||
            Progress::now() - began_ >= kLongestFirstRead;
   });
   if (!first_reads_.empty()) return true;

@@ -6,6 +6,7 @@
 #include <functional>
 #include <utility>
 
+#include "appliance/intake/drop_directory.h"
 #include "appliance/status/status_text.h"
 #include "appliance/status/uplink_text.h"
 #include "forwarder/code.h"
@@ -210,7 +211,8 @@ class TargetAlerts {
 
   std::string record_text(const FailingRecord& record, std::string_view explained) const {
     return fmt::format(
-        ". Record {} ({}{}) has failed {}{} at a cost of {}{}", record.id.short_hex(), billed_bytes_text(record.bytes),
+        ". Record {} ({}{}{}) has failed {}{} at a cost of {}{}", record.id.short_hex(),
+        billed_bytes_text(record.bytes), record.file.empty() ? "" : " of " + printable_path(record.file),
         window_.stuck <= 1 ? "" : ", the costliest", counted(record.attempts, "time"),
         explained == record.code ? "" : fmt::format(" ({})", record.code), billed_bytes_text(record.wasted_bytes),
         record.next_attempt ? next_retry(record.next_attempt)

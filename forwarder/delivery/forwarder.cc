@@ -428,6 +428,8 @@ std::span<const Delivery> Forwarder::grow() {
 }
 
 void Forwarder::report(std::size_t place, const Outcome& outcome) {
+  if (options_.is_taken_over && options_.is_taken_over(batch_.record_at(place), outcome))
+    return report(place, harmless_duplicate());
   // The refusal of an object is about none of its records (D6).
   const bool is_refusal = outcome.kind == OutcomeKind::retry || outcome.kind == OutcomeKind::hold_lane;
   if (backlog_.sends_objects() && is_refusal && *outcome.state != '\0') {

@@ -59,6 +59,8 @@ struct ForwarderOptions {
   std::shared_ptr<TargetRefills> refills{};  // null unless the spool keeps delivered records
   // With keep_order: such records have one order for each source, whatever their subjects (D5). May be empty.
   std::function<bool(const Envelope&)> is_relayed_request{};
+  // May be empty. If it returns true for a failed record, its source sends a replacement, and it is settled (D11).
+  std::function<bool(const DueRecord&, const Outcome&)> is_taken_over{};
 };
 
 class Forwarder : private TransferControl {

@@ -156,7 +156,8 @@ WindowStatus describe_window(Backlog& backlog, const Blame& blame, const Schedul
                         failures.attempts,
                         wasted,
                         has_share ? std::optional(next) : std::nullopt,
-                        failures.strikes > 0 || failures.accepted_at_last > failures.accepted_at_first};
+                        failures.strikes > 0 || failures.accepted_at_last > failures.accepted_at_first,
+                        backlog.file_of_piece(pending.record.sequence)};
   };
   for (const auto& [place, pending] : backlog.parked()) {
     if (!pending.is_untried()) count(pending);

@@ -1,5 +1,6 @@
 // Any bytes as a piece: a line each for its header, its file and its site, then its payload. What is accepted is
-// written back with the same meaning, and stays in the hidden directory of its site.
+// written back with the same meaning, and stays in the hidden directory of its site. The same bytes are also
+// read as a list of missing pieces.
 #include <algorithm>
 #include <string>
 
@@ -12,6 +13,10 @@
 extern "C" int LLVMFuzzerTestOneInput(const std::uint8_t* data, std::size_t size) {
   using namespace holdfast;
   std::string_view rest = as_text(ByteView(data, size));
+  const PieceNumbers missing = parse_missing_pieces(rest, 9);
+  CHECK(*missing.begin() >= 1 && *missing.rbegin() <= 9);
+  CHECK(parse_missing_pieces(missing_pieces_detail(rest, missing, 9), 9) == missing);
+
   const auto line = [&rest] {
     const std::string_view text = rest.substr(0, rest.find('\n'));
     rest.remove_prefix(std::min(rest.size(), text.size() + 1));

@@ -72,10 +72,9 @@ UnreadInput LocalDelivery::unread_input() {
   for (std::size_t index = 0; index < config_.sources.size(); ++index) {
     if (!has_input_to_read(config_.sources[index])) continue;
     const auto source = sources_.find(index);
-    const CatchUp::State state =
-        source == sources_.end() ? CatchUp::State::unreachable : source->second.catch_up().state;
-    if (state != CatchUp::State::done) unread.may_exist = true;
-    if (state != CatchUp::State::blocked) continue;
+    const CatchUp read = source == sources_.end() ? CatchUp{CatchUp::State::unreachable} : source->second.catch_up();
+    if (read.state != CatchUp::State::done && !read.is_dated) unread.may_exist = true;
+    if (read.state != CatchUp::State::blocked) continue;
     if (auto view = source->second.view()) unread.blocked_sources.push_back(*std::move(view));
   }
   return unread;

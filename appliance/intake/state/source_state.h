@@ -32,6 +32,14 @@ class SourceStateFile {
   SourceStateFile(FileSystem& files, std::string_view source, std::string kind)
       : files_(&files), name_(source_state_name(source)), kind_(std::move(kind)) {}
 
+  // Another file of the same source and directory. `suffix` follows the source's id in its name.
+  SourceStateFile with_suffix(std::string_view suffix, std::string kind) const {
+    SourceStateFile other = *this;
+    other.name_.insert(name_.rfind('.'), suffix);
+    other.kind_ = std::move(kind);
+    return other;
+  }
+
   // Empty if there is no file, or if it is of another kind. `corrupt`: it is damaged.
   Result<std::vector<std::string>> load() const;
   // Durable when it returns. After an error, the file has the old or the new list, and the call may be repeated.

@@ -13,6 +13,7 @@
 #include "appliance/sources/directory/directory_preview.h"
 #include "appliance/sources/directory/directory_sender.h"
 #include "appliance/sources/directory/drop/directory_source.h"
+#include "appliance/sources/directory/drop/join_answers.h"
 #include "appliance/sources/directory/files/lost_files.h"
 #include "appliance/sources/directory/files/name_filter.h"
 #include "appliance/sources/directory/follow/follow_source.h"
@@ -101,11 +102,10 @@ class DirectorySourceFactory final : public StatefulSourceFactory {
 
   bool sends_pieces() const override { return options_.pieces_above > 0; }
   std::vector<LargeFile> large_files() const override {
-    if (!sends_pieces()) return {};
-    const auto transfers =
-        load_file_transfers({context().state_dir, context().id + kFileTransfersSuffix, kFileTransfersKind});
-    if (!transfers) return {LargeFile{.unstored_bytes = 1}};  // a file may be unfinished
-    return large_files_of(*transfers);
+    return sends_pieces() ? load_large_files(transfers_file()) : std::vector<LargeFile>();
+  }
+  bool takes_over_join(Spool& spool, const RecordId& closing, const Outcome& answer) const override {
+    return sends_pieces() && note_join_answer(transfers_file(), spool, closing, answer);
   }
 
   SourceInput input() const override { return {kUnstoredClaimsKind, options_.directory}; }
@@ -134,6 +134,10 @@ class DirectorySourceFactory final : public StatefulSourceFactory {
   std::string address() const override { return options_.directory; }
 
  private:
+  SourceStateFile transfers_file() const {
+    return {context().state_dir, context().id + kFileTransfersSuffix, kFileTransfersKind};
+  }
+
   std::vector<std::string> named_files() const {
     const auto is_open = [](const std::string& pattern) { return pattern.find_first_of("*[") != std::string::npos; };
     if (!options_.follows || std::ranges::any_of(options_.include, is_open)) return {};

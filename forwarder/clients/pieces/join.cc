@@ -18,6 +18,7 @@ namespace {
 
 // Of joins whose closing pieces have not returned. Without its result, a piece finds the marker or joins again.
 constexpr std::size_t kMostJoinResults = 64;
+constexpr std::size_t kMostUnjoinedFiles = 64;  // for which space is kept free
 constexpr auto kJoinStopLimit = std::chrono::seconds(2);
 // A closing piece is retried like any small record, but each attempt may copy a whole file. So after repeated failures,
 // the last result is given again for a growing multiple of the time that the join took.
@@ -57,12 +58,16 @@ Result<Outcome> name_joined_file(JoinStore& store, const TargetTransfer& transfe
 
 // P1.
 Result<Outcome> join_pieces(JoinStore& store, const TargetTransfer& transfer, const JoinOptions& options) {
+  // A restored device continues a transfer that it had cancelled. The marker would remove each piece that it sends.
+  const TargetTransfer cancelled = transfer.as_cancelled();
+  const auto was_cancelled = store.has_marker(cancelled);
+  if (!was_cancelled.ok()) return was_cancelled.error();
+  if (*was_cancelled) HOLDFAST_TRY(store.remove_marker(cancelled));
   const auto missing = store.find_missing(transfer);
   if (!missing.ok()) return missing.error();
-  if (*missing != 0) {
-    return cannot_join("pieces_missing", transfer,
-                       fmt::format("piece {} of {} is missing", *missing, transfer.piece.file.count()));
-  }
+  if (!missing->empty())
+    return with_detail(retry("pieces_missing"),
+                       missing_pieces_detail(transfer.name, *missing, transfer.piece.file.count()));
   const auto digest = store.prepare(transfer);
   if (!digest.ok()) return digest.error();
   if (*digest != transfer.piece.digest)
@@ -91,7 +96,8 @@ Result<Outcome> close_transfer(JoinStore& store, const TargetTransfer& transfer,
     if (!by_another.ok() || !*by_another) return outcome;
     outcome = harmless_duplicate();
   }
-  HOLDFAST_TRY(end_transfer(store, transfer, 1, transfer.piece.file.count()));
+  const bool is_joined = *has_ended || transfer.piece.kind == PieceKind::end;
+  HOLDFAST_TRY(end_transfer(store, is_joined ? transfer : transfer.as_cancelled(), 1, transfer.piece.file.count()));
   return outcome;
 }
 
@@ -108,10 +114,7 @@ class Joiner final : public PieceHandler {
     if (call_) (void)call_->wait_until(std::chrono::steady_clock::now() + kJoinStopLimit);
   }
 
-  bool passes(const Delivery& piece) override {
-    const auto transfer = transfer_of(piece, options_.site);
-    return transfer && transfer->piece.kind == PieceKind::data;
-  }
+  bool passes(const Delivery& piece, std::uint64_t coming) override;
   Outcome after_storing(const Delivery& piece, Outcome stored) override {
     uses_store_ = true;
     Outcome outcome = remove_if_repeated(piece, std::move(stored));
@@ -161,17 +164,39 @@ class Joiner final : public PieceHandler {
   std::shared_ptr<Job> job_;
   std::optional<BoundedCall> call_;
   std::deque<JoinResult> results_;
+  std::deque<TargetTransfer> unjoined_;  // files whose last piece or end has come, the earliest first
 };
+
+// P4. Otherwise later pieces take each byte that becomes free, and no file is ever joined.
+bool Joiner::passes(const Delivery& piece, std::uint64_t coming) {
+  const auto transfer = transfer_of(piece, options_.site);
+  if (!transfer || transfer->piece.kind == PieceKind::cancel) return false;
+  const bool is_data = transfer->piece.kind == PieceKind::data;
+  const auto own = std::ranges::find(unjoined_, transfer->directory, &TargetTransfer::directory);
+  const auto needs_space = [&](const TargetTransfer& earlier) {
+    return store_->needs_space(earlier, coming, piece.record->envelope.payload.size());
+  };
+  if (is_data && std::any_of(unjoined_.begin(), own, needs_space)) return false;
+  if (own == unjoined_.end() && (!is_data || transfer->piece.number == transfer->piece.file.count())) {
+    if (unjoined_.size() >= kMostUnjoinedFiles) unjoined_.pop_front();
+    unjoined_.push_back(*transfer);
+  }
+  return is_data;
+}
 
 // P3. The marker is read after the piece is stored, so no join can come between the two and miss the piece.
 Outcome Joiner::remove_if_repeated(const Delivery& piece, Outcome stored) {
-  const auto transfer = transfer_of(piece, options_.site);
+  auto transfer = transfer_of(piece, options_.site);
   if (!transfer) return rejected(Reason::unencodable);
   // The piece may be what a failed join lacked.
   std::erase_if(results_, [&](const JoinResult& one) {
     return one.costly_failures > 0 && one.transfer.directory == transfer->directory;
   });
-  const auto has_ended = store_->has_marker(*transfer);
+  auto has_ended = store_->has_marker(*transfer);
+  if (has_ended.ok() && !*has_ended) {
+    transfer = transfer->as_cancelled();
+    has_ended = store_->has_marker(*transfer);
+  }
   // Sending the piece again would not help. The closing piece meets the same refusal, and reports it.
   if (!has_ended.ok())
     return has_ended.error().kind == ErrorKind::invalid ? stored : outcome_of_join_error(has_ended.error());
@@ -185,6 +210,8 @@ std::optional<Outcome> Joiner::conclude(const Delivery& piece, Nanoseconds wait)
   const auto transfer = transfer_of(piece, options_.site);
   if (!transfer) return rejected(Reason::unencodable);
   collect(Nanoseconds(0));
+  if (transfer->piece.kind == PieceKind::data)
+    return with_detail(retry("disk_full"), "the disk's free space is needed to join a large file; free some space");
   // A requeue gives the piece another sequence, and the operator may have removed the cause of its rejection.
   const Sequence sequence = piece.record->sequence;
   const auto earlier = find_result(*transfer);
@@ -227,6 +254,8 @@ void Joiner::collect(Nanoseconds wait) {
     result.costly_failures = job_->costly_failures + 1;
     result.repeats_until = std::chrono::steady_clock::now() + std::min(job_->duration * factor, kLongestJoinPause);
   }
+  if (job_->outcome.state != std::string_view("disk_full"))
+    std::erase_if(unjoined_, [&](const TargetTransfer& one) { return one.directory == job_->transfer.directory; });
   call_.reset();
   const std::scoped_lock lock(mutex_);
   job_.reset();

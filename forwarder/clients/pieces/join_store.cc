@@ -7,6 +7,7 @@
 namespace holdfast {
 namespace {
 
+constexpr std::string_view kMarkerSuffix = ".done";
 constexpr std::size_t kLongestShownPath = 300;  // a receipt has 1 KiB for the whole message
 
 // The end of a long path, from the start of a character.
@@ -21,6 +22,12 @@ std::string shown_path(const std::string& path) {
 
 std::string TargetTransfer::path_of(std::uint32_t number) const {
   return fmt::format("{}/{:05}", directory, number);
+}
+
+TargetTransfer TargetTransfer::as_cancelled() const {
+  TargetTransfer cancelled = *this;
+  cancelled.marker.insert(marker.size() - kMarkerSuffix.size(), "-cancelled");
+  return cancelled;
 }
 
 std::optional<TargetTransfer> transfer_of(const Delivery& piece, const std::string& site) {
@@ -43,7 +50,8 @@ std::optional<TargetTransfer> transfer_of(const Delivery& piece, const std::stri
   if (!named || !of_site) return std::nullopt;
   transfer.name = shown_path(named->directory + '/' + named->name);
   transfer.directory = fmt::format("{}/{}/{}", kPiecesDirectory, of_site->directory, file.id);
-  transfer.marker = transfer.directory + (record.refill == 0 ? "" : fmt::format("-{}", record.refill)) + ".done";
+  transfer.marker = transfer.directory + (record.refill == 0 ? "" : fmt::format("-{}", record.refill));
+  transfer.marker += kMarkerSuffix;
   return transfer;
 }
 

@@ -9,6 +9,7 @@
 #include <string>
 #include <string_view>
 
+#include "forwarder/clients/pieces/missing_pieces.h"
 #include "forwarder/encoding/file_piece.h"
 #include "forwarder/target.h"
 
@@ -24,10 +25,12 @@ struct TargetTransfer {
   std::string wire_key;
   std::string name;       // for messages
   std::string directory;  // of the pieces
-  std::string marker;     // an empty file that says that the transfer has ended; each refill has its own
+  std::string marker;     // an empty file that says that the file was joined; each refill has its own
 
   Delivery delivery() const { return {&whole, wire_key}; }
   std::string path_of(std::uint32_t number) const;
+  // The same, with the marker that says that the file was cancelled.
+  TargetTransfer as_cancelled() const;
 };
 
 // Nothing if the piece is malformed, or if its file's path is refused. `site` is the configured one.
@@ -42,12 +45,19 @@ class JoinStore {
   virtual ~JoinStore() = default;
 
   virtual Result<bool> has_marker(const TargetTransfer& transfer) = 0;
-  // These two are durable when they return, and may be repeated.
+  // These three are durable when they return, and may be repeated.
   virtual Result<void> write_marker(const TargetTransfer& transfer) = 0;
+  virtual Result<void> remove_marker(const TargetTransfer& transfer) = 0;
   virtual Result<void> remove_pieces(const TargetTransfer& transfer, std::uint32_t first, std::uint32_t last) = 0;
 
-  // The number of a piece that is absent or has the wrong size; 0 if all are there.
-  virtual Result<std::uint32_t> find_missing(const TargetTransfer& transfer) = 0;
+  // Whether a further piece of `bytes` would take space that the join of `earlier` needs. `coming` bytes of other
+  // pieces are being stored. False in doubt, and unless all of that file may be there.
+  virtual bool needs_space(const TargetTransfer& /*earlier*/, std::uint64_t /*coming*/, std::uint64_t /*bytes*/) {
+    return false;
+  }
+
+  // The pieces that are absent or have the wrong size.
+  virtual Result<PieceNumbers> find_missing(const TargetTransfer& transfer) = 0;
   // After find_missing(). Returns the digest of the stored pieces. Nothing appears under the file's name.
   virtual Result<PieceDigest> prepare(const TargetTransfer& transfer) = 0;
   // The rest follows prepare().

@@ -63,6 +63,11 @@ class PieceFilter final : public Target {
   std::size_t outer_place(std::size_t place) const {
     return passed_.is_copy ? passed_.places.at(place) : passed_.first + place;
   }
+  std::uint64_t bytes_being_stored() const {
+    std::uint64_t bytes = 0;
+    for (const auto& [place, id] : storing_) bytes += window_[place].record->envelope.payload.size();
+    return bytes;
+  }
   void sort_new_records();
   void copy_passed(std::size_t place);
   std::span<const Delivery> grow();
@@ -118,7 +123,7 @@ void PieceFilter::sort_new_records() {
   for (; sorted_ < window_.size() && (!passed_.is_copy || passed_.size < passed_.copies.capacity()); ++sorted_) {
     const Delivery& delivery = window_[sorted_];
     const bool piece = is_piece(delivery.record->envelope);
-    if (piece && !handler_->passes(delivery)) {
+    if (piece && !handler_->passes(delivery, bytes_being_stored())) {
       withheld_.push_back({sorted_});
       if (std::exchange(passed_.is_copy, true)) continue;
       passed_.copies.reserve(window_.size() + kMostGrowth);
@@ -167,7 +172,7 @@ void PieceFilter::conclude_withheld(Nanoseconds wait) {
 
 class PieceHold final : public PieceHandler {
  public:
-  bool passes(const Delivery& /*piece*/) override { return false; }
+  bool passes(const Delivery& /*piece*/, std::uint64_t /*coming*/) override { return false; }
   std::optional<Outcome> conclude(const Delivery& /*piece*/, Nanoseconds /*wait*/) override {
     return hold_lane("pieces_unsupported");
   }

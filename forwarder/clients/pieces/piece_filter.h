@@ -17,8 +17,8 @@ inline constexpr const char* kJoinInProgress = "join_in_progress";
 class PieceHandler {
  public:
   virtual ~PieceHandler() = default;
-  // Whether the target stores this piece.
-  virtual bool passes(const Delivery& piece) = 0;
+  // Whether the target stores this piece. It has yet to store `coming` bytes of the pieces before it.
+  virtual bool passes(const Delivery& piece, std::uint64_t coming) = 0;
   // The outcome of such a piece, once the target has accepted it with `stored`.
   virtual Outcome after_storing(const Delivery& /*piece*/, Outcome stored) { return stored; }
   // The outcome of any other piece. Nothing if it is not known within `wait`; the work then goes on.

@@ -86,6 +86,7 @@ class Backlog {
   bool waits_for_pieces(const DueRecord& record);
   // Likewise, but also if it may go as the test of its lane.
   bool precedes_its_pieces(const DueRecord& record) const;
+  std::string file_of_piece(Sequence sequence) const { return pieces_.file_of(sequence); }
   bool is_in_flight(const SubjectKey& subject) const { return subjects_in_flight_.contains(subject); }  // keep_order
   // Whether a ready record may go although its subject is in flight (D5).
   bool may_join(const TrackedRecord& pending) const;

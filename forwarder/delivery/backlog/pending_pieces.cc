@@ -15,7 +15,9 @@ void PendingPieces::note_read(const DueRecord& record) {
   if (piece->kind != PieceKind::data) {
     closing_.emplace(record.sequence, file);
   } else if (data_.emplace(record.sequence, file).second) {
-    ++data_counts_[file];
+    const std::string& path = piece->file.path;
+    PendingFile& pending = files_[file];
+    if (pending.data_pieces++ == 0) pending.path = path.substr(path.size() - std::min(path.size(), kLongestPath));
   }
 }
 
@@ -23,7 +25,7 @@ std::vector<Sequence> PendingPieces::remove(Sequence sequence) {
   closing_.erase(sequence);
   const auto removed = data_.extract(sequence);
   if (!removed) return {};
-  if (--data_counts_[removed.mapped()] == 0) data_counts_.erase(removed.mapped());
+  if (--files_[removed.mapped()].data_pieces == 0) files_.erase(removed.mapped());
   std::vector<Sequence> of_file;
   for (const auto* pieces : {&data_, &closing_}) {
     for (const auto& [other, file] : *pieces) {
@@ -35,7 +37,12 @@ std::vector<Sequence> PendingPieces::remove(Sequence sequence) {
 
 bool PendingPieces::holds(Sequence sequence) const {
   const auto closing = closing_.find(sequence);
-  return closing != closing_.end() && data_counts_.contains(closing->second);
+  return closing != closing_.end() && files_.contains(closing->second);
+}
+
+std::string PendingPieces::file_of(Sequence sequence) const {
+  const auto piece = data_.find(sequence);
+  return piece == data_.end() ? "" : files_.at(piece->second).path;
 }
 
 std::vector<Sequence> PendingPieces::sequences() const {

@@ -43,6 +43,7 @@ struct FailingRecord {
   // Empty: the budget's share for retries is spent, so it waits for the next period, `sync` or `target kick`.
   std::optional<Nanoseconds> next_attempt;
   bool others_accepted = false;  // the target has accepted other records between its attempts
+  std::string file{};            // of which it is a data piece; may hold any bytes
 };
 
 // Which records cannot move until an operator acts (D7).

@@ -98,12 +98,15 @@ FileTargetFactory::FileTargetFactory(ConfigTable& in, const TargetContext& conte
       {{"json", Format::json}, {"raw", Format::raw}, {"ndjson", Format::ndjson}, {"batches", Format::batches}});
   options_.format = format == Format::raw ? FileFormat::raw : FileFormat::json;
   in.flag("keep_case", options_.keep_case);
+  in.flag("keep_file_names", options_.keep_file_names);
+  if (options_.keep_file_names && format != Format::raw)
+    in.complain("keep_file_names", "requires format = \"raw\"", "format");
   in.choice<Compression>("compression", options_.compression,
                          {{"none", Compression::none}, {"gzip", Compression::gzip}, {"zstd", Compression::zstd}});
   batches_ = read_batch_options(in, context, format == Format::batches, options_.compression);
   if (batches_) options_.layout = FileLayout::date;  // check_permissions() then checks the subdirectories
   read_on_existing(in, options_.on_existing);
-  options_.keeps_both = by_path && !in.has("on_existing");
+  options_.keeps_both = uses_paths(options_) && !in.has("on_existing");
   if (format == Format::ndjson && options_.on_existing == OnExisting::replace)
     in.complain("on_existing", "cannot replace a line of an append-only archive; use \"fail\" or \"skip\"", "format");
   ArchiveOptions archive{.writer = options_.writer};
@@ -121,7 +124,7 @@ FileTargetFactory::FileTargetFactory(ConfigTable& in, const TargetContext& conte
 }
 
 void FileTargetFactory::validate(const TargetConfig& target, SourceList inputs, Findings& findings) const {
-  if (options_.layout == FileLayout::path) check_path_layout(target, options_.on_existing, findings);
+  if (uses_paths(options_)) check_path_layout(target, options_.on_existing, findings);
   if (options_.format == FileFormat::raw) warn_of_empty_payloads(target, "format", inputs, findings);
 }
 

@@ -61,17 +61,38 @@ class DirectoryJoin final : public JoinStore {
       return sync_names_above(fs, transfer.marker);
     });
   }
+  Result<void> remove_marker(const TargetTransfer& transfer) override {
+    return in_directory<void>([&](FileSystem& fs) -> Result<void> {
+      HOLDFAST_TRY(unless_missing(fs.remove(transfer.marker)));
+      return fs.sync_directory(parent_path(transfer.marker));
+    });
+  }
   Result<void> remove_pieces(const TargetTransfer& transfer, std::uint32_t first, std::uint32_t last) override {
     return in_directory<void>([&](FileSystem& fs) { return remove_range(fs, transfer, first, last); });
   }
-  Result<std::uint32_t> find_missing(const TargetTransfer& transfer) override {
-    return in_directory<std::uint32_t>([&](FileSystem& fs) -> Result<std::uint32_t> {
+  bool needs_space(const TargetTransfer& earlier, std::uint64_t coming, std::uint64_t bytes) override {
+    const PiecedFile& file = earlier.piece.file;
+    const auto fs = open_();
+    if (!fs.ok()) return false;
+    const auto space = (*fs)->space();
+    // A file that can never be joined here must not stop the others.
+    if (!space.ok() || space->total_bytes / 2 < file.size || space->free_bytes >= file.size + coming + bytes)
+      return false;
+    const auto missing = find_missing(earlier);
+    if (!missing.ok()) return false;
+    std::uint64_t absent = 0;
+    for (const std::uint32_t number : *missing) absent += file.bytes_of(number);
+    return absent <= coming;
+  }
+  Result<PieceNumbers> find_missing(const TargetTransfer& transfer) override {
+    return in_directory<PieceNumbers>([&](FileSystem& fs) -> Result<PieceNumbers> {
+      PieceNumbers missing;
       for (std::uint32_t number = 1; number <= transfer.piece.file.count(); ++number) {
         const auto info = fs.inspect(transfer.path_of(number));
         if (!info.ok() && info.error().kind != ErrorKind::not_found) return info.error();
-        if (!info.ok() || info->size != transfer.piece.file.bytes_of(number)) return number;
+        if (!info.ok() || info->size != transfer.piece.file.bytes_of(number)) missing.insert(number);
       }
-      return std::uint32_t{0};
+      return missing;
     });
   }
   Result<PieceDigest> prepare(const TargetTransfer& transfer) override {

@@ -243,10 +243,10 @@ bool has_private_parts(const std::string& path, const FileTargetOptions& options
   bool found = is_private("");
   std::size_t names = 0;
   (void)fs.list("", [&](std::string_view name, NameType type) {
-    const bool takes_records =
-        type == NameType::directory
-            ? options.layout != FileLayout::flat && name != "lost+found" && !name.starts_with('.')
-            : archive_file_number(options.writer, name, kSegmentSuffix).has_value();
+    const bool takes_records = type == NameType::directory
+                                   ? (options.layout != FileLayout::flat || options.keep_file_names) &&
+                                         name != "lost+found" && !name.starts_with('.')
+                                   : archive_file_number(options.writer, name, kSegmentSuffix).has_value();
     found = found || (takes_records && is_private(std::string(name)));
     return !found && ++names < kMaxNames;
   });

@@ -118,7 +118,7 @@ Result<void> Round::write_all() {
 Result<void> Round::write_one(std::size_t place) {
   const Delivery& delivery = window_[place];
   auto destination = destination_of(delivery, options_);
-  if (destination && options_.layout == FileLayout::path) {
+  if (destination && goes_by_path(delivery.record->envelope, options_)) {
     auto directory = tree_.choose_directory(destination->directory);
     if (!directory.ok()) return directory.error();
     destination->directory = *std::move(directory);
@@ -367,6 +367,11 @@ OpenDirectory directory_at(std::string path) {
 Result<FileTargetOptions> options_for_directory(FileSystem& directory, FileTargetOptions options,
                                                 std::span<const Delivery> records) {
   if (options.layout == FileLayout::path) return with_allowed_name_bytes(directory, std::move(options), records);
+  if (options.keep_file_names) {
+    auto narrowed = with_allowed_name_bytes(directory, std::move(options), records);
+    if (!narrowed.ok()) return narrowed;
+    options = *std::move(narrowed);
+  }
   const auto depends_on_case = [&](const Delivery& delivery) {
     const Envelope& envelope = delivery.record->envelope;
     return record_directory(options.layout, envelope, true) != record_directory(options.layout, envelope, false);

@@ -45,11 +45,19 @@ struct FileTargetOptions {
   // These two are for the layout `path`, which needs a file system with FileTimes.
   bool keeps_both = false;  // of two different files with one path
   NameBytes name_bytes = NameBytes::any;
+  bool keep_file_names = false;  // whole files and their pieces get the layout `path`
 };
 
+inline bool uses_paths(const FileTargetOptions& options) {
+  return options.layout == FileLayout::path || options.keep_file_names;
+}
+inline bool goes_by_path(const Envelope& envelope, const FileTargetOptions& options) {
+  return options.layout == FileLayout::path ||
+         (options.keep_file_names && find_header(envelope, kModifiedHeader) && !find_header(envelope, kLineHeader));
+}
+
 inline bool joins_pieces(const FileTargetOptions& options) {
-  return options.layout == FileLayout::path && options.format == FileFormat::raw &&
-         options.compression == Compression::none;
+  return uses_paths(options) && options.format == FileFormat::raw && options.compression == Compression::none;
 }
 
 using OpenDirectory = std::function<Result<std::unique_ptr<FileSystem>>()>;

@@ -86,11 +86,14 @@ class BucketJoin final : public JoinStore {
     if (response->status != 200 || !response->header("ETag")) return refusal_of(kMarking, transfer, *response);
     return {};
   }
+  Result<void> remove_marker(const TargetTransfer& transfer) override {
+    return remove(transfer, 1, [&](std::uint32_t /*index*/) { return key_of(transfer.marker); });
+  }
   Result<void> remove_pieces(const TargetTransfer& transfer, std::uint32_t first, std::uint32_t last) override {
     if (first == 1) first = 0;  // prove_condition() may have left that one
     return remove(transfer, last - first + 1, [&](std::uint32_t n) { return key_of(transfer.path_of(first + n)); });
   }
-  Result<std::uint32_t> find_missing(const TargetTransfer& transfer) override;
+  Result<PieceNumbers> find_missing(const TargetTransfer& transfer) override;
   Result<PieceDigest> prepare(const TargetTransfer& transfer) override;
   Result<NameHolds> inspect(const TargetTransfer& transfer, JoinedName name) override;
   Result<void> publish(const TargetTransfer& transfer, JoinedName name, NameHolds found) override;
@@ -154,23 +157,23 @@ Result<void> BucketJoin::remove(const TargetTransfer& transfer, std::uint32_t co
 }
 
 // The store has checked each piece's SHA-256 during its upload, so the metadata stands for the content.
-Result<std::uint32_t> BucketJoin::find_missing(const TargetTransfer& transfer) {
+Result<PieceNumbers> BucketJoin::find_missing(const TargetTransfer& transfer) {
   const PiecedFile& file = transfer.piece.file;
   digests_.assign(file.count(), {});
-  std::uint32_t missing = 0;
+  PieceNumbers missing;
   const Result<void> asked = session_.send_all(
       file.count(), [&](std::uint32_t index) { return S3Call{"HEAD", key_of(transfer.path_of(index + 1))}; },
       [&](std::uint32_t index, const HttpResponse& response) -> Result<void> {
         if (response.status != 200 && response.status != 404) return refusal_of(kLooking, transfer, response);
         const auto digest = parse_piece_digest(response.header(digest_header()).value_or(""));
         if (response.status == 404 || !digest || size_of_object(response) != file.bytes_of(index + 1)) {
-          missing = index + 1;
-          return Error{ErrorKind::not_found, "a piece is missing"};
+          missing.insert(index + 1);
+        } else {
+          digests_[index] = *digest;
         }
-        digests_[index] = *digest;
         return {};
       });
-  if (missing == 0 && !asked.ok()) return asked.error();
+  if (!asked.ok()) return asked.error();
   return missing;
 }
 
@@ -219,12 +222,22 @@ Result<std::string> BucketJoin::copy_pieces(const TargetTransfer& transfer, cons
                   fmt::format("partNumber={}&{}", index + 1, upload),
                   {{"x-amz-copy-source", sigv4_encoded_path(source)}}};
   };
+  PieceNumbers archived;  // by a lifecycle rule; the same piece replaces such an object
   const auto judge = [&](std::uint32_t index, const HttpResponse& response) -> Result<void> {
+    if (s3_error_code(response.body) == "InvalidObjectState") {
+      archived.insert(index + 1);
+      return {};
+    }
     tags[index] = s3_element_text(response.body, "ETag");  // it stays escaped
     if (response.status != 200 || tags[index].empty()) return refusal_of(kCopying, transfer, response);
     return {};
   };
   HOLDFAST_TRY(session_.send_all(transfer.piece.file.count(), make, judge));
+  if (!archived.empty()) {
+    return coded_error(ErrorKind::unavailable, "pieces_missing",
+                       missing_pieces_detail(transfer.name, archived, transfer.piece.file.count()) +
+                           ". The store has archived them, so exclude .holdfast-pieces/ from its lifecycle rules");
+  }
   std::string body = R"(<CompleteMultipartUpload xmlns="http://s3.amazonaws.com/doc/2006-03-01/">)";
   for (std::size_t index = 0; index < tags.size(); ++index)
     body += fmt::format("<Part><ETag>{}</ETag><PartNumber>{}</PartNumber></Part>", tags[index], index + 1);

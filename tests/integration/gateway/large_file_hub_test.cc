@@ -117,7 +117,7 @@ TEST_P(LargeFileAtHub, TargetThatCanJoinAfterAReload_LetsTheFirstSyncPass) {
 }
 
 // A file in the way stops the join until the piece is gone.
-TEST_P(LargeFileAtHub, LostPiece_IsNamed_AndTheSiteIsCompleteOnlyAfterTheJoin) {
+TEST_P(LargeFileAtHub, LostPiece_IsSentAgain_OrNamedByAHubThatHasTakenCustody) {
   std::ofstream(out_ / "truck-9") << "in the way";
   start_hub(file_target("films", out_.path(), "layout = 'path'"));
   drop_film();
@@ -126,15 +126,17 @@ TEST_P(LargeFileAtHub, LostPiece_IsNamed_AndTheSiteIsCompleteOnlyAfterTheJoin) {
   const std::filesystem::path piece =
       std::filesystem::directory_iterator(out_ / ".holdfast-pieces/truck-9")->path() / "00001";
   std::filesystem::rename(piece, out_ / "piece");
+  if (GetParam() == HubMode::stateless) {
+    std::filesystem::remove(out_ / "truck-9");
+    EXPECT_TRUE(film_arrives("films")) << site_.box.log();
+    EXPECT_TRUE(site_.becomes_complete());
+    return;
+  }
   ASSERT_TRUE(hub_alerts("films", "cannot join truck-9/film.mp4, because piece 1 of 2 is missing"));
   std::filesystem::remove(out_ / "truck-9");
 
   const std::string time = BalanceSite::next_second();
-  const ProgramAnswer synced = site_.box.command({"sync"});
-  if (GetParam() == HubMode::stateless) {
-    EXPECT_NE(synced.code, 0);
-    EXPECT_TRUE(has(synced.out + synced.err, "truck-9/film.mp4")) << synced.out << synced.err;
-  }
+  EXPECT_TRUE(exits_saying(site_.box.command({"sync"}), 0, ""));
   EXPECT_EQ(site_.complete(time).code, 1);
 
   std::filesystem::rename(out_ / "piece", piece);
@@ -191,6 +193,19 @@ TEST_P(LargeFileAtHub, WaitingClosingPiece_HoldsTheSiteAtTheStartOfItsFile_BySti
   EXPECT_TRUE(film_arrives("films"));
   trip();
   EXPECT_TRUE(site_.becomes_complete(during));
+}
+
+TEST_P(LargeFileAtHub, ShortRunWithAnUnfinishedFile_ProvesTheTimeBeforeThatFile) {
+  if (GetParam() == HubMode::with_spool) GTEST_SKIP() << "not applicable: this hub takes the whole file at once";
+  start_hub(file_target("films", out_.path()));
+  configure_device(fmt::format("url = '{}'", site_.url), "max_bytes = '48MiB'");
+  drop_film();
+  site_.box.start();
+  const auto is_proved = [&] {
+    site_.box.ask("target kick", Json::Fields{{"target", "office"}});
+    return site_.complete(before_film_).code == 0;
+  };
+  EXPECT_TRUE(eventually(is_proved, kPatience, std::chrono::milliseconds(500))) << pretty_json_text(site_.row());
 }
 
 }  // namespace

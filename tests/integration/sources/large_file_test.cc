@@ -122,6 +122,21 @@ TEST_F(LargeFileDirect, PausedTarget_LeavesTheRestInTheFile_AndKillsRepeatNoReco
   EXPECT_EQ(total("evicted"), 0U);
 }
 
+TEST_F(LargeFileDirect, LostPieces_AreSentAgainInOneSync_AlsoWithKeepOrder) {
+  box.configure({route.source_table() + file_target("films", route.out.path(), "layout = 'path'\nkeep_order = true")});
+  std::ofstream(route.out / "test") << "in the way";
+  route.put_film();
+  EXPECT_TRUE(exits_saying(box.command({"sync"}), 75, "large files stay in the directory"));
+  EXPECT_EQ(FilmRoute::bytes_below(route.drop.path()), route.film.size());
+  EXPECT_TRUE(has(box.command({"spool", "list"}).out, std::string("file: ") + kFilm));
+  const stdfs::path pieces = stdfs::directory_iterator(route.out / ".holdfast-pieces/test")->path();
+  for (const stdfs::path& path : {pieces / "00001", pieces / "00002", stdfs::path(route.out / "test")})
+    ASSERT_TRUE(stdfs::remove(path));
+  ASSERT_TRUE(exits_saying(box.command({"sync"}), 0, ""));
+  route.expect_only_the_film();
+  EXPECT_EQ(parse_json(box.command({"audit", "--json"}).out).value_or(Json())["taken"].count(), 7U + 2U + 3U);
+}
+
 TEST_F(LargeFileDirect, Refill_GivesTheWholeFile_OrIsIncomplete) {
   configure(std::string(kSmallSpool) + "keep_delivered = '30d'");
   box.start();
@@ -255,8 +270,30 @@ TEST_P(LargeFileByGateway, Sticks_CarryItInSeveralTrips_AndNoReportCallsTheSiteC
     }
   }
   (void)BalanceSite::next_second();
+  EXPECT_TRUE(exits_saying(site.box.command({"sync"}), 0, ""));  // the last receipt lets the source delete the film
   trip();
   expect_complete(time);
+}
+
+TEST_P(LargeFileByGateway, Sticks_BringALostPieceAgain) {
+  if (GetParam() == HubMode::with_spool) GTEST_SKIP() << "not applicable: this hub confirms before the join";
+  configure_device("", "");
+  const TemporaryDirectory stick;
+  ASSERT_EQ(run_program({holdfast_binary(), "carry", "prepare", stick.path()}).code, 0);
+  const auto trip = [&](const char* size) {
+    (void)site.box.command({"carry", "load", stick.path(), "--max-size", size});
+    (void)site.command({"carry", "unload", stick.path()});
+  };
+  film.put_film();
+  site.box.start();
+  ASSERT_TRUE(eventually([&] { return site.box.status()["backlog"]["records"].count() == 4; }));
+  trip("9MiB");
+  ASSERT_GT(stdfs::remove_all(film.out / ".holdfast-pieces"), 0U);
+  for (int trips = 0; trips < 6 && !film.has_arrived(); ++trips) trip("1GiB");
+  trip("1GiB");
+  ASSERT_TRUE(exits_saying(site.box.command({"sync"}), 0, ""));
+  film.expect_only_the_film();
+  EXPECT_EQ(site.box.status()["accounting"]["taken"].count(), 3U + 1U + 3U) << "one piece again, and three ends";
 }
 
 TEST_P(LargeFileByGateway, Sticks_AreNeverEmptyWhileTheServiceRuns) {
@@ -286,6 +323,15 @@ TEST_P(LargeFileByGateway, SmallSticks_GetTheClosingPieceLast) {
     EXPECT_TRUE(exits_saying(site.command({"carry", "unload", stick.path()}), 0, ""));
   }
   EXPECT_TRUE(eventually([&] { return film.has_arrived(); }));
+}
+
+TEST(LargeFileInit, GatewayWithADirectory_KeepsTheNamesOfFiles) {
+  const TemporaryDirectory base;
+  ASSERT_TRUE(
+      exits_saying(run_program({holdfast_binary(), "gateway", "init", base / "hub", "--to", base / "out"}), 0, ""));
+  const std::string config = base / "hub/gateway.toml";
+  EXPECT_TRUE(has(file_text(config), "\nkeep_file_names = true") && has(file_text(config), "\nlayout = \"subject\""));
+  EXPECT_TRUE(exits_saying(run_program({holdfast_binary(), "check", "--config", config}), 0, ""));
 }
 
 TEST(LargeFileInit, DirectorySource_GetsTheKeyIfItsTargetCanJoin) {

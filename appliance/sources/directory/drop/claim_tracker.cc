@@ -80,7 +80,7 @@ bool ClaimTracker::is_held(const Tracked& tracked) const {
 
 // P4. A target that replaces files must get the newer one last.
 bool ClaimTracker::hold_if_later(Tracked& tracked, bool is_large) {
-  if (pieces_ == nullptr) return false;
+  if (pieces_ == nullptr || (is_large && pieces_->may_be_passed(tracked.file.location()))) return false;
   const auto queue = queues_.find(tracked.file.path);
   if (queue == queues_.end()) {
     if (!is_large && (store_->is_recovered() || pieces_->unfinished(tracked.file.path).empty())) return false;
@@ -209,7 +209,29 @@ void ClaimTracker::read_failed(std::uint64_t receipt, const Error& error) {
 
 bool ClaimTracker::read_large_file() {
   if (large_.empty()) return false;
-  Tracked& tracked = *large_.front();
+  const std::map<std::string, bool> ended = pieces_->ended();
+  const auto next = std::ranges::find_if(large_, [&](const Tracked* one) {
+    const auto found = ended.find(one->file.location());
+    return found == ended.end() || found->second;
+  });
+  return next != large_.end() && step_large_file(**next);
+}
+
+// Whatever their places, and also while the intake is paused.
+void ClaimTracker::finish_large_files() {
+  if (large_.empty()) return;
+  pieces_->follow_joins();
+  const std::map<std::string, bool> ended = pieces_->ended();
+  if (ended.empty()) return;
+  for (Tracked* tracked : std::vector(large_.begin(), large_.end())) {
+    const auto found = ended.find(tracked->file.location());
+    if (found == ended.end()) continue;
+    if (queues_.contains(tracked->file.path) && pieces_->may_be_passed(found->first)) leave_queue(*tracked);
+    if (found->second) (void)step_large_file(*tracked);
+  }
+}
+
+bool ClaimTracker::step_large_file(Tracked& tracked) {
   if (hold_if_later(tracked, /*is_large=*/true)) return true;  // an earlier file may have been read since
   const auto step = pieces_->step(*store_, tracked.file, tracked.stamp);
   if (!step) {
@@ -291,6 +313,7 @@ void ClaimTracker::committed(std::uint64_t receipt, Tracked& tracked) {
 }
 
 void ClaimTracker::check() {
+  finish_large_files();
   const Nanoseconds now = clock_.monotonic();
   unstored_.save(now);  // or the next start would take a deleted claim for a lost one
   while (next_check() <= now && clock_.monotonic() < now + kTrackerSlice) check_one(checks_.begin()->second);

@@ -6,8 +6,8 @@
 // After a restart every claim is read again, and the spool recognises what it has. The ten minutes then go on from the
 // last commit, and a reboot ends them, so that a device with short uptimes deletes its files too.
 //
-// A large file is left to the PieceSender, one at a time. It counts as acknowledged with its closing piece.
-// Later files of the same path are held until then, even while it is blocked or changing, and follow in order (P4).
+// A large file is left to the PieceSender, one at a time. It counts as acknowledged with its join, for which any number
+// of files may wait. Later files of the same path are held, even while it is blocked or changing (P4).
 //
 // Every file is checked regularly, whatever its state, so that UnstoredClaims learns of one that vanishes.
 //
@@ -54,7 +54,7 @@ class ClaimTracker {
   bool has_unread() const { return reading_.has_value() || !unread_.empty(); }
   // At most `max` messages, and no more once they have `bytes`.
   std::vector<Incoming> read(std::size_t max, std::uint64_t bytes);
-  // Lets the PieceSender work on the first large file. Returns false if it has to wait, or there is none.
+  // Lets the PieceSender work on the first large file with work. Returns false if it has to wait, or there is none.
   bool read_large_file();
   // Ignores the receipts of other trackers.
   void acknowledge(const Incoming& message);
@@ -120,6 +120,8 @@ class ClaimTracker {
   bool is_held(const Tracked& tracked) const;
   // Returns whether it must wait for an earlier file of its path.
   bool hold_if_later(Tracked& tracked, bool is_large);
+  bool step_large_file(Tracked& tracked);
+  void finish_large_files();
   void read_again(Tracked& tracked);
   void start_reading(std::uint64_t receipt);
   void read_failed(std::uint64_t receipt, const Error& error);

@@ -20,7 +20,6 @@ constexpr std::size_t kMostClaimedFiles = 200'000;  // about 50 MiB
 constexpr Nanoseconds kRetryClaims = std::chrono::seconds(5);
 constexpr Nanoseconds kHeldWithoutAlert = std::chrono::minutes(1);  // a blocked claim is tried twice in this time
 constexpr Nanoseconds kRecoverySlice = std::chrono::seconds(1);
-constexpr Nanoseconds kAskSpoolAgain = std::chrono::milliseconds(500);  // whether it has space for a piece
 
 std::unique_ptr<PieceSender> make_piece_sender(const DirectoryOptions& options, SpoolGate& gate) {
   if (options.pieces_above == 0) return nullptr;
@@ -89,14 +88,12 @@ std::vector<Incoming> DirectorySource::read(std::size_t max) {
 
 Result<void> DirectorySource::acknowledge(std::span<const Incoming> committed) {
   acknowledged_ += committed.size();
-  const bool had_closing_piece = pieces_ && pieces_->has_closing_piece();
   for (const Incoming& message : committed) {
     unstored_.acknowledge(message);
     if (pieces_) pieces_->acknowledge(message);
   }
   if (claims_) {
     for (const Incoming& message : committed) claims_->acknowledge(message);
-    if (had_closing_piece) (void)claims_->read_large_file();  // the source may be stopped before its next pull
     claims_->check();
   }
   publish_status();
@@ -133,12 +130,15 @@ CatchUp DirectorySource::assess_catch_up(const std::vector<Alert>& of_blocked_fi
     claimed = claims_->marked_files(end);
   }
   if (claimed.has_unread) return {reading};
-  if (claimed.in_pieces > 0 || (pieces_ && pieces_->has_closing_piece())) return assess_pieces();
   std::string text;
   append_files(text, dropped.not_quiet + claimed.not_quiet, "not yet quiet");
   if (!text.empty())
     return {not_ready, fmt::format("{}; allow more time than quiet, which is {}", text, duration_text(options_.quiet)),
             std::min(dropped.first_quiet_at, claimed.first_quiet_at)};
+  const bool has_pieces = claimed.in_pieces > 0 || (pieces_ && pieces_->has_closing_piece());
+  // A file that only waits for its join must not hide a blocked one.
+  if (has_pieces && (of_blocked_files.empty() || pieces_->unstored_bytes() > 0))
+    return assess_pieces(/*is_all_else_read=*/dropped.blocked + claimed.blocked == 0);
   catches_up_ = false;
   if (dropped.blocked + claimed.blocked > 0) {
     std::vector<Alert> alerts = of_blocked_files;
@@ -150,12 +150,16 @@ CatchUp DirectorySource::assess_catch_up(const std::vector<Alert>& of_blocked_fi
   return {done, text.empty() ? "" : fmt::format("incomplete files stay in {}: {}", options_.directory, text)};
 }
 
-CatchUp DirectorySource::assess_pieces() const {
+CatchUp DirectorySource::assess_pieces(bool is_all_else_read) const {
   using enum CatchUp::State;
   if (const std::optional<Alert> alert = pieces_->blocking_alert()) return {blocked, alert->text()};
   const std::string rest = bytes_text(pieces_->unstored_bytes()) + " of large files is not in the spool yet";
-  if (!pieces_->waits_for_space()) return {reading, rest + "; run `holdfast sync` again"};
-  return {spool_full, rest + ", and follows as its pieces are delivered"};
+  CatchUp answer{reading, rest + "; run `holdfast sync` again"};
+  if (pieces_->waits_for_space()) answer = {spool_full, rest + ", and follows as its pieces are delivered"};
+  if (pieces_->unstored_bytes() == 0 && !pieces_->has_closing_piece())
+    answer = {spool_full, "large files stay in the directory until their target has confirmed them"};
+  answer.is_dated = is_all_else_read && pieces_->is_saved();
+  return answer;
 }
 
 void DirectorySource::maintain() {
@@ -191,7 +195,10 @@ Result<void> DirectorySource::scan() {
     if (!root) return root.error();
     if (*root != claims_root_) close_claims();  // another disk is mounted there now
     unstored_.look_for_lost(*scanned_);
-    if (pieces_) pieces_->look_for_gone(*scanned_);
+    if (pieces_) {
+      pieces_->look_for_gone(*scanned_);
+      if (const auto space = scanned_->space()) pieces_->note_space(*space);
+    }
     const auto found = claims_ ? false : ClaimStore::has_claims(*scanned_);
     if (!found) return found.error();
     found_claims_ = *found;
@@ -273,7 +280,7 @@ Nanoseconds DirectorySource::next_work() const {
   if (scanner_.is_scanning() || may_recover() || may_claim() || has_piece_work_ || (claims_ && claims_->has_unread()))
     return Nanoseconds::min();
   if (!claims_) return scanner_.next_scan();
-  const Nanoseconds next_piece = claims_->in_pieces() > 0 ? clock_.monotonic() + kAskSpoolAgain : Nanoseconds::max();
+  const Nanoseconds next_piece = claims_->in_pieces() > 0 ? clock_.monotonic() + pieces_->pause() : Nanoseconds::max();
   return std::min({scanner_.next_scan(), claims_->next_check(), next_piece});
 }
 

@@ -32,7 +32,7 @@ class DirectorySource final : public PolledSource {
   std::vector<Incoming> read(std::size_t max);
   void mark_if_asked();
   CatchUp assess_catch_up(const std::vector<Alert>& of_blocked_files);
-  CatchUp assess_pieces() const;
+  CatchUp assess_pieces(bool is_all_else_read) const;
   void maintain();
   Result<void> scan();
   Result<void> open_claims();

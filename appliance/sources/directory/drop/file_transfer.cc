@@ -4,9 +4,12 @@
 #include <utility>
 
 #include "spool/fs/path.h"
+#include "spool/spool.h"
 
 namespace holdfast {
 namespace {
+
+constexpr unsigned kHasRepairFields = 128, kConclusiveFlag = 1, kReleasedFlag = 2;
 
 void read_transfer_digest(ByteReader& in, PieceDigest& digest) {
   std::ranges::copy(in.raw(digest.size()), digest.begin());
@@ -29,7 +32,15 @@ std::string encode_file_transfer(const FileTransfer& transfer) {
   const PiecedFile& file = transfer.file;
   Bytes bytes;
   ByteWriter out(bytes);
-  out.u8(static_cast<std::uint8_t>(transfer.phase));
+  const unsigned flags = (transfer.is_conclusive ? kConclusiveFlag : 0U) | (transfer.is_released ? kReleasedFlag : 0U);
+  const bool has_repair_fields = transfer.round > 0 || transfer.resent > 0 || flags != 0;
+  out.u8(
+      static_cast<std::uint8_t>(static_cast<unsigned>(transfer.phase) | (has_repair_fields ? kHasRepairFields : 0U)));
+  if (has_repair_fields) {
+    out.u32(transfer.round);
+    out.u32(transfer.resent);
+    out.u8(static_cast<std::uint8_t>(flags));
+  }
   for (const std::string* text : {&transfer.location, &transfer.subject, &transfer.destination, &file.id, &file.path})
     out.prefixed(as_bytes(*text));
   out.u64(file.size);
@@ -56,7 +67,15 @@ std::optional<FileTransfer> decode_file_transfer(std::string_view entry) {
   FileTransfer transfer;
   PiecedFile& file = transfer.file;
   ByteReader in(as_bytes(entry));
-  transfer.phase = static_cast<TransferPhase>(in.u8());
+  const unsigned first = in.u8();
+  transfer.phase = static_cast<TransferPhase>(first & ~kHasRepairFields);
+  if ((first & kHasRepairFields) != 0) {
+    transfer.round = in.u32();
+    transfer.resent = in.u32();
+    const unsigned flags = in.u8();
+    transfer.is_conclusive = (flags & kConclusiveFlag) != 0;
+    transfer.is_released = (flags & kReleasedFlag) != 0;
+  }
   for (std::string* text : {&transfer.location, &transfer.subject, &transfer.destination, &file.id, &file.path})
     *text = as_text(in.prefixed());
   file.size = in.u64();
@@ -95,6 +114,28 @@ Result<std::vector<FileTransfer>> load_file_transfers(const SourceStateFile& fil
   return transfers;
 }
 
+Result<PieceFates> check_pieces(Spool& spool, std::deque<QueuedPiece>& pieces, std::size_t most_queued) {
+  PieceFates fates;
+  for (auto piece = pieces.begin(); piece != pieces.end() && fates.queued < most_queued;) {
+    RecordFate fate = RecordFate::unknown;
+    if (piece->record != RecordId()) {
+      const auto found = spool.fate(piece->record);
+      if (!found) return found.error();
+      fate = found->value_or(RecordFate::unknown);
+    }
+    if (fate == RecordFate::queued) {
+      ++fates.queued;
+    } else if (fate == RecordFate::quarantined) {
+      ++fates.quarantined;
+    } else if (fate != RecordFate::delivered) {
+      if (!fates.dropped) fates.dropped = *piece;
+      fates.is_any_lost = fates.is_any_lost || fate != RecordFate::unknown;
+    }
+    piece = fate == RecordFate::delivered ? pieces.erase(piece) : std::next(piece);
+  }
+  return fates;
+}
+
 std::uint64_t uncommitted_bytes(const std::vector<FileTransfer>& transfers) {
   std::uint64_t bytes = 0;
   for (const LargeFile& file : large_files_of(transfers)) bytes += file.unstored_bytes;
@@ -106,8 +147,10 @@ std::vector<LargeFile> large_files_of(const std::vector<FileTransfer>& transfers
   for (const FileTransfer& transfer : transfers) {
     const PiecedFile& file = transfer.file;
     if (transfer.phase == TransferPhase::sending || transfer.phase == TransferPhase::ending) {
-      const bool has_data = transfer.committed < file.count();
-      files.push_back({transfer.began, has_data ? file.size - file.offset_of(transfer.committed + 1) : 1});
+      std::uint64_t bytes = transfer.committed < file.count() ? file.size - file.offset_of(transfer.committed + 1) : 0;
+      for (const QueuedPiece& piece : transfer.queued)
+        bytes += piece.record == RecordId() ? file.bytes_of(piece.number) : 0;
+      files.push_back({transfer.began, std::clamp<std::uint64_t>(bytes, 1, file.size)});
     } else if (transfer.closing) {
       files.push_back({transfer.began, 0, transfer.closing});
     }

@@ -3,7 +3,8 @@
 // Each transfer is one entry of source-<id>+pieces.state (source_state.h). Numbers are little-endian, and a text
 // follows its length as a u32:
 //
-//     u8 phase, texts: location, subject, destination, id, path
+//     u8 phase; if 128 is added to it: u32 round, u32 resent, u8 flags (1 is_conclusive, 2 is_released)
+//     texts: location, subject, destination, id, path
 //     u64 each: size, piece bytes, modification time, change time
 //     u32 committed, 32 bytes digest, u8 has an offered piece, 32 bytes its digest
 //     u32 when it began, u8 has a closing record, 32 bytes its id, u64 its sequence
@@ -30,14 +31,14 @@ inline constexpr const char* kFileTransfersSuffix = "+pieces";  // after the sou
 
 enum class TransferPhase : std::uint8_t {
   sending,
-  ending,      // the piece that ends it may be committed, so it is never cancelled
+  ending,      // the piece that ends it may be committed, so it is not cancelled
   ended,       // that piece is committed; the entry stays until the claim and that record are gone
   cancelling,  // until the piece that cancels it is committed
 };
 
 struct QueuedPiece {
   std::uint32_t number = 0;
-  RecordId record;
+  RecordId record;  // zero if the join lacks the piece, and it is not committed again yet
   bool operator==(const QueuedPiece&) const = default;
 };
 
@@ -53,8 +54,14 @@ struct FileTransfer {
   std::optional<PieceDigest> offered;    // the digest with the next piece, if that may be committed too
   std::deque<QueuedPiece> queued;        // committed, and not known to be delivered
   std::chrono::seconds began{0};         // as in LargeFile
-  std::optional<ClosingRecord> closing;  // of an ended transfer, while the spool may have it
+  std::optional<ClosingRecord> closing;  // of an ended transfer, until its outcome is known
+  std::uint32_t round = 0;               // earlier closing pieces that did not join the file
+  std::uint32_t resent = 0;              // pieces that joins have lacked
+  bool is_conclusive = false;            // every data piece was confirmed before the closing piece was committed
+  bool is_released = false;              // the claim may be deleted before the join, because its disk is nearly full
 
+  // Whether pieces can be read again.
+  bool has_file() const { return !location.empty() && !is_released; }
   bool operator==(const FileTransfer&) const = default;
 };
 
@@ -63,6 +70,16 @@ std::optional<FileTransfer> decode_file_transfer(std::string_view entry);
 
 // `corrupt`: the file or an entry is invalid.
 Result<std::vector<FileTransfer>> load_file_transfers(const SourceStateFile& file);
+
+struct PieceFates {
+  std::optional<QueuedPiece> dropped;  // the first that is neither delivered nor in the spool
+  bool is_any_lost = false;            // the spool knows that it has dropped one
+  std::size_t queued = 0, quarantined = 0;
+};
+
+// Forgets the pieces that were delivered. A quarantined one stays listed, because an operator may drop it. It looks no
+// further than to the `most_queued`-th that is queued.
+Result<PieceFates> check_pieces(Spool& spool, std::deque<QueuedPiece>& pieces, std::size_t most_queued = kMaxPieces);
 
 // What is not committed. At least 1 for each file whose closing piece is not.
 std::uint64_t uncommitted_bytes(const std::vector<FileTransfer>& transfers);

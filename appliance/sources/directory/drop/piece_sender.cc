@@ -7,6 +7,7 @@
 
 #include "appliance/intake/drop_directory.h"
 #include "appliance/intake/intake.h"
+#include "appliance/sources/directory/drop/join_answers.h"
 #include "crypto/nonce.h"
 #include "crypto/text.h"
 #include "forwarder/settings/quantity.h"
@@ -21,6 +22,12 @@ constexpr std::string_view kFileHasChanged = "it has changed";
 constexpr Nanoseconds kComparisonSlice = std::chrono::seconds(1);  // the intake's watchdog allows a minute
 constexpr Nanoseconds kRetryTransferSave = std::chrono::seconds(1);
 constexpr Nanoseconds kSpaceIsFreedWithin = std::chrono::minutes(1);  // after the last delivery
+// The spool is asked often while pieces move, so that a fast link does not run dry.
+constexpr Nanoseconds kBusyPiecePause = std::chrono::milliseconds(20), kIdlePiecePause = std::chrono::milliseconds(500);
+constexpr Nanoseconds kBusyAfterPiece = std::chrono::seconds(3);
+constexpr Nanoseconds kPausePerJoin = std::chrono::milliseconds(5);  // about 100 times what asking takes
+constexpr std::size_t kFewPieces = 2;  // one more may be committed before a new small file is found
+constexpr std::uint64_t kLargestDiskReserve = kGiB;
 
 // P4. One piece at a time may go beyond half, or a small spool or a large quarantine would stop the file for ever.
 bool has_space_for_piece(const SpoolStatus& spool, const DirectoryOptions& options, bool is_only_piece) {
@@ -38,27 +45,10 @@ bool has_space_for_piece(const SpoolStatus& spool, const DirectoryOptions& optio
          spool.disk_bytes + piece < options.spool_max_bytes;
 }
 
-struct PieceFates {
-  std::optional<QueuedPiece> dropped;  // the first that is neither delivered nor in the spool
-  bool is_any_queued = false;
-};
-
-// Forgets the pieces that were delivered. A quarantined one stays listed, because an operator may drop it. Only with
-// `checks_all` does it look beyond the first that is queued.
-Result<PieceFates> check_pieces(Spool& spool, std::deque<QueuedPiece>& pieces, bool checks_all) {
-  PieceFates fates;
-  for (auto piece = pieces.begin(); piece != pieces.end() && (checks_all || !fates.is_any_queued);) {
-    const auto found = spool.fate(piece->record);
-    if (!found) return found.error();
-    const RecordFate fate = found->value_or(RecordFate::unknown);
-    if (fate == RecordFate::queued) {
-      fates.is_any_queued = true;
-    } else if (fate != RecordFate::delivered && fate != RecordFate::quarantined && !fates.dropped) {
-      fates.dropped = *piece;
-    }
-    piece = fate == RecordFate::delivered ? pieces.erase(piece) : std::next(piece);
-  }
-  return fates;
+// Otherwise a delivered piece counts as queued for some seconds. It may cost a write (R195).
+Result<void> update_fates(Spool& spool) {
+  HOLDFAST_TRY(spool.list(spool.next_sequence(), 1));
+  return {};
 }
 
 // False if the file no longer has this stamp.
@@ -97,6 +87,10 @@ bool is_closing(const FileTransfer& transfer) {
   return transfer.phase == TransferPhase::ending || transfer.phase == TransferPhase::cancelling;
 }
 
+bool is_finished_with(const FileTransfer& transfer) {
+  return transfer.phase == TransferPhase::ended && (!transfer.closing || transfer.is_released);
+}
+
 bool is_transfer_over(const FileTransfer& transfer) {
   return transfer.phase == TransferPhase::ended && transfer.location.empty() && !transfer.closing;
 }
@@ -122,10 +116,34 @@ FileTransfer* PieceSender::find(const std::string& location) {
 std::vector<const FileTransfer*> PieceSender::unfinished(const std::string& path) const {
   std::vector<const FileTransfer*> found;
   for (const FileTransfer& transfer : transfers_) {
-    if (transfer.phase != TransferPhase::ended && !transfer.location.empty() && transfer.file.path == path)
-      found.push_back(&transfer);
+    const bool holds_path = transfer.phase != TransferPhase::ended || (keeps_order_ && !is_finished_with(transfer));
+    if (holds_path && transfer.has_file() && transfer.file.path == path) found.push_back(&transfer);
   }
   return found;
+}
+
+std::map<std::string, bool> PieceSender::ended() const {
+  std::map<std::string, bool> files;
+  for (const FileTransfer& transfer : transfers_) {
+    if (transfer.phase == TransferPhase::ended && !transfer.location.empty())
+      files.emplace(transfer.location, is_finished_with(transfer));
+  }
+  return files;
+}
+
+// P4. A file that is repaired arrives late, and could replace a newer one.
+bool PieceSender::may_be_passed(const std::string& location) const {
+  const auto found = std::ranges::find(transfers_, location, &FileTransfer::location);
+  return !keeps_order_ && found != transfers_.end() && found->phase == TransferPhase::ended;
+}
+
+Nanoseconds PieceSender::pause() const {
+  return clock_.monotonic() < busy_until_ ? kBusyPiecePause : kIdlePiecePause;
+}
+
+void PieceSender::note_find(std::string text) {
+  ++finds_;
+  last_find_ = std::move(text);
 }
 
 bool PieceSender::begin(const ClaimedFile& file, const std::string& subject, const PathStamp& stamp) {
@@ -173,10 +191,8 @@ PieceSender::Step PieceSender::restart(const ClaimedFile& file, const PathStamp&
   } else {
     transfer.began = former.began;
   }
-  if (former.committed > 0) {
-    ++restarts_;
-    last_restart_ = fmt::format("{} is sent again from its start, because {}", printable_path(file.path), cause);
-  }
+  if (former.committed > 0)
+    note_find(fmt::format("{} is sent again from its start, because {}", printable_path(file.path), cause));
   return Step::continues;
 }
 
@@ -198,22 +214,96 @@ void PieceSender::date_transfers() {
   }
 }
 
-// P6. A quarantined closing piece may be requeued. Only with `checks_all` does it look beyond the first that waits.
-void PieceSender::forget_delivered(bool checks_all) {
-  if (transfers_.empty()) return;
-  const SpoolGate::Lease lease = gate_.try_enter();
-  if (!lease || lease->spool->status().rebuilding) return;
-  for (FileTransfer& transfer : transfers_) {
-    if (!transfer.closing) continue;
-    const RecordFate fate = fate_of_closing(*lease->spool, *transfer.closing);
-    if (fate != RecordFate::queued && fate != RecordFate::quarantined) {
-      transfer.closing.reset();
-      is_unsaved_ = true;
-    } else if (!checks_all) {
-      break;
-    }
-  }
+void PieceSender::follow_joins() {
+  if (transfers_.empty() || clock_.monotonic() < follow_at_) return;
+  SpoolGate::Lease lease = gate_.try_enter();
+  if (!lease) return;
+  keeps_order_ = lease->keeps_order;
+  const auto waiting = std::ranges::count_if(transfers_, [](auto& one) { return one.closing.has_value(); });
+  quarantined_.clear();
+  if (waiting == 0 || lease->spool->status().rebuilding) return;
+  for (FileTransfer& transfer : transfers_) (void)follow_join(*lease->spool, transfer);  // an error leaves it waiting
+  lease.reset();
   std::erase_if(transfers_, is_transfer_over);
+  follow_at_ = clock_.monotonic() + (kPausePerJoin * (waiting - 1));
+  (void)save();
+}
+
+// P2.
+Result<void> PieceSender::follow_join(Spool& spool, FileTransfer& transfer) {
+  if (!transfer.closing) return {};
+  const ClosingRecord closing = *transfer.closing;
+  const RecordFate fate = fate_of_closing(spool, closing);
+  const bool is_in_spool = fate == RecordFate::queued || fate == RecordFate::quarantined;
+  const std::uint32_t count = transfer.file.count();
+  const bool may_release = fate == RecordFate::queued && transfer.has_file() && transfer.resent == 0 &&
+                           transfer.queued.size() == count && is_disk_nearly_full();
+  if (may_release) HOLDFAST_TRY(update_fates(spool));
+  const auto fates = check_pieces(spool, transfer.queued, is_in_spool && !may_release ? 1 : count);
+  if (!fates) return fates.error();
+  if (may_release && fates->queued == count) transfer.is_released = is_unsaved_ = true;  // P4
+  if (transfer.has_file() && (fate == RecordFate::quarantined || fates->quarantined > 0))
+    quarantined_ = transfer.file.path;
+  if (is_in_spool) return {};
+
+  // Only now, because an answer is saved before its record leaves the spool.
+  const auto answers = load_join_answers(state_, transfers_);
+  if (!answers) return answers.error();
+  const std::optional<JoinAnswer> answer = answer_to(closing.id, *answers);
+  const bool has_failed = answer && !answer->is_joined;
+  const bool is_settled = fate == RecordFate::delivered || (fate == RecordFate::unknown && answer);
+  if (!transfer.has_file()) {
+    const bool is_dropped = fate == RecordFate::evicted || fate == RecordFate::expired || fate == RecordFate::lost;
+    end_without_file(transfer, has_failed || is_dropped, *fates);
+    return {};
+  }
+  // A gateway with a spool confirms the closing piece without the others.
+  const bool is_confirmed = is_settled && !has_failed && !fates->is_any_lost;
+  if (is_confirmed && fates->queued + fates->quarantined > 0) return {};
+  // The ledger forgets old pieces. If one is missing after all, the next join says so.
+  if (is_settled && !fates->is_any_lost && fates->queued + fates->quarantined == 0) transfer.queued.clear();
+  if (fate == RecordFate::discarded) transfer.resent = 0;
+  transfer.closing.reset();
+  is_unsaved_ = true;
+  if (!is_confirmed) send_again(transfer, has_failed && transfer.is_conclusive ? answer->missing : PieceNumbers());
+  return {};
+}
+
+// step() then sends these pieces, those that the spool has dropped, and a new closing piece.
+void PieceSender::send_again(FileTransfer& transfer, const PieceNumbers& missing) {
+  const PiecedFile& file = transfer.file;
+  transfer.phase = TransferPhase::sending;
+  ++transfer.round;
+  for (const std::uint32_t number : missing) {
+    if (number < 1 || number > file.count()) continue;
+    transfer.queued.push_back({number, RecordId()});
+    ++transfer.resent;
+  }
+  if (!missing.empty()) {
+    note_find(fmt::format("the destination lacks {} of the {} pieces of {}, which are sent again", missing.size(),
+                          file.count(), printable_path(file.path)));
+  }
+}
+
+void PieceSender::end_without_file(FileTransfer& transfer, bool needs_closing_piece, const PieceFates& fates) {
+  transfer.closing.reset();
+  is_unsaved_ = true;
+  if (!needs_closing_piece) return;
+  ++transfer.round;
+  transfer.phase = fates.is_any_lost ? TransferPhase::cancelling : TransferPhase::ending;
+  if (fates.is_any_lost) {
+    note_find(fmt::format("{} is lost, because the spool has dropped a piece and the source no longer has the file",
+                          printable_path(transfer.file.path)));
+  }
+}
+
+// P4. The disk should be able to take as much again as waits on it.
+bool PieceSender::is_disk_nearly_full() const {
+  std::uint64_t free = space_.free_bytes, needed = std::min(space_.total_bytes / 10, kLargestDiskReserve);
+  for (const FileTransfer& transfer : transfers_) {
+    if (!transfer.location.empty()) (is_finished_with(transfer) ? free : needed) += transfer.file.size;
+  }
+  return space_.total_bytes > 0 && free < needed;
 }
 
 void PieceSender::look_for_gone(FileSystem& fs) {
@@ -222,19 +312,23 @@ void PieceSender::look_for_gone(FileSystem& fs) {
     if (!transfer.location.empty() && is_claim_gone(fs, transfer.location)) gone.push_back(transfer.location);
   }
   for (const std::string& location : gone) abandon(location);
-  forget_delivered(/*checks_all=*/!gone.empty());
+  follow_joins();
   (void)save();
 }
 
 Result<PieceSender::Step> PieceSender::step(ClaimReader& store, const ClaimedFile& file, const PathStamp& stamp) {
   waits_for_space_ = false;
+  follow_joins();
   FileTransfer* const found = find(file.location());
   if (found == nullptr) return Step::changed;  // it was gone
   FileTransfer& transfer = *found;
+  const bool is_as_sent = transfer.changed_ns == stamp.changed_ns;
+  // Deleting the file must not wait for the spool or the state directory, whose disk it may have filled.
+  if (is_as_sent && (transfer.is_released || is_finished_with(transfer))) return Step::stored;
   if (offer_ || !save()) return Step::waits;
   if (has_closing_piece()) return Step::continues;
-  if (transfer.changed_ns != stamp.changed_ns) return compare(transfer, store, file, stamp);
-  if (transfer.phase == TransferPhase::ended) return Step::stored;
+  if (!is_as_sent) return compare(transfer, store, file, stamp);
+  if (transfer.phase == TransferPhase::ended) return Step::waits;
 
   const std::optional<Plan> plan = make_plan(transfer);
   if (!plan) return Step::waits;
@@ -246,7 +340,7 @@ Result<PieceSender::Step> PieceSender::step(ClaimReader& store, const ClaimedFil
     if (!unchanged) return unchanged.error();
     if (!*unchanged) return Step::changed;
     transfer.phase = TransferPhase::ending;
-    transfer.queued.clear();
+    transfer.is_conclusive = plan->is_all_confirmed;
     is_unsaved_ = true;
     return Step::continues;
   }
@@ -291,6 +385,21 @@ Result<PieceSender::Step> PieceSender::compare(FileTransfer& transfer, ClaimRead
   return Step::continues;
 }
 
+// P4. In an outage, a nearly full disk needs the spool's space.
+Result<bool> PieceSender::has_enough_queued(Spool& spool, const FileTransfer& transfer) {
+  const std::uint64_t rest =
+      transfer.file.size - std::min(transfer.file.size, transfer.file.offset_of(transfer.committed + 1));
+  if (rest <= options_.spool_max_bytes / 2 && is_disk_nearly_full()) return false;
+  if (clock_.monotonic() < busy_until_) HOLDFAST_TRY(update_fates(spool));
+  std::size_t queued = 0;
+  for (FileTransfer& each : transfers_) {
+    const auto fates = check_pieces(spool, each.queued, kFewPieces - queued);
+    if (!fates) return fates.error();
+    queued += fates->queued;
+  }
+  return queued >= kFewPieces;
+}
+
 // Nothing while the spool cannot tell. The intake meets its errors too.
 std::optional<PieceSender::Plan> PieceSender::make_plan(FileTransfer& transfer) {
   const SpoolGate::Lease lease = gate_.try_enter();
@@ -298,8 +407,9 @@ std::optional<PieceSender::Plan> PieceSender::make_plan(FileTransfer& transfer) 
   Spool& spool = *lease->spool;
   const SpoolStatus status = spool.status();
   if (status.rebuilding) return std::nullopt;
-  const auto fates = check_pieces(spool, transfer.queued, transfer.committed == transfer.file.count());
-  if (!fates) return std::nullopt;
+  const auto fates = check_pieces(spool, transfer.queued, transfer.committed == transfer.file.count() ? kMaxPieces : 1);
+  const auto has_enough = lease->needs_few_pieces ? has_enough_queued(spool, transfer) : Result<bool>(false);
+  if (!fates || !has_enough) return std::nullopt;
 
   Envelope sample;
   sample.source = lease->rules->source_name.empty() ? options_.name : lease->rules->source_name;
@@ -310,7 +420,8 @@ std::optional<PieceSender::Plan> PieceSender::make_plan(FileTransfer& transfer) 
   plan.destination =
       fmt::format("{} {}", spool.site(), way == nullptr ? "none" : std::to_string(static_cast<unsigned>(way->route)));
   plan.dropped = fates->dropped;
-  plan.has_space = has_space_for_piece(status, options_, !fates->is_any_queued);
+  plan.is_all_confirmed = transfer.queued.empty();
+  plan.has_space = !*has_enough && has_space_for_piece(status, options_, fates->queued == 0);
   if (plan.has_space || status.in_custody > 0) {
     lacks_space_since_.reset();
   } else if (!lacks_space_since_) {
@@ -331,7 +442,8 @@ Incoming PieceSender::message_of(const FileTransfer& transfer, const Offer& offe
   if (offer.kind != PieceKind::data && transfer.began.count() != 0)
     envelope.headers.push_back({std::string(kFileBeganHeader), std::to_string(transfer.began.count())});
   // The key also has the piece's path, which tells the two closing pieces apart.
-  const std::string id = fmt::format("{}#{}{}", file.id, offer.number, attempt);
+  std::string id = fmt::format("{}#{}{}", file.id, offer.number, attempt);
+  if (transfer.round > 0) id += fmt::format("-r{}", transfer.round);
   envelope.headers.push_back({std::string(kIdempotencyKeyHeader), id});
   // As for a whole file, the sequence stays a positive SQL integer.
   envelope.origin = {"", load_le<std::uint64_t>(sha256(as_bytes(id)).data()) >> 2U,
@@ -352,6 +464,7 @@ void PieceSender::acknowledge(const Incoming& message) {
   if (message.receipt != kPieceReceipt || !offer_) return;
   const Offer offer = *offer_;
   offer_.reset();
+  busy_until_ = clock_.monotonic() + kBusyAfterPiece;
   const auto transfer = std::ranges::find(transfers_, offer.id, [](const FileTransfer& one) { return one.file.id; });
   CHECK(transfer != transfers_.end());
   if (offer.kind == PieceKind::data) {
@@ -413,12 +526,19 @@ std::optional<Alert> PieceSender::blocking_alert() const {
 
 void PieceSender::report(SourceStatus& status) const {
   if (auto alert = blocking_alert()) status.alerts.push_back(*std::move(alert));
+  if (!quarantined_.empty()) {
+    status.alerts.push_back(
+        {"source_file_blocked", "",
+         fmt::format("{} stays in the directory, because a piece of it is quarantined", printable_path(quarantined_)),
+         "see `holdfast quarantine list`, remove the cause, and requeue the piece", Health::attention, true,
+         "other files pass"});
+  }
   if (!load_error_.empty()) {
     ++status.finds;
     status.last_find = "cannot read the progress of large files, so each is sent from its start: " + load_error_;
   }
-  status.finds += restarts_;
-  if (restarts_ > 0) status.last_find = last_restart_;
+  status.finds += finds_;
+  if (finds_ > 0) status.last_find = last_find_;
 }
 
 }  // namespace holdfast

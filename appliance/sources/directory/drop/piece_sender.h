@@ -4,6 +4,8 @@
 // committed is offered again under its key, and only if it has the same content. If the state is lost, each file starts
 // again under a new id.
 //
+// After its closing piece, a file waits for the join. It starts to send again if that lacks a piece.
+//
 // It outlives the ClaimTracker, and holds at most one piece in memory. Threads: one.
 #pragma once
 
@@ -17,6 +19,7 @@
 #include "appliance/sources/directory/drop/claim_store.h"
 #include "appliance/sources/directory/drop/file_transfer.h"
 #include "appliance/sources/directory/files/directory_options.h"
+#include "forwarder/clients/pieces/missing_pieces.h"
 #include "spool/fs/file_times.h"
 
 namespace holdfast {
@@ -25,9 +28,9 @@ class PieceSender {
  public:
   enum class Step : std::uint8_t {
     continues,  // call take(), and then step() again
-    waits,      // for an acknowledgement, the spool or the state directory
+    waits,      // for an acknowledgement, the spool, the state directory or its join
     changed,    // the file no longer has that stamp
-    stored,     // its closing piece is committed
+    stored,     // the source is finished with it: its join is confirmed, or it must make way on a nearly full disk
   };
 
   // Reads the state. `gate` and `clock` outlive it.
@@ -37,13 +40,25 @@ class PieceSender {
   bool begin(const ClaimedFile& file, const std::string& subject, const PathStamp& stamp);
   // Works on a file after begin(), for about a second at most. An error is about reading it.
   Result<Step> step(ClaimReader& store, const ClaimedFile& file, const PathStamp& stamp);
-  // The transfers of claims of this path whose closing pieces are not committed. Valid until another call.
+  // The transfers of claims of this path that a later file must not pass. Valid until another call.
   std::vector<const FileTransfer*> unfinished(const std::string& path) const;
   const std::vector<FileTransfer>& transfers() const { return transfers_; }
   // Cancels its transfer, if it has one.
   void abandon(const std::string& location);
-  // Ends the transfers of claims that are gone, and forgets delivered files. `fs` is rooted in the drop directory.
+  // Ends the transfers of claims that are gone. `fs` is rooted in the drop directory.
   void look_for_gone(FileSystem& fs);
+  // Of the drop directory's disk, after look_for_gone(). Only for a source that deletes its files.
+  void note_space(const SpaceInfo& space) { space_ = space; }
+
+  // Acts on what has become of the closing pieces, if that is due. step() and look_for_gone() call it too.
+  void follow_joins();
+  // The locations of the files whose closing pieces are committed. With each, whether step() has work for it. If not,
+  // the caller should go on with the next file.
+  std::map<std::string, bool> ended() const;
+  // Whether later files of its path may go, although step() has not returned `stored`.
+  bool may_be_passed(const std::string& location) const;
+  // How long the caller may rest while a file waits.
+  Nanoseconds pause() const;
 
   // The next piece. There is no other until it is acknowledged.
   std::optional<Incoming> take();
@@ -52,6 +67,7 @@ class PieceSender {
 
   bool has_closing_piece() const;  // that is not committed
   bool waits_for_space() const { return waits_for_space_; }
+  bool is_saved() const { return !is_unsaved_; }
   // Why no piece can be offered until an operator acts.
   std::optional<Alert> blocking_alert() const;
   std::uint64_t unstored_bytes() const { return uncommitted_bytes(transfers_); }
@@ -74,6 +90,7 @@ class PieceSender {
   struct Plan {
     std::string destination;
     bool has_space = false;
+    bool is_all_confirmed = false;  // of the pieces so far
     std::optional<QueuedPiece> dropped;
   };
 
@@ -81,7 +98,12 @@ class PieceSender {
   FileTransfer& add_transfer(const ClaimedFile& file, const std::string& subject, const PathStamp& stamp);
   Step restart(const ClaimedFile& file, const PathStamp& stamp, std::string_view cause);
   void date_transfers();
-  void forget_delivered(bool checks_all);
+  Result<void> follow_join(Spool& spool, FileTransfer& transfer);
+  void send_again(FileTransfer& transfer, const PieceNumbers& missing);
+  void end_without_file(FileTransfer& transfer, bool needs_closing_piece, const PieceFates& fates);
+  bool is_disk_nearly_full() const;
+  Result<bool> has_enough_queued(Spool& spool, const FileTransfer& transfer);
+  void note_find(std::string text);
   Result<Step> compare(FileTransfer& transfer, ClaimReader& store, const ClaimedFile& file, const PathStamp& stamp);
   std::optional<Plan> make_plan(FileTransfer& transfer);
   Incoming message_of(const FileTransfer& transfer, const Offer& offer, const std::string& attempt) const;
@@ -96,8 +118,12 @@ class PieceSender {
   std::optional<Incoming> untaken_;  // its message
   Comparison comparison_;
   std::map<std::string, Nanoseconds> undated_;  // by id: the monotonic time at which it began, if that was in this run
-  std::uint64_t restarts_ = 0;
-  std::string last_restart_;
+  std::uint64_t finds_ = 0;
+  std::string last_find_;
+  SpaceInfo space_;
+  bool keeps_order_ = true;  // until the gate has been asked
+  std::string quarantined_;  // the path of a file that waits for a quarantined piece
+  Nanoseconds follow_at_ = Nanoseconds::min(), busy_until_ = Nanoseconds::min();
   bool is_unsaved_ = false, waits_for_space_ = false;
   Nanoseconds retry_save_at_ = Nanoseconds::min();
   std::optional<Nanoseconds> lacks_space_since_;  // although the spool has no record

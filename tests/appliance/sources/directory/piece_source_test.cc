@@ -10,6 +10,7 @@
 #include "appliance/config/config_file.h"
 #include "appliance/intake/intake.h"
 #include "appliance/sources/directory/drop/directory_source.h"
+#include "appliance/sources/directory/drop/join_answers.h"
 #include "appliance/status/device_report.h"
 #include "forwarder/encoding/file_piece.h"
 #include "forwarder/partial_report.h"
@@ -53,13 +54,33 @@ struct JoiningDestination {
     File& known = files.try_emplace(piece.file.id, File{piece.file, {}, {}, {}}).first->second;
     EXPECT_TRUE(!piece.file.id.empty() && known.file == piece.file);
     known.keys.insert(record.key);
+    if (piece.kind == PieceKind::end && known.end) return;
     if (piece.kind == PieceKind::end) known.end = piece.digest;
     if (piece.kind == PieceKind::end) last_began = find_header(record.envelope, kFileBeganHeader).value_or("");
     if (piece.kind == PieceKind::end) sizes.push_back(piece.file.size);
     if (piece.kind == PieceKind::cancel) known.is_cancelled = true;
     EXPECT_FALSE(known.end && known.is_cancelled) << "the cancellation could overtake the end";
     if (piece.kind != PieceKind::data) return;
+    received_pieces.push_back(piece.number);
     EXPECT_TRUE(known.pieces.try_emplace(piece.number, content).first->second == content) << "two contents";
+  }
+  // The answer to a record, as far as it can be told before receive().
+  Outcome answer(const DueRecord& record) {
+    const std::optional<Piece> piece = parse_piece(record.envelope);
+    if (!piece || piece->kind != PieceKind::end || has_spool) return accepted();
+    if (refuses_joins) return retry("join_refused");
+    PieceNumbers missing;
+    const auto known = files.find(piece->file.id);
+    for (std::uint32_t number = 1; number <= piece->file.count(); ++number) {
+      if (known == files.end() || !known->second.pieces.contains(number)) missing.insert(number);
+    }
+    if (missing.empty()) return accepted();
+    if (names_one_piece) missing = {*missing.begin()};
+    return with_detail(retry("pieces_missing"), missing_pieces_detail("a", missing, piece->file.count()));
+  }
+  void lose(const PieceNumbers& numbers) {
+    for (auto& [id, file] : files) std::erase_if(file.pieces, [&](auto& one) { return numbers.contains(one.first); });
+    received_pieces.clear();
   }
   // Of the files that have ended. Each must match its digest.
   Contents joined() const {
@@ -90,6 +111,8 @@ struct JoiningDestination {
   Contents whole;
   FileSizes sizes;         // of all files, in the order in which they got their names
   std::string last_began;  // the header of the last file that has ended
+  std::vector<std::uint32_t> received_pieces;
+  bool has_spool = false, refuses_joins = false, names_one_piece = false;
 };
 
 class PieceDevice {
@@ -118,7 +141,8 @@ class PieceDevice {
     gate_ = std::make_unique<SpoolGate>();
     gate_->open({world.spool.get(), router_.get(),
                  std::make_shared<const IntakeRules>(IntakeRules{world.spool->site(), {Strategy::request}}),
-                 [this] { return knows_time ? std::optional<Nanoseconds>(now()) : std::nullopt; }});
+                 [this] { return knows_time ? std::optional<Nanoseconds>(now()) : std::nullopt; }, keeps_order,
+                 needs_few_pieces});
     const auto open = [this]() -> Result<std::unique_ptr<FileSystem>> {
       return std::unique_ptr<FileSystem>(std::make_unique<TimedDisk>(*mounted, faults));
     };
@@ -140,8 +164,15 @@ class PieceDevice {
     if (!due) return;
     std::vector<Settlement> settlements;
     for (const DueRecord& record : *due) {
-      destination.receive(record);
-      settlements.push_back({record.sequence, Fate::delivered, Reason::none, ""});
+      const Outcome outcome = destination.answer(record);
+      if (is_accepted(outcome)) destination.receive(record);
+      const bool is_taken_over =
+          ends_large_file(record) && note_join_answer(transfers(), *world.spool, record.id(), outcome);
+      if (is_accepted(outcome) || is_taken_over) {
+        settlements.push_back({record.sequence, is_taken_over ? Fate::duplicate : Fate::delivered, Reason::none, ""});
+      } else if (keeps_order) {
+        break;
+      }
     }
     if (world.spool->settle(world.hub, settlements) && world.spool->sync_settlements()) (void)world.spool->maintain();
   }
@@ -189,7 +220,7 @@ class PieceDevice {
   SimulatedFileSystem* mounted = &disk;
   Gate faults = [](std::string_view, std::string_view) { return std::optional<Error>(); };
   SimulatedClock clock;
-  bool knows_time = true;
+  bool knows_time = true, keeps_order = false, needs_few_pieces = false;
   DirectoryOptions options;
   JoiningDestination destination;
 
@@ -241,7 +272,7 @@ TEST_F(PieceSource, FilesAboveTheKeyOrTheRecordLimit_TravelInPieces_AndOthersWho
   EXPECT_EQ(destination.joined().size(), 4U) << "with its headers, it fits no record";
 }
 
-TEST_F(PieceSource, File_StaysUntilItsClosingPieceIsAcknowledged) {
+TEST_F(PieceSource, File_StaysUntilItsClosingPieceIsDelivered) {
   commit_pieces(7);
   const std::vector<Incoming> batch = *source->pull(256, 0s);
   ASSERT_EQ(batch.size(), 1U);
@@ -255,10 +286,15 @@ TEST_F(PieceSource, File_StaysUntilItsClosingPieceIsAcknowledged) {
   EXPECT_EQ(uncommitted_bytes(saved()), 1U);
   EXPECT_EQ(source->catch_up().state, CatchUp::State::reading);
   ASSERT_TRUE(source->acknowledge(batch).ok());
-  EXPECT_EQ(left(), Contents{}) << "a sync may stop the source now";
+  deliver(7);
+  start();
+  EXPECT_EQ(catch_up().state, CatchUp::State::spool_full);
+  EXPECT_EQ(left().size(), 1U);
   deliver();
-  rounds(3);
+  rounds(1);
   EXPECT_EQ(source->catch_up().state, CatchUp::State::done);
+  EXPECT_EQ(left(), Contents{}) << "a sync may stop the source now";
+  rounds(2);
   expect_all_gone();
 }
 
@@ -553,6 +589,235 @@ TEST_F(PieceSource, ReadError_BlocksTheFile_WhichThenContinues) {
   EXPECT_EQ(destination.keys(), 8U);
 }
 
+// --- P2: joins that fail
+
+class PieceRepair : public PieceSource {
+ protected:
+  using Numbers = std::vector<std::uint32_t>;
+
+  // The closing piece is queued.
+  void deliver_data_and_lose(const PieceNumbers& numbers) {
+    rounds(12);
+    deliver(7);
+    destination.lose(numbers);
+  }
+  void discard(std::size_t place) {
+    RecordFilter one;
+    one.sequence = world.spool->list(0, 100)->at(place).sequence;
+    ASSERT_EQ(*world.spool->discard(one, false), 1U);
+  }
+  void expect_arrival(const Numbers& further_pieces) {
+    finish();
+    EXPECT_TRUE(destination.joined() == Contents{video});
+    EXPECT_EQ(destination.received_pieces, further_pieces);
+    EXPECT_EQ(world.spool->status().in_custody, 0U);
+    expect_all_gone();
+  }
+};
+
+TEST_F(PieceRepair, PiecesThatTheJoinLacks_AreSentAgain_AndNoOthers) {
+  for (const bool is_old_gateway : {false, true}) {
+    keeps_order = !is_old_gateway;
+    start();
+    destination = {};
+    destination.names_one_piece = is_old_gateway;
+    deliver_data_and_lose({1, 2, 7});
+    expect_arrival({1, 2, 7});
+    EXPECT_PRED_FORMAT2(IsSubstring, "pieces of dives/a.mp4, which are sent again", source->status().last_find);
+    disk.plant(kVideo, as_bytes(video));
+  }
+}
+
+TEST_F(PieceRepair, AnswerWhileTheSourceIsStopped_HoldsTheReport_AndIsActedOnLater) {
+  deliver_data_and_lose({3});
+  stop();
+  deliver();
+  ASSERT_EQ(world.spool->status().in_custody, 0U);
+  EXPECT_EQ(load_large_files(transfers()).at(0).unstored_bytes, 1U);
+  expect_arrival({3});
+}
+
+TEST_F(PieceRepair, LatePieces_AreNotRepeated_EvenIfTheAnswerComesAfterTheirReceipt) {
+  rounds(12);
+  DueCursor cursor;
+  const DueRecord closing = world.spool->due(world.hub, Drain::fifo, cursor, 1000, SIZE_MAX)->back();
+  const Outcome too_early = destination.answer(closing);
+  EXPECT_FALSE(note_join_answer(transfers(), *world.spool, closing.id(), too_early));
+  deliver(7);
+  destination.lose({});
+  ASSERT_TRUE(note_join_answer(transfers(), *world.spool, closing.id(), too_early));
+  const std::vector<Settlement> settled{{closing.sequence, Fate::duplicate, Reason::none, ""}};
+  ASSERT_TRUE(world.spool->settle(world.hub, settled).ok());
+  expect_arrival({});
+}
+
+TEST_F(PieceRepair, PieceThatIsDroppedBehindTheClosingOne_IsSentAgain_AlsoWithKeepOrderOrAHubsSpool) {
+  keeps_order = true;
+  for (const bool has_spool : {false, true}) {
+    destination = {};
+    destination.has_spool = has_spool;
+    rounds(12);
+    discard(0);
+    expect_arrival({2, 3, 4, 5, 6, 7, 1});
+    disk.plant(kVideo, as_bytes(video));
+  }
+}
+
+TEST_F(PieceRepair, DroppedClosingPiece_IsSentAgain) {
+  deliver_data_and_lose({});
+  discard(0);
+  expect_arrival({});
+}
+
+TEST_F(PieceRepair, StoreThatKeepsLosingPieces_GetsTheFileThreeTimes_UntilTheClosingPieceIsDiscarded) {
+  const auto lose_everything = [&] {
+    std::size_t pieces = 0;
+    for (int round = 0; round < 100; ++round) {
+      rounds(1);
+      deliver(1);
+      pieces += destination.received_pieces.size();
+      destination.lose({1, 2, 3, 4, 5, 6, 7});
+    }
+    return pieces;
+  };
+  EXPECT_EQ(lose_everything(), 21U);
+  EXPECT_EQ(left().size(), 1U);
+  ASSERT_EQ(world.spool->status().in_custody, 1U);
+  discard(0);
+  expect_arrival({1, 2, 3, 4, 5, 6, 7});
+}
+
+TEST_F(PieceRepair, RefusedJoins_KeepEachFile_AndHoldUpNoOther) {
+  destination.refuses_joins = true;
+  finish();
+  disk.plant("b", as_bytes(video));
+  disk.plant(kVideo, as_bytes(video));
+  finish();
+  EXPECT_EQ(destination.received_pieces.size(), 21U);
+  EXPECT_EQ(left().size(), 3U);
+  start();
+  finish();
+  EXPECT_EQ(destination.received_pieces.size(), 21U);
+  destination.refuses_joins = false;
+  finish(5);
+  EXPECT_EQ(destination.joined().size(), 3U);
+  expect_all_gone();
+}
+
+TEST_F(PieceRepair, WithKeepOrder_ANewerVersionWaitsForTheRepair) {
+  keeps_order = true;
+  deliver_data_and_lose({2});
+  disk.plant(kVideo, as_bytes(noise(5)));
+  rounds(3);
+  start();
+  finish();
+  EXPECT_EQ(destination.sizes, (FileSizes{video.size(), 5}));
+  expect_all_gone();
+}
+
+TEST_F(PieceRepair, QuarantinedClosingPiece_KeepsTheFile_WithAnAlert) {
+  deliver_data_and_lose({});
+  const std::vector<Settlement> rejection{
+      {world.spool->list(0, 1)->at(0).sequence, Fate::rejected, Reason::rejected, ""}};
+  ASSERT_TRUE(world.spool->settle(world.hub, rejection) && world.spool->sync_settlements());
+  finish(5);
+  EXPECT_PRED_FORMAT2(IsSubstring, "source_file_blocked: dives/a.mp4 stays", alerts());
+  RecordFilter everything;
+  everything.everything = true;
+  ASSERT_TRUE(
+      world.spool->requeue(everything, [&](const Envelope&) { return std::optional(NewWay(world.route)); }).ok());
+  expect_arrival({});
+}
+
+TEST_F(PieceRepair, DamagedAnswers_ConfirmNothing) {
+  deliver_data_and_lose({3});
+  stop();
+  deliver();
+  state.flip(source_state_name("camera+pieces+joins"), 30);
+  expect_arrival({3});
+}
+
+TEST_F(PieceRepair, DeliveryThatTheLedgerHasForgotten_IsNotRepeated) {
+  rounds(12);
+  stop();
+  deliver();
+  destination.lose({});
+  world.forget();
+  world.fs.restore(*SpoolWorld().fs.copy());
+  expect_arrival({});
+  EXPECT_EQ(world.spool->status().totals.taken, 0U);
+}
+
+TEST(MissingPieces, AreReadBack_AndAnythingElseStandsForAll) {
+  const std::string name = "a, because piece 1 of 9 is missing";
+  for (const PieceNumbers& missing : {PieceNumbers{2}, {1, 2, 3, 7, 9}})
+    EXPECT_EQ(parse_missing_pieces(missing_pieces_detail(name, missing, 9), 9), missing);
+  PieceNumbers odd;
+  for (std::uint32_t number = 1001; number < kMaxPieces; number += 2) odd.insert(number);
+  const std::string detail = missing_pieces_detail(std::string(300, 'a'), odd, kMaxPieces);
+  EXPECT_LT(detail.size(), 700U);
+  EXPECT_TRUE(std::ranges::includes(parse_missing_pieces(detail, kMaxPieces), odd));
+  for (const std::string list : {" 0 of 3", " 4 of 3", " 1 of 4", "s 2-1 of 3", "s 2,1 of 3", "s 1-x of 3", ""})
+    EXPECT_EQ(parse_missing_pieces("a, because piece" + list, 3), (PieceNumbers{1, 2, 3})) << list;
+}
+
+// --- P4: the drop directory's disk
+
+class PieceCard : public PieceRepair {
+ protected:
+  void SetUp() override {
+    options.piece_bytes = 10 * kKiB;
+    video = noise(65 * kKiB);
+    disk.plant(kVideo, as_bytes(video));
+    needs_few_pieces = true;
+  }
+  void fill_card() { disk.set_capacity(128 * kKiB, 1000); }
+};
+
+TEST_F(PieceCard, DirectTarget_HasTwoPiecesQueued_OfAllFilesTogether) {
+  disk.plant("b", as_bytes(video));
+  for (int piece = 0; piece < 20; ++piece) {
+    rounds(4);
+    ASSERT_LE(world.spool->status().targets.at(0).waiting_bytes, 25 * kKiB);
+    deliver(1);
+  }
+  EXPECT_EQ(destination.joined().size(), 2U);
+}
+
+TEST_F(PieceCard, OutageWithANearlyFullCard_MovesTheFileIntoTheSpool) {
+  rounds(20);
+  ASSERT_EQ(left().size(), 1U);
+  fill_card();
+  rounds(20);
+  EXPECT_EQ(left(), Contents{});
+  expect_arrival({1, 2, 3, 4, 5, 6, 7});
+}
+
+TEST_F(PieceCard, FileThatIsPartlyDelivered_StaysEvenOnANearlyFullCard) {
+  rounds(5);
+  deliver();
+  fill_card();
+  rounds(20);
+  EXPECT_EQ(left().size(), 1U);
+  destination.lose({1});
+  expect_arrival({3, 4, 5, 6, 7, 1});
+}
+
+TEST_F(PieceCard, DeletedFileThatLosesAPiece_IsCancelledAndNamed_AndBlocksNothing) {
+  keeps_order = true;
+  fill_card();
+  rounds(20);
+  ASSERT_EQ(left(), Contents{});
+  discard(0);
+  disk.plant("photo", as_bytes(std::string_view("small")));
+  finish();
+  EXPECT_EQ(destination.whole, Contents{"small"});
+  EXPECT_EQ(destination.cancelled(), 1U);
+  EXPECT_PRED_FORMAT2(IsSubstring, "dives/a.mp4 is lost", source->status().last_find);
+  EXPECT_EQ(world.spool->status().in_custody, 0U);
+  expect_all_gone();
+}
+
 // --- P4: versions of one path
 
 class PieceOrder : public PieceSource {
@@ -647,7 +912,7 @@ class PieceReport : public PieceSource {
   DeviceHealth make_report(const std::string& target = "hub") {
     ApplianceStatus status;
     status.spool = world.spool->status();
-    status.large_files[target] = large_files_of(saved());
+    status.large_files[target] = load_large_files(transfers());
     DeviceHealth report;
     report.backlog_records = world.spool->status().in_custody;
     if (report.backlog_records > 0) report.oldest_age = 0s;
@@ -671,7 +936,7 @@ class PieceReport : public PieceSource {
     rounds(20);
     deliver(world.spool->status().in_custody - 1);
     rounds(3);
-    ASSERT_TRUE(left().empty() && destination.joined().empty());
+    ASSERT_TRUE(uncommitted_bytes(saved()) == 0 && destination.joined().empty());
   }
 
   bool has_unread_input = false;
@@ -682,6 +947,18 @@ TEST_F(PieceReport, Report_IsPartial_OnlyWhilePartOfTheFileIsAtTheSource) {
   EXPECT_TRUE(omits_only_large_files(make_report().totals.value_or(SpoolTotals())));
   leave_only_the_closing_piece();
   EXPECT_FALSE(make_report().totals.value_or(SpoolTotals()).is_partial);
+}
+
+TEST_F(PieceReport, CatchUp_IsDated_OnlyIfNothingButLargeFilesIsLeft) {
+  start();
+  EXPECT_TRUE(catch_up().is_dated);
+  leave_only_the_closing_piece();
+  EXPECT_TRUE(catch_up().is_dated);
+  options.ready = Ready::quiet;
+  disk.plant("photo", as_bytes(std::string_view("small")));
+  start();
+  const CatchUp answer = catch_up();
+  EXPECT_TRUE(answer.state == CatchUp::State::not_ready && !answer.is_dated);
 }
 
 TEST_F(PieceReport, File_DoesNotDateOtherUnreadInput) {
@@ -913,13 +1190,20 @@ TEST_F(PieceSpace, DiskBelowItsFloor_TakesOnePieceAtATime_UnlessThatWouldEvict) 
 // --- P2
 
 // Stops the directory's disk, the state directory and the spool at their n-th step together, for n = 1, 2, 3, ...
-void crash_at_every_step(const std::function<void(SimulatedFileSystem&, std::uint64_t step)>& end_run) {
+// With `loses_piece`, it begins when the destination has lost a piece, and the closing piece is queued.
+void crash_at_every_step(const std::function<void(SimulatedFileSystem&, std::uint64_t step)>& end_run,
+                         bool loses_piece = false) {
   const std::string video = noise((2 * kTestPiece) + 1);
   for (std::uint64_t step = 1; !testing::Test::HasFailure(); ++step) {
     SCOPED_TRACE(step);
     PieceDevice device;
     device.disk.plant(kVideo, as_bytes(video));
     device.start();
+    if (loses_piece) {
+      device.rounds(6);
+      device.deliver(3);
+      device.destination.lose({2});
+    }
     const std::array disks{&device.disk, &device.state, &device.world.fs};
     std::uint64_t steps = 0;
     std::vector<std::unique_ptr<SimulatedFileSystem>> stopped;
@@ -950,13 +1234,18 @@ void crash_at_every_step(const std::function<void(SimulatedFileSystem&, std::uin
     const std::size_t copies = std::max<std::size_t>(device.left().size(), 1);
     device.finish(16);
     EXPECT_TRUE(device.destination.joined() == Contents(copies, video));
-    EXPECT_EQ(device.destination.keys(), 4 * copies) << "it must continue with the same keys";
+    EXPECT_EQ(device.destination.keys(), loses_piece ? 5 : 4 * copies) << "it must continue with the same keys";
     device.expect_all_gone();
   }
 }
 
 TEST(PieceCrash, PowerLossAtEveryStep_ContinuesWithTheSameKeys) {
   crash_at_every_step([](SimulatedFileSystem& disk, std::uint64_t) { disk.lose_power(Loss::drop_all); });
+}
+
+TEST(PieceCrash, PowerLossAtEveryStepOfARepair_LosesNothing) {
+  crash_at_every_step([](SimulatedFileSystem& disk, std::uint64_t) { disk.lose_power(Loss::drop_all); }, true);
+  crash_at_every_step([](SimulatedFileSystem& disk, std::uint64_t step) { disk.lose_power(step); }, true);
 }
 
 TEST(PieceCrash, RandomLossAtEveryStep_ContinuesWithTheSameKeys) {

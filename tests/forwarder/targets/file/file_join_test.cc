@@ -9,6 +9,7 @@
 #include <semaphore>
 #include <thread>
 
+#include "forwarder/clients/pieces/missing_pieces.h"
 #include "spool/fs/file_times.h"
 #include "tests/forwarder/clients/pieces/pieced_records.h"
 #include "tests/forwarder/targets/dropped_record.h"
@@ -136,6 +137,35 @@ TEST_F(FileJoin, CancelledFile_LeavesNothing_AndDoesNotMixWithItsSuccessor) {
   ASSERT_TRUE(accepts_all(*target_, {pieces_[0], changed[0], changed[1], pieces_[2], changed.back(), changed[2]}));
   ASSERT_TRUE(accepts_all(*target_, {pieces_[1], pieces_.back()}));
   EXPECT_EQ(files(), whole_);
+}
+
+TEST_F(FileJoin, CancelledFileThatIsContinued_IsNotTakenForJoined) {
+  const DueRecord cancel = pieced_records("day/a.mp4", content_, 1000, 'a', PieceKind::cancel).back();
+  ASSERT_TRUE(accepts_all(*target_, {pieces_[0], cancel, pieces_[1], pieces_[2]}));
+  EXPECT_EQ(parse_missing_pieces(outcome_of_piece(*target_, pieces_.back()).detail, 3), (PieceNumbers{1, 2, 3}));
+  ASSERT_TRUE(accepts_all(*target_, pieces_));
+  EXPECT_EQ(files(), whole_);
+  std::filesystem::remove(out_ / "boat/day/a.mp4");
+  ASSERT_TRUE(accepts_all(*target_, {cancel, pieces_[0], pieces_.back()}));
+  EXPECT_EQ(files(), JoinedFiles());
+}
+
+TEST_F(FileJoin, KeepFileNames_JoinsFiles_AndLeavesOtherRecordsToTheLayout) {
+  FileTargetOptions options = joining_options();
+  options.layout = FileLayout::subject;
+  options.keep_file_names = true;
+  const auto target = joining_target(directory_at(out_.path()), options);
+  DueRecord request = made_record(1, "request", "pump.7");
+  request.envelope.headers = {{std::string(kPathHeader), "/pump/7"}};
+  DueRecord line = dropped_record(2, "log.csv", "line");
+  line.envelope.subject = "pump.8";
+  line.envelope.headers.push_back({std::string(kLineHeader), "1"});
+  ASSERT_TRUE(accepts_all(*target, pieces_));
+  ASSERT_TRUE(accepts_all(*target, {request, line, dropped_record(3, "day/b.jpg", "photo")}));
+  EXPECT_EQ(files(), (JoinedFiles{{"boat/day/a.mp4", content_},
+                                  {"boat/day/b.jpg", "photo"},
+                                  {"pump/7/" + record_file_name(wire_key(request.key), ""), "request"},
+                                  {"pump/8/" + record_file_name(wire_key(line.key), ""), "line"}}));
 }
 
 TEST_F(FileJoin, AnotherSite_CannotTouchTheFile_OrReserveSpace) {
@@ -319,6 +349,43 @@ TEST(LongJoin, DiskWithoutSpaceForTheFile_IsNotFilled) {
   EXPECT_EQ(disk.counts().bytes_written, written);
   disk.set_capacity(900'000, 1000);
   EXPECT_TRUE(accepts_all(*target, {pieces.back()}));
+}
+
+// Each round offers all that is unconfirmed in one window, and then a consumer removes one visible file.
+TEST(JoinSpace, LaterPieces_LeaveSpaceForTheJoin_SoEveryFileArrives) {
+  constexpr std::size_t kUnit = 4096;
+  for (const bool restarts : {false, true}) {
+    SimulatedFileSystem disk;
+    disk.set_capacity(100 * kUnit, 1000);
+    disk.plant("boat/earlier", Bytes(50 * kUnit));
+    std::vector<DueRecord> pending;
+    for (const char id : std::string_view("abcd"))
+      std::ranges::copy(pieced_records({id}, varied_content(35 * kUnit), 8 * kUnit, id), std::back_inserter(pending));
+    auto target = joining_target(gated_disk(disk));
+    std::size_t consumed = 0;
+    for (int round = 0; round < 30 && consumed < 5; ++round) {
+      if (restarts) target = joining_target(gated_disk(disk));
+      const Delivered delivered = deliver(*target, pending);
+      for (std::size_t place = pending.size(); place-- > 0;) {
+        if (is_accepted(delivered.outcomes[place])) pending.erase(pending.begin() + static_cast<std::ptrdiff_t>(place));
+      }
+      if (const auto visible = disk.files("boat/"); !visible.empty()) {
+        ASSERT_TRUE(disk.remove(visible.front()) && disk.sync_directory("boat"));
+        ++consumed;
+      }
+    }
+    EXPECT_EQ(consumed, 5U) << restarts;
+  }
+}
+
+TEST(JoinSpace, ClaimedSize_OrAFileThatCanNeverBeJoined_ReservesNothing) {
+  SimulatedFileSystem disk;
+  disk.set_capacity(1'000'000, 1000);
+  const auto target = joining_target(gated_disk(disk));
+  const PiecedFile claimed{std::string(32, 'c'), "claimed", 450'001, 50'000};
+  ASSERT_TRUE(accepts_all(*target, {piece_record({claimed, PieceKind::data, 10}, "x")}));
+  ASSERT_TRUE(accepts_all(*target, data_pieces(pieced_records("huge", varied_content(600'000), 100'000))));
+  EXPECT_TRUE(accepts_all(*target, pieced_records("small", varied_content(100'000), 50'000, 'b')));
 }
 
 // Sends what is unconfirmed, like a device. The last record repeats a piece after the join.

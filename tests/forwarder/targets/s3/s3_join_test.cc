@@ -6,6 +6,7 @@
 #include <cstdlib>
 
 #include "forwarder/certify/certification.h"
+#include "forwarder/clients/pieces/missing_pieces.h"
 #include "tests/forwarder/clients/pieces/pieced_records.h"
 #include "tests/forwarder/targets/s3/worlds_s3.h"
 #include "tests/support/pattern.h"
@@ -196,6 +197,23 @@ TEST_F(S3Join, StoreWithoutPartCopies_KeepsThePieces) {
   const Outcome outcome = outcome_of_file();
   EXPECT_STREQ(outcome.state, "join_refused");
   EXPECT_NE(outcome.detail.find("UploadPartCopy"), std::string::npos) << outcome.detail;
+  expect_recovery();
+}
+
+TEST_F(S3Join, ArchivedPiece_CountsAsMissing) {
+  respond(is_copy, S3Stub::refusal(403, "InvalidObjectState"));
+  const Outcome outcome = outcome_of_file();
+  EXPECT_STREQ(outcome.state, "pieces_missing");
+  EXPECT_EQ(parse_missing_pieces(outcome.detail, 3), PieceNumbers{2});
+  EXPECT_NE(outcome.detail.find("lifecycle"), std::string::npos) << outcome.detail;
+  expect_recovery();
+}
+
+TEST_F(S3Join, CancelledFileThatIsContinued_LacksAllItsPieces_AndIsThenJoined) {
+  const auto target = make_s3_target(options_);
+  ASSERT_TRUE(accepts_all(*target, pieced_records("a.mp4", "0123456789", 4, 'a', PieceKind::cancel)));
+  EXPECT_NE(outcome_of_file().detail.find("pieces 1-3 of 3 are missing"), std::string::npos);
+  ASSERT_TRUE(accepts_all(*target, data_pieces(pieces_)));
   expect_recovery();
 }
 
