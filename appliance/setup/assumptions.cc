@@ -38,7 +38,7 @@ std::string assumptions_text(const InitPlan& plan, WrittenParts written) {
          "A point from JSON has the time at which holdfast read it, not one from its message (--time-field).");
   assume(plan.preset != nullptr && plan.delivers_to_mqtt() && plan.inputs.has_mqtt,
          "All topics are one device's telemetry, where fields with the same name form one series (--topics).");
-  assume(!plan.drop_directory.empty() && !plan.follows, "Sent files are deleted (--follow).");
+  assume(plan.deletes_files(), "Sent files are deleted (--keep-files or --follow).");
   const bool sends_messages = written.target && (posts || (plan.delivers_to_mqtt() && plan.preset == nullptr));
   assume(sends_messages && plan.add_time.empty(),
          "A message without a time of its own gets that of its delivery (--add-time or --preset).");

@@ -162,6 +162,8 @@ void write_csv_keys(const InitPlan& plan, ConfigWriter& out) {
 void write_drop_source(const InitPlan& plan, ConfigWriter& out) {
   if (plan.follows) {
     out.line("\n# Each new line becomes one message. The files are only read.");
+  } else if (plan.keeps_files) {
+    out.line("\n# Each file is sent once, and again if it changes. The files are only read.");
   } else if (plan.split.empty()) {
     out.line("\n# Each file becomes one message, and is deleted after the sync to disk.");
   } else {
@@ -179,6 +181,7 @@ void write_drop_source(const InitPlan& plan, ConfigWriter& out) {
   if (plan.follows) {
     out.entry("follow = true", "without it, files are deleted once they are stored");
   } else {
+    if (plan.keeps_files) out.entry("keep_files = true", "without it, files are deleted once they are stored");
     out.set("#ready", "renamed", "at once, for writers that rename; default: after 30 s unchanged");
   }
   const bool joins_pieces = plan.has_only_whole_files() && (plan.writes_files() || plan.delivers_to_s3());

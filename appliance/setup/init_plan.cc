@@ -353,7 +353,13 @@ Result<void> plan_from(const InitOptions& options, InitPlan& plan) {
 
 Result<void> plan_sources(const InitOptions& options, bool needs_source, InitPlan& plan) {
   plan.follows = options.follow;
+  plan.keeps_files = options.keep_files;
+  if (plan.follows && plan.keeps_files)
+    return bad_option("--keep-files",
+                      "sends whole files, and --follow new rows; both keep the files, so give only one");
   if (!options.from.empty()) HOLDFAST_TRY(plan_from(options, plan));
+  if (plan.keeps_files && plan.drop_directory.empty())
+    return bad_option("--keep-files", "applies to files; add --from DIRECTORY");
   plan.split = options.follow && options.split.empty() ? likely_split(plan) : options.split;
   if (!plan.split.empty() && plan.drop_directory.empty())
     return bad_option(options.follow ? "--follow" : "--split", "applies to files; add --from DIRECTORY");

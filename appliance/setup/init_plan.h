@@ -54,6 +54,7 @@ struct InitOptions {
   std::string rows{};                  // the path of an array whose elements become rows
   std::string endpoint{}, region{};    // of an S3 target
   bool follow = false;                 // of a directory source
+  bool keep_files = false;             // likewise
   std::string split{};
   bool relay = false;  // pass HTTP requests on as they came
   std::optional<std::string> keep_delivered{};
@@ -128,7 +129,7 @@ struct InitPlan {
   std::string stream;
   std::vector<std::string> topics;
   std::filesystem::path drop_directory;  // empty: there is no such source
-  bool follows = false;
+  bool follows = false, keeps_files = false;
   std::string followed_name;  // of the one file there that is followed; empty: all are
   bool skips_subdirectories = false;
   std::string split;                      // empty: whole files
@@ -195,6 +196,7 @@ struct InitPlan {
   bool has_http_at_both_ends() const { return inputs.has_http && to && to->protocol == ServerUrl::Protocol::http; }
   bool reads_nats() const { return from && from->protocol == ServerUrl::Protocol::nats; }
   bool reads_mqtt() const { return from && from->protocol == ServerUrl::Protocol::mqtt; }
+  bool deletes_files() const { return !drop_directory.empty() && !follows && !keeps_files; }
   bool has_only_files() const { return !drop_directory.empty() && !listen; }
   bool has_only_whole_files() const { return inputs.has_only_whole_files; }
   std::string listener_name() const { return chosen_source_name.empty() ? kInitHttpSource : chosen_source_name; }

@@ -142,7 +142,7 @@ std::string warnings_text(const Installation& made) {
     text +=
         "\nWarning: http:// sends records unencrypted, so the configuration sets allow_plain_http.\n"
         "Use https:// unless the network is trusted, like a LAN or a VPN.\n";
-  if (!made.plan.drop_directory.empty() && !made.plan.follows)
+  if (made.plan.deletes_files())
     text += fmt::format("\nWarning: the service deletes every file below {} once it has stored it.\n",
                         as_argument(made.options.from));
   for (const Finding& finding : made.warnings)
@@ -408,11 +408,11 @@ std::string next_steps(const Installation& made) {
   std::string text = created_text(made) + warnings_text(made) + stream_steps(made);
   text += broker_step(made.plan) + target_steps(made);
   text += gateway_steps(made) + preview_hint(made);
-  const bool splits_files = !made.plan.split.empty();
+  const bool has_owners_files = !made.plan.split.empty() || made.plan.keeps_files;
   text += step("Start the service", holdfast_command(made, "run"));
   text += clients_step(made);
-  // An invented message belongs neither in an existing API nor among a logger's files.
-  if (!made.plan.relays && !made.plan.has_preset_clients() && (!splits_files || !made.plan.has_only_files()))
+  // An invented message belongs neither in an existing API nor among a logger's or kept files.
+  if (!made.plan.relays && !made.plan.has_preset_clients() && (!has_owners_files || !made.plan.has_only_files()))
     text += step(made.plan.has_only_files()
                      ? "In another terminal, drop a file. It is taken once it has not changed for 30 s"
                      : "In another terminal, send a message",

@@ -8,6 +8,7 @@
 #include "appliance/control/notifier.h"
 #include "appliance/control/rejections.h"
 #include "appliance/gateway/refill/request_store.h"
+#include "appliance/intake/state/imaged_source.h"
 #include "appliance/intake/state/source_state.h"
 #include "appliance/refill/refill_file.h"
 #include "appliance/service/periodic_requeue.h"
@@ -32,6 +33,7 @@ std::span<const StateEntry> state_entries() {
       {"control.path", StateRole::device, InImage::dropped},
       {"carry", StateRole::device, InImage::dropped},
       {source_state_name("*"), StateRole::device, InImage::dropped},
+      {kept_list_name("*"), StateRole::device, InImage::kept},
       {"sent-*.state", StateRole::device, InImage::dropped},
       {"uplink-*.state", StateRole::device, InImage::dropped},
       {plan_file_name("*"), StateRole::device, InImage::dropped},

@@ -8,6 +8,7 @@
 
 #include "appliance/base/locked_file.h"
 #include "appliance/cli/client/respondent.h"
+#include "appliance/intake/state/imaged_source.h"
 #include "appliance/setup/state_entries.h"
 #include "appliance/terminal/terminal.h"
 #include "forwarder/settings/quantity.h"
@@ -109,6 +110,13 @@ Result<std::vector<std::string>> prepare_image(Config config, const ImageLayout&
   const std::vector<FilePlace>& state_files = *listed;
   const std::vector<FilePlace> identity_files = identity_to_remove(layout.identity);
   std::vector<std::string> paths;
+  std::vector<const ImagedSource*> sources;
+  for (const SourceConfig& source : config.sources) {
+    const auto* imaged = dynamic_cast<const ImagedSource*>(source.factory.get());
+    if (imaged == nullptr || !state) continue;
+    sources.push_back(imaged);
+    std::ranges::move(imaged->stored_files(), std::back_inserter(paths));
+  }
   for (const auto* places : {&state_files, &identity_files})
     std::ranges::transform(*places, std::back_inserter(paths), &FilePlace::path);
   if (options.dry_run) return paths;
@@ -117,6 +125,7 @@ Result<std::vector<std::string>> prepare_image(Config config, const ImageLayout&
 
   HOLDFAST_TRY(remove_durably(layout.settings));
   HOLDFAST_TRY(remove_durably(layout.identity.site));
+  for (const ImagedSource* source : sources) HOLDFAST_TRY(source->prepare_for_image());
   if (custody) {
     HOLDFAST_TRY(remove_state_entry(retired));
     HOLDFAST_TRY(state->rename("spool", retired.name, Rename::no_replace));

@@ -95,6 +95,7 @@ void add_source_options(CLI::App& command, InitOptions& options, const char* lis
   command.add_option("--stream", options.stream, "The stream to pull from");
   add_list_option(command, "--topics", options.topics,
                   "MQTT filters to subscribe to, separated by commas\n(default: #)");
+  command.add_flag("--keep-files", options.keep_files, "Keep the files, and send each whole file once");
   command.add_flag("--follow", options.follow, "Keep the files, and send new rows; --from may then\nname one file");
   command.add_option("--split", options.split, "Send files as csv rows or as lines\n(default with --follow: csv)");
   add_list_option(command, "--time-column", options.time_columns, "The CSV columns with a row's time, like Date,Time");

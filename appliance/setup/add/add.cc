@@ -162,7 +162,8 @@ class ConfigExtender {
     }
     for (const fs::path& path : files_.created()) {
       if (std::error_code ignored; !fs::is_directory(path, ignored)) continue;
-      const bool is_written = !user || path == plan.out_directory || (path == plan.drop_directory && !plan.follows);
+      const bool is_written =
+          !user || path == plan.out_directory || (path == plan.drop_directory && plan.deletes_files());
       HOLDFAST_TRY(set_owner_durably(path, is_written ? user_id : 0, is_written ? group : 0, 0755));
     }
     return {};

@@ -9,7 +9,9 @@
 
 #include "appliance/intake/drop_directory.h"
 #include "appliance/intake/listener/listener_config.h"
+#include "appliance/intake/state/imaged_source.h"
 #include "appliance/intake/state/source_state.h"
+#include "appliance/sources/directory/directory_image.h"
 #include "appliance/sources/directory/directory_preview.h"
 #include "appliance/sources/directory/directory_sender.h"
 #include "appliance/sources/directory/drop/directory_source.h"
@@ -25,7 +27,7 @@
 namespace holdfast {
 namespace {
 
-class DirectorySourceFactory final : public StatefulSourceFactory {
+class DirectorySourceFactory final : public StatefulSourceFactory, public ImagedSource {
  public:
   DirectorySourceFactory(ConfigTable& in, SourceTraits& traits) {
     options_.name = traits.name;
@@ -48,10 +50,13 @@ class DirectorySourceFactory final : public StatefulSourceFactory {
                      {{"quiet", Ready::quiet}, {"renamed", Ready::renamed}, {"marker", Ready::marker}});
     in.duration("quiet", options_.quiet, std::chrono::milliseconds(100), std::chrono::days(7));
     read_split(in);
+    in.flag("keep_files", options_.keeps_files);
+    if (options_.keeps_files && options_.follows)
+      in.complain("keep_files", "cannot be used with `follow`, which keeps its files anyway; remove one of the keys");
     read_pieces_above(in);
     if (valid_subject(options_.subject)) traits.subjects = {options_.subject};
     if (!options_.directory.empty())
-      traits.origin = DropDirectory{options_.directory, options_.exclude, options_.follows, named_files()};
+      traits.origin = DropDirectory{options_.directory, options_.exclude, only_reads(), named_files()};
   }
 
   void validate(const SourceConfig& source, std::span<const AppliedIdentity> identities,
@@ -61,6 +66,9 @@ class DirectorySourceFactory final : public StatefulSourceFactory {
       findings.error(
           source.lines, "on_duplicate",
           "cannot be \"quarantine\": a restart reads files again, and would quarantine them; remove the key");
+    if (ignores_pieces_above_ && options_.split_lines && !options_.follows)
+      findings.warning(source.lines, "pieces_above",
+                       "has no effect with split = \"lines\", where a file must fit spool.max_record_bytes; remove it");
     if (sends_pieces()) validate_pieces(source, identities, findings);
   }
 
@@ -72,7 +80,7 @@ class DirectorySourceFactory final : public StatefulSourceFactory {
                                                                 : " is not a directory; choose another path"));
     // Only warnings: its disk may be mounted later, and the service may run as another user.
     if (!check_file(directory, "directory", lines, findings)) return;
-    if (const auto why = why_files_cannot_be_taken(directory, options_.exclude, options_.follows))
+    if (const auto why = why_files_cannot_be_taken(directory, options_.exclude, only_reads()))
       findings.warning(lines, "directory", "this user " + *why);
   }
 
@@ -84,7 +92,8 @@ class DirectorySourceFactory final : public StatefulSourceFactory {
   Result<SourceBacklog> count_waiting(const std::string& /*site*/, const std::stop_token& stop) const override {
     const DirectoryOptions complete = options();
     if (complete.follows) return count_unread_lines(complete, stop);
-    DropScanner scanner(complete, system_clock());
+    const auto kept = KeptFiles::open(complete, {complete.state_dir, complete.id}, system_clock());
+    DropScanner scanner(complete, system_clock(), kept.get());
     const auto files = open_posix_file_system(complete.directory);
     const Result<void> scanned = files ? scanner.scan(**files) : files.error();
     if (!scanned) return Error{scanned.error().kind, printable_path(scanned.error().text)};
@@ -96,8 +105,8 @@ class DirectorySourceFactory final : public StatefulSourceFactory {
       return SourceBacklog{.noun = "file"};
     const UntrackedNames& untracked = scanner.untracked();
     const std::uint64_t claimed = UnstoredClaims(complete.state_dir, complete.id).size();
-    return SourceBacklog{scanner.tracked() + untracked.beyond_limit + untracked.without_marker + claimed, false,
-                         "file"};
+    return SourceBacklog{scanner.tracked() + untracked.beyond_limit + untracked.without_marker + claimed,
+                         kept != nullptr && scanner.tracked() > 0, "file"};
   }
 
   bool sends_pieces() const override { return options_.pieces_above > 0; }
@@ -127,16 +136,27 @@ class DirectorySourceFactory final : public StatefulSourceFactory {
     return preview_file(options(), std::move(message), into);
   }
   Result<std::unique_ptr<Sender>> create_sender() const override {
-    if (!options_.follows) return make_directory_sender(options());
+    if (!only_reads()) return make_directory_sender(options());
+    if (options_.keeps_files)
+      return Error{ErrorKind::invalid, "a source with `keep_files` only reads its directory; copy the file there"};
     return Error{ErrorKind::invalid,
                  "a source with `follow` only reads its directory; append the line to a file there"};
   }
   std::string address() const override { return options_.directory; }
 
+  std::vector<std::string> stored_files() const override {
+    std::vector<std::string> paths;
+    for (const ClaimedFile& file : find_stored_claims(options()))
+      paths.push_back(options_.directory + '/' + printable_path(file.location()));
+    return paths;
+  }
+  Result<void> prepare_for_image() const override { return prepare_directory_for_image(options()); }
+
  private:
   SourceStateFile transfers_file() const {
     return {context().state_dir, context().id + kFileTransfersSuffix, kFileTransfersKind};
   }
+  bool only_reads() const { return options_.follows || options_.keeps_files; }
 
   std::vector<std::string> named_files() const {
     const auto is_open = [](const std::string& pattern) { return pattern.find_first_of("*[") != std::string::npos; };
@@ -164,9 +184,8 @@ class DirectorySourceFactory final : public StatefulSourceFactory {
     if (equal_ignoring_case(in.written("pieces_above"), "never")) return;
     in.bytes("pieces_above", options_.pieces_above, kPieceBytes, kPieceBytes * kMaxPieces);
     if (!sends_pieces() || (!options_.splits() && !options_.follows)) return;
-    in.complain("pieces_above",
-                fmt::format("cannot be used with `{}`, which sends a file's lines; remove one of the keys",
-                            options_.follows ? "follow" : "split"));
+    // `init` writes the key, and the owner may add `split` later.
+    ignores_pieces_above_ = true;
     options_.pieces_above = 0;
   }
 
@@ -200,6 +219,7 @@ class DirectorySourceFactory final : public StatefulSourceFactory {
   }
 
   DirectoryOptions options_;
+  bool ignores_pieces_above_ = false;
 };
 
 std::unique_ptr<SourceFactory> parse_directory_source(ConfigTable& in, SourceTraits& traits) {

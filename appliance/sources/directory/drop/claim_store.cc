@@ -57,10 +57,59 @@ Result<std::vector<ClaimDirectory>> list_claims(FileSystem& fs) {
   return claims;
 }
 
+struct ClaimListing {
+  std::vector<std::string> files, marked;
+  std::set<std::chrono::seconds> times;  // a crash can leave two
+};
+
+Result<void> list_claim(FileSystem& fs, ClaimDirectory& claim, const std::string& directory, ClaimListing& listing) {
+  std::vector<std::string> below;
+  HOLDFAST_TRY(fs.list(in_claim(claim, directory), [&](std::string_view name, NameType type) {
+    if (type == NameType::directory) {
+      below.push_back(child_path(directory, name));
+    } else if (const auto time = commit_time_of(name); time && directory.empty()) {
+      listing.times.insert(*time);
+    } else if (!name.starts_with('.')) {
+      listing.files.push_back(child_path(directory, name));
+    } else if (is_inner_path(name.substr(1))) {
+      listing.marked.push_back(child_path(directory, name.substr(1)));
+    }
+    return true;
+  }));
+  claim.directories.insert(directory);
+  for (const std::string& path : below) HOLDFAST_TRY(list_claim(fs, claim, path, listing));
+  return {};
+}
+
 }  // namespace
 
+std::string ClaimDirectory::commit_location() const {
+  return in_claim(*this, commit_time_name(committed_at.value_or(std::chrono::seconds(0))));
+}
+
 std::string ClaimedFile::location() const {
-  return in_claim(*claim, path);
+  return is_in_place ? path : in_claim(*claim, path);
+}
+
+Result<std::vector<ClaimedFile>> list_claimed_files(FileSystem& fs) {
+  const auto claims = list_claims(fs);
+  if (!claims) return claims.error();
+  std::vector<ClaimedFile> files;
+  for (const ClaimDirectory& found : *claims) {
+    const auto claim = std::make_shared<ClaimDirectory>(found);
+    ClaimListing listing;
+    HOLDFAST_TRY(list_claim(fs, *claim, "", listing));
+    if (!listing.times.empty()) claim->committed_at = *listing.times.rbegin();
+    claim->files = listing.files.size();
+    for (std::string& path : listing.files) files.push_back({claim, std::move(path)});
+  }
+  return files;
+}
+
+Result<void> ClaimStore::remove_all(std::unique_ptr<FileSystem> fs, std::span<const ClaimedFile> files) {
+  ClaimStore store(std::move(fs));
+  for (const ClaimedFile& file : files) HOLDFAST_TRY(store.remove(file));
+  return store.fs_->sync_all();
 }
 
 Result<bool> ClaimStore::has_claims(FileSystem& fs) {
@@ -188,34 +237,14 @@ Result<void> ClaimStore::settle_markers(const ClaimDirectory& claim, const Paths
 Result<std::vector<ClaimedFile>> ClaimStore::recover() {
   ClaimDirectory claim = std::move(unrecovered_.back());
   unrecovered_.pop_back();
-  Paths files, marked;
-  HOLDFAST_TRY(list_claim(claim, "", files, marked));
+  ClaimListing listing;
+  HOLDFAST_TRY(list_claim(*fs_, claim, "", listing));
+  for (const std::chrono::seconds time : listing.times) replace_time(claim, time);
   // The previous process may have ended before its syncs.
   HOLDFAST_TRY(sync_renames(claim));
-  HOLDFAST_TRY(settle_markers(claim, marked, files));
-  std::ranges::sort(files);
-  return files_of(std::move(claim), std::move(files));
-}
-
-Result<void> ClaimStore::list_claim(ClaimDirectory& claim, const std::string& directory, Paths& files, Paths& marked) {
-  Paths below;
-  std::set<std::chrono::seconds> times;
-  HOLDFAST_TRY(fs_->list(in_claim(claim, directory), [&](std::string_view name, NameType type) {
-    if (type == NameType::directory) {
-      below.push_back(child_path(directory, name));
-    } else if (const auto time = commit_time_of(name); time && directory.empty()) {
-      times.insert(*time);
-    } else if (!name.starts_with('.')) {
-      files.push_back(child_path(directory, name));
-    } else if (is_inner_path(name.substr(1))) {
-      marked.push_back(child_path(directory, name.substr(1)));
-    }
-    return true;
-  }));
-  for (const std::chrono::seconds time : times) replace_time(claim, time);  // a crash can leave two
-  claim.directories.insert(directory);
-  for (const std::string& path : below) HOLDFAST_TRY(list_claim(claim, path, files, marked));
-  return {};
+  HOLDFAST_TRY(settle_markers(claim, listing.marked, listing.files));
+  std::ranges::sort(listing.files);
+  return files_of(std::move(claim), std::move(listing.files));
 }
 
 std::vector<ClaimedFile> ClaimStore::files_of(ClaimDirectory claim, Paths paths) {

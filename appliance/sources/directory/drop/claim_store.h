@@ -35,11 +35,15 @@ struct ClaimDirectory {
   std::optional<std::chrono::seconds> committed_at{};
   std::set<std::string> directories{};  // relative to it; "" is itself
   std::size_t files = 0;
+
+  // Of the file that records `committed_at`.
+  std::string commit_location() const;
 };
 
 struct ClaimedFile {
   std::shared_ptr<ClaimDirectory> claim;
-  std::string path;  // where it was dropped
+  std::string path;          // where it was dropped
+  bool is_in_place = false;  // a kept file, whose claim is only an id
 
   // Where it is now.
   std::string location() const;
@@ -53,7 +57,8 @@ class ClaimReader {
   virtual Result<std::unique_ptr<File>> open_file(const ClaimedFile& file) = 0;
 };
 
-class ClaimStore final : public ClaimReader {
+// Where a source has the files that it is sending: a ClaimStore, or an InPlaceStore.
+class FileStore : public ClaimReader {
  public:
   struct Refusal {
     std::string path;
@@ -64,29 +69,51 @@ class ClaimStore final : public ClaimReader {
     std::vector<Refusal> refused;  // these stay where they are
   };
 
+  virtual Result<std::shared_ptr<FileSystem>> directory() = 0;
+  virtual bool is_recovered() const = 0;
+  // Some of the files that an earlier store has left. Requires !is_recovered().
+  virtual Result<std::vector<ClaimedFile>> recover() = 0;
+  virtual Result<Claimed> claim(std::span<const std::string> paths, bool with_markers) = 0;
+  // `invalid`: it exceeds `limit`.
+  virtual Result<Bytes> read(const ClaimedFile& file, std::size_t limit) = 0;
+  // All messages of the file with this stamp are committed.
+  virtual void note_stored(const ClaimedFile& /*file*/, const PathStamp& /*stamp*/) {}
+  // Records the time for recover(). Best effort.
+  virtual void note_commit(ClaimDirectory& /*claim*/, Nanoseconds /*now*/) {}
+  // For a stored file that the source has finished with.
+  virtual Result<void> remove(const ClaimedFile& file) = 0;
+  // For a file that someone else has removed.
+  virtual void forget(const ClaimedFile& file) = 0;
+};
+
+// The files of all claims. Changes nothing.
+Result<std::vector<ClaimedFile>> list_claimed_files(FileSystem& fs);
+
+class ClaimStore final : public FileStore {
+ public:
   // Whether an earlier store has left claims. Creates nothing.
   static Result<bool> has_claims(FileSystem& fs);
   // `fs` is rooted in the drop directory. `unavailable`: another source or process has claims there.
   static Result<std::unique_ptr<ClaimStore>> open(std::unique_ptr<FileSystem> fs);
+  // Durably deletes some of list_claimed_files(), while no source runs.
+  static Result<void> remove_all(std::unique_ptr<FileSystem> fs, std::span<const ClaimedFile> files);
 
-  FileSystem& fs() { return *fs_; }
+  Result<std::shared_ptr<FileSystem>> directory() override { return fs_; }
 
-  bool is_recovered() const { return unrecovered_.empty(); }
-  // The files of one claim that an earlier store has left. Their names are synced. Requires !is_recovered().
-  Result<std::vector<ClaimedFile>> recover();
+  bool is_recovered() const override { return unrecovered_.empty(); }
+  // The files of one claim that an earlier store has left. Their names are synced.
+  Result<std::vector<ClaimedFile>> recover() override;
   // Likewise, the names are synced when it returns.
-  Result<Claimed> claim(std::span<const std::string> paths, bool with_markers);
+  Result<Claimed> claim(std::span<const std::string> paths, bool with_markers) override;
 
-  // Syncs the file first, or a power loss could leave other content under the claim. `invalid`: it exceeds `limit`.
-  Result<Bytes> read(const ClaimedFile& file, std::size_t limit);
+  // Syncs the file first, or a power loss could leave other content under the claim.
+  Result<Bytes> read(const ClaimedFile& file, std::size_t limit) override;
   // For reading in parts. It syncs the file likewise.
   Result<std::unique_ptr<File>> open_file(const ClaimedFile& file) override;
   Result<PathStamp> stamp(const ClaimedFile& file) override { return times_of(*fs_).stamp(file.location()); }
-  // Records the time for recover(). Best effort.
-  void note_commit(ClaimDirectory& claim, Nanoseconds now);
-  Result<void> remove(const ClaimedFile& file);
-  // For a file that someone else has removed.
-  void forget(const ClaimedFile& file);
+  void note_commit(ClaimDirectory& claim, Nanoseconds now) override;
+  Result<void> remove(const ClaimedFile& file) override;
+  void forget(const ClaimedFile& file) override;
 
  private:
   using Paths = std::vector<std::string>;
@@ -100,14 +127,13 @@ class ClaimStore final : public ClaimReader {
   Result<void> sync_claim(const ClaimDirectory& claim);
   Result<void> sync_renames(const ClaimDirectory& claim);
   Result<void> settle_markers(const ClaimDirectory& claim, const Paths& marked, const Paths& moved);
-  Result<void> list_claim(ClaimDirectory& claim, const std::string& directory, Paths& files, Paths& marked);
   void replace_time(ClaimDirectory& claim, std::optional<std::chrono::seconds> time);
   std::vector<ClaimedFile> files_of(ClaimDirectory claim, Paths paths);
   void remove_directories(ClaimDirectory& claim);
   void fill_reserve();
   bool release_reserve();
 
-  const std::unique_ptr<FileSystem> fs_;
+  const std::shared_ptr<FileSystem> fs_;
   std::unique_ptr<File> lock_;
   std::vector<ClaimDirectory> unrecovered_;
 };

@@ -30,7 +30,7 @@ void ClaimTracker::add(std::vector<ClaimedFile> files, bool are_recovered) {
       unstored_.add(file.location());
     }
     Tracked tracked{std::move(file)};
-    tracked.lingers = options_.ready == Ready::quiet || committed_at.has_value();
+    tracked.lingers = (options_.ready == Ready::quiet && !options_.keeps_files) || committed_at.has_value();
     // A time in the future is of an earlier boot, and no process of that boot has the file open.
     if (committed_at) tracked.delete_at = *committed_at > now ? now : *committed_at + kClaimLingers;
     const std::uint64_t receipt = tracked.receipt = next_receipt_++;
@@ -146,9 +146,8 @@ std::vector<Incoming> ClaimTracker::read(std::size_t max, std::uint64_t bytes) {
 void ClaimTracker::start_reading(std::uint64_t receipt) {
   Tracked& tracked = files_.at(receipt);
   const ClaimedFile& file = tracked.file;
-  FileTimes& times = times_of(store_->fs());
   const auto failed = [&](const Error& error) { read_failed(receipt, error); };
-  const auto before = times.stamp(file.location());
+  const auto before = store_->stamp(file);
   if (!before) return failed(before.error());
   tracked.stamp = *before;
   if (pieces_ != nullptr && travels_in_pieces(options_, file.path, before->size)) {
@@ -182,7 +181,7 @@ void ClaimTracker::start_reading(std::uint64_t receipt) {
     return begin(*FileMessages::of(options_, file.claim->id, file.path, before->modified_ns, {}), *std::move(opened));
   }
   auto content = store_->read(file, static_cast<std::size_t>(before->size));
-  const auto after = times.stamp(file.location());
+  const auto after = store_->stamp(file);
   if (!after) return failed(after.error());
   if (*after != *before) {
     changed(tracked, *after);
@@ -261,9 +260,9 @@ void ClaimTracker::read_next_part(Reading& reading) {
 
 void ClaimTracker::read_rows(Reading& reading, Tracked& tracked) {
   auto chunk = reading.rows.read(*reading.file, reading.cursor, kRowsInClaimPart, true);
-  const auto stamp = times_of(store_->fs()).stamp(tracked.file.location());  // a removed file is still open
+  const auto stamp = store_->stamp(tracked.file);  // a removed file is still open
   tracked.read_at = Nanoseconds::max();
-  if (stamp.ok() && *stamp != tracked.stamp) {
+  if (stamp.ok() ? *stamp != tracked.stamp : tracked.file.is_in_place) {
     tracked.read_at = clock_.monotonic();  // its next check finds the change
   } else if (!chunk || chunk->is_cut) {
     tracked.read_at = clock_.monotonic() + kRetryBlockedClaim;
@@ -306,6 +305,7 @@ void ClaimTracker::committed(std::uint64_t receipt, Tracked& tracked) {
     tracked.delete_at = tracked.lingers ? now + kClaimLingers : now;
     if (tracked.lingers) store_->note_commit(*tracked.file.claim, now);
   }
+  store_->note_stored(tracked.file, tracked.stamp);
   unstored_.note_stored(tracked.file.location());
   set_state(tracked, State::kept);
   leave_queue(tracked);
@@ -361,7 +361,7 @@ void ClaimTracker::release_files() {
     }
     unstored_.release(location);
     if (clock_.monotonic() >= until) continue;
-    const auto found = store_->fs().inspect(location);
+    const auto found = store_->stamp(tracked.file);
     if (!found && found.error().kind == ErrorKind::not_found) unstored_.note_vanished(location);
   }
 }
@@ -369,7 +369,8 @@ void ClaimTracker::release_files() {
 void ClaimTracker::vanished(std::uint64_t receipt) {
   const Tracked& tracked = files_.at(receipt);
   unstored_.note_vanished(tracked.file.location());
-  if (pieces_ != nullptr) pieces_->abandon(tracked.file.location());
+  // The card of a kept file may only be away.
+  if (pieces_ != nullptr && !tracked.file.is_in_place) pieces_->abandon(tracked.file.location());
   store_->forget(tracked.file);
   erase(receipt);
 }
@@ -382,7 +383,7 @@ void ClaimTracker::check_one(std::uint64_t receipt) {
     blocked_.note_error(mark_blocked(tracked), verb, error);
     schedule_at(receipt, tracked, now + kRetryBlockedClaim);
   };
-  const auto stamp = times_of(store_->fs()).stamp(tracked.file.location());
+  const auto stamp = store_->stamp(tracked.file);
   // A file that is being committed is in memory, or open.
   if (!stamp && stamp.error().kind == ErrorKind::not_found && tracked.state != State::committing)
     return vanished(receipt);

@@ -9,6 +9,8 @@
 // A large file is left to the PieceSender, one at a time. It counts as acknowledged with its join, for which any number
 // of files may wait. Later files of the same path are held, even while it is blocked or changing (P4).
 //
+// With `keep_files`, the store only forgets a file that it is told to delete, and reports a changed one as gone.
+//
 // Every file is checked regularly, whatever its state, so that UnstoredClaims learns of one that vanishes.
 //
 // Threads: one.
@@ -36,9 +38,9 @@ inline constexpr Nanoseconds kClaimLingers = std::chrono::minutes(10);
 
 class ClaimTracker {
  public:
-  // The store's file system offers FileTimes. The references outlive it. Receipts start at `first_receipt`.
+  // The references outlive it. Receipts start at `first_receipt`.
   // `pieces` is null without `pieces_above`.
-  ClaimTracker(std::unique_ptr<ClaimStore> store, UnstoredClaims& unstored, const ClaimSubjects& subjects,
+  ClaimTracker(std::unique_ptr<FileStore> store, UnstoredClaims& unstored, const ClaimSubjects& subjects,
                PieceSender* pieces, const DirectoryOptions& options, const Clock& clock, std::uint64_t first_receipt)
       : store_(std::move(store)),
         unstored_(unstored),
@@ -48,7 +50,7 @@ class ClaimTracker {
         clock_(clock),
         next_receipt_(first_receipt) {}
 
-  ClaimStore& store() { return *store_; }
+  FileStore& store() { return *store_; }
   void add(std::vector<ClaimedFile> files, bool are_recovered);
 
   bool has_unread() const { return reading_.has_value() || !unread_.empty(); }
@@ -142,7 +144,7 @@ class ClaimTracker {
   void vanished(std::uint64_t receipt);
   void erase(std::uint64_t receipt);
 
-  const std::unique_ptr<ClaimStore> store_;
+  const std::unique_ptr<FileStore> store_;
   UnstoredClaims& unstored_;
   const ClaimSubjects& subjects_;
   PieceSender* const pieces_;

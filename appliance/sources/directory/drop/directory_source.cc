@@ -7,6 +7,7 @@
 
 #include "appliance/base/progress.h"
 #include "appliance/intake/drop_directory.h"
+#include "appliance/sources/directory/drop/in_place_store.h"
 #include "forwarder/settings/quantity.h"
 #include "spool/base/ascii.h"
 
@@ -32,17 +33,19 @@ std::unique_ptr<PieceSender> make_piece_sender(const DirectoryOptions& options, 
 DirectorySource::DirectorySource(const DirectoryOptions& options, SpoolGate& gate)
     : DirectorySource(
           options, [directory = options.directory] { return open_posix_file_system(directory); },
-          UnstoredClaims(options.state_dir, options.id_or_name()), system_clock(), make_piece_sender(options, gate)) {
+          UnstoredClaims(options.state_dir, options.id_or_name()), system_clock(), make_piece_sender(options, gate),
+          KeptFiles::open(options, {options.state_dir, options.id_or_name()}, system_clock())) {
   const std::string& id = options.id_or_name();
   subjects_ = ClaimSubjects({options.state_dir, id + kClaimSubjectsSuffix, kClaimSubjectsKind}, options.subject,
                             options.has_default_subject ? kDefaultSubjectPrefix + id : options.subject);
 }
 
 DirectorySource::DirectorySource(DirectoryOptions options, Open open, UnstoredClaims unstored, const Clock& clock,
-                                 std::unique_ptr<PieceSender> pieces)
+                                 std::unique_ptr<PieceSender> pieces, std::unique_ptr<KeptFiles> kept)
     : options_(std::move(options)),
       open_(std::move(open)),
       clock_(clock),
+      kept_(std::move(kept)),
       unstored_(std::move(unstored)),
       pieces_(std::move(pieces)) {
   if (const auto opened = open_(); !opened) scan_error_ = hold_text(opened.error());
@@ -119,6 +122,7 @@ CatchUp DirectorySource::assess_catch_up(const std::vector<Alert>& of_blocked_fi
   using enum CatchUp::State;
   if (!scan_error_.empty()) return {is_scan_refused_ ? blocked : unreachable, scan_error_};
   if (!claim_error_.empty()) return {blocked, claim_error_};
+  if (const auto alert = kept_ ? kept_->blocking_alert() : std::nullopt) return {blocked, alert->text()};
   const MarkedFiles dropped = scanner_.marked_files();
   const bool has_untracked = claims_ ? !claims_->store().is_recovered() : found_claims_ || acknowledged_ < pulled_;
   if (dropped.has_unread || has_untracked || dropped.not_quiet > 0) marked_receipts_end_.reset();
@@ -172,6 +176,8 @@ void DirectorySource::maintain() {
       scanner_.reset();
       close_claims();
       found_claims_ = false;
+      root_without_claims_.reset();
+      absent_transfer_alert_.reset();
     } else if (catches_up_) {
       // The directory responds. On a slow disk, the first batch takes longer than a sync waits for a response.
       const std::lock_guard lock(mutex_);
@@ -196,14 +202,37 @@ Result<void> DirectorySource::scan() {
     if (*root != claims_root_) close_claims();  // another disk is mounted there now
     unstored_.look_for_lost(*scanned_);
     if (pieces_) {
+      absent_transfer_alert_ = end_kept_transfers(*scanned_, kept_.get(), *pieces_, options_);
       pieces_->look_for_gone(*scanned_);
       if (const auto space = scanned_->space()) pieces_->note_space(*space);
     }
-    const auto found = claims_ ? false : ClaimStore::has_claims(*scanned_);
+    const auto found = claims_ ? false : look_for_claims(*root);
     if (!found) return found.error();
     found_claims_ = *found;
   }
   return scanner_.scan(*scanned_);
+}
+
+Result<bool> DirectorySource::look_for_claims(const RootIdentity& root) {
+  auto found = ClaimStore::has_claims(*scanned_);
+  if (!options_.keeps_files) return found;
+  if (!found || !*found || root_without_claims_ == root) return false;  // .holdfast may be another user's
+  const auto unsent = list_unsent_claims(*scanned_, *kept_);
+  if (!unsent) return unsent.error();
+  if (unsent->empty()) root_without_claims_ = root;
+  return !unsent->empty();
+}
+
+Result<std::unique_ptr<FileStore>> DirectorySource::open_store(std::unique_ptr<FileSystem> fs) {
+  if (!options_.keeps_files) {
+    auto store = ClaimStore::open(std::move(fs));
+    if (!store) return store.error();
+    return std::unique_ptr<FileStore>(*std::move(store));
+  }
+  auto claims = found_claims_ ? list_unsent_claims(*fs, *kept_) : std::vector<ClaimedFile>();
+  if (!claims) return claims.error();
+  kept_->note_claims(claims->size());
+  return std::unique_ptr<FileStore>(std::make_unique<InPlaceStore>(open_, *kept_, pieces_.get(), *std::move(claims)));
 }
 
 Result<void> DirectorySource::open_claims() {
@@ -212,7 +241,7 @@ Result<void> DirectorySource::open_claims() {
   if (!opened) return opened.error();
   const auto root = times_of(**opened).root_identity();
   if (!root) return root.error();
-  auto store = ClaimStore::open(*std::move(opened));
+  auto store = open_store(*std::move(opened));
   if (!store) return store.error();
   claims_ = std::make_unique<ClaimTracker>(*std::move(store), unstored_, subjects_, pieces_.get(), options_, clock_,
                                            next_receipt_);
@@ -248,15 +277,18 @@ Result<void> DirectorySource::recover_claims() {
 // Earlier claims go first.
 bool DirectorySource::may_claim() const {
   if (!scanner_.has_ready() || clock_.monotonic() < retry_claims_at_) return false;
+  if (kept_ && (!kept_->is_saved() || kept_->is_full())) return false;
   return !claims_ || (claims_->store().is_recovered() && !claims_->has_unread() && claims_->size() < kMostClaimedFiles);
 }
 
 Result<void> DirectorySource::claim_ready(std::size_t max) {
   HOLDFAST_TRY(open_claims());
-  ClaimStore& store = claims_->store();
+  FileStore& store = claims_->store();
   if (!store.is_recovered()) return {};
+  const auto fs = store.directory();
+  if (!fs) return fs.error();
   // Only what one batch holds, because the spool may be full after it.
-  const auto paths = scanner_.take_ready(store.fs(), std::min(max, kMostFilesInClaim), max, kDirectoryBatchBytes);
+  const auto paths = scanner_.take_ready(**fs, std::min(max, kMostFilesInClaim), max, kDirectoryBatchBytes);
   if (paths.empty()) return {};
   subjects_.begin_claim();
   auto claimed = store.claim(paths, options_.ready == Ready::marker);
@@ -293,10 +325,13 @@ std::string DirectorySource::hold_text(const Error& error) const {
   if (error.kind == ErrorKind::invalid)
     remedy = fmt::format("it must be a directory, not a link, that the service's user may read and write; {}",
                          kAclMaskAdvice);
+  if (error.kind == ErrorKind::invalid && options_.keeps_files)
+    remedy = "it must be a directory, not a link, that the service's user may read";
   return fmt::format("cannot use {}: {}; {}", options_.directory, printable_path(error.text), remedy);
 }
 
 void DirectorySource::publish_status() {
+  if (kept_) kept_->save();
   SourceStatus status;
   status.name = options_.name;
   status.why = scan_error_.empty() ? claim_error_ : scan_error_;
@@ -323,7 +358,7 @@ void DirectorySource::publish_status() {
   const std::uint64_t kept = claims_ ? claims_->kept() : 0, claimed = claims_ ? claims_->size() - kept : 0;
   const std::uint64_t blocked = scanner_.blocked_files().size() + (claims_ ? claims_->blocked().size() : 0);
   std::uint64_t not_quiet = claims_ ? claims_->changing() : 0;
-  if (options_.ready == Ready::quiet)
+  if (options_.ready == Ready::quiet || options_.keeps_files)
     not_quiet += untracked.beyond_limit + minus(scanner_.tracked(), scanner_.ready() + scanner_.blocked_files().size());
   status.pending = scanner_.tracked() + untracked.beyond_limit + untracked.without_marker + claimed;
   const std::uint64_t in_pieces = claims_ ? claims_->in_pieces() : 0;
@@ -336,6 +371,8 @@ void DirectorySource::publish_status() {
                      {"files_kept", kept}};
   if (options_.csv) status.counters["lines_skipped"] = claims_ ? claims_->skipped_lines() : 0;
   if (pieces_) status.counters["files_in_pieces"] = in_pieces;
+  if (kept_) kept_->report(status);
+  if (absent_transfer_alert_) status.alerts.push_back(*absent_transfer_alert_);
   std::string waiting;
   append_files(waiting, in_pieces, "being sent in pieces");
   append_files(waiting, ready, kept >= kMostClaimedFiles ? "ready, until kept files are deleted" : "ready");

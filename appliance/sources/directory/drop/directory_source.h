@@ -1,5 +1,6 @@
 // Files that producers drop into a directory (docs/reference/sources/directory.md). DropScanner finds the ready ones,
 // ClaimStore moves them out of the producers' way, and ClaimTracker reads them and deletes them after their commit.
+// With `keep_files`, an InPlaceStore takes the place of the ClaimStore, and the files stay.
 //
 // The directory is open only during a scan and while it has claims, so its disk can be unmounted at other times. A
 // failure of that disk puts the source on hold and never ends the process. While the intake is paused, files are
@@ -20,9 +21,9 @@ class DirectorySource final : public PolledSource {
   // `gate` outlives it.
   DirectorySource(const DirectoryOptions& options, SpoolGate& gate);
   // `open` opens the drop directory, and its result must offer FileTimes. `clock` outlives it.
-  // `pieces` is needed with `pieces_above`.
+  // `pieces` is needed with `pieces_above`, and `kept` with `keep_files`.
   DirectorySource(DirectoryOptions options, Open open, UnstoredClaims unstored, const Clock& clock,
-                  std::unique_ptr<PieceSender> pieces = nullptr);
+                  std::unique_ptr<PieceSender> pieces = nullptr, std::unique_ptr<KeptFiles> kept = nullptr);
 
   Result<std::vector<Incoming>> pull(std::size_t max, Nanoseconds wait) override;
   Result<void> acknowledge(std::span<const Incoming> committed) override;
@@ -35,6 +36,8 @@ class DirectorySource final : public PolledSource {
   CatchUp assess_pieces(bool is_all_else_read) const;
   void maintain();
   Result<void> scan();
+  Result<bool> look_for_claims(const RootIdentity& root);
+  Result<std::unique_ptr<FileStore>> open_store(std::unique_ptr<FileSystem> fs);
   Result<void> open_claims();
   void close_claims();
   bool may_recover() const;
@@ -51,7 +54,8 @@ class DirectorySource final : public PolledSource {
   const Clock& clock_;
 
   // Only for the thread that pulls.
-  DropScanner scanner_{options_, clock_};
+  const std::unique_ptr<KeptFiles> kept_;
+  DropScanner scanner_{options_, clock_, kept_.get()};
   std::unique_ptr<FileSystem> scanned_;  // during a scan
   UnstoredClaims unstored_;
   ClaimSubjects subjects_{options_.subject};
@@ -60,7 +64,9 @@ class DirectorySource final : public PolledSource {
   bool last_was_piece_ = false;
   std::unique_ptr<ClaimTracker> claims_;
   RootIdentity claims_root_;
-  bool found_claims_ = false;  // on the disk, and claims_ does not have them
+  bool found_claims_ = false;                        // on the disk, and claims_ does not have them
+  std::optional<RootIdentity> root_without_claims_;  // with `keep_files`: it has none that are unsent
+  std::optional<Alert> absent_transfer_alert_;
   std::string scan_error_, claim_error_;
   bool is_scan_refused_ = false;  // the directory responds, but its permissions or its type are wrong
   Nanoseconds retry_claims_at_ = Nanoseconds::min(), line_alert_until_ = Nanoseconds::min();

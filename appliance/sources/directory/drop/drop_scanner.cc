@@ -23,24 +23,48 @@ constexpr std::size_t kMostTrackedFiles = 200'000;  // about 40 MiB
 // So many files are checked in every scan, so that their quiet time starts soon after their last change. Others are
 // checked only when it is over.
 constexpr std::size_t kMostEarlyStamps = 500;
+constexpr Nanoseconds kShortestCheckGap = std::chrono::milliseconds(100);  // between scans
+constexpr Nanoseconds kCheckGapPerFile = std::chrono::microseconds(20);    // each check passes over all entries
 
 }  // namespace
 
+void DropScanner::begin_scan(FileSystem& fs) {
+  const Nanoseconds now = clock_.monotonic();
+  is_scanning_ = true;
+  only_checks_ = kept_ != nullptr && !hurries() && now < next_scan_;
+  if (only_checks_) {
+    for (const auto& [path, entry] : entries_) {
+      if (entry.state == State::waiting && now >= entry.ready_at) to_stamp_.push_back(path);
+    }
+    return;
+  }
+  scan_ = static_cast<std::uint8_t>(scan_ % 255 + 1);
+  marks_ = must_mark_;
+  hurries_ = false;
+  is_census_ = kept_ != nullptr && kept_->wants_census();
+  if (is_census_) kept_->begin_census();
+  tree_.begin_scan(fs, marks_ || is_census_);
+}
+
 Result<void> DropScanner::scan(FileSystem& fs) {
   const Nanoseconds until = clock_.monotonic() + kScanSlice;
-  if (!is_scanning()) {
-    scan_ = static_cast<std::uint8_t>(scan_ % 255 + 1);
-    marks_ = must_mark_;
-    hurries_ = false;
-    is_scanning_ = true;
-    tree_.begin_scan(fs, marks_);
-  }
+  if (!is_scanning()) begin_scan(fs);
   for (;;) {
     if (clock_.monotonic() >= until) return {};
     if (!to_stamp_.empty()) {
       stamp_for_scan(fs, to_stamp_.back());
       to_stamp_.pop_back();
       continue;
+    }
+    if (!to_sift_.empty()) {
+      sift(fs, std::move(to_sift_.front()));
+      to_sift_.pop_front();
+      continue;
+    }
+    if (only_checks_) {
+      pause_ = {};
+      queue_newly_ready();
+      return {};
     }
     const std::optional<std::string> path = tree_.next();
     if (!path) break;
@@ -50,6 +74,7 @@ Result<void> DropScanner::scan(FileSystem& fs) {
     }
   }
   finish_scan();
+  if (is_census_) kept_->end_census();
   if (marks_ && untracked_.beyond_limit == 0) must_mark_ = false;
   return {};
 }
@@ -72,7 +97,8 @@ MarkedFiles DropScanner::marked_files() const {
       ++files.blocked;
     } else if (entry.marking == Marking::changing) {
       ++files.changing;
-    } else if (entry.state == State::waiting && options_.ready == Ready::quiet) {
+    } else if (entry.state == State::waiting &&
+               (options_.ready == Ready::quiet || (kept_ != nullptr && entry.ready_at > clock_.monotonic()))) {
       ++files.not_quiet;
       files.first_quiet_at = std::min(files.first_quiet_at, entry.ready_at);
     } else {
@@ -89,6 +115,7 @@ void DropScanner::reset() {
   ready_.clear();
   tree_.reset();
   to_stamp_.clear();
+  to_sift_.clear();
   newly_ready_.clear();
   counted_ = {};
   unlisted_ = {};
@@ -111,11 +138,16 @@ Result<void> DropScanner::list(FileSystem& fs, const std::string& directory) {
       return true;
     });
   }
+  if (kept_ != nullptr) kept_->begin_directory();
   const auto pause = tree_.list(fs, directory, [&](std::string path, NameType type) {
     if (type != NameType::file || !takes_file(options_, path))
       return needs_marker && path.ends_with(kMarkerSuffix) ? none : skipped;
     if (needs_marker && (marked.empty() || !marked.contains(last_name(path)))) {
+      if (kept_ != nullptr && kept_->skips(fs, path)) return none;
       ++counted_.without_marker;
+    } else if (kept_ != nullptr) {
+      to_sift_.push_back(std::move(path));
+      return none;
     } else {
       see_file(std::move(path), now);
     }
@@ -124,6 +156,15 @@ Result<void> DropScanner::list(FileSystem& fs, const std::string& directory) {
   if (!pause) return pause.error();
   pause_ += *pause;
   return listed_markers;
+}
+
+void DropScanner::sift(FileSystem& fs, std::string path) {
+  if (is_census_) kept_->note_present(path);
+  if (!options_.keeps_files) pause_ += kPausePerCall;  // otherwise the tree has counted it
+  const bool is_taken = kept_->is_taken(path);
+  if (!is_taken && !entries_.contains(path) && kept_->skips(fs, path)) return;
+  tree_.keep_active(parent_path(path));  // a file that is being sent may change
+  if (!is_taken) see_file(std::move(path), clock_.monotonic());
 }
 
 void DropScanner::see_file(std::string path, Nanoseconds now) {
@@ -157,12 +198,14 @@ DropScanner::Entry* DropScanner::observe(FileSystem& fs, const std::string& path
     }
     return nullptr;
   }
-  const bool waits = options_.ready == Ready::quiet;
+  const Nanoseconds least_wait = kept_ != nullptr ? kept_->least_wait(fs, path, *stamp) : Nanoseconds(0);
+  const Nanoseconds wait = std::max(least_wait, options_.ready == Ready::quiet ? options_.quiet : Nanoseconds(0));
+  const bool waits = wait > Nanoseconds(0);
   if (entry.marking == Marking::observed && waits && *stamp != entry.stamp) entry.marking = Marking::changing;
   if (entry.marking == Marking::unobserved) entry.marking = Marking::observed;
   if (entry.state == State::unstamped || *stamp != entry.stamp) {
     if (entry.state == State::waiting) {
-      entry.changing_for += before - (entry.ready_at - options_.quiet);
+      entry.changing_for += before - (entry.ready_at - wait);
     } else {
       entry.changing_for = {};
       entry.changes = 0;
@@ -173,7 +216,7 @@ DropScanner::Entry* DropScanner::observe(FileSystem& fs, const std::string& path
       never_quiet_.insert(path);
     entry.stamp = *stamp;
     entry.state = State::waiting;
-    entry.ready_at = waits ? clock_.monotonic() + options_.quiet : before;
+    entry.ready_at = waits ? clock_.monotonic() + wait : before;
     blocked_files_.clear(path);
     if (!can_be_sent(options_, path, stamp->size)) {
       entry.state = State::blocked;
@@ -196,17 +239,30 @@ void DropScanner::stamp_for_scan(FileSystem& fs, const std::string& path) {
   newly_ready_.emplace_back(ready->stamp.modified_ns, path);
 }
 
+// It ends a scan or a check.
+void DropScanner::queue_newly_ready() {
+  std::ranges::sort(newly_ready_);
+  for (auto& [modified, path] : std::exchange(newly_ready_, {})) ready_.push_back(std::move(path));
+  to_stamp_.shrink_to_fit();
+  is_scanning_ = false;
+  if (kept_ == nullptr) return;
+  if (entries_.empty()) kept_->note_idle();
+  next_check_ = Nanoseconds::max();
+  for (const auto& [path, entry] : entries_) {
+    if (entry.state == State::waiting) next_check_ = std::min(next_check_, entry.ready_at);
+  }
+  const Nanoseconds pause = kShortestCheckGap + (kCheckGapPerFile * static_cast<std::int64_t>(entries_.size()));
+  next_check_ = std::max(next_check_, clock_.monotonic() + pause);
+}
+
 void DropScanner::finish_scan() {
   const auto is_gone = [this](const std::string& path) { return !entries_.contains(path); };
   if (std::erase_if(entries_, [this](const auto& entry) { return entry.second.scan != scan_; }) > 0)
     std::erase_if(ready_, is_gone);
   blocked_files_.clear_if(is_gone);
-  std::ranges::sort(newly_ready_);
-  for (auto& [modified, path] : std::exchange(newly_ready_, {})) ready_.push_back(std::move(path));
-  to_stamp_.shrink_to_fit();
+  queue_newly_ready();
   std::erase_if(never_quiet_,
                 [&](const std::string& path) { return is_gone(path) || entries_.at(path).state != State::waiting; });
-  is_scanning_ = false;
   counted_.skipped = tree_.skipped();
   untracked_ = std::exchange(counted_, {});
   blocked_directories_ = std::exchange(unlisted_, {});
@@ -220,12 +276,17 @@ std::vector<std::string> DropScanner::take_ready(FileSystem& fs, std::size_t fil
   std::vector<std::string> taken;
   std::uint64_t taken_records = 0, taken_bytes = 0;
   const auto wants_more = [&] { return taken.size() < files && taken_records < records && taken_bytes < bytes; };
-  while (!ready_.empty() && wants_more() && clock_.monotonic() < until) {
+  for (std::size_t left = ready_.size(); left > 0 && wants_more() && clock_.monotonic() < until; --left) {
+    if (kept_ != nullptr && kept_->is_full()) break;
     std::string path = std::move(ready_.front());
     ready_.pop_front();
+    if (waits_for_examination(path)) {
+      ready_.push_back(std::move(path));
+      continue;
+    }
     // Again, because a full spool may have kept it waiting for days.
     Entry* entry = observe(fs, path);
-    if (entry == nullptr) continue;
+    if (entry == nullptr || !is_unsent(fs, path, *entry, until)) continue;
     const std::optional<std::size_t> count = count_records(fs, path, *entry, records);
     if (!count) continue;
     entry->state = State::waiting;
@@ -234,6 +295,28 @@ std::vector<std::string> DropScanner::take_ready(FileSystem& fs, std::size_t fil
     taken.push_back(std::move(path));
   }
   return taken;
+}
+
+// Large files are examined one at a time, so that a short run finishes some. Small ones pass.
+bool DropScanner::waits_for_examination(const std::string& path) const {
+  if (kept_ == nullptr || kept_->unfinished() == path) return false;
+  const auto first = entries_.find(kept_->unfinished()), own = entries_.find(path);
+  return first != entries_.end() && first->second.state == State::ready && own != entries_.end() &&
+         own->second.stamp.size > options_.piece_bytes;
+}
+
+bool DropScanner::is_unsent(FileSystem& fs, const std::string& path, const Entry& entry, Nanoseconds until) {
+  if (kept_ == nullptr) return true;
+  const auto verdict = kept_->examine(fs, path, entry.stamp, until);
+  if (!verdict) {
+    block(path, "read", verdict.error());
+  } else if (*verdict == KeptFiles::Verdict::sent) {
+    forget(path);
+  } else if (*verdict == KeptFiles::Verdict::unfinished) {
+    entries_.at(path).state = State::ready;
+    ready_.push_back(path);
+  }
+  return verdict.ok() && *verdict == KeptFiles::Verdict::unsent;
 }
 
 // Tried before the claim, so that a file which cannot be sent stays where its producer put it.

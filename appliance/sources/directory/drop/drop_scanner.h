@@ -4,9 +4,13 @@
 // times are only compared with each other, because rsync keeps old ones and clocks are wrong. The pause between scans
 // grows with the directory, so that waiting files cost well under 1 % of a core.
 //
+// With KeptFiles, it tracks only the files that were not sent. Scans can then be minutes apart, so the waiting files
+// are also checked between them.
+//
 // Threads: one. Each FileSystem must offer FileTimes.
 #pragma once
 
+#include <algorithm>
 #include <deque>
 #include <map>
 #include <optional>
@@ -18,6 +22,7 @@
 #include "appliance/sources/directory/files/blocked_files.h"
 #include "appliance/sources/directory/files/directory_tree.h"
 #include "appliance/sources/directory/files/marked_files.h"
+#include "appliance/sources/directory/kept/kept_files.h"
 #include "spool/fs/file_times.h"
 
 namespace holdfast {
@@ -31,11 +36,12 @@ struct UntrackedNames {
 
 class DropScanner {
  public:
-  // Both outlive it.
-  DropScanner(const DirectoryOptions& options, const Clock& clock) : options_(options), clock_(clock) {}
+  // All outlive it. `kept` may be null.
+  DropScanner(const DirectoryOptions& options, const Clock& clock, KeptFiles* kept)
+      : options_(options), clock_(clock), kept_(kept) {}
 
   bool is_scanning() const { return is_scanning_; }
-  Nanoseconds next_scan() const { return hurries_ ? Nanoseconds::min() : next_scan_; }
+  Nanoseconds next_scan() const { return hurries() ? Nanoseconds::min() : std::min(next_scan_, next_check_); }
   // Starts a scan or continues it, for about a second at most. An error is about the drop directory itself.
   Result<void> scan(FileSystem& fs);
   // Forgets all files, as when the directory is gone.
@@ -76,6 +82,12 @@ class DropScanner {
     std::uint8_t changes = 0;  // during changing_for; it stops at the number that an alert needs
   };
 
+  bool hurries() const { return hurries_ || (kept_ != nullptr && kept_->wants_census()); }
+  void begin_scan(FileSystem& fs);
+  void sift(FileSystem& fs, std::string path);
+  bool is_unsent(FileSystem& fs, const std::string& path, const Entry& entry, Nanoseconds until);
+  bool waits_for_examination(const std::string& path) const;
+  void queue_newly_ready();
   Result<void> list(FileSystem& fs, const std::string& directory);
   void see_file(std::string path, Nanoseconds now);
   // Returns its entry if the file is ready.
@@ -87,18 +99,21 @@ class DropScanner {
 
   const DirectoryOptions& options_;
   const Clock& clock_;
+  KeptFiles* const kept_;
   DirectoryTree tree_{options_, clock_};
   std::unordered_map<std::string, Entry> entries_;
   std::set<std::string> never_quiet_;
   std::deque<std::string> ready_;
   UntrackedNames untracked_;
   BlockedFiles blocked_files_, blocked_directories_;
-  Nanoseconds next_scan_ = Nanoseconds::min();
+  Nanoseconds next_scan_ = Nanoseconds::min(), next_check_ = Nanoseconds::max();
   bool hurries_ = false, must_mark_ = false;
 
   // Of the scan in progress.
   std::uint8_t scan_ = 0;  // from 1 to 255, and then from 1 again
-  bool is_scanning_ = false, marks_ = false;
+  bool is_scanning_ = false, marks_ = false, is_census_ = false;
+  bool only_checks_ = false;         // it lists nothing
+  std::deque<std::string> to_sift_;  // of one directory; they may have been sent
   std::vector<std::string> to_stamp_;
   std::vector<std::pair<std::int64_t, std::string>> newly_ready_;  // with their modification times
   UntrackedNames counted_;

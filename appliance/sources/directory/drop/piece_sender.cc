@@ -74,6 +74,7 @@ Result<bool> read_piece(ClaimReader& store, const ClaimedFile& file, const PathS
 
 // Whether the claim is gone for good. Without the directory of claims, its disk may only be absent.
 bool is_claim_gone(FileSystem& fs, const std::string& location) {
+  if (!location.starts_with(std::string(kClaimsDirectory) + '/')) return false;  // a kept file
   const auto found = fs.inspect(location);
   if (found || found.error().kind != ErrorKind::not_found) return false;
   for (std::string directory = parent_path(location); !directory.empty(); directory = parent_path(directory)) {

@@ -11,6 +11,8 @@
 namespace holdfast {
 namespace {
 
+constexpr const char* kRemedyForReading = "let the service's user read it; another mount needs a source of its own";
+
 std::string remedy_for_file(ErrorKind kind) {
   if (kind == ErrorKind::invalid)
     return fmt::format(
@@ -116,13 +118,12 @@ void BlockedFiles::note_problem(const std::string& path, const char* verb, std::
 
 void BlockedFiles::note_error(const std::string& path, const char* verb, const Error& error) {
   note_problem(path, verb, printable_cause(error), remedy_for_file(error.kind));
+  other_.at(path).asks_to_write = error.kind == ErrorKind::invalid;
 }
 
 void BlockedFiles::note_unreadable(const std::string& path, const Error& error) {
   note_problem(path, "read", printable_cause(error),
-               error.kind == ErrorKind::invalid
-                   ? "let the service's user read it; another mount needs a source of its own"
-                   : "check its disk");
+               error.kind == ErrorKind::invalid ? kRemedyForReading : "check its disk");
 }
 
 void BlockedFiles::note_not_text(const std::string& path, const Error& error) {
@@ -155,7 +156,8 @@ std::vector<Alert> BlockedFiles::alerts(const std::vector<const BlockedFiles*>& 
     alerts.push_back(
         {"source_file_blocked", "",
          fmt::format("cannot {} {}{}: {}", problem.verb, printable_path(path), and_others(other), problem.cause),
-         problem.remedy, Health::attention, true, "it is left in place, and other files pass"});
+         options.keeps_files && problem.asks_to_write ? kRemedyForReading : problem.remedy, Health::attention, true,
+         "it is left in place, and other files pass"});
   }
   return alerts;
 }

@@ -55,6 +55,7 @@ class BlockedFiles {
     const char* verb;
     std::string cause;
     std::string remedy;  // empty if the cause has one
+    bool asks_to_write = false;
   };
 
   std::map<std::string, std::uint64_t> too_large_;  // their sizes, or 0 for a long line

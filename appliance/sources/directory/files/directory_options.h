@@ -43,6 +43,7 @@ struct DirectoryOptions {
   std::uint64_t spool_max_bytes = 0, spool_max_records = 0;
   bool spool_evicts = false;
   std::optional<bool> rows_are_unique{};  // unset: as false, but a row that is sent again raises a warning
+  bool keeps_files = false;
 
   bool splits() const { return split_lines || csv.has_value(); }
   bool has_unique_rows() const { return rows_are_unique.value_or(false); }

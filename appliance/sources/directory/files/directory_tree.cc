@@ -31,6 +31,7 @@ void DirectoryTree::begin_scan(FileSystem& fs, bool lists_all) {
   began_ = clock_.monotonic();
   poll_until_ = {};
   is_first_scan_ = nodes_.empty();
+  lists_all_ = lists_all || is_first_scan_;
   for (const DirectoryWatch::Change& change : watch_.take_changes()) activate(change);
   if (lists_all) activate({"", true});
   to_list_.clear();
@@ -52,6 +53,13 @@ void DirectoryTree::activate(const DirectoryWatch::Change& change) {
   const std::string prefix = change.path.empty() ? "" : change.path + '/';
   for (auto node = nodes_.lower_bound(prefix); node != nodes_.end() && node->first.starts_with(prefix); ++node)
     enqueue(*node, kActive);
+}
+
+void DirectoryTree::keep_active(const std::string& path) {
+  const auto found = nodes_.find(path);
+  if (found == nodes_.end()) return;
+  found->second.likely_until = clock_.monotonic() + kLikelyAfterUse;
+  enqueue(*found, kActive);
 }
 
 void DirectoryTree::discover(const std::string& path) {
@@ -82,10 +90,11 @@ Result<Nanoseconds> DirectoryTree::list(FileSystem& fs, const std::string& path,
   const auto found = nodes_.find(path);
   CHECK(found != nodes_.end());
   Node& node = found->second;
-  const bool may_idle = nodes_.size() > kSmallTree;
+  const bool may_idle = nodes_.size() > kSmallTree || options_.keeps_files;
   if (may_idle && !can_watch_) can_watch_ = reports_all_changes(fs);
   // Before the listing, so that no name falls between the two.
-  const bool is_watched = may_idle && can_watch_.value_or(false) && watch_.add(options_.directory, path);
+  const bool is_watched =
+      may_idle && can_watch_.value_or(false) && watch_.add(options_.directory, path, options_.keeps_files);
 
   const std::string prefix = path.empty() ? "" : path + '/';
   Nanoseconds pause = 2 * kPausePerCall;
@@ -98,7 +107,7 @@ Result<Nanoseconds> DirectoryTree::list(FileSystem& fs, const std::string& path,
       discover(prefix + std::string(name));
       return true;
     }
-    pause += kPausePerName;
+    pause += kPausePerName + (options_.keeps_files ? kPausePerCall : Nanoseconds(0));
     const Interest interest = visit(prefix + std::string(name), type);
     is_wanted = is_wanted || interest == Interest::wanted;
     if (interest == Interest::skipped) ++node.skipped;
@@ -120,9 +129,11 @@ Result<Nanoseconds> DirectoryTree::list(FileSystem& fs, const std::string& path,
     enqueue(*found, kActive);
     return pause;
   }
+  // Kept files are work in each listing. That needs a pause if polling or events can repeat it soon.
+  const bool recurs = options_.keeps_files && (!is_watched || (node.queue == kActive && !lists_all_));
   enqueue(*found, is_parent || now < node.likely_until ? kLikely : kUnlikely,
           now + std::max(pause, is_watched ? kPollWatchedEvery : kPollIdleEvery));
-  return Nanoseconds(0);
+  return recurs ? pause : Nanoseconds(0);
 }
 
 }  // namespace holdfast

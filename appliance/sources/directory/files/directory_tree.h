@@ -2,6 +2,7 @@
 //
 // A directory with files of interest is listed in every scan, and so is all of a small tree. The others are idle. An
 // idle directory is listed when inotify reports a change. Without a watch it is polled, within a time limit per scan.
+// With `keep_files`, directories stay full, so those of a small tree can be idle too.
 //
 // Threads: one. Each FileSystem must offer FileTimes.
 #pragma once
@@ -40,6 +41,8 @@ class DirectoryTree {
   std::optional<std::string> next();
   // Returns what the listing adds to the pause.
   Result<Nanoseconds> list(FileSystem& fs, const std::string& path, const Visit& visit);
+  // For a directory that has turned out to have a file of interest after its listing.
+  void keep_active(const std::string& path);
   void reset();
 
   // In all directories, as last listed.
@@ -70,7 +73,7 @@ class DirectoryTree {
 
   // Of the scan in progress.
   std::vector<std::string> to_list_;
-  bool is_first_scan_ = true;
+  bool is_first_scan_ = true, lists_all_ = false;
   Nanoseconds began_{0};
   std::array<std::optional<Nanoseconds>, kQueues> poll_until_;
 };

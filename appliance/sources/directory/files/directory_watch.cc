@@ -16,11 +16,13 @@ bool reports_all_changes(FileSystem& fs) {
   return space.ok() && std::ranges::count(kLocal, std::string_view(space->type)) > 0;
 }
 
-bool DirectoryWatch::add(const std::string& root, const std::string& path) {
+bool DirectoryWatch::add(const std::string& root, const std::string& path, bool with_contents) {
   if (!inotify_) inotify_ = Descriptor(::inotify_init1(IN_NONBLOCK | IN_CLOEXEC));
   if (!inotify_) return false;
-  const int watch = ::inotify_add_watch(inotify_.get(), (root + '/' + path).c_str(),
-                                        IN_CREATE | IN_DELETE | IN_MOVE | IN_MOVE_SELF | IN_ONLYDIR | IN_DONT_FOLLOW);
+  const std::uint32_t contents = with_contents ? IN_CLOSE_WRITE | IN_ATTRIB : 0;
+  const int watch =
+      ::inotify_add_watch(inotify_.get(), (root + '/' + path).c_str(),
+                          contents | IN_CREATE | IN_DELETE | IN_MOVE | IN_MOVE_SELF | IN_ONLYDIR | IN_DONT_FOLLOW);
   if (watch >= 0) paths_[watch] = path;
   return watch >= 0;
 }

@@ -22,7 +22,8 @@ class DirectoryWatch {
   };
 
   // Watches `root`/`path` until it is removed. False if it cannot, such as at the kernel's limit.
-  bool add(const std::string& root, const std::string& path);
+  // `with_contents` also reports a file that was written and closed, or has got new times.
+  bool add(const std::string& root, const std::string& path, bool with_contents);
   // Does not wait.
   std::vector<Change> take_changes();
 

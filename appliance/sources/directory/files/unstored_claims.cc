@@ -38,6 +38,7 @@ void UnstoredClaims::load() {
 
 // A file that was reported comes back if its disk was only absent.
 void UnstoredClaims::add(const std::string& location) {
+  if (dropped_path_of(location).empty()) return;  // a kept file, which its owner may remove
   if (lost_.withdraw(location)) unsaved_ = true;
   if (is_watched_.insert_or_assign(location, true).second) unsaved_ = true;
 }

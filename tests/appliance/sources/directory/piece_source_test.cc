@@ -1293,8 +1293,8 @@ TEST(PieceConfig, Key_IsRefusedWhereItCannotWork) {
   EXPECT_EQ(errors_of_pieces(key, path, "max_record_bytes = '9MiB'"), "");
   EXPECT_EQ(errors_of_pieces("pieces_above = 'never'\nsplit = 'lines'", ""), "");
   EXPECT_PRED_FORMAT2(IsSubstring, "source.pieces_above", errors_of_pieces("pieces_above = '1MiB'"));
-  EXPECT_PRED_FORMAT2(IsSubstring, "cannot be used with `split`", errors_of_pieces(key + "split = 'lines'"));
-  EXPECT_PRED_FORMAT2(IsSubstring, "with `follow`", errors_of_pieces(key + "split = 'csv'\nfollow = true"));
+  EXPECT_PRED_FORMAT2(IsSubstring, "warning: has no effect", errors_of_pieces(key + "split = 'lines'"));
+  EXPECT_EQ(errors_of_pieces(key + "split = 'csv'\nfollow = true", ""), "");
   EXPECT_PRED_FORMAT2(IsSubstring, "raise spool.max_record_bytes",
                       errors_of_pieces(key, path, "max_record_bytes = '8MiB'"));
   EXPECT_PRED_FORMAT2(IsSubstring, "source.identity must be", errors_of_pieces(key + "identity = 'payload_hash'"));
