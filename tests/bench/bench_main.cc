@@ -86,6 +86,7 @@ int main(int argc, char** argv) {
                               {"file_rate", measure_file_rate, false, false},
                               {"drop_waiting", measure_drop_waiting, false, false},
                               {"drop_delay", measure_drop_delay, false, false},
+                              {"keep_files", measure_kept_files, false, false},
                               {"follow_csv", measure_follow_csv, false, false},
                               {"follow_growth", measure_follow_growth, false, false},
                               {"follow_append", measure_follow_append, false, false},

@@ -52,6 +52,7 @@ void measure_http(const Scale& scale);
 void measure_web(const Scale& scale);
 void measure_drop_waiting(const Scale& scale);
 void measure_drop_delay(const Scale& scale);
+void measure_kept_files(const Scale& scale);
 void measure_follow_csv(const Scale& scale);
 void measure_follow_growth(const Scale& scale);
 void measure_follow_append(const Scale& scale);

@@ -60,6 +60,7 @@
 #
 # drop_waiting (100,000 files in a drop directory; ten minutes) runs only when named.
 # So do drop_delay (40,000 empty directories), follow_csv, follow_growth, follow_append and follow_idle.
+# keep_files (100,000 kept files; a quarter of an hour) runs only when named. It installs rclone from conda-forge.
 #
 # wear_nats_source (seven minutes; needs root) runs only when named. It unpacks nats-server from Debian 13 and unstable.
 #
@@ -104,7 +105,7 @@ while [ $# -gt 0 ]; do
     outbox_bytes | outbox_slow_link | outbox_10k) names+=("$1") ;;
     follow_csv | follow_growth | follow_append | follow_idle) names+=("$1") ;;
     intake_mqtt | held_topics) names+=("$1") ;;
-    drop_waiting | drop_delay | stick_parts) names+=("$1") ;;
+    drop_waiting | drop_delay | keep_files | stick_parts) names+=("$1") ;;
     file_kills | file_alarm | file_cuts | file_rate) names+=("$1") ;;
     coherence | drain_mqtt | fleet_10k) names+=("$1") ;;
     idle | idle_wakeups | idle_cpu) names+=(idle) ;;
@@ -141,7 +142,7 @@ fi
 if [[ " ${names[*]} " =~ " file_"(cuts|rate)" " ]] && unpacked=$(install_from_conda_forge minio-server); then
   export HOLDFAST_MINIO=$unpacked/bin/minio
 fi
-if [[ " ${names[*]} " == *" file_rate "* ]] && unpacked=$(install_from_conda_forge rclone); then
+if [[ " ${names[*]} " =~ " "(file_rate|keep_files)" " ]] && unpacked=$(install_from_conda_forge rclone); then
   export HOLDFAST_RCLONE=$unpacked/bin/rclone
 fi
 exec build/release/tests/bench/holdfast_bench "${quick[@]}" "${inputs[@]}" "$directory" "${names[@]}"

@@ -2,6 +2,7 @@
 // on the same machine. Message n is acknowledged once its PUBACK has arrived, or once its file is synced in the
 // directory. From then on it must be in the directory, in the spool or at the hub, whole. Repeats are allowed.
 // Some messages are lines of followed files. Each must be stored or still unread, and may have only one key.
+// Some files are kept. Each must stay in its place, be stored if the source remembers it, and have only one key.
 // The larger files travel in pieces, which are joined on the same disk. No file there may be partial.
 #include <fmt/format.h>
 #include <net/if.h>
@@ -50,6 +51,11 @@ bool is_line(std::uint64_t number) {
   return is_file(number) && number % kGroup >= kFilesInGroup - kLinesInGroup;
 }
 
+// With a file in pieces in every eighth group.
+bool is_kept(std::uint64_t number) {
+  return number % kGroup == 2 || number % (8 * kGroup) == 1;
+}
+
 std::uint64_t index_in_log(std::uint64_t number) {
   return number / kGroup % kGroupsInLog * kLinesInGroup + number % kLinesInGroup;
 }
@@ -87,9 +93,10 @@ struct Box::Parts {
       : directory(std::move(directory_in)), outside(outside_in), wrong(std::move(wrong_in)) {}
 
   const std::string directory, state_dir = parent_path(directory), drop_dir = state_dir + "/drop";
+  const std::string card_dir = state_dir + "/card";
   Outside& outside;
   const std::function<void(const std::string&)> wrong;
-  std::unique_ptr<FileSystem> fs, drop, logs;
+  std::unique_ptr<FileSystem> fs, drop, logs, card;
   const DirectoryOptions log_options{.name = "gauge",
                                      .directory = state_dir + "/logs",
                                      .subject = "files.gauge",
@@ -102,7 +109,7 @@ struct Box::Parts {
   TargetNumber hub{};
   RouteNumber route{};
   JoiningHub joining_hub{state_dir + "/joined", std::string(kSite)};
-  std::uint64_t files_found = 0, files_joined = 0, lines_stored = 0;
+  std::uint64_t files_found = 0, files_joined = 0, lines_stored = 0, kept_stored = 0;
 
   std::mutex mutex;
   std::condition_variable ended;
@@ -125,6 +132,7 @@ struct Box::Parts {
   void find_joined(std::vector<bool>& found);
   bool deliver_piece(const DueRecord& piece);
   void check_lines(const std::vector<bool>& found);
+  void check_kept(const std::vector<bool>& found);
   void check_key(std::uint64_t number, const std::string& record_key);
   void take_in(Source& source);
   void produce(std::uint32_t seed, const Acknowledged& acknowledged);
@@ -141,18 +149,21 @@ Box::~Box() = default;
 Result<void> Box::Parts::open() {
   if (!bring_up_loopback()) return Error{ErrorKind::io, "there is no loopback interface"};
   ::mkdir(drop_dir.c_str(), 0700);
+  ::mkdir(card_dir.c_str(), 0700);
   ::mkdir((state_dir + "/joined").c_str(), 0700);
   ::mkdir(log_options.directory.c_str(), 0700);
   auto log_files = open_posix_file_system(log_options.directory);
   auto state_files = open_posix_file_system(state_dir);
   auto spool_files = open_posix_file_system(directory);
   auto drop_files = open_posix_file_system(drop_dir);
-  if (!state_files || !spool_files || !drop_files || !log_files)
+  auto card_files = open_posix_file_system(card_dir);
+  if (!state_files || !spool_files || !drop_files || !log_files || !card_files)
     return Error{ErrorKind::io, "a directory cannot be opened"};
   HOLDFAST_TRY((*state_files)->sync_directory(""));
   fs = std::move(*spool_files);
   drop = std::move(*drop_files);
   logs = std::move(*log_files);
+  card = std::move(*card_files);
   SpoolOptions options;
   options.site = kSite;
   options.journal_bytes = std::size_t{1} << 20;
@@ -189,8 +200,9 @@ void Box::check(std::uint32_t /*seed*/, bool /*everything*/) {
   parts.find_in_directory(found);
   parts.find_joined(found);
   parts.check_lines(found);
+  parts.check_kept(found);
   for (std::uint64_t number = 1; number <= parts.outside.acknowledged(); ++number) {
-    if (is_line(number) || found[number] || parts.outside.has(Upstream::hub, number)) continue;
+    if (is_line(number) || is_kept(number) || found[number] || parts.outside.has(Upstream::hub, number)) continue;
     return parts.wrong(fmt::format("{} {} is lost", is_file(number) ? "file" : "acknowledged MQTT message", number));
   }
   const auto audit = parts.spool->audit();
@@ -260,14 +272,27 @@ void Box::Parts::check_lines(const std::vector<bool>& found) {
   if (unread->count.value_or(unstored) < unstored) wrong("a position is beyond a line that is not stored");
 }
 
-// The two settlement marks, which this workload does not use otherwise, keep one bit of a line's key. So a second key
-// is found for half of the lines that get one.
+void Box::Parts::check_kept(const std::vector<bool>& found) {
+  KeptList list(state_dir, "card");
+  if (const auto loaded = unless_missing(list.load()); !loaded) return wrong("the kept files: " + loaded.error().text);
+  kept_stored = list.size();
+  for (std::uint64_t number = 1; number <= outside.acknowledged(); ++number) {
+    if (!is_kept(number)) continue;
+    const std::string name = fmt::format("{}.jpg", number);
+    if (!card->inspect(name)) return wrong(fmt::format("kept file {} is gone", number));
+    if (list.latest_of(name) != nullptr && !found[number] && !outside.has(Upstream::hub, number))
+      return wrong(fmt::format("kept file {} is remembered, and not stored", number));
+  }
+}
+
+// The two settlement marks, which this workload does not use otherwise, keep one bit of the key of a line or a kept
+// file. So a second key is found for half of those that get one.
 void Box::Parts::check_key(std::uint64_t number, const std::string& record_key) {
-  if (!is_line(number)) return;
+  if (!is_line(number) && !is_kept(number)) return;
   const Upstream mark = sha256(as_bytes(record_key))[0] % 2 == 0 ? Upstream::hub : Upstream::shore;
   if (!outside.settled(mark, number)) outside.settle(mark, std::array{number});
   if (outside.settled(Upstream::hub, number) && outside.settled(Upstream::shore, number))
-    wrong(fmt::format("line {} has two keys", number));
+    wrong(fmt::format("message {} has two keys", number));
 }
 
 void Box::work(std::uint32_t seed, Nanoseconds time, const std::function<void(std::uint64_t)>& acknowledged) {
@@ -291,11 +316,17 @@ void Box::work(std::uint32_t seed, Nanoseconds time, const std::function<void(st
   gate.open({parts.spool.get(), &router,
              std::make_shared<const IntakeRules>(IntakeRules{std::string(kSite), {Strategy::request}})});
   DirectorySource drop(drop_options, gate);
+  DirectoryOptions card_options = drop_options;
+  card_options.name = "card";
+  card_options.directory = parts.card_dir;
+  card_options.keeps_files = true;
+  DirectorySource card(card_options, gate);
   FollowSource logs(parts.log_options);
 
   std::vector<std::jthread> threads;
   threads.emplace_back([&] { parts.take_in(listener); });
   threads.emplace_back([&] { parts.take_in(drop); });
+  threads.emplace_back([&] { parts.take_in(card); });
   threads.emplace_back([&] { parts.take_in(logs); });
   threads.emplace_back([&] { parts.produce(seed, acknowledged); });
   threads.emplace_back([&] { parts.deliver_and_maintain(seed + 1); });
@@ -307,6 +338,7 @@ void Box::work(std::uint32_t seed, Nanoseconds time, const std::function<void(st
   parts.ended.notify_all();
   listener.interrupt();
   drop.interrupt();
+  card.interrupt();
   logs.interrupt();
 }
 
@@ -345,13 +377,14 @@ void Box::Parts::produce(std::uint32_t seed, const Acknowledged& acknowledged) {
 }
 
 Result<void> Box::Parts::write_file(std::uint64_t number) const {
-  HOLDFAST_TRY(unless_missing(drop->remove("next.tmp")));
-  auto file = drop->open("next.tmp", OpenMode::create_new);
+  FileSystem& place = is_kept(number) ? *card : *drop;
+  HOLDFAST_TRY(unless_missing(place.remove("next.tmp")));
+  auto file = place.open("next.tmp", OpenMode::create_new);
   if (!file) return file.error();
   HOLDFAST_TRY((*file)->write_at(0, as_bytes(payload_of(number))));
   HOLDFAST_TRY((*file)->sync());
-  HOLDFAST_TRY(drop->rename("next.tmp", fmt::format("{}.jpg", number), Rename::replace));
-  return drop->sync_directory("");
+  HOLDFAST_TRY(place.rename("next.tmp", fmt::format("{}.jpg", number), Rename::replace));
+  return place.sync_directory("");
 }
 
 // At a fixed offset, so that a line which is written again after a power cut is in its log once.
@@ -414,9 +447,9 @@ bool Box::close() {
 std::string Box::summary() const {
   const SpoolStatus status = parts_->spool->status();
   return fmt::format(
-      "boot {} acknowledged {} in the directory {} joined {} in custody {} delivered twice {} lines stored {}",
+      "boot {} acknowledged {} in the directory {} joined {} in custody {} delivered twice {} lines stored {} kept {}",
       status.boot, parts_->outside.acknowledged(), parts_->files_found, parts_->files_joined, status.in_custody,
-      parts_->outside.repeats(), parts_->lines_stored);
+      parts_->outside.repeats(), parts_->lines_stored, parts_->kept_stored);
 }
 
 }  // namespace holdfast
