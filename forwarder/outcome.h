@@ -60,6 +60,7 @@ struct Outcome {
   std::optional<HubMark> mark = {};
   bool is_repeat_at_hub = false;  // the hub knew the record, and does not pass it on again
   bool judges_record = false;     // rejected by a gateway's target with TargetFactory::judges_each_record()
+  bool is_unchecked = false;      // duplicate: the upstream remembers the key, but may have lost the data
 };
 
 inline Outcome accepted(OutcomeKind kind = OutcomeKind::delivered) {

@@ -30,9 +30,17 @@ inline std::string_view refill_state_name(RefillState state) {
   return kNames.at(static_cast<std::size_t>(state));
 }
 
-// Acceptance times since 1970. Both ends belong to it.
+// The id of a refill with --replace begins with these 24 bits, so the option reaches the target with each copy (K12).
+inline constexpr RefillId kReplacingIdMask = 0xffffff0000000000, kReplacingIdPrefix = 0x5e91ac0000000000;
+
+inline bool is_replacing(RefillId id) {
+  return (id & kReplacingIdMask) == kReplacingIdPrefix;
+}
+
+// Times since 1970. Both ends belong to it.
 struct RefillPeriod {
   Nanoseconds since{0}, until{0};
+  bool by_delivery = false;  // when the target confirmed the records, instead of when they were accepted
   bool operator==(const RefillPeriod&) const = default;
 };
 
@@ -52,6 +60,8 @@ struct RefillStatus {
   bool is_from_hub = false;                      // on a device: its only target is the gateway that asked
   std::string detail{};                          // why it is incomplete, or what it waits for; a clause
   RefillWait wait = RefillWait::none;
+  bool is_unchecked = false;       // the target has recognised some of `already_there` by their keys alone
+  bool is_only_too_early = false;  // it is incomplete only because its period begins before the kept records
   bool operator==(const RefillStatus&) const = default;
 };
 
@@ -64,6 +74,7 @@ struct CopyAllowance {
   std::function<std::int64_t(std::size_t stored_bytes)> cost{};  // empty without uplinks
   std::int64_t window_cost = kUnlimited;                         // a single copy may exceed it
   std::int64_t share = kUnlimited, left = kUnlimited;            // of the budget, for copies
+  bool has_only_refused = false;                                 // the target has refused each record that waits for it
 };
 
 enum class RefillStep : std::uint8_t {

@@ -17,6 +17,7 @@ enum class RefillState : std::uint8_t { waiting, sending, done, incomplete, canc
 struct RefillOrder {
   std::uint64_t id = 0;  // random, and never 0
   Nanoseconds since{0}, until{0};
+  bool by_delivery = false;  // as in RefillPeriod
 
   bool operator==(const RefillOrder&) const = default;
 };
@@ -28,6 +29,8 @@ struct RefillReport {
   RefillState state = RefillState::waiting;
   std::uint64_t sent = 0;  // copies that the gateway has confirmed
   std::optional<std::uint64_t> total{};
+  bool knows_delivery_times = true;  // false up to release 0.6.0
+  bool is_only_too_early = false;    // as in RefillStatus
 
   bool operator==(const RefillReport&) const = default;
 };

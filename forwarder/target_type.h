@@ -139,6 +139,12 @@ class TargetFactory {
   virtual bool ignores_repeats() const { return false; }
   // What `refill start` warns of, as a clause with its remedy; may be empty.
   virtual std::string refill_note() const { return {}; }
+  // What to do if the records behind Outcome::is_unchecked are missing, as a clause.
+  virtual std::string unchecked_advice() const { return {}; }
+  // What `refill start --replace` overwrites. `invalid` with the reason if the target cannot do that.
+  virtual Result<std::string> replaced_by_refill() const {
+    return Error{ErrorKind::invalid, "it is no SQL target; delete what is wrong there, and refill without the option"};
+  }
   virtual TargetDefaults defaults() const { return {}; }
   // The records of `in_flight` requests or of one batch; zero if the type has neither key.
   virtual std::size_t records_at_once() const { return 0; }

@@ -17,6 +17,7 @@ struct KeptQuery {
   Sequence below = UINT64_MAX;  // Spool::next_sequence() when the request was made
   // Whether the present routes give the record to the target. Empty accepts all. It must not call the spool.
   std::function<bool(const DueRecord&)> accepts{};
+  bool horizon_is_gap = true;  // otherwise only KeptPage::meets_horizon shows it
 };
 
 // The caller may store it. It stays valid across restarts, wherever the records move meanwhile.
@@ -29,7 +30,14 @@ struct KeptCursor {
 struct KeptPage {
   // In order of sequence, each once, with the key and the times of its first delivery. They have no `id`.
   std::vector<DueRecord> records;
-  bool is_last = false;  // a page before the last may be empty
+  bool is_last = false;        // a page before the last may be empty
+  bool meets_horizon = false;  // the period reaches back to records that may not be kept
+};
+
+// Where the records begin that a target may have confirmed since some time. The default excludes none.
+struct DeliveryStart {
+  Sequence first = 1;
+  Nanoseconds arrived{0};  // since 1970; none of them was committed to this spool before
 };
 
 struct KeptCount {

@@ -139,6 +139,10 @@ class Spool {
   // What read_kept() would return from a new cursor. It reads those records. `unavailable` also after `stop`.
   Result<KeptCount> count_kept(const KeptQuery& query, const std::stop_token& stop = {});
   KeptStatus kept() const;  // as in status(), and cheaper
+  // While it is set, no kept file is removed for its age. It does not survive a restart.
+  void hold_kept(bool holds);
+  // `time` is since 1970. The result may include earlier deliveries, but misses no later one (R290).
+  DeliveryStart delivered_since(TargetNumber target, Nanoseconds time);
   // Durably notes that records accepted up to this time may be missing, for a reason that only the caller knows.
   Result<void> raise_horizon(Nanoseconds accepted);
   // A record is a copy exactly if it has such a route, on which each target is required and nothing expires. Give it a

@@ -17,6 +17,7 @@
 #include "appliance/status/report_memo.h"
 #include "appliance/status/status_answer.h"
 #include "forwarder/delivery/state/sent_records.h"
+#include "forwarder/encoding/utc_time.h"
 #include "spool/base/ascii.h"
 
 namespace holdfast {
@@ -296,10 +297,20 @@ Result<Json> refill_start(const Premises& premises, const Json& arguments) {
   return premises.refills != nullptr ? premises.refills->start(arguments) : nothing_is_kept();
 }
 
-Result<Json> refill_list(const Premises& premises, const Json&) {
-  const Json all = status_answer(premises.status());
-  return Json(
-      Json::Fields{{"refills", all["refills"].list()}, {"kept_since", all["kept_since"]}, {"kept", all["kept"]}});
+// With `delivered_since`, a hub tells from when on its devices had sent it those records.
+Result<Json> refill_list(const Premises& premises, const Json& arguments) {
+  const ApplianceStatus status = premises.status();
+  const Json all = status_answer(status);
+  Json answer =
+      Json::Fields{{"refills", all["refills"].list()}, {"kept_since", all["kept_since"]}, {"kept", all["kept"]}};
+  const auto since = parse_time(arguments["delivered_since"].text());
+  const std::string& name = arguments["target"].text();
+  if (!since || std::ranges::count(status.spool.targets, name, &TargetStatus::name) == 0) return answer;
+  const Result<TargetNumber> target = premises.spool.target_number(name);
+  if (!target) return target.error();
+  const DeliveryStart start = premises.spool.delivered_since(*target, Nanoseconds(*since));
+  answer.set("arrived_since", format_time(start.arrived.count()));
+  return answer;
 }
 
 Result<Json> refill_cancel(const Premises& premises, const Json& arguments) {

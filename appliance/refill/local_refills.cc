@@ -40,7 +40,11 @@ const char* refill_wait_text(RefillWait wait) {
          "more";
 }
 
-std::string refill_gap_warning(const KeptStatus& kept) {
+std::string refill_gap_warning(const KeptStatus& kept, bool has_gap) {
+  if (!has_gap)
+    return "the period begins before the kept records, so the refill will end as incomplete, without an alert; this "
+           "spool " +
+           kept_reach_text(kept);
   return "some records of the period may not have been kept or match no route, so the refill will end as incomplete; "
          "this spool " +
          kept_reach_text(kept);
@@ -74,10 +78,11 @@ class LocalRefills::OfTarget final : public TargetRefills {
     if (order && !is_known) {
       refills.push_back({.id = id,
                          .target = name_,
-                         .period = {order->since, order->until},
+                         .period = {order->since, order->until, order->by_delivery},
                          .below = owner_.environment_.spool.next_sequence(),
                          .is_from_hub = true,
                          .is_followed = true});
+      owner_.skip_earlier_deliveries(refills.back());
     }
     return owner_.store(std::move(refills));
   }
@@ -124,8 +129,12 @@ class LocalRefills::OfTarget final : public TargetRefills {
   RefillReport followed() const {
     const std::lock_guard lock(owner_.mutex_);
     for (const StoredRefill& refill : owner_.refills_) {
-      if (refill.is_followed && refill.target == name_)
-        return {.id = refill.id, .state = refill.state, .sent = refill.sent, .total = refill.total};
+      if (!refill.is_followed || refill.target != name_) continue;
+      return {.id = refill.id,
+              .state = refill.state,
+              .sent = refill.sent,
+              .total = refill.total,
+              .is_only_too_early = status_of_refill(refill, "").is_only_too_early};
     }
     return {};
   }
@@ -159,6 +168,7 @@ Result<void> LocalRefills::load() {
     // Copies that cannot be removed now stay queued like other records.
     if (!stop(refill, RefillState::incomplete)) refill.state = RefillState::incomplete;
   }
+  hold_kept_records();
   HOLDFAST_TRY(file_.sync_loaded());
   return *loaded == refills_ ? Result<void>() : store(refills_);
 }
@@ -178,9 +188,21 @@ bool LocalRefills::has_yet_to_read(const QuarantinedRecord& record, std::span<co
          });
 }
 
+// K11.
+void LocalRefills::skip_earlier_deliveries(StoredRefill& refill) const {
+  if (refill.period.by_delivery)
+    refill.cursor.after = environment_.spool.delivered_since(target_of(refill), refill.period.since).first - 1;
+}
+
 RefillSender LocalRefills::sender_for(const StoredRefill& refill) const {
   const Config& config = environment_.config;
   KeptQuery query{target_of(refill), refill.period.since, refill.period.until, refill.below};
+  if (refill.period.by_delivery) {
+    query = {.target = query.target, .below = query.below};
+    query.accepts = [until = refill.period.until](const DueRecord& record) {
+      return !record.clock_trusted || Nanoseconds(record.accepted_wall_ns) <= until;  // it was delivered still later
+    };
+  }
   std::set<RouteNumber> routes;
   for (std::size_t route = 0; route < config.routes.size(); ++route) {
     if (std::ranges::count(config.routes[route].targets, refill.target) > 0)
@@ -199,13 +221,16 @@ Result<Json> LocalRefills::start(const Json& arguments) {
   if (!keeps()) return nothing_is_kept();
   const std::string& target = arguments["target"].text();
   HOLDFAST_TRY(check_refill_target(environment_.config.targets, target, arguments["allow_repeats"].flag()));
-  const auto since = parse_time(arguments["since"].text());
+  const bool replaces = arguments["replace"].flag(), by_delivery = !arguments["delivered_since"].is_null();
+  if (replaces) HOLDFAST_TRY(replaced_in(*find_target(environment_.config, target)));
+  const auto since = parse_time(arguments[by_delivery ? "delivered_since" : "since"].text());
   // Without an end, no clock decides which records came before the request.
   const auto until = arguments["until"].is_null() ? Nanoseconds::max().count() : parse_time(arguments["until"].text());
   if (!since || !until || *since > *until)
     return Error{ErrorKind::invalid, "since and until must be times, and since must not be the later one"};
-  StoredRefill refill{
-      new_refill_id(), target, {Nanoseconds(*since), Nanoseconds(*until)}, environment_.spool.next_sequence()};
+  const RefillPeriod period{Nanoseconds(*since), Nanoseconds(*until), by_delivery};
+  StoredRefill refill{new_refill_id(replaces), target, period, environment_.spool.next_sequence()};
+  skip_earlier_deliveries(refill);
   // If this count fails or takes too long, the target's thread completes it.
   RefillSender counter = sender_for(refill);
   const Nanoseconds deadline = environment_.clock.monotonic() + kLongestCountAtStart;
@@ -224,7 +249,8 @@ Result<Json> LocalRefills::start(const Json& arguments) {
   if (std::ranges::count_if(refills_, is_unfinished) == 1)
     sender_.emplace(sender_for(refill)).continue_count_of(counter);
   Json answer = answer_for(refill.id);
-  if (counter.has_counted_gap()) answer.set("warning", refill_gap_warning(environment_.spool.kept()));
+  if (counter.has_counted_gap() || refill.is_too_early)
+    answer.set("warning", refill_gap_warning(environment_.spool.kept(), counter.has_counted_gap()));
   return answer;
 }
 
@@ -263,6 +289,7 @@ Result<void> LocalRefills::store(Refills changed) {
   }
   synced_at_.reset();
   HOLDFAST_TRY(store_progress(std::move(changed)));
+  hold_kept_records();
   const std::lock_guard lock(mutex_);
   wait_ = RefillWait::none;
   load_error_.clear();
@@ -279,6 +306,11 @@ Result<void> LocalRefills::store_progress(Refills changed) {
   const std::lock_guard lock(mutex_);
   refills_ = std::move(changed);
   return {};
+}
+
+// K1.
+void LocalRefills::hold_kept_records() {
+  environment_.spool.hold_kept(std::ranges::any_of(refills_, is_unfinished));
 }
 
 std::shared_ptr<TargetRefills> LocalRefills::of_target(const std::string& name) {

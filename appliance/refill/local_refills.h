@@ -50,6 +50,7 @@ class LocalRefills final : public RefillService {
   bool keeps() const { return environment_.config.spool.keep_delivered > Nanoseconds(0); }
   Result<void> load();
   TargetNumber target_of(const StoredRefill& refill) const;  // of an open one
+  void skip_earlier_deliveries(StoredRefill& refill) const;
   RefillSender sender_for(const StoredRefill& refill) const;
   std::vector<RefillStatus> list() const;
   Json answer_for(RefillId id) const;
@@ -57,6 +58,7 @@ class LocalRefills final : public RefillService {
   Result<void> stop(StoredRefill& refill, RefillState outcome);
   Result<void> store(Refills changed);
   Result<void> store_progress(Refills changed);
+  void hold_kept_records();
 
   const RefillEnvironment environment_;
 

@@ -16,10 +16,15 @@ constexpr std::size_t kRefillSlotBytes = std::size_t{32} << 10;
 constexpr std::size_t kLongestRefillTarget = 64;
 constexpr std::string_view kRefillMagic = "HFRF0001";
 
-// In the order of the format.
-auto refill_flags(auto& refill) {
-  return std::array{&refill.is_from_hub, &refill.is_followed,          &refill.cursor.has_gap,
-                    &refill.is_read,     &refill.may_have_lost_copies, &refill.was_unconfigured};
+// In the order of the format, by byte and then by bit. Release 0.6.0 takes any bit of a byte for its first.
+template <typename Refill, typename Flag = decltype(&std::declval<Refill&>().is_read)>
+std::array<std::vector<Flag>, 6> refill_flags(Refill& refill) {
+  return {{{&refill.is_from_hub},
+           {&refill.is_followed},
+           {&refill.cursor.has_gap, &refill.is_too_early, &refill.period.by_delivery, &refill.is_unchecked},
+           {&refill.is_read},
+           {&refill.may_have_lost_copies},
+           {&refill.was_unconfigured}}};
 }
 auto refill_numbers(auto& refill) {
   return std::array{&refill.id,   &refill.below,         &refill.cursor.after, &refill.committed,
@@ -32,7 +37,11 @@ auto refill_times(auto& refill) {
 void write_refill(const StoredRefill& refill, ByteWriter& out) {
   out.prefixed(as_bytes(refill.target));
   out.u8(static_cast<std::uint8_t>(refill.state));
-  for (const bool* flag : refill_flags(refill)) out.u8(*flag ? 1 : 0);
+  for (const auto& flags : refill_flags(refill)) {
+    unsigned bits = 0;
+    for (std::size_t bit = 0; bit < flags.size(); ++bit) bits |= *flags[bit] ? 1U << bit : 0U;
+    out.u8(static_cast<std::uint8_t>(bits));
+  }
   for (const std::uint64_t* number : refill_numbers(refill)) out.u64(*number);
   for (const Nanoseconds* time : refill_times(refill)) out.u64(static_cast<std::uint64_t>(time->count()));
   out.u64(refill.total ? *refill.total + 1 : 0);
@@ -41,7 +50,10 @@ void write_refill(const StoredRefill& refill, ByteWriter& out) {
 bool read_refill(ByteReader& in, StoredRefill& refill) {
   refill.target = as_text(in.prefixed());
   refill.state = static_cast<RefillState>(in.u8());
-  for (bool* flag : refill_flags(refill)) *flag = in.u8() != 0;
+  for (const auto& flags : refill_flags(refill)) {
+    const unsigned bits = in.u8();
+    for (std::size_t bit = 0; bit < flags.size(); ++bit) *flags[bit] = (bits >> bit & 1U) != 0;
+  }
   for (std::uint64_t* number : refill_numbers(refill)) *number = in.u64();
   for (Nanoseconds* time : refill_times(refill)) *time = Nanoseconds(static_cast<std::int64_t>(in.u64()));
   if (const std::uint64_t total = in.u64(); total > 0) refill.total = total - 1;
@@ -53,6 +65,7 @@ std::string why_incomplete(const StoredRefill& refill) {
   if (refill.was_unconfigured) return "its target or keep_delivered was removed from the configuration";
   std::string text;
   const auto add = [&](const std::string& cause) { text += (text.empty() ? "" : ", and ") + cause; };
+  if (refill.is_too_early) add("the period begins before the kept records, so earlier ones were not sent");
   if (refill.cursor.has_gap)
     add("some records of the period may not have been kept, match no route, or are only a part of a large file");
   if (refill.sent < refill.committed)
@@ -67,6 +80,9 @@ RefillStatus status_of_refill(const StoredRefill& refill, const std::string& sit
   RefillStatus status{refill.id, site, {refill.target}, refill.period, refill.state, refill.sent, refill.total};
   if (refill.already_there > 0) status.already_there = refill.already_there;
   status.is_from_hub = refill.is_from_hub;
+  status.is_unchecked = refill.is_unchecked;
+  status.is_only_too_early = refill.state == RefillState::incomplete && refill.is_too_early &&
+                             !refill.was_unconfigured && !refill.lacks_copies();
   if (refill.state == RefillState::incomplete) status.detail = why_incomplete(refill);
   return status;
 }

@@ -31,9 +31,13 @@ struct StoredRefill {
   std::uint64_t committed = 0, sent = 0, already_there = 0;
   std::uint64_t loss_mark = 0;  // changes if the spool loses a record or its counts
   bool may_have_lost_copies = false;
+  bool is_too_early = false;      // the period began before the kept records when they were counted
+  bool is_unchecked = false;      // as in RefillStatus
   bool was_unconfigured = false;  // its target or keep_delivered was removed
   Nanoseconds ended_at{0};        // since 1970; 0 until a trusted clock has seen it ended
 
+  // Of the records that it has counted.
+  bool lacks_copies() const { return sent != committed || cursor.has_gap || may_have_lost_copies; }
   bool operator==(const StoredRefill&) const = default;
 };
 

@@ -8,9 +8,18 @@
 
 namespace holdfast {
 
-RefillId new_refill_id() {
+RefillId new_refill_id(bool replaces) {
   std::random_device source;
-  return std::uniform_int_distribution<RefillId>(1, std::numeric_limits<RefillId>::max())(source);
+  for (;;) {
+    const RefillId id = std::uniform_int_distribution<RefillId>(1, std::numeric_limits<RefillId>::max())(source);
+    if (replaces) return kReplacingIdPrefix | (id & ~kReplacingIdMask);
+    if (!is_replacing(id)) return id;
+  }
+}
+
+Result<std::string> replaced_in(const TargetConfig& target) {
+  const Result<std::string> replaced = target.factory->replaced_by_refill();
+  return replaced ? replaced : within("target \"" + target.name + "\" cannot honour --replace", replaced.error());
 }
 
 Result<void> check_refill_target(const std::vector<TargetConfig>& targets, const std::string& name,

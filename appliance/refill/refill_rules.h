@@ -9,10 +9,12 @@
 
 namespace holdfast {
 
-// Random, and never 0.
-RefillId new_refill_id();
+// Random, and never 0. is_replacing() returns `replaces` for it.
+RefillId new_refill_id(bool replaces = false);
 
 // `invalid` if the target is unknown, is a gateway, or would store a repeat without `allow_repeats`.
 Result<void> check_refill_target(const std::vector<TargetConfig>& targets, const std::string& name, bool allow_repeats);
+// What --replace overwrites in the target. `invalid` if it cannot honour that option.
+Result<std::string> replaced_in(const TargetConfig& target);
 
 }  // namespace holdfast

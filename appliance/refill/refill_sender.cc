@@ -57,7 +57,9 @@ Arrival copy_of(DueRecord record, RefillId id, RouteNumber route, const std::str
 // A record without a route may have been the target's, under a source or subject that has since been renamed.
 Result<KeptPage> RefillSender::read_page(KeptCursor& cursor, std::size_t records, std::size_t bytes) {
   KeptQuery query = query_;
+  query.horizon_is_gap = false;
   query.accepts = [&](const DueRecord& record) {
+    if (query_.accepts && !query_.accepts(record)) return false;
     const std::optional<bool> is_routed = routing_(record.envelope);
     if (!is_routed) cursor.has_gap = true;
     return is_routed.value_or(false);
@@ -66,8 +68,10 @@ Result<KeptPage> RefillSender::read_page(KeptCursor& cursor, std::size_t records
 }
 
 Result<void> RefillSender::count(StoredRefill& refill) {
+  count_cursor_.after = std::max(count_cursor_.after, refill.cursor.after);
   const auto page = read_page(count_cursor_, kRefillPageRecords, kRefillPageBytes);
   if (!page) return page.error();
+  refill.is_too_early = refill.is_too_early || page->meets_horizon;
   counted_ += page->records.size();
   for (const DueRecord& record : page->records) counted_files_.note(record);
   if (!page->is_last) return {};
@@ -79,7 +83,7 @@ Result<void> RefillSender::count(StoredRefill& refill) {
 Result<RefillStep> RefillSender::step(StoredRefill& refill, const CopyAllowance& allowance) {
   wait_ = RefillWait::none;
   // The hub may already have delivered a record whose receipt is lost or on a stick, and would drop its resend.
-  if (refill.is_from_hub && !refill.total) {
+  if (refill.is_from_hub && !refill.total && !allowance.has_only_refused) {
     const auto oldest = spool_.oldest_due(query_.target);
     if (!oldest) return oldest.error();
     if (oldest->value_or(refill.below) < refill.below) return RefillStep::waits;
@@ -112,6 +116,7 @@ void RefillSender::note_settled(StoredRefill& refill, const Outcome& outcome) {
   copy_space_.note_settled(clock_.monotonic());
   if (is_accepted(outcome)) refill.sent = std::min(refill.sent + 1, refill.committed);
   if (outcome.kind == OutcomeKind::duplicate) ++refill.already_there;
+  if (outcome.kind == OutcomeKind::duplicate && outcome.is_unchecked) refill.is_unchecked = true;
 }
 
 RefillSender::Space RefillSender::free_space(const StoredRefill& refill) const {
@@ -164,6 +169,7 @@ Result<RefillStep> RefillSender::commit_window(StoredRefill& refill, const CopyA
   KeptCursor cursor = refill.cursor;
   auto page = read_page(cursor, static_cast<std::size_t>(records), static_cast<std::size_t>(bytes));
   if (!page) return page.error();
+  if (page->meets_horizon && !refill.is_too_early) cursor.has_gap = true;  // counted records have been removed
   const std::span<DueRecord> found = page->records;
   next_bytes_ = found.empty() ? 0 : found.front().bytes;
   if (next_must_wait()) return RefillStep::waits;
@@ -175,7 +181,7 @@ Result<RefillStep> RefillSender::commit_window(StoredRefill& refill, const CopyA
   const std::size_t taken = found.empty() ? 0 : records_within_budget(found, allowance);
   if (taken < found.size()) cursor.after = found[taken - 1].sequence;
   for (const DueRecord& record : found.first(taken)) sent_files_.note(record);
-  const std::size_t copied = cursor.has_gap ? leave_out_cut_files(found.first(taken)) : taken;
+  const std::size_t copied = cursor.has_gap || refill.is_too_early ? leave_out_cut_files(found.first(taken)) : taken;
   if (copied > 0) HOLDFAST_TRY(commit(refill.id, found.first(copied)));
   refill.cursor = cursor;
   refill.is_read = page->is_last && taken == found.size();
@@ -214,7 +220,8 @@ Result<void> RefillSender::commit(RefillId id, std::span<DueRecord> records) {
 Result<RefillStep> RefillSender::end(StoredRefill& refill) {
   HOLDFAST_TRY(recount(refill));
   if (queued_ > 0) return RefillStep::waits;
-  const bool is_whole = refill.sent == refill.committed && !refill.cursor.has_gap && !refill.may_have_lost_copies;
+  if (refill.is_too_early && refill.committed < refill.total) refill.cursor.has_gap = true;
+  const bool is_whole = !refill.lacks_copies() && !refill.is_too_early;
   refill.state = is_whole ? RefillState::done : RefillState::incomplete;
   if (is_whole) refill.total = refill.sent;  // the routes may have changed since the count
   return RefillStep::ended;

@@ -9,7 +9,8 @@ namespace {
 constexpr std::size_t kQuarantineRowsAtOnce = 1024;
 
 bool covers_period(const RefillPeriod& outer, const RefillPeriod& inner) {
-  return outer.since <= inner.since && inner.until <= outer.until;
+  // A period by delivery includes the records that were accepted in it, but not the reverse.
+  return outer.since <= inner.since && inner.until <= outer.until && (outer.by_delivery || !inner.by_delivery);
 }
 
 // `earlier` has the periods of the target's refills whose copies may be in the quarantine.

@@ -59,7 +59,8 @@ std::vector<Alert> counted_losses(const ApplianceStatus& status) {
   // The latest of each target. A hub raises the alert for its own requests.
   std::map<std::string, const RefillStatus*> incomplete;
   for (const RefillStatus& refill : status.refills) {
-    if (refill.state == RefillState::incomplete && !refill.is_from_hub) incomplete[refill.targets.at(0)] = &refill;
+    if (refill.state == RefillState::incomplete && !refill.is_from_hub && !refill.is_only_too_early)
+      incomplete[refill.targets.at(0)] = &refill;
   }
   for (const auto& [target, refill] : incomplete) {
     add({refill->id, 1},

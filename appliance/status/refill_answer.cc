@@ -29,6 +29,10 @@ std::string kept_reach_text(const KeptStatus& kept) {
 
 Json refill_json(const RefillStatus& refill) {
   constexpr std::array kWaits{"", "queue", "budget", "space"};
+  std::string detail = refill.detail;
+  if (refill.is_unchecked)
+    detail += fmt::format("{}the target took {} of the copies as already there, which holdfast could not check",
+                          detail.empty() ? "" : "; ", count_text(refill.already_there.value_or(0)));
   return Json::Fields{
       {"id", refill_id_text(refill.id)},
       {"site", refill.site},
@@ -39,9 +43,12 @@ Json refill_json(const RefillStatus& refill) {
       {"already_there", refill.already_there ? Json(*refill.already_there) : Json()},
       {"since", format_time(refill.period.since.count())},
       {"until", refill.period.until == Nanoseconds::max() ? Json() : Json(format_time(refill.period.until.count()))},
+      {"by_delivery", refill.period.by_delivery},
+      {"replaces", is_replacing(refill.id)},
+      {"unchecked", refill.is_unchecked},
       {"from_hub", refill.is_from_hub},
       {"wait", kWaits.at(static_cast<std::size_t>(refill.wait))},
-      {"detail", refill.detail}};
+      {"detail", detail}};
 }
 
 bool is_open_refill(const Json& refill) {

@@ -5,16 +5,24 @@
 #include "forwarder/hub_mark_codec.h"
 
 namespace holdfast {
+namespace {
+
+constexpr std::uint64_t kKnowsDeliveryTimes = 1, kOnlyTooEarly = 2;  // of a report
+constexpr std::uint64_t kOrderByDelivery = 1;
+
+}  // namespace
 
 Bytes encode_refill_report(const RefillReport& report) {
   VarintWriter out;
   const auto& since = report.kept_since;
   out.number(since ? static_cast<std::uint64_t>(std::clamp<std::int64_t>(since->count(), 0, UINT32_MAX - 1)) + 1 : 0);
   out.number(report.id);
-  if (report.id == 0) return out.bytes();
-  out.number(static_cast<std::uint64_t>(report.state));
-  out.number(report.sent);
-  out.number(report.total ? *report.total + 1 : 0);
+  if (report.id != 0) {
+    out.number(static_cast<std::uint64_t>(report.state));
+    out.number(report.sent);
+    out.number(report.total ? *report.total + 1 : 0);
+  }
+  out.number((report.knows_delivery_times ? kKnowsDeliveryTimes : 0) | (report.is_only_too_early ? kOnlyTooEarly : 0));
   return out.bytes();
 }
 
@@ -28,6 +36,9 @@ std::optional<RefillReport> decode_refill_report(ByteView bytes) {
     report.sent = in.number(kLargestTotal);
     if (const std::uint64_t total = in.number(kLargestTotal); total > 0) report.total = total - 1;
   }
+  const std::uint64_t flags = in.done() ? 0 : in.number();
+  report.knows_delivery_times = (flags & kKnowsDeliveryTimes) != 0;
+  report.is_only_too_early = (flags & kOnlyTooEarly) != 0;
   return in.good() ? std::optional(report) : std::nullopt;
 }
 
@@ -37,6 +48,7 @@ Bytes encode_refill_answer(const RefillAnswer& answer) {
   if (!answer.order) return out.bytes();
   for (const Nanoseconds time : {answer.order->since, answer.order->until})
     out.number(static_cast<std::uint64_t>(std::max(time, Nanoseconds(0)).count()));
+  if (answer.order->by_delivery) out.number(kOrderByDelivery);
   return out.bytes();
 }
 
@@ -47,6 +59,7 @@ std::optional<RefillAnswer> decode_refill_answer(ByteView bytes) {
   if (const std::uint64_t id = in.number(); id != 0) {
     answer.order = RefillOrder{id, Nanoseconds(in.number(kLatestTime)), Nanoseconds(in.number(kLatestTime))};
     if (answer.order->since > answer.order->until) in.fail();
+    answer.order->by_delivery = !in.done() && (in.number() & kOrderByDelivery) != 0;
   }
   return in.good() ? std::optional(answer) : std::nullopt;
 }

@@ -465,7 +465,8 @@ void Forwarder::note_settled_copy(RefillId refill, const Outcome& outcome) {
   const std::lock_guard lock(mutex_);
   auto& counts = status_.duplicate_copies;
   if (counts.size() >= kMostCountedRefills && !counts.contains(refill)) counts.erase(counts.begin());
-  ++counts[refill];
+  DuplicateCopies& copies = counts[refill];
+  copies = {copies.count + 1, copies.is_unchecked || outcome.is_unchecked};
 }
 
 bool Forwarder::should_pause() {

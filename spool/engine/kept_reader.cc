@@ -253,9 +253,10 @@ Result<KeptPage> KeptPageReader::read(KeptCursor& cursor) {
   const KeptState& state = keeper_.store.state();
   KeptHorizon horizon = state.horizon;
   if ((state.dropped_targets & kept_target_bit(query_.target)) != 0) horizon.raise(state.dropped);
-  cursor.has_gap = cursor.has_gap || has_gap_ || (horizon.sequence > cursor.after && horizon.latest() >= query_.since);
+  const bool meets_horizon = horizon.sequence > cursor.after && horizon.latest() >= query_.since;
+  cursor.has_gap = cursor.has_gap || has_gap_ || (meets_horizon && query_.horizon_is_gap);
   cursor.after = std::max(cursor.after, range_.last);
-  KeptPage page{{}, range_.last == last_};
+  KeptPage page{{}, range_.last == last_, meets_horizon};
   page.records.reserve(records_.size());
   for (auto& [sequence, record] : records_) {
     if (sequence <= range_.last) page.records.push_back(std::move(record));
@@ -299,6 +300,14 @@ Result<KeptCount> Spool::count_kept(const KeptQuery& query, const std::stop_toke
 
 KeptStatus Spool::kept() const {
   return parts_->catalog.lock_state()->kept;
+}
+
+void Spool::hold_kept(bool holds) {
+  parts_->upkeep.lock()->keeper.holds_old_files = holds;
+}
+
+DeliveryStart Spool::delivered_since(TargetNumber target, Nanoseconds time) {
+  return parts_->upkeep.lock()->keeper.delivered_since(target, time);
 }
 
 Result<void> Spool::raise_horizon(Nanoseconds accepted) {

@@ -81,7 +81,7 @@ Result<bool> shrink_a_directory(Storage& storage, Catalog& catalog, FileChanges&
   return shrunk.ok();
 }
 
-Result<Nanoseconds> one_round(Spool::Parts& parts) {
+Result<Nanoseconds> one_round(Spool::Parts& parts, const Keeper::OldestDue& oldest_due) {
   const auto upkeep = parts.upkeep.lock();
   bool more = false, full = false;
   // A full disk is a state, not a failure: what can leave goes on leaving, whatever else has no room (R29).
@@ -112,6 +112,7 @@ Result<Nanoseconds> one_round(Spool::Parts& parts) {
   HOLDFAST_TRY(step(upkeep->reconciler.reconcile_step()));
   HOLDFAST_TRY(step(upkeep->rewriter.compact_step()));
   HOLDFAST_TRY(step(upkeep->keeper.step()));
+  HOLDFAST_TRY(step(upkeep->keeper.mark_deliveries(oldest_due, false)));
   HOLDFAST_TRY(step(update_pressure(parts.storage, parts.catalog, upkeep)));
   if (!short_of_space && space_is_short(parts.catalog.lock_state(), leaving)) {
     // No record is evicted for space that delivered ones hold.
@@ -175,7 +176,7 @@ Result<bool> evict_some(Storage& storage, Catalog& catalog, const UpkeepLock& up
 Result<Nanoseconds> Spool::maintain() {
   if (const auto error = parts_->storage.life.over()) return *error;
   if (const auto& times = parts_->storage.times) HOLDFAST_TRY(parts_->storage.life.checked(times->observe()));
-  auto rest = one_round(*parts_);
+  auto rest = one_round(*parts_, std::bind_front(&Spool::oldest_due, this));
   parts_->catalog.call_sent_back();
   return rest;
 }
@@ -224,6 +225,7 @@ Result<void> Spool::close(Nanoseconds deadline) {
     HOLDFAST_TRY(step(removed));
   }
   if (upkeep->keeper.keeps()) HOLDFAST_TRY(step(update_pressure(parts.storage, parts.catalog, upkeep)));
+  HOLDFAST_TRY(step(upkeep->keeper.mark_deliveries(std::bind_front(&Spool::oldest_due, this), true)));
   HOLDFAST_TRY(step(upkeep->changes.sync_files()));
   HOLDFAST_TRY(step(upkeep->changes.inventory.refresh(InventoryStore::Refresh::now)));
   HOLDFAST_TRY(step(upkeep->expiry.save_ages()));

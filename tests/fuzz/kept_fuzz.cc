@@ -1,6 +1,7 @@
-// Any bytes as the name of a kept file, a slot of kept.state, and the key of a copy. Each has only one spelling.
+// Any bytes as the name of a kept file, a slot of kept.state, delivery marks, and the key of a copy.
 #include "crypto/secret.h"
 #include "spool/base/check.h"
+#include "spool/kept/delivery_marks.h"
 #include "spool/kept/kept_format.h"
 #include "spool/record/copy_key.h"
 #include "tests/fuzz/fuzz_case.h"
@@ -21,5 +22,16 @@ extern "C" int LLVMFuzzerTestOneInput(const std::uint8_t* data, std::size_t size
   Bytes slot = written;
   ByteWriter(slot).raw(input);
   CHECK(encode_kept_state(decode_kept_state(slot, namer).value_or(KeptState()), namer) == written);
+
+  CHECK(!DeliveryMarks::decode(input, namer));
+  Bytes signed_marks{'H', 'F', 'D', '1'};
+  ByteWriter(signed_marks).raw(input);
+  const Mac mac = namer.manifest_mac(signed_marks);
+  ByteWriter(signed_marks).raw(mac.bytes);
+  if (auto marks = DeliveryMarks::decode(signed_marks, namer)) {
+    marks->add(TargetNumber{1}, {std::chrono::hours(1), size, size});
+    CHECK(marks->since(TargetNumber{1}, std::chrono::hours(2)).first > 0);
+    CHECK(DeliveryMarks::decode(marks->encode(namer), namer).has_value());
+  }
   return 0;
 }

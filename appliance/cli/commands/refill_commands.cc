@@ -11,9 +11,11 @@
 #include "appliance/cli/tree/time_option.h"
 #include "appliance/config/any_config.h"
 #include "appliance/control/refill_service.h"
+#include "appliance/refill/refill_rules.h"
 #include "appliance/status/refill_answer.h"
 #include "appliance/status/status_text.h"
 #include "appliance/terminal/console.h"
+#include "appliance/terminal/terminal.h"
 #include "appliance/terminal/terminal_text.h"
 #include "forwarder/encoding/utc_time.h"
 #include "forwarder/settings/quantity.h"
@@ -22,12 +24,13 @@ namespace holdfast {
 namespace {
 
 struct RefillArguments {
-  std::string target, since, id;
-  std::optional<std::string> until, site;
-  bool allow_repeats = false;
+  std::string target, id;
+  std::optional<std::string> since, until, delivered_since, delivered_until, site;
+  bool allow_repeats = false, replaces = false;
 };
 
-Result<Nanoseconds> parse_refill_time(const char* option, const std::string& text, Nanoseconds now, PeriodEdge edge) {
+Result<Nanoseconds> parse_refill_time(const std::string& option, const std::string& text, Nanoseconds now,
+                                      PeriodEdge edge) {
   if (const auto time = parse_time_option(text, now, edge)) return std::max(*time, Nanoseconds(0));
   return Error{ErrorKind::invalid,
                fmt::format("{} \"{}\" is not a time; write an age like 7d, or a date like 2026-03-01 or "
@@ -48,7 +51,8 @@ std::string refill_table(const Json::List& refills) {
       const auto parsed = parse_time(one[field].text());
       return parsed ? wall_text(*parsed) : "the request";
     };
-    lines.push_back({one["id"].text(), one["site"].text(), joined_texts(one["targets"]), time("since"), time("until"),
+    const std::string since = (one["by_delivery"].flag() ? "delivered " : "") + time("since");
+    lines.push_back({one["id"].text(), one["site"].text(), joined_texts(one["targets"]), since, time("until"),
                      one["state"].text(), refill_progress_text(one)});
     if (!one["detail"].text().empty())
       details += fmt::format("{} at {}: {}\n", one["id"].text(), one["site"].text(), one["detail"].text());
@@ -70,21 +74,31 @@ class RefillCommand {
   }
 
   int start() {
+    const bool by_delivery = arguments_.delivered_since.has_value();
+    if (by_delivery ? arguments_.since || arguments_.until : !arguments_.since || arguments_.delivered_until)
+      return fail({ErrorKind::invalid,
+                   "give either --since with an optional --until, or --delivered-since with an optional "
+                   "--delivered-until"},
+                  kExitUsage);
+    const std::string prefix = by_delivery ? "--delivered-" : "--";
+    const std::string first = (by_delivery ? arguments_.delivered_since : arguments_.since).value_or("");
+    const std::optional<std::string>& last = by_delivery ? arguments_.delivered_until : arguments_.until;
     const Nanoseconds now = system_clock().wall().since_1970;
-    const auto since = parse_refill_time("--since", arguments_.since, now, PeriodEdge::start);
-    const auto until = arguments_.until ? parse_refill_time("--until", *arguments_.until, now, PeriodEdge::end) : now;
+    const auto since = parse_refill_time(prefix + "since", first, now, PeriodEdge::start);
+    const auto until = last ? parse_refill_time(prefix + "until", *last, now, PeriodEdge::end) : now;
     if (!since || !until) return fail(since ? until.error() : since.error(), kExitUsage);
-    const RefillPeriod period{*since, arguments_.site ? std::min(*until, now) : *until};
+    const RefillPeriod period{*since, arguments_.site ? std::min(*until, now) : *until, by_delivery};
     if (period.since > period.until)
-      return fail_refill({ErrorKind::invalid, fmt::format("the period begins at {}, after its end at {}; check --since "
-                                                          "and --until",
-                                                          wall_text(since->count()), wall_text(period.until.count()))});
+      return fail_refill({ErrorKind::invalid,
+                          fmt::format("the period begins at {0}, after its end at {1}; check {2}since and {2}until",
+                                      wall_text(since->count()), wall_text(period.until.count()), prefix)});
+    if (const auto agreed = announce_replacement(); !agreed) return fail_refill(agreed.error());
     const int code = arguments_.site ? start_at_sites(*arguments_.site, period) : start_locally(period);
-    const bool has_age = parse_duration(arguments_.since) || parse_duration(arguments_.until.value_or(""));
+    const bool has_age = parse_duration(first) || parse_duration(last.value_or(""));
     if (code == kExitGood && has_age && !system_clock(loaded_.config.appliance.trust_clock).wall().trusted)
       say("holdfast: note: the clock is not synchronised; if it is not " + wall_text(now.count()) +
           " now, start the refill again with dates in place of ages");
-    const TargetConfig* target = loaded_.ok() ? find_target(loaded_.config, arguments_.target) : nullptr;
+    const TargetConfig* target = target_named(arguments_.target);
     if (code == kExitGood && target != nullptr && !target->factory->refill_note().empty())
       say("holdfast: note: " + target->factory->refill_note());
     return code;
@@ -94,6 +108,7 @@ class RefillCommand {
     if (const auto listed = file_.is_gateway() ? add(list_site_refills(options_)) : Result<void>(); !listed)
       return fail_refill(listed.error());
     if (const int code = ask_spool("refill list", Json::Fields()); code != kExitGood) return code;
+    add_advice();
     return print(refill_table(refills_) +
                  (answer_["kept"].is_null() ? "" : "This spool " + answer_["kept"]["text"].text() + ".\n"));
   }
@@ -116,29 +131,79 @@ class RefillCommand {
   }
 
  private:
+  const TargetConfig* target_named(const std::string& name) const {
+    return loaded_.ok() ? find_target(loaded_.config, name) : nullptr;
+  }
+
+  Result<void> announce_replacement() const {
+    const TargetConfig* target = target_named(arguments_.target);
+    if (!arguments_.replaces || target == nullptr) return {};
+    const Result<std::string> replaced = replaced_in(*target);
+    if (!replaced) return replaced.error();
+    say("holdfast: note: --replace overwrites, " + *replaced);
+    if (options_.yes || !can_confirm() || confirm("Overwrite them, also where an application has changed them?"))
+      return {};
+    return Error{ErrorKind::invalid, "cancelled; no refill was started"};
+  }
+
   int start_at_sites(const std::string& sites, RefillPeriod period) {
     if (!file_.is_gateway())
       return fail_refill({ErrorKind::invalid, "--site needs a gateway's configuration; name it with -c"});
-    const auto started =
-        add(start_site_refills(options_, {sites, arguments_.target, period, arguments_.allow_repeats}));
+    SiteRefillOrder order{sites,       arguments_.target, period, arguments_.allow_repeats, arguments_.replaces,
+                          period.since};
+    if (period.by_delivery && file_.role() != ConfigRole::stateless_gateway) {
+      const Json question =
+          Json::Fields{{"target", arguments_.target}, {"delivered_since", format_time(period.since.count())}};
+      if (const int code = ask_spool("refill list", question); code != kExitGood) return code;
+      order.arrived_since = Nanoseconds(parse_time(std::exchange(answer_, {})["arrived_since"].text()).value_or(0));
+      refills_.clear();
+    }
+    const auto started = start_site_refills(options_, order);
     if (!started) return fail_refill(started.error());
-    CHECK(!refills_.empty());
+    std::ranges::transform(started->refills, std::back_inserter(refills_), refill_json);
+    if (const int code = started->needs_hub ? ask_spool("refill start", local_request(period)) : kExitGood;
+        code != kExitGood)
+      return code;
+    if (refills_.empty()) return fail_refill(nothing_is_kept());
     answer_.set("id", refills_.front()["id"]);
-    return print(refill_table(refills_) +
-                 "A device begins at its next contact. `holdfast refill list` shows the progress.\n");
+    print(refill_table(refills_) +
+          (started->needs_hub ? "The hub's spool stands in for devices that keep nothing. " : "") +
+          (started->refills.empty() ? "" : "A device begins at its next contact. ") +
+          "`holdfast refill list` shows the progress.\n");
+    if (!answer_["warning"].is_null()) say("holdfast: warning: " + answer_["warning"].text());
+    return kExitGood;
+  }
+
+  // A service of release 0.6.0 refuses a request without "since".
+  Json local_request(RefillPeriod period) const {
+    const bool has_end = arguments_.until || arguments_.delivered_until;
+    return Json::Fields{{"target", arguments_.target},
+                        {period.by_delivery ? "delivered_since" : "since", format_time(period.since.count())},
+                        {"until", has_end ? Json(format_time(period.until.count())) : Json()},
+                        {"allow_repeats", arguments_.allow_repeats},
+                        {"replace", arguments_.replaces}};
+  }
+
+  // The configuration has the advice, so the spool and the hub need not store it.
+  void add_advice() {
+    for (Json& one : refills_) {
+      const TargetConfig* target = one["unchecked"].flag() ? target_named(joined_texts(one["targets"])) : nullptr;
+      const std::string advice = target == nullptr ? "" : target->factory->unchecked_advice();
+      if (!advice.empty()) one.set("detail", one["detail"].text() + ": " + advice);
+    }
   }
 
   int start_locally(RefillPeriod period) {
-    const Json request = Json::Fields{{"target", arguments_.target},
-                                      {"since", format_time(period.since.count())},
-                                      {"until", arguments_.until ? Json(format_time(period.until.count())) : Json()},
-                                      {"allow_repeats", arguments_.allow_repeats}};
-    if (const int code = ask_spool("refill start", request); code != kExitGood) return code;
+    if (const int code = ask_spool("refill start", local_request(period)); code != kExitGood) return code;
     if (refills_.empty() && file_.role() == ConfigRole::stateless_gateway)
       return fail_refill({ErrorKind::invalid, "this gateway has no spool; ask its devices with --site '*'"});
     if (refills_.empty() && loaded_.config.spool.keep_delivered > Nanoseconds(0))
       return fail_refill({ErrorKind::invalid, "there is no spool yet, so no record is kept; start the service"});
     if (refills_.empty()) return fail_refill(nothing_is_kept());
+    if (arguments_.replaces && !refills_.front()["replaces"].flag())
+      return fail_refill(
+          {ErrorKind::invalid,
+           "the running service is older and ignores --replace; restart it, and start the refill again"});
     const Json& total = refills_.front()["total"];
     print(fmt::format("Refill {} will send {} to {}{}. `holdfast refill list` shows the progress.\n",
                       answer_["id"].text(), total.is_null() ? "the kept records" : counted(total.count(), "record"),
@@ -201,20 +266,25 @@ void add_refill_commands(CommandTree& tree) {
 
   CLI::App* start = add_command(&RefillCommand::start, "start", "Request the kept records of a period",
                                 "  holdfast refill start --target db --since 7d\n"
-                                "  holdfast refill start --target db --since 2026-03-01 --site 'truck-*'\n\n"
+                                "  holdfast refill start --target db --since 2026-03-01 --replace\n"
+                                "  holdfast refill start --target db --delivered-since 2d --site 'truck-*'\n\n"
                                 "Needs keep_delivered in [spool]. The service or `holdfast sync` sends them.\n"
                                 "Exit codes: 0 stored, 1 refused, 2 usage or configuration error,\n"
                                 "75 the spool is locked.");
   start->add_option("--target", arguments->target, "The target that lacks them")->type_name(kTargetType)->required();
-  start->add_option("--since", arguments->since, "Accepted at or after this age or date")
-      ->type_name("TIME")
-      ->required();
-  const auto set_until = [&until = arguments->until](const std::string& time) { until = time; };
-  start->add_option_function<std::string>("--until", set_until, "And not after this one (default: now)")
-      ->type_name("TIME");
-  const auto set_site = [&site = arguments->site](const std::string& pattern) { site = pattern; };
-  start->add_option_function<std::string>("--site", set_site, "At a hub: ask these devices; * is any text")
-      ->type_name("SITE");
+  const auto add_text = [start](const char* name, std::optional<std::string>& value, const char* type,
+                                const char* what) {
+    start->add_option_function<std::string>(
+             name, [&value](const std::string& text) { value = text; }, what)
+        ->type_name(type);
+  };
+  add_text("--since", arguments->since, "TIME", "Accepted at or after this age or date");
+  add_text("--until", arguments->until, "TIME", "And not after this one (default: now)");
+  add_text("--delivered-since", arguments->delivered_since, "TIME", "Instead: delivered at or after it");
+  add_text("--delivered-until", arguments->delivered_until, "TIME", "And not after this one (default: now)");
+  add_text("--site", arguments->site, "SITE", "At a hub: ask these devices; * is any text");
+  start->add_flag("--replace", arguments->replaces, "Overwrite the rows that these records made");
+  start->add_flag("-y,--yes", tree.common().yes, "Do not ask for confirmation on a terminal");
   start->add_flag("--allow-repeats", arguments->allow_repeats, "Even if the target lacks ignores_repeats");
 
   add_command(&RefillCommand::list, "list", "List refills and their progress",

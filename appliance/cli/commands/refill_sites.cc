@@ -60,11 +60,12 @@ Result<std::vector<RefillStatus>> stored_site_refills(const std::string& state_d
 
 }  // namespace
 
-Result<std::vector<RefillStatus>> start_site_refills(const CommonOptions& options, const SiteRefillOrder& order) {
+Result<StartedSiteRefills> start_site_refills(const CommonOptions& options, const SiteRefillOrder& order) {
   const Result<GatewayConfig> config = read_hub_config(options);
   if (!config) return config.error();
-  const SiteRequest request{new_refill_id(), {order.target}, order.period, order.allow_repeats};
-  HOLDFAST_TRY(RefillTargets(*config).check(request.targets, request.allows_repeats));
+  SiteRequest request{new_refill_id(order.replaces), {order.target}, order.period, order.allow_repeats};
+  request.arrived_since = order.arrived_since;
+  HOLDFAST_TRY(RefillTargets(*config).check(request));
   const Result<DeviceTable> devices = DeviceTable::read(config->devices);
   if (!devices) return devices.error();
   std::set<std::string> sites;
@@ -75,14 +76,22 @@ Result<std::vector<RefillStatus>> start_site_refills(const CommonOptions& option
     return Error{ErrorKind::invalid, fmt::format("--site \"{}\" matches no enrolled site; `holdfast fleet` lists them",
                                                  escape_line(order.sites))};
   const std::set<std::string> keeping_nothing = sites_that_keep_nothing(*config, *devices);
-  std::vector<RefillStatus> started;
+  StartedSiteRefills started;
+  // The hub's own refill has no filter for sites, and repeats what the other devices send.
+  const bool names_all =
+      std::ranges::all_of(devices->devices(), [&](const auto& one) { return sites.contains(one.site); });
+  const bool may_repeat =
+      find_target(*config, order.target)->ignores_repeats || std::ranges::includes(keeping_nothing, sites);
+  if (config->takes_custody && config->spool.keep_delivered > Nanoseconds(0) && names_all && may_repeat)
+    started.needs_hub =
+        std::erase_if(sites, [&](const std::string& site) { return keeping_nothing.contains(site); }) > 0;
   const auto add = [&](const std::string& site, SiteRequests& stored) -> Result<void> {
     if (!stored.add(request))
       return Error{ErrorKind::invalid, fmt::format("site {} already has {} unfinished refills; cancel some, or wait",
                                                    site, kMostOpenRefills)};
     SiteRequest& added = stored.requests.back();
     if (keeping_nothing.contains(site)) added.give_up(kSiteKeepsNothing, system_clock().wall().since_1970);
-    started.push_back(added.status(site));
+    started.refills.push_back(added.status(site));
     return {};
   };
   HOLDFAST_TRY(change_requests_as_owner(config->state_dir, std::vector(sites.begin(), sites.end()), add));

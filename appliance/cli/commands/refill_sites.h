@@ -14,11 +14,17 @@ struct SiteRefillOrder {
   std::string sites;  // '*' stands for any text
   std::string target;
   RefillPeriod period;  // not reversed, and not beyond the present
-  bool allow_repeats = false;
+  bool allow_repeats = false, replaces = false;
+  Nanoseconds arrived_since{0};  // as in SiteRequest
 };
 
-// Returns one entry for each site. After an error, nothing is stored.
-Result<std::vector<RefillStatus>> start_site_refills(const CommonOptions& options, const SiteRefillOrder& order);
+struct StartedSiteRefills {
+  std::vector<RefillStatus> refills;  // one for each site that is asked
+  bool needs_hub = false;             // the others keep nothing, and the caller must start the hub's own refill (K14)
+};
+
+// After an error, nothing is stored.
+Result<StartedSiteRefills> start_site_refills(const CommonOptions& options, const SiteRefillOrder& order);
 Result<std::vector<RefillStatus>> list_site_refills(const CommonOptions& options);
 // Returns the entries with that id as they are afterwards; none if it is unknown.
 Result<std::vector<RefillStatus>> cancel_site_refills(const CommonOptions& options, RefillId id);

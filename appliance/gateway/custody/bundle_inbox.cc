@@ -17,6 +17,8 @@ constexpr std::size_t kMostCommitBytes = std::size_t{2} << 20;  // a commit copi
 constexpr std::size_t kQuarantinedPerCommit = 32;
 constexpr Nanoseconds kMeasureSpaceEvery = std::chrono::milliseconds(500);
 constexpr std::uint64_t kSpaceSteps = 32;  // a site can exceed its share by about one of them
+// Eviction spares copies, so they may take only this part of the spool. The rest wait on their devices (K2).
+constexpr std::uint64_t kSpoolPerCopies = 8;
 // The copies of all refills have one share, so that they use up no site's. No site has this name.
 constexpr const char* kShareOfCopies = "";
 
@@ -102,7 +104,7 @@ std::optional<Outcome> BundleInbox::admit(const EnrolledDevice& device, const Du
   if (!device.may_send(record.envelope.subject)) return device.forbidden_subject();
   std::optional<Outcome> hold = site_hold(device);
   // On the device, copies have lanes of their own, so its new records go on.
-  if (!hold && record.refill != 0 && shares_.is_over(kShareOfCopies))
+  if (!hold && record.refill != 0 && !has_space_for_copy())
     return with_detail(hold_lane(refusal_code(Refusal::gateway_busy).code),
                        "refills have used their share of the gateway's spool; they go on as its targets catch up");
   if (!hold || !is_urgent(record) || record.refill != 0 || general_hold()) return hold;
@@ -110,6 +112,12 @@ std::optional<Outcome> BundleInbox::admit(const EnrolledDevice& device, const Du
   if (!shares_.has_reserve(device.site, step_, bytes)) return hold;
   shares_.use_reserve(device.site, bytes);
   return std::nullopt;
+}
+
+bool BundleInbox::has_space_for_copy() const {
+  const std::uint64_t average = admitted_copies_.bytes / std::max<std::uint64_t>(admitted_copies_.records, 1);
+  return !StoredAmount{queued_copies_, queued_copies_ * average}.reaches(most_copies_) &&
+         !shares_.is_over(kShareOfCopies);
 }
 
 bool BundleInbox::is_ready() const {
@@ -137,6 +145,8 @@ bool BundleInbox::await(Nanoseconds wait) {
                     [this] { return !waiting_.empty() || is_interrupted_; });
   is_interrupted_ = false;
   if (waiting_.empty() && !shares_.is_counting()) return false;
+  // No copy may be held for a count that is out of date.
+  if (!waiting_.empty() && waiting_.front()->bundle->content.origin.refill != 0) return true;
   return unmeasured_.reaches(step_) || Progress::now() >= measure_at_;
 }
 
@@ -152,6 +162,10 @@ void BundleInbox::note_space(SpoolStatus spool) {
   // One more byte makes up for the rounding.
   shares_.note_fill(fill, static_cast<double>(status.spool.disk_bytes + 1) >= fill * static_cast<double>(capacity));
   step_ = {limits_.max_records / kSpaceSteps + 1, capacity / kSpaceSteps + 1};
+  // Rejected copies can stay for weeks. They are not counted apart, so the whole quarantine is left out.
+  const std::uint64_t copies = status.spool.totals.copies.held();
+  queued_copies_ = copies - std::min(copies, status.spool.quarantined);
+  most_copies_ = {limits_.max_records / kSpoolPerCopies + 1, capacity / kSpoolPerCopies + 1};
   unmeasured_ = {};
   measure_at_ = Progress::now() + kMeasureSpaceEvery;
 }
@@ -186,6 +200,10 @@ std::vector<Incoming> BundleInbox::take(std::size_t most) {
     const std::size_t size = encoded_size(incoming.key, incoming.envelope);
     bytes += size;
     unmeasured_.add(size);
+    if (record.refill != 0) {
+      ++queued_copies_;
+      admitted_copies_.add(size);
+    }
     batch.push_back(std::move(incoming));
     taken_.push_back(slot);
   }

@@ -68,6 +68,7 @@ class BundleInbox final : public BundleSink {
   std::optional<Outcome> site_hold(const EnrolledDevice& device) const;
   // Empty if the record may be stored. It is then charged to its site's reserve, if it needs that.
   std::optional<Outcome> admit(const EnrolledDevice& device, const DueRecord& record);
+  bool has_space_for_copy() const;
   void set_outcome(const Slot& slot, Outcome outcome);
   void hold_waiting();
   // Releases the lock.
@@ -88,6 +89,9 @@ class BundleInbox final : public BundleSink {
   SiteShares shares_;
   StoredAmount step_{1, 1};  // the most that is stored between two measurements of the space
   StoredAmount unmeasured_;
+  std::uint64_t queued_copies_ = 0;  // at the last measurement, and those admitted since
+  StoredAmount admitted_copies_;     // in this run; it gives their average size
+  StoredAmount most_copies_{1, 1};
   Nanoseconds measure_at_{0};
 };
 

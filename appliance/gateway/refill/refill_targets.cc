@@ -41,6 +41,24 @@ Result<void> RefillTargets::check(std::span<const std::string> names, bool allow
   return {};
 }
 
+Result<void> RefillTargets::check(const SiteRequest& request) const {
+  HOLDFAST_TRY(check(request.targets, request.allows_repeats));
+  if (!is_replacing(request.id)) return {};
+  for (const TargetConfig& target : targets_) {
+    const bool is_named = std::ranges::count(request.targets, target.name) > 0;
+    if (is_named) HOLDFAST_TRY(replaced_in(target));
+    const auto is_shared = [&](const RouteConfig& route) {
+      return route_has_target(route, target.name) && route_has_target(route, request.targets.at(0));
+    };
+    if (!is_named && !has_spool_ && target.factory->schema() && std::ranges::any_of(routes_, is_shared))
+      return Error{ErrorKind::invalid,
+                   "a gateway without a spool sends copies to every target of their route, so --replace would also "
+                   "change target " +
+                       target.name + "; add [spool]"};
+  }
+  return {};
+}
+
 const RouteConfig* RefillTargets::route_of(std::string_view subject) const {
   const auto route =
       std::ranges::find_if(routes_, [&](const RouteConfig& one) { return any_pattern_matches(one.subjects, subject); });

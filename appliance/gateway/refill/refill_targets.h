@@ -7,6 +7,7 @@
 #include <vector>
 
 #include "appliance/config/config.h"
+#include "appliance/gateway/refill/site_requests.h"
 
 namespace holdfast {
 
@@ -16,6 +17,8 @@ class RefillTargets {
 
   // `invalid` unless each of them may get copies. At a stateless gateway, so must all that share a route with one.
   Result<void> check(std::span<const std::string> names, bool allows_repeats) const;
+  // Likewise, and --replace must reach only the requested targets.
+  Result<void> check(const SiteRequest& request) const;
   // Those of `names` to which the routes give the subject (K6).
   std::vector<std::string> receivers(std::string_view subject, std::span<const std::string> names) const;
   bool has_route(std::string_view subject) const { return route_of(subject) != nullptr; }

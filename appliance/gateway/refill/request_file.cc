@@ -25,6 +25,7 @@ struct RequestWriter {
     out.number(items.size());
     for (const Item& item : items) field(item);
   }
+  static bool has_ended() { return false; }
 
   VarintWriter out;
 };
@@ -44,6 +45,7 @@ struct RequestReader {
   void field(std::vector<Item>& items) {
     for (std::uint64_t left = in.number(); left > 0 && in.good(); --left) field(items.emplace_back());
   }
+  bool has_ended() const { return in.done(); }
 
   VarintReader in;
 };
@@ -56,6 +58,8 @@ void visit_request_fields(auto& request, auto& codec) {
         request.restarts);
   visit(attempt.id, attempt.spool, attempt.state, attempt.sent, attempt.total, attempt.copies.received,
         attempt.copies.unwanted, attempt.copies.already_there, attempt.hub.digest, attempt.hub.run, attempt.delivered);
+  if (codec.has_ended()) return;  // as release 0.6.0 wrote it
+  visit(request.period.by_delivery, request.arrived_since, request.is_only_too_early, attempt.copies.is_unchecked);
 }
 
 }  // namespace

@@ -51,7 +51,7 @@ Result<void> add_own_refills(FleetView& view, const std::string& directory, cons
   for (const RefillStatus& refill : *refills) {
     if (refill.is_from_hub) continue;
     if (!has_ended(refill.state)) shown.push_back(refill);
-    if (refill.state == RefillState::incomplete) incomplete[refill.targets.at(0)] = refill;
+    if (refill.state == RefillState::incomplete && !refill.is_only_too_early) incomplete[refill.targets.at(0)] = refill;
   }
   for (const auto& entry : incomplete) {
     const auto is_its_clear = [&](const StoredLoss& loss) {

@@ -28,8 +28,7 @@ Nanoseconds refill_wall_time() {
 // A device that follows no request, and gets none, needs no field.
 std::optional<RefillAnswer> refill_answer_of(const Result<SiteRequests>& site, const DeviceHealth& health) {
   if (!site || !health.refill) return std::nullopt;
-  if (const SiteRequest* request = site->current())
-    return RefillAnswer{RefillOrder{request->attempt.id, request->period.since, request->period.until}};
+  if (const SiteRequest* request = site->current()) return RefillAnswer{request->order()};
   return health.refill->id == 0 ? std::nullopt : std::optional(RefillAnswer());
 }
 
@@ -46,7 +45,7 @@ struct SiteInView {
   }
   // Until the view has a report of the spool that was asked, it cannot tell whether that has replaced another.
   bool can_judge(const SiteRequest& request) const {
-    return !is_enrolled || spools.contains(request.attempt.spool) || former_spool_until > request.period.since ||
+    return !is_enrolled || spools.contains(request.attempt.spool) || former_spool_until > request.order().since ||
            !request.gap.empty();
   }
 
@@ -60,8 +59,7 @@ void end_hopeless_requests(SiteRequests& site, const RefillTargets& targets, boo
   for (SiteRequest& request : site.requests) {
     // Until the device is asked, a reload may bring the configuration that the command has read.
     const bool is_asked = request.is_open() && request.attempt.spool != 0;
-    if (const auto usable = is_asked ? targets.check(request.targets, request.allows_repeats) : Result<void>();
-        !usable) {
+    if (const auto usable = is_asked ? targets.check(request) : Result<void>(); !usable) {
       site.cancel(request, now);
       request.give_up("the running gateway cannot deliver it: " + usable.error().text, now);
     } else if (request.is_open() && !is_enrolled && !has_ended(request.attempt.state)) {
@@ -70,11 +68,13 @@ void end_hopeless_requests(SiteRequests& site, const RefillTargets& targets, boo
   }
 }
 
-void add_duplicates(SiteRequests& site, const std::map<RefillId, std::uint64_t>& duplicates) {
+void add_duplicates(SiteRequests& site, const std::map<RefillId, DuplicateCopies>& duplicates) {
   for (SiteRequest& request : site.requests) {
     const auto found = duplicates.find(request.attempt.id);
-    std::uint64_t& known = request.attempt.copies.already_there;
-    if (found != duplicates.end() && request.targets.size() == 1) known = std::max(known, found->second);
+    if (found == duplicates.end() || request.targets.size() != 1) continue;
+    CopyCount& copies = request.attempt.copies;
+    copies.already_there = std::max(copies.already_there, found->second.count);
+    copies.is_unchecked = copies.is_unchecked || found->second.is_unchecked;
   }
 }
 
@@ -158,8 +158,7 @@ std::optional<Refusal> SiteRefillService::admit(AuthenticBundle& bundle) {
   if (!site) return Refusal::gateway_busy;
   const SiteRequest* request = site->current();
   const auto configured = targets();
-  if (request == nullptr || request->attempt.id != attempt ||
-      !configured->check(request->targets, request->allows_repeats))
+  if (request == nullptr || request->attempt.id != attempt || !configured->check(*request))
     return Refusal::refill_unknown;
   std::map<std::string_view, std::optional<RouteNumber>> by_subject;
   for (const DueRecord& record : bundle.content.records) {
@@ -199,7 +198,8 @@ void SiteRefillService::note_outcomes(const AuthenticBundle& bundle, std::span<c
       // A crash between a commit and its count leaves copies that only their resend can count.
       if (!is_accepted(outcome) || (outcome.is_repeat_at_hub && std::ranges::any_of(earlier, has_it))) continue;
       const bool is_wanted = bundle.wants(place);
-      copies.add({1, is_wanted ? 0U : 1U, is_wanted && outcome.kind == OutcomeKind::duplicate ? 1U : 0U});
+      const bool was_there = is_wanted && outcome.kind == OutcomeKind::duplicate;
+      copies.add({1, is_wanted ? 0U : 1U, was_there ? 1U : 0U, was_there && outcome.is_unchecked});
       own = {attempt, std::min(own.first, sequence), std::max(own.last, sequence)};
     }
     if (own.last > 0) earlier.push_back(own);
@@ -214,7 +214,7 @@ void SiteRefillService::note_outcomes(const AuthenticBundle& bundle, std::span<c
   worker_->wake();
 }
 
-void SiteRefillService::note_duplicates(std::map<RefillId, std::uint64_t> duplicates) {
+void SiteRefillService::note_duplicates(std::map<RefillId, DuplicateCopies> duplicates) {
   const std::lock_guard lock(mutex_);
   if (duplicates == duplicates_) return;
   duplicates_ = std::move(duplicates);
@@ -331,7 +331,7 @@ bool SiteRefillService::advance_requests(const Rows& rows) {
   }
   const std::map<RefillId, CopiesAtHub> held = count_copies(attempts);
   std::unique_lock lock(mutex_);
-  const std::map<RefillId, std::uint64_t> duplicates = duplicates_;
+  const std::map<RefillId, DuplicateCopies> duplicates = duplicates_;
   lock.unlock();
   const auto configured = targets();
   const Nanoseconds now = refill_wall_time();

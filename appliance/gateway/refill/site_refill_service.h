@@ -20,6 +20,7 @@
 #include "appliance/gateway/refill/hub_copies.h"
 #include "appliance/gateway/refill/refill_targets.h"
 #include "appliance/gateway/refill/request_store.h"
+#include "forwarder/delivery/state/forwarder_status.h"
 
 namespace holdfast {
 
@@ -55,7 +56,7 @@ class SiteRefillService {
   void answer(const AuthenticBundle& bundle, Reply reply);
 
   // At a hub with a spool: by attempt, how many copies its targets have reported as duplicates.
-  void note_duplicates(std::map<RefillId, std::uint64_t> duplicates);
+  void note_duplicates(std::map<RefillId, DuplicateCopies> duplicates);
 
   std::vector<Alert> alerts();
   // At most ten; those that are sending come first.
@@ -103,7 +104,7 @@ class SiteRefillService {
   std::shared_ptr<const RefillTargets> targets_;
   std::map<std::string, std::vector<CountedBundle>> counted_;  // by site: the latest of this run
   std::map<std::string, Nanoseconds> seen_losses_;             // by fingerprint and site
-  std::map<RefillId, std::uint64_t> duplicates_;
+  std::map<RefillId, DuplicateCopies> duplicates_;
   std::vector<WaitingReply> waiting_;
   std::string file_error_;
 

@@ -14,6 +14,9 @@ namespace {
 
 constexpr std::uint64_t kMostRefillRestarts = 8;  // each costs the device the whole period again
 constexpr std::size_t kMostListedRequests = 128;  // the file is rewritten for each bundle of copies
+constexpr Nanoseconds kLargestSiteClockError = std::chrono::minutes(1);
+constexpr const char* kSiteLacksDeliveryTimes =
+    "the device's version cannot honour --delivered-since. Upgrade it, or use --since";
 constexpr const char* kSiteHadOtherSpool = "the site had another spool in that period";
 
 std::uint64_t count_without(std::uint64_t count, std::uint64_t part) {
@@ -23,6 +26,7 @@ std::uint64_t count_without(std::uint64_t count, std::uint64_t part) {
 std::string gap_on_device(const SiteRequest& request, const RefillReport& report) {
   if (report.kept_since && *report.kept_since > request.period.since)
     return "the device has kept every record only since " + wall_text(Nanoseconds(*report.kept_since).count());
+  if (report.is_only_too_early) return "the period may begin before the device's kept records";
   return "the device could not send every record. `holdfast refill list` there gives the cause";
 }
 
@@ -32,16 +36,26 @@ void CopyCount::add(const CopyCount& other) {
   received += other.received;
   unwanted += other.unwanted;
   already_there += other.already_there;
+  is_unchecked = is_unchecked || other.is_unchecked;
+}
+
+RefillOrder SiteRequest::order() const {
+  if (!period.by_delivery) return {attempt.id, period.since, period.until};
+  const Nanoseconds since = std::max(std::min(arrived_since, period.since) - kLargestSiteClockError, Nanoseconds(0));
+  return {attempt.id, since, period.until + kLargestSiteClockError, true};
 }
 
 void SiteRequest::give_up(std::string why, Nanoseconds now) {
   state = RefillState::incomplete;
   gap = std::move(why);
+  is_only_too_early = false;
   ended_at = now;
 }
 
 RefillStatus SiteRequest::status(const std::string& site) const {
   RefillStatus status{.id = id, .site = site, .targets = targets, .period = period, .state = state, .detail = gap};
+  status.is_unchecked = attempt.copies.is_unchecked;
+  status.is_only_too_early = is_only_too_early && state == RefillState::incomplete;
   // A stateless gateway counts a copy again if its receipt was lost.
   if (attempt.total) status.total = count_without(*attempt.total, attempt.copies.unwanted);
   status.sent = std::min(attempt.delivered, status.total.value_or(UINT64_MAX));
@@ -69,7 +83,7 @@ SiteRequest* SiteRequests::find_attempt(RefillId attempt) {
 
 bool SiteRequests::add(SiteRequest request) {
   if (std::cmp_greater_equal(std::ranges::count_if(requests, &SiteRequest::is_open), kMostOpenRefills)) return false;
-  request.attempt = {new_refill_id()};
+  request.attempt = {new_refill_id(is_replacing(request.id))};
   request.after_loss = seen_loss;
   if (requests.size() >= kMostListedRequests) {
     const auto value = [](const SiteRequest& one) { return std::pair(one.is_open(), one.raises_alert()); };
@@ -90,7 +104,7 @@ void SiteRequests::cancel(SiteRequest& request, Nanoseconds now) {
 void SiteRequests::restart(SiteRequest& request, Nanoseconds now) {
   if (++request.restarts > kMostRefillRestarts)
     return request.give_up("it had to begin again too often. Let the device use only this gateway", now);
-  abandoned.push_back(std::exchange(request.attempt, {new_refill_id()}).id);
+  abandoned.push_back(std::exchange(request.attempt, {new_refill_id(is_replacing(request.id))}).id);
   request.state = RefillState::waiting;
 }
 
@@ -110,9 +124,12 @@ void SiteRequests::note_report(const DeviceHealth& health, Nanoseconds now) {
     if (report.state == RefillState::cancelled || (has_ended(report.state) && report.sent > attempt.copies.received)) {
       restart(*request, now);
     } else if (report.state == RefillState::incomplete) {
+      request->is_only_too_early = report.is_only_too_early && !request->is_automatic && request->gap.empty();
       request->gap = gap_on_device(*request, report);
     }
   }
+  while (current() != nullptr && current()->period.by_delivery && !report.knows_delivery_times)
+    find_attempt(current()->attempt.id)->give_up(kSiteLacksDeliveryTimes, now);
   if (const SiteRequest* next = current()) {
     SiteRequest& asked = *find_attempt(next->attempt.id);
     const std::uint64_t spool = std::uint64_t{health.totals->spool} + 1;
@@ -143,9 +160,10 @@ void SiteRequests::note_held(const RefillAttempt& before, const CopiesAtHub& hel
       count_without(before.copies.received, before.copies.unwanted + held.waiting + held.failed);
   request->attempt.delivered = std::max(request->attempt.delivered, delivered);
   if (!has_ended(before.state) || held.waiting > 0) return;
-  if (former_spool_until > request->period.since) request->gap = kSiteHadOtherSpool;
   if (held.failed > 0)
-    request->gap = fmt::format("the hub has quarantined or dropped {} of the copies", count_text(held.failed));
+    return request->give_up(fmt::format("the hub has quarantined or dropped {} of the copies", count_text(held.failed)),
+                            now);
+  if (former_spool_until > request->order().since) return request->give_up(kSiteHadOtherSpool, now);
   request->state = request->gap.empty() ? RefillState::done : RefillState::incomplete;
   request->ended_at = now;
 }

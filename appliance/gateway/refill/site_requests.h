@@ -23,6 +23,7 @@ struct CopyCount {
   std::uint64_t received = 0;       // confirmed to the device
   std::uint64_t unwanted = 0;       // of those: no route gives them to a requested target
   std::uint64_t already_there = 0;  // of those: a target had the record
+  bool is_unchecked = false;        // as in RefillStatus
 
   void add(const CopyCount& other);
   bool operator==(const CopyCount&) const = default;
@@ -63,9 +64,13 @@ struct SiteRequest {
   Nanoseconds after_loss{0};  // SiteRequests::seen_loss when its attempt began
   std::uint64_t restarts = 0;
   RefillAttempt attempt{};
+  // With a period by delivery: no record that the target got in it had reached the hub before this time (K11).
+  Nanoseconds arrived_since{0};
+  bool is_only_too_early = false;  // as in RefillStatus
 
+  RefillOrder order() const;
   bool is_open() const { return !has_ended(state); }
-  bool raises_alert() const { return state == RefillState::incomplete && !is_cleared; }
+  bool raises_alert() const { return state == RefillState::incomplete && !is_cleared && !is_only_too_early; }
   void give_up(std::string why, Nanoseconds now);
   RefillStatus status(const std::string& site) const;
   bool operator==(const SiteRequest&) const = default;

@@ -36,6 +36,7 @@ void combine_outcomes(Outcome& combined, Outcome outcome) {
   };
   if (rank(outcome) > rank(combined)) std::swap(combined, outcome);
   add_hub_faults(combined, outcome);
+  combined.is_unchecked = combined.is_unchecked || outcome.is_unchecked;
 }
 
 RelayJob::RelayJob(std::vector<Outcome> outcomes, std::vector<std::size_t> reports, Relay::Done done,

@@ -129,7 +129,7 @@ class CustodyGateway final : public ServiceExtension {
   bool is_hung() const override { return gateway_->is_hung(); }
 
   std::vector<Alert> alerts(const ApplianceStatus& status) override {
-    std::map<RefillId, std::uint64_t> duplicates;
+    std::map<RefillId, DuplicateCopies> duplicates;
     for (const TargetView& target : status.targets)
       duplicates.insert(target.status.duplicate_copies.begin(), target.status.duplicate_copies.end());
     gateway_->refills().note_duplicates(std::move(duplicates));

@@ -46,6 +46,17 @@ bool Backlog::is_empty() const {
          untracked() == 0 && over_budget_.first == 0 && on_stick_.first == 0;
 }
 
+bool Backlog::has_only_refused() {
+  if (has_unread_ || is_rewound_ || !ready_.empty() || !in_flight_.empty() || untracked() > 0 ||
+      over_budget_.first != 0 || on_stick_.first != 0 || waits_for_time())
+    return false;
+  const auto is_refused_lane = [](const auto& entry) { return entry.second.refuses_subject(); };
+  const auto is_refused = [this](const auto& entry) {
+    return entry.second.failures.causes != nullptr || lane_of(entry.second.record) != nullptr;
+  };
+  return std::ranges::all_of(lanes_, is_refused_lane) && std::ranges::all_of(parked_, is_refused);
+}
+
 std::size_t Backlog::window_bytes() const {
   std::size_t bytes = 0;
   for (const Usage& usage : usage_) bytes += usage.bytes;

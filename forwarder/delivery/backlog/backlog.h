@@ -95,6 +95,8 @@ class Backlog {
   bool skipped_record_fits() const;  // into the budget; the next read() returns to it
   bool waits_for_stick() const { return on_stick_.first != 0; }
   bool is_empty() const;
+  // Whether the target has refused each pending record, or its subject. None then awaits a confirmation.
+  bool has_only_refused();
   std::size_t window_bytes() const;
   // Whether the window is too full for new records of some priority, or of every priority.
   bool is_full() const { return room(window().records).priorities < kPriorities; }

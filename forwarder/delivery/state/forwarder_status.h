@@ -90,6 +90,13 @@ enum class ForwarderState : std::uint8_t {
 };
 const char* forwarder_state_text(ForwarderState state);
 
+struct DuplicateCopies {
+  std::uint64_t count = 0;
+  bool is_unchecked = false;  // see Outcome
+
+  bool operator==(const DuplicateCopies&) const = default;
+};
+
 struct ForwarderStatus {
   std::string target;
   ForwarderState state = ForwarderState::idle;
@@ -111,7 +118,7 @@ struct ForwarderStatus {
   const char* contact_code = "";  // why the last attempt at a first contact failed
   std::vector<RetentionFinding> retention;
   LinkStatus link;
-  std::map<RefillId, std::uint64_t> duplicate_copies{};  // that the target already had, in this run
+  std::map<RefillId, DuplicateCopies> duplicate_copies{};  // that the target already had, in this run
 };
 
 }  // namespace holdfast

@@ -196,7 +196,9 @@ Result<void> Round::sort_out() {
     if (!there.ok()) return there.error();
     const auto twin = fresh_by_key_.find(mark.key);
     if (*there) {
-      report_(place, outcome_of_existing(archive_.on_existing(), *there == mark.content));
+      Outcome outcome = outcome_of_existing(archive_.on_existing(), *there == mark.content);
+      outcome.is_unchecked = outcome.kind == OutcomeKind::duplicate;  // the keys may have outlived their segment
+      report_(place, outcome);
     } else if (twin == fresh_by_key_.end()) {
       fresh_by_key_.emplace(mark.key, fresh_.size());
       fresh_.push_back({place, std::move(line), {}});

@@ -15,6 +15,9 @@ class NatsTargetFactory final : public TargetFactory {
   bool ignores_repeats() const override {
     return options_.to.bucket && options_.to.bucket->existing != OnExisting::replace;
   }
+  std::string unchecked_advice() const override {
+    return "if the stream was purged, refill again when its duplicate_window has passed";
+  }
   std::unique_ptr<Target> create() const override { return std::make_unique<NatsTarget>(options_); }
   TargetPreview preview(const Delivery& delivery) const override;
   CertifiedTarget for_certification(const std::string& subject) const override;

@@ -180,7 +180,9 @@ std::optional<Outcome> outcome_of_answer(int status, std::string_view document) 
     if (error->code == 0) return std::nullopt;
     return outcome_of_error(std::move(*error));
   }
-  return accepted(std::get<PubAck>(answer).duplicate ? OutcomeKind::duplicate : OutcomeKind::delivered);
+  Outcome outcome = accepted(std::get<PubAck>(answer).duplicate ? OutcomeKind::duplicate : OutcomeKind::delivered);
+  outcome.is_unchecked = outcome.kind == OutcomeKind::duplicate;
+  return outcome;
 }
 
 bool says_subject_full(const Outcome& outcome) {

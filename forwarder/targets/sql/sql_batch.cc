@@ -8,10 +8,13 @@
 #include <string_view>
 
 #include "crypto/text.h"
+#include "forwarder/refill.h"
 #include "forwarder/targets/sql/checks/sql_rename_watch.h"
 #include "forwarder/targets/sql/checks/sql_sequence_watch.h"
 #include "forwarder/targets/sql/checks/sql_unmapped.h"
+#include "forwarder/targets/sql/model/sql_copies.h"
 #include "forwarder/targets/sql/model/sql_json.h"
+#include "forwarder/targets/sql/model/sql_name.h"
 #include "forwarder/targets/sql/model/sql_repeat.h"
 #include "forwarder/targets/sql/model/sql_schema.h"
 #include "forwarder/targets/sql/model/sql_statement.h"
@@ -57,6 +60,7 @@ class Transaction {
         into_(into_table(table_, layout_)),
         order_(column_order(table_, layout_)),
         compared_(compared_columns(table_)),
+        key_(key_column(table_.columns)),
         rows_(batch.rows) {
     for (const SqlRow& row : rows_) {
       first_item_.push_back(rows_.size() + items_.size());
@@ -101,6 +105,11 @@ class Transaction {
     if (discarded_) {
       HOLDFAST_TRY(roll_back());
       return SqlCarried(SqlMeaning{SqlBlame::one, explained(hold_lane("row_discarded"), "table " + table_.name)});
+    }
+    if (copies_held_) {
+      HOLDFAST_TRY(roll_back());
+      copies_held_->not_stored = true;
+      return SqlCarried(SqlMeaning{SqlBlame::all, *copies_held_});
     }
     if (partly_rejected_) {
       HOLDFAST_TRY(roll_back());
@@ -157,12 +166,12 @@ class Transaction {
   }
 
   bool is_one_with_its_claims() const {
-    if (layout_.count_rows || table_.rows) return false;
+    if (layout_.count_rows || table_.rows || looks_for_copies() || replaces()) return false;
     if (!batch_.all_new || table_.mode != SqlMode::inbox || !connection_.combines()) return false;
     return fits_a_statement(inbox_.columns.size() + into_.columns.size());
   }
   bool is_one_statement() const {
-    if (layout_.count_rows || connection_.always_begins()) return false;
+    if (layout_.count_rows || connection_.always_begins() || looks_for_copies() || replaces()) return false;
     // judge_records() may have to roll back.
     if (table_.rows && (digest_in_table() || !compared_.empty())) return false;
     if (table_.mode == SqlMode::inbox || !fits_a_statement(into_.columns.size())) return false;
@@ -188,6 +197,16 @@ class Transaction {
   }
 
   Result<void> write() {
+    if (!replaces()) return write_new();
+    if (!effect_names_record(table_) && !layout_.has_exact_key_column)
+      return hold_copies(key_ ? "key_not_exact" : "no_column",
+                         "--replace needs a column with the record's key, of the type that `holdfast target schema` "
+                         "prints, in table " + table_.name + "; add it, or cancel the refill");
+    HOLDFAST_TRY(write_new());
+    return replace_rows();
+  }
+
+  Result<void> write_new() {
     const Places all = in_table(every_place());
     switch (table_.mode) {
       case SqlMode::inbox:
@@ -204,7 +223,7 @@ class Transaction {
         return table_.rows ? judge_records() : Result<void>();
       }
       case SqlMode::append:
-        return insert(all);
+        return looks_for_copies() ? write_copies() : insert(all);
     }
     return {};
   }
@@ -260,6 +279,11 @@ class Transaction {
     const auto holdings = insert_new(inbox_, kInboxKey, delivery_key, all, layout_.inbox_digest);
     if (!holdings.ok()) return holdings.error();
     judge(*holdings, delivery_key, all, layout_.inbox_digest);
+    for (Outcome& outcome : outcomes_) outcome.is_unchecked = outcome.kind == OutcomeKind::duplicate;
+    return looks_for_copies() ? write_copies() : write_claimed(all);
+  }
+
+  Result<void> write_claimed(const Places& all) {
     // Without a digest, the claim of a repeat does not show that it is the same message.
     const bool compares_repeats = !layout_.inbox_digest && !table_.rows;
     Places fresh, repeats;
@@ -289,6 +313,211 @@ class Transaction {
     }
     outcomes_.resize(rows_.size());
     return {};
+  }
+
+  bool looks_for_copies() const {
+    if (batch_.refill == 0 || (table_.mode != SqlMode::inbox && table_.mode != SqlMode::append)) return false;
+    return finds_by_key() || effect_names_record(table_);
+  }
+  bool finds_by_key() const {
+    return key_ && (layout_.has_exact_key_column || layout_.types.at(*key_).kind == SqlType::Kind::text);
+  }
+  const std::string& key_name() const { return table_.columns.at(key_.value_or(SIZE_MAX)).name; }
+  bool replaces() const { return is_replacing(batch_.refill) && table_.mode != SqlMode::upsert; }
+
+  Places with_outcome(OutcomeKind kind, Places records) const {
+    std::erase_if(records, [&](std::size_t record) { return outcomes_[record].kind != kind; });
+    return records;
+  }
+
+  bool is_refused_as(std::string_view code) const {
+    return refusal_ && meaning_of(dialect_, *refusal_, {}).outcome.state == code;
+  }
+
+  Result<void> hold_copies(const char* code, std::string detail) {
+    copies_held_ = with_detail(hold_lane(code), std::move(detail));
+    return Error{ErrorKind::unavailable, "the copies are held"};
+  }
+
+  Result<void> hold_for_privilege(const std::string& privilege) {
+    return hold_copies("no_privilege", "the user lacks " + privilege + " on table " + table_.name +
+                                           ", which --replace needs; grant it, or cancel the refill");
+  }
+
+  // K13. If the table cannot show its rows, the claims decide after all.
+  Result<void> write_copies() {
+    const std::vector<Outcome> by_claims = outcomes_;
+    HOLDFAST_TRY(ask("SAVEPOINT holdfast_copies", {}));
+    const Result<Places> lost = find_lost_rows();
+    if (!lost.ok() && is_refused_as("contended") && finds_by_key())
+      return hold_copies("contended", "the search for a refill's rows took too long; if this persists, run " +
+                                          lookup_index_statement(dialect_, table_));
+    if (!lost.ok() && !is_refused_as("no_privilege")) return lost.error();
+    if (lost.ok()) {
+      for (const std::size_t record : *lost) outcomes_[record] = accepted();
+      HOLDFAST_TRY(write_claimed(every_place()));
+      // A policy or a trigger that hides these rows would have hidden the first ones too.
+      const Result<Places> hidden = without_rows(with_outcome(OutcomeKind::delivered, *lost));
+      if (!hidden.ok()) return hidden.error();
+      if (hidden->empty()) return {};
+    }
+    if (!lost.ok() && replaces()) return hold_for_privilege("SELECT");
+    refusal_.reset();
+    HOLDFAST_TRY(ask("ROLLBACK TO SAVEPOINT holdfast_copies", {}));
+    outcomes_ = by_claims;
+    routed_.clear();
+    return write_claimed(every_place());
+  }
+
+  // Makes duplicates of the copies whose rows are there. Returns those that have only their claim.
+  Result<Places> find_lost_rows() {
+    const Places fresh = with_outcome(OutcomeKind::delivered, every_place());
+    const Places claimed = with_outcome(OutcomeKind::duplicate, every_place());
+    if (!claimed.empty()) HOLDFAST_TRY(lock_claims(claimed));
+    const Result<Places> absent = finds_by_key() ? without_key(key_name(), delivery_key, fresh) : fresh;
+    if (!absent.ok()) return absent.error();
+    std::set<std::string_view> written;
+    for (const std::size_t record : fresh) {
+      const bool is_new = std::ranges::binary_search(*absent, record) && written.insert(rows_[record].key).second;
+      if (!is_new) outcomes_[record] = harmless_duplicate();
+    }
+    Result<Places> lost = without_rows(claimed);
+    if (!lost.ok()) return lost;
+    std::erase_if(*lost, [&](std::size_t record) { return !written.insert(rows_[record].key).second; });
+    for (const std::size_t record : claimed) outcomes_[record].is_unchecked = std::ranges::binary_search(*lost, record);
+    if (lost->empty() || !finds_by_key()) return lost;
+    HOLDFAST_TRY(ask(keyless_row_statement(dialect_, table_.name, key_name()), {}));
+    return rows_back_.rows.empty() ? *std::move(lost) : Places();
+  }
+
+  // No constraint keeps two sessions from restoring the same row.
+  Result<void> lock_claims(const Places& claimed) {
+    if (const char* query = dialect_.traits().lock_query) return ask(query, {sql_text(split_table(table_.name).table)});
+    return in_parts(claimed, inbox_, [&](const Places& part) {
+      return ask(existing_statement(dialect_, table_.inbox, kInboxKey, false, part.size()) + " FOR UPDATE",
+                 keys_of(part, delivery_key));
+    });
+  }
+
+  // The places whose key is not in that column of the table.
+  Result<Places> without_key(const std::string& column, KeyOf key_of, Places places) {
+    std::set<std::string, std::less<>> found;
+    const auto read_part = [&](const Places& part) -> Result<void> {
+      HOLDFAST_TRY(ask(existing_statement(dialect_, table_.name, column, false, part.size()), keys_of(part, key_of)));
+      for (const auto& row : rows_back_.rows) found.insert(row.at(0).value_or(""));
+      return {};
+    };
+    HOLDFAST_TRY(in_parts(places, inbox_, read_part));
+    std::erase_if(places, [&](std::size_t place) { return found.contains(key_of(row_at(place))); });
+    return places;
+  }
+
+  // The records that should have rows, but have none with their key, and lack an effect.
+  Result<Places> without_rows(const Places& records) {
+    Result<Places> lacking = finds_by_key() ? without_key(key_name(), delivery_key, records) : records;
+    if (!lacking.ok()) return lacking;
+    const Places rows = in_table(*lacking);
+    const Result<Places> absent = table_.effect_key ? without_key(table_.effect_column, effect_key, rows) : rows;
+    if (!absent.ok()) return absent.error();
+    std::erase_if(*lacking, [&](std::size_t record) {
+      return std::ranges::none_of(in_table({record}),
+                                  [&](std::size_t place) { return std::ranges::binary_search(*absent, place); });
+    });
+    return lacking;
+  }
+
+  // K12. It follows the ordinary write, which has shown which rows are these records'.
+  Result<void> replace_rows() {
+    Places records = every_place();
+    std::set<std::string_view> seen;
+    std::erase_if(records, [&](std::size_t record) {
+      const Outcome& outcome = outcomes_[record];
+      const bool may_have_old_rows = outcome.kind == OutcomeKind::duplicate || (table_.rows && table_.effect_key);
+      return !is_accepted(outcome) || outcome.is_unchecked || !may_have_old_rows ||
+             !seen.insert(rows_[record].key).second;
+    });
+    const bool deletes = replaces_by_deletion(table_);
+    const Result<void> done = deletes ? delete_rows(records) : update_rows(records);
+    if (!done.ok() && is_refused_as("no_privilege")) return hold_for_privilege(deletes ? "DELETE" : "UPDATE or SELECT");
+    if (!done.ok() || !deletes) return done;
+    for (const std::size_t record : records) outcomes_[record] = accepted();
+    // A policy can make a DELETE skip rows without an error.
+    const Result<Places> gone = without_key(key_name(), delivery_key, records);
+    if (!gone.ok()) return gone.error();
+    return *gone == records ? insert(in_table(records)) : hold_for_privilege("DELETE");
+  }
+
+  Result<void> delete_rows(const Places& records) {
+    return in_parts(records, inbox_, [&](const Places& part) {
+      return ask(delete_statement(dialect_, table_.name, key_name(), part.size()), keys_of(part, delivery_key));
+    });
+  }
+
+  // Another message about the same effect has not made its row.
+  Result<Places> own_rows(const Places& records) {
+    if (!table_.effect_key || effect_names_record(table_)) return in_table(records);
+    std::map<std::string, SqlCell> makers;
+    const auto read_part = [&](const Places& part) -> Result<void> {
+      HOLDFAST_TRY(ask(makers_statement(dialect_, table_, key_name(), part.size()), keys_of(part, effect_key)));
+      for (const auto& row : rows_back_.rows) makers[row.at(0).value_or("")] = row.at(1);
+      return {};
+    };
+    HOLDFAST_TRY(in_parts(in_table(records), inbox_, read_part));
+    Places own;
+    for (const std::size_t record : records) {
+      for (const std::size_t place : in_table({record})) {
+        const auto maker = makers.find(row_at(place).effect);
+        // A row under another effect key, or without its record's key, stays as it is.
+        if (maker == makers.end() || !maker->second) outcomes_[record].is_unchecked = true;
+        if (maker != makers.end() && maker->second == rows_[record].key) own.push_back(place);
+      }
+    }
+    return own;
+  }
+
+  Result<void> update_rows(const Places& records) {
+    const Result<Places> own = own_rows(records);
+    if (!own.ok()) return own.error();
+    std::vector<std::size_t> columns = order_;
+    if (key_) std::erase(columns, *key_);
+    if (columns.empty()) return {};
+    const std::string& by = table_.effect_key ? table_.effect_column : key_name();
+    const KeyOf key_of = table_.effect_key ? effect_key : delivery_key;
+    const SqlInto values_of_a_row{"", std::vector<std::string>(2 * columns.size() + 1)};
+    HOLDFAST_TRY(in_parts(*own, values_of_a_row, [&](const Places& part) {
+      const bool is_array = replaces_by_array();
+      return ask(replace_statement(dialect_, table_, layout_, columns, by, is_array ? 1 : part.size()),
+                 values_to_replace(part, columns, key_of), is_array ? part.size() : 1);
+    }));
+    for (const std::size_t record : records) {
+      const auto is_own = [&](std::size_t place) { return std::ranges::binary_search(*own, place); };
+      if (std::ranges::any_of(in_table({record}), is_own)) outcomes_[record] = accepted();
+    }
+    return {};
+  }
+
+  // Only where upserts do: MariaDB's ODBC driver fails some arrays for an UPDATE.
+  bool replaces_by_array() const { return uses_arrays() && dialect_.traits().upsert_only_updates; }
+
+  // In the order of replace_statement().
+  std::vector<SqlValue> values_to_replace(const Places& part, const std::vector<std::size_t>& columns,
+                                          KeyOf key_of) const {
+    std::vector<SqlValue> values;
+    if (replaces_by_array() || part.size() == 1) {
+      for (const std::size_t place : part) {
+        for (const std::size_t i : columns) values.push_back(sql_lent(row_at(place).values[i]));
+        values.push_back(lent_text(key_of(row_at(place))));
+      }
+      return values;
+    }
+    for (const std::size_t i : columns) {
+      for (const std::size_t place : part) {
+        values.push_back(lent_text(key_of(row_at(place))));
+        values.push_back(sql_lent(row_at(place).values[i]));
+      }
+    }
+    std::ranges::move(keys_of(part, key_of), std::back_inserter(values));
+    return values;
   }
 
   enum class Known : std::uint8_t { claim, effect };  // which key of a duplicate the database had
@@ -693,10 +922,12 @@ class Transaction {
   const SqlInto into_;
   const std::vector<std::size_t> order_;  // of the columns' values
   const std::vector<std::size_t> compared_;
+  const std::optional<std::size_t> key_;  // the column with the record's key
   const std::span<const SqlRow> rows_;
   std::vector<const SqlRow*> items_;
   Places first_item_;             // by record
   std::optional<Outcome> partly_rejected_;  // of a record that has written its claim, or some of its items
+  std::optional<Outcome> copies_held_;      // the table cannot do what their refill asks
   std::vector<Outcome> outcomes_;
   std::set<std::size_t> routed_;  // a trigger has written these to another table
   SqlRows rows_back_;

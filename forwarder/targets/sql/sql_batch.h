@@ -35,6 +35,7 @@ struct SqlBatch {
   // Left empty if the server's row count shows that every row was applied.
   std::vector<Sequence>* stored_sequences = nullptr;
   const SqlRenameWatch* renames = nullptr;  // of the table; it must not change during the call
+  RefillId refill = 0;                      // not 0: every row is a copy of that refill
 };
 
 // One outcome a row; or what the refusal of the whole means, which was rolled back.

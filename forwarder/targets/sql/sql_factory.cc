@@ -10,6 +10,7 @@
 #include "forwarder/settings/file_keys.h"
 #include "forwarder/settings/quantity.h"
 #include "forwarder/settings/suggest.h"
+#include "forwarder/targets/sql/model/sql_copies.h"
 #include "forwarder/targets/sql/model/sql_dialect.h"
 #include "forwarder/targets/sql/model/sql_fit.h"
 #include "forwarder/targets/sql/model/sql_name.h"
@@ -742,13 +743,21 @@ bool SqlTargetFactory::ignores_repeats() const {
 }
 
 std::string SqlTargetFactory::refill_note() const {
-  const auto table = std::ranges::find(options_.tables, SqlMode::inbox, &SqlTable::mode);
-  if (table == options_.tables.end()) {
-    const bool inserts = std::ranges::count(options_.tables, SqlMode::insert, &SqlTable::mode) > 0;
-    return inserts ? "a refill corrects no row that is already there; delete wrong rows first" : "";
+  std::string indexes;
+  for (const SqlTable& table : options_.tables) {
+    if (const std::string index = lookup_index_statement(dialect_, table); !index.empty()) indexes += ' ' + index + ';';
   }
-  return "mode \"inbox\" restores no row whose entry remains in the table " + table->inbox +
-         "; after deleting rows, delete their entries too";
+  return indexes.empty() ? "" : "a large table needs this index, or each batch reads the whole table:" + indexes;
+}
+
+std::string SqlTargetFactory::unchecked_advice() const {
+  return "the inbox has decided, because the table has no record_key that the user may read, or has rows without one. "
+         "If rows are missing, run the grants of `holdfast target schema` or delete those rows' inbox entries, and "
+         "refill again";
+}
+
+Result<std::string> SqlTargetFactory::replaced_by_refill() const {
+  return describe_replacement(options_.tables);
 }
 
 Result<std::string> SqlTargetFactory::schema_for(const std::string& table, bool has_global_keys) const {

@@ -19,6 +19,8 @@ class SqlTargetFactory : public TargetFactory, public KeepsTargetState, public H
   void check_environment(const KeyLines& lines, Findings& findings) const override;
   bool ignores_repeats() const override;
   std::string refill_note() const override;
+  std::string unchecked_advice() const override;
+  Result<std::string> replaced_by_refill() const override;
   std::size_t records_at_once() const override { return options_.batch; }
   std::unique_ptr<Target> create() const override;
   TargetPreview preview(const Delivery& delivery) const override;

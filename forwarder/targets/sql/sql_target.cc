@@ -3,6 +3,7 @@
 #include <algorithm>
 #include <future>
 #include <system_error>
+#include <tuple>
 
 #include "forwarder/code.h"
 #include "forwarder/producer_request.h"
@@ -78,12 +79,13 @@ void note_dropped_infinity(RetentionCheck& retention, const SqlTable& table, con
 
 }  // namespace
 
-// The records of a window that go to one table, and have the same urgency.
+// The records of a window that go to one table, and have the same urgency and refill.
 struct SqlTarget::Lot {
   std::size_t number = 0;
   SqlTable table;  // with the optional columns of `layout`
   Round& round;
   bool urgent = false;
+  RefillId refill = 0;
   std::vector<std::size_t> places = {};
   std::size_t made = 0;  // of the places: into rows
   std::vector<SqlRow> next = {};
@@ -111,7 +113,8 @@ struct SqlTarget::Round {
   const SqlTarget& target;
   const Report& report_to;
   std::span<const Delivery> window = {};
-  std::map<std::pair<bool, std::size_t>, Lot> lots = {};    // by urgency and the number of their table
+  // By urgency, refill and the number of their table.
+  std::map<std::tuple<bool, RefillId, std::size_t>, Lot> lots = {};
   std::vector<std::pair<std::size_t, Outcome>> known = {};  // by place, not told yet
   std::vector<Progress> progress = {};                      // by place
 
@@ -258,8 +261,9 @@ void SqlTarget::grow(Round& round, std::span<const Delivery> window) {
     const auto number = table_for(options_.tables, window[place].record->envelope.subject);
     if (number) {
       const bool urgent = urgent_first() && is_urgent(*window[place].record);
-      const auto lot =
-          round.lots.try_emplace({urgent, *number}, Lot{*number, options_.tables[*number], round, urgent}).first;
+      const RefillId refill = window[place].record->refill;
+      Lot empty{*number, options_.tables[*number], round, urgent, refill};
+      const auto lot = round.lots.try_emplace({urgent, refill, *number}, std::move(empty)).first;
       lot->second.places.push_back(place);
     } else {
       round.report(place, hold_lane("no_table_for_subject"));
@@ -318,7 +322,7 @@ Result<void> SqlTarget::deliver_together(std::span<Lot* const> lots) {
   std::map<const Lot*, std::vector<Sequence>> stored;
   for (const auto& [lot, rows] : parts)
     batches.push_back({dialect_, &lot->table, &lot->layout, guard_, false, rows, &stored[lot],
-                       &fills_.renames(lot->number)});
+                       &fills_.renames(lot->number), lot->refill});
   Round& round = lots[0]->round;
   for (const auto& part : parts) round.note_sent(part.second);
   auto carrying = start([&] { return carry_together(*connection_, batches); });
@@ -403,7 +407,7 @@ Result<void> SqlTarget::carry_part(Lot& lot, std::span<const SqlRow> rows) {
   lot.round.note_sent(rows);
   std::vector<Sequence> stored;
   const SqlBatch batch{dialect_, &lot.table, &lot.layout, guard_, lot.expected_new, rows, &stored,
-                       &fills_.renames(lot.number)};
+                       &fills_.renames(lot.number), lot.refill};
   auto carrying = start([&] { return carry(*connection_, batch); });
   lot.round.tell();
   grow(lot.round, grown(lot.round.window));

@@ -63,6 +63,7 @@ Result<std::vector<Sequence>> Rerouting::apply(Catalog& catalog, const UpkeepLoc
     changed.push_back(sequence);
     change.filed.push_back(std::move(*row));
   }
+  if (to != TargetNumber{} && !changed.empty()) HOLDFAST_TRY(upkeep->keeper.note_retarget(to, changed.front()));
   run_.first = run_first;
   // First, because a repeated command would no longer find the records whose rows have changed (R130).
   Result<void> done = remember(catalog, upkeep, page, changed);

@@ -12,6 +12,7 @@
 #include "spool/engine/records/kept_content.h"
 #include "spool/engine/records/removed_members.h"
 #include "spool/files/leaving_names.h"
+#include "spool/kept/delivery_marks.h"
 #include "spool/kept/kept_store.h"
 
 namespace holdfast {
@@ -50,6 +51,15 @@ class Keeper {
   // Takes losses and a newly trusted clock into account, commits, and updates the status.
   Result<void> refresh();
 
+  // When the targets confirmed their records (R290). A hub records it too, because its devices may keep them. Without
+  // space for the file, these succeed.
+  using OldestDue = std::function<Result<std::optional<Sequence>>(TargetNumber)>;
+  Result<void> mark_deliveries(const OldestDue& oldest_due, bool is_closing);
+  // Before records from `first` on are given to another target, and before a quarantined one gets a new sequence.
+  Result<void> note_retarget(TargetNumber to, Sequence first);
+  Result<void> note_requeue(Sequence sequence);
+  DeliveryStart delivered_since(TargetNumber target, Nanoseconds time);
+
   // For readers: whether the pack's delivered members are in the store, and whether they were if it is missing.
   bool has_kept(const PackKey& pack) const { return kept_packs_.contains(pack); }
   bool may_be_gone(const IndexedPack& pack) const {
@@ -58,6 +68,7 @@ class Keeper {
 
   KeptStore store;
   RemovedMembers removed;
+  bool holds_old_files = false;  // for a refill
 
  private:
   class Writer;
@@ -72,6 +83,9 @@ class Keeper {
   Result<void> keep_pack(const IndexedPack& pack);
   bool makes_space_for_copies();
   Result<void> shrink_to(std::uint64_t bytes, std::uint64_t files);
+  bool marks_deliveries() const;
+  DeliveryMarks& marks();
+  Result<void> save_marks(bool replaces_wrong_ones);
 
   Storage& storage_;
   Catalog& catalog_;
@@ -85,6 +99,9 @@ class Keeper {
   Sequence journal_kept_through_ = 0;
   std::set<Sequence> kept_files_;
   std::set<PackKey> kept_packs_;
+  std::optional<DeliveryMarks> marks_;  // empty until they are needed
+  std::size_t unsaved_marks_ = 0;
+  Nanoseconds next_mark_{0}, first_unsaved_mark_{0};  // monotonic
 };
 
 }  // namespace holdfast

@@ -140,7 +140,7 @@ Result<bool> Keeper::step() {
   }
   if (!keeps()) return false;
   HOLDFAST_TRY(refresh());
-  if (storage_.clock.monotonic() < next_age_check_) return false;
+  if (holds_old_files || storage_.clock.monotonic() < next_age_check_) return false;
   const auto oldest = store.oldest();
   if (!oldest) return oldest.error();
   const Nanoseconds age = storage_.options.keep_delivered, running = catalog_.running_time();

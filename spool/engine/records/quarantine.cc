@@ -527,6 +527,8 @@ Result<bool> Quarantine::requeue_one(const QuarantinedRecord& record, const Spoo
   LedgerEntry identity = name_anew(storage_, record.id, way->identity, *opened.record);
   if (encoded_size(body.key, body.envelope) > kMaxFrameBody) return stays(RequeueFailure::too_large);
 
+  if (!is_copy) HOLDFAST_TRY(changes_.keeper.note_requeue(record.sequence));  // (R290)
+
   // With the commit lock: records become due in the order of their sequences.
   const auto commit_lock = storage_.lock_commit();
   const bool renamed = identity.id != record.id;

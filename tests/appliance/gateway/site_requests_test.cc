@@ -219,6 +219,44 @@ TEST(SiteRequestFile, FailureAtEveryStep_StoresNothing) {
   }
 }
 
+TEST(SiteRequestRules, PeriodByDelivery_BeginsWithTheHubsBacklog_AndIsRefusedByNameForAnOldDevice) {
+  AskedSite asked;
+  ASSERT_TRUE(asked.site.add({.id = 2, .targets = {"db"}, .period = {900s, 1000s, true}, .arrived_since = 500s}));
+  asked.site.note_report(AskedSite::health({}), 1s);
+  const RefillAnswer answer{asked.last().order()};
+  EXPECT_EQ(answer.order, (RefillOrder{asked.last().attempt.id, 440s, 1060s, true}));
+  EXPECT_EQ(decode_refill_answer(encode_refill_answer(answer)), answer);
+  EXPECT_EQ(decode_site_requests(encode_site_requests(asked.site)), asked.site);
+
+  asked.ask();
+  asked.site.note_report(AskedSite::health(decode_refill_report(Bytes{0, 0})), 1s);  // as release 0.6.0 sends it
+  EXPECT_NE(asked.site.requests.front().gap.find("--delivered-since"), std::string::npos);
+  EXPECT_EQ(asked.site.current(), &asked.last());
+}
+
+TEST(SiteRequestRules, PeriodBeforeTheKeptRecords_RaisesNoAlert_UnlessCopiesFail) {
+  for (const std::uint64_t failed : {0U, 1U}) {
+    AskedSite asked;
+    asked.ask();
+    asked.site.note_copies(asked.last().attempt.id, {5}, {});
+    const RefillReport report{150s, asked.last().attempt.id, RefillState::incomplete, 5, 5, true, true};
+    asked.site.note_report(AskedSite::health(decode_refill_report(encode_refill_report(report))), 1s);
+    asked.site.note_held(RefillAttempt(asked.last().attempt), {.failed = failed}, {}, 1s);
+    EXPECT_EQ(asked.last().state, RefillState::incomplete);
+    EXPECT_EQ(asked.last().raises_alert(), failed > 0);
+  }
+}
+
+TEST(SiteRequestRules, Replacing_HoldsForEveryAttempt) {
+  for (const RefillId id : {RefillId{2}, kReplacingIdPrefix | 2}) {
+    SiteRequests site;
+    ASSERT_TRUE(site.add({id, {"db"}}));
+    EXPECT_EQ(is_replacing(site.requests[0].order().id), is_replacing(id));
+    site.restart(site.requests[0], 1s);
+    EXPECT_EQ(is_replacing(site.requests[0].order().id), is_replacing(id));
+  }
+}
+
 TEST(RefillWire, State_FollowsAllOtherFieldsOfAReport) {
   for (const int shape : {0, 1, 2, 3}) {
     DeviceHealth health = AskedSite::health(RefillReport{7s, UINT64_MAX, RefillState::sending, 3, 9});

@@ -454,5 +454,79 @@ TEST(LocalRefill, IgnoresRepeats_HasADefaultForEachKindOfTarget) {
     EXPECT_FALSE(config_with_target(keys).targets.at(0).ignores_repeats) << keys;
 }
 
+TEST(LocalRefill, CountedRecords_DoNotAgeOut_UntilItHasEnded) {
+  RefillRig rig;
+  rig.keep(25);
+  ASSERT_TRUE(rig.world.close());
+  rig.restart();
+  rig.target.cut_off(true);
+  ASSERT_TRUE(rig.start().ok() && rig.run_for(5s));
+  for (const bool restarts : {false, true}) {
+    rig.world.clock.advance(std::chrono::days(31));
+    if (restarts) rig.restart();
+    ASSERT_TRUE(rig.run_for(5s));
+    EXPECT_EQ(rig.world.spool->kept().records, 25U);
+  }
+  rig.target.cut_off(false);
+  ASSERT_TRUE(rig.run_for(20min));
+  EXPECT_EQ(rig.progress(), "done 25/25");
+  EXPECT_EQ(rig.world.spool->kept().records, 0U);
+}
+
+TEST(LocalRefill, HubsOrder_PassesARefusedRecord_ButNotOneWithoutAResponse) {
+  for (const bool is_refused : {true, false}) {
+    RefillRig rig(kRefilledGateway);
+    rig.keep(5);
+    Arrival stray = rig.world.message(6);
+    stray.envelope.subject = "test";
+    ASSERT_TRUE(rig.world.spool->put_batch({&stray, 1}).ok());
+    const Outcome failure = is_refused ? hold_lane("subject_forbidden") : hold_target("gateway_busy");
+    rig.respond = [&](std::uint64_t number) { return number == 6 ? std::optional(failure) : std::nullopt; };
+    const RefillOrder order{1, 0s, rig.world.clock.wall().since_1970};
+    ASSERT_TRUE(rig.run_for(1min) && rig.refills->of_target("hub")->follow(order).ok() && rig.run_for(10min));
+    EXPECT_EQ(rig.progress(), is_refused ? "done 5/5" : "waiting 0/0");
+    rig.respond = [](std::uint64_t) { return std::nullopt; };
+    ASSERT_TRUE(rig.run_for(20min));
+    EXPECT_EQ(rig.progress(), is_refused ? "done 5/5" : "done 6/6");
+  }
+}
+
+TEST(LocalRefill, PeriodByDelivery_HasTheLateBacklog_AndNeitherEarlierNorLaterRecords) {
+  RefillRig rig;
+  const auto now = [&] { return format_time(rig.world.clock.wall().since_1970.count()); };
+  ASSERT_TRUE(rig.world.put(1, 30) && rig.run_for(10s));
+  rig.target.cut_off(true);
+  ASSERT_TRUE(rig.world.put(31, 40) && rig.run_for(10s));
+  rig.world.clock.advance(96h);
+  const std::string backup = now();
+  rig.target.cut_off(false);
+  ASSERT_TRUE(rig.run_for(10min));
+  const std::string until = now();
+  ASSERT_TRUE(rig.run_for(10s) && rig.world.put(71, 5) && rig.run_for(10s) && rig.world.close());
+  rig.restart();
+  ASSERT_TRUE(rig.refills->start(Json::Fields{{"target", "hub"}, {"since", backup}}).ok());
+  ASSERT_TRUE(rig.refills->start(Json::Fields{{"target", "hub"}, {"delivered_since", backup}, {"until", until}}).ok());
+  rig.restart();
+  ASSERT_TRUE(rig.run_for(1min));
+  EXPECT_EQ(rig.progress(0), "done 5/5");
+  EXPECT_EQ(rig.progress(1), "done 40/40");
+  EXPECT_EQ(rig.copies.at(5), 31U);
+}
+
+TEST(LocalRefill, PeriodBeforeTheKeptRecords_IsNoLoss_UnlessACopyIsMissing) {
+  for (const bool rejects : {false, true}) {
+    RefillRig rig;
+    ASSERT_TRUE(rig.world.spool->raise_horizon(rig.world.clock.wall().since_1970 - 1h).ok());
+    rig.keep(5);
+    rig.respond = [&](std::uint64_t number) {
+      return rejects && number == 2 ? std::optional(rejected(Reason::rejected)) : std::nullopt;
+    };
+    ASSERT_TRUE(rig.start().ok() && rig.run_for(1min));
+    rig.restart();
+    EXPECT_EQ(rig.progress(), rejects ? "incomplete 4/5" : "incomplete 5/5");
+    EXPECT_EQ(rig.list().at(0).is_only_too_early, !rejects);
+  }
+}
+
 }  // namespace
 }  // namespace holdfast

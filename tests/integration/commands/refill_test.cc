@@ -149,7 +149,7 @@ TEST_F(RefillCommands, BeforeTheFirstStart_TheErrorAsksForTheKeyOnlyIfItIsMissin
   EXPECT_TRUE(exits_saying(start("files"), 1, "there is no spool yet"));
 }
 
-TEST_F(RefillCommands, PeriodBeforeTheKey_IsIncompleteWithAnAlertUntilCleared) {
+TEST_F(RefillCommands, PeriodBeforeTheKey_IsIncompleteWithoutAnAlert) {
   configure("", "0s");
   box_.start();
   deliver("/pump", 2);
@@ -157,6 +157,19 @@ TEST_F(RefillCommands, PeriodBeforeTheKey_IsIncompleteWithAnAlertUntilCleared) {
   configure();
   ASSERT_EQ(box_.command({"reload"}).code, 0);
   deliver("/pump", 3);
+  ASSERT_TRUE(exits_saying(start("files"), 0, "begins before the kept records"));
+  ASSERT_TRUE(exits_saying(box_.command({"sync"}), 0, ""));
+  EXPECT_EQ(list().at(0)["state"].text(), "incomplete");
+  EXPECT_CONTAINS(list().at(0)["detail"].text(), "begins before the kept records");
+  EXPECT_EQ(json_text(alerts_except_slow_disk(box_.status())), "[]");
+}
+
+TEST_F(RefillCommands, RecordWithoutARoute_RaisesAnAlertUntilCleared) {
+  configure();
+  box_.start();
+  deliver("/debug", 2);
+  configure(route({"pump"}, {"api", "files"}));
+  ASSERT_EQ(box_.command({"reload"}).code, 0);
   ASSERT_TRUE(exits_saying(start("files"), 0, "will end as incomplete"));
   ASSERT_TRUE(exits_saying(box_.command({"sync"}), 0, "refill_incomplete"));
   box_.kill9();
@@ -164,6 +177,42 @@ TEST_F(RefillCommands, PeriodBeforeTheKey_IsIncompleteWithAnAlertUntilCleared) {
   ASSERT_EQ(box_.command({"alert", "clear"}).code, 0);
   EXPECT_FALSE(exits_saying(box_.command({"status", "--json"}), 75, "refill_incomplete"));
   EXPECT_EQ(list().at(0)["state"].text(), "incomplete");
+}
+
+TEST_F(RefillCommands, ReceiverThatDroppedABacklog_GetsItByItsDeliveryTime) {
+  configure();
+  box_.start();
+  deliver("/pump", 3);
+  ASSERT_EQ(box_.command({"target", "hold", "api"}).code, 0);
+  ASSERT_EQ(HttpConnection(port_).exchange(post_request("/pump", "late 1\nlate 2\n")).status, 201);
+  ASSERT_EQ(box_.terminate(), 0);
+  const std::string since = format_time(system_clock().wall().since_1970.count());
+  box_.start();
+  ASSERT_EQ(box_.command({"target", "resume", "api"}).code, 0);
+  ASSERT_TRUE(exits_saying(box_.command({"sync"}), 0, ""));
+  const int requests = api_.requests();
+  EXPECT_TRUE(exits_saying(start("api", {"--since", since, "--allow-repeats"}), 0, "0 records"));
+  EXPECT_TRUE(exits_saying(start("api", {"--delivered-since", since, "--allow-repeats"}), 0, "2 records"));
+  ASSERT_TRUE(exits_saying(box_.command({"sync"}), 0, ""));
+  EXPECT_EQ(api_.requests(), requests + 2);
+  EXPECT_TRUE(list().back()["by_delivery"].flag());
+}
+
+TEST_F(RefillCommands, ArchiveThatKnowsOnlyTheKeys_SaysSo_AndItsAdviceRestoresTheLines) {
+  const TemporaryDirectory archive;
+  configure(file_target("archive", archive.path(), "format = 'ndjson'"));
+  box_.start();
+  deliver("/pump", 4);
+  for (const char* target : {"files", "archive"}) ASSERT_EQ(start(target).code, 0);
+  ASSERT_TRUE(exits_saying(box_.command({"sync"}), 0, ""));
+  EXPECT_EQ(list().at(0)["detail"].text(), "");
+  EXPECT_CONTAINS(list().at(1)["detail"].text(), "took 4 of the copies as already there");
+  EXPECT_CONTAINS(list().at(1)["detail"].text(), ".keys");
+  ASSERT_EQ(box_.terminate(), 0);
+  for (const auto& entry : fs::directory_iterator(archive.path())) fs::remove_all(entry);
+  ASSERT_EQ(start("archive").code, 0);
+  ASSERT_TRUE(exits_saying(box_.command({"sync"}), 0, ""));
+  EXPECT_EQ(list().at(2)["already_there"].count(), 0U);
 }
 
 TEST_F(RefillCommands, BadRequest_StoresNothing_AndACancelledOneSendsNothing) {
@@ -175,6 +224,10 @@ TEST_F(RefillCommands, BadRequest_StoresNothing_AndACancelledOneSendsNothing) {
   EXPECT_TRUE(exits_saying(start("files", {"--since", "1h", "--until", "2h"}), 1, "after its end"));
   EXPECT_TRUE(exits_saying(start("files", {"--since", "soon"}), 2, "not a time"));
   EXPECT_TRUE(exits_saying(start("files", {"--since", "1h", "--site", "*"}), 1, "gateway"));
+  EXPECT_TRUE(exits_saying(start("files", {"--since", "1h", "--replace"}), 1, "cannot honour --replace"));
+  for (const Lines& period :
+       {Lines(), Lines{"--since", "1h", "--delivered-since", "1h"}, Lines{"--since", "1h", "--delivered-until", "1m"}})
+    EXPECT_TRUE(exits_saying(start("files", period), 2, "either --since"));
   EXPECT_TRUE(exits_saying(box_.command({"refill", "cancel", "1234"}), 1, "not found"));
   EXPECT_TRUE(list().empty());
 
@@ -184,37 +237,57 @@ TEST_F(RefillCommands, BadRequest_StoresNothing_AndACancelledOneSendsNothing) {
   EXPECT_TRUE(exits_saying(box_.command({"sync"}), 0, "nothing to deliver"));
 }
 
-TEST(RefillGuide, WronglyMappedColumn_GetsTheRightValues) {
-  if (const std::string why = DatabaseServer::why_none(DatabaseKind::postgres); !why.empty()) GTEST_SKIP() << why;
+class RefillGuide : public testing::TestWithParam<DatabaseKind> {};
+INSTANTIATE_TEST_SUITE_P(Databases, RefillGuide, testing::Values(DatabaseKind::postgres, DatabaseKind::mysql),
+                         [](const auto& kind) {
+                           return kind.param == DatabaseKind::postgres ? "Postgres" : "Mariadb";
+                         });
+
+TEST_P(RefillGuide, WrongMappingAndLostRows_TakeOneCommandEach) {
+  if (const std::string why = DatabaseServer::why_none(GetParam()); !why.empty()) GTEST_SKIP() << why;
+  if (GetParam() == DatabaseKind::mysql && DatabaseServer::is_oracle_mysql()) GTEST_SKIP() << "it needs further grants";
+  const bool is_postgres = GetParam() == DatabaseKind::postgres;
   const std::string guide = "docs/guides/replay.md", config = "box/holdfast.toml";
-  const DatabaseServer database({});
+  const DatabaseServer database({GetParam()});
   Shell shell;
   const auto run = [&](const std::string& line) { return shell.ok("export HOLDFAST_CONFIG=box; " + line); };
   shell.init(
       fmt::format("box --site pump-7 --keep-delivered 30d --table readings --column temp:real=field:humidity "
-                  "--column urgency=priority --column number=spool_sequence --column accepted=accepted_at "
-                  "--to postgres://box:stay%20afloat@127.0.0.1:{}/upstream",
-                  database.port()));
-  database.query(run("holdfast target schema db") + "GRANT ALL ON readings, inbox TO box;");
-  shell.start();
-  run(R"(seq 50 | sed 's/.*/{"temp":&,"humidity":99}/' | holdfast send --lines pump && holdfast sync)");
-  // The guide's statement leaves this row alone, although the refill covers it.
+                  "--column noon:{}=field:noon --column number=spool_sequence --column accepted=accepted_at "
+                  "--to {}://holdfast:secret@127.0.0.1:{}/upstream",
+                  is_postgres ? "timestamptz" : "datetime", is_postgres ? "postgres" : "mysql", database.port()));
+  const std::string schema = run("holdfast target schema db");
   database.query(
-      "UPDATE readings SET recorded_at = now() - interval '180 hours', temp = 1 "
-      "WHERE number = (SELECT min(number) FROM readings)");
-  const std::string others = "SELECT record_key, site, recorded_at, urgency, number, accepted FROM readings ORDER BY 5";
+      fmt::format("CREATE USER holdfast {} 'secret';\n{}", is_postgres ? "PASSWORD" : "IDENTIFIED BY", schema));
+  shell.start();
+  run(R"(seq 50 | sed 's/.*/{"temp":&,"humidity":99,"noon":"2026-01-02 12:00:00"}/' | holdfast send --lines pump)");
+  run("holdfast sync");
+  const std::string others = "SELECT record_key, site, recorded_at, number, accepted FROM readings ORDER BY number";
   const std::string before = database.query(others);
+  const auto expect_every_row_once_and_right = [&] {
+    EXPECT_EQ(database.query("SELECT temp FROM readings ORDER BY number"), run("seq 50"));
+    EXPECT_EQ(database.query("SELECT count(*) FROM readings WHERE noon = '2026-01-02 11:00:00" +
+                             std::string(is_postgres ? "Z'" : "'")),
+              "50\n");
+    EXPECT_EQ(database.query(others), before);
+  };
 
-  run("sed -i s/field:humidity/field:temp/ " + config + " && holdfast reload");
+  run("sed -i 's/field:humidity/field:temp/; s/^#time_zone/time_zone/' " + config + " && holdfast reload");
   database.query(fmt::format("{}", fmt::join(document_lines(guide, "sql"), "\n")));
-  ASSERT_EQ(database.query("SELECT count(*) FROM readings"), "1\n");
   std::string output;
   for (const std::string& line : page_commands(guide))
     output = run(replaced(line, {{"sudo ", ""}, {"warehouse", "db"}}));
-  EXPECT_CONTAINS(output, "done");
-  EXPECT_CONTAINS(output, "50 of 50 sent, 1 already there");
-  EXPECT_EQ(database.query("SELECT temp FROM readings ORDER BY number"), run("seq 50"));
-  EXPECT_EQ(database.query(others), before);
+  EXPECT_CONTAINS(output, "done   50 of 50 sent\n");
+  expect_every_row_once_and_right();
+
+  const std::size_t table = schema.find(is_postgres ? "CREATE TABLE \"readings\"" : "CREATE TABLE `readings`");
+  for (const std::string& mistake : {std::string("TRUNCATE readings"), std::string("DELETE FROM inbox"),
+                                     "DROP TABLE readings;\n" + schema.substr(table)}) {
+    database.query(mistake);
+    run("holdfast refill start --target db --since 1d && holdfast sync");
+    expect_every_row_once_and_right();
+  }
+  EXPECT_EQ(run("holdfast refill list | grep -c 'done '"), "4\n");
 }
 
 }  // namespace

@@ -104,7 +104,7 @@ TEST(RiverGauge, RotationSecondUploadAndFiveKills_LeaveEachRowOnceAtItsTrueTime)
   EXPECT_EQ(gauge.example.files("/srv/gauge").size(), 2U);
 
   gauge.database.query("DELETE FROM levels WHERE level_m > 1.3");
-  EXPECT_TRUE(exits_saying(box.command({"refill", "start", "--target", "database", "--since", "7d"}), 0, ""));
+  EXPECT_TRUE(exits_saying(box.command({"refill", "start", "--target", "database", "--delivered-since", "7d"}), 0, ""));
   EXPECT_TRUE(exits_saying(box.command({"sync"}), 0, ""));
   EXPECT_EQ(gauge.table(), gauge.expected);
   EXPECT_TRUE(exits_saying(box.command({"refill", "list"}), 0, "done"));

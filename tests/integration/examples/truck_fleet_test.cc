@@ -287,7 +287,7 @@ TEST(TruckFleet, RecoveryGuide_LeadsFromARestoredHubAndDatabase_ToEveryRow) {
   const std::string whole_rows = "SELECT * FROM readings ORDER BY effect_key",
                     before = fleet.database.query(whole_rows);
   fleet.database.query("DELETE FROM readings WHERE odometer_km >= 15");
-  guide.run_all({"holdfast refill start --site '*' --target database --since 3d"});
+  guide.run_all({"holdfast refill start --site '*' --target database --delivered-since 1d"});
   EXPECT_TRUE(guide.check(1, "0 of 2 devices complete"));
   ASSERT_TRUE(report(truck));
   ASSERT_TRUE(guide.check(1, "1 of 2 devices complete"));

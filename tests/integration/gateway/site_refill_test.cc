@@ -259,7 +259,20 @@ TEST(HubRefill, RebuiltHub_KeepsItsLossUntilEveryRequiredTargetIsRefilled) {
   EXPECT_EQ(site.webhook.stored().size(), 20U);
 
   // The hub itself has not kept that period.
-  ASSERT_TRUE(exits_saying(site.command({"refill", "start", "--target", "warehouse", "--since", "1h"}), 0, ""));
+  const std::vector<std::string> own{"refill", "start", "--target", "warehouse", "--since", "1h"};
+  ASSERT_TRUE(exits_saying(site.command(own), 0, "begins before the kept records"));
+  ASSERT_TRUE(site.reaches("incomplete"));
+  EXPECT_TRUE(site.becomes_complete());
+
+  // A copy that is discarded is a known loss.
+  site.deliver(1);
+  ASSERT_TRUE(exits_saying(site.command({"sync"}), 0, ""));
+  site.warehouse.answer(503);
+  const int requests = site.warehouse.stub().requests();
+  ASSERT_TRUE(exits_saying(site.command(own), 0, "1 record"));
+  ASSERT_TRUE(eventually([&] { return site.warehouse.stub().requests() > requests; }));
+  ASSERT_TRUE(exits_saying(site.command({"spool", "discard", "all", "--reason", "test", "--yes"}), 0, ""));
+  site.warehouse.answer(HubEndpoint::kAccepts);
   ASSERT_TRUE(site.raises("code", "refill_incomplete"));
   EXPECT_TRUE(exits_saying(site.complete("1h"), 1, "incomplete"));
   ASSERT_TRUE(exits_saying(site.command({"alert", "clear"}), 0, ""));
@@ -355,6 +368,7 @@ TEST(HubRefill, CopiesForATargetThatIsDown_LeaveSpaceForNewRecords) {
   const auto first = site.arrivals();
   ASSERT_NO_FATAL_FAILURE(site.begin_with_warehouse_down());
   ASSERT_TRUE(eventually([&] { return has(site.box.command({"status"}).out, "refills have used their share"); }));
+  EXPECT_LE(parse_json(site.command({"status", "--json"}).out).value_or(Json())["backlog"]["records"].count(), 9U);
   ASSERT_EQ(HttpConnection(site.port).exchange(post_request("/other", "x")).status, 201);
   EXPECT_TRUE(site.webhook.gets(101));
   EXPECT_TRUE(site.alert("code", "site_over_share").is_null());
@@ -379,6 +393,55 @@ TEST(HubRefill, DiscardedCopies_MakeItIncomplete) {
   ASSERT_TRUE(site.reaches("incomplete"));
   EXPECT_TRUE(exits_saying(site.complete("1h"), 1, "dropped 4 of the copies"));
   EXPECT_TRUE(site.shows("gone", 0));
+}
+
+TEST_P(SiteRefill, PeriodByDelivery_HasTheBacklogThatArrivedLate) {
+  RefilledSite site(GetParam());
+  site.warehouse.answer(503);
+  site.post(5);
+  ASSERT_TRUE(eventually([&] { return site.warehouse.stub().requests() > 0; }));
+  const std::string since = BalanceSite::next_second();
+  site.warehouse.answer(HubEndpoint::kAccepts);
+  ASSERT_TRUE(eventually([&] { return site.box.command({"sync"}).code == 0; }) && site.warehouse.gets(5));
+  const auto first = site.arrivals();
+  for (const std::string option : {"--since", "--delivered-since"}) {
+    ASSERT_EQ(site.command({"refill", "start", "--site", "*", "--target", "warehouse", option, since}).code, 0);
+    ASSERT_TRUE(site.reports());
+    ASSERT_TRUE(site.reaches("done"));
+    EXPECT_EQ(site.arrivals(), option == "--since" ? std::multiset<std::string>() : first);
+  }
+}
+
+TEST_P(SiteRefill, RecordOnAForbiddenSubject_DoesNotBlockIt) {
+  RefilledSite site(GetParam());
+  ASSERT_EQ(site.stop(), 0);
+  site.office.enroll(site.identity.line("reading"));
+  site.gateway.start();
+  site.deliver_all(4);
+  const auto first = site.arrivals();
+  ASSERT_EQ(HttpConnection(site.port).exchange(post_request("/test", "x")).status, 201);
+  ASSERT_TRUE(eventually([&] { return has(site.box.command({"status", "--json"}).out, "subject_forbidden"); }));
+  ASSERT_TRUE(exits_saying(site.ask_for("warehouse"), 0, ""));
+  site.box.terminate();
+  site.box.start();
+  ASSERT_TRUE(site.reaches("done"));
+  EXPECT_EQ(site.arrivals(), first);
+}
+
+TEST(HubRefill, DeviceThatKeepsNothing_IsRefilledFromTheHubsSpool) {
+  RefilledSite site(HubMode::with_spool, kIgnoresRepeats, "keep_delivered = '30d'");
+  site.box.terminate();
+  site.start_device("0s");
+  site.deliver_all(4);
+  ASSERT_TRUE(site.reports());
+  ASSERT_TRUE(eventually([&] { return json_text(site.row()["keeps_delivered"]) == "false"; }));
+  ASSERT_TRUE(exits_saying(site.command({"sync"}), 0, ""));
+  const auto first = site.arrivals();
+  ASSERT_TRUE(exits_saying(site.ask_for("warehouse", "*"), 0, ""));
+  ASSERT_TRUE(site.reaches("done"));
+  EXPECT_EQ(site.refills().size(), 1U);
+  EXPECT_EQ(site.arrivals(), first);
+  EXPECT_TRUE(site.becomes_complete());
 }
 
 }  // namespace

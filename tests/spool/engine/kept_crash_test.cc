@@ -115,5 +115,33 @@ TEST(KeptCrash, DroppedAfterOneTargetConfirmed_IsAGapOnlyForThatTarget) {
   }
 }
 
+TEST(KeptCrash, FaultAtEveryStepOfARetarget_NoMarkHidesItsRecords) {
+  KeptWorld stopped;
+  stopped.fs.set_capacity(std::uint64_t{13} << 20, 100'000);
+  ASSERT_TRUE(stopped.start() && stopped.spool->target_number("other").ok() && stopped.put(1, 3));
+  const Sequence first = stopped.due_for(stopped.hub).at(0).sequence;
+  const TargetNumber other = *stopped.spool->target_number("other");
+  ASSERT_TRUE(stopped.pass(2s) && stopped.restart() && stopped.pass(2s));
+  const Nanoseconds before = stopped.now();
+  ASSERT_GT(stopped.spool->delivered_since(other, before).first, first);
+  ASSERT_TRUE(stopped.close());
+  for (const FaultKind kind : {FaultKind::power_cut, FaultKind::full}) {
+    bool has_struck = true;
+    for (std::uint64_t step = 1; has_struck && !HasFailure(); ++step) {
+      SCOPED_TRACE(step);
+      KeptWorld world;
+      world.copy_from(stopped);
+      ASSERT_TRUE(world.open());
+      world.fs.fail_at(world.fs.steps() + step, {kind});
+      (void)world.spool->retarget(world.hub, other);
+      has_struck = world.fs.counts().struck > 0;
+      world.lose_power(step);
+      ASSERT_TRUE(world.open()) << world.last_error;
+      if (world.due_for(other).empty()) continue;
+      EXPECT_LE(world.spool->delivered_since(other, before).first, first);
+    }
+  }
+}
+
 }  // namespace
 }  // namespace holdfast

@@ -1,6 +1,7 @@
 // Keeping delivered records, reading them again, and their copies (I10).
 #include <random>
 
+#include "spool/kept/delivery_marks.h"
 #include "spool/key_rotation.h"
 #include "spool/record/copy_key.h"
 #include "tests/spool/engine/kept_world.h"
@@ -383,6 +384,50 @@ TEST(Copies, KeyAlone_MakesNone) {
   const DueRecord record = world.due_for(world.hub).at(0);
   EXPECT_TRUE(record.refill == 0 && record.key == arrival.identity.key);
   EXPECT_EQ(world.spool->status().totals.copies, CopyTotals());
+}
+
+TEST(KeptMarks, AMonthOfMarks_FitsABlock_AndAnswersAreEarlyByATenthOfTheirAgeAtMost) {
+  const SpoolWorld world;
+  const Namer namer(SecretKey::random());
+  constexpr Sequence kMinutes = 43'200;
+  const auto time_of = [](Sequence minute) { return Nanoseconds(std::chrono::minutes(minute)); };
+  DeliveryMarks written;
+  for (Sequence minute = 1; minute <= kMinutes; minute += 10)
+    written.add(TargetNumber{1}, {time_of(minute), minute, minute});
+  Bytes bytes = written.encode(namer);
+  EXPECT_LT(bytes.size(), 4096U);
+  const DeliveryMarks marks = DeliveryMarks::decode(bytes, namer).value_or(DeliveryMarks());
+  for (Sequence minute = 2; minute <= kMinutes; minute += 7) {
+    const DeliveryStart start = marks.since(TargetNumber{1}, time_of(minute));
+    ASSERT_LT(start.first, minute);
+    ASSERT_LE(minute - start.first, (kMinutes - minute) / 10 + 20);
+    ASSERT_LE(start.arrived, time_of(minute));
+  }
+  bytes.at(20) ^= 1;
+  EXPECT_FALSE(DeliveryMarks::decode(bytes, namer));
+}
+
+TEST(KeptMarks, Hub_KnowsWhenItsLateDeliveriesArrived_AlsoAfterARequeue) {
+  for (const bool is_rejected : {false, true}) {
+    KeptWorld world;
+    world.options.keep_delivered = {};
+    const auto relay = [&](std::uint64_t number) {
+      Arrival arrival = world.message(number);
+      arrival.envelope.provenance = Provenance{"truck", {number, world.now().count(), true}};
+      return world.put_one(arrival) && world.pass(2s);
+    };
+    ASSERT_TRUE(world.start() && relay(1) && world.deliver(world.hub) == 1 && world.pass(2s) && world.pass(24h));
+    const Nanoseconds arrival = world.now();
+    ASSERT_TRUE(relay(2));
+    ASSERT_TRUE(!is_rejected || world.deliver(world.hub, 1, Fate::rejected) == 1);
+    ASSERT_TRUE(world.pass(1min) && world.pass(1min) && world.pass(24h));
+    const Nanoseconds backup = world.now() + 1s;
+    ASSERT_TRUE(world.pass(1h) && (!is_rejected || world.requeue_all().ok()));
+    ASSERT_TRUE(world.deliver(world.hub) == 1 && world.pass(2s) && world.restart());
+    EXPECT_EQ(world.spool->delivered_since(world.hub, backup).arrived, arrival);
+    ASSERT_TRUE(world.pass(1h));
+    EXPECT_EQ(world.spool->delivered_since(world.hub, world.now() - 1min).arrived, world.now() - 1min);
+  }
 }
 
 }  // namespace

@@ -120,6 +120,7 @@ struct Inspector {
     for (const SqlColumn& column : written.columns) {
       const SqlColumnFact& fact = *find_fact(dialect, facts, column.name);
       if (!fact.readable) layout.unreadable.push_back(layout.types.size());
+      if (key_column(written.columns) == layout.types.size()) layout.has_exact_key_column = fact.exact;
       layout.types.push_back(fact.type);
       if (fact.serial) layout.last_serial.clear();
       if (column.name == table.version_column)

@@ -1,10 +1,12 @@
 #include "forwarder/targets/sql/checks/sql_privileges.h"
 
 #include <fmt/format.h>
+#include <fmt/ranges.h>
 
 #include <map>
 #include <set>
 
+#include "forwarder/targets/sql/model/sql_copies.h"
 #include "forwarder/targets/sql/model/sql_name.h"
 #include "spool/base/ascii.h"
 
@@ -29,6 +31,30 @@ std::string grant_lines(const SqlDialect& dialect, const PrivilegesByTable& priv
     lines += fmt::format("{}GRANT {} ON {} TO {};\n", prefix, names, quoted(dialect, table), grantee);
   }
   return lines;
+}
+
+// The index is a comment, because it slows every insert, and only a refill into a large table needs it.
+std::string refill_lines(const SqlDialect& dialect, const std::vector<SqlTable>& tables, const std::string& user) {
+  std::set<std::string> lookups, indexes;
+  PrivilegesByTable replacing;
+  for (const SqlTable& table : tables) {
+    if (table.mode != SqlMode::upsert && describe_replacement({table}))
+      replacing[table.name].insert(replaces_by_deletion(table) ? SqlNeed::Kind::remove : SqlNeed::Kind::update);
+    const std::string column = lookup_column(table), grantee = dialect.grantee(user, table.name);
+    if (column.empty()) continue;
+    indexes.insert("-- " + lookup_index_statement(dialect, table) + ";\n");
+    if (table.effect_key || grantee.empty()) continue;
+    lookups.insert(fmt::format("GRANT SELECT{} ON {} TO {};\n",
+                               dialect.traits().grants_column_select ? " (" + quoted(dialect, column) + ')' : "",
+                               quoted(dialect, table.name), grantee));
+  }
+  const auto section = [](const char* title, const std::string& lines) {
+    return lines.empty() ? "" : fmt::format("\n-- {}\n{}", title, lines);
+  };
+  const auto joined = [](const std::set<std::string>& lines) { return fmt::to_string(fmt::join(lines, "")); };
+  return section("A refill looks up which rows are missing.", joined(lookups)) +
+         section("Before a refill of a large table, also run:", joined(indexes)) +
+         section("For holdfast refill start --replace, also run:", grant_lines(dialect, replacing, user, "-- "));
 }
 
 }  // namespace
@@ -90,12 +116,13 @@ std::string sql_grants(const SqlDialect& dialect, const std::vector<SqlTable>& t
     add_table_privileges(certification_needs(table), certification);
   }
   const std::string grants = grant_lines(dialect, delivery, user, "");
-  if (grants.empty()) return {};
+  if (grants.empty()) return refill_lines(dialect, tables, user);
   std::vector<std::string> names;
   names.reserve(delivery.size());
   for (const auto& entry : delivery) names.push_back(entry.first);
   return fmt::format("\n-- For holdfast certify, also run:\n{}\n-- The user must exist.\n{}{}",
-                     grant_lines(dialect, certification, user, "-- "), grants, dialect.further_grants(user, names));
+                     grant_lines(dialect, certification, user, "-- "), grants, dialect.further_grants(user, names)) +
+         refill_lines(dialect, tables, user);
 }
 
 Result<std::string> missing_privilege(const SqlDialect& dialect, SqlConnection& connection,

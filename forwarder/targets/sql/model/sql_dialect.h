@@ -54,6 +54,10 @@ struct SqlTraits {
   // Needed with SqlColumnFact::may_skip: counts the rows that the current transaction has written to any table.
   const char* written_rows_query = nullptr;
   const char* written_rows_view = nullptr;  // what that query needs access to
+  const char* first_row = " LIMIT 1";       // at the end of a SELECT
+  // Locks the name in its parameter until the transaction ends. Without it, SELECT FOR UPDATE is used.
+  const char* lock_query = nullptr;
+  bool grants_column_select = true;
 };
 
 // A privilege that the user needs, and on what.

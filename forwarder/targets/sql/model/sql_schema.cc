@@ -116,6 +116,11 @@ std::string sql_schema(const SqlDialect& dialect, const std::vector<SqlTable>& t
   return out;
 }
 
+std::optional<std::size_t> key_column(std::span<const SqlColumn> columns) {
+  const auto found = std::ranges::find(columns, ColumnSource::key, &SqlColumn::source);
+  return found == columns.end() ? std::nullopt : std::optional(static_cast<std::size_t>(found - columns.begin()));
+}
+
 SqlTable with_optional_columns(SqlTable table, const SqlLayout& layout) {
   for (const std::size_t i : layout.optional) table.columns.push_back(table.optional_columns.at(i));
   table.optional_columns.clear();

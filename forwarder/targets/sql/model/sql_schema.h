@@ -59,7 +59,11 @@ struct SqlLayout {
   bool may_discard = false;    // a trigger or rule may discard a row, and rows are not counted
   std::vector<std::size_t> unreadable = {};  // the columns that the user may not select
   std::vector<std::size_t> optional = {};    // those of SqlTable::optional_columns that can be written
+  bool has_exact_key_column = false;         // key_column() is there, and compares byte by byte
 };
+
+// The index of the first of `columns` that gets the record's key.
+std::optional<std::size_t> key_column(std::span<const SqlColumn> columns);
 
 // The table as rows and statements see it: the layout's optional columns follow the others in `columns`.
 SqlTable with_optional_columns(SqlTable table, const SqlLayout& layout);

@@ -131,7 +131,9 @@ class OracleDialect : public SqlDialect {
                               .inserted_at = "TIMESTAMP WITH TIME ZONE DEFAULT CURRENT_TIMESTAMP NOT NULL",
                               .field = "VARCHAR2(4000)"},
                     .rules = rules,
-                    .probe_query = "SELECT 1 FROM dual"}) {}
+                    .probe_query = "SELECT 1 FROM dual",
+                    .first_row = " FETCH FIRST 1 ROWS ONLY",
+                    .grants_column_select = false}) {}
 
   OpenSql open(const SqlServer& server) const override { return open_odbc(server, {}); }
 

@@ -202,7 +202,8 @@ class PostgresDialect : public SqlDialect {
                     .essential_setting = "fsync",
                     .volatile_storage = "an UNLOGGED or foreign table, which a crash can empty; use logged tables",
                     .written_rows_query = "SELECT sum(n_tup_ins + n_tup_upd) FROM pg_catalog.pg_stat_xact_user_tables",
-                    .written_rows_view = "pg_stat_xact_user_tables"}) {}
+                    .written_rows_view = "pg_stat_xact_user_tables",
+                    .lock_query = "SELECT pg_advisory_xact_lock(1752132709, hashtext($1))::text"}) {}
 
   OpenSql open(const SqlServer& server) const override { return open_postgres(server); }
 

@@ -2,6 +2,11 @@
 #include <fmt/format.h>
 #include <gtest/gtest.h>
 
+#include <thread>
+
+#include "forwarder/refill.h"
+#include "forwarder/targets/sql/checks/sql_privileges.h"
+#include "forwarder/targets/sql/model/sql_copies.h"
 #include "forwarder/targets/sql/sql_factory.h"
 #include "forwarder/targets/sql/sql_readback.h"
 #include "tests/forwarder/targets/sql/oracle_scene.h"
@@ -598,6 +603,151 @@ TEST_P(SqlEffectsWithUsers, GrantOnTheFieldsAlone_StillSuffices) {
   EXPECT_TRUE(std::ranges::any_of(target_->retention().findings(), [](const RetentionFinding& one) {
     return one.text.find("body, shop, unit") != std::string::npos;
   }));
+}
+
+constexpr RefillId kPlainRefill = 7, kReplacingRefill = kReplacingIdPrefix | 7;
+constexpr const char* kKeyedReadings = "optional_columns = { payload = 'payload:text', record_key = 'key' }\n";
+
+// Each has its number as `id` and `v`, and 99 as `wrong`.
+std::vector<DueRecord> numbered_readings(std::uint64_t count, RefillId refill = 0) {
+  std::vector<DueRecord> records;
+  for (std::uint64_t n = 1; n <= count; ++n)
+    records.emplace_back(made_record(n, fmt::format(R"({{"id":{0},"v":{0},"wrong":99,"all":[1,2]}})", n))).refill =
+        refill;
+  return records;
+}
+
+TEST_P(SqlEffects, Copy_RestoresExactlyTheRowsThatTheTableLacks) {
+  for (const std::string keys : {"", kSaleKey, "rows = 'all'\n", "mode = 'append'\nallow_duplicates = true\n"}) {
+    SCOPED_TRACE(keys);
+    const bool has_items = keys.starts_with("rows"), has_inbox = !keys.starts_with("mode");
+    create_with_optional_columns(keys + kKeyedReadings + "columns = { id = 'field:id', v = 'field:v' }");
+    query(lookup_index_statement(dialect(), table()));
+    ASSERT_EQ(send(numbered_readings(3)), Kinds(3, delivered));
+    query("DELETE FROM {0} WHERE id = '2'; UPDATE {0} SET v = '50' WHERE id = '3'");
+    if (has_inbox) {
+      EXPECT_EQ(send(numbered_readings(3)), Kinds(3, duplicate));  // a resend restores nothing
+      query("DELETE FROM {0}_inbox WHERE message_id = 'msg:1'");
+    }
+    std::vector<DueRecord> copies = numbered_readings(4, kPlainRefill);
+    copies.insert(copies.end(), {copies[1], copies[3]});
+    const Delivered result = deliver(*target_, copies);
+    EXPECT_EQ(result.kinds(), (Kinds{duplicate, delivered, duplicate, delivered, duplicate, duplicate}));
+    for (const auto& outcome : result.outcomes) EXPECT_FALSE(outcome.value_or(Outcome()).is_unchecked);
+    EXPECT_EQ(query("SELECT DISTINCT v FROM {0} ORDER BY 1"), "1\n2\n4\n50\n");
+    query("TRUNCATE TABLE {0}");
+    EXPECT_EQ(send(numbered_readings(4, kPlainRefill)), Kinds(4, delivered));
+    EXPECT_EQ(send(numbered_readings(4, kPlainRefill)), Kinds(4, duplicate));
+    EXPECT_EQ(query("SELECT count(*) FROM {0}"), has_items ? "8\n" : "4\n");
+  }
+}
+
+TEST_P(SqlEffects, Copy_IsLeftToTheInbox_IfARowWithoutAKeyCouldBeItsOwn) {
+  for (const bool has_column : {false, true}) {
+    create(std::string(kKeyedReadings) + "columns = { v = 'field:v' }");
+    ASSERT_EQ(send(numbered_readings(1)), Kinds{delivered});
+    if (has_column) query("ALTER TABLE {0} ADD record_key varchar(200)");
+    target_.reset();
+    ASSERT_EQ(send(numbered_readings(2, kPlainRefill)), (Kinds{duplicate, delivered}));
+    EXPECT_TRUE(deliver(*target_, numbered_readings(1, kPlainRefill)).outcomes.at(0).value_or(Outcome()).is_unchecked);
+    EXPECT_EQ(query("SELECT count(*) FROM {0}"), "2\n");
+  }
+}
+
+TEST_P(PostgresEffects, Copy_DoesNotDoubleARowThatAPolicyHides) {
+  create_with_optional_columns(std::string(kKeyedReadings) + "columns = { v = 'field:v' }");
+  connect_as_new_user();
+  query(
+      "GRANT ALL ON {0}, {0}_inbox TO {0}; ALTER TABLE {0} ENABLE ROW LEVEL SECURITY;"
+      "CREATE POLICY writes ON {0} FOR INSERT WITH CHECK (true)");
+  ASSERT_EQ(send(numbered_readings(2)), Kinds(2, delivered));
+  EXPECT_EQ(send(numbered_readings(3, kPlainRefill)), (Kinds{duplicate, duplicate, delivered}));
+  EXPECT_EQ(query("SELECT count(*) FROM {0}"), "3\n");
+}
+
+TEST_P(SqlEffectsWithUsers, CopiesOfSeveralSessions_RestoreEachRowOnce) {
+  create_with_optional_columns(std::string(kKeyedReadings) + "columns = { v = 'field:v' }");
+  ASSERT_EQ(send(numbered_readings(200)), Kinds(200, delivered));
+  query("TRUNCATE TABLE {0}");
+  std::vector<std::jthread> sessions;
+  for (RefillId refill = 1; refill <= 4; ++refill) {
+    sessions.emplace_back([this, refill] {
+      SqlTarget target(dialect(), options_, opener());
+      (void)deliver(target, numbered_readings(200, refill));  // a deadlock is a retry
+    });
+  }
+  sessions.clear();
+  EXPECT_EQ(query("SELECT count(*), count(DISTINCT record_key) FROM {0}"), "200|200\n");
+}
+
+TEST_P(SqlEffectsWithUsers, Copy_NeedsThePrintedGrants_AndReplacingNamesTheOneThatIsMissing) {
+  if (DatabaseServer::is_oracle_mysql() && is("Mariadb")) GTEST_SKIP() << "its row locks need a further grant";
+  create_with_optional_columns(std::string(kKeyedReadings) + "columns = { v = 'field:v' }");
+  connect_as_new_user();
+  query("GRANT INSERT ON {0} TO {0}; GRANT INSERT, SELECT ON {0}_inbox TO {0}");  // as release 0.6.0 printed them
+  ASSERT_EQ(send(numbered_readings(2)), Kinds(2, delivered));
+  query("TRUNCATE TABLE {0}");
+  const Delivered blind = deliver(*target_, numbered_readings(3, kPlainRefill));
+  EXPECT_EQ(blind.kinds(), (Kinds{duplicate, duplicate, delivered}));
+  EXPECT_TRUE(blind.outcomes.at(0).value_or(Outcome()).is_unchecked);
+
+  shared_server(kind()).query(sql_grants(dialect(), options_.tables, table().name));
+  EXPECT_EQ(send(numbered_readings(3, kPlainRefill)), (Kinds{delivered, delivered, duplicate}));
+  std::vector<DueRecord> mixed = numbered_readings(4, kReplacingRefill);
+  mixed.back().refill = 0;
+  const Delivered held = deliver(*target_, mixed);
+  EXPECT_EQ(held.kinds(), (Kinds{OutcomeKind::hold_lane, OutcomeKind::hold_lane, OutcomeKind::hold_lane, delivered}));
+  EXPECT_NE(held.outcomes.at(0).value_or(Outcome()).detail.find("lacks UPDATE"), std::string::npos);
+  query("GRANT UPDATE ON {0} TO {0}");
+  EXPECT_EQ(send(numbered_readings(3, kReplacingRefill)), Kinds(3, delivered));
+}
+
+TEST_P(SqlEffects, ReplacingCopy_CorrectsItsOwnRows_AndNoOthers) {
+  for (const std::string keys : {"", kSaleKey, "mode = 'insert'\n", "mode = 'insert_ignore'\n", "rows = 'all'\n",
+                                 "rows = 'all'\nmode = 'insert'\n", "mode = 'append'\nallow_duplicates = true\n"}) {
+    SCOPED_TRACE(keys);
+    create_with_optional_columns(keys + kKeyedReadings +
+                                 "columns = { id = 'field:id', v = 'field:wrong', raw = 'payload', made = 'timestamp' "
+                                 "}\ntypes = { v = 'integer' }");
+    ASSERT_EQ(send(numbered_readings(5)), Kinds(5, delivered));
+    query("ALTER TABLE {0} ADD note varchar(9); UPDATE {0} SET note = 'own'; DELETE FROM {0} WHERE id = '2'");
+    std::ranges::find(table().columns, "v", &SqlColumn::name)->field = *parse_field_path("v");
+    target_.reset();
+    EXPECT_EQ(send(numbered_readings(1, kPlainRefill)), Kinds{duplicate});
+    EXPECT_EQ(query("SELECT DISTINCT v FROM {0}"), "99\n");
+    for (const std::size_t count : {1U, 4U, 4U}) {
+      const Delivered result = deliver(*target_, numbered_readings(count, kReplacingRefill));
+      EXPECT_EQ(result.kinds(), Kinds(count, delivered)) << result.outcomes.at(0).value_or(Outcome()).detail;
+    }
+    EXPECT_EQ(query("SELECT DISTINCT id, v FROM {0} ORDER BY 1"), "1|1\n2|2\n3|3\n4|4\n5|99\n");
+    EXPECT_EQ(query("SELECT count(*) FROM {0}"), table().rows ? "10\n" : "5\n");
+    if (!table().rows) {
+      EXPECT_EQ(query("SELECT count(note) FROM {0}"), "4\n");  // updated, not inserted again
+    }
+  }
+}
+
+TEST_P(SqlEffects, ReplacingCopy_LeavesTheRowOfAnotherMessageAboutItsEffect) {
+  create_with_optional_columns(std::string(kSaleKey) + kKeyedReadings +
+                               "columns = { state = 'field:state' }\nmay_differ = ['state']");
+  std::vector records{made_record(1, kOpenSale), made_record(2, kVoidSale)};
+  ASSERT_EQ(send(records).size(), 2U);
+  query("UPDATE {0} SET state = 'wrong'");
+  for (DueRecord& record : records) record.refill = kReplacingRefill;
+  EXPECT_EQ(send({records[1]}), Kinds{duplicate});
+  EXPECT_EQ(query("SELECT record_key, state FROM {0}"), "msg:1|wrong\n");
+  EXPECT_EQ(send(records), (Kinds{delivered, duplicate}));
+  EXPECT_EQ(query("SELECT record_key, state FROM {0}"), "msg:1|open\n");
+}
+
+TEST_P(SqlEffects, EffectWithoutARecordKey_IsNeitherRestoredNorReplaced) {
+  create(std::string(kSaleKey) + "columns = { v = 'field:v' }");
+  ASSERT_EQ(send(numbered_readings(1)), Kinds{delivered});
+  query("DELETE FROM {0}");
+  EXPECT_EQ(send(numbered_readings(1, kPlainRefill)), Kinds{duplicate});
+  EXPECT_FALSE(describe_replacement(options_.tables).ok());
+  EXPECT_EQ(send(numbered_readings(1, kReplacingRefill)), Kinds{OutcomeKind::hold_lane});
+  EXPECT_EQ(query("SELECT count(*) FROM {0}"), "0\n");
 }
 
 }  // namespace
