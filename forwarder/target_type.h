@@ -33,6 +33,7 @@ struct SourceTraits {
   std::string id{};  // stays the same when the source is renamed
   std::string gateway_target{};  // through which it takes messages from a hub; empty for other sources
   bool relays = false;           // it takes requests for any path of an HTTP API
+  bool reads_times = false;      // each record has a time from its own content
 
   bool is_from_hub() const { return !gateway_target.empty(); }
   bool omits_payload() const { return !payload_omitted_by.empty(); }

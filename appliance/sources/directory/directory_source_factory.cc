@@ -54,6 +54,7 @@ class DirectorySourceFactory final : public StatefulSourceFactory, public Imaged
     if (options_.keeps_files && options_.follows)
       in.complain("keep_files", "cannot be used with `follow`, which keeps its files anyway; remove one of the keys");
     read_pieces_above(in);
+    traits.reads_times = options_.csv && !options_.csv->time.columns.empty();
     if (valid_subject(options_.subject)) traits.subjects = {options_.subject};
     if (!options_.directory.empty())
       traits.origin = DropDirectory{options_.directory, options_.exclude, only_reads(), named_files()};

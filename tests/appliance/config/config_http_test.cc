@@ -374,6 +374,8 @@ TEST(ConfigHttp, InfluxBody_WarnsOfSourcesWhoseInputCanWait) {
   EXPECT_TRUE(warns(directory));
   EXPECT_TRUE(warns(directory + "follow = true\nsplit = 'lines'"));
   EXPECT_TRUE(warns("type = 'mqtt'\nurl = 'mqtt://127.0.0.1'\ntopics = ['a/#']"));
+  EXPECT_TRUE(warns(directory + "split = 'csv'"));
+  EXPECT_FALSE(warns(directory + "split = 'csv'\ncsv = { time = ['at'] }"));
   EXPECT_FALSE(warns(directory, "lines"));
   EXPECT_FALSE(warns("type = 'mqtt'\nlisten = '127.0.0.1:1883'"));
   EXPECT_FALSE(warns("type = 'http'"));
