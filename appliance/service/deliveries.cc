@@ -50,6 +50,13 @@ std::function<bool(const Envelope&)> relayed_requests(const Config& config, cons
   };
 }
 
+// After a report with unread input, the hub accepts no earlier time (B4), such as the start of an unfinished file.
+Nanoseconds wait_for_large_files(const Config& config) {
+  constexpr Nanoseconds kUntilClaimsAreRead = std::chrono::seconds(3);
+  const auto has_some = [](const SourceConfig& source) { return !source.factory->large_files().empty(); };
+  return std::ranges::any_of(config.sources, has_some) ? kUntilClaimsAreRead : Nanoseconds(0);
+}
+
 // A gateway claims the same name in both modes, so it continues its archive after a switch or a move of its state.
 std::unique_ptr<Target> make_hub_target(TargetConfig target, const WriterName& writer) {
   if (auto renamed = target.factory->for_site(writer.text())) target.factory = std::move(renamed);
@@ -109,7 +116,7 @@ Deliveries::Deliveries(const Config& config, const Custody& custody, const Deliv
     : config_(config),
       custody_(custody),
       unread_(options.unread),
-      unread_wait_until_(Progress::now() + options.unread_wait) {
+      unread_wait_until_(Progress::now() + std::max(options.unread_wait, wait_for_large_files(config))) {
   Activity* const activity = options.activity;
   ConfigValues values = config_values(options.config_text);
   for (std::size_t place = 0; place < config.targets.size(); ++place) {

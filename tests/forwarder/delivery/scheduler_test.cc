@@ -192,6 +192,17 @@ TEST_F(Scheduling, PieceThatWasCut_IsRetriedAsSoonAsAnotherHasArrived) {
   EXPECT_TRUE(has_arrived(1));
 }
 
+TEST_F(Scheduling, PieceThatKeepsFailing_IsShownWithItsFile) {
+  last = 10;
+  answer([](std::uint64_t number) { return number == 1; }, retry("no_answer"));
+  put_pieces(world, {1});
+  for (int minute = 0; minute < 20; ++minute) {
+    put(1, "files");
+    run_for(1min);
+  }
+  EXPECT_NE(window().costliest.value_or(FailingRecord{}).file, "");
+}
+
 TEST_F(Scheduling, ClosingPiece_AsksAgainWithoutABackoff_WhileItsJoinGoesOn) {
   answer([&](std::uint64_t number) { return number == 0 && attempts_of(0) < 100; }, retry("join_in_progress"));
   put_pieces(world, {1, 2, 0});

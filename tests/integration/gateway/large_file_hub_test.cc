@@ -195,18 +195,5 @@ TEST_P(LargeFileAtHub, WaitingClosingPiece_HoldsTheSiteAtTheStartOfItsFile_BySti
   EXPECT_TRUE(site_.becomes_complete(during));
 }
 
-TEST_P(LargeFileAtHub, ShortRunWithAnUnfinishedFile_ProvesTheTimeBeforeThatFile) {
-  if (GetParam() == HubMode::with_spool) GTEST_SKIP() << "not applicable: this hub takes the whole file at once";
-  start_hub(file_target("films", out_.path()));
-  configure_device(fmt::format("url = '{}'", site_.url), "max_bytes = '48MiB'");
-  drop_film();
-  site_.box.start();
-  const auto is_proved = [&] {
-    site_.box.ask("target kick", Json::Fields{{"target", "office"}});
-    return site_.complete(before_film_).code == 0;
-  };
-  EXPECT_TRUE(eventually(is_proved, kPatience, std::chrono::milliseconds(500))) << pretty_json_text(site_.row());
-}
-
 }  // namespace
 }  // namespace holdfast

@@ -79,7 +79,9 @@ std::vector<Incoming> DirectorySource::read(std::size_t max) {
   const bool has_large_file = claims_ && claims_->in_pieces() > 0;
   if (std::exchange(last_was_piece_, false) || !has_large_file) read_files();
   if (!pieces_ || !batch.empty()) return batch;
-  has_piece_work_ = claims_ && claims_->read_large_file();
+  // The run's first report waits only briefly for the catch-up, and reading a piece can take longer (P6).
+  const bool has_just_begun = catches_up_ && !has_large_file && claims_ && claims_->in_pieces() > 0;
+  has_piece_work_ = has_just_begun || (claims_ && claims_->read_large_file());
   if (has_piece_work_) claims_->check();  // a catch-up must not be done before a stored file is deleted
   if (std::optional<Incoming> piece = pieces_->take()) {
     batch.push_back(*std::move(piece));

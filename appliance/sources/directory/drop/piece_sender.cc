@@ -239,7 +239,7 @@ Result<void> PieceSender::follow_join(Spool& spool, FileTransfer& transfer) {
   const std::uint32_t count = transfer.file.count();
   const bool may_release = fate == RecordFate::queued && transfer.has_file() && transfer.resent == 0 &&
                            transfer.queued.size() == count && is_disk_nearly_full();
-  if (may_release) HOLDFAST_TRY(update_fates(spool));
+  if (may_release || !is_in_spool) HOLDFAST_TRY(update_fates(spool));
   const auto fates = check_pieces(spool, transfer.queued, is_in_spool && !may_release ? 1 : count);
   if (!fates) return fates.error();
   if (may_release && fates->queued == count) transfer.is_released = is_unsaved_ = true;  // P4
