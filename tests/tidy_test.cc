@@ -262,6 +262,7 @@ TEST(Tidy, CodesAreFieldsOfErrors_AndNotPartsOfTheirTexts) {
   auto files = room_sources();
   std::erase(files, "forwarder/settings/config_text.cc");  // toml++ has no codes for its errors
   std::erase(files, "appliance/sources/nats/pull_credit.cc");  // `why` is the server's text
+  std::erase(files, "forwarder/clients/pieces/missing_pieces.cc");  // a receipt has no other field for these numbers
   const std::string own_text =
       R"((rror(\(\))?\.text|\b(detail|problem|why|remedy|last_error)_?|\b(detail_of|code_text|explanation)\([^()]*\))"
       R"re(|"(text|detail|problem|why)"\]\.text\(\)))re";
