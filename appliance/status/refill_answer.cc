@@ -46,6 +46,7 @@ Json refill_json(const RefillStatus& refill) {
       {"by_delivery", refill.period.by_delivery},
       {"replaces", is_replacing(refill.id)},
       {"unchecked", refill.is_unchecked},
+      {"only_too_early", refill.is_only_too_early},
       {"from_hub", refill.is_from_hub},
       {"wait", kWaits.at(static_cast<std::size_t>(refill.wait))},
       {"detail", detail}};

@@ -55,7 +55,8 @@ class RestoredDestination:
             lost = [each.id for each in missing if each not in self.missing_before[device] and not each.may_be_evicted]
             if is_done and lost and not self.has_unknown_former_card(device):
                 fail(Check.HONESTY, f"the refills of {device.site} are done, but {lost} are missing")
-            if is_done != (verdicts[device.site] == "complete"):
+            knows_no_loss = all(each["state"] == "done" or each["only_too_early"] for each in own)
+            if knows_no_loss != (verdicts[device.site] == "complete"):
                 fail(Check.HONESTY, f"{device.site} is {verdicts[device.site]}, with the refills {own}")
             if not is_done and self.has_kept_everything(device):
                 fail(Check.NO_FALSE_ALARM, f"{device.site} has kept everything, but has the refills {own}")

@@ -161,6 +161,7 @@ TEST_F(RefillCommands, PeriodBeforeTheKey_IsIncompleteWithoutAnAlert) {
   ASSERT_TRUE(exits_saying(box_.command({"sync"}), 0, ""));
   EXPECT_EQ(list().at(0)["state"].text(), "incomplete");
   EXPECT_CONTAINS(list().at(0)["detail"].text(), "begins before the kept records");
+  EXPECT_TRUE(list().at(0)["only_too_early"].flag());
   EXPECT_EQ(json_text(alerts_except_slow_disk(box_.status())), "[]");
 }
 
