@@ -10,6 +10,7 @@ from field_host import Host, Json, interrupted, wait_until
 from field_hub import SPARE
 from field_refill import RestoredDestination, is_open
 from field_relay import Condition
+from field_repairs import Repairs
 from field_scope import ScopeEpisodes
 from field_world import HOUR_S, SYNC_S, World
 from soak_producers import PATIENCE_S
@@ -216,6 +217,7 @@ class Scenario:
         if self.expect(self.have_refills_ended):
             restored.check(self.judge.verdicts(self.world.gateway, self.drained_at))
         restored.clean_up()
+        Repairs(self.world, self.judge, lambda: self.expect(self.have_refills_ended)).run(restored.has_kept_everything)
 
     def check_parked_fleet(self) -> None:
         """Asks as if every device had been off for three days."""
