@@ -206,7 +206,8 @@ Result<void> DirectorySource::scan() {
     if (pieces_) {
       absent_transfer_alert_ = end_kept_transfers(*scanned_, kept_.get(), *pieces_, options_);
       pieces_->look_for_gone(*scanned_);
-      if (const auto space = scanned_->space()) pieces_->note_space(*space);
+      // A kept file frees no space, so it always waits for its join.
+      if (const auto space = scanned_->space(); space && !options_.keeps_files) pieces_->note_space(*space);
     }
     const auto found = claims_ ? false : look_for_claims(*root);
     if (!found) return found.error();
