@@ -484,11 +484,16 @@ class Transaction {
     const std::string& by = table_.effect_key ? table_.effect_column : key_name();
     const KeyOf key_of = table_.effect_key ? effect_key : delivery_key;
     const SqlInto values_of_a_row{"", std::vector<std::string>(2 * columns.size() + 1)};
+    const std::size_t affected_before = affected_;
     HOLDFAST_TRY(in_parts(*own, values_of_a_row, [&](const Places& part) {
       const bool is_array = replaces_by_array();
       return ask(replace_statement(dialect_, table_, layout_, columns, by, is_array ? 1 : part.size()),
                  values_to_replace(part, columns, key_of), is_array ? part.size() : 1);
     }));
+    // PostgreSQL counts unchanged rows too, and its policies skip a row without an error.
+    if (dialect_.traits().written_rows_query != nullptr && affected_ - affected_before < own->size())
+      return hold_copies("no_privilege", "a policy or a trigger of table " + table_.name +
+                                             " keeps --replace from updating rows; allow it, or cancel the refill");
     for (const std::size_t record : records) {
       const auto is_own = [&](std::size_t place) { return std::ranges::binary_search(*own, place); };
       if (std::ranges::any_of(in_table({record}), is_own)) outcomes_[record] = accepted();

@@ -663,6 +663,10 @@ TEST_P(PostgresEffects, Copy_DoesNotDoubleARowThatAPolicyHides) {
   ASSERT_EQ(send(numbered_readings(2)), Kinds(2, delivered));
   EXPECT_EQ(send(numbered_readings(3, kPlainRefill)), (Kinds{duplicate, duplicate, delivered}));
   EXPECT_EQ(query("SELECT count(*) FROM {0}"), "3\n");
+  query("CREATE POLICY reads ON {0} FOR SELECT USING (true)");
+  EXPECT_EQ(send(numbered_readings(3, kReplacingRefill)), Kinds(3, OutcomeKind::hold_lane));
+  query("CREATE POLICY updates ON {0} FOR UPDATE USING (true)");
+  EXPECT_EQ(send(numbered_readings(3, kReplacingRefill)), Kinds(3, delivered));
 }
 
 TEST_P(SqlEffectsWithUsers, CopiesOfSeveralSessions_RestoreEachRowOnce) {
