@@ -37,6 +37,7 @@ struct HubEntry {
   // Only in the entry of the hub as a whole: a digest of its host and directory.
   std::uint32_t place = 0;
   Nanoseconds quarantined_since{0};  // as in DeviceBound
+  bool delivers = false;             // only for the hub as a whole: no target fails, waits or is paused (B12)
 
   bool covers(const HubMark& mark) const;
   bool operator==(const HubEntry&) const = default;

@@ -93,7 +93,8 @@ SiteBalance site_balance(const DeviceBound* bound, const BalanceEntry& entry, Kn
   for (const HubEntry& hub : entry.hubs) {
     add(hub.losses);
     if (is_absent(hub.hub, entry, hubs)) continue;
-    if (const auto& oldest = hub.holdings.oldest)
+    const auto delivers = [&](const HubEntry& whole) { return whole.hub == hub.hub && whole.delivers; };
+    if (const auto& oldest = hub.holdings.oldest; oldest && std::ranges::none_of(hubs, delivers))
       balance.hub_oldest = std::min(balance.hub_oldest.value_or(*oldest), *oldest);
     balance.hub_waiting += hub.holdings.waiting;
     balance.hub_quarantined += hub.holdings.quarantined;

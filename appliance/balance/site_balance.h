@@ -24,6 +24,7 @@ struct SiteBalance {
   Nanoseconds former_spool_until{0};                   // until then, the site had another spool; no clear changes it
   std::string refill_remainder;                        // why no refill has ended the unaccounted loss; may be empty
   std::optional<Nanoseconds> hub_oldest;               // when the site accepted the oldest record that waits at a hub
+                                                       // which is not known to deliver
 
   std::uint64_t records(LossGroup group) const;
   // The codes of the losses that have no number.

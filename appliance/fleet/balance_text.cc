@@ -199,7 +199,8 @@ std::vector<std::string> incomplete_clauses(const FleetRow& row, Nanoseconds unt
 std::vector<std::string> unexcused_clauses(const FleetRow& row, Nanoseconds until) {
   std::vector<std::string> clauses;
   if (row.balance.hub_oldest.value_or(until) < until)
-    clauses.emplace_back("--allow-late does not excuse records that wait at the hub; run `holdfast status` there");
+    clauses.emplace_back(
+        "--allow-late does not excuse records at a hub that is stopped or cannot deliver; run `holdfast status` there");
   if (const std::vector<std::string> faults = row.holding_faults(until); !faults.empty())
     clauses.push_back(fmt::format(
         "--allow-late does not excuse data that a fault holds back ({}); repair it, and let the device call",

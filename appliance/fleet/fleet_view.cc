@@ -363,8 +363,8 @@ SiteVerdict FleetRow::verdict() const {
 
 std::vector<std::string> FleetRow::holding_faults(Nanoseconds until) const {
   // These keep queued records back even while the link works.
-  constexpr std::array<AlertCode, 5> kQueueFaults{"budget_wasted", "record_exceeds_budget", "record_not_carried",
-                                                  "records_unreadable", "target_held"};
+  constexpr std::array<AlertCode, 4> kQueueFaults{"budget_wasted", "record_exceeds_budget", "record_not_carried",
+                                                  "records_unreadable"};
   std::vector<std::string> faults;
   if (oldest_held && *oldest_held < until) {
     faults = refused;
@@ -411,7 +411,9 @@ FleetView make_fleet_view(std::span<const FleetMember> members, const FleetEntri
   std::vector<FleetRow> rows;
   rows.reserve(members.size());
   const auto whole = entries.find(kWholeHub);
-  const KnownHubs hubs = whole == entries.end() ? KnownHubs() : whole->second.balance.hubs;
+  std::vector<HubEntry> hubs = whole == entries.end() ? std::vector<HubEntry>() : whole->second.balance.hubs;
+  // A hub that has died no longer renews its entry.
+  for (HubEntry& hub : hubs) hub.delivers = hub.delivers && now - hub.at < 2 * kRenewHubEntryEvery;
   for (const FleetMember& member : members) rows.push_back(make_fleet_row(member, entries, hubs, now));
   balance_sites(rows, members, entries, hubs);
   for (FleetRow& row : rows) row.state = state_of_row(row, now);

@@ -226,8 +226,9 @@ void NotifyPolicy::message_ended(const Notice& notice, const SendFailure& failur
 }
 
 bool NotifyPolicy::is_heartbeat_due(Occasion occasion) const {
-  if (!config_.heartbeat_url.is_set() || !is_well()) return false;
-  if (occasion == Occasion::end_of_sync) return true;
+  if (!config_.heartbeat_url.is_set()) return false;
+  if (occasion == Occasion::end_of_sync) return true;  // its exit status has decided
+  if (!is_well()) return false;
   const Nanoseconds every = config_.heartbeat_every.value_or(kDefaultHeartbeatEvery);
   if (state_.now - began_ < std::min(every, kNotifyStartup) || state_.now < heartbeat_retry_.at) return false;
   if (state_.heartbeat_at && state_.now - *state_.heartbeat_at < every) return false;

@@ -5,6 +5,7 @@
 #include <algorithm>
 #include <utility>
 
+#include "appliance/intake/retried_input.h"
 #include "appliance/status/status_text.h"
 #include "crypto/text.h"
 #include "forwarder/settings/quantity.h"
@@ -91,6 +92,11 @@ SourceSilences::SourceSilences(FileSystem& files, std::span<const SourceConfig> 
     }
     silences_.push_back({source.name, source.expect_every, file, length, length, {}, {}, kFirstSilenceSave});
     if (!listens) continue;
+    if (const auto* input = dynamic_cast<const RetriedInput*>(source.factory.get());
+        input != nullptr && input->producers_retry()) {
+      if (files.inspect(heard_file)) (void)files.remove(heard_file);
+      continue;
+    }
     Silence& silence = silences_.back();
     silence.heard_file = heard_file;
     silence.length = silence_of_listener(files, heard_file, now, length);

@@ -357,13 +357,17 @@ void HubBalance::publish(FleetService& fleet, const DeviceTable& devices, Pace p
     }
   }
   std::unique_lock lock(mutex_);
-  const HubEntry whole{
-      .hub = accounts_.hub(), .at = system_clock().wall().since_1970, .place = place_of_hub(directory_)};
+  const HubEntry whole{.hub = accounts_.hub(),
+                       .at = system_clock().wall().since_1970,
+                       .place = place_of_hub(directory_),
+                       .delivers = delivers_};
   const bool must_save = has_finding_ || now >= save_at_;
   lock.unlock();
-  if (full_pass_at_ && (!renewed_at_ || std::chrono::abs(whole.at - *renewed_at_) >= kRenewHubEntryEvery)) {
+  if (full_pass_at_ && (!renewed_at_ || whole.delivers != published_delivers_ ||
+                        std::chrono::abs(whole.at - *renewed_at_) >= kRenewHubEntryEvery)) {
     fleet.put_hub(whole, kWholeHub, !renewed_at_);
     renewed_at_ = whole.at;
+    published_delivers_ = whole.delivers;
   }
   if (must_save) save();
 }

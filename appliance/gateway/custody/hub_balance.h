@@ -8,6 +8,7 @@
 #pragma once
 
 #include <array>
+#include <atomic>
 #include <map>
 #include <memory>
 #include <mutex>
@@ -44,6 +45,8 @@ class HubBalance {
   // Call about once a second. It does nothing if the spool is unchanged, or `stop` is requested.
   // A large backlog is counted less often.
   void publish(FleetService& fleet, const DeviceTable& devices, const std::stop_token& stop);
+  // Whether all targets work. publish() passes it on.
+  void note_targets(bool all_work) { delivers_ = all_work; }
   // Counts now, and gives up after `limit`.
   void publish_within(FleetService& fleet, const DeviceTable& devices, Nanoseconds limit);
   // When a report of the device last showed unaccounted records in this run, since 1970; or zero.
@@ -77,6 +80,7 @@ class HubBalance {
   void save();
 
   const std::string directory_;
+  std::atomic<bool> delivers_ = false;
 
   std::shared_mutex spool_mutex_;  // guards the next member
   Spool* spool_ = nullptr;
@@ -101,6 +105,7 @@ class HubBalance {
   std::int64_t counted_records_ = 0;
   std::optional<Nanoseconds> full_pass_at_;
   std::optional<Nanoseconds> renewed_at_;  // by the wall clock, by which others judge it
+  bool published_delivers_ = false;
 };
 
 }  // namespace holdfast

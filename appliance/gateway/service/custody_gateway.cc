@@ -61,6 +61,7 @@ class CustodyGateway final : public ServiceExtension {
 
   // So that `holdfast fleet` is right while the gateway is stopped.
   void detach() override {
+    balance_->note_targets(false);
     if (ending_.stop_requested()) publish_within(kLastCensusWithin);
     balance_->detach();
     copies_.detach();
@@ -133,6 +134,12 @@ class CustodyGateway final : public ServiceExtension {
     for (const TargetView& target : status.targets)
       duplicates.insert(target.status.duplicate_copies.begin(), target.status.duplicate_copies.end());
     gateway_->refills().note_duplicates(std::move(duplicates));
+    const auto works = [](const TargetView& target) {
+      const ForwarderState state = target.status.state;
+      return (state == ForwarderState::idle || state == ForwarderState::flowing) && target.status.reached &&
+             *target.status.window.code == '\0' && !target.hung;
+    };
+    balance_->note_targets(!ending_.stop_requested() && std::ranges::all_of(status.targets, works));
     GatewayStatus gateway = gateway_->status();
     std::vector<Alert> all = std::move(gateway.alerts);
     if (auto alert = inbox_->alert()) all.push_back(*std::move(alert));

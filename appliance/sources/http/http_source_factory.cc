@@ -1,6 +1,7 @@
 // The configuration of `type = "http"` sources.
 
 #include "appliance/intake/listener/listener_config.h"
+#include "appliance/intake/retried_input.h"
 #include "appliance/intake/source_type.h"
 #include "appliance/sources/http/http_sender.h"
 #include "appliance/sources/http/http_source.h"
@@ -20,7 +21,7 @@ const char* token_parameter_rule(std::string_view value) {
                                                          : "must be the name of a query parameter, like \"key\"";
 }
 
-class HttpSourceFactory final : public SourceFactory {
+class HttpSourceFactory final : public SourceFactory, public RetriedInput {
  public:
   HttpSourceFactory(ConfigTable& in, SourceTraits& traits) {
     options_.name = traits.name;
@@ -71,6 +72,7 @@ class HttpSourceFactory final : public SourceFactory {
   }
   Result<std::unique_ptr<Sender>> create_sender() const override { return make_http_sender(options_); }
   std::optional<ListenAddress> listen_address() const override { return options_.server.listen; }
+  bool producers_retry() const override { return options_.producers_retry; }
 
  private:
   HttpSourceOptions options_;

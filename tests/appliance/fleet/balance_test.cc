@@ -718,7 +718,7 @@ struct ParkedSite : BalancedSite {
 
 TEST(BalanceRules, Excuse_CoversAParkedDevice_AlsoWithABacklogOrAnUnrelatedAlert) {
   EXPECT_TRUE(ParkedSite().is_excused());
-  for (const char* code : {"slow_disk", "target_on_hold", "source_not_connected"})
+  for (const char* code : {"slow_disk", "target_on_hold", "source_not_connected", "target_held"})
     EXPECT_TRUE(ParkedSite({code}).is_excused()) << code;
   ParkedSite site;
   site.now += 6 * 24h;
@@ -758,6 +758,19 @@ TEST(BalanceRules, Excuse_DependsOnTheOldestRecordAtTheHub) {
     site.store(hub_value(site.fingerprint, {.hub = 1, .at = site.now, .holdings = {50, 0, site.now - age}}));
     EXPECT_EQ(site.is_excused(), age < 48h);
   }
+}
+
+TEST(BalanceRules, Excuse_CoversRecordsAtAHub_OnlyWhileItIsKnownToDeliver) {
+  ParkedSite site;
+  site.store(hub_value(site.fingerprint, {.hub = 1, .at = site.now, .holdings = {50, 0, site.now - 49h}}));
+  site.store(hub_value(kWholeHub, {.hub = 2, .at = site.now, .delivers = true}));
+  for (const bool delivers : {false, true}) {
+    site.now += 1s;
+    site.store(hub_value(kWholeHub, {.hub = 1, .at = site.now, .delivers = delivers}));
+    EXPECT_EQ(site.is_excused(), delivers);
+  }
+  site.now += 21min;
+  EXPECT_FALSE(site.is_excused());
 }
 
 // Four photos wait for a stick, and the link reports them before and after it is loaded.

@@ -2,6 +2,7 @@
 
 #include <gtest/gtest.h>
 
+#include "appliance/intake/retried_input.h"
 #include "spool/fs/state_frame.h"
 #include "tests/support/sim/simulated_file_system.h"
 
@@ -175,13 +176,17 @@ TEST_F(SilentSource, StoredSilence_IsInMilliseconds) {
   EXPECT_TRUE(is_silent());
 }
 
-struct SilenceListenerFactory final : SourceFactory {
+struct SilenceListenerFactory final : SourceFactory, RetriedInput {
+  explicit SilenceListenerFactory(bool retry = false) : retries(retry) {}
+  bool producers_retry() const override { return retries; }
   void validate(const SourceConfig&, std::span<const AppliedIdentity>, std::span<const SourceConfig>,
                 Findings&) const override {}
   void check_environment(const KeyLines&, Findings&) const override {}
   std::unique_ptr<Source> create(const SourceConfig&, SpoolGate&) const override { return nullptr; }
   SourceInput input() const override { return {}; }
   std::optional<ListenAddress> listen_address() const override { return ListenAddress(); }
+
+  bool retries;
 };
 
 // The gauge is a listener that expects a message every hour. It has just got one, after a day with many.
@@ -256,6 +261,14 @@ TEST_F(SilentListener, FirstStart_OrAMoveToARunningMachine_IsNoGap) {
     sources[0].expect_every = limit;
     restart_after(48h);
     EXPECT_FALSE(is_silent());
+  }
+}
+
+TEST_F(SilentListener, ProducersThatRetry_LeaveNoGap_AlsoIfTheKeyIsRemovedLater) {
+  for (const bool retry : {true, false}) {
+    sources[0].factory = std::make_shared<SilenceListenerFactory>(retry);
+    restart_after(48h);
+    EXPECT_FALSE(is_silent()) << retry;
   }
 }
 

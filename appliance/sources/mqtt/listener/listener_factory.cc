@@ -1,6 +1,7 @@
 #include "appliance/sources/mqtt/listener/listener_factory.h"
 
 #include "appliance/intake/listener/listener_config.h"
+#include "appliance/intake/retried_input.h"
 #include "appliance/intake/state/source_state.h"
 #include "appliance/sources/mqtt/common/mqtt_sending.h"
 #include "appliance/sources/mqtt/listener/listener_sender.h"
@@ -10,7 +11,7 @@
 namespace holdfast {
 namespace {
 
-class ListenerFactory final : public StatefulSourceFactory {
+class ListenerFactory final : public StatefulSourceFactory, public RetriedInput {
  public:
   ListenerFactory(ConfigTable& in, SourceTraits& traits) {
     options_.name = traits.name;
@@ -55,6 +56,7 @@ class ListenerFactory final : public StatefulSourceFactory {
   }
   Result<std::unique_ptr<Sender>> create_sender() const override { return make_listener_sender(options_); }
   std::optional<ListenAddress> listen_address() const override { return options_.server.listen; }
+  bool producers_retry() const override { return options_.producers_retry; }
 
  private:
   MqttListenerOptions options_;
