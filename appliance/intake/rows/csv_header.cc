@@ -176,10 +176,13 @@ class CsvHeaderSearch {
       shares_time = shares_time || (begins_with_date_or_time(cells[column]) && begins_with_date_or_time(next[column]));
     // With `names`, the setting may only skip a title that has a date.
     if (!options_.names.empty()) return shares_time && (!row || row->measurements == line.measurements);
+    // Without a time, only a number below a name for one, like "Seconds", tells a row from names like "400,410".
+    const auto names_its_time = [&](const CsvShape& one) {
+      return one.line < line.line && one.may_be_header() && one.width >= line.width &&
+             suggests_time(cells_of(one).front());
+    };
     return shares_time ||
-           (!is_time_name(cells.front()) && std::ranges::any_of(shapes_of(line.delimiter), [&](const CsvShape& one) {
-             return one.line < line.line && one.may_be_header() && one.width >= line.width;
-           }));
+           (line.lead == CsvLead::number && std::ranges::any_of(shapes_of(line.delimiter), names_its_time));
   }
 
   // Whether the real header follows the configured one, as in a file with a title more.

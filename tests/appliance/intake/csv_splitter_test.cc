@@ -595,7 +595,7 @@ TEST(CsvSplitter, HeaderLineThatIsARowOrATitle_BlocksTheFile) {
   CsvOptions options;
   options.header_line = 3;
   for (const std::string& table : {"Time,Temp\n" + dated, "Time,Temp\n10:10,18.1\n"s, "Seconds,Temp\n10,17.2\n11,17\n"s,
-                                   "Item,N\nTea,4\nCake,2\n"s, "No,Time,Temp\n1,10:10,5\n2,10:11,6\n"s}) {
+                                   "No,Time,Temp\n1,10:10,5\n2,10:11,6\n"s}) {
     EXPECT_TRUE(rows_with("{ header_line = 3 }", "Mill\nRange,50\n" + table).starts_with("4 {")) << table;
     for (const bool ended : {true, false}) {
       const auto opened = CsvSplitter::open(options, "Mill\n" + table, ended);
@@ -615,6 +615,9 @@ TEST(CsvSplitter, HeaderLineWithNumbersOrDatesAsNames_IsAccepted) {
                            "Site,2026-03-01,2026-03-02\nnorth,1,2\n", "Time,10,20\nUTC,m,m\n10:00,1,2\n"})
     EXPECT_TRUE(rows_with("{ header_line = 1 }", text).starts_with("2 {")) << text;
   EXPECT_TRUE(rows_with("{ header_line = 2 }", "Depth,m,m\nTime,10,20\n10:00,1,2\n").starts_with("3 {"));
+  for (const char* text : {"Report,Sales,EUR\nRegion,2024,2025\nNorth,1,2\n", "Site,Mill,Hall\n400,410,420\n0,1.5,2\n",
+                           "Station,Mill,North\nSample,400,410\nA,1.1,2.2\n", "Site,Mill,Hall\nDepth,10,20\n0,1,2\n"})
+    EXPECT_TRUE(rows_with("{ header_line = 2 }", text).starts_with("3 {")) << text;
   EXPECT_EQ(rows_with("{ header_line = 1 }", "Time,10,20\n"), "");
   EXPECT_TRUE(rows_with("{ header_line = 1, names = ['t', 'v'] }", "10:00,started\n10:01,5\n").starts_with("2 {"));
 }
