@@ -60,6 +60,29 @@ Result<OpenContent> open_renumbered(FileContents& contents, FileSystem& fs, cons
   return contents.open(fs, position.path);
 }
 
+// Whether `directory` has, or had, a file whose stored rows are no copy from the directory of `log`. An archive also
+// has files that were stored on their own: those that were never seen elsewhere, and copies with constant rows.
+bool has_own_logger(FollowContext& context, FileSystem& fs, const std::list<FollowedFile>& files,
+                    const std::string& directory, const std::string& log) {
+  const std::string home = parent_path(log);
+  if (home.empty() || (directory + '/').starts_with(home + '/')) return false;
+  std::map<std::string, const FollowedFile*> namesakes;
+  for (const FollowedFile& file : files) {
+    const std::string& path = file.position().first_path;
+    if (!file.is_unread() && parent_path(path) == home) namesakes.emplace(last_name(path), &file);
+  }
+  return std::ranges::any_of(files, [&](const FollowedFile& file) {
+    const FilePosition& position = file.position();
+    if (position.count == 0 || parent_path(position.first_path) != directory) return false;
+    if (has_grown_over_time(writing_period_of(position))) return true;
+    const auto namesake = namesakes.find(last_name(position.first_path));
+    if (namesake == namesakes.end()) return false;
+    if (position.size < namesake->second->position().size) return true;
+    const auto content = context.contents.open(fs, file.path());
+    return content.ok() && !namesake->second->begins_like(first_rows(context.options, *content->file));
+  });
+}
+
 bool is_displaced_file(const FollowedFile& file) {
   return file.is_displaced();
 }
@@ -339,7 +362,12 @@ void FollowedFiles::place_displaced(FileSystem& fs, Listing& listing, std::span<
     for (FollowedFile& file : files_) {
       if (!file.is_displaced()) continue;
       const bool has_left = evidence == Evidence::same_path && has_departed(fs, file);
-      const auto heir = has_left ? std::nullopt : find_heir(context_, fs, file, listing.files, families, evidence);
+      auto heir = has_left ? std::nullopt : find_heir(context_, fs, file, listing.files, families, evidence);
+      // A file in another logger's directory is judged again, as one that belongs to a followed name of its own.
+      while (heir && evidence == Evidence::anchors &&
+             has_own_logger(context_, fs, files_, parent_path(heir->first), file.position().first_path) &&
+             std::exchange(families[heir->first], heir->first) != heir->first)
+        heir = find_heir(context_, fs, file, listing.files, families, evidence);
       if (!heir) continue;
       const auto& [path, seen] = *heir;
       if (evidence == Evidence::same_path && seen.stamp.inode != file.position().inode &&

@@ -141,7 +141,14 @@ HeirFamily family_of_heir(FileSystem& fs, const FilePosition& position, const st
   return times_of(fs).stamp(name->second).ok() ? HeirFamily::foreign : HeirFamily::vacant;
 }
 
-// For a candidate that is not related. Two loggers write equal rows, even dated ones, so its place must suit a copy.
+// As for "gauge1.csv" and "gauge2.csv", or "station1/log" and "station2/log".
+bool are_numbered_alike(std::string path, std::string other) {
+  for (std::string* one : {&path, &other}) std::erase_if(*one, [](char c) { return c >= '0' && c <= '9'; });
+  return path == other;
+}
+
+// For a candidate that is not related. Two loggers write equal rows, even dated ones, so those must vary, or its place
+// must suit a copy.
 bool is_unrelated_copy(const DirectoryOptions& options, FileSystem& fs, const FilePosition& position,
                        const std::string& path, const OpenContent& content, HeirFamily family, Evidence evidence) {
   const PathStamp& stamp = content.stamp;
@@ -149,6 +156,10 @@ bool is_unrelated_copy(const DirectoryOptions& options, FileSystem& fs, const Fi
   const bool varies = shares_varied_rows(options, position, *content.file);
   const bool has_inode = stamp.inode != 0 && position.has_inode_of(stamp) && family != HeirFamily::foreign;
   if (has_dates && (path == position.path || (varies && has_inode))) return true;
+  // As from "live/a.csv" to "archive/a.csv".
+  if (has_dates && varies && evidence == Evidence::anchors && family != HeirFamily::foreign &&
+      may_be_as_recent(path, stamp, position.modified_ns) && !are_numbered_alike(path, position.path))
+    return true;
   if (is_of_other_logger(fs, position, path)) return false;
   const bool has_place = family == HeirFamily::own || is_place_for_a_copy(options, position, path);
   const bool may_be_rotated = evidence != Evidence::shorter_copy && !is_other_backup(fs, position, path, stamp) &&

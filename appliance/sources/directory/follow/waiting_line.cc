@@ -61,7 +61,7 @@ void WaitingLine::note_taken(const RowChunk& chunk, bool has_new_rows, bool repe
     saver_.save_next();
     if (saver_.save_if_due(true)) context_.lost.withdraw(kFollowedLossPrefix + position_.path);  // F7
   }
-  has_new_rows_ = has_new_rows_ || has_new_rows;
+  if (has_new_rows && !std::exchange(has_new_rows_, true)) was_pushed_down_ = has_rows_above(line);
   if (!chunk.is_last || chunk.not_text) {
     if (was_found_) forget();
     return;
@@ -70,9 +70,16 @@ void WaitingLine::note_taken(const RowChunk& chunk, bool has_new_rows, bool repe
   if (!was_found_ && line.size > 0) {
     const bool may_be_upload = !has_new_rows_ && !position_.is_rotated && chunk.file_size < line.offset + line.size;
     if (may_be_upload && !(waits && last_line_.offset == line.offset)) return;
-    if (!may_be_upload && is_unreported()) report();
+    const bool is_footer = was_pushed_down_ && row && !is_dated(*row);  // like "Total,10", and now "Total,12"
+    if (!may_be_upload && !is_footer && is_unreported()) report();
   }
   remember(waits ? last_line_ : FileAnchor());
+}
+
+// Whether the file, up to its first new row, has all the rows that were above the line. A single one may be a title.
+bool WaitingLine::has_rows_above(const FileAnchor& line) const {
+  return position_.run_length > 1 && position_.cursor.offset <= line.offset &&
+         (!position_.is_matching || position_.run_length == position_.former_end - position_.former_start);
 }
 
 // As in a file with the newest row first. The history may lack the row after an error, which only adds an alert.
@@ -113,7 +120,7 @@ void WaitingLine::judge_removal(FileSystem& fs) {
 void WaitingLine::remember(const FileAnchor& line) {
   const FileAnchor former = std::exchange(position_.waiting, line.size > 0 ? line : FileAnchor());
   if (former.digest != position_.waiting.digest) saver_.save_within_a_minute();
-  position_.is_waiting_reported = has_new_rows_ = false;
+  position_.is_waiting_reported = has_new_rows_ = was_pushed_down_ = false;
 }
 
 void WaitingLine::report() {

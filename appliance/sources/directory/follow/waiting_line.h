@@ -36,13 +36,15 @@ class WaitingLine {
 
  private:
   bool is_stored(const FileRow& row) const;
+  bool has_rows_above(const FileAnchor& line) const;
   void remember(const FileAnchor& line);
   void report();
 
   FollowContext& context_;
   FilePosition& position_;
   PositionSaver& saver_;
-  bool has_new_rows_ = false;  // since the line was last seen
+  bool has_new_rows_ = false;     // since the line was last seen
+  bool was_pushed_down_ = false;  // those took its place, below all the rows that were above it
 
   // Of the latest chunk.
   bool was_found_ = false;

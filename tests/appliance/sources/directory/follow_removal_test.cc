@@ -304,6 +304,25 @@ TEST_P(FollowUpload, StoredRowOrFooterWithoutAnEnding_IsNoLoss) {
   EXPECT_EQ(std::ranges::count(stored, '\n'), 7);
 }
 
+TEST_P(FollowUpload, TotalBelowAGrowingExport_IsNoLoss) {
+  for (const int rows : {3, 5, 6}) EXPECT_FALSE(upload(dated(1, rows) + fmt::format("Total,{}", rows))) << rows;
+  EXPECT_FALSE(upload(dated(1, 8) + "\nTotal,8"));
+  put("log", "");  // the export is seen while it is written
+  after();
+  EXPECT_FALSE(upload(dated(1, 9) + "\nTotal,9"));
+  EXPECT_EQ(stored, dated(1, 9));
+}
+
+TEST_P(FollowUpload, WaitingRowThatAGrowingExportOmits_IsReported) {
+  EXPECT_FALSE(upload(without_ending(dated(1, 4))));
+  EXPECT_TRUE(upload(dated(1, 3) + without_ending(dated(5, 7))));
+}
+
+TEST_P(FollowUpload, UndatedWaitingRowOfAReplacedFile_IsReported) {
+  EXPECT_FALSE(upload("Item,N\nTea,4\nJam,1\nCake,2"));
+  EXPECT_TRUE(upload("Item,N\nTea,4\nJam,3\nMilk,1\nCake,5"));
+}
+
 TEST(FollowRemoval, WaitingLineInUtf16_IsFoundAgain) {
   const auto in_utf16 = [](const std::string& text) {
     std::string wide = "\xff\xfe";
@@ -372,8 +391,8 @@ TEST(FollowRemoval, EqualFileOfAnotherLogger_IsSentUnderItsOwnPath) {
       for (unsigned variant = 0; variant < 8; ++variant) {
         SCOPED_TRACE(fmt::format("{}, change {}, variant {}", north, static_cast<int>(change), variant));
         const bool stops = (variant & 1U) != 0, is_dry = (variant & 2U) != 0, keeps_time = (variant & 4U) != 0;
-        // With varied values, that is how "current.csv" is rotated to "previous.csv".
-        if (north == std::string("north.csv") && change == North::overwritten && !is_dry) continue;
+        // With varied values and a logger that was never seen before, that is how a file is archived by copying.
+        if (north != std::string("gauge1.csv") && change != North::removed_earlier && !is_dry) continue;
         TimedLogs logs;
         const auto upload = [&](const char* path) {
           logs.log(path, rain_rows(is_dry));
@@ -391,6 +410,72 @@ TEST(FollowRemoval, EqualFileOfAnotherLogger_IsSentUnderItsOwnPath) {
       }
     }
   }
+}
+
+TEST(FollowRemoval, EqualVariedFileOfAKnownLogger_IsSentUnderItsOwnPath) {
+  enum class Fact : std::uint8_t { file_grew, removed_file_grew, namesake_differs, path_had_rows };
+  for (const Fact fact : {Fact::file_grew, Fact::removed_file_grew, Fact::namesake_differs, Fact::path_had_rows}) {
+    for (const bool is_removed : {false, true}) {
+      SCOPED_TRACE(fmt::format("fact {}, removed {}", static_cast<int>(fact), is_removed));
+      TimedLogs logs;
+      logs.log(fact == Fact::path_had_rows ? "south/0302.csv" : "south/0301.csv", dated(1, 2));
+      if (fact <= Fact::removed_file_grew) logs.log("south/0301.csv", dated(3, 3));
+      if (fact == Fact::namesake_differs) logs.log("north/0301.csv", dated(4, 5));
+      logs.log("north/0302.csv", rain_rows(false));
+      logs.sync();
+      const std::string before = logs.stored;
+      logs.clock.advance(1h);
+      logs.logger.write("south/0302.csv", rain_rows(false));
+      if (fact == Fact::removed_file_grew) logs.logger.remove("south/0301.csv");
+      is_removed ? logs.logger.remove("north/0302.csv") : logs.logger.write("north/0302.csv", "");
+      logs.sync();
+      EXPECT_EQ(logs.stored, before + rain_rows(false));
+      EXPECT_EQ(find_header(logs.latest, kPathHeader), "/south/0302.csv");
+    }
+  }
+}
+
+TEST(FollowRemoval, VariedFileThatIsArchivedByCopyingEachDay_RepeatsNothing) {
+  for (const auto& [log, copy] : {std::pair("live/030{}.csv", "archive/030{}.csv"),
+                                  {"live/log.csv", "archive/log.csv"},
+                                  {"current.csv", "previous.csv"},
+                                  {"logger1.csv", "previous.csv"},
+                                  {"CR1000_Table1.csv", "old_Table1.csv"}}) {
+    for (unsigned variant = 0; variant < 4; ++variant) {
+      SCOPED_TRACE(fmt::format("{}, variant {}", log, variant));
+      const bool stops = (variant & 1U) != 0, truncates = (variant & 2U) != 0;
+      TimedLogs logs;
+      const auto settle = [&] { return stops ? logs.sync() : (logs.after(), logs.after(31s), logs.alerts()); };
+      std::string all = dated(1, 3);
+      logs.log("archive/0228.csv", all);  // from before the source began
+      for (int day = 1; day <= 3; ++day) {
+        const std::string from = fmt::format(fmt::runtime(log), day);
+        for (int hour = 10; hour < 16; ++hour) {
+          const std::string row = fmt::format("2026-03-0{},{}:00:00,{}\n", day, hour, hour % 5);
+          logs.log(from, row);
+          all += row;
+        }
+        EXPECT_EQ(settle(), "");
+        logs.clock.advance(1h);
+        logs.logger.write(fmt::format(fmt::runtime(copy), day), logs.logger.text(from));
+        truncates ? logs.logger.write(from, "") : logs.logger.remove(from);
+        EXPECT_EQ(settle(), "");
+      }
+      EXPECT_EQ(logs.stored, all);
+    }
+  }
+}
+
+TEST(FollowRemoval, DryDayThatIsArchivedByCopying_IsRepeated_ButTheNextDayIsNot) {
+  TimedLogs logs;
+  for (const std::string name : {"0301.csv", "0302.csv"}) {
+    logs.log("live/" + name, rain_rows(name == "0301.csv"));
+    logs.sync();
+    logs.log("archive/" + name, logs.logger.text("live/" + name));
+    logs.logger.remove("live/" + name);
+    logs.sync();
+  }
+  EXPECT_EQ(logs.stored, rain_rows(true) + rain_rows(true) + rain_rows(false));
 }
 
 TEST(FollowRemoval, DatedFileThatIsRenamedCompressedOrCopied_RepeatsNothing) {
