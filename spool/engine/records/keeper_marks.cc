@@ -27,8 +27,8 @@ DeliveryMarks& Keeper::marks() {
 
 Result<void> Keeper::save_marks(bool replaces_wrong_ones) {
   unsaved_marks_ = 0;
-  const auto saved = replace_file(storage_.fs, kDeliveryMarksFile, marks().encode(storage_.keyring.namer()),
-                                  replaces_wrong_ones ? FileSync::content_and_name : FileSync::content);
+  auto saved = replace_file(storage_.fs, kDeliveryMarksFile, marks().encode(storage_.keyring.namer()),
+                            replaces_wrong_ones ? FileSync::content_and_name : FileSync::content);
   if (saved || saved.error().kind == ErrorKind::io) return saved;
   if (!replaces_wrong_ones) return {};
   const auto gone = storage_.fs.remove(kDeliveryMarksFile);
