@@ -2,6 +2,7 @@
 
 #include <algorithm>
 #include <array>
+#include <map>
 #include <numeric>
 
 #include "appliance/control/alert_commands.h"
@@ -12,6 +13,7 @@
 #include "appliance/control/refill_service.h"
 #include "appliance/control/rejections.h"
 #include "appliance/control/uplink_commands.h"
+#include "appliance/intake/closing_wait.h"
 #include "appliance/intake/state/source_ids.h"
 #include "appliance/status/loss_store.h"
 #include "appliance/status/report_memo.h"
@@ -55,7 +57,9 @@ Result<Json> begin_catch_up(const Premises& premises, const Json&) {
   return Json(Json::Fields());
 }
 
-Json catch_up_of_sources(const Premises& premises) {
+// `with_only_large_files` gets each such source, by its place in the result.
+Json::List catch_up_of_sources(const Premises& premises,
+                               std::map<std::size_t, const SourceConfig*>& with_only_large_files) {
   constexpr std::array kStates{"done", "connecting", "reading", "not_ready", "spool_full", "blocked", "unreachable",
                                "handshake"};
   // A gateway source asks last, so that the bundle with the other sources' records can carry its question (M6).
@@ -70,6 +74,8 @@ Json catch_up_of_sources(const Premises& premises) {
     const bool waits = is_reading && premises.sources[index].is_from_hub();
     const std::optional<CatchUp> answer = waits ? CatchUp{CatchUp::State::connecting} : premises.catch_up(index);
     is_reading = is_reading || (answer && answer->state == CatchUp::State::reading);
+    if (answer && answer->state == CatchUp::State::spool_full && answer->is_dated)
+      with_only_large_files[sources.size()] = &premises.sources[index];
     sources.emplace_back(
         Json::Fields{{"name", premises.sources[index].name},
                      {"state", answer ? kStates.at(static_cast<std::size_t>(answer->state)) : "not_asked"},
@@ -81,6 +87,22 @@ Json catch_up_of_sources(const Premises& premises) {
                          std::chrono::duration<double>(answer->ready_at - system_clock().monotonic()).count());
   }
   return sources;
+}
+
+// P6. The sequence of the newest closing piece, if each large file of the source only waits for a required target that
+// is in `oldest`. Otherwise 0. Read it after `oldest`, because a failed join is saved before its record is settled.
+Sequence awaited_join(Spool& spool, const SourceConfig& source, const SpoolStatus& status, const Json& oldest) {
+  const auto is_pending = [&](TargetNumber number) {
+    const auto target = std::ranges::find(status.targets, number, &TargetStatus::number);
+    return target != status.targets.end() && !target->optional && !oldest[target->name].is_null();
+  };
+  Sequence newest = 0;
+  for (const LargeFile& file : source.factory->large_files()) {
+    const auto record = file.closing ? find_queued_closing(spool, *file.closing) : std::nullopt;
+    if (!record || std::ranges::none_of(record->waiting, is_pending)) return 0;
+    newest = std::max(newest, record->sequence);
+  }
+  return newest;
 }
 
 Json faults_of_targets(const ApplianceStatus& status) {
@@ -123,7 +145,8 @@ Result<Json> backlog_of_targets(const Premises& premises, const Json& arguments)
     written = premises.spool.sync_settlements();
     HOLDFAST_TRY(unless_full(written));
   }
-  Json sources = catch_up_of_sources(premises);
+  std::map<std::size_t, const SourceConfig*> with_only_large_files;
+  Json::List sources = catch_up_of_sources(premises, with_only_large_files);
   const Sequence next = premises.spool.next_sequence();
   Json oldest{Json::Fields()};
   const SpoolStatus before = premises.spool.status();
@@ -131,6 +154,10 @@ Result<Json> backlog_of_targets(const Premises& premises, const Json& arguments)
     const auto sequence = premises.spool.oldest_due(target.number);
     if (!sequence) return sequence.error();
     if (*sequence) oldest.set(target.name, **sequence);
+  }
+  for (const auto& [place, source] : with_only_large_files) {
+    const Sequence join = awaited_join(premises.spool, *source, before, oldest);
+    if (join != 0 && join < next) sources[place].set("awaited_join", join);
   }
   const ApplianceStatus status = premises.status();
   Notifier* const notifier = premises.notifier;

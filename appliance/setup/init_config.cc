@@ -394,7 +394,7 @@ void write_target(const InitPlan& plan, ConfigWriter& out) {
     out.set("layout", "subject", R"(pump.7 goes to pump/7/; or "flat", "date", "path" (original file names))");
     out.entry("keep_case = true", "Pump.7 goes to Pump/7/, unless the file system ignores case");
     if (plan.is_gateway)
-      out.entry("keep_file_names = true", "dropped files go to SITE/PATH, and large ones are joined");
+      out.entry("keep_file_names = true", R"(files go to SITE/PATH, large ones joined; remove it for "json")");
   } else if (plan.preset != nullptr) {
     write_preset_target(*plan.preset, plan, *plan.to, out);
   } else if (plan.delivers_to_database()) {

@@ -97,7 +97,7 @@ std::vector<SyncSource> parse_sync_sources(const Json& response) {
     sources.push_back({source["name"].text(), enum_named<SyncSourceState>(kSyncSourceStates, source["state"]),
                        source["text"].text(),
                        source["target"].is_null() ? std::nullopt : std::optional(source["target"].text()),
-                       source["ready_in_s"].number(), source["found_loss"].flag()});
+                       source["ready_in_s"].number(), source["found_loss"].flag(), source["awaited_join"].count()});
   }
   if (!response["sources"].is_null()) return sources;
   // A service of an earlier release lists its sources only in the status.

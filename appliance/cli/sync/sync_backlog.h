@@ -77,6 +77,7 @@ struct SyncSource {
   std::optional<std::string> gateway_target{};  // if it takes messages from a hub
   double ready_in_s = 0;
   bool found_loss = false;
+  std::uint64_t awaited_join = 0;  // if only joins are left: the sequence of the newest closing piece (P6)
 };
 
 struct SyncBacklog {

@@ -31,7 +31,10 @@ bool SyncSources::note(const SyncBacklog& backlog, Nanoseconds now, Nanoseconds 
     TrackedSource& source = sources_[listed.name] = before[listed.name];
     if (source.state == State::done) continue;
     const State state = is_current ? listed.state : State::not_asked;
-    const bool is_active = state == State::reading || state == State::not_ready || state == State::spool_full;
+    const std::uint64_t join = state == State::spool_full ? listed.awaited_join : 0;
+    const bool awaits_same_join = std::exchange(source.awaited_join, join) == join && join != 0;
+    const bool is_active =
+        state == State::reading || state == State::not_ready || (state == State::spool_full && !awaits_same_join);
     const bool is_too_late = state == State::not_ready && std::chrono::duration<double>(listed.ready_in_s) > time_left;
     // The time of a handshake that fails counts as time without a response.
     const bool has_failed = source.state == State::handshake && state == State::unreachable && !listed.text.empty();
@@ -70,24 +73,24 @@ bool SyncSources::worth_waiting_for(Nanoseconds now, bool spool_drains) const {
       return source.lost_at ? now - *source.lost_at < kSourceReturnLimit : lasted < kSourceResponseLimit;
     if (source.is_too_late) return lasted < kLateSourceLimit;
     if (source.state == State::blocked) return lasted < kBlockedSourceLimit;
-    return source.state == State::spool_full ? spool_drains : source.state != State::done;
+    return !source.has_committed_all() && (source.state != State::spool_full || spool_drains);
   });
 }
 
 bool SyncSources::is_complete() const {
   return std::ranges::all_of(sources_, [this](const auto& entry) {
-    return entry.second.state == State::done || entry.second.is_excused(noted_at_);
+    return entry.second.has_committed_all() || entry.second.is_excused(noted_at_);
   });
 }
 
 Json SyncSources::result() const {
   return json_list(sources_, [](const auto& entry) {
     const auto& [name, source] = entry;
-    Json fields = Json::Fields{{"name", name}, {"complete", source.state == State::done}};
+    Json fields = Json::Fields{{"name", name}, {"complete", source.has_committed_all()}};
     const bool is_reading = source.state == State::reading || source.state == State::connecting ||
                             source.state == State::handshake || source.state == State::not_asked;
     const State state = source.state.value_or(State::not_asked);
-    if (state != State::done) fields.set("reason", is_reading ? "in_progress" : sync_source_state_name(state));
+    if (!source.has_committed_all()) fields.set("reason", is_reading ? "in_progress" : sync_source_state_name(state));
     if (source.found_loss) fields.set("found_loss", true);
     fields.set("text", source.text.empty() ? usual_source_text(state) : source.text);
     return fields;

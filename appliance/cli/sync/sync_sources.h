@@ -43,7 +43,10 @@ class SyncSources {
     std::optional<Nanoseconds> lost_at{};  // a new connection that reads nothing does not end the loss
     bool is_too_late = false;              // the rest will be ready only after the timeout
     bool found_loss = false;
+    std::uint64_t awaited_join = 0;
 
+    // The wait for a join is a wait for its target.
+    bool has_committed_all() const { return state == State::done || awaited_join != 0; }
     // Even an error must last, because it may be from before the link came up.
     bool is_excused(Nanoseconds now) const;
   };

@@ -4,6 +4,7 @@
 
 #include "appliance/base/locked_file.h"
 #include "appliance/intake/state/imaged_source.h"
+#include "appliance/sources/directory/drop/file_transfer.h"
 #include "appliance/sources/directory/files/unstored_claims.h"
 
 namespace holdfast {
@@ -15,11 +16,14 @@ std::vector<ClaimedFile> find_stored_claims(const DirectoryOptions& options) {
   if (!fs || !state || !SourceStateFile(**state, options.id, kUnstoredClaimsKind).load()) return {};
   const auto list = times_of(**state).stamp(source_state_name(options.id));
   auto files = list_claimed_files(**fs);
-  if (!list || !files) return {};
+  const auto transfers = load_file_transfers({**state, options.id + kFileTransfersSuffix, kFileTransfersKind});
+  if (!list || !files || !transfers) return {};
   UnstoredClaims unstored(**state, options.id);
   // The list would name an unstored file only if it was saved after the claim, which set the file's change time. A
   // producer that had the file open may have written to it after the commit.
   std::erase_if(*files, [&](const ClaimedFile& file) {
+    const auto transfer = std::ranges::find(*transfers, file.location(), &FileTransfer::location);
+    if (transfer != transfers->end() && (transfer->phase != TransferPhase::ended || transfer->closing)) return true;
     unstored.resume(file.location());
     if (!file.claim->committed_at || unstored.contains(file.location())) return true;
     const auto stamp = times_of(**fs).stamp(file.location());

@@ -106,8 +106,10 @@ class DirectorySourceFactory final : public StatefulSourceFactory, public Imaged
       return SourceBacklog{.noun = "file"};
     const UntrackedNames& untracked = scanner.untracked();
     const std::uint64_t claimed = UnstoredClaims(complete.state_dir, complete.id).size();
-    return SourceBacklog{scanner.tracked() + untracked.beyond_limit + untracked.without_marker + claimed,
-                         kept != nullptr && scanner.tracked() > 0, "file"};
+    const std::uint64_t found =
+        scanner.tracked() - std::min<std::uint64_t>(scanner.tracked(), kept ? kept_files_in_spool(**files, *kept) : 0);
+    return SourceBacklog{found + untracked.beyond_limit + untracked.without_marker + claimed,
+                         kept != nullptr && found > 0, "file"};
   }
 
   bool sends_pieces() const override { return options_.pieces_above > 0; }
@@ -156,6 +158,17 @@ class DirectorySourceFactory final : public StatefulSourceFactory, public Imaged
  private:
   SourceStateFile transfers_file() const {
     return {context().state_dir, context().id + kFileTransfersSuffix, kFileTransfersKind};
+  }
+  // The scanner finds a large file until its join is confirmed.
+  std::uint64_t kept_files_in_spool(FileSystem& fs, KeptFiles& kept) const {
+    const auto transfers = load_file_transfers(transfers_file());
+    if (!transfers) return 0;
+    return static_cast<std::uint64_t>(std::ranges::count_if(*transfers, [&](const FileTransfer& one) {
+      if (one.phase != TransferPhase::ended || one.location != one.file.path) return false;
+      const auto stamp = times_of(fs).stamp(one.location);
+      return stamp.ok() && stamp->size == one.file.size && stamp->modified_ns == one.file.modified_ns &&
+             !kept.has_version(fs, one.location, *stamp, /*reads_head=*/false);
+    }));
   }
   bool only_reads() const { return options_.follows || options_.keeps_files; }
 

@@ -137,6 +137,17 @@ TEST_F(LargeFileDirect, LostPieces_AreSentAgainInOneSync_AlsoWithKeepOrder) {
   EXPECT_EQ(parse_json(box.command({"audit", "--json"}).out).value_or(Json())["taken"].count(), 7U + 2U + 3U);
 }
 
+TEST_F(LargeFileDirect, SyncOfOneTarget_DoesNotWaitForTheJoinOfAnother) {
+  const TemporaryDirectory other;
+  box.configure({route.source_table() + route.target_table() + file_target("copy", other.path(), "layout = 'path'")});
+  route.put_film();
+  for (int run = 0; run < 2; ++run) EXPECT_TRUE(exits_saying(box.command({"sync", "--target", "films"}), 0, ""));
+  EXPECT_TRUE(route.has_arrived());
+  EXPECT_EQ(FilmRoute::bytes_below(route.drop.path()), route.film.size());
+  ASSERT_TRUE(exits_saying(box.command({"sync", "--target", "copy"}), 0, ""));
+  route.expect_only_the_film();
+}
+
 TEST_F(LargeFileDirect, Refill_GivesTheWholeFile_OrIsIncomplete) {
   configure(std::string(kSmallSpool) + "keep_delivered = '30d'");
   box.start();
@@ -251,9 +262,10 @@ TEST_P(LargeFileByGateway, Sticks_CarryItInSeveralTrips_AndNoReportCallsTheSiteC
   configure_device("");
   const TemporaryDirectory stick;
   ASSERT_EQ(run_program({holdfast_binary(), "carry", "prepare", stick.path()}).code, 0);
-  const auto trip = [&] {
+  const auto trip = [&](bool has_rest) {
     const ProgramAnswer loaded = site.box.command({"carry", "load", stick.path()});
     EXPECT_TRUE(exits_saying(loaded, 0, ""));
+    EXPECT_EQ(has(loaded.out + loaded.err, "Not in the spool yet"), has_rest) << loaded.out << loaded.err;
     EXPECT_TRUE(exits_saying(site.command({"carry", "unload", stick.path()}), 0, ""));
   };
   film.put_film();
@@ -263,15 +275,15 @@ TEST_P(LargeFileByGateway, Sticks_CarryItInSeveralTrips_AndNoReportCallsTheSiteC
     EXPECT_FALSE(film.has_arrived());
     EXPECT_TRUE(exits_saying(site.box.command({"sync"}), 75, ""));
     if (number == 1) time = BalanceSite::next_second();
-    trip();
-    trip();  // with the receipts, and a report of the empty spool
+    trip(number < 3);
+    trip(number < 3);  // with the receipts, and a report of the empty spool
     if (number < 3) {
       EXPECT_TRUE(stays([&] { return site.complete(time).code == 1; }, 1s));
     }
   }
   (void)BalanceSite::next_second();
   EXPECT_TRUE(exits_saying(site.box.command({"sync"}), 0, ""));  // the last receipt lets the source delete the film
-  trip();
+  trip(false);
   expect_complete(time);
 }
 

@@ -24,7 +24,7 @@ void ClaimTracker::add(std::vector<ClaimedFile> files, bool are_recovered) {
   const Nanoseconds now = clock_.monotonic();
   for (ClaimedFile& file : files) {
     const std::optional<std::chrono::seconds> committed_at = file.claim->committed_at;
-    if (committed_at) {
+    if (committed_at || (pieces_ != nullptr && pieces_->has_all_pieces(file.location()))) {
       unstored_.resume(file.location());
     } else {
       unstored_.add(file.location());
@@ -152,13 +152,17 @@ void ClaimTracker::start_reading(std::uint64_t receipt) {
   tracked.stamp = *before;
   if (pieces_ != nullptr && travels_in_pieces(options_, file.path, before->size)) {
     const bool has_begun = pieces_->begin(file, subjects_.of(file.claim->id), *before);
+    if (!has_begun) unstored_.add(file.location());
     if (hold_if_later(tracked, /*is_large=*/true)) return;
     unblock(tracked);
     set_state(tracked, State::in_pieces);
     large_.insert(has_begun ? large_.begin() : large_.end(), &tracked);
     return;
   }
-  if (pieces_ != nullptr) pieces_->abandon(file.location());
+  if (pieces_ != nullptr) {
+    if (pieces_->has_all_pieces(file.location())) unstored_.add(file.location());
+    pieces_->abandon(file.location(), /*is_replaced=*/true);
+  }
   if (hold_if_later(tracked, /*is_large=*/false)) return;
   // A recovered claim that is refused here or below may have grown since its commit.
   if (!fits_in_record(options_, file.path, before->size)) {
@@ -225,6 +229,7 @@ void ClaimTracker::finish_large_files() {
   for (Tracked* tracked : std::vector(large_.begin(), large_.end())) {
     const auto found = ended.find(tracked->file.location());
     if (found == ended.end()) continue;
+    if (pieces_->has_all_pieces(found->first, &tracked->stamp)) unstored_.note_stored(found->first);
     if (queues_.contains(tracked->file.path) && pieces_->may_be_passed(found->first)) leave_queue(*tracked);
     if (found->second) (void)step_large_file(*tracked);
   }
@@ -244,7 +249,7 @@ bool ClaimTracker::step_large_file(Tracked& tracked) {
   } else {
     // Of a recovered claim, whose time may be that of another file.
     tracked.delete_at.reset();
-    unstored_.add(tracked.file.location());
+    if (!pieces_->has_all_pieces(tracked.file.location())) unstored_.add(tracked.file.location());
     return *step == PieceSender::Step::continues;
   }
   return true;
@@ -370,7 +375,7 @@ void ClaimTracker::vanished(std::uint64_t receipt) {
   const Tracked& tracked = files_.at(receipt);
   unstored_.note_vanished(tracked.file.location());
   // The card of a kept file may only be away.
-  if (pieces_ != nullptr && !tracked.file.is_in_place) pieces_->abandon(tracked.file.location());
+  if (pieces_ != nullptr && !tracked.file.is_in_place) pieces_->note_vanished(tracked.file.location());
   store_->forget(tracked.file);
   erase(receipt);
 }

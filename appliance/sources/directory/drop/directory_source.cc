@@ -141,6 +141,7 @@ CatchUp DirectorySource::assess_catch_up(const std::vector<Alert>& of_blocked_fi
   if (!text.empty())
     return {not_ready, fmt::format("{}; allow more time than quiet, which is {}", text, duration_text(options_.quiet)),
             std::min(dropped.first_quiet_at, claimed.first_quiet_at)};
+  if (absent_transfer_alert_) return {blocked, absent_transfer_alert_->text()};
   const bool has_pieces = claimed.in_pieces > 0 || (pieces_ && pieces_->has_closing_piece());
   // A file that only waits for its join must not hide a blocked one.
   if (has_pieces && (of_blocked_files.empty() || pieces_->unstored_bytes() > 0))
@@ -347,6 +348,10 @@ void DirectorySource::publish_status() {
   status.alerts = BlockedFiles::alerts(all_blocked, options_);
   std::optional<CatchUp> assessed;
   if (catches_up_) assessed = assess_catch_up(status.alerts);
+  for (const std::string& location : pieces_ ? pieces_->take_lost() : std::vector<std::string>()) {
+    unstored_.add(location);
+    unstored_.note_vanished(location);
+  }
   unstored_.save(clock_.monotonic());  // so that a loss is on disk before it is shown
   unstored_.report(status);
   if (pieces_) pieces_->report(status);

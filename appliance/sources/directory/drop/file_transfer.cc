@@ -1,15 +1,18 @@
 #include "appliance/sources/directory/drop/file_transfer.h"
 
 #include <algorithm>
+#include <set>
 #include <utility>
 
+#include "appliance/intake/closing_wait.h"
 #include "spool/fs/path.h"
 #include "spool/spool.h"
 
 namespace holdfast {
 namespace {
 
-constexpr unsigned kHasRepairFields = 128, kConclusiveFlag = 1, kReleasedFlag = 2;
+constexpr unsigned kHasRepairFields = 128, kConclusiveFlag = 1, kReleasedFlag = 2, kAwayFlag = 4, kReplacedFlag = 8;
+constexpr std::size_t kRecordsListedForPieces = 1024;
 
 void read_transfer_digest(ByteReader& in, PieceDigest& digest) {
   std::ranges::copy(in.raw(digest.size()), digest.begin());
@@ -32,7 +35,8 @@ std::string encode_file_transfer(const FileTransfer& transfer) {
   const PiecedFile& file = transfer.file;
   Bytes bytes;
   ByteWriter out(bytes);
-  const unsigned flags = (transfer.is_conclusive ? kConclusiveFlag : 0U) | (transfer.is_released ? kReleasedFlag : 0U);
+  const unsigned flags = (transfer.is_conclusive ? kConclusiveFlag : 0U) | (transfer.is_released ? kReleasedFlag : 0U) |
+                         (transfer.is_away ? kAwayFlag : 0U) | (transfer.is_replaced ? kReplacedFlag : 0U);
   const bool has_repair_fields = transfer.round > 0 || transfer.resent > 0 || flags != 0;
   out.u8(
       static_cast<std::uint8_t>(static_cast<unsigned>(transfer.phase) | (has_repair_fields ? kHasRepairFields : 0U)));
@@ -75,6 +79,8 @@ std::optional<FileTransfer> decode_file_transfer(std::string_view entry) {
     const unsigned flags = in.u8();
     transfer.is_conclusive = (flags & kConclusiveFlag) != 0;
     transfer.is_released = (flags & kReleasedFlag) != 0;
+    transfer.is_away = (flags & kAwayFlag) != 0;
+    transfer.is_replaced = (flags & kReplacedFlag) != 0;
   }
   for (std::string* text : {&transfer.location, &transfer.subject, &transfer.destination, &file.id, &file.path})
     *text = as_text(in.prefixed());
@@ -134,6 +140,25 @@ Result<PieceFates> check_pieces(Spool& spool, std::deque<QueuedPiece>& pieces, s
     piece = fate == RecordFate::delivered ? pieces.erase(piece) : std::next(piece);
   }
   return fates;
+}
+
+Result<void> forget_optional_pieces(Spool& spool, std::deque<QueuedPiece>& pieces) {
+  const std::vector<TargetStatus> targets = spool.status().targets;
+  if (std::ranges::none_of(targets, &TargetStatus::optional)) return {};
+  HOLDFAST_TRY(check_pieces(spool, pieces));
+  std::set<RecordId> unseen;
+  for (const QueuedPiece& piece : pieces) unseen.insert(piece.record);
+  for (Sequence after = 0; !unseen.empty();) {
+    const auto listed = spool.list(after, kRecordsListedForPieces);
+    if (!listed) return listed.error();
+    if (listed->empty()) break;
+    after = listed->back().sequence;
+    for (const RecordSummary& record : *listed) {
+      if (unseen.erase(record.id) > 0 && waits_only_for_optional(record, targets))
+        std::erase_if(pieces, [&](const QueuedPiece& piece) { return piece.record == record.id; });
+    }
+  }
+  return {};
 }
 
 std::uint64_t uncommitted_bytes(const std::vector<FileTransfer>& transfers) {

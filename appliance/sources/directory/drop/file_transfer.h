@@ -3,7 +3,8 @@
 // Each transfer is one entry of source-<id>+pieces.state (source_state.h). Numbers are little-endian, and a text
 // follows its length as a u32:
 //
-//     u8 phase; if 128 is added to it: u32 round, u32 resent, u8 flags (1 is_conclusive, 2 is_released)
+//     u8 phase; if 128 is added to it: u32 round, u32 resent, u8 flags
+//     (1 is_conclusive, 2 is_released, 4 is_away, 8 is_replaced)
 //     texts: location, subject, destination, id, path
 //     u64 each: size, piece bytes, modification time, change time
 //     u32 committed, 32 bytes digest, u8 has an offered piece, 32 bytes its digest
@@ -58,10 +59,12 @@ struct FileTransfer {
   std::uint32_t round = 0;               // earlier closing pieces that did not join the file
   std::uint32_t resent = 0;              // pieces that joins have lacked
   bool is_conclusive = false;            // every data piece was confirmed before the closing piece was committed
-  bool is_released = false;              // the claim may be deleted before the join, because its disk is nearly full
+  bool is_released = false;              // the claim may be deleted while the closing piece is queued (P2 and P4)
+  bool is_away = false;                  // the claim has vanished after its closing piece, and may return with its disk
+  bool is_replaced = false;              // the claim has other content now
 
   // Whether pieces can be read again.
-  bool has_file() const { return !location.empty() && !is_released; }
+  bool has_file() const { return !location.empty() && !is_released && !is_away; }
   bool operator==(const FileTransfer&) const = default;
 };
 
@@ -80,6 +83,8 @@ struct PieceFates {
 // Forgets the pieces that were delivered. A quarantined one stays listed, because an operator may drop it. It looks no
 // further than to the `most_queued`-th that is queued.
 Result<PieceFates> check_pieces(Spool& spool, std::deque<QueuedPiece>& pieces, std::size_t most_queued = kMaxPieces);
+// Forgets the pieces that only optional targets lack. It reads the spool's list, so call it only when a join has ended.
+Result<void> forget_optional_pieces(Spool& spool, std::deque<QueuedPiece>& pieces);
 
 // What is not committed. At least 1 for each file whose closing piece is not.
 std::uint64_t uncommitted_bytes(const std::vector<FileTransfer>& transfers);

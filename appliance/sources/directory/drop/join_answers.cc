@@ -30,8 +30,10 @@ auto has_closing_record(const RecordId& id) {
 // A piece that is still in the spool may only be late. Without the file, the source can only cancel it.
 bool can_take_over(Spool& spool, FileTransfer transfer) {
   if (!spool.sync_settlements()) return false;  // until then, a delivered piece counts as queued
+  if (!forget_optional_pieces(spool, transfer.queued)) return false;
   const auto fates = check_pieces(spool, transfer.queued, 1);
   if (!fates || fates->queued + fates->quarantined > 0) return false;
+  if (transfer.is_replaced) return true;
   return transfer.has_file() ? transfer.resent < kMostResentMultiple * transfer.file.count() : fates->is_any_lost;
 }
 
@@ -83,8 +85,8 @@ bool note_join_answer(const SourceStateFile& state, Spool& spool, const RecordId
   const auto transfers = load_file_transfers(state);
   if (!transfers) return false;
   const auto transfer = std::ranges::find_if(*transfers, has_closing_record(closing));
-  if (transfer == transfers->end() || !(is_joined ? transfer->has_file() : can_take_over(spool, *transfer)))
-    return false;
+  if (transfer == transfers->end()) return false;
+  if (!(is_joined ? transfer->has_file() || transfer->is_away : can_take_over(spool, *transfer))) return false;
   auto answers = load_join_answers(state, *transfers);
   if (!answers) return false;
 

@@ -5,6 +5,7 @@
 #include <algorithm>
 #include <utility>
 
+#include "appliance/intake/closing_wait.h"
 #include "appliance/intake/drop_directory.h"
 #include "appliance/intake/intake.h"
 #include "appliance/sources/directory/drop/join_answers.h"
@@ -28,6 +29,7 @@ constexpr Nanoseconds kBusyAfterPiece = std::chrono::seconds(3);
 constexpr Nanoseconds kPausePerJoin = std::chrono::milliseconds(5);  // about 100 times what asking takes
 constexpr std::size_t kFewPieces = 2;  // one more may be committed before a new small file is found
 constexpr std::uint64_t kLargestDiskReserve = kGiB;
+constexpr std::ptrdiff_t kMostAwayClaims = 256;  // that have arrived. The state is saved twice for each piece
 
 // P4. One piece at a time may go beyond half, or a small spool or a large quarantine would stop the file for ever.
 bool has_space_for_piece(const SpoolStatus& spool, const DirectoryOptions& options, bool is_only_piece) {
@@ -72,11 +74,15 @@ Result<bool> read_piece(ClaimReader& store, const ClaimedFile& file, const PathS
   return true;
 }
 
-// Whether the claim is gone for good. Without the directory of claims, its disk may only be absent.
-bool is_claim_gone(FileSystem& fs, const std::string& location) {
+bool is_claim_absent(FileSystem& fs, const std::string& location) {
   if (!location.starts_with(std::string(kClaimsDirectory) + '/')) return false;  // a kept file
   const auto found = fs.inspect(location);
-  if (found || found.error().kind != ErrorKind::not_found) return false;
+  return !found && found.error().kind == ErrorKind::not_found;
+}
+
+// Whether the claim is gone for good. Without the directory of claims, its disk may only be absent.
+bool is_claim_gone(FileSystem& fs, const std::string& location) {
+  if (!is_claim_absent(fs, location)) return false;
   for (std::string directory = parent_path(location); !directory.empty(); directory = parent_path(directory)) {
     const auto synced = fs.sync_directory(directory);
     if (synced || synced.error().kind != ErrorKind::not_found) return synced.ok();
@@ -148,7 +154,8 @@ void PieceSender::note_find(std::string text) {
 }
 
 bool PieceSender::begin(const ClaimedFile& file, const std::string& subject, const PathStamp& stamp) {
-  if (const FileTransfer* known = find(file.location())) {
+  if (FileTransfer* known = find(file.location())) {
+    if (std::exchange(known->is_away, false)) is_unsaved_ = true;
     if (known->file.size == stamp.size && known->file.modified_ns == stamp.modified_ns) return known->committed > 0;
     restart(file, stamp, kFileHasChanged);
   } else {
@@ -168,10 +175,12 @@ FileTransfer& PieceSender::add_transfer(const ClaimedFile& file, const std::stri
   return transfer;
 }
 
-void PieceSender::abandon(const std::string& location) {
+void PieceSender::abandon(const std::string& location, bool is_replaced) {
   FileTransfer* transfer = find(location);
   if (transfer == nullptr) return;
   transfer->location.clear();
+  transfer->is_away = false;
+  transfer->is_replaced = is_replaced;
   if (transfer->phase == TransferPhase::sending) {
     const bool has_pieces = transfer->committed > 0 || transfer->offered.has_value();
     transfer->phase = has_pieces ? TransferPhase::cancelling : TransferPhase::ended;
@@ -180,10 +189,24 @@ void PieceSender::abandon(const std::string& location) {
   is_unsaved_ = true;
 }
 
+// P2. If the claim returns with its disk, its transfer prevents a second copy.
+void PieceSender::note_vanished(const std::string& location) {
+  FileTransfer* transfer = find(location);
+  if (transfer == nullptr || transfer->is_away) return;
+  if (transfer->phase != TransferPhase::ended) return abandon(location);
+  transfer->is_away = is_unsaved_ = true;
+}
+
+bool PieceSender::has_all_pieces(const std::string& location, const PathStamp* stamp) const {
+  const auto found = std::ranges::find(transfers_, location, &FileTransfer::location);
+  return found != transfers_.end() && found->phase == TransferPhase::ended &&
+         (stamp == nullptr || stamp->changed_ns == found->changed_ns);
+}
+
 // P5. A file whose pieces are cancelled has still waited since it first began (P6).
 PieceSender::Step PieceSender::restart(const ClaimedFile& file, const PathStamp& stamp, std::string_view cause) {
   const FileTransfer former = *find(file.location());
-  abandon(file.location());
+  abandon(file.location(), /*is_replaced=*/true);
   FileTransfer& transfer = add_transfer(file, former.subject, stamp);
   if (former.phase != TransferPhase::sending) {
     undated_[transfer.file.id] = clock_.monotonic();
@@ -230,19 +253,44 @@ void PieceSender::follow_joins() {
   (void)save();
 }
 
+// While the closing piece is queued, a file is released if every required target has it (P2), or if its disk is nearly
+// full (P4). Returns true instead if all required targets have answered, and a join has failed.
+Result<bool> PieceSender::release_if_due(Spool& spool, FileTransfer& transfer) {
+  if (!transfer.closing || transfer.is_released) return false;
+  const ClosingRecord closing = *transfer.closing;
+  const std::vector<TargetStatus> targets = spool.status().targets;
+  const auto record =
+      std::ranges::any_of(targets, &TargetStatus::optional) ? find_queued_closing(spool, closing) : std::nullopt;
+  const bool is_answered = record && waits_only_for_optional(*record, targets);
+  const bool must_make_way = transfer.has_file() && transfer.resent == 0 && is_disk_nearly_full();
+  if (!is_answered && !must_make_way) return false;
+  HOLDFAST_TRY(update_fates(spool));
+  if (is_answered) HOLDFAST_TRY(forget_optional_pieces(spool, transfer.queued));
+  const auto fates = check_pieces(spool, transfer.queued);
+  if (!fates) return fates.error();
+  const auto answers = load_join_answers(state_, transfers_);
+  if (!answers) return answers.error();
+  const std::optional<JoinAnswer> answer = answer_to(closing.id, *answers);
+  if ((answer && !answer->is_joined) || fates->is_any_lost) return is_answered;
+  const bool may_release = fates->quarantined == 0 && (is_answered ? fates->queued == 0 : !fates->dropped);
+  if (may_release) transfer.is_released = is_unsaved_ = true;
+  return false;
+}
+
 // P2.
 Result<void> PieceSender::follow_join(Spool& spool, FileTransfer& transfer) {
   if (!transfer.closing) return {};
   const ClosingRecord closing = *transfer.closing;
-  const RecordFate fate = fate_of_closing(spool, closing);
+  RecordFate fate = fate_of_closing(spool, closing);
+  if (fate == RecordFate::queued) {
+    const auto needs_repair = release_if_due(spool, transfer);
+    if (!needs_repair) return needs_repair.error();
+    if (*needs_repair) fate = RecordFate::delivered;  // optional targets do not hold up a repair
+  }
   const bool is_in_spool = fate == RecordFate::queued || fate == RecordFate::quarantined;
-  const std::uint32_t count = transfer.file.count();
-  const bool may_release = fate == RecordFate::queued && transfer.has_file() && transfer.resent == 0 &&
-                           transfer.queued.size() == count && is_disk_nearly_full();
-  if (may_release || !is_in_spool) HOLDFAST_TRY(update_fates(spool));
-  const auto fates = check_pieces(spool, transfer.queued, is_in_spool && !may_release ? 1 : count);
+  if (!is_in_spool) HOLDFAST_TRY(update_fates(spool));
+  const auto fates = check_pieces(spool, transfer.queued, is_in_spool ? 1 : transfer.file.count());
   if (!fates) return fates.error();
-  if (may_release && fates->queued == count) transfer.is_released = is_unsaved_ = true;  // P4
   if (transfer.has_file() && (fate == RecordFate::quarantined || fates->quarantined > 0))
     quarantined_ = transfer.file.path;
   if (is_in_spool) return {};
@@ -253,13 +301,15 @@ Result<void> PieceSender::follow_join(Spool& spool, FileTransfer& transfer) {
   const std::optional<JoinAnswer> answer = answer_to(closing.id, *answers);
   const bool has_failed = answer && !answer->is_joined;
   const bool is_settled = fate == RecordFate::delivered || (fate == RecordFate::unknown && answer);
-  if (!transfer.has_file()) {
+  // Otherwise an outage would write the file into the spool again after each `expire_after`.
+  if (fate == RecordFate::expired && fates->is_any_lost && transfer.has_file()) transfer.is_released = true;
+  // A gateway with a spool confirms the closing piece without the others.
+  const bool is_confirmed = is_settled && !has_failed && !fates->is_any_lost;
+  if (!transfer.has_file() && !(transfer.is_away && is_confirmed)) {
     const bool is_dropped = fate == RecordFate::evicted || fate == RecordFate::expired || fate == RecordFate::lost;
     end_without_file(transfer, has_failed || is_dropped, *fates);
     return {};
   }
-  // A gateway with a spool confirms the closing piece without the others.
-  const bool is_confirmed = is_settled && !has_failed && !fates->is_any_lost;
   if (is_confirmed && fates->queued + fates->quarantined > 0) return {};
   // The ledger forgets old pieces. If one is missing after all, the next join says so.
   if (is_settled && !fates->is_any_lost && fates->queued + fates->quarantined == 0) transfer.queued.clear();
@@ -289,10 +339,16 @@ void PieceSender::send_again(FileTransfer& transfer, const PieceNumbers& missing
 void PieceSender::end_without_file(FileTransfer& transfer, bool needs_closing_piece, const PieceFates& fates) {
   transfer.closing.reset();
   is_unsaved_ = true;
+  if (transfer.is_away && (fates.is_any_lost || !needs_closing_piece)) {
+    // It may not have arrived, so it starts again if it returns.
+    if (fates.is_any_lost) lost_.push_back(transfer.location);
+    transfer.location.clear();
+    transfer.is_away = false;
+  }
   if (!needs_closing_piece) return;
   ++transfer.round;
-  transfer.phase = fates.is_any_lost ? TransferPhase::cancelling : TransferPhase::ending;
-  if (fates.is_any_lost) {
+  transfer.phase = fates.is_any_lost || transfer.is_replaced ? TransferPhase::cancelling : TransferPhase::ending;
+  if (fates.is_any_lost && !transfer.is_replaced) {
     note_find(fmt::format("{} is lost, because the spool has dropped a piece and the source no longer has the file",
                           printable_path(transfer.file.path)));
   }
@@ -302,15 +358,24 @@ void PieceSender::end_without_file(FileTransfer& transfer, bool needs_closing_pi
 bool PieceSender::is_disk_nearly_full() const {
   std::uint64_t free = space_.free_bytes, needed = std::min(space_.total_bytes / 10, kLargestDiskReserve);
   for (const FileTransfer& transfer : transfers_) {
-    if (!transfer.location.empty()) (is_finished_with(transfer) ? free : needed) += transfer.file.size;
+    if (!transfer.location.empty() && !transfer.is_away)
+      (is_finished_with(transfer) ? free : needed) += transfer.file.size;
   }
   return space_.total_bytes > 0 && free < needed;
 }
 
 void PieceSender::look_for_gone(FileSystem& fs) {
+  const auto has_arrived_away = [](const FileTransfer& one) { return one.is_away && is_finished_with(one); };
+  std::ptrdiff_t surplus = std::ranges::count_if(transfers_, has_arrived_away) - kMostAwayClaims;
   std::vector<std::string> gone;
   for (const FileTransfer& transfer : transfers_) {
-    if (!transfer.location.empty() && is_claim_gone(fs, transfer.location)) gone.push_back(transfer.location);
+    if (transfer.is_away) {
+      if (has_arrived_away(transfer) && surplus-- > 0) gone.push_back(transfer.location);
+    } else if (transfer.phase == TransferPhase::ended && !is_finished_with(transfer)) {
+      if (is_claim_absent(fs, transfer.location)) note_vanished(transfer.location);
+    } else if (is_claim_gone(fs, transfer.location)) {
+      gone.push_back(transfer.location);
+    }
   }
   for (const std::string& location : gone) abandon(location);
   follow_joins();

@@ -12,6 +12,7 @@
 #include <map>
 #include <optional>
 #include <string>
+#include <utility>
 #include <vector>
 
 #include "appliance/intake/source.h"
@@ -44,7 +45,13 @@ class PieceSender {
   std::vector<const FileTransfer*> unfinished(const std::string& path) const;
   const std::vector<FileTransfer>& transfers() const { return transfers_; }
   // Cancels its transfer, if it has one.
-  void abandon(const std::string& location);
+  void abandon(const std::string& location, bool is_replaced = false);
+  // For a claim that the source has not deleted. If all its pieces are committed, its transfer goes on.
+  void note_vanished(const std::string& location);
+  // The locations of such claims whose pieces the spool has dropped since the previous call.
+  std::vector<std::string> take_lost() { return std::exchange(lost_, {}); }
+  // Whether the spool has taken all pieces of this claim. With `stamp`, the claim must also be unchanged.
+  bool has_all_pieces(const std::string& location, const PathStamp* stamp = nullptr) const;
   // Ends the transfers of claims that are gone. `fs` is rooted in the drop directory.
   void look_for_gone(FileSystem& fs);
   // Of the drop directory's disk, after look_for_gone(). Only for a source that deletes its files.
@@ -99,6 +106,7 @@ class PieceSender {
   Step restart(const ClaimedFile& file, const PathStamp& stamp, std::string_view cause);
   void date_transfers();
   Result<void> follow_join(Spool& spool, FileTransfer& transfer);
+  Result<bool> release_if_due(Spool& spool, FileTransfer& transfer);
   void send_again(FileTransfer& transfer, const PieceNumbers& missing);
   void end_without_file(FileTransfer& transfer, bool needs_closing_piece, const PieceFates& fates);
   bool is_disk_nearly_full() const;
@@ -118,6 +126,7 @@ class PieceSender {
   std::optional<Incoming> untaken_;  // its message
   Comparison comparison_;
   std::map<std::string, Nanoseconds> undated_;  // by id: the monotonic time at which it began, if that was in this run
+  std::vector<std::string> lost_;
   std::uint64_t finds_ = 0;
   std::string last_find_;
   SpaceInfo space_;

@@ -391,11 +391,14 @@ TEST_F(KeptSource, LargeFile_ContinuesWithItsKeys_WhenItsCardReturnsInAnotherZon
   EXPECT_PRED_FORMAT2(IsSubstring, "DCIM/film is partly sent, and /media/card is empty", alerts());
   start();
   rounds(3);
+  EXPECT_EQ(catch_up(), CatchUp::State::blocked);
   card.zone = 1h;
   mount(&card);
   EXPECT_EQ(news(20), Arrived{film});
   EXPECT_EQ(destination.keys.size(), 7U);
   EXPECT_EQ(alerts(), "");
+  mount(&other);
+  EXPECT_EQ(catch_up(), CatchUp::State::done);
 }
 
 TEST_F(KeptSource, LargeFileWhoseCardIsExchangedAfterItsLastPiece_IsNotRepeated) {

@@ -524,6 +524,20 @@ TEST_F(PieceSource, DroppedByExpiry_APieceIsSentAgain) {
   EXPECT_TRUE(destination.joined() == Contents{video});
 }
 
+TEST_F(PieceSource, FileThatExpiresWithItsClosingPiece_IsDeletedAndCancelled) {
+  ASSERT_TRUE(world.open());
+  world.route = *world.spool->route_number({{world.hub}}, 1h);
+  world.spool->set_configured_routes({world.route});
+  rounds(12);
+  for (int minute = 0; minute < 90; ++minute) ASSERT_TRUE(world.pass(1min));
+  ASSERT_EQ(world.spool->status().totals.expired, 8U);
+  finish();
+  EXPECT_EQ(destination.keys(), 1U);
+  EXPECT_EQ(destination.cancelled(), 1U);
+  EXPECT_PRED_FORMAT2(IsSubstring, "dives/a.mp4 is lost", source->status().last_find);
+  expect_all_gone();
+}
+
 TEST_F(PieceSource, RemovedClaim_IsALoss_AndItsPiecesAreCancelled) {
   for (const bool is_stopped : {false, true}) {
     commit_pieces(3);
@@ -748,6 +762,117 @@ TEST_F(PieceRepair, DeliveryThatTheLedgerHasForgotten_IsNotRepeated) {
   EXPECT_EQ(world.spool->status().totals.taken, 0U);
 }
 
+TEST_F(PieceRepair, ChangedFileWhoseEarlierJoinFails_IsCancelled_AndBlocksNothing) {
+  keeps_order = true;
+  deliver_data_and_lose({1});
+  write(video.size(), "more");
+  rounds(3);
+  clock.advance(options.quiet);
+  rounds(3);
+  start();
+  finish_when_quiet();
+  EXPECT_TRUE(destination.joined() == Contents{video});
+  EXPECT_EQ(destination.cancelled(), 1U);
+  EXPECT_EQ(world.spool->status().in_custody, 0U);
+  expect_all_gone();
+}
+
+TEST_F(PieceRepair, ChangedFileWhoseEarlierJoinSucceeds_ArrivesInBothVersions) {
+  deliver_data_and_lose({});
+  const std::string first = video;
+  write(video.size(), "more");
+  finish_when_quiet();
+  EXPECT_TRUE(destination.joined() == (Contents{first, video}));
+  EXPECT_EQ(destination.cancelled(), 0U);
+}
+
+class PieceTwoTargets : public PieceRepair {
+ protected:
+  // Nothing is delivered to the second target.
+  void open(bool is_required) {
+    world.two_targets = true;
+    if (!is_required) world.options.optional_targets["shore"] = {1000, kGiB};
+    ASSERT_TRUE(world.open());
+    world.route = *world.spool->route_number({{world.hub, true}, {world.shore, is_required}});
+    world.spool->set_configured_routes({world.route});
+  }
+};
+
+TEST_F(PieceTwoTargets, OptionalTarget_KeepsNoFile_AndHoldsUpNoRepair) {
+  open(false);
+  deliver_data_and_lose({2});
+  rounds(3);
+  EXPECT_EQ(left().size(), 1U);
+  finish();
+  EXPECT_TRUE(destination.joined() == Contents{video});
+  EXPECT_EQ(destination.received_pieces, Numbers{2});
+  EXPECT_EQ(left(), Contents{});
+  EXPECT_EQ(catch_up().state, CatchUp::State::done);
+}
+
+TEST_F(PieceTwoTargets, RequiredTarget_KeepsTheFile) {
+  open(true);
+  finish();
+  EXPECT_TRUE(destination.joined() == Contents{video});
+  EXPECT_EQ(left().size(), 1U);
+}
+
+// The card is exchanged when the spool has all pieces.
+class PieceSwap : public PieceRepair {
+ protected:
+  void swap_cards() {
+    other.plant("photo", as_bytes(std::string_view("small")));
+    mounted = &other;
+    start();
+    finish();
+  }
+  void return_card() {
+    mounted = &disk;
+    start();
+  }
+
+  SimulatedFileSystem other;
+};
+
+TEST_F(PieceSwap, FileThatArrivesMeanwhile_IsNoLoss_AndIsDeletedWhenItReturns) {
+  deliver_data_and_lose({});
+  swap_cards();
+  EXPECT_TRUE(destination.joined() == Contents{video});
+  EXPECT_EQ(alerts(), "");
+  EXPECT_EQ(catch_up().state, CatchUp::State::done);
+  return_card();
+  expect_arrival({});
+}
+
+TEST_F(PieceSwap, ClaimThatVanishesUnderARunningSource_IsNoLoss) {
+  deliver_data_and_lose({});
+  disk.erase(left().at(0));
+  rounds(5);
+  finish();
+  EXPECT_EQ(alerts(), "");
+  EXPECT_TRUE(destination.joined() == Contents{video});
+}
+
+TEST_F(PieceSwap, JoinThatLacksAPiece_IsRepairedWhenTheCardReturns) {
+  deliver_data_and_lose({3});
+  swap_cards();
+  EXPECT_EQ(world.spool->status().in_custody, 1U);
+  return_card();
+  expect_arrival({3});
+}
+
+TEST_F(PieceSwap, PieceThatTheSpoolDrops_IsALoss_UntilTheCardReturns) {
+  rounds(12);
+  discard(0);
+  swap_cards();
+  EXPECT_PRED_FORMAT2(IsSubstring, "source_file_lost: dives/a.mp4", alerts());
+  EXPECT_EQ(destination.cancelled(), 1U);
+  return_card();
+  finish();
+  EXPECT_TRUE(destination.joined() == Contents{video});
+  expect_all_gone();
+}
+
 TEST(MissingPieces, AreReadBack_AndAnythingElseStandsForAll) {
   const std::string name = "a, because piece 1 of 9 is missing";
   for (const PieceNumbers& missing : {PieceNumbers{2}, {1, 2, 3, 7, 9}})
@@ -793,14 +918,23 @@ TEST_F(PieceCard, OutageWithANearlyFullCard_MovesTheFileIntoTheSpool) {
   expect_arrival({1, 2, 3, 4, 5, 6, 7});
 }
 
-TEST_F(PieceCard, FileThatIsPartlyDelivered_StaysEvenOnANearlyFullCard) {
+TEST_F(PieceCard, FileThatIsPartlyDelivered_LeavesANearlyFullCard) {
   rounds(5);
   deliver();
   fill_card();
   rounds(20);
+  EXPECT_EQ(left(), Contents{});
+  expect_arrival({1, 2, 3, 4, 5, 6, 7});
+}
+
+TEST_F(PieceCard, FileWithADroppedPiece_StaysEvenOnANearlyFullCard) {
+  needs_few_pieces = false;
+  rounds(12);
+  discard(0);
+  fill_card();
+  rounds(20);
   EXPECT_EQ(left().size(), 1U);
-  destination.lose({1});
-  expect_arrival({3, 4, 5, 6, 7, 1});
+  expect_arrival({2, 3, 4, 5, 6, 7, 1});
 }
 
 TEST_F(PieceCard, DeletedFileThatLosesAPiece_IsCancelledAndNamed_AndBlocksNothing) {
