@@ -6,6 +6,8 @@
 #include <limits>
 #include <random>
 
+#include "forwarder/refill_claims.h"
+
 namespace holdfast {
 
 RefillId new_refill_id(bool replaces) {
@@ -13,7 +15,7 @@ RefillId new_refill_id(bool replaces) {
   for (;;) {
     const RefillId id = std::uniform_int_distribution<RefillId>(1, std::numeric_limits<RefillId>::max())(source);
     if (replaces) return kReplacingIdPrefix | (id & ~kReplacingIdMask);
-    if (!is_replacing(id)) return id;
+    if (!is_replacing(id) && !keeps_claims(id)) return id;
   }
 }
 

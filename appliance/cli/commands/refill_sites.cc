@@ -13,6 +13,7 @@
 #include "appliance/outbox/outbox_directory.h"
 #include "appliance/refill/refill_rules.h"
 #include "appliance/terminal/terminal_text.h"
+#include "forwarder/refill_claims.h"
 
 namespace holdfast {
 namespace {
@@ -35,6 +36,17 @@ std::set<std::string> sites_that_keep_nothing(const GatewayConfig& config, const
     if (row.health && !row.health->refill && !row.shares_site) sites.insert(row.site);
   }
   return sites;
+}
+
+// A stateless gateway gives a copy to every target of its route.
+bool reaches_other_tables(const GatewayConfig& config, const std::string& name) {
+  return !config.takes_custody && std::ranges::any_of(config.targets, [&](const TargetConfig& other) {
+    const auto has_both = [&](const RouteConfig& route) {
+      return std::ranges::count(route.targets, name) > 0 && std::ranges::count(route.targets, other.name) > 0;
+    };
+    return other.name != name && other.factory->schema() &&
+           (config.routes.empty() || std::ranges::any_of(config.routes, has_both));
+  });
 }
 
 Result<void> change_requests_as_owner(const std::string& state_dir, std::span<const std::string> sites,
@@ -66,6 +78,7 @@ Result<StartedSiteRefills> start_site_refills(const CommonOptions& options, cons
   SiteRequest request{new_refill_id(order.replaces), {order.target}, order.period, order.allow_repeats};
   request.arrived_since = order.arrived_since;
   HOLDFAST_TRY(RefillTargets(*config).check(request));
+  if (reaches_other_tables(*config, order.target)) request.id = keeping_claims(request.id);
   const Result<DeviceTable> devices = DeviceTable::read(config->devices);
   if (!devices) return devices.error();
   std::set<std::string> sites;

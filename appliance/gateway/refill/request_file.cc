@@ -11,6 +11,13 @@ namespace {
 constexpr std::string_view kRequestsMagic = "HFQ1";
 constexpr RefillId kDamagedRequestsId = 1;
 constexpr std::int64_t kLatestRequestTime = INT64_MAX / 2;  // so that sums cannot overflow
+// Release 0.6.0 ignores these options, but does not end a request with a gap as `done`. It writes a request back
+// without the later fields, so this gap counts only if they are missing.
+constexpr const char* kGapForOldHub =
+    "this version of the hub ignores --replace and --delivered-since. Upgrade and restart it, and start the refill "
+    "again";
+constexpr const char* kGapFromOldHub =
+    "an older version of the hub has ignored --replace or --delivered-since. Start the refill again";
 
 struct RequestWriter {
   void field(std::uint64_t value) { out.number(value); }
@@ -50,7 +57,8 @@ struct RequestReader {
   VarintReader in;
 };
 
-void visit_request_fields(auto& request, auto& codec) {
+// Returns false for a request as release 0.6.0 wrote it.
+bool visit_request_fields(auto& request, auto& codec) {
   const auto visit = [&codec](auto&... values) { (codec.field(values), ...); };
   auto& attempt = request.attempt;
   visit(request.id, request.targets, request.period.since, request.period.until, request.allows_repeats,
@@ -58,8 +66,9 @@ void visit_request_fields(auto& request, auto& codec) {
         request.restarts);
   visit(attempt.id, attempt.spool, attempt.state, attempt.sent, attempt.total, attempt.copies.received,
         attempt.copies.unwanted, attempt.copies.already_there, attempt.hub.digest, attempt.hub.run, attempt.delivered);
-  if (codec.has_ended()) return;  // as release 0.6.0 wrote it
+  if (codec.has_ended()) return false;
   visit(request.period.by_delivery, request.arrived_since, request.is_only_too_early, attempt.copies.is_unchecked);
+  return true;
 }
 
 }  // namespace
@@ -68,7 +77,9 @@ Bytes encode_site_requests(const SiteRequests& site) {
   RequestWriter body;
   body.field(site.seen_loss);
   body.field(site.abandoned);
-  for (const SiteRequest& request : site.requests) {
+  for (SiteRequest request : site.requests) {
+    if (request.is_open() && request.gap.empty() && (request.period.by_delivery || is_replacing(request.id)))
+      request.gap = kGapForOldHub;
     RequestWriter one;
     visit_request_fields(request, one);
     body.out.text(as_text(one.out.bytes()));
@@ -91,7 +102,9 @@ SiteRequests decode_site_requests(ByteView bytes) {
   body.field(site.abandoned);
   while (body.in.good() && !body.in.done()) {
     RequestReader one{VarintReader(as_bytes(body.in.text()))};
-    visit_request_fields(site.requests.emplace_back(), one);
+    SiteRequest& request = site.requests.emplace_back();
+    const bool has_later_fields = visit_request_fields(request, one);
+    if (request.gap == kGapForOldHub) request.gap = has_later_fields ? "" : kGapFromOldHub;
     if (!one.in.good()) body.in.fail();
   }
   if (body.in.good()) return site;

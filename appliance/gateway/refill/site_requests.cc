@@ -7,6 +7,7 @@
 
 #include "appliance/refill/refill_rules.h"
 #include "appliance/status/status_text.h"
+#include "forwarder/refill_claims.h"
 #include "forwarder/settings/quantity.h"
 
 namespace holdfast {
@@ -21,6 +22,12 @@ constexpr const char* kSiteHadOtherSpool = "the site had another spool in that p
 
 std::uint64_t count_without(std::uint64_t count, std::uint64_t part) {
   return count - std::min(count, part);
+}
+
+// K12 and K13. The restore of a hub says nothing about the rows that its targets lack.
+RefillId new_attempt_id(const SiteRequest& request) {
+  const RefillId id = new_refill_id(is_replacing(request.id));
+  return request.is_automatic || keeps_claims(request.id) ? keeping_claims(id) : id;
 }
 
 std::string gap_on_device(const SiteRequest& request, const RefillReport& report) {
@@ -54,7 +61,7 @@ void SiteRequest::give_up(std::string why, Nanoseconds now) {
 
 RefillStatus SiteRequest::status(const std::string& site) const {
   RefillStatus status{.id = id, .site = site, .targets = targets, .period = period, .state = state, .detail = gap};
-  status.is_unchecked = attempt.copies.is_unchecked;
+  status.is_unchecked = attempt.copies.is_unchecked && !is_automatic;
   status.is_only_too_early = is_only_too_early && state == RefillState::incomplete;
   // A stateless gateway counts a copy again if its receipt was lost.
   if (attempt.total) status.total = count_without(*attempt.total, attempt.copies.unwanted);
@@ -83,7 +90,7 @@ SiteRequest* SiteRequests::find_attempt(RefillId attempt) {
 
 bool SiteRequests::add(SiteRequest request) {
   if (std::cmp_greater_equal(std::ranges::count_if(requests, &SiteRequest::is_open), kMostOpenRefills)) return false;
-  request.attempt = {new_refill_id(is_replacing(request.id))};
+  request.attempt = {new_attempt_id(request)};
   request.after_loss = seen_loss;
   if (requests.size() >= kMostListedRequests) {
     const auto value = [](const SiteRequest& one) { return std::pair(one.is_open(), one.raises_alert()); };
@@ -104,7 +111,7 @@ void SiteRequests::cancel(SiteRequest& request, Nanoseconds now) {
 void SiteRequests::restart(SiteRequest& request, Nanoseconds now) {
   if (++request.restarts > kMostRefillRestarts)
     return request.give_up("it had to begin again too often. Let the device use only this gateway", now);
-  abandoned.push_back(std::exchange(request.attempt, {new_refill_id(is_replacing(request.id))}).id);
+  abandoned.push_back(std::exchange(request.attempt, {new_attempt_id(request)}).id);
   request.state = RefillState::waiting;
 }
 

@@ -8,7 +8,7 @@
 #include <string_view>
 
 #include "crypto/text.h"
-#include "forwarder/refill.h"
+#include "forwarder/refill_claims.h"
 #include "forwarder/targets/sql/checks/sql_rename_watch.h"
 #include "forwarder/targets/sql/checks/sql_sequence_watch.h"
 #include "forwarder/targets/sql/checks/sql_unmapped.h"
@@ -31,6 +31,13 @@ constexpr const char* kUnreadableColumn =
 constexpr const char* kMissingInBoth =
     "its field is missing and may have been renamed, so the row with this effect key proves no repeat; correct "
     "columns, or list the column in rarely_filled if it is optional";
+
+constexpr std::size_t kMostFailedSearches = 4096;  // a hub has a refill for each site; forgetting costs one more search
+
+bool has_failed_search(const SqlBatch& batch) {
+  return batch.refill != 0 && batch.failed_searches != nullptr &&
+         batch.failed_searches->contains({batch.table->name, batch.refill});
+}
 
 const std::string& delivery_key(const SqlRow& row) {
   return row.key;
@@ -317,7 +324,8 @@ class Transaction {
 
   bool looks_for_copies() const {
     if (batch_.refill == 0 || (table_.mode != SqlMode::inbox && table_.mode != SqlMode::append)) return false;
-    return finds_by_key() || effect_names_record(table_);
+    if (replaces()) return finds_by_key() || effect_names_record(table_);
+    return finds_by_key() && !has_failed_search(batch_);
   }
   bool finds_by_key() const {
     return key_ && (layout_.has_exact_key_column || layout_.types.at(*key_).kind == SqlType::Kind::text);
@@ -349,7 +357,7 @@ class Transaction {
     const std::vector<Outcome> by_claims = outcomes_;
     HOLDFAST_TRY(ask("SAVEPOINT holdfast_copies", {}));
     const Result<Places> lost = find_lost_rows();
-    if (!lost.ok() && is_refused_as("contended") && finds_by_key())
+    if (!lost.ok() && is_refused_as("contended") && replaces() && finds_by_key())
       return hold_copies("contended", "the search for a refill's rows took too long; if this persists, run " +
                                           lookup_index_statement(dialect_, table_));
     if (!lost.ok() && !is_refused_as("no_privilege")) return lost.error();
@@ -372,7 +380,7 @@ class Transaction {
   // Makes duplicates of the copies whose rows are there. Returns those that have only their claim.
   Result<Places> find_lost_rows() {
     const Places fresh = with_outcome(OutcomeKind::delivered, every_place());
-    const Places claimed = with_outcome(OutcomeKind::duplicate, every_place());
+    const Places claimed = keeps_claims(batch_.refill) ? Places() : with_outcome(OutcomeKind::duplicate, every_place());
     if (!claimed.empty()) HOLDFAST_TRY(lock_claims(claimed));
     const Result<Places> absent = finds_by_key() ? without_key(key_name(), delivery_key, fresh) : fresh;
     if (!absent.ok()) return absent.error();
@@ -386,7 +394,7 @@ class Transaction {
     std::erase_if(*lost, [&](std::size_t record) { return !written.insert(rows_[record].key).second; });
     for (const std::size_t record : claimed) outcomes_[record].is_unchecked = std::ranges::binary_search(*lost, record);
     if (lost->empty() || !finds_by_key()) return lost;
-    HOLDFAST_TRY(ask(keyless_row_statement(dialect_, table_.name, key_name()), {}));
+    HOLDFAST_TRY(search(keyless_row_statement(dialect_, table_.name, key_name()), {}));
     return rows_back_.rows.empty() ? *std::move(lost) : Places();
   }
 
@@ -399,11 +407,22 @@ class Transaction {
     });
   }
 
+  // Like ask(). Without an index it may never succeed, so the claims decide for the rest of the refill.
+  Result<void> search(const std::string& statement, std::vector<SqlValue> keys) {
+    Result<void> done = ask(statement, std::move(keys));
+    if (!done.ok() && is_refused_as("contended") && !replaces() && batch_.failed_searches != nullptr) {
+      if (batch_.failed_searches->size() >= kMostFailedSearches) batch_.failed_searches->clear();
+      batch_.failed_searches->emplace(table_.name, batch_.refill);
+    }
+    return done;
+  }
+
   // The places whose key is not in that column of the table.
   Result<Places> without_key(const std::string& column, KeyOf key_of, Places places) {
     std::set<std::string, std::less<>> found;
     const auto read_part = [&](const Places& part) -> Result<void> {
-      HOLDFAST_TRY(ask(existing_statement(dialect_, table_.name, column, false, part.size()), keys_of(part, key_of)));
+      HOLDFAST_TRY(
+          search(existing_statement(dialect_, table_.name, column, false, part.size()), keys_of(part, key_of)));
       for (const auto& row : rows_back_.rows) found.insert(row.at(0).value_or(""));
       return {};
     };
@@ -949,7 +968,11 @@ class Transaction {
 }  // namespace
 
 Result<SqlCarried> carry(SqlConnection& connection, const SqlBatch& batch) {
-  return Transaction(connection, batch).run();
+  const bool may_search = !has_failed_search(batch);
+  Result<SqlCarried> carried = Transaction(connection, batch).run();
+  // A new transaction, because the refusal may have ended the first.
+  if (carried.ok() && may_search && has_failed_search(batch)) return Transaction(connection, batch).run();
+  return carried;
 }
 
 Result<SqlCarried> carry_together(SqlConnection& connection, std::span<const SqlBatch> batches) {

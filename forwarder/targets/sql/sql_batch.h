@@ -10,7 +10,10 @@
 // that four are cheaper.)
 #pragma once
 
+#include <set>
 #include <span>
+#include <string>
+#include <utility>
 #include <variant>
 #include <vector>
 
@@ -24,6 +27,9 @@ namespace holdfast {
 
 class SqlRenameWatch;
 
+// The tables, by name, whose search for the rows of a refill has timed out or was contended.
+using SqlFailedSearches = std::set<std::pair<std::string, RefillId>>;
+
 struct SqlBatch {
   const SqlDialect& dialect;
   const SqlTable* table = nullptr;
@@ -36,6 +42,7 @@ struct SqlBatch {
   std::vector<Sequence>* stored_sequences = nullptr;
   const SqlRenameWatch* renames = nullptr;  // of the table; it must not change during the call
   RefillId refill = 0;                      // not 0: every row is a copy of that refill
+  SqlFailedSearches* failed_searches = nullptr;  // input and output; these are not tried again
 };
 
 // One outcome a row; or what the refusal of the whole means, which was rolled back.

@@ -751,9 +751,10 @@ std::string SqlTargetFactory::refill_note() const {
 }
 
 std::string SqlTargetFactory::unchecked_advice() const {
-  return "the inbox has decided, because the table has no record_key that the user may read, or has rows without one. "
-         "If rows are missing, run the grants of `holdfast target schema` or delete those rows' inbox entries, and "
-         "refill again";
+  return "the inbox has decided, because the table has no record_key that the user may read, has rows without one, "
+         "took too long to search, or shares its route with another SQL target at a gateway without a spool. "
+         "If rows are missing, run the grants and the index of `holdfast target schema` or delete those rows' inbox "
+         "entries, and refill again";
 }
 
 Result<std::string> SqlTargetFactory::replaced_by_refill() const {

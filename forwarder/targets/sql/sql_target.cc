@@ -322,7 +322,7 @@ Result<void> SqlTarget::deliver_together(std::span<Lot* const> lots) {
   std::map<const Lot*, std::vector<Sequence>> stored;
   for (const auto& [lot, rows] : parts)
     batches.push_back({dialect_, &lot->table, &lot->layout, guard_, false, rows, &stored[lot],
-                       &fills_.renames(lot->number), lot->refill});
+                       &fills_.renames(lot->number), lot->refill, &failed_searches_});
   Round& round = lots[0]->round;
   for (const auto& part : parts) round.note_sent(part.second);
   auto carrying = start([&] { return carry_together(*connection_, batches); });
@@ -407,7 +407,7 @@ Result<void> SqlTarget::carry_part(Lot& lot, std::span<const SqlRow> rows) {
   lot.round.note_sent(rows);
   std::vector<Sequence> stored;
   const SqlBatch batch{dialect_, &lot.table, &lot.layout, guard_, lot.expected_new, rows, &stored,
-                       &fills_.renames(lot.number), lot.refill};
+                       &fills_.renames(lot.number), lot.refill, &failed_searches_};
   auto carrying = start([&] { return carry(*connection_, batch); });
   lot.round.tell();
   grow(lot.round, grown(lot.round.window));

@@ -81,6 +81,7 @@ class SqlTarget : public Target {
   bool delivery_answered_ = false;
   SqlSequenceWatch sequences_;
   SqlFillWatch fills_;
+  SqlFailedSearches failed_searches_;
 
   std::mutex mutex_;
   std::shared_ptr<SqlConnection> connection_;  // replaced by the calling thread only, under the mutex

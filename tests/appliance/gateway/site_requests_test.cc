@@ -4,9 +4,12 @@
 #include "appliance/gateway/refill/loss_refills.h"
 #include "appliance/gateway/refill/request_file.h"
 #include "appliance/gateway/refill/request_store.h"
+#include "crypto/digest.h"
 #include "forwarder/bundle/health_report.h"
 #include "forwarder/bundle/part.h"
 #include "forwarder/bundle/reply.h"
+#include "forwarder/hub_mark_codec.h"
+#include "forwarder/refill_claims.h"
 #include "tests/appliance/gateway/enrolled.h"
 #include "tests/support/sim/spool_world.h"
 
@@ -254,6 +257,50 @@ TEST(SiteRequestRules, Replacing_HoldsForEveryAttempt) {
     EXPECT_EQ(is_replacing(site.requests[0].order().id), is_replacing(id));
     site.restart(site.requests[0], 1s);
     EXPECT_EQ(is_replacing(site.requests[0].order().id), is_replacing(id));
+  }
+}
+
+TEST(SiteRequestRules, Claims_StandInEveryAttempt_OfAnAutomaticOrSharedRequest) {
+  AskedSite asked;
+  asked.find_loss();
+  ASSERT_TRUE(asked.site.add({keeping_claims(2), {"db"}}));
+  asked.ask();
+  ASSERT_EQ(asked.site.requests.size(), 3U);
+  for (SiteRequest& request : asked.site.requests) {
+    EXPECT_EQ(keeps_claims(request.order().id), &request != &asked.last());
+    asked.site.restart(request, 1s);
+    EXPECT_EQ(keeps_claims(request.order().id), &request != &asked.last());
+    request.attempt.copies.is_unchecked = true;
+    EXPECT_EQ(request.status("a").is_unchecked, !request.is_automatic);
+  }
+}
+
+// Release 0.6.0 drops the last four fields, which take a byte each here. The site has one request.
+SiteRequests rewritten_by_old_hub(const SiteRequests& site) {
+  const Bytes stored = encode_site_requests(site);
+  VarintReader file(stored);
+  VarintWriter old_file, old_body;
+  old_file.raw(file.raw(4));
+  (void)read_fixed<std::uint32_t>(file);
+  VarintReader body(as_bytes(file.text()));
+  for (int field = 0; field < 2; ++field) old_body.number(body.number());
+  const std::string_view request = body.text();
+  old_body.text(request.substr(0, request.size() - 4));
+  write_fixed(old_file, crc32c(old_body.bytes()));
+  old_file.text(as_text(old_body.bytes()));
+  return decode_site_requests(old_file.bytes());
+}
+
+TEST(SiteRequestFile, OptionThatAnOldHubIgnores_LeavesAGap) {
+  for (const SiteRequest& request :
+       {SiteRequest{2, {"db"}}, SiteRequest{kReplacingIdPrefix | 2, {"db"}}, SiteRequest{3, {"db"}, {1s, 2s, true}}}) {
+    SiteRequests site;
+    ASSERT_TRUE(site.add(request));
+    EXPECT_EQ(decode_site_requests(encode_site_requests(site)), site);
+    const SiteRequests old = rewritten_by_old_hub(site);
+    ASSERT_EQ(old.requests.at(0).id, request.id);
+    EXPECT_EQ(old.requests.at(0).gap.empty(), request.id == 2);
+    EXPECT_EQ(decode_site_requests(encode_site_requests(old)), old);
   }
 }
 

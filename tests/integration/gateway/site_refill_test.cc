@@ -8,6 +8,7 @@
 
 #include "tests/integration/gateway/balance_site.h"
 #include "tests/support/pattern.h"
+#include "tests/support/servers/database_server.h"
 
 namespace holdfast {
 namespace {
@@ -426,6 +427,45 @@ TEST_P(SiteRefill, RecordOnAForbiddenSubject_DoesNotBlockIt) {
   site.box.start();
   ASSERT_TRUE(site.reaches("done"));
   EXPECT_EQ(site.arrivals(), first);
+}
+
+TEST(HubRefill, SharedRouteOfAStatelessGateway_RestoresNoRowInAnotherTarget) {
+  if (const std::string why = DatabaseServer::why_none(DatabaseKind::postgres); !why.empty()) GTEST_SKIP() << why;
+  const DatabaseServer database({DatabaseKind::postgres});
+  RefilledSite site(HubMode::stateless);
+  const auto route_to = [&](const char* targets) {
+    std::string tables = fmt::format("[appliance]\ntrust_clock = true\nstate_dir = '{}'\n", site.hub_state) +
+                         site.warehouse.table(kIgnoresRepeats);
+    for (const char* name : {"readings", "jobs"})
+      tables += fmt::format(
+          "[[target]]\nname = '{0}'\ntype = 'postgres'\nhost = '127.0.0.1'\nport = {1}\ndatabase = '{2}'\n"
+          "user = '{3}'\npassword_file = '{4}'\n[[target.table]]\ntable = '{0}'\ninbox = '{0}_inbox'\n"
+          "columns = {{ record_key = 'key', body = 'payload' }}\n",
+          name, database.port(), DatabaseServer::kDatabase, DatabaseServer::kUser, database.password_file());
+    ASSERT_EQ(site.stop(), 0);
+    site.configure_stateless(tables + "[[route]]\nsubjects = ['other']\ntargets = ['jobs']\n" +
+                             fmt::format("[[route]]\nsubjects = ['>']\ntargets = ['warehouse', {}]\n", targets));
+    site.gateway.start();
+  };
+  const auto rows_after_refill = [&] {
+    site.box.terminate();
+    EXPECT_TRUE(exits_saying(site.ask_for("readings"), 0, "waiting"));
+    site.box.start();
+    EXPECT_TRUE(site.reaches("done"));
+    return database.query("SELECT (SELECT count(*) FROM readings), (SELECT count(*) FROM jobs)");
+  };
+  for (const char* name : {"readings", "jobs"})
+    database.query(
+        fmt::format("CREATE TABLE {0} (record_key text, body bytea); CREATE TABLE {0}_inbox (message_id "
+                    "text PRIMARY KEY); GRANT ALL ON {0}, {0}_inbox TO {1}",
+                    name, DatabaseServer::kUser));
+  route_to("'readings', 'jobs'");
+  site.deliver_all(3);
+  database.query("TRUNCATE readings, jobs");
+  EXPECT_EQ(rows_after_refill(), "0|0\n");
+  EXPECT_TRUE(site.refills().back()["unchecked"].flag());
+  route_to("'readings'");
+  EXPECT_EQ(rows_after_refill(), "3|0\n");
 }
 
 TEST(HubRefill, DeviceThatKeepsNothing_IsRefilledFromTheHubsSpool) {

@@ -4,7 +4,7 @@
 
 #include <thread>
 
-#include "forwarder/refill.h"
+#include "forwarder/refill_claims.h"
 #include "forwarder/targets/sql/checks/sql_privileges.h"
 #include "forwarder/targets/sql/model/sql_copies.h"
 #include "forwarder/targets/sql/sql_factory.h"
@@ -652,6 +652,54 @@ TEST_P(SqlEffects, Copy_IsLeftToTheInbox_IfARowWithoutAKeyCouldBeItsOwn) {
     EXPECT_TRUE(deliver(*target_, numbered_readings(1, kPlainRefill)).outcomes.at(0).value_or(Outcome()).is_unchecked);
     EXPECT_EQ(query("SELECT count(*) FROM {0}"), "2\n");
   }
+}
+
+TEST_P(SqlEffects, CopyThatNobodyAskedOfTheTable_LeavesClaimsStanding) {
+  for (const std::string keys : {"", kSaleKey}) {
+    SCOPED_TRACE(keys);
+    create_with_optional_columns(keys + kKeyedReadings + "columns = { id = 'field:id' }");
+    ASSERT_EQ(send(numbered_readings(2)), Kinds(2, delivered));
+    query("DELETE FROM {0} WHERE id = '1'; DELETE FROM {0}_inbox WHERE message_id = 'msg:2'");
+    const Delivered unasked = deliver(*target_, numbered_readings(3, keeping_claims(kPlainRefill)));
+    EXPECT_EQ(unasked.kinds(), (Kinds{duplicate, duplicate, delivered}));
+    EXPECT_TRUE(unasked.outcomes.at(0).value_or(Outcome()).is_unchecked);
+    EXPECT_EQ(query("SELECT id FROM {0} ORDER BY 1"), "2\n3\n");
+    EXPECT_EQ(send(numbered_readings(3, kPlainRefill)), (Kinds{delivered, duplicate, duplicate}));
+  }
+}
+
+TEST_P(SqlEffects, Copy_RestoresAnEffectWithoutAKeyColumn_OnlyIfItReplaces) {
+  create("effect_key = ['site', 'key']\ncolumns = { v = 'field:v' }");
+  ASSERT_EQ(send(numbered_readings(1)), Kinds{delivered});
+  query("DELETE FROM {0}");
+  EXPECT_EQ(send(numbered_readings(1, kPlainRefill)), Kinds{duplicate});
+  EXPECT_EQ(query("SELECT count(*) FROM {0}"), "0\n");
+  EXPECT_EQ(send(numbered_readings(1, kReplacingRefill)), Kinds{delivered});
+  EXPECT_EQ(query("SELECT count(*) FROM {0}"), "1\n");
+}
+
+// The policy counts the searches, and ends each with the server's code for a timeout.
+TEST_P(PostgresEffects, CopyWhoseSearchTimesOut_IsLeftToTheInbox_ForTheRestOfItsRefill) {
+  create_with_optional_columns(std::string(kKeyedReadings) + "columns = { v = 'field:v' }");
+  connect_as_new_user();
+  query("GRANT ALL ON {0}, {0}_inbox TO {0}");
+  ASSERT_EQ(send(numbered_readings(3)), Kinds(3, delivered));
+  query(
+      "DELETE FROM {0} WHERE v = '1'; DELETE FROM {0}_inbox WHERE message_id = 'msg:3'; DELETE FROM {0} WHERE v = '3';"
+      "CREATE SEQUENCE {0}_searches; GRANT ALL ON {0}_searches TO {0};"
+      "CREATE FUNCTION {0}_slow() RETURNS boolean LANGUAGE plpgsql AS "
+      "$$ BEGIN PERFORM nextval('{0}_searches'); RAISE query_canceled; END $$;"
+      "ALTER TABLE {0} ENABLE ROW LEVEL SECURITY; CREATE POLICY slow ON {0} USING ({0}_slow()) WITH CHECK (true)");
+  const Delivered blind = deliver(*target_, numbered_readings(3, kPlainRefill));
+  EXPECT_EQ(blind.kinds(), (Kinds{duplicate, duplicate, delivered}));
+  EXPECT_TRUE(blind.outcomes.at(0).value_or(Outcome()).is_unchecked);
+  EXPECT_EQ(send(numbered_readings(4, kPlainRefill)), (Kinds{duplicate, duplicate, duplicate, delivered}));
+  EXPECT_EQ(query("SELECT last_value FROM {0}_searches"), "1\n");
+  EXPECT_EQ(send(numbered_readings(2, kReplacingRefill)), Kinds(2, OutcomeKind::hold_lane));
+
+  query("ALTER TABLE {0} DISABLE ROW LEVEL SECURITY");
+  EXPECT_EQ(send(numbered_readings(2, kPlainRefill + 1)), (Kinds{delivered, duplicate}));
+  EXPECT_EQ(query("SELECT v FROM {0} ORDER BY 1"), "1\n2\n3\n4\n");
 }
 
 TEST_P(PostgresEffects, Copy_DoesNotDoubleARowThatAPolicyHides) {
