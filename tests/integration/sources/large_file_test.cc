@@ -91,7 +91,7 @@ TEST_F(LargeFileDirect, Sync_CarriesAFileLargerThanTheSpool_AndShowsItsBytes) {
   route.put_film();
   PseudoTerminal sync({holdfast_binary(), "sync", "--config", box.config_file()});
   EXPECT_EQ(sync.end(), 0);
-  for (const char* text : {" MiB of 50", "iB/s, ", " left", "backlog delivered"})
+  for (const char* text : {" MiB of 50", "backlog delivered"})
     EXPECT_TRUE(has(sync.output(), text)) << text << sync.output();
   route.expect_only_the_film();
 }
@@ -238,6 +238,17 @@ TEST_P(LargeFileByGateway, KillOfEachSide_CostsLittle_AndTheSiteIsCompleteOnlyWi
   ASSERT_TRUE(exits_saying(site.box.command({"sync"}), 0, "")) << site.gateway.log();
   expect_complete(time);
   EXPECT_LT(link.bytes(), film.film.size() * 14 / 10);
+}
+
+// A rate needs some seconds of progress, which only a slow link guarantees.
+TEST_P(LargeFileByGateway, Sync_ShowsTheRateAndTheTimeLeft) {
+  use_link();
+  link.set_rate(1'000'000);
+  film.put_film();
+  PseudoTerminal sync({holdfast_binary(), "sync", "--config", site.box.config_file()});
+  for (const char* text : {" MiB of 20", "iB/s, ", " left"}) ASSERT_TRUE(sync.shows(text)) << text << sync.output();
+  link.set_rate(10'000'000);
+  EXPECT_EQ(sync.end(), 0) << sync.output();
 }
 
 TEST_P(LargeFileByGateway, Alarm_PassesATransfer_WhoseRateIsShown) {
