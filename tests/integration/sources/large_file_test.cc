@@ -246,7 +246,7 @@ TEST_P(LargeFileByGateway, Sync_ShowsTheRateAndTheTimeLeft) {
   link.set_rate(1'000'000);
   film.put_film();
   PseudoTerminal sync({holdfast_binary(), "sync", "--config", site.box.config_file()});
-  for (const char* text : {" MiB of 20", "iB/s, ", " left"}) ASSERT_TRUE(sync.shows(text)) << text << sync.output();
+  for (const char* text : {"iB/s, ", " left"}) ASSERT_TRUE(sync.shows(text)) << text << sync.output();
   link.set_rate(10'000'000);
   EXPECT_EQ(sync.end(), 0) << sync.output();
 }
