@@ -1,7 +1,7 @@
 # The features: everything that a device can do without. The rest is the core, which includes no feature's header
 # (tests/lint/features.py), and which the tests link alone as holdfast-core. A feature may use another.
 
-# holdfast_feature(NAME PREFIX...): the files whose paths begin with one of the prefixes.
+# holdfast_feature(NAME PREFIX...): the files whose paths begin with one of the prefixes. The longest prefix decides.
 macro(holdfast_feature name)
   list(APPEND holdfast_features ${name})
   list(JOIN holdfast_features "," holdfast_feature_names)
@@ -12,21 +12,22 @@ macro(holdfast_feature name)
 endmacro()
 
 holdfast_feature(gateway
-  appliance/balance/ appliance/fleet/ appliance/gateway/ appliance/config/gateway_config.
+  appliance/gateway/ appliance/service/config/gateway_config.
   appliance/cli/client/clear_balance. appliance/cli/client/gateway_verbs. appliance/cli/client/spool_unload.
   appliance/cli/commands/enrolment_ appliance/cli/commands/fleet_ appliance/cli/commands/gateway_
   appliance/cli/sync/local_balance. appliance/cli/sync/local_store. appliance/cli/sync/spool_unload.
   appliance/cli/tree/gateway_config_option.)
 holdfast_feature(bundles forwarder/bundle/ forwarder/targets/gateway/)
-holdfast_feature(downlink appliance/cli/commands/outbox_ appliance/outbox/ appliance/sources/gateway/)
-holdfast_feature(refill appliance/cli/commands/refill_ appliance/refill/ appliance/service/refill_service_factory.)
-holdfast_feature(notify appliance/cli/commands/notify_ appliance/notify/)
-holdfast_feature(sticks appliance/carry/ appliance/cli/commands/carry_ appliance/service/stick_service_factory.)
-holdfast_feature(listener appliance/sources/listener/)
-holdfast_feature(nats appliance/sources/nats/ forwarder/clients/nats/ forwarder/targets/nats/)
-holdfast_feature(mqtt appliance/sources/mqtt/ forwarder/clients/mqtt/ forwarder/targets/mqtt/)
+holdfast_feature(downlink appliance/cli/commands/outbox_ appliance/gateway/outbox/ appliance/intake/sources/gateway/)
+holdfast_feature(refill appliance/cli/commands/refill_ appliance/service/refill/
+  appliance/service/refill_service_factory.)
+holdfast_feature(notify appliance/cli/commands/notify_ appliance/service/notify/)
+holdfast_feature(sticks appliance/service/carry/ appliance/cli/commands/carry_ appliance/service/stick_service_factory.)
+holdfast_feature(listener appliance/intake/sources/listener/)
+holdfast_feature(nats appliance/intake/sources/nats/ forwarder/clients/nats/ forwarder/targets/nats/)
+holdfast_feature(mqtt appliance/intake/sources/mqtt/ forwarder/clients/mqtt/ forwarder/targets/mqtt/)
 holdfast_feature(points forwarder/clients/points/)
-holdfast_feature(directories appliance/sources/directory/)
+holdfast_feature(directories appliance/intake/sources/directory/)
 holdfast_feature(sql forwarder/targets/sql/)
 holdfast_feature(oracle_nosql forwarder/targets/oracle_nosql/)
 holdfast_feature(coherence forwarder/targets/coherence/)
@@ -34,13 +35,14 @@ holdfast_feature(objects
   appliance/cli/replay/ forwarder/clients/batches/ forwarder/clients/pieces/join forwarder/targets/file/
   forwarder/targets/s3/)
 holdfast_feature(setup
-  appliance/install/ appliance/setup/ appliance/cli/commands/image_ appliance/cli/commands/install_
+  appliance/cli/install/ appliance/cli/setup/ appliance/cli/commands/image_ appliance/cli/commands/install_
   appliance/cli/commands/preview_ appliance/cli/commands/setup_)
 holdfast_feature(certify appliance/cli/client/directory_writer. appliance/cli/commands/certify. forwarder/certify/)
-holdfast_feature(demo appliance/cli/commands/demo_ appliance/demo/)
+holdfast_feature(demo appliance/cli/commands/demo_ appliance/cli/demo/)
 
 # The only files that know which features a program has (forwarder/settings/built_features.h).
-set(holdfast_registries appliance/cli/command_registry.cc appliance/sources/registry.cc forwarder/targets/registry.cc)
+set(holdfast_registries appliance/cli/command_registry.cc appliance/intake/sources/registry.cc
+  forwarder/targets/registry.cc)
 list(TRANSFORM holdfast_registries PREPEND ${CMAKE_SOURCE_DIR}/)
 set_source_files_properties(${holdfast_registries} PROPERTIES SKIP_UNITY_BUILD_INCLUSION ON)
 

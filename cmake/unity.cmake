@@ -40,20 +40,21 @@ holdfast_unit(sql_targets SMALL forwarder/targets/sql forwarder/targets/sql/* fo
               forwarder/certify/certification_faults.cc forwarder/targets/file/archive_target.cc
               forwarder/targets/s3/s3_readback.cc)
 
-holdfast_unit(intake appliance/base appliance/http appliance/intake appliance/intake/* appliance/sources
-              appliance/sources/http)
-holdfast_unit(broker_sources appliance/sources/mqtt appliance/sources/mqtt/* appliance/sources/nats
-              appliance/sources/gateway)
-holdfast_unit(listeners appliance/sources/listener appliance/sources/nats/listener)
-holdfast_unit(service SMALL appliance/config appliance/control appliance/service)
-holdfast_unit(file_transfer SMALL appliance/carry appliance/sources/directory appliance/sources/directory/*)
-holdfast_unit(views SMALL appliance/demo appliance/status appliance/web)
-holdfast_unit(fleet SMALL appliance/balance appliance/fleet)
-holdfast_unit(gateway SMALL appliance/gateway appliance/gateway/* appliance/outbox)
-holdfast_unit(notify SMALL appliance/notify)
-holdfast_unit(setup SMALL appliance/install appliance/setup)
-holdfast_unit(setup_add SMALL appliance/setup/add)
-holdfast_unit(cli SMALL appliance/cli appliance/cli/* appliance/terminal)
+holdfast_unit(intake appliance/base appliance/base/http appliance/intake appliance/intake/* appliance/intake/sources
+              appliance/intake/sources/http)
+holdfast_unit(broker_sources appliance/intake/sources/mqtt appliance/intake/sources/mqtt/* appliance/intake/sources/nats
+              appliance/intake/sources/gateway)
+holdfast_unit(listeners appliance/intake/sources/listener appliance/intake/sources/nats/listener)
+holdfast_unit(service SMALL appliance/service/config appliance/service/control appliance/service)
+holdfast_unit(file_transfer SMALL appliance/service/carry appliance/intake/sources/directory
+              appliance/intake/sources/directory/*)
+holdfast_unit(views SMALL appliance/cli/demo appliance/service/status appliance/service/web)
+holdfast_unit(fleet SMALL appliance/gateway/balance appliance/gateway/fleet)
+holdfast_unit(gateway SMALL appliance/gateway appliance/gateway/*)
+holdfast_unit(notify SMALL appliance/service/notify)
+holdfast_unit(setup SMALL appliance/cli/install appliance/cli/setup)
+holdfast_unit(setup_add SMALL appliance/cli/setup/add)
+holdfast_unit(cli SMALL appliance/cli appliance/cli/* appliance/service/terminal)
 
 # A source that is being edited compiles in a tenth of its unit's time. tests/run.sh --only sets this list.
 set(HOLDFAST_COMPILE_ALONE "" CACHE STRING "Sources, tests and folders that leave their units, by relative path")

@@ -37,7 +37,8 @@ struct ConfirmedCount {
   bool operator==(const ConfirmedCount&) const = default;
 };
 
-// What lets a hub balance a site (appliance/balance/RULES.md). A lost, late or repeated report changes no total.
+// What lets a hub balance a site (appliance/gateway/balance/RULES.md). A lost, late or repeated report changes no
+// total.
 struct SpoolTotals {
   static constexpr std::size_t kMostMarks = 2;  // keeps a report within B7
 

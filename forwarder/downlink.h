@@ -1,4 +1,4 @@
-// What forwarders know of the messages that a device fetches from its hub (appliance/outbox/RULES.md). The
+// What forwarders know of the messages that a device fetches from its hub (appliance/gateway/outbox/RULES.md). The
 // forwarder of one gateway target decides when to ask for them. All others need the hub's clock for their deadlines.
 //
 // Threads: any. No call waits for the disk. Times are monotonic, unless they are the hub's.

@@ -1,5 +1,6 @@
 // How far a hub's spool has got with one device. A receipt gives it to the device, which repeats it in its reports. A
-// hub that was restored or rebuilt then finds that it has confirmed more than it knows (appliance/balance/RULES.md).
+// hub that was restored or rebuilt then finds that it has confirmed more than it knows
+// (appliance/gateway/balance/RULES.md).
 #pragma once
 
 #include <cstdint>

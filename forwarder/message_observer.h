@@ -1,5 +1,5 @@
 // The side of a Downlink that learns what becomes of the hub's messages on this device (M11 in
-// appliance/outbox/RULES.md).
+// appliance/gateway/outbox/RULES.md).
 //
 // Threads: any. review() and note_failure() may wait for the disk.
 #pragma once

@@ -1,5 +1,5 @@
-// What the core knows of refills, which send kept records again (appliance/refill/RULES.md): their states and progress,
-// and the interfaces through which a forwarder and a gateway target reach the feature.
+// What the core knows of refills, which send kept records again (appliance/service/refill/RULES.md): their states and
+// progress, and the interfaces through which a forwarder and a gateway target reach the feature.
 #pragma once
 
 #include <array>

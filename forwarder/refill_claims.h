@@ -1,4 +1,4 @@
-// Refills that nobody has asked of every table that gets their copies (K13 in appliance/refill/RULES.md). Pure.
+// Refills that nobody has asked of every table that gets their copies (K13 in appliance/service/refill/RULES.md). Pure.
 #pragma once
 
 #include "forwarder/refill.h"

@@ -1,4 +1,4 @@
-// What a device and its hub tell each other about refills (appliance/refill/RULES.md). Times are since 1970.
+// What a device and its hub tell each other about refills (appliance/service/refill/RULES.md). Times are since 1970.
 #pragma once
 
 #include <chrono>

@@ -54,8 +54,10 @@ file(GLOB pages CONFIGURE_DEPENDS RELATIVE ${CMAKE_SOURCE_DIR} ${CMAKE_SOURCE_DI
 file(GLOB_RECURSE more_pages CONFIGURE_DEPENDS RELATIVE ${CMAKE_SOURCE_DIR} ${CMAKE_SOURCE_DIR}/docs/*.md ${CMAKE_SOURCE_DIR}/docs/images/*
      ${CMAKE_SOURCE_DIR}/packaging/examples/*)
 list(APPEND pages ${more_pages} forwarder/bundle/FORMAT.md forwarder/delivery/RULES.md packaging/prometheus/holdfast.rules.yml
-     packaging/prometheus/holdfast-gateway.rules.yml appliance/sources/RULES.md appliance/gateway/custody/RULES.md
-     appliance/balance/RULES.md appliance/outbox/RULES.md appliance/refill/RULES.md appliance/intake/rows/RULES.md
+     packaging/prometheus/holdfast-gateway.rules.yml appliance/intake/sources/RULES.md
+     appliance/gateway/custody/RULES.md
+     appliance/gateway/balance/RULES.md appliance/gateway/outbox/RULES.md appliance/service/refill/RULES.md
+     appliance/intake/rows/RULES.md
      forwarder/clients/batches/FORMAT.md tests/fixtures/README.md)
 list(REMOVE_DUPLICATES pages)
 foreach(page ${pages})

@@ -7,7 +7,7 @@
 # In sorted order, a new group also starts at each of these paths. Aim at 4,000 lines.
 # Two files of a group cannot have a test suite of the same name.
 set(default_group_starts
-    appliance/config/ appliance/control/ appliance/sources/ appliance/status/
+    appliance/gateway/ appliance/intake/sources/ appliance/service/ appliance/service/control/
     forwarder/delivery/ forwarder/targets/ integration/examples/ spool/fs/)
 set(extended_group_starts
     forwarder/targets/ forwarder/targets/nats/ forwarder/targets/sql/

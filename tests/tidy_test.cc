@@ -36,7 +36,7 @@ const std::map<std::string, Names> kDoors = {
     {"libpq-fe.h", {"forwarder/targets/sql/postgres/postgres_connection.cc"}},
     {"mysql.h", {"forwarder/targets/sql/mysql/mysql_connection.cc"}},
     {"sqlext.h", {"forwarder/targets/sql/odbc/odbc_driver.cc"}},
-    {"cctz/", {"forwarder/time/sql_local_time.cc"}},
+    {"cctz/", {"forwarder/time/local_time.cc"}},
     {"libdeflate.h", {"forwarder/encoding/gzip.cc"}},
     {"snappy-c.h", {"forwarder/encoding/remote_write.cc"}},
     {"zlib.h", {"forwarder/encoding/gzip.cc"}},
@@ -51,13 +51,15 @@ const std::map<std::string, Names> kDoors = {
       "forwarder/targets/oracle_nosql/nosql_json.cc", "forwarder/targets/coherence/coherence_entry.cc",
       "forwarder/encoding/json_document.h", "appliance/base/json.cc", "forwarder/clients/http/added_time.cc",
       "forwarder/clients/points/point_fields.cc"}},
-    {"boost/asio", {"appliance/control/control_", "appliance/http/", "appliance/http/tls_stream.h"}},
-    {"boost/beast", {"appliance/control/control_", "appliance/http/", "appliance/http/request_parser.h"}},
-    {"openssl/", {"appliance/http/", "appliance/http/tls_stream.h", "forwarder/clients/http/raw_connection.cc",
+    {"boost/asio", {"appliance/service/control/control_", "appliance/base/http/", "appliance/base/http/tls_stream.h"}},
+    {"boost/beast", {"appliance/service/control/control_", "appliance/base/http/",
+      "appliance/base/http/request_parser.h"}},
+    {"openssl/", {"appliance/base/http/", "appliance/base/http/tls_stream.h",
+      "forwarder/clients/http/raw_connection.cc",
                   "forwarder/clients/nats/nats_life.cc", "forwarder/clients/nats/nats_trust.cc",
                   "forwarder/encoding/file_content.cc", "forwarder/clients/http/curl_handle.cc"}},
     {"nghttp2/", {"forwarder/targets/coherence/http2_client.cc"}},
-    {"prometheus/", {"appliance/web/"}},
+    {"prometheus/", {"appliance/service/web/"}},
     {"boost/unordered/", {"spool/journal/journal_records.h"}},
 };
 
@@ -261,7 +263,7 @@ TEST(Tidy, OnlyTheProcessSpeaks) {
 TEST(Tidy, CodesAreFieldsOfErrors_AndNotPartsOfTheirTexts) {
   auto files = room_sources();
   std::erase(files, "forwarder/settings/config_text.cc");  // toml++ has no codes for its errors
-  std::erase(files, "appliance/sources/nats/pull_credit.cc");  // `why` is the server's text
+  std::erase(files, "appliance/intake/sources/nats/pull_credit.cc");  // `why` is the server's text
   std::erase(files, "forwarder/clients/pieces/missing_pieces.cc");  // a receipt has no other field for these numbers
   const std::string own_text =
       R"((rror(\(\))?\.text|\b(detail|problem|why|remedy|last_error)_?|\b(detail_of|code_text|explanation)\([^()]*\))"
@@ -283,27 +285,28 @@ TEST(Tidy, OnlyListedFilesSyncOrRename) {
       "spool/journal/journal.cc", "spool/journal/segment_file.cc", "spool/journal/unread_starts.cc",
       "spool/sqlite/database_file.cc", "spool/sqlite/database_vfs.cc", "spool/sqlite/wal_renewal.cc",
       // The user's data.
-      "appliance/carry/stick.cc", "appliance/gateway/unload/stick_parts.cc",
-      "appliance/sources/directory/drop/claim_store.cc", "appliance/sources/directory/directory_sender.cc",
-      "appliance/terminal/data_output.cc", "forwarder/targets/file/archive_keys.cc",
+      "appliance/service/carry/stick.cc", "appliance/gateway/unload/stick_parts.cc",
+      "appliance/intake/sources/directory/drop/claim_store.cc",
+      "appliance/intake/sources/directory/directory_sender.cc",
+      "appliance/service/terminal/data_output.cc", "forwarder/targets/file/archive_keys.cc",
       "forwarder/targets/file/archive_segment.cc", "forwarder/targets/file/archive_target.cc",
       "forwarder/targets/file/file_permissions.cc", "forwarder/targets/file/file_target.cc",
       "forwarder/targets/file/batch_directory.cc", "forwarder/targets/file/file_join.cc",
-      "appliance/sources/directory/drop/piece_sender.cc",
+      "appliance/intake/sources/directory/drop/piece_sender.cc",
       // It replaces many files with one sync.
-      "appliance/outbox/outbox.cc",
+      "appliance/gateway/outbox/outbox.cc",
       // A log that several gateways append to.
-      "appliance/fleet/fleet_file.cc",
+      "appliance/gateway/fleet/fleet_file.cc",
       // They rename or remove a state file.
-      "forwarder/clients/batches/plan_store.cc", "appliance/sources/directory/directory_image.cc",
+      "forwarder/clients/batches/plan_store.cc", "appliance/intake/sources/directory/directory_image.cc",
       "spool/engine/records/keeper_marks.cc",
-      "appliance/carry/carried_lists.cc", "forwarder/delivery/state/sent_records.cc",
+      "appliance/service/carry/carried_lists.cc", "forwarder/delivery/state/sent_records.cc",
       "forwarder/uplink/uplink_store.cc", "spool/fs/slot_file.cc",
       // Directories, keys, owners and installed files.
       "appliance/base/locked_file.cc", "appliance/cli/commands/image_prepare.cc",
       "appliance/cli/commands/key_rotate.cc", "appliance/cli/sync/sync_user.cc",
-      "appliance/config/key_file.cc", "appliance/install/install.cc", "appliance/service/custody.cc",
-      "appliance/setup/device_identity.cc", "appliance/setup/new_files.cc",
+      "appliance/service/config/key_file.cc", "appliance/cli/install/install.cc", "appliance/service/custody.cc",
+      "appliance/cli/setup/device_identity.cc", "appliance/cli/setup/new_files.cc",
   };
   const char* call = R"((\.|->)(sync_directory|sync_all)\(|(\)->|file_?(\.|->))sync\(\))"
                      R"(|\bsync_(file|directory_of_file)\()"

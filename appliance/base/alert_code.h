@@ -13,7 +13,7 @@ namespace holdfast {
 
 enum class AlertGroup : std::uint8_t { spool, source, target, uplink, gateway };
 
-// What an alert means for the data. A loss is stored, see appliance/status/loss_store.h.
+// What an alert means for the data. A loss is stored, see appliance/service/status/loss_store.h.
 enum class DataEffect : std::uint8_t { none, risk, loss };
 
 struct AlertType {

@@ -5,8 +5,8 @@
 
 #include "appliance/base/notify_config.h"
 #include "appliance/cli/client/gateway_hooks.h"
-#include "appliance/config/any_config.h"
-#include "appliance/control/notifier.h"
+#include "appliance/service/config/any_config.h"
+#include "appliance/service/control/notifier.h"
 #include "appliance/service/custody.h"
 #include "forwarder/clients/point_encoder.h"
 #include "forwarder/settings/config_table.h"

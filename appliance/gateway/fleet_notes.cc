@@ -6,7 +6,7 @@
 #include <map>
 #include <utility>
 
-#include "appliance/fleet/store_problem.h"
+#include "appliance/gateway/fleet/store_problem.h"
 
 namespace holdfast {
 namespace {

@@ -4,11 +4,11 @@
 #include <span>
 #include <vector>
 
-#include "appliance/config/gateway_config.h"
-#include "appliance/fleet/fleet_service.h"
 #include "appliance/gateway/devices/authenticator.h"
+#include "appliance/gateway/fleet/fleet_service.h"
 #include "appliance/gateway/parts/part_cache.h"
 #include "appliance/gateway/transport/request_server.h"
+#include "appliance/service/config/gateway_config.h"
 
 namespace holdfast {
 

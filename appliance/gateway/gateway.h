@@ -11,11 +11,12 @@
 #include <vector>
 
 #include "appliance/base/alert.h"
+#include "appliance/base/http/certificate_watch.h"
 #include "appliance/base/progress.h"
-#include "appliance/config/gateway_config.h"
-#include "appliance/fleet/fleet_service.h"
 #include "appliance/gateway/devices/claim_receiver.h"
 #include "appliance/gateway/devices/shared_key_sites.h"
+#include "appliance/gateway/fleet/fleet_service.h"
+#include "appliance/gateway/outbox/outbox_service.h"
 #include "appliance/gateway/parts/part_service.h"
 #include "appliance/gateway/probe_refusals.h"
 #include "appliance/gateway/refill/site_refill_service.h"
@@ -25,8 +26,7 @@
 #include "appliance/gateway/transport/gateway_readiness.h"
 #include "appliance/gateway/transport/request_servers.h"
 #include "appliance/gateway/transport/sink_status.h"
-#include "appliance/http/certificate_watch.h"
-#include "appliance/outbox/outbox_service.h"
+#include "appliance/service/config/gateway_config.h"
 
 namespace holdfast {
 

@@ -34,7 +34,7 @@ struct RefusedRequests {
   std::string cause_text() const;
 };
 
-// Refused requests of a known producer whose data has not arrived since (B9 in appliance/balance/RULES.md).
+// Refused requests of a known producer whose data has not arrived since (B9 in appliance/gateway/balance/RULES.md).
 struct MissedInput {
   std::uint64_t series = 0, requests = 0;  // as in LossTally
   std::string_view problem{};              // of the latest; a string literal

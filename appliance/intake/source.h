@@ -75,7 +75,7 @@ struct SourceStatus {
   MissedInput missed{};
 };
 
-// Whether a source has committed all that was waiting at a given moment (rule S1 in appliance/sources/RULES.md).
+// Whether a source has committed all that was waiting at a given moment (rule S1 in appliance/intake/sources/RULES.md).
 struct CatchUp {
   enum class State : std::uint8_t {
     done,

@@ -9,7 +9,7 @@
 #include <string>
 #include <string_view>
 
-#include "appliance/http/listen_address.h"
+#include "appliance/base/http/listen_address.h"
 #include "appliance/intake/dead_letters.h"
 #include "appliance/intake/large_file.h"
 #include "appliance/intake/own_output.h"
@@ -35,7 +35,8 @@ struct SourceConfig : SourceTraits {
   std::size_t batch = 256;
   Nanoseconds expect_every{0};  // zero: silence raises no alert
   std::shared_ptr<const SourceFactory> factory;
-  // If set, it must return an empty text before the source is created. It may hang (appliance/config/drop_rules.h).
+  // If set, it must return an empty text before the source is created. It may hang
+  // (appliance/service/config/drop_rules.h).
   std::function<std::string()> find_overlap{};
 };
 

@@ -1,5 +1,5 @@
 // A source's access to the spool. The source outlives the spool at a reload, and may hang while the spool is closed, so
-// it holds the spool only for the length of a Lease (rules S3 and S5 in appliance/sources/RULES.md).
+// it holds the spool only for the length of a Lease (rules S3 and S5 in appliance/intake/sources/RULES.md).
 //
 // Threads: any. A thread that has a lease must not call enter().
 #pragma once

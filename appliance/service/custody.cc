@@ -11,8 +11,8 @@
 #include <cstring>
 
 #include "appliance/base/locked_file.h"
-#include "appliance/config/route_reach.h"
-#include "appliance/status/loss_alerts.h"
+#include "appliance/service/config/route_reach.h"
+#include "appliance/service/status/loss_alerts.h"
 #include "forwarder/net/secret_file.h"
 #include "forwarder/uplink/uplink_renames.h"
 #include "spool/base/text_encoding.h"
@@ -107,7 +107,7 @@ bool has_same_gateway_key(const TargetConfig& one, const TargetConfig& other) {
   return key && other_key && trim_blanks(first_filled_line(*key)) == trim_blanks(first_filled_line(*other_key));
 }
 
-// B11 in appliance/balance/RULES.md. `routes` are the numbers of the configured ones.
+// B11 in appliance/gateway/balance/RULES.md. `routes` are the numbers of the configured ones.
 HubScope hub_scope_of(const Config& config, const std::vector<RouteNumber>& routes, const TargetConfig& target) {
   const auto names = [](const RouteConfig& route, const std::string& name) {
     return std::ranges::count(route.targets, name) > 0;

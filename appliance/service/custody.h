@@ -5,15 +5,15 @@
 #include <memory>
 #include <vector>
 
-#include "appliance/config/config.h"
-#include "appliance/control/refill_service.h"
-#include "appliance/control/rejections.h"
-#include "appliance/control/stick_service.h"
+#include "appliance/service/config/config.h"
+#include "appliance/service/control/refill_service.h"
+#include "appliance/service/control/rejections.h"
+#include "appliance/service/control/stick_service.h"
 #include "appliance/intake/router.h"
-#include "appliance/status/appliance_status.h"
-#include "appliance/status/loss_store.h"
-#include "appliance/status/report_memo.h"
-#include "appliance/status/source_silences.h"
+#include "appliance/service/status/appliance_status.h"
+#include "appliance/service/status/loss_store.h"
+#include "appliance/service/status/report_memo.h"
+#include "appliance/service/status/source_silences.h"
 #include "crypto/secret.h"
 #include "forwarder/delivery/state/sent_records.h"
 #include "forwarder/delivery/clock/timekeeper.h"

@@ -5,8 +5,8 @@
 #include <utility>
 
 #include "appliance/base/progress.h"
-#include "appliance/config/route_reach.h"
-#include "appliance/status/device_report.h"
+#include "appliance/service/config/route_reach.h"
+#include "appliance/service/status/device_report.h"
 #include "forwarder/clients/pieces/piece_filter.h"
 #include "forwarder/partial_report.h"
 #include "forwarder/reporting_target.h"

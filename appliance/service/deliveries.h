@@ -13,7 +13,7 @@
 #include <string>
 #include <vector>
 
-#include "appliance/config/writer_name.h"
+#include "appliance/service/config/writer_name.h"
 #include "appliance/service/custody.h"
 #include "appliance/service/network_watch.h"
 #include "appliance/service/target_loop.h"

@@ -9,8 +9,8 @@
 #include <vector>
 
 #include "appliance/base/log.h"
-#include "appliance/control/commands.h"
-#include "appliance/control/notifier.h"
+#include "appliance/service/control/commands.h"
+#include "appliance/service/control/notifier.h"
 #include "appliance/service/custody.h"
 #include "appliance/service/drop_log.h"
 #include "appliance/service/periodic_requeue.h"

@@ -1,7 +1,7 @@
 // Joins refills to an open spool.
 
-#include "appliance/refill/local_refills.h"
 #include "appliance/service/custody.h"
+#include "appliance/service/refill/local_refills.h"
 
 namespace holdfast {
 

@@ -8,7 +8,7 @@
 #include <tuple>
 
 #include "appliance/base/log.h"
-#include "appliance/status/appliance_status.h"
+#include "appliance/service/status/appliance_status.h"
 
 namespace holdfast {
 

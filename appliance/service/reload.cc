@@ -9,10 +9,10 @@
 #include <filesystem>
 #include <utility>
 
-#include "appliance/config/drop_rules.h"
-#include "appliance/config/key_file.h"
-#include "appliance/config/source_files.h"
-#include "appliance/config/surroundings.h"
+#include "appliance/service/config/drop_rules.h"
+#include "appliance/service/config/key_file.h"
+#include "appliance/service/config/source_files.h"
+#include "appliance/service/config/surroundings.h"
 #include "forwarder/net/file_stamp.h"
 #include "forwarder/settings/config_values.h"
 #include "spool/fs/posix_file.h"

@@ -7,7 +7,7 @@
 #include <vector>
 
 #include "appliance/base/log.h"
-#include "appliance/config/config_file.h"
+#include "appliance/service/config/config_file.h"
 #include "appliance/service/service_extension.h"
 #include "crypto/secret.h"
 

@@ -8,8 +8,8 @@
 #include "appliance/base/allocator.h"
 #include "appliance/base/exit_code.h"
 #include "appliance/base/systemd.h"
-#include "appliance/control/commands.h"
-#include "appliance/status/spool_use.h"
+#include "appliance/service/control/commands.h"
+#include "appliance/service/status/spool_use.h"
 #include "forwarder/settings/quantity.h"
 
 namespace holdfast {

@@ -14,8 +14,8 @@
 #include <vector>
 
 #include "appliance/base/log.h"
-#include "appliance/control/control_socket.h"
-#include "appliance/control/control_wire.h"
+#include "appliance/service/control/control_socket.h"
+#include "appliance/service/control/control_wire.h"
 #include "appliance/service/burst_detector.h"
 #include "appliance/service/deliveries.h"
 #include "appliance/service/open_spool.h"
@@ -26,10 +26,10 @@
 #include "appliance/service/target_loop.h"
 #include "appliance/service/uplink_log.h"
 #include "appliance/service/watchdog.h"
-#include "appliance/status/byte_progress.h"
-#include "appliance/status/forecast.h"
-#include "appliance/status/watch.h"
-#include "appliance/web/web_service.h"
+#include "appliance/service/status/byte_progress.h"
+#include "appliance/service/status/forecast.h"
+#include "appliance/service/status/watch.h"
+#include "appliance/service/web/web_service.h"
 
 namespace holdfast {
 

@@ -8,8 +8,8 @@
 
 #include "appliance/base/json.h"
 #include "appliance/base/log.h"
-#include "appliance/config/config_file.h"
-#include "appliance/web/web_service.h"
+#include "appliance/service/config/config_file.h"
+#include "appliance/service/web/web_service.h"
 #include "spool/spool.h"
 
 namespace holdfast {

@@ -11,7 +11,7 @@
 #include "appliance/base/rate_meter.h"
 #include "appliance/base/worker.h"
 #include "appliance/intake/intake.h"
-#include "appliance/status/appliance_status.h"
+#include "appliance/service/status/appliance_status.h"
 
 namespace holdfast {
 

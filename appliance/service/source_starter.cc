@@ -5,8 +5,8 @@
 #include <algorithm>
 #include <utility>
 
-#include "appliance/config/route_reach.h"
 #include "appliance/intake/state/source_ids.h"
+#include "appliance/service/config/route_reach.h"
 
 namespace holdfast {
 

@@ -1,6 +1,6 @@
 // Joins delivery by stick to an open spool.
 
-#include "appliance/carry/carry_service.h"
+#include "appliance/service/carry/carry_service.h"
 #include "appliance/service/custody.h"
 
 namespace holdfast {

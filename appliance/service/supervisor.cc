@@ -16,7 +16,7 @@
 #include "appliance/base/allocator.h"
 #include "appliance/base/exit_code.h"
 #include "appliance/base/systemd.h"
-#include "appliance/control/control_server.h"
+#include "appliance/service/control/control_server.h"
 #include "appliance/service/service.h"
 #include "appliance/service/socket_note.h"
 #include "spool/fs/posix_file.h"

@@ -9,9 +9,9 @@
 #include "appliance/base/progress.h"
 #include "appliance/base/rate_meter.h"
 #include "appliance/base/worker.h"
-#include "appliance/control/commands.h"
+#include "appliance/service/control/commands.h"
 #include "appliance/service/source_loop.h"
-#include "appliance/status/appliance_status.h"
+#include "appliance/service/status/appliance_status.h"
 #include "forwarder/delivery/forwarder.h"
 
 namespace holdfast {

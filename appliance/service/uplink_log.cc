@@ -1,7 +1,7 @@
 #include "appliance/service/uplink_log.h"
 
-#include "appliance/status/uplink_answer.h"
-#include "appliance/status/uplink_text.h"
+#include "appliance/service/status/uplink_answer.h"
+#include "appliance/service/status/uplink_text.h"
 
 namespace holdfast {
 

@@ -6,7 +6,7 @@
 #include <utility>
 
 #include "appliance/base/log.h"
-#include "appliance/status/appliance_status.h"
+#include "appliance/service/status/appliance_status.h"
 
 namespace holdfast {
 

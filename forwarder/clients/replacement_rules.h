@@ -1,4 +1,4 @@
-// When the file and S3 targets refuse `refill start --replace` (K12 in appliance/refill/RULES.md). Pure.
+// When the file and S3 targets refuse `refill start --replace` (K12 in appliance/service/refill/RULES.md). Pure.
 #pragma once
 
 #include <string>

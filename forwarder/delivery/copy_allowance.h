@@ -1,4 +1,4 @@
-// How many of a refill's copies may join a target's backlog now (K5 in appliance/refill/RULES.md).
+// How many of a refill's copies may join a target's backlog now (K5 in appliance/service/refill/RULES.md).
 #pragma once
 
 #include "forwarder/delivery/blame.h"

@@ -1,5 +1,5 @@
 // When a gateway target asks for the hub's messages, and for how many bytes (M5 and M9 in
-// appliance/outbox/RULES.md). Times are monotonic.
+// appliance/gateway/outbox/RULES.md). Times are monotonic.
 //
 // Threads: the forwarder's. The link and the clock outlive it.
 #pragma once

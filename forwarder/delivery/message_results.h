@@ -1,5 +1,5 @@
 // Concludes one target's attempts of the hub's messages: makes each result durable, gives up a message that blocks
-// others, and tells the observer (M10 and M11 in appliance/outbox/RULES.md).
+// others, and tells the observer (M10 and M11 in appliance/gateway/outbox/RULES.md).
 //
 // Threads: the forwarder's. The arguments outlive it. Errors are the spool's.
 #pragma once

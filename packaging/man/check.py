@@ -18,16 +18,18 @@ from pathlib import Path
 ROOT = Path(__file__).resolve().parents[2]
 # The sections that describe the names in a source file, in capitals. The first pattern that matches applies.
 KEY_SECTIONS = {
-    "appliance/config/gateway_config.cc": ["[gateway]", "[appliance]"],
-    "appliance/notify/*": ["[notify]"],
-    "appliance/config/web_config.cc": ["[web]"],
-    "appliance/config/*": ["[appliance]", "[spool]", "[control]", "[[source]]", "[[target]]", "[[route]]"],
+    "appliance/service/config/gateway_config.cc": ["[gateway]", "[appliance]"],
+    "appliance/service/notify/*": ["[notify]"],
+    "appliance/service/config/web_config.cc": ["[web]"],
+    "appliance/service/config/*": ["[appliance]", "[spool]", "[control]", "[[source]]", "[[target]]", "[[route]]"],
     "appliance/intake/rows/*": ["DIRECTORY SOURCES"],
+    "appliance/intake/sources/directory/*": ["DIRECTORY SOURCES"],
+    "appliance/intake/sources/http/*": ["HTTP SOURCES"],
+    "appliance/intake/sources/mqtt/listener/*": ["MQTT LISTENERS"],
+    "appliance/intake/sources/nats/listener/*": ["NATS LISTENERS"],
+    "appliance/intake/sources/mqtt/*": ["MQTT SOURCES"],
+    "appliance/intake/sources/nats/*": ["NATS SOURCES"],
     "appliance/intake/*": ["HTTP SOURCES"],
-    "appliance/sources/directory/*": ["DIRECTORY SOURCES"],
-    "appliance/sources/http/*": ["HTTP SOURCES"],
-    "appliance/sources/mqtt/listener/*": ["MQTT LISTENERS"],
-    "appliance/sources/nats/listener/*": ["NATS LISTENERS"],
     "forwarder/targets/sql/*": ["SQL TARGETS", "ODBC AND ORACLE TARGETS", "[[target.table]]"],
     "forwarder/targets/oracle_nosql/*": ["ORACLE NOSQL TARGETS"],
     **{f"forwarder/targets/{name}/*": [f"{name.upper()} TARGETS"] for name in ("coherence", "file", "gateway", "s3")},
@@ -38,41 +40,40 @@ KEY_SECTIONS = {
     "forwarder/uplink/*": ["[[uplink]]"],
 }
 JSON_SECTIONS = {
-    "appliance/status/*": ["STATUS", "RECORDS"],
+    "appliance/service/status/*": ["STATUS", "RECORDS"],
     "appliance/gateway/status/*": ["STATUS"],
     "*preview*": ["PREVIEW"],
-    "appliance/sources/*": ["STATUS"],
     "appliance/intake/*": ["STATUS"],
     "*unload*": ["CARRY"],
-    "appliance/carry/*": ["CARRY"],
+    "appliance/service/carry/*": ["CARRY"],
     "appliance/cli/sync/*": ["SYNC AND REPLAY"],
     "appliance/cli/replay/*": ["SYNC AND REPLAY"],
     "appliance/cli/commands/enrolment*": ["FLEET AND ENROLMENT"],
-    "appliance/fleet/*": ["FLEET AND ENROLMENT"],
-    "appliance/control/record_*": ["RECORDS", "CONTROL SOCKET"],
+    "appliance/gateway/fleet/*": ["FLEET AND ENROLMENT"],
+    "appliance/service/control/record_*": ["RECORDS", "CONTROL SOCKET"],
 }
 # The JSON of these files is not the output of a command, except in the functions that are named.
 OTHER_JSON = {
-    "appliance/carry/carry_service.cc": "list_loads",  # between `carry` and the service, like the next three
-    "appliance/carry/carry_service_parts.cc": "",
-    "appliance/carry/part_loader.cc": "",
+    "appliance/service/carry/carry_service.cc": "list_loads",  # between `carry` and the service, like the next three
+    "appliance/service/carry/carry_service_parts.cc": "",
+    "appliance/service/carry/part_loader.cc": "",
     "appliance/gateway/service/carried_messages.cc": "",
     "appliance/cli/sync/local_delivery.cc": "",  # between the parts of `sync`, like the next
     "appliance/cli/sync/sync_sources.cc": "result",
-    "appliance/setup/init_config.cc": "",  # TOML
-    "appliance/control/rejections.cc": "",  # stored state, like the next four
-    "appliance/balance/balance_entry.cc": "",
-    "appliance/balance/site_losses.cc": "",
-    "appliance/fleet/fleet_entry.cc": "append_health_fields",
+    "appliance/cli/setup/init_config.cc": "",  # TOML
+    "appliance/service/control/rejections.cc": "",  # stored state, like the next four
+    "appliance/gateway/balance/balance_entry.cc": "",
+    "appliance/gateway/balance/site_losses.cc": "",
+    "appliance/gateway/fleet/fleet_entry.cc": "append_health_fields",
     "appliance/service/periodic_requeue.cc": "",
-    "appliance/notify/notify_state.cc": "",  # appliance/notify/RULES.md
-    "appliance/notify/notify_message.cc": "",  # `format` in keys.md, like the next
-    "appliance/notify/notify_policy.cc": "",
+    "appliance/service/notify/notify_state.cc": "",  # appliance/service/notify/RULES.md
+    "appliance/service/notify/notify_message.cc": "",  # `format` in keys.md, like the next
+    "appliance/service/notify/notify_policy.cc": "",
     "appliance/cli/sync/sync_notify.cc": "",  # a request
-    "appliance/fleet/bucket_session.cc": "",  # the JetStream API
-    "appliance/sources/nats/listener/stream_replies.cc": "",  # likewise, like the next
-    "appliance/sources/nats/listener/nats_peer.cc": "report",
-    "appliance/sources/http/submission.cc": "",  # docs/reference/sources/http.md
+    "appliance/gateway/fleet/bucket_session.cc": "",  # the JetStream API
+    "appliance/intake/sources/nats/listener/stream_replies.cc": "",  # likewise, like the next
+    "appliance/intake/sources/nats/listener/nats_peer.cc": "report",
+    "appliance/intake/sources/http/submission.cc": "",  # docs/reference/sources/http.md
 }
 # The types that an entry may state, for each method of ConfigTable.
 TYPES = {
@@ -239,7 +240,7 @@ def state_pattern(expression: str) -> str:
 
 
 def state_errors() -> Iterator[str]:
-    table = SOURCES["appliance/setup/state_entries.cc"]
+    table = SOURCES["appliance/cli/setup/state_entries.cc"]
     rows = {(state_pattern(name), *rest) for name, *rest in re.findall(r"{(.+), StateRole::(\w+), \w+::(\w+)}", table)}
     page = (ROOT / "docs/reference/state.md").read_text()
     described = set(re.findall(r"^\| `(\S+)` \| (\w+) \| (\w+) \|", page, re.MULTILINE))

@@ -68,7 +68,7 @@ static bool host_lacks_zone(void) {
 }
 
 // The settings go in front, where getenv finds them first. What follows HOLDFAST_LAUNCHER is the unchanged environment,
-// which appliance/demo/child_process.cc gives to child processes.
+// which appliance/cli/demo/child_process.cc gives to child processes.
 static char** environment(const char* launcher, const char* directory) {
   size_t count = 0;
   while (environ[count] != NULL) ++count;

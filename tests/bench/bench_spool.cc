@@ -4,7 +4,7 @@
 
 #include <filesystem>
 
-#include "appliance/config/key_file.h"
+#include "appliance/service/config/key_file.h"
 #include "spool/base/check.h"
 
 namespace holdfast {

@@ -9,7 +9,7 @@
 #include <thread>
 #include <vector>
 
-#include "appliance/demo/readings.h"
+#include "appliance/cli/demo/readings.h"
 #include "spool/spool.h"
 
 namespace holdfast {

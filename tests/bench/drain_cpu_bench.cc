@@ -4,7 +4,7 @@
 #include <algorithm>
 #include <deque>
 
-#include "appliance/demo/readings.h"
+#include "appliance/cli/demo/readings.h"
 #include "spool/base/check.h"
 #include "tests/bench/bench_disk.h"
 #include "tests/bench/figures.h"

@@ -2,7 +2,7 @@
 #include <cstdio>
 #include <list>
 
-#include "appliance/demo/readings.h"
+#include "appliance/cli/demo/readings.h"
 #include "tests/bench/figures.h"
 #include "tests/integration/gateway/gateway_pair.h"
 #include "tests/support/net/http_connection.h"

@@ -12,8 +12,8 @@
 #include <optional>
 #include <utility>
 
-#include "appliance/demo/demo_stream.h"
-#include "appliance/demo/readings.h"
+#include "appliance/cli/demo/demo_stream.h"
+#include "appliance/cli/demo/readings.h"
 #include "forwarder/encoding/compression.h"
 #include "tests/bench/bench_disk.h"
 #include "tests/bench/drain.h"

@@ -6,7 +6,7 @@
 #include <array>
 #include <deque>
 
-#include "appliance/sources/http/http_source_options.h"
+#include "appliance/intake/sources/http/http_source_options.h"
 #include "spool/fs/posix_file.h"
 #include "tests/bench/figures.h"
 #include "tests/bench/meter.h"

@@ -7,8 +7,8 @@
 #include <future>
 #include <random>
 
-#include "appliance/demo/demo_stream.h"
-#include "appliance/demo/readings.h"
+#include "appliance/cli/demo/demo_stream.h"
+#include "appliance/cli/demo/readings.h"
 #include "tests/bench/figures.h"
 #include "tests/integration/gateway/gateway_scene.h"
 #include "tests/support/net/http_connection.h"

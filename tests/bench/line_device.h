@@ -6,7 +6,7 @@
 #include <cstdint>
 #include <string>
 
-#include "appliance/demo/readings.h"
+#include "appliance/cli/demo/readings.h"
 #include "tests/support/appliance.h"
 #include "tests/support/net/free_port.h"
 #include "tests/support/servers/http_stub.h"

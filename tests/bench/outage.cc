@@ -9,7 +9,7 @@
 #include <random>
 #include <vector>
 
-#include "appliance/config/key_file.h"
+#include "appliance/service/config/key_file.h"
 #include "spool/base/check.h"
 #include "tests/support/patience.h"
 #include "tests/support/sim/simulated_clock.h"

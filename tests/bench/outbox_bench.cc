@@ -3,8 +3,8 @@
 
 #include <random>
 
-#include "appliance/outbox/outbox.h"
-#include "appliance/outbox/outbox_directory.h"
+#include "appliance/gateway/outbox/outbox.h"
+#include "appliance/gateway/outbox/outbox_directory.h"
 #include "tests/bench/figures.h"
 #include "tests/bench/record_memory.h"
 #include "tests/integration/gateway/receiving_device.h"

@@ -9,7 +9,7 @@
 #include <filesystem>
 #include <fstream>
 
-#include "appliance/demo/readings.h"
+#include "appliance/cli/demo/readings.h"
 #include "tests/bench/bench_disk.h"
 #include "tests/bench/figures.h"
 #include "tests/bench/gateway_hub.h"

@@ -5,7 +5,7 @@
 #include <algorithm>
 #include <atomic>
 
-#include "appliance/demo/readings.h"
+#include "appliance/cli/demo/readings.h"
 #include "spool/base/check.h"
 #include "tests/bench/figures.h"
 #include "tests/bench/record_memory.h"

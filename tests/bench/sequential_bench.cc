@@ -6,7 +6,7 @@
 #include <filesystem>
 #include <thread>
 
-#include "appliance/http/listen_address.h"
+#include "appliance/base/http/listen_address.h"
 #include "spool/fs/posix_file.h"
 #include "tests/bench/figures.h"
 #include "tests/bench/plain_writer.h"

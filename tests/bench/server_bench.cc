@@ -6,7 +6,7 @@
 #include <fstream>
 #include <sstream>
 
-#include "appliance/sources/nats/consumer_fit.h"
+#include "appliance/intake/sources/nats/consumer_fit.h"
 #include "forwarder/clients/nats/nats_headers.h"
 #include "forwarder/targets/nats/nats_wire.h"
 #include "tests/bench/drain.h"

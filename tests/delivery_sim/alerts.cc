@@ -1,6 +1,6 @@
 #include "tests/delivery_sim/alerts.h"
 
-#include "appliance/status/assessment.h"
+#include "appliance/service/status/assessment.h"
 
 namespace holdfast::sim {
 

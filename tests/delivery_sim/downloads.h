@@ -1,5 +1,5 @@
 // A device that fetches messages from its hub while it uploads, with the real forwarder and uplink accounting. Checks
-// rules M5 and M9 of appliance/outbox/RULES.md, and reports them as D1, D2 and D4.
+// rules M5 and M9 of appliance/gateway/outbox/RULES.md, and reports them as D1, D2 and D4.
 #pragma once
 
 #include "tests/delivery_sim/journal.h"

@@ -1,5 +1,5 @@
 // Commands from the hub for an application that fails in many ways, among readings and across restarts. Checks rules
-// M4 and M10 of appliance/outbox/RULES.md, and reports them as D1, D4, D5 and D6.
+// M4 and M10 of appliance/gateway/outbox/RULES.md, and reports them as D1, D4, D5 and D6.
 #pragma once
 
 #include "tests/delivery_sim/journal.h"

@@ -4,7 +4,7 @@
 #include <deque>
 #include <random>
 
-#include "appliance/refill/refill_sender.h"
+#include "appliance/service/refill/refill_sender.h"
 #include "forwarder/delivery/forwarder.h"
 #include "forwarder/uplink/uplinks.h"
 #include "tests/delivery_sim/link.h"

@@ -1,6 +1,6 @@
 // Any bytes as a followed archive. Its content is what the one-step decoders give, in whatever order it is read.
-#include "appliance/sources/directory/files/row_reader.h"
-#include "appliance/sources/directory/follow/file_contents.h"
+#include "appliance/intake/sources/directory/files/row_reader.h"
+#include "appliance/intake/sources/directory/follow/file_contents.h"
 #include "forwarder/encoding/expansion.h"
 #include "spool/base/check.h"
 #include "tests/fuzz/fuzz_case.h"

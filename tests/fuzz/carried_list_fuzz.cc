@@ -1,6 +1,6 @@
 // Any bytes, with a valid checksum, as the list of a carried bundle or file of parts. Whatever ranges it names, the
 // gaps between them are ranges that a part may have.
-#include "appliance/carry/bundle_list.h"
+#include "appliance/service/carry/bundle_list.h"
 #include "crypto/digest.h"
 #include "spool/base/check.h"
 #include "tests/fuzz/fuzz_case.h"

@@ -1,5 +1,5 @@
 // Any bytes as the configuration that `holdfast add` edits. If they are TOML, its edits must leave TOML.
-#include "appliance/setup/add/config_document.h"
+#include "appliance/cli/setup/add/config_document.h"
 #include "crypto/bytes.h"
 #include "forwarder/settings/config_table.h"
 #include "spool/base/check.h"

@@ -1,5 +1,5 @@
 // Any bytes as a configuration file, as a key file, and as the words of which one is made.
-#include "appliance/config/config_file.h"
+#include "appliance/service/config/config_file.h"
 #include "crypto/key_slot.h"
 #include "crypto/secret.h"
 #include "forwarder/settings/quantity.h"

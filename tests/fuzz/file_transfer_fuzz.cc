@@ -1,7 +1,7 @@
 // Any bytes as the saved progress of a large file. What is accepted is read back as it is written, and makes a piece
 // that a target can parse. The same bytes are also read as the answer to a closing piece.
-#include "appliance/sources/directory/drop/file_transfer.h"
-#include "appliance/sources/directory/drop/join_answers.h"
+#include "appliance/intake/sources/directory/drop/file_transfer.h"
+#include "appliance/intake/sources/directory/drop/join_answers.h"
 #include "spool/base/check.h"
 #include "tests/fuzz/fuzz_case.h"
 

@@ -1,9 +1,9 @@
 // Any bytes as the lines of a fleet file, and as a health report. What is read can be shown, and survives being written
 // again.
-#include "appliance/fleet/fleet_file.h"
-#include "appliance/fleet/fleet_text.h"
-#include "appliance/fleet/fleet_web.h"
 #include "appliance/gateway/custody/site_accounts.h"
+#include "appliance/gateway/fleet/fleet_file.h"
+#include "appliance/gateway/fleet/fleet_text.h"
+#include "appliance/gateway/fleet/fleet_web.h"
 #include "crypto/digest.h"
 #include "forwarder/bundle/health_report.h"
 #include "spool/base/check.h"

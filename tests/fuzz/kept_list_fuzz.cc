@@ -1,5 +1,5 @@
 // Any bytes as a list of kept files, and with a valid checksum as one of its blocks. What is accepted survives a save.
-#include "appliance/sources/directory/kept/kept_list.h"
+#include "appliance/intake/sources/directory/kept/kept_list.h"
 
 #include "spool/base/check.h"
 #include "spool/fs/state_frame.h"

@@ -1,5 +1,5 @@
 // Any bytes, with a valid checksum, as a slot of the loss file. The store opens it, and reads back what it saves.
-#include "appliance/status/loss_store.h"
+#include "appliance/service/status/loss_store.h"
 #include "crypto/digest.h"
 #include "spool/base/check.h"
 #include "tests/fuzz/fuzz_case.h"

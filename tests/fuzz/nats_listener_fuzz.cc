@@ -4,9 +4,9 @@
 #include <vector>
 
 #include "appliance/base/json.h"
-#include "appliance/sources/nats/listener/command_reader.h"
-#include "appliance/sources/nats/listener/reply_inboxes.h"
-#include "appliance/sources/nats/listener/stream_replies.h"
+#include "appliance/intake/sources/nats/listener/command_reader.h"
+#include "appliance/intake/sources/nats/listener/reply_inboxes.h"
+#include "appliance/intake/sources/nats/listener/stream_replies.h"
 #include "crypto/text.h"
 #include "forwarder/clients/nats/nats_headers.h"
 #include "spool/base/check.h"

@@ -1,7 +1,7 @@
 // Any bytes as the body of an authentic reply of kind 7, as a health report with a request, as its progress, as a
 // device's open messages, and as an outbox file.
-#include "appliance/outbox/site_messages.h"
-#include "appliance/sources/gateway/open_messages.h"
+#include "appliance/gateway/outbox/site_messages.h"
+#include "appliance/intake/sources/gateway/open_messages.h"
 #include "forwarder/bundle/health_report.h"
 #include "forwarder/bundle/reply.h"
 #include "spool/base/check.h"

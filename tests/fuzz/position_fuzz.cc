@@ -1,7 +1,7 @@
 // Any bytes, with a valid checksum, as a followed file's position. One that is accepted encodes to the same bytes and
 // can be searched. The bytes are also read as a followed file, whose rows must not depend on the size of a batch.
-#include "appliance/sources/directory/files/row_reader.h"
-#include "appliance/sources/directory/follow/known_rows.h"
+#include "appliance/intake/sources/directory/files/row_reader.h"
+#include "appliance/intake/sources/directory/follow/known_rows.h"
 #include "spool/base/check.h"
 #include "tests/fuzz/fuzz_case.h"
 #include "tests/fuzz/long_run.h"

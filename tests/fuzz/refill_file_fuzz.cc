@@ -1,6 +1,6 @@
 // Any bytes, with a valid checksum, as a slot of the refills' file. What is accepted is read back as it is written.
-#include "appliance/refill/refill_file.h"
-#include "appliance/status/refill_answer.h"
+#include "appliance/service/refill/refill_file.h"
+#include "appliance/service/status/refill_answer.h"
 #include "crypto/digest.h"
 #include "spool/base/check.h"
 #include "tests/fuzz/fuzz_case.h"

@@ -2,7 +2,7 @@
 // bounded, has only CRLF line ends, ends at its first empty line, and is not changed by a second pass.
 #include <algorithm>
 
-#include "appliance/http/request_head.h"
+#include "appliance/base/http/request_head.h"
 #include "spool/base/check.h"
 #include "tests/fuzz/fuzz_case.h"
 

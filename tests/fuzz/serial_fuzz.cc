@@ -1,7 +1,7 @@
 // Any bytes from a serial port. Each line stood between two line endings, however the bytes arrive.
 #include <vector>
 
-#include "appliance/setup/serial_lines.h"
+#include "appliance/cli/setup/serial_lines.h"
 #include "crypto/bytes.h"
 #include "spool/base/check.h"
 #include "tests/fuzz/fuzz_case.h"

@@ -3,12 +3,12 @@
 // after it.
 #include "appliance/intake/state/source_state.h"
 
+#include "appliance/intake/sources/directory/drop/claim_subjects.h"
+#include "appliance/intake/sources/directory/files/unstored_claims.h"
+#include "appliance/intake/sources/mqtt/listener/listener_sessions.h"
+#include "appliance/intake/sources/mqtt/subscriber/subscriber_session.h"
+#include "appliance/intake/sources/nats/removal_watch.h"
 #include "appliance/intake/state/source_ids.h"
-#include "appliance/sources/directory/drop/claim_subjects.h"
-#include "appliance/sources/directory/files/unstored_claims.h"
-#include "appliance/sources/mqtt/listener/listener_sessions.h"
-#include "appliance/sources/mqtt/subscriber/subscriber_session.h"
-#include "appliance/sources/nats/removal_watch.h"
 #include "crypto/digest.h"
 #include "spool/base/check.h"
 #include "tests/fuzz/fuzz_case.h"

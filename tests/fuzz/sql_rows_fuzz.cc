@@ -5,9 +5,9 @@
 #include "forwarder/targets/sql/checks/sql_rename_watch.h"
 #include "forwarder/targets/sql/checks/sql_unmapped.h"
 #include "forwarder/targets/sql/model/sql_items.h"
-#include "forwarder/time/sql_local_time.h"
-#include "forwarder/time/sql_time_format.h"
-#include "forwarder/time/sql_time_parser.h"
+#include "forwarder/time/local_time.h"
+#include "forwarder/time/time_format.h"
+#include "forwarder/time/time_parser.h"
 #include "spool/base/ascii.h"
 #include "spool/record/non_finite.h"
 #include "spool/record/payload_field.h"
@@ -42,8 +42,8 @@ extern "C" int LLVMFuzzerTestOneInput(const std::uint8_t* data, std::size_t size
   const std::string line = first.lines();
   second.read_line(std::string_view(line).substr(0, line.find('\n')));
   CHECK(second.lines() == line && line.empty() != is_utf8(text));
-  const auto format = SqlTimeFormat::parse(take_until(text, "\n"));
+  const auto format = TimeFormat::parse(take_until(text, "\n"));
   if (const auto time = format ? format->read(text) : std::nullopt)
-    CHECK(parse_written_time(*time).has_value() && SqlLocalZone().to_utc(*time, false).ok());
+    CHECK(parse_written_time(*time).has_value() && LocalZone().to_utc(*time, false).ok());
   return 0;
 }

@@ -5,7 +5,7 @@
 #include "forwarder/targets/sql/model/sql_dialect.h"
 #include "forwarder/targets/sql/model/sql_fit.h"
 #include "forwarder/targets/sql/model/sql_time.h"
-#include "forwarder/time/sql_time_parser.h"
+#include "forwarder/time/time_parser.h"
 #include "spool/base/check.h"
 #include "spool/record/payload_field.h"
 #include "tests/fuzz/fuzz_case.h"

@@ -22,7 +22,8 @@ def prefixes() -> dict[str, tuple[str, ...]]:
 
 
 def feature_of(path: str) -> str:
-    return next((name for name, paths in prefixes().items() if path.startswith(paths)), CORE)
+    matches = [(len(prefix), name) for name, paths in prefixes().items() for prefix in paths if path.startswith(prefix)]
+    return max(matches, default=(0, CORE))[1]
 
 
 def findings() -> Iterator[str]:

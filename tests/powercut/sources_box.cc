@@ -20,10 +20,10 @@
 #include <thread>
 
 #include "appliance/intake/intake.h"
-#include "appliance/sources/directory/drop/directory_source.h"
-#include "appliance/sources/directory/follow/follow_source.h"
-#include "appliance/sources/mqtt/listener/listener_client.h"
-#include "appliance/sources/nats/listener/nats_peer.h"
+#include "appliance/intake/sources/directory/drop/directory_source.h"
+#include "appliance/intake/sources/directory/follow/follow_source.h"
+#include "appliance/intake/sources/mqtt/listener/listener_client.h"
+#include "appliance/intake/sources/nats/listener/nats_peer.h"
 #include "crypto/digest.h"
 #include "crypto/text.h"
 #include "spool/fs/path.h"

@@ -10,7 +10,7 @@
 #include <filesystem>
 #include <fstream>
 
-#include "appliance/control/control_client.h"
+#include "appliance/service/control/control_client.h"
 #include "spool/base/check.h"
 #include "spool/fs/file_system.h"
 #include "tests/support/patience.h"

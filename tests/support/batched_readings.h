@@ -5,8 +5,8 @@
 
 #include <fstream>
 
-#include "appliance/config/config_file.h"
-#include "appliance/demo/readings.h"
+#include "appliance/cli/demo/readings.h"
+#include "appliance/service/config/config_file.h"
 #include "forwarder/delivery/forwarder.h"
 #include "tests/support/net/tcp_relay.h"
 #include "tests/support/servers/s3_stub.h"

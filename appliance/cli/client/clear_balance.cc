@@ -6,10 +6,10 @@
 #include <set>
 #include <utility>
 
-#include "appliance/fleet/balance_text.h"
+#include "appliance/gateway/fleet/balance_text.h"
 #include "appliance/gateway/fleet_notes.h"
-#include "appliance/status/status_answer.h"
-#include "appliance/terminal/terminal_text.h"
+#include "appliance/service/status/status_answer.h"
+#include "appliance/service/terminal/terminal_text.h"
 
 namespace holdfast {
 namespace {

@@ -5,8 +5,8 @@
 #include <string>
 
 #include "appliance/base/json.h"
-#include "appliance/config/gateway_config.h"
-#include "appliance/fleet/fleet_view.h"
+#include "appliance/gateway/fleet/fleet_view.h"
+#include "appliance/service/config/gateway_config.h"
 
 namespace holdfast {
 

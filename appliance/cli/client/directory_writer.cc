@@ -2,8 +2,8 @@
 
 #include <sys/stat.h>
 
-#include "appliance/carry/carry_user.h"
 #include "appliance/cli/client/respondent.h"
+#include "appliance/service/carry/carry_user.h"
 
 namespace holdfast {
 

@@ -3,7 +3,7 @@
 
 #include <string>
 
-#include "appliance/config/config.h"
+#include "appliance/service/config/config.h"
 
 namespace holdfast {
 

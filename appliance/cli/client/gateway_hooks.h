@@ -8,7 +8,7 @@
 
 #include "appliance/base/json.h"
 #include "appliance/cli/client/verbs.h"
-#include "appliance/config/any_config.h"
+#include "appliance/service/config/any_config.h"
 #include "spool/spool.h"
 
 namespace holdfast {

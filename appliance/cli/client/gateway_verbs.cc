@@ -7,21 +7,21 @@
 #include <algorithm>
 #include <sstream>
 
-#include "appliance/balance/site_losses.h"
 #include "appliance/base/exit_code.h"
 #include "appliance/cli/client/clear_balance.h"
 #include "appliance/cli/client/gateway_hooks.h"
 #include "appliance/cli/client/session.h"
-#include "appliance/config/config_sections.h"
-#include "appliance/config/gateway_config.h"
-#include "appliance/control/commands.h"
+#include "appliance/gateway/balance/site_losses.h"
+#include "appliance/gateway/outbox/outbox_summary.h"
 #include "appliance/gateway/refill/request_views.h"
 #include "appliance/gateway/service/gateway_check.h"
 #include "appliance/gateway/status/gateway_losses.h"
-#include "appliance/outbox/outbox_summary.h"
-#include "appliance/status/status_answer.h"
-#include "appliance/status/status_text.h"
-#include "appliance/terminal/console.h"
+#include "appliance/service/config/config_sections.h"
+#include "appliance/service/config/gateway_config.h"
+#include "appliance/service/control/commands.h"
+#include "appliance/service/status/status_answer.h"
+#include "appliance/service/status/status_text.h"
+#include "appliance/service/terminal/console.h"
 
 namespace holdfast {
 namespace {

@@ -7,13 +7,13 @@
 
 #include "appliance/cli/client/report.h"
 #include "appliance/cli/client/session.h"
-#include "appliance/control/commands.h"
-#include "appliance/control/disk_guard.h"
-#include "appliance/control/record_filter.h"
-#include "appliance/terminal/console.h"
-#include "appliance/terminal/data_output.h"
-#include "appliance/terminal/progress_bar.h"
-#include "appliance/terminal/terminal_text.h"
+#include "appliance/service/control/commands.h"
+#include "appliance/service/control/disk_guard.h"
+#include "appliance/service/control/record_filter.h"
+#include "appliance/service/terminal/console.h"
+#include "appliance/service/terminal/data_output.h"
+#include "appliance/service/terminal/progress_bar.h"
+#include "appliance/service/terminal/terminal_text.h"
 #include "crypto/text.h"
 
 namespace holdfast {

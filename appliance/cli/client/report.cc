@@ -6,12 +6,12 @@
 #include <cmath>
 
 #include "appliance/base/quoting.h"
-#include "appliance/control/commands.h"
-#include "appliance/status/refill_answer.h"
-#include "appliance/status/source_notes.h"
-#include "appliance/status/status_text.h"
-#include "appliance/status/uplink_text.h"
-#include "appliance/terminal/terminal_text.h"
+#include "appliance/service/control/commands.h"
+#include "appliance/service/status/refill_answer.h"
+#include "appliance/service/status/source_notes.h"
+#include "appliance/service/status/status_text.h"
+#include "appliance/service/status/uplink_text.h"
+#include "appliance/service/terminal/terminal_text.h"
 #include "forwarder/code.h"
 #include "forwarder/settings/quantity.h"
 

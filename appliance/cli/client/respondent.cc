@@ -10,10 +10,10 @@
 
 #include "appliance/cli/client/saved_alerts.h"
 #include "appliance/cli/client/state_owner.h"
-#include "appliance/config/key_file.h"
-#include "appliance/control/command_progress.h"
-#include "appliance/control/commands.h"
-#include "appliance/terminal/console.h"
+#include "appliance/service/config/key_file.h"
+#include "appliance/service/control/command_progress.h"
+#include "appliance/service/control/commands.h"
+#include "appliance/service/terminal/console.h"
 #include "spool/fs/block_store.h"
 #include "spool/spool_view.h"
 

@@ -14,8 +14,8 @@
 #include <utility>
 
 #include "appliance/base/json.h"
-#include "appliance/config/config.h"
-#include "appliance/control/control_client.h"
+#include "appliance/service/config/config.h"
+#include "appliance/service/control/control_client.h"
 #include "appliance/service/open_spool.h"
 
 namespace holdfast {

@@ -1,6 +1,6 @@
 #include "appliance/cli/client/saved_alerts.h"
 
-#include "appliance/status/target_alerts.h"
+#include "appliance/service/status/target_alerts.h"
 #include "forwarder/target_state.h"
 
 namespace holdfast {

@@ -4,7 +4,7 @@
 #include <vector>
 
 #include "appliance/base/alert.h"
-#include "appliance/config/config.h"
+#include "appliance/service/config/config.h"
 
 namespace holdfast {
 

@@ -10,11 +10,11 @@
 
 #include "appliance/cli/client/gateway_hooks.h"
 #include "appliance/cli/client/source_survey.h"
-#include "appliance/config/any_config.h"
-#include "appliance/control/commands.h"
+#include "appliance/service/config/any_config.h"
+#include "appliance/service/control/commands.h"
 #include "appliance/service/reload.h"
-#include "appliance/terminal/console.h"
-#include "appliance/terminal/progress_bar.h"
+#include "appliance/service/terminal/console.h"
+#include "appliance/service/terminal/progress_bar.h"
 #include "spool/base/ascii.h"
 
 namespace holdfast {

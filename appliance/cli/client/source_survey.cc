@@ -2,8 +2,8 @@
 
 #include <fmt/format.h>
 
-#include "appliance/status/status_text.h"
-#include "appliance/terminal/terminal_text.h"
+#include "appliance/service/status/status_text.h"
+#include "appliance/service/terminal/terminal_text.h"
 #include "forwarder/net/bounded_call.h"
 
 namespace holdfast {

@@ -1,10 +1,10 @@
-// What waits at the sources, for commands that do not run them (rule S2 in appliance/sources/RULES.md).
+// What waits at the sources, for commands that do not run them (rule S2 in appliance/intake/sources/RULES.md).
 #pragma once
 
 #include <string>
 
 #include "appliance/base/json.h"
-#include "appliance/config/config.h"
+#include "appliance/service/config/config.h"
 
 namespace holdfast {
 

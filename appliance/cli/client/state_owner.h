@@ -3,7 +3,7 @@
 
 #include <sys/stat.h>
 
-#include "appliance/config/config.h"
+#include "appliance/service/config/config.h"
 
 namespace holdfast {
 

@@ -10,8 +10,8 @@
 #include "appliance/cli/client/gateway_hooks.h"
 #include "appliance/cli/client/report.h"
 #include "appliance/cli/client/session.h"
-#include "appliance/terminal/console.h"
-#include "appliance/terminal/terminal.h"
+#include "appliance/service/terminal/console.h"
+#include "appliance/service/terminal/terminal.h"
 #include "forwarder/settings/quantity.h"
 
 namespace holdfast {

@@ -2,7 +2,7 @@
 // locks on existing directories, so they create no file and end with their process.
 #pragma once
 
-#include "appliance/config/config.h"
+#include "appliance/service/config/config.h"
 #include "spool/fs/posix_file.h"
 
 namespace holdfast {

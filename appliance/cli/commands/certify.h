@@ -7,7 +7,7 @@
 #include <string>
 
 #include "appliance/base/json.h"
-#include "appliance/config/config.h"
+#include "appliance/service/config/config.h"
 #include "forwarder/certify/certification.h"
 
 namespace holdfast {

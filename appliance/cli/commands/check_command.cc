@@ -7,11 +7,11 @@
 
 #include "appliance/cli/client/gateway_hooks.h"
 #include "appliance/cli/client/verbs.h"
-#include "appliance/config/disk_limits.h"
-#include "appliance/config/packaged_unit.h"
-#include "appliance/config/service_check.h"
-#include "appliance/config/surroundings.h"
-#include "appliance/terminal/console.h"
+#include "appliance/service/config/disk_limits.h"
+#include "appliance/service/config/packaged_unit.h"
+#include "appliance/service/config/service_check.h"
+#include "appliance/service/config/surroundings.h"
+#include "appliance/service/terminal/console.h"
 #include "spool/fs/syncfs_support.h"
 
 namespace holdfast {

@@ -2,10 +2,10 @@
 
 #include <memory>
 
+#include "appliance/base/http/listen_address.h"
+#include "appliance/cli/demo/demo.h"
+#include "appliance/cli/demo/web_demo.h"
 #include "appliance/cli/tree/command_tree.h"
-#include "appliance/demo/demo.h"
-#include "appliance/demo/web_demo.h"
-#include "appliance/http/listen_address.h"
 
 namespace holdfast {
 

@@ -5,10 +5,10 @@
 #include "appliance/cli/commands/setup_commands.h"
 #include "appliance/cli/tree/command_tree.h"
 #include "appliance/cli/tree/gateway_config_option.h"
-#include "appliance/config/any_config.h"
 #include "appliance/gateway/service/custody_gateway.h"
 #include "appliance/gateway/service/gateway_service.h"
-#include "appliance/terminal/console.h"
+#include "appliance/service/config/any_config.h"
+#include "appliance/service/terminal/console.h"
 
 namespace holdfast {
 

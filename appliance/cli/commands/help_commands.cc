@@ -7,7 +7,7 @@
 #include "appliance/cli/tree/command_tree.h"
 #include "appliance/cli/tree/completion.h"
 #include "appliance/cli/tree/usage_error.h"
-#include "appliance/terminal/console.h"
+#include "appliance/service/terminal/console.h"
 
 namespace holdfast {
 namespace {

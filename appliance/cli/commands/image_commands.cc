@@ -9,9 +9,9 @@
 #include "appliance/base/systemd.h"
 #include "appliance/cli/commands/image_prepare.h"
 #include "appliance/cli/tree/command_tree.h"
-#include "appliance/config/disk_limits.h"
-#include "appliance/terminal/console.h"
-#include "appliance/terminal/terminal.h"
+#include "appliance/service/config/disk_limits.h"
+#include "appliance/service/terminal/console.h"
+#include "appliance/service/terminal/terminal.h"
 
 namespace holdfast {
 namespace {

@@ -10,7 +10,7 @@
 #include <filesystem>
 #include <set>
 
-#include "appliance/config/installation.h"
+#include "appliance/service/config/installation.h"
 #include "spool/fs/posix_path.h"
 
 namespace holdfast {

@@ -4,8 +4,8 @@
 
 #include <string>
 
-#include "appliance/config/config.h"
-#include "appliance/setup/device_identity.h"
+#include "appliance/cli/setup/device_identity.h"
+#include "appliance/service/config/config.h"
 #include "spool/fs/posix_file.h"
 
 namespace holdfast {

@@ -8,9 +8,9 @@
 
 #include "appliance/base/locked_file.h"
 #include "appliance/cli/client/respondent.h"
+#include "appliance/cli/setup/state_entries.h"
 #include "appliance/intake/state/imaged_source.h"
-#include "appliance/setup/state_entries.h"
-#include "appliance/terminal/terminal.h"
+#include "appliance/service/terminal/terminal.h"
 #include "forwarder/settings/quantity.h"
 #include "spool/stored_facts.h"
 

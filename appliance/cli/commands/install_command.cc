@@ -14,10 +14,10 @@
 
 #include "appliance/base/exit_code.h"
 #include "appliance/cli/commands/setup_commands.h"
-#include "appliance/config/any_config.h"
-#include "appliance/config/disk_limits.h"
-#include "appliance/install/install.h"
-#include "appliance/terminal/console.h"
+#include "appliance/cli/install/install.h"
+#include "appliance/service/config/any_config.h"
+#include "appliance/service/config/disk_limits.h"
+#include "appliance/service/terminal/console.h"
 #include "spool/fs/posix_file.h"
 
 namespace holdfast {

@@ -2,10 +2,10 @@
 
 #include "appliance/base/exit_code.h"
 #include "appliance/cli/tree/command_tree.h"
-#include "appliance/config/any_config.h"
-#include "appliance/config/service_check.h"
-#include "appliance/notify/notify_trial.h"
-#include "appliance/terminal/console.h"
+#include "appliance/service/config/any_config.h"
+#include "appliance/service/config/service_check.h"
+#include "appliance/service/notify/notify_trial.h"
+#include "appliance/service/terminal/console.h"
 
 namespace holdfast {
 namespace {

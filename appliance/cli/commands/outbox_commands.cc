@@ -10,15 +10,15 @@
 #include <set>
 #include <thread>
 
+#include "appliance/cli/setup/send.h"
 #include "appliance/cli/tree/gateway_config_option.h"
-#include "appliance/config/gateway_config.h"
 #include "appliance/gateway/devices/device_table.h"
-#include "appliance/outbox/outbox.h"
-#include "appliance/outbox/outbox_directory.h"
-#include "appliance/setup/send.h"
-#include "appliance/status/status_text.h"
-#include "appliance/terminal/console.h"
-#include "appliance/terminal/terminal_text.h"
+#include "appliance/gateway/outbox/outbox.h"
+#include "appliance/gateway/outbox/outbox_directory.h"
+#include "appliance/service/config/gateway_config.h"
+#include "appliance/service/status/status_text.h"
+#include "appliance/service/terminal/console.h"
+#include "appliance/service/terminal/terminal_text.h"
 #include "forwarder/encoding/utc_time.h"
 #include "forwarder/settings/quantity.h"
 #include "spool/fs/posix_file.h"

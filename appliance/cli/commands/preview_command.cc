@@ -7,11 +7,11 @@
 #include <set>
 
 #include "appliance/cli/commands/setup_commands.h"
+#include "appliance/cli/setup/preview.h"
 #include "appliance/cli/tree/command_tree.h"
-#include "appliance/config/any_config.h"
-#include "appliance/setup/preview.h"
-#include "appliance/terminal/console.h"
-#include "appliance/terminal/terminal_text.h"
+#include "appliance/service/config/any_config.h"
+#include "appliance/service/terminal/console.h"
+#include "appliance/service/terminal/terminal_text.h"
 
 namespace holdfast {
 namespace {

@@ -5,14 +5,14 @@
 #include <algorithm>
 #include <set>
 
-#include "appliance/config/config_sections.h"
-#include "appliance/config/gateway_config.h"
 #include "appliance/gateway/fleet_notes.h"
+#include "appliance/gateway/outbox/outbox_directory.h"
 #include "appliance/gateway/refill/refill_targets.h"
 #include "appliance/gateway/refill/request_store.h"
-#include "appliance/outbox/outbox_directory.h"
-#include "appliance/refill/refill_rules.h"
-#include "appliance/terminal/terminal_text.h"
+#include "appliance/service/config/config_sections.h"
+#include "appliance/service/config/gateway_config.h"
+#include "appliance/service/refill/refill_rules.h"
+#include "appliance/service/terminal/terminal_text.h"
 #include "forwarder/refill_claims.h"
 
 namespace holdfast {

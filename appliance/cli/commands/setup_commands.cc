@@ -11,12 +11,12 @@
 #include <memory>
 
 #include "appliance/cli/client/session.h"
+#include "appliance/cli/setup/add/add.h"
+#include "appliance/cli/setup/init.h"
+#include "appliance/cli/setup/send.h"
 #include "appliance/cli/tree/command_tree.h"
-#include "appliance/control/commands.h"
-#include "appliance/setup/add/add.h"
-#include "appliance/setup/init.h"
-#include "appliance/setup/send.h"
-#include "appliance/terminal/console.h"
+#include "appliance/service/control/commands.h"
+#include "appliance/service/terminal/console.h"
 #include "spool/base/ascii.h"
 
 namespace holdfast {

@@ -1,8 +1,8 @@
 // Set-up commands that are defined in one file and added to the tree in another.
 #pragma once
 
+#include "appliance/cli/setup/send.h"
 #include "appliance/cli/tree/command_tree.h"
-#include "appliance/setup/send.h"
 
 namespace holdfast {
 

@@ -4,9 +4,9 @@
 #include <utility>
 
 #include "appliance/cli/client/gateway_hooks.h"
-#include "appliance/config/config_file.h"
 #include "appliance/gateway/fleet_notes.h"
-#include "appliance/terminal/console.h"
+#include "appliance/service/config/config_file.h"
+#include "appliance/service/terminal/console.h"
 
 namespace holdfast {
 namespace {

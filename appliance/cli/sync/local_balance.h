@@ -5,8 +5,8 @@
 #include <memory>
 #include <string>
 
-#include "appliance/config/gateway_config.h"
 #include "appliance/gateway/custody/hub_balance.h"
+#include "appliance/service/config/gateway_config.h"
 
 namespace holdfast {
 

@@ -9,10 +9,10 @@
 #include <vector>
 
 #include "appliance/base/worker.h"
-#include "appliance/carry/carry_user.h"
 #include "appliance/cli/client/session.h"
 #include "appliance/cli/sync/local_balance.h"
 #include "appliance/gateway/custody/bundle_source.h"
+#include "appliance/service/carry/carry_user.h"
 #include "appliance/service/open_spool.h"
 
 namespace holdfast {

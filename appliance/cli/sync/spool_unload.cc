@@ -12,7 +12,7 @@
 #include "appliance/cli/sync/sync_tracker.h"
 #include "appliance/cli/sync/sync_user.h"
 #include "appliance/gateway/service/carried_messages.h"
-#include "appliance/terminal/terminal_text.h"
+#include "appliance/service/terminal/terminal_text.h"
 
 namespace holdfast {
 namespace {

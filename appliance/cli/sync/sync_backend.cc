@@ -4,7 +4,7 @@
 
 #include "appliance/cli/client/sync_locks.h"
 #include "appliance/cli/sync/sync_user.h"
-#include "appliance/terminal/console.h"
+#include "appliance/service/terminal/console.h"
 
 namespace holdfast {
 namespace {

@@ -4,8 +4,8 @@
 #include <array>
 
 #include "appliance/base/alert_code.h"
-#include "appliance/status/refill_answer.h"
-#include "appliance/status/uplink_text.h"
+#include "appliance/service/status/refill_answer.h"
+#include "appliance/service/status/uplink_text.h"
 
 namespace holdfast {
 namespace {

@@ -8,7 +8,7 @@
 #include <vector>
 
 #include "appliance/base/json.h"
-#include "appliance/status/byte_progress.h"
+#include "appliance/service/status/byte_progress.h"
 #include "forwarder/delivery/state/forwarder_status.h"
 
 namespace holdfast {

@@ -8,7 +8,7 @@
 #include <utility>
 
 #include "appliance/cli/client/report.h"
-#include "appliance/status/uplink_text.h"
+#include "appliance/service/status/uplink_text.h"
 #include "forwarder/code.h"
 #include "forwarder/settings/login_files.h"
 #include "forwarder/settings/quantity.h"

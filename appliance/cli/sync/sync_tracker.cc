@@ -6,7 +6,7 @@
 #include <cmath>
 #include <utility>
 
-#include "appliance/terminal/progress_bar.h"
+#include "appliance/service/terminal/progress_bar.h"
 #include "forwarder/certificate_fault.h"
 #include "forwarder/settings/quantity.h"
 

@@ -11,8 +11,8 @@
 #include "appliance/cli/tree/config_path.h"
 #include "appliance/cli/tree/grouped_help.h"
 #include "appliance/cli/tree/usage_error.h"
-#include "appliance/config/any_config.h"
-#include "appliance/terminal/console.h"
+#include "appliance/service/config/any_config.h"
+#include "appliance/service/terminal/console.h"
 
 namespace holdfast {
 namespace {

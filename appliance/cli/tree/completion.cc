@@ -6,9 +6,9 @@
 #include <vector>
 
 #include "appliance/cli/tree/config_path.h"
-#include "appliance/config/any_config.h"
-#include "appliance/config/config_file.h"
-#include "appliance/control/record_filter.h"
+#include "appliance/service/config/any_config.h"
+#include "appliance/service/config/config_file.h"
+#include "appliance/service/control/record_filter.h"
 #include "spool/base/ascii.h"
 
 namespace holdfast {

@@ -7,7 +7,7 @@
 #include <string_view>
 
 #include "appliance/cli/tree/command_tree.h"
-#include "appliance/control/commands.h"
+#include "appliance/service/control/commands.h"
 
 namespace holdfast {
 

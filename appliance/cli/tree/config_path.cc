@@ -5,8 +5,8 @@
 
 #include <cerrno>
 
-#include "appliance/config/any_config.h"
-#include "appliance/terminal/console.h"
+#include "appliance/service/config/any_config.h"
+#include "appliance/service/terminal/console.h"
 
 namespace holdfast {
 namespace {

@@ -8,10 +8,10 @@
 #include <string>
 #include <vector>
 
+#include "appliance/cli/setup/init_plan.h"
 #include "appliance/cli/tree/config_path.h"
-#include "appliance/setup/init_plan.h"
-#include "appliance/terminal/console.h"
-#include "appliance/terminal/terminal_text.h"
+#include "appliance/service/terminal/console.h"
+#include "appliance/service/terminal/terminal_text.h"
 
 namespace holdfast {
 namespace {

@@ -5,7 +5,7 @@
 #include <algorithm>
 #include <vector>
 
-#include "appliance/terminal/terminal_text.h"
+#include "appliance/service/terminal/terminal_text.h"
 #include "forwarder/settings/suggest.h"
 
 namespace holdfast {

@@ -4,7 +4,7 @@
 #include <utility>
 
 #include "appliance/base/progress.h"
-#include "appliance/status/spool_use.h"
+#include "appliance/service/status/spool_use.h"
 #include "crypto/text.h"
 #include "forwarder/uplink/target_link.h"
 #include "spool/record/copy_key.h"

@@ -4,9 +4,9 @@
 #include <memory>
 #include <vector>
 
-#include "appliance/config/gateway_config.h"
 #include "appliance/gateway/custody/bundle_inbox.h"
 #include "appliance/intake/intake.h"
+#include "appliance/service/config/gateway_config.h"
 
 namespace holdfast {
 

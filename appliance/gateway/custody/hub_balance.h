@@ -1,5 +1,5 @@
-// The part of the balance that only a hub's spool knows (appliance/balance/RULES.md): it gives out marks, checks those
-// of reports, counts what the spool holds of each site, and writes the result to the fleet's store.
+// The part of the balance that only a hub's spool knows (appliance/gateway/balance/RULES.md): it gives out marks,
+// checks those of reports, counts what the spool holds of each site, and writes the result to the fleet's store.
 //
 // Its file is <state_dir>/custody/accounts.state. If a run cannot be saved there, records are still stored, and the
 // next run reports them as unaccounted. delivered.json beside it tells where the refill after a restore begins (K7).
@@ -18,9 +18,9 @@
 #include <stop_token>
 #include <string>
 
-#include "appliance/fleet/fleet_service.h"
 #include "appliance/gateway/custody/site_accounts.h"
 #include "appliance/gateway/devices/authenticator.h"
+#include "appliance/gateway/fleet/fleet_service.h"
 #include "spool/spool.h"
 
 namespace holdfast {

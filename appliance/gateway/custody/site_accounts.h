@@ -1,5 +1,5 @@
-// What a hub's spool has taken from each device, and the marks that its receipts have had (appliance/balance/RULES.md,
-// B3). Pure. Threads: one at a time.
+// What a hub's spool has taken from each device, and the marks that its receipts have had
+// (appliance/gateway/balance/RULES.md, B3). Pure. Threads: one at a time.
 //
 // A *position* is the number of records that the spool has ever taken. It is durable with those records, so it decides
 // exactly whether a mark is part of this spool's history. The counts by device are saved only now and then. They give
@@ -13,7 +13,7 @@
 #include <string>
 #include <vector>
 
-#include "appliance/balance/balance_entry.h"
+#include "appliance/gateway/balance/balance_entry.h"
 
 namespace holdfast {
 

@@ -15,7 +15,7 @@
 #include <string_view>
 #include <utility>
 
-#include "appliance/config/gateway_config.h"
+#include "appliance/service/config/gateway_config.h"
 #include "forwarder/bundle/part.h"
 
 namespace holdfast {

@@ -4,9 +4,9 @@
 
 #include <algorithm>
 
-#include "appliance/fleet/fleet_text.h"
-#include "appliance/refill/refill_rules.h"
-#include "appliance/status/status_text.h"
+#include "appliance/gateway/fleet/fleet_text.h"
+#include "appliance/service/refill/refill_rules.h"
+#include "appliance/service/status/status_text.h"
 
 namespace holdfast {
 namespace {

@@ -6,7 +6,7 @@
 #include <string>
 #include <vector>
 
-#include "appliance/fleet/fleet_view.h"
+#include "appliance/gateway/fleet/fleet_view.h"
 #include "appliance/gateway/refill/site_requests.h"
 
 namespace holdfast {

@@ -2,7 +2,7 @@
 
 #include <algorithm>
 
-#include "appliance/refill/refill_rules.h"
+#include "appliance/service/refill/refill_rules.h"
 #include "spool/record/subject.h"
 
 namespace holdfast {

@@ -6,8 +6,8 @@
 #include <string_view>
 #include <vector>
 
-#include "appliance/config/config.h"
 #include "appliance/gateway/refill/site_requests.h"
+#include "appliance/service/config/config.h"
 
 namespace holdfast {
 

@@ -5,11 +5,11 @@
 #include <algorithm>
 #include <set>
 
+#include "appliance/gateway/outbox/outbox_directory.h"
 #include "appliance/gateway/refill/loss_refills.h"
-#include "appliance/outbox/outbox_directory.h"
-#include "appliance/refill/refill_file.h"
-#include "appliance/status/loss_file.h"
-#include "appliance/status/status_text.h"
+#include "appliance/service/refill/refill_file.h"
+#include "appliance/service/status/loss_file.h"
+#include "appliance/service/status/status_text.h"
 
 namespace holdfast {
 

@@ -7,7 +7,7 @@
 #include <vector>
 
 #include "appliance/base/alert.h"
-#include "appliance/fleet/fleet_view.h"
+#include "appliance/gateway/fleet/fleet_view.h"
 #include "appliance/gateway/refill/request_store.h"
 
 namespace holdfast {

@@ -14,12 +14,12 @@
 #include <vector>
 
 #include "appliance/base/worker.h"
-#include "appliance/config/gateway_config.h"
-#include "appliance/fleet/fleet_service.h"
 #include "appliance/gateway/devices/authenticator.h"
+#include "appliance/gateway/fleet/fleet_service.h"
 #include "appliance/gateway/refill/hub_copies.h"
 #include "appliance/gateway/refill/refill_targets.h"
 #include "appliance/gateway/refill/request_store.h"
+#include "appliance/service/config/gateway_config.h"
 #include "forwarder/delivery/state/forwarder_status.h"
 
 namespace holdfast {

@@ -5,8 +5,8 @@
 #include <algorithm>
 #include <utility>
 
-#include "appliance/refill/refill_rules.h"
-#include "appliance/status/status_text.h"
+#include "appliance/service/refill/refill_rules.h"
+#include "appliance/service/status/status_text.h"
 #include "forwarder/refill_claims.h"
 #include "forwarder/settings/quantity.h"
 

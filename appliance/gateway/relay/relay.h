@@ -17,7 +17,6 @@
 #include <string>
 #include <vector>
 
-#include "appliance/config/config.h"
 #include "appliance/gateway/devices/authenticator.h"
 #include "appliance/gateway/relay/early_answers.h"
 #include "appliance/gateway/relay/late_outcomes.h"
@@ -25,6 +24,7 @@
 #include "appliance/gateway/relay/open_jobs.h"
 #include "appliance/gateway/transport/bundle_sink.h"
 #include "appliance/gateway/transport/sink_status.h"
+#include "appliance/service/config/config.h"
 
 namespace holdfast {
 

@@ -14,9 +14,9 @@
 #include <utility>
 #include <vector>
 
-#include "appliance/carry/carry_report.h"
 #include "appliance/gateway/relay/rejection_proof.h"
 #include "appliance/gateway/relay/relay.h"
+#include "appliance/service/carry/carry_report.h"
 
 namespace holdfast {
 

@@ -5,7 +5,7 @@
 #include <algorithm>
 #include <future>
 
-#include "appliance/control/control_server.h"
+#include "appliance/service/control/control_server.h"
 #include "crypto/text.h"
 #include "forwarder/bundle/receipt.h"
 #include "spool/base/error_code.h"

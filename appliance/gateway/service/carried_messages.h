@@ -12,10 +12,10 @@
 #include <utility>
 #include <vector>
 
-#include "appliance/control/control_client.h"
 #include "appliance/gateway/parts/part_receiver.h"
 #include "appliance/gateway/service/gateway_files.h"
 #include "appliance/gateway/transport/bundle_sink.h"
+#include "appliance/service/control/control_client.h"
 
 namespace holdfast {
 

@@ -11,8 +11,8 @@
 
 #include "appliance/base/alert_texts.h"
 #include "appliance/base/worker.h"
-#include "appliance/fleet/fleet_web.h"
 #include "appliance/gateway/custody/bundle_source.h"
+#include "appliance/gateway/fleet/fleet_web.h"
 #include "appliance/gateway/fleet_notes.h"
 #include "appliance/gateway/service/carried_messages.h"
 #include "appliance/gateway/service/gateway_check.h"

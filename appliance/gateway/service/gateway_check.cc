@@ -8,9 +8,9 @@
 #include <filesystem>
 
 #include "appliance/base/notify_config.h"
-#include "appliance/config/surroundings.h"
 #include "appliance/gateway/devices/device_table.h"
 #include "appliance/intake/listener/listener_config.h"
+#include "appliance/service/config/surroundings.h"
 #include "forwarder/bundle/key_files.h"
 #include "forwarder/clients/nats/nats_config.h"
 #include "forwarder/settings/file_keys.h"

@@ -1,7 +1,7 @@
 // `holdfast check` for a gateway: whether the files that its configuration names can be used. Changes nothing.
 #pragma once
 
-#include "appliance/config/gateway_config.h"
+#include "appliance/service/config/gateway_config.h"
 
 namespace holdfast {
 

@@ -13,7 +13,7 @@
 #include <thread>
 
 #include "appliance/base/log.h"
-#include "appliance/control/control_server.h"
+#include "appliance/service/control/control_server.h"
 
 namespace holdfast {
 

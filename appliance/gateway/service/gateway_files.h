@@ -7,8 +7,8 @@
 #include <string>
 
 #include "appliance/base/log.h"
-#include "appliance/config/gateway_config.h"
 #include "appliance/gateway/devices/authenticator.h"
+#include "appliance/service/config/gateway_config.h"
 
 namespace holdfast {
 

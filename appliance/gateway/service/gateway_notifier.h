@@ -9,7 +9,7 @@
 #include <string>
 #include <vector>
 
-#include "appliance/control/notifier.h"
+#include "appliance/service/control/notifier.h"
 
 namespace holdfast {
 

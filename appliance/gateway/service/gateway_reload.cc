@@ -6,8 +6,8 @@
 #include <iterator>
 #include <utility>
 
-#include "appliance/config/config_sections.h"
-#include "appliance/config/writer_name.h"
+#include "appliance/service/config/config_sections.h"
+#include "appliance/service/config/writer_name.h"
 
 namespace holdfast {
 namespace {

@@ -10,7 +10,7 @@
 #include <string>
 #include <vector>
 
-#include "appliance/config/gateway_config.h"
+#include "appliance/service/config/gateway_config.h"
 #include "forwarder/settings/config_values.h"
 
 namespace holdfast {

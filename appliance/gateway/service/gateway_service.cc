@@ -16,7 +16,6 @@
 #include "appliance/base/exit_code.h"
 #include "appliance/base/quoting.h"
 #include "appliance/base/systemd.h"
-#include "appliance/control/commands.h"
 #include "appliance/gateway/fleet_notes.h"
 #include "appliance/gateway/gateway.h"
 #include "appliance/gateway/relay/relay.h"
@@ -29,10 +28,11 @@
 #include "appliance/gateway/status/gateway_assessment.h"
 #include "appliance/gateway/status/gateway_losses.h"
 #include "appliance/gateway/status/gateway_web.h"
+#include "appliance/service/control/commands.h"
 #include "appliance/service/reload.h"
-#include "appliance/status/status_text.h"
-#include "appliance/status/watch.h"
-#include "appliance/web/read_only_server.h"
+#include "appliance/service/status/status_text.h"
+#include "appliance/service/status/watch.h"
+#include "appliance/service/web/read_only_server.h"
 
 namespace holdfast {
 namespace {

@@ -6,8 +6,8 @@
 #include <utility>
 
 #include "appliance/gateway/status/gateway_answer.h"
-#include "appliance/status/assessment.h"
-#include "appliance/status/target_alerts.h"
+#include "appliance/service/status/assessment.h"
+#include "appliance/service/status/target_alerts.h"
 
 namespace holdfast {
 namespace {

@@ -7,7 +7,7 @@
 
 #include "appliance/base/json.h"
 #include "appliance/gateway/gateway.h"
-#include "appliance/status/appliance_status.h"
+#include "appliance/service/status/appliance_status.h"
 
 namespace holdfast {
 

@@ -4,8 +4,8 @@
 
 #include "appliance/gateway/status/gateway_assessment.h"
 #include "appliance/gateway/status/target_waits.h"
-#include "appliance/status/refill_answer.h"
-#include "appliance/status/status_answer.h"
+#include "appliance/service/status/refill_answer.h"
+#include "appliance/service/status/status_answer.h"
 
 namespace holdfast {
 namespace {

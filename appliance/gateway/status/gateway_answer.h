@@ -4,7 +4,7 @@
 #include <string>
 
 #include "appliance/base/json.h"
-#include "appliance/fleet/fleet_view.h"
+#include "appliance/gateway/fleet/fleet_view.h"
 #include "appliance/gateway/gateway.h"
 
 namespace holdfast {

@@ -6,9 +6,9 @@
 #include <functional>
 #include <utility>
 
-#include "appliance/fleet/fleet_text.h"
+#include "appliance/gateway/fleet/fleet_text.h"
 #include "appliance/gateway/status/target_waits.h"
-#include "appliance/status/status_text.h"
+#include "appliance/service/status/status_text.h"
 #include "forwarder/settings/login_files.h"
 #include "forwarder/settings/quantity.h"
 

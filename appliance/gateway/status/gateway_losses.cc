@@ -3,7 +3,7 @@
 #include <filesystem>
 #include <utility>
 
-#include "appliance/status/loss_alerts.h"
+#include "appliance/service/status/loss_alerts.h"
 #include "spool/fs/posix_path.h"
 
 namespace holdfast {

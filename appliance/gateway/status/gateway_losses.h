@@ -11,7 +11,7 @@
 
 #include "appliance/base/locked_file.h"
 #include "appliance/gateway/relay/missed_records.h"
-#include "appliance/status/loss_store.h"
+#include "appliance/service/status/loss_store.h"
 
 namespace holdfast {
 

@@ -5,14 +5,14 @@
 #include <algorithm>
 #include <utility>
 
-#include "appliance/fleet/alert_phrases.h"
-#include "appliance/fleet/fleet_text.h"
-#include "appliance/fleet/fleet_web.h"
+#include "appliance/gateway/fleet/alert_phrases.h"
+#include "appliance/gateway/fleet/fleet_text.h"
+#include "appliance/gateway/fleet/fleet_web.h"
 #include "appliance/gateway/status/gateway_assessment.h"
 #include "appliance/gateway/status/target_waits.h"
-#include "appliance/status/status_text.h"
-#include "appliance/web/page_summary.h"
-#include "appliance/web/read_only_server.h"
+#include "appliance/service/status/status_text.h"
+#include "appliance/service/web/page_summary.h"
+#include "appliance/service/web/read_only_server.h"
 #include "crypto/text.h"
 #include "forwarder/settings/quantity.h"
 

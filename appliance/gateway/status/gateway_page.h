@@ -4,7 +4,7 @@
 #include <string>
 
 #include "appliance/gateway/gateway.h"
-#include "appliance/web/html.h"
+#include "appliance/service/web/html.h"
 
 namespace holdfast {
 

@@ -3,12 +3,12 @@
 #include <set>
 #include <utility>
 
-#include "appliance/fleet/fleet_web.h"
 #include "appliance/gateway/devices/pending_claims.h"
+#include "appliance/gateway/fleet/fleet_web.h"
 #include "appliance/gateway/fleet_notes.h"
 #include "appliance/gateway/parts/part_cache.h"
 #include "appliance/gateway/status/gateway_page.h"
-#include "appliance/web/metric_set.h"
+#include "appliance/service/web/metric_set.h"
 
 namespace holdfast {
 namespace {

@@ -4,7 +4,7 @@
 #include <functional>
 
 #include "appliance/gateway/gateway.h"
-#include "appliance/web/read_only_server.h"
+#include "appliance/service/web/read_only_server.h"
 
 namespace holdfast {
 

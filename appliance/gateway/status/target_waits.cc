@@ -2,7 +2,7 @@
 
 #include <algorithm>
 
-#include "appliance/fleet/alert_phrases.h"
+#include "appliance/gateway/fleet/alert_phrases.h"
 #include "appliance/gateway/relay/target_memory.h"
 #include "crypto/text.h"
 

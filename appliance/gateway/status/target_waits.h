@@ -3,7 +3,7 @@
 
 #include <span>
 
-#include "appliance/fleet/fleet_text.h"
+#include "appliance/gateway/fleet/fleet_text.h"
 #include "appliance/gateway/transport/sink_status.h"
 
 namespace holdfast {

@@ -9,11 +9,11 @@
 #include <mutex>
 #include <thread>
 
+#include "appliance/base/http/http_server.h"
 #include "appliance/base/log.h"
-#include "appliance/config/gateway_config.h"
 #include "appliance/gateway/transport/gateway_readiness.h"
 #include "appliance/gateway/transport/request_server.h"
-#include "appliance/http/http_server.h"
+#include "appliance/service/config/gateway_config.h"
 
 namespace holdfast {
 

@@ -5,7 +5,7 @@
 
 #include <string>
 
-#include "appliance/config/writer_name.h"
+#include "appliance/service/config/writer_name.h"
 #include "forwarder/bundle/roll_call.h"
 
 namespace holdfast {

@@ -13,7 +13,7 @@
 #include <memory>
 #include <mutex>
 
-#include "appliance/http/http_server.h"
+#include "appliance/base/http/http_server.h"
 #include "crypto/key_pair.h"
 
 namespace holdfast {

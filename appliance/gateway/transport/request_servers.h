@@ -6,11 +6,11 @@
 #include <memory>
 #include <vector>
 
+#include "appliance/base/http/http_server.h"
 #include "appliance/base/log.h"
-#include "appliance/config/gateway_config.h"
 #include "appliance/gateway/transport/gateway_readiness.h"
 #include "appliance/gateway/transport/request_server.h"
-#include "appliance/http/http_server.h"
+#include "appliance/service/config/gateway_config.h"
 
 namespace holdfast {
 

@@ -7,8 +7,8 @@
 #include <span>
 #include <vector>
 
-#include "appliance/carry/stick.h"
 #include "appliance/gateway/devices/authenticator.h"
+#include "appliance/service/carry/stick.h"
 #include "forwarder/bundle/receipt.h"
 
 namespace holdfast {

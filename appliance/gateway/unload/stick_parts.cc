@@ -6,8 +6,8 @@
 
 #include <utility>
 
-#include "appliance/carry/carried_lists.h"
 #include "appliance/gateway/unload/earlier_outcomes.h"
+#include "appliance/service/carry/carried_lists.h"
 #include "forwarder/settings/quantity.h"
 
 namespace holdfast {

@@ -8,9 +8,9 @@
 #include <map>
 #include <optional>
 
-#include "appliance/carry/stick.h"
 #include "appliance/gateway/parts/part_receiver.h"
 #include "appliance/gateway/unload/unload_sink.h"
+#include "appliance/service/carry/stick.h"
 
 namespace holdfast {
 

@@ -9,14 +9,14 @@
 #include <set>
 #include <utility>
 
-#include "appliance/carry/carry_user.h"
-#include "appliance/carry/stick.h"
-#include "appliance/config/gateway_config.h"
 #include "appliance/gateway/devices/pending_claims.h"
 #include "appliance/gateway/devices/shared_key_sites.h"
 #include "appliance/gateway/fleet_notes.h"
 #include "appliance/gateway/unload/earlier_outcomes.h"
 #include "appliance/gateway/unload/stick_parts.h"
+#include "appliance/service/carry/carry_user.h"
+#include "appliance/service/carry/stick.h"
+#include "appliance/service/config/gateway_config.h"
 #include "forwarder/encoding/file_piece.h"
 
 namespace holdfast {

@@ -5,8 +5,8 @@
 
 #include <string>
 
-#include "appliance/carry/carry_report.h"
 #include "appliance/gateway/unload/unload_sink.h"
+#include "appliance/service/carry/carry_report.h"
 
 namespace holdfast {
 

@@ -7,9 +7,9 @@
 #include <optional>
 #include <vector>
 
-#include "appliance/carry/carry_user.h"
-#include "appliance/config/gateway_config.h"
 #include "appliance/gateway/relay/stick_delivery.h"
+#include "appliance/service/carry/carry_user.h"
+#include "appliance/service/config/gateway_config.h"
 
 namespace holdfast {
 

@@ -1,4 +1,4 @@
-// Tells input that a listener has missed from input that was only delayed (B9 in appliance/balance/RULES.md).
+// Tells input that a listener has missed from input that was only delayed (B9 in appliance/gateway/balance/RULES.md).
 //
 // A request that is refused for now is remembered by its digest. It is missed unless the producer repeats it in time.
 //

@@ -1,6 +1,6 @@
 #include "appliance/intake/listener/listener_config.h"
 
-#include "appliance/http/certificate_watch.h"
+#include "appliance/base/http/certificate_watch.h"
 #include "appliance/intake/listener/token_file.h"
 #include "forwarder/settings/file_keys.h"
 #include "forwarder/settings/quantity.h"

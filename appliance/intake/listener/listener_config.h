@@ -5,7 +5,7 @@
 #include <span>
 #include <string>
 
-#include "appliance/http/http_server.h"
+#include "appliance/base/http/http_server.h"
 #include "appliance/intake/source_type.h"
 
 namespace holdfast {

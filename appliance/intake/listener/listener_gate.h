@@ -11,8 +11,8 @@
 #include <string>
 #include <vector>
 
-#include "appliance/http/certificate_watch.h"
-#include "appliance/http/http_server.h"
+#include "appliance/base/http/certificate_watch.h"
+#include "appliance/base/http/http_server.h"
 #include "appliance/intake/listener/input_gaps.h"
 #include "appliance/intake/listener/refusal_tally.h"
 #include "appliance/intake/listener/token_file.h"

@@ -13,7 +13,7 @@
 #include <utility>
 #include <vector>
 
-#include "appliance/http/http_server.h"
+#include "appliance/base/http/http_server.h"
 #include "appliance/intake/source.h"
 
 namespace holdfast {

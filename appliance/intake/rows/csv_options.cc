@@ -37,11 +37,11 @@ void read_csv_time_keys(ConfigTable& in, RowTimeOptions& time) {
   in.texts("time", time.columns, csv_name_rule, "is empty; name the columns with the time, or remove the key",
            kMostTimeColumns);
   if (std::string text; in.text("time_format", text, any_text_rule)) {
-    auto format = SqlTimeFormat::parse(text);
+    auto format = TimeFormat::parse(text);
     format ? void(time.format = *std::move(format)) : in.complain("time_format", format.error().text);
   }
   if (std::string text; in.text("time_zone", text, any_text_rule)) {
-    auto zone = SqlLocalZone::load(text);
+    auto zone = LocalZone::load(text);
     zone ? void(time.zone = *std::move(zone)) : in.complain("time_zone", zone.error().text);
   }
   for (const char* key : {"time_format", "time_zone"}) {

@@ -3,7 +3,7 @@
 #include <chrono>
 
 #include "crypto/text.h"
-#include "forwarder/time/sql_time_parser.h"
+#include "forwarder/time/time_parser.h"
 
 namespace holdfast {
 namespace {
@@ -64,8 +64,7 @@ std::uint64_t choose_repeated_time(std::uint64_t first, std::uint64_t second, co
   return first + kRowTimeJitter < order.latest || (is_same_sample(first, order.latest) && moves_on) ? second : first;
 }
 
-std::optional<std::uint64_t> written_row_time(const SqlLocalZone& zone, std::string_view text,
-                                              const RowTimeOrder& order) {
+std::optional<std::uint64_t> written_row_time(const LocalZone& zone, std::string_view text, const RowTimeOrder& order) {
   const WrittenTime written = parse_written_time(text).value_or(WrittenTime());
   const WrittenTimeOfDay time = written.time.value_or(WrittenTimeOfDay());
   if (!written.date || written.before_christ || time.seconds > std::chrono::days(1)) return std::nullopt;

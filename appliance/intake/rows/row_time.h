@@ -7,15 +7,15 @@
 #include <string_view>
 #include <vector>
 
-#include "forwarder/time/sql_local_time.h"
-#include "forwarder/time/sql_time_format.h"
+#include "forwarder/time/local_time.h"
+#include "forwarder/time/time_format.h"
 
 namespace holdfast {
 
 struct RowTimeOptions {
   std::vector<std::string> columns;  // joined with a space; empty if rows have no time
-  std::optional<SqlTimeFormat> format;
-  SqlLocalZone zone;
+  std::optional<TimeFormat> format;
+  LocalZone zone;
 };
 
 // The times of the latest rows, which decide in the hour that a zone repeats. In nanoseconds since 1970.

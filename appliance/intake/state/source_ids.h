@@ -1,5 +1,6 @@
-// Gives each source an id that survives a rename (rule S4 in appliance/sources/RULES.md). The id is the source's first
-// name, with a number if another source has had that id. Keys, state files and default client ids are made from it.
+// Gives each source an id that survives a rename (rule S4 in appliance/intake/sources/RULES.md). The id is the source's
+// first name, with a number if another source has had that id. Keys, state files and default client ids are made from
+// it.
 //
 // The file <state_dir>/source-all+ids.state has the format of source_state.h. Each source has six entries: its id, its
 // name, "current" or "removed", and the three parts of its SourceInput, of which the last two are hashed.

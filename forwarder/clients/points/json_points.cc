@@ -130,13 +130,13 @@ class JsonPoints final : public PointEncoder {
                                            {"nanoseconds", 9},
                                            {"ns", 9}});
     if (std::string text; in.text("time_format", text, any_text_rule)) {
-      auto format = SqlTimeFormat::parse(text);
+      auto format = TimeFormat::parse(text);
       if (!format.ok()) in.complain("time_format", format.error().text);
       if (format.ok()) syntax_.format = *std::move(format);
       if (in.has("time_unit")) in.complain("time_format", "conflicts with time_unit; keep one of them", "time_unit");
     }
     if (std::string name; in.text("time_zone", name, any_text_rule)) {
-      const auto zone = SqlLocalZone::load(name);
+      const auto zone = LocalZone::load(name);
       if (zone.ok()) syntax_.zone = *zone;
       if (!zone.ok()) in.complain("time_zone", zone.error().text);
     }

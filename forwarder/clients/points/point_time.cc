@@ -5,7 +5,7 @@
 #include <string>
 
 #include "crypto/text.h"
-#include "forwarder/time/sql_time_parser.h"
+#include "forwarder/time/time_parser.h"
 #include "spool/base/text_encoding.h"
 
 namespace holdfast {
@@ -41,7 +41,7 @@ Result<std::int64_t> read_unix_point_time(std::optional<std::size_t> fraction_di
                            digits.substr(point));
 }
 
-Result<std::int64_t> read_written_point_time(const SqlLocalZone& zone, std::string_view text) {
+Result<std::int64_t> read_written_point_time(const LocalZone& zone, std::string_view text) {
   const WrittenTime written = parse_written_time(text).value_or(WrittenTime());
   const WrittenTimeOfDay time = written.time.value_or(WrittenTimeOfDay());
   if (!written.date || written.before_christ || time.seconds > std::chrono::days(1))

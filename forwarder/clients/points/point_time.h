@@ -5,8 +5,8 @@
 #include <optional>
 #include <string_view>
 
-#include "forwarder/time/sql_local_time.h"
-#include "forwarder/time/sql_time_format.h"
+#include "forwarder/time/local_time.h"
+#include "forwarder/time/time_format.h"
 #include "spool/due.h"
 
 namespace holdfast {
@@ -19,8 +19,8 @@ std::int64_t distinct_point_time(const DueRecord& record);
 struct PointTimeSyntax {
   // Of a second, in a Unix time. Without it, only seconds of 10 digits and milliseconds of 13 are read.
   std::optional<std::size_t> fraction_digits;
-  std::optional<SqlTimeFormat> format;
-  SqlLocalZone zone;  // of text without an offset
+  std::optional<TimeFormat> format;
+  LocalZone zone;  // of text without an offset
 };
 
 // Reads a producer's time from the years 1970 to 2261. An error's text is the rest of a sentence.

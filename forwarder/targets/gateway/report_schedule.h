@@ -2,7 +2,7 @@
 //
 // It tracks what the gateway knows: the last report that it confirmed, less the records that it has delivered since.
 // The gateway subtracts those itself, so an ordinary delivery is no news. A site's `complete_until` advances only with
-// these reports (B4 in appliance/balance/RULES.md).
+// these reports (B4 in appliance/gateway/balance/RULES.md).
 //
 // Pure; times are monotonic. Threads: one at a time.
 #pragma once

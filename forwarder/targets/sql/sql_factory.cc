@@ -23,7 +23,7 @@
 #include "forwarder/targets/sql/model/sql_schema.h"
 #include "forwarder/targets/sql/model/sql_session.h"
 #include "forwarder/targets/sql/checks/sql_shared_inbox.h"
-#include "forwarder/time/sql_time_parser.h"
+#include "forwarder/time/time_parser.h"
 #include "spool/base/ascii.h"
 #include "spool/record/subject.h"
 
@@ -249,7 +249,7 @@ void read_local_times(ConfigTable& in, SqlTable& table) {
   for (const auto& [name, text] : formats) {
     SqlColumn* column = find_column(table, name);
     const std::string subject = '"' + name + "\" ";
-    auto format = SqlTimeFormat::parse(text);
+    auto format = TimeFormat::parse(text);
     if (column == nullptr) {
       in.complain("time_formats", subject + "is not listed in columns", "columns");
     } else if (!takes_unix_times(*column)) {
@@ -265,7 +265,7 @@ void read_local_times(ConfigTable& in, SqlTable& table) {
   }
   std::string name;
   if (!in.text("time_zone", name, any_text_rule)) return;
-  const auto zone = SqlLocalZone::load(std::string(sql_trimmed(name)));
+  const auto zone = LocalZone::load(std::string(sql_trimmed(name)));
   if (!zone.ok()) return in.complain("time_zone", zone.error().text);
   for (SqlColumn& column : table.columns) column.time_zone = *zone;
 }

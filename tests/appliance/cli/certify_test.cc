@@ -6,7 +6,7 @@
 #include <sstream>
 
 #include "appliance/cli/client/report.h"
-#include "appliance/config/config_file.h"
+#include "appliance/service/config/config_file.h"
 
 namespace holdfast {
 namespace {

@@ -7,10 +7,10 @@
 #include <sstream>
 
 #include "appliance/cli/client/session.h"
-#include "appliance/status/status_answer.h"
-#include "appliance/status/uplink_text.h"
-#include "appliance/terminal/progress_bar.h"
-#include "appliance/terminal/terminal_text.h"
+#include "appliance/service/status/status_answer.h"
+#include "appliance/service/status/uplink_text.h"
+#include "appliance/service/terminal/progress_bar.h"
+#include "appliance/service/terminal/terminal_text.h"
 #include "forwarder/code.h"
 
 namespace holdfast {

@@ -2,8 +2,8 @@
 
 #include <gtest/gtest.h>
 
-#include "appliance/control/commands.h"
-#include "appliance/status/status_answer.h"
+#include "appliance/service/control/commands.h"
+#include "appliance/service/status/status_answer.h"
 #include "tests/support/sim/spool_world.h"
 
 namespace holdfast {

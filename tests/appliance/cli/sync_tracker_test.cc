@@ -2,7 +2,7 @@
 
 #include <gtest/gtest.h>
 
-#include "appliance/status/status_answer.h"
+#include "appliance/service/status/status_answer.h"
 
 namespace holdfast {
 namespace {

@@ -8,12 +8,12 @@
 #include <future>
 #include <numeric>
 
-#include "appliance/control/control_socket.h"
 #include "appliance/gateway/relay/held_subjects.h"
 #include "appliance/gateway/relay/relay_window.h"
 #include "appliance/gateway/relay/target_gate.h"
 #include "appliance/gateway/relay/target_memory.h"
 #include "appliance/gateway/transport/nats_request_server.h"
+#include "appliance/service/control/control_socket.h"
 #include "spool/base/error_code.h"
 #include "tests/appliance/gateway/enrolled.h"
 #include "tests/support/patience.h"

@@ -251,7 +251,7 @@ TEST(CsvSplitter, BlockedFile_GetsTheSettingThatReadsIt) {
 // The time of day in UTC of each row, or "!".
 std::string utc_of(std::string_view day, std::initializer_list<const char*> local_times) {
   CsvOptions options;
-  options.time = {{"Date", "Time"}, *SqlTimeFormat::parse("%d.%m.%Y %H:%M"), *SqlLocalZone::load("Europe/Berlin")};
+  options.time = {{"Date", "Time"}, *TimeFormat::parse("%d.%m.%Y %H:%M"), *LocalZone::load("Europe/Berlin")};
   std::string text = "Time;Date\n", utc;
   for (const char* time : local_times) text.append(time).append(";").append(day) += '\n';
   CsvSplitter splitter = CsvSplitter::open(options, text, true)->value();
@@ -272,7 +272,7 @@ TEST(CsvSplitter, RepeatedHour_IsResolvedByTheOrderOfTheRows) {
 }
 
 TEST(CsvSplitter, RepeatedHour_IsResolvedForAJobWhoseSecondsVary) {
-  const RowTimeOptions options{{}, std::nullopt, *SqlLocalZone::load("Europe/Berlin")};
+  const RowTimeOptions options{{}, std::nullopt, *LocalZone::load("Europe/Berlin")};
   RowTimeOrder order;
   std::string utc;
   for (const std::string time : {"01:00:02", "01:00:03", "02:00:01", "02:00:03", "02:00:02", "02:00:04"})

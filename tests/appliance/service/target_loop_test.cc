@@ -2,7 +2,7 @@
 
 #include <gtest/gtest.h>
 
-#include "appliance/config/config_file.h"
+#include "appliance/service/config/config_file.h"
 #include "appliance/service/deliveries.h"
 #include "tests/support/temporary_directory.h"
 

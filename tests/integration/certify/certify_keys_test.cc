@@ -5,7 +5,7 @@
 
 #include <fstream>
 
-#include "appliance/config/config_file.h"
+#include "appliance/service/config/config_file.h"
 #include "forwarder/certify/certification.h"
 #include "tests/integration/certify/certify_scene.h"
 #include "tests/integration/scene.h"

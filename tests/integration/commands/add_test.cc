@@ -3,7 +3,7 @@
 #include <gtest/gtest.h>
 
 #include "appliance/base/json.h"
-#include "appliance/config/config_file.h"
+#include "appliance/service/config/config_file.h"
 #include "tests/integration/shell.h"
 #include "tests/support/servers/http_stub.h"
 

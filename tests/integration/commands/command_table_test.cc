@@ -4,9 +4,9 @@
 #include <map>
 
 #include "appliance/cli/client/respondent.h"
-#include "appliance/config/config_file.h"
-#include "appliance/control/commands.h"
-#include "appliance/control/control_wire.h"
+#include "appliance/service/config/config_file.h"
+#include "appliance/service/control/commands.h"
+#include "appliance/service/control/control_wire.h"
 #include "spool/base/error_code.h"
 #include "tests/integration/gateway/custody_scene.h"
 #include "tests/support/pattern.h"

@@ -4,7 +4,7 @@
 
 #include <filesystem>
 
-#include "appliance/demo/child_process.h"
+#include "appliance/cli/demo/child_process.h"
 #include "tests/integration/scene.h"
 #include "tests/support/paths.h"
 #include "tests/support/temporary_directory.h"

@@ -11,8 +11,8 @@
 #include <fstream>
 #include <thread>
 
-#include "appliance/control/control_client.h"
-#include "appliance/http/listen_address.h"
+#include "appliance/base/http/listen_address.h"
+#include "appliance/service/control/control_client.h"
 #include "spool/fs/posix_file.h"
 #include "tests/integration/scene.h"
 #include "tests/support/net/http_connection.h"

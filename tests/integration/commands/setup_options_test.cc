@@ -2,7 +2,7 @@
 #include <fmt/format.h>
 #include <gtest/gtest.h>
 
-#include "appliance/config/config_file.h"
+#include "appliance/service/config/config_file.h"
 #include "tests/integration/shell.h"
 
 namespace holdfast {

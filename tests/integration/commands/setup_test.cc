@@ -11,10 +11,10 @@
 #include <sstream>
 #include <thread>
 
+#include "appliance/base/http/listen_address.h"
 #include "appliance/base/json.h"
 #include "appliance/base/quoting.h"
-#include "appliance/config/config_file.h"
-#include "appliance/http/listen_address.h"
+#include "appliance/service/config/config_file.h"
 #include "spool/fs/posix_file.h"
 #include "tests/integration/shell.h"
 #include "tests/support/document.h"

@@ -7,9 +7,9 @@
 #include <algorithm>
 #include <fstream>
 
-#include "appliance/demo/child_process.h"
-#include "appliance/web/history_file.h"
-#include "appliance/web/html.h"
+#include "appliance/cli/demo/child_process.h"
+#include "appliance/service/web/history_file.h"
+#include "appliance/service/web/html.h"
 #include "tests/integration/scene.h"
 #include "tests/support/net/free_port.h"
 #include "tests/support/temporary_directory.h"

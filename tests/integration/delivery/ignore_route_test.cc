@@ -5,8 +5,8 @@
 #include <filesystem>
 #include <fstream>
 
-#include "appliance/config/config_file.h"
-#include "appliance/config/gateway_config.h"
+#include "appliance/service/config/config_file.h"
+#include "appliance/service/config/gateway_config.h"
 #include "tests/integration/gateway/gateway_scene.h"
 #include "tests/support/mosquitto.h"
 #include "tests/support/net/free_port.h"

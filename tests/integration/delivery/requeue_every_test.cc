@@ -1,5 +1,5 @@
 // `[spool] requeue_every`: its rounds and payments at given times, and in a running gateway.
-#include "appliance/config/config_file.h"
+#include "appliance/service/config/config_file.h"
 #include "appliance/service/periodic_requeue.h"
 #include "tests/integration/gateway/custody_scene.h"
 

@@ -11,7 +11,7 @@
 #include <set>
 
 #include "appliance/gateway/devices/pending_claims.h"
-#include "appliance/status/loss_file.h"
+#include "appliance/service/status/loss_file.h"
 #include "forwarder/bundle/part.h"
 #include "forwarder/bundle/receipt.h"
 #include "tests/integration/commands/pseudo_terminal.h"

@@ -120,7 +120,7 @@ TEST_P(RealDownlink, Sync_SucceedsOnlyAfterTheGatewayHasAnswered) {
   EXPECT_TRUE(exits_saying(truck.sync("2s"), 75, "source hub"));
 }
 
-// S1, S2 and S4 of appliance/sources/RULES.md.
+// S1, S2 and S4 of appliance/intake/sources/RULES.md.
 TEST_P(RealDownlink, SourceRules_HoldForABacklogThatExceedsTheSpool_AndAcrossARename) {
   start();
   const auto edit = [&](const std::string& from, const std::string& to) {

@@ -5,8 +5,8 @@
 #include <filesystem>
 #include <fstream>
 
-#include "appliance/fleet/fleet_entry.h"
-#include "appliance/status/loss_file.h"
+#include "appliance/gateway/fleet/fleet_entry.h"
+#include "appliance/service/status/loss_file.h"
 #include "forwarder/bundle/key_files.h"
 #include "tests/support/appliance.h"
 #include "tests/support/paths.h"

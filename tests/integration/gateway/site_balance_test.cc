@@ -1,4 +1,5 @@
-// The balance with real programs: the faults that used to leave `holdfast fleet` at "ok" (appliance/balance/RULES.md).
+// The balance with real programs: the faults that used to leave `holdfast fleet` at "ok"
+// (appliance/gateway/balance/RULES.md).
 #include <fmt/format.h>
 #include <gtest/gtest.h>
 

@@ -1,4 +1,5 @@
-// Which records and faults a site's verdict is about, with real programs (B11, B12 in appliance/balance/RULES.md).
+// Which records and faults a site's verdict is about, with real programs (B11, B12 in
+// appliance/gateway/balance/RULES.md).
 #include <fmt/format.h>
 #include <gtest/gtest.h>
 

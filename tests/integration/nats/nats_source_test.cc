@@ -6,7 +6,7 @@
 #include <filesystem>
 #include <fstream>
 
-#include "appliance/sources/nats/consumer_fit.h"
+#include "appliance/intake/sources/nats/consumer_fit.h"
 #include "tests/integration/scene.h"
 #include "tests/support/patience.h"
 #include "tests/support/polled_value.h"

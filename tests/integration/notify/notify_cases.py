@@ -1,5 +1,5 @@
 #!/usr/bin/env -S python3 -B
-"""Notifications of the real program. tests/appliance/notify has the long waits, on a simulated clock.
+"""Notifications of the real program. tests/appliance/service/notify has the long waits, on a simulated clock.
 
 Usage: notify_cases.py PROGRAM GROUP    runs the functions whose names begin with GROUP; 77 = skipped
 

@@ -5,7 +5,7 @@
 #include <filesystem>
 #include <string_view>
 
-#include "appliance/fleet/fleet_entry.h"
+#include "appliance/gateway/fleet/fleet_entry.h"
 #include "tests/integration/released/released_fixture.h"
 
 namespace holdfast {

@@ -35,7 +35,7 @@ inline PayloadsByKey messages(const std::string& path, int first, int last, cons
   return made;
 }
 
-// The key of a row from the source `gauge`, as appliance/sources/directory/POSITIONS.md specifies it.
+// The key of a row from the source `gauge`, as appliance/intake/sources/directory/POSITIONS.md specifies it.
 inline std::string row_key(const std::string& first_path, const std::string& id, const std::string& payload,
                            int count) {
   return fmt::format("req:test:gauge::/{}:{}-{:08x}#{}", first_path, id, crc32c(as_bytes(payload)), count);

@@ -6,8 +6,8 @@
 #include <fstream>
 #include <set>
 
-#include "appliance/sources/mqtt/subscriber/subscriber_session.h"
-#include "appliance/status/loss_file.h"
+#include "appliance/intake/sources/mqtt/subscriber/subscriber_session.h"
+#include "appliance/service/status/loss_file.h"
 #include "crypto/digest.h"
 #include "spool/fs/file_system.h"
 #include "tests/integration/released/released_fixture.h"

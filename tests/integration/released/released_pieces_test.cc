@@ -4,7 +4,7 @@
 
 #include <set>
 
-#include "appliance/sources/directory/drop/file_transfer.h"
+#include "appliance/intake/sources/directory/drop/file_transfer.h"
 #include "tests/integration/released/staged_fixture.h"
 
 namespace holdfast {

@@ -5,7 +5,7 @@
 #include <array>
 #include <filesystem>
 
-#include "appliance/sources/directory/drop/file_transfer.h"
+#include "appliance/intake/sources/directory/drop/file_transfer.h"
 #include "tests/integration/released/staged_fixture.h"
 
 namespace holdfast {

@@ -1,4 +1,4 @@
-// The rules of appliance/sources/RULES.md, for every type of source, with real servers.
+// The rules of appliance/intake/sources/RULES.md, for every type of source, with real servers.
 #include <sys/mount.h>
 #include <unistd.h>
 
@@ -6,9 +6,9 @@
 #include <memory>
 #include <thread>
 
-#include "appliance/config/config_file.h"
+#include "appliance/intake/sources/registry.h"
 #include "appliance/intake/state/source_state.h"
-#include "appliance/sources/registry.h"
+#include "appliance/service/config/config_file.h"
 #include "tests/integration/sync_device.h"
 #include "tests/support/mosquitto.h"
 #include "tests/support/net/free_port.h"

@@ -6,7 +6,7 @@
 #include <algorithm>
 #include <set>
 
-#include "appliance/config/config_file.h"
+#include "appliance/service/config/config_file.h"
 #include "tests/integration/certify/certify_scene.h"
 #include "tests/integration/gateway/gateway_scene.h"
 #include "tests/support/mosquitto.h"

@@ -2,7 +2,7 @@
 // simulated.
 #include <gtest/gtest.h>
 
-#include "appliance/config/config_file.h"
+#include "appliance/service/config/config_file.h"
 #include "tests/forwarder/targets/oracle_nosql/nosql_proxy.h"
 #include "tests/integration/certify/certify_scene.h"
 #include "tests/integration/scene.h"

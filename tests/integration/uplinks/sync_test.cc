@@ -5,8 +5,8 @@
 #include <future>
 
 #include "appliance/cli/client/source_survey.h"
-#include "appliance/config/config_file.h"
-#include "appliance/config/key_file.h"
+#include "appliance/service/config/config_file.h"
+#include "appliance/service/config/key_file.h"
 #include "tests/integration/sync_device.h"
 
 namespace holdfast {

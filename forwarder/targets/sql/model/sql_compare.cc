@@ -15,7 +15,7 @@
 #include "forwarder/targets/sql/model/sql_dialect.h"
 #include "forwarder/targets/sql/model/sql_name.h"
 #include "forwarder/targets/sql/model/sql_number.h"
-#include "forwarder/time/sql_time_parser.h"
+#include "forwarder/time/time_parser.h"
 #include "spool/base/ascii.h"
 #include "spool/record/payload_field.h"
 

@@ -1,4 +1,4 @@
-// How a table finds and corrects the rows of a refill's copies (K13 and K12 in appliance/refill/RULES.md): the
+// How a table finds and corrects the rows of a refill's copies (K13 and K12 in appliance/service/refill/RULES.md): the
 // statements, and what the operator is told. Pure.
 #pragma once
 

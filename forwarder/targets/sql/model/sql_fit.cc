@@ -9,7 +9,7 @@
 #include "forwarder/targets/sql/model/sql_number.h"
 #include "forwarder/targets/sql/model/sql_time.h"
 #include "forwarder/targets/sql/model/sql_time_literal.h"
-#include "forwarder/time/sql_time_parser.h"
+#include "forwarder/time/time_parser.h"
 #include "spool/base/ascii.h"
 
 namespace holdfast {
@@ -107,7 +107,7 @@ std::optional<std::string> apply_time_zone(const SqlColumn& column, const SqlTyp
   if (type.kind == SqlType::Kind::time && type.zoned && !parse_written_time(text).value_or(WrittenTime()).offset)
     return misfit_text(type, "needs an offset, because time_zone applies only with a date; change the type");
   if (!formatted_text && type.kind != SqlType::Kind::timestamp) return std::nullopt;
-  auto utc = column.time_zone.value_or(SqlLocalZone()).to_utc(text, column.allow_rounding);
+  auto utc = column.time_zone.value_or(LocalZone()).to_utc(text, column.allow_rounding);
   if (!utc) return utc.error().text;
   value = sql_text(*std::move(utc));
   return std::nullopt;

@@ -11,8 +11,8 @@
 #include <vector>
 
 #include "forwarder/clients/subject_template.h"
-#include "forwarder/time/sql_local_time.h"
-#include "forwarder/time/sql_time_format.h"
+#include "forwarder/time/local_time.h"
+#include "forwarder/time/time_format.h"
 #include "spool/base/clock.h"
 #include "spool/record/identity.h"
 
@@ -76,8 +76,8 @@ struct SqlColumn {
   bool may_differ = false;          // between two records about one effect
   // The table's `zones`: what an abbreviation like "PST" means, as an offset like "-08:00".
   std::vector<std::pair<std::string, std::string>> zones{};
-  std::optional<SqlTimeFormat> time_format{};
-  std::optional<SqlLocalZone> time_zone{};  // the table's
+  std::optional<TimeFormat> time_format{};
+  std::optional<LocalZone> time_zone{};  // the table's
   std::vector<SqlColumn> parts{};           // joined
   bool is_optional = false;                 // one of SqlTable::optional_columns
 

@@ -7,7 +7,7 @@
 
 #include "crypto/text.h"
 #include "forwarder/targets/sql/model/sql_number.h"
-#include "forwarder/time/sql_time_parser.h"
+#include "forwarder/time/time_parser.h"
 
 namespace holdfast {
 namespace {

@@ -1,0 +1,132 @@
+#include "appliance/cli/setup/init.h"
+
+#include <pwd.h>
+#include <sys/stat.h>
+#include <unistd.h>
+
+#include <algorithm>
+
+#include "appliance/cli/setup/init_config.h"
+#include "appliance/cli/setup/init_files.h"
+#include "appliance/cli/setup/init_notify.h"
+#include "appliance/cli/setup/next_steps.h"
+#include "appliance/cli/setup/option_error.h"
+#include "appliance/gateway/service/gateway_check.h"
+#include "appliance/service/config/config_file.h"
+#include "appliance/service/config/gateway_config.h"
+#include "appliance/service/config/surroundings.h"
+#include "appliance/service/config/writer_name.h"
+
+namespace holdfast {
+namespace {
+
+constexpr WrittenParts kWholePlan{.sources = true, .target = true};
+
+// Returns the key's id. The configuration comes last, so that it never refers to a missing file.
+Result<std::string> write_files(const InitPlan& plan, NewFiles& files) {
+  HOLDFAST_TRY(add_directories(plan, kWholePlan, files));
+  auto key_id = files.add_key(plan.directory / kInitKeyFile);
+  if (!key_id) return key_id;
+  HOLDFAST_TRY(add_access_files(plan, kWholePlan, files));
+  HOLDFAST_TRY(files.add_file(plan.directory / kInitConfigFile, initial_config(plan), 0644));
+  return key_id;
+}
+
+// As `holdfast check` does. Returns the warnings.
+Result<std::vector<Finding>> check_files(const InitPlan& plan) {
+  LoadedConfig loaded = load_config(plan.directory / kInitConfigFile);
+  if (!loaded.ok()) return option_error(plan, loaded.errors.front());
+  Findings findings;
+  check_surroundings(loaded.config, findings);
+  if (const auto errors = findings.errors(); !errors.empty()) return option_error(plan, errors.front());
+  std::ranges::move(findings.warnings(), std::back_inserter(loaded.warnings));
+  return std::move(loaded.warnings);
+}
+
+// The service reads its files as a member of its group. It owns the target's directory if that is new.
+Result<void> give_to_service(const InitPlan& plan, const NewFiles& files) {
+  const passwd* account = plan.is_service && ::geteuid() == 0 ? ::getpwnam("holdfast") : nullptr;
+  if (account == nullptr) return {};
+  for (const std::filesystem::path& path : files.created()) {
+    std::error_code ignored;
+    const bool is_output = path == plan.out_directory;
+    if (!is_output && std::filesystem::is_directory(path, ignored)) continue;
+    if (path.filename() == kGatewaySpoolKeyFile) continue;  // the unit passes it as a credential
+    const mode_t mode = is_output ? 0755 : path.extension() == ".pub" ? 0644 : 0640;
+    if (::chown(path.c_str(), is_output ? account->pw_uid : 0, account->pw_gid) != 0 ||
+        ::chmod(path.c_str(), mode) != 0)
+      return file_error("set the owner of", path);
+  }
+  return {};
+}
+
+// A gateway's report names no key id, so the result is empty.
+Result<std::string> write_gateway_files(const InitPlan& plan, NewFiles& files) {
+  HOLDFAST_TRY(add_directories(plan, kWholePlan, files));
+  HOLDFAST_TRY(add_key_pair(plan, kInitGatewayKeyFile, files));
+  if (plan.takes_custody) HOLDFAST_TRY(files.add_key(plan.directory / kGatewaySpoolKeyFile));
+  HOLDFAST_TRY(add_access_files(plan, kWholePlan, files));
+  HOLDFAST_TRY(
+      files.add_file(plan.directory / kInitDevicesFile, "# One device a line: PUBLIC_KEY SITE SUBJECT...\n", 0644));
+  HOLDFAST_TRY(files.add_file(plan.directory / kGatewayConfigFile, initial_gateway_config(plan), 0644));
+  HOLDFAST_TRY(give_to_service(plan, files));
+  return std::string();
+}
+
+Result<std::vector<Finding>> check_gateway_files(const InitPlan& plan) {
+  LoadedGatewayConfig loaded = load_gateway_config(plan.directory / kGatewayConfigFile);
+  if (!loaded.ok()) return option_error(plan, loaded.errors.front());
+  Findings findings;
+  (void)check_gateway_environment(loaded.config, findings);
+  if (const auto errors = findings.errors(); !errors.empty()) return option_error(plan, errors.front());
+  std::ranges::move(findings.warnings(), std::back_inserter(loaded.warnings));
+  // No device can be enrolled yet.
+  std::erase_if(loaded.warnings, [](const Finding& one) { return one.key == "gateway.devices"; });
+  return std::move(loaded.warnings);
+}
+
+// What differs between a device and a gateway.
+struct InitSteps {
+  Result<InitPlan> (*plan)(const InitOptions&);
+  Result<std::string> (*write)(const InitPlan&, NewFiles&);
+  Result<std::vector<Finding>> (*check)(const InitPlan&);
+  std::string (*describe)(const Installation&);
+};
+
+Result<std::string> install(const InitSteps& steps, const InitOptions& options, const std::string& program,
+                            const Confirm& confirm) {
+  auto plan = steps.plan(options);
+  if (!plan) return plan.error();
+  // The questions come first, so that an interrupt at one of them leaves nothing behind.
+  auto streams = survey_streams(options, *plan, confirm);
+  if (!streams) return streams.error();
+  plan->subject_prefix = streams->subject_prefix;
+  plan->low_wear = streams->source_is_work_queue;
+
+  NewFiles files;
+  const auto key_id = steps.write(*plan, files);
+  if (!key_id) return key_id.error();
+  const auto warnings = steps.check(*plan);
+  if (!warnings) return warnings.error();
+  HOLDFAST_TRY(create_streams(*streams));
+  files.keep();
+  return created_for_notify_text(options, *plan) +
+         steps.describe({options, *plan, *streams, *key_id, *warnings, program,
+                         plan->is_gateway ? kGatewayConfigFile : kInitConfigFile});
+}
+
+std::string describe_gateway(const Installation& installation) {
+  return next_gateway_steps(installation, current_host_name());
+}
+
+}  // namespace
+
+Result<std::string> initialize(const InitOptions& options, const std::string& program, const Confirm& confirm) {
+  return install({plan_installation, write_files, check_files, next_steps}, options, program, confirm);
+}
+
+Result<std::string> initialize_gateway(const InitOptions& options, const std::string& program, const Confirm& confirm) {
+  return install({plan_gateway, write_gateway_files, check_gateway_files, describe_gateway}, options, program, confirm);
+}
+
+}  // namespace holdfast

@@ -1,0 +1,429 @@
+#include "appliance/cli/setup/next_steps.h"
+
+#include <fmt/format.h>
+#include <fmt/ranges.h>
+
+#include <algorithm>
+
+#include "appliance/base/quoting.h"
+#include "appliance/cli/setup/assumptions.h"
+#include "forwarder/bundle/claim.h"
+#include "forwarder/clients/mqtt/mqtt_config.h"
+#include "forwarder/clients/mqtt/mqtt_topic.h"
+#include "spool/base/ascii.h"
+
+namespace holdfast {
+namespace {
+
+// A path as the operator typed it, in a form that no command takes for an option.
+std::string as_argument(const std::filesystem::path& path) {
+  return shell_word((path.native().starts_with('-') ? "./" : "") + path.string());
+}
+
+std::string file_in_directory(const Installation& made, const std::string& name) {
+  return as_argument(std::filesystem::path(made.options.directory) / name);
+}
+
+std::string holdfast_command(const Installation& made, std::string_view arguments) {
+  return fmt::format("{} {} -c {}", shell_word(made.program), arguments, file_in_directory(made, made.config_name));
+}
+
+std::string step(std::string_view purpose, std::string_view command) {
+  return fmt::format("\n{}:\n    {}\n", purpose, command);
+}
+
+std::string created_login_text(const Installation& made, const std::optional<ServerUrl>& url, const std::string& file) {
+  if (!url || url->secret.empty()) return "";
+  return fmt::format("Created {} with the login for {}.\n", file_in_directory(made, file),
+                     url->address.substr(0, url->address.find('{')));
+}
+
+std::string created_for_target_text(const Installation& made) {
+  const InitPlan& plan = made.plan;
+  std::string text = created_login_text(made, plan.to, plan.files.target_login);
+  for (const MissingStream& stream : made.streams.missing) {
+    if (stream.create)
+      text += fmt::format("Created stream {} for {} on {}, with one replica.\n", stream.request.name,
+                          fmt::join(stream.request.subjects, ", "), stream.server.address);
+  }
+  if (!plan.subject_prefix.empty())
+    text += fmt::format("The target publishes {0} as {1}{0}.\n", made.streams.example_subject, plan.subject_prefix);
+  if (!plan.topic_prefix.empty())
+    text += fmt::format("The target publishes {0} as {1}{0}.\n", topic_of_subject(made.streams.example_subject),
+                        plan.topic_prefix);
+  return text;
+}
+
+// nats-server acknowledges an MQTT message even if no stream takes it.
+std::string source_topics_text(const Installation& made) {
+  const std::vector<std::string>& subjects = made.streams.source_subjects;
+  if (subjects.empty()) return "";
+  std::string filters = fmt::format("{}", fmt::join(subjects, ", "));
+  for (char& c : filters) c = c == '.' ? '/' : c == '*' ? '+' : c == '>' ? '#' : c;
+  return fmt::format(
+      "Stream {} takes only {}, which in MQTT is {}.{}\n", made.plan.stream, fmt::join(subjects, ", "), filters,
+      made.streams.source_has_mqtt_clients ? " The server drops other topics, even after a PUBACK." : "");
+}
+
+std::string single_url_text(const InitPlan& plan) {
+  if (!plan.to || !plan.has_http_at_both_ends() || plan.preset != nullptr ||
+      plan.to->address.find('{') != std::string::npos)
+    return "";
+  return "Every request goes to the one URL in --to, whatever its path, and its headers are renamed.\n"
+         "To put holdfast in front of an existing API, run init with --relay instead.\n";
+}
+
+std::string relay_step(const Installation& made, const ListenAddress& listen) {
+  if (made.plan.gateway)
+    return fmt::format(
+        "\nPoint your clients at http://{} in place of their API's URL.\n"
+        "The hub needs a target from `gateway init --relay` or `add --relay`, or it sends every request as a POST.\n",
+        listen.local_text());
+  return fmt::format(
+      "\nPoint your clients at http://{} in place of the URL in --to.\n"
+      "Each POST, PUT, PATCH and DELETE is passed on with its path, query, headers and body, in order.\n"
+      "If the order does not matter, remove keep_order: a backlog then drains in parallel.\n"
+      "The clients' credentials are stored encrypted and passed on. If they can expire during an outage, set\n"
+      "bearer_file or oauth2 in {}.\n"
+      "For these servers, run init with --preset instead: {}.\n",
+      listen.local_text(), file_in_directory(made, made.config_name),
+      join_each(presets(), ", ", [](const Preset& one) { return one.name; }));
+}
+
+// Empty unless the listener is for a protocol's own clients.
+std::string clients_step(const Installation& made) {
+  const InitPlan& plan = made.plan;
+  if (!plan.listen || !plan.listens_for_http()) return "";
+  if (plan.relays) return relay_step(made, *plan.listen);
+  if (!plan.has_preset_clients()) return "";
+  std::string text =
+      '\n' + fmt::format(fmt::runtime(plan.preset->clients_step), "http://" + plan.listen->local_text()) + '\n';
+  if (plan.listen->is_wildcard()) text += "On other hosts, use this host's address in that URL.\n";
+  return text;
+}
+
+std::string created_for_sources_text(const Installation& made) {
+  const InitPlan& plan = made.plan;
+  std::string text;
+  if (plan.needs_token() && !plan.clients_secret.empty()) {
+    text += fmt::format("Created {}. Clients can keep the login in --to. Add any other password or token as a line.\n",
+                        file_in_directory(made, plan.files.token));
+  } else if (plan.needs_token()) {
+    text += fmt::format("Created {}. Devices must send it as {}.\n", file_in_directory(made, plan.files.token),
+                        plan.listens_for_mqtt       ? "their password"
+                        : plan.listens_for_nats     ? "their token or password"
+                        : plan.has_preset_clients() ? "their password or token"
+                                                    : "a bearer token");
+  }
+  return text + created_login_text(made, plan.from, plan.files.from_login) + source_topics_text(made);
+}
+
+std::string created_text(const Installation& made) {
+  const InitPlan& plan = made.plan;
+  std::string text = fmt::format("Created {} for site {}.\n", file_in_directory(made, made.config_name), plan.site);
+  text += fmt::format("Created {} (key id {}). Back it up: queued records cannot be read without it.\n",
+                      file_in_directory(made, kInitKeyFile), made.key_id);
+  text += created_for_sources_text(made);
+  if (plan.gateway) {
+    text += fmt::format("Created {} with fingerprint {}.\n", file_in_directory(made, plan.files.device_key),
+                        plan.key_pair->public_key().fingerprint());
+    text += created_login_text(made, plan.gateway->url, plan.files.target_login);
+  }
+  return text + created_for_target_text(made) + single_url_text(plan);
+}
+
+std::string warnings_text(const Installation& made) {
+  std::string text;
+  if (!made.plan.unsafe_file_system.empty())
+    text += fmt::format(
+        "\nWarning: this directory is on {}, where a power cut or a reboot can lose records.\n"
+        "The configuration sets allow_unsafe_fs for a trial. For real data, use ext4, xfs, btrfs, f2fs or UBIFS.\n",
+        made.plan.unsafe_file_system);
+  if (made.plan.to && made.plan.to->is_plain_http)
+    text +=
+        "\nWarning: http:// sends records unencrypted, so the configuration sets allow_plain_http.\n"
+        "Use https:// unless the network is trusted, like a LAN or a VPN.\n";
+  if (made.plan.deletes_files())
+    text += fmt::format("\nWarning: the service deletes every file below {} once it has stored it.\n",
+                        as_argument(made.options.from));
+  for (const Finding& finding : made.warnings)
+    text += fmt::format("\nWarning: {}\n", finding_text(file_in_directory(made, made.config_name), finding));
+  return text;
+}
+
+std::string stream_step(const MissingStream& stream) {
+  const StreamRequest& request = stream.request;
+  const std::string subjects = fmt::format("{}", fmt::join(request.subjects, ","));
+  const std::string purpose =
+      stream.doubt.empty()
+          ? fmt::format("{} has no stream for {}. Create one with the NATS client", stream.server.address, subjects)
+          : fmt::format("Stream {} could not be checked: {}.\nIf it is missing, create it with the NATS client",
+                        request.name, stream.doubt);
+  return step(purpose, fmt::format("nats --server {} stream add {} --subjects {} {} --defaults",
+                                   shell_word(stream.server.address), shell_word(request.name), shell_word(subjects),
+                                   request.retention == "workqueue" ? "--retention work" : "--dupe-window 24h"));
+}
+
+// Where the target publishes the example message.
+std::string published_filter(const Installation& made) {
+  const InitPlan& plan = made.plan;
+  const std::string topic = topic_of_subject(made.streams.example_subject);
+  if (plan.topic.empty()) return plan.topic_prefix + topic;
+  std::string filter = plan.topic;
+  for (const auto& [name, value] : {std::pair{std::string_view("{topic}"), topic}, {"{site}", plan.site}}) {
+    if (const std::size_t at = filter.find(name); at != std::string::npos) filter.replace(at, name.size(), value);
+  }
+  const std::size_t variable = filter.find('{');
+  return variable == std::string::npos ? filter : filter.substr(0, filter.rfind('/', variable) + 1) + '#';
+}
+
+std::string broker_step(const InitPlan& plan) {
+  if (!plan.reads_mqtt()) return "";
+  return "\nWhile holdfast is stopped, a broker drops messages at QoS 0, and any beyond its queue limit.\n"
+         "For Mosquitto, add these lines to its configuration, and restart it:\n"
+         "  persistence true\n  max_queued_messages 1000000\n  upgrade_outgoing_qos true\n";
+}
+
+std::string mqtt_read_command(const Installation& made, const ServerUrl& broker) {
+  const MqttUrl url = *parse_mqtt_url(broker.address);
+  std::string command = fmt::format("mosquitto_sub -h {} -p {}", shell_word(url.host), url.port);
+  if (url.tls)
+    command += made.plan.tls_ca.empty() ? " --capath /etc/ssl/certs" : " --cafile " + shell_word(made.plan.tls_ca);
+  if (!broker.user.empty()) command += " -u " + shell_word(broker.user);
+  if (!broker.secret.empty())
+    command += fmt::format(" -P \"$(cat {})\"", file_in_directory(made, made.plan.files.target_login));
+  return command + " -q 1 -v -C 1 -t " + shell_word(published_filter(made));
+}
+
+// The client's command for an administrator. On this machine, Debian's servers know one by the system user.
+std::string database_client(const ServerUrl& url) {
+  const bool is_local = url.host == "localhost" || url.host == "127.0.0.1" || url.host == "::1";
+  const std::string host = shell_word(url.host), database = shell_word(url.database);
+  if (url.protocol == ServerUrl::Protocol::postgres) {
+    const std::string port = url.port == 0 ? std::string() : fmt::format(" -p {}", url.port);
+    return is_local ? fmt::format("sudo -u postgres psql{} -d {}", port, database)
+                    : fmt::format("psql -h {}{} -U postgres -d {}", host, port, database);
+  }
+  if (is_local && url.port == 0) return "sudo mysql -D " + database;
+  return fmt::format("mysql -h {}{} -u root -p -D {}", host,
+                     url.port == 0 ? std::string() : fmt::format(" -P {}", url.port), database);
+}
+
+// `add` knows no client for a database behind ODBC.
+std::string schema_step(const Installation& made) {
+  const InitPlan& plan = made.plan;
+  const std::string command =
+      holdfast_command(made, "target schema " + shell_word(plan.target_name()) +
+                                 (plan.extends_target ? " --table " + shell_word(plan.table) : ""));
+  const std::string purpose =
+      "As the database's administrator, create the " + std::string(plan.extends_target ? "table" : "tables");
+  if (!plan.to) return step(purpose + " with the statements from", command);
+  const std::string account = plan.to->user + (plan.to->protocol == ServerUrl::Protocol::mysql ? "@'%'" : "");
+  return step(fmt::format("{} and grant {} access to {}", purpose, account, plan.extends_target ? "it" : "them"),
+              command + " | " + database_client(*plan.to));
+}
+
+// What a database or an object store needs before the first record.
+std::string target_steps(const Installation& made) {
+  const InitPlan& plan = made.plan;
+  if (!plan.table.empty()) return schema_step(made);
+  if (!plan.to) return "";
+  const ServerUrl& url = *plan.to;
+  if (plan.preset != nullptr) return fmt::format("\n{}\n", plan.preset->server_step);
+  if (!plan.delivers_to_s3()) return "";
+  std::string text =
+      fmt::format("\nBucket {} must exist, and the key needs s3:PutObject and s3:GetObject.\n", url.bucket);
+  if (plan.has_only_whole_files() || plan.is_gateway)
+    text += "For files above 64 MiB, it also needs s3:ListBucket, s3:DeleteObject and s3:AbortMultipartUpload.\n";
+  if (url.secret.empty())
+    text += step("Provide the key, in a file with the profile [default]",
+                 "install -m 0600 ~/.aws/credentials " + file_in_directory(made, plan.files.target_login));
+  return text;
+}
+
+std::string json_at_path(std::string_view path, std::string_view value) {
+  std::string opening = "{\"", closing = "}";
+  for (const char c : path) {
+    opening += c == '.' ? std::string("\":{\"") : std::string(1, c);
+    if (c == '.') closing += '}';
+  }
+  return fmt::format("{}\":{}{}", opening, value, closing);
+}
+
+// A table with fields would quarantine a bare number.
+std::string example_row(const InitPlan& plan, std::string_view prefix) {
+  for (const PlannedColumn& column : plan.columns) {
+    if (!column.source.starts_with(prefix)) continue;
+    const std::string type = in_lower_case(column.type);
+    const char* value = type.starts_with("bool")                                    ? "true"
+                        : type.starts_with("date") || type.starts_with("timestamp") ? R"("2026-01-02T00:00:00Z")"
+                                                                                    : "21";
+    return json_at_path(std::string_view(column.source).substr(prefix.size()), value);
+  }
+  return "21.5";
+}
+
+std::string example_payload(const InitPlan& plan) {
+  if (plan.rows.empty()) return shell_word(example_row(plan, "field:"));
+  const std::string array = '[' + example_row(plan, "item:") + ']';
+  return shell_word(plan.rows == "." ? array : json_at_path(plan.rows, array));
+}
+
+std::string mqtt_publish_command(const Installation& made, const ListenAddress& listen) {
+  const MqttUrl url = *parse_mqtt_url(listen.local_text());
+  const std::string login = fmt::format(" -u device -P \"$(cat {})\"", file_in_directory(made, made.plan.files.token));
+  return fmt::format("mosquitto_pub -h {} -p {}{} -q 1 -t {} -m {}", url.host, url.port,
+                     made.plan.needs_token() ? login : "", shell_word(topic_of_subject(made.streams.example_subject)),
+                     example_payload(made.plan));
+}
+
+std::string submit_command(const Installation& made) {
+  const std::string payload = example_payload(made.plan);
+  if (made.plan.has_only_files())
+    return fmt::format("echo {} > {}", payload, as_argument(std::filesystem::path(made.options.from) / "reading.txt"));
+  std::string path = made.streams.example_subject;
+  const std::optional<ListenAddress>& listen = made.plan.listen;
+  if (!listen || made.plan.listens_for_nats)
+    return fmt::format("echo {} | {}", payload, holdfast_command(made, "send --lines " + shell_word(path)));
+  if (made.plan.listens_for_mqtt) return mqtt_publish_command(made, *listen);
+  std::ranges::replace(path, '.', '/');
+  std::string command = fmt::format("curl -d {} ", payload);
+  if (made.plan.needs_token())
+    command += fmt::format("-H \"Authorization: Bearer $(cat {})\" ", file_in_directory(made, made.plan.files.token));
+  return command + shell_word(fmt::format("http://{}/{}", listen->local_text(), path));
+}
+
+std::string arrival_step(const Installation& made) {
+  const InitPlan& plan = made.plan;
+  if (plan.writes_files()) return step("Read it", "grep -r '' " + as_argument(made.options.to));
+  if (plan.to && plan.delivers_to_mqtt() && plan.preset == nullptr)
+    return step("Read it", mqtt_read_command(made, *plan.to));
+  if (!plan.delivers_to_nats()) return "";
+  return step("Read it with the NATS client",
+              fmt::format("nats --server {} stream get {} --last-for {}", shell_word(plan.to->address),
+                          shell_word(made.streams.target_stream),
+                          shell_word(plan.subject_prefix + made.streams.example_subject)));
+}
+
+std::string service_hint(const Installation& made) {
+  if (made.plan.is_service) return "";
+  return fmt::format("\nTo make it a service that starts at boot, stop it and run `sudo holdfast install {}`.\n",
+                     as_argument(made.options.directory));
+}
+
+std::string stream_steps(const Installation& made) {
+  std::string text;
+  for (const MissingStream& stream : made.streams.missing) {
+    if (!stream.create) text += stream_step(stream);
+  }
+  return text;
+}
+
+std::string enrolment_step(const Installation& made, const GatewayAccess& gateway) {
+  const std::string subjects =
+      made.options.subjects.empty() ? "'>'" : join_each(made.options.subjects, " ", shell_word);
+  if (!gateway.token.empty())
+    return step("At the hub, enrol this device once it has run",
+                "holdfast gateway accept --all --subjects " + subjects);
+  const std::string& site = made.plan.site;
+  const PublicKey& key = made.plan.key_pair->public_key();
+  return step(is_provisional_site(site, key) ? "At the hub, enrol this device under this or any other site"
+                                             : "At the hub, enrol this device",
+              fmt::format("holdfast gateway add {}{} {} {}", site.starts_with('-') ? "-- " : "", key.text(),
+                          shell_word(site), subjects));
+}
+
+std::string gateway_steps(const Installation& made) {
+  if (!made.plan.gateway) return "";
+  std::string text;
+  if (!made.plan.drop_directory.empty() && made.plan.split.empty())
+    text =
+        "\nFiles above 64 MiB travel in pieces. To join them, the hub needs holdfast 0.6.0 or later, and a file or s3\n"
+        "target with layout = \"path\".\n";
+  return text + enrolment_step(made, *made.plan.gateway);
+}
+
+std::string preview_hint(const Installation& made) {
+  if (made.plan.split.empty()) return "";
+  return fmt::format("\nTo see what one of your files would become, run `{}`.\n",
+                     holdfast_command(made, "preview " + made.plan.source_subjects().front() + " FILE"));
+}
+
+}  // namespace
+
+std::string added_steps(const Installation& made, WrittenParts written) {
+  const InitPlan& plan = made.plan;
+  std::string text = written.sources ? created_for_sources_text(made) : "";
+  if (written.target && plan.gateway)
+    text += fmt::format("This device's key is {}, with fingerprint {}.\n",
+                        file_in_directory(made, plan.files.device_key), plan.key_pair->public_key().fingerprint());
+  if (written.target) text += created_for_target_text(made);
+  text += warnings_text(made) + stream_steps(made);
+  if (written.sources) text += broker_step(plan);
+  if (written.target || written.table) text += target_steps(made);
+  if (written.target) text += gateway_steps(made);
+  if (written.sources) text += preview_hint(made) + clients_step(made);
+  return text + assumptions_text(plan, written);
+}
+
+std::string next_gateway_steps(const Installation& made, const std::string& host) {
+  const InitPlan& plan = made.plan;
+  const std::string config = file_in_directory(made, kGatewayConfigFile), key = plan.key_pair->public_key().text();
+  std::string text =
+      fmt::format("Created {}, and {} for the enrolled devices.\n", config, file_in_directory(made, kInitDevicesFile));
+  text += fmt::format("Created {}. Back it up: a new key must be given to every device.\n",
+                      file_in_directory(made, kInitGatewayKeyFile));
+  text += created_for_target_text(made) + fmt::format("The gateway's public key is {}\n", key);
+  if (plan.takes_custody) {
+    text += fmt::format(
+        "\nCreated {}, the key of the gateway's spool.\n"
+        "After a receipt, the hub has the only copy. Losing its disk or spool key loses its backlog and quarantine.\n"
+        "Mirror the disk and back up the key, or run a stateless gateway.\n",
+        file_in_directory(made, kGatewaySpoolKeyFile));
+  } else {
+    text += "\nThis gateway is stateless. Choose --spool for several targets, a slow target, or metered uplinks.\n";
+  }
+  if (plan.tls_cert.empty())
+    text +=
+        "\nThe gateway listens for plain HTTP. Records are encrypted anyway, but key ids and sizes are visible.\n"
+        "For HTTPS, set tls_cert and tls_key, or put a reverse proxy in front.\n";
+  text += warnings_text(made) + stream_steps(made) + target_steps(made);
+  text +=
+      step("Start the gateway", plan.is_service ? "systemctl enable --now holdfast-gateway"
+                                                : fmt::format("{} gateway -c {}", shell_word(made.program), config));
+  const ListenAddress listen = plan.listen.value_or(ListenAddress());
+  const bool by_name = listen.is_wildcard() || (!plan.tls_cert.empty() && !listen.is_loopback());
+  const std::string url = fmt::format("{}://{}", plan.tls_cert.empty() ? "http" : "https",
+                                      by_name ? fmt::format("{}:{}", host, listen.port) : listen.text());
+  text += step("On each device, with the address under which it reaches this host",
+               fmt::format("holdfast init box --gateway {} --gateway-key {}{}", shell_word(url), key,
+                           plan.relays                 ? " --relay"
+                           : plan.has_preset_clients() ? fmt::format(" --preset {}", plan.preset->name)
+                                                       : ""));
+  return text +
+         fmt::format("\nThat prints the command that enrols the device here. See the fleet at http://{}/\n",
+                     plan.web.local_text()) +
+         service_hint(made) + assumptions_text(plan, {.target = true, .spool = plan.takes_custody});
+}
+
+std::string next_steps(const Installation& made) {
+  std::string text = created_text(made) + warnings_text(made) + stream_steps(made);
+  text += broker_step(made.plan) + target_steps(made);
+  text += gateway_steps(made) + preview_hint(made);
+  const bool has_owners_files = !made.plan.split.empty() || made.plan.keeps_files;
+  text += step("Start the service", holdfast_command(made, "run"));
+  text += clients_step(made);
+  // An invented message belongs neither in an existing API nor among a logger's or kept files.
+  if (!made.plan.relays && !made.plan.has_preset_clients() && (!has_owners_files || !made.plan.has_only_files()))
+    text += step(made.plan.has_only_files()
+                     ? "In another terminal, drop a file. It is taken once it has not changed for 30 s"
+                     : "In another terminal, send a message",
+                 submit_command(made));
+  text += arrival_step(made);
+  return text +
+         step(fmt::format("See the status at http://{}/ or with", made.plan.web.local_text()),
+              holdfast_command(made, "status")) +
+         service_hint(made) + assumptions_text(made.plan, {.sources = true, .target = true, .spool = true});
+}
+
+}  // namespace holdfast

@@ -1,0 +1,269 @@
+// The configuration of `type = "directory"` sources. appliance/service/config/drop_rules.h keeps other files out of the
+// directory.
+
+#include <fmt/format.h>
+#include <sys/stat.h>
+#include <unistd.h>
+
+#include <algorithm>
+
+#include "appliance/intake/drop_directory.h"
+#include "appliance/intake/listener/listener_config.h"
+#include "appliance/intake/sources/directory/directory_image.h"
+#include "appliance/intake/sources/directory/directory_preview.h"
+#include "appliance/intake/sources/directory/directory_sender.h"
+#include "appliance/intake/sources/directory/drop/directory_source.h"
+#include "appliance/intake/sources/directory/drop/join_answers.h"
+#include "appliance/intake/sources/directory/files/lost_files.h"
+#include "appliance/intake/sources/directory/files/name_filter.h"
+#include "appliance/intake/sources/directory/follow/follow_source.h"
+#include "appliance/intake/state/imaged_source.h"
+#include "appliance/intake/state/source_state.h"
+#include "forwarder/settings/file_keys.h"
+#include "forwarder/settings/quantity.h"
+#include "spool/base/ascii.h"
+#include "spool/record/subject.h"
+
+namespace holdfast {
+namespace {
+
+constexpr std::uint64_t kMostKeepFree = kGiB << 20U;
+
+class DirectorySourceFactory final : public StatefulSourceFactory, public ImagedSource {
+ public:
+  DirectorySourceFactory(ConfigTable& in, SourceTraits& traits) {
+    options_.name = traits.name;
+    in.required_text("directory", options_.directory, path_rule);
+    while (options_.directory.size() > 1 && options_.directory.ends_with('/')) options_.directory.pop_back();
+    options_.subject = kDefaultSubjectPrefix + traits.name;
+    options_.has_default_subject = !in.has("subject");
+    if (!in.text("subject", options_.subject, subject_rule) && !traits.name.empty() && !valid_subject(options_.subject))
+      in.complain("subject", "is missing, and the source's name does not make a valid one; set it", "name");
+    in.texts("include", options_.include, include_rule,
+             "is empty; list a pattern, or remove the key to take every file");
+    in.texts("exclude", options_.exclude, exclude_rule, nullptr);
+    for (std::string& pattern : options_.exclude) {
+      if (pattern.ends_with('/')) pattern.pop_back();
+    }
+    bool enters_subdirectories = true;
+    in.flag("subdirectories", enters_subdirectories);
+    if (!enters_subdirectories) options_.exclude.emplace_back(kEverySubdirectory);
+    in.choice<Ready>("ready", options_.ready,
+                     {{"quiet", Ready::quiet}, {"renamed", Ready::renamed}, {"marker", Ready::marker}});
+    in.duration("quiet", options_.quiet, std::chrono::milliseconds(100), std::chrono::days(7));
+    read_split(in);
+    in.flag("keep_files", options_.keeps_files);
+    if (options_.keeps_files && options_.follows)
+      in.complain("keep_files", "cannot be used with `follow`, which keeps its files anyway; remove one of the keys");
+    read_pieces_above(in);
+    read_keep_free(in);
+    traits.reads_times = options_.csv && !options_.csv->time.columns.empty();
+    if (valid_subject(options_.subject)) traits.subjects = {options_.subject};
+    if (!options_.directory.empty())
+      traits.origin = DropDirectory{options_.directory, options_.exclude, only_reads(), named_files()};
+  }
+
+  void validate(const SourceConfig& source, std::span<const AppliedIdentity> identities,
+                std::span<const SourceConfig> /*earlier*/, Findings& findings) const override {
+    refuse_stream_sequence("directory", source, identities, findings);
+    if (source.on_duplicate == OnDuplicate::quarantine)
+      findings.error(
+          source.lines, "on_duplicate",
+          "cannot be \"quarantine\": a restart reads files again, and would quarantine them; remove the key");
+    if (ignores_pieces_above_ && options_.split_lines && !options_.follows)
+      findings.warning(source.lines, "pieces_above",
+                       "has no effect with split = \"lines\", where a file must fit spool.max_record_bytes; remove it");
+    if (sends_pieces()) validate_pieces(source, identities, findings);
+  }
+
+  void check_environment(const KeyLines& lines, Findings& findings) const override {
+    const std::string& directory = options_.directory;
+    if (struct stat facts{}; ::lstat(directory.c_str(), &facts) == 0 && !S_ISDIR(facts.st_mode))
+      return findings.error(lines, "directory",
+                            directory + (S_ISLNK(facts.st_mode) ? " is a symbolic link; name the directory itself"
+                                                                : " is not a directory; choose another path"));
+    // Only warnings: its disk may be mounted later, and the service may run as another user.
+    if (!check_file(directory, "directory", lines, findings)) return;
+    if (const auto why = why_files_cannot_be_taken(directory, options_.exclude, only_reads()))
+      findings.warning(lines, "directory", "this user " + *why);
+  }
+
+  std::unique_ptr<Source> create(const SourceConfig& /*source*/, SpoolGate& gate) const override {
+    if (options_.follows) return std::make_unique<FollowSource>(options());
+    return std::make_unique<DirectorySource>(options(), gate);
+  }
+
+  Result<SourceBacklog> count_waiting(const std::string& /*site*/, const std::stop_token& stop) const override {
+    const DirectoryOptions complete = options();
+    if (complete.follows) return count_unread_lines(complete, stop);
+    const auto kept = KeptFiles::open(complete, {complete.state_dir, complete.id}, system_clock());
+    DropScanner scanner(complete, system_clock(), kept.get());
+    const auto files = open_posix_file_system(complete.directory);
+    const Result<void> scanned = files ? scanner.scan(**files) : files.error();
+    if (!scanned) return Error{scanned.error().kind, printable_path(scanned.error().text)};
+    // Without the source's state, nothing says which claims are stored.
+    const bool has_state = ::access((complete.state_dir + '/' + source_state_name(complete.id)).c_str(), F_OK) == 0;
+    const auto has_claims = ClaimStore::has_claims(**files);
+    const bool knows_claims = has_state || (has_claims.ok() && !*has_claims);
+    if (scanner.is_scanning() || scanner.blocked_directories().size() > 0 || !knows_claims)
+      return SourceBacklog{.noun = "file"};
+    const UntrackedNames& untracked = scanner.untracked();
+    const std::uint64_t claimed = UnstoredClaims(complete.state_dir, complete.id).size();
+    const std::uint64_t found =
+        scanner.tracked() - std::min<std::uint64_t>(scanner.tracked(), kept ? kept_files_in_spool(**files, *kept) : 0);
+    return SourceBacklog{found + untracked.beyond_limit + untracked.without_marker + claimed,
+                         kept != nullptr && found > 0, "file"};
+  }
+
+  bool sends_pieces() const override { return options_.pieces_above > 0; }
+  std::vector<LargeFile> large_files() const override {
+    return sends_pieces() ? load_large_files(transfers_file()) : std::vector<LargeFile>();
+  }
+  bool takes_over_join(Spool& spool, const RecordId& closing, const Outcome& answer) const override {
+    return sends_pieces() && note_join_answer(transfers_file(), spool, closing, answer);
+  }
+
+  SourceInput input() const override { return {kUnstoredClaimsKind, options_.directory}; }
+  std::optional<SourceInput> saved_input(const std::string& id) const override {
+    // A wrong match changes no key that was used, because a source without this file has never claimed a file.
+    if (!SourceStateFile(context().state_dir, id, kUnstoredClaimsKind).load().ok()) return std::nullopt;
+    return SourceInput{kUnstoredClaimsKind};
+  }
+  Dependencies dependencies(const std::string& site) const override {
+    const SourceContext& with = context();
+    std::string settings =
+        fmt::format("{} {} {}", site, with.max_record_bytes, options_.follows ? with.ledger_window.count() : 0);
+    if (sends_pieces())
+      settings += fmt::format(" {} {} {}", with.spool_max_bytes, with.spool_max_records, with.spool_evicts);
+    return {settings};
+  }
+  Result<std::string> discover_subject() const override { return options_.subject; }
+  Result<void> preview(OutgoingMessage&& message, SourcePreview& into) const override {
+    return preview_file(options(), std::move(message), into);
+  }
+  Result<std::unique_ptr<Sender>> create_sender() const override {
+    if (!only_reads()) return make_directory_sender(options());
+    if (options_.keeps_files)
+      return Error{ErrorKind::invalid, "a source with `keep_files` only reads its directory; copy the file there"};
+    return Error{ErrorKind::invalid,
+                 "a source with `follow` only reads its directory; append the line to a file there"};
+  }
+  std::string address() const override { return options_.directory; }
+
+  std::vector<std::string> stored_files() const override {
+    std::vector<std::string> paths;
+    for (const ClaimedFile& file : find_stored_claims(options()))
+      paths.push_back(options_.directory + '/' + printable_path(file.location()));
+    return paths;
+  }
+  Result<void> prepare_for_image() const override { return prepare_directory_for_image(options()); }
+
+ private:
+  SourceStateFile transfers_file() const {
+    return {context().state_dir, context().id + kFileTransfersSuffix, kFileTransfersKind};
+  }
+  // The scanner finds a large file until its join is confirmed.
+  std::uint64_t kept_files_in_spool(FileSystem& fs, KeptFiles& kept) const {
+    const auto transfers = load_file_transfers(transfers_file());
+    if (!transfers) return 0;
+    return static_cast<std::uint64_t>(std::ranges::count_if(*transfers, [&](const FileTransfer& one) {
+      if (one.phase != TransferPhase::ended || one.location != one.file.path) return false;
+      const auto stamp = times_of(fs).stamp(one.location);
+      return stamp.ok() && stamp->size == one.file.size && stamp->modified_ns == one.file.modified_ns &&
+             !kept.has_version(fs, one.location, *stamp, /*reads_head=*/false);
+    }));
+  }
+  bool only_reads() const { return options_.follows || options_.keeps_files; }
+
+  std::vector<std::string> named_files() const {
+    const auto is_open = [](const std::string& pattern) { return pattern.find_first_of("*[") != std::string::npos; };
+    if (!options_.follows || std::ranges::any_of(options_.include, is_open)) return {};
+    return options_.include;
+  }
+
+  void read_split(ConfigTable& in) {
+    enum class Split : std::uint8_t { none, lines, csv } split = Split::none;
+    in.choice<Split>("split", split, {{"none", Split::none}, {"lines", Split::lines}, {"csv", Split::csv}});
+    options_.split_lines = split == Split::lines;
+    CsvOptions csv = read_csv_options(in, split == Split::csv);
+    if (split == Split::csv) options_.csv = std::move(csv);
+    in.flag("follow", options_.follows);
+    if (in.has("rows_are_unique")) in.flag("rows_are_unique", options_.rows_are_unique.emplace());
+    if (options_.rows_are_unique.has_value() && !options_.follows)
+      in.complain("rows_are_unique", "needs follow = true, because each dropped file is sent whole; remove the key");
+    in.choice<Loggers>("loggers", options_.loggers, {{"one", Loggers::one}, {"several", Loggers::several}});
+    if (options_.loggers != Loggers::unstated && !options_.follows)
+      in.complain("loggers", "needs follow = true, because each dropped file is sent; remove the key");
+    if (!options_.follows) return;
+    if (!options_.splits()) in.complain("follow", R"(needs split = "lines" or split = "csv"; add one of them)");
+    if (in.has("ready"))
+      in.complain("ready", "cannot be used with `follow`, which reads each line once it is complete; remove the key");
+  }
+
+  void read_pieces_above(ConfigTable& in) {
+    if (equal_ignoring_case(in.written("pieces_above"), "never")) return;
+    in.bytes("pieces_above", options_.pieces_above, kPieceBytes, kPieceBytes * kMaxPieces);
+    if (!sends_pieces() || (!options_.splits() && !options_.follows)) return;
+    // `init` writes the key, and the owner may add `split` later.
+    ignores_pieces_above_ = true;
+    options_.pieces_above = 0;
+  }
+
+  void read_keep_free(ConfigTable& in) {
+    if (!in.has("keep_free")) return;
+    std::uint64_t& bytes = options_.keep_free.emplace(UINT64_MAX);
+    if (!equal_ignoring_case(in.written("keep_free"), "all"))
+      in.bytes("keep_free", bytes, 0, kMostKeepFree, "or write \"all\"");
+    if (only_reads())
+      in.complain("keep_free", "cannot be used with `keep_files` or `follow`, which delete no file; remove the key");
+  }
+
+  void validate_pieces(const SourceConfig& source, std::span<const AppliedIdentity> identities,
+                       Findings& findings) const {
+    // A piece has the file's path once more.
+    if (context().max_record_bytes < kPieceBytes + (2 * kMostFileOverhead))
+      findings.error(source.lines, "pieces_above",
+                     fmt::format("needs records of {} plus headers; raise spool.max_record_bytes to at least 9MiB",
+                                 bytes_text(kPieceBytes)));
+    for (const AppliedIdentity& identity : identities) {
+      if (identity.rule.strategy == Strategy::request || identity.rule.strategy == Strategy::stream_sequence) continue;
+      findings.error(identity.lines, "identity",
+                     fmt::format("must be \"request\" for source \"{}\", which has pieces_above and gives each piece "
+                                 "its own key; remove one of the keys",
+                                 source.name));
+    }
+  }
+
+  DirectoryOptions options() const {
+    DirectoryOptions options = options_;
+    options.id = context().id;
+    options.site = context().site;
+    options.state_dir = context().state_dir;
+    options.max_record_bytes = context().max_record_bytes;
+    options.ledger_window = context().ledger_window;
+    options.spool_max_bytes = context().spool_max_bytes;
+    options.spool_max_records = context().spool_max_records;
+    options.spool_evicts = context().spool_evicts;
+    return options;
+  }
+
+  DirectoryOptions options_;
+  bool ignores_pieces_above_ = false;
+};
+
+std::unique_ptr<SourceFactory> parse_directory_source(ConfigTable& in, SourceTraits& traits) {
+  return std::make_unique<DirectorySourceFactory>(in, traits);
+}
+
+void report_stored_file_losses(const std::string& state_dir, const std::string& id, SourceStatus& status) {
+  report_lost_files(LossNotice(state_dir, id), status);
+  report_replaced_files(LossNotice(state_dir, replaced_files_notice(id)), status);
+}
+
+}  // namespace
+
+SourceType directory_source_type() {
+  return {"directory", parse_directory_source, IdentityRule{Strategy::request}, nullptr, report_stored_file_losses};
+}
+
+}  // namespace holdfast

@@ -1,0 +1,207 @@
+#include "appliance/intake/sources/directory/files/row_reader.h"
+
+#include <algorithm>
+#include <string>
+
+#include "appliance/intake/rows/dated_row.h"
+
+namespace holdfast {
+namespace {
+
+constexpr std::uint64_t kRowChunkBytes = std::uint64_t{128} << 10;
+constexpr std::uint64_t kHeaderSearchLines = 128;  // until then, more text can reveal another header
+
+bool has_passed_title(const CsvSplitter& csv) {
+  return csv.layout().data_line > 2 || std::ranges::any_of(csv.other_lines(), [](const CsvOtherLine& line) {
+           return line.type != CsvLineType::units;
+         });
+}
+
+bool has_lone_carriage_return(std::string_view fragment) {
+  constexpr std::size_t kLongestEnding = 4;
+  const std::size_t at = fragment.find('\r');
+  return at != std::string_view::npos && at + kLongestEnding < fragment.size() &&
+         fragment.find('\n') == std::string_view::npos;
+}
+
+}  // namespace
+
+bool is_dated(const FileRow& row) {
+  if (row.time_ns) return true;
+  return row.text.empty() ? is_dated_line(as_text(row.payload), row.heading)
+                          : is_dated_csv_row(as_text(row.text), as_text(row.payload));
+}
+
+Result<Bytes> read_bytes_at(File& file, std::uint64_t offset, std::uint64_t size) {
+  Bytes bytes(static_cast<std::size_t>(size));
+  if (bytes.empty()) return bytes;
+  const auto got = file.read_at(offset, bytes);
+  if (!got) return got.error();
+  bytes.resize(*got);
+  return bytes;
+}
+
+Result<bool> anchor_holds(File& file, const FilePosition& position, const FileAnchor& anchor) {
+  if (anchor.size == 0) return true;
+  const auto bytes = read_bytes_at(file, anchor.offset, anchor.size);
+  if (!bytes) return bytes.error();
+  return position.digest(*bytes) == anchor.digest;
+}
+
+Result<bool> anchors_hold(File& file, const FilePosition& position) {
+  auto holds = anchor_holds(file, position, position.head);  // first, because it is cheap in an archive
+  if (!holds.ok() || !*holds) return holds;
+  return anchor_holds(file, position, position.tail);
+}
+
+Result<bool> RowReader::inspect_start(File& file, bool ended, RowChunk& chunk) {
+  // A writer that keeps its offset after a truncation leaves zeros of any length before the header.
+  std::uint64_t hole = 0;
+  Result<Bytes> start = read_bytes_at(file, 0, kAnchorBytes);
+  while (start.ok() && start->size() == kAnchorBytes &&
+         as_text(*start).find_first_not_of('\0') == std::string_view::npos)
+    start = read_bytes_at(file, hole += kAnchorBytes, kAnchorBytes);
+  if (start.ok() && options_->csv && chunk.file_size > hole + kAnchorBytes)
+    start = read_bytes_at(file, hole, std::min<std::uint64_t>(chunk.file_size - hole, kCsvStartBytes));
+  if (!start) return start.error();
+  const std::string_view text = as_text(*start);
+  chunk.is_cut = hole + text.size() < std::min<std::uint64_t>(chunk.file_size, hole + kAnchorBytes);
+  const std::size_t last = text.find_last_not_of('\0');
+  if (last == std::string_view::npos) return false;
+  chunk.has_fragment = text[last] != '\n';
+  chunk.saw_carriage_return = has_lone_carriage_return(text);
+
+  // logrotate can use bzip2, whose signature is longer than a LineSplitter may wait for.
+  if (text.starts_with("BZh") && text.substr(0, 10).ends_with("1AY&SY")) {
+    chunk.not_text = Error{ErrorKind::invalid, "the text is compressed with bzip2; decompress it first"};
+    return false;
+  }
+  LineSplitter lines;
+  std::string_view rest = text;
+  const auto begun = lines.begin(rest, ended);
+  if (!begun) chunk.not_text = begun.error();
+  if (!begun.ok() || !*begun) return false;
+  RowCursor first{hole + text.size() - rest.size(), 1};
+  if (options_->csv) {
+    auto opened =
+        CsvSplitter::open(*options_->csv, text, ended && hole + text.size() >= chunk.file_size, &chunk.missing_header);
+    if (!opened) chunk.not_text = chunk.missing_header = opened.error();
+    if (!opened.ok() || !opened->has_value()) return false;
+    csv_ = *std::move(opened);
+    first = {hole + csv_->layout().data_offset, csv_->layout().data_line, csv_->state()};
+  } else {
+    heading_ = line_heading_of(lines, rest);
+  }
+  lines_ = lines;
+  start_ = first;
+  return true;
+}
+
+Result<void> RowReader::resume_csv(File& file, const RowCursor& from) {
+  if (!csv_) return {};
+  const std::uint64_t header = from.csv.header_offset;
+  Result<Bytes> text = Bytes();
+  if (header != 0 && header < from.offset && header != csv_->state().header_offset)
+    text = read_bytes_at(file, header, std::min<std::uint64_t>(from.offset - header, kCsvStartBytes));
+  if (!text) return text.error();
+  csv_->resume(from.csv, as_text(*text));
+  return {};
+}
+
+Result<std::optional<FileRow>> RowReader::next_row(LineSplitter& lines, std::string_view& rest, std::uint64_t end,
+                                                   RowCursor& at, bool ended) {
+  using MaybeRow = std::optional<FileRow>;
+  std::uint64_t& line = at.line;
+  if (csv_) {
+    std::optional<CsvRow> row = csv_->next(rest, line, ended, end);
+    at.csv = csv_->state();
+    if (!row) return MaybeRow();
+    const bool is_bad = row->problem != nullptr;
+    auto text = is_bad ? Bytes() : lines.payload(row->raw);
+    return MaybeRow(
+        FileRow{std::move(row->payload), text ? *std::move(text) : Bytes(), row->line, {}, is_bad, row->time_ns});
+  }
+  for (;;) {
+    lines.skip_zeros(rest);
+    const std::optional<std::string_view> text = *lines.next(rest, ended);
+    if (!text) return MaybeRow();
+    ++line;
+    if (text->empty()) continue;
+    auto payload = lines.payload(*text);
+    if (!payload) return payload.error();
+    return MaybeRow(FileRow{*std::move(payload), {}, line - 1, {}, false, {}, heading_});
+  }
+}
+
+Result<RowChunk> RowReader::read(File& file, RowCursor from, std::size_t max, bool ended) {
+  const auto size = file.size();
+  if (!size) return size.error();
+  return read(file, *size, from, max, ended);
+}
+
+Result<RowChunk> RowReader::read(File& file, std::uint64_t size, RowCursor from, std::size_t max, bool ended) {
+  RowChunk chunk;
+  chunk.file_size = size;
+  if (!knows_start_ || from.offset == 0 || (csv_ && from.line < kHeaderSearchLines)) {
+    RowChunk without_rows = chunk;
+    without_rows.is_last = true;
+    const auto found = inspect_start(file, ended, without_rows);
+    if (!found) return found.error();
+    knows_start_ = *found || (knows_start_ && from.offset > 0 && !without_rows.not_text);
+    if (!knows_start_) return without_rows;
+  }
+  if (from.offset < start_.offset) {
+    const RowTimeOrder order = from.csv.order;  // of the file before this one
+    from = start_;
+    from.csv.order = order;
+  }
+  HOLDFAST_TRY(resume_csv(file, from));
+
+  const std::uint64_t limit = options_->max_record_bytes;
+  for (std::uint64_t wanted = kRowChunkBytes;;) {
+    const std::uint64_t begin = from.offset - std::min<std::uint64_t>(from.offset, kAnchorBytes);
+    const std::uint64_t end = std::max(from.offset, std::min(size, from.offset + wanted));
+    const auto bytes = read_bytes_at(file, begin, end - begin);
+    if (!bytes) return bytes.error();
+    chunk.is_cut = bytes->size() < end - begin;
+    const bool is_all = end >= size || chunk.is_cut;
+    std::string_view rest =
+        chunk.is_cut ? std::string_view() : as_text(*bytes).substr(static_cast<std::size_t>(from.offset - begin));
+    LineSplitter lines = lines_;
+    while (chunk.rows.size() < max) {
+      auto next = next_row(lines, rest, end, from, ended && is_all);
+      from.offset = end - rest.size();
+      if (!next) {
+        if (chunk.rows.empty()) chunk.not_text = next.error();
+        break;
+      }
+      std::optional<FileRow>& row = *next;
+      const std::size_t waiting = csv_ ? csv_->waiting_bytes() : 0;
+      if ((row ? row->content().size() : rest.size() - waiting) > limit) {
+        chunk.is_too_large = chunk.rows.empty();
+        break;
+      }
+      chunk.is_last = is_all && (!row || rest.empty());
+      if (!row) break;
+      row->end = from;
+      if (csv_ && chunk.rows.empty()) chunk.has_title = has_passed_title(*csv_);
+      chunk.rows.push_back(*std::move(row));
+    }
+    chunk.skipped = chunk.is_last || chunk.rows.empty() ? from.csv.skipped : chunk.rows.back().end.csv.skipped;
+    chunk.has_fragment = chunk.is_last && rest.find_first_not_of('\0') != std::string_view::npos;
+    chunk.awaits_row = chunk.has_fragment && csv_ && csv_->waiting_bytes() == rest.size();
+    chunk.saw_carriage_return = lines.saw_carriage_return() || (chunk.has_fragment && has_lone_carriage_return(rest));
+    if (!chunk.rows.empty()) {
+      const ByteView taken = ByteView(*bytes).first(static_cast<std::size_t>(chunk.rows.back().end.offset - begin));
+      const ByteView tail = taken.last(std::min(taken.size(), kAnchorBytes));
+      chunk.tail.assign(tail.begin(), tail.end());
+      auto head = read_bytes_at(file, 0, tail.size());
+      if (!head) return head.error();
+      chunk.head = *std::move(head);
+    }
+    if (!chunk.rows.empty() || chunk.is_last || chunk.is_too_large || chunk.not_text) return chunk;
+    wanted = kRowChunkBytes + std::min(std::uint64_t{2} * rest.size(), limit);
+  }
+}
+
+}  // namespace holdfast

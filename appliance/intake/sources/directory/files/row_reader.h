@@ -1,0 +1,88 @@
+// Reads the lines or CSV rows of a growing file from any row boundary. Its memory does not depend on the file's size.
+//
+// Threads: one.
+#pragma once
+
+#include <optional>
+#include <string>
+#include <vector>
+
+#include "appliance/intake/rows/csv_splitter.h"
+#include "appliance/intake/rows/dated_row.h"
+#include "appliance/intake/rows/line_splitter.h"
+#include "appliance/intake/sources/directory/files/directory_options.h"
+#include "appliance/intake/sources/directory/files/position.h"
+#include "spool/fs/file_system.h"
+
+namespace holdfast {
+
+struct FileRow {
+  Bytes payload;
+  Bytes text;  // what the file has, if the payload is something else
+  std::uint64_t line = 0;
+  RowCursor end;
+  bool is_bad = false;
+  std::optional<std::int64_t> time_ns{};
+  LineHeading heading = LineHeading::none;
+
+  ByteView content() const { return text.empty() ? payload : text; }
+};
+
+// Whether it has a date and a time. Only then is an equal row in other content the same reading.
+bool is_dated(const FileRow& row);
+// Within one file, the source's `rows_are_unique` says the same of every row.
+inline bool is_known_by_text(const FileRow& row, const DirectoryOptions& options) {
+  return options.has_unique_rows() || is_dated(row);
+}
+
+struct RowChunk {
+  std::vector<FileRow> rows;
+  Bytes head, tail;  // the first and the last kAnchorBytes up to the end of the last row
+  std::uint64_t file_size = 0;
+  std::uint64_t skipped = 0;  // as in CsvState, with the lines after the last row if it `is_last`
+  bool is_last = false;       // no complete row follows
+  bool has_fragment = false;  // but an unfinished one does
+  bool awaits_row = false;    // that fragment is whole lines, which the next row may show to be a header
+  bool is_cut = false;        // the file ends before its size
+  bool saw_carriage_return = false;
+  bool has_title = false;  // if it has the first CSV row: more than a header and units precede it
+  // Why there are no rows.
+  std::optional<Error> not_text;
+  std::optional<Error> missing_header;  // of CSV lines; without `not_text`, they may be titles that it will follow
+  bool is_too_large = false;
+};
+
+// Fewer bytes if the file ends.
+Result<Bytes> read_bytes_at(File& file, std::uint64_t offset, std::uint64_t size);
+Result<bool> anchor_holds(File& file, const FilePosition& position, const FileAnchor& anchor);
+// Whether the file has both anchors of the position.
+Result<bool> anchors_hold(File& file, const FilePosition& position);
+
+// For one content of one file: after a rewrite, use a new reader. Errors are those of File.
+class RowReader {
+ public:
+  // `options` outlives it.
+  explicit RowReader(const DirectoryOptions& options) : options_(&options) {}
+
+  // At most `max` rows. If the file has `ended`, its last line needs no line ending.
+  Result<RowChunk> read(File& file, RowCursor from, std::size_t max, bool ended);
+  // For a file that has grown to `size` since it was opened.
+  Result<RowChunk> read(File& file, std::uint64_t size, RowCursor from, std::size_t max, bool ended);
+
+ private:
+  // Finds the encoding and the header. False if the file does not show them.
+  Result<bool> inspect_start(File& file, bool ended, RowChunk& chunk);
+  Result<void> resume_csv(File& file, const RowCursor& from);
+  // `rest` ends at the offset `end`. Advances `at`.
+  Result<std::optional<FileRow>> next_row(LineSplitter& lines, std::string_view& rest, std::uint64_t end, RowCursor& at,
+                                          bool ended);
+
+  const DirectoryOptions* options_;
+  bool knows_start_ = false;
+  RowCursor start_;
+  LineSplitter lines_;
+  LineHeading heading_ = LineHeading::none;
+  std::optional<CsvSplitter> csv_;
+};
+
+}  // namespace holdfast

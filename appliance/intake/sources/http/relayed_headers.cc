@@ -1,0 +1,77 @@
+#include "appliance/intake/sources/http/relayed_headers.h"
+
+#include <algorithm>
+#include <initializer_list>
+#include <set>
+
+#include "crypto/plain_digest.h"
+#include "crypto/text.h"
+#include "spool/base/ascii.h"
+#include "spool/record/identity.h"
+
+namespace holdfast {
+namespace {
+
+bool mentions_any(std::string_view name, std::initializer_list<std::string_view> parts) {
+  return std::ranges::any_of(parts, [&](std::string_view part) { return name.find(part) != std::string_view::npos; });
+}
+
+bool may_change_with_attempt(std::string_view name) {
+  return mentions_any(name, {"attempt",  "b3",      "baggage", "connection", "content-",  "correlation", "date",
+                             "encoding", "expect",  "cf-ray",  "datadog",    "telemetry", "holdfast-",   "idempotency",
+                             "nonce",    "request", "retry",   "signature",  "time",      "trace"});
+}
+
+// The hash is visible in record keys, so it must not let anybody test guesses of a short password.
+std::string without_short_password(const std::string& name, const std::string& value) {
+  constexpr std::size_t kShortestToken = 20;
+  constexpr std::string_view kBasicScheme = "basic ";
+  if (mentions_any(name, {"password"}) && value.size() < kShortestToken) return "";
+  if (!in_lower_case(value).starts_with(kBasicScheme)) return value;
+  const auto decoded = from_base64(value.substr(kBasicScheme.size()));
+  const std::string login(decoded ? as_text(*decoded) : std::string_view());
+  const std::string user = login.substr(0, login.find(':'));
+  return decoded && login.size() - user.size() <= kShortestToken ? user : value;
+}
+
+}  // namespace
+
+bool is_credential_header(std::string_view name) {
+  const std::string lower = in_lower_case(name);
+  if (lower.starts_with("sec-") || mentions_any(lower, {"holdfast-", "idempotency", "proxy-"})) return false;
+  if (lower.starts_with("ce-") || mentions_any(lower, {"event-key", "partition", "routing-key"})) return false;
+  return mentions_any(lower, {"auth", "cookie", "credential", "key", "password", "secret", "session", "token"});
+}
+
+bool describes_client(std::string_view name) {
+  const std::string lower = in_lower_case(name);
+  return lower == "user-agent" || (lower.starts_with("accept") && lower != "accept-encoding");
+}
+
+void remove_hop_by_hop_headers(std::vector<Header>& headers) {
+  std::set<std::string> named;
+  for (const Header& header : headers) {
+    if (!equal_ignoring_case(header.name, "Connection")) continue;
+    for (std::string_view rest = header.value; !rest.empty();)
+      named.insert(in_lower_case(trim_ends(take_until(rest, ","), kWhiteSpace)));
+  }
+  std::erase_if(named, [](const std::string& name) {
+    return is_id_header(name) || name == "holdfast-priority" || name == "content-encoding";
+  });
+  if (named.empty()) return;
+  std::erase_if(headers, [&](const Header& header) { return named.contains(in_lower_case(header.name)); });
+}
+
+std::string sender_hash(const ServerRequest& request) {
+  constexpr std::size_t kSenderHashBytes = 8;
+  std::multiset<std::string> lines;
+  for (const Header& header : request.headers) {
+    const std::string name = in_lower_case(header.name);
+    if (is_credential_header(name) || !may_change_with_attempt(name))
+      lines.insert(name + ':' + without_short_password(name, header.value));
+  }
+  const auto hash = blake2b_256({as_bytes(request.method + '\n' + join_each(lines, "\n"))});
+  return to_hex(ByteView(hash).first(kSenderHashBytes));
+}
+
+}  // namespace holdfast

@@ -1,0 +1,288 @@
+#include "appliance/intake/sources/http/submission.h"
+
+#include <fmt/format.h>
+
+#include <algorithm>
+#include <array>
+
+#include "appliance/base/json.h"
+#include "appliance/intake/accepted_key.h"
+#include "appliance/intake/read_time.h"
+#include "appliance/intake/sources/http/body_expander.h"
+#include "appliance/intake/sources/http/relayed_headers.h"
+#include "appliance/intake/sources/http/request_target.h"
+#include "forwarder/clients/http/producer_method.h"
+#include "forwarder/encoding/json_text.h"
+#include "forwarder/encoding/remote_write.h"
+#include "forwarder/encoding/stored_credentials.h"
+#include "forwarder/producer_request.h"
+#include "spool/base/ascii.h"
+#include "spool/record/payload_field.h"
+
+namespace holdfast {
+namespace {
+
+constexpr std::size_t kMaxLines = 10'000;  // bounds the response, which has an entry for each
+constexpr std::size_t kMaxIdempotencyKey = 1024;
+
+// Credentials, and headers that describe the connection or the client program.
+bool is_dropped(std::string_view name) {
+  static constexpr std::array<std::string_view, 19> kNames{
+      "Authorization",  "X-Api-Key",  "Api-Key", "ApiKey",  "X-Auth-Token",  "Set-Cookie", "Host",
+      "Connection",     "Keep-Alive", "Expect",  "TE",      "Trailer",       "Upgrade",    "Transfer-Encoding",
+      "Content-Length", "User-Agent", "Origin",  "Referer", "HTTP2-Settings"};
+  static constexpr std::array<std::string_view, 5> kPrefixes{"Cookie", "Proxy-", "Accept", "Sec-", "Holdfast-"};
+  if (equal_ignoring_case(name, "Holdfast-Priority")) return false;
+  return std::ranges::any_of(kNames, [&](auto other) { return equal_ignoring_case(name, other); }) ||
+         std::ranges::any_of(kPrefixes,
+                             [&](auto start) { return equal_ignoring_case(name.substr(0, start.size()), start); });
+}
+
+void store_header(Header&& header, bool relays, std::vector<Header>& stored) {
+  if (relays && is_credential_header(header.name)) {
+    header.name.insert(0, kCredentialPrefix);
+  } else if (is_dropped(header.name) && !(relays && describes_client(header.name))) {
+    return;
+  }
+  stored.push_back(std::move(header));
+}
+
+// The Idempotency-Key draft standard writes the key in quotes; most clients do not.
+void unquote(std::string& key) {
+  if (key.size() >= 2 && key.front() == '"' && key.back() == '"') key = key.substr(1, key.size() - 2);
+}
+
+// After a conversion to UTF-8. The old charset would make an endpoint misread the payload.
+void declare_utf8(std::vector<Header>& headers) {
+  constexpr std::string_view kCharset = "charset=";
+  for (Header& header : headers) {
+    if (!equal_ignoring_case(header.name, "Content-Type")) continue;
+    const std::size_t at = in_lower_case(header.value).find(kCharset);
+    if (at == std::string::npos) continue;
+    const std::size_t begin = at + kCharset.size();
+    header.value.replace(begin, header.value.find(';', begin) - begin, "utf-8");
+  }
+}
+
+bool is_json_over_several_lines(std::string_view body) {
+  const std::string_view json = bare_json_text(body);
+  return (json.starts_with('{') || json.starts_with('[')) && json.find('\n') != std::string_view::npos &&
+         parse_json(json).has_value();
+}
+
+bool may_have_influx_string(std::string_view line) {
+  return line.find("=\"") != std::string_view::npos && !bare_json_text(line).starts_with('{');
+}
+
+std::string refusal_text(const Incoming& message, const FieldPath& field) {
+  const Reason reason = message.verdict.reason;
+  if (reason == Reason::no_route) return "no route matches the subject; add a [[route]] or change the path";
+  if (reason == Reason::no_identity) return "the message has no id; send an Idempotency-Key header";
+  if (reason == Reason::too_large) return "the message exceeds spool.max_record_bytes";
+  if (reason == Reason::not_json && has_encoded_body(message.envelope.headers))
+    return "payload_field cannot read a compressed body; send it uncompressed, or set split = \"lines\"";
+  const std::string cause = field.text.empty() ? "" : explain_missing_field(field, message.envelope.payload);
+  return cause.empty() ? fmt::format("the message has no usable identity ({})", reason_text(reason)) : cause;
+}
+
+// The usual response. Building it as a Json value would take a tenth of the committing thread's time.
+std::string accepted_json(std::string_view key, const RecordId& id, std::optional<RecordFate> of_duplicate) {
+  constexpr std::size_t kFraming = 80;  // with the id
+  std::string json;
+  json.reserve(key.size() + kFraming);
+  json += R"({"key":)";
+  append_json_string(json, key);
+  json.append(R"(,"id":")").append(id.short_hex()).append(R"(","duplicate":)");
+  if (!of_duplicate) return std::move(json.append("false}"));
+  return std::move(json.append(R"(true,"state":")").append(fate_name(*of_duplicate)).append("\"}"));
+}
+
+}  // namespace
+
+std::variant<Submission, ServerResponse> Submission::parse(const HttpSourceOptions& options, ServerRequest request,
+                                                           const std::string& client) {
+  // InfluxDB's clients, such as Home Assistant's, test their connection with a write that has no points.
+  if (options.speaks_influx && is_influx_write_path(request.path()) &&
+      as_text(request.body).find_first_not_of("\r\n") == std::string_view::npos) {
+    ServerResponse nothing_to_store;
+    nothing_to_store.status = 204;
+    return nothing_to_store;
+  }
+  take_parameter(request.target, options.token_parameter);
+  // Like a login in a header, it would replace the target's.
+  if (options.speaks_influx && !options.relay && !request.body.empty()) {
+    for (const char* login_parameter : {"u", "p"}) take_parameter(request.target, login_parameter);
+  }
+  auto subject = options.subject.of_path(request.path(), options.name, options.relay);
+  if (!subject) return error_response(400, "invalid_subject", subject.error().text);
+  const ByteView query = as_bytes(query_of(request.target));
+  Submission submission(options);
+  submission.has_body_and_query_ = !request.body.empty() && !query.empty();
+  if (request.body.empty() && !query.empty()) {
+    request.body.assign(query.begin(), query.end());
+    std::erase_if(request.headers, [](const Header& one) { return equal_ignoring_case(one.name, "Content-Encoding"); });
+  }
+
+  submission.success_ = success_for(options, request);
+  if (is_remote_write_2(request.headers)) submission.success_headers_ = written_counts(as_text(request.body));
+  Envelope& common = submission.common_;
+  common.source = options.name;
+  common.subject = std::move(*subject);
+  common.payload = std::move(request.body);
+  const Nanoseconds now = system_clock().monotonic(), wall = system_clock().wall().since_1970;
+  const Nanoseconds age = take_message_age(request.headers, now);
+  common.origin.timestamp_ns = (wall - age).count();
+  submission.stamped_at_ = now - age;
+  std::string sender = client;
+  if (options.relay && request.header(kIdempotencyKeyHeader)) sender += kSenderMark + sender_hash(request);
+  if (options.relay) remove_hop_by_hop_headers(request.headers);  // after the hash, which has always covered them
+  bool keyed = false;
+  for (Header& header : request.headers) {
+    if (equal_ignoring_case(header.name, kIdempotencyKeyHeader)) {
+      unquote(header.value);
+      if (header.value.empty()) continue;
+      if (header.value.size() > kMaxIdempotencyKey || std::exchange(keyed, true))
+        return error_response(400, "invalid_key", "send one Idempotency-Key of at most 1024 bytes");
+    }
+    store_header(std::move(header), options.relay, common.headers);
+  }
+  if (!sender.empty()) common.headers.push_back({std::string(kClientHeader), std::move(sender)});
+  if (options.relay && is_kept_method(request.method))
+    common.headers.push_back({std::string(kMethodHeader), request.method});
+  if (keyed || request.target != request.path() || !subject_implies_path(common.subject, request.path()))
+    common.headers.push_back({std::string(kPathHeader), request.target});
+  if (options.split_lines && !(options.speaks_influx && is_json_over_several_lines(as_text(common.payload)))) {
+    if (is_influx_write_path(request.path())) submission.point_time_.emplace();
+    if (auto refusal = submission.split_lines()) return std::move(*refusal);
+  }
+  return submission;
+}
+
+Submission::Success Submission::success_for(const HttpSourceOptions& options, const ServerRequest& request) {
+  if (options.success_status == 0 || request.header(kFullResponseHeader)) return Success::standard;
+  // These clients parse the response as a message of their own protocol, in which an empty one means success.
+  if (in_lower_case(request.header("Content-Type").value_or("")).find("protobuf") != std::string::npos)
+    return Success::protobuf;
+  const auto ends_path = [&](std::string_view end) { return request.path().ends_with(end); };
+  constexpr std::array<std::string_view, 3> kOtlpPaths{"/v1/metrics", "/v1/logs", "/v1/traces"};
+  return std::ranges::any_of(kOtlpPaths, ends_path) ? Success::otlp_json : Success::configured;
+}
+
+std::optional<ServerResponse> Submission::split_lines() {
+  const std::string_view body = as_text(common_.payload);
+  std::string_view rest = body;
+  for (std::size_t number = 1;; ++number) {
+    const auto next = splitter_.next(rest, true);
+    if (!next) return error_response(415, "encoded_body", next.error().text);
+    std::optional<std::string_view> line = *next;
+    if (!line) break;
+    if (line->empty()) continue;
+    if (splitter_.converts()) {
+      if (const auto converted = splitter_.payload(*line); !converted)
+        return error_response(415, "encoded_body", fmt::format("line {}: {}", number, converted.error().text));
+    }
+    const auto offset = static_cast<std::size_t>(line->data() - body.data());
+    if (options_->speaks_influx && !splitter_.converts() && may_have_influx_string(*line)) {
+      line = body.substr(offset, std::max(line->size(), influx_point_size(body.substr(offset))));
+      rest = body.substr(offset + line->size());
+      take_until(rest, "\n");
+    }
+    lines_.push_back({offset, line->size(), number});
+    if (lines_.size() > kMaxLines)
+      return error_response(413, "too_large", "the body has more than 10,000 lines; send it in several requests");
+  }
+  if (splitter_.converts()) declare_utf8(common_.headers);
+  count_ = lines_.size();
+  if (count_ == 0) return error_response(400, "empty_body", "the body has no lines; send at least one");
+  return std::nullopt;
+}
+
+Envelope Submission::next_message(OriginCounter& origins) {
+  const std::size_t index = handed_out_++;
+  Envelope message;
+  if (lines_.empty()) {
+    message = std::move(common_);
+  } else {
+    const Line& line = lines_[index];
+    auto payload = splitter_.payload(as_text(common_.payload).substr(line.offset, line.size));
+    CHECK(payload.ok());  // split_lines() has tried it
+    message = {common_.source, common_.subject, common_.headers, *std::move(payload), common_.origin};
+    for (Header& header : message.headers) {
+      if (is_id_header(header.name) && !header.value.empty()) header.value += fmt::format("#{}", line.number);
+    }
+  }
+  if (has_body_and_query_) mark_payload_as_body(message);
+  message.origin = origins.next(message.origin.timestamp_ns);
+  if (point_time_)
+    message.origin.timestamp_ns = point_time_->time_of(as_text(message.payload), message.origin.timestamp_ns);
+  if (messages_left() == 0) point_time_.reset();
+  return message;
+}
+
+Submission::MessageResult Submission::result_of(const Incoming& message) const {
+  if (message.ignored) return {200, R"({"ignored":true})"};
+  const Verdict& verdict = message.verdict;
+  const bool conflict = verdict.reason == Reason::conflict;
+  if (const auto key = accepted_key(message, options_->on_conflict)) {
+    const bool duplicate = verdict.kind == VerdictKind::duplicate;
+    return {duplicate ? 200 : 201,
+            accepted_json(*key, verdict.id, duplicate ? std::optional(message.fate) : std::nullopt)};
+  }
+  const std::string text = conflict ? "an earlier message has the same key and different content; use a new key"
+                                    : refusal_text(message, options_->identity_field);
+  const Json::Fields error{{"code", reason_text(verdict.reason)}, {"text", text}};
+  const int status = conflict ? 409 : verdict.reason == Reason::too_large ? 413 : 422;
+  return {status, json_text(Json::Fields{{"error", error}, {"id", verdict.id.short_hex()}, {"quarantined", true}})};
+}
+
+void Submission::note_verdict(std::size_t index, const Incoming& message) {
+  if (lines_.empty()) {
+    result_ = result_of(message);
+  } else {
+    results_.resize(lines_.size());
+    results_[index] = result_of(message);
+  }
+  ++finished_;
+}
+
+void Submission::decline(ServerResponse refusal, std::size_t returned) {
+  refusal_ = std::move(refusal);
+  finished_ += returned + messages_left();
+  handed_out_ = count_;
+}
+
+ServerResponse Submission::take_response() {
+  if (refusal_) return *refusal_;
+  ServerResponse response = standard_response();
+  if (response.status < 300) response.headers = std::move(success_headers_);
+  if (success_ == Success::standard || response.status >= 300) return response;
+  response.status = options_->success_status;
+  if (success_ == Success::otlp_json) response.body = "{}";
+  if (success_ == Success::protobuf) response.content_type = "application/x-protobuf";
+  if (success_ == Success::protobuf || response.status == 204) response.body.clear();
+  return response;
+}
+
+ServerResponse Submission::standard_response() {
+  ServerResponse response;
+  if (lines_.empty()) {
+    response.status = result_.status;
+    response.body = std::move(result_.json) + '\n';
+    return response;
+  }
+  response.body = "{\"records\":[";
+  for (std::size_t index = 0; index < results_.size(); ++index) {
+    std::string& json = results_[index].json;
+    json.pop_back();
+    response.body += fmt::format(R"({}{},"line":{},"status":{}}})", index == 0 ? "" : ",", json, lines_[index].number,
+                                 results_[index].status);
+    response.status = std::max(response.status, results_[index].status);
+  }
+  response.body += ']';
+  if (has_carriage_return())
+    response.body += fmt::format(R"(,"warning":"{}; {}")", kCarriageReturnProblem, kCarriageReturnRemedy);
+  response.body += "}\n";
+  return response;
+}
+
+}  // namespace holdfast

@@ -1,0 +1,445 @@
+#include "appliance/intake/sources/mqtt/subscriber/subscriber.h"
+
+#include <pthread.h>
+
+#include <algorithm>
+#include <numeric>
+#include <utility>
+
+#include "appliance/intake/sources/mqtt/common/mqtt_incoming.h"
+#include "crypto/nonce.h"
+#include "forwarder/clients/mqtt/mqtt_writer.h"
+#include "forwarder/net/backoff.h"
+#include "forwarder/settings/login_files.h"
+
+namespace holdfast {
+namespace {
+
+using namespace std::chrono_literals;
+
+// Short, because a broker queues only so much for an absent subscriber.
+constexpr BackoffOptions kSubscriberBackoff{.first = 200ms, .cap = 5s};
+constexpr Nanoseconds kSubscriberRetry = 1min;     // of a refused filter or a failed save
+constexpr Nanoseconds kSubscriberCloseLimit = 5s;  // a stop has 20 s in all
+// Between checks while a SUBACK is due or nothing can be read. The shortest keep-alive is longer.
+constexpr Nanoseconds kSubscriberCheck = 500ms;
+// A slow intake delays QoS 0 messages. One that takes none for so long makes them overflow.
+constexpr Nanoseconds kIntakeStalledAfter = 10s;
+// A broker sends a backlog one message at a time, and a fast disk would sync every few of them. So pull() waits for a
+// full batch as long as messages keep coming.
+constexpr Nanoseconds kBurstGap = 2ms;
+constexpr Nanoseconds kBurstLimit = 20ms;
+
+constexpr std::size_t kSubscriberPropertyBytes = std::size_t{1} << 20;  // as headers, they can take 13 times as much
+
+// AWS IoT Core closes the connection for a packet with more.
+constexpr std::size_t kFiltersPerPacket = 8;
+
+template <typename Filter>
+std::vector<std::vector<Filter>> filters_by_packet(const std::vector<Filter>& filters) {
+  std::vector<std::vector<Filter>> packets;
+  for (const Filter& filter : filters) {
+    if (packets.empty() || packets.back().size() == kFiltersPerPacket) packets.emplace_back();
+    packets.back().push_back(filter);
+  }
+  return packets;
+}
+
+Nanoseconds subscriber_now() {
+  return system_clock().monotonic();
+}
+
+MqttClientOptions with_client_id(MqttClientOptions options, const std::string& client_id) {
+  options.client_id = client_id;
+  return options;
+}
+
+Error unexpected_from_broker() {
+  return coded_error(ErrorKind::unavailable, kMqttProtocolRefused.code, "the broker sent an unexpected packet");
+}
+
+}  // namespace
+
+MqttSubscriber::MqttSubscriber(SubscriberOptions options)
+    : options_(std::move(options)),
+      session_(options_.load_session()),
+      connection_(with_client_id(options_.client, session_.client_id())),
+      health_(options_.filters, session_.client_id()),
+      pulled_at_(subscriber_now()) {
+  if (!session_.load_error().empty()) health_.note_unreadable_state(session_.load_error());
+  if (const std::uint64_t count = session_.discarded_by_last_stop(); count > 0)
+    health_.note_discarded_by_last_stop(count, subscriber_now());
+  if (options_.may_be_renamed && !session_.saved_input()) session_losses_.note(SubscriberSession::Loss::abandoned);
+  thread_ = std::thread([this] { run(); });
+}
+
+MqttSubscriber::~MqttSubscriber() {
+  std::unique_lock lock(mutex_);
+  closing_ = true;
+  changed_.notify_all();
+  connection_.wake();
+  changed_.wait_for(lock, kSubscriberCloseLimit, [this] { return !connected_; });
+  lock.unlock();
+  connection_.interrupt();
+  thread_.join();
+  // Nothing can be reported any more, so the next start does that.
+  if (const std::uint64_t count = inbox_.unstored_qos0() + qos0_after_close_; count > 0) {
+    session_.note_discarded(count);
+    (void)session_.save();
+  }
+}
+
+void MqttSubscriber::run() {
+  ::pthread_setname_np(::pthread_self(), "mqtt-source");
+  for (Backoff backoff;;) {
+    if (connect()) {
+      const Nanoseconds began = subscriber_now();
+      const Result<void> served = serve();
+      connection_.close();
+      if (subscriber_now() - began >= SubscriberHealth::kSteadyAfter) backoff.reset();
+      const std::lock_guard lock(mutex_);
+      if (!served) health_.note_disconnected(served.error(), connection_.disconnect_reason(), subscriber_now());
+      if (connection_.disconnect_reason() == MqttReason::protocol_error) inbox_.note_protocol_error();
+      connected_ = false;
+      changed_.notify_all();
+    }
+    handshake_.note_failure();
+    const Nanoseconds rest = backoff.next(kSubscriberBackoff, load_le<std::uint64_t>(fresh_nonce().data()));
+    std::unique_lock lock(mutex_);
+    changed_.wait_for(lock, rest, [this] { return closing_ || goal_.wants_connection; });
+    if (closing_) return;
+    if (std::exchange(goal_.wants_connection, false)) backoff.reset();
+  }
+}
+
+bool MqttSubscriber::connect() {
+  // No Maximum Packet Size is announced: the broker would silently drop larger messages.
+  const MqttSessionOptions session{
+      .lasting = true,
+      .receive_maximum = static_cast<std::uint16_t>(std::min<std::size_t>(2 * options_.batch, UINT16_MAX)),
+      .limits = {.payload_bytes = options_.max_payload_bytes, .property_bytes = kSubscriberPropertyBytes}};
+  const auto connack = handshake_.during([&] { return connection_.connect(session); });
+  if (!connack) {
+    std::string why = options_.client.url.address() + ": " + std::string(detail_of(connack.error()));
+    why += login_files_note(code_of(connack.error()), {options_.client.password_file, options_.client.tls_cert});
+    const std::lock_guard lock(mutex_);
+    health_.note_connect_failure(std::move(why));
+    return false;
+  }
+  const SubscriberSession::Loss loss = session_.begin_connection(connack->session_present);
+  session_losses_.note(loss);
+  const std::lock_guard lock(mutex_);
+  connected_ = true;
+  link_ = {.skips_retained = options_.client.protocol != MqttVersion::v5};
+  inbox_.begin_connection();
+  goal_.probe = {};
+  goal_.has_response = true;
+  goal_.wants_connection = false;
+  health_.note_connected(*connack, loss, subscriber_now());
+  if (session_.was_complete()) health_.note_subscribed();
+  return true;
+}
+
+// Returns without an error only when the source is closing.
+Result<void> MqttSubscriber::serve() {
+  save_session();
+  // Also in a resumed session: the broker may have restored an older copy of it. The new filters come first, so that a
+  // topic that moves from one filter to another has no gap.
+  std::vector<std::size_t> all(options_.filters.size());
+  std::iota(all.begin(), all.end(), std::size_t{0});
+  subscribe(all);
+  for (const std::vector<std::string>& part : filters_by_packet(session_.removed_filters())) {
+    const MqttUnsubscribe packet{link_.next_packet_id(), part};
+    append_mqtt(connection_.output(), connection_.version(), packet);
+    link_.unsubscribing[packet.packet_id] = part;
+  }
+
+  for (std::vector<MqttPacket> packets;; packets.clear()) {
+    std::unique_lock lock(mutex_);
+    changed_.wait_for(lock, kSubscriberCheck, [this] { return closing_ || inbox_.has_acks() || has_space(); });
+    const bool closing = closing_, may_read = has_space();
+    const std::vector<MqttAck> acks = inbox_.take_acks(closing);
+    const bool pings = take_ping();
+    lock.unlock();
+    for (const MqttAck& ack : acks) append_mqtt(connection_.output(), connection_.version(), ack);
+    if (closing) break;
+    if (pings) connection_.queue_ping();
+    HOLDFAST_TRY(exchange(packets, may_read));
+  }
+  disconnect();
+  return {};
+}
+
+// Reads until the broker closes, so that it has read the last acknowledgements. It will not resend what it sends at
+// QoS 0 meanwhile.
+void MqttSubscriber::disconnect() {
+  append_mqtt(connection_.output(), connection_.version(), MqttDisconnect{});
+  const Nanoseconds until = subscriber_now() + kSubscriberCloseLimit;
+  for (bool is_open = true; is_open && subscriber_now() < until;) {
+    std::vector<MqttPacket> packets;
+    is_open = connection_.poll(packets, kSubscriberCheck).ok();
+    for (const MqttPacket& packet : packets) {
+      const auto* publish = std::get_if<MqttPublish>(&packet);
+      if (publish != nullptr && publish->qos == 0 && !is_retained_repeat(*publish)) ++qos0_after_close_;
+    }
+  }
+}
+
+Result<void> MqttSubscriber::exchange(std::vector<MqttPacket>& packets, bool may_read) {
+  if (link_.retry_at && subscriber_now() >= *link_.retry_at) {
+    link_.retry_at.reset();
+    save_session();
+    if (!link_.refused.empty()) subscribe(std::exchange(link_.refused, {}));
+  }
+  if (!may_read) return connection_.flush();
+
+  Nanoseconds wait = link_.retry_at ? std::max(*link_.retry_at - subscriber_now(), Nanoseconds(0)) : 1h;
+  if (!link_.subscribing.empty()) wait = kSubscriberCheck;
+  const Result<void> polled = connection_.poll(packets, wait);
+  Result<void> handled;
+  // Also those behind an unexpected packet: a message at QoS 0 does not come again.
+  for (MqttPacket& packet : packets) {
+    if (const Result<void> result = handle(packet); !result) handled = result;
+  }
+  if (!packets.empty()) arrived_.notify_one();
+  if (!polled) return polled.error();
+  if (handled && !link_.subscribing.empty() && connection_.is_stalled(0))
+    return coded_error(ErrorKind::unavailable, "no_answer", "the broker did not answer the subscription");
+  return handled;
+}
+
+Result<void> MqttSubscriber::handle(MqttPacket& packet) {
+  if (auto* publish = std::get_if<MqttPublish>(&packet)) {
+    receive(std::move(*publish));
+    return {};
+  }
+  if (const auto* suback = std::get_if<MqttSuback>(&packet)) return finish_subscribe(*suback);
+  if (const auto* unsuback = std::get_if<MqttUnsuback>(&packet)) {
+    finish_unsubscribe(*unsuback);
+    return {};
+  }
+  if (std::holds_alternative<MqttPingresp>(packet)) {
+    note_ping_response();
+    return {};
+  }
+  // A session that another client began can hold QoS 2 messages.
+  const auto* ack = std::get_if<MqttAck>(&packet);
+  if (ack == nullptr || ack->type != MqttAckType::pubrel) return unexpected_from_broker();
+  append_mqtt(connection_.output(), connection_.version(), MqttAck{MqttAckType::pubcomp, ack->packet_id});
+  return {};
+}
+
+bool MqttSubscriber::is_retained_repeat(const MqttPublish& publish) const {
+  return publish.retain && !publish.dup && link_.skips_retained && session_.was_subscribed_to(publish.topic);
+}
+
+void MqttSubscriber::receive(MqttPublish publish) {
+  // Under 3.1.1, each SUBSCRIBE repeats the retained messages. One that precedes the SUBACK is left from an earlier
+  // connection, and more may be queued behind it. Those cannot be told from repeats, so all are kept.
+  if (publish.retain && !link_.has_suback) link_.skips_retained = false;
+  if (publish.qos > 0 && !link_.has_suback) link_.has_backlog = true;
+  if (publish.retain && session_.note_retained(publish.topic)) save_session();
+  const bool is_repeat = is_retained_repeat(publish);
+  // Under 3.1.1, later values come without the flag, so a target's broker would retain this one for ever.
+  if (options_.client.protocol != MqttVersion::v5) publish.retain = false;
+  const SubscriberInbox::Ticket ticket = SubscriberInbox::ticket_of(publish);
+  const Nanoseconds now = subscriber_now();
+
+  const std::lock_guard lock(mutex_);
+  if (publish.dup && (inbox_.is_resend(ticket) || inbox_.adopt_waiting(ticket, publish.payload))) return;
+  health_.note_message(publish.topic, publish.qos, now);
+  if (is_repeat) {
+    inbox_.skip(ticket);
+    health_.note_retained_skipped();
+  } else if (ticket.qos == 0 && inbox_.is_qos0_full() && is_intake_stalled()) {
+    health_.note_dropped(Qos0Loss::not_accepted, now);
+  } else {
+    // The quarantine gets it without its payload.
+    if (ticket.qos == 0 && publish.oversize) health_.note_dropped(Qos0Loss::too_large, now);
+    inbox_.add(ticket, incoming_of(std::move(publish), options_.name, "", origins_));
+  }
+}
+
+void MqttSubscriber::subscribe(const std::vector<std::size_t>& filters) {
+  for (const std::vector<std::size_t>& part : filters_by_packet(filters)) {
+    MqttSubscribe packet{link_.next_packet_id()};
+    packet.subscriptions.reserve(part.size());
+    for (const std::size_t index : part)
+      packet.subscriptions.push_back({.filter = options_.filters[index],
+                                      .retain_handling = MqttRetainHandling::send_if_new,
+                                      .retain_as_published = true});
+    append_mqtt(connection_.output(), connection_.version(), packet);
+    link_.subscribing[packet.packet_id] = part;
+  }
+}
+
+Result<void> MqttSubscriber::finish_subscribe(const MqttSuback& suback) {
+  const auto request = link_.subscribing.extract(suback.packet_id);
+  if (request.empty() || suback.reasons.size() != request.mapped().size()) return unexpected_from_broker();
+  const std::vector<std::size_t>& filters = request.mapped();
+  link_.has_suback = true;
+  for (std::size_t place = 0; place < filters.size(); ++place) {
+    if (is_failure(suback.reasons[place])) {
+      link_.refused.push_back(filters[place]);
+      link_.retry_at = subscriber_now() + kSubscriberRetry;
+    } else {
+      session_.note_granted(options_.filters[filters[place]], link_.has_backlog);
+    }
+  }
+  save_session();
+  const std::lock_guard lock(mutex_);
+  for (std::size_t place = 0; place < filters.size(); ++place)
+    health_.note_suback(filters[place], suback.reasons[place]);
+  if (link_.subscribing.empty()) health_.note_subscribed();
+  return {};
+}
+
+// A filter that the broker would not remove stays in the list for the next connection.
+void MqttSubscriber::finish_unsubscribe(const MqttUnsuback& unsuback) {
+  const auto request = link_.unsubscribing.extract(unsuback.packet_id);
+  if (request.empty()) return;
+  const std::vector<std::string>& filters = request.mapped();
+  for (std::size_t place = 0; place < filters.size(); ++place) {
+    if (place >= unsuback.reasons.size() || !is_failure(unsuback.reasons[place]))
+      session_.note_unsubscribed(filters[place]);
+  }
+  save_session();
+}
+
+// A failure does not stop the source: its messages matter more than the list.
+void MqttSubscriber::save_session() {
+  const Result<void> saved = session_.save();
+  if (!saved) link_.retry_at = subscriber_now() + kSubscriberRetry;
+  const std::lock_guard lock(mutex_);
+  health_.note_saved(saved);
+  health_.note_filters_without_retain(session_.filters_without_retain());
+}
+
+bool MqttSubscriber::is_intake_stalled() const {
+  return paused_ || subscriber_now() - pulled_at_ >= kIntakeStalledAfter;
+}
+
+// Without space, nothing is read. QoS 0 messages are read and dropped if the intake has stalled, because the broker
+// would drop them uncounted.
+bool MqttSubscriber::has_space() const {
+  return !inbox_.is_qos1_full() && (!inbox_.is_qos0_full() || is_intake_stalled());
+}
+
+Result<std::vector<Incoming>> MqttSubscriber::pull(std::size_t max, Nanoseconds wait) {
+  std::unique_lock lock(mutex_);
+  arrived_.wait_for(lock, wait, [this] { return interrupted_ || inbox_.size() > 0; });
+  // Under 3.1.1, brokers send too few unacknowledged messages for that to pay.
+  if (options_.client.protocol == MqttVersion::v5) {
+    const auto is_complete = [&] { return interrupted_ || inbox_.size() >= max || !has_space(); };
+    const Nanoseconds limit = subscriber_now() + std::min(wait, kBurstLimit);
+    for (std::size_t seen = 0; inbox_.size() > seen && subscriber_now() < limit;) {
+      seen = inbox_.size();
+      if (arrived_.wait_for(lock, kBurstGap, is_complete)) break;
+    }
+  }
+  const bool was_full = !has_space();
+  std::vector<Incoming> batch = inbox_.take(max);
+  pulled_ += batch.size();
+  pulled_at_ = subscriber_now();
+  if (was_full) changed_.notify_all();
+  return batch;
+}
+
+Result<void> MqttSubscriber::acknowledge(std::span<const Incoming> committed) {
+  std::unique_lock lock(mutex_);
+  for (const Incoming& message : committed) inbox_.mark_stored(message);
+  acknowledged_ += committed.size();
+  ++batches_;
+  health_.note_blocked(inbox_.is_blocked(), subscriber_now());
+  if (!connected_ || !inbox_.has_acks()) return {};
+  lock.unlock();
+  changed_.notify_all();
+  connection_.wake();
+  return {};
+}
+
+bool MqttSubscriber::decline(std::span<const Incoming> messages, std::string_view /*why*/) {
+  const std::lock_guard lock(mutex_);
+  for (const Incoming& message : messages) {
+    if (!message.verdict.taken()) inbox_.mark_blocked(message);
+  }
+  return false;
+}
+
+void MqttSubscriber::pause(bool paused) {
+  const std::lock_guard lock(mutex_);
+  paused_ = paused;
+}
+
+void MqttSubscriber::interrupt() {
+  const std::lock_guard lock(mutex_);
+  interrupted_ = true;
+  arrived_.notify_all();
+}
+
+void MqttSubscriber::begin_catch_up() {
+  const std::lock_guard lock(mutex_);
+  handshake_.begin_catch_up();
+  goal_ = {.arrived_before = arrived(), .wants_connection = !connected_};
+  changed_.notify_all();
+}
+
+CatchUp MqttSubscriber::catch_up() {
+  using enum CatchUp::State;
+  const std::lock_guard lock(mutex_);
+  if (goal_.messages && acknowledged_ < *goal_.messages) return {reading};
+  SourceStatus status;
+  health_.report(status, subscriber_now());
+  if (goal_.messages) return final_answer(status);
+  if (connected_) {
+    goal_.wants_ping = true;
+    connection_.wake();
+  }
+  const bool responds = connected_ && (goal_.has_response || arrived() > goal_.arrived_before);
+  if (responds || acknowledged_ < arrived()) return {reading};
+  if (handshake_.is_connecting()) return {handshake};
+  return {unreachable, connected_ ? "" : status.why};
+}
+
+CatchUp MqttSubscriber::final_answer(const SourceStatus& status) const {
+  using enum CatchUp::State;
+  if (status.state == SourceState::held) return {blocked, status.why};
+  for (const Alert& alert : status.alerts) {
+    if (alert.code == "mqtt_subscription_refused") return {blocked, alert.text()};
+  }
+  return {done, goal_.was_silent ? "" : "messages were still arriving; a broker that limits their rate may hold more"};
+}
+
+// Not before the last SUBACK, which retained messages follow.
+bool MqttSubscriber::take_ping() {
+  if (!std::exchange(goal_.wants_ping, false) || !link_.subscribing.empty() || !goal_.probe.may_ping(subscriber_now()))
+    return false;
+  goal_.probe.note_ping(inbox_.acknowledged(), subscriber_now());
+  return true;
+}
+
+void MqttSubscriber::note_ping_response() {
+  const std::lock_guard lock(mutex_);
+  goal_.has_response = true;
+  goal_.probe.note_response(inbox_.received());
+  if (!goal_.probe.is_drained() || goal_.messages) return;
+  goal_.messages = arrived();
+  goal_.was_silent = goal_.probe.is_silent();
+}
+
+SourceStatus MqttSubscriber::status() const {
+  SourceStatus status;
+  status.name = options_.name;
+  status.labels = {{"protocol", mqtt_version_text(options_.client.protocol)}};
+  std::unique_lock lock(mutex_);
+  status.pulled = pulled_;
+  status.acknowledged = acknowledged_;
+  status.counters = {{"buffered", inbox_.size()}, {"batches", batches_}};
+  health_.report(status, subscriber_now());
+  lock.unlock();
+  handshake_.report(status, 2 * options_.client.connect_timeout);
+  session_losses_.report(status);
+  return status;
+}
+
+}  // namespace holdfast

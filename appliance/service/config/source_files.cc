@@ -1,0 +1,57 @@
+#include "appliance/service/config/source_files.h"
+
+#include <map>
+#include <mutex>
+
+#include "forwarder/net/bounded_call.h"
+
+namespace holdfast {
+namespace {
+
+constexpr std::chrono::seconds kFileCallLimit{3};  // less than `holdfast sync` waits for a source's first response
+
+struct LateFileCalls {
+  std::mutex mutex;
+  std::map<std::string, BoundedCall> by_place;
+};
+
+LateFileCalls* late_file_calls() {
+  static auto* const late = new LateFileCalls;  // never destroyed, because a call can return during the exit
+  return late;
+}
+
+template <typename Use>
+auto with_late_file_calls(const Use& use) {
+  LateFileCalls* const late = late_file_calls();
+  const std::lock_guard lock(late->mutex);
+  std::erase_if(late->by_place, [](const auto& entry) { return BoundedCall(entry.second).wait_until(Moment()); });
+  return use(late->by_place);
+}
+
+}  // namespace
+
+bool run_file_call(const std::string& place, std::function<void()> work) {
+  if (with_late_file_calls([&](const auto& calls) { return calls.contains(place); })) return false;
+  auto started = BoundedCall::start(std::move(work));
+  if (!started) return false;
+  BoundedCall& call = *started;
+  if (call.wait_until(std::chrono::steady_clock::now() + kFileCallLimit)) return true;
+  with_late_file_calls([&](auto& calls) { calls.emplace(place, call); });
+  return false;
+}
+
+bool has_late_file_call() {
+  return with_late_file_calls([](const auto& calls) { return !calls.empty(); });
+}
+
+bool check_source_files(const SourceConfig& source, Findings& findings) {
+  auto checked = file_call_result(source.factory->address(), [source, findings]() mutable {
+    source.factory->check_environment(source.lines, findings);
+    return findings;
+  });
+  if (!checked) return false;
+  findings = *std::move(checked);
+  return true;
+}
+
+}  // namespace holdfast

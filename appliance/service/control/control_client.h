@@ -1,0 +1,30 @@
+// The command line's end of the control socket.
+#pragma once
+
+#include <memory>
+#include <string>
+
+#include "appliance/service/control/control_wire.h"
+#include "spool/base/clock.h"
+
+namespace holdfast {
+
+class ControlClient {
+ public:
+  // `not_found`: no appliance runs there. `invalid`: the socket may not be used by this user.
+  static Result<std::unique_ptr<ControlClient>> connect(const std::string& path);
+  ~ControlClient();
+
+  // The answer, or the appliance's own failure. `unavailable`: it did not answer within `limit`, or left meanwhile.
+  Result<Json> ask(const std::string& command, const Json& arguments, Nanoseconds limit = std::chrono::minutes(30));
+
+ private:
+  struct Parts;
+  explicit ControlClient(std::unique_ptr<Parts> parts);
+  std::unique_ptr<Parts> parts_;
+};
+
+// One command on a connection of its own. It fails as connect() and ask() do: `not_found` if nobody listens.
+Result<Json> ask_once(const std::string& socket, const std::string& command, const Json& arguments, Nanoseconds limit);
+
+}  // namespace holdfast

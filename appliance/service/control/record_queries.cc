@@ -1,0 +1,292 @@
+#include "appliance/service/control/record_queries.h"
+
+#include <fmt/format.h>
+
+#include <algorithm>
+#include <limits>
+
+#include "appliance/intake/drop_directory.h"
+#include "appliance/service/control/command_progress.h"
+#include "appliance/service/control/rejections.h"
+#include "appliance/service/status/status_answer.h"
+#include "forwarder/encoding/dropped_file.h"
+#include "forwarder/encoding/file_piece.h"
+#include "spool/record/identity.h"
+#include "spool/record/payload_field.h"
+
+namespace holdfast {
+namespace {
+
+constexpr std::size_t kUsuallyListed = 100;
+// What one page decrypts only to show subjects. A page of large records would otherwise take minutes.
+constexpr std::uint64_t kBytesReadForSubjects = std::uint64_t{64} << 20;
+
+TargetNames names_of(const Spool& spool) {
+  return [&spool](TargetNumber target) { return spool.target_name(target); };
+}
+
+std::size_t limit_of(const Json& arguments) {
+  const std::uint64_t asked = arguments["limit"].count();
+  return asked == 0 ? kUsuallyListed : static_cast<std::size_t>(std::min<std::uint64_t>(asked, kMaxPage));
+}
+
+// SQLite cannot hold a higher sequence.
+Sequence after_of(const Json& arguments) {
+  return std::min<Sequence>(arguments["after"].count(), std::numeric_limits<std::int64_t>::max());
+}
+
+Result<RecordFilter> optional_filter(const Json& arguments, const Spool& spool, SpoolArea place) {
+  const Json& words = arguments["filter"];
+  const bool none = words.is_null() || (words.is_list() && words.list().empty());
+  return parse_filter(none ? Json(Json::List{"all"}) : words, spool, place);
+}
+
+Json row_answer(const RecordSummary& record, const Spool& spool) {
+  return summary_answer(spool.with_true_time(record), names_of(spool));
+}
+
+Json row_answer(const QuarantinedRecord& record, const Spool& spool) {
+  return quarantined_answer(spool.with_true_time(record), names_of(spool));
+}
+
+// `with_text`: the caller may decrypt records. If several targets have rejected it, each text follows its name.
+void add_rejections(Json& row, const Premises& premises, const RecordSummary& record, bool with_text) {
+  if (premises.rejections == nullptr) return;
+  const std::vector<LastRejection> all = premises.rejections->of(record);
+  std::string rejected_by, refused_by, said;
+  for (const LastRejection& one : all) {
+    const std::string target = premises.spool.target_name(one.target);
+    std::string& by = one.is_refusal ? refused_by : rejected_by;
+    by += fmt::format("{}{} ({})", by.empty() ? "" : ", ", target, one.error);
+    if (one.target_said.empty()) continue;
+    said += fmt::format("{}{}{}", said.empty() ? "" : "; ", all.size() > 1 ? target + ": " : "", one.target_said);
+  }
+  if (!rejected_by.empty()) row.set("rejected_by", rejected_by);
+  if (!refused_by.empty()) row.set("refused_by", refused_by);
+  if (with_text && !said.empty()) row.set("target_said", said);
+}
+
+// The rows below a doubtful header may have wrong names, so the operator must find its file.
+void add_file_and_line(Json& row, const Envelope& envelope) {
+  const auto path = find_header(envelope, kPathHeader), line = find_header(envelope, kLineHeader);
+  if (path && line) row.set("file", fmt::format("{}:{}", *path, *line));
+}
+
+const char* read_failure_text(ReadFailure failure) {
+  switch (failure) {
+    case ReadFailure::gone:
+    case ReadFailure::missing:
+      return "missing";
+    case ReadFailure::unopenable:
+      return "unopenable";
+    case ReadFailure::undecodable:
+      return "undecodable";
+    case ReadFailure::damaged:
+      break;
+  }
+  return "damaged";
+}
+
+bool has_wanted_body(const RecordFilter& filter, const OpenedRecord& record) {
+  return filter.matches_body(record.body.envelope.subject, record.site);
+}
+
+struct ScannedPage {
+  Sequence next = 0;
+  std::uint64_t examined = 0;
+};
+
+// Calls `visit` for the records that match the filter, apart from its subject and site, until `full` returns true.
+template <typename Record>
+Result<ScannedPage> scan_records(const Result<std::vector<Record>>& records, std::size_t limit,
+                                 const RecordFilter& filter, const auto& visit, const auto& full) {
+  if (!records) return records.error();
+  ScannedPage page;
+  for (const Record& record : *records) {
+    if (filter.through && record.sequence > *filter.through) return ScannedPage{0, page.examined};
+    // Quarantined records can share a sequence, and the next page would skip the rest of them.
+    if (record.sequence != page.next && full()) return page;
+    page.next = record.sequence;
+    ++page.examined;
+    if (filter.may_match(record)) HOLDFAST_TRY(visit(record));
+  }
+  if (records->size() < limit) page.next = 0;
+  return page;
+}
+
+Result<ScannedPage> scan_page(Spool& spool, SpoolArea place, Sequence after, std::size_t limit,
+                              const RecordFilter& filter, const auto& visit, const auto& full) {
+  if (place == SpoolArea::custody) return scan_records(spool.list(after, limit), limit, filter, visit, full);
+  return scan_records(spool.list_quarantine(after, limit), limit, filter, visit, full);
+}
+
+// Without `may_decrypt`, no row shows a subject or a target's text. A hub still opens records to show their sites.
+Result<Json> matching_rows(const Premises& premises, const Json& arguments, SpoolArea place, const RecordFilter& filter,
+                           bool may_decrypt) {
+  const std::size_t limit = limit_of(arguments);
+  Spool& spool = premises.spool;
+  const bool shows_sites = spool.serves_other_devices() || filter.site;
+  std::uint64_t bytes_for_subjects = may_decrypt || shows_sites ? kBytesReadForSubjects : 0;
+  Json::List rows;
+  const auto add_row = [&]<typename Record>(const Record& record) -> Json& {
+    Json& row = rows.emplace_back(row_answer(record, spool));
+    if constexpr (std::is_same_v<Record, RecordSummary>) add_rejections(row, premises, record, may_decrypt);
+    return row;
+  };
+  const auto add = [&](const auto& record) -> Result<void> {
+    if (!filter.needs_body() && record.size >= bytes_for_subjects) {
+      add_row(record);
+      return {};
+    }
+    if (!filter.needs_body()) bytes_for_subjects -= record.size;
+    const auto read = spool.read(record);
+    // Without such a filter, a record that cannot be read is still listed.
+    if (!read && filter.needs_body()) return read.error();
+    const OpenedRecord* opened = read ? std::get_if<OpenedRecord>(&*read) : nullptr;
+    if (filter.needs_body() && (opened == nullptr || !has_wanted_body(filter, *opened))) return {};
+    Json& row = add_row(record);
+    if (opened != nullptr && opened->readable && shows_sites) row.set("site", opened->site);
+    if (!may_decrypt) return {};
+    if (opened != nullptr && opened->readable) row.set("subject", opened->body.envelope.subject);
+    if (opened != nullptr && opened->reason == Reason::bad_row) add_file_and_line(row, opened->body.envelope);
+    if (const auto piece = opened != nullptr ? parse_piece(opened->body.envelope) : std::nullopt)
+      row.set("file", printable_path(piece->file.path));
+    if (opened != nullptr && !opened->words.empty()) row.set("target_said", opened->words);
+    return {};
+  };
+  const auto full = [&] { return rows.size() >= limit; };
+  CommandProgress progress(arguments);
+  Sequence next = after_of(arguments);
+  do {
+    const auto page = scan_page(spool, place, next, filter.everything ? limit : kMaxPage, filter, add, full);
+    if (!page) return page.error();
+    progress.add(page->examined);
+    next = page->next;
+  } while (next != 0 && !full());
+  if (after_of(arguments) == 0) HOLDFAST_TRY(check_found(filter, rows.size(), place));
+  return Json(Json::Fields{{"records", std::move(rows)}, {"next", next}});
+}
+
+Result<OpenedRecord> show_in(Spool& spool, SpoolArea place, const std::string& id) {
+  return place == SpoolArea::custody ? spool.show(id) : spool.show_quarantined(id);
+}
+
+std::string fate_text(std::optional<RecordFate> fate) {
+  if (!fate)
+    return "no record with this id is known. An id needs 16 digits, is remembered for `ledger_window`, and not at all "
+           "under identity = \"stream_sequence\"";
+  if (*fate == RecordFate::delivered) return "it was delivered";
+  if (*fate == RecordFate::unknown) return "it was accepted, but it is no longer known whether it was delivered";
+  if (*fate == RecordFate::queued || *fate == RecordFate::quarantined)
+    return fmt::format("it has just been {}; run the command again", fate_name(*fate));
+  return fmt::format("it {}{}, and was not delivered", *fate == RecordFate::expired ? "" : "was ", fate_name(*fate));
+}
+
+// Why the current identity rule finds no id in the payload; empty if that is not why the record is in quarantine.
+std::string identity_explanation(const Premises& premises, const OpenedRecord& record) {
+  if (!record.readable || record.reason < Reason::not_json || record.reason > Reason::field_repeated) return "";
+  const IdentityRule* rule = identity_rule_for(premises, record.body.envelope);
+  if (rule == nullptr || rule->strategy != Strategy::payload_field) return "";
+  return explain_missing_field(rule->field, record.body.envelope.payload);
+}
+
+}  // namespace
+
+Sequence through_of(const Json& arguments, const Spool& spool) {
+  const Sequence given = arguments["through"].count();
+  return given != 0 ? given : spool.status().next_sequence - 1;
+}
+
+Result<Json> list_records(const Premises& premises, const Json& arguments, SpoolArea place) {
+  const auto filter = optional_filter(arguments, premises.spool, place);
+  if (!filter) return filter.error();
+  if (filter->needs_body())
+    return Error{ErrorKind::invalid, "subject= and site= decrypt records; use the command `search`"};
+  return matching_rows(premises, arguments, place, *filter, /*may_decrypt=*/false);
+}
+
+Result<Json> search_records(const Premises& premises, const Json& arguments, SpoolArea place) {
+  const auto filter = optional_filter(arguments, premises.spool, place);
+  if (!filter) return filter.error();
+  return matching_rows(premises, arguments, place, *filter, /*may_decrypt=*/true);
+}
+
+Result<Json> show_record(const Premises& premises, const Json& arguments, SpoolArea place) {
+  const auto id = parse_record_id(arguments["id"].text());
+  if (!id) return id.error();
+  const auto record = show_in(premises.spool, place, *id);
+  if (!record && record.error().kind == ErrorKind::not_found) {
+    const bool queued = place == SpoolArea::quarantine;
+    const auto elsewhere = show_in(premises.spool, queued ? SpoolArea::custody : SpoolArea::quarantine, *id);
+    if (!elsewhere && elsewhere.error().kind == ErrorKind::io) return elsewhere.error();
+    if (elsewhere || elsewhere.error().kind != ErrorKind::not_found)
+      return Error{ErrorKind::not_found,
+                   fmt::format("record {0} is {1}; run `holdfast {2} show {0}`", *id,
+                               queued ? "queued" : "in quarantine", queued ? "spool" : "quarantine")};
+    const auto fate = premises.spool.fate(*id);
+    if (!fate) return fate.error();
+    return Error{ErrorKind::not_found, record.error().text + "; " + fate_text(*fate)};
+  }
+  if (!record) return record.error();
+  Json answer = opened_answer(*record, names_of(premises.spool),
+                              arguments["compact"].flag() ? PayloadForm::compact : PayloadForm::text);
+  if (place == SpoolArea::custody) add_rejections(answer, premises, record->summary, true);
+  if (std::string why = identity_explanation(premises, *record); !why.empty())
+    answer.set("explanation", std::move(why));
+  return answer;
+}
+
+Result<Json> export_records(const Premises& premises, const Json& arguments, SpoolArea place) {
+  Spool& spool = premises.spool;
+  auto filter = optional_filter(arguments, spool, place);
+  if (!filter) return filter.error();
+  const Sequence through = through_of(arguments, spool);
+  filter->through = through;
+  Json::List records, bad;
+  std::uint64_t bytes = 0;
+  const auto add = [&](const auto& record) -> Result<void> {
+    auto read = spool.read(record);
+    if (!read) return read.error();
+    if (auto* opened = std::get_if<OpenedRecord>(&*read)) {
+      if (!has_wanted_body(*filter, *opened)) return {};
+      if (place == SpoolArea::quarantine) opened->summary.waiting.clear();  // it is not queued for those that lack it
+      records.push_back(opened_answer(*opened, names_of(spool), PayloadForm::compact));
+      bytes += record.size;
+    } else if (const ReadFailure failure = std::get<ReadFailure>(*read); failure != ReadFailure::gone) {
+      bad.emplace_back(Json::Fields{{"id", record.id.short_hex()}, {"reason", read_failure_text(failure)}});
+    }
+    return {};
+  };
+  const auto page =
+      scan_page(spool, place, after_of(arguments), kMaxPage, *filter, add, [&] { return bytes >= kExportPageBytes; });
+  if (!page) return page.error();
+  // An initializer list would copy the payloads.
+  Json answer;
+  answer.set("records", std::move(records));
+  answer.set("bad", std::move(bad));
+  answer.set("examined", page->examined);
+  answer.set("through", through);
+  answer.set("next", page->next);
+  return answer;
+}
+
+Result<Json> verify_records(const Premises& premises, const Json& arguments) {
+  Json bad{Json::List()};
+  const auto note = [&](const RecordSummary& record, Reason reason) {
+    const auto again = premises.spool.read(record);
+    const ReadFailure* failure = again ? std::get_if<ReadFailure>(&*again) : nullptr;
+    Json one = row_answer(record, premises.spool);
+    one.set("reason", failure != nullptr ? std::string_view(read_failure_text(*failure)) : reason_text(reason));
+    bad.add(std::move(one));
+  };
+  std::uint64_t examined = 0;
+  const auto next = premises.spool.verify(after_of(arguments), limit_of(arguments), note,
+                                          [&](std::uint64_t records) { examined += records; });
+  if (!next) return next.error();
+  // Since startup, because a pack counts only for its first reader, which may be the startup check or a target.
+  const std::uint64_t repaired = premises.spool.status().repaired_packs;
+  return Json(
+      Json::Fields{{"bad", std::move(bad)}, {"next", *next}, {"examined", examined}, {"repaired_packs", repaired}});
+}
+
+}  // namespace holdfast

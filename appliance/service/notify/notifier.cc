@@ -1,0 +1,180 @@
+// The notifier's thread: it sends what the policy finds due, and saves the state. The callers' threads only take a lock
+// that is never held across a request or a write (N4).
+
+#include "appliance/service/control/notifier.h"
+
+#include <atomic>
+#include <mutex>
+#include <utility>
+
+#include "appliance/base/progress.h"
+#include "appliance/base/worker.h"
+#include "appliance/service/notify/notify_alert.h"
+#include "appliance/service/notify/notify_link.h"
+
+namespace holdfast {
+namespace {
+
+// A request that is abandoned may have arrived, and would then be repeated after the restart.
+constexpr Nanoseconds kFinishRequestWithin = std::chrono::seconds(1);
+constexpr Nanoseconds kUntilWoken = std::chrono::hours(24);
+
+ClockReading read_clocks(const Clock& clock) {
+  static const std::string boot_id = system_boot_id();
+  return {boot_id, clock.monotonic(), clock.wall()};
+}
+
+class ThreadedNotifier final : public Notifier {
+ public:
+  ThreadedNotifier(const Config& config, const NotifierContext& context)
+      : config_(config.notify),
+        site_(config.appliance.site),
+        clock_(system_clock(config.appliance.trust_clock)),
+        log_(context.log),
+        link_(config, context),
+        timer_(read_clocks(clock_)) {
+    const bool is_gateway = config.takes_custody || context.uplinks == nullptr;
+    if (context.state != nullptr) file_.emplace(*context.state, context.file, is_gateway);
+    auto saved = file_ ? file_->load() : std::nullopt;
+    const Nanoseconds stop = saved ? timer_.resume(saved->at, config_->after) : Nanoseconds(0);
+    policy_.emplace(*config_, saved ? std::move(saved->state) : NotifyState(), stop);
+  }
+  ~ThreadedNotifier() override { (void)stop(Progress::now() + kSyncBound); }
+  ThreadedNotifier(const ThreadedNotifier&) = delete;
+  ThreadedNotifier& operator=(const ThreadedNotifier&) = delete;
+
+  void note(const std::vector<Alert>& alerts, const ApplianceStatus& status) override {
+    const std::lock_guard lock(mutex_);
+    is_in_service_ = true;
+    update(alerts, status, Occasion::running);
+    if (policy_->needs_saving() || policy_->is_heartbeat_due(Occasion::running) ||
+        policy_->due_message(Occasion::running))
+      wake();
+  }
+
+  void end_sync(const ApplianceStatus& status, bool has_succeeded) override {
+    const std::lock_guard lock(mutex_);
+    update(attentions(status), status, Occasion::end_of_sync);
+    ++syncs_begun_;
+    sync_succeeded_ = sync_succeeded_ || has_succeeded;
+    wake();
+  }
+
+  bool is_ending_sync() const override {
+    const std::lock_guard lock(mutex_);
+    return !is_stopping_ && syncs_ended_ < syncs_begun_;
+  }
+
+  std::vector<Alert> alerts() const override {
+    const std::lock_guard lock(mutex_);
+    const NotifyState& state = policy_->state();
+    std::vector<Alert> alerts;
+    for (const auto& [what, failure] :
+         {std::pair("message", &state.message_failure), std::pair("heartbeat", &state.heartbeat_failure)}) {
+      if (!failure->text.empty()) alerts.push_back(notify_failed_alert(what, failure->text, failure->is_outage));
+    }
+    return alerts;
+  }
+
+  bool stop(Nanoseconds deadline) override {
+    std::unique_lock lock(mutex_);
+    if (!std::exchange(is_stopping_, true)) abandon_at_ = Progress::now() + kFinishRequestWithin;
+    lock.unlock();
+    if (!worker_) return true;
+    worker_->wake();
+    return worker_->ended_by(deadline);
+  }
+
+ private:
+  void update(const std::vector<Alert>& alerts, const ApplianceStatus& status, Occasion occasion) {
+    policy_->note(observe(alerts, status), timer_.advance(read_clocks(clock_)), occasion);
+    for (const TargetView& target : status.targets) {
+      if (target.status.link.uplinks.empty() || target.status.last_delivered <= delivered_at_) continue;
+      delivered_at_ = target.status.last_delivered;
+      policy_->note_traffic();
+    }
+  }
+
+  void wake() {
+    if (is_stopping_) return;
+    if (worker_) return worker_->wake();
+    worker_ = std::make_unique<Worker>("notify", [this] { return step(); });
+  }
+
+  std::optional<StepPause> step() {
+    std::unique_lock lock(mutex_);
+    if (is_stopping_) {
+      save(lock);
+      return std::nullopt;
+    }
+    const std::uint64_t syncs = syncs_begun_;
+    const Occasion occasion = syncs > syncs_ended_ ? Occasion::end_of_sync : Occasion::running;
+    if (occasion == Occasion::running && !is_in_service_) return StepPause(kUntilWoken);
+    const bool may_beat = std::exchange(sync_succeeded_, false) || occasion == Occasion::running;
+    if (policy_->needs_saving()) save(lock);
+    if (const std::optional<Notice> notice = policy_->due_message(occasion)) {
+      const auto request = [&](const GoOn& go_on) {
+        return send_notification(*config_, compose_message(site_, *notice), go_on);
+      };
+      const auto result = send(lock, request);
+      if (result) policy_->message_ended(*notice, result->failure, link_.was_metered());
+      if (result && result->failure.text.empty() && log_ != nullptr)
+        log_->info("notification sent", {{"alerts", notice->alerts.size()}});
+      if (policy_->needs_saving()) save(lock);
+    }
+    if (may_beat && policy_->is_heartbeat_due(occasion)) {
+      const auto result = send(lock, [this](const GoOn& go_on) { return send_heartbeat(*config_, go_on); });
+      if (result) policy_->heartbeat_ended(result->failure, link_.was_metered());
+    }
+    if (policy_->needs_saving() || occasion == Occasion::end_of_sync) save(lock);
+    syncs_ended_ = syncs;
+    return StepPause(kUntilWoken);
+  }
+
+  // Nothing if it could not be tried, or was abandoned.
+  std::optional<SendResult> send(std::unique_lock<std::mutex>& lock, const NotifyLink::Request& request) {
+    if (is_stopping_) return std::nullopt;
+    lock.unlock();
+    auto result = link_.run(request, [this] { return Progress::now() < abandon_at_.load(); });
+    lock.lock();
+    if (!result || result->failure.text.empty()) return result;
+    return is_stopping_ ? std::nullopt : result;
+  }
+
+  // After a failure, the state stays in memory, and only a restart may repeat a message.
+  void save(std::unique_lock<std::mutex>& lock) {
+    const SavedNotifyState saved{policy_->state(), timer_.reading()};
+    policy_->note_saved();
+    lock.unlock();
+    const Result<void> written = file_ ? file_->save(saved) : Error{ErrorKind::invalid, "cannot open state_dir"};
+    if (std::exchange(is_saved_, written.ok()) && !written && log_ != nullptr)
+      log_->warning("cannot save the state of notifications, so a restart may repeat one",
+                    {{"error", written.error()}});
+    lock.lock();
+  }
+
+  const std::shared_ptr<const NotifyConfig> config_;
+  const std::string site_;
+  const Clock& clock_;
+  Log* const log_;
+  NotifyLink link_;  // for the worker, like the next two
+  std::optional<NotifyStateFile> file_;
+  bool is_saved_ = true;
+  std::atomic<Nanoseconds> abandon_at_{Nanoseconds::max()};
+
+  mutable std::mutex mutex_;  // guards the rest
+  ElapsedTime timer_;
+  std::optional<NotifyPolicy> policy_;
+  std::optional<Nanoseconds> delivered_at_;
+  std::uint64_t syncs_begun_ = 0, syncs_ended_ = 0;
+  bool is_in_service_ = false, sync_succeeded_ = false, is_stopping_ = false;
+  std::unique_ptr<Worker> worker_;  // does not change once is_stopping_ is set
+};
+
+}  // namespace
+
+std::unique_ptr<Notifier> make_notifier(const Config& config, const NotifierContext& context) {
+  return std::make_unique<ThreadedNotifier>(config, context);
+}
+
+}  // namespace holdfast

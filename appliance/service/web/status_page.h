@@ -1,0 +1,18 @@
+// The status page: one HTML document without scripts or further requests, and below 50 KiB whatever the configuration.
+// It shows only what `holdfast status` shows, so no payloads or subjects. Pure.
+#pragma once
+
+#include <string>
+#include <string_view>
+
+#include "appliance/service/web/backlog_history.h"
+#include "appliance/service/web/health.h"
+#include "appliance/service/web/html.h"
+
+namespace holdfast {
+
+// `query` is the URL's, without "?". It may hold `range=ID` and `refresh=off`; anything else is ignored.
+std::string render_status_page(const ApplianceStatus& status, const HealthReport& report, const BacklogHistory& history,
+                               std::string_view query, const Html& gateway_sections = {});
+
+}  // namespace holdfast

@@ -1,0 +1,95 @@
+#include "appliance/service/web/status_sampler.h"
+
+#include <algorithm>
+#include <utility>
+
+#include "appliance/base/progress.h"
+#include "appliance/service/web/history_file.h"
+
+namespace holdfast {
+namespace {
+
+constexpr Nanoseconds kSampleInterval = std::chrono::seconds(1);
+// While samples are offered, an idle sampler has only the history to save.
+constexpr Nanoseconds kPauseWithOffers = std::chrono::seconds(30);
+// Counted from the start of the sample in progress, so one stall delays all requests together by no more than this.
+constexpr Nanoseconds kSampleWait = std::chrono::milliseconds(20);
+// The interval between saves doubles from the first value to the second, so that a short run also leaves its history.
+constexpr Nanoseconds kFirstSave = std::chrono::seconds(2);
+constexpr Nanoseconds kSaveInterval = std::chrono::minutes(15);
+
+}  // namespace
+
+StatusSampler::StatusSampler(std::function<ApplianceStatus()> read, std::string history_path, Log& log,
+                             Activity* activity)
+    : read_(std::move(read)),
+      history_path_(std::move(history_path)),
+      log_(log),
+      started_at_(Progress::now()),
+      save_at_(started_at_ + kFirstSave),
+      history_(load_history(history_path_)),
+      recorded_at_(started_at_) {
+  history_.mark_restart();
+  sample();
+  worker_ = std::make_unique<Worker>("web-status", std::bind_front(&StatusSampler::step, this), activity);
+}
+
+StatusSampler::~StatusSampler() {
+  worker_->stop();
+  worker_->ended_by(Nanoseconds::max());
+  save();
+}
+
+std::shared_ptr<const StatusSample> StatusSampler::latest() {
+  const Nanoseconds asked_at = Progress::now();
+  std::unique_lock lock(mutex_);
+  was_asked_ = true;
+  worker_->wake();
+  const Nanoseconds limit = busy_since_.value_or(asked_at) + kSampleWait - asked_at;
+  if (limit > Nanoseconds(0)) changed_.wait_for(lock, limit, [&] { return latest_->taken_at >= asked_at; });
+  return latest_;
+}
+
+void StatusSampler::offer(ApplianceStatus status, Nanoseconds taken_at) {
+  publish(std::move(status), taken_at);
+  const std::lock_guard lock(mutex_);
+  was_offered_ = true;
+}
+
+StepPause StatusSampler::step() {
+  std::unique_lock lock(mutex_);
+  busy_since_ = Progress::now();
+  const bool was_asked = std::exchange(was_asked_, false), was_offered = std::exchange(was_offered_, false);
+  lock.unlock();
+  if (was_asked || !was_offered) sample();
+  if (Progress::now() >= save_at_) save();
+  lock.lock();
+  busy_since_.reset();
+  return {kSampleInterval, was_offered ? kPauseWithOffers : kIdlePause};
+}
+
+void StatusSampler::sample() {
+  const Nanoseconds now = Progress::now();
+  publish(read_(), now);
+}
+
+void StatusSampler::publish(ApplianceStatus status, Nanoseconds taken_at) {
+  const std::lock_guard lock(mutex_);
+  if (taken_at < recorded_at_) return;
+  history_.add(taken_at - std::exchange(recorded_at_, taken_at), status.spool.in_custody);
+  latest_ = std::make_shared<const StatusSample>(StatusSample{std::move(status), history_, taken_at});
+  changed_.notify_all();
+}
+
+void StatusSampler::save() {
+  std::unique_lock lock(mutex_);
+  const BacklogHistory history = history_;
+  lock.unlock();
+  const Result<void> saved = save_history(history_path_, history);
+  if (!saved && !save_failed_) log_.warning("the backlog chart will not survive a restart", {{"error", saved.error()}});
+  save_failed_ = !saved;
+  const Nanoseconds now = Progress::now();
+  save_at_ = now + std::clamp(now - started_at_, kFirstSave, kSaveInterval);
+}
+
+}  // namespace holdfast
