@@ -43,6 +43,7 @@ pkg_check_modules(systemd REQUIRED IMPORTED_TARGET libsystemd)
 # libnats ships no usable CMake or pkg-config file in every release we build with.
 find_library(NATS_LIBRARY nats REQUIRED)
 find_path(NATS_INCLUDE nats/nats.h REQUIRED)
+find_path(UTFCPP_INCLUDE utf8cpp/utf8.h REQUIRED)
 
 include(cmake/atomic.cmake)
 include(cmake/debug_build.cmake)
@@ -66,10 +67,12 @@ endfunction()
 
 holdfast_room(crypto)
 holdfast_optimize(holdfast_crypto)
+target_include_directories(holdfast_crypto SYSTEM PRIVATE ${UTFCPP_INCLUDE})
 target_link_libraries(holdfast_crypto PRIVATE PkgConfig::sodium)
 
 holdfast_room(spool)
 holdfast_optimize(holdfast_spool)
+target_include_directories(holdfast_spool SYSTEM PRIVATE ${UTFCPP_INCLUDE})
 target_link_libraries(holdfast_spool PUBLIC holdfast_crypto PRIVATE PkgConfig::sqlite3 Boost::headers Boost::json fmt::fmt Threads::Threads)
 
 holdfast_room(forwarder)

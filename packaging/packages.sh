@@ -113,7 +113,8 @@ packages_for() {
         echo "libboost${boost:-1.81}-dev" "libboost-json${boost:-1.81}-dev" \
           libnats-dev libsodium-dev libsqlite3-dev libsystemd-dev libcurl4-openssl-dev libpq-dev libmariadb-dev \
           zlib1g-dev libdeflate-dev libzstd-dev libfmt-dev libspdlog-dev libtomlplusplus-dev libcli11-dev \
-          prometheus-cpp-dev libssl-dev libnghttp2-dev libprotozero-dev unixodbc-dev libcctz-dev libsnappy-dev ;;
+          prometheus-cpp-dev libssl-dev libnghttp2-dev libprotozero-dev unixodbc-dev libcctz-dev libsnappy-dev \
+          libutfcpp-dev ;;
       demo) echo nats-server curl ;;
       test-build) echo ccache lld libgtest-dev patch ;;
       test)
@@ -174,6 +175,7 @@ libsqlite3-dev        3.40    SQLite
 libssl-dev            3.0     OpenSSL
 libsystemd-dev        252     libsystemd
 libtomlplusplus-dev   3.3     toml++
+libutfcpp-dev         3.2     utfcpp, with its headers in utf8cpp/
 libzstd-dev           1.5     zstd
 lowdown               1.0     lowdown, only for the man pages
 prometheus-cpp-dev    1.0     prometheus-cpp

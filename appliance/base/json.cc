@@ -9,9 +9,9 @@
 #include <concepts>
 
 #include "appliance/base/json_stream.h"
-#include "crypto/text.h"
 #include "forwarder/encoding/json_string.h"
 #include "spool/base/byte_scan.h"
+#include "spool/base/text_encoding.h"
 
 namespace holdfast {
 namespace {
@@ -19,21 +19,6 @@ namespace {
 constexpr std::size_t kMaxDepth = 32;
 
 const Json kNull;
-
-std::string as_utf8(std::string_view text) {
-  std::string out;
-  out.reserve(text.size());
-  while (!text.empty()) {
-    const std::size_t length = utf8_length(text);
-    if (length == 0) {
-      out += "\xef\xbf\xbd";
-    } else {
-      out += text.substr(0, length);
-    }
-    text.remove_prefix(std::max<std::size_t>(1, length));
-  }
-  return out;
-}
 
 template <typename T>
 const T& value_or_empty(const T* value) {
@@ -65,9 +50,9 @@ void append_json_string(std::string& out, std::string_view text) {
   constexpr std::size_t kSlack = 64;  // for the quotes and what closes the document
   out.reserve(out.size() + text.size() + kSlack);
   out += '"';
-  // Most text is ASCII, base64 in particular. as_utf8() would copy a large payload.
+  // Most text is ASCII, base64 in particular. replace_invalid_utf8() would copy a large payload.
   const bool ascii = !any_byte(text, [](std::uint8_t byte) { return byte >= 0x80; });
-  append_json_escaped(out, ascii ? text : as_utf8(text), JsonEscapes::shortest);
+  append_json_escaped(out, ascii ? text : replace_invalid_utf8(text), JsonEscapes::shortest);
   out += '"';
 }
 

@@ -1,84 +1,20 @@
 #include "forwarder/encoding/utc_time.h"
 
-#include <algorithm>
+#include <cctz/time_zone.h>
+
 #include <chrono>
 
 namespace holdfast {
-namespace {
-
-// Reads fields of fixed places.
-class TimeReader {
- public:
-  explicit TimeReader(std::string_view text) : rest_(text) {}
-  std::int64_t digits(std::size_t count) {
-    std::int64_t value = 0;
-    const std::string_view field = rest_.substr(0, count);
-    if (field.size() != count || field.find_first_not_of("0123456789") != std::string_view::npos) good_ = false;
-    for (std::size_t i = 0; good_ && i < field.size(); ++i) value = value * 10 + (field[i] - '0');
-    rest_.remove_prefix(field.size());
-    return value;
-  }
-  std::int64_t between(std::size_t count, std::int64_t least, std::int64_t most) {
-    const std::int64_t value = digits(count);
-    good_ = good_ && value >= least && value <= most;
-    return value;
-  }
-  bool is_next(char c) const { return !rest_.empty() && rest_.front() == c; }
-  void skip(char c) {
-    good_ = good_ && is_next(c);
-    rest_.remove_prefix(rest_.empty() ? 0 : 1);
-  }
-  // Up to nine digits after the point.
-  std::int64_t fraction() {
-    const std::size_t count = std::min(rest_.find_first_not_of("0123456789"), rest_.size());
-    if (count == 0 || count > 9) good_ = false;
-    std::int64_t value = digits(count);
-    for (std::size_t i = count; i < 9; ++i) value *= 10;
-    return value;
-  }
-  bool done() const { return good_ && rest_.empty(); }
-
- private:
-  std::string_view rest_;
-  bool good_ = true;
-};
-
-}  // namespace
 
 std::optional<std::int64_t> parse_time(std::string_view text) {
-  TimeReader in(text);
-  const std::int64_t year = in.between(4, 1678, 2261);
-  in.skip('-');
-  const std::int64_t month = in.between(2, 1, 12);
-  in.skip('-');
-  const std::int64_t day = in.between(2, 1, 31);
-  in.skip('T');
-  const std::int64_t hour = in.between(2, 0, 23);
-  in.skip(':');
-  const std::int64_t minute = in.between(2, 0, 59);
-  in.skip(':');
-  const std::int64_t second = in.between(2, 0, 59);
-  std::int64_t ns = 0;
-  if (in.is_next('.')) {
-    in.skip('.');
-    ns = in.fraction();
-  }
-  std::int64_t offset_minutes = 0;
-  if (in.is_next('+') || in.is_next('-')) {
-    const bool east = in.is_next('+');
-    in.skip(east ? '+' : '-');
-    offset_minutes = in.between(2, 0, 23) * 60;
-    in.skip(':');
-    offset_minutes += in.between(2, 0, 59);
-    if (!east) offset_minutes = -offset_minutes;
-  } else {
-    in.skip('Z');
-  }
-  const auto date = std::chrono::year(static_cast<int>(year)) / static_cast<int>(month) / static_cast<int>(day);
-  if (!in.done() || !date.ok()) return std::nullopt;
-  const std::int64_t days = std::chrono::sys_days(date).time_since_epoch().count();
-  const std::int64_t minutes = (days * 24 + hour) * 60 + minute - offset_minutes;
-  return (minutes * 60 + second) * 1'000'000'000 + ns;
+  // cctz also takes blanks, short fields, leap seconds, other offsets and years that overflow. A NATS server does not.
+  if (text.size() < 20 || text.find_first_not_of("0123456789-+:.TZ") != std::string_view::npos) return std::nullopt;
+  const std::size_t zone = text.size() - (text.ends_with('Z') ? 1 : 6);
+  if (text.find_first_of(".Z+-", 16) != 19 || text.find_first_of("Z+-", 19) != zone || zone > 29) return std::nullopt;
+  if (text < "1678" || text >= "2262" || text[4] != '-' || text[16] != ':' || text[17] > '5') return std::nullopt;
+  cctz::time_point<std::chrono::nanoseconds> time;
+  if (!cctz::parse("%Y-%m-%dT%H:%M:%E*S%Ez", std::string(text), cctz::utc_time_zone(), &time)) return std::nullopt;
+  return time.time_since_epoch().count();
 }
 
 std::string format_time(std::int64_t ns_since_1970) {

@@ -14,6 +14,7 @@
 #include <set>
 #include <utility>
 
+#include "crypto/text.h"
 #include "forwarder/settings/config_paths.h"
 #include "forwarder/settings/config_text.h"
 #include "forwarder/settings/config_values.h"
@@ -97,6 +98,54 @@ std::string comparable_text(const toml::node& node) {
   }
   return text + type_text(node);
 }
+
+struct ValueFinder {
+  std::string_view text;
+  std::vector<std::size_t> line_starts;
+  std::map<std::size_t, WrittenValue> values{};
+
+  // A column counts characters.
+  std::size_t offset_of(const toml::source_position& position) const {
+    std::size_t at = line_starts.at(position.line - 1);
+    for (auto column = position.column; column > 1; --column) at += utf8_length(text.substr(at));
+    return at;
+  }
+  TextSpan span_of(const toml::node& node) const {
+    return {offset_of(node.source().begin), offset_of(node.source().end)};
+  }
+
+  std::string compact(const toml::node& node, std::vector<TextSpan>& strings) const {
+    std::string parts;
+    if (const auto* table = node.as_table()) {
+      for (const auto& [key, value] : *table)
+        parts.append(parts.empty() ? "" : ",").append(key.str()).append("=").append(compact(value, strings));
+      return '{' + parts + '}';
+    }
+    if (const auto* array = node.as_array()) {
+      for (const toml::node& entry : *array) parts.append(parts.empty() ? "" : ",").append(compact(entry, strings));
+      return '[' + parts + ']';
+    }
+    const TextSpan span = span_of(node);
+    parts = text.substr(span.begin, span.end - span.begin);
+    if (!node.is_string()) return parts;
+    strings.push_back(span);
+    parts.front() = parts.back() = '"';
+    return parts;
+  }
+
+  void search(const toml::node& node) {
+    const toml::table* first = node.is_array_of_tables() ? node.as_array()->front().as_table() : node.as_table();
+    if (first == nullptr || first->is_inline()) {
+      WrittenValue& found = values[span_of(node).begin];
+      found.written_value = span_of(node);
+      found.value = compact(node, found.strings);
+      return;
+    }
+    for (const toml::node* table : entries_of(node)) {
+      for (const auto& [key, value] : *table->as_table()) search(value);
+    }
+  }
+};
 
 // What all tables of one file share.
 struct FileReading {
@@ -263,6 +312,17 @@ std::optional<Finding> ConfigTable::parse(std::string_view text, Findings& findi
   read(top);
   top.inside_->finish();
   return std::nullopt;
+}
+
+std::map<std::size_t, WrittenValue> written_values(std::string_view text) {
+  if (find_text_fault(text)) return {};
+  const toml::parse_result parsed = toml::parse(shield_characters(text) + '\n');
+  if (!parsed) return {};
+  ValueFinder finder{text, {text.size() - without_bom(text).size()}};
+  for (auto at = text.find('\n'); at != std::string_view::npos; at = text.find('\n', at + 1))
+    finder.line_starts.push_back(at + 1);
+  finder.search(parsed.table());
+  return std::move(finder.values);
 }
 
 ConfigValues config_values(std::string_view text, std::string_view ignored_key) {

@@ -5,6 +5,7 @@
 #include <map>
 #include <string>
 #include <string_view>
+#include <vector>
 
 namespace holdfast {
 
@@ -12,5 +13,16 @@ namespace holdfast {
 // ignore comments, layout, the order of keys and `ignored_key` in such tables. Empty if the text is not valid TOML.
 using ConfigValues = std::map<std::string, std::string>;
 ConfigValues config_values(std::string_view text, std::string_view ignored_key = {});
+
+struct TextSpan {
+  std::size_t begin = 0, end = 0;  // in bytes
+};
+struct WrittenValue {
+  std::string value;  // without blanks and comments, and with double quotes, so that two spellings compare equal
+  TextSpan written_value;
+  std::vector<TextSpan> strings;  // in the value, with their quotes
+};
+// The value of each `key = value` outside inline tables, by where it begins. Empty if the text is not valid TOML.
+std::map<std::size_t, WrittenValue> written_values(std::string_view text);
 
 }  // namespace holdfast

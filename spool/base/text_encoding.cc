@@ -1,5 +1,11 @@
 #include "spool/base/text_encoding.h"
 
+#include <utf8cpp/utf8.h>
+
+#include <ranges>
+
+#include "crypto/text.h"
+
 namespace holdfast {
 namespace {
 
@@ -32,34 +38,50 @@ const char* encoding_name(TextEncoding encoding) {
 bool append_utf16_as_utf8(std::string_view bytes, TextEncoding encoding, std::string& out) {
   if (bytes.size() % 2 != 0) return false;
   const std::size_t high = encoding == TextEncoding::utf16_le ? 1 : 0;
-  const auto unit = [&](std::size_t at) -> char32_t {
-    const char32_t upper = static_cast<unsigned char>(bytes[at + high]);
-    return (upper << 8) | static_cast<unsigned char>(bytes[at + 1 - high]);
+  // A view, because a copy would leave a secret in freed memory.
+  const auto unit_at = [&](std::size_t index) {
+    const auto byte = [&](std::size_t at) { return static_cast<unsigned char>(bytes[(2 * index) + at]); };
+    return static_cast<char16_t>((byte(high) << 8) | byte(1 - high));
   };
-  for (std::size_t at = 0; at < bytes.size(); at += 2) {
-    char32_t code = unit(at);
-    if (code >= 0xd800 && code <= 0xdfff) {
-      at += 2;
-      if (code > 0xdbff || at == bytes.size() || (unit(at) & 0xfc00) != 0xdc00) return false;
-      code = 0x10000 + ((code & 0x3ff) << 10) + (unit(at) & 0x3ff);
-    }
-    append_code_point(code, out);
+  const auto units = std::views::iota(std::size_t{0}, bytes.size() / 2) | std::views::transform(unit_at);
+  try {
+    utf8::utf16to8(units.begin(), units.end(), std::back_inserter(out));
+  } catch (const utf8::exception&) {
+    return false;
   }
   return true;
 }
 
+std::string encode_as_utf16(std::string_view text, TextEncoding encoding) {
+  const std::string valid = replace_invalid_utf8(text);
+  std::u16string units;
+  utf8::unchecked::utf8to16(valid.begin(), valid.end(), std::back_inserter(units));
+  std::string bytes;
+  for (const char16_t unit : units) {
+    const char low = static_cast<char>(unit & 0xff), high = static_cast<char>(unit >> 8);
+    bytes.append(encoding == TextEncoding::utf16_le ? std::string{low, high} : std::string{high, low});
+  }
+  return bytes;
+}
+
+// utf8::replace_invalid() would write one character for several bytes.
+std::string replace_invalid_utf8(std::string_view text) {
+  std::string valid;
+  while (const auto at = find_invalid_utf8(text)) {
+    valid.append(text.substr(0, *at)).append("\xef\xbf\xbd");
+    text.remove_prefix(*at + 1);
+  }
+  valid.append(text);
+  return valid;
+}
+
 void append_code_point(char32_t code, std::string& out) {
-  constexpr char32_t kLead[] = {0x00, 0xc0, 0xe0, 0xf0};
-  unsigned following = code < 0x80 ? 0 : code < 0x800 ? 1 : code < 0x10000 ? 2 : 3;
-  out.push_back(static_cast<char>(kLead[following] | (code >> (6 * following))));
-  while (following-- > 0) out.push_back(static_cast<char>(0x80 | ((code >> (6 * following)) & 0x3f)));
+  utf8::unchecked::append(code, std::back_inserter(out));
 }
 
 char32_t code_point_of(std::string_view character) {
-  char32_t code = static_cast<unsigned char>(character.front());
-  if (character.size() > 1) code &= 0x7fu >> character.size();
-  for (const char c : character.substr(1)) code = (code << 6) | (static_cast<unsigned char>(c) & 0x3fu);
-  return code;
+  if (character.size() == 1) return static_cast<unsigned char>(character.front());  // it may be invalid
+  return utf8::unchecked::peek_next(character.begin());
 }
 
 std::string_view without_bom(std::string_view text) {

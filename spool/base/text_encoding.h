@@ -20,6 +20,9 @@ const char* encoding_name(TextEncoding encoding);
 
 // Appends UTF-16 to `out` as UTF-8, at most three bytes for every two. Returns false if the input is malformed.
 bool append_utf16_as_utf8(std::string_view bytes, TextEncoding encoding, std::string& out);
+// Both write U+FFFD for each byte of `text` that is not valid UTF-8.
+std::string encode_as_utf16(std::string_view text, TextEncoding encoding);
+std::string replace_invalid_utf8(std::string_view text);
 void append_code_point(char32_t code, std::string& out);
 // `character` is one valid UTF-8 sequence.
 char32_t code_point_of(std::string_view character);

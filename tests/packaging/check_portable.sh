@@ -37,7 +37,7 @@ archive_is_small_and_complete() {
   [ "$size" -le 20000000 ] || fail "the archive has $size bytes, more than 20 MB"
   tar -xf "$archive"
   mv "$(basename "$archive" .tar.gz)" bundle
-  for source in holdfast glibc openssl curl cctz cli11 ca-certificates tzdata; do
+  for source in holdfast glibc openssl curl cctz cli11 utfcpp ca-certificates tzdata; do
     [ -s "bundle/licenses/$source.txt" ] || fail "the licence of $source is missing"
   done
   for page in man1/holdfast.1 man5/holdfast.toml.5 man5/holdfast-json.5; do

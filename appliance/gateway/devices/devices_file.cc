@@ -20,23 +20,6 @@ Error bad_enrolment(std::string why) {
   return {ErrorKind::invalid, std::move(why)};
 }
 
-// `text` is valid UTF-8.
-std::string encode_as_utf16(std::string_view text, TextEncoding encoding) {
-  std::string bytes;
-  const auto put_unit = [&](char32_t unit) {
-    const char low = static_cast<char>(unit & 0xff), high = static_cast<char>(unit >> 8);
-    bytes += encoding == TextEncoding::utf16_le ? std::string{low, high} : std::string{high, low};
-  };
-  while (!text.empty()) {
-    const std::string_view character = text.substr(0, std::max<std::size_t>(utf8_length(text), 1));
-    text.remove_prefix(character.size());
-    const char32_t code = code_point_of(character);
-    if (code >= 0x10000) put_unit(0xd800 + ((code - 0x10000) >> 10));
-    put_unit(code >= 0x10000 ? 0xdc00 + (code & 0x3ff) : code);
-  }
-  return bytes;
-}
-
 Result<void> check_allowed_subject(const std::string& subject, std::size_t number) {
   constexpr std::size_t kFingerprintDigits = 32;
   const char* wanted = looks_like_mqtt_filter(subject) ? kMqttFilterAdvice : pattern_rule(subject);

@@ -1,5 +1,6 @@
 // The [Service] section of an installed systemd unit, with its drop-ins. It is read from the files, so it also works
-// where systemd is not running. $SYSTEMD_UNIT_PATH replaces the search path, as it does for systemd. Changes nothing.
+// where systemd is not running, and sees LoadCredential=, which `systemctl show` cannot print. $SYSTEMD_UNIT_PATH
+// replaces the search path, as it does for systemd. Changes nothing.
 #pragma once
 
 #include <functional>

@@ -10,7 +10,6 @@
 namespace holdfast {
 namespace {
 
-using Span = ConfigDocument::Span;
 constexpr std::size_t kNowhere = std::string_view::npos;
 
 // After its line feed.
@@ -23,57 +22,11 @@ std::size_t start_of_line(std::string_view text, std::size_t at) {
   return at == 0 ? 0 : text.rfind('\n', at - 1) + 1;
 }
 
-// Of the string that begins at `at`.
-std::size_t end_of_string(std::string_view text, std::size_t at) {
-  const char quote = text[at];
-  const std::string closing(text.substr(at).starts_with(std::string(3, quote)) ? 3 : 1, quote);
-  for (at += closing.size(); at < text.size() && !text.substr(at).starts_with(closing); ++at) {
-    if (quote == '"' && text[at] == '\\') ++at;
-  }
-  // Up to two quotes before the closing three belong to the string.
-  const std::size_t end = closing.size() == 1 ? at + 1 : std::min(text.find_first_not_of(quote, at), at + 5);
-  return std::min(end, text.size());
-}
-
-// Reads a key or a heading's name, up to `stop`.
-std::string scan_name(std::string_view text, std::size_t& at, char stop) {
-  std::string name;
-  while (at < text.size() && text[at] != stop && text[at] != '\n') {
-    const bool is_quoted = text[at] == '"' || text[at] == '\'';
-    const std::size_t end = is_quoted ? end_of_string(text, at) : at + 1;
-    name += text.substr(at, end - at);
-    at = end;
-  }
+// The key or the heading's name with which `text` begins, up to `stop`.
+std::string name_before(std::string_view text, const char* stop) {
+  std::string name(text.substr(0, text.find_first_of(stop)));
   std::erase_if(name, [](char c) { return std::string_view(" \t[\"'").find(c) != kNowhere; });
   return name;
-}
-
-// `at` is at the key, and moves to the next line after the value.
-ConfigDocument::Entry scan_entry(std::string_view text, std::size_t& at) {
-  ConfigDocument::Entry entry;
-  entry.key = scan_name(text, at, '=');
-  if (at < text.size() && text[at] == '=') ++at;
-  entry.written_value = {at, at};
-  for (int depth = 0; at < text.size() && (text[at] != '\n' || depth > 0);) {
-    const char c = text[at];
-    const std::size_t begin = at++;
-    if (c == '#') at = std::min(text.find('\n', at), text.size());
-    if (std::string_view("# \t\r\n").find(c) != kNowhere) continue;
-    if (entry.value.empty()) entry.written_value.begin = begin;
-    if (c == '"' || c == '\'') {
-      at = end_of_string(text, begin);
-      entry.strings.push_back({begin, at});
-      entry.value.append("\"").append(text.substr(begin + 1, std::max(at, begin + 2) - begin - 2)).append("\"");
-    } else {
-      if (c == '[' || c == '{') ++depth;
-      if (c == ']' || c == '}') --depth;
-      if (c == ']' && entry.value.ends_with(',')) entry.value.pop_back();
-      entry.value += c;
-    }
-    entry.written_value.end = at;
-  }
-  at = end_of_line(text, at);
-  return entry;
 }
 
 std::size_t count_lines(std::string_view text) {
@@ -100,6 +53,7 @@ std::string ConfigDocument::Section::text_of(std::string_view key) const {
 }
 
 ConfigDocument::ConfigDocument(std::string text) : text_(std::move(text)), sections_(1) {
+  const std::map<std::size_t, WrittenValue> values = written_values(text_);
   std::size_t comment = kNowhere;  // the start of the comment lines directly above
   std::size_t end_before_comment = 0;
   for (std::size_t at = text_.size() - without_bom(text_).size(); at < text_.size();) {
@@ -113,15 +67,17 @@ ConfigDocument::ConfigDocument(std::string text) : text_(std::move(text)), secti
     if (first == '[') {
       if (comment != kNowhere) sections_.back().end = end_before_comment;
       Section& section = sections_.emplace_back();
-      section.name = scan_name(text_, at, ']');
+      section.name = name_before(std::string_view(text_).substr(at), "]\n");
       section.lead = std::min(comment, line);
       section.heading = {line, end_of_line(text_, at)};
     }
-    if (first == '[' || first == '#' || first == '\n') {
+    const auto value = values.lower_bound(at);
+    if (first == '[' || first == '#' || first == '\n' || value == values.end()) {
       at = end_of_line(text_, at);
     } else {
-      sections_.back().entries.push_back(scan_entry(text_, at));
-      sections_.back().entries.back().lines = {line, at};
+      const std::string_view key = std::string_view(text_).substr(at, text_.rfind('=', value->first) - at);
+      at = end_of_line(text_, value->second.written_value.end);
+      sections_.back().entries.push_back({value->second, name_before(key, "\n"), {line, at}});
     }
     if (first != '#') comment = kNowhere;
     if (first != '\n') sections_.back().end = at;

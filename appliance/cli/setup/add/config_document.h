@@ -9,19 +9,16 @@
 #include <string_view>
 #include <vector>
 
+#include "forwarder/settings/config_values.h"
+
 namespace holdfast {
 
 class ConfigDocument {
  public:
-  struct Span {
-    std::size_t begin = 0, end = 0;
-  };
-  struct Entry {
-    std::string key;    // without quotes and blanks
-    std::string value;  // without blanks and comments, and with double quotes, so that two spellings compare equal
+  using Span = TextSpan;
+  struct Entry : WrittenValue {
+    std::string key;  // without quotes and blanks
     Span lines;
-    Span written_value;
-    std::vector<Span> strings;  // in the value, with their quotes
   };
   struct Section {
     std::string name;      // "target.table"; empty for the entries before the first heading

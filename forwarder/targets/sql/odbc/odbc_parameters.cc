@@ -37,18 +37,6 @@ std::vector<std::size_t> replace_numbered_places(std::string_view text, std::str
   return indexes;
 }
 
-std::u16string to_utf16(std::string_view text) {
-  std::u16string wide;
-  while (!text.empty()) {
-    const std::size_t length = utf8_length(text);
-    const char32_t code = length == 0 ? U'\ufffd' : code_point_of(text.substr(0, length));
-    text.remove_prefix(std::max<std::size_t>(1, length));
-    if (code >= 0x10000) wide.push_back(static_cast<char16_t>(0xd800 + ((code - 0x10000) >> 10)));
-    wide.push_back(static_cast<char16_t>(code >= 0x10000 ? 0xdc00 + (code & 0x3ff) : code));
-  }
-  return wide;
-}
-
 // Of the value at `index` in each of the rows, which have `width` values.
 OdbcParameter bind_column(std::span<const SqlValue> rows, std::size_t width, std::size_t index) {
   using enum OdbcParameter::Type;
@@ -66,8 +54,8 @@ OdbcParameter bind_column(std::span<const SqlValue> rows, std::size_t width, std
   parameter.buffer.resize(parameter.stride * (rows.size() / width));
   for (std::size_t at = index; at < rows.size(); at += width) {
     ByteView view = rows[at].view();
-    const std::u16string wide = parameter.type == utf16 ? to_utf16(as_text(view)) : u"";
-    if (!wide.empty()) view = {reinterpret_cast<const std::uint8_t*>(wide.data()), wide.size() * sizeof(char16_t)};
+    const std::string wide = parameter.type == utf16 ? encode_as_utf16(as_text(view), TextEncoding::utf16_le) : "";
+    if (!wide.empty()) view = as_bytes(wide);
     std::ranges::copy(view, &parameter.buffer[at / width * parameter.stride]);
     parameter.lengths.push_back(rows[at].form == SqlValue::Form::null ? OdbcParameter::kNull
                                                                       : static_cast<long>(view.size()));
