@@ -8,13 +8,10 @@ namespace {
 // A clock that is so close to a fix is as good as the fix.
 constexpr Nanoseconds kSmallestCorrection = std::chrono::milliseconds(250);
 
-// A message from a stream has the stream's time, and a dropped file, which begins with these headers, has its own.
+// A message from a stream has the stream's time, and a dropped file has its own.
 // A record with a provenance was received by another device's clock.
 bool has_time_of_receipt(const Envelope& envelope) {
-  const std::vector<Header>& headers = envelope.headers;
-  const bool is_file =
-      headers.size() >= 2 && headers[0].name == "Holdfast-Path" && headers[1].name == "Holdfast-Modified";
-  return envelope.origin.stream.empty() && !is_file && !envelope.provenance;
+  return envelope.origin.stream.empty() && !has_file_time(envelope) && !envelope.provenance;
 }
 
 bool clock_was_set_before_commit(const WallTime& accepted, const Envelope& envelope) {
@@ -24,8 +21,15 @@ bool clock_was_set_before_commit(const WallTime& accepted, const Envelope& envel
 
 }  // namespace
 
+bool has_file_time(const Envelope& envelope) {
+  const std::vector<Header>& headers = envelope.headers;
+  return headers.size() >= 2 && headers[0].name == "Holdfast-Path" && headers[1].name == "Holdfast-Modified" &&
+         envelope.origin.stream.empty() && !envelope.provenance;
+}
+
 bool has_doubtful_times(const WallTime& accepted, const Envelope& envelope) {
-  return !accepted.trusted || clock_was_set_before_commit(accepted, envelope);
+  return !accepted.trusted || clock_was_set_before_commit(accepted, envelope) ||
+         (Nanoseconds(envelope.origin.timestamp_ns) < kEarliestTrueTime && has_file_time(envelope));
 }
 
 void correct_times(Nanoseconds true_time, WallTime& accepted, Envelope& envelope) {

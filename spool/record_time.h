@@ -23,9 +23,9 @@ class TimeSource {
   virtual ~TimeSource() = default;
   // Since 1970; empty if that boot has not learned the time. A result never changes.
   virtual std::optional<Nanoseconds> true_time(RunTime at) const = 0;
-  // As true_time(), but empty if the target may have got that record uncorrected. Fails with `io` or `unavailable`.
-  virtual Result<std::optional<Nanoseconds>> time_as_sent(TargetNumber target, RunTime at, Priority priority,
-                                                          Sequence sequence) const = 0;
+  // As correct(), but gives the times that the target has got or would get. Fails with `io` or `unavailable`.
+  virtual Result<void> correct_as_sent(TargetNumber target, RunTime at, Priority priority, Sequence sequence,
+                                       WallTime& accepted, Envelope& envelope) const = 0;
   // Empty unless the moment lies in the current boot.
   virtual std::optional<Nanoseconds> time_since(RunTime at) const = 0;
   // Reads the system clock, and saves what is new. Fails only with `io`.
@@ -34,9 +34,13 @@ class TimeSource {
   virtual Result<void> note_requeue(RunTime accepted, Priority priority, Sequence from, Sequence to) = 0;
   // Before one target's records are given to another, which may be the same destination. Fails likewise.
   virtual Result<void> note_retarget(TargetNumber from, TargetNumber to) = 0;
+  // Gives a record that was accepted at that moment the best times that its boot has learned.
+  virtual void correct(RunTime at, WallTime& accepted, Envelope& envelope) const = 0;
 };
 
-// Whether correct_times() may change anything. The envelope needs its headers.
+// Whether the timestamp is that of a file on this device, or of one of its rows. The envelope needs its headers.
+bool has_file_time(const Envelope& envelope);
+// Whether a correction may change anything. Likewise.
 bool has_doubtful_times(const WallTime& accepted, const Envelope& envelope);
 // Corrects the acceptance time, and the envelope's timestamp if that is a time of receipt.
 void correct_times(Nanoseconds true_time, WallTime& accepted, Envelope& envelope);

@@ -361,12 +361,12 @@ bool Forwarder::probe() {
   return false;
 }
 
-// Asks a gateway for the time, or finds out whether the wait for it can begin (D10). It stands for the plan's probe.
+// Asks the upstream for the time, or finds out whether the wait for it can begin (D10). It stands for the plan's probe.
 Result<void> Forwarder::contact_for_time() {
   const WorkingScope working(options_.on_working);
   publish();
   const Nanoseconds began = clock_.monotonic();
-  const Result<void> result = target_.contact();
+  const Result<void> result = times_.contact(target_);
   link_.note_activity();
   const Result<bool> is_reached = times_.note_contact(result);
   if (!is_reached.ok()) return is_reached.error();

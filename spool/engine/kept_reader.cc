@@ -86,10 +86,8 @@ Result<void> KeptPageReader::add(OpenedBody opened) {
   const bool is_own = !body.envelope.provenance;
   WallTime accepted{Nanoseconds(header.accepted_wall_ns), header.clock_trusted};
   if (is_own && storage_.times && has_doubtful_times(accepted, body.envelope)) {
-    const auto time =
-        storage_.times->time_as_sent(query_.target, run_time_of(header), header.priority, header.sequence);
-    if (!time) return time.error();
-    if (*time) correct_times(**time, accepted, body.envelope);
+    HOLDFAST_TRY(storage_.times->correct_as_sent(query_.target, run_time_of(header), header.priority, header.sequence,
+                                                 accepted, body.envelope));
   }
   const std::string* former_site = is_own ? storage_.run.sites.former_site_of(header.sequence, body.key) : nullptr;
   DueRecord record{.sequence = header.sequence,

@@ -9,8 +9,7 @@ namespace {
 
 WallTime corrected_acceptance(const Storage& storage, const FrameHeader& header, Envelope& envelope) {
   WallTime accepted{Nanoseconds(header.accepted_wall_ns), header.clock_trusted};
-  const auto true_time = storage.times ? storage.times->true_time(run_time_of(header)) : std::nullopt;
-  if (true_time) correct_times(*true_time, accepted, envelope);
+  if (storage.times) storage.times->correct(run_time_of(header), accepted, envelope);
   return accepted;
 }
 

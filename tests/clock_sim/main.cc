@@ -19,7 +19,7 @@ constexpr Nanoseconds kWait = 1min;
 constexpr int kEvents = 150;
 
 struct Tally {
-  std::uint64_t corrected = 0, untrusted = 0, repeats = 0, cut_writes = 0;
+  std::uint64_t corrected = 0, estimated = 0, untrusted = 0, repeats = 0, cut_writes = 0;
 };
 
 struct Truth {
@@ -40,8 +40,10 @@ struct History {
   int boot = 0;
   bool expects_fix = false;
   std::set<int> boots_with_time{};
+  std::set<int> boots_with_estimate{};  // from a step or a date, while the disk worked
+  std::set<int> boots_with_stale_step{};
   std::vector<Truth> records{};
-  std::function<void()> during_delivery{};
+  std::function<void()> before_delivery{}, during_delivery{};
 
   void require(bool condition, std::string_view problem) const {
     if (condition) return;
@@ -64,6 +66,7 @@ class Upstream : public Target {
 
   Result<void> deliver(std::span<const Delivery> window, const Report& report) override {
     if (history_.state_disk->power_is_off()) return Error{ErrorKind::unavailable, "no power"};
+    history_.before_delivery();
     for (const Delivery& delivery : window) check(*delivery.record);
     history_.during_delivery();
     // After a batch that fails, a device that expects the time must note exactly what it has sent.
@@ -107,7 +110,9 @@ class Upstream : public Target {
     if (!stored_.emplace(number, times_of(record)).second) {
       ++history_.tally.repeats;
     } else if (!history_.records.at(number).shown.trusted) {
-      ++(record.clock_trusted ? history_.tally.corrected : history_.tally.untrusted);
+      const bool is_changed = Nanoseconds(record.accepted_wall_ns) != history_.records.at(number).shown.since_1970;
+      Tally& tally = history_.tally;
+      ++(record.clock_trusted ? tally.corrected : is_changed ? tally.estimated : tally.untrusted);
     }
     return mode == Mode::loses_responses ? std::nullopt : std::optional(accepted());
   }
@@ -126,8 +131,15 @@ class Upstream : public Target {
     }
     const Nanoseconds time(record.accepted_wall_ns);
     if (record.clock_trusted) return require(std::chrono::abs(time - truth.accepted) <= 2s, "is trusted but wrong");
-    require(time == truth.shown.since_1970, "is untrusted but was changed");
+    const bool was_unset = truth.shown.since_1970 < kEarliestTrueTime;
+    if (time != truth.shown.since_1970) {
+      const bool may_be_stale = was_unset && history_.boots_with_stale_step.contains(truth.boot);
+      require(may_be_stale || std::chrono::abs(time - truth.accepted) <= 2s, "has a wrong estimate");
+      require(std::chrono::abs(truth.shown.since_1970 - truth.accepted) > 2s, "was right but was changed");
+    }
     const bool is_excused = number < excused_below && excused_boots.contains(truth.boot);
+    require(is_excused || time >= kEarliestTrueTime || !history_.boots_with_estimate.contains(truth.boot),
+            "was not estimated");
     require(is_excused || !history_.boots_with_time.contains(truth.boot), "was not corrected");
     if (!is_excused && history_.expects_fix && truth.boot == history_.boot && !is_urgent(record))
       require(reached_at_.contains(truth.boot) && history_.now >= reached_at_.at(truth.boot) + kWait, "did not wait");
@@ -136,6 +148,22 @@ class Upstream : public Target {
   History& history_;
   std::map<std::uint64_t, Times> stored_, partly_stored_;
   std::map<int, Nanoseconds> reached_at_;  // by boot
+};
+
+// Its dates have whole seconds, and arrive late.
+class DatedUpstream : public Upstream, public DateTellingTarget {
+ public:
+  using Upstream::Upstream;
+
+  DateSource date_source() override {
+    const bool is_verified = history().dice.percent(50);
+    return {is_verified, [this](std::optional<Nanoseconds>& date) {
+              Result<void> reached = contact();
+              const std::chrono::milliseconds error(history().dice.below(1500));
+              if (reached.ok() && history().dice.percent(60)) date = history().now - error;
+              return reached;
+            }};
+  }
 };
 
 class GatewayUpstream : public Upstream, public TimeTellingTarget {
@@ -163,8 +191,10 @@ class Simulation {
  public:
   Simulation(std::uint64_t seed, Tally& tally) : history_{seed, tally}, world_(seed) {
     world_.two_targets = true;
+    history_.before_delivery = [this] { note_clock(); };  // the contact may have brought a date
     history_.during_delivery = [this] {
       if (dice_.percent(4)) synchronise();
+      if (dice_.percent(4)) set_clock();
     };
   }
 
@@ -187,7 +217,8 @@ class Simulation {
     if (roll < 25) return accept();
     if (roll < 60) return step(dice_.below(2));
     if (roll < 72) return advance(std::chrono::milliseconds(dice_.below(90'000)));
-    if (roll < 82) return change_mode();
+    if (roll < 80) return change_mode();
+    if (roll < 82) return set_clock();
     if (roll < 84) return synchronise();
     if (roll < 86) return world_.clock.set_wall(world_.clock.wall().since_1970 + 5h, false);
     if (roll < 89) return requeue();
@@ -207,8 +238,30 @@ class Simulation {
 
   void note_clock() {
     if (times_->true_time({world_.spool->run().number, 0s})) history_.boots_with_time.insert(history_.boot);
+    WallTime accepted;
+    Envelope none;
+    times_->correct({world_.spool->run().number, 0s}, accepted, none);
+    std::set<int>& estimated = history_.boots_with_estimate;
+    if (!accepted.trusted && accepted.since_1970 >= kEarliestTrueTime) estimated.insert(history_.boot);
+    // An interrupted write may have saved an estimate that was never seen here.
+    const bool had_estimate = estimated.size() > 1 || first_boot_with_cut_write_ < history_.boot;
+    const bool lives_on_estimates = estimated.contains(history_.boot) && had_estimate;
+    const bool is_unset = world_.clock.wall().since_1970 < kEarliestTrueTime;
     history_.expects_fix = !history_.boots_with_time.contains(history_.boot) &&
-                           (!history_.boots_with_time.empty() || world_.clock.wall().since_1970 < kEarliestTrueTime);
+                           (!history_.boots_with_time.empty() || (is_unset && !lives_on_estimates));
+  }
+
+  // Without telling the kernel: BusyBox's ntpd sets the true time, and fake-hwclock that of the last shutdown.
+  void set_clock() {
+    if (world_.clock.wall().since_1970 >= kEarliestTrueTime) return;
+    const bool is_stale = dice_.percent(50);
+    if (is_stale) history_.boots_with_stale_step.insert(history_.boot);
+    world_.clock.set_wall(history_.now - (is_stale ? 72h : 0h), false);
+    if (!times_->observe()) return;
+    note_clock();
+    history_.require(
+        history_.boots_with_estimate.contains(history_.boot) || history_.boots_with_time.contains(history_.boot),
+        "the step was not noticed");
   }
 
   // The boot clock may have drifted since the last fix, as it does in a suspend.
@@ -277,6 +330,7 @@ class Simulation {
     if (end == End::stop) forwarders_.clear();
     const bool in_write = history_.state_disk->power_is_off();
     history_.tally.cut_writes += in_write ? 1 : 0;
+    if (in_write) first_boot_with_cut_write_ = std::min(first_boot_with_cut_write_, history_.boot);
     for (Upstream* upstream : upstreams_) {
       const bool was_sending = std::exchange(upstream->may_have_reserved, false) && end != End::stop;
       if (!in_write && !was_sending) continue;
@@ -316,7 +370,8 @@ class Simulation {
   History history_;
   Dice& dice_ = history_.dice;
   SpoolWorld world_;
-  Upstream direct_{history_};
+  int first_boot_with_cut_write_ = kEvents * kEvents;  // later than any
+  DatedUpstream direct_{history_};
   GatewayUpstream gateway_{history_};
   const std::array<Upstream*, 2> upstreams_{&direct_, &gateway_};
   std::shared_ptr<Timekeeper> times_;
@@ -336,7 +391,7 @@ int main(int count, char** words) {
   }
   Tally tally;
   for (std::uint64_t seed = *first; seed <= *last; ++seed) Simulation(seed, tally).run();
-  fmt::print("{} corrected, {} untrusted, {} repeats, {} interrupted writes\n", tally.corrected, tally.untrusted,
-             tally.repeats, tally.cut_writes);
+  fmt::print("{} corrected, {} estimated, {} untrusted, {} repeats, {} interrupted writes\n", tally.corrected,
+             tally.estimated, tally.untrusted, tally.repeats, tally.cut_writes);
   return 0;
 }

@@ -10,11 +10,12 @@ extern "C" int LLVMFuzzerTestOneInput(const std::uint8_t* data, std::size_t size
   using namespace holdfast;
   const ByteView body(data, std::min(size, kClockCopyBytes / 2));
   (void)decode_clock_state(body);
-  Bytes copy{'H', 'F', 'T', '1'};
+  Bytes copy{'H', 'F', 'T', '2'};
   ByteWriter out(copy);
   out.u32(crc32c(body));
   out.u32(static_cast<std::uint32_t>(body.size()));
   out.raw(body);
+  if (!decode_clock_state(copy)) copy[3] = '1';
   const auto state = decode_clock_state(copy);
   if (!state) return 0;
   CHECK(decode_clock_state(encode_clock_state(*state)) == state);

@@ -13,6 +13,7 @@
 #include "forwarder/clients/batches/batch_options.h"
 #include "forwarder/clients/batches/plan_store.h"
 #include "forwarder/clients/http/batch_size_limit.h"
+#include "forwarder/date_source.h"
 
 namespace holdfast {
 
@@ -22,7 +23,7 @@ Outcome outcome_of_taken_name(std::uint64_t found_bytes, std::uint64_t sent_byte
 // The name that a record gets in a certification: one that a read-back and `certify --remove` can compute.
 BatchName batch_name_by_key(const Delivery& delivery, Compression compression);
 
-class BatchTarget final : public Target {
+class BatchTarget final : public Target, public DateTellingTarget {
  public:
   enum class Names : std::uint8_t { random, by_key };  // the second puts each record into an object of its own
 
@@ -35,6 +36,7 @@ class BatchTarget final : public Target {
 
   Result<void> probe() override { return store_->probe(); }
   Result<void> contact() override { return store_->contact(); }
+  DateSource date_source() override { return date_source_of(*store_); }
   void interrupt() override { store_->interrupt(); }
   void disconnect() override { store_->disconnect(); }
   RetentionCheck& retention() override { return store_->retention(); }

@@ -89,10 +89,13 @@ Result<void> contact_http_server(HttpClient& client, std::string url, std::strin
   request.proxy_login = std::move(proxy_login);
   request.connect_only = true;
   const auto response = client.exchange(std::move(request));
-  if (!response.ok()) return response.error();
-  if (response->fault == HttpFault::none) return {};
-  const auto hold = outcome_of_fault(*response);
-  if (!hold) return Error{ErrorKind::unavailable, http_fault_text(response->fault)};
+  return response.ok() ? result_of_contact(*response) : response.error();
+}
+
+Result<void> result_of_contact(const HttpResponse& response) {
+  if (response.fault == HttpFault::none) return {};
+  const auto hold = outcome_of_fault(response);
+  if (!hold) return Error{ErrorKind::unavailable, http_fault_text(response.fault)};
   return coded_error(ErrorKind::unavailable, hold->state, explanation(*hold));
 }
 

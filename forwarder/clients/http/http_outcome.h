@@ -40,5 +40,7 @@ std::optional<Outcome> outcome_of_fault(const HttpResponse& response);
 // Connects to the server of `url` and completes the TLS handshake. Sends no request, because an endpoint could take one
 // for a record. Errors are `unavailable`, and code_of() gives their status code.
 Result<void> contact_http_server(HttpClient& client, std::string url, std::string proxy_login);
+// The same errors, for the fault of any exchange.
+Result<void> result_of_contact(const HttpResponse& response);
 
 }  // namespace holdfast

@@ -6,6 +6,7 @@
 #include <utility>
 #include <vector>
 
+#include "forwarder/date_source.h"
 #include "forwarder/encoding/file_piece.h"
 
 namespace holdfast {
@@ -16,7 +17,7 @@ constexpr auto kJoinPatience = std::chrono::milliseconds(1500);
 constexpr auto kJoinPoll = std::chrono::milliseconds(20);  // the most that a join delays a new record
 constexpr std::size_t kMostGrowth = 32768;                 // of one call of the target; more records need another
 
-class PieceFilter final : public Target {
+class PieceFilter final : public Target, public DateTellingTarget {
  public:
   PieceFilter(std::unique_ptr<Target> target, std::unique_ptr<PieceHandler> handler)
       : target_(std::move(target)), handler_(std::move(handler)) {
@@ -27,6 +28,7 @@ class PieceFilter final : public Target {
   Result<void> deliver(std::span<const Delivery> window, const Report& report) override;
   Result<void> probe() override { return target_->probe(); }
   Result<void> contact() override { return target_->contact(); }
+  DateSource date_source() override { return date_source_of(*target_); }
   void interrupt() override {
     interrupted_ = true;
     handler_->interrupt();

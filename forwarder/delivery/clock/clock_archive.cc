@@ -60,7 +60,7 @@ Result<const BootTimes*> ClockArchive::find(std::uint64_t spool, RunTime at) {
     if (!state) return state.error();
     const std::vector<BootTimes>& boots = (*state)->boots;
     const auto boot = std::ranges::lower_bound(boots, at.run, {}, &BootTimes::last_run);
-    if ((*state)->spool == spool && boot != boots.end() && boot->first_run <= at.run && boot->true_time(at.boot_clock))
+    if ((*state)->spool == spool && boot != boots.end() && boot->first_run <= at.run && boot->can_date(at.boot_clock))
       return &*boot;
   }
   return static_cast<const BootTimes*>(nullptr);
@@ -68,12 +68,13 @@ Result<const BootTimes*> ClockArchive::find(std::uint64_t spool, RunTime at) {
 
 Result<void> ClockArchive::save_oldest_fix(const ClockState& state) {
   const BootTimes& oldest = state.boots.front();
-  if (oldest.fixes.empty()) return {};
-  const Nanoseconds moment = oldest.fixes.front().after + Nanoseconds(1);
+  if (oldest.fixes.empty() && oldest.estimates.empty()) return {};
+  const Nanoseconds moment = oldest.fixes.empty() ? Nanoseconds(0) : oldest.fixes.front().after + Nanoseconds(1);
   const auto saved = find(state.spool, {oldest.last_run, moment});
   if (!saved) return saved.error();
   const bool is_saved = *saved != nullptr && (*saved)->uncorrected == oldest.uncorrected &&
-                        (*saved)->true_time(moment) == oldest.true_time(moment);
+                        (*saved)->estimates == oldest.estimates && (*saved)->unestimated == oldest.unestimated &&
+                        (*saved)->unset == oldest.unset && (*saved)->true_time(moment) == oldest.true_time(moment);
   if (is_saved || !has_directory_) return {};
   const std::uint64_t number = entries_.empty() ? 1 : entries_.begin()->first + 1;
   const std::string name = clock_archive_name(number, oldest.first_run, state.boots.back().last_run);

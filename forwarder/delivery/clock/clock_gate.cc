@@ -11,7 +11,7 @@ namespace {
 // An answer is wrong by at most half of its round trip.
 constexpr Nanoseconds kLongestTimeRoundTrip = std::chrono::milliseconds(3500);
 constexpr Nanoseconds kAskTimeEvery = std::chrono::hours(6);  // a crystal drifts by about a second meanwhile
-// While a fix is expected and the gateway gives none.
+// While a fix is expected and the gateway gives none, or while a server gives no date.
 constexpr Nanoseconds kFirstAskPause = std::chrono::seconds(30);
 constexpr int kAskPauseGrowth = 8;
 
@@ -23,6 +23,7 @@ ClockGate::ClockGate(std::shared_ptr<Timekeeper> times, Nanoseconds wait, Target
       wait_(wait),
       number_(number),
       gateway_(times_ ? dynamic_cast<TimeTellingTarget*>(&target) : nullptr),
+      dates_(times_ ? date_source_of(target) : DateSource()),
       clock_(clock),
       downlink_(std::move(downlink)) {
   if (gateway_ != nullptr) gateway_->set_time_listener(this);
@@ -60,7 +61,25 @@ std::optional<Nanoseconds> ClockGate::deadline_of(const DueRecord& record) const
 }
 
 bool ClockGate::needs_contact(const TrackedRecord& first) const {
-  return wants_time() || (awaits_contact_ && would_gain(first));
+  return wants_time() || (awaits_contact_ && would_gain(first)) || (wants_date() && !first.record.from_other_device());
+}
+
+bool ClockGate::wants_date() const {
+  return dates_.ask && clock_.monotonic() >= ask_at_ && times_->takes_date(dates_.is_verified);
+}
+
+Nanoseconds ClockGate::next_ask_pause() {
+  return ask_pause_ = std::clamp(ask_pause_ * kAskPauseGrowth, kFirstAskPause, kAskTimeEvery);
+}
+
+Result<void> ClockGate::contact(Target& target) {
+  if (!wants_date()) return target.contact();
+  std::optional<Nanoseconds> date;
+  Result<void> result = dates_.ask(date);
+  if (date) times_->learn_date(*date, dates_.is_verified);
+  if (result.ok() || !is_outage(code_of(result.error())))
+    ask_at_ = clock_.monotonic() + (date ? kAskTimeEvery : next_ask_pause());
+  return result;
 }
 
 // A contact may find a fault that concerns only some records, so only an outage keeps all of them back.
@@ -81,8 +100,8 @@ void ClockGate::note_time(std::optional<Nanoseconds> time, Nanoseconds round_tri
   // The first request may have included a handshake.
   was_slow_ = time && is_slow && !was_slow_;
   if (was_slow_) return;
-  ask_pause_ = std::clamp(ask_pause_ * kAskPauseGrowth, kFirstAskPause, kAskTimeEvery);
-  ask_at_ = now + (times_->expects_fix() ? ask_pause_ : kAskTimeEvery);
+  const Nanoseconds pause = next_ask_pause();
+  ask_at_ = now + (times_->expects_fix() ? pause : kAskTimeEvery);
 }
 
 void ClockGate::note_outcome(const DueRecord& record, const Outcome& outcome, bool is_unsent) const {

@@ -1,4 +1,4 @@
-// One target's share of D10: when its records wait for the true time, and when a gateway is asked for it. Also
+// One target's share of D10: when its records wait for the true time, and when its upstream is asked for it. Also
 // the deadlines of messages from the hub (M4).
 //
 // Threads: the forwarder's. The target and the clock outlive it. Errors are those of Timekeeper.
@@ -6,6 +6,7 @@
 
 #include <memory>
 
+#include "forwarder/date_source.h"
 #include "forwarder/delivery/clock/timekeeper.h"
 #include "forwarder/reporting_target.h"
 
@@ -42,9 +43,11 @@ class ClockGate final : private TimeListener {
     return pending.deadline && hub_offset_ ? *pending.deadline - *hub_offset_ : kNever;
   }
 
-  // Whether Target::contact() must precede a batch that begins with this record.
+  // Whether contact() must precede a batch that begins with this record.
   bool needs_contact(const TrackedRecord& first) const;
-  // Whether a contact would ask for the time.
+  // As Target::contact(), but it asks the server for its date if that is wanted.
+  Result<void> contact(Target& target);
+  // Whether a contact would ask a gateway for the time.
   bool wants_time() const override;
   // Whether this boot lacks the time, and a contact would ask for it.
   bool seeks_time() const { return wants_time() && times_->expects_fix(); }
@@ -59,6 +62,8 @@ class ClockGate final : private TimeListener {
 
  private:
   bool would_gain(const TrackedRecord& pending) const;
+  bool wants_date() const;
+  Nanoseconds next_ask_pause();
   bool trusts_clock() const override { return times_->trusts_clock(); }
   void note_time(std::optional<Nanoseconds> time, Nanoseconds round_trip) override;
 
@@ -66,6 +71,7 @@ class ClockGate final : private TimeListener {
   const Nanoseconds wait_;
   const TargetNumber number_;
   TimeTellingTarget* const gateway_;  // null for other targets
+  const DateSource dates_;
   const Clock& clock_;
   const std::shared_ptr<Downlink> downlink_;
   std::optional<Nanoseconds> hub_offset_;  // as of the last refresh()

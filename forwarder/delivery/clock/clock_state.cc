@@ -7,7 +7,9 @@
 namespace holdfast {
 namespace {
 
-constexpr std::string_view kClockMagic = "HFT1";
+constexpr std::string_view kClockMagic = "HFT2", kFirstClockMagic = "HFT1";
+// The flags of a boot.
+constexpr unsigned kFirstFixIsWhole = 1, kHasUnsetClock = 2, kHasEstimates = 4, kAllBootFlags = 7;
 
 void write_clock_value(Nanoseconds time, ByteWriter& out) {
   out.u64(static_cast<std::uint64_t>(time.count()));
@@ -25,31 +27,68 @@ void write_count_of(const auto& list, ByteWriter& out) {
   out.u32(static_cast<std::uint32_t>(list.size()));
 }
 
-void write_boot(const BootTimes& boot, ByteWriter& out) {
-  out.u32(boot.first_run);
-  out.u32(boot.last_run);
-  write_count_of(boot.fixes, out);
-  for (const ClockFix& fix : boot.fixes) {
-    write_clock_value(fix.after, out);
-    write_clock_value(fix.booted_at, out);
-  }
-  write_count_of(boot.uncorrected, out);
-  for (const auto& [target, records] : boot.uncorrected) {
+void write_record_lists(const RecordsByTarget& lists, ByteWriter& out) {
+  write_count_of(lists, out);
+  for (const auto& [target, records] : lists) {
     out.u32(static_cast<std::uint32_t>(target));
     records.write(out);
   }
 }
 
-std::optional<BootTimes> read_boot(ByteReader& in) {
-  BootTimes boot{in.u32(), in.u32()};
-  for (std::uint32_t left = in.u32(); left > 0 && in.good(); --left) {
-    boot.fixes.push_back({read_clock_value(in), read_clock_value(in)});
-    if (!is_clock_value(boot.fixes.back().booted_at)) return std::nullopt;
-  }
+void read_record_lists(ByteReader& in, RecordsByTarget& lists) {
   for (std::uint32_t left = in.u32(); left > 0 && in.good(); --left) {
     const TargetNumber target{in.u32()};
-    boot.uncorrected[target] = RangeSet::read(in);
+    lists[target] = RangeSet::read(in);
   }
+}
+
+void write_boot(const BootTimes& boot, ByteWriter& out) {
+  const bool first_is_whole = !boot.fixes.empty() && boot.fixes.front().after == ClockFix::kWholeBoot;
+  out.u32(boot.first_run);
+  out.u32(boot.last_run);
+  out.u8(static_cast<std::uint8_t>((first_is_whole ? kFirstFixIsWhole : 0) | (boot.unset ? kHasUnsetClock : 0) |
+                                   (boot.estimates.empty() ? 0 : kHasEstimates)));
+  out.u16(static_cast<std::uint16_t>(boot.fixes.size()));
+  for (const ClockFix& fix : boot.fixes) {
+    if (!first_is_whole || &fix != &boot.fixes.front()) write_clock_value(fix.after, out);
+    write_clock_value(fix.booted_at, out);
+  }
+  write_record_lists(boot.uncorrected, out);
+  if (boot.unset) {
+    out.u32(static_cast<std::uint32_t>(boot.unset->offset_s));
+    out.u32(boot.unset->until_s);
+  }
+  if (boot.estimates.empty()) return;
+  write_count_of(boot.estimates, out);
+  for (const ClockEstimate& estimate : boot.estimates) {
+    for (const Nanoseconds time : {estimate.after, estimate.booted_at, estimate.clock_offset})
+      write_clock_value(time, out);
+  }
+  write_record_lists(boot.unestimated, out);
+}
+
+bool read_estimates(ByteReader& in, BootTimes& boot) {
+  for (std::uint32_t left = in.u32(); left > 0 && in.good(); --left) {
+    const ClockEstimate estimate{read_clock_value(in), read_clock_value(in), read_clock_value(in)};
+    if (!is_clock_value(estimate.booted_at)) return false;
+    if (estimate.clock_offset <= -kLatestClockValue || estimate.clock_offset >= kLatestClockValue) return false;
+    boot.estimates.push_back(estimate);
+  }
+  read_record_lists(in, boot.unestimated);
+  return !boot.estimates.empty() && std::ranges::is_sorted(boot.estimates, {}, &ClockEstimate::after);
+}
+
+std::optional<BootTimes> read_boot(ByteReader& in, bool has_flags) {
+  BootTimes boot{in.u32(), in.u32()};
+  const unsigned flags = has_flags ? in.u8() : 0U;
+  for (std::uint32_t left = has_flags ? in.u16() : in.u32(); left > 0 && in.good(); --left) {
+    const bool is_whole = boot.fixes.empty() && (flags & kFirstFixIsWhole) != 0;
+    boot.fixes.push_back({is_whole ? ClockFix::kWholeBoot : read_clock_value(in), read_clock_value(in)});
+    if (!is_clock_value(boot.fixes.back().booted_at)) return std::nullopt;
+  }
+  read_record_lists(in, boot.uncorrected);
+  if ((flags & kHasUnsetClock) != 0) boot.unset = UnsetClock{static_cast<std::int32_t>(in.u32()), in.u32()};
+  if (flags > kAllBootFlags || ((flags & kHasEstimates) != 0 && !read_estimates(in, boot))) return std::nullopt;
   if (!in.good() || boot.first_run > boot.last_run || !std::ranges::is_sorted(boot.fixes, {}, &ClockFix::after))
     return std::nullopt;
   return boot;
@@ -61,6 +100,11 @@ std::optional<Nanoseconds> BootTimes::true_time(Nanoseconds boot_clock) const {
   const auto later = std::ranges::lower_bound(fixes, boot_clock, {}, &ClockFix::after);
   if (later == fixes.begin() || !is_clock_value(boot_clock)) return std::nullopt;
   return std::prev(later)->booted_at + boot_clock;
+}
+
+const ClockEstimate* BootTimes::estimate_at(Nanoseconds boot_clock) const {
+  const auto later = std::ranges::lower_bound(estimates, boot_clock, {}, &ClockEstimate::after);
+  return later == estimates.begin() || !is_clock_value(boot_clock) ? nullptr : &*std::prev(later);
 }
 
 Bytes encode_clock_state(const ClockState& state) {
@@ -80,7 +124,8 @@ Bytes encode_clock_state(const ClockState& state) {
 }
 
 std::optional<ClockState> decode_clock_state(ByteView copy) {
-  const auto body = decode_state_frame(kClockMagic, copy);
+  const bool has_flags = !as_text(copy).starts_with(kFirstClockMagic);
+  const auto body = decode_state_frame(has_flags ? kClockMagic : kFirstClockMagic, copy);
   if (!body) return std::nullopt;
 
   ByteReader in(*body);
@@ -95,7 +140,7 @@ std::optional<ClockState> decode_clock_state(ByteView copy) {
     if (!is_clock_value(state.waiting_since[target])) return std::nullopt;
   }
   for (std::uint32_t last_run = 0; state.boots.empty() || !in.done(); last_run = state.boots.back().last_run) {
-    auto boot = read_boot(in);
+    auto boot = read_boot(in, has_flags);
     if (!boot || boot->first_run <= last_run) return std::nullopt;
     state.boots.push_back(*std::move(boot));
   }

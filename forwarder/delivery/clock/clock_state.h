@@ -21,6 +21,20 @@ struct ClockFix {
   bool operator==(const ClockFix&) const = default;
 };
 
+// A time from a step of the clock or from a Date header. It dates the records that no fix may date.
+struct ClockEstimate {
+  Nanoseconds after{0}, booted_at{0};  // as in a fix
+  Nanoseconds clock_offset{0};         // the wall clock minus the boot clock, when it was made
+  bool operator==(const ClockEstimate&) const = default;
+};
+
+// The time in which a boot's wall clock showed a date before 2020. Whole seconds, so that 1,000 boots fit into a copy.
+struct UnsetClock {
+  std::int32_t offset_s = 0;           // the wall clock minus the boot clock
+  std::uint32_t until_s = UINT32_MAX;  // by the boot clock
+  bool operator==(const UnsetClock&) const = default;
+};
+
 using RecordsByTarget = std::map<TargetNumber, RangeSet>;  // of Mark::position()
 
 struct BootTimes {
@@ -28,7 +42,16 @@ struct BootTimes {
   std::vector<ClockFix> fixes{};  // in order
   RecordsByTarget uncorrected{};  // may have been stored there before the first fix
 
+  std::optional<UnsetClock> unset{};
+  std::vector<ClockEstimate> estimates{};  // in order; the first applies to the whole boot
+  RecordsByTarget unestimated{};           // may have been stored there before the first estimate
+
   std::optional<Nanoseconds> true_time(Nanoseconds boot_clock) const;
+  const ClockEstimate* estimate_at(Nanoseconds boot_clock) const;  // may be null
+  // Whether it has a fix for that moment, or has only estimates.
+  bool can_date(Nanoseconds boot_clock) const {
+    return fixes.empty() ? !estimates.empty() : true_time(boot_clock).has_value();
+  }
   bool operator==(const BootTimes&) const = default;
 };
 

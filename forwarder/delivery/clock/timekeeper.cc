@@ -2,10 +2,16 @@
 
 #include <algorithm>
 
+#include "forwarder/delivery/clock/correction.h"
+
 namespace holdfast {
 namespace {
 
 constexpr Nanoseconds kFixTolerance = std::chrono::seconds(2);
+constexpr Nanoseconds kDateTolerance = std::chrono::seconds(10);
+// So that two servers which disagree do not take turns. Each is asked every six hours.
+constexpr Nanoseconds kDateConfirmationLasts = std::chrono::hours(24);
+constexpr std::size_t kMostEstimates = 256;                                   // of a boot: 6 KiB, or years of drift
 constexpr Nanoseconds kLongestClockReading = std::chrono::milliseconds(100);  // else the thread was suspended
 constexpr Nanoseconds kRetryClockFileEvery = std::chrono::seconds(5);
 constexpr Nanoseconds kMisdatedWarningLasts = std::chrono::minutes(10);  // once the time is known
@@ -22,6 +28,20 @@ auto* boot_of_run(auto& boots, std::uint32_t run) {
 bool lists_record(const RecordsByTarget& lists, TargetNumber target, std::uint64_t position) {
   const auto found = lists.find(target);
   return found != lists.end() && found->second.contains(position);
+}
+
+TimeBasis time_basis_for(const BootTimes& boot, TargetNumber target, std::uint64_t position) {
+  const bool was_sent = lists_record(boot.uncorrected, target, position);
+  if (!was_sent && !boot.fixes.empty()) return TimeBasis::fix;
+  return lists_record(boot.unestimated, target, position) ? TimeBasis::clock : TimeBasis::estimate;
+}
+
+// One range too many would close a gap of records that were sent corrected.
+bool unlist_record(RecordsByTarget& lists, TargetNumber target, std::uint64_t position) {
+  if (!lists_record(lists, target, position) || lists[target].ranges().size() == RangeSet::kMostRanges) return false;
+  lists[target].erase({position, position + 1});
+  if (lists[target].ranges().empty()) lists.erase(target);
+  return true;
 }
 
 }  // namespace
@@ -50,13 +70,23 @@ void Timekeeper::begin_run(Spool::Run run, const std::string& boot_id) {
     boots.back().last_run = run.number;
   } else {
     // A spool from a backup uses its run numbers again.
-    std::erase_if(boots, [&](const BootTimes& boot) { return boot.fixes.empty() || boot.first_run >= run.number; });
+    std::erase_if(boots, [&](const BootTimes& boot) {
+      return (boot.fixes.empty() && boot.estimates.empty()) || boot.first_run >= run.number;
+    });
     if (!boots.empty()) boots.back().last_run = std::min(boots.back().last_run, run.number - 1);
     boots.push_back({run.number, run.number});
     state_.boot_id = boot_id;
     state_.waiting_since.clear();
   }
-  first_run_of_boot_ = boots.back().first_run;
+  BootTimes& current = boots.back();
+  const Nanoseconds wall = clock_.wall().since_1970;
+  if (wall < kEarliestTrueTime && !current.unset && current.fixes.empty() && current.estimates.empty()) {
+    const auto offset = std::chrono::round<std::chrono::seconds>(wall - clock_.monotonic());
+    current.unset = UnsetClock{static_cast<std::int32_t>(offset.count())};
+  }
+  earlier_boot_had_fix_ =
+      std::any_of(boots.begin(), boots.end() - 1, [](const BootTimes& boot) { return !boot.fixes.empty(); });
+  first_run_of_boot_ = current.first_run;
   known_since_run_ = first_run_of_boot_;
   for (auto boot = boots.rbegin(); boot != boots.rend(); ++boot) {
     if (boot->last_run + 1 == known_since_run_) known_since_run_ = boot->first_run;
@@ -124,12 +154,39 @@ void Timekeeper::add_fix(Nanoseconds booted_at) {
   if (!save()) state_.boots.back().fixes.pop_back();
 }
 
+// While nothing has been sent under the earlier estimates, it replaces them. Otherwise it applies only from now on.
+void Timekeeper::add_estimate(Nanoseconds booted_at, Nanoseconds clock_offset) {
+  BootTimes& boot = state_.boots.back();
+  if (booted_at < Nanoseconds(0) || std::max(booted_at, clock_offset) >= kLatestClockValue) return;
+  if (boot.estimates.size() >= kMostEstimates) return;
+  const BootTimes before = boot;
+  BootTimes sent = boot;
+  add_in_flight(sent);
+  if (boot.estimates.empty() || sent.uncorrected == boot.unestimated) {
+    boot.estimates = {{ClockFix::kWholeBoot, booted_at, clock_offset}};
+    boot.unestimated = std::move(sent.uncorrected);
+  } else {
+    boot.estimates.push_back({std::max(clock_.monotonic(), boot.estimates.back().after), booted_at, clock_offset});
+  }
+  reserved_.clear();  // as for a fix
+  if (!save()) state_.boots.back() = before;
+}
+
 Result<void> Timekeeper::observe() {
   const std::lock_guard lock(mutex_);
   const Nanoseconds now = clock_.monotonic();
   if (retry_at_ && now < *retry_at_) return health_;
   const WallTime wall = clock_.wall();
-  if (wall.trusted && clock_.monotonic() - now < kLongestClockReading) add_fix(wall.since_1970 - now);
+  if (wall.since_1970 >= kEarliestTrueTime && clock_.monotonic() - now < kLongestClockReading) {
+    BootTimes& boot = state_.boots.back();
+    const auto uptime_s = static_cast<std::uint32_t>(std::chrono::ceil<std::chrono::seconds>(now).count());
+    if (boot.unset) boot.unset->until_s = std::min(boot.unset->until_s, uptime_s);
+    if (wall.trusted) {
+      add_fix(wall.since_1970 - now);
+    } else if (boot.unset && boot.fixes.empty() && boot.estimates.empty()) {
+      add_estimate(wall.since_1970 - now, wall.since_1970 - now);
+    }
+  }
   if (retry_at_ && now >= *retry_at_) save();
   return health_;
 }
@@ -137,6 +194,29 @@ Result<void> Timekeeper::observe() {
 void Timekeeper::learn(Nanoseconds time, Nanoseconds at) {
   const std::lock_guard lock(mutex_);
   if (time >= kEarliestTrueTime && !clock_.wall().trusted) add_fix(time - at);
+}
+
+bool Timekeeper::takes_date(bool is_verified) const {
+  const std::lock_guard lock(mutex_);
+  const WallTime wall = clock_.wall();
+  return !wall.trusted && state_.boots.back().fixes.empty() && (is_verified || wall.since_1970 < kEarliestTrueTime);
+}
+
+void Timekeeper::learn_date(Nanoseconds date, bool is_verified) {
+  const std::lock_guard lock(mutex_);
+  const BootTimes& boot = state_.boots.back();
+  const Nanoseconds now = clock_.monotonic(), wall = clock_.wall().since_1970;
+  const bool is_set = wall >= kEarliestTrueTime;
+  if (date < kEarliestTrueTime || !boot.fixes.empty() || (is_set && !is_verified)) return;
+  const bool confirms_clock = is_set && std::chrono::abs(date - wall) < kToleratedClockError;
+  const Nanoseconds time = confirms_clock ? wall : date;
+  const bool is_overruled = !boot.estimates.empty() && overrules_clock(boot.estimates.back(), wall, now);
+  if (std::chrono::abs(time - (is_overruled ? boot.estimates.back().booted_at + now : wall)) >= kDateTolerance) {
+    if (!confirms_clock && now < date_confirmed_until_) return;
+    add_estimate(time - now, wall - now);
+    if (retry_at_) return;
+  }
+  date_confirmed_until_ = now + kDateConfirmationLasts;
 }
 
 Result<const BootTimes*> Timekeeper::find_boot(RunTime at) const {
@@ -155,14 +235,21 @@ std::optional<Nanoseconds> Timekeeper::true_time(RunTime at) const {
   return !boot || *boot == nullptr ? std::nullopt : (*boot)->true_time(at.boot_clock);
 }
 
-Result<std::optional<Nanoseconds>> Timekeeper::time_as_sent(TargetNumber target, RunTime at, Priority priority,
-                                                            Sequence sequence) const {
+void Timekeeper::correct(RunTime at, WallTime& accepted, Envelope& envelope) const {
+  const std::lock_guard lock(mutex_);
+  const auto boot = find_boot(at);
+  if (boot && *boot != nullptr) correct_record(**boot, TimeBasis::fix, at.boot_clock, accepted, envelope);
+}
+
+Result<void> Timekeeper::correct_as_sent(TargetNumber target, RunTime at, Priority priority, Sequence sequence,
+                                         WallTime& accepted, Envelope& envelope) const {
   const std::lock_guard lock(mutex_);
   const auto boot = find_boot(at);
   if (!boot) return boot.error();
-  if (*boot == nullptr || lists_record((*boot)->uncorrected, target, Mark{sequence, priority}.position()))
-    return std::optional<Nanoseconds>();
-  return (*boot)->true_time(at.boot_clock);
+  if (*boot == nullptr) return {};
+  const TimeBasis basis = time_basis_for(**boot, target, Mark{sequence, priority}.position());
+  correct_record(**boot, basis, at.boot_clock, accepted, envelope);
+  return {};
 }
 
 std::optional<Nanoseconds> Timekeeper::time_since(RunTime at) const {
@@ -172,14 +259,17 @@ std::optional<Nanoseconds> Timekeeper::time_since(RunTime at) const {
 
 std::optional<Nanoseconds> Timekeeper::age_of(const DueRecord& record) const {
   if (const auto age = time_since(record.accepted_in)) return age;
-  const Nanoseconds written(record.accepted_wall_ns);
-  const Nanoseconds accepted = record.clock_trusted ? written : true_time(record.accepted_in).value_or(written);
-  return record_age(accepted, std::nullopt, status().true_time.value_or(clock_.wall().since_1970));
+  WallTime accepted{Nanoseconds(record.accepted_wall_ns), record.clock_trusted};
+  Envelope none;
+  correct(record.accepted_in, accepted, none);
+  return record_age(accepted.since_1970, std::nullopt, status().true_time.value_or(clock_.wall().since_1970));
 }
 
 bool Timekeeper::lacks_expected_fix() const {
-  return state_.boots.back().fixes.empty() && (!retry_at_ || !resources_) &&
-         (state_.boots.size() > 1 || clock_.wall().since_1970 < kEarliestTrueTime);
+  const BootTimes& boot = state_.boots.back();
+  const bool lives_on_estimates = state_.boots.size() > 1 && !boot.estimates.empty();
+  return boot.fixes.empty() && (!retry_at_ || !resources_) &&
+         (earlier_boot_had_fix_ || (clock_.wall().since_1970 < kEarliestTrueTime && !lives_on_estimates));
 }
 
 bool Timekeeper::expects_fix() const {
@@ -221,14 +311,14 @@ Result<void> Timekeeper::stamp(TargetNumber target, DueRecord& record) {
   const std::uint64_t position = Mark{record.sequence, record.priority}.position();
   const bool may_have_it = lists_record(boot->uncorrected, target, position);
   if (may_have_it) in_flight_.end(target, position, OpenAttempts::Which::all);
-  if (boot->fixes.empty()) {
+  correct_record(*boot, time_basis_for(*boot, target, position), record.accepted_in.boot_clock, accepted,
+                 record.envelope);
+  if (boot->fixes.empty() && is_of_this_boot(record.accepted_in)) {
     if (!lists_record(reserved_, target, position)) HOLDFAST_TRY(reserve(target, position));
     if (!may_have_it) in_flight_.begin(target, position);
-  } else if (const auto time = boot->true_time(record.accepted_in.boot_clock); time && !may_have_it) {
-    correct_times(*time, accepted, record.envelope);
-    record.accepted_wall_ns = accepted.since_1970.count();
-    record.clock_trusted = accepted.trusted;
   }
+  record.accepted_wall_ns = accepted.since_1970.count();
+  record.clock_trusted = accepted.trusted;
   return health_;
 }
 
@@ -244,10 +334,9 @@ void Timekeeper::conclude(TargetNumber target, const DueRecord& record, Attempt 
   if (!in_flight_.end(target, position, which)) return;
   BootTimes& boot = state_.boots.back();
   if (attempt != Attempt::not_stored) return boot.uncorrected[target].insert({position, position + 1});
-  // The first fix came during this attempt. One range too many would close a gap of records that were sent corrected.
-  if (boot.fixes.empty() || boot.uncorrected[target].ranges().size() == RangeSet::kMostRanges) return;
-  boot.uncorrected[target].erase({position, position + 1});
-  has_unsaved_refusal_ = true;
+  // The first estimate or fix came during this attempt.
+  if (unlist_record(boot.unestimated, target, position)) has_unsaved_refusal_ = true;
+  if (!boot.fixes.empty() && unlist_record(boot.uncorrected, target, position)) has_unsaved_refusal_ = true;
 }
 
 void Timekeeper::release(TargetNumber target, Occasion occasion) {
@@ -269,10 +358,12 @@ Result<void> Timekeeper::note_requeue(RunTime accepted, Priority priority, Seque
   if (boot == nullptr) return health_;
   const std::uint64_t position = Mark{to, priority}.position();
   bool changed = false;
-  for (auto& [target, records] : boot->uncorrected) {
-    if (!records.contains(Mark{from, priority}.position())) continue;
-    records.insert({position, position + 1});
-    changed = true;
+  for (RecordsByTarget* lists : {&boot->uncorrected, &boot->unestimated}) {
+    for (auto& [target, records] : *lists) {
+      if (!records.contains(Mark{from, priority}.position())) continue;
+      records.insert({position, position + 1});
+      changed = true;
+    }
   }
   return changed ? save_or_remove() : health_;
 }
@@ -281,10 +372,12 @@ Result<void> Timekeeper::note_retarget(TargetNumber from, TargetNumber to) {
   const std::lock_guard lock(mutex_);
   bool changed = false;
   for (BootTimes& boot : state_.boots) {
-    const auto found = boot.uncorrected.find(from);
-    if (found == boot.uncorrected.end()) continue;
-    for (const RangeSet::Range& range : found->second.ranges()) boot.uncorrected[to].insert(range);
-    changed = true;
+    for (RecordsByTarget* lists : {&boot.uncorrected, &boot.unestimated}) {
+      const auto found = lists->find(from);
+      if (found == lists->end()) continue;
+      for (const RangeSet::Range& range : found->second.ranges()) (*lists)[to].insert(range);
+      changed = true;
+    }
   }
   return changed ? save_or_remove() : health_;
 }
@@ -294,7 +387,8 @@ ClockStatus Timekeeper::status() const {
   const Nanoseconds now = clock_.monotonic();
   const WallTime wall = clock_.wall();
   ClockStatus status{wall.trusted ? wall.since_1970 : state_.boots.back().true_time(now)};
-  const bool is_unset = status.true_time.value_or(wall.since_1970) < kEarliestTrueTime;
+  const bool is_unset =
+      status.true_time.value_or(wall.since_1970) < kEarliestTrueTime && state_.boots.back().estimates.empty();
   if (is_unset || now - misdated_at_ < kMisdatedWarningLasts) status.misdated = misdated_;
   return status;
 }

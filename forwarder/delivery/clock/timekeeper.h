@@ -4,6 +4,9 @@
 // noted durably before it is sent uncorrected, and then stays so for that target. One write reserves many sequences, so
 // after a crash during such a delivery, the records that followed stay uncorrected too.
 //
+// An estimate is a weaker fix, from a step of the clock or a Date header. Either can be wrong, so it only dates records
+// that would otherwise be sent uncorrected, and they stay untrusted. It is durable before it is used, too.
+//
 // Without a file that can be written, nothing new is learned, and records are still sent. After `io`, methods keep
 // failing: the process must exit. While descriptors or memory are short, stamp() and the notes fail with `unavailable`.
 //
@@ -27,8 +30,9 @@ class Timekeeper final : public TimeSource {
                                                   const std::string& boot_id);
 
   std::optional<Nanoseconds> true_time(RunTime at) const override;
-  Result<std::optional<Nanoseconds>> time_as_sent(TargetNumber target, RunTime at, Priority priority,
-                                                  Sequence sequence) const override;
+  void correct(RunTime at, WallTime& accepted, Envelope& envelope) const override;
+  Result<void> correct_as_sent(TargetNumber target, RunTime at, Priority priority, Sequence sequence,
+                               WallTime& accepted, Envelope& envelope) const override;
   std::optional<Nanoseconds> time_since(RunTime at) const override;
   Result<void> observe() override;
   Result<void> note_requeue(RunTime accepted, Priority priority, Sequence from, Sequence to) override;
@@ -36,7 +40,12 @@ class Timekeeper final : public TimeSource {
 
   // A gateway's clock showed `time` when the boot clock showed `at`. The next observe() reports a failure.
   void learn(Nanoseconds time, Nanoseconds at);
-  // Whether this boot has no fix, although its clock is before 2020 or an earlier boot had one.
+  // Whether a server's date could count: without a fix, if it is verified by TLS or the clock is before 2020.
+  bool takes_date(bool is_verified) const;
+  // A server's clock has just shown `date`. The next observe() reports a failure.
+  void learn_date(Nanoseconds date, bool is_verified);
+  // Whether this boot has no fix, although its clock is before 2020 or an earlier boot had one. A device whose earlier
+  // boots had only estimates expects none once it has an estimate.
   bool expects_fix() const;
   bool trusts_clock() const { return clock_.wall().trusted; }
   // By the boot clock: when the target began to wait for a fix in this boot.
@@ -62,6 +71,7 @@ class Timekeeper final : public TimeSource {
   // These need the mutex.
   void begin_run(Spool::Run run, const std::string& boot_id);
   void add_fix(Nanoseconds booted_at);
+  void add_estimate(Nanoseconds booted_at, Nanoseconds clock_offset);
   Result<const BootTimes*> find_boot(RunTime at) const;  // in the state, or else in the archive; may be null
   bool lacks_expected_fix() const;
   void add_in_flight(BootTimes& boot) const;
@@ -73,6 +83,7 @@ class Timekeeper final : public TimeSource {
   const Clock& clock_;
   std::uint32_t first_run_of_boot_ = 0;  // constant after open()
   std::uint32_t known_since_run_ = 0;    // likewise; no later run is missing from the state
+  bool earlier_boot_had_fix_ = false;    // likewise
 
   mutable std::mutex mutex_;  // guards the rest
   ClockFile file_;
@@ -83,6 +94,7 @@ class Timekeeper final : public TimeSource {
   bool has_unsaved_refusal_ = false;     // since the first fix
   std::optional<Nanoseconds> retry_at_;  // the file could not be written
   Nanoseconds released_until_{0};
+  Nanoseconds date_confirmed_until_{0};  // a server has agreed with the time in use
   Result<void> health_;
   Result<void> resources_;  // the error of the last write, if that was `unavailable`
   std::uint64_t misdated_ = 0;

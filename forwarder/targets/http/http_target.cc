@@ -4,6 +4,7 @@
 #include <map>
 
 #include "forwarder/clients/http/http_outcome.h"
+#include "forwarder/clients/http/server_date.h"
 #include "forwarder/encoding/remote_write.h"
 #include "forwarder/encoding/stored_credentials.h"
 #include "forwarder/producer_request.h"
@@ -265,6 +266,18 @@ Result<void> HttpTarget::contact() {
   auto result = contact_http_server(client_, std::string(url_before_variables(options_.url)), secrets->proxy_login);
   if (!result.ok()) interrupted_ = false;
   return result;
+}
+
+DateSource HttpTarget::date_source() {
+  const std::string url(url_before_variables(options_.url));
+  const auto ask = [this, url](std::optional<Nanoseconds>& date) -> Result<void> {
+    const Result<HttpSecrets> secrets = credentials_.read();
+    if (!secrets.ok()) return secrets.error();
+    auto result = ask_server_date(client_, url, secrets->proxy_login, date);
+    if (!result.ok()) interrupted_ = false;
+    return result;
+  };
+  return {equal_ignoring_case(url.substr(0, 6), "https:"), ask};
 }
 
 Result<void> HttpTarget::deliver(std::span<const Delivery> window, const Report& report) {

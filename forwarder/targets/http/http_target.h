@@ -12,6 +12,7 @@
 #pragma once
 
 #include "forwarder/clients/http/request_loop.h"
+#include "forwarder/date_source.h"
 #include "forwarder/targets/http/bulk_retries.h"
 #include "forwarder/targets/http/http_credentials.h"
 #include "forwarder/targets/http/http_options.h"
@@ -20,13 +21,14 @@
 
 namespace holdfast {
 
-class HttpTarget : public RequestTarget {
+class HttpTarget : public RequestTarget, public DateTellingTarget {
  public:
   // `clock` times OAuth2 tokens.
   explicit HttpTarget(HttpTargetOptions options, const Clock& clock = system_clock());
 
   Result<void> deliver(std::span<const Delivery> window, const Report& report) override;
   Result<void> contact() override;
+  DateSource date_source() override;
   std::size_t wire_bytes(const DueRecord& record) const override;
   bool keep_subjects_in_order() override;
   // Ends the delivery in progress, or the next one if there is none.

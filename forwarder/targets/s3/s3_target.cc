@@ -7,12 +7,14 @@
 #include "crypto/text.h"
 #include "forwarder/clients/batches/batch_target.h"
 #include "forwarder/clients/http/http_outcome.h"
+#include "forwarder/clients/http/server_date.h"
 #include "forwarder/code.h"
 #include "forwarder/encoding/exclusive_key.h"
 #include "forwarder/net/fast_link.h"
 #include "forwarder/producer_request.h"
 #include "forwarder/refill.h"
 #include "forwarder/targets/s3/s3_error.h"
+#include "spool/base/ascii.h"
 
 namespace holdfast {
 namespace {
@@ -441,10 +443,22 @@ Result<HttpResponse> S3Target::ask(const char* method, const std::string& key,
   }
 }
 
+DateSource S3Target::date_source() {
+  return {equal_ignoring_case(options_.place.endpoint.substr(0, 6), "https:"),
+          std::bind_front(&S3Target::contact_for_date, this)};
+}
+
 Result<void> S3Target::contact() {
+  std::optional<Nanoseconds> ignored;
+  return contact_for_date(ignored);
+}
+
+Result<void> S3Target::contact_for_date(std::optional<Nanoseconds>& date) {
+  const Nanoseconds began = options_.clock->monotonic();
   // A HEAD's refusal would not say why.
   const auto response = ask("GET", s3_object_key(options_.naming.prefix, "holdfast-contact", ""), is_of_signature);
   if (!response.ok()) return response.error();
+  date = server_date(*response, options_.clock->monotonic() - began);
   const std::optional<Outcome> hold = response->status == 0 ? outcome_of_fault(*response) : hold_for_any_put(*response);
   if (hold) return coded_error(ErrorKind::unavailable, hold->state, explanation(*hold));
   if (response->status == 0) return Error{ErrorKind::unavailable, http_fault_text(response->fault)};

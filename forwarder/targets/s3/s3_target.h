@@ -22,6 +22,7 @@
 
 #include "forwarder/clients/http/request_loop.h"
 #include "forwarder/clients/on_existing.h"
+#include "forwarder/date_source.h"
 #include "forwarder/net/secret_file.h"
 #include "forwarder/readback.h"
 #include "forwarder/targets/s3/s3_bucket.h"
@@ -53,12 +54,13 @@ struct S3TargetOptions {
   const Clock* clock = &system_clock();
 };
 
-class S3Target : public RequestTarget {
+class S3Target : public RequestTarget, public DateTellingTarget {
  public:
   explicit S3Target(S3TargetOptions options);
 
   Result<void> deliver(std::span<const Delivery> window, const Report& report) override;
   Result<void> contact() override;
+  DateSource date_source() override;
   std::size_t wire_bytes(const DueRecord& record) const override;
   // Ends the delivery in progress, or the next one if there is none.
   void interrupt() override { client_.interrupt(); }
@@ -72,6 +74,8 @@ class S3Target : public RequestTarget {
   enum class Condition : std::uint8_t { unproven, kept, unknown_to_it, ignored };
   enum class Checksum : std::uint8_t { untried, accepted, refused };  // the header x-amz-checksum-crc32c
   class Round;  // one deliver
+
+  Result<void> contact_for_date(std::optional<Nanoseconds>& date);
 
   const S3TargetOptions options_;
   S3CredentialsFile credentials_;

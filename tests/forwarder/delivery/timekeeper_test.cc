@@ -39,6 +39,17 @@ class TimekeeperTest : public testing::Test {
     return record;
   }
 
+  Nanoseconds sent_time(const DueRecord& record) { return Nanoseconds(send(record).accepted_wall_ns); }
+  Nanoseconds refilled_time(DueRecord record) const {
+    WallTime accepted{Nanoseconds(record.accepted_wall_ns), record.clock_trusted};
+    EXPECT_TRUE(keeper->correct_as_sent(kTarget, record.accepted_in, 0, record.sequence, accepted, record.envelope));
+    return accepted.since_1970;
+  }
+  void step_to(Nanoseconds time, bool trusted = false) {
+    clock.set_wall(time, trusted);
+    EXPECT_TRUE(keeper->observe());
+  }
+
   SimulatedFileSystem disk;
   SimulatedClock clock;
   Spool::Run run{7, 0};
@@ -124,7 +135,7 @@ TEST_F(TimekeeperTest, SameBootId_IsNoProofOfTheSameBoot) {
 
 TEST_F(TimekeeperTest, FullFile_ForgetsTheOldestBoots) {
   std::vector<DueRecord> records;
-  for (int boot = 0; boot < 1050; ++boot) {
+  for (int boot = 0; boot < 1080; ++boot) {
     start(std::to_string(boot));
     records.push_back(accept());
     learn();
@@ -141,7 +152,7 @@ TEST_F(TimekeeperTest, FullFile_BesideKeptRecords_ForgetsNoTime_WheneverThePower
   const DueRecord early = send(accept()), late = accept();
   learn();
   ClockState full = *decode_clock_state(disk.bytes(kClockFile));
-  const std::size_t size = encode_clock_state(full).size(), boot_bytes = 32;
+  const std::size_t size = encode_clock_state(full).size(), boot_bytes = 23;
   for (std::size_t left = (kClockCopyBytes - size) / boot_bytes; left > 0; --left) {
     ++run.number;
     full.boots.push_back({run.number, run.number, {{ClockFix::kWholeBoot, kTruth}}});
@@ -161,8 +172,8 @@ TEST_F(TimekeeperTest, FullFile_BesideKeptRecords_ForgetsNoTime_WheneverThePower
     disk.lose_power(step);
     for (int boot = 0; boot < 4; ++boot) start("");
     ASSERT_GT(decode_clock_state(disk.bytes(kClockFile))->boots.front().first_run, 1U);
-    EXPECT_EQ(*keeper->time_as_sent(kTarget, early.accepted_in, 0, early.sequence), std::nullopt);
-    EXPECT_EQ(*keeper->time_as_sent(kTarget, late.accepted_in, 0, late.sequence), kTruth);
+    EXPECT_EQ(refilled_time(early), 10s);
+    EXPECT_EQ(refilled_time(late), kTruth);
     EXPECT_EQ(send(late).accepted_wall_ns, kTruth.count());
   }
   EXPECT_EQ(disk.files("spool/kept/").size(), 1U);
@@ -193,9 +204,10 @@ TEST_F(TimekeeperTest, RightButUnsynchronisedClock_NeverWaits_AndRarelyWrites) {
   EXPECT_LE(disk.counts().file_syncs - before, 70U);
 }
 
-TEST_F(TimekeeperTest, Timestamp_OfAFileStays_AndOneFromJustBeforeTheStepIsCorrected) {
+TEST_F(TimekeeperTest, Timestamp_OfAnOlderFileStays_AndOneFromJustBeforeTheStepIsCorrected) {
   start();
   DueRecord file = accept(), straddling = accept();
+  file.envelope.origin.timestamp_ns = Nanoseconds(1h).count();  // this boot has not been up for so long
   file.envelope.headers = dropped_file_headers("a.jpg", file.envelope.origin.timestamp_ns);
   straddling.accepted_wall_ns = kTruth.count();
   straddling.clock_trusted = true;
@@ -203,6 +215,85 @@ TEST_F(TimekeeperTest, Timestamp_OfAFileStays_AndOneFromJustBeforeTheStepIsCorre
   EXPECT_EQ(send(file).envelope, file.envelope);
   EXPECT_EQ(send(file).accepted_wall_ns, kTruth.count());
   EXPECT_EQ(send(straddling).envelope.origin.timestamp_ns, kTruth.count());
+}
+
+TEST_F(TimekeeperTest, FileOfThisBoot_IsCorrected_EvenIfItIsTakenAfterTheStep) {
+  for (const bool by_ntp : {false, true}) {
+    clock.reboot();
+    clock.set_wall(10s, false);
+    start(by_ntp ? "ntp" : "step");
+    clock.advance(20s);
+    step_to(kTruth, by_ntp);
+    clock.advance(1h);
+    const auto sent_file = [&](Nanoseconds modified) {
+      DueRecord file = accept();
+      file.clock_trusted = by_ntp;
+      file.envelope.origin.timestamp_ns = modified.count();
+      file.envelope.headers = dropped_file_headers("a.jpg", modified.count());
+      const Envelope sent = send(file).envelope;
+      EXPECT_EQ(sent.headers, dropped_file_headers("a.jpg", sent.origin.timestamp_ns));
+      return Nanoseconds(sent.origin.timestamp_ns);
+    };
+    EXPECT_EQ(sent_file(25s), kTruth - 5s);
+    for (const Nanoseconds other : {0s, 600s, 1'700'000'000s}) EXPECT_EQ(sent_file(other), other);
+  }
+}
+
+TEST_F(TimekeeperTest, StepToAStaleDate_YieldsToNtp_ExceptForWhatWasSent) {
+  start();
+  const DueRecord before_step = accept(), before_ntp = accept(), unsent = accept();
+  EXPECT_EQ(sent_time(before_step), 10s);
+  step_to(kTruth - 72h);
+  EXPECT_EQ(sent_time(before_ntp), kTruth - 72h);
+  EXPECT_FALSE(send(before_ntp).clock_trusted);
+  step_to(kTruth, true);
+  start("next");
+  for (const auto& [record, time] :
+       {std::pair(before_step, Nanoseconds(10s)), std::pair(before_ntp, kTruth - 72h), std::pair(unsent, kTruth)}) {
+    EXPECT_EQ(sent_time(record), time);
+    EXPECT_EQ(refilled_time(record), time);
+  }
+}
+
+TEST_F(TimekeeperTest, StepToAStaleDate_YieldsToAVerifiedDate) {
+  start();
+  const DueRecord unset = accept();
+  step_to(kTruth - 72h);
+  const DueRecord stale = accept();
+  send(unset, Timekeeper::Attempt::not_stored);
+  keeper->learn_date(kTruth, true);
+  start("next");
+  EXPECT_EQ(sent_time(unset), kTruth);
+  EXPECT_EQ(sent_time(stale), kTruth);
+}
+
+TEST_F(TimekeeperTest, Date_ChangesNoClockThatIsNearlyRight_OrWithoutTls_OrThatWasSetSince) {
+  clock.set_wall(kTruth, false);
+  start();
+  keeper->learn_date(kTruth + 72h, false);
+  EXPECT_EQ(sent_time(accept()), kTruth);
+  keeper->learn_date(kTruth - 25s, true);
+  EXPECT_EQ(sent_time(accept()), kTruth);
+  keeper->learn_date(kTruth + 72h, true);  // another server disagrees with both
+  EXPECT_EQ(sent_time(accept()), kTruth);
+
+  start("next");
+  keeper->learn_date(kTruth + 72h, true);
+  EXPECT_EQ(sent_time(accept()), kTruth + 72h);
+  step_to(kTruth + 80h);
+  EXPECT_EQ(sent_time(accept()), kTruth + 80h);
+}
+
+TEST_F(TimekeeperTest, Estimate_EndsTheWait_OnlyWhereNtpHasNeverCome) {
+  for (const bool waits : {true, false}) {
+    start(waits ? "first" : "second");
+    keeper->learn_date(kTruth, false);
+    EXPECT_EQ(keeper->expects_fix(), waits);
+  }
+  learn();
+  start("third");
+  keeper->learn_date(kTruth, false);
+  EXPECT_TRUE(keeper->expects_fix());
 }
 
 TEST_F(TimekeeperTest, Warning_LastsUntilTheTimeIsKnown) {
@@ -274,6 +365,7 @@ TEST_F(TimekeeperTest, Record_HasOneJsonForm_UntilARunIsMissing) {
 TEST_F(TimekeeperTest, FileOf1970_IsUntrustedInJson) {
   start();
   DueRecord file = accept();
+  file.envelope.origin.timestamp_ns = Nanoseconds(1h).count();  // not of this boot
   file.envelope.headers = dropped_file_headers("a.jpg", file.envelope.origin.timestamp_ns);
   learn();
   const auto is_trusted = [](const DueRecord& record) {

@@ -1,14 +1,20 @@
-// The real program on a device that boots in 1970, and learns the time from the kernel or from a gateway.
+// The real program on a device that boots in 1970, and learns the time from the kernel, a step or its target.
+#include <fcntl.h>
 #include <gtest/gtest.h>
+#include <sys/stat.h>
 
+#include <fstream>
 #include <mutex>
 
 #include "forwarder/encoding/utc_time.h"
 #include "forwarder/uplink/local_time.h"
 #include "tests/integration/gateway/gateway_scene.h"
 #include "tests/support/device_clock.h"
+#include "tests/support/net/certificates.h"
 #include "tests/support/net/http_connection.h"
 #include "tests/support/servers/http_stub.h"
+#include "tests/support/servers/nginx_server.h"
+#include "tests/support/servers/s3_stub.h"
 #include "tests/support/status_alerts.h"
 
 namespace holdfast {
@@ -18,9 +24,9 @@ using namespace std::chrono_literals;
 
 class TrueTimes : public testing::Test {
  protected:
-  std::string http_target() const {
+  std::string http_target(const std::string& url = "") const {
     return fmt::format("[[target]]\nname = \"hub\"\ntype = \"http\"\nbody = \"envelope\"\nurl = \"{}\"\n",
-                       endpoint.url());
+                       url.empty() ? endpoint.url() : url);
   }
   // Without a URL, it delivers only by stick.
   std::string gateway_target(const std::string& url) const {
@@ -69,10 +75,10 @@ class TrueTimes : public testing::Test {
     const Nanoseconds time(time_ns.value_or(0));
     return time > posted_.at(subject).first - 2s && time < posted_.at(subject).second + 2s;
   }
-  void expect_true_times(const std::string& subject) {
+  void expect_true_times(const std::string& subject, const std::string& mark = "trusted") {
     ASSERT_FALSE(requests(subject).empty()) << subject;
     const StubRequest last = requests(subject).back();
-    EXPECT_TRUE(has(last.body, R"("clock":"trusted")")) << last.body;
+    EXPECT_TRUE(has(last.body, fmt::format(R"("clock":"{}")", mark))) << last.body;
     EXPECT_TRUE(is_true(subject, (*parse_json(last.body))["timestamp_ns"].count())) << last.body;
     EXPECT_TRUE(is_true(subject, parse_time(last.header("holdfast-accepted-at"))));
   }
@@ -89,6 +95,7 @@ class TrueTimes : public testing::Test {
     const std::lock_guard lock(mutex_);
     StubAnswer answer;
     answer.status = status;
+    if (request.method == "OPTIONS") answer.headers = date_headers;
     if (const auto body = parse_json(request.body)) requests_[(*body)["subject"].text()].push_back(request);
     return answer;
   }
@@ -99,6 +106,7 @@ class TrueTimes : public testing::Test {
 
  protected:
   std::atomic<int> status = 204;
+  std::vector<std::pair<std::string, std::string>> date_headers;  // changed only while the endpoint is stopped
   HttpStub endpoint{[this](const StubRequest& request) { return respond(request); }};
   const int port = free_port();
   Office office;
@@ -200,6 +208,105 @@ TEST_F(TrueTimes, TrustClock_TakesADateThatWasSetWithoutNtp) {
   ASSERT_TRUE(drains());
   expect_true_times("before");
   expect_true_times("after");
+}
+
+TEST_F(TrueTimes, ClockThatIsSetWithoutNtp_CorrectsAReadingAndAFile_InALaterBoot) {
+  const TemporaryDirectory drop, out;
+  const std::string tables = fmt::format(
+      "[[source]]\nname = 'drop'\ntype = 'directory'\ndirectory = '{}'\nsubject = 'photo'\nquiet = '100ms'\n"
+      "[[target]]\nname = 'out'\ntype = 'file'\nformat = 'raw'\nlayout = 'path'\ndirectory = '{}'\n{}{}",
+      drop.path(), out.path(), route({"photo"}, {"out"}), http_target());
+  endpoint.stop();
+  const auto booted = system_clock().wall().since_1970;
+  clock.boot();
+  start(tables);
+  post("reading");
+  std::ofstream(drop / ".a.jpg") << "photo";
+  const std::array<timespec, 2> at_boot{timespec{10, 0}, timespec{10, 0}};  // what DeviceClock::boot() has set
+  ASSERT_EQ(::utimensat(AT_FDCWD, (drop / ".a.jpg").c_str(), at_boot.data(), 0), 0);
+  clock.set(0s, DeviceClock::Kernel::unsynchronised);
+  std::filesystem::rename(drop / ".a.jpg", drop / "a.jpg");
+  ASSERT_TRUE(eventually([&] { return box.target("out")["delivered"].count() == 1; })) << json_text(box.status());
+  Nanoseconds modified{0};
+  for (const auto& file : std::filesystem::recursive_directory_iterator(out.path())) {
+    if (file.path().filename() != "a.jpg") continue;
+    struct stat facts{};
+    ASSERT_EQ(::stat(file.path().c_str(), &facts), 0);
+    modified = std::chrono::seconds(facts.st_mtime);
+  }
+  EXPECT_LT(std::chrono::abs(modified - booted), 3s);
+  box.kill9();
+  clock.boot();
+  endpoint.start();
+  EXPECT_EQ(run({"sync"}).code, 0);
+  expect_true_times("reading", "untrusted");
+}
+
+TEST_F(TrueTimes, StepToAStaleDate_YieldsToNtp) {
+  endpoint.stop();
+  start(http_target());
+  post("reading");
+  clock.set(-72h, DeviceClock::Kernel::unsynchronised);
+  ASSERT_TRUE(eventually([&] { return !has(run({"spool", "list", "--json"}).out, "1970-"); }));
+  box.kill9();
+  clock.synchronise();
+  endpoint.start();
+  EXPECT_EQ(run({"sync"}).code, 0);
+  expect_true_times("reading");
+}
+
+TEST_F(TrueTimes, DateOfAnHttpTarget_CountsOverTls_OrBefore2020) {
+  if (!why_no_nginx().empty()) GTEST_SKIP() << why_no_nginx();
+  CertificateAuthority authority;
+  const auto pair = authority.issue("server", "IP:127.0.0.1");
+  const std::string pass = fmt::format("proxy_pass {};", endpoint.url(""));
+  const NginxServer plain({.answer = pass}), tls({.certificate = pair.certificate, .key = pair.key, .answer = pass});
+  const auto deliver = [&](const std::string& subject, const std::string& target, std::optional<Nanoseconds> error) {
+    clock.boot();
+    if (error) clock.set(*error, DeviceClock::Kernel::unsynchronised);
+    start(target, "clock_wait = \"100ms\"");
+    post(subject);
+    EXPECT_TRUE(eventually([&] { return !requests(subject).empty(); }) && drains());
+    EXPECT_EQ(box.terminate(), 0);
+  };
+  const auto kept_its_error = [&](const std::string& subject, Nanoseconds error) {
+    return is_true(subject,
+                   parse_time(requests(subject).at(0).header("holdfast-accepted-at")).value_or(0) - error.count());
+  };
+  const std::string verified = http_target(tls.url()) + fmt::format("tls_ca = '{}'\n", authority.ca());
+  deliver("unset", http_target(plain.url()), std::nullopt);
+  expect_true_times("unset", "untrusted");
+  deliver("fast", verified, 72h);  // a slow clock would refuse the new certificate
+  expect_true_times("fast", "untrusted");
+  deliver("plain", http_target(plain.url()), 72h);
+  EXPECT_TRUE(kept_its_error("plain", 72h));
+  deliver("close", verified, 20s);
+  EXPECT_TRUE(kept_its_error("close", 20s));
+}
+
+TEST_F(TrueTimes, DateOfACachedResponse_IsIgnored) {
+  endpoint.stop();
+  date_headers = {{"Date", "Sun, 01 Mar 2026 10:00:00 GMT"}, {"Age", "86400"}};
+  endpoint.start();
+  start(http_target(), "clock_wait = \"100ms\"");
+  post("reading");
+  ASSERT_TRUE(eventually([&] { return !requests("reading").empty(); }));
+  expect_1970("reading");
+}
+
+TEST_F(TrueTimes, DateOfAnObjectStore_CorrectsTheFirstObject) {
+  S3Stub store;
+  const TemporaryDirectory files;
+  std::ofstream(files / "s3") << "[default]\naws_access_key_id = AKIDEXAMPLE\naws_secret_access_key = secret\n";
+  std::filesystem::permissions(files / "s3", std::filesystem::perms::owner_read);
+  start(fmt::format("[[target]]\nname = 'hub'\ntype = 's3'\nendpoint = '{}'\nbucket = '{}'\ncredentials_file = '{}'\n"
+                    "format = 'json'\n",
+                    store.url(), store.bucket(), files / "s3"),
+        "clock_wait = \"100ms\"");
+  post("reading");
+  ASSERT_TRUE(eventually([&] { return !store.objects().empty(); })) << json_text(box.status());
+  const std::string object = store.objects().begin()->second.content;
+  EXPECT_TRUE(is_true("reading", parse_json(object).value_or(Json())["timestamp_ns"].count())) << object;
 }
 
 TEST_F(TrueTimes, Gateway_TellsTheTimeOnlyIfItKnowsIt) {
