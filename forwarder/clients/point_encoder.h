@@ -1,4 +1,4 @@
-// Turns a JSON message into a point of InfluxDB's line protocol (docs/reference/targets/http.md). The HTTP target is in
+// Turns a message into a point of InfluxDB's line protocol (docs/reference/targets/http.md). The HTTP target is in
 // the core and knows only this interface; forwarder/clients/points implements it. Threads: any.
 #pragma once
 
@@ -16,8 +16,8 @@ class PointEncoder {
  public:
   virtual ~PointEncoder() = default;
 
-  // Whether the payload is for append(). No such payload is valid line protocol.
-  virtual bool takes(ByteView payload) const = 0;
+  // Whether the payload, which is the envelope's own or its decoded form, is for append(). Line protocol is not.
+  virtual bool takes(const Envelope& envelope, ByteView payload) const = 0;
   // Appends the point with its time in nanoseconds and a line feed, or else returns a rejection and appends nothing.
   // `payload` is the record's own or its decoded form. The same record always gives the same bytes.
   virtual std::optional<Outcome> append(const Delivery& delivery, ByteView payload, Bytes& out) const = 0;

@@ -60,7 +60,12 @@ std::string SubjectTemplate::shape() const {
 }
 
 std::optional<std::string> SubjectTemplate::render(const Delivery& delivery, const std::string& site) const {
-  const Envelope& envelope = delivery.record->envelope;
+  return render(delivery.record->envelope, delivery.record->site(site), delivery.wire_key);
+}
+
+std::optional<std::string> SubjectTemplate::render(const Envelope& envelope, std::string_view site,
+                                                   std::string_view key,
+                                                   std::string (*spell)(std::string_view token)) const {
   std::string made;
   for (const Part& part : parts_) {
     made.append(part.text);
@@ -72,20 +77,20 @@ std::optional<std::string> SubjectTemplate::render(const Delivery& delivery, con
         value = envelope.subject;
         break;
       case Variable::site:
-        value = delivery.record->site(site);
+        value = site;
         break;
       case Variable::stream:
         value = envelope.origin.stream;
         break;
       case Variable::key:
-        value = delivery.wire_key;
+        value = key;
         break;
       case Variable::token:
         value = token_of(envelope.subject, part.token);
         break;
     }
     if (value.empty()) return std::nullopt;
-    made.append(value);
+    made.append(spell != nullptr && part.variable == Variable::token ? std::string_view(spell(value)) : value);
   }
   return made;
 }

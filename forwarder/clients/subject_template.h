@@ -28,6 +28,9 @@ class SubjectTemplate {
 
   // Nothing when one of its variables has no value in this record (too few tokens, no stream).
   std::optional<std::string> render(const Delivery& delivery, const std::string& site) const;
+  // The same without a record. If there is a `spell`, each token passes through it.
+  std::optional<std::string> render(const Envelope& envelope, std::string_view site, std::string_view key,
+                                    std::string (*spell)(std::string_view token) = nullptr) const;
 
  private:
   enum class Variable : std::uint8_t { none, subject, site, stream, key, token };

@@ -30,6 +30,7 @@ namespace {
 
 // Sources, targets, routes, subjects of one: more is a mistake, or needs another design.
 constexpr std::size_t kMaxListed = 64;
+constexpr std::size_t kMaxPairs = 1600;  // as many columns as PostgreSQL allows in a table
 
 int line_of(const toml::source_region& region) {
   return static_cast<int>(region.begin.line);
@@ -536,7 +537,7 @@ void ConfigTable::read_pairs(std::string_view key, Pairs& into, TextRule name_ru
   const toml::node* node = inside_->find_typed<toml::table>(key, "a table of strings, { name = \"text\" }");
   if (node == nullptr) return;
   const toml::table& table = *node->as_table();
-  if (table.size() > kMaxListed) return complain(key, "has more than 64 entries");
+  if (table.size() > kMaxPairs) return complain(key, "has more than 1600 entries");
   inside_->read(table, key, inside_->lines.of(key), [&](ConfigTable& in) {
     for (const auto& [name, value] : table) {
       const std::string word = restore_characters(name.str());

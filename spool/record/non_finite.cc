@@ -2,6 +2,7 @@
 
 #include <string>
 #include <string_view>
+#include <utility>
 
 #include "spool/base/ascii.h"
 
@@ -55,9 +56,18 @@ std::optional<Bytes> without_non_finite(ByteView payload) {
   return replace_non_finite(payload, false) ? replace_non_finite(payload, true) : std::nullopt;
 }
 
-std::variant<FieldValue, Reason> find_key_field(const FieldPath& path, ByteView payload) {
-  auto found = find_field(path, payload);
-  const auto json = found == decltype(found)(Reason::not_json) ? replace_non_finite(payload, false) : std::nullopt;
+const PayloadView& FiniteView::get() const {
+  if (!std::exchange(is_checked_, true) && view_.json().error()) {
+    finite_ = without_non_finite(view_.bytes());
+    if (finite_) view_ = PayloadView(*finite_);
+  }
+  return view_;
+}
+
+std::variant<FieldValue, Reason> find_key_field(const FieldPath& path, const PayloadView& payload) {
+  auto found = payload.field(path, PathMatch::exact);
+  const bool is_not_json = found == decltype(found)(Reason::not_json);
+  const auto json = is_not_json ? replace_non_finite(payload.bytes(), false) : std::nullopt;
   auto other = json ? find_field(path, *json) : Reason::not_json;
   return std::holds_alternative<FieldValue>(other) ? std::move(other) : std::move(found);
 }

@@ -9,7 +9,26 @@ namespace holdfast {
 // in any case and with any sign. Nothing if it has none, or would still not be JSON. Time is linear in the payload.
 std::optional<Bytes> without_non_finite(ByteView payload);
 
+// A payload whose NaN and Infinity are read as without_non_finite() does. The payload must outlive it. One thread.
+class FiniteView {
+ public:
+  explicit FiniteView(ByteView payload) : view_(payload) {}
+  FiniteView(const FiniteView&) = delete;
+  FiniteView& operator=(const FiniteView&) = delete;
+
+  // Parses the payload at the first call.
+  const PayloadView& get() const;
+
+ private:
+  mutable PayloadView view_;
+  mutable std::optional<Bytes> finite_;
+  mutable bool is_checked_ = false;
+};
+
 // Like find_field(), but such words in other fields do no harm.
-std::variant<FieldValue, Reason> find_key_field(const FieldPath& path, ByteView payload);
+std::variant<FieldValue, Reason> find_key_field(const FieldPath& path, const PayloadView& payload);
+inline std::variant<FieldValue, Reason> find_key_field(const FieldPath& path, ByteView payload) {
+  return find_key_field(path, PayloadView(payload));
+}
 
 }  // namespace holdfast

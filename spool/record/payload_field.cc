@@ -1,10 +1,8 @@
-// The one file of this room that knows Boost.JSON.
 #include "spool/record/payload_field.h"
 
 #include <algorithm>
 #include <array>
-#include <boost/json/basic_parser_impl.hpp>
-#include <optional>
+#include <span>
 #include <utility>
 
 #include "crypto/digest.h"
@@ -17,28 +15,16 @@
 namespace holdfast {
 namespace {
 
-namespace json = boost::json;
 using Found = std::variant<FieldValue, Reason>;
-using Failure = boost::system::error_code;
+using Located = std::variant<JsonField, Reason>;
 using PathKeys = std::vector<std::string>;
-
-constexpr std::size_t kMaxPathSteps = kMaxFieldPath / 2;  // each key or index takes a character and a separator
-
-struct Lookup {
-  Found found;
-  std::string_view json{};  // the text that was searched
-  std::size_t token = 0;    // where the field begins there, counting keys and values from 1; 0 if it is not there
-};
 
 // How far the path could be followed, for explain_missing_field().
 struct Trace {
-  std::size_t depth = 0;         // the keys of the path that were found
-  const char* holder = nullptr;  // what they lead to, unless it is an object
-  std::string similar;           // a key of that object which resembles the next one of the path
-  std::string dotted;            // a key with dots which resembles several of the path
-  bool in_array = false;         // the holder is an array
-  std::size_t error_offset = 0;
-  Failure error;
+  std::size_t depth = 0;  // the keys of the path that were found
+  JsonType holder{};      // what they lead to
+  std::string similar;    // a key of that object which resembles the next one of the path
+  std::string dotted;     // a key with dots which resembles several of the path
 };
 
 // Whether two keys differ only in case and word separators, like "orderId" and "order_id".
@@ -53,10 +39,6 @@ bool resembles(std::string_view key, std::string_view wanted) {
   return key.size() <= kMaxFieldPath && letters(key) == letters(wanted);
 }
 
-std::optional<std::size_t> array_index(std::string_view key) {
-  return key.size() > 1 && key.front() == '0' ? std::nullopt : parse_decimal<std::size_t>(key);
-}
-
 // The keys with each trailing `[N]` as a key of its own.
 PathKeys with_brackets_split(const PathKeys& keys) {
   PathKeys split;
@@ -65,7 +47,7 @@ PathKeys with_brackets_split(const PathKeys& keys) {
     while (key.ends_with(']') && key.find('[') != std::string_view::npos) {
       const std::size_t open = key.rfind('[');
       const std::string_view index = key.substr(open + 1, key.size() - open - 2);
-      if (!array_index(index)) break;
+      if (!json_array_index(index)) break;
       split.emplace(split.begin() + first, index);
       key = key.substr(0, open);
     }
@@ -80,257 +62,88 @@ std::string key_in_path(std::string_view key) {
   return escaped;
 }
 
-// The parser reports no positions, so these three find them in text that it has accepted.
-std::size_t next_json_token(std::string_view text, std::size_t at) {
-  return std::min(text.find_first_not_of(" \t\r\n,:]}", at), text.size());
+bool is_missing(const Located& located) {
+  const Reason* reason = std::get_if<Reason>(&located);
+  return reason != nullptr && *reason == Reason::field_missing;
 }
 
-std::size_t json_token_end(std::string_view text, std::size_t at) {
-  if (text[at] == '{' || text[at] == '[') return at + 1;
-  if (text[at] != '"') return std::min(text.find_first_of(" \t\r\n,]}", at), text.size());
-  for (++at; text[at] != '"';) at += text[at] == '\\' ? 2u : 1u;
-  return at + 1;
-}
-
-std::string_view json_value_at(std::string_view text, std::size_t begin) {
-  std::size_t at = json_token_end(text, begin);
-  for (std::size_t depth = text[begin] == '{' || text[begin] == '[' ? 1 : 0; depth > 0;) {
-    const char c = text[at];
-    if (c == '{' || c == '[') ++depth;
-    if (c == '}' || c == ']') --depth;
-    at = c == '"' ? json_token_end(text, at) : at + 1;
+// Shorter keys come first, so that a nested value wins. No field is visited twice.
+Located follow_keys(const JsonView& json, const JsonField& from, std::span<const std::string> keys, PathMatch match) {
+  if (keys.empty()) return from;
+  std::string joined;
+  for (std::size_t used = 1;; ++used) {
+    Located next = json.member(from, used == 1 ? keys[0] : joined);
+    if (const auto* field = std::get_if<JsonField>(&next); field != nullptr && used < keys.size())
+      next = follow_keys(json, *field, keys.subspan(used), match);
+    if (!is_missing(next) || match == PathMatch::exact || used == keys.size()) return next;
+    joined.append(used == 1 ? keys[0] : "").append(".").append(keys[used]);
   }
-  return text.substr(begin, at - begin);
-}
-
-// Follows the path while the parser walks over the whole text. The objects that are open from the outermost one in and
-// lie on the path are `on_path_`; while no other one is open inside them, keys are compared with the path's next.
-// An array on the path counts as such an object, whose keys are its indexes.
-class PathHandler {
- public:
-  PathHandler(const PathKeys& keys, Trace* trace) : keys_(keys), trace_(trace) {}
-
-  Lookup result() && {
-    return repeated_ ? Lookup{Reason::field_repeated} : Lookup{std::move(found_), {}, field_token_};
-  }
-
-  static constexpr std::size_t max_object_size = SIZE_MAX;
-  static constexpr std::size_t max_array_size = SIZE_MAX;
-  static constexpr std::size_t max_key_size = SIZE_MAX;
-  static constexpr std::size_t max_string_size = SIZE_MAX;
-
-  bool on_document_begin(Failure&) { return true; }
-  bool on_document_end(Failure&) { return true; }
-
-  bool on_object_begin(Failure&) { return open(false); }
-  bool on_object_end(std::size_t, Failure&) { return close(); }
-  bool on_array_begin(Failure&) { return open(true); }
-  bool on_array_end(std::size_t, Failure&) { return close(); }
-
-  // `so_far` is the length up to the end of this part.
-  bool on_key_part(json::string_view part, std::size_t so_far, Failure&) {
-    if (compares_keys()) compare(part, so_far);
-    return true;
-  }
-  bool on_key(json::string_view part, std::size_t size, Failure&) {
-    ++tokens_;
-    if (!compares_keys()) return true;
-    compare(part, size);
-    wanted_ = same_ && size == keys_[on_path_ - 1].size();
-    if (wanted_ && std::exchange(steps_.at(on_path_ - 1).seen, true)) repeated_ = true;
-    if (trace_ != nullptr && size == part.size()) trace_key({part.data(), part.size()});
-    return true;
-  }
-
-  bool on_string_part(json::string_view part, std::size_t so_far, Failure&) {
-    if (at_field()) collect(part, so_far);
-    return true;
-  }
-  bool on_string(json::string_view part, std::size_t size, Failure&) {
-    if (!at_field()) return pass_value("a string");
-    collect(part, size);
-    if (size > kMaxFieldText) return end_field(Reason::identity_too_long);
-    if (size == 0) return end_field(Reason::field_empty);
-    return end_field(FieldValue{FieldType::string, std::move(text_)});
-  }
-
-  // The text is given whole to one write, so a number comes in parts only where it breaks off.
-  bool on_number_part(json::string_view, Failure&) { return true; }
-  bool on_int64(std::int64_t, json::string_view text, Failure&) { return on_number(text); }
-  bool on_uint64(std::uint64_t, json::string_view text, Failure&) { return on_number(text); }
-  bool on_double(double, json::string_view text, Failure&) { return on_number(text); }
-
-  bool on_bool(bool value, Failure&) {
-    return at_field() ? end_field(FieldValue{FieldType::boolean, value ? "true" : "false"}) : pass_value("a boolean");
-  }
-  bool on_null(Failure&) { return at_field() ? end_field(Reason::field_null) : pass_value("null"); }
-
-  bool on_comment_part(json::string_view, Failure&) { return true; }
-  bool on_comment(json::string_view, Failure&) { return true; }
-
- private:
-  // Of an object or array on the path.
-  struct Step {
-    bool seen;            // the key that the path wants
-    bool counts;          // the element that the path wants is still to come
-    std::size_t to_skip;  // elements before it
-  };
-
-  bool compares_keys() const { return open_ == on_path_; }
-  // The next value is what the path leads to so far: as a whole, or one more step.
-  bool on_the_way() const { return open_ == on_path_ && (open_ == 0 || wanted_); }
-  bool at_field() const { return on_the_way() && on_path_ == keys_.size(); }
-
-  bool open(bool array) {
-    ++tokens_;
-    if (at_field()) {
-      found_ = array ? Reason::field_array : Reason::field_object;
-      field_token_ = tokens_;
-    } else if (on_the_way()) {
-      trace_value(array ? "an array" : nullptr, array);
-      const auto index = array ? array_index(keys_[on_path_]) : std::nullopt;
-      steps_.at(on_path_++) = {false, index.has_value(), index.value_or(0)};
-    }
-    ++open_;
-    return pass();
-  }
-  bool close() {
-    if (open_ == on_path_) --on_path_;
-    --open_;
-    return pass();
-  }
-  // Called once before each element of an array.
-  bool pass() {
-    wanted_ = false;
-    if (open_ != on_path_ || open_ == 0) return true;
-    Step& step = steps_.at(on_path_ - 1);
-    wanted_ = step.counts && step.to_skip == 0;
-    step.counts = step.counts && !wanted_;
-    if (step.counts) --step.to_skip;
-    return true;
-  }
-  bool pass_value(const char* type) {
-    ++tokens_;
-    trace_value(type, false);
-    return pass();
-  }
-  void trace_value(const char* type, bool array) {
-    if (trace_ == nullptr || !on_the_way()) return;
-    trace_->depth = on_path_;
-    trace_->holder = type;
-    trace_->in_array = array;
-    trace_->similar.clear();
-  }
-  void trace_key(std::string_view key) {
-    std::string joined = keys_[on_path_ - 1];
-    if (trace_->depth == on_path_ - 1 && resembles(key, joined)) trace_->similar = key;
-    for (std::size_t next = on_path_; next < keys_.size(); ++next) {
-      if (resembles(key, joined.append(".").append(keys_[next]))) trace_->dotted = key;
-    }
-  }
-  bool end_field(Found found) {
-    found_ = std::move(found);
-    field_token_ = ++tokens_;
-    return pass();
-  }
-
-  void compare(json::string_view part, std::size_t so_far) {
-    const std::string_view wanted = keys_[on_path_ - 1];
-    const std::size_t from = so_far - part.size();
-    same_ = (from == 0 || same_) && so_far <= wanted.size() &&
-            wanted.substr(from, part.size()) == std::string_view(part.data(), part.size());
-  }
-
-  void collect(json::string_view part, std::size_t so_far) {
-    if (so_far == part.size()) text_.clear();
-    if (so_far <= kMaxFieldText) text_.append(part.data(), part.size());
-  }
-
-  bool on_number(json::string_view text) {
-    if (!at_field()) return pass_value("a number");
-    auto plain = plain_decimal({text.data(), text.size()});
-    if (!plain) return end_field(Reason::field_absurd_number);
-    return end_field(FieldValue{FieldType::number, std::move(*plain)});
-  }
-
-  const std::vector<std::string>& keys_;
-  Trace* const trace_;
-  std::size_t open_ = 0;
-  std::size_t on_path_ = 0;
-  std::size_t tokens_ = 0;
-  std::size_t field_token_ = 0;
-  std::array<Step, kMaxPathSteps> steps_{};
-  bool same_ = false;                       // the key that is being read, so far
-  bool wanted_ = false;                     // the next value is that of the path's next key
-  bool repeated_ = false;
-  std::string text_;
-  Found found_ = Reason::field_missing;
-};
-
-// `failed` also where it ended before the text did.
-Lookup read_json(const PathKeys& keys, std::string_view text, Failure& failed, Trace* trace) {
-  json::parse_options strict;
-  strict.max_depth = kMaxJsonDepth;
-  json::basic_parser<PathHandler> parser(strict, keys, trace);
-  const std::size_t read = parser.write_some(false, text.data(), text.size(), failed);
-  if (!failed && read < text.size()) failed = json::error::extra_data;
-  if (trace != nullptr) {
-    trace->error = failed;
-    trace->error_offset = read;
-  }
-  return std::move(parser.handler()).result();
-}
-
-// Where the digits that begin at `from` end. More than nine significant ones become 999,999,999 in as many characters.
-std::size_t bound_exponent(std::string& text, std::size_t from) {
-  constexpr std::size_t kDigits = 9;
-  const std::size_t end = std::min(text.find_first_not_of("0123456789", from), text.size());
-  const std::size_t significant = std::min(text.find_first_not_of('0', from), end);
-  if (end - significant <= kDigits) return end;
-  const auto at = [&](std::size_t place) { return text.begin() + static_cast<std::ptrdiff_t>(place); };
-  std::fill(at(from), at(end - kDigits), '0');
-  std::fill(at(end - kDigits), at(end), '9');
-  return end;
-}
-
-// A copy in which no exponent is too large for the library, which gives up on what does not fit an int although it is a
-// number all the same. No payload has the digits to make up for such an exponent, so what is absurd stays absurd. Where
-// the text is no JSON, what is a string may be mistaken only behind the place where it ceases to be.
-std::string with_bounded_exponents(std::string_view text) {
-  std::string bounded(text);
-  bool in_string = false;
-  for (std::size_t at = 0; at < bounded.size(); ++at) {
-    const char c = bounded[at];
-    if (c == '"') {
-      in_string = !in_string;
-    } else if (in_string) {
-      if (c == '\\') ++at;
-    } else if (c == 'e' || c == 'E') {
-      const bool sign = at + 1 < bounded.size() && (bounded[at + 1] == '-' || bounded[at + 1] == '+');
-      at = bound_exponent(bounded, at + (sign ? 2 : 1)) - 1;
-    }
-  }
-  return bounded;
-}
-
-std::optional<Lookup> find_by_keys(const PathKeys& keys, std::string_view text, Trace* trace = nullptr) {
-  Failure failed;
-  Lookup found = read_json(keys, text, failed, trace);
-  if (failed == json::error::exponent_overflow) {
-    failed = {};
-    found = read_json(keys, with_bounded_exponents(text), failed, trace);
-  }
-  if (failed) return std::nullopt;
-  found.json = text;
-  return found;
 }
 
 // A key that has brackets in its name comes first, because it may already be part of idempotency keys.
-std::optional<Lookup> find_in_json(const FieldPath& path, std::string_view text) {
-  auto literal = find_by_keys(path.keys, text);
-  if (!literal || literal->found != Found(Reason::field_missing) || path.text.find('[') == std::string::npos)
-    return literal;
-  return find_by_keys(with_brackets_split(path.keys), text);
+Located follow_path(const JsonView& json, const FieldPath& path, PathMatch match) {
+  if (match == PathMatch::dotted) {
+    if (Located exact = follow_path(json, path, PathMatch::exact); !is_missing(exact)) return exact;
+  }
+  Located literal = follow_keys(json, json.root(), path.keys, match);
+  if (!is_missing(literal) || path.text.find('[') == std::string::npos) return literal;
+  return follow_keys(json, json.root(), with_brackets_split(path.keys), match);
+}
+
+Trace trace_keys(const JsonView& json, const PathKeys& keys) {
+  Trace trace;
+  std::string buffer;
+  for (JsonField holder = json.root();; ++trace.depth) {
+    trace.holder = holder.type;
+    trace.similar.clear();
+    const auto compare = [&](const JsonField& field) {
+      const std::string_view key = field.decoded_name(buffer, kMaxFieldPath);
+      std::string joined = keys[trace.depth];
+      if (resembles(key, joined)) trace.similar = key;
+      for (std::size_t next = trace.depth + 1; next < keys.size(); ++next) {
+        if (resembles(key, joined.append(".").append(keys[next]))) trace.dotted = key;
+      }
+      return true;
+    };
+    if (holder.type == JsonType::object) json.for_each_member(holder, compare);
+    const Located next = json.member(holder, keys[trace.depth]);
+    if (std::holds_alternative<Reason>(next) || trace.depth + 1 == keys.size()) return trace;
+    holder = std::get<JsonField>(next);
+  }
+}
+
+std::variant<JsonValue, Reason> json_value_of(const JsonField& field) {
+  if (field.type == JsonType::number) {
+    if (auto plain = plain_decimal(field.text)) return JsonValue{field.type, *std::move(plain)};
+  }
+  if (field.type != JsonType::string) return JsonValue{field.type, std::string(field.text)};
+  std::string buffer;
+  const std::string_view text = field.decoded_string(buffer, kMaxFieldText);
+  if (text.size() > kMaxFieldText) return Reason::oversize;
+  return JsonValue{field.type, std::string(text)};
+}
+
+Found field_value_of(const JsonField& field) {
+  switch (field.type) {
+    case JsonType::null:
+      return Reason::field_null;
+    case JsonType::object:
+      return Reason::field_object;
+    case JsonType::array:
+      return Reason::field_array;
+    case JsonType::boolean:
+      return FieldValue{FieldType::boolean, std::string(field.text)};
+    case JsonType::number: {
+      auto plain = plain_decimal(field.text);
+      return plain ? Found(FieldValue{FieldType::number, *std::move(plain)}) : Reason::field_absurd_number;
+    }
+    case JsonType::string:
+      break;
+  }
+  auto value = json_value_of(field);
+  auto* const string = std::get_if<JsonValue>(&value);
+  if (string == nullptr) return Reason::identity_too_long;
+  return string->text.empty() ? Found(Reason::field_empty) : FieldValue{FieldType::string, std::move(string->text)};
 }
 
 Found find_whole(ByteView payload, bool is_text) {
@@ -356,18 +169,14 @@ Found find_in_envelope(const std::string& path, ByteView payload) {
 
 // Without the byte order mark of a Windows program and the terminator of a C string.
 std::string_view unwrapped(std::string_view text) {
-  using namespace std::string_view_literals;
-  text = without_bom(text);
-  return text.substr(0, text.find_last_not_of("\0 \t\r\n"sv) + 1);
+  const auto is_padding = [](char c) { return c == '\0' || c == ' ' || c == '\t' || c == '\r' || c == '\n'; };
+  if (text.starts_with(kUtf8Bom.front())) text = without_bom(text);
+  while (!text.empty() && is_padding(text.back())) text.remove_suffix(1);
+  return text;
 }
 
-bool begins_with_container(std::string_view text) {
-  const std::size_t first = text.find_first_not_of(" \t\r\n");
-  return first != std::string_view::npos && (text[first] == '{' || text[first] == '[');
-}
-
-// `text` is unwrapped(payload), and `trace` is that of reading it.
-std::string explain_not_json(std::string_view payload, std::string_view text, const Trace& trace) {
+// `text` is unwrapped(payload).
+std::string explain_not_json(std::string_view payload, std::string_view text, const JsonError& error) {
   if (text.empty()) return "the payload is empty";
   if (const TextEncoding encoding = detect_encoding(payload); encoding != TextEncoding::utf8)
     return std::string("the payload is ") + encoding_name(encoding) + "; JSON must be UTF-8";
@@ -376,31 +185,36 @@ std::string explain_not_json(std::string_view payload, std::string_view text, co
   const auto at_byte = [&](std::size_t offset) { return " at byte " + std::to_string(skipped + offset); };
   if (const auto offset = find_invalid_utf8(text)) return "invalid UTF-8" + at_byte(*offset);
   // The parser may stop within the word.
-  for (std::size_t at = trace.error_offset - std::min<std::size_t>(trace.error_offset, 2); at <= trace.error_offset;
-       ++at) {
+  for (std::size_t at = error.offset - std::min<std::size_t>(error.offset, 2); at <= error.offset; ++at) {
     for (const std::string_view word : {"NaN", "-Infinity", "Infinity", "-inf", "inf"}) {
       if (at < text.size() && equal_ignoring_case(text.substr(at, word.size()), word))
         return std::string(word) + at_byte(at) + " is not allowed in JSON";
     }
   }
-  if (trace.error == json::error::too_deep)
-    return "JSON nested more than " + std::to_string(kMaxJsonDepth) + " levels deep" + at_byte(trace.error_offset);
-  if (trace.error == json::error::extra_data) return "more data follows the JSON value" + at_byte(trace.error_offset);
-  if (trace.error == json::error::incomplete) return "the JSON ends unexpectedly" + at_byte(text.size());
-  return "invalid JSON" + at_byte(trace.error_offset);
+  if (error.kind == JsonError::Kind::too_deep)
+    return "JSON nested more than " + std::to_string(kMaxJsonDepth) + " levels deep" + at_byte(error.offset);
+  if (error.kind == JsonError::Kind::extra_data) return "more data follows the JSON value" + at_byte(error.offset);
+  if (error.kind == JsonError::Kind::incomplete) return "the JSON ends unexpectedly" + at_byte(text.size());
+  return "invalid JSON" + at_byte(error.offset);
+}
+
+const char* json_type_words(JsonType type) {
+  constexpr std::array kWords{"null", "a boolean", "a number", "a string", "an object", "an array"};
+  return kWords.at(static_cast<std::size_t>(type));
 }
 
 std::string explain_absence(const PathKeys& keys, const Trace& trace, const std::string& whole) {
   if (!trace.dotted.empty())
-    return whole + " has the key `" + trace.dotted + "`, which a path must spell `" + key_in_path(trace.dotted) +
-           '`';
+    return whole + " has the key `" + trace.dotted + "`, which a path must spell `" + key_in_path(trace.dotted) + '`';
   std::string holder;
   for (std::size_t key = 0; key < trace.depth; ++key) holder += (key == 0 ? "" : ".") + key_in_path(keys[key]);
   holder = trace.depth == 0 ? whole : '`' + holder + '`';
   const std::string& wanted = keys[trace.depth];
-  if (trace.in_array && array_index(wanted)) return holder + " has no element " + wanted + "; the first is 0";
-  if (trace.holder != nullptr)
-    return holder + " is " + trace.holder + (array_index(wanted) ? ", not an array" : ", not an object");
+  if (trace.holder == JsonType::array && json_array_index(wanted))
+    return holder + " has no element " + wanted + "; the first is 0";
+  if (trace.holder != JsonType::object)
+    return holder + " is " + json_type_words(trace.holder) +
+           (json_array_index(wanted) ? ", not an array" : ", not an object");
   return holder + " has no field `" + key_in_path(wanted) + '`' +
          (trace.similar.empty() ? "" : "; found `" + key_in_path(trace.similar) + '`');
 }
@@ -425,96 +239,112 @@ const char* explain_unusable(Reason reason) {
   }
 }
 
-Lookup look_up_field(const FieldPath& path, ByteView payload) {
-  CHECK(!path.keys.empty() && path.keys.size() <= kMaxFieldKeys);
-  if (auto found = find_in_json(path, as_text(payload))) return std::move(*found);
-  // The envelope comes first: its fields already have keys, which must not change.
-  Found in_envelope = find_in_envelope(path.text, payload);
-  const std::string_view text = unwrapped(as_text(payload));
-  if (in_envelope != Found(Reason::not_json) || text.size() == payload.size() || !begins_with_container(text))
-    return {std::move(in_envelope)};
-  return find_in_json(path, text).value_or(Lookup{Reason::not_json});
-}
-
-std::string_view spelling_of(const Lookup& lookup) {
-  std::size_t at = next_json_token(lookup.json, 0);
-  for (std::size_t token = 1; token < lookup.token; ++token)
-    at = next_json_token(lookup.json, json_token_end(lookup.json, at));
-  return json_value_at(lookup.json, at);
-}
-
-std::variant<JsonValue, Reason> json_value_of(Lookup lookup) {
-  if (auto* field = std::get_if<FieldValue>(&lookup.found)) {
-    if (field->type == FieldType::string) return JsonValue{JsonType::string, std::move(field->text)};
-    return JsonValue{field->type == FieldType::number ? JsonType::number : JsonType::boolean, std::move(field->text)};
-  }
-  switch (const Reason reason = std::get<Reason>(lookup.found)) {
-    case Reason::field_null:
-      return JsonValue{JsonType::null, "null"};
-    case Reason::field_empty:
-      return JsonValue{JsonType::string, ""};
-    case Reason::field_absurd_number:
-      return JsonValue{JsonType::number, std::string(spelling_of(lookup))};
-    case Reason::field_object:
-      return JsonValue{JsonType::object, std::string(spelling_of(lookup))};
-    case Reason::field_array:
-      return JsonValue{JsonType::array, std::string(spelling_of(lookup))};
-    case Reason::identity_too_long:
-      return Reason::oversize;
-    default:
-      return reason;
-  }
-}
-
 }  // namespace
 
-std::variant<FieldValue, Reason> find_field(const FieldPath& path, ByteView payload) noexcept {
-  return look_up_field(path, payload).found;
+const JsonView& PayloadView::json() const {
+  if (!json_) json_.emplace(unwrapped(as_text(payload_)));
+  return *json_;
 }
 
-std::variant<JsonValue, Reason> find_json_value(const FieldPath& path, ByteView payload) {
-  return json_value_of(look_up_field(path, payload));
+bool PayloadView::is_strict_json() const {
+  if (json().error()) return false;
+  const std::string_view whole = as_text(payload_), root = json().root().text;
+  const std::string_view after(root.data() + root.size(), whole.data() + whole.size());
+  return whole.front() != kUtf8Bom.front() && after.find('\0') == std::string_view::npos;
 }
 
-std::variant<JsonValue, Reason> read_json_value(std::string_view text) {
-  return json_value_of(find_by_keys({}, text).value_or(Lookup{Reason::not_json}));
+std::variant<JsonField, Reason> PayloadView::locate(const FieldPath& path, PathMatch match) const {
+  CHECK(path.keys.size() <= kMaxFieldKeys);
+  if (json().error()) return Reason::not_json;
+  // The envelope comes first: its fields already have keys, which must not change.
+  const bool has_fields =
+      is_strict_json() || path.keys.empty() ||
+      (json().root().is_container() && find_in_envelope(path.text, payload_) == Found(Reason::not_json));
+  return has_fields ? follow_path(json(), path, match) : Reason::not_json;
 }
 
-std::optional<std::string_view> field_as_written(const FieldPath& path, ByteView payload) {
-  const Lookup lookup = look_up_field(path, payload);
-  return lookup.token == 0 ? std::nullopt : std::optional(spelling_of(lookup));
+std::variant<FieldValue, Reason> PayloadView::field(const FieldPath& path, PathMatch match) const {
+  const Located located = locate(path, match);
+  if (const auto* found = std::get_if<JsonField>(&located)) return field_value_of(*found);
+  const Reason reason = std::get<Reason>(located);
+  return reason == Reason::not_json ? find_in_envelope(path.text, payload_) : reason;
 }
 
-std::optional<std::string_view> payload_as_written(ByteView payload) {
-  const auto lookup = find_by_keys({}, unwrapped(as_text(payload)));
-  return lookup ? std::optional(spelling_of(*lookup)) : std::nullopt;
+std::variant<JsonValue, Reason> PayloadView::value(const FieldPath& path) const {
+  const Located located = locate(path);
+  if (const auto* found = std::get_if<JsonField>(&located)) return json_value_of(*found);
+  if (std::get<Reason>(located) != Reason::not_json) return std::get<Reason>(located);
+  Found in_envelope = find_in_envelope(path.text, payload_);
+  if (auto* found = std::get_if<FieldValue>(&in_envelope))
+    return JsonValue{found->type == FieldType::number ? JsonType::number : JsonType::string, std::move(found->text)};
+  const Reason reason = std::get<Reason>(in_envelope);
+  if (reason == Reason::field_empty) return JsonValue{JsonType::string, ""};
+  return reason == Reason::identity_too_long ? Reason::oversize : reason;
 }
 
-std::vector<std::string_view> json_elements(std::string_view array, std::size_t most) {
-  std::vector<std::string_view> elements;
-  for (std::size_t at = 1; elements.size() < most && (at = next_json_token(array, at)) < array.size();
-       at += elements.back().size())
-    elements.push_back(json_value_at(array, at));
-  return elements;
+std::optional<std::string_view> PayloadView::as_written(const FieldPath& path) const {
+  const Located located = locate(path);
+  const auto* found = std::get_if<JsonField>(&located);
+  return found == nullptr ? std::nullopt : std::optional(found->text);
 }
 
-std::string explain_missing_field(const FieldPath& path, ByteView payload, const char* whole) {
-  const Found found = find_field(path, payload);
+std::string PayloadView::explain_missing(const FieldPath& path, PathMatch match, const char* whole) const {
+  const Found found = field(path, match);
   const Reason* reason = std::get_if<Reason>(&found);
   if (reason == nullptr) return {};
   if (*reason != Reason::not_json && *reason != Reason::field_missing)
     return '`' + path.text + "` " + explain_unusable(*reason);
-  Trace trace;
-  const std::string_view text = unwrapped(as_text(payload));
+  if (const auto& error = json().error())
+    return explain_not_json(as_text(payload_), unwrapped(as_text(payload_)), *error);
   const PathKeys keys = with_brackets_split(path.keys);
-  if (!find_by_keys(keys, text, &trace)) return explain_not_json(as_text(payload), text, trace);
-  return explain_absence(keys, trace, whole);
+  return explain_absence(keys, trace_keys(json(), keys), whole);
+}
+
+std::variant<FieldValue, Reason> find_field(const FieldPath& path, ByteView payload) noexcept {
+  CHECK(!path.keys.empty());
+  return PayloadView(payload).field(path, PathMatch::exact);
+}
+
+std::variant<JsonValue, Reason> find_json_value(const FieldPath& path, ByteView payload) {
+  return PayloadView(payload).value(path);
+}
+
+std::variant<JsonValue, Reason> read_json_value(std::string_view text) {
+  const JsonView json(text);
+  if (json.error()) return Reason::not_json;
+  return json_value_of(json.root());
+}
+
+std::optional<std::string_view> field_as_written(const FieldPath& path, ByteView payload) {
+  return PayloadView(payload).as_written(path);
+}
+
+std::optional<std::string_view> payload_as_written(ByteView payload) {
+  return PayloadView(payload).as_written({});
+}
+
+std::vector<std::string_view> json_elements(std::string_view array, std::size_t most) {
+  std::vector<std::string_view> elements;
+  if (most == 0) return elements;
+  const JsonView json(array);
+  if (json.error()) return elements;
+  json.for_each_member(json.root(), [&](const JsonField& field) {
+    if (!field.name.empty()) elements.push_back(field.name);
+    if (elements.size() < most) elements.push_back(field.text);
+    return elements.size() < most;
+  });
+  return elements;
+}
+
+std::string explain_missing_field(const FieldPath& path, ByteView payload) {
+  return PayloadView(payload).explain_missing(path, PathMatch::exact);
 }
 
 bool has_similar_key(const FieldPath& path, ByteView payload) {
-  Trace trace;
-  const auto lookup = find_by_keys(with_brackets_split(path.keys), unwrapped(as_text(payload)), &trace);
-  return lookup && lookup->found == Found(Reason::field_missing) && !(trace.similar.empty() && trace.dotted.empty());
+  const PayloadView view(payload);
+  if (!is_missing(view.locate(path))) return false;
+  const Trace trace = trace_keys(view.json(), with_brackets_split(path.keys));
+  return !trace.similar.empty() || !trace.dotted.empty();
 }
 
 }  // namespace holdfast

@@ -3,8 +3,7 @@
 // A payload that is not JSON, all of it and strictly, has the fields of the envelope that nats-sinks puts around such a
 // payload. For any other path, a byte order mark before an object or array and NUL bytes after it are ignored.
 // A decimal key also indexes an array, from 0. If a path finds nothing as it stands, `a[0]` is read as `a.0`.
-// Time is linear in the payload, memory in the field; the payload is not copied, but for once where it has an
-// exponent above 2^31. Pure; nothing is thrown.
+// Time is linear in the payload, and memory is bounded as for JsonView. Pure; nothing is thrown.
 #pragma once
 
 #include <cstdint>
@@ -16,12 +15,10 @@
 
 #include "crypto/bytes.h"
 #include "spool/record/field_path.h"
+#include "spool/record/json_view.h"
 #include "spool/record/reason.h"
 
 namespace holdfast {
-
-// Objects and arrays inside each other. Above, a payload is no JSON to us: reading takes a piece of the stack for each.
-inline constexpr std::size_t kMaxJsonDepth = 256;
 
 // Of a string, in bytes. It becomes a key, in which each byte may take three, and which is kept beside its payload:
 // this is what a NATS server takes as one message where nobody told it otherwise.
@@ -35,23 +32,56 @@ struct FieldValue {
   bool operator==(const FieldValue&) const = default;
 };
 
-// The field, or why there is none that could name a message.
-std::variant<FieldValue, Reason> find_field(const FieldPath& path, ByteView payload) noexcept;
-
-enum class JsonType : std::uint8_t { null, boolean, number, string, object, array };
-
 struct JsonValue {
   JsonType type = JsonType::null;
   std::string text;  // as in FieldValue; an object, an array or a number too long for a plain decimal is as written
   bool operator==(const JsonValue&) const = default;
 };
 
-// The same lookup for a value of any type. The reasons are `not_json`, `field_missing`, `field_repeated`, and
-// `oversize` for a string beyond kMaxFieldText.
+enum class PathMatch : std::uint8_t {
+  exact,   // for identities and effect keys, which must never change
+  dotted,  // if that finds nothing, one key may also spell several steps of the path: "pm2.5"
+};
+
+// A payload with its fields. It is parsed once, at the first question. The payload must outlive the view. One thread.
+class PayloadView {
+ public:
+  explicit PayloadView(ByteView payload) : payload_(payload) {}
+
+  ByteView bytes() const { return payload_; }
+  // Of the payload without a byte order mark and trailing NUL bytes.
+  const JsonView& json() const;
+  // Whether it is JSON without the removal of those.
+  bool is_strict_json() const;
+
+  // The JSON value at the path, or `not_json`, `field_missing` or `field_repeated`. It knows no field of the envelope.
+  // Here and in value() and as_written(), a path without keys is the outermost value.
+  std::variant<JsonField, Reason> locate(const FieldPath& path, PathMatch match = PathMatch::dotted) const;
+  // A string that is not empty, a number or a boolean; or why the field is none of these.
+  std::variant<FieldValue, Reason> field(const FieldPath& path, PathMatch match = PathMatch::dotted) const;
+  // A value of any type. The reasons are those of locate(), and `oversize` for a string beyond kMaxFieldText.
+  std::variant<JsonValue, Reason> value(const FieldPath& path) const;
+  // The part of a JSON payload that spells the field.
+  std::optional<std::string_view> as_written(const FieldPath& path) const;
+  // Why field() finds no value, for an operator: "invalid UTF-8 at byte 15", "the payload is an array, not an object".
+  // Empty if it finds one. Offsets count from 0. Of the payload it quotes only a key that resembles the path's.
+  std::string explain_missing(const FieldPath& path, PathMatch match = PathMatch::dotted,
+                              const char* whole = "the payload") const;
+
+ private:
+  ByteView payload_;
+  mutable std::optional<JsonView> json_;
+};
+
+// The functions below parse the payload for one question.
+
+// The field that names a message, by its exact path; or why there is none.
+std::variant<FieldValue, Reason> find_field(const FieldPath& path, ByteView payload) noexcept;
+// See PayloadView::value().
 std::variant<JsonValue, Reason> find_json_value(const FieldPath& path, ByteView payload);
 // The value that is the whole of `text`, or `not_json` or `oversize`.
 std::variant<JsonValue, Reason> read_json_value(std::string_view text);
-// The part of a JSON payload that spells the field.
+// See PayloadView::as_written().
 std::optional<std::string_view> field_as_written(const FieldPath& path, ByteView payload);
 // The same for the payload's outermost value.
 std::optional<std::string_view> payload_as_written(ByteView payload);
@@ -59,10 +89,9 @@ std::optional<std::string_view> payload_as_written(ByteView payload);
 // names and values alternate.
 std::vector<std::string_view> json_elements(std::string_view array, std::size_t most = SIZE_MAX);
 
-// Why find_field() finds no value, for an operator: "invalid UTF-8 at byte 15", "the payload is an array, not an
-// object". Empty if it finds one. Offsets count from 0. Of the payload it quotes only a key that resembles the path's.
-std::string explain_missing_field(const FieldPath& path, ByteView payload, const char* whole = "the payload");
-// Whether that explanation of a missing field suggests a key.
+// Why find_field() finds no value; see PayloadView::explain_missing().
+std::string explain_missing_field(const FieldPath& path, ByteView payload);
+// Whether find_json_value() misses the field, and the explanation suggests a key.
 bool has_similar_key(const FieldPath& path, ByteView payload);
 
 }  // namespace holdfast

@@ -30,9 +30,20 @@ std::string written(bool negative, std::string digits, std::int64_t before) {
   return negative ? "-" + digits : digits;
 }
 
+// JSON has no leading zeros, so most numbers are plain as they are written.
+bool is_plain_as_written(std::string_view number) {
+  bool has_point = false;
+  for (const char c : number) {
+    if (c > '9') return false;
+    has_point = has_point || c == '.';
+  }
+  return number.size() <= kMaxPlainDecimal && number != "-0" && !(has_point && number.ends_with('0'));
+}
+
 }  // namespace
 
 std::optional<std::string> plain_decimal(std::string_view number) {
+  if (is_plain_as_written(number)) return std::string(number);
   constexpr std::string_view kSignificant = "123456789";
   const bool negative = number.starts_with('-');
   if (negative) number.remove_prefix(1);

@@ -4,10 +4,11 @@
 #include "forwarder/clients/http/added_time.h"
 #include "forwarder/clients/point_encoder.h"
 #include "forwarder/encoding/influx_lines.h"
+#include "forwarder/encoding/json_text.h"
 #include "forwarder/settings/config_table.h"
 #include "spool/base/ascii.h"
 #include "spool/base/check.h"
-#include "spool/record/payload_field.h"
+#include "spool/record/non_finite.h"
 #include "tests/fuzz/fuzz_case.h"
 
 namespace holdfast {
@@ -23,7 +24,7 @@ std::shared_ptr<const PointEncoder> fuzzed_encoder(std::string_view keys) {
 
 void check_point(const PointEncoder& encoder, const DueRecord& record) {
   const ByteView payload = record.envelope.payload;
-  if (!encoder.takes(payload)) return;
+  if (!encoder.takes(record.envelope, payload)) return;
   Bytes point, with_time;
   if (const auto rejection = encoder.append({&record, "key"}, payload, point)) {
     CHECK(point.empty() && !rejection->words.empty());
@@ -32,7 +33,7 @@ void check_point(const PointEncoder& encoder, const DueRecord& record) {
   // The scanner of line protocol must find exactly one point, which ends where the time was.
   const std::string_view text = as_text(point), start = text.substr(0, text.rfind(' '));
   const std::string_view time = text.substr(start.size() + 1, text.size() - start.size() - 2);
-  CHECK(parse_decimal<std::int64_t>(time).has_value());
+  CHECK(parse_decimal<std::int64_t>(time).has_value() && text.find('\n') == text.size() - 1);
   CHECK(append_with_influx_times(std::string(start) + '\n', time, with_time) && with_time == point);
 }
 
@@ -43,7 +44,8 @@ void check_added_time(const AddedTime& added, const Envelope& envelope) {
     return;
   }
   CHECK(!added.append(envelope, once, twice));
-  const auto found = find_field({"ts", {"ts"}}, once);
+  if (bare_json_text(as_text(once)).starts_with('[')) return;
+  const auto found = find_key_field({"ts", {"ts"}}, once);
   // Wrapping can pass the limit of depth.
   CHECK(std::holds_alternative<FieldValue>(found) || envelope.payload.size() >= 2 * kMaxJsonDepth);
 }

@@ -26,7 +26,7 @@ eventually grep -q 'sensors/#' /run/test/mosquitto.log || fail "holdfast did not
 follow "$(commands "$project" | tail -n 1)"
 has_point() {
   curl -sG http://localhost:8086/query -d db=farm \
-    --data-urlencode 'q=SELECT temp, door, subject FROM sensors WHERE time > now() - 10m AND time <= now()' |
+    --data-urlencode 'q=SELECT temp, door_str, subject FROM sensors WHERE time > now() - 10m AND time <= now()' |
     grep -qF ',21.5,"open","sensors.barn"]]'
 }
 eventually has_point || fail "the point did not arrive: $(sudo holdfast status)"

@@ -2,7 +2,6 @@
 
 #include <algorithm>
 #include <array>
-#include <boost/json/basic_parser_impl.hpp>
 #include <charconv>
 #include <utility>
 
@@ -12,66 +11,21 @@
 #include "forwarder/encoding/json_text.h"
 #include "forwarder/encoding/utc_time.h"
 #include "forwarder/settings/config_table.h"
-#include "spool/record/payload_field.h"
+#include "spool/record/identity.h"
+#include "spool/record/non_finite.h"
 
 namespace holdfast {
 namespace {
 
 constexpr std::string_view kBeforeBareNumber = R"({"value":)";
 
-// Stops the parser at a member of the outermost object that has the name.
-class MemberFinder {
- public:
-  using Text = boost::json::string_view;
-  using Failure = boost::system::error_code;
-  static constexpr std::size_t max_object_size = SIZE_MAX, max_array_size = SIZE_MAX;
-  static constexpr std::size_t max_key_size = SIZE_MAX, max_string_size = SIZE_MAX;
+// Each element of an array gains a time, so a small message could become a huge one.
+constexpr std::size_t kMostArrayGrowth = std::size_t{16} << 20;
 
-  explicit MemberFinder(std::string_view name) : name_(name) {}
-  bool has_members() const { return has_members_; }
-
-  bool on_object_begin(Failure&) {
-    ++depth_;
-    return true;
-  }
-  bool on_object_end(std::size_t members, Failure&) {
-    --depth_;
-    has_members_ = members > 0;
-    return true;
-  }
-  // A name with escapes comes in parts. `size` counts up to the end of this one.
-  bool on_key_part(Text part, std::size_t size, Failure&) {
-    matches_ = (matches_ || size == part.size()) && size <= name_.size() &&
-               name_.substr(size - part.size(), part.size()) == std::string_view(part.data(), part.size());
-    return true;
-  }
-  bool on_key(Text part, std::size_t size, Failure& failure) {
-    if (depth_ != 1 || size != name_.size()) return true;
-    on_key_part(part, size, failure);
-    if (matches_) failure = boost::json::error::syntax;
-    return !matches_;
-  }
-
-  static bool on_document_begin(Failure&) { return true; }
-  static bool on_document_end(Failure&) { return true; }
-  static bool on_array_begin(Failure&) { return true; }
-  static bool on_array_end(std::size_t, Failure&) { return true; }
-  static bool on_string_part(Text, std::size_t, Failure&) { return true; }
-  static bool on_string(Text, std::size_t, Failure&) { return true; }
-  static bool on_number_part(Text, Failure&) { return true; }
-  static bool on_int64(std::int64_t, Text, Failure&) { return true; }
-  static bool on_uint64(std::uint64_t, Text, Failure&) { return true; }
-  static bool on_double(double, Text, Failure&) { return true; }
-  static bool on_bool(bool, Failure&) { return true; }
-  static bool on_null(Failure&) { return true; }
-  static bool on_comment_part(Text, Failure&) { return true; }
-  static bool on_comment(Text, Failure&) { return true; }
-
- private:
-  std::string_view name_;
-  std::size_t depth_ = 0;
-  bool matches_ = false, has_members_ = false;
-};
+void put_text(Bytes& out, std::string_view text) {
+  const ByteView bytes = as_bytes(text);
+  out.insert(out.end(), bytes.data(), bytes.data() + bytes.size());
+}
 
 const char* member_name_rule(std::string_view value) {
   const bool right = !value.empty() && value.size() <= kMaxFieldPath && is_utf8(value);
@@ -81,11 +35,11 @@ const char* member_name_rule(std::string_view value) {
 }  // namespace
 
 AddedTime::AddedTime(std::string field, Format format, std::string_view wrap)
-    : field_(std::move(field)), format_(format), wraps_(!wrap.empty()) {
+    : field_(std::move(field)), wrap_(wrap), format_(format) {
   const char* const quote = format == Format::rfc3339 ? "\"" : "";
   before_time_ = '{' + json_quoted(field_, JsonEscapes::shortest) + ':' + quote;
   after_time_ = quote;
-  if (wraps_) after_time_ += ',' + json_quoted(wrap, JsonEscapes::shortest) + ':';
+  if (!wrap.empty()) after_time_ += ',' + json_quoted(wrap, JsonEscapes::shortest) + ':';
 }
 
 std::optional<AddedTime> AddedTime::read(ConfigTable& target) {
@@ -115,21 +69,31 @@ std::size_t AddedTime::most_added_bytes() const {
   return before_time_.size() + kLongestTime + after_time_.size() + kBeforeBareNumber.size() + kBraces;
 }
 
-bool AddedTime::append(const Envelope& envelope, ByteView payload, Bytes& out) const {
-  const std::string_view whole = as_text(payload), json = bare_json_text(whole);
-  if (!has_shape_of_object_or_number(json) || is_piece(envelope)) return false;
-  boost::json::parse_options options;
-  options.max_depth = kMaxJsonDepth;
-  boost::json::basic_parser<MemberFinder> parser(options, field_);
-  MemberFinder::Failure failure;
-  if (parser.write_some(false, json.data(), json.size(), failure) < json.size() || failure) return false;
+bool AddedTime::is_dated(const JsonView& json, const JsonField& object) const {
+  bool has_time = false, has_values = wrap_.empty();
+  std::string buffer;
+  json.for_each_member(object, [&](const JsonField& member) {
+    const std::string_view name = member.decoded_name(buffer, kMaxFieldPath);
+    has_time = has_time || name == field_;
+    has_values = has_values || name == wrap_;
+    return !has_time || !has_values;
+  });
+  return has_time && has_values;
+}
 
+void AddedTime::append_dated(const Envelope& envelope, std::string_view value, Bytes& out) const {
   const std::int64_t ns_since_1970 = envelope.origin.timestamp_ns;
+  const bool wraps = !wrap_.empty(), is_number = value.front() != '{';
+  std::string before_number;
+  if (is_number && wraps && !envelope.subject.empty()) {
+    const std::string& subject = envelope.subject;
+    before_number =
+        '{' + json_quoted(is_utf8(subject) ? subject : escape_component(subject), JsonEscapes::shortest) + ':';
+  }
   const std::size_t start = out.size();
-  out.resize(start + whole.size() + most_added_bytes());
+  out.resize(start + value.size() + most_added_bytes() + before_number.size());
   std::uint8_t* end = out.data() + start;
   const auto put = [&end](std::string_view text) { end = std::copy_n(as_bytes(text).data(), text.size(), end); };
-  if (json.data() != whole.data()) put({whole.data(), json.data()});
   put(before_time_);
   if (format_ == Format::rfc3339) {
     put(format_time(ns_since_1970));
@@ -139,15 +103,43 @@ bool AddedTime::append(const Envelope& envelope, ByteView payload, Bytes& out) c
     put({digits.data(), std::to_chars(digits.data(), digits.data() + digits.size(), count).ptr});
   }
   put(after_time_);
-  const bool is_number = json.front() != '{';
-  const std::size_t shared_brace = wraps_ ? 0 : 1;
-  if (!wraps_ && (is_number || parser.handler().has_members())) *end++ = ',';
-  if (is_number) put(kBeforeBareNumber.substr(shared_brace));
-  put(json.substr(is_number ? 0 : shared_brace));
+  const std::size_t shared_brace = wraps ? 0 : 1;
+  if (!wraps && (is_number || bare_json_text(value.substr(1)) != "}")) *end++ = ',';
+  if (is_number) put(before_number.empty() ? kBeforeBareNumber.substr(shared_brace) : before_number);
+  put(value.substr(is_number ? 0 : shared_brace));
   if (is_number) *end++ = '}';
-  if (wraps_) *end++ = '}';
-  if (json.size() != whole.size()) put({json.data() + json.size(), whole.data() + whole.size()});
+  if (wraps) *end++ = '}';
   out.resize(static_cast<std::size_t>(end - out.data()));
+}
+
+bool AddedTime::append(const Envelope& envelope, ByteView payload, Bytes& out) const {
+  const std::string_view whole = as_text(payload), text = bare_json_text(whole);
+  const bool is_array = !wrap_.empty() && text.starts_with('[');
+  if ((!is_array && !has_shape_of_object_or_number(text)) || is_piece(envelope)) return false;
+  const std::size_t start = out.size();
+  const char* copied = whole.data();
+  const auto date = [&](std::string_view value) {
+    if (value.data() != copied) put_text(out, {copied, value.data()});
+    append_dated(envelope, value, out);
+    copied = value.data() + value.size();
+  };
+  const JsonView json(text);
+  if (json.error()) {
+    // ThingsBoard takes NaN.
+    const auto finite = wrap_.empty() || is_array ? std::nullopt : without_non_finite(payload);
+    if (!finite) return false;
+    if (const PayloadView view(*finite); !is_dated(view.json(), view.json().root())) date(text);
+  } else if (is_array) {
+    json.for_each_member(json.root(), [&](const JsonField& element) {
+      if (element.type == JsonType::object && !is_dated(json, element)) date(element.text);
+      return out.size() - start <= whole.size() + kMostArrayGrowth;
+    });
+    if (out.size() - start > whole.size() + kMostArrayGrowth) out.resize(start);
+  } else if (json.root().type == JsonType::number || !is_dated(json, json.root())) {
+    date(text);
+  }
+  if (out.size() == start) return false;
+  if (copied != whole.data() + whole.size()) put_text(out, {copied, whole.data() + whole.size()});
   return true;
 }
 

@@ -12,6 +12,8 @@
 namespace holdfast {
 
 class ConfigTable;
+class JsonView;
+struct JsonField;
 
 class AddedTime {
  public:
@@ -24,7 +26,9 @@ class AddedTime {
     unix_ns = 1
   };
 
-  // The names are UTF-8. With an empty `wrap`, the field joins the payload's own members.
+  // The names are UTF-8. With an empty `wrap`, the field joins the payload's own members. With one, the result has
+  // ThingsBoard's form: an object is dated only if it has both members, each object of an array is dated, and a bare
+  // number is named after its subject.
   AddedTime(std::string field, Format format, std::string_view wrap);
   // Nothing if the target lacks the key.
   static std::optional<AddedTime> read(ConfigTable& target);
@@ -32,14 +36,17 @@ class AddedTime {
   // Appends `payload`, which is the envelope's own or its decoded form, with the envelope's time. Returns false and
   // appends nothing if it must stay as it is.
   bool append(const Envelope& envelope, ByteView payload, Bytes& out) const;
-  // By how much a payload can grow.
+  // By how much an object can grow, or a bare number besides its subject.
   std::size_t most_added_bytes() const;
 
  private:
-  std::string field_;
+  bool is_dated(const JsonView& json, const JsonField& object) const;
+  // `value` is an object or a number.
+  void append_dated(const Envelope& envelope, std::string_view value, Bytes& out) const;
+
+  std::string field_, wrap_;
   Format format_;
   std::string before_time_, after_time_;  // JSON text
-  bool wraps_;
 };
 
 }  // namespace holdfast

@@ -9,17 +9,16 @@
 namespace holdfast {
 namespace {
 
-constexpr std::string_view kHexDigits = "0123456789ABCDEF";
 constexpr std::string_view kSharePrefix = "$share/";
 
 // "" has one empty part, and "a/" has two parts.
 class TopicParts {
  public:
-  explicit TopicParts(std::string_view text, char separator = '/') : rest_(text), separator_(separator) {}
+  explicit TopicParts(std::string_view text) : rest_(text) {}
 
   bool at_end() const { return at_end_; }
   std::string_view next() {
-    const std::size_t end = rest_.find(separator_);
+    const std::size_t end = rest_.find('/');
     const std::string_view part = rest_.substr(0, end);
     at_end_ = end == std::string_view::npos;
     rest_.remove_prefix(at_end_ ? rest_.size() : end + 1);
@@ -28,60 +27,8 @@ class TopicParts {
 
  private:
   std::string_view rest_;
-  char separator_;
   bool at_end_ = false;
 };
-
-bool is_always_escaped(unsigned byte) {
-  return byte <= 0x20 || byte == 0x7f || byte == '%' || byte == '*' || byte == '>';
-}
-
-// NATS reserves these subjects.
-bool has_reserved_start(std::string_view text) {
-  return text.starts_with('$') || text.starts_with("_INBOX");
-}
-
-void append_token(std::string& subject, std::string_view level) {
-  if (level.empty()) subject += '/';
-  while (!level.empty()) {
-    const unsigned byte = static_cast<unsigned char>(level[0]);
-    const std::size_t length = byte < 0x80 ? 1 : utf8_length(level);
-    if (byte == '.') {
-      subject += "//";
-    } else if (length == 0 || is_always_escaped(byte) || (subject.empty() && has_reserved_start(level))) {
-      subject.append({'%', kHexDigits[byte >> 4U], kHexDigits[byte & 0xfU]});
-    } else {
-      subject.append(level.substr(0, length));
-    }
-    level.remove_prefix(std::max<std::size_t>(length, 1));
-  }
-}
-
-// The byte of an escape at the front of `token`, if subject_of_topic() writes that escape there.
-std::optional<char> escaped_byte(std::string_view token, bool at_start) {
-  if (token.size() < 3 || token[0] != '%') return std::nullopt;
-  const std::size_t high = kHexDigits.find(token[1]), low = kHexDigits.find(token[2]);
-  if (high == std::string_view::npos || low == std::string_view::npos) return std::nullopt;
-  const auto byte = static_cast<unsigned>(high << 4U | low);
-  const bool is_reserved = at_start && (token.starts_with("%24") || token.starts_with("%5FINBOX"));
-  return is_always_escaped(byte) || is_reserved ? std::optional(static_cast<char>(byte)) : std::nullopt;
-}
-
-void append_level(std::string& topic, std::string_view token) {
-  if (token == "/") return;
-  while (!token.empty()) {
-    if (token.starts_with("//")) {
-      topic += '.';
-      token.remove_prefix(2);
-    } else if (const auto byte = escaped_byte(token, topic.empty())) {
-      topic += *byte;
-      token.remove_prefix(3);
-    } else {
-      topic += token[0];
-      token.remove_prefix(1);
-    }
-  }
-}
 
 const char* topic_text_fault(std::string_view text) {
   if (text.empty()) return "must not be empty";
@@ -104,26 +51,6 @@ bool hides_system_topic(std::string_view filter, std::string_view other) {
 }
 
 }  // namespace
-
-std::string subject_of_topic(std::string_view topic) {
-  std::string subject;
-  subject.reserve(topic.size());
-  for (TopicParts levels(topic); !levels.at_end();) {
-    append_token(subject, levels.next());
-    if (!levels.at_end()) subject += '.';
-  }
-  return subject;
-}
-
-std::string topic_of_subject(std::string_view subject) {
-  std::string topic;
-  topic.reserve(subject.size());
-  for (TopicParts tokens(subject, '.'); !tokens.at_end();) {
-    append_level(topic, tokens.next());
-    if (!tokens.at_end()) topic += '/';
-  }
-  return topic;
-}
 
 bool is_mqtt_text(std::string_view text) {
   if (text.size() > kMqttMaxString) return false;
@@ -205,7 +132,7 @@ std::vector<std::string> patterns_of_filter(std::string_view filter) {
     if (level == "+") {
       pattern += '*';
     } else {
-      append_token(pattern, level);
+      append_topic_level(pattern, level);
     }
   }
   return {pattern};

@@ -1,19 +1,13 @@
-// MQTT topics and topic filters, and how they map to subjects and patterns. Pure.
+// MQTT topics and topic filters, and how filters map to subject patterns. Pure.
 #pragma once
 
 #include <string>
 #include <string_view>
 #include <vector>
 
-namespace holdfast {
+#include "forwarder/encoding/topic_subject.h"
 
-// Each level becomes a token. An empty level becomes "/", and a dot becomes "//". Spaces, control characters, '*', '>',
-// '%', bytes that are not UTF-8, and the first byte of a leading "$" or "_INBOX" become %XX. The result is a valid
-// subject for any input.
-std::string subject_of_topic(std::string_view topic);
-// The exact inverse for every topic that is UTF-8. In a subject from elsewhere, a single slash and any escape that
-// subject_of_topic() would not write stay as they are. Check the result with mqtt_topic_fault() before sending it.
-std::string topic_of_subject(std::string_view subject);
+namespace holdfast {
 
 // Whether every broker takes this as a string: at most 65,535 bytes of UTF-8 without control characters or
 // noncharacters. Mosquitto closes the connection for those.

@@ -6,10 +6,10 @@
 
 #include "forwarder/clients/point_encoder.h"
 #include "forwarder/clients/points/point_fields.h"
-#include "forwarder/clients/points/point_source.h"
+#include "forwarder/clients/points/point_payload.h"
 #include "forwarder/clients/points/point_text.h"
 #include "forwarder/clients/points/point_time.h"
-#include "forwarder/encoding/json_text.h"
+#include "forwarder/reading/value_source.h"
 #include "forwarder/settings/config_table.h"
 
 namespace holdfast {
@@ -19,74 +19,107 @@ const char* point_tag_name_rule(std::string_view value) {
   return is_reserved_point_key(value) ? "is empty or reserved by InfluxDB; choose another name" : nullptr;
 }
 
+std::optional<ValueSource> parse_tag_source(std::string_view text) {
+  using enum ColumnSource;
+  constexpr std::array kOfRecord{site, subject, source, file, stream, clock};
+  auto parsed = ValueSource::parse(text);
+  if (parsed && !parsed->is_from_message() && std::ranges::count(kOfRecord, parsed->source) == 0) return std::nullopt;
+  return parsed;
+}
+
+// Nothing if the text is a name, as "file" is.
+std::optional<ValueSource> parse_measurement_source(std::string_view text) {
+  auto parsed = parse_tag_source(text);
+  if (parsed && parsed->source == ColumnSource::file) return std::nullopt;
+  return parsed;
+}
+
 const char* point_tag_rule(std::string_view value) {
-  return PointSource::parse(value) ? nullptr
-                                   : R"(must be "field:PATH", "header:NAME", "site", "subject", "source", "stream", )"
-                                     R"("clock" or a template like "{2}")";
+  return parse_tag_source(value) ? nullptr
+                                 : R"(must be "field:PATH", "header:NAME", "site", "subject", "source", "file", )"
+                                   R"("stream", "clock" or a template like "{2}")";
 }
 
 const char* point_measurement_rule(std::string_view value) {
   const bool is_name = !value.empty() && value.find_first_of(":{}") == std::string_view::npos;
-  return is_name || PointSource::parse(value) ? nullptr : R"(must be a name, or a source like "{2}" or "field:type")";
+  return is_name || parse_measurement_source(value) ? nullptr
+                                                    : R"(must be a name, or a source like "{2}" or "field:type")";
 }
 
 const char* point_time_rule(std::string_view value) {
-  const auto source = PointSource::parse(value);
+  const auto source = ValueSource::parse(value);
   return source && source->is_from_message()
              ? nullptr
              : R"(must be "field:PATH", "header:NAME" or a template like "{2}"; remove it to use the record's time)";
 }
 
+// Reads the values of a point's measurement, tags and time, and notes which of the payload's fields they have used.
+class PointValues {
+ public:
+  explicit PointValues(const Reading& reading) : reading_(reading) {}
+
+  // Empty if there is none. Valid until the next call.
+  std::string_view get(const ValueSource& source, WordSpelling spelling = WordSpelling::topic) {
+    const std::string_view text = source.text(reading_, buffer_, spelling).value_or("");
+    if (source.source != ColumnSource::field) return text;
+    const auto located = reading_.payload.get().locate(source.field);
+    const auto* field = std::get_if<JsonField>(&located);
+    if (field != nullptr && (!text.empty() || field->text == R"("")")) used_.push_back(field->text.data());
+    return text;
+  }
+  std::string explain_missing(const ValueSource& source) const { return source.explain_missing(reading_); }
+  std::span<const char* const> used_fields() const { return used_; }
+
+ private:
+  const Reading& reading_;
+  std::string buffer_;
+  std::vector<const char*> used_;
+};
+
 class JsonPoints final : public PointEncoder {
  public:
   JsonPoints(ConfigTable& target, std::string site) : site_(std::move(site)) {
-    std::string measurement = "{1}";
     ConfigTable::Pairs tags{{"site", "site"}, {"subject", "subject"}};
     const auto read = [&](ConfigTable& in) {
-      in.text("measurement", measurement, point_measurement_rule);
+      in.text("measurement", measurement_name_, point_measurement_rule);
       if (in.has("tags")) tags.clear();
       in.pairs("tags", tags, point_tag_name_rule, point_tag_rule);
       read_time(in);
     };
     if (target.has("point") && !target.inner("point", read))
       target.complain("point", R"(must be a table, like { measurement = "climate" })");
-    measurement_ = PointSource::parse(measurement).value_or(PointSource::constant(measurement));
+    measurement_ = parse_measurement_source(measurement_name_);
     for (const auto& [name, source] : tags) add_tag(name, source);
     // Two sites can have records with the same time and sequence.
-    if (time_.empty() && std::ranges::none_of(tags_, [](const Tag& tag) { return tag.source.is_site(); })) {
+    if (time_.empty() && std::ranges::none_of(tags_, &Tag::is_site)) {
       std::string name = "site";
-      while (std::ranges::count(rules_.tags, name) > 0) name += '_';
+      while (std::ranges::count(tag_names_, name) > 0) name += '_';
       add_tag(name, "site");
     }
     std::ranges::sort(tags_, {}, &Tag::text);  // as InfluxDB stores them
-    omit_field_of(measurement_);
   }
 
-  bool takes(ByteView payload) const override {
-    const std::string_view json = bare_json_text(as_text(payload));
-    if (!has_shape_of_object_or_number(json)) return false;
-    // A measurement can begin with a brace, and a comment on the last line can end with one.
-    if (json.find('#') == std::string_view::npos) return true;
-    return json[json.find_first_not_of(" \t\r", json.rfind('\n') + 1)] != '#';
-  }
+  bool takes(const Envelope& envelope, ByteView payload) const override { return becomes_point(envelope, payload); }
 
   std::optional<Outcome> append(const Delivery& delivery, ByteView payload, Bytes& out) const override {
     constexpr std::size_t kUsualSeriesAndTime = 128;
-    std::string point, buffer;
+    const Reading reading(delivery, payload, site_);
+    PointValues values(reading);
+    std::string point;
     point.reserve(payload.size() + kUsualSeriesAndTime);
-    append_point_name(point, measurement_.value(delivery, payload, site_, buffer), PointName::measurement);
-    if (point.empty())
-      return rejected(Reason::field_missing, "the point has no measurement: " + measurement_.explain_missing(payload));
+    append_point_name(point, measurement_ ? values.get(*measurement_, WordSpelling::subject) : measurement_name_,
+                      PointName::measurement);
+    if (measurement_ && point.empty())
+      return rejected(Reason::field_missing, "the point has no measurement: " + values.explain_missing(*measurement_));
     for (const Tag& tag : tags_) {
-      const std::string_view value = tag.source.value(delivery, payload, site_, buffer);
+      const std::string_view value = values.get(tag.source);
       if (!value.empty()) append_point_name(point.append(tag.text), value, PointName::key);
     }
     point.push_back(' ');
-    if (auto rejection = append_point_fields(point, payload, rules_)) return rejection;
     std::int64_t time = distinct_point_time(*delivery.record);
-    if (reads_time()) {
-      if (auto rejection = read_time_of(delivery, payload, time)) return rejection;
-    }
+    auto without_time = reads_time() ? read_time_of(values, time) : std::nullopt;
+    if (auto rejection = append_point_fields(point, reading, {tag_names_, values.used_fields()})) return rejection;
+    if (without_time) return without_time;
     std::array<char, 22> end{' '};
     char* const last = std::to_chars(end.data() + 1, end.data() + end.size() - 1, time).ptr;
     *last = '\n';
@@ -100,26 +133,22 @@ class JsonPoints final : public PointEncoder {
  private:
   struct Tag {
     std::string text;  // ",NAME="
-    PointSource source;
+    ValueSource source;
+
+    bool is_site() const { return source.source == ColumnSource::site || source.source_text == "{site}"; }
   };
 
-  void omit_field_of(const PointSource& source) {
-    if (auto name = source.field_name()) rules_.omitted.push_back(*std::move(name));
-  }
-
   void add_tag(const std::string& name, const std::string& source) {
-    Tag& tag = tags_.emplace_back(Tag{",", PointSource::parse(source).value_or(PointSource())});
+    Tag& tag = tags_.emplace_back(Tag{",", ValueSource::parse(source).value_or(ValueSource())});
     append_point_name(tag.text, name, PointName::key);
     tag.text += '=';
-    rules_.tags.push_back(name);
-    omit_field_of(tag.source);
+    tag_names_.push_back(name);
   }
 
   void read_time(ConfigTable& in) {
     ConfigTable::Texts sources;
     in.texts("time", sources, point_time_rule, "is empty; add a source or remove the key");
-    for (const std::string& source : sources)
-      omit_field_of(time_.emplace_back(PointSource::parse(source).value_or(PointSource())));
+    for (const std::string& source : sources) time_.push_back(ValueSource::parse(source).value_or(ValueSource()));
     in.choice<std::optional<std::size_t>>("time_unit", syntax_.fraction_digits,
                                           {{"seconds", 0},
                                            {"s", 0},
@@ -145,12 +174,12 @@ class JsonPoints final : public PointEncoder {
     }
   }
 
-  std::optional<Outcome> read_time_of(const Delivery& delivery, ByteView payload, std::int64_t& time) const {
-    std::string text, buffer;
-    for (const PointSource& source : time_) {
-      const std::string_view part = source.value(delivery, payload, site_, buffer);
+  std::optional<Outcome> read_time_of(PointValues& values, std::int64_t& time) const {
+    std::string text;
+    for (const ValueSource& source : time_) {
+      const std::string_view part = values.get(source);
       if (part.empty())
-        return rejected(Reason::field_missing, "the point has no time: " + source.explain_missing(payload));
+        return rejected(Reason::field_missing, "the point has no time: " + values.explain_missing(source));
       text.append(part).push_back(' ');
     }
     const Result<std::int64_t> read = read_point_time(syntax_, text);
@@ -160,11 +189,12 @@ class JsonPoints final : public PointEncoder {
   }
 
   const std::string site_;
-  PointSource measurement_;
+  std::string measurement_name_ = "{1}";  // as configured
+  std::optional<ValueSource> measurement_;
   std::vector<Tag> tags_;
-  std::vector<PointSource> time_;  // their values are joined with spaces
+  std::vector<ValueSource> time_;  // their values are joined with spaces
   PointTimeSyntax syntax_;
-  PointFieldRules rules_;
+  std::vector<std::string> tag_names_;
 };
 
 }  // namespace

@@ -2,18 +2,22 @@
 
 #include <algorithm>
 #include <array>
-#include <boost/json/basic_parser_impl.hpp>
 #include <cmath>
 #include <cstdlib>
 #include <unordered_set>
 #include <utility>
+#include <vector>
 
+#include "crypto/text.h"
 #include "forwarder/clients/points/point_text.h"
+#include "forwarder/encoding/dropped_file.h"
 #include "forwarder/encoding/json_text.h"
-#include "spool/record/payload_field.h"
+#include "spool/base/ascii.h"
 
 namespace holdfast {
 namespace {
+
+constexpr std::string_view kTextSuffix = "_str", kBooleanSuffix = "_bool";
 
 // Each element of an array repeats the array's name, so a small message could make a huge point.
 constexpr std::size_t kMostPointGrowth = 64, kAlwaysAllowedPointBytes = 4096;
@@ -47,174 +51,168 @@ class FieldNames {
   std::optional<std::unordered_set<std::string>> others_;
 };
 
+// Beyond 2^53, a float has other digits than most whole numbers.
+bool is_large_whole_number(std::string_view number) {
+  constexpr std::string_view kLargestExact = "9007199254740992";
+  if (number.size() < kLargestExact.size()) return false;
+  if (number.starts_with('-')) number.remove_prefix(1);
+  const std::string_view whole = number.substr(0, number.find_first_of(".eE"));
+  if (whole.size() < kLargestExact.size() || (whole.size() == kLargestExact.size() && whole <= kLargestExact))
+    return false;
+  return number.find_first_not_of(".0", whole.size()) == std::string_view::npos;
+}
+
+bool overflows_float(std::string_view number) {
+  constexpr std::size_t kSurelyFiniteDigits = 300;
+  if (number.size() < kSurelyFiniteDigits && std::ranges::none_of(number, [](char c) { return c > '9'; })) return false;
+  return std::isinf(std::strtod(std::string(number).c_str(), nullptr));
+}
+
+// The functions that return a bool return false after a rejection.
 class FieldWriter {
  public:
-  using Text = boost::json::string_view;
-  using Failure = boost::system::error_code;
-  static constexpr std::size_t max_object_size = SIZE_MAX, max_array_size = SIZE_MAX;
-  static constexpr std::size_t max_key_size = SIZE_MAX, max_string_size = SIZE_MAX;
-
   FieldWriter(std::string& out, const PointFieldRules& rules, std::size_t most_bytes)
       : out_(out), rules_(rules), start_(out.size()), most_bytes_(most_bytes) {}
 
   std::optional<Outcome> rejection;
 
-  bool on_object_begin(Failure&) { return open(false); }
-  bool on_array_begin(Failure&) { return open(true); }
-  bool on_object_end(std::size_t, Failure&) { return close(); }
-  bool on_array_end(std::size_t, Failure&) { return close(); }
+  bool is_empty() const { return out_.size() == start_; }
 
-  // `size` counts up to the end of this part.
-  bool on_key_part(Text part, std::size_t size, Failure&) {
-    if (size == part.size()) name_.erase(level_.prefix);
-    name_.append(part.data(), part.size());
-    return true;
-  }
-  bool on_key(Text part, std::size_t size, Failure& failure) { return on_key_part(part, size, failure); }
-
-  bool on_string_part(Text part, std::size_t, Failure&) {
-    string_.append(part.data(), part.size());
-    return true;
-  }
-  bool on_string(Text part, std::size_t, Failure& failure) {
-    std::string_view text(part.data(), part.size());
-    if (!string_.empty()) text = string_.append(text);
-    if (begin_field()) {
-      out_.push_back('"');
-      append_point_string(out_, text);
-      out_.push_back('"');
+  // Takes the payload's values in their order.
+  bool add(const JsonField& field) {
+    if (field.depth > 0) name_member(field);
+    if (field.is_container()) {
+      if (field.depth == 0 && field.type == JsonType::object) return true;
+      levels_.resize(field.depth + 1);
+      levels_.back() = {name_.append(1, '_').size(), 0};
+      return true;
     }
-    string_.clear();
-    return goes_on(failure);
+    if (field.type == JsonType::null || std::ranges::count(rules_.omitted, field.text.data()) > 0) return true;
+    if (field.type == JsonType::number) return add_number(field.text);
+    const std::string_view text = field.type == JsonType::string ? field.decoded_string(buffer_) : field.text;
+    if (field.depth == 0 && !add_state(text)) return false;
+    return field.type == JsonType::string ? add_text(text) : add_plain(kBooleanSuffix, text);
   }
 
-  // A number without a suffix is a float, and JSON's spelling of it is valid. The text is given whole to one write, so
-  // no number comes in parts.
-  bool on_int64(std::int64_t, Text text, Failure& failure) { return write(text, failure); }
-  bool on_uint64(std::uint64_t, Text text, Failure& failure) { return write(text, failure); }
-  bool on_double(double rough, Text text, Failure& failure) {
-    constexpr double kSurelyFinite = 1e300;
-    if (!begin_field()) return goes_on(failure);
-    const std::size_t begin = out_.size();
-    out_.append(text.data(), text.size());
-    const bool may_overflow = rough == 0 || !(std::abs(rough) < kSurelyFinite);
-    if (may_overflow && std::isinf(std::strtod(&out_[begin], nullptr)))
-      reject(Reason::field_absurd_number, "is a number too large for a 64-bit float");
-    return goes_on(failure);
+  // For a payload that gives no other field.
+  bool add_whole(std::string_view text) {
+    name_ = kBareName;
+    return add_state(text) && add_text(text);
   }
-  bool on_bool(bool value, Failure& failure) { return write(value ? "true" : "false", failure); }
-  bool on_null(Failure&) {
-    ++level_.index;
-    return true;
-  }
-
-  static bool on_document_begin(Failure&) { return true; }
-  static bool on_document_end(Failure&) { return true; }
-  static bool on_number_part(Text, Failure&) { return true; }
-  static bool on_comment_part(Text, Failure&) { return true; }
-  static bool on_comment(Text, Failure&) { return true; }
 
  private:
+  static constexpr std::string_view kBareName = "value";
+
+  // Of an open object or array.
   struct Level {
     std::size_t prefix = 0;  // the part of name_ that its members share
     std::size_t index = 0;
-    bool is_array = false;
   };
 
-  void name_element() {
-    if (level_.is_array) name_.erase(level_.prefix).append(std::to_string(level_.index++));
-  }
-
-  bool open(bool is_array) {
-    if (depth_++ == 0) return true;
-    name_element();
-    name_.push_back('_');
-    outer_.push_back(std::exchange(level_, {name_.size(), 0, is_array}));
-    return true;
-  }
-
-  bool close() {
-    if (--depth_ == 0) return true;
-    level_ = outer_.back();
-    outer_.pop_back();
-    return true;
-  }
-
-  bool is_among(const std::vector<std::string>& names) const {
-    for (const std::string& name : names) {
-      if (name.size() == name_.size() && name == name_) return true;
+  void name_member(const JsonField& field) {
+    const bool is_element = field.name.empty();
+    name_.resize(field.depth == 1 && !is_element ? 0 : levels_[field.depth - 1].prefix);
+    if (is_element) {
+      name_.append(std::to_string(levels_[field.depth - 1].index++));
+    } else {
+      name_.append(field.decoded_name(buffer_));
     }
-    return false;
   }
 
-  // Writes up to the equals sign. False if the value is not wanted.
-  bool begin_field() {
-    name_element();
-    if (is_among(rules_.omitted)) {
-      if (is_among(seen_omitted_)) reject_repeat();
-      seen_omitted_.push_back(name_);
-      return false;
-    }
-    while (is_reserved_point_key(name_) || is_among(rules_.tags)) name_.push_back('_');
-    if (out_.size() != start_) out_.push_back(',');
+  // VictoriaMetrics stores only numbers.
+  bool add_state(std::string_view word) {
+    const bool is_on = equal_ignoring_case(word, "on") || equal_ignoring_case(word, "true");
+    const bool is_off = equal_ignoring_case(word, "off") || equal_ignoring_case(word, "false");
+    return is_on == is_off || add_plain("", is_on ? "1" : "0");
+  }
+
+  // Line protocol reads a number as a float, and JSON's spelling of it is valid.
+  bool add_number(std::string_view number) {
+    if (overflows_float(number)) return add_text(number);
+    return add_plain("", number) && (!is_large_whole_number(number) || add_text(number));
+  }
+
+  bool add_plain(std::string_view suffix, std::string_view value) {
+    const bool is_added = begin_field(suffix);
+    out_.append(value);
+    return is_added;
+  }
+
+  bool add_text(std::string_view text) {
+    const bool is_added = begin_field(kTextSuffix);
+    out_.push_back('"');
+    append_point_string(out_, text);
+    out_.push_back('"');
+    return is_added;
+  }
+
+  bool is_name_taken(bool is_number) const {
+    const std::string_view name = name_;
+    if (is_number && (is_reserved_point_key(name) || name.ends_with(kTextSuffix) || name.ends_with(kBooleanSuffix)))
+      return true;
+    return std::ranges::find(rules_.tags, name) != rules_.tags.end();
+  }
+
+  // Writes up to the equals sign. An added '_' goes before the suffix, so that the end of a name always shows its type.
+  bool begin_field(std::string_view suffix) {
+    const std::size_t plain_size = name_.size();
+    if (!suffix.empty()) name_.append(suffix);
+    while (is_name_taken(suffix.empty())) name_.insert(name_.size() - suffix.size(), 1, '_');
+    if (!is_empty()) out_.push_back(',');
     const std::size_t begin = out_.size();
-    append_point_name(out_, name_, PointName::key);
-    if (!names_.add(out_, begin)) reject_repeat();
-    if (out_.size() - start_ > most_bytes_)
+    append_point_name(out_, name_, PointName::field);
+    if (name_.size() != plain_size) name_.resize(plain_size);
+    if (!names_.add(out_, begin)) {
+      constexpr std::size_t kMostQuoted = 100;
+      rejection = rejected(Reason::field_repeated, "the field `" + out_.substr(begin, kMostQuoted) +
+                                                       "` would occur twice in the point; rename one of the two");
+    } else if (out_.size() - start_ > most_bytes_) {
       rejection =
           rejected(Reason::oversize, "the point would exceed 64 times the payload, or 64 MiB; shorten the names");
+    }
     out_.push_back('=');
-    return true;
-  }
-
-  bool write(Text value, Failure& failure) {
-    if (begin_field()) out_.append(value.data(), value.size());
-    return goes_on(failure);
-  }
-
-  void reject_repeat() { reject(Reason::field_repeated, "would occur twice in the point; rename one of the two"); }
-  void reject(Reason reason, const char* why) {
-    constexpr std::size_t kMostQuoted = 100;
-    std::string words = "the field `";
-    append_point_name(words, std::string_view(name_).substr(0, kMostQuoted), PointName::key);
-    rejection = rejected(reason, words + "` " + why);
-  }
-  bool goes_on(Failure& failure) const {
-    if (rejection) failure = boost::json::error::syntax;
     return !rejection;
   }
 
   std::string& out_;
   const PointFieldRules& rules_;
   const std::size_t start_, most_bytes_;
-  std::string name_ = "value";  // of a bare number, until the first key replaces it
-  std::string string_;          // the parts of a string so far
-  std::size_t depth_ = 0;
-  Level level_;
-  std::vector<Level> outer_;
+  std::string name_{kBareName};  // nested names are joined with '_', and none is escaped
+  std::string buffer_;
+  std::vector<Level> levels_;  // by depth; an outermost object needs none
   FieldNames names_;
-  std::vector<std::string> seen_omitted_;
 };
+
+// As one string, these payloads would hide their readings.
+std::optional<Outcome> rejection_of_text(const Reading& reading, std::string_view text) {
+  const bool opens_object =
+      text.starts_with('{') || (text.starts_with('[') && bare_json_text(text.substr(1)).starts_with('{'));
+  if (opens_object) return rejected(Reason::not_json, reading.payload.get().explain_missing({"value", {"value"}}));
+  if (!is_utf8(text) || text.find('\0') != std::string_view::npos)
+    return rejected(Reason::unencodable,
+                    "the payload is no line protocol, JSON or UTF-8 text; ignore its subject, or "
+                    "route it to another target");
+  if (text.find('\n') != std::string_view::npos && is_whole_file(reading.envelope))
+    return rejected(Reason::not_json,
+                    "the file has several lines, and is no line protocol or JSON; set the source's "
+                    "`split`");
+  return std::nullopt;
+}
 
 }  // namespace
 
-std::optional<Outcome> append_point_fields(std::string& out, ByteView payload, const PointFieldRules& rules) {
-  const std::string_view json = bare_json_text(as_text(payload));
-  const std::size_t start = out.size();
-  const std::size_t most_bytes = std::min(kAlwaysAllowedPointBytes + (kMostPointGrowth * json.size()), kMostPointBytes);
-  boost::json::parse_options options;
-  options.max_depth = kMaxJsonDepth;
-  boost::json::basic_parser<FieldWriter> parser(options, out, rules, most_bytes);
-  FieldWriter::Failure failure;
-  const std::size_t read = parser.write_some(false, json.data(), json.size(), failure);
-  if (parser.handler().rejection) return std::move(parser.handler().rejection);
-  if (failure == boost::json::error::exponent_overflow)
-    return rejected(Reason::field_absurd_number, "a number's exponent is too large for a 64-bit float");
-  if (failure || read < json.size())
-    return rejected(Reason::not_json, explain_missing_field({"value", {"value"}}, payload));
-  if (out.size() != start) return std::nullopt;
-  return rejected(Reason::field_missing,
-                  "a point needs a field, but the payload has no number, string or boolean besides its tags and time");
+std::optional<Outcome> append_point_fields(std::string& out, const Reading& reading, const PointFieldRules& rules) {
+  const PayloadView& payload = reading.payload.get();
+  const std::size_t most_bytes = kAlwaysAllowedPointBytes + (kMostPointGrowth * payload.bytes().size());
+  FieldWriter writer(out, rules, std::min(most_bytes, kMostPointBytes));
+  const JsonView& json = payload.json();
+  if (!json.error()) json.for_each([&writer](const JsonField& field) { return writer.add(field); });
+  if (writer.is_empty()) {
+    const std::string_view text = bare_json_text(as_text(payload.bytes()));
+    if (auto rejection = json.error() ? rejection_of_text(reading, text) : std::nullopt) return rejection;
+    writer.add_whole(text);
+  }
+  return std::move(writer.rejection);
 }
 
 }  // namespace holdfast

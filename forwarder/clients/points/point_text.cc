@@ -39,7 +39,9 @@ void append_point_name(std::string& out, std::string_view name, PointName type) 
       out += fmt::format("%{:02X}", c);
       continue;
     }
-    if (c == ',' || c == ' ' || (c == '=' && type == PointName::key)) out.push_back('\\');
+    // VictoriaMetrics would take a quote in a field's name for the start of a string.
+    if (c == ',' || c == ' ' || (c == '=' && type != PointName::measurement) || (c == '"' && type == PointName::field))
+      out.push_back('\\');
     out.push_back(name[at]);
   }
 }
@@ -50,8 +52,8 @@ void append_point_string(std::string& out, std::string_view text) {
     return;
   }
   for (const char c : text) {
-    if (c == '"' || c == '\\') out.push_back('\\');
-    out.push_back(c);
+    if (c == '"' || c == '\\' || c == '\n') out.push_back('\\');
+    out.push_back(c == '\n' ? 'n' : c);
   }
 }
 

@@ -155,7 +155,7 @@ RequestBuilder::Form RequestBuilder::form_of(const Envelope& envelope) const {
 }
 
 bool RequestBuilder::is_point(const Envelope& envelope, ByteView decoded) const {
-  if (!options_.points || !options_.points->takes(decoded) || is_piece(envelope)) return false;
+  if (!options_.points || !options_.points->takes(envelope, decoded) || is_piece(envelope)) return false;
   // The server's other paths may expect JSON.
   return !url_.ends_in_producer_path() || url_.takes_default_path(envelope) ||
          is_influx_write_path(producer_path(envelope));

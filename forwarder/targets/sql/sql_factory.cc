@@ -67,26 +67,6 @@ constexpr Code kCodes[] = {
 constexpr std::size_t kMaxWord = 255;  // of what a server is told at a connect
 constexpr std::size_t kMaxType = 200;
 
-constexpr std::array<std::pair<std::string_view, ColumnSource>, 16> kSources{{
-    {"payload", ColumnSource::payload},
-    {"payload:text", ColumnSource::payload_text},
-    {"key", ColumnSource::key},
-    {"subject", ColumnSource::subject},
-    {"site", ColumnSource::site},
-    {"source", ColumnSource::source},
-    {"stream", ColumnSource::stream},
-    {"stream_sequence", ColumnSource::stream_sequence},
-    {"timestamp", ColumnSource::timestamp},
-    {"timestamp_ns", ColumnSource::timestamp_ns},
-    {"spool_sequence", ColumnSource::spool_sequence},
-    {"accepted_at", ColumnSource::accepted_at},
-    {"clock", ColumnSource::clock},
-    {"priority", ColumnSource::priority},
-    {"item", ColumnSource::item},
-    {"item_key", ColumnSource::item_key},
-}};
-constexpr std::string_view kField = "field:", kHeader = "header:", kItem = "item:";
-
 bool is_printable(std::string_view text) {
   return is_utf8(text) && std::ranges::none_of(text, [](char c) { return static_cast<unsigned char>(c) < 0x20; });
 }
@@ -125,43 +105,6 @@ const char* type_rule(std::string_view value) {
   return right ? nullptr : "must be a SQL type, like \"numeric(12,2)\"";
 }
 
-std::optional<ColumnSource> named_source(std::string_view text) {
-  std::array<std::string_view, kSources.size()> words;
-  std::ranges::transform(kSources, words.begin(), [](const auto& source) { return source.first; });
-  const auto index = match_word(text, words);
-  return index ? std::optional(kSources.at(*index).second) : std::nullopt;
-}
-
-bool has_prefix(std::string_view text, std::string_view prefix) {
-  return equal_ignoring_case(text.substr(0, prefix.size()), prefix);
-}
-
-bool is_template_source(std::string_view text) {
-  return !has_prefix(text, kHeader) && !has_prefix(text, kField) && !has_prefix(text, kItem) &&
-         text.find('{') != std::string_view::npos;
-}
-
-const char* source_rule(std::string_view value) {
-  if (is_template_source(value)) {
-    return is_printable(value) && SubjectTemplate::parse(value).has_value()
-               ? nullptr
-               : "has an unknown variable; use {1} to {99} for a subject token, {subject}, {site}, {stream} or {key}";
-  }
-  if (has_prefix(value, kItem))
-    return parse_field_path(value.substr(kItem.size())).ok() ? nullptr : "must be a dotted path, like \"item:value\"";
-  const bool named = named_source(value).has_value();
-  const bool header = has_prefix(value, kHeader) && value.size() > kHeader.size() && is_printable(value);
-  const bool field = has_prefix(value, kField) && parse_field_path(value.substr(kField.size())).ok();
-  if (has_prefix(value, kField) && !field)
-    return "must be a dotted field path without a leading \"$.\", like \"field:order.id\"";
-  return named || header || field
-             ? nullptr
-             : "must be \"payload\", \"payload:text\", \"field:PATH\", \"header:NAME\", \"key\", \"subject\", "
-               "\"site\", \"source\", \"stream\", \"stream_sequence\", \"timestamp\", \"timestamp_ns\", "
-               "\"spool_sequence\", \"accepted_at\", \"clock\", \"priority\", \"item\", \"item:PATH\", "
-               "\"item_key\" or a subject token like \"{2}\"";
-}
-
 std::optional<UnixTimeUnit> named_time_unit(std::string_view text) {
   constexpr std::array<std::string_view, 8> kWords{"seconds",      "s",  "milliseconds", "ms",
                                                    "microseconds", "us", "nanoseconds",  "ns"};
@@ -193,20 +136,8 @@ const char* zone_offset_rule(std::string_view value) {
 // Of a text that has passed its rule; of another, anything.
 SqlColumn column_from(const std::string& name, std::string_view text) {
   SqlColumn column;
+  static_cast<ValueSource&>(column) = ValueSource::parse(text).value_or(ValueSource());
   column.name = name;
-  column.source_text = text;
-  if (has_prefix(text, kHeader)) {
-    column.source = ColumnSource::header;
-    column.header = text.substr(kHeader.size());
-  } else if (has_prefix(text, kField) || has_prefix(text, kItem)) {
-    column.source = has_prefix(text, kField) ? ColumnSource::field : ColumnSource::item;
-    if (auto path = parse_field_path(text.substr(text.find(':') + 1)); path.ok()) column.field = *std::move(path);
-  } else if (is_template_source(text)) {
-    column.source = ColumnSource::from_template;
-    column.text_template = SubjectTemplate::parse(text).value_or(SubjectTemplate());
-  } else {
-    column.source = named_source(text).value_or(column.source);
-  }
   return column;
 }
 
@@ -233,7 +164,8 @@ void add_source(SqlTable& table, const std::string& name, const std::string& tex
 void read_rows_key(ConfigTable& in, SqlTable& table) {
   if (std::string text; in.text("rows", text, any_text_rule)) {
     table.rows = FieldPath{text, {}};
-    if (has_prefix(text, kField)) return in.complain("rows", "must be a path without \"field:\", like \"readings\"");
+    if (in_lower_case(text).starts_with("field:"))
+      return in.complain("rows", "must be a path without \"field:\", like \"readings\"");
     if (text != ".") in.field_path("rows", *table.rows);
   }
   const auto of_item = std::ranges::find_if(table.columns, &SqlColumn::uses_item);
@@ -273,13 +205,13 @@ void read_local_times(ConfigTable& in, SqlTable& table) {
 void read_columns(ConfigTable& in, SqlTable& table) {
   ConfigTable::Pairs columns, types, units, zones;
   ConfigTable::Texts required, rounded, rare;
-  in.pairs_with_lists("columns", columns, column_rule, source_rule);
+  in.pairs_with_lists("columns", columns, column_rule, ValueSource::rule);
   in.pairs("types", types, column_rule, type_rule);
   in.pairs("time_units", units, column_rule, time_unit_rule);
   in.pairs("zones", zones, zone_name_rule, zone_offset_rule);
-  in.texts("required", required, column_rule, "is empty; add an entry or remove the key");
-  in.texts("allow_rounding", rounded, column_rule, "is empty; add an entry or remove the key");
-  in.texts("rarely_filled", rare, column_rule, "is empty; add an entry or remove the key");
+  in.texts("required", required, column_rule, "is empty; add an entry or remove the key", kMaxSqlColumns);
+  in.texts("allow_rounding", rounded, column_rule, "is empty; add an entry or remove the key", kMaxSqlColumns);
+  in.texts("rarely_filled", rare, column_rule, "is empty; add an entry or remove the key", kMaxSqlColumns);
   for (const auto& [name, text] : columns) add_source(table, name, text);
   for (SqlColumn& column : table.columns) column.zones = zones;
   const auto named_by = [&](const char* key, const std::string& name) {
@@ -315,7 +247,7 @@ void read_columns(ConfigTable& in, SqlTable& table) {
 
 void read_effect_parts(ConfigTable& in, SqlTable& table) {
   ConfigTable::Texts sources;
-  in.texts("effect_key", sources, source_rule, R"(is empty; list column sources, like ["site", "field:id"])");
+  in.texts("effect_key", sources, ValueSource::rule, R"(is empty; list column sources, like ["site", "field:id"])");
   for (const std::string& text : sources) {
     const SqlColumn& part = table.effect_parts.emplace_back(column_from(table.effect_column, text));
     if (part.uses_item())
@@ -375,7 +307,7 @@ void check_table(ConfigTable& in, SqlTable& table, bool allow_duplicates) {
 
 void read_update_columns(ConfigTable& in, SqlTable& table) {
   ConfigTable::Texts names;
-  in.texts("update_columns", names, column_rule, nullptr);
+  in.texts("update_columns", names, column_rule, nullptr, kMaxSqlColumns);
   if (!in.has("update_columns")) return;
   if (table.mode != SqlMode::upsert)
     return in.complain("update_columns", "requires mode \"upsert\" or \"merge\"", "mode");
@@ -398,7 +330,7 @@ const char* column_or_all_rule(std::string_view value) {
 
 void read_may_differ(ConfigTable& in, SqlTable& table) {
   ConfigTable::Texts names;
-  in.texts("may_differ", names, column_or_all_rule, nullptr);
+  in.texts("may_differ", names, column_or_all_rule, nullptr, kMaxSqlColumns);
   if (!names.empty() && (!table.effect_key || (table.mode != SqlMode::inbox && table.mode != SqlMode::insert_ignore)))
     return in.complain("may_differ", R"(requires mode "insert_ignore", or mode "inbox" with an effect_key)", "mode");
   for (const std::string& name : names) {
@@ -410,7 +342,8 @@ void read_may_differ(ConfigTable& in, SqlTable& table) {
 }
 
 const char* optional_source_rule(std::string_view value) {
-  const auto source = named_source(value);
+  const auto parsed = ValueSource::parse(value);
+  const auto source = parsed ? std::optional(parsed->source) : std::nullopt;
   const bool right =
       source == ColumnSource::payload || source == ColumnSource::payload_text || source == ColumnSource::key;
   return right ? nullptr : R"(must be "payload", "payload:text" or "key"; list other sources in columns)";

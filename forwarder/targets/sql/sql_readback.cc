@@ -180,7 +180,7 @@ class SqlReadback : public KeyedReadback, public RemovalForecast {
     std::optional<Place> place = find_place(record, *table, *row, *payload);
     if (place) note_content(record, *table, *row, *payload, *place);
     if (place && table->rows && !place->by_claim) {
-      const auto found = sql_items(*table->rows, record.record->envelope);
+      const auto found = sql_items(*table->rows, record.record->envelope, PayloadView(record.record->envelope.payload));
       if (const auto* items = std::get_if<std::vector<SqlItem>>(&found); items != nullptr && !items->empty())
         place->rows = items->size();
     }

@@ -169,7 +169,7 @@ Result<void> set_test_items(const FieldPath& rows, std::string_view run, DueReco
   // The rows are found by the start of their keys, and a long key is replaced by its digest.
   constexpr std::size_t kMaxItemKey = 60;
   const auto is_short = [](const SqlItem& item) { return sql_item_key("", item).size() <= kMaxItemKey; };
-  const auto found = sql_items(rows, record.envelope);
+  const auto found = sql_items(rows, record.envelope, PayloadView(record.envelope.payload));
   const auto* items = std::get_if<std::vector<SqlItem>>(&found);
   if (items != nullptr && !items->empty() && std::ranges::all_of(*items, is_short)) return {};
   return Error{ErrorKind::invalid,

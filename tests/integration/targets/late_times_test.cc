@@ -72,7 +72,7 @@ TEST_F(LateTimes, MosquittosSubscriber_GetsTheTimeOfReceipt) {
       fmt::format("[[target]]\nname = 'up'\ntype = 'mqtt'\nurl = '{}'\n"
                   "add_time = {{ field = 'ts', format = 'unix_ms', wrap = 'values' }}\n",
                   broker.url()));
-  EXPECT_CONTAINS(preview("21.5"), R"(,"values":{"value":21.5}})");
+  EXPECT_CONTAINS(preview("21.5"), R"(,"values":{"barn.7":21.5}})");
   broker.stop();
   for (int i = 0; i < 5; ++i) post_reading();
   post("/barn/door", "open");
@@ -220,10 +220,10 @@ TEST_F(InfluxPoints, AwkwardNamesAndStrings_AreStored_AndOnlyUnusableMessagesAre
                     "end\\",   "\\\"", "\\ ", "a\nb\r\n", "\u00b0C", "\\\\"};
   const Lines names{"a b,c=d", "q\"q",  "\"",   "x=\"y",       "#",       "C:\\dir",
                     "end%5C",  "%5C\"", "%5C ", "a%0Ab%0D%0A", "\u00b0C", "%5C%5C"};
-  for (const char* unusable : {R"({"m":"m"})", R"({"m":"m","a":NaN})"}) post("/a", unusable);
+  for (const char* unusable : {R"({"a":1})", R"({"m":"m","a":})"}) post("/a", unusable);
   for (std::size_t i = 0; i < texts.size(); ++i) {
     const std::string text = json_text(Json(texts[i]));
-    post("/a", fmt::format(R"({{"m":{0},"id":{0},"n":{1},{0}:{0},"time":true,"":[1E+2],"z":{0}}})", text, i));
+    post("/a", fmt::format(R"({{"m":{0},"id":{0},"n":{1},{0}:7,"time":true,"":[1E+2],"z":{0}}})", text, i));
   }
   post("/a", "plain v=1 5");
   ASSERT_NO_FATAL_FAILURE(settle(texts.size() + 3));
@@ -234,12 +234,87 @@ TEST_F(InfluxPoints, AwkwardNamesAndStrings_AreStored_AndOnlyUnusableMessagesAre
     if (row["n"].is_null()) continue;
     const std::size_t i = row["n"].count();
     EXPECT_EQ(row["id"].text(), names.at(i));
-    EXPECT_EQ(row[names.at(i)].text(), texts.at(i)) << json_text(row);
-    EXPECT_EQ(row["z"].text(), texts.at(i));
-    EXPECT_TRUE(row["time_"].flag() && row["_0"].count() == 100) << json_text(row);
+    const std::string text = replaced(texts.at(i), {{"\n", "\\n"}});
+    EXPECT_EQ(row[names.at(i)].count(), 7U) << json_text(row);
+    EXPECT_EQ(row["z_str"].text(), text);
+    EXPECT_TRUE(row["time_bool"].flag() && row["_0"].count() == 100) << json_text(row);
     ++stored;
   }
   EXPECT_EQ(stored, texts.size());
+}
+
+TEST_F(InfluxPoints, WordsAndChangingTypes_NeverConflict) {
+  start(target());
+  const Lines payloads{R"({"n":1,"value":"B"})",
+                       R"({"n":2,"value":1})",
+                       R"({"n":3,"value":true})",
+                       "ON",
+                       "false",
+                       "online",
+                       R"({"n":4,"value":nan})",
+                       R"({"n":5,"value_str":6,"id":8944501234567890123})"};
+  for (const std::string& payload : payloads) post("/barn/7", payload);
+  ASSERT_NO_FATAL_FAILURE(settle(payloads.size()));
+  EXPECT_EQ(count("quarantined"), 0U);
+  const Json sums = rows("SELECT sum(n), sum(value), count(value_str), count(value_bool) FROM barn").at(0);
+  EXPECT_EQ(sums["sum"].count(), 15U);
+  EXPECT_EQ(sums["sum_1"].count(), 2U);
+  EXPECT_EQ(sums["count"].count(), 3U);
+  EXPECT_EQ(sums["count_1"].count(), 2U);
+  EXPECT_EQ(rows("SELECT id_str FROM barn").at(0)["id_str"].text(), "8944501234567890123");
+}
+
+// Release 0.7.0 gave text and booleans the plain name, and may have stored a record that is still queued.
+TEST_F(InfluxPoints, PointOfAnEarlierRelease_IsNeitherDoubledNorRefused) {
+  start(target() + "point = { time = 'field:ts' }\n");
+  const std::string earlier = R"(barn,site=test,subject=barn.7 n=1,door="open",ok=true 1790000000000001000)";
+  ASSERT_EQ(HttpConnection(influx_port_).exchange(post_request("/write?db=d", earlier)).status, 204);
+  post("/barn/7", R"({"ts":1790000000.000001,"n":1,"door":"open","ok":true})");
+  post("/barn/7", R"({"ts":1790000001,"n":2,"door":false,"ok":"yes"})");
+  ASSERT_NO_FATAL_FAILURE(settle(2));
+  EXPECT_EQ(count("quarantined"), 0U);
+  const Json::List stored = rows("SELECT * FROM barn");
+  ASSERT_EQ(stored.size(), 2U);
+  EXPECT_EQ(stored[0]["door"].text() + stored[0]["door_str"].text() + stored[1]["ok_str"].text(), "openopenyes");
+
+  // The server keeps a field's type until its next shard, so this record stays on the device.
+  post("/barn/7", R"({"ts":1790000002,"door":1})");
+  post("/barn/7", R"({"ts":1791000000,"door":1})");
+  ASSERT_NO_FATAL_FAILURE(settle(4));
+  EXPECT_EQ(count("quarantined"), 1U);
+}
+
+TEST_F(LateTimes, AtVictoriaMetrics_NoNameOrTextDividesAPoint) {
+  constexpr const char* kProgram = "/usr/bin/victoria-metrics";
+  if (::access(kProgram, X_OK) != 0) GTEST_SKIP() << kProgram << " is not installed";
+  const int port = free_port();
+  Program server;
+  server.start({kProgram, fmt::format("-httpListenAddr=127.0.0.1:{}", port), "-storageDataPath=" + files_ / "data"},
+               {files_ / "log", files_ / "log"});
+  ASSERT_TRUE(eventually([&] { return web_request(port, "/health").status == 200; }, kPatience, kPause));
+  start(
+      fmt::format("[[target]]\nname = 'up'\ntype = 'http'\nurl = 'http://127.0.0.1:{}/write'\nbody = 'influx'\n"
+                  "batch = 1000\npoint = {{ tags = {{ id = 'field:id' }} }}\n",
+                  port));
+  const Lines texts{
+      "hot\nrestarting", "see\nboiler pressure=99\n", "\"", "5\" a,b=1", "x=\"y", "end\\", "\\\"", "\\\\", "\r",
+      "\u00b0C ,="};
+  for (const std::string& text : texts)
+    post("/barn", fmt::format(R"({{"id":{0},{0}:1,"note":{0},"n":2}})", json_text(Json(text))));
+  post("/pump", "ON");
+  ASSERT_NO_FATAL_FAILURE(settle(texts.size() + 1));
+  const auto stored = [&](const std::string& match, const std::string& value) {
+    web_request(port, "/internal/force_flush");
+    std::istringstream lines(web_request(port, "/api/v1/export/csv?format=__value__&match=" + match).body);
+    std::size_t points = 0;
+    for (std::string line; std::getline(lines, line);) points += value.empty() || line == value ? 1U : 0U;
+    return points;
+  };
+  const std::string all = "%7B__name__!%3D%22%22%7D";
+  EXPECT_TRUE(eventually([&] { return stored(all, "") == (3 * texts.size()) + 2; }, kPatience, kPause));
+  EXPECT_EQ(stored("barn_n", "2"), texts.size());
+  EXPECT_EQ(stored(all, "1"), texts.size() + 1);
+  EXPECT_EQ(stored("pump_value", "1"), 1U);
 }
 
 TEST_F(InfluxPoints, BehindAGateway_EachDeviceHasItsOwnSeries) {

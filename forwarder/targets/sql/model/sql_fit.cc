@@ -15,10 +15,11 @@
 namespace holdfast {
 namespace {
 
-// These two sources always have a time of day, so a date column is a deliberate choice.
+// These two sources always have a time of day, so a date column is a deliberate choice. Nanoseconds in a float
+// are one too.
 bool may_round(const SqlColumn& column) {
   return column.allow_rounding || column.source == ColumnSource::timestamp ||
-         column.source == ColumnSource::accepted_at;
+         column.source == ColumnSource::accepted_at || column.source == ColumnSource::timestamp_ns;
 }
 
 bool holds_dates(const SqlType& type) {

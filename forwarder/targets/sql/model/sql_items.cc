@@ -4,49 +4,50 @@
 #include <utility>
 
 #include "spool/record/identity.h"
-#include "spool/record/payload_field.h"
 
 namespace holdfast {
 namespace {
 
-std::variant<std::string_view, Outcome> find_item_container(const FieldPath& path, const Envelope& envelope) {
-  if (envelope.payload_omitted) return rejected(Reason::payload_omitted, "rows: the payload was omitted");
+std::variant<JsonField, Outcome> find_item_container(const FieldPath& path, const PayloadView& payload) {
   const bool whole = path.keys.empty();
-  const auto json = whole ? payload_as_written(envelope.payload) : field_as_written(path, envelope.payload);
-  if (json && json->find_first_of("[{") == 0) return *json;
-  if (json)
+  const auto located = payload.locate(path);
+  if (const auto* field = std::get_if<JsonField>(&located)) {
+    if (field->is_container()) return *field;
     return rejected(Reason::field_missing, "rows: " + (whole ? "the payload" : '`' + path.text + '`') +
                                                " is neither an array nor an object; correct `rows` or the producer");
+  }
   const FieldPath sought = whole ? FieldPath{"0", {"0"}} : path;  // any path shows why a payload is not JSON
-  const auto found = find_field(sought, envelope.payload);
+  const auto found = payload.field(sought);
   const Reason* reason = std::get_if<Reason>(&found);
   if (reason == nullptr) return rejected(Reason::not_json, "rows: the payload is not JSON");
-  return rejected(*reason, "rows: " + explain_missing_field(sought, envelope.payload));
+  return rejected(*reason, "rows: " + payload.explain_missing(sought));
 }
 
 }  // namespace
 
-std::variant<std::vector<SqlItem>, Outcome> sql_items(const FieldPath& path, const Envelope& envelope) {
-  auto container = find_item_container(path, envelope);
+std::variant<std::vector<SqlItem>, Outcome> sql_items(const FieldPath& path, const Envelope& envelope,
+                                                      const PayloadView& payload) {
+  if (envelope.payload_omitted) return rejected(Reason::payload_omitted, "rows: the payload was omitted");
+  auto container = find_item_container(path, payload);
   if (auto* refusal = std::get_if<Outcome>(&container)) return std::move(*refusal);
-  const std::string_view json = std::get<std::string_view>(container);
-  const bool is_object = json.starts_with('{');
-  const std::size_t most = is_object ? 2 * kMaxSqlItems : kMaxSqlItems;
-  const std::vector<std::string_view> parts = json_elements(json, most + 1);
-  if (parts.size() > most) return rejected(Reason::oversize, "rows: more than 10000 elements; send smaller messages");
   std::vector<SqlItem> items;
   std::set<std::string> names;
-  for (std::size_t at = 0; at < parts.size(); ++at) {
-    if (!is_object) {
-      items.push_back({std::to_string(at), parts[at]});
-      continue;
+  std::string buffer;
+  std::optional<Outcome> refusal;
+  payload.json().for_each_member(std::get<JsonField>(container), [&](const JsonField& field) {
+    const bool is_member = !field.name.empty();
+    std::string key = is_member ? std::string(field.decoded_name(buffer, kMaxFieldText)) : std::to_string(items.size());
+    if (items.size() == kMaxSqlItems) {
+      refusal = rejected(Reason::oversize, "rows: more than 10000 elements; send smaller messages");
+    } else if (key.size() > kMaxFieldText) {
+      refusal = rejected(Reason::oversize, "rows: a member's name is longer than 1 MiB");
+    } else if (is_member && !names.insert(key).second) {
+      refusal = rejected(Reason::field_repeated, "rows: two members have one name");
     }
-    auto read = read_json_value(parts[at++]);
-    auto* name = std::get_if<JsonValue>(&read);
-    if (name == nullptr) return rejected(Reason::oversize, "rows: a member's name is longer than 1 MiB");
-    if (!names.insert(name->text).second) return rejected(Reason::field_repeated, "rows: two members have one name");
-    items.push_back({std::move(name->text), parts.at(at)});
-  }
+    items.push_back({std::move(key), field.text});
+    return !refusal;
+  });
+  if (refusal) return *std::move(refusal);
   return items;
 }
 

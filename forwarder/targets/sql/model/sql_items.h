@@ -9,7 +9,7 @@
 
 #include "forwarder/outcome.h"
 #include "spool/record/envelope.h"
-#include "spool/record/field_path.h"
+#include "spool/record/payload_field.h"
 
 namespace holdfast {
 
@@ -22,8 +22,9 @@ struct SqlItem {
   std::string_view json;  // points into the payload
 };
 
-// The items, or the record's rejection. A path without keys is the payload itself.
-std::variant<std::vector<SqlItem>, Outcome> sql_items(const FieldPath& path, const Envelope& envelope);
+// The items, or the record's rejection. A path without keys is the payload itself, of which `payload` is the view.
+std::variant<std::vector<SqlItem>, Outcome> sql_items(const FieldPath& path, const Envelope& envelope,
+                                                      const PayloadView& payload);
 
 // `record_key`, '#' and the item's key, as a wire key. Tables store it, so it must never change.
 std::string sql_item_key(const std::string& record_key, const SqlItem& item);

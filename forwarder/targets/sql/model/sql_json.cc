@@ -108,7 +108,9 @@ std::variant<SqlValue, Reason> sql_value_of_json(const SqlDialect& dialect, cons
     if (value.type == JsonType::object) return Reason::field_object;
     if (value.type == JsonType::array && !type->is_array()) return Reason::field_array;
   }
-  if (value.type == JsonType::boolean && dialect.traits().numeric_booleans)
+  // A column with a fraction holds a quantity, for which `false` means that the sensor has failed, and not 0.
+  const bool is_quantity = type != nullptr && (type->kind == SqlType::Kind::floating || type->scale.value_or(0) > 0);
+  if (value.type == JsonType::boolean && dialect.traits().numeric_booleans && !is_quantity)
     return sql_text(value.text == "true" ? "1" : "0");
   if (value.text.find('\0') != std::string::npos) return Reason::unencodable;
   return sql_text(std::move(value.text));

@@ -9,9 +9,7 @@
 #include "crypto/text.h"
 
 namespace holdfast {
-namespace {
 
-// True if the nearest double prints as the same digits.
 bool fits_double(const SqlNumber& number) {
   constexpr std::int64_t kSafeExponent = 290;  // within the range of a double
   constexpr std::size_t kMaxDigits = 767;      // of the exact value of any double
@@ -23,8 +21,6 @@ bool fits_double(const SqlNumber& number) {
   return parse_sql_number(fmt::format("{}", *nearest)) == number ||
          parse_sql_number(fmt::format("{:.{}e}", *nearest, count - 1)) == number;
 }
-
-}  // namespace
 
 std::optional<SqlNumber> parse_sql_number(std::string_view text) {
   SqlNumber number;

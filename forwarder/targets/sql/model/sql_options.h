@@ -10,7 +10,7 @@
 #include <utility>
 #include <vector>
 
-#include "forwarder/clients/subject_template.h"
+#include "forwarder/reading/value_source.h"
 #include "forwarder/time/local_time.h"
 #include "forwarder/time/time_format.h"
 #include "spool/base/clock.h"
@@ -30,39 +30,14 @@ class SqlDialect;
 // - append: a row, every time it is sent.
 enum class SqlMode : std::uint8_t { inbox, upsert, insert_ignore, insert, append };
 
-enum class ColumnSource : std::uint8_t {
-  payload,       // its bytes
-  payload_text,  // as text: UTF-8, or the record is rejected
-  field,         // of the JSON payload; numbers as decimal text
-  header,        // the first of that name, without regard to case
-  key,           // as it travels
-  subject,
-  site,
-  source,  // the name of the source
-  stream,
-  stream_sequence,
-  timestamp,     // the stream's own, or else the time of receipt, as the database's kind of timestamp, UTC
-  timestamp_ns,  // likewise, nanoseconds since 1970
-  spool_sequence,
-  accepted_at,  // when it was committed here, by a clock that may be wrong
-  clock,        // "trusted" or "untrusted": that clock
-  priority,     // 0 to 9
-  // Such as "{2}". NULL if a variable has no value.
-  from_template,
-  item,      // with SqlTable::rows: the element, or a field of it
-  item_key,  // its index or name
-  joined,    // several sources with spaces between them; NULL if one has no value
-  digest,    // SqlRow::digest; only in an optional column
-};
-
 // Of a Unix time. The value is the number of digits that are a fraction of a second.
 enum class UnixTimeUnit : std::uint8_t { seconds = 0, milliseconds = 3, microseconds = 6, nanoseconds = 9 };
 
-struct SqlColumn {
+// The most that PostgreSQL allows in a table.
+inline constexpr std::size_t kMaxSqlColumns = 1600;
+
+struct SqlColumn : ValueSource {
   std::string name;
-  ColumnSource source = ColumnSource::payload;
-  FieldPath field{};      // field and item
-  std::string header;     // header
   bool required = false;  // a record without it is rejected; otherwise it is NULL
   std::string type;       // for the printed schema; empty: what fits the source
   // The column may round a number or a time. Otherwise a record that would lose digits is rejected.
@@ -70,8 +45,6 @@ struct SqlColumn {
   bool updated = true;  // by an upsert; otherwise it keeps the value that the row was inserted with
   // The unit of numbers for a timestamp or date column. Without one, their size must show it.
   std::optional<UnixTimeUnit> time_unit{};
-  SubjectTemplate text_template{};  // from_template
-  std::string source_text{};        // as configured
   bool rarely_filled = false;       // it raises no warning if it is always NULL
   bool may_differ = false;          // between two records about one effect
   // The table's `zones`: what an abbreviation like "PST" means, as an offset like "-08:00".

@@ -43,10 +43,10 @@ Value text_value(std::string_view text) {
 
 // See SqlRow::finite.
 std::shared_ptr<const Envelope> finite_envelope(const SqlTable& table, std::span<const SqlType> types,
-                                                const Envelope& envelope) {
+                                                const Envelope& envelope, const PayloadView& view) {
   const bool needs_json = table.rows || std::ranges::any_of(table.columns, &SqlColumn::reads_json) ||
                           std::ranges::any_of(types, &SqlType::holds_json);
-  auto json = needs_json ? without_non_finite(envelope.payload) : std::nullopt;
+  auto json = needs_json && view.json().error() ? without_non_finite(envelope.payload) : std::nullopt;
   if (!json) return nullptr;
   auto finite = std::make_shared<Envelope>(envelope);
   finite->payload = *std::move(json);
@@ -66,14 +66,22 @@ bool is_unfit_infinity(const SqlDialect& dialect, const SqlType& type, bool is_v
   return is_version || !may_hold || !dialect.fit_value(type, false, value);
 }
 
-bool has_json_field(const FieldPath& path, const Envelope& envelope) {
-  return !path.keys.empty() && std::holds_alternative<JsonValue>(find_json_value(path, envelope.payload));
-}
+// What the columns of one record read.
+struct RowInput {
+  const Reading& reading;
+  const PayloadView& original;
+  const Envelope& finite;      // SqlRow::finite if there is one, or else the record's envelope
+  const PayloadView& payload;  // the view of that
+};
 
-// For the sources `field` and `item`.
-std::variant<JsonValue, Reason> find_source(const SqlColumn& source, const Envelope& envelope, std::string_view item) {
-  if (source.source == ColumnSource::field) return find_json_value(source.field, envelope.payload);
-  return source.field.keys.empty() ? read_json_value(item) : find_json_value(source.field, as_bytes(item));
+// An element for which a table with `rows` has a row.
+struct ItemInput {
+  std::string_view key;
+  PayloadView json{ByteView()};
+};
+
+bool has_json_field(const FieldPath& path, const PayloadView& payload) {
+  return std::holds_alternative<JsonValue>(payload.value(path));
 }
 
 bool is_json_null(const std::variant<JsonValue, Reason>& found) {
@@ -81,15 +89,11 @@ bool is_json_null(const std::variant<JsonValue, Reason>& found) {
   return value != nullptr && value->type == JsonType::null;
 }
 
-Value field_value(const SqlDialect& dialect, const SqlColumn& column, const Envelope& envelope, const SqlType* type,
-                  const SqlItem& item) {
-  if (envelope.payload_omitted) return sql_null();
-  auto found = find_source(column, envelope, item.json);
+Value field_value(const SqlDialect& dialect, const FieldPath& path, const PayloadView& json, const SqlType* type) {
+  auto found = json.value(path);
   if (auto* value = std::get_if<JsonValue>(&found)) {
     if (value->type == JsonType::number && keeps_spelling(type)) {
-      const ByteView json = column.source == ColumnSource::field ? ByteView(envelope.payload) : as_bytes(item.json);
-      const auto written = column.field.keys.empty() ? payload_as_written(json) : field_as_written(column.field, json);
-      if (written) value->text = *written;
+      if (const auto written = json.as_written(path)) value->text = *written;
     }
     return sql_value_of_json(dialect, type, std::move(*value));
   }
@@ -104,86 +108,46 @@ Value payload_value(const Envelope& envelope, bool as_text_of_it) {
   return sql_bytes(envelope.payload.empty() ? ByteView(&kNothing, 0) : ByteView(envelope.payload));
 }
 
-Value origin_value(const SqlDialect& dialect, ColumnSource source, const Origin& origin) {
-  const bool of_stream = source == ColumnSource::stream || source == ColumnSource::stream_sequence;
-  if (of_stream && origin.stream.empty()) return sql_null();
-  switch (source) {
-    case ColumnSource::stream:
-      return text_value(origin.stream);
-    case ColumnSource::stream_sequence:
-      return sql_text(std::to_string(origin.sequence));
-    case ColumnSource::timestamp_ns:
-      return sql_text(std::to_string(origin.timestamp_ns));
-    default:
-      return sql_text(dialect.timestamp_text(origin.timestamp_ns));
-  }
-}
-
-Value value_of(const SqlDialect& dialect, const SqlColumn& column, const SqlType* type, const std::string& site,
-               const Delivery& delivery, const Envelope& finite, const SqlItem& item) {
-  const DueRecord& record = *delivery.record;
-  const Envelope& envelope = record.envelope;
+Value value_of(const SqlDialect& dialect, const SqlColumn& column, const SqlType* type, const RowInput& input,
+               const ItemInput& item, WordSpelling spelling = WordSpelling::topic) {
+  const Envelope& envelope = input.reading.envelope;
   switch (column.source) {
     case ColumnSource::payload:
     case ColumnSource::payload_text:
-      return payload_value(type != nullptr && type->holds_json() ? finite : envelope,
-                           column.source == ColumnSource::payload_text ||
-                               (type != nullptr && type->kind != SqlType::Kind::binary));
+      return payload_value(
+          type != nullptr && type->holds_json() ? input.finite : envelope,
+          column.source == ColumnSource::payload_text || (type != nullptr && type->kind != SqlType::Kind::binary));
     case ColumnSource::field: {
+      if (envelope.payload_omitted) return sql_null();
       // A payload that is not strictly JSON has the fields of nats-sinks' envelope.
-      const bool of_envelope =
-          &finite != &envelope && !has_json_field(column.field, finite) && has_json_field(column.field, envelope);
-      return field_value(dialect, column, of_envelope ? envelope : finite, type, {});
+      const bool of_envelope = &input.finite != &envelope && !has_json_field(column.field, input.payload) &&
+                               has_json_field(column.field, input.original);
+      return field_value(dialect, column.field, of_envelope ? input.original : input.payload, type);
     }
     case ColumnSource::item:
-      return field_value(dialect, column, finite, type, item);
+      return field_value(dialect, column.field, item.json, type);
     case ColumnSource::item_key:
-      return sql_value_of_json(dialect, type, {JsonType::string, item.key});
+      return sql_value_of_json(dialect, type, {JsonType::string, std::string(item.key)});
     case ColumnSource::joined: {
       std::string joined;
       for (const SqlColumn& part : column.parts) {
-        Value value = value_of(dialect, part, keeps_spelling(type) ? type : nullptr, site, delivery, finite, item);
+        Value value = value_of(dialect, part, keeps_spelling(type) ? type : nullptr, input, item);
         const auto* text = std::get_if<SqlValue>(&value);
         if (text == nullptr || text->form == SqlValue::Form::null) return value;
         joined.append(&part == column.parts.data() ? "" : " ").append(as_text(text->view()));
       }
       return sql_value_of_json(dialect, type, {JsonType::string, std::move(joined)});
     }
-    case ColumnSource::header: {
-      const auto header = find_header(envelope, column.header);
-      return header ? text_value(*header) : Value(sql_null());
-    }
-    case ColumnSource::digest:
-      break;  // see optional_value()
-    case ColumnSource::key:
-      return sql_text(delivery.wire_key);
-    case ColumnSource::subject:
-      return text_value(envelope.subject);
-    case ColumnSource::from_template: {
-      const auto text = column.text_template.render(delivery, site);
+    case ColumnSource::timestamp:
+      return sql_text(dialect.timestamp_text(envelope.origin.timestamp_ns));
+    case ColumnSource::accepted_at:
+      return sql_text(dialect.timestamp_text(input.reading.delivery->record->first_accepted().wall_ns));
+    default: {  // for `digest`, see optional_value()
+      std::string buffer;
+      const auto text = column.text(input.reading, buffer, spelling);
       return text ? text_value(*text) : Value(sql_null());
     }
-    case ColumnSource::site:
-      return text_value(delivery.record->site(site));
-    case ColumnSource::source:
-      return text_value(envelope.source);
-    case ColumnSource::stream:
-    case ColumnSource::stream_sequence:
-    case ColumnSource::timestamp:
-    case ColumnSource::timestamp_ns:
-      return origin_value(dialect, column.source, envelope.origin);
-    case ColumnSource::spool_sequence:
-      // A spool begins at 1. A record that is replayed from a json file has none.
-      if (record.first_accepted().sequence == 0) return sql_null();
-      return sql_text(std::to_string(record.first_accepted().sequence));
-    case ColumnSource::accepted_at:
-      return sql_text(dialect.timestamp_text(record.first_accepted().wall_ns));
-    case ColumnSource::clock:
-      return sql_text(record.first_accepted().clock_trusted ? "trusted" : "untrusted");
-    case ColumnSource::priority:
-      return sql_text(std::to_string(record.first_priority()));
   }
-  return sql_null();
 }
 
 Reason reason_of_absence(const SqlColumn& column, const Envelope& envelope) {
@@ -213,7 +177,8 @@ bool is_generated_test_record(const Envelope& envelope) {
 }
 
 // The first `field:` column, if the row would keep nothing of the payload. A field that is JSON null counts as found.
-const SqlColumn* unmatched_column(const SqlTable& table, const Envelope& envelope, const SqlRow& row) {
+const SqlColumn* unmatched_column(const SqlTable& table, const RowInput& input, const SqlRow& row) {
+  const Envelope& envelope = input.finite;
   for (const SqlRow& one : row.table_rows()) {
     if (!one.dropped_infinity.empty()) return nullptr;
     for (std::size_t i = 0; i < table.columns.size(); ++i) {
@@ -229,7 +194,8 @@ const SqlColumn* unmatched_column(const SqlTable& table, const Envelope& envelop
     for (const SqlColumn& source : column.sources()) {
       if (!source.reads_json()) continue;
       for (const SqlRow& one : source.uses_item() ? row.table_rows() : row.table_rows().first(1)) {
-        if (is_json_null(find_source(source, envelope, one.item_json))) return nullptr;
+        const PayloadView item(as_bytes(one.item_json));
+        if (is_json_null((source.uses_item() ? item : input.payload).value(source.field))) return nullptr;
       }
     }
     if (first == nullptr) first = &column;
@@ -252,16 +218,19 @@ Outcome refused(Reason reason, const std::string& column) {
 }
 
 // A payload that is not JSON is no fault of the column that happened to be read first.
-Outcome refused_field(Reason reason, const std::string& column, const FieldPath& path, const Envelope& envelope) {
+Outcome refused_field(Reason reason, const std::string& column, const FieldPath& path, const Envelope& envelope,
+                      PathMatch match = PathMatch::exact) {
   if (path.keys.empty() || envelope.payload_omitted) return refused(reason, column);
-  const std::string why = explain_missing_field(path, envelope.payload);
-  if (find_field(path, envelope.payload) == std::variant<FieldValue, Reason>(Reason::not_json))
+  const PayloadView payload(envelope.payload);
+  const std::string why = payload.explain_missing(path, match);
+  if (payload.field(path, match) == std::variant<FieldValue, Reason>(Reason::not_json))
     return rejected(reason, "cannot read the payload's fields: " + why);
   return refused(reason, why.empty() ? column : column + ": " + why);
 }
 
 Outcome refused_column(Reason reason, const SqlColumn& column, const Envelope& envelope, const SqlRow& row) {
-  if (column.source == ColumnSource::field) return refused_field(reason, column.name, column.field, envelope);
+  if (column.source == ColumnSource::field)
+    return refused_field(reason, column.name, column.field, envelope, PathMatch::dotted);
   const std::string why = explain_null_field(column, envelope, row);
   return refused(reason, why.empty() ? column.name : column.name + ": " + why);
 }
@@ -279,19 +248,19 @@ Outcome refused_value(Reason reason, const SqlColumn& column, const SqlType* typ
 
 // `list:{value}:{value}`, or the record's rejection.
 std::variant<std::string, Outcome> listed_effect_key(const SqlDialect& dialect, const SqlTable& table,
-                                                     const std::string& site, const Delivery& delivery) {
-  const Envelope& envelope = delivery.record->envelope;
+                                                     const RowInput& input) {
+  const Envelope& envelope = input.reading.envelope;
   std::string key = "list";
   for (const SqlColumn& part : table.effect_parts) {
     if (part.source == ColumnSource::field) {
       const auto found =
-          envelope.payload_omitted ? Reason::payload_omitted : find_key_field(part.field, envelope.payload);
+          envelope.payload_omitted ? Reason::payload_omitted : find_key_field(part.field, input.original);
       if (const Reason* why = std::get_if<Reason>(&found))
         return refused_field(*why, table.effect_column, part.field, envelope);
       key += ':' + escape_component(std::get<FieldValue>(found).text);
       continue;
     }
-    const Value value = value_of(dialect, part, nullptr, site, delivery, envelope, {});
+    const Value value = value_of(dialect, part, nullptr, input, {}, WordSpelling::subject);
     const auto* text = std::get_if<SqlValue>(&value);
     if (text == nullptr || text->view().empty())
       return refused(Reason::no_identity, table.effect_column + ": the record has no value for " + part.source_text);
@@ -304,13 +273,12 @@ std::variant<std::string, Outcome> listed_effect_key(const SqlDialect& dialect, 
 struct RowFiller {
   const SqlDialect& dialect;
   const SqlTable& table;
-  const std::string& site;
-  const Delivery& delivery;
+  const RowInput& input;
   std::span<const SqlType> types;
   const Envelope& envelope;  // SqlRow::finite, if there is one
 
   // `sibling` is an earlier row of the record, which has the values that do not depend on the item.
-  std::optional<Outcome> fill(SqlRow& row, const SqlItem& item, const SqlRow* sibling) const {
+  std::optional<Outcome> fill(SqlRow& row, const ItemInput& item, const SqlRow* sibling) const {
     row.values.reserve(table.columns.size());
     for (const SqlColumn& column : table.columns) {
       if (column.is_optional) {
@@ -329,11 +297,11 @@ struct RowFiller {
   SqlValue optional_value(const SqlRow& row, const SqlColumn& column) const {
     if (types.empty()) return sql_null();
     const SqlType& type = types[row.values.size()];
-    Value value = value_of(dialect, column, &type, site, delivery, envelope, {});
+    Value value = value_of(dialect, column, &type, input, {});
     if (column.source == ColumnSource::digest && type.kind == SqlType::Kind::binary && needs_digest(table, row))
       value = SqlValue{SqlValue::Form::bytes, std::string(as_text(row.digest)), {}};
     if (std::holds_alternative<Reason>(value)) {  // the JSON of a C program may end with a NUL
-      if (const auto json = payload_as_written(envelope.payload)) value = text_value(*json);
+      if (const auto json = input.payload.as_written({})) value = text_value(*json);
     }
     auto* made = std::get_if<SqlValue>(&value);
     if (made == nullptr || made->form == SqlValue::Form::null) return sql_null();
@@ -341,9 +309,9 @@ struct RowFiller {
     return dialect.fit_value(type, false, *made) ? std::move(*made) : sql_null();
   }
 
-  std::optional<Outcome> add_value(SqlRow& row, const SqlColumn& column, const SqlItem& item) const {
+  std::optional<Outcome> add_value(SqlRow& row, const SqlColumn& column, const ItemInput& item) const {
     const SqlType* type = types.empty() ? nullptr : &types[row.values.size()];
-    Value value = value_of(dialect, column, type, site, delivery, envelope, item);
+    Value value = value_of(dialect, column, type, input, item);
     if (const Reason* why = std::get_if<Reason>(&value)) {
       const bool absent = *why == Reason::not_json && (column.required || survives_without_fields(table, envelope));
       if (!absent) return refused_value(*why, column, type, envelope, row);
@@ -358,8 +326,9 @@ struct RowFiller {
     }
     const bool lacks_sequence = column.source == ColumnSource::spool_sequence && made.form == SqlValue::Form::null;
     if (lacks_sequence && column.name == table.version_column)
-      return refused(Reason::rejected, column.name + ": the record has no spool sequence to be its version; replay "
-                                                     "an ndjson archive or an export, or use timestamp_ns");
+      return refused(Reason::rejected, column.name +
+                                           ": the record has no spool sequence to be its version; replay "
+                                           "an ndjson archive or an export, or use timestamp_ns");
     if (column.required && made.form == SqlValue::Form::null) {
       const Reason reason = reason_of_absence(column, envelope);
       if (column.source != ColumnSource::from_template) return refused_column(reason, column, envelope, row);
@@ -374,7 +343,7 @@ struct RowFiller {
   }
 
   std::optional<Outcome> fill_items(SqlRow& record, const FieldPath& path) const {
-    auto items = sql_items(path, envelope);
+    auto items = sql_items(path, envelope, input.payload);
     if (auto* refusal = std::get_if<Outcome>(&items)) return std::move(*refusal);
     record.has_items = true;
     for (const SqlItem& item : std::get<std::vector<SqlItem>>(items)) {
@@ -390,7 +359,8 @@ struct RowFiller {
         row.effect = sql_item_key(record.effect, item);
       }
       row.bytes = row.effect.size() + row.digest.size();
-      if (auto refusal = fill(row, item, record.items.empty() ? nullptr : record.items.data()))
+      const ItemInput element{item.key, PayloadView(as_bytes(item.json))};
+      if (auto refusal = fill(row, element, record.items.empty() ? nullptr : record.items.data()))
         return rejected(refusal->reason, fmt::format("element {}: {}", record.items.size(), refusal->words));
       record.bytes += row.bytes;
       if (record.bytes > kMaxSqlItemBytes)
@@ -407,8 +377,12 @@ std::variant<SqlRow, Outcome> sql_row(const SqlDialect& dialect, const SqlTable&
                                       const Delivery& delivery, std::size_t place, std::span<const SqlType> types) {
   const Envelope& original = delivery.record->envelope;
   SqlRow row;
-  row.finite = finite_envelope(table, types, original);
+  const PayloadView original_view(original.payload);
+  row.finite = finite_envelope(table, types, original, original_view);
   const Envelope& envelope = row.finite ? *row.finite : original;
+  const PayloadView finite_view(envelope.payload);
+  const Reading reading(delivery, original.payload, site);
+  const RowInput input{reading, original_view, envelope, row.finite ? finite_view : original_view};
   row.place = place;
   row.payload = as_text(envelope.payload);
   if (original.provenance) row.other_site = original.provenance->site;
@@ -424,17 +398,17 @@ std::variant<SqlRow, Outcome> sql_row(const SqlDialect& dialect, const SqlTable&
         return refused_field(*why, table.effect_column, own->field, original);
       row.effect = wire_key(std::get<Identity>(identity).key);
     } else if (!table.effect_parts.empty()) {
-      auto listed = listed_effect_key(dialect, table, site, delivery);
+      auto listed = listed_effect_key(dialect, table, input);
       if (auto* refusal = std::get_if<Outcome>(&listed)) return std::move(*refusal);
       row.effect = std::get<std::string>(std::move(listed));
     }
   }
   if (needs_digest(table, row)) row.digest = content_digest(original);
   row.bytes = row.key.size() + row.effect.size() + row.digest.size();
-  const RowFiller filler{dialect, table, site, delivery, types, envelope};
+  const RowFiller filler{dialect, table, input, types, envelope};
   if (auto refusal = table.rows ? filler.fill_items(row, *table.rows) : filler.fill(row, {}, nullptr))
     return *std::move(refusal);
-  if (const SqlColumn* column = unmatched_column(table, envelope, row)) {
+  if (const SqlColumn* column = unmatched_column(table, input, row)) {
     return rejected(
         Reason::field_missing,
         fmt::format("no `field:` column of table {} matches the payload (column {}: {}); {}", table.name, column->name,
@@ -447,10 +421,11 @@ std::string explain_null_field(const SqlColumn& column, const Envelope& envelope
   const Envelope& finite = row.finite ? *row.finite : envelope;
   for (const SqlColumn& source : column.sources()) {
     if (!source.reads_json() || envelope.payload_omitted) continue;
-    const auto found = find_source(source, finite, row.item_json);
+    const PayloadView json(source.uses_item() ? as_bytes(row.item_json) : ByteView(finite.payload));
+    const auto found = json.value(source.field);
     if (std::holds_alternative<JsonValue>(found) && !is_json_null(found)) continue;
-    if (source.source == ColumnSource::field) return explain_missing_field(source.field, finite.payload);
-    if (!source.field.keys.empty()) return explain_missing_field(source.field, as_bytes(row.item_json), "the element");
+    if (!source.field.keys.empty())
+      return json.explain_missing(source.field, PathMatch::dotted, source.uses_item() ? "the element" : "the payload");
     return is_json_null(found) ? "the element is null" : "the element is longer than 1 MiB";
   }
   return {};

@@ -93,6 +93,7 @@ std::string sql_column_type(const SqlDialect& dialect, const SqlColumn& column) 
     case ColumnSource::subject:
     case ColumnSource::from_template:
     case ColumnSource::item_key:
+    case ColumnSource::file:
       return types.subject;
     case ColumnSource::site:
     case ColumnSource::source:

@@ -66,6 +66,8 @@ bool fit_number(const SqlType& type, bool allow_rounding, SqlValue& value) {
   const auto number = parse_sql_number(text);
   if (!number) return false;
   if (!allow_rounding && type.scale && !fits_scale(*number, *type.scale)) return false;
+  // A whole number with that many digits names something, such as a SIM card.
+  if (!allow_rounding && type.kind == Kind::floating && number->exponent >= 0 && !fits_double(*number)) return false;
   // PostgreSQL's integers take neither a point nor an exponent. Servers round decimals in the same way.
   constexpr std::int64_t kMaxIntegerDigits = 20;  // of 64 bits; a longer number is left to the server
   if (type.scale == 0 && text.find_first_of(".eE") != npos && whole_digits(*number) <= kMaxIntegerDigits) {

@@ -2,7 +2,7 @@
 //
 // Both databases round numbers, drop time zone offsets and cut trailing spaces without an error, even in strict mode.
 // Only such cases are handled here. What the server refuses by itself (a range, a syntax) is left to it, and so is
-// the precision of floating-point numbers and of seconds. Pure.
+// the precision of seconds, and of floating-point numbers other than whole ones beyond a double. Pure.
 #pragma once
 
 #include <cstdint>

@@ -187,6 +187,19 @@ TEST(ConfigSql, TheGoodFile_IsReadWhole) {
   EXPECT_EQ(sql.tables[1].version_column, "version");
 }
 
+TEST(ConfigSql, Table_MayHaveAsManyColumnsAsPostgresAllows) {
+  std::string names, table = "\n[[target.table]]\ntable = 'wide'\n[target.table.columns]\n";
+  for (std::size_t i = 0; i < kMaxSqlColumns; ++i) {
+    table += "c" + std::to_string(i) + " = 'field:a'\n";
+    names += "'c" + std::to_string(i) + "',";
+  }
+  table = replaced(table, "'wide'\n", "'wide'\nrarely_filled = [" + names + "]\n");
+  const LoadedConfig loaded = parse_config(kGood + table);
+  ASSERT_EQ(said(loaded.errors), "");
+  EXPECT_EQ(sql_of(loaded).tables.back().columns.size(), kMaxSqlColumns);
+  EXPECT_NE(said(parse_config(kGood + table + "more = 'site'\n").errors).find("more than 1600"), std::string::npos);
+}
+
 TEST(ConfigSql, Timeouts_AreReadByEveryType) {
   using namespace std::chrono_literals;
   for (const char* type : {"'postgres'", "'mysql'", "'odbc'\ndialect = 'postgres'", "'oracle'"}) {

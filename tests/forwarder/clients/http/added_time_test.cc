@@ -15,6 +15,7 @@ using Format = AddedTime::Format;
 std::string with_time(const AddedTime& added, std::string_view payload, std::vector<Header> headers = {}) {
   Envelope envelope;
   envelope.origin.timestamp_ns = 1'790'000'000'123'456'789;
+  envelope.subject = "barn.temperature";
   envelope.headers = std::move(headers);
   Bytes out{'>'};
   const bool has_changed = added.append(envelope, as_bytes(payload), out);
@@ -32,15 +33,30 @@ TEST(AddedTime, Object_GainsTheField_AndKeepsItsOtherBytes) {
   EXPECT_EQ(with_time(added, "\xef\xbb\xbf {\"a\":1}\r\n\0"s), "\xef\xbb\xbf {\"ts\":1790000000,\"a\":1}\r\n\0"s);
 }
 
-TEST(AddedTime, BareNumber_BecomesTheValueOfAnObject) {
+TEST(AddedTime, BareNumber_BecomesValue_OrWithWrapIsNamedAfterItsSubject) {
   EXPECT_EQ(with_time({"ts", Format::unix_s, ""}, "-21.50\n"), "{\"ts\":1790000000,\"value\":-21.50}\n");
-  EXPECT_EQ(with_time({"ts", Format::unix_ms, "values"}, "7"), R"({"ts":1790000000123,"values":{"value":7}})");
+  EXPECT_EQ(with_time({"ts", Format::unix_ms, "values"}, "7"),
+            R"({"ts":1790000000123,"values":{"barn.temperature":7}})");
 }
 
 TEST(AddedTime, Wrap_PutsTheMessageBesideTheTime) {
   const AddedTime added("ts", Format::unix_ms, "values");
   EXPECT_EQ(with_time(added, R"({"a":1})"), R"({"ts":1790000000123,"values":{"a":1}})");
   EXPECT_EQ(with_time(added, R"({"ts":5,"values":{"a":1}})"), "unchanged");
+  EXPECT_EQ(with_time(added, R"({"ts":5,"a":1})"), R"({"ts":1790000000123,"values":{"ts":5,"a":1}})");
+  EXPECT_EQ(with_time(added, R"({"values":{"ts":5}})"), R"({"ts":1790000000123,"values":{"values":{"ts":5}}})");
+  EXPECT_EQ(with_time(added, R"({"a":NaN})"), R"({"ts":1790000000123,"values":{"a":NaN}})");
+  EXPECT_EQ(with_time(added, R"({"values":{"a":NaN},"ts":5})"), "unchanged");
+}
+
+TEST(AddedTime, Wrap_DatesEachObjectOfAnArray) {
+  const AddedTime added("ts", Format::unix_s, "values");
+  EXPECT_EQ(with_time(added, R"([{"a":1}, {"ts":5,"values":{}} ,{"b":2} ] )"),
+            R"([{"ts":1790000000,"values":{"a":1}}, {"ts":5,"values":{}} ,{"ts":1790000000,"values":{"b":2}} ] )");
+  std::string swelling = "[{}";
+  for (int i = 0; i < 700'000; ++i) swelling += ",{}";
+  for (const std::string& payload : {R"([{"ts":5,"values":{}}])"s, "[]"s, "[1]"s, "[{}"s, swelling + ']'})
+    EXPECT_EQ(with_time(added, payload).substr(0, 20), "unchanged");
 }
 
 TEST(AddedTime, EachFormat_HasItsUnit_AndNamesAreEscaped) {

@@ -5,6 +5,8 @@
 
 #include "forwarder/clients/point_encoder.h"
 #include "forwarder/encoding/compression.h"
+#include "forwarder/encoding/dropped_file.h"
+#include "forwarder/encoding/topic_subject.h"
 #include "forwarder/settings/config_table.h"
 #include "forwarder/targets/http/request_builder.h"
 #include "tests/forwarder/delivered.h"
@@ -37,7 +39,7 @@ DueRecord reading(std::string_view payload, const std::string& subject = "barn.7
 // Without the line feed; or else "REASON: WORDS".
 std::string point_of(const DueRecord& record, const std::string& table = "") {
   const auto encoder = encoder_of(table);
-  if (!encoder->takes(record.envelope.payload)) return "no JSON";
+  if (!encoder->takes(record.envelope, record.envelope.payload)) return "unchanged";
   Bytes out;
   const auto rejection = encoder->append({&record, "key"}, record.envelope.payload, out);
   EXPECT_EQ(rejection.has_value(), out.empty());
@@ -62,14 +64,56 @@ TEST(JsonPoints, ByDefault_TheSubjectNamesTheSeries) {
 
 TEST(JsonPoints, Fields_AreFlattenedAndEscaped) {
   const std::pair<std::string, std::string> cases[] = {
-      {R"({"a":{"b":1,"c":{"d":true}},"e":null,"f":false})", "a_b=1,a_c_d=true,f=false"},
+      {R"({"a":{"b":1,"c":{"d":true}},"e":null,"f":false})", "a_b=1,a_c_d_bool=true,f_bool=false"},
       {R"({"a":[1,null,[2,{"b":3}],{},4],"c":5})", "a_0=1,a_2_0=2,a_2_1_b=3,a_4=4,c=5"},
       {R"({"time":1,"":2,"site":3,"_field":4,"a":{"time":5}})", "time_=1,_=2,site_=3,_field_=4,a_time=5"},
       {R"({"a b,c=d":1,"e\\":2,"f\ng":3,"h\\i":4,"\u00b0C":5})", "a\\ b\\,c\\=d=1,e%5C=2,f%0Ag=3,h\\i=4,\u00b0C=5"},
-      {R"({"s":"a\"b\\\nc","t":""})", "s=\"a\\\"b\\\\\nc\",t=\"\""},
-      {R"({"n":123456789012345678901234567890,"m":1e-999})", "n=123456789012345678901234567890,m=1e-999"},
+      {R"({"s":"a\"b\\\nc","t":""})", R"(s_str="a\"b\\\nc",t_str="")"},
+      {R"({"5\" pipe":1})", R"(5\"\ pipe=1)"},
       {"\xef\xbb\xbf{\n \"a\": 1\n}\r\n\0"s, "a=1"}};
   for (const auto& [payload, fields] : cases) EXPECT_EQ(fields_of(payload), fields);
+}
+
+TEST(JsonPoints, EndOfAName_ShowsItsType) {
+  EXPECT_EQ(fields_of(R"({"a":1,"b":"1","c":true,"time":"x"})"), R"(a=1,b_str="1",c_bool=true,time_str="x")");
+  EXPECT_EQ(fields_of(R"({"a":"x","a_str":1,"a_bool":2,"b":{"str":3},"c_bool":"y"})"),
+            R"(a_str="x",a_str_=1,a_bool_=2,b_str_=3,c_bool_str="y")");
+  EXPECT_EQ(point_of(reading(R"({"a":"x","a_str":1})"), "{ tags = { a_str = 'site' } }"),
+            R"(barn,a_str=farm a__str="x",a_str_=1 1790000000123000042)");
+}
+
+TEST(JsonPoints, EveryValueAndWord_BecomesAPoint) {
+  const std::pair<std::string, std::string> cases[] = {
+      {"ON", R"(value=1,value_str="ON")"},
+      {"off\r\n", R"(value=0,value_str="off")"},
+      {"true", "value=1,value_bool=true"},
+      {"\"OFF\"", R"(value=0,value_str="OFF")"},
+      {"online", R"(value_str="online")"},
+      {"1.2.3", R"(value_str="1.2.3")"},
+      {"#ff0000", R"(value_str="#ff0000")"},
+      {"YQ==", R"(value_str="YQ==")"},
+      {"[WARN] low at x=5\"", R"(value_str="[WARN] low at x=5\"")"},
+      {R"("a b=1")", R"(value_str="a b=1")"},
+      {R"([1,{"a":"b c=1"}])", R"(value_0=1,value_1_a_str="b c=1")"},
+      {"null", R"(value_str="null")"},
+      {R"({"a":null})", R"(value_str="{\"a\":null}")"},
+      {R"({"battery":60,"temp":nan,"max":-inf})", R"(battery=60,max_str="-Infinity")"}};
+  for (const auto& [payload, fields] : cases) EXPECT_EQ(fields_of(payload), fields);
+}
+
+TEST(JsonPoints, NumberThatAFloatCannotHold_IsAlsoText) {
+  EXPECT_EQ(fields_of(R"({"a":9007199254740992,"b":-9007199254740993,"c":0.12345678901234567890,"d":1e-999})"),
+            R"(a=9007199254740992,b=-9007199254740993,b_str="-9007199254740993",c=0.12345678901234567890,d=1e-999)");
+  EXPECT_EQ(fields_of("8944501234567890123"), R"(value=8944501234567890123,value_str="8944501234567890123")");
+  EXPECT_EQ(fields_of(R"({"a":-1e309,"b":1e99999999999})"), R"(a_str="-1e309",b_str="1e99999999999")");
+}
+
+TEST(JsonPoints, TagsHaveTheSpellingOfTopicsAndKeys_AndTheMeasurementKeepsItsOwn) {
+  DueRecord record = reading(R"({"No. 1":"x","a_b":2,"t":nan})", subject_of_topic("my home/Tank 1.2"));
+  record.envelope.headers.push_back({std::string(kFromTopicHeader), "1"});
+  EXPECT_EQ(point_of(record, "{ tags = { n = 'field:No. 1', none = 'field:a.b', site = 'site', tank = '{2}' } }"),
+            R"(my%20home,n=x,site=farm,tank=Tank\ 1.2 a_b=2 1790000000123000042)");
+  EXPECT_TRUE(point_of(record, "{ measurement = 'file' }").starts_with("file,"));
 }
 
 TEST(JsonPoints, MessageThatGivesNoWholePoint_IsRejectedWithTheCause) {
@@ -78,22 +122,29 @@ TEST(JsonPoints, MessageThatGivesNoWholePoint_IsRejectedWithTheCause) {
     many += "\"f" + std::to_string(i) + "\":1,";
     swelling += ",0";
   }
-  const std::pair<std::string, std::string> cases[] = {{"{}", "field_missing: a point needs a field"},
-                                                       {R"({"a":null,"b":[]})", "field_missing: a point needs a field"},
-                                                       {R"({"a":1,"b":NaN})", "not_json: NaN at byte 11"},
+  const std::pair<std::string, std::string> cases[] = {{R"({"a":1,"b")", "not_json: the JSON ends unexpectedly"},
+                                                       {R"([{"a":1},)", "not_json: "},
+                                                       {"\x08\x96\x01", "unencodable: "},
                                                        {"{\"a\":1}\n{\"a\":2}", "not_json: more data follows"},
-                                                       {"021", "not_json: "},
-                                                       {R"({"a":1,"b":-1e309})", "field_absurd_number: the field `b`"},
-                                                       {R"({"a":1e99999999999})", "field_absurd_number: "},
                                                        {R"({"a":{"b":1},"a_b":2})", "field_repeated: the field `a_b`"},
                                                        {many + "\"f99\":2}", "field_repeated: the field `f99`"},
                                                        {swelling + "]}", "oversize: "}};
   for (const auto& [payload, start] : cases) EXPECT_TRUE(fields_of(payload).starts_with(start)) << fields_of(payload);
+  DueRecord file = reading("Time,Level\n10:00,7\n");
+  file.envelope.headers.push_back({std::string(kModifiedHeader), "1"});
+  EXPECT_TRUE(point_of(file).ends_with("set the source's `split`")) << point_of(file);
 }
 
 TEST(JsonPoints, LineProtocol_IsNotTaken) {
-  for (const char* line : {"m a=1", "1 a=1 5", "{m} a=1", "{m a=\"}\"", "{m a=1\n # }", "# {}", "", "[1]", "ON"})
-    EXPECT_EQ(fields_of(line), "no JSON") << line;
+  for (const char* line : {"m a=1", "1 a=1 5", "{m} a=1", "{m a=\"}\"", "{m a=1\n # }", "# {}", "", "\n",
+                           "m\\ n  a\\ b=1", "\"m\" a=\"b\"", "[m a=1\n#]", "#DML\nm a=1"})
+    EXPECT_EQ(fields_of(line), "unchanged") << line;
+  DueRecord posted = reading("ON", "write");
+  EXPECT_EQ(point_of(posted), "unchanged");
+  posted.envelope.subject = "plc.write";
+  EXPECT_NE(point_of(posted), "unchanged");
+  posted.envelope.headers.push_back({std::string(kPathHeader), "/plc/write?db=d"});
+  EXPECT_EQ(point_of(posted), "unchanged");
 }
 
 TEST(JsonPoints, RecordsWithOneTimestamp_GetDifferentTimes_AlsoAcrossRestarts) {
@@ -117,7 +168,7 @@ TEST(JsonPoints, Table_ChoosesTheSeries_WhichKeepsTheSiteUnlessTheMessageHasATim
   EXPECT_EQ(point_of(record, "{ measurement = 'field:type', " + tags + " }"),
             "air,id=a\\ b,pen=7,site=farm t=21,ts=1790000001 1790000000123000042");
   EXPECT_EQ(point_of(record, "{ measurement = 'my air', time = 'field:ts', " + tags + " }"),
-            "my\\ air,id=a\\ b,pen=7 type=\"air\",t=21 1790000001000000000");
+            "my\\ air,id=a\\ b,pen=7 type_str=\"air\",t=21 1790000001000000000");
   EXPECT_EQ(point_of(reading("1"), "{ tags = { site = '{2}' } }"),
             "barn,site=7,site_=farm value=1 1790000000123000042");
   EXPECT_EQ(point_of(reading("1"), "{ tags = { at = 'site' } }"), "barn,at=farm value=1 1790000000123000042");
@@ -166,12 +217,12 @@ TEST(JsonPoints, ShareRequestsInNanoseconds_ApartFromLinesAndRejectedRecords) {
   options.points = encoder_of("{ tags = {} }");
   const RequestBuilder builder(options);
   const DueRecord first = reading("1", "m", 1), second = reading("{\n\"a\":2}", "m", 2);
-  const DueRecord line = reading("m a=3"), empty = reading("{}");
-  const std::vector<Delivery> all{{&first, "a"}, {&second, "b"}, {&line, "c"}, {&empty, "d"}};
+  const DueRecord line = reading("m a=3"), broken = reading("{,}");
+  const std::vector<Delivery> all{{&first, "a"}, {&second, "b"}, {&line, "c"}, {&broken, "d"}};
   EXPECT_TRUE(builder.batch_key(all[0]) && builder.batch_key(all[0]) == builder.batch_key(all[1]));
   EXPECT_NE(builder.batch_key(all[0]), builder.batch_key(all[2]));
   EXPECT_FALSE(builder.batch_key(all[3]) || builder.build({&all[3], 1}));
-  EXPECT_EQ(builder.rejection(all[3]).reason, Reason::field_missing);
+  EXPECT_EQ(builder.rejection(all[3]).reason, Reason::not_json);
   const auto sent = [&](std::span<const Delivery> records) {
     const BuiltRequest request = builder.build(records).value_or(BuiltRequest());
     return request.url + ' ' + std::string(as_text(request.body.value_or(Bytes())));

@@ -4,6 +4,7 @@
 
 #include <tuple>
 
+#include "forwarder/encoding/topic_subject.h"
 #include "tests/forwarder/targets/sql/sql_scene.h"
 
 namespace holdfast {
@@ -422,6 +423,38 @@ TEST_P(SqlValues, JsonColumnThatPrivilegesHide_IsReportedUntilItsTypeIsDeclared)
     EXPECT_EQ(std::ranges::any_of(target->retention().findings(), is_advice), type.empty());
   }
   EXPECT_EQ(scene->query("SELECT v FROM @hidden"), "21.5\n\"21.5\"\n");
+}
+
+TEST_P(SqlValues, BooleanOrLongWholeNumber_IsNoQuantity) {
+  for (const char* type : {"decimal(6,2)", "double precision"}) {
+    use(type, {ColumnSource::field});
+    EXPECT_EQ(stored_json("false"), kRefused) << type;
+  }
+  EXPECT_EQ(stored_json("8944501234567890123"), kRefused);
+  EXPECT_NE(advice().find("allow_rounding"), std::string::npos) << advice();
+  EXPECT_EQ(std::stod(stored_json("6.02214076e23")), 6.02214076e23);
+  use("boolean", {ColumnSource::field});
+  EXPECT_EQ(stored_json("false"), scene->postgres() ? "f" : "0");
+}
+
+TEST_P(SqlValues, WideRow_WithDottedKeysAndATopicsWord_IsStored) {
+  constexpr int kColumns = 400;
+  SqlColumn tank = column_of("tank", ColumnSource::from_template);
+  tank.text_template = SubjectTemplate::parse("{2}").value_or(SubjectTemplate());
+  std::vector<SqlColumn> columns{tank};
+  std::string payload;
+  for (int i = 0; i < kColumns; ++i) {
+    columns.push_back(field_column(fmt::format("Max. {}", i)));
+    columns.back().name = fmt::format("c{}", i);
+    columns.back().type = "integer";
+    payload += fmt::format(R"({}"Max. {}":{})", i == 0 ? '{' : ',', i, 2 * i);
+  }
+  scene->options.tables = {scene->table("rows", SqlMode::append, columns)};
+  scene->create();
+  DueRecord record = made_record(1, payload + '}', subject_of_topic("home/Tank 1.2"));
+  record.envelope.headers.push_back({std::string(kFromTopicHeader), "1"});
+  EXPECT_EQ(deliver(*scene->target(), {record}).kinds(), Kinds{delivered});
+  EXPECT_EQ(ask("SELECT tank FROM " + scene->name("rows") + " WHERE c1 = 2 AND c399 = 798"), "Tank 1.2");
 }
 
 TEST_P(SqlValues, ObjectOrArray_FitsJsonAndText_AndIsExplainedElsewhere) {

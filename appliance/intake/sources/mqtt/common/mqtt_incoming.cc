@@ -15,6 +15,7 @@ namespace {
 bool is_dropped_property(const Header& header) {
   return equal_ignoring_case(header.name, kClientHeader) || equal_ignoring_case(header.name, kPathHeader) ||
          equal_ignoring_case(header.name, kMqttRetainHeader) || equal_ignoring_case(header.name, kMqttExpiryHeader) ||
+         equal_ignoring_case(header.name, kFromTopicHeader) ||
          (header.value.empty() && equal_ignoring_case(header.name, kIdempotencyKeyHeader));
 }
 
@@ -40,6 +41,8 @@ Incoming incoming_of(MqttPublish publish, const std::string& source, std::string
   if (!client.empty()) envelope.headers.push_back({std::string(kClientHeader), std::string(client)});
   if (find_header(envelope, kIdempotencyKeyHeader))
     envelope.headers.push_back({std::string(kPathHeader), path_of_topic(publish.topic)});
+  if (envelope.subject.find_first_of("%/") != std::string::npos)
+    envelope.headers.push_back({std::string(kFromTopicHeader), "1"});
   if (publish.retain) envelope.headers.push_back({std::string(kMqttRetainHeader), "1"});
   if (lifetime) envelope.headers.push_back({std::string(kMqttExpiryHeader), std::to_string(*lifetime)});
   if (publish.oversize) {

@@ -184,7 +184,8 @@ TEST_F(Subscriber, Message_KeepsItsTopicPayloadAndProperties) {
   EXPECT_EQ(message.source, "site");
   EXPECT_EQ(message.subject, "sensors.pump%207.v1//2");
   EXPECT_EQ(as_text(message.payload), std::string_view("a\0b", 3));
-  EXPECT_EQ(message.headers, (std::vector<Header>{{"Content-Type", "text/plain"}, {"Unit", "bar"}}));
+  EXPECT_EQ(message.headers,
+            (std::vector<Header>{{"Content-Type", "text/plain"}, {"Unit", "bar"}, {"Holdfast-From-Topic", "1"}}));
 }
 
 TEST_F(Subscriber, Key_IsTheIdempotencyKeyWithItsTopic_OrElseGenerated) {
