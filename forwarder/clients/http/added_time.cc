@@ -11,6 +11,7 @@
 #include "forwarder/encoding/json_text.h"
 #include "forwarder/encoding/utc_time.h"
 #include "forwarder/settings/config_table.h"
+#include "spool/base/byte_scan.h"
 #include "spool/record/identity.h"
 #include "spool/record/non_finite.h"
 
@@ -21,6 +22,14 @@ constexpr std::string_view kBeforeBareNumber = R"({"value":)";
 
 // Each element of an array gains a time, so a small message could become a huge one.
 constexpr std::size_t kMostArrayGrowth = std::size_t{16} << 20;
+
+// Without the quotes. The result may point into `buffer`.
+std::string_view as_json_name(std::string_view subject, std::string& buffer) {
+  if (!any_byte(subject, [](std::uint8_t c) { return c < ' ' || c > '~' || c == '"' || c == '\\'; })) return subject;
+  append_json_escaped(buffer, is_utf8(subject) ? std::string(subject) : escape_component(subject),
+                      JsonEscapes::shortest);
+  return buffer;
+}
 
 void put_text(Bytes& out, std::string_view text) {
   const ByteView bytes = as_bytes(text);
@@ -84,14 +93,10 @@ bool AddedTime::is_dated(const JsonView& json, const JsonField& object) const {
 void AddedTime::append_dated(const Envelope& envelope, std::string_view value, Bytes& out) const {
   const std::int64_t ns_since_1970 = envelope.origin.timestamp_ns;
   const bool wraps = !wrap_.empty(), is_number = value.front() != '{';
-  std::string before_number;
-  if (is_number && wraps && !envelope.subject.empty()) {
-    const std::string& subject = envelope.subject;
-    before_number =
-        '{' + json_quoted(is_utf8(subject) ? subject : escape_component(subject), JsonEscapes::shortest) + ':';
-  }
+  std::string escaped;
+  const std::string_view subject = is_number && wraps ? as_json_name(envelope.subject, escaped) : "";
   const std::size_t start = out.size();
-  out.resize(start + value.size() + most_added_bytes() + before_number.size());
+  out.resize(start + value.size() + most_added_bytes() + subject.size());
   std::uint8_t* end = out.data() + start;
   const auto put = [&end](std::string_view text) { end = std::copy_n(as_bytes(text).data(), text.size(), end); };
   put(before_time_);
@@ -105,7 +110,11 @@ void AddedTime::append_dated(const Envelope& envelope, std::string_view value, B
   put(after_time_);
   const std::size_t shared_brace = wraps ? 0 : 1;
   if (!wraps && (is_number || bare_json_text(value.substr(1)) != "}")) *end++ = ',';
-  if (is_number) put(before_number.empty() ? kBeforeBareNumber.substr(shared_brace) : before_number);
+  if (is_number) {
+    put(wraps ? "{\"" : "\"");
+    put(subject.empty() ? "value" : subject);
+    put("\":");
+  }
   put(value.substr(is_number ? 0 : shared_brace));
   if (is_number) *end++ = '}';
   if (wraps) *end++ = '}';

@@ -26,11 +26,13 @@ constexpr std::size_t kMostPointBytes = std::size_t{64} << 20;
 // The names so far. Most points have few, which need no allocation.
 class FieldNames {
  public:
-  // Of the name in `text` from `begin` on. False if it is there already.
+  // Of the name in `text` from `begin` on, which is not empty. False if it is there already.
   bool add(const std::string& text, std::size_t begin) {
     const std::size_t size = text.size() - begin;
     const char* const data = text.data();
-    for (const Span *one = few_.data(), *end = one + count_; one != end; ++one) {
+    const std::uint64_t bit = std::uint64_t{1} << ((size + (5 * std::size_t{as_bytes(text)[begin + (size / 2)]})) % 64);
+    const bool may_be_known = (std::exchange(seen_bits_, seen_bits_ | bit) & bit) != 0;
+    for (const Span *one = few_.data(), *end = one + count_; may_be_known && one != end; ++one) {
       if (one->size == size && std::char_traits<char>::compare(data + one->begin, data + begin, size) == 0)
         return false;
     }
@@ -48,6 +50,7 @@ class FieldNames {
   };
   std::array<Span, 32> few_{};
   std::size_t count_ = 0;
+  std::uint64_t seen_bits_ = 0;  // a Bloom filter, which spares most searches
   std::optional<std::unordered_set<std::string>> others_;
 };
 
@@ -63,8 +66,11 @@ bool is_large_whole_number(std::string_view number) {
 }
 
 bool overflows_float(std::string_view number) {
-  constexpr std::size_t kSurelyFiniteDigits = 300;
-  if (number.size() < kSurelyFiniteDigits && std::ranges::none_of(number, [](char c) { return c > '9'; })) return false;
+  constexpr std::size_t kSurelyFiniteDigits = 200;
+  // Such a number has hundreds of digits, or an exponent of three.
+  if (number.size() < kSurelyFiniteDigits &&
+      (number.size() < 5 || std::ranges::none_of(number, [](char c) { return c > '9'; })))
+    return false;
   return std::isinf(std::strtod(std::string(number).c_str(), nullptr));
 }
 
@@ -80,16 +86,14 @@ class FieldWriter {
 
   // Takes the payload's values in their order.
   bool add(const JsonField& field) {
-    if (field.depth > 0) name_member(field);
+    if (field.depth > 0) name_ = name_of(field);
     if (field.is_container()) {
-      if (field.depth == 0 && field.type == JsonType::object) return true;
-      levels_.resize(field.depth + 1);
-      levels_.back() = {name_.append(1, '_').size(), 0};
+      if (field.depth > 0 || field.type == JsonType::array) open(field.depth);
       return true;
     }
     if (field.type == JsonType::null || std::ranges::count(rules_.omitted, field.text.data()) > 0) return true;
     if (field.type == JsonType::number) return add_number(field.text);
-    const std::string_view text = field.type == JsonType::string ? field.decoded_string(buffer_) : field.text;
+    const std::string_view text = field.type == JsonType::string ? field.decoded_string(text_buffer_) : field.text;
     if (field.depth == 0 && !add_state(text)) return false;
     return field.type == JsonType::string ? add_text(text) : add_plain(kBooleanSuffix, text);
   }
@@ -105,18 +109,24 @@ class FieldWriter {
 
   // Of an open object or array.
   struct Level {
-    std::size_t prefix = 0;  // the part of name_ that its members share
+    std::size_t prefix = 0;  // the part of path_ that its members share
     std::size_t index = 0;
   };
 
-  void name_member(const JsonField& field) {
-    const bool is_element = field.name.empty();
-    name_.resize(field.depth == 1 && !is_element ? 0 : levels_[field.depth - 1].prefix);
-    if (is_element) {
-      name_.append(std::to_string(levels_[field.depth - 1].index++));
-    } else {
-      name_.append(field.decoded_name(buffer_));
-    }
+  void open(std::size_t depth) {
+    if (name_.data() != path_.data()) path_ = name_;
+    path_.push_back('_');
+    levels_.resize(depth + 1);
+    levels_.back() = {path_.size(), 0};
+  }
+
+  // Nested names are joined with '_'.
+  std::string_view name_of(const JsonField& field) {
+    if (field.depth == 1 && !field.name.empty()) return field.decoded_name(name_buffer_);
+    Level& level = levels_[field.depth - 1];
+    path_.erase(level.prefix);
+    if (field.name.empty()) return path_.append(std::to_string(level.index++));
+    return path_.append(field.decoded_name(name_buffer_));
   }
 
   // VictoriaMetrics stores only numbers.
@@ -146,39 +156,45 @@ class FieldWriter {
     return is_added;
   }
 
-  bool is_name_taken(bool is_number) const {
-    const std::string_view name = name_;
-    if (is_number && (is_reserved_point_key(name) || name.ends_with(kTextSuffix) || name.ends_with(kBooleanSuffix)))
+  bool is_name_taken(std::string_view name, std::string_view suffix) const {
+    if (suffix.empty() &&
+        (is_reserved_point_key(name) || name.ends_with(kTextSuffix) || name.ends_with(kBooleanSuffix)))
       return true;
-    return std::ranges::find(rules_.tags, name) != rules_.tags.end();
+    for (const std::string& tag : rules_.tags) {
+      if (tag.size() == name.size() + suffix.size() && tag.starts_with(name) && tag.ends_with(suffix)) return true;
+    }
+    return false;
   }
 
   // Writes up to the equals sign. An added '_' goes before the suffix, so that the end of a name always shows its type.
   bool begin_field(std::string_view suffix) {
-    const std::size_t plain_size = name_.size();
-    if (!suffix.empty()) name_.append(suffix);
-    while (is_name_taken(suffix.empty())) name_.insert(name_.size() - suffix.size(), 1, '_');
+    std::string_view name = name_;
+    while (is_name_taken(name, suffix)) name = renamed_ = std::string(name) + '_';
     if (!is_empty()) out_.push_back(',');
     const std::size_t begin = out_.size();
-    append_point_name(out_, name_, PointName::field);
-    if (name_.size() != plain_size) name_.resize(plain_size);
-    if (!names_.add(out_, begin)) {
-      constexpr std::size_t kMostQuoted = 100;
-      rejection = rejected(Reason::field_repeated, "the field `" + out_.substr(begin, kMostQuoted) +
-                                                       "` would occur twice in the point; rename one of the two");
-    } else if (out_.size() - start_ > most_bytes_) {
-      rejection =
-          rejected(Reason::oversize, "the point would exceed 64 times the payload, or 64 MiB; shorten the names");
-    }
+    append_point_name(out_, name, PointName::field);
+    if (!suffix.empty()) out_.append(suffix);
+    if (!names_.add(out_, begin) || out_.size() - start_ > most_bytes_) return reject(begin);
     out_.push_back('=');
-    return !rejection;
+    return true;
+  }
+
+  // The field's name is in `out_` from `begin` on.
+  bool reject(std::size_t begin) {
+    constexpr std::size_t kMostQuoted = 100;
+    rejection =
+        out_.size() - start_ > most_bytes_
+            ? rejected(Reason::oversize, "the point would exceed 64 times the payload, or 64 MiB; shorten the names")
+            : rejected(Reason::field_repeated, "the field `" + out_.substr(begin, kMostQuoted) +
+                                                   "` would occur twice in the point; rename one of the two");
+    return false;
   }
 
   std::string& out_;
   const PointFieldRules& rules_;
   const std::size_t start_, most_bytes_;
-  std::string name_{kBareName};  // nested names are joined with '_', and none is escaped
-  std::string buffer_;
+  std::string_view name_ = kBareName;  // of the present value, without escapes
+  std::string path_, renamed_, name_buffer_, text_buffer_;
   std::vector<Level> levels_;  // by depth; an outermost object needs none
   FieldNames names_;
 };

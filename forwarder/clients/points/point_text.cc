@@ -2,6 +2,7 @@
 
 #include <fmt/format.h>
 
+#include <algorithm>
 #include <array>
 
 #include "crypto/text.h"
@@ -17,19 +18,10 @@ constexpr std::array<bool, 256> kIsPlainInPoint = [] {
 
 bool is_plain_in_point(std::string_view text) {
   const bool* const plain = kIsPlainInPoint.data();
-  for (const char c : text) {
-    if (!plain[static_cast<std::uint8_t>(c)]) return false;
-  }
-  return true;
+  return std::all_of(text.begin(), text.end(), [plain](char c) { return plain[static_cast<std::uint8_t>(c)]; });
 }
 
-}  // namespace
-
-void append_point_name(std::string& out, std::string_view name, PointName type) {
-  if (is_plain_in_point(name)) {
-    out.append(name.data(), name.size());
-    return;
-  }
+[[gnu::noinline]] void append_escaped_point_name(std::string& out, std::string_view name, PointName type) {
   const bool is_text = is_utf8(name);
   for (std::size_t at = 0; at < name.size(); ++at) {
     const auto c = static_cast<std::uint8_t>(name[at]);
@@ -44,6 +36,13 @@ void append_point_name(std::string& out, std::string_view name, PointName type) 
       out.push_back('\\');
     out.push_back(name[at]);
   }
+}
+
+}  // namespace
+
+void append_point_name(std::string& out, std::string_view name, PointName type) {
+  if (!is_plain_in_point(name)) return append_escaped_point_name(out, name, type);
+  out.append(name.data(), name.size());
 }
 
 void append_point_string(std::string& out, std::string_view text) {
