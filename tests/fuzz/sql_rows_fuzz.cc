@@ -18,7 +18,7 @@ extern "C" int LLVMFuzzerTestOneInput(const std::uint8_t* data, std::size_t size
   Envelope envelope;
   envelope.payload.assign(data, data + size);
   for (const FieldPath& path : {FieldPath(), FieldPath{"r", {"r"}}}) {
-    const auto found = sql_items(path, envelope);
+    const auto found = sql_items(path, envelope, PayloadView(envelope.payload));
     const auto* items = std::get_if<std::vector<SqlItem>>(&found);
     if (items == nullptr) continue;
     std::set<std::string> keys;

@@ -53,15 +53,49 @@ Outcome remote_write_2_unsupported() {
                      "does store them, set expect = { body = \"*\" }");
 }
 
+// The points that were encoded to find the records' batch keys, until their first request.
+class EncodedPoints {
+ public:
+  // Call it for each record of the window, in order.
+  std::optional<std::string> batch_key(const RequestBuilder& builder, const Delivery& delivery) {
+    constexpr std::size_t kUsualGrowth = 256;
+    Bytes point;
+    auto key = builder.batch_key(delivery, point);
+    // Nested names can make a point far larger than what its record costs in the window.
+    if (!point.empty() && point.size() <= (2 * delivery.record->envelope.payload.size()) + kUsualGrowth) {
+      by_place_.resize(records_);
+      by_place_.push_back(std::move(point));
+    }
+    ++records_;
+    return key;
+  }
+
+  // Empty unless each of these records has one.
+  Bytes take(std::span<const std::size_t> places) {
+    Bytes points;
+    for (const std::size_t place : places) {
+      if (place >= by_place_.size() || by_place_[place].empty()) return {};
+      const Bytes point = std::exchange(by_place_[place], {});
+      points.insert(points.end(), point.begin(), point.end());
+    }
+    return points;
+  }
+
+ private:
+  std::vector<Bytes> by_place_;
+  std::size_t records_ = 0;
+};
+
 }  // namespace
 
 class HttpTarget::Round : public RequestLoop {
  public:
-  Round(HttpTarget& target, const HttpSecrets& secrets, std::span<const Delivery> window, const Report& report)
+  Round(HttpTarget& target, const HttpSecrets& secrets, EncodedPoints& points, std::span<const Delivery> window,
+        const Report& report)
       : RequestLoop(target, window, report,
                     {.in_flight = target.options_.client.window,
                      .batch = target.options_.batch,
-                     .batch_key = [&target](const Delivery& one) { return target.builder_.batch_key(one); },
+                     .batch_key = [&](const Delivery& one) { return points.batch_key(target.builder_, one); },
                      .keep_order = target.keeps_order_,
                      .size_limit = &target.size_limit_,
                      .pace = target.pace_ ? &*target.pace_ : nullptr}),
@@ -71,7 +105,8 @@ class HttpTarget::Round : public RequestLoop {
         token_(target.token_),
         client_(target.client_),
         bulk_(target.bulk_),
-        secrets_(secrets) {}
+        secrets_(secrets),
+        points_(points) {}
 
  private:
   struct OpenRequest {
@@ -100,6 +135,7 @@ class HttpTarget::Round : public RequestLoop {
   HttpClient& client_;
   BulkRetries& bulk_;
   const HttpSecrets& secrets_;
+  EncodedPoints& points_;
   const std::vector<int> whole_body_statuses_ = statuses_judged_by_body(options_);
   std::map<std::size_t, JsonForm> earlier_forms_;     // by place
   std::set<std::size_t> reauthorized_;                // places that were sent again after a 401
@@ -120,7 +156,7 @@ HttpTarget::Round::RequestOrOutcome HttpTarget::Round::request(const Places& pla
     built = builder_.build({&reduced, 1});
     if (built && !built->body) built->body = std::move(rest->envelope.payload);
   } else {
-    built = builder_.build(records, form_at(places.front()));
+    built = builder_.build(records, form_at(places.front()), points_.take(places));
   }
   if (!built) return builder_.rejection(records.front());
   for (const Delivery& one : records) {
@@ -296,7 +332,8 @@ Result<void> HttpTarget::deliver(std::span<const Delivery> window, const Report&
       return hold.error();
     }
   }
-  Result<void> result = Round(*this, *secrets, window, report).run(client_);
+  EncodedPoints points;
+  Result<void> result = Round(*this, *secrets, points, window, report).run(client_);
   if (!result.ok()) interrupted_ = false;
   return result;
 }

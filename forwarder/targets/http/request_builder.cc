@@ -192,13 +192,12 @@ std::vector<Header> RequestBuilder::kept_headers(const Envelope& envelope) const
   return kept;
 }
 
-std::optional<std::string> RequestBuilder::batch_key(const Delivery& delivery) const {
+std::optional<std::string> RequestBuilder::batch_key(const Delivery& delivery, Bytes& point) const {
   const Envelope& envelope = delivery.record->envelope;
   const Form form = form_of(envelope);
   if (form == Form::no_body || form == Form::payload) return std::nullopt;
   // A record that gives no point must be rejected alone.
-  if (Bytes point; form == Form::point && options_.points->append(delivery, envelope.payload, point))
-    return std::nullopt;
+  if (form == Form::point && options_.points->append(delivery, envelope.payload, point)) return std::nullopt;
   const char* const mark = form == Form::point ? " " : "";         // their URL may differ from that of lines
   const std::string& site = delivery.record->site(options_.site);  // a request has one Holdfast-Site
   const bool varies = url_.has_variables() || options_.relay || !options_.keep_headers.empty();
@@ -231,7 +230,8 @@ std::vector<Header> RequestBuilder::record_headers(std::span<const Delivery> rec
   return own;
 }
 
-std::optional<BuiltRequest> RequestBuilder::build(std::span<const Delivery> records, JsonForm json) const {
+std::optional<BuiltRequest> RequestBuilder::build(std::span<const Delivery> records, JsonForm json,
+                                                  Bytes points) const {
   const Envelope& envelope = records.front().record->envelope;
   const Form form = form_of(envelope);
   auto url = url_.expand(records.front(), options_.site);
@@ -251,10 +251,10 @@ std::optional<BuiltRequest> RequestBuilder::build(std::span<const Delivery> reco
   if (form == Form::point || is_point(envelope, decoded)) {
     request.url = without_influx_precision(request.url);
     std::erase_if(request.headers, [](const Header& header) { return equal_ignoring_case(header.name, kContentType); });
-    Bytes& points = request.body.emplace();
-    for (const Delivery& one : records) {
+    for (const Delivery& one : points.empty() ? records : records.first(0)) {
       if (options_.points->append(one, decodes ? decoded : one.record->envelope.payload, points)) return std::nullopt;
     }
+    request.body = std::move(points);
   } else if (may_change) {
     request.body = payload_with_times(options_, envelope, decodes ? decoded : envelope.payload, request.url);
   }

@@ -29,10 +29,13 @@ class RequestBuilder {
   // `options` must outlive the builder, and its URL must be a valid template.
   explicit RequestBuilder(const HttpTargetOptions& options);
 
-  // Records can share a request if they have the same batch key. Nothing: the record goes alone.
-  std::optional<std::string> batch_key(const Delivery& delivery) const;
+  // Records can share a request if they have the same batch key. Nothing: the record goes alone. If it becomes a
+  // point, that is appended to `point`, so that it need not be encoded again.
+  std::optional<std::string> batch_key(const Delivery& delivery, Bytes& point) const;
   // For one record, or several with the same batch key. Nothing if no request can carry the one record.
-  std::optional<BuiltRequest> build(std::span<const Delivery> records, JsonForm json = JsonForm::current) const;
+  // `points` is empty, or has what batch_key() gave for each of the records.
+  std::optional<BuiltRequest> build(std::span<const Delivery> records, JsonForm json = JsonForm::current,
+                                    Bytes points = {}) const;
   // Why build() returns nothing for this record.
   Outcome rejection(const Delivery& delivery) const;
 

@@ -233,7 +233,7 @@ TEST_F(InfluxDb, CertifyAsksForAPayload_AndABadLineIsQuarantined) {
   EXPECT_EQ(certified.code, 75) << certified;
   EXPECT_TRUE(contains(certified.property("delivery")["reason"].text(), "--payload"));
   run(target);
-  publish("malformed");
+  publish("m v=malformed");
   expect_quarantine_after("m v=21.5 1", {"rejected"});
   EXPECT_TRUE(contains(request("GET", "/query?db=d&q=SELECT+v+FROM+m").body, "21.5"));
 }

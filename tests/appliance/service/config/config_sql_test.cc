@@ -378,8 +378,9 @@ const BadFile kBadFiles[] = {
      "h.toml:31: target.table.version_column: requires mode \"upsert\" (mode: line 29)\n"},
     {"Source", "\"field:amount\"", "\"body:amount\"",
      "h.toml:23: target.table.columns.amount: must be \"payload\", \"payload:text\", \"field:PATH\", \"header:NAME\", "
-     "\"key\", \"subject\", \"site\", \"source\", \"stream\", \"stream_sequence\", \"timestamp\", \"timestamp_ns\", "
-     "\"spool_sequence\", \"accepted_at\", \"clock\", \"priority\", \"item\", \"item:PATH\", \"item_key\" "
+     "\"key\", \"subject\", \"site\", \"source\", \"file\", \"stream\", \"stream_sequence\", \"timestamp\", "
+     "\"timestamp_ns\", \"spool_sequence\", \"accepted_at\", \"clock\", \"priority\", \"item\", \"item:PATH\", "
+     "\"item_key\" "
      "or a subject token like \"{2}\"\n"},
     {"TokenZero", "\"field:amount\"", "\"{0}\"",
      "h.toml:23: target.table.columns.amount: has an unknown variable; use {1} to {99} for a subject token, {subject}, "

@@ -219,9 +219,12 @@ TEST(JsonPoints, ShareRequestsInNanoseconds_ApartFromLinesAndRejectedRecords) {
   const DueRecord first = reading("1", "m", 1), second = reading("{\n\"a\":2}", "m", 2);
   const DueRecord line = reading("m a=3"), broken = reading("{,}");
   const std::vector<Delivery> all{{&first, "a"}, {&second, "b"}, {&line, "c"}, {&broken, "d"}};
-  EXPECT_TRUE(builder.batch_key(all[0]) && builder.batch_key(all[0]) == builder.batch_key(all[1]));
-  EXPECT_NE(builder.batch_key(all[0]), builder.batch_key(all[2]));
-  EXPECT_FALSE(builder.batch_key(all[3]) || builder.build({&all[3], 1}));
+  Bytes points;
+  const auto key = builder.batch_key(all[0], points);
+  EXPECT_TRUE(key && key == builder.batch_key(all[1], points));
+  EXPECT_NE(key, builder.batch_key(all[2], points));
+  EXPECT_FALSE(builder.batch_key(all[3], points) || builder.build({&all[3], 1}));
+  EXPECT_EQ(builder.build({all.data(), 2}).value_or(BuiltRequest()).body, points);
   EXPECT_EQ(builder.rejection(all[3]).reason, Reason::not_json);
   const auto sent = [&](std::span<const Delivery> records) {
     const BuiltRequest request = builder.build(records).value_or(BuiltRequest());
