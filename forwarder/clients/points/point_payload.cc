@@ -45,7 +45,7 @@ bool was_posted_as_lines(const Envelope& envelope) {
 bool becomes_point(const Envelope& envelope, ByteView payload) {
   const std::string_view text = bare_json_text(as_text(payload));
   if (has_shape_of_object_or_number(text) && !ends_in_comment(text)) return true;
-  return !text.empty() && !may_be_line_protocol(text) && !was_posted_as_lines(envelope);
+  return !text.empty() && !may_be_line_protocol(text) && !was_posted_as_lines(envelope) && !payload_is_query(envelope);
 }
 
 }  // namespace holdfast
