@@ -54,43 +54,31 @@ def copy_tree(source: Path, destination: Path) -> None:
 class Outcome:
     status: int
     output: str
+    errors: str
 
     def json(self) -> Json:
         return dict(json.loads(self.output))
 
 
-class Host(ABC):
+class Service(ABC):
+    """A device's or a gateway's program. Its output goes to `log`, and it has `control.sock`, both in `directory`."""
+
     service_command: str
 
-    def __init__(self, name: str, program: Path, directory: Path, clock: HostClock, cleanup: ExitStack) -> None:
+    def __init__(self, name: str, program: Path, directory: Path, cleanup: ExitStack) -> None:
         self.name = name
         self.program = program
         self.directory = directory
-        self.state = directory / "state"
-        self.clock = clock
         self.process: subprocess.Popen[bytes] | None = None
-        self.alerts_seen: dict[str, str] = {}  # the text for each code
-        self.reloads = 0
-        self.state.mkdir(mode=0o700)
         cleanup.callback(self.kill)
 
     @abstractmethod
-    def configuration(self) -> str:
-        """Returns the text of the configuration file."""
+    def environment(self) -> dict[str, str]:
+        """Names the configuration file, among others."""
 
     @abstractmethod
     def is_listening(self, status: Json) -> bool:
         """Whether a service with this status has finished starting."""
-
-    def environment(self) -> dict[str, str]:
-        return {**self.clock.environment, "HOLDFAST_CONFIG": str(self.directory / "holdfast.toml")}
-
-    def configure(self) -> None:
-        """Writes the configuration, and reloads a running service."""
-        control = f'[control]\nsocket = "{self.directory}/control.sock"\n'
-        (self.directory / "holdfast.toml").write_text(self.configuration() + control)
-        if self.process:
-            self.run("reload")
 
     def run(self, *arguments: str | Path, allow: Collection[int] = ()) -> Outcome:
         """Runs a command, which must exit with 0 or a status in `allow`."""
@@ -108,7 +96,7 @@ class Host(ABC):
             log.write(f"$ {text}")
         if done.returncode != 0 and done.returncode not in allow:
             raise OSError(f"{self.name}: {text}")
-        return Outcome(done.returncode, done.stdout)
+        return Outcome(done.returncode, done.stdout, done.stderr)
 
     def start(self) -> None:
         if self.process:
@@ -144,18 +132,49 @@ class Host(ABC):
             self.process.wait()
             self.process = None
 
-    def ask_status(self) -> Json:
-        """Asks the running service directly, which is much cheaper than `holdfast status`."""
+    def ask(self, command: str, arguments: Json | None = None) -> Json:
+        """Asks the running service directly, which is much cheaper than running the command."""
         connection = HTTPConnection("localhost")
         with socket.socket(socket.AF_UNIX) as connection.sock:
             connection.sock.settimeout(PATIENCE_S)
             connection.sock.connect(str(self.directory / "control.sock"))
-            connection.request("GET", "/v1/status")
+            path = "/v1/" + command.replace(" ", "/")
+            if arguments is None:
+                connection.request("GET", path)
+            else:
+                connection.request("POST", path, json.dumps(arguments))
             response = connection.getresponse()
             body = response.read()
         if response.status != 200:
-            raise OSError(f"{self.name}: the status request failed: {body!r}")
+            raise OSError(f"{self.name}: the {command} request failed: {body!r}")
         return dict(json.loads(body))
+
+    def ask_status(self) -> Json:
+        return self.ask("status")
+
+
+class Host(Service):
+    def __init__(self, name: str, program: Path, directory: Path, clock: HostClock, cleanup: ExitStack) -> None:
+        super().__init__(name, program, directory, cleanup)
+        self.state = directory / "state"
+        self.clock = clock
+        self.alerts_seen: dict[str, str] = {}  # the text for each code
+        self.reloads = 0
+        self.state.mkdir(mode=0o700)
+
+    @abstractmethod
+    def configuration(self) -> str:
+        """Returns the text of the configuration file."""
+
+    def environment(self) -> dict[str, str]:
+        return {**self.clock.environment, "HOLDFAST_CONFIG": str(self.directory / "holdfast.toml")}
+
+    def configure(self) -> None:
+        """Writes the configuration, and reloads a running service."""
+        control = f'[control]\nsocket = "{self.directory}/control.sock"\n'
+        (self.directory / "holdfast.toml").write_text(self.configuration() + control)
+        if self.process:
+            self.run("reload")
 
     def status(self) -> Json:
         self.check_running()

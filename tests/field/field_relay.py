@@ -72,7 +72,7 @@ class Relay:
         self.clients.discard(client)
 
     def copy(self, client: socket.socket, server: socket.socket) -> None:
-        is_tls = client.recv(1, socket.MSG_PEEK) == TLS_HANDSHAKE_RECORD
+        first_byte = b""  # of the client, which need not speak first
         server_has_sent = False
         sent_since = 0
         poll = select.poll()
@@ -84,9 +84,11 @@ class Relay:
             if not data or self.condition is Condition.DOWN:
                 return
             if not is_reply:
+                first_byte = first_byte or data[:1]
                 sent_since += len(data) if server_has_sent else 0
                 server.sendall(data)
                 continue
+            is_tls = first_byte == TLS_HANDSHAKE_RECORD
             if self.condition is Condition.LOSES_REPLIES and (not is_tls or sent_since > TLS_FINISHED_BYTES):
                 return
             with self.changed:

@@ -4,7 +4,7 @@ import json
 import socket
 import struct
 from abc import ABC, abstractmethod
-from collections.abc import Iterator
+from collections.abc import Collection, Iterator, Sequence
 from contextlib import contextmanager
 from http.client import HTTPConnection, HTTPException
 from io import BufferedReader
@@ -14,7 +14,7 @@ HOST = "127.0.0.1"
 PATIENCE_S = 120  # for any one operation on a heavily loaded machine
 
 
-def http_request(port: int, path: str, body: bytes | None = None) -> bytes:
+def http_request(port: int, path: str, body: bytes | None = None, allow: Collection[int] = (200, 201)) -> bytes:
     connection = HTTPConnection(HOST, port, timeout=PATIENCE_S)
     try:
         connection.request("GET" if body is None else "POST", path, body)
@@ -24,8 +24,8 @@ def http_request(port: int, path: str, body: bytes | None = None) -> bytes:
         raise OSError(error) from error
     finally:
         connection.close()
-    if response.status not in (200, 201):
-        raise OSError(f"{path}: status {response.status}")
+    if response.status not in allow:
+        raise OSError(f"{path}: status {response.status}: {content[:300]!r}")
     return content
 
 
@@ -73,11 +73,14 @@ class ConnectedProducer(Producer):
                 self.log_in(*self.open)
             yield self.open
         except OSError:
-            if self.open is not None:
-                self.open[1].close()
-                self.open[0].close()
-            self.open = None
+            self.close()
             raise
+
+    def close(self) -> None:
+        if self.open is not None:
+            self.open[1].close()
+            self.open[0].close()
+        self.open = None
 
 
 def mqtt_string(text: str) -> bytes:
@@ -95,27 +98,35 @@ def mqtt_packet(first_byte: int, body: bytes) -> bytes:
 class MqttProducer(ConnectedProducer):
     """MQTT 3.1.1 at QoS 1, with a clean session and no keep-alive."""
 
+    client_id = "producer"
+
     def log_in(self, out: socket.socket, replies: BufferedReader) -> None:
-        out.sendall(mqtt_packet(0x10, mqtt_string("MQTT") + b"\x04\x02\0\0" + mqtt_string("producer")))
+        out.sendall(mqtt_packet(0x10, mqtt_string("MQTT") + b"\x04\x02\0\0" + mqtt_string(self.client_id)))
         if replies.read(4) != mqtt_packet(0x20, b"\0\0"):
             raise OSError("no CONNACK")
 
     def send(self, kind: str, name: str, payload: bytes) -> None:
-        packet_id = b"\0\x01"
+        self.publish([(f"{kind}/mqtt", payload)])
+
+    def publish(self, messages: Sequence[tuple[str, bytes]], retain: bool = False) -> None:
+        """Sends these topics and payloads in one write, and then waits for their acknowledgements."""
+        ids = [struct.pack("!H", number + 1) for number in range(len(messages))]
+        bodies = [mqtt_string(topic) + packet_id + payload for packet_id, (topic, payload) in zip(ids, messages)]
         with self.connection() as (out, replies):
-            out.sendall(mqtt_packet(0x32, mqtt_string(f"{kind}/mqtt") + packet_id + payload))
-            if replies.read(4) != mqtt_packet(0x40, packet_id):
+            out.sendall(b"".join(mqtt_packet(0x32 | retain, body) for body in bodies))
+            if any(replies.read(4) != mqtt_packet(0x40, packet_id) for packet_id in ids):
                 raise OSError("no PUBACK")
 
 
 class NatsProducer(ConnectedProducer):
     def log_in(self, out: socket.socket, replies: BufferedReader) -> None:
         replies.readline()
-        out.sendall(b'CONNECT {"verbose":false}\r\nSUB _INBOX.producer 1\r\n')
+        self.inbox = f"_INBOX.{out.getsockname()[1]}"  # no other client of this server has the port
+        out.sendall(f'CONNECT {{"verbose":false}}\r\nSUB {self.inbox} 1\r\n'.encode())
 
     def request(self, subject: str, payload: bytes) -> None:
         with self.connection() as (out, replies):
-            out.sendall(f"PUB {subject} _INBOX.producer {len(payload)}\r\n".encode() + payload + b"\r\n")
+            out.sendall(f"PUB {subject} {self.inbox} {len(payload)}\r\n".encode() + payload + b"\r\n")
             while not (line := replies.readline()).startswith(b"MSG"):
                 if not line:
                     raise OSError("the server closed the connection")
