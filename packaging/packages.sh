@@ -123,13 +123,14 @@ packages_for() {
           ca-certificates openssl systemd python3 xz-utils odbc-postgresql odbc-mariadb curl iproute2 zsh rsync \
           e2fsprogs btrfs-progs dosfstools exfat-fuse exfatprogs fusefat python3-grpcio python3-werkzeug \
           mosquitto mosquitto-clients python3-paho-mqtt python3-pyftpdlib bindfs tzdata socat rsyslog logrotate \
-          groff-base jq strace python3-aiosmtpd ;;
+          groff-base jq strace python3-aiosmtpd
+        if is_installed influxdb || is_available influxdb; then echo influxdb; fi ;;
       # For tests/extended_cases.txt.
       test-extended)
         echo swift-proxy swift-account swift-container swift-object libh2-java default-jdk-headless \
           chromium prometheus "$(promtool_package)" python3-influxdb sqlite3
         # Not every Debian release has these. The tests of a missing one are skipped.
-        apt-cache show clickhouse-server influxdb victoria-metrics python3-influxdb-client 2>/dev/null |
+        apt-cache show clickhouse-server victoria-metrics python3-influxdb-client 2>/dev/null |
           sed -n 's/^Package: //p' || true ;;
       pack-deb) echo dpkg-dev file ;;
       pack-portable) echo ca-certificates tzdata ;;

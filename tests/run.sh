@@ -203,7 +203,7 @@ case "$mode" in
     phase "power cuts" \
       env HOLDFAST_MAY_SKIP=yes tests/powercut/run.sh --no-install --build build/dev --cuts 10 || cuts=$?
     { build_preset asan-ubsan room_tests &&
-      test_preset asan-ubsan --label-exclude '^(integration|identity|field|house|packaging|mutants)$'; } || status=$? ;;
+      test_preset asan-ubsan --label-exclude '^(integration|identity|field|readings|house|packaging|mutants)$'; } || status=$? ;;
   presets)
     start_installing test test-extended deb powercut
     for preset in "${presets[@]}"; do

@@ -69,7 +69,7 @@ def run_seeds(plans: dict[int, Plan], options: argparse.Namespace, directory: Pa
         pool = ThreadPoolExecutor(options.jobs)
         cleanup.callback(pool.shutdown, cancel_futures=True)
         cleanup.callback(interrupted.set)
-        runs = {pool.submit(run_seed, plan, options, servers, directory / str(seed)): seed for seed, plan in plans.items()}
+        runs = {pool.submit(run_seed, plans[seed], options, servers, directory / str(seed)): seed for seed in plans}
         for run in as_completed(runs):
             if interrupted.is_set():
                 print(f"interrupted; logs and state: {directory}")
@@ -108,7 +108,7 @@ def parse_options() -> argparse.Namespace:
     add = parser.add_argument
     add("--seeds", type=seed_range, default="1..60", metavar="A..B", help="or one seed; default: 1..60")
     add("--program", type=existing_file, default=str(BUILD / "holdfast"), help="default: the dev build")
-    add("--jobs", type=int, default=4 * len(os.sched_getaffinity(0)), help="seeds at a time; default: 4 per core")
+    add("--jobs", type=int, default=6 * len(os.sched_getaffinity(0)), help="seeds at a time; default: 6 per core")
     add("--patience", type=float, default=PATIENCE_S, help=f"seconds to wait for progress; default: {PATIENCE_S}")
     add("--keep", action="store_true", help="print the events and keep the files of passing seeds too")
     known = {"destinations": [store.value for store in Store], "kinds": [kind.name for kind in KINDS]}

@@ -8,7 +8,7 @@ from typing import Any
 from readings_contract import subject
 from readings_destinations import Destination, Entry, Shape
 from readings_inputs import Sender
-from readings_model import MILLISECOND, Reading, time_text
+from readings_model import MICROSECOND, MILLISECOND, Reading, time_text
 
 FILE_CLOCK_LAG = 50 * MILLISECOND  # the kernel dates files by its last tick, which is late on a busy machine
 
@@ -24,6 +24,10 @@ class Check(Enum):
     ALERT = "alert"  # readings are held back, and the status does not say why
     STUCK = "stuck"
     SETUP = "setup"  # a command has failed, or should have
+
+
+# The ways in which an entry can differ from a reading and still be taken for it, the most likely first.
+NEAR_MISSES = ([Check.TIME], [Check.ORIGIN], [Check.TIME, Check.ORIGIN], [Check.VALUES], [Check.VALUES, Check.ORIGIN])
 
 
 @dataclass(frozen=True)
@@ -73,17 +77,15 @@ def entry_text(entry: Entry) -> str:
 def right_times(destination: Destination, reading: Reading, sender: Sender, neighbours: list[Reading]) -> list[range]:
     """`neighbours` are all readings of its subject."""
     spans = []
-    burst = sum(other.own_time == reading.own_time for other in neighbours) - 1
-    spread = burst * MILLISECOND if destination.spreads_bursts else 0
+    spread = MILLISECOND if destination.spreads_bursts else 0  # for each further reading of a burst
     if reading.own_time is not None:
-        reach = max(reading.precision - 1 if destination.moves_own_times else 0, spread)
+        may_move = destination.moves_own_times and reading.precision > max(MICROSECOND, destination.resolution)
+        others = sum(other.own_time == reading.own_time for other in neighbours) - 1
+        reach = max(reading.precision - 1 if may_move else 0, others * spread)
         spans.append((reading.own_time - reach, reading.own_time + reach))
     if reading.own_time is None or reading.may_have_receipt:
-        spread = len(neighbours) * MILLISECOND if destination.spreads_bursts else 0
         early = FILE_CLOCK_LAG if sender.feed.has_files else MILLISECOND
-        spans.append((reading.sent_at - early, reading.stored_by + MILLISECOND + spread))
-    if reading.precision <= destination.resolution and reading.own_time is not None and not spread:
-        spans[0] = (reading.own_time, reading.own_time)
+        spans.append((reading.sent_at - early, reading.stored_by + MILLISECOND + len(neighbours) * spread))
     return [range(first - first % destination.resolution, last + 1) for first, last in spans]
 
 
@@ -128,9 +130,9 @@ def judge(destination: Destination, senders: Sequence[Sender], may_be_held: bool
         if not one.found and destination.merges_equal_entries:
             one.found = next((entry for entry in entries if not one.differences(entry)), None)
     faults = list(disorder(expected)) if destination.keeps_order else []
-    # The rest only chooses the words for each fault. The closest entry is probably the reading.
+    # Whatever is left is a fault. The rest only chooses its name.
     unmatched = [one for one in expected if not one.found]
-    for wrong in ([Check.TIME], [Check.ORIGIN], [Check.TIME, Check.ORIGIN], [Check.VALUES], [Check.VALUES, Check.ORIGIN]):
+    for wrong in NEAR_MISSES:
         for one in unmatched.copy():
             if entry := take(one, wrong):
                 faults += [one.fault(check, entry) for check in wrong]

@@ -30,7 +30,8 @@ def time_options(feed: Feed) -> list[str]:
         return []
     options = ["--time-column" if feed.has_rows else "--time-field", timing.name]
     if timing.style.needs_format:
-        options += ["--time-format", WRONG_FORMAT if feed.mistake is Mistake.WRONG_FORMAT else str(timing.style.pattern)]
+        pattern = WRONG_FORMAT if feed.mistake is Mistake.WRONG_FORMAT else str(timing.style.pattern)
+        options += ["--time-format", pattern]
     # Before the first file exists, `init` cannot know that a column has offsets.
     if (timing.style.is_local or feed.has_rows) and feed.mistake is not Mistake.NO_ZONE:
         options += [ZONE_OPTION, WRONG_ZONE if feed.mistake is Mistake.WRONG_ZONE else timing.zone]

@@ -37,6 +37,9 @@ class Box(Service):
         """The name of the first source or target."""
         return str(re.findall(rf'^\[\[{table}\]\]\nname = "(.*)"', self.file.read_text(), re.MULTILINE)[0])
 
+    def has_rejected_record(self) -> bool:
+        return "rejected_record" in self.ask_status()["targets"][0]
+
     def has_delivered(self) -> bool:
         """Ends a backoff, if records wait."""
         self.check_running()

@@ -8,7 +8,7 @@ import time
 from collections.abc import Callable, Iterator, Sequence
 from dataclasses import dataclass, replace
 from datetime import UTC, datetime
-from enum import IntEnum
+from enum import Enum
 from random import Random
 from typing import Any
 
@@ -49,11 +49,12 @@ TEXTS = (
 )
 
 
-class Phase(IntEnum):
+class Phase(Enum):
     BEFORE_START = 0
     FIRST_RUN = 1
     STOPPED = 2  # the device has been killed
     SECOND_RUN = 3
+    REJECTED = 4  # whenever a rejected record waits for a good one; a kind that asks for this also causes a requeue
 
 
 RUNS = (Phase.FIRST_RUN, Phase.SECOND_RUN)
@@ -71,7 +72,7 @@ class Sender:
         self.dice = dice
         self.readings: list[Reading] = []  # each must arrive once
         self.count = 0
-        self.clock = instant_of(datetime(2024, 1, 1, tzinfo=UTC)) + 35 * DAY * (number % 2) + 2 * DAY * number
+        self.clock = instant_of(datetime(2024, 1, 1, tzinfo=UTC)) + 2 * DAY * number
 
     def tick(self) -> int:
         """Advances the sender's own clock, and returns a time that has all digits of the feed's style."""
@@ -143,6 +144,12 @@ def takes_lines(feed: Feed) -> bool:
 
 def has_coarse_times(feed: Feed) -> bool:
     return feed.timing is not None and feed.timing.style.precision > MICROSECOND
+
+
+def knows_rows_again(feed: Feed) -> bool:
+    """A table gets a row for each record, and each dropped file makes new records."""
+    makes_new_rows = feed.store.is_sql and feed.transport is Transport.DROPPED
+    return feed.has_rows and feed.timing is not None and not makes_new_rows
 
 
 def is_plain_subscriber(feed: Feed) -> bool:
@@ -261,8 +268,9 @@ def equal_times(sender: Sender) -> Script:
     for phase in RUNS:
         yield phase
         sender.send([sender.object(at=instant) for _ in sender.some()])
-        # Nothing could tell a row of a second dropped file from the same row in a new export.
-        instant = sender.tick() if sender.feed.transport is Transport.DROPPED else instant
+        # A row's millisecond can depend only on its own file, and a second has too few to rule out a collision.
+        if sender.feed.transport is Transport.DROPPED and sender.feed.store is Store.THINGSBOARD:
+            instant = sender.tick()
 
 
 @kind(lambda feed: feed.timing is not None and not feed.has_files and not feed.store.is_sql, 2)
@@ -324,6 +332,20 @@ def untimed_lines(sender: Sender) -> Script:
         sender.send([replace(sender.bare(line), query=query) for line in lines])
 
 
+@kind(lambda feed: takes_lines(feed) and feed.store is Store.INFLUXDB and feed.is_mqtt, 4)
+def half_refused_lines(sender: Sender) -> Script:
+    """InfluxDB stores a message's good line, and rejects the message. It is quarantined once another is accepted."""
+
+    def line(ending: str = "") -> Reading:
+        return sender.bare(Line("level", {"well": str(sender.number)}, {"m": sender.measure()}, ending=ending))
+
+    yield Phase.SECOND_RUN
+    sender.send([line("\nlevel m=broken")])
+    while True:
+        yield Phase.REJECTED
+        sender.send([line()])
+
+
 @kind(takes_lines)
 def timed_lines(sender: Sender) -> Script:
     yield sender.dice.choice(RUNS)
@@ -344,7 +366,7 @@ def two_loggers(sender: Sender) -> Script:
         sender.send([replace(row, file=f"field/{row.file}") for row in south])
 
 
-@kind(lambda feed: feed.transport is Transport.FOLLOWED, 2)
+@kind(lambda feed: feed.transport is Transport.FOLLOWED and feed.mistake is not Mistake.WRONG_FORMAT, 2)
 def rotation(sender: Sender) -> Script:
     """Rows that are read from the rotated file still have its first name."""
     assert isinstance(sender.source, FileSource)
@@ -356,8 +378,7 @@ def rotation(sender: Sender) -> Script:
     sender.send([sender.object() for _ in sender.some()])
 
 
-# A table gets a row for each record, and each dropped file makes new records.
-@kind(lambda f: f.has_rows and f.timing is not None and not (f.store.is_sql and f.transport is Transport.DROPPED), 4)
+@kind(knows_rows_again, 4)
 def overlapping_exports(sender: Sender) -> Script:
     """Each export has the earlier rows too. Those of a single logger may have a new name."""
     assert isinstance(sender.source, FileSource)

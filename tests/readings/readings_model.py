@@ -158,6 +158,7 @@ class Line:
     tags: dict[str, str]
     fields: dict[str, float]
     timestamp: int | None = None
+    ending: str = ""  # further text, which is no reading
 
 
 @dataclass
@@ -181,9 +182,9 @@ class Reading:
         match self.value:
             case Word(text):
                 return text
-            case Line(measurement, tags, fields, timestamp):
+            case Line(measurement, tags, fields, timestamp, ending):
                 series = ",".join([measurement, *(f"{name}={value}" for name, value in tags.items())])
                 values = ",".join(f"{name}={value}" for name, value in fields.items())
-                return f"{series} {values}" if timestamp is None else f"{series} {values} {timestamp}"
+                return f"{series} {values}{'' if timestamp is None else f' {timestamp}'}{ending}"
         value = {**self.stamp, **self.value} if self.stamp else self.value
         return json.dumps(value, ensure_ascii=False, separators=(",", ":"))

@@ -56,7 +56,8 @@ class Plan:
     def programs(self) -> list[str]:
         """The servers that the seed needs."""
         brokers = {Transport.MQTT_SUBSCRIBER: MOSQUITTO, Transport.NATS_STREAM: NATS}
-        return PROGRAMS[self.first.store] + [brokers[feed.transport] for feed in self.feeds if feed.transport in brokers]
+        transports = {feed.transport for feed in self.feeds}
+        return PROGRAMS[self.first.store] + [name for transport, name in brokers.items() if transport in transports]
 
 
 def draw_timing(transport: Transport, has_rows: bool, may_err: bool, dice: Random) -> Timing:
@@ -89,8 +90,9 @@ def draw_plan(seed: int) -> Plan:
         transport = dice.choices(list(TRANSPORTS), list(TRANSPORTS.values()))[0]
         has_files = transport in (Transport.DROPPED, Transport.FOLLOWED)
         has_rows = has_files and dice.random() < 0.7
+        has_times = dice.random() < (0.7 if has_rows else 0.4)
         # Only `init` errs, because `add` would take a missing zone from the configuration.
-        timing = draw_timing(transport, has_rows, not feeds, dice) if dice.random() < (0.7 if has_rows else 0.4) else None
+        timing = draw_timing(transport, has_rows, not feeds, dice) if has_times else None
         has_one_logger = has_files and dice.random() < 0.3
         feed = Feed(f"farm{seed}{letter}", transport, timing, has_rows, has_one_logger, store, maps_fields)
         feeds[feed] = draw_kinds(feed, dice)

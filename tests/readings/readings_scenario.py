@@ -34,12 +34,13 @@ class Scenario:
         self.destination = open_destination(plan.site, plan.first, servers, directory / "destination", cleanup)
         self.sources = [open_source(feed, plan.site, servers, directory / feed.name, cleanup) for feed in plan.feeds]
         self.senders: list[Sender] = []
-        self.scripts: list[tuple[Phase, Script]] = []
+        self.scripts: dict[Script, Phase | None] = {}  # with the phase that each waits for
         for source in self.sources:
             for kind in plan.feeds[source.feed]:
                 sender = Sender(kind.name, len(self.senders), source, Random(f"{source.feed.name} {kind.name}"))
                 self.senders.append(sender)
-                self.scripts.append((Phase.BEFORE_START, kind.script(sender)))
+                script = kind.script(sender)
+                self.scripts[script] = next(script)
         self.gateway: Gateway | None = None
         self.failing_link = self.destination.link
         if plan.way is not Way.DIRECT:
@@ -50,6 +51,7 @@ class Scenario:
             self.failing_link = self.uplink if plan.cuts_uplink else self.failing_link
         self.device = Device(program, directory / "device", cleanup)
         self.deliverer: Box = self.gateway or self.device
+        self.spools = [self.device, self.deliverer] if plan.way is Way.SPOOL else [self.device]
         self.mistake = plan.first.mistake
 
     def note(self, event: str) -> None:
@@ -76,6 +78,10 @@ class Scenario:
             replaces = self.plan.first.store.is_sql  # elsewhere, the owner deletes what has wrong times
             self.refill(Refill.NEEDLESS if replaces else Refill.AFTER_LOSS, ["--replace", "--yes"] * replaces)
         self.check()
+        if self.expects_rejections() and not self.faults:
+            self.requeue()
+            self.await_delivery()
+            self.check()
         if self.plan.refill is not Refill.NONE and self.mistake is not Mistake.WRONG_ZONE and not self.faults:
             self.refill(self.plan.refill, [])
             self.check()
@@ -105,7 +111,8 @@ class Scenario:
         for source in self.sources[1:]:
             self.device.run("add", "--name", source.feed.name, *self.source_options(source, has_target=False))
         self.device.take_shortcuts()
-        self.destination.prepare(lambda: self.deliverer.run("target", "schema", self.deliverer.name_of("target")).output)
+        schema = ["target", "schema", self.deliverer.name_of("target")]
+        self.destination.prepare(lambda: self.deliverer.run(*schema).output)
         if self.gateway:
             self.gateway.run("gateway", "add", self.device.directory / "device.key.pub", plan.site, ">")
             self.gateway.start()
@@ -149,13 +156,9 @@ class Scenario:
             condition = Condition.LOSES_REPLIES if self.plan.loses_replies else Condition.DOWN
             self.failing_link.change(condition)
             self.note(f"the link to the {'gateway' if self.plan.cuts_uplink else 'destination'} is {condition.value}")
-        waiting = []
-        for wanted, script in self.scripts:
-            next_phase: Phase | None = wanted
-            while next_phase is phase:
-                next_phase = next(script, None)
-            waiting += [] if next_phase is None else [(next_phase, script)]
-        self.scripts = waiting
+        for script, wanted in self.scripts.items():
+            if wanted is phase:
+                self.scripts[script] = next(script, None)
 
     def await_intake(self) -> None:
         """Waits until the device has stored all that it can, and a broker has its acknowledgements."""
@@ -173,9 +176,14 @@ class Scenario:
                 reading.stored_by = reading.stored_by or now
         self.note("the device has read its sources")
 
+    def expects_rejections(self) -> bool:
+        return Phase.REJECTED in self.scripts.values()
+
     def has_delivered(self) -> bool:
-        at_device = self.device.has_delivered()
-        return (self.plan.way is not Way.SPOOL or self.deliverer.has_delivered()) and at_device
+        if self.expects_rejections() and self.spools[-1].has_rejected_record():
+            self.enter(Phase.REJECTED)
+            self.await_intake()
+        return all([box.has_delivered() for box in self.spools])
 
     def await_delivery(self) -> None:
         self.wait(self.has_delivered, Check.STUCK, "records stay queued")
@@ -184,13 +192,13 @@ class Scenario:
     def check(self, may_be_held: bool = False) -> None:
         faults = judge(self.destination, self.senders, may_be_held)
         if any(fault.check is Check.MISSING for fault in faults):
-            boxes = [self.device] + [self.deliverer] * (self.plan.way is Way.SPOOL)
-            self.note(f"quarantined: {[box.ask_status()['quarantine']['by_reason'] for box in boxes]}")
+            self.note(f"quarantined: {[box.ask_status()['quarantine']['by_reason'] for box in self.spools]}")
         self.faults += faults
         self.note("checked the destination")
 
     def release_held_readings(self) -> None:
         def is_explained() -> bool:
+            self.has_delivered()  # the alert may need an attempt
             return contract.is_explained(self.plan.first, self.device.ask_status())
 
         self.wait(is_explained, Check.ALERT, f"no alert explains {self.plan.first}")
@@ -199,9 +207,13 @@ class Scenario:
             return
         self.correct_mistake()
         if self.mistake is Mistake.WRONG_FORMAT:
-            self.device.ask("quarantine requeue", {"filter": ["all"]})
-            self.note("requeued")
+            self.requeue()
         self.await_intake()
+
+    def requeue(self) -> None:
+        for box in self.spools:
+            box.ask("quarantine requeue", {"filter": ["all"]})
+        self.note("requeued")
 
     def correct_mistake(self) -> None:
         self.device.file.write_text(contract.corrected(self.device.file.read_text(), self.plan.first))
@@ -209,7 +221,7 @@ class Scenario:
         self.note("corrected the configuration")
 
     def refill(self, refill: Refill, options: list[str]) -> None:
-        if refill is Refill.AFTER_LOSS:
+        if refill is Refill.AFTER_LOSS and not self.expects_rejections():  # a refill leaves out the quarantine
             self.destination.erase()
         options = [*options, "--allow-repeats", *["--site", self.plan.site] * bool(self.gateway)]
         self.deliverer.run("refill", "start", "--target", self.deliverer.name_of("target"), "--since", "1h", *options)

@@ -102,7 +102,7 @@ class NatsSource(Source):
 
 
 class FileSource(Source):
-    """A followed file grows. A dropped one appears whole, so a kind sends to each name only once in a phase."""
+    """A followed or blocked file grows. Any other appears whole, so a kind sends to each name once in a phase."""
 
     def __init__(self, feed: Feed, directory: Path) -> None:
         self.directory = directory
@@ -113,11 +113,13 @@ class FileSource(Source):
         super().__init__(feed, ["--from", str(directory), *split, *["--follow"] * self.follows])
 
     def send(self, readings: Sequence[Reading]) -> None:
-        if not readings:
-            return
-        name = readings[0].file
+        for name in dict.fromkeys(reading.file for reading in readings):
+            self.write(name, [reading for reading in readings if reading.file == name])
+
+    def write(self, name: str, readings: Sequence[Reading]) -> None:
         path = self.directory / name
-        if self.follows and name in self.begun:
+        is_blocked = self.feed.mistake is Mistake.WRONG_FORMAT and path.exists()
+        if name in self.begun and (self.follows or is_blocked):
             with open(path, "ab") as file:
                 file.write(self.text(readings, has_header=False))
             return
