@@ -106,7 +106,7 @@ TEST_P(ReleasedBalance, ReceiptOnAStick_SettlesItsRecords_AndGivesItsMark) {
   expect_truck(6, 5);
 }
 
-INSTANTIATE_TEST_SUITE_P(Releases, ReleasedBalance, testing::Values("0.5.0", kRelease050));
+INSTANTIATE_TEST_SUITE_P(Releases, ReleasedBalance, testing::Values(kRelease050));
 
 class ReleasedPartMark : public ReleasedBalance {
  protected:

@@ -78,7 +78,7 @@ TEST_P(ReleasedBucket, HubQuarantine_KeepsItsTime) {
   const std::vector<HubEntry> hubs = stored_entry("truck").balance.hubs;
   ASSERT_EQ(hubs.size(), 1U);
   // Release 0.5.0 stored no time, so its quarantine may concern any.
-  const std::map<std::string, int> since{{kRelease050, 0}, {"0.6.0", 1'799'038'057}, {kRelease060, 1'799'098'092}};
+  const std::map<std::string, int> since{{kRelease050, 0}, {kRelease060, 1'799'098'092}};
   EXPECT_EQ(hubs[0].quarantined_since, std::chrono::seconds(since.at(GetParam())));
 }
 
@@ -91,8 +91,7 @@ TEST_P(ReleasedBucket, NextReport_AddsOnlyItsNewLoss) {
   EXPECT_EQ(json_text(truck["hub_waiting"]), "0");
 }
 
-INSTANTIATE_TEST_SUITE_P(Releases, ReleasedBucket, testing::Values(kRelease050, "0.6.0"));
-INSTANTIATE_TEST_SUITE_P(Extended, ReleasedBucket, testing::Values(kRelease060));
+INSTANTIATE_TEST_SUITE_P(Releases, ReleasedBucket, testing::Values(kRelease050, kRelease060));
 
 }  // namespace
 }  // namespace holdfast

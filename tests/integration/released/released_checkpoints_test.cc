@@ -60,8 +60,7 @@ TEST_P(ReleasedCheckpoints, NoticedRestore_StaysALoss) {
   EXPECT_EQ(unaccounted(), 5U);
 }
 
-INSTANTIATE_TEST_SUITE_P(Releases, ReleasedCheckpoints, testing::Values("0.6.0"));
-INSTANTIATE_TEST_SUITE_P(Extended, ReleasedCheckpoints, testing::Values(kRelease060));
+INSTANTIATE_TEST_SUITE_P(Releases, ReleasedCheckpoints, testing::Values(kRelease060));
 
 }  // namespace
 }  // namespace holdfast

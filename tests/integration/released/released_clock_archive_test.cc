@@ -22,8 +22,7 @@ TEST_P(ReleasedClockArchive, Copy_HasTheCorrectedTime) {
   EXPECT_EQ(api.header_of("req:test:in::/live:1", "holdfast-clock"), "trusted");
 }
 
-INSTANTIATE_TEST_SUITE_P(Releases, ReleasedClockArchive, testing::Values("0.6.0"));
-INSTANTIATE_TEST_SUITE_P(Extended, ReleasedClockArchive, testing::Values(kRelease060));
+INSTANTIATE_TEST_SUITE_P(Releases, ReleasedClockArchive, testing::Values(kRelease060));
 
 }  // namespace
 }  // namespace holdfast

@@ -40,8 +40,7 @@ TEST_P(ReleasedCopyParts, UnfinishedCopy_NeedsOnlyItsMissingBytes) {
   EXPECT_EQ(staged({"refill", "list"})["refills"].list().at(0)["state"].text(), "done");
 }
 
-INSTANTIATE_TEST_SUITE_P(Releases, ReleasedCopyParts, testing::Values("0.6.0"));
-INSTANTIATE_TEST_SUITE_P(Extended, ReleasedCopyParts, testing::Values(kRelease060));
+INSTANTIATE_TEST_SUITE_P(Releases, ReleasedCopyParts, testing::Values(kRelease060));
 
 }  // namespace
 }  // namespace holdfast

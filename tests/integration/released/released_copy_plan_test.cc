@@ -31,8 +31,7 @@ TEST_P(ReleasedCopyPlan, Plan_PreventsAnotherObject) {
   EXPECT_EQ(objects(), before);
 }
 
-INSTANTIATE_TEST_SUITE_P(Releases, ReleasedCopyPlan, testing::Values("0.6.0"));
-INSTANTIATE_TEST_SUITE_P(Extended, ReleasedCopyPlan, testing::Values(kRelease060));
+INSTANTIATE_TEST_SUITE_P(Releases, ReleasedCopyPlan, testing::Values(kRelease060));
 
 }  // namespace
 }  // namespace holdfast

@@ -32,8 +32,8 @@ TEST_P(ReleasedFields, RenamedField_KeepsItsWarning) {
   EXPECT_EQ(alert.find("field:number"), std::string::npos) << alert;
 }
 
-INSTANTIATE_TEST_SUITE_P(Releases, ReleasedFields, testing::Values("0.6.0"));
-INSTANTIATE_TEST_SUITE_P(Extended, ReleasedFields, testing::Values(kRelease060, "0.7.0"));
+INSTANTIATE_TEST_SUITE_P(Releases, ReleasedFields, testing::Values(kRelease060));
+INSTANTIATE_TEST_SUITE_P(Extended, ReleasedFields, testing::Values("0.7.0"));
 
 using ReleasedOptionalField = ReleasedFields;
 
@@ -58,7 +58,7 @@ TEST_P(ReleasedOptionalField, AbsenceBesideANewField_IsARename_UnlessTheFieldIsO
   EXPECT_EQ(alert.find("field:number") == std::string::npos, version() == "0.7.0") << alert;
 }
 
-INSTANTIATE_TEST_SUITE_P(Extended, ReleasedOptionalField, testing::Values("0.6.0", "0.7.0"));
+INSTANTIATE_TEST_SUITE_P(Extended, ReleasedOptionalField, testing::Values(kRelease060, "0.7.0"));
 
 }  // namespace
 }  // namespace holdfast

@@ -20,7 +20,6 @@ namespace holdfast {
 
 using PayloadsByKey = std::multimap<std::string, std::string>;
 
-// The fixtures without these commits in their names are from earlier builds of those versions.
 inline constexpr const char* kRelease040 = "0.4.0+b41d1449";
 inline constexpr const char* kRelease050 = "0.5.0+a5d84413";
 inline constexpr const char* kRelease060 = "0.6.0+c5dd74e3";

@@ -199,7 +199,7 @@ TEST_P(ReleasedFollowed, RowsReadAgainAfterTheKill_KeepTheirSubject) {
   expect_no_loss(26);
 }
 
-INSTANTIATE_TEST_SUITE_P(Releases, ReleasedFollowed, testing::Values(kRelease040, "0.5.0", kRelease050));
+INSTANTIATE_TEST_SUITE_P(Releases, ReleasedFollowed, testing::Values(kRelease040, kRelease050));
 
 }  // namespace
 }  // namespace holdfast

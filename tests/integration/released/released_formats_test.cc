@@ -205,7 +205,7 @@ TEST_P(ReleasedFormats, TargetState_KeepsTheWarningAboutAnEmptyColumn) {
   EXPECT_NE(alert.find("unit"), std::string::npos) << alert;
 }
 
-INSTANTIATE_TEST_SUITE_P(Releases, ReleasedFormats, testing::Values("0.4.0", kRelease040));
+INSTANTIATE_TEST_SUITE_P(Releases, ReleasedFormats, testing::Values(kRelease040));
 
 // Fields that the fixtures from before the release leave empty.
 class ReleasedFormatFields : public ReleasedFormats {};

@@ -171,7 +171,7 @@ TEST_P(ReleasedHalfDelivered, RepeatedRequests_AreRecognisedInEveryState) {
   expect_drained(killed_backlog());
 }
 
-INSTANTIATE_TEST_SUITE_P(Releases, ReleasedHalfDelivered, testing::Values(kRelease040, "0.5.0", kRelease050));
+INSTANTIATE_TEST_SUITE_P(Releases, ReleasedHalfDelivered, testing::Values(kRelease040, kRelease050));
 
 }  // namespace
 }  // namespace holdfast

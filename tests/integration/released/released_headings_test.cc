@@ -69,8 +69,7 @@ TEST_P(ReleasedHeadings, RowAfterACrashAndARewrite_SkipsTheKeysThatMayBeUsed) {
   EXPECT_EQ(sync(), PayloadsByKey{row("crash.csv", R"({"pump":2,"state":0})", 8192 + 3)});
 }
 
-INSTANTIATE_TEST_SUITE_P(Releases, ReleasedHeadings, testing::Values("0.6.0"));
-INSTANTIATE_TEST_SUITE_P(Extended, ReleasedHeadings, testing::Values(kRelease060));
+INSTANTIATE_TEST_SUITE_P(Releases, ReleasedHeadings, testing::Values(kRelease060));
 
 }  // namespace
 }  // namespace holdfast

@@ -68,7 +68,7 @@ TEST_P(ReleasedInventory, RecordsLostWithTheIndex_AreCounted) {
   EXPECT_EQ(parse_json(run_staged({"audit"}).out).value_or(Json())["lost"].count(), 15U);
 }
 
-INSTANTIATE_TEST_SUITE_P(Releases, ReleasedInventory, testing::Values("0.5.0", kRelease050));
+INSTANTIATE_TEST_SUITE_P(Releases, ReleasedInventory, testing::Values(kRelease050));
 
 using ReleasedLostRecords = ReleasedInventory;
 

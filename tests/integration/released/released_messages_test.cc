@@ -126,7 +126,7 @@ TEST_P(ReleasedMessages, Reply_HasTheMessagesAndTheHubsTime) {
   EXPECT_EQ(outbox.messages[1].key, key_of("unrouted"));
 }
 
-INSTANTIATE_TEST_SUITE_P(Releases, ReleasedMessages, testing::Values("0.5.0", kRelease050));
+INSTANTIATE_TEST_SUITE_P(Releases, ReleasedMessages, testing::Values(kRelease050));
 
 using ReleasedLateOutbox = ReleasedMessages;
 

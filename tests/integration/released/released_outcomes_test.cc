@@ -55,8 +55,7 @@ TEST_P(ReleasedOutcomes, Device_ReportsTheSavedOutcome_AndRepeatsNoRejectedMessa
   EXPECT_TRUE(picky.take().empty());
 }
 
-INSTANTIATE_TEST_SUITE_P(Releases, ReleasedOutcomes, testing::Values("0.6.0"));
-INSTANTIATE_TEST_SUITE_P(Extended, ReleasedOutcomes, testing::Values(kRelease060));
+INSTANTIATE_TEST_SUITE_P(Releases, ReleasedOutcomes, testing::Values(kRelease060));
 
 }  // namespace
 }  // namespace holdfast

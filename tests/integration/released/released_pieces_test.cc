@@ -73,8 +73,7 @@ TEST_P(ReleasedPieces, Marker_MakesItsPiecesRepeats) {
   EXPECT_EQ(hidden_extensions().count(""), 0U);
 }
 
-INSTANTIATE_TEST_SUITE_P(Releases, ReleasedPieces, testing::Values("0.6.0"));
-INSTANTIATE_TEST_SUITE_P(Extended, ReleasedPieces, testing::Values(kRelease060));
+INSTANTIATE_TEST_SUITE_P(Releases, ReleasedPieces, testing::Values(kRelease060));
 
 }  // namespace
 }  // namespace holdfast

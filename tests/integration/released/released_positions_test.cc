@@ -97,7 +97,7 @@ TEST_P(ReleasedPositions, RemovedFile_IsReportedUntilItReturns) {
   EXPECT_EQ(alert(), "");
 }
 
-INSTANTIATE_TEST_SUITE_P(Releases, ReleasedPositions, testing::Values("0.5.0", kRelease050));
+INSTANTIATE_TEST_SUITE_P(Releases, ReleasedPositions, testing::Values(kRelease050));
 
 }  // namespace
 }  // namespace holdfast

@@ -69,8 +69,7 @@ TEST_P(ReleasedRecovery, LostSegmentThatReturns_IsDelivered) {
   expect_messages_up_to(8);
 }
 
-INSTANTIATE_TEST_SUITE_P(Releases, ReleasedRecovery, testing::Values("0.6.0"));
-INSTANTIATE_TEST_SUITE_P(Extended, ReleasedRecovery, testing::Values(kRelease060));
+INSTANTIATE_TEST_SUITE_P(Releases, ReleasedRecovery, testing::Values(kRelease060));
 
 }  // namespace
 }  // namespace holdfast

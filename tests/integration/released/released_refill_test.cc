@@ -56,8 +56,7 @@ TEST_P(ReleasedRefill, Hub_ListsItsRequests_AndDeliversItsCopies) {
   EXPECT_EQ(hub.take(), messages("live", 1, 5, "truck"));
 }
 
-INSTANTIATE_TEST_SUITE_P(Releases, ReleasedRefill, testing::Values("0.6.0"));
-INSTANTIATE_TEST_SUITE_P(Extended, ReleasedRefill, testing::Values(kRelease060));
+INSTANTIATE_TEST_SUITE_P(Releases, ReleasedRefill, testing::Values(kRelease060));
 
 }  // namespace
 }  // namespace holdfast

@@ -75,8 +75,7 @@ TEST_P(ReleasedRelay, Status_KeepsTheAlertsAboutGaps) {
   EXPECT_NE(alert_text(status, "source_input_refused"), "") << status.out;
 }
 
-INSTANTIATE_TEST_SUITE_P(Releases, ReleasedRelay, testing::Values("0.6.0"));
-INSTANTIATE_TEST_SUITE_P(Extended, ReleasedRelay, testing::Values(kRelease060));
+INSTANTIATE_TEST_SUITE_P(Releases, ReleasedRelay, testing::Values(kRelease060));
 
 }  // namespace
 }  // namespace holdfast

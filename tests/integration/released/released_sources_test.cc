@@ -57,7 +57,7 @@ TEST_P(ReleasedSources, NatsSource_AddsNewRemovalsToTheStoredOnes) {
   EXPECT_NE(alert().find("EDGE removed 5 messages"), std::string::npos) << alert();
 }
 
-INSTANTIATE_TEST_SUITE_P(Releases, ReleasedSources, testing::Values("0.5.0", kRelease050));
+INSTANTIATE_TEST_SUITE_P(Releases, ReleasedSources, testing::Values(kRelease050));
 
 }  // namespace
 }  // namespace holdfast

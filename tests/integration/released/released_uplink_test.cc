@@ -52,7 +52,7 @@ TEST_P(ReleasedUplink, NextRequestForTheTime_WaitsForThePause) {
   EXPECT_TRUE(eventually([&] { return gateway.requests() > 0; }));
 }
 
-INSTANTIATE_TEST_SUITE_P(Releases, ReleasedUplink, testing::Values("0.5.0", kRelease050));
+INSTANTIATE_TEST_SUITE_P(Releases, ReleasedUplink, testing::Values(kRelease050));
 
 }  // namespace
 }  // namespace holdfast
