@@ -85,9 +85,10 @@ void KeyPair::render(Bytes& out) const {
   out.back() = '\n';
 }
 
-Channel::Channel(ChannelSide side, const KeyPair& own, const PublicKey& peer)
+Channel::Channel(ChannelSide side, const KeyPair& own, const PublicKey& peer, MessageVersion version)
     : device_((side == ChannelSide::device ? own.public_key() : peer).id()),
-      gateway_((side == ChannelSide::device ? peer : own.public_key()).id()) {
+      gateway_((side == ChannelSide::device ? peer : own.public_key()).id()),
+      version_(version) {
   const auto exchange = side == ChannelSide::device ? crypto_kx_client_session_keys : crypto_kx_server_session_keys;
   require(exchange(receive_key_.data(), send_key_.data(), own.public_key().bytes.data(), own.secret().bytes().data(),
                    peer.bytes.data()) == 0,

@@ -55,6 +55,9 @@ class KeyPair {
 
 enum class ChannelSide : std::uint8_t { device, gateway };
 
+// The version in the authenticated header of a channel's messages (forwarder/bundle/FORMAT.md, "Versions").
+enum class MessageVersion : std::uint8_t { v1 = 1, v2 = 2, newest = v2 };
+
 // One side's two keys from crypto_kx, one for each direction, used with XChaCha20-Poly1305. Making one costs a scalar
 // multiplication. The keys are wiped with it.
 class Channel {
@@ -62,13 +65,14 @@ class Channel {
   static constexpr std::size_t kTagBytes = 16;
 
   // `peer` must come from PublicKey::parse or a KeyPair.
-  Channel(ChannelSide side, const KeyPair& own, const PublicKey& peer);
+  Channel(ChannelSide side, const KeyPair& own, const PublicKey& peer, MessageVersion version = MessageVersion::newest);
   ~Channel();
   Channel(const Channel&) = default;
   Channel& operator=(const Channel&) = default;
 
   const KeyId& device() const { return device_; }
   const KeyId& gateway() const { return gateway_; }
+  MessageVersion version() const { return version_; }  // of the messages that this side writes
   // The peer's side of the channel, which decrypts what this side has encrypted.
   Channel peer_side() const;
 
@@ -79,6 +83,7 @@ class Channel {
 
  private:
   KeyId device_, gateway_;
+  MessageVersion version_;
   std::array<std::uint8_t, 32> receive_key_{}, send_key_{};
 };
 

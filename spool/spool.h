@@ -148,7 +148,7 @@ class Spool {
   // Durably notes that records accepted up to this time may be missing, for a reason that only the caller knows.
   Result<void> raise_horizon(Nanoseconds accepted);
   // A record is a copy exactly if it has such a route, on which each target is required and nothing expires. Give it a
-  // provenance and a copy_key(). The first call makes earlier releases refuse the spool (R278).
+  // provenance and a copy_key(). It keeps that route (R278).
   Result<RouteNumber> copy_route(const std::vector<TargetNumber>& targets);
   // At a hub, before it commits a device's copies. Takes from each the targets that must not get it (R291), and raises
   // the horizon for those whose originals are not kept here (R292). It may be repeated.

@@ -46,7 +46,6 @@ inline constexpr auto kAlertTypes = std::to_array<AlertType>({
     {AlertGroup::spool, "status_stale", "its spool does not respond"},
     {AlertGroup::spool, "unsafe_file_system", "its file system can lose records", DataEffect::risk},
     {AlertGroup::source, "certificate_expires", "a listener's certificate expires soon, or has expired"},
-    {AlertGroup::source, "downlink_unsupported", "its gateway is too old to send messages"},
     {AlertGroup::source, "downlink_waits_for_budget", "a message for it waits for its budget"},
     {AlertGroup::source, "mqtt_client_id_conflict", "another MQTT client uses its client id"},
     {AlertGroup::source, "mqtt_messages_dropped", "QoS 0 messages were dropped", DataEffect::loss,

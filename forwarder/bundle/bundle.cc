@@ -11,7 +11,7 @@
 namespace holdfast {
 namespace {
 
-// In place of a report. Earlier gateways ignore it, like any report that they cannot read.
+// In place of a report.
 constexpr std::string_view kReadsMarks = "\x7f";
 constexpr std::size_t kLongestSite = 64, kLongestHealthReport = 1024;
 // About what the objects take. They also exceed what the columns need for a record and a header.

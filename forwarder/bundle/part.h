@@ -97,7 +97,7 @@ Bytes seal_part_answer(const Channel& channel, const PartAnswer& answer, const N
 OrRefusal<PartAnswer> open_part_answer(const Channel& channel, ByteView message);
 
 // The answer, if `reply` is an authentic one to exactly that message about that record. Otherwise the cause of a hold,
-// as for outcomes_of_reply(). A gateway that does not know parts gives not_a_bundle.
+// as for outcomes_of_reply().
 OrRefusal<PartAnswer> answer_of_reply(const Channel& channel, ByteView reply, const ShortDigest& request,
                                       const Offer& offer);
 

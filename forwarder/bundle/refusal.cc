@@ -12,7 +12,7 @@ constexpr auto kLastRefusal = static_cast<std::uint64_t>(Refusal::refill_unknown
 // The refusals come first, in the order of their numbers.
 constexpr Code kBundleCodes[] = {
     {"not_a_bundle", "the data is not a bundle", "check that nothing else uses the gateway's subject"},
-    {"bundle_version", "the gateway does not know the bundle's format", "upgrade the gateway"},
+    {"bundle_version", "the gateway runs an older release than this device", "upgrade the gateway"},
     {"bundle_truncated", "the bundle is incomplete", "", CodeKind::outage},
     {"bundle_altered", "the bundle was damaged or altered", ""},
     {"bundle_malformed", "the bundle's content is invalid", "report this as a bug"},
@@ -33,8 +33,6 @@ constexpr Code kBundleCodes[] = {
     {kSubjectForbidden, "the gateway does not allow this subject for the device",
      "extend its line in the devices file"},
     {kGatewayNoRoute, "no route at the gateway matches the subject", "add a [[route]] there"},
-    {kGatewayOutdated, "the record is too large for this gateway, which cannot receive it in parts",
-     "upgrade the gateway", CodeKind::plain, FailureScope::size},
     {kPartsCacheFull, "the gateway has no space for a large record",
      "check its targets, its disk and the limits of its parts_dir", CodeKind::plain, FailureScope::size},
     {kPartsCacheFailed, "the gateway cannot keep the parts of a large record", "check its parts_dir, and see its log",
@@ -52,7 +50,8 @@ std::optional<Refusal> refusal_from_number(std::uint64_t number) {
 }
 
 bool is_refused_on_arrival(std::string_view code) {
-  for (const Refusal refusal : {Refusal::gateway_key_unknown, Refusal::device_unknown, Refusal::site_refused}) {
+  for (const Refusal refusal :
+       {Refusal::bundle_version, Refusal::gateway_key_unknown, Refusal::device_unknown, Refusal::site_refused}) {
     if (code == refusal_code(refusal).code) return true;
   }
   return code == kSubjectForbidden || code == kGatewayNoRoute || code_named(code).scope == FailureScope::size;

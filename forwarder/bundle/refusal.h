@@ -39,7 +39,6 @@ std::span<const Code> bundle_codes();
 
 inline constexpr const char* kSubjectForbidden = "subject_forbidden";
 inline constexpr const char* kGatewayNoRoute = "gateway_no_route";
-inline constexpr const char* kGatewayOutdated = "gateway_outdated";
 inline constexpr const char* kPartsCacheFull = "parts_cache_full";
 inline constexpr const char* kPartsCacheFailed = "parts_cache_failed";
 

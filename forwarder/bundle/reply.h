@@ -53,8 +53,8 @@ GatewayReply open_reply(const Channel& channel, ByteView reply, const ShortDiges
 class MessageReceiver : public Downlink {
  public:
   virtual MessageReceipt receipt() const = 0;
-  // For the reply to a report that left at the monotonic time `asked_at`. An old gateway's has no answer.
-  virtual void note_reply(const DownlinkRequest& request, Nanoseconds asked_at, std::optional<OutboxAnswer> answer) = 0;
+  // For the reply to a report that left at the monotonic time `asked_at`.
+  virtual void note_reply(const DownlinkRequest& request, Nanoseconds asked_at, OutboxAnswer answer) = 0;
 };
 
 }  // namespace holdfast

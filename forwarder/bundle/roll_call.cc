@@ -65,7 +65,7 @@ std::optional<RollCall> read_roll_call(ByteView bytes) {
   call.purpose = RollCall::Purpose{in.u8()};
   std::ranges::copy(in.raw(call.device.size()), call.device.begin());
   std::ranges::copy(in.raw(call.gateway_key.size()), call.gateway_key.begin());
-  const bool is_known = call.purpose >= RollCall::Purpose::choose && call.purpose <= RollCall::Purpose::stand_in;
+  const bool is_known = call.purpose == RollCall::Purpose::choose || call.purpose == RollCall::Purpose::check;
   return in.done() && is_known ? std::optional(call) : std::nullopt;
 }
 
@@ -86,19 +86,13 @@ std::optional<AddressedMessage> read_addressed(ByteView bytes) {
   return AddressedMessage{to, bytes.subspan(kAddressBytes)};
 }
 
-std::optional<Nanoseconds> answer_delay(const RollCall& call, GatewayInstance own, Readiness readiness) {
+Nanoseconds answer_delay(const RollCall& call, GatewayInstance own, Readiness readiness) {
   const bool is_ready = readiness == Readiness::ready, is_current = call.current == own;
-  if (call.purpose == RollCall::Purpose::stand_in)
-    return is_ready && !is_current ? std::optional(Nanoseconds(0)) : std::nullopt;
   if (is_current && (is_ready || call.purpose == RollCall::Purpose::check)) return Nanoseconds(0);
   int rank = 0;
   if (readiness == Readiness::failing) rank = is_current || call.current == GatewayInstance::none ? 1 : 2;
   if (readiness == Readiness::keys_unknown) rank = 3;
   return head_start(call) + rank * kRankStep + spread_delay(call.device, own);
-}
-
-Nanoseconds longest_ready_delay(const RollCall& call) {
-  return head_start(call) + kLongestSpread;
 }
 
 }  // namespace holdfast

@@ -18,9 +18,8 @@ enum class Readiness : std::uint8_t { ready, failing, keys_unknown };
 
 struct RollCall {
   enum class Purpose : std::uint8_t {
-    choose = 1,    // a device wants the best gateway, and prefers `current`
-    check = 2,     // `current` is silent; the device wants another only if it stays so
-    stand_in = 3,  // a failing gateway asks whether another one works
+    choose = 1,  // a device wants the best gateway, and prefers `current`
+    check = 2,   // `current` is silent; the device wants another only if it stays so
   };
   Purpose purpose = Purpose::choose;
   GatewayInstance current = GatewayInstance::none;
@@ -47,10 +46,8 @@ std::optional<RollCall> read_roll_call(ByteView bytes);
 std::optional<RollAnswer> read_roll_answer(ByteView bytes);
 std::optional<AddressedMessage> read_addressed(ByteView bytes);
 
-// How long a gateway waits before it answers; empty if it does not answer. The caller takes the first answer, so the
-// gateways need no coordination, and a NATS export that passes only one response is enough.
-std::optional<Nanoseconds> answer_delay(const RollCall& call, GatewayInstance own, Readiness readiness);
-// The longest of those delays for a ready gateway.
-Nanoseconds longest_ready_delay(const RollCall& call);
+// How long a gateway waits before it answers. The caller takes the first answer, so the gateways need no coordination,
+// and a NATS export that passes only one response is enough.
+Nanoseconds answer_delay(const RollCall& call, GatewayInstance own, Readiness readiness);
 
 }  // namespace holdfast

@@ -7,7 +7,6 @@
 namespace holdfast {
 namespace {
 
-constexpr std::uint8_t kMessageVersion = 1;
 constexpr std::string_view kClearRefusalMagic = "HFNO";
 
 }  // namespace
@@ -17,8 +16,9 @@ OrRefusal<MessageHeader> read_message_header(ByteView bytes) {
   if (magic.empty() || !kMessageMagic.starts_with(magic)) return Refusal::not_a_bundle;
   if (bytes.size() < kMessageHeaderBytes) return Refusal::bundle_truncated;
   ByteReader in(bytes.subspan(kMessageMagic.size()));
-  if (in.u8() != kMessageVersion) return Refusal::bundle_version;
   MessageHeader header;
+  header.version = static_cast<MessageVersion>(in.u8());
+  if (header.version < MessageVersion::v1 || header.version > MessageVersion::newest) return Refusal::bundle_version;
   header.kind = static_cast<MessageKind>(in.u8());
   if (header.kind < MessageKind::bundle || header.kind > MessageKind::outbox_reply) return Refusal::not_a_bundle;
   std::ranges::copy(in.raw(header.device.size()), header.device.begin());
@@ -36,7 +36,7 @@ Bytes seal_message(MessageKind kind, const Channel& channel, ByteView body, cons
   message.reserve(size);
   ByteWriter out(message);
   out.raw(as_bytes(kMessageMagic));
-  out.u8(kMessageVersion);
+  out.u8(static_cast<std::uint8_t>(channel.version()));
   out.u8(static_cast<std::uint8_t>(kind));
   out.raw(channel.device());
   out.raw(channel.gateway());

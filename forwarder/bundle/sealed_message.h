@@ -28,6 +28,7 @@ enum class MessageKind : std::uint8_t {
 
 // Not authentic until open_message() has succeeded.
 struct MessageHeader {
+  MessageVersion version = MessageVersion::newest;
   MessageKind kind = MessageKind::bundle;
   KeyId device{}, gateway{};
   std::size_t size = 0;  // of the whole message; at most kMaxMessageBytes
@@ -37,7 +38,7 @@ struct MessageHeader {
 OrRefusal<MessageHeader> read_message_header(ByteView bytes);
 
 Bytes seal_message(MessageKind kind, const Channel& channel, ByteView body, const Nonce& nonce = fresh_nonce());
-// `message` must be exactly one message. Returns its body.
+// `message` must be exactly one message, of any version. Returns its body.
 OrRefusal<Bytes> open_message(MessageKind kind, const Channel& channel, ByteView message);
 
 // The reply of a gateway that cannot authenticate a bundle. Anybody can forge it, so it only names the cause of a hold.

@@ -49,7 +49,7 @@ Result<std::multimap<RefillId, PendingRecord>> next_copies(Spool::Parts& parts, 
 
 // `unavailable` while a copy may be in a file without a row.
 Result<bool> may_hold_copies(Spool::Parts& parts) {
-  if (parts.catalog.lock_state()->manifest.version < FormatVersion::v6) return false;
+  if (std::ranges::count(parts.catalog.lock_state()->manifest.expiries, kCopyRouteMark) == 0) return false;
   if (parts.catalog.rebuilding()) return Error{ErrorKind::unavailable, "the index is being rebuilt"};
   return true;
 }

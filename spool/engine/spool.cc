@@ -37,7 +37,7 @@ void evict_until_resumed(Spool::Parts& parts, std::span<const Arrival> refused) 
   }
 }
 
-// An older release would quarantine such records as undecodable, so it must refuse the spool first (R170).
+// The next run must know that it holds other devices' records (R170).
 Result<void> allow_provenance_of(Spool::Parts& parts, std::span<const Arrival> arrivals) {
   const auto has_provenance = [&](const Arrival& arrival) {
     return arrival.envelope.provenance && !is_copy_route(parts.catalog.lock_state()->manifest, arrival.route);

@@ -17,11 +17,12 @@ namespace {
 constexpr std::array<std::string_view, 2> kNames{"manifest.0", "manifest.1"};
 constexpr std::string_view kTemporaryName = "manifest.tmp";
 constexpr std::string_view kMagic = "HFM1";
-constexpr auto kNewestVersion = static_cast<std::uint8_t>(FormatVersion::v6);
+constexpr auto kNewestVersion = static_cast<std::uint8_t>(FormatVersion::newest);
 constexpr std::size_t kMacSize = 16;
 constexpr std::size_t kChecksumSize = 32;
-// Magic, version, zeros: the same in every version, as is the checksum at the end.
-constexpr std::size_t kHeadSize = 4 + 1 + 3;
+// Magic, version, flags, zeros: the same in every version, as is the checksum at the end.
+constexpr std::size_t kHeadSize = 4 + 1 + 1 + 2, kFlagsOffset = 5;
+constexpr std::uint8_t kHasExpiries = 1, kHasRenames = 2, kHasProvenance = 4;
 // Tables are append-only, so a manifest only grows; this holds some hundred thousand routes.
 constexpr std::size_t kMaxSize = 16u << 20;
 
@@ -35,6 +36,20 @@ Error refuse(const char* why) {
 std::uint32_t count_of(std::size_t size) {
   CHECK(size <= std::numeric_limits<std::uint32_t>::max());
   return static_cast<std::uint32_t>(size);
+}
+
+// From version 7, flags stand for empty tables and the provenance byte. Raising the version therefore never makes a
+// manifest longer, which a full disk could refuse (R250).
+std::uint8_t flags_of(const Manifest& manifest) {
+  if (manifest.version < FormatVersion::v7) return 0;
+  return static_cast<std::uint8_t>((manifest.expiries.empty() ? 0 : kHasExpiries) |
+                                   (manifest.renames.empty() ? 0 : kHasRenames) |
+                                   (manifest.has_provenance ? kHasProvenance : 0));
+}
+
+// Whether a manifest has a field that the version `since` introduced, and version 7 ties to a flag.
+bool has_field(FormatVersion version, FormatVersion since, int flag) {
+  return version >= FormatVersion::v7 ? flag != 0 : version >= since;
 }
 
 bool route_fits(const std::vector<RouteTarget>& route, std::size_t targets) {
@@ -127,7 +142,7 @@ Result<ByteView> checked_body(ByteView bytes) {
                                          ", but this release supports only 1 to " + std::to_string(kNewestVersion) +
                                          "; use the release that wrote the spool"};
   }
-  for (std::size_t i = kMagic.size() + 1; i < kHeadSize; ++i) {
+  for (std::size_t i = kFlagsOffset + 1; i < kHeadSize; ++i) {
     if (bytes[i] != 0) return refuse("a reserved byte is not zero");
   }
   return facts.subspan(kHeadSize);
@@ -280,21 +295,21 @@ void write_facts(const Manifest& manifest, Bytes& bytes) {
   }
   CHECK(manifest.expiries.size() <= (manifest.version == FormatVersion::v1 ? 0 : manifest.routes.size()));
   CHECK(manifest.renames.empty() || manifest.version >= FormatVersion::v3);
-  if (manifest.version == FormatVersion::v1) return;
-  out.u32(count_of(manifest.expiries.size()));
+  const std::uint8_t flags = flags_of(manifest);
+  if (has_field(manifest.version, FormatVersion::v2, flags & kHasExpiries)) out.u32(count_of(manifest.expiries.size()));
   for (const Nanoseconds expiry : manifest.expiries) out.u64(static_cast<std::uint64_t>(expiry.count()));
-  if (manifest.version == FormatVersion::v2) return;
-  out.u32(count_of(manifest.renames.size()));
+  if (has_field(manifest.version, FormatVersion::v3, flags & kHasRenames)) out.u32(count_of(manifest.renames.size()));
   for (const SitePeriod& rename : manifest.renames) {
     out.u64(rename.first_sequence);
     out.prefixed(as_bytes(rename.site));
   }
-  if (manifest.version >= FormatVersion::v5) out.u8(manifest.has_provenance ? 1 : 0);
+  if (has_field(manifest.version, FormatVersion::v5, 0)) out.u8(manifest.has_provenance ? 1 : 0);
 }
 
 Mac mac_of(const Manifest& manifest, const Namer& namer) {
   Bytes facts;
   write_facts(manifest, facts);
+  if (manifest.version >= FormatVersion::v7) facts.push_back(flags_of(manifest));
   return namer.manifest_mac(facts);
 }
 
@@ -313,7 +328,8 @@ Bytes encode_manifest(const Manifest& manifest, std::uint64_t generation) {
   ByteWriter out(bytes);
   out.raw(as_bytes(kMagic));
   out.u8(static_cast<std::uint8_t>(manifest.version));
-  out.zeros(kHeadSize - kMagic.size() - 1);
+  out.u8(flags_of(manifest));
+  out.zeros(kHeadSize - kFlagsOffset - 1);
   out.u64(generation);
   write_facts(manifest, bytes);
   out.raw(manifest.mac.bytes);
@@ -339,11 +355,13 @@ Result<LoadedManifest> decode_manifest(ByteView bytes) {
   HOLDFAST_TRY(read_slots(in, manifest.slots));
   HOLDFAST_TRY(read_targets(in, manifest.targets));
   HOLDFAST_TRY(read_routes(in, manifest.targets.size(), manifest.routes));
-  if (manifest.version != FormatVersion::v1) HOLDFAST_TRY(read_expiries(in, manifest));
-  if (manifest.version >= FormatVersion::v3) HOLDFAST_TRY(read_renames(in, manifest.renames));
-  const std::uint8_t provenance = manifest.version >= FormatVersion::v5 ? in.u8() : 0;
-  if (provenance > 1) return refuse("invalid provenance flag");
-  manifest.has_provenance = provenance == 1 || manifest.version == FormatVersion::v4;
+  const std::uint8_t flags = bytes[kFlagsOffset];
+  if (has_field(manifest.version, FormatVersion::v2, flags & kHasExpiries)) HOLDFAST_TRY(read_expiries(in, manifest));
+  if (has_field(manifest.version, FormatVersion::v3, flags & kHasRenames))
+    HOLDFAST_TRY(read_renames(in, manifest.renames));
+  const std::uint8_t provenance = has_field(manifest.version, FormatVersion::v5, 0) ? in.u8() : 0;
+  manifest.has_provenance = provenance == 1 || manifest.version == FormatVersion::v4 || (flags & kHasProvenance) != 0;
+  if (provenance > 1 || flags != flags_of(manifest)) return refuse("invalid flags");
   const ByteView mac = in.raw(kMacSize);
   std::copy(mac.begin(), mac.end(), manifest.mac.bytes.begin());
   if (!in.done()) return refuse("invalid length");

@@ -22,8 +22,8 @@
 namespace holdfast {
 
 // Version 2 allows frame packs and routes that expire, version 3 a change of site, version 4 records with a provenance,
-// version 5 packs of chunks, and version 6 copies. A spool keeps the lowest version that it needs.
-enum class FormatVersion : std::uint8_t { v1 = 1, v2 = 2, v3 = 3, v4 = 4, v5 = 5, v6 = 6 };
+// version 5 packs of chunks, and version 6 copies. Every start raises a spool to the newest version (R96).
+enum class FormatVersion : std::uint8_t { v1 = 1, v2 = 2, v3 = 3, v4 = 4, v5 = 5, v6 = 6, v7 = 7, newest = v7 };
 
 // The site under which records were accepted from a sequence on.
 struct SitePeriod {

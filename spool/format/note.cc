@@ -5,18 +5,16 @@
 namespace holdfast {
 namespace {
 
-constexpr std::uint8_t kVersion = 1;
-constexpr std::uint8_t kNoteVersionWithTargets = 2;
+constexpr std::uint8_t kFirstNoteVersion = 1, kNoteVersion = 2;
 
 }  // namespace
 
 void encode_note(const Note& note, Bytes& out) {
   ByteWriter writer(out);
-  writer.u8(note.finished.empty() ? kVersion : kNoteVersionWithTargets);
+  writer.u8(kNoteVersion);
   writer.u16(static_cast<std::uint16_t>(note.reason));
   writer.u32(static_cast<std::uint32_t>(note.target));
   writer.prefixed(as_bytes(note.words));
-  if (note.finished.empty()) return;
   writer.u8(static_cast<std::uint8_t>(note.finished.size()));
   for (const TargetNumber target : note.finished) writer.u32(static_cast<std::uint32_t>(target));
 }
@@ -28,9 +26,9 @@ std::optional<Note> decode_note(ByteView bytes) {
   note.reason = static_cast<Reason>(in.u16());
   note.target = static_cast<TargetNumber>(in.u32());
   note.words = as_text(in.prefixed());
-  if (version == kNoteVersionWithTargets) note.finished.resize(in.u8());
+  if (version == kNoteVersion) note.finished.resize(in.u8());
   for (TargetNumber& target : note.finished) target = static_cast<TargetNumber>(in.u32());
-  if (version != (note.finished.empty() ? kVersion : kNoteVersionWithTargets)) return {};
+  if (version != kNoteVersion && version != kFirstNoteVersion) return {};
   if (!in.done() || note.finished.size() > kMaxRouteTargets || note.words.size() > kMaxWords ||
       reason_from_text(reason_text(note.reason)) != note.reason)
     return {};

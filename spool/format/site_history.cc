@@ -32,7 +32,6 @@ const std::string& current_site(const Manifest& manifest) {
 
 void note_site(Manifest& manifest, const std::string& site, Sequence first_sequence) {
   if (site.empty() || site == current_site(manifest)) return;
-  manifest.version = std::max(manifest.version, FormatVersion::v3);
   manifest.renames.push_back({first_sequence, site});
 }
 

@@ -297,7 +297,12 @@ def reload(world: World, host: Host) -> None:
     host.configure()
 
 
-@event(lambda world: world.awaiting_upgrade, weight=6)
+def hosts_to_upgrade(world: World) -> list[Host]:
+    """A device refuses an older gateway, so the gateways come first."""
+    return [host for host in world.awaiting_upgrade if not isinstance(host, Device)] or world.awaiting_upgrade
+
+
+@event(hosts_to_upgrade, weight=6)
 def upgrade(world: World, host: Host) -> None:
     world.upgrade(host)
 

@@ -71,7 +71,7 @@ class World:
         self.awaiting_upgrade = list(self.hosts) if self.has_upgrades else []
         self.hub.devices_file.write_text("".join(f"{device.public_key} {device.site} >\n" for device in self.devices))
         for device in self.devices:
-            # While upgrades are mixed, a device gets its source with its upgrade, also if its gateway is still old.
+            # While upgrades are mixed, a device gets its source with its upgrade.
             device.takes_messages = not self.has_upgrades and self.may_take_messages(device)
             device.keeps_delivered = not self.has_upgrades and self.may_keep(device)
             device.records_films = self.may_record_films(device)

@@ -23,6 +23,10 @@ extern "C" int LLVMFuzzerTestOneInput(const std::uint8_t* data, std::size_t size
   if (const auto note = decode_note(bytes)) {
     Bytes again;
     encode_note(*note, again);
+    if (bytes.front() == 1) {  // version 1 lacks the count of targets
+      again.front() = 1;
+      again.pop_back();
+    }
     CHECK(std::equal(again.begin(), again.end(), bytes.begin(), bytes.end()));
   }
   return 0;

@@ -48,11 +48,7 @@ extern "C" int LLVMFuzzerTestOneInput(const std::uint8_t* data, std::size_t size
   if (!position) return 0;
   const Bytes encoded = encode_file_position(*position);
   CHECK(decode_file_position(encoded).ok());
-  if (as_text(input).starts_with("HFP3") && encoded != bytes) {  // version 2 omits only an unknown heading
-    constexpr std::size_t kChecksumAndMagic = 8;
-    CHECK(std::string(as_text(encoded).substr(kChecksumAndMagic)).append(sizeof position->heading, '\0') ==
-          as_text(bytes).substr(kChecksumAndMagic));
-  }
+  if (as_text(input).starts_with("HFP3")) CHECK(as_text(encoded).substr(8).starts_with(as_text(input).substr(4)));
   if (as_text(input).starts_with("HFP4")) CHECK(encoded == bytes);
   PositionStore store(files, "gauge");
   KnownRows rows;

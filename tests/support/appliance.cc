@@ -132,7 +132,7 @@ int Appliance::end() {
 Json Appliance::ask(const std::string& command, const Json& arguments) {
   const auto client = ControlClient::connect(socket());
   if (!client.ok()) return {};
-  const auto answer = (*client)->ask(command, arguments, kAnswerLimit);
+  const auto answer = (*client)->ask_any_release(command, arguments, kAnswerLimit);
   return answer.ok() ? *answer : Json();
 }
 

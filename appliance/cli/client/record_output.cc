@@ -36,11 +36,11 @@ std::uint64_t least_export_bytes(const std::string& command, const Json& argumen
   return whole_backlog ? status["backlog"]["bytes"].count() : 0;
 }
 
-Result<void> export_pages(Respondent& respondent, const Config& config, const std::string& command, Json arguments,
-                          DataOutput& output, ExportCounts& counts) {
+Result<void> export_pages(Respondent& respondent, const std::string& command, Json arguments, DataOutput& output,
+                          ExportCounts& counts) {
   auto status = respondent.ask("status", Json());
   if (!status) return status.error();
-  const DiskGuard guard(output.descriptor(), config, *status);
+  const DiskGuard guard(output.descriptor(), *status);
   HOLDFAST_TRY(guard.check(least_export_bytes(command, arguments, *status), *status));
   ProgressBar bar(find_command(command).progress, output.is_terminal() ? 0 : records_to_examine(respondent, command));
   std::uint64_t examined = 0;
@@ -79,12 +79,12 @@ bool names_one_record(const Json& filter) {
 
 int run_export(const CommonOptions& options, const std::string& command, const Json& arguments,
                const std::string& file) {
-  return with_respondent(options, [&](Respondent& respondent, const Config& config) {
+  return with_respondent(options, [&](Respondent& respondent, const Config& /*config*/) {
     // Before the first question, with which root becomes the owner of the spool.
     DataOutput output;
     if (const auto opened = output.open(file); !opened) return fail(opened.error(), exit_code(opened.error()));
     ExportCounts counts;
-    auto done = export_pages(respondent, config, command, arguments, output, counts);
+    auto done = export_pages(respondent, command, arguments, output, counts);
     if (done && counts.written + counts.unreadable == 0 && names_one_record(arguments["filter"]))
       done = Error{ErrorKind::not_found, "no record matches the filter"};
     if (done) done = output.finish();
@@ -105,7 +105,7 @@ int run_export(const CommonOptions& options, const std::string& command, const J
 }
 
 int show_raw(const CommonOptions& options, const std::string& command, const Json& arguments) {
-  return with_respondent(options, [&](Respondent& respondent, const Config& config) {
+  return with_respondent(options, [&](Respondent& respondent, const Config& /*config*/) {
     Json compact = arguments;
     compact.set("compact", true);
     const auto record = respondent.ask(command, compact);
@@ -126,7 +126,7 @@ int show_raw(const CommonOptions& options, const std::string& command, const Jso
            "the payload is not plain text and could disturb the terminal; redirect the output to a file or a pipe"},
           kExitUsage);
     }
-    auto written = check_standard_output(respondent, config, payload.size());
+    auto written = check_standard_output(respondent, payload.size());
     if (written) written = output.write(payload);
     if (written) written = output.finish();
     if (written) return kExitGood;
@@ -135,11 +135,11 @@ int show_raw(const CommonOptions& options, const std::string& command, const Jso
   });
 }
 
-Result<void> check_standard_output(Respondent& respondent, const Config& config, std::size_t bytes) {
+Result<void> check_standard_output(Respondent& respondent, std::size_t bytes) {
   if (bytes <= kSmallOutputBytes) return {};
   const auto status = respondent.ask("status", Json());
   if (!status) return status.error();
-  return DiskGuard(STDOUT_FILENO, config, *status).check(bytes, *status);
+  return DiskGuard(STDOUT_FILENO, *status).check(bytes, *status);
 }
 
 }  // namespace holdfast

@@ -17,6 +17,6 @@ int run_export(const CommonOptions& options, const std::string& command, const J
 int show_raw(const CommonOptions& options, const std::string& command, const Json& arguments);
 
 // Fails if standard output is a file on the spool's disk, and this much more would take space that the spool needs.
-Result<void> check_standard_output(Respondent& respondent, const Config& config, std::size_t bytes);
+Result<void> check_standard_output(Respondent& respondent, std::size_t bytes);
 
 }  // namespace holdfast

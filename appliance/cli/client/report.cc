@@ -57,11 +57,10 @@ std::string block(std::string_view label, const std::vector<std::string>& lines)
   return out;
 }
 
-// A service of an earlier release reports no `health` and no `condition`.
 const char* health_word(const Json& status) {
   if (!status["running"].flag()) return "NOT RUNNING";
   if (status["health"].text() == "waiting") return "WAITING";
-  return status["good"].flag() || status["health"].text() == "ok" ? "OK" : "NEEDS ATTENTION";
+  return status["health"].text() == "ok" ? "OK" : "NEEDS ATTENTION";
 }
 
 const std::string& condition_word(const Json& one) {
@@ -120,7 +119,7 @@ std::string source_line(const Json& source) {
   return text;
 }
 
-// What tells one message from another under an identity strategy. A later release may have more strategies.
+// What tells one message from another under an identity strategy.
 std::string_view identified_by(std::string_view strategy, const Json& source) {
   if (strategy == "request") return source["directory"].is_null() ? "Idempotency-Key" : "their file";
   if (strategy == "stream_sequence") return "stream position";
@@ -296,7 +295,7 @@ std::string sources_block(const Json& status) {
 
 std::string disk_line(const Json& disk) {
   std::string text = fmt::format("{} used", bytes_text(disk["used_bytes"].count()));
-  const std::uint64_t capacity = disk[disk["capacity_bytes"].is_null() ? "max_bytes" : "capacity_bytes"].count();
+  const std::uint64_t capacity = disk["capacity_bytes"].count();
   if (capacity > 0) text += fmt::format(" of {}", bytes_text(capacity));
   text += fmt::format(", {} free", bytes_text(disk["free_bytes"].count()));
   if (disk["slowest_sync_s"].number() > 0)

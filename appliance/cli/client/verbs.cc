@@ -24,7 +24,6 @@
 #include "appliance/service/terminal/terminal_text.h"
 #include "forwarder/settings/quantity.h"
 #include "forwarder/target_tables.h"
-#include "spool/base/error_code.h"
 
 namespace holdfast {
 namespace {
@@ -104,10 +103,7 @@ Result<Json> ask_for_list(Respondent& respondent, const Config& config, const st
   };
   if (std::ranges::any_of(arguments["filter"].list(), needs_body))
     return ask_with_progress(respondent, search, arguments);
-  if (json || !may_decrypt(respondent, config)) return respondent.ask(command, arguments);
-  Result<Json> answer = respondent.ask(search, arguments);
-  if (answer || !has_code(answer.error(), kUnknownCommand)) return answer;
-  return respondent.ask(command, arguments);  // a service of an earlier release
+  return respondent.ask(json || !may_decrypt(respondent, config) ? command : search, arguments);
 }
 
 Json with_types(Json::List targets, const Config& config) {
@@ -243,7 +239,7 @@ int operate(const CommonOptions& options, const std::string& command, const Json
     if (!answer) return fail(answer.error(), exit_code(answer.error()));
     if (!respondent.is_running() && row.effect >= CommandEffect::changes) note_offline(command, arguments, *answer);
     if (row.form == AnswerForm::record) {
-      const auto fits = check_standard_output(respondent, config, json_text(*answer).size());
+      const auto fits = check_standard_output(respondent, json_text(*answer).size());
       if (!fits) return fail(fits.error(), kExitFailed);
     }
     return print_answer(options, command, *answer);

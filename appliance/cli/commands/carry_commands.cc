@@ -169,10 +169,9 @@ int carry_prepare(const CommonOptions& options, const std::string& directory) {
 void limit_to_spare_space(const std::string& directory, const Config& config, const AskDevice& ask, LoadOptions& load) {
   if (config.spool.evict.empty()) return;
   const Descriptor opened(::open(directory.c_str(), O_PATH | O_DIRECTORY | O_CLOEXEC));
-  if (!DiskGuard(opened.get(), config, Json()).applies()) return;
   const auto answer = ask("status", Json::Fields());
   const Json status = answer ? *answer : Json();  // the load itself reports a failure
-  const std::uint64_t spare = DiskGuard(opened.get(), config, status).spare_bytes(status).value_or(UINT64_MAX);
+  const std::uint64_t spare = DiskGuard(opened.get(), status).spare_bytes(status).value_or(UINT64_MAX);
   load.limited_by_spool = spare != UINT64_MAX;
   load.max_bytes = spare;
 }

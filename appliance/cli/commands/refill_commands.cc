@@ -96,8 +96,7 @@ class RefillCommand {
       return fail_refill({ErrorKind::invalid,
                           fmt::format("the period begins at {0}, after its end at {1}; check {2}since and {2}until",
                                       wall_text(since->count()), wall_text(period.until.count()), prefix)});
-    if (const int code = by_delivery || arguments_.replaces ? ask_for_arrivals(period) : kExitGood; code != kExitGood)
-      return code;
+    if (const int code = by_delivery ? ask_for_arrivals(period) : kExitGood; code != kExitGood) return code;
     if (const auto agreed = announce_replacement(); !agreed) return fail_refill(agreed.error());
     const int code = arguments_.site ? start_at_sites(*arguments_.site, period) : start_locally(period);
     const bool has_age = parse_duration(first) || parse_duration(last.value_or(""));
@@ -156,7 +155,6 @@ class RefillCommand {
     return {};
   }
 
-  // Release 0.6.0 neither needed nor printed these grants, so its requests are not refused for them.
   static void warn_of_missing_grants(const TargetConfig& target) {
     const auto* tables = dynamic_cast<const HasTables*>(target.factory.get());
     if (tables == nullptr || !target.uplinks.empty()) return;
@@ -166,7 +164,6 @@ class RefillCommand {
           escape_line(*grants));
   }
 
-  // The answer also shows whether the running service knows the options that release 0.6.0 lacks.
   int ask_for_arrivals(RefillPeriod period) {
     if (file_.role() == ConfigRole::stateless_gateway || target_named(arguments_.target) == nullptr) return kExitGood;
     const Json question =
@@ -174,12 +171,10 @@ class RefillCommand {
     if (const int code = ask_spool("refill list", question); code != kExitGood) return code;
     const auto arrived = parse_time(std::exchange(answer_, {})["arrived_since"].text());
     refills_.clear();
-    if (period.by_delivery) arrived_since_ = Nanoseconds(arrived.value_or(0));
+    arrived_since_ = Nanoseconds(arrived.value_or(0));
     if (arrived || !is_running_) return kExitGood;
-    return fail_refill({ErrorKind::invalid,
-                        fmt::format("the running service cannot honour {}, because it is older or lacks that target; "
-                                    "restart it, and start the refill again",
-                                    period.by_delivery ? "--delivered-since" : "--replace")});
+    return fail_refill(
+        {ErrorKind::invalid, "the running service lacks that target; reload it, and start the refill again"});
   }
 
   Result<void> announce_replacement() const {

@@ -20,7 +20,6 @@
 #include "appliance/service/supervisor.h"
 #include "appliance/service/terminal/console.h"
 #include "crypto/text.h"
-#include "spool/base/error_code.h"
 
 namespace holdfast {
 namespace {
@@ -106,10 +105,7 @@ int reload(const CommonOptions& options) {
                     loaded.config.control.socket));
     return kExitTemporary;
   }
-  const auto answer = (*client)->ask("reload", Json());
-  if (!answer && has_code(answer.error(), kUnknownCommand))
-    return fail({ErrorKind::not_found, "the running version cannot reload; restart the service"}, kExitFailed);
-  return print_reload_answer(options, answer);
+  return print_reload_answer(options, (*client)->ask("reload", Json()));
 }
 
 }  // namespace

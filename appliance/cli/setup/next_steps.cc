@@ -338,8 +338,8 @@ std::string gateway_steps(const Installation& made) {
   std::string text;
   if (!made.plan.drop_directory.empty() && made.plan.split.empty())
     text =
-        "\nFiles above 64 MiB travel in pieces. To join them, the hub needs holdfast 0.6.0 or later, and a file or s3\n"
-        "target with layout = \"path\".\n";
+        "\nFiles above 64 MiB travel in pieces. To join them, the hub needs a file or s3 target with\n"
+        "layout = \"path\".\n";
   return text + enrolment_step(made, *made.plan.gateway);
 }
 

@@ -161,7 +161,7 @@ Result<void> check_own_listener(const Config& config, const SourceConfig& source
     return Error{ErrorKind::unavailable, "the service is not running; start it with `holdfast run`"};
   // A producer need not have access to the control socket.
   if (!control) return {};
-  const auto status = (*control)->ask("status", Json());
+  const auto status = (*control)->ask_any_release("status", Json());
   if (!status) return status.error();
   for (const Json& one : (*status)["sources"].list()) {
     if (one["name"].text() == source.name && one["state"].text() == "held")

@@ -99,13 +99,6 @@ std::vector<SyncSource> parse_sync_sources(const Json& response) {
                        source["target"].is_null() ? std::nullopt : std::optional(source["target"].text()),
                        source["ready_in_s"].number(), source["found_loss"].flag(), source["awaited_join"].count()});
   }
-  if (!response["sources"].is_null()) return sources;
-  // A service of an earlier release lists its sources only in the status.
-  for (const Json& source : response["status"]["sources"].list()) {
-    if (source["listen"].is_null())
-      sources.push_back({source["name"].text(), SyncSourceState::unreachable,
-                         "the running version cannot tell what waits there; restart the service"});
-  }
   return sources;
 }
 
@@ -146,8 +139,6 @@ SyncBacklog parse_sync_backlog(const Json& response, const std::string& only_tar
                       .quarantined = totals["quarantined"].count(),
                       .dropped = totals["expired"].count() + totals["discarded"].count() + totals["lost"].count(),
                       .lost = totals["lost"].count(),
-                      .counts_drops_by_target = !response["dropped_in_this_run"].is_null(),
-                      .can_catch_up = !response["sources"].is_null(),
                       .clock_is_unset = clock["now"].text() < "2020",
                       .clock_is_trusted = clock["trusted"].flag(),
                       .knows_time = clock["trusted"].flag() || !clock["true_time"].is_null(),

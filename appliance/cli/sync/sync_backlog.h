@@ -1,5 +1,4 @@
-// The response to the control command `backlog`, as the values that `holdfast sync` decides on. The parser holds the
-// defaults for services of earlier releases. Pure.
+// The response to the control command `backlog`, as the values that `holdfast sync` decides on. Pure.
 #pragma once
 
 #include <cstdint>
@@ -85,8 +84,7 @@ struct SyncBacklog {
   bool has_service = false;  // false: a command has opened the spool
   bool is_local = false;     // this sync delivers by itself
   bool is_rebuilding = false, is_reconciling = false;
-  std::uint64_t quarantined = 0, dropped = 0, lost = 0;       // the spool's totals; `dropped` includes `lost`
-  bool counts_drops_by_target = false, can_catch_up = false;  // earlier releases do not
+  std::uint64_t quarantined = 0, dropped = 0, lost = 0;  // the spool's totals; `dropped` includes `lost`
   bool clock_is_unset = false, clock_is_trusted = false, knows_time = false;
   BytesLeft bytes{};
   std::vector<SyncTarget> targets{};

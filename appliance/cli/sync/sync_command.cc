@@ -31,7 +31,6 @@
 #include "forwarder/settings/quantity.h"
 #include "forwarder/settings/suggest.h"
 #include "forwarder/target_state.h"
-#include "spool/base/error_code.h"
 #include "spool/stored_facts.h"
 
 namespace holdfast {
@@ -100,8 +99,6 @@ Result<Json> follow_sync(SyncBackend& backend, const SyncOptions& options, Nanos
   std::uint64_t bar_total = 0;
   const auto poll = [&]() -> Result<void> {
     const auto backlog = backend.ask("backlog", Json(), kSyncResponseLimit);
-    if (!backlog && has_code(backlog.error(), kUnknownCommand))
-      return Error{ErrorKind::not_found, "the running version cannot sync; restart the service"};
     if (!backlog) return backlog.error();
     const SyncBacklog current = parsed(*backlog);
     if (!bar) HOLDFAST_TRY(check_sync_target(options, targets_in(current)));

@@ -23,14 +23,13 @@ bool SyncSources::TrackedSource::is_excused(Nanoseconds now) const {
 bool SyncSources::note(const SyncBacklog& backlog, Nanoseconds now, Nanoseconds time_left,
                        const std::string& only_target) {
   noted_at_ = now;
-  const bool is_current = asked_ || !backlog.can_catch_up;
   auto before = std::exchange(sources_, {});  // a reload may have removed some
   bool may_have_committed = false;
   for (const SyncSource& listed : backlog.sources) {
     if (!only_target.empty() && listed.gateway_target.value_or(only_target) != only_target) continue;
     TrackedSource& source = sources_[listed.name] = before[listed.name];
     if (source.state == State::done) continue;
-    const State state = is_current ? listed.state : State::not_asked;
+    const State state = asked_ ? listed.state : State::not_asked;
     const std::uint64_t join = state == State::spool_full ? listed.awaited_join : 0;
     const bool awaits_same_join = std::exchange(source.awaited_join, join) == join && join != 0;
     const bool is_active =
@@ -43,8 +42,8 @@ bool SyncSources::note(const SyncBacklog& backlog, Nanoseconds now, Nanoseconds 
     may_have_committed = may_have_committed || (is_active && !is_given_up) || state != source.state;
     source.state = state;
     source.is_too_late = is_too_late;
-    source.text = is_current ? listed.text : "";
-    source.found_loss = is_current && listed.found_loss;
+    source.text = asked_ ? listed.text : "";
+    source.found_loss = asked_ && listed.found_loss;
     source.was_reached = source.was_reached || is_active || state == State::connecting || state == State::blocked;
     if (is_active) source.lost_at.reset();
     if (state == State::unreachable && source.was_reached && !source.lost_at) source.lost_at = now;

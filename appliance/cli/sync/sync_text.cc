@@ -41,8 +41,6 @@ std::string target_failure_text(const Json& target, const std::string& code) {
   if (code.empty() || cause.empty()) return "delivery is failing; see `holdfast status`";
   std::vector<std::string> files;
   for (const Json& file : target["login_files"].list()) files.push_back(file.text());
-  // An older gateway passes on the code of its own target without that target's name.
-  if (target["type"].text() == "gateway" && target["reached"].flag()) files.clear();
   return fmt::format("delivery is failing ({}): {}{}", code, cause, login_files_note(code, files));
 }
 

@@ -194,9 +194,8 @@ void SyncTracker::note_totals(const SyncBacklog& backlog, bool first) {
   quarantined_.note(backlog.quarantined, !first);
   dropped_.note(backlog.dropped, !first);
   lost_.note(backlog.lost, !first);
-  const bool any_counts = only_target_.empty() || !backlog.counts_drops_by_target;
   const bool had_backlog = waits_for_needed() || is_rebuilding_;
-  if (had_backlog && (any_counts ? dropped_.sum > dropped : lost_.sum > lost)) missed_ = true;
+  if (had_backlog && (only_target_.empty() ? dropped_.sum > dropped : lost_.sum > lost)) missed_ = true;
 }
 
 void SyncTracker::note_counts(const SyncBacklog& backlog, Nanoseconds now) {

@@ -82,6 +82,9 @@ struct Authenticator::Parties {
   std::shared_ptr<const DeviceTable> table;
   const EnrolledDevice* device = nullptr;  // in `table`
   KeyId device_id{};
+  MessageVersion version{};  // of the request, because a device reads no later one
+
+  Channel channel() const { return {ChannelSide::gateway, *key, device->key, version}; }
 };
 
 Result<std::unique_ptr<Authenticator>> Authenticator::create(std::vector<std::string> key_files,
@@ -175,6 +178,7 @@ std::variant<Authenticator::Parties, RefusedBundle> Authenticator::identify(Byte
     }
   }
   parties.device_id = header.device;
+  parties.version = header.version;
   parties.device = parties.table->find(header.device);
   if (!parties.key) {
     RefusedBundle refused = refused_in_clear(Refusal::gateway_key_unknown, header.device,
@@ -210,7 +214,7 @@ OpenedBundle Authenticator::open(ByteView message, std::size_t most_bytes, Copie
   if (auto* refused = std::get_if<RefusedBundle>(&identified)) return std::move(*refused);
   const auto& parties = std::get<Parties>(identified);
   const EnrolledDevice& device = *parties.device;
-  const Channel channel(ChannelSide::gateway, *parties.key, device.key);
+  const Channel channel = parties.channel();
   const auto body = open_message(MessageKind::bundle, channel, message);
   if (const auto* refusal = std::get_if<Refusal>(&body))
     return refused_in_clear(*refusal, parties.device_id, device.site);
@@ -243,7 +247,7 @@ OpenedPart Authenticator::open_part(ByteView message, Copies copies) const {
   if (auto* refused = std::get_if<RefusedBundle>(&identified)) return std::move(*refused);
   const auto& parties = std::get<Parties>(identified);
   const EnrolledDevice& device = *parties.device;
-  AuthenticPart opened{{{ChannelSide::gateway, *parties.key, device.key}, short_digest(message), device, {}}, {}};
+  AuthenticPart opened{{parties.channel(), short_digest(message), device, {}}, {}};
   AuthenticBundle& sender = opened.sender;
   const auto refuse = [&](Refusal refusal, const ForeignSite& foreign = {}) {
     return RefusedBundle{refusal,         true,       sender.refusal(refusal), parties.device_id, device.site,

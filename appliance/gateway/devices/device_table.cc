@@ -78,7 +78,7 @@ std::vector<std::string_view> words_of_devices_line(std::string_view line) {
   return words;
 }
 
-// A grant has a line of its own. On the device's line, an older gateway would take it for subjects or skip the device.
+// A grant has a line of its own.
 bool is_grant_line(std::span<const std::string_view> words) {
   if (words.empty()) return false;
   const bool has_key = words[0].starts_with("holdfast-public") || words[0].starts_with("holdfast-private");

@@ -226,9 +226,6 @@ FleetRow make_fleet_row(const FleetMember& member, const FleetEntries& entries, 
     row.reported_at = entry.report->at;
     row.health = entry.report->health.copy();
   }
-  // That release reports the alert for messages from the hub, and counts every other quarantined record (B11).
-  if (row.health && row.health->version == "0.6.0" && row.health->takes_messages && row.health->quarantined == 0)
-    std::erase(row.health->holds, "quarantine");
   set_balance(row, entry.bound(), entry.balance, hubs);
   if (row.health) apply_progress(row, *row.health, entry);
   if (const auto refusal = entry.open_refusal(now)) {

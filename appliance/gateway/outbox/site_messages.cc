@@ -33,7 +33,7 @@ std::string_view without_checksum(std::string_view line) {
   return checksum == fmt::format("{:08x}", crc32c(as_bytes(line))) ? line : std::string_view();
 }
 
-// It extends the field CLEARED, so that release 0.5.0 can still read the line.
+// It extends the field CLEARED.
 std::string encode_message_result(const MessageResult& result) {
   if (result.outcome == MessageOutcome::unknown) return {};
   return fmt::format(",{},{},{}", message_outcome_name(result.outcome), result.reason, result.http_status);

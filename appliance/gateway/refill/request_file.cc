@@ -11,13 +11,10 @@ namespace {
 constexpr std::string_view kRequestsMagic = "HFQ1";
 constexpr RefillId kDamagedRequestsId = 1;
 constexpr std::int64_t kLatestRequestTime = INT64_MAX / 2;  // so that sums cannot overflow
-// Release 0.6.0 ignores these options, but does not end a request with a gap as `done`. It writes a request back
-// without the later fields, so this gap counts only if they are missing.
-constexpr const char* kGapForOldHub =
+// Release 0.7.0 stored this with each open request that had these options. It is a gap only without the later fields.
+constexpr const char* kPlaceholderGap =
     "this version of the hub ignores --replace and --delivered-since. Upgrade and restart it, and start the refill "
     "again";
-constexpr const char* kGapFromOldHub =
-    "an older version of the hub has ignored --replace or --delivered-since. Start the refill again";
 
 struct RequestWriter {
   void field(std::uint64_t value) { out.number(value); }
@@ -78,9 +75,7 @@ Bytes encode_site_requests(const SiteRequests& site) {
   RequestWriter body;
   body.field(site.seen_loss);
   body.field(site.abandoned);
-  for (SiteRequest request : site.requests) {
-    if (request.is_open() && request.gap.empty() && (request.period.by_delivery || is_replacing(request.id)))
-      request.gap = kGapForOldHub;
+  for (const SiteRequest& request : site.requests) {
     RequestWriter one;
     visit_request_fields(request, one);
     body.out.text(as_text(one.out.bytes()));
@@ -104,8 +99,7 @@ SiteRequests decode_site_requests(ByteView bytes) {
   while (body.in.good() && !body.in.done()) {
     RequestReader one{VarintReader(as_bytes(body.in.text()))};
     SiteRequest& request = site.requests.emplace_back();
-    const bool has_later_fields = visit_request_fields(request, one);
-    if (request.gap == kGapForOldHub) request.gap = has_later_fields ? "" : kGapFromOldHub;
+    if (visit_request_fields(request, one) && request.gap == kPlaceholderGap) request.gap.clear();
     if (!one.in.good()) body.in.fail();
   }
   if (body.in.good()) return site;

@@ -49,8 +49,7 @@ NatsRequestServer::NatsRequestServer(NatsOptions server, std::string subject, co
       subject_(std::move(subject)),
       name_(server_.url + ' ' + subject_),
       readiness_(readiness),
-      log_(log),
-      stand_in_(server_, subject_, name_.id(), readiness, log) {
+      log_(log) {
   state_.transport = "nats";
   state_.alert = "not_subscribed";
 }
@@ -72,19 +71,18 @@ NatsRequestServer::~NatsRequestServer() {
 
 void NatsRequestServer::receive_shared(const NatsMessage& message) {
   const ByteView payload = message.payload();
-  if (is_addressable_ && (read_addressed(payload) || read_roll_call(payload))) return;
-  take(message.reply(), payload, false);
+  if (!read_addressed(payload) && !read_roll_call(payload)) take(message.reply(), payload);
 }
 
 void NatsRequestServer::receive_broadcast(const NatsMessage& message) {
   if (const auto addressed = read_addressed(message.payload())) {
-    if (addressed->to == name_.id()) take(message.reply(), addressed->message, true);
+    if (addressed->to == name_.id()) take(message.reply(), addressed->message);
   } else if (const auto call = read_roll_call(message.payload())) {
     answer(message.reply(), *call);
   }
 }
 
-void NatsRequestServer::take(std::string_view inbox, ByteView message, bool is_addressed) {
+void NatsRequestServer::take(std::string_view inbox, ByteView message) {
   if (!is_inbox_subject(inbox)) {
     log_.warning("ignored a message whose reply subject is not an inbox; check who publishes to the gateway's subject");
     const std::lock_guard lock(mutex_);
@@ -97,19 +95,17 @@ void NatsRequestServer::take(std::string_view inbox, ByteView message, bool is_a
   {
     const std::lock_guard lock(mutex_);
     request = ++last_request_;
-    requests_.emplace(request, Request{std::string(inbox), heartbeat_at, is_addressed});
+    requests_.emplace(request, Request{std::string(inbox), heartbeat_at});
   }
   handler_(request, message);
 }
 
 void NatsRequestServer::answer(std::string_view inbox, const RollCall& call) {
-  Readiness readiness = readiness_.has_targets() ? Readiness::ready : Readiness::failing;
-  if (call.purpose != RollCall::Purpose::stand_in) readiness = readiness_.for_device(call.device, call.gateway_key);
-  const auto delay = answer_delay(call, name_.id(), readiness);
-  if (!delay || !is_inbox_subject(inbox)) return;
+  if (!is_inbox_subject(inbox)) return;
+  const Readiness readiness = readiness_.for_device(call.device, call.gateway_key);
   const std::lock_guard lock(mutex_);
   if (answers_.size() >= kMostQueuedAnswers) return;
-  answers_.emplace(Progress::now() + *delay,
+  answers_.emplace(Progress::now() + answer_delay(call, name_.id(), readiness),
                    Reply{std::string(inbox), encode_roll_answer({name_.id(), readiness == Readiness::ready})});
   changed_.notify_one();
 }
@@ -121,9 +117,6 @@ void NatsRequestServer::reply(std::uint64_t request, Bytes payload) {
     CHECK(!entry.empty());
     if (requests_.empty()) finished_.notify_all();
     if (reply_bytes_ > kMostQueuedReplyBytes) return;
-    // A device takes this refusal for an old gateway's, unless it has an address.
-    if (entry.mapped().is_addressed && read_clear_refusal(payload) == Refusal::not_a_bundle)
-      payload = address_message(name_.id(), payload);
     reply_bytes_ += sizeof(Reply) + entry.mapped().inbox.size() + payload.size();
     replies_.push_back({std::move(entry.mapped().inbox), std::move(payload)});
   }
@@ -177,11 +170,6 @@ void NatsRequestServer::on_subscription_refused() {
     end_connection("permission denied; allow the gateway's user to subscribe to " + subject_);
 }
 
-Result<void> NatsRequestServer::join_queue_group(NatsConnection& connection) {
-  return connection.subscribe(
-      subject_, [this](const NatsMessage& message) { receive_shared(message); }, kGatewayQueueGroup);
-}
-
 Result<void> NatsRequestServer::connect_and_serve() {
   NatsEvents events;
   events.lost = [this] { end_connection("the connection to the NATS server was lost"); };
@@ -194,7 +182,8 @@ Result<void> NatsRequestServer::connect_and_serve() {
   NatsConnection& connection = **connected;
   is_addressable_ = true;
   HOLDFAST_TRY(connection.subscribe(subject_, [this](const NatsMessage& message) { receive_broadcast(message); }));
-  HOLDFAST_TRY(join_queue_group(connection));
+  HOLDFAST_TRY(connection.subscribe(
+      subject_, [this](const NatsMessage& message) { receive_shared(message); }, kGatewayQueueGroup));
   HOLDFAST_TRY(connection.flush(kSubscribeLimit));
   {
     const std::lock_guard lock(mutex_);
@@ -218,7 +207,6 @@ void NatsRequestServer::add_heartbeats(std::vector<Reply>& replies, Nanoseconds 
 Result<void> NatsRequestServer::send_replies(NatsConnection& connection) {
   Nanoseconds scan_at{0};
   Nanoseconds warn_at = Progress::now() + kSecondRefusalWait;
-  bool is_in_group = true;
   for (bool stopping = false; !stopping;) {
     std::vector<Reply> replies;
     {
@@ -242,16 +230,6 @@ Result<void> NatsRequestServer::send_replies(NatsConnection& connection) {
       warn_at = Nanoseconds::max();
       log_.warning(
           "devices cannot choose this gateway; allow its user to subscribe to the subject outside the queue group");
-    }
-    if (const bool belongs = !is_addressable_ || !stand_in_.has_stand_in(); belongs != is_in_group) {
-      is_in_group = belongs;
-      HOLDFAST_TRY(belongs ? join_queue_group(connection) : connection.leave_queue_group(kGatewayQueueGroup));
-      HOLDFAST_TRY(connection.flush(kSubscribeLimit));
-      if (belongs) {
-        log_.info("taking a share of all bundles again");
-      } else {
-        log_.info("leaving bundles to another gateway while a target fails");
-      }
     }
     for (const Reply& reply : replies) {
       const Result<void> sent =

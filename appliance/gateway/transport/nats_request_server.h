@@ -20,9 +20,9 @@
 #include <vector>
 
 #include "appliance/base/log.h"
+#include "appliance/gateway/transport/gateway_readiness.h"
 #include "appliance/gateway/transport/instance_name.h"
 #include "appliance/gateway/transport/request_server.h"
-#include "appliance/gateway/transport/stand_in_watch.h"
 #include "forwarder/clients/nats/nats_connection.h"
 
 namespace holdfast {
@@ -47,7 +47,6 @@ class NatsRequestServer final : public RequestServer {
   struct Request {
     std::string inbox;
     Nanoseconds heartbeat_at{0};
-    bool is_addressed = false;
   };
   struct Reply {
     std::string inbox;
@@ -59,10 +58,9 @@ class NatsRequestServer final : public RequestServer {
   Result<void> connect_and_serve();
   Result<void> send_replies(NatsConnection& connection);
   void add_heartbeats(std::vector<Reply>& replies, Nanoseconds now);
-  Result<void> join_queue_group(NatsConnection& connection);
   void receive_shared(const NatsMessage& message);
   void receive_broadcast(const NatsMessage& message);
-  void take(std::string_view inbox, ByteView message, bool is_addressed);
+  void take(std::string_view inbox, ByteView message);
   void answer(std::string_view inbox, const RollCall& call);
   void on_subscription_refused();
   void end_connection(std::string why);
@@ -74,9 +72,8 @@ class NatsRequestServer final : public RequestServer {
   Handler handler_;
   Log& log_;
   std::stop_source stop_;
-  // Whether the current connection has its plain subscription. Without it, the server acts like an old gateway.
+  // Whether the current connection has its plain subscription. Without it, it gets only unaddressed messages.
   std::atomic<bool> is_addressable_ = false;
-  StandInWatch stand_in_;
 
   mutable std::mutex mutex_;
   std::condition_variable changed_, finished_;

@@ -92,18 +92,18 @@ struct CarryService::Selection {
   std::vector<DueRecord> records;
   Priority priority = 0;
   Sequence after = 0;
-  std::uint64_t already_carried = 0, too_large = 0, of_other_sites = 0;
+  std::uint64_t already_carried = 0, of_other_sites = 0;
   std::set<std::string> other_sites{};
   bool done = false;
-  Json::List large{};  // those of `too_large`; the next call may repeat some
-  std::vector<std::pair<std::uint64_t, std::uint64_t>> counts_at{};  // already_carried and too_large, at each record
+  Json::List large{};                       // the records that exceed any bundle; the next call may repeat some
+  std::vector<std::uint64_t> carried_at{};  // already_carried at each record
 
   // Takes the position back, so that the next call begins after the first `count` records.
   void end_after(std::size_t count) {
     if (count == records.size()) return;
     priority = records[count - 1].priority;
     after = records[count - 1].sequence;
-    std::tie(already_carried, too_large) = counts_at[count - 1];
+    already_carried = carried_at[count - 1];
     done = false;
   }
 };
@@ -372,13 +372,12 @@ Result<CarryService::Selection> CarryService::select(const Gateway& gateway, con
       if (!too_large && !carried && !chosen.records.empty() && full) return chosen;
       chosen.priority = record.priority;
       chosen.after = record.sequence;
-      chosen.too_large += too_large ? 1U : 0U;
       chosen.already_carried += carried ? 1U : 0U;
       if (too_large) chosen.large.push_back(position_json(record, size));
       if (too_large || carried) continue;
       bytes += size;
       chosen.records.push_back(std::move(record));
-      chosen.counts_at.emplace_back(chosen.already_carried, chosen.too_large);
+      chosen.carried_at.push_back(chosen.already_carried);
     }
   }
   return chosen;
@@ -424,7 +423,6 @@ Result<Json> CarryService::next_bundle(const Premises& premises, const Json& arg
   Json answer = Json::Fields{{"priority", std::uint64_t{chosen->priority}},
                              {"after", chosen->after},
                              {"already_carried", chosen->already_carried},
-                             {"too_large", chosen->too_large},
                              {"large", std::move(chosen->large)},
                              {"other_sites", json_list(chosen->other_sites)},
                              {"skipped", std::move(skipped)},
@@ -530,7 +528,6 @@ Result<Json> CarryService::apply_to_bundle(const Gateway& gateway, const BundleL
   if (!settled) return settled;
   if (losses_ != nullptr && !receipt.refusal) losses_->confirm_carried(gateway.config.name, receipt.bundle);
   HOLDFAST_TRY(lists_.unmark(receipt.bundle));
-  settled->set("began", static_cast<std::uint64_t>(list.load.wall_ns));
   return settled;
 }
 

@@ -9,8 +9,7 @@
 //                     Urgent records have bundles of their own. `skipped` lists records that exceed `max_bytes`, and
 //                     `large` those that exceed any bundle
 //     carry parts     makes one file of parts. Its `step` is `offer` for the first message, `part` for each further
-//                     one, then `end`. Of an older file, `withdraw` says that it was removed, and `ignored` that it is
-//                     back with receipts from the load at `began`, but without an answer
+//                     one, then `end`. Of an older file, `withdraw` says that it was removed
 //     carry report    returns a bundle with only the device's health, and the device's enrolment claim
 //     carry confirm   the bundles or files of parts were read back from a stick: their records count as carried
 //     carry list      the loads that have no receipt yet
@@ -88,7 +87,6 @@ class CarryService final : public StickService {
   // In carry_service_parts.cc.
   Result<Json> run_parts_step(const Json& arguments);
   Result<Json> offer_record(const Json& arguments);
-  Result<Json> note_ignored_parts(const ShortDigest& file, const Json& arguments);
   Result<Json> apply_answer(const Gateway& gateway, const BundleList& list, const PartAnswer& answer);
   std::vector<Alert> renew_alerts();
   std::set<std::string> find_targets_on_sticks();

@@ -25,9 +25,8 @@ Json offer_state(const char* state) {
 Alert not_carried_alert(const CarriedParts::Stuck& first, std::uint64_t records) {
   const std::string problem = fmt::format("target {} has {} that sticks have not delivered, such as {}", first.target,
                                           counted(records, "large record"), first.id.short_hex());
-  const Code unanswered{
-      "", "the hub has not answered its parts within resend_after",
-      "bring back a stick that was unloaded. Check that the hub's holdfast is recent enough to read parts"};
+  const Code unanswered{"", "the hub has not answered its parts within resend_after",
+                        "bring back a stick that was unloaded"};
   const bool is_held = !first.hold.empty();
   const Code& code = is_held ? code_named(first.hold) : unanswered;
   const std::string cause =
@@ -42,7 +41,6 @@ Result<Json> CarryService::run_parts_step(const Json& arguments) {
   if (step == "offer") return offer_record(arguments);
   const auto file = parse_short_digest(arguments["file"].text());
   if (!file) return Error{ErrorKind::invalid, "`file` must be 32 hexadecimal digits"};
-  if (step == "ignored") return note_ignored_parts(*file, arguments);
   if (step == "withdraw") {
     HOLDFAST_TRY(parts_.lists().unmark(*file));
     return Json(Json::Fields());
@@ -110,17 +108,6 @@ Result<Json> CarryService::offer_record(const Json& arguments) {
   times.note_loaded(sequence);
   part_file_ = std::move(file);
   return Json(Json::Fields{{"state", "offered"}, {"data", to_base64(part_file_->offer())}});
-}
-
-// A hub that reads parts answers each file that it finds.
-Result<Json> CarryService::note_ignored_parts(const ShortDigest& file, const Json& arguments) {
-  const auto list = parts_.lists().read(file);
-  const Json& began = arguments["began"];
-  const bool is_ignored = list && list->parts && !list->parts->answered &&
-                          std::ranges::count(began[list->load.target].list(),
-                                             static_cast<std::uint64_t>(list->load.wall_ns), &Json::count) > 0;
-  if (is_ignored) HOLDFAST_TRY(parts_.note_answer(file, std::nullopt, kGatewayOutdated));
-  return Json(Json::Fields{{"ignored", is_ignored}});
 }
 
 Result<Json> CarryService::apply_answer(const Gateway& gateway, const BundleList& list, const PartAnswer& answer) {

@@ -9,7 +9,6 @@
 //     holdfast-carry/<device>-<gateway>.report   a bundle without records, for the device's health; by key ids
 //     holdfast-carry/<device>-<gateway>.claim    the device's enrolment claim
 //
-// Releases without parts, reports and claims ignore those files.
 // The digests are of encrypted bundles, so the names are random. FAT and exFAT have no journal: a file is written once
 // under its final name and never renamed. Symbolic links are not followed. What root creates belongs to the owner of
 // the directory, where the file system has owners.

@@ -43,7 +43,6 @@ class StickLoader {
     const Result<void> applied = apply_receipts();
     report_settlements();
     if (!applied) return applied.error();
-    HOLDFAST_TRY(check_old_parts());
     const auto states = tally_.counts();
     if (states.contains("delivered") || states.contains("pieces_missing") || states.contains("pieces_damaged"))
       await_pieces();
@@ -188,7 +187,6 @@ class StickLoader {
 
   void note_settlements(const Json& answer) {
     report_.count("receipts");
-    if (!answer["began"].is_null()) unloaded_[answer["target"].text()].insert(answer["began"].count());
     report_.add(CarrySeverity::failure, "duplicate_unexpected",
                 "discarded at the hub as already received, but never sent before, so data may be lost; check whether "
                 "another device uses the same site name or message ids",
@@ -253,30 +251,6 @@ class StickLoader {
     return {};
   }
 
-  // If a load's bundles have receipts, but its report and its parts are still here, the hub cannot read those.
-  Result<void> check_old_parts() {
-    const auto reports = stick_.files(kReportSuffix);
-    if (!reports) return reports.error();
-    const auto is_own = [this](const StickFile& report) { return devices_.contains(report.bundle()); };
-    if (unloaded_.empty() || std::ranges::none_of(*reports, is_own)) return {};
-    const auto files = stick_.files(kPartsSuffix);
-    if (!files) return files.error();
-    Json began = Json::Fields();
-    for (const auto& [target, loads] : unloaded_) began.set(target, json_list(loads));
-    for (const StickFile& file : *files) {
-      const auto state = state_of(file);
-      if (!state) return state.error();
-      if (*state != "carried") continue;
-      const auto answer =
-          ask_("carry parts", Json::Fields{{"step", "ignored"}, {"file", file.bundle()}, {"began", began}});
-      if (!answer) return answer.error();
-      report_.add(CarrySeverity::note, kGatewayOutdated,
-                  "of parts left unread at the hub: " + std::string(code_text(kGatewayOutdated)),
-                  (*answer)["ignored"].flag() ? 1 : 0, "file");
-    }
-    return {};
-  }
-
   Result<void> remove_superseded_parts() {
     const auto files = stick_.files(kPartsSuffix);
     if (!files) return files.error();
@@ -314,8 +288,7 @@ class StickLoader {
 
   // With the claim, because a device cannot tell whether the hub knows it. A full stick goes without them.
   Result<void> write_report(const Json& target) {
-    const bool is_older_service = target["device"].is_null();
-    if (is_older_service || stick_.space_for_bundles() == 0U) return {};
+    if (stick_.space_for_bundles() == 0U) return {};
     const auto answer = ask_("carry report", Json::Fields{{"target", target["name"]}});
     if (!answer) return answer.error();
     for (const std::string_view suffix : {kReportSuffix, kClaimSuffix}) {
@@ -445,9 +418,6 @@ class StickLoader {
   Result<void> take_bundle(const std::string& target, const Json& bundle) {
     report_.count("already_carried_records", bundle["already_carried"].count());
     for (const Json& record : bundle["large"].list()) parts_.add_record(target, record);
-    report_.add(CarrySeverity::failure, "record_too_large",
-                "larger than a bundle's 32 MiB, and still queued; restart the service, which runs an older version",
-                bundle["large"].is_null() ? bundle["too_large"].count() : 0, "record");
     for (const Json& record : bundle["skipped"].list()) note_skipped(target, record);
     const bool full = bundle["full"].flag() || left_for_next_stick_ > kMostLeftForNextStick;
     return full ? Result<void>(stick_full()) : Result<void>();
@@ -520,8 +490,7 @@ class StickLoader {
   CarryReport& report_;
   PartLoader parts_;
   ReceiptTally tally_;
-  std::map<std::string, std::set<std::uint64_t>> unloaded_;  // by target: when the loads with receipts began
-  std::set<std::string> devices_;                            // this device's key ids, in hexadecimal
+  std::set<std::string> devices_;  // this device's key ids, in hexadecimal
   std::unique_ptr<StickWriter> file_;
   std::vector<StickWriter> written_, reports_;
   std::map<ShortDigest, std::uint64_t> records_;  // by bundle

@@ -1,5 +1,7 @@
 #include "appliance/service/control/control_client.h"
 
+#include <fmt/format.h>
+
 #include <boost/asio/io_context.hpp>
 #include <boost/asio/local/stream_protocol.hpp>
 #include <boost/beast/core.hpp>
@@ -41,6 +43,7 @@ struct ControlClient::Parts {
   beast::basic_stream<Local> stream;
   beast::flat_buffer buffer;
   std::optional<http::response_parser<http::string_body>> parser;
+  bool is_same_release = false;
 };
 
 ControlClient::ControlClient(std::unique_ptr<Parts> parts) : parts_(std::move(parts)) {}
@@ -52,7 +55,26 @@ Result<std::unique_ptr<ControlClient>> ControlClient::connect(const std::string&
   return std::unique_ptr<ControlClient>(new ControlClient(std::make_unique<Parts>(*fd)));
 }
 
+Result<void> ControlClient::check_release(Nanoseconds limit) {
+  auto answer = ask_any_release(kVersionCommand, Json(), limit);
+  // Releases up to 0.7.0 name themselves only in their status.
+  if (!answer && answer.error().kind == ErrorKind::not_found) answer = ask_any_release("status", Json(), limit);
+  if (!answer) return answer.error();
+  const std::string& running = (*answer)["version"].text();
+  parts_->is_same_release = running == HOLDFAST_VERSION;
+  if (parts_->is_same_release) return {};
+  return Error{ErrorKind::io,
+               fmt::format("the service runs release {}, but this program is {}; run `holdfast check`, and then "
+                           "restart the service with the newer release",
+                           running, HOLDFAST_VERSION)};
+}
+
 Result<Json> ControlClient::ask(const std::string& command, const Json& arguments, Nanoseconds limit) {
+  if (!parts_->is_same_release) HOLDFAST_TRY(check_release(limit));
+  return ask_any_release(command, arguments, limit);
+}
+
+Result<Json> ControlClient::ask_any_release(const std::string& command, const Json& arguments, Nanoseconds limit) {
   http::request<http::string_body> request(http::verb::post, call_target(command), 11);
   request.set(http::field::host, "holdfast");
   request.set(http::field::content_type, "application/json");

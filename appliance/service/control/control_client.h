@@ -16,11 +16,17 @@ class ControlClient {
   ~ControlClient();
 
   // The answer, or the appliance's own failure. `unavailable`: it did not answer within `limit`, or left meanwhile.
+  // `io`: the service runs another release, and has not been given the command.
   Result<Json> ask(const std::string& command, const Json& arguments, Nanoseconds limit = std::chrono::minutes(30));
+  // The same without the comparison of releases, for a caller that must work during an upgrade.
+  Result<Json> ask_any_release(const std::string& command, const Json& arguments,
+                               Nanoseconds limit = std::chrono::minutes(30));
 
  private:
   struct Parts;
   explicit ControlClient(std::unique_ptr<Parts> parts);
+  Result<void> check_release(Nanoseconds limit);
+
   std::unique_ptr<Parts> parts_;
 };
 

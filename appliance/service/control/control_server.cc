@@ -67,6 +67,8 @@ class Session : public std::enable_shared_from_this<Session> {
     auto call = read_call({request.method_string().data(), request.method_string().size()},
                           {request.target().data(), request.target().size()}, request.body());
     if (!call) return answer(to_response({call.error()}), keep_alive);
+    if (call->command == kVersionCommand)
+      return answer(to_response({Json(Json::Fields{{"version", HOLDFAST_VERSION}})}), keep_alive);
     stream_.expires_never();
     const auto workers = workers_.lock();
     if (!workers) return;

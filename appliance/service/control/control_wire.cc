@@ -15,15 +15,8 @@ bool is_command_character(char c) {
   return (c >= 'a' && c <= 'z') || c == '/' || c == '-';
 }
 
-// Services of earlier releases send no code. These are the two errors of theirs that a client acts on.
-const char* code_of_older_failure(std::string_view text) {
-  if (text == unknown_command().text) return kUnknownCommand;
-  return text.starts_with("file_unusable:") ? "file_unusable" : "";
-}
-
 const char* read_failure_code(const Json& failure) {
   const std::string& name = failure["code"].text();
-  if (name.empty()) return code_of_older_failure(failure["text"].text());
   if (name == kUnknownCommand) return kUnknownCommand;
   return code_text(name).empty() ? "" : known_code(name);
 }

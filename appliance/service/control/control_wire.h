@@ -9,9 +9,12 @@
 
 namespace holdfast {
 
-// The code with which a service refuses a command that its version lacks.
+// The code with which a service refuses a command that it does not have.
 inline constexpr const char* kUnknownCommand = "unknown_command";
 Error unknown_command();
+
+// Every server answers this itself, with its release in the field `version`.
+inline constexpr const char* kVersionCommand = "version";
 
 struct CommandCall {
   std::string command;  // "spool list"

@@ -14,8 +14,10 @@ namespace {
 
 // Two readings of one file system's free space may differ by this much.
 constexpr std::uint64_t kFreeSpaceNoise = std::uint64_t{1} << 20;
-// Twice the largest margin at which an older service begins to evict.
-constexpr std::uint64_t kOlderServiceMargin = std::uint64_t{32} << 20;
+
+std::uint64_t keep_free(const Json& status) {
+  return status["disk"]["keep_free_bytes"].count();
+}
 
 std::uint64_t available_bytes(const struct statvfs& disk) {
   return std::uint64_t{disk.f_bavail} * disk.f_frsize;
@@ -35,9 +37,7 @@ bool shares_space(int file, const struct stat& about, const std::string& directo
 
 }  // namespace
 
-DiskGuard::DiskGuard(int output, const Config& config, const Json& status)
-    : directory_(status["spool_directory"].is_null() ? spool_directory(config) : status["spool_directory"].text()),
-      configured_keep_free_(config.spool.limits.min_free_bytes + kOlderServiceMargin) {
+DiskGuard::DiskGuard(int output, const Json& status) : directory_(status["spool_directory"].text()) {
   struct stat about{};
   if (::fstat(output, &about) != 0) return;
   if (S_ISREG(about.st_mode) || S_ISDIR(about.st_mode)) {
@@ -47,11 +47,6 @@ DiskGuard::DiskGuard(int output, const Config& config, const Json& status)
     kind_ = Kind::pipe;
     left_at_start_ = left_by_others(status);
   }
-}
-
-std::uint64_t DiskGuard::keep_free(const Json& status) const {
-  const Json& reported = status["disk"]["keep_free_bytes"];
-  return reported.is_null() ? configured_keep_free_ : reported.count();
 }
 
 // Measured here, because the figure in the status lags behind the writes.

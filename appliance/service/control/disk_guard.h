@@ -7,15 +7,14 @@
 #include <string>
 
 #include "appliance/base/json.h"
-#include "appliance/service/config/config.h"
+#include "spool/base/result.h"
 
 namespace holdfast {
 
 class DiskGuard {
  public:
-  // `output` is the open file, directory or pipe that is written to; it is not kept. `config` supplies what the status
-  // of an older service lacks.
-  DiskGuard(int output, const Config& config, const Json& status);
+  // `output` is the open file, directory or pipe that is written to; it is not kept.
+  DiskGuard(int output, const Json& status);
 
   // False if the output cannot affect the spool's disk, as far as that is known.
   bool applies() const { return kind_ != Kind::elsewhere; }
@@ -27,12 +26,10 @@ class DiskGuard {
 
  private:
   enum class Kind : std::uint8_t { elsewhere, same_disk, pipe };
-  std::uint64_t keep_free(const Json& status) const;
   std::uint64_t spare_now(const Json& status) const;
   std::uint64_t left_by_others(const Json& status) const;
 
   std::string directory_;
-  std::uint64_t configured_keep_free_;
   Kind kind_ = Kind::elsewhere;
   std::uint64_t left_at_start_ = 0;
 };

@@ -7,7 +7,7 @@
 //
 // The file, <state_dir>/rejections.state, is replaced by a rename. It is one note frame (crypto/FORMAT.md), because a
 // server's text may quote the record (I7). The body is a JSON list of objects with the fields of LastRejection, and
-// their target's RetryCharge. A refusal has `refused_by` in place of `target`, so earlier releases skip it.
+// their target's RetryCharge. A refusal has `refused_by` in place of `target`.
 //
 // Threads: any, but only one at a time calls maintain() or close(). The spool and the directory outlive it.
 #pragma once

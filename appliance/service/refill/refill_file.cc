@@ -16,7 +16,7 @@ constexpr std::size_t kRefillSlotBytes = std::size_t{32} << 10;
 constexpr std::size_t kLongestRefillTarget = 64;
 constexpr std::string_view kRefillMagic = "HFRF0001";
 
-// In the order of the format, by byte and then by bit. Release 0.6.0 takes any bit of a byte for its first.
+// In the order of the format, by byte and then by bit.
 template <typename Refill, typename Flag = decltype(&std::declval<Refill&>().is_read)>
 std::array<std::vector<Flag>, 6> refill_flags(Refill& refill) {
   return {{{&refill.is_from_hub},

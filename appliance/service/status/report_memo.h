@@ -4,7 +4,7 @@
 //
 // The memo has, for each target, the numbers of Target below and then its marks, each followed by `reports`. They are
 // `number`s of forwarder/bundle/FORMAT.md, after the version, 1. A memo that cannot be read counts as empty.
-// A target's ConfirmedCount follows as an entry of the same layout under the inverted key, which release 0.5.0 drops.
+// A target's ConfirmedCount follows as an entry of the same layout under the inverted key.
 // Its numbers are the records, the series, two zeros and `syncing`; its marks are the checkpoints.
 //
 // Threads: any.

@@ -372,7 +372,8 @@ Json status_answer(const ApplianceStatus& status) {
     json.set("custody", true);
   }
   json.set("health", health_name(status.running ? assessment.health : Health::attention));
-  json.set("good", std::ranges::all_of(looks, [](const Alert& one) { return one.severity == Health::ok; }));
+  json.set("good",
+           status.running && std::ranges::all_of(looks, [](const Alert& one) { return one.severity == Health::ok; }));
   json.set("on_hold", std::ranges::any_of(looks, &Alert::on_hold));
   json.set("attention", alerts_answer(looks, status.monotonic));
   json.set("waits", json_list(assessment.waits, wait_fields));

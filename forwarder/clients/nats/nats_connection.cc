@@ -124,7 +124,6 @@ struct Subscriber {
   Gate gate;
   NatsConnection::Callback callback;
   natsSubscription* subscription = nullptr;
-  std::string queue_group;  // empty once it has left
 };
 
 // Subscribers whom the library may still call. The library says when it will not any more.
@@ -560,7 +559,6 @@ void NatsConnection::abort() {
 Result<void> NatsConnection::subscribe(const std::string& subject, Callback callback, const std::string& queue_group) {
   const auto subscriber = std::make_shared<Subscriber>();
   subscriber->callback = std::move(callback);
-  subscriber->queue_group = queue_group;
   {
     const std::lock_guard lock(callable().mutex);
     callable().subscribers[subscriber.get()] = subscriber;
@@ -583,23 +581,6 @@ Result<void> NatsConnection::subscribe(const std::string& subject, Callback call
       natsSubscription_SetPendingLimits(subscriber->subscription, kNoLimit, kNoLimit) == NATS_OK &&
       natsSubscription_SetOnCompleteCB(subscriber->subscription, forget_subscriber, subscriber.get()) == NATS_OK;
   if (!set) return unavailable("connection lost");
-  return {};
-}
-
-Result<void> NatsConnection::leave_queue_group(const std::string& queue_group) {
-  const CallWatch::Call call(parts_->watch);
-  const std::lock_guard lock(parts_->mutex);
-  // Those that left earlier have drained once the library no longer calls them.
-  std::erase_if(parts_->subscribers, [](const std::shared_ptr<Subscriber>& subscriber) {
-    if (subscriber.use_count() > 1) return false;
-    natsSubscription_Destroy(subscriber->subscription);
-    return true;
-  });
-  for (const auto& subscriber : parts_->subscribers) {
-    if (subscriber->queue_group != queue_group) continue;
-    subscriber->queue_group.clear();
-    HOLDFAST_TRY(parts_->sent(natsSubscription_Drain(subscriber->subscription)));
-  }
   return {};
 }
 

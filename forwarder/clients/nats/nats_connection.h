@@ -111,8 +111,6 @@ class NatsConnection {
   // Until the connection is destroyed. Nothing is dropped by the library: what is asked for must be bounded.
   // With a `queue_group`, each message goes to only one of the group's subscribers.
   Result<void> subscribe(const std::string& subject, Callback callback, const std::string& queue_group = {});
-  // Ends the subscriptions in that group. Messages that are already on their way are still passed to the callback.
-  Result<void> leave_queue_group(const std::string& queue_group);
   // A subject that only this connection uses, for replies.
   std::string new_inbox();
 

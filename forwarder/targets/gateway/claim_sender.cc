@@ -7,7 +7,6 @@
 
 #include "forwarder/bundle/claim_files.h"
 #include "forwarder/bundle/key_files.h"
-#include "forwarder/bundle/sealed_message.h"
 #include "forwarder/net/secret_file.h"
 #include "spool/base/error_code.h"
 
@@ -56,12 +55,7 @@ void ClaimSender::send_if_due(GatewayLink& link) {
   const auto request = link.send(*claim, false);
   while (request) {
     const auto responses = link.receive([] {});
-    if (!responses) return;
-    const auto response = std::ranges::find(*responses, *request, &GatewayLink::Response::request);
-    if (response == responses->end()) continue;
-    // A gateway that knows no claims counts and logs each as a refusal.
-    if (read_clear_refusal(response->reply) == Refusal::not_a_bundle) due_at_ = clock_.monotonic() + kLongestPause;
-    return;
+    if (!responses || std::ranges::count(*responses, *request, &GatewayLink::Response::request) > 0) return;
   }
 }
 

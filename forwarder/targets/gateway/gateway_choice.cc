@@ -6,8 +6,6 @@ namespace holdfast {
 namespace {
 
 constexpr Nanoseconds kFirstChoicePause = std::chrono::seconds(1), kLongestChoicePause = std::chrono::minutes(1);
-// An old gateway logs each roll call as a refusal.
-constexpr Nanoseconds kOldGatewayPause = std::chrono::hours(1);
 // Each needless check doubles the silence before the next, so slow links and slow targets soon cause none.
 constexpr Nanoseconds kFirstCheckAfter = std::chrono::seconds(1), kNeedlessChecksCountFor = std::chrono::minutes(10);
 constexpr unsigned kMostCheckDoublings = 4;
@@ -31,7 +29,6 @@ bool GatewayChoice::should_check(Nanoseconds silent_since, Nanoseconds now) cons
 RollCall GatewayChoice::begin(RollCall::Purpose purpose, Nanoseconds now) {
   open_ = purpose;
   began_at_ = now;
-  old_gateway_replied_ = false;
   if (purpose == RollCall::Purpose::choose) {
     has_failed_ = has_no_gateway_ = false;
     pause_ = std::clamp(2 * pause_, kFirstChoicePause, kLongestChoicePause);
@@ -41,8 +38,7 @@ RollCall GatewayChoice::begin(RollCall::Purpose purpose, Nanoseconds now) {
 }
 
 bool GatewayChoice::note_answer(const RollAnswer& answer, Nanoseconds now) {
-  // An old gateway cannot say whether it works, so it is a better bet than one that says it does not.
-  if (!open_ || (old_gateway_replied_ && !answer.ready)) return false;
+  if (!open_) return false;
   if (open_ == RollCall::Purpose::check && answer.instance == current_) {
     if (now - needless_check_at_ >= kNeedlessChecksCountFor) needless_checks_ = 0;
     needless_checks_ = std::min(needless_checks_ + 1, kMostCheckDoublings);
@@ -55,23 +51,10 @@ bool GatewayChoice::note_answer(const RollAnswer& answer, Nanoseconds now) {
   return true;
 }
 
-void GatewayChoice::note_old_gateway(Nanoseconds now) {
-  if (open_ != RollCall::Purpose::choose) return;
-  old_gateway_replied_ = true;
-  current_ = GatewayInstance::none;
-  while_unaddressed_at_ = now + kOldGatewayPause;
-}
-
 void GatewayChoice::note_no_gateway() {
   has_no_gateway_ = true;
   current_ = GatewayInstance::none;
   open_.reset();
-}
-
-void GatewayChoice::note_addressing_failed(Nanoseconds now) {
-  current_ = GatewayInstance::none;
-  open_.reset();
-  after_failure_at_ = while_unaddressed_at_ = now + kOldGatewayPause;
 }
 
 }  // namespace holdfast

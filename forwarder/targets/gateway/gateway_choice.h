@@ -22,20 +22,15 @@ class GatewayChoice {
   // Answers to earlier roll calls no longer count.
   RollCall begin(RollCall::Purpose purpose, Nanoseconds now);
 
-  // Replies to the latest roll call. Returns whether the answer has ended it.
+  // For a reply to the latest roll call. Returns whether the answer has ended it.
   bool note_answer(const RollAnswer& answer, Nanoseconds now);
-  void note_old_gateway(Nanoseconds now);
 
   // The server says that nobody listens, or that the device may not publish.
   void note_no_gateway();
-  // An addressed message got only an old gateway's refusal. Either the current gateway is gone, or a NATS export passes
-  // one response for each request, and the refusal has used it up.
-  void note_addressing_failed(Nanoseconds now);
 
  private:
   GatewayInstance current_ = GatewayInstance::none;
   std::optional<RollCall::Purpose> open_;  // of the roll call that has no answer yet
-  bool old_gateway_replied_ = false;       // to that one
   bool has_failed_ = false;                // since the last choice
   bool has_no_gateway_ = false;
   Nanoseconds began_at_{0};

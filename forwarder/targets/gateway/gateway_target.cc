@@ -78,7 +78,7 @@ class GatewayTarget::Exchange {
     return result.ok() && schedule_.needs_closing_report() ? send_final_report() : result;
   }
 
-  // The question for the time is a field of the health report, which earlier gateways ignore.
+  // The question for the time is a field of the health report.
   Result<void> probe() {
     const TimeListener* listener = target_.device_.health ? target_.time_listener_ : nullptr;
     if (listener == nullptr || !listener->wants_time()) return send_empty_bundle();
@@ -406,10 +406,8 @@ class GatewayTarget::Exchange {
     const Nanoseconds round_trip = system_clock().monotonic() - bundle.asked_at;
     GatewayReply opened = open_reply(channel_, reply, bundle.digest, bundle.records.size());
     auto outcomes = read_time(opened, reply, round_trip);
-    // A refusal without the outbox's answer does not show that the gateway is old.
-    const bool is_answer = opened.outbox || !std::holds_alternative<Refusal>(outcomes);
-    if (bundle.health && target_.receiver_ != nullptr && is_answer)
-      target_.receiver_->note_reply(bundle.downlink, bundle.asked_at, std::move(opened.outbox));
+    if (bundle.health && target_.receiver_ != nullptr && opened.outbox)
+      target_.receiver_->note_reply(bundle.downlink, bundle.asked_at, *std::move(opened.outbox));
     // Replies can overtake each other. After a failure, the next one repeats the request.
     if (opened.refill && target_.device_.refills && bundle.asked_at >= target_.refill_asked_at_) {
       target_.refill_asked_at_ = bundle.asked_at;
@@ -475,10 +473,9 @@ class GatewayTarget::Exchange {
     target_.claims_.note_enrolled();
   }
 
-  // Returns whether the copies may be dropped. A gateway that does not know refills finds their message malformed.
+  // Returns whether the copies may be dropped.
   bool abandons_refill(RefillId refill, Refusal refusal, ByteView reply) const {
-    const bool is_unwanted = refusal == Refusal::refill_unknown || refusal == Refusal::bundle_malformed;
-    if (refill == 0 || !is_unwanted || read_clear_refusal(reply)) return false;
+    if (refill == 0 || refusal != Refusal::refill_unknown || read_clear_refusal(reply)) return false;
     RefillLink* link = target_.device_.refills.get();
     return link == nullptr || link->report().id != refill || link->follow(std::nullopt).ok();
   }

@@ -5,7 +5,6 @@
 
 #include "crypto/nonce.h"
 #include "crypto/text.h"
-#include "forwarder/bundle/sealed_message.h"
 #include "spool/base/error_code.h"
 
 namespace holdfast {
@@ -25,14 +24,9 @@ constexpr std::size_t kTlsRecordBytes = 16U << 10;  // the server may need this 
 constexpr int kNoResponders = 503;
 // Without an answer, messages go to any gateway, so a slow link need not be waited for.
 constexpr Nanoseconds kRollCallLimit = std::chrono::seconds(2);
-constexpr Nanoseconds kRollCallMargin = std::chrono::milliseconds(80);  // after an old gateway's quicker refusal
 constexpr const char* kSingleResponseHint =
     "the gateway's first keep-alive crossed NATS accounts, but nothing after it; check that the export has "
     "response_type: Stream";
-
-bool is_old_gateways_refusal(ByteView reply) {
-  return read_clear_refusal(reply) == Refusal::not_a_bundle;
-}
 
 // Half as long as the client library's. It has 66 random bits.
 std::string short_inbox(const std::string& prefix) {
@@ -78,23 +72,18 @@ void NatsGatewayLink::choose_gateway(const Channel& channel, bool last_call_fail
   std::unique_lock lock(mutex_);
   if (cannot_subscribe_ || !patience_.choice.should_choose(last_call_failed, steady_clock::now().time_since_epoch()))
     return;
-  const RollCall call = send_roll_call(RollCall::Purpose::choose, lock);
-  const auto has_ended = [&] { return roll_call_ == 0 || !alive(); };
-  changed_.wait_for(lock, std::min(kRollCallLimit, silence_limit_ / 2),
-                    [&] { return has_ended() || roll_call_refused_; });
-  if (roll_call_refused_) changed_.wait_for(lock, longest_ready_delay(call) + kRollCallMargin, has_ended);
+  send_roll_call(RollCall::Purpose::choose, lock);
+  changed_.wait_for(lock, std::min(kRollCallLimit, silence_limit_ / 2), [&] { return roll_call_ == 0 || !alive(); });
 }
 
-RollCall NatsGatewayLink::send_roll_call(RollCall::Purpose purpose, std::unique_lock<std::mutex>& lock) {
+void NatsGatewayLink::send_roll_call(RollCall::Purpose purpose, std::unique_lock<std::mutex>& lock) {
   RollCall call = patience_.choice.begin(purpose, steady_clock::now().time_since_epoch());
   call.device = device_;
   call.gateway_key = gateway_key_;
   roll_call_ = ++last_number_;
-  roll_call_refused_ = false;
   lock.unlock();
   if (!connection_->publish(subject_, inbox_ + std::to_string(last_number_), {}, encode_roll_call(call)).ok()) abort();
   lock.lock();
-  return call;
 }
 
 void NatsGatewayLink::on_roll_call_reply(const NatsMessage& message, Moment now) {
@@ -106,10 +95,7 @@ void NatsGatewayLink::on_roll_call_reply(const NatsMessage& message, Moment now)
   const auto answer = read_roll_answer(message.payload());
   if (message.status() == kNoResponders) {
     choice.note_no_gateway();
-  } else if (!answer) {
-    roll_call_refused_ = true;
-    return choice.note_old_gateway(now.time_since_epoch());
-  } else if (!choice.note_answer(*answer, now.time_since_epoch())) {
+  } else if (answer && !choice.note_answer(*answer, now.time_since_epoch())) {
     return;
   }
   roll_call_ = 0;
@@ -200,14 +186,8 @@ void NatsGatewayLink::on_reply(const NatsMessage& message) {
   Request& request = found->second;
   const Moment sent_at = request.sent_at;
   const ByteView payload = message.payload();
-  // An old gateway gets its share of all messages from the queue group, and refuses those with an address.
-  if (request.to != GatewayInstance::none && is_old_gateways_refusal(payload)) {
-    request.refused_by_old_gateway = true;
-    return;
-  }
   if (!payload.empty()) {
-    const auto addressed = read_addressed(payload);
-    finish(found->first, nullptr, addressed ? addressed->message : payload);
+    finish(found->first, nullptr, payload);
   } else if (message.status() == kNoResponders) {
     patience_.choice.note_no_gateway();
     finish(found->first, kNoGateway);
@@ -246,7 +226,6 @@ void NatsGatewayLink::give_up_silent(Moment round_trip_began) {
     const auto current = next++;
     const Request request = current->second;
     if (!request.reached_at || round_trip_began - request.heard_at < silence_limit_) continue;
-    if (request.refused_by_old_gateway) patience_.choice.note_addressing_failed(round_trip_began.time_since_epoch());
     finish(current->first, kGatewayNoAnswer);
     if (request.keep_alives_across_accounts == 1) responses_.back().detail = kSingleResponseHint;
   }

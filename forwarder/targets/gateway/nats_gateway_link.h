@@ -46,7 +46,6 @@ class NatsGatewayLink final : public GatewayLink {
     std::optional<Moment> reached_at;  // when the server was first known to have it
     Moment heard_at;                   // likewise, or the latest keep-alive
     GatewayInstance to = GatewayInstance::none;
-    bool refused_by_old_gateway = false;  // which was not addressed
     unsigned keep_alives_across_accounts = 0;
   };
 
@@ -64,7 +63,7 @@ class NatsGatewayLink final : public GatewayLink {
   double transfer_limits() const;
 
   // Releases the lock meanwhile. If it fails, the link is no longer alive.
-  RollCall send_roll_call(RollCall::Purpose purpose, std::unique_lock<std::mutex>& lock);
+  void send_roll_call(RollCall::Purpose purpose, std::unique_lock<std::mutex>& lock);
   Result<void> test_link(const std::function<void()>& meanwhile);
 
   const NatsOptions options_;
@@ -85,7 +84,6 @@ class NatsGatewayLink final : public GatewayLink {
   Moment moved_at_;            // when a request last came closer to the server
   Moment gateway_heard_at_;
   std::uint64_t roll_call_ = 0;  // the number of the one that waits for its answer
-  bool roll_call_refused_ = false;
 
   std::unique_ptr<NatsConnection> connection_;  // last, so that its callbacks end first
 };

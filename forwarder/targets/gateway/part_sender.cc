@@ -224,17 +224,12 @@ PartSender::Verdict PartSender::take_failure(const Request& request, Transfer& t
                                              const GatewayLink::Response& response, std::optional<Refusal> refusal) {
   if (response.too_large) return {};
   const std::string_view code = refusal ? refusal_code(*refusal).code : response.failure;
-  const bool is_outdated = refusal == Refusal::not_a_bundle;
-  if (request.range.size() == 0 && !response.unsent && !is_outdated && code != kNoGateway &&
-      !is_refused_on_arrival(code))
+  if (request.range.size() == 0 && !response.unsent && code != kNoGateway && !is_refused_on_arrival(code))
     transfer.may_be_delivered = true;
-  // One of several gateways may be old or frozen.
-  const bool others_answer =
-      is_outdated ? transfer.answers > 0 : code == kGatewayNoAnswer && transfer.last_answered > response.request;
+  // One of several gateways may be frozen.
+  const bool others_answer = code == kGatewayNoAnswer && transfer.last_answered > response.request;
   if (others_answer && !response.unsent && ++transfer.failures <= kMostFailuresInARow) return {};
-  if (!is_outdated) return {.refusal = refusal, .failed = request.place};
-  end(request.place.value_or(0), Cause::without_parts, hold_lane(kGatewayOutdated));
-  return {};
+  return {.refusal = refusal, .failed = request.place};
 }
 
 void PartSender::take_answer(std::size_t place, const Request& request, Transfer& transfer, const SplitRecord& split,

@@ -91,7 +91,6 @@ Result<void> Flusher::write_files(const std::vector<JournalRecord*>& to_file, st
   std::vector<PlannedPack> packs;
   if (catalog_.lock_state()->custody.packing()) packs = plan_packs(to_file);
   std::erase_if(packs, [](const PlannedPack& pack) { return pack.members.size() == 1; });
-  if (!packs.empty()) HOLDFAST_TRY(manifest_.allow_packs());  // (R96)
   HOLDFAST_TRY(remove_earlier_attempts(to_file));
   FlushWriter writer(storage_, changes_.lot, to_file);
   writer.write_all(packs, crew_);

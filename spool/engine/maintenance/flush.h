@@ -5,7 +5,6 @@
 #include <span>
 #include <vector>
 
-#include "spool/engine/records/manifest_store.h"
 #include "spool/engine/records/quarantine.h"
 
 namespace holdfast {
@@ -13,14 +12,13 @@ namespace holdfast {
 class Flusher {
  public:
   Flusher(Storage& storage, Catalog& catalog, FileChanges& changes, PackCheck& pack_check, PackRewriter& rewriter,
-          Quarantine& quarantine, ManifestStore& manifest, Crew& crew)
+          Quarantine& quarantine, Crew& crew)
       : storage_(storage),
         catalog_(catalog),
         changes_(changes),
         pack_check_(pack_check),
         rewriter_(rewriter),
         quarantine_(quarantine),
-        manifest_(manifest),
         crew_(crew) {}
 
   Result<bool> flush_lingering();  // true: there are more
@@ -56,7 +54,6 @@ class Flusher {
   PackCheck& pack_check_;
   PackRewriter& rewriter_;
   Quarantine& quarantine_;
-  ManifestStore& manifest_;
   Crew& crew_;
   Totals recovered_damage_;  // taken, delivered and lost
 };

@@ -21,7 +21,7 @@ struct Upkeep {
         pack_check(storage, catalog, changes, manifest.current(), reroutes),
         rewriter(storage, catalog, changes, pack_check),
         quarantine(storage, catalog, changes, rewriter, manifest.current()),
-        flusher(storage, catalog, changes, pack_check, rewriter, quarantine, manifest, crew),
+        flusher(storage, catalog, changes, pack_check, rewriter, quarantine, crew),
         reconciler(storage, catalog, changes, pack_check, rewriter, quarantine, manifest.current(), reroutes),
         expiry(storage, catalog, changes, manifest.current()),
         eviction(storage, catalog, changes) {}

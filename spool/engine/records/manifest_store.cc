@@ -43,7 +43,6 @@ Result<RouteNumber> ManifestStore::number_of_route(const Route& route, Nanosecon
   Manifest changed = manifest_;
   changed.routes.push_back(route);
   if (expire_after.count() != 0) {
-    changed.version = std::max(changed.version, expire_after == kCopyRouteMark ? FormatVersion::v6 : FormatVersion::v2);
     changed.expiries.resize(changed.routes.size());
     changed.expiries.back() = expire_after;
   }
@@ -54,15 +53,7 @@ Result<RouteNumber> ManifestStore::number_of_route(const Route& route, Nanosecon
 Result<void> ManifestStore::allow_provenance() {
   if (manifest_.has_provenance) return {};
   Manifest changed = manifest_;
-  changed.version = std::max(changed.version, FormatVersion::v4);
   changed.has_provenance = true;
-  return save(std::move(changed));
-}
-
-Result<void> ManifestStore::allow_packs() {
-  if (manifest_.version >= FormatVersion::v5) return {};
-  Manifest changed = manifest_;
-  changed.version = FormatVersion::v5;
   return save(std::move(changed));
 }
 

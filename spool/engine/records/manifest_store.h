@@ -22,9 +22,7 @@ class ManifestStore {
   // Both add a table entry if there is none.
   Result<TargetNumber> target_number(const std::string& name);
   Result<RouteNumber> number_of_route(const Route& route, Nanoseconds expire_after);
-  // Both make older releases refuse the spool.
-  Result<void> allow_provenance();  // (R170)
-  Result<void> allow_packs();       // (R96)
+  Result<void> allow_provenance();  // durably marks the spool as a hub's (R170)
 
   Result<void> raise_floor_and_rotate(const CommitLock&);  // each only when it is due
   Result<void> save_key_usage(const CommitLock&);

@@ -116,6 +116,7 @@ Result<OpenedStorage> open_storage(FileSystem& fs, FileSystem* state, const Cloc
   next.data_key_bytes += options.data_key_bytes / kDataKeySteps;
   const bool rotating = has_several_keys(next);  // the other key could not open a new data key (R95)
   if (next.data_key_bytes >= options.data_key_bytes && !rotating) keyring.add_data_key(next, key);
+  next.version = FormatVersion::newest;  // older releases must refuse the spool before this run stores anything (R96)
   run.boot = ++next.boot;
   if (options.keep_delivered.count() > 0) HOLDFAST_TRY(announce_keeping_run(fs, keyring.namer(), run.boot));
   // Durable before the first sequence is given (R5).

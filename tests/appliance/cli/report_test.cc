@@ -160,12 +160,10 @@ TEST(Report, SmallDisk_ShowsItsOwnCapacityInsteadOfMaxBytes) {
   EXPECT_EQ(status_answer(status)["disk"]["max_bytes"].count(), status.max_bytes);
 }
 
-TEST(Report, ServiceOfAnEarlierRelease_IsShownWithItsOwnStates) {
-  const auto answer = parse_json(R"({"running": true, "good": false, "site": "a", "configured_site": "a",
-      "targets": [{"name": "hub", "configured": true, "state": "holding"}], "disk": {"max_bytes": 1024}})");
-  const std::string text = report_text("status", answer.value_or(Json()));
-  for (const char* part : {"NEEDS ATTENTION", "holding", "used of 1.0 KiB"})
-    EXPECT_NE(text.find(part), std::string::npos) << text;
+TEST(Report, StoppedService_IsNotGood) {
+  ApplianceStatus status = good_status();
+  status.running = false;
+  EXPECT_FALSE(status_answer(status)["good"].flag());
 }
 
 TEST(Report, ShortenedLedger_SaysHowLongDuplicatesAreRecognised) {

@@ -34,7 +34,7 @@ TEST(SyncBacklogParser, ResponseOfTheCommand_GivesTheSpoolsValues) {
   EXPECT_EQ(backlog.run, world.spool->run().number);
   EXPECT_EQ(backlog.next_sequence, world.spool->next_sequence());
   EXPECT_EQ(backlog.records, 5U);
-  EXPECT_TRUE(backlog.has_service && backlog.knows_time && backlog.can_catch_up && backlog.counts_drops_by_target);
+  EXPECT_TRUE(backlog.has_service && backlog.knows_time);
   EXPECT_FALSE(backlog.clock_is_unset || backlog.is_local || backlog.is_rebuilding);
   const auto hub = std::ranges::find(backlog.targets, "hub", &SyncTarget::name);
   ASSERT_NE(hub, backlog.targets.end());
@@ -56,15 +56,6 @@ TEST(SyncBacklogParser, EachLinkWait_KeepsItsValue) {
     hub.link.wait = wait;
     EXPECT_EQ(parse_sync_backlog(Json::Fields{{"status", status_answer(status)}}, "").targets.at(0).wait, wait);
   }
-}
-
-TEST(SyncBacklogParser, EarlierService_HasUnreachableSources_ExceptListeners) {
-  const auto response = parse_json(R"({"status": {"sources": [{"name": "in", "listen": ":80"}, {"name": "files"}]}})");
-  const SyncBacklog backlog = parse_sync_backlog(response.value_or(Json()), "");
-  EXPECT_FALSE(backlog.can_catch_up || backlog.counts_drops_by_target);
-  ASSERT_EQ(backlog.sources.size(), 1U);
-  EXPECT_EQ(backlog.sources[0].name, "files");
-  EXPECT_EQ(backlog.sources[0].state, SyncSourceState::unreachable);
 }
 
 }  // namespace

@@ -417,41 +417,35 @@ struct RefusingLink : GatewayLink {
   Result<std::vector<Response>> receive(const std::function<void()>& /*meanwhile*/) override {
     return take_responses();
   }
-  std::vector<Response> take_responses() override { return {{sent, nullptr, clear_refusal(refusal)}}; }
+  std::vector<Response> take_responses() override { return {{sent, nullptr, clear_refusal(Refusal::device_unknown)}}; }
   void abort() override {}
 
-  Refusal refusal = Refusal::device_unknown;
   std::uint64_t sent = 0, bytes = 0;
 };
 
-TEST_F(Enrolment, UnknownDevice_SendsFewClaims_AndFewerToAnOldGateway) {
+TEST_F(Enrolment, UnknownDevice_SendsFewClaims) {
   write_key_pair(directory / "device.key", new_key_pair());
-  for (const auto& [refusal, claims_in_a_day] :
-       {std::pair{Refusal::not_a_bundle, 4U}, {Refusal::device_unknown, 12U}}) {
-    RefusingLink link;
-    link.refusal = refusal;
-    ClaimSender sender(directory / "device.key", directory / "office.key.pub", "truck-07", clock);
-    const auto fail_with = [&](const char* code) {
-      const Outcome outcome = sender.explained(hold_target(code));
-      sender.send_if_due(link);
-      return outcome.detail;
-    };
-    EXPECT_TRUE(has(fail_with("site_refused"), "the site truck-07"));
-    EXPECT_EQ(link.sent, 0U);
-    for (int minute = 0; minute < 24 * 60; ++minute, clock.advance(1min)) fail_with("device_unknown");
-    EXPECT_EQ(link.sent, claims_in_a_day);
-    EXPECT_LT(link.bytes, 1500U);
+  RefusingLink link;
+  ClaimSender sender(directory / "device.key", directory / "office.key.pub", "truck-07", clock);
+  const auto fail_with = [&](const char* code) {
+    const Outcome outcome = sender.explained(hold_target(code));
+    sender.send_if_due(link);
+    return outcome.detail;
+  };
+  EXPECT_TRUE(has(fail_with("site_refused"), "the site truck-07"));
+  EXPECT_EQ(link.sent, 0U);
+  for (int minute = 0; minute < 24 * 60; ++minute, clock.advance(1min)) fail_with("device_unknown");
+  EXPECT_EQ(link.sent, 12U);
+  EXPECT_LT(link.bytes, 1500U);
 
-    fail_with("device_unknown");
-    const std::uint64_t before = link.sent;
-    replace_file(directory / kEnrolmentTokenFile, "typo");
-    EXPECT_TRUE(has(fail_with("device_unknown"), "token is not used"));
-    EXPECT_EQ(link.sent, before + 1);
-    sender.note_enrolled();
-    fail_with("device_unknown");
-    EXPECT_EQ(link.sent, before + 2) << "it has been removed";
-    std::filesystem::remove(directory / kEnrolmentTokenFile);
-  }
+  fail_with("device_unknown");
+  const std::uint64_t before = link.sent;
+  replace_file(directory / kEnrolmentTokenFile, "typo");
+  EXPECT_TRUE(has(fail_with("device_unknown"), "token is not used"));
+  EXPECT_EQ(link.sent, before + 1);
+  sender.note_enrolled();
+  fail_with("device_unknown");
+  EXPECT_EQ(link.sent, before + 2) << "it has been removed";
 }
 
 }  // namespace

@@ -64,8 +64,8 @@ DueRecord photo_of(std::size_t bytes, std::uint64_t number = 1) {
 
 TEST(PartFormat, Vectors_GiveTheirResults) {
   const KeyPair device_keys = pair_of(1), gateway_keys = pair_of(2);
-  const Channel device{ChannelSide::device, device_keys, gateway_keys.public_key()};
-  const Channel gateway{ChannelSide::gateway, gateway_keys, device_keys.public_key()};
+  const Channel device{ChannelSide::device, device_keys, gateway_keys.public_key(), MessageVersion::v1};
+  const Channel gateway{ChannelSide::gateway, gateway_keys, device_keys.public_key(), MessageVersion::v1};
   const auto parts = vectors("part"), answers = vectors("part_answer");
   ASSERT_GE(parts.size(), 12U);
   ASSERT_GE(answers.size(), 10U);

@@ -275,32 +275,12 @@ TEST(SiteRequestRules, Claims_StandInEveryAttempt_OfAnAutomaticOrSharedRequest) 
   }
 }
 
-// Release 0.6.0 drops the last six fields, which take a byte each here. The site has one request.
-SiteRequests rewritten_by_old_hub(const SiteRequests& site) {
-  const Bytes stored = encode_site_requests(site);
-  VarintReader file(stored);
-  VarintWriter old_file, old_body;
-  old_file.raw(file.raw(4));
-  (void)read_fixed<std::uint32_t>(file);
-  VarintReader body(as_bytes(file.text()));
-  for (int field = 0; field < 2; ++field) old_body.number(body.number());
-  const std::string_view request = body.text();
-  old_body.text(request.substr(0, request.size() - 6));
-  write_fixed(old_file, crc32c(old_body.bytes()));
-  old_file.text(as_text(old_body.bytes()));
-  return decode_site_requests(old_file.bytes());
-}
-
-TEST(SiteRequestFile, OptionThatAnOldHubIgnores_LeavesAGap) {
+TEST(SiteRequestFile, ReplacingRequest_AndOneByDelivery_AreKept) {
   for (const SiteRequest& request :
-       {SiteRequest{2, {"db"}}, SiteRequest{kReplacingIdPrefix | 2, {"db"}}, SiteRequest{3, {"db"}, {1s, 2s, true}}}) {
+       {SiteRequest{kReplacingIdPrefix | 2, {"db"}}, SiteRequest{3, {"db"}, {1s, 2s, true}}}) {
     SiteRequests site;
     ASSERT_TRUE(site.add(request));
     EXPECT_EQ(decode_site_requests(encode_site_requests(site)), site);
-    const SiteRequests old = rewritten_by_old_hub(site);
-    ASSERT_EQ(old.requests.at(0).id, request.id);
-    EXPECT_EQ(old.requests.at(0).gap.empty(), request.id == 2);
-    EXPECT_EQ(decode_site_requests(encode_site_requests(old)), old);
   }
 }
 

@@ -117,6 +117,9 @@ TEST_F(BundleTest, BundleVectors_GiveTheirResults) {
   Nonce nonce{};
   nonce.fill(7);
   EXPECT_EQ(seal_message(MessageKind::bundle, device, encode_bundle(origin, deliveries_of(records), false), nonce),
+            all.at("version_2").message);
+  const Channel released(ChannelSide::device, device_keys, gateway_keys.public_key(), MessageVersion::v1);
+  EXPECT_EQ(seal_message(MessageKind::bundle, released, encode_bundle(origin, deliveries_of(records), false), nonce),
             all.at("plain").message);
   const DeviceHealth health{"0.2.0",
                             12,
@@ -141,7 +144,8 @@ TEST_F(BundleTest, ReceiptVectors_GiveTheirResults) {
   Nonce nonce{};
   nonce.fill(8);
   const Receipt receipt{digest, std::nullopt, {accepted(), rejected(Reason::oversize, "too big")}};
-  EXPECT_EQ(seal_message(MessageKind::receipt, gateway, encode_receipt(receipt), nonce),
+  const Channel to_released(ChannelSide::gateway, gateway_keys, device_keys.public_key(), MessageVersion::v1);
+  EXPECT_EQ(seal_message(MessageKind::receipt, to_released, encode_receipt(receipt), nonce),
             all.at("delivered_and_rejected").message);
 }
 

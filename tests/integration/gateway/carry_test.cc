@@ -1280,25 +1280,6 @@ TEST_F(CarryInParts, OnlyAnAuthenticOutcomeForTheRecord_SettlesIt) {
   EXPECT_EQ(apply(seal_part_answer(channel, answer))["delivered_records"], 1U);
 }
 
-TEST_F(CarryInParts, HubThatCannotReadParts_RaisesAnAlert_UntilItIsUpgraded) {
-  device.post_records(5);
-  load(stick);
-  // Such a hub sees only the bundles.
-  const std::string seen = new_stick(), bundles = files_on(stick, ".bundles").at(0);
-  fs::rename(bundles, seen + "/holdfast-carry/" + fs::path(bundles).filename().string());
-  EXPECT_EQ(hub.unload(seen)["delivered_records"], 5U);
-  fs::copy(seen, stick, fs::copy_options::recursive | fs::copy_options::skip_existing);
-  EXPECT_TRUE(load(stick).findings.contains("gateway_outdated"));
-  EXPECT_EQ(files_on(stick, ".parts").size(), 1U) << "the old file was replaced";
-  EXPECT_TRUE(needs_attention(device.box, "record_not_carried"));
-  ASSERT_EQ(device.box.terminate(), 0);
-  EXPECT_NE(device.box.command({"status"}).out.find("Upgrade the gateway"), std::string::npos);
-  device.box.start();
-  EXPECT_EQ(hub.unload(stick).code, 0);
-  load(stick);
-  EXPECT_FALSE(needs_attention(device.box, "record_not_carried"));
-}
-
 TEST_F(Carry, RecordThatTheHubsCacheCannotTake_RaisesAnAlert_AndKeepsBackNoOther) {
   hub.add_gateway_keys("parts_device_bytes = \"1MiB\"\n");
   device.post_records(1, 1'200'000);

@@ -199,50 +199,21 @@ TEST(FailoverOverNats, GatewayThatFreezesAfterDelivering_IsLeftSoon_AndTheDuplic
   EXPECT_EQ(pair.stored(), 3U);
 }
 
-TEST(FailoverOverNats, GatewayWithoutItsTarget_LeavesOldDevicesToAnother_UntilThatIsGone) {
-  GatewayPair pair(Balancer::nats, 1);
-  pair.start(0);
-  pair.start_without_target(1);
-  ASSERT_TRUE(eventually([&] { return has(pair[1].log(), "leaving bundles to another gateway"); })) << pair[1].log();
-  const auto connection = connect_as(pair, "truck-07:TRUCK_PASSWORD");
-  GatewayRequester old_device(*connection);
-  const auto send = [&] {
-    TestDevice& device = pair.devices().front();
-    const Bytes bundle = device.seal(pair.key(), device.records({kSubject}));
-    const auto reply = old_device.request(bundle, 20s);
-    return reply ? device.verdict(pair.key(), bundle, as_bytes(reply->payload), 1) : reply.error().text;
-  };
-  const auto always = [&](const std::string& verdict) {
-    for (int call = 0; call < 4 * kCalls; ++call) {
-      if (send() != verdict) return false;
-    }
-    return true;
-  };
-  EXPECT_TRUE(eventually([&] { return always("delivered"); }));
-  pair[0].kill();
-  ASSERT_TRUE(eventually([&] { return has(pair[1].log(), "taking a share of all bundles again"); }));
-  EXPECT_EQ(send(), "hold_target:unreachable");
-}
-
-// A gateway that is limited to the queue group treats roll calls and addresses as one of version 0.2.0 does.
-TEST(FailoverOverNats, OldGatewayBesideANewOne_DeliversNothingTwice_AndStandsInForIt) {
+TEST(FailoverOverNats, GatewayLimitedToTheQueueGroup_LeavesAddressedBundlesAlone_AndWorksByItself) {
   const std::string users = with_replaced(GatewayPair::kUsers, "users: [",
-                                          R"(users: [{ user: old, password: p,
+                                          R"(users: [{ user: limited, password: p,
       permissions: { subscribe: ["holdfast.gateway holdfast-gateway", "_INBOX.>"] } }
       )");
-  HttpStub old_receiver, new_receiver;
+  HttpStub limited_receiver, receiver;
   GatewayPair pair(Balancer::nats, 1, users);
-  pair.start(0, http_target(old_receiver), "old:p");
-  pair.start(1, http_target(new_receiver));
+  pair.start(0, http_target(limited_receiver), "limited:p");
+  pair.start(1, http_target(receiver));
   ASSERT_TRUE(eventually([&] { return has(pair[0].log(), "devices cannot choose this gateway"); })) << pair[0].log();
   TestDevice& device = pair.devices().front();
-  Sender sender(device, pair.target_keys(device));
-  EXPECT_EQ(sender.failures_in(4 * kCalls), 0);
-  EXPECT_EQ(old_receiver.requests() + new_receiver.requests(), 4 * kCalls);
-  new_receiver.stop();
-  EXPECT_EQ(sender.send(), "unreachable");
-  ASSERT_TRUE(eventually([&] { return has(pair[1].log(), "leaving bundles to another gateway"); })) << pair[1].log();
-  EXPECT_LE(sender.failures_in(kCalls), 1);
+  EXPECT_EQ(Sender(device, pair.target_keys(device)).failures_in(4 * kCalls), 0);
+  EXPECT_EQ(limited_receiver.requests() + receiver.requests(), 4 * kCalls);
+  pair[1].kill();
+  EXPECT_EQ(Sender(device, pair.target_keys(device)).send(), "delivered");
 }
 
 TEST(GatewayAccounts, SlowReceipt_Arrives_AndKeepAlivesStayEmpty) {
@@ -364,7 +335,7 @@ TEST(RollCall, Vectors_GiveTheirResults) {
 TEST(RollCall, BetterGateway_AnswersFirst) {
   ASSERT_TRUE(init_crypto());
   const auto delay = [](RollCall::Purpose purpose, GatewayInstance own, Readiness readiness) {
-    return answer_delay({purpose, kFirst}, own, readiness).value_or(Nanoseconds::max());
+    return answer_delay({purpose, kFirst}, own, readiness);
   };
   using enum RollCall::Purpose;
   const std::array best_first{delay(choose, kFirst, Readiness::ready), delay(choose, kSecond, Readiness::ready),
@@ -374,8 +345,6 @@ TEST(RollCall, BetterGateway_AnswersFirst) {
     EXPECT_GT(best_first.at(rank), best_first.at(rank - 1) + 150ms) << rank;
   EXPECT_EQ(delay(check, kFirst, Readiness::failing), 0s);
   EXPECT_GE(delay(check, kSecond, Readiness::ready), 1s);
-  EXPECT_EQ(delay(stand_in, kSecond, Readiness::ready), 0s);
-  EXPECT_EQ(delay(stand_in, kSecond, Readiness::failing), Nanoseconds::max());
 }
 
 // In an hour in which an attempt fails every second.
@@ -393,7 +362,6 @@ int roll_calls_in_an_outage(const std::function<void(GatewayChoice&, Nanoseconds
 
 TEST(GatewayChoice, Outage_CostsAboutOneRollCallAMinute_AndNoneWithoutAGateway) {
   EXPECT_LE(roll_calls_in_an_outage([](GatewayChoice& one, Nanoseconds now) { one.note_answer({kFirst}, now); }), 66);
-  EXPECT_LE(roll_calls_in_an_outage([](GatewayChoice& one, Nanoseconds now) { one.note_old_gateway(now); }), 66);
   EXPECT_LE(roll_calls_in_an_outage([](GatewayChoice&, Nanoseconds) {}), 66);
   EXPECT_EQ(roll_calls_in_an_outage([](GatewayChoice& one, Nanoseconds) { one.note_no_gateway(); }), 1);
 }
@@ -412,20 +380,6 @@ TEST(GatewayChoice, SlowTarget_SoonCausesNoMoreChecks) {
   EXPECT_EQ(checks, 3);
   EXPECT_FALSE(choice.should_choose(false, kStart + 24h));
   EXPECT_TRUE(choice.should_check(kStart + 24h, kStart + 24h + 1s));
-}
-
-TEST(GatewayChoice, OldGateway_IsPreferredToAFailingOne_AndEndsAddressingIfItTakesTheOnlyResponse) {
-  GatewayChoice choice;
-  choice.begin(RollCall::Purpose::choose, kStart);
-  choice.note_old_gateway(kStart);
-  EXPECT_FALSE(choice.note_answer({kFirst, false}, kStart));
-  EXPECT_EQ(choice.current(), GatewayInstance::none);
-  EXPECT_FALSE(choice.should_choose(false, kStart + 59min));
-  EXPECT_TRUE(choice.note_answer({kSecond, true}, kStart));
-  choice.note_addressing_failed(kStart);
-  EXPECT_EQ(choice.current(), GatewayInstance::none);
-  EXPECT_FALSE(choice.should_choose(true, kStart + 59min));
-  EXPECT_TRUE(choice.should_choose(false, kStart + 1h));
 }
 
 }  // namespace

@@ -106,13 +106,17 @@ TEST_F(FormatV1, ReplayedAndRepublishedMessages_AreDeduplicated) {
   EXPECT_EQ(at_hub().size(), 20u);
 }
 
-TEST_F(FormatV1, FirstPack_RaisesTheVersion_AndKeepsTheLedgerAndTheCounts) {
+TEST_F(FormatV1, FirstStart_RaisesTheVersion_AndKeepsTheLedgerAndTheCounts) {
   hub.kill();
+  const std::string released = file_text(box.spool() + "/manifest.0");
+  for (const char* reading : {"check", "status", "audit"}) (void)box.command({reading});
+  EXPECT_EQ(box.command({"spool", "list"}).code, 0);
+  EXPECT_EQ(file_text(box.spool() + "/manifest.0"), released);
   box.start();
   const std::string era = box.audit()["era"].text();
   ASSERT_EQ(box.terminate(), 0);
   EXPECT_TRUE(std::ranges::any_of(box.record_files(), [](const auto& file) { return fs::hard_link_count(file) > 1; }));
-  for (const char* copy : {"/manifest.0", "/manifest.1"}) EXPECT_EQ(file_text(box.spool() + copy).at(4), 5);
+  for (const char* copy : {"/manifest.0", "/manifest.1"}) EXPECT_EQ(file_text(box.spool() + copy).at(4), 7);
   hub.start();
   configure("consumer = \"replay\"");
   box.start();

@@ -137,8 +137,8 @@ TEST_F(LargeFileDirect, LostPieces_AreSentAgainInOneSync_AlsoWithKeepOrder) {
   EXPECT_EQ(parse_json(box.command({"audit", "--json"}).out).value_or(Json())["taken"].count(), 7U + 2U + 3U);
 }
 
-TEST_F(LargeFileDirect, KeepFreeAll_DeletesTheFileOnceItIsInTheSpool) {
-  box.configure({route.source_table("'all'") + route.target_table()});
+TEST_F(LargeFileDirect, KeepFreeAboveTheDisksSize_DeletesTheFileOnceItIsInTheSpool) {
+  box.configure({route.source_table("'1024TiB'") + route.target_table()});
   std::ofstream(route.out / "test") << "in the way";
   route.put_film();
   EXPECT_EQ(box.command({"sync"}).code, 75);

@@ -343,7 +343,6 @@ TEST(Copies, KeepTheirRoute_AreCountedApart_AndAreNotKept) {
     world.options.limits.max_record_bytes = encoded_size(world.message(1).identity.key, world.message(1).envelope);
     ASSERT_TRUE(world.start());
     const RouteNumber copies = *world.spool->copy_route({world.hub});
-    EXPECT_TRUE(world.version("manifest.0") == 6 && world.version("manifest.1") == 6);
     for (std::uint64_t number = 1; number <= 5; ++number) {
       Arrival copy = world.message(number);
       copy.identity.key = copy_key(number < 5 ? 7 : 8, 2, number, copy.identity.key);

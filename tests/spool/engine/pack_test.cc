@@ -63,20 +63,18 @@ TEST(Pack, HoldsOneRouteAndPriority_AndNoLargeRecord) {
   EXPECT_EQ(world.fs.bytes(world.path(19)).size(), world.records[19].size);
 }
 
-TEST(Pack, TurnedOff_GivesOneFilePerRecord_KeepsVersionOne_AndStillReadsPacks) {
+TEST(Pack, TurnedOff_GivesOneFilePerRecord_AndStillReadsPacks) {
   PackWorld world;
   world.options.pack = false;
   world.fill(10);
   EXPECT_EQ(world.names().size(), 10U);
   EXPECT_TRUE(world.packs().empty());
-  EXPECT_EQ(world.version("manifest.0"), 1);
   world.options.pack = true;
   ASSERT_TRUE(world.close() && world.open() && world.put(11, 10) && world.close());
   world.options.pack = false;
   ASSERT_TRUE(world.open() && world.put(21, 10) && world.close() && world.open());
   EXPECT_EQ(world.names().size(), 30U);
   EXPECT_EQ(count_short_names(world), 10U);
-  EXPECT_EQ(world.version("manifest.0"), 5);
   world.expect_promises("files and packs");
 }
 
@@ -99,24 +97,6 @@ TEST(Pack, WithoutHardLinks_EachRecordGetsAFile) {
   for (std::size_t i = 0; i < 20; ++i) EXPECT_EQ(world.fs.bytes(world.path(i)).size(), world.records[i].size);
   world.expect_promises("no hard links");
   world.forget();
-}
-
-TEST(Pack, BothManifestsHaveVersionFive_BeforeTheFirstPackExists) {
-  for (std::uint64_t step = 1;; ++step) {
-    PackWorld world(step);
-    ASSERT_TRUE(world.open() && world.put(1, 3) && world.maintain());
-    ASSERT_EQ(world.version("manifest.0"), 1) << "a spool without packs stays readable by older releases";
-    world.fs.fail_at(world.fs.steps() + step, {FaultKind::power_cut, true, false});
-    world.clock.advance(2s);
-    const bool finished = world.maintain();
-    world.forget();
-    world.fs.lose_power(step);
-    if (finished || !world.fs.files("records/").empty()) {
-      ASSERT_EQ(world.version("manifest.0"), 5) << "cut at step " << step;
-      ASSERT_EQ(world.version("manifest.1"), 5) << "cut at step " << step;
-    }
-    if (finished) break;
-  }
 }
 
 TEST(Pack, AtOneRecordASecond_IsWrittenOnce_AndNoRecordWaitsBeyondPackWait) {
@@ -604,7 +584,6 @@ TEST(Pack, EveryField_SurvivesARename_AKeyRotation_ARewriteAndARebuild_AndIsNeve
   world.key = std::move(next);
   world.options.site = "truck-12";
   ASSERT_TRUE(world.start());
-  EXPECT_EQ(world.version("manifest.0"), 5);
   expect_unchanged("with another key and site");
 
   const std::vector<std::string> before = world.packs();
@@ -644,7 +623,7 @@ TEST(Pack, WithoutItsDataKey_StaysQueued_AndBlocksNothing) {
   world.expect_promises("with the latest manifest");
 }
 
-TEST(Pack, VersionFive_DoesNotMeanThatTheSpoolServesOtherDevices) {
+TEST(Pack, OnlyAProvenance_MeansThatTheSpoolServesOtherDevices) {
   PackWorld world;
   world.fill(3);
   EXPECT_FALSE(world.spool->serves_other_devices());

@@ -39,6 +39,12 @@ constexpr std::array kFixtures{
     Fixture{"renamed-0.4.0+b41d1449", 17},
     Fixture{"half-delivered-stopped-0.4.0+b41d1449", 116, 0, 115},
     Fixture{"half-delivered-killed-0.4.0+b41d1449", 70, 48, 66},
+    Fixture{"half-delivered-stopped-0.5.0+a5d84413", 116},
+    Fixture{"inventory-0.5.0+a5d84413", 15},
+    Fixture{"pieces-0.6.0+c5dd74e3", 2},
+    Fixture{"relay-0.6.0+c5dd74e3", 1},
+    Fixture{"repairs-0.7.0", 1},
+    Fixture{"scope-0.7.0", 2},
 };
 
 void copy_with_links(const std::string& directory, SimulatedFileSystem& fs) {
@@ -96,13 +102,12 @@ TEST_P(ReleasedSpool, DrainsWhole_OnAFullDisk_AndBesideNewPacks) {
   ASSERT_TRUE(full.open()) << full.last_error;
   std::map<std::string, Envelope> expected = drain_all_targets(full);
   EXPECT_EQ(expected.size(), GetParam().pending);
-  EXPECT_EQ(full.version("manifest.0"), mixed.version("manifest.0")) << "draining alone allows a downgrade";
+  EXPECT_EQ(full.version("manifest.0"), 7);
 
   std::map<std::string, Bytes> old_files;
   for (const std::string& name : mixed.names()) old_files[name] = mixed.fs.bytes(name);
   ASSERT_TRUE(mixed.start() && mixed.put(1001, 20) && mixed.pass(2s) && mixed.restart()) << mixed.last_error;
   EXPECT_FALSE(mixed.packs().empty());
-  EXPECT_EQ(mixed.version("manifest.0"), 5);
   EXPECT_EQ(std::erase_if(old_files, [&](const auto& file) { return !mixed.fs.there(file.first); }),
             GetParam().finished_names);
   // Only a pack from which records were removed is converted (R244). The drain below compares its records.
@@ -111,6 +116,35 @@ TEST_P(ReleasedSpool, DrainsWhole_OnAFullDisk_AndBesideNewPacks) {
   for (const std::uint64_t number : PackWorld::range(1001, 1020))
     expected.emplace(mixed.message(number).identity.key, mixed.message(number).envelope);
   EXPECT_EQ(drain_all_targets(mixed), expected);
+}
+
+// Returns whether the start ended before that step.
+bool start_with_power_cut(const PackWorld& released, bool is_full, std::uint64_t step, std::size_t pending) {
+  PackWorld world(step);
+  world.copy_from(released);
+  if (is_full) world.fill_disk();
+  world.fs.fail_at(world.fs.steps() + step, {FaultKind::power_cut, true, false});
+  const auto started = Spool::open(world.fs, world.clock, world.options, world.key).ok();
+  const bool was_cut = world.fs.power_is_off();
+  world.lose_power(step);
+  EXPECT_TRUE(started || was_cut);
+  EXPECT_TRUE(!started || (world.version("manifest.0") == 7 && world.version("manifest.1") == 7));
+  EXPECT_TRUE(world.open()) << world.last_error;
+  if (testing::Test::HasFailure()) return true;
+  EXPECT_EQ(drain_all_targets(world).size(), pending);
+  return !was_cut;
+}
+
+TEST(VersionRaise, PowerLossAtEveryStep_LosesNothing_AndNoRunBeginsWithTheOldVersion) {
+  PackWorld released;
+  ASSERT_NO_FATAL_FAILURE(unpack("stopped-0.3.0", released));
+  ASSERT_LT(released.version("manifest.0"), 7);
+  for (const bool is_full : {false, true}) {
+    for (std::uint64_t step = 1;; ++step) {
+      SCOPED_TRACE(testing::Message() << "step " << step << (is_full ? " on a full disk" : ""));
+      if (start_with_power_cut(released, is_full, step, 3)) break;
+    }
+  }
 }
 
 INSTANTIATE_TEST_SUITE_P(Fixtures, ReleasedSpool, testing::ValuesIn(kFixtures), [](const auto& fixture) {

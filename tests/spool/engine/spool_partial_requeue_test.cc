@@ -115,9 +115,6 @@ TEST(PartialRequeue, NoteOfAnEarlierRelease_ListsNoTarget) {
   const Note note = decode_note(released).value_or(Note());
   EXPECT_EQ(note.words, "no");
   EXPECT_TRUE(note.finished.empty());
-  Bytes again;
-  encode_note(note, again);
-  EXPECT_EQ(again, released);
 }
 
 void expect_only_the_shore_gets_it(TwoTargetSpool& world) {

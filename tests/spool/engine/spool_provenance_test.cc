@@ -32,20 +32,16 @@ struct HubSpool : SpoolWorld {
     return records;
   }
   bool knows_stream(const std::string& stream) const { return !spool->last_committed(stream, 1000)->empty(); }
-  FormatVersion version() { return load_manifest(fs)->manifest.version; }
 };
 
-TEST(SpoolProvenance, OnlySuchARecord_RaisesTheVersion_AndARenameDoesNotLowerIt) {
+TEST(SpoolProvenance, OnlySuchARecord_MarksTheSpoolAsAHubs_AlsoAfterARename) {
   HubSpool world;
   ASSERT_TRUE(world.put(1, 3));
-  EXPECT_EQ(world.version(), FormatVersion::v1);
   EXPECT_FALSE(world.spool->serves_other_devices());
   EXPECT_EQ(world.store(world.from("boat-1", 1)), VerdictKind::accepted);
-  EXPECT_EQ(world.version(), FormatVersion::v4);
   world.forget();
   world.options.site = "office";
   ASSERT_TRUE(world.open());
-  EXPECT_EQ(world.version(), FormatVersion::v4);
   EXPECT_TRUE(world.spool->serves_other_devices());
   EXPECT_EQ(world.store(world.from("boat-2", 2)), VerdictKind::accepted) << "not a repeat of the former site's record";
 }
@@ -107,7 +103,7 @@ void expect_kept_after_power_loss(HubSpool& world, std::span<const Arrival> arri
   ASSERT_FALSE(world.knows_stream("TELEMETRY"));
   ASSERT_TRUE(world.settle_down() && world.requeue_all()) << world.last_error;
   const auto due = world.due_by_key();
-  ASSERT_TRUE(due.empty() || (world.version() >= FormatVersion::v4 && world.spool->serves_other_devices()));
+  ASSERT_TRUE(due.empty() || world.spool->serves_other_devices());
   for (std::size_t i = 0; i < arrivals.size(); ++i) {
     const auto found = due.find(arrivals[i].identity.key);
     ASSERT_TRUE(found != due.end() || i >= acknowledged) << "record " << i << " is lost";

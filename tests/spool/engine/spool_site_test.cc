@@ -193,17 +193,6 @@ TEST(SiteRename, Warning_LastsWhileRecordsOfAFormerSiteAreQueued) {
   EXPECT_FALSE(warns());
 }
 
-TEST(SiteRename, OnlyARename_RaisesTheFormatVersion_AndAnExpiryDoesNotLowerIt) {
-  RenamedDevice device({Strategy::request});
-  const auto version = [&] { return load_manifest(device.world.fs)->manifest.version; };
-  device.start("truck-07");
-  EXPECT_EQ(version(), FormatVersion::v1);
-  device.start("truck-12");
-  ASSERT_TRUE(device.world.spool->route_number({{device.world.hub, true}}, std::chrono::hours(1)).ok());
-  EXPECT_EQ(version(), FormatVersion::v3);
-  EXPECT_EQ(*stored_site(device.world.fs), "truck-12");
-}
-
 TEST(SiteRename, PowerLossAtEveryStep_EachRecordKeepsItsSite) {
   for (const IdentityRule& rule : {IdentityRule{Strategy::request}, IdentityRule{Strategy::payload_hash}}) {
     for (const Loss loss : {Loss::drop_all, Loss::keep_names, Loss::random}) {

@@ -219,9 +219,47 @@ TEST(ManifestBytes, RouteOfCopies_NeedsVersionSix) {
   EXPECT_EQ(decode_manifest(encode_manifest(manifest, 7)).error().kind, ErrorKind::corrupt);
 }
 
+TEST(ManifestBytes, OfVersionSeven_AreThoseOfTheDocument_AndHaveOneForm) {
+  Manifest manifest = document_manifest();
+  manifest.version = FormatVersion::v7;
+  manifest.renames = {{1ULL << 32, "truck-12"}};
+  manifest.has_provenance = true;
+  const Bytes bytes = encode_manifest(manifest, 7);
+  EXPECT_EQ(to_hex(bytes), document_block("spool/FORMAT.md", "manifest-7"));
+  EXPECT_EQ(decode_manifest(bytes)->manifest.renames, manifest.renames);
+  for (unsigned flags = 0; flags <= UINT8_MAX; ++flags) {
+    Bytes changed = bytes;
+    changed[5] = static_cast<std::uint8_t>(flags);
+    rechecksum(changed);
+    const auto decoded = decode_manifest(changed);
+    ASSERT_EQ(decoded.ok(), flags == 2 || flags == 6) << flags;
+    EXPECT_TRUE(!decoded || decoded->manifest.has_provenance == (flags == 6));
+  }
+}
+
+// A full disk has no further block for it.
+TEST(ManifestBytes, RaisingTheVersion_NeverMakesThemLonger) {
+  for (int version = 1; version < static_cast<int>(FormatVersion::newest); ++version) {
+    for (unsigned used = 0; used < 8; ++used) {
+      Manifest manifest = document_manifest();
+      manifest.version = static_cast<FormatVersion>(version);
+      if (version >= 2 && (used & 1U) != 0) manifest.expiries = {Nanoseconds(5)};
+      if (version >= 3 && (used & 2U) != 0) manifest.renames = {{1, "truck-12"}};
+      manifest.has_provenance = version == 4 || (version >= 5 && (used & 4U) != 0);
+      const Bytes released = encode_manifest(manifest, 7);
+      manifest.version = FormatVersion::newest;
+      const Bytes raised = encode_manifest(manifest, 7);
+      EXPECT_LE(raised.size(), released.size()) << version << ' ' << used;
+      Manifest read = decode_manifest(raised)->manifest;
+      read.version = static_cast<FormatVersion>(version);
+      EXPECT_EQ(encode_manifest(read, 7), released) << version << ' ' << used;
+    }
+  }
+}
+
 TEST(ManifestBytes, OfANewerVersion_AreInvalidAndNotCorrupt) {
   Bytes bytes = encode_manifest(document_manifest(), 7);
-  bytes[4] = 7;
+  bytes[4] = 8;
   rechecksum(bytes);
   const auto decoded = decode_manifest(bytes);
   ASSERT_FALSE(decoded.ok());
@@ -481,7 +519,7 @@ TEST(LoadManifest, WithACopyOfANewerRelease_IsInvalid_AndTouchesNothing) {
     SimulatedFileSystem fs;
     save(fs, facts(1), 0);
     Bytes newer = encode_manifest(facts(2), 2);
-    newer[4] = 7;
+    newer[4] = 8;
     rechecksum(newer);
     fs.plant(name, newer);
     const std::uint64_t steps = fs.steps();

@@ -211,9 +211,7 @@ class DirectorySourceFactory final : public StatefulSourceFactory, public Imaged
 
   void read_keep_free(ConfigTable& in) {
     if (!in.has("keep_free")) return;
-    std::uint64_t& bytes = options_.keep_free.emplace(UINT64_MAX);
-    if (!equal_ignoring_case(in.written("keep_free"), "all"))
-      in.bytes("keep_free", bytes, 0, kMostKeepFree, "or write \"all\"");
+    in.bytes("keep_free", options_.keep_free.emplace(0), 0, kMostKeepFree);
     if (only_reads())
       in.complain("keep_free", "cannot be used with `keep_files` or `follow`, which delete no file; remove the key");
   }

@@ -104,7 +104,7 @@ DownlinkState MessageInbox::state() const {
   const bool has_receipt = (!receipt_.empty() || open_.has_news()) && (uncommitted_ == 0 || is_paused_);
   return {.is_running = is_running_,
           .takes_more = is_running_ && !is_paused_ && uncommitted_ == 0,
-          .needs_answer = !is_unsupported_ && (has_receipt || (wants_clock_ && !offset_)),
+          .needs_answer = has_receipt || (wants_clock_ && !offset_),
           .is_awaited = polled_at_ && clock_.monotonic() - *polled_at_ < kSyncPollsWithin && is_patient(),
           .next_bytes = next_bytes_,
           .messages = downloaded_ + parts_,
@@ -206,33 +206,30 @@ void MessageInbox::take_part(OutboxAnswer& answer) {
   if (answer.messages.empty()) next_bytes_ = 1;
 }
 
-void MessageInbox::note_reply(const DownlinkRequest& request, Nanoseconds asked_at,
-                              std::optional<OutboxAnswer> answer) {
+void MessageInbox::note_reply(const DownlinkRequest& request, Nanoseconds asked_at, OutboxAnswer answer) {
   const std::lock_guard file_lock(file_mutex_);
   std::unique_lock lock(mutex_);
-  is_unsupported_ = !answer;
-  if (!answer) answer = {.next_bytes = 0};
   bool must_save = false;
-  if (answer->hub_time) {
+  if (answer.hub_time) {
     // The hub read its clock after the request had left, so this can only be too late (M4).
-    const Nanoseconds offset = *answer->hub_time - asked_at;
+    const Nanoseconds offset = *answer.hub_time - asked_at;
     offset_ = offset;
     must_save = !saved_offset_ || offset > *saved_offset_ || *saved_offset_ - offset > kLargestOffsetExcess;
     if (must_save) saved_offset_ = offset + kSavedOffsetMargin;
   }
-  if (answer->next_bytes && asked_at >= answered_at_) {
+  if (answer.next_bytes && asked_at >= answered_at_) {
     answered_at_ = asked_at;
-    next_bytes_ = *answer->next_bytes;
+    next_bytes_ = *answer.next_bytes;
   }
-  if (answer->next_bytes && !is_unsupported_ && !request.receipt.empty()) {
+  if (answer.next_bytes && !request.receipt.empty()) {
     remove_digests(receipt_.received, request.receipt.received);
     remove_digests(receipt_.refused, request.receipt.refused);
     if (request.receipt.progress) open_.confirm(request.receipt.progress->results);
     must_save = true;
   }
-  if (answer->part || !answer->messages.empty() || answer->next_bytes == 0) take_part(*answer);
+  if (answer.part || !answer.messages.empty() || answer.next_bytes == 0) take_part(answer);
   if (request.bytes > 0 && is_running_ && uncommitted_ == 0 && receipt_.empty()) {
-    for (DueRecord& message : answer->messages) {
+    for (DueRecord& message : answer.messages) {
       Incoming& incoming = messages_.emplace_back();
       incoming.envelope = std::move(message.envelope);
       incoming.envelope.origin = origins_.next(clock_.wall().since_1970.count());
@@ -243,7 +240,7 @@ void MessageInbox::note_reply(const DownlinkRequest& request, Nanoseconds asked_
     downloaded_ += messages_.size();
     if (!messages_.empty()) stalled_at_.reset();
     arrived_.notify_all();
-  } else if (!answer->messages.empty()) {
+  } else if (!answer.messages.empty()) {
     next_bytes_ = 1;  // they still wait at the hub, and the next reply gives their size
   }
   const MessageReceipt receipt = receipt_;
@@ -319,7 +316,6 @@ CatchUp MessageInbox::catch_up() {
     return {connecting};
   }
   const bool is_answered = answered_at_ >= sync_at_;
-  if (is_answered && is_unsupported_) return {blocked, "the gateway is too old to send messages; upgrade it"};
   if (is_answered && next_bytes_ == 0 && uncommitted_ == 0 && receipt_.empty() && !open_.has_news()) return {};  // (M8)
   if (uncommitted_ > 0 || (is_answered && is_paused_ && receipt_.empty())) return {reading};
   if (wait_ == DownlinkWait::none) return {connecting};
@@ -358,10 +354,6 @@ SourceStatus MessageInbox::status() const {
   if (wait_ == DownlinkWait::budget && next_bytes_ > 0)
     status.alerts.push_back({"downlink_waits_for_budget", "", wait_text() + ". Later messages wait behind it",
                              "raise the budget, use `holdfast uplink open --bytes`, or cancel the message at the hub"});
-  if (is_unsupported_)
-    status.alerts.push_back({"downlink_unsupported", "",
-                             fmt::format("the gateway of target {} is too old to send messages", target_),
-                             "upgrade the gateway, or remove the source"});
   if (!save_error_.empty())
     status.alerts.push_back({"source_state_unsaved", "", "cannot save the receipt for the hub: " + save_error_,
                              "free space in the state directory, or make it writable"});

@@ -33,7 +33,7 @@ class MessageInbox final : public MessageReceiver, public MessageObserver {
   void want_hub_clock() override;
   void on_wake(std::function<void()> wake) override;
   MessageReceipt receipt() const override;
-  void note_reply(const DownlinkRequest& request, Nanoseconds asked_at, std::optional<OutboxAnswer> answer) override;
+  void note_reply(const DownlinkRequest& request, Nanoseconds asked_at, OutboxAnswer answer) override;
   void note_failure(const MessageFailure& failure) override;
   bool has_failed(const RecordId& id, Sequence sequence, TargetNumber target) const override;
   void note_settled(const RecordId& message) override;
@@ -85,7 +85,7 @@ class MessageInbox final : public MessageReceiver, public MessageObserver {
   DownlinkWait wait_ = DownlinkWait::none;
   std::string cause_, save_error_;
   bool is_running_ = false, has_stepped_ = false, is_paused_ = false, is_interrupted_ = false;
-  bool wants_clock_ = false, is_unsupported_ = false;
+  bool wants_clock_ = false;
   std::uint64_t downloaded_ = 0, parts_ = 0, acknowledged_ = 0, refused_ = 0;
 };
 

@@ -871,21 +871,6 @@ TEST(BalanceRules, CompleteUntil_IgnoresAnEarlierStick_ThatMayOmitRecords) {
   }
 }
 
-TEST(BalanceRules, ReleasedDevice_WithOnlyFailedMessagesInItsQuarantine_NeedsNoAttention) {
-  for (const auto& [version, quarantined, health] :
-       {std::tuple{"0.6.0", 0U, Health::ok}, std::tuple{"0.6.0", 1U, Health::attention},
-        std::tuple{"0.7.0", 0U, Health::attention}}) {
-    BalancedSite site;
-    DeviceHealth report = site.make();
-    report.version = version;
-    report.takes_messages = true;
-    report.quarantined = quarantined;
-    report.holds = {"quarantine"};
-    site.report(report);
-    EXPECT_EQ(site.view().rows.at(0).reported(), health) << version << ' ' << quarantined;
-  }
-}
-
 TEST(RefusedInput, RepeatedRequest_IsNoGap_AlsoAcrossAStop) {
   InputGaps gaps;
   for (Nanoseconds now = 0s; now < 1h; now += 1min) {

@@ -103,7 +103,7 @@ class DownlinkWorld {
   bool receive(const Request& request, const Bytes& reply) const {
     GatewayReply opened = open_reply(identity.channel(gateway_key), reply, short_digest(request.message), 0);
     if (!opened.outbox) return false;
-    inbox->note_reply(request.downlink, request.sent_at, std::move(opened.outbox));
+    inbox->note_reply(request.downlink, request.sent_at, *std::move(opened.outbox));
     return true;
   }
   bool commit() { return intake_->step(device.clock.monotonic(), Nanoseconds(0)).ok(); }

@@ -322,10 +322,43 @@ TEST(ControlWire, AFailure_KeepsItsCode) {
   EXPECT_STREQ(carried({ErrorKind::invalid, "why"}), "");
 }
 
-TEST(ControlWire, AFailureOfAnEarlierRelease_GetsItsCode) {
-  EXPECT_STREQ(read_failure(R"({"error":{"kind":"not_found","text":"unknown command"}})").code, kUnknownCommand);
-  EXPECT_STREQ(read_failure(R"({"error":{"kind":"invalid","text":"file_unusable: k is empty"}})").code,
-               "file_unusable");
+// Replies like release 0.7.0 on one connection, and returns all that it was sent.
+std::string serve_as_older_release(int listening) {
+  pollfd ready{listening, POLLIN, 0};
+  if (::poll(&ready, 1, 20'000) != 1) return "";
+  const int fd = ::accept(listening, nullptr, nullptr);
+  std::string all, request;
+  for (char byte = 0; ::read(fd, &byte, 1) == 1;) {
+    request += byte;
+    if (byte != '}') continue;
+    const bool is_status = request.starts_with("POST /v1/status ");
+    const std::string body =
+        is_status ? R"({"version":"0.7.0"})" : R"({"error":{"kind":"not_found","text":"unknown command"}})";
+    const std::string response = std::string(is_status ? "HTTP/1.1 200 OK" : "HTTP/1.1 404 Not Found") +
+                                 "\r\nContent-Length: " + std::to_string(body.size()) + "\r\n\r\n" + body;
+    (void)::send(fd, response.data(), response.size(), MSG_NOSIGNAL);
+    all += request;
+    request.clear();
+  }
+  ::close(fd);
+  return all;
+}
+
+TEST_F(Control, ServiceOfAnotherRelease_GetsNoCommand_AndBothReleasesAreNamed) {
+  const auto listening = listen_at(path_);
+  ASSERT_TRUE(listening.ok());
+  std::string sent;
+  std::thread older([&] { sent = serve_as_older_release(*listening); });
+  auto client = connect();
+  const auto refused = client->ask("spool discard", Json());
+  EXPECT_TRUE(client->ask_any_release("status", Json()).ok());
+  client.reset();
+  older.join();
+  ::close(*listening);
+  EXPECT_EQ(sent.find("discard"), std::string::npos) << sent;
+  ASSERT_FALSE(refused.ok());
+  EXPECT_EQ(refused.error().kind, ErrorKind::io) << "it exits with 75, and `sync` does not wait";
+  EXPECT_NE(refused.error().text.find("runs release 0.7.0, but this program is 0."), std::string::npos);
 }
 
 }  // namespace

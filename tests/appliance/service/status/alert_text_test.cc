@@ -172,7 +172,7 @@ void add_downlink_samples(SourceStatus& source) {
   EXPECT_TRUE(world.send(hub_message("a")) && world.exchange(0));
   world.inbox->note_wait(DownlinkWait::budget, "");
   add_samples(source.alerts, world.inbox->status().alerts);
-  world.inbox->note_reply({}, world.device.clock.monotonic(), std::nullopt);
+  world.inbox->note_reply({}, world.device.clock.monotonic(), {.next_bytes = 0});
   world.inbox->note_wait(DownlinkWait::failure, "connection refused");
   add_samples(source.alerts, world.inbox->status().alerts);
 }

@@ -124,7 +124,7 @@ TEST(Attention, HeldSubject_IsExplainedOnceAndNotAsAFailingTarget) {
   ASSERT_EQ(alerts.size(), 1u);
   EXPECT_EQ(alerts[0].problem, "target hub: cause; remedy (no_stream). It refuses 1 subject");
   EXPECT_TRUE(alerts[0].safety.starts_with("4 records are safe")) << alerts[0].safety;
-  hub.window.code = "gateway_outdated";
+  hub.window.code = "parts_cache_full";
   EXPECT_NE(attentions(status).at(0).text().find("It refuses large records. 4 records"), std::string::npos);
 }
 

@@ -125,30 +125,28 @@ struct FollowedRefill final : RefillLink {
   bool is_disk_full = false;
 };
 
-// Release 0.5.0 refuses copies as malformed.
 TEST_P(GatewayTransport, RefusedCopies_AreDroppedOnlyAfterAnAuthenticRefusalAndASavedCancel) {
   GatewayWorld world(GetParam());
   std::vector<DueRecord> records = random_records(5, 10);
   records[1].refill = records[3].refill = 7;
-  for (const Refusal refusal : {Refusal::refill_unknown, Refusal::bundle_malformed}) {
-    const auto link = std::make_shared<FollowedRefill>();
-    const auto target = world.target();
-    target->set_device({.health = {}, .refills = link});
-    world.script([refusal](const Request&) { return clear_refusal(refusal); });
-    expect_held(deliver(*target, std::vector{records[1]}), refusal_code(refusal).code);
-    world.script([&world, refusal](const Request& request) {
-      const bool has_copies = request.bundle.origin.refill != 0;
-      return seal_receipt(world.channel(), has_copies ? Receipt{request.digest, refusal, {}} : confirming(request));
-    });
-    link->is_disk_full = true;
-    expect_held(deliver(*target, std::vector{records[1]}), refusal_code(refusal).code);
-    EXPECT_EQ(link->id, 7U);
-    link->is_disk_full = false;
-    const Delivered delivered = deliver(*target, records);
-    EXPECT_EQ(delivered.count(OutcomeKind::delivered), 3U);
-    EXPECT_EQ(delivered.count(OutcomeKind::duplicate), 2U);
-    EXPECT_EQ(link->id, 0U);
-  }
+  const Refusal refusal = Refusal::refill_unknown;
+  const auto link = std::make_shared<FollowedRefill>();
+  const auto target = world.target();
+  target->set_device({.health = {}, .refills = link});
+  world.script([](const Request&) { return clear_refusal(Refusal::refill_unknown); });
+  expect_held(deliver(*target, std::vector{records[1]}), refusal_code(refusal).code);
+  world.script([&](const Request& request) {
+    const bool has_copies = request.bundle.origin.refill != 0;
+    return seal_receipt(world.channel(), has_copies ? Receipt{request.digest, refusal, {}} : confirming(request));
+  });
+  link->is_disk_full = true;
+  expect_held(deliver(*target, std::vector{records[1]}), refusal_code(refusal).code);
+  EXPECT_EQ(link->id, 7U);
+  link->is_disk_full = false;
+  const Delivered delivered = deliver(*target, records);
+  EXPECT_EQ(delivered.count(OutcomeKind::delivered), 3U);
+  EXPECT_EQ(delivered.count(OutcomeKind::duplicate), 2U);
+  EXPECT_EQ(link->id, 0U);
 }
 
 TEST_P(GatewayTransport, ReplayedReceiptForTheSameRecords_IsStale) {
@@ -327,7 +325,7 @@ TEST(GatewayTarget, SlowLinkWithADeepBuffer_SendsNothingTwice) {
 
 // --- What is sent
 
-TEST(GatewayTarget, WithAnOldGateway_OversizeIsHeldAlone_AndOtherBundlesFitTheServer) {
+TEST(GatewayTarget, WithoutAPartsCache_OversizeIsHeldAlone_AndOtherBundlesFitTheServer) {
   constexpr std::size_t kMaxPayload = 8192;
   GatewayWorld world({.jetstream = false, .max_payload = kMaxPayload});
   const auto target = world.target();
@@ -342,7 +340,7 @@ TEST(GatewayTarget, WithAnOldGateway_OversizeIsHeldAlone_AndOtherBundlesFitTheSe
   ASSERT_TRUE(delivered.result.ok()) << delivered.result.error().text;
   EXPECT_EQ(delivered.count(OutcomeKind::delivered), 96U);
   for (const std::size_t place : {10, 20})
-    EXPECT_STREQ(delivered.outcomes[place].value_or(Outcome()).state, kGatewayOutdated) << place;
+    EXPECT_STREQ(delivered.outcomes[place].value_or(Outcome()).state, kPartsCacheFailed) << place;
   EXPECT_EQ(delivered.outcomes[40].value_or(Outcome()).reason, Reason::oversize);
   EXPECT_EQ(delivered.outcomes[30].value_or(Outcome()).reason, Reason::unencodable);
   EXPECT_EQ(world.upstream().size(), 97U);

@@ -155,6 +155,13 @@ class GatewayWorld : public TargetWorld {
   std::optional<Bytes> reply_to(Request& request, ByteView payload) {
     request.bytes = payload.size();
     request.digest = short_digest(payload);
+    // Like a gateway that cannot keep parts, so that large records come in bundles.
+    if (const auto part = open_offer_or_part(channel_, payload); std::holds_alternative<Part>(part)) {
+      const Offer& offer = std::get<Part>(part).offer;
+      return seal_part_answer(
+          channel_,
+          {request.digest, transfer_id(channel_.device(), offer), {}, {{0, offer.size}}, hold_lane(kPartsCacheFailed)});
+    }
     auto opened = open_bundle(channel_, payload);
     if (const auto* refusal = std::get_if<Refusal>(&opened)) return clear_refusal(*refusal);
     request.bundle = std::get<Bundle>(std::move(opened));

@@ -10,8 +10,8 @@
 namespace holdfast {
 namespace {
 
-constexpr std::string_view kPositionMagic = "HFP3", kSecondPositionMagic = "HFP2", kFirstPositionMagic = "HFP1";
-constexpr std::string_view kWaitingPositionMagic = "HFP4";
+constexpr std::string_view kPositionMagic = "HFP4", kThirdPositionMagic = "HFP3", kSecondPositionMagic = "HFP2";
+constexpr std::string_view kFirstPositionMagic = "HFP1";
 constexpr unsigned kFirstPositionFlags = 15, kReportedPositionFlag = 8, kEqualRowsPositionFlag = 32;
 
 // In the order of the format. Only version 1 has flag 8, and only version 2 has flag 32.
@@ -78,12 +78,7 @@ Bytes encode_file_position(const FilePosition& position) {
   CHECK(position.recent.size() < kDigestsInBlock);
   Bytes bytes(sizeof(std::uint32_t));
   ByteWriter out(bytes);
-  // With the lowest version that is enough, an earlier release can continue the file after a downgrade.
-  const bool has_waiting_line = position.waiting.size > 0;
-  const bool needs_third_version =
-      position.heading != 0 || position.cursor.csv.has_decimal_point || position.may_reuse_keys;
-  const std::string_view magic = needs_third_version ? kPositionMagic : kSecondPositionMagic;
-  out.raw(as_bytes(has_waiting_line ? kWaitingPositionMagic : magic));
+  out.raw(as_bytes(kPositionMagic));
   out.raw(position.id);
   out.raw(position.key);
   out.prefixed(as_bytes(position.first_path));
@@ -101,10 +96,8 @@ Bytes encode_file_position(const FilePosition& position) {
   out.u64(static_cast<std::uint64_t>(position.copies_from_ns));
   for (const std::uint64_t* number : later_numbers_in(position)) out.u64(*number);
   out.u64(static_cast<std::uint64_t>(position.born_ns));
-  if (needs_third_version || has_waiting_line) out.u64(position.heading);
-  if (has_waiting_line) {
-    for (const std::uint64_t* number : waiting_numbers_in(position)) out.u64(*number);
-  }
+  out.u64(position.heading);
+  for (const std::uint64_t* number : waiting_numbers_in(position)) out.u64(*number);
   store_le(bytes.data(), crc32c(ByteView(bytes).subspan(sizeof(std::uint32_t))));
   return bytes;
 }
@@ -115,9 +108,9 @@ Result<FilePosition> decode_file_position(ByteView bytes) {
   const std::uint32_t checksum = in.u32();
   if (checksum != crc32c(bytes.last(in.remaining()))) return damaged();
   const std::string_view magic = as_text(in.raw(kPositionMagic.size()));
-  const bool is_first_version = magic == kFirstPositionMagic, has_waiting_line = magic == kWaitingPositionMagic;
-  if (!is_first_version && !has_waiting_line && magic != kSecondPositionMagic && magic != kPositionMagic)
-    return damaged();
+  const bool is_first_version = magic == kFirstPositionMagic;
+  const bool has_heading = magic == kPositionMagic || magic == kThirdPositionMagic;
+  if (!is_first_version && !has_heading && magic != kSecondPositionMagic) return damaged();
   FilePosition position;
   std::ranges::copy(in.raw(position.id.size()), position.id.begin());
   std::ranges::copy(in.raw(position.key.size()), position.key.begin());
@@ -148,15 +141,14 @@ Result<FilePosition> decode_file_position(ByteView bytes) {
     for (std::uint64_t* number : later_numbers_in(position)) *number = in.u64();
     position.born_ns = static_cast<std::int64_t>(in.u64());
   }
-  if (magic == kPositionMagic || has_waiting_line) {
+  if (has_heading) {
     position.heading = in.u64();
   } else {
     position.lacks_csv_state = position.cursor.offset > 0;
     flags &= ~kEqualRowsPositionFlag;
   }
-  if (has_waiting_line) {
+  if (magic == kPositionMagic) {
     for (std::uint64_t* number : waiting_numbers_in(position)) *number = in.u64();
-    if (position.waiting.size == 0) return damaged();
   }
   if (!in.done() || flags != 0 || !is_consistent(position)) return damaged();
   return position;

@@ -387,7 +387,7 @@ TEST(FollowRewrite, TableBelowTitlesThatWereReadAsRows_BlocksTheFile) {
 
 // As the first version of the format has it: the flags in one byte, and nothing after the lists.
 void convert_to_first_version(FollowedLogs& logs) {
-  constexpr std::size_t kBeforeTexts = 36, kLaterBytes = 96;
+  constexpr std::size_t kBeforeTexts = 36, kLaterBytes = 120;
   for (const std::string& path : logs.state.files()) {
     if (!path.ends_with(".position")) continue;
     Bytes bytes = logs.state.bytes(path);
@@ -436,12 +436,20 @@ void follow_with_second_version(FollowedLogs& logs, const std::string& text, std
   logs.run_again();
   PositionStore store(logs.state, logs.options.name);
   FilePosition position = store.load()->positions.at(0);
-  position.heading = 0;
   const std::uint64_t digest = position.digest(as_bytes(remark));
   std::erase(position.leading, digest);
   ASSERT_EQ(std::erase(position.recent, digest), remark.empty() ? 0U : 1U);
   position.run_length = position.recent.size();
-  ASSERT_TRUE(store.save(position).ok());
+  constexpr std::size_t kLaterBytes = 32;
+  Bytes bytes = encode_file_position(position);
+  bytes.resize(bytes.size() - kLaterBytes);
+  bytes[7] = '2';
+  store_le(bytes.data(), crc32c(ByteView(bytes).subspan(4)));
+  for (const std::string& path : logs.state.files()) {
+    if (!path.ends_with(".position")) continue;
+    logs.state.erase(path);
+    logs.state.plant(path, bytes);
+  }
   logs.stored.clear();
 }
 
@@ -515,13 +523,6 @@ TEST(FollowRewrite, RemarkThatTheSecondVersionSkipped_EndsTheBeginning_OnlyIfItM
     EXPECT_EQ(count, 1) << step;
     if (!was_cut) break;
   }
-}
-
-TEST(FollowRewrite, PositionOfPlainLines_KeepsTheSecondVersion) {
-  FollowedLogs logs;
-  upload_to(logs, readings(1, 2));
-  const Bytes bytes = encode_file_position(PositionStore(logs.state, logs.options.name).load()->positions.at(0));
-  EXPECT_EQ(as_text(bytes).substr(4, 4), "HFP2");
 }
 
 TEST(FollowRewrite, RowsOwnTime_IsNeverCorrected_AndKeepsItsOrderAcrossARestartAndARotation) {

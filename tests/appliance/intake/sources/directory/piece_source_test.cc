@@ -1505,9 +1505,9 @@ TEST(PieceConfig, Key_IsRefusedWhereItCannotWork) {
       errors_of_pieces(key, path + "[[route]]\nsubjects = ['>']\ntargets = ['out']\nidentity = 'payload_hash'"));
 }
 
-TEST(PieceConfig, KeepFree_IsASizeOrAll_ForASourceThatDeletes) {
-  for (const std::string value : {"'20GiB'", "'all'", "0"}) EXPECT_EQ(errors_of_pieces("keep_free = " + value), "");
-  for (const std::string rest : {"'some'", "true", "'all'\nkeep_files = true"})
+TEST(PieceConfig, KeepFree_IsASize_ForASourceThatDeletes) {
+  for (const std::string value : {"'20GiB'", "0"}) EXPECT_EQ(errors_of_pieces("keep_free = " + value), "");
+  for (const std::string rest : {"'all'", "true", "0\nkeep_files = true"})
     EXPECT_PRED_FORMAT2(IsSubstring, "source.keep_free", errors_of_pieces("keep_free = " + rest));
 }
 
