@@ -22,6 +22,8 @@ namespace holdfast {
 // For CertifiedTarget::deadline: how far a connect may overrun its limit.
 inline constexpr auto kConnectSlack = std::chrono::seconds(2);
 
+class SourceTime;
+
 // What routes and targets know about a [[source]], whatever its type.
 struct SourceTraits {
   std::string name;
@@ -31,9 +33,10 @@ struct SourceTraits {
   std::string payload_omitted_by;     // the key that turns payloads off; empty: messages have their payload
   std::any origin;   // where it reads from, so that a target of the same protocol can avoid delivering there
   std::string id{};  // stays the same when the source is renamed
-  std::string gateway_target{};  // through which it takes messages from a hub; empty for other sources
-  bool relays = false;           // it takes requests for any path of an HTTP API
-  bool reads_times = false;      // each record has a time from its own content
+  std::string gateway_target{};              // through which it takes messages from a hub; empty for other sources
+  bool relays = false;                       // it takes requests for any path of an HTTP API
+  std::shared_ptr<const SourceTime> time{};  // null unless its messages state their own time
+  bool names_files = false;                  // it reads a directory that may have several loggers
 
   bool is_from_hub() const { return !gateway_target.empty(); }
   bool omits_payload() const { return !payload_omitted_by.empty(); }

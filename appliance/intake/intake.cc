@@ -45,6 +45,13 @@ std::variant<Identity, Reason> identify_as(std::string source_id, const Identity
   return identified;
 }
 
+// The facts of a reading do not count against the limit, because a producer cannot know their size.
+bool exceeds_record(const IntakeRules& rules, const std::string& key, const Envelope& envelope) {
+  const std::size_t size = encoded_size(key, envelope);
+  return size > kMaxFrameBody ||
+         (size > rules.max_record_bytes && size - encoded_size(envelope.reading) > rules.max_record_bytes);
+}
+
 // The quarantine keeps a refused message in one frame. What is left of a larger one must never be delivered, so it gets
 // the reason that cannot be requeued.
 void cut_to_frame(Arrival& arrival, Envelope& envelope) {
@@ -107,7 +114,7 @@ Arrival make_arrival(const IntakeRules& rules, const Router& router, Envelope en
   }
   arrival.on_conflict = rules.on_conflict;
   arrival.on_duplicate = rules.on_duplicate;
-  if (arrival.refused == Reason::none && encoded_size(arrival.identity.key, envelope) > rules.max_record_bytes)
+  if (arrival.refused == Reason::none && exceeds_record(rules, arrival.identity.key, envelope))
     arrival.refused = Reason::too_large;
   if (arrival.refused != Reason::none) arrival.identity = {refused_key(rules.site, envelope), rule->strategy};
   if (arrival.refused != Reason::none) cut_to_frame(arrival, envelope);
@@ -123,8 +130,8 @@ Arrival make_relayed_arrival(const IntakeRules& rules, const Router& router, Env
   if (const Routed* way = std::get_if<Routed>(&routed)) {
     arrival.route = way->route;
     const std::optional<CopyKey> copy = parse_copy_key(key);
-    const std::size_t size = copy ? encoded_size(std::string(copy->key), envelope) : encoded_size(key, envelope);
-    if (size > rules.max_record_bytes) arrival.refused = Reason::too_large;
+    if (copy ? exceeds_record(rules, std::string(copy->key), envelope) : exceeds_record(rules, key, envelope))
+      arrival.refused = Reason::too_large;
   } else {
     arrival.refused = std::get<Reason>(routed);
   }
@@ -229,6 +236,7 @@ void Intake::receive(std::vector<Incoming> pulled) {
       arrivals_.push_back(make_relayed_arrival(rules_, router, std::move(one.envelope), one.key, one.priority));
       if (one.copy_route) arrivals_.back().route = *one.copy_route;
     } else {
+      marker_.mark(rules_.readings, rules_.site, one);
       arrivals_.push_back(make_arrival(rules_, router, std::move(one.envelope), one.unreadable, one.routed_as));
     }
     arrivals_.back().stamped_at = one.stamped_at;

@@ -23,6 +23,7 @@
 #include "appliance/base/progress.h"
 #include "appliance/intake/dead_letters.h"
 #include "appliance/intake/own_output.h"
+#include "appliance/intake/reading_marker.h"
 #include "appliance/intake/router.h"
 #include "appliance/intake/source.h"
 #include "appliance/intake/spool_gate.h"
@@ -43,6 +44,7 @@ struct IntakeRules {
   std::string source_id{};                // in keys, in place of the source's name; empty: the name
   std::string source_name{};              // in envelopes, because a running source may have been renamed
   bool is_from_hub = false;               // see Incoming::key
+  ReadingRules readings{};
 };
 
 // What became of a source's messages that one strategy named: how many, and which was the last of those that somebody
@@ -127,6 +129,7 @@ class Intake {
   std::vector<Incoming> incoming_;  // their envelopes are in arrivals_ until these are committed
   std::vector<Arrival> arrivals_;
   std::vector<Incoming> shut_out_;
+  ReadingMarker marker_;
   bool has_only_ignored_ = false;
   Nanoseconds offer_again_at_{0};  // these
   std::atomic<std::size_t> in_hand_{0}, shut_out_count_{0};

@@ -46,6 +46,7 @@ struct Incoming {
   RecordFate fate = RecordFate::unknown;
   Nanoseconds stamped_at{0};  // as in Arrival; the source sets it if the timestamp is the time of receipt
   std::optional<RouteNumber> copy_route{};  // for a copy with a provenance, in place of the route of its subject
+  std::uint64_t earlier_rows = 0;           // of a followed file: those directly before it that have the same time
 };
 
 enum class SourceState : std::uint8_t {

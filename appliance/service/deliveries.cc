@@ -9,6 +9,7 @@
 #include "appliance/service/status/device_report.h"
 #include "forwarder/clients/pieces/piece_filter.h"
 #include "forwarder/partial_report.h"
+#include "forwarder/reading/present_times.h"
 #include "forwarder/reporting_target.h"
 #include "forwarder/settings/config_values.h"
 
@@ -103,6 +104,7 @@ ForwarderOptions forwarder_options(const Config& config, const Custody& custody,
       return ends_large_file(record) && source_takes_over_join(sources, spool, record.id(), outcome);
     };
   }
+  forwarder.screen = std::bind_front(&PresentTimes::apply, PresentTimes(config.sources, config.appliance.site));
   forwarder.times = custody.times;
   forwarder.clock_wait = config.appliance.clock_wait;
   if (const SourceConfig* hub = find_hub_source(config)) forwarder.downlink = hub->factory->downlink();

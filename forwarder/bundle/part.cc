@@ -16,13 +16,19 @@ constexpr std::size_t kMostContentHeaders = std::size_t{1} << 18;  // each takes
 constexpr std::size_t kMostMissingRanges = 64;
 constexpr std::size_t kPartNumbersBytes = 20;  // the offer's sizes, the offset, and the section's sizes
 constexpr std::uint64_t kContentPriorityMask = 15, kContentClockTrusted = 16, kContentPayloadOmitted = 32;
+constexpr std::uint64_t kContentMarked = 64, kContentFacts = 128;
 
 Bytes encode_other_fields(const DueRecord& record) {
   const Envelope& envelope = record.envelope;
   VarintWriter out;
   const Acceptance accepted = record.first_accepted();
+  const FactNumbers facts = fact_numbers(envelope.reading);
+  const unsigned mask = fact_mask(facts);
   out.number(record.first_priority() | (accepted.clock_trusted ? kContentClockTrusted : 0) |
-             (envelope.payload_omitted ? kContentPayloadOmitted : 0));
+             (envelope.payload_omitted ? kContentPayloadOmitted : 0) |
+             (envelope.reading.is_marked ? kContentMarked : 0) | (mask != 0 ? kContentFacts : 0));
+  if (mask != 0) out.number(mask);
+  write_fact_numbers(facts, [&](std::size_t, std::uint64_t number) { out.number(number); });
   out.text(envelope.source);
   out.text(envelope.origin.stream);
   out.number(accepted.sequence);
@@ -42,7 +48,14 @@ std::optional<DueRecord> decode_other_fields(ByteView fields) {
   VarintReader in(fields);
   DueRecord record;
   Envelope& envelope = record.envelope;
-  const std::uint64_t flags = in.number(kContentPriorityMask | kContentClockTrusted | kContentPayloadOmitted);
+  const std::uint64_t flags = in.number((2 * kContentFacts) - 1);
+  envelope.reading.is_marked = (flags & kContentMarked) != 0;
+  if ((flags & kContentFacts) != 0) {
+    const auto facts =
+        read_fact_numbers(envelope.reading.is_marked, in.number(), [&](std::size_t) { return in.number(); });
+    if (!facts) return std::nullopt;
+    envelope.reading = *facts;
+  }
   record.priority = static_cast<Priority>(flags & kContentPriorityMask);
   record.clock_trusted = (flags & kContentClockTrusted) != 0;
   envelope.payload_omitted = (flags & kContentPayloadOmitted) != 0;

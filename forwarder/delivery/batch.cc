@@ -96,6 +96,7 @@ Result<void> Batch::fill(Nanoseconds now) {
     HOLDFAST_TRY(stamp_admitted(*pending, in_parts));
     has_urgent_transfer_ = has_urgent_transfer_ || (in_parts && urgent);
     add(*pending, *slot, now);
+    if (const auto outcome = screen_ ? screen_(pending->record) : std::nullopt) withhold_last(*outcome, now);
   }
   return {};
 }
@@ -162,6 +163,19 @@ void Batch::add(TrackedRecord& pending, const FlightLimit::Slot& slot, Nanosecon
   backlog_.send(pending);
   entries_.push_back(entry);
   deliveries_.push_back({&pending.record, wire_key(pending.record.key)});
+}
+
+// D13. The attempt has cost nothing, and says nothing about the target.
+void Batch::withhold_last(const Outcome& outcome, Nanoseconds now) {
+  Entry& entry = entries_.back();
+  const Mark mark = entry.attempt.pending->mark();
+  backlog_.times().note_outcome(entry.attempt.pending->record, outcome, true);
+  entry.is_unsent = entry.is_withheld = has_withheld_ = true;
+  apply(entries_.size() - 1, outcome, now);
+  if (const auto parked = backlog_.parked().find(backlog_.place_of(mark)); parked != backlog_.parked().end())
+    parked->second.failures.awaits_cost = false;
+  entries_.pop_back();
+  deliveries_.pop_back();
 }
 
 TransferControl::Grant Batch::admit_part(std::size_t place, std::size_t least, std::size_t most, std::size_t left) {
@@ -239,8 +253,9 @@ void Batch::apply(std::size_t place, const Outcome& outcome, Nanoseconds now) {
   const bool holds_target = outcome.kind == OutcomeKind::hold_target && !is_partial;
   const bool needs_no_proof = is_final_at_once(outcome);  // it shows that the target works (D1)
   // A command that was rejected must not run later (M10).
-  const bool is_final = outcome.kind == OutcomeKind::rejected &&
-                        (needs_no_proof || pending.deadline || pending.failures.has_proof(blame_.accepted()));
+  const bool is_final =
+      outcome.kind == OutcomeKind::rejected &&
+      (needs_no_proof || entry.is_withheld || pending.deadline || pending.failures.has_proof(blame_.accepted()));
   // While parts arrive, a cut is the link's fault and no record's.
   if (holds_target && pending.in_parts && has_progressed_) entry.is_unsent = true;
   // A gateway has waited a while for its join, and the closing piece may ask again at once (D11).
@@ -262,15 +277,18 @@ void Batch::apply(std::size_t place, const Outcome& outcome, Nanoseconds now) {
   limit_.reported(entry.slot, is_carried ? std::min(entry.slot.bytes, target_.wire_bytes(pending.record)) : 0,
                   now - entry.sent_at, now);
   if (TargetLink* uplinks = pending.in_parts ? nullptr : link_.uplinks())
-    uplinks->reported(pending.record.bytes, is_accepted(outcome), was_not_tried);
+    uplinks->reported(pending.record.bytes, is_accepted(outcome), was_not_tried || entry.is_withheld);
   if (entry.in_retry_share) link_.note_waste(0, -entry.attempt.cost);
-  if (entry.has_failed) {
+  if (entry.is_withheld) {
+    entry.attempt.cost = 0;
+  } else if (entry.has_failed) {
     entry.attempt.cost = link_.whole_cost(pending.in_parts ? kOfferBytes + entry.lost_bytes : pending.record.bytes);
     link_.note_waste(entry.attempt.cost, entry.in_retry_share ? entry.attempt.cost : 0);
     if (entry.retried_in && !entry.in_retry_share) pending.failures.retried_in = entry.retried_in;
   }
   if (is_accepted(outcome) || is_final) settle(pending.record, outcome);
-  entry.attempt.was_unsent = std::exchange(pending.record.surely_unsent, false);
+  entry.attempt.was_unsent = pending.record.surely_unsent;
+  if (!entry.is_withheld) pending.record.surely_unsent = false;
   const std::size_t landed = backlog_.land(pending);
   if (is_accepted(outcome) && !pending.is_large() && !pending.in_parts) to_release_.push_back({place, landed});
 
@@ -318,13 +336,13 @@ void Batch::finish(const Result<void>& result, Nanoseconds now) {
   }
   const bool any_accepted = std::exchange(has_progressed_, false) || blame_.accepted() > accepted_before_;
   const std::int64_t cost = account_for_waste(link_.uplinks() ? link_.uplinks()->landed() : 0);
-  if (!any_accepted) blame_.batch_failed(cost, now);
+  if (!any_accepted && !entries_.empty()) blame_.batch_failed(cost, now);
   if (is_cut || named) {
     const char* code = is_cut ? silence.state : named->state;
     blame_.target_down(*code != '\0' ? code : "refused", named ? named->retry_after : std::nullopt, now);
   }
-  if (backlog_.sends_objects()) judge_object(cost, is_cut, now);
-  has_ordinary_ = has_urgent_transfer_ = gives_way_ = false;
+  if (backlog_.sends_objects() && !entries_.empty()) judge_object(cost, is_cut, now);
+  has_ordinary_ = has_urgent_transfer_ = gives_way_ = has_withheld_ = false;
   limit_.end_batch(is_cut);
   entries_.clear();
   deliveries_.clear();

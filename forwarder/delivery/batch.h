@@ -53,6 +53,10 @@ class Batch {
 
   // Called with the outcome that settles each copy of a refill.
   void on_copy_settled(std::function<void(RefillId, const Outcome&)> call) { on_copy_settled_ = std::move(call); }
+  // Called for each record that joins the batch. One that gets an outcome leaves it again at once (D13).
+  void screen_with(std::function<std::optional<Outcome>(DueRecord&)> call) { screen_ = std::move(call); }
+  // Whether that has happened since finish(), which must then be called even if there are no deliveries.
+  bool has_withheld() const { return has_withheld_; }
   std::size_t unsettled() const { return settlements_.size(); }
   std::vector<Settlement> take_settlements() { return std::exchange(settlements_, {}); }
   const FateCounts& fates() const { return fates_; }
@@ -65,7 +69,7 @@ class Batch {
     std::optional<std::int64_t> retried_in{};  // the budget period, for a retry on a budget
     bool in_retry_share = false, is_unsent = false, is_reported = false;
     bool has_failed = false, is_charged = false;  // after leaving the device
-    bool has_progressed = false;
+    bool has_progressed = false, is_withheld = false;
     std::size_t lost_bytes = 0;  // in parts that did not arrive
   };
   struct Accepted {
@@ -78,6 +82,7 @@ class Batch {
   bool admit(const TrackedRecord& pending, bool in_parts, Nanoseconds now);
   Result<void> stamp_admitted(TrackedRecord& pending, bool in_parts);
   void add(TrackedRecord& pending, const FlightLimit::Slot& slot, Nanoseconds now);
+  void withhold_last(const Outcome& outcome, Nanoseconds now);
   void apply(std::size_t place, const Outcome& outcome, Nanoseconds now);
   void settle(const DueRecord& record, const Outcome& outcome);
   void settle_passed_requests(Nanoseconds now);
@@ -112,6 +117,8 @@ class Batch {
   std::vector<Settlement> settlements_;
   FateCounts fates_;
   std::function<void(RefillId, const Outcome&)> on_copy_settled_;
+  std::function<std::optional<Outcome>(DueRecord&)> screen_;
+  bool has_withheld_ = false;
 };
 
 }  // namespace holdfast

@@ -74,6 +74,7 @@ Forwarder::Forwarder(Spool& spool, Target& target, const Clock& clock, Forwarder
     const DueRecord& record = batch_.record_at(place);
     if (batch_.note_unsent(place) && options_.sent) options_.sent->withdraw({record.sequence, record.priority});
   });
+  if (options_.screen) batch_.screen_with(std::bind_front(&Forwarder::screen, this));
   batch_.on_copy_settled(std::bind_front(&Forwarder::note_settled_copy, this));
   if (ResumableTarget* resumable = link_.resumable()) resumable->set_control(this);
   status_.link = link_.status();
@@ -390,6 +391,11 @@ Result<void> Forwarder::deliver() {
   HOLDFAST_TRY(sync_requests());
   HOLDFAST_TRY(times_.refresh(ClockGate::Purpose::batch));
   spool_result_ = batch_.fill(clock_.monotonic());
+  if (batch_.deliveries().empty() && batch_.has_withheld()) {
+    sent_ = true;
+    batch_.finish({}, clock_.monotonic());
+    return settle_batch();
+  }
   if (batch_.deliveries().empty()) return spool_result_;
   sent_ = none_accepted_ = true;
   publish();
@@ -403,6 +409,10 @@ Result<void> Forwarder::deliver() {
   // A target that hangs has been failing since the attempt began, not only since its timeout.
   if (none_accepted_ && *blame_.code() != '\0') trouble_began_ = std::min(trouble_began_.value_or(began), began);
   if (!result.ok() && is_failed_sync(result.error())) return result;  // of the target's state file (I4)
+  return settle_batch();
+}
+
+Result<void> Forwarder::settle_batch() {
   HOLDFAST_TRY(settle());
   HOLDFAST_TRY(spool_result_);
   HOLDFAST_TRY(forget_removed());
@@ -458,6 +468,19 @@ void Forwarder::report(std::size_t place, const Outcome& outcome) {
   if (must_not_repeat && batch_.unsettled() > unsettled) request_settled_at_ = now;
   const bool is_due = ends_message || batch_.unsettled() >= kSettleTogether || now - read_at_ >= kCatchUpEvery;
   if (is_due && spool_result_.ok()) spool_result_ = catch_up();
+}
+
+// D13.
+std::optional<Outcome> Forwarder::screen(DueRecord& record) {
+  std::optional<Outcome> outcome = options_.screen(record);
+  if (!outcome) return outcome;
+  if (outcome->kind == OutcomeKind::rejected) {
+    if (options_.on_rejected) options_.on_rejected(record, *outcome, scheduler_.retry_charge(record));
+  } else {
+    note_error(coded_error(ErrorKind::unavailable, outcome->state, std::string(explanation(*outcome))));
+  }
+  if (to_retry_) to_retry_->erase(record.sequence);
+  return outcome;
 }
 
 void Forwarder::note_settled_copy(RefillId refill, const Outcome& outcome) {

@@ -61,6 +61,9 @@ struct ForwarderOptions {
   std::function<bool(const Envelope&)> is_relayed_request{};
   // May be empty. If it returns true for a failed record, its source sends a replacement, and it is settled (D11).
   std::function<bool(const DueRecord&, const Outcome&)> is_taken_over{};
+  // May be empty. Completes a record before each attempt. If it returns a rejection or a hold of the subject, that is
+  // the attempt's outcome, and the target does not get the record (D13).
+  std::function<std::optional<Outcome>(DueRecord&)> screen{};
 };
 
 class Forwarder : private TransferControl {
@@ -111,6 +114,8 @@ class Forwarder : private TransferControl {
   bool probe();
   Result<void> contact_for_time();
   Result<void> deliver();
+  Result<void> settle_batch();
+  std::optional<Outcome> screen(DueRecord& record);
   std::span<const Delivery> grow();
   void report(std::size_t place, const Outcome& outcome);
   void note_settled_copy(RefillId refill, const Outcome& outcome);

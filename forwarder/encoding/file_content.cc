@@ -6,6 +6,7 @@
 #include <algorithm>
 
 #include "crypto/text.h"
+#include "forwarder/encoding/dropped_file.h"
 #include "forwarder/encoding/json_string.h"
 #include "forwarder/encoding/stored_credentials.h"
 
@@ -34,9 +35,14 @@ void append_rest(std::string& out, const DueRecord& record, std::string_view sit
   out.append("],");
   append_text(out, "stream", envelope.origin.stream);
   out.append(",\"sequence\":").append(envelope.origin.stream.empty() ? "0" : std::to_string(envelope.origin.sequence));
-  out.append(",\"timestamp_ns\":").append(std::to_string(envelope.origin.timestamp_ns));
+  out.append(",\"timestamp_ns\":").append(std::to_string(timestamp_of(envelope)));
   if (envelope.payload_omitted) {
     out.append(",\"payload_omitted\":true,\"original_size\":").append(std::to_string(envelope.original_size));
+  }
+  // `replay` needs these to give the same point again.
+  if (const ReadingFacts& facts = envelope.reading; facts.has_own_time || (facts.names_file && !is_whole_file(envelope))) {
+    out.append(",\"reading\":[").append(std::to_string(fact_numbers(facts).front()));
+    out.append(",").append(std::to_string(facts.step)).append(",").append(std::to_string(facts.shift_ms)).append("]");
   }
   if (form == JsonForm::current) append_text(out.append(","), "clock", timestamp_trust(record));
   if (form != JsonForm::without_site) append_text(out.append(","), "site", site);
@@ -48,7 +54,7 @@ void append_rest(std::string& out, const DueRecord& record, std::string_view sit
 // The timestamp of a file or a stream is never corrected.
 const char* timestamp_trust(const DueRecord& record) {
   const bool is_trusted =
-      record.first_accepted().clock_trusted && Nanoseconds(record.envelope.origin.timestamp_ns) >= kEarliestTrueTime;
+      record.first_accepted().clock_trusted && Nanoseconds(timestamp_of(record.envelope)) >= kEarliestTrueTime;
   return is_trusted ? "trusted" : "untrusted";
 }
 

@@ -153,9 +153,9 @@ std::optional<std::string_view> ValueSource::text(const Reading& reading, std::s
       if (envelope.origin.stream.empty()) return std::nullopt;
       return buffer = std::to_string(envelope.origin.sequence);
     case ColumnSource::timestamp:
-      return buffer = format_time(envelope.origin.timestamp_ns);
+      return buffer = format_time(timestamp_of(envelope));
     case ColumnSource::timestamp_ns:
-      return buffer = std::to_string(envelope.origin.timestamp_ns);
+      return buffer = std::to_string(timestamp_of(envelope));
     default:
       return reading.delivery == nullptr ? std::nullopt : record_source_text(source, *reading.delivery, buffer);
   }

@@ -22,6 +22,7 @@ KEY_SECTIONS = {
     "appliance/service/notify/*": ["[notify]"],
     "appliance/service/config/web_config.cc": ["[web]"],
     "appliance/service/config/*": ["[appliance]", "[spool]", "[control]", "[[source]]", "[[target]]", "[[route]]"],
+    "forwarder/reading/*": ["[[source]]"],
     "appliance/intake/rows/*": ["DIRECTORY SOURCES"],
     "appliance/intake/sources/directory/*": ["DIRECTORY SOURCES"],
     "appliance/intake/sources/http/*": ["HTTP SOURCES"],

@@ -28,6 +28,8 @@ static_assert(kSizesColumn + 1 == kRecordColumns);
 
 // A record's flags: its priority, then these bits, then the number of its key rule.
 constexpr std::uint64_t kPriorityMask = 15, kClockTrustedFlag = 16, kPayloadOmittedFlag = 32, kKeyRuleShift = 6;
+// These bits follow that number.
+constexpr std::uint64_t kKeyRuleMask = 7, kMarkedFlag = 512, kFactsFlag = 1024;
 
 // Number 0 means that the key is given; number n that it is computed by entry n - 1.
 const std::array<IdentityRule, 6>& key_rules() {
@@ -67,8 +69,17 @@ std::size_t key_rule_of(std::string_view key, std::string_view site, const Envel
 
 void ColumnWriter::add(std::string_view key, std::size_t key_rule, const Envelope& envelope, Priority priority,
                        const Acceptance& accepted) {
+  const FactNumbers facts = fact_numbers(envelope.reading);
+  const unsigned mask = fact_mask(facts);
   columns_[kFlagsColumn].number(priority | (accepted.clock_trusted ? kClockTrustedFlag : 0) |
-                                (envelope.payload_omitted ? kPayloadOmittedFlag : 0) | key_rule << kKeyRuleShift);
+                                (envelope.payload_omitted ? kPayloadOmittedFlag : 0) | key_rule << kKeyRuleShift |
+                                (envelope.reading.is_marked ? kMarkedFlag : 0) | (mask != 0 ? kFactsFlag : 0));
+  if (mask != 0) {
+    columns_[kFlagsColumn].number(mask);
+    write_fact_numbers(facts, [&](std::size_t index, std::uint64_t number) {
+      columns_[kFlagsColumn].delta(number, previous_.facts[index]);
+    });
+  }
   add_name(columns_[kSubjectColumn], envelope.subject);
   add_name(columns_[kSourceColumn], envelope.source);
   add_name(columns_[kSourceColumn], envelope.origin.stream);
@@ -129,6 +140,7 @@ void ColumnRecord::expand(Envelope& into, bool with_payload) const {
   into.origin.timestamp_ns = origin_time_ns;
   into.payload_omitted = payload_omitted;
   into.original_size = original_size;
+  into.reading = reading;
 }
 
 Envelope ColumnRecord::envelope(bool with_payload) const {
@@ -159,11 +171,22 @@ ColumnReader::ColumnReader(VarintReader& in, ByteView payloads) : payloads_(payl
 
 ColumnRecord ColumnReader::next(std::size_t most_headers) {
   ColumnRecord record;
-  const std::uint64_t flags = columns_[kFlagsColumn].number(((key_rules().size() + 1) << kKeyRuleShift) - 1);
+  VarintReader& flags_column = columns_[kFlagsColumn];
+  const std::uint64_t flags = flags_column.number((2 * kFactsFlag) - 1);
   record.priority = static_cast<Priority>(flags & kPriorityMask);
   record.accepted.clock_trusted = (flags & kClockTrustedFlag) != 0;
   record.payload_omitted = (flags & kPayloadOmittedFlag) != 0;
-  record.key_rule = static_cast<std::uint8_t>(flags >> kKeyRuleShift);
+  record.key_rule = static_cast<std::uint8_t>((flags >> kKeyRuleShift) & kKeyRuleMask);
+  if (record.key_rule > key_rules().size()) {
+    record.key_rule = 0;
+    flags_column.fail();
+  }
+  record.reading.is_marked = (flags & kMarkedFlag) != 0;
+  if ((flags & kFactsFlag) != 0) {
+    const auto facts = read_fact_numbers(record.reading.is_marked, flags_column.number(kAllFactNumbers),
+                                         [&](std::size_t index) { return flags_column.delta(previous_.facts[index]); });
+    facts ? void(record.reading = *facts) : flags_column.fail();
+  }
   record.subject = name_in(columns_[kSubjectColumn]);
   record.source = name_in(columns_[kSourceColumn]);
   record.stream = name_in(columns_[kSourceColumn]);

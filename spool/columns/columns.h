@@ -22,6 +22,7 @@ std::size_t key_rule_of(std::string_view key, std::string_view site, const Envel
 
 struct PreviousColumnValues {
   std::uint64_t sequence = 0, accepted = 0, origin_sequence = 0, origin_time = 0;
+  FactNumbers facts{};
 };
 
 class ColumnWriter {
@@ -65,6 +66,7 @@ struct ColumnRecord {
   std::int64_t origin_time_ns = 0;
   std::vector<std::pair<std::string_view, std::string_view>> headers;
   ByteView payload;
+  ReadingFacts reading;
 
   // The bytes that envelope() copies, plus `header_overhead` for each header. One long name can be used many times, so
   // limit this first.

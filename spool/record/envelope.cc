@@ -1,6 +1,7 @@
 #include "spool/record/envelope.h"
 
 #include <algorithm>
+#include <bit>
 #include <limits>
 
 #include "crypto/text.h"
@@ -13,7 +14,9 @@ namespace {
 constexpr std::uint8_t kBodyVersion = 1;
 constexpr std::uint8_t kFlagPayloadOmitted = 1u << 0;
 constexpr std::uint8_t kFlagProvenance = 1u << 1;
-constexpr std::uint8_t kKnownFlags = kFlagPayloadOmitted | kFlagProvenance;
+constexpr std::uint8_t kFlagMarked = 1u << 2;
+constexpr std::uint8_t kFlagFacts = 1u << 3;
+constexpr std::uint8_t kKnownFlags = kFlagPayloadOmitted | kFlagProvenance | kFlagMarked | kFlagFacts;
 
 constexpr std::size_t kPrefix = 4;                               // u32 length before every text
 constexpr std::size_t kFixedSize = 2 + 5 * kPrefix + 3 * 8 + 4;  // version, flags; 5 texts; 3 numbers; header count
@@ -64,9 +67,14 @@ std::optional<std::uint64_t> parse_size(std::string_view text) {
 
 }  // namespace
 
+std::size_t encoded_size(const ReadingFacts& facts) {
+  const unsigned mask = fact_mask(fact_numbers(facts));
+  return mask == 0 ? 0 : 1 + 8 * static_cast<std::size_t>(std::popcount(mask));
+}
+
 std::size_t encoded_size(const std::string& key, const Envelope& envelope) {
   std::size_t size = kFixedSize + key.size() + envelope.source.size() + envelope.subject.size() +
-                     envelope.origin.stream.size() + envelope.payload.size();
+                     envelope.origin.stream.size() + envelope.payload.size() + encoded_size(envelope.reading);
   for (const Header& header : envelope.headers) size += kSmallestHeader + header.name.size() + header.value.size();
   if (const auto& provenance = envelope.provenance)
     size += kFixedProvenanceSize + provenance->site.size() + provenance->via.stream.size();
@@ -79,14 +87,21 @@ void encode_body(const std::string& key, const Envelope& envelope, Bytes& out) {
   CHECK(!envelope.payload_omitted || envelope.payload.empty());
   make_room(out, size);
   ByteWriter writer(out);
+  const FactNumbers facts = fact_numbers(envelope.reading);
+  const unsigned mask = fact_mask(facts);
   writer.u8(kBodyVersion);
   writer.u8(static_cast<std::uint8_t>((envelope.payload_omitted ? kFlagPayloadOmitted : 0) |
-                                      (envelope.provenance ? kFlagProvenance : 0)));
+                                      (envelope.provenance ? kFlagProvenance : 0) |
+                                      (envelope.reading.is_marked ? kFlagMarked : 0) | (mask != 0 ? kFlagFacts : 0)));
   writer.prefixed(as_bytes(key));
   writer.prefixed(as_bytes(envelope.source));
   writer.prefixed(as_bytes(envelope.subject));
   write_origin(envelope.origin, writer);
   if (envelope.provenance) write_provenance(*envelope.provenance, writer);
+  if (mask != 0) {
+    writer.u8(static_cast<std::uint8_t>(mask));
+    write_fact_numbers(facts, [&](std::size_t, std::uint64_t number) { writer.u64(number); });
+  }
   writer.u64(envelope.original_size);
   writer.u32(static_cast<std::uint32_t>(envelope.headers.size()));
   for (const Header& header : envelope.headers) {
@@ -109,6 +124,12 @@ std::optional<RecordBody> decode_body(ByteView bytes) {
   envelope.subject = as_text(in.prefixed());
   read_origin(in, envelope.origin);
   if ((flags & kFlagProvenance) != 0 && !read_provenance(in, envelope.provenance.emplace())) return std::nullopt;
+  envelope.reading.is_marked = (flags & kFlagMarked) != 0;
+  if ((flags & kFlagFacts) != 0) {
+    const auto facts = read_fact_numbers(envelope.reading.is_marked, in.u8(), [&](std::size_t) { return in.u64(); });
+    if (!facts) return std::nullopt;
+    envelope.reading = *facts;
+  }
   envelope.original_size = in.u64();
   const std::uint32_t headers = in.u32();
   // So that a lying count cannot make us reserve more than the bytes that are there could hold.

@@ -8,6 +8,7 @@
 #include <vector>
 
 #include "crypto/bytes.h"
+#include "spool/record/reading_facts.h"
 
 namespace holdfast {
 
@@ -55,8 +56,14 @@ struct Envelope {
   bool payload_omitted = false;
   std::uint64_t original_size = 0;
   std::optional<Provenance> provenance{};
+  ReadingFacts reading{};
   bool operator==(const Envelope&) const = default;
 };
+
+// The record's time for every target, since 1970: the message's own if its source reads one, or else the origin's.
+inline std::int64_t timestamp_of(const Envelope& envelope) {
+  return envelope.reading.own_time_ns != 0 ? envelope.reading.own_time_ns : envelope.origin.timestamp_ns;
+}
 
 // The position at this appliance's own source. The ledger sees no other, because devices share stream names.
 inline const Origin& local_origin(const Envelope& envelope) {
@@ -74,6 +81,8 @@ struct RecordBody {
 // too_large).
 void encode_body(const std::string& key, const Envelope& envelope, Bytes& out);
 std::size_t encoded_size(const std::string& key, const Envelope& envelope);
+// The part of that size which the facts take.
+std::size_t encoded_size(const ReadingFacts& facts);
 // Nothing when the bytes are not exactly one body of a version that is known.
 std::optional<RecordBody> decode_body(ByteView bytes);
 

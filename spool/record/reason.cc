@@ -37,6 +37,7 @@ constexpr auto kReasons = std::to_array<std::pair<Reason, std::string_view>>({
     {Reason::unencodable, "unencodable"},
     {Reason::exists_otherwise, "exists_otherwise"},
     {Reason::partly_stored, "partly_stored"},
+    {Reason::bad_time, "bad_time"},
     {Reason::discarded, "discarded"},
     {Reason::expired, "expired"},
 });

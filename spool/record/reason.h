@@ -45,6 +45,8 @@ enum class Reason : std::uint16_t {
   // A target has refused some of its items, and may have stored others. A repeat would store those twice, so this
   // rejection is final at once (D1), and `requeue_every` leaves it alone.
   partly_stored = 44,  // receipts use 45 (forwarder/bundle/FORMAT.md)
+  // found before it is sent
+  bad_time = 46,  // its source names a time that cannot be read
   // decided by an operator or a policy
   discarded = 60,
   expired = 61,

@@ -21,6 +21,9 @@ ScriptRig::ScriptRig(const Scenario& scenario, Journal& journal, const WindowOpt
   if (scenario.is_relay) options.is_relayed_request = [](const Envelope&) { return true; };
   options.on_read = [this](const DueRecord&) { ++reads; };
   options.expire_after = [this](const DueRecord& due) { return scenario_.record(due.sequence).expire_after; };
+  options.screen = [this](const DueRecord& due) {
+    return screen ? screen(scenario_.record(due.sequence)) : std::nullopt;
+  };
   Target& target = *this;
   const Clock& clock = *this;
   forwarder_ = std::make_unique<Forwarder>(spool_.spool(), target, clock, std::move(options), scenario.seed);

@@ -39,6 +39,8 @@ class ScriptRig : private Target, private Clock {
 
   // Gets the record, and the time at which it was sent. Without an outcome, the connection is lost.
   std::function<std::optional<Outcome>(const Record&, Nanoseconds)> respond;
+  // May be empty. An outcome keeps the record from the upstream (D13).
+  std::function<std::optional<Outcome>(const Record&)> screen;
   std::vector<Call> calls;
   std::size_t steps = 0, reads = 0, attempts = 0;
 

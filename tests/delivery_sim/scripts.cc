@@ -2,6 +2,7 @@
 
 #include <algorithm>
 #include <random>
+#include <set>
 
 #include "tests/delivery_sim/boots_without_time.h"
 #include "tests/delivery_sim/downloads.h"
@@ -56,6 +57,42 @@ class Script {
     rig.run_until(reads_all + 2min);
     expect_all_stored(rig, reads_all + (unread > 200 ? 90s : 60s));
     rig.expect_order();
+  }
+
+  // D13. One subject lacks a setting for a while, and some records can never be sent. The upstream may be down at
+  // first.
+  void withheld_records() {
+    const Nanoseconds is_up = pick({0s, 0s, 40s}), is_set = 3min + up_to(1min);
+    const std::size_t bad_every = pick({2U, 7U, 400U}), backlog = pick({1U, 30U, 1500U});
+    const std::size_t subjects = pick({1U, 3U, 3U});
+    for (std::size_t one = 0; one < backlog; ++one) add(0s, random_() % subjects);
+    for (Nanoseconds at = 1s; at < 5min; at += 3s) add(at, random_() % subjects);
+    ScriptRig rig = start({.keep_order = pick({false, false, true}), .object_records = pick({0U, 0U, 500U})});
+    const auto is_bad = [&](const Record& record) { return record.subject != 0 && record.sequence % bad_every == 0; };
+    const auto waits = [&](const Record& record) { return record.subject == 0 && rig.now() < is_set; };
+    std::set<Sequence> refused;
+    rig.screen = [&](const Record& record) -> std::optional<Outcome> {
+      Outcome hold = hold_lane("no_time_zone");
+      hold.scope = FailureScope::subject;
+      if (!is_bad(record)) return waits(record) ? std::optional(hold) : std::nullopt;
+      rig.expect(refused.insert(record.sequence).second, Rule::d1, "#{} was rejected twice", record.sequence);
+      return rejected(Reason::bad_time);
+    };
+    rig.respond = [&](const Record& record, Nanoseconds at) -> std::optional<Outcome> {
+      rig.expect(!is_bad(record) && !waits(record), Rule::d1, "#{} was not withheld", record.sequence);
+      return at < is_up ? std::nullopt : std::optional(accepted());
+    };
+    rig.run_until(is_set - 1s);
+    const WindowStatus status = rig.forwarder().status().window;
+    rig.expect(status.lanes_held == 1 && status.standing == StandingKind::good, Rule::d7, "status has {} held lanes",
+               status.lanes_held);
+    rig.run_until(10min);
+    for (const Record& record : scenario_.records) {
+      rig.expect(!is_bad(record) || refused.contains(record.sequence), Rule::d1, "#{} is pending", record.sequence);
+      const Nanoseconds may_go = std::max(record.at, record.subject == 0 ? is_set : is_up);
+      if (!is_bad(record)) rig.expect_stored(record, may_go + 2min, Rule::d3);
+    }
+    if (is_up == 0s) rig.expect_order();
   }
 
   // Held subjects cost little, also while their oldest records are removed, and when they outnumber the lanes.
@@ -517,6 +554,7 @@ void run_script(std::uint64_t seed, Journal& journal) {
   if (seed % 3 == 1 && journal.violations.empty()) Script(seed, journal).good_row_after_bad_ones();
   if (seed % 10 == 9 && journal.violations.empty()) Script(seed, journal).time_spent_passing();
   if (seed % 10 == 5 && journal.violations.empty()) Script(seed, journal).quiet_subjects();
+  if (seed % 2 == 0 && journal.violations.empty()) Script(seed, journal).withheld_records();
   if (seed % 10 == 1 && journal.violations.empty()) run_boots_without_time(seed, journal);
   if (seed % 3 == 1 && journal.violations.empty()) run_downloads(seed, journal);
   if (seed % 3 == 2 && journal.violations.empty()) run_refill(seed, journal);

@@ -35,7 +35,7 @@ std::vector<std::string> rows_of(CsvSplitter splitter, std::string_view text, st
       CHECK(row->problem != nullptr || payload_as_written(row->payload).has_value());
       CHECK(row->payload.size() <= 2 * text.size() + (std::size_t{5} << 18U));
       rows.push_back(std::to_string(row->line).append(row->raw).append(as_text(row->payload)) +
-                     std::to_string(row->time_ns.value_or(0)));
+                     std::to_string(row->time.facts.own_time_ns));
     }
     start += before - rest.size();
     CHECK(splitter.waiting_bytes() <= rest.size());

@@ -21,6 +21,7 @@
 #include "appliance/service/control/commands.h"
 #include "appliance/service/terminal/console.h"
 #include "appliance/service/terminal/terminal_text.h"
+#include "forwarder/reading/present_times.h"
 #include "spool/base/ascii.h"
 #include "spool/base/text_encoding.h"
 
@@ -77,7 +78,19 @@ Result<std::vector<ReplayArgument>> open_replay_inputs(const std::vector<std::st
   return inputs;
 }
 
-Result<void> replay_lines(ReplayInput& input, const std::string& site, int max_records, Replayer& replayer,
+struct ReplayDevice {
+  std::string site;  // empty at a hub
+  PresentTimes times;
+
+  Result<DueRecord> record_of(std::string_view line) const {
+    auto record = parse_saved_record(line, site);
+    if (const auto refusal = record.ok() ? times.apply(*record) : std::nullopt)
+      return Error{ErrorKind::invalid, refusal->kind == OutcomeKind::rejected ? refusal->words : refusal->detail};
+    return record;
+  }
+};
+
+Result<void> replay_lines(ReplayInput& input, const ReplayDevice& device, int max_records, Replayer& replayer,
                           ReplayProgress& progress) {
   while (!progress.at_limit) {
     const auto read = input.next_line();
@@ -88,7 +101,7 @@ Result<void> replay_lines(ReplayInput& input, const std::string& site, int max_r
     if (text.empty()) continue;
     progress.at_limit = max_records > 0 && progress.records == max_records;
     if (progress.at_limit) break;
-    if (auto record = parse_saved_record(text, site)) {
+    if (auto record = device.record_of(text)) {
       ++progress.records;
       HOLDFAST_TRY(replayer.add(std::move(*record), input.location()));
     } else {
@@ -99,10 +112,10 @@ Result<void> replay_lines(ReplayInput& input, const std::string& site, int max_r
   return {};
 }
 
-Result<void> replay_argument(ReplayArgument& argument, const std::string& site, int max_records, Replayer& replayer,
+Result<void> replay_argument(ReplayArgument& argument, const ReplayDevice& device, int max_records, Replayer& replayer,
                              ReplayProgress& progress) {
   if (auto* input = std::get_if<ReplayInput>(&argument))
-    return replay_lines(*input, site, max_records, replayer, progress);
+    return replay_lines(*input, device, max_records, replayer, progress);
   for (const std::string& path : std::get<std::vector<std::string>>(argument)) {
     if (progress.at_limit) break;
     auto input = ReplayInput::open(path);
@@ -110,7 +123,7 @@ Result<void> replay_argument(ReplayArgument& argument, const std::string& site, 
     if (std::error_code error; path.ends_with(".json") && std::filesystem::file_size(path, error) == 0)
       input = Error{ErrorKind::corrupt, path + " is empty, so its record is missing"};
     if (input) {
-      HOLDFAST_TRY(replay_lines(*input, site, max_records, replayer, progress));
+      HOLDFAST_TRY(replay_lines(*input, device, max_records, replayer, progress));
     } else {
       ++progress.damaged;
       say(escape_line("holdfast: skipped a file: " + input.error().text));
@@ -161,10 +174,11 @@ int run_replay(const CommonOptions& common, const ReplayOptions& options) {
 
   Replayer replayer(target, report_replay_rejection);
   const std::string own_site = loaded.gateway ? "" : loaded.config.appliance.site;
+  const ReplayDevice device{own_site, {loaded.config.sources, own_site}};
   ReplayProgress progress;
   Result<void> result;
   for (ReplayArgument& input : *inputs) {
-    if (result) result = replay_argument(input, own_site, options.max_records, replayer, progress);
+    if (result) result = replay_argument(input, device, options.max_records, replayer, progress);
   }
   if (result) result = replayer.flush();
   put(replay_summary(target.name, replayer.counts(), progress, result, common.json));

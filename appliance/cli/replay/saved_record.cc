@@ -88,6 +88,17 @@ void read_exported_fields(const Json& line, SavedFields& in, DueRecord& record) 
   record.clock_trusted = acceptance["clock"].text() == "trusted";
 }
 
+// A record without the field stays unmarked.
+void read_reading_facts(const Json& line, SavedFields& in, Envelope& envelope) {
+  if (line["reading"].is_null()) return;
+  const Json::List& saved = line["reading"].list();
+  const auto number = [&](std::size_t index) { return index < saved.size() ? saved[index].count() : 0; };
+  const auto facts = facts_from_numbers(true, {number(0), 0, 0, number(1), number(2), number(3)});
+  in.require(facts && !saved.empty(), "reading");
+  envelope.reading = facts.value_or(ReadingFacts());
+  if (!line["own_time_ns"].is_null()) envelope.reading.own_time_ns = in.number<std::int64_t>(line, "own_time_ns");
+}
+
 // Targets put keys and sites into headers unchanged.
 bool has_control_character(std::string_view text) {
   return std::ranges::any_of(text, [](unsigned char byte) { return byte < 0x20 || byte == 0x7f; });
@@ -118,6 +129,7 @@ Result<DueRecord> parse_saved_record(std::string_view line, const std::string& o
     envelope.headers.push_back({in.exact_text(header, "name"), in.exact_text(header, "value")});
   record.priority = priority_from_text(fields["priority"].text()).value_or(kNormalPriority);
   (is_archived ? read_archived_fields : read_exported_fields)(fields, in, record);
+  read_reading_facts(fields, in, envelope);
   // Earlier releases saved no site.
   const std::string site = fields["site"].is_null() ? site_named_by_key(record.key) : fields["site"].text();
   in.require(is_utf8(site) && !has_control_character(site), "site");

@@ -10,6 +10,7 @@
 #include "crypto/text.h"
 #include "forwarder/encoding/dropped_file.h"
 #include "forwarder/encoding/utc_time.h"
+#include "forwarder/reading/present_times.h"
 #include "spool/record/payload_field.h"
 
 namespace holdfast {
@@ -91,6 +92,7 @@ IntakeRules preview_intake_rules(const Config& config, const SourceConfig* sourc
                     source->on_conflict,   source->on_duplicate, config.spool.limits.max_record_bytes};
   rules.source_id = source->id;
   rules.source_name = source->name;
+  rules.readings = {source->time, source->names_files};
   return rules;
 }
 
@@ -118,13 +120,13 @@ class PreviewRun {
       : config_(config),
         router_(router_by_position(config)),
         rules_(preview_intake_rules(config, source)),
+        times_(config.sources, config.appliance.site),
         limit_(limit) {}
 
-  void take(Incoming incoming, std::string_view detail, bool has_own_time = false) {
+  void take(Incoming incoming, std::string_view detail) {
     ++total_;
-    const std::int64_t time = incoming.envelope.origin.timestamp_ns;
+    marker_.mark(rules_.readings, rules_.site, incoming);
     Json message = describe(make_arrival(rules_, router_, std::move(incoming.envelope), incoming.unreadable), detail);
-    if (has_own_time && incoming.unreadable == Reason::none) message.set("time", format_time(time));
     const auto is_blocked = [](const Json& target) { return !target["blocked"].is_null(); };
     const bool fails = !message["reason"].is_null() || std::ranges::any_of(message["targets"].list(), is_blocked);
     if (fails && problems_++ == 0 && total_ > limit_) first_problem_ = message;
@@ -160,7 +162,15 @@ class PreviewRun {
       json.set("reason", reason_text(arrival.refused));
       set_unless_empty(json, "detail", detail.empty() ? explain_refusal(arrival, route) : std::string(detail));
     } else {
-      add_targets(record_of(std::move(arrival)), route, json);
+      DueRecord record = record_of(std::move(arrival));
+      if (const std::optional<Outcome> refusal = times_.apply(record)) {
+        const bool waits = refusal->kind != OutcomeKind::rejected;
+        json.set("reason", waits ? std::string_view(refusal->state) : reason_text(refusal->reason));
+        json.set("detail", waits ? refusal->detail : refusal->words);
+        return json;
+      }
+      if (record.envelope.reading.has_own_time) json.set("time", format_time(timestamp_of(record.envelope)));
+      add_targets(record, route, json);
     }
     return json;
   }
@@ -214,6 +224,8 @@ class PreviewRun {
   const Config& config_;
   const Router router_;
   const IntakeRules rules_;
+  const PresentTimes times_;
+  ReadingMarker marker_;
   const std::uint64_t limit_;
   std::uint64_t total_ = 0, problems_ = 0;
   Json::List messages_;
@@ -233,9 +245,7 @@ Result<Json> preview_messages(const Config& config, const SendOptions& options, 
   }
   PreviewRun run(config, source, limit);
   SourcePreview preview{{}, warn};
-  preview.take = [&](Incoming message, std::string_view detail) {
-    run.take(std::move(message), detail, !std::as_const(preview.csv)["time_zone"].is_null());
-  };
+  preview.take = [&](Incoming message, std::string_view detail) { run.take(std::move(message), detail); };
   if (options.file != "-") preview.file_name = options.file.substr(options.file.rfind('/') + 1);
   const auto take = [&](OutgoingMessage message) -> Result<void> {
     if (source != nullptr) return source->factory->preview(std::move(message), preview);

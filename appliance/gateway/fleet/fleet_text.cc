@@ -204,6 +204,7 @@ std::string_view reason_phrase(Reason reason) {
       {Reason::oversize, "too large for a target"},
       {Reason::unencodable, "unsuitable for a target's protocol"},
       {Reason::exists_otherwise, "in conflict with a record at a target"},
+      {Reason::bad_time, "without a readable time"},
       {Reason::partly_stored, "refused in part by a target"},
       {Reason::discarded, "discarded by an operator"},
       {Reason::expired, "not delivered in time"},

@@ -36,17 +36,7 @@ void read_csv_time_keys(ConfigTable& in, RowTimeOptions& time) {
   constexpr std::size_t kMostTimeColumns = 8;
   in.texts("time", time.columns, csv_name_rule, "is empty; name the columns with the time, or remove the key",
            kMostTimeColumns);
-  if (std::string text; in.text("time_format", text, any_text_rule)) {
-    auto format = TimeFormat::parse(text);
-    format ? void(time.format = *std::move(format)) : in.complain("time_format", format.error().text);
-  }
-  if (std::string text; in.text("time_zone", text, any_text_rule)) {
-    auto zone = LocalZone::load(text);
-    zone ? void(time.zone = *std::move(zone)) : in.complain("time_zone", zone.error().text);
-  }
-  for (const char* key : {"time_format", "time_zone"}) {
-    if (in.has(key) && !in.has("time")) in.complain(key, R"(requires `time`, like time = ["Date", "Time"])");
-  }
+  time.syntax = read_time_syntax(in);
 }
 
 void read_csv_keys(ConfigTable& in, CsvOptions& options) {

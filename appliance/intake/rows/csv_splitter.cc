@@ -95,7 +95,9 @@ Result<std::optional<CsvSplitter>> CsvSplitter::open(const CsvOptions& options, 
     if (!found) return found.error();
     if (std::optional<CsvLayout>& layout = *found) {
       layout->data_offset += mark;
-      return std::optional(CsvSplitter(options, lines, *std::move(layout)));
+      CsvSplitter splitter(options, lines, *std::move(layout));
+      HOLDFAST_TRY(splitter.check_times(start, ended));
+      return std::optional(std::move(splitter));
     }
   }
   if (ended || start.size() < kCsvStartBytes) return std::optional<CsvSplitter>();
@@ -108,6 +110,23 @@ CsvSplitter::CsvSplitter(CsvOptions options, const LineSplitter& lines, CsvLayou
   if (!options_.decimal && layout_.delimiter == ',') options_.decimal = '.';
   state_.is_below_header = layout_.may_have_units;
   use_first_header();
+}
+
+// A wrong setting would otherwise quarantine every row, and the file would be deleted.
+Result<void> CsvSplitter::check_times(std::string_view start, bool ended) const {
+  if (time_columns_.empty()) return {};
+  CsvSplitter trial = *this;
+  std::string_view rest = start.substr(layout_.data_offset);
+  std::uint64_t line = layout_.data_line;
+  std::optional<CsvRow> first;
+  while (std::optional<CsvRow> row = trial.next(rest, line, ended, start.size())) {
+    if (row->problem != nullptr) continue;
+    if (row->time.problem.empty()) return {};
+    if (!first) first = std::move(row);
+  }
+  if (!first) return {};
+  return Error{ErrorKind::invalid, "no row has a valid time: that of line " + std::to_string(first->line) + ' ' +
+                                       first->time.problem + " in the source's table `csv`"};
 }
 
 void CsvSplitter::use_names(std::vector<std::string> header, const std::vector<std::string>& names) {
@@ -173,7 +192,7 @@ bool CsvSplitter::is_row_by_settings(CsvCells cells, CsvLineType guess) const {
       (guess != CsvLineType::units || std::ranges::none_of(cells.subspan(layout_.has_labels ? 1 : 0), is_other_unit)))
     return true;
   RowTimeOrder order = state_.order;
-  return !time_columns_.empty() && time_of(cells, order).has_value();
+  return !time_columns_.empty() && time_of(cells, order).is_known();
 }
 
 // Whether a new name would take the place of a configured one. Moving, adding or removing a column does not do that.
@@ -211,10 +230,7 @@ CsvLineType CsvSplitter::type_by_next_row(const CsvRecord& record, std::string_v
 CsvRow CsvSplitter::row_of(const CsvRecord& record, CsvLineType type) {
   state_.is_below_header = false;
   CsvRow row{record.raw, record.line, problem_of(record, type), {}};
-  if (row.problem == nullptr && !time_columns_.empty()) {
-    row.time_ns = time_of(record.cells, state_.order);
-    if (!row.time_ns) row.problem = "the row has no valid time; check `time`, `time_format` and `time_zone` in `csv`";
-  }
+  if (row.problem == nullptr && !time_columns_.empty()) row.time = time_of(record.cells, state_.order);
   row.payload =
       row.problem == nullptr ? json_of(record.cells, decimal_mark_of(record)) : reader_.text_of_bad_row(record.raw);
   return row;
@@ -264,11 +280,12 @@ std::optional<CsvRow> CsvSplitter::next(std::string_view& rest, std::uint64_t& l
   return std::nullopt;
 }
 
-std::optional<std::int64_t> CsvSplitter::time_of(CsvCells cells, RowTimeOrder& order) const {
+RowTime CsvSplitter::time_of(CsvCells cells, RowTimeOrder& order) const {
   constexpr std::size_t kLongestTimeCell = 200;
   std::string text;
   for (const std::size_t column : time_columns_) {
-    if (column >= cells.size() || cells[column].empty() || cells[column].size() > kLongestTimeCell) return std::nullopt;
+    if (column >= cells.size() || cells[column].empty() || cells[column].size() > kLongestTimeCell)
+      return {.facts = {.lacks_time = true}, .problem = "is missing; check the names of `time`"};
     text.append(text.empty() ? "" : " ").append(cells[column]);
   }
   return read_row_time(options_.time, text, order);

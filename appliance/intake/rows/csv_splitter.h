@@ -29,7 +29,7 @@ struct CsvRow {
   std::uint64_t line = 0;         // where the row begins, from 1
   const char* problem = nullptr;  // if set, why the row is quarantined as `bad_row`; static text
   Bytes payload;                  // the JSON object, or the text of a bad row
-  std::optional<std::int64_t> time_ns{};
+  RowTime time{};
 };
 
 // What the lines so far mean for the next row.
@@ -87,7 +87,9 @@ class CsvSplitter {
   CsvRow row_of(const CsvRecord& record, CsvLineType type);
   const char* problem_of(const CsvRecord& record, CsvLineType type) const;
   char decimal_mark_of(const CsvRecord& record);
-  std::optional<std::int64_t> time_of(CsvCells cells, RowTimeOrder& order) const;
+  RowTime time_of(CsvCells cells, RowTimeOrder& order) const;
+  // Fails if `start` has rows, but none with a valid time.
+  Result<void> check_times(std::string_view start, bool ended) const;
   Bytes json_of(CsvCells cells, char decimal);
 
   CsvOptions options_;

@@ -1,59 +1,30 @@
 #include "appliance/intake/rows/row_time.h"
 
-#include <chrono>
-
-#include "crypto/text.h"
-#include "forwarder/time/time_parser.h"
+#include <utility>
 
 namespace holdfast {
 namespace {
 
 constexpr std::uint64_t kRowTimeSecond = 1'000'000'000;
-constexpr std::int64_t kLastRowTimeSecond = 9'214'646'399;        // the end of 2261
+constexpr std::uint64_t kRowTimeHour = 3600 * kRowTimeSecond;
 constexpr std::uint64_t kRowTimeJitter = 60 * kRowTimeSecond;     // a logger that corrects its clock steps back so far
 constexpr std::uint64_t kSameSampleWithin = 10 * kRowTimeSecond;  // as for a job that starts a little late
-constexpr std::uint64_t kLongestUnixStepSeconds = 2'764'800;      // 32 days, for monthly readings
+
+std::uint64_t time_between(std::uint64_t one, std::uint64_t other) {
+  return one > other ? one - other : other - one;
+}
 
 bool is_same_sample(std::uint64_t one, std::uint64_t other) {
-  return (one > other ? one - other : other - one) <= kSameSampleWithin;
+  return time_between(one, other) <= kSameSampleWithin;
 }
 
-std::uint64_t nanoseconds_in_fraction(std::string_view digits) {
-  std::string padded(digits.substr(0, 9));
-  padded.resize(9, '0');
-  return parse_decimal<std::uint64_t>(padded).value_or(0);
-}
-
-// Whether the digits may also be "%Y%m%d%H", "%y%m%d%H%M" or "%Y%j%H%M%S". No Unix time before 2032 is affected.
-bool may_be_calendar_digits(std::string_view digits) {
-  const auto has = [digits](std::size_t at, std::string_view least, std::string_view most) {
-    const std::string_view part = digits.substr(at, least.size());
-    return part >= least && part <= most;
-  };
-  const auto has_month_to_hour = [&](std::size_t at) {
-    return has(at, "01", "12") && has(at + 2, "01", "31") && has(at + 4, "00", "24");
-  };
-  if (digits.size() != 10) return has(0, "1970", "2099") && has(4, "001", "366") && has(7, "00", "24");
-  return (has(0, "1970", "2099") && has_month_to_hour(4)) || (has(0, "20", "99") && has_month_to_hour(2));
-}
-
-// Seconds of 10 digits or milliseconds of 13. Another number could be in either unit.
-std::optional<std::uint64_t> unix_row_time(std::string_view text, const RowTimeOrder& order) {
-  const std::string_view whole = text.substr(0, text.find_first_of(".,"));
-  const std::string_view fraction = text.substr(std::min(text.size(), whole.size() + 1));
-  if ((whole.size() != 10 && whole.size() != 13) || fraction.find_first_not_of("0123456789") != std::string_view::npos)
-    return std::nullopt;
-  const auto seconds = parse_decimal<std::uint64_t>(whole.substr(0, 10));
-  if (!seconds || *seconds > kLastRowTimeSecond || !parse_decimal<std::uint64_t>(whole)) return std::nullopt;
-  const std::uint64_t latest = order.latest / kRowTimeSecond;
-  const bool continues = std::max(*seconds, latest) - std::min(*seconds, latest) <= kLongestUnixStepSeconds;
-  if (!continues && may_be_calendar_digits(whole)) return std::nullopt;
-  return *seconds * kRowTimeSecond + nanoseconds_in_fraction(std::string(whole.substr(10)).append(fraction));
+bool rows_descend(const RowTimeOrder& order) {
+  return order.earlier > order.latest + kRowTimeJitter;
 }
 
 std::uint64_t choose_repeated_time(std::uint64_t first, std::uint64_t second, const RowTimeOrder& order) {
   if (order.latest == 0) return first;
-  const bool descends = order.earlier > order.latest + kRowTimeJitter;
+  const bool descends = rows_descend(order);
   const std::uint64_t step = descends ? order.earlier - order.latest : order.latest - order.earlier;
   // An hourly logger writes the same time twice in a row, but so does one with a row for each channel.
   const bool moves_on =
@@ -64,32 +35,46 @@ std::uint64_t choose_repeated_time(std::uint64_t first, std::uint64_t second, co
   return first + kRowTimeJitter < order.latest || (is_same_sample(first, order.latest) && moves_on) ? second : first;
 }
 
-std::optional<std::uint64_t> written_row_time(const LocalZone& zone, std::string_view text, const RowTimeOrder& order) {
-  const WrittenTime written = parse_written_time(text).value_or(WrittenTime());
-  const WrittenTimeOfDay time = written.time.value_or(WrittenTimeOfDay());
-  if (!written.date || written.before_christ || time.seconds > std::chrono::days(1)) return std::nullopt;
-  if (!written.offset && !written.zone.empty()) return std::nullopt;
-  const std::chrono::seconds local = written.date->time_since_epoch() + time.seconds;
-  const auto times = written.offset ? std::optional(UtcTimes{local - *written.offset, local - *written.offset})
-                                    : zone.utc_times(local);
-  if (!times || times->first.count() < 0 || times->second.count() > kLastRowTimeSecond) return std::nullopt;
-  const auto exact = [&](std::chrono::seconds seconds) {
-    return static_cast<std::uint64_t>(seconds.count()) * kRowTimeSecond + nanoseconds_in_fraction(time.fraction);
-  };
-  if (times->first == times->second) return exact(times->first);
-  return choose_repeated_time(exact(times->first), exact(times->second), order);
+// The choice that choose_repeated_time() would make if this hour was repeated. The zone may still be set or corrected.
+bool would_be_later_hour(std::uint64_t time, RowTimeOrder& order) {
+  const bool is_behind = order.repeat_descends ? time >= order.repeats_until : time <= order.repeats_until;
+  if (is_behind && time_between(time, order.repeats_until) <= kRowTimeHour) return !order.repeat_descends;
+  const bool descends = rows_descend(order);
+  const std::uint64_t first = descends ? time - kRowTimeHour : time;
+  const bool steps_back = time_between(time, order.latest) <= kRowTimeHour &&
+                          choose_repeated_time(first, first + kRowTimeHour, order) != time;
+  order.repeats_until = steps_back ? order.latest : 0;
+  order.repeat_descends = descends;
+  return descends != steps_back;
 }
 
 }  // namespace
 
-std::optional<std::int64_t> read_row_time(const RowTimeOptions& options, std::string_view text, RowTimeOrder& order) {
-  std::optional<std::uint64_t> time = options.format ? std::nullopt : unix_row_time(text, order);
-  if (!time)
-    time = written_row_time(options.zone, options.format ? options.format->read(text).value_or("") : text, order);
-  if (!time) return std::nullopt;
-  if (!is_same_sample(*time, order.latest)) order = {*time, order.latest, 0, order.latest_rows};
+RowTime read_row_time(const RowTimeOptions& options, std::string_view text, RowTimeOrder& order) {
+  const Result<OwnTime> own = read_own_time(options.syntax, text, static_cast<std::int64_t>(order.latest));
+  if (!own) return {.facts = {.lacks_time = true}, .problem = own.error().text};
+  if (own->type == OwnTime::Type::implausible) return {.problem = "lies before 1970; check `time`"};
+  if (own->type == OwnTime::Type::no_clock) return {};
+  const auto first = static_cast<std::uint64_t>(own->first_ns), second = static_cast<std::uint64_t>(own->second_ns);
+  const std::uint64_t time = first == second ? first : choose_repeated_time(first, second, order);
+  RowTime row;
+  row.facts = {.has_own_time = own->type == OwnTime::Type::instant,
+               .is_exact = own->is_exact,
+               .lacks_time = own->type == OwnTime::Type::lacks_zone,
+               .is_later_hour = first == second ? own->is_local && would_be_later_hour(time, order) : time == second,
+               .own_time_ns = static_cast<std::int64_t>(time)};
+  if (!is_same_sample(time, order.latest)) {
+    order.earlier = std::exchange(order.latest, time);
+    order.earlier_rows = std::exchange(order.latest_rows, 0);
+  }
+  if (time == order.latest) row.earlier_rows = order.latest_rows;
   ++order.latest_rows;
-  return static_cast<std::int64_t>(*time);
+  return row;
+}
+
+void set_row_time(const RowTime& time, Envelope& message) {
+  message.reading = time.facts;
+  if (time.facts.has_own_time) message.origin.timestamp_ns = std::exchange(message.reading.own_time_ns, 0);
 }
 
 }  // namespace holdfast

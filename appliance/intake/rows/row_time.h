@@ -1,4 +1,5 @@
-// A CSV row's own time (docs/reference/sources/csv.md). Formats and zones are those of a SQL table. Pure.
+// A CSV row's own time, which in the hour that a zone repeats depends on the rows before it
+// (forwarder/reading/RULES.md). Pure.
 #pragma once
 
 #include <cstdint>
@@ -7,25 +8,38 @@
 #include <string_view>
 #include <vector>
 
-#include "forwarder/time/local_time.h"
-#include "forwarder/time/time_format.h"
+#include "forwarder/reading/own_time.h"
+#include "spool/record/envelope.h"
 
 namespace holdfast {
 
 struct RowTimeOptions {
   std::vector<std::string> columns;  // joined with a space; empty if rows have no time
-  std::optional<TimeFormat> format;
-  LocalZone zone;
+  TimeSyntax syntax;
 };
 
 // The times of the latest rows, which decide in the hour that a zone repeats. In nanoseconds since 1970.
 struct RowTimeOrder {
   std::uint64_t latest = 0, earlier = 0;  // two different times; 0 if there is none
   std::uint64_t latest_rows = 0, earlier_rows = 0;
+  // After the times have stepped back as if an hour was repeated: where they had been, and in which direction they
+  // went. A position does not save these.
+  std::uint64_t repeats_until = 0;
+  bool repeat_descends = false;
 };
 
-// Nanoseconds since 1970, which are added to `order`. Nothing if the text is not a time of the years 1970 to 2261, or
-// the zone skips it.
-std::optional<std::int64_t> read_row_time(const RowTimeOptions& options, std::string_view text, RowTimeOrder& order);
+struct RowTime {
+  ReadingFacts facts{};            // about its own time
+  std::uint64_t earlier_rows = 0;  // directly before it, with the same time
+  std::string problem{};           // unless it has a date: the rest of a sentence about the time
+
+  // Even if the zone is missing.
+  bool is_known() const { return facts.own_time_ns != 0; }
+};
+
+// A time that is known is added to `order`.
+RowTime read_row_time(const RowTimeOptions& options, std::string_view text, RowTimeOrder& order);
+// Gives the row's message those facts. An own time becomes the origin's timestamp.
+void set_row_time(const RowTime& time, Envelope& message);
 
 }  // namespace holdfast

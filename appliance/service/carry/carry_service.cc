@@ -92,7 +92,8 @@ struct CarryService::Selection {
   std::vector<DueRecord> records;
   Priority priority = 0;
   Sequence after = 0;
-  std::uint64_t already_carried = 0, of_other_sites = 0;
+  std::uint64_t already_carried = 0, of_other_sites = 0, withheld = 0;
+  std::string withheld_because{};
   std::set<std::string> other_sites{};
   bool done = false;
   Json::List large{};                       // the records that exceed any bundle; the next call may repeat some
@@ -121,6 +122,7 @@ CarryService::CarryService(const Config& config, const std::vector<TargetNumber>
     : site_(config.appliance.site),
       uplinks_(config.uplinks),
       sources_(config.sources),
+      present_times_(config.sources, config.appliance.site),
       gateways_([&] {
         std::vector<Gateway> gateways;
         for (std::size_t place = 0; place < config.targets.size(); ++place) {
@@ -328,6 +330,25 @@ bool CarryService::closes_file_left_behind(const DueRecord& record) const {
   return piece && piece->kind != PieceKind::data && files_left_behind_.contains(piece->file.id);
 }
 
+Result<bool> CarryService::withhold(const Gateway& gateway, DueRecord& record, Selection& chosen) {
+  // The record stays as the spool has it, because a receipt is compared with that.
+  const ReadingFacts facts = record.envelope.reading;
+  std::vector<Header> headers = record.envelope.headers;
+  const std::optional<Outcome> refusal = present_times_.apply(record);
+  record.envelope.reading = facts;
+  record.envelope.headers = std::move(headers);
+  if (!refusal) return false;
+  chosen.priority = record.priority;
+  chosen.after = record.sequence;
+  ++chosen.withheld;
+  chosen.withheld_because = refusal->kind == OutcomeKind::rejected ? refusal->words : refusal->detail;
+  if (refusal->kind != OutcomeKind::rejected) return true;
+  const Settlement rejection{record.sequence, Fate::rejected, refusal->reason, refusal->words};
+  HOLDFAST_TRY(spool_.settle(gateway.number, {&rejection, 1}));
+  ++receipts_;
+  return true;
+}
+
 Result<CarryService::Selection> CarryService::select(const Gateway& gateway, const Json& arguments) {
   if (arguments["priority"].count() >= kPriorities || arguments["after"].count() > kPastAllSequences)
     return Error{ErrorKind::invalid, "`priority` and `after` must come from the previous response"};
@@ -337,7 +358,7 @@ Result<CarryService::Selection> CarryService::select(const Gateway& gateway, con
   const std::string& wanted = arguments["former_site"].text().empty() ? site_ : arguments["former_site"].text();
   const bool urgent_only = chosen.priority <= kUrgentPriority;
   DueCursor cursor = cursor_after(chosen.priority, chosen.after);
-  for (std::size_t bytes = 0; chosen.already_carried + chosen.of_other_sites < kMostSkippedPerCall;) {
+  for (std::size_t bytes = 0; chosen.already_carried + chosen.of_other_sites + chosen.withheld < kMostSkippedPerCall;) {
     const auto before = cursor.after;
     auto due = spool_.due(gateway.number, Drain::priority, cursor, kRecordsPerRead, kCarriedBundleBytes);
     if (!due) return due.error();
@@ -365,6 +386,9 @@ Result<CarryService::Selection> CarryService::select(const Gateway& gateway, con
         chosen.other_sites.insert(std::move(site));
         continue;
       }
+      const auto is_withheld = withhold(gateway, record, chosen);
+      if (!is_withheld) return is_withheld.error();
+      if (*is_withheld) continue;
       const std::size_t size = bundled_size(record);
       const bool too_large = size > kMaxBundledRecordBytes;
       const bool carried = !too_large && !again && is_marked(gateway.config.name, record);
@@ -400,6 +424,7 @@ Result<Json> CarryService::next_bundle(const Premises& premises, const Json& arg
   for (DueRecord& record : chosen->records) {
     digests[record.sequence] = digest_of(record);
     HOLDFAST_TRY(times.stamp(record));
+    (void)present_times_.apply(record);  // select() has left out those that it refuses
   }
   std::span<const DueRecord> records = chosen->records;
   const std::uint64_t max_bytes = arguments["max_bytes"].count();
@@ -426,6 +451,7 @@ Result<Json> CarryService::next_bundle(const Premises& premises, const Json& arg
                              {"large", std::move(chosen->large)},
                              {"other_sites", json_list(chosen->other_sites)},
                              {"skipped", std::move(skipped)},
+                             {"withheld_because", chosen->withheld_because},
                              {"full", full},
                              {"done", chosen->done}};
   if (full || records.empty()) return answer;

@@ -34,6 +34,7 @@
 #include "forwarder/delivery/clock/timekeeper.h"
 #include "forwarder/delivery/state/carried_records.h"
 #include "forwarder/delivery/state/sent_records.h"
+#include "forwarder/reading/present_times.h"
 
 namespace holdfast {
 
@@ -103,6 +104,8 @@ class CarryService final : public StickService {
   ContentDigest digest_of(const DueRecord& record) const;
   bool is_marked(const std::string& target, const DueRecord& record);
   bool closes_file_left_behind(const DueRecord& record) const;
+  // Whether the record must stay on the device (D13). One that is rejected goes to the quarantine.
+  Result<bool> withhold(const Gateway& gateway, DueRecord& record, Selection& chosen);
   Result<Selection> select(const Gateway& gateway, const Json& arguments);
   Result<Json> apply_receipt(ByteView message);
   Result<Json> apply_to_bundle(const Gateway& gateway, const BundleList& list, const Receipt& receipt);
@@ -116,6 +119,7 @@ class CarryService final : public StickService {
   const std::string site_;
   const std::vector<UplinkConfig> uplinks_;
   const std::vector<SourceConfig> sources_;
+  const PresentTimes present_times_;
   const std::vector<Gateway> gateways_;
   Spool& spool_;
   const Clock& clock_;

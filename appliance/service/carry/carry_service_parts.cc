@@ -94,6 +94,7 @@ Result<Json> CarryService::offer_record(const Json& arguments) {
                   {{mark.priority, sequence, due->front().id(), digest_of(due->front())}}};
   StickTimes times(times_.get(), gateway.number);
   HOLDFAST_TRY(times.stamp(due->front()));
+  if (present_times_.apply(due->front())) return offer_state("gone");
   auto file = std::make_unique<PartFile>(*channel, origin, std::move(due->front()),
                                          gateway.config.factory->bundle_settings()->compress);
   if (arguments["again"].flag()) HOLDFAST_TRY(parts_.release(target, sequence));

@@ -418,6 +418,9 @@ class StickLoader {
   Result<void> take_bundle(const std::string& target, const Json& bundle) {
     report_.count("already_carried_records", bundle["already_carried"].count());
     for (const Json& record : bundle["large"].list()) parts_.add_record(target, record);
+    if (const std::string& cause = bundle["withheld_because"].text();
+        !cause.empty() && !std::exchange(has_withheld_, true))
+      report_.add(CarrySeverity::failure, "time_unknown", "some records stay on the device: " + cause);
     for (const Json& record : bundle["skipped"].list()) note_skipped(target, record);
     const bool full = bundle["full"].flag() || left_for_next_stick_ > kMostLeftForNextStick;
     return full ? Result<void>(stick_full()) : Result<void>();
@@ -498,7 +501,7 @@ class StickLoader {
   std::uint64_t capacity_ = 0;                         // the space before the first bundle
   std::uint64_t left_for_next_stick_ = 0;              // skipped records within the capacity
   std::map<std::string, std::vector<Json>> requests_;  // by former site: the next one for each unfinished target
-  bool has_measured_ = false;                          // a write has found the stick full
+  bool has_measured_ = false, has_withheld_ = false;   // a write has found the stick full
   std::string site_of_file_;
   std::vector<StickFile> used_receipts_;
   std::set<std::string> other_sites_;

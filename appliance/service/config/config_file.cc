@@ -20,6 +20,7 @@
 #include "appliance/intake/state/source_ids.h"
 #include "appliance/intake/sources/registry.h"
 #include "forwarder/encoding/hex_escape.h"
+#include "forwarder/reading/source_time.h"
 #include "forwarder/settings/login_files.h"
 #include "forwarder/settings/quantity.h"
 #include "forwarder/targets/registry.h"
@@ -137,6 +138,7 @@ SourceConfig read_source(ConfigTable& in, const Config& config) {
                         {{"quarantine", OnConflict::quarantine}, {"forward", OnConflict::forward}});
   in.choice<OnDuplicate>("on_duplicate", source.on_duplicate,
                          {{"skip", OnDuplicate::skip}, {"quarantine", OnDuplicate::quarantine}});
+  if (auto time = source.is_from_hub() ? nullptr : SourceTime::read(in)) source.time = std::move(time);
   in.duration("expect_every", source.expect_every, std::chrono::seconds(1), std::chrono::days(365));
   return source;
 }

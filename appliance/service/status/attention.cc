@@ -175,6 +175,8 @@ void look_at_records(const SpoolStatus& spool, std::vector<Alert>& out) {
                                 "such records are kept, but not delivered", "see `holdfast quarantine list`"));
   if (spool.quarantined > 0 && spool.quarantined_by_reason.contains(Reason::no_route))
     out.back().action += "; for no_route, add a [[route]], with ignore = true if the subject is not wanted";
+  if (spool.quarantined > 0 && spool.quarantined_by_reason.contains(Reason::bad_time))
+    out.back().action += "; for bad_time, correct the source's time, time_format or time_zone, and requeue";
   if (spool.site_changed)
     out.push_back(warning_alert(
         "site_changed",

@@ -477,6 +477,10 @@ Json opened_answer(const OpenedRecord& record, const TargetNames& names, Payload
   json.set("stream_sequence", envelope.origin.stream.empty() ? std::uint64_t{0} : envelope.origin.sequence);
   json.set("stream_time", wall_text(envelope.origin.timestamp_ns));
   json.set("stream_time_ns", envelope.origin.timestamp_ns);
+  const ReadingFacts& facts = envelope.reading;
+  if (facts.has_own_time) json.set("own_time_ns", timestamp_of(envelope));
+  if (facts.is_marked)
+    json.set("reading", Json::List{fact_numbers(facts).front(), facts.step, facts.shift_ms, facts.first_sequence});
   json.set("clock", record.clock_trusted ? "trusted" : "untrusted");
   add_exact_text(json, "subject", envelope.subject);
   json.set("headers", json_list(without_credentials(envelope.headers), header_fields));

@@ -333,6 +333,8 @@ const char* quarantine_meaning(Reason reason) {
       return "Corrupted on the disk.";
     case Reason::rejected:
       return "A target rejected the content.";
+    case Reason::bad_time:
+      return "Its own time cannot be read. Correct the time settings of its source, and requeue it.";
     case Reason::partly_stored:
       return "A target refused some items, and may have stored the others.";
     default:

@@ -33,7 +33,7 @@ std::string batch_string(std::string_view text) {
 
 // These two kinds of key hold the nanoseconds. Repeating them would add up to a seventh to a typical object.
 std::string batch_time(const Delivery& delivery) {
-  std::string time = format_time(delivery.record->envelope.origin.timestamp_ns);
+  std::string time = format_time(timestamp_of(delivery.record->envelope));
   if (!delivery.wire_key.starts_with("seq:") && !delivery.wire_key.starts_with("gen:")) return time;
   return time.substr(0, std::string_view("2026-03-01T08:15:02.250").size()) + 'Z';
 }
@@ -79,7 +79,7 @@ std::string BatchName::text() const {
 }
 
 std::int32_t batch_day(const DueRecord& record) {
-  const Nanoseconds time(record.envelope.origin.timestamp_ns);
+  const Nanoseconds time(timestamp_of(record.envelope));
   return static_cast<std::int32_t>(std::chrono::floor<std::chrono::days>(time).count());
 }
 

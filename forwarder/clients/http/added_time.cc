@@ -91,7 +91,7 @@ bool AddedTime::is_dated(const JsonView& json, const JsonField& object) const {
 }
 
 void AddedTime::append_dated(const Envelope& envelope, std::string_view value, Bytes& out) const {
-  const std::int64_t ns_since_1970 = envelope.origin.timestamp_ns;
+  const std::int64_t ns_since_1970 = timestamp_of(envelope);
   const bool wraps = !wrap_.empty(), is_number = value.front() != '{';
   std::string escaped;
   const std::string_view subject = is_number && wraps ? as_json_name(envelope.subject, escaped) : "";

@@ -32,7 +32,7 @@ void append_message_headers(const Envelope& envelope, std::span<const Header> ke
     headers.push_back({"Holdfast-Stream", escaped_header_value(envelope.origin.stream)});
     headers.push_back({"Holdfast-Sequence", std::to_string(envelope.origin.sequence)});
   }
-  headers.push_back({"Holdfast-Timestamp", std::to_string(envelope.origin.timestamp_ns)});
+  headers.push_back({"Holdfast-Timestamp", std::to_string(timestamp_of(envelope))});
   if (envelope.payload_omitted) {
     headers.push_back({"Holdfast-Payload-Omitted", std::to_string(envelope.original_size)});
   }

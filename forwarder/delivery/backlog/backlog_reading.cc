@@ -483,6 +483,7 @@ Result<bool> Backlog::load(TrackedRecord& pending) {
     record.envelope.headers = std::move(found->front().envelope.headers);
     // An earlier attempt may have corrected these.
     record.envelope.origin.timestamp_ns = found->front().envelope.origin.timestamp_ns;
+    record.envelope.reading = found->front().envelope.reading;
     record.accepted_wall_ns = found->front().accepted_wall_ns;
     record.clock_trusted = found->front().clock_trusted;
     pending.loaded = true;

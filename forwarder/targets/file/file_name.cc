@@ -42,7 +42,7 @@ std::string temporary_prefix(std::string_view writer) {
 std::string record_directory(FileLayout layout, const Envelope& envelope, bool keep_case) {
   constexpr std::size_t kDay = std::string_view("2023-11-14").size();
   if (layout == FileLayout::flat || layout == FileLayout::path) return {};
-  if (layout == FileLayout::date) return format_time(envelope.origin.timestamp_ns).substr(0, kDay);
+  if (layout == FileLayout::date) return format_time(timestamp_of(envelope)).substr(0, kDay);
   std::string path;
   std::string_view rest = envelope.subject;
   for (std::size_t level = 1;; ++level) {

@@ -5,6 +5,7 @@
 
 #include "crypto/text.h"
 #include "forwarder/encoding/json_document.h"
+#include "forwarder/reading/decoded_payload.h"
 #include "forwarder/targets/http/kept_headers.h"
 #include "forwarder/targets/http/request_builder.h"
 #include "spool/base/ascii.h"

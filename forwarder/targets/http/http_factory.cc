@@ -67,7 +67,7 @@ bool may_send_line_protocol(const HttpTargetOptions& http) {
 // Input waits in a directory, or at a broker whose topics are subscribed to. A NATS stream has its own timestamps.
 void warn_of_late_times(const KeyLines& lines, SourceList inputs, Findings& findings) {
   for (const SourceTraits* input : inputs) {
-    if (input->reads_times) continue;
+    if (input->time != nullptr) continue;
     if (!input->lines.keys.contains("directory") && !input->lines.keys.contains("topics")) continue;
     findings.warning(lines, "body",
                      fmt::format("cannot tell when a point without a time was measured, because the input of source "

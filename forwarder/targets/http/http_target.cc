@@ -3,6 +3,7 @@
 #include <algorithm>
 #include <map>
 
+#include "forwarder/reading/decoded_payload.h"
 #include "forwarder/clients/http/http_outcome.h"
 #include "forwarder/clients/http/server_date.h"
 #include "forwarder/encoding/remote_write.h"

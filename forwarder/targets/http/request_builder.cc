@@ -5,11 +5,11 @@
 
 #include "forwarder/clients/http/http_outcome.h"
 #include "forwarder/clients/http/producer_method.h"
-#include "forwarder/encoding/expansion.h"
 #include "forwarder/encoding/file_piece.h"
 #include "forwarder/encoding/influx_lines.h"
 #include "forwarder/encoding/stored_credentials.h"
 #include "forwarder/producer_request.h"
+#include "forwarder/reading/decoded_payload.h"
 #include "forwarder/targets/http/kept_headers.h"
 #include "spool/base/ascii.h"
 #include "spool/base/byte_scan.h"
@@ -75,17 +75,6 @@ std::string idempotency_key_for(const HttpTargetOptions& options, const Delivery
   return is_as_if_direct && !own.value.empty() && http_header_fits(own) ? own.value : delivery.wire_key;
 }
 
-// The message's own Content-Encoding. Empty if its payload is not encoded.
-std::string payload_encoding(const Envelope& envelope) {
-  std::string codings;
-  for (const Header& header : envelope.headers) {
-    if (!equal_ignoring_case(header.name, kContentEncoding)) continue;
-    if (header.value.empty() || equal_ignoring_case(header.value, "identity")) continue;
-    codings.append(codings.empty() ? "" : ", ").append(header.value);
-  }
-  return codings.empty() || envelope.payload.empty() || payload_is_query(envelope) ? std::string() : codings;
-}
-
 // Receivers skip an empty line, and a control character is a line break or a sign of binary data.
 bool fits_on_a_line(ByteView payload) {
   return !payload.empty() && !any_byte(as_text(payload), [](std::uint8_t c) { return c < ' ' && c != '\t'; });
@@ -130,16 +119,6 @@ Bytes compressed_body(ByteView body, Compression compression, std::size_t record
 }
 
 }  // namespace
-
-std::optional<Bytes> decoded_payload(const Envelope& envelope) {
-  constexpr std::size_t kMostExpandedBytes = std::size_t{64} << 20;
-  const std::string name = in_lower_case(payload_encoding(envelope));
-  if (name.empty()) return envelope.payload;
-  const ExpandFunction expand = name == "zstd" ? expand_zstd : name == "deflate" ? expand_deflate : expand_gzip;
-  Bytes expanded;
-  if (expand(envelope.payload, collect_into(expanded, kMostExpandedBytes)) != Expansion::complete) return std::nullopt;
-  return expanded;
-}
 
 RequestBuilder::RequestBuilder(const HttpTargetOptions& options)
     : options_(options), url_(validated_template(options)) {}

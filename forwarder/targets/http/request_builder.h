@@ -21,9 +21,6 @@ struct BuiltRequest {
   std::optional<Bytes> body;  // nothing: the payload of the one record, unchanged
 };
 
-// The payload without its Content-Encoding. Nothing if it cannot be decoded, or exceeds 64 MiB then.
-std::optional<Bytes> decoded_payload(const Envelope& envelope);
-
 class RequestBuilder {
  public:
   // `options` must outlive the builder, and its URL must be a valid template.

@@ -38,7 +38,8 @@ std::string provenance_header(const DueRecord& record, const std::string& site) 
                                  .origin = whole.origin,
                                  .payload_omitted = whole.payload_omitted,
                                  .original_size = whole.original_size,
-                                 .provenance = Provenance{record.site(site), record.first_accepted()}};
+                                 .provenance = Provenance{record.site(site), record.first_accepted()},
+                                 .reading = whole.reading};
   Bytes bytes{record.first_priority()};
   encode_body(record.key, without_payload, bytes);
   return to_base64(bytes);

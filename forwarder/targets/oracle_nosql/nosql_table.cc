@@ -48,7 +48,7 @@ void write_record(NsonWriter& out, const Delivery& delivery) {
   out.end();
   write_text(out, "stream", envelope.origin.stream);
   write_unsigned(out.name("sequence"), envelope.origin.stream.empty() ? 0 : envelope.origin.sequence);
-  out.name("timestamp_ns").int64(envelope.origin.timestamp_ns);
+  out.name("timestamp_ns").int64(timestamp_of(envelope));
   if (envelope.payload_omitted) {
     out.name("payload_omitted").boolean(true);
     write_unsigned(out.name("original_size"), envelope.original_size);

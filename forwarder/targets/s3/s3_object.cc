@@ -59,7 +59,7 @@ std::vector<Header> metadata_of(const Delivery& delivery, std::string digest, co
     add("stream", encoded(envelope.origin.stream));
     add("sequence", std::to_string(envelope.origin.sequence));
   }
-  add("timestamp", std::to_string(envelope.origin.timestamp_ns));
+  add("timestamp", std::to_string(timestamp_of(envelope)));
   const Acceptance accepted = record.first_accepted();
   if (accepted.sequence > 0) add("spool-sequence", std::to_string(accepted.sequence));
   add("accepted-at", format_time(accepted.wall_ns));

@@ -190,6 +190,14 @@ LedgerEntry name_anew(const Storage& storage, const RecordId& id, const std::opt
   return entry;
 }
 
+// A point's time counts with the sequence, which must therefore outlast a requeue. A provenance has it already.
+void keep_first_sequence(Sequence sequence, RecordBody& body) {
+  std::uint64_t& first = body.envelope.reading.first_sequence;
+  if (first != 0 || body.envelope.provenance) return;
+  first = sequence;
+  if (encoded_size(body.key, body.envelope) > kMaxFrameBody) first = 0;
+}
+
 }  // namespace
 
 // It has left otherwise, after its file in quarantine was written and before the index knew: the file goes.
@@ -527,6 +535,7 @@ Result<bool> Quarantine::requeue_one(const QuarantinedRecord& record, const Spoo
   }
   LedgerEntry identity = name_anew(storage_, record.id, way->identity, *opened.record);
   if (encoded_size(body.key, body.envelope) > kMaxFrameBody) return stays(RequeueFailure::too_large);
+  keep_first_sequence(record.sequence, body);
 
   if (!is_copy) HOLDFAST_TRY(changes_.keeper.note_requeue(record.sequence));  // (R290)
   HOLDFAST_TRY(HubDrops(storage_, catalog_).forget({&record.id, 1}, waiting));  // (R291)

@@ -251,13 +251,13 @@ TEST(CsvSplitter, BlockedFile_GetsTheSettingThatReadsIt) {
 // The time of day in UTC of each row, or "!".
 std::string utc_of(std::string_view day, std::initializer_list<const char*> local_times) {
   CsvOptions options;
-  options.time = {{"Date", "Time"}, *TimeFormat::parse("%d.%m.%Y %H:%M"), *LocalZone::load("Europe/Berlin")};
+  options.time = {{"Date", "Time"}, {{}, *TimeFormat::parse("%d.%m.%Y %H:%M"), *LocalZone::load("Europe/Berlin")}};
   std::string text = "Time;Date\n", utc;
   for (const char* time : local_times) text.append(time).append(";").append(day) += '\n';
   CsvSplitter splitter = CsvSplitter::open(options, text, true)->value();
   std::string_view rest = std::string_view(text).substr(splitter.layout().data_offset);
   for (std::uint64_t line = 2; const auto row = splitter.next(rest, line, true);)
-    utc += row->problem != nullptr ? " !" : ' ' + format_time(row->time_ns.value_or(0)).substr(11, 5);
+    utc += row->time.facts.lacks_time ? " !" : ' ' + format_time(row->time.facts.own_time_ns).substr(11, 5);
   return utc.substr(1);
 }
 
@@ -272,20 +272,46 @@ TEST(CsvSplitter, RepeatedHour_IsResolvedByTheOrderOfTheRows) {
 }
 
 TEST(CsvSplitter, RepeatedHour_IsResolvedForAJobWhoseSecondsVary) {
-  const RowTimeOptions options{{}, std::nullopt, *LocalZone::load("Europe/Berlin")};
+  const RowTimeOptions options{{}, {.zone = *LocalZone::load("Europe/Berlin")}};
   RowTimeOrder order;
   std::string utc;
   for (const std::string time : {"01:00:02", "01:00:03", "02:00:01", "02:00:03", "02:00:02", "02:00:04"})
-    utc += format_time(read_row_time(options, "2026-10-25 " + time, order).value_or(0)).substr(11, 2) + ' ';
+    utc += format_time(read_row_time(options, "2026-10-25 " + time, order).facts.own_time_ns).substr(11, 2) + ' ';
   EXPECT_EQ(utc, "23 23 00 00 01 01 ") << "two channels";
 }
 
 TEST(CsvSplitter, TimeWithoutAFormat_IsIsoOrUnix) {
   RowTimeOrder order;
   for (const char* text : {"2026-03-01T12:00:00.25+02:00", "2026-03-01 10:00:00.25", "1772359200.25", "1772359200250"})
-    EXPECT_EQ(read_row_time({}, text, order), 1'772'359'200'250'000'000) << text;
+    EXPECT_EQ(read_row_time({}, text, order).facts.own_time_ns, 1'772'359'200'250'000'000) << text;
   for (const char* text : {"01/03/2026 10:00", "10:00", "1969-12-31 10:00", "2300-01-01 10:00", "9999999999", "17"})
-    EXPECT_EQ(read_row_time({}, text, order), std::nullopt) << text;
+    EXPECT_FALSE(read_row_time({}, text, order).is_known()) << text;
+}
+
+TEST(CsvSplitter, RepeatedHour_IsNotedEvenIfTheZoneIsMissing) {
+  const auto later_hours = [](std::initializer_list<std::string> times) {
+    RowTimeOrder order;
+    std::string marks;
+    for (const std::string& time : times) {
+      const bool is_later = read_row_time({}, "2026-10-25 " + time, order).facts.is_later_hour;
+      if (time.starts_with("02")) marks += is_later ? '2' : '1';
+    }
+    return marks;
+  };
+  EXPECT_EQ(later_hours({"01:30", "02:00", "02:30", "02:00", "02:30", "03:00"}), "1122");
+  EXPECT_EQ(later_hours({"03:30", "03:00", "02:30", "02:00", "02:30", "02:00", "01:30"}), "2211");
+  EXPECT_EQ(later_hours({"00:00", "01:00", "02:00", "02:00", "03:00"}), "12");
+  EXPECT_EQ(later_hours({"01:00", "01:00", "02:00", "02:00", "02:00", "02:00"}), "1122");
+}
+
+TEST(CsvSplitter, FileWithoutAnyValidTime_IsBlocked) {
+  CsvOptions options;
+  options.time = {{"Date"}, {{}, *TimeFormat::parse("%m/%d/%Y"), *LocalZone::load("UTC")}};
+  const auto blocked = CsvSplitter::open(options, "Date,Level\n25/03/2026,1.5\n26/03/2026,1.6\n", true);
+  ASSERT_FALSE(blocked.ok());
+  EXPECT_NE(blocked.error().text.find("line 2 does not match `time_format`"), std::string::npos);
+  EXPECT_TRUE(CsvSplitter::open(options, "Date,Level\n00/00/0000,1.5\n03/26/2026,1.6\n", true).ok());
+  EXPECT_TRUE(CsvSplitter::open(options, "Date,Level\n01/01/1970,1.5\n", true).ok()) << "a logger without a clock";
 }
 
 // The rows, or the key at fault.

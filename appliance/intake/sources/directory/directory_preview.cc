@@ -52,18 +52,17 @@ Result<void> preview_file(const DirectoryOptions& options, OutgoingMessage file,
   auto messages = FileMessages::of(options, "preview", name, now, std::move(file.payload));
   if (!messages) return messages.error();
   const std::optional<CsvSplitter>& csv = messages->csv();
-  const auto describe_settings = [&] {
-    if (!csv) return;
-    preview.csv = csv_settings_json(*csv);
-    if (options.csv && !options.csv->time.columns.empty()) preview.csv.set("time_zone", options.csv->time.zone.name());
-    preview.csv_lines = csv_lines_json(*csv);
-  };
-  describe_settings();  // the time zone shows that the rows have their own times
   while (messages->left() > 0) {
     Incoming message = messages->next();
     preview.take(std::move(message), messages->problem() == nullptr ? "" : messages->problem());
   }
-  describe_settings();  // the rows decide the decimal mark
+  // Only now, because the rows decide the decimal mark.
+  if (csv) {
+    preview.csv = csv_settings_json(*csv);
+    if (options.csv && options.csv->time.syntax.zone)
+      preview.csv.set("time_zone", options.csv->time.syntax.zone->name());
+    preview.csv_lines = csv_lines_json(*csv);
+  }
   return {};
 }
 

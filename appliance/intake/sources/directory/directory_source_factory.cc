@@ -19,6 +19,7 @@
 #include "appliance/intake/sources/directory/follow/follow_source.h"
 #include "appliance/intake/state/imaged_source.h"
 #include "appliance/intake/state/source_state.h"
+#include "forwarder/reading/source_time.h"
 #include "forwarder/settings/file_keys.h"
 #include "forwarder/settings/quantity.h"
 #include "spool/base/ascii.h"
@@ -57,7 +58,11 @@ class DirectorySourceFactory final : public StatefulSourceFactory, public Imaged
       in.complain("keep_files", "cannot be used with `follow`, which keeps its files anyway; remove one of the keys");
     read_pieces_above(in);
     read_keep_free(in);
-    traits.reads_times = options_.csv && !options_.csv->time.columns.empty();
+    if (options_.csv && !options_.csv->time.columns.empty())
+      traits.time = SourceTime::of_columns(options_.csv->time.columns, options_.csv->time.syntax);
+    if (options_.csv && in.has("time"))
+      in.complain("time", R"(cannot be used with split = "csv"; name the columns like csv = { time = "Date" })");
+    traits.names_files = options_.loggers != Loggers::one;
     if (valid_subject(options_.subject)) traits.subjects = {options_.subject};
     if (!options_.directory.empty())
       traits.origin = DropDirectory{options_.directory, options_.exclude, only_reads(), named_files()};
@@ -192,8 +197,6 @@ class DirectorySourceFactory final : public StatefulSourceFactory, public Imaged
     if (options_.rows_are_unique.has_value() && !options_.follows)
       in.complain("rows_are_unique", "needs follow = true, because each dropped file is sent whole; remove the key");
     in.choice<Loggers>("loggers", options_.loggers, {{"one", Loggers::one}, {"several", Loggers::several}});
-    if (options_.loggers != Loggers::unstated && !options_.follows)
-      in.complain("loggers", "needs follow = true, because each dropped file is sent; remove the key");
     if (!options_.follows) return;
     if (!options_.splits()) in.complain("follow", R"(needs split = "lines" or split = "csv"; add one of them)");
     if (in.has("ready"))

@@ -139,7 +139,7 @@ Value value_of(const SqlDialect& dialect, const SqlColumn& column, const SqlType
       return sql_value_of_json(dialect, type, {JsonType::string, std::move(joined)});
     }
     case ColumnSource::timestamp:
-      return sql_text(dialect.timestamp_text(envelope.origin.timestamp_ns));
+      return sql_text(dialect.timestamp_text(timestamp_of(envelope)));
     case ColumnSource::accepted_at:
       return sql_text(dialect.timestamp_text(input.reading.delivery->record->first_accepted().wall_ns));
     default: {  // for `digest`, see optional_value()

@@ -111,7 +111,7 @@ Incoming FileMessages::next() {
   } else {
     FileRow& row = rows_[rows_.size() - left_ - 1];
     message.payload = std::move(row.payload);
-    message.origin.timestamp_ns = row.time_ns.value_or(message.origin.timestamp_ns);
+    set_row_time(row.time, message);
     line_ = row.line;
     if (row.is_bad) incoming.unreadable = Reason::bad_row;
   }
@@ -129,7 +129,7 @@ void FileMessages::next_row(CsvSplitter& csv, Envelope& message) {
   line_ = row.line;
   problem_ = row.problem;
   message.payload = std::move(row.payload);
-  message.origin.timestamp_ns = row.time_ns.value_or(message.origin.timestamp_ns);
+  set_row_time(row.time, message);
   if (left_ == 0) (void)csv.next(rest, next_line_, true);  // counts the remarks after the last row
 }
 

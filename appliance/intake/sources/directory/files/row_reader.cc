@@ -27,7 +27,7 @@ bool has_lone_carriage_return(std::string_view fragment) {
 }  // namespace
 
 bool is_dated(const FileRow& row) {
-  if (row.time_ns) return true;
+  if (row.time.is_known()) return true;
   return row.text.empty() ? is_dated_line(as_text(row.payload), row.heading)
                           : is_dated_csv_row(as_text(row.text), as_text(row.payload));
 }
@@ -118,8 +118,8 @@ Result<std::optional<FileRow>> RowReader::next_row(LineSplitter& lines, std::str
     if (!row) return MaybeRow();
     const bool is_bad = row->problem != nullptr;
     auto text = is_bad ? Bytes() : lines.payload(row->raw);
-    return MaybeRow(
-        FileRow{std::move(row->payload), text ? *std::move(text) : Bytes(), row->line, {}, is_bad, row->time_ns});
+    return MaybeRow(FileRow{
+        std::move(row->payload), text ? *std::move(text) : Bytes(), row->line, {}, is_bad, std::move(row->time)});
   }
   for (;;) {
     lines.skip_zeros(rest);

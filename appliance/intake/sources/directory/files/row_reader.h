@@ -22,7 +22,7 @@ struct FileRow {
   std::uint64_t line = 0;
   RowCursor end;
   bool is_bad = false;
-  std::optional<std::int64_t> time_ns{};
+  RowTime time{};
   LineHeading heading = LineHeading::none;
 
   ByteView content() const { return text.empty() ? payload : text; }

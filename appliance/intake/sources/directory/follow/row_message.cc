@@ -25,16 +25,16 @@ Incoming followed_row_message(const Incoming& common, const FilePosition& positi
   // With 62 bits and a count, the sequence stays a positive SQL integer.
   envelope.origin.sequence =
       ((row.is_bad ? position.digest(row.content()) : load_le<std::uint64_t>(position.id.data())) >> 2U) + count;
-  if (row.is_bad || row.time_ns) message.stamped_at = Nanoseconds(0);
+  if (row.is_bad || row.time.facts.has_own_time) message.stamped_at = Nanoseconds(0);
   if (row.is_bad) {
     message.unreadable = Reason::bad_row;
     // Its key is made of the origin, which a crash must not change.
     envelope.origin.timestamp_ns = position.created_ns;
   }
-  if (row.time_ns) {
-    envelope.origin.timestamp_ns = *row.time_ns;
-    envelope.headers = dropped_file_headers(position.first_path, *row.time_ns);  // so that it is never corrected
-  }
+  set_row_time(row.time, envelope);
+  message.earlier_rows = row.time.earlier_rows;
+  if (envelope.reading.has_own_time)  // so that it is never corrected
+    envelope.headers = dropped_file_headers(position.first_path, envelope.origin.timestamp_ns);
   envelope.payload = std::move(row.payload);
   add_line_headers(envelope, common.receipt, row.line, count);
   return message;

@@ -1,0 +1,86 @@
+#include "forwarder/reading/distinct_times.h"
+
+#include <algorithm>
+#include <functional>
+#include <string_view>
+
+#include "crypto/digest.h"
+
+namespace holdfast {
+namespace {
+
+constexpr std::size_t kRecentReadings = 4096;
+
+// The last tenth of the millisecond is left for the readings that follow with the same time.
+std::uint64_t first_own_digits(bool is_exact, ByteView payload) {
+  constexpr std::uint32_t kChecksumRange = 900'000;
+  return is_exact ? 0 : crc32c(payload) % kChecksumRange;
+}
+
+}  // namespace
+
+std::int64_t own_time_digits(const ReadingFacts& facts, ByteView payload) {
+  return static_cast<std::int64_t>((first_own_digits(facts.is_exact, payload) + facts.step) % kMillisecondInNs);
+}
+
+template <typename Value>
+std::pair<Value&, bool> DistinctTimes::RecentMap<Value>::find_or_add(std::uint64_t key) {
+  if (const auto found = newer_.find(key); found != newer_.end()) return {found->second, true};
+  auto node = older_.extract(key);
+  if (newer_.size() >= kRecentReadings) {
+    older_.swap(newer_);
+    newer_.clear();
+  }
+  if (node.empty()) return {newer_[key], false};
+  return {newer_.insert(std::move(node)).position->second, true};
+}
+
+// An equal row of another file is the same reading in another export. One of the same file is another reading.
+std::uint64_t DistinctTimes::take(RecentMap<Owner>& places, std::uint64_t first, std::uint64_t least,
+                                  const Owner& owner) {
+  const auto is_own = [&](const Owner& other) {
+    return other.content == owner.content &&
+           (owner.file == 0 || other.file != owner.file || other.number == owner.number);
+  };
+  const auto [start, is_taken] = places.find_or_add(first + least);
+  if (!is_taken || is_own(start)) {
+    start = owner;
+    return least;
+  }
+  // Without this shortcut, the work for readings with one time would grow with the square of their number.
+  const bool continues = start.file == owner.file && owner.number > start.number;
+  std::uint64_t distance = (continues ? start.furthest : 0) + 1;
+  for (;; ++distance) {
+    const auto [other, is_known] = places.find_or_add(first + least + distance);
+    if (is_known && !is_own(other)) continue;
+    other = owner;
+    break;
+  }
+  if (const auto [again, is_known] = places.find_or_add(first + least); is_known && again.file == owner.file)
+    again.furthest = std::max(again.furthest, distance);
+  return least + distance;
+}
+
+void DistinctTimes::place(const Reading& reading, ReadingFacts& facts) {
+  constexpr std::uint64_t kSpread = 0x9e37'79b9'7f4a'7c15;  // keeps the places of different series far apart
+  const bool is_row = reading.file != 0;
+  const Owner owner{std::hash<std::string_view>()(as_text(reading.payload)) + reading.series, reading.file,
+                    reading.number};
+  const auto [previous, is_known] = previous_.find_or_add(is_row ? reading.file : reading.series);
+  const bool has_same_time = is_known && previous.time_ns == reading.time_ns;
+  if (has_same_time && !is_row && previous.content == owner.content) {
+    facts.step = previous.step;
+    facts.shift_ms = previous.shift_ms;
+    return;
+  }
+  const std::uint64_t first = first_own_digits(facts.is_exact, reading.payload);
+  const std::uint64_t unseen_rows = has_same_time ? previous.unseen_rows : is_known ? 0 : reading.earlier_rows;
+  const bool follows = has_same_time && !is_row;
+  const auto time = static_cast<std::uint64_t>(reading.time_ns);
+  facts.step = take(points_, (reading.series * kSpread) + time + first,
+                    follows ? std::max(first, previous.digits + 1) - first : unseen_rows, owner);
+  facts.shift_ms = take(milliseconds_, time / kMillisecondInNs, follows ? previous.shift_ms + 1 : unseen_rows, owner);
+  previous = {reading.time_ns, owner.content, facts.step, facts.shift_ms, first + facts.step, unseen_rows};
+}
+
+}  // namespace holdfast

@@ -1,0 +1,145 @@
+#include "forwarder/reading/source_time.h"
+
+#include <fmt/format.h>
+
+#include <utility>
+
+#include "crypto/digest.h"
+#include "forwarder/encoding/dropped_file.h"
+#include "forwarder/encoding/json_text.h"
+#include "forwarder/reading/decoded_payload.h"
+#include "forwarder/settings/config_table.h"
+#include "spool/base/ascii.h"
+
+namespace holdfast {
+namespace {
+
+constexpr std::size_t kMostTimeSources = 8, kLongestTimeText = 200;
+
+// The cell as its file had it. Empty if the row has none.
+std::string cell_of_row(const JsonView& row, std::string_view column) {
+  if (row.error() || row.root().type != JsonType::object) return {};
+  std::optional<JsonField> cell;
+  std::string buffer;
+  row.for_each_member(row.root(), [&](const JsonField& member) {
+    const std::string_view name = member.decoded_name(buffer);
+    if (name == column || (!cell && equal_ignoring_case(name, column))) cell = member;
+    return name != column;
+  });
+  if (!cell || cell->type == JsonType::null) return {};
+  return std::string(cell->type == JsonType::string ? cell->decoded_string(buffer) : cell->text);
+}
+
+// A bare number, a word or a line of text has no fields.
+bool may_have_fields(ByteView payload) {
+  const std::string_view text = bare_json_text(as_text(payload));
+  return text.starts_with('{') || text.starts_with('[');
+}
+
+}  // namespace
+
+const char* time_source_rule(std::string_view value) {
+  const auto source = ValueSource::parse(value);
+  return source && source->is_from_message()
+             ? nullptr
+             : R"(must be "field:PATH", "header:NAME" or a template like "{2}"; remove it to use the record's time)";
+}
+
+std::shared_ptr<const SourceTime> SourceTime::read(ConfigTable& source) {
+  auto time = std::make_shared<SourceTime>();
+  ConfigTable::Texts texts;
+  source.texts("time", texts, time_source_rule, "is empty; add a source or remove the key", kMostTimeSources);
+  for (const std::string& text : texts) time->sources_.push_back(ValueSource::parse(text).value_or(ValueSource()));
+  time->syntax_ = read_time_syntax(source);
+  source.flag("time_optional", time->is_optional_);
+  if (source.has("time_optional") && !source.has("time"))
+    source.complain("time_optional", "requires `time`, which says where the time is; add that key");
+  time->compute_checksum();
+  return texts.empty() ? nullptr : time;
+}
+
+std::shared_ptr<const SourceTime> SourceTime::of_columns(std::vector<std::string> columns, TimeSyntax syntax) {
+  auto time = std::make_shared<SourceTime>();
+  time->columns_ = std::move(columns);
+  time->syntax_ = std::move(syntax);
+  time->compute_checksum();
+  return time;
+}
+
+void SourceTime::compute_checksum() {
+  std::string keys =
+      fmt::format("{}\n{}\n{}\n{}", syntax_.format ? syntax_.format->text() : "", syntax_.fraction_digits.value_or(1),
+                  syntax_.zone ? syntax_.zone->name() : "", is_optional_);
+  for (const ValueSource& source : sources_) keys.append("\n").append(source.source_text);
+  for (const std::string& column : columns_) keys.append("\n").append(column);
+  checksum_ = crc32c(as_bytes(keys)) | 1U;
+}
+
+std::vector<FieldPath> SourceTime::fields() const {
+  std::vector<FieldPath> paths;
+  for (const ValueSource& source : sources_) {
+    if (source.source == ColumnSource::field) paths.push_back(source.field);
+  }
+  return paths;
+}
+
+Error SourceTime::error(ErrorKind kind, const Envelope& envelope, std::string_view problem) const {
+  return {kind,
+          fmt::format("{} in {}source \"{}\"", problem, has_columns() ? "the table `csv` of " : "", envelope.source)};
+}
+
+Result<std::string> SourceTime::text_of(const Reading& reading) const {
+  std::string text, buffer;
+  for (const std::string& column : columns_) {
+    buffer = cell_of_row(reading.payload.get().json(), column);
+    if (buffer.empty())
+      return error(ErrorKind::invalid, reading.envelope, "the row has no value for `" + column + "`; check `time`");
+    text.append(text.empty() ? "" : " ").append(buffer);
+  }
+  for (const ValueSource& source : sources_) {
+    const std::string_view part = source.text(reading, buffer).value_or("");
+    if (!part.empty()) {
+      text.append(text.empty() ? "" : " ").append(part.substr(0, kLongestTimeText));
+      continue;
+    }
+    if (is_optional_ || (source.source == ColumnSource::field && !may_have_fields(reading.payload.get().bytes())))
+      return std::string();
+    return error(ErrorKind::invalid, reading.envelope,
+                 "the message has no time: " + source.explain_missing(reading) +
+                     "; correct `time`, or set `time_optional = true` to use the time of receipt,");
+  }
+  return text;
+}
+
+Result<void> SourceTime::apply(Envelope& envelope, std::string_view site) const {
+  ReadingFacts& facts = envelope.reading;
+  facts.has_own_time = facts.is_exact = false;
+  facts.lacks_time = true;
+  facts.own_time_ns = 0;
+  facts.settings = checksum_;
+  std::optional<Envelope> decoded;
+  if (!payload_encoding(envelope).empty()) {
+    std::optional<Bytes> payload = decoded_payload(envelope);
+    decoded.emplace(envelope).payload = payload ? *std::move(payload) : Bytes();
+  }
+  const Result<std::string> text = text_of(Reading(decoded ? *decoded : envelope, site));
+  if (!text) return text.error();
+  const Result<OwnTime> time = text->empty() ? Result<OwnTime>(OwnTime{OwnTime::Type::no_clock})
+                                             : read_own_time(syntax_, *text, envelope.origin.timestamp_ns);
+  if (!time) return error(ErrorKind::invalid, envelope, "the time " + time.error().text);
+  facts.lacks_time = time->type == OwnTime::Type::lacks_zone;
+  if (!time->has_clock()) return {};
+  facts.is_exact = time->is_exact;
+  const bool goes_by_order = facts.has_waited || find_header(envelope, kLineHeader).has_value();
+  facts.own_time_ns = !goes_by_order        ? time->nearest_to(envelope.origin.timestamp_ns)
+                      : facts.is_later_hour ? time->second_ns
+                                            : time->first_ns;
+  if (facts.lacks_time)
+    return error(ErrorKind::unavailable, envelope, "the times have no offset; set `time_zone` to their zone");
+  facts.has_own_time = true;
+  // The time of receipt may still be corrected, so the choice is made again for the delivery.
+  if (time->first_ns != time->second_ns) facts.settings = 0;
+  return {};
+}
+
+}  // namespace holdfast
