@@ -37,6 +37,7 @@ Arrival message(std::uint64_t number, RouteNumber route) {
   envelope.payload.resize(is_large(number) ? kLarge : 100 + dice() % 1400);
   const unsigned values = number / 500 % 2 == 0 ? 256 : 4;  // so that some chunks compress, and others do not
   for (std::uint8_t& byte : envelope.payload) byte = static_cast<std::uint8_t>((dice() >> 8) % values);
+  envelope.reading = {.is_marked = number % 5 != 0, .shift_ms = number % 3};
   envelope.origin = {"TELEMETRY", number, static_cast<std::int64_t>(number) * 1000};
   if (is_refused(number)) {
     arrival.refused = Reason::no_route;

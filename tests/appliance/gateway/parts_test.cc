@@ -171,6 +171,7 @@ TEST_F(PartsAtAGateway, PartsInAnyOrder_OverlappingAndTwice_GiveTheRecordWithAll
   DueRecord record = photo_of(100'000);
   std::ranges::generate(record.envelope.payload, [&] { return static_cast<std::uint8_t>(random()); });
   record.envelope.headers.push_back({"Long", std::string(20'000, 'h')});
+  record.envelope.reading = {.is_marked = true, .has_own_time = true, .own_time_ns = 7, .first_sequence = 3};
   for (PartAnswer answer = send(truck, record); !is_complete(answer);) {
     ASSERT_FALSE(answer.outcome);
     EXPECT_EQ(join(record).bundle, nullptr);

@@ -301,8 +301,11 @@ TEST_F(DeadLetterTest, ADeadLetterThatComesRound_IsNotPublishedAgain) {
 TEST_F(IntakeTest, AtTheAcknowledgement_TheMessagesAreWhole) {
   arrive(1, 3);
   source_.on_acknowledge = [this](std::span<const Incoming> committed) {
-    for (std::size_t place = 0; place < committed.size(); ++place)
-      EXPECT_EQ(committed[place].envelope, world_.message(place + 1).envelope);
+    for (std::size_t place = 0; place < committed.size(); ++place) {
+      Envelope expected = world_.message(place + 1).envelope;
+      expected.reading = {.is_marked = true, .shift_ms = committed[place].envelope.reading.shift_ms};
+      EXPECT_EQ(committed[place].envelope, expected);
+    }
   };
   EXPECT_EQ(step(), IntakeRound::took);
 }
