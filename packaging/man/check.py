@@ -30,6 +30,7 @@ KEY_SECTIONS = {
     "appliance/intake/sources/nats/listener/*": ["NATS LISTENERS"],
     "appliance/intake/sources/mqtt/*": ["MQTT SOURCES"],
     "appliance/intake/sources/nats/*": ["NATS SOURCES"],
+    "appliance/intake/sources/gateway/*": ["GATEWAY SOURCES"],
     "appliance/intake/*": ["HTTP SOURCES"],
     "forwarder/targets/sql/*": ["SQL TARGETS", "ODBC AND ORACLE TARGETS", "[[target.table]]"],
     "forwarder/targets/oracle_nosql/*": ["ORACLE NOSQL TARGETS"],
