@@ -40,7 +40,8 @@ Result<Nanoseconds> parse_refill_time(const std::string& option, const std::stri
 }
 
 int fail_refill(const Error& error) {
-  return fail(error, error.kind == ErrorKind::unavailable ? kExitTemporary : kExitFailed);
+  const bool is_temporary = error.kind == ErrorKind::unavailable || error.kind == ErrorKind::io;
+  return fail(error, is_temporary ? kExitTemporary : kExitFailed);
 }
 
 std::string refill_table(const Json::List& refills) {

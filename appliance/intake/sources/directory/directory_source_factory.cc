@@ -214,6 +214,9 @@ class DirectorySourceFactory final : public StatefulSourceFactory, public Imaged
 
   void read_keep_free(ConfigTable& in) {
     if (!in.has("keep_free")) return;
+    if (equal_ignoring_case(in.written("keep_free"), "all"))
+      return in.complain("keep_free",
+                         R"(cannot be "all", which would delete a file before its join; set a size like "1GiB")");
     in.bytes("keep_free", options_.keep_free.emplace(0), 0, kMostKeepFree);
     if (only_reads())
       in.complain("keep_free", "cannot be used with `keep_files` or `follow`, which delete no file; remove the key");
