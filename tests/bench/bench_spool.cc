@@ -106,7 +106,7 @@ std::vector<Arrival> BenchSpool::readings(std::size_t count) {
   std::uniform_int_distribution<std::int64_t> delay(0, std::min(setup_.interval, kJitter).count() - 1);
   std::vector<Arrival> arrivals(count);
   for (Arrival& arrival : arrivals) {
-    const Reading reading = readings_.next();
+    const DemoReading reading = readings_.next();
     arrival = next_arrival(reading.subject, Bytes(reading.payload.begin(), reading.payload.end()), delay(jitter_));
   }
   return arrivals;

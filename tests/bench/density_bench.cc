@@ -81,7 +81,7 @@ void measure_density(const Scale& scale) {
   std::mt19937 random(2);
   Readings readings;
   const auto reading = [&] {
-    const Reading next = readings.next();
+    const DemoReading next = readings.next();
     return SeenMessage{next.subject, {}, next.payload};
   };
   const auto identified = [&] {

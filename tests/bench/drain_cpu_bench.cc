@@ -33,7 +33,7 @@ void post_readings(int port, std::uint64_t count) {
   Readings readings;
   for (std::uint64_t posted = 0; posted < count; posted += kProducers) {
     for (HttpConnection& producer : producers) {
-      Reading reading = readings.next();
+      DemoReading reading = readings.next();
       std::ranges::replace(reading.subject, '.', '/');
       CHECK(producer.send(post_request('/' + reading.subject, reading.payload, "Content-Type: application/json\r\n")));
     }

@@ -74,7 +74,7 @@ void store_slowly(Appliance& box) {
   for (std::uint64_t done = 0; done < kReadings; ++done) {
     std::vector<Arrival> arrivals = spool.batch(1);
     Envelope& envelope = arrivals[0].envelope;
-    const Reading reading = readings.next();
+    const DemoReading reading = readings.next();
     envelope.subject = reading.subject;
     envelope.payload.assign(reading.payload.begin(), reading.payload.end());
     clock.advance(999ms + Nanoseconds(jitter() % 1'000'000));
@@ -96,7 +96,7 @@ void store_posted(Appliance& box) {
   HttpConnection producer(port);
   Readings readings;
   for (std::uint64_t done = 0; done < kReadings; ++done) {
-    Reading reading = readings.next();
+    DemoReading reading = readings.next();
     std::ranges::replace(reading.subject, '.', '/');
     const std::string request =
         post_request('/' + reading.subject, reading.payload, "Content-Type: application/json\r\n");

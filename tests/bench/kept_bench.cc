@@ -99,7 +99,7 @@ double kept_rate(const Scale& scale, std::uint64_t records, bool keeps, bool is_
   } else {
     Readings readings;
     JetStreamClient(edge.url()).publish_each(records, [&] {
-      const Reading next = readings.next();
+      const DemoReading next = readings.next();
       return SeenMessage{next.subject, {}, next.payload};
     });
   }

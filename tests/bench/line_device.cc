@@ -85,7 +85,7 @@ std::uint64_t LineDevice::publish(std::uint64_t readings) {
   std::uint64_t taken = before;
   while (taken == posted_ && posted_ < before + readings) {
     producer.publish_each(std::min(kSlice, before + readings - posted_), [&] {
-      Reading reading = readings_.next();
+      DemoReading reading = readings_.next();
       ++posted_;
       posted_sum_ += line_checksum(reading.payload);
       return SeenMessage{std::move(reading.subject), {}, std::move(reading.payload)};

@@ -69,7 +69,7 @@ inline BatchedReadings send_batched_readings(std::uint64_t count, Strategy keys)
   Readings readings(kInterval);
   Dice dice(1);
   for (std::uint64_t n = 1; n <= count; ++n) {
-    const Reading reading = readings.next();
+    const DemoReading reading = readings.next();
     const Nanoseconds time = clock.wall().since_1970 + Nanoseconds(dice.below(2'000'000));
     arrival.envelope.subject = reading.subject;
     arrival.envelope.payload.assign(reading.payload.begin(), reading.payload.end());

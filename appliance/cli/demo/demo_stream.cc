@@ -77,12 +77,12 @@ Result<void> DemoStream::publish(std::uint64_t first, std::uint64_t count, std::
   const auto numbered = [&](std::uint64_t i) {
     std::string payload = fmt::format("{} {:012} ", marker, first + i);
     payload.resize(std::max(size, payload.size()), '.');
-    return Reading{subject, std::move(payload)};
+    return DemoReading{subject, std::move(payload)};
   };
   return publish_each(count, numbered, progress);
 }
 
-Result<void> DemoStream::publish_each(std::uint64_t count, const std::function<Reading(std::uint64_t)>& make,
+Result<void> DemoStream::publish_each(std::uint64_t count, const std::function<DemoReading(std::uint64_t)>& make,
                                       const std::function<bool(std::uint64_t)>& progress) {
   struct Tally {
     std::atomic<std::uint64_t> acknowledged{0};
@@ -98,7 +98,7 @@ Result<void> DemoStream::publish_each(std::uint64_t count, const std::function<R
     const auto room = [&] { return i - tally->acknowledged < kWindow || tally->refused > 0; };
     if (!wait_until(room, kReplyLimit))
       return Error{ErrorKind::unavailable, "timed out waiting for acknowledgements from the edge server"};
-    const Reading message = make(i);
+    const DemoReading message = make(i);
     HOLDFAST_TRY(connection_->publish(message.subject, inbox, {}, as_bytes(message.payload)));
     if (i % kProgressEvery == 0 && !progress(i)) return Error{ErrorKind::unavailable, "publishing was stopped"};
   }

@@ -30,7 +30,7 @@ class DemoStream {
   Result<void> publish(std::uint64_t first, std::uint64_t count, std::size_t size, const std::string& marker,
                        const std::function<bool(std::uint64_t)>& progress);
   // The same for `count` messages that `make` returns, given their number from 0.
-  Result<void> publish_each(std::uint64_t count, const std::function<Reading(std::uint64_t)>& make,
+  Result<void> publish_each(std::uint64_t count, const std::function<DemoReading(std::uint64_t)>& make,
                             const std::function<bool(std::uint64_t)>& progress);
   Result<std::uint64_t> messages();
   // From now on there is no limit.

@@ -33,7 +33,7 @@ class GatewayDemo {
     run_.announce(fmt::format("uplink down: storing {} readings", count_text(options_.messages)));
     Readings readings;
     const auto next = [&](std::uint64_t) {
-      Reading reading = readings.next();
+      DemoReading reading = readings.next();
       payload_bytes_ += reading.payload.size();
       return reading;
     };
@@ -146,7 +146,7 @@ class GatewayDemo {
     run_.announce(fmt::format("sending a photo of {} bytes through the gateway", count_text(kDemoPhotoBytes)));
     bundle_link_->set({FaultKind::cut, kAnswersBeforeDemoCut});
     const auto photo = [](std::uint64_t) {
-      Reading made{"telemetry.photo", std::string(kDemoPhotoBytes, '\0')};
+      DemoReading made{"telemetry.photo", std::string(kDemoPhotoBytes, '\0')};
       std::mt19937 random(std::random_device{}());
       for (char& byte : made.payload) byte = static_cast<char>(random());
       return made;

@@ -6,7 +6,7 @@
 
 namespace holdfast {
 
-Reading Readings::next() {
+DemoReading Readings::next() {
   constexpr std::array kStates{"idle", "running", "warmup", "standby", "service", "fault"};
   constexpr unsigned kSensors = 17;
   constexpr std::int64_t kFirstMilliseconds = 1'790'000'000'000;

@@ -8,7 +8,7 @@
 
 namespace holdfast {
 
-struct Reading {
+struct DemoReading {
   std::string subject;  // below "telemetry."
   std::string payload;  // a counter, a timestamp, two random numbers and one of six states
 };
@@ -17,7 +17,7 @@ struct Reading {
 class Readings {
  public:
   explicit Readings(std::chrono::milliseconds interval = std::chrono::milliseconds(1)) : interval_(interval) {}
-  Reading next();
+  DemoReading next();
 
  private:
   std::chrono::milliseconds interval_;

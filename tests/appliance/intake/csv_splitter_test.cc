@@ -702,9 +702,9 @@ TEST(CsvSplitter, SuggestedNames_CanBePasted) {
 TEST(CsvSplitter, DigitsOfADate_AreNoUnixTime_UnlessTheyContinueOne) {
   RowTimeOrder order;
   for (const char* text : {"2026030210", "2026030224", "2603021000", "2026061100000"})
-    EXPECT_EQ(read_row_time({}, text, order), std::nullopt) << text;
-  EXPECT_EQ(read_row_time({}, "2026030150", order), 2'026'030'150'000'000'000);
-  EXPECT_EQ(read_row_time({}, "2026030210", order), 2'026'030'210'000'000'000);
+    EXPECT_TRUE(read_row_time({}, text, order).facts.lacks_time) << text;
+  EXPECT_EQ(read_row_time({}, "2026030150", order).facts.own_time_ns, 2'026'030'150'000'000'000);
+  EXPECT_EQ(read_row_time({}, "2026030210", order).facts.own_time_ns, 2'026'030'210'000'000'000);
 }
 
 TEST(CsvSplitter, BinaryFile_IsReportedAsNotText) {

@@ -529,7 +529,7 @@ TEST(FollowRewrite, RowsOwnTime_IsNeverCorrected_AndKeepsItsOrderAcrossARestartA
   FollowedLogs logs(true);
   logs.split_csv();
   logs.options.include = {"log"};
-  logs.options.csv->time = {{"at"}, {}, *LocalZone::load("Europe/Berlin")};
+  logs.options.csv->time = {{"at"}, {.zone = *LocalZone::load("Europe/Berlin")}};
   const auto expect_time = [&](const std::string& lines, const char* utc) {
     logs.append("log", lines);
     logs.run_again();

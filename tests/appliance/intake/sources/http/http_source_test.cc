@@ -602,7 +602,7 @@ TEST(OriginCounter, Readings_CostUnderTwentyBytesInABundle) {
   deliveries.reserve(records.size());
   std::int64_t now = 1'800'000'000'000'000'000;
   for (DueRecord& record : records) {
-    const Reading reading = readings.next();
+    const DemoReading reading = readings.next();
     now += 500'000 + static_cast<std::int64_t>(jitter() % 1'000'000);
     record.sequence = deliveries.size() + 1;
     record.accepted_wall_ns = now;
