@@ -142,7 +142,7 @@ TEST(RecordBody, WithFlagsThatNobodyKnows_IsNone) {
   Bytes bytes = encoded("k", envelope);
   for (unsigned flags = 0; flags < 256; ++flags) {
     bytes[kFlagsAt] = static_cast<std::uint8_t>(flags);
-    EXPECT_EQ(decode_body(bytes).has_value(), flags <= 1) << flags;
+    EXPECT_EQ(decode_body(bytes).has_value(), flags <= 1 || flags == 4 || flags == 5) << flags;
   }
 }
 

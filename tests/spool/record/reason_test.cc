@@ -28,7 +28,7 @@ TEST(Reason, EveryOne_HasATextOfItsOwn_ThatLeadsBackToIt) {
     EXPECT_TRUE(texts.insert(std::string(text)).second) << text << " twice";
     EXPECT_EQ(reason_from_text(text), reason) << text;
   }
-  EXPECT_EQ(texts.size(), 31U);
+  EXPECT_EQ(texts.size(), 32U);
 }
 
 TEST(Reason, Texts_AreSnakeCase) {
@@ -69,6 +69,7 @@ TEST(Reason, Numbers_StayWhatTheyWere) {
       {42, "unencodable"},
       {43, "exists_otherwise"},
       {44, "partly_stored"},
+      {46, "bad_time"},
       {60, "discarded"},
       {61, "expired"},
   };

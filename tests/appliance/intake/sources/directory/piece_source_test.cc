@@ -1517,9 +1517,9 @@ TEST(RowsAreUniqueKey, NeedsFollow) {
                       errors_of_pieces("split = 'csv'\nrows_are_unique = true", ""));
 }
 
-TEST(LoggersKey, NeedsFollow) {
+TEST(LoggersKey, AppliesToFollowedAndDroppedFiles) {
   EXPECT_EQ(errors_of_pieces("split = 'csv'\nfollow = true\nloggers = 'several'", ""), "");
-  EXPECT_PRED_FORMAT2(IsSubstring, "source.loggers needs follow", errors_of_pieces("loggers = 'one'", ""));
+  EXPECT_EQ(errors_of_pieces("loggers = 'one'", ""), "");
 }
 
 TEST(PieceConfig, OptionalTarget_GetsAWarning) {
