@@ -71,7 +71,7 @@ void read_detail(std::string_view wire, Outcome& outcome) {
   if (wire.starts_with(kTargetMark)) outcome.scope = FailureScope::hub_target;
   if (outcome.partly_delivered || outcome.scope == FailureScope::hub_target) {
     wire.remove_prefix((outcome.partly_delivered ? kPartlyMark : kTargetMark).size());
-    // An earlier gateway does not say which of the targets the code is about.
+    // Without a list of faults, the code is about any of the named targets.
     std::string any;
     for (std::string_view names = take_until(wire, ":"); !names.empty();)
       any.append(any.empty() ? "" : " or ").append(take_until(names, ", "));

@@ -26,7 +26,7 @@ void visit_fields(Record& record, Visit&& visit) {
   each(record.running_time, record.allowance, record.next_allowance, record.closed);
   each(record.boot_id, record.monotonic, record.clock.offset, record.interface_index, record.interface_bytes);
   each(record.opened_until, record.opened_up_to);
-  // Earlier releases ignore these, and write zeros in their place.
+  // Files of earlier releases have zeros in place of these.
   each(record.had_budget, record.interface, record.position, record.removed, record.urgent_spent);
   each(record.time_debt, record.time_pause, record.wasted);
 }

@@ -1,6 +1,6 @@
 // What the index keeps for the balance between a device and its hub: the memo, and a hub's dropped records by site.
-// The first write creates the column or the table, so an index of an earlier release needs no migration, and that
-// release can still open it. Writes are part of the caller's transaction. Threads: as Index.
+// The first write creates the column or the table, so an index of an earlier release needs no migration.
+// Writes are part of the caller's transaction. Threads: as Index.
 #pragma once
 
 #include <cstdint>

@@ -1,6 +1,6 @@
 // The sequences of the records that were removed without being delivered, so that no other is taken for delivered
-// (R242). The first write creates the table, so an index of an earlier release needs no migration, and that release can
-// still open it. Writes are part of the caller's transaction. Threads: as Index.
+// (R242). The first write creates the table, so an index of an earlier release needs no migration.
+// Writes are part of the caller's transaction. Threads: as Index.
 #pragma once
 
 #include <cstdint>

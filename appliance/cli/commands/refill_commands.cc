@@ -193,6 +193,10 @@ class RefillCommand {
   int start_at_sites(const std::string& sites, RefillPeriod period) {
     if (!file_.is_gateway())
       return fail_refill({ErrorKind::invalid, "--site needs a gateway's configuration; name it with -c"});
+    // A service of another release could misread the request.
+    if (const int code = ask_spool("refill list", Json::Fields()); code != kExitGood) return code;
+    answer_ = {};
+    refills_.clear();
     const SiteRefillOrder order{sites,
                                 arguments_.target,
                                 period,

@@ -10,6 +10,7 @@
 #include <utility>
 
 #include "appliance/service/control/control_socket.h"
+#include "spool/base/error_code.h"
 
 namespace holdfast {
 namespace {
@@ -63,10 +64,10 @@ Result<void> ControlClient::check_release(Nanoseconds limit) {
   const std::string& running = (*answer)["version"].text();
   parts_->is_same_release = running == HOLDFAST_VERSION;
   if (parts_->is_same_release) return {};
-  return Error{ErrorKind::io,
+  return coded_error(ErrorKind::io, kOtherRelease,
                fmt::format("the service runs release {}, but this program is {}; run `holdfast check`, and then "
                            "restart the service with the newer release",
-                           running, HOLDFAST_VERSION)};
+                           running, HOLDFAST_VERSION));
 }
 
 Result<Json> ControlClient::ask(const std::string& command, const Json& arguments, Nanoseconds limit) {

@@ -9,6 +9,8 @@
 
 namespace holdfast {
 
+inline constexpr const char* kOtherRelease = "other_release";
+
 class ControlClient {
  public:
   // `not_found`: no appliance runs there. `invalid`: the socket may not be used by this user.
@@ -21,12 +23,12 @@ class ControlClient {
   // The same without the comparison of releases, for a caller that must work during an upgrade.
   Result<Json> ask_any_release(const std::string& command, const Json& arguments,
                                Nanoseconds limit = std::chrono::minutes(30));
+  // Only that comparison. A difference has the code kOtherRelease.
+  Result<void> check_release(Nanoseconds limit);
 
  private:
   struct Parts;
   explicit ControlClient(std::unique_ptr<Parts> parts);
-  Result<void> check_release(Nanoseconds limit);
-
   std::unique_ptr<Parts> parts_;
 };
 

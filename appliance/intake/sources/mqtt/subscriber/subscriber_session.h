@@ -3,8 +3,7 @@
 //
 // The saved entries are the broker's URL, the client id, "default" or "configured" for that id, and then each filter
 // behind its Mark. Save before subscribing: the list then names every filter that the session has. An entry "!N" counts
-// the messages that the last stop discarded. Entries "*FILTER" name the filters that have Retain As Published. They
-// precede the marks, which replace them when 0.3.0 reads the file.
+// the messages that the last stop discarded. Entries "*FILTER" name the filters that have Retain As Published.
 //
 // Threads: one at a time.
 #pragma once
