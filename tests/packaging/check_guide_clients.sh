@@ -46,7 +46,7 @@ echo Tasmota
 machine tasmota
 start_mosquitto
 follow "$(commands Tasmota | to_local_influxdb)"
-publish tele/+/SENSOR tele/plug/SENSOR '{"Time":"2026-03-01T13:00:00+01:00","ENERGY":{"Power":41}}'
+publish tele/+/SENSOR tele/plug/SENSOR '{"Time":"2026-03-01T13:00:00","ENERGY":{"Power":41}}'
 expect_soon '1772366400000 41 tele.plug.SENSOR' points 'SELECT ENERGY_Power, subject FROM tele'
 systemctl stop holdfast
 

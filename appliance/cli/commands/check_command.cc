@@ -10,6 +10,7 @@
 #include "appliance/service/config/disk_limits.h"
 #include "appliance/service/config/packaged_unit.h"
 #include "appliance/service/config/service_check.h"
+#include "appliance/service/config/source_files.h"
 #include "appliance/service/config/surroundings.h"
 #include "appliance/service/terminal/console.h"
 #include "spool/fs/syncfs_support.h"
@@ -68,8 +69,12 @@ int check(const CommonOptions& options) {
     }
     Findings findings;
     const auto check_files = [&] {
-      if (!file.is_gateway()) return check_surroundings(loaded.config, findings);
-      devices = check_gateway_files(loaded, findings);
+      if (file.is_gateway()) {
+        devices = check_gateway_files(loaded, findings);
+        return;
+      }
+      check_surroundings(loaded.config, findings);
+      for (const SourceConfig& source : loaded.config.sources) check_present_times(source, findings);
     };
     if (unit) {
       user = check_as_service(*unit, options.config, loaded, check_files, findings);

@@ -18,25 +18,22 @@
 #include "appliance/service/control/commands.h"
 #include "appliance/service/terminal/console.h"
 #include "spool/base/ascii.h"
+#include "spool/base/text_encoding.h"
 
 namespace holdfast {
 namespace {
 
-bool offer_on_terminal(const std::string& question) {
-  if (::isatty(STDIN_FILENO) == 0 || ::isatty(STDERR_FILENO) == 0) return false;
-  for (;;) {
-    fmt::print(stderr, "{} [Y/n] ", question);
-    std::string answer;
-    if (!std::getline(std::cin, answer)) return false;
-    std::erase(answer, ' ');
-    if (answer.empty() || equal_ignoring_case(answer, "y") || equal_ignoring_case(answer, "yes")) return true;
-    if (equal_ignoring_case(answer, "n") || equal_ignoring_case(answer, "no")) return false;
-  }
+std::optional<std::string> ask_on_terminal(const std::string& question) {
+  if (::isatty(STDIN_FILENO) == 0 || ::isatty(STDERR_FILENO) == 0) return std::nullopt;
+  fmt::print(stderr, "{} ", question);
+  std::string answer;
+  if (!std::getline(std::cin, answer)) return std::nullopt;
+  return std::string(trim_blanks(answer));
 }
 
 int run_init(const InitOptions& options, decltype(&initialize) create) {
   if (!guard_secrets()) return kExitTemporary;
-  const auto text = create(options, program_invocation_name, offer_on_terminal);
+  const auto text = create(options, program_invocation_name, ask_on_terminal);
   if (!text) return fail(text.error(), text.error().kind == ErrorKind::invalid ? kExitUsage : kExitFailed);
   put(*text);
   return kExitGood;
@@ -99,11 +96,18 @@ void add_source_options(CLI::App& command, InitOptions& options, const char* lis
   command.add_flag("--keep-files", options.keep_files, "Keep the files, and send each whole file once");
   command.add_flag("--follow", options.follow, "Keep the files, and send new rows; --from may then\nname one file");
   command.add_option("--loggers", options.loggers,
-                     "With --follow: one, so that a copied file is not sent\nagain, or several");
+                     "Who writes the files: one, or several, so that each\nreading names its file");
   command.add_option("--split", options.split, "Send files as csv rows or as lines\n(default with --follow: csv)");
-  add_list_option(command, "--time-column", options.time_columns, "The CSV columns with a row's time, like Date,Time");
+  command.add_option("--time-column", options.time_columns, "The CSV columns with a row's time, like Date,Time")
+      ->allow_extra_args(false);
+}
+
+void add_time_options(CLI::App& command, InitOptions& options) {
+  command.add_option("--time-field", options.time_field, "The JSON field with a message's own time")
+      ->type_name("FIELD");
   command.add_option("--time-format", options.time_format,
-                     "Their format, like '%d.%m.%Y %H:%M' (default: ISO 8601\nor a Unix time)");
+                     "The format of times, like '%d.%m.%Y %H:%M' (default:\nISO 8601 or a Unix time)");
+  command.add_option("--time-zone", options.time_zone, "The zone of times without an offset, like Europe/Berlin");
 }
 
 CLI::Option* add_ignore_option(CLI::App& command, InitOptions& options) {
@@ -125,8 +129,6 @@ CLI::Option* add_target_options(CLI::App& command, InitOptions& options) {
   command.add_flag("--keep-order", options.keep_order, "Deliver each subject's messages in order, one at a time");
   command.add_option("--add-time", options.add_time, "Add the record's time to each JSON message, as this field")
       ->type_name("FIELD");
-  command.add_option("--time-field", options.time_field, "With --preset influxdb: the JSON field with a point's time")
-      ->type_name("FIELD");
   command.add_option("--topic", options.topic, "Where to publish at a broker, like '{site}/{topic}'");
   command.add_option("--table", options.table, "The database's table (default: records)");
   command
@@ -135,8 +137,6 @@ CLI::Option* add_target_options(CLI::App& command, InitOptions& options) {
       ->allow_extra_args(false);
   command.add_option("--rows", options.rows,
                      "A JSON array with one row in each element, or . if\nthe message is that array");
-  command.add_option("--time-zone", options.time_zone,
-                     "The zone of times without an offset, like Europe/Berlin\n(default: UTC)");
   command.add_option("--endpoint", options.endpoint, "URL of the S3 server");
   command.add_option("--region", options.region, "The bucket's region (default: us-east-1)");
   command.add_option("--tls-ca", options.tls_ca, "The CA certificate of the target, if it is private");
@@ -216,6 +216,7 @@ void add_init_command(CommandTree& tree) {
   add_source_options(*init, *options,
                      "Address of the HTTP source (default: 127.0.0.1:8080,\nor none with --from); mqtt://ADDRESS "
                      "or\nnats://ADDRESS for that protocol instead");
+  add_time_options(*init, *options);
   add_ignore_option(*init, *options);
   add_target_options(*init, *options);
   add_device_target_options(*init, *options);
@@ -252,7 +253,7 @@ int move_backlog(const CommonOptions& common, const std::string& from, const std
 
 int run_add(const CommonOptions& common, const AddOptions& options) {
   if (!guard_secrets()) return kExitTemporary;
-  const auto report = add_to_config(common.config, options, program_invocation_name, offer_on_terminal);
+  const auto report = add_to_config(common.config, options, program_invocation_name, ask_on_terminal);
   if (!report) return fail(report.error(), report.error().kind == ErrorKind::invalid ? kExitUsage : kExitFailed);
   if (!report->obstacle.empty())
     say(fmt::format("holdfast: nothing was changed, because {}; edit {} as follows, and reload", report->obstacle,
@@ -278,6 +279,7 @@ void add_add_command(CommandTree& tree) {
   add->add_flag("--dry-run", options->dry_run, "Only print the difference");
   InitOptions& init = options->init;
   add_source_options(*add, init, "Address of an HTTP source; mqtt://ADDRESS or\nnats://ADDRESS for that protocol");
+  add_time_options(*add, init);
   add_ignore_option(*add, init);
   add_target_options(*add, init);
   add_device_target_options(*add, init);
@@ -336,6 +338,7 @@ void add_gateway_init_command(CommandTree& tree, CLI::App& gateway) {
   certificate->needs(init->add_option("--tls-key", options->tls_key, "Its private key")->needs(certificate));
   add_ignore_option(*init, *options)->needs(spool);
   add_target_options(*init, *options)->required();
+  add_time_options(*init, *options);
   add_list_option(*init, "--subjects", options->subjects, "Subjects of a new stream, separated by commas");
   add_notify_options(*init, *options);
   init->add_option("--web", options->web, "Address of the gateway's page (default: 127.0.0.1:8481)");

@@ -3,20 +3,10 @@
 #include <algorithm>
 #include <vector>
 
-#include "spool/base/ascii.h"
-
 namespace holdfast {
 namespace {
 
 constexpr std::size_t kMostAssumptions = 5;  // a longer list is not read
-
-// A column without a type counts, because an existing table can give it any.
-bool may_hold_producer_time(const PlannedColumn& column) {
-  const std::string type = in_lower_case(column.type);
-  const bool is_from_message =
-      column.source.find_first_of(":{") != std::string::npos && column.source != "payload:text";
-  return is_from_message && (type.empty() || type.starts_with("timestamp") || type.starts_with("datetime"));
-}
 
 }  // namespace
 
@@ -25,17 +15,17 @@ std::string assumptions_text(const InitPlan& plan, WrittenParts written) {
   const auto assume = [&](bool holds, const char* line) {
     if (holds && lines.size() < kMostAssumptions) lines.push_back(line);
   };
-  const bool has_time_column = std::ranges::any_of(plan.columns, may_hold_producer_time);
   const bool writes_table = !plan.table.empty() && (written.target || written.table);
-  const bool reads_times = (writes_table && has_time_column) || !plan.time_columns.empty() || !plan.time_field.empty();
+  const bool reads_times =
+      plan.reads_instants() || std::ranges::any_of(plan.columns, &PlannedColumn::holds_producer_time);
   const bool posts = plan.to && plan.to->protocol == ServerUrl::Protocol::http && plan.preset == nullptr;
-  assume(reads_times && plan.time_zone.empty(), "Times without an offset are UTC (--time-zone).");
+  assume(plan.reads_instants() && plan.time_zone.empty() && !plan.needs_no_zone,
+         "Times have an offset, or are Unix times. Others wait until their zone is set (--time-zone).");
   assume(plan.split == "csv" && !reads_times,
          "A record has the time of its file or reading, not its row's (--time-column).");
-  assume(writes_table && !reads_times && plan.split != "csv",
-         "A row has the time of receipt, not one from its message (--column NAME:timestamptz=field:NAME).");
-  assume(written.target && plan.writes_points && !reads_times && plan.split != "csv",
-         "A point from JSON has the time at which holdfast read it, not one from its message (--time-field).");
+  // A broker's or a stream's messages keep their time when they wait.
+  assume(written.sources && (writes_table || plan.writes_points) && !reads_times && plan.split != "csv" && !plan.from,
+         "A reading has the time of its receipt, not one from its message (--time-field).");
   assume(plan.preset != nullptr && plan.delivers_to_mqtt() && plan.inputs.has_mqtt,
          "All topics are one device's telemetry, where fields with the same name form one series (--topics).");
   assume(plan.deletes_files(), "Sent files are deleted (--keep-files or --follow).");

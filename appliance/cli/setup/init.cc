@@ -94,11 +94,12 @@ struct InitSteps {
 };
 
 Result<std::string> install(const InitSteps& steps, const InitOptions& options, const std::string& program,
-                            const Confirm& confirm) {
+                            const Ask& ask) {
   auto plan = steps.plan(options);
   if (!plan) return plan.error();
   // The questions come first, so that an interrupt at one of them leaves nothing behind.
-  auto streams = survey_streams(options, *plan, confirm);
+  HOLDFAST_TRY(survey_input(*plan, ask));
+  auto streams = survey_streams(options, *plan, ask);
   if (!streams) return streams.error();
   plan->subject_prefix = streams->subject_prefix;
   plan->low_wear = streams->source_is_work_queue;
@@ -121,12 +122,12 @@ std::string describe_gateway(const Installation& installation) {
 
 }  // namespace
 
-Result<std::string> initialize(const InitOptions& options, const std::string& program, const Confirm& confirm) {
-  return install({plan_installation, write_files, check_files, next_steps}, options, program, confirm);
+Result<std::string> initialize(const InitOptions& options, const std::string& program, const Ask& ask) {
+  return install({plan_installation, write_files, check_files, next_steps}, options, program, ask);
 }
 
-Result<std::string> initialize_gateway(const InitOptions& options, const std::string& program, const Confirm& confirm) {
-  return install({plan_gateway, write_gateway_files, check_gateway_files, describe_gateway}, options, program, confirm);
+Result<std::string> initialize_gateway(const InitOptions& options, const std::string& program, const Ask& ask) {
+  return install({plan_gateway, write_gateway_files, check_gateway_files, describe_gateway}, options, program, ask);
 }
 
 }  // namespace holdfast

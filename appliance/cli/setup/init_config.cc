@@ -126,6 +126,10 @@ void write_mqtt_subscriber(const ServerUrl& from, const InitPlan& plan, ConfigWr
   out.line("# set upgrade_outgoing_qos, max_queued_messages and persistence.");
   out.begin("[[source]]", plan.source_name(), "mqtt");
   out.entry("topics = " + string_list(plan.topics), "filters; none may contain another");
+  if (plan.time_field.empty()) {
+    out.line("# A message that was retained, or has waited at the broker, keeps the time in one of these fields.");
+    out.line(R"(waited_time = ["time", "Time", "timestamp", "Timestamp", "ts", "tst", "last_seen", "received_at"])");
+  }
   write_broker(source_client(plan, from), out);
 }
 
@@ -170,6 +174,17 @@ void write_csv_keys(const InitPlan& plan, ConfigWriter& out) {
   out.entry(fmt::format("csv = {{ {}{} }}", keys, time_syntax(plan)), "the row's own time");
 }
 
+void write_message_time(const InitPlan& plan, ConfigWriter& out) {
+  if (plan.time_field.empty()) return;
+  out.set("time", "field:" + plan.time_field, "the message's own time, for every target");
+  if (!plan.time_format.empty()) out.set("time_format", plan.time_format);
+  if (!plan.time_zone.empty()) out.set("time_zone", plan.time_zone, "of times without an offset");
+}
+
+void write_file_time(const InitPlan& plan, ConfigWriter& out) {
+  plan.split == "csv" ? write_csv_keys(plan, out) : write_message_time(plan, out);
+}
+
 void write_drop_source(const InitPlan& plan, ConfigWriter& out) {
   if (plan.follows) {
     out.line("\n# Each new line becomes one message. The files are only read.");
@@ -191,16 +206,18 @@ void write_drop_source(const InitPlan& plan, ConfigWriter& out) {
   }
   if (plan.follows) {
     out.entry("follow = true", "without it, files are deleted once they are stored");
-    if (!plan.loggers.empty()) out.set("loggers", plan.loggers, "with one, a file that has another's rows is its copy");
   } else {
     if (plan.keeps_files) out.entry("keep_files = true", "without it, files are deleted once they are stored");
     out.set("#ready", "renamed", "at once, for writers that rename; default: after 30 s unchanged");
   }
+  if (!plan.loggers.empty() || !plan.split.empty())
+    out.set(plan.loggers.empty() ? "#loggers" : "loggers", plan.loggers.empty() ? "one" : plan.loggers,
+            "unless it is one, each reading names its file");
   const bool joins_pieces = plan.has_only_whole_files() && (plan.writes_files() || plan.delivers_to_s3());
   if (plan.split.empty() && (plan.gateway || joins_pieces))
     out.set("pieces_above", "64MiB", "a larger file travels in pieces, and survives a broken link");
   if (!plan.split.empty()) out.set("split", plan.split, "`holdfast preview` shows the result");
-  if (plan.split == "csv") write_csv_keys(plan, out);
+  write_file_time(plan, out);
 }
 
 void write_preset_intake(const Preset& preset, const InitPlan& plan, ConfigWriter& out) {
@@ -217,7 +234,7 @@ void write_preset_target(const Preset& preset, const InitPlan& plan, const Serve
   write_server(target_client(plan, url), out);
   if (!plan.default_path.empty()) out.set("default_path", plan.default_path, "for all but the clients' own writes");
   for (const PresetKey& key : preset.target_keys) out.entry(key.assignment, key.comment);
-  if (!plan.time_field.empty())
+  if (!plan.time_field.empty() && !plan.has_source())
     out.entry(fmt::format("point = {{ time = {}{} }}", config_string("field:" + plan.time_field), time_syntax(plan)),
               "a JSON message's own time");
   if (plan.passes_on_logins) out.entry("relay = true", "send the client's login, unless one is set here");
@@ -275,10 +292,12 @@ void write_sources(const InitPlan& plan, ConfigWriter& out) {
     if (plan.listens_for_mqtt) write_mqtt_listener(*plan.listen, plan, out);
     if (plan.listens_for_nats) write_nats_listener(*plan.listen, plan, out);
     if (plan.relays) write_relay_intake(out);
+    write_message_time(plan, out);
     end_source();
   }
   if (plan.from && plan.reads_nats()) write_nats_source(*plan.from, plan, out);
   if (plan.from && plan.reads_mqtt()) write_mqtt_subscriber(*plan.from, plan, out);
+  if (plan.from) write_message_time(plan, out);
   if (!plan.drop_directory.empty()) write_drop_source(plan, out);
   if (plan.from || !plan.drop_directory.empty()) end_source();
 }
@@ -299,32 +318,50 @@ void write_gateway_target(const GatewayAccess& gateway, const InitPlan& plan, Co
   out.set("key_file", plan.files.device_key, "it never leaves this device");
 }
 
-// An inline table of the columns that have `value`.
-std::string column_table(const std::vector<PlannedColumn>& columns, std::string PlannedColumn::* value) {
+// An inline table of the columns for which `value_of` gives something.
+template <typename ValueOf>
+std::string column_table(const std::vector<PlannedColumn>& columns, ValueOf value_of) {
   constexpr std::string_view kBareKey = "abcdefghijklmnopqrstuvwxyzABCDEFGHIJKLMNOPQRSTUVWXYZ0123456789_";
   std::string text;
   for (const PlannedColumn& column : columns) {
-    if (value == &PlannedColumn::type && column.type.empty()) continue;
+    const std::optional<std::string> value = value_of(column);
+    if (!value) continue;
     const bool is_bare = column.name.find_first_not_of(kBareKey) == std::string::npos;
     text += fmt::format("{} {} = {}", text.empty() ? "{" : ",", is_bare ? column.name : config_string(column.name),
-                        config_string(column.*value));
+                        config_string(*value));
   }
   return text.empty() ? text : text + " }";
 }
 
+std::string source_table(const std::vector<PlannedColumn>& columns) {
+  return column_table(columns, [](const PlannedColumn& column) { return column.source; });
+}
+
+bool has_planned_column(const InitPlan& plan, std::string PlannedColumn::* part, std::string_view text) {
+  return std::ranges::any_of(plan.columns,
+                             [&](const PlannedColumn& one) { return equal_ignoring_case(one.*part, text); });
+}
+
+// Unless one of the plan's columns has that source.
+void add_own_column(const InitPlan& plan, const std::string& name, const char* source,
+                    std::vector<PlannedColumn>& into) {
+  if (!has_planned_column(plan, &PlannedColumn::source, source))
+    into.push_back({has_planned_column(plan, &PlannedColumn::name, name) ? "holdfast_" + name : name, source});
+}
+
+// The file is not optional, because without it two loggers would become one. A hub does not know its devices' sources.
+std::vector<PlannedColumn> columns_with_origin(const InitPlan& plan) {
+  std::vector<PlannedColumn> columns = plan.columns;
+  if (plan.inputs.names_files || plan.is_gateway) add_own_column(plan, "file", "file", columns);
+  return columns;
+}
+
 // The payload and the key, unless a column has them. They are optional because the table may exist without them.
 std::vector<PlannedColumn> columns_for_repairs(const InitPlan& plan) {
-  const auto has = [&](std::string PlannedColumn::* part, std::string_view text) {
-    return std::ranges::any_of(plan.columns,
-                               [&](const PlannedColumn& one) { return equal_ignoring_case(one.*part, text); });
-  };
   std::vector<PlannedColumn> columns;
-  const auto add = [&](const std::string& name, const char* source) {
-    if (!has(&PlannedColumn::source, source))
-      columns.push_back({has(&PlannedColumn::name, name) ? "holdfast_" + name : name, source});
-  };
-  if (!has(&PlannedColumn::source, "payload")) add("payload", "payload:text");
-  add("record_key", "key");
+  if (!has_planned_column(plan, &PlannedColumn::source, "payload"))
+    add_own_column(plan, "payload", "payload:text", columns);
+  add_own_column(plan, "record_key", "key", columns);
   return columns;
 }
 
@@ -351,12 +388,18 @@ void write_table(const InitPlan& plan, ConfigWriter& out) {
   if (!plan.inbox.empty()) out.set("inbox", plan.inbox, "the keys of this target's records");
   if (!plan.rows.empty()) out.set("rows", plan.rows, R"(one row per element, whose fields "item:a.b" reads)");
   out.line(R"(# "field:a.b" reads a JSON payload, and "payload" keeps all of it.)");
-  out.line("columns = " + column_table(plan.columns, &PlannedColumn::source));
-  if (const std::string types = column_table(plan.columns, &PlannedColumn::type); !types.empty())
-    out.line("types = " + types);
+  out.line("columns = " + source_table(columns_with_origin(plan)));
+  const std::string types = column_table(plan.columns, [](const PlannedColumn& column) {
+    return column.type.empty() ? std::nullopt : std::optional(column.type);
+  });
+  if (!types.empty()) out.line("types = " + types);
+  const std::string formats = column_table(plan.columns, [&](const PlannedColumn& column) {
+    return column.has_time_format ? std::optional(plan.time_format) : std::nullopt;
+  });
+  if (!formats.empty()) out.line("time_formats = " + formats);
   out.set(plan.time_zone.empty() ? "#time_zone" : "time_zone",
-          plan.time_zone.empty() ? "Europe/Berlin" : plan.time_zone, "of times without an offset; default: UTC");
-  if (const std::string optional = column_table(columns_for_repairs(plan), &PlannedColumn::source); !optional.empty()) {
+          plan.time_zone.empty() ? "Europe/Berlin" : plan.time_zone, "of times without an offset");
+  if (const std::string optional = source_table(columns_for_repairs(plan)); !optional.empty()) {
     out.line("# Filled if the table has them, so that rows can be traced and repaired.");
     out.line("optional_columns = " + optional);
   }
@@ -486,6 +529,10 @@ std::string string_list(const std::vector<std::string>& texts) {
 
 std::string sources_text(const InitPlan& plan) {
   return text_from(write_sources, plan);
+}
+
+std::string file_time_keys(const InitPlan& plan) {
+  return text_from(write_file_time, plan);
 }
 
 std::string target_text(const InitPlan& plan) {

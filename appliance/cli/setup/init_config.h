@@ -20,6 +20,9 @@ std::string table_text(const InitPlan& plan);
 std::string ignoring_route_text(const std::vector<std::string>& subjects, const std::vector<std::string>& sources);
 std::string route_text(const std::vector<std::string>& sources, const std::vector<std::string>& targets);
 
+// The lines of a directory source that say where its readings have their time.
+std::string file_time_keys(const InitPlan& plan);
+
 // A TOML array.
 std::string string_list(const std::vector<std::string>& texts);
 

@@ -369,8 +369,9 @@ Result<void> plan_sources(const InitOptions& options, bool needs_source, InitPla
     return bad_option(options.follow ? "--follow" : "--split", "applies to files; add --from DIRECTORY");
   if (!plan.split.empty() && plan.split != "csv" && plan.split != "lines")
     return bad_option("--split", "must be csv or lines");
-  plan.loggers = options.loggers;
-  if (!plan.loggers.empty() && !plan.follows) return bad_option("--loggers", "applies to followed files; add --follow");
+  plan.loggers = options.loggers.empty() && !plan.followed_name.empty() ? "one" : options.loggers;
+  if (!plan.loggers.empty() && plan.drop_directory.empty())
+    return bad_option("--loggers", "applies to files; add --from DIRECTORY");
   if (!plan.loggers.empty() && plan.loggers != "one" && plan.loggers != "several")
     return bad_option("--loggers", "must be one or several");
   if (!options.topics.empty() && !plan.reads_mqtt())
@@ -403,22 +404,47 @@ Result<void> avoid_mqtt_loop(InitPlan& plan) {
   return bad_option("--to", "is the broker of --from, so records would return; narrow --topics, like 'sensors/#'");
 }
 
+// Only the device that accepts a message can give it a time for every target. Points and tables can also read one.
+Result<void> plan_time_field_of_target(InitPlan& plan) {
+  if (plan.writes_points) return {};
+  const auto column = std::ranges::find(plan.columns, "timestamp", &PlannedColumn::source);
+  if (column == plan.columns.end())
+    return bad_option("--time-field", plan.is_gateway
+                                          ? "applies here only to --preset influxdb or a table; give it to each "
+                                            "device's init, and every target gets that time"
+                                          : "needs a new source, --preset influxdb or a table; for a source that "
+                                            R"(exists, set its key time = "field:NAME", and reload)");
+  column->source = "field:" + plan.time_field;
+  if (column->type.empty()) column->type = plan.delivers_to_mysql() ? "datetime(6)" : "timestamptz";
+  return {};
+}
+
+// If the options name a time, the format is its own, and other columns may have other formats.
+void plan_column_formats(InitPlan& plan) {
+  const bool names_time = !plan.time_field.empty() || !plan.time_columns.empty();
+  for (PlannedColumn& column : plan.columns) {
+    const std::string field = column.source.substr(column.source.find(':') + 1);
+    const bool is_named = field == plan.time_field || plan.time_columns == std::vector{field};
+    column.has_time_format = !plan.time_format.empty() && column.holds_producer_time() && (is_named || !names_time);
+  }
+}
+
 Result<void> plan_times(const InitOptions& options, InitPlan& plan) {
   if (!options.time_columns.empty() && plan.split != "csv")
     return bad_option("--time-column", "names columns of CSV files; add --from and --split csv");
-  if (!options.time_field.empty() && !plan.writes_points)
-    return bad_option("--time-field", "needs --preset influxdb and its server's URL; for a table, use --column");
-  const bool names_time = !options.time_columns.empty() || !options.time_field.empty();
-  if (!options.time_format.empty() && !names_time)
-    return bad_option("--time-format", "needs --time-column or --time-field");
-  if (!options.time_zone.empty() && !names_time && plan.table.empty())
-    return bad_option("--time-zone",
-                      "applies to a database's columns, to CSV rows with --time-column, and to points with "
-                      "--time-field; with a gateway, give it for the hub's table");
   plan.time_field = options.time_field;
   plan.time_columns = options.time_columns;
   plan.time_format = options.time_format;
   plan.time_zone = options.time_zone;
+  if (plan.split == "csv" && plan.time_columns.empty() && !plan.time_field.empty())
+    plan.time_columns = {plan.time_field};
+  if (!plan.time_field.empty() && !plan.has_source()) HOLDFAST_TRY(plan_time_field_of_target(plan));
+  plan_column_formats(plan);
+  const bool names_time = !plan.time_columns.empty() || !plan.time_field.empty();
+  if (!plan.time_format.empty() && !names_time && std::ranges::none_of(plan.columns, &PlannedColumn::has_time_format))
+    return bad_option("--time-format", "needs --time-column, --time-field, or a --column with a timestamp type");
+  if (!plan.time_zone.empty() && !names_time && plan.table.empty())
+    return bad_option("--time-zone", "applies to a database's columns, to --time-column and to --time-field");
   return {};
 }
 
@@ -577,6 +603,20 @@ Result<void> check_nothing_exists(const std::string& typed, const InitPlan& plan
 }
 
 }  // namespace
+
+bool PlannedColumn::holds_producer_time() const {
+  const std::string name = in_lower_case(type);
+  const bool is_from_message = source.find_first_of(":{") != std::string::npos && source != "payload:text";
+  return is_from_message && (name.starts_with("timestamp") || name.starts_with("date"));
+}
+
+bool InitPlan::reads_instants() const {
+  const auto is_instant = [](const PlannedColumn& column) {
+    const std::string type = in_lower_case(column.type);
+    return column.holds_producer_time() && (type.starts_with("timestamptz") || type.ends_with("with time zone"));
+  };
+  return !time_field.empty() || !time_columns.empty() || std::ranges::any_of(columns, is_instant);
+}
 
 std::vector<std::string> InitPlan::source_subjects() const {
   if (!drop_directory.empty()) return {"files." + source_name()};

@@ -59,10 +59,10 @@ struct InitOptions {
   std::string split{}, loggers{};
   bool relay = false;  // pass HTTP requests on as they came
   std::optional<std::string> keep_delivered{};
-  std::string time_zone{};                  // of a table's columns, and of `time_columns`
-  std::vector<std::string> time_columns{};  // of CSV rows
+  std::string time_zone{};
+  std::vector<std::string> time_columns{};  // of CSV rows; each is a name, or a list with commas
   std::string time_format{};
-  std::string time_field{};  // of JSON messages that become points
+  std::string time_field{};  // of JSON messages
   bool keep_order = false;
   std::string topic{};  // of an MQTT target
   std::string expect_every{};
@@ -84,6 +84,10 @@ struct PlannedNotify {
 struct PlannedColumn {
   std::string name, source;
   std::string type{};  // empty: the default for the source
+  bool has_time_format = false;
+
+  // Whether its type is a date or a timestamp, and the producer writes its value.
+  bool holds_producer_time() const;
 };
 
 // How a device reaches its gateway.
@@ -97,6 +101,7 @@ struct GatewayAccess {
 struct TargetInputs {
   bool has_http = false, has_mqtt = false, has_csv = false;
   bool has_whole_files = false, has_only_whole_files = false;
+  bool names_files = false;  // a directory may have several loggers
 };
 
 // In the configuration's directory. A name is empty if the plan needs no such file, except for those of logins.
@@ -136,9 +141,10 @@ struct InitPlan {
   std::string loggers;        // empty: not stated
   bool skips_subdirectories = false;
   std::string split;                      // empty: whole files
-  std::vector<std::string> time_columns;  // of CSV rows, with `time_format`
-  std::string time_format;
-  std::string time_zone;  // of those, and of a table; empty: UTC
+  std::vector<std::string> time_columns;  // of CSV rows
+  std::string time_field;                 // of other messages; without a new source, the target reads it
+  std::string time_format, time_zone;     // of those, and of a table's columns; empty: not stated
+  bool needs_no_zone = false;             // the times are known to have offsets
   std::string expect_every;
   std::vector<std::string> ignored;  // subject patterns
   ListenAddress web;
@@ -168,7 +174,6 @@ struct InitPlan {
   const Preset* preset = nullptr;  // for the HTTP source and the target
   std::string default_path;
   bool writes_points = false;
-  std::string time_field;         // of those
   std::string add_time;           // the field
   bool passes_on_logins = false;  // of the preset's clients
   std::string clients_secret;     // which they already have, and the listener accepts beside its own token
@@ -196,6 +201,7 @@ struct InitPlan {
   bool delivers_to_nats() const { return to && to->protocol == ServerUrl::Protocol::nats; }
   bool delivers_to_mqtt() const { return to && to->protocol == ServerUrl::Protocol::mqtt; }
   bool delivers_to_database() const { return to && to->is_database(); }
+  bool delivers_to_mysql() const { return to && to->protocol == ServerUrl::Protocol::mysql; }
   bool delivers_to_s3() const { return to && to->protocol == ServerUrl::Protocol::s3; }
   bool has_http_at_both_ends() const { return inputs.has_http && to && to->protocol == ServerUrl::Protocol::http; }
   bool reads_nats() const { return from && from->protocol == ServerUrl::Protocol::nats; }
@@ -217,6 +223,8 @@ struct InitPlan {
     if (delivers_to_s3()) return "store";
     return !to ? "out" : delivers_to_nats() ? "hub" : delivers_to_mqtt() ? "cloud" : "api";
   }
+  // Whether a source, a point or a column turns a producer's time into an instant, which may need a zone.
+  bool reads_instants() const;
   // Patterns for all that an MQTT subscriber or a drop directory produces; empty for the other sources.
   std::vector<std::string> source_subjects() const;
   // Sets `files` from the names of the sources and the target.

@@ -55,8 +55,8 @@ Error stream_refused(const ServerUrl& server, const std::string& stream, const E
 
 class Surveyor {
  public:
-  Surveyor(const InitOptions& options, const InitPlan& plan, const Confirm& confirm)
-      : options_(options), plan_(plan), confirm_(confirm), subjects_(options.subjects) {
+  Surveyor(const InitOptions& options, const InitPlan& plan, const Ask& ask)
+      : options_(options), plan_(plan), ask_(ask), subjects_(options.subjects) {
     survey_.subject_prefix = plan.subject_prefix;
   }
 
@@ -127,7 +127,7 @@ class Surveyor {
 
   bool offer_catch_all(const ServerUrl& server, const std::vector<StreamSettings>& streams) {
     const StreamRequest request = uncovered({kCatchAllPattern}, streams);
-    declined_ = !ask(server, request);
+    declined_ = !wants(server, request);
     if (declined_) return false;
     survey_.subject_prefix = kCatchAllPrefix;
     survey_.missing.push_back({server, request, true, ""});
@@ -161,13 +161,14 @@ class Surveyor {
     return request;
   }
 
-  bool ask(const ServerUrl& server, const StreamRequest& request) const {
-    return options_.create_stream || confirm_(fmt::format("Create the stream {} for {} on {}?", request.name,
-                                                          fmt::join(request.subjects, ", "), server.address));
+  bool wants(const ServerUrl& server, const StreamRequest& request) const {
+    const std::string question = fmt::format("Create the stream {} for {} on {}?", request.name,
+                                             fmt::join(request.subjects, ", "), server.address);
+    return options_.create_stream || ask_yes_or_no(ask_, question, true);
   }
 
   void offer(const ServerUrl& server, const StreamRequest& request) {
-    survey_.missing.push_back({server, request, ask(server, request), ""});
+    survey_.missing.push_back({server, request, wants(server, request), ""});
   }
 
   Result<void> note_unknown(const ServerUrl& server, const StreamRequest& request, const Error& error) {
@@ -179,7 +180,7 @@ class Surveyor {
 
   const InitOptions& options_;
   const InitPlan& plan_;
-  const Confirm& confirm_;
+  const Ask& ask_;
   std::vector<std::string> subjects_;  // that producers use; empty: unknown
   bool declined_ = false;              // a stream at the target
   StreamSurvey survey_;
@@ -200,8 +201,8 @@ Result<void> create_streams(StreamSurvey& survey) {
   return {};
 }
 
-Result<StreamSurvey> survey_streams(const InitOptions& options, const InitPlan& plan, const Confirm& confirm) {
-  return Surveyor(options, plan, confirm).run();
+Result<StreamSurvey> survey_streams(const InitOptions& options, const InitPlan& plan, const Ask& ask) {
+  return Surveyor(options, plan, ask).run();
 }
 
 }  // namespace holdfast

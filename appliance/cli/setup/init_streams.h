@@ -1,17 +1,14 @@
 // Finds out which streams a new installation lacks, at its NATS source and at its NATS target, and creates them.
 #pragma once
 
-#include <functional>
 #include <string>
 #include <vector>
 
+#include "appliance/cli/setup/init_input.h"
 #include "appliance/cli/setup/init_plan.h"
 #include "forwarder/clients/nats/nats_stream.h"
 
 namespace holdfast {
-
-// Asks the operator a yes-or-no question. Returns false if there is no terminal.
-using Confirm = std::function<bool(const std::string& question)>;
 
 struct MissingStream {
   ServerUrl server;
@@ -31,7 +28,7 @@ struct StreamSurvey {
 };
 
 // Fails only if --create-stream is given and a server refuses to answer.
-Result<StreamSurvey> survey_streams(const InitOptions& options, const InitPlan& plan, const Confirm& confirm);
+Result<StreamSurvey> survey_streams(const InitOptions& options, const InitPlan& plan, const Ask& ask);
 // Creates those marked `create`. One whose server cannot be reached loses that mark.
 Result<void> create_streams(StreamSurvey& survey);
 

@@ -414,7 +414,10 @@ std::string next_steps(const Installation& made) {
   text += step("Start the service", holdfast_command(made, "run"));
   text += clients_step(made);
   // An invented message belongs neither in an existing API nor among a logger's or kept files.
-  if (!made.plan.relays && !made.plan.has_preset_clients() && (!has_owners_files || !made.plan.has_only_files()))
+  // With --time-field, an object needs a time in the owner's format.
+  const bool lacks_time = !made.plan.time_field.empty() && !made.options.columns.empty();
+  if (!made.plan.relays && !made.plan.has_preset_clients() && !lacks_time &&
+      (!has_owners_files || !made.plan.has_only_files()))
     text += step(made.plan.has_only_files()
                      ? "In another terminal, drop a file. It is taken once it has not changed for 30 s"
                      : "In another terminal, send a message",

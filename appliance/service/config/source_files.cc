@@ -3,7 +3,9 @@
 #include <map>
 #include <mutex>
 
+#include "appliance/intake/present_files.h"
 #include "forwarder/net/bounded_call.h"
+#include "forwarder/reading/source_time.h"
 
 namespace holdfast {
 namespace {
@@ -52,6 +54,18 @@ bool check_source_files(const SourceConfig& source, Findings& findings) {
   if (!checked) return false;
   findings = *std::move(checked);
   return true;
+}
+
+void check_present_times(const SourceConfig& source, Findings& findings) {
+  const auto* files = dynamic_cast<const SourceWithFiles*>(source.factory.get());
+  if (files == nullptr || source.time == nullptr) return;
+  const std::optional<TimeTrial> trial =
+      file_call_result(source.factory->address(), [source, files] { return files->try_times(*source.time); });
+  if (!trial || trial->without_zone.empty()) return;
+  const bool is_csv = source.time->has_columns();
+  findings.error(source.lines.of(is_csv ? "csv" : "time"), is_csv ? "source.csv.time_zone" : "source.time_zone",
+                 "is missing, and the times in " + trial->without_zone +
+                     R"( have no offset; set it to their zone, like "Europe/Berlin" or "UTC")");
 }
 
 }  // namespace holdfast

@@ -31,5 +31,8 @@ std::optional<Value> file_call_result(const std::string& place, Work work) {
 
 // SourceFactory::check_environment(). False, without a finding, if the files do not respond.
 bool check_source_files(const SourceConfig& source, Findings& findings);
+// An error if its present files have local times and it has no zone. Only `holdfast check` asks this: the service runs
+// all the same, and such rows wait. Files that do not respond cause no finding.
+void check_present_times(const SourceConfig& source, Findings& findings);
 
 }  // namespace holdfast

@@ -189,7 +189,27 @@ TEST_F(AddCommand, TimeZone_IsSaidOnce_UnlessTheFileHasSeveral) {
   EXPECT_CONTAINS(inherited, "are in Europe/Berlin, as elsewhere");
   EXPECT_CONTAINS(inherited, "12:01:00");
   EXPECT_CONTAINS(time_in("b", "--time-zone Asia/Tokyo"), "04:01:00");
-  EXPECT_CONTAINS(time_in("c"), "are UTC (--time-zone)");
+  EXPECT_CONTAINS(add("--table c --subjects c --column at:timestamptz=field:Time"), "their zone is set (--time-zone)");
+}
+
+TEST_F(AddCommand, Directory_GivesItsTableAColumnForTheFile_UnlessItHasOneLogger) {
+  shell_.init(fmt::format("box --to {} --column file:text", kDatabaseUrl));
+  EXPECT_EQ(add("--from ./single --split csv --loggers one").find("ALTER TABLE"), std::string::npos);
+  EXPECT_CONTAINS(add("--from ./wells --split csv"), "ALTER TABLE records ADD COLUMN holdfast_file text;");
+  EXPECT_EQ(add("--from ./gauges --split csv").find("ALTER TABLE"), std::string::npos);
+  EXPECT_CONTAINS(shell_.ok("holdfast target schema db -c box"), "holdfast_file");
+  add("--from ./ponds --split csv --table levels --column level:real");
+  EXPECT_CONTAINS(file_text(shell_ / "box/holdfast.toml"), R"(level = "field:level", file = "file" })");
+}
+
+TEST_F(AddCommand, TimeFieldWithoutASource_GoesToTheTable_OrIsRefused) {
+  shell_.init("box --to out");
+  EXPECT_CONTAINS(refused("--to ./other --time-field t", 2).err, R"(time = "field:NAME")");
+  add(fmt::format("--to {} --time-field t --time-format '%d.%m.%Y %H:%M' --time-zone Europe/Berlin", kDatabaseUrl));
+  EXPECT_CONTAINS(shell_.ok(R"(printf '{"t":"4.1.2027 13:01"}' | holdfast preview a -c box)"),
+                  "recorded_at = 2027-01-04 12:01:00");
+  const std::string output = add("--replace db --to postgres://u:new@other.example/plant");
+  EXPECT_EQ(output.find("receipt"), std::string::npos) << output;
 }
 
 TEST_F(AddCommand, Replace_KeepsADatabasesTables_OrNamesWhatItDrops) {

@@ -93,12 +93,11 @@ TEST_F(PresetOption, InfluxBodyWithoutADefaultPath_LeavesJsonForOtherPathsUnchan
 TEST_F(PresetOption, TimeField_IsReadInItsZone_AndIsNamedIfItIsMissing) {
   const std::string to = " --preset influxdb --to 'https://a.example?db=a'";
   EXPECT_CONTAINS(shell_.init("plain" + to), "(--time-field)");
-  EXPECT_CONTAINS(shell_.init("utc --time-field Time" + to), "UTC (--time-zone)");
+  EXPECT_CONTAINS(shell_.init("unzoned --time-field Time" + to), "until their zone is set (--time-zone)");
   shell_.init("box --time-field Time --time-zone Europe/Berlin" + to);
   const std::string preview = R"(printf '{"Time":"2027-01-04T13:01:00","w":5}' | holdfast preview plug -c )";
-  EXPECT_CONTAINS(shell_.ok(preview + "box"), " w=5 1799064060000000000");
-  EXPECT_CONTAINS(shell_.ok(preview + "utc"), " w=5 1799067660000000000");
-  EXPECT_CONTAINS(shell_.run("holdfast init other --to out --time-field Time").err, "needs --preset influxdb");
+  EXPECT_CONTAINS(shell_.ok(preview + "box"), "w=5 1799064060000");
+  EXPECT_CONTAINS(shell_.run(preview + "unzoned").out, "no_time_zone");
 }
 
 TEST_F(PresetOption, InfluxdbWithoutALogin_PassesOnThatOfEachClient) {

@@ -29,12 +29,11 @@ TEST(InitOptions, TimeZone_AppliesToColumns_ButAnOffsetWins) {
   EXPECT_CONTAINS(preview_of_time(shell, "box", "2027-01-04T13:01:00Z"), "13:01:00");
 }
 
-TEST(InitOptions, WithoutAZone_InitAndPreviewNameUtc_OnlyIfTimesAreRead) {
+TEST(InitOptions, WithoutAZone_InitSaysThatLocalTimesWait_OnlyIfTimesAreRead) {
   const Shell shell;
-  EXPECT_CONTAINS(assumptions_in(shell.init(std::string("box") + kPlugTable)), "are UTC (--time-zone)");
-  EXPECT_CONTAINS(preview_of_time(shell, "box", "2027-01-04T13:01:00"), "as UTC, because it has no time_zone");
+  EXPECT_CONTAINS(assumptions_in(shell.init(std::string("box") + kPlugTable)), "until their zone is set (--time-zone)");
   const std::string output = shell.init("plain --to postgres://u:secret@db.example/plant --column Time:text");
-  EXPECT_EQ(output.find("UTC"), std::string::npos) << output;
+  EXPECT_EQ(output.find("--time-zone"), std::string::npos) << output;
   EXPECT_EQ(preview_of_time(shell, "plain", "13:01").find("UTC"), std::string::npos);
 }
 
@@ -176,7 +175,7 @@ TEST(InitOptions, Loggers_DecidesWhetherAnEqualFileIsACopy) {
     EXPECT_EQ(files_below(shell / "out"), (loggers == "one" ? Texts{row} : Texts{row, row}));
   }
   const Shell shell;
-  EXPECT_CONTAINS(shell.run("holdfast init box --from ./a --to out --loggers one").err, "add --follow");
+  EXPECT_CONTAINS(shell.run("holdfast init box --to out --loggers one").err, "add --from DIRECTORY");
   EXPECT_CONTAINS(shell.run("holdfast init box --from ./a --follow --to out --loggers 2").err, "one or several");
 }
 

@@ -198,7 +198,7 @@ Error unchanged(const Error& cause) {
 }  // namespace
 
 Result<AddReport> add_to_config(const std::string& file, AddOptions options, const std::string& program,
-                                const Confirm& confirm) {
+                                const Ask& ask) {
   const fs::path named(file);
   options.init.directory = named.has_parent_path() ? named.parent_path() : ".";
   if (const auto readable = read_config_text(file); !readable)
@@ -215,9 +215,9 @@ Result<AddReport> add_to_config(const std::string& file, AddOptions options, con
   if (!loaded.ok()) return unchanged({ErrorKind::invalid, finding_text(file, loaded.errors.front())});
 
   ConfigDocument document(text->text);
-  const Confirm never = [](const std::string&) { return false; };
+  const Ask never = [](const std::string&) { return std::optional<std::string>(); };
   auto addition =
-      plan_addition(options, {loaded.config, is_gateway, text->directory}, document, options.dry_run ? never : confirm);
+      plan_addition(options, {loaded.config, is_gateway, text->directory}, document, options.dry_run ? never : ask);
   if (!addition) return addition.error();
   if (!addition->obstacle.empty()) return AddReport{manual_text(*addition), addition->obstacle};
   const std::string edited = document.edited();

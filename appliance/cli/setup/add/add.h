@@ -21,6 +21,6 @@ struct AddReport {
 
 // `program` stands for holdfast in printed commands. An `invalid` error means that an option or the file is wrong.
 Result<AddReport> add_to_config(const std::string& file, AddOptions options, const std::string& program,
-                                const Confirm& confirm);
+                                const Ask& ask);
 
 }  // namespace holdfast

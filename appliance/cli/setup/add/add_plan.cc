@@ -10,6 +10,7 @@
 #include "appliance/base/quoting.h"
 #include "appliance/cli/setup/add/add_notify.h"
 #include "appliance/cli/setup/add/existing_parts.h"
+#include "appliance/cli/setup/add/file_column.h"
 #include "appliance/cli/setup/init_config.h"
 #include "appliance/intake/drop_directory.h"
 #include "appliance/service/config/route_reach.h"
@@ -17,6 +18,7 @@
 #include "forwarder/encoding/hex_escape.h"
 #include "spool/base/ascii.h"
 #include "spool/fs/transient_path.h"
+#include "spool/record/subject.h"
 
 namespace holdfast {
 namespace {
@@ -68,10 +70,17 @@ TargetInputs inputs_in(const Config& config, const ConfigDocument& document) {
     if (type == "directory" && (split.empty() || split == "none")) ++whole_files;
     if (split == "csv") ++csv_files;
   }
+  inputs.names_files = std::ranges::any_of(config.sources, &SourceConfig::names_files);
   inputs.has_whole_files = whole_files > 0;
   inputs.has_only_whole_files = whole_files > 0 && whole_files == config.sources.size();
   inputs.has_csv = csv_files > 0 && csv_files == config.sources.size();
   return inputs;
+}
+
+bool has_named_files(const Config& config, const std::vector<std::string>& subjects) {
+  return std::ranges::any_of(config.sources, [&](const SourceConfig& source) {
+    return source.names_files && any_pattern_matches(subjects, source.subjects.front());
+  });
 }
 
 bool holds_own_files(const std::string& directory, const Config& config) {
@@ -104,7 +113,7 @@ std::string inbox_of(std::string target) {
   return "inbox_" + target.substr(0, 50);
 }
 
-// Empty unless the file's tables, CSV sources and points that name a zone all name the same one.
+// Empty unless the file's tables, sources and points that name a zone all name the same one.
 std::string stated_time_zone(const ConfigDocument& document) {
   constexpr std::string_view kInlineKey = "time_zone=\"";
   std::set<std::string> zones;
@@ -138,19 +147,22 @@ class AdditionPlanner {
     plan_ = std::move(plan);
   }
 
-  Result<Addition> run(const Confirm& confirm) {
+  Result<Addition> run(const Ask& ask) {
     const bool reads_times = !plan_.table.empty() || !plan_.time_columns.empty() || !plan_.time_field.empty();
     if (reads_times && plan_.time_zone.empty()) plan_.time_zone = stated_time_zone(document_);
+    const bool inherits_zone = plan_.time_zone != options_.init.time_zone;
+    HOLDFAST_TRY(survey_input(plan_, ask));
     if (plan_.has_source()) HOLDFAST_TRY(name_source());
-    auto streams = survey_streams(options_.init, plan_, confirm);
+    auto streams = survey_streams(options_.init, plan_, ask);
     if (!streams) return streams.error();
     made_.streams = *std::move(streams);
     plan_.subject_prefix = made_.streams.subject_prefix;
     plan_.low_wear = made_.streams.source_is_work_queue;
     HOLDFAST_TRY(plan_.has_target() ? add_target() : !plan_.table.empty() ? add_table() : Result<void>());
     if (made_.written.sources) add_source();
+    if (made_.written.sources && plan_.inputs.names_files) name_files_in_tables();
     add_routes();
-    if (plan_.time_zone != options_.init.time_zone && plan_.kept_tables.empty())
+    if (inherits_zone && plan_.kept_tables.empty())
       note(fmt::format("Times without an offset are in {}, as elsewhere in the file (--time-zone).", plan_.time_zone));
     add_notifications(config_, document_, made_);
     return std::move(made_);
@@ -231,7 +243,8 @@ class AdditionPlanner {
     const Section* old = target_named(options_.replace);
     if (old == nullptr) old = target_named(options_.name);  // the command is being repeated
     if (old == nullptr || !plan_.to || !options_.init.table.empty() || !options_.init.columns.empty() ||
-        !options_.init.time_zone.empty() || !plan_.delivers_to_database() || !database_of(*old))
+        !options_.init.time_zone.empty() || !plan_.time_field.empty() || !plan_.delivers_to_database() ||
+        !database_of(*old))
       return;
     for (const Section* child : document_.children(*old)) {
       if (!child->name.starts_with("target.table")) continue;
@@ -403,7 +416,43 @@ class AdditionPlanner {
     if (known == nullptr || !options_.init.columns.empty()) return table_text(plan_);
     const std::string subjects =
         plan_.table_subjects.empty() ? "" : "subjects = " + string_list(plan_.table_subjects) + '\n';
-    return "\n[[target.table]]\n" + subjects + copy_of(*known, "subjects");
+    ConfigDocument copy("\n[[target.table]]\n" + subjects + copy_of(*known, "subjects"));
+    if (plan_.has_source() && plan_.inputs.names_files) add_file_column(copy, *copy.sections("target.table").front());
+    return copy.edited();
+  }
+
+  // The targets that the new source's messages reach, unless it has its own.
+  std::vector<std::string> targets_of_subject(const std::string& subject) const {
+    if (!only_target_.empty()) return {only_target_};
+    for (const RouteConfig& route : config_.routes) {
+      if (route.sources.empty() && any_pattern_matches(route.subjects, subject)) return route.targets;
+    }
+    return config_.routes.empty() ? names_of(config_.targets) : std::vector<std::string>();
+  }
+
+  // The table that is configured already and gets the new directory's rows. Null if there is none.
+  const Section* table_for_files(const Section& target, const std::string& subject) const {
+    if (!plan_.table.empty()) return find_table(target);
+    for (const Section* table : document_.children(target)) {
+      if (table->name == "target.table" && any_pattern_matches(subjects_of(*table), subject)) return table;
+    }
+    return nullptr;
+  }
+
+  void name_files_in_tables() {
+    const std::string subject = plan_.source_subjects().front();
+    for (const std::string& name : targets_of_subject(subject)) {
+      const Section* target = target_named(name);
+      const Section* table = target != nullptr && database_of(*target) ? table_for_files(*target, subject) : nullptr;
+      const std::string column = table == nullptr ? "" : add_file_column(document_, *table);
+      if (column.empty()) continue;
+      made_.lines +=
+          fmt::format("\n# Add {} = \"file\" to the columns of table {}.\n", column, table->text_of("table"));
+      note(
+          fmt::format("Table {0} of target {1} now names each row's file, so that loggers stay apart (--loggers).\n"
+                      "If the table exists, its records wait until you run: ALTER TABLE {0} ADD COLUMN {2} text;",
+                      table->text_of("table"), name, column));
+    }
   }
 
   Result<void> add_table() {
@@ -553,7 +602,7 @@ class AdditionPlanner {
 }  // namespace
 
 Result<Addition> plan_addition(const AddOptions& options, const ExistingConfig& existing, ConfigDocument& document,
-                               const Confirm& confirm) {
+                               const Ask& ask) {
   HOLDFAST_TRY(check_combination(options, existing.is_gateway));
   const Config& config = existing.config;
   InitPlan base;
@@ -566,8 +615,9 @@ Result<Addition> plan_addition(const AddOptions& options, const ExistingConfig& 
   auto plan = plan_extension(options.init, std::move(base));
   if (!plan) return plan.error();
   if (!plan->followed_name.empty() && holds_own_files(plan->drop_directory, config)) plan->skips_subdirectories = true;
+  if (!plan->table_subjects.empty()) plan->inputs.names_files = has_named_files(config, plan->table_subjects);
   avoid_loop_with_sources(document, *plan);
-  return AdditionPlanner(options, config, document, *std::move(plan)).run(confirm);
+  return AdditionPlanner(options, config, document, *std::move(plan)).run(ask);
 }
 
 }  // namespace holdfast

@@ -37,6 +37,6 @@ struct Addition {
 // Makes its edits in `document`, which has the text of `existing`. It makes none if the file has all that is asked for.
 // An `invalid` error names the option that is wrong. `exists`: the file has something else in that place.
 Result<Addition> plan_addition(const AddOptions& options, const ExistingConfig& existing, ConfigDocument& document,
-                               const Confirm& confirm);
+                               const Ask& ask);
 
 }  // namespace holdfast

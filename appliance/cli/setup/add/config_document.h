@@ -51,6 +51,8 @@ class ConfigDocument {
   // After the section's children too.
   void insert_after(const Section& section, std::string_view text);
   void append(std::string_view text);
+  // Here the lines need no blank one.
+  void insert_below_heading(const Section& section, std::string_view text) { insert_lines(section.heading.end, text); }
   // `literal` is a TOML string. The entry's value is a string, or an array of them that is not empty.
   void add_to_list(const Entry& entry, const std::string& literal);
   void replace(Span span, const std::string& literal);

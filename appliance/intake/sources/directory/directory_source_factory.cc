@@ -9,6 +9,7 @@
 
 #include "appliance/intake/drop_directory.h"
 #include "appliance/intake/listener/listener_config.h"
+#include "appliance/intake/present_files.h"
 #include "appliance/intake/sources/directory/directory_image.h"
 #include "appliance/intake/sources/directory/directory_preview.h"
 #include "appliance/intake/sources/directory/directory_sender.h"
@@ -30,7 +31,7 @@ namespace {
 
 constexpr std::uint64_t kMostKeepFree = kGiB << 20U;
 
-class DirectorySourceFactory final : public StatefulSourceFactory, public ImagedSource {
+class DirectorySourceFactory final : public StatefulSourceFactory, public ImagedSource, public SourceWithFiles {
  public:
   DirectorySourceFactory(ConfigTable& in, SourceTraits& traits) {
     options_.name = traits.name;
@@ -91,6 +92,12 @@ class DirectorySourceFactory final : public StatefulSourceFactory, public Imaged
     if (!check_file(directory, "directory", lines, findings)) return;
     if (const auto why = why_files_cannot_be_taken(directory, options_.exclude, only_reads()))
       findings.warning(lines, "directory", "this user " + *why);
+  }
+
+  TimeTrial try_times(const SourceTime& time) const override {
+    const PresentFiles files = find_present_files(
+        options_.directory, options_.exclude, [this](const std::string& path) { return takes_file(options_, path); });
+    return options_.csv ? try_row_times(files, *options_.csv) : try_message_times(files, time, options_.split_lines);
   }
 
   std::unique_ptr<Source> create(const SourceConfig& /*source*/, SpoolGate& gate) const override {

@@ -27,6 +27,10 @@ std::vector<std::string> subjects_of_filters(const std::vector<std::string>& fil
   return subjects;
 }
 
+const char* waited_field_rule(std::string_view name) {
+  return parse_field_path(name).ok() ? nullptr : R"(must be the names of JSON fields, like "time" or "meta.ts")";
+}
+
 class SubscriberFactory final : public StatefulSourceFactory {
  public:
   SubscriberFactory(ConfigTable& in, SourceTraits& traits) {
@@ -34,6 +38,7 @@ class SubscriberFactory final : public StatefulSourceFactory {
     options_.is_default_id = !in.has("client_id");
     read_mqtt_client(in, "", traits.name, options_.client);
     read_filters(in);
+    read_waited_time(in);
     traits.subjects = subjects_of_filters(options_.filters);
     if (std::ranges::count(traits.subjects, ">") > 0) traits.subjects.clear();
     const MqttClientOptions& client = options_.client;
@@ -65,6 +70,7 @@ class SubscriberFactory final : public StatefulSourceFactory {
   std::unique_ptr<Source> create(const SourceConfig& source, SpoolGate& /*gate*/) const override {
     SubscriberOptions complete = options();
     complete.batch = source.batch;
+    complete.time = source.time;
     return std::make_unique<MqttSubscriber>(std::move(complete));
   }
 
@@ -108,6 +114,14 @@ class SubscriberFactory final : public StatefulSourceFactory {
         }
         in.warn("topics", overlap + " that matches both twice; narrow one if such topics exist");
       }
+    }
+  }
+
+  void read_waited_time(ConfigTable& in) {
+    ConfigTable::Texts names;
+    in.texts("waited_time", names, waited_field_rule, nullptr);
+    for (const std::string& name : names) {
+      if (auto path = parse_field_path(name)) options_.waited_time.push_back(*std::move(path));
     }
   }
 

@@ -18,9 +18,13 @@ namespace holdfast {
 
 class QueueProbe {
  public:
+  static constexpr Nanoseconds kPingEvery = std::chrono::milliseconds(150);
+
   bool is_drained() const { return evidence_ >= kEnoughEvidence; }
   bool is_silent() const { return is_silent_; }
   bool may_ping(Nanoseconds now) const { return !is_drained() && !awaits_response_ && now >= next_ping_; }
+
+  void forget_evidence() { evidence_ = 0; }
 
   void note_ping(std::uint64_t acknowledged, Nanoseconds now) {
     awaits_response_ = true;
@@ -48,7 +52,6 @@ class QueueProbe {
   }
 
  private:
-  static constexpr Nanoseconds kPingEvery = std::chrono::milliseconds(150);
   static constexpr int kEnoughEvidence = 36, kEvidenceOfSilence = 9, kEvidenceOfFall = 3;
   static constexpr std::uint64_t kLeastUsualLimit = 10;
 

@@ -49,6 +49,10 @@ Nanoseconds subscriber_now() {
   return system_clock().monotonic();
 }
 
+Nanoseconds subscriber_wall() {
+  return system_clock().wall().since_1970;
+}
+
 MqttClientOptions with_client_id(MqttClientOptions options, const std::string& client_id) {
   options.client_id = client_id;
   return options;
@@ -70,6 +74,7 @@ MqttSubscriber::MqttSubscriber(SubscriberOptions options)
   if (const std::uint64_t count = session_.discarded_by_last_stop(); count > 0)
     health_.note_discarded_by_last_stop(count, subscriber_now());
   if (options_.may_be_renamed && !session_.saved_input()) session_losses_.note(SubscriberSession::Loss::abandoned);
+  if (options_.time != nullptr || !options_.waited_time.empty()) absence_.emplace(options_.state_dir, options_.id);
   thread_ = std::thread([this] { run(); });
 }
 
@@ -82,6 +87,7 @@ MqttSubscriber::~MqttSubscriber() {
   lock.unlock();
   connection_.interrupt();
   thread_.join();
+  if (absence_) absence_->save(true);
   // Nothing can be reported any more, so the next start does that.
   if (const std::uint64_t count = inbox_.unstored_qos0() + qos0_after_close_; count > 0) {
     session_.note_discarded(count);
@@ -98,6 +104,7 @@ void MqttSubscriber::run() {
       connection_.close();
       if (subscriber_now() - began >= SubscriberHealth::kSteadyAfter) backoff.reset();
       const std::lock_guard lock(mutex_);
+      update_absence();
       if (!served) health_.note_disconnected(served.error(), connection_.disconnect_reason(), subscriber_now());
       if (connection_.disconnect_reason() == MqttReason::protocol_error) inbox_.note_protocol_error();
       connected_ = false;
@@ -128,6 +135,11 @@ bool MqttSubscriber::connect() {
   }
   const SubscriberSession::Loss loss = session_.begin_connection(connack->session_present);
   session_losses_.note(loss);
+  if (absence_) {
+    absence_->begin_connection(connack->session_present, subscriber_wall());
+    if (!session_.was_complete()) absence_->expect_retained(subscriber_wall());
+    absence_->save(false);
+  }
   const std::lock_guard lock(mutex_);
   connected_ = true;
   link_ = {.skips_retained = options_.client.protocol != MqttVersion::v5};
@@ -159,8 +171,10 @@ Result<void> MqttSubscriber::serve() {
     changed_.wait_for(lock, kSubscriberCheck, [this] { return closing_ || inbox_.has_acks() || has_space(); });
     const bool closing = closing_, may_read = has_space();
     const std::vector<MqttAck> acks = inbox_.take_acks(closing);
+    update_absence();
     const bool pings = take_ping();
     lock.unlock();
+    if (absence_) absence_->save(false);
     for (const MqttAck& ack : acks) append_mqtt(connection_.output(), connection_.version(), ack);
     if (closing) break;
     if (pings) connection_.queue_ping();
@@ -195,7 +209,11 @@ Result<void> MqttSubscriber::exchange(std::vector<MqttPacket>& packets, bool may
 
   Nanoseconds wait = link_.retry_at ? std::max(*link_.retry_at - subscriber_now(), Nanoseconds(0)) : 1h;
   if (!link_.subscribing.empty()) wait = kSubscriberCheck;
+  if (link_.probes_queue) wait = std::min(wait, QueueProbe::kPingEvery);
   const Result<void> polled = connection_.poll(packets, wait);
+  // An idle connection may have been dead until its ping was overdue.
+  const Nanoseconds silence = options_.client.keep_alive + options_.client.timeout;
+  if (absence_) absence_->note_alive(subscriber_wall() - (packets.empty() ? silence : Nanoseconds(0)));
   Result<void> handled;
   // Also those behind an unexpected packet: a message at QoS 0 does not come again.
   for (MqttPacket& packet : packets) {
@@ -239,7 +257,7 @@ void MqttSubscriber::receive(MqttPublish publish) {
   if (publish.retain && !link_.has_suback) link_.skips_retained = false;
   if (publish.qos > 0 && !link_.has_suback) link_.has_backlog = true;
   if (publish.retain && session_.note_retained(publish.topic)) save_session();
-  const bool is_repeat = is_retained_repeat(publish);
+  const bool is_repeat = is_retained_repeat(publish), has_retain_flag = publish.retain;
   // Under 3.1.1, later values come without the flag, so a target's broker would retain this one for ever.
   if (options_.client.protocol != MqttVersion::v5) publish.retain = false;
   const SubscriberInbox::Ticket ticket = SubscriberInbox::ticket_of(publish);
@@ -256,8 +274,20 @@ void MqttSubscriber::receive(MqttPublish publish) {
   } else {
     // The quarantine gets it without its payload.
     if (ticket.qos == 0 && publish.oversize) health_.note_dropped(Qos0Loss::too_large, now);
-    inbox_.add(ticket, incoming_of(std::move(publish), options_.name, "", origins_));
+    Incoming message = incoming_of(std::move(publish), options_.name, "", origins_);
+    mark_if_waited(message.envelope, has_retain_flag);
+    inbox_.add(ticket, std::move(message));
   }
+}
+
+void MqttSubscriber::mark_if_waited(Envelope& message, bool has_retain_flag) {
+  if (!absence_) return;
+  const bool is_retained =
+      has_retain_flag && (options_.client.protocol != MqttVersion::v5 || absence_->awaits_retained());
+  if (!is_retained && !absence_->lasts()) return;
+  const Nanoseconds since = is_retained ? kEarliestTrueTime : absence_->since();
+  const std::optional<Nanoseconds> time = waited_times_.mark(message, since, system_clock().wall().trusted);
+  if (time && *time >= absence_->since()) absence_->note_stated_time(*time);
 }
 
 void MqttSubscriber::subscribe(const std::vector<std::size_t>& filters) {
@@ -284,6 +314,7 @@ Result<void> MqttSubscriber::finish_subscribe(const MqttSuback& suback) {
       link_.retry_at = subscriber_now() + kSubscriberRetry;
     } else {
       session_.note_granted(options_.filters[filters[place]], link_.has_backlog);
+      if (absence_ && !session_.was_complete()) absence_->expect_retained(subscriber_wall());
     }
   }
   save_session();
@@ -327,6 +358,7 @@ bool MqttSubscriber::has_space() const {
 
 Result<std::vector<Incoming>> MqttSubscriber::pull(std::size_t max, Nanoseconds wait) {
   std::unique_lock lock(mutex_);
+  has_stalled_ = has_stalled_ || is_intake_stalled();
   arrived_.wait_for(lock, wait, [this] { return interrupted_ || inbox_.size() > 0; });
   // Under 3.1.1, brokers send too few unacknowledged messages for that to pay.
   if (options_.client.protocol == MqttVersion::v5) {
@@ -368,6 +400,7 @@ bool MqttSubscriber::decline(std::span<const Incoming> messages, std::string_vie
 
 void MqttSubscriber::pause(bool paused) {
   const std::lock_guard lock(mutex_);
+  has_stalled_ = has_stalled_ || paused;
   paused_ = paused;
 }
 
@@ -410,16 +443,28 @@ CatchUp MqttSubscriber::final_answer(const SourceStatus& status) const {
   return {done, goal_.was_silent ? "" : "messages were still arriving; a broker that limits their rate may hold more"};
 }
 
+// While the intake stalls, messages wait at the broker as if the subscriber were away.
+void MqttSubscriber::update_absence() {
+  if (!absence_) return;
+  if (std::exchange(has_stalled_, is_intake_stalled()) || is_intake_stalled()) absence_->extend(subscriber_wall());
+  if (inbox_.acknowledged() == inbox_.received()) absence_->note_settled(inbox_.received());
+  link_.probes_queue = absence_->lasts() && !has_stalled_;
+}
+
 // Not before the last SUBACK, which retained messages follow.
 bool MqttSubscriber::take_ping() {
-  if (!std::exchange(goal_.wants_ping, false) || !link_.subscribing.empty() || !goal_.probe.may_ping(subscriber_now()))
-    return false;
-  goal_.probe.note_ping(inbox_.acknowledged(), subscriber_now());
-  return true;
+  const Nanoseconds now = subscriber_now();
+  const bool for_goal = std::exchange(goal_.wants_ping, false) && goal_.probe.may_ping(now);
+  if (!link_.subscribing.empty()) return false;
+  const bool for_absence = absence_ && link_.probes_queue && absence_->wants_ping(now);
+  if (for_goal) goal_.probe.note_ping(inbox_.acknowledged(), now);
+  if (for_absence) absence_->note_ping(inbox_.acknowledged(), now);
+  return for_goal || for_absence;
 }
 
 void MqttSubscriber::note_ping_response() {
   const std::lock_guard lock(mutex_);
+  if (absence_) absence_->note_response(inbox_.received());
   goal_.has_response = true;
   goal_.probe.note_response(inbox_.received());
   if (!goal_.probe.is_drained() || goal_.messages) return;

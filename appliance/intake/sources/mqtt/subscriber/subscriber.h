@@ -9,17 +9,20 @@
 #include <cstdint>
 #include <map>
 #include <mutex>
+#include <optional>
 #include <thread>
 #include <vector>
 
 #include "appliance/intake/handshake_watch.h"
 #include "appliance/intake/origin_counter.h"
 #include "appliance/intake/source.h"
+#include "appliance/intake/sources/mqtt/subscriber/broker_absence.h"
 #include "appliance/intake/sources/mqtt/subscriber/queue_probe.h"
 #include "appliance/intake/sources/mqtt/subscriber/session_losses.h"
 #include "appliance/intake/sources/mqtt/subscriber/subscriber_health.h"
 #include "appliance/intake/sources/mqtt/subscriber/subscriber_inbox.h"
 #include "appliance/intake/sources/mqtt/subscriber/subscriber_options.h"
+#include "appliance/intake/sources/mqtt/subscriber/waited_times.h"
 #include "forwarder/clients/mqtt/mqtt_connection.h"
 
 namespace holdfast {
@@ -52,6 +55,7 @@ class MqttSubscriber final : public Source {
     bool has_suback = false;
     bool has_backlog = false;  // a message of the session preceded the SUBACK
     bool skips_retained = false;
+    bool probes_queue = false;  // to find the end of an absence
     std::uint64_t requests = 0;
 
     std::uint16_t next_packet_id() { return static_cast<std::uint16_t>(requests++ % UINT16_MAX + 1); }
@@ -75,6 +79,7 @@ class MqttSubscriber final : public Source {
   Result<void> handle(MqttPacket& packet);
   bool is_retained_repeat(const MqttPublish& publish) const;
   void receive(MqttPublish publish);
+  void mark_if_waited(Envelope& message, bool has_retain_flag);
   void subscribe(const std::vector<std::size_t>& filters);
   Result<void> finish_subscribe(const MqttSuback& suback);
   void finish_unsubscribe(const MqttUnsuback& unsuback);
@@ -83,6 +88,7 @@ class MqttSubscriber final : public Source {
   // These need mutex_.
   bool is_intake_stalled() const;
   bool has_space() const;
+  void update_absence();
   bool take_ping();
   CatchUp final_answer(const SourceStatus& status) const;
   std::uint64_t arrived() const { return pulled_ + inbox_.size(); }
@@ -95,6 +101,8 @@ class MqttSubscriber final : public Source {
   MqttConnection connection_;
   OriginCounter origins_;
   Link link_;
+  std::optional<BrokerAbsence> absence_;  // only if the source reads times
+  WaitedTimes waited_times_{options_.time, options_.waited_time};
   std::uint64_t qos0_after_close_ = 0;
 
   mutable std::mutex mutex_;
@@ -108,6 +116,7 @@ class MqttSubscriber final : public Source {
   Nanoseconds pulled_at_;
   bool paused_ = false, interrupted_ = false, closing_ = false;
   bool connected_ = false;
+  bool has_stalled_ = false;  // since the last update_absence()
 
   std::thread thread_;  // last, because it uses the rest
 };

@@ -2,13 +2,17 @@
 #pragma once
 
 #include <cstddef>
+#include <memory>
 #include <string>
 #include <vector>
 
 #include "appliance/intake/sources/mqtt/subscriber/subscriber_session.h"
 #include "forwarder/clients/mqtt/mqtt_config.h"
+#include "spool/record/field_path.h"
 
 namespace holdfast {
+
+class SourceTime;
 
 struct SubscriberOptions {
   std::string name;
@@ -20,6 +24,8 @@ struct SubscriberOptions {
   std::string state_dir;
   std::string id;  // these two as in SourceContext
   bool may_be_renamed = false;
+  std::shared_ptr<const SourceTime> time;  // as in SourceTraits
+  std::vector<FieldPath> waited_time;
 
   SubscriberSession load_session() const {
     return {SourceStateFile(state_dir, id, kSubscriberStateKind),

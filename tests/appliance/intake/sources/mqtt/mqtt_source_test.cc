@@ -10,12 +10,15 @@
 #include "appliance/intake/sources/mqtt/mqtt_own_output.h"
 #include "appliance/intake/sources/mqtt/subscriber/subscriber_health.h"
 #include "appliance/intake/sources/mqtt/subscriber/subscriber_inbox.h"
+#include "appliance/intake/sources/mqtt/subscriber/waited_times.h"
 #include "appliance/intake/state/loss_notice.h"
 #include "appliance/intake/state/source_state.h"
 #include "appliance/service/config/config_file.h"
 #include "appliance/service/status/source_notes.h"
 #include "forwarder/encoding/file_content.h"
 #include "forwarder/producer_request.h"
+#include "forwarder/reading/source_time.h"
+#include "forwarder/settings/config_table.h"
 #include "tests/support/document.h"
 #include "tests/support/mosquitto.h"
 #include "tests/support/net/certificates.h"
@@ -186,6 +189,109 @@ TEST_F(Subscriber, Message_KeepsItsTopicPayloadAndProperties) {
   EXPECT_EQ(as_text(message.payload), std::string_view("a\0b", 3));
   EXPECT_EQ(message.headers,
             (std::vector<Header>{{"Content-Type", "text/plain"}, {"Unit", "bar"}, {"Holdfast-From-Topic", "1"}}));
+}
+
+class WaitedTime : public Subscriber {
+ protected:
+  static std::int64_t now_ms() { return system_clock().wall().since_1970 / 1ms; }
+  static std::string stated(std::int64_t ms) { return fmt::format(R"({{"time":"soon","ts":{}}})", ms); }
+  static std::int64_t own_ms(const Incoming& message) { return message.envelope.reading.own_time_ns / 1'000'000; }
+
+  // Each message is acknowledged. 0 stands for the time of receipt.
+  std::vector<std::int64_t> own_times(std::size_t count) {
+    std::vector<std::int64_t> times;
+    while (times.size() < count && !HasFailure()) {
+      for (const Incoming& message : pull(1)) {
+        acknowledge(message);
+        times.push_back(own_ms(message));
+      }
+    }
+    return times;
+  }
+  // Its own pings begin later than those that end the absence.
+  void catch_up() {
+    source_->begin_catch_up();
+    ASSERT_TRUE(eventually([&] { return source_->catch_up().state == CatchUp::State::done; }));
+  }
+  // Until a live message no longer gets its own time.
+  bool ends_absence(std::int64_t ms, const Texts& options = {}) {
+    return eventually([&] {
+      catch_up();
+      publish("sensors/live", stated(ms), options);
+      return own_times(1) == std::vector<std::int64_t>{0};
+    });
+  }
+
+  const std::string keys_ = std::string(kSensors) + "waited_time = [\"time\", \"ts\"]\n";
+  static constexpr std::int64_t kHourMs = 3'600'000;
+};
+
+TEST_F(WaitedTime, QueuedMessage_KeepsAnInstantFromTheAbsence_AlsoIfTheBacklogIsCutShort) {
+  start_broker();
+  const std::string keys = keys_ + "batch = 1\n";
+  start(keys);
+  ASSERT_TRUE(ends_absence(now_ms()));
+  source_.reset();
+  const std::int64_t absent = now_ms();
+  for (std::int64_t count = 0; count < 8; ++count) publish("sensors/a", stated(absent + count));
+  publish("sensors/slow", stated(absent - kHourMs), {"-r"});
+  publish("sensors/local", R"({"time":"2262-01-01T00:00:00","ts":"2199-01-01T00:00:00"})");
+  start(keys);
+  EXPECT_EQ(own_times(2), (std::vector{absent, absent + 1}));
+  start(keys);
+  EXPECT_EQ(own_times(8),
+            (std::vector<std::int64_t>{absent + 2, absent + 3, absent + 4, absent + 5, absent + 6, absent + 7, 0, 0}));
+  EXPECT_TRUE(ends_absence(absent));
+}
+
+TEST_F(WaitedTime, RetainedMessage_KeepsAnyInstantSince2020_ButALiveOneWithTheFlagDoesNot) {
+  for (const char* protocol : {"", kOldProtocol}) {
+    source_.reset();
+    start_broker();
+    const std::int64_t old = now_ms() - 1000 * kHourMs;
+    publish("sensors/a", stated(old), {"-r"});
+    publish("sensors/b", stated(1'500'000'000'000), {"-r"});
+    start(keys_ + protocol);
+    std::vector<std::int64_t> times = own_times(2);
+    std::ranges::sort(times);
+    EXPECT_EQ(times, (std::vector<std::int64_t>{0, old})) << protocol;
+    EXPECT_TRUE(ends_absence(old, {"-r"})) << protocol;
+  }
+}
+
+TEST_F(WaitedTime, PausedIntake_CountsAsAnAbsence) {
+  start_broker();
+  start(keys_);
+  ASSERT_TRUE(ends_absence(now_ms()));
+  source_->pause(true);
+  catch_up();
+  const std::int64_t paused = now_ms();
+  publish("sensors/a", stated(paused));
+  EXPECT_EQ(own_times(1), std::vector{paused});
+}
+
+TEST(WaitedTimes, InTheRepeatedHour_EachSubjectKeepsItsOrder) {
+  Findings findings;
+  std::shared_ptr<const SourceTime> time;
+  ASSERT_FALSE(ConfigTable::parse("time = 'field:t'\ntime_zone = 'Europe/Berlin'", findings,
+                                  [&](ConfigTable& in) { time = SourceTime::read(in); }));
+  WaitedTimes times(time, {});
+  const Nanoseconds change = 1'761'440'400s;  // 2025-10-26 01:00 UTC
+  const auto minutes_after_change = [&](const char* subject, const char* local, Nanoseconds since) {
+    Envelope message;
+    message.subject = subject;
+    const std::string payload = fmt::format(R"({{"t":"2025-10-26T{}:00"}})", local);
+    message.payload.assign(payload.begin(), payload.end());
+    message.origin.timestamp_ns = (change + 5h).count();
+    (void)times.mark(message, since, true);
+    EXPECT_TRUE(time->apply(message, "").ok());
+    return (Nanoseconds(message.reading.own_time_ns) - change) / 1min;
+  };
+  EXPECT_EQ(minutes_after_change("a", "02:40", change - 2h), -20);
+  EXPECT_EQ(minutes_after_change("b", "02:10", change - 2h), -50);
+  EXPECT_EQ(minutes_after_change("a", "02:10", change - 2h), 10);
+  EXPECT_EQ(minutes_after_change("a", "02:50", change - 2h), 50);
+  EXPECT_EQ(minutes_after_change("c", "02:10", change - 30min), 10);
 }
 
 TEST_F(Subscriber, Key_IsTheIdempotencyKeyWithItsTopic_OrElseGenerated) {

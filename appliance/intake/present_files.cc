@@ -1,0 +1,135 @@
+#include "appliance/intake/present_files.h"
+
+#include <algorithm>
+#include <deque>
+#include <utility>
+
+#include "appliance/intake/drop_directory.h"
+#include "appliance/intake/rows/csv_splitter.h"
+#include "forwarder/reading/source_time.h"
+#include "spool/fs/file_system.h"
+#include "spool/fs/file_times.h"
+
+namespace holdfast {
+namespace {
+
+// With these bounds, a trial takes well under a second on an SD card.
+constexpr std::size_t kMostListedNames = 2000, kMostTriedFiles = 8, kMostTriedLines = 100;
+constexpr std::size_t kTriedFileBytes = std::size_t{128} << 10;
+
+struct FileStart {
+  std::string path;  // printable
+  Bytes bytes;
+  bool is_whole;
+};
+
+std::vector<FileStart> read_file_starts(const PresentFiles& files) {
+  std::vector<FileStart> starts;
+  const auto fs = open_posix_file_system(files.directory);
+  if (!fs) return starts;
+  for (const std::string& path : std::span(files.paths).first(std::min(files.paths.size(), kMostTriedFiles))) {
+    const auto file = (*fs)->open(path, OpenMode::read);
+    Bytes bytes(kTriedFileBytes);
+    const Result<std::size_t> size = file ? (*file)->read_at(0, bytes) : file.error();
+    if (!size) continue;
+    bytes.resize(*size);
+    starts.push_back({printable_path(path), std::move(bytes), *size < kTriedFileBytes});
+  }
+  return starts;
+}
+
+// Nothing unless it has a header and a row.
+std::optional<CsvSplitter> open_without_times(CsvOptions csv, const FileStart& start) {
+  csv.time = {};
+  auto opened = CsvSplitter::open(csv, as_text(start.bytes), start.is_whole);
+  return opened ? *std::move(opened) : std::nullopt;
+}
+
+void note_trial_time(const ReadingFacts& facts, const FileStart& start, TimeTrial& trial) {
+  trial.has_instant = trial.has_instant || facts.has_own_time;
+  if (facts.lacks_time && facts.own_time_ns != 0 && trial.without_zone.empty()) trial.without_zone = start.path;
+}
+
+void note_trial_problem(const Error& error, const FileStart& start, TimeTrial& trial) {
+  if (trial.problem.empty()) trial.problem = start.path + ": " + error.text;
+}
+
+std::vector<Bytes> first_messages(const FileStart& start, bool splits_lines) {
+  if (!splits_lines) return start.is_whole ? std::vector{start.bytes} : std::vector<Bytes>();
+  std::vector<Bytes> payloads;
+  LineSplitter lines;
+  for (std::string_view rest = as_text(start.bytes); payloads.size() < kMostTriedLines;) {
+    const auto next = lines.next(rest, start.is_whole);
+    const std::optional<std::string_view> line = next ? *next : std::nullopt;
+    if (!line) break;
+    if (auto payload = lines.payload(*line)) payloads.push_back(*std::move(payload));
+  }
+  return payloads;
+}
+
+}  // namespace
+
+PresentFiles find_present_files(const std::string& directory, std::span<const std::string> exclude,
+                                const std::function<bool(const std::string&)>& takes) {
+  PresentFiles files{directory};
+  const auto fs = open_posix_file_system(directory);
+  if (!fs) return files;
+  std::vector<std::pair<std::int64_t, std::string>> found;
+  std::size_t names = 0;
+  for (std::deque<std::string> queue{""}; !queue.empty() && names < kMostListedNames; queue.pop_front()) {
+    const std::string parent = queue.front();
+    (void)(*fs)->list(parent, [&](std::string_view name, NameType type) {
+      const std::string path = (parent.empty() ? "" : parent + '/').append(name);
+      if (type == NameType::directory && enters_directory(path, exclude)) queue.push_back(path);
+      if (type == NameType::file && takes(path)) {
+        if (const auto stamp = times_of(**fs).stamp(path)) found.emplace_back(stamp->modified_ns, path);
+      }
+      return ++names < kMostListedNames;
+    });
+  }
+  std::ranges::sort(found, std::greater());
+  files.paths.reserve(found.size());
+  for (auto& [modified_ns, path] : found) files.paths.push_back(std::move(path));
+  return files;
+}
+
+std::vector<std::string> present_column_names(const PresentFiles& files) {
+  std::vector<std::string> names;
+  for (const FileStart& start : read_file_starts(files)) {
+    if (const std::optional<CsvSplitter> csv = open_without_times({}, start))
+      names.insert(names.end(), csv->layout().names.begin(), csv->layout().names.end());
+  }
+  return names;
+}
+
+TimeTrial try_row_times(const PresentFiles& files, const CsvOptions& csv) {
+  TimeTrial trial;
+  for (const FileStart& start : read_file_starts(files)) {
+    auto opened = CsvSplitter::open(csv, as_text(start.bytes), start.is_whole);
+    if (!opened && open_without_times(csv, start)) note_trial_problem(opened.error(), start, trial);
+    std::optional<CsvSplitter> rows = opened ? *std::move(opened) : std::nullopt;
+    if (!rows) continue;
+    std::string_view rest = as_text(start.bytes).substr(rows->layout().data_offset);
+    std::uint64_t line = rows->layout().data_line;
+    while (const std::optional<CsvRow> row = rows->next(rest, line, start.is_whole))
+      note_trial_time(row->time.facts, start, trial);
+  }
+  return trial;
+}
+
+TimeTrial try_message_times(const PresentFiles& files, const SourceTime& time, bool splits_lines) {
+  TimeTrial trial;
+  for (const FileStart& start : read_file_starts(files)) {
+    for (Bytes& payload : first_messages(start, splits_lines)) {
+      Envelope message;
+      message.payload = std::move(payload);
+      message.origin.timestamp_ns = system_clock().wall().since_1970.count();
+      const Result<void> read = time.apply(message, "");
+      if (!read && read.error().kind == ErrorKind::invalid) note_trial_problem(read.error(), start, trial);
+      note_trial_time(message.reading, start, trial);
+    }
+  }
+  return trial;
+}
+
+}  // namespace holdfast
