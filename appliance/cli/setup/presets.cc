@@ -135,7 +135,7 @@ std::span<const Preset> presets() {
        .source_keys = {},
        .token_parameter = nullptr,
        .clients_step = nullptr,
-       .target_comment = "Publishes each message as telemetry of one ThingsBoard device, with its time of receipt.",
+       .target_comment = "Publishes each message as telemetry of one ThingsBoard device, with its record's time.",
        .target_keys = {{R"(topic = "v1/devices/me/telemetry")", ""},
                        {R"(add_time = { field = "ts", format = "unix_ms", wrap = "values" })", ""},
                        {R"(properties = "key")", ""},

@@ -343,7 +343,7 @@ TEST_P(RefillGuide, WrongMappingAndLostRows_TakeOneCommandEach) {
   shell.init(
       fmt::format("box --site pump-7 --keep-delivered 30d --table readings --column temp:real=field:humidity "
                   "--column noon:{}=field:noon --column number=spool_sequence --column accepted=accepted_at "
-                  "--to {}://holdfast:secret@127.0.0.1:{}/upstream",
+                  "--time-zone UTC --to {}://holdfast:secret@127.0.0.1:{}/upstream",
                   is_postgres ? "timestamptz" : "datetime", is_postgres ? "postgres" : "mysql", database.port()));
   const std::string schema = run("holdfast target schema db");
   database.query(
@@ -362,7 +362,7 @@ TEST_P(RefillGuide, WrongMappingAndLostRows_TakeOneCommandEach) {
     EXPECT_EQ(database.query(others), before);
   };
 
-  run("sed -i 's/field:humidity/field:temp/; s/^#time_zone/time_zone/' " + config + " && holdfast reload");
+  run("sed -i 's/field:humidity/field:temp/; /^time_zone/s,UTC,Europe/Berlin,' " + config + " && holdfast reload");
   EXPECT_TRUE(exits_saying(shell.run("holdfast refill start -c box --target db --since 1d --replace"), 1,
                            "lacks UPDATE on table readings"));
   database.query(fmt::format("{}", fmt::join(document_lines(guide, "sql"), "\n")));
