@@ -55,7 +55,7 @@ void note_trial_problem(const Error& error, const FileStart& start, TimeTrial& t
 }
 
 std::vector<Bytes> first_messages(const FileStart& start, bool splits_lines) {
-  if (!splits_lines) return start.is_whole ? std::vector{start.bytes} : std::vector<Bytes>();
+  if (!splits_lines) return std::vector<Bytes>(start.is_whole ? 1 : 0, start.bytes);
   std::vector<Bytes> payloads;
   LineSplitter lines;
   for (std::string_view rest = as_text(start.bytes); payloads.size() < kMostTriedLines;) {

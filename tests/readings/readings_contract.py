@@ -32,8 +32,7 @@ def time_options(feed: Feed) -> list[str]:
     if timing.style.needs_format:
         pattern = WRONG_FORMAT if feed.mistake is Mistake.WRONG_FORMAT else str(timing.style.pattern)
         options += ["--time-format", pattern]
-    # Before the first file exists, `init` cannot know that a column has offsets.
-    if (timing.style.is_local or feed.has_rows) and feed.mistake is not Mistake.NO_ZONE:
+    if timing.style.is_local and feed.mistake is not Mistake.NO_ZONE:
         options += [ZONE_OPTION, WRONG_ZONE if feed.mistake is Mistake.WRONG_ZONE else timing.zone]
     return options
 
@@ -45,6 +44,8 @@ def logger_options(feed: Feed) -> list[str]:
 def corrected(configuration: str, feed: Feed) -> str:
     """The configuration without the feed's mistake."""
     assert feed.timing
+    if feed.mistake is Mistake.NO_ZONE and feed.has_rows:
+        return configuration.replace("\ncsv = {", f'\ncsv = {{ {ZONE_KEY} = "{feed.timing.zone}",', 1)
     if feed.mistake is Mistake.NO_ZONE:
         name = f'[[source]]\nname = "{feed.name}"\n'
         return configuration.replace(name, f'{name}{ZONE_KEY} = "{feed.timing.zone}"\n')

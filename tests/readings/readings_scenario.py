@@ -104,7 +104,7 @@ class Scenario:
         if plan.refill is not Refill.NONE or self.mistake is Mistake.WRONG_ZONE:
             init += ["--keep-delivered", "30d"]
         init += self.source_options(self.sources[0], has_target=not self.gateway)
-        if self.mistake is Mistake.NO_ZONE and plan.first.has_rows:
+        if self.mistake is Mistake.NO_ZONE and plan.first.timing and plan.first.timing.style.needs_format:
             init += self.expect_refusal(init, plan.first)
         self.device.run(*init)
         self.device.rename_first_source(plan.first.name)
@@ -119,10 +119,10 @@ class Scenario:
         self.note("set up")
 
     def expect_refusal(self, init: list[str], feed: Feed) -> list[str]:
-        """Without a terminal, `init` must name the option that a column of local times needs. Returns that option."""
+        """Without a terminal, `init` must name the option that a format without an offset needs. Returns that option."""
         outcome = self.device.run(*init, allow=[USAGE_ERROR])
         if outcome.status != USAGE_ERROR or contract.ZONE_OPTION not in outcome.errors:
-            raise OSError(f"init did not refuse a time column by naming {contract.ZONE_OPTION}")
+            raise OSError(f"init did not refuse a local format by naming {contract.ZONE_OPTION}")
         assert feed.timing
         self.mistake = None
         return [contract.ZONE_OPTION, feed.timing.zone]

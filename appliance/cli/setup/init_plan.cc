@@ -605,9 +605,9 @@ Result<void> check_nothing_exists(const std::string& typed, const InitPlan& plan
 }  // namespace
 
 bool PlannedColumn::holds_producer_time() const {
-  const std::string name = in_lower_case(type);
+  const std::string word = in_lower_case(type);
   const bool is_from_message = source.find_first_of(":{") != std::string::npos && source != "payload:text";
-  return is_from_message && (name.starts_with("timestamp") || name.starts_with("date"));
+  return is_from_message && (word.starts_with("timestamp") || word.starts_with("date"));
 }
 
 bool InitPlan::reads_instants() const {
