@@ -69,9 +69,10 @@ std::vector<Bytes> first_messages(const FileStart& start, bool splits_lines) {
 
 }  // namespace
 
-PresentFiles find_present_files(const std::string& directory, std::span<const std::string> exclude,
+PresentFiles find_present_files(const std::string& source, const std::string& directory,
+                                std::span<const std::string> exclude,
                                 const std::function<bool(const std::string&)>& takes) {
-  PresentFiles files{directory};
+  PresentFiles files{source, directory};
   const auto fs = open_posix_file_system(directory);
   if (!fs) return files;
   std::vector<std::pair<std::int64_t, std::string>> found;
@@ -122,6 +123,7 @@ TimeTrial try_message_times(const PresentFiles& files, const SourceTime& time, b
   for (const FileStart& start : read_file_starts(files)) {
     for (Bytes& payload : first_messages(start, splits_lines)) {
       Envelope message;
+      message.source = files.source;
       message.payload = std::move(payload);
       message.origin.timestamp_ns = system_clock().wall().since_1970.count();
       const Result<void> read = time.apply(message, "");

@@ -15,12 +15,14 @@ namespace holdfast {
 class SourceTime;
 
 struct PresentFiles {
+  std::string source;  // its name, for messages
   std::string directory;
   std::vector<std::string> paths{};  // relative to it; the most recently modified first
 };
 
 // `takes` gets each file's relative path. What cannot be listed is left out.
-PresentFiles find_present_files(const std::string& directory, std::span<const std::string> exclude,
+PresentFiles find_present_files(const std::string& source, const std::string& directory,
+                                std::span<const std::string> exclude,
                                 const std::function<bool(const std::string&)>& takes);
 
 // The names in the CSV headers.

@@ -107,7 +107,7 @@ void add_time_options(CLI::App& command, InitOptions& options) {
       ->type_name("FIELD");
   command.add_option("--time-format", options.time_format,
                      "The format of times, like '%d.%m.%Y %H:%M' (default:\nISO 8601 or a Unix time)");
-  command.add_option("--time-zone", options.time_zone, "The zone of times without an offset, like Europe/Berlin");
+  command.add_option("--time-zone", options.time_zone, "The zone of times without an offset, like\nEurope/Berlin");
 }
 
 CLI::Option* add_ignore_option(CLI::App& command, InitOptions& options) {

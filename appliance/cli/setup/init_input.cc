@@ -24,7 +24,7 @@ PresentFiles present_files_of(const InitPlan& plan) {
   if (plan.drop_directory.empty()) return {};
   const std::vector<std::string> include{"./" + plan.followed_name};
   const std::vector<std::string> exclude(plan.followed_name.empty() ? 0 : 1, kEverySubdirectory);
-  return find_present_files(plan.drop_directory, exclude, [&](const std::string& path) {
+  return find_present_files(plan.source_name(), plan.drop_directory, exclude, [&](const std::string& path) {
     return plan.followed_name.empty() ? !is_temporary_name(last_name(path)) : matches_any_pattern(include, path);
   });
 }

@@ -95,8 +95,9 @@ class DirectorySourceFactory final : public StatefulSourceFactory, public Imaged
   }
 
   TimeTrial try_times(const SourceTime& time) const override {
-    const PresentFiles files = find_present_files(
-        options_.directory, options_.exclude, [this](const std::string& path) { return takes_file(options_, path); });
+    const PresentFiles files =
+        find_present_files(options_.name, options_.directory, options_.exclude,
+                           [this](const std::string& path) { return takes_file(options_, path); });
     return options_.csv ? try_row_times(files, *options_.csv) : try_message_times(files, time, options_.split_lines);
   }
 
