@@ -96,14 +96,17 @@ const std::map<std::string, std::pair<std::string, std::string>> kTakes{
     {"csv", {"", "split = \"csv\""}},
     {"default_path", {"url = \"https://ingest.example/v1/events\"", "url = \"https://h{path}{query}\""}},
     {"rows_are_unique", {"", "follow = true\nsplit = \"lines\""}},
-    {"loggers", {"", "follow = true\nsplit = \"lines\""}},
+    {"time_format", {"", "time = \"field:t\""}},
+    {"time_optional", {"", "time = \"field:t\""}},
     {"url_file", {"url = \"https://ntfy.example/pumps\"", ""}},
     {"heartbeat_every", {"", "heartbeat_url = \"https://h\""}},
     {"kms_key", {"", "encryption = \"aws:kms\""}},
 };
 
 std::string with_what_it_takes(std::string text, const std::string& key) {
-  const auto takes = kTakes.find(key);
+  // A table's time_zone needs no other key.
+  const bool is_zone_of_source = key == "time_zone" && text.find("[[source]]") != std::string::npos;
+  const auto takes = kTakes.find(is_zone_of_source ? "time_format" : key);
   if (takes == kTakes.end()) return text;
   const auto& [without, with] = takes->second;
   if (!without.empty()) text.replace(text.find(without), without.size(), "");
