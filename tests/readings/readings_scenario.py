@@ -119,7 +119,7 @@ class Scenario:
         self.note("set up")
 
     def expect_refusal(self, init: list[str], feed: Feed) -> list[str]:
-        """Without a terminal, `init` must name the option that a format without an offset needs. Returns that option."""
+        """Without a terminal, `init` must name the option that a format without an offset needs. Returns it."""
         outcome = self.device.run(*init, allow=[USAGE_ERROR])
         if outcome.status != USAGE_ERROR or contract.ZONE_OPTION not in outcome.errors:
             raise OSError(f"init did not refuse a local format by naming {contract.ZONE_OPTION}")
