@@ -46,7 +46,7 @@ holdfast_unit(intake appliance/base appliance/base/http appliance/intake applian
 holdfast_unit(broker_sources appliance/intake/sources/mqtt appliance/intake/sources/mqtt/* appliance/intake/sources/nats
               appliance/intake/sources/gateway)
 holdfast_unit(listeners appliance/intake/sources/listener appliance/intake/sources/nats/listener)
-holdfast_unit(service SMALL appliance/service/config appliance/service/control appliance/service)
+holdfast_unit(service SMALL appliance/service/config appliance/service/control appliance/service/screen appliance/service)
 holdfast_unit(file_transfer SMALL appliance/service/carry appliance/intake/sources/directory
               appliance/intake/sources/directory/*)
 holdfast_unit(views SMALL appliance/cli/demo appliance/service/status appliance/service/web)

@@ -1,11 +1,10 @@
-// The path and query of the HTTP request that produced a record, and the warning for a target that loses the query.
+// The path and query of the HTTP request that produced a record.
 // They are a producer's text, and a NATS producer can put anything there.
 #pragma once
 
 #include <string>
 #include <string_view>
 
-#include "forwarder/retention.h"
 #include "spool/record/envelope.h"
 
 namespace holdfast {
@@ -19,11 +18,18 @@ bool payload_is_query(const Envelope& envelope);
 // For a payload that came from a request's body. Adds a header if payload_is_query() would otherwise be true.
 void mark_payload_as_body(Envelope& envelope);
 
-// The code of the finding below, and of its alert.
-inline constexpr const char* kQueryDropped = "query_dropped";
+// Whether InfluxDB 1, 2 or 3 takes points at this path.
+bool is_influx_write_path(std::string_view path);
+// Whether that is evident from the URL, which may end in {query}. Other servers have a path "/write" too.
+bool is_influx_write_url(std::string_view url);
 
-// For a target that sends neither the record's headers nor its query. If that loses a query, adds a finding that stays
-// for as long as the target does. `remedy` is a string literal.
-void note_dropped_query(RetentionCheck& retention, const Envelope& envelope, const char* remedy);
+// Whether the name of a header or a parameter, in lower case, has a part such as "token" or "key".
+bool mentions_credential(std::string_view name);
+
+// The parameters that belong to the reading, still encoded (O2 in forwarder/reading/RULES.md). Credentials, InfluxDB's
+// write parameters and a query that is the payload do not.
+std::string reading_query(const Envelope& envelope);
+// Leaves only the other parameters.
+void remove_reading_query(Envelope& envelope);
 
 }  // namespace holdfast

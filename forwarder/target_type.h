@@ -37,6 +37,7 @@ struct SourceTraits {
   bool relays = false;                       // it takes requests for any path of an HTTP API
   std::shared_ptr<const SourceTime> time{};  // null unless its messages state their own time
   bool names_files = false;                  // it reads a directory that may have several loggers
+  bool ignores_query = false;                // its requests' queries are unwanted
 
   bool is_from_hub() const { return !gateway_target.empty(); }
   bool omits_payload() const { return !payload_omitted_by.empty(); }
@@ -125,6 +126,9 @@ class TargetFactory {
   virtual std::vector<std::string_view> rejectable_codes() const { return {}; }
   // False if a rejection may mean that the upstream refuses everything for a while (D5).
   virtual bool judges_each_record() const { return bundle_settings() == nullptr; }
+  // Null if the target carries the record's reading_query(), which is not empty. Otherwise what would make it do so, as
+  // a clause.
+  virtual const char* query_advice(const Envelope& /*envelope*/) const { return nullptr; }
   // Whether it repeats a producer's HTTP requests.
   virtual bool relays() const { return false; }
   // False if it writes locally, so that uplinks do not apply.

@@ -148,6 +148,23 @@ add_to_tier(extended test_runner NEEDS ${test_groups})
 
 add_subdirectory(clock_sim)
 add_subdirectory(delivery_sim)
+# Adds the program TEST_mutant_NAME. The caller's mutants/NAME.patch changes one file, whose functions then replace
+# those of the product's library.
+find_program(PATCH patch REQUIRED)
+function(add_mutant_program test name)
+  set(patch ${CMAKE_CURRENT_SOURCE_DIR}/mutants/${name}.patch)
+  file(STRINGS ${patch} target REGEX "^--- a/")
+  string(REPLACE "--- a/" "${CMAKE_SOURCE_DIR}/" source ${target})
+  add_custom_command(OUTPUT ${name}.cc DEPENDS ${patch} ${source}
+                     COMMAND ${PATCH} --quiet --fuzz=0 -o ${name}.cc ${source} ${patch})
+  set(mutant ${test}_mutant_${name})
+  add_executable(${mutant} EXCLUDE_FROM_ALL ${CMAKE_CURRENT_BINARY_DIR}/${name}.cc
+                 ${CMAKE_SOURCE_DIR}/appliance/cli/main.cc)
+  target_link_libraries(${mutant} PRIVATE holdfast_appliance fmt::fmt)
+  target_link_options(${mutant} PRIVATE LINKER:--allow-multiple-definition)
+  holdfast_link_optimized_strings(${mutant})
+endfunction()
+
 add_subdirectory(field)
 add_subdirectory(readings)
 add_subdirectory(integration/notify)

@@ -89,7 +89,6 @@ inline constexpr auto kAlertTypes = std::to_array<AlertType>({
     {AlertGroup::target, "duplicate_unexpected", "a target discarded new records as duplicates", DataEffect::loss,
      std::chrono::hours(24)},
     {AlertGroup::target, "lane_on_hold", "a target holds some of its subjects"},
-    {AlertGroup::target, "query_dropped", "records are delivered without their query", DataEffect::risk},
     {AlertGroup::target, "record_exceeds_budget", "a record is larger than its budget"},
     {AlertGroup::target, "record_not_carried", "a stick cannot deliver a large record"},
     {AlertGroup::target, "records_unreadable", "it cannot read some queued records", DataEffect::risk},

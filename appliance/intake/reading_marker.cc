@@ -21,7 +21,11 @@ void ReadingMarker::mark(const ReadingRules& rules, std::string_view site, Incom
   } else if (rules.time != nullptr) {
     (void)rules.time->apply(envelope, site);  // a failure is reported when the record is due
   }
-  if (facts.has_own_time || facts.lacks_time) place_own_time(message);
+  if (facts.has_own_time || facts.lacks_time) {
+    place_own_time(message);
+  } else if (may_be_influx_point(as_text(envelope.payload)) && find_header(envelope, kLineHeader)) {
+    place_line(envelope);
+  }
   if (!facts.has_own_time && facts.own_time_ns == 0) facts.shift_ms = shift_in_burst(envelope.origin.timestamp_ns);
 }
 
@@ -30,17 +34,25 @@ void ReadingMarker::place_own_time(Incoming& message) {
   const std::hash<std::string_view> hash;
   Envelope& envelope = message.envelope;
   ReadingFacts& facts = envelope.reading;
-  DistinctTimes::Reading reading{hash(envelope.subject), facts.lacks_time ? facts.own_time_ns : timestamp_of(envelope),
-                                 envelope.payload};
-  reading.number = envelope.origin.sequence;
-  if (facts.names_file) reading.series += 3 * hash(find_header(envelope, kPathHeader).value_or(""));
-  if (find_header(envelope, kLineHeader)) {
-    // A row's id begins with that of its file.
-    const std::string_view id = find_header(envelope, kIdempotencyKeyHeader).value_or("");
-    reading.file = hash(id.substr(0, id.find('-'))) | 1U;
-    reading.earlier_rows = message.earlier_rows;
-  }
+  std::uint64_t series = hash(envelope.subject);
+  if (facts.names_file) series += 3 * hash(find_header(envelope, kPathHeader).value_or(""));
+  auto reading =
+      DistinctTimes::reading_of(envelope, series, facts.lacks_time ? facts.own_time_ns : timestamp_of(envelope));
+  reading.earlier_rows = message.earlier_rows;
   own_times_.place(reading, facts);
+}
+
+// P5. The count continues through all files, because several can have one time. It starts at the first line's sequence,
+// which differs for each file, and lies beyond the numbers of an earlier run that began with this file.
+void ReadingMarker::place_line(Envelope& envelope) {
+  const std::string_view line = as_text(envelope.payload);
+  if (!lacks_influx_time(line)) return;
+  const std::pair file(DistinctTimes::reading_of(envelope, 0, 0).file, envelope.origin.timestamp_ns);
+  if (std::exchange(file_of_rows_, file) != file) rows_ = {};
+  if (next_row_ == 0) next_row_ = 1 + static_cast<std::int64_t>(envelope.origin.sequence % (kMillisecondInNs / 2));
+  const std::int64_t row = rows_.time_of(line, next_row_);
+  if (row == next_row_) next_row_ = 1 + (next_row_ % (kMillisecondInNs - 1));
+  envelope.reading.step = static_cast<std::uint64_t>(row);
 }
 
 // Each message gets the first millisecond that no earlier one has.

@@ -5,8 +5,10 @@
 #include <cstdint>
 #include <memory>
 #include <string_view>
+#include <utility>
 
 #include "appliance/intake/source.h"
+#include "forwarder/encoding/influx_lines.h"
 #include "forwarder/reading/distinct_times.h"
 
 namespace holdfast {
@@ -25,10 +27,15 @@ class ReadingMarker {
 
  private:
   void place_own_time(Incoming& message);
+  void place_line(Envelope& envelope);
   std::uint64_t shift_in_burst(std::int64_t timestamp_ns);
 
   DistinctTimes own_times_;
   std::int64_t burst_began_ms_ = 0, last_taken_ms_ = -1;
+  // For lines of line protocol without a time.
+  SharedPointTime rows_;
+  std::pair<std::uint64_t, std::int64_t> file_of_rows_;  // and its time
+  std::int64_t next_row_ = 0;
 };
 
 }  // namespace holdfast

@@ -6,6 +6,7 @@
 
 #include "appliance/base/progress.h"
 #include "appliance/service/config/route_reach.h"
+#include "appliance/service/screen/query_screen.h"
 #include "appliance/service/status/device_report.h"
 #include "forwarder/clients/pieces/piece_filter.h"
 #include "forwarder/partial_report.h"
@@ -104,7 +105,12 @@ ForwarderOptions forwarder_options(const Config& config, const Custody& custody,
       return ends_large_file(record) && source_takes_over_join(sources, spool, record.id(), outcome);
     };
   }
-  forwarder.screen = std::bind_front(&PresentTimes::apply, PresentTimes(config.sources, config.appliance.site));
+  forwarder.screen = [times = PresentTimes(config.sources, config.appliance.site), queries = QueryScreen(config),
+                      is_required = target.required](DueRecord& record) {
+    queries.remove_unwanted(record);
+    const std::optional<Outcome> outcome = times.apply(record);
+    return outcome || !is_required ? outcome : queries.hold(record.envelope);
+  };
   forwarder.times = custody.times;
   forwarder.clock_wait = config.appliance.clock_wait;
   if (const SourceConfig* hub = find_hub_source(config)) forwarder.downlink = hub->factory->downlink();

@@ -18,11 +18,9 @@ class PointEncoder {
 
   // Whether the payload, which is the envelope's own or its decoded form, is for append(). Line protocol is not.
   virtual bool takes(const Envelope& envelope, ByteView payload) const = 0;
-  // Appends the point with its time in nanoseconds and a line feed, or else returns a rejection and appends nothing.
-  // `payload` is the record's own or its decoded form. The same record always gives the same bytes.
+  // Appends the point with its time in nanoseconds and a line feed, or else appends nothing and returns a
+  // rejection or a hold. `payload` is the record's own or its decoded form. A retry gives the same bytes.
   virtual std::optional<Outcome> append(const Delivery& delivery, ByteView payload, Bytes& out) const = 0;
-  // Whether the time comes from the message.
-  virtual bool reads_time() const = 0;
 };
 
 // Reads the target's table `point`, which may be missing. Null in a program without the feature.

@@ -10,7 +10,6 @@
 #include "forwarder/delivery/waiting_report.h"
 #include "forwarder/net/fast_link.h"
 #include "spool/fs/state_file.h"
-#include "forwarder/producer_request.h"
 
 namespace holdfast {
 namespace {
@@ -681,13 +680,6 @@ ForwarderStatus Forwarder::status() const {
   status.sends_reports = options_.heartbeat.has_value();
   status.may_report_soon = contacts_.may_report_soon();
   status.retention = target_.retention().findings();
-  // A new target finds the others by asking its server, but this one only with the next such record.
-  const auto is_of_query = [](const RetentionFinding& one) { return std::string_view(one.code) == kQueryDropped; };
-  for (const RetentionFinding& earlier : options_.before_reload.retention) {
-    if (is_of_query(earlier) && std::ranges::none_of(status.retention, is_of_query))
-      status.retention.insert(std::ranges::upper_bound(status.retention, earlier.risk, {}, &RetentionFinding::risk),
-                              earlier);
-  }
   return status;
 }
 

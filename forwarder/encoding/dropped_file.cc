@@ -86,8 +86,7 @@ std::optional<DroppedFile> dropped_file_of(const Envelope& envelope, std::string
   // Equal lines of one file have the same path and time, so only their keys tell them apart.
   const bool needs_tag = find_header(envelope, kLineHeader) || name.size() + suffix.size() > kLongestFileName;
   file.name = needs_tag ? file.second_name : name + std::string(suffix);
-  file.modified_ns =
-      parse_time(find_header(envelope, kModifiedHeader).value_or("")).value_or(envelope.origin.timestamp_ns);
+  file.modified_ns = parse_time(find_header(envelope, kModifiedHeader).value_or("")).value_or(timestamp_of(envelope));
   return file;
 }
 

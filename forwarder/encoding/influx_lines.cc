@@ -6,6 +6,7 @@
 #include <utility>
 #include <vector>
 
+#include "crypto/text.h"
 #include "spool/base/ascii.h"
 #include "spool/base/clock.h"
 
@@ -16,6 +17,7 @@ struct InfluxLine {
   std::size_t size = 0;         // with its line feed
   std::size_t content_end = 0;  // before the trailing blanks
   std::size_t fields_begin = 0;
+  std::size_t time_begin = 0;  // 0 if it has none
   bool lacks_time = false;
 };
 
@@ -33,7 +35,11 @@ InfluxLine scan_influx_line(std::string_view text) {
       continue;
     }
     if (sections == 0 && c == '#') return {std::min(text.find('\n'), text.size() - 1) + 1};
-    if (std::exchange(is_between, false) && ++sections == 2) line.fields_begin = at;
+    if (is_between) {
+      is_between = false;
+      if (++sections == 2) line.fields_begin = at;
+      if (sections == 3) line.time_begin = at;
+    }
     if (c == '"') is_in_string = !is_in_string && sections == 2 && follows_equals;
     follows_equals = c == '=';
     ends_in_escape = c == '\\' && (at + 1 == text.size() || text[at + 1] == '\n');
@@ -48,7 +54,7 @@ InfluxLine scan_influx_line(std::string_view text) {
 // Empty unless the line is a point without a time. The order of tags does not matter. A comma or equals sign that is
 // quoted or escaped can make different fields look equal, but never the reverse.
 std::vector<std::size_t> influx_field_hashes(std::string_view text) {
-  if (text.starts_with('{') || text.find('=') == std::string_view::npos) return {};
+  if (!may_be_influx_point(text)) return {};
   const InfluxLine line = scan_influx_line(text);
   std::string_view fields = text.substr(line.fields_begin);
   if (!line.lacks_time || fields.find('=') == std::string_view::npos) return {};
@@ -62,6 +68,13 @@ std::vector<std::size_t> influx_field_hashes(std::string_view text) {
     hashes.push_back((3 * series) + hash(take_until(field, "=")));
   }
   return hashes;
+}
+
+// A time that is out of range stays so.
+std::optional<std::int64_t> scaled_influx_time(std::string_view text, std::int64_t unit) {
+  const std::optional<std::int64_t> time = parse_decimal<std::int64_t>(text);
+  if (!time) return std::nullopt;
+  return *time > INT64_MAX / unit || *time < INT64_MIN / unit ? INT64_MAX : *time * unit;
 }
 
 }  // namespace
@@ -82,7 +95,7 @@ std::int64_t SharedPointTime::time_of(std::string_view line, std::int64_t own_ns
   return shared_ns_;
 }
 
-std::string influx_time(std::string_view url, std::int64_t ns_since_1970) {
+std::optional<std::int64_t> influx_precision(std::string_view query) {
   using namespace std::chrono_literals;
   using Unit = std::pair<std::string_view, Nanoseconds>;
   // Of versions 1, 2 and 3.
@@ -95,18 +108,22 @@ std::string influx_time(std::string_view url, std::int64_t ns_since_1970) {
                                                       {"second", 1s},
                                                       {"m", 1min},
                                                       {"h", 1h}});
-  take_until(url, "?");
-  while (!url.empty()) {
-    std::string_view value = take_until(url, "&");
+  while (!query.empty()) {
+    std::string_view value = take_until(query, "&");
     if (take_until(value, "=") != "precision") continue;
     const auto* const unit = std::ranges::find(kUnits, value, &Unit::first);
-    return std::to_string(unit == kUnits.end() ? ns_since_1970 : ns_since_1970 / unit->second.count());
+    return unit == kUnits.end() ? 1 : unit->second.count();
   }
-  return std::to_string(ns_since_1970);
+  return std::nullopt;
 }
 
-bool is_influx_write_path(std::string_view path) {
-  return path.ends_with("/write") || path.ends_with("/write_lp");
+bool lacks_influx_time(std::string_view lines) {
+  while (!lines.empty()) {
+    const InfluxLine line = scan_influx_line(lines);
+    if (line.lacks_time) return true;
+    lines.remove_prefix(line.size);
+  }
+  return false;
 }
 
 std::size_t influx_point_size(std::string_view lines) {
@@ -124,23 +141,36 @@ std::string without_influx_precision(std::string_view url) {
   return kept;
 }
 
-bool append_with_influx_times(std::string_view lines, std::string_view time, Bytes& out) {
-  bool has_added = false;
+bool append_with_influx_times(std::string_view lines, const InfluxTimes& times, Bytes& out) {
+  // The records of a burst are a nanosecond apart, so a record's rows need a wider step.
+  constexpr std::int64_t kBetweenRows = 1009;
+  const std::size_t whole_size = lines.size();
+  bool has_changed = false;
   ByteWriter writer(out);
-  while (!lines.empty()) {
+  SharedPointTime rows;
+  for (std::int64_t next_row = times.added; !lines.empty();) {
     const InfluxLine line = scan_influx_line(lines);
+    const std::string_view content = lines.substr(0, line.content_end);
+    std::optional<std::int64_t> time;
     if (line.lacks_time) {
-      writer.raw(as_bytes(lines.substr(0, line.content_end)));
+      const bool may_overwrite = times.keeps_apart && line.size < whole_size;
+      time = may_overwrite ? rows.time_of(content, next_row) : next_row;
+      if (may_overwrite && time == next_row) next_row += kBetweenRows;
+    } else if (times.own_unit != 1 && line.time_begin != 0) {
+      time = scaled_influx_time(content.substr(line.time_begin), times.own_unit);
+    }
+    if (time) {
+      writer.raw(as_bytes(line.lacks_time ? content : content.substr(0, line.time_begin - 1)));
       out.push_back(' ');
-      writer.raw(as_bytes(time));
+      writer.raw(as_bytes(std::to_string(*time)));
       if (lines[line.size - 1] == '\n') out.push_back('\n');
-      has_added = true;
+      has_changed = true;
     } else {
       writer.raw(as_bytes(lines.substr(0, line.size)));
     }
     lines.remove_prefix(line.size);
   }
-  return has_added;
+  return has_changed;
 }
 
 }  // namespace holdfast

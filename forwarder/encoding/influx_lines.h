@@ -3,6 +3,7 @@
 #pragma once
 
 #include <cstdint>
+#include <optional>
 #include <string>
 #include <string_view>
 #include <unordered_set>
@@ -11,11 +12,15 @@
 
 namespace holdfast {
 
-// The time in the unit that the URL's parameter `precision` names, or else in nanoseconds.
-std::string influx_time(std::string_view url, std::int64_t ns_since_1970);
+// The nanoseconds in the unit that the query's parameter `precision` names. Nothing if it has none.
+std::optional<std::int64_t> influx_precision(std::string_view query);
 
-// Whether InfluxDB 1, 2 or 3 takes points at this path.
-bool is_influx_write_path(std::string_view path);
+// A quick test that rules out JSON objects, numbers and words.
+inline bool may_be_influx_point(std::string_view text) {
+  return !text.starts_with('{') && text.find('=') != std::string_view::npos;
+}
+// Whether one of the points has no time.
+bool lacks_influx_time(std::string_view lines);
 
 // The size of the first point of `lines`, without its line ending. A field's string may contain line feeds.
 std::size_t influx_point_size(std::string_view lines);
@@ -23,8 +28,14 @@ std::size_t influx_point_size(std::string_view lines);
 // The URL for points whose times are in nanoseconds.
 std::string without_influx_precision(std::string_view url);
 
-// Appends `lines` to `out`, with `time` after each point that has none. Returns whether there was such a point.
-bool append_with_influx_times(std::string_view lines, std::string_view time, Bytes& out);
+struct InfluxTimes {
+  std::int64_t added = 0;     // to the first point that has none, and to those that share its row
+  bool keeps_apart = false;   // a point that would overwrite a field begins a later row; `added` is in nanoseconds
+  std::int64_t own_unit = 1;  // by which the points' own times are multiplied
+};
+
+// Appends `lines` to `out`, with a time after each point. Returns whether that has changed them.
+bool append_with_influx_times(std::string_view lines, const InfluxTimes& times, Bytes& out);
 
 // Chooses the times of one request's lines, which have become separate records. A server gives all the points of a
 // request one time, so that "m a=1" and "m b=2" form one row.

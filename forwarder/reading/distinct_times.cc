@@ -5,6 +5,8 @@
 #include <string_view>
 
 #include "crypto/digest.h"
+#include "forwarder/encoding/dropped_file.h"
+#include "spool/record/identity.h"
 
 namespace holdfast {
 namespace {
@@ -59,6 +61,26 @@ std::uint64_t DistinctTimes::take(RecentMap<Owner>& places, std::uint64_t first,
   if (const auto [again, is_known] = places.find_or_add(first + least); is_known && again.file == owner.file)
     again.furthest = std::max(again.furthest, distance);
   return least + distance;
+}
+
+DistinctTimes::Reading DistinctTimes::reading_of(const Envelope& envelope, std::uint64_t series, std::int64_t time_ns) {
+  Reading reading{
+      .series = series, .time_ns = time_ns, .payload = envelope.payload, .number = envelope.origin.sequence};
+  if (find_header(envelope, kLineHeader)) {
+    // A row's id begins with that of its file.
+    const std::string_view id = find_header(envelope, kIdempotencyKeyHeader).value_or("");
+    reading.file = std::hash<std::string_view>()(id.substr(0, id.find('-'))) | 1U;
+  }
+  return reading;
+}
+
+void DistinctTimes::place_once(std::uint64_t record, const Reading& reading, ReadingFacts& facts) {
+  const auto [step, is_known] = steps_.find_or_add(record);
+  if (!is_known) {
+    place(reading, facts);
+    step = facts.step;
+  }
+  facts.step = step;
 }
 
 void DistinctTimes::place(const Reading& reading, ReadingFacts& facts) {

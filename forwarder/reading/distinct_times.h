@@ -7,7 +7,7 @@
 #include <utility>
 
 #include "crypto/bytes.h"
-#include "spool/record/reading_facts.h"
+#include "spool/record/envelope.h"
 
 namespace holdfast {
 
@@ -27,8 +27,13 @@ class DistinctTimes {
     std::uint64_t earlier_rows = 0;  // with this time, directly before it in its file
   };
 
+  // Lacks only `earlier_rows`.
+  static Reading reading_of(const Envelope& envelope, std::uint64_t series, std::int64_t time_ns);
+
   // Sets `step` and `shift_ms`, and needs `is_exact`.
   void place(const Reading& reading, ReadingFacts& facts);
+  // For a record that may come again after others. `record` is a hash that identifies it. Sets only `step`.
+  void place_once(std::uint64_t record, const Reading& reading, ReadingFacts& facts);
 
  private:
   // Forgets the older half of its entries when it is full.
@@ -58,6 +63,7 @@ class DistinctTimes {
 
   RecentMap<Owner> points_, milliseconds_;
   RecentMap<Previous> previous_;
+  RecentMap<std::uint64_t> steps_;  // by record
 };
 
 }  // namespace holdfast

@@ -14,7 +14,7 @@ namespace holdfast {
 namespace {
 
 constexpr std::size_t kNanosecondDigits = 9, kMillisecondDigits = 3, kDigitsOfUnixSeconds = 10;
-constexpr std::int64_t kStartOf1971 = 31'536'000, kSecondsOfADay = 86'400;
+constexpr std::int64_t kSecondsOfADay = 86'400;
 constexpr std::string_view kDecimalDigits = "0123456789";
 
 Error bad_own_time(std::string why) {
@@ -44,11 +44,12 @@ bool may_be_calendar_digits(std::string_view digits) {
   return (has(0, "1970", "2099") && has_month_to_hour(4)) || (has(0, "20", "99") && has_month_to_hour(2));
 }
 
-Result<OwnTime> read_unix_time(std::string_view whole, std::string_view fraction, std::size_t fraction_digits) {
+Result<OwnTime> read_unix_time(const TimeSyntax& syntax, std::string_view whole, std::string_view fraction,
+                               std::size_t fraction_digits) {
   const std::string digits = std::string(kNanosecondDigits, '0').append(whole).append(fraction);
   const std::size_t point = kNanosecondDigits + whole.size() - fraction_digits;
   const std::int64_t seconds = parse_decimal<std::int64_t>(digits.substr(0, point)).value_or(INT64_MAX);
-  if (seconds < kStartOf1971) return OwnTime{OwnTime::Type::implausible};
+  if (seconds < syntax.first_second) return OwnTime{OwnTime::Type::implausible};
   return own_time_at(seconds, seconds, std::string_view(digits).substr(point));
 }
 
@@ -59,14 +60,15 @@ std::string_view fraction_as_written(std::string_view text, std::string_view fra
   return rest.substr(0, rest.find_first_not_of(kDecimalDigits));
 }
 
-Result<OwnTime> read_written_time(const std::optional<LocalZone>& zone, std::string_view text) {
+Result<OwnTime> read_written_time(const TimeSyntax& syntax, std::string_view text) {
+  const std::optional<LocalZone>& zone = syntax.zone;
   const WrittenTime written = parse_written_time(text).value_or(WrittenTime());
   const WrittenTimeOfDay time = written.time.value_or(WrittenTimeOfDay());
   if (!written.date || written.before_christ || time.seconds > std::chrono::days(1))
     return bad_own_time("is no date and time in a known form; set `time_format`");
   const std::chrono::seconds local = written.date->time_since_epoch() + time.seconds;
   // Before the zone applies, because such a time needs none.
-  if (local.count() < kStartOf1971)
+  if (local.count() < syntax.first_second)
     return OwnTime{local.count() >= -kSecondsOfADay ? OwnTime::Type::no_clock : OwnTime::Type::implausible};
   if (!written.offset && !written.zone.empty())
     return bad_own_time("names a zone without a fixed offset; write that name into `time_format`, and set `time_zone`");
@@ -89,13 +91,13 @@ Result<OwnTime> read_number_without_unit(const TimeSyntax& syntax, std::string_v
   constexpr std::size_t kDigitsOfMilliseconds = kDigitsOfUnixSeconds + kMillisecondDigits;
   const std::size_t excess = whole.size() - std::min(whole.size(), kDigitsOfUnixSeconds);
   if (whole.size() >= kDigitsOfUnixSeconds && excess <= kNanosecondDigits && excess % kMillisecondDigits == 0) {
-    auto time = read_unix_time(whole, fraction, excess);
+    auto time = read_unix_time(syntax, whole, fraction, excess);
     if (!time.ok() || whole.size() > kDigitsOfMilliseconds || !may_be_calendar_digits(whole) ||
         std::abs((time->first_ns / std::nano::den) - (near_ns / std::nano::den)) <= kLongestUnixStep)
       return time;
     return bad_own_time("may be a date or a Unix time; set `time_format` or `time_unit`");
   }
-  if (auto date = read_written_time(syntax.zone, text); date.ok()) return date;
+  if (auto date = read_written_time(syntax, text); date.ok()) return date;
   // It lies in 1970 whatever its unit is.
   if (parse_decimal<std::int64_t>(whole).value_or(INT64_MAX) < kStartOf1971) return OwnTime{OwnTime::Type::implausible};
   return bad_own_time("is a number whose unit is not evident; set `time_unit` or `time_format`");
@@ -134,14 +136,14 @@ Result<OwnTime> read_own_time(const TimeSyntax& syntax, std::string_view text, s
   if (syntax.format) {
     const std::optional<std::string> written = syntax.format->read(text);
     if (!written) return bad_own_time("does not match `time_format`; correct that key");
-    return read_written_time(syntax.zone, *written);
+    return read_written_time(syntax, *written);
   }
   const std::string_view whole = text.substr(0, text.find_first_of(".,"));
   const std::string_view fraction = text.substr(std::min(text.size(), whole.size() + 1));
   const bool is_number = !whole.empty() && whole.find_first_not_of(kDecimalDigits) == std::string_view::npos &&
                          fraction.find_first_not_of(kDecimalDigits) == std::string_view::npos;
-  if (!is_number) return read_written_time(syntax.zone, text);
-  if (syntax.fraction_digits) return read_unix_time(whole, fraction, *syntax.fraction_digits);
+  if (!is_number) return read_written_time(syntax, text);
+  if (syntax.fraction_digits) return read_unix_time(syntax, whole, fraction, *syntax.fraction_digits);
   return read_number_without_unit(syntax, text, whole, fraction, near_ns);
 }
 

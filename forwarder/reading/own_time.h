@@ -15,12 +15,14 @@ namespace holdfast {
 class ConfigTable;
 
 inline constexpr std::int64_t kLastOwnSecond = 9'214'646'399;  // the end of 2261
+inline constexpr std::int64_t kStartOf1971 = 31'536'000;
 
 struct TimeSyntax {
   // Of a second, in a Unix time. Without it, the unit must be evident from the number of digits.
   std::optional<std::size_t> fraction_digits{};
   std::optional<TimeFormat> format{};
-  std::optional<LocalZone> zone{};  // of text without an offset
+  std::optional<LocalZone> zone{};           // of text without an offset
+  std::int64_t first_second = kStartOf1971;  // an earlier time means that the sender has no clock
 };
 
 // Reads the keys `time_format`, `time_unit` and `time_zone`, which all require the key `time`.

@@ -9,11 +9,6 @@
 namespace holdfast {
 namespace {
 
-// A refill's copy has a provenance too, but came from no stream.
-bool is_of_own_source(const DueRecord& record) {
-  return !record.from_other_device() || (record.refill != 0 && record.envelope.provenance->via.stream.empty());
-}
-
 // A followed row has its own time in this header, in place of its file's.
 void replace_row_time(Envelope& envelope, std::int64_t former_ns) {
   for (Header& header : envelope.headers) {
@@ -33,6 +28,11 @@ void judge_waited_time(Envelope& envelope) {
 }
 
 }  // namespace
+
+// A refill's copy has a provenance too, but came from no stream.
+bool is_of_own_source(const DueRecord& record) {
+  return !record.from_other_device() || (record.refill != 0 && record.envelope.provenance->via.stream.empty());
+}
 
 Outcome hold_for_time_zone(std::string detail) {
   Outcome hold = with_detail(hold_lane("no_time_zone"), std::move(detail));

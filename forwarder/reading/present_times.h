@@ -33,6 +33,9 @@ class PresentTimes {
   std::string site_;
 };
 
+// Whether the envelope's `source` is one of this appliance's.
+bool is_of_own_source(const DueRecord& record);
+
 // The outcome of a record whose local time cannot be used before a key `time_zone` is set. `detail` names that key.
 Outcome hold_for_time_zone(std::string detail);
 

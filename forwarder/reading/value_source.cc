@@ -5,8 +5,11 @@
 #include <utility>
 
 #include "crypto/text.h"
+#include "forwarder/encoding/hex_escape.h"
 #include "forwarder/encoding/topic_subject.h"
 #include "forwarder/encoding/utc_time.h"
+#include "forwarder/producer_request.h"
+#include "forwarder/reading/origin.h"
 #include "forwarder/settings/suggest.h"
 #include "spool/base/ascii.h"
 
@@ -21,6 +24,7 @@ constexpr auto kNamedSources = std::to_array<std::pair<std::string_view, ColumnS
     {"site", ColumnSource::site},
     {"source", ColumnSource::source},
     {"file", ColumnSource::file},
+    {"query", ColumnSource::query},
     {"stream", ColumnSource::stream},
     {"stream_sequence", ColumnSource::stream_sequence},
     {"timestamp", ColumnSource::timestamp},
@@ -35,7 +39,7 @@ constexpr auto kNamedSources = std::to_array<std::pair<std::string_view, ColumnS
 
 constexpr const char* kUnknownSource =
     R"(must be "payload", "payload:text", "field:PATH", "header:NAME", "key", "subject", "site", "source", "file", )"
-    R"("stream", "stream_sequence", "timestamp", "timestamp_ns", "spool_sequence", "accepted_at", "clock", )"
+    R"("query", "stream", "stream_sequence", "timestamp", "timestamp_ns", "spool_sequence", "accepted_at", "clock", )"
     R"("priority", "item", "item:PATH", "item_key" or a subject token like "{2}")";
 
 bool is_printable_source(std::string_view text) {
@@ -145,7 +149,11 @@ std::optional<std::string_view> ValueSource::text(const Reading& reading, std::s
     case ColumnSource::source:
       return envelope.source;
     case ColumnSource::file:
-      return std::nullopt;
+      buffer = file_of(envelope).value_or("");
+      return buffer.empty() ? std::nullopt : std::optional<std::string_view>(buffer);
+    case ColumnSource::query:
+      buffer = hex_escaped(reading_query(envelope), '%', [](char c, std::size_t) { return c > ' ' && c <= '~'; });
+      return buffer.empty() ? std::nullopt : std::optional<std::string_view>(buffer);
     case ColumnSource::stream:
       if (envelope.origin.stream.empty()) return std::nullopt;
       return envelope.origin.stream;

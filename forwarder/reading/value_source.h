@@ -22,6 +22,7 @@ enum class ColumnSource : std::uint8_t {
   site,
   source,  // the name of the source
   file,    // the logger's file that a row or message came from
+  query,   // reading_query() of the request
   stream,
   stream_sequence,
   timestamp,     // the stream's own, or else the time of receipt, in UTC

@@ -36,6 +36,15 @@ bool load_named_zone(const std::string& name, cctz::time_zone& zone) {
   return cctz::load_time_zone(name, &zone);
 }
 
+// Since 1970 on the zone's clock.
+std::optional<std::chrono::seconds> local_seconds(const WrittenTime& written) {
+  const WrittenTimeOfDay time = written.time.value_or(WrittenTimeOfDay());
+  if (!written.date || written.offset || !written.zone.empty() || written.before_christ ||
+      time.seconds > std::chrono::days(1))
+    return std::nullopt;
+  return written.date->time_since_epoch() + time.seconds;
+}
+
 }  // namespace
 
 struct LocalZone::Rules {
@@ -51,41 +60,43 @@ Result<LocalZone> LocalZone::load(const std::string& name) {
     return Error{ErrorKind::invalid, R"(is not a known time zone; use an offset like "-04:00", or a name like )"
                                      R"("Europe/Berlin", which needs the package tzdata)"};
   }
-  LocalZone loaded;
-  loaded.rules_ = std::make_shared<const Rules>(Rules{name, zone});
-  return loaded;
+  return LocalZone(std::make_shared<const Rules>(Rules{name, zone}));
+}
+
+LocalZone LocalZone::utc() {
+  return LocalZone(std::make_shared<const Rules>(Rules{"UTC", cctz::utc_time_zone()}));
 }
 
 std::string LocalZone::name() const {
-  return rules_ ? rules_->name : "UTC";
+  return rules_->name;
 }
 
 std::optional<UtcTimes> LocalZone::utc_times(std::chrono::seconds local) const {
-  if (!rules_) return UtcTimes{local, local};
   const auto found = rules_->zone.lookup(cctz::civil_second() + local.count());
   if (found.kind == cctz::time_zone::civil_lookup::SKIPPED) return std::nullopt;
   return UtcTimes{found.pre.time_since_epoch(), found.post.time_since_epoch()};
 }
 
-Result<std::string> LocalZone::to_utc(std::string_view text, bool take_earlier) const {
+Result<std::string> LocalZone::to_utc(std::string_view text, std::optional<std::chrono::seconds> near) const {
   const WrittenTime written = parse_written_time(text).value_or(WrittenTime());
-  const WrittenTimeOfDay time = written.time.value_or(WrittenTimeOfDay());
-  if (!written.date || written.offset || !written.zone.empty() || written.before_christ ||
-      time.seconds > std::chrono::days(1))
-    return std::string(text);
-  static const Rules kUtc{"UTC", cctz::utc_time_zone()};
-  const Rules& rules = rules_ ? *rules_ : kUtc;
-  const std::chrono::seconds since_1970 = written.date->time_since_epoch() + time.seconds;
-  const auto found = rules.zone.lookup(cctz::civil_second() + since_1970.count());
-  if (found.kind == cctz::time_zone::civil_lookup::SKIPPED)
-    return Error{ErrorKind::invalid, "the time does not exist in " + rules.name +
+  const std::optional<std::chrono::seconds> local = local_seconds(written);
+  if (!local) return std::string(text);
+  const std::optional<UtcTimes> times = utc_times(*local);
+  if (!times)
+    return Error{ErrorKind::invalid, "the time does not exist in " + name() +
                                          "; if the producer ignores summer time, set time_zone to its offset"};
-  if (found.kind == cctz::time_zone::civil_lookup::REPEATED && !take_earlier)
-    return Error{ErrorKind::invalid, "the time occurs twice in " + rules.name +
-                                         "; to store the earlier one, add the column to allow_rounding"};
-  std::string utc = cctz::format("%E4Y-%m-%dT%H:%M:%S", found.pre, kUtc.zone);
-  if (!time.fraction.empty()) utc.append(".").append(time.fraction);
+  if (times->first != times->second && !near)
+    return Error{ErrorKind::invalid,
+                 "the time occurs twice in " + name() + "; to store the earlier one, add the column to allow_rounding"};
+  const bool is_second = near && *near > times->first + ((times->second - times->first) / 2);
+  std::string utc = cctz::format(
+      "%E4Y-%m-%dT%H:%M:%S", std::chrono::sys_seconds(is_second ? times->second : times->first), cctz::utc_time_zone());
+  if (written.time && !written.time->fraction.empty()) utc.append(".").append(written.time->fraction);
   return utc + 'Z';
+}
+
+bool is_local_time(std::string_view text) {
+  return local_seconds(parse_written_time(text).value_or(WrittenTime())).has_value();
 }
 
 }  // namespace holdfast

@@ -7,6 +7,7 @@
 #include <optional>
 #include <string>
 #include <string_view>
+#include <utility>
 
 #include "spool/base/result.h"
 
@@ -21,10 +22,12 @@ class LocalZone {
  public:
   // From a name like "Europe/Berlin" or an offset like "-04:00". An error's text is the rest of a sentence.
   static Result<LocalZone> load(const std::string& name);
+  static LocalZone utc();
 
   // A date and time without a zone becomes RFC 3339 text in UTC. Any other text is returned unchanged. Fails for a time
-  // that the zone skips, and for one that it repeats unless `take_earlier`. The error does not quote the text.
-  Result<std::string> to_utc(std::string_view text, bool take_earlier) const;
+  // that the zone skips. Of two that it repeats, it takes the one nearer to `near`, which counts from 1970 in UTC, and
+  // fails without that. The error does not quote the text.
+  Result<std::string> to_utc(std::string_view text, std::optional<std::chrono::seconds> near) const;
   // `local` counts from 1970-01-01 00:00 on the zone's clock. Nothing for a time that the zone skips.
   std::optional<UtcTimes> utc_times(std::chrono::seconds local) const;
   // As it was configured.
@@ -32,7 +35,12 @@ class LocalZone {
 
  private:
   struct Rules;
-  std::shared_ptr<const Rules> rules_;  // null: UTC
+  explicit LocalZone(std::shared_ptr<const Rules> rules) : rules_(std::move(rules)) {}
+
+  std::shared_ptr<const Rules> rules_;
 };
+
+// Whether the text is a date or a date and time that needs a zone.
+bool is_local_time(std::string_view text);
 
 }  // namespace holdfast

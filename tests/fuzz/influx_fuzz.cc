@@ -7,9 +7,10 @@ extern "C" int LLVMFuzzerTestOneInput(const std::uint8_t* data, std::size_t size
   using namespace holdfast;
   const std::string_view text = as_text(ByteView(data, size));
   Bytes once, twice;
-  const bool added = append_with_influx_times(text, influx_time(text, 1'700'000'000'000'000'000), once);
-  CHECK(added || as_text(once) == text);
-  CHECK(!append_with_influx_times(as_text(once), "1", twice) && twice == once);
+  const InfluxTimes times{1'700'000'000'000'000'000, true, influx_precision(text).value_or(1)};
+  const bool has_changed = append_with_influx_times(text, times, once);
+  CHECK(has_changed || (as_text(once) == text && !lacks_influx_time(text)));
+  CHECK(!append_with_influx_times(as_text(once), {}, twice) && twice == once);
   SharedPointTime shared;
   CHECK(shared.time_of(text, 1) == 1 && shared.time_of(text, 2) == 2);  // no line overwrites its own copy
   return 0;

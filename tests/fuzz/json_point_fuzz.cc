@@ -1,5 +1,5 @@
-// Any bytes as a subject, a line feed and a payload. A point is one line with a time, whatever its names and strings
-// contain. `add_time` leaves JSON with the field, and nothing to add the second time.
+// Any bytes as a subject and request target, a line feed and a payload. A point is one line with a time, whatever its
+// names and strings contain. `add_time` leaves JSON with the field, and nothing to add the second time.
 #include "crypto/text.h"
 #include "forwarder/clients/http/added_time.h"
 #include "forwarder/clients/point_encoder.h"
@@ -8,6 +8,7 @@
 #include "forwarder/settings/config_table.h"
 #include "spool/base/ascii.h"
 #include "spool/base/check.h"
+#include "spool/record/identity.h"
 #include "spool/record/non_finite.h"
 #include "tests/fuzz/fuzz_case.h"
 
@@ -27,14 +28,16 @@ void check_point(const PointEncoder& encoder, const DueRecord& record) {
   if (!encoder.takes(record.envelope, payload)) return;
   Bytes point, with_time;
   if (const auto rejection = encoder.append({&record, "key"}, payload, point)) {
-    CHECK(point.empty() && !rejection->words.empty());
+    CHECK(point.empty() && (!rejection->words.empty() || !rejection->detail.empty()));
     return;
   }
   // The scanner of line protocol must find exactly one point, which ends where the time was.
   const std::string_view text = as_text(point), start = text.substr(0, text.rfind(' '));
   const std::string_view time = text.substr(start.size() + 1, text.size() - start.size() - 2);
   CHECK(parse_decimal<std::int64_t>(time).has_value() && text.find('\n') == text.size() - 1);
-  CHECK(append_with_influx_times(std::string(start) + '\n', time, with_time) && with_time == point);
+  CHECK(
+      append_with_influx_times(std::string(start) + '\n', {parse_decimal<std::int64_t>(time).value_or(0)}, with_time) &&
+      with_time == point);
 }
 
 void check_added_time(const AddedTime& added, const Envelope& envelope) {
@@ -63,6 +66,8 @@ extern "C" int LLVMFuzzerTestOneInput(const std::uint8_t* data, std::size_t size
   record.envelope.subject = take_until(text, "\n");
   record.envelope.payload.assign(text.begin(), text.end());
   record.envelope.origin.timestamp_ns = 1'790'000'000'000'000'000;
+  record.envelope.reading.is_marked = true;
+  record.envelope.headers = {{std::string(kPathHeader), record.envelope.subject}};
   check_point(*kPlain, record);
   check_point(*kMapped, record);
   check_added_time({"ts", AddedTime::Format::rfc3339, ""}, record.envelope);

@@ -44,6 +44,6 @@ extern "C" int LLVMFuzzerTestOneInput(const std::uint8_t* data, std::size_t size
   CHECK(second.lines() == line && line.empty() != is_utf8(text));
   const auto format = TimeFormat::parse(take_until(text, "\n"));
   if (const auto time = format ? format->read(text) : std::nullopt)
-    CHECK(parse_written_time(*time).has_value() && LocalZone().to_utc(*time, false).ok());
+    CHECK(parse_written_time(*time).has_value() && LocalZone::utc().to_utc(*time, std::nullopt).ok());
   return 0;
 }

@@ -29,14 +29,15 @@ void check_time_text(std::string_view text) {
 // A converted literal is read the same way again.
 void check_time_literal(std::string_view text) {
   SqlColumn column;
+  SqlLocalTimes times;
   column.zones = {{"PST", "-08:00"}};
   for (const char* declaration : {"tstzrange", "tstzmultirange[]", "timestamp with time zone[]"}) {
     const SqlType type = parse_sql_type(declaration);
     SqlValue value = sql_text(std::string(text));
-    if (fit_to_column(postgres_dialect(), column, type, value) || value.own.find("10000") != std::string::npos)
+    if (fit_to_column(postgres_dialect(), column, type, value, times) || value.own.find("10000") != std::string::npos)
       continue;
     SqlValue again = value;
-    CHECK(!fit_to_column(postgres_dialect(), column, type, again) && again.own == value.own);
+    CHECK(!fit_to_column(postgres_dialect(), column, type, again, times) && again.own == value.own);
   }
 }
 
@@ -54,7 +55,7 @@ void check_json_array(std::string_view text) {
   }
   CHECK(!field_as_written(at(index), as_bytes(text)));
   SqlValue value = sql_text(std::string(text));
-  if (fit_to_column(postgres_dialect(), {}, parse_sql_type("text[]"), value)) return;
+  if (SqlLocalTimes times; fit_to_column(postgres_dialect(), {}, parse_sql_type("text[]"), value, times)) return;
   CHECK(value.own.starts_with('{') && is_utf8(value.own) && value.own.find('\0') == std::string::npos);
 }
 

@@ -9,3 +9,15 @@ endfunction()
 # VictoriaMetrics is a large package, and MariaDB is slow to set up.
 add_readings_test(default readings --seeds 1..24 --destinations influxdb,postgres,thingsboard)
 add_readings_test(extended readings_extended --seeds 25..84)
+
+# The target readings_mutants builds a program for each patch in mutants/, and fails unless a seed fails its check.
+set(runs)
+foreach(row "time_as_utc time spring,steady" "shared_digits missing equal_times" "dropped_origin origin two_loggers"
+            "missing_suffix values texts")
+  separate_arguments(row)
+  list(POP_FRONT row name check kinds)
+  add_mutant_program(readings ${name})
+  list(APPEND runs COMMAND ${CMAKE_CURRENT_SOURCE_DIR}/run.sh --must-fail ${check} --seeds 1..200 --kinds ${kinds}
+       --destinations influxdb --program $<TARGET_FILE:readings_mutant_${name}>)
+endforeach()
+add_custom_target(readings_mutants ${runs} USES_TERMINAL)

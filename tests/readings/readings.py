@@ -64,6 +64,7 @@ def fault_title(fault: Fault) -> str:
 
 def run_seeds(plans: dict[int, Plan], options: argparse.Namespace, directory: Path) -> bool:
     failed: defaultdict[str, list[int]] = defaultdict(list)
+    failed_checks: set[str] = set()
     with ExitStack() as cleanup:
         servers = Servers(directory / "servers", cleanup)
         pool = ThreadPoolExecutor(options.jobs)
@@ -77,11 +78,16 @@ def run_seeds(plans: dict[int, Plan], options: argparse.Namespace, directory: Pa
             faults, report = run.result()
             print(f"seed {runs[run]} {report}", flush=True)
             for fault in faults:
+                failed_checks.add(fault.check.value)
                 failed[f"{plans[runs[run]].first.store.value}: {fault_title(fault)}"].append(runs[run])
     for title, seeds in sorted(failed.items()):
         print(f"{title}: seeds {', '.join(map(str, sorted(seeds)[:8]))}{', ...' * (len(seeds) > 8)}")
     count = len({seed for seeds in failed.values() for seed in seeds})
     print(f"{count} of {len(plans)} seeds failed" if failed else f"all {len(plans)} seeds passed")
+    if options.must_fail:
+        is_caught = options.must_fail in failed_checks
+        print(f"{'a' if is_caught else 'no'} seed has failed the check '{options.must_fail}'")
+        return is_caught
     return not failed
 
 
@@ -111,6 +117,7 @@ def parse_options() -> argparse.Namespace:
     add("--jobs", type=int, default=6 * len(os.sched_getaffinity(0)), help="seeds at a time; default: 6 per core")
     add("--patience", type=float, default=PATIENCE_S, help=f"seconds to wait for progress; default: {PATIENCE_S}")
     add("--keep", action="store_true", help="print the events and keep the files of passing seeds too")
+    add("--must-fail", choices=[check.value for check in Check], help="succeed only if a seed fails this check")
     known = {"destinations": [store.value for store in Store], "kinds": [kind.name for kind in KINDS]}
     for name, names in known.items():
         text = f"leave out all others, and seeds that have none; of: {', '.join(names)}"

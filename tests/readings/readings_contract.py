@@ -69,7 +69,7 @@ def subject(feed: Feed, reading: Reading) -> str:
 
 
 def file_origin(feed: Feed, reading: Reading) -> dict[str, str]:
-    """As a tag or a column."""
+    """As a tag, a column, or a key beside the values."""
     return {"file": reading.file} if feed.has_files and not feed.has_one_logger else {}
 
 

@@ -204,7 +204,7 @@ class ThingsBoard(Destination):
     def __init__(self, site: str, directory: Path, cleanup: ExitStack) -> None:
         port = start_mosquitto(directory, cleanup)
         super().__init__(site, port, cleanup)
-        self.stored: dict[tuple[str, int], Any] = {}
+        self.stored: dict[tuple[str, int], Entry] = {}
         self.reader = TelemetryReader(port)
         cleanup.callback(self.reader.close)
         self.reader.subscribe()
@@ -219,16 +219,19 @@ class ThingsBoard(Destination):
                 raise OSError(f"ThingsBoard would refuse {payload!r} on {topic!r}")
             is_dated = "ts" in message and "values" in message
             instant = message["ts"] if is_dated else time.time_ns() // MILLISECOND
-            for key, value in without_times(message["values"] if is_dated else message).items():
-                self.stored[key, instant] = value
-        return [Entry({}, {key: value}, instant * MILLISECOND) for (key, instant), value in self.stored.items()]
+            values = without_times(message["values"] if is_dated else message)
+            origin = {"file": values.pop("file")} if "file" in values else {}
+            for key, value in values.items():
+                self.stored[key, instant] = Entry(origin, {key: value}, instant * MILLISECOND)
+        return list(self.stored.values())
 
     def erase(self) -> None:
         self.read()
         self.stored.clear()
 
     def shapes(self, feed: Feed, reading: Reading) -> list[Shape]:
-        return [Shape({}, {key: (value,)}) for key, value in without_times(contract.telemetry(feed, reading)).items()]
+        values = without_times(contract.telemetry(feed, reading))
+        return [Shape(contract.file_origin(feed, reading), {key: (value,)}) for key, value in values.items()]
 
 
 @dataclass(frozen=True)

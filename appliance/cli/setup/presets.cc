@@ -37,14 +37,16 @@ bool has_parameter(const std::string& query, const std::string& name) {
 // A client's own request keeps its path and query, which name its database and its precision.
 Result<void> plan_influxdb(InitPlan& plan) {
   ServerUrl& server = *plan.to;
-  const std::string base = base_url(server.address, {"/api/v2/write", "/write"}), query = query_in(server.address);
+  const std::string base = base_url(server.address, {"/api/v3/write_lp", "/api/v2/write", "/write"}),
+                    query = query_in(server.address);
   if (has_parameter(query, "p"))
     return bad_server("has a password in its query; write it like https://USER:PASSWORD@host");
   const bool has_bucket = has_parameter(query, "bucket");
   const bool has_only_clients = plan.is_gateway || (plan.inputs.has_http && !plan.from && plan.drop_directory.empty());
   if (!has_bucket && !has_parameter(query, "db") && (!query.empty() || !has_only_clients))
     return bad_server("names no database; end it with ?db=NAME, or for InfluxDB 2 with ?org=NAME&bucket=NAME");
-  plan.default_path = path_in(base) + (has_bucket ? "/api/v2/write" : "/write") + query;
+  const char* path = base_url(server.address, {}).ends_with("/write_lp") ? "/api/v3/write_lp" : "/write";
+  plan.default_path = path_in(base) + (has_bucket ? "/api/v2/write" : path) + query;
   plan.writes_points = true;
   server.address = base + "{path}{query}";
   if (server.secret.empty()) {

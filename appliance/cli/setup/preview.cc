@@ -6,6 +6,7 @@
 
 #include "appliance/intake/intake.h"
 #include "appliance/service/config/route_reach.h"
+#include "appliance/service/screen/query_screen.h"
 #include "crypto/plain_digest.h"
 #include "crypto/text.h"
 #include "forwarder/encoding/dropped_file.h"
@@ -75,17 +76,6 @@ Json preview_target_json(const std::string& name, const TargetPreview& preview) 
   return json;
 }
 
-// Routes are numbered by their position. One that ignores is an ordinary rule here, so that its number is known.
-Router router_by_position(const Config& config) {
-  std::vector<RouteRule> rules;
-  rules.reserve(config.routes.size());
-  for (const RouteConfig& route : config.routes)
-    rules.push_back({route.subjects, static_cast<RouteNumber>(rules.size() + 1), route.priority, route.identity, false,
-                     source_filter(config, route)});
-  if (rules.empty()) rules.push_back({{">"}, RouteNumber{1}});
-  return Router(std::move(rules));
-}
-
 IntakeRules preview_intake_rules(const Config& config, const SourceConfig* source) {
   if (source == nullptr) return {kPreviewDevice, IdentityRule{Strategy::request}};
   IntakeRules rules{config.appliance.site, source->identity,     source->batch,
@@ -121,6 +111,7 @@ class PreviewRun {
         router_(router_by_position(config)),
         rules_(preview_intake_rules(config, source)),
         times_(config.sources, config.appliance.site),
+        queries_(config),
         limit_(limit) {}
 
   void take(Incoming incoming, std::string_view detail) {
@@ -163,7 +154,10 @@ class PreviewRun {
       set_unless_empty(json, "detail", detail.empty() ? explain_refusal(arrival, route) : std::string(detail));
     } else {
       DueRecord record = record_of(std::move(arrival));
-      if (const std::optional<Outcome> refusal = times_.apply(record)) {
+      queries_.remove_unwanted(record);
+      std::optional<Outcome> refusal = times_.apply(record);
+      if (!refusal) refusal = queries_.hold(record.envelope);
+      if (refusal) {
         const bool waits = refusal->kind != OutcomeKind::rejected;
         json.set("reason", waits ? std::string_view(refusal->state) : reason_text(refusal->reason));
         json.set("detail", waits ? refusal->detail : refusal->words);
@@ -225,6 +219,7 @@ class PreviewRun {
   const Router router_;
   const IntakeRules rules_;
   const PresentTimes times_;
+  const QueryScreen queries_;
   ReadingMarker marker_;
   const std::uint64_t limit_;
   std::uint64_t total_ = 0, problems_ = 0;

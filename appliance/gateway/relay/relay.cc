@@ -8,6 +8,7 @@
 
 #include "appliance/base/progress.h"
 #include "appliance/gateway/relay/relay_target.h"
+#include "appliance/service/screen/query_screen.h"
 #include "forwarder/clients/pieces/piece_filter.h"
 #include "forwarder/uplink/target_link.h"
 #include "spool/record/subject.h"
@@ -84,6 +85,7 @@ void Relay::use(Setup setup) {
 void Relay::reconfigure(const Config& config, const std::set<std::string>& unchanged, Nanoseconds grace) {
   const auto before = setup();
   Setup next{{}, {}, before->retired, before->generation + 1};
+  next.queries = std::make_shared<const QueryScreen>(config);
   for (const auto& target : before->targets) {
     if (!unchanged.contains(target->name())) next.retired.push_back(target);
   }
@@ -174,6 +176,10 @@ Relay::Interim Relay::submit(const std::shared_ptr<const AuthenticBundle>& bundl
     const std::size_t required = current->required_of(route);
     if (required == 0) {
       outcomes[index] = hold_lane(kGatewayNoRoute);
+      continue;
+    }
+    if (auto hold = current->queries->hold(record.envelope)) {
+      outcomes[index] = *std::move(hold);
       continue;
     }
     if (auto late = current->late->find(*bundle, record)) {

@@ -28,6 +28,7 @@
 
 namespace holdfast {
 
+class QueryScreen;
 class RelayTarget;
 
 enum class RelayMode : std::uint8_t {
@@ -105,6 +106,7 @@ class Relay final : public BundleSink {
     Targets retired;  // by a reconfiguration; they may not have ended yet
     std::uint64_t generation = 0;
     std::shared_ptr<LateOutcomes> late = std::make_shared<LateOutcomes>();  // an Interim may outlive the relay
+    std::shared_ptr<const QueryScreen> queries{};                           // null before the first configuration
 
     const Route* route_of(std::string_view subject) const;
     std::size_t required_of(const Route* route) const;

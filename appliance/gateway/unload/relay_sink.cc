@@ -3,7 +3,6 @@
 #include <utility>
 
 #include "appliance/gateway/unload/unload_sink.h"
-#include "forwarder/producer_request.h"
 #include "forwarder/target_state.h"
 
 namespace holdfast {
@@ -46,7 +45,7 @@ class RelayUnloadSink final : public UnloadSink {
         report_.add(CarrySeverity::temporary, "unload_stopped",
                     "target " + target.name + " keeps failing, so its records were skipped; fix it, and unload again");
       for (const RetentionFinding& finding : target.retention) {
-        if (const std::string_view code = finding.code; code == kQueryDropped || code == kColumnNeverFilled)
+        if (std::string_view(finding.code) == kColumnNeverFilled)
           report_.add(CarrySeverity::note, finding.code, "target " + target.name + ": " + finding.text);
       }
     }

@@ -139,6 +139,7 @@ SourceConfig read_source(ConfigTable& in, const Config& config) {
   in.choice<OnDuplicate>("on_duplicate", source.on_duplicate,
                          {{"skip", OnDuplicate::skip}, {"quarantine", OnDuplicate::quarantine}});
   if (auto time = source.is_from_hub() ? nullptr : SourceTime::read(in)) source.time = std::move(time);
+  in.flag("ignore_query", source.ignores_query);
   in.duration("expect_every", source.expect_every, std::chrono::seconds(1), std::chrono::days(365));
   return source;
 }

@@ -139,6 +139,7 @@ void read_gateway_section(ConfigTable& in, GatewayConfig& config) {
   in.text("devices", config.devices, path_rule);
   in.text("subject", config.subject, subject_rule);
   in.text("fleet_bucket", config.fleet_bucket, fleet_bucket_rule);
+  in.flag("ignore_query", config.ignores_query);
   read_fleet_keys(in, config.fleet);
   read_parts_keys(in, config.parts);
 }

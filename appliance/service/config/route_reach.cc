@@ -65,6 +65,16 @@ SourceFilter source_filter(const Config& config, const RouteConfig& route) {
   return filter;
 }
 
+Router router_by_position(const Config& config) {
+  std::vector<RouteRule> rules;
+  rules.reserve(config.routes.size());
+  for (const RouteConfig& route : config.routes)
+    rules.push_back({route.subjects, static_cast<RouteNumber>(rules.size() + 1), route.priority, route.identity, false,
+                     source_filter(config, route)});
+  if (rules.empty()) rules.push_back({{">"}, RouteNumber{1}});
+  return Router(std::move(rules));
+}
+
 bool take_all(const std::vector<std::string>& patterns, std::string_view subject) {
   if (std::ranges::any_of(patterns, [&](const std::string& one) { return pattern_covers(one, subject); })) return true;
   if (subject != ">" && !subject.ends_with(".>")) return false;

@@ -17,6 +17,8 @@ const SourceConfig* find_hub_source(const Config& config);
 bool is_open_to(const RouteConfig& route, const SourceConfig& source);
 // The same for a router.
 SourceFilter source_filter(const Config& config, const RouteConfig& route);
+// Numbers the routes from 1. One that ignores is found like any other.
+Router router_by_position(const Config& config);
 
 // Every subject that matches `subject` matches one of the patterns: several may share it between them.
 bool take_all(const std::vector<std::string>& patterns, std::string_view subject);

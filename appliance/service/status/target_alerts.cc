@@ -10,7 +10,6 @@
 #include "appliance/service/status/status_text.h"
 #include "appliance/service/status/uplink_text.h"
 #include "forwarder/code.h"
-#include "forwarder/producer_request.h"
 #include "forwarder/send_queue.h"
 #include "forwarder/settings/login_files.h"
 #include "forwarder/settings/quantity.h"
@@ -393,21 +392,17 @@ class TargetAlerts {
 
   // A finding's text ends in its remedy.
   void add_retention() {
-    const auto warn = [&](AlertCode code, const std::string& text, const char* safety) {
-      add(code, name_ + ": " + text, "", Health::attention, false).safety = safety;
-    };
     std::string weak;
     for (const RetentionFinding& finding : target_.retention) {
-      if (std::string_view(finding.code) == kQueryDropped) {
-        warn(kQueryDropped, finding.text, "the payloads arrive, but the queries are lost");
-      } else if (std::string_view(finding.code) == kColumnNeverFilled) {
+      if (std::string_view(finding.code) == kColumnNeverFilled) {
         out_.push_back(unfilled_columns_alert(target_.target, finding.text));
       } else if (finding.risk == Risk::weak) {
         weak.append(weak.empty() ? "" : ". Also, ").append(finding.text);
       }
     }
     if (!weak.empty())
-      warn("target_at_risk", weak, "delivery goes on, and the spool keeps no copy of delivered records");
+      add("target_at_risk", name_ + ": " + weak, "", Health::attention, false).safety =
+          "delivery goes on, and the spool keeps no copy of delivered records";
   }
 
   const ApplianceStatus& status_;

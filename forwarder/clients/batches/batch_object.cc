@@ -34,6 +34,7 @@ std::string batch_string(std::string_view text) {
 // These two kinds of key hold the nanoseconds. Repeating them would add up to a seventh to a typical object.
 std::string batch_time(const Delivery& delivery) {
   std::string time = format_time(timestamp_of(delivery.record->envelope));
+  if (delivery.record->envelope.reading.has_own_time) return time;
   if (!delivery.wire_key.starts_with("seq:") && !delivery.wire_key.starts_with("gen:")) return time;
   return time.substr(0, std::string_view("2026-03-01T08:15:02.250").size()) + 'Z';
 }

@@ -3,6 +3,7 @@
 #include <algorithm>
 #include <array>
 #include <charconv>
+#include <set>
 #include <utility>
 
 #include "crypto/text.h"
@@ -10,6 +11,7 @@
 #include "forwarder/encoding/json_string.h"
 #include "forwarder/encoding/json_text.h"
 #include "forwarder/encoding/utc_time.h"
+#include "forwarder/reading/origin.h"
 #include "forwarder/settings/config_table.h"
 #include "spool/base/byte_scan.h"
 #include "spool/record/identity.h"
@@ -39,6 +41,25 @@ void put_text(Bytes& out, std::string_view text) {
 const char* member_name_rule(std::string_view value) {
   const bool right = !value.empty() && value.size() <= kMaxFieldPath && is_utf8(value);
   return right ? nullptr : "must be the name of a JSON field, of 1 to 256 bytes";
+}
+
+// Members for the end of an object, each after a comma. A name that the object has already gains a '_'.
+std::string origin_members(const Envelope& envelope, std::string_view object) {
+  std::vector<OriginLabel> labels = origin_labels(envelope);
+  if (labels.empty()) return {};
+  std::set<std::string> names;
+  std::string members, buffer;
+  if (const JsonView json(object); !json.error()) {
+    json.for_each_member(json.root(), [&](const JsonField& member) {
+      names.emplace(member.decoded_name(buffer));
+      return true;
+    });
+  }
+  for (auto& [name, value] : labels) {
+    while (!names.insert(name).second) name += '_';
+    members += ',' + json_quoted(name, JsonEscapes::shortest) + ':' + json_quoted(value, JsonEscapes::shortest);
+  }
+  return members;
 }
 
 }  // namespace
@@ -84,7 +105,7 @@ bool AddedTime::is_dated(const JsonView& json, const JsonField& object) const {
   json.for_each_member(object, [&](const JsonField& member) {
     const std::string_view name = member.decoded_name(buffer, kMaxFieldPath);
     has_time = has_time || name == field_;
-    has_values = has_values || name == wrap_;
+    has_values = has_values || (name == wrap_ && member.is_container());
     return !has_time || !has_values;
   });
   return has_time && has_values;
@@ -95,8 +116,9 @@ void AddedTime::append_dated(const Envelope& envelope, std::string_view value, B
   const bool wraps = !wrap_.empty(), is_number = value.front() != '{';
   std::string escaped;
   const std::string_view subject = is_number && wraps ? as_json_name(envelope.subject, escaped) : "";
+  const std::string origin = wraps ? origin_members(envelope, is_number ? "{}" : value) : std::string();
   const std::size_t start = out.size();
-  out.resize(start + value.size() + most_added_bytes() + subject.size());
+  out.resize(start + value.size() + most_added_bytes() + subject.size() + origin.size());
   std::uint8_t* end = out.data() + start;
   const auto put = [&end](std::string_view text) { end = std::copy_n(as_bytes(text).data(), text.size(), end); };
   put(before_time_);
@@ -104,7 +126,8 @@ void AddedTime::append_dated(const Envelope& envelope, std::string_view value, B
     put(format_time(ns_since_1970));
   } else {
     std::array<char, 20> digits{};
-    const std::int64_t count = ns_since_1970 / static_cast<std::int64_t>(format_);
+    const auto shift = static_cast<std::uint32_t>(wraps && format_ == Format::unix_ms ? envelope.reading.shift_ms : 0);
+    const std::int64_t count = (ns_since_1970 / static_cast<std::int64_t>(format_)) + shift;
     put({digits.data(), std::to_chars(digits.data(), digits.data() + digits.size(), count).ptr});
   }
   put(after_time_);
@@ -117,8 +140,18 @@ void AddedTime::append_dated(const Envelope& envelope, std::string_view value, B
   }
   put(value.substr(is_number ? 0 : shared_brace));
   if (is_number) *end++ = '}';
+  if (!origin.empty()) {
+    --end;  // the closing brace
+    put(std::string_view(origin).substr(!is_number && bare_json_text(value.substr(1)) == "}" ? 1 : 0));
+    *end++ = '}';
+  }
   if (wraps) *end++ = '}';
   out.resize(static_cast<std::size_t>(end - out.data()));
+}
+
+bool AddedTime::carries_origin(const Envelope& envelope, ByteView payload) const {
+  Bytes dated;
+  return !wrap_.empty() && append(envelope, payload, dated);
 }
 
 bool AddedTime::append(const Envelope& envelope, ByteView payload, Bytes& out) const {

@@ -28,7 +28,7 @@ class AddedTime {
 
   // The names are UTF-8. With an empty `wrap`, the field joins the payload's own members. With one, the result has
   // ThingsBoard's form: an object is dated only if it has both members, each object of an array is dated, and a bare
-  // number is named after its subject.
+  // number is named after its subject. The values also get the record's origin, and milliseconds its `shift_ms`.
   AddedTime(std::string field, Format format, std::string_view wrap);
   // Nothing if the target lacks the key.
   static std::optional<AddedTime> read(ConfigTable& target);
@@ -36,7 +36,9 @@ class AddedTime {
   // Appends `payload`, which is the envelope's own or its decoded form, with the envelope's time. Returns false and
   // appends nothing if it must stay as it is.
   bool append(const Envelope& envelope, ByteView payload, Bytes& out) const;
-  // By how much an object can grow, or a bare number besides its subject.
+  // Whether append() writes the record's origin_labels().
+  bool carries_origin(const Envelope& envelope, ByteView payload) const;
+  // By how much an object can grow besides its origin, or a bare number besides its subject.
   std::size_t most_added_bytes() const;
 
  private:

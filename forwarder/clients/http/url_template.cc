@@ -168,6 +168,11 @@ std::optional<std::string> UrlTemplate::expand(const Delivery& delivery, const s
   return origin_ + (path.empty() ? "/" : path) + (query.empty() ? "" : "?") + query;
 }
 
+bool UrlTemplate::varies_without_query() const {
+  const auto varies = [](const Part& part) { return part.is_path || part.variable; };
+  return std::ranges::any_of(path_, varies) || std::ranges::any_of(query_, varies);
+}
+
 bool UrlTemplate::varies_within_subject(const Envelope& envelope) const {
   return has_key_variable_ || (has_query_variable_ && !producer_query(envelope).empty()) ||
          (has_path_variable_ && find_header(envelope, kPathHeader));

@@ -39,6 +39,8 @@ class UrlTemplate {
   bool has_variables() const { return has_variables_; }
   bool ends_in_producer_path() const { return !path_.empty() && path_.back().is_path; }
   bool has_query_variable() const { return has_query_variable_; }
+  // Whether it has a variable besides {query}.
+  bool varies_without_query() const;
   // Whether another record with this one's site and subject can have a different URL.
   bool varies_within_subject(const Envelope& envelope) const;
   // Whether each parameter of a producer's query is passed on, or is in the URL's own query anyway.

@@ -8,9 +8,14 @@
 #include "forwarder/clients/points/point_fields.h"
 #include "forwarder/clients/points/point_payload.h"
 #include "forwarder/clients/points/point_text.h"
-#include "forwarder/clients/points/point_time.h"
+#include "forwarder/clients/points/point_time_key.h"
+#include "forwarder/reading/origin.h"
+#include "forwarder/reading/point_time.h"
+#include "forwarder/reading/source_time.h"
 #include "forwarder/reading/value_source.h"
 #include "forwarder/settings/config_table.h"
+#include "spool/base/ascii.h"
+#include "spool/record/identity.h"
 
 namespace holdfast {
 namespace {
@@ -44,13 +49,6 @@ const char* point_measurement_rule(std::string_view value) {
   const bool is_name = !value.empty() && value.find_first_of(":{}") == std::string_view::npos;
   return is_name || parse_measurement_source(value) ? nullptr
                                                     : R"(must be a name, or a source like "{2}" or "field:type")";
-}
-
-const char* point_time_rule(std::string_view value) {
-  const auto source = ValueSource::parse(value);
-  return source && source->is_from_message()
-             ? nullptr
-             : R"(must be "field:PATH", "header:NAME" or a template like "{2}"; remove it to use the record's time)";
 }
 
 // Reads the values of a point's measurement, tags and time, and notes which of the payload's fields they have used.
@@ -115,20 +113,19 @@ class JsonPoints final : public PointEncoder {
       const std::string_view value = values.get(tag.source);
       if (!value.empty()) append_point_name(point.append(tag.text), value, PointName::key);
     }
+    const std::vector<std::string> with_origin = append_origin(reading.envelope, point);
+    auto time = time_key_ ? read_time_of(*time_key_, *delivery.record, values, point) : point_time(*delivery.record);
     point.push_back(' ');
-    std::int64_t time = distinct_point_time(*delivery.record);
-    auto without_time = reads_time() ? read_time_of(values, time) : std::nullopt;
-    if (auto rejection = append_point_fields(point, reading, {tag_names_, values.used_fields()})) return rejection;
-    if (without_time) return without_time;
+    const PointFieldRules rules{with_origin.empty() ? tag_names_ : with_origin, values.used_fields()};
+    if (auto rejection = append_point_fields(point, reading, rules)) return rejection;
+    if (auto* failure = std::get_if<Outcome>(&time)) return std::move(*failure);
     std::array<char, 22> end{' '};
-    char* const last = std::to_chars(end.data() + 1, end.data() + end.size() - 1, time).ptr;
+    char* const last = std::to_chars(end.data() + 1, end.data() + end.size() - 1, std::get<std::int64_t>(time)).ptr;
     *last = '\n';
     const ByteView bytes = as_bytes(point.append(end.data(), static_cast<std::size_t>(last + 1 - end.data())));
     out.insert(out.end(), bytes.data(), bytes.data() + bytes.size());
     return std::nullopt;
   }
-
-  bool reads_time() const override { return !time_.empty(); }
 
  private:
   struct Tag {
@@ -136,6 +133,9 @@ class JsonPoints final : public PointEncoder {
     ValueSource source;
 
     bool is_site() const { return source.source == ColumnSource::site || source.source_text == "{site}"; }
+    bool is_file() const {
+      return source.source == ColumnSource::file || equal_ignoring_case(source.header, kPathHeader);
+    }
   };
 
   void add_tag(const std::string& name, const std::string& source) {
@@ -145,36 +145,31 @@ class JsonPoints final : public PointEncoder {
     tag_names_.push_back(name);
   }
 
-  void read_time(ConfigTable& in) {
-    ConfigTable::Texts sources;
-    in.texts("time", sources, point_time_rule, "is empty; add a source or remove the key");
-    for (const std::string& source : sources) time_.push_back(ValueSource::parse(source).value_or(ValueSource()));
-    in.choice<std::optional<std::size_t>>("time_unit", syntax_.fraction_digits,
-                                          {{"seconds", 0},
-                                           {"s", 0},
-                                           {"milliseconds", 3},
-                                           {"ms", 3},
-                                           {"microseconds", 6},
-                                           {"us", 6},
-                                           {"nanoseconds", 9},
-                                           {"ns", 9}});
-    if (std::string text; in.text("time_format", text, any_text_rule)) {
-      auto format = TimeFormat::parse(text);
-      if (!format.ok()) in.complain("time_format", format.error().text);
-      if (format.ok()) syntax_.format = *std::move(format);
-      if (in.has("time_unit")) in.complain("time_format", "conflicts with time_unit; keep one of them", "time_unit");
+  // Returns the names of all tags if it has added some.
+  std::vector<std::string> append_origin(const Envelope& envelope, std::string& point) const {
+    if (envelope.reading.names_file && std::ranges::any_of(tags_, &Tag::is_file)) return {};
+    std::vector<OriginLabel> labels = origin_labels(envelope);
+    if (labels.empty()) return {};
+    std::vector<std::string> names = tag_names_;
+    for (auto& [name, value] : labels) {
+      while (is_reserved_point_key(name) || std::ranges::count(names, name) > 0) name += '_';
+      append_point_name(point.append(1, ','), name, PointName::key);
+      append_point_name(point.append(1, '='), value, PointName::key);
+      names.push_back(std::move(name));
     }
-    if (std::string name; in.text("time_zone", name, any_text_rule)) {
-      const auto zone = LocalZone::load(name);
-      if (zone.ok()) syntax_.zone = *zone;
-      if (!zone.ok()) in.complain("time_zone", zone.error().text);
-    }
-    for (const char* key : {"time_unit", "time_format", "time_zone"}) {
-      if (in.has(key) && !in.has("time")) in.complain(key, R"(requires time, like time = "field:ts")");
-    }
+    return names;
   }
 
-  std::optional<Outcome> read_time_of(PointValues& values, std::int64_t& time) const {
+  void read_time(ConfigTable& in) {
+    ConfigTable::Texts sources;
+    in.texts("time", sources, time_source_rule, "is empty; add a source or remove the key");
+    for (const std::string& source : sources) time_.push_back(ValueSource::parse(source).value_or(ValueSource()));
+    TimeSyntax syntax = read_time_syntax(in);
+    if (!time_.empty()) time_key_.emplace(std::move(syntax));
+  }
+
+  std::variant<std::int64_t, Outcome> read_time_of(const PointTimeKey& key, const DueRecord& record,
+                                                   PointValues& values, std::string_view series) const {
     std::string text;
     for (const ValueSource& source : time_) {
       const std::string_view part = values.get(source);
@@ -182,10 +177,7 @@ class JsonPoints final : public PointEncoder {
         return rejected(Reason::field_missing, "the point has no time: " + values.explain_missing(source));
       text.append(part).push_back(' ');
     }
-    const Result<std::int64_t> read = read_point_time(syntax_, text);
-    if (!read.ok()) return rejected(Reason::rejected, "the value of point.time " + read.error().text);
-    time = *read;
-    return std::nullopt;
+    return key.read(record, text, series);
   }
 
   const std::string site_;
@@ -193,7 +185,7 @@ class JsonPoints final : public PointEncoder {
   std::optional<ValueSource> measurement_;
   std::vector<Tag> tags_;
   std::vector<ValueSource> time_;  // their values are joined with spaces
-  PointTimeSyntax syntax_;
+  std::optional<PointTimeKey> time_key_;
   std::vector<std::string> tag_names_;
 };
 

@@ -1,6 +1,5 @@
 #include "forwarder/clients/points/point_payload.h"
 
-#include "forwarder/encoding/influx_lines.h"
 #include "forwarder/encoding/json_text.h"
 #include "forwarder/producer_request.h"
 #include "spool/record/identity.h"

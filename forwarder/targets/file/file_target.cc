@@ -9,7 +9,6 @@
 
 #include "forwarder/encoding/exclusive_key.h"
 #include "forwarder/encoding/file_piece.h"
-#include "forwarder/producer_request.h"
 #include "forwarder/refill.h"
 #include "forwarder/targets/file/file_directory.h"
 #include "forwarder/targets/file/file_tree.h"
@@ -400,10 +399,6 @@ Result<void> FileTarget::deliver(std::span<const Delivery> window, const Report&
   auto directory = open_();
   if (!directory.ok()) return fail_window("open", directory.error(), window.size(), report);
   check_file_system(**directory, retention());
-  if (options_.format == FileFormat::raw) {
-    for (const Delivery& delivery : window)
-      note_dropped_query(retention(), delivery.record->envelope, "set format = \"json\"");
-  }
   if (!std::exchange(swept_, true)) remove_temporary_files(**directory, options_.writer);
   const auto options = options_for_directory(**directory, options_, window);  // the disk may have been swapped
   if (!options.ok()) return fail_window("write to", options.error(), window.size(), report);

@@ -7,6 +7,7 @@
 #include "forwarder/clients/http/http_config.h"
 #include "forwarder/clients/http/http_url.h"
 #include "forwarder/clients/http/url_template.h"
+#include "forwarder/producer_request.h"
 #include "forwarder/settings/environment.h"
 #include "forwarder/settings/file_keys.h"
 #include "forwarder/targets/http/http_preview.h"
@@ -52,29 +53,6 @@ bool has_batches_without_keys(const HttpTargetOptions& http) {
 // A hold, a reload and a stop wait for the window, so it should not hold more than the rate allows in two seconds.
 std::size_t paced_window(const HttpTargetOptions& http) {
   return http.records_per_second == 0 ? SIZE_MAX : std::size_t{2} * http.records_per_second;
-}
-
-bool may_send_line_protocol(const HttpTargetOptions& http) {
-  const auto has = [&](std::string_view part) { return http.url.find(part) != std::string::npos; };
-  if (http.body != HttpBody::raw && http.body != HttpBody::lines) return false;
-  if (has(":8086") || has("/write?") || has("/api/v2/write") ||
-      equal_ignoring_case(http.expect.header, "X-Influxdb-Version"))
-    return !has("/api/v1/");  // Prometheus remote write
-  return http.body == HttpBody::lines && http.content_type == "text/plain" &&
-         (http.url.ends_with("{path}{query}") || has("/write"));
-}
-
-// Input waits in a directory, or at a broker whose topics are subscribed to. A NATS stream has its own timestamps.
-void warn_of_late_times(const KeyLines& lines, SourceList inputs, Findings& findings) {
-  for (const SourceTraits* input : inputs) {
-    if (input->time != nullptr) continue;
-    if (!input->lines.keys.contains("directory") && !input->lines.keys.contains("topics")) continue;
-    findings.warning(lines, "body",
-                     fmt::format("cannot tell when a point without a time was measured, because the input of source "
-                                 "\"{}\" can wait. Such points are late, and those of line protocol can overwrite each "
-                                 "other; have the producer write the time, and name a JSON field in point.time",
-                                 input->name));
-  }
 }
 
 // Enough of the URL to reach its server.
@@ -196,8 +174,7 @@ void check_header_sources(const KeyLines& lines, const HttpTargetOptions& http, 
   const bool has_header = count(http.headers, "Authorization") + count(http.header_files, "Authorization") > 0;
   if (http.oauth2.is_set() && (has_login || has_header))
     findings.error(lines, "oauth2", "sets Authorization, and so does bearer_file, basic_file or a header; keep one");
-  const bool encodes = count(http.headers, "Content-Encoding") + count(http.header_files, "Content-Encoding") > 0;
-  if (encodes && (http.compression != Compression::none || has_lines(http.body)))
+  if (sets_content_encoding(http) && (http.compression != Compression::none || has_lines(http.body)))
     findings.error(lines, "headers", "must not set Content-Encoding with compression or body = \"lines\"; remove it");
   for (const Header& header : http.header_files) {
     if (count(http.headers, header.name) + count(http.header_files, header.name) > 1 ||
@@ -234,6 +211,19 @@ HttpTargetFactory::HttpTargetFactory(ConfigTable& in, const TargetContext& conte
                        {"influx", HttpBody::influx}});
   if (options_.method == "GET" && (options_.body != HttpBody::raw || options_.url.find("{query}") == std::string::npos))
     in.complain("method", "\"GET\" has no body, so it needs {query} in url and body = \"raw\"");
+  ConfigTable::Pairs headers;
+  if (in.has("headers")) in.pairs("headers", headers, extra_header_name_rule, header_value_rule);
+  for (const auto& [name, value] : headers) {
+    options_.headers.push_back({name, value});
+    if (equal_ignoring_case(name, "Authorization") && !mentions_variable(in.written("headers", name)))
+      in.warn("headers", "shows Authorization to everyone who can read this file; use header_files");
+  }
+  ConfigTable::Pairs header_files;
+  in.pairs("header_files", header_files, extra_header_name_rule, path_rule);
+  for (const auto& [name, path] : header_files) options_.header_files.push_back({name, path});
+  options_.implies_influx = !in.has("body") && options_.method != "GET" && is_influx_write_url(options_.url) &&
+                            !in.has("add_time") && !sets_content_encoding(options_);
+  if (options_.implies_influx) options_.body = HttpBody::influx;
   if (in.has("content_type") && options_.body == HttpBody::envelope)
     in.complain("content_type", "requires body = \"raw\" or \"lines\"", "body");
   options_.add_time = AddedTime::read(in);
@@ -249,16 +239,6 @@ HttpTargetFactory::HttpTargetFactory(ConfigTable& in, const TargetContext& conte
   in.texts("keep_headers", options_.keep_headers, kept_header_rule, nullptr);
   in.choice<Compression>("compression", options_.compression,
                          {{"none", Compression::none}, {"gzip", Compression::gzip}, {"zstd", Compression::zstd}});
-  ConfigTable::Pairs headers;
-  if (in.has("headers")) in.pairs("headers", headers, extra_header_name_rule, header_value_rule);
-  for (const auto& [name, value] : headers) {
-    options_.headers.push_back({name, value});
-    if (equal_ignoring_case(name, "Authorization") && !mentions_variable(in.written("headers", name)))
-      in.warn("headers", "shows Authorization to everyone who can read this file; use header_files");
-  }
-  ConfigTable::Pairs header_files;
-  in.pairs("header_files", header_files, extra_header_name_rule, path_rule);
-  for (const auto& [name, path] : header_files) options_.header_files.push_back({name, path});
   in.count("batch", options_.batch, 1, kMostInBatch);
   read_records_per_second(in, options_.records_per_second);
   // A full window would end the gathering of records.
@@ -285,12 +265,6 @@ void HttpTargetFactory::validate(const TargetConfig& target, SourceList inputs, 
   check_http_client(lines, options_.client, options_.proxy_login_file, server_url(options_), "url", findings);
   if (options_.batch > 1 && options_.body == HttpBody::raw)
     findings.error(lines, "batch", "needs body = \"envelope\" or \"lines\"; raw bodies cannot be batched", "body");
-  if (may_send_line_protocol(options_))
-    findings.warning(lines, "body",
-                     "adds no times; if this is InfluxDB line protocol, points without one are late and overwrite each "
-                     "other after an outage. Set body = \"influx\"");
-  if (options_.body == HttpBody::influx && !(options_.points && options_.points->reads_time()))
-    warn_of_late_times(lines, inputs, findings);
   if (has_batches_without_keys(options_) && options_.body == HttpBody::lines)
     findings.warning(lines, "body", kRepeatedLines, "batch");
   for (const Header& header : options_.headers) {
@@ -323,6 +297,11 @@ std::vector<std::string_view> HttpTargetFactory::rejectable_codes() const {
   std::vector<std::string_view> codes = {"forbidden", "in_progress", "server_error", "unknown_status"};
   if (server_url(options_) != options_.url) codes.emplace_back("no_endpoint");
   return codes;
+}
+
+const char* HttpTargetFactory::query_advice(const Envelope& envelope) const {
+  if (RequestBuilder(options_).carries_query(envelope)) return nullptr;
+  return options_.default_path.empty() ? "end url with {query}" : "have the producer put it into the line as tags";
 }
 
 TargetPreview HttpTargetFactory::preview(const Delivery& delivery) const {

@@ -18,6 +18,7 @@ class HttpTargetFactory final : public TargetFactory {
   TargetPreview preview(const Delivery& delivery) const override;
   CertifiedTarget for_certification(const std::string& subject) const override;
   std::string address() const override;
+  const char* query_advice(const Envelope& envelope) const override;
   bool judges_each_record() const override { return false; }
   bool relays() const override { return options_.relay && !orders_by_path_; }
   std::vector<std::string_view> rejectable_codes() const override;

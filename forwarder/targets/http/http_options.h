@@ -31,6 +31,7 @@ struct HttpTargetOptions {
   bool relay = false;  // use the producer's method, credentials and Idempotency-Key
   std::string key_header = "Idempotency-Key";
   HttpBody body = HttpBody::raw;
+  bool implies_influx = false;  // `body` is "influx" because of the URL; for release 0.7.0, it was "raw"
   std::string content_type = "application/octet-stream";  // of raw bodies and lines
   std::vector<Header> headers;                            // with every request
   std::vector<Header> header_files;                       // likewise; each value is the path of a secret file

@@ -8,7 +8,6 @@
 #include "forwarder/clients/http/server_date.h"
 #include "forwarder/encoding/remote_write.h"
 #include "forwarder/encoding/stored_credentials.h"
-#include "forwarder/producer_request.h"
 #include "forwarder/targets/http/item_refusals.h"
 #include "forwarder/targets/http/success_verdict.h"
 #include "spool/base/ascii.h"
@@ -102,7 +101,6 @@ class HttpTarget::Round : public RequestLoop {
                      .pace = target.pace_ ? &*target.pace_ : nullptr}),
         options_(target.options_),
         builder_(target.builder_),
-        retention_(target.retention()),
         token_(target.token_),
         client_(target.client_),
         bulk_(target.bulk_),
@@ -131,7 +129,6 @@ class HttpTarget::Round : public RequestLoop {
 
   const HttpTargetOptions& options_;
   const RequestBuilder& builder_;
-  RetentionCheck& retention_;
   OAuth2Token& token_;
   HttpClient& client_;
   BulkRetries& bulk_;
@@ -160,11 +157,6 @@ HttpTarget::Round::RequestOrOutcome HttpTarget::Round::request(const Places& pla
     built = builder_.build(records, form_at(places.front()), points_.take(places));
   }
   if (!built) return builder_.rejection(records.front());
-  for (const Delivery& one : records) {
-    if (!builder_.omits_query(one.record->envelope)) continue;
-    note_dropped_query(retention_, one.record->envelope,
-                       options_.default_path.empty() ? "end url with {query}" : "have the producer put it in the body");
-  }
 
   // One call can outlast many tokens.
   const auto refreshed = token_.refresh(secrets_.proxy_login);

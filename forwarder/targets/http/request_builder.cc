@@ -10,6 +10,7 @@
 #include "forwarder/encoding/stored_credentials.h"
 #include "forwarder/producer_request.h"
 #include "forwarder/reading/decoded_payload.h"
+#include "forwarder/reading/point_time.h"
 #include "forwarder/targets/http/kept_headers.h"
 #include "spool/base/ascii.h"
 #include "spool/base/byte_scan.h"
@@ -80,32 +81,25 @@ bool fits_on_a_line(ByteView payload) {
   return !payload.empty() && !any_byte(as_text(payload), [](std::uint8_t c) { return c < ' ' && c != '\t'; });
 }
 
-Bytes payload_lines(std::span<const Delivery> records, const HttpTargetOptions& options, std::string_view url) {
-  const std::optional<AddedTime>& add_time = options.add_time;
-  std::size_t bytes = records.size() * (1 + (add_time ? add_time->most_added_bytes() : 0));
-  for (const Delivery& delivery : records) bytes += delivery.record->envelope.payload.size();
-  Bytes lines;
-  lines.reserve(bytes);
-  for (const Delivery& delivery : records) {
-    const Envelope& envelope = delivery.record->envelope;
-    if (options.body == HttpBody::influx) {
-      append_with_influx_times(as_text(envelope.payload), influx_time(url, envelope.origin.timestamp_ns), lines);
-    } else if (!add_time || !add_time->append(envelope, envelope.payload, lines)) {
-      lines.insert(lines.end(), envelope.payload.begin(), envelope.payload.end());
-    }
-    lines.push_back('\n');
-  }
-  return lines;
+bool may_write_line_protocol(const HttpTargetOptions& options) {
+  if (options.body == HttpBody::influx) return true;
+  if (options.body == HttpBody::envelope || options.add_time || sets_content_encoding(options)) return false;
+  return options.url.find("{path}") != std::string::npos || is_influx_write_url(options.url);
 }
 
-// A whole payload with the times that it lacks. Nothing if it lacks none.
-std::optional<Bytes> payload_with_times(const HttpTargetOptions& options, const Envelope& envelope, ByteView payload,
-                                        std::string_view url) {
-  Bytes body;
-  const bool has_added = options.add_time ? options.add_time->append(envelope, payload, body)
-                                          : append_with_influx_times(
-                                                as_text(payload), influx_time(url, envelope.origin.timestamp_ns), body);
-  return has_added ? std::optional(std::move(body)) : std::nullopt;
+std::int64_t unit_of_url(std::string_view url) {
+  take_until(url, "?");
+  return influx_precision(url).value_or(1);
+}
+
+// The producer knows it best, even if the URL does not pass its query on.
+std::int64_t unit_of_lines(const Envelope& envelope, std::int64_t of_url) {
+  return influx_precision(producer_query(envelope)).value_or(of_url);
+}
+
+// Release 0.7.0 may have stored such a record already, with its time in the URL's unit.
+bool has_times_of_earlier_release(const HttpTargetOptions& options, const Envelope& envelope) {
+  return !envelope.reading.is_marked && options.body == HttpBody::influx && !options.implies_influx;
 }
 
 // A high level of zstd saves a tenth of a batch of small records. On a large body it would take too much time and
@@ -120,8 +114,50 @@ Bytes compressed_body(ByteView body, Compression compression, std::size_t record
 
 }  // namespace
 
+bool sets_content_encoding(const HttpTargetOptions& options) {
+  return contains_header(options.headers, kContentEncoding) || contains_header(options.header_files, kContentEncoding);
+}
+
 RequestBuilder::RequestBuilder(const HttpTargetOptions& options)
-    : options_(options), url_(validated_template(options)) {}
+    : options_(options), url_(validated_template(options)), may_write_lines_(may_write_line_protocol(options)) {}
+
+bool RequestBuilder::writes_lines(std::string_view url) const {
+  return may_write_lines_ && (options_.body == HttpBody::influx || is_influx_write_url(url));
+}
+
+bool RequestBuilder::needs_nanoseconds(const Envelope& envelope, ByteView decoded, std::string_view url) const {
+  if (!writes_lines(url) || has_times_of_earlier_release(options_, envelope)) return false;
+  const std::int64_t unit = unit_of_url(url);
+  return unit_of_lines(envelope, unit) != unit || (unit != 1 && lacks_influx_time(as_text(decoded)));
+}
+
+bool RequestBuilder::append_with_times(const DueRecord& record, ByteView decoded, std::string_view url,
+                                       Bytes& out) const {
+  const Envelope& envelope = record.envelope;
+  if (options_.add_time) return options_.add_time->append(envelope, decoded, out);
+  if (!writes_lines(url)) return false;
+  const std::int64_t unit = unit_of_url(url);
+  if (has_times_of_earlier_release(options_, envelope))
+    return append_with_influx_times(as_text(decoded), {.added = envelope.origin.timestamp_ns / unit}, out);
+  const InfluxTimes times{line_time(record, record.site(options_.site)), true,
+                          needs_nanoseconds(envelope, decoded, url) ? unit_of_lines(envelope, unit) : 1};
+  return append_with_influx_times(as_text(decoded), times, out);
+}
+
+Bytes RequestBuilder::payload_lines(std::span<const Delivery> records, std::string_view url) const {
+  std::size_t bytes = records.size() * (1 + (options_.add_time ? options_.add_time->most_added_bytes() : 0));
+  for (const Delivery& delivery : records) bytes += delivery.record->envelope.payload.size();
+  Bytes lines;
+  lines.reserve(bytes);
+  for (const Delivery& delivery : records) {
+    const Bytes& payload = delivery.record->envelope.payload;
+    const std::size_t start = lines.size();
+    append_with_times(*delivery.record, payload, url, lines);
+    if (lines.size() == start) lines.insert(lines.end(), payload.begin(), payload.end());
+    lines.push_back('\n');
+  }
+  return lines;
+}
 
 RequestBuilder::Form RequestBuilder::form_of(const Envelope& envelope) const {
   if (options_.body == HttpBody::envelope) return Form::envelope;
@@ -177,13 +213,16 @@ std::optional<std::string> RequestBuilder::batch_key(const Delivery& delivery, B
   if (form == Form::no_body || form == Form::payload) return std::nullopt;
   // A record that gives no point must be rejected alone.
   if (form == Form::point && options_.points->append(delivery, envelope.payload, point)) return std::nullopt;
-  const char* const mark = form == Form::point ? " " : "";         // their URL may differ from that of lines
-  const std::string& site = delivery.record->site(options_.site);  // a request has one Holdfast-Site
-  const bool varies = url_.has_variables() || options_.relay || !options_.keep_headers.empty();
-  if (!varies && site == options_.site) return mark;
   // It leaves out what the configuration fixes, so that it usually needs no allocation.
   std::optional<std::string> key = url_.has_variables() ? url_.expand(delivery, options_.site) : std::string();
   if (!key) return std::nullopt;
+  // Points, and lines in nanoseconds, go without the URL's `precision`.
+  const char* mark = form == Form::point ? " " : "";
+  if (form == Form::line && needs_nanoseconds(envelope, envelope.payload, key->empty() ? options_.url : *key))
+    mark = "\t";
+  const std::string& site = delivery.record->site(options_.site);  // a request has one Holdfast-Site
+  const bool varies = url_.has_variables() || options_.relay || !options_.keep_headers.empty();
+  if (!varies && site == options_.site) return mark;
   key->append(mark).push_back('\n');
   if (site != options_.site) key->append(site);
   key->push_back('\n');
@@ -223,8 +262,8 @@ std::optional<BuiltRequest> RequestBuilder::build(std::span<const Delivery> reco
   BuiltRequest request{request_method(options_, envelope), *std::move(url), record_headers(records, form),
                        std::nullopt};
   if (form == Form::no_body) request.body.emplace();
-  if (form == Form::line) request.body = payload_lines(records, options_, request.url);
-  const bool may_change = form == Form::payload && (options_.body == HttpBody::influx || options_.add_time);
+  if (form == Form::line) request.body = payload_lines(records, request.url);
+  const bool may_change = form == Form::payload && (options_.add_time || writes_lines(request.url));
   const bool decodes = may_change && !encoding.empty();
   const Bytes decoded = decodes ? decoded_payload(envelope).value_or(Bytes()) : Bytes();
   if (form == Form::point || is_point(envelope, decoded)) {
@@ -234,8 +273,12 @@ std::optional<BuiltRequest> RequestBuilder::build(std::span<const Delivery> reco
       if (options_.points->append(one, decodes ? decoded : one.record->envelope.payload, points)) return std::nullopt;
     }
     request.body = std::move(points);
-  } else if (may_change) {
-    request.body = payload_with_times(options_, envelope, decodes ? decoded : envelope.payload, request.url);
+  } else if (may_change || form == Form::line) {
+    const ByteView text = decodes ? decoded : envelope.payload;
+    if (Bytes body; may_change && append_with_times(*records.front().record, text, request.url, body))
+      request.body = std::move(body);
+    if (!text.empty() && needs_nanoseconds(envelope, text, request.url))
+      request.url = without_influx_precision(request.url);
   }
   if (request.body) encoding.clear();
   if (form == Form::envelope) request.body = http_envelopes(records, options_.site, json);
@@ -259,10 +302,12 @@ std::optional<BuiltRequest> RequestBuilder::build(std::span<const Delivery> reco
   return request;
 }
 
-bool RequestBuilder::omits_query(const Envelope& envelope) const {
-  if (options_.body == HttpBody::envelope) return false;
-  const std::string_view query = producer_query(envelope);
-  return url_.takes_default_path(envelope) ? !query.empty() : !url_.covers_query(query);
+bool RequestBuilder::carries_query(const Envelope& envelope) const {
+  if (options_.body == HttpBody::envelope) return true;
+  if (!url_.takes_default_path(envelope) && url_.covers_query(reading_query(envelope))) return true;
+  if (!options_.points && !options_.add_time) return false;
+  const Bytes decoded = decoded_payload(envelope).value_or(Bytes());
+  return options_.add_time ? options_.add_time->carries_origin(envelope, decoded) : is_point(envelope, decoded);
 }
 
 Outcome RequestBuilder::narrow_hold(Outcome outcome, int status, const Envelope& envelope) const {
@@ -288,7 +333,7 @@ Outcome RequestBuilder::narrow_hold(Outcome outcome, int status, const Envelope&
   if ((status == 415 && has_own_headers) || refuses_producer || (lacks_login && may_carry_login) ||
       (about_url && url_.varies_within_subject(envelope))) {
     outcome.kind = OutcomeKind::retry;
-  } else if (about_url && url_.has_variables()) {
+  } else if (about_url && url_.varies_without_query()) {
     outcome.kind = OutcomeKind::hold_lane;
     outcome.scope = FailureScope::subject;
   }

@@ -21,6 +21,9 @@ struct BuiltRequest {
   std::optional<Bytes> body;  // nothing: the payload of the one record, unchanged
 };
 
+// Whether the configuration has that header, so that the payloads are compressed already.
+bool sets_content_encoding(const HttpTargetOptions& options);
+
 class RequestBuilder {
  public:
   // `options` must outlive the builder, and its URL must be a valid template.
@@ -36,8 +39,8 @@ class RequestBuilder {
   // Why build() returns nothing for this record.
   Outcome rejection(const Delivery& delivery) const;
 
-  // Whether neither the URL nor an envelope carries the record's query.
-  bool omits_query(const Envelope& envelope) const;
+  // Whether the URL or the body has the record's reading_query().
+  bool carries_query(const Envelope& envelope) const;
   // A response that would hold the whole target holds less if it may be about what one producer put in the request.
   Outcome narrow_hold(Outcome outcome, int status, const Envelope& envelope) const;
 
@@ -46,12 +49,21 @@ class RequestBuilder {
 
   Form form_of(const Envelope& envelope) const;
   bool is_point(const Envelope& envelope, ByteView decoded) const;
+  // Whether the payloads that go to this URL are line protocol, whose points need times.
+  bool writes_lines(std::string_view url) const;
+  // Whether the record's lines must go without the URL's `precision`.
+  bool needs_nanoseconds(const Envelope& envelope, ByteView decoded, std::string_view url) const;
+  // Appends the record's payload or its decoded form with the times that it lacks. Returns whether it lacked some.
+  // Otherwise it may append nothing.
+  bool append_with_times(const DueRecord& record, ByteView decoded, std::string_view url, Bytes& out) const;
+  Bytes payload_lines(std::span<const Delivery> records, std::string_view url) const;
   bool keeps(const Header& header) const;
   std::vector<Header> kept_headers(const Envelope& envelope) const;
   std::vector<Header> record_headers(std::span<const Delivery> records, Form form) const;
 
   const HttpTargetOptions& options_;
   const UrlTemplate url_;
+  const bool may_write_lines_;
 };
 
 }  // namespace holdfast

@@ -83,6 +83,12 @@ class MqttTargetFactory final : public TargetFactory {
   }
   std::string address() const override { return options_.client.url.text(); }
   TargetPreview preview(const Delivery& delivery) const override { return preview_mqtt(options_, delivery); }
+  const char* query_advice(const Envelope& envelope) const override {
+    if (options_.sends_envelope || (options_.has_properties() && options_.sends_all_properties)) return nullptr;
+    if (!options_.add_time) return R"(set body = "envelope")";
+    return options_.add_time->carries_origin(envelope, envelope.payload) ? nullptr
+                                                                         : R"(set properties = "all" under MQTT 5)";
+  }
   bool may_loop_back() const override { return true; }
 
  private:

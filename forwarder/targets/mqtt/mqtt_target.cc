@@ -11,7 +11,6 @@
 #include "forwarder/clients/mqtt/mqtt_own_target.h"
 #include "forwarder/clients/mqtt/mqtt_writer.h"
 #include "forwarder/net/slowest_link.h"
-#include "forwarder/producer_request.h"
 #include "forwarder/send_queue.h"
 #include "forwarder/targets/mqtt/mqtt_wire.h"
 
@@ -167,8 +166,6 @@ class MqttTarget::Round {
       report_unsent(place, oversize_packet(bytes, limit));
       return false;
     }
-    if (!options_.sends_envelope && !(options_.has_properties() && options_.sends_all_properties))
-      note_dropped_query(target_.retention(), delivery.record->envelope, "set body = \"envelope\"");
     if (published_.empty()) oldest_since_ = now_;
     published_.push_back({place, queued_, queued_ + bytes});
     if (head.retain) {

@@ -17,6 +17,9 @@ class S3TargetFactory final : public TargetFactory {
   std::string unchecked_advice() const override;
   Result<std::string> replaced_by_refill() const override;
   bool takes_pieces() const override { return options_.naming.joins_pieces(); }
+  const char* query_advice(const Envelope& /*envelope*/) const override {
+    return options_.naming.format == FileFormat::raw ? R"(set format = "json")" : nullptr;
+  }
   std::size_t records_at_once() const override { return options_.client.window; }
   std::unique_ptr<Target> create() const override;
   TargetDefaults defaults() const override { return batches_ ? batches_->defaults() : TargetDefaults(); }

@@ -11,7 +11,6 @@
 #include "forwarder/code.h"
 #include "forwarder/encoding/exclusive_key.h"
 #include "forwarder/net/fast_link.h"
-#include "forwarder/producer_request.h"
 #include "forwarder/refill.h"
 #include "forwarder/targets/s3/s3_error.h"
 #include "spool/base/ascii.h"
@@ -185,8 +184,6 @@ void S3Target::Round::limit_capacity(HttpCapacity& capacity) const {
 
 S3Target::Round::Going& S3Target::Round::going_of(std::size_t place) {
   if (Going* going = kept<Going>(place)) return *going;
-  if (options_.naming.format == FileFormat::raw)
-    note_dropped_query(of_.retention(), delivery(place).record->envelope, "set format = \"json\"");
   const bool checksum = of_.checksum_ != Checksum::refused;
   Going going{s3_object(delivery(place), options_.naming), first_step(place), checksum};
   if (options_.naming.in_batches) going.step = batch_step(going.object);

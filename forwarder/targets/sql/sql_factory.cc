@@ -7,6 +7,7 @@
 #include <utility>
 
 #include "crypto/text.h"
+#include "forwarder/reading/source_time.h"
 #include "forwarder/settings/file_keys.h"
 #include "forwarder/settings/quantity.h"
 #include "forwarder/settings/suggest.h"
@@ -138,6 +139,7 @@ SqlColumn column_from(const std::string& name, std::string_view text) {
   SqlColumn column;
   static_cast<ValueSource&>(column) = ValueSource::parse(text).value_or(ValueSource());
   column.name = name;
+  column.rarely_filled = column.source == ColumnSource::file || column.source == ColumnSource::query;
   return column;
 }
 
@@ -344,9 +346,9 @@ void read_may_differ(ConfigTable& in, SqlTable& table) {
 const char* optional_source_rule(std::string_view value) {
   const auto parsed = ValueSource::parse(value);
   const auto source = parsed ? std::optional(parsed->source) : std::nullopt;
-  const bool right =
-      source == ColumnSource::payload || source == ColumnSource::payload_text || source == ColumnSource::key;
-  return right ? nullptr : R"(must be "payload", "payload:text" or "key"; list other sources in columns)";
+  const bool right = source == ColumnSource::payload || source == ColumnSource::payload_text ||
+                     source == ColumnSource::key || source == ColumnSource::query;
+  return right ? nullptr : R"(must be "payload", "payload:text", "key" or "query"; list other sources in columns)";
 }
 
 // A name that is taken is no error, so that `columns` can be edited without regard to what init wrote here.
@@ -396,6 +398,15 @@ SqlTable read_table(ConfigTable& in) {
   read_optional_columns(in, table);
   read_may_differ(in, table);
   return table;
+}
+
+std::map<std::string, LocalZone> zones_of_sources(SourceList sources) {
+  std::map<std::string, LocalZone> zones;
+  for (const SourceTraits* source : sources) {
+    if (source->time == nullptr) continue;
+    if (const auto& zone = source->time->zone()) zones.insert({{source->name, *zone}, {source->id, *zone}});
+  }
+  return zones;
 }
 
 bool is_of_this_machine(const std::string& host) {
@@ -563,6 +574,7 @@ SqlTargetFactory::SqlTargetFactory(ConfigTable& in, const TargetContext& context
   in.bytes("batch_bytes", options_.batch_bytes, 64 * kKiB, 64 * kMiB);
   in.each("table", [&](ConfigTable& table) { options_.tables.push_back(read_table(table)); });
   if (options_.tables.empty()) in.complain("table", "is missing; add a [[target.table]]");
+  for (SqlTable& table : options_.tables) table.source_zones = zones_of_sources(context.sources);
 }
 
 void SqlTargetFactory::validate(const TargetConfig& target, SourceList inputs, Findings& findings) const {
@@ -676,6 +688,15 @@ bool SqlTargetFactory::ignores_repeats() const {
   return std::ranges::none_of(options_.tables, [](const SqlTable& table) {
     return table.mode == SqlMode::append || (table.mode == SqlMode::upsert && table.version_column.empty());
   });
+}
+
+// If the server's table lacks an optional column for the query, the target holds the record itself.
+const char* SqlTargetFactory::query_advice(const Envelope& envelope) const {
+  const auto number = table_for(options_.tables, envelope.subject);
+  if (!number) return nullptr;
+  const SqlTable& table = options_.tables[*number];
+  if (stores_query(table.columns) || stores_query(table.optional_columns)) return nullptr;
+  return R"(add query = "query" to `columns`, and that column to the table)";
 }
 
 std::string SqlTargetFactory::refill_note() const {

@@ -18,6 +18,7 @@ class SqlTargetFactory : public TargetFactory, public KeepsTargetState, public H
                         Findings& findings) const override;
   void check_environment(const KeyLines& lines, Findings& findings) const override;
   bool ignores_repeats() const override;
+  const char* query_advice(const Envelope& envelope) const override;
   std::string refill_note() const override;
   std::string unchecked_advice() const override;
   Result<std::string> replaced_by_refill() const override;

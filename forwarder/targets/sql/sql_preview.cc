@@ -68,8 +68,8 @@ std::string note_on_time_zone(const SqlTable& table, const std::vector<SqlType>&
   for (std::size_t i = 0; i < types.size(); ++i) {
     const SqlColumn& column = table.columns[i];
     if (!column.time_format && (types[i].kind != SqlType::Kind::timestamp || !takes_unix_times(column))) continue;
-    return "table " + table.name + " reads times without an offset as " +
-           (column.time_zone ? column.time_zone->name() : "UTC, because it has no time_zone");
+    if (column.time_zone)
+      return "table " + table.name + " reads times without an offset as " + column.time_zone->name();
   }
   return "";
 }

@@ -7,6 +7,7 @@
 
 #include "forwarder/code.h"
 #include "forwarder/producer_request.h"
+#include "forwarder/reading/origin.h"
 #include "forwarder/send_queue.h"
 #include "forwarder/targets/sql/checks/sql_inspection.h"
 #include "forwarder/targets/sql/checks/sql_privileges.h"
@@ -91,7 +92,7 @@ struct SqlTarget::Lot {
   std::vector<SqlRow> next = {};
   std::optional<SqlRow> beyond = std::nullopt;  // made, and too large to go with the next
   SqlLayout layout = {};
-  // Rejected for a column's type. They are reported once it is certain that the type has not changed.
+  // Rejected or held because of a column. They are reported once it is certain that the table has not changed.
   std::vector<std::pair<std::size_t, Outcome>> misfits = {};
   // Of the batch that goes, or is being taken apart.
   bool expected_new = false;
@@ -153,6 +154,12 @@ void SqlTarget::Lot::unmake() {
 void SqlTarget::Lot::hold_pending(const Outcome& hold) {
   unmake();
   while (made < places.size()) round.known.emplace_back(places[made++], hold);
+}
+
+bool stores_query(std::span<const SqlColumn> columns) {
+  return std::ranges::any_of(columns, [](const SqlColumn& column) {
+    return column.uses(ColumnSource::query) || equal_ignoring_case(column.header, kPathHeader);
+  });
 }
 
 std::optional<std::size_t> table_for(const std::vector<SqlTable>& tables, std::string_view subject) {
@@ -378,12 +385,15 @@ void SqlTarget::make_batch(Lot& lot, std::size_t max_rows, std::size_t max_bytes
   }
 }
 
-// Returns nothing for a rejected record, which is reported or added to the misfits.
+// Returns nothing for a rejected or held record, which is reported or added to the misfits.
 std::optional<SqlRow> SqlTarget::make_row(Lot& lot, std::size_t place) {
-  const auto stores_query = [](const SqlColumn& column) { return equal_ignoring_case(column.header, kPathHeader); };
-  if (std::ranges::none_of(lot.table.columns, stores_query))
-    note_dropped_query(retention(), lot.round.window[place].record->envelope,
-                       "add a column for \"header:Holdfast-Path\"");
+  if (const Envelope& envelope = lot.round.window[place].record->envelope;
+      stores_query(options_.tables[lot.number].optional_columns) && !reading_query(envelope).empty() &&
+      envelope.reading.is_marked && !stores_query(lot.table.columns)) {
+    lot.misfits.emplace_back(place, hold_for_query("add its column to table " + lot.table.name +
+                                                   ", as `holdfast target schema` prints it"));
+    return std::nullopt;
+  }
   auto row = sql_row(dialect_, lot.table, options_.site, lot.round.window[place], place, lot.layout.types);
   if (auto* made = std::get_if<SqlRow>(&row); made != nullptr && made->bytes > connection_->max_statement())
     omit_optional_payload(lot.table, *made);

@@ -26,6 +26,8 @@ namespace holdfast {
 
 // Its place in `tables`, of the first that takes the subject.
 std::optional<std::size_t> table_for(const std::vector<SqlTable>& tables, std::string_view subject);
+// Whether one of the columns has a request's query.
+bool stores_query(std::span<const SqlColumn> columns);
 
 class SqlTarget : public Target {
  public:

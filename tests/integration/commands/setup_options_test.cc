@@ -32,6 +32,8 @@ TEST(InitOptions, TimeZone_AppliesToColumns_ButAnOffsetWins) {
 TEST(InitOptions, WithoutAZone_InitSaysThatLocalTimesWait_OnlyIfTimesAreRead) {
   const Shell shell;
   EXPECT_CONTAINS(assumptions_in(shell.init(std::string("box") + kPlugTable)), "until their zone is set (--time-zone)");
+  EXPECT_CONTAINS(shell.run(R"(echo '{"Time":"2027-01-04T13:01:00"}' | holdfast preview plug -c box)").out,
+                  "`time_zone`");
   const std::string output = shell.init("plain --to postgres://u:secret@db.example/plant --column Time:text");
   EXPECT_EQ(output.find("--time-zone"), std::string::npos) << output;
   EXPECT_EQ(preview_of_time(shell, "plain", "13:01").find("UTC"), std::string::npos);

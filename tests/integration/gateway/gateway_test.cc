@@ -169,16 +169,17 @@ TEST_P(GatewayTest, RenamedTruck_DeliversNewRecords_AndItsOldOnesOnceTheirSiteIs
     EXPECT_EQ(message.header("Holdfast-Site"), std::stoi(message.payload) <= 100 ? "truck-07" : "truck-12");
 }
 
-TEST_P(GatewayTest, TargetThatDropsAQuery_RaisesAnAlert) {
+TEST_P(GatewayTest, RecordWhoseQueryWouldBeLost_WaitsOnItsDevice) {
   const TemporaryDirectory out;
   Truck truck(office, url, "truck-07");
   office.enroll(truck.identity.line());
   GatewayProgram relay(office, url, file_target("raw", out / ".", "format = 'raw'"));
   relay.start();
   truck.box.start();
-  JetStreamClient(truck.edge.url()).publish(kSubject, "m v=1", {{"Holdfast-Path", "/write?precision=ms"}});
-  EXPECT_TRUE(relay.reaches(R"(alert{about="raw",code="query_dropped"})", 1));
-  EXPECT_TRUE(eventually([&] { return has(relay.log(), "without their request's query"); })) << relay.log();
+  JetStreamClient(truck.edge.url()).publish(kSubject, "21.5", {{"Holdfast-Path", "/reading?sensor=7"}});
+  const auto names_the_key = [&] { return has(pretty_json_text(truck.box.status()["attention"]), "ignore_query"); };
+  ASSERT_TRUE(eventually(names_the_key, kPatience)) << pretty_json_text(truck.box.status());
+  EXPECT_EQ(truck.count("delivered"), 0U);
 }
 
 TEST_P(GatewayTest, TrucksThatSendTheKeysOfOneImage_RaiseAnAlert) {

@@ -117,7 +117,7 @@ std::string http_target_at(const std::string& name, const std::string& url, cons
   return "[[target]]\nname = '" + name + "'\ntype = 'http'\nurl = '" + url + "'\n" + more + '\n';
 }
 
-TEST(HttpUpstream, RequestPassesThrough_AndATargetThatDropsItsQuerySaysSoOnce) {
+TEST(HttpUpstream, RequestPassesThrough) {
   std::vector<StubRequest> seen;
   HttpStub faithful([&](const StubRequest& request) {
     seen.push_back(request);
@@ -143,23 +143,46 @@ TEST(HttpUpstream, RequestPassesThrough_AndATargetThatDropsItsQuerySaysSoOnce) {
   EXPECT_EQ(seen[0].header("content-encoding"), "gzip");
   EXPECT_EQ(seen[0].header("content-type"), "text/plain");
   EXPECT_EQ(seen[0].body, body);
+}
 
-  const auto warnings = [](const std::string& text) {
-    std::size_t count = 0;
-    for (std::size_t at = 0; (at = text.find("without their request's query", at)) != std::string::npos; ++at) ++count;
-    return count;
+TEST(HttpUpstream, RecordWhoseQueryWouldBeLost_Waits_UntilATargetCarriesItOrItIsUnwanted) {
+  std::vector<std::string> seen;
+  HttpStub api([&](const StubRequest& request) {
+    seen.push_back(request.path + ' ' + request.header("holdfast-header-holdfast-path"));
+    return StubAnswer();
+  });
+  const TemporaryDirectory out;
+  const int port = free_port();
+  const auto tables = [&](const std::string& source_keys, const char* url) {
+    return http_source_at(port) + source_keys + file_target("raw", out / ".", "format = 'raw'") +
+           http_target_at("api", api.url(url));
   };
-  EXPECT_TRUE(eventually([&] { return warnings(box.log()) == 2; }, kPatience)) << box.log();
-  EXPECT_TRUE(needs_attention(box, "query_dropped"));
-  const ProgramAnswer status = box.command({"status"});
-  EXPECT_EQ(status.code, 0) << status.out;
-  EXPECT_NE(status.out.find("{query}"), std::string::npos) << status.out;
-  EXPECT_FALSE(box.log_has("precision"));
-  EXPECT_EQ(pretty_json_text(box.target("faithful")).find("query_dropped"), std::string::npos);
-  for (int reload = 0; reload < 2; ++reload) {
-    ASSERT_EQ(box.command({"reload"}).code, 0);
-    EXPECT_TRUE(needs_attention(box, "query_dropped"));
-  }
+  Appliance box(holdfast_binary(), {tables("", "/in")});
+  const auto post = [&](const char* target) {
+    EXPECT_EQ(HttpConnection(port).exchange(post_request(target, "21.5")).status, 201);
+  };
+  const auto reload_and_deliver = [&](const std::string& text, std::uint64_t records) {
+    box.configure({text});
+    EXPECT_EQ(box.command({"reload"}).code, 0);
+    EXPECT_TRUE(delivered(box, records)) << pretty_json_text(box.status());
+  };
+  box.start();
+  post("/tank?sensor=7");
+  post("/pump?token=t");
+  ASSERT_TRUE(delivered(box, 1));
+  const auto is_explained = [&] {
+    const std::string alerts = pretty_json_text(box.status()["attention"]);
+    return alerts.find("for target raw, set format") != std::string::npos &&
+           alerts.find("ignore_query") != std::string::npos;
+  };
+  EXPECT_TRUE(eventually(is_explained, kPatience)) << pretty_json_text(box.status());
+  reload_and_deliver(tables("", "/in{query}"), 2);
+  reload_and_deliver(tables("ignore_query = true\n", "/in"), 2);
+  post("/tank?sensor=8&precision=s");
+  EXPECT_TRUE(delivered(box, 3));
+  api.stop();
+  EXPECT_EQ(seen,
+            (std::vector<std::string>{"/in /pump?token=t", "/in?sensor=7 /tank?sensor=7", "/in /tank?precision=s"}));
 }
 
 TEST(HttpUpstream, CertifyWithATemplateAndBatchesOfLines_SaysThatRepeatsMustBeTolerated) {

@@ -214,6 +214,50 @@ TEST_F(InfluxPoints, ReadingsFromABrokerAndRowsOfAFile_ArriveOnceEach_WithTheirT
   EXPECT_EQ(json_text(rows("SELECT sum(value) FROM plug").at(0)["sum"]), "63.5");
 }
 
+// The URLs imply the body, and the second target repeats every point.
+TEST_F(InfluxPoints, LinesWithoutATime_ArriveOnceEach_AndShareTheirRows) {
+  std::string tables, lines;
+  for (int i = 1; i <= 100; ++i) lines += fmt::format("level,well=1 m={0}\nlevel,well=1 n={0}\n", i);
+  for (const std::string kind : {"split", "whole", "followed"}) {
+    fs::create_directory(files_ / kind);
+    tables += fmt::format("[[source]]\nname = '{}'\ntype = 'directory'\ndirectory = '{}'\n{}{}", kind, files_ / kind,
+                          kind == "whole" ? "" : "split = 'lines'\n",
+                          kind == "followed" ? "follow = true\n" : "ready = 'renamed'\n");
+    for (const char* name : {"/a", "/b"}) {
+      std::ofstream(files_ / kind + name) << replaced(lines, {{"level", kind + (kind == "followed" ? name + 1 : "")}});
+      fs::last_write_time(files_ / kind + name, fs::last_write_time(files_ / "influxdb.conf"));
+    }
+  }
+  for (const char* name : {"up", "again"})
+    tables += fmt::format("[[target]]\nname = '{}'\ntype = 'http'\nurl = '{}/write?db=d&precision=s'\nbatch = 500\n",
+                          name, influx_url());
+  start(tables);
+  for (int i = 1; i <= 10; ++i) post("/write?precision=s", fmt::format("posted m={0}\nown m=1 {0}", i));
+  ASSERT_NO_FATAL_FAILURE(settle(400 + 2 + 400 + 10));
+  const auto count_of = [&](const std::string& from) {
+    return rows("SELECT count(m) FROM " + from).at(0)["count"].count();
+  };
+  EXPECT_EQ(count_of("split WHERE m%3Dn"), 200U);
+  EXPECT_EQ(count_of("whole WHERE m%3Dn"), 200U);
+  EXPECT_EQ(count_of("followeda") + count_of("followedb"), 200U);
+  EXPECT_EQ(count_of("posted"), 10U);
+  EXPECT_EQ(rows("SELECT last(m) FROM posted").at(0)["last"].count(), 10U);
+  EXPECT_EQ(rows("SELECT last(m) FROM own").at(0)["time"].count(), 10'000U);
+}
+
+TEST_F(InfluxPoints, ReplayOfAnExport_GivesTheSamePoint_WithItsOwnTime) {
+  start("time = 'field:t'\n" + target());
+  ASSERT_EQ(box_.command({"target", "hold", "up"}).code, 0);
+  post("/barn?pen=3", R"({"t":1700000000,"n":1})");
+  ASSERT_EQ(box_.command({"spool", "export", "--output", files_ / "export"}).code, 0);
+  const ProgramAnswer replay = box_.command({"replay", "--target", "up", files_ / "export"});
+  ASSERT_EQ(replay.code, 0) << replay.err;
+  EXPECT_EQ(rows("SELECT n, pen FROM barn").at(0)["time"].count(), 1'700'000'000'000U);
+  ASSERT_EQ(box_.command({"target", "resume", "up"}).code, 0);
+  ASSERT_NO_FATAL_FAILURE(settle(1));
+  EXPECT_EQ(rows("SELECT n FROM barn").size(), 1U);
+}
+
 TEST_F(InfluxPoints, AwkwardNamesAndStrings_AreStored_AndOnlyUnusableMessagesAreQuarantined) {
   start(target() + "point = { measurement = 'field:m', tags = { id = 'field:id' } }\n");
   const Lines texts{"a b,c=d", "q\"q", "\"",  "x=\"y",    "#",       "C:\\dir",

@@ -4,6 +4,8 @@
 
 #include "tests/integration/gateway/gateway_scene.h"
 #include "tests/integration/sync_device.h"
+#include "tests/support/net/free_port.h"
+#include "tests/support/net/http_connection.h"
 #include "tests/support/servers/database_server.h"
 
 namespace holdfast {
@@ -41,6 +43,62 @@ INSTANTIATE_TEST_SUITE_P(Databases, MappedColumns, testing::Values(DatabaseKind:
                          [](const auto& chosen) {
                            return chosen.param == DatabaseKind::postgres ? "Postgres" : "Mariadb";
                          });
+
+class PostedColumns : public MappedColumns {
+ protected:
+  // `table_keys` continues the table `mapped`.
+  void configure(const std::string& source_keys, const std::string& table_keys) {
+    const std::string server = target();
+    box_.configure({fmt::format("[[source]]\nname = 'in'\ntype = 'http'\nlisten = '127.0.0.1:{}'\n{}{}{}", port_,
+                                source_keys, server.substr(0, server.find("rarely_filled")), table_keys)});
+  }
+  void post(const std::string& target, const std::string& body) const {
+    EXPECT_EQ(HttpConnection(port_).exchange(post_request(target, body)).status, 201);
+  }
+  bool alerts_with(const char* text) {
+    return eventually([&] { return has(pretty_json_text(box_.status()["attention"]), text); }, kPatience);
+  }
+
+  const int port_ = free_port();
+  Appliance box_{holdfast_binary(), {}};
+};
+INSTANTIATE_TEST_SUITE_P(Databases, PostedColumns, testing::Values(DatabaseKind::postgres, DatabaseKind::mysql));
+
+TEST_P(PostedColumns, LocalTime_WaitsForAZone_OnlyIfItsColumnHoldsAnInstant) {
+  const bool is_postgres = GetParam() == DatabaseKind::postgres;
+  const std::string columns = fmt::format(
+      "columns = {{ n = 'field:n', moment = 'field:at', wall = 'field:wall' }}\ntypes = {{ {} }}\n",
+      is_postgres ? "moment = 'timestamptz', wall = 'timestamp'" : "moment = 'TIMESTAMP NULL', wall = 'DATETIME'");
+  configure("", columns);
+  create_tables(box_.config_file());
+  box_.start();
+  post("/a", R"({"n":1,"at":"2025-10-26 02:30:00"})");
+  post("/b", R"({"n":2,"at":"2025-07-01T12:00:00+02:00","wall":"2025-07-01 12:00:00"})");
+  ASSERT_TRUE(delivered(box_, 1));
+  EXPECT_TRUE(alerts_with("set `time_zone` to their zone in the [[target.table]] of mapped"));
+  // The source's key is enough, and the later pass of the repeated hour is nearer to the receipt.
+  configure("time = 'field:at'\ntime_zone = 'Europe/Berlin'\n", columns);
+  ASSERT_EQ(box_.command({"reload"}).code, 0);
+  ASSERT_TRUE(delivered(box_, 2));
+  EXPECT_EQ(query(fmt::format("SELECT {}, wall FROM mapped ORDER BY n",
+                              is_postgres ? "extract(epoch from moment)::bigint" : "unix_timestamp(moment)")),
+            "1761442200|NULL\n1751364000|2025-07-01 12:00:00\n");
+}
+
+TEST_P(PostedColumns, Query_WaitsForItsColumn_WhichGetsNoCredential) {
+  configure("", "columns = { n = 'field:n' }\noptional_columns = { query = 'query' }\n");
+  create_tables(box_.config_file());
+  query("ALTER TABLE mapped DROP COLUMN query");
+  box_.start();
+  post("/a?sensor=7&token=t&room=cold+store", R"({"n":1})");
+  post("/b?token=t", R"({"n":2})");
+  ASSERT_TRUE(delivered(box_, 1));
+  EXPECT_TRUE(alerts_with("add its column to table mapped"));
+  query("ALTER TABLE mapped ADD COLUMN query text");
+  box_.ask("target kick", Json::Fields{{"target", "db"}});
+  ASSERT_TRUE(delivered(box_, 2));
+  EXPECT_EQ(query("SELECT n, query FROM mapped ORDER BY n"), "1|sensor=7&room=cold+store\n2|NULL\n");
+}
 
 TEST_P(MappedColumns, Device_CountsAcrossAKill_AndWarnsUntilTheColumnIsDeclaredRare) {
   const NatsServer edge;

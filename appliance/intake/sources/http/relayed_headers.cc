@@ -6,6 +6,7 @@
 
 #include "crypto/plain_digest.h"
 #include "crypto/text.h"
+#include "forwarder/producer_request.h"
 #include "spool/base/ascii.h"
 #include "spool/record/identity.h"
 
@@ -40,7 +41,7 @@ bool is_credential_header(std::string_view name) {
   const std::string lower = in_lower_case(name);
   if (lower.starts_with("sec-") || mentions_any(lower, {"holdfast-", "idempotency", "proxy-"})) return false;
   if (lower.starts_with("ce-") || mentions_any(lower, {"event-key", "partition", "routing-key"})) return false;
-  return mentions_any(lower, {"auth", "cookie", "credential", "key", "password", "secret", "session", "token"});
+  return mentions_credential(lower);
 }
 
 bool describes_client(std::string_view name) {

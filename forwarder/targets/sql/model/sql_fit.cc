@@ -101,14 +101,26 @@ std::optional<std::string> apply_time_format(const SqlColumn& column, const SqlT
 }
 
 // A date column keeps the local day. holdfast's own times are in UTC, although MySQL gets them without an offset.
-std::optional<std::string> apply_time_zone(const SqlColumn& column, const SqlType& type, SqlValue& value) {
+std::optional<std::string> apply_time_zone(const SqlColumn& column, const SqlType& type, SqlValue& value,
+                                           SqlLocalTimes& times) {
   const bool formatted_text = column.time_format && type.kind == SqlType::Kind::text;
-  if (!formatted_text && (!column.time_zone || !takes_unix_times(column))) return std::nullopt;
+  if (!formatted_text && (!type.holds_time() || !takes_unix_times(column))) return std::nullopt;
   const std::string_view text = as_text(value.view());
-  if (type.kind == SqlType::Kind::time && type.zoned && !parse_written_time(text).value_or(WrittenTime()).offset)
+  if (type.kind == SqlType::Kind::time && type.zoned && (column.time_zone || times.needs_zone) &&
+      !parse_written_time(text).value_or(WrittenTime()).offset)
     return misfit_text(type, "needs an offset, because time_zone applies only with a date; change the type");
   if (!formatted_text && type.kind != SqlType::Kind::timestamp) return std::nullopt;
-  auto utc = column.time_zone.value_or(LocalZone()).to_utc(text, column.allow_rounding);
+  if (!formatted_text && !type.is_instant && !column.time_zone) return std::nullopt;
+  const LocalZone* zone = column.time_zone ? &*column.time_zone : times.source_zone;
+  if (zone == nullptr && times.needs_zone) {
+    times.lacks_zone = is_local_time(text);
+    return times.lacks_zone ? std::optional<std::string>("the times have no offset") : std::nullopt;
+  }
+  if (zone == nullptr && !formatted_text) return std::nullopt;  // the session's zone is UTC
+  // The elements of one message can lie in both passes of the hour.
+  std::optional<std::chrono::seconds> near = column.uses_item() ? std::nullopt : times.near;
+  if (!near && column.allow_rounding) near = std::chrono::seconds::min();
+  auto utc = zone != nullptr ? zone->to_utc(text, near) : LocalZone::utc().to_utc(text, near);
   if (!utc) return utc.error().text;
   value = sql_text(*std::move(utc));
   return std::nullopt;
@@ -122,9 +134,12 @@ bool takes_unix_times(const SqlColumn& column) {
 }
 
 std::optional<std::string> fit_to_column(const SqlDialect& dialect, const SqlColumn& column, const SqlType& type,
-                                         SqlValue& value) {
+                                         SqlValue& value, SqlLocalTimes& times) {
   if (type.kind == SqlType::Kind::other) {
-    const auto fit = [&](const SqlType& of, SqlValue& element) { return fit_to_column(dialect, column, of, element); };
+    times.near.reset();  // the elements of an array or range can lie in both passes of a repeated hour
+    const auto fit = [&](const SqlType& of, SqlValue& element) {
+      return fit_to_column(dialect, column, of, element, times);
+    };
     if (type.is_array()) return fit_sql_array(dialect, type, fit, value);
     if (auto why = fit_time_literal(type, fit, value)) return why;
   }
@@ -137,7 +152,7 @@ std::optional<std::string> fit_to_column(const SqlDialect& dialect, const SqlCol
       return misfit_text(type, advice_for_date(column, value));
     }
   }
-  if (auto why = apply_time_zone(column, type, value)) return why;
+  if (auto why = apply_time_zone(column, type, value, times)) return why;
   if (overflows_decimal(type, value))
     return misfit_text(type, "is too small for the number; widen the column, or correct the producer");
   if (dialect.fit_value(type, may_round(column), value)) return std::nullopt;

@@ -4,6 +4,7 @@
 
 #include <algorithm>
 #include <cstdint>
+#include <map>
 #include <optional>
 #include <span>
 #include <string>
@@ -84,6 +85,8 @@ struct SqlTable {
   // of a new record, so a value that does not fit is NULL.
   std::vector<SqlColumn> optional_columns{};
   std::optional<bool> refill_restores{};  // as configured
+  // The `time_zone` of this appliance's sources, by their names and ids. It applies if the table has none.
+  std::map<std::string, LocalZone> source_zones{};
 
   // Whether a refill inserts a missing row whose record the inbox remembers.
   bool restores_rows() const { return refill_restores.value_or(mode != SqlMode::inbox || !effect_key); }

@@ -20,7 +20,8 @@ bool describes_transport(std::string_view header) {
 
 bool reads_content_header(const SqlColumn& column) {
   return std::ranges::any_of(column.sources(), [](const SqlColumn& source) {
-    return source.source == ColumnSource::header && !describes_transport(source.header);
+    return source.source == ColumnSource::query ||
+           (source.source == ColumnSource::header && !describes_transport(source.header));
   });
 }
 

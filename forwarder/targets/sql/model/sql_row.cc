@@ -9,6 +9,7 @@
 #include "forwarder/certification_mark.h"
 #include "forwarder/encoding/dropped_file.h"
 #include "forwarder/encoding/exclusive_key.h"
+#include "forwarder/reading/present_times.h"
 #include "forwarder/targets/sql/model/sql_dialect.h"
 #include "forwarder/targets/sql/model/sql_fit.h"
 #include "forwarder/targets/sql/model/sql_json.h"
@@ -269,13 +270,28 @@ std::variant<std::string, Outcome> listed_effect_key(const SqlDialect& dialect, 
   return wire_key(key);
 }
 
-// The functions return the record's rejection, if any.
+SqlLocalTimes local_times_of(const SqlTable& table, const DueRecord& record) {
+  const Envelope& envelope = record.envelope;
+  const ReadingFacts& facts = envelope.reading;
+  SqlLocalTimes times;
+  if (!facts.is_marked) return times;
+  times.needs_zone = true;
+  const auto zone = table.source_zones.find(envelope.source);
+  if (zone != table.source_zones.end() && is_of_own_source(record)) times.source_zone = &zone->second;
+  const bool is_of_file = find_header(envelope, kModifiedHeader) || find_header(envelope, kLineHeader);
+  if (facts.has_own_time || (!facts.has_waited && !is_of_file))
+    times.near = std::chrono::floor<std::chrono::seconds>(Nanoseconds(timestamp_of(envelope)));
+  return times;
+}
+
+// The functions return the record's rejection or hold, if any.
 struct RowFiller {
   const SqlDialect& dialect;
   const SqlTable& table;
   const RowInput& input;
   std::span<const SqlType> types;
   const Envelope& envelope;  // SqlRow::finite, if there is one
+  SqlLocalTimes local_times;
 
   // `sibling` is an earlier row of the record, which has the values that do not depend on the item.
   std::optional<Outcome> fill(SqlRow& row, const ItemInput& item, const SqlRow* sibling) const {
@@ -335,8 +351,13 @@ struct RowFiller {
       return refused(reason, column.name + ": it is required, and the record has no such subject token or stream");
     }
     if (type != nullptr && made.form != SqlValue::Form::null) {
-      if (const auto misfit = fit_to_column(dialect, column, *type, made))
-        return refused(Reason::rejected, column.name + ": " + *misfit);
+      SqlLocalTimes times = local_times;
+      const auto misfit = fit_to_column(dialect, column, *type, made, times);
+      if (times.lacks_zone)
+        return hold_for_time_zone(fmt::format(
+            "the times for column {} have no offset; set `time_zone` to their zone in the [[target.table]] of {}",
+            column.name, table.name));
+      if (misfit) return refused(Reason::rejected, column.name + ": " + *misfit);
     }
     row.values.push_back(std::move(made));
     return std::nullopt;
@@ -360,8 +381,10 @@ struct RowFiller {
       }
       row.bytes = row.effect.size() + row.digest.size();
       const ItemInput element{item.key, PayloadView(as_bytes(item.json))};
-      if (auto refusal = fill(row, element, record.items.empty() ? nullptr : record.items.data()))
+      if (auto refusal = fill(row, element, record.items.empty() ? nullptr : record.items.data())) {
+        if (refusal->kind != OutcomeKind::rejected) return refusal;
         return rejected(refusal->reason, fmt::format("element {}: {}", record.items.size(), refusal->words));
+      }
       record.bytes += row.bytes;
       if (record.bytes > kMaxSqlItemBytes)
         return rejected(Reason::oversize, "rows: together they exceed 64 MiB; remove large columns such as a payload");
@@ -387,7 +410,8 @@ std::variant<SqlRow, Outcome> sql_row(const SqlDialect& dialect, const SqlTable&
   row.payload = as_text(envelope.payload);
   if (original.provenance) row.other_site = original.provenance->site;
   // `certify` sends other content with the same key and time, which no ledger would admit.
-  row.has_own_time = !find_header(original, kModifiedHeader) && !find_header(original, kCertificationHeader);
+  row.has_own_time = !original.reading.has_own_time && !find_header(original, kModifiedHeader) &&
+                     !find_header(original, kCertificationHeader);
   row.key = delivery.wire_key;
   row.key_is_exclusive = has_exclusive_key(*delivery.record);
   if (table.effect_key) {
@@ -405,7 +429,7 @@ std::variant<SqlRow, Outcome> sql_row(const SqlDialect& dialect, const SqlTable&
   }
   if (needs_digest(table, row)) row.digest = content_digest(original);
   row.bytes = row.key.size() + row.effect.size() + row.digest.size();
-  const RowFiller filler{dialect, table, input, types, envelope};
+  const RowFiller filler{dialect, table, input, types, envelope, local_times_of(table, *delivery.record)};
   if (auto refusal = table.rows ? filler.fill_items(row, *table.rows) : filler.fill(row, {}, nullptr))
     return *std::move(refusal);
   if (const SqlColumn* column = unmatched_column(table, input, row)) {

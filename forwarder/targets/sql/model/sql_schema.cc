@@ -71,6 +71,7 @@ std::string sql_column_type(const SqlDialect& dialect, const SqlColumn& column) 
     case ColumnSource::payload:
       return types.bytes;
     case ColumnSource::payload_text:
+    case ColumnSource::query:
       return types.text;
     case ColumnSource::field:
     case ColumnSource::header:

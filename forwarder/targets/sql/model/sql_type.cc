@@ -102,6 +102,7 @@ SqlType parse_sql_type(const std::string& declaration) {
     case Kind::timestamp:
     case Kind::time:
       type.zoned = declaration.ends_with("with time zone");
+      type.is_instant = type.zoned && type.kind == Kind::timestamp;
       break;
     default:
       break;

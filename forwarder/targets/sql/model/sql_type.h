@@ -22,6 +22,7 @@ struct SqlType {
   bool length_in_bytes = false;       // otherwise in characters
   bool padded = false;                // BINARY(n)
   bool zoned = false;                 // PostgreSQL's "with time zone"
+  bool is_instant = false;            // a timestamp that is a point in time, whatever the session's zone
   bool bound_last = false;            // Oracle's LOBs: no other long value may be bound after one (ORA-24816)
   bool checks_json = false;           // MariaDB's JSON, which is text with a constraint
   std::string declaration;

@@ -344,6 +344,7 @@ class MysqlDialect : public SqlDialect {
   SqlType parse_type(const std::string& declaration) const override {
     SqlType type = parse_sql_type(declaration);
     if (type.name == "text" && !type.length) type.length = 0xffff;
+    type.is_instant = type.name == "timestamp";
     const int sign_bits = declaration.find("unsigned") == std::string::npos ? 1 : 0;
     for (const auto& [name, bits] :
          {std::pair("tinyint", 8), {"smallint", 16}, {"mediumint", 24}, {"int", 32}, {"bigint", 64}}) {

@@ -182,6 +182,7 @@ class OracleDialect : public SqlDialect {
     if (is({"number"})) type.kind = decimal;
     if (is({"float", "binary_float", "binary_double"})) type.kind = floating;
     if (is({"timestamp", "date"})) type.kind = timestamp;  // a DATE has a time of day
+    type.is_instant = type.kind == timestamp && declaration.ends_with("TIME ZONE");
     if (is({"json"})) type.kind = json;
     type.bound_last = is({"blob", "clob", "nclob", "long", "json"});
     if (type.kind == decimal) type.scale = number_after(',');

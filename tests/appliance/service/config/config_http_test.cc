@@ -363,22 +363,17 @@ TEST(ConfigHttp, UnsafeRulesAndConflictingHeaders_AreRefused) {
   }
 }
 
-TEST(ConfigHttp, InfluxBody_WarnsOfSourcesWhoseInputCanWait) {
-  const auto warns = [](const std::string& source, const char* body = "influx") {
-    const LoadedConfig loaded =
-        parse_config(kGood + kTarget + kUrl + "body = '" + body + "'\n[[source]]\nname = 'in'\n" + source);
-    EXPECT_TRUE(loaded.ok()) << findings_text(loaded.errors);
-    return findings_text(loaded.warnings).find("can wait") != std::string::npos;
+TEST(ConfigHttp, WritePathOfInfluxDb_ImpliesItsBody) {
+  const auto body_for = [](const std::string& url, const char* more = "") {
+    const LoadedConfig loaded = parse_config(kGood + kTarget + "url = 'https://h" + url + "'\n" + more);
+    EXPECT_EQ(findings_text(loaded.errors) + findings_text(loaded.warnings), "") << url;
+    return dynamic_cast<const HttpTargetFactory&>(*loaded.config.targets.back().factory).options().body;
   };
-  const std::string directory = "type = 'directory'\ndirectory = '/srv/in'\n";
-  EXPECT_TRUE(warns(directory));
-  EXPECT_TRUE(warns(directory + "follow = true\nsplit = 'lines'"));
-  EXPECT_TRUE(warns("type = 'mqtt'\nurl = 'mqtt://127.0.0.1'\ntopics = ['a/#']"));
-  EXPECT_TRUE(warns(directory + "split = 'csv'"));
-  EXPECT_FALSE(warns(directory + "split = 'csv'\ncsv = { time = ['at'] }"));
-  EXPECT_FALSE(warns(directory, "lines"));
-  EXPECT_FALSE(warns("type = 'mqtt'\nlisten = '127.0.0.1:1883'"));
-  EXPECT_FALSE(warns("type = 'http'"));
+  for (const char* url : {"/write?db=a", "/write?db=a{query}", ":8086/write", "/api/v2/write", "/api/v3/write_lp"})
+    EXPECT_EQ(body_for(url), HttpBody::influx) << url;
+  for (const char* url : {"/write", "/api/v1/write", "/api/v1/prom/write?db=a", "{path}{query}"})
+    EXPECT_EQ(body_for(url), HttpBody::raw) << url;
+  EXPECT_EQ(body_for("/write?db=a", "headers = { Content-Encoding = 'gzip' }"), HttpBody::raw);
 }
 
 }  // namespace

@@ -36,7 +36,6 @@
 #include "appliance/service/status/source_silences.h"
 #include "appliance/service/status/watch.h"
 #include "appliance/service/web/health.h"
-#include "forwarder/producer_request.h"
 #include "tests/appliance/gateway/outbox/downlink_world.h"
 #include "tests/support/net/certificates.h"
 #include "tests/support/sim/simulated_file_system.h"
@@ -286,11 +285,6 @@ ApplianceStatus with_failing_targets() {
   }
   ForwarderStatus& paused = add("archive", ForwarderState::held_by_operator);
   paused.link.record_exceeds_budget = status.targets.back().hung = true;
-  RetentionCheck retention;
-  Envelope request;
-  request.headers.push_back({"Holdfast-Path", "/write?db=b"});
-  note_dropped_query(retention, request, "end url with {query}");
-  paused.retention = retention.findings();
   for (const char* code : {"column_never_filled", "storage", "replicas"})
     paused.retention.push_back({Risk::weak, code, "a finding of the target"});
   return status;
@@ -343,7 +337,7 @@ std::vector<Alert> balance_samples() {
 
 TEST(AlertText, EveryAlert_HasASample_InShortSentences) {
   // They quote an error or a finding that ends in its remedy.
-  const std::set<std::string_view> quoting{"uplink_state", "query_dropped", "column_never_filled", "target_at_risk"};
+  const std::set<std::string_view> quoting{"uplink_state", "column_never_filled", "target_at_risk"};
   std::set<std::string_view> codes;
   for (const auto& samples :
        {device_samples(), source_samples(), attentions(with_failing_targets()), uplink_and_stick_samples(),

@@ -3,8 +3,10 @@
 
 #include <gtest/gtest.h>
 
+#include "forwarder/encoding/dropped_file.h"
 #include "forwarder/encoding/file_piece.h"
 #include "forwarder/settings/config_table.h"
+#include "spool/record/identity.h"
 
 namespace holdfast {
 namespace {
@@ -57,6 +59,23 @@ TEST(AddedTime, Wrap_DatesEachObjectOfAnArray) {
   for (int i = 0; i < 700'000; ++i) swelling += ",{}";
   for (const std::string& payload : {R"([{"ts":5,"values":{}}])"s, "[]"s, "[1]"s, "[{}"s, swelling + ']'})
     EXPECT_EQ(with_time(added, payload).substr(0, 20), "unchanged");
+}
+
+TEST(AddedTime, Wrap_AddsTheShiftAndTheOrigin) {
+  Envelope row;
+  row.headers = dropped_file_headers("north.csv", 5);
+  row.reading = {.is_marked = true, .names_file = true, .own_time_ns = 7'000'000'000, .shift_ms = 2};
+  const auto dated = [&](const char* wrap, std::string_view payload) {
+    Bytes out;
+    EXPECT_TRUE(AddedTime("ts", Format::unix_ms, wrap).append(row, as_bytes(payload), out));
+    return std::string(as_text(out));
+  };
+  EXPECT_EQ(dated("", R"({"a":1})"), R"({"ts":7000,"a":1})");
+  EXPECT_EQ(dated("values", R"({"ts":"10:00","values":3,"file":1})"),
+            R"({"ts":7002,"values":{"ts":"10:00","values":3,"file":1,"file_":"north.csv"}})");
+  EXPECT_EQ(dated("values", "{ }"), R"({"ts":7002,"values":{ "file":"north.csv"}})");
+  row.headers = {{std::string(kPathHeader), "/pump?sensor=a%22&token=t"}};
+  EXPECT_EQ(dated("values", "1"), R"({"ts":7002,"values":{"value":1,"sensor":"a\""}})");
 }
 
 TEST(AddedTime, EachFormat_HasItsUnit_AndNamesAreEscaped) {

@@ -43,6 +43,7 @@ std::string point_of(const DueRecord& record, const std::string& table = "") {
   Bytes out;
   const auto rejection = encoder->append({&record, "key"}, record.envelope.payload, out);
   EXPECT_EQ(rejection.has_value(), out.empty());
+  if (rejection && rejection->kind != OutcomeKind::rejected) return rejection->state + ": "s + rejection->detail;
   if (rejection) return std::string(reason_text(rejection->reason)) + ": " + rejection->words;
   return std::string(as_text(out).substr(0, out.size() - 1));
 }
@@ -175,7 +176,7 @@ TEST(JsonPoints, Table_ChoosesTheSeries_WhichKeepsTheSiteUnlessTheMessageHasATim
   EXPECT_TRUE(point_of(record, "{ measurement = '{3}' }").starts_with("field_missing: the point has no measurement"));
 }
 
-TEST(JsonPoints, TimeField_IsReadExactly_OrTheRecordIsRejected) {
+TEST(JsonPoints, TimeFieldOfAnUnmarkedRecord_IsReadExactly_OrTheRecordIsRejected) {
   const char* const berlin = ", time_zone = 'Europe/Berlin'";
   const char* const cases[][3] = {{"1790000001.25", "", " 1790000001250000000"},
                                   {"\"1790000001250\"", "", " 1790000001250000000"},
@@ -184,10 +185,10 @@ TEST(JsonPoints, TimeField_IsReadExactly_OrTheRecordIsRejected) {
                                   {"\"2026-09-21T16:13:20.5+02:00\"", "", " 1790000000500000000"},
                                   {"\"2026-09-21T16:13:20\"", berlin, " 1790000000000000000"},
                                   {"\"21.9.2026 14:13\"", ", time_format = '%d.%m.%Y %H:%M'", " 1789999980000000000"},
-                                  {"12345", "", "set point.time_unit"},
-                                  {"1790000001250", ", time_unit = 's'", "is not between 1970 and 2261"},
-                                  {"\"2026-10-25T02:30:00\"", berlin, "occurs twice in Europe/Berlin"},
-                                  {"\"soon\"", "", "set point.time_format"},
+                                  {"12345", "", "set `time_unit`"},
+                                  {"1790000001250", ", time_unit = 's'", "lies after the year 2261"},
+                                  {"\"2026-10-25T02:30:00\"", berlin, " 1792888200000000000"},
+                                  {"\"soon\"", "", "set `time_format`"},
                                   {"null", "", "field_missing: the point has no time: `ts` is null"}};
   for (const auto& [value, keys, expected] : cases) {
     const std::string point =
@@ -199,6 +200,94 @@ TEST(JsonPoints, TimeField_IsReadExactly_OrTheRecordIsRejected) {
             "barn a=1 1790000000000000000");
 }
 
+DueRecord marked(std::string_view payload, std::vector<Header> headers = {}, std::uint64_t sequence = 42) {
+  DueRecord record = reading(payload, "barn.7", sequence);
+  record.envelope.headers = std::move(headers);
+  record.envelope.reading.is_marked = true;
+  return record;
+}
+
+std::int64_t time_in(std::string_view point) {
+  return std::stoll(std::string(point.substr(point.rfind(' '))));
+}
+
+TEST(JsonPoints, Requeue_KeepsTheTime) {
+  DueRecord requeued = marked("1", {}, 900);
+  requeued.envelope.reading.first_sequence = 42;
+  EXPECT_EQ(point_of(requeued), point_of(marked("1")));
+}
+
+TEST(JsonPoints, OwnTime_GetsDigitsFromThePayload_UnlessItIsExact) {
+  const auto time_of = [](const char* payload, std::uint64_t sequence, bool is_exact = false) {
+    DueRecord record = marked(payload, {}, sequence);
+    record.envelope.reading = {.is_marked = true, .has_own_time = true, .is_exact = is_exact};
+    record.envelope.reading.own_time_ns = 1'700'000'000'000'000'000;
+    return time_in(point_of(record)) - record.envelope.reading.own_time_ns;
+  };
+  EXPECT_EQ(time_of("1", 1), time_of("1", 2));
+  EXPECT_NE(time_of("1", 1), time_of("2", 1));
+  EXPECT_LT(time_of("2", 1), 1'000'000);
+  EXPECT_EQ(time_of("2", 1, true), 0);
+}
+
+TEST(JsonPoints, TimeField_KeepsEqualTimesApartAndInOrder_AlsoInARetry) {
+  const auto encoder = encoder_of("{ time = 'field:ts' }");
+  const auto time_of = [&](std::uint64_t number) {
+    const DueRecord record = marked(R"({"ts":1700000000,"on":)" + std::to_string(number % 2) + '}', {}, number);
+    Bytes out;
+    EXPECT_FALSE(encoder->append({&record, "key"}, record.envelope.payload, out).has_value());
+    return time_in(as_text(out));
+  };
+  std::vector<std::int64_t> times;
+  times.reserve(50);
+  for (std::uint64_t number = 0; number < 50; ++number) times.push_back(time_of(number));
+  EXPECT_EQ(std::ranges::adjacent_find(times, std::greater_equal()), times.end());
+  EXPECT_EQ(times.back() / 1'000'000, 1'700'000'000'000);
+  for (const std::uint64_t number : {7U, 0U, 49U, 8U}) EXPECT_EQ(time_of(number), times[number]);
+}
+
+TEST(JsonPoints, LocalTimeField_NeedsAZone_AndAClock) {
+  const std::string plain = "{ time = 'field:t' }", berlin = "{ time = 'field:t', time_zone = 'Europe/Berlin' }";
+  DueRecord record = marked(R"({"a":1,"t":"2025-10-26 02:30:00"})");
+  EXPECT_EQ(point_of(record, plain),
+            "no_time_zone: the values of point.time have no offset; set point.time_zone to their zone");
+  EXPECT_EQ(time_in(point_of(record, berlin)) / 1'000'000, 1'761'442'200'000);  // 01:30 UTC is nearer to the receipt
+  EXPECT_EQ(time_in(point_of(marked(R"({"a":1,"t":"1970-01-01T00:00:03"})"), plain)), 1'790'000'000'123'000'042);
+
+  record.envelope.reading.has_waited = true;
+  EXPECT_TRUE(point_of(record, berlin).starts_with("rejected: the value of point.time occurs twice"));
+  record.envelope.reading.has_own_time = true;
+  record.envelope.reading.own_time_ns = 1'761'438'600'000'000'000;
+  for (const std::string& table : {plain, berlin})
+    EXPECT_EQ(time_in(point_of(record, table)) / 1'000'000, 1'761'438'600'000);
+}
+
+TEST(JsonPoints, RecordThatNamesItsFile_HasThatTagOnce) {
+  DueRecord row = marked(R"({"file":3})", dropped_file_headers("field/north 1.csv", 5));
+  const std::string end = " 1790000000123000042";
+  EXPECT_EQ(point_of(row), "barn,site=farm,subject=barn.7 file=3" + end);
+  const std::string own_tag = "{ tags = { logger = 'file' } }", name = "field/north\\ 1.csv";
+  EXPECT_EQ(point_of(row, own_tag), "barn,logger=" + name + ",site=farm file=3" + end);
+  row.envelope.reading.names_file = true;
+  EXPECT_EQ(point_of(row, "{ tags = {} }"), "barn,site=farm,file=" + name + " file_=3" + end);
+  EXPECT_EQ(point_of(row, own_tag), "barn,logger=" + name + ",site=farm file=3" + end);
+}
+
+TEST(JsonPoints, Query_GivesTags_ButNoCredentialOrWriteParameter) {
+  const std::pair<std::string, std::string> cases[] = {
+      {"/barn/7?sensor=7&room=cold+store%2C1", ",room=cold\\ store\\,1,sensor=7"},
+      {"/barn/7?site=b&time=5&a=1&a=2&debug&empty=&bad=%ff%", ",a=1\\,2,bad=%ff%,debug=true,site_=b,time_=5"},
+      {"/barn/7?db=60&p=1013&precision=s&Api_Key=k&access_token=t&pwd=x", ",db=60,p=1013"},
+      {"/barn/7?u=me&p=secret", ""},
+      {"/api/v2/write?org=o&bucket=b&p=secret&db=d&rp=r&line=4", ",line=4"}};
+  for (const auto& [target, tags] : cases) {
+    DueRecord record = marked("1", {{std::string(kPathHeader), target}});
+    EXPECT_EQ(point_of(record), "barn,site=farm,subject=barn.7" + tags + " value=1 1790000000123000042");
+    record.envelope.reading.is_marked = false;
+    EXPECT_EQ(point_of(record), point_of(reading("1")));
+  }
+}
+
 TEST(JsonPoints, WrongSettings_AreRefused) {
   for (const char* table :
        {"'m'", "{ measurement = '' }", "{ measurement = 'filed:a' }", "{ tags = { time = 'site' } }",
@@ -208,6 +297,40 @@ TEST(JsonPoints, WrongSettings_AreRefused) {
     encoder_of(table, findings);
     EXPECT_FALSE(findings.errors().empty()) << table;
   }
+}
+
+// The URL's path and query, a space and the body.
+std::string written(const HttpTargetOptions& options, const DueRecord& record) {
+  const Delivery delivery{&record, "key"};
+  const BuiltRequest request = RequestBuilder(options).build({&delivery, 1}).value_or(BuiltRequest());
+  return request.url.substr(request.url.find('/', 8)) + ' ' +
+         std::string(as_text(request.body.value_or(record.envelope.payload)));
+}
+
+TEST(InfluxLines, AddedTimes_AreInNanoseconds_AndOwnTimesKeepTheirValue) {
+  HttpTargetOptions options;
+  options.url = "https://h/write?db=d&precision=s";
+  options.body = HttpBody::influx;
+  const DueRecord timed = marked("m a=1 5"), untimed = marked("m a=1");
+  EXPECT_EQ(written(options, timed), "/write?db=d&precision=s m a=1 5\n");
+  EXPECT_EQ(written(options, untimed), "/write?db=d m a=1 1790000000123456789\n");
+  EXPECT_NE(RequestBuilder(options).batch_key({&timed, "a"}), RequestBuilder(options).batch_key({&untimed, "b"}));
+  EXPECT_EQ(written(options, marked("m a=1\nm b=2\nm a=3 -5\r\nm a=4\nm a=5 99999999999\n")),
+            "/write?db=d m a=1 1790000000123456789\nm b=2 1790000000123456789\nm a=3 -5000000000\n"
+            "m a=4 1790000000123457798\nm a=5 9223372036854775807\n");
+  EXPECT_EQ(written(options, marked("m a=1 5", {{std::string(kPathHeader), "/write?precision=ms"}})),
+            "/write?db=d m a=1 5000000\n");
+}
+
+TEST(InfluxLines, RelayedRequest_GetsTimes_OnlyAtAWritePathOfInfluxDb) {
+  HttpTargetOptions options;
+  options.url = "https://h{path}{query}";
+  for (const std::string path : {"/write?db=d", "/api/v2/write?bucket=b", "/api/v3/write_lp?db=d"}) {
+    EXPECT_EQ(written(options, marked("m a=1", {{std::string(kPathHeader), path + "&precision=s"}})),
+              path + " m a=1 1790000000123456789");
+  }
+  for (const std::string path : {"/write?precision=s", "/api/v1/prom/write?db=d", "/notes?db=d"})
+    EXPECT_EQ(written(options, marked("m a=1", {{std::string(kPathHeader), path}})), path + " m a=1");
 }
 
 TEST(JsonPoints, ShareRequestsInNanoseconds_ApartFromLinesAndRejectedRecords) {

@@ -82,10 +82,7 @@ class HttpRequests : public testing::Test {
   Delivered send(const std::vector<DueRecord>& records) {
     seen_.clear();
     HttpTarget target(options_);
-    Delivered delivered = deliver(target, records);
-    warned_ = std::ranges::any_of(target.retention().findings(),
-                                  [](const auto& finding) { return std::string_view(finding.code) == kQueryDropped; });
-    return delivered;
+    return deliver(target, records);
   }
   StubRequest request_for(const DueRecord& record) {
     EXPECT_EQ(send({record}).kinds(), Kinds{OutcomeKind::delivered});
@@ -104,7 +101,6 @@ class HttpRequests : public testing::Test {
 
   HttpTargetOptions options_;
   std::vector<StubRequest> seen_;
-  bool warned_ = false;
   HttpStub stub_{[this](const StubRequest& request) {
     seen_.push_back(request);
     StubAnswer answer;
@@ -134,7 +130,7 @@ TEST_F(HttpRequests, QueryWithoutABody_IsSentAsItCame) {
   options_.method = "POST";
   options_.url = stub_.url("/in");
   EXPECT_EQ(request_for(reading).body, "lat=48.1");
-  EXPECT_FALSE(warned_);
+  EXPECT_EQ(reading_query(reading.envelope), "");
 }
 
 TEST_F(HttpRequests, BodyThatRepeatsTheQuery_IsSent) {
@@ -142,22 +138,19 @@ TEST_F(HttpRequests, BodyThatRepeatsTheQuery_IsSent) {
   mark_payload_as_body(form.envelope);
   request_for(form);
   EXPECT_EQ(requests(), Texts{"/in?level=3 level=3"});
-  options_.url = stub_.url("/in");
-  request_for(form);
-  EXPECT_FALSE(warned_);
+  EXPECT_EQ(reading_query(form.envelope), "");
 }
 
-TEST_F(HttpRequests, DroppedQuery_IsReported_OnlyIfSomethingIsLost) {
-  request_for(posted("/write?db=b", "x"));
-  EXPECT_FALSE(warned_);
-  options_.url = stub_.url("/write?db=a&rp=week");
-  request_for(posted("/write?db=a", "x"));
-  EXPECT_FALSE(warned_);
-  request_for(posted("/write?db=a&precision=ms", "x"));
-  EXPECT_TRUE(warned_);
+TEST_F(HttpRequests, Query_IsCarried_UnlessSomethingIsLost) {
+  const auto carries = [&](const char* target) {
+    return RequestBuilder(options_).carries_query(posted(target, "x").envelope);
+  };
+  EXPECT_TRUE(carries("/in?well=2"));
+  options_.url = stub_.url("/in?well=1&pump=7");
+  EXPECT_TRUE(carries("/in?well=1&token=t"));
+  EXPECT_FALSE(carries("/in?well=2"));
   options_.body = HttpBody::envelope;
-  request_for(posted("/write?db=b", "x"));
-  EXPECT_FALSE(warned_);
+  EXPECT_TRUE(carries("/in?well=2"));
 }
 
 TEST_F(HttpRequests, KeptHeaders_AreUnchanged_AndOverrideOnlyTheContentType) {

@@ -8,7 +8,6 @@
 
 #include "forwarder/certify/certification.h"
 #include "forwarder/clients/mqtt/mqtt_source_origin.h"
-#include "forwarder/producer_request.h"
 #include "forwarder/targets/mqtt/mqtt_certification.h"
 #include "forwarder/targets/registry.h"
 #include "tests/forwarder/targets/documented_answers.h"
@@ -146,7 +145,7 @@ TEST(MqttWire, HeadersThatAreNotMqttText_ArriveEncoded) {
       << line;
 }
 
-TEST(MqttWire, KeyOnly_SendsOneProperty_AndReportsADroppedQuery) {
+TEST(MqttWire, KeyOnly_SendsOneProperty) {
   const BrokerWithSubscriber at({}, "%C|%P|%p");
   MqttTargetOptions options = mqtt_options(at.broker.port());
   options.sends_all_properties = false;
@@ -155,7 +154,6 @@ TEST(MqttWire, KeyOnly_SendsOneProperty_AndReportsADroppedQuery) {
   record.envelope.headers = {{"Content-Type", "text/plain"}, {std::string(kPathHeader), "/write?db=a"}};
   EXPECT_EQ(results(deliver(target, {record})), Lines{"delivered"});
   EXPECT_EQ(at.subscriber.wait_for(1), Lines{"|Idempotency-Key:msg:7|21.5"});
-  EXPECT_EQ(findings(target), (Lines{"weak query_dropped", "not_verified retention"}));
 }
 
 TEST(MqttWire, Under311_TheEnvelopeCarriesTheKey) {

@@ -1,0 +1,51 @@
+#include "forwarder/clients/points/point_time_key.h"
+
+#include <functional>
+#include <utility>
+
+#include "forwarder/reading/origin.h"
+#include "forwarder/reading/point_time.h"
+#include "forwarder/reading/present_times.h"
+
+namespace holdfast {
+
+// Release 0.7.0 may have stored an unmarked record already, so it gets that release's time.
+PointTimeKey::PointTimeKey(TimeSyntax syntax) : syntax_(std::move(syntax)), unmarked_syntax_(syntax_) {
+  if (!syntax_.zone) unmarked_syntax_.zone = LocalZone::utc();
+  unmarked_syntax_.first_second = 0;
+}
+
+std::variant<std::int64_t, Outcome> PointTimeKey::read(const DueRecord& record, std::string_view text,
+                                                       std::string_view series) const {
+  const Envelope& envelope = record.envelope;
+  const ReadingFacts& facts = envelope.reading;
+  const std::int64_t timestamp = timestamp_of(envelope);
+  const Result<OwnTime> time = read_own_time(facts.is_marked ? syntax_ : unmarked_syntax_, text, timestamp);
+  if (!time) return rejected(Reason::rejected, "the value of point.time " + time.error().text);
+  if (!time->has_clock()) return point_time(record);
+  const bool lacks_zone = time->type == OwnTime::Type::lacks_zone;
+  if (facts.has_own_time && (lacks_zone || time->nearest_to(timestamp) == timestamp)) return point_time(record);
+  if (lacks_zone)
+    return hold_for_time_zone("the values of point.time have no offset; set point.time_zone to their zone");
+  if (time->first_ns != time->second_ns && (facts.has_waited || file_of(envelope)))
+    return rejected(Reason::rejected,
+                    "the value of point.time occurs twice in its zone; name it in the source's `time` or `csv.time`, "
+                    "which goes by the order of the readings");
+  return facts.is_marked ? with_digits(record, *time, series) : time->nearest_to(timestamp);
+}
+
+std::int64_t PointTimeKey::with_digits(const DueRecord& record, const OwnTime& time, std::string_view series) const {
+  constexpr std::uint64_t kSpread = 0x9e37'79b9'7f4a'7c15;
+  const Envelope& envelope = record.envelope;
+  const auto reading = DistinctTimes::reading_of(envelope, std::hash<std::string_view>()(series),
+                                                 time.nearest_to(timestamp_of(envelope)));
+  ReadingFacts facts{.is_exact = time.is_exact};
+  // The origin stays the same after a requeue, and in a refill's copy.
+  const std::uint64_t id = (envelope.origin.sequence * kSpread) + reading.series +
+                           static_cast<std::uint64_t>(reading.time_ns + own_time_digits(facts, envelope.payload));
+  const std::scoped_lock lock(mutex_);
+  times_.place_once(id, reading, facts);
+  return reading.time_ns + own_time_digits(facts, envelope.payload);
+}
+
+}  // namespace holdfast
