@@ -356,12 +356,13 @@ std::vector<PlannedColumn> columns_with_origin(const InitPlan& plan) {
   return columns;
 }
 
-// The payload and the key, unless a column has them. They are optional because the table may exist without them.
+// The payload, key and query, unless a column has them. They are optional because the table may exist without them.
 std::vector<PlannedColumn> columns_for_repairs(const InitPlan& plan) {
   std::vector<PlannedColumn> columns;
   if (!has_planned_column(plan, &PlannedColumn::source, "payload"))
     add_own_column(plan, "payload", "payload:text", columns);
   add_own_column(plan, "record_key", "key", columns);
+  add_own_column(plan, "query", "query", columns);
   return columns;
 }
 
@@ -488,9 +489,12 @@ void write_target(const InitPlan& plan, ConfigWriter& out) {
     write_relay_target(plan, *plan.to, out);
   } else {
     out.line("\n# Sends one POST per message, with an Idempotency-Key header, and retries until it is accepted.");
-    out.line("# End the URL with {path}{query} to pass on the path and query of the producer's request.");
+    out.line("# {query} passes on the query of the producer's request. Put {path} before it for the path too.");
     out.begin("[[target]]", name, "http");
-    write_server(target_client(plan, *plan.to), out);
+    ServerUrl url = *plan.to;
+    if ((plan.inputs.has_http || plan.is_gateway) && url.address.find("{query}") == std::string::npos)
+      url.address += "{query}";
+    write_server(target_client(plan, url), out);
     out.entry(R"(keep_headers = ["Content-Type"])", "the producer's headers to send unchanged");
     if (plan.inputs.has_csv)
       out.set("content_type", "application/json", "CSV rows become JSON; remove this if you set body");
