@@ -16,8 +16,10 @@
 #include "appliance/cli/setup/send.h"
 #include "appliance/cli/tree/command_tree.h"
 #include "appliance/service/control/commands.h"
+#include "appliance/service/control/control_client.h"
 #include "appliance/service/terminal/console.h"
 #include "spool/base/ascii.h"
+#include "spool/base/error_code.h"
 #include "spool/base/text_encoding.h"
 
 namespace holdfast {
@@ -254,6 +256,7 @@ int move_backlog(const CommonOptions& common, const std::string& from, const std
 int run_add(const CommonOptions& common, const AddOptions& options) {
   if (!guard_secrets()) return kExitTemporary;
   const auto report = add_to_config(common.config, options, program_invocation_name, ask_on_terminal);
+  if (!report && has_code(report.error(), kOtherRelease)) return fail(report.error(), kExitTemporary);
   if (!report) return fail(report.error(), report.error().kind == ErrorKind::invalid ? kExitUsage : kExitFailed);
   if (!report->obstacle.empty())
     say(fmt::format("holdfast: nothing was changed, because {}; edit {} as follows, and reload", report->obstacle,

@@ -20,6 +20,7 @@
 #include "appliance/service/config/service_user.h"
 #include "appliance/service/config/surroundings.h"
 #include "appliance/service/control/control_client.h"
+#include "spool/base/error_code.h"
 
 namespace holdfast {
 namespace {
@@ -86,8 +87,11 @@ class ConfigExtender {
 
   // Returns the new warnings. Nothing has changed for the service, and the destructor removes the new files.
   Result<std::vector<Finding>> prepare(Addition& addition, const std::string& edited) {
-    if (const auto client = ControlClient::connect(socket_); !client && client.error().kind != ErrorKind::not_found)
-      return client.error();
+    const auto client = ControlClient::connect(socket_);
+    if (!client && client.error().kind != ErrorKind::not_found) return client.error();
+    // A service that does not answer now may still answer the reload.
+    const Result<void> same = client ? (*client)->check_release(std::chrono::seconds(2)) : Result<void>();
+    if (!same && has_code(same.error(), kOtherRelease)) return same.error();
     const LoadedConfig before = check_config_file(file_, unit_);
     HOLDFAST_TRY(add_directories(addition.plan, addition.written, files_));
     HOLDFAST_TRY(add_access_files(addition.plan, addition.written, files_));
