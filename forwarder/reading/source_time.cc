@@ -75,14 +75,6 @@ void SourceTime::compute_checksum() {
   checksum_ = crc32c(as_bytes(keys)) | 1U;
 }
 
-std::vector<FieldPath> SourceTime::fields() const {
-  std::vector<FieldPath> paths;
-  for (const ValueSource& source : sources_) {
-    if (source.source == ColumnSource::field) paths.push_back(source.field);
-  }
-  return paths;
-}
-
 Error SourceTime::error(ErrorKind kind, const Envelope& envelope, std::string_view problem) const {
   return {kind,
           fmt::format("{} in {}source \"{}\"", problem, has_columns() ? "the table `csv` of " : "", envelope.source)};

@@ -27,8 +27,6 @@ class SourceTime {
   // Whether the source reads the times while it splits its files.
   bool has_columns() const { return !columns_.empty(); }
   const std::optional<LocalZone>& zone() const { return syntax_.zone; }
-  // The JSON fields with the time.
-  std::vector<FieldPath> fields() const;
 
  private:
   void compute_checksum();
