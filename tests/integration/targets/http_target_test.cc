@@ -169,7 +169,7 @@ TEST(HttpUpstream, RecordWhoseQueryWouldBeLost_Waits_UntilATargetCarriesItOrItIs
   box.start();
   post("/tank?sensor=7");
   post("/pump?token=t");
-  ASSERT_TRUE(delivered(box, 1));
+  ASSERT_TRUE(eventually([&] { return box.status()["accounting"]["delivered"].count() == 1; }, kPatience));
   const auto is_explained = [&] {
     const std::string alerts = pretty_json_text(box.status()["attention"]);
     return alerts.find("for target raw, set format") != std::string::npos &&

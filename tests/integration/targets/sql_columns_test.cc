@@ -55,6 +55,9 @@ class PostedColumns : public MappedColumns {
   void post(const std::string& target, const std::string& body) const {
     EXPECT_EQ(HttpConnection(port_).exchange(post_request(target, body)).status, 201);
   }
+  bool delivers_one() {
+    return eventually([&] { return box_.status()["accounting"]["delivered"].count() == 1; }, kPatience);
+  }
   bool alerts_with(const char* text) {
     return eventually([&] { return has(pretty_json_text(box_.status()["attention"]), text); }, kPatience);
   }
@@ -74,7 +77,7 @@ TEST_P(PostedColumns, LocalTime_WaitsForAZone_OnlyIfItsColumnHoldsAnInstant) {
   box_.start();
   post("/a", R"({"n":1,"at":"2025-10-26 02:30:00"})");
   post("/b", R"({"n":2,"at":"2025-07-01T12:00:00+02:00","wall":"2025-07-01 12:00:00"})");
-  ASSERT_TRUE(delivered(box_, 1));
+  ASSERT_TRUE(delivers_one());
   EXPECT_TRUE(alerts_with("set `time_zone` to their zone in the [[target.table]] of mapped"));
   // The source's key is enough, and the later pass of the repeated hour is nearer to the receipt.
   configure("time = 'field:at'\ntime_zone = 'Europe/Berlin'\n", columns);
@@ -92,7 +95,7 @@ TEST_P(PostedColumns, Query_WaitsForItsColumn_WhichGetsNoCredential) {
   box_.start();
   post("/a?sensor=7&token=t&room=cold+store", R"({"n":1})");
   post("/b?token=t", R"({"n":2})");
-  ASSERT_TRUE(delivered(box_, 1));
+  ASSERT_TRUE(delivers_one());
   EXPECT_TRUE(alerts_with("add its column to table mapped"));
   query("ALTER TABLE mapped ADD COLUMN query text");
   box_.ask("target kick", Json::Fields{{"target", "db"}});

@@ -185,7 +185,7 @@ TEST(JsonPoints, TimeFieldOfAnUnmarkedRecord_IsReadExactly_OrTheRecordIsRejected
                                   {"\"2026-09-21T16:13:20.5+02:00\"", "", " 1790000000500000000"},
                                   {"\"2026-09-21T16:13:20\"", berlin, " 1790000000000000000"},
                                   {"\"21.9.2026 14:13\"", ", time_format = '%d.%m.%Y %H:%M'", " 1789999980000000000"},
-                                  {"12345", "", "set `time_unit`"},
+                                  {"123456789012", "", "set `time_unit`"},
                                   {"1790000001250", ", time_unit = 's'", "lies after the year 2261"},
                                   {"\"2026-10-25T02:30:00\"", berlin, " 1792888200000000000"},
                                   {"\"soon\"", "", "set `time_format`"},
@@ -314,7 +314,9 @@ TEST(InfluxLines, AddedTimes_AreInNanoseconds_AndOwnTimesKeepTheirValue) {
   const DueRecord timed = marked("m a=1 5"), untimed = marked("m a=1");
   EXPECT_EQ(written(options, timed), "/write?db=d&precision=s m a=1 5\n");
   EXPECT_EQ(written(options, untimed), "/write?db=d m a=1 1790000000123456789\n");
-  EXPECT_NE(RequestBuilder(options).batch_key({&timed, "a"}), RequestBuilder(options).batch_key({&untimed, "b"}));
+  Bytes points;
+  const RequestBuilder builder(options);
+  EXPECT_NE(builder.batch_key({&timed, "a"}, points), builder.batch_key({&untimed, "b"}, points));
   EXPECT_EQ(written(options, marked("m a=1\nm b=2\nm a=3 -5\r\nm a=4\nm a=5 99999999999\n")),
             "/write?db=d m a=1 1790000000123456789\nm b=2 1790000000123456789\nm a=3 -5000000000\n"
             "m a=4 1790000000123457798\nm a=5 9223372036854775807\n");
