@@ -58,7 +58,7 @@ list(APPEND pages ${more_pages} forwarder/bundle/FORMAT.md forwarder/delivery/RU
      appliance/gateway/custody/RULES.md
      appliance/gateway/balance/RULES.md appliance/gateway/outbox/RULES.md appliance/service/refill/RULES.md
      appliance/intake/rows/RULES.md
-     forwarder/clients/batches/FORMAT.md tests/fixtures/README.md)
+     forwarder/clients/batches/FORMAT.md forwarder/reading/RULES.md tests/fixtures/README.md)
 list(REMOVE_DUPLICATES pages)
 foreach(page ${pages})
   get_filename_component(folder ${page} DIRECTORY)

@@ -29,7 +29,7 @@ void ReadingMarker::mark(const ReadingRules& rules, std::string_view site, Incom
   if (!facts.has_own_time && facts.own_time_ns == 0) facts.shift_ms = shift_in_burst(envelope.origin.timestamp_ns);
 }
 
-// Readings whose time is unreadable count as having the same, so that they stay apart once it can be read.
+// A provisional time counts too, so that the readings stay apart once it can be read.
 void ReadingMarker::place_own_time(Incoming& message) {
   const std::hash<std::string_view> hash;
   Envelope& envelope = message.envelope;

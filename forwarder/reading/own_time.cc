@@ -5,6 +5,7 @@
 #include <cstdlib>
 #include <utility>
 
+#include "crypto/digest.h"
 #include "crypto/text.h"
 #include "forwarder/settings/config_table.h"
 #include "forwarder/time/time_parser.h"
@@ -129,6 +130,10 @@ TimeSyntax read_time_syntax(ConfigTable& in) {
     if (in.has(key) && !in.has("time")) in.complain(key, "requires `time`, which says where the time is; add that key");
   }
   return syntax;
+}
+
+std::int64_t stand_in_time(std::string_view text) {
+  return (std::int64_t{crc32c(as_bytes(text))} + 1) * std::nano::den;
 }
 
 Result<OwnTime> read_own_time(const TimeSyntax& syntax, std::string_view text, std::int64_t near_ns) {

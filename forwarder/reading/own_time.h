@@ -47,6 +47,9 @@ struct OwnTime {
   }
 };
 
+// For a time that cannot be read yet: a number that is equal for equal texts, and far from that of others.
+std::int64_t stand_in_time(std::string_view text);
+
 // Digits that could also be a date with an hour are a Unix time only if that is near `near_ns`.
 // An error's text is the rest of a sentence about the time, and does not quote it.
 Result<OwnTime> read_own_time(const TimeSyntax& syntax, std::string_view text, std::int64_t near_ns);

@@ -14,6 +14,7 @@
 namespace holdfast {
 namespace {
 
+constexpr std::uint64_t kUnsettledTime = 2;  // no checksum is even
 constexpr std::size_t kMostTimeSources = 8, kLongestTimeText = 200;
 
 // The cell as its file had it. Empty if the row has none.
@@ -118,7 +119,10 @@ Result<void> SourceTime::apply(Envelope& envelope, std::string_view site) const 
   if (!text) return text.error();
   const Result<OwnTime> time = text->empty() ? Result<OwnTime>(OwnTime{OwnTime::Type::no_clock})
                                              : read_own_time(syntax_, *text, envelope.origin.timestamp_ns);
-  if (!time) return error(ErrorKind::invalid, envelope, "the time " + time.error().text);
+  if (!time) {
+    facts.own_time_ns = stand_in_time(*text);
+    return error(ErrorKind::invalid, envelope, "the time " + time.error().text);
+  }
   facts.lacks_time = time->type == OwnTime::Type::lacks_zone;
   if (!time->has_clock()) return {};
   facts.is_exact = time->is_exact;
@@ -130,7 +134,7 @@ Result<void> SourceTime::apply(Envelope& envelope, std::string_view site) const 
     return error(ErrorKind::unavailable, envelope, "the times have no offset; set `time_zone` to their zone");
   facts.has_own_time = true;
   // The time of receipt may still be corrected, so the choice is made again for the delivery.
-  if (time->first_ns != time->second_ns) facts.settings = 0;
+  if (time->first_ns != time->second_ns) facts.settings = kUnsettledTime;
   return {};
 }
 

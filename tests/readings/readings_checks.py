@@ -54,7 +54,7 @@ class Expected:
         aspects = {
             Check.VALUES: has_values,
             Check.TIME: any(entry.time in span for span in self.spans),
-            Check.ORIGIN: entry.origin == self.shape.origin,
+            Check.ORIGIN: entry.origin in (self.shape.origin, self.shape.origin | self.shape.allowed_origin),
         }
         return [check for check, is_right in aspects.items() if not is_right]
 
@@ -75,7 +75,7 @@ def entry_text(entry: Entry) -> str:
 
 
 def right_times(destination: Destination, reading: Reading, sender: Sender, neighbours: list[Reading]) -> list[range]:
-    """`neighbours` are all readings of its subject."""
+    """`neighbours` are all readings of its source."""
     spans = []
     spread = MILLISECOND if destination.spreads_bursts else 0  # for each further reading of a burst
     if reading.own_time is not None:
@@ -90,23 +90,23 @@ def right_times(destination: Destination, reading: Reading, sender: Sender, neig
 
 
 def expectations(destination: Destination, senders: Sequence[Sender]) -> Iterator[Expected]:
-    by_subject: dict[str, list[Reading]] = {}
+    by_source: dict[str, list[Reading]] = {}
     for sender in senders:
         for reading in sender.readings:
-            by_subject.setdefault(subject(sender.feed, reading), []).append(reading)
+            by_source.setdefault(sender.feed.name, []).append(reading)
     for sender in senders:
         for reading in sender.readings:
-            spans = right_times(destination, reading, sender, by_subject[subject(sender.feed, reading)])
+            spans = right_times(destination, reading, sender, by_source[sender.feed.name])
             yield from (Expected(sender, reading, shape, spans) for shape in destination.shapes(sender.feed, reading))
 
 
 def disorder(expected: list[Expected]) -> Iterator[Fault]:
     """Of two live messages with one subject and the same own time, or none, the later must have the later time."""
-    latest: dict[tuple[str, int | None], Expected] = {}
+    latest: dict[tuple[str, int | None, str], Expected] = {}
     for one in expected:
         if one.found is None or one.sender.feed.has_files:
             continue
-        group = subject(one.sender.feed, one.reading), one.reading.own_time
+        group = subject(one.sender.feed, one.reading), one.reading.own_time, one.reading.run
         previous = latest.get(group)
         if previous and previous.found and previous.reading is not one.reading:
             if previous.found.time >= one.found.time:

@@ -9,7 +9,7 @@ from abc import ABC, abstractmethod
 from collections import Counter
 from collections.abc import Callable, Iterator
 from contextlib import ExitStack
-from dataclasses import dataclass
+from dataclasses import dataclass, field
 from datetime import UTC, datetime
 from io import BufferedReader
 from pathlib import Path
@@ -39,6 +39,7 @@ class Shape:
 
     origin: dict[str, str]
     values: Choices
+    allowed_origin: dict[str, str] = field(default_factory=dict)  # true, but not required
 
 
 class Destination(ABC):
@@ -291,7 +292,9 @@ class SqlTable(Destination):
             for step in column.path:
                 cell = cell.get(step) if cell else None
             values[name] = (None if cell is None else column.parse(cell),)
-        return [Shape(contract.row_origin(self.site, feed, reading), values)]
+        # A hub's table has the column even for one logger.
+        allowed = {"file": reading.file} if feed.has_files else {}
+        return [Shape(contract.row_origin(self.site, feed, reading), values, allowed)]
 
 
 class PostgresTable(SqlTable):

@@ -235,7 +235,8 @@ def texts(sender: Sender) -> Script:
     sender.send([sender.object({"note": text, "temp": sender.measure()}) for text in sender.dice.sample(TEXTS, 4)])
 
 
-@kind(always)
+# VictoriaMetrics stores no text, and rounds all samples of a series to the digits of its largest.
+@kind(lambda feed: feed.store is not Store.VICTORIA_METRICS)
 def huge_numbers(sender: Sender) -> Script:
     serials = [8944501234567890123, 2**53 + 1, -(2**53) - 3, 2**64 + 5, 123456789012]
     yield sender.dice.choice(RUNS)
@@ -267,9 +268,11 @@ def equal_times(sender: Sender) -> Script:
     instant = sender.tick()
     for phase in RUNS:
         yield phase
-        sender.send([sender.object(at=instant) for _ in sender.some()])
-        # A row's millisecond can depend only on its own file, and a second has too few to rule out a collision.
-        if sender.feed.transport is Transport.DROPPED and sender.feed.store is Store.THINGSBOARD:
+        sender.send([replace(sender.object(at=instant), run=phase.name) for _ in sender.some()])
+        # P3 and P4 have no memory across a restart, and a second has too few milliseconds for a checksum. Only a
+        # followed CSV file's position has the count of its rows.
+        is_counted = sender.feed.transport is Transport.FOLLOWED and sender.feed.has_rows
+        if not is_counted and sender.feed.store is Store.THINGSBOARD:
             instant = sender.tick()
 
 

@@ -52,7 +52,7 @@ bool would_be_later_hour(std::uint64_t time, RowTimeOrder& order) {
 
 RowTime read_row_time(const RowTimeOptions& options, std::string_view text, RowTimeOrder& order) {
   const Result<OwnTime> own = read_own_time(options.syntax, text, static_cast<std::int64_t>(order.latest));
-  if (!own) return {.facts = {.lacks_time = true}, .problem = own.error().text};
+  if (!own) return {.facts = {.lacks_time = true, .own_time_ns = stand_in_time(text)}, .problem = own.error().text};
   if (own->type == OwnTime::Type::implausible) return {.problem = "lies before 1970; check `time`"};
   if (own->type == OwnTime::Type::no_clock) return {};
   const auto first = static_cast<std::uint64_t>(own->first_ns), second = static_cast<std::uint64_t>(own->second_ns);

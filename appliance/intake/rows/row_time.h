@@ -34,7 +34,7 @@ struct RowTime {
   std::string problem{};           // unless it has a date: the rest of a sentence about the time
 
   // Even if the zone is missing.
-  bool is_known() const { return facts.own_time_ns != 0; }
+  bool is_known() const { return facts.own_time_ns != 0 && problem.empty(); }
 };
 
 // A time that is known is added to `order`.

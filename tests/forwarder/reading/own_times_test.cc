@@ -93,6 +93,14 @@ TEST(OwnTimes, RepeatedHour_GoesByTheReceipt_UnlessTheMessageHasWaited) {
   EXPECT_EQ(sent_with(kBerlin, record), "2026-10-25T00:09:58.000");
 }
 
+TEST(OwnTimes, NamedTimeAfterTheReceipt_StaysAtAHub) {
+  DueRecord record = accepted_with(kBerlin, R"({"t":"2027-10-31 02:30:00"})");
+  record.envelope.reading.has_waited = true;
+  EXPECT_EQ(sent_with("", record), "2027-10-31T00:30:00.000");
+  record.envelope.reading.settings = 0;
+  EXPECT_EQ(sent_with("", record), kTimeOfReceipt) << "from waited_time";
+}
+
 TEST(OwnTimes, ChangedSettings_ApplyOnlyToMarkedRecordsOfThisDevice) {
   const char* wrong = "time = 'field:t'\ntime_zone = '-04:00'";
   DueRecord record = accepted_with(wrong, R"({"t":"2026-03-01 11:00:00"})");
