@@ -23,12 +23,11 @@ bool is_influx_write_path(std::string_view path);
 // Whether that is evident from the URL, which may end in {query}. Other servers have a path "/write" too.
 bool is_influx_write_url(std::string_view url);
 
-// Whether the name of a header or a parameter, in lower case, has a part such as "token" or "key".
-bool mentions_credential(std::string_view name);
-
 // The parameters that belong to the reading, still encoded (O2 in forwarder/reading/RULES.md). Credentials, InfluxDB's
 // write parameters and a query that is the payload do not.
 std::string reading_query(const Envelope& envelope);
+// The same for a query that is the payload, and otherwise empty.
+std::string payload_parameters(const Envelope& envelope);
 // Leaves only the other parameters.
 void remove_reading_query(Envelope& envelope);
 

@@ -117,6 +117,25 @@ std::optional<std::int64_t> influx_precision(std::string_view query) {
   return std::nullopt;
 }
 
+bool is_influx_point(std::string_view lines) {
+  constexpr auto kBooleans = std::to_array<std::string_view>({"t", "f", "true", "false"});
+  if (!may_be_influx_point(lines)) return false;
+  const InfluxLine line = scan_influx_line(lines);
+  if (!line.lacks_time && line.time_begin == 0) return false;
+  const std::string_view content = lines.substr(0, line.content_end);
+  if (!line.lacks_time && content.find_first_not_of("-0123456789", line.time_begin) != std::string_view::npos)
+    return false;
+  std::size_t equals = content.find('=', line.fields_begin);
+  while (equals != std::string_view::npos && content[equals - 1] == '\\') equals = content.find('=', equals + 1);
+  if (equals == std::string_view::npos) return false;
+  std::string_view value = content.substr(equals + 1);
+  if (value.starts_with('"')) return true;
+  value = value.substr(0, value.find_first_of(", "));
+  return (value.find_first_of("+-.0123456789") == 0 &&
+          value.find_first_not_of("+-.0123456789eEiu") == std::string_view::npos) ||
+         std::ranges::count(kBooleans, in_lower_case(value)) > 0;
+}
+
 bool lacks_influx_time(std::string_view lines) {
   while (!lines.empty()) {
     const InfluxLine line = scan_influx_line(lines);

@@ -19,6 +19,8 @@ std::optional<std::int64_t> influx_precision(std::string_view query);
 inline bool may_be_influx_point(std::string_view text) {
   return !text.starts_with('{') && text.find('=') != std::string_view::npos;
 }
+// Whether the first line has a series, a first field with a valid value, and at most a timestamp after its fields.
+bool is_influx_point(std::string_view lines);
 // Whether one of the points has no time.
 bool lacks_influx_time(std::string_view lines);
 

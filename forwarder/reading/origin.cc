@@ -7,10 +7,13 @@
 #include "crypto/text.h"
 #include "forwarder/encoding/dropped_file.h"
 #include "forwarder/encoding/hex_escape.h"
+#include "forwarder/encoding/json_string.h"
+#include "forwarder/encoding/json_text.h"
 #include "forwarder/encoding/percent_decoding.h"
 #include "forwarder/producer_request.h"
 #include "spool/base/ascii.h"
 #include "spool/record/identity.h"
+#include "spool/record/json_view.h"
 
 namespace holdfast {
 namespace {
@@ -21,20 +24,8 @@ std::string decoded_if_text(std::string_view encoded) {
   return hex_escaped(encoded, '%', [](char c, std::size_t) { return c >= ' ' && c <= '~'; });
 }
 
-}  // namespace
-
-std::optional<std::string> file_of(const Envelope& envelope) {
-  const std::string_view path = find_header(envelope, kPathHeader).value_or("");
-  if (!path.starts_with('/') || (!find_header(envelope, kModifiedHeader) && !find_header(envelope, kLineHeader)))
-    return std::nullopt;
-  return decoded_if_text(path.substr(1));
-}
-
-std::vector<OriginLabel> origin_labels(const Envelope& envelope) {
+std::vector<OriginLabel> labels_of_query(std::string query) {
   std::vector<OriginLabel> labels;
-  if (!envelope.reading.is_marked || envelope.headers.empty()) return labels;
-  if (auto file = envelope.reading.names_file ? file_of(envelope) : std::nullopt) return {{"file", *std::move(file)}};
-  std::string query = reading_query(envelope);
   std::ranges::replace(query, '+', ' ');
   std::map<std::string, std::string> parameters;
   for (std::string_view rest = query; !rest.empty();) {
@@ -47,6 +38,33 @@ std::vector<OriginLabel> origin_labels(const Envelope& envelope) {
     if (!value.empty()) labels.push_back({name, std::move(value)});
   }
   return labels;
+}
+
+}  // namespace
+
+std::optional<std::string> file_of(const Envelope& envelope) {
+  const std::string_view path = find_header(envelope, kPathHeader).value_or("");
+  if (!path.starts_with('/') || (!find_header(envelope, kModifiedHeader) && !find_header(envelope, kLineHeader)))
+    return std::nullopt;
+  return decoded_if_text(path.substr(1));
+}
+
+std::vector<OriginLabel> origin_labels(const Envelope& envelope) {
+  if (!envelope.reading.is_marked || envelope.headers.empty()) return {};
+  if (auto file = envelope.reading.names_file ? file_of(envelope) : std::nullopt) return {{"file", *std::move(file)}};
+  return labels_of_query(reading_query(envelope));
+}
+
+std::optional<Bytes> query_as_json(const Envelope& envelope) {
+  if (!payload_is_query(envelope)) return std::nullopt;
+  std::string json = "{";
+  for (const auto& [name, value] : labels_of_query(payload_parameters(envelope))) {
+    const bool is_number = value.front() != '{' && has_shape_of_object_or_number(value) && !JsonView(value).error();
+    json.append(json.size() > 1 ? "," : "").append(json_quoted(name, JsonEscapes::shortest)).append(":");
+    json.append(is_number ? value : json_quoted(value, JsonEscapes::shortest));
+  }
+  json += '}';
+  return Bytes(json.begin(), json.end());
 }
 
 Outcome hold_for_query(std::string_view advice) {

@@ -23,6 +23,9 @@ struct OriginLabel {
 // parameter are joined with commas, and one without an equals sign is "true". An unmarked record has none.
 std::vector<OriginLabel> origin_labels(const Envelope& envelope);
 
+// If the query is the payload: its parameters without the credentials, as the numbers and strings of an object.
+std::optional<Bytes> query_as_json(const Envelope& envelope);
+
 // The outcome of a record whose query would be lost. `advice` is a clause that says how to keep it.
 Outcome hold_for_query(std::string_view advice);
 

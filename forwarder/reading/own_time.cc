@@ -70,7 +70,7 @@ Result<OwnTime> read_written_time(const TimeSyntax& syntax, std::string_view tex
   const std::chrono::seconds local = written.date->time_since_epoch() + time.seconds;
   // Before the zone applies, because such a time needs none.
   if (local.count() < syntax.first_second)
-    return OwnTime{local.count() >= -kSecondsOfADay ? OwnTime::Type::no_clock : OwnTime::Type::implausible};
+    return OwnTime{local.count() >= -kSecondsOfADay ? OwnTime::Type::no_clock : OwnTime::Type::historic};
   if (!written.offset && !written.zone.empty())
     return bad_own_time("names a zone without a fixed offset; write that name into `time_format`, and set `time_zone`");
   const std::chrono::seconds utc = local - written.offset.value_or(std::chrono::seconds(0));

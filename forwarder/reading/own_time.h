@@ -33,7 +33,8 @@ struct OwnTime {
     instant,
     lacks_zone,  // the times are as if the zone were UTC
     no_clock,    // a date in or next to 1970, from which a clock counts until it is set
-    implausible  // another time before 1971, which may also be a column that holds no time
+    historic,    // an earlier date
+    implausible  // a Unix time before 1971, which may also be a column that holds no time
   };
 
   Type type = Type::instant;

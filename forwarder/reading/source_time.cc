@@ -8,6 +8,7 @@
 #include "forwarder/encoding/dropped_file.h"
 #include "forwarder/encoding/json_text.h"
 #include "forwarder/reading/decoded_payload.h"
+#include "forwarder/reading/origin.h"
 #include "forwarder/settings/config_table.h"
 #include "spool/base/ascii.h"
 
@@ -111,7 +112,9 @@ Result<void> SourceTime::apply(Envelope& envelope, std::string_view site) const 
   facts.own_time_ns = 0;
   facts.settings = checksum_;
   std::optional<Envelope> decoded;
-  if (!payload_encoding(envelope).empty()) {
+  if (std::optional<Bytes> parameters = query_as_json(envelope)) {
+    decoded.emplace(envelope).payload = *std::move(parameters);
+  } else if (!payload_encoding(envelope).empty()) {
     std::optional<Bytes> payload = decoded_payload(envelope);
     decoded.emplace(envelope).payload = payload ? *std::move(payload) : Bytes();
   }
@@ -123,6 +126,8 @@ Result<void> SourceTime::apply(Envelope& envelope, std::string_view site) const 
     facts.own_time_ns = stand_in_time(*text);
     return error(ErrorKind::invalid, envelope, "the time " + time.error().text);
   }
+  if (has_columns() && time->type == OwnTime::Type::historic)
+    return error(ErrorKind::invalid, envelope, "the time lies before 1970; store it in a column, and remove `time`");
   facts.lacks_time = time->type == OwnTime::Type::lacks_zone;
   if (!time->has_clock()) return {};
   facts.is_exact = time->is_exact;

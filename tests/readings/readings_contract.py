@@ -141,4 +141,4 @@ def telemetry(feed: Feed, reading: Reading) -> dict[str, Any]:
 
 def states_a_time(name: str) -> bool:
     """Whether a field or key stems from a payload's time, which a point may keep or drop."""
-    return name.removesuffix(TEXT_SUFFIX).rstrip("_") in USUAL_TIME_NAMES
+    return name.rpartition("/")[2].removesuffix(TEXT_SUFFIX).rstrip("_") in USUAL_TIME_NAMES

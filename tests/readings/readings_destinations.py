@@ -232,7 +232,10 @@ class ThingsBoard(Destination):
 
     def shapes(self, feed: Feed, reading: Reading) -> list[Shape]:
         values = without_times(contract.telemetry(feed, reading))
-        return [Shape(contract.file_origin(feed, reading), {key: (value,)}) for key, value in values.items()]
+        origin = contract.file_origin(feed, reading)
+        if origin:
+            values |= {f"{reading.file}/{key}": value for key, value in values.items()}
+        return [Shape(origin, {key: (value,)}) for key, value in values.items()]
 
 
 @dataclass(frozen=True)

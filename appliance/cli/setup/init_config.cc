@@ -349,10 +349,10 @@ void add_own_column(const InitPlan& plan, const std::string& name, const char* s
     into.push_back({has_planned_column(plan, &PlannedColumn::name, name) ? "holdfast_" + name : name, source});
 }
 
-// The file is not optional, because without it two loggers would become one. A hub does not know its devices' sources.
+// The file is not optional, because without it two loggers would become one.
 std::vector<PlannedColumn> columns_with_origin(const InitPlan& plan) {
   std::vector<PlannedColumn> columns = plan.columns;
-  if (plan.inputs.names_files || plan.is_gateway) add_own_column(plan, "file", "file", columns);
+  if (plan.inputs.names_files) add_own_column(plan, "file", "file", columns);
   return columns;
 }
 
@@ -363,6 +363,7 @@ std::vector<PlannedColumn> columns_for_repairs(const InitPlan& plan) {
     add_own_column(plan, "payload", "payload:text", columns);
   add_own_column(plan, "record_key", "key", columns);
   add_own_column(plan, "query", "query", columns);
+  if (plan.is_gateway) add_own_column(plan, "file", "file", columns);  // a hub does not know its devices' sources
   return columns;
 }
 
@@ -489,11 +490,12 @@ void write_target(const InitPlan& plan, ConfigWriter& out) {
     write_relay_target(plan, *plan.to, out);
   } else {
     out.line("\n# Sends one POST per message, with an Idempotency-Key header, and retries until it is accepted.");
-    out.line("# {query} passes on the query of the producer's request. Put {path} before it for the path too.");
+    out.line(
+        "# {reading_query} passes on the producer's query without credentials. Put {path} before it for the path.");
     out.begin("[[target]]", name, "http");
     ServerUrl url = *plan.to;
-    if ((plan.inputs.has_http || plan.is_gateway) && url.address.find("{query}") == std::string::npos)
-      url.address += "{query}";
+    if ((plan.inputs.has_http || plan.is_gateway) && url.address.find("query}") == std::string::npos)
+      url.address += "{reading_query}";
     write_server(target_client(plan, url), out);
     out.entry(R"(keep_headers = ["Content-Type"])", "the producer's headers to send unchanged");
     if (plan.inputs.has_csv)

@@ -63,13 +63,15 @@ Result<void> plan_influxdb(InitPlan& plan) {
 }
 
 Result<void> plan_prometheus(InitPlan& plan) {
-  if (!path_in(base_url(plan.to->address, {})).empty()) return {};
-  return bad_server("must be the whole remote write URL, like https://host:9090/api/v1/write");
+  if (path_in(base_url(plan.to->address, {})).empty())
+    return bad_server("must be the whole remote write URL, like https://host:9090/api/v1/write");
+  if (plan.to->address.find("query}") == std::string::npos) plan.to->address += "{reading_query}";
+  return {};
 }
 
 Result<void> plan_otlp(InitPlan& plan) {
   std::string& url = plan.to->address;
-  url = base_url(url, {"/v1/metrics", "/v1/logs", "/v1/traces"}) + "{path}" + query_in(url);
+  url = base_url(url, {"/v1/metrics", "/v1/logs", "/v1/traces"}) + "{path}" + query_in(url) + "{reading_query}";
   return {};
 }
 

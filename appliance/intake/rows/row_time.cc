@@ -53,7 +53,10 @@ bool would_be_later_hour(std::uint64_t time, RowTimeOrder& order) {
 RowTime read_row_time(const RowTimeOptions& options, std::string_view text, RowTimeOrder& order) {
   const Result<OwnTime> own = read_own_time(options.syntax, text, static_cast<std::int64_t>(order.latest));
   if (!own) return {.facts = {.lacks_time = true, .own_time_ns = stand_in_time(text)}, .problem = own.error().text};
-  if (own->type == OwnTime::Type::implausible) return {.problem = "lies before 1970; check `time`"};
+  // A long series can begin that early, so the row must not get its file's time.
+  if (own->type == OwnTime::Type::historic)
+    return {.facts = {.lacks_time = true}, .problem = "lies before 1970; check `time`"};
+  if (own->type == OwnTime::Type::implausible) return {.problem = "is too small for a Unix time; check `time`"};
   if (own->type == OwnTime::Type::no_clock) return {};
   const auto first = static_cast<std::uint64_t>(own->first_ns), second = static_cast<std::uint64_t>(own->second_ns);
   const std::uint64_t time = first == second ? first : choose_repeated_time(first, second, order);

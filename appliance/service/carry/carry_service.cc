@@ -342,7 +342,11 @@ Result<bool> CarryService::withhold(const Gateway& gateway, DueRecord& record, S
   chosen.after = record.sequence;
   ++chosen.withheld;
   chosen.withheld_because = refusal->kind == OutcomeKind::rejected ? refusal->words : refusal->detail;
-  if (refusal->kind != OutcomeKind::rejected) return true;
+  if (refusal->kind != OutcomeKind::rejected) {
+    const std::lock_guard lock(alerts_mutex_);
+    if (withheld_.try_emplace(gateway.config.name, refusal->detail).second) alerts_.reset();
+    return true;
+  }
   const Settlement rejection{record.sequence, Fate::rejected, refusal->reason, refusal->words};
   HOLDFAST_TRY(spool_.settle(gateway.number, {&rejection, 1}));
   ++receipts_;

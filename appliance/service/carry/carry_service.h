@@ -134,7 +134,8 @@ class CarryService final : public StickService {
   std::atomic<Sequence> highest_loaded_ = 0;
   Nanoseconds pruned_at_, maintained_at_;
 
-  std::mutex alerts_mutex_;  // guards the next two
+  std::mutex alerts_mutex_;                      // guards the next three
+  std::map<std::string, std::string> withheld_;  // by target: why a load has left records that wait for a setting
   std::optional<std::vector<Alert>> alerts_;
   std::set<std::string> targets_on_sticks_;
 

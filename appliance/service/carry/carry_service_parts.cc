@@ -155,6 +155,11 @@ std::vector<Alert> CarryService::renew_alerts() {
   for (const auto& [cause, records] : causes) alerts.push_back(not_carried_alert(records.first, records.second));
   std::set<std::string> on_sticks = find_targets_on_sticks();
   const std::lock_guard lock(alerts_mutex_);
+  for (const auto& [target, cause] : withheld_) {
+    if (const auto gateway = find_gateway(target); !gateway || waiting_for(**gateway) == 0) continue;
+    alerts.push_back({kRecordNotCarried, target, "target " + target + " has records that no stick takes (no_time_zone)",
+                      cause, Health::attention, true, "the records stay in the spool"});
+  }
   alerts_ = alerts;
   targets_on_sticks_ = std::move(on_sticks);
   return alerts;

@@ -47,11 +47,15 @@ const char* member_name_rule(std::string_view value) {
 std::string origin_members(const Envelope& envelope, std::string_view object) {
   std::vector<OriginLabel> labels = origin_labels(envelope);
   if (labels.empty()) return {};
+  const std::string file = envelope.reading.names_file ? labels.front().value + '/' : std::string();
   std::set<std::string> names;
   std::string members, buffer;
   if (const JsonView json(object); !json.error()) {
     json.for_each_member(json.root(), [&](const JsonField& member) {
-      names.emplace(member.decoded_name(buffer));
+      const std::string& name = *names.emplace(member.decoded_name(buffer)).first;
+      // Two loggers have the same names and times, and only a key of its own keeps a value from being overwritten.
+      if (!file.empty() && members.size() < kMostArrayGrowth)
+        members.append(",").append(json_quoted(file + name, JsonEscapes::shortest)).append(":").append(member.text);
       return true;
     });
   }
@@ -60,6 +64,15 @@ std::string origin_members(const Envelope& envelope, std::string_view object) {
     members += ',' + json_quoted(name, JsonEscapes::shortest) + ':' + json_quoted(value, JsonEscapes::shortest);
   }
   return members;
+}
+
+// A string, a boolean or a line of text as a JSON value. Empty for any other payload.
+std::string word_as_json(std::string_view text) {
+  constexpr std::size_t kLongestWord = 1024;
+  if (text.empty() || text.size() > kLongestWord || text.front() == '{' || text.front() == '[') return {};
+  if (!JsonView(text).error()) return text == "null" ? "" : std::string(text);
+  const bool is_text = is_utf8(text) && !any_byte(text, [](std::uint8_t c) { return c < ' '; });
+  return is_text ? json_quoted(text, JsonEscapes::shortest) : std::string();
 }
 
 }  // namespace
@@ -111,12 +124,15 @@ bool AddedTime::is_dated(const JsonView& json, const JsonField& object) const {
   return has_time && has_values;
 }
 
-void AddedTime::append_dated(const Envelope& envelope, std::string_view value, Bytes& out) const {
+void AddedTime::append_dated(const Envelope& envelope, std::string_view value, std::uint64_t position,
+                             Bytes& out) const {
   const std::int64_t ns_since_1970 = timestamp_of(envelope);
-  const bool wraps = !wrap_.empty(), is_number = value.front() != '{';
+  const bool wraps = !wrap_.empty(), is_bare = value.front() != '{';
   std::string escaped;
-  const std::string_view subject = is_number && wraps ? as_json_name(envelope.subject, escaped) : "";
-  const std::string origin = wraps ? origin_members(envelope, is_number ? "{}" : value) : std::string();
+  const bool is_named = is_bare && wraps && envelope.reading.is_marked;
+  const std::string_view subject = is_named ? as_json_name(envelope.subject, escaped) : "";
+  const std::string bare = is_bare && envelope.reading.names_file ? "{\"value\":" + std::string(value) + '}' : "{}";
+  const std::string origin = wraps ? origin_members(envelope, is_bare ? bare : value) : std::string();
   const std::size_t start = out.size();
   out.resize(start + value.size() + most_added_bytes() + subject.size() + origin.size());
   std::uint8_t* end = out.data() + start;
@@ -126,27 +142,36 @@ void AddedTime::append_dated(const Envelope& envelope, std::string_view value, B
     put(format_time(ns_since_1970));
   } else {
     std::array<char, 20> digits{};
-    const auto shift = static_cast<std::uint32_t>(wraps && format_ == Format::unix_ms ? envelope.reading.shift_ms : 0);
+    const auto shift =
+        static_cast<std::uint32_t>(wraps && format_ == Format::unix_ms ? envelope.reading.shift_ms + position : 0);
     const std::int64_t count = (ns_since_1970 / static_cast<std::int64_t>(format_)) + shift;
     put({digits.data(), std::to_chars(digits.data(), digits.data() + digits.size(), count).ptr});
   }
   put(after_time_);
   const std::size_t shared_brace = wraps ? 0 : 1;
-  if (!wraps && (is_number || bare_json_text(value.substr(1)) != "}")) *end++ = ',';
-  if (is_number) {
+  if (!wraps && (is_bare || bare_json_text(value.substr(1)) != "}")) *end++ = ',';
+  if (is_bare) {
     put(wraps ? "{\"" : "\"");
     put(subject.empty() ? "value" : subject);
     put("\":");
   }
-  put(value.substr(is_number ? 0 : shared_brace));
-  if (is_number) *end++ = '}';
+  put(value.substr(is_bare ? 0 : shared_brace));
+  if (is_bare) *end++ = '}';
   if (!origin.empty()) {
     --end;  // the closing brace
-    put(std::string_view(origin).substr(!is_number && bare_json_text(value.substr(1)) == "}" ? 1 : 0));
+    put(std::string_view(origin).substr(!is_bare && bare_json_text(value.substr(1)) == "}" ? 1 : 0));
     *end++ = '}';
   }
   if (wraps) *end++ = '}';
   out.resize(static_cast<std::size_t>(end - out.data()));
+}
+
+bool AddedTime::append_word(const Envelope& envelope, std::string_view text, Bytes& out) const {
+  if (wrap_.empty() || !envelope.reading.is_marked) return false;
+  const std::optional<Bytes> parameters = query_as_json(envelope);
+  const std::string value = parameters ? std::string(as_text(*parameters)) : word_as_json(text);
+  if (!value.empty()) append_dated(envelope, value, 0, out);
+  return !value.empty();
 }
 
 bool AddedTime::carries_origin(const Envelope& envelope, ByteView payload) const {
@@ -157,12 +182,14 @@ bool AddedTime::carries_origin(const Envelope& envelope, ByteView payload) const
 bool AddedTime::append(const Envelope& envelope, ByteView payload, Bytes& out) const {
   const std::string_view whole = as_text(payload), text = bare_json_text(whole);
   const bool is_array = !wrap_.empty() && text.starts_with('[');
-  if ((!is_array && !has_shape_of_object_or_number(text)) || is_piece(envelope)) return false;
+  if (is_piece(envelope)) return false;
+  if (!is_array && !has_shape_of_object_or_number(text)) return append_word(envelope, text, out);
   const std::size_t start = out.size();
   const char* copied = whole.data();
+  std::uint64_t position = 0;
   const auto date = [&](std::string_view value) {
     if (value.data() != copied) put_text(out, {copied, value.data()});
-    append_dated(envelope, value, out);
+    append_dated(envelope, value, position++, out);
     copied = value.data() + value.size();
   };
   const JsonView json(text);

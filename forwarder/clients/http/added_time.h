@@ -28,7 +28,7 @@ class AddedTime {
 
   // The names are UTF-8. With an empty `wrap`, the field joins the payload's own members. With one, the result has
   // ThingsBoard's form: an object is dated only if it has both members, each object of an array is dated, and a bare
-  // number is named after its subject. The values also get the record's origin, and milliseconds its `shift_ms`.
+  // value is named after its subject. The values also get the record's origin, and milliseconds its `shift_ms`.
   AddedTime(std::string field, Format format, std::string_view wrap);
   // Nothing if the target lacks the key.
   static std::optional<AddedTime> read(ConfigTable& target);
@@ -43,8 +43,10 @@ class AddedTime {
 
  private:
   bool is_dated(const JsonView& json, const JsonField& object) const;
-  // `value` is an object or a number.
-  void append_dated(const Envelope& envelope, std::string_view value, Bytes& out) const;
+  // `value` is JSON, but no array. The objects of one array get a millisecond each, by their `position`.
+  void append_dated(const Envelope& envelope, std::string_view value, std::uint64_t position, Bytes& out) const;
+  // For a payload that is no object, array or number.
+  bool append_word(const Envelope& envelope, std::string_view text, Bytes& out) const;
 
   std::string field_, wrap_;
   Format format_;

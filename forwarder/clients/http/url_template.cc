@@ -12,6 +12,7 @@ namespace holdfast {
 namespace {
 
 constexpr std::string_view kPathVariable = "{path}", kQueryVariable = "{query}";
+constexpr std::string_view kReadingQueryVariable = "{reading_query}";
 
 Error invalid_template(const char* cause) {
   return {ErrorKind::invalid, cause};
@@ -96,6 +97,11 @@ Result<void> UrlTemplate::parse_parts(std::string_view text, Parts& into) {
 
 Result<UrlTemplate> UrlTemplate::parse(std::string_view text) {
   UrlTemplate made;
+  std::string plain(text);
+  if (const std::size_t at = plain.find(kReadingQueryVariable); at != std::string::npos) {
+    made.filters_query_ = true;
+    text = plain.replace(at, kReadingQueryVariable.size(), kQueryVariable);
+  }
   made.has_variables_ = url_before_variables(text).size() < text.size();
   if (!made.has_variables_) {
     made.origin_ = text;
@@ -163,7 +169,9 @@ std::optional<std::string> UrlTemplate::expand(const Delivery& delivery, const s
     if (part.is_path) query += escaped_component(producer_path(envelope));
     if (!append_value(query, part)) return std::nullopt;
   }
-  if (const std::string_view producer = producer_query(envelope); has_query_variable_ && !producer.empty())
+  const std::string filtered = filters_query_ ? reading_query(envelope) : std::string();
+  const std::string_view producer = filters_query_ ? filtered : producer_query(envelope);
+  if (has_query_variable_ && !producer.empty())
     query.append(query.empty() ? "" : "&").append(escaped_delimiters(producer, "#"));
   return origin_ + (path.empty() ? "/" : path) + (query.empty() ? "" : "?") + query;
 }

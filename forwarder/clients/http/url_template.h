@@ -38,7 +38,8 @@ class UrlTemplate {
 
   bool has_variables() const { return has_variables_; }
   bool ends_in_producer_path() const { return !path_.empty() && path_.back().is_path; }
-  bool has_query_variable() const { return has_query_variable_; }
+  // Whether it passes on the whole query.
+  bool has_query_variable() const { return has_query_variable_ && !filters_query_; }
   // Whether it has a variable besides {query}.
   bool varies_without_query() const;
   // Whether another record with this one's site and subject can have a different URL.
@@ -58,6 +59,7 @@ class UrlTemplate {
   std::string origin_;  // the whole URL if it has no variables
   Parts path_, query_;  // without the '?' and {query}
   std::string own_query_, default_path_;
+  bool filters_query_ = false;  // the variable is {reading_query}
   bool (*may_pass_)(std::string_view) = nullptr;
   bool has_variables_ = false, has_path_variable_ = false, has_query_variable_ = false, has_key_variable_ = false;
 };

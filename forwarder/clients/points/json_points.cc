@@ -101,7 +101,8 @@ class JsonPoints final : public PointEncoder {
 
   std::optional<Outcome> append(const Delivery& delivery, ByteView payload, Bytes& out) const override {
     constexpr std::size_t kUsualSeriesAndTime = 128;
-    const Reading reading(delivery, payload, site_);
+    const std::optional<Bytes> parameters = query_as_json(delivery.record->envelope);
+    const Reading reading(delivery, parameters ? ByteView(*parameters) : payload, site_);
     PointValues values(reading);
     std::string point;
     point.reserve(payload.size() + kUsualSeriesAndTime);
@@ -113,7 +114,7 @@ class JsonPoints final : public PointEncoder {
       const std::string_view value = values.get(tag.source);
       if (!value.empty()) append_point_name(point.append(tag.text), value, PointName::key);
     }
-    const std::vector<std::string> with_origin = append_origin(reading.envelope, point);
+    const std::vector<std::string> with_origin = append_origin(reading, point);
     auto time = time_key_ ? read_time_of(*time_key_, *delivery.record, values, point) : point_time(*delivery.record);
     point.push_back(' ');
     const PointFieldRules rules{with_origin.empty() ? tag_names_ : with_origin, values.used_fields()};
@@ -146,12 +147,19 @@ class JsonPoints final : public PointEncoder {
   }
 
   // Returns the names of all tags if it has added some.
-  std::vector<std::string> append_origin(const Envelope& envelope, std::string& point) const {
+  std::vector<std::string> append_origin(const Reading& reading, std::string& point) const {
+    const Envelope& envelope = reading.envelope;
     if (envelope.reading.names_file && std::ranges::any_of(tags_, &Tag::is_file)) return {};
     std::vector<OriginLabel> labels = origin_labels(envelope);
     if (labels.empty()) return {};
     std::vector<std::string> names = tag_names_;
     for (auto& [name, value] : labels) {
+      // A number keeps its name, so a parameter gives way to it.
+      if (!envelope.reading.names_file) {
+        const auto field = reading.payload.get().locate({name, {name}});
+        if (const auto* found = std::get_if<JsonField>(&field); found != nullptr && found->type == JsonType::number)
+          name += '_';
+      }
       while (is_reserved_point_key(name) || std::ranges::count(names, name) > 0) name += '_';
       append_point_name(point.append(1, ','), name, PointName::key);
       append_point_name(point.append(1, '='), value, PointName::key);

@@ -78,6 +78,10 @@ void note_dropped_infinity(RetentionCheck& retention, const SqlTable& table, con
   }
 }
 
+bool stores_file(std::span<const SqlColumn> columns) {
+  return std::ranges::any_of(columns, [](const SqlColumn& column) { return column.uses(ColumnSource::file); });
+}
+
 }  // namespace
 
 // The records of a window that go to one table, and have the same urgency and refill.
@@ -392,6 +396,16 @@ std::optional<SqlRow> SqlTarget::make_row(Lot& lot, std::size_t place) {
       envelope.reading.is_marked && !stores_query(lot.table.columns)) {
     lot.misfits.emplace_back(place, hold_for_query("add its column to table " + lot.table.name +
                                                    ", as `holdfast target schema` prints it"));
+    return std::nullopt;
+  }
+  if (lot.round.window[place].record->envelope.reading.names_file &&
+      stores_file(options_.tables[lot.number].optional_columns) && !stores_file(lot.table.columns)) {
+    Outcome hold = with_detail(hold_lane("no_column"),
+                               "table " + lot.table.name + " lacks the column for a row's file; add it as `holdfast "
+                               "target schema` prints it, or remove it from optional_columns if each source has one logger");
+    hold.scope = FailureScope::subject;
+    hold.not_stored = true;
+    lot.misfits.emplace_back(place, std::move(hold));
     return std::nullopt;
   }
   auto row = sql_row(dialect_, lot.table, options_.site, lot.round.window[place], place, lot.layout.types);

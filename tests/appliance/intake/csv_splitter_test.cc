@@ -312,6 +312,8 @@ TEST(CsvSplitter, FileWithoutAnyValidTime_IsBlocked) {
   EXPECT_NE(blocked.error().text.find("line 2 does not match `time_format`"), std::string::npos);
   EXPECT_TRUE(CsvSplitter::open(options, "Date,Level\n00/00/0000,1.5\n03/26/2026,1.6\n", true).ok());
   EXPECT_TRUE(CsvSplitter::open(options, "Date,Level\n01/01/1970,1.5\n", true).ok()) << "a logger without a clock";
+  RowTimeOrder order;
+  EXPECT_TRUE(read_row_time({}, "1965-06-01T00:00:00Z", order).facts.lacks_time) << "not the file's time";
 }
 
 // The rows, or the key at fault.

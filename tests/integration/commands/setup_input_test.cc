@@ -144,7 +144,7 @@ TEST_F(InitInput, Table_NamesEachRowsFile_UnlessThereIsOneLogger) {
   EXPECT_FALSE(names_file("--from ./in --split csv --column logger=file"));
   EXPECT_FALSE(names_file(""));
   shell_.ok("holdfast gateway init hub --to postgres://u@db.example/plant --column file");
-  EXPECT_CONTAINS(file_text(shell_ / "hub/gateway.toml"), R"(file = "field:file", holdfast_file = "file")");
+  EXPECT_CONTAINS(file_text(shell_ / "hub/gateway.toml"), R"(query = "query", holdfast_file = "file")");
 }
 
 }  // namespace

@@ -6,7 +6,6 @@
 
 #include "crypto/plain_digest.h"
 #include "crypto/text.h"
-#include "forwarder/producer_request.h"
 #include "spool/base/ascii.h"
 #include "spool/record/identity.h"
 
@@ -41,7 +40,7 @@ bool is_credential_header(std::string_view name) {
   const std::string lower = in_lower_case(name);
   if (lower.starts_with("sec-") || mentions_any(lower, {"holdfast-", "idempotency", "proxy-"})) return false;
   if (lower.starts_with("ce-") || mentions_any(lower, {"event-key", "partition", "routing-key"})) return false;
-  return mentions_credential(lower);
+  return mentions_any(lower, {"auth", "cookie", "credential", "key", "password", "secret", "session", "token"});
 }
 
 bool describes_client(std::string_view name) {

@@ -19,6 +19,7 @@ std::string with_time(const AddedTime& added, std::string_view payload, std::vec
   envelope.origin.timestamp_ns = 1'790'000'000'123'456'789;
   envelope.subject = "barn.temperature";
   envelope.headers = std::move(headers);
+  envelope.reading.is_marked = true;
   Bytes out{'>'};
   const bool has_changed = added.append(envelope, as_bytes(payload), out);
   EXPECT_EQ(has_changed, out.size() > 1);
@@ -61,6 +62,19 @@ TEST(AddedTime, Wrap_DatesEachObjectOfAnArray) {
     EXPECT_EQ(with_time(added, payload).substr(0, 20), "unchanged");
 }
 
+TEST(AddedTime, Wrap_DatesWords_AndKeepsAnArraysObjectsApart) {
+  const AddedTime added("ts", Format::unix_ms, "values");
+  EXPECT_EQ(with_time(added, "ON"), R"({"ts":1790000000123,"values":{"barn.temperature":"ON"}})");
+  EXPECT_EQ(with_time(added, "true"), R"({"ts":1790000000123,"values":{"barn.temperature":true}})");
+  EXPECT_EQ(with_time(added, R"([{"t":1},{"t":2}])"),
+            R"([{"ts":1790000000123,"values":{"t":1}},{"ts":1790000000124,"values":{"t":2}}])");
+  Envelope of_earlier_release;
+  of_earlier_release.subject = "barn.temperature";
+  Bytes out;
+  ASSERT_TRUE(added.append(of_earlier_release, as_bytes("7"), out));
+  EXPECT_EQ(as_text(out), R"({"ts":0,"values":{"value":7}})");
+}
+
 TEST(AddedTime, Wrap_AddsTheShiftAndTheOrigin) {
   Envelope row;
   row.headers = dropped_file_headers("north.csv", 5);
@@ -72,8 +86,10 @@ TEST(AddedTime, Wrap_AddsTheShiftAndTheOrigin) {
   };
   EXPECT_EQ(dated("", R"({"a":1})"), R"({"ts":7000,"a":1})");
   EXPECT_EQ(dated("values", R"({"ts":"10:00","values":3,"file":1})"),
-            R"({"ts":7002,"values":{"ts":"10:00","values":3,"file":1,"file_":"north.csv"}})");
+            R"({"ts":7002,"values":{"ts":"10:00","values":3,"file":1,"north.csv/ts":"10:00",)"
+            R"("north.csv/values":3,"north.csv/file":1,"file_":"north.csv"}})");
   EXPECT_EQ(dated("values", "{ }"), R"({"ts":7002,"values":{ "file":"north.csv"}})");
+  row.reading.names_file = false;
   row.headers = {{std::string(kPathHeader), "/pump?sensor=a%22&token=t"}};
   EXPECT_EQ(dated("values", "1"), R"({"ts":7002,"values":{"value":1,"sensor":"a\""}})");
 }

@@ -92,6 +92,9 @@ TEST(JsonPoints, EveryValueAndWord_BecomesAPoint) {
       {"online", R"(value_str="online")"},
       {"1.2.3", R"(value_str="1.2.3")"},
       {"#ff0000", R"(value_str="#ff0000")"},
+      {"# of visitors 5", R"(value_str="# of visitors 5")"},
+      {"error: code=5 retry later", R"(value_str="error: code=5 retry later")"},
+      {"Battery level=low", R"(value_str="Battery level=low")"},
       {"YQ==", R"(value_str="YQ==")"},
       {"[WARN] low at x=5\"", R"(value_str="[WARN] low at x=5\"")"},
       {R"("a b=1")", R"(value_str="a b=1")"},
@@ -137,8 +140,8 @@ TEST(JsonPoints, MessageThatGivesNoWholePoint_IsRejectedWithTheCause) {
 }
 
 TEST(JsonPoints, LineProtocol_IsNotTaken) {
-  for (const char* line : {"m a=1", "1 a=1 5", "{m} a=1", "{m a=\"}\"", "{m a=1\n # }", "# {}", "", "\n",
-                           "m\\ n  a\\ b=1", "\"m\" a=\"b\"", "[m a=1\n#]", "#DML\nm a=1"})
+  for (const char* line : {"m a=1", "1 a=1 5", "{m} a=1", "{m a=\"}\"", "{m a=1\n # }", "", "\n", "m\\ n  a\\ b=1",
+                           "\"m\" a=\"b\"", "[m a=1\n#]", "#DML\nm a=1"})
     EXPECT_EQ(fields_of(line), "unchanged") << line;
   DueRecord posted = reading("ON", "write");
   EXPECT_EQ(point_of(posted), "unchanged");
@@ -146,6 +149,20 @@ TEST(JsonPoints, LineProtocol_IsNotTaken) {
   EXPECT_NE(point_of(posted), "unchanged");
   posted.envelope.headers.push_back({std::string(kPathHeader), "/plc/write?db=d"});
   EXPECT_EQ(point_of(posted), "unchanged");
+}
+
+TEST(JsonPoints, Query_GivesTagsOrFields_WithoutItsCredentials) {
+  const auto posted = [](const std::string& query, const std::string& body) {
+    DueRecord record = reading(body.empty() ? query : body);
+    record.envelope.reading.is_marked = true;
+    record.envelope.headers = {{std::string(kPathHeader), "/barn/7?" + query}};
+    const std::string point = point_of(record);
+    return point.substr(0, point.rfind(' ')).substr(std::string_view("barn,site=farm,subject=barn.7").size());
+  };
+  EXPECT_EQ(posted("key=temp&author=x&p=1013&precision=2", "1"), ",author=x,key=temp,p=1013,precision=2 value=1");
+  EXPECT_EQ(posted("api_key=S&jwt=S&pw=S&u=me&p=S&x=eyJa.b.c&_=17&0.51", "1"), " value=1");
+  EXPECT_EQ(posted("t=a", R"({"t":1})"), ",t_=a t=1");
+  EXPECT_EQ(posted("temp=21.5&id=07&token=S", ""), R"( id_str="07",temp=21.5)");
 }
 
 TEST(JsonPoints, RecordsWithOneTimestamp_GetDifferentTimes_AlsoAcrossRestarts) {

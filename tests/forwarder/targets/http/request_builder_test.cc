@@ -141,6 +141,13 @@ TEST_F(HttpRequests, BodyThatRepeatsTheQuery_IsSent) {
   EXPECT_EQ(reading_query(form.envelope), "");
 }
 
+TEST_F(HttpRequests, ReadingQuery_LeavesOutCredentials_AndKeepsAQueryThatIsThePayloadInTheBody) {
+  options_.url = stub_.url("/hook?own=1{reading_query}");
+  request_for(posted("/in?well=2&token=t", "x"));
+  request_for(posted("/in?lat=48.1", "lat=48.1"));
+  EXPECT_EQ(requests(), (Texts{"/hook?own=1&well=2 x", "/hook?own=1 lat=48.1"}));
+}
+
 TEST_F(HttpRequests, Query_IsCarried_UnlessSomethingIsLost) {
   const auto carries = [&](const char* target) {
     return RequestBuilder(options_).carries_query(posted(target, "x").envelope);
