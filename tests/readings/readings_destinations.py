@@ -93,8 +93,11 @@ class InfluxDb(PointStore):
 
     def __init__(self, site: str, port: int, cleanup: ExitStack) -> None:
         super().__init__(site, port, cleanup)
-        self.query(f"CREATE DATABASE {site} WITH SHARD DURATION 5000w")  # each shard costs time
+        self.create()
         cleanup.callback(self.query, f"DROP DATABASE {site}")
+
+    def create(self) -> None:
+        self.query(f"CREATE DATABASE {self.site} WITH SHARD DURATION 5000w")  # each shard costs time
 
     def query(self, statement: str) -> list[dict[str, Any]]:
         path = "/query?" + urlencode({"db": self.site, "epoch": "ns", "q": statement})
@@ -117,7 +120,9 @@ class InfluxDb(PointStore):
         return entries
 
     def erase(self) -> None:
-        self.query("DROP SERIES FROM /.*/")
+        """DROP SERIES fails in InfluxDB 1.6 while a new shard is being opened."""
+        self.query(f"DROP DATABASE {self.site}")
+        self.create()
 
     def shapes(self, feed: Feed, reading: Reading) -> list[Shape]:
         measurement, tags = contract.point_series(self.site, feed, reading)

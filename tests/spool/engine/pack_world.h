@@ -108,7 +108,9 @@ class PackWorld : public SpoolWorld {
   Numbers queued(TargetNumber target) const {
     Numbers found;
     for (const DueRecord& record : due_for(target)) {
-      const Arrival sent = message(found.emplace_back(message_number(record.envelope)));
+      Arrival sent = message(found.emplace_back(message_number(record.envelope)));
+      if (record.envelope.reading.first_sequence < record.sequence)  // a requeue has added it
+        sent.envelope.reading.first_sequence = record.envelope.reading.first_sequence;
       EXPECT_TRUE(record.envelope == sent.envelope && record.key == sent.identity.key) << "message " << found.back();
     }
     return found;
