@@ -40,7 +40,8 @@ void append_rest(std::string& out, const DueRecord& record, std::string_view sit
     out.append(",\"payload_omitted\":true,\"original_size\":").append(std::to_string(envelope.original_size));
   }
   // `replay` needs these to give the same point again.
-  if (const ReadingFacts& facts = envelope.reading; facts.has_own_time || (facts.names_file && !is_whole_file(envelope))) {
+  const ReadingFacts& facts = envelope.reading;
+  if (facts.has_own_time || (facts.names_file && !is_whole_file(envelope))) {
     out.append(",\"reading\":[").append(std::to_string(fact_numbers(facts).front()));
     out.append(",").append(std::to_string(facts.step)).append(",").append(std::to_string(facts.shift_ms)).append("]");
   }

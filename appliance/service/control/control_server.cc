@@ -64,11 +64,12 @@ class Session : public std::enable_shared_from_this<Session> {
     if (failed) return;  // gone, too slow, or no HTTP
     const auto& request = parser_->get();
     const bool keep_alive = request.keep_alive();
+    // It is no row of the command table, because every kind of service has it, even while its workers hang.
+    if (request.target() == call_target(kVersionCommand))
+      return answer(to_response({Json(Json::Fields{{"version", HOLDFAST_VERSION}})}), keep_alive);
     auto call = read_call({request.method_string().data(), request.method_string().size()},
                           {request.target().data(), request.target().size()}, request.body());
     if (!call) return answer(to_response({call.error()}), keep_alive);
-    if (call->command == kVersionCommand)
-      return answer(to_response({Json(Json::Fields{{"version", HOLDFAST_VERSION}})}), keep_alive);
     stream_.expires_never();
     const auto workers = workers_.lock();
     if (!workers) return;

@@ -301,7 +301,8 @@ std::vector<std::string_view> HttpTargetFactory::rejectable_codes() const {
 
 const char* HttpTargetFactory::query_advice(const Envelope& envelope) const {
   if (RequestBuilder(options_).carries_query(envelope)) return nullptr;
-  return options_.default_path.empty() ? "end url with {reading_query}" : "have the producer put it into the line as tags";
+  return options_.default_path.empty() ? "end url with {reading_query}"
+                                       : "have the producer put it into the line as tags";
 }
 
 TargetPreview HttpTargetFactory::preview(const Delivery& delivery) const {

@@ -348,7 +348,8 @@ const char* optional_source_rule(std::string_view value) {
   const auto source = parsed ? std::optional(parsed->source) : std::nullopt;
   const bool right = source == ColumnSource::payload || source == ColumnSource::payload_text ||
                      source == ColumnSource::key || source == ColumnSource::query || source == ColumnSource::file;
-  return right ? nullptr : R"(must be "payload", "payload:text", "key", "query" or "file"; list other sources in columns)";
+  return right ? nullptr
+               : R"(must be "payload", "payload:text", "key", "query" or "file"; list other sources in columns)";
 }
 
 // A name that is taken is no error, so that `columns` can be edited without regard to what init wrote here.

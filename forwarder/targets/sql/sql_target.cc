@@ -400,9 +400,10 @@ std::optional<SqlRow> SqlTarget::make_row(Lot& lot, std::size_t place) {
   }
   if (lot.round.window[place].record->envelope.reading.names_file &&
       stores_file(options_.tables[lot.number].optional_columns) && !stores_file(lot.table.columns)) {
-    Outcome hold = with_detail(hold_lane("no_column"),
-                               "table " + lot.table.name + " lacks the column for a row's file; add it as `holdfast "
-                               "target schema` prints it, or remove it from optional_columns if each source has one logger");
+    Outcome hold = hold_lane("no_column");
+    hold.detail = "table " + lot.table.name +
+                  " lacks the column for a row's file; add it as `holdfast target schema` prints it, or remove it "
+                  "from optional_columns if each source has one logger";
     hold.scope = FailureScope::subject;
     hold.not_stored = true;
     lot.misfits.emplace_back(place, std::move(hold));

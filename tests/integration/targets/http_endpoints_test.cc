@@ -217,7 +217,7 @@ TEST_F(ClickHouse, Certify_WarnsThatRepeatsAreStoredTwice) {
 
 using InfluxDb = Endpoint;
 
-TEST_F(InfluxDb, CertifyAsksForAPayload_AndABadLineIsQuarantined) {
+TEST_F(InfluxDb, CertifyNeedsNoPayload_AndABadLineIsQuarantined) {
   constexpr const char* kProgram = "/usr/bin/influxd";
   if (::access(kProgram, X_OK) != 0) GTEST_SKIP() << kProgram << " is not installed";
   // Debian's build has its own name for the reporting switch.
@@ -230,10 +230,10 @@ TEST_F(InfluxDb, CertifyAsksForAPayload_AndABadLineIsQuarantined) {
   ASSERT_EQ(request("POST", "/query?q=CREATE+DATABASE+d").status, 200);
   const std::string target = http_target(url("/write?db=d"), documented_settings("InfluxDB"));
   const Certified certified = certify(target);
-  EXPECT_EQ(certified.code, 75) << certified;
-  EXPECT_TRUE(contains(certified.property("delivery")["reason"].text(), "--payload"));
+  EXPECT_EQ(certified.code, 0) << certified;
+  EXPECT_TRUE(contains(request("GET", "/query?db=d&q=SHOW+FIELD+KEYS").body, "value_str"));
   run(target);
-  publish("m v=malformed");
+  publish("m v=1,w=malformed");
   expect_quarantine_after("m v=21.5 1", {"rejected"});
   EXPECT_TRUE(contains(request("GET", "/query?db=d&q=SELECT+v+FROM+m").body, "21.5"));
 }

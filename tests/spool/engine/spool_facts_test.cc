@@ -68,7 +68,7 @@ TEST(StoredFacts, PowerLossAtEveryStepOfAFlush_KeepsThem) {
     finished = world.pass(std::chrono::minutes(11)) && !world.fs.power_is_off();
     ASSERT_NO_FATAL_FAILURE(world.restart_after(Loss::random));
     world.expect_facts();
-    EXPECT_TRUE(!finished || !world.packs().empty());
+    EXPECT_TRUE(!finished || !world.names().empty());
   }
 }
 
