@@ -73,8 +73,11 @@ TEST_F(PresetOption, Influxdb_KeepsPointsAndJsonWhole_AndPassesOnNothingButWrite
   EXPECT_EQ(post("/old/query?q=DROP+DATABASE+boat", ""), 204);
   expect_requests({"/write?db=a|Basic dTpw|m s=\"x\ny\" 1", "/write?db=a|Basic dTpw|m s=\"z\" 2\n",
                    "/write?db=a|Basic dTpw|m s=\"\\\"\n\" 3",
-                   "/write?db=boat|Basic dTpw|barn,site=s,subject=barn,id=3 v_0=1,v_1=2 1790000000000879289\n",
-                   "/write?db=boat|Basic dTpw|q=DROP+DATABASE+boat\n"});
+                   "/write?db=boat|Basic dTpw|barn,site=s,subject=barn,id=3 v_0=1,v_1=2,t=1790000000 "
+                   "1790000000000879289\n"});
+  // The statement is only a reading without the time.
+  EXPECT_TRUE(eventually(
+      [&] { return shell_.run("holdfast quarantine list -c box").out.find("bad_time") != std::string::npos; }));
   EXPECT_CONTAINS(
       shell_.ok(R"(printf '{"v":"a=","t":1790000000}\n{"v":"b","t":1790000001}' | holdfast preview a -c box)"),
       "1790000001000");
@@ -86,7 +89,7 @@ TEST_F(PresetOption, InfluxBodyWithoutADefaultPath_LeavesJsonForOtherPathsUnchan
   shell_.start();
   for (const char* path : {"/api/v1/import", "/write?db=a"}) EXPECT_EQ(post(path, R"({"t":1790000000,"v":1})"), 204);
   expect_requests({"/api/v1/import||{\"t\":1790000000,\"v\":1}\n",
-                   "/write?db=a||write,site=s,subject=write v=1 1790000000000049842\n"});
+                   "/write?db=a||write,site=s,subject=write t=1790000000,v=1 1790000000000049842\n"});
 }
 
 TEST_F(PresetOption, TimeField_IsReadInItsZone_AndIsNamedIfItIsMissing) {
@@ -95,7 +98,7 @@ TEST_F(PresetOption, TimeField_IsReadInItsZone_AndIsNamedIfItIsMissing) {
   EXPECT_CONTAINS(shell_.init("unzoned --time-field Time" + to), "until their zone is set (--time-zone)");
   shell_.init("box --time-field Time --time-zone Europe/Berlin" + to);
   const std::string preview = R"(printf '{"Time":"2027-01-04T13:01:00","w":5}' | holdfast preview plug -c )";
-  EXPECT_CONTAINS(shell_.ok(preview + "box"), " w=5 1799064060000");
+  EXPECT_CONTAINS(shell_.ok(preview + "box"), ",w=5 1799064060000");
   EXPECT_CONTAINS(shell_.run(preview + "unzoned").out, "no_time_zone");
 }
 

@@ -10,6 +10,7 @@
 
 #include "crypto/digest.h"
 #include "crypto/text.h"
+#include "forwarder/encoding/compression.h"
 #include "forwarder/targets/s3/s3_bucket.h"
 #include "tests/integration/certify/certify_scene.h"
 #include "tests/integration/scene.h"
@@ -231,7 +232,7 @@ TEST_F(InfluxDb, CertifyNeedsNoPayload_AndABadLineIsQuarantined) {
   const std::string target = http_target(url("/write?db=d"), documented_settings("InfluxDB"));
   const Certified certified = certify(target);
   EXPECT_EQ(certified.code, 0) << certified;
-  EXPECT_TRUE(contains(request("GET", "/query?db=d&q=SHOW+FIELD+KEYS").body, "value_str"));
+  EXPECT_TRUE(contains(request("GET", "/query?db=d&q=SHOW+FIELD+KEYS").body, "holdfast_certification_str"));
   run(target);
   publish("m v=1,w=malformed");
   expect_quarantine_after("m v=21.5 1", {"rejected"});

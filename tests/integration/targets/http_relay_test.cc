@@ -212,7 +212,7 @@ TEST_F(HttpRelay, Init_KeepsTheOrder_OnlyForARelay) {
 TEST_F(HttpRelay, InitWithoutTheFlag_KeepsItsUrl_AndNamesTheFlag) {
   const std::string output = shell_.init("box --to " + server_.url());
   EXPECT_CONTAINS(output, "--relay");
-  EXPECT_CONTAINS(file_text(shell_ / "box/holdfast.toml"), '"' + server_.url() + '"');
+  EXPECT_CONTAINS(file_text(shell_ / "box/holdfast.toml"), '"' + server_.url() + "{reading_query}\"");
   EXPECT_EQ(shell_.init("files --from ./drop --to " + server_.url()).find("--relay"), std::string::npos);
 }
 

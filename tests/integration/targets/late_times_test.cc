@@ -82,8 +82,8 @@ TEST_F(LateTimes, MosquittosSubscriber_GetsTheTimeOfReceipt) {
   ASSERT_NO_FATAL_FAILURE(settle(6));
   std::set<std::uint64_t> numbers;
   for (const std::string& message : subscriber.wait_for(6)) {
-    if (message == "open") continue;
     const Json json = parse_json(message).value_or(Json());
+    if (json["values"]["barn.door"].text() == "open") continue;
     expect_time_of_receipt(*numbers.insert(json["values"]["n"].count()).first, json["ts"].count());
   }
   EXPECT_EQ(numbers.size(), 5U);

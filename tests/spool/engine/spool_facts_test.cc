@@ -66,9 +66,9 @@ TEST(StoredFacts, PowerLossAtEveryStepOfAFlush_KeepsThem) {
     FactsWorld world;
     world.fs.fail_at(world.fs.steps() + step, {});
     finished = world.pass(std::chrono::minutes(11)) && !world.fs.power_is_off();
+    EXPECT_TRUE(!finished || world.names().size() == kRecordsWithFacts);
     ASSERT_NO_FATAL_FAILURE(world.restart_after(Loss::random));
     world.expect_facts();
-    EXPECT_TRUE(!finished || !world.names().empty());
   }
 }
 

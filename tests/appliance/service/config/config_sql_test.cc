@@ -378,7 +378,8 @@ const BadFile kBadFiles[] = {
      "h.toml:31: target.table.version_column: requires mode \"upsert\" (mode: line 29)\n"},
     {"Source", "\"field:amount\"", "\"body:amount\"",
      "h.toml:23: target.table.columns.amount: must be \"payload\", \"payload:text\", \"field:PATH\", \"header:NAME\", "
-     "\"key\", \"subject\", \"site\", \"source\", \"file\", \"stream\", \"stream_sequence\", \"timestamp\", "
+     "\"key\", \"subject\", \"site\", \"source\", \"file\", \"query\", \"stream\", "
+     "\"stream_sequence\", \"timestamp\", "
      "\"timestamp_ns\", \"spool_sequence\", \"accepted_at\", \"clock\", \"priority\", \"item\", \"item:PATH\", "
      "\"item_key\" "
      "or a subject token like \"{2}\"\n"},

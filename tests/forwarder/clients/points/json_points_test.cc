@@ -294,7 +294,7 @@ TEST(JsonPoints, Query_GivesTags_ButNoCredentialOrWriteParameter) {
   const std::pair<std::string, std::string> cases[] = {
       {"/barn/7?sensor=7&room=cold+store%2C1", ",room=cold\\ store\\,1,sensor=7"},
       {"/barn/7?site=b&time=5&a=1&a=2&debug&empty=&bad=%ff%", ",a=1\\,2,bad=%ff%,debug=true,site_=b,time_=5"},
-      {"/barn/7?db=60&p=1013&precision=s&Api_Key=k&access_token=t&pwd=x", ",db=60,p=1013"},
+      {"/barn/7?db=60&p=1013&precision=s&Api_Key=k&access_token=t&pwd=x", ",db=60,p=1013,precision=s"},
       {"/barn/7?u=me&p=secret", ""},
       {"/api/v2/write?org=o&bucket=b&p=secret&db=d&rp=r&line=4", ",line=4"}};
   for (const auto& [target, tags] : cases) {

@@ -144,8 +144,9 @@ TEST_F(HttpRequests, BodyThatRepeatsTheQuery_IsSent) {
 TEST_F(HttpRequests, ReadingQuery_LeavesOutCredentials_AndKeepsAQueryThatIsThePayloadInTheBody) {
   options_.url = stub_.url("/hook?own=1{reading_query}");
   request_for(posted("/in?well=2&token=t", "x"));
+  EXPECT_EQ(requests(), Texts{"/hook?own=1&well=2 x"});
   request_for(posted("/in?lat=48.1", "lat=48.1"));
-  EXPECT_EQ(requests(), (Texts{"/hook?own=1&well=2 x", "/hook?own=1 lat=48.1"}));
+  EXPECT_EQ(requests(), Texts{"/hook?own=1 lat=48.1"});
 }
 
 TEST_F(HttpRequests, Query_IsCarried_UnlessSomethingIsLost) {
