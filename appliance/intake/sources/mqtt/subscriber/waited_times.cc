@@ -42,8 +42,10 @@ std::optional<Nanoseconds> WaitedTimes::mark(Envelope& message, Nanoseconds sinc
 std::optional<Nanoseconds> WaitedTimes::mark_named(const SourceTime& time, Envelope& message, std::int64_t since_ns) {
   const auto time_of_pass = [&](bool is_later_hour) {
     message.reading = {.is_later_hour = is_later_hour, .has_waited = true};
-    (void)time.apply(message, "");  // an unreadable time is 0
-    return std::exchange(message.reading, {}).own_time_ns;
+    const Result<void> read = time.apply(message, "");
+    const std::int64_t own_time_ns = std::exchange(message.reading, {}).own_time_ns;
+    // An unreadable time has a stand-in, which says nothing about when the message was sent.
+    return !read && read.error().kind == ErrorKind::invalid ? 0 : own_time_ns;
   };
   const std::int64_t first = time_of_pass(false), second = time_of_pass(true);
   if (second < since_ns) return std::nullopt;

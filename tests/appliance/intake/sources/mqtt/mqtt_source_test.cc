@@ -294,6 +294,20 @@ TEST(WaitedTimes, InTheRepeatedHour_EachSubjectKeepsItsOrder) {
   EXPECT_EQ(minutes_after_change("c", "02:10", change - 30min), 10);
 }
 
+TEST(WaitedTimes, UnreadableTime_DoesNotShowThatTheMessageHasWaited) {
+  Findings findings;
+  std::shared_ptr<const SourceTime> time;
+  ASSERT_FALSE(ConfigTable::parse("time = 'field:t'", findings, [&](ConfigTable& in) { time = SourceTime::read(in); }));
+  WaitedTimes times(time, {});
+  for (int count = 0; count < 50; ++count) {
+    Envelope message;
+    const std::string payload = fmt::format(R"({{"t":"noon {}"}})", count);
+    message.payload.assign(payload.begin(), payload.end());
+    EXPECT_FALSE(times.mark(message, 1'761'440'400s, true).has_value()) << payload;
+    EXPECT_FALSE(message.reading.has_waited) << payload;
+  }
+}
+
 TEST_F(Subscriber, Key_IsTheIdempotencyKeyWithItsTopic_OrElseGenerated) {
   start_broker();
   start();
