@@ -239,7 +239,8 @@ class ThingsBoard(Destination):
         values = without_times(contract.telemetry(feed, reading))
         origin = contract.file_origin(feed, reading)
         if origin:
-            values |= {f"{reading.file}/{key}": value for key, value in values.items()}
+            named = values if isinstance(contract.value_of(feed, reading), dict) else {"value": [*values.values()][0]}
+            values |= {f"{reading.file}/{key}": value for key, value in named.items()}
         return [Shape(origin, {key: (value,)}) for key, value in values.items()]
 
 
