@@ -76,6 +76,9 @@ class Scenario:
         if self.mistake is Mistake.WRONG_ZONE:
             self.correct_mistake()
             replaces = self.plan.first.store.is_sql  # elsewhere, the owner deletes what has wrong times
+            if not replaces and self.expects_rejections():  # only a requeue restores the good lines of those records
+                self.destination.erase()
+                self.requeue()
             self.refill(Refill.NEEDLESS if replaces else Refill.AFTER_LOSS, ["--replace", "--yes"] * replaces)
         self.check()
         if self.expects_rejections() and not self.faults:
