@@ -48,8 +48,9 @@ extern "C" int LLVMFuzzerTestOneInput(const std::uint8_t* data, std::size_t size
   if (!position) return 0;
   const Bytes encoded = encode_file_position(*position);
   CHECK(decode_file_position(encoded).ok());
-  if (as_text(input).starts_with("HFP3")) CHECK(as_text(encoded).substr(8).starts_with(as_text(input).substr(4)));
-  if (as_text(input).starts_with("HFP4")) CHECK(encoded == bytes);
+  if (as_text(input).starts_with("HFP3") || as_text(input).starts_with("HFP4"))
+    CHECK(as_text(encoded).substr(8).starts_with(as_text(input).substr(4)));
+  if (as_text(input).starts_with("HFP5")) CHECK(encoded == bytes);
   PositionStore store(files, "gauge");
   KnownRows rows;
   const auto known = rows.extend_beginning(store, *position, 3);

@@ -23,7 +23,7 @@ struct RowTimeOrder {
   std::uint64_t latest = 0, earlier = 0;  // two different times; 0 if there is none
   std::uint64_t latest_rows = 0, earlier_rows = 0;
   // After the times have stepped back as if an hour was repeated: where they had been, and in which direction they
-  // went. A position does not save these.
+  // went.
   std::uint64_t repeats_until = 0;
   bool repeat_descends = false;
 };

@@ -10,8 +10,8 @@
 namespace holdfast {
 namespace {
 
-constexpr std::string_view kPositionMagic = "HFP4", kThirdPositionMagic = "HFP3", kSecondPositionMagic = "HFP2";
-constexpr std::string_view kFirstPositionMagic = "HFP1";
+constexpr std::string_view kPositionMagic = "HFP5", kFourthPositionMagic = "HFP4", kThirdPositionMagic = "HFP3";
+constexpr std::string_view kSecondPositionMagic = "HFP2", kFirstPositionMagic = "HFP1";
 constexpr unsigned kFirstPositionFlags = 15, kReportedPositionFlag = 8, kEqualRowsPositionFlag = 32;
 
 // In the order of the format. Only version 1 has flag 8, and only version 2 has flag 32.
@@ -27,7 +27,8 @@ auto flags_in(auto& position) {
                     std::pair(1024U, &position.has_moved_away),
                     std::pair(2048U, &position.cursor.csv.has_decimal_point),
                     std::pair(4096U, &position.may_reuse_keys),
-                    std::pair(8192U, &position.is_waiting_reported)};
+                    std::pair(8192U, &position.is_waiting_reported),
+                    std::pair(16384U, &position.cursor.csv.order.repeat_descends)};
 }
 auto waiting_numbers_in(auto& position) {
   return std::array{&position.waiting.offset, &position.waiting.size, &position.waiting.digest};
@@ -98,6 +99,7 @@ Bytes encode_file_position(const FilePosition& position) {
   out.u64(static_cast<std::uint64_t>(position.born_ns));
   out.u64(position.heading);
   for (const std::uint64_t* number : waiting_numbers_in(position)) out.u64(*number);
+  out.u64(position.cursor.csv.order.repeats_until);
   store_le(bytes.data(), crc32c(ByteView(bytes).subspan(sizeof(std::uint32_t))));
   return bytes;
 }
@@ -109,7 +111,8 @@ Result<FilePosition> decode_file_position(ByteView bytes) {
   if (checksum != crc32c(bytes.last(in.remaining()))) return damaged();
   const std::string_view magic = as_text(in.raw(kPositionMagic.size()));
   const bool is_first_version = magic == kFirstPositionMagic;
-  const bool has_heading = magic == kPositionMagic || magic == kThirdPositionMagic;
+  const bool has_waiting = magic == kPositionMagic || magic == kFourthPositionMagic;
+  const bool has_heading = has_waiting || magic == kThirdPositionMagic;
   if (!is_first_version && !has_heading && magic != kSecondPositionMagic) return damaged();
   FilePosition position;
   std::ranges::copy(in.raw(position.id.size()), position.id.begin());
@@ -147,9 +150,10 @@ Result<FilePosition> decode_file_position(ByteView bytes) {
     position.lacks_csv_state = position.cursor.offset > 0;
     flags &= ~kEqualRowsPositionFlag;
   }
-  if (magic == kPositionMagic) {
+  if (has_waiting) {
     for (std::uint64_t* number : waiting_numbers_in(position)) *number = in.u64();
   }
+  if (magic == kPositionMagic) position.cursor.csv.order.repeats_until = in.u64();
   if (!in.done() || flags != 0 || !is_consistent(position)) return damaged();
   return position;
 }

@@ -387,7 +387,7 @@ TEST(FollowRewrite, TableBelowTitlesThatWereReadAsRows_BlocksTheFile) {
 
 // As the first version of the format has it: the flags in one byte, and nothing after the lists.
 void convert_to_first_version(FollowedLogs& logs) {
-  constexpr std::size_t kBeforeTexts = 36, kLaterBytes = 120;
+  constexpr std::size_t kBeforeTexts = 36, kLaterBytes = 128;
   for (const std::string& path : logs.state.files()) {
     if (!path.ends_with(".position")) continue;
     Bytes bytes = logs.state.bytes(path);
@@ -440,7 +440,7 @@ void follow_with_second_version(FollowedLogs& logs, const std::string& text, std
   std::erase(position.leading, digest);
   ASSERT_EQ(std::erase(position.recent, digest), remark.empty() ? 0U : 1U);
   position.run_length = position.recent.size();
-  constexpr std::size_t kLaterBytes = 32;
+  constexpr std::size_t kLaterBytes = 40;
   Bytes bytes = encode_file_position(position);
   bytes.resize(bytes.size() - kLaterBytes);
   bytes[7] = '2';
