@@ -93,6 +93,11 @@ class NotifyRequest {
     const bool is_local = url_.is_loopback && config_.tls_ca.empty();
     const long tls = is_local ? CURLUSESSL_NONE : url_.has_login ? CURLUSESSL_ALL : CURLUSESSL_TRY;
     to.set(CURLOPT_USE_SSL, tls);
+    // This mail would also go out in the clear, so checking the certificate protects nothing.
+    if (tls == CURLUSESSL_TRY && config_.tls_ca.empty() && url_.address.starts_with("smtp:")) {
+      to.set(CURLOPT_SSL_VERIFYPEER, 0L);
+      to.set(CURLOPT_SSL_VERIFYHOST, 0L);
+    }
     to.set(CURLOPT_UPLOAD, 1L);
     to.set(CURLOPT_READFUNCTION, &NotifyRequest::upload);
     to.set(CURLOPT_READDATA, this);

@@ -32,9 +32,10 @@ from aiosmtpd.smtp import AuthResult
 tls = ssl.create_default_context(ssl.Purpose.CLIENT_AUTH)
 tls.load_cert_chain("mail.pem", "mail.key")
 check = lambda server, session, envelope, how, login: AuthResult(success=login.password == b"p@ss", handled=False)
-plain, starttls, smtps = map(int, sys.argv[1:])
+plain, relay, starttls, smtps = map(int, sys.argv[1:])
 for port, options in (
     (plain, {}),
+    (relay, dict(tls_context=tls, require_starttls=True)),
     (starttls, dict(tls_context=tls, require_starttls=True, auth_required=True, authenticator=check)),
     (smtps, dict(ssl_context=tls, auth_require_tls=False, authenticator=check)),
 ):
@@ -129,7 +130,7 @@ def mail_arrives_with_and_without_tls_and_a_login(world: World) -> None:
     certificate = "openssl req -x509 -newkey ec -pkeyopt ec_paramgen_curve:P-256 -nodes -subj /CN=mail -keyout mail.key"
     command = [*certificate.split(), "-out", "mail.pem", "-addext", f"subjectAltName=IP:{HOST}"]
     subprocess.run(command, cwd=world.directory, check=True, capture_output=True)
-    plain, starttls, smtps = ports = [free_port() for _ in range(3)]
+    plain, relay, starttls, smtps = ports = [free_port() for _ in range(4)]
     world.spawn(world.directory / "mail.log", [SYSTEM_PYTHON, "-c", MAIL_SERVER, *map(str, ports)])
     eventually(lambda: listens(smtps))
     addresses = ("--mail-from", "pump@plant.example", "--mail-to", "a@plant.example,b@plant.example")
@@ -148,12 +149,15 @@ def mail_arrives_with_and_without_tls_and_a_login(world: World) -> None:
         return device.run("notify", "test", status=status)
 
     assert "not trusted" in send_to(f"smtps://ops:p%40ss@{HOST}:{smtps}", 1)
+    # libcurl resolves this name to loopback, and holdfast takes it for another machine.
+    assert "250" in send_to(f"smtp://relay.localhost:{relay}", 0)
+    assert "not trusted" in send_to(f"smtp://ops:p%40ss@relay.localhost:{starttls}", 1)
     device.edit("[notify]\n", '[notify]\ntls_ca = "../mail.pem"\n')
     assert "250" in send_to(f"smtps://ops:p%40ss@{HOST}:{smtps}", 0)
     assert "250" in send_to(f"smtp://ops@plant.example:p@ss@{HOST}:{starttls}", 0)
     assert "535" in send_to(f"smtp://ops:wrong@{HOST}:{starttls}", 1)
     assert "does not offer TLS" in send_to(f"smtp://ops:p%40ss@{HOST}:{plain}", 1)
-    assert len(list(inbox.iterdir())) == 3
+    assert len(list(inbox.iterdir())) == 4
     with socket.create_server((HOST, 0)) as silent:
         device.edit("[notify]\n", '[notify]\ntimeout = "1s"\n')
         send_to(f"smtp://{HOST}:{silent.getsockname()[1]}", 75)
