@@ -71,7 +71,7 @@ inline constexpr auto kAlertTypes = std::to_array<AlertType>({
     {AlertGroup::source, "source_line_unfinished", "the last line of a followed file is not sent", DataEffect::risk},
     {AlertGroup::source, "source_loop", "its own output returns to a source", DataEffect::none,
      std::chrono::minutes(10)},
-    {AlertGroup::source, "source_messages_removed", "a stream removed messages before they were read",
+    {AlertGroup::source, "source_messages_removed", "messages were lost before a source could read them",
      DataEffect::loss},
     {AlertGroup::source, "source_no_stream", "a source's stream is missing"},
     {AlertGroup::source, "source_not_connected", "a source is not connected"},

@@ -11,6 +11,7 @@
 #include <cstring>
 
 #include "appliance/base/locked_file.h"
+#include "appliance/intake/state/serial_loss.h"
 #include "appliance/service/config/route_reach.h"
 #include "appliance/service/status/loss_alerts.h"
 #include "forwarder/net/secret_file.h"
@@ -159,6 +160,15 @@ std::unique_ptr<LossStore> open_losses(const Config& config, const Custody& cust
   const Clock& clock = system_clock(config.appliance.trust_clock);
   return std::make_unique<LossStore>(*custody.state_files, clock, gateway_target_names(config), counted_losses(status),
                                      ids);
+}
+
+void note_serial_losses(const Config& config, LossStore& losses) {
+  for (const SourceConfig& source : config.sources) {
+    std::optional<Alert> alert = serial_loss_alert(config.appliance.state_dir, source.id);
+    if (!alert) continue;
+    alert->about = source.name;
+    losses.update({*alert}, system_clock().monotonic());
+  }
 }
 
 // Opens the state directory unless the custody has it already.
@@ -338,6 +348,7 @@ ApplianceStatus idle_status(const Config& config, const Custody& custody) {
   if (custody.silences) status.silent_sources = custody.silences->alerts();
   if (custody.carry) custody.carry->add_to_status(status);
   if (custody.refills) custody.refills->add_to_status(status);
+  if (custody.losses) note_serial_losses(config, *custody.losses);
   update_losses(custody, status);
   return status;
 }

@@ -15,7 +15,9 @@
 #include "appliance/intake/drop_directory.h"
 #include "appliance/intake/read_time.h"
 #include "appliance/intake/rows/line_splitter.h"
+#include "appliance/intake/state/serial_loss.h"
 #include "appliance/service/control/control_client.h"
+#include "appliance/service/control/interruptible.h"
 #include "crypto/nonce.h"
 #include "crypto/text.h"
 #include "forwarder/settings/quantity.h"
@@ -221,38 +223,101 @@ class NmeaFilter {
   std::uint64_t skipped_ = 0;
 };
 
-// An instrument cannot repeat a line, so nothing ends this but a source that cannot work.
-Error send_serial_lines(const Config& config, const SourceConfig& source, const SendOptions& options,
-                        OutgoingMessage message, const SerialLines::Warn& warn) {
+// An instrument cannot repeat a line, so this waits for the service until it is told to stop.
+class SerialSender {
+ public:
+  SerialSender(const Config& config, const SourceConfig& source, const SendOptions& options, SerialLines& port,
+               const SerialLines::Warn& warn, std::stop_token stop)
+      : config_(config), source_(source), options_(options), port_(port), warn_(warn), stop_(std::move(stop)) {}
+
+  // Fails only if the source cannot work.
+  Result<SendReport> run(OutgoingMessage message) {
+    for (bool has_warned = false; !gives_up(); std::this_thread::sleep_for(kSendRetryPause)) {
+      const Result<void> connected = connect_sender(config_, source_, sender_);
+      if (connected) break;
+      if (connected.error().kind != ErrorKind::unavailable) return connected.error();
+      if (!std::exchange(has_warned, true)) warn_(connected.error().text + "; lines wait in memory");
+    }
+    std::uint64_t lost = sender_ ? send_lines(std::move(message)) : 0;
+    lost += port_.discard_waiting();
+    lost += port_.take_dropped();
+    if (lost > 0) report_.failure = Error{ErrorKind::unavailable, report_loss(lost)};
+    return report_;
+  }
+
+ private:
+  static constexpr Nanoseconds kLongestStall = std::chrono::seconds(5);  // after the stop, without a stored line
+  static constexpr Nanoseconds kLongestStop = std::chrono::seconds(45);  // systemd kills the process after 90 seconds
+
+  bool gives_up() {
+    if (!stop_.stop_requested()) return false;
+    const Nanoseconds now = system_clock().monotonic(), stopped_at = stopped_at_.value_or(now);
+    stopped_at_ = stopped_at;
+    return now - std::max(stopped_at, sent_at_) >= kLongestStall || now - stopped_at >= kLongestStop;
+  }
+
+  // Returns 1 if it gave up on a line that it had taken from the port's queue.
+  std::uint64_t send_lines(OutgoingMessage message) {
+    const std::string id = id_of_lines(message, *sender_);
+    NmeaFilter filter;
+    const bool takes_read_time = source_.factory->listen_address().has_value();
+    if (takes_read_time) message.headers.push_back({std::string(kReadAtHeader), ""});
+    for (std::uint64_t number = 1, refused = 0; !gives_up(); ++number) {
+      if (const std::uint64_t dropped = port_.take_dropped(); dropped > 0) warn_(report_loss(dropped));
+      const std::optional<SerialLine> line = port_.next(stop_);
+      if (!line) break;
+      message.payload.assign(line->text.begin(), line->text.end());
+      if (filter.skips(options_, message.payload, warn_)) continue;
+      if (takes_read_time) message.headers.back().value = read_at_value(line->read_at);
+      if (!id.empty()) message.id = fmt::format("{}#{}", id, number);
+      Result<SendReceipt> receipt = sender_->send(message);
+      const auto is_away = [&] { return !receipt && receipt.error().kind == ErrorKind::unavailable; };
+      if (is_away()) warn_(fmt::format("line {}: {}; lines wait in memory", number, receipt.error().text));
+      // After a refusal too, because the token may have been replaced.
+      for (bool retries = is_away() || (!receipt && !id.empty()); retries; retries = is_away()) {
+        if (gives_up()) return 1;
+        receipt = resend(config_, source_, message, kSendRetryPause, sender_);
+      }
+      sent_at_ = system_clock().monotonic();
+      if (receipt) {
+        ++(receipt->ignored ? report_.ignored : report_.stored);
+      } else if (std::has_single_bit(++refused)) {
+        warn_(fmt::format("line {}: {}; lines refused so far: {}", number, receipt.error().text, refused));
+      }
+    }
+    return 0;
+  }
+
+  // Leaves an alert for the service, and returns the message for this command's own output.
+  std::string report_loss(std::uint64_t lines) const {
+    const Result<void> saved = save_serial_loss(config_.appliance.state_dir, source_.id, options_.file, lines);
+    return fmt::format("lines of {} that were lost because the service did not accept them: {}; {}", options_.file,
+                       lines, saved ? "see `holdfast status`" : "no alert could be saved: " + saved.error().text);
+  }
+
+  const Config& config_;
+  const SourceConfig& source_;
+  const SendOptions& options_;
+  SerialLines& port_;
+  const SerialLines::Warn& warn_;
+  const std::stop_token stop_;
+  std::unique_ptr<Sender> sender_;
+  std::optional<Nanoseconds> stopped_at_;
+  Nanoseconds sent_at_{0};
+  SendReport report_;
+};
+
+Result<SendReport> send_serial_lines(const Config& config, const SourceConfig& source, const SendOptions& options,
+                                     const OutgoingMessage& message, const SerialLines::Warn& warn) {
   if (options.file.empty() || options.file == "-") return bad_argument("--baud needs the port, such as /dev/ttyUSB0");
   if (!options.id.empty()) return bad_argument("--id would repeat after a restart; remove it");
-  const auto port = SerialLines::open({options.file, options.baud, options.framing, options.nmea}, warn);
-  if (!port) return port.error();
-  std::unique_ptr<Sender> sender;
-  for (bool has_warned = false;; std::this_thread::sleep_for(kSendRetryPause)) {
-    const Result<void> connected = connect_sender(config, source, sender);
-    if (connected) break;
-    if (connected.error().kind != ErrorKind::unavailable) return connected.error();
-    if (!std::exchange(has_warned, true)) warn(connected.error().text + "; lines wait in memory");
-  }
-  const std::string id = id_of_lines(message, *sender);
-  NmeaFilter filter;
-  const bool takes_read_time = source.factory->listen_address().has_value();
-  if (takes_read_time) message.headers.push_back({std::string(kReadAtHeader), ""});
-  for (std::uint64_t number = 1, refused = 0;; ++number) {
-    const SerialLine line = (*port)->next();
-    message.payload.assign(line.text.begin(), line.text.end());
-    if (filter.skips(options, message.payload, warn)) continue;
-    if (takes_read_time) message.headers.back().value = read_at_value(line.read_at);
-    if (!id.empty()) message.id = fmt::format("{}#{}", id, number);
-    Result<SendReceipt> receipt = sender->send(message);
-    const bool is_away = !receipt && receipt.error().kind == ErrorKind::unavailable;
-    if (is_away) warn(fmt::format("line {}: {}; lines wait in memory", number, receipt.error().text));
-    // After a refusal too, because the token may have been replaced.
-    if (is_away || (!receipt && !id.empty())) receipt = resend(config, source, message, Nanoseconds::max(), sender);
-    if (!receipt && std::has_single_bit(++refused))
-      warn(fmt::format("line {}: {}; lines refused so far: {}", number, receipt.error().text, refused));
-  }
+  const std::stop_source stop;
+  Result<SendReport> report = SendReport();
+  run_interruptible(stop, "holdfast: stopping after the lines that wait", [&] {
+    const auto port = SerialLines::open({options.file, options.baud, options.framing, options.nmea}, warn);
+    report = port ? SerialSender(config, source, options, **port, warn, stop.get_token()).run(message) : port.error();
+  });
+  return report;
 }
 
 // Without a name, a source that only follows files is no candidate, because it takes no messages.
@@ -287,7 +352,7 @@ Result<SendReport> send_messages(const Config& config, const SendOptions& option
   if (!retry_for) return bad_argument("--retry-for " + duration_problem(options.retry_for));
   const auto source = choose_receiving_source(config, options.source);
   if (!source) return source.error();
-  if (options.baud != 0) return send_serial_lines(config, **source, options, *std::move(message), warn);
+  if (options.baud != 0) return send_serial_lines(config, **source, options, *message, warn);
   const auto input = open_input(options.file);
   if (!input) return input.error();
   if (const std::string warning = subject_warning(options, "send"); !warning.empty()) warn(warning);

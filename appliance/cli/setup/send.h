@@ -18,7 +18,7 @@ struct SendOptions {
   std::vector<std::string> headers;  // "Name: value"
   bool lines = false;
   std::string retry_for = "5m";  // for each unconfirmed line, once an earlier one was confirmed
-  std::uint32_t baud = 0;        // above 0, `file` is a serial port, and sending never ends
+  std::uint32_t baud = 0;        // above 0, `file` is a serial port, and only a signal ends the sending
   std::string framing = "8N1";
   bool nmea = false;  // other lines are skipped
 };

@@ -194,8 +194,6 @@ void SerialLines::enqueue(std::string line) {
     if (dropped_++ == 0) warn_("too many lines wait to be stored, so new ones are dropped; see `holdfast status`");
     return;
   }
-  if (dropped_ > 0 && waiting_bytes_ < kMostWaitingBytes / 2)
-    warn_(fmt::format("lines dropped while the service did not accept any: {}", std::exchange(dropped_, 0)));
   waiting_bytes_ += bytes;
   // Timestamps are rounded to milliseconds, and a time-series database keeps only one point for each.
   latest_read_at_ = std::max(system_clock().monotonic(), latest_read_at_ + std::chrono::milliseconds(1));
@@ -203,9 +201,25 @@ void SerialLines::enqueue(std::string line) {
   changed_.notify_all();
 }
 
-SerialLine SerialLines::next() {
+std::uint64_t SerialLines::discard_waiting() {
+  thread_ = {};
+  return std::exchange(waiting_, {}).size();
+}
+
+std::uint64_t SerialLines::take_dropped() {
+  const std::lock_guard lock(mutex_);
+  return waiting_bytes_ < kMostWaitingBytes / 2 || !thread_.joinable() ? std::exchange(dropped_, 0) : 0;
+}
+
+std::optional<SerialLine> SerialLines::next(const std::stop_token& stop) {
   std::unique_lock lock(mutex_);
-  changed_.wait(lock, [this] { return !waiting_.empty(); });
+  changed_.wait(lock, stop, [this] { return !waiting_.empty(); });
+  if (stop.stop_requested()) {
+    lock.unlock();
+    thread_ = {};
+    lock.lock();
+  }
+  if (waiting_.empty()) return std::nullopt;
   SerialLine line = std::move(waiting_.front());
   waiting_.pop_front();
   waiting_bytes_ -= sizeof(SerialLine) + line.text.size();

@@ -10,6 +10,7 @@
 #include <functional>
 #include <memory>
 #include <mutex>
+#include <optional>
 #include <string>
 #include <string_view>
 #include <thread>
@@ -62,8 +63,12 @@ class SerialLines {
 
   // `invalid` for a wrong option, or a path that is no terminal. A port that is absent is waited for.
   static Result<std::unique_ptr<SerialLines>> open(Options options, Warn warn);
-  // Waits without a limit.
-  SerialLine next();
+  // Waits for a line. Once `stop` is requested, it closes the port, and returns only the lines that were already read.
+  std::optional<SerialLine> next(const std::stop_token& stop);
+  // Closes the port, and returns the number of lines that still waited.
+  std::uint64_t discard_waiting();
+  // The lines that did not fit into memory since the last call. It is 0 while more may follow soon.
+  std::uint64_t take_dropped();
 
  private:
   SerialLines(Options options, Warn warn) : options_(std::move(options)), warn_(std::move(warn)) {}

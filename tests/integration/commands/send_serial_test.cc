@@ -5,6 +5,7 @@
 #include <unistd.h>
 
 #include <array>
+#include <csignal>
 #include <cstdlib>
 #include <filesystem>
 #include <map>
@@ -84,6 +85,32 @@ TEST_F(SendSerial, LineThatWaitedForAnHttpSource_HasTheTimeOfItsReading) {
 
 TEST_F(SendSerial, LineThatWaitedForAnMqttListener_HasTheTimeOfItsReading) {
   expect_time_of_reading("mqtt");
+}
+
+TEST_F(SendSerial, LinesThatWaitAtAStop_AreStillSent) {
+  open_port("http");
+  transmit("\na\nb\nunended");
+  ASSERT_TRUE(logs("without CR or LF"));
+  box.start();
+  sender.signal(SIGTERM);
+  EXPECT_EQ(sender.wait(), 0) << file_text(files / "log");
+  EXPECT_TRUE(delivered(box, 2));
+  EXPECT_EQ(box.command({"status"}).code, 0);
+}
+
+TEST_F(SendSerial, LinesThatCannotBeSentAtAStop_RaiseALossAlert) {
+  open_port("http");
+  box.start();
+  box.stop();
+  transmit("\na\nb\nc\nunended");
+  ASSERT_TRUE(logs("without CR or LF"));
+  sender.signal(SIGTERM);
+  EXPECT_EQ(sender.wait(), 75);
+  EXPECT_TRUE(logs("did not accept them: 3"));
+  box.start();
+  EXPECT_TRUE(exits_saying(box.command({"status"}), 1, "lines of a serial port were lost"));
+  EXPECT_EQ(box.command({"alert", "clear"}).code, 0);
+  EXPECT_EQ(box.command({"status"}).code, 0);
 }
 
 TEST_F(SendSerial, NmeaSentenceAfterANul_ArrivesIfItsChecksumIsValid) {
