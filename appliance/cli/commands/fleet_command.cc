@@ -22,6 +22,7 @@
 #include "appliance/gateway/refill/refill_targets.h"
 #include "appliance/gateway/refill/request_views.h"
 #include "appliance/service/config/gateway_config.h"
+#include "appliance/service/control/control_client.h"
 #include "appliance/service/status/refill_answer.h"
 #include "appliance/service/status/status_text.h"
 #include "appliance/service/status/uplink_text.h"
@@ -187,12 +188,26 @@ Result<void> select_sites(FleetView& view, std::span<const std::string> patterns
   return {};
 }
 
+// B12. False only if this gateway is known to accept no calls, and no other that shares its bucket has had one lately.
+bool may_accept_calls(const GatewayConfig& config, const FleetView& view) {
+  constexpr Nanoseconds kRecentCall = std::chrono::minutes(20), kResponseLimit = std::chrono::seconds(10);
+  if (!config.nats && !config.listener) return true;
+  const Result<Json> status = ask_once(config.control.socket, "status", Json(), kResponseLimit);
+  if (!status && status.error().kind != ErrorKind::not_found) return true;
+  const auto receives = [](const Json& transport) { return transport["receiving"].flag(); };
+  if (status && std::ranges::any_of((*status)["transports"].list(), receives)) return true;
+  return fleet_options(config).place.server && std::ranges::any_of(view.rows, [&](const FleetRow& row) {
+           return row.uses_link && view.now - row.last_contact.value_or(Nanoseconds(0)) < kRecentCall;
+         });
+}
+
 struct CompleteQuestion {
   Nanoseconds until, allow_late;
-  bool allows_faults;
+  bool allows_faults, accepts_calls;
 
+  bool cannot_call(const FleetRow& row) const { return row.uses_link && !accepts_calls; }
   bool allows(const FleetRow& row) const {
-    if (!allows_faults) return row.is_excused(until, allow_late);
+    if (!allows_faults) return row.is_excused(until, allow_late) && !cannot_call(row);
     return row.verdict(until) == SiteVerdict::late &&
            until - row.balance.complete_until.value_or(Nanoseconds(0)) < allow_late;
   }
@@ -217,8 +232,13 @@ std::string completeness_text(const FleetView& view, const CompleteQuestion& que
       allowed.push_back(fmt::format("{}: {}", row.label(), fmt::join(clauses, "; ")));
     } else {
       if (question.allow_late > Nanoseconds(0) && !question.allows_faults &&
-          row.verdict(question.until) == SiteVerdict::late)
+          row.verdict(question.until) == SiteVerdict::late) {
         std::ranges::copy(unexcused_clauses(row, question.until), std::back_inserter(clauses));
+        if (question.cannot_call(row))
+          clauses.emplace_back(
+              "--allow-late does not excuse it while the gateway is stopped or accepts no calls; "
+              "run `holdfast status` with this configuration");
+      }
       (row.verdict(question.until) == SiteVerdict::missing ? missing : behind) += paragraph(row.label(), clauses);
     }
   }
@@ -282,8 +302,9 @@ int show_fleet(const CommonOptions& options, const FleetCommandOptions& own) {
   }
   // A key may be removed only when no device of the whole fleet uses it.
   const std::string keys = until ? "" : gateway_keys_text(view->totals, config.key_files);
+  const bool accepts_calls = !own.allow_late || may_accept_calls(config, *view);
   if (const auto selected = select_sites(*view, own.sites); !selected) return fail(selected.error(), kExitUsage);
-  if (until) return show_incomplete(options, *std::move(view), {*until, *allow_late, own.allows_faults});
+  if (until) return show_incomplete(options, *std::move(view), {*until, *allow_late, own.allows_faults, accepts_calls});
   if (own.only_late) std::erase_if(view->rows, [](const FleetRow& row) { return row.state != FleetState::late; });
   if (options.json) {
     stream_fleet_answer(*view, [](std::string_view piece) { put(escape_json(piece)); });

@@ -225,6 +225,7 @@ FleetRow make_fleet_row(const FleetMember& member, const FleetEntries& entries, 
   if (entry.report) {
     row.reported_at = entry.report->at;
     row.health = entry.report->health.copy();
+    row.uses_link = !entry.report->by_stick;
   }
   set_balance(row, entry.bound(), entry.balance, hubs);
   if (row.health) apply_progress(row, *row.health, entry);

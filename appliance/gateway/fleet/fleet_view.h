@@ -54,6 +54,7 @@ struct FleetRow {
   std::vector<RefillStatus> refills;                // of its site: open, or incomplete and not cleared
   // When it accepted the oldest record of `refused` and `unconfirmed`. Zero if that is unknown.
   std::optional<Nanoseconds> oldest_held;
+  bool uses_link = false;  // its latest report did not come by stick
 
   // The site, with as much of the fingerprint as `gateway remove` needs if the site has several keys.
   std::string label() const;
@@ -74,7 +75,8 @@ struct FleetRow {
   SiteVerdict verdict() const;
   // B12: the codes of the known faults that may keep data from before this time on the device.
   std::vector<std::string> holding_faults(Nanoseconds until) const;
-  // Whether it is late by less than `allowance`, and only because the device has not called.
+  // Whether it is late by less than `allowance`, and only because the device has not called. The caller checks that a
+  // gateway would have answered.
   bool is_excused(Nanoseconds until, Nanoseconds allowance) const;
   bool has_loss() const;
   bool has_incomplete_refill() const;

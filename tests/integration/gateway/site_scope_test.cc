@@ -133,6 +133,16 @@ TEST_P(SiteScope, LocalRecord_ThatIsRejectedOrDiscarded_IsNotMissing) {
   EXPECT_TRUE(site.becomes_complete(time));
 }
 
+TEST_P(SiteScope, AllowLate_DoesNotExcuseADeviceThatCannotCallBecauseTheGatewayIsStopped) {
+  start(stick_target());
+  post("/photo", 1);
+  const std::string time = report();
+  EXPECT_TRUE(exits_saying(allow_late(time), 0, "within --allow-late"));
+  site.gateway.stop();
+  EXPECT_TRUE(exits_saying(allow_late(time), 1, "while the gateway is stopped"));
+  EXPECT_EQ(site.command({"fleet", "--complete", time, "--allow-late", "7d", "--allow-faults"}).code, 0);
+}
+
 TEST_P(SiteScope, AllowLate_DoesNotExcuseRecordsThatTheHubsTargetHolds) {
   start(stick_target());
   post("/photo", 1);
