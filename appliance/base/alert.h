@@ -55,7 +55,7 @@ struct Alert {
   std::string problem;   // the cause: what failed, where and why
   std::string action{};  // the remedy; empty if the problem quotes an error with its own, or another alert has it
   Health severity = Health::attention;
-  bool on_hold = false;  // something is blocked or lost, so `status` exits with 1; otherwise it is a warning
+  bool on_hold = false;  // something is blocked
   std::string safety{};  // whether the records are safe: "25 records are safe in the spool"
   // The start, on the monotonic clock. If the code that raises the alert leaves it empty, it is when it was first seen.
   std::optional<std::chrono::nanoseconds> since{};
@@ -69,6 +69,8 @@ struct Alert {
   std::chrono::nanoseconds age(std::chrono::nanoseconds now) const { return now - std::min(since.value_or(now), now); }
   bool is_like(const Alert& other) const { return code == other.code && about == other.about; }
   bool is_loss() const { return code.type().effect == DataEffect::loss; }
+  // Whether `status` exits with 1. Otherwise it is a warning.
+  bool fails_status() const { return on_hold || is_loss(); }
   // The problem, the safety and the action as separate sentences. The first keeps its case, because it follows a label.
   std::string text() const;
 };

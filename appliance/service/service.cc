@@ -188,7 +188,6 @@ bool Service::check_first_reads() {
   if (first_reads_.empty()) return false;
   std::erase_if(first_reads_, [this](std::size_t place) {
     const CatchUp read = sources_[place]->catch_up().value_or(CatchUp());
-    if (read.found_loss) first_losses_[place] = false;
     return read.state == CatchUp::State::done || read.state == CatchUp::State::blocked || read.is_dated ||
            Progress::now() - began_ >= kLongestFirstRead;
   });
@@ -200,19 +199,17 @@ bool Service::check_first_reads() {
 
 void Service::begin_catch_up(std::size_t source) {
   check_first_reads();
-  const std::lock_guard lock(first_reads_mutex_);
-  if (const auto loss = first_losses_.find(source); loss != first_losses_.end() && loss->second)
-    first_losses_.erase(loss);
+  if (custody_.losses) custody_.losses->begin_catch_up(config_.sources.at(source).name);
   sources_.at(source)->begin_catch_up();
 }
 
 std::optional<CatchUp> Service::catch_up(std::size_t source) {
   std::optional<CatchUp> answer = sources_.at(source)->catch_up();
   check_first_reads();  // so that the report at the end of a `sync` counts
-  const std::lock_guard lock(first_reads_mutex_);
-  const auto loss = first_losses_.find(source);
-  if (answer && answer->state == CatchUp::State::done && loss != first_losses_.end())
-    answer->found_loss = loss->second = true;
+  if (answer && answer->state == CatchUp::State::done && custody_.losses) {
+    custody_.losses->note_source(sources_[source]->view().status);
+    answer->found_loss = custody_.losses->show_new_loss(config_.sources[source].name);
+  }
   return answer;
 }
 

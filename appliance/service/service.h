@@ -104,10 +104,8 @@ class Service {
   Forecast forecast_;
   ByteProgress byte_progress_;
 
-  std::mutex first_reads_mutex_;          // guards the next two members; taken before mutex_
+  std::mutex first_reads_mutex_;          // guards the next member; taken before mutex_
   std::vector<std::size_t> first_reads_;  // the sources that have yet to read what waited at the start
-  // The sources that found a loss then, and whether a `sync` has been told. They report it to only one catch-up.
-  std::map<std::size_t, bool> first_losses_;
 
   const SourceStarter source_starter_{config_, custody_};
   std::vector<SourceLoop*> sources_;

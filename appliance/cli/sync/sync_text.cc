@@ -139,6 +139,8 @@ std::string sync_report_text(const Json& result) {
                      : outcome == "interrupted" ? "backlog not delivered: interrupted after " + elapsed
                                                 : "backlog not delivered";
   if (outcome == "delivered" && result["targets"].list().empty()) text = "nothing to deliver";
+  if (const std::uint64_t records = result["quarantined_records"].count(); outcome == "delivered" && records > 0)
+    text = fmt::format("backlog delivered in {}, except for {} in quarantine", elapsed, records_text(records));
   std::string left = sync_sources_text(result["sources"]);
   const char* separator = "; sent ";
   for (const Json& target : result["targets"].list()) {

@@ -33,6 +33,8 @@ struct StoredLoss {
   std::vector<std::uint32_t> confirmed_by{};  // checksums of the names of the gateway targets that show it
   std::vector<std::uint32_t> carried_in{};    // checksums of the digests of bundles on sticks that report it
   Nanoseconds raised_at{0};                   // monotonic; not stored
+  // Whether a `sync` has yet to report it, or is doing so. Not stored.
+  enum class News : std::uint8_t { none, waiting, shown } news = News::none;
 };
 
 class LossFile {

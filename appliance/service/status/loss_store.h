@@ -38,6 +38,11 @@ class LossStore {
   // The same for one source's counters.
   void note_source(const SourceStatus& source);
 
+  // For `sync`, which reports each loss of a source once: whether this run has noted one that no earlier catch-up has
+  // shown. A catch-up may ask repeatedly.
+  bool show_new_loss(std::string_view source);
+  void begin_catch_up(std::string_view source);
+
   // Whether the gateway has yet to confirm an alert, or the end of one.
   bool has_unreported(std::string_view gateway);
   // The records of alerts that the gateway has not confirmed, and that the spool's totals have lost with an index.

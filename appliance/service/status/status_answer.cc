@@ -374,7 +374,7 @@ Json status_answer(const ApplianceStatus& status) {
   json.set("health", health_name(status.running ? assessment.health : Health::attention));
   json.set("good",
            status.running && std::ranges::all_of(looks, [](const Alert& one) { return one.severity == Health::ok; }));
-  json.set("on_hold", std::ranges::any_of(looks, &Alert::on_hold));
+  json.set("on_hold", std::ranges::any_of(looks, &Alert::fails_status));
   json.set("attention", alerts_answer(looks, status.monotonic));
   json.set("waits", json_list(assessment.waits, wait_fields));
   json.set("version", status.version);
@@ -404,7 +404,7 @@ Json status_answer(const ApplianceStatus& status) {
 Json alerts_answer(const std::vector<Alert>& alerts, Nanoseconds now) {
   return json_list(alerts, [now](const Alert& one) -> Json {
     return Json::Fields{{"code", std::string(one.code)}, {"about", one.about},     {"text", one.text()},
-                        {"on_hold", one.on_hold},        {"problem", one.problem}, {"action", one.action},
+                        {"on_hold", one.fails_status()}, {"problem", one.problem}, {"action", one.action},
                         {"severity", health_name(one.severity)}, {"safety", one.safety},
                         {"age_s", seconds(one.age(now))}, {"cause", std::string(one.cause)}};
   });

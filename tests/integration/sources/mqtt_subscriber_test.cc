@@ -95,6 +95,14 @@ TEST_F(MqttSubscription, LostSession_IsShownWithoutTheService_UntilItIsCleared) 
   EXPECT_FALSE(needs_attention(box_, "mqtt_session_lost"));
 }
 
+TEST_F(MqttSubscription, LostSession_FailsOneSync) {
+  start();
+  ASSERT_EQ(box_.terminate(), 0);
+  box_.configure(setup("client_id = \"another\""));
+  EXPECT_TRUE(exits_saying(box_.command({"sync"}), 1, "mqtt_session_lost"));
+  EXPECT_TRUE(exits_saying(box_.command({"sync"}), 0, "mqtt_session_lost"));
+}
+
 TEST_F(MqttSubscription, Qos0Messages_RaiseAWarningThatLeavesTheDeviceOk_UntilTheBrokerUpgradesThem) {
   const auto publish_at_qos0 = [&](const char* number) {
     ASSERT_EQ(mosquitto_pub(broker_.port(), {"-q", "0", "-t", "telemetry/b", "-m", number}), 0);

@@ -5,7 +5,6 @@
 namespace holdfast {
 
 void FollowContext::note_loss(LossNotice& notice, std::string detail) {
-  ++losses;
   notice.add(std::move(detail));
   (void)notice.sync();  // the device's LossStore keeps a loss that cannot be saved here
 }

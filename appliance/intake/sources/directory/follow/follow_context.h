@@ -33,7 +33,6 @@ struct FollowContext {
   std::optional<DoubtfulCopy> skipped_copy{}, sent_copy{};      // the latest of each
   bool wants_scan = false;
   Nanoseconds seeks_copies_until = Nanoseconds::min();  // a file that is not yet known by its rows has changed
-  std::uint64_t losses = 0;                             // in this run
 
   // F7: call it before the position changes so that it no longer shows the loss.
   void note_loss(LossNotice& notice, std::string detail);

@@ -202,8 +202,7 @@ CatchUp FollowSource::assess_catch_up() {
   std::string text;
   if (marked.changing > 0)
     text = fmt::format("unfinished lines stay in {}: {}", options_.directory, count_text(marked.changing));
-  const bool is_new_loss = std::exchange(reported_losses_, files_->losses()) != files_->losses();
-  return {.state = done, .text = text, .found_loss = is_new_loss && lost_.count() + replaced_.count() > 0};
+  return {.state = done, .text = text};
 }
 
 void FollowSource::publish_status() {

@@ -47,7 +47,7 @@ class FollowSource final : public PolledSource {
   std::unique_ptr<FollowedFiles> files_;
   std::optional<CatchUp> hold_;
   Nanoseconds retry_at_ = Nanoseconds::min();
-  std::uint64_t pulled_ = 0, acknowledged_ = 0, reported_losses_ = 0;
+  std::uint64_t pulled_ = 0, acknowledged_ = 0;
   bool catches_up_ = false, next_scan_marks_ = false;
 };
 

@@ -33,7 +33,9 @@ class FollowRotation : public testing::Test, protected FollowedLogs {
     source->begin_catch_up();
     after();
     EXPECT_EQ(source->catch_up().state, CatchUp::State::done) << source->catch_up().text;
-    return source->catch_up().found_loss;
+    std::string losses;
+    for (const Alert& alert : source->status().alerts) losses += alert.is_loss() ? alert.problem : "";
+    return std::exchange(reported_losses_, losses) != losses && !losses.empty();
   }
   void expect_rotations_to_lose_nothing(const std::string& suffix, bool stops) {
     int n = 0;
@@ -61,6 +63,7 @@ class FollowRotation : public testing::Test, protected FollowedLogs {
  private:
   std::int64_t time_ = clock.wall().since_1970.count() - 3'600'000'000'000;
   int rotations_ = 0;
+  std::string reported_losses_;
 };
 
 TEST_F(FollowRotation, CompressedWhileRunning_LosesNothing) {
