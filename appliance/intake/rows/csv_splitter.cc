@@ -70,6 +70,28 @@ bool has_many_control_bytes(std::string_view start) {
   return std::ranges::count(seen, true) > kMostInText;
 }
 
+// Whether the line could be a header in which a known column has another position.
+bool may_move_csv_column(CsvCells cells, std::span<const std::string> header) {
+  if (cells.size() != header.size() || reads_as_csv_message(cells, header)) return false;
+  for (std::size_t column = 0; column < cells.size(); ++column) {
+    const std::size_t former = csv_column_of(header, cells[column]);
+    if (!cells[column].empty() && former < header.size() && !equal_ignoring_case(cells[column], header[column]))
+      return true;
+  }
+  return false;
+}
+
+std::string csv_titles(LineSplitter lines, std::string_view text, std::uint64_t header_line) {
+  constexpr std::size_t kMostTitleBytes = 1024;  // they travel in a header, of which servers take about 8 KiB
+  std::string titles;
+  for (std::uint64_t line = 1; line < header_line && titles.size() < kMostTitleBytes; ++line) {
+    const auto next = lines.next(text, true);
+    const auto title = next && next->has_value() ? lines.payload(next->value_or("")) : Bytes();
+    if (title && !title->empty()) titles.append(titles.empty() ? "" : "\n").append(as_text(*title));
+  }
+  return titles.substr(0, kMostTitleBytes);
+}
+
 Error not_text_error() {
   return {ErrorKind::invalid, "the file is not text; export it as CSV, or leave it out with the source's `exclude`"};
 }
@@ -96,6 +118,7 @@ Result<std::optional<CsvSplitter>> CsvSplitter::open(const CsvOptions& options, 
     if (std::optional<CsvLayout>& layout = *found) {
       layout->data_offset += mark;
       CsvSplitter splitter(options, lines, *std::move(layout));
+      splitter.titles_ = csv_titles(lines, start.substr(mark), splitter.layout_.header_line);
       HOLDFAST_TRY(splitter.check_times(start, ended));
       return std::optional(std::move(splitter));
     }
@@ -230,6 +253,8 @@ CsvLineType CsvSplitter::type_by_next_row(const CsvRecord& record, std::string_v
 CsvRow CsvSplitter::row_of(const CsvRecord& record, CsvLineType type) {
   state_.is_below_header = false;
   CsvRow row{record.raw, record.line, problem_of(record, type), {}};
+  row.blocks_file =
+      type == CsvLineType::doubtful && options_.names.empty() && may_move_csv_column(record.cells, header_);
   if (row.problem == nullptr && !time_columns_.empty()) row.time = time_of(record.cells, state_.order);
   row.payload =
       row.problem == nullptr ? json_of(record.cells, decimal_mark_of(record)) : reader_.text_of_bad_row(record.raw);

@@ -30,6 +30,7 @@ struct CsvRow {
   const char* problem = nullptr;  // if set, why the row is quarantined as `bad_row`; static text
   Bytes payload;                  // the JSON object, or the text of a bad row
   RowTime time{};
+  bool blocks_file = false;  // the rows below it might get the wrong names
 };
 
 // What the lines so far mean for the next row.
@@ -58,6 +59,8 @@ class CsvSplitter {
                                                  std::optional<Error>* missing_header = nullptr);
 
   const CsvLayout& layout() const { return layout_; }
+  // The start of the lines above the header, in UTF-8 if the file is UTF-16.
+  const std::string& titles() const { return titles_; }
   const CsvState& state() const { return state_; }
   // `header` begins at the state's `header_offset`. It is ignored if that is 0 or the one of state().
   void resume(const CsvState& state, std::string_view header);
@@ -101,7 +104,7 @@ class CsvSplitter {
   std::vector<std::size_t> time_columns_;  // one that the header lacks is beyond the last
   std::vector<CsvOtherLine> other_lines_;
   std::size_t waiting_bytes_ = 0;
-  std::string json_;
+  std::string titles_, json_;
 };
 
 }  // namespace holdfast

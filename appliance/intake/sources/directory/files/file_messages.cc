@@ -6,6 +6,7 @@
 
 #include "crypto/digest.h"
 #include "forwarder/encoding/dropped_file.h"
+#include "forwarder/encoding/hex_escape.h"
 #include "spool/record/identity.h"
 
 namespace holdfast {
@@ -27,6 +28,12 @@ Result<std::size_t> count_lines(ByteView text) {
 // If a change leaves the checksum as it was, the spool finds the conflict and keeps both.
 std::string id_with_checksum(const std::string& file_id, const Envelope& message) {
   return fmt::format("{}-{:08x}", file_id, crc32c(message.payload));
+}
+
+// The file is deleted afterwards, and its titles may have the logger's serial number.
+void add_titles_header(Envelope& message, std::string_view titles) {
+  const auto is_plain = [](char c, std::size_t) { return c > ' ' && c <= '~' && c != '%'; };
+  if (!titles.empty()) message.headers.push_back({"Holdfast-Titles", hex_escaped(titles, '%', is_plain)});
 }
 
 }  // namespace
@@ -113,6 +120,7 @@ Incoming FileMessages::next() {
     message.payload = std::move(row.payload);
     set_row_time(row.time, message);
     line_ = row.line;
+    add_titles_header(message, row.titles);
     if (row.is_bad) incoming.unreadable = Reason::bad_row;
   }
   message.origin.sequence += line_;
@@ -123,6 +131,7 @@ Incoming FileMessages::next() {
 
 void FileMessages::next_row(CsvSplitter& csv, Envelope& message) {
   std::string_view rest = as_text(content_).substr(offset_);
+  if (line_ == 0) add_titles_header(message, csv.titles());
   CsvRow row = csv.next(rest, next_line_, true).value_or(CsvRow());
   CHECK(row.line > 0);
   offset_ = content_.size() - rest.size();

@@ -116,6 +116,11 @@ Result<std::optional<FileRow>> RowReader::next_row(LineSplitter& lines, std::str
     std::optional<CsvRow> row = csv_->next(rest, line, ended, end);
     at.csv = csv_->state();
     if (!row) return MaybeRow();
+    if (row->blocks_file)
+      return Error{ErrorKind::invalid,
+                   "line " + std::to_string(row->line) +
+                       " may be a new header that moves a column. If it is one, move the lines from "
+                       "there on into a new file; otherwise set `names` in `csv`"};
     const bool is_bad = row->problem != nullptr;
     auto text = is_bad ? Bytes() : lines.payload(row->raw);
     return MaybeRow(FileRow{
@@ -150,6 +155,7 @@ Result<RowChunk> RowReader::read(File& file, std::uint64_t size, RowCursor from,
     knows_start_ = *found || (knows_start_ && from.offset > 0 && !without_rows.not_text);
     if (!knows_start_) return without_rows;
   }
+  const bool is_at_start = from.offset <= start_.offset;
   if (from.offset < start_.offset) {
     const RowTimeOrder order = from.csv.order;  // of the file before this one
     from = start_;
@@ -185,6 +191,7 @@ Result<RowChunk> RowReader::read(File& file, std::uint64_t size, RowCursor from,
       if (!row) break;
       row->end = from;
       if (csv_ && chunk.rows.empty()) chunk.has_title = has_passed_title(*csv_);
+      if (csv_ && chunk.rows.empty() && is_at_start) row->titles = csv_->titles();
       chunk.rows.push_back(*std::move(row));
     }
     chunk.skipped = chunk.is_last || chunk.rows.empty() ? from.csv.skipped : chunk.rows.back().end.csv.skipped;

@@ -24,6 +24,7 @@ struct FileRow {
   bool is_bad = false;
   RowTime time{};
   LineHeading heading = LineHeading::none;
+  std::string titles{};  // of a CSV file, in its first row
 
   ByteView content() const { return text.empty() ? payload : text; }
 };

@@ -29,25 +29,6 @@ bool is_calendar_word(const std::string& word) {
          (kWords.find(' ' + word) != std::string_view::npos || has_date_and_time("1 " + word + " 2026 10:00"));
 }
 
-// "raincsv" for "rain-Mar-02.csv" and for "RainMonday.csv".
-std::string series_name_pattern(std::string_view name) {
-  std::string pattern, word;
-  const auto end_word = [&] {
-    if (!is_calendar_word(word)) pattern += word;
-    word.clear();
-  };
-  bool follows_lower = false;
-  for (const char c : name) {
-    const bool is_upper = c >= 'A' && c <= 'Z', is_lower = c >= 'a' && c <= 'z';
-    const bool is_letter = is_upper || is_lower || static_cast<unsigned char>(c) > 127;
-    if (!is_letter || (is_upper && follows_lower)) end_word();
-    if (is_letter) word += ascii_lower(c);
-    follows_lower = is_lower;
-  }
-  end_word();
-  return pattern;
-}
-
 // "Mar" or "week9".
 bool is_calendar_name(std::string_view name) {
   return series_name_pattern(name).empty() && std::cmp_less(count_path_digits(name), name.size());
@@ -106,6 +87,24 @@ std::string series_directory_pattern(const std::string& path) {
 }
 
 }  // namespace
+
+std::string series_name_pattern(std::string_view name) {
+  std::string pattern, word;
+  const auto end_word = [&] {
+    if (!is_calendar_word(word)) pattern += word;
+    word.clear();
+  };
+  bool follows_lower = false;
+  for (const char c : name) {
+    const bool is_upper = c >= 'A' && c <= 'Z', is_lower = c >= 'a' && c <= 'z';
+    const bool is_letter = is_upper || is_lower || static_cast<unsigned char>(c) > 127;
+    if (!is_letter || (is_upper && follows_lower)) end_word();
+    if (is_letter) word += ascii_lower(c);
+    follows_lower = is_lower;
+  }
+  end_word();
+  return pattern;
+}
 
 FileSeries::Member::Member(const std::string& path, const WritingPeriod& written) : period(written) {
   for (std::string directory = parent_path(path); !directory.empty(); directory = parent_path(directory)) {

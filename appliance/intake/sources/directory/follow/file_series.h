@@ -4,12 +4,16 @@
 
 #include <map>
 #include <string>
+#include <string_view>
 #include <utility>
 #include <vector>
 
 #include "appliance/intake/sources/directory/follow/without_heir.h"
 
 namespace holdfast {
+
+// The letters of a name, without months and weekdays: "raincsv" for "rain-Mar-02.csv" and for "RainMonday.csv".
+std::string series_name_pattern(std::string_view name);
 
 // The files of a source, all as seen at one time. The paths of a *series* differ only in numbers, months and weekdays,
 // like "Feb/28.csv" and "Mar/01.csv".

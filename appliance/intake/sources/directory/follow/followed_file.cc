@@ -43,7 +43,13 @@ void FollowedFile::end_detachment() {
 
 // The unfinished line of a deleted file may be that of a failed upload.
 bool FollowedFile::may_end() const {
-  return state_ == State::detached ? position_.has_moved_away || awaits_row_ : is_detached() || position_.is_rotated;
+  if (state_ == State::detached) return position_.has_moved_away || awaits_row_ || has_successor_;
+  return is_detached() || position_.is_rotated || has_successor_;
+}
+
+bool FollowedFile::seeks_successor(std::uint64_t new_files) {
+  return has_fragment_ && waiting_line_.is_full_row() && state_ == State::present && !may_end() &&
+         std::exchange(sought_successor_at_, new_files) != new_files;
 }
 
 bool FollowedFile::has_unstored() const {
@@ -146,7 +152,11 @@ void FollowedFile::note_stamp(const Sighting& seen) {
 }
 
 void FollowedFile::note_size(std::uint64_t size) {
-  if (size != position_.size) saver_.save_within_a_minute();
+  if (size != position_.size) {
+    saver_.save_within_a_minute();
+    has_successor_ = false;
+    sought_successor_at_.reset();
+  }
   if (is_waiting() && size > position_.size + kCopyGrowthBytes) copy_wait_until_ = now() + context_.options.quiet;
   if (marked_size_ && position_.archive_size != 0) marked_size_ = size;
   position_.size = size;
@@ -205,7 +215,8 @@ void FollowedFile::rewind() {
   position_.cursor = replayed_ = {};
   skipped_lines_ = 0;
   wants_read_ = true;
-  position_.was_edited = position_.lacks_csv_state = has_fragment_ = false;
+  position_.was_edited = position_.lacks_csv_state = has_fragment_ = has_successor_ = false;
+  sought_successor_at_.reset();
   matcher_.begin();
 }
 

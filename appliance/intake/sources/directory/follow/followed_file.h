@@ -69,6 +69,11 @@ class FollowedFile {
   void judge_waiting_line(FileSystem& fs);
   // Its loss is reported otherwise, or is none.
   void forget_waiting_line() { waiting_line_.forget(); }
+  // Whether its last line is a full row without an ending, and no successor was sought since the count of new files
+  // had that value.
+  bool seeks_successor(std::uint64_t new_files);
+  // The logger has begun its next file, so that row is read once the file is quiet.
+  void note_successor() { has_successor_ = true; }
   void forget_waiting_line_in(FileSystem& fs, const std::string& copy) { waiting_line_.forget_if_in(fs, copy); }
   // Whether it has been missing for the ledger's window.
   bool check_expiry();
@@ -205,7 +210,8 @@ class FollowedFile {
   std::uint64_t skipped_lines_ = 0;
 
   bool wants_read_ = true, has_fragment_ = false, awaits_row_ = false, is_blocked_ = false;
-  bool is_unfinished_archive_ = false;
+  bool is_unfinished_archive_ = false, has_successor_ = false;
+  std::optional<std::uint64_t> sought_successor_at_;
   Nanoseconds header_due_at_ = Nanoseconds::max();
   Nanoseconds retry_at_ = Nanoseconds::min();
   std::optional<std::uint64_t> marked_size_;

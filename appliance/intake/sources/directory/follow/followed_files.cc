@@ -199,6 +199,7 @@ Result<void> FollowedFiles::scan(FileSystem& fs, bool marks) {
   for (FollowedFile& file : files_) {
     file.end_wait(began);
     file.judge_waiting_line(fs);
+    seek_successor(file);
     if (marks) file.mark();
   }
   if (std::ranges::none_of(files_, &FollowedFile::is_pending)) context_.contents.release();
@@ -394,6 +395,23 @@ void FollowedFiles::follow(const std::string& path, const PathStamp& stamp, cons
       *files_.emplace(path == first_path ? files_.end() : files_.begin(), context_, std::move(position));
   give_path(path, file);
   file.restart_at(path, {stamp});
+  ++new_files_;
+}
+
+void FollowedFiles::seek_successor(FollowedFile& file) const {
+  constexpr std::ptrdiff_t kDigitsOfADate = 4;  // fewer may number a logger, whose buffer holds the rest of the line
+  if (!file.seeks_successor(new_files_)) return;
+  const auto is_digit = [](char c) { return c >= '0' && c <= '9'; };
+  const auto pattern_of = [&](std::string path) { return std::erase_if(path, is_digit), path; };
+  if (options_.loggers != Loggers::one && std::ranges::count_if(file.path(), is_digit) < kDigitsOfADate) return;
+  const std::string pattern = pattern_of(file.path());
+  const WritingPeriod period = writing_period_of(file.position());
+  const auto is_next = [&](const auto& owner) {
+    const std::array other{writing_period_of(owner.second->position())};
+    return is_finished(period, other) && !was_written_during(period, other) && pattern_of(owner.first) == pattern;
+  };
+  const auto after = owners_.upper_bound(file.path());  // usually the next one
+  if (std::any_of(after, owners_.end(), is_next) || std::any_of(owners_.begin(), after, is_next)) file.note_successor();
 }
 
 void FollowedFiles::follow_new_files(const Stamps& files) {
@@ -781,6 +799,7 @@ std::vector<Incoming> FollowedFiles::read(FileSystem& fs, std::size_t max) {
       if (!chunk) break;
       if (file.is_unread() && !file.is_detached() && !chunk->rows.empty() && !introduce(fs, file, chunk->rows)) break;
       file.take(*std::move(chunk), only_looks ? nullptr : &batch);
+      seek_successor(file);
     }
     if (batch.size() == before) continue;
     readers_[batch.back().receipt] = &file;

@@ -43,7 +43,6 @@ class FollowedFiles {
   void note_out_of_reach();
 
   // How many losses it has reported in this run.
-  std::uint64_t losses() const { return context_.losses; }
   // The alerts about files that are not read.
   std::vector<Alert> obstacles() const;
   // Adds the counts and all alerts.
@@ -71,6 +70,7 @@ class FollowedFiles {
   // Whether the copy is newer than what was read under its original's name, and no followed file has its content.
   bool is_unseen_copy(FileSystem& fs, const std::string& path, const PathStamp& stamp, const std::string& original);
   void follow(const std::string& path, const PathStamp& stamp, const std::string& first_path);
+  void seek_successor(FollowedFile& file) const;
   void follow_new_files(const Stamps& files);
   void advance_copies_from();
   Result<HeirlessFile> examine_heirless(FileSystem& fs, FollowedFile& file, const std::optional<PathStamp>& at_path,
@@ -128,6 +128,7 @@ class FollowedFiles {
   std::map<std::string, FollowedFile*> readers_;  // by receipt
   BlockedFiles unlisted_;
   Nanoseconds next_scan_ = Nanoseconds::min(), next_notice_sync_ = Nanoseconds::min();
+  std::uint64_t new_files_ = 0;  // in this run
 };
 
 }  // namespace holdfast

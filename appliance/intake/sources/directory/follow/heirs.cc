@@ -140,6 +140,7 @@ SameLogger judge_logger(const DirectoryOptions& options, FileSystem& fs, const F
   if (file.is_unread() || is_rotated_copy(fs, position, path, stamp)) return certain;
   if (is_of_other_log) return unknown;
   if (!takes_file(options, path)) return certain;  // no logger's rows would be read from it
+  if (adds_word_to(path, position.path)) return unknown;
   if (is_in_subdirectory(path, position.path)) return presumed;
   const bool is_beside = parent_path(path) == parent_path(position.path) && !position.is_missing;
   if (stamp.inode != 0 && position.has_inode_of(stamp) && (is_beside || is_unmodified(position, stamp)))
@@ -155,7 +156,7 @@ bool is_of_same_logger(FollowContext& context, FileSystem& fs, const FollowedFil
   if (verdict == SameLogger::certain) return true;
   if (context.options.loggers == Loggers::several || !takes_file(context.options, path)) return false;
   // A file that appears only after the original has gone was not copied from it.
-  const bool may_be_copy = !position.is_missing && !is_of_other_log;
+  const bool may_be_copy = !position.is_missing && !is_of_other_log && !adds_word_to(path, position.path);
   const bool is_presumed =
       verdict == SameLogger::presumed || (may_be_copy && shares_varied_rows(context.options, position, *content.file));
   std::optional<DoubtfulCopy>& noted = is_presumed ? context.skipped_copy : context.sent_copy;

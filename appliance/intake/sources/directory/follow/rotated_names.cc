@@ -5,6 +5,7 @@
 #include <charconv>
 
 #include "appliance/intake/sources/directory/files/name_filter.h"
+#include "appliance/intake/sources/directory/follow/file_series.h"
 #include "spool/fs/path.h"
 
 namespace holdfast {
@@ -69,7 +70,20 @@ bool is_logrotate_backup(const std::string& path) {
   return without_backup_suffix(path).has_value();
 }
 
+bool adds_word_to(const std::string& path, const std::string& original) {
+  const std::string name = without_compression_suffix(last_name(path)), first = last_name(original);
+  const std::size_t dot = std::min(first.rfind('.'), first.size());
+  if (name.size() <= first.size() || !name.starts_with(first.substr(0, dot)) || !name.ends_with(first.substr(dot)) ||
+      (name.starts_with(first) && name[first.size()] == '.'))
+    return false;
+  const std::string addition = name.substr(dot, name.size() - first.size()), word = series_name_pattern(addition);
+  if (word == "t" || word == "z" || word == "tz") return std::ranges::none_of(addition, is_numeral);  // as in ISO 8601
+  constexpr std::string_view kWordsOfACopy = "  old bak backup copy prev previous orig archive done ";
+  return kWordsOfACopy.find(' ' + word + ' ') == std::string_view::npos;
+}
+
 bool is_named_after(const std::string& path, const std::string& original) {
+  if (adds_word_to(path, original)) return false;
   const std::string name = last_name(path), first = last_name(original), plain = without_compression_suffix(name);
   const auto extends = [&](const std::string& start) {
     return name.starts_with(start) && name.find_first_of(".-_~ ", start.size()) == start.size();

@@ -6,17 +6,22 @@
 namespace holdfast {
 namespace {
 
+bool has_time_of_day(std::string_view text) {
+  const auto is_digit = [](char c) { return c >= '0' && c <= '9'; };
+  for (std::size_t at = 1; at + 1 < text.size(); ++at) {
+    if (text[at] == ':' && is_digit(text[at - 1]) && is_digit(text[at + 1])) return true;
+  }
+  return false;
+}
+
 // Whether a row that a replacement shares with the former content shows that no rows lie between the two. A title, a
 // footer or a time of day returns anyway. This decides only about the alert, never whether a row is sent.
 bool shows_overlap(const FileRow& row, const DirectoryOptions& options, bool is_in_beginning) {
   if (is_dated(row)) return true;
   const std::string_view text = as_text(row.content());
-  const auto is_digit = [](char c) { return c >= '0' && c <= '9'; };
-  for (std::size_t at = 1; at + 1 < text.size() && !options.has_unique_rows(); ++at) {
-    if (text[at] == ':' && is_digit(text[at - 1]) && is_digit(text[at + 1])) return false;
-  }
+  if (!options.has_unique_rows() && has_time_of_day(text)) return false;
   const bool is_csv_row = !row.text.empty();
-  return is_csv_row || (!is_in_beginning && std::ranges::any_of(text, is_digit));
+  return is_csv_row || (!is_in_beginning && text.find_first_of("0123456789") != std::string_view::npos);
 }
 
 }  // namespace
@@ -73,9 +78,16 @@ Result<std::size_t> RowMatcher::skip_known(const RowChunk& chunk) {
   for (; position_.is_matching && skipped < chunk.rows.size(); ++skipped) {
     const FileRow& row = chunk.rows[skipped];
     if (growth_ == Growth::late && is_known_by_text(row, context_.options)) growth_ = Growth::none;
+    // The former last row alone may have been a footer, or a reading that was still being updated.
+    const bool has_former_rows_left =
+        position_.run_length > 0 && position_.run_start + position_.run_length + 1 < position_.former_end;
     const auto is_known = skip_if_known(row);
     if (!is_known) return is_known.error();
-    if (!*is_known) break;
+    if (!*is_known) {
+      if (has_former_rows_left && !is_known_by_text(row, context_.options) && has_time_of_day(as_text(row.content())))
+        growth_ = Growth::by_logger;
+      break;
+    }
     if (!is_inside_former_content()) growth_ = Growth::none;
     position_.cursor = row.end;
     ends_with_new_row_ = false;

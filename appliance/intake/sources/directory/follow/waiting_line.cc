@@ -44,12 +44,14 @@ Result<void> WaitingLine::examine(File& file, const RowReader& reader, const Row
   if (!found) return found.error();
   was_found_ = *found;
   last_row_.reset();
+  is_full_row_ = false;
   if (!chunk.has_fragment || chunk.not_text) return {};
   // A footer or a header is no loss.
   auto ended = RowReader(reader).read(file, chunk.file_size, end, SIZE_MAX, true);
   if (!ended) return ended.error();
   if (ended->rows.empty()) return {};
   last_row_ = std::move(ended->rows.back());
+  is_full_row_ = !last_row_->is_bad && (!context_.options.csv || !as_text(last_row_->payload).ends_with(":null}"));
   last_line_ = last_line_in(position_, ended->tail, last_row_->end.offset);
   return {};
 }

@@ -19,6 +19,8 @@ class WaitingLine {
       : context_(context), position_(position), saver_(saver) {}
 
   bool is_unreported() const { return position_.waiting.size > 0 && !position_.is_waiting_reported; }
+  // As of the latest chunk: whether the line would be a row, and in a CSV file one with a value in its last column.
+  bool is_full_row() const { return is_full_row_; }
   // Its loss is reported otherwise, or is none.
   void forget() { remember({}); }
 
@@ -47,7 +49,7 @@ class WaitingLine {
   bool was_pushed_down_ = false;  // those took its place, below all the rows that were above it
 
   // Of the latest chunk.
-  bool was_found_ = false;
+  bool was_found_ = false, is_full_row_ = false;
   FileAnchor last_line_;
   std::optional<FileRow> last_row_;  // what that line would be with an ending
 };

@@ -239,7 +239,7 @@ INSTANTIATE_TEST_SUITE_P(Ways, FollowUpload,
                                          UploadCase{"ext4", true, false}, UploadCase{"ext4", true, true},
                                          UploadCase{"nfs", false, false}, UploadCase{"nfs", false, true}));
 
-TEST_P(FollowUpload, WaitingLineOfARemovedFile_IsReported) {
+TEST_P(FollowUpload, WaitingLineOfAFinishedFile_IsSent) {
   split_csv();
   put("1000.csv", "Time,V\n2026-03-02 10:00,1\n2026-03-02 10:05,2");
   put("1010.csv", "Time,V\n2026-03-02 10:10,3");
@@ -247,10 +247,22 @@ TEST_P(FollowUpload, WaitingLineOfARemovedFile_IsReported) {
   put("1030.csv", "Time,V\n2026-03-02 10:30,5\n");
   EXPECT_FALSE(settle());
   for (const char* name : {"1000.csv", "1010.csv", "1020.csv"}) logger.remove(name);
+  EXPECT_FALSE(settle());
+  EXPECT_EQ(std::ranges::count(stored, '\n'), 5);
+}
+
+TEST_P(FollowUpload, WaitingLineOfARemovedFile_IsReported) {
+  split_csv();
+  put("east.csv", "Time,V\n2026-03-02 10:00,1\n2026-03-02 10:05,2");
+  put("north.csv", "Time,V\n2026-03-02 10:10,3");
+  put("south.csv", "Time,V\n2026-03-02 10:20,4\nEND");
+  put("west.csv", "Time,V\n2026-03-02 10:30,5\n");
+  EXPECT_FALSE(settle());
+  for (const char* name : {"east.csv", "north.csv", "south.csv"}) logger.remove(name);
   EXPECT_TRUE(settle());
   EXPECT_TRUE(settle());
-  EXPECT_TRUE(reported.starts_with("source_file_lost: 1010.csv, 1000.csv was") ||
-              reported.starts_with("source_file_lost: 1000.csv, 1010.csv was"))
+  EXPECT_TRUE(reported.starts_with("source_file_lost: north.csv, east.csv was") ||
+              reported.starts_with("source_file_lost: east.csv, north.csv was"))
       << reported;
   EXPECT_EQ(std::ranges::count(stored, '\n'), 3);
 }

@@ -1,0 +1,127 @@
+// Loggers that begin a file each day, and lines that could give later rows the wrong meaning.
+#include <filesystem>
+
+#include "appliance/intake/sources/directory/files/file_messages.h"
+#include "appliance/intake/sources/directory/follow/rotated_names.h"
+#include "tests/appliance/intake/sources/directory/followed_logs.h"
+
+namespace holdfast {
+namespace {
+
+using namespace std::chrono_literals;
+
+class FollowDaily : public testing::Test, protected FollowedLogs {
+ protected:
+  FollowDaily() : FollowedLogs(true) {}
+
+  // With the time of the simulated clock, a minute after the previous file.
+  void begin(const std::string& path, const std::string& text) {
+    clock.advance(1min);
+    write(path, text);
+    ASSERT_TRUE(times_of(*files).set_modified(path, clock.wall().since_1970.count()).ok());
+  }
+};
+
+TEST_F(FollowDaily, DayThatBeginsLikeTheLastOne_IsSentWhole) {
+  for (const char* day : {"00:00,0\n06:00,0\n12:00,4\n18:00,1\n", "00:00,0\n06:00,0\n12:00,7\n18:00,1\n",
+                          "00:00,0\n06:00,2\n12:00,7\n18:00,3\n"}) {
+    std::filesystem::remove(full_path("today.csv"));
+    write("today.csv", day);
+    EXPECT_EQ(run_again(), day);
+  }
+}
+
+TEST_F(FollowDaily, GrowingUploadWithAFooterOrAnUpdatedLastRow_RepeatsNothing) {
+  write("today.csv", "00:00,0\n06:00,1\nTotal,1\n");
+  after();
+  write("today.csv", "00:00,0\n06:00,1\n12:00,2\n");
+  EXPECT_EQ(after(), "12:00,2\n");
+  write("today.csv", "00:00,0\n06:00,1\n12:00,25\n");
+  EXPECT_EQ(after(), "12:00,25\n");
+}
+
+TEST_F(FollowDaily, LoggerWithAWordInItsName_IsNoCopyOfAnother) {
+  begin("rain.csv", dated(1, 3));
+  run_again();
+  begin("rain-south.csv", dated(1, 5));
+  write("rain.csv", dated(7, 8));
+  start();
+  std::string added = after();
+  added += after(1min);
+  added += after(1min);
+  EXPECT_EQ(added.size(), (dated(1, 5) + dated(7, 8)).size()) << added;
+}
+
+TEST(RotatedName, HasANumberADateOrAWordForACopy) {
+  for (const char* name : {"rain.csv.1", "rain.csv.bak", "rain-old.csv", "rain - Copy.csv", "rain-0301.csv.gz",
+                           "rain_02-Mar-2026.csv", "rain-20260302T1000Z.csv", "rain.Mon.csv"})
+    EXPECT_TRUE(is_named_after(name, "rain.csv")) << name;
+  for (const char* name : {"rain-south.csv", "rain_b.csv", "rain-well2.csv", "rain.north.csv", "rain-t.csv"})
+    EXPECT_FALSE(is_named_after(name, "rain.csv")) << name;
+}
+
+TEST_F(FollowDaily, FullLastRowWithoutAnEnding_IsSentOnceTheNextFileHasBegun) {
+  split_csv();
+  begin("0301.csv", "n,v\n1,10\n2,20");
+  EXPECT_EQ(after(), "{\"n\":1,\"v\":10}\n");
+  EXPECT_EQ(after(1h), "");
+  begin("0302.csv", "n,v\n3,30\n4,");
+  std::string added = after();
+  added += after(1min);
+  EXPECT_TRUE(added == "{\"n\":2,\"v\":20}\n{\"n\":3,\"v\":30}\n" ||
+              added == "{\"n\":3,\"v\":30}\n{\"n\":2,\"v\":20}\n")
+      << added;
+  remove("0301.csv");
+  begin("0303.csv", "n,v\n");
+  after();
+  EXPECT_EQ(after(1min), "");
+  EXPECT_EQ(alerts(), "");
+}
+
+TEST_F(FollowDaily, LastRowOfAFinishedFile_IsSentByACatchUp) {
+  begin("0301.log", "one\ntwo");
+  run_again();
+  begin("0302.log", "three\n");
+  start();
+  source->begin_catch_up();
+  EXPECT_EQ(after(), "three\n");
+  EXPECT_EQ(source->catch_up().state, CatchUp::State::not_ready);
+  EXPECT_EQ(after(1min), "two\n");
+  EXPECT_EQ(source->catch_up().state, CatchUp::State::done);
+  EXPECT_EQ(run_again(), "");
+}
+
+TEST_F(FollowDaily, BufferedLineOfANumberedLogger_StillWaits) {
+  begin("well1.log", "10:00,15");
+  after();
+  begin("well2.log", "10:01,7\n");
+  EXPECT_EQ(after(), "10:01,7\n");
+  EXPECT_EQ(after(1h), "");
+  append("well1.log", "31\n");
+  EXPECT_EQ(after(), "10:00,1531\n");
+}
+
+TEST_F(FollowDaily, DoubtfulHeaderThatMovesAColumn_BlocksTheFile_UnlikeAMessage) {
+  split_csv();
+  write("log", "Time,Temp,Level\n1,20,5\nLevel,sensor,cleaned\n2,21,6\nNo,Level,Tw\n3,7,22\n");
+  EXPECT_EQ(after(),
+            "{\"Time\":1,\"Temp\":20,\"Level\":5}\nLevel,sensor,cleaned\n{\"Time\":2,\"Temp\":21,\"Level\":6}\n");
+  EXPECT_TRUE(has_alert("line 5 may be a new header")) << alerts();
+  options.csv->names = {"Time", "Temp", "Level"};
+  start();
+  EXPECT_EQ(after(), "No,Level,Tw\n{\"Time\":3,\"Temp\":7,\"Level\":22}\n");
+}
+
+TEST_F(FollowDaily, TitlesOfADroppedFile_TravelWithItsFirstRow) {
+  split_csv();
+  write("log", "Gauge 100%\r\nSerial: 4711\r\nn,v,w\r\n1,10,0\r\n2,20,0\r\n");
+  const auto file = *files->open("log", OpenMode::read);
+  FileMessages messages = *FileMessages::of(options, "claim", "log", 0, {});
+  messages.add_rows(RowReader(options).read(*file, {}, 10, true)->rows);
+  const Envelope first = messages.next().envelope, second = messages.next().envelope;
+  EXPECT_EQ(find_header(first, "Holdfast-Titles"), "Gauge%20100%25%0ASerial:%204711");
+  EXPECT_FALSE(find_header(second, "Holdfast-Titles"));
+}
+
+}  // namespace
+}  // namespace holdfast
