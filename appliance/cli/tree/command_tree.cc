@@ -10,6 +10,7 @@
 #include "appliance/cli/tree/completion.h"
 #include "appliance/cli/tree/config_path.h"
 #include "appliance/cli/tree/grouped_help.h"
+#include "appliance/cli/tree/secret_arguments.h"
 #include "appliance/cli/tree/usage_error.h"
 #include "appliance/service/config/any_config.h"
 #include "appliance/service/terminal/console.h"
@@ -107,6 +108,7 @@ int CommandTree::run(int argc, char** argv) {
     if (unexpected) return fail({ErrorKind::invalid, *unexpected}, kExitUsage);
     return app_.exit(error) == 0 ? kExitGood : kExitUsage;
   }
+  overwrite_secret_arguments({argv + std::min(argc, 1), argv + argc});
   const CLI::App* named = &app_;
   while (!named->get_subcommands().empty()) named = named->get_subcommands().front();
   if (chosen_) {
