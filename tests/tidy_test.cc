@@ -306,7 +306,7 @@ TEST(Tidy, OnlyListedFilesSyncOrRename) {
       "appliance/base/locked_file.cc", "appliance/cli/commands/image_prepare.cc",
       "appliance/cli/commands/key_rotate.cc", "appliance/cli/sync/sync_user.cc",
       "appliance/service/config/key_file.cc", "appliance/cli/install/install.cc", "appliance/service/custody.cc",
-      "appliance/cli/setup/device_identity.cc", "appliance/cli/setup/new_files.cc",
+      "appliance/cli/setup/device_identity.cc", "appliance/cli/setup/new_files.cc", "appliance/base/state_marker.cc",
   };
   const char* call = R"((\.|->)(sync_directory|sync_all)\(|(\)->|file_?(\.|->))sync\(\))"
                      R"(|\bsync_(file|directory_of_file)\()"

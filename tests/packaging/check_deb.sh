@@ -195,6 +195,7 @@ lives_and_goes() {
   as_dpkg -i "$deb"
   grep -q 'neither enabled' "$scratch/dpkg.log" && fail "an upgrade speaks as if it were the first installation"
   grep -q 'an operator was here' "$box/etc/holdfast/holdfast.toml" || fail "an upgrade replaced the configuration"
+  [[ -e $config.has-state && -e $box/var/lib/holdfast/in-use ]] || fail "an upgrade did not mark the state"
 
   as_dpkg --remove holdfast
   [ ! -e "$box/usr/bin/holdfast" ] || fail "removal left the program"
@@ -206,6 +207,7 @@ lives_and_goes() {
   grep -q 'an operator was here' "$config" || fail "installing again replaced the configuration"
   as_dpkg --purge holdfast
   [ ! -e "$box/etc/holdfast/holdfast.toml" ] || fail "purge left the configuration"
+  [ ! -e "$config.has-state" ] || fail "purge left the marker"
   [ ! -L "$box/etc/systemd/system/multi-user.target.wants/holdfast.service" ] || fail "purge left the service enabled"
   [ ! -L "$timer" ] || fail "purge left the sync timer enabled"
   left_alone purge

@@ -74,6 +74,10 @@ echo "Later boots change nothing, and replace no lost file"
 before=$(snapshot one)
 expect 0 "$(cat hub/one.enrol)" first_boot one
 [ "$(snapshot one)" = "$before" ] || fail "a second boot changed files"
+mv one/state disk
+expect 0 "$(cat hub/one.enrol)" first_boot one
+expect 75 "this is not the first start" on one holdfast run
+mv disk one/state
 rm one/spool.key
 expect 0 "$(cat hub/one.enrol)" first_boot one
 [ ! -e one/spool.key ] || fail "a new key was made for an existing spool"
@@ -111,6 +115,8 @@ stop
 sed -i 's/^name = "out"/name = "archive"/' used/holdfast.toml
 touch used/state/{notes,notes.state,uplink-removed.state,clock.state.new}
 [[ -e used/state/refills.state && -e used/state/sent-out.state ]] || fail "the state is: $(ls used/state)"
+touch used/holdfast.toml.has-state used/state/in-use
 on used holdfast image prepare --yes
+[ ! -e used/holdfast.toml.has-state ] || fail "the image has the marker"
 left=$(cd used/state && find . -mindepth 1 | LC_ALL=C sort | xargs)
 [ "$left" = "./notes ./notes.state" ] || fail "the state directory holds: $left"

@@ -6,6 +6,7 @@
 #include <algorithm>
 #include <memory>
 
+#include "appliance/base/state_marker.h"
 #include "appliance/base/systemd.h"
 #include "appliance/cli/commands/image_prepare.h"
 #include "appliance/cli/tree/command_tree.h"
@@ -92,12 +93,22 @@ Result<DeviceIdentity> first_boot(const Config& config, const std::string& confi
   return create_identity(layout->identity, *settings, *set_access);
 }
 
+// Later boots must not mark a directory that has lost its disk. With a read-only /etc, the device goes without.
+void mark_first_state(const Config& config, const std::string& config_file, const std::string& user) {
+  if (::access((config_file + kStateMarkerSuffix).c_str(), F_OK) == 0) return;
+  const auto account = service_account(user);
+  const Result<void> marked =
+      account ? mark_state(config_file, config.appliance.state_dir, account->first, account->second) : account.error();
+  if (!marked) say("holdfast: warning: a lost state directory will pass for a first start: " + marked.error().text);
+}
+
 int run_image_first_boot(const CommonOptions& common, const std::string& user) {
   const auto config = image_config(common.config, blocks_first_boot);
   if (!config) return kExitUsage;
   if (!guard_secrets()) return kExitTemporary;
   const auto identity = first_boot(*config, common.config, user);
   if (!identity) return fail(identity.error(), exit_code(identity.error()));
+  mark_first_state(*config, common.config, user);
   if (common.json) {
     const Json answer = Json::Fields{{"site", identity->site}, {"devices_lines", json_list(identity->enrolment_lines)}};
     put(pretty_json_text(answer) + '\n');

@@ -10,6 +10,7 @@
 #include <filesystem>
 #include <set>
 
+#include "appliance/base/state_marker.h"
 #include "appliance/service/config/installation.h"
 #include "spool/fs/posix_path.h"
 
@@ -50,7 +51,8 @@ Result<ImageLayout> open_image_layout(const Config& config, const std::string& c
                                              ".cred, which an image must not contain; seal each device's key after "
                                              "its first boot"};
 
-  std::vector<std::string> paths{directory / "image", site_file, spool_key};
+  std::vector<std::string> paths{directory / "image", site_file, spool_key,
+                                 std::filesystem::absolute(config_file + kStateMarkerSuffix, error)};
   std::set<std::string> device_keys;
   for (const TargetConfig& target : config.targets) {
     if (const BundleSettings* bundles = target.factory->bundle_settings()) device_keys.insert(bundles->key_file);
@@ -71,16 +73,23 @@ Result<ImageLayout> open_image_layout(const Config& config, const std::string& c
   Descriptor lock(::open(config_file.c_str(), O_RDONLY | O_CLOEXEC));
   if (!lock || ::flock(lock.get(), LOCK_EX | LOCK_NB) != 0)
     return Error{ErrorKind::unavailable, "another `holdfast image` command is running; wait for it to finish"};
-  return ImageLayout{{places[1], places[2], {places.begin() + 3, places.end()}}, places[0], std::move(lock), unsealed};
+  return ImageLayout{
+      {places[1], places[2], {places.begin() + 4, places.end()}}, places[0], places[3], std::move(lock), unsealed};
 }
 
-Result<SetAccess> access_for_service(const Config& config, const std::string& user) {
+Result<std::pair<uid_t, gid_t>> service_account(const std::string& user) {
   const uid_t caller = ::geteuid();
   const passwd* account = nullptr;
   if (!user.empty() || caller == 0) account = ::getpwnam(user.empty() ? "holdfast" : user.c_str());
   if (account == nullptr && !user.empty()) return Error{ErrorKind::invalid, "--user names no user of this system"};
-  const uid_t service = account == nullptr ? caller : account->pw_uid;
-  const gid_t group = account == nullptr ? ::getegid() : account->pw_gid;
+  return account == nullptr ? std::pair(caller, ::getegid()) : std::pair(account->pw_uid, account->pw_gid);
+}
+
+Result<SetAccess> access_for_service(const Config& config, const std::string& user) {
+  const auto account = service_account(user);
+  if (!account) return account.error();
+  const uid_t caller = ::geteuid(), service = account->first;
+  const gid_t group = account->second;
   // systemd reads a credential as root.
   const uid_t spool_key_owner = config.key.credential.empty() ? service : caller;
   return SetAccess([=](const FilePlace& place, FileRole role) {

@@ -125,6 +125,7 @@ Result<std::vector<std::string>> prepare_image(Config config, const ImageLayout&
 
   HOLDFAST_TRY(remove_durably(layout.settings));
   HOLDFAST_TRY(remove_durably(layout.identity.site));
+  HOLDFAST_TRY(remove_durably(layout.state_marker));
   for (const ImagedSource* source : sources) HOLDFAST_TRY(source->prepare_for_image());
   if (custody) {
     HOLDFAST_TRY(remove_state_entry(retired));

@@ -8,6 +8,7 @@
 #include <thread>
 
 #include "appliance/base/log.h"
+#include "appliance/base/state_marker.h"
 #include "appliance/base/systemd.h"
 #include "appliance/cli/client/gateway_hooks.h"
 #include "appliance/cli/client/session.h"
@@ -124,6 +125,8 @@ int run_foreground(const CommonOptions& options, ServiceExtension* extension) {
     log.error("cannot start", {{"error", error}});
     return start_code(error);
   };
+  const auto present = check_state_is_present(options.config, config.appliance.state_dir, config.takes_custody);
+  if (!present) return refuse(present.error());
   const auto key = read_key(config.key, ::geteuid());
   if (!key) return refuse(key.error());
   notify_status("opening the spool");

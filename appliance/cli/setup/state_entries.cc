@@ -4,6 +4,7 @@
 
 #include <vector>
 
+#include "appliance/base/state_marker.h"
 #include "appliance/gateway/refill/request_store.h"
 #include "appliance/intake/state/imaged_source.h"
 #include "appliance/intake/state/source_state.h"
@@ -38,6 +39,7 @@ std::span<const StateEntry> state_entries() {
       {"uplink-*.state", StateRole::device, InImage::dropped},
       {plan_file_name("*"), StateRole::device, InImage::dropped},
       {target_state_name("*"), StateRole::both, InImage::dropped},
+      {kStateInUseFile, StateRole::both, InImage::dropped},
       {"custody", StateRole::gateway, InImage::kept},
       {"custody/accounts.state", StateRole::gateway, InImage::kept},
       {"custody/delivered.json", StateRole::gateway, InImage::kept},

@@ -15,6 +15,7 @@
 #include "appliance/base/allocator.h"
 #include "appliance/base/exit_code.h"
 #include "appliance/base/quoting.h"
+#include "appliance/base/state_marker.h"
 #include "appliance/base/systemd.h"
 #include "appliance/gateway/fleet_notes.h"
 #include "appliance/gateway/gateway.h"
@@ -249,6 +250,10 @@ int run_gateway(const std::string& config_file) {
   check_gateway_can_start(loaded);
   log_config_findings(log, config_file, common_part(loaded));
   if (!loaded.ok()) return kExitUsage;
+  if (const auto present = check_state_is_present(config_file, config.state_dir, /*is_custody=*/false); !present) {
+    log.error("cannot start", {{"error", present.error()}});
+    return kExitTemporary;
+  }
   const auto authenticator = Authenticator::create(config.key_files, config.devices);
   if (!authenticator) {
     log.error("cannot start", {{"error", authenticator.error()}});
