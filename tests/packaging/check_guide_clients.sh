@@ -68,7 +68,7 @@ head -c 300000 /dev/urandom >/srv/camera/gate/001.jpg
 follow "$(commands 'A camera' | sed -n '1s,s3://.*,./photos --site yard,p')"
 sed -i '/^keep_files/a quiet = "100ms"' box/holdfast.toml
 follow "$(commands 'A camera' | sed 1d)"
-eventually cmp -s /srv/camera/gate/001.jpg /srv/holdfast/*/yard/gate/001.jpg || fail "the picture did not arrive"
+eventually cmp -s /srv/camera/gate/001.jpg /srv/holdfast/out/yard/gate/001.jpg || fail "the picture did not arrive"
 systemctl stop holdfast
 
 section='A SQLite table'

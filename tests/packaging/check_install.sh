@@ -92,27 +92,50 @@ install -d -o holdfast /var/lib/holdfast/spool && touch /var/lib/holdfast/spool/
 refused 1 "has a spool already" box
 rm -r /var/lib/holdfast/spool
 mv /var/lib/copied-spool /var/lib/holdfast/spool
+cp -a box trial-before
 expect 0 "now writes to /srv/holdfast/out" sudo holdfast install box --no-start
 
 echo "Files, owners and records have arrived"
 grep -q 'my remark' /etc/holdfast/holdfast.toml || fail "the trial's edit is lost"
 grep -q 'my attempt' /etc/holdfast/holdfast.toml.old.2 || fail "the edited configuration is lost"
 grep -q 'an earlier one' /etc/holdfast/holdfast.toml.old || fail "an earlier backup is lost"
-cmp box/spool.key /etc/holdfast/spool.key
+cmp trial-before/spool.key /etc/holdfast/spool.key
 has_access /etc/holdfast/spool.key 'root:holdfast 600'
 has_access /etc/holdfast/devices.token 'root:holdfast 640'
 has_access /etc/holdfast/notify.url 'root:holdfast 640'
 has_access /var/lib/holdfast 'holdfast:holdfast 700'
 [ -z "$(find /var/lib/holdfast -not -user holdfast)$(find /etc/holdfast /var/lib -name '.installing*')" ] ||
   fail "a file is left over or has the wrong owner"
-diff -r box/state/spool /var/lib/holdfast/spool
-diff <(link_counts box/state/spool) <(link_counts /var/lib/holdfast/spool)
+[[ ! -e box/spool.key && -z $(ls -A box/state) && -s box/devices.token ]] || fail "the trial has: $(find box)"
+diff -r trial-before/state/spool /var/lib/holdfast/spool
+diff <(link_counts trial-before/state/spool) <(link_counts /var/lib/holdfast/spool)
 systemctl enable --now holdfast || fail "the service did not start"
 eventually delivered "$(seq 200)" || fail "the pending records were not delivered: $(sudo holdfast status)"
 expect 0 Reloaded sudo holdfast add --heartbeat http://127.0.0.1:8080/ping
 has_access /etc/holdfast/heartbeat.url 'root:holdfast 640'
 expect 0 "" sudo holdfast audit
 systemctl stop holdfast
+
+echo "A data disk that has failed to mount is no first start, unless the owner says so"
+# loses_state UNIT CONFIG: until the caller unmounts the empty directory.
+loses_state() {
+  mount --bind "$(mktemp -d /srv/empty.XXXXXX)" "/var/lib/$1"
+  chown holdfast: "/var/lib/$1"
+  ! systemctl enable --now "$1" || fail "$1 started without its state"
+  expect 75 "create the empty file /var/lib/$1/in-use" sudo holdfast "${@:2}"
+  [ -z "$(ls -A "/var/lib/$1")" ] || fail "the refusal left: $(ls -A "/var/lib/$1")"
+}
+loses_state holdfast run
+expect 75 "mount its disk" sudo holdfast sync
+touch /var/lib/holdfast/in-use
+systemctl enable --now holdfast || fail "the service did not begin anew"
+systemctl stop holdfast
+umount /var/lib/holdfast
+mount -t tmpfs -o "uid=$(id -u holdfast),mode=700" none /var/lib/holdfast
+sed -i '/^\[spool\]/a allow_unsafe_fs = true' /etc/holdfast/holdfast.toml
+systemctl enable --now holdfast || fail "the service did not start on tmpfs"
+systemctl stop holdfast
+umount /var/lib/holdfast
 
 echo "The service is not replaced"
 refused 1 "installed already" box
@@ -130,6 +153,15 @@ printf '%s\n' '[[target]]' 'name = "shared"' 'type = "file"' 'directory = "/srv/
 expect 0 "Gave the directory /srv/trial/out to the user holdfast." sudo holdfast install /srv/trial --no-start
 has_access /srv/trial/out 'holdfast:root 755'
 has_access /srv/shared 'root:root 777'
+
+echo "The trial keeps its key and spool if the service's copy would not outlast a reboot"
+machine volatile
+holdfast init box --to ./out >/dev/null
+start_trial run -c box
+stop_trial
+mount -t tmpfs none /var/lib
+expect 0 "the state stays" sudo holdfast install box --no-start
+[[ -e box/spool.key && -e box/state/spool/LOCK ]] || fail "the trial has only: $(find box)"
 
 echo "A gateway keeps its key, its devices and its tokens"
 machine hub
@@ -154,14 +186,18 @@ cmp box/device.key.pub /etc/holdfast/device.key.pub
 curl -fsS -d 7 http://127.0.0.1:8080/pump/7 >/dev/null
 eventually delivered 7 || fail "the record did not pass through the gateway: $(sudo holdfast status)"
 [ ! -e /etc/holdfast/gateway-spool.key ] || fail "a stateless gateway must start without a spool key"
+[[ ! -e hub/gateway.key && ! -e box/device.key ]] || fail "a trial still has its private key"
 systemctl stop holdfast
 systemctl stop holdfast-gateway
+loses_state holdfast-gateway gateway
+umount /var/lib/holdfast-gateway
 
 echo "A gateway's spool and its key are installed beside a device's"
 machine depot
 expect 0 "the hub has the only copy" holdfast gateway init hub --spool --to ./out --listen 127.0.0.1:8443
 holdfast init box --to http://127.0.0.1:8443 --gateway-key hub/gateway.key.pub --site truck >/dev/null
 holdfast gateway add box/device.key.pub truck '>' -c hub/gateway.toml >/dev/null
+cp box/spool.key device-spool.key
 expect 0 "holdfast is running" sudo holdfast install box
 chmod 555 out
 start_trial gateway -c hub/gateway.toml
@@ -173,7 +209,7 @@ expect 75 "still running" flock hub/state/custody/spool/LOCK holdfast install hu
 mv hub/gateway-spool.key right.key
 holdfast keygen hub/gateway-spool.key >/dev/null 2>&1
 refused 2 "hub/state/custody/spool" hub
-mv right.key hub/gateway-spool.key
+cp -p right.key hub/gateway-spool.key
 mkdir -p /var/lib/holdfast-gateway/custody/spool
 refused 1 "has a spool already" hub
 rm -r /var/lib/holdfast-gateway
@@ -181,8 +217,8 @@ report=$(sudo holdfast install hub) || fail "the hub was not installed"
 [[ $report == *"with all pending records"* ]] || fail "the report omits the records: $report"
 notes=$(findmnt -rno FSTYPE,OPTIONS -T /var/lib | tail -n 1 | grep -v lazytime | grep -c '^ext4 ' || true)
 expect_now "$notes" grep -c '^Note: .* lazytime' <<<"$report"
-cmp hub/gateway-spool.key /etc/holdfast/gateway-spool.key
-cmp box/spool.key /etc/holdfast/spool.key
+cmp right.key /etc/holdfast/gateway-spool.key
+cmp device-spool.key /etc/holdfast/spool.key
 has_access /etc/holdfast/gateway-spool.key 'root:holdfast 600'
 systemctl enable --now holdfast
 curl -fsS -d 21 http://127.0.0.1:8080/pump/7 >/dev/null
@@ -198,6 +234,9 @@ expect 0 "No record waits" sudo holdfast carry unload /srv/stick
 delivered "$(seq 22)" || fail "the stick's record was not delivered"
 [ -z "$(find /var/lib/holdfast-gateway /srv/holdfast/out -not -user holdfast)" ] || fail "a file has the wrong owner"
 systemctl stop holdfast
+loses_state holdfast-gateway gateway
+expect 75 "mount its disk" sudo holdfast carry unload /srv/stick
+umount /var/lib/holdfast-gateway
 
 echo "A gateway with a spool can be created in place"
 machine office

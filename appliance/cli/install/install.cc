@@ -11,13 +11,13 @@
 #include <algorithm>
 #include <cerrno>
 #include <cstdio>
-#include <fstream>
-#include <iterator>
 #include <utility>
 
 #include "appliance/base/quoting.h"
+#include "appliance/base/state_marker.h"
 #include "appliance/cli/install/service_plan.h"
 #include "appliance/cli/install/state_copy.h"
+#include "appliance/cli/install/trial_copies.h"
 #include "appliance/cli/setup/init_plan.h"
 #include "appliance/cli/setup/new_files.h"
 #include "appliance/service/config/config_file.h"
@@ -34,12 +34,6 @@ constexpr const char* kPackagedConfig = "/usr/share/holdfast/holdfast.toml";
 bool is_same_place(const fs::path& one, const fs::path& other) {
   std::error_code ignored;
   return fs::equivalent(one, other, ignored);
-}
-
-bool have_same_content(const fs::path& one, const fs::path& other) {
-  std::ifstream first(one, std::ios::binary), second(other, std::ios::binary);
-  using Characters = std::istreambuf_iterator<char>;
-  return first && second && std::equal(Characters(first), Characters(), Characters(second), Characters());
 }
 
 Result<std::vector<std::string>> names_below(const fs::path& directory) {
@@ -120,10 +114,17 @@ class ServiceInstaller {
     if (has_state_to_move() && !spool_has_arrived_) HOLDFAST_TRY(commit_state());
     if (spool_has_arrived_) staging_.push_back(staged_state_);  // the interrupted run may have left it
     HOLDFAST_TRY(keep_old_config());
+    HOLDFAST_TRY(mark_state(config_file_, plan_.moves_state ? plan_.unit_state : plan_.trial_state, user_, group_));
     HOLDFAST_TRY(sync_disk_of(directory_));
+    const std::vector<fs::path> copies = proven_trial_copies(plan_);
     HOLDFAST_TRY(rename_durably(staged_files_ / plan_.config_name(), config_file_));
     HOLDFAST_TRY(rename_durably(trial + kInstallingSuffix, trial + kInstalledSuffix));
     (void)::unlink(spool_mark_.c_str());
+    trial_is_cleared_ = !copies.empty() && std::ranges::all_of(copies, [](const fs::path& copy) {
+      std::error_code error;
+      fs::remove_all(copy, error);
+      return !error;
+    });
     return {};
   }
 
@@ -139,7 +140,9 @@ class ServiceInstaller {
     for (const std::string& note : plan_.notes) text.append(note).push_back('\n');
     text += fmt::format("Renamed the trial's configuration to {}. Never run the trial again.\n",
                         shell_word(plan_.trial_file.string() + kInstalledSuffix));
-    text += "Its directory still holds the keys. Back them up on another machine, then remove them from it.\n";
+    text += trial_is_cleared_ ? "Removed the trial's copy of the keys and the state.\n"
+                              : "The trial's copy of the keys and the state stays. Remove it once the service runs.\n";
+    text += fmt::format("Back up the keys in {} on another machine.\n", directory_.string());
     return {plan_.unit(), config_file_.string(), text};
   }
 
@@ -299,7 +302,7 @@ class ServiceInstaller {
   // A hard link to the copy's lock file. It identifies the copy after an interruption, even if the service has used it.
   const fs::path spool_mark_ = plan_.unit_state / ".installing-spool";
   const std::string lock_name_ = plan_.spool() + "/LOCK";
-  bool spool_has_arrived_ = false;
+  bool spool_has_arrived_ = false, trial_is_cleared_ = false;
   Descriptor install_lock_, spool_lock_, copy_lock_;
   NewFiles created_;
   std::vector<fs::path> staging_;

@@ -116,6 +116,12 @@ class TrialConverter {
     return resolves_into(path, trial_.file.directory) || is_hidden_from_service(path);
   }
 
+  // Other configurations may share a key that is elsewhere.
+  bool is_in_trial(const fs::path& file) const {
+    std::error_code ignored;
+    return fs::equivalent(file.parent_path(), trial_.file.directory, ignored) && !fs::is_symlink(file, ignored);
+  }
+
   Error refusal(const ConfiguredPath& named, const std::string& why) const {
     return {ErrorKind::invalid, finding_text(plan_.trial_file.string(), {named.line, named.key, why})};
   }
@@ -201,7 +207,7 @@ class TrialConverter {
     lines_.replace_line(
         trial_.config.spool_lines.of(key),
         fmt::format("credential = \"{0}\"  # the unit passes {1}/{0} under this name", name, kServiceConfigDirectory));
-    return take_file({path, name, 0600});
+    return take_file({path, name, 0600, is_in_trial(path)});
   }
 
   Result<void> take_named_file(const ConfiguredPath& named) {
@@ -214,7 +220,8 @@ class TrialConverter {
     for (const fs::path& file : files) {
       if (!name_exists(file)) continue;
       const mode_t mode = file.extension() == ".pub" ? 0644 : 0640;
-      HOLDFAST_TRY(take_file({file, file.filename().string(), mode}));
+      const bool is_key = file == named.path && (named.key == "target.key_file" || named.key == "gateway.key_files");
+      HOLDFAST_TRY(take_file({file, file.filename().string(), mode, is_key && is_in_trial(file)}));
     }
     return point_to(named, name);
   }

@@ -25,6 +25,7 @@ struct ServiceFile {
   std::filesystem::path from;
   std::string name;  // in kServiceConfigDirectory
   mode_t mode = 0640;
+  bool is_trials_key = false;  // a spool key or a private key of holdfast's, in the trial's own directory
 };
 
 struct ServicePlan {
