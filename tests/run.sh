@@ -49,6 +49,8 @@ if [ ${#presets[@]} -gt 0 ]; then
 fi
 # Debian keeps nats-server in /usr/sbin, where not everybody looks.
 export PATH="$PATH:/usr/sbin"
+# On Debian 13, /tmp is in memory, where `holdfast init` refuses a spool.
+[ "$(stat -f -c %T "${TMPDIR:-/tmp}")" != tmpfs ] || export TMPDIR=/var/tmp
 
 # Of this script's finished children.
 cpu_seconds() {

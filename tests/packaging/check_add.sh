@@ -42,6 +42,12 @@ eventually gives 'pump.7 1' posts || fail "the new target got nothing: $(sudo ho
 eventually holds /srv/holdfast/out 1 || fail "the first target got other messages than its own"
 eventually holds /srv/plant/lan 2 || fail "the new source's message did not arrive: $(sudo holdfast status)"
 
+echo "A key in a URL is hidden from other users, but not from the service"
+chown root:root /etc/holdfast/holdfast.toml
+chmod 644 /etc/holdfast/holdfast.toml
+expect 0 "Reloaded" sudo holdfast add --name keyed --listen 127.0.0.1:8091 --to 'https://ingest.example/in?key=secret'
+has_access /etc/holdfast/holdfast.toml 'root:holdfast 640'
+
 echo "What the service could not use, or the caller may not change, is refused"
 refused 2 "hides from the service" sudo holdfast add --to ./copy
 mkdir /srv/roots

@@ -11,6 +11,7 @@
 #include <memory>
 
 #include "appliance/cli/client/session.h"
+#include "appliance/cli/commands/divided_file.h"
 #include "appliance/cli/setup/add/add.h"
 #include "appliance/cli/setup/init.h"
 #include "appliance/cli/setup/send.h"
@@ -193,6 +194,10 @@ CLI::Option* add_keep_option(CLI::App& init, InitOptions& options) {
       ->type_name("TIME");
 }
 
+CLI::Option* add_unsafe_option(CLI::App& init, InitOptions& options) {
+  return init.add_flag("--allow-unsafe-fs", options.allow_unsafe_fs, "Accept a directory in memory, for a trial");
+}
+
 void add_init_command(CommandTree& tree) {
   const auto options = std::make_shared<InitOptions>();
   CLI::App* init =
@@ -215,6 +220,7 @@ void add_init_command(CommandTree& tree) {
       ->required();
   init->add_option("--site", options->site, "This device's name (default: the host name and\nrandom digits)");
   add_keep_option(*init, *options);
+  add_unsafe_option(*init, *options);
   add_source_options(*init, *options,
                      "Address of the HTTP source (default: 127.0.0.1:8080,\nor none with --from); mqtt://ADDRESS "
                      "or\nnats://ADDRESS for that protocol instead");
@@ -253,8 +259,13 @@ int move_backlog(const CommonOptions& common, const std::string& from, const std
   return code;
 }
 
-int run_add(const CommonOptions& common, const AddOptions& options) {
+int run_add(const CommonOptions& common, AddOptions& options) {
   if (!guard_secrets()) return kExitTemporary;
+  if (!options.replace.empty()) {
+    auto divided = find_divided_file(common, options.replace);
+    if (!divided) return fail(divided.error(), exit_code(divided.error()));
+    options.divided_file = *std::move(divided);
+  }
   const auto report = add_to_config(common.config, options, program_invocation_name, ask_on_terminal);
   if (!report && has_code(report.error(), kOtherRelease)) return fail(report.error(), kExitTemporary);
   if (!report) return fail(report.error(), report.error().kind == ErrorKind::invalid ? kExitUsage : kExitFailed);
@@ -277,8 +288,10 @@ void add_add_command(CommandTree& tree) {
       "A target gets all new messages too, and a source goes where unrouted messages go.\n"
       "With both, or with --table, the new source goes only there. A running service is reloaded.");
   add->add_option("--name", options->name, "Name of the new source and target");
-  add->add_option("--replace", options->replace, "The target whose routes and backlog the new one takes\nover")
-      ->type_name(kTargetType);
+  CLI::Option* replace =
+      add->add_option("--replace", options->replace, "The target whose routes and backlog the new one takes\nover")
+          ->type_name(kTargetType);
+  add->add_flag("--new-form", options->new_form, "Let it send that backlog in another form")->needs(replace);
   add->add_flag("--dry-run", options->dry_run, "Only print the difference");
   InitOptions& init = options->init;
   add_source_options(*add, init, "Address of an HTTP source; mqtt://ADDRESS or\nnats://ADDRESS for that protocol");
@@ -334,6 +347,7 @@ void add_gateway_init_command(CommandTree& tree, CLI::App& gateway) {
       ->required();
   CLI::Option* spool = init->add_flag("--spool", options->spool, "Store records at the hub, and retry from there");
   add_keep_option(*init, *options)->needs(spool);
+  add_unsafe_option(*init, *options)->needs(spool);
   begin_group(*init, kSourceGroup);
   init->add_option("--listen", options->listen, "Address for the devices (default: 0.0.0.0:8443)");
   CLI::Option* certificate =

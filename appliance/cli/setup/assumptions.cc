@@ -30,7 +30,7 @@ std::string assumptions_text(const InitPlan& plan, WrittenParts written) {
          "All topics are one device's telemetry, where fields with the same name form one series (--topics).");
   assume(plan.deletes_files(), "Sent files are deleted (--keep-files or --follow).");
   const bool sends_messages = written.target && (posts || (plan.delivers_to_mqtt() && plan.preset == nullptr));
-  assume(sends_messages && plan.add_time.empty(),
+  assume(sends_messages && plan.add_time.empty() && plan.kept_form.empty(),
          "A message without a time of its own gets that of its delivery (--add-time or --preset).");
   assume(sends_messages && !plan.keeps_order, "Messages may arrive in any order (--keep-order).");
   assume(written.sources && plan.expect_every.empty(), "A source that falls silent raises no alert (--expect-every).");

@@ -1,11 +1,13 @@
 #include "appliance/cli/setup/init.h"
 
+#include <fmt/format.h>
 #include <pwd.h>
 #include <sys/stat.h>
 #include <unistd.h>
 
 #include <algorithm>
 
+#include "appliance/base/state_marker.h"
 #include "appliance/cli/setup/init_config.h"
 #include "appliance/cli/setup/init_files.h"
 #include "appliance/cli/setup/init_notify.h"
@@ -22,13 +24,26 @@ namespace {
 
 constexpr WrittenParts kWholePlan{.sources = true, .target = true};
 
+mode_t config_mode_of(const InitPlan& plan) {
+  return plan.may_show_secret() ? 0640 : 0644;
+}
+
+// Other file systems that are not known to be safe, such as a container's, usually outlast a reboot.
+Result<void> confirm_spool_in_memory(const InitOptions& options, const InitPlan& plan, const Ask& ask) {
+  if (options.allow_unsafe_fs || plan.unsafe_file_system.empty() || !is_in_memory(plan.directory)) return {};
+  const std::string problem = fmt::format("{} is on {}, so a reboot would lose all queued records",
+                                          plan.directory.string(), plan.unsafe_file_system);
+  if (ask_yes_or_no(ask, problem + ". Use it anyway, for a trial?", false)) return {};
+  return Error{ErrorKind::invalid, problem + "; choose a directory on a disk, or add --allow-unsafe-fs for a trial"};
+}
+
 // Returns the key's id. The configuration comes last, so that it never refers to a missing file.
 Result<std::string> write_files(const InitPlan& plan, NewFiles& files) {
   HOLDFAST_TRY(add_directories(plan, kWholePlan, files));
   auto key_id = files.add_key(plan.directory / kInitKeyFile);
   if (!key_id) return key_id;
   HOLDFAST_TRY(add_access_files(plan, kWholePlan, files));
-  HOLDFAST_TRY(files.add_file(plan.directory / kInitConfigFile, initial_config(plan), 0644));
+  HOLDFAST_TRY(files.add_file(plan.directory / kInitConfigFile, initial_config(plan), config_mode_of(plan)));
   return key_id;
 }
 
@@ -68,7 +83,7 @@ Result<std::string> write_gateway_files(const InitPlan& plan, NewFiles& files) {
   HOLDFAST_TRY(add_access_files(plan, kWholePlan, files));
   HOLDFAST_TRY(
       files.add_file(plan.directory / kInitDevicesFile, "# One device a line: PUBLIC_KEY SITE SUBJECT...\n", 0644));
-  HOLDFAST_TRY(files.add_file(plan.directory / kGatewayConfigFile, initial_gateway_config(plan), 0644));
+  HOLDFAST_TRY(files.add_file(plan.directory / kGatewayConfigFile, initial_gateway_config(plan), config_mode_of(plan)));
   HOLDFAST_TRY(give_to_service(plan, files));
   return std::string();
 }
@@ -98,6 +113,7 @@ Result<std::string> install(const InitSteps& steps, const InitOptions& options, 
   auto plan = steps.plan(options);
   if (!plan) return plan.error();
   // The questions come first, so that an interrupt at one of them leaves nothing behind.
+  HOLDFAST_TRY(confirm_spool_in_memory(options, *plan, ask));
   HOLDFAST_TRY(survey_input(*plan, ask));
   auto streams = survey_streams(options, *plan, ask);
   if (!streams) return streams.error();

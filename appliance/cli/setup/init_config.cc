@@ -34,6 +34,13 @@ class ConfigWriter {
     set("name", name);
     set("type", type);
   }
+  // Removes the lines that have set these keys.
+  void omit(const std::vector<std::string>& keys) {
+    for (const std::string& key : keys) {
+      const std::size_t at = text_.rfind('\n' + key + " = ");
+      if (at != std::string::npos) text_.erase(at, text_.find('\n', at + 1) - at);
+    }
+  }
   const std::string& text() const { return text_; }
 
  private:
@@ -507,7 +514,9 @@ void write_target(const InitPlan& plan, ConfigWriter& out) {
     out.entry(fmt::format("add_time = {{ field = {} }}", config_string(plan.add_time)),
               "a JSON message gains its record's time");
   write_keep_order(plan, out);
+  out.omit(plan.omitted_target_keys);
   out.append(plan.further_target_lines);
+  out.append(plan.kept_form);
   out.append(plan.kept_tables);
   if (plan.delivers_to_database() && plan.kept_tables.empty()) write_table(plan, out);
 }

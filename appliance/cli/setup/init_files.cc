@@ -19,10 +19,7 @@ std::vector<AccessFile> access_files(const InitPlan& plan, WrittenParts written)
   std::vector<AccessFile> files;
   if (!plan.notify.url.empty()) files.push_back({plan.notify.url_file, plan.notify.url});
   if (!plan.notify.heartbeat_url.empty()) files.push_back({plan.notify.heartbeat_file, plan.notify.heartbeat_url});
-  if (written.sources && plan.needs_token()) {
-    const std::string own = to_hex(SecretKey::random().bytes());
-    files.push_back({plan.files.token, plan.clients_secret.empty() ? own : own + '\n' + plan.clients_secret});
-  }
+  if (written.sources && plan.needs_token()) files.push_back({plan.files.token, to_hex(SecretKey::random().bytes())});
   if (written.sources && plan.from && !plan.from->secret.empty())
     files.push_back({plan.files.from_login, plan.from->secret});
   if (!written.target) return files;

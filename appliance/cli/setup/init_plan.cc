@@ -618,6 +618,27 @@ bool InitPlan::reads_instants() const {
   return !time_field.empty() || !time_columns.empty() || std::ranges::any_of(columns, is_instant);
 }
 
+bool InitPlan::may_show_secret() const {
+  // The tokens in the paths of webhooks and the topics of cloud brokers are longer than the words there.
+  const auto has_long_segment = [](std::string_view path) {
+    constexpr std::size_t kShortestToken = 16;
+    while (!path.empty()) {
+      std::string_view segment = take_until(path, "/");
+      if (take_until(segment, "{").size() >= kShortestToken) return true;
+    }
+    return false;
+  };
+  const auto shows_secret = [&](const std::optional<ServerUrl>& url) {
+    if (!url) return false;
+    if (url->protocol == ServerUrl::Protocol::mqtt) return !url->user.empty() && url->secret.empty();
+    const std::string text = url->address + default_path;
+    const std::size_t path = text.find_first_of("/?", text.find("://") + 3);
+    return url->protocol == ServerUrl::Protocol::http && path != std::string::npos &&
+           (text.find('?') != std::string::npos || has_long_segment(std::string_view(text).substr(path)));
+  };
+  return shows_secret(to) || shows_secret(from) || has_long_segment(topic);
+}
+
 std::vector<std::string> InitPlan::source_subjects() const {
   if (!drop_directory.empty()) return {"files." + source_name()};
   std::vector<std::string> patterns;

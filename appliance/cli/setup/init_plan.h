@@ -45,6 +45,7 @@ struct InitOptions {
   std::string web;
   std::string site;
   bool create_stream = false;
+  bool allow_unsafe_fs = false;
   std::string gateway{}, gateway_key{}, enrolment_token{};  // of a device that delivers to a gateway
   std::string tls_ca{};                                     // of the target
   std::string tls_cert{}, tls_key{};                        // of a gateway
@@ -176,7 +177,6 @@ struct InitPlan {
   bool writes_points = false;
   std::string add_time;           // the field
   bool passes_on_logins = false;  // of the preset's clients
-  std::string clients_secret;     // which they already have, and the listener accepts beside its own token
 
   PlannedNotify notify;
   TargetInputs inputs;
@@ -185,7 +185,9 @@ struct InitPlan {
   // Only for `holdfast add`. An empty name selects the usual one.
   std::string chosen_source_name, chosen_target_name;
   std::string further_target_lines;  // TOML
-  std::string kept_tables;           // TOML, in place of `table`
+  std::vector<std::string> omitted_target_keys;
+  std::string kept_form;    // TOML: keys of the replaced target, and then their sections
+  std::string kept_tables;  // TOML, in place of `table`
   std::string inbox;
   std::vector<std::string> table_subjects;  // empty: all
   bool extends_target = false;              // the table joins others
@@ -225,6 +227,8 @@ struct InitPlan {
   }
   // Whether a source, a point or a column turns a producer's time into an instant, which may need a zone.
   bool reads_instants() const;
+  // Whether the configuration's text may hold a secret, in a URL's query or path, a topic or a user name.
+  bool may_show_secret() const;
   // Patterns for all that an MQTT subscriber or a drop directory produces; empty for the other sources.
   std::vector<std::string> source_subjects() const;
   // Sets `files` from the names of the sources and the target.

@@ -35,7 +35,7 @@ std::string step(std::string_view purpose, std::string_view command) {
 std::string created_login_text(const Installation& made, const std::optional<ServerUrl>& url, const std::string& file) {
   if (!url || url->secret.empty()) return "";
   return fmt::format("Created {} with the login for {}.\n", file_in_directory(made, file),
-                     url->address.substr(0, url->address.find('{')));
+                     url->address.substr(0, url->address.find_first_of("{?")));
 }
 
 std::string created_for_target_text(const Installation& made) {
@@ -105,10 +105,7 @@ std::string clients_step(const Installation& made) {
 std::string created_for_sources_text(const Installation& made) {
   const InitPlan& plan = made.plan;
   std::string text;
-  if (plan.needs_token() && !plan.clients_secret.empty()) {
-    text += fmt::format("Created {}. Clients can keep the login in --to. Add any other password or token as a line.\n",
-                        file_in_directory(made, plan.files.token));
-  } else if (plan.needs_token()) {
+  if (plan.needs_token()) {
     text += fmt::format("Created {}. Devices must send it as {}.\n", file_in_directory(made, plan.files.token),
                         plan.listens_for_mqtt       ? "their password"
                         : plan.listens_for_nats     ? "their token or password"

@@ -3,7 +3,6 @@
 #include <algorithm>
 
 #include "appliance/cli/setup/init_plan.h"
-#include "forwarder/settings/rules.h"
 #include "spool/base/ascii.h"
 
 namespace holdfast {
@@ -55,10 +54,7 @@ Result<void> plan_influxdb(InitPlan& plan) {
   }
   const std::size_t colon = server.secret.find(':');
   server.has_header_login = colon + 1 == server.secret.size();
-  const std::string secret = server.has_header_login ? server.secret.substr(0, colon) : server.secret.substr(colon + 1);
-  if (server.has_header_login) server.secret = "Token " + secret;
-  constexpr std::size_t kLongestToken = 4096;  // in a token file
-  if (is_printable_word(secret, kLongestToken, "") && !secret.starts_with('#')) plan.clients_secret = secret;
+  if (server.has_header_login) server.secret = "Token " + server.secret.substr(0, colon);
   return {};
 }
 

@@ -1,6 +1,10 @@
 // `holdfast add`, for a device and for a gateway. tests/packaging/check_add.sh has the installed service.
+#include <fcntl.h>
 #include <fmt/format.h>
 #include <gtest/gtest.h>
+#include <sys/file.h>
+
+#include <mutex>
 
 #include "appliance/base/json.h"
 #include "appliance/service/config/config_file.h"
@@ -212,16 +216,144 @@ TEST_F(AddCommand, TimeFieldWithoutASource_GoesToTheTable_OrIsRefused) {
   EXPECT_EQ(output.find("receipt"), std::string::npos) << output;
 }
 
-TEST_F(AddCommand, Replace_KeepsADatabasesTables_OrNamesWhatItDrops) {
+TEST_F(AddCommand, Replace_KeepsADatabasesTables_UnlessTheFormIsToChange) {
   shell_.init(fmt::format("box --to {} --table readings --column n:real", kDatabaseUrl));
   add("--table power --subjects 'a.>' --column w:real");
   for (const char* options : {"u:new@db.example/plant", "u:new@other.example/plant --name moved"}) {
-    EXPECT_EQ(add(std::string("--replace db --to postgres://") + options).find("It lacks"), std::string::npos);
+    add(std::string("--replace db --to postgres://") + options);
     EXPECT_CONTAINS(destinations("a.b"), "/power");
     EXPECT_CONTAINS(destinations("pump.7"), "/readings");
   }
-  EXPECT_CONTAINS(add("--replace moved --to https://api.example/in --add-time at"), "table power, table readings.");
-  EXPECT_CONTAINS(add("--replace moved --to https://api.example/other"), "former target: add_time.");
+  const std::string to_api = "--replace moved --to https://api.example/in --add-time at";
+  EXPECT_CONTAINS(refused(to_api, 2).err, "lacks table power (--table), table readings (--table).");
+  add(to_api + " --new-form");
+  add("--replace moved --to https://api.example/other");
+  EXPECT_CONTAINS(shell_.ok("printf {} | holdfast preview a -c box"), R"({"at":"20)");
+}
+
+TEST_F(AddCommand, Replace_ThatWouldChangeTheForm_NamesTheOption_AndWorksWithIt) {
+  struct Change {
+    std::string url, options, fewer_options, complaint;
+  };
+  const std::string table = "--table t --column a:real --column b:real", rows = table + " --rows list";
+  for (const auto& [url, options, fewer_options, complaint] : std::vector<Change>{
+           {"https://{}", "--relay", "", "{path}{query} in url (--relay)"},
+           {"https://{}/write?db=farm", "--preset influxdb", "", "(--preset influxdb)"},
+           {"https://{}/write?db=farm", "--preset influxdb", "--relay", "body (--preset influxdb)"},
+           {"https://{}", "--preset otlp", "", "{path} in url"},
+           {"postgres://u@{}/plant", table, "--time-zone UTC", "table t (--table)"},
+           {"postgres://u@{}/plant", table, "--table t --column a:real", "column b (--column)"},
+           {"postgres://u@{}/plant", rows, table, "rows (--rows)"},
+       }) {
+    shell_.ok("rm -rf box");
+    const auto to = [&url](const char* host) { return " --to " + shell_word(replaced(url, {{"{}", host}})) + ' '; };
+    shell_.init(fmt::format("box{}{}", to("old.example"), options));
+    const std::string replace = (url.starts_with('p') ? "--replace db" : "--replace api") + to("new.example");
+    EXPECT_CONTAINS(refused(replace + fewer_options, 2).err, complaint);
+    add(replace + options);
+  }
+}
+
+TEST_F(AddCommand, Replace_OfARelay_SendsTheBacklogAsItCame) {
+  std::mutex mutex;
+  Lines seen;
+  const HttpStub api([&](const StubRequest& request) {
+    const std::scoped_lock lock(mutex);
+    if (request.path.starts_with("/items"))
+      seen.push_back(fmt::format("{} {} {}", request.method, request.path, request.header("authorization")));
+    return StubAnswer();
+  });
+  const std::string listen = free_address(), url = fmt::format("http://127.0.0.1:{}", api.port());
+  shell_.init(fmt::format("box --relay --listen {} --to http://{}", listen, free_address()));
+  shell_.start();
+  Lines sent;
+  for (const char* method : {"POST", "PUT", "PATCH", "DELETE"}) {
+    shell_.ok(fmt::format("curl -fsS -X {} -H 'Authorization: Bearer t' -d 1 http://{}/items/7", method, listen));
+    sent.push_back(fmt::format("{} /items/7 Bearer t", method));
+  }
+  EXPECT_CONTAINS(refused("--replace api --to out", 2).err, "relay (--relay)");
+  EXPECT_CONTAINS(refused("--replace api --to " + url, 2).err, "(--relay)");
+  add("--replace api --relay --to " + url);
+  const auto arrived = [&] {
+    const std::scoped_lock lock(mutex);
+    return seen;
+  };
+  eventually([&] { return arrived().size() >= sent.size(); }, kLimit, kPause);
+  EXPECT_EQ(arrived(), sent);
+}
+
+TEST_F(AddCommand, Replace_KeepsEditedKeys_AndTheFormerDefaults) {
+  shell_.init("box --site s --to old");
+  edit(replaced(config(), {{"\nformat = ", "\n#format = "}, {"\nlayout = \"subject\"", "\nlayout = \"flat\""}}));
+  add("--replace out --to out");
+  shell_.start();
+  send("1");
+  shell_.ok("holdfast sync -c box");
+  EXPECT_CONTAINS(shell_.ok("cat out/*.json"), R"("subject":"pump.7")");
+  shell_.stop();
+
+  shell_.ok("rm -rf box");
+  const std::string influx = " --preset influxdb --to https://{}?db=a";
+  shell_.init("box" + replaced(influx, {{"{}", "old.example"}}));
+  edit(replaced(config(), {{"\n# The read-only status", "[target.point]\nmeasurement = 'barn'\n\n# The status"}}));
+  const std::string replace = "--replace api" + replaced(influx, {{"{}", "new.example"}});
+  EXPECT_CONTAINS(refused(replace + " --time-field t", 2).err, "point.measurement");
+  add(replace);
+  EXPECT_CONTAINS(shell_.ok(R"(printf '{"v":1}' | holdfast preview a -c box)"), "barn,");
+}
+
+TEST_F(AddCommand, Replace_IsRefused_WhileItWouldDivideADeletedFile) {
+  shell_.ok("mkdir card && head -c 20000000 /dev/urandom >film");
+  shell_.init("box --site s --from card --to first");
+  edit(replaced(config(), {{"#ready", "keep_free = '1000TiB'\nready"}, {"\"64MiB\"  ", "\"8MiB\"  "}}));
+  shell_.start();
+  shell_.ok("holdfast target hold out -c box && cp -p film copy && mv copy card/film");
+  ASSERT_TRUE(eventually([&] { return shell_.run("find card -name film").out.empty(); }, kLimit, kPause));
+  shell_.stop();
+  shell_.ok("holdfast add -c box --replace out --to second");
+  shell_.run("holdfast sync -c box --max-records 1");
+  EXPECT_CONTAINS(refused("--replace out --to third", 1).err, "some pieces of film");
+  shell_.ok("holdfast add -c box --replace out --to second --name moved");
+  shell_.ok("holdfast sync -c box && cmp film second/s/film");
+  shell_.ok("holdfast add -c box --replace moved --to third");
+}
+
+TEST_F(AddCommand, ConfigurationThatMayShowASecret_IsHiddenFromOtherUsers) {
+  const auto mode_of = [&](const char* file) { return shell_.ok(std::string("stat -c %a ") + file); };
+  for (const auto& [to, mode] : Replacements{
+           {"'https://api.example/update?api_key=KEY'", "640\n"},
+           {"https://api.example/v1/A1b2C3d4E5f6G7h8I9j0/telemetry", "640\n"},
+           {"mqtts://TOKEN@broker.example", "640\n"},
+           {"mqtts://broker.example --topic channels/7/publish/A1B2C3D4E5F6G7H8", "640\n"},
+           {"https://u:p@a-rather-long-host-name.example/v1/events", "644\n"},
+       }) {
+    shell_.ok(
+        fmt::format("rm -rf box hub own && umask 022 && holdfast init box --to out && holdfast init own --to {0} "
+                    "&& holdfast gateway init hub --to {0}",
+                    to));
+    EXPECT_EQ(mode_of("own/holdfast.toml"), mode) << to;
+    EXPECT_EQ(mode_of("hub/gateway.toml"), mode) << to;
+    refused("--name b --listen 127.0.0.1:8080 --to " + to, 2);
+    add("--to " + to);
+    EXPECT_EQ(mode_of("box/holdfast.toml"), mode) << to;
+  }
+}
+
+// The lock on its directory holds the command up.
+TEST_F(AddCommand, SecretArguments_AreOverwritten_WhileItRuns) {
+  shell_.init("box --to out");
+  const Descriptor lock(::open((shell_ / "box").c_str(), O_RDONLY | O_CLOEXEC));
+  ASSERT_EQ(::flock(lock.get(), LOCK_EX), 0);
+  Program command;
+  command.start({holdfast_binary(), "add", "-c", shell_ / "box", "--to=https://me:SECRET@api.example", "--from",
+                 "me:SECRET@127.0.0.1:1", "--notify", "https://ntfy.example/SECRET", "--stream", "T"},
+                {scratch_ / "log", scratch_ / "log"});
+  const auto shown = [&] { return file_text(fmt::format("/proc/{}/cmdline", command.pid())); };
+  EXPECT_TRUE(eventually([&] {
+    const std::string words = shown();
+    return words.find("--stream") != std::string::npos && words.find("SECRET") == std::string::npos;
+  })) << shown();
+  EXPECT_CONTAINS(shown(), shell_ / "box");
 }
 
 TEST_F(AddCommand, TargetOfOneSource_CanBeGivenAllMessages) {

@@ -52,13 +52,14 @@ class PresetOption : public testing::Test {
 TEST_F(PresetOption, InfluxdbToken_GoesToAFile_AndOnlyMessagesWithoutAQueryGoToTheBucket) {
   const std::string output = shell_.init("box --preset influxdb --to " +
                                          server_url("t0ken==@", "/db/?org=farm&bucket=barn") + listen("0.0.0.0"));
-  EXPECT_EQ((output + file_text(shell_ / "box/holdfast.toml")).find("t0ken"), std::string::npos);
+  EXPECT_EQ((output + shell_.ok("cat box/holdfast.toml box/devices.token")).find("t0ken"), std::string::npos);
   shell_.start();
-  const std::string login = "Authorization: Token t0ken==\r\n";
+  const std::string token = shell_.ok("tr -d '\\n' <box/devices.token");
+  const std::string login = "Authorization: Token " + token + "\r\n";
   EXPECT_EQ(post("/api/v2/write?org=o&bucket=own&precision=s", "m a=1 5", login), 204);
-  EXPECT_EQ(post("/write?db=old&u=me&p=t0ken%3D%3D", "m a=2 6"), 204);
+  EXPECT_EQ(post("/write?db=old&u=me&p=" + token, "m a=2 6"), 204);
   EXPECT_EQ(post("/pump/7", "m a=3 7", login), 204);
-  EXPECT_EQ(post("/write?db=old&u=me&p=wrong", "m a=4 8"), 401);
+  EXPECT_EQ(post("/write?db=old&u=me&p=t0ken%3D%3D", "m a=4 8"), 401);
   expect_requests({"/db/api/v2/write?org=o&bucket=own&precision=s|Token t0ken==|m a=1 5\n",
                    "/db/write?db=old|Token t0ken==|m a=2 6\n",
                    "/db/api/v2/write?org=farm&bucket=barn|Token t0ken==|m a=3 7\n"});

@@ -118,11 +118,18 @@ TEST(Init, SmallDisk_GetsLimitsThatFit_AndATinyOneIsRefused) {
   EXPECT_CONTAINS(refused.err, "a spool needs");
 }
 
-TEST(Init, Tmpfs_IsAllowedWithAWarning) {
+TEST(Init, Tmpfs_IsRefused_UnlessATrialIsAskedFor) {
   Shell shell;
   if (shell.run("unshare -m mount -t tmpfs none .").code != 0) GTEST_SKIP() << "mounting a tmpfs takes root";
+  for (const char* command : {"init", "gateway init --spool"}) {
+    const ProgramAnswer refused = shell.run(fmt::format(
+        "mkdir -p ram && unshare -m sh -c 'mount -t tmpfs none ram && holdfast {} ram/box --to out'", command));
+    EXPECT_EQ(refused.code, 2);
+    EXPECT_CONTAINS(refused.err, "--allow-unsafe-fs");
+    EXPECT_FALSE(fs::exists(shell / "out"));
+  }
   const std::string output = shell.ok(
-      "mkdir ram && unshare -m sh -c 'mount -t tmpfs none ram && holdfast init ram/box --to out && "
+      "unshare -m sh -c 'mount -t tmpfs none ram && holdfast init ram/box --to out --allow-unsafe-fs && "
       "holdfast check -c ram/box/holdfast.toml 2>&1 && grep ^allow ram/box/holdfast.toml'");
   EXPECT_CONTAINS(output, "Warning: this directory is on tmpfs");
   EXPECT_CONTAINS(output, "allow_unsafe_fs = true");

@@ -118,6 +118,8 @@ class Recipe : public testing::Test {
                     R"(name = "server")");
   }
 
+  std::string listener_token() const { return replaced(file_text(files_ / "box/devices.token"), "\n", ""); }
+
   // `server` takes the place of the server's address on the page.
   void start_holdfast(const std::string& server, const std::string& removed_key = "") {
     std::string tables = init_options_.empty() ? block("toml") : preset_tables();
@@ -341,7 +343,7 @@ void LineProtocol::start_influxdb() {
 }
 
 // The first request is like those of Node-RED's InfluxDB node, which has its login in the query.
-TEST_F(LineProtocol, ClientsOnOtherHosts_KeepTheirLoginAndDatabase_AndPointsTheirTimeOfReceipt) {
+TEST_F(LineProtocol, ClientsOnOtherHosts_UseTheTokenAndKeepTheirDatabase_AndPointsTheirTimeOfReceipt) {
   if (!has_program("influxd")) GTEST_SKIP() << "influxdb is not installed";
   listen_host_ = "0.0.0.0";
   ASSERT_NO_FATAL_FAILURE(start_influxdb());
@@ -351,8 +353,10 @@ TEST_F(LineProtocol, ClientsOnOtherHosts_KeepTheirLoginAndDatabase_AndPointsThei
   ASSERT_NO_FATAL_FAILURE(across_an_outage(server_, [&] {
     const std::string point = fmt::format("battery volts={}i", sent_between.size());
     const std::uint64_t before = now();
-    for (const char* path : {"/write?db=boat&p=secret&precision=n&rp=&u=writer", "/pump/7"}) {
-      const char* login = path[1] == 'w' ? "" : "Authorization: Bearer secret\r\n";
+    const std::string token = listener_token();
+    for (const std::string& path :
+         {"/write?db=boat&p=" + token + "&precision=n&rp=&u=writer", std::string("/pump/7")}) {
+      const std::string login = path[1] == 'w' ? "" : "Authorization: Bearer " + token + "\r\n";
       ASSERT_EQ(HttpConnection(port_).exchange(post_request(path, point, login)).status, 204);
     }
     const std::uint64_t after = sent_between.emplace_back(before, now()).second;
@@ -371,13 +375,13 @@ TEST_F(LineProtocol, ClientsOnOtherHosts_KeepTheirLoginAndDatabase_AndPointsThei
 }
 
 // A request to /v1?n=N or /v2?n=N makes Node-RED write that level with its client for that version of InfluxDB.
-void define_node_red(Server& node_red, const std::string& modules, int holdfast_port) {
+void define_node_red(Server& node_red, const std::string& modules, int holdfast_port, const std::string& token) {
   std::ofstream(node_red.directory / "settings.js") << fmt::format(
       "module.exports = {{uiHost: '127.0.0.1', uiPort: {}, httpAdminRoot: false, credentialSecret: false, "
       "telemetry: {{enabled: false}}, flowFile: 'flows.json', nodesDir: '{}/node-red-contrib-influxdb'}}",
       node_red.port, modules);
   std::ofstream(node_red.directory / "flows_cred.json")
-      << R"({"v1": {"username": "writer", "password": "secret"}, "v2": {"username": "writer", "password": "secret"}})";
+      << fmt::format(R"({{"v1": {0}, "v2": {0}}})", R"({"username": "writer", "password": ")" + token + "\"}");
   std::ofstream(node_red.directory / "flows.json") << replaced(R"js([
     {"id": "t", "type": "tab"},
     {"id": "v1", "type": "influxdb", "influxdbVersion": "1.x", "protocol": "http", "hostname": "127.0.0.1",
@@ -405,7 +409,7 @@ class NodeRed : public LineProtocol {
 
   void write_levels(const char* client) {
     Server node_red;
-    define_node_red(node_red, modules_, port_);
+    define_node_red(node_red, modules_, port_, listener_token());
     ASSERT_NO_FATAL_FAILURE(node_red.start());
     const auto now = [] { return static_cast<std::uint64_t>(system_clock().wall().since_1970 / 1ms); };
     ASSERT_NO_FATAL_FAILURE(across_an_outage(server_, [&] {

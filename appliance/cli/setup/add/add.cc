@@ -84,8 +84,15 @@ class ConfigExtender {
         config_(config),
         unit_(unit),
         socket_(is_gateway && config.control.socket.empty() ? default_gateway_socket(file) : config.control.socket) {}
+  ConfigExtender(const ConfigExtender&) = delete;
+  ConfigExtender& operator=(const ConfigExtender&) = delete;
+  ~ConfigExtender() {
+    if (!former_access_ || !has_content(file_, text_.text)) return;
+    (void)set_config_access(former_access_->st_gid, former_access_->st_mode);
+  }
 
-  // Returns the new warnings. Nothing has changed for the service, and the destructor removes the new files.
+  // Returns the new warnings. Nothing has changed for the service. Unless commit() succeeds, the destructor removes the
+  // new files and restores the configuration's mode.
   Result<std::vector<Finding>> prepare(Addition& addition, const std::string& edited) {
     const auto client = ControlClient::connect(socket_);
     if (!client && client.error().kind != ErrorKind::not_found) return client.error();
@@ -147,8 +154,8 @@ class ConfigExtender {
   }
 
   // A unit's user reads secrets as a member of its group. Any other service runs as the owner of its state.
-  Result<void> give_to_service(const Addition& addition) const {
-    if (::geteuid() != 0) return {};
+  Result<void> give_to_service(const Addition& addition) {
+    if (::geteuid() != 0) return hide_config(addition.plan, std::nullopt);
     struct stat owner{};
     if (::stat(config_.appliance.state_dir.c_str(), &owner) != 0 && ::stat(file_.c_str(), &owner) != 0)
       return file_error("inspect", file_);
@@ -170,7 +177,21 @@ class ConfigExtender {
           !user || path == plan.out_directory || (path == plan.drop_directory && plan.deletes_files());
       HOLDFAST_TRY(set_owner_durably(path, is_written ? user_id : 0, is_written ? group : 0, 0755));
     }
-    return {};
+    return hide_config(plan, user_id == 0 ? std::nullopt : std::optional(group));
+  }
+
+  // Before the secret is written. The new text inherits the mode, and the service reads it as a member of `group`.
+  Result<void> hide_config(const InitPlan& plan, std::optional<gid_t> group) {
+    struct stat access{};
+    if (::stat(file_.c_str(), &access) != 0) return file_error("inspect", file_);
+    if (!plan.may_show_secret() || (access.st_mode & S_IROTH) == 0) return {};
+    former_access_ = access;
+    return set_config_access(group.value_or(access.st_gid), (access.st_mode & ~mode_t{S_IRWXO}) | S_IRGRP);
+  }
+
+  Result<void> set_config_access(gid_t group, mode_t mode) const {
+    std::error_code ignored;
+    return set_owner_durably(fs::canonical(file_, ignored), former_access_->st_uid, group, mode & 0777);
   }
 
   const std::string& file_;
@@ -179,6 +200,7 @@ class ConfigExtender {
   const std::optional<ServiceUnit>& unit_;
   const std::string socket_;
   NewFiles files_;
+  std::optional<struct stat> former_access_;  // of the configuration, if it was changed
 };
 
 // The file itself is replaced, so a lock on it would end before the reload. `holdfast install` takes this one too.

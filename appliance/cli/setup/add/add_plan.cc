@@ -11,6 +11,7 @@
 #include "appliance/cli/setup/add/add_notify.h"
 #include "appliance/cli/setup/add/existing_parts.h"
 #include "appliance/cli/setup/add/file_column.h"
+#include "appliance/cli/setup/add/target_form.h"
 #include "appliance/cli/setup/init_config.h"
 #include "appliance/intake/drop_directory.h"
 #include "appliance/service/config/route_reach.h"
@@ -238,13 +239,14 @@ class AdditionPlanner {
     return found == all.end() ? nullptr : *found;
   }
 
-  // A new password or host leaves the tables as they are, unless the options describe another.
-  void keep_tables_of_replaced() {
+  // A new password or host leaves the keys and the tables as they are, unless the options describe others.
+  void keep_form_of_replaced() {
     const Section* old = target_named(options_.replace);
     if (old == nullptr) old = target_named(options_.name);  // the command is being repeated
-    if (old == nullptr || !plan_.to || !options_.init.table.empty() || !options_.init.columns.empty() ||
-        !options_.init.time_zone.empty() || !plan_.time_field.empty() || !plan_.delivers_to_database() ||
-        !database_of(*old))
+    if (old == nullptr) return;
+    if (!options_.new_form) keep_form(document_, *old, plan_);
+    if (!options_.init.table.empty() || !options_.init.columns.empty() || !options_.init.time_zone.empty() ||
+        !plan_.time_field.empty() || !plan_.delivers_to_database() || !database_of(*old))
       return;
     for (const Section* child : document_.children(*old)) {
       if (!child->name.starts_with("target.table")) continue;
@@ -252,28 +254,34 @@ class AdditionPlanner {
     }
   }
 
-  // What shaped the messages at the former destination, and is missing from the new one.
-  void note_dropped_settings(const Section& old) {
+  // The hub gives records their form, and takes none before it has enrolled the device.
+  Result<void> check_form_stays(const Section& old) {
+    const std::string lost = join_each(lost_form(document_, old, plan_), ", ");
+    if (lost.empty() || options_.new_form) return {};
+    if (!plan_.gateway)
+      return refusal(fmt::format(
+          "nothing was changed, because the backlog would arrive in another form: the new target lacks {}. Repeat "
+          "those options, or edit target {} in the file. If the change is intended, add --new-form",
+          lost, options_.replace));
+    note(fmt::format("Before you enrol this device, give the hub these settings of the former target: {}.", lost));
+    return {};
+  }
+
+  Result<void> check_no_file_is_divided(const Section& old) const {
     const ConfigDocument planned(target_text(plan_));
-    std::vector<std::string> dropped;
-    for (const char* key : {"add_time", "point", "body"}) {
-      if (old.find(key) != nullptr && planned.sections("target").front()->find(key) == nullptr)
-        dropped.emplace_back(key);
-    }
-    for (const Section* child : document_.children(old)) {
-      const std::string table = child->text_of("table");
-      if (child->name == "target.table" && plan_.kept_tables.empty() && table != plan_.table)
-        dropped.push_back("table " + table);
-      if (child->name == "target.point" || child->name == "target.add_time")
-        dropped.push_back(child->name.substr(child->name.find('.') + 1));
-    }
-    if (dropped.empty()) return;
-    note(fmt::format("It lacks these settings of the former target: {}.{}", join_each(dropped, ", "),
-                     plan_.gateway ? " Set them at the hub before you enrol this device." : ""));
+    const Section& target = *planned.sections("target").front();
+    const bool stays =
+        plan_.gateway ? old.text_of("gateway_key") == target.text_of("gateway_key") : has_same_destination(old, target);
+    if (options_.divided_file.empty() || stays) return {};
+    return Error{ErrorKind::exists,
+                 fmt::format("nothing was changed, because target {0} has some pieces of {1}, and its source no longer "
+                             "has the file, so no target could join it; let {0} finish it. If {0} is gone for good, "
+                             "discard the other pieces, which `holdfast spool list target={0}` shows",
+                             options_.replace, printable_path(options_.divided_file))};
   }
 
   Result<void> add_target() {
-    if (!options_.replace.empty()) keep_tables_of_replaced();
+    if (!options_.replace.empty()) keep_form_of_replaced();
     const bool exists = adopt_existing("target", config_.targets, plan_.chosen_target_name, target_text);
     if (!options_.replace.empty()) return replace_target(exists);
     if (!exists) {
@@ -349,6 +357,7 @@ class AdditionPlanner {
     const auto index = static_cast<std::size_t>(old - config_.targets.data());
     const Section* section = index < sections.size() ? sections[index] : nullptr;
     if (section != nullptr) {
+      HOLDFAST_TRY(check_no_file_is_divided(*section));
       take_over_delivery_keys(*section, *old);
       document_.comment_out(*section);
     }
@@ -357,7 +366,7 @@ class AdditionPlanner {
     note(fmt::format(
         "Target {} has taken over the routes and the backlog of the former {}, whose lines are now comments.",
         plan_.target_name(), old_name));
-    if (section != nullptr) note_dropped_settings(*section);
+    if (section != nullptr) HOLDFAST_TRY(check_form_stays(*section));
     if (plan_.target_name() != old_name) rename_in_routes();
     return {};
   }

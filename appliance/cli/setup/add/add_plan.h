@@ -14,7 +14,9 @@ namespace holdfast {
 struct AddOptions {
   InitOptions init;  // its `directory` is that of the configuration file
   std::string name;
-  std::string replace;  // a target's name
+  std::string replace;       // a target's name
+  bool new_form = false;     // the new target need not send records as that one did
+  std::string divided_file;  // a large file of which that target has some pieces, and the spool the rest
   bool dry_run = false;
 };
 
