@@ -6,6 +6,7 @@
 #include <thread>
 #include <utility>
 
+#include "appliance/base/state_marker.h"
 #include "appliance/cli/client/sync_locks.h"
 #include "appliance/cli/sync/local_store.h"
 #include "appliance/cli/sync/sync_command.h"
@@ -85,6 +86,7 @@ class HubSpool {
 
  private:
   Result<void> make_directories(const std::string& user) const {
+    HOLDFAST_TRY(check_state_is_present(loaded_.file, custody_directory(gateway_), /*is_custody=*/true));
     if (!user.empty()) {
       HOLDFAST_TRY(prepare_file_user(Config(), user));  // refuses an unknown name
       HOLDFAST_TRY(make_gateway_directory(custody_directory(gateway_), user, std::nullopt));

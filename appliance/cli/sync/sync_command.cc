@@ -14,6 +14,7 @@
 #include <mutex>
 #include <utility>
 
+#include "appliance/base/state_marker.h"
 #include "appliance/cli/client/saved_alerts.h"
 #include "appliance/cli/client/source_survey.h"
 #include "appliance/cli/client/sync_locks.h"
@@ -180,6 +181,7 @@ Result<Json> sync_backlog(const CommandConfig& loaded, const CommonOptions& comm
   const Config& config = loaded.config;
   if (struct stat facts{}; !loaded.has_errors && ::lstat(spool_directory(config).c_str(), &facts) != 0 &&
                            errno == ENOENT && !ControlClient::connect(config.control.socket).ok()) {
+    HOLDFAST_TRY(check_state_is_present(loaded.file, config.appliance.state_dir, config.takes_custody));
     // Only opening a spool reports that the former one was lost.
     if (::lstat((config.appliance.state_dir + '/' + kSpareManifestFile).c_str(), &facts) != 0) {
       auto result = sync_without_spool(config, options);

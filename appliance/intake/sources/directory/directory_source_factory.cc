@@ -19,6 +19,7 @@
 #include "appliance/intake/sources/directory/files/name_filter.h"
 #include "appliance/intake/sources/directory/follow/follow_source.h"
 #include "appliance/intake/state/imaged_source.h"
+#include "appliance/intake/state/released_files.h"
 #include "appliance/intake/state/source_state.h"
 #include "forwarder/reading/source_time.h"
 #include "forwarder/settings/file_keys.h"
@@ -31,7 +32,10 @@ namespace {
 
 constexpr std::uint64_t kMostKeepFree = kGiB << 20U;
 
-class DirectorySourceFactory final : public StatefulSourceFactory, public ImagedSource, public SourceWithFiles {
+class DirectorySourceFactory final : public StatefulSourceFactory,
+                                     public ImagedSource,
+                                     public ReleasesFiles,
+                                     public SourceWithFiles {
  public:
   DirectorySourceFactory(ConfigTable& in, SourceTraits& traits) {
     options_.name = traits.name;
@@ -131,6 +135,17 @@ class DirectorySourceFactory final : public StatefulSourceFactory, public Imaged
   bool sends_pieces() const override { return options_.pieces_above > 0; }
   std::vector<LargeFile> large_files() const override {
     return sends_pieces() ? load_large_files(transfers_file()) : std::vector<LargeFile>();
+  }
+  std::vector<ReleasedFile> released_files() const override {
+    std::vector<ReleasedFile> files;
+    const auto transfers = load_file_transfers(transfers_file());
+    if (!transfers) return files;
+    for (const FileTransfer& one : *transfers) {
+      if (!one.closing || one.has_file()) continue;
+      files.push_back({one.file.path, one.file.count(), {}, one.closing->id});
+      for (const QueuedPiece& piece : one.queued) files.back().pieces.push_back(piece.record);
+    }
+    return files;
   }
   bool takes_over_join(Spool& spool, const RecordId& closing, const Outcome& answer) const override {
     return sends_pieces() && note_join_answer(transfers_file(), spool, closing, answer);
