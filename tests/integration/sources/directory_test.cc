@@ -168,11 +168,42 @@ TEST(DropDirectory, SlowWriter_LosesNothingThatItWritesAfterTheClaim) {
   scene.box.start();
   ASSERT_TRUE(scene.delivers(1)) << scene.box.log();
   writer << "late\n" << std::flush;
+  ASSERT_TRUE(
+      eventually([&] { return has(scene.box.command({"status"}).out, "keeps it open for writing"); }, kPatience));
+  EXPECT_EQ(scene.taken(), 1U);
+  writer.close();
   ASSERT_TRUE(scene.delivers(2)) << scene.box.log();
   const Tree tree = scene.delivered();
   EXPECT_EQ(tree.at("slow.log").content, "early\n");
   EXPECT_TRUE(tree.rbegin()->first.starts_with("slow~") && tree.rbegin()->first.ends_with(".log"));
   EXPECT_EQ(tree.rbegin()->second.content, "early\nlate\n");
+}
+
+TEST(DropDirectory, Sync_SendsWhatALoggerHasAddedToItsClaim) {
+  DropScene scene("quiet = \"100ms\"");
+  std::ofstream writer(scene.drop / "slow.log");
+  for (std::size_t files = 1; files <= 2; ++files) {
+    writer << "row\n" << std::flush;
+    const ProgramAnswer answer = scene.box.command({"sync"});
+    EXPECT_EQ(answer.code, 0) << answer.err;
+    EXPECT_EQ(scene.delivered().size(), files);
+  }
+}
+
+TEST(DropDirectory, LargeFile_IsNotBegunWhileItIsOpen) {
+  DropScene scene("quiet = \"100ms\"\npieces_above = \"8MiB\"");
+  write_old_file(scene.drop.path(), "first", "x");
+  scene.box.start();
+  ASSERT_TRUE(scene.delivers(1)) << scene.box.log();
+  const std::string start(9U << 20U, 'v');
+  std::ofstream writer(scene.drop / "video");
+  writer << start << std::flush;
+  ASSERT_TRUE(eventually([&] { return has(scene.box.command({"status"}).out, "video waits"); }, kPatience));
+  EXPECT_EQ(scene.taken(), 1U);
+  writer << "end";
+  writer.close();
+  ASSERT_TRUE(scene.delivers(2)) << scene.box.log();
+  EXPECT_TRUE(file_text(scene.out / "test/video") == start + "end");
 }
 
 TEST(DropDirectory, Kills_LoseAndRepeatNothing) {

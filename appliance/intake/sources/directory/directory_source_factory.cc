@@ -125,7 +125,8 @@ class DirectorySourceFactory final : public StatefulSourceFactory,
     if (scanner.is_scanning() || scanner.blocked_directories().size() > 0 || !knows_claims)
       return SourceBacklog{.noun = "file"};
     const UntrackedNames& untracked = scanner.untracked();
-    const std::uint64_t claimed = UnstoredClaims(complete.state_dir, complete.id).size();
+    const std::uint64_t claimed = std::max<std::uint64_t>(UnstoredClaims(complete.state_dir, complete.id).size(),
+                                                          complete.keeps_files ? 0 : count_changed_claims(**files));
     const std::uint64_t found =
         scanner.tracked() - std::min<std::uint64_t>(scanner.tracked(), kept ? kept_files_in_spool(**files, *kept) : 0);
     return SourceBacklog{found + untracked.beyond_limit + untracked.without_marker + claimed,

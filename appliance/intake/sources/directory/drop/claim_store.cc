@@ -106,6 +106,17 @@ Result<std::vector<ClaimedFile>> list_claimed_files(FileSystem& fs) {
   return files;
 }
 
+std::uint64_t count_changed_claims(FileSystem& fs) {
+  const auto files = list_claimed_files(fs);
+  if (!files) return 0;
+  return static_cast<std::uint64_t>(std::ranges::count_if(*files, [&](const ClaimedFile& file) {
+    const auto stamp = times_of(fs).stamp(file.location()), commit = times_of(fs).stamp(file.claim->commit_location());
+    // A write sets both times, and the claim's rename only one.
+    return stamp.ok() && commit.ok() && stamp->modified_ns == stamp->changed_ns &&
+           stamp->changed_ns > commit->changed_ns;
+  }));
+}
+
 Result<void> ClaimStore::remove_all(std::unique_ptr<FileSystem> fs, std::span<const ClaimedFile> files) {
   ClaimStore store(std::move(fs));
   for (const ClaimedFile& file : files) HOLDFAST_TRY(store.remove(file));
@@ -118,8 +129,10 @@ Result<bool> ClaimStore::has_claims(FileSystem& fs) {
   return !claims->empty();
 }
 
-Result<std::unique_ptr<ClaimStore>> ClaimStore::open(std::unique_ptr<FileSystem> fs) {
+Result<std::unique_ptr<ClaimStore>> ClaimStore::open(std::unique_ptr<FileSystem> fs,
+                                                     std::function<void(const std::string&)> prepare) {
   std::unique_ptr<ClaimStore> store(new ClaimStore(std::move(fs)));
+  store->prepare_ = std::move(prepare);
   HOLDFAST_TRY(store->take_lock());
   auto claims = list_claims(*store->fs_);
   if (!claims) return claims.error();
@@ -159,6 +172,7 @@ Result<void> ClaimStore::make_directories(ClaimDirectory& claim, const std::stri
   if (claim.directories.contains(directory)) return {};
   if (!directory.empty()) HOLDFAST_TRY(make_directories(claim, parent_path(directory)));
   HOLDFAST_TRY(make_directory(in_claim(claim, directory)));
+  prepare_(in_claim(claim, directory));
   claim.directories.insert(directory);
   return {};
 }

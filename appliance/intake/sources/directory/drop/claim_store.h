@@ -17,6 +17,7 @@
 // Threads: one.
 #pragma once
 
+#include <functional>
 #include <memory>
 #include <optional>
 #include <set>
@@ -88,13 +89,17 @@ class FileStore : public ClaimReader {
 
 // The files of all claims. Changes nothing.
 Result<std::vector<ClaimedFile>> list_claimed_files(FileSystem& fs);
+// Those that were written after their claim's latest commit.
+std::uint64_t count_changed_claims(FileSystem& fs);
 
 class ClaimStore final : public FileStore {
  public:
   // Whether an earlier store has left claims. Creates nothing.
   static Result<bool> has_claims(FileSystem& fs);
   // `fs` is rooted in the drop directory. `unavailable`: another source or process has claims there.
-  static Result<std::unique_ptr<ClaimStore>> open(std::unique_ptr<FileSystem> fs);
+  // `prepare` gets each new directory of a claim, before files are moved there.
+  static Result<std::unique_ptr<ClaimStore>> open(std::unique_ptr<FileSystem> fs,
+                                                  std::function<void(const std::string&)> prepare);
   // Durably deletes some of list_claimed_files(), while no source runs.
   static Result<void> remove_all(std::unique_ptr<FileSystem> fs, std::span<const ClaimedFile> files);
 
@@ -134,6 +139,7 @@ class ClaimStore final : public FileStore {
   bool release_reserve();
 
   const std::shared_ptr<FileSystem> fs_;
+  std::function<void(const std::string&)> prepare_;
   std::unique_ptr<File> lock_;
   std::vector<ClaimDirectory> unrecovered_;
 };

@@ -16,6 +16,8 @@ constexpr Nanoseconds kShortestCheckPause = std::chrono::seconds(1);
 constexpr Nanoseconds kCheckPausePerFile = std::chrono::milliseconds(3);  // about 500 times what a check takes
 constexpr Nanoseconds kTrackerSlice = std::chrono::seconds(1);            // the intake's watchdog allows a minute
 constexpr Nanoseconds kRetryBlockedClaim = std::chrono::seconds(30);
+constexpr Nanoseconds kLongestClaimWatch = std::chrono::days(7);
+constexpr int kWatchedCheckFactor = 10;  // such a claim is rarely written, and is checked that much less often
 constexpr std::size_t kRowsInClaimPart = 1024;
 
 }  // namespace
@@ -32,7 +34,8 @@ void ClaimTracker::add(std::vector<ClaimedFile> files, bool are_recovered) {
     Tracked tracked{std::move(file)};
     tracked.lingers = (options_.ready == Ready::quiet && !options_.keeps_files) || committed_at.has_value();
     // A time in the future is of an earlier boot, and no process of that boot has the file open.
-    if (committed_at) tracked.delete_at = *committed_at > now ? now : *committed_at + kClaimLingers;
+    tracked.is_of_earlier_boot = committed_at && *committed_at > now;
+    if (committed_at) tracked.delete_at = tracked.is_of_earlier_boot ? now : *committed_at + kClaimLingers;
     const std::uint64_t receipt = tracked.receipt = next_receipt_++;
     unread_.push_back(receipt);
     Tracked& added = files_.emplace(receipt, std::move(tracked)).first->second;
@@ -150,6 +153,11 @@ void ClaimTracker::start_reading(std::uint64_t receipt) {
   const auto before = store_->stamp(file);
   if (!before) return failed(before.error());
   tracked.stamp = *before;
+  if (awaits_close(tracked)) {
+    changed(tracked, *before);
+    tracked.changed_since_mark = true;
+    return schedule(receipt, tracked);
+  }
   if (pieces_ != nullptr && travels_in_pieces(options_, file.path, before->size)) {
     const bool has_begun = pieces_->begin(file, subjects_.of(file.claim->id), *before);
     if (!has_begun) unstored_.add(file.location());
@@ -163,6 +171,7 @@ void ClaimTracker::start_reading(std::uint64_t receipt) {
     if (pieces_->has_all_pieces(file.location())) unstored_.add(file.location());
     pieces_->abandon(file.location(), /*is_replaced=*/true);
   }
+  if (tracked.delete_at && watched_.is_stored(file.location(), *before)) return committed(receipt, tracked);
   if (hold_if_later(tracked, /*is_large=*/false)) return;
   // A recovered claim that is refused here or below may have grown since its commit.
   if (!fits_in_record(options_, file.path, before->size)) {
@@ -328,6 +337,7 @@ void ClaimTracker::check() {
   const Nanoseconds now = clock_.monotonic();
   unstored_.save(now);  // or the next start would take a deleted claim for a lost one
   while (next_check() <= now && clock_.monotonic() < now + kTrackerSlice) check_one(checks_.begin()->second);
+  if (next_check() > now) watched_.save();
 }
 
 void ClaimTracker::mark_files() {
@@ -402,6 +412,7 @@ void ClaimTracker::check_one(std::uint64_t receipt) {
   if (!stamp) return try_later("inspect", stamp.error());
   if (tracked.state != State::blocked) unblock(tracked);
   if (*stamp != tracked.stamp) {
+    (void)writer_of(tracked, *stamp);  // growth shows a writer from before the watch
     changed(tracked, *stamp);
     tracked.changed_since_mark = !is_first_since_mark;  // that change may precede the mark
   } else if (tracked.state == State::held) {
@@ -409,10 +420,43 @@ void ClaimTracker::check_one(std::uint64_t receipt) {
   } else if (tracked.state != State::kept) {
     if (tracked.state != State::in_pieces && now >= tracked.read_at) read_again(tracked);
   } else if (now >= tracked.delete_at.value_or(now)) {
+    if (const auto later = postpone_deletion(tracked)) return schedule_at(receipt, tracked, *later);
+    // A writer may have written and closed since the stamp above.
+    if (const auto last = store_->stamp(tracked.file); last.ok() && *last != tracked.stamp)
+      return schedule_at(receipt, tracked, now);
     const auto removed = store_->remove(tracked.file);
     return removed ? erase(receipt) : try_later("delete", removed.error());
   }
   schedule(receipt, tracked);
+}
+
+// A kept file that changes goes back to the scanner.
+Writer ClaimTracker::writer_of(const Tracked& tracked, const PathStamp& stamp) {
+  return options_.keeps_files ? Writer::none : writers_.writer_of(tracked.file.location(), tracked.stamp, stamp);
+}
+
+// A logger never closes its file, and `follow` does not look at claims. So its whole lines are sent.
+bool ClaimTracker::awaits_close(const Tracked& tracked) {
+  if (options_.ready == Ready::marker && !tracked.lingers) return false;
+  if (writer_of(tracked, tracked.stamp) != Writer::active) return false;
+  if (!options_.splits() || tracked.stamp.size == 0) return true;
+  const auto fs = store_->directory();
+  Bytes last;
+  return !fs || !read_range(**fs, tracked.file.location(), static_cast<std::size_t>(tracked.stamp.size - 1), 1, last) ||
+         as_text(last) != "\n";
+}
+
+std::optional<Nanoseconds> ClaimTracker::postpone_deletion(const Tracked& tracked) {
+  const Nanoseconds now = clock_.monotonic();
+  const Writer writer = writer_of(tracked, tracked.stamp);
+  if (writer == Writer::active || writer == Writer::finished) return now + check_pause();
+  if (writer == Writer::none || !tracked.lingers || tracked.is_of_earlier_boot ||
+      now >= tracked.delete_at.value_or(now) + kLongestClaimWatch)
+    return std::nullopt;
+  const auto fs = store_->directory();
+  const Result<SpaceInfo> space = fs ? (*fs)->space() : fs.error();
+  if (space && !watched_.keep(tracked.file.location(), tracked.stamp, *space)) return std::nullopt;
+  return now + (kWatchedCheckFactor * check_pause());
 }
 
 void ClaimTracker::changed(Tracked& tracked, const PathStamp& stamp) {
@@ -421,6 +465,8 @@ void ClaimTracker::changed(Tracked& tracked, const PathStamp& stamp) {
   tracked.stamp = stamp;
   tracked.read_at = clock_.monotonic() + options_.quiet;
   tracked.lingers = true;
+  tracked.is_of_earlier_boot = false;
+  watched_.forget(tracked.file.location());
   unstored_.add(tracked.file.location());
 }
 
@@ -448,13 +494,16 @@ void ClaimTracker::set_state(Tracked& tracked, State state) {
   if (state == State::changing) ++changing_;
 }
 
+Nanoseconds ClaimTracker::check_pause() const {
+  return kShortestCheckPause + (kCheckPausePerFile * static_cast<std::int64_t>(files_.size()));
+}
+
 void ClaimTracker::schedule(std::uint64_t receipt, Tracked& tracked) {
   const Nanoseconds now = clock_.monotonic();
-  const Nanoseconds pause = kShortestCheckPause + kCheckPausePerFile * static_cast<std::int64_t>(files_.size());
   Nanoseconds due = Nanoseconds::max();
   if (tracked.state == State::kept) due = tracked.delete_at.value_or(now);
   if (tracked.state == State::changing || tracked.state == State::blocked) due = tracked.read_at;
-  schedule_at(receipt, tracked, std::min(due, now + pause));
+  schedule_at(receipt, tracked, std::min(due, now + check_pause()));
 }
 
 void ClaimTracker::schedule_at(std::uint64_t receipt, Tracked& tracked, Nanoseconds time) {
@@ -472,7 +521,9 @@ void ClaimTracker::erase(std::uint64_t receipt) {
   unblock(tracked);
   set_state(tracked, State::unread);
   leave_queue(tracked);
+  watched_.forget(tracked.file.location());
   files_.erase(receipt);
+  if (files_.empty() && store_->is_recovered()) watched_.clear();
 }
 
 }  // namespace holdfast

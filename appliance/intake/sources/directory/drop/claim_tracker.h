@@ -1,8 +1,9 @@
 // Takes each claimed file from its first read to its deletion. A file is deleted only if all its messages were
 // acknowledged and it has not changed since it was read.
 //
-// A producer may still have the file open, and what it writes after the deletion vanishes. So with `ready = "quiet"`,
-// or once a claim has changed, the file is kept for ten more minutes. If it changes, it is read again when it is quiet.
+// A file that is open for writing is not deleted, and is read only if it is split and ends with a whole line. Not every
+// writer can be seen. So with `ready = "quiet"`, or once a claim has changed, the file is kept for ten more minutes,
+// and up to a week in WatchedClaims if a writer is possible. If it changes, it is read again when it is quiet.
 // After a restart every claim is read again, and the spool recognises what it has. The ten minutes then go on from the
 // last commit, and a reboot ends them, so that a device with short uptimes deletes its files too.
 //
@@ -26,6 +27,8 @@
 #include "appliance/intake/sources/directory/drop/claim_store.h"
 #include "appliance/intake/sources/directory/drop/claim_subjects.h"
 #include "appliance/intake/sources/directory/drop/piece_sender.h"
+#include "appliance/intake/sources/directory/drop/watched_claims.h"
+#include "appliance/intake/sources/directory/drop/writer_watch.h"
 #include "appliance/intake/sources/directory/files/blocked_files.h"
 #include "appliance/intake/sources/directory/files/file_messages.h"
 #include "appliance/intake/sources/directory/files/marked_files.h"
@@ -41,10 +44,13 @@ class ClaimTracker {
   // The references outlive it. Receipts start at `first_receipt`.
   // `pieces` is null without `pieces_above`.
   ClaimTracker(std::unique_ptr<FileStore> store, UnstoredClaims& unstored, const ClaimSubjects& subjects,
-               PieceSender* pieces, const DirectoryOptions& options, const Clock& clock, std::uint64_t first_receipt)
+               WriterWatch& writers, WatchedClaims& watched, PieceSender* pieces, const DirectoryOptions& options,
+               const Clock& clock, std::uint64_t first_receipt)
       : store_(std::move(store)),
         unstored_(unstored),
         subjects_(subjects),
+        writers_(writers),
+        watched_(watched),
         pieces_(pieces),
         options_(options),
         clock_(clock),
@@ -101,6 +107,7 @@ class ClaimTracker {
     std::optional<Nanoseconds> delete_at{};  // unless a later read yields a new record
     std::size_t unacknowledged = 0;
     bool lingers = false;
+    bool is_of_earlier_boot = false;
     bool is_cut_short = false;  // committing: its rest was not read, so it is blocked next
     bool awaits_check = false;  // since mark_files()
     bool changed_since_mark = false;
@@ -133,12 +140,17 @@ class ClaimTracker {
   void set_delete_time(Tracked& tracked);
   void committed(std::uint64_t receipt, Tracked& tracked);
   void check_one(std::uint64_t receipt);
+  Writer writer_of(const Tracked& tracked, const PathStamp& stamp);
+  bool awaits_close(const Tracked& tracked);
+  // For a file whose deletion is due. Returns when to decide again, or nothing if it may be deleted.
+  std::optional<Nanoseconds> postpone_deletion(const Tracked& tracked);
   void changed(Tracked& tracked, const PathStamp& stamp);
   // Both return the path for blocked_.
   const std::string& mark_blocked(Tracked& tracked);
   const std::string& block(Tracked& tracked, Nanoseconds read_at);
   void unblock(Tracked& tracked);
   void set_state(Tracked& tracked, State state);
+  Nanoseconds check_pause() const;
   void schedule(std::uint64_t receipt, Tracked& tracked);
   void schedule_at(std::uint64_t receipt, Tracked& tracked, Nanoseconds time);
   void unschedule(Tracked& tracked);
@@ -148,6 +160,8 @@ class ClaimTracker {
   const std::unique_ptr<FileStore> store_;
   UnstoredClaims& unstored_;
   const ClaimSubjects& subjects_;
+  WriterWatch& writers_;
+  WatchedClaims& watched_;
   PieceSender* const pieces_;
   const DirectoryOptions& options_;
   const Clock& clock_;

@@ -34,19 +34,23 @@ DirectorySource::DirectorySource(const DirectoryOptions& options, SpoolGate& gat
     : DirectorySource(
           options, [directory = options.directory] { return open_posix_file_system(directory); },
           UnstoredClaims(options.state_dir, options.id_or_name()), system_clock(), make_piece_sender(options, gate),
-          KeptFiles::open(options, {options.state_dir, options.id_or_name()}, system_clock())) {
+          KeptFiles::open(options, {options.state_dir, options.id_or_name()}, system_clock()),
+          WatchedClaims({options.state_dir, options.id_or_name() + kWatchedClaimsSuffix, kWatchedClaimsKind},
+                        system_boot_id())) {
   const std::string& id = options.id_or_name();
   subjects_ = ClaimSubjects({options.state_dir, id + kClaimSubjectsSuffix, kClaimSubjectsKind}, options.subject,
                             options.has_default_subject ? kDefaultSubjectPrefix + id : options.subject);
 }
 
 DirectorySource::DirectorySource(DirectoryOptions options, Open open, UnstoredClaims unstored, const Clock& clock,
-                                 std::unique_ptr<PieceSender> pieces, std::unique_ptr<KeptFiles> kept)
+                                 std::unique_ptr<PieceSender> pieces, std::unique_ptr<KeptFiles> kept,
+                                 WatchedClaims watched)
     : options_(std::move(options)),
       open_(std::move(open)),
       clock_(clock),
       kept_(std::move(kept)),
       unstored_(std::move(unstored)),
+      watched_(std::move(watched)),
       pieces_(std::move(pieces)) {
   if (const auto opened = open_(); !opened) scan_error_ = hold_text(opened.error());
   publish_status();
@@ -116,6 +120,7 @@ void DirectorySource::mark_if_asked() {
   catches_up_ = true;
   marked_receipts_end_.reset();
   retry_claims_at_ = Nanoseconds::min();
+  marked_disk_.mark();
   scanner_.mark_files();
   if (claims_) claims_->mark_files();
 }
@@ -176,6 +181,7 @@ void DirectorySource::maintain() {
     scan_error_ = scanned ? "" : hold_text(scanned.error());
     is_scan_refused_ = !scanned && scanned.error().kind == ErrorKind::invalid;
     if (!scanned) {
+      if (scanned.error().kind == ErrorKind::not_found) writers_.note_absent();
       scanner_.reset();
       close_claims();
       found_claims_ = false;
@@ -203,6 +209,7 @@ Result<void> DirectorySource::scan() {
     const auto root = times_of(*scanned_).root_identity();
     if (!root) return root.error();
     if (*root != claims_root_) close_claims();  // another disk is mounted there now
+    writers_.begin_scan(*scanned_, *root);
     unstored_.look_for_lost(*scanned_);
     if (pieces_) {
       absent_transfer_alert_ = end_kept_transfers(*scanned_, kept_.get(), *pieces_, options_);
@@ -229,7 +236,7 @@ Result<bool> DirectorySource::look_for_claims(const RootIdentity& root) {
 
 Result<std::unique_ptr<FileStore>> DirectorySource::open_store(std::unique_ptr<FileSystem> fs) {
   if (!options_.keeps_files) {
-    auto store = ClaimStore::open(std::move(fs));
+    auto store = ClaimStore::open(std::move(fs), [this](const std::string& path) { writers_.watch(path); });
     if (!store) return store.error();
     return std::unique_ptr<FileStore>(*std::move(store));
   }
@@ -247,8 +254,8 @@ Result<void> DirectorySource::open_claims() {
   if (!root) return root.error();
   auto store = open_store(*std::move(opened));
   if (!store) return store.error();
-  claims_ = std::make_unique<ClaimTracker>(*std::move(store), unstored_, subjects_, pieces_.get(), options_, clock_,
-                                           next_receipt_);
+  claims_ = std::make_unique<ClaimTracker>(*std::move(store), unstored_, subjects_, writers_, watched_, pieces_.get(),
+                                           options_, clock_, next_receipt_);
   claims_root_ = *root;
   found_claims_ = false;
   return {};
@@ -347,7 +354,14 @@ void DirectorySource::publish_status() {
   if (claims_) all_blocked.push_back(&claims_->blocked());
   status.alerts = BlockedFiles::alerts(all_blocked, options_);
   std::optional<CatchUp> assessed;
-  if (catches_up_) assessed = assess_catch_up(status.alerts);
+  if (catches_up_) {
+    assessed = assess_catch_up(status.alerts);
+    if (std::optional<CatchUp> gone = marked_disk_.check()) {
+      assessed = std::move(gone);
+      catches_up_ = false;
+    }
+    if (assessed->is_dated && pieces_->unstored_bytes() == 0) marked_disk_.release();
+  }
   for (const std::string& location : pieces_ ? pieces_->take_lost() : std::vector<std::string>()) {
     unstored_.add(location);
     unstored_.note_vanished(location);
@@ -388,7 +402,7 @@ void DirectorySource::publish_status() {
   append_files(waiting, untracked.without_marker, "without a marker");
   append_files(waiting, blocked, "blocked");
   append_files(waiting, untracked.skipped, "skipped by name or type");
-  append_files(waiting, kept, "stored and kept for up to 10 min");
+  append_files(waiting, kept, "stored and kept for late writes");
   status.labels = {{"directory", options_.directory}, {"waiting", std::move(waiting)}};
   publish(std::move(status), std::move(assessed));
 }

@@ -11,6 +11,7 @@
 
 #include "appliance/intake/sources/directory/drop/claim_tracker.h"
 #include "appliance/intake/sources/directory/drop/drop_scanner.h"
+#include "appliance/intake/sources/directory/files/marked_disk.h"
 #include "appliance/intake/sources/directory/files/polled_source.h"
 #include "appliance/intake/sources/directory/files/unstored_claims.h"
 
@@ -23,7 +24,8 @@ class DirectorySource final : public PolledSource {
   // `open` opens the drop directory, and its result must offer FileTimes. `clock` outlives it.
   // `pieces` is needed with `pieces_above`, and `kept` with `keep_files`.
   DirectorySource(DirectoryOptions options, Open open, UnstoredClaims unstored, const Clock& clock,
-                  std::unique_ptr<PieceSender> pieces = nullptr, std::unique_ptr<KeptFiles> kept = nullptr);
+                  std::unique_ptr<PieceSender> pieces = nullptr, std::unique_ptr<KeptFiles> kept = nullptr,
+                  WatchedClaims watched = {});
 
   Result<std::vector<Incoming>> pull(std::size_t max, Nanoseconds wait) override;
   Result<void> acknowledge(std::span<const Incoming> committed) override;
@@ -55,10 +57,12 @@ class DirectorySource final : public PolledSource {
 
   // Only for the thread that pulls.
   const std::unique_ptr<KeptFiles> kept_;
-  DropScanner scanner_{options_, clock_, kept_.get()};
+  WriterWatch writers_{options_, clock_};
+  DropScanner scanner_{options_, clock_, kept_.get(), &writers_};
   std::unique_ptr<FileSystem> scanned_;  // during a scan
   UnstoredClaims unstored_;
   ClaimSubjects subjects_{options_.subject};
+  WatchedClaims watched_;
   const std::unique_ptr<PieceSender> pieces_;
   bool has_piece_work_ = false;  // that needs no wait
   bool last_was_piece_ = false;
@@ -72,6 +76,7 @@ class DirectorySource final : public PolledSource {
   Nanoseconds retry_claims_at_ = Nanoseconds::min(), line_alert_until_ = Nanoseconds::min();
   std::uint64_t next_receipt_ = 0, pulled_ = 0, acknowledged_ = 0;
   bool catches_up_ = false;
+  MarkedDisk marked_disk_{options_.directory, open_};
   std::optional<std::uint64_t> marked_receipts_end_;  // known once every marked file is claimed
 };
 

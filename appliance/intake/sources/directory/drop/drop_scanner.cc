@@ -95,7 +95,7 @@ MarkedFiles DropScanner::marked_files() const {
     if (entry.marking == Marking::none) continue;
     if (entry.state == State::blocked) {
       ++files.blocked;
-    } else if (entry.marking == Marking::changing) {
+    } else if (entry.marking == Marking::changing || entry.is_open) {
       ++files.changing;
     } else if (entry.state == State::waiting &&
                (options_.ready == Ready::quiet || (kept_ != nullptr && entry.ready_at > clock_.monotonic()))) {
@@ -129,6 +129,7 @@ Result<void> DropScanner::list(FileSystem& fs, const std::string& directory) {
   const bool needs_marker = options_.ready == Ready::marker;
   std::unordered_set<std::string> marked;
   Result<void> listed_markers;
+  if (writers_ != nullptr) writers_->watch(directory);
   if (needs_marker) {
     // A listing of its own, so that files without a marker take no memory.
     listed_markers = fs.list(directory, [&](std::string_view name, NameType type) {
@@ -203,7 +204,12 @@ DropScanner::Entry* DropScanner::observe(FileSystem& fs, const std::string& path
   const bool waits = wait > Nanoseconds(0);
   if (entry.marking == Marking::observed && waits && *stamp != entry.stamp) entry.marking = Marking::changing;
   if (entry.marking == Marking::unobserved) entry.marking = Marking::observed;
-  if (entry.state == State::unstamped || *stamp != entry.stamp) {
+  const bool has_changed = entry.state == State::unstamped || *stamp != entry.stamp;
+  const bool was_open = entry.is_open;
+  if (writers_ != nullptr && (waits || options_.ready != Ready::marker) &&
+      (has_changed || was_open || before >= entry.ready_at))
+    entry.is_open = writers_->writer_of(path, entry.stamp, *stamp) == Writer::active;
+  if (has_changed) {
     if (entry.state == State::waiting) {
       entry.changing_for += before - (entry.ready_at - wait);
     } else {
@@ -223,6 +229,11 @@ DropScanner::Entry* DropScanner::observe(FileSystem& fs, const std::string& path
       entry.ready_at = Nanoseconds::max();
       blocked_files_.note_too_large(path, stamp->size);
     }
+  }
+  if ((entry.is_open || was_open) && entry.ready_at != Nanoseconds::max()) {
+    entry.state = State::waiting;
+    entry.ready_at = before + (entry.is_open ? std::max(wait, kShortestScanPause) : wait);
+    blocked_files_.clear(path);
   }
   return before >= entry.ready_at ? &entry : nullptr;
 }
@@ -339,6 +350,8 @@ std::optional<std::size_t> DropScanner::count_records(FileSystem& fs, const std:
 }
 
 std::optional<Alert> DropScanner::never_quiet_alert() const {
+  if (auto alert = writers_ != nullptr ? writers_->alert(kQuietPeriodsBeforeAlert * options_.quiet) : std::nullopt)
+    return alert;
   if (never_quiet_.empty()) return std::nullopt;
   return changing_file_alert(*never_quiet_.begin(), never_quiet_.size(), options_.quiet);
 }

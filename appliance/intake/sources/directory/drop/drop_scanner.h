@@ -4,6 +4,8 @@
 // times are only compared with each other, because rsync keeps old ones and clocks are wrong. The pause between scans
 // grows with the directory, so that waiting files cost well under 1 % of a core.
 //
+// A file that is open for writing is not ready, unless it has a marker. Its quiet time starts when it is closed.
+//
 // With KeptFiles, it tracks only the files that were not sent. Scans can then be minutes apart, so the waiting files
 // are also checked between them.
 //
@@ -19,6 +21,7 @@
 #include <unordered_map>
 #include <vector>
 
+#include "appliance/intake/sources/directory/drop/writer_watch.h"
 #include "appliance/intake/sources/directory/files/blocked_files.h"
 #include "appliance/intake/sources/directory/files/directory_tree.h"
 #include "appliance/intake/sources/directory/files/marked_files.h"
@@ -36,9 +39,9 @@ struct UntrackedNames {
 
 class DropScanner {
  public:
-  // All outlive it. `kept` may be null.
-  DropScanner(const DirectoryOptions& options, const Clock& clock, KeptFiles* kept)
-      : options_(options), clock_(clock), kept_(kept) {}
+  // All outlive it. The pointers may be null.
+  DropScanner(const DirectoryOptions& options, const Clock& clock, KeptFiles* kept, WriterWatch* writers = nullptr)
+      : options_(options), clock_(clock), kept_(kept), writers_(writers) {}
 
   bool is_scanning() const { return is_scanning_; }
   Nanoseconds next_scan() const { return hurries() ? Nanoseconds::min() : std::min(next_scan_, next_check_); }
@@ -64,7 +67,7 @@ class DropScanner {
   const UntrackedNames& untracked() const { return untracked_; }
   const BlockedFiles& blocked_files() const { return blocked_files_; }
   const BlockedFiles& blocked_directories() const { return blocked_directories_; }
-  // About files that have kept changing for many quiet periods, if there are any.
+  // About files that have been open or have kept changing for many quiet periods, if there are any.
   std::optional<Alert> never_quiet_alert() const;
 
  private:
@@ -79,7 +82,8 @@ class DropScanner {
     std::uint8_t scan = 0;  // that saw it last
     State state = State::unstamped;
     Marking marking = Marking::none;
-    std::uint8_t changes = 0;  // during changing_for; it stops at the number that an alert needs
+    std::uint8_t changes : 7 = 0;  // during changing_for; it stops at the number that an alert needs
+    bool is_open : 1 = false;
   };
 
   bool hurries() const { return hurries_ || (kept_ != nullptr && kept_->wants_census()); }
@@ -100,6 +104,7 @@ class DropScanner {
   const DirectoryOptions& options_;
   const Clock& clock_;
   KeptFiles* const kept_;
+  WriterWatch* const writers_;
   DirectoryTree tree_{options_, clock_};
   std::unordered_map<std::string, Entry> entries_;
   std::set<std::string> never_quiet_;

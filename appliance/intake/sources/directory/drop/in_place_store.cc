@@ -6,21 +6,10 @@
 
 #include "appliance/intake/drop_directory.h"
 #include "appliance/intake/sources/directory/files/lost_files.h"
+#include "appliance/intake/sources/directory/files/marked_disk.h"
 #include "appliance/intake/sources/directory/files/name_filter.h"
 
 namespace holdfast {
-namespace {
-
-bool has_any_name(FileSystem& fs) {
-  bool has_name = false;
-  (void)fs.list("", [&](std::string_view /*name*/, NameType /*type*/) {
-    has_name = true;
-    return false;
-  });
-  return has_name;
-}
-
-}  // namespace
 
 InPlaceStore::~InPlaceStore() {
   for (const auto& [path, version] : versions_) kept_.release(path);

@@ -6,7 +6,9 @@
 
 #include "appliance/intake/drop_directory.h"
 #include "appliance/intake/rows/line_splitter.h"
+#include "appliance/intake/sources/directory/files/directory_tree.h"
 #include "forwarder/settings/quantity.h"
+#include "spool/base/error_code.h"
 
 namespace holdfast {
 namespace {
@@ -60,6 +62,18 @@ Alert changing_file_alert(const std::string& first_path, std::size_t files, std:
           Health::attention,
           false,
           "content that is overwritten meanwhile is not stored"};
+}
+
+Alert open_file_alert(const std::string& first_path, std::size_t files) {
+  return {"source_file_changing",
+          "",
+          fmt::format("{}{} waits, because a program keeps it open for writing", printable_path(first_path),
+                      and_others(files)),
+          "for a growing log, set `follow = true`, and restart its writer if the file is in .holdfast. A long upload "
+          "needs no action",
+          Health::attention,
+          false,
+          "the file stays, and is sent once it is closed"};
 }
 
 Alert damaged_position_alert() {
@@ -127,11 +141,14 @@ void BlockedFiles::note_problem(const std::string& path, const char* verb, std::
 }
 
 void BlockedFiles::note_error(const std::string& path, const char* verb, const Error& error) {
+  if (has_code(error, kTooDeep)) return note_unreadable(path, error);
   note_problem(path, verb, printable_cause(error), remedy_for_file(error.kind));
   other_.at(path).asks_to_write = error.kind == ErrorKind::invalid;
 }
 
 void BlockedFiles::note_unreadable(const std::string& path, const Error& error) {
+  if (has_code(error, kTooDeep))
+    return note_problem(path, "enter", std::string(detail_of(error)), "move its files up, or list it in `exclude`");
   note_problem(path, "read", printable_cause(error),
                error.kind == ErrorKind::invalid ? kRemedyForReading : "check its disk");
 }

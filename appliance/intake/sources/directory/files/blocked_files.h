@@ -15,6 +15,7 @@ namespace holdfast {
 inline constexpr std::chrono::minutes kLineEndingAlertLasts{10};
 
 Alert changing_file_alert(const std::string& first_path, std::size_t files, std::chrono::nanoseconds quiet);
+Alert open_file_alert(const std::string& first_path, std::size_t files);
 Alert damaged_position_alert();
 Alert repeated_rows_alert(const std::string& path);
 Alert doubtful_copy_alert(const std::string& path, const std::string& original, bool is_sent);

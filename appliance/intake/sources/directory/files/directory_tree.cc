@@ -1,8 +1,11 @@
 #include "appliance/intake/sources/directory/files/directory_tree.h"
 
+#include <fmt/format.h>
+
 #include <algorithm>
 
 #include "appliance/intake/drop_directory.h"
+#include "spool/base/error_code.h"
 #include "spool/fs/path.h"
 
 namespace holdfast {
@@ -14,6 +17,12 @@ constexpr Nanoseconds kPollIdleEvery = std::chrono::seconds(3);
 constexpr Nanoseconds kPollWatchedEvery = std::chrono::minutes(10);  // for what has no event, such as a new mount
 constexpr Nanoseconds kPollSlice = std::chrono::milliseconds(150);   // for each queue in each scan
 constexpr Nanoseconds kLikelyAfterUse = std::chrono::hours(2);
+
+Result<void> list_within_depth(FileSystem& fs, const std::string& path,
+                               const std::function<bool(std::string_view, NameType)>& visit) {
+  if (std::ranges::count(path, '/') < kMostDirectoryDepth) return fs.list(path, visit);
+  return coded_error(ErrorKind::invalid, kTooDeep, fmt::format("it is more than {} levels deep", kMostDirectoryDepth));
+}
 
 }  // namespace
 
@@ -100,7 +109,7 @@ Result<Nanoseconds> DirectoryTree::list(FileSystem& fs, const std::string& path,
   Nanoseconds pause = 2 * kPausePerCall;
   bool is_wanted = false, is_parent = false;
   skipped_ -= std::exchange(node.skipped, 0);
-  const Result<void> listed = fs.list(path, [&](std::string_view name, NameType type) {
+  const Result<void> listed = list_within_depth(fs, path, [&](std::string_view name, NameType type) {
     if (type == NameType::directory) {
       pause += kPausePerSubdirectory;
       is_parent = true;

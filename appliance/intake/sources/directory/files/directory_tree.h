@@ -27,6 +27,10 @@ inline constexpr Nanoseconds kShortestScanPause = std::chrono::milliseconds(500)
 inline constexpr Nanoseconds kPausePerName = std::chrono::microseconds(500);
 inline constexpr Nanoseconds kPausePerCall = std::chrono::milliseconds(2);
 
+// Levels below the source's directory. Cameras and loggers use fewer than ten.
+inline constexpr std::ptrdiff_t kMostDirectoryDepth = 100;
+inline constexpr const char* kTooDeep = "too_deep";  // the code of list()'s error for a deeper one
+
 class DirectoryTree {
  public:
   enum class Interest : std::uint8_t { wanted, skipped, none };

@@ -1,6 +1,5 @@
 #include "appliance/intake/sources/directory/files/directory_watch.h"
 
-#include <sys/inotify.h>
 #include <unistd.h>
 
 #include <algorithm>
@@ -16,6 +15,21 @@ bool reports_all_changes(FileSystem& fs) {
   return space.ok() && std::ranges::count(kLocal, std::string_view(space->type)) > 0;
 }
 
+void read_inotify(const Descriptor& inotify, const std::function<void(const inotify_event&, std::string_view)>& visit) {
+  constexpr std::size_t kMostEvents = 65'536;
+  std::array<char, 4096> buffer{};
+  for (std::size_t events = 0; inotify && events < kMostEvents;) {
+    const ssize_t got = ::read(inotify.get(), buffer.data(), buffer.size());
+    if (got <= 0) break;
+    for (std::size_t at = 0; at < static_cast<std::size_t>(got); ++events) {
+      inotify_event event{};
+      std::memcpy(&event, &buffer[at], sizeof event);
+      visit(event, event.len > 0 ? &buffer[at + sizeof event] : "");
+      at += sizeof event + event.len;
+    }
+  }
+}
+
 bool DirectoryWatch::add(const std::string& root, const std::string& path, bool with_contents) {
   if (!inotify_) inotify_ = Descriptor(::inotify_init1(IN_NONBLOCK | IN_CLOEXEC));
   if (!inotify_) return false;
@@ -28,23 +42,14 @@ bool DirectoryWatch::add(const std::string& root, const std::string& path, bool 
 }
 
 std::vector<DirectoryWatch::Change> DirectoryWatch::take_changes() {
-  constexpr std::size_t kMostChanges = 65'536;  // a busy producer must not keep the caller here
   std::vector<Change> changes;
-  std::array<char, 4096> buffer{};
-  while (inotify_ && changes.size() < kMostChanges) {
-    const ssize_t got = ::read(inotify_.get(), buffer.data(), buffer.size());
-    if (got <= 0) break;
-    for (std::size_t at = 0; at < static_cast<std::size_t>(got);) {
-      inotify_event event{};
-      std::memcpy(&event, &buffer[at], sizeof event);
-      at += sizeof event + event.len;
-      if ((event.mask & IN_Q_OVERFLOW) != 0) changes.push_back({"", true});
-      const auto found = paths_.find(event.wd);
-      if (found == paths_.end()) continue;
-      changes.push_back({found->second, (event.mask & IN_MOVE_SELF) != 0});
-      if ((event.mask & IN_IGNORED) != 0) paths_.erase(found);
-    }
-  }
+  read_inotify(inotify_, [&](const inotify_event& event, std::string_view /*name*/) {
+    if ((event.mask & IN_Q_OVERFLOW) != 0) changes.push_back({"", true});
+    const auto found = paths_.find(event.wd);
+    if (found == paths_.end()) return;
+    changes.push_back({found->second, (event.mask & IN_MOVE_SELF) != 0});
+    if ((event.mask & IN_IGNORED) != 0) paths_.erase(found);
+  });
   return changes;
 }
 

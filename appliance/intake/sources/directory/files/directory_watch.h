@@ -3,6 +3,9 @@
 // Threads: one.
 #pragma once
 
+#include <sys/inotify.h>
+
+#include <functional>
 #include <string>
 #include <unordered_map>
 #include <vector>
@@ -13,6 +16,10 @@ namespace holdfast {
 
 // Whether every change on this file system passes through this kernel. On a network share, it does not.
 bool reports_all_changes(FileSystem& fs);
+
+// Passes on the waiting events of a non-blocking instance, each with its name. It stops after about 65,000, so that a
+// busy producer does not keep the caller here.
+void read_inotify(const Descriptor& inotify, const std::function<void(const inotify_event&, std::string_view)>& visit);
 
 class DirectoryWatch {
  public:

@@ -23,6 +23,7 @@
 #include "forwarder/targets/file/file_factory.h"
 #include "forwarder/targets/s3/s3_factory.h"
 #include "spool/fs/path.h"
+#include "tests/appliance/intake/sources/directory/memory_disk.h"
 #include "tests/appliance/service/config/factory_of.h"
 #include "tests/support/fat_stick.h"
 #include "tests/support/saved_forms.h"
@@ -1288,13 +1289,6 @@ TEST_P(DirectoryCrash, FailedCallAtEveryStep_IsOvercomeWithoutARestart) {
 void write_file(const std::string& path, const std::string& content) {
   stdfs::create_directories(parent_path(path));
   std::ofstream(path, std::ios::binary) << content;
-}
-
-// In a mount namespace of this thread.
-bool mount_memory(const std::string& path, const char* options) {
-  stdfs::create_directories(path);
-  return ::unshare(CLONE_NEWNS) == 0 && ::mount("none", "/", nullptr, MS_REC | MS_PRIVATE, nullptr) == 0 &&
-         ::mount("none", path.c_str(), "tmpfs", 0, options) == 0;
 }
 
 TEST(DirectoryOnDisk, LinksAndPipes_AreNeitherFollowedNorDeleted) {
