@@ -33,5 +33,6 @@ def stalled_upload(sender: Sender) -> Script:
     sender.readings += readings
     with open(source.directory / readings[0].file, "wb", buffering=0) as file:
         file.write(text[:cut])
-        await_scan(sender, source, "during")
+        for name in ("claimed", "stored"):  # the second claim follows the commit of the first
+            await_scan(sender, source, name)
         file.write(text[cut:])

@@ -455,7 +455,7 @@ std::optional<Nanoseconds> ClaimTracker::postpone_deletion(const Tracked& tracke
     return std::nullopt;
   const auto fs = store_->directory();
   const Result<SpaceInfo> space = fs ? (*fs)->space() : fs.error();
-  if (space && !watched_.keep(tracked.file.location(), tracked.stamp, *space)) return std::nullopt;
+  if (space && !watched_.keep(tracked.file.location(), tracked.stamp, *space, options_.keep_free)) return std::nullopt;
   return now + (kWatchedCheckFactor * check_pause());
 }
 

@@ -16,8 +16,8 @@ std::string stamp_text(const PathStamp& stamp) {
 }
 
 // Deleting a small file gains nothing: all those that pass take at most half of the free space.
-bool has_space_to_keep(std::uint64_t size, const SpaceInfo& space) {
-  return space.free_bytes >= std::min(space.total_bytes / 4, kMostSpaceForProducers) ||
+bool has_space_to_keep(std::uint64_t size, const SpaceInfo& space, std::optional<std::uint64_t> keep_free) {
+  return space.free_bytes >= keep_free.value_or(std::min(space.total_bytes / 4, kMostSpaceForProducers)) ||
          size < space.free_bytes / (2 * kMostWatchedClaims);
 }
 
@@ -43,8 +43,9 @@ void WatchedClaims::add(const std::string& location, Version version) {
   is_unsaved_ = true;
 }
 
-bool WatchedClaims::keep(const std::string& location, const PathStamp& stamp, const SpaceInfo& space) {
-  if (of_earlier_boot_.contains(location) || !has_space_to_keep(stamp.size, space)) return false;
+bool WatchedClaims::keep(const std::string& location, const PathStamp& stamp, const SpaceInfo& space,
+                         std::optional<std::uint64_t> keep_free) {
+  if (of_earlier_boot_.contains(location) || !has_space_to_keep(stamp.size, space, keep_free)) return false;
   if (!is_stored(location, stamp)) add(location, {stamp.modified_ns, stamp_text(stamp)});
   if (versions_.size() > kMostWatchedClaims) forget(std::string(by_age_.begin()->second));
   return versions_.contains(location);

@@ -29,8 +29,9 @@ class WatchedClaims {
   // Reads the file.
   WatchedClaims(const SourceStateFile& file, std::string boot);
 
-  // For a stored claim. False if it should be deleted now.
-  bool keep(const std::string& location, const PathStamp& stamp, const SpaceInfo& space);
+  // For a stored claim. False if it should be deleted now. `keep_free` is the source's key.
+  bool keep(const std::string& location, const PathStamp& stamp, const SpaceInfo& space,
+            std::optional<std::uint64_t> keep_free);
   // Whether the claim was stored with this stamp.
   bool is_stored(const std::string& location, const PathStamp& stamp) const;
   void forget(const std::string& location);

@@ -54,18 +54,18 @@ void WriterWatch::watch(const std::string& directory) {
 
 int WriterWatch::add_watch(const std::string& directory) {
   if (const auto found = watches_.find(directory); found != watches_.end()) return found->second;
-  if (!thread_.joinable()) {
+  if (!events_ || !stop_) {
     events_ = Descriptor(::inotify_init1(IN_NONBLOCK | IN_CLOEXEC));
     closes_ = Descriptor(::inotify_init1(IN_NONBLOCK | IN_CLOEXEC));
     stop_ = Descriptor(::eventfd(0, EFD_CLOEXEC));
     if (!events_ || !stop_) return -1;
-    thread_ = std::thread([this] { run(); });
   }
   // Without IN_EXCL_UNLINK, the writer of a replaced file would count for its successor.
   const int watch = ::inotify_add_watch(
       events_.get(), (options_.directory + '/' + directory).c_str(),
       IN_CREATE | IN_DELETE | IN_MOVE | IN_OPEN | IN_MODIFY | IN_CLOSE | IN_EXCL_UNLINK | IN_ONLYDIR | IN_DONT_FOLLOW);
   if (watch < 0) return -1;
+  if (!thread_.joinable()) thread_ = std::thread([this] { run(); });
   directories_[watch] = directory;
   return watches_[directory] = watch;
 }

@@ -385,13 +385,14 @@ TEST(WatchedClaims, Limits_ReleaseTheOldestAndTheLargest) {
   const SpaceInfo roomy{.free_bytes = 500 << 20, .total_bytes = 1000 << 20, .type = "ext4"};
   const SpaceInfo tight{.free_bytes = 100 << 20, .total_bytes = 1000 << 20, .type = "ext4"};
   const auto keeps = [&](std::size_t time, std::uint64_t size, const SpaceInfo& space) {
-    return watched.keep(std::to_string(time), {NameType::file, size, static_cast<std::int64_t>(time)}, space);
+    return watched.keep(std::to_string(time), {NameType::file, size, static_cast<std::int64_t>(time)}, space, {});
   };
   for (std::size_t time = 1; time <= kMostWatchedClaims + 1; ++time) EXPECT_TRUE(keeps(time, 1, roomy));
   EXPECT_FALSE(keeps(1, 1, roomy));
   EXPECT_TRUE(keeps(2, 1 << 20, roomy));
   EXPECT_FALSE(keeps(2, 1 << 20, tight));
   EXPECT_TRUE(keeps(3, 1000, tight));
+  EXPECT_FALSE(watched.keep("4", {NameType::file, 1 << 20, 4}, roomy, 600 << 20));
 }
 
 // --- Disks that come and go
