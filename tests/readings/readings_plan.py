@@ -5,6 +5,7 @@ from enum import Enum
 from random import Random
 
 import readings_model as model
+import readings_uploads  # noqa: F401 (it adds its kinds)
 from readings_contract import USUAL_TIME_NAMES
 from readings_inputs import KINDS, ZONES, Kind, Phase
 from readings_model import Feed, Mistake, Store, Timing, Transport

@@ -122,7 +122,9 @@ void FollowSource::pause(bool paused) {
 }
 
 std::vector<Incoming> FollowSource::step(std::size_t max) {
-  if (const std::lock_guard lock(mutex_); std::exchange(must_mark_, false)) {
+  if (std::unique_lock lock(mutex_); std::exchange(must_mark_, false)) {
+    lock.unlock();  // the directory may hang
+    marked_disk_.mark();
     catches_up_ = next_scan_marks_ = true;
     retry_at_ = Nanoseconds::min();
   }
@@ -207,7 +209,13 @@ CatchUp FollowSource::assess_catch_up() {
 
 void FollowSource::publish_status() {
   std::optional<CatchUp> assessed;
-  if (catches_up_) assessed = assess_catch_up();
+  if (catches_up_) {
+    assessed = assess_catch_up();
+    if (std::optional<CatchUp> gone = marked_disk_.check()) {
+      assessed = std::move(gone);
+      catches_up_ = false;
+    }
+  }
   SourceStatus status;
   status.name = options_.name;
   status.state = hold_ ? SourceState::held : SourceState::flowing;

@@ -7,6 +7,7 @@
 #include <stop_token>
 
 #include "appliance/intake/source_type.h"
+#include "appliance/intake/sources/directory/files/marked_disk.h"
 #include "appliance/intake/sources/directory/files/polled_source.h"
 #include "appliance/intake/sources/directory/follow/followed_files.h"
 
@@ -49,6 +50,7 @@ class FollowSource final : public PolledSource {
   Nanoseconds retry_at_ = Nanoseconds::min();
   std::uint64_t pulled_ = 0, acknowledged_ = 0;
   bool catches_up_ = false, next_scan_marks_ = false;
+  MarkedDisk marked_disk_{options_.directory, open_directory_};
 };
 
 }  // namespace holdfast
