@@ -2,6 +2,7 @@
 
 #include <algorithm>
 #include <deque>
+#include <functional>
 #include <map>
 #include <optional>
 #include <set>
@@ -24,7 +25,7 @@ namespace holdfast {
 namespace {
 
 using Places = std::vector<std::size_t>;  // of rows in the batch: its records, and after them their items
-using KeyOf = const std::string& (*)(const SqlRow&);
+using KeyOf = std::function<const std::string&(const SqlRow&)>;
 
 constexpr const char* kUnreadableColumn =
     "the user may not read it in the row with this effect key; grant SELECT, or list it in may_differ";
@@ -70,6 +71,7 @@ struct Holding {
   bool known = true;                      // it was found
   std::string digest;                     // of another than this batch's, in hexadecimal; empty: none to compare
   SqlCell version = std::nullopt;         // of a locked row, with SqlLayout::text_version
+  bool is_of_other_table = false;         // a claim
 };
 using Holdings = std::map<std::string_view, Holding>;
 
@@ -81,7 +83,8 @@ class Transaction {
         batch_(batch),
         table_(*batch.table),
         layout_(*batch.layout),
-        inbox_(into_inbox(table_, layout_.inbox_digest)),
+        inbox_(into_inbox(table_, layout_.inbox_digest, layout_.inbox_owner)),
+        owner_(layout_.inbox_owner ? claim_owner(dialect_, *batch.server, table_) : ""),
         into_(into_table(table_, layout_)),
         order_(column_order(table_, layout_)),
         compared_(compared_columns(table_)),
@@ -222,7 +225,13 @@ class Transaction {
   }
 
   Result<void> write() {
-    if (!replaces()) return write_new();
+    HOLDFAST_TRY(replaces() ? write_replacing() : write_new());
+    // The owner has declared that a claim counts for its row, which an application may have consumed.
+    for (Outcome& outcome : outcomes_) outcome.is_unchecked &= table_.refill_restores.value_or(true) || replaces();
+    return {};
+  }
+
+  Result<void> write_replacing() {
     if (const std::string why = why_not_replaceable(table_, layout_); !why.empty()) {
       const char* code = layout_.has_exact_key_column ? "statement_refused" : "key_not_exact";
       return hold_copies(key_ ? code : "no_column", why + ", or cancel the refill");
@@ -302,11 +311,24 @@ class Transaction {
   // Only what was claimed now goes on to the effect. Another message may have had the effect already. If that said
   // something else, the claim must not stay, or the record would count as a repeat when it is requeued.
   Result<void> claim_in_inbox(const Places& all) {
-    const auto holdings = insert_new(inbox_, kInboxKey, delivery_key, all, layout_.inbox_digest);
-    if (!holdings.ok()) return holdings.error();
-    judge(*holdings, delivery_key, all, layout_.inbox_digest);
+    const Result<Places> shared = claim(all);
+    if (!shared.ok()) return shared.error();
+    for (const std::size_t place : *shared) {
+      outcomes_[place] = accepted();
+      second_claims_.try_emplace(rows_[place].key, second_claim_key(owner_, rows_[place].key));
+    }
+    HOLDFAST_TRY(claim(*shared));
     for (Outcome& outcome : outcomes_) outcome.is_unchecked = outcome.kind == OutcomeKind::duplicate;
     return looks_for_copies() ? write_copies() : write_claimed(all);
+  }
+
+  // Returns the places whose key another table has claimed.
+  Result<Places> claim(Places places) {
+    const auto holdings = insert_new(inbox_, kInboxKey, claim_key_, places, layout_.inbox_digest);
+    if (!holdings.ok()) return holdings.error();
+    judge(*holdings, claim_key_, places, layout_.inbox_digest);
+    std::erase_if(places, [&](std::size_t place) { return !holdings->at(claim_key_(rows_[place])).is_of_other_table; });
+    return places;
   }
 
   Result<void> write_claimed(const Places& all) {
@@ -344,7 +366,7 @@ class Transaction {
   bool looks_for_copies() const {
     if (batch_.refill == 0 || (table_.mode != SqlMode::inbox && table_.mode != SqlMode::append)) return false;
     if (!replaces() && has_failed_search(batch_)) return false;
-    return finds_by_key() || (table_.effect_key && (replaces() || table_.restores_rows()));
+    return finds_by_key() || table_.effect_key;
   }
   bool finds_by_key() const {
     return key_ && (layout_.has_exact_key_column || layout_.types.at(*key_).kind == SqlType::Kind::text);
@@ -403,8 +425,8 @@ class Transaction {
   Result<Places> find_lost_rows() {
     const Places fresh = with_outcome(OutcomeKind::delivered, every_place());
     const bool restores = table_.restores_rows() && !keeps_claims(batch_.refill);
-    const Places claimed = restores || replaces() ? with_outcome(OutcomeKind::duplicate, every_place()) : Places();
-    if (!claimed.empty()) HOLDFAST_TRY(lock_claims(claimed));
+    const Places claimed = with_outcome(OutcomeKind::duplicate, every_place());
+    if (!claimed.empty() && (restores || replaces())) HOLDFAST_TRY(lock_claims(claimed));
     const Result<Places> absent = finds_by_key() ? without_key(key_name(), delivery_key, fresh) : fresh;
     if (!absent.ok()) return absent.error();
     std::set<std::string_view> written;
@@ -427,7 +449,7 @@ class Transaction {
     if (const char* query = dialect_.traits().lock_query) return ask(query, {sql_text(split_table(table_.name).table)});
     return in_parts(claimed, inbox_, [&](const Places& part) {
       return ask(existing_statement(dialect_, table_.inbox, kInboxKey, false, part.size()) + " FOR UPDATE",
-                 keys_of(part, delivery_key));
+                 keys_of(part, claim_key_));
     });
   }
 
@@ -444,7 +466,7 @@ class Transaction {
   }
 
   // The places whose key is not in that column of the table.
-  Result<Places> without_key(const std::string& column, KeyOf key_of, Places places) {
+  Result<Places> without_key(const std::string& column, const KeyOf& key_of, Places places) {
     std::set<std::string, std::less<>> found;
     const auto read_part = [&](const Places& part) -> Result<void> {
       HOLDFAST_TRY(
@@ -551,7 +573,7 @@ class Transaction {
 
   // In the order of replace_statement().
   std::vector<SqlValue> values_to_replace(const Places& part, const std::vector<std::size_t>& columns,
-                                          KeyOf key_of) const {
+                                          const KeyOf& key_of) const {
     std::vector<SqlValue> values;
     if (replaces_by_array() || part.size() == 1) {
       for (const std::size_t place : part) {
@@ -694,7 +716,7 @@ class Transaction {
     return !held.digest.empty() && held.digest != to_hex(row.digest);
   }
 
-  void judge(const Holdings& holdings, KeyOf key_of, const Places& places, bool digest) {
+  void judge(const Holdings& holdings, const KeyOf& key_of, const Places& places, bool digest) {
     for (const std::size_t place : places) {
       const Holding& held = holdings.at(key_of(row_at(place)));
       if (held.claimed_by == place) continue;
@@ -768,7 +790,7 @@ class Transaction {
       const SqlValue* version = version_of(row);
       const Holding& there = held(place);
       if (there.claimed_by) continue;
-      if (there.version && version != nullptr && !version_at_least(*version, *there.version)) continue;
+      if (there.version && version != nullptr && !updates_version(*version, *there.version)) continue;
       for (const std::size_t i : order_) {
         if (table_.columns[i].updated) values.push_back(sql_lent(row.values[i]));
       }
@@ -778,6 +800,10 @@ class Transaction {
     }
     if (updates == 0) return {};
     return ask(dialect_.upsert_statement(table_, 1, layout_), std::move(values), updates);
+  }
+
+  bool updates_version(const SqlValue& sent, std::string_view held) const {
+    return is_versioned_by_arrival(table_) ? arrival_wins(as_text(sent.view()), held) : version_at_least(sent, held);
   }
 
   const SqlValue* version_of(const SqlRow& row) const {
@@ -825,7 +851,7 @@ class Transaction {
   }
 
   // Of several rows with one key the first goes; the others find it there.
-  Result<Holdings> insert_new(const SqlInto& into, const std::string& key, KeyOf key_of, const Places& places,
+  Result<Holdings> insert_new(const SqlInto& into, const std::string& key, const KeyOf& key_of, const Places& places,
                               bool digest) {
     Holdings holdings;
     Places first;
@@ -842,7 +868,7 @@ class Transaction {
     return holdings;
   }
 
-  Result<void> insert_unless_there(const SqlInto& into, const std::string& key, KeyOf key_of, const Places& part,
+  Result<void> insert_unless_there(const SqlInto& into, const std::string& key, const KeyOf& key_of, const Places& part,
                                    bool digest, Holdings& holdings) {
     const bool is_claim = into.table != table_.name;
     const bool finds_duplicates = is_claim || table_.mode != SqlMode::inbox;
@@ -865,8 +891,8 @@ class Transaction {
 
   // Refused for a duplicate as a whole, until those that are there have been taken out. A refusal that none of them
   // explains is that of another constraint.
-  Result<void> insert_or_look(const SqlInto& into, const std::string& key, KeyOf key_of, Places part, bool digest,
-                              Holdings& holdings) {
+  Result<void> insert_or_look(const SqlInto& into, const std::string& key, const KeyOf& key_of, Places part,
+                              bool digest, Holdings& holdings) {
     while (!part.empty()) {
       // A refused array may have written some of its rows, which would then look like duplicates.
       const bool must_undo = uses_arrays() && part.size() > 1;
@@ -890,17 +916,19 @@ class Transaction {
   }
 
   // Which of them are there.
-  Result<void> look(const SqlInto& into, const std::string& key, KeyOf key_of, const Places& part, bool digest,
+  Result<void> look(const SqlInto& into, const std::string& key, const KeyOf& key_of, const Places& part, bool digest,
                     Holdings& holdings) {
+    const bool has_owner = layout_.inbox_owner && into.table != table_.name;
     HOLDFAST_TRY(ask(locks_rows()
                          ? versions_statement(dialect_, table_, layout_.text_version, part.size()) + " FOR UPDATE"
-                         : existing_statement(dialect_, into.table, key, digest, part.size()),
+                         : existing_statement(dialect_, into.table, key, digest, part.size(), has_owner),
                      keys_of(part, key_of)));
     for (const auto& row : rows_back_.rows) {
       const auto held = holdings.find(row.at(0).value_or(""));
       if (held == holdings.end()) continue;
       held->second = {std::nullopt, true, digest ? row.at(1).value_or("") : ""};
       if (locks_rows() && layout_.text_version) held->second.version = row.at(1);
+      held->second.is_of_other_table = has_owner && row.at(2).value_or(owner_) != owner_;
     }
     return {};
   }
@@ -919,7 +947,7 @@ class Transaction {
 
   static SqlValue lent_text(const std::string& text) { return {SqlValue::Form::text, {}, as_bytes(text)}; }
 
-  std::vector<SqlValue> keys_of(const Places& places, KeyOf key_of) const {
+  std::vector<SqlValue> keys_of(const Places& places, const KeyOf& key_of) const {
     std::vector<SqlValue> keys(places.size());
     std::ranges::transform(places, keys.begin(), [&](std::size_t place) { return lent_text(key_of(row_at(place))); });
     return keys;
@@ -930,8 +958,9 @@ class Transaction {
   std::vector<SqlValue> values_for_inbox(const Places& places) const {
     std::vector<SqlValue> values;
     for (const std::size_t place : places) {
-      values.push_back(lent_text(row_at(place).key));
+      values.push_back(lent_text(claim_key_(row_at(place))));
       if (layout_.inbox_digest) values.push_back(sql_bytes(row_at(place).digest));
+      if (layout_.inbox_owner) values.push_back(lent_text(owner_));
     }
     return values;
   }
@@ -969,6 +998,7 @@ class Transaction {
   const SqlTable& table_;
   const SqlLayout& layout_;
   const SqlInto inbox_;
+  const std::string owner_;  // of its claims
   const SqlInto into_;
   const std::vector<std::size_t> order_;  // of the columns' values
   const std::vector<std::size_t> compared_;
@@ -979,6 +1009,11 @@ class Transaction {
   std::optional<Outcome> partly_rejected_;  // of a record that has written its claim, or some of its items
   std::optional<Outcome> copies_held_;      // the table cannot do what their refill asks
   std::vector<Outcome> outcomes_;
+  std::map<std::string_view, std::string> second_claims_;  // by the record's key, which another table has claimed
+  const KeyOf claim_key_ = [this](const SqlRow& row) -> const std::string& {
+    const auto second = second_claims_.find(row.key);
+    return second == second_claims_.end() ? row.key : second->second;
+  };
   std::set<std::size_t> routed_;  // a trigger has written these to another table
   SqlRows rows_back_;
   std::optional<SqlRefusal> refusal_;

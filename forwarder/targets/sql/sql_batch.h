@@ -44,6 +44,7 @@ struct SqlBatch {
   const SqlRenameWatch* renames = nullptr;  // of the table; it must not change during the call
   RefillId refill = 0;                      // not 0: every row is a copy of that refill
   SqlFailedSearches* failed_searches = nullptr;  // input and output; these are not tried again
+  const SqlServer* server = nullptr;             // needed with SqlLayout::inbox_owner
 };
 
 // One outcome a row; or what the refusal of the whole means, which was rolled back.

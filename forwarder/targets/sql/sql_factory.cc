@@ -16,6 +16,7 @@
 #include "forwarder/targets/sql/model/sql_fit.h"
 #include "forwarder/targets/sql/model/sql_name.h"
 #include "forwarder/targets/sql/model/sql_repeat.h"
+#include "forwarder/targets/sql/model/sql_version.h"
 #include "forwarder/targets/sql/sql_preview.h"
 #include "forwarder/targets/sql/checks/sql_privileges.h"
 #include "forwarder/targets/sql/sql_readback.h"
@@ -352,16 +353,22 @@ const char* optional_source_rule(std::string_view value) {
                : R"(must be "payload", "payload:text", "key", "query" or "file"; list other sources in columns)";
 }
 
+// An upsert replaces a row by design.
+bool has_own_effect_key(const SqlTable& table) {
+  return !is_keyed_by_record(table) && (table.mode == SqlMode::inbox || table.mode == SqlMode::insert_ignore);
+}
+
 // A name that is taken is no error, so that `columns` can be edited without regard to what init wrote here.
 void read_optional_columns(ConfigTable& in, SqlTable& table) {
   ConfigTable::Pairs sources;
   in.pairs("optional_columns", sources, column_rule, optional_source_rule);
   std::vector<SqlColumn> columns;
   for (const auto& [name, text] : sources) columns.push_back(column_from(name, text));
-  if (table.mode == SqlMode::insert_ignore) {
+  if (table.mode == SqlMode::insert_ignore || has_own_effect_key(table)) {
     columns.emplace_back().name = "holdfast_digest";
     columns.back().source = ColumnSource::digest;
   }
+  if (table.mode == SqlMode::upsert && table.version_column.empty()) columns.push_back(arrival_column());
   for (SqlColumn& column : columns) {
     const auto is_taken = [&](const std::string& name) { return equal_ignoring_case(name, column.name); };
     if (std::ranges::any_of(into_table(table).columns, is_taken)) continue;
@@ -503,13 +510,6 @@ void warn_of_sequence_version(const SqlTable& table, Findings& findings) {
   }
 }
 
-void warn_of_missing_version(const SqlTable& table, Findings& findings) {
-  if (table.mode != SqlMode::upsert || !table.version_column.empty()) return;
-  findings.warning(table.line, "target.table.version_column",
-                   "is missing, so a late or repeated record overwrites a newer row; name a column that never "
-                   "decreases, such as the producer's counter or time, or use mode \"insert_ignore\"");
-}
-
 void make_no_text(DueRecord& record) {
   record.envelope.payload = {0xff, 0xfe, 0x00};
 }
@@ -521,18 +521,6 @@ bool has(const SqlTable& table, ColumnSource source) {
 // The rows of a table that keeps everything can be told apart by a column of the key alone.
 bool hides_its_copies(const SqlTable& table) {
   return table.mode == SqlMode::append && !has(table, ColumnSource::key);
-}
-
-// An upsert replaces a row by design.
-bool has_own_effect_key(const SqlTable& table) {
-  return !is_keyed_by_record(table) && (table.mode == SqlMode::inbox || table.mode == SqlMode::insert_ignore);
-}
-
-void warn_of_unprotected_key(const SqlTable& table, Findings& findings) {
-  if (!has_unprotected_key(table)) return;
-  findings.warning(table.line, "target.table.effect_key",
-                   "if a producer renames a field, another operation with this key is dropped as a duplicate; list "
-                   "the columns that tell operations apart in `required`, or add a payload to `optional_columns`");
 }
 
 // A read may scan the whole table and is not retried, so limits that were shortened for inserts do not apply to it.
@@ -590,8 +578,6 @@ void SqlTargetFactory::validate(const TargetConfig& target, SourceList inputs, F
     });
     if (idle) findings.warning(table.line, "target.table.subjects", "table is unreachable: earlier tables match first");
     taken.insert(taken.end(), table.subjects.begin(), table.subjects.end());
-    warn_of_unprotected_key(table, findings);
-    warn_of_missing_version(table, findings);
     warn_of_sequence_version(table, findings);
     warn_of_missing_tokens(table, findings);
     for (const SourceTraits* source : inputs) {
@@ -607,9 +593,8 @@ void SqlTargetFactory::validate_against(const TargetConfig& target, const Target
                                         const ReachesBoth& reaches_both, Findings& findings) const {
   const auto* other = dynamic_cast<const SqlTargetFactory*>(earlier.factory.get());
   if (other == nullptr) return;
-  warn_of_shared_inboxes({target.name, dialect_, options_, data_source()},
-                         {earlier.name, other->dialect_, other->options_, other->data_source()}, reaches_both,
-                         findings);
+  refuse_shared_inboxes({target.name, dialect_, options_, data_source()},
+                        {earlier.name, other->dialect_, other->options_, other->data_source()}, reaches_both, findings);
 }
 
 void SqlTargetFactory::check_environment(const KeyLines& lines, Findings& findings) const {
@@ -719,7 +704,7 @@ std::string SqlTargetFactory::unchecked_advice() const {
          "the inbox has decided, because the table has no record_key that the user may read, has rows without one, "
          "took too long to search, or shares its route with another SQL target at a gateway without a spool. "
          "If rows are missing, run the grants and the index of `holdfast target schema` or delete those rows' inbox "
-         "entries, and refill again";
+         "entries, and send the records again";
 }
 
 Result<std::string> SqlTargetFactory::replaced_by_refill() const {
@@ -735,7 +720,9 @@ Result<void> SqlTargetFactory::check_replacement() const {
 
 Result<std::string> SqlTargetFactory::missing_lookup_grants() const {
   std::vector<SqlTable> searched = options_.tables;
-  std::erase_if(searched, [](const SqlTable& table) { return lookup_column(table).empty(); });
+  std::erase_if(searched, [](const SqlTable& table) {
+    return lookup_column(table).empty() || !table.refill_restores.value_or(true);
+  });
   if (searched.empty()) return std::string();
   const auto connection = opener_(options_.server)({});
   if (!connection.ok()) return connection.error();

@@ -50,32 +50,17 @@ void omit_optional_payload(const SqlTable& table, SqlRow& record) {
   }
 }
 
-// Returns whether a column that is not required had an Infinity.
+// Returns whether a column that may round had an Infinity.
 bool drop_infinity(const SqlTable& table, SqlRow& row) {
   bool dropped = false;
   for (SqlRow& item : row.items) dropped |= drop_infinity(table, item);
   for (std::size_t i = 0; row.finite && i < row.values.size(); ++i) {
     auto finite = without_infinity(row.values[i]);
-    if (!finite || table.columns[i].required || !table.columns[i].reads_json()) continue;
+    if (!finite || !table.columns[i].may_drop_infinity() || !table.columns[i].reads_json()) continue;
     row.values[i] = *std::move(finite);
-    row.dropped_infinity.push_back(i);
     dropped = true;
   }
   return dropped;
-}
-
-// The finding stays until the target is recreated.
-void note_dropped_infinity(RetentionCheck& retention, const SqlTable& table, const SqlRow& record) {
-  for (const SqlRow& row : record.table_rows()) {
-    for (const std::size_t i : row.dropped_infinity) {
-      if (table.columns[i].allow_rounding) continue;
-      const std::string text = "column " + table.columns[i].name + " of table " + table.name +
-                               " cannot store Infinity, and got NULL; list it in `required` to quarantine such "
-                               "records, or in `allow_rounding` to accept that";
-      (void)retention.verify(text, system_clock(),
-                             [&] { return std::vector{RetentionFinding{Risk::weak, "infinity_dropped", text}}; });
-    }
-  }
 }
 
 bool stores_file(std::span<const SqlColumn> columns) {
@@ -333,7 +318,7 @@ Result<void> SqlTarget::deliver_together(std::span<Lot* const> lots) {
   std::map<const Lot*, std::vector<Sequence>> stored;
   for (const auto& [lot, rows] : parts)
     batches.push_back({dialect_, &lot->table, &lot->layout, guard_, false, rows, &stored[lot],
-                       &fills_.renames(lot->number), lot->refill, &failed_searches_});
+                       &fills_.renames(lot->number), lot->refill, &failed_searches_, &options_.server});
   Round& round = lots[0]->round;
   for (const auto& part : parts) round.note_sent(part.second);
   auto carrying = start([&] { return carry_together(*connection_, batches); });
@@ -421,7 +406,6 @@ std::optional<SqlRow> SqlTarget::make_row(Lot& lot, std::size_t place) {
   } else if (std::get<SqlRow>(row).bytes > connection_->max_statement()) {
     lot.round.report(place, rejected(Reason::oversize));
   } else {
-    note_dropped_infinity(retention(), lot.table, std::get<SqlRow>(row));
     return std::get<SqlRow>(std::move(row));
   }
   return std::nullopt;
@@ -432,7 +416,7 @@ Result<void> SqlTarget::carry_part(Lot& lot, std::span<const SqlRow> rows) {
   lot.round.note_sent(rows);
   std::vector<Sequence> stored;
   const SqlBatch batch{dialect_, &lot.table, &lot.layout, guard_, lot.expected_new, rows, &stored,
-                       &fills_.renames(lot.number), lot.refill, &failed_searches_};
+                       &fills_.renames(lot.number), lot.refill, &failed_searches_, &options_.server};
   auto carrying = start([&] { return carry(*connection_, batch); });
   lot.round.tell();
   grow(lot.round, grown(lot.round.window));
@@ -462,12 +446,8 @@ Result<void> SqlTarget::carry_part(Lot& lot, std::span<const SqlRow> rows) {
   if (!std::exchange(lot.refused, true) && rows.size() == 1 && meaning.outcome.reason == Reason::rejected)
     return carry_part(lot, rows);
   // A constraint or an older server may refuse an Infinity that the column's type seems to allow.
-  if (SqlRow row = rows.size() == 1 && verdict ? rows[0] : SqlRow(); drop_infinity(lot.table, row)) {
-    auto result = carry_part(lot, {&row, 1});
-    if (!result.ok() || lot.round.known.back().second.kind != OutcomeKind::rejected)
-      note_dropped_infinity(retention(), lot.table, row);
-    return result;
-  }
+  if (SqlRow row = rows.size() == 1 && verdict ? rows[0] : SqlRow(); drop_infinity(lot.table, row))
+    return carry_part(lot, {&row, 1});
   if (rows.size() == 1 || meaning.blame == SqlBlame::all || (hardly_theirs && !verdict)) {
     ++lot.refused_alone;
     lot.settle(rows, meaning.outcome);

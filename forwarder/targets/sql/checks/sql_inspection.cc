@@ -11,9 +11,9 @@ namespace {
 
 using Facts = std::vector<SqlColumnFact>;
 
-constexpr const char* kLacksPayload =
-    " has no usable payload column, so if a producer renames a field, another operation with the same effect key is "
-    "dropped as a duplicate; add the column, or list the columns that tell operations apart in `required`";
+constexpr const char* kLacksVersion =
+    " has no usable column holdfast_version, so a requeued or repeated record can overwrite a newer row; add the "
+    "column as `holdfast target schema` prints it";
 
 bool is_denied(const SqlDialect& dialect, const Result<SqlAnswer>& answer) {
   const auto* refusal = answer.ok() ? std::get_if<SqlRefusal>(&*answer) : nullptr;
@@ -123,14 +123,14 @@ struct Inspector {
       if (key_column(written.columns) == layout.types.size()) layout.has_exact_key_column = fact.exact;
       layout.types.push_back(fact.type);
       if (fact.serial) layout.last_serial.clear();
-      if (column.name == table.version_column)
+      if (column.name == written.version_column)
         layout.text_version = fact.type.kind == SqlType::Kind::text || fact.type.kind == SqlType::Kind::binary;
     }
     const std::string waived =
         join_each(waived_columns(written, layout), ", ", [&](std::size_t i) { return written.columns[i].name; });
     if (!waived.empty()) not_verified("duplicates", table.name, ("the columns " + waived + " (SELECT)").c_str());
-    if (table.has_payload_column() && has_unprotected_key(written))
-      result.findings.push_back({Risk::unverified, "table_definition", "table " + table.name + kLacksPayload});
+    if (table.mode == SqlMode::upsert && written.version_column.empty())
+      result.findings.push_back({Risk::unverified, "table_definition", "table " + table.name + kLacksVersion});
     if (!facts.front().may_skip) return;
     layout.count_rows = !allow_discard;
     layout.may_discard = allow_discard;
@@ -152,6 +152,8 @@ Result<SqlInspection> inspect_table(const SqlDialect& dialect, SqlConnection& co
     inspector.check_digest(table.inbox, *facts);
     if (result.hold) return result;
     result.layout.inbox_digest = find_fact(dialect, *facts, kDigestColumn) != nullptr;
+    const SqlColumnFact* owner = find_fact(dialect, *facts, kOwnerColumn);
+    result.layout.inbox_owner = result.layout.inbox_digest && can_fill_optional(table.mode, owner) && owner->readable;
   }
   const bool only_key = dialect.traits().upsert_matches_any_key && table.mode == SqlMode::upsert;
   const auto facts = inspector.read(into_table(table), table.effect_key ? table.effect_column : "", only_key);

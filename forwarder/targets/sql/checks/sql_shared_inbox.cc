@@ -7,6 +7,7 @@
 
 #include "forwarder/targets/sql/model/sql_dialect.h"
 #include "forwarder/targets/sql/model/sql_name.h"
+#include "forwarder/targets/sql/model/sql_repeat.h"
 #include "forwarder/targets/sql/model/sql_session.h"
 #include "spool/base/ascii.h"
 
@@ -29,13 +30,11 @@ bool is_same_server(const SqlInboxUser& one, const SqlInboxUser& other) {
          equal_ignoring_case(one.data_source, other.data_source);
 }
 
-// Identifies a table on its server. A name without a schema gets the database's usual default.
+// Identifies a table on its server.
 std::string full_table_name(const SqlInboxUser& user, const std::string& name) {
   const SqlServer& server = user.options.server;
-  const auto [schema, table] = split_table(name);
-  if (&user.dialect == &mysql_dialect()) return (schema.empty() ? server.database : schema) + '.' + table;
-  const std::string usual = &user.dialect == &postgres_dialect() ? "public" : server.user;
-  return catalog_name(user.dialect, server.database + '.' + (schema.empty() ? usual : schema) + '.' + table);
+  const std::string table = schema_of_table(user.dialect, server, name) + '.' + split_table(name).table;
+  return &user.dialect == &mysql_dialect() ? table : catalog_name(user.dialect, server.database + '.' + table);
 }
 
 // The first table that matches takes a record.
@@ -46,8 +45,8 @@ void append_earlier_subjects(const SqlInboxUser& user, const SqlTable& table, st
 
 }  // namespace
 
-void warn_of_shared_inboxes(const SqlInboxUser& target, const SqlInboxUser& earlier, const ReachesBoth& reaches_both,
-                            Findings& findings) {
+void refuse_shared_inboxes(const SqlInboxUser& target, const SqlInboxUser& earlier, const ReachesBoth& reaches_both,
+                           Findings& findings) {
   if (!is_same_server(target, earlier)) return;
   for (const SqlTable& table : target.options.tables) {
     const auto competes = [&](const SqlTable& other) {
@@ -64,11 +63,11 @@ void warn_of_shared_inboxes(const SqlInboxUser& target, const SqlInboxUser& earl
     };
     const auto other = std::ranges::find_if(earlier.options.tables, competes);
     if (other == earlier.options.tables.end()) continue;
-    findings.warning(table.line, "target.table.inbox",
-                     fmt::format("\"{}\" is shared with target \"{}\", so a record for both is written to only one of "
-                                 "the tables \"{}\" and \"{}\"; set inbox = \"{}_inbox\" here, and create that table "
-                                 "(target.table: line {})",
-                                 table.inbox, earlier.name, other->name, table.name, table.name, other->line));
+    findings.error(table.line, "target.table.inbox",
+                   fmt::format("\"{}\" is shared with target \"{}\", so a record for both could reach only one of the "
+                               "tables \"{}\" and \"{}\"; set inbox = \"{}_inbox\" here, and create that table "
+                               "(target.table: line {})",
+                               table.inbox, earlier.name, other->name, table.name, table.name, other->line));
   }
 }
 

@@ -124,12 +124,8 @@ std::optional<std::size_t> doubtful_column(const SqlTable& table, const SqlLayou
   std::erase_if(missing,
                 [&](std::size_t i) { return table.columns[i].rarely_filled || !lacks_field(table.columns[i], row); });
   if (missing.empty()) return std::nullopt;
-  const Bytes payload = stored_payload(table, layout, stored);
-  const bool has_digest = std::ranges::any_of(stored, [&](const auto& cell) {
-    return cell.second && table.columns[cell.first].source == ColumnSource::digest;
-  });
-  const SqlFields fields = differing_fields(table, row, payload);
-  if (fields.empty() || (payload.empty() && !has_digest)) return std::nullopt;
+  const SqlFields fields = differing_fields(table, row, stored_payload(table, layout, stored));
+  if (fields.empty()) return std::nullopt;
   // Two reports of one operation usually differ in their sender or time.
   const bool differs_in_substance =
       !has_value || std::ranges::any_of(fields, [](const auto& field) { return is_quantity(field.second); });
@@ -137,7 +133,7 @@ std::optional<std::size_t> doubtful_column(const SqlTable& table, const SqlLayou
     using enum SqlType::Kind;
     const SqlType::Kind kind = layout.types[i].kind;
     const bool could_hold_it = !has_value || kind == decimal || kind == floating || kind == text;
-    if ((!payload.empty() && differs_in_substance && could_hold_it) || may_be_renamed(i)) return i;
+    if ((differs_in_substance && could_hold_it) || may_be_renamed(i)) return i;
   }
   return std::nullopt;
 }

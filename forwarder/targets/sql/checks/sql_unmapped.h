@@ -19,9 +19,8 @@ SqlFields unmapped_fields(const SqlTable& table, std::string_view payload, std::
 // Whether the row's message lacks a field that the column reads. A field that is null is not missing.
 bool lacks_field(const SqlColumn& column, const SqlRow& row);
 
-// The column that is NULL both in `row` and in `stored` perhaps only because its field has another name now. It needs
-// a stored payload or digest, for which proves_payload() has failed, because an optional field is missing just the
-// same.
+// The column that is NULL both in `row` and in `stored` perhaps only because its field has another name now. Call it
+// only if proves_payload() has failed. Without a stored payload, every unmapped field counts as a difference.
 std::optional<std::size_t> doubtful_column(const SqlTable& table, const SqlLayout& layout, const SqlRow& row,
                                            const SqlStoredRow& stored,
                                            const std::function<bool(std::size_t column)>& may_be_renamed);

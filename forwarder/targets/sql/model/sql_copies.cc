@@ -78,7 +78,7 @@ std::string describe_standing_claims(const std::vector<SqlTable>& tables) {
   if (names.empty()) return {};
   return fmt::format(
       "a refill restores no row of table {} that the inbox remembers. If lost rows may be inserted again, set "
-      "refill_restores = true on the table, reload, and refill again",
+      "refill_restores = true on the table, reload, and send them again",
       fmt::join(names, " or "));
 }
 

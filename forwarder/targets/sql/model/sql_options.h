@@ -56,6 +56,7 @@ struct SqlColumn : ValueSource {
   bool is_optional = false;                 // one of SqlTable::optional_columns
 
   bool is_payload() const { return source == ColumnSource::payload || source == ColumnSource::payload_text; }
+  bool may_drop_infinity() const { return allow_rounding && !required; }
   // The parts of a list, or else the column itself.
   std::span<const SqlColumn> sources() const { return parts.empty() ? std::span(this, 1) : std::span(parts); }
   bool uses(ColumnSource kind) const { return std::ranges::count(sources(), kind, &SqlColumn::source) > 0; }

@@ -4,7 +4,9 @@
 #include <set>
 
 #include "forwarder/targets/sql/model/sql_compare.h"
+#include "forwarder/targets/sql/model/sql_dialect.h"
 #include "forwarder/targets/sql/model/sql_json.h"
+#include "forwarder/targets/sql/model/sql_name.h"
 #include "forwarder/targets/sql/model/sql_number.h"
 #include "spool/base/ascii.h"
 
@@ -129,13 +131,6 @@ std::vector<std::size_t> compared_fields(const SqlTable& table) {
   return fields;
 }
 
-bool has_unprotected_key(const SqlTable& table) {
-  std::vector<std::size_t> fields = compared_fields(table);
-  std::erase_if(fields, [&](std::size_t i) { return table.columns[i].rarely_filled; });
-  return !is_keyed_by_record(table) && !fields.empty() && !table.has_payload_column() &&
-         std::ranges::none_of(fields, [&](std::size_t i) { return table.columns[i].required; });
-}
-
 std::vector<std::size_t> waived_columns(const SqlTable& table, const SqlLayout& layout) {
   if (layout.unreadable.empty()) return {};
   const bool has_fields = std::ranges::any_of(table.columns, [&](const SqlColumn& column) {
@@ -188,6 +183,22 @@ std::vector<std::size_t> unproven_columns(const SqlDialect& dialect, const SqlTa
     return evidence >= evidence_needed_for(table.columns[i]);
   });
   return unproven;
+}
+
+std::string schema_of_table(const SqlDialect& dialect, const SqlServer& server, const std::string& name) {
+  if (const std::string schema = split_table(name).schema; !schema.empty()) return catalog_name(dialect, schema);
+  if (&dialect == &mysql_dialect()) return server.database;
+  return &dialect == &postgres_dialect() ? "public" : catalog_name(dialect, server.user);
+}
+
+std::string claim_owner(const SqlDialect& dialect, const SqlServer& server, const SqlTable& table) {
+  const std::string schema = schema_of_table(dialect, server, table.name);
+  const std::string name = catalog_name(dialect, split_table(table.name).table);
+  return schema == schema_of_table(dialect, server, table.inbox) ? name : schema + '.' + name;
+}
+
+std::string second_claim_key(const std::string& owner, const std::string& key) {
+  return wire_key("table:" + escape_component(owner) + ':' + key);
 }
 
 }  // namespace holdfast

@@ -14,6 +14,7 @@
 #include "forwarder/targets/sql/model/sql_fit.h"
 #include "forwarder/targets/sql/model/sql_json.h"
 #include "forwarder/targets/sql/model/sql_repeat.h"
+#include "forwarder/targets/sql/model/sql_version.h"
 #include "spool/base/text_encoding.h"
 #include "spool/record/non_finite.h"
 #include "spool/record/payload_field.h"
@@ -313,7 +314,9 @@ struct RowFiller {
   SqlValue optional_value(const SqlRow& row, const SqlColumn& column) const {
     if (types.empty()) return sql_null();
     const SqlType& type = types[row.values.size()];
-    Value value = value_of(dialect, column, &type, input, {});
+    const Reading& reading = input.reading;
+    Value value = is_arrival_column(column) ? sql_text(arrival_version(table, *reading.delivery->record, reading.site))
+                                            : value_of(dialect, column, &type, input, {});
     if (column.source == ColumnSource::digest && type.kind == SqlType::Kind::binary && needs_digest(table, row))
       value = SqlValue{SqlValue::Form::bytes, std::string(as_text(row.digest)), {}};
     if (std::holds_alternative<Reason>(value)) {  // the JSON of a C program may end with a NUL
@@ -335,8 +338,11 @@ struct RowFiller {
     }
     auto& made = std::get<SqlValue>(value);
     if (row.finite && type != nullptr && is_unfit_infinity(dialect, *type, column.name == table.version_column, made)) {
-      if (column.required)
-        return refused(Reason::rejected, column.name + ": it is required, and cannot store Infinity");
+      if (!column.may_drop_infinity())
+        return refused(Reason::rejected,
+                       column.name + (column.required ? ": it is required, and cannot store Infinity"
+                                                      : ": it cannot store Infinity; list it in allow_rounding to "
+                                                        "store NULL instead"));
       row.dropped_infinity.push_back(row.values.size());
       made = without_infinity(made).value_or(sql_null());
     }

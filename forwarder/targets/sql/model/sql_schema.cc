@@ -7,7 +7,9 @@
 
 #include "forwarder/targets/sql/model/sql_dialect.h"
 #include "forwarder/targets/sql/model/sql_name.h"
+#include "forwarder/targets/sql/model/sql_repeat.h"
 #include "forwarder/targets/sql/model/sql_row.h"
+#include "forwarder/targets/sql/model/sql_version.h"
 #include "spool/base/ascii.h"
 
 namespace holdfast {
@@ -15,14 +17,15 @@ namespace {
 
 std::string inbox_schema(const SqlDialect& dialect, const std::string& inbox, bool reuses) {
   constexpr const char* kIfTaken =
-      "-- If another configuration has this inbox, a message that both receive would reach only one table.\n"
-      "-- In that case, set `inbox` to another name in [[target.table]].\n";
+      "-- If this inbox exists, give it any column that it lacks, or set `inbox` to another name in [[target.table]].\n"
+      "-- Otherwise a message that two configurations receive would reach only one table.\n";
   const SqlSchemaTypes& types = dialect.traits().types;
   const auto name = [&](const char* column) { return quoted(dialect, column); };
-  return fmt::format("{}CREATE TABLE {}{} (\n  {} {} NOT NULL PRIMARY KEY,\n  {} {},\n  {} {}\n){};\n",
+  return fmt::format("{}CREATE TABLE {}{} (\n  {} {} NOT NULL PRIMARY KEY,\n  {} {},\n  {} {},\n  {} {}\n){};\n",
                      reuses ? "" : kIfTaken, reuses && dialect.traits().has_if_not_exists ? "IF NOT EXISTS " : "",
                      quoted(dialect, inbox), name(kInboxKey), types.key, name(kDigestColumn), types.digest,
-                     name("taken_at"), types.inserted_at, dialect.traits().table_options);
+                     name("taken_at"), types.inserted_at, name(kOwnerColumn), types.label,
+                     dialect.traits().table_options);
 }
 
 constexpr const char* kRowIdColumn = "holdfast_row_id";
@@ -66,6 +69,7 @@ const SqlColumnFact* find_fact(const SqlDialect& dialect, const std::vector<SqlC
 std::string sql_column_type(const SqlDialect& dialect, const SqlColumn& column) {
   const SqlSchemaTypes& types = dialect.traits().types;
   if (!column.type.empty()) return column.type;
+  if (is_arrival_column(column)) return types.label;
   if (column.time_unit || column.time_format) return types.timestamp;
   switch (column.source) {
     case ColumnSource::payload:
@@ -126,6 +130,7 @@ std::optional<std::size_t> key_column(std::span<const SqlColumn> columns) {
 SqlTable with_optional_columns(SqlTable table, const SqlLayout& layout) {
   for (const std::size_t i : layout.optional) table.columns.push_back(table.optional_columns.at(i));
   table.optional_columns.clear();
+  if (is_versioned_by_arrival(table)) table.version_column = kArrivalColumn;
   return table;
 }
 

@@ -60,6 +60,7 @@ struct SqlLayout {
   std::vector<std::size_t> unreadable = {};  // the columns that the user may not select
   std::vector<std::size_t> optional = {};    // those of SqlTable::optional_columns that can be written
   bool has_exact_key_column = false;         // key_column() is there, and compares byte by byte
+  bool inbox_owner = false;                  // the inbox has the digest column, and kOwnerColumn
 };
 
 // The index of the first of `columns` that gets the record's key.

@@ -52,9 +52,10 @@ SqlInto into_table(const SqlTable& table, const SqlLayout& layout) {
   return into;
 }
 
-SqlInto into_inbox(const SqlTable& table, bool digest) {
+SqlInto into_inbox(const SqlTable& table, bool digest, bool owner) {
   SqlInto into{table.inbox, {kInboxKey}};
   if (digest) into.columns.emplace_back(kDigestColumn);
+  if (owner) into.columns.emplace_back(kOwnerColumn);
   return into;
 }
 
@@ -75,8 +76,9 @@ std::string insert_statement(const SqlDialect& dialect, const SqlInto& into, std
 }
 
 std::string existing_statement(const SqlDialect& dialect, const std::string& table, const std::string& key, bool digest,
-                               std::size_t keys) {
-  const std::string also = digest ? dialect.hexadecimal(quoted(dialect, kDigestColumn), false) : "";
+                               std::size_t keys, bool owner) {
+  std::string also = digest ? dialect.hexadecimal(quoted(dialect, kDigestColumn), false) : "";
+  if (owner) also += ", " + quoted(dialect, kOwnerColumn);
   return select_by_keys(dialect, table, key, also, keys);
 }
 

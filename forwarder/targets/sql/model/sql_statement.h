@@ -33,14 +33,14 @@ std::vector<std::size_t> column_order(const SqlTable& table, const SqlLayout& la
 // What the rows of `table` are made of, in the order of their values: the effect's key, the digest, the columns.
 SqlInto into_table(const SqlTable& table, const SqlLayout& layout = {});
 // Likewise for its inbox.
-SqlInto into_inbox(const SqlTable& table, bool digest);
+SqlInto into_inbox(const SqlTable& table, bool digest, bool owner = false);
 
 // `before`: places of the statement that come before its own.
 std::string insert_statement(const SqlDialect& dialect, const SqlInto& into, std::size_t rows,
                              const std::string& alias = "", std::size_t before = 0);
-// The keys that are there, of so many, and their digests in hexadecimal, if those are wanted.
+// The keys that are there, of so many, and if wanted their digests in hexadecimal and then their owners.
 std::string existing_statement(const SqlDialect& dialect, const std::string& table, const std::string& key, bool digest,
-                               std::size_t keys);
+                               std::size_t keys, bool owner = false);
 // Returns so many effect keys, each with the fetched_columns() of its row.
 std::string contents_statement(const SqlDialect& dialect, const SqlTable& table, const SqlLayout& layout,
                                std::size_t keys);

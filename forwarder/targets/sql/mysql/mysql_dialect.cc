@@ -9,6 +9,7 @@
 #include "forwarder/targets/sql/model/sql_dialect.h"
 #include "forwarder/targets/sql/model/sql_name.h"
 #include "forwarder/targets/sql/model/sql_number.h"
+#include "forwarder/targets/sql/model/sql_version.h"
 #include "forwarder/targets/sql/mysql/mysql_connection.h"
 #include "spool/base/ascii.h"
 
@@ -172,7 +173,8 @@ std::string mysql_assignments(const SqlTable& table, bool text_version) {
   const auto name = [](const std::string& column) { return quoted(mysql_dialect(), column); };
   const std::string version = table.version_column.empty() ? "" : name(table.version_column);
   const std::string sent = "VALUES(" + version + ")";
-  const std::string wins = text_version ? mysql_text_at_least(sent, version) : sent + " >= " + version;
+  std::string wins = text_version ? mysql_text_at_least(sent, version) : sent + " >= " + version;
+  if (is_versioned_by_arrival(table)) wins = arrival_condition(sent, version);
   std::string out, last;
   for (const SqlColumn& column : table.columns) {
     if (!column.updated) continue;

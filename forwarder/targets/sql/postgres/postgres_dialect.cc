@@ -7,6 +7,7 @@
 #include "forwarder/targets/sql/checks/sql_privileges.h"
 #include "forwarder/targets/sql/model/sql_dialect.h"
 #include "forwarder/targets/sql/model/sql_name.h"
+#include "forwarder/targets/sql/model/sql_version.h"
 #include "forwarder/targets/sql/postgres/postgres_connection.h"
 
 namespace holdfast {
@@ -155,6 +156,9 @@ std::string postgres_update(const SqlTable& table, const SqlLayout& layout) {
   }
   if (table.version_column.empty()) return out;
   const std::string version = name(table.version_column);
+  if (is_versioned_by_arrival(table))
+    return out + " WHERE held." + version + " IS NULL OR " +
+           arrival_condition("excluded." + version, "held." + version);
   if (layout.text_version) {
     const auto text = [&](const char* row) {
       return has_binary_version(table, layout) ? fmt::format("encode({}.{}, 'escape')", row, version)

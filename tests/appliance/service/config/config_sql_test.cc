@@ -70,54 +70,30 @@ std::string sql_target(const std::string& name, const std::string& server = kPos
          "'\ncolumns = { body = 'payload' }\n" + keys + '\n';
 }
 
-// Whether a device warns about a shared inbox. A gateway must agree.
-bool warns_of_inbox(const std::string& targets) {
+// Whether a device refuses a shared inbox. A gateway must agree.
+bool refuses_inbox(const std::string& targets) {
   const LoadedConfig device = parse_config(kGood.substr(0, kGood.find("[[target]]")) + targets);
   const LoadedGatewayConfig gateway = parse_gateway_config("[gateway]\nkey_files = '/k'\ndevices = '/d'\n" + targets);
-  EXPECT_EQ(said(device.errors) + said(gateway.errors), "") << targets;
-  const auto warns = [](const std::vector<Finding>& warnings) {
-    return said(warnings).find("target.table.inbox") != std::string::npos;
-  };
-  EXPECT_EQ(warns(device.warnings), warns(gateway.warnings)) << targets;
-  return warns(device.warnings);
+  for (const Finding& error : device.errors) EXPECT_EQ(error.key, "target.table.inbox") << targets;
+  EXPECT_EQ(device.errors.size(), gateway.errors.size()) << targets;
+  return !device.ok();
 }
 
-TEST(ConfigSql, EffectKeyWithoutAPayloadOrARequiredField_IsAWarning) {
-  const auto warns = [](const std::string& keys, const std::string& more_columns = "") {
-    const LoadedConfig loaded =
-        parse_config(kGood.substr(0, kGood.find("[[target.table]]")) + "[[target.table]]\ntable = 't'\n" + keys +
-                     "\ncolumns = { id = 'field:id', amount = 'field:amount'" + more_columns + " }\n");
-    EXPECT_EQ(said(loaded.errors), "") << keys;
-    return said(loaded.warnings).find("target.table.effect_key: if a producer renames") != std::string::npos;
-  };
-  const std::string key = "effect_key = { payload_field = 'id' }\n";
-  for (const std::string& keys : {key, key + "mode = 'insert_ignore'", key + "required = ['id']",
-                                  key + "optional_columns = { k = 'key' }", std::string("effect_key = ['field:id']")})
-    EXPECT_TRUE(warns(keys)) << keys;
-  for (const char* more : {"required = ['amount']", "optional_columns = { body = 'payload' }", "mode = 'insert'",
-                           "mode = 'upsert'", "may_differ = ['*']", "rarely_filled = ['amount']"})
-    EXPECT_FALSE(warns(key + more)) << more;
-  EXPECT_FALSE(warns(key, ", body = 'payload'"));
-  EXPECT_FALSE(warns("mode = 'insert_ignore'"));
-  EXPECT_FALSE(warns(""));
-}
-
-TEST(ConfigSql, SharedInbox_IsAWarningWithItsRemedy) {
+TEST(ConfigSql, SharedInbox_IsAnErrorWithItsRemedy) {
   const std::string head = kGood.substr(0, kGood.find("[[target]]"));
   const LoadedConfig loaded = parse_config(head + sql_target("one") + sql_target("two"));
-  EXPECT_TRUE(loaded.ok());
-  EXPECT_EQ(said(loaded.warnings),
-            "h.toml:26: target.table.inbox: \"inbox\" is shared with target \"one\", so a record for both is written "
-            "to only one of the tables \"one\" and \"two\"; set inbox = \"two_inbox\" here, and create that table "
+  EXPECT_EQ(said(loaded.errors),
+            "h.toml:26: target.table.inbox: \"inbox\" is shared with target \"one\", so a record for both could "
+            "reach only one of the tables \"one\" and \"two\"; set inbox = \"two_inbox\" here, and create that table "
             "(target.table: line 16)\n");
   const std::string both = sql_target("one", kPostgres, "subjects = ['a.>', 'b.>']") +
                            sql_target("two", kPostgres, "subjects = ['b.>', 'c.>']");
-  EXPECT_EQ(said(parse_config(head + "subjects = ['a.>', 'c.>']\n" + both).warnings), "");
+  EXPECT_EQ(said(parse_config(head + "subjects = ['a.>', 'c.>']\n" + both).errors), "");
 }
 
 TEST(ConfigSql, SharedInbox_NeedsTheSameServerDatabaseAndInbox) {
   const auto beside_one = [](const std::string& from, const std::string& to, const std::string& keys = "") {
-    return warns_of_inbox(sql_target("one") + sql_target("two", replaced(kPostgres, from, to), keys));
+    return refuses_inbox(sql_target("one") + sql_target("two", replaced(kPostgres, from, to), keys));
   };
   EXPECT_TRUE(beside_one("'localhost'", "'127.0.0.1'\nport = 5432"));
   EXPECT_TRUE(beside_one("'localhost'", "'/run/postgresql'"));
@@ -128,10 +104,10 @@ TEST(ConfigSql, SharedInbox_NeedsTheSameServerDatabaseAndInbox) {
   EXPECT_FALSE(beside_one("'ops'", "'other'"));
   EXPECT_FALSE(beside_one("'u'", "'u'", "inbox = 'two_inbox'"));
   EXPECT_FALSE(beside_one("'u'", "'u'", "mode = 'insert'"));
-  EXPECT_FALSE(warns_of_inbox(sql_target("one") + replaced(sql_target("two"), "table = 'two'", "table = 'one'")));
+  EXPECT_FALSE(refuses_inbox(sql_target("one") + replaced(sql_target("two"), "table = 'two'", "table = 'one'")));
 
   const auto pair = [](const std::string& first, const std::string& second, const std::string& keys = "") {
-    return warns_of_inbox(sql_target("one", first) + sql_target("two", second, keys));
+    return refuses_inbox(sql_target("one", first) + sql_target("two", second, keys));
   };
   const std::string mysql = replaced(kPostgres, "postgres", "mysql");
   EXPECT_TRUE(pair(mysql, replaced(mysql, "ops", "other"), "inbox = 'ops.inbox'"));
@@ -150,13 +126,13 @@ TEST(ConfigSql, SharedInbox_NeedsARecordThatReachesBothTables) {
     return "[[route]]\nsubjects = '" + subject + "'\ntargets = [" + targets + "]\n";
   };
   const std::string one = sql_target("one", kPostgres, "subjects = 'a.>'"), both = one + sql_target("two");
-  EXPECT_TRUE(warns_of_inbox(one + sql_target("two", kPostgres, "subjects = '*.x'")));
-  EXPECT_FALSE(warns_of_inbox(one + sql_target("two", kPostgres, "subjects = 'b.>'")));
+  EXPECT_TRUE(refuses_inbox(one + sql_target("two", kPostgres, "subjects = '*.x'")));
+  EXPECT_FALSE(refuses_inbox(one + sql_target("two", kPostgres, "subjects = 'b.>'")));
   const std::string first = "[[target.table]]\nsubjects = 'a.>'\ntable = 'a'\nmode = 'insert'\n";
-  EXPECT_FALSE(warns_of_inbox(one + sql_target("two", kPostgres, "", first)));
-  EXPECT_TRUE(warns_of_inbox(both + route("a.x", "'one'") + route(">", "'one', 'two'")));
-  EXPECT_FALSE(warns_of_inbox(both + route("a.>", "'one'") + route(">", "'one', 'two'")));
-  EXPECT_FALSE(warns_of_inbox(both + route("a.x", "'one'") + route(">", "'two'")));
+  EXPECT_FALSE(refuses_inbox(one + sql_target("two", kPostgres, "", first)));
+  EXPECT_TRUE(refuses_inbox(both + route("a.x", "'one'") + route(">", "'one', 'two'")));
+  EXPECT_FALSE(refuses_inbox(both + route("a.>", "'one'") + route(">", "'one', 'two'")));
+  EXPECT_FALSE(refuses_inbox(both + route("a.x", "'one'") + route(">", "'two'")));
 }
 
 TEST(ConfigSql, TheGoodFile_IsReadWhole) {
@@ -261,12 +237,13 @@ TEST(ConfigSql, MergeWithUpdateColumns_IsAnUpsertOfThoseColumns) {
   EXPECT_EQ(table_with("[]").mode, SqlMode::insert_ignore);
 }
 
-TEST(ConfigSql, UpsertWithoutAVersion_IsAWarning) {
+TEST(ConfigSql, UpsertWithoutAVersion_GetsAnOptionalOne) {
   const std::string version = "version_column = \"version\"";
   const LoadedConfig loaded = parse_config(replaced(kGood, version, ""));
   EXPECT_TRUE(loaded.ok());
-  EXPECT_TRUE(said(loaded.warnings).starts_with("h.toml:26: target.table.version_column: is missing"));
-  EXPECT_EQ(said(parse_config(replaced(kGood, version, "update_columns = []")).warnings), "");
+  EXPECT_EQ(said(loaded.warnings), "");
+  EXPECT_EQ(sql_of(loaded).tables.at(1).optional_columns.at(0).name, "holdfast_version");
+  EXPECT_TRUE(sql_of(parse_config(kGood)).tables.at(1).optional_columns.empty());
 }
 
 TEST(ConfigSql, Defaults_GoByTypeAndHost) {

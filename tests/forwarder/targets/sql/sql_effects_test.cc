@@ -93,12 +93,6 @@ class SqlEffects : public testing::TestWithParam<std::string> {
     return deliver(*target_, records).kinds();
   }
 
-  bool reports(const std::string& column) const {
-    return std::ranges::any_of(target_->retention().findings(), [&](const RetentionFinding& one) {
-      return one.risk == Risk::weak && one.text.starts_with("column " + column + " ");
-    });
-  }
-
   SqlTable& table() { return options_.tables.at(0); }
 
   const std::vector<std::string> modes_{"mode = 'inbox'\n", "mode = 'insert_ignore'\n"};
@@ -311,7 +305,9 @@ TEST_P(SqlEffects, Digest_NeitherSeparatesEqualSalesNorHidesAHeader) {
 
 TEST_P(SqlEffects, NumberThatIsNotFinite_AffectsOnlyItsColumn) {
   for (const std::string key : {"", kSaleKey, "effect_key = ['site', 'field:id']\n"}) {
-    create(key + "columns = { pf = 'field:pf', note = 'field:note', v = 'field:v' }\ntypes = { pf = 'integer' }");
+    create(key +
+           "columns = { pf = 'field:pf', note = 'field:note', v = 'field:v' }\ntypes = { pf = 'integer' }\n"
+           "allow_rounding = ['pf']");
     std::vector<DueRecord> records;
     for (const char* word : {"NaN", "-nan", "Infinity", "-Infinity", "+Inf", "nano", "1inf", "--inf"}) {
       const std::size_t id = records.size();
@@ -324,13 +320,13 @@ TEST_P(SqlEffects, NumberThatIsNotFinite_AffectsOnlyItsColumn) {
   }
 }
 
-TEST_P(SqlEffects, Infinity_IsStoredWhereItFits_AndReportedElsewhere) {
+TEST_P(SqlEffects, Infinity_IsStoredWhereItFits_AndIsNullWhereRoundingIsAllowed) {
   for (const std::string& mode : modes_) {
     create(mode + kSaleKey +
            "columns = { id = 'field:id', f = 'field:v', r = 'field:v', t = 'field:v', n = 'field:v', q = 'field:v' }\n"
-           "types = { f = 'double precision', r = 'real', n = 'numeric(6,2)', q = 'integer' }\nallow_rounding = ['q']");
+           "types = { f = 'double precision', r = 'real', n = 'numeric(6,2)', q = 'integer' }\n"
+           "allow_rounding = ['f', 'r', 'n', 'q']");
     ASSERT_EQ(send({made_record(1, R"({"id":1,"v":NaN})")}), Kinds{delivered});
-    EXPECT_FALSE(reports("f") || reports("n"));
     constexpr const char* kHigh = R"({"id":2,"v":inf})";
     EXPECT_EQ(send({made_record(2, kHigh), made_record(3, R"({"id":3,"v":-Infinity})"), made_record(4, kHigh),
                     made_record(5, R"({"id":2,"v":-inf})"), made_record(6, R"({"id":Infinity,"v":1})"),
@@ -340,53 +336,49 @@ TEST_P(SqlEffects, Infinity_IsStoredWhereItFits_AndReportedElsewhere) {
               "NULL|NULL|NULL\nInfinity|NULL|NULL\n-Infinity|NULL|NULL\n");
     EXPECT_EQ(query("SELECT f, r FROM {0} WHERE f IS NOT NULL OR r IS NOT NULL ORDER BY id"),
               is("Postgres") ? "Infinity|Infinity\n-Infinity|-Infinity\n" : "");
-    EXPECT_EQ(reports("f"), !is("Postgres"));
-    EXPECT_TRUE(reports("n"));
-    EXPECT_FALSE(reports("t") || reports("q"));
   }
 }
 
-TEST_P(SqlEffects, Infinity_AsTheOnlyValue_IsDelivered_UnlessARequiredColumnCannotHoldIt) {
+TEST_P(SqlEffects, Infinity_ThatItsColumnCannotHold_IsRejected_UnlessThatMayRound) {
   for (const std::string type : {"integer", "double precision"}) {
     const std::string keys = "columns = { v = 'field:v' }\ntypes = { v = '" + type + "' }\n";
-    create(keys);
+    create(keys + "allow_rounding = ['v']");
     EXPECT_EQ(send({made_record(1, R"({"v":Infinity})")}), Kinds{delivered});
-    create(keys + "required = ['v']");
-    EXPECT_EQ(send({made_record(1, R"({"v":Infinity})")}),
-              Kinds{is("Postgres") && type != "integer" ? delivered : rejected});
+    for (const char* more : {"", "allow_rounding = ['v']\nrequired = ['v']"}) {
+      create(keys + more);
+      EXPECT_EQ(send({made_record(1, R"({"v":Infinity})")}),
+                Kinds{is("Postgres") && type != "integer" ? delivered : rejected});
+    }
   }
 }
 
 TEST_P(PostgresEffects, Infinity_FitsArraysAndJson_ButIsNoVersion) {
   create(std::string(kSaleKey) +
-         "mode = 'upsert'\nversion_column = 'v'\n"
+         "mode = 'upsert'\nversion_column = 'v'\nallow_rounding = ['v']\n"
          "columns = { a = 'field:a', j = 'payload', n = 'field:v', v = 'field:v' }\n"
          "types = { a = 'real[]', j = 'json', n = 'numeric', v = 'real' }");
   EXPECT_EQ(send({made_record(1, R"({"id":1,"a":[1,-inf,nan,inf],"v":inf})")}), Kinds{delivered});
   EXPECT_EQ(query("SELECT a, j -> 'v', n, v FROM {0}"), "{1,-Infinity,NULL,Infinity}|\"Infinity\"|Infinity|NULL\n");
 }
 
-TEST_P(PostgresEffects, Infinity_InAnArrayThatCannotHoldIt_IsANullElement) {
+TEST_P(PostgresEffects, Infinity_InAnArrayThatCannotHoldIt_IsANullElement_OnlyWithRounding) {
   const std::string keys =
       "columns = { i = 'field:v', n = 'field:v', r = 'field:v', j = 'field:v', t = 'field:t' }\n"
       "types = { i = 'integer[]', n = 'numeric(8,2)[]', r = 'real[]', j = 'jsonb[]', t = 'text[]' }\n";
   const DueRecord finite = made_record(1, R"({"v":[2,NaN]})");
   const DueRecord infinite = made_record(2, R"({"v":[1,Infinity,-inf],"t":[inf]})");
-  create(keys);
-  EXPECT_EQ(send({finite}), Kinds{delivered});
-  EXPECT_FALSE(reports("i") || reports("n"));
-  EXPECT_EQ(send({infinite}), Kinds{delivered});
+  create(keys + "allow_rounding = ['i', 'n']");
+  EXPECT_EQ(send({finite, infinite}), Kinds(2, delivered));
   EXPECT_EQ(query("SELECT i, n, r, j[2], t FROM {0} WHERE i[1] = 1"),
             "{1,NULL,NULL}|{1.00,NULL,NULL}|{1,Infinity,-Infinity}|\"Infinity\"|{Infinity}\n");
-  EXPECT_TRUE(reports("i") && reports("n"));
-  EXPECT_FALSE(reports("r") || reports("j") || reports("t"));
-  create(keys + "required = ['i']");
+  create(keys);
   EXPECT_EQ(send({finite, infinite}), (Kinds{delivered, rejected}));
 }
 
 TEST_P(SqlEffects, Infinity_InARepeat_EqualsAStoredNull_ButNoNumber) {
   for (const std::string& mode : modes_) {
-    create(mode + kSaleKey + "columns = { f = 'field:f', t = 'field:t' }\ntypes = { f = 'real' }");
+    create(mode + kSaleKey +
+           "columns = { f = 'field:f', t = 'field:t' }\ntypes = { f = 'real' }\nallow_rounding = ['f']");
     ASSERT_EQ(send({made_record(1, R"({"id":1,"f":null,"t":null})"), made_record(2, R"({"id":2,"f":1,"t":null})")}),
               Kinds(2, delivered));
     EXPECT_EQ(send({made_record(3, R"({"id":1,"f":Infinity,"t":-inf})"), made_record(4, R"({"id":2,"f":Infinity})"),
@@ -410,25 +402,23 @@ TEST_P(PostgresEffects, Infinity_InARepeat_EqualsANullInAnArrayOrJson) {
   }
 }
 
-TEST_P(PostgresEffects, Infinity_ThatTheServerRejects_BecomesNull_UnlessItIsRequired) {
+TEST_P(PostgresEffects, Infinity_ThatTheServerRejects_BecomesNull_OnlyWithRounding) {
   const DueRecord high = made_record(3, R"([{"id":3,"v":Infinity}])");
   for (const std::string& mode : {modes_[0], modes_[1], std::string("mode = 'append'\nallow_duplicates = true\n")}) {
     for (const std::string columns : {"columns = { id = 'field:0.id', v = 'field:0.v' }",
                                       "rows = '.'\ncolumns = { id = 'item:id', v = 'item:v' }"}) {
       const std::string keys = mode + columns + "\ntypes = { id = 'integer', v = 'real' }\n";
-      create(keys);
+      create(keys + "allow_rounding = ['v']");
       query("ALTER TABLE {0} ADD CHECK (v < 1000 AND id > 0)");
       EXPECT_EQ(send({made_record(1, R"([{"id":0,"v":inf}])"), made_record(2, R"([{"id":2,"v":1000}])")}),
                 Kinds(2, rejected));
-      EXPECT_FALSE(reports("v"));
       EXPECT_EQ(send({high, made_record(4, R"([{"id":4,"v":-inf}])")}), Kinds(2, delivered));
       EXPECT_EQ(query("SELECT id, v FROM {0} ORDER BY id"), "3|NULL\n4|-Infinity\n");
-      EXPECT_TRUE(reports("v"));
       if (mode == modes_[0] || mode == modes_[1]) {
         EXPECT_EQ(send({high}), Kinds{duplicate});
       }
-      create(keys + "required = ['v']");
-      query("ALTER TABLE {0} ALTER v DROP NOT NULL, ADD CHECK (v < 1000)");
+      create(keys);
+      query("ALTER TABLE {0} ADD CHECK (v < 1000)");
       EXPECT_EQ(send({high}), Kinds{rejected});
     }
   }
@@ -493,28 +483,21 @@ TEST_P(SqlEffects, SecondSale_WhoseAmountHasAnotherName_IsKept) {
   }
 }
 
-TEST_P(SqlEffects, EffectKey_WhoseOptionalPayloadColumnIsMissing_IsNotVerified) {
-  const auto expect_note = [&](bool expected) {
-    const auto has_note = [&] {
-      return std::ranges::any_of(target_->retention().findings(), [](const RetentionFinding& one) {
-        return one.risk == Risk::unverified && one.text.find("no usable payload column") != std::string::npos;
-      });
-    };
-    target_ = std::make_unique<SqlTarget>(dialect(), options_, opener());
-    EXPECT_TRUE(target_->contact().ok());
-    EXPECT_EQ(has_note(), expected);
-    EXPECT_EQ(send({made_record(1, R"({"id":1,"amount":5})")}), Kinds{delivered});
-    EXPECT_EQ(has_note(), expected);
-  };
-  const std::string keys = std::string(kPayloadCopy) + "columns = { amount = 'field:amount' }\n";
-  create(keys + kSaleKey);
-  expect_note(true);
-  create_with_optional_columns(keys + kSaleKey);
-  expect_note(false);
-  create(keys + kSaleKey + "required = ['amount']");
-  expect_note(false);
-  create(keys + modes_[1]);
-  expect_note(false);
+TEST_P(SqlEffects, SecondSale_WhoseAmountHasAnotherName_IsKeptWithoutAPayloadColumn) {
+  const DueRecord first = made_record(1, R"({"id":1,"d":"mo","total":500})");
+  const DueRecord second = made_record(2, R"({"id":1,"d":"mo","total":9900})");
+  const std::string columns = std::string(kSaleKey) + "columns = { d = 'field:d', amount = 'field:amount' }\n";
+  for (const std::string& mode : modes_) {
+    create_with_optional_columns(mode + columns);
+    EXPECT_EQ(send({first, second}), (Kinds{delivered, rejected})) << mode;
+    EXPECT_EQ(send({second, first}), (Kinds{rejected, duplicate})) << mode;
+    create(mode + columns + kPayloadCopy);
+    EXPECT_EQ(send({first, second}), (Kinds{delivered, rejected})) << mode;
+    // Only an inbox can still prove a repeat.
+    EXPECT_EQ(send({first}), Kinds{mode == modes_[0] ? duplicate : rejected}) << mode;
+    create(mode + columns + "rarely_filled = ['amount']");
+    EXPECT_EQ(send({first, second}), (Kinds{delivered, duplicate})) << mode;
+  }
 }
 
 TEST_P(SqlEffects, SecondSale_AfterATextFieldWasRenamed_IsKeptByAPayloadOrADigest) {
@@ -550,9 +533,9 @@ TEST_P(SqlEffects, TrueRepeat_WithAMissingFieldAndAnUnmappedNumber_IsAHarmlessDu
   for (const char* event : {R"({"id":2,"state":"open","battery":87})", R"({"id":2,"battery":87})"}) {
     for (const std::string& mode : modes_) {
       for (const bool has_copy : {false, true}) {
-        const std::string keys = mode + kSaleKey + kPayloadCopy +
+        const std::string keys = mode + kSaleKey + (has_copy ? kPayloadCopy : "") +
                                  "columns = { id = 'field:id', state = 'field:state', note = 'field:note' }";
-        has_copy ? create_with_optional_columns(keys) : create(keys);
+        create_with_optional_columns(keys);
         ASSERT_EQ(send({made_record(1, R"({"id":1,"state":"open","note":"x"})"), made_record(2, event)}),
                   Kinds(2, delivered));
         const Outcome again = deliver(*target_, {made_record(3, event)}).outcomes.at(0).value_or(Outcome());
@@ -680,7 +663,8 @@ TEST_P(SqlEffects, Copy_RestoresAnEffectOrAConsumedRow_OnlyWithRefillRestores) {
     query("DELETE FROM {0} WHERE id = '1'; UPDATE {0} SET v = '50'");
     const Delivered plain = deliver(*target_, numbered_readings(3, kPlainRefill));
     EXPECT_EQ(plain.kinds(), (Kinds{duplicate, duplicate, delivered}));
-    EXPECT_TRUE(plain.outcomes.at(0).value_or(Outcome()).is_unchecked);
+    EXPECT_EQ(plain.outcomes.at(0).value_or(Outcome()).is_unchecked, !table().refill_restores.has_value());
+    EXPECT_FALSE(plain.outcomes.at(1).value_or(Outcome()).is_unchecked) << "its row is there";
     const Delivered replacing = deliver(*target_, numbered_readings(2, kReplacingRefill));
     EXPECT_EQ(replacing.kinds(), (Kinds{duplicate, delivered}));
     EXPECT_TRUE(replacing.outcomes.at(0).value_or(Outcome()).is_unchecked);
@@ -870,6 +854,103 @@ TEST_P(SqlEffects, ReplacingCopy_LeavesTheRowOfAnotherMessageAboutItsEffect) {
   EXPECT_EQ(query("SELECT record_key, state FROM {0}"), "msg:1|wrong\n");
   EXPECT_EQ(send(records), (Kinds{delivered, duplicate}));
   EXPECT_EQ(query("SELECT record_key, state FROM {0}"), "msg:1|open\n");
+}
+
+TEST_P(SqlEffects, SharedInbox_GivesEachTableEveryRecordOnce) {
+  const std::string keys = std::string(kKeyedReadings) + "columns = { v = 'field:v' }";
+  create_with_optional_columns(keys);
+  const SqlTargetOptions first = options_;
+  SqlTarget other(dialect(), first, opener());
+  ASSERT_EQ(deliver(other, numbered_readings(2)).kinds(), Kinds(2, delivered));
+  create_with_optional_columns(keys);
+  table().inbox = first.tables[0].inbox;
+  EXPECT_EQ(send(numbered_readings(1)), Kinds{delivered});
+  EXPECT_EQ(send(numbered_readings(4)), (Kinds{duplicate, delivered, delivered, delivered}));
+  EXPECT_EQ(deliver(other, numbered_readings(4)).kinds(), (Kinds{duplicate, duplicate, delivered, delivered}));
+  EXPECT_EQ(deliver(other, numbered_readings(4)).kinds(), Kinds(4, duplicate));
+  query("DELETE FROM {0} WHERE v = '1'");
+  EXPECT_EQ(send(numbered_readings(2)), Kinds(2, duplicate));
+  EXPECT_EQ(send({made_record(1, R"({"v":7})")}), Kinds{rejected});
+  EXPECT_EQ(send(numbered_readings(2, kPlainRefill)), (Kinds{delivered, duplicate}));
+  for (const std::string& name : {table().name, first.tables[0].name})
+    EXPECT_EQ(query("SELECT v FROM " + name + " ORDER BY 1"), "1\n2\n3\n4\n");
+}
+
+TEST_P(SqlEffects, ClaimOfAnEarlierRelease_StillShowsARepeat) {
+  create("columns = { v = 'field:v' }");
+  query("ALTER TABLE {0}_inbox DROP COLUMN holdfast_table");
+  ASSERT_EQ(send(numbered_readings(1)), Kinds{delivered});
+  EXPECT_EQ(send(numbered_readings(1)), Kinds{duplicate});
+  query("ALTER TABLE {0}_inbox ADD holdfast_table varchar(255)");
+  target_.reset();
+  EXPECT_EQ(send(numbered_readings(2)), (Kinds{duplicate, delivered}));
+  EXPECT_EQ(query("SELECT count(holdfast_table) FROM {0}_inbox"), "1\n");
+}
+
+TEST_P(PostgresEffects, TableUnderTwoSpellings_HasOneClaim) {
+  create("columns = { v = 'field:v' }");
+  ASSERT_EQ(send(numbered_readings(1)), Kinds{delivered});
+  table().name = "public." + table().name;
+  target_.reset();
+  EXPECT_EQ(send(numbered_readings(1)), Kinds{duplicate});
+}
+
+constexpr const char* kStates = "mode = 'upsert'\neffect_key = ['subject']\ncolumns = { v = 'field:v' }";
+
+DueRecord accepted_state(int value, const char* site, const Acceptance& accepted) {
+  DueRecord record = made_record(1, fmt::format(R"({{"v":{0},"w":{0}}})", value));
+  record.envelope.provenance = Provenance{site, accepted};
+  return record;
+}
+
+TEST_P(SqlEffects, UpsertWithoutAVersion_KeepsItsRowOnlyIfThatIsProvenNewer) {
+  struct Case {
+    const char *what, *site;
+    Acceptance accepted;
+    bool updates;
+  };
+  create_with_optional_columns(kStates);
+  for (const Case& one : std::vector<Case>{{"a later record", "a", {11, 2000, true}, true},
+                                           {"an earlier one", "a", {9, 999, true}, false},
+                                           {"a later one of the same commit", "a", {11, 1000, true}, true},
+                                           {"an earlier one of the same commit", "a", {9, 1000, true}, false},
+                                           {"an earlier one without a trusted clock", "a", {9, 999, false}, false},
+                                           {"a clock that was set back", "a", {11, 5, true}, true},
+                                           {"a new spool", "a", {1, 2000, false}, true},
+                                           {"another site's backlog", "b", {500, 999, true}, false},
+                                           {"another site's later record", "b", {1, 1001, true}, true},
+                                           {"another site without a clock", "b", {500, 5, false}, true}}) {
+    query("DELETE FROM {0}");
+    ASSERT_EQ(send({accepted_state(1, "a", {10, 1000, true}), accepted_state(2, one.site, one.accepted)}),
+              Kinds(2, delivered));
+    EXPECT_EQ(query("SELECT v FROM {0}"), one.updates ? "2\n" : "1\n") << one.what;
+  }
+}
+
+TEST_P(SqlEffects, RequeuedUpsert_KeepsItsPlace) {
+  create_with_optional_columns(kStates);
+  DueRecord newer = made_record(2, R"({"v":2})"), requeued = made_record(3, R"({"v":1})");
+  requeued.accepted_wall_ns = newer.accepted_wall_ns;
+  requeued.envelope.reading.first_sequence = 1;
+  ASSERT_EQ(send({newer, requeued}), Kinds(2, delivered));
+  EXPECT_EQ(query("SELECT v FROM {0}"), "2\n");
+  EXPECT_TRUE(std::ranges::none_of(target_->retention().findings(),
+                                   [](const auto& one) { return one.text.find("holdfast_version") != one.text.npos; }));
+
+  create(kStates);
+  ASSERT_EQ(send({newer, requeued}), Kinds(2, delivered));
+  EXPECT_TRUE(std::ranges::any_of(target_->retention().findings(),
+                                  [](const auto& one) { return one.text.find("holdfast_version") != one.text.npos; }));
+}
+
+TEST_P(SqlEffects, UpsertOfOtherColumns_IsNotHeldBackByTheVersion) {
+  create_with_optional_columns(kStates);
+  query("ALTER TABLE {0} ADD w varchar(9)");
+  ASSERT_EQ(send({accepted_state(2, "a", {2, 2000, true})}), Kinds{delivered});
+  table().columns = {field_column("w")};
+  target_.reset();
+  ASSERT_EQ(send({accepted_state(1, "a", {1, 1000, true})}), Kinds{delivered});
+  EXPECT_EQ(query("SELECT v, w FROM {0}"), "2|1\n");
 }
 
 TEST_P(SqlEffects, EffectWithoutARecordKey_IsNeitherRestoredNorReplaced) {
