@@ -3,6 +3,7 @@
 // Threads: the views and is_hung() from any, between start() and finish(); the rest from one at a time.
 #pragma once
 
+#include <functional>
 #include <string>
 #include <vector>
 
@@ -21,6 +22,8 @@ class ServiceExtension : public WebExtension {
   // The spool has been opened, and nothing has been committed yet; or it is about to be closed. A reload does both.
   virtual void attach(Spool& spool) = 0;
   virtual void detach() = 0;
+  // Once the targets run. `views` may be called from any thread until detach().
+  virtual void follow_targets(std::function<std::vector<TargetView>()> views) = 0;
   // After the first attach(). `log` stays valid until finish().
   virtual void start(Log& log) = 0;
   // The service now runs with the result of the last load(). Adds to the answer of `reload`.

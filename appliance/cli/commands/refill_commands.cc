@@ -99,6 +99,7 @@ class RefillCommand {
                                       wall_text(since->count()), wall_text(period.until.count()), prefix)});
     if (const int code = by_delivery ? ask_for_arrivals(period) : kExitGood; code != kExitGood) return code;
     if (const auto agreed = announce_replacement(); !agreed) return fail_refill(agreed.error());
+    if (const auto granted = check_lookup_grants(); !granted) return fail_refill(granted.error());
     const int code = arguments_.site ? start_at_sites(*arguments_.site, period) : start_locally(period);
     const bool has_age = parse_duration(first) || parse_duration(last.value_or(""));
     if (code == kExitGood && has_age && !system_clock(loaded_.config.appliance.trust_clock).wall().trusted)
@@ -107,7 +108,6 @@ class RefillCommand {
     const TargetConfig* target = target_named(arguments_.target);
     if (code == kExitGood && target != nullptr && !target->factory->refill_note().empty())
       say("holdfast: note: " + target->factory->refill_note());
-    if (code == kExitGood && target != nullptr && !arguments_.replaces) warn_of_missing_grants(*target);
     return code;
   }
 
@@ -156,13 +156,17 @@ class RefillCommand {
     return {};
   }
 
-  static void warn_of_missing_grants(const TargetConfig& target) {
-    const auto* tables = dynamic_cast<const HasTables*>(target.factory.get());
-    if (tables == nullptr || !target.uplinks.empty()) return;
-    if (const auto grants = tables->missing_lookup_grants(); grants && !grants->empty())
-      say("holdfast: warning: the database's user may not look for the rows, so this refill can miss deleted ones, or "
-          "add some twice. Run this as an administrator, and refill again: " +
-          escape_line(*grants));
+  // If the target cannot be asked, a missing grant makes the refill incomplete.
+  Result<void> check_lookup_grants() const {
+    const TargetConfig* target = target_named(arguments_.target);
+    const auto* tables = target == nullptr ? nullptr : dynamic_cast<const HasTables*>(target->factory.get());
+    if (tables == nullptr || !target->uplinks.empty()) return {};
+    const auto grants = tables->missing_lookup_grants();
+    if (!grants || grants->empty()) return {};
+    return Error{ErrorKind::invalid,
+                 "the database's user may not look for the missing rows. Run this as an administrator, and start the "
+                 "refill again: " +
+                     escape_line(*grants)};
   }
 
   int ask_for_arrivals(RefillPeriod period) {

@@ -150,6 +150,7 @@ std::string replay_summary(const std::string& target, const ReplayCounts& counts
                                     {"delivered_records", counts.delivered},
                                     {"duplicate_records", counts.duplicates},
                                     {"known_to_hub_records", counts.known_to_hub},
+                                    {"unchecked_records", counts.unchecked},
                                     {"rejected_records", counts.rejected},
                                     {"damaged_lines", progress.damaged},
                                     {"error", result ? "" : result.error().text}};
@@ -183,17 +184,19 @@ int run_replay(const CommonOptions& common, const ReplayOptions& options) {
   if (result) result = replayer.flush();
   put(replay_summary(target.name, replayer.counts(), progress, result, common.json));
   if (!result) return fail(result.error(), kExitTemporary);
-  if (replayer.counts().duplicates > 0 && target.factory->schema())
-    say("holdfast: for a table in mode \"inbox\", which is the default, only the inbox was checked for the records "
-        "that are already there. If the table lacks their rows, delete their keys from the inbox and replay again; see "
-        "\"A restored database\" in docs/guides/fleet/recovery.md");
+  const std::uint64_t unchecked = replayer.counts().unchecked;
+  if (unchecked > 0)
+    say(fmt::format(
+        "holdfast: the target took {} as already there, which holdfast could not check: {}", records_text(unchecked),
+        target.factory->bundle_settings() == nullptr ? target.factory->unchecked_advice()
+                                                     : "run `holdfast replay` at the hub, with its configuration"));
   const std::uint64_t known = replayer.counts().known_to_hub;
   if (known > 0)
     say(
         fmt::format("holdfast: the hub has had {} before, and does not pass them on again. If its targets lack them, "
                     "run `holdfast replay` at the hub, with its configuration",
                     records_text(known)));
-  return progress.damaged + replayer.counts().rejected + known == 0 ? kExitGood : kExitFailed;
+  return progress.damaged + replayer.counts().rejected + known + unchecked == 0 ? kExitGood : kExitFailed;
 }
 
 }  // namespace
@@ -203,7 +206,7 @@ void add_replay_command(CommandTree& tree) {
   CLI::App* command = tree.add_configured(tree.root(), "replay", "Deliver archived or exported records to a target",
                                           "  holdfast replay /srv/archive --target warehouse\n"
                                           "  holdfast replay export.ndjson --target hub --max-records 10\n\n"
-                                          "Exit codes: 0 delivered, 1 damaged or rejected lines were skipped,\n"
+                                          "Exit codes: 0 delivered, 1 damaged, rejected or unchecked records,\n"
                                           "2 usage or configuration error, 75 the target is failing.");
   command->add_option("file", options->files, "Files or archive directories; - is standard input")->required();
   command->add_option("--target", options->target, "Deliver to this target")->type_name(kTargetType)->required();

@@ -6,6 +6,8 @@
 #include <thread>
 #include <utility>
 
+#include "appliance/service/refill/refill_rules.h"
+#include "forwarder/target_tables.h"
 #include "spool/record/identity.h"
 
 namespace holdfast {
@@ -18,7 +20,7 @@ constexpr Nanoseconds kLongestReplayPause = std::chrono::minutes(1);  // a longe
 }  // namespace
 
 Replayer::Replayer(const TargetConfig& config, OnRejected on_rejected)
-    : config_(config), on_rejected_(std::move(on_rejected)), target_(make_target(config)) {
+    : config_(config), on_rejected_(std::move(on_rejected)), target_(make_target(config)), lookup_id_(new_refill_id()) {
   target_->ignore_priorities();
   // An offer of parts cannot ask for the hub's count of repeats, but a bundle before it can. flush() reports a failure.
   if (config.factory->bundle_settings() != nullptr) (void)target_->probe();
@@ -40,6 +42,13 @@ Result<void> Replayer::flush() {
     const Failure failure = attempt();
     const bool has_progressed = std::erase_if(window_, [](const Entry& entry) { return entry.is_finished; }) > 0;
     if (window_.empty()) break;
+    bool has_lookups = false;
+    for (Entry& entry : window_) {
+      if (!std::exchange(entry.needs_lookup, false)) continue;
+      entry.record.refill = lookup_id_;
+      has_lookups = true;
+    }
+    if (has_lookups) continue;
     failures = has_progressed ? 0 : failures + 1;
     if (failures == kReplayAttempts || failure.retry_after > kLongestReplayPause)
       return Error{ErrorKind::unavailable, fmt::format("stopped at {}, because target {} is failing: {}",
@@ -52,6 +61,23 @@ Result<void> Replayer::flush() {
   return {};
 }
 
+// A table looks for its rows only for a refill's copies (K13). That can be slow, so only known records become copies.
+void Replayer::note_accepted(Entry& entry, const Outcome& outcome) {
+  const bool is_duplicate = outcome.kind == OutcomeKind::duplicate;
+  entry.needs_lookup = is_duplicate && outcome.is_unchecked && entry.record.refill == 0 &&
+                       dynamic_cast<const HasTables*>(config_.factory.get()) != nullptr;
+  entry.is_finished = !entry.needs_lookup;
+  if (entry.needs_lookup) return;
+  ++(is_duplicate || outcome.is_repeat_at_hub ? counts_.duplicates : counts_.delivered);
+  // A receipt does not say how the gateway's targets have recognised a duplicate.
+  const bool is_unchecked = outcome.is_unchecked || config_.factory->bundle_settings() != nullptr;
+  if (outcome.is_repeat_at_hub) {
+    ++counts_.known_to_hub;
+  } else if (is_duplicate && is_unchecked) {
+    ++counts_.unchecked;
+  }
+}
+
 Replayer::Failure Replayer::attempt() {
   std::vector<Delivery> deliveries;
   deliveries.reserve(window_.size());
@@ -61,8 +87,7 @@ Replayer::Failure Replayer::attempt() {
     Entry& entry = window_.at(place);
     entry.is_finished = is_accepted(outcome) || outcome.kind == OutcomeKind::rejected;
     if (is_accepted(outcome)) {
-      counts_.known_to_hub += outcome.is_repeat_at_hub ? 1U : 0U;
-      ++(outcome.kind == OutcomeKind::duplicate || outcome.is_repeat_at_hub ? counts_.duplicates : counts_.delivered);
+      note_accepted(entry, outcome);
     } else if (entry.is_finished) {
       ++counts_.rejected;
       on_rejected_(entry.location, outcome);

@@ -13,6 +13,7 @@ namespace holdfast {
 struct ReplayCounts {
   std::uint64_t delivered = 0, duplicates = 0, rejected = 0;
   std::uint64_t known_to_hub = 0;  // of the duplicates: a hub's spool has had them, and does not pass them on again
+  std::uint64_t unchecked = 0;     // of the other duplicates: the target knows their keys, but may lack their data
 };
 
 class Replayer {
@@ -32,7 +33,7 @@ class Replayer {
   struct Entry {
     DueRecord record;
     std::string location;
-    bool is_finished = false;
+    bool is_finished = false, needs_lookup = false;
   };
   struct Failure {
     std::string text = "it did not confirm the record";
@@ -40,10 +41,12 @@ class Replayer {
   };
 
   Failure attempt();
+  void note_accepted(Entry& entry, const Outcome& outcome);
 
   const TargetConfig& config_;
   const OnRejected on_rejected_;
   const std::unique_ptr<Target> target_;
+  const RefillId lookup_id_;
   std::vector<Entry> window_;
   std::set<std::string> keys_, subjects_;  // in the window
   std::size_t bytes_ = 0;

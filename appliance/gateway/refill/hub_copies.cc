@@ -33,8 +33,19 @@ void HubCopies::attach(Spool& spool) {
 void HubCopies::detach() {
   const std::scoped_lock locks(spool_mutex_, mutex_);
   spool_ = nullptr;
+  ask_targets_ = nullptr;
   numbers_.clear();
   routes_.clear();
+}
+
+void HubCopies::follow_targets(std::function<HubDuplicates()> ask) {
+  const std::lock_guard spool_lock(spool_mutex_);
+  ask_targets_ = std::move(ask);
+}
+
+std::optional<HubDuplicates> HubCopies::duplicates() {
+  const std::shared_lock spool_lock(spool_mutex_);
+  return ask_targets_ ? std::optional(ask_targets_()) : std::nullopt;
 }
 
 void HubCopies::read_status() {

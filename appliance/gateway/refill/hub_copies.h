@@ -2,6 +2,7 @@
 // may wait for the disk. Threads: any.
 #pragma once
 
+#include <functional>
 #include <map>
 #include <mutex>
 #include <optional>
@@ -11,15 +12,23 @@
 #include <vector>
 
 #include "appliance/gateway/refill/site_requests.h"
+#include "forwarder/delivery/state/forwarder_status.h"
 #include "spool/spool.h"
 
 namespace holdfast {
+
+// By attempt: the copies that the hub's targets have reported as duplicates since they started.
+using HubDuplicates = std::map<RefillId, DuplicateCopies>;
 
 class HubCopies {
  public:
   // The spool stays open until detach().
   void attach(Spool& spool);
   void detach();
+  // `ask` stays valid until detach().
+  void follow_targets(std::function<HubDuplicates()> ask);
+  // Empty until follow_targets().
+  std::optional<HubDuplicates> duplicates();
 
   // These two are as of attach() or the last count(), and do not wait.
   HubHistory history() const;
@@ -44,8 +53,9 @@ class HubCopies {
   Result<std::vector<TargetNumber>> numbers_of(std::span<const std::string> targets);
   Result<RouteNumber> route_to(const std::vector<TargetNumber>& targets);
 
-  std::shared_mutex spool_mutex_;  // guards the next member
+  std::shared_mutex spool_mutex_;  // guards the next two members
   Spool* spool_ = nullptr;
+  std::function<HubDuplicates()> ask_targets_;
 
   mutable std::mutex mutex_;  // guards the rest
   HubHistory history_;

@@ -68,7 +68,7 @@ void end_hopeless_requests(SiteRequests& site, const RefillTargets& targets, boo
   }
 }
 
-void add_duplicates(SiteRequests& site, const std::map<RefillId, DuplicateCopies>& duplicates) {
+void add_duplicates(SiteRequests& site, const HubDuplicates& duplicates) {
   for (SiteRequest& request : site.requests) {
     const auto found = duplicates.find(request.attempt.id);
     if (found == duplicates.end() || request.targets.size() != 1) continue;
@@ -210,7 +210,8 @@ void SiteRefillService::note_outcomes(const AuthenticBundle& bundle, std::span<c
       // A crash between a commit and its count leaves copies that only their resend can count.
       if (!is_accepted(outcome) || (outcome.is_repeat_at_hub && std::ranges::any_of(earlier, has_it))) continue;
       const bool is_wanted = bundle.wants(place);
-      const bool was_there = is_wanted && outcome.kind == OutcomeKind::duplicate;
+      // At a stateless gateway, another target of the route may have made the outcome `delivered`.
+      const bool was_there = is_wanted && (outcome.kind == OutcomeKind::duplicate || outcome.is_unchecked);
       copies.add({1, is_wanted ? 0U : 1U, was_there ? 1U : 0U, was_there && outcome.is_unchecked});
       own = {attempt, std::min(own.first, sequence), std::max(own.last, sequence)};
     }
@@ -226,17 +227,8 @@ void SiteRefillService::note_outcomes(const AuthenticBundle& bundle, std::span<c
   worker_->wake();
 }
 
-void SiteRefillService::note_duplicates(std::map<RefillId, DuplicateCopies> duplicates) {
-  const std::lock_guard lock(mutex_);
-  if (duplicates == duplicates_) return;
-  duplicates_ = std::move(duplicates);
-  worker_->wake();
-}
-
 void SiteRefillService::save_duplicates() {
-  std::unique_lock lock(mutex_);
-  const std::map<RefillId, DuplicateCopies> duplicates = duplicates_;
-  lock.unlock();
+  const HubDuplicates duplicates = custody_.copies->duplicates().value_or(HubDuplicates());
   RequestsBySite all;
   if (!duplicates.empty()) (void)store_.refresh(all);
   const auto has_some = [&](const SiteRequest& request) { return duplicates.contains(request.attempt.id); };
@@ -354,10 +346,10 @@ bool SiteRefillService::advance_requests(const Rows& rows) {
       if (request.state == RefillState::sending) attempts.push_back(request.attempt.id);
     }
   }
-  const std::map<RefillId, CopiesAtHub> held = count_copies(attempts);
-  std::unique_lock lock(mutex_);
-  const std::map<RefillId, DuplicateCopies> duplicates = duplicates_;
-  lock.unlock();
+  std::map<RefillId, CopiesAtHub> held = count_copies(attempts);
+  // After the count, so that they include every copy that has left.
+  const std::optional<HubDuplicates> duplicates = custody_.copies ? custody_.copies->duplicates() : HubDuplicates();
+  if (!duplicates) held.clear();
   const auto configured = targets();
   const Nanoseconds now = refill_wall_time();
   bool is_active = held.size() < attempts.size() ||
@@ -370,6 +362,7 @@ bool SiteRefillService::advance_requests(const Rows& rows) {
       std::erase_if(discarded, [this](RefillId attempt) { return !custody_.copies->discard(attempt); });
     const auto advance = [&](SiteRequests& site) {
       for (const RefillId attempt : discarded) std::erase(site.abandoned, attempt);
+      if (duplicates) add_duplicates(site, *duplicates);
       for (const SiteRequest& request : before.requests) {
         const auto counted = held.find(request.attempt.id);
         if (counted == held.end()) continue;
@@ -380,7 +373,6 @@ bool SiteRefillService::advance_requests(const Rows& rows) {
         }
       }
       end_hopeless_requests(site, *configured, shown.is_enrolled, now);
-      add_duplicates(site, duplicates);
       site.forget_old(now);
     };
     SiteRequests expected = before;

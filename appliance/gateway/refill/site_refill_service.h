@@ -20,7 +20,6 @@
 #include "appliance/gateway/refill/refill_targets.h"
 #include "appliance/gateway/refill/request_store.h"
 #include "appliance/service/config/gateway_config.h"
-#include "forwarder/delivery/state/forwarder_status.h"
 
 namespace holdfast {
 
@@ -55,9 +54,7 @@ class SiteRefillService {
   // seconds later at most: the device's next report may be a day away.
   void answer(const AuthenticBundle& bundle, Reply reply);
 
-  // At a hub with a spool: by attempt, how many copies its targets have reported as duplicates.
-  void note_duplicates(std::map<RefillId, DuplicateCopies> duplicates);
-  // Saves them now, because the targets' counts end with a stop or a reload.
+  // At a hub with a spool, before HubCopies::detach(): the targets' counts end with a stop or a reload.
   void save_duplicates();
 
   std::vector<Alert> alerts();
@@ -108,7 +105,6 @@ class SiteRefillService {
   std::shared_ptr<const RefillTargets> targets_;
   std::map<std::string, std::vector<CountedBundle>> counted_;  // by site: the latest of this run
   std::map<std::string, Nanoseconds> seen_losses_;             // by fingerprint and site
-  std::map<RefillId, DuplicateCopies> duplicates_;
   std::vector<WaitingReply> waiting_;
   std::string file_error_;
 

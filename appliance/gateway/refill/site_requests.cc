@@ -174,6 +174,8 @@ void SiteRequests::note_held(const RefillAttempt& before, const CopiesAtHub& hel
     return request->give_up(fmt::format("the hub has quarantined or dropped {} of the copies", count_text(held.failed)),
                             now);
   if (former_spool_until > request->order().since) return request->give_up(kSiteHadOtherSpool, now);
+  if (request->attempt.copies.is_unchecked && !request->is_automatic)
+    return request->give_up((request->gap.empty() ? "" : request->gap + ", and ") + kUncheckedGap, now);
   request->state = request->gap.empty() ? RefillState::done : RefillState::incomplete;
   request->ended_at = now;
 }

@@ -60,6 +60,14 @@ class CustodyGateway final : public ServiceExtension {
     discard_abandoned_copies(first().state_dir, copies_);
   }
 
+  void follow_targets(std::function<std::vector<TargetView>()> views) override {
+    copies_.follow_targets([views = std::move(views)] {
+      HubDuplicates duplicates;
+      for (TargetView& target : views()) duplicates.merge(target.status.duplicate_copies);
+      return duplicates;
+    });
+  }
+
   // So that `holdfast fleet` is right while the gateway is stopped.
   void detach() override {
     gateway_->refills().save_duplicates();
@@ -135,10 +143,6 @@ class CustodyGateway final : public ServiceExtension {
   bool is_hung() const override { return gateway_->is_hung(); }
 
   std::vector<Alert> alerts(const ApplianceStatus& status) override {
-    std::map<RefillId, DuplicateCopies> duplicates;
-    for (const TargetView& target : status.targets)
-      duplicates.insert(target.status.duplicate_copies.begin(), target.status.duplicate_copies.end());
-    gateway_->refills().note_duplicates(std::move(duplicates));
     const auto works = [](const TargetView& target) {
       const ForwarderState state = target.status.state;
       return (state == ForwarderState::idle || state == ForwarderState::flowing) && target.status.reached &&

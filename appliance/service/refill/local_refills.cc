@@ -123,9 +123,15 @@ class LocalRefills::OfTarget final : public TargetRefills {
 
   void note_settled(RefillId id, const Outcome& outcome) override {
     const std::lock_guard change(owner_.change_mutex_);
-    const std::lock_guard lock(owner_.mutex_);
+    std::unique_lock lock(owner_.mutex_);
     StoredRefill* const refill = running_for(owner_.refills_, name_);
-    if (refill != nullptr && refill->id == id && owner_.sender_) owner_.sender_->note_settled(*refill, outcome);
+    if (refill == nullptr || refill->id != id) return;
+    if (owner_.sender_) owner_.sender_->note_settled(*refill, outcome);
+    if (outcome.kind != OutcomeKind::duplicate || !outcome.is_unchecked || std::exchange(refill->is_unchecked, true))
+      return;
+    lock.unlock();
+    // Before the settlement, after which a crash would not repeat the copy. If it fails, the next step saves it.
+    (void)owner_.store(owner_.refills_);
   }
 
  private:

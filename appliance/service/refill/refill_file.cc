@@ -6,6 +6,7 @@
 #include <cerrno>
 
 #include "appliance/base/locked_file.h"
+#include "appliance/service/refill/refill_rules.h"
 #include "appliance/service/status/status_text.h"
 #include "crypto/digest.h"
 
@@ -71,6 +72,7 @@ std::string why_incomplete(const StoredRefill& refill) {
   if (refill.sent < refill.committed)
     add(counted(refill.committed - refill.sent, "record") + " went to the quarantine or had to be dropped");
   if (refill.may_have_lost_copies) add("the spool lost records or its index meanwhile");
+  if (refill.is_unchecked) add(kUncheckedGap);
   return text;
 }
 

@@ -37,7 +37,7 @@ struct StoredRefill {
   Nanoseconds ended_at{0};        // since 1970; 0 until a trusted clock has seen it ended
 
   // Of the records that it has counted.
-  bool lacks_copies() const { return sent != committed || cursor.has_gap || may_have_lost_copies; }
+  bool lacks_copies() const { return sent != committed || cursor.has_gap || may_have_lost_copies || is_unchecked; }
   bool operator==(const StoredRefill&) const = default;
 };
 

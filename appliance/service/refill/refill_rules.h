@@ -9,6 +9,9 @@
 
 namespace holdfast {
 
+// Why a refill with unchecked copies is incomplete (K13).
+inline constexpr const char* kUncheckedGap = "records that the target knows only by their keys may still be missing";
+
 // Random, and never 0. is_replacing() returns `replaces` for it.
 RefillId new_refill_id(bool replaces = false);
 

@@ -116,7 +116,6 @@ void RefillSender::note_settled(StoredRefill& refill, const Outcome& outcome) {
   copy_space_.note_settled(clock_.monotonic());
   if (is_accepted(outcome)) refill.sent = std::min(refill.sent + 1, refill.committed);
   if (outcome.kind == OutcomeKind::duplicate) ++refill.already_there;
-  if (outcome.kind == OutcomeKind::duplicate && outcome.is_unchecked) refill.is_unchecked = true;
 }
 
 RefillSender::Space RefillSender::free_space(const StoredRefill& refill) const {

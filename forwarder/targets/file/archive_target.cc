@@ -168,8 +168,13 @@ class Round {
     std::vector<std::pair<std::size_t, Outcome>> again;  // later places with its key, reported once it is synced
   };
 
+  struct Found {
+    ArchiveDigest content;
+    bool has_segment = true;  // keys can outlive it
+  };
+
   Result<void> sort_out();
-  Result<std::optional<ArchiveDigest>> find(const ArchiveMark& mark);
+  Result<std::optional<Found>> find(const ArchiveMark& mark);
   Result<void> append();
   Result<bool> write_piece(File& file, ByteView bytes);
 
@@ -196,8 +201,8 @@ Result<void> Round::sort_out() {
     if (!there.ok()) return there.error();
     const auto twin = fresh_by_key_.find(mark.key);
     if (*there) {
-      Outcome outcome = outcome_of_existing(archive_.on_existing(), *there == mark.content);
-      outcome.is_unchecked = outcome.kind == OutcomeKind::duplicate;  // the keys may have outlived their segment
+      Outcome outcome = outcome_of_existing(archive_.on_existing(), (*there)->content == mark.content);
+      outcome.is_unchecked = outcome.kind == OutcomeKind::duplicate && !(*there)->has_segment;
       report_(place, outcome);
     } else if (twin == fresh_by_key_.end()) {
       fresh_by_key_.emplace(mark.key, fresh_.size());
@@ -211,10 +216,10 @@ Result<void> Round::sort_out() {
   return {};
 }
 
-Result<std::optional<ArchiveDigest>> Round::find(const ArchiveMark& mark) {
+Result<std::optional<Round::Found>> Round::find(const ArchiveMark& mark) {
   if (state_.open) {
     const auto at = state_.open->marks.find(mark.key);
-    if (at != state_.open->marks.end()) return std::optional(at->second.content);
+    if (at != state_.open->marks.end()) return std::optional(Found{at->second.content});
   }
   for (auto at = state_.closed.begin(); at != state_.closed.end();) {
     const auto& [number, keys] = *at;
@@ -223,12 +228,13 @@ Result<std::optional<ArchiveDigest>> Round::find(const ArchiveMark& mark) {
       continue;
     }
     const auto found = find_archive_key(fs_, archive_.keys(number), keys, mark.key);
-    if (found.ok() && *found) return found;
+    if (const auto content = found.ok() ? *found : std::nullopt)
+      return std::optional(Found{*content, fs_.inspect(archive_.segment(number)).ok()});
     const bool removed = !found.ok() && found.error().kind == ErrorKind::not_found;
     if (!found.ok() && !removed) return found.error();
     at = removed ? state_.closed.erase(at) : std::next(at);
   }
-  return std::optional<ArchiveDigest>();
+  return std::optional<Found>();
 }
 
 Result<void> Round::append() {

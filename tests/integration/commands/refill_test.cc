@@ -203,15 +203,24 @@ TEST_F(RefillCommands, ReceiverThatDroppedABacklog_GetsItByItsDeliveryTime) {
 
 TEST_F(RefillCommands, ArchiveThatKnowsOnlyTheKeys_SaysSo_AndItsAdviceRestoresTheLines) {
   const TemporaryDirectory archive;
-  configure(file_target("archive", archive.path(), "format = 'ndjson'"));
+  configure(file_target("archive", archive.path(), "format = 'ndjson'\nrotate_bytes = '1MiB'"));
   box_.start();
-  deliver("/pump", 4);
-  for (const char* target : {"files", "archive"}) ASSERT_EQ(start(target).code, 0);
+  const std::string request = post_request("/pump", std::string(270'000, 'x'));  // four fill a segment
+  for (int posted = 0; posted < 4; ++posted)
+    ASSERT_TRUE(eventually([&] { return HttpConnection(port_).exchange(request).status == 201; }));
   ASSERT_TRUE(exits_saying(box_.command({"sync"}), 0, ""));
+  const std::string first_segment = fs::directory_iterator(archive.path())->path().stem().string() + ".ndjson";
+  ASSERT_EQ(start("archive").code, 0);
+  ASSERT_TRUE(exits_saying(box_.command({"sync"}), 0, ""));
+  EXPECT_EQ(list().at(0)["state"].text(), "done");
   EXPECT_EQ(list().at(0)["detail"].text(), "");
+  ASSERT_EQ(box_.terminate(), 0);
+  ASSERT_TRUE(fs::remove(archive / first_segment));
+  ASSERT_EQ(start("archive").code, 0);
+  (void)box_.command({"sync"});
+  EXPECT_EQ(list().at(1)["state"].text(), "incomplete");
   EXPECT_CONTAINS(list().at(1)["detail"].text(), "took 4 of the copies as already there");
   EXPECT_CONTAINS(list().at(1)["detail"].text(), ".keys");
-  ASSERT_EQ(box_.terminate(), 0);
   for (const auto& entry : fs::directory_iterator(archive.path())) fs::remove_all(entry);
   ASSERT_EQ(start("archive").code, 0);
   ASSERT_TRUE(exits_saying(box_.command({"sync"}), 0, ""));
@@ -236,6 +245,7 @@ TEST_F(RefillCommands, PurgedStream_IsUncheckedWithinItsDuplicateWindow_AndRefil
   const Json within = refill();
   EXPECT_EQ(client.stream("HUB").messages, 0U);
   EXPECT_TRUE(within["unchecked"].flag());
+  EXPECT_EQ(within["state"].text(), "incomplete");
   EXPECT_CONTAINS(within["detail"].text(), "took 4 of the copies as already there");
   EXPECT_CONTAINS(within["detail"].text(), "duplicate_window");
 
@@ -244,6 +254,7 @@ TEST_F(RefillCommands, PurgedStream_IsUncheckedWithinItsDuplicateWindow_AndRefil
   const Json after = refill();
   EXPECT_EQ(client.stream("HUB").messages, 4U);
   EXPECT_FALSE(after["unchecked"].flag());
+  EXPECT_EQ(after["state"].text(), "done");
   EXPECT_EQ(after["detail"].text(), "");
 }
 
@@ -396,13 +407,24 @@ TEST_P(RefillGuide, WrongMappingAndLostRows_TakeOneCommandEach) {
   database.query("REVOKE SELECT (record_key) ON readings FROM holdfast; TRUNCATE readings");
   const std::string request = "holdfast refill start --target db --since 1d 2>&1 | sed -n 's/.*refill again: //p'";
   const std::string grant = run(request);
-  run("holdfast sync");
-  EXPECT_EQ(database.query("SELECT count(*) FROM readings"), "0\n");
+  EXPECT_EQ(shell.run("holdfast refill start -c box --target db --since 1d").code, 1);
   ASSERT_TRUE(grant.starts_with("GRANT SELECT")) << grant;
   database.query(grant);
   EXPECT_EQ(run(request), "");
   run("holdfast sync");
   EXPECT_EQ(database.query("SELECT temp FROM readings ORDER BY number"), run("seq 60"));
+
+  // A replay looks for its rows like a refill. Neither succeeds if a row without a key could be the record's.
+  run(R"(holdfast target hold db && echo '{"temp":61}' | holdfast send --lines pump && holdfast spool export >saved)");
+  run("holdfast target resume db && holdfast sync");
+  database.query("DELETE FROM readings WHERE temp = 61");
+  EXPECT_CONTAINS(run("holdfast replay saved --target db"), "sent 1 record");
+  EXPECT_CONTAINS(run("holdfast replay saved --target db"), "1 already there");
+  database.query("DELETE FROM readings WHERE temp = 61; INSERT INTO readings (temp) VALUES (0)");
+  EXPECT_TRUE(exits_saying(shell.run("holdfast replay saved -c box --target db"), 1, "could not check"));
+  run("holdfast refill start --target db --since 1d; holdfast sync || true");
+  EXPECT_CONTAINS(run("holdfast refill list"), "incomplete");
+  EXPECT_CONTAINS(run("holdfast status --json || true"), "refill_incomplete");
 }
 
 }  // namespace

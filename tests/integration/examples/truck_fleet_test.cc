@@ -296,7 +296,6 @@ TEST(TruckFleet, RecoveryGuide_LeadsFromARestoredHubAndDatabase_ToEveryRow) {
       [&] { return exits_saying(guide.run("holdfast refill list"), 0, "60 of 60 sent, 15 already there"); }));
   const ProgramAnswer replayed = guide.run("holdfast replay /srv/archive --target database");
   EXPECT_TRUE(exits_saying(replayed, 0, "sent 20 records"));
-  EXPECT_TRUE(exits_saying(replayed, 0, "only the inbox was checked"));
   EXPECT_EQ(fleet.database.query(whole_rows), before);
   guide.run_all({"holdfast alert clear --site truck-02"});
   EXPECT_TRUE(guide.check(0, "2 of 2 devices complete"));

@@ -559,25 +559,85 @@ TEST(HubRefill, SharedRouteOfAStatelessGateway_RestoresNoRowInAnotherTarget) {
                              fmt::format("[[route]]\nsubjects = ['>']\ntargets = ['warehouse', {}]\n", targets));
     site.gateway.start();
   };
-  const auto rows_after_refill = [&] {
+  const auto rows_after_refill = [&](const char* state) {
     site.box.terminate();
     EXPECT_TRUE(exits_saying(site.ask_for("readings"), 0, "waiting"));
     site.box.start();
-    EXPECT_TRUE(site.reaches("done"));
+    EXPECT_TRUE(site.reaches(state));
     return database.query("SELECT (SELECT count(*) FROM readings), (SELECT count(*) FROM jobs)");
   };
   for (const char* name : {"readings", "jobs"})
     database.query(
         fmt::format("CREATE TABLE {0} (record_key text, body bytea); CREATE TABLE {0}_inbox (message_id "
-                    "text PRIMARY KEY); GRANT ALL ON {0}, {0}_inbox TO {1}",
+                    "text PRIMARY KEY, content_digest bytea); GRANT ALL ON {0}, {0}_inbox TO {1}",
                     name, DatabaseServer::kUser));
   route_to("'readings', 'jobs'");
   site.deliver_all(3);
   database.query("TRUNCATE readings, jobs");
-  EXPECT_EQ(rows_after_refill(), "0|0\n");
+  EXPECT_EQ(rows_after_refill("incomplete"), "0|0\n");
   EXPECT_TRUE(site.refills().back()["unchecked"].flag());
+  EXPECT_TRUE(exits_saying(site.complete("1h"), 1, "may still be missing"));
   route_to("'readings'");
-  EXPECT_EQ(rows_after_refill(), "3|0\n");
+  EXPECT_EQ(rows_after_refill("done"), "3|0\n");
+}
+
+std::string readings_target(const DatabaseServer& database) {
+  database.query(
+      "CREATE TABLE readings (record_key text, body bytea); CREATE TABLE inbox (message_id text PRIMARY KEY, "
+      "content_digest bytea)");
+  return fmt::format(
+      "[[target]]\nname = 'db'\ntype = 'postgres'\nhost = '127.0.0.1'\nport = {}\ndatabase = '{}'\nuser = '{}'\n"
+      "password_file = '{}'\n[[target.table]]\nsubjects = ['reading']\ntable = 'readings'\n"
+      "columns = {{ record_key = 'key', body = 'payload' }}\n",
+      database.port(), DatabaseServer::kDatabase, DatabaseServer::kUser, database.password_file());
+}
+
+struct DatabaseSite : RefilledSite {
+  explicit DatabaseSite(HubMode own_mode) : RefilledSite(own_mode) {
+    const std::string tables =
+        fmt::format("[appliance]\ntrust_clock = true\nstate_dir = '{}'\n", hub_state) + readings_target(database);
+    EXPECT_EQ(stop(), 0);
+    own_mode == HubMode::with_spool ? configure(tables) : configure_stateless(tables);
+    gateway.start();
+  }
+  bool has_rows(const char* count) const {
+    return eventually([&] { return database.query("SELECT count(*) FROM readings") == count; });
+  }
+
+  const DatabaseServer database{{DatabaseKind::postgres}};
+};
+
+TEST_P(SiteRefill, RowsThatCannotBeChecked_MakeItIncomplete) {
+  if (const std::string why = DatabaseServer::why_none(DatabaseKind::postgres); !why.empty()) GTEST_SKIP() << why;
+  DatabaseSite site(GetParam());
+  site.deliver(3);
+  ASSERT_TRUE(site.has_rows("3\n"));
+  site.database.query("DELETE FROM readings; INSERT INTO readings (body) VALUES ('older')");
+  ASSERT_TRUE(exits_saying(site.ask_for("db"), 0, "waiting"));
+  ASSERT_TRUE(site.reports());
+  ASSERT_TRUE(site.reaches("incomplete"));
+  EXPECT_TRUE(exits_saying(site.complete("1h"), 1, "may still be missing"));
+}
+
+TEST(HubRefill, RecordThatNoTableTakes_DoesNotStopAnAutomaticRefill) {
+  if (const std::string why = DatabaseServer::why_none(DatabaseKind::postgres); !why.empty()) GTEST_SKIP() << why;
+  DatabaseSite site(HubMode::stateless);
+  site.deliver(20);
+  ASSERT_TRUE(site.becomes_complete());
+  site.back_up();
+  site.database.query("CREATE TABLE saved AS SELECT * FROM inbox");
+  site.deliver(30);
+  ASSERT_EQ(HttpConnection(site.port).exchange(post_request("/stray", "x")).status, 201);
+  site.database.query(
+      "DELETE FROM readings WHERE record_key NOT IN (SELECT message_id FROM saved);"
+      "DELETE FROM inbox WHERE message_id NOT IN (SELECT message_id FROM saved)");
+  site.restore();
+  ASSERT_TRUE(eventually([&] {
+    (void)site.box.command({"sync", "--report", "--timeout", "1s"});
+    const Json::List all = site.refills();
+    return !all.empty() && all.back()["state"].text() == "done";
+  })) << pretty_json_text(site.refills());
+  EXPECT_TRUE(site.has_rows("50\n"));
 }
 
 TEST(HubRefill, SharedRouteOfAStatelessGateway_RefusesToReplaceAnotherTargetsFiles) {
@@ -605,7 +665,7 @@ TEST(HubRefill, StopRightAfterTheLastCopy_KeepsWhatTheTargetTookAsAlreadyThere) 
     ASSERT_TRUE(eventually([&] { return site.reports() && site.refills().back()["total"].count() == 3; }));
     ASSERT_TRUE(site.reaches("done"));
     ASSERT_EQ(site.stop(), 0);
-    EXPECT_EQ(site.refills().back()["unchecked"].flag(), is_archive);
+    EXPECT_FALSE(site.refills().back()["unchecked"].flag());
     EXPECT_EQ(site.refills().back()["already_there"].count(), is_archive ? 3U : 0U);
     site.gateway.start();
   }

@@ -62,7 +62,7 @@ TEST_P(ReleasedDeliveries, WaitingRefill_SendsWhatWasDeliveredInItsPeriod) {
   use_device_alone();
   staged({"sync"});
   EXPECT_EQ(api.take(), messages("live", 4, 5));
-  EXPECT_EQ(summary(staged({"refill", "list"})), "incomplete unchecked only_too_early;done by_delivery;");
+  EXPECT_EQ(summary(staged({"refill", "list"})), "incomplete unchecked;done by_delivery;");
 }
 
 TEST_P(ReleasedDeliveries, Marks_ExcludeEarlierDeliveriesFromANewRefill) {

@@ -514,6 +514,42 @@ TEST(LocalRefill, HubsOrder_PassesARefusedRecord_ButNotOneWithoutAResponse) {
   }
 }
 
+TEST(LocalRefill, HubsOrder_PassesAHeldSubject_WhateverItsCause) {
+  for (const char* cause : {"no_table_for_subject", "parent_missing", "no_time_zone"}) {
+    RefillRig rig(kRefilledGateway);
+    rig.keep(5);
+    std::vector strays{rig.world.message(6), rig.world.message(7), rig.world.message(8)};
+    for (Arrival& stray : strays) stray.envelope.subject = "test";
+    ASSERT_TRUE(rig.world.spool->put_batch(strays).ok());
+    rig.respond = [&](std::uint64_t number) { return number > 5 ? std::optional(hold_lane(cause)) : std::nullopt; };
+    const RefillOrder order{1, 0s, rig.world.clock.wall().since_1970};
+    ASSERT_TRUE(rig.run_for(1min) && rig.refills->of_target("hub")->follow(order).ok() && rig.run_for(10min));
+    EXPECT_EQ(rig.progress(), "done 5/5") << cause;
+  }
+}
+
+TEST(LocalRefill, UncheckedCopy_MakesItIncomplete_ThroughAPowerCutAtEveryStep) {
+  Outcome unchecked = accepted(OutcomeKind::duplicate);
+  unchecked.is_unchecked = true;
+  bool was_cut = true;
+  for (std::uint64_t step = 1; was_cut && !HasFailure(); ++step) {
+    SCOPED_TRACE(step);
+    RefillRig rig;
+    rig.keep(25);
+    rig.respond = [&](std::uint64_t number) { return number == 2 ? std::optional(unchecked) : std::nullopt; };
+    ASSERT_TRUE(rig.start().ok());
+    rig.world.fs.fail_at(rig.world.fs.steps() + step, {FaultKind::power_cut});
+    was_cut = !rig.run_for(1s) || rig.world.fs.power_is_off();
+    if (was_cut) {
+      rig.kill();
+      rig.world.fs.lose_power(step);
+      ASSERT_TRUE(rig.open() && rig.run_for(3s)) << rig.world.last_error;
+    }
+    EXPECT_EQ(rig.progress(), "incomplete 25/25");
+    EXPECT_FALSE(rig.list().at(0).is_only_too_early);
+  }
+}
+
 TEST(LocalRefill, PeriodByDelivery_HasTheLateBacklog_AndNeitherEarlierNorLaterRecords) {
   RefillRig rig;
   const auto now = [&] { return format_time(rig.world.clock.wall().since_1970.count()); };
