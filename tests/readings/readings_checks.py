@@ -21,6 +21,7 @@ class Check(Enum):
     TIME = "time"
     ORIGIN = "origin"
     ORDER = "order"
+    STATE = "state"  # a subject does not end with its newest reading
     ALERT = "alert"  # readings are held back, and the status does not say why
     STUCK = "stuck"
     SETUP = "setup"  # a command has failed, or should have
@@ -115,10 +116,26 @@ def disorder(expected: list[Expected]) -> Iterator[Fault]:
         latest[group] = one
 
 
+def newest_of_each_subject(expected: list[Expected]) -> list[Expected]:
+    """A stable sort keeps the order of readings that were sent together."""
+    in_order = sorted(expected, key=lambda one: one.reading.sent_at)
+    newest = {subject(one.sender.feed, one.reading): one.reading for one in in_order}
+    return [one for one in expected if newest[subject(one.sender.feed, one.reading)] is one.reading]
+
+
+def stale_states(destination: Destination, expected: list[Expected]) -> Iterator[Fault]:
+    for one in newest_of_each_subject([one for one in expected if one.sender.kind == "states"]):
+        for key in one.shape.values:
+            if (last := destination.last_arrived.get(key)) and one.differences(last):
+                yield one.fault(Check.STATE, last)
+
+
 def judge(destination: Destination, senders: Sequence[Sender], may_be_held: bool = False) -> list[Fault]:
     """With `may_be_held`, readings may be missing, but whatever has arrived must be right."""
     entries = sorted(destination.read(), key=lambda entry: entry.time)
     expected = list(expectations(destination, senders))
+    if any(sender.feed.upserts for sender in senders):
+        expected = newest_of_each_subject(expected)
     spare = entries.copy()
 
     def take(one: Expected, wrong: list[Check]) -> Entry | None:
@@ -130,6 +147,7 @@ def judge(destination: Destination, senders: Sequence[Sender], may_be_held: bool
         if not one.found and destination.merges_equal_entries:
             one.found = next((entry for entry in entries if not one.differences(entry)), None)
     faults = list(disorder(expected)) if destination.keeps_order else []
+    faults += stale_states(destination, expected)
     # Whatever is left is a fault. The rest only chooses its name.
     unmatched = [one for one in expected if not one.found]
     for wrong in NEAR_MISSES:

@@ -19,7 +19,7 @@ from urllib.parse import urlencode
 import readings_contract as contract
 from field_relay import Relay
 from readings_contract import Choices
-from readings_model import MICROSECOND, MILLISECOND, Feed, Reading, Store, instant_of
+from readings_model import JAMMED, MICROSECOND, MILLISECOND, Feed, Reading, Store, instant_of
 from readings_servers import Servers, start_mosquitto
 from soak_producers import HOST, MqttProducer, http_request, mqtt_packet, mqtt_string
 
@@ -51,6 +51,7 @@ class Destination(ABC):
 
     def __init__(self, site: str, address: int | str, cleanup: ExitStack) -> None:
         self.site = site
+        self.last_arrived: dict[str, Entry] = {}  # by key, where the order of arrival is known
         self.link = Relay(address)
         cleanup.callback(self.link.close)
 
@@ -58,8 +59,14 @@ class Destination(ABC):
     def options(self) -> list[str]:
         """Those of `init` or `gateway init`."""
 
+    def configure(self, file: Path) -> None:
+        """Makes the edits for which `init` has no option."""
+
     def prepare(self, schema: Callable[[], str]) -> None:
         """Does what the owner must do before the first delivery. `schema` runs `target schema`."""
+
+    def repair(self) -> None:
+        """Does what the owner must do before a requeue."""
 
     @abstractmethod
     def read(self) -> list[Entry]:
@@ -228,7 +235,7 @@ class ThingsBoard(Destination):
             values = without_times(message["values"] if is_dated else message)
             origin = {"file": values.pop("file")} if "file" in values else {}
             for key, value in values.items():
-                self.stored[key, instant] = Entry(origin, {key: value}, instant * MILLISECOND)
+                self.stored[key, instant] = self.last_arrived[key] = Entry(origin, {key: value}, instant * MILLISECOND)
         return list(self.stored.values())
 
     def erase(self) -> None:
@@ -266,9 +273,28 @@ class SqlTable(Destination):
     moves_own_times = False
     url: str
 
-    def __init__(self, site: str, maps_fields: bool, socket: str, cleanup: ExitStack) -> None:
+    def __init__(self, site: str, feed: Feed, socket: str, cleanup: ExitStack) -> None:
         super().__init__(site, socket, cleanup)
-        self.columns = FIELD_COLUMNS if maps_fields else {}
+        self.columns = FIELD_COLUMNS if feed.maps_fields else {}
+        self.upserts = feed.upserts
+        self.constraint = f"ALTER TABLE readings ADD CONSTRAINT moves CHECK (payload NOT LIKE '%{JAMMED}%');"
+        self.constraint *= feed.upserts
+
+    @abstractmethod
+    def run(self, statement: str) -> None:
+        """Runs it as the administrator."""
+
+    def configure(self, file: Path) -> None:
+        keys = 'mode = "upsert"\neffect_key = ["subject"]\n' * self.upserts
+        file.write_text(file.read_text().replace("[[target.table]]\n", f"[[target.table]]\n{keys}"))
+
+    def repair(self) -> None:
+        if self.constraint:
+            self.run(f"ALTER TABLE {self.site}.readings DROP CONSTRAINT moves")
+        self.constraint = ""
+
+    def erase(self) -> None:
+        self.run(f"DELETE FROM {self.site}.readings")
 
     @abstractmethod
     def rows(self) -> list[dict[str, Any]]:
@@ -309,41 +335,41 @@ class SqlTable(Destination):
 class PostgresTable(SqlTable):
     """Each seed has a user, and a schema of that name."""
 
-    def __init__(self, site: str, maps_fields: bool, servers: Servers, cleanup: ExitStack) -> None:
+    def __init__(self, site: str, feed: Feed, servers: Servers, cleanup: ExitStack) -> None:
         self.server = servers.postgres()
-        super().__init__(site, maps_fields, self.server.socket, cleanup)
+        super().__init__(site, feed, self.server.socket, cleanup)
         self.url = f"postgres://{site}:unused@{HOST}:{self.link.port}/postgres"
 
     def prepare(self, schema: Callable[[], str]) -> None:
         user = f"CREATE USER {self.site}; CREATE SCHEMA {self.site}; GRANT USAGE ON SCHEMA {self.site} TO {self.site}"
         refills = f"GRANT UPDATE ON readings TO {self.site}"
-        self.server.query(f"{user}; SET search_path = {self.site};\n{schema()}\n{refills}")
+        self.server.query(f"{user}; SET search_path = {self.site};\n{schema()}\n{self.constraint}{refills}")
 
     def rows(self) -> list[dict[str, Any]]:
         lines = self.server.query(f"SELECT to_json(readings) FROM {self.site}.readings").split("\n")[:-1]
         return [json.loads(line, parse_int=str, parse_float=str) for line in lines]
 
-    def erase(self) -> None:
-        self.server.query(f"DELETE FROM {self.site}.readings")
+    def run(self, statement: str) -> None:
+        self.server.query(statement)
 
 
 class MariaDbTable(SqlTable):
     """Each seed has a user, and a database of that name."""
 
-    def __init__(self, site: str, maps_fields: bool, servers: Servers, cleanup: ExitStack) -> None:
+    def __init__(self, site: str, feed: Feed, servers: Servers, cleanup: ExitStack) -> None:
         self.server = servers.mariadb()
-        super().__init__(site, maps_fields, self.server.socket, cleanup)
+        super().__init__(site, feed, self.server.socket, cleanup)
         self.url = f"mysql://{site}:secret@{HOST}:{self.link.port}/{site}"
 
     def prepare(self, schema: Callable[[], str]) -> None:
         user = f"CREATE USER {self.site} IDENTIFIED BY 'secret'; CREATE DATABASE {self.site}; USE {self.site}"
-        self.server.query(f"{user};\n{schema()}\nGRANT UPDATE ON readings TO {self.site}")
+        self.server.query(f"{user};\n{schema()}\n{self.constraint}GRANT UPDATE ON readings TO {self.site}")
 
     def rows(self) -> list[dict[str, Any]]:
         return self.server.query(f"SET time_zone = '+00:00'; SELECT * FROM {self.site}.readings")
 
-    def erase(self) -> None:
-        self.server.query(f"DELETE FROM {self.site}.readings")
+    def run(self, statement: str) -> None:
+        self.server.query(statement)
 
 
 def open_destination(site: str, feed: Feed, servers: Servers, directory: Path, cleanup: ExitStack) -> Destination:
@@ -354,8 +380,8 @@ def open_destination(site: str, feed: Feed, servers: Servers, directory: Path, c
         case Store.VICTORIA_METRICS:
             return VictoriaMetrics(site, servers.victoria_metrics(), cleanup)
         case Store.POSTGRES:
-            return PostgresTable(site, feed.maps_fields, servers, cleanup)
+            return PostgresTable(site, feed, servers, cleanup)
         case Store.MARIADB:
-            return MariaDbTable(site, feed.maps_fields, servers, cleanup)
+            return MariaDbTable(site, feed, servers, cleanup)
         case Store.THINGSBOARD:
             return ThingsBoard(site, directory, cleanup)

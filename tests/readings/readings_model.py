@@ -14,6 +14,7 @@ MINUTE = 60 * SECOND
 HOUR = 60 * MINUTE
 DAY = 24 * HOUR
 EPOCH = datetime.fromtimestamp(0, UTC)
+JAMMED = "jammed"  # a table that upserts rejects a payload with this word, until its owner repairs it
 
 
 def instant_of(moment: datetime) -> int:
@@ -117,6 +118,7 @@ class Feed:
     has_one_logger: bool
     store: Store
     maps_fields: bool  # a SQL table has columns for fields, so every payload must be JSON
+    upserts: bool = False  # it has one row for each subject
 
     @property
     def has_files(self) -> bool:
@@ -139,6 +141,7 @@ class Feed:
         parts += ["CSV" if self.has_rows else "lines"] if self.has_files else []
         parts += ["one logger"] if self.has_one_logger else []
         parts += [f"{self.timing.style.name} in {self.timing.zone}"] if self.timing else []
+        parts += ["upserts"] if self.upserts else []
         parts += [self.mistake.value] if self.mistake else []
         return f"{self.name} ({', '.join(parts)})"
 
