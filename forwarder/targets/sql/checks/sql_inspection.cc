@@ -4,6 +4,7 @@
 #include "forwarder/targets/sql/model/sql_repeat.h"
 #include "forwarder/targets/sql/model/sql_row.h"
 #include "forwarder/targets/sql/model/sql_statement.h"
+#include "forwarder/targets/sql/model/sql_version.h"
 #include "spool/base/ascii.h"
 
 namespace holdfast {
@@ -129,7 +130,7 @@ struct Inspector {
     const std::string waived =
         join_each(waived_columns(written, layout), ", ", [&](std::size_t i) { return written.columns[i].name; });
     if (!waived.empty()) not_verified("duplicates", table.name, ("the columns " + waived + " (SELECT)").c_str());
-    if (table.mode == SqlMode::upsert && written.version_column.empty())
+    if (std::ranges::any_of(table.optional_columns, is_arrival_column) && !is_versioned_by_arrival(written))
       result.findings.push_back({Risk::unverified, "table_definition", "table " + table.name + kLacksVersion});
     if (!facts.front().may_skip) return;
     layout.count_rows = !allow_discard;
