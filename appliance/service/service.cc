@@ -84,6 +84,8 @@ Service::Service(std::shared_ptr<const ServiceConfig> config, Custody custody, c
       activity_(sources.activity()),
       forecaster_(config_.spool.limits, total_inodes(*custody_.files)) {
   start_loops(paused, sources, before_reload);
+  if (ServiceExtension* gateway = service_config_->extension)
+    gateway->follow_targets([this] { return deliveries_->views(); });
   const auto live = [this] { return !stopping_ && loops_run(loops_seen(Progress::now())); };
   const std::lock_guard lock(web_mutex_);
   web_ = start_web_service(config_, {[this] { return view(); }, live, &activity_, service_config_->extension}, log_);
@@ -374,10 +376,7 @@ bool Service::stop_loops(Nanoseconds began, const StopLimits& limits) {
 
 Service::Closed Service::close(Nanoseconds began, const StopLimits& limits) {
   if (const std::lock_guard lock(web_mutex_); web_) web_.reset();
-  if (ServiceExtension* gateway = service_config_->extension) {
-    (void)view();  // gives it the targets' last counts
-    gateway->detach();
-  }
+  if (ServiceExtension* gateway = service_config_->extension) gateway->detach();
   watcher_->stop();
   upkeep_->stop();
   const bool watcher_ended = watcher_->ended_by(began + limits.upkeep);

@@ -10,6 +10,7 @@ from readings_contract import USUAL_TIME_NAMES
 from readings_inputs import KINDS, ZONES, Kind, Phase
 from readings_model import Feed, Mistake, Store, Timing, Transport
 from readings_servers import MOSQUITTO, NATS, PROGRAMS
+from readings_states import with_states
 
 STORES = (Store.INFLUXDB, Store.POSTGRES, Store.THINGSBOARD, Store.INFLUXDB, Store.MARIADB, Store.VICTORIA_METRICS)
 TRANSPORTS = {
@@ -101,7 +102,7 @@ def draw_plan(seed: int) -> Plan:
     return Plan(
         site=f"site{seed}",
         way=way,
-        feeds=feeds,
+        feeds=with_states(feeds, seed),
         outage_from=dice.choice([Phase.BEFORE_START, Phase.BEFORE_START, Phase.STOPPED]),
         cuts_uplink=way is not Way.DIRECT and dice.random() < 0.5,
         loses_replies=dice.random() < 0.5,

@@ -114,6 +114,7 @@ class Scenario:
         for source in self.sources[1:]:
             self.device.run("add", "--name", source.feed.name, *self.source_options(source, has_target=False))
         self.device.take_shortcuts()
+        self.destination.configure(self.deliverer.file)
         schema = ["target", "schema", self.deliverer.name_of("target")]
         self.destination.prepare(lambda: self.deliverer.run(*schema).output)
         if self.gateway:
@@ -214,6 +215,7 @@ class Scenario:
         self.await_intake()
 
     def requeue(self) -> None:
+        self.destination.repair()
         for box in self.spools:
             box.ask("quarantine requeue", {"filter": ["all"]})
         self.note("requeued")

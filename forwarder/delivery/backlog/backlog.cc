@@ -51,7 +51,10 @@ bool Backlog::has_only_refused() {
   if (has_unread_ || is_rewound_ || !ready_.empty() || !in_flight_.empty() || untracked() > 0 ||
       over_budget_.first != 0 || on_stick_.first != 0 || waits_for_time())
     return false;
-  const auto is_refused_lane = [](const auto& entry) { return entry.second.refuses_subject(); };
+  const auto is_refused_lane = [](const auto& entry) {
+    const bool is_of_subjects = entry.first.kind == LaneKind::subject || entry.second.partial() != nullptr;
+    return entry.second.refuses_subject() || (is_of_subjects && entry.second.causes() != nullptr);
+  };
   const auto is_refused = [this](const auto& entry) {
     return entry.second.failures.causes != nullptr || lane_of(entry.second.record) != nullptr;
   };
