@@ -29,7 +29,7 @@ holdfast_unit(spool_engine spool/engine spool/engine/* spool/index/index_rows.cc
 holdfast_unit(delivery forwarder forwarder/bundle forwarder/delivery forwarder/delivery/* forwarder/encoding
               forwarder/net forwarder/targets/gateway)
 holdfast_unit(clients forwarder/clients forwarder/clients/http forwarder/clients/mqtt forwarder/clients/nats
-              forwarder/reading)
+              forwarder/credentials forwarder/reading)
 holdfast_unit(message_targets forwarder/targets forwarder/targets/http forwarder/targets/mqtt forwarder/targets/nats
               forwarder/clients/nats/nats_headers.cc)
 holdfast_unit(uplink SMALL forwarder/targets/file forwarder/uplink

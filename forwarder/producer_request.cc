@@ -5,6 +5,7 @@
 
 #include "crypto/text.h"
 #include "spool/base/ascii.h"
+#include "spool/record/credential_rule.h"
 #include "spool/record/identity.h"
 
 namespace holdfast {
@@ -16,34 +17,11 @@ bool payload_equals_query(const Envelope& envelope) {
   return !envelope.payload.empty() && as_text(envelope.payload) == producer_query(envelope);
 }
 
-bool has_query_parameter(std::string_view query, std::string_view name) {
+std::optional<std::string_view> query_parameter(std::string_view query, std::string_view name) {
   while (!query.empty()) {
-    if (std::string_view parameter = take_until(query, "&"); take_until(parameter, "=") == name) return true;
+    if (std::string_view parameter = take_until(query, "&"); take_until(parameter, "=") == name) return parameter;
   }
-  return false;
-}
-
-bool is_credential_parameter(std::string_view name, std::string_view value) {
-  static constexpr auto kNames = std::to_array<std::string_view>(
-      {"authorization", "bearer", "hmac", "jwt", "pass", "passcode", "passphrase", "psk", "pw", "pwd", "sig"});
-  static constexpr auto kEndings =
-      std::to_array<std::string_view>({"auth", "cookie", "credential", "credentials", "key", "passwd", "password",
-                                       "secret", "sessid", "session_id", "sessionid", "signature", "token"});
-  const auto ends_name = [name](std::string_view ending) { return name.ends_with(ending); };
-  const bool is_jwt = value.starts_with("eyJ") && std::ranges::count(value, '.') >= 2;
-  return is_jwt || std::ranges::count(kNames, name) > 0 || (name != "key" && std::ranges::any_of(kEndings, ends_name));
-}
-
-// Elsewhere than in a write, "db" or "p" may be a measured value.
-bool belongs_to_reading(std::string_view parameter, bool is_write, bool has_login) {
-  static constexpr auto kOfWrites = std::to_array<std::string_view>(
-      {"accept_partial", "bucket", "consistency", "db", "extra_label", "no_sync", "org", "orgid", "precision", "rp"});
-  const bool has_value = parameter.find('=') != std::string_view::npos;
-  const std::string name = in_lower_case(take_until(parameter, "="));
-  if (name == "u" || name == "p") return !is_write && !has_login;
-  // Browsers add these to get past a cache.
-  if (name == "_" || (!has_value && name.starts_with("0."))) return false;
-  return !(is_write && std::ranges::count(kOfWrites, name) > 0) && !is_credential_parameter(name, parameter);
+  return std::nullopt;
 }
 
 // Like "series field=1".
@@ -51,19 +29,51 @@ bool has_shape_of_point(std::string_view payload) {
   return payload.find_first_of("{[\"") != 0 && payload.find('=', payload.find(' ')) != std::string_view::npos;
 }
 
-// The parameters that belong to the reading, or the others.
-std::string part_of_query(const Envelope& envelope, bool of_reading) {
+enum class ParameterRole : std::uint8_t { reading, credential, other };
+
+// Elsewhere than in a write, "db", "u" or "p" may be a measured value.
+ParameterRole role_of_parameter(std::string_view parameter, bool is_write, bool has_login) {
+  using enum ParameterRole;
+  static constexpr auto kOfWrites = std::to_array<std::string_view>(
+      {"accept_partial", "bucket", "consistency", "db", "extra_label", "no_sync", "org", "orgid", "precision", "rp"});
+  const bool has_value = parameter.find('=') != std::string_view::npos;
+  const std::string name = in_lower_case(take_until(parameter, "="));
+  if (name == "u" && is_write) return other;
+  if (name == "u" || name == "p") return is_write || has_login ? credential : reading;
+  if (is_credential_parameter(name, parameter)) return credential;
+  // Browsers add these to get past a cache.
+  if (name == "_" || (!has_value && name.starts_with("0."))) return other;
+  return is_write && std::ranges::count(kOfWrites, name) > 0 ? other : reading;
+}
+
+// Calls `visit(parameter, role)` for each one, in order.
+template <typename Visit>
+void visit_query_parameters(const Envelope& envelope, Visit visit) {
   std::string_view query = producer_query(envelope);
-  if (query.empty()) return {};
+  if (query.empty()) return;
   const bool is_write = is_influx_write_path(producer_path(envelope)) || has_shape_of_point(as_text(envelope.payload));
-  const bool has_login = has_query_parameter(query, "u") && has_query_parameter(query, "p");
-  std::string part;
+  const auto user = query_parameter(query, "u");
+  const bool has_login = user && !is_small_value(*user) && query_parameter(query, "p");
   while (!query.empty()) {
     const std::string_view parameter = take_until(query, "&");
-    if (!parameter.empty() && of_reading == belongs_to_reading(parameter, is_write, has_login))
-      part.append(part.empty() ? "" : "&").append(parameter);
+    if (!parameter.empty()) visit(parameter, role_of_parameter(parameter, is_write, has_login));
   }
+}
+
+// The parameters that belong to the reading, or the others.
+std::string part_of_query(const Envelope& envelope, bool of_reading) {
+  std::string part;
+  visit_query_parameters(envelope, [&](std::string_view parameter, ParameterRole role) {
+    if (of_reading == (role == ParameterRole::reading)) part.append(part.empty() ? "" : "&").append(parameter);
+  });
   return part;
+}
+
+void set_producer_query(Envelope& envelope, const std::string& query) {
+  const std::string target = producer_path(envelope) + (query.empty() ? "" : "?") + query;
+  for (Header& header : envelope.headers) {
+    if (equal_ignoring_case(header.name, kPathHeader)) header.value = target;
+  }
 }
 
 }  // namespace
@@ -98,7 +108,7 @@ bool is_influx_write_url(std::string_view url) {
       url.substr(0, std::min({url.find('?'), url.find("{query}"), url.find("{reading_query}")}));
   if (!is_influx_write_path(path) || path.find("/api/v1/") != std::string_view::npos) return false;
   return path.ends_with("/api/v2/write") || path.ends_with("/api/v3/write_lp") || path.ends_with("/influx/write") ||
-         path.ends_with(":8086/write") || has_query_parameter(url.substr(std::min(path.size() + 1, url.size())), "db");
+         path.ends_with(":8086/write") || query_parameter(url.substr(std::min(path.size() + 1, url.size())), "db");
 }
 
 std::string reading_query(const Envelope& envelope) {
@@ -110,11 +120,35 @@ std::string payload_parameters(const Envelope& envelope) {
 }
 
 void remove_reading_query(Envelope& envelope) {
-  if (reading_query(envelope).empty()) return;
-  const std::string rest = part_of_query(envelope, false);
-  const std::string target = producer_path(envelope) + (rest.empty() ? "" : "?") + rest;
-  for (Header& header : envelope.headers) {
-    if (equal_ignoring_case(header.name, kPathHeader)) header.value = target;
+  if (!reading_query(envelope).empty()) set_producer_query(envelope, part_of_query(envelope, false));
+}
+
+std::vector<std::string_view> query_credentials(const Envelope& envelope) {
+  std::vector<std::string_view> values;
+  visit_query_parameters(envelope, [&](std::string_view parameter, ParameterRole role) {
+    take_until(parameter, "=");
+    if (role == ParameterRole::credential) values.push_back(parameter);
+  });
+  return values;
+}
+
+void replace_query_credentials(Envelope& envelope, std::string_view replacement) {
+  std::string query;
+  bool has_credential = false;
+  visit_query_parameters(envelope, [&](std::string_view parameter, ParameterRole role) {
+    const bool is_secret = role == ParameterRole::credential;
+    has_credential = has_credential || is_secret;
+    if (is_secret && replacement.empty()) return;
+    query.append(query.empty() ? "" : "&").append(is_secret ? take_until(parameter, "=") : parameter);
+    if (is_secret) query.append("=").append(replacement);
+  });
+  if (!has_credential) return;
+  const bool is_payload = payload_is_query(envelope);
+  set_producer_query(envelope, query);
+  if (is_payload) {
+    envelope.payload.assign(query.begin(), query.end());
+  } else if (payload_is_query(envelope)) {
+    mark_payload_as_body(envelope);
   }
 }
 

@@ -4,6 +4,7 @@
 
 #include <string>
 #include <string_view>
+#include <vector>
 
 #include "spool/record/envelope.h"
 
@@ -30,5 +31,14 @@ std::string reading_query(const Envelope& envelope);
 std::string payload_parameters(const Envelope& envelope);
 // Leaves only the other parameters.
 void remove_reading_query(Envelope& envelope);
+
+// The values of the credentials in the query, still encoded: those of spool/record/credential_rule.h, and InfluxDB's
+// login. They point into the envelope.
+std::vector<std::string_view> query_credentials(const Envelope& envelope);
+// Also in the payload, if that is the query. An empty replacement removes the parameters.
+void replace_query_credentials(Envelope& envelope, std::string_view replacement);
+inline void remove_query_credentials(Envelope& envelope) {
+  replace_query_credentials(envelope, "");
+}
 
 }  // namespace holdfast

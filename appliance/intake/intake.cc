@@ -5,6 +5,7 @@
 #include <variant>
 
 #include "appliance/base/alert_texts.h"
+#include "appliance/intake/public_identity.h"
 #include "crypto/frame.h"
 #include "spool/record/copy_key.h"
 #include "spool/record/site_component.h"
@@ -30,7 +31,7 @@ std::string key_of_refused(const IntakeRules& rules, const Router& router, const
   const auto routed = router.route(arrival.envelope);
   const Routed* way = std::get_if<Routed>(&routed);
   const IdentityRule& rule = way != nullptr && way->identity != nullptr ? *way->identity : rules.identity;
-  const auto identified = identify(rule, rules.site, arrival.envelope);
+  const auto identified = public_identity(rule, rules.site, arrival.envelope);
   const Identity* identity = std::get_if<Identity>(&identified);
   return identity == nullptr ? "" : wire_key(identity->key);
 }
@@ -38,9 +39,9 @@ std::string key_of_refused(const IntakeRules& rules, const Router& router, const
 // It leaves the envelope as it was.
 std::variant<Identity, Reason> identify_as(std::string source_id, const IdentityRule& rule, std::string_view site,
                                            Envelope& envelope) {
-  if (source_id.empty()) return identify(rule, site, envelope);
+  if (source_id.empty()) return public_identity(rule, site, envelope);
   envelope.source.swap(source_id);
-  auto identified = identify(rule, site, envelope);
+  auto identified = public_identity(rule, site, envelope);
   envelope.source.swap(source_id);
   return identified;
 }

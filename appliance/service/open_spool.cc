@@ -77,6 +77,7 @@ Result<void> OpenSpool::close(Closing closing) {
 
 Premises premises_of(const Config& config, const Custody& custody) {
   Premises premises{*custody.spool, custody.router, config.sources, {}, {}};
+  premises.targets = config.targets;
   premises.uplinks = custody.uplinks.get();
   premises.sent = custody.sent;
   premises.losses = custody.losses.get();

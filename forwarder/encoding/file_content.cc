@@ -24,7 +24,7 @@ void append_rest(std::string& out, const DueRecord& record, std::string_view sit
   const Envelope& envelope = record.envelope;
   out.append("\"headers\":[");
   for (const Header& header : envelope.headers) {
-    if (is_stored_credential(header)) continue;
+    if (holds_credential(header)) continue;
     if (out.back() != '[') out.push_back(',');
     out.push_back('{');
     append_text(out, "name", header.name);

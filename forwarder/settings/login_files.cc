@@ -10,9 +10,9 @@ namespace holdfast {
 
 std::vector<std::string> login_files_among(std::span<const ConfiguredPath> paths) {
   // A proxy's login has its own status code.
-  constexpr auto kKeys = std::to_array<std::string_view>({".password_file", ".token_file", ".creds_file", ".nkey_file",
-                                                          ".bearer_file", ".basic_file", ".client_secret_file",
-                                                          ".credentials_file", ".wallet_location", ".tls_cert"});
+  constexpr auto kKeys = std::to_array<std::string_view>(
+      {".password_file", ".token_file", ".creds_file", ".nkey_file", ".bearer_file", ".basic_file",
+       ".client_secret_file", ".credentials_file", ".wallet_location", ".tls_cert", ".user_file"});
   std::vector<std::string> files;
   for (const ConfiguredPath& named : paths) {
     const bool is_login = named.key.starts_with("target.header_files.") ||

@@ -7,6 +7,7 @@
 
 #include "appliance/base/progress.h"
 #include "forwarder/clients/pieces/piece_filter.h"
+#include "forwarder/credentials/target_credentials.h"
 #include "forwarder/delivery/state/forwarder_status.h"
 #include "forwarder/net/backoff.h"
 
@@ -39,7 +40,7 @@ RelayTarget::RelayTarget(const TargetConfig& config, std::unique_ptr<Target> tar
                          std::vector<std::shared_ptr<RelayTarget>> predecessors, std::shared_ptr<MissedRecords> missed)
     : name_(config.name),
       type_(config.type),
-      login_files_(config.login_files),
+      config_(config),
       required_(config.required),
       pauses_lanes_(mode == RelayMode::live && required_),
       gives_up_(mode == RelayMode::plain && required_),
@@ -51,6 +52,7 @@ RelayTarget::RelayTarget(const TargetConfig& config, std::unique_ptr<Target> tar
       missed_(std::move(missed)),
       window_(config.window, config.window_bytes, std::bind_front(&RelayTarget::observe, this), lane_pauses_) {
   if (!required_) missed_->add(name_, 0);
+  if (!gets_query_credentials(*factory_)) window_.withhold_query_credentials();
   target_->let_grow([this] {
     take_offers();
     return window_.grow(Progress::now());
@@ -155,7 +157,7 @@ bool RelayTarget::ended_by(Nanoseconds deadline) {
 RelayTargetStatus RelayTarget::status() const {
   RelayTargetStatus status{name_, required_};
   status.type = type_;
-  status.login_files = login_files_;
+  status.login_files = config_.login_files;
   status.queued = queued_;
   status.delivered = delivered_;
   status.duplicates = duplicates_;
@@ -280,6 +282,7 @@ void RelayTarget::observe(const RelayWork& work, const RelayWork::Item& item, Ou
   const AuthenticBundle& bundle = *work.bundle;
   const DueRecord& record = bundle.content.records[item.place];
   const KeyId device = bundle.channel.device();
+  mask_response(outcome.words, config_, record.envelope);
   outcome.judges_record = outcome.kind == OutcomeKind::rejected && factory_->judges_each_record();
   if (required_ && is_final_at_once(outcome)) partly_stored_.add(device, record, outcome);
   const bool is_unproven =

@@ -81,7 +81,7 @@ class RelayTarget {
   Outcome own_hold(const char* code) const { return at_hub_target(hold_target(code), name_, FailureScope::hub_target); }
 
   const std::string name_, type_;
-  const std::vector<std::string> login_files_;
+  const TargetConfig config_;
   const bool required_;
   const bool pauses_lanes_, gives_up_;
   std::atomic<bool> serves_some_routes_;  // a device then cannot judge this target by the outcomes of its other records

@@ -3,6 +3,7 @@
 #include <algorithm>
 #include <utility>
 
+#include "forwarder/producer_request.h"
 #include "spool/record/identity.h"
 
 namespace holdfast {
@@ -66,6 +67,11 @@ void RelayWindow::admit(Sender& sender, Nanoseconds now) {
         ++sender.runs;
       }
       deliveries_.push_back({&record, wire_key(record.key)});
+      if (withholds_credentials_ && !query_credentials(record.envelope).empty()) {
+        const auto copy = std::make_shared<DueRecord>(record);
+        remove_query_credentials(copy->envelope);
+        deliveries_.back().record = runs_.back().copies.emplace_back(copy).get();
+      }
       run_of_.push_back(runs_.size() - 1);
       open_keys_.insert(record.key);
       ++runs_.back().size;
@@ -137,6 +143,7 @@ void RelayWindow::release_finished() {
       delivery.record = &released;
     }
     run.work.reset();
+    run.copies.clear();
     if (--run.sender->runs == 0 && run.sender->waiting.empty()) forget(*run.sender);
   }
   finished_.clear();

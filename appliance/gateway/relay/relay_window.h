@@ -29,6 +29,8 @@ class RelayWindow {
   // The limits apply to records in the window that have no outcome yet.
   RelayWindow(std::size_t most_records, std::size_t most_bytes, Observer observer, const LanePauses& pauses);
 
+  // From now on, the window has a copy without them of each record with credentials in its query.
+  void withhold_query_credentials() { withholds_credentials_ = true; }
   void add(std::shared_ptr<const RelayWork> work);
   bool has_waiting() const { return !urgent_turns_.empty() || !turns_.empty(); }
   bool has_waiting(const KeyId& device) const;
@@ -59,6 +61,7 @@ class RelayWindow {
     std::size_t first_place = 0, first_item = 0;
     std::size_t size = 0, open = 0;
     Nanoseconds began{0};
+    std::vector<std::shared_ptr<const DueRecord>> copies{};
   };
   static constexpr std::size_t kReported = SIZE_MAX;
 
@@ -88,6 +91,7 @@ class RelayWindow {
   bool has_slow_record_ = false;
   std::unordered_set<std::string_view> open_keys_;
   bool may_grow_ = true;
+  bool withholds_credentials_ = false;
 };
 
 }  // namespace holdfast

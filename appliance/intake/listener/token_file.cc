@@ -7,6 +7,7 @@
 #include <sstream>
 
 #include "crypto/digest.h"
+#include "crypto/secret_tag.h"
 #include "forwarder/net/secret_file.h"
 #include "forwarder/settings/rules.h"
 
@@ -15,10 +16,6 @@ namespace {
 
 constexpr std::size_t kMaxTokenFileBytes = std::size_t{1} << 20;  // about ten thousand devices
 constexpr std::size_t kMaxTokenName = 64, kMaxToken = 4096;
-
-std::string derived_name(const std::string& secret) {
-  return "token-" + to_hex(sha256(as_bytes("holdfast token name " + secret))).substr(0, 12);
-}
 
 }  // namespace
 
@@ -38,11 +35,11 @@ Result<std::vector<BearerToken>> read_tokens(const std::string& path) {
     const std::vector<std::string> words(std::istream_iterator<std::string>(fields), {});
     if (words.empty() || words.front().starts_with('#')) continue;
     const std::string& secret = words.back();
-    const std::string name = words.size() == 1 ? derived_name(secret) : words.front();
+    const std::string name = words.size() == 1 ? "" : words.front();
     const auto invalid = [&](const char* why) {
       return Error{ErrorKind::invalid, fmt::format("{}, line {}: {}", path, number, why)};
     };
-    if (words.size() > 2 || secret.starts_with('#') || !is_printable_word(name, kMaxTokenName, "") ||
+    if (words.size() > 2 || secret.starts_with('#') || (!name.empty() && !is_printable_word(name, kMaxTokenName, "")) ||
         !is_printable_word(secret, kMaxToken, ""))
       return invalid("expected TOKEN or NAME TOKEN in printable ASCII, with a name of at most 64 characters");
     if (!secrets.insert(secret).second) return invalid("an earlier line has the same token; give each device its own");
@@ -69,7 +66,8 @@ std::optional<std::string> TokenFile::name_of(const std::vector<OfferedToken>& o
     const auto found = names_.find(sha256(as_bytes(token.secret)));
     if (found == names_.end()) continue;
     const std::string& name = found->second;
-    if (token.name.empty() || token.name == name || name == derived_name(token.secret)) return name;
+    if (name.empty()) return "token-" + secret_tag(token.secret);  // only now, because it is slow
+    if (token.name.empty() || token.name == name) return name;
   }
   return std::nullopt;
 }

@@ -18,7 +18,7 @@
 namespace holdfast {
 
 struct BearerToken {
-  std::string name;  // for a line without one, derived from the token
+  std::string name;  // empty for a line without one
   std::string secret;
 };
 
@@ -40,6 +40,7 @@ class TokenFile {
   // Reads the file if it has changed. After an error, no token is known.
   Result<void> refresh();
   // The name of the first token that is known. A login must also have the right name, if the file gives one.
+  // Otherwise the name is derived from the token.
   std::optional<std::string> name_of(const std::vector<OfferedToken>& offered) const;
   // Changes whenever the file is read.
   std::uint64_t version() const { return version_; }

@@ -5,6 +5,7 @@
 #include <map>
 #include <numeric>
 
+#include "appliance/intake/public_identity.h"
 #include "appliance/service/control/alert_commands.h"
 #include "appliance/service/control/command_progress.h"
 #include "appliance/service/control/control_wire.h"
@@ -261,7 +262,7 @@ std::optional<Identity> identity_now(const Premises& premises, const Envelope& e
   if (const SourceConfig* source = find_source_of(premises.sources, envelope);
       source != nullptr && !source->id.empty() && source->id != envelope.source)
     under_id.emplace(envelope).source = source->id;
-  auto identified = identify(*rule, premises.spool.site(), under_id ? *under_id : envelope);
+  auto identified = public_identity(*rule, premises.spool.site(), under_id ? *under_id : envelope);
   Identity* identity = std::get_if<Identity>(&identified);
   return identity == nullptr ? std::nullopt : std::optional(std::move(*identity));
 }

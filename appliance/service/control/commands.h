@@ -60,6 +60,7 @@ struct Premises {
   ReportMemo* reports = nullptr;
   RefillService* refills = nullptr;
   Notifier* notifier = nullptr;
+  std::span<const TargetConfig> targets{};
 };
 
 // In rising order. All but `reads` need Right::change. The first two only view a stopped spool. A deletion has a dry

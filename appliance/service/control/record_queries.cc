@@ -9,8 +9,10 @@
 #include "appliance/service/control/command_progress.h"
 #include "appliance/service/control/rejections.h"
 #include "appliance/service/status/status_answer.h"
+#include "forwarder/credentials/target_credentials.h"
 #include "forwarder/encoding/dropped_file.h"
 #include "forwarder/encoding/file_piece.h"
+#include "forwarder/producer_request.h"
 #include "spool/record/identity.h"
 #include "spool/record/payload_field.h"
 
@@ -64,6 +66,46 @@ void add_rejections(Json& row, const Premises& premises, const RecordSummary& re
   if (!rejected_by.empty()) row.set("rejected_by", rejected_by);
   if (!refused_by.empty()) row.set("refused_by", refused_by);
   if (with_text && !said.empty()) row.set("target_said", said);
+}
+
+// Prepares records for display. An earlier release has kept responses as they came.
+class SecretHider {
+ public:
+  explicit SecretHider(const Premises& premises) : premises_(premises) {}
+
+  // `record` is null if it was not read.
+  void hide_in_response(Json& row, const OpenedRecord* record) {
+    std::string text = row["target_said"].text();
+    if (text.empty()) return;
+    if (record != nullptr) mask_record_credentials(text, record->body.envelope);
+    if (secrets_.empty()) std::ranges::transform(premises_.targets, std::back_inserter(secrets_), secrets_of_target);
+    for (const auto& of_target : secrets_) {
+      for (const std::string& secret : of_target) mask_secret(text, secret);
+    }
+    row.set("target_said", std::move(text));
+  }
+
+  Json answer_for(OpenedRecord record, PayloadForm form) {
+    mask_record_credentials(record.words, record.body.envelope);
+    remove_query_credentials(record.body.envelope);
+    Json answer = opened_answer(record, names_of(premises_.spool), form);
+    hide_in_response(answer, nullptr);
+    return answer;
+  }
+
+ private:
+  const Premises& premises_;
+  std::vector<std::vector<std::string>> secrets_;  // of each target, read when they are first needed
+};
+
+// Release 0.7.0 put the query into the key as it came. An export must keep that key, but nothing else needs to show it.
+void mask_query_in_key(RecordBody& body) {
+  if (query_credentials(body.envelope).empty()) return;
+  Envelope masked = body.envelope;
+  replace_query_credentials(masked, "***");
+  const std::string query = escape_component(producer_query(body.envelope));
+  if (const std::size_t at = body.key.find(query); at != std::string::npos)
+    body.key.replace(at, query.size(), escape_component(producer_query(masked)));
 }
 
 // The rows below a doubtful header may have wrong names, so the operator must find its file.
@@ -128,6 +170,7 @@ Result<Json> matching_rows(const Premises& premises, const Json& arguments, Spoo
   const bool shows_sites = spool.serves_other_devices() || filter.site;
   std::uint64_t bytes_for_subjects = may_decrypt || shows_sites ? kBytesReadForSubjects : 0;
   Json::List rows;
+  SecretHider hider(premises);
   const auto add_row = [&]<typename Record>(const Record& record) -> Json& {
     Json& row = rows.emplace_back(row_answer(record, spool));
     if constexpr (std::is_same_v<Record, RecordSummary>) add_rejections(row, premises, record, may_decrypt);
@@ -135,7 +178,7 @@ Result<Json> matching_rows(const Premises& premises, const Json& arguments, Spoo
   };
   const auto add = [&](const auto& record) -> Result<void> {
     if (!filter.needs_body() && record.size >= bytes_for_subjects) {
-      add_row(record);
+      hider.hide_in_response(add_row(record), nullptr);
       return {};
     }
     if (!filter.needs_body()) bytes_for_subjects -= record.size;
@@ -152,6 +195,7 @@ Result<Json> matching_rows(const Premises& premises, const Json& arguments, Spoo
     if (const auto piece = opened != nullptr ? parse_piece(opened->body.envelope) : std::nullopt)
       row.set("file", printable_path(piece->file.path));
     if (opened != nullptr && !opened->words.empty()) row.set("target_said", opened->words);
+    hider.hide_in_response(row, opened);
     return {};
   };
   const auto full = [&] { return rows.size() >= limit; };
@@ -214,7 +258,7 @@ Result<Json> search_records(const Premises& premises, const Json& arguments, Spo
 Result<Json> show_record(const Premises& premises, const Json& arguments, SpoolArea place) {
   const auto id = parse_record_id(arguments["id"].text());
   if (!id) return id.error();
-  const auto record = show_in(premises.spool, place, *id);
+  auto record = show_in(premises.spool, place, *id);
   if (!record && record.error().kind == ErrorKind::not_found) {
     const bool queued = place == SpoolArea::quarantine;
     const auto elsewhere = show_in(premises.spool, queued ? SpoolArea::custody : SpoolArea::quarantine, *id);
@@ -228,9 +272,11 @@ Result<Json> show_record(const Premises& premises, const Json& arguments, SpoolA
     return Error{ErrorKind::not_found, record.error().text + "; " + fate_text(*fate)};
   }
   if (!record) return record.error();
-  Json answer = opened_answer(*record, names_of(premises.spool),
-                              arguments["compact"].flag() ? PayloadForm::compact : PayloadForm::text);
+  mask_query_in_key(record->body);
+  SecretHider hider(premises);
+  Json answer = hider.answer_for(*record, arguments["compact"].flag() ? PayloadForm::compact : PayloadForm::text);
   if (place == SpoolArea::custody) add_rejections(answer, premises, record->summary, true);
+  hider.hide_in_response(answer, &*record);
   if (std::string why = identity_explanation(premises, *record); !why.empty())
     answer.set("explanation", std::move(why));
   return answer;
@@ -243,6 +289,7 @@ Result<Json> export_records(const Premises& premises, const Json& arguments, Spo
   const Sequence through = through_of(arguments, spool);
   filter->through = through;
   Json::List records, bad;
+  SecretHider hider(premises);
   std::uint64_t bytes = 0;
   const auto add = [&](const auto& record) -> Result<void> {
     auto read = spool.read(record);
@@ -250,7 +297,7 @@ Result<Json> export_records(const Premises& premises, const Json& arguments, Spo
     if (auto* opened = std::get_if<OpenedRecord>(&*read)) {
       if (!has_wanted_body(*filter, *opened)) return {};
       if (place == SpoolArea::quarantine) opened->summary.waiting.clear();  // it is not queued for those that lack it
-      records.push_back(opened_answer(*opened, names_of(spool), PayloadForm::compact));
+      records.push_back(hider.answer_for(std::move(*opened), PayloadForm::compact));
       bytes += record.size;
     } else if (const ReadFailure failure = std::get<ReadFailure>(*read); failure != ReadFailure::gone) {
       bad.emplace_back(Json::Fields{{"id", record.id.short_hex()}, {"reason", read_failure_text(failure)}});

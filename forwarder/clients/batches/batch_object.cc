@@ -43,7 +43,7 @@ std::string batch_time(const Delivery& delivery) {
 std::string batch_headers(const std::vector<Header>& headers) {
   std::map<std::string, Header> joined;
   for (const Header& header : headers) {
-    if (is_stored_credential(header)) continue;
+    if (holds_credential(header)) continue;
     const Header text{batch_utf8(header.name), batch_utf8(header.value)};
     const auto [entry, is_first] = joined.try_emplace(in_lower_case(text.name), text);
     if (!is_first) entry->second.value.append(", ").append(text.value);

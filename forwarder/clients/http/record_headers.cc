@@ -37,7 +37,7 @@ void append_message_headers(const Envelope& envelope, std::span<const Header> ke
     headers.push_back({"Holdfast-Payload-Omitted", std::to_string(envelope.original_size)});
   }
   for (const Header& header : envelope.headers) {
-    if (is_stored_credential(header)) continue;
+    if (holds_credential(header)) continue;
     if (std::ranges::count(kept, header) > 0) continue;
     headers.push_back({prefixed_header_name(header.name), escaped_header_value(header.value)});
   }

@@ -39,7 +39,7 @@ void write_record(NsonWriter& out, const Delivery& delivery) {
   out.name("payload").string(to_base64(envelope.payload));
   out.name("headers").begin_array();
   for (const Header& header : envelope.headers) {
-    if (is_stored_credential(header)) continue;
+    if (holds_credential(header)) continue;
     out.begin_map();
     write_text(out, "name", header.name);
     write_text(out, "value", header.value);

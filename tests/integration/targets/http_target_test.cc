@@ -182,7 +182,7 @@ TEST(HttpUpstream, RecordWhoseQueryWouldBeLost_Waits_UntilATargetCarriesItOrItIs
   EXPECT_TRUE(delivered(box, 3));
   api.stop();
   EXPECT_EQ(seen,
-            (std::vector<std::string>{"/in /pump?token=t", "/in?sensor=7 /tank?sensor=7", "/in /tank"}));
+            (std::vector<std::string>{"/in /pump", "/in?sensor=7 /tank?sensor=7", "/in /tank"}));
 }
 
 TEST(HttpUpstream, CertifyWithATemplateAndBatchesOfLines_SaysThatRepeatsMustBeTolerated) {

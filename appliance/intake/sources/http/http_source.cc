@@ -50,7 +50,7 @@ bool needs_length(const ServerRequest& request) {
 
 // A Basic login counts whatever its user is. If the token file cannot be read, any credential may be a token.
 bool has_listener_token(ListenerGate& gate, const Header& header) {
-  if (!is_credential_header(header.name)) return false;
+  if (!is_relayed_credential(header)) return false;
   std::vector<OfferedToken> tokens{OfferedToken{header.value}};
   for (OfferedToken& one : offered_tokens({"POST", "/", {{"Authorization", header.value}}, {}}, ""))
     tokens.push_back({std::move(one.secret)});

@@ -7,6 +7,7 @@
 #include "crypto/plain_digest.h"
 #include "crypto/text.h"
 #include "spool/base/ascii.h"
+#include "spool/record/credential_rule.h"
 #include "spool/record/identity.h"
 
 namespace holdfast {
@@ -34,13 +35,19 @@ std::string without_short_password(const std::string& name, const std::string& v
   return decoded && login.size() - user.size() <= kShortestToken ? user : value;
 }
 
+// Unlike is_credential(), it must never change, because it decides what sender_hash() covers.
+bool names_sender(std::string_view name) {
+  if (name.starts_with("sec-") || mentions_any(name, {"holdfast-", "idempotency", "proxy-"})) return false;
+  if (name.starts_with("ce-") || mentions_any(name, {"event-key", "partition", "routing-key"})) return false;
+  return mentions_any(name, {"auth", "cookie", "credential", "key", "password", "secret", "session", "token"});
+}
+
 }  // namespace
 
-bool is_credential_header(std::string_view name) {
-  const std::string lower = in_lower_case(name);
-  if (lower.starts_with("sec-") || mentions_any(lower, {"holdfast-", "idempotency", "proxy-"})) return false;
-  if (lower.starts_with("ce-") || mentions_any(lower, {"event-key", "partition", "routing-key"})) return false;
-  return mentions_any(lower, {"auth", "cookie", "credential", "key", "password", "secret", "session", "token"});
+bool is_relayed_credential(const Header& header) {
+  const std::string lower = in_lower_case(header.name);
+  return !lower.starts_with("sec-") && !lower.starts_with("holdfast-") && !lower.starts_with("proxy-") &&
+         is_credential(header.name, header.value);
 }
 
 bool describes_client(std::string_view name) {
@@ -67,7 +74,7 @@ std::string sender_hash(const ServerRequest& request) {
   std::multiset<std::string> lines;
   for (const Header& header : request.headers) {
     const std::string name = in_lower_case(header.name);
-    if (is_credential_header(name) || !may_change_with_attempt(name))
+    if (names_sender(name) || !may_change_with_attempt(name))
       lines.insert(name + ':' + without_short_password(name, header.value));
   }
   const auto hash = blake2b_256({as_bytes(request.method + '\n' + join_each(lines, "\n"))});

@@ -9,8 +9,8 @@
 
 namespace holdfast {
 
-// Whether the name suggests a login for the server, like Authorization, Private-Token or X-Api-Key.
-bool is_credential_header(std::string_view name);
+// Whether it is a credential for the server, and not one for a proxy or of the connection.
+bool is_relayed_credential(const Header& header);
 
 // Headers that other sources drop, but by which a server may choose the version of its API.
 bool describes_client(std::string_view name);

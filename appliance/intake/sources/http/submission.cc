@@ -39,7 +39,7 @@ bool is_dropped(std::string_view name) {
 }
 
 void store_header(Header&& header, bool relays, std::vector<Header>& stored) {
-  if (relays && is_credential_header(header.name)) {
+  if (relays && is_relayed_credential(header)) {
     header.name.insert(0, kCredentialPrefix);
   } else if (is_dropped(header.name) && !(relays && describes_client(header.name))) {
     return;
