@@ -9,7 +9,9 @@
 #include "appliance/service/screen/query_screen.h"
 #include "appliance/service/status/device_report.h"
 #include "forwarder/clients/pieces/piece_filter.h"
+#include "forwarder/credentials/target_credentials.h"
 #include "forwarder/partial_report.h"
+#include "forwarder/producer_request.h"
 #include "forwarder/reading/present_times.h"
 #include "forwarder/reporting_target.h"
 #include "forwarder/settings/config_values.h"
@@ -106,11 +108,14 @@ ForwarderOptions forwarder_options(const Config& config, const Custody& custody,
     };
   }
   forwarder.screen = [times = PresentTimes(config.sources, config.appliance.site), queries = QueryScreen(config),
-                      is_required = target.required](DueRecord& record) {
+                      is_required = target.required,
+                      gets_credentials = gets_query_credentials(*target.factory)](DueRecord& record) {
+    if (!gets_credentials) remove_query_credentials(record.envelope);
     queries.remove_unwanted(record);
     const std::optional<Outcome> outcome = times.apply(record);
     return outcome || !is_required ? outcome : queries.hold(record.envelope);
   };
+  forwarder.mask_words = [target](std::string& words, const Envelope& about) { mask_response(words, target, about); };
   forwarder.times = custody.times;
   forwarder.clock_wait = config.appliance.clock_wait;
   if (const SourceConfig* hub = find_hub_source(config)) forwarder.downlink = hub->factory->downlink();

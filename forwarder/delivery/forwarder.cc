@@ -437,7 +437,11 @@ std::span<const Delivery> Forwarder::grow() {
   return batch_.deliveries();
 }
 
-void Forwarder::report(std::size_t place, const Outcome& outcome) {
+void Forwarder::report(std::size_t place, const Outcome& said) {
+  std::optional<Outcome> masked;
+  if (options_.mask_words && !said.words.empty())
+    options_.mask_words(masked.emplace(said).words, batch_.record_at(place).envelope);
+  const Outcome& outcome = masked ? *masked : said;
   if (options_.is_taken_over && options_.is_taken_over(batch_.record_at(place), outcome))
     return report(place, harmless_duplicate());
   // The refusal of an object is about none of its records (D6).

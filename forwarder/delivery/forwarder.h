@@ -64,6 +64,8 @@ struct ForwarderOptions {
   // May be empty. Completes a record before each attempt. If it returns a rejection or a hold of the subject, that is
   // the attempt's outcome, and the target does not get the record (D13).
   std::function<std::optional<Outcome>(DueRecord&)> screen{};
+  // May be empty. Hides credentials in the text of the target's response, before that is kept.
+  std::function<void(std::string&, const Envelope&)> mask_words{};
 };
 
 class Forwarder : private TransferControl {

@@ -7,6 +7,8 @@
 #include <utility>
 
 #include "appliance/service/refill/refill_rules.h"
+#include "forwarder/credentials/target_credentials.h"
+#include "forwarder/producer_request.h"
 #include "forwarder/target_tables.h"
 #include "spool/record/identity.h"
 
@@ -27,6 +29,7 @@ Replayer::Replayer(const TargetConfig& config, OnRejected on_rejected)
 }
 
 Result<void> Replayer::add(DueRecord record, std::string location) {
+  if (!gets_query_credentials(*config_.factory)) remove_query_credentials(record.envelope);
   std::string key = wire_key(record.key);
   const bool is_full = window_.size() >= config_.window || bytes_ + record.bytes > config_.window_bytes;
   if (is_full || keys_.contains(key) || subjects_.contains(record.envelope.subject)) HOLDFAST_TRY(flush());
@@ -90,7 +93,9 @@ Replayer::Failure Replayer::attempt() {
       note_accepted(entry, outcome);
     } else if (entry.is_finished) {
       ++counts_.rejected;
-      on_rejected_(entry.location, outcome);
+      Outcome masked = outcome;
+      mask_response(masked.words, config_, entry.record.envelope);
+      on_rejected_(entry.location, masked);
     } else {
       failure.text = fmt::format("{} ({})", explanation(outcome), outcome.state);
       failure.retry_after = std::max(failure.retry_after, outcome.retry_after.value_or(Nanoseconds(0)));

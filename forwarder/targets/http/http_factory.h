@@ -1,12 +1,14 @@
 // [[target]] of type "http" (docs/reference/targets/http.md).
 #pragma once
 
+#include "forwarder/credentials/target_credentials.h"
 #include "forwarder/target_type.h"
+#include "forwarder/targets/http/configured_secrets.h"
 #include "forwarder/targets/http/http_target.h"
 
 namespace holdfast {
 
-class HttpTargetFactory final : public TargetFactory {
+class HttpTargetFactory final : public TargetFactory, public RepeatsRequests {
  public:
   HttpTargetFactory(ConfigTable& in, const TargetContext& context);
 
@@ -25,6 +27,9 @@ class HttpTargetFactory final : public TargetFactory {
   bool compresses() const override {
     return options_.batch > 1 && (options_.body == HttpBody::lines || options_.compression != Compression::none);
   }
+
+  bool passes_query() const override { return options_.url.find("{query}") != std::string::npos; }
+  std::vector<std::string> configured_secrets() const override { return secrets_in_options(options_, masked_); }
 
   const HttpTargetOptions& options() const { return options_; }
   const std::string& verify_url() const { return verify_url_; }

@@ -3,6 +3,7 @@
 #include <algorithm>
 #include <utility>
 
+#include "forwarder/encoding/stored_credentials.h"
 #include "forwarder/settings/environment.h"
 #include "forwarder/targets/http/request_builder.h"
 #include "spool/base/ascii.h"
@@ -72,7 +73,7 @@ TargetPreview preview_http(const HttpTargetOptions& options, HttpTargetOptions m
                          plain->body.value_or(delivery.record->envelope.payload)};
   for (Header& header : request.headers) {
     const bool is_id = header.value == delivery.wire_key || header.name.ends_with(kIdempotencyKeyHeader);
-    if (!is_id && suggests_secret(header.name)) header.value = kPreviewMask;
+    if (!is_id && (suggests_secret(header.name) || holds_credential(header))) header.value = kPreviewMask;
   }
   if (!options.bearer_file.empty() || options.oauth2.is_set())
     request.headers.push_back({"Authorization", std::string("Bearer ") + kPreviewMask});

@@ -3,11 +3,11 @@
 #include <algorithm>
 #include <map>
 
+#include "forwarder/credentials/target_credentials.h"
 #include "forwarder/reading/decoded_payload.h"
 #include "forwarder/clients/http/http_outcome.h"
 #include "forwarder/clients/http/server_date.h"
 #include "forwarder/encoding/remote_write.h"
-#include "forwarder/encoding/stored_credentials.h"
 #include "forwarder/targets/http/item_refusals.h"
 #include "forwarder/targets/http/success_verdict.h"
 #include "spool/base/ascii.h"
@@ -23,22 +23,6 @@ std::vector<int> statuses_judged_by_body(const HttpTargetOptions& options) {
     }
   }
   return statuses;
-}
-
-// A server may quote the token that it refuses, and `spool list` shows its response.
-void mask_credentials(const Envelope& envelope, std::string& text) {
-  constexpr std::size_t kShortestSecret = 4;
-  for (const Header& header : envelope.headers) {
-    if (text.empty() || !is_stored_credential(header)) continue;
-    std::string words = header.value;
-    std::ranges::replace_if(words, [](char c) { return c == ',' || c == ';' || c == '=' || c == '"'; }, ' ');
-    for (std::string_view rest = words; !rest.empty();) {
-      const std::string_view word = take_until(rest, " ");
-      if (word.size() < kShortestSecret) continue;
-      for (auto at = text.find(word); at != std::string::npos; at = text.find(word, at))
-        text.replace(at, word.size(), "***");
-    }
-  }
 }
 
 bool has_written_counts(const HttpResponse& response) {
@@ -212,7 +196,6 @@ void HttpTarget::Round::judge_usable(const Places& places, const HttpResponse& r
   // The server may have stored the first copy, whose response was lost.
   if (outcome.kind == OutcomeKind::duplicate && response.was_repeated) outcome.harmless = true;
   if (!is_accepted(outcome)) outcome = with_http_status(apply_retry_after(std::move(outcome), response), response);
-  mask_credentials(delivery(places.front()).record->envelope, outcome.words);
   if (outcome.reason == Reason::partly_stored) return conclude(places, outcome);  // halving would repeat stored items
   // A declared duplicate, like a rejection, may be about only one record of the batch.
   if ((declared || outcome.kind == OutcomeKind::rejected) && places.size() > 1) return split(places);
@@ -326,7 +309,17 @@ Result<void> HttpTarget::deliver(std::span<const Delivery> window, const Report&
     }
   }
   EncodedPoints points;
-  Result<void> result = Round(*this, *secrets, points, window, report).run(client_);
+  // The caller masks the other secrets.
+  const Report masking = [&](std::size_t place, const Outcome& outcome) {
+    if (outcome.words.empty()) return report(place, outcome);
+    Outcome masked = outcome;
+    HttpRequest authorized;
+    token_.authorize(authorized);
+    for (const Header& header : authorized.headers) mask_secret(masked.words, header.value);
+    mask_secret(masked.words, secrets->proxy_login);
+    report(place, masked);
+  };
+  Result<void> result = Round(*this, *secrets, points, window, masking).run(client_);
   if (!result.ok()) interrupted_ = false;
   return result;
 }

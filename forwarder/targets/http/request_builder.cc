@@ -35,6 +35,10 @@ bool contains_header(const std::vector<Header>& headers, std::string_view name) 
   return std::ranges::any_of(headers, [name](const Header& header) { return equal_ignoring_case(header.name, name); });
 }
 
+bool names_header(const std::vector<std::string>& patterns, std::string_view name) {
+  return std::ranges::any_of(patterns, [name](const std::string& one) { return equal_ignoring_case(one, name); });
+}
+
 std::string request_method(const HttpTargetOptions& options, const Envelope& envelope) {
   const std::string_view own = options.relay ? find_header(envelope, kMethodHeader).value_or("") : "";
   return is_kept_method(own) ? std::string(own) : options.method;
@@ -192,6 +196,7 @@ bool RequestBuilder::keeps(const Header& header) const {
   const std::string& name = header.name;
   if (!matches_header_pattern(options_.keep_headers, name) || !may_keep_header(name) || !http_header_fits(header))
     return false;
+  if (holds_credential(header) && !options_.relay && !names_header(options_.keep_headers, name)) return false;
   if (equal_ignoring_case(name, kContentType)) return options_.body != HttpBody::envelope && !header.value.empty();
   return !equal_ignoring_case(name, kContentEncoding) && !equal_ignoring_case(name, options_.key_header) &&
          !contains_header(options_.headers, name) && !contains_header(options_.header_files, name);

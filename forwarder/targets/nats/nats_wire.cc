@@ -145,7 +145,7 @@ void wire_headers(const Delivery& delivery, const std::string& site, const Wire&
   headers.add_generated("Holdfast-Accepted-At", format_time(accepted.wall_ns));
   headers.add_generated("Holdfast-Clock", accepted.clock_trusted ? "trusted" : "untrusted");
   for (const Header& header : envelope.headers) {
-    if (is_stored_credential(header)) continue;
+    if (is_withheld_from_nats(header, envelope)) continue;
     if (wire.provenance && !valid_header(header.name, header.value)) continue;  // the provenance carries it
     if (wire.bucket && equal_ignoring_case(header.name, kBucketOperation)) {
       headers.add(std::string(kOurPrefix).append(header.name), header.value);

@@ -31,9 +31,11 @@ bool lost_its_payload(const Envelope& message, const Envelope& original) {
 
 std::string provenance_header(const DueRecord& record, const std::string& site) {
   const Envelope& whole = record.envelope;
+  std::vector<Header> headers = whole.headers;
+  std::erase_if(headers, [&](const Header& header) { return is_withheld_from_nats(header, whole); });
   const Envelope without_payload{.source = whole.source,
                                  .subject = whole.subject,
-                                 .headers = without_credentials(whole.headers),
+                                 .headers = std::move(headers),
                                  .payload = {},
                                  .origin = whole.origin,
                                  .payload_omitted = whole.payload_omitted,

@@ -13,6 +13,7 @@
 #include "crypto/digest.h"
 #include "crypto/text.h"
 #include "forwarder/clients/nats/nats_headers.h"
+#include "forwarder/encoding/stored_credentials.h"
 #include "spool/base/ascii.h"
 #include "spool/record/subject.h"
 
@@ -123,6 +124,7 @@ Incoming nats_listener_message(Envelope envelope, std::string_view client, Origi
   if (std::string id(find_header(envelope, "Nats-Msg-Id").value_or("")); !id.empty())
     headers.push_back({std::string(kIdempotencyKeyHeader), std::move(id)});
   if (!client.empty()) headers.push_back({std::string(kClientHeader), std::string(client)});
+  mark_nats_credentials(headers);
   Incoming message;
   message.envelope = std::move(envelope);
   message.stamped_at = now - age;
