@@ -2,6 +2,7 @@
 #include <algorithm>
 
 #include "crypto/text.h"
+#include "forwarder/clients/http/web_page.h"
 #include "forwarder/targets/http/bulk_retries.h"
 #include "forwarder/targets/http/item_refusals.h"
 #include "spool/base/check.h"
@@ -14,6 +15,7 @@ extern "C" int LLVMFuzzerTestOneInput(const std::uint8_t* data, std::size_t size
     CHECK(is_accepted(outcome) == outcome.words.empty() && outcome.words.size() <= 1024);
   };
   (void)item_api_of(text);
+  CHECK(!is_web_page("", text) || is_web_page("text/html", text));
   CHECK(count_otlp_items(text, ItemApi::otlp_metrics) <= size);
   const BulkProgress half{{true, false, true, false}, {false, true, false, false}, "{}", true};
   const auto four = [] { return std::size_t{4}; };

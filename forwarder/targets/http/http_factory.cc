@@ -244,6 +244,7 @@ HttpTargetFactory::HttpTargetFactory(ConfigTable& in, const TargetContext& conte
   // A full window would end the gathering of records.
   if (!in.has("gather") && !in.has("uplinks")) defaults_.window = std::min(defaults_.window, paced_window(options_));
   in.inner("expect", [&](ConfigTable& expect) { read_response_pattern(expect, options_.expect, 299); });
+  options_.has_expect = in.has("expect");
   read_rules(in, "duplicate_on", options_.rules.duplicate);
   read_rules(in, "reject_on", options_.rules.reject);
   read_http_client(in, options_.client, options_.proxy_login_file);

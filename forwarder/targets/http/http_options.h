@@ -38,6 +38,7 @@ struct HttpTargetOptions {
   std::vector<std::string> keep_headers;                  // patterns (kept_headers.h)
   Compression compression = Compression::none;
   HttpExpect expect;
+  bool has_expect = false;  // the configuration sets it
   HttpRules rules;
   std::size_t batch = 1;         // records in a request; above 1 only for envelopes and lines
   std::uint32_t records_per_second = 0;  // 0: no limit

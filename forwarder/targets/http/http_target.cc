@@ -9,6 +9,7 @@
 #include "forwarder/clients/http/server_date.h"
 #include "forwarder/encoding/remote_write.h"
 #include "forwarder/targets/http/item_refusals.h"
+#include "forwarder/targets/http/protocol_proof.h"
 #include "forwarder/targets/http/success_verdict.h"
 #include "spool/base/ascii.h"
 
@@ -96,6 +97,7 @@ class HttpTarget::Round : public RequestLoop {
     std::uint64_t token_serial = 0;
     ItemApi api = ItemApi::none;
     bool needs_written_counts = false;
+    RequiredProof proof = RequiredProof::none;
   };
 
   RequestOrOutcome request(const Places& places) override;
@@ -158,7 +160,8 @@ HttpTarget::Round::RequestOrOutcome HttpTarget::Round::request(const Places& pla
   request.headers.insert(request.headers.end(), secrets_.headers.begin(), secrets_.headers.end());
   const ItemApi api = item_api_of(request.url);
   if (api == ItemApi::bulk) request.response_bytes = options_.bulk_response_bytes;
-  open_requests_[places.front()] = {token_.authorize(request), api, is_remote_write_2(request.headers)};
+  open_requests_[places.front()] = {token_.authorize(request), api, is_remote_write_2(request.headers),
+                                    required_proof(options_, request)};
   request.body = built->body ? keep(places.front(), *std::move(built->body)) : records.front().record->envelope.payload;
   return request;
 }
@@ -172,7 +175,7 @@ void HttpTarget::Round::judge(const Places& places, const HttpResponse& response
 }
 
 void HttpTarget::Round::judge_usable(const Places& places, const HttpResponse& response, bool is_cut) {
-  const auto [serial, api, needs_written_counts] = open_requests_.extract(places.front()).mapped();
+  const auto [serial, api, needs_written_counts, proof] = open_requests_.extract(places.front()).mapped();
   if (token_.note_response(serial, response.status) && reauthorized_.insert(places.front()).second)
     return send_again(places);
   const std::optional<Outcome> declared = outcome_of_rules(response, options_.rules);
@@ -187,6 +190,10 @@ void HttpTarget::Round::judge_usable(const Places& places, const HttpResponse& r
     return hear_verdicts(places, std::move(verdicts));
   }
   Outcome outcome = declared ? *declared : outcome_of_response(response, expect);
+  if (auto hold = is_accepted(outcome) && !declared ? hold_without_proof(proof, response) : std::nullopt) {
+    outcome = *std::move(hold);
+    outcome.words = words_of_response(response);
+  }
   if (!declared && is_accepted(outcome) && expect.body.empty()) {
     if (needs_written_counts && !has_written_counts(response)) return conclude(places, remote_write_2_unsupported());
     Outcome of_items = outcome_of_items(places, api, response, is_cut);

@@ -12,12 +12,6 @@ namespace {
 
 constexpr std::size_t kMostWords = 1024;
 
-std::string words_of(const HttpResponse& response) {
-  const std::string_view body = trim_ends(response.body, kWhiteSpace);
-  if (!body.empty()) return std::string(body.substr(0, kMostWords));
-  return std::string(response.header("WWW-Authenticate").value_or("").substr(0, kMostWords));
-}
-
 Outcome outcome_of_refusal(const HttpResponse& response) {
   static const std::vector<StatusRule> kOverrides = {
       {{400, 422}, rejected(Reason::rejected)},
@@ -34,6 +28,12 @@ Outcome outcome_of_refusal(const HttpResponse& response) {
 }
 
 }  // namespace
+
+std::string words_of_response(const HttpResponse& response) {
+  const std::string_view body = trim_ends(response.body, kWhiteSpace);
+  if (!body.empty()) return std::string(body.substr(0, kMostWords));
+  return std::string(response.header("WWW-Authenticate").value_or("").substr(0, kMostWords));
+}
 
 bool matches_wildcard(std::string_view pattern, std::string_view text) {
   std::size_t p = 0, t = 0, star = std::string_view::npos, after_star = 0;
@@ -69,7 +69,7 @@ Outcome outcome_of_response(const HttpResponse& response, const HttpExpect& expe
   const bool named = std::ranges::find(expect.statuses, response.status) != expect.statuses.end();
   Outcome outcome =
       named || response.status / 100 == 2 ? outcome_of_success(response, expect) : outcome_of_refusal(response);
-  if (!is_accepted(outcome)) outcome.words = words_of(response);
+  if (!is_accepted(outcome)) outcome.words = words_of_response(response);
   return outcome;
 }
 
@@ -79,7 +79,7 @@ std::optional<Outcome> outcome_of_rules(const HttpResponse& response, const Http
     const auto matches = [&](const HttpExpect& rule) {
       return (rule.header.empty() && rule.body.empty()) == status_only && is_expected(response, rule);
     };
-    if (std::ranges::any_of(rules.reject, matches)) return rejected(Reason::rejected, words_of(response));
+    if (std::ranges::any_of(rules.reject, matches)) return rejected(Reason::rejected, words_of_response(response));
     // A refusal that asks for another attempt does not confirm that the record is stored.
     const bool try_again = response.status >= 400 && response.header("Retry-After");
     if (!try_again && std::ranges::any_of(rules.duplicate, matches)) return accepted(OutcomeKind::duplicate);

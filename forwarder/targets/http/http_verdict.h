@@ -33,6 +33,9 @@ bool matches_wildcard(std::string_view pattern, std::string_view text);
 // Whether it is a success by its status, and is what was expected.
 bool is_expected(const HttpResponse& response, const HttpExpect& expect);
 
+// The server's own explanation, for `spool list`.
+std::string words_of_response(const HttpResponse& response);
+
 // Of an exchange that brought a status. What is not known is a hold, with its code.
 Outcome outcome_of_response(const HttpResponse& response, const HttpExpect& expect);
 

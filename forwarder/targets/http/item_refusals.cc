@@ -10,6 +10,7 @@
 
 #include "crypto/text.h"
 #include "forwarder/encoding/json_document.h"
+#include "forwarder/encoding/otlp_path.h"
 #include "forwarder/encoding/protobuf_fields.h"
 #include "spool/base/ascii.h"
 
@@ -180,7 +181,7 @@ ItemApi item_api_of(std::string_view url) {
   if (url.ends_with('/')) url.remove_suffix(1);
   if (url.ends_with("/_bulk")) return ItemApi::bulk;
   if (url.ends_with("/v1/metrics")) return ItemApi::otlp_metrics;
-  return url.ends_with("/v1/traces") || url.ends_with("/v1/logs") ? ItemApi::otlp : ItemApi::none;
+  return is_otlp_path(url) ? ItemApi::otlp : ItemApi::none;
 }
 
 BulkVerdict judge_bulk_response(std::string_view body, bool is_cut, const BulkProgress& before, bool is_first,

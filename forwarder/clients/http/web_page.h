@@ -1,0 +1,12 @@
+// Recognises a response that is meant for a browser, such as the sign-in page of a proxy or a captive portal. Pure.
+#pragma once
+
+#include <string_view>
+
+namespace holdfast {
+
+// Many frameworks give every response the type text/html, so that type alone does not make a page of an empty body, of
+// JSON, or of one word such as "ok". `body` may be only the beginning, and may have any bytes.
+bool is_web_page(std::string_view content_type, std::string_view body);
+
+}  // namespace holdfast
