@@ -28,7 +28,8 @@ inline constexpr Code kGeneralCodes[] = {
      "drop another copy of the file unless the device still has it, and then discard this record"},
     {"join_in_progress", "the pieces of a large file are being joined", "", CodeKind::outage},
     {"join_failed", "cannot join the pieces of a large file", "check the destination's disk or log"},
-    {"query_not_carried", "no target would store the request's query", "store the query, or set ignore_query"},
+    {"query_not_carried", "no target would carry the request's query or method",
+     "store it, set relay on the target for a method, or set ignore_query for a query"},
     {"no_time_zone", "the readings have local times, and their zone is unknown", "set time_zone"},
     {"no_answer", "no response to the request", "check the server and the network", CodeKind::outage},
 };

@@ -1,5 +1,5 @@
-// Holds a record whose request's query no required target of its route carries (O3 in forwarder/reading/RULES.md).
-// It does not refer to the configuration. Immutable; any thread.
+// Holds a record whose request's query or method no required target of its route carries (O3 in
+// forwarder/reading/RULES.md). It does not refer to the configuration. Immutable; any thread.
 #pragma once
 
 #include <optional>
@@ -22,9 +22,13 @@ class QueryScreen {
   std::optional<Outcome> hold(const Envelope& envelope) const;
 
  private:
+  // Empty if a required target carries both.
+  std::string advice_for(const Envelope& envelope) const;
+
   Router router_{std::vector<RouteRule>()};
-  std::vector<std::vector<TargetConfig>> required_;  // by route; empty if no record is held
+  std::vector<std::vector<TargetConfig>> required_;  // by route
   std::set<std::string> ignoring_sources_;           // by name and by id
+  bool holds_queries_ = false;
 };
 
 }  // namespace holdfast

@@ -301,7 +301,9 @@ std::vector<std::string_view> HttpTargetFactory::rejectable_codes() const {
 }
 
 const char* HttpTargetFactory::query_advice(const Envelope& envelope) const {
-  if (RequestBuilder(options_).carries_query(envelope)) return nullptr;
+  const RequestBuilder builder(options_);
+  if (builder.carries_query(envelope))
+    return builder.carries_method(envelope) ? nullptr : "set relay = true, and end url with {path}{query}";
   return options_.default_path.empty() ? "end url with {reading_query}"
                                        : "have the producer put it into the line as tags";
 }

@@ -40,8 +40,10 @@ bool names_header(const std::vector<std::string>& patterns, std::string_view nam
 }
 
 std::string request_method(const HttpTargetOptions& options, const Envelope& envelope) {
-  const std::string_view own = options.relay ? find_header(envelope, kMethodHeader).value_or("") : "";
-  return is_kept_method(own) ? std::string(own) : options.method;
+  const std::string_view own = options.relay ? kept_method(envelope) : "";
+  // Such a target sends every reading to a write path, where InfluxDB takes only POST.
+  const bool becomes_write = own == "PUT" && options.body == HttpBody::influx && !options.default_path.empty();
+  return own.empty() || becomes_write ? options.method : std::string(own);
 }
 
 bool has_authorization(const HttpTargetOptions& options) {
@@ -308,11 +310,18 @@ std::optional<BuiltRequest> RequestBuilder::build(std::span<const Delivery> reco
 }
 
 bool RequestBuilder::carries_query(const Envelope& envelope) const {
-  if (options_.body == HttpBody::envelope) return true;
-  if (!url_.takes_default_path(envelope) && url_.covers_query(reading_query(envelope))) return true;
+  const std::string query = reading_query(envelope);
+  if (query.empty() || options_.body == HttpBody::envelope) return true;
+  if (!url_.takes_default_path(envelope) && url_.covers_query(query)) return true;
   if (!options_.points && !options_.add_time) return false;
   const Bytes decoded = decoded_payload(envelope).value_or(Bytes());
   return options_.add_time ? options_.add_time->carries_origin(envelope, decoded) : is_point(envelope, decoded);
+}
+
+bool RequestBuilder::carries_method(const Envelope& envelope) const {
+  const std::string_view own = kept_method(envelope);
+  const bool is_reading = own == "PUT" && has_lines(options_.body);
+  return own.empty() || is_reading || options_.body == HttpBody::envelope || own == request_method(options_, envelope);
 }
 
 Outcome RequestBuilder::narrow_hold(Outcome outcome, int status, const Envelope& envelope) const {

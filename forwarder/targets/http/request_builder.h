@@ -41,6 +41,8 @@ class RequestBuilder {
 
   // Whether the URL or the body has the record's reading_query().
   bool carries_query(const Envelope& envelope) const;
+  // Whether the request means what the producer's method meant.
+  bool carries_method(const Envelope& envelope) const;
   // A response that would hold the whole target holds less if it may be about what one producer put in the request.
   Outcome narrow_hold(Outcome outcome, int status, const Envelope& envelope) const;
 
