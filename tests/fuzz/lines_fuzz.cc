@@ -3,6 +3,7 @@
 #include <vector>
 
 #include "appliance/intake/rows/line_splitter.h"
+#include "appliance/intake/sources/http/body_lines.h"
 #include "crypto/text.h"
 #include "spool/base/check.h"
 #include "tests/fuzz/fuzz_case.h"
@@ -34,6 +35,17 @@ std::vector<std::string> lines_of(std::string_view text, std::size_t step) {
   }
 }
 
+// A request's lines are in order, do not overlap, and are never empty.
+void check_body_lines(std::string_view text, bool keeps_points_whole) {
+  BodyLines lines(keeps_points_whole);
+  const char* end = text.data();
+  for (auto line = lines.next(text); line && *line; line = lines.next(text)) {
+    CHECK(!(*line)->empty() && (*line)->data() >= end);
+    end = (*line)->data() + (*line)->size();
+    CHECK(end <= text.data() + text.size());
+  }
+}
+
 }  // namespace
 }  // namespace holdfast
 
@@ -41,6 +53,7 @@ extern "C" int LLVMFuzzerTestOneInput(const std::uint8_t* data, std::size_t size
   using namespace holdfast;
   const std::string_view text = as_text(ByteView(data, size));
   CHECK(lines_of(text, 1) == lines_of(text, size));
+  for (const bool keeps_points_whole : {false, true}) check_body_lines(text, keeps_points_whole);
   if (const auto longer = with_long_run(text, 20'000, 64))
     CHECK(lines_of(*longer, 4099) == lines_of(*longer, longer->size()));
   return 0;
