@@ -6,6 +6,7 @@
 #include "forwarder/clients/batches/batch_target.h"
 #include "forwarder/clients/path_layout_rules.h"
 #include "forwarder/clients/replacement_rules.h"
+#include "forwarder/encoding/stored_method.h"
 #include "forwarder/settings/file_keys.h"
 #include "forwarder/settings/quantity.h"
 #include "forwarder/targets/file/batch_directory.h"
@@ -99,6 +100,8 @@ FileTargetFactory::FileTargetFactory(ConfigTable& in, const TargetContext& conte
       {{"json", Format::json}, {"raw", Format::raw}, {"ndjson", Format::ndjson}, {"batches", Format::batches}});
   options_.format = format == Format::raw ? FileFormat::raw : FileFormat::json;
   in.flag("keep_case", options_.keep_case);
+  in.flag("keep_query", options_.keep_query);
+  options_.keep_query &= options_.layout == FileLayout::subject;
   in.flag("keep_file_names", options_.keep_file_names);
   if (options_.keep_file_names && format != Format::raw)
     in.complain("keep_file_names", "requires format = \"raw\"", "format");
@@ -151,6 +154,13 @@ Result<std::string> FileTargetFactory::replaced_by_refill() const {
          ", the files that are named after these records' keys. If a producer or `holdfast send` chose a key, delete "
          "its wrong file first" +
          (options_.keep_file_names ? ". Files under their original names stay" : "");
+}
+
+const char* FileTargetFactory::query_advice(const Envelope& envelope) const {
+  if (options_.format != FileFormat::raw) return nullptr;
+  if (options_.layout == FileLayout::subject && kept_method(envelope).empty() && !query_directory(envelope).empty())
+    return options_.keep_query ? nullptr : "set keep_query = true";
+  return options_.keep_file_names ? R"(set format = "json" in place of keep_file_names)" : R"(set format = "json")";
 }
 
 std::unique_ptr<Target> FileTargetFactory::create() const {

@@ -26,9 +26,7 @@ class FileTargetFactory final : public TargetFactory {
   std::string unchecked_advice() const override;
   Result<std::string> replaced_by_refill() const override;
   bool takes_pieces() const override { return !archive_ && joins_pieces(options_); }
-  const char* query_advice(const Envelope& /*envelope*/) const override {
-    return options_.format == FileFormat::raw ? R"(set format = "json")" : nullptr;
-  }
+  const char* query_advice(const Envelope& envelope) const override;
   bool uses_network() const override { return false; }
   std::string local_directory() const override { return directory_; }
 

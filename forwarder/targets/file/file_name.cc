@@ -5,6 +5,7 @@
 #include "crypto/digest.h"
 #include "forwarder/encoding/hex_escape.h"
 #include "forwarder/encoding/utc_time.h"
+#include "forwarder/producer_request.h"
 
 namespace holdfast {
 namespace {
@@ -52,6 +53,19 @@ std::string record_directory(FileLayout layout, const Envelope& envelope, bool k
     path.push_back('/');
     rest.remove_prefix(dot + 1);
   }
+}
+
+std::string query_directory(const Envelope& envelope) {
+  std::string query = reading_query(envelope);
+  if (query.empty()) return query;
+  if (query.find('=') == std::string::npos) query.push_back('=');
+  const auto is_plain = [&](char c, std::size_t n) {
+    const bool is_in_escape = (n > 0 && query[n - 1] == '%') || (n > 1 && query[n - 2] == '%');
+    return (c >= 'a' && c <= 'z') || is_digit(c) || std::string_view("-_=&%+,").find(c) != std::string_view::npos ||
+           (c == '.' && n > 0 && n + 1 < query.size()) || (c >= 'A' && c <= 'F' && is_in_escape);
+  };
+  const std::string name = hex_escaped(query, '%', is_plain, "0123456789abcdef");
+  return name.size() <= kMaxName ? name : std::string();
 }
 
 std::string record_file_name(std::string_view wire_key, std::string_view suffix) {

@@ -34,6 +34,10 @@ enum class FileLayout : std::uint8_t { flat, date, subject, path };
 // `keep_case` leaves a subject's capitals unescaped, and is only for a file system that is case-sensitive.
 std::string record_directory(FileLayout layout, const Envelope& envelope, bool keep_case = false);
 
+// The directory for the record's reading_query(), such as "sensor=7", which a URL decoder reads like that query. It
+// has an equals sign, so that it is no record's name. Empty if there is no query, or the name would be too long.
+std::string query_directory(const Envelope& envelope);
+
 std::string record_file_name(std::string_view wire_key, std::string_view suffix);
 
 // Of a file that is being written, by the writer of that name, for the n-th record of a window.

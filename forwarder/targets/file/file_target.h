@@ -46,6 +46,7 @@ struct FileTargetOptions {
   bool keeps_both = false;  // of two different files with one path
   NameBytes name_bytes = NameBytes::any;
   bool keep_file_names = false;  // whole files and their pieces get the layout `path`
+  bool keep_query = false;  // see query_directory()
 };
 
 inline bool uses_paths(const FileTargetOptions& options) {

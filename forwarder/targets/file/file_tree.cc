@@ -11,7 +11,10 @@ std::optional<FileDestination> destination_of(const Delivery& delivery, const Fi
   const auto by_key = [&](const std::string& directory) {
     return FileDestination{directory, record_file_name(delivery.wire_key, suffix)};
   };
-  if (!goes_by_path(envelope, options)) return by_key(record_directory(options.layout, envelope, options.keep_case));
+  if (!goes_by_path(envelope, options)) {
+    const std::string query = options.keep_query ? query_directory(envelope) : "";
+    return by_key(record_directory(options.layout, envelope, options.keep_case) + (query.empty() ? "" : "/") + query);
+  }
   if (joins_pieces(options) && is_piece(envelope)) {
     const auto transfer = transfer_of(delivery, options.site);
     if (!transfer) return std::nullopt;

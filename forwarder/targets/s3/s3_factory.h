@@ -17,8 +17,8 @@ class S3TargetFactory final : public TargetFactory {
   std::string unchecked_advice() const override;
   Result<std::string> replaced_by_refill() const override;
   bool takes_pieces() const override { return options_.naming.joins_pieces(); }
-  const char* query_advice(const Envelope& /*envelope*/) const override {
-    return options_.naming.format == FileFormat::raw ? R"(set format = "json")" : nullptr;
+  const char* query_advice(const Envelope& envelope) const override {
+    return options_.naming.format != FileFormat::raw || fits_s3_metadata(envelope) ? nullptr : R"(set format = "json")";
   }
   std::size_t records_at_once() const override { return options_.client.window; }
   std::unique_ptr<Target> create() const override;

@@ -9,7 +9,9 @@
 #include "forwarder/clients/pieces/join_store.h"
 #include "forwarder/encoding/dropped_file.h"
 #include "forwarder/encoding/hex_escape.h"
+#include "forwarder/encoding/stored_method.h"
 #include "forwarder/encoding/utc_time.h"
+#include "forwarder/producer_request.h"
 
 namespace holdfast {
 namespace {
@@ -64,6 +66,8 @@ std::vector<Header> metadata_of(const Delivery& delivery, std::string digest, co
   if (accepted.sequence > 0) add("spool-sequence", std::to_string(accepted.sequence));
   add("accepted-at", format_time(accepted.wall_ns));
   add("clock", accepted.clock_trusted ? "trusted" : "untrusted");
+  if (const std::string query = reading_query(envelope); !query.empty()) add("query", encoded(query));
+  if (const std::string_view method = kept_method(envelope); !method.empty()) add("method", std::string(method));
   if (envelope.payload_omitted) add("payload-omitted", std::to_string(envelope.original_size));
   return headers;
 }
@@ -105,6 +109,10 @@ bool any_content_of(const S3Object& object, const std::function<bool(const Bytes
 }
 
 }  // namespace
+
+bool fits_s3_metadata(const Envelope& envelope) {
+  return escaped_header_value(reading_query(envelope)).size() <= kMostValue;
+}
 
 std::string s3_object_key(std::string_view prefix, std::string_view wire_key, std::string_view suffix) {
   std::string name = escape(wire_key);

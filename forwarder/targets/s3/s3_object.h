@@ -28,6 +28,9 @@ struct S3Object {
   bool is_piece = false;                        // of a large file
 };
 
+// Whether an object's metadata holds the query and the method of the record's request.
+bool fits_s3_metadata(const Envelope& envelope);
+
 struct S3Naming {
   std::string prefix;
   std::string suffix;

@@ -212,7 +212,14 @@ TEST(S3Object, MetadataFits_WhateverTheRecordIsCalled) {
   record.envelope.origin = {std::string(2000, 's'), UINT64_MAX, INT64_MIN};
   record.envelope.payload_omitted = true;
   record.envelope.original_size = UINT64_MAX;
+  const std::string query = "id=" + std::string(253, '7');
+  record.envelope.headers = {{"Holdfast-Path", "/a?token=t&" + query}, {"Holdfast-Method", "DELETE"}};
   const S3Object object = object_of(record, {"", "", FileFormat::raw, std::string(64, 's')});
+  EXPECT_EQ(value_of(object, "query"), query);
+  EXPECT_EQ(value_of(object, "method"), "DELETE");
+  EXPECT_TRUE(fits_s3_metadata(record.envelope));
+  record.envelope.headers.front().value += '7';
+  EXPECT_FALSE(fits_s3_metadata(record.envelope));
   std::size_t bytes = 0;
   for (const Header& header : object.metadata) {
     EXPECT_TRUE(http_header_fits(header)) << header.name;
