@@ -126,6 +126,16 @@ def setup_formats_of_mocked_slack_and_discord(world: World) -> None:
         assert "pump: this is a test" in json.loads(world.owner.bodies[-1])[field]
 
 
+def setup_sign_in_page_does_not_confirm_a_chat_message(world: World) -> None:
+    device = Host(world, "pump", "--to", "out", "--notify", world.owner.url)
+    world.owner.status, world.owner.response = 200, b"<!DOCTYPE html><p>Please sign in"
+    device.run("notify", "test")
+    device.edit('"text"', '"slack"')
+    assert "is a web page" in device.run("notify", "test", status=75)
+    world.owner.response = b"ok"
+    device.run("notify", "test")
+
+
 def mail_arrives_with_and_without_tls_and_a_login(world: World) -> None:
     certificate = "openssl req -x509 -newkey ec -pkeyopt ec_paramgen_curve:P-256 -nodes -subj /CN=mail -keyout mail.key"
     command = [*certificate.split(), "-out", "mail.pem", "-addext", f"subjectAltName=IP:{HOST}"]

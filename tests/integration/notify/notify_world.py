@@ -41,6 +41,7 @@ class Server:
     def __init__(self, cleanup: ExitStack) -> None:
         self.status: int | None = 204  # None: it never responds
         self.login: str | None = None  # the Authorization header that it requires
+        self.response = b"no such topic\x1b[2J"  # unless the status is 204
         self.bodies: list[str] = []  # of accepted POST requests
         self.gets = self.requests = 0
         ended = threading.Event()
@@ -60,7 +61,7 @@ class Server:
                 self.send_response(status)
                 self.end_headers()
                 if status != 204:
-                    self.wfile.write(b"no such topic\x1b[2J")
+                    self.wfile.write(server.response)
 
             do_GET = do_POST = respond
 

@@ -617,10 +617,34 @@ TEST(OriginCounter, Readings_CostUnderTwentyBytesInABundle) {
   EXPECT_LT(encode_bundle({"s", "s"}, deliveries, true).size(), 20 * records.size());
 }
 
-TEST_F(HttpSourceTest, PauseInTheMiddleOfARequest_Is503) {
-  start("split = \"lines\"\nbatch = 1");
+TEST_F(HttpSourceTest, SplitRequest_IsOneCommit_WhateverTheBatch) {
+  start("split = 'lines'\nbatch = 1");
   HttpConnection client(port_);
   client.send(post_request("/pump/7", "a\nb\nc"));
+  ASSERT_EQ(*intake_->step(1h, 60s), IntakeRound::took);
+  source_->pause(true);
+  EXPECT_EQ(client.read().status, 201);
+  EXPECT_EQ(payloads(), (Texts{"a", "b", "c"}));
+}
+
+TEST_F(HttpSourceTest, LongInfluxRequest_ListsOnlyItsRefusedLines) {
+  start("split = 'influx'");
+  std::string points;
+  for (int i = 0; i < 10'000; ++i) points += "m v=1\n";
+  EXPECT_EQ(body_of(post("/pump/7", points, kKeyOne))["records"].list().size(), 10'000U);
+  const HttpReply reply = post("/pump/7", "m v=1\nm v=2\n" + points, kKeyOne);
+  EXPECT_EQ(reply.status, 409);
+  const Json body = body_of(reply);
+  ASSERT_EQ(body["records"].list().size(), 1U);
+  EXPECT_EQ(body["records"].list().front()["line"].count(), 2U);
+}
+
+TEST_F(HttpSourceTest, PauseInTheMiddleOfARequestBeyondOneCommit_Is503) {
+  start("split = 'influx'\nbatch = 1");
+  HttpConnection client(port_);
+  std::string lines;
+  for (int i = 0; i < 20'000; ++i) lines += "a\n";
+  client.send(post_request("/pump/7", lines));
   ASSERT_EQ(*intake_->step(1h, 60s), IntakeRound::took);
   source_->pause(true);
   EXPECT_EQ(client.read().status, 503);
