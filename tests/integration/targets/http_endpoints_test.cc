@@ -229,7 +229,7 @@ TEST_F(InfluxDb, CertifyNeedsNoPayload_AndABadLineIsQuarantined) {
       free_port(), directory_.path(), address());
   ASSERT_NO_FATAL_FAILURE(start_server({kProgram, "-config", write("influxdb.conf", config)}, "/ping"));
   ASSERT_EQ(request("POST", "/query?q=CREATE+DATABASE+d").status, 200);
-  const std::string target = http_target(url("/write?db=d"), documented_settings("InfluxDB"));
+  const std::string target = http_target(url("/write?db=d"));
   const Certified certified = certify(target);
   EXPECT_EQ(certified.code, 0) << certified;
   EXPECT_TRUE(contains(request("GET", "/query?db=d&q=SHOW+FIELD+KEYS").body, "holdfast_certification_str"));
