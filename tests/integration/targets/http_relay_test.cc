@@ -169,10 +169,11 @@ TEST_F(HttpRelay, Delete_IsNotSentWithAnotherMethod) {
   shell_.ok("sed -i '/^..target..$/,$ s/^relay = true//' box/holdfast.toml");
   shell_.start();
   submit({"DELETE", "/pumps/7", {}, ""});
-  submit({"POST", "/pumps/7", {}, "{}"});
-  EXPECT_TRUE(eventually([&] { return output_of("quarantine list").find("unencodable") != std::string::npos; }, kLimit,
-                         kPause));
+  submit({"POST", "/pumps/8", {}, "{}"});
+  EXPECT_TRUE(eventually([&] { return output_of("status --json").find("set relay = true") != std::string::npos; },
+                         kLimit, kPause));
   EXPECT_TRUE(counts("delivered", 1));
+  EXPECT_EQ(arrived_at("/pumps/7").method, "");
 }
 
 TEST_F(HttpRelay, RecordKey_DependsOnTheUserAndOnTokens_ButNotOnAShortPassword) {
