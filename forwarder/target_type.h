@@ -126,8 +126,8 @@ class TargetFactory {
   virtual std::vector<std::string_view> rejectable_codes() const { return {}; }
   // False if a rejection may mean that the upstream refuses everything for a while (D5).
   virtual bool judges_each_record() const { return bundle_settings() == nullptr; }
-  // Null if the target carries the record's reading_query(), which is not empty. Otherwise what would make it do so, as
-  // a clause.
+  // Null if the target carries the record's reading_query() and kept_method(), of which one is not empty. Otherwise
+  // what would make it do so, as a clause.
   virtual const char* query_advice(const Envelope& /*envelope*/) const { return nullptr; }
   // Whether it repeats a producer's HTTP requests.
   virtual bool relays() const { return false; }
