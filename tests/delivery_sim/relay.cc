@@ -24,7 +24,7 @@ class RelayScript {
     scenario_.targets.resize(1);
     scenario_.speed = 1e6;
     scenario_.round_trip = pick({2ms, 50ms, 600ms});
-    scenario_.is_relay = true;
+    scenario_.is_relay = seed % 4 != 0;  // otherwise they are OTLP exports
     site_ = pick({0U, 0U, 1U});
     is_behind_gateway_ = site_ == 0 && pick({false, true});
   }
@@ -144,6 +144,23 @@ class RelayScript {
     expect_in_order(rig, is_queued ? 200U : 60U);
   }
 
+  // An OTLP receiver takes metrics, but refuses all logs until they are enabled. The metrics prove nothing about them.
+  void logs_are_not_enabled() {
+    scenario_.is_relay = false;
+    const int status = pick({404, 500});
+    add_requests(200, 0s, 3s);
+    for (Record& record : scenario_.records) record.subject = record.sequence % 4 == 0 ? kOtlpLogs : kOtlpMetrics;
+    ScriptRig rig = start();
+    rig.respond = [&](const Record& record, Nanoseconds) {
+      return record.subject == kOtlpLogs ? answer(status) : accepted();
+    };
+    rig.run_until(30min);
+    for (const Record& record : scenario_.records) {
+      if (record.subject == kOtlpMetrics) rig.expect_stored(record, record.at + 1min, Rule::d1);
+    }
+    rig.expect(rig.forwarder().status().window.fates.rejected == 0, Rule::d1, "logs were quarantined without proof");
+  }
+
  private:
   template <typename Value>
   Value pick(std::initializer_list<Value> values) {
@@ -161,7 +178,8 @@ class RelayScript {
   void add_requests(Sequence count, Nanoseconds from, Nanoseconds every) {
     for (Sequence one = 0; one < count; ++one) {
       const Nanoseconds at = from + static_cast<int>(one) * every;
-      scenario_.records.push_back({one + 1, at, one % 3 == 0 ? 100 + one : 0, Priority{4}, 300, 0s, site_});
+      const std::size_t path = one % 3 == 0 ? 100 + one : 0;
+      scenario_.records.push_back({one + 1, at, scenario_.is_relay ? path : kOtlpMetrics, Priority{4}, 300, 0s, site_});
     }
   }
   ScriptRig start() {
@@ -196,7 +214,7 @@ class RelayScript {
 void run_relay(std::uint64_t seed, Journal& journal) {
   for (const auto script :
        {&RelayScript::outage, &RelayScript::final_answer, &RelayScript::short_run, &RelayScript::conflict_ends,
-        &RelayScript::all_are_refused, &RelayScript::one_producer_fails}) {
+        &RelayScript::all_are_refused, &RelayScript::one_producer_fails, &RelayScript::logs_are_not_enabled}) {
     if (journal.violations.empty()) std::invoke(script, RelayScript(seed, journal));
   }
 }

@@ -16,6 +16,7 @@ inline constexpr Nanoseconds kNever = Nanoseconds::max();
 inline constexpr Nanoseconds kWallAtStart = std::chrono::days(20'000);  // a midnight; see Scenario::time_of_day
 inline constexpr std::array kSubjects = {"reading.a", "reading.b", "reading.c", "alarm", "photo"};
 inline constexpr std::size_t kAlarms = 3, kPhotos = 4;
+inline constexpr std::size_t kOtlpMetrics = 1'000'000, kOtlpLogs = kOtlpMetrics + 1;  // only in scripts
 
 inline double to_seconds(Nanoseconds time) {
   return std::chrono::duration<double>(time).count();

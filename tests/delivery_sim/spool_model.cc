@@ -202,6 +202,7 @@ std::vector<DueRecord> SpoolModel::due(TargetNumber target, Drain drain, DueCurs
     due.key = std::to_string(sequence);
     due.envelope.subject =
         record.subject < kSubjects.size() ? kSubjects.at(record.subject) : "topic." + std::to_string(record.subject);
+    if (record.subject >= kOtlpMetrics) due.envelope.subject = record.subject == kOtlpLogs ? "v1.logs" : "v1.metrics";
     if (record.site != 0) due.envelope.provenance.emplace().site = "site-" + std::to_string(record.site);
     if (record.has_new_token) due.envelope.headers.push_back({"Holdfast-Credential-Authorization", "new"});
     due.accepted_wall_ns = accepted_.at(sequence - 1).since_1970.count();

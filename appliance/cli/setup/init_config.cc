@@ -467,6 +467,7 @@ void write_target(const InitPlan& plan, ConfigWriter& out) {
     out.set("format", "raw", R"(only the payload; "json" adds the subject and headers)");
     out.set("layout", "subject", R"(pump.7 goes to pump/7/; or "flat", "date", "path" (original file names))");
     out.entry("keep_case = true", "Pump.7 goes to Pump/7/, unless the file system ignores case");
+    if (plan.inputs.has_http || plan.is_gateway) out.entry("keep_query = true", "POST /pump?id=7 goes to pump/id=7/");
     if (plan.is_gateway) write_keep_file_names(out);
   } else if (plan.preset != nullptr) {
     write_preset_target(*plan.preset, plan, *plan.to, out);

@@ -36,7 +36,8 @@ bool has_parameter(const std::string& query, const std::string& name) {
 // A client's own request keeps its path and query, which name its database and its precision.
 Result<void> plan_influxdb(InitPlan& plan) {
   ServerUrl& server = *plan.to;
-  const std::string base = base_url(server.address, {"/api/v3/write_lp", "/api/v2/write", "/write"}),
+  const std::string base =
+                        base_url(server.address, {"/api/v3/write_lp", "/api/v2/write", "/write", "/api/v2", "/api/v3"}),
                     query = query_in(server.address);
   if (has_parameter(query, "p"))
     return bad_server("has a password in its query; write it like https://USER:PASSWORD@host");

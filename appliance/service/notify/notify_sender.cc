@@ -14,6 +14,7 @@
 #include "crypto/secret.h"
 #include "crypto/text.h"
 #include "forwarder/clients/http/curl_handle.h"
+#include "forwarder/clients/http/web_page.h"
 #include "forwarder/net/secret_file.h"
 #include "forwarder/net/socket_set.h"
 #include "spool/base/ascii.h"
@@ -128,6 +129,11 @@ class NotifyRequest {
   SendResult judge(CURLcode code) const {
     const std::string response =
         url_.is_mail || status_ == 0 ? last_response_ : fmt::format("HTTP {} {}", status_, last_response_);
+    // Any other webhook may confirm with a page.
+    const bool is_chat =
+        !body_.empty() && (config_.format == NotifyFormat::slack || config_.format == NotifyFormat::discord);
+    if (!url_.is_mail && is_chat && status_ / 100 == 2 && is_web_page("", last_response_))
+      return {{"the response is a web page, as from a sign-in page or a captive portal", true}, response};
     if (url_.is_mail ? code == CURLE_OK : status_ / 100 == 2) return {{}, response};
     if (url_.is_mail && status_ >= 400)
       return {{fmt::format("the mail server responded with {}", status_), status_ < 500}, response};

@@ -7,7 +7,9 @@
 #include "forwarder/delivery/backlog/backlog.h"
 #include "forwarder/delivery/backlog/record_limit.h"
 #include "forwarder/encoding/file_piece.h"
+#include "forwarder/encoding/otlp_path.h"
 #include "forwarder/encoding/stored_credentials.h"
+#include "forwarder/producer_request.h"
 
 namespace holdfast {
 namespace {
@@ -47,6 +49,11 @@ Result<std::vector<DueRecord>> Backlog::due(Drain drain, DueCursor& cursor, std:
   for (DueRecord& record : *found) {
     if (options_.is_relayed_request && options_.is_relayed_request(record.envelope))
       record.shared_order = '*' + record.envelope.source;
+  }
+  // D12. OTLP does not allow a retry after such answers, and all producers share the subject of a path.
+  for (DueRecord& record : *found) {
+    if (!window().judges_records && record.shared_order.empty() && is_otlp_path(producer_path(record.envelope)))
+      record.shared_order = record.envelope.subject;
   }
   std::erase_if(*found, [this](const DueRecord& record) {
     const std::optional<Nanoseconds> deadline = times_.deadline_of(record);

@@ -7,6 +7,8 @@
 #include <utility>
 
 #include "crypto/text.h"
+#include "forwarder/encoding/stored_method.h"
+#include "forwarder/producer_request.h"
 #include "forwarder/reading/source_time.h"
 #include "forwarder/settings/file_keys.h"
 #include "forwarder/settings/quantity.h"
@@ -681,8 +683,11 @@ const char* SqlTargetFactory::query_advice(const Envelope& envelope) const {
   const auto number = table_for(options_.tables, envelope.subject);
   if (!number) return nullptr;
   const SqlTable& table = options_.tables[*number];
-  if (stores_query(table.columns) || stores_query(table.optional_columns)) return nullptr;
-  return R"(add query = "query" to `columns`, and that column to the table)";
+  if (!stores_query(table.columns) && !stores_query(table.optional_columns) && !reading_query(envelope).empty())
+    return R"(add query = "query" to `columns`, and that column to the table)";
+  const auto has_method = [](const SqlColumn& column) { return equal_ignoring_case(column.header, kMethodHeader); };
+  if (kept_method(envelope).empty() || std::ranges::any_of(table.columns, has_method)) return nullptr;
+  return R"(add method = "header:Holdfast-Method" to `columns`, and that column to the table)";
 }
 
 std::string SqlTargetFactory::refill_note() const {

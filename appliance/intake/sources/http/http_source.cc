@@ -210,7 +210,7 @@ bool HttpSource::start_requests(std::size_t messages, Nanoseconds wait) {
 
 Result<std::vector<Incoming>> HttpSource::pull(std::size_t max, Nanoseconds wait) {
   std::vector<Incoming> batch;
-  while (batch.size() < max) {
+  for (bool continues = false; continues || batch.size() < max;) {
     if (unfinished_ == first_started_ + started_.size()) {
       if (!start_requests(max - batch.size(), batch.empty() ? wait : Nanoseconds(0))) break;
       if (batch.empty()) batch.reserve(std::min(max, 2 * started_.size()));
@@ -222,6 +222,7 @@ Result<std::vector<Incoming>> HttpSource::pull(std::size_t max, Nanoseconds wait
                      .wants_fate = true,
                      .stamped_at = submission.stamped_at()});
     if (submission.messages_left() == 0) ++unfinished_;
+    continues = submission.continues_batch();
   }
   pulled_ += batch.size();
   return batch;

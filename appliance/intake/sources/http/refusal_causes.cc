@@ -23,6 +23,8 @@ std::span<const RefusalCause> http_refusal_causes() {
        "make the producer send one of at most 1024 bytes"},
       {"encoded_body", "the body cannot be decoded and split into lines",
        "check the producer's Content-Encoding and character set"},
+      {"remote_write_encoding", "remote write is not in Snappy", "vmagent changes to it by itself",
+       RefusalAlerts::when_repeated},
       {"empty_body", "the body has no lines", "make the producer send at least one line"},
       {"tls_handshake", "the TLS handshake failed",
        "check that the producer supports TLS 1.2, trusts tls_cert and has the right time"},

@@ -9,11 +9,12 @@
 #include "appliance/intake/accepted_key.h"
 #include "appliance/intake/read_time.h"
 #include "appliance/intake/sources/http/body_expander.h"
+#include "appliance/intake/sources/http/client_protocols.h"
 #include "appliance/intake/sources/http/relayed_headers.h"
 #include "appliance/intake/sources/http/request_target.h"
 #include "forwarder/clients/http/producer_method.h"
 #include "forwarder/encoding/json_text.h"
-#include "forwarder/encoding/remote_write.h"
+#include "forwarder/encoding/otlp_path.h"
 #include "forwarder/encoding/stored_credentials.h"
 #include "forwarder/producer_request.h"
 #include "spool/base/ascii.h"
@@ -22,7 +23,9 @@
 namespace holdfast {
 namespace {
 
-constexpr std::size_t kMaxLines = 10'000;  // bounds the response, which has an entry for each
+constexpr std::size_t kMostListedLines = 10'000;  // bounds the response
+// Bounds the memory of a request that is committed at once, and how far it can exceed the spool's limits.
+constexpr std::size_t kLargestCommit = std::size_t{16} << 20U, kBytesBesideLine = 1024;
 constexpr std::size_t kMaxIdempotencyKey = 1024;
 
 // Credentials, and headers that describe the connection or the client program.
@@ -70,10 +73,6 @@ bool is_json_over_several_lines(std::string_view body) {
          parse_json(json).has_value();
 }
 
-bool may_have_influx_string(std::string_view line) {
-  return line.find("=\"") != std::string_view::npos && !bare_json_text(line).starts_with('{');
-}
-
 std::string refusal_text(const Incoming& message, const FieldPath& field) {
   const Reason reason = message.verdict.reason;
   if (reason == Reason::no_route) return "no route matches the subject; add a [[route]] or change the path";
@@ -108,6 +107,7 @@ std::variant<Submission, ServerResponse> Submission::parse(const HttpSourceOptio
     nothing_to_store.status = 204;
     return nothing_to_store;
   }
+  if (auto refusal = dialect_refusal(request)) return *std::move(refusal);
   take_parameter(request.target, options.token_parameter);
   // Like a login in a header, it would replace the target's.
   if (options.speaks_influx && !options.relay && !request.body.empty()) {
@@ -124,7 +124,7 @@ std::variant<Submission, ServerResponse> Submission::parse(const HttpSourceOptio
   }
 
   submission.success_ = success_for(options, request);
-  if (is_remote_write_2(request.headers)) submission.success_headers_ = written_counts(as_text(request.body));
+  submission.success_headers_ = success_headers_for(request);
   Envelope& common = submission.common_;
   common.source = options.name;
   common.subject = std::move(*subject);
@@ -163,36 +163,29 @@ Submission::Success Submission::success_for(const HttpSourceOptions& options, co
   // These clients parse the response as a message of their own protocol, in which an empty one means success.
   if (in_lower_case(request.header("Content-Type").value_or("")).find("protobuf") != std::string::npos)
     return Success::protobuf;
-  const auto ends_path = [&](std::string_view end) { return request.path().ends_with(end); };
-  constexpr std::array<std::string_view, 3> kOtlpPaths{"/v1/metrics", "/v1/logs", "/v1/traces"};
-  return std::ranges::any_of(kOtlpPaths, ends_path) ? Success::otlp_json : Success::configured;
+  return is_otlp_path(request.path()) ? Success::otlp_json : Success::configured;
 }
 
 std::optional<ServerResponse> Submission::split_lines() {
   const std::string_view body = as_text(common_.payload);
-  std::string_view rest = body;
-  for (std::size_t number = 1;; ++number) {
-    const auto next = splitter_.next(rest, true);
-    if (!next) return error_response(415, "encoded_body", next.error().text);
-    std::optional<std::string_view> line = *next;
-    if (!line) break;
-    if (line->empty()) continue;
-    if (splitter_.converts()) {
-      if (const auto converted = splitter_.payload(*line); !converted)
-        return error_response(415, "encoded_body", fmt::format("line {}: {}", number, converted.error().text));
+  BodyLines lines = lines_.emplace(options_->speaks_influx);
+  const bool lists_lines = !options_->speaks_influx && options_->success_status != 204;
+  for (count_ = 0;;) {
+    const auto line = lines.next(body);
+    if (!line) return error_response(415, "encoded_body", line.error().text);
+    if (!*line) break;
+    if (lines.splitter().converts()) {
+      if (const auto converted = lines.splitter().payload(**line); !converted)
+        return error_response(415, "encoded_body", fmt::format("line {}: {}", lines.number(), converted.error().text));
     }
-    const auto offset = static_cast<std::size_t>(line->data() - body.data());
-    if (options_->speaks_influx && !splitter_.converts() && may_have_influx_string(*line)) {
-      line = body.substr(offset, std::max(line->size(), influx_point_size(body.substr(offset))));
-      rest = body.substr(offset + line->size());
-      take_until(rest, "\n");
-    }
-    lines_.push_back({offset, line->size(), number});
-    if (lines_.size() > kMaxLines)
+    if (++count_ > kMostListedLines && lists_lines)
       return error_response(413, "too_large", "the body has more than 10,000 lines; send it in several requests");
   }
-  if (splitter_.converts()) declare_utf8(common_.headers);
-  count_ = lines_.size();
+  if (lines.splitter().converts()) declare_utf8(common_.headers);
+  has_carriage_return_ = lines.splitter().saw_carriage_return();
+  std::uint64_t beside_line = kBytesBesideLine + common_.subject.size();
+  for (const Header& header : common_.headers) beside_line += header.name.size() + header.value.size();
+  is_one_commit_ = body.size() + (count_ * beside_line) <= kLargestCommit;
   if (count_ == 0) return error_response(400, "empty_body", "the body has no lines; send at least one");
   return std::nullopt;
 }
@@ -200,15 +193,18 @@ std::optional<ServerResponse> Submission::split_lines() {
 Envelope Submission::next_message(OriginCounter& origins) {
   const std::size_t index = handed_out_++;
   Envelope message;
-  if (lines_.empty()) {
+  if (!lines_) {
     message = std::move(common_);
   } else {
-    const Line& line = lines_[index];
-    auto payload = splitter_.payload(as_text(common_.payload).substr(line.offset, line.size));
-    CHECK(payload.ok());  // split_lines() has tried it
+    // split_lines() has tried both calls.
+    const auto line = lines_->next(as_text(common_.payload));
+    CHECK(line.ok() && line->has_value());
+    auto payload = lines_->splitter().payload(**line);
+    CHECK(payload.ok());
+    results_.emplace_hint(results_.end(), index, LineResult{lines_->number()});
     message = {common_.source, common_.subject, common_.headers, *std::move(payload), common_.origin};
     for (Header& header : message.headers) {
-      if (is_id_header(header.name) && !header.value.empty()) header.value += fmt::format("#{}", line.number);
+      if (is_id_header(header.name) && !header.value.empty()) header.value += fmt::format("#{}", lines_->number());
     }
   }
   if (has_body_and_query_) mark_payload_as_body(message);
@@ -236,11 +232,17 @@ Submission::MessageResult Submission::result_of(const Incoming& message) const {
 }
 
 void Submission::note_verdict(std::size_t index, const Incoming& message) {
-  if (lines_.empty()) {
-    result_ = result_of(message);
+  MessageResult result = result_of(message);
+  if (!lines_) {
+    result_ = std::move(result);
   } else {
-    results_.resize(lines_.size());
-    results_[index] = result_of(message);
+    result_.status = std::max(result_.status, result.status);
+    // Of a longer request, only refused lines are listed.
+    if (count_ <= kMostListedLines || (result.status >= 300 && ++refused_lines_ <= kMostListedLines)) {
+      results_.at(index).result = std::move(result);
+    } else {
+      results_.erase(index);
+    }
   }
   ++finished_;
 }
@@ -265,18 +267,17 @@ ServerResponse Submission::take_response() {
 
 ServerResponse Submission::standard_response() {
   ServerResponse response;
-  if (lines_.empty()) {
-    response.status = result_.status;
+  response.status = result_.status;
+  if (!lines_) {
     response.body = std::move(result_.json) + '\n';
     return response;
   }
   response.body = "{\"records\":[";
-  for (std::size_t index = 0; index < results_.size(); ++index) {
-    std::string& json = results_[index].json;
-    json.pop_back();
-    response.body += fmt::format(R"({}{},"line":{},"status":{}}})", index == 0 ? "" : ",", json, lines_[index].number,
-                                 results_[index].status);
-    response.status = std::max(response.status, results_[index].status);
+  const char* separator = "";
+  for (auto& [index, line] : results_) {
+    line.result.json.pop_back();
+    response.body += fmt::format(R"({}{},"line":{},"status":{}}})", std::exchange(separator, ","), line.result.json,
+                                 line.number, line.result.status);
   }
   response.body += ']';
   if (has_carriage_return())

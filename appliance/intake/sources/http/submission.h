@@ -5,14 +5,15 @@
 #pragma once
 
 #include <cstddef>
+#include <map>
 #include <optional>
 #include <string>
 #include <variant>
 #include <vector>
 
 #include "appliance/intake/origin_counter.h"
-#include "appliance/intake/rows/line_splitter.h"
 #include "appliance/intake/source.h"
+#include "appliance/intake/sources/http/body_lines.h"
 #include "appliance/intake/sources/http/http_source_options.h"
 #include "forwarder/encoding/influx_lines.h"
 
@@ -29,7 +30,9 @@ class Submission {
   // The index of the message that next_message() returns next.
   std::size_t next_index() const { return handed_out_; }
   Envelope next_message(OriginCounter& origins);
-  bool has_carriage_return() const { return splitter_.saw_carriage_return(); }
+  bool has_carriage_return() const { return has_carriage_return_; }
+  // Whether the remaining messages belong in the batch of the earlier ones, so that a full spool takes all or none.
+  bool continues_batch() const { return is_one_commit_ && messages_left() > 0; }
 
   // Each message that was handed out gets one call, in any order.
   void note_verdict(std::size_t index, const Incoming& message);
@@ -42,12 +45,13 @@ class Submission {
   Nanoseconds stamped_at() const { return stamped_at_; }
 
  private:
-  struct Line {
-    std::size_t offset, size, number;
-  };
   struct MessageResult {
     int status = 0;
     std::string json;  // an object
+  };
+  struct LineResult {
+    std::size_t number;
+    MessageResult result{};
   };
 
   // What a response that reports success looks like.
@@ -65,12 +69,12 @@ class Submission {
   bool has_body_and_query_ = false;
   Success success_ = Success::standard;
   std::vector<Header> success_headers_;
-  LineSplitter splitter_;
+  std::optional<BodyLines> lines_;
+  bool has_carriage_return_ = false, is_one_commit_ = false;
   std::optional<SharedPointTime> point_time_;  // for InfluxDB's paths
-  std::vector<Line> lines_;
-  std::size_t count_ = 1, handed_out_ = 0, finished_ = 0;
-  MessageResult result_;                // without lines
-  std::vector<MessageResult> results_;  // for each line
+  std::size_t count_ = 1, handed_out_ = 0, finished_ = 0, refused_lines_ = 0;
+  MessageResult result_;                       // with lines, only the highest status
+  std::map<std::size_t, LineResult> results_;  // by index: the lines that await a verdict or are to be listed
   std::optional<ServerResponse> refusal_;
 };
 
