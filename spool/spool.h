@@ -97,6 +97,11 @@ class Spool {
   // (several where the stream gave it again), and the least sequence that is remembered.
   Result<std::vector<StreamPosition>> last_committed(const std::string& stream, std::uint64_t at_or_below);
   Result<std::optional<std::uint64_t>> first_committed(const std::string& stream);
+  // Decrypts the journal's newest records from sequence `first` on, at most so many, in order. That includes those
+  // that were delivered, but none that went straight to a file or the quarantine. close() empties the journal.
+  Result<void> read_recent(Sequence first, std::size_t most, const std::function<void(const Envelope&)>& visit);
+  // Whether that would visit every record that the journal was given since `first`.
+  bool has_recent(Sequence first, std::size_t most);
   // What a source's server has just said of its stream. What it could redeliver is not forgotten.
   void note_stream(const std::string& source, const StreamFloor& floor);
 
