@@ -151,7 +151,7 @@ struct Box::Parts {
   void produce(std::uint32_t seed, const Acknowledged& acknowledged);
   Result<void> write_file(std::uint64_t number) const;
   Result<void> write_line(std::uint64_t number) const;
-  bool publish_group(MqttSocket& client, const Acknowledged& acknowledged);
+  bool publish_group(MqttSocket& client, const Acknowledged& acknowledged, bool resends);
   bool publish_group(NatsSocket& client, const Acknowledged& acknowledged);
   void deliver_and_maintain(std::uint32_t seed);
 };
@@ -314,7 +314,6 @@ void Box::work(std::uint32_t seed, Nanoseconds time, const std::function<void(st
   Parts& parts = *parts_;
   MqttListenerOptions listener_options{.name = "devices", .state_dir = parts.state_dir};
   listener_options.server.listen.port = kPort;
-  const std::unique_ptr<Source> listener = make_mqtt_listener(listener_options);
   NatsListenerOptions nats_options{.name = "producers", .stream = "T", .state_dir = parts.state_dir};
   nats_options.server.listen.port = kNatsPort;
   const std::unique_ptr<Source> nats = make_nats_listener(nats_options);
@@ -333,6 +332,7 @@ void Box::work(std::uint32_t seed, Nanoseconds time, const std::function<void(st
   SpoolGate gate;
   gate.open({parts.spool.get(), &router,
              std::make_shared<const IntakeRules>(IntakeRules{std::string(kSite), {Strategy::request}})});
+  const std::unique_ptr<Source> listener = make_mqtt_listener(listener_options, gate);
   DirectorySource drop(drop_options, gate);
   DirectoryOptions card_options = drop_options;
   card_options.name = "card";
@@ -392,13 +392,14 @@ void Box::Parts::produce(std::uint32_t seed, const Acknowledged& acknowledged) {
       if (!publish_group(*nats, acknowledged)) nats.reset();
       continue;
     }
+    const bool resends = !client;
     if (!client) {
       const MqttConnack reply = client.emplace(kPort).log_in(
           {.clean_start = false, .client_id = "pump", .session_expiry_seconds = kMqttSessionNeverExpires});
       if (reply.reason == MqttReason::success && !reply.session_present && number > kFilesInGroup)
         return wrong("the MQTT session is lost");
     }
-    if (!publish_group(*client, acknowledged)) client.reset();
+    if (!publish_group(*client, acknowledged, resends)) client.reset();
   }
 }
 
@@ -422,12 +423,13 @@ Result<void> Box::Parts::write_line(std::uint64_t number) const {
   return (*file)->sync();
 }
 
-// Publishes the rest of the group at once. False if the connection has ended.
-bool Box::Parts::publish_group(MqttSocket& client, const Acknowledged& acknowledged) {
+// Publishes the rest of the group at once. False if the connection has ended. The packet ids rise, so the listener
+// acknowledges a resend without storing it, and its first copy must then have survived.
+bool Box::Parts::publish_group(MqttSocket& client, const Acknowledged& acknowledged, bool resends) {
   const std::uint64_t first = outside.acknowledged() + 1;
-  const auto packet_id = [](std::uint64_t number) { return static_cast<std::uint16_t>(number % kGroup); };
+  const auto packet_id = [](std::uint64_t number) { return static_cast<std::uint16_t>(1 + number % UINT16_MAX); };
   for (std::uint64_t number = first; !is_file(number); ++number)
-    client.publish({.topic = "pump/7", .qos = 1, .packet_id = packet_id(number)}, payload_of(number));
+    client.publish({.topic = "pump/7", .qos = 1, .packet_id = packet_id(number), .dup = resends}, payload_of(number));
   for (std::uint64_t number = first; !is_file(number); ++number) {
     if (client.read_ack() != packet_id(number)) return false;
     if (client.has_buffered_input()) continue;

@@ -124,6 +124,7 @@ void keep_property(const PropertyValue& value, MqttConnack& into) {
   if (value.id == Property::server_keep_alive)
     into.server_keep_alive_seconds = static_cast<std::uint16_t>(value.number);
   if (value.id == Property::retain_available) into.retain_available = value.number != 0;
+  if (value.id == Property::subscription_ids_available) into.subscription_ids_available = value.number != 0;
   if (value.id == Property::assigned_client_id) into.assigned_client_id = value.text;
   if (value.id == Property::reason_string) into.reason_string = value.text;
 }
@@ -136,6 +137,7 @@ void keep_property(const PropertyValue& value, MqttProperties& into) {
   if (value.id == Property::message_expiry) into.message_expiry_seconds = value.number;
   if (value.id == Property::topic_alias) into.topic_alias = static_cast<std::uint16_t>(value.number);
   if (value.id == Property::payload_format) into.payload_is_utf8 = value.number != 0;
+  if (value.id == Property::subscription_id) into.subscription_ids.push_back(value.number);
 }
 
 void keep_property(const PropertyValue& value, MqttWill& into) {

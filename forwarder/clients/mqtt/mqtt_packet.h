@@ -75,7 +75,7 @@ inline bool is_failure(MqttReason reason) {
 // Like "not authorised (0x87)". It holds none of the peer's text, so it may be logged.
 std::string mqtt_reason_text(MqttReason reason);
 
-// Of a PUBLISH or a will in MQTT 5. Subscription identifiers are read and ignored.
+// Of a PUBLISH or a will in MQTT 5.
 struct MqttProperties {
   std::vector<Header> user = {};  // in their order; names may repeat
   std::optional<std::string> content_type = {};
@@ -84,6 +84,7 @@ struct MqttProperties {
   std::optional<std::uint32_t> message_expiry_seconds = {};
   std::optional<std::uint16_t> topic_alias = {};  // holdfast never allows aliases, so a peer must not send one
   bool payload_is_utf8 = false;
+  std::vector<std::uint32_t> subscription_ids = {};  // of the subscriptions for which a broker sends this copy
   bool operator==(const MqttProperties&) const = default;
 };
 
@@ -127,6 +128,7 @@ struct MqttConnack {
   std::string assigned_client_id = {};                          // 5
   std::string reason_string = {};                               // 5; the peer's text, which must not be logged
   bool retain_available = true;                                 // 5
+  bool subscription_ids_available = true;                       // 5
   bool operator==(const MqttConnack&) const = default;
 };
 
@@ -167,6 +169,7 @@ struct MqttSubscription {
 struct MqttSubscribe {
   std::uint16_t packet_id = 0;
   std::vector<MqttSubscription> subscriptions = {};  // at least one
+  std::uint32_t subscription_id = 0;                 // 5; 0: none. The reader ignores it
   bool operator==(const MqttSubscribe&) const = default;
 };
 struct MqttSuback {

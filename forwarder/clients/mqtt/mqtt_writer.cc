@@ -95,6 +95,7 @@ void write_properties(FieldWriter& to, const MqttConnack& packet) {
   if (packet.receive_maximum != kMqttDefaultReceiveMaximum)
     to.property(Property::receive_maximum).u16(packet.receive_maximum);
   if (!packet.retain_available) to.property(Property::retain_available).u8(0);
+  if (!packet.subscription_ids_available) to.property(Property::subscription_ids_available).u8(0);
   if (packet.maximum_qos < 2) to.property(Property::maximum_qos).u8(packet.maximum_qos);
   if (packet.maximum_packet_size) to.property(Property::maximum_packet_size).u32(*packet.maximum_packet_size);
   if (!packet.assigned_client_id.empty()) to.property(Property::assigned_client_id).text(packet.assigned_client_id);
@@ -109,6 +110,7 @@ void write_properties(FieldWriter& to, const MqttProperties& properties) {
   if (properties.response_topic) to.property(Property::response_topic).text(*properties.response_topic);
   if (properties.correlation_data) to.property(Property::correlation_data).text(*properties.correlation_data);
   if (properties.content_type) to.property(Property::content_type).text(*properties.content_type);
+  for (const std::uint32_t id : properties.subscription_ids) to.property(Property::subscription_id).varint(id);
   for (const Header& header : properties.user) {
     to.property(Property::user).text(header.name);
     to.text(header.value);
@@ -118,6 +120,10 @@ void write_properties(FieldWriter& to, const MqttProperties& properties) {
 void write_properties(FieldWriter& to, const MqttWill& will) {
   if (will.delay_seconds != 0) to.property(Property::will_delay).u32(will.delay_seconds);
   write_properties(to, will.properties);
+}
+
+void write_properties(FieldWriter& to, const MqttSubscribe& packet) {
+  if (packet.subscription_id != 0) to.property(Property::subscription_id).varint(packet.subscription_id);
 }
 
 void write_properties(FieldWriter& to, const MqttAck& packet) {
@@ -204,7 +210,7 @@ void append_mqtt(std::string& out, MqttVersion version, const MqttSubscribe& pac
   using namespace mqtt_wire;
   write_packet(out, Type::subscribe, [&](FieldWriter& to) {
     to.u16(packet.packet_id);
-    to.no_properties(version);
+    write_property_block(to, version, packet);
     for (const MqttSubscription& subscription : packet.subscriptions) {
       to.text(subscription.filter);
       to.u8(options_of(version, subscription));

@@ -67,11 +67,11 @@ class SubscriberFactory final : public StatefulSourceFactory {
     check_mqtt_files(options_.client, lines, findings);
   }
 
-  std::unique_ptr<Source> create(const SourceConfig& source, SpoolGate& /*gate*/) const override {
+  std::unique_ptr<Source> create(const SourceConfig& source, SpoolGate& gate) const override {
     SubscriberOptions complete = options();
     complete.batch = source.batch;
     complete.time = source.time;
-    return std::make_unique<MqttSubscriber>(std::move(complete));
+    return std::make_unique<MqttSubscriber>(std::move(complete), gate);
   }
 
   SourceInput input() const override {
@@ -112,7 +112,8 @@ class SubscriberFactory final : public StatefulSourceFactory {
           in.complain("topics", overlap + " twice; remove or narrow one");
           break;
         }
-        in.warn("topics", overlap + " that matches both twice; narrow one if such topics exist");
+        if (options_.client.protocol != MqttVersion::v5)
+          in.warn("topics", overlap + R"( that matches both twice; narrow one, or use protocol = "5")");
       }
     }
   }

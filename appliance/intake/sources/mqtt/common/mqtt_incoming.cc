@@ -15,7 +15,7 @@ namespace {
 bool is_dropped_property(const Header& header) {
   return equal_ignoring_case(header.name, kClientHeader) || equal_ignoring_case(header.name, kPathHeader) ||
          equal_ignoring_case(header.name, kMqttRetainHeader) || equal_ignoring_case(header.name, kMqttExpiryHeader) ||
-         equal_ignoring_case(header.name, kFromTopicHeader) ||
+         equal_ignoring_case(header.name, kFromTopicHeader) || equal_ignoring_case(header.name, kMqttClientIdHeader) ||
          (header.value.empty() && equal_ignoring_case(header.name, kIdempotencyKeyHeader));
 }
 
@@ -26,7 +26,8 @@ std::string path_of_topic(std::string_view topic) {
 
 }  // namespace
 
-Incoming incoming_of(MqttPublish publish, const std::string& source, std::string_view client, OriginCounter& origins) {
+Incoming incoming_of(MqttPublish publish, const std::string& source, std::string_view client, OriginCounter& origins,
+                     std::string_view client_id) {
   Incoming message;
   Envelope& envelope = message.envelope;
   envelope.source = source;
@@ -39,14 +40,15 @@ Incoming incoming_of(MqttPublish publish, const std::string& source, std::string
   envelope.headers = headers_of_properties(std::move(publish.properties));
   std::erase_if(envelope.headers, is_dropped_property);
   if (!client.empty()) envelope.headers.push_back({std::string(kClientHeader), std::string(client)});
+  if (!client_id.empty()) envelope.headers.push_back({std::string(kMqttClientIdHeader), std::string(client_id)});
   if (find_header(envelope, kIdempotencyKeyHeader))
     envelope.headers.push_back({std::string(kPathHeader), path_of_topic(publish.topic)});
   if (envelope.subject.find_first_of("%/") != std::string::npos)
     envelope.headers.push_back({std::string(kFromTopicHeader), "1"});
   if (publish.retain) envelope.headers.push_back({std::string(kMqttRetainHeader), "1"});
   if (lifetime) envelope.headers.push_back({std::string(kMqttExpiryHeader), std::to_string(*lifetime)});
+  if (publish.oversize || publish.topic.size() > kMostMqttTopicBytes) message.unreadable = Reason::too_large;
   if (publish.oversize) {
-    message.unreadable = Reason::too_large;
     envelope.payload_omitted = true;
     envelope.original_size = publish.payload_size;
   } else {

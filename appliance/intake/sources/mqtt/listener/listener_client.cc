@@ -1,5 +1,7 @@
 #include "appliance/intake/sources/mqtt/listener/listener_client.h"
 
+#include <fmt/format.h>
+
 #include <algorithm>
 #include <array>
 #include <functional>
@@ -22,6 +24,11 @@ constexpr Nanoseconds kListenerQuickTakeover = std::chrono::seconds(30);
 // Shorter than the alert for a refusal, so that the alert lasts while a client holds an oversize message.
 constexpr Nanoseconds kListenerResendAfter = std::chrono::minutes(5);
 
+// A bridge sends its replays without a pause. After one, an equal retained message is a new reading.
+constexpr Nanoseconds kListenerReplayPause = std::chrono::seconds(2);
+// Mosquitto queues one when it begins to connect, and another after the CONNACK.
+constexpr std::uint8_t kListenerBridgeReplays = 2;
+
 constexpr std::uint8_t kListenerConnectByte = 0x10, kListenerPublishType = 3;
 
 // A Mosquitto bridge reports its own state with "1" or "0". Under MQTT 5, nothing else marks a bridge.
@@ -43,7 +50,8 @@ std::span<const RefusalCause> listener_refusal_causes() {
   static constexpr auto kCauses = std::to_array<RefusalCause>({
       {"unauthorized", "the token is missing or unknown",
        "give the client a token from token_file as its password, and the token's name as its user"},
-      {"too_large", "the message is too large", "raise max_body_bytes, or make the client send smaller messages"},
+      {"too_large", "the message is too large",
+       "raise max_body_bytes, or make the client send smaller messages. Properties are limited to 64 KiB"},
       {"unsupported", "the client asked for an unsupported protocol version, login method or session",
        "use MQTT 3.1, 3.1.1 or 5 with a user and password, and a client id for a lasting session"},
       {"tls_handshake", "the TLS handshake failed",
@@ -72,17 +80,19 @@ std::span<const RefusalCause> listener_refusal_causes() {
   return kCauses;
 }
 
-std::unique_ptr<Source> make_mqtt_listener(const MqttListenerOptions& options) {
+std::unique_ptr<Source> make_mqtt_listener(const MqttListenerOptions& options, SpoolGate& gate) {
   SourceStateFile sessions(options.state_dir, options.id_or_name(), kListenerStateKind);
   return std::make_unique<ListenerSource>(
-      options.name, std::make_unique<ListenerContext>(options, std::move(sessions), Progress::now()));
+      options.name, std::make_unique<ListenerContext>(options, std::move(sessions), gate, Progress::now()));
 }
 
-ListenerContext::ListenerContext(MqttListenerOptions options_in, SourceStateFile sessions_file, Nanoseconds now_in)
+ListenerContext::ListenerContext(MqttListenerOptions options_in, SourceStateFile sessions_file, SpoolGate& spool_gate,
+                                 Nanoseconds now_in)
     : ListenerProtocol(options_in.server, options_in.token_file, listener_refusal_causes(), options_in.producers_retry,
                        options_in.on_conflict, now_in),
       options(std::move(options_in)),
-      sessions(std::move(sessions_file), now_in) {
+      sessions(std::move(sessions_file), now_in),
+      recent({options.name, options.id_or_name(), options.state_dir}, spool_gate) {
   losses.note(Qos0Loss::last_stop, sessions.dropped_by_last_stop(), now);
 }
 
@@ -98,11 +108,17 @@ Nanoseconds ListenerContext::next_due() const {
   return std::min(sessions.next_save(), wills.next_due());
 }
 
+void ListenerContext::save_at_stop() {
+  sessions.save_at_stop(now);
+  recent.save_at_stop();
+}
+
 void ListenerContext::report(SourceStatus& status) const {
   status.counters = {{"subscriptions_refused", subscriptions},  // the field has a released name
                      {"wills_ignored", wills_ignored},
                      {"wills_dropped", wills.dropped()},
-                     {"bridge_notices", bridge_notices}};
+                     {"bridge_notices", bridge_notices},
+                     {"retained_skipped", retained_skipped}};
   sessions.report(status);
   const std::lock_guard lock(losses_mutex);
   losses.report(status);
@@ -181,6 +197,11 @@ ListenerClient::Step ListenerClient::connect(const MqttConnect& request) {
   if (opened.replaced != 0 && opened.replaced_age < kListenerQuickTakeover) count_refusal("client_id_in_use");
   session_key_ = std::move(key);
   session_ = opened.session;
+  if (request.client_id.size() <= kMostMqttClientIdBytes) client_id_ = request.client_id;
+  client_ = RecentMessages::client_of(token_name(), client_id_);
+  if (!client_id_.empty()) context_.recent.begin_connection(client_, id_);
+  is_bridge_ = request.bridge;
+  active_at_ = context_.now;
   context_.wills.cancel(session_key_);
   if (request.will) remember_will(*request.will);
   keep_alive_ = std::chrono::seconds(request.keep_alive_seconds);
@@ -208,7 +229,7 @@ void ListenerClient::release_will() {
   MqttPublish message{.topic = will_->topic, .retain = will_->retain, .properties = will_->properties};
   message.payload.assign(will_->payload.begin(), will_->payload.end());
   context_.wills.add(session_key_,
-                     incoming_of(std::move(message), context_.options.name, token_name(), context_.origins),
+                     incoming_of(std::move(message), context_.options.name, token_name(), context_.origins, client_id_),
                      context_.now + std::chrono::seconds(std::min(will_->delay_seconds, *expiry)));
 }
 
@@ -259,11 +280,16 @@ ListenerClient::Step ListenerClient::publish(MqttPublish& packet) {
     if (packet.qos == 0) drop(packet.oversize ? Qos0Loss::too_large : Qos0Loss::not_accepted, 1);
     return {};
   }
+  if (packet.oversize) return refuse_properties(packet);
   if (is_listener_bridge_notice(packet)) {
+    is_bridge_ = true;
+    notice_id_ = packet.packet_id;
     Step step = acknowledge_without_storing(packet);
     if (!step.must_wait) ++context_.bridge_notices;
     return step;
   }
+  const RecentMessages::Message seen = describe(packet);
+  if (const auto match = context_.recent.find(seen)) return skip_known(packet, seen, *match);
   const ListenerSessions::MessageId id{session_, packet.packet_id};
   const std::size_t digest = packet.qos == 2 ? listener_digest_of(packet) : 0;
   if (const auto* earlier = packet.qos == 2 ? context_.sessions.find_unreleased(id) : nullptr) {
@@ -271,18 +297,62 @@ ListenerClient::Step ListenerClient::publish(MqttPublish& packet) {
     // Anything else is a new message, from a client that has lost its state and counts from the start.
     if (packet.dup && earlier->digest == digest) return acknowledge_without_storing(packet);
   }
-  if (!context_.inbox.is_accepting()) {
-    decline(packet.qos);
-    return {};
-  }
-  if (packet.qos == 2) context_.sessions.add_unreleased(id, digest);
-  if (packet.qos > 0) ++unacknowledged_;
-  const Receipt receipt{packet.qos, packet.packet_id};
   const bool wants_report =
       std::erase_if(packet.properties.user, [](const Header& one) { return one.name == kListenerReportProperty; }) > 0;
-  return {.message = incoming_of(std::move(packet), context_.options.name, token_name(), context_.origins),
-          .receipt = receipt,
+  Receipt receipt{packet.qos, packet.packet_id};
+  Incoming message = incoming_of(std::move(packet), context_.options.name, token_name(), context_.origins, client_id_);
+  // Also if it is declined, because a reused packet id ends its client's run.
+  context_.recent.remember(seen, message.envelope.origin);
+  const RecentMessages::Serial serial = RecentMessages::serial_of(message.envelope.origin);
+  if (!context_.inbox.is_accepting()) {
+    context_.recent.settle(serial, false);
+    decline(receipt.qos);
+    return {};
+  }
+  if (receipt.qos == 2) context_.sessions.add_unreleased(id, digest);
+  if (receipt.qos > 0) ++unacknowledged_;
+  receipt.reply = fmt::format_int(serial).c_str();
+  return {.message = std::move(message),
+          .receipt = std::move(receipt),
           .wish = wants_report ? ListenerWish::report : ListenerWish::none};
+}
+
+// A bridge numbers its new messages after its notice and its replays (Q5).
+RecentMessages::Message ListenerClient::describe(const MqttPublish& packet) {
+  if (client_id_.empty()) return {};
+  const bool has_paused = unacknowledged_ == 0 && context_.now - active_at_ >= kListenerReplayPause;
+  const bool is_new = notice_id_ != 0 && packet.qos > 0 && static_cast<std::int16_t>(packet.packet_id - notice_id_) > 0;
+  if (has_paused || (is_new && !packet.retain)) awaits_replays_ = false;
+  active_at_ = context_.now;
+  RecentMessages::Message seen = RecentMessages::describe(packet, client_, id_, is_bridge_ && packet.retain);
+  seen.awaits_release = packet.qos == 2;
+  seen.most_replays = awaits_replays_ ? kListenerBridgeReplays : 0;
+  return seen;
+}
+
+ListenerClient::Step ListenerClient::skip_known(const MqttPublish& packet, const RecentMessages::Message& seen,
+                                                const RecentMessages::Match& match) {
+  if (match.unsettled) {
+    if (packet.qos == 0) ++unhandled_qos0_;
+    return {.must_wait = true};
+  }
+  Step step = acknowledge_without_storing(packet);
+  if (step.must_wait || !match.is_replay) return step;
+  context_.recent.remember_replay(seen);
+  ++context_.retained_skipped;
+  return step;
+}
+
+// No setting would admit it, so the client must not keep it. Only MQTT 5 has properties, and it can read the code.
+ListenerClient::Step ListenerClient::refuse_properties(const MqttPublish& packet) {
+  if (packet.qos > 0 && unacknowledged_ > 0) return {.must_wait = true};
+  count_refusal("too_large", true);
+  if (packet.qos == 0) {
+    drop(Qos0Loss::too_large, 1);
+  } else {
+    write_acknowledgement({packet.qos, packet.packet_id}, {.is_refused = true, .report = kListenerLargeProperties});
+  }
+  return {};
 }
 
 bool ListenerClient::may_publish(const MqttPublish& packet) {
@@ -300,8 +370,9 @@ bool ListenerClient::may_publish(const MqttPublish& packet) {
     refuse_input(MqttReason::topic_alias_invalid, version_);
     return false;
   }
-  if (packet.oversize) refuse_oversize(packet);
-  return !packet.oversize;
+  const bool is_too_large = packet.payload_size > context_.server.max_body_bytes;
+  if (is_too_large) refuse_oversize(packet);
+  return !is_too_large;
 }
 
 // Closing tells a client that waits for this one message. One that resends it would then never get past it, so a repeat
@@ -348,12 +419,16 @@ ListenerClient::Step ListenerClient::release(const MqttAck& packet) {
   if (const auto* known = context_.sessions.find_unreleased(id); known != nullptr && !known->stored)
     return {.must_wait = true};
   context_.sessions.release(id);
+  context_.recent.release(client_, packet.packet_id);
   // An unknown id is one from before a restart, whose message is stored.
   append_mqtt(output(), version_, MqttAck{MqttAckType::pubcomp, packet.packet_id});
   return {};
 }
 
 void ListenerClient::settle(const Receipt& receipt, const ListenerOutcome& outcome) {
+  context_.recent.settle(parse_decimal<RecentMessages::Serial>(receipt.reply).value_or(0),
+                         outcome.stored && !outcome.is_refused);
+  active_at_ = context_.now;
   if (receipt.qos == 2) {
     const ListenerSessions::MessageId id{session_, static_cast<std::uint16_t>(receipt.id)};
     if (!outcome.stored || outcome.is_refused) {
@@ -397,6 +472,7 @@ void ListenerClient::end_for(Ending cause) {
 void ListenerClient::end(std::optional<MqttReason> reason) {
   if (!set_ended() || !is_logged_in()) return;
   context_.sessions.close(session_key_, id_, context_.now);
+  context_.recent.end_connection(client_, id_);
   if (version_ == MqttVersion::v5) farewell_ = reason;
   write_farewell();
 }

@@ -22,6 +22,7 @@
 #include "appliance/intake/sources/listener/listener_protocol.h"
 #include "appliance/intake/sources/mqtt/common/qos0_losses.h"
 #include "appliance/intake/sources/mqtt/common/qos0_scanner.h"
+#include "appliance/intake/sources/mqtt/common/recent_messages.h"
 #include "appliance/intake/sources/mqtt/listener/listener_options.h"
 #include "appliance/intake/sources/mqtt/listener/listener_sessions.h"
 #include "appliance/intake/sources/mqtt/listener/listener_wills.h"
@@ -31,10 +32,11 @@ namespace holdfast {
 
 std::span<const RefusalCause> listener_refusal_causes();
 
-std::unique_ptr<Source> make_mqtt_listener(const MqttListenerOptions& options);
+std::unique_ptr<Source> make_mqtt_listener(const MqttListenerOptions& options, SpoolGate& gate);
 
 struct ListenerContext final : ListenerProtocol {
-  ListenerContext(MqttListenerOptions options_in, SourceStateFile sessions_file, Nanoseconds now_in);
+  ListenerContext(MqttListenerOptions options_in, SourceStateFile sessions_file, SpoolGate& spool_gate,
+                  Nanoseconds now_in);
 
   const char* thread_name() const override { return "mqtt"; }
   bool begins_plain(std::uint8_t byte) const override;
@@ -43,13 +45,14 @@ struct ListenerContext final : ListenerProtocol {
   bool settle_own(const ListenerOutcome& outcome) override { return wills.settle(outcome, now); }
   Nanoseconds next_due() const override;
   void save() override { sessions.save(now); }
-  void save_at_stop() override { sessions.save_at_stop(now); }
+  void save_at_stop() override;
   void report(SourceStatus& status) const override;
 
   const MqttListenerOptions options;
   ListenerSessions sessions;
   ListenerWills wills;
-  std::atomic<std::uint64_t> subscriptions = 0, bridge_notices = 0, wills_ignored = 0;
+  RecentMessages recent;
+  std::atomic<std::uint64_t> subscriptions = 0, bridge_notices = 0, wills_ignored = 0, retained_skipped = 0;
   mutable std::mutex losses_mutex;
   Qos0Losses losses;  // guarded by losses_mutex
 };
@@ -89,6 +92,9 @@ class ListenerClient final : public ListenerPeer {
   void release_will();
   void grant(const MqttSubscribe& request);
   Step publish(MqttPublish& packet);
+  RecentMessages::Message describe(const MqttPublish& packet);
+  Step skip_known(const MqttPublish& packet, const RecentMessages::Message& seen, const RecentMessages::Match& match);
+  Step refuse_properties(const MqttPublish& packet);
   bool may_publish(const MqttPublish& packet);
   void refuse_oversize(const MqttPublish& packet);
   void refuse_own_output(const Receipt& receipt);
@@ -106,6 +112,11 @@ class ListenerClient final : public ListenerPeer {
   MqttVersion version_ = MqttVersion::v3_1_1;
   std::string session_key_;
   std::uint64_t session_ = 0;
+  std::string client_id_;  // empty if the client has given none, or too long a one
+  std::uint64_t client_ = 0;
+  bool is_bridge_ = false, awaits_replays_ = true;
+  std::uint16_t notice_id_ = 0;  // the packet id of a bridge's notice
+  Nanoseconds active_at_{0};     // of the latest message or acknowledgement
   Nanoseconds keep_alive_{0}, resend_at_ = Nanoseconds::max();
   std::size_t unacknowledged_ = 0;  // messages above QoS 0 that wait for their outcome
   Qos0Scanner scanner_;

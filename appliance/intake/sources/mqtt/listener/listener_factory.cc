@@ -36,12 +36,12 @@ class ListenerFactory final : public StatefulSourceFactory, public RetriedInput 
     check_listener_environment(options_.server, options_.token_file, lines, findings);
   }
 
-  std::unique_ptr<Source> create(const SourceConfig& source, SpoolGate& /*gate*/) const override {
+  std::unique_ptr<Source> create(const SourceConfig& source, SpoolGate& gate) const override {
     MqttListenerOptions options = options_;
     options.state_dir = context().state_dir;
     options.id = context().id;
     options.on_conflict = source.on_conflict;
-    return make_mqtt_listener(options);
+    return make_mqtt_listener(options, gate);
   }
 
   SourceInput input() const override { return listener_input(kListenerStateKind, options_.server); }

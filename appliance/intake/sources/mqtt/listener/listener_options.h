@@ -10,11 +10,12 @@
 namespace holdfast {
 
 inline constexpr const char* kListenerStateKind = "mqtt listener";
+inline constexpr const char* kListenerLargeProperties = "the properties exceed 64 KiB";  // a reason string
 
 struct MqttListenerOptions {
   std::string name;
   // The limits on headers and idle time are not used. The body is the payload.
-  ServerOptions server{.listen = {"127.0.0.1", 1883}, .max_connections = 512, .max_body_bytes = std::size_t{1} << 20};
+  ServerOptions server{.listen = {"127.0.0.1", 1883}, .max_connections = 512, .max_body_bytes = std::size_t{16} << 20};
   std::string token_file{};  // empty: clients need no login
   std::string state_dir{};
   OnConflict on_conflict = OnConflict::quarantine;  // only explains verdicts to `holdfast send`

@@ -37,8 +37,9 @@ class ListenerSender final : public Sender {
     }
     append_mqtt(connection_.output(), MqttVersion::v5, *publish, message.payload);
     const auto ack = await_puback(connection_, kPacketId, message.payload.size());
-    if (ack) return receipt_of(*ack);
-    if (connection_.disconnect_reason() == MqttReason::packet_too_large)
+    const bool has_large_headers = ack && ack->reason_string == kListenerLargeProperties;
+    if (ack && !has_large_headers) return receipt_of(*ack);
+    if (has_large_headers || connection_.disconnect_reason() == MqttReason::packet_too_large)
       return Error{ErrorKind::invalid, "source " + source_.name + " refused the message or its headers as too large"};
     return failure("it did not acknowledge the message; it may be stopping or its spool full, see `holdfast status`");
   }

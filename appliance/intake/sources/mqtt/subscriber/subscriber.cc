@@ -3,11 +3,13 @@
 #include <pthread.h>
 
 #include <algorithm>
+#include <functional>
 #include <numeric>
 #include <utility>
 
 #include "appliance/intake/sources/mqtt/common/mqtt_incoming.h"
 #include "crypto/nonce.h"
+#include "forwarder/clients/mqtt/mqtt_topic.h"
 #include "forwarder/clients/mqtt/mqtt_writer.h"
 #include "forwarder/net/backoff.h"
 #include "forwarder/settings/login_files.h"
@@ -36,13 +38,20 @@ constexpr std::size_t kSubscriberPropertyBytes = std::size_t{1} << 20;  // as he
 constexpr std::size_t kFiltersPerPacket = 8;
 
 template <typename Filter>
-std::vector<std::vector<Filter>> filters_by_packet(const std::vector<Filter>& filters) {
+std::vector<std::vector<Filter>> filters_by_packet(const std::vector<Filter>& filters,
+                                                   std::size_t most = kFiltersPerPacket) {
   std::vector<std::vector<Filter>> packets;
   for (const Filter& filter : filters) {
-    if (packets.empty() || packets.back().size() == kFiltersPerPacket) packets.emplace_back();
+    if (packets.empty() || packets.back().size() == most) packets.emplace_back();
     packets.back().push_back(filter);
   }
   return packets;
+}
+
+bool has_overlap(const std::vector<std::string>& filters) {
+  return std::ranges::any_of(filters, [&](const std::string& filter) {
+    return std::ranges::count_if(filters, std::bind_front(mqtt_filters_overlap, std::string_view(filter))) > 1;
+  });
 }
 
 Nanoseconds subscriber_now() {
@@ -64,10 +73,11 @@ Error unexpected_from_broker() {
 
 }  // namespace
 
-MqttSubscriber::MqttSubscriber(SubscriberOptions options)
+MqttSubscriber::MqttSubscriber(SubscriberOptions options, SpoolGate& gate)
     : options_(std::move(options)),
       session_(options_.load_session()),
       connection_(with_client_id(options_.client, session_.client_id())),
+      recent_({options_.name, options_.id, options_.state_dir, options_.client.protocol != MqttVersion::v5}, gate),
       health_(options_.filters, session_.client_id()),
       pulled_at_(subscriber_now()) {
   if (!session_.load_error().empty()) health_.note_unreadable_state(session_.load_error());
@@ -88,6 +98,7 @@ MqttSubscriber::~MqttSubscriber() {
   connection_.interrupt();
   thread_.join();
   if (absence_) absence_->save(true);
+  recent_.save_at_stop();
   // Nothing can be reported any more, so the next start does that.
   if (const std::uint64_t count = inbox_.unstored_qos0() + qos0_after_close_; count > 0) {
     session_.note_discarded(count);
@@ -133,6 +144,7 @@ bool MqttSubscriber::connect() {
     health_.note_connect_failure(std::move(why));
     return false;
   }
+  const bool is_other_broker = !connack->session_present && session_.has_other_url();
   const SubscriberSession::Loss loss = session_.begin_connection(connack->session_present);
   session_losses_.note(loss);
   if (absence_) {
@@ -142,8 +154,12 @@ bool MqttSubscriber::connect() {
   }
   const std::lock_guard lock(mutex_);
   connected_ = true;
-  link_ = {.skips_retained = options_.client.protocol != MqttVersion::v5};
+  const bool is_v5 = options_.client.protocol == MqttVersion::v5;
+  link_ = {.skips_retained = !is_v5, .has_subscription_ids = is_v5 && connack->subscription_ids_available};
   inbox_.begin_connection();
+  recent_.begin_connection(broker_, ++connections_, connack->session_present && loss == SubscriberSession::Loss::none);
+  if (is_other_broker) recent_.forget_topics();
+  filter_copies_.clear();
   goal_.probe = {};
   goal_.has_response = true;
   goal_.wants_connection = false;
@@ -257,15 +273,20 @@ void MqttSubscriber::receive(MqttPublish publish) {
   if (publish.retain && !link_.has_suback) link_.skips_retained = false;
   if (publish.qos > 0 && !link_.has_suback) link_.has_backlog = true;
   if (publish.retain && session_.note_retained(publish.topic)) save_session();
-  const bool is_repeat = is_retained_repeat(publish), has_retain_flag = publish.retain;
+  const bool is_repeat = is_retained_repeat(publish), is_v5 = options_.client.protocol == MqttVersion::v5;
+  // Under MQTT 5, a live message keeps its publisher's flag.
+  const bool is_replay = publish.retain && (!is_v5 || (absence_ && absence_->awaits_retained()));
+  RecentMessages::Message seen = RecentMessages::describe(publish, broker_, connections_, publish.retain || !is_v5);
+  if (is_replay && !is_repeat && (!is_v5 || !session_.was_subscribed_to(publish.topic))) seen.most_replays = 1;
   // Under 3.1.1, later values come without the flag, so a target's broker would retain this one for ever.
-  if (options_.client.protocol != MqttVersion::v5) publish.retain = false;
+  if (!is_v5) publish.retain = false;
   const SubscriberInbox::Ticket ticket = SubscriberInbox::ticket_of(publish);
   const Nanoseconds now = subscriber_now();
 
   const std::lock_guard lock(mutex_);
-  if (publish.dup && (inbox_.is_resend(ticket) || inbox_.adopt_waiting(ticket, publish.payload))) return;
+  if (publish.dup && inbox_.is_resend(ticket)) return;
   health_.note_message(publish.topic, publish.qos, now);
+  if (skip_if_known(publish, ticket, seen)) return;
   if (is_repeat) {
     inbox_.skip(ticket);
     health_.note_retained_skipped();
@@ -275,24 +296,43 @@ void MqttSubscriber::receive(MqttPublish publish) {
     // The quarantine gets it without its payload.
     if (ticket.qos == 0 && publish.oversize) health_.note_dropped(Qos0Loss::too_large, now);
     Incoming message = incoming_of(std::move(publish), options_.name, "", origins_);
-    mark_if_waited(message.envelope, has_retain_flag);
+    mark_if_waited(message.envelope, is_replay);
+    recent_.remember(seen, message.envelope.origin);
     inbox_.add(ticket, std::move(message));
   }
 }
 
-void MqttSubscriber::mark_if_waited(Envelope& message, bool has_retain_flag) {
-  if (!absence_) return;
-  const bool is_retained =
-      has_retain_flag && (options_.client.protocol != MqttVersion::v5 || absence_->awaits_retained());
-  if (!is_retained && !absence_->lasts()) return;
-  const Nanoseconds since = is_retained ? kEarliestTrueTime : absence_->since();
+bool MqttSubscriber::skip_if_known(const MqttPublish& publish, const SubscriberInbox::Ticket& ticket,
+                                   const RecentMessages::Message& seen) {
+  const std::optional<RecentMessages::Match> match = recent_.find(seen);
+  const bool is_waiting = publish.dup && inbox_.adopt_waiting(ticket, publish.payload);
+  const bool is_copy = filter_copies_.is_copy(publish, match || is_waiting);
+  if (is_waiting) return true;
+  if (match && match->is_replay) {
+    recent_.remember_replay(seen);
+    health_.note_retained_skipped();
+  }
+  if (match && !match->is_replay && match->unsettled) {
+    inbox_.adopt_taken(ticket, *match->unsettled);
+  } else if (match || is_copy) {
+    inbox_.skip(ticket);
+  }
+  return match || is_copy;
+}
+
+void MqttSubscriber::mark_if_waited(Envelope& message, bool is_replay) {
+  if (!absence_ || (!is_replay && !absence_->lasts())) return;
+  const Nanoseconds since = is_replay ? kEarliestTrueTime : absence_->since();
   const std::optional<Nanoseconds> time = waited_times_.mark(message, since, system_clock().wall().trusted);
   if (time && *time >= absence_->since()) absence_->note_stated_time(*time);
 }
 
 void MqttSubscriber::subscribe(const std::vector<std::size_t>& filters) {
-  for (const std::vector<std::size_t>& part : filters_by_packet(filters)) {
+  // An identifier applies to a whole packet (Q6).
+  const bool needs_ids = link_.has_subscription_ids && has_overlap(options_.filters);
+  for (const std::vector<std::size_t>& part : filters_by_packet(filters, needs_ids ? 1 : kFiltersPerPacket)) {
     MqttSubscribe packet{link_.next_packet_id()};
+    if (needs_ids) packet.subscription_id = FilterCopies::subscription_id_of(options_.filters[part.front()]);
     packet.subscriptions.reserve(part.size());
     for (const std::size_t index : part)
       packet.subscriptions.push_back({.filter = options_.filters[index],
@@ -379,7 +419,10 @@ Result<std::vector<Incoming>> MqttSubscriber::pull(std::size_t max, Nanoseconds 
 
 Result<void> MqttSubscriber::acknowledge(std::span<const Incoming> committed) {
   std::unique_lock lock(mutex_);
-  for (const Incoming& message : committed) inbox_.mark_stored(message);
+  for (const Incoming& message : committed) {
+    inbox_.mark_stored(message);
+    recent_.settle(RecentMessages::serial_of(message.envelope.origin), true);
+  }
   acknowledged_ += committed.size();
   ++batches_;
   health_.note_blocked(inbox_.is_blocked(), subscriber_now());

@@ -17,6 +17,7 @@
 #include "appliance/intake/origin_counter.h"
 #include "appliance/intake/source.h"
 #include "appliance/intake/sources/mqtt/subscriber/broker_absence.h"
+#include "appliance/intake/sources/mqtt/subscriber/filter_copies.h"
 #include "appliance/intake/sources/mqtt/subscriber/queue_probe.h"
 #include "appliance/intake/sources/mqtt/subscriber/session_losses.h"
 #include "appliance/intake/sources/mqtt/subscriber/subscriber_health.h"
@@ -29,7 +30,7 @@ namespace holdfast {
 
 class MqttSubscriber final : public Source {
  public:
-  explicit MqttSubscriber(SubscriberOptions options);
+  MqttSubscriber(SubscriberOptions options, SpoolGate& gate);
   // Waits a few seconds at most for the broker to read the last acknowledgements.
   ~MqttSubscriber() override;
 
@@ -55,6 +56,7 @@ class MqttSubscriber final : public Source {
     bool has_suback = false;
     bool has_backlog = false;  // a message of the session preceded the SUBACK
     bool skips_retained = false;
+    bool has_subscription_ids = false;
     bool probes_queue = false;  // to find the end of an absence
     std::uint64_t requests = 0;
 
@@ -79,13 +81,15 @@ class MqttSubscriber final : public Source {
   Result<void> handle(MqttPacket& packet);
   bool is_retained_repeat(const MqttPublish& publish) const;
   void receive(MqttPublish publish);
-  void mark_if_waited(Envelope& message, bool has_retain_flag);
+  void mark_if_waited(Envelope& message, bool is_replay);
   void subscribe(const std::vector<std::size_t>& filters);
   Result<void> finish_subscribe(const MqttSuback& suback);
   void finish_unsubscribe(const MqttUnsuback& unsuback);
   void save_session();
 
   // These need mutex_.
+  bool skip_if_known(const MqttPublish& publish, const SubscriberInbox::Ticket& ticket,
+                     const RecentMessages::Message& seen);
   bool is_intake_stalled() const;
   bool has_space() const;
   void update_absence();
@@ -103,13 +107,16 @@ class MqttSubscriber final : public Source {
   Link link_;
   std::optional<BrokerAbsence> absence_;  // only if the source reads times
   WaitedTimes waited_times_{options_.time, options_.waited_time};
-  std::uint64_t qos0_after_close_ = 0;
+  FilterCopies filter_copies_;
+  std::uint64_t qos0_after_close_ = 0, connections_ = 0;
+  const std::uint64_t broker_ = RecentMessages::client_of("", "");
 
   mutable std::mutex mutex_;
   std::condition_variable arrived_;  // for pull()
   std::condition_variable changed_;  // for the connection thread while it does not poll, and for the destructor
   // Guarded by mutex_.
   SubscriberInbox inbox_;
+  RecentMessages recent_;
   SubscriberHealth health_;
   Goal goal_;
   std::uint64_t pulled_ = 0, acknowledged_ = 0, batches_ = 0;

@@ -27,6 +27,7 @@ void SubscriberInbox::begin_connection() {
   owed_.clear();
   passed_.clear();
   contents_.clear();
+  adopted_.clear();
   for (Waiting& one : waiting_) one.is_from_earlier_connection = true;
 }
 
@@ -93,7 +94,8 @@ std::vector<Incoming> SubscriberInbox::take(std::size_t max) {
 }
 
 SubscriberInbox::Owed* SubscriberInbox::find_owed(const Incoming& message) {
-  const auto number = parse_decimal<std::uint64_t>(message.receipt);
+  const auto adopted = adopted_.find(RecentMessages::serial_of(message.envelope.origin));
+  const auto number = parse_decimal<std::uint64_t>(adopted == adopted_.end() ? message.receipt : adopted->second);
   if (!number) return nullptr;
   if (const auto passed = passed_.find(*number); passed != passed_.end()) return &passed->second;
   if (*number < first_owed_ || *number - first_owed_ >= owed_.size()) return nullptr;

@@ -16,6 +16,7 @@
 #include <vector>
 
 #include "appliance/intake/source.h"
+#include "appliance/intake/sources/mqtt/common/recent_messages.h"
 #include "forwarder/clients/mqtt/mqtt_packet.h"
 
 namespace holdfast {
@@ -40,6 +41,8 @@ class SubscriberInbox {
   bool is_resend(const Ticket& ticket) const;
   // If the same message still waits from an earlier connection, this one's acknowledgement is owed for that copy.
   bool adopt_waiting(const Ticket& ticket, ByteView payload);
+  // Likewise for a copy that was taken, and has no outcome yet.
+  void adopt_taken(const Ticket& ticket, RecentMessages::Serial serial) { adopted_[serial] = owe(ticket, false); }
   void add(const Ticket& ticket, Incoming message);
   // Acknowledges it in its turn, without storing it.
   void skip(const Ticket& ticket);
@@ -95,6 +98,7 @@ class SubscriberInbox {
   std::uint64_t first_owed_ = 0;                             // the receipt of owed_.front()
   std::unordered_map<std::uint16_t, std::size_t> contents_;  // of owed_ and passed_, by packet id
   std::map<std::uint64_t, Owed> passed_;  // by receipt; the intake bounds the number of blocked messages
+  std::unordered_map<RecentMessages::Serial, std::string> adopted_;  // their new receipts
   bool keeps_order_ = false;
   std::uint64_t unstored_qos0_ = 0;
 };

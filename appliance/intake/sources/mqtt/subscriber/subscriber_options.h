@@ -18,7 +18,7 @@ struct SubscriberOptions {
   std::string name;
   MqttClientOptions client;
   bool is_default_id = false;
-  std::vector<std::string> filters;  // they do not overlap
+  std::vector<std::string> filters;  // none contains another
   std::size_t batch = 256;
   std::size_t max_payload_bytes = 0;
   std::string state_dir;

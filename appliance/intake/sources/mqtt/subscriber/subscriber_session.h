@@ -49,6 +49,8 @@ class SubscriberSession {
   // Whether the broker has granted some filter to this client id.
   bool has_subscribed() const;
 
+  bool has_other_url() const { return known_broker_ != settings_.broker; }  // than at the last connection
+
   // Call after each CONNACK.
   Loss begin_connection(bool session_present);
   // Whether the session had every configured filter when this connection began.

@@ -27,6 +27,7 @@
 #include "tests/support/net/tcp_relay.h"
 #include "tests/support/paths.h"
 #include "tests/support/patience.h"
+#include "tests/support/pattern.h"
 #include "tests/support/program.h"
 #include "tests/support/seed.h"
 #include "tests/support/sim/spool_world.h"
@@ -66,7 +67,9 @@ class MqttListenerTest : public ::testing::Test {
         with_listener(fmt::format("listen = \"127.0.0.1:{}\"\n{}", port_, keys), directory_.path());
     ASSERT_TRUE(loaded.ok()) << loaded.errors.front().text;
     const SourceConfig& config = loaded.config.sources.front();
-    source_ = config.factory->create(config, gate_);
+    SpoolGate gate;
+    gate.open({world_.spool.get()});
+    source_ = config.factory->create(config, gate);
     router_ = Router({{{routed}, world_.route, kNormalPriority}});
     IntakeRules rules{"s", config.identity, config.batch, config.on_conflict};
     rules.own_output = &own_output_;
@@ -159,7 +162,6 @@ class MqttListenerTest : public ::testing::Test {
   DeadLetters dead_letters_{nullptr, ""};
   Progress progress_;
   MqttOwnOutput own_output_;
-  SpoolGate gate_;
   std::unique_ptr<Source> source_;
   std::unique_ptr<Intake> intake_;
   std::jthread stepper_;
@@ -188,7 +190,7 @@ TEST_F(MqttListenerTest, MosquittoPub_InThreeVersionsAtThreeQosLevels_IsStoredOn
 TEST_F(MqttListenerTest, MosquittoPub_WithOddTopicsAndClientIds_IsAccepted) {
   run();
   const Texts topics{
-      "/a", "a/", "a//b", "a b/v1.2", "$own/a", "_INBOX/a", "a/*/>", "k\xC3\xBChl/%41", std::string(60'000, 't')};
+      "/a", "a/", "a//b", "a b/v1.2", "$own/a", "_INBOX/a", "a/*/>", "k\xC3\xBChl/%41", std::string(4096, 't')};
   const Texts ids{"a.b c/+#", "k\xC3\xBChl", std::string(60'000, 'i')};
   for (std::size_t i = 0; i < topics.size(); ++i)
     ASSERT_EQ(mosquitto_pub(port_, {"-q", "1", "-c", "-i", ids[i % ids.size()], "-t", topics[i], "-n"}), 0) << i;
@@ -458,27 +460,92 @@ TEST_F(MqttListenerTest, Bridges_ResendAfterAFullSpool_AndTheirNoticesAreSkipped
   EXPECT_EQ(source_->status().refused_requests.size(), 1U);
 }
 
-TEST_F(MqttListenerTest, Bridge_RepeatsARetainedMessageAtEachConnection_WhichOnlyAPayloadIdentityRemoves) {
-  run();
-  MosquittoOptions options = bridge("mqttv311");
-  options.persistence = true;
-  Mosquitto broker(options);
-  ASSERT_EQ(mosquitto_pub(broker.port(), {"-q", "1", "-r", "-t", "pump/7", "-m", R"({"id":1})"}), 0);
-  ASSERT_TRUE(has_taken(1));
-  // A restart is quicker than the bridge's own wait.
-  const auto records_of_reconnect = [&](const std::string& keys) {
-    broker.stop();
-    start(keys);
+TEST_F(MqttListenerTest, Bridge_RepeatsARetainedMessageAtEachConnection_WhichIsSkipped) {
+  for (const char* version : {"mqttv311", "mqttv50"}) {
+    run();
     const std::size_t before = stored().size();
-    run_intake();
-    broker.start();
-    EXPECT_TRUE(eventually([&] { return source_->status().acknowledged > 0; }));
-    return stored().size() - before;
-  };
-  const std::string identity = R"(identity = { payload_field = "id" })";
-  EXPECT_GE(records_of_reconnect(""), 1U);
-  EXPECT_EQ(records_of_reconnect(identity), 1U);
-  EXPECT_EQ(records_of_reconnect(identity), 0U);
+    MosquittoOptions options = bridge(version);
+    options.persistence = true;
+    options.extra.insert(0, "log_type all\n");
+    Mosquitto broker(options);
+    const auto publish = [&] { return mosquitto_pub(broker.port(), {"-q", "1", "-r", "-t", "pump/7", "-m", "on"}); };
+    ASSERT_TRUE(eventually([&] { return counter("bridge_notices") > 0; }));
+    ASSERT_EQ(publish(), 0);
+    ASSERT_TRUE(has_taken(before + 1));
+    for (std::size_t restart = 0; restart < 2; ++restart) {
+      // For each notice, message and replay. Otherwise the broker would resend them.
+      ASSERT_TRUE(eventually([&] { return all_matches(broker.log(), "Received PUBACK").size() >= 2 + (3 * restart); }));
+      broker.stop();
+      run();
+      broker.start();
+      ASSERT_TRUE(eventually([&] { return counter("retained_skipped") == 2; })) << version;
+      EXPECT_EQ(stored().size(), before + 1);
+    }
+    ASSERT_EQ(publish(), 0);
+    EXPECT_TRUE(has_taken(before + 2)) << "an equal live message is a new reading";
+  }
+}
+
+TEST_F(MqttListenerTest, EqualRetainedMessage_IsStored_FromADevice_AndAfterABridgesReplays) {
+  run();
+  MqttPublish retained = reading(5);
+  retained.retain = true;
+  for (const char* id : {"device", "device", "bridge", "bridge"}) {
+    MqttSocket client = logged_in({.client_id = id});
+    const std::size_t before = stored().size();
+    if (id == std::string_view("bridge")) {
+      client.publish({.topic = "$SYS/broker/connection/bridge/state", .qos = 1, .packet_id = 3}, "1");
+      ASSERT_EQ(client.read_ack(), 3);
+    }
+    client.publish(reading(4), "live");
+    client.publish(retained, "on");
+    ASSERT_EQ(client.read_ack(), 4);
+    ASSERT_EQ(client.read_ack(), 5);
+    EXPECT_EQ(stored().size(), before + 2) << id;
+  }
+}
+
+TEST_F(MqttListenerTest, Resend_IsAcknowledgedOnlyAfterItsFirstCopyIsSynced_AndIsNoSecondRecord) {
+  start();
+  MqttSocket first = logged_in({.client_id = "pump"});
+  for (int id = 1; id <= 20; ++id) first.publish(reading(id), "1");
+  first.send_packet(MqttPingreq{});
+  ASSERT_TRUE(first.read_as<MqttPingresp>().has_value());
+  MqttPublish again = reading(20);
+  again.dup = true;
+  MqttSocket second = logged_in({.client_id = "pump"});
+  second.publish(again, "1");
+  EXPECT_TRUE(stays([&] { return !second.has_input(); }, 100ms));
+  run_intake();
+  EXPECT_EQ(second.read_ack(), 20);
+  ASSERT_EQ(stored().size(), 20U);
+  EXPECT_EQ(find_header(stored().back().envelope, "Holdfast-Client-Id"), "pump");
+
+  MqttSocket other = logged_in({.client_id = "other"});
+  other.publish(again, "1");
+  EXPECT_EQ(other.read_ack(), 20);
+  EXPECT_EQ(stored().size(), 21U);
+}
+
+TEST_F(MqttListenerTest, MessagesAtTheLimits_AreStored_AndLargerOnesAreQuarantinedOrRefused) {
+  run();
+  MqttSocket client = logged_in(lasting("camera"));
+  client.publish({.topic = std::string(4096, 't')}, std::string(3 * kOneMebibyte / 2, 'x'));
+  client.publish({.topic = std::string(4097, 't'), .qos = 1, .packet_id = 1}, "long");
+  MqttPublish heavy = reading(2);
+  heavy.properties.user.assign(2, {"name", std::string(33'000, 'v')});
+  client.publish(heavy, "heavy");
+  client.publish(reading(3), "next");
+  EXPECT_EQ(client.read_ack(), 1);
+  const auto refusal = client.read_as<MqttAck>();
+  ASSERT_TRUE(refusal && is_failure(refusal->reason));
+  EXPECT_EQ(refusal->reason_string, "the properties exceed 64 KiB");
+  EXPECT_EQ(client.read_ack(), 3);
+  EXPECT_EQ(refused("too_large"), 1U);
+  EXPECT_EQ(stored().size(), 2U);
+  const auto quarantined = world_.spool->list_quarantine(0, 10);
+  ASSERT_EQ(quarantined->size(), 1U);
+  EXPECT_EQ(quarantined->front().reason, Reason::too_large);
 }
 
 TEST_F(MqttListenerTest, OwnTarget_IsRefusedInEachVersion_UnderAnAliasAndThroughARelay) {
@@ -690,7 +757,7 @@ TEST_F(MqttListenerTest, PowerCutAtEveryStep_LosesNoAcknowledgedMessage) {
   EXPECT_GE(acknowledged.size(), 3U);
 }
 
-TEST_F(MqttListenerTest, Qos2Repeat_IsStoredOnceUntilItsRelease_AndAgainAfterARestart) {
+TEST_F(MqttListenerTest, Qos2Repeat_IsStoredOnceUntilItsRelease_AlsoAfterARestart) {
   start();
   MqttPublish repeat = reading(1, 2);
   repeat.dup = true;
@@ -722,7 +789,7 @@ TEST_F(MqttListenerTest, Qos2Repeat_IsStoredOnceUntilItsRelease_AndAgainAfterARe
   EXPECT_EQ(third.read_ack(MqttAckType::pubcomp), 2);
   third.publish(repeat, "other content");
   EXPECT_EQ(third.read_ack(MqttAckType::pubrec), 1);
-  EXPECT_EQ(stored().size(), 5U);
+  EXPECT_EQ(stored().size(), 4U);
 }
 
 TEST_F(MqttListenerTest, DeclinedQos2Message_IsStoredWhenItIsResent) {

@@ -94,6 +94,8 @@ class Subscriber : public testing::Test {
     const LoadedConfig loaded = load(keys);
     ASSERT_TRUE(loaded.ok()) << loaded.errors.front().text;
     const SourceConfig& config = loaded.config.sources.front();
+    ASSERT_TRUE(gate_.suspend(Nanoseconds(0)));
+    gate_.open({world_.spool.get()});
     source_ = config.factory->create(config, gate_);
   }
   void start(const std::string& keys = kSensors) {
@@ -321,7 +323,7 @@ TEST_F(Subscriber, Key_IsTheIdempotencyKeyWithItsTopic_OrElseGenerated) {
   EXPECT_EQ(producer_query(messages.at(1).envelope), "");
   EXPECT_TRUE(key_of(messages.at(2)).starts_with("gen:s:"));
   EXPECT_NE(key_of(messages.at(2)), key_of(messages.at(3)));
-  EXPECT_EQ(messages.at(3).envelope.origin.sequence, messages.at(2).envelope.origin.sequence + 1);
+  EXPECT_EQ(messages.at(3).envelope.origin.sequence, messages.at(2).envelope.origin.sequence + (1U << 16U));
 }
 
 TEST_F(Subscriber, UnacknowledgedMessage_ComesAgain_AndIsKeptDespiteDup) {
@@ -957,17 +959,56 @@ TEST_F(Subscriber, UnwritableOrDamagedState_IsReported_AndMessagesStillFlow) {
   EXPECT_EQ(drain(), Texts{});
 }
 
-TEST_F(Subscriber, FiltersThatOverlapInPart_DrawAWarning_AndWork) {
+TEST_F(Subscriber, FiltersThatOverlapInPart_GiveEachMessageOnce_AndDrawAWarningUnder311) {
   start_broker();
   const std::string keys = "topics = ['+/status', 'sensors/#']";
   for (const char* partial : {keys.c_str(), "topics = ['+/+', 'a/#']", "topics = ['a/+/c', 'x', 'a/b/#']"}) {
-    const LoadedConfig loaded = load(partial);
+    EXPECT_EQ(std::ranges::count(load(partial).warnings, "source.topics", &Finding::key), 0) << partial;
+    const LoadedConfig loaded = load(std::string(kOldProtocol) + partial);
     ASSERT_TRUE(loaded.ok()) << partial;
     EXPECT_EQ(std::ranges::count(loaded.warnings, "source.topics", &Finding::key), 1) << partial;
   }
+  publish("sensors/status", "retained", {"-r"});
   start(keys);
   publish("door/status", "online");
-  EXPECT_EQ(drain(), Texts{"online"});
+  publish("sensors/status", "both");
+  publish("sensors/status", "both");
+  EXPECT_EQ(drain(), (Texts{"retained", "online", "both", "both"}));
+}
+
+TEST_F(Subscriber, LiveMessage_IsNotTakenAgainAsRetained_InANewSession) {
+  for (const std::string protocol : {"", kOldProtocol}) {
+    source_.reset();
+    start_broker();
+    const std::string keys = kSensors + protocol + "waited_time = ['time']\n";
+    start(keys + "client_id = 'first'");
+    publish("sensors/a", "live " + protocol, {"-r"});
+    EXPECT_EQ(drain(), Texts{"live " + protocol});
+    source_.reset();
+    publish("sensors/b", "missed " + protocol, {"-r"});
+    start(keys + "client_id = 'second'");
+    EXPECT_EQ(drain(), Texts{"missed " + protocol});
+    publish("sensors/a", "live " + protocol, {"-r"});
+    EXPECT_EQ(drain(), Texts{"live " + protocol});
+  }
+}
+
+TEST_F(Subscriber, ResendOfAMessageThatIsBeingCommitted_IsAcknowledgedAfterThatCommit) {
+  start_broker({.extra = kLogPackets});
+  TcpRelay relay(port_);
+  url_ = fmt::format("mqtt://127.0.0.1:{}", relay.port());
+  start();
+  publish_numbers(17);
+  const std::vector<Incoming> messages = pull(17);
+  for (const Incoming& message : std::span(messages).first(16)) acknowledge(message);
+  ASSERT_TRUE(eventually([&] { return pubacks().size() == 16; }));
+  relay.cut();
+  ASSERT_TRUE(flows(2));
+  publish("sensors/a", "next");
+  EXPECT_EQ(payloads_of(pull(1)), Texts{"next"});
+  EXPECT_EQ(pubacks().size(), 16U);
+  acknowledge(messages.back());
+  EXPECT_TRUE(eventually([&] { return pubacks().size() == 17; }));
 }
 
 TEST_F(Subscriber, BadConfiguration_IsRefusedWithItsKey) {
