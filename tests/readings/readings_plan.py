@@ -9,6 +9,7 @@ import readings_uploads  # noqa: F401 (it adds its kinds)
 from readings_contract import USUAL_TIME_NAMES
 from readings_inputs import KINDS, ZONES, Kind, Phase
 from readings_model import Feed, Mistake, Store, Timing, Transport
+from readings_resends import resend_kinds
 from readings_servers import MOSQUITTO, NATS, PROGRAMS
 from readings_states import with_states
 
@@ -97,7 +98,7 @@ def draw_plan(seed: int) -> Plan:
         timing = draw_timing(transport, has_rows, not feeds, dice) if has_times else None
         has_one_logger = has_files and dice.random() < 0.3
         feed = Feed(f"farm{seed}{letter}", transport, timing, has_rows, has_one_logger, store, maps_fields)
-        feeds[feed] = draw_kinds(feed, dice)
+        feeds[feed] = draw_kinds(feed, dice) + resend_kinds(feed)
     way = dice.choice([Way.DIRECT, Way.DIRECT, Way.STATELESS, Way.SPOOL])
     return Plan(
         site=f"site{seed}",
