@@ -47,7 +47,8 @@ class MqttRecent : public testing::Test {
       if (match->is_replay) recent_->remember_replay(seen);
       return Sent::skipped;
     }
-    Arrival arrival{.envelope = incoming_of(std::move(publish), "in", "token", origins_, "pump").envelope};
+    Arrival arrival;
+    arrival.envelope = incoming_of(std::move(publish), "in", "token", origins_, "pump").envelope;
     recent_->remember(seen, arrival.envelope.origin);
     arrival.identity = std::get<Identity>(identify({Strategy::request}, "s", arrival.envelope));
     arrival.route = world_.route;
@@ -214,6 +215,15 @@ TEST_F(MqttRecent, Qos2Message_IsKnownUntilItsRelease_AlsoAfterAStop) {
   EXPECT_EQ(send(again, "1"), Sent::stored) << "it is the next message, whose first copy the crash has lost";
   recent_->release(client_, 1);
   EXPECT_EQ(send(again, "1"), Sent::stored);
+}
+
+TEST_F(MqttRecent, Qos2Message_OfARun_IsKnownAfterACrash) {
+  for (std::uint16_t id = 1; id <= 17; ++id) {
+    recent_->release(client_, static_cast<std::uint16_t>(id - 1));
+    ASSERT_EQ(send({.qos = 2, .packet_id = id}, "1"), Sent::stored);
+  }
+  start();
+  EXPECT_EQ(send({.qos = 2, .packet_id = 17, .dup = true}, "1"), Sent::skipped);
 }
 
 TEST_F(MqttRecent, OriginalThatArrivesAfterItsResend_IsSkipped) {
