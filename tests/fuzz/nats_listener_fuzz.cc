@@ -48,7 +48,7 @@ Commands read_commands(std::string_view bytes, std::size_t piece_size) {
 void check_publish(const NatsCommand& command, ReplyInboxes& inboxes) {
   CHECK(!command.subject.empty() && command.text.size() + command.payload.size() <= kPayloadLimit);
   (void)parse_nats_head(command.text);
-  const auto reply = jetstream_api_reply(command.subject, "T\"", 7);
+  const auto reply = jetstream_api_reply(command.subject, as_text(command.payload), {"T\"", 7});
   CHECK(!reply || (is_nats_service_subject(command.subject) && parse_json(reply->json)));
   const bool is_awaited = inboxes.receives(command.reply);
   std::string output;

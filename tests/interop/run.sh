@@ -9,6 +9,8 @@
 #     nats-go, nats-cli        nats.go and the `nats` command as clients of the NATS listener; need Go
 #     nats-js-2, nats-js-3     likewise nats.js from npm; need node and npm
 #     nats-py                  likewise nats.py from PyPI; needs python3-venv
+#     jnats                    likewise the Java client from Maven Central; needs Maven and JDK 17 or later
+#     nats-rust                likewise async-nats from crates.io; needs cargo
 #     mysql, minio             Oracle MySQL and MinIO from conda-forge; needs micromamba, mamba or conda
 #     seaweedfs                SeaweedFS from conda-forge, for the join of large files
 #     duckdb                   DuckDB reads the batched objects that MinIO holds; both from conda-forge
@@ -37,7 +39,7 @@ for argument in "$@"; do
     --no-install) install=no ;;
     nats-2.10 | nats-newest | mysql | minio | seaweedfs | duckdb | oracle-nosql | coherence | hivemq | arm64 | armhf)
       servers+=("$argument") ;;
-    nats-go | nats-cli | nats-js-2 | nats-js-3 | nats-py) servers+=("$argument") ;;
+    nats-go | nats-cli | nats-js-2 | nats-js-3 | nats-py | jnats | nats-rust) servers+=("$argument") ;;
     opensearch | ntfy | prometheus | node-red | recipes) servers+=("$argument") ;;
     -h | --help) sed -n '2,/^set /s/^# \{0,1\}//p' "$0"; exit 0 ;;
     *) die "unknown argument '$argument'; see tests/interop/run.sh --help" ;;
@@ -45,7 +47,7 @@ for argument in "$@"; do
 done
 [ ${#servers[@]} -gt 0 ] ||
   servers=(nats-2.10 nats-newest mysql minio seaweedfs duckdb opensearch oracle-nosql coherence hivemq recipes
-    nats-go nats-cli nats-js-2 nats-js-3 nats-py ntfy prometheus node-red arm64 armhf)
+    nats-go nats-cli nats-js-2 nats-js-3 nats-py jnats nats-rust ntfy prometheus node-red arm64 armhf)
 purposes=()
 for server in "${servers[@]}"; do
   if [[ $server == arm* ]]; then purposes+=("cross-$server" deb emulate); fi
@@ -77,13 +79,22 @@ prepare() {
       version=2.17.0
       directory=$(install_with_pip "nats-py==$version") || return
       programs=(holdfast) client=("$directory/bin/python" -B tests/interop/nats/client.py) ;;
+    jnats)
+      directory=$(install_from_maven jnats) || return
+      version=$(basename "$directory"/lib/jnats-*.jar .jar | cut -d- -f2)
+      programs=(holdfast) client=(java -cp "$directory/classes:$directory/lib/*" Client) ;;
+    nats-rust)
+      version=$(sed -En 's/^async-nats.*"=([0-9.]+)".*/\1/p' tests/interop/nats/rust/Cargo.toml)
+      directory=$(build_with_cargo nats-rust tests/interop/nats/rust) || return
+      programs=(holdfast) client=("$directory/debug/program") ;;
     nats-*)
       [ "$1" = nats-newest ] || suite=trixie
       directory=$(unpack_from_debian "$suite" nats-server) || return
       version=$("$directory/usr/sbin/nats-server" --version | sed 's/.* v//') || return
       environment=("HOLDFAST_NATS_SERVER=$directory/usr/sbin/nats-server")
       programs=(forwarder_nats_{upstream,target,bucket,connection}_test appliance_{nats_source,source_history}_test
-        appliance_{low_wear,removal_watch}_test integration_{nats_source,certify,fleet,format_v1,setup}_test) ;;
+        appliance_{low_wear,removal_watch}_test
+        integration_{nats_source,listener_replies,reused_keys,certify,fleet,format_v1,setup}_test) ;;
     mysql)
       directory=$(install_from_conda_forge mysql-server mysql-client) || return
       version=$("$directory/bin/mysqld" --version | sed -E 's/.* Ver ([^ ]+).*/\1/') || return
@@ -158,7 +169,8 @@ prepare() {
 
 run_tests() {
   case "$1" in
-    nats-go | nats-cli | nats-js-* | nats-py) tests/interop/nats/listener_cases.py build/dev/holdfast "${client[@]}" ;;
+    nats-go | nats-cli | nats-js-* | nats-py | jnats | nats-rust)
+      tests/interop/nats/listener_cases.py build/dev/holdfast "${client[@]}" ;;
     recipes) tests/interop/recipes.sh build/dev/holdfast ;;
     ntfy)
       HOLDFAST_NTFY=$(cache_dir)/interop/ntfy/bin/ntfy \

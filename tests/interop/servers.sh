@@ -99,3 +99,14 @@ build_with_go() {
     CGO_ENABLED=0 go build -mod=mod -o program "$([ $# -lt 3 ] && echo "${2%@*}" || echo .)") >&2 || return
   echo "$directory"
 }
+
+# build_with_cargo NAME FOLDER: builds `debug/program` from a copy of that crate, without optimisation.
+build_with_cargo() {
+  local directory
+  directory=$(cache_dir)/interop/$1
+  command -v cargo >/dev/null || die "cannot install $1: it needs Rust. Put cargo on PATH."
+  mkdir -p "$directory"
+  cp -p "$2"/* "$directory" || return
+  nice cargo build -q -j 1 --manifest-path "$directory/Cargo.toml" --target-dir "$directory" >&2 || return
+  echo "$directory"
+}

@@ -79,7 +79,7 @@ TEST(NatsListener, Reload_OnlyWarnsOfACertificateThatExpiresSoon_ButRefusesAnUnr
   box.start();
   box.configure({with_key(pair.key + ".missing")});
   EXPECT_EQ(box.command({"reload"}).code, 2);
-  EXPECT_TRUE(has(NatsSocket(port).greeting(), R"("tls_required":false)"));
+  EXPECT_FALSE(has(NatsSocket(port).greeting(), "tls_required"));
   box.configure({with_key(pair.key)});
   const auto reload = box.command({"reload"});
   EXPECT_EQ(reload.code, 0);

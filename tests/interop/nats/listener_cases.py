@@ -61,7 +61,8 @@ class Device:
         """Turns on the keys that `init` has prepared, and returns the client's environment."""
         key = "openssl req -x509 -newkey ec -pkeyopt ec_paramgen_curve:P-256 -nodes -subj /CN=localhost -addext"
         names = "subjectAltName=DNS:localhost,IP:127.0.0.1"
-        self.run(*key.split(), names, "-keyout", "box/server.key", "-out", "box/server.pem")
+        leaf = ("-addext", "basicConstraints=critical,CA:FALSE")  # rustls refuses a CA's certificate from a server
+        self.run(*key.split(), names, *leaf, "-keyout", "box/server.key", "-out", "box/server.pem")
         (self.home / "box/devices.token").touch(0o600)
         (self.home / "box/devices.token").write_text("pump secret\n")
         self.config.write_text(re.sub(r'#(token_file = "devices|tls_\w+ = "server)', r"\1", self.config.read_text()))

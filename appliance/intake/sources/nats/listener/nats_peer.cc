@@ -36,7 +36,9 @@ constexpr UnusablePublish kInvalidSubject{
     Reason::no_route,
     {400, 10003, "the subject has a wildcard, an empty token or a control character"}};
 constexpr UnusablePublish kInvalidHeaders{
-    "invalid_headers", Reason::undecodable_headers, {400, 10003, "the headers are malformed or larger than 64 KiB"}};
+    "invalid_headers", Reason::undecodable_headers, {400, 10003, "the headers are malformed"}};
+constexpr UnusablePublish kLargeHeaders{
+    "invalid_headers", Reason::undecodable_headers, {400, 10097, "header size exceeds maximum allowed of 64k"}};
 constexpr UnusablePublish kWrongStream{
     "wrong_stream", Reason::undecodable_headers, {400, 10060, "expected stream does not match"}};
 constexpr UnusablePublish kUnsupportedCondition{
@@ -191,7 +193,7 @@ void NatsPeer::refuse_input() {
   const NatsCommandReader::Failure failure = reader_.failure();
   count_refusal(failure == payload_too_large ? "too_large" : "malformed", is_logged_in_);
   if (failure == payload_too_large) return end("Maximum Payload Violation");
-  if (failure == line_too_long) return end("Maximum Control Line Exceeded");
+  if (failure == line_too_long) return end("maximum control line exceeded");
   end(failure == unknown_operation ? "Unknown Protocol Operation" : "Parser Error");
 }
 
@@ -305,8 +307,9 @@ NatsPeer::Step NatsPeer::take_publish(NatsCommand& command) {
 
 NatsPeer::Step NatsPeer::store(NatsCommand& command, Receipt receipt) {
   Envelope envelope{listener_.options.name, std::move(command.subject), {}, std::move(command.payload), {}};
-  auto head = command.text.size() > kNatsHeaderBytes ? std::nullopt : parse_nats_head(command.text);
-  const UnusablePublish* unusable = &kInvalidHeaders;
+  const bool is_large = command.text.size() > kNatsHeaderBytes;
+  auto head = is_large ? std::nullopt : parse_nats_head(command.text);
+  const UnusablePublish* unusable = is_large ? &kLargeHeaders : &kInvalidHeaders;
   if (head) {
     envelope.headers = std::move(head->headers);
     unusable = valid_subject(envelope.subject) ? check_publish_conditions(envelope.headers, listener_.options.stream)
@@ -330,7 +333,9 @@ NatsPeer::Step NatsPeer::store(NatsCommand& command, Receipt receipt) {
 }
 
 void NatsPeer::answer_service(const NatsCommand& command) {
-  const auto reply = jetstream_api_reply(command.subject, listener_.options.stream, listener_.last_sequence);
+  const ListenerStream stream{listener_.options.stream, listener_.last_sequence,
+                              system_clock().wall().since_1970.count()};
+  const auto reply = jetstream_api_reply(command.subject, as_text(command.payload), stream);
   if (!reply || !reply->is_supported) ++listener_.api_calls_refused;
   if (reply) {
     inboxes_.deliver(command.reply, "", reply->json, output());

@@ -1,4 +1,5 @@
-// The JSON with which a NATS listener passes for a server that has one stream. Pure.
+// The JSON with which a NATS listener passes for a server that has one stream. Its members and values are those of
+// nats-server 2.10 for an empty stream, because clients validate them. Pure.
 #pragma once
 
 #include <cstdint>
@@ -30,8 +31,13 @@ struct ListenerApiReply {
   std::string json;
   bool is_supported = true;
 };
+struct ListenerStream {
+  std::string_view name;
+  std::uint64_t last_sequence = 0;
+  std::int64_t now_ns = 0;  // since 1970
+};
 // Nothing if the subject is not one of JetStream's API. Any domain is accepted.
-std::optional<ListenerApiReply> jetstream_api_reply(std::string_view subject, const std::string& stream,
-                                                    std::uint64_t last_sequence);
+std::optional<ListenerApiReply> jetstream_api_reply(std::string_view subject, std::string_view request,
+                                                    const ListenerStream& stream);
 
 }  // namespace holdfast
