@@ -22,8 +22,8 @@ constexpr auto kHubWindow = std::chrono::minutes(10);
 std::string source(const std::string& url, const Strategy& strategy) {
   return fmt::format(
       "[[source]]\nname = \"edge\"\ntype = \"nats\"\nurl = \"{}\"\nstream = \"{}\"\nack_wait = \"1s\"\n"
-      "identity = {}\n\n",
-      url, kEdge, strategy.config);
+      "consumer = \"{}\"\nidentity = {}\n\n",
+      url, kEdge, kConsumer, strategy.config);
 }
 
 std::string listener(int port, const Strategy& strategy) {

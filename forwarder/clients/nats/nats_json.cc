@@ -23,12 +23,6 @@ class Fields {
     const json::value* value = typed(find(name), json::kind::object);
     return Fields(value == nullptr ? nullptr : &value->get_object());
   }
-  // The first element of an array of objects.
-  Fields first_object(const char* name) const {
-    const json::value* value = find(name);
-    const json::array* array = value == nullptr ? nullptr : value->if_array();
-    return Fields(array == nullptr || array->empty() ? nullptr : array->front().if_object());
-  }
   std::string text(const char* name) {
     const json::value* value = typed(find(name), json::kind::string);
     return value == nullptr ? std::string() : json::value_to<std::string>(*value);
@@ -275,17 +269,6 @@ ApiReply<ConsumerInfo> parse_consumer_info(std::string_view text) {
 
 ApiReply<std::vector<std::string>> parse_consumer_names(std::string_view text) {
   return parse_names(text, "consumers");
-}
-
-ApiReply<std::uint64_t> parse_leaf_count(std::string_view text) {
-  Document root(text);
-  Fields account = root.object("data").first_object("account_statz");
-  const std::uint64_t count = account.count("leafnodes");
-  if (!account.present() || !account.good()) return ApiError{};
-  // A named leaf node reports its name as its cluster. Its link counts even while it is down.
-  Fields server = root.object("server");
-  const bool is_leaf = server.has("cluster") && server.text("cluster") == server.text("name");
-  return std::max<std::uint64_t>(count, is_leaf ? 1 : 0);
 }
 
 ApiReply<StoredMessage> parse_stored_message(std::string_view text) {

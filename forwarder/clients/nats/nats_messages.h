@@ -135,9 +135,6 @@ ApiReply<ConsumerInfo> parse_consumer_info(std::string_view json);
 ApiReply<StoredMessage> parse_stored_message(std::string_view json);
 ApiReply<StoredContent> parse_stored_content(std::string_view json);
 ApiReply<std::vector<std::string>> parse_consumer_names(std::string_view json);
-// The number of leaf node connections in a response to kAccountStatsSubject.
-ApiReply<std::uint64_t> parse_leaf_count(std::string_view json);
-inline constexpr const char* kAccountStatsSubject = "$SYS.REQ.ACCOUNT.PING.STATZ";
 // Of a request whose success holds nothing that we read (a deletion).
 std::optional<ApiError> parse_api_error(std::string_view json);
 

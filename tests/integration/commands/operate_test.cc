@@ -9,6 +9,7 @@
 
 #include "tests/integration/scene.h"
 #include "tests/support/paths.h"
+#include "tests/support/servers/source_consumer.h"
 
 namespace holdfast {
 namespace {
@@ -68,10 +69,11 @@ TEST(Source, WhoseConsumerIsNotAsConfigured_SaysWhatCuresIt_AndThatDoes) {
   box.start();
   ASSERT_TRUE(eventually([&] { return needs_attention(box, "source_on_hold"); }, kPatience));
   const std::string why = box.status()["sources"].list()[0]["why"].text();
-  const std::string command = "`nats --server " + edge.url() + " consumer rm EDGE holdfast`";
+  const std::string command =
+      "`nats --server " + edge.url() + " consumer rm EDGE " + source_consumer(edge.url(), kEdgeStream) + '`';
   EXPECT_NE(why.find(command), std::string::npos) << why;
   EXPECT_NE(box.command({"status"}).out.find(command), std::string::npos) << "the command is on one line";
-  client.delete_consumer(kEdgeStream, "holdfast");
+  delete_source_consumer(edge.url(), kEdgeStream);
   ASSERT_TRUE(delivered(box, 40)) << pretty_json_text(box.status());
   EXPECT_EQ(arrivals(hub, kHubStream, 40), kEachOnce);
 }

@@ -6,6 +6,7 @@
 #include "tests/integration/scene.h"
 #include "tests/support/paths.h"
 #include "tests/support/polled_value.h"
+#include "tests/support/servers/source_consumer.h"
 
 namespace holdfast {
 namespace {
@@ -179,8 +180,8 @@ TEST(Delivery, TwoSourcesOfTwoStreams_ShareOneSpool) {
     EXPECT_EQ(status["sources"].list()[0]["verdicts"]["stream_sequence"][verdict].count(), 300u);
     EXPECT_EQ(status["sources"].list()[1]["verdicts"]["message_id"][verdict].count(), 300u);
     ASSERT_EQ(box.terminate(), 0);
-    client.delete_consumer(kEdgeStream, "holdfast");  // everything comes again
-    client.delete_consumer("ORDERS", "holdfast");
+    delete_source_consumer(edge.url(), kEdgeStream);  // everything comes again
+    delete_source_consumer(edge.url(), "ORDERS");
   }
   EXPECT_EQ(arrivals(hub, kHubStream, 600), kEachOnce);
 }

@@ -5,6 +5,7 @@
 #include "tests/integration/scene.h"
 #include "tests/support/net/nats_relay.h"
 #include "tests/support/net/raw_publish.h"
+#include "tests/support/servers/source_consumer.h"
 
 namespace holdfast {
 namespace {
@@ -68,7 +69,7 @@ TEST(DeadLetters, WhatHasNoIdentity_IsPublishedAside_AndTheRestOfItsBatchGoesOn)
 
   // All of it comes again: nothing is published twice.
   ASSERT_EQ(scene.box.terminate(), 0);
-  edge.delete_consumer(kEdgeStream, "holdfast");
+  delete_source_consumer(scene.edge.url(), kEdgeStream);
   scene.box.start();
   ASSERT_TRUE(all_acknowledged(scene, 40)) << pretty_json_text(scene.box.status());
   EXPECT_EQ(edge.stream("DEAD").messages, 4u);
@@ -165,7 +166,7 @@ TEST(HeadersOnly, AskedForByOthersOnly_HoldsTheSource) {
   scene.box.start();
   ASSERT_TRUE(eventually([&] { return scene.box.status()["sources"].list()[0]["state"].text() == "held"; }, kPatience))
       << pretty_json_text(scene.box.status());
-  JetStreamClient(scene.edge.url()).delete_consumer(kEdgeStream, "holdfast");
+  delete_source_consumer(scene.edge.url(), kEdgeStream);
   EXPECT_TRUE(delivered(scene.box, 3)) << pretty_json_text(scene.box.status());
   EXPECT_EQ(arrivals(scene.hub, kHubStream, 3), kEachOnce);
 }
@@ -175,7 +176,10 @@ TEST(Backoff, IsTakenByTheServer) {
   scene.publish(1, 50);
   scene.box.start();
   ASSERT_TRUE(delivered(scene.box, 50)) << pretty_json_text(scene.box.status());
-  EXPECT_EQ(JetStreamClient(scene.edge.url()).consumer(kEdgeStream, "holdfast")->config.backoff.size(), 2u);
+  EXPECT_EQ(JetStreamClient(scene.edge.url())
+                .consumer(kEdgeStream, source_consumer(scene.edge.url(), kEdgeStream))
+                ->config.backoff.size(),
+            2u);
 }
 
 void publish_two_of_one_id(Scene& scene, const std::string& second) {
@@ -209,7 +213,7 @@ TEST(Duplicates, AreKeptWhenTheSourceAsksForIt_AndARedeliveryIsNone) {
     EXPECT_EQ(scene.box.status()["quarantine"]["records"].count(), 1u) << "life " << life;
     expect_told_by_id(scene, "duplicates detected", "last_duplicate");
     ASSERT_EQ(scene.box.terminate(), 0);
-    JetStreamClient(scene.edge.url()).delete_consumer(kEdgeStream, "holdfast");
+    delete_source_consumer(scene.edge.url(), kEdgeStream);
   }
   EXPECT_EQ(JetStreamClient(scene.hub.url()).stream(kHubStream).messages, 1u);
 }
@@ -221,7 +225,10 @@ TEST(ConfirmedAcknowledgement, IsWaitedFor) {
   ASSERT_TRUE(delivered(scene.box, 1000)) << pretty_json_text(scene.box.status());
   ASSERT_TRUE(all_acknowledged(scene, 1000)) << pretty_json_text(scene.box.status());
   EXPECT_EQ(scene.box.status()["sources"].list()[0]["unconfirmed"].count(), 0u);
-  EXPECT_EQ(JetStreamClient(scene.edge.url()).consumer(kEdgeStream, "holdfast")->floor_sequence, 1000u);
+  EXPECT_EQ(JetStreamClient(scene.edge.url())
+                .consumer(kEdgeStream, source_consumer(scene.edge.url(), kEdgeStream))
+                ->floor_sequence,
+            1000u);
 }
 
 TEST(ConfirmedAcknowledgement, ThatDoesNotCome_IsNoAcknowledgement) {
@@ -239,7 +246,11 @@ TEST(ConfirmedAcknowledgement, ThatDoesNotCome_IsNoAcknowledgement) {
   EXPECT_EQ(source("acknowledged"), 0u);
   relay.drop_acks(false);
   JetStreamClient edge(scene.edge.url());
-  ASSERT_TRUE(eventually([&] { return edge.consumer(kEdgeStream, "holdfast")->floor_sequence == kCount; }, kPatience));
+  ASSERT_TRUE(eventually(
+      [&] {
+        return edge.consumer(kEdgeStream, source_consumer(scene.edge.url(), kEdgeStream))->floor_sequence == kCount;
+      },
+      kPatience));
   EXPECT_TRUE(delivered(scene.box, kCount)) << pretty_json_text(scene.box.status());
   const Json status = scene.box.status();
   const Json& verdicts = status["verdicts"];
@@ -253,12 +264,15 @@ TEST(DeliverPolicy, New_SkipsNothingWhenTheConsumerIsLost) {
   Scene scene("", "deliver_policy = \"new\"");
   scene.publish(1, 50);
   scene.box.start();
-  ASSERT_TRUE(
-      eventually([&] { return JetStreamClient(scene.edge.url()).consumer(kEdgeStream, "holdfast").has_value(); }));
+  ASSERT_TRUE(eventually([&] {
+    return JetStreamClient(scene.edge.url())
+        .consumer(kEdgeStream, source_consumer(scene.edge.url(), kEdgeStream))
+        .has_value();
+  }));
   scene.publish(51, 50);
   ASSERT_TRUE(delivered(scene.box, 50)) << pretty_json_text(scene.box.status());
   ASSERT_EQ(scene.box.terminate(), 0);
-  JetStreamClient(scene.edge.url()).delete_consumer(kEdgeStream, "holdfast");
+  delete_source_consumer(scene.edge.url(), kEdgeStream);
   scene.publish(101, 50);
   scene.box.start();
   ASSERT_TRUE(delivered(scene.box, 100)) << pretty_json_text(scene.box.status());
@@ -270,8 +284,11 @@ TEST(DeliverPolicy, New_SkipsNothingOfAStreamThatWasMadeAgain) {
   Scene scene("", "deliver_policy = \"new\"");
   scene.publish(1, 60);
   scene.box.start();
-  ASSERT_TRUE(
-      eventually([&] { return JetStreamClient(scene.edge.url()).consumer(kEdgeStream, "holdfast").has_value(); }));
+  ASSERT_TRUE(eventually([&] {
+    return JetStreamClient(scene.edge.url())
+        .consumer(kEdgeStream, source_consumer(scene.edge.url(), kEdgeStream))
+        .has_value();
+  }));
   scene.publish(61, 20);
   ASSERT_TRUE(delivered(scene.box, 20)) << pretty_json_text(scene.box.status());
   ASSERT_EQ(scene.box.terminate(), 0);

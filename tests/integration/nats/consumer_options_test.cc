@@ -4,6 +4,7 @@
 
 #include "forwarder/encoding/utc_time.h"
 #include "tests/integration/scene.h"
+#include "tests/support/servers/source_consumer.h"
 
 namespace holdfast {
 namespace {
@@ -55,11 +56,12 @@ TEST_P(ConsumerOption, Holds_AlsoWhenTheConsumerIsLost) {
   start();
   expect_from_first_to(300);
   ASSERT_EQ(scene_.box.terminate(), 0);
-  JetStreamClient(scene_.edge.url()).delete_consumer(kEdgeStream, "holdfast");
+  delete_source_consumer(scene_.edge.url(), kEdgeStream);
   scene_.publish(301, 100);
   start();
   expect_from_first_to(400);
-  EXPECT_NE(source()["last_find"].text().find("consumer holdfast no longer existed"), std::string::npos);
+  EXPECT_NE(source()["last_find"].text().find(" no longer existed; created consumer holdfast-test-"),
+            std::string::npos);
 }
 
 INSTANTIATE_TEST_SUITE_P(

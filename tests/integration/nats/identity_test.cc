@@ -5,6 +5,7 @@
 
 #include "tests/integration/scene.h"
 #include "tests/support/paths.h"
+#include "tests/support/servers/source_consumer.h"
 
 namespace holdfast {
 namespace {
@@ -16,7 +17,7 @@ std::uint64_t duplicates(const Json& verdicts) {
 
 // As after acknowledgements that were lost: the consumer hands out everything again.
 void expect_all_recognised(Scene& scene, std::uint64_t count) {
-  JetStreamClient(scene.edge.url()).delete_consumer(kEdgeStream, "holdfast");
+  delete_source_consumer(scene.edge.url(), kEdgeStream);
   scene.box.start();
   ASSERT_TRUE(eventually([&] { return duplicates(scene.box.status()["verdicts"]) == count; }, kPatience))
       << pretty_json_text(scene.box.status());

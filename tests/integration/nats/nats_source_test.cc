@@ -10,6 +10,7 @@
 #include "tests/integration/scene.h"
 #include "tests/support/patience.h"
 #include "tests/support/polled_value.h"
+#include "tests/support/servers/source_consumer.h"
 
 namespace holdfast {
 namespace {
@@ -81,6 +82,14 @@ struct Site {
       });
     });
   }
+  // Leaves a stopped appliance that has read through the consumer "holdfast", as releases up to 0.7.0 did.
+  void read_through_default_name(const std::string& description = kRenamableDescription, const std::string& more = "") {
+    add_consumer(fmt::format(R"("description":"{}",{})", description, more));
+    configure("consumer = \"holdfast\"");
+    ASSERT_TRUE(starts());
+    ASSERT_EQ(box.terminate(), 0);
+    configure("");
+  }
   testing::AssertionResult has_no_source_alert() {
     return reaches([&] { return json_text(box.status()["attention"]).find("source_") == std::string::npos; });
   }
@@ -136,15 +145,14 @@ TEST_F(Leaves, WithoutDomainOrName_KeepAcknowledgementsApart) {
   expect_separate_acknowledgements(a, b);
 }
 
-TEST_F(Leaves, LinkDownAtFirstStart_NamesBecomeUnique) {
+TEST_F(Leaves, LinkDownAtFirstStart_NamesAreUnique) {
   hub_.stop();
   NatsServerOptions name_only = leaf("c");
   name_only.domain.clear();
   Site a(anonymous_leaf()), b(anonymous_leaf()), c(name_only);
   ASSERT_TRUE(a.starts() && b.starts() && c.starts());
-  EXPECT_NE(c.consumer(), "holdfast");
+  for (Site* site : {&a, &b, &c}) EXPECT_NE(site->consumer(), "holdfast");
   hub_.start();
-  ASSERT_TRUE(a.reaches([&] { return a.consumer() != b.consumer(); }));
   expect_separate_acknowledgements(a, b);
 }
 
@@ -269,11 +277,59 @@ TEST_F(Leaves, CopyOfARunningDeviceOnOneStream_EndsWithAConsumerEach) {
   EXPECT_NE(found.find("is now used by another site"), std::string::npos) << found;
 }
 
+TEST(TwoReaders, WithoutConfiguredNames_EachGetEverything) {
+  for (const char* policy : {"limits", "interest"}) {
+    SCOPED_TRACE(policy);
+    Site a({}, retention(policy)), b;
+    ASSERT_NO_FATAL_FAILURE(start_as(a, "truck-01", a.edge));
+    ASSERT_NO_FATAL_FAILURE(start_as(b, "truck-02", a.edge));
+    expect_each_reads_everything(a, a, b, 0);
+  }
+}
+
+TEST(TwoReaders, OneOfAnEarlierRelease_KeepsItsConsumerForItself) {
+  Site earlier, later;
+  earlier.read_through_default_name();
+  EXPECT_EQ(accept_five(earlier), "holdfast");
+  later.box.configure({.tables = nats_source(earlier.edge.url(), kStream) + later.files(), .site = "truck-02"});
+  ASSERT_EQ(later.box.command({"sync"}).code, 0);
+  ASSERT_FALSE(std::filesystem::is_empty(later.box.directory() + "/out"));
+  delete_source_consumer(earlier.edge.url(), kStream);
+  ASSERT_TRUE(later.starts() && earlier.starts());
+  expect_each_reads_everything(earlier, earlier, later, 5);
+  EXPECT_EQ(earlier.consumer(), "holdfast");
+}
+
+TEST(TwoReaders, OfAWorkQueue_TheSecondIsOnHold) {
+  Site first({}, retention("workqueue")), second;
+  ASSERT_TRUE(first.starts());
+  second.box.configure({.tables = nats_source(first.edge.url(), kStream) + second.files(), .site = "truck-02"});
+  second.box.start();
+  EXPECT_TRUE(second.alerts("source_on_hold", "cannot create consumer"));
+}
+
+TEST(LostSpool, OnAWorkQueue_TakesOverTheDefaultName) {
+  Site site({}, retention("workqueue"));
+  site.add_consumer(fmt::format(R"("description":"{}",)", kRenamableDescription));
+  EXPECT_EQ(accept_five(site), "holdfast");
+}
+
+TEST_F(Leaves, DefaultNameAtTwoAnonymousLeaves_IsDetectedAndRenamed) {
+  hub_.stop();
+  Site a(anonymous_leaf()), b(anonymous_leaf());
+  for (Site* site : {&a, &b}) site->read_through_default_name();
+  ASSERT_TRUE(a.starts() && b.starts());
+  hub_.start();
+  ASSERT_TRUE(a.reaches([&] { return a.consumer() != b.consumer(); }));
+  expect_separate_acknowledgements(a, b);
+}
+
 TEST_F(Leaves, StandaloneServerBecomesALeaf_ConsumerIsRenamedAtItsPosition) {
   for (const std::string& settings :
        {retention("limits"), retention("workqueue"), retention("interest"), std::string(R"("max_consumers":1,)")}) {
     SCOPED_TRACE(settings);
     Site site({}, settings);
+    site.read_through_default_name();
     ASSERT_TRUE(site.starts());
     EXPECT_EQ(site.consumer(), "holdfast");
     site.publish(5);
@@ -294,7 +350,7 @@ TEST_F(Leaves, StandaloneServerBecomesALeaf_ConsumerIsRenamedAtItsPosition) {
 TEST_F(Leaves, ConsumerOfAnEarlierRelease_IsKeptWithAWarningUntilItIsRemoved) {
   Site site(leaf("a"));
   site.publish(20);
-  site.add_consumer(R"("description":"made by holdfast","deliver_policy":"new",)");
+  site.read_through_default_name("made by holdfast", R"("deliver_policy":"new",)");
   site.publish(5);
   ASSERT_TRUE(site.starts());
   ASSERT_TRUE(site.accepts(5));
@@ -421,13 +477,13 @@ TEST(SourcePermissions, ConsumerListIsDroppedSilently_ExistingConsumerIsUsed) {
   EXPECT_TRUE(site.accepts(5));
 }
 
-// A denied request stops the rename at that step. The spool is new, so only the server knows the position.
+// A denied request stops the rename at that step. The spool has no message, so only the server knows the position.
 TEST(ConsumerRename, KilledHalfway_KeepsThePosition) {
   for (const char* policy : {"limits", "interest"}) {
     for (const std::string step : {"DURABLE.CREATE.TELEMETRY.*", "DELETE.TELEMETRY.holdfast"}) {
       SCOPED_TRACE(policy + (" " + step));
       Site site({.domain = "edge"}, retention(policy));
-      site.add_consumer(fmt::format(R"("description":"{}",)", kRenamableDescription));
+      site.read_through_default_name();
       restrict_user(site, "permissions: { publish: { deny: \"$JS.API.CONSUMER." + step + "\" } }");
       site.publish(5);
       site.box.start();
@@ -486,11 +542,11 @@ TEST(PullLimits, PausedConsumer_HoldsTheSourceUntilItIsResumed) {
   if (!server_is_at_least(2, 11)) GTEST_SKIP() << "pausing a consumer needs nats-server 2.11";
   Site site;
   ASSERT_TRUE(site.starts());
-  site.request("CONSUMER.PAUSE.TELEMETRY.holdfast", R"({"pause_until":"2200-01-01T00:00:00Z"})");
+  site.request("CONSUMER.PAUSE.TELEMETRY." + site.consumer(), R"({"pause_until":"2200-01-01T00:00:00Z"})");
   site.publish(20);
   EXPECT_TRUE(site.alerts("source_on_hold", "pause_until"));
   EXPECT_TRUE(site.reaches([&] { return site.source()["pending"].count() == 20; }));
-  site.request("CONSUMER.PAUSE.TELEMETRY.holdfast", "{}");
+  site.request("CONSUMER.PAUSE.TELEMETRY." + site.consumer(), "{}");
   EXPECT_TRUE(site.accepts(20));
 }
 
@@ -502,7 +558,7 @@ TEST(ConsumerExpiry, SetByTheStream_RaisesAnAlertUntilTheLimitIsRaised) {
   site.set_stream("UPDATE",
                   retention("interest") +
                       R"("consumer_limits":{"inactive_threshold":315360000000000000,"max_ack_pending":20000},)");
-  site.client().edit_consumer(kStream, site.client().consumer(kStream, "holdfast")->config);  // inherits the limit
+  site.client().edit_consumer(kStream, site.client().consumer(kStream, site.consumer())->config);  // inherits it
   EXPECT_TRUE(site.has_no_source_alert());
 }
 
@@ -533,7 +589,7 @@ class EditedStream : public testing::Test {
   }
   testing::AssertionResult position_is(std::uint64_t sequence) {
     return eventually_equals(
-        [&] { return site_.client().consumer(kStream, kDefaultConsumer).value_or(ConsumerInfo()).floor_sequence; },
+        [&] { return site_.client().consumer(kStream, site_.consumer()).value_or(ConsumerInfo()).floor_sequence; },
         sequence);
   }
   Site site_;
@@ -549,7 +605,7 @@ TEST_F(EditedStream, WhileRunning_SendsNoExcludedHistory) {
 TEST_F(EditedStream, WhileStoppedAndWithoutItsConsumer_SendsNoExcludedHistory) {
   ASSERT_EQ(site_.box.terminate(), 0);
   site_.restart_edge();
-  site_.client().delete_consumer(kStream, "holdfast");
+  delete_source_consumer(site_.edge.url(), kStream);
   site_.publish(5);
   ASSERT_TRUE(site_.starts());
   EXPECT_TRUE(site_.accepts(15));
@@ -560,9 +616,10 @@ TEST_F(EditedStream, WhileStoppedAndWithoutItsConsumer_SendsNoExcludedHistory) {
 std::string zero_consumer_state(Site& site) {
   site.publish(10);
   EXPECT_TRUE(site.starts() && site.accepts(10));
+  const std::string name = site.consumer();
   EXPECT_EQ(site.box.terminate(), 0);
   site.edge.stop();
-  std::string directory = site.edge.store() + "/jetstream/$G/streams/TELEMETRY/obs/holdfast";
+  std::string directory = site.edge.store() + "/jetstream/$G/streams/TELEMETRY/obs/" + name;
   const std::string zeros(std::filesystem::file_size(directory + "/o.dat"), '\0');
   std::ofstream(directory + "/o.dat") << zeros;
   site.edge.start();

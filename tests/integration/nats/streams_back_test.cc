@@ -6,6 +6,7 @@
 #include <tuple>
 
 #include "tests/integration/scene.h"
+#include "tests/support/servers/source_consumer.h"
 
 namespace holdfast {
 namespace {
@@ -76,7 +77,7 @@ class StreamsBack : public testing::TestWithParam<Case> {
 
   bool is_read_to_the_end() {
     JetStreamClient client(scene_.edge.url());
-    const auto consumer = client.consumer(kEdgeStream, "holdfast");
+    const auto consumer = client.consumer(kEdgeStream, source_consumer(scene_.edge.url(), kEdgeStream));
     return consumer && consumer->pending == 0 && consumer->floor_sequence == client.stream(kEdgeStream).last_sequence;
   }
 
@@ -194,11 +195,12 @@ TEST_P(StreamsBack, ConsumerDeleted_EveryRepeatIsRecognised) {
   scene_.box.start();
   expect_each_once(100);
   go_away();
-  JetStreamClient(scene_.edge.url()).delete_consumer(kEdgeStream, "holdfast");
+  delete_source_consumer(scene_.edge.url(), kEdgeStream);
   publish(101, 50);
   come_back();
   expect_each_once(150);
-  EXPECT_NE(last_find(scene_.box.status()).find("consumer holdfast no longer existed"), std::string::npos);
+  EXPECT_NE(last_find(scene_.box.status()).find(" no longer existed; created consumer holdfast-test-"),
+            std::string::npos);
   // A life that had seen the consumer begins behind what it had last heard to be acknowledged.
   if (std::get<1>(GetParam()) == Away::ended) {
     EXPECT_EQ(duplicates(scene_.box.status()), 100u);
@@ -212,9 +214,9 @@ TEST_P(StreamsBack, ConsumerReplacedByOthers_IsSaidAndEveryRepeatIsRecognised) {
   expect_each_once(100);
   go_away();
   JetStreamClient edge(scene_.edge.url());
-  edge.delete_consumer(kEdgeStream, "holdfast");
   ConsumerConfig others;
-  others.name = "holdfast";
+  others.name = source_consumer(scene_.edge.url(), kEdgeStream);
+  edge.delete_consumer(kEdgeStream, others.name);
   others.ack_wait = std::chrono::seconds(2);
   edge.make_consumer(kEdgeStream, others);
   publish(101, 50);
@@ -223,7 +225,8 @@ TEST_P(StreamsBack, ConsumerReplacedByOthers_IsSaidAndEveryRepeatIsRecognised) {
   EXPECT_EQ(duplicates(scene_.box.status()), 100u);
   // Only a life that had seen the earlier one can tell.
   if (std::get<1>(GetParam()) == Away::frozen) {
-    EXPECT_EQ(last_find(scene_.box.status()), "consumer holdfast was replaced; the new one reads from the beginning");
+    EXPECT_EQ(last_find(scene_.box.status()),
+              "consumer " + others.name + " was replaced; the new one reads from the beginning");
   }
   expect_calm();
 }

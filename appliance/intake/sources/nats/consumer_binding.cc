@@ -100,7 +100,7 @@ Result<ConsumerBinding::Found> ConsumerBinding::find(NatsConnection& connection)
   found.stream = std::get<StreamInfo>(*stream);
   HOLDFAST_TRY(recall(found.stream));
   const auto chosen =
-      naming_.choose_consumer(connection, found.stream, consumer_, owner_.name_is_shared(), bound_name_.empty());
+      naming_.choose_consumer(connection, found.stream, consumer_, owner_.name_is_shared(), bound_name_.empty(), used_);
   if (!chosen.ok()) return failed(chosen.error());
   use_consumer(*chosen);
 
@@ -150,6 +150,13 @@ Result<void> ConsumerBinding::recall(const StreamInfo& stream) {
   if (beginnings_) return {};
   auto known = memory_.beginnings();
   if (!known.ok()) return failed(known.error());
+  if (!options_.site.empty()) {
+    const auto unique = memory_.has_unique_name();
+    const auto first = memory_.first_committed();
+    if (!unique.ok() || !first.ok()) return failed(unique.ok() ? first.error() : unique.error());
+    if (!known->empty() || *first) used_ = ReadThrough::default_name;
+    if (*unique) used_ = ReadThrough::unique_name;
+  }
   beginnings_ = *std::move(known);
   if (beginnings_->empty()) return {};
   seen_.created = beginning_in(stream) == nullptr ? kAnotherStream : stream.created;
@@ -205,6 +212,10 @@ std::uint64_t ConsumerBinding::first_unacknowledged(const Found& found) const {
 
 // All that lies before is not for this consumer, or was acknowledged to whoever read from it before us.
 void ConsumerBinding::note_beginning(const Found& found) {
+  if (!options_.site.empty() && used_ != ReadThrough::unique_name) {
+    used_ = consumer_ == kDefaultConsumer ? ReadThrough::default_name : ReadThrough::unique_name;
+    if (used_ == ReadThrough::unique_name) memory_.note_unique_name();
+  }
   if (beginning_in(found.stream) != nullptr) return;
   beginnings_->push_back({acknowledged_up_to(found.consumer) + 1, parse_time(found.stream.created).value_or(0)});
   memory_.note_beginning(beginnings_->back());

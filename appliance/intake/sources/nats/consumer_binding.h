@@ -104,6 +104,7 @@ class ConsumerBinding {
   std::string bound_name_;  // empty until the first bind
   StreamSeen seen_;
   std::optional<std::vector<Beginning>> beginnings_;  // nothing: not asked yet
+  ReadThrough used_ = ReadThrough::none;              // known once `beginnings_` is
   std::string made_;                                  // when the last consumer of our making was made
 };
 

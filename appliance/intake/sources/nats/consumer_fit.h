@@ -14,7 +14,7 @@ namespace holdfast {
 inline constexpr std::int64_t kMaxAckPending = 20'000;  // far above what is ever in hand
 
 inline constexpr const char* kDefaultConsumer = "holdfast";
-// Marks a consumer that has the default name only because its server was standalone when it was created.
+// Marks a consumer that has the default name although none was configured.
 inline constexpr const char* kRenamableDescription = "made by holdfast; renamed if the server becomes a leaf node";
 // Followed by a site. Marks a consumer that a renamed device has kept, so that no other device uses it.
 inline constexpr const char* kKeptByDescription = "made by holdfast; kept after a rename by site ";

@@ -7,7 +7,6 @@
 #include <set>
 #include <utility>
 
-#include "appliance/intake/sources/nats/low_wear.h"
 #include "crypto/digest.h"
 
 namespace holdfast {
@@ -49,6 +48,12 @@ std::string site_using(const ConsumerConfig& consumer, const std::string& named_
   return consumer.description.starts_with(mark) ? consumer.description.substr(mark.size()) : named_after;
 }
 
+// For a consumer with the default name. An operator has made theirs for this source. A work queue allows no second
+// reader, so there a new spool replaces a lost one.
+bool is_of_other_reader(const ConsumerConfig& consumer, const StreamInfo& stream, ReadThrough used) {
+  return used == ReadThrough::unique_name || (used == ReadThrough::none && is_ours(consumer) && !stream.work_queue);
+}
+
 }  // namespace
 
 Result<std::optional<std::string>> ConsumerNaming::ask_if_permitted(NatsConnection& connection,
@@ -63,19 +68,12 @@ Result<std::optional<std::string>> ConsumerNaming::ask_if_permitted(NatsConnecti
   return Error{ErrorKind::unavailable, "no response to " + subject};
 }
 
-bool ConsumerNaming::detect_leaf_network(NatsConnection& connection, const StreamInfo& stream) {
-  if (!stream.domain.empty() || (!stream.cluster.empty() && stream.cluster == stream.server)) return true;
-  const auto reply = ask_if_permitted(connection, kAccountStatsSubject);
-  if (!reply.ok() || !*reply) return false;
-  const auto parsed = parse_leaf_count(**reply);
-  const auto* count = std::get_if<std::uint64_t>(&parsed);
-  return count != nullptr && *count > 0;
-}
-
 Result<std::string> ConsumerNaming::choose_consumer(NatsConnection& connection, const StreamInfo& stream,
-                                                    const std::string& current, bool shared, bool first_bind) {
+                                                    const std::string& current, bool shared, bool first_bind,
+                                                    ReadThrough used) {
   if (options_.consumer.name != kDefaultConsumer) return current;
-  if (!leaf_network_) leaf_network_ = shared || detect_leaf_network(connection, stream);
+  if (shared || !stream.domain.empty() || (!stream.cluster.empty() && stream.cluster == stream.server))
+    leaf_network_ = true;
   if (options_.site.empty()) return current;
   const auto ask = [&](const std::string& subject) {
     return ask_if_permitted(connection, in_domain(subject, options_.domain));
@@ -90,6 +88,7 @@ Result<std::string> ConsumerNaming::choose_consumer(NatsConnection& connection, 
   if (const auto* error = std::get_if<ApiError>(&plain_info);
       *plain_reply && error != nullptr && !error->is(ApiCode::consumer_not_found))
     return Error{unclear.kind, unclear.text + ": " + error_name(*error)};
+  if (plain != nullptr && is_of_other_reader(plain->config, stream, used)) plain = nullptr;
   rename_to_.clear();
   lost_to_other_site_ = false;
   if (plain != nullptr && !leaf_network_) return std::string(kDefaultConsumer);
@@ -133,9 +132,7 @@ Result<std::string> ConsumerNaming::choose_consumer(NatsConnection& connection, 
     if (may_be_copy && is_ours(kept->config)) rename_instead();
     return kept->config.name;
   }
-  // A consumer in memory is created at every boot, often before the leaf node link is up.
-  const bool may_be_shared = leaf_network_ || wants_memory_consumer(options_, stream);
-  const bool use_unique = own->exists || (plain == nullptr && may_be_shared && !unique_name_denied_);
+  const bool use_unique = own->exists || (plain == nullptr && !unique_name_denied_);
   return use_unique ? own_name_ : kDefaultConsumer;
 }
 

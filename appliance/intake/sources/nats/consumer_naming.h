@@ -1,7 +1,7 @@
 // Chooses the consumer's name when the configuration gives none (docs/reference/sources/nats.md).
 //
-// An acknowledgement subject has no JetStream domain and crosses leaf node connections, so in a leaf node network each
-// site needs its own name. The choice depends only on the site and on what the server has: it survives a lost spool.
+// Each site gets its own name: readers of one consumer divide its messages, and acknowledgements cross leaf node
+// connections. That name depends only on the site and on what the server has, so it survives a lost spool.
 //
 // A renamed device keeps its consumer, and writes its new site into the description. Copies of one spool have the same
 // former site, so they compete for that consumer: the last to write keeps it, and the others create their own.
@@ -20,6 +20,9 @@
 
 namespace holdfast {
 
+// Which consumer a spool has read a stream through.
+enum class ReadThrough : std::uint8_t { none, default_name, unique_name };
+
 class ConsumerNaming {
  public:
   // `options` must outlive it. `take_denied_request` is as in SourceHealth.
@@ -29,7 +32,7 @@ class ConsumerNaming {
   // The name to bind to. `shared`: another site is known to use the `current` name.
   // `first_bind`: only then is a consumer taken over from a former site, so that two devices cannot take turns.
   Result<std::string> choose_consumer(NatsConnection& connection, const StreamInfo& stream, const std::string& current,
-                                      bool shared, bool first_bind);
+                                      bool shared, bool first_bind, ReadThrough used);
   // Not empty: the chosen consumer must be renamed to this.
   const std::string& rename_to() const { return rename_to_; }
   // Whether holdfast chose this name for another site than the current one.
@@ -62,13 +65,12 @@ class ConsumerNaming {
   bool is_former_site(const std::string& site) const;
   // Nothing if the consumer does not exist, or the user may not ask.
   Result<std::optional<ConsumerInfo>> inspect(NatsConnection& connection, const std::string& name);
-  bool detect_leaf_network(NatsConnection& connection, const StreamInfo& stream);
   // The response; nothing if the user may not send this request.
   Result<std::optional<std::string>> ask_if_permitted(NatsConnection& connection, const std::string& subject);
 
   const NatsSourceOptions& options_;
   const std::function<std::string()> take_denied_request_;
-  std::atomic<bool> leaf_network_ = false;  // the server is, or has, a leaf node
+  std::atomic<bool> leaf_network_ = false;  // the server has a domain, or is a named leaf node
   std::string rename_to_, own_name_;
   bool lost_to_other_site_ = false;
   bool may_list_consumers_ = false, unique_name_denied_ = false;

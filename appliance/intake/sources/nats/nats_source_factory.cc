@@ -154,6 +154,14 @@ StreamMemory stream_memory_of(const NatsSourceOptions& options, SpoolGate& gate)
   memory.note_beginning = [&gate, kept_as = beginnings_of(options)](const Beginning& beginning) {
     if (const SpoolGate::Lease lease = gate.enter()) note_beginning(*lease->spool, kept_as, beginning);
   };
+  const std::string unique = beginnings_of(options) + " unique";
+  memory.has_unique_name = [&gate, unique]() -> Result<bool> {
+    const auto marks = ask_spool(gate, [&](Spool& spool) { return beginnings(spool, unique); });
+    return marks ? Result<bool>(!marks->empty()) : marks.error();
+  };
+  memory.note_unique_name = [&gate, unique] {
+    if (const SpoolGate::Lease lease = gate.enter()) note_beginning(*lease->spool, unique, {1, 1});
+  };
   return memory;
 }
 
@@ -275,7 +283,7 @@ Result<std::string> NatsSourceFactory::discover_subject() const {
 
 Result<SourceBacklog> NatsSourceFactory::count_waiting(const std::string& site, const std::stop_token& stop) const {
   NatsSourceOptions options = options_;
-  options.site = site;
+  if (!consumer_named_ && !options.bind_only) options.site = site;
   return count_stream_backlog(options, stop);
 }
 

@@ -28,7 +28,8 @@ Result<SourceBacklog> count_stream_backlog(const NatsSourceOptions& options, con
   const SourceBacklog whole_stream{stream->messages, stream->messages > 0};
   if (stream->messages == 0) return whole_stream;
   ConsumerNaming naming(options, [] { return std::string(); });
-  const auto name = naming.choose_consumer(connection, *stream, options.consumer.name, false, true);
+  // The spool is not open, so a consumer with the default name may be another reader's.
+  const auto name = naming.choose_consumer(connection, *stream, options.consumer.name, false, true, ReadThrough::none);
   if (!name) return whole_stream;
   const auto reply = connection.request(in_domain(consumer_info_subject(options.stream, *name), options.domain), "",
                                         kBacklogRequestLimit);

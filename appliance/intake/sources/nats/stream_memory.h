@@ -27,6 +27,9 @@ struct StreamMemory {
   // Of this consumer, over all lives; what could not be noted is noted by the next.
   std::function<Result<std::vector<Beginning>>()> beginnings;
   std::function<void(const Beginning&)> note_beginning;
+  // Whether the consumer has had a name that is unique to a site. Needed only with NatsSourceOptions::site.
+  std::function<Result<bool>()> has_unique_name;
+  std::function<void()> note_unique_name;
 };
 
 }  // namespace holdfast

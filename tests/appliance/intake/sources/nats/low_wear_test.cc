@@ -272,7 +272,7 @@ TEST_F(IdleSource, StopsPolling_AndProbesBeforeItAcknowledges) {
   quick.idle_after = quick.look_every = milliseconds(100);
   const auto source = start(quick);
   pass(*source, 1, 5);
-  count_requests("$JS.ACK.S.holdfast" + std::string(kProbeSuffix));
+  count_requests("$JS.ACK.S." + source->status().labels.at("consumer") + std::string(kProbeSuffix));
   const auto is_quiet = [&] {
     requests_ = 0;
     return stays([&] { return requests_ == 0; }, seconds(6));  // longer than an active source's request

@@ -46,6 +46,8 @@ class SpoolMemory {
       const std::lock_guard lock(mutex_);
       beginnings_[consumer].push_back(beginning);
     };
+    memory.has_unique_name = [] { return Result<bool>(false); };
+    memory.note_unique_name = [] {};
     memory.last_committed = [this](std::uint64_t at_or_below) -> Result<std::vector<StreamPosition>> {
       const std::lock_guard lock(mutex_);
       std::vector<StreamPosition> found;
