@@ -12,8 +12,11 @@ void read_on_existing(ConfigTable& in, OnExisting& policy, std::string_view key)
 Outcome outcome_of_existing(OnExisting policy, bool same_content) {
   if (same_content) return harmless_duplicate();
   if (policy == OnExisting::fail) return rejected(Reason::exists_otherwise);
+  if (policy == OnExisting::replace) return accepted();
   // A skipped record's content is lost, so a new one raises `duplicate_unexpected`.
-  return accepted(policy == OnExisting::skip ? OutcomeKind::duplicate : OutcomeKind::delivered);
+  Outcome skipped = accepted(OutcomeKind::duplicate);
+  skipped.reason = Reason::discarded;
+  return skipped;
 }
 
 }  // namespace holdfast

@@ -21,7 +21,8 @@ enum class OnExisting : std::uint8_t {
 void read_on_existing(ConfigTable& in, OnExisting& policy, std::string_view key = "on_existing");
 
 // For a record whose key was in use. With `replace`, the caller must have stored the record. Pass false for
-// `same_content` if the stored value was not compared.
+// `same_content` if the stored value was not compared. A skipped record is a duplicate with Reason::discarded, which
+// keeps it out of the quarantine (D16).
 Outcome outcome_of_existing(OnExisting policy, bool same_content);
 
 }  // namespace holdfast

@@ -13,6 +13,7 @@
 #include "forwarder/bundle/bundle.h"
 #include "forwarder/bundle/claim_files.h"
 #include "forwarder/bundle/key_files.h"
+#include "forwarder/delivery/unexpected_duplicate.h"
 #include "forwarder/encoding/file_piece.h"
 #include "forwarder/former_site.h"
 #include "forwarder/settings/quantity.h"
@@ -110,9 +111,10 @@ struct CarryService::Selection {
 };
 
 struct CarryService::Matches {
-  std::vector<bool> matching;            // for each listed record
-  std::string site{};                    // under which they were accepted
-  std::vector<std::size_t> file_ends{};  // the places of the matching records that end a large file
+  std::vector<bool> matching;             // for each listed record
+  std::string site{};                     // under which they were accepted
+  std::vector<std::size_t> file_ends{};   // the places of the matching records that end a large file
+  std::vector<bool> has_exclusive_key{};  // for each listed record
 };
 
 CarryService::CarryService(const Config& config, const std::vector<TargetNumber>& numbers,
@@ -565,6 +567,7 @@ Result<Json> CarryService::apply_to_bundle(const Gateway& gateway, const BundleL
 Result<CarryService::Matches> CarryService::still_matching(const Gateway& gateway,
                                                            std::span<const ListedRecord> records) {
   Matches matches{std::vector<bool>(records.size())};
+  matches.has_exclusive_key.resize(records.size());
   for (std::size_t next = 0; next < records.size();) {
     const ListedRecord& first = records[next];
     DueCursor cursor = cursor_after(first.priority, first.sequence - 1);
@@ -580,6 +583,7 @@ Result<CarryService::Matches> CarryService::still_matching(const Gateway& gatewa
         const ListedRecord& listed = records[next];
         matches.matching[next] =
             listed.sequence == record.sequence && listed.id == record.id() && listed.digest == digest_of(record);
+        matches.has_exclusive_key[next] = has_exclusive_key(record);
         if (matches.matching[next] && matches.site.empty()) matches.site = site_of(record);
         if (matches.matching[next] && ends_large_file(record)) matches.file_ends.push_back(next);
       }
@@ -599,9 +603,11 @@ Result<Json> CarryService::settle(const Gateway& gateway, const BundleList& list
   std::vector<ListedRecord> returned;
   std::map<std::string, Json::List> sequences;  // by state
   for (std::size_t place = 0; place < outcomes.size(); ++place) {
-    const Outcome& outcome = outcomes[place];
     const Sequence sequence = list.records[place].sequence;
     const Mark mark{sequence, list.records[place].priority};
+    const bool is_reused = outcomes[place].kind == OutcomeKind::duplicate && !matches->has_exclusive_key[place] &&
+                           gateway.sent->is_first(mark);  // D16
+    const Outcome outcome = is_reused ? reused_key_rejection() : outcomes[place];
     if (!matches->matching[place]) {
       sequences["unmatched"].emplace_back(sequence);
     } else if (is_accepted(outcome)) {

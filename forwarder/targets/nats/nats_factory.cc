@@ -50,20 +50,28 @@ const char* key_template_rule(std::string_view value) {
                  "{subject}, {site}, {stream}, {key}, {1} to {99}";
 }
 
-std::optional<NatsBucket> read_bucket(ConfigTable& in, std::string& key_template) {
+OnExisting read_existing(ConfigTable& in) {
+  OnExisting existing = OnExisting::fail;
+  for (const char* key : {"existing", "on_existing"}) {
+    read_on_existing(in, existing, key);
+    if (in.has(key) && !in.has("bucket") && existing == OnExisting::replace)
+      in.complain(key, "cannot be \"replace\" without bucket, because a stream only adds messages");
+  }
+  if (in.has("existing") && in.has("on_existing"))
+    in.complain("existing", "is another name for on_existing; remove one of them", "on_existing");
+  return existing;
+}
+
+std::optional<NatsBucket> read_bucket(ConfigTable& in, std::string& key_template, OnExisting existing) {
   NatsBucket bucket;
   in.text("bucket", bucket.name, bucket_rule);
   in.text("key", key_template, key_template_rule);
   bucket.key = SubjectTemplate::parse(key_template);
-  for (const char* key : {"existing", "on_existing"}) read_on_existing(in, bucket.existing, key);
-  if (in.has("existing") && in.has("on_existing"))
-    in.complain("existing", "is another name for on_existing; remove one of them", "on_existing");
+  bucket.existing = existing;
   for (const char* key : {"stream", "subject", "domain", "provenance"}) {
     if (in.has("bucket") && in.has(key)) in.complain(key, "cannot be combined with bucket", "bucket");
   }
-  for (const char* key : {"key", "existing", "on_existing"}) {
-    if (!in.has("bucket") && in.has(key)) in.complain(key, "requires bucket");
-  }
+  if (!in.has("bucket") && in.has("key")) in.complain("key", "requires bucket");
   if (bucket.name.empty()) return std::nullopt;
   return bucket;
 }
@@ -105,7 +113,9 @@ NatsTargetFactory::NatsTargetFactory(ConfigTable& in, const TargetContext& conte
   std::string subject;
   in.text("subject", subject, subject_template_rule);
   options_.to.subject = SubjectTemplate::parse(subject);  // nothing of an empty one
-  options_.to.bucket = read_bucket(in, key_template_);
+  const OnExisting existing = read_existing(in);
+  options_.to.skips_existing = existing == OnExisting::skip;
+  options_.to.bucket = read_bucket(in, key_template_, existing);
   keeps_subjects_ = !options_.to.bucket && (subject.empty() || subject == "{subject}");
   for (const SourceTraits* source : context.sources) {
     if (const auto* origin = std::any_cast<SourceStream>(&source->origin))

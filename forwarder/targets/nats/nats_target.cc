@@ -12,6 +12,7 @@
 #include "forwarder/clients/nats/nats_limits.h"
 #include "forwarder/net/bounded_call.h"
 #include "forwarder/send_queue.h"
+#include "forwarder/targets/nats/nats_duplicate.h"
 #include "forwarder/targets/nats/nats_upstream.h"
 #include "spool/base/error_code.h"
 #include "forwarder/targets/nats/nats_wire.h"
@@ -125,7 +126,7 @@ struct NatsTarget::Round {
   struct Next {
     std::size_t place = 0;
     Step step = look;
-    std::optional<std::uint64_t> revision = {};  // to be put on
+    std::optional<std::uint64_t> revision = {};  // to be put on; for a look, the sequence in place of the last message
   };
   struct Slot {
     bool reported = false;
@@ -370,15 +371,24 @@ struct NatsTarget::Round {
       settle(place, with_detail(hold_lane("in_progress"),
                                 "the stream remembers the id of a record that it may have discarded; the record is "
                                 "stored once the stream's duplicate_window has passed"));
-    } else if (options.to.bucket && answer.outcome->kind == OutcomeKind::duplicate &&
-               window[place].record->surely_unsent && !looks.contains(place)) {
-      // The server has compared only the id. Equal content spares the alert for a discarded new record.
-      fallbacks.insert_or_assign(place, *std::move(answer.outcome));
-      look_up(place, get_message_subject(bucket_stream(options.to.bucket->name)));
+    } else if (answer.outcome->kind == OutcomeKind::duplicate) {
+      hear_duplicate(place, answer, stream);
     } else {
       settle(place, *std::move(answer.outcome));
     }
     return {};
+  }
+  // The server has compared only the id. A stream whose settings cannot be read is not asked for its message either.
+  void hear_duplicate(std::size_t place, Link::Answer& answer, NatsCatalog::Stream& stream) {
+    Outcome outcome = *std::move(answer.outcome);
+    if (options.to.skips_existing) outcome.reason = Reason::discarded;
+    const bool is_bucket = options.to.bucket.has_value();
+    if (looks.contains(place) || !(is_bucket || stream.known) || !must_compare(*window[place].record, is_bucket))
+      return settle(place, outcome);
+    fallbacks.insert_or_assign(place, std::move(outcome));
+    if (is_bucket) return look_up(place, get_message_subject(bucket_stream(options.to.bucket->name)));
+    slots[place].stream = &stream;
+    look_up(place, in_domain(get_message_subject(stream.address.name), stream.address.domain), answer.sequence);
   }
   void hear_error(std::size_t place, Step step, Link::Answer& answer) {
     const Slot& slot = slots[place];
@@ -398,8 +408,8 @@ struct NatsTarget::Round {
       settle(place, error);
     }
   }
-  void look_up(std::size_t place, std::string subject) {
-    if (looks.try_emplace(place, std::move(subject)).second) next.push_back({place, look});
+  void look_up(std::size_t place, std::string subject, std::optional<std::uint64_t> sequence = {}) {
+    if (looks.try_emplace(place, std::move(subject)).second) next.push_back({place, look, sequence});
   }
   // Whether the record's outcome is its fallback unless the stored message turns out to be this record.
   bool only_compares(std::size_t place) const {
@@ -413,6 +423,11 @@ struct NatsTarget::Round {
   void hear_content(std::size_t place, const ApiReply<StoredContent>& reply) {
     if (!looks.contains(place)) return;
     if (only_compares(place)) {
+      const NatsCatalog::Stream* stream = options.to.bucket ? nullptr : slots[place].stream;
+      if (is_accepted(fallbacks.at(place))) {
+        const StreamSettings* settings = stream != nullptr && stream->known ? &stream->known->settings : nullptr;
+        return settle(place, judge_duplicate(reply, window[place], settings, fallbacks.at(place)));
+      }
       const auto* stored = std::get_if<StoredContent>(&reply);
       const bool same = stored != nullptr && is_same_message(*stored, window[place]);
       return settle(place, same ? harmless_duplicate() : fallbacks.at(place));
@@ -615,8 +630,9 @@ Result<void> NatsTarget::go_on(Round& round) {
       continue;
     }
     const std::string reply_to = fmt::format("{}.{}", round.link.looks, round.number(next.place, Round::look));
-    HOLDFAST_TRY(round.link.connection->publish(round.looks.at(next.place), reply_to, {},
-                                                as_bytes(last_message_request(wire->subject))));
+    const std::string request =
+        next.revision ? get_message_request(*next.revision) : last_message_request(wire->subject);
+    HOLDFAST_TRY(round.link.connection->publish(round.looks.at(next.place), reply_to, {}, as_bytes(request)));
     round.note_request(next.place, Round::look);
   }
   return {};

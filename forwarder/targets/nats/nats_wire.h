@@ -28,6 +28,7 @@ struct NatsDestination {
   std::optional<NatsBucket> bucket;        // a key-value bucket, in place of stream and subject
   std::string domain = {};                 // the JetStream domain of the stream; empty: found out
   bool provenance = false;                 // adds the header of provenance_header.h
+  bool skips_existing = false;             // on_existing = "skip"
 };
 
 // What is true of one publish and not of the record.

@@ -678,7 +678,7 @@ class CarryToStream : public Carry {
   NatsServer server;
 };
 
-TEST_F(CarryToStream, RecordsDiscardedAtTheirFirstDelivery_AreReportedAtTheHubAndOnTheDevice) {
+TEST_F(CarryToStream, RecordsDiscardedAtTheirFirstDelivery_AreQuarantinedOnTheDevice) {
   Device twin(hub);
   device.post("a\nb\nc", "Idempotency-Key: 1\r\n");
   twin.post("d\ne\nf", "Idempotency-Key: 1\r\n");
@@ -692,24 +692,27 @@ TEST_F(CarryToStream, RecordsDiscardedAtTheirFirstDelivery_AreReportedAtTheHubAn
   EXPECT_EQ(hub.unload(stick).findings, Codes{"site_refused"});
   write_file(hub.directory / "devices", "");
   hub.enrol(twin.key, "lighthouse");
+  JetStreamClient(server.url()).delete_messages(kHubStream, "turbine.>");  // the hub cannot compare them
   const ProgramAnswer unloaded = run_program({holdfast_binary(), "carry", "unload", stick, "--config", hub.config()});
   EXPECT_NE(unloaded.out.find("including 3 duplicates"), std::string::npos) << unloaded.out;
   EXPECT_NE(unloaded.err.find("3 records from device lighthouse discarded"), std::string::npos) << unloaded.err;
   twin.box.kill9();
   twin.box.start();
   const Printed loaded = twin.load(stick);
-  EXPECT_EQ(loaded.code, 1);
-  EXPECT_TRUE(loaded.findings.contains("duplicate_unexpected")) << loaded.text;
-  EXPECT_EQ(twin.box.target("office")["duplicates_unexpected"].count(), 3U);
-  EXPECT_TRUE(needs_attention(twin.box, "duplicate_unexpected"));
+  EXPECT_EQ(loaded["rejected_records"], 3U) << loaded.text;
+  EXPECT_EQ(quarantine_reasons(twin.box), std::vector<std::string>(3, "conflict"));
   expect_no_alarm(stick, 3);
 }
 
-TEST_F(CarryToStream, RecordsDiscardedAfterUnloadsThatDeliveredNothing_AreReported) {
+// Their keys are holdfast's own, so no other message can have them.
+TEST_F(Carry, RecordsDiscardedAfterUnloadsThatDeliveredNothing_AreReported) {
+  HttpStub api([](const StubRequest&) { return StubAnswer{200, {{"Idempotent-Replayed", "true"}}, ""}; });
+  const std::string config = file_text(hub.config());
+  write_file(hub.config(), config.substr(0, config.find("[[target]]")) +
+                               fmt::format("[[target]]\nname = 'hub'\ntype = 'http'\nurl = '{}'\n", api.url()));
   Device twin(hub);
-  device.post("a\nb\nc", "Idempotency-Key: 1\r\n");
-  twin.post("d\ne\nf", "Idempotency-Key: 1\r\n");
-  EXPECT_EQ(device.load(stick).code + hub.unload(stick).code + device.load(stick).code + twin.load(stick).code, 0);
+  twin.post("d\ne\nf");
+  EXPECT_EQ(twin.load(stick).code, 0);
   write_file(hub.directory / "devices", "");
   hub.enrol(twin.key, "lighthouse", "other.>");
   for (int unload = 0; unload < 2; ++unload) EXPECT_EQ(hub.unload(stick).findings, Codes{"subject_forbidden"});
@@ -724,7 +727,8 @@ TEST_F(CarryToStream, RecordsDiscardedAfterUnloadsThatDeliveredNothing_AreReport
   twin.box.start();
   EXPECT_TRUE(needs_attention(twin.box, "duplicate_unexpected"));
   const auto state = open_posix_file_system(twin.box.state());
-  twin.post("g", "Idempotency-Key: 2\r\n");
+  api.answer_with([](const StubRequest&) { return StubAnswer{}; });
+  twin.post("g");
   EXPECT_EQ(twin.load(stick).code, 0);
   EXPECT_EQ(hub.unload(stick).code, 0);
   EXPECT_EQ(LossFile(**state).load().losses.at(0).confirmed_by.size(), 0U);

@@ -37,9 +37,8 @@ TEST_P(ReleasedHeld, UnsentMark_MakesTheNextUnloadAFirstDelivery) {
   EXPECT_EQ(hub.take(), messages("forbidden", 1, 3));
 
   box.start();
-  EXPECT_EQ(box.command({"carry", "load", path("stick-held")}).code, 1);
-  EXPECT_TRUE(delivered(box, 3));
-  EXPECT_TRUE(eventually_equals([&] { return box.target("office")["duplicates_unexpected"].count(); }, 3));
+  EXPECT_EQ(box.command({"carry", "load", path("stick-held")}).code, 0);
+  EXPECT_EQ(quarantine_reasons(box), std::vector<std::string>(3, "conflict"));
 }
 
 TEST_P(ReleasedHeld, HeldRecords_AreShownUntilTheyAreUnloaded) {

@@ -44,14 +44,12 @@ class ReleasedParts : public ReleasedFixture {
   // The hub calls the record a duplicate, which is unexpected unless the gateway had joined it before.
   void expect_delivery(std::size_t part_bytes, std::uint64_t unexpected_duplicates) {
     box.start();
-    ASSERT_TRUE(delivered(box, 1)) << json_text(box.status());
+    ASSERT_TRUE(delivered(box, 1 - unexpected_duplicates)) << json_text(box.status());
     EXPECT_TRUE(hub.take() == (PayloadsByKey{{"req:test:in::/large:1", numbered_lines(8000)}}));
     EXPECT_GT(link.bytes(), part_bytes);
     EXPECT_LT(link.bytes(), part_bytes + kLinkOverheadBytes);
-    EXPECT_TRUE(eventually([&] {
-      const Json target = box.target("office");
-      return target["delivered"].count() == 1 && target["duplicates_unexpected"].count() == unexpected_duplicates;
-    })) << json_text(box.target("office"));
+    EXPECT_EQ(quarantine_reasons(box), std::vector<std::string>(unexpected_duplicates, "conflict"));
+    EXPECT_EQ(box.target("office")["duplicates_unexpected"].count(), 0U);
   }
 
   const int port = free_port();

@@ -131,11 +131,12 @@ TEST_P(ReleasedState, Reroutes_OutlastTheIndex) {
   EXPECT_EQ(spare.take(), PayloadsByKey());
 }
 
-TEST_P(ReleasedState, UnsentRecords_ThatATargetDiscards_RaiseTheAlert) {
+TEST_P(ReleasedState, UnsentRecords_ThatATargetDiscards_AreQuarantined) {
   api.respond_with({.headers = {{"Idempotent-Replayed", "true"}}, .body = ""});
   box.start();
   EXPECT_EQ(drain().size(), kQueuedForApi);
-  EXPECT_TRUE(eventually([&] { return box.target("api")["duplicates_unexpected"].count() == kQueuedForApi; }));
+  EXPECT_TRUE(eventually(
+      [&] { return std::cmp_equal(std::ranges::count(quarantine_reasons(box), "conflict"), kQueuedForApi); }));
 }
 
 // Without the stored positions, the first name in the alphabet would become the closed one.

@@ -64,7 +64,9 @@ TEST(ConfigNatsTarget, OnExisting_HasTwoNamesAndSeveralSpellings) {
   }
   EXPECT_EQ(errors_of("bucket = \"A\"\nexisting = \"skip\"\non_existing = \"fail\""),
             "target.existing is another name for on_existing; remove one of them (on_existing: line 11)\n");
-  EXPECT_EQ(errors_of("on_existing = \"skip\""), "target.on_existing requires bucket\n");
+  EXPECT_EQ(errors_of("on_existing = \"skip\""), "");
+  EXPECT_EQ(errors_of("on_existing = \"replace\""),
+            "target.on_existing cannot be \"replace\" without bucket, because a stream only adds messages\n");
 }
 
 TEST(ConfigNatsTarget, WhatCannotBe_IsNamed) {
@@ -88,9 +90,7 @@ TEST(ConfigNatsTarget, ABucketHasItsOwnStreamAndSubject_AndItsKeysAreItsAlone) {
   EXPECT_EQ(errors_of("bucket = \"A\"\nstream = \"B\"\nsubject = \"c\""),
             "target.stream cannot be combined with bucket (bucket: line 9)\n"
             "target.subject cannot be combined with bucket (bucket: line 9)\n");
-  EXPECT_EQ(errors_of("key = \"{key}\"\nexisting = \"skip\""),
-            "target.key requires bucket\n"
-            "target.existing requires bucket\n");
+  EXPECT_EQ(errors_of("key = \"{key}\""), "target.key requires bucket\n");
 }
 
 // Who tries it out with one server has both there.
