@@ -18,7 +18,7 @@ async function main() {
   const js = manager.jetstream();
   await manager.streams.add({ name: "TELEMETRY", subjects: ["telemetry.>"] });
   await manager.streams.update("TELEMETRY", { max_age: 0 });
-  await assert.rejects(manager.streams.info("OTHER"), /holdfast/);
+  await assert.rejects(manager.streams.info("OTHER"), /stream not found/);
   await assert.rejects(connection.subscribe("telemetry.>")[Symbol.asyncIterator]().next(), /Permissions Violation/);
 
   const publish = (payload, msgID, streamName = "TELEMETRY") =>
