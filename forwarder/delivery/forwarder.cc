@@ -7,6 +7,7 @@
 #include "forwarder/code.h"
 #include "forwarder/delivery/copy_allowance.h"
 #include "forwarder/delivery/fault_report.h"
+#include "forwarder/delivery/unexpected_duplicate.h"
 #include "forwarder/delivery/waiting_report.h"
 #include "forwarder/net/fast_link.h"
 #include "spool/fs/state_file.h"
@@ -460,6 +461,9 @@ void Forwarder::report(std::size_t place, const Outcome& said) {
   }
   DueRecord& record = batch_.record_at(place);
   if (options_.carried && options_.carried->may_have_loaded(record.sequence)) record.surely_unsent = false;
+  const bool is_reused = record.surely_unsent && record.refill == 0 && may_be_other_message(record, outcome);
+  if (is_reused || (outcome.reason == Reason::conflict && !is_final_at_once(outcome)))  // D16
+    return report(place, reused_key_rejection());
   if ((outcome.kind == OutcomeKind::rejected || !outcome.words.empty()) && options_.on_rejected)
     options_.on_rejected(record, outcome, scheduler_.retry_charge(record));
   if (to_retry_) to_retry_->erase(record.sequence);

@@ -8,6 +8,7 @@
 
 #include "appliance/service/refill/refill_rules.h"
 #include "forwarder/credentials/target_credentials.h"
+#include "forwarder/delivery/unexpected_duplicate.h"
 #include "forwarder/producer_request.h"
 #include "forwarder/target_tables.h"
 #include "spool/record/identity.h"
@@ -36,6 +37,7 @@ Result<void> Replayer::add(DueRecord record, std::string location) {
   keys_.insert(std::move(key));
   if (config_.keep_order) subjects_.insert(record.envelope.subject);
   bytes_ += record.bytes;
+  record.copied_priority = record.priority;  // it is a copy, so a target checks what it remembers of the key
   window_.push_back({std::move(record), std::move(location)});
   return {};
 }
@@ -73,7 +75,8 @@ void Replayer::note_accepted(Entry& entry, const Outcome& outcome) {
   if (entry.needs_lookup) return;
   ++(is_duplicate || outcome.is_repeat_at_hub ? counts_.duplicates : counts_.delivered);
   // A receipt does not say how the gateway's targets have recognised a duplicate.
-  const bool is_unchecked = outcome.is_unchecked || config_.factory->bundle_settings() != nullptr;
+  const bool is_unchecked = outcome.is_unchecked || may_be_other_message(entry.record, outcome) ||
+                            config_.factory->bundle_settings() != nullptr;
   if (outcome.is_repeat_at_hub) {
     ++counts_.known_to_hub;
   } else if (is_duplicate && is_unchecked) {

@@ -3,6 +3,7 @@
 #include <algorithm>
 #include <utility>
 
+#include "forwarder/encoding/exclusive_key.h"
 #include "forwarder/producer_request.h"
 #include "spool/record/identity.h"
 
@@ -122,6 +123,8 @@ void RelayWindow::report(std::size_t place, Outcome outcome) {
   if (number == kReported) return;
   Run& run = runs_[number];
   const std::size_t bytes = deliveries_[place].record->bytes;
+  // A receipt cannot say that a setting has skipped the record, and the device would quarantine it (D16).
+  if (outcome.reason == Reason::discarded && !has_exclusive_key(*deliveries_[place].record)) outcome.harmless = true;
   open_keys_.erase(deliveries_[place].record->key);
   --records_;
   --run.sender->records;

@@ -532,15 +532,20 @@ Result<Requeued> requeue_records(const Premises& premises, const RecordFilter& f
   // Nothing is written unless a record moves.
   bool has_begun = false;
   std::uint64_t left_for_refill = 0;
+  std::map<TargetNumber, SentRecords*> sent_to;
+  for (const auto& sent : premises.sent) {
+    if (const auto number = premises.spool.target_number(sent->target())) sent_to[*number] = sent.get();
+  }
   const auto admit_and_begin = [&](const QuarantinedRecord& record, std::span<const TargetNumber> targets) {
     if (premises.refills != nullptr && premises.refills->has_yet_to_read(record, targets)) {
       ++left_for_refill;
       return false;
     }
     if (admit && !admit(record, targets)) return false;
-    if (has_begun) return true;
-    for (const auto& sent : premises.sent) sent->begin_requeue();
+    if (!has_begun) std::ranges::for_each(premises.sent, &SentRecords::begin_requeue);
     has_begun = true;
+    if (record.reason == Reason::conflict && sent_to.contains(record.target))  // D16
+      sent_to[record.target]->note_next_unsent();
     return true;
   };
   Result<Requeued> done = premises.spool.requeue(filter, reroute, progress, admit_and_begin);

@@ -92,6 +92,7 @@ void RangeSet::limit() {
 SentRecords::SentRecords(FileSystem& files, const std::string& target, const Clock& clock,
                          std::function<Sequence()> next_sequence, bool may_be_a_copy)
     : files_(files),
+      target_(target),
       path_("sent-" + target + ".state"),
       clock_(clock),
       next_sequence_(std::move(next_sequence)),
@@ -210,6 +211,14 @@ void SentRecords::begin_requeue() {
   ++requeues_;
   assume_sent(next_sequence_(), kPositionsPerPriority);
   save();
+}
+
+void SentRecords::note_next_unsent() {
+  const auto lock = lock_and_load();
+  const Sequence next = next_sequence_();
+  for (Priority priority = 0; priority < kPriorities; ++priority) {
+    for (RangeSet* set : {&once_, &twice_}) set->erase(range_from({next, priority}));
+  }
 }
 
 void SentRecords::end_requeue() {

@@ -86,6 +86,9 @@ class SentRecords {
   // The records that get their sequences between these two calls count as sent twice: they are requeued ones.
   void begin_requeue();
   void end_requeue();
+  // Between them: the target has refused the next requeued record because of its key, so that one counts as unsent.
+  void note_next_unsent();
+  const std::string& target() const { return target_; }
 
  private:
   std::unique_lock<std::mutex> lock_and_load();
@@ -96,7 +99,7 @@ class SentRecords {
   void forget_from(Sequence first);
 
   FileSystem& files_;
-  const std::string path_;
+  const std::string target_, path_;
   const Clock& clock_;
   const std::function<Sequence()> next_sequence_;
   const Sequence first_of_run_;

@@ -729,6 +729,7 @@ class Transaction {
         const bool expected = table_.mode != SqlMode::inbox && row_at(place).effect != row_at(place).key;
         const bool is_identical = digest && !held.digest.empty();  // as when a record has taken two gateways
         outcomes_[place] = expected || is_identical ? harmless_duplicate() : accepted(OutcomeKind::duplicate);
+        if (table_.mode == SqlMode::insert_ignore) outcomes_[place].reason = Reason::discarded;  // D16
       }
     }
   }
