@@ -48,7 +48,7 @@ find_program(PATCH patch REQUIRED)
 file(GLOB mutants CONFIGURE_DEPENDS mutants/*.patch)
 foreach(patch ${mutants})
   get_filename_component(name ${patch} NAME_WE)
-  string(SUBSTRING ${name} 0 2 rule)
+  string(REGEX MATCH "^D[0-9]+" rule ${name})
   file(STRINGS ${patch} target REGEX "^--- a/")
   string(REPLACE "--- a/" "${CMAKE_SOURCE_DIR}/" source ${target})
   add_custom_command(OUTPUT ${name}.cc DEPENDS ${patch} ${source}

@@ -49,6 +49,8 @@ class Checks {
   void sent(const Transfer& transfer);
   // The upstream accepts the record. Returns whether it is new there.
   bool store(const Record& record);
+  // Or it will not, which the device learns later.
+  void refuse(const Record& record) { seen_.of(record).is_being_refused = true; }
   void ended(const Transfer& transfer, const std::optional<Outcome>& outcome);
   // For records that go in parts.
   std::size_t missing_bytes(const Record& record);
@@ -85,6 +87,7 @@ class Checks {
   void check_test(const Record& record);
   void check_retry(const Record& record);
   void check_retry_share(const Transfer& transfer);
+  void check_last_state(const Record& record);
   void check_memory();
   void leave_flight(const Record& record);
 

@@ -26,6 +26,7 @@ History::History(World& shared, std::size_t target)
 void History::add(const Record& record) {
   of(record).new_alarm = record.urgent() && lane_of(record).pending.empty() && world.now() - urgent_pending_at > 1min;
   lane_of(record).pending.insert(record.sequence);
+  lane_of(record).newest = record.sequence;
 }
 
 void History::remove(const Record& record) {
@@ -63,6 +64,12 @@ void History::note_failure(const Transfer& transfer, const std::optional<Outcome
   failing = true;
   failed_at = world.now();
   if (!transfer.connected) return;
+  if (outcome || transfer.sent > 0) {
+    seen.seems_bad = seen.seems_bad || (seen.accepted_at_failure && accepted > *seen.accepted_at_failure);
+    seen.accepted_at_failure = accepted;
+    lane_of(record).failed_at = world.now();
+    last_failed = &record;
+  }
   failure_reached_target = true;
   world.period.wasted += transfer.sent + transfer.response;
   if (outcome && outcome->retry_after) {
@@ -153,7 +160,8 @@ Survey History::survey() {
     });
   };
   for (const LaneHistory& lane : lanes) {
-    int left = setup.keep_order ? 1 : kSurveyedPerSubject;
+    if (lane.pending.empty()) continue;
+    int left = setup.keeps_order_of(world.scenario.record(*lane.pending.begin())) ? 1 : kSurveyedPerSubject;
     for (auto next = lane.pending.begin(); next != lane.pending.end() && left > 0; ++next, --left) {
       const Record& record = world.scenario.record(*next);
       const bool suspect = of(record).suspect;

@@ -11,13 +11,17 @@ inline constexpr double kKeptFromTransfers = 0.2;  // of the budget (D9)
 struct RecordHistory {
   bool stored = false;  // upstream
   bool sent = false;    // it was given to a connection
-  bool in_flight = false;
+  bool in_flight = false, is_being_refused = false;
   bool suspect = false;    // the scheduler has had a reason to blame it
   bool new_alarm = false;  // no other urgent record was pending in the minute before it arrived
   int rejections = 0;
   std::uint64_t accepted_before_rejection = 0;  // other records, at the first rejection
   bool rejection_proven = false;
-  std::size_t in_cache = 0;  // bytes that have arrived in parts
+  std::optional<std::uint64_t> accepted_at_failure;  // other records, at its last failure
+  bool seems_bad = false;                            // it has failed again although others were accepted
+  Nanoseconds offered_at{0};
+  bool followed_failure = false;  // of its subject, at that time
+  std::size_t in_cache = 0;       // bytes that have arrived in parts
 
   // Forgotten at a restart or a kick.
   struct Debt {
@@ -30,7 +34,8 @@ struct RecordHistory {
 };
 
 struct LaneHistory {
-  Sequence last_stored = 0;
+  Sequence last_stored = 0, newest = 0;
+  Nanoseconds failed_at{-1s};
   std::set<Sequence> pending;
   int suspects = 0;                // among the pending
   int failures = 0;                // of different records, since one was accepted
@@ -83,6 +88,7 @@ struct History {
   std::array<LaneHistory, kSubjects.size()> lanes;
   bool running = false, held = false;
   std::uint64_t accepted = 0;
+  const Record* last_failed = nullptr;  // null once a record has been offered since
   // Since a record was last accepted:
   bool failing = false;
   bool failing_totally = false;  // through the link or the whole target

@@ -14,7 +14,7 @@ class CommandedDevice final : private Target, private Clock, private Downlink {
  public:
   CommandedDevice(std::uint64_t seed, Journal& journal) : journal_(journal), random_(seed) {
     scenario_.targets.resize(1);
-    window_.keep_order = true;
+    window_.keep_order = seed % 2 == 0;
     window_.drain = below(2) == 0 ? Drain::fifo : Drain::priority;
     const bool has_readings = below(3) == 0;
     if (!has_readings && below(3) == 0) window_.records = 1 + below(3);

@@ -11,7 +11,7 @@
 
 namespace holdfast::sim {
 
-enum class Rule : std::uint8_t { d1 = 1, d2, d3, d4, d5, d6, d7, d8, d9 };
+enum class Rule : std::uint8_t { d1 = 1, d2, d3, d4, d5, d6, d7, d8, d9, d14 = 14, d15 };
 
 struct Violation {
   std::string text;

@@ -1,5 +1,5 @@
 // The delivery simulator: runs the real forwarder, uplink accounting and alerts on a simulated clock, link and
-// upstream, and checks rules D1 to D9.
+// upstream, and checks rules D1 to D9, D14 and D15.
 //
 //   delivery_sim [--seeds A..B] [--rule Dn] [--keep-going]   stops at the first violation, unless it keeps going
 //   delivery_sim --seed N --trace                            prints everything that happens
@@ -10,6 +10,7 @@
 
 #include <unistd.h>
 
+#include <algorithm>
 #include <charconv>
 #include <csignal>
 #include <cstdlib>
@@ -21,7 +22,7 @@ namespace holdfast::sim {
 namespace {
 
 constexpr std::size_t kTimelineLines = 25, kSeedsListed = 8;
-constexpr int kRules = 9;
+constexpr std::array kRules{1, 2, 3, 4, 5, 6, 7, 8, 9, 14, 15};
 
 struct Arguments {
   std::uint64_t first = 1, last = 1000;
@@ -38,7 +39,8 @@ bool parse_number(std::string_view text, std::uint64_t& number) {
 bool parse_value(std::string_view flag, std::string_view value, Arguments& parsed) {
   if (flag == "--seed") return parse_number(value, parsed.first) && parse_number(value, parsed.last);
   if (flag == "--rule")
-    return value.starts_with('D') && parse_number(value.substr(1), parsed.rule) && parsed.rule - 1 < kRules;
+    return value.starts_with('D') && parse_number(value.substr(1), parsed.rule) &&
+           std::ranges::count(kRules, parsed.rule) > 0;
   const std::size_t dots = value.find("..");
   return flag == "--seeds" && dots != std::string_view::npos && parse_number(value.substr(0, dots), parsed.first) &&
          parse_number(value.substr(dots + 2), parsed.last) && parsed.first <= parsed.last;
@@ -115,7 +117,7 @@ int run_seeds(const Arguments& arguments) {
     }
     if (!broken.empty() && !arguments.keep_going) break;
   }
-  for (int rule = 1; rule <= kRules; ++rule) {
+  for (const int rule : kRules) {
     if (arguments.rule != 0 && static_cast<std::uint64_t>(rule) != arguments.rule) continue;
     const auto found = broken.find(static_cast<Rule>(rule));
     fmt::print("D{}: broken by {} of {} seeds", rule, found == broken.end() ? 0 : found->second.seeds.size(), runs);

@@ -304,7 +304,11 @@ Scenario make_hub_scenario(std::uint64_t seed) {
   while (scenario.duration > kLongestFreeFault) scenario = make_scenario(scenario.seed + (std::uint64_t{1} << 32));
   scenario.uplink.reset();
   scenario.hours.clear();
-  for (TargetSetup& target : scenario.targets) target.sends_parts = false;
+  for (TargetSetup& target : scenario.targets) {
+    target.sends_parts = false;
+    const bool has_fresh_share = std::ranges::any_of(scenario.targets, &TargetSetup::fresh_share);
+    if (seed % 4 == 0 && !has_fresh_share) target.ordered_site = 1 + seed / 4 % 3;
+  }
   for (Record& record : scenario.records) record.site = 1 + (record.subject + seed) % kSubjects.size() / 2;
   return scenario;
 }

@@ -109,11 +109,15 @@ struct TargetSetup {
   double compression = 1;  // wire bytes per stored byte of a small record
   Drain order = Drain::fifo;
   bool keep_order = false;
-  bool joins_subjects = false;  // see Target::keep_subjects_in_order
-  bool sends_parts = false;     // of large records, as a gateway target does
+  std::size_t ordered_site = 0;  // at a hub: its device has keep_order; zero if none has
+  bool joins_subjects = false;   // see Target::keep_subjects_in_order
+  bool sends_parts = false;      // of large records, as a gateway target does
   double fresh_share = 0;
   std::size_t window = 0, window_bytes = 0;
 
+  bool keeps_order_of(const Record& record) const {
+    return keep_order || (ordered_site != 0 && record.site == ordered_site);
+  }
   bool goes_in_parts(std::size_t bytes) const { return sends_parts && bytes > std::size_t{32} << 10; }
   bool sends_requests() const { return parallel || joins_subjects; }
 };
@@ -128,6 +132,7 @@ struct Scenario {
   std::optional<UplinkConfig> uplink;
   std::string hours;
   bool loses_clock = false;
+  bool is_paced = false;  // only in scripts: the target is a broker (D15)
   bool is_relay = false;  // only in scripts: the subjects are the paths of one API
   std::vector<TargetSetup> targets;
   std::vector<Record> records;  // by sequence, from 1

@@ -19,6 +19,7 @@ ScriptRig::ScriptRig(const Scenario& scenario, Journal& journal, const WindowOpt
   if (max_records > 0) options.window.limit = &limit_;
   options.adapt_to_link = true;
   if (scenario.is_relay) options.is_relayed_request = [](const Envelope&) { return true; };
+  if (scenario.is_paced) options.count_pending = [this] { return std::uint64_t{spool_.waiting(0).records}; };
   options.on_read = [this](const DueRecord&) { ++reads; };
   options.expire_after = [this](const DueRecord& due) { return scenario_.record(due.sequence).expire_after; };
   options.screen = [this](const DueRecord& due) {
@@ -49,7 +50,9 @@ void ScriptRig::run_until(Nanoseconds end) {
     const Sequence known = spool_.next_sequence();
     const Result<Nanoseconds> sleep = forwarder_->step();
     CHECK(sleep.ok());
-    expect(*sleep == 0s || live_payloads(0).records == 0, Rule::d8, "payloads stay in memory while it waits");
+    const bool is_paced = scenario_.is_paced && *sleep < 1s;
+    expect(*sleep == 0s || is_paced || live_payloads(0).records == 0, Rule::d8,
+           "payloads stay in memory while it waits");
     if (known == spool_.next_sequence())
       pass_until(std::min({now_ + *sleep, end, forwarder_->wants_records() ? next_arrival() : kNever}));
     at_once = now_ == began ? at_once + 1 : 0;

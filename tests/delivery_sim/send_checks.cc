@@ -1,7 +1,9 @@
-// What may be sent, and when at the earliest: D1 (settlements), D2 (precedence, reserve), D3 (tests), D4, D5 and D8.
+// What may be sent, and when at the earliest: D1 (settlements), D2 (precedence, reserve), D3 (tests), D4, D5, D8
+// and D14.
 
 #include <algorithm>
 
+#include "forwarder/clients/last_record_gate.h"
 #include "tests/delivery_sim/checks.h"
 
 namespace holdfast::sim {
@@ -115,6 +117,9 @@ void Checks::offered(const Transfer& transfer, std::size_t batch) {
   }
   if (seen.in_flight) fail(Rule::d4, "#{} is in flight twice", record.sequence);
   seen.in_flight = true;
+  seen.offered_at = world_.now();
+  const Record* failed = std::exchange(seen_.last_failed, nullptr);
+  seen.followed_failure = failed != nullptr && failed->subject == record.subject;
   ++world_.in_flight.at(seen_.index).records;
   world_.in_flight.at(seen_.index).bytes += record.bytes;
   allow_for(transfer);
@@ -150,7 +155,9 @@ void Checks::check_test(const Record& record) {
   if (small == nullptr || small->at >= step_began_ || small == &record || seen_.of(*small).in_flight) return;
   if (record.large() && world_.budget() != nullptr)
     fail(Rule::d3, "large #{} tests the target on a budget, while small #{} waits", record.sequence, small->sequence);
-  if (previous == &record && seen_.of(record).suspect)
+  // It may go in the place of its subject's newest record (D14).
+  const bool stands_in = small->subject == record.subject && small->sequence == seen_.lane_of(record).newest;
+  if (previous == &record && seen_.of(record).suspect && !stands_in)
     fail(Rule::d3, "#{} tests the target again, while #{} waits", record.sequence, small->sequence);
 }
 
@@ -188,13 +195,14 @@ void Checks::sent(const Transfer& transfer) {
   if (!kick_pending_) check_retry(record);
   if (std::exchange(seen_.of(record).sent, true)) return;
   // With keep_order every record waits for its subject; store() checks that order.
-  const bool any_order = seen_.setup.fresh_share > 0 || seen_.setup.keep_order;
+  const bool any_order = seen_.setup.fresh_share > 0 || seen_.setup.keeps_order_of(record);
   // A test after a failure that reached the target may be any record, and so may the test of a failing lane.
   if (any_order || seen_.failure_reached_target || seen_.lane_of(record).was_troubled_since(record.at)) return;
   std::deque<const Record*>& unsent = unsent_.at(record.priority);
   for (; !unsent.empty() && unsent.front()->sequence <= record.sequence; unsent.pop_front()) {
     const Record& passed = *unsent.front();
     if (seen_.of(passed).sent || !seen_.is_pending(passed)) continue;
+    if (seen_.setup.keeps_order_of(passed)) continue;
     if (seen_.lane_of(passed).was_troubled_since(passed.at) || seen_.setup.goes_in_parts(passed.bytes)) continue;
     world_.read_uplink();
     const bool was_deferred =
@@ -204,9 +212,38 @@ void Checks::sent(const Transfer& transfer) {
   }
 }
 
+// D14. If the subject's newest record is stored, each earlier one that is still to come needs one of the exceptions.
+void Checks::check_last_state(const Record& record) {
+  const LaneHistory& lane = seen_.lane_of(record);
+  const RecordHistory& newest = seen_.of(record);
+  if (record.sequence != lane.newest || seen_.setup.fresh_share > 0) return;
+  const bool follows_failure = newest.followed_failure || lane.failed_at >= newest.offered_at;
+  for (auto next = lane.pending.begin(); next != lane.pending.end() && *next < record.sequence; ++next) {
+    const Record& earlier = world_.scenario.record(*next);
+    const RecordHistory& seen = seen_.of(earlier);
+    if (seen.stored || seen.seems_bad || seen.rejections > 0) continue;
+    if (seen.is_being_refused && !seen_.setup.parallel) continue;
+    const bool has_failed = seen.accepted_at_failure.has_value();
+    const bool must_wait = seen.debt.asked_until > newest.offered_at || earlier.large() || record.urgent();
+    if (has_failed && (follows_failure || must_wait || is_metered())) continue;
+    if (record.urgent() && seen.in_flight && world_.now() - newest.offered_at >= LastRecordGate::kLongestUrgentWait)
+      continue;
+    // Photos differ in size, and so in their lanes and in what the budget lets pass.
+    if (earlier.large() && (is_metered() || seen_.setup.sends_parts || lane.was_troubled_since(earlier.at))) continue;
+    fail(Rule::d14, "the newest record #{} arrives before #{}, which {}", record.sequence, earlier.sequence,
+         seen.in_flight ? "is in flight"
+         : has_failed   ? "has failed"
+                        : "is untried");
+    return;
+  }
+}
+
 bool Checks::store(const Record& record) {
   if (std::exchange(seen_.of(record).stored, true)) return false;
-  if (!seen_.setup.keep_order) return true;
+  if (!seen_.setup.keeps_order_of(record)) {
+    check_last_state(record);
+    return true;
+  }
   const std::set<Sequence>& pending = seen_.lane_of(record).pending;
   const Sequence last_stored = seen_.lane_of(record).last_stored;
   seen_.lane_of(record).last_stored = std::max(last_stored, record.sequence);
@@ -227,7 +264,7 @@ bool Checks::store(const Record& record) {
 }
 
 void Checks::leave_flight(const Record& record) {
-  seen_.of(record).in_flight = false;
+  seen_.of(record).in_flight = seen_.of(record).is_being_refused = false;
   --world_.in_flight.at(seen_.index).records;
   world_.in_flight.at(seen_.index).bytes -= record.bytes;
 }

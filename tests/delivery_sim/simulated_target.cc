@@ -123,13 +123,23 @@ void SimulatedTarget::take(std::span<const Delivery> window) {
     const Record& record = world_.scenario.record(window[place].record->sequence);
     const double wire = goes_in_parts(record.bytes) ? kOfferBytes : wire_size(setup_, record);
     flow_.sending.push_back({&record, place, world_.now(), wire});
+    if (setup_.parallel) last_records_.add(place, *window[place].record, world_.now());
     checks_.offered(flow_.sending.back(), window.size());
   }
   window_ = window;
 }
 
+void SimulatedTarget::keep_last_records_back() {
+  if (!setup_.parallel) return;
+  const auto may_go = [this](const Transfer& transfer) {
+    last_records_.begin_request();
+    return last_records_.join(transfer.place, world_.now());
+  };
+  kept_back_ = std::ranges::stable_partition(flow_.sending, may_go).size();
+}
+
 std::size_t SimulatedTarget::transfers_at_once() const {
-  return std::min(flow_.sending.size(), setup_.parallel ? kParallelRequests - responses_.size() : 1);
+  return std::min(flow_.sending.size() - kept_back_, setup_.parallel ? kParallelRequests - responses_.size() : 1);
 }
 
 double SimulatedTarget::least_left() const {
@@ -226,6 +236,7 @@ void SimulatedTarget::arrive(Transfer transfer) {
     outcome = accepted(checks_.store(record) ? OutcomeKind::delivered : OutcomeKind::duplicate);
     if (fault != nullptr) takes += kSlowResponse;
   } else {
+    checks_.refuse(record);
     outcome = outcome_of(*fault);
     transfer.fault = fault;
     transfer.response = outcome ? fault->response_bytes : 0;
@@ -312,13 +323,17 @@ Result<void> SimulatedTarget::abandon(const Report& report) {
   for (const Transfer& transfer : std::exchange(between_parts_, {})) give_up(transfer);
   responses_.clear();
   flow_.sending.clear();
+  kept_back_ = 0;
   flow_.awaiting = 0;
   if (unreported) return connection_lost(wording_);
   return {};
 }
 
 Result<void> SimulatedTarget::deliver(std::span<const Delivery> window, const Report& report) {
+  last_records_ = {};
+  kept_back_ = 0;
   return exchange(window, [&](std::size_t place, const Outcome& outcome) {
+    last_records_.remove(place);
     report(place, is_accepted(outcome) ? outcome : with_detail(outcome, random_detail(wording_)));
   });
 }
@@ -339,6 +354,7 @@ Result<void> SimulatedTarget::exchange(std::span<const Delivery> window, const R
       transfer.connected = true;
       checks_.sent(transfer);
     }
+    keep_last_records_back();
     send_part(report);
     if (!is_busy()) break;
     wait(tick);

@@ -4,6 +4,7 @@
 #include <map>
 #include <random>
 
+#include "forwarder/clients/last_record_gate.h"
 #include "forwarder/resumable_target.h"
 #include "tests/delivery_sim/checks.h"
 
@@ -37,6 +38,7 @@ class SimulatedTarget : public ResumableTarget {
   Result<void> exchange(std::span<const Delivery> window, const Report& report);
   Result<void> exchange(double bytes, int round_trips);
   void take(std::span<const Delivery> window);
+  void keep_last_records_back();
   std::size_t transfers_at_once() const;
   double least_left() const;
   void transmit(double bytes);
@@ -61,6 +63,8 @@ class SimulatedTarget : public ResumableTarget {
   std::span<const Delivery> window_;
   std::multimap<Nanoseconds, Response> responses_;  // by when they come
   std::vector<Transfer> passengers_;                // that have arrived behind a failed record of their subject
+  LastRecordGate last_records_;                     // as in a RequestLoop
+  std::size_t kept_back_ = 0;                       // by it, at the end of Flow::sending
   std::deque<Transfer> between_parts_;
   bool part_has_arrived_ = false;                                               // in this call
   std::array<double, 2> learned_ratio_{1, 1};                                   // of small and of large records

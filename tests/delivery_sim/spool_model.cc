@@ -7,6 +7,7 @@
 #include <utility>
 
 #include "forwarder/encoding/file_piece.h"
+#include "forwarder/encoding/record_order.h"
 
 namespace holdfast::sim {
 namespace {
@@ -204,6 +205,8 @@ std::vector<DueRecord> SpoolModel::due(TargetNumber target, Drain drain, DueCurs
         record.subject < kSubjects.size() ? kSubjects.at(record.subject) : "topic." + std::to_string(record.subject);
     if (record.subject >= kOtlpMetrics) due.envelope.subject = record.subject == kOtlpLogs ? "v1.logs" : "v1.metrics";
     if (record.site != 0) due.envelope.provenance.emplace().site = "site-" + std::to_string(record.site);
+    if (record.site != 0 && record.site == scenario_.targets.at(index_of(target)).ordered_site)
+      add_order_header(due.envelope);
     if (record.has_new_token) due.envelope.headers.push_back({"Holdfast-Credential-Authorization", "new"});
     due.accepted_wall_ns = accepted_.at(sequence - 1).since_1970.count();
     due.clock_trusted = accepted_.at(sequence - 1).trusted;

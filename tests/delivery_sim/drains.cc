@@ -1,0 +1,142 @@
+#include "tests/delivery_sim/drains.h"
+
+#include <algorithm>
+#include <array>
+#include <map>
+#include <random>
+
+#include "tests/delivery_sim/script_rig.h"
+
+namespace holdfast::sim {
+namespace {
+
+class Drains {
+ public:
+  Drains(std::uint64_t seed, Journal& journal) : random_(seed), journal_(journal) {
+    scenario_.seed = seed;
+    scenario_.targets.resize(1);
+    scenario_.speed = 1e7;
+    scenario_.round_trip = 2ms;
+  }
+
+  // Valves move during an outage of any kind, and then stand still.
+  void last_state() {
+    const std::size_t valves = pick({1U, 3U, 3U, 40U}), moves = pick({2U, 3U, 20U, 20U, 500U});
+    const Nanoseconds lasts = pick({5s, 40s, 600s}), every = pick({0s, 1s}) / 1s * lasts / (valves * moves);
+    add(valves * moves, 0s, every, valves);
+    const auto failure = pick<std::optional<Outcome>>(
+        {std::nullopt, hold_target("unreachable"), retry("server_error"), retry("throttled", 3s), retry("no_answer")});
+    ScriptRig rig(scenario_, journal_, {.records = pick({16U, 1024U})});
+    // The outage ends between two calls, and not between a failure and the test that follows it at once.
+    bool is_over = false;
+    rig.respond = [&](const Record&, Nanoseconds) { return is_over ? accepted() : failure; };
+    for (rig.run_until(lasts); rig.now() - rig.calls.back().at < 100ms && journal_.violations.empty();)
+      rig.run_until(rig.now() + 150ms);
+    is_over = true;
+    rig.run_until(lasts + 10min);
+    std::map<std::size_t, const Record*> last;
+    for (const Record& record : scenario_.records) {
+      rig.expect_stored(record, lasts + 5min, Rule::d1);
+      const Record*& kept = last[record.subject];
+      if (kept == nullptr || rig.stored_at(record) >= rig.stored_at(*kept)) kept = &record;
+    }
+    for (const auto& [subject, record] : last) {
+      rig.expect(record->sequence + valves > scenario_.records.size(), Rule::d14, "valve {} ends with #{} of {}",
+                 subject, record->sequence, scenario_.records.size());
+    }
+  }
+
+  // 2,500 readings wait for a broker or its subscriber, which then needs 5 ms for each.
+  void slow_subscriber() {
+    enum class Limit : std::uint8_t { none, sync, expiry };
+    const Limit limit = pick({Limit::none, Limit::none, Limit::sync, Limit::expiry});
+    const Outcome failure = pick({hold_target("unreachable"), hold_lane("no_subscriber")});
+    scenario_.is_paced = true;
+    add(2500, 1s, limit == Limit::expiry ? 0ms : pick({0ms, 20ms}), 3);
+    for (Record& record : scenario_.records) record.expire_after = limit == Limit::expiry ? 69s : 0s;
+    add(1, 65s, 0s, 1).priority = kUrgentPriority;
+    const Sequence alarm = scenario_.records.size();
+    scenario_.records.back().subject = kAlarms;
+    add(3000, 5min, 0s, 3);
+    ScriptRig rig(scenario_, journal_, {.drain = Drain::priority});
+    rig.respond = [&](const Record&, Nanoseconds at) { return at < 1min ? failure : accepted(); };
+    rig.run_until(1min);
+    rig.forwarder().kick();
+    if (limit == Limit::sync) rig.forwarder().finish_within(10s);
+    rig.run_until(63s);
+    rig.expect(names_limit(rig), Rule::d15, "status does not name the limit");
+    rig.run_until(6min);
+    rig.expect(!names_limit(rig), Rule::d15, "status names a limit without a backlog");
+    const Nanoseconds took = rig.stored_at(scenario_.record(alarm - 1)) - 1min;
+    const bool is_in_time = limit == Limit::none ? took > 23s && took < 26s : took > 5s && took < 9500ms;
+    rig.expect(is_in_time, Rule::d15, "the drain took {:.1f} s", to_seconds(took));
+    for (const Record& record : scenario_.records) {
+      rig.expect_stored(record, record.sequence < alarm ? 86s : record.at + 500ms, Rule::d15);
+    }
+    std::vector<Nanoseconds> times;
+    for (Sequence sequence = 1; sequence < alarm; ++sequence)
+      times.push_back(rig.stored_at(scenario_.record(sequence)));
+    std::ranges::sort(times);
+    Nanoseconds read_at{0};
+    for (const Nanoseconds at : times) {
+      read_at = std::max(read_at, at) + 5ms;
+      rig.expect(limit != Limit::none || read_at - at < 200 * 5ms, Rule::d15, "the subscriber's queue grows");
+    }
+  }
+
+  // The device goes on accepting 500 records a second.
+  void busy_device(Nanoseconds outage) {
+    scenario_.is_paced = true;
+    const Nanoseconds caught_up = 2 * outage + 4min;
+    add(static_cast<std::size_t>((caught_up + 1min) / 2ms), 0s, 2ms, 3);
+    ScriptRig rig(scenario_, journal_, {});
+    rig.respond = [&](const Record&, Nanoseconds at) { return at < outage ? hold_target("unreachable") : accepted(); };
+    rig.run_until(outage);
+    rig.forwarder().kick();
+    rig.run_until(caught_up + 2min);
+    Nanoseconds last_late{0};
+    for (const Record& record : scenario_.records) {
+      if (rig.stored_at(record) - record.at > 100ms) last_late = record.at;
+    }
+    journal_.note(rig.now(), "", "caught up {:.0f} s after an outage of {} s", to_seconds(last_late - outage),
+                  outage / 1s);
+    rig.expect(last_late < caught_up, Rule::d15, "records are still late at {} s", last_late / 1s);
+  }
+
+ private:
+  template <typename Value>
+  Value pick(std::initializer_list<Value> values) {
+    return values.begin()[random_() % values.size()];
+  }
+
+  // Returns the last.
+  Record& add(std::size_t count, Nanoseconds from, Nanoseconds every, std::size_t subjects) {
+    constexpr std::size_t kFirstTopic = 10;
+    for (std::size_t one = 0; one < count; ++one) {
+      scenario_.records.push_back({scenario_.records.size() + 1, from + every * static_cast<std::int64_t>(one),
+                                   kFirstTopic + one % subjects, 4, 300});
+    }
+    return scenario_.records.back();
+  }
+
+  static bool names_limit(ScriptRig& rig) {
+    const auto is_limit = [](const RetentionFinding& note) { return note.code == std::string_view("drain_rate"); };
+    return std::ranges::any_of(rig.forwarder().status().retention, is_limit);
+  }
+
+  std::mt19937_64 random_;
+  Journal& journal_;
+  Scenario scenario_;
+};
+
+}  // namespace
+
+void run_drains(std::uint64_t seed, Journal& journal) {
+  constexpr std::uint64_t kSeedOfLongOutage = 77;  // it takes several seconds
+  Drains(seed, journal).last_state();
+  if (seed % 4 == 1 && journal.violations.empty()) Drains(seed, journal).slow_subscriber();
+  if (seed % 50 == 3 && journal.violations.empty()) Drains(seed, journal).busy_device(5s);
+  if (seed == kSeedOfLongOutage && journal.violations.empty()) Drains(seed, journal).busy_device(1h);
+}
+
+}  // namespace holdfast::sim
