@@ -10,6 +10,7 @@
 #include "appliance/service/status/device_report.h"
 #include "forwarder/clients/pieces/piece_filter.h"
 #include "forwarder/credentials/target_credentials.h"
+#include "forwarder/encoding/record_order.h"
 #include "forwarder/partial_report.h"
 #include "forwarder/producer_request.h"
 #include "forwarder/reading/present_times.h"
@@ -42,7 +43,7 @@ std::function<Nanoseconds(const DueRecord&)> expiry_of_records(const Config& con
 // known, and a source that is not in the configuration may have been renamed.
 std::function<bool(const Envelope&)> relayed_requests(const Config& config, const TargetConfig& target) {
   const bool to_api = target.factory->relays();
-  if (!target.keep_order || (!to_api && target.factory->bundle_settings() == nullptr)) return {};
+  if (!to_api && target.factory->bundle_settings() == nullptr) return {};
   std::set<std::string> others;
   for (const SourceConfig& source : config.sources) {
     if (!source.relays) others.insert(source.name);
@@ -108,14 +109,23 @@ ForwarderOptions forwarder_options(const Config& config, const Custody& custody,
     };
   }
   forwarder.screen = [times = PresentTimes(config.sources, config.appliance.site), queries = QueryScreen(config),
-                      is_required = target.required,
+                      is_required = target.required, keep_order = target.keep_order,
+                      to_gateway = target.factory->bundle_settings() != nullptr,
                       gets_credentials = gets_query_credentials(*target.factory)](DueRecord& record) {
     if (!gets_credentials) remove_query_credentials(record.envelope);
+    if (to_gateway && (keep_order || !record.shared_order.empty())) add_order_header(record.envelope);
     queries.remove_unwanted(record);
     const std::optional<Outcome> outcome = times.apply(record);
     return outcome || !is_required ? outcome : queries.hold(record.envelope);
   };
   forwarder.mask_words = [target](std::string& words, const Envelope& about) { mask_response(words, target, about); };
+  if (paces_backlog(*target.factory)) {
+    forwarder.count_pending = [&spool = *custody.spool, name = target.name] {
+      const std::vector<TargetStatus> queues = spool.status().targets;
+      const auto own = std::ranges::find(queues, name, &TargetStatus::name);
+      return own == queues.end() ? std::uint64_t{0} : own->waiting_records;
+    };
+  }
   forwarder.times = custody.times;
   forwarder.clock_wait = config.appliance.clock_wait;
   if (const SourceConfig* hub = find_hub_source(config)) forwarder.downlink = hub->factory->downlink();

@@ -67,6 +67,12 @@ class Deliveries {
   // Supplies the status for the health reports to gateways. Until the first call they show only spool and uplinks.
   void note_status(const ApplianceStatus& status);
   void note_unread(UnreadInput unread);
+  // A paced backlog of this target then goes fast enough to end within that time (D15).
+  void finish_within(const std::string& name, Nanoseconds time) const {
+    for (const auto& target : targets_) {
+      if (target->name() == name) target->finish_within(time);
+    }
+  }
 
   // For a reload. Call it before stop(), because an interrupted delivery looks like a failure.
   StatusBySettings status_by_settings() const;

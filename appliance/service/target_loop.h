@@ -33,6 +33,7 @@ class TargetLoop {
   }
   void network_changed() { worker_->wake(); }
   void order(TargetOrder order);
+  void finish_within(Nanoseconds time) { forwarder_.finish_within(time); }
 
   void stop() {  // a delivery under way is finished
     forwarder_.finish();

@@ -21,6 +21,7 @@ constexpr Nanoseconds kGrowsFor = std::chrono::seconds(30), kSlowRecord = std::c
 constexpr Nanoseconds kUrgentPassEvery = std::chrono::seconds(5);  // so often an alarm need not wait for the rate
 // A transfer pauses so that its batch can end: after the first time, or after the second if few places are left.
 constexpr Nanoseconds kLongestTransfer = std::chrono::minutes(5), kShortestTransfer = std::chrono::seconds(10);
+constexpr Nanoseconds kStall = std::chrono::seconds(3);  // what has piled up behind so late a response is a backlog
 constexpr std::size_t kOfferBytes = 512;
 
 // What the uplink is asked for in place of a record that goes in parts.
@@ -43,12 +44,13 @@ std::size_t most_batch_places(const Backlog& backlog, const LinkGate& link) {
 
 }  // namespace
 
-Batch::Batch(Backlog& backlog, Blame& blame, Scheduler& scheduler, const LinkGate& link, const Target& target,
-             bool adapts_to_link)
+Batch::Batch(Backlog& backlog, Blame& blame, Scheduler& scheduler, const LinkGate& link, DrainGate& drain,
+             const Target& target, bool adapts_to_link)
     : backlog_(backlog),
       blame_(blame),
       scheduler_(scheduler),
       link_(link),
+      drain_(drain),
       target_(target),
       adapts_to_link_(adapts_to_link && !backlog.sends_objects()),
       limit_(backlog.window().least_in_flight) {
@@ -89,6 +91,10 @@ Result<void> Batch::fill(Nanoseconds now) {
     if (in_parts && should_pause(now)) break;
     const auto slot = in_parts ? FlightLimit::Slot{0, urgent} : limit_.find_slot(bytes, urgent, now);
     if (!slot) break;
+    if (const Nanoseconds wait = drain_.wait(*pending, backlog_.next_sequence(), now); wait > Nanoseconds(0)) {
+      rate_wait_ = wait;
+      break;
+    }
     const Result<bool> loaded = backlog_.load(*pending);
     if (!loaded.ok()) return loaded.error();
     if (!*loaded) continue;
@@ -159,6 +165,7 @@ void Batch::add(TrackedRecord& pending, const FlightLimit::Slot& slot, Nanosecon
   }
   has_ordinary_ = has_ordinary_ || !is_urgent(pending.record);
   scheduler_.note_sent(pending);
+  drain_.note_sent(pending, now);
   limit_.sent(slot);
   backlog_.send(pending);
   entries_.push_back(entry);
@@ -223,6 +230,7 @@ bool Batch::may_give_way(Nanoseconds now) const {
 void Batch::report(std::size_t place, const Outcome& outcome, Nanoseconds now) {
   Entry& entry = entries_.at(place);
   if (std::exchange(entry.is_reported, true)) return;
+  if (now - entry.sent_at >= kStall) drain_.note_waiting(backlog_.next_sequence());
   TrackedRecord& pending = *entry.attempt.pending;
   backlog_.times().note_outcome(pending.record, outcome, entry.is_unsent && !pending.in_parts);
   const bool follows_run = pending.blocks && backlog_.run_of(pending.record) != nullptr;
@@ -249,7 +257,7 @@ void Batch::apply(std::size_t place, const Outcome& outcome, Nanoseconds now) {
   Entry& entry = entries_[place];
   TrackedRecord& pending = *entry.attempt.pending;
   // With keep_order, later records must not reach the failing target first.
-  const bool is_partial = outcome.partly_delivered && !backlog_.window().keep_order;
+  const bool is_partial = outcome.partly_delivered && !backlog_.keeps_order(pending.record);
   const bool holds_target = outcome.kind == OutcomeKind::hold_target && !is_partial;
   const bool needs_no_proof = is_final_at_once(outcome);  // it shows that the target works (D1)
   // A command that was rejected must not run later (M10).

@@ -9,6 +9,7 @@
 #include <span>
 #include <vector>
 
+#include "forwarder/delivery/drain_gate.h"
 #include "forwarder/delivery/final_answers.h"
 #include "forwarder/delivery/flight_limit.h"
 #include "forwarder/delivery/scheduler.h"
@@ -21,8 +22,8 @@ inline constexpr std::size_t kSettleTogether = 128;
 class Batch {
  public:
   // Without `adapts_to_link`, only the window limits what is in flight.
-  Batch(Backlog& backlog, Blame& blame, Scheduler& scheduler, const LinkGate& link, const Target& target,
-        bool adapts_to_link);
+  Batch(Backlog& backlog, Blame& blame, Scheduler& scheduler, const LinkGate& link, DrainGate& drain,
+        const Target& target, bool adapts_to_link);
 
   // The view stays where it is until finish().
   std::span<const Delivery> deliveries() const { return deliveries_; }
@@ -30,7 +31,7 @@ class Batch {
   // Adds the records that may go now. Errors are the spool's, which must know every settlement.
   // Small records that have been accepted are freed, and their places then show an empty record.
   Result<void> fill(Nanoseconds now);
-  // How long the uplink's rate made the last fill() wait.
+  // How long the uplink's rate or the pace of a drain made the last fill() wait.
   std::optional<Nanoseconds> rate_wait() const { return rate_wait_; }
 
   // Returns false if that was known already.
@@ -94,6 +95,7 @@ class Batch {
   Blame& blame_;
   Scheduler& scheduler_;
   const LinkGate& link_;
+  DrainGate& drain_;
   const Target& target_;
   const bool adapts_to_link_;
   FlightLimit limit_;

@@ -57,7 +57,7 @@ StandingKind Blame::standing() const {
 // everything for a while, and each attempt to pass it puts the order at risk.
 bool Blame::passes_rejected() const {
   const bool was_rejected = std::string_view(streak_.code) == kRejectedUnproven || streak_.code == streak_.final_code;
-  if (!backlog_.window().keep_order || holds_new_records() || !was_rejected) return false;
+  if (!backlog_.has_ordered_records() || holds_new_records() || !was_rejected) return false;
   if (!link_.is_metered()) return streak_.new_rejected <= kMostPassedRecords && streak_.rejected <= kMostPassedRepeats;
   const std::optional<RetryShare> share = link_.retry_share();
   return streak_.new_rejected == 0 && (!share || share->used + streak_.rejected_cost <= share->bytes / 2);
@@ -92,6 +92,7 @@ void Blame::extend(Pause& pause, std::optional<Nanoseconds> asked, Nanoseconds n
 SendAttempt Blame::begin(TrackedRecord& pending, Nanoseconds now) {
   SendAttempt attempt{&pending, holds_new_records() || (pending.parked && pause().is_active())};
   attempt.began = now;
+  just_failed_.reset();
   Lane* lane = pending.parked ? backlog_.lane_of(pending.record) : nullptr;
   attempt.tests_lane = lane != nullptr;
   if (lane != nullptr) lane->begin_test();
@@ -244,6 +245,7 @@ TrackedRecord Blame::charge(const SendAttempt& attempt, const Outcome& outcome, 
     backlog_.next_round();
     if ((failures.attempts == 1 || pending.blocks) && !passes_rejected()) ++failed_tests_;
   }
+  just_failed_ = pending.mark();
   pending.round = backlog_.round();
   pending.is_newest = pending.is_returning = false;
   return pending;
@@ -333,7 +335,7 @@ std::uint32_t Blame::patience() const {
 
 FailureKind Blame::kind_of(const SendAttempt& attempt, const Outcome& outcome) const {
   // With keep_order, later records must not reach the failing target first.
-  if (outcome.partly_delivered && !backlog_.window().keep_order) return FailureKind::partly_delivered;
+  if (outcome.partly_delivered && !backlog_.keeps_order(attempt.pending->record)) return FailureKind::partly_delivered;
   if (outcome.kind == OutcomeKind::hold_target) return FailureKind::of_target;
   if (outcome.kind == OutcomeKind::rejected) return FailureKind::rejected;
   if (outcome.kind != OutcomeKind::hold_lane) return FailureKind::retry;
@@ -361,7 +363,7 @@ FailureEvidence Blame::gather_evidence(const SendAttempt& attempt, const Outcome
       .tests_lane = attempt.tests_lane,
       .others_were_accepted = pending.failures.others_accepted(accepted_beside(pending)),
       .is_metered = link_.is_metered(),
-      .keeps_order = backlog_.window().keep_order,
+      .keeps_order = backlog_.keeps_order(pending.record),
       .has_free_lane = backlog_.lanes().size() < backlog_.window().held,
       .patience = patience(),
       .named_lanes = streak_.lanes_named,
@@ -411,7 +413,7 @@ void Blame::apply_refusal(const SendAttempt& attempt, const Outcome& outcome, co
   doubt(attempt, outcome.kind == OutcomeKind::hold_lane ? lane : LaneKey(), now);
   note_evidence(pending.record, outcome, decided);
   if (decided.site) hold(site_lane(pending.record), retry(outcome.state), now);
-  if (backlog_.window().keep_order) {
+  if (backlog_.keeps_order(pending.record)) {
     block_subject(pending, outcome, attempt.began, now);
   } else if (decided.lane) {
     hold(lane, outcome, now);
@@ -439,9 +441,9 @@ void Blame::apply_held_subject(const SendAttempt& attempt, const Outcome& outcom
   if (lane == nullptr) return backlog_.keep_without_lane(pending);
   const bool begins_wait = attempt.tests_lane || !lane->pause().is_active();
   hold(subject_lane(record), outcome, now);
-  if (backlog_.window().keep_order) block_subject(pending, outcome, attempt.began, now);
+  if (lane->keeps_order()) block_subject(pending, outcome, attempt.began, now);
   lane->note_causes(pending.failures.causes);
-  if (backlog_.window().keep_order && (!pending.blocks || lane->run())) return backlog_.park(std::move(pending));
+  if (lane->keeps_order() && (!pending.blocks || lane->run())) return backlog_.park(std::move(pending));
 
   // The failure of the whole target is over if it has affected this subject.
   if (lane->has_other_failures()) end_streak();
@@ -532,6 +534,7 @@ void Blame::target_down(const char* code, std::optional<Nanoseconds> asked, Nano
 
 void Blame::probe_failed(const char* code, Nanoseconds began, Nanoseconds now) {
   if (backlog_.take_urgent_news()) streak_.outage.note_new_urgent(began);
+  just_failed_.reset();
   batch_failed(0, now);
   target_down(code, std::nullopt, now);
 }

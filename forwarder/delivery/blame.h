@@ -72,6 +72,9 @@ class Blame {
   bool suspects_one_record() const { return streak_.was_reached && !streak_.several_failed; }
   // With keep_order: whether a subject moves on through a run of rejected records without a backoff (D5).
   bool passes_rejected() const;
+  // The record whose failure is the last thing that has happened: no attempt, probe or sleep has followed it.
+  const std::optional<Mark>& just_failed() const { return just_failed_; }
+  void note_sleep() { just_failed_.reset(); }
   bool is_in_test() const { return tests_ > 0; }
   // What delays the next test; inactive while the target is working.
   const Pause& pause() const { return holds_new_records() ? streak_.outage : streak_.retries; }
@@ -168,6 +171,7 @@ class Blame {
   LaneMap<std::uint64_t> accepted_by_subject_;  // for accepted_beside()
   SearchDelay search_delay_;
   Streak streak_;
+  std::optional<Mark> just_failed_;
   std::uint64_t accepted_ = 0, accepted_at_failure_ = 0;
   bool awaits_recovery_ = false;  // a lane of partly delivered records began after the last accepted one
   bool is_unconfirmed_ = false;   // failures were forgotten, and no record has been accepted since

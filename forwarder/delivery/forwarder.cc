@@ -1,5 +1,7 @@
 #include "forwarder/delivery/forwarder.h"
 
+#include <fmt/format.h>
+
 #include <algorithm>
 #include <utility>
 
@@ -63,7 +65,7 @@ Forwarder::Forwarder(Spool& spool, Target& target, const Clock& clock, Forwarder
                 options_.window.keep_order && target.keep_subjects_in_order(), options_.is_relayed_request}),
       blame_(backlog_, link_, seed),
       scheduler_(backlog_, blame_, link_, options_.past_rejections),
-      batch_(backlog_, blame_, scheduler_, link_, target, options_.adapt_to_link),
+      batch_(backlog_, blame_, scheduler_, link_, drain_, target, options_.adapt_to_link),
       downloads_(options_.fetches_messages ? options_.downlink : nullptr, link_, clock, seed),
       contacts_({options_.contact_at_start && !options_.by_stick_only, options_.heartbeat, options_.has_unreported_loss,
                  options_.is_report_due},
@@ -129,6 +131,7 @@ Result<Nanoseconds> Forwarder::step() {
   // Later records may not have been read by the end of this step.
   const Sequence next_sequence = spool_.next_sequence();
   blame_.note_start(next_sequence);
+  if (was_stopped_) drain_.note_waiting(next_sequence);
   Result<Nanoseconds> sleep = options_.by_stick_only ? wait_for_stick() : advance();
   if (!sleep.ok() && sleep.error().kind == ErrorKind::io) return sleep;
   if (!sleep.ok()) {
@@ -136,7 +139,12 @@ Result<Nanoseconds> Forwarder::step() {
     sleep = kSpoolPause;
   }
   // With a record in the plan, it waits for the uplink's rate. Another rejection would only cause that wait again.
-  if (*sleep > Nanoseconds(0) && plan_.first == nullptr) backlog_.stop_passing_runs();
+  if (*sleep > Nanoseconds(0) && plan_.first == nullptr) {
+    backlog_.stop_passing_runs();
+    blame_.note_sleep();
+  }
+  if (*sleep > Nanoseconds(0)) drain_.note_waiting(next_sequence);
+  was_stopped_ = held_ || blame_.holds_new_records() || plan_.reason != LinkWait::none;
   link_.close_if_idle();
   publish();
   HOLDFAST_TRY(note_stall());
@@ -677,6 +685,7 @@ void Forwarder::publish() {
   status_.contact_code = contacts_.code();
   status_.next_attempt = held_ || rests || next == kNever ? std::nullopt : std::optional(next);
   status_.last_delivered = delivered_at_;
+  drain_limit_ = state == ForwarderState::flowing && !backlog_.is_empty() ? drain_.limit(now) : std::nullopt;
 }
 
 ForwarderStatus Forwarder::status() const {
@@ -688,6 +697,13 @@ ForwarderStatus Forwarder::status() const {
   status.sends_reports = options_.heartbeat.has_value();
   status.may_report_soon = contacts_.may_report_soon();
   status.retention = target_.retention().findings();
+  if (drain_limit_) {
+    status.retention.push_back(
+        {Risk::note, "drain_rate",
+         fmt::format("the backlog is sent at {:.0f} records a second, because a broker drops what a slow subscriber "
+                     "cannot take; set records_per_second to choose another rate",
+                     *drain_limit_)});
+  }
   return status;
 }
 

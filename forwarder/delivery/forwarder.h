@@ -5,6 +5,7 @@
 //   Blame      what failures mean       Batch      what is in flight, and its outcomes
 //   LinkGate   what the uplinks allow   ClockGate  what waits for the true time
 //   DownloadGate  when a gateway is asked for messages
+//   DrainGate  how fast a backlog may go
 //   Contacts   when the target is contacted without a record
 //   MessageResults  what becomes of those messages at a local target
 //
@@ -66,6 +67,7 @@ struct ForwarderOptions {
   std::function<std::optional<Outcome>(DueRecord&)> screen{};
   // May be empty. Hides credentials in the text of the target's response, before that is kept.
   std::function<void(std::string&, const Envelope&)> mask_words{};
+  DrainGate::CountPending count_pending{};  // set only if a backlog must be paced (D15)
 };
 
 class Forwarder : private TransferControl {
@@ -88,6 +90,7 @@ class Forwarder : private TransferControl {
   void kick();    // try now, whatever was to be waited for, except an uplink
   void hurry();   // ends gathering and backoffs, but no wait that a record has earned or the target has asked for
   void ask_for_report() { contacts_.ask_for_report(clock_.monotonic()); }  // the next kick sends one even on a budget
+  void finish_within(Nanoseconds time) { drain_.finish_by(clock_.monotonic() + time); }  // D15
   void finish() { finishing_ = true; }  // the owner is about to stop: the flight in progress should end soon
   // Set before the first step.
   void on_wake(std::function<void()> wake) { wake_ = std::move(wake); }
@@ -152,6 +155,7 @@ class Forwarder : private TransferControl {
   Backlog backlog_;
   Blame blame_;
   Scheduler scheduler_;
+  DrainGate drain_{options_.count_pending, link_};
   Batch batch_;
   DownloadGate downloads_;
   MessageResults messages_{spool_, options_.number, backlog_, blame_, options_.downlink.get()};
@@ -163,6 +167,7 @@ class Forwarder : private TransferControl {
 
   Plan plan_;  // the latest; its record is valid only until something is sent or read
   bool held_ = false, waits_for_stick_ = false;
+  bool was_stopped_ = true;  // during the last sleep, new records could not have gone at once
   bool sent_ = false, settled_ = false;  // anything, in this step
   bool planned_ = false;                 // this step has ended with a current plan
   bool none_accepted_ = false;           // since the last batch began
@@ -182,6 +187,7 @@ class Forwarder : private TransferControl {
 
   mutable std::mutex mutex_;  // of what follows
   ForwarderStatus status_;
+  std::optional<double> drain_limit_;
   Nanoseconds gathered_at_ = kNever;  // see status()
 };
 

@@ -36,7 +36,7 @@ template <typename Visit>
 void Scheduler::for_each_head(Visit visit) {
   std::set<SubjectKey> seen;
   for (auto& [place, pending] : backlog_.ready()) {
-    if (!backlog_.window().keep_order || seen.insert(subject_key(pending.record)).second) visit(pending);
+    if (!backlog_.keeps_order(pending.record) || seen.insert(subject_key(pending.record)).second) visit(pending);
   }
 }
 
@@ -55,6 +55,7 @@ Plan Scheduler::plan(Nanoseconds now) {
   const Nanoseconds for_target = gathered_for_target_at(now);
   is_gathering_ = for_target > now;
   if (is_gathering_) backlog_.take_urgent_news();  // no urgent record is ready
+  ready_at_ = kNever;
   const Choice choice = choose(now);
   if (!has_ready_to_gather(backlog_) && !backlog_.has_unread()) is_draining_ = false;
   if (choice.pending == nullptr) {
@@ -63,7 +64,7 @@ Plan Scheduler::plan(Nanoseconds now) {
       const Nanoseconds due = blame_.pause().end(Urgency::ordinary);
       return {.probes = now >= due, .until = due};
     }
-    const Nanoseconds until = std::min(choice.until, backlog_.next_fetch());
+    const Nanoseconds until = std::min({choice.until, ready_at_, backlog_.next_fetch()});
     if (is_gathering_) {
       const Nanoseconds gathered = std::max(for_target, gathered_for_link_at(now));
       return {.until = std::min(until, for_target), .reason = LinkWait::gathering, .gathered_at = gathered};
@@ -159,7 +160,7 @@ Nanoseconds Scheduler::gathered_for_link_at(Nanoseconds now) {
 
 // The target is tested with a whole object, because single records would each become one.
 Scheduler::Choice Scheduler::choose_for_failed_object(Nanoseconds now) {
-  TrackedRecord* first = first_ready();
+  TrackedRecord* first = first_ready(now);
   if (!backlog_.in_flight().empty()) return {first};
   if (first == nullptr) return choose_waiting(now);
   Nanoseconds at = std::max(blame_.pause().end(Urgency::ordinary), blame_.objects().paid_at());
@@ -173,7 +174,7 @@ Scheduler::Choice Scheduler::choose(Nanoseconds now) {
     return choose_for_failed_object(now);
   if (blame_.holds_new_records()) return choose_waiting(now);
   if (backlog_.is_rewound()) return {.until = now};
-  TrackedRecord* ready = is_gathering_ && !backlog_.has_urgent_news() ? nullptr : first_ready();
+  TrackedRecord* ready = is_gathering_ && !backlog_.has_urgent_news() ? nullptr : first_ready(now);
   if (ready != nullptr && blame_.blames_one_site() && !is_urgent(ready->record) &&
       blame_.sites().turn_of(ready->record) == 0) {
     // One record of another site is enough to find out (D3).
@@ -205,16 +206,16 @@ void Scheduler::note_sent(const TrackedRecord& pending) {
 }
 
 // Spool order within a priority (D5). With fresh_share, old and fresh records each keep theirs.
-TrackedRecord* Scheduler::first_ready() {
+TrackedRecord* Scheduler::first_ready(Nanoseconds now) {
   const FreshShare* share = backlog_.fresh();
   if (share == nullptr) {
-    TrackedRecord* first = first_ready_where(std::nullopt);
+    TrackedRecord* first = first_ready_where(now, std::nullopt);
     if (first == nullptr || !backlog_.yields(first->record)) return first;
-    TrackedRecord* later = first_ready_where(std::nullopt, /*passes_pieces=*/true);
+    TrackedRecord* later = first_ready_where(now, std::nullopt, /*passes_pieces=*/true);
     const auto rank = [&](const TrackedRecord* one) { return backlog_.place_of(one->mark()).first; };
     return later != nullptr && rank(later) == rank(first) ? later : first;
   }
-  TrackedRecord *old = first_ready_where(false), *fresh = first_ready_where(true);
+  TrackedRecord *old = first_ready_where(now, false), *fresh = first_ready_where(now, true);
   competes_ = false;
   if (old == nullptr || fresh == nullptr) return old != nullptr ? old : fresh;
   TrackedRecord* first = backlog_.place_of(old->mark()) < backlog_.place_of(fresh->mark()) ? old : fresh;
@@ -224,7 +225,7 @@ TrackedRecord* Scheduler::first_ready() {
   return share->is_fresh_next() ? fresh : old;
 }
 
-TrackedRecord* Scheduler::first_ready_where(std::optional<bool> fresh, bool passes_pieces) {
+TrackedRecord* Scheduler::first_ready_where(Nanoseconds now, std::optional<bool> fresh, bool passes_pieces) {
   Backlog::Records& ready = backlog_.ready();
   std::set<SubjectKey> waiting;  // subjects
   for (auto at = ready.begin(); at != ready.end();) {
@@ -238,10 +239,14 @@ TrackedRecord* Scheduler::first_ready_where(std::optional<bool> fresh, bool pass
     if (waiting.contains(subject) || (backlog_.is_in_flight(subject) && !backlog_.may_join(pending)) ||
         backlog_.waits_for_transfers(pending.record) || backlog_.waits_for_pieces(pending.record) ||
         backlog_.times().holds(pending) || (passes_pieces && backlog_.yields(pending.record))) {
-      if (backlog_.window().keep_order) waiting.insert(subject);
+      if (backlog_.keeps_order(pending.record)) waiting.insert(subject);
       continue;
     }
-    if (!park_if_rejected_before(pending) && !backlog_.skip_if_over_budget(pending)) return &pending;
+    if (!park_if_rejected_before(pending) && !backlog_.skip_if_over_budget(pending)) {
+      const Choice choice = in_place_of(pending, now);
+      if (choice.pending != nullptr) return choice.pending;
+      ready_at_ = std::min(ready_at_, choice.until);
+    }
     at = ready.upper_bound(place);
   }
   return nullptr;
@@ -249,6 +254,26 @@ TrackedRecord* Scheduler::first_ready_where(std::optional<bool> fresh, bool pass
 
 // Among the parked records, and the ready ones too while only tests may go.
 Scheduler::Choice Scheduler::choose_waiting(Nanoseconds now) {
+  std::set<Sequence> left_out;
+  Choice fallback;
+  for (;;) {
+    Choice best = best_waiting(now, left_out);
+    fallback.until = std::min(fallback.until, best.until);
+    if (best.pending == nullptr) return fallback;
+    const Choice instead = in_place_of(*best.pending, now);
+    // The next test uses another record than the last, if there is one (D3).
+    const bool repeats_test = instead.has_retry && blame_.pause().is_active() && !is_urgent(best.pending->record) &&
+                              instead.pending->round == backlog_.round();
+    if (instead.pending != nullptr && !repeats_test)
+      return {instead.pending, best.has_retry || instead.has_retry, best.until};
+    if (repeats_test) fallback = {instead.pending, true, fallback.until};
+    fallback.until = std::min(fallback.until, instead.until);
+    left_out.insert(best.pending->record.sequence);
+  }
+}
+
+Scheduler::Choice Scheduler::best_waiting(Nanoseconds now, const std::set<Sequence>& left_out) {
+  const TrackedRecord* follower = follower_of_failure();
   const std::optional<RetryShare> share = link_.retry_share();
   // Urgent records take turns with the others, in case they are what fails.
   const bool varies = blame_.suspects_records() && blame_.pause().is_active();
@@ -256,9 +281,11 @@ Scheduler::Choice Scheduler::choose_waiting(Nanoseconds now) {
   Choice choice;
   std::tuple<std::uint64_t, Priority, std::int64_t, Backlog::Place> best;
   const auto consider = [&](TrackedRecord& pending) {
+    if (left_out.contains(pending.record.sequence)) return;
     const Lane* lane = backlog_.lane_of(pending.record);
     // A late message is chosen only to be dropped, so that it does not block its subject (M4).
-    const Nanoseconds at = std::min(allowed_at(pending, lane, share), backlog_.times().late_at(pending));
+    Nanoseconds at = std::min(allowed_at(pending, lane, share), backlog_.times().late_at(pending));
+    if (&pending == follower && allowed_after_failure_at(pending, lane, share) <= now) at = now;
     if (at > now) {
       choice.until = std::min(choice.until, at);
       return;
@@ -317,7 +344,8 @@ std::int64_t Scheduler::test_cost(const TrackedRecord& pending, const Lane* lane
   if (!pending.is_untried() && pending.round == backlog_.round()) return kAlways + doublings;  // the last test
   if (lane != nullptr && lane->refuses_subject() && lane->rank() == 0 && !blame_.pause().is_active()) return doublings;
   const bool is_affordable = !link_.is_metered() || !pending.is_large();
-  if (pending.is_newest && is_affordable && prefers_newest(lane ? lane->pause() : blame_.pause())) return -2 * kAlways;
+  const bool goes_ahead = !blame_.is_down() && prefers_newest(lane ? lane->pause() : blame_.pause());
+  if (pending.is_newest && is_affordable && goes_ahead) return -2 * kAlways;
   const bool is_cheap_news =
       link_.is_metered() && is_affordable && pending.is_untried() && !(lane && lane->is_proven());
   if (is_cheap_news) return -kAlways + (pending.is_newest ? 1 : 0);
@@ -326,24 +354,38 @@ std::int64_t Scheduler::test_cost(const TrackedRecord& pending, const Lane* lane
 
 bool Scheduler::wants_newest(Nanoseconds now) const {
   const Pause& pause = blame_.pause();
-  return blame_.holds_new_records() && blame_.suspects_records() && !backlog_.window().keep_order &&
-         prefers_newest(pause) && now >= pause.end(Urgency::ordinary);
+  return blame_.holds_new_records() && blame_.suspects_records() && !blame_.is_down() &&
+         !backlog_.window().keep_order && prefers_newest(pause) && now >= pause.end(Urgency::ordinary);
+}
+
+// Whether it waits for nothing but the time.
+bool Scheduler::is_free_to_go(const TrackedRecord& pending, const Lane* lane,
+                              const std::optional<RetryShare>& share) const {
+  const DueRecord& record = pending.record;
+  const bool urgent = is_urgent(record), has_run = lane != nullptr && lane->run();
+  if ((has_run && lane->run()->waits_for_oldest(pending)) || !can_afford(pending, share)) return false;
+  if (backlog_.is_in_flight(subject_key(record)) || (lane != nullptr && lane->in_test())) return false;
+  if (lane != nullptr && waits_for_oldest(pending, *lane, share)) return false;
+  if (backlog_.waits_for_transfers(record) || backlog_.times().holds(pending)) return false;
+  if (backlog_.waits_for_pieces(record)) return false;
+  if (pending.failures.awaits_cost && pending.failures.attempts >= kQuickAttempts && !urgent) return false;
+  // A smaller test may be about to be read.
+  return !link_.is_metered() || !pending.is_large() || urgent || !backlog_.seeks_small();
 }
 
 // kNever if it waits for something other than the time.
 Nanoseconds Scheduler::allowed_at(const TrackedRecord& pending, const Lane* lane,
                                   const std::optional<RetryShare>& share) const {
-  const DueRecord& record = pending.record;
-  const bool urgent = is_urgent(record), has_run = lane != nullptr && lane->run();
-  if ((has_run && lane->run()->waits_for_oldest(pending)) || !can_afford(pending, share)) return kNever;
-  if (backlog_.is_in_flight(subject_key(record)) || (lane != nullptr && lane->in_test())) return kNever;
-  if (lane != nullptr && waits_for_oldest(pending, *lane, share)) return kNever;
-  if (backlog_.waits_for_transfers(record) || backlog_.times().holds(pending)) return kNever;
-  if (backlog_.waits_for_pieces(record)) return kNever;
-  if (pending.failures.awaits_cost && pending.failures.attempts >= kQuickAttempts && !urgent) return kNever;
-  // A smaller test may be about to be read.
-  if (link_.is_metered() && pending.is_large() && !urgent && backlog_.seeks_small()) return kNever;
-  return has_run ? allowed_in_run_at(pending, *lane, share) : end_of_waits(pending, lane);
+  if (!is_free_to_go(pending, lane, share)) return kNever;
+  return lane != nullptr && lane->run() ? allowed_in_run_at(pending, *lane, share) : end_of_waits(pending, lane);
+}
+
+// D14. Without the backoffs of the lane and the target.
+Nanoseconds Scheduler::allowed_after_failure_at(const TrackedRecord& pending, const Lane* lane,
+                                                const std::optional<RetryShare>& share) const {
+  if (!is_free_to_go(pending, lane, share) || blame_.is_in_test()) return kNever;
+  const Nanoseconds asked = lane != nullptr ? lane->pause().asked_until() : Nanoseconds(0);
+  return std::max({own_wait(pending), asked, blame_.pause().asked_until()});
 }
 
 // D5. When a successor is due, the oldest record goes in its place, and the successor directly after its rejection.
@@ -443,7 +485,7 @@ bool Scheduler::has_spent_retries(const DueRecord& record) const {
 // briefly would try the same records each time. With keep_order, it gives up its place only if it may not be sent.
 bool Scheduler::park_if_rejected_before(TrackedRecord& pending) {
   if (!past_ || !link_.is_metered() || is_urgent(pending.record)) return false;
-  if (backlog_.window().keep_order ? !has_spent_retries(pending.record) : past_(pending.record).count == 0)
+  if (backlog_.keeps_order(pending.record) ? !has_spent_retries(pending.record) : past_(pending.record).count == 0)
     return false;
   Failures& failures = pending.failures;
   failures = {.attempts = kQuickAttempts, .rejections = 1, .code = kRejectedUnproven};

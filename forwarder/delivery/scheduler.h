@@ -3,6 +3,7 @@
 #pragma once
 
 #include <optional>
+#include <set>
 #include <utility>
 
 #include "forwarder/delivery/blame.h"
@@ -55,9 +56,18 @@ class Scheduler {
   template <typename Visit>
   void for_each_head(Visit visit);
   Choice choose(Nanoseconds now);
-  TrackedRecord* first_ready();
-  TrackedRecord* first_ready_where(std::optional<bool> fresh, bool passes_pieces = false);
+  TrackedRecord* first_ready(Nanoseconds now);
+  TrackedRecord* first_ready_where(Nanoseconds now, std::optional<bool> fresh, bool passes_pieces = false);
   Choice choose_waiting(Nanoseconds now);
+  Choice best_waiting(Nanoseconds now, const std::set<Sequence>& left_out);
+  Choice in_place_of(TrackedRecord& pending, Nanoseconds now);
+  std::optional<Choice> earlier_than(const TrackedRecord& newest, Nanoseconds now);
+  bool has_successor(const TrackedRecord& pending) const;
+  const TrackedRecord* just_failed() const;
+  const TrackedRecord* follower_of_failure() const;
+  bool is_free_to_go(const TrackedRecord& pending, const Lane* lane, const std::optional<RetryShare>& share) const;
+  Nanoseconds allowed_after_failure_at(const TrackedRecord& pending, const Lane* lane,
+                                       const std::optional<RetryShare>& share) const;
   Nanoseconds allowed_at(const TrackedRecord& pending, const Lane* lane, const std::optional<RetryShare>& share) const;
   Nanoseconds allowed_in_run_at(const TrackedRecord& pending, const Lane& lane,
                                 const std::optional<RetryShare>& share) const;
@@ -84,6 +94,7 @@ class Scheduler {
   bool is_gathering_ = false;      // for the target's `gather`: only retries may go
   Sequence gathered_before_ = 0;   // that wait has ended for earlier records
   Nanoseconds retry_at_{0};        // no parked record is due before
+  Nanoseconds ready_at_ = kNever;  // when a ready record that waits for an earlier one (D14) must be looked at again
   std::int64_t retry_credit_ = 0;  // bytes; retries and first attempts share the link equally
   bool competes_ = false;          // the chosen ready record was picked by its share, against one of the other kind
 };

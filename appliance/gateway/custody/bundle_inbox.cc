@@ -6,6 +6,7 @@
 #include "appliance/base/progress.h"
 #include "appliance/service/status/spool_use.h"
 #include "crypto/text.h"
+#include "forwarder/encoding/record_order.h"
 #include "forwarder/uplink/target_link.h"
 #include "spool/record/copy_key.h"
 
@@ -38,6 +39,7 @@ Incoming incoming_of(const AuthenticBundle& bundle, std::size_t place, std::size
   Incoming incoming;
   incoming.envelope = record.envelope;
   incoming.envelope.provenance = Provenance{bundle.site(), record.first_accepted()};
+  if (!record.shared_order.empty()) add_order_header(incoming.envelope);
   incoming.key = record.key;
   incoming.priority = record.priority;
   incoming.receipt = std::to_string(slot);

@@ -7,6 +7,7 @@
 
 #include "forwarder/bundle/key_files.h"
 #include "forwarder/bundle/receipt.h"
+#include "forwarder/encoding/record_order.h"
 #include "forwarder/former_site.h"
 #include "forwarder/net/secret_file.h"
 #include "spool/columns/varint.h"
@@ -238,6 +239,7 @@ OpenedBundle Authenticator::open(ByteView message, std::size_t most_bytes, Copie
     // Only the device knows. A target that can tell a harmless duplicate by its content must therefore always do so.
     record.surely_unsent = true;
     record.envelope.provenance = Provenance{bundle->site(), record.first_accepted()};
+    take_order_header(record);
   }
   return bundle;
 }

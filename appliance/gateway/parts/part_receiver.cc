@@ -3,6 +3,7 @@
 #include <algorithm>
 
 #include "forwarder/bundle/receipt.h"
+#include "forwarder/encoding/record_order.h"
 
 namespace holdfast {
 namespace {
@@ -65,6 +66,7 @@ PartReceiver::Joined PartReceiver::join(const AuthenticPart& request) const {
   record.bytes = std::min(record.bytes, kMostWindowCost);
   record.surely_unsent = true;  // as in a bundle
   record.envelope.provenance = Provenance{joined.bundle->site(), record.first_accepted()};
+  take_order_header(record);
   return joined;
 }
 

@@ -19,6 +19,7 @@
 #include "appliance/service/config/target_state_file.h"
 #include "appliance/intake/state/source_ids.h"
 #include "appliance/intake/sources/registry.h"
+#include "forwarder/clients/drain_pace.h"
 #include "forwarder/encoding/hex_escape.h"
 #include "forwarder/reading/source_time.h"
 #include "forwarder/settings/login_files.h"
@@ -291,6 +292,8 @@ TargetConfig read_target(ConfigTable& in, const Config& config) {
     target.factory = std::move(factory);
   });
   if (!in.has("window")) target.window = target.factory->defaults().window;
+  // An alarm must not wait behind a paced backlog.
+  if (!in.has("order") && !target.keep_order && paces_backlog(*target.factory)) target.order = Drain::priority;
   if (!in.has("gather")) target.gather = target.factory->defaults().gather;
   if (!in.has("ignores_repeats")) target.ignores_repeats = target.factory->ignores_repeats();
   if (in.has("ignores_repeats") && target.factory->bundle_settings() != nullptr)

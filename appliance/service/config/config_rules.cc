@@ -64,9 +64,7 @@ void check_source_names(const Config& config, const RouteConfig& route, Findings
   }
 }
 
-// Adds the route's targets that need a warning to `unordered`.
-void check_hub_route(const Config& config, const RouteConfig& route, const SourceConfig& hub,
-                     std::set<const TargetConfig*>& unordered, Findings& findings) {
+void check_hub_route(const Config& config, const RouteConfig& route, const SourceConfig& hub, Findings& findings) {
   if (std::ranges::any_of(route.sources, [&](const std::string& name) { return name != hub.name; }))
     findings.error(route.lines, "sources",
                    "names the gateway source and another one, which could then send commands; use a route for each");
@@ -79,8 +77,6 @@ void check_hub_route(const Config& config, const RouteConfig& route, const Sourc
       findings.error(
           route.lines, "targets",
           "would send the hub's messages back to a gateway; remove \"" + name + "\", and name a local target");
-    } else if (!target->keep_order) {
-      unordered.insert(target);
     }
   }
 }
@@ -89,21 +85,16 @@ void check_hub_source(const Config& config, const SourceConfig& hub, Findings& f
   const TargetConfig* gateway = find_target(config, hub.gateway_target);
   if (gateway == nullptr || gateway->factory->bundle_settings() == nullptr || !gateway->factory->uses_network())
     findings.error(hub.lines, "target", "must be the name of a [[target]] with type = \"gateway\" and a url");
-  std::set<const TargetConfig*> unordered;
   bool is_named = false;
   for (const RouteConfig& route : config.routes) {
     if (!is_open_to(route, hub)) continue;
     is_named = true;
-    check_hub_route(config, route, hub, unordered, findings);
+    check_hub_route(config, route, hub, findings);
   }
   if (!is_named)
     findings.error(hub.lines, "name",
                    "is in no route, so every message would be refused; add a [[route]] with sources = [\"" + hub.name +
                        "\"], and one for the other sources");
-  for (const TargetConfig* target : unordered)
-    findings.warning(
-        target->lines, "keep_order",
-        "is not set, so a retry can deliver an older message from the hub after a newer one; set it to true");
 }
 
 // The key `sources`, and rule M7 for messages from the hub.
@@ -294,12 +285,7 @@ void check_keep_order(const TargetConfig& target, Findings& findings) {
     findings.error(target.lines, "keep_order",
                    "conflicts with fresh_share, which lets new records pass older ones; keep one of them",
                    "fresh_share");
-  if (target.factory->bundle_settings() == nullptr) return;
-  if (target.factory->uses_network()) {
-    findings.warning(target.lines, "keep_order",
-                     "holds only over the network; records that `holdfast carry load` puts on a stick can arrive in "
-                     "any order. If the gateway has a [spool], set keep_order on its targets too");
-  } else {
+  if (target.factory->bundle_settings() != nullptr && !target.factory->uses_network()) {
     findings.error(target.lines, "keep_order",
                    "requires url, because records on a stick can arrive in any order; set url or remove keep_order");
   }

@@ -124,7 +124,17 @@ void RequestLoop::report_successors() {
 RequestLoop::Places RequestLoop::take(const HttpCapacity& capacity) {
   const Time now = std::chrono::steady_clock::now();
   if (hold_ && (!settings_.finishes_started || hold_->retry_after)) return {};
-  if (!hold_) grow(capacity, now);
+  if (!hold_) grow(capacity, now, waiting_.empty());
+  keeps_last_back_ = false;
+  Places places = take_due(capacity, now);
+  if (places.empty() && keeps_last_back_) {
+    grow(capacity, now, true);
+    places = take_due(capacity, now);
+  }
+  return places;
+}
+
+RequestLoop::Places RequestLoop::take_due(const HttpCapacity& capacity, Time now) {
   const std::size_t due = records_due();
   if (due == 0) return {};
   for (const bool urgent : {true, false}) {
@@ -154,9 +164,9 @@ std::size_t RequestLoop::records_due() {
   return 0;
 }
 
-void RequestLoop::grow(const HttpCapacity& capacity, Time now) {
+void RequestLoop::grow(const HttpCapacity& capacity, Time now, bool has_none_to_send) {
   if ((paused_ && open_.empty()) || (no_contact_ && !outlasts_lost_contact())) return;
-  const bool starving = waiting_.empty() && capacity.has_room() && !is_failing();
+  const bool starving = has_none_to_send && capacity.has_room() && !is_failing();
   if (!starving && now - grown_at_ < kGrowInterval) return;
   grown_at_ = now;
   extend(owner_.grown(window_));
@@ -166,6 +176,7 @@ void RequestLoop::extend(std::span<const Delivery> window) {
   window_ = window;
   waiting_.extend(window_);
   for (const Delivery& added : window_.subspan(entries_.size())) {
+    last_records_.add(entries_.size(), *added.record, grown_at_.time_since_epoch());
     Entry& entry = entries_.emplace_back();
     if (settings_.batch > 1) entry.batch_key = settings_.batch_key(added);
   }
@@ -211,6 +222,10 @@ RequestLoop::Places RequestLoop::take_resumed(bool urgent, Slot slot, std::size_
   const std::set<std::string_view> busy = busy_subjects();
   if (std::ranges::any_of(first->second, [&](std::size_t place) { return busy.contains(subject_at(place)); }))
     return {};
+  const Nanoseconds now = std::chrono::steady_clock::now().time_since_epoch();
+  last_records_.begin_request();
+  const auto joins = [&](std::size_t place) { return last_records_.join(place, now); };
+  if (!open_.empty() && !std::ranges::all_of(first->second, joins)) return {};
   Places places = std::move(resumed_.extract(first).mapped());
   auto rest = places.begin() + 1;
   for (std::size_t size = batch_size_at(places.front()); rest != places.end(); ++rest) {
@@ -228,6 +243,8 @@ RequestLoop::Places RequestLoop::take_waiting(bool urgent, Slot slot, std::size_
   const std::size_t most_bytes = slot == Slot::small ? kLargeRecordBytes - 1 : kBatchBytes;
   Places places, passed;
   std::set<std::string_view> blocked = busy_subjects();  // and those of passed records that must not be overtaken
+  const Nanoseconds now = std::chrono::steady_clock::now().time_since_epoch();
+  last_records_.begin_request();
   for (std::size_t bytes = 0, size = 0; !queue.empty() && places.size() < most_records; queue.pop_front()) {
     const DueRecord& record = *window_[queue.front()].record;
     if (places.empty() && blocked.contains(record.order_subject())) {
@@ -244,6 +261,11 @@ RequestLoop::Places RequestLoop::take_waiting(bool urgent, Slot slot, std::size_
         continue;
       }
       if (has_large_payload(*window_[places.front()].record) != has_large_payload(record)) break;
+    }
+    if (!last_records_.join(queue.front(), now)) {
+      keeps_last_back_ = true;
+      passed.push_back(queue.front());
+      continue;
     }
     bytes += record.envelope.payload.size();
     if (bytes > most_bytes && (slot == Slot::small || !places.empty())) break;
@@ -301,6 +323,7 @@ void RequestLoop::report(std::size_t place, const Outcome& outcome) {
     if (!entry.sent && outcome.kind != OutcomeKind::rejected) failure->words.clear();
   }
   entry = {};  // what was kept may refer to the record
+  last_records_.remove(place);
   ++reported_;
   report_(place, failure ? *failure : outcome);
 }

@@ -25,6 +25,7 @@
 
 #include "forwarder/clients/http/batch_size_limit.h"
 #include "forwarder/clients/http/http_client.h"
+#include "forwarder/clients/last_record_gate.h"
 #include "forwarder/clients/send_pace.h"
 #include "forwarder/send_queue.h"
 
@@ -150,8 +151,9 @@ class RequestLoop {
   void ended(std::size_t tag, const HttpResponse& response);
   void unanswered(const Request& request, const HttpResponse& response);
   Places take(const HttpCapacity& capacity);
+  Places take_due(const HttpCapacity& capacity, Time now);
   void extend(std::span<const Delivery> window);
-  void grow(const HttpCapacity& capacity, Time now);
+  void grow(const HttpCapacity& capacity, Time now, bool has_none_to_send);
   Slot slot_for(bool urgent, const HttpCapacity& capacity, Time now) const;
   bool outlasts_lost_contact() const;
   std::size_t records_due();
@@ -176,6 +178,8 @@ class RequestLoop {
   const Report& report_;
 
   SendQueue waiting_;
+  LastRecordGate last_records_;
+  bool keeps_last_back_ = false;           // in the latest search for a request
   std::map<std::size_t, Places> resumed_;  // by first place
   std::map<std::size_t, Request> open_;    // by first place, which is the request's tag
   std::deque<Entry> entries_;              // by place

@@ -96,7 +96,7 @@ bool Backlog::waits_for_transfers(const DueRecord& record) const {
 
 // With keep_order, the order decides.
 bool Backlog::precedes_its_pieces(const DueRecord& record) const {
-  return pieces_.holds(record.sequence) && !window().keep_order;
+  return pieces_.holds(record.sequence) && !keeps_order(record);
 }
 
 // The test of a lane must not wait for records that the lane holds.
@@ -106,7 +106,7 @@ bool Backlog::waits_for_pieces(const DueRecord& record) {
 
 // Transfers (D9) and fresh_share have their own ways to pass, and `sync --max-records` counts in spool order.
 bool Backlog::passes_pieces() const {
-  return !pieces_.is_empty() && !window().keep_order && link_.resumable() == nullptr && !fresh_ &&
+  return !pieces_.is_empty() && !has_ordered_records_ && link_.resumable() == nullptr && !fresh_ &&
          window().limit == nullptr;
 }
 
@@ -169,7 +169,7 @@ void Backlog::offer(DueRecord&& record) {
   if (is_tracked({record.sequence, record.priority}) ||
       untracked_.contains(Mark{record.sequence, record.priority}.position()))
     return;
-  if (!window().keep_order && link_.leaves_to_stick(record)) return skip(on_stick_, record.sequence);
+  if (!keeps_order(record) && link_.leaves_to_stick(record)) return skip(on_stick_, record.sequence);
   const Lane* lane = lane_of(record);
   if (lane != nullptr && lane->oldest() && lane->oldest()->sequence == record.sequence) return;
   if (is_urgent(record) && (lane == nullptr || (record.sequence > lane->last() && !lane->refuses_subject())))
@@ -187,14 +187,14 @@ void Backlog::place(TrackedRecord&& pending) {
       if (is_newest) note_newest(*lane, pending);
       return dormant_.refresh(pending.record);
     }
-    if (is_newest && !window().keep_order) lane->choose_newest(keep_as_newest(lane->newest(), std::move(pending)));
+    if (!keeps_order(pending.record)) keep_for_test(*lane, std::move(pending), is_newest);
     return;
   }
   if (weight(pending.record) < pending.record.bytes && has_reduced_weight()) pending.unload();
   count(pending, true);
   const Place at = place_of(pending.mark());
   TrackedRecord& ready = ready_.emplace_hint(ready_.end(), at, std::move(pending))->second;
-  if (!window().keep_order) skip_if_over_budget(ready);
+  if (!keeps_order(ready.record)) skip_if_over_budget(ready);
 }
 
 void Backlog::skip(Skipped& group, Sequence sequence) {
@@ -205,10 +205,19 @@ void Backlog::skip(Skipped& group, Sequence sequence) {
 
 bool Backlog::skip_if_over_budget(TrackedRecord& pending) {
   const DueRecord& record = pending.record;
-  if (link_.fit(record.bytes, is_urgent(record)) == BudgetFit::fits) return false;
+  if (link_.fit(record.bytes, is_urgent(record)) == BudgetFit::fits) {
+    // D14. The last few bytes of a budget are not worth passing a small record, which may be of the same subject.
+    const std::size_t skipped = over_budget(false).smallest;
+    if (!pending.is_state || is_urgent(record) || skipped == 0 || skipped >= kLargeRecordBytes ||
+        record.sequence < over_budget_.first || link_.fit(skipped, false) == BudgetFit::never)
+      return false;
+    skip(over_budget_, record.sequence);
+    forget(pending);
+    return true;
+  }
   // Records in flight are paid for in advance, and usually cost less.
   if (in_flight_.size() + landed_.size() > 0 && !pending.is_large()) return false;
-  if (window().keep_order) {
+  if (keeps_order(record)) {
     TrackedRecord blocker = std::move(pending);
     erase(ready_.find(place_of(blocker.mark())));
     hold_lane(subject_lane(blocker.record))->block(blocker);
@@ -221,6 +230,25 @@ bool Backlog::skip_if_over_budget(TrackedRecord& pending) {
            std::max(sizes.largest, record.bytes)};
   forget(pending);
   return true;
+}
+
+// D14. While the lane has other untried records, its test is the last but one, so that the last keeps its place.
+void Backlog::keep_for_test(Lane& lane, TrackedRecord pending, bool is_newest) {
+  lane.count_untried(pending.record.priority);
+  if (!is_newest) {
+    const TrackedRecord* kept = find_parked(lane.newest());
+    if (kept != nullptr && !kept->has_successor && kept->record.sequence > pending.record.sequence &&
+        share_last_state(*kept, pending))
+      drop_if_untried(kept->mark());
+    return;
+  }
+  if (pending.is_state && lane.untried(pending.record.priority) > 1) {
+    const std::unique_ptr<TrackedRecord> before = lane.exchange_last(pending);
+    if (!before || !share_last_state(*before, pending) || is_tracked(before->mark())) return;
+    pending = std::move(*before);
+    pending.has_successor = true;
+  }
+  lane.choose_newest(keep_as_newest(lane.newest(), std::move(pending)));
 }
 
 // An urgent record is replaced only by another.
@@ -279,8 +307,9 @@ void Backlog::send(TrackedRecord& pending) {
   pending.in_parts = link_.goes_in_parts(pending.record.bytes);
   (pending.in_parts ? bytes_in_transfers_.at(is_urgent(pending.record) ? 1 : 0) : bytes_in_flight_) +=
       pending.record.bytes;
-  if (window().keep_order) subjects_in_flight_.insert(subject_key(pending.record));
-  if (window().keep_order && pending.parked) subjects_in_retry_.insert(subject_key(pending.record));
+  if (pending.parked) retries_in_flight_.insert(place_of(pending.mark()));
+  if (keeps_order(pending.record)) subjects_in_flight_.insert(subject_key(pending.record));
+  if (keeps_order(pending.record) && pending.parked) subjects_in_retry_.insert(subject_key(pending.record));
   in_flight_.insert(in_flight_.end(), extract_record(pending.parked ? parked_ : ready_, place_of(pending.mark())));
 }
 
@@ -288,7 +317,8 @@ std::size_t Backlog::land(TrackedRecord& pending) {
   count(pending, false);
   (pending.in_parts ? bytes_in_transfers_.at(is_urgent(pending.record) ? 1 : 0) : bytes_in_flight_) -=
       pending.record.bytes;
-  if (window().keep_order) subjects_in_flight_.erase(subjects_in_flight_.find(subject_key(pending.record)));
+  retries_in_flight_.erase(place_of(pending.mark()));
+  if (keeps_order(pending.record)) subjects_in_flight_.erase(subjects_in_flight_.find(subject_key(pending.record)));
   subjects_in_retry_.erase(subject_key(pending.record));
   pending.unload();
   if (dormant_.find(pending.record) != nullptr) wake(dormant_.take(pending.record));
@@ -345,7 +375,7 @@ void Backlog::untrack_one() {
   const TrackedRecord* chosen = nullptr;
   const auto rank = [&](const TrackedRecord& one) {
     return std::tuple(!is_urgent(one.record), !one.is_large(), one.failures.rejections == 0,
-                      window().keep_order ? one.record.sequence : 0, one.failures.backoff_until);
+                      keeps_order(one.record) ? one.record.sequence : 0, one.failures.backoff_until);
   };
   for (const auto& [place, pending] : parked_) {
     if (pending.blocks || pending.is_returning || pending.is_untried()) continue;
@@ -357,7 +387,7 @@ void Backlog::untrack_one() {
   const Mark mark = chosen->mark();
   if (RejectedRun* run = run_of(chosen->record); run != nullptr && RejectedRun::is_member(*chosen))
     run->first_untracked = std::min(run->first_untracked, mark.sequence);
-  Lane* lane = window().keep_order ? nullptr : lane_of(chosen->record);
+  Lane* lane = keeps_order(chosen->record) ? nullptr : lane_of(chosen->record);
   if (lane != nullptr) {
     lane->skip(mark);
     if (lane->oldest()) lane->take_back(mark, true);
@@ -386,12 +416,12 @@ void Backlog::pause_untracked() {
 }
 
 Lane* Backlog::hold_lane(const LaneKey& name) {
-  return lanes_.contains(name) || lanes_.size() < window().held || window().keep_order ? &add_lane(name) : nullptr;
+  return lanes_.contains(name) || lanes_.size() < window().held || keeps_order(name) ? &add_lane(name) : nullptr;
 }
 
 Lane& Backlog::add_lane(const LaneKey& name) {
   if (const auto found = lanes_.find(name); found != lanes_.end()) return found->second;
-  Lane& lane = lanes_[name];
+  Lane& lane = lanes_.try_emplace(name, keeps_order(name)).first->second;
   const bool is_subject = name.kind == LaneKind::subject;
   for (auto at = ready_.begin(); at != ready_.end();) {
     const DueRecord& record = at->second.record;

@@ -62,6 +62,9 @@ class Backlog {
 
   const WindowOptions& window() const { return options_.window; }
   Place place_of(Mark mark) const { return {window().drain == Drain::priority ? mark.priority : 0, mark.sequence}; }
+  // Whether keep_order applies: that of the target, or that of the device which has sent the record to this hub.
+  bool keeps_order(const DueRecord& record) const { return window().keep_order || !record.shared_order.empty(); }
+  bool has_ordered_records() const { return has_ordered_records_; }  // or has had them in this run
   const ClockGate& times() const { return times_; }
   bool waits_for_time() const;  // whether times() holds any record
   bool waits_for_hub_clock() const;
@@ -78,6 +81,7 @@ class Backlog {
   Sequence next_sequence() const { return spool_.next_sequence(); }
   FreshShare* fresh() { return fresh_ ? &*fresh_ : nullptr; }
   const Records& in_flight() const { return in_flight_; }
+  const std::set<Place>& retries_in_flight() const { return retries_in_flight_; }  // and tests that were parked
   bool batch_has_retries() const { return batch_has_retries_; }     // if not, every record in flight is untried
   std::size_t bytes_in_flight() const { return bytes_in_flight_; }  // without transfers
   // Whether the record would go in parts, and earlier transfers leave no space for it (D9).
@@ -118,7 +122,7 @@ class Backlog {
 
   // These four read the spool, which must know every settlement. Errors are the spool's.
   Result<void> read(Reading reading, int turns);
-  // Parks the target's newest record for a test.
+  // Parks the target's newest record that may pass the earlier ones (D14), for a test.
   Result<void> fetch_newest();
   // Gives the record its payload. False if it has left, has expired or is left to a stick; it is then forgotten.
   Result<bool> load(TrackedRecord& pending);
@@ -222,6 +226,8 @@ class Backlog {
   void offer(DueRecord&& record);
   void place(TrackedRecord&& pending);
   void skip(Skipped& group, Sequence sequence);
+  void keep_for_test(Lane& lane, TrackedRecord pending, bool is_newest);
+  Result<std::optional<TrackedRecord>> find_newest_test();
   // Returns which record is the newest afterwards.
   Mark keep_as_newest(std::optional<Mark> newest, TrackedRecord pending);
   void drop_if_untried(Mark mark);
@@ -230,6 +236,7 @@ class Backlog {
   void count(const TrackedRecord& pending, bool add);
   Records::iterator erase(Records::iterator at);
   void forget(TrackedRecord& pending);
+  bool keeps_order(const LaneKey& lane) const { return window().keep_order || lane.name.ends_with(kOrderedLane); }
   Lane& add_lane(const LaneKey& name);
   std::size_t subjects_awake() const;
   void keep_behind(Lane& lane, TrackedRecord pending, bool was_untried);
@@ -248,6 +255,7 @@ class Backlog {
   const BacklogOptions options_;
   const Sequence first_of_run_;
 
+  bool has_ordered_records_ = options_.window.keep_order;
   DueCursor cursor_;
   std::optional<FreshShare> fresh_;
   bool has_unread_ = true, is_rewound_ = false, seeks_small_ = false, urgent_news_ = false;
@@ -263,7 +271,9 @@ class Backlog {
   std::multiset<SubjectKey> subjects_in_flight_;
   std::set<SubjectKey> subjects_in_retry_;          // those of them whose record is a parked one
   Sequence put_back_until_ = 0, singly_until_ = 0;  // of joined records that have failed once, and twice
+  std::set<Place> retries_in_flight_;
   std::optional<Mark> newest_;
+  std::pair<Sequence, std::uint64_t> searched_newest_{};  // the spool's next sequence and the round at that time
 
   Lanes lanes_;
   DormantLanes dormant_;

@@ -1,6 +1,9 @@
 // The part of Backlog that reads the spool.
 #include <algorithm>
 #include <limits>
+#include <map>
+#include <string>
+#include <tuple>
 #include <utility>
 
 #include "crypto/digest.h"
@@ -8,6 +11,7 @@
 #include "forwarder/delivery/backlog/record_limit.h"
 #include "forwarder/encoding/file_piece.h"
 #include "forwarder/encoding/otlp_path.h"
+#include "forwarder/encoding/record_order.h"
 #include "forwarder/encoding/stored_credentials.h"
 #include "forwarder/producer_request.h"
 
@@ -17,7 +21,8 @@ namespace {
 constexpr std::size_t kFewRecords = 2;
 constexpr int kSearchesPerRead = 64;         // single records, in search of one for a lane's test
 constexpr std::size_t kLongestSearch = 512;  // records that are read together, in search of the oldest of subjects
-constexpr std::size_t kListedPieces = 1024;  // 8 GiB
+constexpr std::size_t kLongestSearchForTest = 2048;  // records; it finds a test among a thousand subjects
+constexpr std::size_t kListedPieces = 1024;          // 8 GiB
 constexpr std::size_t kMostPieceOverhead = 64U << 10;
 constexpr Sequence kBeyondAll = Sequence{1} << 62;
 // Some skipped records may have been removed. Finding out means reading all of them again.
@@ -45,8 +50,12 @@ Result<std::vector<DueRecord>> Backlog::due(Drain drain, DueCursor& cursor, std:
   auto found = spool_.due(options_.number, drain, cursor, records, bytes);
   if (found.ok() && window().limit != nullptr) HOLDFAST_TRY(window().limit->apply(*found, cursor));
   if (found.ok() && options_.on_read) std::ranges::for_each(*found, options_.on_read);
-  if (!found.ok() || !window().keep_order || sends_objects()) return found;
+  if (!found.ok()) return found;
   for (DueRecord& record : *found) {
+    take_order_header(record);
+    if (sends_objects()) record.shared_order.clear();
+    if (sends_objects() || !keeps_order(record)) continue;
+    has_ordered_records_ = true;
     if (options_.is_relayed_request && options_.is_relayed_request(record.envelope))
       record.shared_order = '*' + record.envelope.source;
   }
@@ -55,6 +64,7 @@ Result<std::vector<DueRecord>> Backlog::due(Drain drain, DueCursor& cursor, std:
     if (!window().judges_records && record.shared_order.empty() && is_otlp_path(producer_path(record.envelope)))
       record.shared_order = record.envelope.subject;
   }
+  if (sends_objects()) return found;
   std::erase_if(*found, [this](const DueRecord& record) {
     const std::optional<Nanoseconds> deadline = times_.deadline_of(record);
     return deadline && messages_.holds_back(record, *deadline);
@@ -93,6 +103,8 @@ TrackedRecord Backlog::describe(DueRecord&& record) {
   }
   pending.deadline = times_.deadline_of(pending.record);
   if (pending.deadline) pending.send_by = pending.accepted_at;  // neither gathering nor clock_wait applies
+  pending.is_state =
+      !keeps_order(pending.record) && !fresh_ && !pending.deadline && may_be_state(pending.record.envelope);
   return pending;
 }
 
@@ -187,12 +199,12 @@ Result<bool> Backlog::read_in_order(bool may_be_many) {
   const std::size_t most_dormant = kSubjectsPerHeld * window().held;
   // With keep_order, every further subject might need a lane.
   const bool has_no_lane_left =
-      window().keep_order && (lanes_.size() >= window().held || dormant_.size() >= most_dormant);
+      has_ordered_records_ && (lanes_.size() >= window().held || dormant_.size() >= most_dormant);
   if (reads_only_urgent() || has_no_lane_left)
     room.priorities = std::min<Priority>(room.priorities, kUrgentPriority + 1);
   const bool has_none_for_urgent = lanes_.size() >= 2 * window().held + window().records ||
                                    dormant_.size() >= most_dormant + window().held + window().records;
-  if (room.priorities == 0 || (window().keep_order && has_none_for_urgent)) return false;
+  if (room.priorities == 0 || (has_ordered_records_ && has_none_for_urgent)) return false;
   // Asking for one record leaves the spool's cache of the other priorities in place.
   const bool is_partial = room.priorities < kPriorities;
   DueCursor cursor = cursor_;
@@ -389,7 +401,7 @@ Result<void> Backlog::fetch_newest_of(Lane& lane) {
 Result<void> Backlog::fetch_for_lane(Lanes::iterator held, int& searches) {
   Lane& lane = held->second;
   if (lane.oldest()) return needs_newest(lane) ? fetch_newest_of(lane) : Result<void>();
-  if (window().keep_order && held->first.kind == LaneKind::site) {  // see Blame::pass_over_site()
+  if (lane.keeps_order() && held->first.kind == LaneKind::site) {  // see Blame::pass_over_site()
     release_lane(held);
     return {};
   }
@@ -401,7 +413,7 @@ Result<void> Backlog::fetch_for_lane(Lanes::iterator held, int& searches) {
     if (!found || lane_of(*found) != &lane) continue;
     TrackedRecord next = describe(std::move(*found));
     if (is_tracked(next.mark()) || untracked_.contains(next.mark().position())) continue;
-    lane.take_next(next, window().keep_order);
+    lane.take_next(next);
     park(std::move(next));
   }
   if (lane.can_supply_next() || lane.in_test() || lane.is_blocked()) return {};
@@ -410,21 +422,55 @@ Result<void> Backlog::fetch_for_lane(Lanes::iterator held, int& searches) {
   return {};
 }
 
-// Other targets' records lie in between, so it looks further and further back.
-Result<void> Backlog::fetch_newest() {
+// Looks further and further back, because other targets' records and other subjects lie in between. It reads no more
+// bytes than a window holds.
+Result<std::optional<TrackedRecord>> Backlog::find_newest_test() {
   const Sequence end = spool_.next_sequence();
-  for (Sequence back = 1; back < end; back *= 4) {
-    auto read = first_due(fixed_cursor(end - back - 1));
-    if (!read.ok()) return read.error();
-    std::optional<DueRecord>& found = *read;
-    if (!found) continue;
-    TrackedRecord newest = describe(std::move(*found));
-    const Mark mark = newest.mark();
-    if (const auto ready = ready_.find(place_of(mark)); ready != ready_.end()) ready->second.is_newest = true;
-    const bool is_unread = mark.sequence > cursor_.after.at(mark.priority) && !is_tracked(mark);
-    if (is_unread && lane_of(newest.record) == nullptr) newest_ = keep_as_newest(newest_, std::move(newest));
-    break;
+  Usage read;
+  std::optional<TrackedRecord> test;
+  for (Sequence back = 1; !test; back = std::min(back * 4, end - 1)) {
+    std::map<std::tuple<std::string, std::string, Priority>, TrackedRecord> last;
+    std::optional<TrackedRecord> newest;
+    for (Sequence after = end - back - 1; after < end - 1;) {
+      auto found = first_due(fixed_cursor(after));
+      if (!found.ok()) return found.error();
+      std::optional<DueRecord>& record = *found;
+      if (!record) break;
+      after = record->sequence;
+      read = {read.records + 1, read.bytes + record->bytes};
+      if (read.records > kLongestSearchForTest || read.bytes > window().bytes + record->bytes) return test;
+      if (keeps_order(*record)) continue;
+      newest = describe(std::move(*record));
+      newest->unload();
+      if (!newest->is_state) test = newest;
+      const DueRecord& next = newest->record;
+      const auto [before, is_first] =
+          last.try_emplace({next.envelope.subject, std::string(relayed_site(next)), next.priority}, *newest);
+      if (is_first || !share_last_state(before->second, *newest)) continue;
+      test = std::exchange(before->second, *newest);
+      test->has_successor = true;
+    }
+    // The scheduler sees the predecessors that have been read.
+    if (!test && (back == end - 1 || (newest && end - back - 1 <= cursor_.after.at(newest->record.priority))))
+      return newest;
   }
+  return test;
+}
+
+Result<void> Backlog::fetch_newest() {
+  const std::pair search(spool_.next_sequence(), round_);
+  if (search.first <= 1 || std::exchange(searched_newest_, search) == search) return {};
+  auto found = find_newest_test();
+  if (!found.ok()) return found.error();
+  std::optional<TrackedRecord>& newest = *found;
+  if (!newest) return {};
+  const Mark mark = newest->mark();
+  if (const auto ready = ready_.find(place_of(mark)); ready != ready_.end()) {
+    ready->second.is_newest = true;
+    ready->second.has_successor = newest->has_successor;
+  }
+  const bool is_unread = mark.sequence > cursor_.after.at(mark.priority) && !is_tracked(mark);
+  if (is_unread && lane_of(newest->record) == nullptr) newest_ = keep_as_newest(newest_, *std::move(newest));
   return {};
 }
 
@@ -495,7 +541,7 @@ Result<bool> Backlog::load(TrackedRecord& pending) {
     record.clock_trusted = found->front().clock_trusted;
     pending.loaded = true;
   }
-  if (window().keep_order || !link_.leaves_to_stick(record)) return true;
+  if (keeps_order(record) || !link_.leaves_to_stick(record)) return true;
   skip(on_stick_, record.sequence);
   forget(pending);
   return false;

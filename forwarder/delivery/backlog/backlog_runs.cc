@@ -34,14 +34,14 @@ void Backlog::leave_run(Lanes::iterator held, Mark mark, bool was_blocking) {
 }
 
 void Backlog::stop_passing_runs() {
-  if (!window().keep_order) return;
+  if (!has_ordered_records_) return;
   for (auto& [name, lane] : lanes_) {
     if (lane.run()) lane.run()->passable_before = 0;
   }
 }
 
 RejectedRun* Backlog::run_of(const DueRecord& record) {
-  const Lane* lane = window().keep_order ? lane_of(record) : nullptr;
+  const Lane* lane = keeps_order(record) ? lane_of(record) : nullptr;
   return lane != nullptr ? lane->run() : nullptr;
 }
 

@@ -20,7 +20,7 @@ TrackedRecord* Backlog::find_parked(const std::optional<Mark>& mark) {
 Lane* Backlog::hold_subject(const DueRecord& record, bool has_delivered) {
   const LaneKey name = subject_lane(record);
   const std::size_t most = window().held * (kSubjectsPerHeld + (has_delivered ? 1 : 0));
-  const bool has_lane = lanes_.contains(name) || lanes_.size() + dormant_.size() < most || window().keep_order;
+  const bool has_lane = lanes_.contains(name) || lanes_.size() + dormant_.size() < most || keeps_order(record);
   return has_lane ? &add_lane(name) : nullptr;
 }
 
@@ -56,13 +56,13 @@ void Backlog::note_newest(Lane& lane, const TrackedRecord& pending) {
     lane.pause().note_new_urgent(now);
     lane.pause().skip(false);
   }
-  if (window().keep_order || (!urgent && is_urgent(lane.newest()))) return;
+  if (lane.keeps_order() || (!urgent && is_urgent(lane.newest()))) return;
   if (lane.newest()) drop_if_untried(*lane.newest());
   lane.choose_newest(pending.mark());
 }
 
 bool Backlog::needs_oldest(const Lane& lane) const {
-  return lane.refuses_subject() && !window().keep_order && lane.oldest() && !is_tracked(*lane.oldest());
+  return lane.refuses_subject() && !lane.keeps_order() && lane.oldest() && !is_tracked(*lane.oldest());
 }
 
 // See Scheduler::waits_for_oldest().

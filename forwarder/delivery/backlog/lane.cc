@@ -99,15 +99,21 @@ void Lane::take_back(Mark mark, bool is_counted) {
   search_from_ = std::min(search_from_, mark.sequence);
 }
 
-void Lane::take_next(TrackedRecord& next, bool keeps_order) {
+void Lane::take_next(TrackedRecord& next) {
   CHECK(!has_next_ && !oldest_ && !is_blocked_);
   has_next_ = next.was_skipped = true;
-  if (keeps_order) block(next);
+  if (keeps_order_) block(next);
   if (run_) run_->set_successor(next);
 }
 
 void Lane::release_test(const TrackedRecord& test) {
   if (test.is_untried() && !test.is_newest) has_next_ = false;
+  if (std::uint32_t& untried = untried_.at(test.record.priority); test.is_untried() && untried > 0) --untried;
+}
+
+std::unique_ptr<TrackedRecord> Lane::exchange_last(TrackedRecord last) {
+  last.unload();
+  return std::exchange(last_record_, std::make_unique<TrackedRecord>(std::move(last)));
 }
 
 }  // namespace holdfast

@@ -25,6 +25,8 @@ class Lane {
  public:
   static constexpr std::size_t kRanks = 3;
 
+  explicit Lane(bool keeps_order = false) : keeps_order_(keeps_order) {}
+
   // The hold and its tests. `accepted` is the number of records that the target has accepted so far.
   Pause& pause() { return pause_; }
   const Pause& pause() const { return pause_; }
@@ -46,6 +48,7 @@ class Lane {
                  Nanoseconds now);
 
   // With keep_order (D5).
+  bool keeps_order() const { return keeps_order_; }
   bool is_blocked() const { return is_blocked_; }
   // May be null. While there is one, the lane stays held and awake.
   RejectedRun* run() const { return run_.get(); }
@@ -104,15 +107,21 @@ class Lane {
   Sequence search_from() const { return search_from_; }
   void search_at_least_from(Sequence sequence) { search_from_ = std::max(search_from_, sequence); }
   void continue_search_at(Sequence sequence) { search_from_ = sequence; }
-  void take_next(TrackedRecord& next, bool keeps_order);
+  void take_next(TrackedRecord& next);
   // The record has been tried or removed.
   void release_test(const TrackedRecord& test);
   const std::optional<Mark>& newest() const { return newest_; }
   void choose_newest(std::optional<Mark> mark) { newest_ = mark; }
+  // Of the skipped records. It errs upwards.
+  std::uint32_t untried(Priority priority) const { return untried_.at(priority); }
+  void count_untried(Priority priority) { ++untried_.at(priority); }
+  // Keeps the last record, which is no test before it has a successor (D14). Returns the one that it kept before.
+  std::unique_ptr<TrackedRecord> exchange_last(TrackedRecord last);
 
  private:
   void end_refusal_of_subject();
 
+  bool keeps_order_;
   Pause pause_;
   SharedCauses causes_;
   std::uint64_t accepted_before_ = 0;  // when the hold began
@@ -134,6 +143,8 @@ class Lane {
   bool has_next_ = false;
   Sequence search_from_ = 0;
   std::optional<Mark> newest_;
+  std::array<std::uint32_t, kPriorities> untried_{};
+  std::unique_ptr<TrackedRecord> last_record_;
 };
 
 using Lanes = LaneMap<Lane>;

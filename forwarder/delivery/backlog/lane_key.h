@@ -9,6 +9,7 @@
 #include <tuple>
 #include <utility>
 
+#include "forwarder/delivery/state/tracked_record.h"
 #include "forwarder/former_site.h"
 #include "forwarder/send_queue.h"
 
@@ -54,7 +55,7 @@ inline std::string_view relayed_site(const DueRecord& record) {
 
 // With keep_order, all requests of a relay count as one subject (D5).
 inline bool is_relayed_request(const DueRecord& record) {
-  return !record.shared_order.empty();
+  return record.shared_order.starts_with('*');
 }
 
 // What keep_order keeps in order: a subject, a site, and whether the records are a refill's copies. It points into the
@@ -64,10 +65,20 @@ inline SubjectKey subject_key(const DueRecord& record) {
   return {record.order_subject(), relayed_site(record), record.refill != 0};
 }
 
+// Whether D14 orders the two.
+inline bool share_last_state(const TrackedRecord& one, const TrackedRecord& other) {
+  return one.is_state && other.is_state && one.record.priority == other.record.priority &&
+         subject_key(one.record) == subject_key(other.record);
+}
+
+// At a hub, it ends the names of lanes whose records keep their order, which so share none with other records.
+inline constexpr std::string_view kOrderedLane = "\nordered";
+
 // Copies always have a site, and share no lane with its new records.
 inline LaneKey lane_at_site(LaneKind kind, std::string name, const DueRecord& record) {
   if (!relayed_site(record).empty()) name.append(" ").append(relayed_site(record));
   if (record.refill != 0) name.append("\ncopies");  // no subject or site has a line break
+  if (!relayed_site(record).empty() && !record.shared_order.empty()) name.append(kOrderedLane);
   return {kind, std::move(name)};
 }
 inline LaneKey subject_lane(const DueRecord& record) {
@@ -83,7 +94,7 @@ auto find_subject(Map& map, const DueRecord& record) {
 
 // At a hub.
 inline LaneKey ordinary_site_lane(const DueRecord& record) {
-  if (record.refill != 0) return lane_at_site(LaneKind::site, "", record);
+  if (record.refill != 0 || !record.shared_order.empty()) return lane_at_site(LaneKind::site, "", record);
   return {LaneKind::site, std::string(relayed_site(record))};
 }
 inline LaneKey site_lane(const DueRecord& record) {

@@ -1,4 +1,4 @@
-// The hub's messages that wait for one target with keep_order (M10 in appliance/gateway/outbox/RULES.md). Only the
+// The hub's messages that wait for one target (M10 in appliance/gateway/outbox/RULES.md). Only the
 // current one enters the backlog, so no retry or test can let another pass it. Pure; times are monotonic, except for
 // deadlines.
 #pragma once

@@ -54,13 +54,15 @@ struct TrackedRecord {
   std::uint32_t credentials = 0;  // of a relayed request: a checksum of its producer's
   std::uint64_t round = 0;        // Backlog::round() when it was read or last failed
 
-  bool parked = false;        // it has failed, or is kept for a test
-  bool blocks = false;        // with keep_order: its subject waits for it
-  bool was_passed = false;    // with keep_order: a later record of its subject has been accepted
-  bool is_newest = false;     // it was taken from the end of the backlog for a test
-  bool was_skipped = false;   // it counts in Lane::skipped
-  bool is_returning = false;  // it had failed, was no longer tracked singly, and has been read again
-  bool in_parts = false;      // while in flight: it is a transfer (D9)
+  bool parked = false;         // it has failed, or is kept for a test
+  bool blocks = false;         // with keep_order: its subject waits for it
+  bool was_passed = false;     // with keep_order: a later record of its subject has been accepted
+  bool is_newest = false;      // it was taken from the end of the backlog for a test
+  bool was_skipped = false;    // it counts in Lane::skipped
+  bool is_returning = false;   // it had failed, was no longer tracked singly, and has been read again
+  bool is_state = false;       // D14 applies to it
+  bool has_successor = false;  // in its subject and priority, which may not be tracked
+  bool in_parts = false;       // while in flight: it is a transfer (D9)
 
   Mark mark() const { return {record.sequence, record.priority}; }
   bool is_large() const { return record.bytes >= kLargeRecordBytes; }

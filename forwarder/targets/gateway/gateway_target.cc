@@ -10,6 +10,7 @@
 #include "forwarder/bundle/bundle.h"
 #include "forwarder/bundle/receipt.h"
 #include "forwarder/bundle/section.h"
+#include "forwarder/clients/last_record_gate.h"
 #include "forwarder/former_site.h"
 #include "forwarder/net/nats_url.h"
 #include "forwarder/partial_report.h"
@@ -66,10 +67,14 @@ class GatewayTarget::Exchange {
   Exchange(const Exchange&) = delete;
   Exchange& operator=(const Exchange&) = delete;
 
-  Result<void> deliver(std::span<const Delivery> window, const Report& report) {
+  Result<void> deliver(std::span<const Delivery> window, const Report& to_caller) {
+    const Report report = [&](std::size_t place, const Outcome& outcome) {
+      last_records_.remove(place);
+      to_caller(place, outcome);
+    };
     enqueue(window, report);
     Result<void> result = run(report);
-    for (const BundlePlanner::Entry& entry : planner_.clear()) target_.note_unsent(entry.place);
+    for (const BundlePlanner::Entry& entry : take_unsent()) target_.note_unsent(entry.place);
     if (!result.ok()) note_cut();
     parts_.abandon();
     for (const PartSender::End& end : parts_.take_ended()) {
@@ -223,10 +228,39 @@ class GatewayTarget::Exchange {
     const DueRecord& record = *window_[place].record;
     if (bundled_size(record) > kMaxBundledRecordBytes) choice_.note_too_large_for_bundle(record);
     if (target_.goes_in_parts(stored_size(record)) && SplitRecord::fits(record)) return begin_transfer(place);
+    last_records_.add(place, record, now);
     planner_.add(place, record, now, group_of(window_[place]));
   }
 
+  // Bundles can overtake each other, so a subject's last record stays out while earlier ones are in others (D14).
+  BundlePlanner::Plan next_plan() {
+    const Nanoseconds now = system_clock().monotonic();
+    const auto move_out = [&](BundlePlanner::Plan& from, BundlePlanner::Plan& to, bool if_it_joins) {
+      last_records_.begin_request();
+      std::erase_if(from, [&](const BundlePlanner::Entry& entry) {
+        const bool moves = last_records_.join(entry.place, now) == if_it_joins;
+        if (moves) to.push_back(entry);
+        return moves;
+      });
+    };
+    BundlePlanner::Plan plan;
+    move_out(kept_back_, plan, true);
+    planner_.shorten(plan, 0);
+    while (plan.empty()) {
+      plan = planner_.next(load_, max_bytes(), now, keeps_gathering());
+      if (plan.empty()) break;
+      move_out(plan, kept_back_, false);
+    }
+    return plan;
+  }
+
+  BundlePlanner::Plan take_unsent() {
+    planner_.shorten(kept_back_, 0);
+    return planner_.clear();
+  }
+
   void begin_transfer(std::size_t place) {
+    last_records_.remove(place);
     const std::string& site = target_.options_.site;
     const DueRecord& record = *window_[place].record;
     parts_.add(place, record, {site, accepting_site(window_[place], site)});
@@ -278,7 +312,7 @@ class GatewayTarget::Exchange {
         }
         grow(report);
       }
-      BundlePlanner::Plan plan = planner_.next(load_, max_bytes(), system_clock().monotonic(), keeps_gathering());
+      BundlePlanner::Plan plan = next_plan();
       if (!plan.empty()) {
         HOLDFAST_TRY(send_plan(std::move(plan), report));
         continue;
@@ -362,7 +396,7 @@ class GatewayTarget::Exchange {
   ReportSchedule::Content content_of(const BundlePlanner::Plan& plan) const {
     using Content = ReportSchedule::Content;
     if (plan.empty()) return Content::empty;
-    return planner_.empty() && parts_.is_idle() ? Content::last_records : Content::records;
+    return planner_.empty() && kept_back_.empty() && parts_.is_idle() ? Content::last_records : Content::records;
   }
 
   // Those of the plan and in flight that the last report did not count. A trickle of them needs no report.
@@ -566,7 +600,7 @@ class GatewayTarget::Exchange {
   }
 
   void hold_waiting(const Outcome& hold, const Report& report) {
-    for (const BundlePlanner::Entry& entry : planner_.clear()) {
+    for (const BundlePlanner::Entry& entry : take_unsent()) {
       target_.note_unsent(entry.place);
       report(entry.place, hold);
     }
@@ -596,6 +630,8 @@ class GatewayTarget::Exchange {
   GatewayTarget& target_;
   GatewayLink& link_;
   BundlePlanner& planner_;
+  LastRecordGate last_records_;
+  BundlePlanner::Plan kept_back_;
   PartChoice& choice_;
   ReportSchedule& schedule_;
   const Channel& channel_;

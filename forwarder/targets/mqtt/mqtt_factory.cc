@@ -2,6 +2,7 @@
 #include <algorithm>
 #include <any>
 
+#include "forwarder/clients/drain_pace.h"
 #include "forwarder/clients/mqtt/mqtt_source_origin.h"
 #include "forwarder/clients/mqtt/mqtt_topic.h"
 #include "forwarder/target_type.h"
@@ -32,7 +33,7 @@ const char* topic_template_rule(std::string_view value) {
                "{stream}, {1} to {99}";
 }
 
-class MqttTargetFactory final : public TargetFactory {
+class MqttTargetFactory final : public TargetFactory, public MayPaceBacklog {
  public:
   MqttTargetFactory(ConfigTable& in, const TargetContext& context) {
     options_.site = context.site;
@@ -90,6 +91,7 @@ class MqttTargetFactory final : public TargetFactory {
                                                                          : R"(set properties = "all" under MQTT 5)";
   }
   bool may_loop_back() const override { return true; }
+  bool paces_backlog() const override { return options_.records_per_second == 0; }
 
  private:
   static void warn_of_sources_without_retain(const TargetConfig& target, SourceList inputs, Findings& findings) {

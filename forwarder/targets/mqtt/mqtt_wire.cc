@@ -21,7 +21,9 @@ bool MqttMessage::assign(const Delivery& delivery, const MqttTargetOptions& opti
   head_.qos = 1;
   head_.properties.message_expiry_seconds =
       remaining_lifetime(delivery.record->envelope, system_clock().wall().since_1970);
-  head_.retain = options.keeps_retain && delivery.record->refill == 0 && was_retained(delivery.record->envelope);
+  // A copy or a requeued record may be older than what the broker retains.
+  const bool is_late = delivery.record->refill != 0 || delivery.record->envelope.reading.first_sequence != 0;
+  head_.retain = options.keeps_retain && !is_late && was_retained(delivery.record->envelope);
   payload_ = delivery.record->envelope.payload;
   // Only an empty payload clears a retained message.
   if (options.sends_envelope && !(head_.retain && payload_.empty())) {

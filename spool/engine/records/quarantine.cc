@@ -190,11 +190,11 @@ LedgerEntry name_anew(const Storage& storage, const RecordId& id, const std::opt
   return entry;
 }
 
-// A point's time counts with the sequence, which must therefore outlast a requeue. A provenance has it already.
+// A point's time counts with the sequence, which must therefore outlast a requeue. It also marks the record as requeued.
 void keep_first_sequence(Sequence sequence, RecordBody& body) {
   std::uint64_t& first = body.envelope.reading.first_sequence;
-  if (first != 0 || body.envelope.provenance) return;
-  first = sequence;
+  if (first != 0) return;
+  first = body.envelope.provenance ? body.envelope.provenance->accepted.sequence : sequence;
   if (encoded_size(body.key, body.envelope) > kMaxFrameBody) first = 0;
 }
 

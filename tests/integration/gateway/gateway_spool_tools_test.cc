@@ -145,7 +145,6 @@ TEST(GatewayInitSpool, IsWrittenOnlyOnRequest_WithItsKeyAndAWarning) {
   const ProgramAnswer made = init("hub", {"--spool"});
   ASSERT_EQ(made.code, 0) << made.err;
   EXPECT_TRUE(has(made.out, "After a receipt, the hub has the only copy.")) << made.out;
-  EXPECT_TRUE(has(file_text(directory / "hub/gateway.toml"), "keep_order"));
   EXPECT_TRUE(has(run_program({holdfast_binary(), "check", "-c", directory / "hub/gateway.toml"}).out, "with a spool"));
 
   std::filesystem::create_directory(directory / "used");

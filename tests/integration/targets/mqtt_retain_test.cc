@@ -6,6 +6,7 @@
 
 #include "forwarder/clients/mqtt/mqtt_headers.h"
 #include "forwarder/targets/mqtt/mqtt_target.h"
+#include "forwarder/targets/mqtt/mqtt_wire.h"
 #include "forwarder/targets/mqtt/retained_order.h"
 #include "forwarder/targets/mqtt/unread_retained.h"
 #include "tests/integration/gateway/gateway_scene.h"
@@ -247,6 +248,18 @@ TEST_F(MqttRetain, OvertakenRecord_IsDeliveredAndLeavesTheNewerValueRetained) {
   }
   EXPECT_EQ(accepted_records, 3);
   EXPECT_EQ(retained(), Retained{"door open"});
+}
+
+TEST(MqttRetainedOrder, RequeuedRecord_IsNotRetained) {
+  MqttTargetOptions options;
+  options.keeps_retain = true;
+  DueRecord record = door_state({3, 30, true});
+  MqttMessage message;
+  for (const bool is_requeued : {false, true}) {
+    record.envelope.reading.first_sequence = is_requeued ? 1 : 0;
+    ASSERT_TRUE(message.assign({&record, "key"}, options));
+    EXPECT_EQ(message.head().retain, !is_requeued);
+  }
 }
 
 TEST(MqttRetainedOrder, OnlyACertainlyOlderRecordLosesTheFlag) {

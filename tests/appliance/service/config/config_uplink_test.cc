@@ -226,8 +226,7 @@ TEST(KeepOrder, DoesNotHoldOnAStick) {
   EXPECT_TRUE(is_only(load("", office).errors, "target.keep_order: requires url"));
   const LoadedConfig linked = load("", office + "url = 'tls://hub.example'\nuplinks = 'sat'");
   EXPECT_EQ(listed(linked.errors), "");
-  EXPECT_TRUE(is_only(linked.warnings, "target.keep_order: holds only over the network"));
-  EXPECT_TRUE(linked.warnings.at(0).text.ends_with("[spool], set keep_order on its targets too"));
+  EXPECT_EQ(listed(linked.warnings), "");
 }
 
 TEST(GatewayWindow, IsSmallerWithUplinks_UnlessItIsSet) {

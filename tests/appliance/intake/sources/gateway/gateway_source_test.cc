@@ -274,8 +274,7 @@ TEST(DownlinkRoutes, Check_RefusesWhatWouldBreakTheRule) {
            {config_with_routes(good, "target = 'office'\n[[source]]\nname = 'b'\ntype = 'gateway'\ntarget = 'office'"),
             "second source"}})
     EXPECT_NE(texts_of(loaded.errors).find(part), std::string::npos) << part << ": " << texts_of(loaded.errors);
-  EXPECT_NE(texts_of(config_with_routes(good, "target = 'office'", "").warnings).find("older message"),
-            std::string::npos);
+  EXPECT_EQ(texts_of(config_with_routes(good, "target = 'office'", "").warnings), "");
   EXPECT_NE(texts_of(config_with_routes(kHubRoute).warnings).find("can take no route"), std::string::npos);
 }
 
