@@ -8,9 +8,9 @@
 #include <optional>
 #include <utility>
 
-#include "forwarder/clients/drain_pace.h"
 #include "forwarder/delivery/backlog/link_gate.h"
 #include "forwarder/delivery/state/tracked_record.h"
+#include "forwarder/drain_pace.h"
 
 namespace holdfast {
 

@@ -3,7 +3,7 @@
 
 #include <algorithm>
 
-#include "forwarder/clients/last_record_gate.h"
+#include "forwarder/clients/http/last_record_gate.h"
 #include "tests/delivery_sim/checks.h"
 
 namespace holdfast::sim {

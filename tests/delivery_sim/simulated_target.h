@@ -4,7 +4,7 @@
 #include <map>
 #include <random>
 
-#include "forwarder/clients/last_record_gate.h"
+#include "forwarder/clients/http/last_record_gate.h"
 #include "forwarder/resumable_target.h"
 #include "tests/delivery_sim/checks.h"
 

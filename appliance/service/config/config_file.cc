@@ -19,7 +19,7 @@
 #include "appliance/service/config/target_state_file.h"
 #include "appliance/intake/state/source_ids.h"
 #include "appliance/intake/sources/registry.h"
-#include "forwarder/clients/drain_pace.h"
+#include "forwarder/drain_pace.h"
 #include "forwarder/encoding/hex_escape.h"
 #include "forwarder/reading/source_time.h"
 #include "forwarder/settings/login_files.h"

@@ -25,7 +25,7 @@
 
 #include "forwarder/clients/http/batch_size_limit.h"
 #include "forwarder/clients/http/http_client.h"
-#include "forwarder/clients/last_record_gate.h"
+#include "forwarder/clients/http/last_record_gate.h"
 #include "forwarder/clients/send_pace.h"
 #include "forwarder/send_queue.h"
 

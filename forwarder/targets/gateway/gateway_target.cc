@@ -10,7 +10,7 @@
 #include "forwarder/bundle/bundle.h"
 #include "forwarder/bundle/receipt.h"
 #include "forwarder/bundle/section.h"
-#include "forwarder/clients/last_record_gate.h"
+#include "forwarder/clients/http/last_record_gate.h"
 #include "forwarder/former_site.h"
 #include "forwarder/net/nats_url.h"
 #include "forwarder/partial_report.h"

@@ -2,9 +2,9 @@
 #include <algorithm>
 #include <any>
 
-#include "forwarder/clients/drain_pace.h"
 #include "forwarder/clients/mqtt/mqtt_source_origin.h"
 #include "forwarder/clients/mqtt/mqtt_topic.h"
+#include "forwarder/drain_pace.h"
 #include "forwarder/target_type.h"
 #include "forwarder/targets/mqtt/mqtt_certification.h"
 #include "forwarder/targets/mqtt/mqtt_target.h"

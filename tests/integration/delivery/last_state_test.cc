@@ -60,12 +60,15 @@ class LastState : public testing::TestWithParam<ValvePath> {
   // Every third position takes longer to store, also the last but one.
   StubAnswer answer(const StubRequest& request) {
     const std::lock_guard lock(mutex_);
-    if (is_down_) return {.status = 503};
+    StubAnswer answer;
+    answer.status = is_down_ ? 503 : 204;
+    if (is_down_) return answer;
     const int position = std::stoi(request.body);
     const Nanoseconds now = system_clock().monotonic(), delay = std::chrono::milliseconds(position % 3 == 0 ? 150 : 0);
     stored_.emplace(now + delay, std::pair(request.header("holdfast-subject"), position));
     has_order_header_ = has_order_header_ || request.headers.contains("holdfast-order");
-    return {.delay = delay};
+    answer.delay = delay;
+    return answer;
   }
   Positions after_outage(const std::string& options) {
     device_.start(GetParam(), app_.url(), options);

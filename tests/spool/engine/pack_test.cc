@@ -641,9 +641,7 @@ TEST(Pack, RejectedMembers_AreQuarantinedAlone_AndRequeuedUnchanged) {
   put_varied_messages(world, sent);
   auto expected = facts_of_due(world);
   const std::vector<DueRecord> before = world.due_for(world.hub);
-  for (std::size_t i = 0; i < 10; ++i) {
-    if (!before[i].from_other_device()) expected[i].second.reading.first_sequence = before[i].sequence;
-  }
+  for (std::size_t i = 0; i < 10; ++i) expected[i].second.reading.first_sequence = before[i].first_accepted().sequence;
   ASSERT_TRUE(world.restart() && world.deliver(world.hub, 10, Fate::rejected) == 10 && world.settle_down());
   EXPECT_EQ(world.fs.files("quarantine/").size(), 10U);
   EXPECT_TRUE(world.fs.find(kMarker).empty());

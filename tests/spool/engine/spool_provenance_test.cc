@@ -108,7 +108,10 @@ void expect_kept_after_power_loss(HubSpool& world, std::span<const Arrival> arri
     const auto found = due.find(arrivals[i].identity.key);
     ASSERT_TRUE(found != due.end() || i >= acknowledged) << "record " << i << " is lost";
     if (found == due.end()) continue;
-    ASSERT_EQ(found->second.envelope, arrivals[i].envelope);
+    Envelope expected = arrivals[i].envelope;
+    if (found->second.envelope.reading.first_sequence != 0)  // it was requeued
+      expected.reading.first_sequence = expected.provenance->accepted.sequence;
+    ASSERT_EQ(found->second.envelope, expected);
     ASSERT_EQ(found->second.priority, arrivals[i].priority);
     ASSERT_EQ(world.store(arrivals[i]), VerdictKind::duplicate);
   }

@@ -424,7 +424,8 @@ TEST(HttpTarget, DeepBuffer_AllowsForTheBytesOfAllRequests) {
   HttpTargetOptions options = http_options(stub.url());
   options.client.deadline = 1s;
   HttpTarget target(options);
-  const Delivered delivered = deliver(target, {made_record(1, std::string(150'000, 'x')), made_record(2, "behind it")});
+  const DueRecord behind = made_record(2, "behind it", "other");  // so that it does not wait for the first (D14)
+  const Delivered delivered = deliver(target, {made_record(1, std::string(150'000, 'x')), behind});
   EXPECT_EQ(delivered.count(OutcomeKind::delivered), 2u);
   EXPECT_EQ(stub.requests(), 2);
 }

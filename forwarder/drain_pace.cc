@@ -1,4 +1,4 @@
-#include "forwarder/clients/drain_pace.h"
+#include "forwarder/drain_pace.h"
 
 #include <algorithm>
 #include <chrono>
