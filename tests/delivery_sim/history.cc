@@ -42,6 +42,7 @@ void History::note_accepted(const Record& record) {
   remove(record);
   LaneHistory& lane = lane_of(record);
   if (std::exchange(lane.failures, 0) > 0) lane.last_troubled = world.now();
+  lane.is_held = false;
   ++accepted;
   failing = failing_totally = unanswered = failure_reached_target = false;
 }
@@ -74,6 +75,7 @@ void History::note_failure(const Transfer& transfer, const std::optional<Outcome
   world.period.wasted += transfer.sent + transfer.response;
   if (outcome && outcome->retry_after) {
     seen.debt.asked_until = world.now() + std::min<Nanoseconds>(*outcome->retry_after, 1h);
+    seen.asked_until = seen.debt.asked_until;
     asked_until = std::max(asked_until, seen.debt.asked_until);
   }
   if (outcome && outcome->kind == OutcomeKind::rejected) {
@@ -98,7 +100,10 @@ void History::note_failure(const Transfer& transfer, const std::optional<Outcome
                       (first_batch == 1 && transfer.place == 0) || (setup.sends_requests() && transfer.sent > 0);
   if (!blamed || !is_pending(record)) return;
   LaneHistory& lane = lane_of(record);
-  if (outcome && outcome->kind == OutcomeKind::hold_lane) lane.failures += 2;
+  if (outcome && outcome->kind == OutcomeKind::hold_lane) {
+    lane.failures += 2;
+    lane.is_held = true;
+  }
   if (std::exchange(seen.suspect, true)) return;
   ++lane.suspects;
   ++lane.failures;

@@ -19,7 +19,7 @@ struct RecordHistory {
   bool rejection_proven = false;
   std::optional<std::uint64_t> accepted_at_failure;  // other records, at its last failure
   bool seems_bad = false;                            // it has failed again although others were accepted
-  Nanoseconds offered_at{0};
+  Nanoseconds offered_at{0}, asked_until{0};
   bool followed_failure = false;  // of its subject, at that time
   std::size_t in_cache = 0;       // bytes that have arrived in parts
 
@@ -36,6 +36,7 @@ struct RecordHistory {
 struct LaneHistory {
   Sequence last_stored = 0, newest = 0;
   Nanoseconds failed_at{-1s};
+  bool is_held = false;  // by the upstream, since a record was last accepted
   std::set<Sequence> pending;
   int suspects = 0;                // among the pending
   int failures = 0;                // of different records, since one was accepted

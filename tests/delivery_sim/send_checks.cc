@@ -217,6 +217,7 @@ void Checks::check_last_state(const Record& record) {
   const LaneHistory& lane = seen_.lane_of(record);
   const RecordHistory& newest = seen_.of(record);
   if (record.sequence != lane.newest || seen_.setup.fresh_share > 0) return;
+  if (lane.is_held && is_metered()) return;  // the budget may have nothing left for its oldest record (D5)
   const bool follows_failure = newest.followed_failure || lane.failed_at >= newest.offered_at;
   for (auto next = lane.pending.begin(); next != lane.pending.end() && *next < record.sequence; ++next) {
     const Record& earlier = world_.scenario.record(*next);
@@ -224,7 +225,7 @@ void Checks::check_last_state(const Record& record) {
     if (seen.stored || seen.seems_bad || seen.rejections > 0) continue;
     if (seen.is_being_refused && !seen_.setup.parallel) continue;
     const bool has_failed = seen.accepted_at_failure.has_value();
-    const bool must_wait = seen.debt.asked_until > newest.offered_at || earlier.large() || record.urgent();
+    const bool must_wait = seen.asked_until > newest.offered_at || earlier.large() || record.urgent();
     if (has_failed && (follows_failure || must_wait || is_metered())) continue;
     if (record.urgent() && seen.in_flight && world_.now() - newest.offered_at >= LastRecordGate::kLongestUrgentWait)
       continue;

@@ -271,6 +271,8 @@ void Backlog::drop_if_untried(Mark mark) {
   if (found == parked_.end() || !found->second.is_untried()) return;
   if (Lane* lane = lane_of(found->second.record)) {
     lane->return_to(mark.sequence);
+    // Its tests must not reach the newest record before this one (D14).
+    if (!lane->oldest()) lane->continue_search_at(std::min(lane->search_from(), mark.sequence));
   } else {
     read_again(mark.sequence);
   }

@@ -274,7 +274,8 @@ TEST(GatewayTarget, KeepAlives_ProlongOnlyTheirOwnBundle) {
   options.silence_limit = 1s;
   GatewayTarget target(options);
   world.hang(target);
-  const std::vector<DueRecord> records = random_records(2, 20'000);
+  std::vector<DueRecord> records = random_records(2, 20'000);
+  records[1].envelope.subject = "telemetry.b";  // so that it does not wait for the first (D14)
   std::atomic<int> held = 0, confirmed = 0;
   auto delivering = std::async(std::launch::async, [&] {
     const std::vector<Delivery> window{{&records[0], ""}, {&records[1], ""}};
