@@ -190,7 +190,7 @@ LedgerEntry name_anew(const Storage& storage, const RecordId& id, const std::opt
   return entry;
 }
 
-// A point's time counts with the sequence, which must therefore outlast a requeue. It also marks the record as requeued.
+// A point's time counts with the sequence, which must therefore outlast a requeue. It also shows the requeue.
 void keep_first_sequence(Sequence sequence, RecordBody& body) {
   std::uint64_t& first = body.envelope.reading.first_sequence;
   if (first != 0) return;
