@@ -325,6 +325,7 @@ Result<Json> Service::answer(const CommandCall& call, const Peer& peer) {
     premises.add_status_fields = std::bind_front(&ServiceExtension::add_status_fields, gateway);
   premises.begin_catch_up = std::bind_front(&Service::begin_catch_up, this);
   premises.catch_up = std::bind_front(&Service::catch_up, this);
+  if (deliveries_) premises.finish_within = std::bind_front(&Deliveries::finish_within, deliveries_.get());
   Result<Json> result = run_command(premises, call.command, call.arguments);
   if (right_of(call.command) == Right::change) {
     note_command(call, peer, result);

@@ -7,6 +7,7 @@
 #include <utility>
 
 #include "appliance/service/refill/refill_rules.h"
+#include "forwarder/clients/mqtt/mqtt_headers.h"
 #include "forwarder/credentials/target_credentials.h"
 #include "forwarder/delivery/unexpected_duplicate.h"
 #include "forwarder/producer_request.h"
@@ -29,8 +30,22 @@ Replayer::Replayer(const TargetConfig& config, OnRejected on_rejected)
   if (config.factory->bundle_settings() != nullptr) (void)target_->probe();
 }
 
+// D15.
+Result<void> Replayer::wait_for_pace(const DueRecord& record) {
+  const auto wait = [&] { return pace_.wait(record, pace_.rate(), system_clock().monotonic()); };
+  if (wait() > Nanoseconds(0)) HOLDFAST_TRY(flush());
+  std::this_thread::sleep_for(wait());
+  pace_.pay(record, pace_.rate(), system_clock().monotonic());
+  pace_.count(record, system_clock().monotonic());
+  return {};
+}
+
 Result<void> Replayer::add(DueRecord record, std::string location) {
   if (!gets_query_credentials(*config_.factory)) remove_query_credentials(record.envelope);
+  if (paces_backlog(*config_.factory)) HOLDFAST_TRY(wait_for_pace(record));
+  // The broker may retain a newer value by now.
+  if (config_.type == "mqtt")
+    std::erase_if(record.envelope.headers, [](const Header& header) { return header.name == kMqttRetainHeader; });
   std::string key = wire_key(record.key);
   const bool is_full = window_.size() >= config_.window || bytes_ + record.bytes > config_.window_bytes;
   if (is_full || keys_.contains(key) || subjects_.contains(record.envelope.subject)) HOLDFAST_TRY(flush());

@@ -6,6 +6,7 @@
 #include <string>
 #include <vector>
 
+#include "forwarder/drain_pace.h"
 #include "forwarder/target_type.h"
 
 namespace holdfast {
@@ -40,6 +41,7 @@ class Replayer {
     Nanoseconds retry_after{0};
   };
 
+  Result<void> wait_for_pace(const DueRecord& record);
   Failure attempt();
   void note_accepted(Entry& entry, const Outcome& outcome);
 
@@ -50,6 +52,7 @@ class Replayer {
   std::vector<Entry> window_;
   std::set<std::string> keys_, subjects_;  // in the window
   std::size_t bytes_ = 0;
+  DrainPace pace_;
   ReplayCounts counts_;
 };
 

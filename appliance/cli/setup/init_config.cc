@@ -446,8 +446,6 @@ void write_keep_order(const InitPlan& plan, ConfigWriter& out) {
     out.entry("keep_order = true", "remove it if the server takes requests in any order");
   } else if (plan.keeps_order) {
     out.entry("keep_order = true", "no old value replaces a new one; one record per subject and round trip");
-  } else if (plan.gateway && plan.gateway->url && plan.inputs.has_mqtt) {
-    out.entry("#keep_order = true", "set it if the hub is an MQTT broker; one record per topic and round trip");
   }
 }
 
@@ -493,7 +491,7 @@ void write_target(const InitPlan& plan, ConfigWriter& out) {
       out.set("topic", plan.topic_prefix + "{topic}", "the source must not subscribe to these topics");
     }
     out.entry("keep_retain = true", "pass on the retain flag; remove it if the broker refuses that");
-    out.entry("#records_per_second = 80", "a fast drain can overflow a subscriber's queue at the broker");
+    out.entry("#records_per_second = 1000", "the most that the broker and its slowest subscriber can take");
   } else if (plan.relays) {
     write_relay_target(plan, *plan.to, out);
   } else {
@@ -611,10 +609,7 @@ std::string initial_gateway_config(const InitPlan& plan) {
             plan.takes_custody ? "holds the spool, which has the only copy of undelivered records"
                                : "holds parts of large records, pending claims and tokens");
   }
-  if (plan.takes_custody) {
-    write_spool(plan, out);
-    out.line("\n# If devices set keep_order, set it on each target here too: bundles do not carry it.");
-  }
+  if (plan.takes_custody) write_spool(plan, out);
   write_target(plan, out);
   write_routes(plan, out);
   out.append(notify_text(notify_keys(plan.notify)));

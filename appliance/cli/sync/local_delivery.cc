@@ -95,6 +95,7 @@ Result<Json> LocalDelivery::ask(const std::string& command, const Json& argument
     return {};
   };
   Premises premises = spool_.premises(status, order);
+  premises.finish_within = std::bind_front(&Deliveries::finish_within, &deliveries_);
   premises.begin_catch_up = [this](std::size_t source) {
     sources_.try_emplace(source, source_starter_, config_.sources[source], [this](const Error& error) { fail(error); });
   };

@@ -114,6 +114,7 @@ Result<Json> follow_sync(SyncBackend& backend, const SyncOptions& options, Nanos
       const Json kick = Json::Fields{{"target", target},
                                      {"keep_record_waits", tracker.is_repeated_kick(target)},
                                      {"keep_retry_share", !options.retry_rejected},
+                                     {"finish_within_ms", (timeout - elapsed()) / std::chrono::milliseconds(1)},
                                      {"report", options.report}};
       const auto kicked = backend.ask("target kick", kick, kSyncResponseLimit);
       if (!kicked && kicked.error().kind == ErrorKind::invalid) return kicked.error();

@@ -308,6 +308,9 @@ Result<Json> target_order(const Premises& premises, const Json& arguments) {
 }
 
 Result<Json> target_kick(const Premises& premises, const Json& arguments) {
+  constexpr std::uint64_t kLongestTimeLeft = std::uint64_t{1} << 40;  // milliseconds
+  if (const std::uint64_t left = arguments["finish_within_ms"].count(); left > 0 && premises.finish_within)
+    premises.finish_within(arguments["target"].text(), std::chrono::milliseconds(std::min(left, kLongestTimeLeft)));
   if (arguments["keep_record_waits"].flag()) return target_order<TargetOrder::hurry>(premises, arguments);
   if (arguments["report"].flag()) HOLDFAST_TRY(target_order<TargetOrder::report>(premises, arguments));
   if (premises.rejections != nullptr && !arguments["keep_retry_share"].flag())

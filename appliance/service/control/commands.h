@@ -61,6 +61,7 @@ struct Premises {
   RefillService* refills = nullptr;
   Notifier* notifier = nullptr;
   std::span<const TargetConfig> targets{};
+  std::function<void(const std::string& target, Nanoseconds time)> finish_within{};  // see Deliveries
 };
 
 // In rising order. All but `reads` need Right::change. The first two only view a stopped spool. A deletion has a dry
