@@ -1,4 +1,4 @@
-// Serves POST .../v1/bundles/KEY_ID (docs/guides/fleet/gateway-https.md). If it cannot listen, it keeps trying.
+// Serves POST .../v1/bundles/KEY_ID (docs/guides/fleet/gateway.md). If it cannot listen, it keeps trying.
 //
 // HTTP has no keep-alive replies, so a request that has none after `answer_within` gets its early reply.
 #pragma once

@@ -1,4 +1,4 @@
-// Requests to a gateway by HTTP POST (docs/guides/fleet/gateway-https.md). No HTTP status says anything about a record.
+// Requests to a gateway by HTTP POST (docs/guides/fleet/gateway.md). No HTTP status says anything about a record.
 //
 // Messages wait in the link until a connection is free, urgent ones first. On a metered uplink there is one connection,
 // and a further one only for an urgent message that finds it silent. Nothing moves between the caller's calls.
