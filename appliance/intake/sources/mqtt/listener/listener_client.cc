@@ -15,6 +15,7 @@
 #include "forwarder/clients/mqtt/mqtt_own_target.h"
 #include "forwarder/clients/mqtt/mqtt_topic.h"
 #include "forwarder/clients/mqtt/mqtt_writer.h"
+#include "forwarder/encoding/hex_escape.h"
 
 namespace holdfast {
 namespace {
@@ -162,8 +163,10 @@ ListenerClient::Step ListenerClient::handle_packet(MqttPacket& packet) {
   } else if (std::holds_alternative<MqttPingreq>(packet)) {
     append_mqtt(output(), version_, MqttPingresp{});
   } else if (const auto* subscribe = std::get_if<MqttSubscribe>(&packet)) {
+    if (notice_id_ == 0) notice_id_ = subscribe->packet_id;
     grant(*subscribe);
   } else if (const auto* unsubscribe = std::get_if<MqttUnsubscribe>(&packet)) {
+    if (notice_id_ == 0) notice_id_ = unsubscribe->packet_id;
     const std::vector reasons(unsubscribe->filters.size(), MqttReason::success);
     append_mqtt(output(), version_, MqttUnsuback{unsubscribe->packet_id, reasons});
   } else if (const auto* disconnect = std::get_if<MqttDisconnect>(&packet)) {
@@ -197,7 +200,9 @@ ListenerClient::Step ListenerClient::connect(const MqttConnect& request) {
   if (opened.replaced != 0 && opened.replaced_age < kListenerQuickTakeover) count_refusal("client_id_in_use");
   session_key_ = std::move(key);
   session_ = opened.session;
-  if (request.client_id.size() <= kMostMqttClientIdBytes) client_id_ = request.client_id;
+  // Some targets refuse a header with a control character, or with a space at its end.
+  const auto is_plain = [](char c, std::size_t) { return static_cast<unsigned char>(c) > ' ' && c != '\x7f'; };
+  if (request.client_id.size() <= kMostMqttClientIdBytes) client_id_ = hex_escaped(request.client_id, '%', is_plain);
   client_ = RecentMessages::client_of(token_name(), client_id_);
   if (!client_id_.empty()) context_.recent.begin_connection(client_, id_);
   is_bridge_ = request.bridge;
@@ -317,16 +322,17 @@ ListenerClient::Step ListenerClient::publish(MqttPublish& packet) {
           .wish = wants_report ? ListenerWish::report : ListenerWish::none};
 }
 
-// A bridge numbers its new messages after its notice and its replays (Q5).
+// A bridge sends its backlog first, with ids before that of its notice (Q5).
 RecentMessages::Message ListenerClient::describe(const MqttPublish& packet) {
   if (client_id_.empty()) return {};
   const bool has_paused = unacknowledged_ == 0 && context_.now - active_at_ >= kListenerReplayPause;
   const bool is_new = notice_id_ != 0 && packet.qos > 0 && static_cast<std::int16_t>(packet.packet_id - notice_id_) > 0;
   if (has_paused || (is_new && !packet.retain)) awaits_replays_ = false;
+  has_passed_backlog_ = has_passed_backlog_ || is_new;
   active_at_ = context_.now;
   RecentMessages::Message seen = RecentMessages::describe(packet, client_, id_, is_bridge_ && packet.retain);
   seen.awaits_release = packet.qos == 2;
-  seen.most_replays = awaits_replays_ ? kListenerBridgeReplays : 0;
+  seen.most_replays = awaits_replays_ && (has_passed_backlog_ || packet.qos == 0) ? kListenerBridgeReplays : 0;
   return seen;
 }
 

@@ -114,8 +114,8 @@ class ListenerClient final : public ListenerPeer {
   std::uint64_t session_ = 0;
   std::string client_id_;  // empty if the client has given none, or too long a one
   std::uint64_t client_ = 0;
-  bool is_bridge_ = false, awaits_replays_ = true;
-  std::uint16_t notice_id_ = 0;  // the packet id of a bridge's notice
+  bool is_bridge_ = false, awaits_replays_ = true, has_passed_backlog_ = false;
+  std::uint16_t notice_id_ = 0;  // the packet id of a bridge's notice, or else of its first SUBSCRIBE or UNSUBSCRIBE
   Nanoseconds active_at_{0};     // of the latest message or acknowledgement
   Nanoseconds keep_alive_{0}, resend_at_ = Nanoseconds::max();
   std::size_t unacknowledged_ = 0;  // messages above QoS 0 that wait for their outcome

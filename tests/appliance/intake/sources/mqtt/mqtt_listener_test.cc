@@ -486,6 +486,27 @@ TEST_F(MqttListenerTest, Bridge_RepeatsARetainedMessageAtEachConnection_WhichIsS
   }
 }
 
+// The ids are those of Mosquitto 2.0 after an outage.
+TEST_F(MqttListenerTest, BridgesBacklog_IsStored_EvenIfItEqualsTheLastRetainedMessage) {
+  run();
+  const auto connect_and_publish = [&](std::uint16_t notice, const std::vector<std::pair<int, const char*>>& messages) {
+    MqttSocket client = logged_in({.client_id = "bridge"});
+    client.publish({.topic = "$SYS/broker/connection/bridge/state", .qos = 1, .packet_id = notice}, "1");
+    ASSERT_EQ(client.read_ack(), notice);
+    for (const auto& [id, payload] : messages) {
+      MqttPublish retained = reading(id);
+      retained.retain = true;
+      client.publish(retained, payload);
+      ASSERT_EQ(client.read_ack(), id);
+    }
+  };
+  connect_and_publish(1, {{3, "20"}});
+  connect_and_publish(8, {{4, "20"}, {5, "20"}, {6, "21"}, {10, "21"}, {7, "21"}});
+  std::string payloads;
+  for (const DueRecord& record : stored()) payloads += std::string(as_text(record.envelope.payload)) + ' ';
+  EXPECT_EQ(payloads, "20 20 20 21 ");
+}
+
 TEST_F(MqttListenerTest, EqualRetainedMessage_IsStored_FromADevice_AndAfterABridgesReplays) {
   run();
   MqttPublish retained = reading(5);
