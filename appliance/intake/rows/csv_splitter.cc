@@ -70,15 +70,16 @@ bool has_many_control_bytes(std::string_view start) {
   return std::ranges::count(seen, true) > kMostInText;
 }
 
-// Whether the line could be a header in which a known column has another position.
-bool may_move_csv_column(CsvCells cells, std::span<const std::string> header) {
-  if (cells.size() != header.size() || reads_as_csv_message(cells, header)) return false;
+// Whether the line could be a header in which two known columns have other positions. A message may name one.
+bool may_swap_csv_columns(CsvCells cells, std::span<const std::string> header) {
+  if (cells.size() != header.size() || begins_with_severity(cells.front()) || ends_with_outcome(cells.back()))
+    return false;
+  std::size_t moved = 0;
   for (std::size_t column = 0; column < cells.size(); ++column) {
-    const std::size_t former = csv_column_of(header, cells[column]);
-    if (!cells[column].empty() && former < header.size() && !equal_ignoring_case(cells[column], header[column]))
-      return true;
+    const bool is_known = !cells[column].empty() && csv_column_of(header, cells[column]) < header.size();
+    if (is_known && !equal_ignoring_case(cells[column], header[column])) ++moved;
   }
-  return false;
+  return moved > 1;
 }
 
 std::string csv_titles(LineSplitter lines, std::string_view text, std::uint64_t header_line) {
@@ -254,7 +255,7 @@ CsvRow CsvSplitter::row_of(const CsvRecord& record, CsvLineType type) {
   state_.is_below_header = false;
   CsvRow row{record.raw, record.line, problem_of(record, type), {}};
   row.blocks_file =
-      type == CsvLineType::doubtful && options_.names.empty() && may_move_csv_column(record.cells, header_);
+      type == CsvLineType::doubtful && options_.names.empty() && may_swap_csv_columns(record.cells, header_);
   if (row.problem == nullptr && !time_columns_.empty()) row.time = time_of(record.cells, state_.order);
   row.payload =
       row.problem == nullptr ? json_of(record.cells, decimal_mark_of(record)) : reader_.text_of_bad_row(record.raw);

@@ -101,7 +101,7 @@ TEST_F(SendSerial, LinesThatWaitAtAStop_AreStillSent) {
 TEST_F(SendSerial, LinesThatCannotBeSentAtAStop_RaiseALossAlert) {
   open_port("http");
   box.start();
-  box.stop();
+  ASSERT_EQ(box.terminate(), 0);
   transmit("\na\nb\nc\nunended");
   ASSERT_TRUE(logs("without CR or LF"));
   sender.signal(SIGTERM);

@@ -117,10 +117,9 @@ Result<std::optional<FileRow>> RowReader::next_row(LineSplitter& lines, std::str
     at.csv = csv_->state();
     if (!row) return MaybeRow();
     if (row->blocks_file)
-      return Error{ErrorKind::invalid,
-                   "line " + std::to_string(row->line) +
-                       " may be a new header that moves a column. If it is one, move the lines from "
-                       "there on into a new file; otherwise set `names` in `csv`"};
+      return Error{ErrorKind::invalid, "line " + std::to_string(row->line) +
+                                           " may be a new header that swaps columns. If it is one, move the lines from "
+                                           "there on into a new file; otherwise set `names` in `csv`"};
     const bool is_bad = row->problem != nullptr;
     auto text = is_bad ? Bytes() : lines.payload(row->raw);
     return MaybeRow(FileRow{

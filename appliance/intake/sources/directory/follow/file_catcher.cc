@@ -28,20 +28,49 @@ FileCatcher::~FileCatcher() {
   thread_.join();
 }
 
-void FileCatcher::watch(const std::string& path) {
+int FileCatcher::add_directory(const std::string& directory) {
   if (!thread_.joinable()) {
     inotify_ = Descriptor(::inotify_init1(IN_NONBLOCK | IN_CLOEXEC));
     stop_ = Descriptor(::eventfd(0, EFD_CLOEXEC));
-    if (!inotify_ || !stop_) return;
+    if (!inotify_ || !stop_) return -1;
     thread_ = std::thread([this] { run(); });
   }
+  const int watch = ::inotify_add_watch(inotify_.get(), (root_ + '/' + directory).c_str(),
+                                        IN_CREATE | IN_CLOSE_WRITE | IN_MOVE | IN_DELETE | IN_ONLYDIR | IN_DONT_FOLLOW);
+  if (watch >= 0) directories_.insert_or_assign(watch, directory.empty() ? "" : directory + '/');
+  return watch;
+}
+
+void FileCatcher::watch_directory(const std::string& directory) {
+  const std::lock_guard lock(mutex_);
+  (void)add_directory(directory);
+}
+
+bool FileCatcher::is_unclosed(const std::string& path) {
+  const std::lock_guard lock(mutex_);
+  return unclosed_.contains(path);
+}
+
+void FileCatcher::note_use(int watch, std::uint32_t mask, const std::string& name) {
+  const std::lock_guard lock(mutex_);
+  const auto directory = directories_.find(watch);
+  if (directory == directories_.end() || (mask & IN_ISDIR) != 0) return;
+  if ((mask & IN_CREATE) == 0) {
+    unclosed_.erase(directory->second + name);
+  } else if (unclosed_.size() < kMostCatcherPaths) {
+    unclosed_.insert(directory->second + name);
+  }
+}
+
+void FileCatcher::watch(const std::string& path) {
   const std::lock_guard lock(mutex_);
   if (std::max(paths_.size(), files_.size()) >= kMostCatcherPaths) {
     for (const auto& [watch, known] : std::exchange(files_, {})) (void)::inotify_rm_watch(inotify_.get(), watch);
-    for (const auto& [key, known] : std::exchange(paths_, {})) (void)::inotify_rm_watch(inotify_.get(), key.first);
+    for (const auto& [watch, known] : std::exchange(directories_, {})) (void)::inotify_rm_watch(inotify_.get(), watch);
+    paths_.clear();
+    unclosed_.clear();
   }
-  const int watch = ::inotify_add_watch(inotify_.get(), (root_ + '/' + parent_path(path)).c_str(),
-                                        IN_CREATE | IN_ONLYDIR | IN_DONT_FOLLOW);
+  const int watch = add_directory(parent_path(path));
   if (watch >= 0) paths_.insert_or_assign({watch, last_name(path)}, path);
   const std::string whole = root_ + '/' + path;
   const std::optional<PathStamp> stamp = stamp_at(AT_FDCWD, whole);
@@ -82,7 +111,10 @@ void FileCatcher::note_write(int watch) {
   const auto file = files_.find(watch);
   if (file == files_.end()) return;
   const std::optional<PathStamp> stamp = stamp_at(AT_FDCWD, root_ + '/' + file->second.path);
-  if (stamp && stamp->inode == file->second.inode) return file->second.note_size(stamp->size);
+  if (stamp && stamp->inode == file->second.inode) {
+    if (stamp->size != file->second.size) unclosed_.insert(file->second.path);
+    return file->second.note_size(stamp->size);
+  }
   (void)::inotify_rm_watch(inotify_.get(), watch);
   files_.erase(file);
 }
@@ -105,7 +137,8 @@ void FileCatcher::run() {
     for (std::size_t at = 0; got > 0 && at < static_cast<std::size_t>(got);) {
       inotify_event event{};
       std::memcpy(&event, &buffer[at], sizeof event);
-      if (event.len > 0) catch_file(event.wd, &buffer[at + sizeof event]);
+      if (event.len > 0) note_use(event.wd, event.mask, &buffer[at + sizeof event]);
+      if ((event.mask & IN_CREATE) != 0) catch_file(event.wd, &buffer[at + sizeof event]);
       if (event.len == 0) note_write(event.wd);
       has_write = has_write || event.len == 0;
       at += sizeof event + event.len;

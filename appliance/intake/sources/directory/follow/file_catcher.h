@@ -1,6 +1,6 @@
 // Opens a file as soon as it is created under a watched path, so that it can be read even if it leaves the directory
-// before the next scan. Also notices a file that grows and is truncated between two scans. It uses inotify. Without
-// that, or beyond its limits, it catches nothing.
+// before the next scan. Also notices a file that grows and is truncated between two scans, and one that its writer has
+// not closed. It uses inotify. Without that, or beyond its limits, it catches nothing.
 //
 // Threads: one calls it. It has a thread of its own, which sleeps until a file changes. Use it only on a local
 // disk, because the destructor waits for that thread.
@@ -9,6 +9,7 @@
 #include <map>
 #include <memory>
 #include <mutex>
+#include <set>
 #include <string>
 #include <thread>
 #include <utility>
@@ -32,6 +33,10 @@ class FileCatcher {
 
   // `path` is relative to the root. It stays watched until a thousand others have been added.
   void watch(const std::string& path);
+  // For is_unclosed() of the files that are created there.
+  void watch_directory(const std::string& directory);
+  // Whether the file was seen being created or written, and no writer has closed it since.
+  bool is_unclosed(const std::string& path);
   // Since the last call, the oldest first.
   std::vector<CaughtFile> take();
   // The largest size that the file had before it became shorter, since forget_sizes(). Otherwise 0.
@@ -49,7 +54,10 @@ class FileCatcher {
   };
 
   void run();
+  // Needs mutex_.
+  int add_directory(const std::string& directory);
   void note_write(int watch);
+  void note_use(int watch, std::uint32_t mask, const std::string& name);
   void catch_file(int watch, const std::string& name);
 
   const std::string root_;
@@ -58,6 +66,8 @@ class FileCatcher {
   std::map<std::pair<int, std::string>, std::string> paths_;  // by watch and name; guarded by mutex_
   std::vector<CaughtFile> caught_;                            // guarded by mutex_
   std::map<int, WatchedFile> files_;                          // by watch; guarded by mutex_
+  std::map<int, std::string> directories_;                    // by watch; guarded by mutex_
+  std::set<std::string> unclosed_;                            // guarded by mutex_
   std::thread thread_;
 };
 

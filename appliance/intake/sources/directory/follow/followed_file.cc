@@ -47,9 +47,14 @@ bool FollowedFile::may_end() const {
   return is_detached() || position_.is_rotated || has_successor_;
 }
 
-bool FollowedFile::seeks_successor(std::uint64_t new_files) {
+bool FollowedFile::awaits_successor(std::uint64_t new_files) const {
   return has_fragment_ && waiting_line_.is_full_row() && state_ == State::present && !may_end() &&
-         std::exchange(sought_successor_at_, new_files) != new_files;
+         sought_successor_at_ != new_files;
+}
+
+void FollowedFile::note_successor(bool was_found, std::uint64_t new_files) {
+  has_successor_ = was_found;
+  sought_successor_at_ = new_files;
 }
 
 bool FollowedFile::has_unstored() const {

@@ -71,9 +71,9 @@ class FollowedFile {
   void forget_waiting_line() { waiting_line_.forget(); }
   // Whether its last line is a full row without an ending, and no successor was sought since the count of new files
   // had that value.
-  bool seeks_successor(std::uint64_t new_files);
-  // The logger has begun its next file, so that row is read once the file is quiet.
-  void note_successor() { has_successor_ = true; }
+  bool awaits_successor(std::uint64_t new_files) const;
+  // If the logger has begun its next file, that row is read once the file is quiet.
+  void note_successor(bool was_found, std::uint64_t new_files);
   void forget_waiting_line_in(FileSystem& fs, const std::string& copy) { waiting_line_.forget_if_in(fs, copy); }
   // Whether it has been missing for the ledger's window.
   bool check_expiry();

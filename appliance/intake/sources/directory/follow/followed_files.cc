@@ -176,6 +176,7 @@ Result<void> FollowedFiles::scan(FileSystem& fs, bool marks) {
   marks = marks || marks_again_;
   context_.wants_scan = false;
   if (is_first_scan_ || marks) is_local_disk_ = is_local_disk(fs);
+  if (is_first_scan_ && is_local_disk_) catcher_.watch_directory("");
   note_baseline(fs);
   const std::size_t departed = hand_over_caught(fs);
   Listing listing;
@@ -398,20 +399,20 @@ void FollowedFiles::follow(const std::string& path, const PathStamp& stamp, cons
   ++new_files_;
 }
 
-void FollowedFiles::seek_successor(FollowedFile& file) const {
-  constexpr std::ptrdiff_t kDigitsOfADate = 4;  // fewer may number a logger, whose buffer holds the rest of the line
-  if (!file.seeks_successor(new_files_)) return;
-  const auto is_digit = [](char c) { return c >= '0' && c <= '9'; };
-  const auto pattern_of = [&](std::string path) { return std::erase_if(path, is_digit), path; };
-  if (options_.loggers != Loggers::one && std::ranges::count_if(file.path(), is_digit) < kDigitsOfADate) return;
-  const std::string pattern = pattern_of(file.path());
+void FollowedFiles::seek_successor(FollowedFile& file) {
+  constexpr std::uint64_t kSmallestBuffer = 512;  // a writer that holdfast cannot see may hold the rest of the line
+  if (!file.awaits_successor(new_files_) || file.position().size % kSmallestBuffer == 0 ||
+      catcher_.is_unclosed(file.path()))
+    return;
   const WritingPeriod period = writing_period_of(file.position());
   const auto is_next = [&](const auto& owner) {
     const std::array other{writing_period_of(owner.second->position())};
-    return is_finished(period, other) && !was_written_during(period, other) && pattern_of(owner.first) == pattern;
+    return is_finished(period, other) && !was_written_during(period, other) &&
+           differ_only_in_date(owner.first, file.path());
   };
   const auto after = owners_.upper_bound(file.path());  // usually the next one
-  if (std::any_of(after, owners_.end(), is_next) || std::any_of(owners_.begin(), after, is_next)) file.note_successor();
+  file.note_successor(std::any_of(after, owners_.end(), is_next) || std::any_of(owners_.begin(), after, is_next),
+                      new_files_);
 }
 
 void FollowedFiles::follow_new_files(const Stamps& files) {

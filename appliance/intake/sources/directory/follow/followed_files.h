@@ -70,7 +70,7 @@ class FollowedFiles {
   // Whether the copy is newer than what was read under its original's name, and no followed file has its content.
   bool is_unseen_copy(FileSystem& fs, const std::string& path, const PathStamp& stamp, const std::string& original);
   void follow(const std::string& path, const PathStamp& stamp, const std::string& first_path);
-  void seek_successor(FollowedFile& file) const;
+  void seek_successor(FollowedFile& file);
   void follow_new_files(const Stamps& files);
   void advance_copies_from();
   Result<HeirlessFile> examine_heirless(FileSystem& fs, FollowedFile& file, const std::optional<PathStamp>& at_path,

@@ -77,8 +77,11 @@ bool adds_word_to(const std::string& path, const std::string& original) {
       (name.starts_with(first) && name[first.size()] == '.'))
     return false;
   const std::string addition = name.substr(dot, name.size() - first.size()), word = series_name_pattern(addition);
-  if (word == "t" || word == "z" || word == "tz") return std::ranges::none_of(addition, is_numeral);  // as in ISO 8601
-  constexpr std::string_view kWordsOfACopy = "  old bak backup copy prev previous orig archive done ";
+  // As in "20260302T1000Z" or "10h30".
+  if (word.find_first_not_of("thmsz") == std::string::npos && std::ranges::count_if(addition, is_numeral) > 3)
+    return false;
+  constexpr std::string_view kWordsOfACopy =
+      "  old bak backup copy prev previous orig archive done last saved yesterday ";
   return kWordsOfACopy.find(' ' + word + ' ') == std::string_view::npos;
 }
 
@@ -94,6 +97,17 @@ bool is_named_after(const std::string& path, const std::string& original) {
 
 bool differ_only_in_numbers(const std::string& path, const std::string& other) {
   return rotation_pattern(path) == rotation_pattern(other);
+}
+
+bool differ_only_in_date(std::string_view path, std::string_view other) {
+  constexpr std::ptrdiff_t kShortestDate = 4;
+  if (path.size() != other.size() || std::ranges::count_if(path, is_numeral) < kShortestDate) return false;
+  for (std::size_t at = 0; at < path.size(); ++at) {
+    const bool has_neighbour =
+        (at > 0 && is_numeral(path[at - 1])) || (at + 1 < path.size() && is_numeral(path[at + 1]));
+    if (path[at] != other[at] && !(is_numeral(path[at]) && is_numeral(other[at]) && has_neighbour)) return false;
+  }
+  return true;
 }
 
 std::optional<unsigned> rotation_number(const std::string& path) {

@@ -5,6 +5,7 @@
 #include <map>
 #include <optional>
 #include <string>
+#include <string_view>
 
 #include "appliance/intake/sources/directory/files/directory_options.h"
 #include "appliance/intake/sources/directory/files/position.h"
@@ -28,6 +29,8 @@ bool adds_word_to(const std::string& path, const std::string& original);
 bool is_named_after(const std::string& path, const std::string& original);
 // Whether the paths are equal but for the digits in their names and a compression's suffix.
 bool differ_only_in_numbers(const std::string& path, const std::string& other);
+// Whether they are equal but for numbers that may be a date or a time: four digits in all, and no single one differs.
+bool differ_only_in_date(std::string_view path, std::string_view other);
 // 2 for "log.2" and "log.2.gz", but nothing for "log.20260301".
 std::optional<unsigned> rotation_number(const std::string& path);
 

@@ -14,6 +14,12 @@ bool has_time_of_day(std::string_view text) {
   return false;
 }
 
+// A growing export instead ends with footers, or with the empty rows of the hours to come.
+bool may_end_with_reading(const RowChunk& chunk) {
+  const std::string_view last = as_text(chunk.rows.back().content());
+  return !chunk.is_last || (has_time_of_day(last) && last.find_last_of(",;\t") != last.size() - 1);
+}
+
 // Whether a row that a replacement shares with the former content shows that no rows lie between the two. A title, a
 // footer or a time of day returns anyway. This decides only about the alert, never whether a row is sent.
 bool shows_overlap(const FileRow& row, const DirectoryOptions& options, bool is_in_beginning) {
@@ -84,7 +90,8 @@ Result<std::size_t> RowMatcher::skip_known(const RowChunk& chunk) {
     const auto is_known = skip_if_known(row);
     if (!is_known) return is_known.error();
     if (!*is_known) {
-      if (has_former_rows_left && !is_known_by_text(row, context_.options) && has_time_of_day(as_text(row.content())))
+      if (has_former_rows_left && !is_known_by_text(row, context_.options) && has_time_of_day(as_text(row.content())) &&
+          may_end_with_reading(chunk))
         growth_ = Growth::by_logger;
       break;
     }

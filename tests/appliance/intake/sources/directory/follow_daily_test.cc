@@ -1,9 +1,11 @@
 // Loggers that begin a file each day, and lines that could give later rows the wrong meaning.
 #include <filesystem>
+#include <fstream>
 
 #include "appliance/intake/sources/directory/files/file_messages.h"
 #include "appliance/intake/sources/directory/follow/rotated_names.h"
 #include "tests/appliance/intake/sources/directory/followed_logs.h"
+#include "tests/support/patience.h"
 
 namespace holdfast {
 namespace {
@@ -40,6 +42,16 @@ TEST_F(FollowDaily, GrowingUploadWithAFooterOrAnUpdatedLastRow_RepeatsNothing) {
   EXPECT_EQ(after(), "12:00,25\n");
 }
 
+TEST_F(FollowDaily, ExportWithTwoFootersOrEmptyHours_RepeatsNoReading) {
+  write("sums", "00:00,0\nTotal,0\nMax,0\n");
+  write("table", "00:00,5\n06:00,\n12:00,\n");
+  after();
+  write("sums", "00:00,0\n06:00,1\nTotal,1\nMax,1\n");
+  EXPECT_EQ(after(), "06:00,1\nTotal,1\nMax,1\n");
+  write("table", "00:00,5\n06:00,7\n12:00,\n");
+  EXPECT_EQ(after(), "06:00,7\n12:00,\n");
+}
+
 TEST_F(FollowDaily, LoggerWithAWordInItsName_IsNoCopyOfAnother) {
   begin("rain.csv", dated(1, 3));
   run_again();
@@ -54,7 +66,7 @@ TEST_F(FollowDaily, LoggerWithAWordInItsName_IsNoCopyOfAnother) {
 
 TEST(RotatedName, HasANumberADateOrAWordForACopy) {
   for (const char* name : {"rain.csv.1", "rain.csv.bak", "rain-old.csv", "rain - Copy.csv", "rain-0301.csv.gz",
-                           "rain_02-Mar-2026.csv", "rain-20260302T1000Z.csv", "rain.Mon.csv"})
+                           "rain_02-Mar-2026.csv", "rain-20260302T1000Z.csv", "rain.Mon.csv", "rain_0302_10h30.csv"})
     EXPECT_TRUE(is_named_after(name, "rain.csv")) << name;
   for (const char* name : {"rain-south.csv", "rain_b.csv", "rain-well2.csv", "rain.north.csv", "rain-t.csv"})
     EXPECT_FALSE(is_named_after(name, "rain.csv")) << name;
@@ -101,15 +113,33 @@ TEST_F(FollowDaily, BufferedLineOfANumberedLogger_StillWaits) {
   EXPECT_EQ(after(), "10:00,1531\n");
 }
 
-TEST_F(FollowDaily, DoubtfulHeaderThatMovesAColumn_BlocksTheFile_UnlikeAMessage) {
+TEST_F(FollowDaily, LastRowOfAFileThatIsStillOpen_WaitsForItsClose) {
+  after();
+  std::ofstream upload(full_path("0301.log"));
+  upload << "10:00,15" << std::flush;
+  ASSERT_TRUE(times_of(*files).set_modified("0301.log", clock.wall().since_1970.count()).ok());
+  after();
+  begin("0302.log", "10:01,7\n");
+  EXPECT_TRUE(stays([&] { return after(1min), stored == "10:01,7\n"; }, 200ms)) << stored;
+  upload.close();
+  EXPECT_TRUE(eventually([&] { return after(1min), stored == "10:01,7\n10:00,15\n"; })) << stored;
+}
+
+TEST(RotatedName, OfTheNextFile_DiffersOnlyInADate) {
+  EXPECT_TRUE(differ_only_in_date("2026/02/28.csv", "2026/03/01.csv"));
+  EXPECT_TRUE(differ_only_in_date("pump1-20260301.csv", "pump1-20260302.csv"));
+  EXPECT_FALSE(differ_only_in_date("pump1-20260301.csv", "pump2-20260301.csv"));
+  EXPECT_FALSE(differ_only_in_date("well01.csv", "well02.csv"));
+}
+
+TEST_F(FollowDaily, DoubtfulHeaderThatSwapsColumns_BlocksTheFile_UnlikeAMessage) {
   split_csv();
-  write("log", "Time,Temp,Level\n1,20,5\nLevel,sensor,cleaned\n2,21,6\nNo,Level,Tw\n3,7,22\n");
-  EXPECT_EQ(after(),
-            "{\"Time\":1,\"Temp\":20,\"Level\":5}\nLevel,sensor,cleaned\n{\"Time\":2,\"Temp\":21,\"Level\":6}\n");
+  write("log", "Time,Temp,Level\n1,20,5\nLow,Level,Alert\n2,21,6\nNo,level,temp\n3,7,22\n");
+  EXPECT_EQ(after(), "{\"Time\":1,\"Temp\":20,\"Level\":5}\nLow,Level,Alert\n{\"Time\":2,\"Temp\":21,\"Level\":6}\n");
   EXPECT_TRUE(has_alert("line 5 may be a new header")) << alerts();
   options.csv->names = {"Time", "Temp", "Level"};
   start();
-  EXPECT_EQ(after(), "No,Level,Tw\n{\"Time\":3,\"Temp\":7,\"Level\":22}\n");
+  EXPECT_EQ(after(), "No,level,temp\n{\"Time\":3,\"Temp\":7,\"Level\":22}\n");
 }
 
 TEST_F(FollowDaily, TitlesOfADroppedFile_TravelWithItsFirstRow) {
