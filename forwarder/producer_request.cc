@@ -29,6 +29,14 @@ bool has_shape_of_point(std::string_view payload) {
   return payload.find_first_of("{[\"") != 0 && payload.find('=', payload.find(' ')) != std::string_view::npos;
 }
 
+// Like "230.45" or "230V".
+bool is_voltage(std::string_view value) {
+  for (const std::string_view unit : {"mV", "kV", "V"}) {
+    if (value.ends_with(unit)) value.remove_suffix(unit.size());
+  }
+  return is_small_value(value);
+}
+
 enum class ParameterRole : std::uint8_t { reading, credential, other };
 
 // Elsewhere than in a write, "db", "u" or "p" may be a measured value.
@@ -53,7 +61,7 @@ void visit_query_parameters(const Envelope& envelope, Visit visit) {
   if (query.empty()) return;
   const bool is_write = is_influx_write_path(producer_path(envelope)) || has_shape_of_point(as_text(envelope.payload));
   const auto user = query_parameter(query, "u");
-  const bool has_login = user && !is_small_value(*user) && query_parameter(query, "p");
+  const bool has_login = user && !is_voltage(*user) && query_parameter(query, "p");
   while (!query.empty()) {
     const std::string_view parameter = take_until(query, "&");
     if (!parameter.empty()) visit(parameter, role_of_parameter(parameter, is_write, has_login));

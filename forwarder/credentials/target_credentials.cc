@@ -33,10 +33,15 @@ void mask_spelling(std::string& text, std::string_view secret) {
 }
 
 void mask_spellings(std::string& text, std::string_view secret) {
-  std::string in_json;
-  for (const char c : secret) in_json.append(c == '/' || c == '"' || c == '\\' ? "\\" : "").push_back(c);
-  const std::set<std::string> spellings{std::string(secret), in_json, escaped_component(secret),
-                                        percent_decoded(secret).value_or(""), to_base64(as_bytes(secret))};
+  const auto in_json = [](std::string_view plain) {
+    std::string escaped;
+    for (const char c : plain) escaped.append(c == '/' || c == '"' || c == '\\' ? "\\" : "").push_back(c);
+    return escaped;
+  };
+  const std::string decoded = percent_decoded(secret).value_or("");
+  const std::set<std::string> spellings{std::string(secret),       in_json(secret),
+                                        escaped_component(secret), decoded,
+                                        in_json(decoded),          to_base64(as_bytes(secret))};
   // The spelling that agrees with the text for longest must come first, or it would find its beginning masked.
   for (const std::string& spelling : spellings) {
     if (text.find(spelling) != std::string::npos) mask_spelling(text, spelling);

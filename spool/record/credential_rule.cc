@@ -35,8 +35,11 @@ bool has_shape_of_token(std::string_view value) {
 
 bool is_small_value(std::string_view value) {
   constexpr std::size_t kLongestSmallNumber = 5;
-  if (equal_ignoring_case(value, "true") || equal_ignoring_case(value, "false")) return true;
-  return !value.empty() && value.size() <= kLongestSmallNumber &&
+  constexpr auto kOutcomes =
+      std::to_array<std::string_view>({"true", "false", "yes", "no", "ok", "pass", "passed", "fail", "failed"});
+  if (std::ranges::any_of(kOutcomes, [value](std::string_view word) { return equal_ignoring_case(value, word); }))
+    return true;
+  return !value.empty() && (value.size() <= kLongestSmallNumber || std::ranges::count(value, '.') == 1) &&
          value.find_first_not_of("-.0123456789") == std::string_view::npos;
 }
 
@@ -59,7 +62,7 @@ bool is_credential(std::string_view name, std::string_view value) {
   if (has_ending_among(letters, kCredentialEndings)) return !has_ending_among(letters, kDataEndings);
   const bool is_ambiguous =
       has_credential_word || letters == "pass" || letters == "pw" || letters.ends_with("sessid") ||
-      letters.ends_with("sessionid") ||
+      letters == "jsessionid" || letters == "xsessionid" ||
       (has_ending_among(letters, kAmbiguousEndings) && std::ranges::count(kAmbiguousEndings, letters) == 0);
   return is_ambiguous && !is_small_value(value) && !has_ending_among(letters, kDataEndings) &&
          !equal_ignoring_case(name.substr(0, 3), "ce-");

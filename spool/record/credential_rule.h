@@ -12,7 +12,8 @@ bool is_credential(std::string_view name, std::string_view value);
 // The same, and also the signature of a URL, which grants access. The signature in a header is about the payload.
 bool is_credential_parameter(std::string_view name, std::string_view value);
 
-// Whether it is true, false or a number of at most five characters. That is data under a name that has two meanings.
+// Whether it is a word like "true" or "failed", a decimal fraction, or a number of at most five characters. That is
+// data under a name that has two meanings.
 bool is_small_value(std::string_view value);
 
 }  // namespace holdfast

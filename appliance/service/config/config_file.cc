@@ -293,7 +293,7 @@ TargetConfig read_target(ConfigTable& in, const Config& config) {
   });
   if (!in.has("window")) target.window = target.factory->defaults().window;
   // An alarm must not wait behind a paced backlog.
-  if (!in.has("order") && !target.keep_order && paces_backlog(*target.factory)) target.order = Drain::priority;
+  if (!in.has("order") && paces_backlog(*target.factory)) target.order = Drain::priority;
   if (!in.has("gather")) target.gather = target.factory->defaults().gather;
   if (!in.has("ignores_repeats")) target.ignores_repeats = target.factory->ignores_repeats();
   if (in.has("ignores_repeats") && target.factory->bundle_settings() != nullptr)

@@ -49,7 +49,7 @@ std::optional<Outcome> hold_without_proof(RequiredProof proof, const HttpRespons
       is_page ? "the response is a web page, which confirms nothing; check url, and look for a sign-in page or a "
                 "captive portal. If the endpoint does confirm with that page, set a body pattern in expect"
               : fmt::format("InfluxDB confirms a write with status 204; check url. If this server confirms with {0}, "
-                            "set expect = {{ statuses = [{0}] }}",
+                            "set expect = {{ statuses = [{0}] }}. If it takes no line protocol, set body = \"raw\"",
                             response.status));
 }
 

@@ -40,22 +40,30 @@ TEST(CredentialRule, Logins_AreCredentialsInAnySpelling) {
 }
 
 TEST(CredentialRule, Data_IsNoCredential) {
-  for (const char* name : {"key", "code", "pin", "session", "Author", "X-Author", "keyword", "monkey", "token_count",
-                           "Partition-Key", "ce-sessionid", "Idempotency-Key", "Holdfast-Key", "bypass", ""}) {
+  for (const char* name :
+       {"key", "code", "pin", "session", "Author", "X-Author", "keyword", "monkey", "token_count", "Partition-Key",
+        "ce-sessionid", "session_id", "Idempotency-Key", "Holdfast-Key", "bypass", ""}) {
     EXPECT_FALSE(is_credential_parameter(name, "temperature")) << name;
   }
   for (const char* name : {"pass", "pw", "sig", "session_id", "device_key", "X-Token-Count"}) {
-    for (const char* value : {"7", "-70.5", "true"}) EXPECT_FALSE(is_credential_parameter(name, value)) << name;
+    for (const char* value : {"7", "-70.5", "0.123456", "true", "failed"})
+      EXPECT_FALSE(is_credential_parameter(name, value)) << name;
   }
   EXPECT_FALSE(is_credential("Nats-Msg-Id", "eyJa.b.c"));
   EXPECT_FALSE(is_credential("X-Hub-Signature", "sha256=0a1b"));
   EXPECT_FALSE(is_credential(std::string(5000, 'a') + '%', "x"));
 }
 
+TEST(QueryCredentials, SecretThatIsQuotedDecodedAndInJson_IsMasked) {
+  EXPECT_EQ(text_without(R"(bad key ZZkey+abc\/123YY)", "ZZkey%2Babc%2F123YY"), "bad key ***");
+}
+
 TEST(QueryCredentials, Removal_KeepsTheReading) {
   EXPECT_EQ(query_without_credentials("/write?db=x&u=pump&p=S&precision=s"), "db=x&u=pump&precision=s");
   EXPECT_EQ(query_without_credentials("/a?u=pump&p=S&well=1"), "well=1");
   EXPECT_EQ(query_without_credentials("/a?u=230&p=1500&&key=t"), "u=230&p=1500&&key=t");
+  EXPECT_EQ(query_without_credentials("/a?u=230.45&p=1500"), "u=230.45&p=1500");
+  EXPECT_EQ(query_without_credentials("/a?u=230V&p=1500W"), "u=230V&p=1500W");
   EXPECT_EQ(query_without_credentials("/a?sig=0a1b2c&token=S"), "");
 }
 

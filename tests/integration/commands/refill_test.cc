@@ -110,7 +110,7 @@ TEST_F(RefillCommands, OnlyThePeriodAndThePresentRoutes_AreSent) {
 
   configure(route({"pump"}, {"api", "files"}));
   ASSERT_TRUE(exits_saying(start("files"), 0, "match no route"));
-  EXPECT_TRUE(exits_saying(box_.command({"sync"}), 0, "refill_incomplete"));
+  EXPECT_TRUE(exits_saying(box_.command({"sync"}), 1, "refill_incomplete"));
 }
 
 TEST_F(RefillCommands, RecordThatAnotherTargetRejected_IsRequeuedOnlyAfterTheRefill) {
@@ -174,7 +174,7 @@ TEST_F(RefillCommands, RecordWithoutARoute_RaisesAnAlertUntilCleared) {
   configure(route({"pump"}, {"api", "files"}));
   ASSERT_EQ(box_.command({"reload"}).code, 0);
   ASSERT_TRUE(exits_saying(start("files"), 0, "will end as incomplete"));
-  ASSERT_TRUE(exits_saying(box_.command({"sync"}), 0, "refill_incomplete"));
+  ASSERT_TRUE(exits_saying(box_.command({"sync"}), 1, "refill_incomplete"));
   box_.kill9();
   EXPECT_TRUE(exits_saying(box_.command({"status", "--json"}), 75, "refill_incomplete"));
   ASSERT_EQ(box_.command({"alert", "clear"}).code, 0);

@@ -44,10 +44,11 @@ bool names_sender(std::string_view name) {
 
 }  // namespace
 
+// A relay loses nothing if it takes a harmless header for one, because its API still gets it.
 bool is_relayed_credential(const Header& header) {
   const std::string lower = in_lower_case(header.name);
   return !lower.starts_with("sec-") && !lower.starts_with("holdfast-") && !lower.starts_with("proxy-") &&
-         is_credential(header.name, header.value);
+         (names_sender(lower) || is_credential(header.name, header.value));
 }
 
 bool describes_client(std::string_view name) {
