@@ -91,7 +91,6 @@ struct CatchUp {
   State state = State::done;
   std::string text{};  // the cause; for `done`, what was left because it is incomplete
   Nanoseconds ready_at{0};  // for `not_ready`: the monotonic time at which the next part can be read
-  bool found_loss = false;  // set by the service for `done`: see LossStore::show_new_loss()
   bool is_dated = false;    // only large files are left, and the device's report has their age (P6)
 };
 

@@ -201,17 +201,13 @@ bool Service::check_first_reads() {
 
 void Service::begin_catch_up(std::size_t source) {
   check_first_reads();
-  if (custody_.losses) custody_.losses->begin_catch_up(config_.sources.at(source).name);
   sources_.at(source)->begin_catch_up();
 }
 
 std::optional<CatchUp> Service::catch_up(std::size_t source) {
   std::optional<CatchUp> answer = sources_.at(source)->catch_up();
   check_first_reads();  // so that the report at the end of a `sync` counts
-  if (answer && answer->state == CatchUp::State::done && custody_.losses) {
-    custody_.losses->note_source(sources_[source]->view().status);
-    answer->found_loss = custody_.losses->show_new_loss(config_.sources[source].name);
-  }
+  if (answer && answer->state == CatchUp::State::done) source_starter_.note_losses(*sources_[source]);
   return answer;
 }
 

@@ -7,10 +7,14 @@
 
 #include <algorithm>
 #include <any>
+#include <atomic>
 #include <bit>
+#include <cstdlib>
 #include <cstring>
+#include <future>
 #include <thread>
 
+#include "appliance/base/exit_code.h"
 #include "appliance/cli/setup/serial_lines.h"
 #include "appliance/intake/drop_directory.h"
 #include "appliance/intake/read_time.h"
@@ -227,65 +231,69 @@ class NmeaFilter {
 class SerialSender {
  public:
   SerialSender(const Config& config, const SourceConfig& source, const SendOptions& options, SerialLines& port,
-               const SerialLines::Warn& warn, std::stop_token stop)
+               const SerialLines::Warn& warn, std::stop_source stop)
       : config_(config), source_(source), options_(options), port_(port), warn_(warn), stop_(std::move(stop)) {}
 
-  // Fails only if the source cannot work.
-  Result<SendReport> run(OutgoingMessage message) {
-    for (bool has_warned = false; !gives_up(); std::this_thread::sleep_for(kSendRetryPause)) {
-      const Result<void> connected = connect_sender(config_, source_, sender_);
-      if (connected) break;
-      if (connected.error().kind != ErrorKind::unavailable) return connected.error();
-      if (!std::exchange(has_warned, true)) warn_(connected.error().text + "; lines wait in memory");
+  // Fails only if the source cannot work. If lines are left after the stop, it reports them and ends the process,
+  // because a call to a service that hangs cannot be interrupted.
+  Result<SendReport> run(const OutgoingMessage& message) {
+    std::future<Result<SendReport>> sending = std::async(std::launch::async, [&] { return send_lines(message); });
+    std::mutex mutex;
+    std::unique_lock lock(mutex);
+    std::condition_variable_any().wait(lock, stop_.get_token(), [] { return false; });
+    const Nanoseconds stopped_at = system_clock().monotonic();
+    while (sending.wait_for(kSendRetryPause) == std::future_status::timeout) {
+      const Nanoseconds now = system_clock().monotonic();
+      if (now - std::max(stopped_at, sent_at_.load()) < kLongestStall && now - stopped_at < kLongestStop) continue;
+      const std::uint64_t lost = port_.discard_waiting() + (has_line_ ? 1 : 0);
+      if (lost > 0) warn_(report_loss(lost));
+      std::_Exit(lost > 0 ? kExitTemporary : kExitGood);
     }
-    std::uint64_t lost = sender_ ? send_lines(std::move(message)) : 0;
-    lost += port_.discard_waiting();
-    lost += port_.take_dropped();
-    if (lost > 0) report_.failure = Error{ErrorKind::unavailable, report_loss(lost)};
-    return report_;
+    return sending.get();
   }
 
  private:
   static constexpr Nanoseconds kLongestStall = std::chrono::seconds(5);  // after the stop, without a stored line
   static constexpr Nanoseconds kLongestStop = std::chrono::seconds(45);  // systemd kills the process after 90 seconds
 
-  bool gives_up() {
-    if (!stop_.stop_requested()) return false;
-    const Nanoseconds now = system_clock().monotonic(), stopped_at = stopped_at_.value_or(now);
-    stopped_at_ = stopped_at;
-    return now - std::max(stopped_at, sent_at_) >= kLongestStall || now - stopped_at >= kLongestStop;
-  }
-
-  // Returns 1 if it gave up on a line that it had taken from the port's queue.
-  std::uint64_t send_lines(OutgoingMessage message) {
-    const std::string id = id_of_lines(message, *sender_);
+  Result<SendReport> send_lines(OutgoingMessage message) {
+    std::unique_ptr<Sender> sender;
+    for (bool has_warned = false;; std::this_thread::sleep_for(kSendRetryPause)) {
+      const Result<void> connected = connect_sender(config_, source_, sender);
+      if (connected) break;
+      if (connected.error().kind != ErrorKind::unavailable) {
+        stop_.request_stop();
+        return connected.error();
+      }
+      if (!std::exchange(has_warned, true)) warn_(connected.error().text + "; lines wait in memory");
+    }
+    const std::string id = id_of_lines(message, *sender);
     NmeaFilter filter;
+    SendReport report;
     const bool takes_read_time = source_.factory->listen_address().has_value();
     if (takes_read_time) message.headers.push_back({std::string(kReadAtHeader), ""});
-    for (std::uint64_t number = 1, refused = 0; !gives_up(); ++number) {
+    for (std::uint64_t number = 1, refused = 0;; ++number) {
+      has_line_ = false;
       if (const std::uint64_t dropped = port_.take_dropped(); dropped > 0) warn_(report_loss(dropped));
-      const std::optional<SerialLine> line = port_.next(stop_);
-      if (!line) break;
+      const std::optional<SerialLine> line = port_.next(stop_.get_token());
+      if (!line) return report;
+      has_line_ = true;
       message.payload.assign(line->text.begin(), line->text.end());
       if (filter.skips(options_, message.payload, warn_)) continue;
       if (takes_read_time) message.headers.back().value = read_at_value(line->read_at);
       if (!id.empty()) message.id = fmt::format("{}#{}", id, number);
-      Result<SendReceipt> receipt = sender_->send(message);
-      const auto is_away = [&] { return !receipt && receipt.error().kind == ErrorKind::unavailable; };
-      if (is_away()) warn_(fmt::format("line {}: {}; lines wait in memory", number, receipt.error().text));
+      Result<SendReceipt> receipt = sender->send(message);
+      const bool is_away = !receipt && receipt.error().kind == ErrorKind::unavailable;
+      if (is_away) warn_(fmt::format("line {}: {}; lines wait in memory", number, receipt.error().text));
       // After a refusal too, because the token may have been replaced.
-      for (bool retries = is_away() || (!receipt && !id.empty()); retries; retries = is_away()) {
-        if (gives_up()) return 1;
-        receipt = resend(config_, source_, message, kSendRetryPause, sender_);
-      }
+      if (is_away || (!receipt && !id.empty())) receipt = resend(config_, source_, message, Nanoseconds::max(), sender);
       sent_at_ = system_clock().monotonic();
       if (receipt) {
-        ++(receipt->ignored ? report_.ignored : report_.stored);
+        ++(receipt->ignored ? report.ignored : report.stored);
       } else if (std::has_single_bit(++refused)) {
         warn_(fmt::format("line {}: {}; lines refused so far: {}", number, receipt.error().text, refused));
       }
     }
-    return 0;
   }
 
   // Leaves an alert for the service, and returns the message for this command's own output.
@@ -300,11 +308,9 @@ class SerialSender {
   const SendOptions& options_;
   SerialLines& port_;
   const SerialLines::Warn& warn_;
-  const std::stop_token stop_;
-  std::unique_ptr<Sender> sender_;
-  std::optional<Nanoseconds> stopped_at_;
-  Nanoseconds sent_at_{0};
-  SendReport report_;
+  std::stop_source stop_;
+  std::atomic<Nanoseconds> sent_at_{Nanoseconds(0)};
+  std::atomic<bool> has_line_ = false;  // it has left the port's queue, and is not stored yet
 };
 
 Result<SendReport> send_serial_lines(const Config& config, const SourceConfig& source, const SendOptions& options,
@@ -315,7 +321,7 @@ Result<SendReport> send_serial_lines(const Config& config, const SourceConfig& s
   Result<SendReport> report = SendReport();
   run_interruptible(stop, "holdfast: stopping after the lines that wait", [&] {
     const auto port = SerialLines::open({options.file, options.baud, options.framing, options.nmea}, warn);
-    report = port ? SerialSender(config, source, options, **port, warn, stop.get_token()).run(message) : port.error();
+    report = port ? SerialSender(config, source, options, **port, warn, stop).run(message) : port.error();
   });
   return report;
 }

@@ -202,13 +202,14 @@ void SerialLines::enqueue(std::string line) {
 }
 
 std::uint64_t SerialLines::discard_waiting() {
-  thread_ = {};
-  return std::exchange(waiting_, {}).size();
+  const std::lock_guard lock(mutex_);
+  waiting_bytes_ = 0;
+  return std::exchange(waiting_, {}).size() + std::exchange(dropped_, 0);
 }
 
 std::uint64_t SerialLines::take_dropped() {
   const std::lock_guard lock(mutex_);
-  return waiting_bytes_ < kMostWaitingBytes / 2 || !thread_.joinable() ? std::exchange(dropped_, 0) : 0;
+  return waiting_bytes_ < kMostWaitingBytes / 2 ? std::exchange(dropped_, 0) : 0;
 }
 
 std::optional<SerialLine> SerialLines::next(const std::stop_token& stop) {

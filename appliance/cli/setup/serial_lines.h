@@ -65,7 +65,7 @@ class SerialLines {
   static Result<std::unique_ptr<SerialLines>> open(Options options, Warn warn);
   // Waits for a line. Once `stop` is requested, it closes the port, and returns only the lines that were already read.
   std::optional<SerialLine> next(const std::stop_token& stop);
-  // Closes the port, and returns the number of lines that still waited.
+  // Returns the number of lines that still waited or did not fit. Another thread may call it.
   std::uint64_t discard_waiting();
   // The lines that did not fit into memory since the last call. It is 0 while more may follow soon.
   std::uint64_t take_dropped();

@@ -88,7 +88,7 @@ std::string csv_titles(LineSplitter lines, std::string_view text, std::uint64_t 
   for (std::uint64_t line = 1; line < header_line && titles.size() < kMostTitleBytes; ++line) {
     const auto next = lines.next(text, true);
     const auto title = next && next->has_value() ? lines.payload(next->value_or("")) : Bytes();
-    if (title && !title->empty()) titles.append(titles.empty() ? "" : "\n").append(as_text(*title));
+    if (title && !title->empty()) titles.append(titles.empty() ? "" : " | ").append(as_text(*title));
   }
   return titles.substr(0, kMostTitleBytes);
 }

@@ -53,7 +53,9 @@ Result<Json> status(const Premises& premises, const Json&) {
 
 Result<Json> begin_catch_up(const Premises& premises, const Json&) {
   for (std::size_t index = 0; index < premises.sources.size() && premises.begin_catch_up; ++index) {
-    if (!premises.sources[index].factory->listen_address()) premises.begin_catch_up(index);
+    if (premises.sources[index].factory->listen_address()) continue;
+    if (premises.losses != nullptr) premises.losses->begin_catch_up(premises.sources[index].name);
+    premises.begin_catch_up(index);
   }
   return Json(Json::Fields());
 }
@@ -82,7 +84,9 @@ Json::List catch_up_of_sources(const Premises& premises,
                      {"state", answer ? kStates.at(static_cast<std::size_t>(answer->state)) : "not_asked"},
                      {"text", answer ? answer->text : ""}});
     if (premises.sources[index].is_from_hub()) sources.back().set("target", premises.sources[index].gateway_target);
-    if (answer && answer->found_loss) sources.back().set("found_loss", true);
+    if (answer && answer->state == CatchUp::State::done && premises.losses != nullptr &&
+        premises.losses->show_new_loss(premises.sources[index].name))
+      sources.back().set("found_loss", true);
     if (answer && answer->state == CatchUp::State::not_ready)
       sources.back().set("ready_in_s",
                          std::chrono::duration<double>(answer->ready_at - system_clock().monotonic()).count());

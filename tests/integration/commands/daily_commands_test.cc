@@ -247,7 +247,8 @@ TEST(CommandLine, Configuration_IsNamedByOptionArgumentOrEnvironment) {
   const std::string source =
       "Not in the spool yet: source edge cannot be reached: cannot connect to nats://127.0.0.1:1: connection refused "
       "or host unreachable; check the URL and that the server is running.\n";
-  EXPECT_EQ(status.err, source + "holdfast: there is no spool at " + box.spool() + " yet; start the service\n");
+  EXPECT_EQ(status.err, source + "holdfast: there is no spool at " + box.spool() +
+                            " yet; start the service, or mount the disk that has it\n");
   EXPECT_TRUE(has(box.command({"target", "list"}).out, "hub   nats"));
 }
 

@@ -113,6 +113,21 @@ TEST_F(SendSerial, LinesThatCannotBeSentAtAStop_RaiseALossAlert) {
   EXPECT_EQ(box.command({"status"}).code, 0);
 }
 
+TEST_F(SendSerial, LinesThatWaitForAServiceThatHangs_AreReportedAtAStop) {
+  open_port("http");
+  transmit("\na\n");
+  box.start();
+  ASSERT_TRUE(delivered(box, 1));
+  box.freeze();
+  transmit("b\nc\nunended");
+  ASSERT_TRUE(logs("without CR or LF"));
+  sender.signal(SIGTERM);
+  EXPECT_EQ(sender.wait(), 75);
+  EXPECT_TRUE(logs("did not accept them: 2"));
+  box.thaw();
+  EXPECT_TRUE(eventually([&] { return needs_attention(box, "source_messages_removed"); }));
+}
+
 TEST_F(SendSerial, NmeaSentenceAfterANul_ArrivesIfItsChecksumIsValid) {
   using namespace std::string_view_literals;
   open_port("http", true);

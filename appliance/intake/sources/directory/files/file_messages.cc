@@ -32,7 +32,9 @@ std::string id_with_checksum(const std::string& file_id, const Envelope& message
 
 // The file is deleted afterwards, and its titles may have the logger's serial number.
 void add_titles_header(Envelope& message, std::string_view titles) {
-  const auto is_plain = [](char c, std::size_t) { return c > ' ' && c <= '~' && c != '%'; };
+  const auto is_plain = [&](char c, std::size_t at) {
+    return c == ' ' ? at > 0 && at + 1 < titles.size() : c > ' ' && c <= '~' && c != '%';
+  };
   if (!titles.empty()) message.headers.push_back({"Holdfast-Titles", hex_escaped(titles, '%', is_plain)});
 }
 

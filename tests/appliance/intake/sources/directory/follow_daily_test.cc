@@ -149,7 +149,7 @@ TEST_F(FollowDaily, TitlesOfADroppedFile_TravelWithItsFirstRow) {
   FileMessages messages = *FileMessages::of(options, "claim", "log", 0, {});
   messages.add_rows(RowReader(options).read(*file, {}, 10, true)->rows);
   const Envelope first = messages.next().envelope, second = messages.next().envelope;
-  EXPECT_EQ(find_header(first, "Holdfast-Titles"), "Gauge%20100%25%0ASerial:%204711");
+  EXPECT_EQ(find_header(first, "Holdfast-Titles"), "Gauge 100%25 | Serial: 4711");
   EXPECT_FALSE(find_header(second, "Holdfast-Titles"));
 }
 
