@@ -478,7 +478,8 @@ void Forwarder::report(std::size_t place, const Outcome& said) {
   const bool ends_message = messages_.note_outcome(record, outcome, now);
   const std::size_t unsettled = batch_.unsettled();
   // A receiver of batched lines must tolerate repeats, and so must one of OTLP, whose order is that of its subject.
-  const bool must_not_repeat = record.order_subject() != record.envelope.subject && !backlog_.joins_subjects();
+  const bool must_not_repeat = is_relayed_request(record) && !backlog_.joins_subjects() &&
+                               std::string_view(record.shared_order).substr(1) == record.envelope.source;
   batch_.report(place, outcome, now);
   if (must_not_repeat && batch_.unsettled() > unsettled) request_settled_at_ = now;
   const bool is_due = ends_message || batch_.unsettled() >= kSettleTogether || now - read_at_ >= kCatchUpEvery;

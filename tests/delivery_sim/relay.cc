@@ -26,6 +26,7 @@ class RelayScript {
     scenario_.round_trip = pick({2ms, 50ms, 600ms});
     scenario_.is_relay = seed % 4 != 0;  // otherwise they are OTLP exports
     site_ = pick({0U, 0U, 1U});
+    if (!scenario_.is_relay && seed % 8 == 0) scenario_.targets.front().ordered_site = site_;
     is_behind_gateway_ = site_ == 0 && pick({false, true});
   }
 
@@ -185,7 +186,8 @@ class RelayScript {
   ScriptRig start() {
     journal_.note(0s, "", "relay of {} requests, round trip {} ms", scenario_.records.size(),
                   scenario_.round_trip / 1ms);
-    return {scenario_, journal_, {.keep_order = true}};
+    // At a hub, the device's keep_order is enough.
+    return {scenario_, journal_, {.keep_order = scenario_.targets.front().ordered_site == 0}};
   }
   // Each request has arrived in order, apart from those in the quarantine.
   void expect_in_order(ScriptRig& rig, std::uint64_t quarantined) const {

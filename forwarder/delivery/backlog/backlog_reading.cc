@@ -56,13 +56,11 @@ Result<std::vector<DueRecord>> Backlog::due(Drain drain, DueCursor& cursor, std:
     if (sends_objects()) record.shared_order.clear();
     if (sends_objects() || !keeps_order(record)) continue;
     has_ordered_records_ = true;
+    // D12. OTLP does not allow a retry after such answers, and all producers share the subject of a path.
+    if (!window().judges_records && is_otlp_path(producer_path(record.envelope)))
+      record.shared_order = '*' + record.envelope.subject;
     if (options_.is_relayed_request && options_.is_relayed_request(record.envelope))
       record.shared_order = '*' + record.envelope.source;
-  }
-  // D12. OTLP does not allow a retry after such answers, and all producers share the subject of a path.
-  for (DueRecord& record : *found) {
-    if (!window().judges_records && record.shared_order.empty() && is_otlp_path(producer_path(record.envelope)))
-      record.shared_order = record.envelope.subject;
   }
   if (sends_objects()) return found;
   std::erase_if(*found, [this](const DueRecord& record) {

@@ -26,12 +26,12 @@ class HttpProtocols : public testing::Test {
     shell_.init(fmt::format("box {} --listen 127.0.0.1:{} --to '{}'", options, port_, server_.url(path)));
     shell_.start();
   }
-  // The device relays, and the hub has `hub_options`.
-  void start_behind_hub(const std::string& hub_options) {
+  // The device has `options`, and the hub has `hub_options`.
+  void start_behind_hub(const std::string& hub_options, const std::string& options = "--relay") {
     const std::string hub = free_address();
     shell_.ok(fmt::format("holdfast gateway init hub {} --listen {} --web {}", hub_options, hub, free_address()));
-    shell_.init(fmt::format("box --relay --site s --listen 127.0.0.1:{} --to http://{} --gateway-key {}", port_, hub,
-                            "hub/gateway.key.pub"));
+    shell_.init(fmt::format("box {} --site s --listen 127.0.0.1:{} --to http://{} --gateway-key {}", options, port_,
+                            hub, "hub/gateway.key.pub"));
     shell_.ok("holdfast gateway add -c hub/gateway.toml \"$(cat box/device.key.pub)\" s '>'");
     restart_with_hub();
   }
@@ -219,6 +219,22 @@ TEST_F(HttpProtocols, OtlpExportThatGets500_IsQuarantined_AndLaterOnesArriveInOr
   EXPECT_TRUE(reaches("quarantined", 1));
   EXPECT_CONTAINS(shell_.run("holdfast quarantine list -c box").out, "invalid temporality");
 }
+
+class OtlpBehindHub : public HttpProtocols, public testing::WithParamInterface<bool> {};
+
+TEST_P(OtlpBehindHub, ExportThatGets500_DoesNotStopLaterOnes) {
+  respond_with({200, {}, ""});
+  start_behind_hub((GetParam() ? "--preset otlp --spool --to " : "--preset otlp --to ") + server_.url(""),
+                   "--preset otlp");
+  for (const char* body : {"delta", "0", "1"}) ASSERT_EQ(submit("POST", "/v1/metrics", body).status, 200);
+  const auto has_last = [&] { return std::ranges::count(requests(), "POST /v1/metrics 1") > 0; };
+  ASSERT_TRUE(eventually(has_last, std::chrono::seconds(90), kPause));  // Limit: rule D12 waits for 40 seconds
+  Lines seen = requests();
+  seen.erase(std::ranges::unique(seen).begin(), seen.end());
+  EXPECT_EQ(seen, (Lines{"POST /v1/metrics delta", "POST /v1/metrics 0", "POST /v1/metrics 1"}));
+}
+
+INSTANTIATE_TEST_SUITE_P(Spool, OtlpBehindHub, testing::Bool());
 
 TEST_F(HttpProtocols, InfluxWriteOfManyPoints_IsStoredWhole_AlsoIfTheSpoolFillsInIt) {
   server_.stop();
