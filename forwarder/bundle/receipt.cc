@@ -6,6 +6,7 @@
 #include "forwarder/bundle/bundle.h"
 #include "forwarder/bundle/health_report.h"
 #include "forwarder/hub_mark_codec.h"
+#include "forwarder/returned_record.h"
 #include "spool/base/ascii.h"
 #include "spool/columns/varint.h"
 
@@ -30,6 +31,7 @@ constexpr std::string_view kPartlyMark = "at the gateway, partly delivered; wait
 constexpr std::string_view kTargetMark = "at the gateway's target ";
 constexpr std::string_view kNoDetailMark = "at the gateway";  // a released device then adds the code's text
 constexpr std::string_view kFaultsMark = " [failing ";
+constexpr std::string_view kReturnedMark = "an earlier record of its subject has failed";
 
 bool is_gateways_own(std::string_view code) {
   return std::ranges::any_of(bundle_codes(), [code](const Code& own) { return code == own.code; });
@@ -45,7 +47,7 @@ std::string detail_on_wire(const Outcome& outcome) {
     names.append(names.empty() ? "" : ", ").append(fault.target);
     faults.append(faults.empty() ? kFaultsMark : "; ").append(entry);
   }
-  std::string text = outcome.detail;
+  std::string text = was_returned(outcome) ? std::string(kReturnedMark) : outcome.detail;
   if (outcome.partly_delivered) {
     text = std::string(kPartlyMark) + names + ':';
   } else if (outcome.scope == FailureScope::hub_target) {
@@ -78,6 +80,7 @@ void read_detail(std::string_view wire, Outcome& outcome) {
     if (outcome.hub_faults.empty()) outcome.hub_faults.push_back({any, outcome.state});
     if (wire.starts_with(' ')) wire.remove_prefix(1);
   }
+  outcome.harmless = outcome.kind == OutcomeKind::retry && wire == kReturnedMark;
   if (wire != kNoDetailMark) outcome.detail = wire;
 }
 
@@ -94,7 +97,7 @@ bool is_same_outcome(const Outcome& first, const Outcome& second) {
           first.retry_after == second.retry_after &&
           (first.kind != OutcomeKind::rejected || first.words == second.words) && first.detail == second.detail &&
           first.scope == second.scope && first.partly_delivered == second.partly_delivered &&
-          first.hub_faults == second.hub_faults);
+          first.hub_faults == second.hub_faults && was_returned(first) == was_returned(second));
 }
 
 }  // namespace

@@ -6,6 +6,7 @@
 #include <utility>
 
 #include "forwarder/certificate_fault.h"
+#include "forwarder/returned_record.h"
 #include "forwarder/code.h"
 #include "forwarder/delivery/copy_allowance.h"
 #include "forwarder/delivery/fault_report.h"
@@ -410,6 +411,7 @@ Result<void> Forwarder::deliver() {
   note_sent(0);
   const Nanoseconds began = clock_.monotonic();
   const FastLinkScope fast_link(backlog_.window().least_in_flight > 0);
+  const RetryingCaller retries(true);
   const Result<void> result =
       target_.deliver(batch_.deliveries(), std::bind_front(&Forwarder::report, this));
   if (!result.ok()) note_target_error(result.error());

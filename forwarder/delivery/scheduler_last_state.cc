@@ -11,6 +11,8 @@ namespace {
 // How long the newest record waits for the retry of an earlier one that must first pay for its failures (D4).
 constexpr Nanoseconds kLongestWaitForRetry = std::chrono::seconds(10);
 constexpr Nanoseconds kLongestUrgentWaitForRetry = std::chrono::seconds(1);
+// A server that fails one request in six fails so many in a row about once in 8,000 records.
+constexpr std::uint32_t kAttemptsBeforePassing = 5;
 
 bool is_new_alarm(const TrackedRecord& pending) {
   return is_urgent(pending.record) && pending.is_untried();
@@ -20,8 +22,19 @@ bool has_hung(const TrackedRecord& pending) {
   return pending.failures.code == std::string_view("no_answer");
 }
 
+// An alarm does not wait for that many attempts (D2).
+bool is_waited_for(const TrackedRecord& pending) {
+  return !is_urgent(pending.record) && !has_hung(pending) && pending.failures.attempts < kAttemptsBeforePassing;
+}
+
 bool seems_bad(const TrackedRecord& pending) {
-  return pending.failures.rejections > 0 || pending.failures.strikes > 0;
+  return pending.failures.rejections > 0 || (pending.failures.strikes > 0 && !is_waited_for(pending));
+}
+
+// The end of the wait that the newest record cannot shorten (D4).
+Nanoseconds retry_paid_at(const Failures& failures, bool is_metered) {
+  if (failures.kicked) return Nanoseconds(0);
+  return std::max(failures.paid_at(is_metered), failures.strikes > 0 ? failures.backoff_until : Nanoseconds(0));
 }
 
 // The last of `records` that follows `earlier` in its subject. With `any`, the first that is found.
@@ -44,10 +57,14 @@ bool Scheduler::has_successor(const TrackedRecord& pending) const {
 }
 
 // Then either that record is bad or the target still fails, so a later one that goes at once passes nothing good. On a
-// working target, a first failure may be chance.
+// working target, a first failure may be chance, and so may the next few while their backoffs are short.
 const TrackedRecord* Scheduler::just_failed() const {
   const TrackedRecord* failed = backlog_.find_parked(blame_.just_failed());
   if (failed == nullptr || failed->failures.others_accepted(blame_.accepted())) return nullptr;
+  const Lane* lane = backlog_.lane_of(failed->record);
+  const Nanoseconds retry_at = std::max(blame_.pause().end(Urgency::ordinary),
+                                        lane != nullptr ? lane->pause().end(Urgency::ordinary) : Nanoseconds(0));
+  if (is_waited_for(*failed) && retry_at <= failed->failures.last_at + kLongestWaitForRetry) return nullptr;
   const bool is_conclusive = failed->failures.attempts >= kQuickAttempts || has_hung(*failed);
   return is_conclusive || blame_.pause().is_active() ? failed : nullptr;
 }
@@ -101,7 +118,7 @@ std::optional<Scheduler::Choice> Scheduler::earlier_than(const TrackedRecord& ne
         if (at != kNever) return at <= now ? Choice{&other} : Choice{.until = at};
         continue;
       }
-      const Nanoseconds paid = other.failures.kicked ? Nanoseconds(0) : other.failures.paid_at(link_.is_metered());
+      const Nanoseconds paid = retry_paid_at(other.failures, link_.is_metered());
       const bool is_far = paid - now > (is_new_alarm(newest) ? kLongestUrgentWaitForRetry : kLongestWaitForRetry);
       const bool is_costly = (is_new_alarm(newest) && has_hung(other)) || (link_.is_metered() && other.is_large());
       may_pass = may_pass || &other == just_failed();

@@ -9,6 +9,8 @@ namespace {
 
 // A record is stuck after so many strikes, or if it must wait so long, or has been passed by others for so long.
 constexpr std::uint32_t kStuckStrikes = 3;
+// After so many attempts, one strike less is enough. D14 brings retries forward, which delays the later ones.
+constexpr std::uint32_t kManyAttempts = 6;
 constexpr Nanoseconds kStuckWait = std::chrono::minutes(1);
 
 // Partly delivered records join their lane in any order, so Lane::skipped misses some.
@@ -132,7 +134,8 @@ WindowStatus describe_window(Backlog& backlog, const Blame& blame, const Schedul
     // The others may have gone to another target of the gateway. The wait is then reported, but no record is blamed.
     const bool lacks_evidence = failures.of_one_route && blame.accepted_beside(pending) <= failures.accepted_at_first;
     const std::uint32_t strikes = lacks_evidence ? failures.attempts - 1 : failures.strikes;
-    const bool keeps_failing = (!in_lane || pending.blocks) && (strikes >= kStuckStrikes || is_passed);
+    const bool is_struck = strikes >= (failures.attempts >= kManyAttempts ? kStuckStrikes - 1 : kStuckStrikes);
+    const bool keeps_failing = (!in_lane || pending.blocks) && (is_struck || is_passed);
     const bool is_stuck = !has_share || next - failures.last_at > kStuckWait || keeps_failing;
     const auto count_record = [&](WaitCause& cause) {
       if (!is_counted) ++cause.records;

@@ -34,15 +34,44 @@ class Drains {
       rig.run_until(rig.now() + 150ms);
     is_over = true;
     rig.run_until(lasts + 10min);
-    std::map<std::size_t, const Record*> last;
-    for (const Record& record : scenario_.records) {
-      rig.expect_stored(record, lasts + 5min, Rule::d1);
-      const Record*& kept = last[record.subject];
-      if (kept == nullptr || rig.stored_at(record) >= rig.stored_at(*kept)) kept = &record;
+    expect_last_states(rig, valves, lasts + 5min);
+  }
+
+  // A server answers 503 to some records, up to three times to each.
+  void flaky_server() {
+    scenario_.targets.front().parallel = true;
+    const std::size_t valves = pick({1U, 3U}), moves = pick({2U, 20U, 20U});
+    add(valves * moves, 0s, pick({0ms, 50ms}), valves);
+    std::map<Sequence, int> failures;
+    if (pick({false, true})) {
+      failures[scenario_.records.size() - valves] = pick({1, 2, 3});
+    } else {
+      for (const Record& record : scenario_.records)
+        failures[record.sequence] = random_() % 7 == 0 ? pick({1, 1, 1, 2}) : 0;
     }
-    for (const auto& [subject, record] : last) {
-      rig.expect(record->sequence + valves > scenario_.records.size(), Rule::d14, "valve {} ends with #{} of {}",
-                 subject, record->sequence, scenario_.records.size());
+    ScriptRig rig(scenario_, journal_, {});
+    rig.respond = [&](const Record& record, Nanoseconds) {
+      return failures[record.sequence]-- > 0 ? retry("server_error") : accepted();
+    };
+    rig.run_until(10min);
+    expect_last_states(rig, valves, 5min);
+  }
+
+  // One record is never taken. The newest waits for its retries, but not for long, and an alarm hardly at all.
+  void bad_record() {
+    scenario_.targets.front().parallel = true;
+    const std::size_t valves = pick({1U, 3U});
+    const bool is_alarm = pick({false, true});
+    add(valves * pick({2U, 20U}), 0s, 0s, valves);
+    for (Record& record : scenario_.records) record.priority = is_alarm ? kUrgentPriority : record.priority;
+    const Sequence bad = scenario_.records.size() - valves;
+    ScriptRig rig(scenario_, journal_, {.drain = Drain::priority});
+    rig.respond = [&](const Record& record, Nanoseconds) {
+      return record.sequence == bad ? retry("server_error") : accepted();
+    };
+    rig.run_until(1min);
+    for (const Record& record : scenario_.records) {
+      if (record.sequence != bad) rig.expect_stored(record, is_alarm || record.sequence < bad ? 1s : 20s, Rule::d14);
     }
   }
 
@@ -119,6 +148,19 @@ class Drains {
     return scenario_.records.back();
   }
 
+  void expect_last_states(ScriptRig& rig, std::size_t valves, Nanoseconds by) const {
+    std::map<std::size_t, const Record*> last;
+    for (const Record& record : scenario_.records) {
+      rig.expect_stored(record, by, Rule::d1);
+      const Record*& kept = last[record.subject];
+      if (kept == nullptr || rig.stored_at(record) >= rig.stored_at(*kept)) kept = &record;
+    }
+    for (const auto& [subject, record] : last) {
+      rig.expect(record->sequence + valves > scenario_.records.size(), Rule::d14, "valve {} ends with #{} of {}",
+                 subject, record->sequence, scenario_.records.size());
+    }
+  }
+
   static bool names_limit(ScriptRig& rig) {
     const auto is_limit = [](const RetentionFinding& note) { return note.code == std::string_view("drain_rate"); };
     return std::ranges::any_of(rig.forwarder().status().retention, is_limit);
@@ -134,6 +176,8 @@ class Drains {
 void run_drains(std::uint64_t seed, Journal& journal) {
   constexpr std::uint64_t kSeedOfLongOutage = 77;  // it takes several seconds
   Drains(seed, journal).last_state();
+  if (journal.violations.empty()) Drains(seed, journal).flaky_server();
+  if (journal.violations.empty()) Drains(seed, journal).bad_record();
   if (seed % 4 == 1 && journal.violations.empty()) Drains(seed, journal).slow_subscriber();
   if (seed % 50 == 3 && journal.violations.empty()) Drains(seed, journal).busy_device(5s);
   if (seed == kSeedOfLongOutage && journal.violations.empty()) Drains(seed, journal).busy_device(1h);

@@ -3,6 +3,8 @@
 #include <algorithm>
 #include <map>
 
+#include "forwarder/clients/http/last_record_gate.h"
+
 namespace holdfast::sim {
 
 ScriptRig::ScriptRig(const Scenario& scenario, Journal& journal, const WindowOptions& window, std::size_t max_records)
@@ -65,9 +67,19 @@ Result<void> ScriptRig::deliver(std::span<const Delivery> window, const Report& 
   Call& call = calls.emplace_back(Call{now_});
   std::vector<Nanoseconds> sent_at;
   Nanoseconds link_free_at = now_;
+  LastRecordGate last_records;
   for (std::size_t place = 0; place < window.size(); ++place) {
     call.records = window.size();
+    for (std::size_t added = sent_at.size(); scenario_.targets.front().parallel && added < window.size(); ++added)
+      last_records.add(added, *window[added].record, now_);
     sent_at.resize(window.size(), now_);
+    if (const std::optional<Outcome> returned = last_records.returned(place)) {
+      last_records.remove(place);
+      note_unsent(place);
+      report(place, *returned);
+      window = grown(window);
+      continue;
+    }
     const Record& record = scenario_.record(window[place].record->sequence);
     expect(has_payload(*window[place].record), Rule::d1, "#{} was sent without its payload", record.sequence);
     link_free_at =
@@ -84,6 +96,7 @@ Result<void> ScriptRig::deliver(std::span<const Delivery> window, const Report& 
       stored_at_.at(record.sequence) = now_;
       ++call.accepted;
     }
+    last_records.remove(place, *outcome);
     report(place, *outcome);
     window = grown(window);
   }

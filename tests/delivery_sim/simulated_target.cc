@@ -129,8 +129,17 @@ void SimulatedTarget::take(std::span<const Delivery> window) {
   window_ = window;
 }
 
-void SimulatedTarget::keep_last_records_back() {
+void SimulatedTarget::keep_last_records_back(const Report& report) {
   if (!setup_.parallel) return;
+  const auto is_returned = [&](const Transfer& transfer) {
+    const std::optional<Outcome> outcome = transfer.sent == 0 ? last_records_.returned(transfer.place) : std::nullopt;
+    if (!outcome) return false;
+    checks_.ended(transfer, std::nullopt);
+    note_unsent(transfer.place);
+    report(transfer.place, *outcome);
+    return true;
+  };
+  if (last_records_.take_new_failure()) std::erase_if(flow_.sending, is_returned);
   const auto may_go = [this](const Transfer& transfer) {
     last_records_.begin_request();
     return last_records_.join(transfer.place, world_.now());
@@ -333,7 +342,7 @@ Result<void> SimulatedTarget::deliver(std::span<const Delivery> window, const Re
   last_records_ = {};
   kept_back_ = 0;
   return exchange(window, [&](std::size_t place, const Outcome& outcome) {
-    last_records_.remove(place);
+    last_records_.remove(place, outcome);
     report(place, is_accepted(outcome) ? outcome : with_detail(outcome, random_detail(wording_)));
   });
 }
@@ -354,7 +363,7 @@ Result<void> SimulatedTarget::exchange(std::span<const Delivery> window, const R
       transfer.connected = true;
       checks_.sent(transfer);
     }
-    keep_last_records_back();
+    keep_last_records_back(report);
     send_part(report);
     if (!is_busy()) break;
     wait(tick);

@@ -38,7 +38,7 @@ class SimulatedTarget : public ResumableTarget {
   Result<void> exchange(std::span<const Delivery> window, const Report& report);
   Result<void> exchange(double bytes, int round_trips);
   void take(std::span<const Delivery> window);
-  void keep_last_records_back();
+  void keep_last_records_back(const Report& report);
   std::size_t transfers_at_once() const;
   double least_left() const;
   void transmit(double bytes);

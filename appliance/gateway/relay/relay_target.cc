@@ -10,6 +10,7 @@
 #include "forwarder/credentials/target_credentials.h"
 #include "forwarder/delivery/state/forwarder_status.h"
 #include "forwarder/net/backoff.h"
+#include "forwarder/returned_record.h"
 
 namespace holdfast {
 namespace {
@@ -337,7 +338,8 @@ void RelayTarget::observe(const RelayWork& work, const RelayWork::Item& item, Ou
     held_devices_.insert(device);
     if (!hold_) hold_ = outcome;
   }
-  if (serves_some_routes_ && outcome.kind != OutcomeKind::rejected) limit_to_subject(record.key, outcome);
+  if (serves_some_routes_ && outcome.kind != OutcomeKind::rejected && !was_returned(outcome))
+    limit_to_subject(record.key, outcome);
 }
 
 // Keeps a device from holding its records for the other targets too, as it would after `hold_target`. After repeated
@@ -361,6 +363,7 @@ void RelayTarget::deliver_window() {
   hold_.reset();
   const std::span<const Delivery> window = window_.grow(Progress::now());
   if (window.empty()) return;
+  const RetryingCaller retries(pauses_lanes_);  // only a device does, and only for a required target
   const Result<void> result = target_->deliver(window, [this](std::size_t place, Outcome outcome) {
     heard_at_.store(Progress::now(), std::memory_order_relaxed);
     window_.report(place, std::move(outcome));

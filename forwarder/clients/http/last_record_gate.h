@@ -1,16 +1,19 @@
 // For a target whose requests can overtake each other: keeps the newest record of each subject and priority in a call
-// back until the earlier ones have their outcomes, unless they share its request (D14). Pure; times are monotonic.
+// back until the earlier ones have their outcomes, unless they share its request (D14). If one of them fails, the
+// newest is returned to the caller, which can then retry the earlier one first. Times are monotonic.
 #pragma once
 
 #include <chrono>
 #include <cstddef>
 #include <functional>
+#include <optional>
 #include <string_view>
 #include <unordered_map>
 #include <utility>
 #include <vector>
 
 #include "forwarder/encoding/record_order.h"
+#include "forwarder/returned_record.h"
 #include "forwarder/target.h"
 
 namespace holdfast {
@@ -35,6 +38,7 @@ class LastRecordGate {
     subject.newest = record.sequence;
     subject.last = place;
     subject.ahead = subject.open - 1;
+    subject.failure = nullptr;
     subject.waits_until = is_urgent(record) ? now + kLongestUrgentWait : Nanoseconds::max();
   }
 
@@ -44,6 +48,28 @@ class LastRecordGate {
     if (subject == nullptr) return;
     if (place < subject->last) --subject->ahead;
     if (--subject->open == 0) subjects_.erase(std::size_t{subject->key});
+  }
+
+  // Likewise. An alarm is not returned, nor is a record that may have waited for a timeout already.
+  void remove(std::size_t place, const Outcome& outcome) {
+    Subject* subject = place < by_place_.size() ? by_place_[place] : nullptr;
+    const bool is_refusal = outcome.kind == OutcomeKind::retry && !outcome.partly_delivered &&
+                            outcome.state != std::string_view("no_answer");
+    if (is_refusal && subject != nullptr && place < subject->last && subject->failure == nullptr &&
+        subject->waits_until == Nanoseconds::max() && RetryingCaller::is_active()) {
+      subject->failure = outcome.state;
+      has_new_failure_ = true;
+    }
+    remove(place);
+  }
+
+  // Whether returned() may have changed for a record since the last call.
+  bool take_new_failure() { return std::exchange(has_new_failure_, false); }
+  // What to report in place of sending the record, if an earlier one has failed.
+  std::optional<Outcome> returned(std::size_t place) const {
+    const Subject* subject = place < by_place_.size() ? by_place_[place] : nullptr;
+    if (subject == nullptr || place != subject->last || subject->failure == nullptr) return std::nullopt;
+    return returned_behind(subject->failure);
   }
 
   void begin_request() { ++request_; }
@@ -62,11 +88,13 @@ class LastRecordGate {
     std::size_t last = 0, ahead = 0;      // the place of that record, and the open ones before it
     std::size_t request = 0, joined = 0;  // the latest request, and the subject's records in it
     Nanoseconds waits_until{0};
+    const char* failure = nullptr;  // the code of a record that was before it
   };
 
   std::unordered_map<std::size_t, Subject> subjects_;  // by a hash
   std::vector<Subject*> by_place_;
   std::size_t request_ = 0;
+  bool has_new_failure_ = false;
 };
 
 }  // namespace holdfast

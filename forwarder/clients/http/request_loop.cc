@@ -103,10 +103,16 @@ std::set<std::string_view> RequestLoop::busy_subjects() const {
 }
 
 void RequestLoop::report_successors() {
-  if (failed_subjects_.empty()) return;
+  if (!last_records_.take_new_failure() && failed_subjects_.empty()) return;
   const auto report_if_behind = [&](std::size_t place) {
     const auto failed = failed_subjects_.find(subject_at(place));
-    if (failed == failed_subjects_.end()) return false;
+    if (failed == failed_subjects_.end()) {
+      const std::optional<Outcome> returned = entries_[place].sent ? std::nullopt : last_records_.returned(place);
+      if (!returned) return false;
+      owner_.note_unsent(place);
+      report(place, *returned);
+      return true;
+    }
     if (!entries_[place].sent) owner_.note_unsent(place);
     const Outcome& cause = failed->second;
     report(place, cause.kind == OutcomeKind::hold_target ? cause : retry(cause.state));
@@ -323,7 +329,7 @@ void RequestLoop::report(std::size_t place, const Outcome& outcome) {
     if (!entry.sent && outcome.kind != OutcomeKind::rejected) failure->words.clear();
   }
   entry = {};  // what was kept may refer to the record
-  last_records_.remove(place);
+  last_records_.remove(place, outcome);
   ++reported_;
   report_(place, failure ? *failure : outcome);
 }

@@ -69,7 +69,7 @@ class GatewayTarget::Exchange {
 
   Result<void> deliver(std::span<const Delivery> window, const Report& to_caller) {
     const Report report = [&](std::size_t place, const Outcome& outcome) {
-      last_records_.remove(place);
+      last_records_.remove(place, outcome);
       to_caller(place, outcome);
     };
     enqueue(window, report);
@@ -233,7 +233,7 @@ class GatewayTarget::Exchange {
   }
 
   // Bundles can overtake each other, so a subject's last record stays out while earlier ones are in others (D14).
-  BundlePlanner::Plan next_plan() {
+  BundlePlanner::Plan next_plan(const Report& report) {
     const Nanoseconds now = system_clock().monotonic();
     const auto move_out = [&](BundlePlanner::Plan& from, BundlePlanner::Plan& to, bool if_it_joins) {
       last_records_.begin_request();
@@ -243,12 +243,20 @@ class GatewayTarget::Exchange {
         return moves;
       });
     };
+    const auto is_returned = [&](const BundlePlanner::Entry& entry) {
+      const std::optional<Outcome> outcome = last_records_.returned(entry.place);
+      if (outcome) target_.note_unsent(entry.place);
+      if (outcome) report(entry.place, *outcome);
+      return outcome.has_value();
+    };
     BundlePlanner::Plan plan;
+    std::erase_if(kept_back_, is_returned);
     move_out(kept_back_, plan, true);
     planner_.shorten(plan, 0);
     while (plan.empty()) {
       plan = planner_.next(load_, max_bytes(), now, keeps_gathering());
       if (plan.empty()) break;
+      std::erase_if(plan, is_returned);
       move_out(plan, kept_back_, false);
     }
     return plan;
@@ -312,7 +320,7 @@ class GatewayTarget::Exchange {
         }
         grow(report);
       }
-      BundlePlanner::Plan plan = next_plan();
+      BundlePlanner::Plan plan = next_plan(report);
       if (!plan.empty()) {
         HOLDFAST_TRY(send_plan(std::move(plan), report));
         continue;
@@ -618,7 +626,8 @@ class GatewayTarget::Exchange {
       const std::string_view code = outcome.state;
       // A retry that is noted as unsent would count as no attempt, although the bundle was uploaded.
       const bool held = outcome.kind == OutcomeKind::hold_target || outcome.kind == OutcomeKind::hold_lane;
-      if (held && (response.unsent || code == kNoGateway || is_refused_on_arrival(code)))
+      // A returned record (D14) is the exception, because the earlier one is charged.
+      if (was_returned(outcome) || (held && (response.unsent || code == kNoGateway || is_refused_on_arrival(code))))
         target_.note_unsent(conclusion.records[at].place);
       if (response.failure == nullptr && conclusion.records[at].content >= kLargeRecordBytes)
         choice_.note_large_outcome(is_accepted(outcome));

@@ -1,4 +1,5 @@
 #include "forwarder/bundle/bundle.h"
+#include "forwarder/returned_record.h"
 
 #include <gtest/gtest.h>
 
@@ -264,6 +265,16 @@ TEST(ReceiptDetail, KeepsTheReleasedPrefixes_AndEachTargetsCause) {
   expect_wire("xxx");
   hold.partly_delivered = true;
   expect_wire("at the gateway, partly delivered; waiting for api, db:");
+}
+
+TEST(ReceiptDetail, ReturnedRecord_DiffersFromTheFailureBeforeIt) {
+  Receipt receipt;
+  receipt.outcomes = {at_hub_target(retry("server_error"), "api"),
+                      at_hub_target(returned_behind("server_error"), "api")};
+  const auto outcomes = std::get<Receipt>(decode_receipt(encode_receipt(receipt))).outcomes;
+  EXPECT_FALSE(was_returned(outcomes.at(0)));
+  EXPECT_TRUE(was_returned(outcomes.at(1)));
+  EXPECT_EQ(outcomes.at(1).detail, "an earlier record of its subject has failed");
 }
 
 TEST(ReceiptDetail, RefusalOfEveryItem_IsPartlyStoredOnlyForReleasedDevices) {

@@ -4,7 +4,9 @@
 #include <gtest/gtest.h>
 
 #include <algorithm>
+#include <atomic>
 #include <deque>
+#include <limits>
 #include <map>
 #include <mutex>
 #include <thread>
@@ -64,6 +66,8 @@ class LastState : public testing::TestWithParam<ValvePath> {
     answer.status = is_down_ ? 503 : 204;
     if (is_down_) return answer;
     const int position = std::stoi(request.body);
+    if (position == kPositions - 2 && refusals_[request.header("holdfast-subject")]++ < refusals_of_last_but_one_)
+      return {503, {}, ""};
     const Nanoseconds now = system_clock().monotonic(), delay = std::chrono::milliseconds(position % 3 == 0 ? 150 : 0);
     stored_.emplace(now + delay, std::pair(request.header("holdfast-subject"), position));
     has_order_header_ = has_order_header_ || request.headers.contains("holdfast-order");
@@ -96,6 +100,8 @@ class LastState : public testing::TestWithParam<ValvePath> {
 
   std::mutex mutex_;
   bool is_down_ = true, has_order_header_ = false;
+  std::atomic<int> refusals_of_last_but_one_ = 0;
+  std::map<std::string, int> refusals_;  // by valve
   std::multimap<Nanoseconds, std::pair<std::string, int>> stored_;
   HttpStub app_{[this](const StubRequest& request) { return answer(request); }};
   QueuedDevice device_;
@@ -103,6 +109,26 @@ class LastState : public testing::TestWithParam<ValvePath> {
 
 TEST_P(LastState, AfterAnOutage_EachValveEndsAtItsNewestPosition) {
   for (const auto& [valve, positions] : after_outage("")) EXPECT_EQ(positions.back(), kPositions - 1) << valve;
+}
+
+TEST_P(LastState, TransientFailuresOfTheLastButOne_DoNotLetTheNewestPass) {
+  refusals_of_last_but_one_ = 2;
+  for (const auto& [valve, positions] : after_outage("")) EXPECT_EQ(positions.back(), kPositions - 1) << valve;
+}
+
+TEST_P(LastState, LastButOneThatAlwaysFails_IsPassed) {
+  refusals_of_last_but_one_ = std::numeric_limits<int>::max();
+  {
+    const std::lock_guard lock(mutex_);
+    is_down_ = false;
+  }
+  device_.start(GetParam(), app_.url());
+  device_.post_numbers("/a", kPositions);
+  const auto has_others = [&] {
+    const std::lock_guard lock(mutex_);
+    return stored_.size() == kPositions - 1;
+  };
+  EXPECT_TRUE(eventually(has_others, kPatience));
 }
 
 TEST_P(LastState, KeepOrderOnTheDeviceAlone_KeepsEveryPositionInOrder) {
