@@ -138,7 +138,8 @@ TEST_P(SiteScope, AllowLate_DoesNotExcuseADeviceThatCannotCallBecauseTheGatewayI
   post("/photo", 1);
   const std::string time = report();
   EXPECT_TRUE(exits_saying(allow_late(time), 0, "within --allow-late"));
-  ASSERT_EQ(site.gateway.terminate(), 0);
+  site.gateway.program.signal(SIGTERM);
+  ASSERT_EQ(site.gateway.program.wait(), 0);
   EXPECT_TRUE(exits_saying(allow_late(time), 1, "while the gateway is stopped"));
   EXPECT_EQ(site.command({"fleet", "--complete", time, "--allow-late", "7d", "--allow-faults"}).code, 0);
 }
