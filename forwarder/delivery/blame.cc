@@ -8,6 +8,7 @@
 #include "forwarder/delivery/backlog/quiet_subjects.h"
 #include "forwarder/delivery/fault_report.h"
 #include "forwarder/delivery/final_answers.h"
+#include "forwarder/delivery/state/internal_error.h"
 
 namespace holdfast {
 namespace {
@@ -23,6 +24,9 @@ constexpr std::uint32_t kTestsBeforeLaneIsSuspected = 3;
 constexpr std::uint32_t kUnreadBackoffFactor = 3;
 constexpr std::uint32_t kMostPassedRecords = 1024;   // about as many as are tracked singly (D8)
 constexpr std::uint32_t kMostPassedRepeats = 16384;  // the requests of five seconds, on a fast link
+// D14. A search for a good record begins after so many backoffs, and pauses when so many records have failed.
+constexpr std::uint32_t kBackoffsBeforeSearch = 3;
+constexpr std::ptrdiff_t kFirstSearchPause = 16, kSecondSearchPause = 128;
 
 const char* code_for_status(const Outcome& outcome) {
   if (*outcome.state != '\0') return outcome.state;
@@ -44,6 +48,20 @@ bool has_no_response(const Outcome& outcome) {
 // A failure of one of a gateway's targets says nothing about the link or about other subjects.
 LaneKey refused_lane(const DueRecord& record, const Outcome& outcome) {
   return lane_name(record, outcome, has_no_response(outcome) && outcome.scope != FailureScope::hub_target);
+}
+
+// D14. A subject's newest record waits for all untried ones, so a backoff for each bad one would stall it. The search
+// ends before failed records are no longer tracked singly, because those would lose their order.
+bool continues_search(Backlog& backlog, const SendAttempt& attempt, const Outcome& outcome, std::uint64_t accepted) {
+  const TrackedRecord& test = *attempt.pending;
+  if ((!attempt.tests_target && !attempt.tests_lane) || !test.is_state || test.is_large()) return false;
+  if (has_had_internal_error(test.failures)) return false;
+  if (outcome.kind != OutcomeKind::retry || outcome.retry_after || backlog.parked().size() >= backlog.window().held ||
+      !is_internal_error(causes_of(outcome, attempt.began)))
+    return false;
+  const auto has_failed = [&](const auto& entry) { return has_internal_error(entry.second.failures, accepted); };
+  const std::ptrdiff_t failed = 1 + std::ranges::count_if(backlog.parked(), has_failed);
+  return failed != kFirstSearchPause && failed != kSecondSearchPause;
 }
 
 }  // namespace
@@ -408,6 +426,10 @@ bool Blame::record_failed(const SendAttempt& attempt, const Outcome& outcome, bo
 
 void Blame::apply_refusal(const SendAttempt& attempt, const Outcome& outcome, const FailureCharge& decided,
                           Nanoseconds now) {
+  Lane* tested = attempt.tests_lane ? backlog_.lane_of(attempt.pending->record) : nullptr;
+  const Pause outage = streak_.outage, retries = streak_.retries, of_lane = tested ? tested->pause() : Pause();
+  const bool searches = std::max(pause().failures(), of_lane.failures()) >= kBackoffsBeforeSearch &&
+                        !link_.is_metered() && continues_search(backlog_, attempt, outcome, accepted_);
   TrackedRecord pending = charge(attempt, outcome, decided.strike, now);
   const LaneKey lane = refused_lane(pending.record, outcome);
   doubt(attempt, outcome.kind == OutcomeKind::hold_lane ? lane : LaneKey(), now);
@@ -423,6 +445,16 @@ void Blame::apply_refusal(const SendAttempt& attempt, const Outcome& outcome, co
   streak_.is_down = false;
   if (!streak_.is_failing) streak_.outage = {};
   if (streak_.is_failing && (attempt.tests_target || !was_failing)) extend(streak_.outage, std::nullopt, now);
+  if (searches) {
+    // The next test follows at once, and later backoffs do not grow for it.
+    const auto take_back = [](Pause& extended, const Pause& before) {
+      if (before.is_active() && extended.is_active()) extended = before;
+      extended.skip(false);
+    };
+    take_back(streak_.outage, outage);
+    take_back(streak_.retries, retries);
+    if (Lane* held = backlog_.lane_of(pending.record)) take_back(held->pause(), held == tested ? of_lane : Pause());
+  }
   park_refused(std::move(pending), outcome, now);
   make_dormant(attempt.pending->record);
 }

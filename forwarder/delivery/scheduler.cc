@@ -8,6 +8,7 @@
 #include <vector>
 
 #include "forwarder/code.h"
+#include "forwarder/delivery/state/internal_error.h"
 
 namespace holdfast {
 namespace {
@@ -16,6 +17,7 @@ constexpr std::size_t kGatherBytes = std::size_t{32} << 10;        // then a con
 constexpr Nanoseconds kSendBeforeClose = std::chrono::minutes(2);  // enough for kGatherBytes on the slowest link
 constexpr std::uint64_t kRoundsPerAttempt = 4;                     // so long a wait makes up for one failed attempt
 constexpr std::uint64_t kTurnsOfALargeTest = 16;                   // that it lets pass on a budget
+constexpr Nanoseconds kTimeToReadNextTest = std::chrono::milliseconds(100);
 
 // Whether a retry of a run's oldest record would delay its successor beyond the bounds of D2 or D3.
 bool delays_too_long(const TrackedRecord& oldest, const TrackedRecord& successor, Drain drain, bool is_metered) {
@@ -27,6 +29,27 @@ bool delays_too_long(const TrackedRecord& oldest, const TrackedRecord& successor
 bool has_ready_to_gather(Backlog& backlog) {
   return std::ranges::any_of(backlog.ready(),
                              [&](const auto& entry) { return !backlog.waits_for_pieces(entry.second.record); });
+}
+
+// Their alarms may be what fails, so the untried records of other subjects get every other test (D14).
+std::set<SubjectKey> subjects_of_failing_alarms(Backlog& backlog, std::uint64_t accepted) {
+  std::set<SubjectKey> subjects;
+  for (const auto& [place, pending] : backlog.parked()) {
+    if (pending.is_state && is_urgent(pending.record) && has_internal_error(pending.failures, accepted))
+      subjects.insert(subject_key(pending.record));
+  }
+  return subjects;
+}
+
+// A retry would end the search for a good record (D14), whose next test may still be unread. `failed` may be null.
+bool gives_way_to_search(const TrackedRecord& pending, const TrackedRecord* failed, std::uint64_t accepted) {
+  return failed != nullptr && share_last_state(pending, *failed) && has_internal_error(failed->failures, accepted) &&
+         has_had_internal_error(pending.failures);
+}
+
+bool is_first_test(const TrackedRecord& pending, bool urgent_first, const std::set<SubjectKey>& failing) {
+  if (!is_urgent(pending.record)) return !failing.empty() && pending.is_untried() && !pending.is_large();
+  return urgent_first || (pending.failures.attempts < kQuickAttempts && !failing.contains(subject_key(pending.record)));
 }
 
 }  // namespace
@@ -274,10 +297,13 @@ Scheduler::Choice Scheduler::choose_waiting(Nanoseconds now) {
 
 Scheduler::Choice Scheduler::best_waiting(Nanoseconds now, const std::set<Sequence>& left_out) {
   const TrackedRecord* follower = follower_of_failure();
+  const TrackedRecord* failed = backlog_.find_parked(blame_.just_failed());
   const std::optional<RetryShare> share = link_.retry_share();
   // Urgent records take turns with the others, in case they are what fails.
   const bool varies = blame_.suspects_records() && blame_.pause().is_active();
   const bool urgent_first = backlog_.has_urgent_news() || backlog_.round() % 2 == 0;
+  const std::set<SubjectKey> failing =
+      varies && !urgent_first ? subjects_of_failing_alarms(backlog_, blame_.accepted()) : std::set<SubjectKey>();
   Choice choice;
   std::tuple<std::uint64_t, Priority, std::int64_t, Backlog::Place> best;
   const auto consider = [&](TrackedRecord& pending) {
@@ -285,15 +311,17 @@ Scheduler::Choice Scheduler::best_waiting(Nanoseconds now, const std::set<Sequen
     const Lane* lane = backlog_.lane_of(pending.record);
     // A late message is chosen only to be dropped, so that it does not block its subject (M4).
     Nanoseconds at = std::min(allowed_at(pending, lane, share), backlog_.times().late_at(pending));
+    const bool tests_lane = lane != nullptr && lane->pause().is_active();
+    if ((varies || tests_lane) && gives_way_to_search(pending, failed, blame_.accepted()))
+      at = std::max(at, failed->failures.last_at + kTimeToReadNextTest);
     if (&pending == follower && allowed_after_failure_at(pending, lane, share) <= now) at = now;
     if (at > now) {
       choice.until = std::min(choice.until, at);
       return;
     }
     const Backlog::Place place = backlog_.place_of(pending.mark());
-    const bool goes_first = is_urgent(pending.record) && (urgent_first || pending.failures.attempts < kQuickAttempts);
+    const bool goes_first = is_first_test(pending, urgent_first, failing);
     const Priority tier = varies ? static_cast<Priority>(goes_first ? 0 : 1) : place.first;
-    const bool tests_lane = lane != nullptr && lane->pause().is_active();
     const std::int64_t cost = varies || tests_lane ? test_cost(pending, tests_lane ? lane : nullptr) : 0;
     choice.has_retry = choice.has_retry || pending.parked;
     const std::uint64_t turn = turn_of(pending, lane);

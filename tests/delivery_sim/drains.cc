@@ -4,11 +4,16 @@
 #include <array>
 #include <map>
 #include <random>
+#include <span>
 
 #include "tests/delivery_sim/script_rig.h"
 
 namespace holdfast::sim {
 namespace {
+
+Outcome server_error(const char* response) {
+  return with_response(retry("server_error"), response);
+}
 
 class Drains {
  public:
@@ -20,16 +25,17 @@ class Drains {
   }
 
   // Valves move during an outage of any kind, and then stand still.
-  void last_state() {
+  void last_state(bool gets_500) {
     const std::size_t valves = pick({1U, 3U, 3U, 40U}), moves = pick({2U, 3U, 20U, 20U, 500U});
     const Nanoseconds lasts = pick({5s, 40s, 600s}), every = pick({0s, 1s}) / 1s * lasts / (valves * moves);
     add(valves * moves, 0s, every, valves);
     const auto failure = pick<std::optional<Outcome>>(
         {std::nullopt, hold_target("unreachable"), retry("server_error"), retry("throttled", 3s), retry("no_answer")});
     ScriptRig rig(scenario_, journal_, {.records = pick({16U, 1024U})});
+    const std::optional<Outcome> response = gets_500 ? server_error("HTTP 500") : failure;
     // The outage ends between two calls, and not between a failure and the test that follows it at once.
     bool is_over = false;
-    rig.respond = [&](const Record&, Nanoseconds) { return is_over ? accepted() : failure; };
+    rig.respond = [&](const Record&, Nanoseconds) { return is_over ? accepted() : response; };
     for (rig.run_until(lasts); rig.now() - rig.calls.back().at < 100ms && journal_.violations.empty();)
       rig.run_until(rig.now() + 150ms);
     is_over = true;
@@ -37,7 +43,7 @@ class Drains {
     expect_last_states(rig, valves, lasts + 5min);
   }
 
-  // A server answers 503 to some records, up to three times to each.
+  // A server answers 500 or 503 to some records, up to three times to each.
   void flaky_server() {
     scenario_.targets.front().parallel = true;
     const std::size_t valves = pick({1U, 3U}), moves = pick({2U, 20U, 20U});
@@ -49,9 +55,10 @@ class Drains {
       for (const Record& record : scenario_.records)
         failures[record.sequence] = random_() % 7 == 0 ? pick({1, 1, 1, 2}) : 0;
     }
+    const Outcome failure = server_error(pick({"HTTP 500", "HTTP 503"}));
     ScriptRig rig(scenario_, journal_, {});
     rig.respond = [&](const Record& record, Nanoseconds) {
-      return failures[record.sequence]-- > 0 ? retry("server_error") : accepted();
+      return failures[record.sequence]-- > 0 ? failure : accepted();
     };
     rig.run_until(10min);
     expect_last_states(rig, valves, 5min);
@@ -73,6 +80,49 @@ class Drains {
     for (const Record& record : scenario_.records) {
       if (record.sequence != bad) rig.expect_stored(record, is_alarm || record.sequence < bad ? 1s : 20s, Rule::d14);
     }
+  }
+
+  // After an outage, a subject's oldest records always get 500. Its newest is good, and so is any other subject.
+  void run_of_bad_records() {
+    scenario_.targets.front().parallel = true;
+    const std::size_t bad = pick({9U, 9U, 9U, 1000U});
+    const bool is_alarm = pick({false, true}), has_others = pick({false, true});
+    const auto failure = pick<std::optional<Outcome>>({hold_target("unreachable"), server_error("HTTP 503")});
+    const Nanoseconds every = pick({0ms, 20ms}), ends = pick({1min, 10min});
+    add(bad, 0s, every, 1);
+    add(has_others ? 5 : 0, 30s, 1s, 1);
+    add(1, 40s, 0s, 1);
+    for (Record& record : scenario_.records) {
+      const bool is_other = record.sequence > bad && record.sequence < scenario_.records.size();
+      if (is_other) record.subject = 0;
+      if (is_alarm && !is_other) record.priority = kUrgentPriority;
+    }
+    ScriptRig rig(scenario_, journal_, {.drain = Drain::priority});
+    Nanoseconds noticed_at = kNever;
+    rig.respond = [&](const Record& record, Nanoseconds at) -> std::optional<Outcome> {
+      if (at < ends) return failure;
+      noticed_at = std::min(noticed_at, at);
+      return record.sequence <= bad ? server_error("HTTP 500") : accepted();
+    };
+    rig.run_until(ends + 10min);
+    for (const Record& record : std::span(scenario_.records).subspan(bad)) {
+      const Nanoseconds took = rig.stored_at(record) - noticed_at;
+      // A record that has failed in the outage has a backoff of its own, and a long search pauses twice.
+      Nanoseconds most = bad > 9 ? 5min : 2min;
+      if (has_others && is_alarm && bad == 9) most = 15s;
+      if (record.subject == 0) most = bad > 9 ? 63s : 1s;
+      rig.expect(took < most, Rule::d14, "good #{} has waited {:.1f} s", record.sequence, to_seconds(took));
+    }
+  }
+
+  // Only 500 leads to a search for a good record, and that ends.
+  void cost_of_outage() {
+    const bool searches = pick({false, true});
+    add(3000, 0s, 200ms, pick({1U, 3U}));
+    ScriptRig rig(scenario_, journal_, {});
+    rig.respond = [&](const Record&, Nanoseconds) { return server_error(searches ? "HTTP 500" : "HTTP 503"); };
+    rig.run_until(20min);
+    rig.expect(rig.attempts <= (searches ? 1200U : 100U), Rule::d3, "{} attempts in an outage", rig.attempts);
   }
 
   // 2,500 readings wait for a broker or its subscriber, which then needs 5 ms for each.
@@ -175,7 +225,10 @@ class Drains {
 
 void run_drains(std::uint64_t seed, Journal& journal) {
   constexpr std::uint64_t kSeedOfLongOutage = 77;  // it takes several seconds
-  Drains(seed, journal).last_state();
+  Drains(seed, journal).last_state(false);
+  if (journal.violations.empty()) Drains(seed, journal).last_state(true);
+  if (journal.violations.empty()) Drains(seed, journal).run_of_bad_records();
+  if (seed % 4 == 2 && journal.violations.empty()) Drains(seed, journal).cost_of_outage();
   if (journal.violations.empty()) Drains(seed, journal).flaky_server();
   if (journal.violations.empty()) Drains(seed, journal).bad_record();
   if (seed % 4 == 1 && journal.violations.empty()) Drains(seed, journal).slow_subscriber();
