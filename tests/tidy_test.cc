@@ -299,7 +299,7 @@ TEST(Tidy, OnlyListedFilesSyncOrRename) {
       "appliance/gateway/fleet/fleet_file.cc",
       // They rename or remove a state file.
       "forwarder/clients/batches/plan_store.cc", "appliance/intake/sources/directory/directory_image.cc",
-      "spool/engine/records/keeper_marks.cc",
+      "spool/engine/records/keeper_marks.cc", "appliance/intake/sources/mqtt/common/recent_messages.cc",
       "appliance/service/carry/carried_lists.cc", "forwarder/delivery/state/sent_records.cc",
       "forwarder/uplink/uplink_store.cc", "spool/fs/slot_file.cc",
       // Directories, keys, owners and installed files.

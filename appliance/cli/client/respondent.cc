@@ -99,7 +99,8 @@ Result<SecretKey> take_key_and_become_owner(const Config& config, const std::str
   struct stat owner {};
   if (::lstat(directory.c_str(), &owner) != 0) {
     if (errno == ENOENT)
-      return Error{ErrorKind::not_found, "there is no spool at " + directory + " yet; start the service, or mount the disk that has it"};
+      return Error{ErrorKind::not_found,
+                   "there is no spool at " + directory + " yet; start the service, or mount the disk that has it"};
     return Error{ErrorKind::invalid, "cannot access the spool at " + directory + ": " + std::strerror(errno)};
   }
   owner = trusted_spool_owner(config, owner);

@@ -228,7 +228,8 @@ TEST_P(OtlpBehindHub, ExportThatGets500_DoesNotStopLaterOnes) {
                    "--preset otlp");
   for (const char* body : {"delta", "0", "1"}) ASSERT_EQ(submit("POST", "/v1/metrics", body).status, 200);
   const auto has_last = [&] { return std::ranges::count(requests(), "POST /v1/metrics 1") > 0; };
-  ASSERT_TRUE(eventually(has_last, std::chrono::seconds(90), kPause));  // Limit: rule D12 waits for 40 seconds
+  // Limit: rule D12 waits for 40 seconds.
+  ASSERT_TRUE(eventually(has_last, std::chrono::seconds(90), kPause));
   Lines seen = requests();
   seen.erase(std::ranges::unique(seen).begin(), seen.end());
   EXPECT_EQ(seen, (Lines{"POST /v1/metrics delta", "POST /v1/metrics 0", "POST /v1/metrics 1"}));

@@ -179,7 +179,9 @@ std::string creation_advice(const ApiError& error, const std::string& stream, co
       return "too many consumers; raise max_consumers of the stream or account, or remove an unused consumer";
     case kSecondUnfiltered:
     case kFiltersOverlap:
-      return "another consumer of this work queue has the same subjects, and a work queue gives each message to one reader. For two readers, use a stream with limits or interest retention. If this device replaces the other, set `consumer` to its name";
+      return "another consumer of this work queue has the same subjects, and a work queue gives each message to one "
+             "reader. For two readers, use a stream with limits or interest retention. If this device replaces the "
+             "other, set `consumer` to its name";
     case kMustDeliverAll:
       return "a work queue requires deliver_policy = \"all\"";
     case kAckPendingTooHigh:
