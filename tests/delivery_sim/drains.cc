@@ -87,7 +87,7 @@ class Drains {
     scenario_.targets.front().parallel = true;
     const std::size_t bad = pick({9U, 9U, 9U, 1000U});
     const bool is_alarm = pick({false, true}), has_others = pick({false, true});
-    const auto failure = pick<std::optional<Outcome>>({hold_target("unreachable"), server_error("HTTP 503")});
+    auto failure = pick<std::optional<Outcome>>({hold_target("unreachable"), server_error("HTTP 503")});
     const Nanoseconds every = pick({0ms, 20ms}), ends = pick({1min, 10min});
     add(bad, 0s, every, 1);
     add(has_others ? 5 : 0, 30s, 1s, 1);

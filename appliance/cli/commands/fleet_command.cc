@@ -189,10 +189,11 @@ Result<void> select_sites(FleetView& view, std::span<const std::string> patterns
 }
 
 // B12. False only if this gateway is known to accept no calls, and no other that shares its bucket has had one lately.
-bool may_accept_calls(const GatewayConfig& config, const FleetView& view) {
+bool may_accept_calls(const GatewayConfig& config, const std::string& file, const FleetView& view) {
   constexpr Nanoseconds kRecentCall = std::chrono::minutes(20), kResponseLimit = std::chrono::seconds(10);
   if (!config.nats && !config.listener) return true;
-  const Result<Json> status = ask_once(config.control.socket, "status", Json(), kResponseLimit);
+  const std::string socket = config.control.socket.empty() ? default_gateway_socket(file) : config.control.socket;
+  const Result<Json> status = ask_once(socket, "status", Json(), kResponseLimit);
   if (!status && status.error().kind != ErrorKind::not_found) return true;
   const auto receives = [](const Json& transport) { return transport["receiving"].flag(); };
   if (status && std::ranges::any_of((*status)["transports"].list(), receives)) return true;
@@ -302,7 +303,7 @@ int show_fleet(const CommonOptions& options, const FleetCommandOptions& own) {
   }
   // A key may be removed only when no device of the whole fleet uses it.
   const std::string keys = until ? "" : gateway_keys_text(view->totals, config.key_files);
-  const bool accepts_calls = !own.allow_late || may_accept_calls(config, *view);
+  const bool accepts_calls = !own.allow_late || may_accept_calls(config, options.config, *view);
   if (const auto selected = select_sites(*view, own.sites); !selected) return fail(selected.error(), kExitUsage);
   if (until) return show_incomplete(options, *std::move(view), {*until, *allow_late, own.allows_faults, accepts_calls});
   if (own.only_late) std::erase_if(view->rows, [](const FleetRow& row) { return row.state != FleetState::late; });

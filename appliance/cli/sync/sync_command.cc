@@ -86,11 +86,7 @@ void pause_unless_stopped(const std::stop_token& stop, Nanoseconds pause) {
 int sync_exit_code(const Json& result) {
   if (!result["delivered"].flag() && result["outcome"].text() != "limit") return kExitTemporary;
   const auto found_loss = [](const Json& source) { return source["found_loss"].flag(); };
-  const auto lacks_copies = [](const Json& warning) { return warning["code"].text() == "refill_incomplete"; };
-  return std::ranges::any_of(result["sources"].list(), found_loss) ||
-                 std::ranges::any_of(result["warnings"].list(), lacks_copies)
-             ? kExitFailed
-             : kExitGood;
+  return std::ranges::any_of(result["sources"].list(), found_loss) ? kExitFailed : kExitGood;
 }
 
 // Returns the result of sync_tracker.h.
@@ -255,7 +251,7 @@ void add_sync_command(CommandTree& tree) {
                           "Delivers what waits in the spool and at the sources, with or without the\n"
                           "service. Respects the hours, rate and budget of uplinks;\n"
                           "`holdfast uplink open` overrides hours and budget.\n"
-                          "Exit codes: 0 delivered, 1 a new loss or an incomplete refill, 2 usage or\n"
+                          "Exit codes: 0 delivered, 1 a source has found a loss, 2 usage or\n"
                           "configuration error, 75 not delivered.");
   command
       ->add_option_function<std::string>(

@@ -288,7 +288,7 @@ TEST(Report, OfAnOptionalTarget_WhatWaitsForItAloneAndWhatLeftWithoutIt) {
   EXPECT_EQ(json["may_lag_records"].count(), 8192u);
   EXPECT_EQ(json["left_without"].count(), 5000u);
   EXPECT_FALSE(json["required"].flag());
-  EXPECT_FALSE(status_answer(status)["on_hold"].flag());
+  EXPECT_TRUE(status_answer(status)["on_hold"].flag());
 
   hub.may_lag = 0;
   EXPECT_TRUE(status_answer(status)["good"].flag()) << "as it was asked for";

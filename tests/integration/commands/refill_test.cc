@@ -110,7 +110,7 @@ TEST_F(RefillCommands, OnlyThePeriodAndThePresentRoutes_AreSent) {
 
   configure(route({"pump"}, {"api", "files"}));
   ASSERT_TRUE(exits_saying(start("files"), 0, "match no route"));
-  EXPECT_TRUE(exits_saying(box_.command({"sync"}), 1, "refill_incomplete"));
+  EXPECT_TRUE(exits_saying(box_.command({"sync"}), 0, "refill_incomplete"));
 }
 
 TEST_F(RefillCommands, RecordThatAnotherTargetRejected_IsRequeuedOnlyAfterTheRefill) {
@@ -174,7 +174,7 @@ TEST_F(RefillCommands, RecordWithoutARoute_RaisesAnAlertUntilCleared) {
   configure(route({"pump"}, {"api", "files"}));
   ASSERT_EQ(box_.command({"reload"}).code, 0);
   ASSERT_TRUE(exits_saying(start("files"), 0, "will end as incomplete"));
-  ASSERT_TRUE(exits_saying(box_.command({"sync"}), 1, "refill_incomplete"));
+  ASSERT_TRUE(exits_saying(box_.command({"sync"}), 0, "refill_incomplete"));
   box_.kill9();
   EXPECT_TRUE(exits_saying(box_.command({"status", "--json"}), 75, "refill_incomplete"));
   ASSERT_EQ(box_.command({"alert", "clear"}).code, 0);
@@ -209,13 +209,16 @@ TEST_F(RefillCommands, ArchiveThatKnowsOnlyTheKeys_SaysSo_AndItsAdviceRestoresTh
   for (int posted = 0; posted < 4; ++posted)
     ASSERT_TRUE(eventually([&] { return HttpConnection(port_).exchange(request).status == 201; }));
   ASSERT_TRUE(exits_saying(box_.command({"sync"}), 0, ""));
-  const std::string first_segment = fs::directory_iterator(archive.path())->path().stem().string() + ".ndjson";
+  fs::path first_segment;
+  for (const auto& entry : fs::directory_iterator(archive.path())) {
+    if (entry.is_regular_file() && entry.file_size() > 1'000'000) first_segment = entry.path();
+  }
   ASSERT_EQ(start("archive").code, 0);
   ASSERT_TRUE(exits_saying(box_.command({"sync"}), 0, ""));
   EXPECT_EQ(list().at(0)["state"].text(), "done");
   EXPECT_EQ(list().at(0)["detail"].text(), "");
   ASSERT_EQ(box_.terminate(), 0);
-  ASSERT_TRUE(fs::remove(archive / first_segment));
+  ASSERT_TRUE(fs::remove(first_segment));
   ASSERT_EQ(start("archive").code, 0);
   (void)box_.command({"sync"});
   EXPECT_EQ(list().at(1)["state"].text(), "incomplete");
@@ -227,7 +230,7 @@ TEST_F(RefillCommands, ArchiveThatKnowsOnlyTheKeys_SaysSo_AndItsAdviceRestoresTh
   EXPECT_EQ(list().at(2)["already_there"].count(), 0U);
 }
 
-TEST_F(RefillCommands, PurgedStream_IsUncheckedWithinItsDuplicateWindow_AndRefilledAfterIt) {
+TEST_F(RefillCommands, PurgedStream_IsIncompleteWithinItsDuplicateWindow_AndRefilledAfterIt) {
   NatsServer server;
   JetStreamClient client(server.url());
   StreamRequest stream{"HUB", {"pump"}};
@@ -244,10 +247,8 @@ TEST_F(RefillCommands, PurgedStream_IsUncheckedWithinItsDuplicateWindow_AndRefil
   };
   const Json within = refill();
   EXPECT_EQ(client.stream("HUB").messages, 0U);
-  EXPECT_TRUE(within["unchecked"].flag());
   EXPECT_EQ(within["state"].text(), "incomplete");
-  EXPECT_CONTAINS(within["detail"].text(), "took 4 of the copies as already there");
-  EXPECT_CONTAINS(within["detail"].text(), "duplicate_window");
+  EXPECT_CONTAINS(within["detail"].text(), "4 records went to the quarantine");
 
   client.delete_stream("HUB");  // it forgets the ids, as after the window
   client.make_stream(stream);

@@ -11,6 +11,7 @@
 #include <random>
 
 #include "tests/integration/scene.h"
+#include "tests/integration/sync_device.h"
 #include "tests/support/mosquitto.h"
 #include "tests/support/net/tcp_relay.h"
 #include "tests/support/seed.h"

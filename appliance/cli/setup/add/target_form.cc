@@ -40,8 +40,10 @@ void add_inline_names(std::string_view value, std::set<std::string>& names) {
     if (c == '=' && !is_quoted) names.insert(name);
     if (c == '"') {
       is_quoted = !is_quoted;
+    } else if (is_quoted || (c != '{' && c != ',')) {
+      name += c;
     } else {
-      name = is_quoted || (c != '{' && c != ',') ? name + c : "";
+      name.clear();
     }
   }
 }

@@ -413,7 +413,7 @@ TEST(Health, Expiry_NeedsAttentionUntilTheLossStoreEndsIt) {
   status.spool.totals.expired = 50;
   expect_everywhere(status, Health::attention);
   EXPECT_EQ(attentions(status).at(0).code, "records_expired");
-  EXPECT_FALSE(status_answer(status)["on_hold"].flag());
+  EXPECT_TRUE(status_answer(status)["on_hold"].flag());
   status.losses.emplace();
   expect_everywhere(status, Health::ok);
 }

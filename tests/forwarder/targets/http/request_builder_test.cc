@@ -22,6 +22,12 @@ DueRecord posted(const std::string& target, std::string_view payload, std::vecto
   return record;
 }
 
+// The newest record of a subject would wait for the earlier ones in other requests (D14).
+DueRecord of_other_subject(DueRecord record) {
+  record.envelope.subject = "pump.other" + std::to_string(record.sequence);
+  return record;
+}
+
 std::string expanded(const char* text, DueRecord record, const std::string* site = nullptr) {
   if (site != nullptr) record.envelope.provenance = Provenance{*site, {}};
   const auto parsed = UrlTemplate::parse(text);
@@ -243,8 +249,10 @@ TEST_F(HttpRequests, CompressedBody_NamesItsEncoding) {
 TEST_F(HttpRequests, Batch_JoinsOnlyTheSameUrlAndKeptHeaders_EvenIfTheyAlternate) {
   use_lines();
   options_.keep_headers = {"X-Tenant"};
-  send({posted("/a", "1"), posted("/b", "2"), posted("/a?db=x", "3"), posted("/a", "4", {{"X-Tenant", "t"}}),
-        posted("/a", "5", {{"X-Other", "o"}}), posted("/b", "6"), posted("/a", "7", {{"x-tenant", "t"}})});
+  send({posted("/a", "1"), of_other_subject(posted("/b", "2")), of_other_subject(posted("/a?db=x", "3")),
+        of_other_subject(posted("/a", "4", {{"X-Tenant", "t"}})),
+        of_other_subject(posted("/a", "5", {{"X-Other", "o"}})), of_other_subject(posted("/b", "6")),
+        of_other_subject(posted("/a", "7", {{"x-tenant", "t"}}))});
   EXPECT_EQ(requests(), (Texts{"/a 1\n5\n", "/b 2\n6\n", "/a?db=x 3\n", "/a 4\n7\n"}));
   for (const StubRequest& request : seen_) {
     EXPECT_EQ(request.headers.contains("idempotency-key"), request.body == "3\n");
@@ -297,7 +305,7 @@ TEST_F(HttpRequests, StoredMethod_IsUsedOnlyByARelay_AndSeparatesBatches) {
   EXPECT_EQ(request_for(with_method("PUT")).method, "PUT");
   EXPECT_EQ(request_for(with_method("CONNECT")).method, "POST");
   use_lines();
-  send({with_method("PUT"), with_method("PATCH"), with_method("PUT")});
+  send({with_method("PUT"), of_other_subject(with_method("PATCH")), of_other_subject(with_method("PUT"))});
   EXPECT_EQ(requests(), (Texts{"/a x\n", "/a x\nx\n"}));
 }
 

@@ -114,6 +114,7 @@ TEST_F(FollowDaily, BufferedLineOfANumberedLogger_StillWaits) {
 }
 
 TEST_F(FollowDaily, LastRowOfAFileThatIsStillOpen_WaitsForItsClose) {
+  options.directory = full_path("");  // for inotify
   after();
   std::ofstream upload(full_path("0301.log"));
   upload << "10:00,15" << std::flush;
