@@ -47,8 +47,9 @@ bool names_sender(std::string_view name) {
 // A relay loses nothing if it takes a harmless header for one, because its API still gets it.
 bool is_relayed_credential(const Header& header) {
   const std::string lower = in_lower_case(header.name);
+  const bool has_login_word = names_sender(lower) && !lower.ends_with("author") && !mentions_any(lower, {"keyword"});
   return !lower.starts_with("sec-") && !lower.starts_with("holdfast-") && !lower.starts_with("proxy-") &&
-         (names_sender(lower) || is_credential(header.name, header.value));
+         (has_login_word || is_credential(header.name, header.value));
 }
 
 bool describes_client(std::string_view name) {
