@@ -24,9 +24,10 @@ constexpr std::uint32_t kTestsBeforeLaneIsSuspected = 3;
 constexpr std::uint32_t kUnreadBackoffFactor = 3;
 constexpr std::uint32_t kMostPassedRecords = 1024;   // about as many as are tracked singly (D8)
 constexpr std::uint32_t kMostPassedRepeats = 16384;  // the requests of five seconds, on a fast link
-// D14. A search for a good record begins after so many backoffs, and pauses when so many records have failed.
+// D14. A search for a good record begins after so many backoffs, and pauses and ends when so many records
+// have failed. A longer one would make an hour of 500s too costly.
 constexpr std::uint32_t kBackoffsBeforeSearch = 3;
-constexpr std::ptrdiff_t kFirstSearchPause = 16, kSecondSearchPause = 128;
+constexpr std::ptrdiff_t kSearchPause = 16, kSearchEnd = 32;
 
 const char* code_for_status(const Outcome& outcome) {
   if (*outcome.state != '\0') return outcome.state;
@@ -61,7 +62,7 @@ bool continues_search(Backlog& backlog, const SendAttempt& attempt, const Outcom
     return false;
   const auto has_failed = [&](const auto& entry) { return has_internal_error(entry.second.failures, accepted); };
   const std::ptrdiff_t failed = 1 + std::ranges::count_if(backlog.parked(), has_failed);
-  return failed != kFirstSearchPause && failed != kSecondSearchPause;
+  return failed != kSearchPause && failed < kSearchEnd;
 }
 
 }  // namespace

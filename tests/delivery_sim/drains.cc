@@ -85,7 +85,7 @@ class Drains {
   // After an outage, a subject's oldest records always get 500. Its newest is good, and so is any other subject.
   void run_of_bad_records() {
     scenario_.targets.front().parallel = true;
-    const std::size_t bad = pick({9U, 9U, 9U, 1000U});
+    const std::size_t bad = pick({9U, 9U, 9U, 30U});
     const bool is_alarm = pick({false, true}), has_others = pick({false, true});
     auto failure = pick<std::optional<Outcome>>({hold_target("unreachable"), server_error("HTTP 503")});
     const Nanoseconds every = pick({0ms, 20ms}), ends = pick({1min, 10min});
@@ -107,7 +107,7 @@ class Drains {
     rig.run_until(ends + 10min);
     for (const Record& record : std::span(scenario_.records).subspan(bad)) {
       const Nanoseconds took = rig.stored_at(record) - noticed_at;
-      // A record that has failed in the outage has a backoff of its own, and a long search pauses twice.
+      // A record that has failed in the outage has a backoff of its own, and a long search pauses.
       Nanoseconds most = bad > 9 ? 5min : 2min;
       if (has_others && is_alarm && bad == 9) most = 15s;
       if (record.subject == 0) most = bad > 9 ? 63s : 1s;
@@ -122,7 +122,7 @@ class Drains {
     ScriptRig rig(scenario_, journal_, {});
     rig.respond = [&](const Record&, Nanoseconds) { return server_error(searches ? "HTTP 500" : "HTTP 503"); };
     rig.run_until(20min);
-    rig.expect(rig.attempts <= (searches ? 1200U : 100U), Rule::d3, "{} attempts in an outage", rig.attempts);
+    rig.expect(rig.attempts <= (searches ? 200U : 100U), Rule::d3, "{} attempts in an outage", rig.attempts);
   }
 
   // 2,500 readings wait for a broker or its subscriber, which then needs 5 ms for each.

@@ -1,5 +1,7 @@
-// Any bytes as a line for `holdfast replay`. What can be read is the same after a pass through an archive.
+// Any bytes as a line for `holdfast replay`. What can be read is the same after a pass through an archive, which
+// leaves out only credentials.
 #include "appliance/cli/replay/saved_record.h"
+#include "forwarder/encoding/stored_credentials.h"
 #include "forwarder/targets/file/archive_line.h"
 #include "spool/base/check.h"
 #include "tests/fuzz/fuzz_case.h"
@@ -15,7 +17,8 @@ extern "C" int LLVMFuzzerTestOneInput(const std::uint8_t* data, std::size_t size
   CHECK(again.ok());
   CHECK(again->key == record->key && again->site(site) == record->site(site));
   const Envelope &first = record->envelope, &second = again->envelope;
-  CHECK(first.subject == second.subject && first.headers == second.headers && first.payload == second.payload);
+  CHECK(first.subject == second.subject && first.payload == second.payload);
+  CHECK(without_credentials(first.headers) == second.headers);
   CHECK(first.origin.timestamp_ns == second.origin.timestamp_ns);
   return 0;
 }

@@ -90,7 +90,7 @@ class ReleasedState : public ReleasedFixture {
     EXPECT_EQ(box.command({"uplink", "open", "satellite"}).code, 0);
     const auto has_drained = [&] {
       const Json target = box.target("api");
-      return target["delivered"].count() + target["duplicates"].count() >= kQueuedForApi &&
+      return target["delivered"].count() + target["duplicates"].count() + target["rejected"].count() >= kQueuedForApi &&
              box.status()["backlog"]["records"].count() == box.target("office")["waiting_records"].count();
     };
     EXPECT_TRUE(eventually(has_drained)) << json_text(box.status());
@@ -131,12 +131,13 @@ TEST_P(ReleasedState, Reroutes_OutlastTheIndex) {
   EXPECT_EQ(spare.take(), PayloadsByKey());
 }
 
-TEST_P(ReleasedState, UnsentRecords_ThatATargetDiscards_AreQuarantined) {
+TEST_P(ReleasedState, UnsentRecords_ThatATargetDiscards_RaiseTheAlertOrAreQuarantined) {
   api.respond_with({.headers = {{"Idempotent-Replayed", "true"}}, .body = ""});
   box.start();
   EXPECT_EQ(drain().size(), kQueuedForApi);
-  EXPECT_TRUE(eventually(
-      [&] { return std::cmp_equal(std::ranges::count(quarantine_reasons(box), "conflict"), kQueuedForApi); }));
+  // Four have keys of holdfast's own, and a producer chose the others.
+  EXPECT_TRUE(eventually([&] { return box.target("api")["duplicates_unexpected"].count() == 4; }));
+  EXPECT_TRUE(eventually([&] { return std::ranges::count(quarantine_reasons(box), "conflict") == 5; }));
 }
 
 // Without the stored positions, the first name in the alphabet would become the closed one.
