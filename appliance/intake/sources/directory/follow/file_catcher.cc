@@ -47,6 +47,7 @@ void FileCatcher::watch_directory(const std::string& directory) {
 }
 
 bool FileCatcher::is_unclosed(const std::string& path) {
+  if (inotify_) (void)read_events();  // the thread may be behind
   const std::lock_guard lock(mutex_);
   return unclosed_.contains(path);
 }
@@ -124,26 +125,31 @@ std::vector<CaughtFile> FileCatcher::take() {
   return std::exchange(caught_, {});
 }
 
+bool FileCatcher::read_events() {
+  const std::lock_guard lock(reading_);
+  std::array<char, 4096> buffer{};
+  const ssize_t got = ::read(inotify_.get(), buffer.data(), buffer.size());
+  bool has_write = false;
+  for (std::size_t at = 0; got > 0 && at < static_cast<std::size_t>(got);) {
+    inotify_event event{};
+    std::memcpy(&event, &buffer[at], sizeof event);
+    if (event.len > 0) note_use(event.wd, event.mask, &buffer[at + sizeof event]);
+    if ((event.mask & IN_CREATE) != 0) catch_file(event.wd, &buffer[at + sizeof event]);
+    if (event.len == 0) note_write(event.wd);
+    has_write = has_write || event.len == 0;
+    at += sizeof event + event.len;
+  }
+  return has_write;
+}
+
 void FileCatcher::run() {
   sigset_t all;
   ::sigfillset(&all);
   ::pthread_sigmask(SIG_BLOCK, &all, nullptr);
-  std::array<char, 4096> buffer{};
   for (;;) {
     std::array<pollfd, 2> waits{{{inotify_.get(), POLLIN, 0}, {stop_.get(), POLLIN, 0}}};
     if (uninterrupted([&] { return ::poll(waits.data(), waits.size(), -1); }) < 0 || waits[1].revents != 0) return;
-    const ssize_t got = ::read(inotify_.get(), buffer.data(), buffer.size());
-    bool has_write = false;
-    for (std::size_t at = 0; got > 0 && at < static_cast<std::size_t>(got);) {
-      inotify_event event{};
-      std::memcpy(&event, &buffer[at], sizeof event);
-      if (event.len > 0) note_use(event.wd, event.mask, &buffer[at + sizeof event]);
-      if ((event.mask & IN_CREATE) != 0) catch_file(event.wd, &buffer[at + sizeof event]);
-      if (event.len == 0) note_write(event.wd);
-      has_write = has_write || event.len == 0;
-      at += sizeof event + event.len;
-    }
-    if (has_write) (void)::poll(&waits[1], 1, kPauseAfterWriteMs);
+    if (read_events()) (void)::poll(&waits[1], 1, kPauseAfterWriteMs);
   }
 }
 

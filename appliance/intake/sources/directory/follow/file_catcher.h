@@ -54,6 +54,8 @@ class FileCatcher {
   };
 
   void run();
+  // Returns whether a file was written.
+  bool read_events();
   // Needs mutex_.
   int add_directory(const std::string& directory);
   void note_write(int watch);
@@ -62,6 +64,7 @@ class FileCatcher {
 
   const std::string root_;
   Descriptor inotify_, stop_;
+  std::mutex reading_;  // keeps the events in order; taken before mutex_
   std::mutex mutex_;
   std::map<std::pair<int, std::string>, std::string> paths_;  // by watch and name; guarded by mutex_
   std::vector<CaughtFile> caught_;                            // guarded by mutex_
