@@ -4,7 +4,6 @@
 #include <string_view>
 
 #include "forwarder/delivery/scheduler.h"
-#include "forwarder/delivery/state/internal_error.h"
 
 namespace holdfast {
 namespace {
@@ -12,8 +11,6 @@ namespace {
 // How long the newest record waits for the retry of an earlier one that must first pay for its failures (D4).
 constexpr Nanoseconds kLongestWaitForRetry = std::chrono::seconds(10);
 constexpr Nanoseconds kLongestUrgentWaitForRetry = std::chrono::seconds(1);
-// While a server answers everything with 500, a second request after each test would double the cost.
-constexpr Nanoseconds kFollowAgainAfter = std::chrono::minutes(1);
 // A server that fails one request in six fails so many in a row about once in 8,000 records.
 constexpr std::uint32_t kAttemptsBeforePassing = 5;
 
@@ -82,9 +79,6 @@ const TrackedRecord* Scheduler::follower_of_failure() const {
   const bool is_ready = parked == nullptr || (ready != nullptr && ready->record.sequence > parked->record.sequence);
   const TrackedRecord* newest = is_ready ? ready : parked;
   if (newest == nullptr || newest->has_successor) return nullptr;
-  if (has_had_internal_error(newest->failures) &&
-      failed->failures.last_at < newest->failures.last_at + kFollowAgainAfter)
-    return nullptr;
   const Lane* lane = backlog_.lane_of(newest->record);
   if (lane != backlog_.lane_of(failed->record) || (lane != nullptr && (lane->oldest() || lane->partial())))
     return nullptr;
