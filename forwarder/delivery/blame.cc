@@ -28,6 +28,8 @@ constexpr std::uint32_t kMostPassedRepeats = 16384;  // the requests of five sec
 // have failed. A longer one would make an hour of 500s too costly.
 constexpr std::uint32_t kBackoffsBeforeSearch = 3;
 constexpr std::ptrdiff_t kSearchPause = 16, kSearchEnd = 32;
+// D14. A record whose connection ends after this time has had no response, whatever the target calls it.
+constexpr Nanoseconds kHungAfter = std::chrono::seconds(10);
 
 const char* code_for_status(const Outcome& outcome) {
   if (*outcome.state != '\0') return outcome.state;
@@ -535,6 +537,7 @@ void Blame::pass_over_site(const DueRecord& record, const Outcome& outcome, Nano
 void Blame::apply_target_failure(const SendAttempt& attempt, const Outcome& outcome, const FailureEvidence& seen,
                                  const FailureCharge& decided, Nanoseconds now) {
   TrackedRecord pending = charge(attempt, outcome, decided.strike, now);
+  if (now - attempt.began >= kHungAfter) pending.failures.code = "no_answer";
   const LaneKey lane = lane_name(pending.record, outcome, true);
   doubt(attempt, {}, now);
   if (seen.keeps_order) {

@@ -32,7 +32,8 @@ set_tests_properties(delivery_sim delivery_sim_hub delivery_sim_scripts
 add_to_tier(extended delivery_sim delivery_sim_hub delivery_sim_scripts NEEDS delivery_sim)
 # Seeds beyond those that show a rare case: a cut that hits a record among transfers, and a refund that lets the next photo fit.
 # In 7055 and 14266, other records join a batch after a failure with a large response.
-foreach(seed 7055 10410 14266 17760)
+# In 3314 and 11164, a record hangs while its subject's newest one waits.
+foreach(seed 3314 7055 10410 11164 14266 17760)
   add_test(NAME delivery_sim_${seed} COMMAND delivery_sim --seed ${seed})
   set_tests_properties(delivery_sim_${seed} PROPERTIES LABELS integration TIMEOUT 900)
   add_to_tier(extended delivery_sim_${seed} NEEDS delivery_sim)
