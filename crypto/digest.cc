@@ -109,12 +109,6 @@ std::uint64_t short_digest(const ShortDigestKey& key, ByteView bytes) {
   return load_le<std::uint64_t>(digest.data());
 }
 
-std::array<std::uint8_t, 32> sha256(ByteView bytes) {
-  std::array<std::uint8_t, 32> digest;
-  crypto_hash_sha256(digest.data(), bytes.data(), bytes.size());
-  return digest;
-}
-
 std::array<std::uint8_t, 32> hmac_sha256(ByteView key, ByteView bytes) {
   std::array<std::uint8_t, 32> mac;
   static_assert(sizeof mac == crypto_auth_hmacsha256_BYTES);

@@ -54,7 +54,7 @@ const std::map<std::string, Names> kDoors = {
     {"boost/asio", {"appliance/service/control/control_", "appliance/base/http/", "appliance/base/http/tls_stream.h"}},
     {"boost/beast", {"appliance/service/control/control_", "appliance/base/http/",
       "appliance/base/http/request_parser.h"}},
-    {"openssl/", {"appliance/base/http/", "appliance/base/http/tls_stream.h",
+    {"openssl/", {"appliance/base/http/", "appliance/base/http/tls_stream.h", "crypto/sha256.cc",
       "forwarder/clients/http/raw_connection.cc",
                   "forwarder/clients/nats/nats_life.cc", "forwarder/clients/nats/nats_trust.cc",
                   "forwarder/encoding/file_content.cc", "forwarder/clients/http/curl_handle.cc"}},
