@@ -41,6 +41,8 @@ constexpr Nanoseconds kLongestSync = std::chrono::days(366);
 constexpr int kMostSyncRecords = 1'000'000;  // their sequences are kept in memory
 // For one response of the service, which sends none while it reloads.
 constexpr Nanoseconds kSyncResponseLimit = std::chrono::seconds(5);
+constexpr Nanoseconds kShortestSyncPause = std::chrono::milliseconds(5);
+constexpr int kPausesInASync = 32;  // so that the last ones add about a twentieth to its time
 
 struct SyncOptions {
   std::optional<std::string> target;
@@ -135,7 +137,9 @@ Result<Json> follow_sync(SyncBackend& backend, const SyncOptions& options, Nanos
     if (tracker.finished() && !tracker.awaits_report(elapsed())) break;
     if (stop.stop_requested() || elapsed() >= timeout) break;
     if (options.gives_up && options.gives_up(tracker.result(elapsed(), false, ""))) break;
-    pause_unless_stopped(stop, std::min(kRedrawInterval, timeout - elapsed()));
+    // A sync takes at least three polls, so a fixed pause would be most of a short one.
+    const Nanoseconds pause = std::clamp(elapsed() / kPausesInASync, kShortestSyncPause, kRedrawInterval);
+    pause_unless_stopped(stop, std::min(pause, timeout - elapsed()));
   }
   const Nanoseconds ended = elapsed();
   // The power may be cut next. A rejection that is not yet in the quarantine would return at each wake-up.
