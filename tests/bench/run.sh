@@ -80,6 +80,9 @@
 # uplink consists of rate_error and idle_bytes, which can also be named. slow_link (ten minutes) and fresh_latency (a
 # million pending records) run only when named. All of these use network namespaces and need root.
 #
+# breadth runs each feature through its command or protocol, beside psql, curl or rclone. It runs only when named, uses
+# --against, and installs MinIO and rclone from conda-forge. tests/bench/breadth/run.sh selects its cases and seed.
+#
 # cut_link (five minutes), refusal_cost (ten) and failed_memory test the delivery rules, and run only when named.
 #
 # Builds the release preset. Measures on the file system of DIRECTORY (/var/tmp): let it be the one that the spool will lie
@@ -89,7 +92,7 @@ cd "$(dirname "$0")/../.."
 . packaging/packages.sh
 . tests/interop/servers.sh
 
-install=yes directory=/var/tmp quick=() names=() inputs=()
+install=yes directory=/var/tmp quick=() names=() inputs=() against=()
 while [ $# -gt 0 ]; do
   case "$1" in
     --quick) quick=(--quick) ;;
@@ -101,10 +104,12 @@ while [ $# -gt 0 ]; do
     --messages | --against)
       [ -f "${2:-}" ] || die "$1 needs an existing file"
       inputs+=("$1" "$(realpath "$2")")
+      [ "$1" != --against ] || against=("$1" "$2")
       shift ;;
     density | damage | wear | wear_gateway | wear_outage | cycle | cycle_10m | capacity_4g_http) names+=("$1") ;;
     drain_gzip_cpu | drain_gateway_cpu | discard_wear | start_after_runs) names+=("$1") ;;
     work_gzip | work_json | work_http | work_nats | work_gateway | work_intake) names+=("$1") ;;
+    breadth) names+=("$1") ;;
     s3_batches) names+=("$1") ;;
     commits | servers | intake_http | http | s3 | databases | odbc | far | identities | backlog | web | device) names+=("$1") ;;
     backlog_bytes | backlog_wear | wear_by_rate | backlog_speed | backlog_10m | capacity_4g) names+=("$1") ;;
@@ -149,10 +154,13 @@ fi
 if is_selected coherence && unpacked=$(install_from_maven coherence); then
   export HOLDFAST_COHERENCE=$unpacked
 fi
-if [[ " ${names[*]} " =~ " file_"(cuts|rate)" " ]] && unpacked=$(install_from_conda_forge minio-server); then
+if [[ " ${names[*]} " =~ " "(file_cuts|file_rate|breadth)" " ]] && unpacked=$(install_from_conda_forge minio-server); then
   export HOLDFAST_MINIO=$unpacked/bin/minio
 fi
-if [[ " ${names[*]} " =~ " "(file_rate|keep_files)" " ]] && unpacked=$(install_from_conda_forge rclone); then
+if [[ " ${names[*]} " =~ " "(file_rate|keep_files|breadth)" " ]] && unpacked=$(install_from_conda_forge rclone); then
   export HOLDFAST_RCLONE=$unpacked/bin/rclone
+fi
+if [[ " ${names[*]} " == *" breadth "* ]]; then
+  tests/bench/breadth/run.sh --program build/release/holdfast --dir "$directory" "${against[@]}" ${quick:+--size small}
 fi
 exec build/release/tests/bench/holdfast_bench "${quick[@]}" "${inputs[@]}" "$directory" "${names[@]}"
