@@ -137,12 +137,26 @@ const char* zone_offset_rule(std::string_view value) {
   return right ? nullptr : "must be an offset from UTC, like \"-08:00\"";
 }
 
+bool names_other_fields(std::string_view text) {
+  constexpr std::array<std::string_view, 1> kWord{"other_fields"};
+  return match_word(text, kWord).has_value();
+}
+
+const char* column_source_rule(std::string_view value) {
+  return names_other_fields(value) ? nullptr : ValueSource::rule(value);
+}
+
 // Of a text that has passed its rule; of another, anything.
 SqlColumn column_from(const std::string& name, std::string_view text) {
   SqlColumn column;
   static_cast<ValueSource&>(column) = ValueSource::parse(text).value_or(ValueSource());
   column.name = name;
   column.rarely_filled = column.source == ColumnSource::file || column.source == ColumnSource::query;
+  if (names_other_fields(text)) {
+    column.source = ColumnSource::payload_text;
+    column.source_text = text;
+    column.is_other_fields = column.rarely_filled = true;
+  }
   return column;
 }
 
@@ -210,7 +224,7 @@ void read_local_times(ConfigTable& in, SqlTable& table) {
 void read_columns(ConfigTable& in, SqlTable& table) {
   ConfigTable::Pairs columns, types, units, zones;
   ConfigTable::Texts required, rounded, rare;
-  in.pairs_with_lists("columns", columns, column_rule, ValueSource::rule);
+  in.pairs_with_lists("columns", columns, column_rule, column_source_rule);
   in.pairs("types", types, column_rule, type_rule);
   in.pairs("time_units", units, column_rule, time_unit_rule);
   in.pairs("zones", zones, zone_name_rule, zone_offset_rule);
@@ -218,7 +232,11 @@ void read_columns(ConfigTable& in, SqlTable& table) {
   in.texts("allow_rounding", rounded, column_rule, "is empty; add an entry or remove the key", kMaxSqlColumns);
   in.texts("rarely_filled", rare, column_rule, "is empty; add an entry or remove the key", kMaxSqlColumns);
   for (const auto& [name, text] : columns) add_source(table, name, text);
-  for (SqlColumn& column : table.columns) column.zones = zones;
+  for (SqlColumn& column : table.columns) {
+    column.zones = zones;
+    if (std::ranges::any_of(column.parts, &SqlColumn::is_other_fields))
+      in.complain("columns", '"' + column.name + R"(" joins "other_fields" with another source; give it a column)");
+  }
   const auto named_by = [&](const char* key, const std::string& name) {
     SqlColumn* column = find_column(table, name);
     if (column == nullptr) in.complain(key, '"' + name + "\" is not listed in columns", "columns");
@@ -351,8 +369,8 @@ const char* optional_source_rule(std::string_view value) {
   const auto source = parsed ? std::optional(parsed->source) : std::nullopt;
   const bool right = source == ColumnSource::payload || source == ColumnSource::payload_text ||
                      source == ColumnSource::key || source == ColumnSource::query || source == ColumnSource::file;
-  return right ? nullptr
-               : R"(must be "payload", "payload:text", "key", "query" or "file"; list other sources in columns)";
+  if (right || names_other_fields(value)) return nullptr;
+  return R"(must be "payload", "payload:text", "other_fields", "key", "query" or "file"; list other sources in columns)";
 }
 
 // An upsert replaces a row by design.
@@ -517,7 +535,7 @@ void make_no_text(DueRecord& record) {
 }
 
 bool has(const SqlTable& table, ColumnSource source) {
-  return std::ranges::any_of(table.columns, [&](const SqlColumn& column) { return column.source == source; });
+  return std::ranges::any_of(table.columns, [&](const SqlColumn& column) { return column.source == source && !column.is_other_fields; });
 }
 
 // The rows of a table that keeps everything can be told apart by a column of the key alone.

@@ -48,6 +48,7 @@ bool server_refuses_number(const SqlType& type, const SqlValue& value) {
 
 PreviewCell preview_cell(const SqlColumn& column, const SqlValue& value, const Envelope& envelope, const SqlRow& row) {
   if (value.form == SqlValue::Form::null) {
+    if (column.is_other_fields) return {column.name, std::nullopt, "no field lacks a column"};
     const std::string why = explain_null_field(column, envelope, row);
     return {column.name, std::nullopt, why.empty() ? "the message has no value for `" + column.source_text + '`' : why};
   }
@@ -80,7 +81,8 @@ TargetPreview preview_sql(const SqlDialect& dialect, const SqlTargetOptions& opt
   const Envelope& envelope = delivery.record->envelope;
   const auto number = table_for(options.tables, envelope.subject);
   if (!number) return {.failure = hold_lane("no_table_for_subject")};
-  const SqlTable& table = options.tables[*number];
+  SqlTable table = options.tables[*number];
+  std::ranges::copy_if(table.optional_columns, std::back_inserter(table.columns), &SqlColumn::is_other_fields);
   std::vector<SqlType> types;
   types.reserve(table.columns.size());
   for (const SqlColumn& column : table.columns)
@@ -106,7 +108,7 @@ TargetPreview preview_sql(const SqlDialect& dialect, const SqlTargetOptions& opt
   if (const std::string zone = note_on_time_zone(table, types); !zone.empty())
     note.append(note.empty() ? "" : "; ").append(zone);
   for (const SqlColumn& column : table.optional_columns) {
-    if (!column.is_payload()) continue;
+    if (!column.is_whole_payload()) continue;
     note.append(note.empty() ? "" : "; ")
         .append("if the table has the column " + column.name + ", it gets the whole payload");
   }

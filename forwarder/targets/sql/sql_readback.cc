@@ -147,7 +147,7 @@ class SqlReadback : public KeyedReadback, public RemovalForecast {
 
   // A column that keeps what it is given: jsonb has another text.
   Result<const SqlColumn*> payload_column(const SqlTable& table) {
-    const auto column = std::ranges::find_if(table.columns, &SqlColumn::is_payload);
+    const auto column = std::ranges::find_if(table.columns, &SqlColumn::is_whole_payload);
     if (column == table.columns.end()) return nullptr;
     if (!payload_types_.contains(&*column)) {
       const SqlQuestion question = dialect_.table_questions(table.name).back();

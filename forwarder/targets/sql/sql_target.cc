@@ -44,7 +44,7 @@ std::future<Result<SqlCarried>> start(const std::function<Result<SqlCarried>()>&
 void omit_optional_payload(const SqlTable& table, SqlRow& record) {
   std::vector<SqlValue>& values = record.items.empty() ? record.values : record.items.front().values;
   for (std::size_t i = 0; i < values.size(); ++i) {
-    if (!table.columns[i].is_optional || !table.columns[i].is_payload()) continue;
+    if (!table.columns[i].is_optional || !table.columns[i].is_whole_payload()) continue;
     record.bytes -= values[i].view().size();
     values[i] = sql_null();
   }

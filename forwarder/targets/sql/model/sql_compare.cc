@@ -10,9 +10,11 @@
 #include <limits>
 #include <map>
 #include <set>
+#include <utility>
 
 #include "crypto/text.h"
 #include "forwarder/targets/sql/model/sql_dialect.h"
+#include "forwarder/targets/sql/model/sql_json.h"
 #include "forwarder/targets/sql/model/sql_name.h"
 #include "forwarder/targets/sql/model/sql_number.h"
 #include "forwarder/time/time_parser.h"
@@ -41,6 +43,29 @@ std::optional<double> parse_sql_double(std::string_view text) {
   return parsed.ec == std::errc() && parsed.ptr == end ? std::optional(value) : std::nullopt;
 }
 
+bool is_single_float(const SqlDialect& dialect, const SqlType& type) {
+  const std::string_view name = type.name;
+  return name == "real" || name == "binary_float" || (name == "float" && dialect.traits().has_short_float);
+}
+
+// Of the fraction of a second.
+int second_digits(const SqlDialect& dialect, const SqlType& type) {
+  const int usual = type.name == "date" ? 0 : dialect.traits().default_second_digits;
+  const std::size_t open = type.declaration.find('(');
+  if (open == std::string::npos) return usual;
+  return parse_decimal<int>(std::string_view(type.declaration).substr(open + 1, 1)).value_or(usual);
+}
+
+// The zeros of "007" may be part of a name.
+bool keeps_whole_number(const SqlDialect& dialect, const SqlType& type, std::string_view given) {
+  if (given.size() > 1 && given[0] == '0' && given[1] != '.') return false;
+  const auto number = parse_sql_number(sql_trimmed(given));
+  if (!number) return true;  // NaN, Infinity or a boolean
+  if (type.kind == SqlType::Kind::decimal) return !type.scale || fits_scale(*number, *type.scale);
+  if (type.declaration.find(',') != std::string::npos && number->exponent < 0) return false;  // MySQL's DOUBLE(6,2)
+  return is_single_float(dialect, type) ? fits_float(*number) : fits_double(*number);
+}
+
 // A driver may print only 15 digits of a double.
 bool is_same_floating(const SqlDialect& dialect, const SqlType& type, std::string_view sent, std::string_view stored) {
   const auto ours = parse_sql_double(sent), theirs = parse_sql_double(stored);
@@ -50,8 +75,7 @@ bool is_same_floating(const SqlDialect& dialect, const SqlType& type, std::strin
     const int scale = parse_decimal<int>(take_until(rest, ")")).value_or(0);
     if (std::abs(*ours - *theirs) <= 0.5001 * std::pow(10.0, -scale)) return true;
   }
-  const bool is_short = type.name == "float" && dialect.traits().has_short_float;
-  if (!is_short && type.name != "real" && type.name != "binary_float")
+  if (!is_single_float(dialect, type))
     return *ours == *theirs || parse_sql_double(fmt::format("{:.15g}", *ours)) == theirs;
   if (std::max(std::abs(*ours), std::abs(*theirs)) > std::numeric_limits<float>::max()) return false;
   return static_cast<float>(*ours) == static_cast<float>(*theirs);
@@ -73,11 +97,8 @@ bool is_same_time(const SqlDialect& dialect, const SqlType& type, std::string_vi
   const auto [our_second, our_fraction] = split(*ours);
   const auto [their_second, their_fraction] = split(*theirs);
   if (std::chrono::abs(our_second - their_second) > std::chrono::seconds(1)) return false;
-  int digits = type.name == "date" ? 0 : dialect.traits().default_second_digits;
-  if (const std::size_t open = type.declaration.find('('); open != std::string::npos)
-    digits = parse_decimal<int>(std::string_view(type.declaration).substr(open + 1, 1)).value_or(digits);
   Nanoseconds step = std::chrono::seconds(1);
-  for (; digits > 0; --digits) step /= 10;
+  for (int digits = second_digits(dialect, type); digits > 0; --digits) step /= 10;
   return std::chrono::abs(our_second - their_second + our_fraction - their_fraction) < step;
 }
 
@@ -157,6 +178,19 @@ bool is_stored_as(const SqlDialect& dialect, const SqlType& type, const SqlValue
   if (type.kind == SqlType::Kind::text) return is_same_text(type, text, *stored);
   if (sent.form == SqlValue::Form::bytes) return without_leading_nuls(text) == without_leading_nuls(*stored);
   return !dialect.traits().casts_to_column_types && canonical_spelling(type, text) == canonical_spelling(type, *stored);
+}
+
+bool keeps_whole_value(const SqlDialect& dialect, const SqlColumn& column, const SqlType& type, std::string_view given,
+                       std::string_view sent) {
+  using enum SqlType::Kind;
+  if (type.kind == decimal || type.kind == floating) return keeps_whole_number(dialect, type, given);
+  if (type.kind == text || type.kind == binary) return !sent.empty() || !dialect.traits().reads_payload_as_is;
+  if (type.kind != timestamp && type.kind != time)
+    return !column.allow_rounding && (type.kind != json || !has_repeated_key(sent));
+  const std::size_t point = sent.find('.');
+  if (point == std::string_view::npos) return true;
+  const std::string_view fraction = sent.substr(point + 1, sent.find_first_not_of("0123456789", point + 1) - point - 1);
+  return std::cmp_less_equal(fraction.find_last_not_of('0') + 1, second_digits(dialect, type));
 }
 
 }  // namespace holdfast

@@ -1,4 +1,4 @@
-// Whether a stored value is the one that a record would write. Pure.
+// Whether a stored value is the one that a record would write, and all of what the record said. Pure.
 #pragma once
 
 #include <string>
@@ -18,5 +18,10 @@ std::string compared_expression(const SqlDialect& dialect, const SqlColumn& colu
 // Whether a column of this type holds `stored` after it was sent `sent`. It knows how servers respell and round
 // numbers, times and JSON. For other types, false may only mean that the server has another spelling.
 bool is_stored_as(const SqlDialect& dialect, const SqlType& type, const SqlValue& sent, const SqlCell& stored);
+
+// Whether the column keeps all of a field's value `given`, which fit_to_column() has rewritten as `sent`. It need not
+// keep the spelling of a number or the offset of a time. In doubt, the result is false.
+bool keeps_whole_value(const SqlDialect& dialect, const SqlColumn& column, const SqlType& type, std::string_view given,
+                       std::string_view sent);
 
 }  // namespace holdfast

@@ -44,7 +44,7 @@ std::variant<std::vector<SqlItem>, Outcome> sql_items(const FieldPath& path, con
     } else if (is_member && !names.insert(key).second) {
       refusal = rejected(Reason::field_repeated, "rows: two members have one name");
     }
-    items.push_back({std::move(key), field.text});
+    items.push_back({std::move(key), field.text, is_member});
     return !refusal;
   });
   if (refusal) return *std::move(refusal);

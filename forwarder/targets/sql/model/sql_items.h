@@ -20,6 +20,7 @@ inline constexpr std::size_t kMaxSqlItemBytes = std::size_t{64} << 20;  // of al
 struct SqlItem {
   std::string key;        // the index, from 0, or the member's name
   std::string_view json;  // points into the payload
+  bool is_member = false;
 };
 
 // The items, or the record's rejection. A path without keys is the payload itself, of which `payload` is the view.

@@ -1,5 +1,7 @@
 #include "forwarder/targets/sql/model/sql_json.h"
 
+#include <algorithm>
+#include <set>
 #include <span>
 #include <utility>
 #include <vector>
@@ -93,6 +95,40 @@ std::optional<SqlValue> without_infinity(const SqlValue& value) {
   }
   if (text.size() == value.view().size()) return std::nullopt;
   return SqlValue{value.form, std::move(text), {}};
+}
+
+std::string json_without(const JsonView& json, const JsonField& field, std::span<const char* const> held) {
+  if (held.empty()) return std::string(field.text);
+  std::string rest;
+  if (held.front() == field.text.data()) return rest;
+  std::size_t index = 0;
+  json.for_each_member(field, [&](const JsonField& member) {
+    const char* const end = member.text.data() + member.text.size();
+    std::size_t inside = 0;
+    while (inside < held.size() && held[inside] < end) ++inside;
+    if (const std::string value = json_without(json, member, held.first(inside)); !value.empty()) {
+      rest += rest.empty() ? '{' : ',';
+      rest.append(member.name.empty() ? '"' + std::to_string(index) + '"' : member.name).append(":").append(value);
+    }
+    held = held.subspan(inside);
+    ++index;
+    return true;
+  });
+  return rest.empty() ? rest : rest + '}';
+}
+
+bool has_repeated_key(std::string_view json) {
+  const JsonView view(json);
+  if (view.error()) return false;
+  std::vector<std::set<std::string>> names;  // of each open object or array
+  std::string buffer;
+  bool is_repeated = false;
+  view.for_each([&](const JsonField& field) {
+    names.resize(field.depth);
+    is_repeated = !field.name.empty() && !names.back().emplace(field.decoded_name(buffer)).second;
+    return !is_repeated;
+  });
+  return is_repeated;
 }
 
 void append_quoted_element(std::string& literal, const SqlValue& value) {

@@ -1,8 +1,9 @@
-// Converts JSON values to SQL values, and JSON arrays to PostgreSQL's arrays. Pure.
+// Converts JSON to SQL values: single values, PostgreSQL's arrays, and the remainder that no column holds. Pure.
 #pragma once
 
 #include <functional>
 #include <optional>
+#include <span>
 #include <string>
 #include <variant>
 
@@ -24,6 +25,13 @@ std::variant<SqlValue, Reason> sql_value_of_json(const SqlDialect& dialect, cons
 // The value with null for each Infinity that without_non_finite() has quoted, also within JSON or an array literal.
 // Nothing if it has none.
 std::optional<SqlValue> without_infinity(const SqlValue& value);
+
+// The value `field` of `json` without the fields whose texts begin at `held`, which is sorted. Empty if nothing is
+// left. An array that loses an element becomes an object with the indexes as its keys, so that all paths stay the same.
+std::string json_without(const JsonView& json, const JsonField& field, std::span<const char* const> held);
+
+// Whether an object in the text has a key twice. A JSON column may keep only one of its values.
+bool has_repeated_key(std::string_view json);
 
 // For a literal of an array or a range.
 void append_quoted_element(std::string& literal, const SqlValue& value);

@@ -9,17 +9,30 @@
 #include "crypto/text.h"
 
 namespace holdfast {
+namespace {
 
-bool fits_double(const SqlNumber& number) {
-  constexpr std::int64_t kSafeExponent = 290;  // within the range of a double
-  constexpr std::size_t kMaxDigits = 767;      // of the exact value of any double
+template <typename Floating>
+bool fits_floating(const SqlNumber& number) {
+  using Limits = std::numeric_limits<Floating>;
+  constexpr std::int64_t kSafeExponent = Limits::max_exponent10 - Limits::digits10 - 3;
+  constexpr std::size_t kMaxDigits = 767;  // of the exact value of any double
   const std::size_t count = number.digits.size();
-  if (count <= std::numeric_limits<double>::digits10 && std::abs(number.exponent) <= kSafeExponent) return true;
+  if (count <= Limits::digits10 && std::abs(number.exponent) <= kSafeExponent) return true;
   if (count > kMaxDigits) return false;
-  const auto nearest = parse_decimal<double>(fmt::format("{}e{}", number.digits, number.exponent));
+  const auto nearest = parse_decimal<Floating>(fmt::format("{}e{}", number.digits, number.exponent));
   if (!nearest) return false;
   return parse_sql_number(fmt::format("{}", *nearest)) == number ||
          parse_sql_number(fmt::format("{:.{}e}", *nearest, count - 1)) == number;
+}
+
+}  // namespace
+
+bool fits_double(const SqlNumber& number) {
+  return fits_floating<double>(number);
+}
+
+bool fits_float(const SqlNumber& number) {
+  return fits_floating<float>(number);
 }
 
 std::optional<SqlNumber> parse_sql_number(std::string_view text) {

@@ -28,6 +28,7 @@ std::string rounded_digits(const SqlNumber& number);
 bool fits_scale(const SqlNumber& number, int scale);
 // True if the nearest double prints as the same digits.
 bool fits_double(const SqlNumber& number);
+bool fits_float(const SqlNumber& number);
 // True if every number of a JSON text is a 64-bit integer or fits a double, which is how Oracle MySQL stores them.
 bool json_numbers_fit(std::string_view json);
 

@@ -54,8 +54,11 @@ struct SqlColumn : ValueSource {
   std::optional<LocalZone> time_zone{};  // the table's
   std::vector<SqlColumn> parts{};           // joined
   bool is_optional = false;                 // one of SqlTable::optional_columns
+  // The source "other_fields": a payload_text without what the row's other columns hold.
+  bool is_other_fields = false;
 
   bool is_payload() const { return source == ColumnSource::payload || source == ColumnSource::payload_text; }
+  bool is_whole_payload() const { return is_payload() && !is_other_fields; }
   bool may_drop_infinity() const { return allow_rounding && !required; }
   // The parts of a list, or else the column itself.
   std::span<const SqlColumn> sources() const { return parts.empty() ? std::span(this, 1) : std::span(parts); }
@@ -82,8 +85,8 @@ struct SqlTable {
   std::optional<FieldPath> rows{};
   // If there are any, the effect key is made of these sources, and `effect_key` has no rule.
   std::vector<SqlColumn> effect_parts{};
-  // Written only if the server's table has them: see with_optional_columns(). They never cause or prevent a rejection
-  // of a new record, so a value that does not fit is NULL.
+  // Written only if the server's table has them: see with_optional_columns(). They never prevent the rejection of a
+  // new record. A value that does not fit is NULL, except that of is_other_fields, which is in no other column.
   std::vector<SqlColumn> optional_columns{};
   std::optional<bool> refill_restores{};  // as configured
   // The `time_zone` of this appliance's sources, by their names and ids. It applies if the table has none.

@@ -47,7 +47,7 @@ RowEvidence evidence_in(const SqlColumn& column, const SqlType& type) {
   if (column.source == ColumnSource::key) return RowEvidence::same_record;
   if (column.source == ColumnSource::digest) return RowEvidence::same_subject;
   const bool is_whole = type.kind == SqlType::Kind::text || type.kind == SqlType::Kind::binary || type.holds_json();
-  return column.is_payload() && is_whole ? RowEvidence::same_payload : RowEvidence::none;
+  return column.is_whole_payload() && is_whole ? RowEvidence::same_payload : RowEvidence::none;
 }
 
 enum class ArrivalFact : std::uint8_t { none, site, number, time };
@@ -148,7 +148,8 @@ std::vector<std::size_t> fetched_columns(const SqlTable& table, const SqlLayout&
   std::vector<std::size_t> fetched;
   for (std::size_t i = 0; i < table.columns.size(); ++i) {
     const SqlColumn& column = table.columns[i];
-    const bool is_useful = is_compared_column(column) || evidence_in(column, layout.types.at(i)) != RowEvidence::none ||
+    const bool is_useful = is_compared_column(column) || column.is_other_fields ||
+                           evidence_in(column, layout.types.at(i)) != RowEvidence::none ||
                            arrival_fact_in(column, layout.types[i]) != ArrivalFact::none;
     if (is_useful && std::ranges::count(layout.unreadable, i) == 0) fetched.push_back(i);
   }

@@ -9,7 +9,9 @@
 #include "forwarder/certification_mark.h"
 #include "forwarder/encoding/dropped_file.h"
 #include "forwarder/encoding/exclusive_key.h"
+#include "forwarder/encoding/json_string.h"
 #include "forwarder/reading/present_times.h"
+#include "forwarder/targets/sql/model/sql_compare.h"
 #include "forwarder/targets/sql/model/sql_dialect.h"
 #include "forwarder/targets/sql/model/sql_fit.h"
 #include "forwarder/targets/sql/model/sql_json.h"
@@ -18,6 +20,7 @@
 #include "spool/base/text_encoding.h"
 #include "spool/record/non_finite.h"
 #include "spool/record/payload_field.h"
+#include "spool/record/plain_decimal.h"
 
 namespace holdfast {
 namespace {
@@ -46,7 +49,8 @@ Value text_value(std::string_view text) {
 // See SqlRow::finite.
 std::shared_ptr<const Envelope> finite_envelope(const SqlTable& table, std::span<const SqlType> types,
                                                 const Envelope& envelope, const PayloadView& view) {
-  const bool needs_json = table.rows || std::ranges::any_of(table.columns, &SqlColumn::reads_json) ||
+  const auto is_of_json = [](const SqlColumn& column) { return column.reads_json() || column.is_other_fields; };
+  const bool needs_json = table.rows || std::ranges::any_of(table.columns, is_of_json) ||
                           std::ranges::any_of(types, &SqlType::holds_json);
   auto json = needs_json && view.json().error() ? without_non_finite(envelope.payload) : std::nullopt;
   if (!json) return nullptr;
@@ -74,12 +78,15 @@ struct RowInput {
   const PayloadView& original;
   const Envelope& finite;      // SqlRow::finite if there is one, or else the record's envelope
   const PayloadView& payload;  // the view of that
+  // Where the fields begin that the current row's columns have read, and hold. It points into `finite`.
+  std::vector<const char*>& held;
 };
 
 // An element for which a table with `rows` has a row.
 struct ItemInput {
   std::string_view key;
   PayloadView json{ByteView()};
+  bool is_member = false;  // of an object, so `key` is its name
 };
 
 bool has_json_field(const FieldPath& path, const PayloadView& payload) {
@@ -91,14 +98,18 @@ bool is_json_null(const std::variant<JsonValue, Reason>& found) {
   return value != nullptr && value->type == JsonType::null;
 }
 
-Value field_value(const SqlDialect& dialect, const FieldPath& path, const PayloadView& json, const SqlType* type) {
-  auto found = json.value(path);
-  if (auto* value = std::get_if<JsonValue>(&found)) {
-    if (value->type == JsonType::number && keeps_spelling(type)) {
-      if (const auto written = json.as_written(path)) value->text = *written;
+Value field_value(const SqlDialect& dialect, const FieldPath& path, const PayloadView& json, const SqlType* type,
+                  std::vector<const char*>& held) {
+  const auto located = json.locate(path);
+  if (const auto* field = std::get_if<JsonField>(&located)) {
+    held.push_back(field->text.data());
+    if (field->type == JsonType::number) {
+      auto plain = keeps_spelling(type) ? std::nullopt : plain_decimal(field->text);
+      return sql_text(plain ? *std::move(plain) : std::string(field->text));
     }
-    return sql_value_of_json(dialect, type, std::move(*value));
   }
+  auto found = json.value(path);
+  if (auto* value = std::get_if<JsonValue>(&found)) return sql_value_of_json(dialect, type, std::move(*value));
   const Reason reason = std::get<Reason>(found);
   return reason == Reason::field_missing ? Value(sql_null()) : reason;
 }
@@ -124,10 +135,10 @@ Value value_of(const SqlDialect& dialect, const SqlColumn& column, const SqlType
       // A payload that is not strictly JSON has the fields of nats-sinks' envelope.
       const bool of_envelope = &input.finite != &envelope && !has_json_field(column.field, input.payload) &&
                                has_json_field(column.field, input.original);
-      return field_value(dialect, column.field, of_envelope ? input.original : input.payload, type);
+      return field_value(dialect, column.field, of_envelope ? input.original : input.payload, type, input.held);
     }
     case ColumnSource::item:
-      return field_value(dialect, column.field, item.json, type);
+      return field_value(dialect, column.field, item.json, type, input.held);
     case ColumnSource::item_key:
       return sql_value_of_json(dialect, type, {JsonType::string, std::string(item.key)});
     case ColumnSource::joined: {
@@ -285,6 +296,56 @@ SqlLocalTimes local_times_of(const SqlTable& table, const DueRecord& record) {
   return times;
 }
 
+std::string json_object_of(std::string_view key, std::string_view json) {
+  return fmt::format("{{{}:{}}}", json_quoted(key, JsonEscapes::shortest), json);
+}
+
+// For what has no fields.
+std::string wrapped_payload(std::string_view payload) {
+  if (!is_utf8(payload) || payload.find('\0') != std::string_view::npos)
+    return json_object_of("payload_base64", '"' + to_base64(as_bytes(payload)) + '"');
+  return json_object_of("payload", json_quoted(payload, JsonEscapes::shortest));
+}
+
+// The JSON for "other_fields", or an empty string. With `rows`, each row has the rest of its element under the key
+// `rows`, and only the first row has the fields around the elements.
+std::string other_fields_of(const SqlTable& table, const RowInput& input, const ItemInput& item, bool is_first) {
+  const Envelope& envelope = input.finite;
+  const auto holds_all = [&](const SqlColumn& column) {
+    if (column.is_optional || column.allow_rounding) return false;
+    return column.is_whole_payload() ||
+           (column.source == ColumnSource::field && column.field.text == "payload" && !input.payload.is_strict_json());
+  };
+  if (envelope.payload_omitted || envelope.payload.empty() || std::ranges::any_of(table.columns, holds_all)) return {};
+  const JsonView& json = input.payload.json();
+  if (json.error()) return wrapped_payload(as_text(envelope.payload));
+  std::vector<const char*>& held = input.held;
+  std::ranges::sort(held);
+  std::string of_item;
+  if (table.rows) {
+    const JsonField& root = item.json.json().root();
+    const auto first = std::ranges::lower_bound(held, root.text.data());
+    of_item = json_without(item.json.json(), root, {first, std::ranges::lower_bound(held, root.text.data() + root.text.size())});
+    const auto holds_name = [](const SqlColumn& column) { return column.uses(ColumnSource::item_key); };
+    if (item.is_member && std::ranges::none_of(table.columns, holds_name))
+      of_item = json_object_of(item.key, of_item.empty() ? "{}" : of_item);
+    if (!of_item.empty() && !table.rows->keys.empty()) of_item = json_object_of(table.rows->text, of_item);
+    if (is_first) {
+      const char* const elements = input.payload.as_written(*table.rows).value_or("").data();
+      held.insert(std::ranges::lower_bound(held, elements), elements);
+    }
+  }
+  std::string rest = is_first ? json_without(json, json.root(), held) : "";
+  if (rest.empty()) {
+    rest = std::move(of_item);
+  } else if (!of_item.empty()) {
+    rest.back() = ',';
+    rest.append(of_item, 1);
+  }
+  if (rest.empty() || is_empty_object(rest)) return {};
+  return rest.starts_with('{') ? rest : json_object_of("payload", rest);
+}
+
 // The functions return the record's rejection or hold, if any.
 struct RowFiller {
   const SqlDialect& dialect;
@@ -293,12 +354,17 @@ struct RowFiller {
   std::span<const SqlType> types;
   const Envelope& envelope;  // SqlRow::finite, if there is one
   SqlLocalTimes local_times;
+  bool has_other_fields = std::ranges::any_of(table.columns, &SqlColumn::is_other_fields);
 
   // `sibling` is an earlier row of the record, which has the values that do not depend on the item.
   std::optional<Outcome> fill(SqlRow& row, const ItemInput& item, const SqlRow* sibling) const {
     row.values.reserve(table.columns.size());
+    input.held.clear();
+    input.held.reserve(table.columns.size());
     for (const SqlColumn& column : table.columns) {
-      if (column.is_optional) {
+      if (column.is_other_fields) {
+        row.values.emplace_back();
+      } else if (column.is_optional) {
         // A payload in each of its own rows would need quadratic space.
         row.values.push_back(sibling != nullptr && column.is_payload() ? sql_null() : optional_value(row, column));
       } else if (sibling != nullptr && !column.uses_item()) {
@@ -307,6 +373,21 @@ struct RowFiller {
         return refusal;
       }
       row.bytes += row.values.back().view().size() + kAroundValue;
+    }
+    return has_other_fields ? fill_other_fields(row, item, sibling == nullptr) : std::nullopt;
+  }
+
+  std::optional<Outcome> fill_other_fields(SqlRow& row, const ItemInput& item, bool is_first) const {
+    const std::string json = other_fields_of(table, input, item, is_first);
+    for (std::size_t i = 0; !json.empty() && i < table.columns.size(); ++i) {
+      const SqlColumn& column = table.columns[i];
+      if (!column.is_other_fields) continue;
+      const bool would_drop = !types.empty() && types[i].kind == SqlType::Kind::json && has_repeated_key(json);
+      row.values[i] = sql_text(would_drop ? wrapped_payload(json) : json);
+      row.bytes += row.values[i].view().size();
+      SqlLocalTimes times;
+      if (const auto misfit = types.empty() ? std::nullopt : fit_to_column(dialect, column, types[i], row.values[i], times))
+        return refused(Reason::rejected, column.name + ": " + *misfit);
     }
     return std::nullopt;
   }
@@ -330,7 +411,9 @@ struct RowFiller {
 
   std::optional<Outcome> add_value(SqlRow& row, const SqlColumn& column, const ItemInput& item) const {
     const SqlType* type = types.empty() ? nullptr : &types[row.values.size()];
+    const std::size_t held_before = input.held.size();
     Value value = value_of(dialect, column, type, input, item);
+    bool is_held = column.updated || table.mode != SqlMode::upsert;
     if (const Reason* why = std::get_if<Reason>(&value)) {
       const bool absent = *why == Reason::not_json && (column.required || survives_without_fields(table, envelope));
       if (!absent) return refused_value(*why, column, type, envelope, row);
@@ -345,6 +428,7 @@ struct RowFiller {
                                                         "store NULL instead"));
       row.dropped_infinity.push_back(row.values.size());
       made = without_infinity(made).value_or(sql_null());
+      is_held = false;
     }
     const bool lacks_sequence = column.source == ColumnSource::spool_sequence && made.form == SqlValue::Form::null;
     if (lacks_sequence && column.name == table.version_column)
@@ -358,13 +442,17 @@ struct RowFiller {
     }
     if (type != nullptr && made.form != SqlValue::Form::null) {
       SqlLocalTimes times = local_times;
+      const std::string given(has_other_fields && type->is_number() ? as_text(made.view()) : "");
       const auto misfit = fit_to_column(dialect, column, *type, made, times);
       if (times.lacks_zone)
         return hold_for_time_zone(fmt::format(
             "the times for column {} have no offset; set `time_zone` to their zone in the [[target.table]] of {}",
             column.name, table.name));
       if (misfit) return refused(Reason::rejected, column.name + ": " + *misfit);
+      is_held = is_held && has_other_fields && keeps_whole_value(dialect, column, *type, given, as_text(made.view()));
     }
+    // One missing part makes a list NULL.
+    if (!is_held || (made.form == SqlValue::Form::null && !column.parts.empty())) input.held.resize(held_before);
     row.values.push_back(std::move(made));
     return std::nullopt;
   }
@@ -386,7 +474,7 @@ struct RowFiller {
         row.effect = sql_item_key(record.effect, item);
       }
       row.bytes = row.effect.size() + row.digest.size();
-      const ItemInput element{item.key, PayloadView(as_bytes(item.json))};
+      const ItemInput element{item.key, PayloadView(as_bytes(item.json)), item.is_member};
       if (auto refusal = fill(row, element, record.items.empty() ? nullptr : record.items.data())) {
         if (refusal->kind != OutcomeKind::rejected) return refusal;
         return rejected(refusal->reason, fmt::format("element {}: {}", record.items.size(), refusal->words));
@@ -411,7 +499,8 @@ std::variant<SqlRow, Outcome> sql_row(const SqlDialect& dialect, const SqlTable&
   const Envelope& envelope = row.finite ? *row.finite : original;
   const PayloadView finite_view(envelope.payload);
   const Reading reading(delivery, original.payload, site);
-  const RowInput input{reading, original_view, envelope, row.finite ? finite_view : original_view};
+  std::vector<const char*> held;
+  const RowInput input{reading, original_view, envelope, row.finite ? finite_view : original_view, held};
   row.place = place;
   row.payload = as_text(envelope.payload);
   if (original.provenance) row.other_site = original.provenance->site;

@@ -31,6 +31,7 @@ struct SqlType {
 
   bool holds_json() const { return kind == Kind::json || checks_json; }
   bool holds_time() const { return kind == Kind::timestamp || kind == Kind::date || kind == Kind::time; }
+  bool is_number() const { return kind == Kind::decimal || kind == Kind::floating; }
   bool is_array() const { return declaration.ends_with("[]"); }
   bool operator==(const SqlType&) const = default;
 };
