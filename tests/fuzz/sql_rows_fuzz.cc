@@ -5,6 +5,7 @@
 #include "forwarder/targets/sql/checks/sql_rename_watch.h"
 #include "forwarder/targets/sql/checks/sql_unmapped.h"
 #include "forwarder/targets/sql/model/sql_items.h"
+#include "forwarder/targets/sql/model/sql_json.h"
 #include "forwarder/time/local_time.h"
 #include "forwarder/time/time_format.h"
 #include "forwarder/time/time_parser.h"
@@ -28,6 +29,21 @@ extern "C" int LLVMFuzzerTestOneInput(const std::uint8_t* data, std::size_t size
   if (const auto json = without_non_finite(envelope.payload))
     CHECK(!payload_as_written(envelope.payload) && payload_as_written(*json) && !without_non_finite(*json));
   std::string_view text = as_text(envelope.payload);
+  if (const JsonView json(text); !json.error()) {
+    std::vector<const char*> held;
+    json.for_each([&](const JsonField& field) {
+      if (field.type == JsonType::number) held.push_back(field.text.data());
+      return true;
+    });
+    const std::string rest = json_without(json, json.root(), held);
+    const JsonView others(rest);
+    CHECK(rest.empty() || (!others.error() && (has_repeated_key(text) || !has_repeated_key(rest))));
+    if (!rest.empty())
+      others.for_each([](const JsonField& field) {
+        CHECK(field.type != JsonType::number);
+        return true;
+      });
+  }
   SqlTable table;
   table.columns.resize(2);
   table.rows = FieldPath{"r.0", {"r", "0"}};

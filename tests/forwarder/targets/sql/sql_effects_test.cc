@@ -276,6 +276,102 @@ TEST_P(SqlEffects, OptionalPayload_IsNotCompared_AndIsInOneRowOfARecord) {
   EXPECT_EQ(query("SELECT count(*), count(record_key), count(payload) FROM {0}"), "2|2|1\n");
 }
 
+constexpr const char* kWithOthers = "optional_columns = { rest = 'other_fields' }\n";
+
+TEST_P(SqlEffects, OtherFields_HaveWhatNoColumnHolds) {
+  create_with_optional_columns(kWithOthers + std::string(R"(
+columns = { id = 'field:id', t = 'field:m.t', s = 'field:s.1', n = 'field:n', j = ['field:d', 'field:h'] }
+types = { n = 'numeric(9,0)' }
+allow_rounding = ['n'])"));
+  const std::vector<std::pair<std::string, std::string>> cases{
+      {R"("m":{"t":1},"n":2.0,"d":"a","h":"b")", "NULL"},
+      {R"("m":{"t":null},"new":{"a": [1, 2.50]},"none":null)", R"({"new":{"a": [1, 2.50]},"none":null})"},
+      {R"("m":{"u":"C","t":1},"s":[7,8,9])", R"({"m":{"u":"C"},"s":{"0":7,"2":9}})"},
+      {R"("m.t":1,"x":1,"x":2)", R"({"x":1,"x":2})"},
+      {R"("m":5,"d":"a")", R"({"m":5,"d":"a"})"},
+      {R"("n":2.5)", R"({"n":2.5})"},
+      {R"("n":"007")", R"({"n":"007"})"},
+      {R"("n":Infinity,"x":-inf)", R"({"n":"Infinity","x":"-Infinity"})"}};
+  std::vector<DueRecord> records;
+  std::string expected;
+  for (const auto& [fields, rest] : cases) {
+    records.push_back(made_record(records.size() + 1, fmt::format(R"({{"id":{},{}}})", records.size(), fields)));
+    expected += rest + '\n';
+  }
+  EXPECT_EQ(send(records), Kinds(records.size(), delivered));
+  EXPECT_EQ(query("SELECT rest FROM {0} ORDER BY id"), expected);
+  EXPECT_EQ(send({made_record(20, "text"), made_record(21, R"({"x":1})")}), Kinds(2, rejected));
+}
+
+TEST_P(SqlEffects, OtherFields_HaveTheDigitsThatAColumnDrops) {
+  if (is("Oracle")) GTEST_SKIP() << "not applicable: the types have other names";
+  create_with_optional_columns(
+      fmt::format("{}columns = {{ id = 'field:id', f = 'field:f', d = 'field:d', at = 'field:at' }}\n"
+                  "types = {{ f = '{}', d = 'double precision', at = '{}' }}",
+                  kWithOthers, is("Postgres") ? "real" : "float", is("Postgres") ? "timestamptz(3)" : "datetime(3)"));
+  const std::string lossy = R"("f":1.23456789,"d":0.12345678901234567891,"at":"2026-01-02T03:04:05.1234Z"})";
+  EXPECT_EQ(send({made_record(1, R"({"id":1,"f":21.3,"d":21.299999237060547,"at":"2026-01-02T03:04:05.1230+01:00"})"),
+                  made_record(2, R"({"id":2,)" + lossy)}),
+            Kinds(2, delivered));
+  EXPECT_EQ(query("SELECT rest FROM {0} ORDER BY id"), "NULL\n{" + lossy + '\n');
+}
+
+TEST_P(SqlEffects, OtherFields_InColumns_KeepAnyPayload) {
+  create_with_optional_columns("columns = { id = 'spool_sequence', a = 'field:a', rest = 'other_fields' }");
+  EXPECT_EQ(send({made_record(1, "on"), made_record(2, "21.5"), made_record(3, "[1]"), made_record(4, "\xff"),
+                  made_record(5, "{}"), made_record(6, ""), made_record(7, R"({"b":1})")}),
+            Kinds(7, delivered));
+  EXPECT_EQ(query("SELECT rest FROM {0} ORDER BY id"), R"({"payload":"on"}
+{"payload":21.5}
+{"payload":[1]}
+{"payload_base64":"/w=="}
+NULL
+NULL
+{"b":1}
+)");
+}
+
+TEST_P(SqlEffects, OtherFields_OfElements_AreInTheirOwnRows) {
+  const std::string keys = kWithOthers + std::string("columns = { v = 'item:v', g = 'field:g' }\nrows = ");
+  create_with_optional_columns(keys + "'r'");
+  EXPECT_EQ(send({made_record(1, R"({"g":1,"r":[{"v":1,"x":1},{"v":2},{"v":3,"x":3}],"x":0})"),
+                  made_record(2, R"({"g":1,"r":{"left":{"v":4}}})")}),
+            Kinds(2, delivered));
+  EXPECT_EQ(query("SELECT rest FROM {0} ORDER BY v"), R"({"x":0,"r":{"x":1}}
+NULL
+{"r":{"x":3}}
+{"r":{"left":{}}}
+)");
+  create_with_optional_columns(keys + "'.'");
+  EXPECT_EQ(send({made_record(1, R"([{"v":1},{"v":2,"x":2}])")}), Kinds{delivered});
+  EXPECT_EQ(query("SELECT rest FROM {0} ORDER BY v"), "NULL\n{\"x\":2}\n");
+}
+
+TEST_P(SqlEffects, OtherFields_ProveNoRepeat_AndAreComparedOnlyInColumns) {
+  const auto sale = [](std::uint64_t number, const char* state, int till) {
+    return made_record(number, fmt::format(R"({{"id":1,"state":"{}","till":{}}})", state, till));
+  };
+  create_with_optional_columns(std::string(kSaleKey) + kWithOthers + "columns = { state = 'field:state' }");
+  EXPECT_EQ(send({sale(1, "open", 1), sale(2, "void", 1), sale(3, "open", 2)}),
+            (Kinds{delivered, rejected, duplicate}));
+  create_with_optional_columns(std::string(kSaleKey) + "columns = { state = 'field:state', rest = 'other_fields' }");
+  EXPECT_EQ(send({sale(1, "open", 1), sale(2, "open", 1), sale(3, "open", 2)}),
+            (Kinds{delivered, duplicate, rejected}));
+}
+
+TEST_P(SqlEffects, OtherFields_ThatDoNotFit_RejectTheRecord_AndJsonbKeepsRepeatedKeys) {
+  if (!is("Postgres")) GTEST_SKIP() << "not applicable: the statements are PostgreSQL's";
+  const std::string keys = kWithOthers + std::string("columns = { id = 'field:id' }");
+  create_with_optional_columns(keys);
+  query("ALTER TABLE {0} ALTER rest TYPE varchar(8)");
+  EXPECT_EQ(send({made_record(1, R"({"id":1,"remark":"long"})")}), Kinds{rejected});
+  create_with_optional_columns(keys);
+  query("ALTER TABLE {0} ALTER rest TYPE jsonb USING NULL");
+  EXPECT_EQ(send({made_record(1, R"({"id":1,"x":1})"), made_record(2, R"({"id":2,"x":1,"x":2})")}),
+            Kinds(2, delivered));
+  EXPECT_EQ(query("SELECT rest ->> 'x', rest ->> 'payload' FROM {0} ORDER BY id"), "1|NULL\nNULL|{\"x\":1,\"x\":2}\n");
+}
+
 TEST_P(SqlEffects, OptionalKey_LetsCertificationRemoveItsRows) {
   create_with_optional_columns(kWithCopies);
   const DueRecord record = made_record(1, kOpenSale);
