@@ -204,10 +204,49 @@ class WrittenTimeParser {
   bool has_half_of_day_ = false;
 };
 
+// A shortcut for "2026-01-02T03:04:05.678Z", also with a space, or without the fraction or the zone. Most times have
+// that form. Nothing means only that the parser must decide.
+std::optional<WrittenTime> parse_usual_time(std::string_view text) {
+  constexpr std::string_view kForm = "0000-00-00T00:00:00";
+  if (text.size() < kForm.size()) return std::nullopt;
+  std::array<int, 6> parts{};
+  int* part = parts.data();
+  const char* next = text.data();
+  for (const char expected : kForm) {
+    const char c = *next++;
+    if (expected == '0' && c >= '0' && c <= '9') {
+      *part = (*part * 10) + (c - '0');
+    } else if (c == expected || (c == ' ' && expected == 'T')) {
+      ++part;
+    } else {
+      return std::nullopt;
+    }
+  }
+  const auto [year, month, day, hour, minute, second] = parts;
+  const auto date = std::chrono::year(year) / month / day;
+  if (!date.ok() || minute > 59 || second > 60) return std::nullopt;
+  WrittenTime read;
+  read.date = date;
+  text.remove_prefix(kForm.size());
+  if (text.ends_with('Z')) {
+    read.offset = std::chrono::seconds(0);
+    text.remove_suffix(1);
+  }
+  if (!text.empty()) {
+    if (text.front() != '.') return std::nullopt;
+    text.remove_prefix(1);
+    if (!std::ranges::all_of(text, [](char c) { return c >= '0' && c <= '9'; })) return std::nullopt;
+  }
+  read.time = {std::chrono::seconds((hour * 3600) + (minute * 60) + second),
+               text.substr(0, text.find_last_not_of('0') + 1)};
+  return read;
+}
+
 }  // namespace
 
 std::optional<WrittenTime> parse_written_time(std::string_view text) {
-  return WrittenTimeParser(text).parse();
+  const auto usual = parse_usual_time(text);
+  return usual ? usual : WrittenTimeParser(text).parse();
 }
 
 }  // namespace holdfast

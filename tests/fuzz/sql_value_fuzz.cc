@@ -17,6 +17,9 @@ namespace {
 void check_time_text(std::string_view text) {
   static const SqlType plain = parse_sql_type("timestamp"), zoned = parse_sql_type("timestamp with time zone");
   static const SqlType time = parse_sql_type("time with time zone");
+  // A leading space keeps the parser from its shortcut.
+  CHECK(sql_time_text(zoned, false, text) == sql_time_text(zoned, false, ' ' + std::string(text)) ||
+        text.ends_with("infinity"));
   const auto in_utc = sql_time_text(plain, false, text), with_zone = sql_time_text(zoned, false, text);
   CHECK(with_zone || !in_utc);
   CHECK(!with_zone || !sql_time_text(time, false, text));

@@ -169,9 +169,10 @@ class Transaction {
     return bytes;
   }
 
+  // BEGIN goes with the next statement, unless that may be an array or another table's.
   Result<void> begin() {
-    HOLDFAST_TRY(ask(dialect_.begin_statement(own_bytes() + other_bytes_), {}));
-    open_ = true;
+    begin_ = dialect_.begin_statement(own_bytes() + other_bytes_);
+    if (connection_.always_begins() || connection_.binds_arrays()) HOLDFAST_TRY(ask_all({}));
     untouched_ = true;
     before_commit_ = true;
     return {};
@@ -216,11 +217,16 @@ class Transaction {
 
   Result<void> claim_and_write() {
     const Places all = every_place();
-    std::vector<SqlValue> values = values_for_inbox(all);
-    std::ranges::move(values_for_table(all), std::back_inserter(values));
+    std::vector<SqlValue> values;
+    SqlInto inbox = bind(inbox_, all, values), table = bind(into_, all, values);
+    if (!inbox.packed.empty() && table.packed.empty()) {  // the places of VALUES are numbered for both tables
+      values = values_for_inbox(all);
+      std::ranges::move(values_for_table(all), std::back_inserter(values));
+      inbox = inbox_;
+    }
     open_ = dialect_.traits().combined_needs_rollback;
     if (connection_.always_begins()) HOLDFAST_TRY(begin());
-    HOLDFAST_TRY(ask(dialect_.claim_and_write_statement(inbox_, table_, rows_.size()), std::move(values)));
+    HOLDFAST_TRY(ask(dialect_.claim_and_write_statement(inbox, table, rows_.size()), std::move(values)));
     return connection_.always_begins() ? ask("COMMIT", {}) : Result<void>();
   }
 
@@ -748,16 +754,22 @@ class Transaction {
 
   Result<void> upsert() {
     if (table_.rows && items_.empty()) return {};
-    bool all_applied = !locks_rows();
+    std::deque<std::vector<SqlValue>> values;
+    std::vector<SqlCall> calls;
+    const std::size_t affected_before = affected_;
     for (const Places& turn : turns()) {
       const auto write_part = [&](const Places& part) -> Result<void> {
         if (locks_rows()) return insert_or_update(part);
-        HOLDFAST_TRY(write_rows(dialect_.upsert_statement(table_, in_text(part), layout_), part));
-        all_applied = all_applied && rows_back_.affected == part.size() * dialect_.traits().affected_by_update;
+        std::string statement = dialect_.upsert_statement(table_, part.size(), layout_);
+        if (layout_.count_rows) return write_rows(statement, part, values_for_table(part));
+        calls.push_back({std::move(statement), values.emplace_back(values_for_table(part))});
         return {};
       };
       HOLDFAST_TRY(in_parts(turn, into_, write_part));
     }
+    if (!calls.empty()) HOLDFAST_TRY(ask_all(calls));
+    const std::size_t rows = table_.rows ? items_.size() : rows_.size();
+    const bool all_applied = !calls.empty() && affected_ - affected_before == rows * dialect_.traits().affected_by_update;
     if (all_applied || batch_.stored_sequences == nullptr || !is_versioned_by_sequence(table_)) return {};
     return read_stored_sequences();
   }
@@ -816,18 +828,20 @@ class Transaction {
 
   Result<void> insert(const Places& places) {
     return in_parts(places, into_, [&](const Places& part) {
-      return write_rows(insert_statement(dialect_, into_, in_text(part)), part);
+      std::vector<SqlValue> values;
+      const std::string statement = insert_statement(dialect_, bind(into_, part, values), in_text(part));
+      return write_rows(statement, part, std::move(values));
     });
   }
 
   // Like ask(), for the data table. A trigger that routes a row elsewhere reports it as skipped, just like one that
   // discards it; the difference is whether the transaction wrote to some other table. If only some rows were skipped,
   // those writes cannot be attributed, and the caller finds out with smaller batches.
-  Result<void> write_rows(const std::string& statement, const Places& part) {
-    if (!layout_.count_rows) return ask(statement, values_for_table(part), part.size());
+  Result<void> write_rows(const std::string& statement, const Places& part, std::vector<SqlValue> values) {
+    if (!layout_.count_rows) return ask(statement, std::move(values), part.size());
     const auto before = rows_written_anywhere();
     if (!before.ok()) return before.error();
-    HOLDFAST_TRY(ask(statement, values_for_table(part)));
+    HOLDFAST_TRY(ask(statement, std::move(values)));
     if (rows_back_.affected >= part.size()) return {};
     SqlRows answer = std::move(rows_back_);
     std::size_t stored = answer.affected;
@@ -873,9 +887,10 @@ class Transaction {
                                    bool digest, Holdings& holdings) {
     const bool is_claim = into.table != table_.name;
     const bool finds_duplicates = is_claim || table_.mode != SqlMode::inbox;
+    std::vector<SqlValue> values;
     const std::string statement =
-        dialect_.insert_new_statement(into, key, part.size(), finds_duplicates && batch_.guard);
-    HOLDFAST_TRY(is_claim ? ask(statement, values_for_inbox(part)) : write_rows(statement, part));
+        dialect_.insert_new_statement(bind(into, part, values), key, part.size(), finds_duplicates && batch_.guard);
+    HOLDFAST_TRY(is_claim ? ask(statement, std::move(values)) : write_rows(statement, part, std::move(values)));
     if (rows_back_.rows.size() == part.size()) return {};
     std::set<std::string, std::less<>> in;
     for (const auto& row : rows_back_.rows) in.insert(row.at(0).value_or(""));
@@ -956,8 +971,23 @@ class Transaction {
   std::vector<SqlValue> values_for(const SqlInto& into, const Places& places) const {
     return into.table == table_.name ? values_for_table(places) : values_for_inbox(places);
   }
+  // Appends the parameters for an INSERT of these rows, and returns what to make its statement of.
+  SqlInto bind(SqlInto into, const Places& places, std::vector<SqlValue>& parameters) const {
+    static const SqlType kKeyType = parse_sql_type("text"), kDigestType = parse_sql_type("bytea");
+    const bool is_claim = into.table != table_.name;
+    std::vector<const SqlType*> types;
+    if (is_claim || table_.effect_key) types.push_back(&kKeyType);
+    if (is_claim ? layout_.inbox_digest : digest_in_table()) types.push_back(&kDigestType);
+    if (is_claim && layout_.inbox_owner) types.push_back(&kKeyType);
+    for (std::size_t n = 0; !is_claim && n < order_.size(); ++n) types.push_back(&layout_.types.at(order_[n]));
+    std::vector<SqlValue> values = values_for(into, places);
+    into.packed = connection_.pack_rows(types, values, parameters);
+    if (into.packed.empty()) std::ranges::move(values, std::back_inserter(parameters));
+    return into;
+  }
   std::vector<SqlValue> values_for_inbox(const Places& places) const {
     std::vector<SqlValue> values;
+    values.reserve(places.size() * inbox_.columns.size());
     for (const std::size_t place : places) {
       values.push_back(lent_text(claim_key_(row_at(place))));
       if (layout_.inbox_digest) values.push_back(sql_bytes(row_at(place).digest));
@@ -967,6 +997,7 @@ class Transaction {
   }
   std::vector<SqlValue> values_for_table(const Places& places) const {
     std::vector<SqlValue> values;
+    values.reserve(places.size() * into_.columns.size());
     for (const std::size_t place : places) {
       const SqlRow& row = row_at(place);
       if (table_.effect_key) values.push_back(lent_text(row.effect));
@@ -978,10 +1009,18 @@ class Transaction {
 
   // The answer is in rows_back_, a refusal in refusal_. `rows`: how many the values are, if the text has in_text().
   Result<void> ask(const std::string& statement, std::vector<SqlValue> values, std::size_t rows = 1) {
-    untouched_ = false;
     if (statement == "COMMIT") before_commit_ = false;
-    auto answer = rows > 1 && uses_arrays() ? connection_.run_array(statement, values, rows)
-                                                         : connection_.run(statement, values);
+    const SqlCall call{statement, values};
+    return rows > 1 && uses_arrays() ? take(connection_.run_array(statement, values, rows)) : ask_all({&call, 1});
+  }
+
+  Result<void> ask_all(std::span<const SqlCall> calls) {
+    open_ = open_ || !begin_.empty();
+    return take(connection_.run_all(std::exchange(begin_, {}), calls));
+  }
+
+  Result<void> take(Result<SqlAnswer> answer) {
+    untouched_ = false;
     if (!answer.ok()) return answer.error();
     if (auto* refusal = std::get_if<SqlRefusal>(&*answer)) {
       refusal_ = std::move(*refusal);
@@ -1020,6 +1059,7 @@ class Transaction {
   std::optional<SqlRefusal> refusal_;
   std::size_t other_bytes_ = 0;  // of the other tables' rows in this transaction
   std::size_t affected_ = 0;  // by all statements so far
+  std::string begin_;         // not sent yet
   bool discarded_ = false;    // a trigger or rule dropped a row
   bool untouched_ = false;    // no statement has run since the transaction began
   bool open_ = false;  // a transaction that a refusal does not end

@@ -5,9 +5,9 @@
 // keys what was done.
 //
 // Far away it is answers that count. What one statement can do is a transaction of its own and costs one; that has no
-// locks, either, while it is on its way. An inbox asks first which claims are new, and costs four; where all are
+// locks, either, while it is on its way. An inbox asks first which claims are new, and costs three; where all are
 // expected to be, they go in one with their rows, and step by step if that was wrong. (Not where the connection says
-// that four are cheaper.)
+// that steps are cheaper.)
 #pragma once
 
 #include <set>

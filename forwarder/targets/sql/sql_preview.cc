@@ -7,7 +7,6 @@
 #include "forwarder/targets/sql/model/sql_dialect.h"
 #include "forwarder/targets/sql/model/sql_fit.h"
 #include "forwarder/targets/sql/model/sql_name.h"
-#include "forwarder/targets/sql/model/sql_number.h"
 #include "forwarder/targets/sql/model/sql_row.h"
 #include "forwarder/targets/sql/sql_target.h"
 #include "spool/base/ascii.h"
@@ -30,20 +29,16 @@ std::string catalog_spelling(const SqlDialect& dialect, std::string_view typed) 
   const std::string name = text.substr(0, text.find_first_of(" (["));
   if (name == "timestamptz" || name == "timetz")
     return text.insert(std::min(text.size(), text.find('[')), " with time zone").erase(name.size() - 2, 2);
-  if (name == "int2" || name == "int4" || name == "int8") return text.replace(0, name.size(), "bigint");
-  if (name == "float4" || name == "float8") return text.replace(0, name.size(), "double precision");
+  for (const auto& [alias, meant] : {std::pair("int2", "smallint"),
+                                     {"int4", "int"},
+                                     {"int8", "bigint"},
+                                     {"float4", "real"},
+                                     {"float8", "double precision"}}) {
+    if (name == alias) return text.replace(0, name.size(), meant);
+  }
   const bool is_mysql = dialect.traits().numeric_booleans;
   if (text == "decimal" || text == "numeric") return is_mysql ? "decimal(10,0)" : "numeric";
   return is_mysql && name.starts_with("bool") ? "tinyint(1)" : text;
-}
-
-// A delivery leaves words in a numeric column to PostgreSQL, which knows only these.
-bool server_refuses_number(const SqlType& type, const SqlValue& value) {
-  if (type.kind != SqlType::Kind::decimal && type.kind != SqlType::Kind::floating) return false;
-  std::string text = in_lower_case(sql_trimmed(as_text(value.view())));
-  if (value.form == SqlValue::Form::null || parse_sql_number(text)) return false;
-  if (text.find_first_of("+-") == 0) text.erase(0, 1);
-  return text != "nan" && text != "inf" && text != "infinity";
 }
 
 PreviewCell preview_cell(const SqlColumn& column, const SqlValue& value, const Envelope& envelope, const SqlRow& row) {
@@ -95,10 +90,6 @@ TargetPreview preview_sql(const SqlDialect& dialect, const SqlTargetOptions& opt
     if (table.effect_key) cells.push_back({table.effect_column, row.effect});
     for (std::size_t i = 0; i < table.columns.size(); ++i) {
       const SqlColumn& column = table.columns[i];
-      if (server_refuses_number(types[i], row.values[i]))
-        return {.failure = rejected(Reason::rejected, "column " + column.name + ": type " + column.type +
-                                                          " needs a number; correct the producer, or change the type"),
-                .table = table.name};
       const bool is_dropped = std::ranges::count(row.dropped_infinity, i) > 0;
       cells.push_back(is_dropped ? PreviewCell{column.name, std::nullopt, "the column cannot store Infinity"}
                                  : preview_cell(column, row.values[i], envelope, row));

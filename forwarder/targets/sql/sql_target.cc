@@ -258,8 +258,10 @@ void SqlTarget::grow(Round& round, std::span<const Delivery> window) {
     if (number) {
       const bool urgent = urgent_first() && is_urgent(*window[place].record);
       const RefillId refill = window[place].record->refill;
-      Lot empty{*number, options_.tables[*number], round, urgent, refill};
-      const auto lot = round.lots.try_emplace({urgent, refill, *number}, std::move(empty)).first;
+      const std::tuple key{urgent, refill, *number};
+      auto lot = round.lots.find(key);
+      if (lot == round.lots.end())
+        lot = round.lots.emplace(key, Lot{*number, options_.tables[*number], round, urgent, refill}).first;
       lot->second.places.push_back(place);
     } else {
       round.report(place, hold_lane("no_table_for_subject"));

@@ -59,10 +59,12 @@ int second_digits(const SqlDialect& dialect, const SqlType& type) {
 // The zeros of "007" may be part of a name.
 bool keeps_whole_number(const SqlDialect& dialect, const SqlType& type, std::string_view given) {
   if (given.size() > 1 && given[0] == '0' && given[1] != '.') return false;
+  const std::string_view declaration = type.declaration;
+  if ((declaration == "double precision" || declaration == "double") && is_short_decimal(given)) return true;
   const auto number = parse_sql_number(sql_trimmed(given));
   if (!number) return true;  // NaN, Infinity or a boolean
   if (type.kind == SqlType::Kind::decimal) return !type.scale || fits_scale(*number, *type.scale);
-  if (type.declaration.find(',') != std::string::npos && number->exponent < 0) return false;  // MySQL's DOUBLE(6,2)
+  if (declaration.find(',') != std::string::npos && number->exponent < 0) return false;  // MySQL's DOUBLE(6,2)
   return is_single_float(dialect, type) ? fits_float(*number) : fits_double(*number);
 }
 

@@ -72,6 +72,13 @@ using SqlAnswer = std::variant<SqlRows, SqlRefusal>;
 // No statement has more (the protocols count them in 16 bits).
 inline constexpr std::size_t kMostValues = 65535;
 
+struct SqlCall {
+  std::string statement;
+  std::span<const SqlValue> values;
+};
+
+struct SqlType;
+
 class SqlConnection {
  public:
   virtual ~SqlConnection() = default;
@@ -88,6 +95,25 @@ class SqlConnection {
   // According to the server's last response.
   virtual bool in_transaction() const = 0;
 
+  // Runs `begin`, unless it is empty, and then the calls, in as few round trips as it can. Several calls must be within
+  // a transaction. Returns the first refusal, or else the last answer with the sum of all `affected`.
+  virtual Result<SqlAnswer> run_all(const std::string& begin, std::span<const SqlCall> calls) {
+    Result<SqlAnswer> answer = begin.empty() ? SqlAnswer() : run(begin, {});
+    std::size_t affected = 0;
+    const auto rows = [&] { return answer.ok() ? std::get_if<SqlRows>(&*answer) : nullptr; };
+    for (const SqlCall& call : calls) {
+      if (rows() == nullptr || rows()->in_doubt) break;
+      answer = run(call.statement, call.values);
+      if (rows() != nullptr) rows()->affected = affected += rows()->affected;
+    }
+    return answer;
+  }
+  // Returns a query that an INSERT can have in place of its VALUES, and appends that query's parameters. `rows` holds
+  // one row after the other, with a value for each type. Returns nothing, and appends nothing, if VALUES is better.
+  virtual std::string pack_rows(std::span<const SqlType* const> /*types*/, std::span<const SqlValue> /*rows*/,
+                                std::vector<SqlValue>& /*parameters*/) const {
+    return {};
+  }
   virtual std::size_t max_values() const { return kMostValues; }
   // The setting that would make each commit durable, if the server did not let the session change it.
   virtual const char* refused_commit_setting() const { return nullptr; }

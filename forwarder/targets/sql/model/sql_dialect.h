@@ -84,8 +84,8 @@ class SqlDialect {
   virtual std::string prefix(const std::string& column, bool /*text*/, std::size_t size) const {
     return "substr(" + column + ", 1, " + std::to_string(size) + ")";
   }
-  // Starts a transaction that will send about this many bytes. Never sent to Oracle: the connection turns autocommit
-  // off instead.
+  // Starts a transaction that will send about this many bytes. Several statements are separated by "; ". Never sent to
+  // Oracle: the connection turns autocommit off instead.
   virtual std::string begin_statement(std::size_t /*bytes*/) const { return "START TRANSACTION"; }
   // With returns_new_keys, skips the rows whose `key` exists and returns the keys of the others. Otherwise fails as a
   // whole if one exists, and the caller looks them up. `guard`: see SqlDurability.
@@ -96,8 +96,7 @@ class SqlDialect {
   }
   // Claims the rows in the inbox, writes them to the table, and commits; fails unless every key is new. Its values
   // are those of the claims, then those of the table. Used only if SqlConnection::combines().
-  virtual std::string claim_and_write_statement(const SqlInto& inbox, const SqlTable& table,
-                                                std::size_t rows) const = 0;
+  virtual std::string claim_and_write_statement(const SqlInto& inbox, const SqlInto& table, std::size_t rows) const = 0;
   // No two of the rows may have the same key.
   virtual std::string upsert_statement(const SqlTable& table, std::size_t rows, const SqlLayout& layout) const = 0;
 

@@ -32,9 +32,22 @@ bool is_sql_number(const SqlValue& value) {
 
 // The server would refuse it too, but PostgreSQL does not name the column.
 bool overflows_decimal(const SqlType& type, const SqlValue& value) {
-  if (!type.whole_digits) return false;
-  const auto number = parse_sql_number(sql_trimmed(as_text(value.view())));
-  return number && !number->digits.empty() && whole_digits(*number) > *type.whole_digits;
+  if (!type.whole_digits && type.largest.empty()) return false;
+  const std::string_view text = sql_trimmed(as_text(value.view()));
+  const auto number = parse_sql_number(text);
+  if (!number || number->digits.empty()) return false;
+  if (type.whole_digits) return whole_digits(*number) > *type.whole_digits;
+  if (whole_digits(*number) > std::ssize(type.largest)) return true;
+  const auto magnitude = parse_decimal<std::uint64_t>(rounded_digits(*number));
+  const std::uint64_t largest = parse_decimal<std::uint64_t>(type.largest).value_or(0);
+  if (!magnitude || !text.starts_with('-')) return !magnitude || *magnitude > largest;
+  return *magnitude > (type.declaration.find("unsigned") == std::string::npos ? largest + 1 : 0);
+}
+
+// A server reads deeper JSON than holdfast does, and may take half of a surrogate pair.
+bool is_surely_not_json(std::string_view text) {
+  const std::optional<JsonError> error = JsonView(text).error();
+  return error && error->kind != JsonError::Kind::too_deep && text.find("\\u") == std::string_view::npos;
 }
 
 void apply_configured_zone(const SqlColumn& column, SqlValue& value) {
@@ -73,6 +86,7 @@ std::string advice_for_misfit(const SqlColumn& column, const SqlType& type, cons
       return "needs a value of exactly its length; use a type of variable length";
     case SqlType::Kind::decimal:
     case SqlType::Kind::floating:
+      if (is_sql_number(value)) return "cannot store a number of that size; widen the column, or correct the producer";
       return "needs a number; correct `columns` or the producer, or change the type";
     case SqlType::Kind::timestamp:
     case SqlType::Kind::date:
@@ -135,6 +149,11 @@ bool takes_unix_times(const SqlColumn& column) {
 
 std::optional<std::string> fit_to_column(const SqlDialect& dialect, const SqlColumn& column, const SqlType& type,
                                          SqlValue& value, SqlLocalTimes& times) {
+  // The usual reading fits in every database.
+  if (type.kind == SqlType::Kind::floating && !column.time_format && is_short_decimal(as_text(value.view())))
+    return std::nullopt;
+  if (type.kind == SqlType::Kind::json && column.is_whole_payload() && is_surely_not_json(as_text(value.view())))
+    return misfit_text(type, "needs valid JSON; correct the producer, or use a text type");
   if (type.kind == SqlType::Kind::other) {
     times.near.reset();  // the elements of an array or range can lie in both passes of a repeated hour
     const auto fit = [&](const SqlType& of, SqlValue& element) {

@@ -5,6 +5,7 @@
 #include <algorithm>
 #include <cstdlib>
 #include <limits>
+#include <utility>
 
 #include "crypto/text.h"
 
@@ -38,7 +39,8 @@ bool fits_float(const SqlNumber& number) {
 std::optional<SqlNumber> parse_sql_number(std::string_view text) {
   SqlNumber number;
   if (text.starts_with('-') || text.starts_with('+')) text.remove_prefix(1);
-  if (const std::size_t mark = text.find_first_of("eE"); mark != std::string_view::npos) {
+  // find_first_of() would make a call for each character.
+  if (const std::size_t mark = std::min(text.find('e'), text.find('E')); mark != std::string_view::npos) {
     std::string_view rest = text.substr(mark + 1);
     if (rest.starts_with('+')) rest.remove_prefix(1);
     const auto exponent = parse_decimal<std::int32_t>(rest);
@@ -60,6 +62,16 @@ std::optional<SqlNumber> parse_sql_number(std::string_view text) {
   for (; number.digits.ends_with('0'); ++number.exponent) number.digits.pop_back();
   if (number.digits.empty()) number.exponent = 0;
   return number;
+}
+
+bool is_short_decimal(std::string_view text) {
+  if (text.empty() || text.size() > std::numeric_limits<double>::digits10) return false;
+  bool has_point = false, ends_in_digit = false;
+  for (const char& c : text) {
+    ends_in_digit = c >= '0' && c <= '9';
+    if (!ends_in_digit && (c == '.' ? std::exchange(has_point, true) : c != '-' || &c != text.data())) return false;
+  }
+  return ends_in_digit;
 }
 
 std::int64_t whole_digits(const SqlNumber& number) {

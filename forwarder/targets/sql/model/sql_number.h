@@ -18,6 +18,9 @@ struct SqlNumber {
 // Accepts a sign, a decimal point and an exponent, but no white space.
 std::optional<SqlNumber> parse_sql_number(std::string_view text);
 
+// Whether the text is a plain decimal like "-21.5" of at most 15 characters, all of whose digits a double keeps.
+bool is_short_decimal(std::string_view text);
+
 // The number of digits before the point; zero or less for a magnitude below 1.
 std::int64_t whole_digits(const SqlNumber& number);
 // The digits of the magnitude times 10^shift, without its fraction. The caller bounds whole_digits().

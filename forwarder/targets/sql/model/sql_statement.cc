@@ -66,6 +66,7 @@ std::string insert_statement(const SqlDialect& dialect, const SqlInto& into, std
     if (&column != &into.columns.front()) out += ", ";
     out += quoted(dialect, column);
   }
+  if (!into.packed.empty()) return out + ") " + into.packed;
   out += ") VALUES ";
   const std::size_t columns = into.columns.size();
   for (std::size_t row = 0; row < rows; ++row) {

@@ -24,6 +24,7 @@ inline constexpr const char* kTimePattern =
 struct SqlInto {
   std::string table;
   std::vector<std::string> columns;
+  std::string packed{};  // if not empty, it replaces VALUES: see SqlConnection::pack_rows()
 };
 
 // The indexes of the table's columns in the order in which they are bound: as configured, but with SqlType::bound_last

@@ -16,18 +16,33 @@ namespace chrono = std::chrono;
 
 constexpr std::size_t kMaxFractionDigits = 9;
 
+// By hand, because fmt took a tenth of the time of a narrow row.
+void append_two_digits(std::string& out, std::int64_t number, const char* separator) {
+  if (number > 99) out.append(std::to_string(number / 100));
+  out.push_back(static_cast<char>('0' + (number / 10 % 10)));
+  out.push_back(static_cast<char>('0' + (number % 10)));
+  out.append(separator);
+}
+
 // The server reduces the fraction to the column's precision.
 std::string format_time_of_day(const WrittenTimeOfDay& time) {
-  const std::string_view fraction = time.fraction.substr(0, kMaxFractionDigits);
   const auto seconds = time.seconds.count();
-  return fmt::format("{:02}:{:02}:{:02}{}{}", seconds / 3600, seconds / 60 % 60, seconds % 60,
-                     fraction.empty() ? "" : ".", fraction);
+  std::string text;
+  append_two_digits(text, seconds / 3600, ":");
+  append_two_digits(text, seconds / 60 % 60, ":");
+  append_two_digits(text, seconds % 60, time.fraction.empty() ? "" : ".");
+  return text.append(time.fraction.substr(0, kMaxFractionDigits));
 }
 
 std::string format_day(chrono::sys_days midnight) {
   const chrono::year_month_day day(midnight);
-  return fmt::format("{:04}-{:02}-{:02}", static_cast<int>(day.year()), static_cast<unsigned>(day.month()),
-                     static_cast<unsigned>(day.day()));
+  const int year = static_cast<int>(day.year());
+  std::string text = year < 0 ? "-" : "";
+  append_two_digits(text, std::abs(year) / 100, "");
+  append_two_digits(text, std::abs(year) % 100, "-");
+  append_two_digits(text, static_cast<unsigned>(day.month()), "-");
+  append_two_digits(text, static_cast<unsigned>(day.day()), "");
+  return text;
 }
 
 std::string format_zone_offset(chrono::seconds offset) {

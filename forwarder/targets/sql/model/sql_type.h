@@ -1,7 +1,7 @@
 // Column types, and the checks that keep a database from silently storing another value than it was sent.
 //
 // Both databases round numbers, drop time zone offsets and cut trailing spaces without an error, even in strict mode.
-// Only such cases are handled here. What the server refuses by itself (a range, a syntax) is left to it, and so is
+// Only such cases are handled here; sql_fit.h and the dialects add what a server is sure to refuse. Left to it is
 // the precision of seconds, and of floating-point numbers other than whole ones beyond a double. Pure.
 #pragma once
 
@@ -27,7 +27,7 @@ struct SqlType {
   bool checks_json = false;           // MariaDB's JSON, which is text with a constraint
   std::string declaration;
   std::string name;     // the first word of the declaration
-  std::string largest;  // the maximum of an integer type, if the dialect needs it for SqlLayout::last_serial
+  std::string largest;  // the maximum of an integer type; not for Oracle Database
 
   bool holds_json() const { return kind == Kind::json || checks_json; }
   bool holds_time() const { return kind == Kind::timestamp || kind == Kind::date || kind == Kind::time; }

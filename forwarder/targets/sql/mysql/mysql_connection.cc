@@ -60,6 +60,19 @@ class MysqlConnection : public SqlConnection {
     const auto call = watch_.call(wire_bytes(statement, values));
     return values.empty() ? ask(statement) : ask(statement, values);
   }
+  // MariaDB runs a block of statements as one.
+  Result<SqlAnswer> run_all(const std::string& begin, std::span<const SqlCall> calls) override {
+    if (calls.size() < 2 || !combines()) return SqlConnection::run_all(begin, calls);
+    std::string block = "BEGIN NOT ATOMIC ";
+    std::vector<SqlValue> values;
+    for (const SqlCall& call : calls) {
+      block.append(call.statement).append("; ");
+      for (const SqlValue& value : call.values) values.push_back(sql_lent(value));
+    }
+    const SqlCall all{block + "END", values};
+    const bool fits = values.size() <= kMostValues && wire_bytes(all.statement, values) <= max_packet_;
+    return SqlConnection::run_all(begin, fits ? std::span(&all, 1) : calls);
+  }
   bool alive() override { return !lost_ && !watch_.ended() && !idle_.is_near(system_clock().monotonic()); }
   void abort() override { watch_.abort(); }
   std::size_t max_statement() const override { return max_packet_; }

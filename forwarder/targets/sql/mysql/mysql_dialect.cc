@@ -252,9 +252,9 @@ class MysqlDialect : public SqlDialect {
     return "LOWER(HEX(" + (text ? "CONVERT(" + column + " USING utf8mb4)" : column) + "))";
   }
 
-  std::string claim_and_write_statement(const SqlInto& inbox, const SqlTable& table, std::size_t rows) const override {
+  std::string claim_and_write_statement(const SqlInto& inbox, const SqlInto& table, std::size_t rows) const override {
     return fmt::format("BEGIN NOT ATOMIC START TRANSACTION; {}; {}; COMMIT; END", insert_statement(*this, inbox, rows),
-                       insert_statement(*this, into_table(table), rows, "", rows * inbox.columns.size()));
+                       insert_statement(*this, table, rows, "", rows * inbox.columns.size()));
   }
 
   std::string upsert_statement(const SqlTable& table, std::size_t rows, const SqlLayout& layout) const override {

@@ -145,7 +145,7 @@ class OracleDialect : public SqlDialect {
                 : fmt::format("DBMS_LOB.SUBSTR({}, {}, 1)", column, size);
   }
 
-  std::string claim_and_write_statement(const SqlInto&, const SqlTable&, std::size_t) const override {
+  std::string claim_and_write_statement(const SqlInto&, const SqlInto&, std::size_t) const override {
     CHECK(false);  // no connection to Oracle combines()
     return "";
   }

@@ -17,6 +17,8 @@
 #include "forwarder/net/slowest_link.h"
 #include "forwarder/targets/sql/model/sql_dialect.h"
 #include "forwarder/targets/sql/model/sql_session.h"
+#include "forwarder/targets/sql/postgres/postgres_arrays.h"
+#include "spool/base/ascii.h"
 #include "spool/base/error_code.h"
 
 namespace holdfast {
@@ -46,9 +48,12 @@ SqlRefusal refusal_of(const PGresult* result) {
   return refusal;
 }
 
+std::size_t affected_by(PGresult* result) {
+  return parse_decimal<std::size_t>(::PQcmdTuples(result)).value_or(0);
+}
+
 SqlRows rows_of(const PGresult* result) {
   SqlRows rows;
-  rows.affected = parse_decimal<std::size_t>(::PQcmdTuples(const_cast<PGresult*>(result))).value_or(0);
   const int columns = ::PQnfields(result);
   rows.rows.resize(static_cast<std::size_t>(::PQntuples(result)));
   for (int row = 0; row < ::PQntuples(result); ++row) {
@@ -128,20 +133,34 @@ class PostgresConnection : public SqlConnection {
   }
 
   Result<SqlAnswer> run(const std::string& statement, std::span<const SqlValue> values) override {
+    if (const SqlCall call{statement, values}; !values.empty()) return run_all("", {&call, 1});
     doubtful_ = false;
-    const std::size_t bytes = wire_bytes(statement, values);
+    const auto call = watch_.call(statement.size());
+    const Answer answer = ask(statement);
+    return result_of(answer, affected_by(answer.get()), statement == "COMMIT");
+  }
+  Result<SqlAnswer> run_all(const std::string& begin, std::span<const SqlCall> calls) override {
+    if (calls.empty() || calls[0].values.empty()) return SqlConnection::run_all(begin, calls);
+    doubtful_ = false;
+    std::size_t bytes = 0, affected = 0;
+    for (const SqlCall& one : calls) bytes += wire_bytes(one.statement, one.values);
     const auto call = watch_.call(bytes);
-    const Answer answer = values.empty() ? ask(statement)
-                          : pooled_      ? ask_pooled(statement, Parameters(values), bytes)
-                                         : ask(statement, Parameters(values));
-    const ExecStatusType status = ::PQresultStatus(answer.get());
-    if (!answer || ::PQstatus(connection_.get()) != CONNECTION_OK) return lost();
-    if (status == PGRES_FATAL_ERROR) return SqlAnswer(refusal_of(answer.get()));
-    if (status != PGRES_COMMAND_OK && status != PGRES_TUPLES_OK) return lost();
-    SqlRows rows = rows_of(answer.get());
-    const std::string_view tag = ::PQcmdStatus(answer.get());  // "ROLLBACK" for the COMMIT of a failed transaction
-    rows.in_doubt = doubtful_ || tag.empty() || (statement == "COMMIT" && tag != "COMMIT");
-    return SqlAnswer(std::move(rows));
+    // Behind a pooler, the settings need a transaction.
+    const bool commits = pooled_ && begin.empty() && !in_transaction();
+    const int syncs = send_pipeline(commits ? "BEGIN ISOLATION LEVEL read committed" : begin, calls, commits, bytes);
+    const Answer answer = answer_before_sync(syncs, affected);
+    if (!answer || ::PQexitPipelineMode(connection_.get()) != 1) return lost();
+    // After a failed BEGIN, later statements have committed by themselves.
+    if (!begin.empty() && !in_transaction()) return lost();
+    const bool refused = ::PQresultStatus(answer.get()) == PGRES_FATAL_ERROR;
+    if (refused) prepared_.clear();  // it may not be there, or no longer fit its table
+    if (commits && in_transaction() && (!refused || ::PQresultStatus(ask("ROLLBACK").get()) != PGRES_COMMAND_OK))
+      return lost();
+    return result_of(answer, affected, false);
+  }
+  std::string pack_rows(std::span<const SqlType* const> types, std::span<const SqlValue> rows,
+                        std::vector<SqlValue>& parameters) const override {
+    return pack_postgres_rows(types, rows, parameters);
   }
   bool alive() override { return !lost_ && ::PQstatus(connection_.get()) == CONNECTION_OK && !watch_.ended(); }
   void abort() override { watch_.abort(); }
@@ -162,35 +181,48 @@ class PostgresConnection : public SqlConnection {
 
   Answer ask(const std::string& statement) { return {::PQexec(connection_.get(), statement.c_str()), &::PQclear}; }
 
-  // Prepared, and kept prepared: reading the text of a full batch costs the server as much as carrying it out.
-  Answer ask(const std::string& statement, const Parameters& values) {
-    PGconn* const at = connection_.get();
-    const bool known = prepared_.contains(statement);
-    const bool sent = ::PQenterPipelineMode(at) == 1 && (known || prepare(statement)) &&
-                      ::PQsendQueryPrepared(at, prepared_.at(statement).c_str(), values.count(), values.texts.data(),
-                                            values.sizes.data(), values.forms.data(), 0) == 1 &&
-                      ::PQpipelineSync(at) == 1;
-    Answer answer = sent ? answer_before_sync(known ? 1 : 2) : nothing();
-    // It may not be there, or no longer fit its table.
-    if (::PQresultStatus(answer.get()) == PGRES_FATAL_ERROR) prepared_.clear();
-    return ::PQexitPipelineMode(at) == 1 ? std::move(answer) : nothing();
+  Result<SqlAnswer> result_of(const Answer& answer, std::size_t affected, bool is_commit) {
+    const ExecStatusType status = ::PQresultStatus(answer.get());
+    if (!answer || ::PQstatus(connection_.get()) != CONNECTION_OK) return lost();
+    if (status == PGRES_FATAL_ERROR) return SqlAnswer(refusal_of(answer.get()));
+    if (status != PGRES_COMMAND_OK && status != PGRES_TUPLES_OK) return lost();
+    SqlRows rows = rows_of(answer.get());
+    rows.affected = affected;
+    const std::string_view tag = ::PQcmdStatus(answer.get());  // "ROLLBACK" for the COMMIT of a failed transaction
+    rows.in_doubt = doubtful_ || tag.empty() || (is_commit && tag != "COMMIT");
+    return SqlAnswer(std::move(rows));
   }
 
-  // The next transaction may run in another session, so the statement is unnamed and the settings are local. All of it
-  // takes one round trip. The statement's timeout includes the transfer of its values here.
-  Answer ask_pooled(const std::string& statement, const Parameters& values, std::size_t bytes) {
+  // Returns the number of syncs, or 0 after a failure. Each call has its own, because only a sync starts the server's
+  // clock for an idle transaction, which frees the locks if the link fails before the next call.
+  //
+  // Behind a pooler, the next transaction may run in another session, so statements are unnamed and the settings are
+  // local. A statement's timeout then includes the transfer of its values. Otherwise statements are kept prepared.
+  int send_pipeline(std::string_view begin, std::span<const SqlCall> calls, bool commits, std::size_t bytes) {
     PGconn* const at = connection_.get();
-    const bool nested = in_transaction();
-    const bool sent = ::PQenterPipelineMode(at) == 1 && (nested || send("BEGIN ISOLATION LEVEL read committed")) &&
-                      send(settings_query(limit_, time_on_slowest_link(bytes), true, kPooledSearchPath)) &&
-                      ::PQsendQueryParams(at, statement.c_str(), values.count(), nullptr, values.texts.data(),
-                                          values.sizes.data(), values.forms.data(), 0) == 1 &&
-                      (nested || send("COMMIT")) && ::PQpipelineSync(at) == 1;
-    Answer answer = sent ? answer_before_sync(1) : nothing();
-    if (!answer || ::PQexitPipelineMode(at) != 1) return nothing();
-    if (nested || !in_transaction()) return answer;
-    const bool refused = ::PQresultStatus(answer.get()) == PGRES_FATAL_ERROR;
-    return refused && ::PQresultStatus(ask("ROLLBACK").get()) == PGRES_COMMAND_OK ? std::move(answer) : nothing();
+    bool sent = ::PQenterPipelineMode(at) == 1;
+    int syncs = 0;
+    for (const SqlCall& call : calls) {
+      if (!pooled_ && !prepared_.contains(call.statement)) {
+        sent = sent && prepare(call.statement);
+        ++syncs;
+      }
+      while (sent && !begin.empty()) sent = send(std::string(take_until(begin, ";")));
+      if (pooled_ && &call == calls.data())
+        sent = sent && send(settings_query(limit_, time_on_slowest_link(bytes), true, kPooledSearchPath));
+      sent = sent && send(call.statement, Parameters(call.values)) && (!commits || send("COMMIT")) &&
+             ::PQpipelineSync(at) == 1;
+      ++syncs;
+    }
+    return sent ? syncs : 0;
+  }
+
+  bool send(const std::string& statement, const Parameters& values) {
+    PGconn* const at = connection_.get();
+    return (pooled_ ? ::PQsendQueryParams(at, statement.c_str(), values.count(), nullptr, values.texts.data(),
+                                          values.sizes.data(), values.forms.data(), 0)
+                    : ::PQsendQueryPrepared(at, prepared_.at(statement).c_str(), values.count(), values.texts.data(),
+                                            values.sizes.data(), values.forms.data(), 0)) == 1;
   }
 
   bool send(const std::string& statement) {
@@ -211,7 +243,7 @@ class PostgresConnection : public SqlConnection {
 
   // What was said last before so many syncs, or the first refusal: one may come as late as with the commit. Nothing:
   // the connection is gone.
-  Answer answer_before_sync(int syncs) {
+  Answer answer_before_sync(int syncs, std::size_t& affected) {
     Answer answer = nothing();
     for (bool silent = false; syncs > 0;) {
       Answer next(::PQgetResult(connection_.get()), &::PQclear);
@@ -219,8 +251,9 @@ class PostgresConnection : public SqlConnection {
       silent = !next;  // once behind each answer
       if (::PQresultStatus(next.get()) == PGRES_PIPELINE_SYNC) {
         --syncs;
+        affected += affected_by(answer.get());
       } else if (next && (!answer || ::PQresultStatus(answer.get()) != PGRES_FATAL_ERROR)) {
-        const bool is_commit = std::string_view(::PQcmdStatus(next.get())) == "COMMIT";  // see ask_pooled()
+        const bool is_commit = std::string_view(::PQcmdStatus(next.get())) == "COMMIT";  // see run_all()
         if (!is_commit) answer = std::move(next);
       }
     }

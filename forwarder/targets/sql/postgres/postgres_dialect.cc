@@ -1,14 +1,18 @@
 // The PostgreSQL dialect. Sources: PostgreSQL, "PostgreSQL Error Codes" and "System Catalogs".
 #include <fmt/format.h>
 
+#include <algorithm>
+#include <array>
 #include <set>
 
+#include "crypto/text.h"
 #include "forwarder/net/slowest_link.h"
 #include "forwarder/targets/sql/checks/sql_privileges.h"
 #include "forwarder/targets/sql/model/sql_dialect.h"
 #include "forwarder/targets/sql/model/sql_name.h"
 #include "forwarder/targets/sql/model/sql_version.h"
 #include "forwarder/targets/sql/postgres/postgres_connection.h"
+#include "spool/base/ascii.h"
 
 namespace holdfast {
 namespace {
@@ -176,12 +180,37 @@ std::string unless_there(const std::string& key) {
 
 // PostgreSQL waits only for a transaction that wrote to the WAL, and that wait covers all earlier commits. The second
 // SELECT returns no row. Its lock, on the first key, keeps retries from leaving one waiting backend each.
-std::string with_durable_duplicates(const std::string& insert_new) {
+std::string with_durable_duplicates(const std::string& insert_new, const char* first_key) {
   constexpr int kLockClass = 0x686f6c64;  // "hold"
   return fmt::format(
       "WITH written AS ({}) SELECT * FROM written UNION ALL SELECT NULL WHERE CASE WHEN NOT EXISTS (TABLE written)"
-      " THEN pg_logical_emit_message(true, 'holdfast', pg_advisory_xact_lock({}, hashtext($1))::text) IS NULL END",
-      insert_new, kLockClass);
+      " THEN pg_logical_emit_message(true, 'holdfast', pg_advisory_xact_lock({}, hashtext({}))::text) IS NULL END",
+      insert_new, kLockClass, first_key);
+}
+
+// Integers and money have no such values, and numeric(p,s) has only NaN.
+bool is_postgres_number_word(const SqlType& type, std::string_view text) {
+  if (type.kind != SqlType::Kind::floating && type.name != "numeric") return false;
+  if (text.find_first_of("+-") == 0) text.remove_prefix(1);
+  return equal_ignoring_case(text, "nan") ||
+         (!type.scale && (equal_ignoring_case(text, "inf") || equal_ignoring_case(text, "infinity")));
+}
+
+bool is_in_floating_range(const SqlType& type, std::string_view text) {
+  if (text.starts_with('+')) text.remove_prefix(1);
+  return type.name == "real" ? parse_decimal<float>(text).has_value() : parse_decimal<double>(text).has_value();
+}
+
+// The server also takes the beginning of each word.
+bool is_postgres_boolean(std::string_view text) {
+  const auto begins = [&](std::string_view word) { return equal_ignoring_case(word.substr(0, text.size()), text); };
+  return !text.empty() && std::ranges::any_of(std::array{"true", "false", "yes", "no", "on", "off", "1", "0"}, begins);
+}
+
+bool may_be_uuid(std::string_view text) {
+  constexpr std::ptrdiff_t kDigits = 32;
+  return text.find_first_not_of("0123456789abcdefABCDEF-{}") == std::string_view::npos &&
+         std::ranges::count_if(text, [](char c) { return c != '-' && c != '{' && c != '}'; }) == kDigits;
 }
 
 class PostgresDialect : public SqlDialect {
@@ -212,7 +241,7 @@ class PostgresDialect : public SqlDialect {
   OpenSql open(const SqlServer& server) const override { return open_postgres(server); }
 
   void append_place(std::string& out, std::size_t number) const override {
-    fmt::format_to(std::back_inserter(out), "${}", number);
+    out.append("$").append(std::to_string(number));
   }
 
   std::string hexadecimal(const std::string& column, bool text) const override {
@@ -229,14 +258,15 @@ class PostgresDialect : public SqlDialect {
   std::string insert_new_statement(const SqlInto& into, const std::string& key, std::size_t rows,
                                    bool guard) const override {
     std::string statement = insert_statement(*this, into, rows) + unless_there(key);
-    return guard ? with_durable_duplicates(statement) : std::move(statement);
+    return guard ? with_durable_duplicates(statement, into.packed.empty() ? "$1" : "($1::text[])[1]")
+                 : std::move(statement);
   }
 
   // A key that is there is refused by its constraint; the division refuses what a trigger kept out of the inbox.
-  std::string claim_and_write_statement(const SqlInto& inbox, const SqlTable& table, std::size_t rows) const override {
+  std::string claim_and_write_statement(const SqlInto& inbox, const SqlInto& table, std::size_t rows) const override {
     return fmt::format("WITH claimed AS ({} RETURNING 1), written AS ({}) SELECT 1 / (count(*) = {})::int FROM claimed",
                        insert_statement(*this, inbox, rows),
-                       insert_statement(*this, into_table(table), rows, "", rows * inbox.columns.size()), rows);
+                       insert_statement(*this, table, rows, "", rows * inbox.columns.size()), rows);
   }
 
   std::string upsert_statement(const SqlTable& table, std::size_t rows, const SqlLayout& layout) const override {
@@ -296,11 +326,23 @@ class PostgresDialect : public SqlDialect {
     return out + fmt::format(fmt::runtime(kGrantSequences), kDefaultSequences, relations, enclosed('\'', user));
   }
 
-  // PostgreSQL knows NaN and Infinity, and refuses other words. Its money type reads almost any text as an amount.
+  SqlType parse_type(const std::string& declaration) const override {
+    SqlType type = parse_sql_type(declaration);
+    if (type.name == "smallint") type.largest = std::to_string(INT16_MAX);
+    if (type.name == "integer" || type.name == "int") type.largest = std::to_string(INT32_MAX);
+    if (type.name == "bigint") type.largest = std::to_string(INT64_MAX);
+    return type;
+  }
+
+  // A value that the server refuses costs the whole batch, and many round trips to find it.
   bool fit_value(const SqlType& type, bool allow_rounding, SqlValue& value) const override {
-    if (fit_sql_value(type, allow_rounding, value)) return true;
-    return (type.kind == SqlType::Kind::decimal || type.kind == SqlType::Kind::floating) &&
-           type.declaration != "money" && as_text(value.view()).find_first_of("0123456789") == std::string_view::npos;
+    const bool fits = fit_sql_value(type, allow_rounding, value);
+    if (type.kind != SqlType::Kind::other && !type.is_number()) return fits;
+    const std::string_view text = sql_trimmed(as_text(value.view()));
+    if (!fits) return is_postgres_number_word(type, text);
+    if (type.kind == SqlType::Kind::floating) return is_in_floating_range(type, text);
+    if (type.name == "boolean") return is_postgres_boolean(text);
+    return type.name != "uuid" || may_be_uuid(text);
   }
 
   bool is_exhausted_serial(const SqlRefusal& refusal, const std::string&) const override {

@@ -53,11 +53,11 @@ TEST(SqlStatement, Postgres_LetsTheConstraintDecide) {
 }
 
 TEST(SqlStatement, ClaimsAndRows_GoInOne) {
-  EXPECT_EQ(postgres_dialect().claim_and_write_statement(into_inbox(refunds(), false), refunds(), 2),
+  EXPECT_EQ(postgres_dialect().claim_and_write_statement(into_inbox(refunds(), false), into_table(refunds()), 2),
             R"(WITH claimed AS (INSERT INTO "inbox" ("message_id") VALUES ($1),($2) RETURNING 1), )"
             R"(written AS (INSERT INTO "ledger"."refunds" ("effect_key", "amount", "at") VALUES ($3,$4,$5),($6,$7,$8)))"
             R"( SELECT 1 / (count(*) = 2)::int FROM claimed)");
-  EXPECT_EQ(mysql_dialect().claim_and_write_statement(into_inbox(refunds(), false), refunds(), 2),
+  EXPECT_EQ(mysql_dialect().claim_and_write_statement(into_inbox(refunds(), false), into_table(refunds()), 2),
             "BEGIN NOT ATOMIC START TRANSACTION; INSERT INTO `inbox` (`message_id`) VALUES (?),(?); "
             "INSERT INTO `ledger`.`refunds` (`effect_key`, `amount`, `at`) VALUES (?,?,?),(?,?,?); COMMIT; END");
 }
