@@ -164,7 +164,7 @@ std::optional<std::string> fit_to_column(const SqlDialect& dialect, const SqlCol
   }
   if (auto why = apply_time_format(column, type, value)) return why;
   if (type.holds_time() && !column.zones.empty()) apply_configured_zone(column, value);
-  if (holds_dates(type) && takes_unix_times(column)) {
+  if (holds_dates(type) && as_text(value.view()).find(':') == std::string_view::npos && takes_unix_times(column)) {
     if (auto converted = unix_time_text(sql_trimmed(as_text(value.view())), column.time_unit)) {
       value = sql_text(*std::move(converted));
     } else if (column.time_unit && is_sql_number(value)) {  // with a unit, 20260102030405 is no date

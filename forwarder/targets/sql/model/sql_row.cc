@@ -311,10 +311,11 @@ std::string wrapped_payload(std::string_view payload) {
 // `rows`, and only the first row has the fields around the elements.
 std::string other_fields_of(const SqlTable& table, const RowInput& input, const ItemInput& item, bool is_first) {
   const Envelope& envelope = input.finite;
+  const bool is_json = input.payload.is_strict_json();
   const auto holds_all = [&](const SqlColumn& column) {
     if (column.is_optional || column.allow_rounding) return false;
-    return column.is_whole_payload() ||
-           (column.source == ColumnSource::field && column.field.text == "payload" && !input.payload.is_strict_json());
+    if (column.source != ColumnSource::field) return column.is_whole_payload();
+    return !is_json && column.field.text == "payload";
   };
   if (envelope.payload_omitted || envelope.payload.empty() || std::ranges::any_of(table.columns, holds_all)) return {};
   const JsonView& json = input.payload.json();

@@ -17,31 +17,34 @@ namespace chrono = std::chrono;
 constexpr std::size_t kMaxFractionDigits = 9;
 
 // By hand, because fmt took a tenth of the time of a narrow row.
-void append_two_digits(std::string& out, std::int64_t number, const char* separator) {
+void append_two_digits(std::string& out, std::int64_t number, char separator) {
   if (number > 99) out.append(std::to_string(number / 100));
   out.push_back(static_cast<char>('0' + (number / 10 % 10)));
   out.push_back(static_cast<char>('0' + (number % 10)));
-  out.append(separator);
+  if (separator != '\0') out.push_back(separator);
 }
 
-// The server reduces the fraction to the column's precision.
-std::string format_time_of_day(const WrittenTimeOfDay& time) {
+// The server reduces the fraction to the column's precision. `text` is what precedes it.
+std::string format_time_of_day(const WrittenTimeOfDay& time, std::string text = {}) {
   const auto seconds = time.seconds.count();
-  std::string text;
-  append_two_digits(text, seconds / 3600, ":");
-  append_two_digits(text, seconds / 60 % 60, ":");
-  append_two_digits(text, seconds % 60, time.fraction.empty() ? "" : ".");
-  return text.append(time.fraction.substr(0, kMaxFractionDigits));
+  append_two_digits(text, seconds / 3600, ':');
+  append_two_digits(text, seconds / 60 % 60, ':');
+  append_two_digits(text, seconds % 60, time.fraction.empty() ? '\0' : '.');
+  text.append(time.fraction.substr(0, kMaxFractionDigits));
+  return text;
 }
 
-std::string format_day(chrono::sys_days midnight) {
+std::string format_day(chrono::sys_days midnight, char after = '\0') {
+  constexpr std::size_t kUsualSize = 36;  // with a time and an offset
   const chrono::year_month_day day(midnight);
   const int year = static_cast<int>(day.year());
-  std::string text = year < 0 ? "-" : "";
-  append_two_digits(text, std::abs(year) / 100, "");
-  append_two_digits(text, std::abs(year) % 100, "-");
-  append_two_digits(text, static_cast<unsigned>(day.month()), "-");
-  append_two_digits(text, static_cast<unsigned>(day.day()), "");
+  std::string text;
+  text.reserve(kUsualSize);
+  if (year < 0) text.push_back('-');
+  append_two_digits(text, std::abs(year) / 100, '\0');
+  append_two_digits(text, std::abs(year) % 100, '-');
+  append_two_digits(text, static_cast<unsigned>(day.month()), '-');
+  append_two_digits(text, static_cast<unsigned>(day.day()), after);
   return text;
 }
 
@@ -68,12 +71,12 @@ std::optional<std::string> timestamp_text(const SqlType& type, bool allow_roundi
   const chrono::seconds offset = written.offset.value_or(chrono::seconds(0));
   const chrono::sys_seconds moment = *written.date + time.seconds - (stays_local ? chrono::seconds(0) : offset);
   const auto midnight = chrono::floor<chrono::days>(moment);
-  std::string text = format_day(midnight);
-  if (only_date)
-    return allow_rounding || (moment == midnight && time.fraction.empty()) ? std::optional(text) : std::nullopt;
-  text += ' ' + format_time_of_day({moment - midnight, time.fraction});
+  if (only_date && !allow_rounding && (moment != midnight || !time.fraction.empty())) return std::nullopt;
+  if (only_date) return format_day(midnight);
+  std::string text = format_time_of_day({moment - midnight, time.fraction}, format_day(midnight, ' '));
   if (type.zoned) text += written.zone.empty() ? format_zone_offset(offset) : ' ' + std::string(written.zone);
-  return written.before_christ ? text + " BC" : text;
+  if (written.before_christ) text += " BC";
+  return text;
 }
 
 std::optional<UnixTimeUnit> evident_unit(const SqlNumber& number, bool negative) {
@@ -120,7 +123,7 @@ std::optional<std::string> unix_time_text(std::string_view text, std::optional<U
   const auto midnight = chrono::floor<chrono::days>(utc);
   std::string decimals = fmt::format("{:09}", nanoseconds);
   decimals.resize(decimals.find_last_not_of('0') + 1);
-  return format_day(midnight) + 'T' + format_time_of_day({utc - midnight, decimals}) + 'Z';
+  return format_time_of_day({utc - midnight, decimals}, format_day(midnight, 'T')) + 'Z';
 }
 
 }  // namespace holdfast

@@ -25,6 +25,8 @@ constexpr unsigned long kPreparesBlocks = 100602;  // MariaDB 10.6.2; Oracle MyS
 // Several INSERTs as one statement spare three answers, and cost the server a copy of every value as text: a
 // millisecond for a full batch.
 constexpr auto kFar = std::chrono::milliseconds(1);
+// Only so many equal statements form a block, so that its text stays prepared and does not cross the link again.
+constexpr std::size_t kBlockCalls = 16;
 // Errors of the library's own: the session is over.
 constexpr unsigned kFirstOwnError = 2000, kLastOwnError = 2999;
 
@@ -50,6 +52,24 @@ SqlRefusal refusal_of(unsigned number, const char* state, const char* words) {
   return refusal;
 }
 
+bool can_be_block(std::span<const SqlCall> calls, std::size_t max_bytes) {
+  std::size_t bytes = 0;
+  for (const SqlCall& call : calls) {
+    if (call.statement != calls[0].statement) return false;
+    bytes += wire_bytes(call.statement, call.values);
+  }
+  return bytes <= max_bytes && calls[0].values.size() * calls.size() <= kMostValues;
+}
+
+SqlCall block_of(std::span<const SqlCall> calls, std::vector<SqlValue>& values) {
+  std::string block = "BEGIN NOT ATOMIC ";
+  for (const SqlCall& call : calls) {
+    block.append(call.statement).append("; ");
+    for (const SqlValue& value : call.values) values.push_back(sql_lent(value));
+  }
+  return {block + "END", values};
+}
+
 class MysqlConnection : public SqlConnection {
  public:
   MysqlConnection(Connection connection, const SqlServer& server)
@@ -62,16 +82,15 @@ class MysqlConnection : public SqlConnection {
   }
   // MariaDB runs a block of statements as one.
   Result<SqlAnswer> run_all(const std::string& begin, std::span<const SqlCall> calls) override {
-    if (calls.size() < 2 || !combines()) return SqlConnection::run_all(begin, calls);
-    std::string block = "BEGIN NOT ATOMIC ";
-    std::vector<SqlValue> values;
-    for (const SqlCall& call : calls) {
-      block.append(call.statement).append("; ");
-      for (const SqlValue& value : call.values) values.push_back(sql_lent(value));
+    if (calls.size() < kBlockCalls || !combines()) return SqlConnection::run_all(begin, calls);
+    std::vector<SqlCall> fewer;
+    std::list<std::vector<SqlValue>> values;
+    while (!calls.empty()) {
+      const bool is_block = calls.size() >= kBlockCalls && can_be_block(calls.first(kBlockCalls), max_packet_);
+      fewer.push_back(is_block ? block_of(calls.first(kBlockCalls), values.emplace_back()) : calls[0]);
+      calls = calls.subspan(is_block ? kBlockCalls : 1);
     }
-    const SqlCall all{block + "END", values};
-    const bool fits = values.size() <= kMostValues && wire_bytes(all.statement, values) <= max_packet_;
-    return SqlConnection::run_all(begin, fits ? std::span(&all, 1) : calls);
+    return SqlConnection::run_all(begin, fewer);
   }
   bool alive() override { return !lost_ && !watch_.ended() && !idle_.is_near(system_clock().monotonic()); }
   void abort() override { watch_.abort(); }

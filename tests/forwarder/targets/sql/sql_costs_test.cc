@@ -205,30 +205,30 @@ TEST_P(SqlCosts, RefusedUpsert_IsRejectedAlone) {
   EXPECT_EQ(scene_->query("SELECT n FROM @states ORDER BY n"), "94\n96\n97\n98\n100\n");
 }
 
-TEST_P(MariadbCosts, Upserts_AreOneStatementOnASlowLink) {
+TEST_P(MariadbCosts, Upserts_GoInBlocksOnASlowLink) {
   if (DatabaseServer::is_oracle_mysql()) GTEST_SKIP() << "not applicable: only MariaDB runs blocks";
   const auto distant = *FaultProxy::start(fmt::format("127.0.0.1:{}", relay_->port()), std::chrono::seconds(10));
   distant->set({FaultKind::delay, 1, std::chrono::milliseconds(5)});
   scene_->options.server.connect_to = distant->address();
   const auto target = target_for_states();
-  scene_->query("FLUSH STATUS; ALTER TABLE @states ADD CHECK (n <> 1099)");
+  scene_->query("ALTER TABLE @states ADD CHECK (n <> 1099)");
   const auto executed = [&] {
     return std::stoi(scene_->query(
         "SELECT variable_value FROM information_schema.global_status WHERE variable_name = 'COM_STMT_EXECUTE'"));
   };
   const int before = executed();
   EXPECT_EQ(deliver(*target, states(1000)).count(OutcomeKind::delivered), 1000U);
-  EXPECT_LE(executed() - before, 8);
+  EXPECT_LE(executed() - before, 45);  // of 203 statements
   EXPECT_EQ(scene_->query("SELECT min(n), count(*) FROM @states"), "996|5\n");
   const std::vector<DueRecord> more = states(1100);
-  EXPECT_EQ(deliver(*target, {more.begin() + 1080, more.end()}).count(OutcomeKind::rejected), 1U);
+  EXPECT_EQ(deliver(*target, {more.begin() + 1000, more.end()}).count(OutcomeKind::rejected), 1U);
   EXPECT_EQ(scene_->query("SELECT min(n), max(n) FROM @states"), "1094|1100\n");
 
   // A sum that is too high would hide that a version was ignored.
   const auto connection = *mysql_dialect().open(scene_->options.server)({});
   const std::vector<SqlValue> values{sql_text("1098")};
   const std::string update = "UPDATE " + scene_->name("states") + " SET n = n - 500 WHERE n >= ?";
-  const std::vector<SqlCall> calls{{update, values}, {update, values}};
+  const std::vector<SqlCall> calls(16, {update, values});
   EXPECT_LE(std::get<SqlRows>(*connection->run_all("START TRANSACTION", calls)).affected, 2U);
 }
 
