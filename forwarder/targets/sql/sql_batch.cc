@@ -769,7 +769,8 @@ class Transaction {
     }
     if (!calls.empty()) HOLDFAST_TRY(ask_all(calls));
     const std::size_t rows = table_.rows ? items_.size() : rows_.size();
-    const bool all_applied = !calls.empty() && affected_ - affected_before == rows * dialect_.traits().affected_by_update;
+    const bool all_applied =
+        !calls.empty() && affected_ - affected_before == rows * dialect_.traits().affected_by_update;
     if (all_applied || batch_.stored_sequences == nullptr || !is_versioned_by_sequence(table_)) return {};
     return read_stored_sequences();
   }

@@ -370,7 +370,8 @@ const char* optional_source_rule(std::string_view value) {
   const bool right = source == ColumnSource::payload || source == ColumnSource::payload_text ||
                      source == ColumnSource::key || source == ColumnSource::query || source == ColumnSource::file;
   if (right || names_other_fields(value)) return nullptr;
-  return R"(must be "payload", "payload:text", "other_fields", "key", "query" or "file"; list other sources in columns)";
+  return R"(must be "payload", "payload:text", "other_fields", "key", "query" or "file"; )"
+         "list other sources in columns";
 }
 
 // An upsert replaces a row by design.
@@ -535,7 +536,8 @@ void make_no_text(DueRecord& record) {
 }
 
 bool has(const SqlTable& table, ColumnSource source) {
-  return std::ranges::any_of(table.columns, [&](const SqlColumn& column) { return column.source == source && !column.is_other_fields; });
+  return std::ranges::any_of(
+      table.columns, [&](const SqlColumn& column) { return column.source == source && !column.is_other_fields; });
 }
 
 // The rows of a table that keeps everything can be told apart by a column of the key alone.

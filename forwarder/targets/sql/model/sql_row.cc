@@ -326,7 +326,8 @@ std::string other_fields_of(const SqlTable& table, const RowInput& input, const 
   if (table.rows) {
     const JsonField& root = item.json.json().root();
     const auto first = std::ranges::lower_bound(held, root.text.data());
-    of_item = json_without(item.json.json(), root, {first, std::ranges::lower_bound(held, root.text.data() + root.text.size())});
+    const auto last = std::ranges::lower_bound(held, root.text.data() + root.text.size());
+    of_item = json_without(item.json.json(), root, {first, last});
     const auto holds_name = [](const SqlColumn& column) { return column.uses(ColumnSource::item_key); };
     if (item.is_member && std::ranges::none_of(table.columns, holds_name))
       of_item = json_object_of(item.key, of_item.empty() ? "{}" : of_item);
@@ -386,8 +387,9 @@ struct RowFiller {
       const bool would_drop = !types.empty() && types[i].kind == SqlType::Kind::json && has_repeated_key(json);
       row.values[i] = sql_text(would_drop ? wrapped_payload(json) : json);
       row.bytes += row.values[i].view().size();
+      if (types.empty()) continue;
       SqlLocalTimes times;
-      if (const auto misfit = types.empty() ? std::nullopt : fit_to_column(dialect, column, types[i], row.values[i], times))
+      if (const auto misfit = fit_to_column(dialect, column, types[i], row.values[i], times))
         return refused(Reason::rejected, column.name + ": " + *misfit);
     }
     return std::nullopt;
