@@ -40,10 +40,11 @@ std::optional<Outcome> table_trouble(const SqlDialect& dialect, const std::vecto
 }
 
 // A column that is unlike the printed one has the name by coincidence.
-bool can_fill_optional(SqlMode mode, const SqlColumnFact* fact) {
+bool can_fill_optional(SqlMode mode, const SqlColumnFact* fact, bool is_json = false) {
   if (fact == nullptr || fact->managed || !fact->writable || (mode == SqlMode::upsert && !fact->updatable))
     return false;
-  return fact->type.kind == SqlType::Kind::binary || fact->type.kind == SqlType::Kind::text;
+  return fact->type.kind == SqlType::Kind::binary || fact->type.kind == SqlType::Kind::text ||
+         (is_json && fact->type.holds_json());
 }
 
 struct Inspector {
@@ -114,7 +115,8 @@ struct Inspector {
       if (fact.serial) layout.last_serial = fact.type.largest;
     }
     for (std::size_t i = 0; i < table.optional_columns.size(); ++i) {
-      if (can_fill_optional(table.mode, find_fact(dialect, facts, table.optional_columns[i].name)))
+      const SqlColumn& column = table.optional_columns[i];
+      if (can_fill_optional(table.mode, find_fact(dialect, facts, column.name), column.is_other_fields))
         layout.optional.push_back(i);
     }
     const SqlTable written = with_optional_columns(table, layout);
