@@ -470,6 +470,7 @@ std::size_t Intake::acknowledge(std::span<const Verdict> verdicts, Nanoseconds n
     }
   }
   incoming_.resize(taken);
+  for (const auto& observer : rules_.observers) observer->observe(incoming_);
   leave(lease);
   progress_.begin(kSourceBound);
   if (taken > 0) (void)source_.acknowledge(incoming_);

@@ -22,6 +22,7 @@
 #include "appliance/base/activity.h"
 #include "appliance/base/progress.h"
 #include "appliance/intake/dead_letters.h"
+#include "appliance/intake/intake_observer.h"
 #include "appliance/intake/own_output.h"
 #include "appliance/intake/reading_marker.h"
 #include "appliance/intake/router.h"
@@ -45,6 +46,7 @@ struct IntakeRules {
   std::string source_name{};              // in envelopes, because a running source may have been renamed
   bool is_from_hub = false;               // see Incoming::key
   ReadingRules readings{};
+  IntakeObservers observers{};
 };
 
 // What became of a source's messages that one strategy named: how many, and which was the last of those that somebody

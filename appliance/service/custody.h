@@ -9,6 +9,7 @@
 #include "appliance/service/control/refill_service.h"
 #include "appliance/service/control/rejections.h"
 #include "appliance/service/control/stick_service.h"
+#include "appliance/intake/intake_observer.h"
 #include "appliance/intake/router.h"
 #include "appliance/service/status/appliance_status.h"
 #include "appliance/service/status/loss_store.h"
@@ -39,6 +40,7 @@ struct Custody {
   std::unique_ptr<ReportMemo> reports;  // null without gateway targets
   std::shared_ptr<StickService> carry;  // null without gateway targets
   std::unique_ptr<RefillService> refills;  // null unless records are kept, or refills are listed
+  IntakeObservers observers;               // of every source
 };
 
 // Makes the directories when they are missing (0700), and takes them back when there will be no spool in them.

@@ -49,6 +49,7 @@ SpoolGate::Access SourceStarter::access(const SourceConfig& source, Activity* ac
   if (source.id != source.name) rules->source_id = source.id;
   rules->source_name = source.name;
   rules->readings = {source.time, source.names_files};
+  rules->observers = custody_.observers;
   rules->is_from_hub = source.is_from_hub();
   const auto true_time = [times = custody_.times.get()] {
     return times != nullptr ? times->status().true_time : std::nullopt;
