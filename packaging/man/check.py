@@ -71,6 +71,9 @@ OTHER_JSON = {
     "appliance/service/notify/notify_state.cc": "",  # appliance/service/notify/RULES.md
     "appliance/service/notify/notify_message.cc": "",  # `format` in keys.md, like the next
     "appliance/service/notify/notify_policy.cc": "",
+    "appliance/service/tail/tail_feed.cc": "",  # between `tail` and the service, like the next two
+    "appliance/service/tail/tail_message.cc": "tail_json",
+    "appliance/cli/commands/tail_command.cc": "",
     "appliance/cli/sync/sync_notify.cc": "",  # a request
     "appliance/gateway/fleet/bucket_session.cc": "",  # the JetStream API
     "appliance/intake/sources/nats/listener/stream_replies.cc": "",  # likewise, like the next
@@ -136,7 +139,7 @@ def report(count: int, what: str) -> Iterator[str]:
 
 def commands_of(program: str, words: list[str]) -> Iterator[tuple[str, list[str]]]:
     """Yields each command and group of commands with its options."""
-    text = subprocess.run([program, *words, "--help"], check=True, capture_output=True, text=True).stdout
+    text = subprocess.run([program, "help", *words], check=True, capture_output=True, text=True).stdout
     yield " ".join(words), [name for names in re.findall(r"^  (-\S+)", text, re.MULTILINE) for name in names.split(",")]
     listed = "".join(re.findall(r"^(?:Sub|\w+ )commands:\n((?:  .*\n)+)", text, re.MULTILINE))
     for word in re.findall(r"^  (\S+)", listed, re.MULTILINE):

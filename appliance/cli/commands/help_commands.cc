@@ -20,7 +20,8 @@ int print_help(const CLI::App& root, const std::vector<std::string>& words) {
     command = next;
   }
   // App::help() would describe the command that was parsed, which is `help` itself.
-  put(command->get_formatter()->make_help(command, command_path(*command), CLI::AppFormatMode::Normal));
+  const auto mode = words.empty() ? CLI::AppFormatMode::All : CLI::AppFormatMode::Normal;
+  put(command->get_formatter()->make_help(command, command_path(*command), mode));
   return kExitGood;
 }
 
@@ -47,8 +48,8 @@ void add_help_commands(CommandTree& tree) {
   tree.on_run(version, [&tree] { return print_version(tree.root(), tree.common().json); });
 
   const auto words = std::make_shared<std::vector<std::string>>();
-  CLI::App* help =
-      tree.add(tree.root(), "help", "Print help for a command", "  holdfast help\n  holdfast help spool export");
+  CLI::App* help = tree.add(tree.root(), "help", "List all commands, or describe one",
+                            "  holdfast help\n  holdfast help spool export");
   help->add_option("command", *words, "Command to describe")->type_name(kCommandType);
   tree.on_run(help, [&tree, words] { return print_help(tree.root(), *words); });
 }

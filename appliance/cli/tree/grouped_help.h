@@ -1,4 +1,5 @@
-// The help of `holdfast` itself, with the commands grouped by task and the daily ones first.
+// The help of `holdfast` itself, with the commands grouped by task and the daily ones first. Only the mode `All`,
+// which `holdfast help` uses, lists every command.
 #pragma once
 
 #include <CLI/CLI.hpp>

@@ -275,7 +275,6 @@ TEST(CommandLine, Configuration_IsFoundInANamedOrTheCurrentDirectory) {
 }
 
 TEST(CommandLine, HelpAndVersion_AreCommands) {
-  EXPECT_EQ(run_holdfast({"help"}).out, run_holdfast({"--help"}).out);
   const ProgramAnswer help = run_holdfast({"help", "spool", "export"});
   EXPECT_EQ(help.code, 0);
   EXPECT_TRUE(has(help.out, "Usage: holdfast spool export"));
@@ -284,8 +283,17 @@ TEST(CommandLine, HelpAndVersion_AreCommands) {
   EXPECT_EQ(run_holdfast({"version"}).out, run_holdfast({"--version"}).out);
 }
 
+TEST(CommandLine, HelpOption_ListsOnlyTheFirstCommands_AndNamesTheFullList) {
+  const std::string first = run_holdfast({"--help"}).out, all = run_holdfast({"help"}).out;
+  for (const std::string line : {"\n  status ", "\n  tail ", "\n  init ", "\n  quarantine "})
+    EXPECT_TRUE(has(first, line) && has(all, line)) << line;
+  for (const std::string line : {"\n  fleet ", "\n  carry ", "\n  keygen ", "\n  completion "})
+    EXPECT_TRUE(!has(first, line) && has(all, line)) << line;
+  EXPECT_TRUE(has(first, "`holdfast help` for all commands"));
+}
+
 TEST(CommandLine, Help_GroupsTheCommands_WithTheDailyOnesFirst) {
-  const std::string help = run_holdfast({"--help"}).out;
+  const std::string help = run_holdfast({"help"}).out;
   EXPECT_EQ(help.find(" commands:\n"), help.find(" commands:\n  status "));
   const std::size_t others = help.find("Other commands:\n");
   ASSERT_NE(others, std::string::npos);
