@@ -38,7 +38,7 @@ class CommandLine : public CommandTree {
   std::uint64_t after_ = 0;
   std::uint64_t limit_ = 100;
   std::string output_, interval_ = "1s";
-  bool dry_run_ = false, raw_ = false, watch_ = false;
+  bool dry_run_ = false, kept_ = false, raw_ = false, watch_ = false;
 };
 
 void CommandLine::add_check() {
@@ -96,6 +96,10 @@ void CommandLine::add_arguments(const Command& row, CLI::App* command) {
                               : command->add_option_function<std::string>(argument.option, set, argument.help);
     option->type_name(argument.type)->required(option->get_positional());
   }
+  const bool reads_records =
+      row.form == AnswerForm::records || row.form == AnswerForm::record || row.form == AnswerForm::exported;
+  if (reads_records && row.area == SpoolArea::custody)
+    command->add_flag("--kept", kept_, "Read delivered records, which keep_delivered keeps");
   if (row.effect == CommandEffect::deletes) {
     command->add_flag("--dry-run", dry_run_, "Count the matching records without deleting them");
     command->add_flag("-y,--yes", common().yes, "Do not ask for confirmation on a terminal");
@@ -122,6 +126,7 @@ int CommandLine::run_row(const Command& row) {
   if (after_ != 0) arguments_.set("after", after_);
   arguments_.set("limit", limit_);
   if (dry_run_) arguments_.set("dry_run", true);
+  if (kept_) arguments_.set("kept", true);
   const std::string name(row.name);
   if (row.form == AnswerForm::exported) return run_export(common(), name, arguments_, output_);
   return (raw_ ? show_raw : operate)(common(), name, arguments_);

@@ -42,6 +42,7 @@ class KeptPageReader {
   Result<void> add_if_wanted(Result<std::optional<OpenedBody>> record);
   Result<bool> is_wanted(const RecordStamp& stamp);
   Result<void> add(OpenedBody opened);
+  bool has_target() const { return query_.target != TargetNumber{}; }
   void end_at(Sequence last) { range_.last = std::min(range_.last, std::max(last, range_.first)); }
 
   Storage& storage_;
@@ -85,13 +86,16 @@ Result<void> KeptPageReader::add(OpenedBody opened) {
   if (is_hub_message(body)) return {};  // (R275)
   const bool is_own = !body.envelope.provenance;
   WallTime accepted{Nanoseconds(header.accepted_wall_ns), header.clock_trusted};
-  if (is_own && storage_.times && has_doubtful_times(accepted, body.envelope)) {
+  const bool is_doubtful = is_own && storage_.times && has_doubtful_times(accepted, body.envelope);
+  if (is_doubtful && !has_target()) {
+    storage_.times->correct(run_time_of(header), accepted, body.envelope);
+  } else if (is_doubtful) {
     HOLDFAST_TRY(storage_.times->correct_as_sent(query_.target, run_time_of(header), header.priority, header.sequence,
                                                  accepted, body.envelope));
   }
   const std::string* former_site = is_own ? storage_.run.sites.former_site_of(header.sequence, body.key) : nullptr;
   DueRecord record{.sequence = header.sequence,
-                   .id_source = {},
+                   .id_source = &storage_.keyring.namer(),
                    .priority = header.priority,
                    .key = std::move(body.key),
                    .envelope = std::move(body.envelope),
@@ -171,6 +175,7 @@ Result<void> KeptPageReader::add_held(std::span<const IndexedRecord> rows) {
   for (const IndexedRecord& row : rows) {
     if (row.sequence > range_.last) break;
     if (is_copy_route(manifest_, row.route) || std::ranges::count(row.waiting, query_.target) > 0) continue;
+    if (!has_target() && !row.waiting.empty()) continue;
     HOLDFAST_TRY(add_if_wanted(if_readable(read_queued_record(storage_, catalog_, row.id, row.sequence, false))));
     bytes += row.size;
     if (bytes >= kKeptBytesPerPage) end_at(row.sequence);
@@ -222,6 +227,7 @@ Result<void> KeptPageReader::add_packs() {
 
 // Another target has rejected them, and a requeue would leave this one out (R180).
 Result<void> KeptPageReader::add_quarantine() {
+  if (!has_target()) return {};
   const auto rows = catalog_.lock_index()->list_quarantine(range_.first - 1, kPage);
   if (!rows) return rows.error();
   if (rows->size() >= kPage) end_at(rows->back().sequence);

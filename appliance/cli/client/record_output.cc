@@ -33,7 +33,7 @@ std::uint64_t least_export_bytes(const std::string& command, const Json& argumen
   const auto is_all = [](const Json& word) { return word.text() == "all"; };
   const bool whole_backlog =
       find_command(command).area == SpoolArea::custody && std::ranges::all_of(arguments["filter"].list(), is_all);
-  return whole_backlog ? status["backlog"]["bytes"].count() : 0;
+  return whole_backlog && !arguments["kept"].flag() ? status["backlog"]["bytes"].count() : 0;
 }
 
 Result<void> export_pages(Respondent& respondent, const std::string& command, Json arguments, DataOutput& output,
@@ -42,7 +42,8 @@ Result<void> export_pages(Respondent& respondent, const std::string& command, Js
   if (!status) return status.error();
   const DiskGuard guard(output.descriptor(), *status);
   HOLDFAST_TRY(guard.check(least_export_bytes(command, arguments, *status), *status));
-  ProgressBar bar(find_command(command).progress, output.is_terminal() ? 0 : records_to_examine(respondent, command));
+  const bool has_bar = !output.is_terminal() && !arguments["kept"].flag();
+  ProgressBar bar(find_command(command).progress, has_bar ? records_to_examine(respondent, command) : 0);
   std::uint64_t examined = 0;
   do {
     const auto page = respondent.ask(command, arguments);

@@ -473,9 +473,23 @@ std::string record_row(const Json& one, const std::string& last) {
   return out;
 }
 
+bool is_kept_record(const Json& record) {
+  return record["in"].text() == "kept";
+}
+
+// A row of a list has no room to repeat the date of acceptance.
+std::string delivery_time_text(const Json& record, bool has_date) {
+  const std::string& time = record["delivered_by"].text();
+  const std::string date = record["accepted"].text().substr(0, time.find(' ') + 1);
+  if (time.empty()) return "an unknown time";
+  return has_date || !time.starts_with(date) ? time : time.substr(date.size());
+}
+
 std::string record_rows(const Json& records) {
-  std::string out = record_row("id", "accepted", "priority", "size", "queued for");
-  for (const Json& one : records.list()) out += record_row(one, joined_texts(one["waits_for"]));
+  const bool are_kept = std::ranges::any_of(records.list(), is_kept_record);
+  std::string out = record_row("id", "accepted", "priority", "size", are_kept ? "delivered by" : "queued for");
+  for (const Json& one : records.list())
+    out += record_row(one, are_kept ? delivery_time_text(one, false) : joined_texts(one["waits_for"]));
   return out;
 }
 
@@ -510,6 +524,7 @@ std::string opened_report(const Json& record) {
   if (const Json& first = record["provenance"]; !first.is_null())
     add("on the device", fmt::format("sequence {}, {}, clock {}", first["sequence"].count(), first["accepted"].text(),
                                      first["clock"].text()));
+  if (is_kept_record(record)) add("delivered by", delivery_time_text(record, true));
   if (!record["waits_for"].list().empty()) add("waits_for", joined_texts(record["waits_for"]));
   for (const Json& header : record["headers"].list())
     add("header", header["name"].text() + ": " + header["value"].text());

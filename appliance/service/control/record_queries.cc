@@ -4,15 +4,18 @@
 
 #include <algorithm>
 #include <limits>
+#include <utility>
 
 #include "appliance/intake/drop_directory.h"
 #include "appliance/service/control/command_progress.h"
+#include "appliance/service/control/refill_service.h"
 #include "appliance/service/control/rejections.h"
 #include "appliance/service/status/status_answer.h"
 #include "forwarder/credentials/target_credentials.h"
 #include "forwarder/encoding/dropped_file.h"
 #include "forwarder/encoding/file_piece.h"
 #include "forwarder/producer_request.h"
+#include "forwarder/settings/quantity.h"
 #include "spool/record/identity.h"
 #include "spool/record/payload_field.h"
 
@@ -162,9 +165,69 @@ Result<ScannedPage> scan_page(Spool& spool, SpoolArea place, Sequence after, std
   return scan_records(spool.list_quarantine(after, limit), limit, filter, visit, full);
 }
 
+bool wants_kept(const Json& arguments, SpoolArea place) {
+  return place == SpoolArea::custody && arguments["kept"].flag();
+}
+
+Result<KeptSearchPage> kept_page(const Premises& premises, const RecordFilter& filter, Sequence after,
+                                 std::size_t limit) {
+  if (premises.refills == nullptr || !premises.spool.kept().enabled)
+    return Error{ErrorKind::invalid,
+                 "this spool keeps no delivered records; set keep_delivered in [spool] to keep future ones"};
+  return premises.refills->find_kept(filter, after, limit, kExportPageBytes);
+}
+
+Json with_delivery(Json row, const KeptRecord& record) {
+  row.set("in", "kept");
+  row.set("delivered_by", record.delivered_by ? Json(wall_text(record.delivered_by->count())) : Json());
+  return row;
+}
+
+Result<Json> kept_rows(const Premises& premises, const Json& arguments, const RecordFilter& filter, bool may_decrypt) {
+  const std::size_t limit = limit_of(arguments);
+  Json::List rows;
+  Sequence next = after_of(arguments);
+  do {
+    const auto page = kept_page(premises, filter, next, limit - rows.size());
+    if (!page) return page.error();
+    for (const KeptRecord& record : page->records) {
+      Json& row = rows.emplace_back(with_delivery(summary_answer(record.opened.summary, {}), record));
+      if (premises.spool.serves_other_devices() || filter.site) row.set("site", record.opened.site);
+      if (may_decrypt) row.set("subject", record.opened.body.envelope.subject);
+    }
+    next = page->next;
+  } while (next != 0 && rows.size() < limit);
+  if (rows.empty() && filter.names_one() && after_of(arguments) == 0)
+    return Error{ErrorKind::not_found, "no kept record matches the filter"};
+  return Json(Json::Fields{{"records", std::move(rows)}, {"next", next}});
+}
+
+// No index has the ids of kept records, so this reads them all unless the id is long enough to be unique.
+Result<Json> show_kept(const Premises& premises, const std::string& id, PayloadForm form) {
+  const bool is_unique = id.size() >= RecordId().short_hex().size();
+  RecordFilter filter;
+  filter.id_prefix = id;
+  std::optional<KeptRecord> found;
+  Sequence next = 0;
+  do {
+    auto page = kept_page(premises, filter, next, is_unique ? 1 : kMaxPage);
+    if (!page) return page.error();
+    for (KeptRecord& record : page->records) {
+      if (found && found->opened.summary.id != record.opened.summary.id)
+        return Error{ErrorKind::invalid, fmt::format("several kept records start with {}; use a longer id", id)};
+      found = std::move(record);
+    }
+    next = page->next;
+  } while (next != 0 && !(found && is_unique));
+  if (!found) return Error{ErrorKind::not_found, fmt::format("record {} not found among the kept records", id)};
+  hide_query_credentials(found->opened.body);
+  return with_delivery(opened_answer(found->opened, {}, form), *found);
+}
+
 // Without `may_decrypt`, no row shows a subject or a target's text. A hub still opens records to show their sites.
 Result<Json> matching_rows(const Premises& premises, const Json& arguments, SpoolArea place, const RecordFilter& filter,
                            bool may_decrypt) {
+  if (wants_kept(arguments, place)) return kept_rows(premises, arguments, filter, may_decrypt);
   const std::size_t limit = limit_of(arguments);
   Spool& spool = premises.spool;
   const bool shows_sites = spool.serves_other_devices() || filter.site;
@@ -236,6 +299,11 @@ std::string identity_explanation(const Premises& premises, const OpenedRecord& r
 
 }  // namespace
 
+void hide_query_credentials(RecordBody& body) {
+  mask_query_in_key(body);
+  remove_query_credentials(body.envelope);
+}
+
 Sequence through_of(const Json& arguments, const Spool& spool) {
   const Sequence given = arguments["through"].count();
   return given != 0 ? given : spool.status().next_sequence - 1;
@@ -258,6 +326,8 @@ Result<Json> search_records(const Premises& premises, const Json& arguments, Spo
 Result<Json> show_record(const Premises& premises, const Json& arguments, SpoolArea place) {
   const auto id = parse_record_id(arguments["id"].text());
   if (!id) return id.error();
+  const PayloadForm form = arguments["compact"].flag() ? PayloadForm::compact : PayloadForm::text;
+  if (wants_kept(arguments, place)) return show_kept(premises, *id, form);
   auto record = show_in(premises.spool, place, *id);
   if (!record && record.error().kind == ErrorKind::not_found) {
     const bool queued = place == SpoolArea::quarantine;
@@ -269,12 +339,16 @@ Result<Json> show_record(const Premises& premises, const Json& arguments, SpoolA
                                queued ? "queued" : "in quarantine", queued ? "spool" : "quarantine")};
     const auto fate = premises.spool.fate(*id);
     if (!fate) return fate.error();
-    return Error{ErrorKind::not_found, record.error().text + "; " + fate_text(*fate)};
+    const bool may_be_kept =
+        premises.spool.kept().enabled && fate->value_or(RecordFate::delivered) == RecordFate::delivered;
+    return Error{ErrorKind::not_found,
+                 fmt::format("{}; {}{}", record.error().text, fate_text(*fate),
+                             may_be_kept ? ". `holdfast spool show --kept` searches the kept records" : "")};
   }
   if (!record) return record.error();
   mask_query_in_key(record->body);
   SecretHider hider(premises);
-  Json answer = hider.answer_for(*record, arguments["compact"].flag() ? PayloadForm::compact : PayloadForm::text);
+  Json answer = hider.answer_for(*record, form);
   if (place == SpoolArea::custody) add_rejections(answer, premises, record->summary, true);
   hider.hide_in_response(answer, &*record);
   if (std::string why = identity_explanation(premises, *record); !why.empty())
@@ -304,8 +378,19 @@ Result<Json> export_records(const Premises& premises, const Json& arguments, Spo
     }
     return {};
   };
-  const auto page =
-      scan_page(spool, place, after_of(arguments), kMaxPage, *filter, add, [&] { return bytes >= kExportPageBytes; });
+  const auto add_kept = [&]() -> Result<ScannedPage> {
+    auto kept = kept_page(premises, *filter, after_of(arguments), kMaxPage);
+    if (!kept) return kept.error();
+    for (KeptRecord& record : kept->records)
+      records.push_back(
+          with_delivery(hider.answer_for(std::exchange(record.opened, {}), PayloadForm::compact), record));
+    if (kept->met_damage) bad.emplace_back(Json::Fields{{"id", RecordId().short_hex()}, {"reason", "damaged"}});
+    return ScannedPage{kept->next, records.size()};
+  };
+  const auto full = [&] { return bytes >= kExportPageBytes; };
+  const auto page = wants_kept(arguments, place)
+                        ? add_kept()
+                        : scan_page(spool, place, after_of(arguments), kMaxPage, *filter, add, full);
   if (!page) return page.error();
   // An initializer list would copy the payloads.
   Json answer;

@@ -1,6 +1,7 @@
 // The commands that read records: list, show, verify and export. They change nothing. Errors as in commands.h.
 //
 // All but `show` return one page. Its `next` is the argument `after` of the following call, and 0 at the end.
+// With the argument `kept`, all but `verify` read delivered records in place of queued ones.
 #pragma once
 
 #include "appliance/service/control/commands.h"
@@ -18,6 +19,9 @@ Result<Json> show_record(const Premises& premises, const Json& arguments, SpoolA
 // Pass the first page's `through` with the later calls, so that the export ends even while records keep arriving.
 Result<Json> export_records(const Premises& premises, const Json& arguments, SpoolArea place);
 Result<Json> verify_records(const Premises& premises, const Json& arguments);
+
+// Removes the credentials of the request's query from a record that is about to be shown, and masks them in its key.
+void hide_query_credentials(RecordBody& body);
 
 // The argument `through`, or else the highest sequence that a record can have now.
 Sequence through_of(const Json& arguments, const Spool& spool);

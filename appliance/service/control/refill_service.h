@@ -4,6 +4,7 @@
 
 #include <functional>
 #include <memory>
+#include <optional>
 #include <span>
 #include <string>
 #include <vector>
@@ -11,8 +12,20 @@
 #include "appliance/base/json.h"
 #include "appliance/service/status/appliance_status.h"
 #include "forwarder/refill.h"
+#include "spool/record_list.h"
 
 namespace holdfast {
+
+struct KeptRecord {
+  OpenedRecord opened;
+  std::optional<Nanoseconds> delivered_by;  // since 1970; it was delivered no later. Empty if that is not known.
+};
+
+struct KeptSearchPage {
+  std::vector<KeptRecord> records;  // in order of sequence; a page before the last may be empty
+  Sequence next = 0;                // the `after` of the next page, or 0 at the end
+  bool met_damage = false;          // records may be missing
+};
 
 class RefillService {
  public:
@@ -21,6 +34,9 @@ class RefillService {
   // The commands `refill start` and `refill cancel`.
   virtual Result<Json> start(const Json& arguments) = 0;
   virtual Result<Json> cancel(const Json& arguments) = 0;
+  // Delivered records above `after` that match. The limits and errors are those of Spool::read_kept().
+  virtual Result<KeptSearchPage> find_kept(const RecordFilter& filter, Sequence after, std::size_t max_records,
+                                           std::size_t max_bytes) const = 0;
   // Null if the spool keeps nothing. This object must outlive the result.
   virtual std::shared_ptr<TargetRefills> of_target(const std::string& name) = 0;
   // `wake` is called from any thread when a target may have new work, until it is replaced. It may be empty.

@@ -6,6 +6,7 @@
 #include <set>
 #include <utility>
 
+#include "appliance/service/refill/kept_search.h"
 #include "appliance/service/refill/refill_rules.h"
 #include "appliance/service/refill/superseded_copies.h"
 #include "appliance/service/status/refill_answer.h"
@@ -224,6 +225,11 @@ RefillSender LocalRefills::sender_for(const StoredRefill& refill) const {
     return environment_.router.ignores(envelope.subject, envelope) ? std::optional(false) : std::nullopt;
   };
   return {environment_.spool, config.spool, environment_.clock, std::move(query), std::move(routing)};
+}
+
+Result<KeptSearchPage> LocalRefills::find_kept(const RecordFilter& filter, Sequence after, std::size_t max_records,
+                                               std::size_t max_bytes) const {
+  return search_kept(environment_, filter, after, max_records, max_bytes);
 }
 
 Result<Json> LocalRefills::start(const Json& arguments) {

@@ -35,6 +35,8 @@ class LocalRefills final : public RefillService {
 
   Result<Json> start(const Json& arguments) override;
   Result<Json> cancel(const Json& arguments) override;
+  Result<KeptSearchPage> find_kept(const RecordFilter& filter, Sequence after, std::size_t max_records,
+                                   std::size_t max_bytes) const override;
   std::shared_ptr<TargetRefills> of_target(const std::string& name) override;
   void on_work(std::function<void()> wake) override;
   bool has_yet_to_read(const QuarantinedRecord& record, std::span<const TargetNumber> targets) const override;
