@@ -34,7 +34,11 @@ To send a message of your own, start this build:
     holdfast init box --to ./out
     holdfast run -c box/holdfast.toml
 
-In a second terminal, in the same directory:
+In a second terminal, in the same directory, watch for messages:
+
+    holdfast tail -c box &
+
+Then send one, and read its file:
 
     curl -d 21.5 http://127.0.0.1:8080/pump/7
     cat out/pump/7/*

@@ -7,6 +7,7 @@
 #include "appliance/cli/client/gateway_hooks.h"
 #include "appliance/service/config/any_config.h"
 #include "appliance/service/control/notifier.h"
+#include "appliance/service/control/tail_service.h"
 #include "appliance/service/custody.h"
 #include "forwarder/clients/point_encoder.h"
 #include "forwarder/settings/config_table.h"
@@ -50,6 +51,10 @@ std::shared_ptr<StickService> make_stick_service(const Config& /*config*/, const
 
 Result<std::unique_ptr<RefillService>> make_refill_service(const Config& /*config*/, const Custody& /*custody*/) {
   return std::unique_ptr<RefillService>();
+}
+
+std::shared_ptr<TailService> make_tail_service() {
+  return nullptr;
 }
 
 std::shared_ptr<const NotifyConfig> read_notify(ConfigTable& top) {

@@ -35,6 +35,7 @@ int main(int argc, char** argv) {
                               {"servers", measure_servers},
                               {"intake_http", measure_http_intake},
                               {"intake_mqtt", measure_mqtt_intake, false},
+                              {"intake_tail", measure_tail, false, false},
                               {"held_topics", measure_held_topics, false},
                               {"http", measure_http, false},
                               {"idle", measure_idle, false},

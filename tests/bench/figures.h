@@ -46,6 +46,7 @@ void measure_commits(const Scale& scale);
 void measure_device_writes(const Scale& scale);
 void measure_servers(const Scale& scale);
 void measure_http_intake(const Scale& scale);
+void measure_tail(const Scale& scale);
 void measure_mqtt_intake(const Scale& scale);
 void measure_nats_listener(const Scale& scale);  // needs $HOLDFAST_NATS_NEWEST
 void measure_held_topics(const Scale& scale);

@@ -12,5 +12,6 @@ transcript=$(blocks_of_kind console "$sources"/docs/start/{first-message,install
   fail "docs/start has a console block that this test does not run"
 
 machine reader
+also_varies='s/[0-9-]{10} [0-9:]{8}Z/TIME/g'
 follow_console "$transcript"
 systemctl stop holdfast

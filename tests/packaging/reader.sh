@@ -66,18 +66,27 @@ normalised() {
 
 # prints COMMAND OUTPUT: "..." in OUTPUT matches any text.
 prints() {
-  local pattern code=0
+  local code=0
   eval "$1" >/run/test/command.log 2>&1 </dev/null || code=$?
   [[ $code -eq 0 || ($code -eq 1 && $1 == *'holdfast status'*) ]] || return 1
+  shows /run/test/command.log "$2"
+}
+
+# shows FILE OUTPUT: likewise for the text of a file.
+shows() {
+  local pattern
   pattern=$(normalised <<<"$2" | sed -E 's/[][\\*?()]/\\&/g; s/ ?\.\.\. ?/*/g')
   # shellcheck disable=SC2053  # a pattern is intended
-  [[ $(normalised </run/test/command.log) == $pattern ]]
+  [[ $(normalised <"$1") == $pattern ]]
 }
 
 # type_command COMMAND OUTPUT: waits where a reader would. Only commands that change nothing are repeated.
 type_command() {
   echo "\$ $1"
   case $1 in
+    'holdfast tail '*' &') eval "$1" >>/run/test/tail.log 2>&1 </dev/null && eventually shows /run/test/tail.log "$2" ;;
+    'curl -s -o /dev/null '*)  # the output is that of `tail`
+      : >/run/test/tail.log && prints "$1" '' && eventually shows /run/test/tail.log "$2" ;;
     *' &') prints "$@" && [[ $1 =~ 2\>([^ ]+) ]] && eventually grep -q ' ready site=' "${BASH_REMATCH[1]}" ;;
     'kill '*) eval "$1" && { wait $! || [[ $1 == 'kill -9 '* ]]; } ;;
     'grep '* | *'holdfast status'* | *'holdfast spool list'* | *"-c 'SELECT "*) eventually prints "$@" ;;

@@ -1,5 +1,7 @@
 // `holdfast preview`, and its report as text.
 
+#include "appliance/cli/commands/preview_command.h"
+
 #include <fmt/format.h>
 #include <unistd.h>
 
@@ -39,7 +41,20 @@ class PreviewText {
 
   const std::string& text() const { return text_; }
 
+  static std::string of_record(const Json& preview) {
+    PreviewText lines;
+    if (!preview["time"].is_null()) lines.add("  time     " + preview["time"].text());
+    for (const Json& target : preview["targets"].list()) lines.add_target(target);
+    if (preview["targets"].list().empty())
+      lines.add(preview["reason"].is_null()
+                    ? "  not routed to this target"
+                    : "  not sent, because of " + preview["reason"].text() + detail_in(preview));
+    return lines.text_;
+  }
+
  private:
+  PreviewText() = default;
+
   static std::string shortened(const std::string& text) {
     constexpr std::size_t kShownBytes = 2000;
     return text.size() <= kShownBytes ? text
@@ -123,6 +138,10 @@ int run_preview(const CommonOptions& common, const PreviewArguments& arguments) 
 }
 
 }  // namespace
+
+std::string record_preview_text(const Json& preview) {
+  return PreviewText::of_record(preview);
+}
 
 void add_preview_command(CommandTree& tree) {
   constexpr int kMaxLimit = 1'000'000;  // the report is built in memory

@@ -2,6 +2,7 @@
 
 #include <algorithm>
 #include <map>
+#include <memory>
 #include <utility>
 
 #include "appliance/intake/intake.h"
@@ -130,6 +131,18 @@ class PreviewRun {
     return json;
   }
 
+  Json describe_queued(DueRecord record, const std::string& target) const {
+    Json json = Json::Fields{{"targets", Json::List()}};
+    const auto routed = router_.route(record.envelope);
+    const Routed* way = std::get_if<Routed>(&routed);
+    if (way == nullptr) return json;
+    record.priority = way->priority;
+    record.bytes = encoded_size(record.key, record.envelope);
+    const auto number = static_cast<std::uint32_t>(way->route);
+    add_targets(std::move(record), config_.routes.empty() ? nullptr : &config_.routes[number - 1], json, target);
+    return json;
+  }
+
  private:
   Json describe(Arrival arrival, std::string_view detail) {
     const auto number = static_cast<std::uint32_t>(arrival.route);
@@ -153,18 +166,7 @@ class PreviewRun {
       json.set("reason", reason_text(arrival.refused));
       set_unless_empty(json, "detail", detail.empty() ? explain_refusal(arrival, route) : std::string(detail));
     } else {
-      DueRecord record = record_of(std::move(arrival));
-      queries_.remove_unwanted(record);
-      std::optional<Outcome> refusal = times_.apply(record);
-      if (!refusal) refusal = queries_.hold(record.envelope);
-      if (refusal) {
-        const bool waits = refusal->kind != OutcomeKind::rejected;
-        json.set("reason", waits ? std::string_view(refusal->state) : reason_text(refusal->reason));
-        json.set("detail", waits ? refusal->detail : refusal->words);
-        return json;
-      }
-      if (record.envelope.reading.has_own_time) json.set("time", format_time(timestamp_of(record.envelope)));
-      add_targets(record, route, json);
+      add_targets(record_of(std::move(arrival)), route, json);
     }
     return json;
   }
@@ -204,10 +206,22 @@ class PreviewRun {
     return record;
   }
 
-  void add_targets(const DueRecord& record, const RouteConfig* route, Json& message) const {
+  // With `only`, the other targets are left out.
+  void add_targets(DueRecord record, const RouteConfig* route, Json& message, std::string_view only = {}) const {
+    queries_.remove_unwanted(record);
+    std::optional<Outcome> refusal = times_.apply(record);
+    if (!refusal) refusal = queries_.hold(record.envelope);
+    if (refusal) {
+      const bool waits = refusal->kind != OutcomeKind::rejected;
+      message.set("reason", waits ? std::string_view(refusal->state) : reason_text(refusal->reason));
+      message.set("detail", waits ? refusal->detail : refusal->words);
+      return;
+    }
+    if (record.envelope.reading.has_own_time) message.set("time", format_time(timestamp_of(record.envelope)));
     const Delivery delivery{&record, wire_key(record.key)};
     Json::List targets;
     for (const TargetConfig& target : config_.targets) {
+      if (!only.empty() && target.name != only) continue;
       if (route != nullptr && std::ranges::count(route->targets, target.name) == 0) continue;
       const Json& added = targets.emplace_back(preview_target_json(target.name, target.factory->preview(delivery)));
       if (message["reason"].is_null()) set_unless_empty(message, "reason", added["reason"].text());
@@ -258,6 +272,12 @@ Result<Json> preview_messages(const Config& config, const SendOptions& options, 
   if (!preview.csv_lines.is_null()) report.set("csv_lines", preview.csv_lines);
   if (const std::optional<Error>& failure = *read) report.set("blocked", failure->text);
   return report;
+}
+
+RecordPreview record_preview(const Config& config, const std::string& target) {
+  return [run = std::make_shared<const PreviewRun>(config, nullptr, 0), target](DueRecord record) {
+    return run->describe_queued(std::move(record), target);
+  };
 }
 
 }  // namespace holdfast

@@ -380,7 +380,8 @@ constexpr Command kCommands[]{
 
     {.name = "spool list", .effect = reads, .run = query_in<list_records, custody>, .form = Form::records,
      .area = custody, .group = "Inspect, export, retarget or delete queued records", .help = "List queued records",
-     .examples = "  holdfast spool list --limit 20\n  holdfast spool list target=hub 'subject=pump.>' --after 4711"},
+     .examples = "  holdfast spool list --limit 20\n  holdfast spool list target=hub 'subject=pump.>' --after 4711\n"
+                 "  holdfast spool list --kept subject=pump.7"},
     {.name = "spool search", .effect = decrypts, .run = query_in<search_records, custody>, .area = custody,
      .progress = "Searching"},
     {.name = "spool show", .effect = decrypts, .run = query_in<show_record, custody>, .form = Form::record,
@@ -462,6 +463,7 @@ constexpr Command kCommands[]{
      .arguments = {kUplink, {"amount", "spent", "SIZE", "Spent in this period, as the provider counts it"}}},
 
     {.name = "reload", .effect = changes, .form = Form::reloaded, .needs_service = true, .needs_spool = false},
+    {.name = "tail", .effect = decrypts, .form = Form::messages, .needs_service = true},
     {.name = "source catch-up", .effect = changes, .run = begin_catch_up, .needs_service = true},
     {"backlog", reads, backlog_of_targets, Form::backlog},
     {"progress", reads, progress_of_command},

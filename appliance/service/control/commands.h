@@ -71,7 +71,7 @@ enum class CommandEffect : std::uint8_t { reads, decrypts, changes, deletes };
 // What an answer holds. That decides how the command line fetches and prints it, and its exit code.
 enum class AnswerForm : std::uint8_t {
   other, status, backlog, reloaded, audit, records, record, exported, verified, changed, targets, target, uplinks,
-  uplink, opened_uplink, cleared
+  uplink, opened_uplink, cleared, messages
 };
 
 // Type names for which the shell completes an argument.

@@ -42,7 +42,14 @@ TEST(QuickStart, ReadmeCommands_DeliverAMessageWithoutRoot) {
       GTEST_SKIP() << "port 8080 or 8480 is in use, and a private network takes root";
     Shell shell;
     shell.drop_root();
-    ASSERT_EQ(shell.follow(page_commands("README.md")), "21.5");
+    const Lines commands = page_commands("README.md");
+    const auto tail = std::ranges::find(commands, "holdfast tail -c box &");
+    ASSERT_NE(tail, commands.end());
+    shell.follow({commands.begin(), tail});
+    shell.ok("exec >tail.log 2>&1; " + *tail);  // it ends with the service
+    ASSERT_TRUE(eventually([&] { return !file_text(shell / "tail.log").empty(); }, kLimit, kPause));
+    ASSERT_EQ(shell.follow({tail + 1, commands.end()}), "21.5");
+    EXPECT_TRUE(eventually([&] { return file_text(shell / "tail.log").ends_with(" pump.7 21.5\n"); }, kLimit, kPause));
     shell.expect_clean_check();
     // A directory on tmpfs has warnings, so the page's state depends on the machine.
     const std::string site = load_config(shell / "box/holdfast.toml").config.appliance.site;

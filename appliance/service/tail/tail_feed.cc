@@ -1,0 +1,137 @@
+// Gives each reader of `holdfast tail` a bounded queue, which the sources fill and its requests empty (RULES.md).
+
+#include <fmt/format.h>
+
+#include <algorithm>
+#include <atomic>
+#include <deque>
+#include <map>
+#include <mutex>
+#include <utility>
+
+#include "appliance/service/control/tail_service.h"
+#include "appliance/service/tail/tail_message.h"
+#include "spool/record/subject.h"
+
+namespace holdfast {
+namespace {
+
+constexpr std::size_t kMostTailReaders = 8;    // half of the control socket's connections
+constexpr std::size_t kMostTailPatterns = 64;  // the intake compares each message with all of them
+constexpr std::size_t kTailQueueBytes = std::size_t{4} << 20;
+// A line shows less, but a query that became the payload must stay whole, or its credentials would not be recognised.
+constexpr std::size_t kTailTextPayloadBytes = std::size_t{64} << 10;
+constexpr std::size_t kTailWholePayloadBytes = std::size_t{1} << 20;
+// A reader that was killed cannot be told from one that was stopped (T3).
+constexpr Nanoseconds kTailReplaceableAfter = std::chrono::seconds(5), kTailEmptiedAfter = std::chrono::minutes(1);
+
+struct TailReader {
+  std::vector<std::string> patterns;  // none: every subject
+  bool json = false, with_records = false;
+  Nanoseconds asked_at{0};    // monotonic
+  std::uint64_t matched = 0;  // since its first request, whether they were queued or not
+  std::deque<TailMessage> queue{};
+  std::size_t bytes = 0;  // that were queued since its last request
+
+  void offer(std::span<const Incoming> batch, WallTime now) {
+    for (const Incoming& message : batch) {
+      if (!patterns.empty() && !any_pattern_matches(patterns, message.envelope.subject)) continue;
+      ++matched;
+      if (bytes >= kTailQueueBytes) continue;
+      bytes += queue.emplace_back(message, now, json || with_records ? kTailWholePayloadBytes : kTailTextPayloadBytes)
+                   .memory();
+    }
+  }
+};
+
+class TailFeed final : public TailService {
+ public:
+  void configure(const std::string& site, const Clock& clock) override {
+    const std::lock_guard lock(mutex_);
+    site_ = site;
+    clock_ = &clock;
+  }
+
+  void observe(std::span<const Incoming> batch) override {
+    if (!has_readers_.load(std::memory_order_relaxed)) return;
+    const std::lock_guard lock(mutex_);
+    const Nanoseconds now = clock_->monotonic();
+    for (auto& [id, reader] : readers_) {
+      if (now - reader.asked_at >= kTailEmptiedAfter) {
+        reader.queue.clear();
+        reader.bytes = kTailQueueBytes;
+      }
+      reader.offer(batch, clock_->wall());
+    }
+  }
+
+  Result<Json> answer(const Json& arguments) override {
+    return arguments["reader"].is_null() ? add_reader(arguments)
+                                         : read(arguments["reader"].count(), arguments["close"].flag());
+  }
+
+ private:
+  Result<Json> add_reader(const Json& arguments) {
+    TailReader reader{{}, arguments["json"].flag(), arguments["records"].flag()};
+    for (const Json& pattern : arguments["subjects"].list()) reader.patterns.push_back(pattern.text());
+    if (reader.patterns.size() > kMostTailPatterns || !std::ranges::all_of(reader.patterns, valid_pattern))
+      return Error{ErrorKind::invalid, fmt::format("give at most {} patterns such as pump.>", kMostTailPatterns)};
+    const std::lock_guard lock(mutex_);
+    reader.asked_at = clock_->monotonic();
+    if (readers_.size() == kMostTailReaders) {
+      const auto idlest = std::ranges::min_element(readers_, {}, [](const auto& one) { return one.second.asked_at; });
+      if (reader.asked_at - idlest->second.asked_at < kTailReplaceableAfter)
+        return Error{ErrorKind::full,
+                     fmt::format("`holdfast tail` is running {} times, which is the limit; end one", kMostTailReaders)};
+      readers_.erase(idlest);
+    }
+    const std::uint64_t id = next_id_++;
+    readers_.emplace(id, std::move(reader));
+    has_readers_ = true;
+    return Json(Json::Fields{{"reader", id}});
+  }
+
+  Result<Json> read(std::uint64_t id, bool closes) {
+    std::unique_lock lock(mutex_);
+    const auto found = readers_.find(id);
+    if (found == readers_.end())
+      return Error{ErrorKind::not_found, "the service has restarted, or other readers have replaced this one"};
+    TailReader& reader = found->second;
+    std::deque<TailMessage> messages = std::exchange(reader.queue, {});
+    reader.bytes = 0;
+    reader.asked_at = clock_->monotonic();
+    Json answer = Json::Fields{{"matched", reader.matched}};
+    const bool json = reader.json, with_records = reader.with_records;
+    const std::string site = site_;
+    if (closes) readers_.erase(found);
+    has_readers_ = !readers_.empty();
+    lock.unlock();  // the sources must not wait for the rest (T1)
+
+    Json::List lines, records;
+    for (; !messages.empty() && !closes; messages.pop_front()) {
+      TailMessage& message = messages.front();
+      hide_credentials(message);
+      if (with_records) records.push_back(tail_record(message));
+      lines.emplace_back(json ? tail_json(std::move(message), site) : tail_text(message));
+    }
+    answer.set("lines", std::move(lines));
+    answer.set("records", std::move(records));
+    return answer;
+  }
+
+  std::atomic<bool> has_readers_ = false;
+  std::mutex mutex_;  // guards the rest
+  std::string site_;
+  const Clock* clock_ = &system_clock();
+  std::map<std::uint64_t, TailReader> readers_;
+  // No reader of an earlier run has one of these.
+  std::uint64_t next_id_ = static_cast<std::uint64_t>(system_clock().monotonic().count() / 1000);
+};
+
+}  // namespace
+
+std::shared_ptr<TailService> make_tail_service() {
+  return std::make_shared<TailFeed>();
+}
+
+}  // namespace holdfast
