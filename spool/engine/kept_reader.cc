@@ -6,6 +6,7 @@
 #include "spool/engine/records/kept_neighbours.h"
 #include "spool/engine/records/site_tags.h"
 #include "spool/engine/records/true_times.h"
+#include "spool/every_target.h"
 
 namespace holdfast {
 namespace {
@@ -42,7 +43,7 @@ class KeptPageReader {
   Result<void> add_if_wanted(Result<std::optional<OpenedBody>> record);
   Result<bool> is_wanted(const RecordStamp& stamp);
   Result<void> add(OpenedBody opened);
-  bool has_target() const { return query_.target != TargetNumber{}; }
+  bool is_search() const { return query_.target == kEveryTarget; }
   void end_at(Sequence last) { range_.last = std::min(range_.last, std::max(last, range_.first)); }
 
   Storage& storage_;
@@ -87,7 +88,7 @@ Result<void> KeptPageReader::add(OpenedBody opened) {
   const bool is_own = !body.envelope.provenance;
   WallTime accepted{Nanoseconds(header.accepted_wall_ns), header.clock_trusted};
   const bool is_doubtful = is_own && storage_.times && has_doubtful_times(accepted, body.envelope);
-  if (is_doubtful && !has_target()) {
+  if (is_doubtful && is_search()) {
     storage_.times->correct(run_time_of(header), accepted, body.envelope);
   } else if (is_doubtful) {
     HOLDFAST_TRY(storage_.times->correct_as_sent(query_.target, run_time_of(header), header.priority, header.sequence,
@@ -95,7 +96,7 @@ Result<void> KeptPageReader::add(OpenedBody opened) {
   }
   const std::string* former_site = is_own ? storage_.run.sites.former_site_of(header.sequence, body.key) : nullptr;
   DueRecord record{.sequence = header.sequence,
-                   .id_source = &storage_.keyring.namer(),
+                   .id_source = {},
                    .priority = header.priority,
                    .key = std::move(body.key),
                    .envelope = std::move(body.envelope),
@@ -104,6 +105,7 @@ Result<void> KeptPageReader::add(OpenedBody opened) {
                    .bytes = kFrameHeaderSize + header.body_size,
                    .former_site = former_site,
                    .accepted_in = run_time_of(header)};
+  if (is_search()) record.id_source = &storage_.keyring.namer();
   if (query_.accepts && !query_.accepts(record)) return {};
   bytes_ += record.bytes;
   records_.emplace_hint(records_.end(), header.sequence, std::move(record));
@@ -175,7 +177,7 @@ Result<void> KeptPageReader::add_held(std::span<const IndexedRecord> rows) {
   for (const IndexedRecord& row : rows) {
     if (row.sequence > range_.last) break;
     if (is_copy_route(manifest_, row.route) || std::ranges::count(row.waiting, query_.target) > 0) continue;
-    if (!has_target() && !row.waiting.empty()) continue;
+    if (is_search() && !row.waiting.empty()) continue;
     HOLDFAST_TRY(add_if_wanted(if_readable(read_queued_record(storage_, catalog_, row.id, row.sequence, false))));
     bytes += row.size;
     if (bytes >= kKeptBytesPerPage) end_at(row.sequence);
@@ -227,7 +229,7 @@ Result<void> KeptPageReader::add_packs() {
 
 // Another target has rejected them, and a requeue would leave this one out (R180).
 Result<void> KeptPageReader::add_quarantine() {
-  if (!has_target()) return {};
+  if (is_search()) return {};
   const auto rows = catalog_.lock_index()->list_quarantine(range_.first - 1, kPage);
   if (!rows) return rows.error();
   if (rows->size() >= kPage) end_at(rows->back().sequence);

@@ -2,6 +2,8 @@
 
 #include <algorithm>
 
+#include "spool/every_target.h"
+
 namespace holdfast {
 namespace {
 
@@ -78,7 +80,7 @@ Result<KeptSearchPage> search_kept(const RefillEnvironment& environment, const R
   if (filter.target && target == environment.targets.size())
     return Error{ErrorKind::invalid, "with --kept, target= must name a target of the configuration"};
 
-  KeptQuery query{.horizon_is_gap = false};
+  KeptQuery query{.target = kEveryTarget, .horizon_is_gap = false};
   query.accepts = [&](const DueRecord& record) {
     return filter.matches_body(record.envelope.subject, record.site(site)) &&
            filter.may_match(record.sequence, filter.id_prefix ? record.id() : RecordId()) &&
