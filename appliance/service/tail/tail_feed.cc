@@ -11,6 +11,7 @@
 
 #include "appliance/service/control/tail_service.h"
 #include "appliance/service/tail/tail_message.h"
+#include "forwarder/settings/quantity.h"
 #include "spool/record/subject.h"
 
 namespace holdfast {
@@ -108,11 +109,13 @@ class TailFeed final : public TailService {
     lock.unlock();  // the sources must not wait for the rest (T1)
 
     Json::List lines, records;
+    std::pair<Nanoseconds, std::string> time{Nanoseconds::min(), ""};  // formatted once for each batch
     for (; !messages.empty() && !closes; messages.pop_front()) {
       TailMessage& message = messages.front();
+      if (const Nanoseconds at = message.time.since_1970; at != time.first) time = {at, wall_text(at.count())};
       hide_credentials(message);
       if (with_records) records.push_back(tail_record(message));
-      lines.emplace_back(json ? tail_json(std::move(message), site) : tail_text(message));
+      lines.emplace_back(json ? tail_json(std::move(message), site) : tail_text(message, time.second));
     }
     answer.set("lines", std::move(lines));
     answer.set("records", std::move(records));

@@ -77,18 +77,15 @@ TailMessage::TailMessage(const Incoming& message, WallTime now, std::size_t most
       time(now) {}
 
 void hide_credentials(TailMessage& message) {
-  Envelope& envelope = message.body.envelope;
   const bool is_whole = !is_payload_cut(message);
   hide_query_credentials(message.body);
-  std::erase_if(envelope.headers, holds_credential);
-  if (is_whole) message.payload_bytes = envelope.payload.size();  // the payload may be the query
+  if (is_whole) message.payload_bytes = message.body.envelope.payload.size();  // the payload may be the query
 }
 
-std::string tail_text(const TailMessage& message) {
+std::string tail_text(const TailMessage& message, const std::string& time) {
   const Envelope& envelope = message.body.envelope;
-  return escape_line(fmt::format("{} {}{} {}{}", wall_text(message.time.since_1970.count()),
-                                 envelope.provenance ? envelope.provenance->site + ' ' : "", envelope.subject,
-                                 tail_note(message), tail_payload_text(message)));
+  return escape_line(fmt::format("{} {}{} {}{}", time, envelope.provenance ? envelope.provenance->site + ' ' : "",
+                                 envelope.subject, tail_note(message), tail_payload_text(message)));
 }
 
 std::string tail_json(TailMessage message, const std::string& own_site) {
@@ -120,8 +117,10 @@ std::string tail_json(TailMessage message, const std::string& own_site) {
 
 Json tail_record(const TailMessage& message) {
   if (tail_outcome(message) != "queued" || is_payload_cut(message)) return {};
+  Envelope envelope = message.body.envelope;
+  std::erase_if(envelope.headers, holds_credential);
   Bytes body;
-  encode_body(message.body.key, message.body.envelope, body);
+  encode_body(message.body.key, envelope, body);
   return Json::Fields{{"sequence", message.verdict.sequence},
                       {"accepted_ns", message.time.since_1970.count()},
                       {"clock", message.time.trusted},

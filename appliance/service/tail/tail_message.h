@@ -22,11 +22,11 @@ struct TailMessage {
   WallTime time;
 };
 
-// Call it before the functions below.
+// Those of the request's query. Call it before the functions below, which leave out those in headers.
 void hide_credentials(TailMessage& message);
 
-// Neither has a newline or a character that a terminal would act on.
-std::string tail_text(const TailMessage& message);
+// Neither has a newline or a character that a terminal would act on. `time` is the text of the message's.
+std::string tail_text(const TailMessage& message, const std::string& time);
 std::string tail_json(TailMessage message, const std::string& own_site);
 
 // What the command line needs to preview the record. Null if it is not queued, or its payload was cut.
