@@ -4,6 +4,7 @@
 #include <deque>
 
 #include "appliance/cli/demo/readings.h"
+#include "spool/base/check.h"
 #include "tests/bench/figures.h"
 #include "tests/support/appliance.h"
 #include "tests/support/net/free_port.h"
