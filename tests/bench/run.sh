@@ -51,6 +51,7 @@
 #
 # outbox_bytes measures messages from the hub. outbox_slow_link (needs root) and outbox_10k run only when named.
 #
+# intake_tail compares the HTTP source's rate with and without `holdfast tail`. It runs only when named.
 # intake_mqtt compares the MQTT listener with Mosquitto. It also reports intake_mqtt_serial and intake_mqtt_rss.
 #
 # held_topics reports held_resume_200, held_resume_3000 and held_cpu: readings beside MQTT topics that nobody reads.
@@ -117,7 +118,7 @@ while [ $# -gt 0 ]; do
     refill | refill_sql | kept_wear | kept_speed | kept_10m) names+=("$1") ;;
     outbox_bytes | outbox_slow_link | outbox_10k) names+=("$1") ;;
     follow_csv | follow_growth | follow_append | follow_idle) names+=("$1") ;;
-    intake_mqtt | held_topics) names+=("$1") ;;
+    intake_mqtt | intake_tail | held_topics) names+=("$1") ;;
     drop_waiting | drop_delay | keep_files | stick_parts) names+=("$1") ;;
     file_kills | file_alarm | file_cuts | file_rate) names+=("$1") ;;
     coherence | drain_mqtt | fleet_10k) names+=("$1") ;;

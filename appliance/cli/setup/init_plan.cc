@@ -16,6 +16,7 @@
 #include "forwarder/bundle/key_files.h"
 #include "forwarder/clients/mqtt/mqtt_config.h"
 #include "forwarder/clients/mqtt/mqtt_topic.h"
+#include "forwarder/clients/mqtt/typed_pattern.h"
 #include "forwarder/clients/nats/nats_config.h"
 #include "forwarder/net/secret_file.h"
 #include "forwarder/settings/quantity.h"
@@ -448,17 +449,12 @@ Result<void> plan_times(const InitOptions& options, InitPlan& plan) {
   return {};
 }
 
-// A subject has a slash only beside a dot, where it stands for an MQTT topic's empty level or dot.
 Result<std::vector<std::string>> subject_patterns(std::string_view option, const std::vector<std::string>& typed) {
   std::vector<std::string> patterns;
   for (const std::string& text : typed) {
-    const bool is_filter = text.find_first_of("+#") != std::string::npos ||
-                           (text.find('/') != std::string::npos && text.find('.') == std::string::npos);
-    const bool is_valid = is_filter ? mqtt_filter_rule(text) == nullptr && text.find_first_of("*>") == std::string::npos
-                                    : valid_pattern(text);
-    if (!is_valid)
-      return bad_option(option, "must be subjects like 'tele.*.STATE', or MQTT filters like 'tele/+/STATE'");
-    std::ranges::move(is_filter ? patterns_of_filter(text) : std::vector{text}, std::back_inserter(patterns));
+    const std::vector<std::string> more = patterns_of_typed(text);
+    if (more.empty()) return bad_option(option, kTypedPatternRule);
+    patterns.insert(patterns.end(), more.begin(), more.end());
   }
   return patterns;
 }
