@@ -59,8 +59,8 @@ std::optional<std::string> computed_key(std::size_t rule, std::string_view site,
 }  // namespace
 
 std::size_t key_rule_of(std::string_view key, std::string_view site, const Envelope& envelope) {
-  static constexpr std::array<std::pair<std::string_view, std::size_t>, 7> kRulesByPrefix{
-      {{"seq:", 1}, {"req:", 2}, {"gen:", 2}, {"msg:", 3}, {"msg:", 4}, {"msg:", 5}, {"hash:", 6}}};
+  static constexpr std::array<std::pair<std::string_view, std::size_t>, 8> kRulesByPrefix{
+      {{"seq:", 1}, {"req:", 2}, {"gen:", 2}, {"file:", 2}, {"msg:", 3}, {"msg:", 4}, {"msg:", 5}, {"hash:", 6}}};
   for (const auto& [prefix, rule] : kRulesByPrefix) {
     if (key.starts_with(prefix) && computed_key(rule, site, envelope) == key) return rule;
   }

@@ -9,6 +9,7 @@
 #include "spool/base/ascii.h"
 #include "spool/base/hex_digits.h"
 #include "spool/record/non_finite.h"
+#include "spool/record/file_key.h"
 
 namespace holdfast {
 namespace {
@@ -86,6 +87,22 @@ std::string request_key(std::string_view site, const Envelope& envelope) {
                      header(kClientHeader), header(kPathHeader), header(kIdempotencyKeyHeader));
 }
 
+// Only a directory source sets these headers. Empty for any other message.
+std::string file_key(std::string_view site, const Envelope& envelope) {
+  const std::string_view id = find_header(envelope, kIdempotencyKeyHeader).value_or("");
+  if (!id.starts_with(kFileIdPrefix) || !envelope.origin.stream.empty() ||
+      (!find_header(envelope, "Holdfast-Line") && !find_header(envelope, "Holdfast-Modified")))
+    return "";
+  std::string key;
+  key.reserve(site.size() + envelope.source.size() + id.size() + sizeof "::");
+  key.append("file");
+  for (const std::string_view part : {site, std::string_view(envelope.source), id.substr(kFileIdPrefix.size())}) {
+    key.push_back(':');
+    append_escaped(key, part);
+  }
+  return key;
+}
+
 std::string message_id_key(MessageIdScope scope, std::string_view site, std::string_view stream, std::string_view id) {
   std::string key = "msg:";
   if (scope != MessageIdScope::global) {
@@ -135,6 +152,9 @@ KeyOrReason key_of_field(const FieldPath& path, ByteView payload) {
 }
 
 KeyOrReason key_of(const IdentityRule& rule, std::string_view site, const Envelope& envelope) {
+  if (rule.strategy == Strategy::request || rule.strategy == Strategy::message_id) {
+    if (std::string key = file_key(site, envelope); !key.empty()) return key;
+  }
   switch (rule.strategy) {
     case Strategy::stream_sequence:
       return position_key("seq", site, envelope.origin);

@@ -22,7 +22,8 @@ std::optional<std::string_view> site_component(std::string_view key) {
   if (end == std::string_view::npos) return std::nullopt;
   const std::string_view prefix = key.substr(0, end), parts = key.substr(end + 1);
   const bool has_site = prefix == "msg" ? !is_global_message_id(parts)
-                                        : prefix == "seq" || prefix == "req" || prefix == "gen" || prefix == "refused";
+                                        : prefix == "seq" || prefix == "req" || prefix == "gen" ||
+                                              prefix == "refused" || prefix == "file";
   if (!has_site) return std::nullopt;
   return parts.substr(0, parts.find(':'));
 }

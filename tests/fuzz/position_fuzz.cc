@@ -21,7 +21,7 @@ std::vector<Bytes> rows_of(File& file, const DirectoryOptions& options, std::siz
     cursor = chunk.rows.back().end;
     for (const FileRow& row : chunk.rows) {
       rows.push_back(row.payload);
-      rows.back().push_back(is_dated(row) ? 1 : 0);
+      rows.back().push_back(is_dated(row, options) ? 1 : 0);
     }
     if (batch < 10) reader = RowReader(options);  // the cursor must hold all that a restart needs
   }

@@ -147,9 +147,7 @@ def has_coarse_times(feed: Feed) -> bool:
 
 
 def knows_rows_again(feed: Feed) -> bool:
-    """A table gets a row for each record, and each dropped file makes new records."""
-    makes_new_rows = feed.store.is_sql and feed.transport is Transport.DROPPED
-    return feed.has_rows and feed.timing is not None and not makes_new_rows
+    return feed.has_files and feed.timing is not None
 
 
 def is_plain_subscriber(feed: Feed) -> bool:
@@ -383,9 +381,9 @@ def rotation(sender: Sender) -> Script:
 
 @kind(knows_rows_again, 4)
 def overlapping_exports(sender: Sender) -> Script:
-    """Each export has the earlier rows too. Those of a single logger may have a new name."""
+    """Each export has the earlier rows, or the latest ones. Those of a single logger may have a new name."""
     assert isinstance(sender.source, FileSource)
-    renames = sender.feed.has_one_logger and sender.feed.transport is Transport.DROPPED
+    renames = sender.feed.has_one_logger
     for phase in RUNS:
         yield phase
         times = [sender.tick() for _ in sender.some()]
@@ -393,7 +391,7 @@ def overlapping_exports(sender: Sender) -> Script:
         rows = [sender.object(at=instant) for instant in times]
         name = f"export{phase.value}-" * renames + rows[0].file
         sender.source.begin_anew(name)
-        earlier = [replace(row, file=name) for row in sender.readings]
+        earlier = [replace(row, file=name) for row in sender.readings[sender.dice.randint(0, 1) :]]
         sender.send([replace(row, file=name) for row in rows], repeats=earlier)
 
 

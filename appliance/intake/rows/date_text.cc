@@ -25,6 +25,8 @@ constexpr std::string_view kDateTextOtherMonths =
 constexpr auto kDateTextWeekdays =
     std::to_array<std::string_view>({"monday", "tuesday", "wednesday", "thursday", "friday", "saturday", "sunday"});
 
+constexpr std::size_t kBytesSearchedForDates = 256;
+
 enum class DateMatch : std::uint8_t { none, shape, valid };
 
 struct DateDigits {
@@ -190,19 +192,24 @@ struct DateScanner {
 
 }  // namespace
 
-bool has_date_and_time(std::string_view row_text) {
-  constexpr std::size_t kSearchedBytes = 256;
-  bool has_date = false, has_time = false, has_unix_time = false;
-  for (DateScanner in{row_text}; !in.rest.empty() && row_text.size() - in.rest.size() < kSearchedBytes;) {
+DateText find_date_text(std::string_view row_text) {
+  const auto time_at = [](DateScanner in) {
+    in.take("T_ ");
+    return in.run_of([](char c) { return DateScanner::is_digit(c) || c == ':' || c == '.' || c == '-'; });
+  };
+  DateText found;
+  for (DateScanner in{row_text}; !in.rest.empty() && row_text.size() - in.rest.size() < kBytesSearchedForDates;) {
     const DateDigits number = DateScanner(in).long_number();
-    if (number.part(0, 8).is_compact_date() && number.part(8, 6).is_compact_time()) return true;
-    has_unix_time = has_unix_time || number.is_unix_time();
-    if (DateScanner date = in; date.valid_date()) {
-      if (date.attached_time()) return true;
-      has_date = true;
+    if (number.part(0, 8).is_compact_date() && number.part(8, 6).is_compact_time())
+      return {number.text.substr(0, 8), number.text.substr(8), {}};
+    if (found.number.empty() && number.is_unix_time()) found.number = number.text;
+    if (DateScanner end = in; end.valid_date()) {
+      const bool has_time = DateScanner(end).attached_time();
+      if (has_time || found.date.empty()) found.date = in.rest.substr(0, in.rest.size() - end.rest.size());
+      if (has_time) found.time = time_at(end);
     }
-    has_time = has_time || DateScanner(in).time() == DateMatch::valid;
-    if (has_date && has_time) return true;
+    if (found.time.empty() && DateScanner(in).time() == DateMatch::valid) found.time = time_at(in);
+    if (!found.date.empty() && !found.time.empty()) break;
     // Nothing is sought inside a field like "SN-1772359200", "0.1772359200" or "GMT+01:00".
     const auto is_in_field = [](char c) {
       return DateScanner::is_digit(c) || DateScanner::is_letter(c) || DateScanner::is_one_of(c, ".:+-/_");
@@ -210,8 +217,25 @@ bool has_date_and_time(std::string_view row_text) {
     in.run_of(is_in_field);
     in.run_of([&](char c) { return c == ':' || !is_in_field(c); });
   }
-  // Beside a date or a time of day, the number is more likely a serial number or a counter.
-  return has_unix_time && !has_date && !has_time;
+  found.lacks_year =
+      !found.date.empty() && DateScanner::is_letter(found.date.front()) && !DateScanner::is_digit(found.date.back());
+  return found;
+}
+
+bool has_date_and_time(std::string_view row_text) {
+  const DateText found = find_date_text(row_text);
+  return !found.date.empty() && !found.time.empty();
+}
+
+bool may_have_time_of_day(std::string_view row_text) {
+  constexpr int kDigitsOfADate = 8;
+  int digits = 0;
+  for (const char c : row_text.substr(0, kBytesSearchedForDates)) {
+    if (c == ':' && digits > 0) return true;
+    digits = DateScanner::is_digit(c) ? digits + 1 : 0;
+    if (digits == kDigitsOfADate) return true;
+  }
+  return false;
 }
 
 bool begins_with_date_or_time(std::string_view cell) {

@@ -24,9 +24,13 @@ TEST(DateText, DateWithATime_IsFoundTogetherOrApart) {
 TEST(DateText, TimestampOfALogLine_IsFound) {
   for (const char* text : {"Mar  2 10:00:00 gate sshd: ok", "Mon Mar  2 10:01:00 2026,x", "<13>1 2026-03-02T10:00:00Z",
                            "- [02/Mar/2026:10:00:00 +0000]", "02MAR2026:10:00:00", "20260302T1000", "20260302100000;1",
-                           "2.3.2026 10.00.00", "2026-03-02_10-00-00", "1772359200.25,1", R"({"t":1772359200250})",
-                           "m v=1 1772359200000000000", "2026年3月2日10:00"})
+                           "2.3.2026 10.00.00", "2026-03-02_10-00-00", "2026年3月2日10:00"})
     EXPECT_TRUE(has_date_and_time(text)) << text;
+}
+
+TEST(DateText, LongNumber_MayBeAUnixTime_ButIsNoDateByItself) {
+  for (const char* text : {"1772359200.25,1", R"({"t":1772359200250})", "m v=1 1772359200000000000"})
+    EXPECT_TRUE(find_date_text(text).is_unix_time() && !has_date_and_time(text)) << text;
 }
 
 TEST(DateText, SimilarText_IsNoDateWithATime) {
@@ -58,7 +62,7 @@ TEST(DateText, SimilarText_IsNoDateWithATime) {
                            "2000年1月1日 00:05",
                            "2026,11,12,10,25",
                            "2001234567890,4"})
-    EXPECT_FALSE(has_date_and_time(text)) << text;
+    EXPECT_FALSE(has_date_and_time(text) || find_date_text(text).is_unix_time()) << text;
 }
 
 TEST(DateText, CellWithTheShapeOfADateOrTime_IsNoName) {

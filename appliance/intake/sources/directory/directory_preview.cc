@@ -49,7 +49,7 @@ Result<void> preview_file(const DirectoryOptions& options, OutgoingMessage file,
   if (!options.follows && !fits_in_record(options, name, file.payload.size()))
     return Error{ErrorKind::invalid, "the file exceeds spool.max_record_bytes; raise that, or make smaller files"};
   const std::int64_t now = system_clock().wall().since_1970.count();
-  auto messages = FileMessages::of(options, "preview", name, now, std::move(file.payload));
+  auto messages = FileMessages::of(options, {name, now, "preview"}, std::move(file.payload));
   if (!messages) return messages.error();
   const std::optional<CsvSplitter>& csv = messages->csv();
   while (messages->left() > 0) {

@@ -18,6 +18,7 @@
 #include "appliance/intake/sources/directory/files/lost_files.h"
 #include "appliance/intake/sources/directory/files/name_filter.h"
 #include "appliance/intake/sources/directory/follow/follow_source.h"
+#include "appliance/intake/sources/directory/follow/upgrade_check.h"
 #include "appliance/intake/state/imaged_source.h"
 #include "appliance/intake/state/released_files.h"
 #include "appliance/intake/state/source_state.h"
@@ -67,6 +68,8 @@ class DirectorySourceFactory final : public StatefulSourceFactory,
       traits.time = SourceTime::of_columns(options_.csv->time.columns, options_.csv->time.syntax);
     if (options_.csv && in.has("time"))
       in.complain("time", R"(cannot be used with split = "csv"; name the columns like csv = { time = "Date" })");
+    options_.has_time_key = in.has("time");
+    states_loggers_ = in.has("loggers");
     traits.names_files = options_.loggers != Loggers::one;
     if (valid_subject(options_.subject)) traits.subjects = {options_.subject};
     if (!options_.directory.empty())
@@ -96,6 +99,7 @@ class DirectorySourceFactory final : public StatefulSourceFactory,
     if (!check_file(directory, "directory", lines, findings)) return;
     if (const auto why = why_files_cannot_be_taken(directory, options_.exclude, only_reads()))
       findings.warning(lines, "directory", "this user " + *why);
+    if (options_.follows) check_former_positions(options(), states_loggers_, lines, findings);
   }
 
   TimeTrial try_times(const SourceTime& time) const override {
@@ -218,8 +222,8 @@ class DirectorySourceFactory final : public StatefulSourceFactory,
     if (split == Split::csv) options_.csv = std::move(csv);
     in.flag("follow", options_.follows);
     if (in.has("rows_are_unique")) in.flag("rows_are_unique", options_.rows_are_unique.emplace());
-    if (options_.rows_are_unique.has_value() && !options_.follows)
-      in.complain("rows_are_unique", "needs follow = true, because each dropped file is sent whole; remove the key");
+    if (options_.rows_are_unique.has_value() && !options_.splits())
+      in.complain("rows_are_unique", "needs `split`, because whole files have no rows; remove the key");
     in.choice<Loggers>("loggers", options_.loggers, {{"one", Loggers::one}, {"several", Loggers::several}});
     if (!options_.follows) return;
     if (!options_.splits()) in.complain("follow", R"(needs split = "lines" or split = "csv"; add one of them)");
@@ -276,7 +280,7 @@ class DirectorySourceFactory final : public StatefulSourceFactory,
   }
 
   DirectoryOptions options_;
-  bool ignores_pieces_above_ = false;
+  bool ignores_pieces_above_ = false, states_loggers_ = false;
 };
 
 std::unique_ptr<SourceFactory> parse_directory_source(ConfigTable& in, SourceTraits& traits) {

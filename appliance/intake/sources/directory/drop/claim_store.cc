@@ -7,14 +7,18 @@
 
 #include "appliance/intake/drop_directory.h"
 #include "appliance/intake/sources/directory/files/name_filter.h"
+#include "crypto/digest.h"
 #include "crypto/nonce.h"
 #include "crypto/text.h"
 #include "spool/fs/path.h"
+#include "spool/fs/state_file.h"
 
 namespace holdfast {
 namespace {
 
-constexpr std::size_t kClaimIdBytes = 12;
+constexpr std::size_t kClaimIdBytes = 13, kFormerClaimIdBytes = 12;
+constexpr const char* kFingerprintsName = ".ids.tmp";
+constexpr std::size_t kFingerprintBytes = 16, kMostFingerprints = 1024;
 // A claim needs new directories, so without this a full disk could never be emptied. Four clusters of a FAT card.
 constexpr std::size_t kClaimReserveBytes = std::size_t{128} << 10;
 
@@ -45,7 +49,8 @@ std::optional<std::chrono::seconds> commit_time_of(std::string_view name) {
 }
 
 bool is_claim_id(std::string_view name) {
-  return name.size() == 2 * kClaimIdBytes && name.find_first_not_of("0123456789abcdef") == std::string_view::npos;
+  return (name.size() == 2 * kClaimIdBytes || name.size() == 2 * kFormerClaimIdBytes) &&
+         name.find_first_not_of("0123456789abcdef") == std::string_view::npos;
 }
 
 Result<std::vector<ClaimDirectory>> list_claims(FileSystem& fs) {
@@ -64,11 +69,14 @@ struct ClaimListing {
 
 Result<void> list_claim(FileSystem& fs, ClaimDirectory& claim, const std::string& directory, ClaimListing& listing) {
   std::vector<std::string> below;
+  bool has_fingerprints = false;
   HOLDFAST_TRY(fs.list(in_claim(claim, directory), [&](std::string_view name, NameType type) {
     if (type == NameType::directory) {
       below.push_back(child_path(directory, name));
     } else if (const auto time = commit_time_of(name); time && directory.empty()) {
       listing.times.insert(*time);
+    } else if (name == kFingerprintsName) {
+      has_fingerprints = true;
     } else if (!name.starts_with('.')) {
       listing.files.push_back(child_path(directory, name));
     } else if (is_inner_path(name.substr(1))) {
@@ -76,12 +84,40 @@ Result<void> list_claim(FileSystem& fs, ClaimDirectory& claim, const std::string
     }
     return true;
   }));
+  Bytes bytes;
+  if (has_fingerprints)
+    (void)read_range(fs, in_claim(claim, kFingerprintsName), 0, kMostFingerprints * kFingerprintBytes, bytes);
+  for (ByteReader in(bytes); in.remaining() >= kFingerprintBytes;) {
+    const std::uint64_t path = in.u64();
+    claim.fingerprints[path] = in.u64();
+  }
   claim.directories.insert(directory);
   for (const std::string& path : below) HOLDFAST_TRY(list_claim(fs, claim, path, listing));
   return {};
 }
 
 }  // namespace
+
+bool ClaimDirectory::is_of_earlier_release() const {
+  return id.size() == 2 * kFormerClaimIdBytes;
+}
+
+std::uint64_t FileStore::keep_fingerprint(const ClaimedFile& file, std::uint64_t fingerprint) {
+  return file.claim->fingerprints.try_emplace(short_digest({}, as_bytes(file.path)), fingerprint).first->second;
+}
+
+std::uint64_t ClaimStore::keep_fingerprint(const ClaimedFile& file, std::uint64_t fingerprint) {
+  const std::size_t known = file.claim->fingerprints.size();
+  const std::uint64_t first = FileStore::keep_fingerprint(file, fingerprint);
+  if (file.claim->fingerprints.size() == known) return first;
+  Bytes entry;
+  ByteWriter out(entry);
+  out.u64(short_digest({}, as_bytes(file.path)));
+  out.u64(first);
+  (void)overwrite_file(*fs_, in_claim(*file.claim, kFingerprintsName), entry, FileSync::none,
+                       known * kFingerprintBytes);
+  return first;
+}
 
 std::string ClaimDirectory::commit_location() const {
   return in_claim(*this, commit_time_name(committed_at.value_or(std::chrono::seconds(0))));
@@ -306,6 +342,7 @@ void ClaimStore::forget(const ClaimedFile& file) {
 // A directory that is not empty stays, and the next store recovers it.
 void ClaimStore::remove_directories(ClaimDirectory& claim) {
   replace_time(claim, std::nullopt);
+  (void)fs_->remove(in_claim(claim, kFingerprintsName));
   for (auto directory = claim.directories.rbegin(); directory != claim.directories.rend(); ++directory)
     (void)fs_->remove_directory(in_claim(claim, *directory));
   fill_reserve();

@@ -4,6 +4,7 @@
 //     .holdfast/ID/dir/NAME          a claimed file, under its own path. ID is random, and one batch shares it
 //     .holdfast/ID/dir/.NAME         its marker, until the file's rename is synced. No dot file is ever claimed
 //     .holdfast/ID/SECONDS.tmp       empty; the monotonic time of the latest commit. No such name is claimed either
+//     .holdfast/ID/.ids.tmp          for each split file, two u64: a digest of its path, and its first fingerprint
 //
 // A claim takes these steps, and each is synced before the next: make the directories, rename the markers, rename the
 // files, remove the markers. So after a power loss a file is in its old place or in the claim, and no marker is left
@@ -18,6 +19,7 @@
 #pragma once
 
 #include <functional>
+#include <map>
 #include <memory>
 #include <optional>
 #include <set>
@@ -36,15 +38,20 @@ struct ClaimDirectory {
   std::optional<std::chrono::seconds> committed_at{};
   std::set<std::string> directories{};  // relative to it; "" is itself
   std::size_t files = 0;
+  std::map<std::uint64_t, std::uint64_t> fingerprints{};  // as in .ids.tmp
 
+  // Releases up to 0.7.0 made shorter ids.
+  bool is_of_earlier_release() const;
   // Of the file that records `committed_at`.
   std::string commit_location() const;
 };
 
 struct ClaimedFile {
   std::shared_ptr<ClaimDirectory> claim;
-  std::string path;          // where it was dropped
-  bool is_in_place = false;  // a kept file, whose claim is only an id
+  std::string path;                      // where it was dropped
+  bool is_in_place = false;              // a kept file, whose claim is only an id
+  std::uint64_t sent_bytes = 0;          // of a kept file: the beginning that an earlier version had
+  std::optional<PathStamp> stored_as{};  // if it still has this stamp, it need not be read
 
   // Where it is now.
   std::string location() const;
@@ -77,6 +84,9 @@ class FileStore : public ClaimReader {
   virtual Result<Claimed> claim(std::span<const std::string> paths, bool with_markers) = 0;
   // `invalid`: it exceeds `limit`.
   virtual Result<Bytes> read(const ClaimedFile& file, std::size_t limit) = 0;
+  // Returns the first fingerprint that was given for the file, so that its rows keep their ids if it grows. That is not
+  // synced: after a power loss, an unchanged file gives the same one again.
+  virtual std::uint64_t keep_fingerprint(const ClaimedFile& file, std::uint64_t fingerprint);
   // All messages of the file with this stamp are committed.
   virtual void note_stored(const ClaimedFile& /*file*/, const PathStamp& /*stamp*/) {}
   // Records the time for recover(). Best effort.
@@ -116,6 +126,7 @@ class ClaimStore final : public FileStore {
   // For reading in parts. It syncs the file likewise.
   Result<std::unique_ptr<File>> open_file(const ClaimedFile& file) override;
   Result<PathStamp> stamp(const ClaimedFile& file) override { return times_of(*fs_).stamp(file.location()); }
+  std::uint64_t keep_fingerprint(const ClaimedFile& file, std::uint64_t fingerprint) override;
   void note_commit(ClaimDirectory& claim, Nanoseconds now) override;
   Result<void> remove(const ClaimedFile& file) override;
   void forget(const ClaimedFile& file) override;

@@ -19,6 +19,7 @@ constexpr Nanoseconds kRetryBlockedClaim = std::chrono::seconds(30);
 constexpr Nanoseconds kLongestClaimWatch = std::chrono::days(7);
 constexpr int kWatchedCheckFactor = 10;  // such a claim is rarely written, and is checked that much less often
 constexpr std::size_t kRowsInClaimPart = 1024;
+constexpr std::size_t kFingerprintedBytes = std::size_t{64} << 10;
 
 }  // namespace
 
@@ -128,14 +129,16 @@ std::vector<Incoming> ClaimTracker::read(std::size_t max, std::uint64_t bytes) {
   const Nanoseconds until = clock_.monotonic() + kTrackerSlice;
   std::vector<Incoming> batch;
   for (std::uint64_t sum = 0; batch.size() < max && sum < bytes;) {
-    if (reading_) {
+    if (reading_ && reading_->messages.left() > 0) {
       batch.push_back(reading_->messages.next());
       batch.back().receipt = std::to_string(reading_->receipt);
       if (Incoming& message = batch.back(); reading_->subject != message.envelope.subject)
         message.routed_as = std::exchange(message.envelope.subject, reading_->subject);
       sum += batch.back().envelope.payload.size();
       if (reading_->messages.left() == 0) read_next_part(*reading_);
-    } else if (!unread_.empty() && clock_.monotonic() < until) {
+    } else if (reading_ && clock_.monotonic() < until) {
+      seek_message(*reading_);
+    } else if (!reading_ && !unread_.empty() && clock_.monotonic() < until) {
       const std::uint64_t receipt = unread_.front();
       unread_.pop_front();
       if (files_.contains(receipt)) start_reading(receipt);
@@ -171,7 +174,8 @@ void ClaimTracker::start_reading(std::uint64_t receipt) {
     if (pieces_->has_all_pieces(file.location())) unstored_.add(file.location());
     pieces_->abandon(file.location(), /*is_replaced=*/true);
   }
-  if (tracked.delete_at && watched_.is_stored(file.location(), *before)) return committed(receipt, tracked);
+  if (tracked.delete_at && (watched_.is_stored(file.location(), *before) || file.stored_as == *before))
+    return committed(receipt, tracked);
   if (hold_if_later(tracked, /*is_large=*/false)) return;
   // A recovered claim that is refused here or below may have grown since its commit.
   if (!fits_in_record(options_, file.path, before->size)) {
@@ -185,13 +189,14 @@ void ClaimTracker::start_reading(std::uint64_t receipt) {
     tracked.unacknowledged = first.left();
     Reading& reading = reading_.emplace(
         Reading{receipt, std::move(first), subjects_.of(file.claim->id), RowReader(options_), std::move(rest)});
-    if (tracked.unacknowledged == 0) read_next_part(reading);
-    if (tracked.unacknowledged == 0) committed(receipt, tracked);
+    if (tracked.unacknowledged == 0) seek_message(reading);
   };
   if (options_.csv) {
     auto opened = store_->open_file(file);
     if (!opened) return failed(opened.error());
-    return begin(*FileMessages::of(options_, file.claim->id, file.path, before->modified_ns, {}), *std::move(opened));
+    const auto start = read_bytes_at(**opened, 0, std::min<std::uint64_t>(before->size, kFingerprintedBytes));
+    if (!start) return failed(start.error());
+    return begin(*FileMessages::of(options_, origin_of(tracked, *start), {}, &days_), *std::move(opened));
   }
   auto content = store_->read(file, static_cast<std::size_t>(before->size));
   const auto after = store_->stamp(file);
@@ -203,13 +208,37 @@ void ClaimTracker::start_reading(std::uint64_t receipt) {
   }
   if (!content) return failed(content.error());
   if (content->size() != before->size) return failed({ErrorKind::corrupt, "it ends before its size"});
-  auto messages = FileMessages::of(options_, file.claim->id, file.path, before->modified_ns, *std::move(content));
+  FileOrigin origin = origin_of(tracked, ByteView(*content).first(std::min(content->size(), kFingerprintedBytes)));
+  auto messages = FileMessages::of(options_, std::move(origin), *std::move(content), &days_);
   if (!messages) {
     unstored_.add(file.location());
     blocked_.note_not_text(block(tracked, Nanoseconds::max()), messages.error());
     return schedule(receipt, tracked);
   }
   begin(*std::move(messages), nullptr);
+}
+
+// A file that is dropped again is unchanged if it has its content and its time. Equal content alone may be a new event,
+// and so may any file from a writer without a clock.
+FileOrigin ClaimTracker::origin_of(const Tracked& tracked, ByteView start) {
+  const ClaimedFile& file = tracked.file;
+  const PathStamp& stamp = tracked.stamp;
+  FileOrigin origin{file.path, stamp.modified_ns, file.claim->id,
+                    !file.is_in_place && file.claim->is_of_earlier_release(), file.sent_bytes};
+  if (file.is_in_place || origin.is_of_earlier_release) return origin;
+  ShortDigestKey key{};
+  store_le(key.data(), static_cast<std::uint64_t>(stamp.modified_ns));
+  store_le(&key[sizeof(std::uint64_t)], stamp.size);
+  std::uint64_t fingerprint = Nanoseconds(stamp.modified_ns) < kEarliestTrueTime ? 0 : short_digest(key, start);
+  if (options_.splits()) fingerprint = store_->keep_fingerprint(file, fingerprint);
+  if (fingerprint != 0) origin.id = std::to_string(fingerprint);
+  return origin;
+}
+
+void ClaimTracker::seek_message(Reading& reading) {
+  Tracked& tracked = files_.at(reading.receipt);
+  read_next_part(reading);
+  if (!reading_ && tracked.unacknowledged == 0) committed(tracked.receipt, tracked);
 }
 
 void ClaimTracker::read_failed(std::uint64_t receipt, const Error& error) {
@@ -270,13 +299,13 @@ bool ClaimTracker::step_large_file(Tracked& tracked) {
 // This precedes the acknowledgement of the previous part, so the file cannot count as committed between the two.
 void ClaimTracker::read_next_part(Reading& reading) {
   if (reading.file) read_rows(reading, files_.at(reading.receipt));
-  if (reading.messages.left() > 0) return;
+  if (reading.messages.left() > 0 || reading.file) return;
   saw_carriage_return_ = saw_carriage_return_ || reading.messages.saw_carriage_return();
   reading_.reset();
 }
 
 void ClaimTracker::read_rows(Reading& reading, Tracked& tracked) {
-  auto chunk = reading.rows.read(*reading.file, reading.cursor, kRowsInClaimPart, true);
+  auto chunk = reading.rows.read(*reading.file, tracked.stamp.size, reading.cursor, kRowsInClaimPart, true);
   const auto stamp = store_->stamp(tracked.file);  // a removed file is still open
   tracked.read_at = Nanoseconds::max();
   if (stamp.ok() ? *stamp != tracked.stamp : tracked.file.is_in_place) {
@@ -296,9 +325,11 @@ void ClaimTracker::read_rows(Reading& reading, Tracked& tracked) {
     } else {
       reading.cursor = chunk->rows.back().end;
     }
-    tracked.unacknowledged += chunk->rows.size();
-    return reading.messages.add_rows(std::move(chunk->rows));
+    reading.messages.add_rows(std::move(chunk->rows));
+    tracked.unacknowledged += reading.messages.left();
+    return;
   }
+  reading.file.reset();
   tracked.is_cut_short = true;
   unstored_.add(tracked.file.location());
 }

@@ -44,13 +44,14 @@ class ClaimTracker {
   // The references outlive it. Receipts start at `first_receipt`.
   // `pieces` is null without `pieces_above`.
   ClaimTracker(std::unique_ptr<FileStore> store, UnstoredClaims& unstored, const ClaimSubjects& subjects,
-               WriterWatch& writers, WatchedClaims& watched, PieceSender* pieces, const DirectoryOptions& options,
-               const Clock& clock, std::uint64_t first_receipt)
+               WriterWatch& writers, WatchedClaims& watched, DaySeries& days, PieceSender* pieces,
+               const DirectoryOptions& options, const Clock& clock, std::uint64_t first_receipt)
       : store_(std::move(store)),
         unstored_(unstored),
         subjects_(subjects),
         writers_(writers),
         watched_(watched),
+        days_(days),
         pieces_(pieces),
         options_(options),
         clock_(clock),
@@ -133,6 +134,10 @@ class ClaimTracker {
   void finish_large_files();
   void read_again(Tracked& tracked);
   void start_reading(std::uint64_t receipt);
+  // `start` is the beginning of a split file.
+  FileOrigin origin_of(const Tracked& tracked, ByteView start);
+  // While the reading has no message, as in the part of a kept file that was sent.
+  void seek_message(Reading& reading);
   void read_failed(std::uint64_t receipt, const Error& error);
   // Ends the reading, unless its file has more rows.
   void read_next_part(Reading& reading);
@@ -162,6 +167,7 @@ class ClaimTracker {
   const ClaimSubjects& subjects_;
   WriterWatch& writers_;
   WatchedClaims& watched_;
+  DaySeries& days_;
   PieceSender* const pieces_;
   const DirectoryOptions& options_;
   const Clock& clock_;

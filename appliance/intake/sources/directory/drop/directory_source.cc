@@ -8,6 +8,7 @@
 #include "appliance/base/progress.h"
 #include "appliance/intake/drop_directory.h"
 #include "appliance/intake/sources/directory/drop/in_place_store.h"
+#include "appliance/intake/sources/directory/drop/stored_claims.h"
 #include "forwarder/settings/quantity.h"
 #include "spool/base/ascii.h"
 
@@ -40,6 +41,7 @@ DirectorySource::DirectorySource(const DirectoryOptions& options, SpoolGate& gat
   const std::string& id = options.id_or_name();
   subjects_ = ClaimSubjects({options.state_dir, id + kClaimSubjectsSuffix, kClaimSubjectsKind}, options.subject,
                             options.has_default_subject ? kDefaultSubjectPrefix + id : options.subject);
+  days_ = DaySeries({options.state_dir, id, ""});
 }
 
 DirectorySource::DirectorySource(DirectoryOptions options, Open open, UnstoredClaims unstored, const Clock& clock,
@@ -252,10 +254,15 @@ Result<void> DirectorySource::open_claims() {
   if (!opened) return opened.error();
   const auto root = times_of(**opened).root_identity();
   if (!root) return root.error();
+  // The ids of an earlier release depend on the JSON, which this one may write differently.
+  for (const ClaimedFile& file :
+       found_claims_&& options_.csv ? find_stored_claims(options_) : std::vector<ClaimedFile>()) {
+    if (file.claim->is_of_earlier_release()) stored_claims_[file.location()] = file.stored_as.value_or(PathStamp());
+  }
   auto store = open_store(*std::move(opened));
   if (!store) return store.error();
-  claims_ = std::make_unique<ClaimTracker>(*std::move(store), unstored_, subjects_, writers_, watched_, pieces_.get(),
-                                           options_, clock_, next_receipt_);
+  claims_ = std::make_unique<ClaimTracker>(*std::move(store), unstored_, subjects_, writers_, watched_, days_,
+                                           pieces_.get(), options_, clock_, next_receipt_);
   claims_root_ = *root;
   found_claims_ = false;
   return {};
@@ -279,7 +286,10 @@ Result<void> DirectorySource::recover_claims() {
   while (!claims_->store().is_recovered() && clock_.monotonic() < until) {
     auto files = claims_->store().recover();
     if (!files) return files.error();
-    for (const ClaimedFile& file : *files) subjects_.note_recovered(file.claim->id);
+    for (ClaimedFile& file : *files) {
+      subjects_.note_recovered(file.claim->id);
+      if (const auto stored = stored_claims_.extract(file.location())) file.stored_as = stored.mapped();
+    }
     claims_->add(*std::move(files), /*are_recovered=*/true);
   }
   return {};

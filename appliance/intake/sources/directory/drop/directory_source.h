@@ -63,6 +63,8 @@ class DirectorySource final : public PolledSource {
   UnstoredClaims unstored_;
   ClaimSubjects subjects_{options_.subject};
   WatchedClaims watched_;
+  DaySeries days_;
+  std::map<std::string, PathStamp> stored_claims_;  // of an earlier release, by location
   const std::unique_ptr<PieceSender> pieces_;
   bool has_piece_work_ = false;  // that needs no wait
   bool last_was_piece_ = false;

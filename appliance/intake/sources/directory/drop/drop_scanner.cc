@@ -95,7 +95,7 @@ MarkedFiles DropScanner::marked_files() const {
     if (entry.marking == Marking::none) continue;
     if (entry.state == State::blocked) {
       ++files.blocked;
-    } else if (entry.marking == Marking::changing || entry.is_open) {
+    } else if ((entry.marking == Marking::changing || entry.is_open) && !options_.keeps_growing_files()) {
       ++files.changing;
     } else if (entry.state == State::waiting &&
                (options_.ready == Ready::quiet || (kept_ != nullptr && entry.ready_at > clock_.monotonic()))) {
@@ -205,7 +205,8 @@ DropScanner::Entry* DropScanner::observe(FileSystem& fs, const std::string& path
   if (entry.marking == Marking::observed && waits && *stamp != entry.stamp) entry.marking = Marking::changing;
   if (entry.marking == Marking::unobserved) entry.marking = Marking::observed;
   const bool has_changed = entry.state == State::unstamped || *stamp != entry.stamp;
-  const bool was_open = entry.is_open;
+  const bool was_open = entry.is_open, had_waited = entry.state == State::waiting || entry.state == State::ready;
+  const Nanoseconds due = entry.ready_at;
   if (writers_ != nullptr && (waits || options_.ready != Ready::marker) &&
       (has_changed || was_open || before >= entry.ready_at))
     entry.is_open = writers_->writer_of(path, entry.stamp, *stamp) == Writer::active;
@@ -234,6 +235,10 @@ DropScanner::Entry* DropScanner::observe(FileSystem& fs, const std::string& path
     entry.state = State::waiting;
     entry.ready_at = before + (entry.is_open ? std::max(wait, kShortestScanPause) : wait);
     blocked_files_.clear(path);
+  }
+  if (options_.keeps_growing_files() && had_waited && entry.state == State::waiting && entry.ready_at > due) {
+    entry.ready_at = due;
+    entry.is_growing = true;
   }
   return before >= entry.ready_at ? &entry : nullptr;
 }
@@ -318,7 +323,7 @@ bool DropScanner::waits_for_examination(const std::string& path) const {
 
 bool DropScanner::is_unsent(FileSystem& fs, const std::string& path, const Entry& entry, Nanoseconds until) {
   if (kept_ == nullptr) return true;
-  const auto verdict = kept_->examine(fs, path, entry.stamp, until);
+  const auto verdict = kept_->examine(fs, path, entry.stamp, entry.is_growing, until);
   if (!verdict) {
     block(path, "read", verdict.error());
   } else if (*verdict == KeptFiles::Verdict::sent) {
@@ -350,6 +355,7 @@ std::optional<std::size_t> DropScanner::count_records(FileSystem& fs, const std:
 }
 
 std::optional<Alert> DropScanner::never_quiet_alert() const {
+  if (options_.keeps_growing_files()) return std::nullopt;
   if (auto alert = writers_ != nullptr ? writers_->alert(kQuietPeriodsBeforeAlert * options_.quiet) : std::nullopt)
     return alert;
   if (never_quiet_.empty()) return std::nullopt;

@@ -5,6 +5,7 @@
 // grows with the directory, so that waiting files cost well under 1 % of a core.
 //
 // A file that is open for writing is not ready, unless it has a marker. Its quiet time starts when it is closed.
+// A kept file that is split is ready after `quiet` even while it is open or changing. It is then *growing*.
 //
 // With KeptFiles, it tracks only the files that were not sent. Scans can then be minutes apart, so the waiting files
 // are also checked between them.
@@ -82,8 +83,9 @@ class DropScanner {
     std::uint8_t scan = 0;  // that saw it last
     State state = State::unstamped;
     Marking marking = Marking::none;
-    std::uint8_t changes : 7 = 0;  // during changing_for; it stops at the number that an alert needs
+    std::uint8_t changes : 6 = 0;  // during changing_for; it stops at the number that an alert needs
     bool is_open : 1 = false;
+    bool is_growing : 1 = false;
   };
 
   bool hurries() const { return hurries_ || (kept_ != nullptr && kept_->wants_census()); }

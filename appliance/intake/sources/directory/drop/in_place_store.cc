@@ -22,14 +22,17 @@ Result<std::shared_ptr<FileSystem>> InPlaceStore::directory() {
 }
 
 Result<FileStore::Claimed> InPlaceStore::claim(std::span<const std::string> paths, bool /*with_markers*/) {
-  const std::map<std::string, KeptVersion> examined = kept_.take_examined();
+  const std::map<std::string, KeptFiles::Examined> examined = kept_.take_examined();
   Claimed claimed;
   for (const std::string& path : paths) {
-    const KeptVersion& version = versions_[path] = examined.at(path);
+    const auto& [version, sent] = examined.at(path);
+    versions_[path] = version;
     kept_.take(path);
-    // Nothing in it is random, so a file that is read again after a crash has the same key.
-    const std::string id = fmt::format("{}-{}", version.number, to_hex(version.digest));
-    claimed.files.push_back({std::make_shared<ClaimDirectory>(ClaimDirectory{id}), path, /*is_in_place=*/true});
+    // Nothing in it is random, so a file that is read again after a crash has the same key. That holds for
+    // the rows after a beginning that was sent, even if more are added.
+    const std::string id = fmt::format("{}-{}", version.number, to_hex((sent.size > 0 ? sent : version).digest));
+    claimed.files.push_back(
+        {std::make_shared<ClaimDirectory>(ClaimDirectory{id}), path, /*is_in_place=*/true, sent.size});
   }
   return claimed;
 }
@@ -46,8 +49,12 @@ Result<PathStamp> InPlaceStore::stamp(const ClaimedFile& file) {
   auto stamp = times_of(**fs).stamp(file.location());
   if (!stamp || !file.is_in_place) return stamp;
   const KeptVersion& version = versions_.at(file.path);
-  if (*stamp != PathStamp{NameType::file, version.size, version.modified_ns, version.changed_ns})
-    return Error{ErrorKind::not_found, "it has changed"};
+  const PathStamp examined{NameType::file, version.size, version.modified_ns, version.changed_ns};
+  if (version.is_growing() && stamp->size >= version.size) {
+    const auto head = read_kept_head(**fs, file.path, version.size);
+    if (head.ok() && *head == version.head) return examined;
+  }
+  if (*stamp != examined) return Error{ErrorKind::not_found, "it has changed"};
   // After a remount in another time zone, the PieceSender compares the committed part and continues. It does so when
   // only the change time differs.
   stamp->changed_ns ^= stamp->modified_ns ^ std::int64_t{version.head};
@@ -60,7 +67,9 @@ Result<PathStamp> InPlaceStore::stamp(const ClaimedFile& file) {
 Result<Bytes> InPlaceStore::read(const ClaimedFile& file, std::size_t limit) {
   const auto fs = open_();
   if (!fs) return fs.error();
-  return read_file(**fs, file.location(), limit);
+  Bytes content;
+  HOLDFAST_TRY(read_range(**fs, file.location(), 0, limit, content));
+  return content;
 }
 
 Result<std::unique_ptr<File>> InPlaceStore::open_file(const ClaimedFile& file) {

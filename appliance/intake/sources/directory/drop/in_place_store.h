@@ -1,8 +1,8 @@
 // The FileStore of a source with `keep_files`. Its files stay in their places, and nothing in the directory is written.
 //
-// A file counts as gone once it has changed, so that the scanner finds it anew. Claims from before the key was set are
-// sent under their own keys, and stay too. The directory is open only during a call, so that a card can be unmounted
-// while a large file waits.
+// A file counts as gone once it has changed, so that the scanner finds it anew. Only a growing one may grow. Claims
+// from before the key was set are sent under their own keys, and stay too. The directory is open only during a call, so
+// that a card can be unmounted while a large file waits.
 //
 // Threads: one.
 #pragma once

@@ -94,16 +94,6 @@ Alert repeated_rows_alert(const std::string& path) {
           Health::ok};  // a daily report has such rows too
 }
 
-Alert doubtful_copy_alert(const std::string& path, const std::string& original, bool is_sent) {
-  return {"source_position_damaged", "",
-          fmt::format("{} has the rows of {}, and {}", printable_path(path), printable_path(original),
-                      is_sent ? "may be another logger's file, so they are sent again under new keys"
-                              : "was taken for its copy, so they were not sent again"),
-          R"(if such a file is always a copy, set `loggers = "one"` in the source. If it can be another logger's, )"
-          R"(set it to "several")",
-          Health::ok};
-}
-
 Alert not_a_file_alert(const std::string& first_path, std::size_t files, bool is_all) {
   return {"source_file_blocked",
           "",

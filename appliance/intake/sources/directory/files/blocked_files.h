@@ -18,7 +18,6 @@ Alert changing_file_alert(const std::string& first_path, std::size_t files, std:
 Alert open_file_alert(const std::string& first_path, std::size_t files);
 Alert damaged_position_alert();
 Alert repeated_rows_alert(const std::string& path);
-Alert doubtful_copy_alert(const std::string& path, const std::string& original, bool is_sent);
 // `is_all`: the source has no other file.
 Alert not_a_file_alert(const std::string& first_path, std::size_t files, bool is_all);
 Alert unfinished_line_alert(const std::string& first_path, std::size_t files, std::chrono::nanoseconds unchanged);

@@ -19,8 +19,8 @@ enum class Ready : std::uint8_t {
   marker,   // NAME.done exists
 };
 
-// How many loggers write the followed files. With one, a file that has another's rows is its copy.
-enum class Loggers : std::uint8_t { unstated, one, several };
+// How many loggers write the files. With one, a reading is the same in any file.
+enum class Loggers : std::uint8_t { one, several };
 
 inline constexpr const char* kDefaultSubjectPrefix = "files.";  // before the source's name
 
@@ -47,10 +47,12 @@ struct DirectoryOptions {
   bool spool_evicts = false;
   std::optional<bool> rows_are_unique{};  // unset: as false, but a row that is sent again raises a warning
   bool keeps_files = false;
-  Loggers loggers = Loggers::unstated;
+  Loggers loggers = Loggers::several;
   std::optional<std::uint64_t> keep_free{};  // bytes on the directory's disk; unset: by its size (P4)
+  bool has_time_key = false;                 // the source has `time`
 
   bool splits() const { return split_lines || csv.has_value(); }
+  bool keeps_growing_files() const { return keeps_files && splits() && ready == Ready::quiet; }
   bool has_unique_rows() const { return rows_are_unique.value_or(false); }
   const std::string& id_or_name() const { return id.empty() ? name : id; }
 };

@@ -3,6 +3,8 @@
 #include <fmt/format.h>
 
 #include <algorithm>
+#include <tuple>
+#include <utility>
 
 #include "crypto/digest.h"
 #include "forwarder/encoding/dropped_file.h"
@@ -11,6 +13,8 @@
 
 namespace holdfast {
 namespace {
+
+constexpr std::size_t kLinesOfASeries = 1024;
 
 Result<std::size_t> count_lines(ByteView text) {
   LineSplitter splitter;
@@ -23,11 +27,6 @@ Result<std::size_t> count_lines(ByteView text) {
     if (splitter.converts()) HOLDFAST_TRY(splitter.payload(*line));
     if (!line->empty()) ++count;
   }
-}
-
-// If a change leaves the checksum as it was, the spool finds the conflict and keeps both.
-std::string id_with_checksum(const std::string& file_id, const Envelope& message) {
-  return fmt::format("{}-{:08x}", file_id, crc32c(message.payload));
 }
 
 // The file is deleted afterwards, and its titles may have the logger's serial number.
@@ -44,7 +43,7 @@ bool fits_in_record(const DirectoryOptions& options, const std::string& path, st
   if (options.csv) return true;
   if (size > options.max_record_bytes) return false;
   if (options.splits() || options.max_record_bytes - size >= kMostFileOverhead) return true;
-  const Envelope empty = FileMessages::of(options, "", path, 0, {})->next().envelope;
+  const Envelope empty = FileMessages::of(options, {path}, {})->next().envelope;
   const auto identified = identify(IdentityRule{Strategy::request}, options.site, empty);
   return size + encoded_size(std::get<Identity>(identified).key, empty) <= options.max_record_bytes;
 }
@@ -66,41 +65,67 @@ Result<std::size_t> count_messages(const DirectoryOptions& options, ByteView con
   return count;
 }
 
-void add_line_headers(Envelope& message, const std::string& file_id, std::uint64_t line, std::uint64_t count) {
+void add_line_headers(Envelope& message, std::uint64_t line, std::string id) {
   message.headers.push_back({std::string(kLineHeader), std::to_string(line)});
-  message.headers.push_back(
-      {std::string(kIdempotencyKeyHeader), fmt::format("{}#{}", id_with_checksum(file_id, message), count)});
+  message.headers.push_back({std::string(kIdempotencyKeyHeader), std::move(id)});
 }
 
-Result<FileMessages> FileMessages::of(const DirectoryOptions& options, const std::string& claim_id,
-                                      const std::string& path, std::int64_t modified_ns, Bytes content) {
+Result<FileMessages> FileMessages::of(const DirectoryOptions& options, FileOrigin origin, Bytes content,
+                                      DaySeries* days) {
   constexpr std::size_t kIdBytes = 12;
-  FileMessages messages;
   const auto count = count_messages(options, content);
   if (!count) return count.error();
+  FileMessages messages(options, std::move(origin), days);
+  const FileOrigin& file = messages.origin_;
   messages.left_ = *count;
-  messages.split_ = options.splits();
   if (options.csv) messages.csv_ = *CsvSplitter::open(*options.csv, as_text(content), true);
   if (messages.csv_) {
     messages.offset_ = messages.csv_->layout().data_offset;
     messages.next_line_ = messages.csv_->layout().data_line;
   }
-  const auto digest = sha256(as_bytes(claim_id + '/' + path));
+  const auto digest = sha256(as_bytes(file.id + '/' + file.path));
   messages.id_ = to_hex(ByteView(digest).first(kIdBytes));
   messages.content_ = std::move(content);
   Envelope& common = messages.common_;
   common.source = options.name;
   common.subject = options.subject;
-  common.headers = dropped_file_headers(path, modified_ns);
+  common.headers = dropped_file_headers(file.path, file.modified_ns);
   // With 62 bits and a line number, the sequence stays a positive SQL integer.
-  common.origin = {"", load_le<std::uint64_t>(&digest[kIdBytes]) >> 2U, std::max<std::int64_t>(modified_ns, 0)};
+  common.origin = {"", load_le<std::uint64_t>(&digest[kIdBytes]) >> 2U, std::max<std::int64_t>(file.modified_ns, 0)};
+  if (!options.split_lines) return messages;
+
+  const auto here = [&] { return std::tie(messages.splitter_, messages.offset_, messages.next_line_); };
+  std::tuple<LineSplitter, std::size_t, std::uint64_t> unsent = here();
+  std::vector<FileRow> first(std::min(*count, kLinesOfASeries));
+  for (FileRow& row : first) row = messages.next_line();
+  messages.find_series(first);
+  for (here() = unsent; messages.left_ > 0; --messages.left_) {
+    const FileRow row = messages.next_line();
+    if (row.end.offset > file.sent_bytes) break;
+    (void)messages.id_of(row);
+    unsent = here();
+  }
+  here() = unsent;
   return messages;
+}
+
+void FileMessages::find_series(std::span<const FileRow> first_rows) {
+  if (DaySeries* days = std::exchange(days_, nullptr))
+    ids_ = ReadingIds(*options_, origin_.path, days->of(*options_, origin_.path, first_rows));
 }
 
 void FileMessages::add_rows(std::vector<FileRow> rows) {
   CHECK(left_ == 0);
   rows_ = std::move(rows);
+  find_series(rows_);
   left_ = rows_.size();
+  for (auto row = rows_.begin(); left_ > 0 && row->end.offset <= origin_.sent_bytes; ++row, --left_) (void)id_of(*row);
+}
+
+std::string FileMessages::id_of(const FileRow& row) {
+  if (origin_.is_of_earlier_release) return fmt::format("{}#{}", former_id_in_file(id_, row.payload), row.line);
+  if (!ids_.time_of(row)) return id_in_file(id_, row.content()).append("#").append(std::to_string(row.line));
+  return ids_.id(row, equal_rows_.size() < EqualRows::kMostRows ? equal_rows_.add(ids_.digest(row)) : 0);
 }
 
 Incoming FileMessages::next() {
@@ -108,52 +133,50 @@ Incoming FileMessages::next() {
   --left_;
   Incoming incoming;
   Envelope& message = incoming.envelope = common_;
-  if (!split_) {
+  if (!options_->splits()) {
     message.payload = std::move(content_);
-    message.headers.push_back({std::string(kIdempotencyKeyHeader), id_with_checksum(id_, message)});
+    const auto id = origin_.is_of_earlier_release ? former_id_in_file : id_in_file;
+    message.headers.push_back({std::string(kIdempotencyKeyHeader), id(id_, message.payload)});
     return incoming;
   }
-  if (csv_) {
-    next_row(*csv_, message);
-  } else if (rows_.empty()) {
-    message.payload = next_line();
-  } else {
-    FileRow& row = rows_[rows_.size() - left_ - 1];
-    message.payload = std::move(row.payload);
-    set_row_time(row.time, message);
-    line_ = row.line;
-    add_titles_header(message, row.titles);
-    if (row.is_bad) incoming.unreadable = Reason::bad_row;
-  }
-  message.origin.sequence += line_;
-  add_line_headers(message, id_, line_, line_);
-  if (problem_ != nullptr) incoming.unreadable = Reason::bad_row;
+  FileRow row = !rows_.empty() ? std::move(rows_[rows_.size() - left_ - 1]) : csv_ ? next_row(*csv_) : next_line();
+  set_row_time(row.time, message);
+  add_titles_header(message, row.titles);
+  add_line_headers(message, row.line, id_of(row));
+  message.payload = std::move(row.payload);
+  message.origin.sequence += row.line;
+  if (row.is_bad) incoming.unreadable = Reason::bad_row;
   return incoming;
 }
 
-void FileMessages::next_row(CsvSplitter& csv, Envelope& message) {
+FileRow FileMessages::next_row(CsvSplitter& csv) {
   std::string_view rest = as_text(content_).substr(offset_);
-  if (line_ == 0) add_titles_header(message, csv.titles());
+  const bool is_first = offset_ == csv.layout().data_offset;
   CsvRow row = csv.next(rest, next_line_, true).value_or(CsvRow());
   CHECK(row.line > 0);
   offset_ = content_.size() - rest.size();
-  line_ = row.line;
   problem_ = row.problem;
-  message.payload = std::move(row.payload);
-  set_row_time(row.time, message);
   if (left_ == 0) (void)csv.next(rest, next_line_, true);  // counts the remarks after the last row
+  return {std::move(row.payload),
+          Bytes(row.raw.begin(), row.raw.end()),
+          row.line,
+          {},
+          problem_ != nullptr,
+          std::move(row.time),
+          columns_checksum(csv.layout()),
+          is_first ? csv.titles() : ""};
 }
 
 // count_lines() has found that there is one, and that it can be converted.
-Bytes FileMessages::next_line() {
+FileRow FileMessages::next_line() {
   std::string_view rest = as_text(content_).substr(offset_), line;
-  for (; line.empty(); ++line_) {
+  for (; line.empty(); ++next_line_) {
     const std::optional<std::string_view> next = *splitter_.next(rest, true);
     CHECK(next.has_value());
     line = next.value_or("");
   }
   offset_ = content_.size() - rest.size();
-  return *splitter_.payload(line);
+  return {*splitter_.payload(line), {}, next_line_ - 1, {offset_}};
 }
 
 }  // namespace holdfast

@@ -1,7 +1,6 @@
 // The messages of one claimed file: the whole file, or each of its non-empty lines or CSV rows. Pure.
 //
-// A message's id and origin follow from the claim, the path, the line number and the payload. So reading a claim again
-// after a restart gives the same keys, and a file or line that has changed gets a new one.
+// Reading a file again gives the same ids and origins, and a file or line that has changed gets a new id.
 #pragma once
 
 #include <cstdint>
@@ -12,7 +11,7 @@
 #include "appliance/intake/rows/line_splitter.h"
 #include "appliance/intake/source.h"
 #include "appliance/intake/sources/directory/files/directory_options.h"
-#include "appliance/intake/sources/directory/files/row_reader.h"
+#include "appliance/intake/sources/directory/files/row_ids.h"
 #include "spool/record/envelope.h"
 
 namespace holdfast {
@@ -33,14 +32,21 @@ inline bool can_be_sent(const DirectoryOptions& options, const std::string& path
 // what to do.
 Result<std::size_t> count_messages(const DirectoryOptions& options, ByteView content, std::size_t enough = SIZE_MAX);
 
-// Adds the line's number, and the id of the file's message with that `count`. The payload must be set.
-void add_line_headers(Envelope& message, const std::string& file_id, std::uint64_t line, std::uint64_t count);
+void add_line_headers(Envelope& message, std::uint64_t line, std::string id);
+
+struct FileOrigin {
+  std::string path;
+  std::int64_t modified_ns = 0;
+  std::string id{};                    // differs for different files of that path
+  bool is_of_earlier_release = false;  // claimed by it, so it keeps the ids of that release
+  std::uint64_t sent_bytes = 0;        // the rows that end within them are left out
+};
 
 class FileMessages {
  public:
-  // Fails as count_messages() does.
-  static Result<FileMessages> of(const DirectoryOptions& options, const std::string& claim_id, const std::string& path,
-                                 std::int64_t modified_ns, Bytes content);
+  // Fails as count_messages() does. `options` and `days` outlive it.
+  static Result<FileMessages> of(const DirectoryOptions& options, FileOrigin origin, Bytes content,
+                                 DaySeries* days = nullptr);
 
   // The next part of a file whose `content` was left empty. Requires left() == 0.
   void add_rows(std::vector<FileRow> rows);
@@ -55,20 +61,28 @@ class FileMessages {
   bool saw_carriage_return() const { return splitter_.saw_carriage_return(); }
 
  private:
-  FileMessages() = default;
-  Bytes next_line();
-  void next_row(CsvSplitter& csv, Envelope& message);
+  FileMessages(const DirectoryOptions& options, FileOrigin origin, DaySeries* days)
+      : options_(&options), origin_(std::move(origin)), days_(days), ids_(options, origin_.path) {}
+  void find_series(std::span<const FileRow> first_rows);
+  FileRow next_line();
+  FileRow next_row(CsvSplitter& csv);
+  // Call it once for each row, in their order.
+  std::string id_of(const FileRow& row);
 
+  const DirectoryOptions* options_;
+  FileOrigin origin_;
+  DaySeries* days_;  // null once the first rows were seen
+  ReadingIds ids_;
+  EqualRows equal_rows_;
   Envelope common_;  // without an id
   std::string id_;
   Bytes content_;
   std::vector<FileRow> rows_;
-  bool split_ = false;
   LineSplitter splitter_;
   std::optional<CsvSplitter> csv_;
   const char* problem_ = nullptr;
   std::size_t left_ = 1, offset_ = 0;
-  std::uint64_t line_ = 0, next_line_ = 1;
+  std::uint64_t next_line_ = 1;
 };
 
 }  // namespace holdfast

@@ -28,7 +28,13 @@ auto flags_in(auto& position) {
                     std::pair(2048U, &position.cursor.csv.has_decimal_point),
                     std::pair(4096U, &position.may_reuse_keys),
                     std::pair(8192U, &position.is_waiting_reported),
-                    std::pair(16384U, &position.cursor.csv.order.repeat_descends)};
+                    std::pair(16384U, &position.cursor.csv.order.repeat_descends),
+                    std::pair(32768U, &position.has_file_ids),
+                    std::pair(65536U, &position.lacks_first_rows)};
+}
+auto last_numbers_in(auto& position) {
+  return std::array{&position.cursor.csv.order.repeats_until, &position.series, &position.last_time,
+                    &position.continued_time};
 }
 auto waiting_numbers_in(auto& position) {
   return std::array{&position.waiting.offset, &position.waiting.size, &position.waiting.digest};
@@ -72,6 +78,7 @@ FilePosition new_file_position(const std::string& path, std::int64_t now_ns) {
   std::copy_n(fresh_nonce().begin(), position.key.size(), position.key.begin());
   position.first_path = position.path = path;
   position.created_ns = now_ns;
+  position.has_file_ids = true;
   return position;
 }
 
@@ -99,7 +106,7 @@ Bytes encode_file_position(const FilePosition& position) {
   out.u64(static_cast<std::uint64_t>(position.born_ns));
   out.u64(position.heading);
   for (const std::uint64_t* number : waiting_numbers_in(position)) out.u64(*number);
-  out.u64(position.cursor.csv.order.repeats_until);
+  for (const std::uint64_t* number : last_numbers_in(position)) out.u64(*number);
   store_le(bytes.data(), crc32c(ByteView(bytes).subspan(sizeof(std::uint32_t))));
   return bytes;
 }
@@ -153,7 +160,9 @@ Result<FilePosition> decode_file_position(ByteView bytes) {
   if (has_waiting) {
     for (std::uint64_t* number : waiting_numbers_in(position)) *number = in.u64();
   }
-  if (magic == kPositionMagic) position.cursor.csv.order.repeats_until = in.u64();
+  if (magic == kPositionMagic) {
+    for (std::uint64_t* number : last_numbers_in(position)) *number = in.u64();
+  }
   if (!in.done() || flags != 0 || !is_consistent(position)) return damaged();
   return position;
 }

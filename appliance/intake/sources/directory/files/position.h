@@ -40,6 +40,8 @@ struct FilePosition {
   bool lacks_csv_state = false;      // the cursor is from an earlier version of the format
   bool was_reported = false;         // as replaced, by version 1, which withdrew that later; never written
   bool is_waiting_reported = false;  // `waiting` is in the loss notice
+  bool has_file_ids = false;         // it was created by release 0.8.0 or later
+  bool lacks_first_rows = false;     // it began in the middle of its file, so it cannot count equal rows
   std::int64_t created_ns = 0, missing_since_ns = 0, modified_ns = 0;
   std::int64_t copies_from_ns = 0;  // an older rotated copy of `first_path` is not read
   std::int64_t born_ns = 0;         // of the inode, whose number is used again after a removal; 0 if it is unknown
@@ -51,6 +53,9 @@ struct FilePosition {
   FileAnchor waiting;         // the last line while it has no ending, until some content has it whole or it is reported
   std::uint64_t heading = 0;  // digest of a CSV file up to the end of its first row, or 0 if it is unknown
   std::uint64_t first = 0, blocks = 0, run_start = 0, run_length = 0, former_start = 0, former_end = 0;
+  std::uint64_t series = 0;  // as DaySeries gives it
+  // As ReadingIds gives them: the time of its latest reading, and that of the file which had its path before.
+  std::uint64_t last_time = 0, continued_time = 0;
   std::vector<std::uint64_t> leading, recent;
 
   std::uint64_t history_end() const { return blocks * kDigestsInBlock + recent.size(); }

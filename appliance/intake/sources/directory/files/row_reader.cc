@@ -3,8 +3,6 @@
 #include <algorithm>
 #include <string>
 
-#include "appliance/intake/rows/dated_row.h"
-
 namespace holdfast {
 namespace {
 
@@ -24,12 +22,64 @@ bool has_lone_carriage_return(std::string_view fragment) {
          fragment.find('\n') == std::string_view::npos;
 }
 
+// By the conversions of strptime(3).
+bool has_hour(std::string_view format) {
+  constexpr std::string_view kWithHours = "HIklTRrXcs";
+  for (std::size_t at = format.find('%'); at < format.size(); at = format.find('%', at + 1)) {
+    at = format.find_first_not_of("-_0^#EO", at + 1);
+    if (at >= format.size()) break;
+    if (kWithHours.find(format[at]) != std::string_view::npos) return true;
+  }
+  return false;
+}
+
+RowDate own_date_of(const FileRow& row, const TimeSyntax& syntax) {
+  using namespace std::chrono;
+  const Nanoseconds time(row.time.facts.own_time_ns);
+  const auto lacks_time_of_day = [&] {
+    // Midnight is a whole quarter of an hour in each zone.
+    if (time % minutes(15) != Nanoseconds(0) || (syntax.format && has_hour(syntax.format->text()))) return false;
+    const DateText text = find_date_text(as_text(row.content()));
+    return text.time.empty() && (syntax.format || (!text.date.empty() && text.number.empty()));
+  };
+  const auto value = static_cast<std::uint64_t>(time.count());
+  if (lacks_time_of_day()) return {RowDate::Type::day, value};
+  // Many clocks begin with that year after each power loss.
+  const bool is_unset = year_month_day(sys_days(floor<days>(time + days(1)))).year() == year(2000);
+  return {is_unset ? RowDate::Type::recurring : RowDate::Type::instant, value};
+}
+
 }  // namespace
 
-bool is_dated(const FileRow& row) {
-  if (row.time.is_known()) return true;
-  return row.text.empty() ? is_dated_line(as_text(row.payload), row.heading)
-                          : is_dated_csv_row(as_text(row.text), as_text(row.payload));
+std::uint32_t columns_checksum(const CsvLayout& layout) {
+  std::string names;
+  if (layout.heading.empty()) return 0;
+  for (const std::string& name : layout.heading.front()) names.append(name).push_back('\n');
+  return crc32c(as_bytes(names));
+}
+
+RowDate date_of(const FileRow& row, const DirectoryOptions& options) {
+  using enum RowDate::Type;
+  if (row.time.is_known() && options.csv) return own_date_of(row, options.csv->time.syntax);
+  const DateText text = find_date_text(as_text(row.content()));
+  if (options.has_time_key && text.is_unix_time()) return {instant, crc32c(as_bytes(text.number))};
+  if (text.date.empty()) return {};
+  const std::uint64_t value = (std::uint64_t{crc32c(as_bytes(text.date))} << 32U) | crc32c(as_bytes(text.time));
+  if (text.time.empty()) return {day, value};
+  return {text.lacks_year ? recurring : instant, value};
+}
+
+std::vector<std::size_t> day_changes(std::span<const FileRow> rows, const DirectoryOptions& options) {
+  std::vector<std::size_t> changes;
+  RowDate above;
+  // Only titles may precede the first such row.
+  for (std::size_t n = 0, end = std::min(rows.size(), kLeadingRows); n < end; ++n) {
+    const RowDate date = rows[n].is_bad ? RowDate() : date_of(rows[n], options);
+    if (date.type == RowDate::Type::day) end = rows.size();
+    if (date.type == RowDate::Type::day && above.type == date.type && above.value != date.value) changes.push_back(n);
+    above = date;
+  }
+  return changes;
 }
 
 Result<Bytes> read_bytes_at(File& file, std::uint64_t offset, std::uint64_t size) {
@@ -89,8 +139,7 @@ Result<bool> RowReader::inspect_start(File& file, bool ended, RowChunk& chunk) {
     if (!opened.ok() || !opened->has_value()) return false;
     csv_ = *std::move(opened);
     first = {hole + csv_->layout().data_offset, csv_->layout().data_line, csv_->state()};
-  } else {
-    heading_ = line_heading_of(lines, rest);
+    columns_ = columns_checksum(csv_->layout());
   }
   lines_ = lines;
   start_ = first;
@@ -122,8 +171,13 @@ Result<std::optional<FileRow>> RowReader::next_row(LineSplitter& lines, std::str
                                            "there on into a new file; otherwise set `names` in `csv`"};
     const bool is_bad = row->problem != nullptr;
     auto text = is_bad ? Bytes() : lines.payload(row->raw);
-    return MaybeRow(FileRow{
-        std::move(row->payload), text ? *std::move(text) : Bytes(), row->line, {}, is_bad, std::move(row->time)});
+    return MaybeRow(FileRow{std::move(row->payload),
+                            text ? *std::move(text) : Bytes(),
+                            row->line,
+                            {},
+                            is_bad,
+                            std::move(row->time),
+                            columns_});
   }
   for (;;) {
     lines.skip_zeros(rest);
@@ -133,7 +187,7 @@ Result<std::optional<FileRow>> RowReader::next_row(LineSplitter& lines, std::str
     if (text->empty()) continue;
     auto payload = lines.payload(*text);
     if (!payload) return payload.error();
-    return MaybeRow(FileRow{*std::move(payload), {}, line - 1, {}, false, {}, heading_});
+    return MaybeRow(FileRow{*std::move(payload), {}, line - 1, {}});
   }
 }
 

@@ -4,11 +4,12 @@
 #pragma once
 
 #include <optional>
+#include <span>
 #include <string>
 #include <vector>
 
 #include "appliance/intake/rows/csv_splitter.h"
-#include "appliance/intake/rows/dated_row.h"
+#include "appliance/intake/rows/date_text.h"
 #include "appliance/intake/rows/line_splitter.h"
 #include "appliance/intake/sources/directory/files/directory_options.h"
 #include "appliance/intake/sources/directory/files/position.h"
@@ -23,18 +24,36 @@ struct FileRow {
   RowCursor end;
   bool is_bad = false;
   RowTime time{};
-  LineHeading heading = LineHeading::none;
-  std::string titles{};  // of a CSV file, in its first row
+  std::uint32_t columns = 0;  // a checksum of the CSV file's header
+  std::string titles{};       // of a CSV file, in its first row
 
   ByteView content() const { return text.empty() ? payload : text; }
 };
 
+std::uint32_t columns_checksum(const CsvLayout& layout);
+
+struct RowDate {
+  enum class Type : std::uint8_t {
+    none,
+    day,        // without a time of day
+    recurring,  // a date and a time, but without a year, or from a clock that is not set
+    instant,
+  };
+  Type type = Type::none;
+  std::uint64_t value = 0;  // equal for rows with the same date and time
+};
+
+RowDate date_of(const FileRow& row, const DirectoryOptions& options);
 // Whether it has a date and a time. Only then is an equal row in other content the same reading.
-bool is_dated(const FileRow& row);
+inline bool is_dated(const FileRow& row, const DirectoryOptions& options) {
+  return date_of(row, options).type >= RowDate::Type::recurring;
+}
 // Within one file, the source's `rows_are_unique` says the same of every row.
 inline bool is_known_by_text(const FileRow& row, const DirectoryOptions& options) {
-  return options.has_unique_rows() || is_dated(row);
+  return options.has_unique_rows() || is_dated(row, options);
 }
+// The index of each row that has only a date, and directly follows such a row of another day.
+std::vector<std::size_t> day_changes(std::span<const FileRow> rows, const DirectoryOptions& options);
 
 struct RowChunk {
   std::vector<FileRow> rows;
@@ -82,7 +101,7 @@ class RowReader {
   bool knows_start_ = false;
   RowCursor start_;
   LineSplitter lines_;
-  LineHeading heading_ = LineHeading::none;
+  std::uint32_t columns_ = 0;
   std::optional<CsvSplitter> csv_;
 };
 

@@ -5,7 +5,6 @@
 
 #include "appliance/intake/sources/directory/files/lost_files.h"
 #include "appliance/intake/sources/directory/follow/rotated_names.h"
-#include "appliance/intake/sources/directory/follow/row_message.h"
 
 namespace holdfast {
 namespace {
@@ -218,6 +217,9 @@ void FollowedFile::rewind() {
   reread_at_ =
       now() + kRereadPausePerRow * static_cast<std::int64_t>(std::min<std::uint64_t>(position_.run_length, UINT32_MAX));
   position_.cursor = replayed_ = {};
+  position_.series = 0;
+  position_.lacks_first_rows = false;
+  context_.counted.erase(position_.id);
   skipped_lines_ = 0;
   wants_read_ = true;
   position_.was_edited = position_.lacks_csv_state = has_fragment_ = has_successor_ = false;
@@ -279,6 +281,8 @@ void FollowedFile::read_copies_from(std::int64_t modified_ns) {
 }
 
 void FollowedFile::continue_times_of(const FollowedFile& earlier) {
+  if (earlier.position_.last_time != 0) position_.continued_time = earlier.position_.last_time;
+  if (!is_blank()) return;
   const RowTimeOrder& order = (earlier.batch_ ? earlier.batch_->end : earlier.position_.cursor).csv.order;
   if (order.latest > position_.cursor.csv.order.latest) position_.cursor.csv.order = order;
 }
@@ -363,6 +367,7 @@ FilePosition FollowedFile::position_of_rest() const {
   rest.size = position_.size;
   rest.examined = has_read_ahead ? batch_->examined : position_.examined;
   rest.cursor = has_read_ahead ? batch_->end : position_.cursor;
+  rest.lacks_first_rows = rest.cursor.offset > 0;
   rest.head = position_.head;
   rest.tail = position_.tail;
   rest.leading = position_.leading;
@@ -543,13 +548,12 @@ void FollowedFile::take(RowChunk chunk, std::vector<Incoming>* messages) {
   replay(chunk);
   matcher_.compare_heading(chunk);
   remember_content(chunk);
-  const auto skipped = matcher_.skip_known(chunk);
-  if (!skipped) {
-    if (skipped.error().kind == ErrorKind::corrupt) return start_anew();
-    saver_.note_error(skipped.error());
-    retry_at_ = now() + kRetryPosition;
-    return;
+  if (position_.has_file_ids && position_.run_length == 0 && position_.series == 0) {
+    position_.series = context_.days.of(context_.options, position_.first_path, chunk.rows);
+    if (position_.series != 0) saver_.save_before_rows();
   }
+  const auto skipped = matcher_.skip_known(chunk);
+  if (!skipped) return note_history_error(skipped.error());
   if (matcher_.has_skipped_new_rows()) {
     rewind();
     return forget_former_content(false);
@@ -567,12 +571,21 @@ void FollowedFile::take(RowChunk chunk, std::vector<Incoming>* messages) {
     retry_at_ = saver_.retry_at();
     return;
   }
+  FollowedIds ids(context_, position_);
+  if (const auto counted = ids.prepare(std::span(chunk.rows).subspan(*skipped)); !counted)
+    return note_history_error(counted.error());
   waiting_line_.note_taken(chunk, true, false);
-  hand_out(std::move(chunk), *skipped, *messages);
+  hand_out(std::move(chunk), *skipped, ids, *messages);
+}
+
+void FollowedFile::note_history_error(const Error& error) {
+  if (error.kind == ErrorKind::corrupt) return start_anew();
+  saver_.note_error(error);
+  retry_at_ = now() + kRetryPosition;
 }
 
 // The first row after the skipped ones is new.
-void FollowedFile::hand_out(RowChunk chunk, std::size_t skipped, std::vector<Incoming>& messages) {
+void FollowedFile::hand_out(RowChunk chunk, std::size_t skipped, FollowedIds& ids, std::vector<Incoming>& messages) {
   wants_read_ = !chunk.is_last;
   Incoming common = common_row_message(context_.options, position_, context_.clock);
   common.has_new_id = saver_.is_next_row_new();
@@ -581,8 +594,10 @@ void FollowedFile::hand_out(RowChunk chunk, std::size_t skipped, std::vector<Inc
   Batch batch{.digests = {}, .end = end, .examined = chunk.is_last ? chunk.file_size : end.offset};
   for (FileRow& row : std::span(chunk.rows).subspan(skipped)) {
     const std::uint64_t digest = batch.digests.emplace_back(position_.digest(row.content()));
+    std::string id = ids.next(row, digest);
     if (matcher_.is_new(row, digest))
-      messages.push_back(followed_row_message(common, position_, std::move(row), position_.count + ++batch.messages));
+      messages.push_back(
+          followed_row_message(common, position_, std::move(row), std::move(id), position_.count + ++batch.messages));
   }
   batch.unacknowledged = batch.messages;
   batch_ = std::move(batch);

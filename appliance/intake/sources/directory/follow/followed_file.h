@@ -1,5 +1,5 @@
 // One followed file: notices its changes and reads its rows. A RowMatcher skips the known ones, and a PositionSaver
-// saves its position. FollowedFiles decides what a change other than an append means. Rules F1 to F8 are in
+// saves its position. FollowedFiles decides what a change other than an append means. Rules F1 to F9 are in
 // POSITIONS.md.
 //
 // It has at most one unacknowledged batch. It may keep its file open. If that file then leaves the directory, or is
@@ -19,6 +19,7 @@
 #include "appliance/intake/sources/directory/follow/position_saver.h"
 #include "appliance/intake/sources/directory/follow/position_upgrade.h"
 #include "appliance/intake/sources/directory/follow/row_matcher.h"
+#include "appliance/intake/sources/directory/follow/row_message.h"
 #include "appliance/intake/sources/directory/follow/waiting_line.h"
 #include "spool/fs/file_times.h"
 
@@ -182,7 +183,8 @@ class FollowedFile {
   void remember_content(const RowChunk& chunk);
   void judge_replacement();
   void start_anew();
-  void hand_out(RowChunk chunk, std::size_t skipped, std::vector<Incoming>& messages);
+  void note_history_error(const Error& error);
+  void hand_out(RowChunk chunk, std::size_t skipped, FollowedIds& ids, std::vector<Incoming>& messages);
   void set_examined(std::uint64_t examined);
 
   FollowContext& context_;

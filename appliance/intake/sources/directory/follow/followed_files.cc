@@ -68,7 +68,8 @@ bool is_displaced_file(const FollowedFile& file) {
 
 FollowedFiles::FollowedFiles(const DirectoryOptions& options, const Clock& clock, FileSystem& state, LossNotice& lost,
                              LossNotice& replaced)
-    : context_{options, clock, PositionStore(state, options.id_or_name()), lost, replaced} {}
+    : context_{options, clock,    PositionStore(state, options.id_or_name()),
+               lost,    replaced, DaySeries({state, options.id_or_name(), ""})} {}
 
 Result<void> FollowedFiles::load() {
   auto stored = context_.store.load();
@@ -375,7 +376,8 @@ bool FollowedFiles::is_unseen_copy(FileSystem& fs, const std::string& path, cons
     if (is_backup) return stamp.born_ns != 0 && log.born_ns >= stamp.born_ns;
     return log.born_ns > stamp.modified_ns && log.modified_ns > latest_time_of(stamp);
   };
-  const bool precedes_original = current.ok() && precedes(*current) && !rows.empty() && !is_dated(rows.back());
+  const bool precedes_original =
+      current.ok() && precedes(*current) && !rows.empty() && !is_dated(rows.back(), options_);
   if (seen->size > 0 && !precedes_original && is_in(original, seen->size)) return false;
   return std::ranges::none_of(owners_, [&](const auto& owner) {
     const FollowedFile& other = *owner.second;
@@ -493,13 +495,14 @@ bool FollowedFiles::is_read_as_archive(const FollowedFile& file) const {
          });
 }
 
+std::string FollowedFiles::series_of(const std::string& path) const {
+  return options_.loggers == Loggers::one ? "" : parent_path(path);
+}
+
 void FollowedFiles::note_series() {
-  series_ = {};
-  for (const FollowedFile& file : files_) {
-    const FilePosition& position = file.position();
-    series_.add(position.path, writing_period_of(position));
-    if (position.is_rotated) series_.add(position.first_path, writing_period_of(position));
-  }
+  series_.clear();
+  for (const FollowedFile& file : files_)
+    series_[series_of(file.position().first_path)].push_back(writing_period_of(file.position()));
 }
 
 bool FollowedFiles::reuses_name_of(const FollowedFile& missing, const FollowedFile& file) const {
@@ -566,8 +569,7 @@ Result<HeirlessFile> FollowedFiles::examine_heirless(FileSystem& fs, FollowedFil
       !(takes_file(options_, file.path()) || (file.is_unread() && at_path->inode == position.inode))) {
     if (!facts.may_have_grown) return facts;
     facts.was_finished =
-        !names().was_rotated(file.path()) && series_.has_successor(file.path(), writing_period_of(position));
-    facts.may_be_copied = !facts.was_finished && has_possible_copy(context_, fs, file, listing.files, series_);
+        !names().was_rotated(file.path()) && is_finished(writing_period_of(position), series_[series_of(file.path())]);
     return facts;
   }
   facts.at_path = HeirlessFile::AtPath::other_content;
@@ -770,11 +772,11 @@ bool FollowedFiles::introduce(FileSystem& fs, FollowedFile& file, std::span<cons
   return false;
 }
 
-// A rotation may fall into the hour that a zone repeats.
+// A rotation may fall into the hour that a zone repeats, or between equal rows of one time.
 void FollowedFiles::continue_times(FollowedFile& file) const {
   for (const FollowedFile& other : files_) {
     const FilePosition& position = other.position();
-    if (position.is_rotated && position.first_path == file.position().first_path &&
+    if (position.is_rotated && &other != &file && position.first_path == file.position().first_path &&
         position.modified_ns <= file.position().modified_ns)
       file.continue_times_of(other);
   }
@@ -794,7 +796,7 @@ std::vector<Incoming> FollowedFiles::read(FileSystem& fs, std::size_t max) {
       if (context_.clock.monotonic() >= until) return batch;
       // A first look needs enough rows to tell the file from others, however small the batch is.
       const bool only_looks = max == 0 || (file.is_unread() && max - before < kLeadingRows);
-      if (file.is_blank() && options_.csv && !options_.csv->time.columns.empty()) continue_times(file);
+      if (file.position().count == 0) continue_times(file);
       std::optional<RowChunk> chunk = file.read(fs, only_looks ? kRowsWhilePaused : max - before);
       if (context_.wants_scan) return batch;  // a new file may be the heir of this one
       if (!chunk) break;
@@ -863,13 +865,8 @@ std::vector<Alert> FollowedFiles::obstacles() const {
 void FollowedFiles::report(SourceStatus& status) const {
   status.alerts = obstacles();
   const Nanoseconds now = context_.clock.monotonic();
-  const auto is_recent = [&](const auto& copy) { return copy && now < copy->seen_at + kFollowWarningLasts; };
   if (context_.damage_at && now < *context_.damage_at + kFollowWarningLasts)
     status.alerts.push_back(damaged_position_alert());
-  else if (is_recent(context_.skipped_copy))
-    status.alerts.push_back(doubtful_copy_alert(context_.skipped_copy->path, context_.skipped_copy->original, false));
-  else if (is_recent(context_.sent_copy))
-    status.alerts.push_back(doubtful_copy_alert(context_.sent_copy->path, context_.sent_copy->original, true));
   else if (context_.repeat && !options_.rows_are_unique.has_value() &&
            now < context_.repeat->second + kFollowWarningLasts)
     status.alerts.push_back(repeated_rows_alert(context_.repeat->first));

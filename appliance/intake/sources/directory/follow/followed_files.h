@@ -84,6 +84,8 @@ class FollowedFiles {
   // Whether a rotated copy that was made since the unread file was last seen has a position of its own.
   bool has_followed_copy(const FollowedFile& file) const;
   bool is_read_as_archive(const FollowedFile& file) const;
+  // Equal for files of which a newer one finishes an older one.
+  std::string series_of(const std::string& path) const;
   void note_series();
   // Whether the file that now has the path of the missing one is a later file of its logger, like next week's
   // "Mon.csv".
@@ -119,7 +121,8 @@ class FollowedFiles {
   // A card or a share must stay free to be unmounted, and its files to be renamed. Its inodes may also change.
   bool is_local_disk_ = false, has_new_inodes_ = false;
   std::optional<Nanoseconds> unstable_since_;
-  FileSeries series_;  // as seen before the latest stop, or before the directory went out of reach
+  // By series_of(), as seen before the latest stop, or before the directory went out of reach.
+  std::map<std::string, std::vector<WritingPeriod>> series_;
   FileCatcher catcher_{options_.directory};
   std::vector<CaughtFile> caught_;                // that have no position yet
   std::set<std::string> links_;                   // included names that are not regular files

@@ -1,7 +1,6 @@
 #include "appliance/intake/sources/directory/follow/heirs.h"
 
 #include <algorithm>
-#include <set>
 
 #include "appliance/intake/sources/directory/files/name_filter.h"
 #include "appliance/intake/sources/directory/follow/known_rows.h"
@@ -35,9 +34,10 @@ bool is_renumbered(FileSystem& fs, const FilePosition& position, const std::stri
          times_of(fs).stamp(position.path).ok() || times_of(fs).stamp(position.path + compression).ok();
 }
 
-bool is_rotated_copy(FileSystem& fs, const FilePosition& position, const std::string& path, const PathStamp& stamp) {
+bool is_rotated_copy(const DirectoryOptions& options, FileSystem& fs, const FilePosition& position,
+                     const std::string& path, const PathStamp& stamp) {
   return may_be_as_recent(path, stamp, position.modified_ns) &&
-         (is_named_after(path, position.path) || is_renumbered(fs, position, path, stamp));
+         (is_named_after(path, position.path, options.loggers) || is_renumbered(fs, position, path, stamp));
 }
 
 // The number alone proves nothing, because a free inode is used again.
@@ -58,12 +58,13 @@ bool is_moved_down(const FilePosition& position, const std::string& path) {
 }
 
 // Whether something other than its text links the candidate to the file.
-bool is_related(FileSystem& fs, const FollowedFile& file, const std::string& path, const PathStamp& stamp) {
+bool is_related(const DirectoryOptions& options, FileSystem& fs, const FollowedFile& file, const std::string& path,
+                const PathStamp& stamp) {
   const FilePosition& position = file.position();
   if (is_same_inode(file, stamp) || (position.has_inode_of(stamp) && is_moved_down(position, path))) return true;
   const bool is_archive = without_compression_suffix(path) != path;
   return (is_unmodified(position, stamp) && (is_archive || stamp.size == position.size)) ||
-         is_rotated_copy(fs, position, path, stamp);
+         is_rotated_copy(options, fs, position, path, stamp);
 }
 
 // Whether the candidate is a backup of another file, even if their text is equal. A script that copies a log to such a
@@ -79,20 +80,7 @@ bool is_other_backup(FileSystem& fs, const FilePosition& position, const std::st
 bool shares_dated_rows(const DirectoryOptions& options, const FilePosition& position, File& candidate) {
   const std::vector<FileRow> rows = first_rows(options, candidate);
   const std::size_t shared = std::min(rows.size(), position.leading.size());
-  return shared > 0 && is_dated(rows[shared - 1]);
-}
-
-// Unlike a banner or the zeros of a dry day, which many files share. A row may begin with a counter, a date or a time.
-bool shares_varied_rows(const DirectoryOptions& options, const FilePosition& position, File& candidate) {
-  constexpr std::size_t kFewestValues = 3;
-  const std::vector<FileRow> rows = first_rows(options, candidate);
-  std::set<std::string_view> values;
-  for (const FileRow& row : std::span(rows).first(std::min(rows.size(), position.leading.size()))) {
-    const std::string_view text = as_text(row.content());
-    const std::size_t time = is_dated(row) ? text.find(':') : std::string_view::npos;
-    values.insert(text.substr(text.find_first_of(",;\t ", time == std::string_view::npos ? 0 : time) + 1));
-  }
-  return values.size() >= kFewestValues;
+  return shared > 0 && is_dated(rows[shared - 1], options);
 }
 
 // As from "current.csv" to "2026-03-02.csv": the old name is in use again, or the new one would not be read anyway.
@@ -112,9 +100,10 @@ bool is_linked(const DirectoryOptions& options, FileSystem& fs, const FollowedFi
   if (position.archive_size != 0 && has_path_of_a_copy(position) && stamp.size != position.archive_size &&
       stamp.modified_ns > position.modified_ns && !is_same_inode(file, stamp))
     return false;
-  if (evidence == Evidence::shorter_copy) return is_rotated_copy(fs, position, path, stamp);
-  return path == position.path || is_related(fs, file, path, stamp) ||
-         (!is_foreign && may_have_any_name(options, fs, position, path, stamp));
+  if (evidence == Evidence::shorter_copy) return is_rotated_copy(options, fs, position, path, stamp);
+  const bool is_copied_down = is_moved_down(position, path) && may_be_as_recent(path, stamp, position.modified_ns);
+  return path == position.path || is_related(options, fs, file, path, stamp) ||
+         (!is_foreign && (is_copied_down || may_have_any_name(options, fs, position, path, stamp)));
 }
 
 // As "south/log" and "south/log.1" are for "north/log": that directory has a log of the same name.
@@ -125,43 +114,17 @@ bool is_beside_namesake(FileSystem& fs, const FilePosition& position, const std:
          times_of(fs).stamp((directory.empty() ? "" : directory + '/') + last_name(position.first_path)).ok();
 }
 
-enum class SameLogger : std::uint8_t { certain, presumed, unknown };
-
 // For a candidate that has the file's rows. That proves nothing, because two loggers can write equal rows.
-SameLogger judge_logger(const DirectoryOptions& options, FileSystem& fs, const FollowedFile& file,
-                        const std::string& path, const PathStamp& stamp, bool is_of_other_log) {
-  using enum SameLogger;
+bool is_of_same_logger(const DirectoryOptions& options, FileSystem& fs, const FollowedFile& file,
+                       const std::string& path, const PathStamp& stamp, bool is_of_other_log) {
   const FilePosition& position = file.position();
   // Loggers on one schedule write in the same second.
   const bool has_exact_time = stamp.modified_ns == position.modified_ns && latest_time_of(stamp) == stamp.modified_ns;
   if (options.loggers == Loggers::one || path == position.path || is_same_inode(file, stamp) || has_exact_time)
-    return certain;
-  if (is_beside_namesake(fs, position, path)) return unknown;
-  if (file.is_unread() || is_rotated_copy(fs, position, path, stamp)) return certain;
-  if (is_of_other_log) return unknown;
-  if (!takes_file(options, path)) return certain;  // no logger's rows would be read from it
-  if (adds_word_to(path, position.path)) return unknown;
-  if (is_in_subdirectory(path, position.path)) return presumed;
-  const bool is_beside = parent_path(path) == parent_path(position.path) && !position.is_missing;
-  if (stamp.inode != 0 && position.has_inode_of(stamp) && (is_beside || is_unmodified(position, stamp)))
-    return presumed;
-  return !position.is_missing && may_have_any_name(options, fs, position, path, stamp) ? presumed : unknown;
-}
-
-// Whether the candidate continues the file. If that is in doubt, the source asks for `loggers`.
-bool is_of_same_logger(FollowContext& context, FileSystem& fs, const FollowedFile& file, const std::string& path,
-                       const OpenContent& content, bool is_of_other_log) {
-  const FilePosition& position = file.position();
-  const SameLogger verdict = judge_logger(context.options, fs, file, path, content.stamp, is_of_other_log);
-  if (verdict == SameLogger::certain) return true;
-  if (context.options.loggers == Loggers::several || !takes_file(context.options, path)) return false;
-  // A file that appears only after the original has gone was not copied from it.
-  const bool may_be_copy = !position.is_missing && !is_of_other_log && !adds_word_to(path, position.path);
-  const bool is_presumed =
-      verdict == SameLogger::presumed || (may_be_copy && shares_varied_rows(context.options, position, *content.file));
-  std::optional<DoubtfulCopy>& noted = is_presumed ? context.skipped_copy : context.sent_copy;
-  noted = DoubtfulCopy{path, file.path(), context.clock.monotonic()};
-  return is_presumed;
+    return true;
+  if (is_beside_namesake(fs, position, path)) return false;
+  if (file.is_unread() || is_rotated_copy(options, fs, position, path, stamp)) return true;
+  return !is_of_other_log && !takes_file(options, path);  // no logger's rows would be read from it
 }
 
 // What can be ruled out without opening the candidate.
@@ -180,7 +143,7 @@ bool may_be_heir(const DirectoryOptions& options, FileSystem& fs, const Followed
     return has_inode && has_stem_of(path, position.path) &&
            stamp.size >= (position.archive_size != 0 ? position.archive_size : position.size);
   }
-  if (evidence == Evidence::related) return is_related(fs, file, path, stamp);
+  if (evidence == Evidence::related) return is_related(options, fs, file, path, stamp);
   // An old archive outside `include` may begin with the same lines.
   const bool is_recent = may_be_as_recent(path, stamp, position.modified_ns);
   return takes_file(options, path) ||
@@ -247,14 +210,12 @@ std::optional<Heir> find_heir(FollowContext& context, FileSystem& fs, const Foll
     if (!seen) continue;
     const auto family = families.find(path);
     const bool is_foreign = family != families.end() && family->second != file.position().first_path;
-    const bool is_copied_down = evidence == Evidence::anchors && !is_foreign && is_moved_down(file.position(), path) &&
-                                may_be_as_recent(path, stamp, file.position().modified_ns) &&
-                                shares_varied_rows(context.options, file.position(), *content->file);
     // Rows without dates can be equal in two files.
-    if (!is_copied_down && !is_linked(context.options, fs, file, path, stamp, evidence, is_foreign) &&
+    if (!is_linked(context.options, fs, file, path, stamp, evidence, is_foreign) &&
         !shares_dated_rows(context.options, file.position(), *content->file))
       continue;
-    if (!is_of_same_logger(context, fs, file, path, *content, is_foreign && names.copies_from(family->second)))
+    if (!is_of_same_logger(context.options, fs, file, path, content->stamp,
+                           is_foreign && names.copies_from(family->second)))
       continue;
     best = Heir(path, *seen);
     if (evidence == Evidence::same_path || is_unmodified(file.position(), stamp)) break;
@@ -295,21 +256,6 @@ Result<std::optional<Heir>> find_heir_by_name(FollowContext& context, FileSystem
   return oldest;
 }
 
-bool has_possible_copy(FollowContext& context, FileSystem& fs, const FollowedFile& file, const Stamps& candidates,
-                       FileSeries& series) {
-  const FilePosition& position = file.position();
-  if (context.options.loggers == Loggers::several) return false;
-  return !file.is_unread() && std::ranges::any_of(candidates, [&](const auto& candidate) {
-    const auto& [path, stamp] = candidate;
-    if (stamp.size < position.size || !may_be_as_recent(path, stamp, position.modified_ns) ||
-        !takes_file(context.options, path) || is_logrotate_backup(path))
-      return false;
-    const auto content = context.contents.open(fs, path);
-    const auto holds = content ? anchors_hold(*content->file, position) : content.error();
-    return holds.ok() && *holds && !series.has(path) && shares_varied_rows(context.options, position, *content->file);
-  });
-}
-
 bool has_returned(FollowContext& context, FileSystem& fs, const FollowedFile& missing, const std::string& path) {
   const FilePosition& position = missing.position();
   const auto content = context.contents.open(fs, path);
@@ -317,9 +263,9 @@ bool has_returned(FollowContext& context, FileSystem& fs, const FollowedFile& mi
   if (!holds.ok() || !*holds) return false;
   const PathStamp& stamp = content->stamp;
   return ((path == position.path && !has_path_of_a_copy(position)) ||
-          (is_related(fs, missing, path, stamp) && !is_other_backup(fs, position, path, stamp)) ||
+          (is_related(context.options, fs, missing, path, stamp) && !is_other_backup(fs, position, path, stamp)) ||
           shares_dated_rows(context.options, position, *content->file)) &&
-         is_of_same_logger(context, fs, missing, path, *content, false);
+         is_of_same_logger(context.options, fs, missing, path, stamp, false);
 }
 
 bool keeps_unstored_rows(FollowContext& context, const FilePosition& position, File& content) {

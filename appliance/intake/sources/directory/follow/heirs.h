@@ -10,7 +10,6 @@
 #include <utility>
 #include <vector>
 
-#include "appliance/intake/sources/directory/follow/file_series.h"
 #include "appliance/intake/sources/directory/follow/followed_file.h"
 #include "appliance/intake/sources/directory/follow/rotated_names.h"
 
@@ -32,10 +31,6 @@ Result<std::optional<Heir>> find_heir_by_name(FollowContext& context, FileSystem
                                               const Stamps& copies,
                                               const std::map<std::string, std::string>& originals);
 
-// Whether a candidate that will be read has all the text of the removed file, and is not the next file of a known
-// series. That is enough to raise no alert, but not to skip its rows.
-bool has_possible_copy(FollowContext& context, FileSystem& fs, const FollowedFile& file, const Stamps& candidates,
-                       FileSeries& series);
 // Whether the file at `path` is the missing one.
 bool has_returned(FollowContext& context, FileSystem& fs, const FollowedFile& missing, const std::string& path);
 // Whether `content` has only lost rows at its start: the last stored row, which has a date and a time, is followed by

@@ -26,6 +26,7 @@ class KnownRows {
   bool is_loaded() const { return !digests_.empty(); }
   // Whether a stored copy of the row is not yet matched by a row of this content.
   bool has_copy(std::uint64_t digest) const { return copies_[slot_of(digest)] > 0; }
+  bool was_stored(std::uint64_t digest) const { return digests_[slot_of(digest)] != 0; }
   void match(std::uint64_t digest);
   bool has_matched_former_content() const { return unmatched_former_ == 0; }
   // In the former content.

@@ -30,7 +30,7 @@ bool PositionUpgrade::apply(FollowContext& context, File& file, FilePosition& po
   position.heading = heading_digest(position, *first);
   const FileRow& row = first->rows.front();
   const bool has_other_lines = end_.line - row.line > run_end_ - run_start_;
-  if (has_other_lines && !is_dated(row) && end_.offset <= kMostUpgradedBytes)
+  if (has_other_lines && !is_dated(row, context.options) && end_.offset <= kMostUpgradedBytes)
     add_skipped_rows(context, file, position, holds(tail_) ? end_.offset : std::min(head_.size, end_.offset));
   return true;
 }

@@ -5,7 +5,6 @@
 #include <charconv>
 
 #include "appliance/intake/sources/directory/files/name_filter.h"
-#include "appliance/intake/sources/directory/follow/file_series.h"
 #include "spool/fs/path.h"
 
 namespace holdfast {
@@ -70,29 +69,16 @@ bool is_logrotate_backup(const std::string& path) {
   return without_backup_suffix(path).has_value();
 }
 
-bool adds_word_to(const std::string& path, const std::string& original) {
-  const std::string name = without_compression_suffix(last_name(path)), first = last_name(original);
-  const std::size_t dot = std::min(first.rfind('.'), first.size());
-  if (name.size() <= first.size() || !name.starts_with(first.substr(0, dot)) || !name.ends_with(first.substr(dot)) ||
-      (name.starts_with(first) && name[first.size()] == '.'))
-    return false;
-  const std::string addition = name.substr(dot, name.size() - first.size()), word = series_name_pattern(addition);
-  // As in "20260302T1000Z" or "10h30".
-  if (word.find_first_not_of("thmsz") == std::string::npos && std::ranges::count_if(addition, is_numeral) > 3)
-    return false;
-  constexpr std::string_view kWordsOfACopy =
-      "  old bak backup copy prev previous orig archive done last saved yesterday ";
-  return kWordsOfACopy.find(' ' + word + ' ') == std::string_view::npos;
-}
-
-bool is_named_after(const std::string& path, const std::string& original) {
-  if (adds_word_to(path, original)) return false;
+bool is_named_after(const std::string& path, const std::string& original, Loggers loggers) {
   const std::string name = last_name(path), first = last_name(original), plain = without_compression_suffix(name);
   const auto extends = [&](const std::string& start) {
     return name.starts_with(start) && name.find_first_of(".-_~ ", start.size()) == start.size();
   };
   const std::size_t dot = std::min(first.rfind('.'), first.size());
-  return name != first && (extends(first) || (extends(first.substr(0, dot)) && plain.ends_with(first.substr(dot))));
+  if (name == first) return false;
+  return (extends(first) && (dot < first.size() || name[dot] == '.')) ||
+         (extends(first.substr(0, dot)) && plain.ends_with(first.substr(dot)) &&
+          (loggers == Loggers::one || is_numeral(name[dot + 1])));
 }
 
 bool differ_only_in_numbers(const std::string& path, const std::string& other) {

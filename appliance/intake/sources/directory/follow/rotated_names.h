@@ -21,12 +21,9 @@ bool has_stem_of(const std::string& path, const std::string& original);
 std::optional<std::string> without_rotation_suffix(const std::string& path);
 // A new log that logrotate found in its way and renamed. It follows the rotated file, and does not continue it.
 bool is_logrotate_backup(const std::string& path);
-// Whether its name is the original's with a word before the extension that may name another logger, like
-// "rain-south.csv" for "rain.csv". Months, weekdays and words like "old" do not count.
-bool adds_word_to(const std::string& path, const std::string& original);
-// Whether its name is the original's with any other addition, like "a.log.1" or "a-0301.log.gz" for "a.log", in any
-// directory.
-bool is_named_after(const std::string& path, const std::string& original);
+// Whether its name is the original's with an addition, like "a.log.1" or "a-0301.log.gz" for "a.log", in any directory.
+// With several loggers, one before the extension must begin with a digit, unlike in "a-south.log".
+bool is_named_after(const std::string& path, const std::string& original, Loggers loggers);
 // Whether the paths are equal but for the digits in their names and a compression's suffix.
 bool differ_only_in_numbers(const std::string& path, const std::string& other);
 // Whether they are equal but for numbers that may be a date or a time: four digits in all, and no single one differs.

@@ -23,7 +23,7 @@ bool may_end_with_reading(const RowChunk& chunk) {
 // Whether a row that a replacement shares with the former content shows that no rows lie between the two. A title, a
 // footer or a time of day returns anyway. This decides only about the alert, never whether a row is sent.
 bool shows_overlap(const FileRow& row, const DirectoryOptions& options, bool is_in_beginning) {
-  if (is_dated(row)) return true;
+  if (is_dated(row, options)) return true;
   const std::string_view text = as_text(row.content());
   if (!options.has_unique_rows() && has_time_of_day(text)) return false;
   const bool is_csv_row = !row.text.empty();
@@ -45,7 +45,7 @@ void RowMatcher::begin() {
   known_ = {};
   matched_at_ = context_.clock.monotonic();
   growth_ = Growth::none;
-  is_before_new_row_ = ends_with_new_row_ = has_saved_rewrite_ = is_other_file_ = false;
+  is_before_new_row_ = ends_with_new_row_ = has_saved_rewrite_ = is_other_file_ = repeats_days_ = false;
   saver_.save_before_rows();
 }
 
@@ -60,6 +60,7 @@ void RowMatcher::take_over(RowMatcher& original) {
     return;
   known_ = std::exchange(original.known_, {});
   is_other_file_ = original.is_other_file_;
+  repeats_days_ = original.repeats_days_;
   position_.is_matching = true;
 }
 
@@ -87,7 +88,7 @@ Result<std::size_t> RowMatcher::skip_known(const RowChunk& chunk) {
     // The former last row alone may have been a footer, or a reading that was still being updated.
     const bool has_former_rows_left =
         position_.run_length > 0 && position_.run_start + position_.run_length + 1 < position_.former_end;
-    const auto is_known = skip_if_known(row);
+    const auto is_known = skip_if_known(row, chunk);
     if (!is_known) return is_known.error();
     if (!*is_known) {
       if (has_former_rows_left && !is_known_by_text(row, context_.options) && has_time_of_day(as_text(row.content())) &&
@@ -108,7 +109,18 @@ Result<std::size_t> RowMatcher::skip_known(const RowChunk& chunk) {
   return skipped;
 }
 
-Result<bool> RowMatcher::skip_if_known(const FileRow& row) {
+bool RowMatcher::is_known_row(const FileRow& row) const {
+  return is_known_by_text(row, context_.options) ||
+         (repeats_days_ && date_of(row, context_.options).type == RowDate::Type::day);
+}
+
+bool RowMatcher::repeats_days(const RowChunk& chunk) const {
+  const auto was_stored = [&](std::size_t n) { return known_.was_stored(position_.digest(chunk.rows[n].content())); };
+  return std::ranges::any_of(day_changes(chunk.rows, context_.options),
+                             [&](std::size_t n) { return was_stored(n - 1) && was_stored(n); });
+}
+
+Result<bool> RowMatcher::skip_if_known(const FileRow& row, const RowChunk& chunk) {
   const std::uint64_t digest = position_.digest(row.content()), run_start = position_.run_start;
   const auto is_unchanged = known_.extend_beginning(context_.store, position_, digest);
   if (!is_unchanged) return is_unchanged.error();
@@ -126,7 +138,8 @@ Result<bool> RowMatcher::skip_if_known(const FileRow& row) {
   }
   HOLDFAST_TRY(context_.store.limit_recent(position_));
   HOLDFAST_TRY(known_.load(context_.store, position_));
-  if (!is_known_by_text(row, context_.options) || !match(row, digest)) return false;
+  if (!is_known_row(row)) repeats_days_ = repeats_days_ || repeats_days(chunk);
+  if (!is_known_row(row) || !match(row, digest)) return false;
   position_.recent.push_back(digest);
   ++position_.run_length;
   return true;
@@ -136,7 +149,7 @@ Result<bool> RowMatcher::skip_if_known(const FileRow& row) {
 bool RowMatcher::match(const FileRow& row, std::uint64_t digest) {
   if (!position_.is_matching || !known_.has_copy(digest)) return false;
   known_.match(digest);
-  const bool is_known = is_known_by_text(row, context_.options);
+  const bool is_known = is_known_row(row);
   if (position_.was_replaced && (is_known || !known_.has_equal_rows()) &&
       (known_.has_matched_former_content() || shows_overlap(row, context_.options, false)))
     position_.was_replaced = false;

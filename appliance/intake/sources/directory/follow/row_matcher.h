@@ -54,7 +54,9 @@ class RowMatcher {
   enum class Growth : std::uint8_t { none, late, by_logger };
 
   bool is_inside_former_content() const { return position_.run_start + position_.run_length < position_.former_end; }
-  Result<bool> skip_if_known(const FileRow& row);
+  bool is_known_row(const FileRow& row) const;
+  bool repeats_days(const RowChunk& chunk) const;
+  Result<bool> skip_if_known(const FileRow& row, const RowChunk& chunk);
   bool match(const FileRow& row, std::uint64_t digest);
   void finish();
 
@@ -65,6 +67,7 @@ class RowMatcher {
   Nanoseconds matched_at_{0};
   Growth growth_ = Growth::none;
   bool is_before_new_row_ = false, ends_with_new_row_ = false, has_saved_rewrite_ = false, is_other_file_ = false;
+  bool repeats_days_ = false;  // the content has two adjacent stored rows of different days, without times
 };
 
 }  // namespace holdfast

@@ -1,11 +1,53 @@
 #include "appliance/intake/sources/directory/follow/row_message.h"
 
+#include <algorithm>
 #include <utility>
 
 #include "appliance/intake/sources/directory/files/file_messages.h"
+#include "appliance/intake/sources/directory/follow/known_rows.h"
 #include "forwarder/encoding/dropped_file.h"
 
 namespace holdfast {
+namespace {
+
+// A file that is not cached is counted again for each batch, which takes up to 2 ms and 2 MiB.
+constexpr std::uint64_t kMostCountedRows = 131'072;
+constexpr std::size_t kMostCountedFiles = 8;
+
+}  // namespace
+
+Result<void> FollowedIds::prepare(std::span<const FileRow> rows) {
+  if (!position_.has_file_ids || position_.lacks_first_rows) return {};
+  times_.reserve(rows.size());
+  for (const FileRow& row : rows) times_.push_back(readings_.time_of(row));
+  if (position_.run_length >= kMostCountedRows) {
+    context_.counted.erase(position_.id);
+    return {};
+  }
+  if (std::ranges::none_of(times_, [](const auto& time) { return time.has_value(); })) return {};
+  if (!context_.counted.contains(position_.id) && context_.counted.size() == kMostCountedFiles)
+    context_.counted.clear();
+  CountedRows& counted = context_.counted[position_.id];
+  if (counted.start != position_.run_start || counted.rows.size() > position_.run_length)
+    counted = {position_.run_start};
+  for (KnownRows history; counted.rows.size() < position_.run_length;) {  // F9
+    const auto digest = history.digest_at(context_.store, position_, counted.start + counted.rows.size());
+    if (!digest) return digest.error();
+    counted.rows.add(*digest);
+  }
+  equal_rows_ = &counted.rows;
+  return {};
+}
+
+std::string FollowedIds::next(const FileRow& row, std::uint64_t digest) {
+  if (times_.empty()) return "";
+  const bool counts = equal_rows_ != nullptr && equal_rows_->size() < kMostCountedRows;
+  const std::uint64_t count = counts ? equal_rows_->add(digest) : 0;
+  const std::optional<std::uint64_t>& time = times_.at(next_++);
+  if (!time) return "";
+  position_.last_time = *time;
+  return *time == position_.continued_time ? "" : readings_.id(row, count);  // F9
+}
 
 Incoming common_row_message(const DirectoryOptions& options, const FilePosition& position, const Clock& clock) {
   Incoming common;
@@ -19,9 +61,17 @@ Incoming common_row_message(const DirectoryOptions& options, const FilePosition&
   return common;
 }
 
-Incoming followed_row_message(const Incoming& common, const FilePosition& position, FileRow row, std::uint64_t count) {
+Incoming followed_row_message(const Incoming& common, const FilePosition& position, FileRow row, std::string id,
+                              std::uint64_t count) {
   Incoming message = common;
   Envelope& envelope = message.envelope;
+  if (id.empty()) {
+    id = position.has_file_ids ? id_in_file(common.receipt, row.content())
+                               : former_id_in_file(common.receipt, row.payload);
+    id.append("#").append(std::to_string(count));
+  } else {
+    message.has_new_id = false;  // another file may have had it (F6)
+  }
   // With 62 bits and a count, the sequence stays a positive SQL integer.
   envelope.origin.sequence =
       ((row.is_bad ? position.digest(row.content()) : load_le<std::uint64_t>(position.id.data())) >> 2U) + count;
@@ -36,7 +86,7 @@ Incoming followed_row_message(const Incoming& common, const FilePosition& positi
   if (envelope.reading.has_own_time)  // so that it is never corrected
     envelope.headers = dropped_file_headers(position.first_path, envelope.origin.timestamp_ns);
   envelope.payload = std::move(row.payload);
-  add_line_headers(envelope, common.receipt, row.line, count);
+  add_line_headers(envelope, row.line, std::move(id));
   return message;
 }
 

@@ -72,7 +72,8 @@ void WaitingLine::note_taken(const RowChunk& chunk, bool has_new_rows, bool repe
   if (!was_found_ && line.size > 0) {
     const bool may_be_upload = !has_new_rows_ && !position_.is_rotated && chunk.file_size < line.offset + line.size;
     if (may_be_upload && !(waits && last_line_.offset == line.offset)) return;
-    const bool is_footer = was_pushed_down_ && row && !is_dated(*row);  // like "Total,10", and now "Total,12"
+    const bool is_footer =
+        was_pushed_down_ && row && !is_dated(*row, context_.options);  // like "Total,10", and now "Total,12"
     if (!may_be_upload && !is_footer && is_unreported()) report();
   }
   remember(waits ? last_line_ : FileAnchor());

@@ -20,7 +20,7 @@ HeirlessOutcome decide_without_heir(const HeirlessFile& file) {
   if (file.at_path == nothing)
     return {.action = file.is_still_open ? Action::detach : Action::mark_missing,
             .loses_seen_rows = needs_copy || (file.lacks_header && !file.is_read_as_archive),
-            .may_lose_unseen_rows = file.may_have_grown && !file.was_finished && !file.may_be_copied};
+            .may_lose_unseen_rows = file.may_have_grown && !file.was_finished};
   if (needs_copy && file.at_path == unfinished_upload) return {.action = Action::wait};
   return {.action = Action::restart,
           .loses_seen_rows = needs_copy && file.at_path != whole_upload,

@@ -24,7 +24,6 @@ struct HeirlessFile {
   bool is_read_as_archive = false;  // by another position
   bool may_have_grown = false;      // while holdfast was stopped, or could not reach it
   bool was_finished = false;        // before that time
-  bool may_be_copied = false;       // to a new file, which is read whole
   bool grew_before_truncation = false;
 };
 

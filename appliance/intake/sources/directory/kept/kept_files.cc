@@ -9,6 +9,7 @@
 #include "appliance/intake/sources/directory/files/name_filter.h"
 #include "crypto/digest.h"
 #include "forwarder/settings/quantity.h"
+#include "spool/fs/path.h"
 
 namespace holdfast {
 namespace {
@@ -24,13 +25,32 @@ bool has_coarse_times(const PathStamp& stamp) {
   return Nanoseconds(stamp.changed_ns) % std::chrono::milliseconds(10) == Nanoseconds(0);
 }
 
-Result<std::uint32_t> read_kept_head(FileSystem& fs, const std::string& path) {
-  Bytes head;
-  HOLDFAST_TRY(read_range(fs, path, 0, kKeptHeadBytes, head));
-  return crc32c(head);
+// The file's size up to the end of its last whole line, also in UTF-16.
+Result<std::uint64_t> size_of_whole_lines(FileSystem& fs, const std::string& path, std::uint64_t size) {
+  constexpr std::uint64_t kSearchedBytes = std::uint64_t{1} << 20;
+  const std::uint64_t from = size - std::min(size, kSearchedBytes);
+  Bytes tail;
+  HOLDFAST_TRY(read_range(fs, path, static_cast<std::size_t>(from), static_cast<std::size_t>(size - from), tail));
+  const std::size_t end = as_text(tail).find_last_of("\r\n") + 1;
+  if (end == 0) return std::uint64_t{0};
+  return from + end + ((from + end) % 2 == 1 && end < tail.size() && tail[end] == 0 ? 1 : 0);
+}
+
+// A last line that was sent without its ending is not new if it only gains that.
+Result<std::uint64_t> end_of_line_ending(FileSystem& fs, const std::string& path, std::uint64_t offset) {
+  constexpr std::size_t kLongestEnding = 4;
+  Bytes next;
+  HOLDFAST_TRY(read_range(fs, path, static_cast<std::size_t>(offset), kLongestEnding, next));
+  return offset + std::min(next.size(), as_text(next).find_first_not_of(std::string_view("\r\n\0", 3)));
 }
 
 }  // namespace
+
+Result<std::uint32_t> read_kept_head(FileSystem& fs, const std::string& path, std::uint64_t size) {
+  Bytes head;
+  HOLDFAST_TRY(read_range(fs, path, 0, static_cast<std::size_t>(std::min<std::uint64_t>(size, kKeptHeadBytes)), head));
+  return crc32c(head);
+}
 
 bool is_same_local_time(std::int64_t one_ns, std::int64_t other_ns) {
   constexpr auto kZoneStep = static_cast<std::uint64_t>(Nanoseconds(std::chrono::minutes(15)).count());
@@ -58,7 +78,7 @@ bool KeptFiles::has_version(FileSystem& fs, const std::string& path, const PathS
   }
   if (!alike.empty() && has_coarse_times(stamp) && (reads_head || alike.size() > 1)) {
     samples_left_ -= std::min<std::size_t>(samples_left_, 1);
-    const auto head = read_kept_head(fs, path);
+    const auto head = read_kept_head(fs, path, kKeptHeadBytes);
     if (std::erase_if(alike, [&](const KeptVersion* one) { return head.ok() && one->head != *head; }) > 0)
       doubts_stamps_ = true;
   }
@@ -87,8 +107,29 @@ Nanoseconds KeptFiles::least_wait(FileSystem& fs, const std::string& path, const
   return marker.ok() && marker->modified_ns >= stamp.modified_ns ? tick : std::max(tick, options_.quiet);
 }
 
-Result<std::optional<PieceDigest>> KeptFiles::read_digest(FileSystem& fs, const std::string& path,
-                                                          const PathStamp& stamp, Nanoseconds until) {
+// A short version before the latest may be an earlier day's report, which a new one can begin like. "log.csv.1" and
+// "log.csv.bak" may begin with any version of "log.csv".
+void KeptFiles::find_beginning(Reading& reading, ByteView piece) {
+  const auto compare = [&](const KeptVersion& version, bool is_own) {
+    if (version.size <= std::max(reading.offset, reading.beginning.size) ||
+        version.size > reading.offset + piece.size())
+      return;
+    const auto last = sha256(piece.first(static_cast<std::size_t>(version.size - reading.offset)));
+    if (!std::equal(version.digest.begin(), version.digest.end(), chain_digest(reading.digest, last).begin())) return;
+    reading.beginning = version;
+    reading.is_own = is_own;
+  };
+  const std::string& path = reading.path;
+  for (const auto& [key, version] : list_.versions_of(path)) {
+    if (&version == list_.latest_of(path) || (version.size >= kKeptHeadBytes && version.size < reading.stamp.size))
+      compare(version, true);
+  }
+  if (last_name(path).find('.') == std::string::npos) return;
+  for (const auto& [key, version] : list_.versions_of(path.substr(0, path.rfind('.')))) compare(version, false);
+}
+
+Result<std::optional<KeptFiles::Reading>> KeptFiles::read_digest(FileSystem& fs, const std::string& path,
+                                                                 const PathStamp& stamp, Nanoseconds until) {
   Reading reading = reading_.path == path ? std::exchange(reading_, {}) : Reading();
   if (reading.stamp != stamp) reading = {path, stamp};
   const auto file = fs.open(path, OpenMode::read);
@@ -97,22 +138,33 @@ Result<std::optional<PieceDigest>> KeptFiles::read_digest(FileSystem& fs, const 
     piece.resize(static_cast<std::size_t>(std::min(options_.piece_bytes, stamp.size - reading.offset)));
     const auto read = (*file)->read_at(reading.offset, piece);
     if (!read) return read.error();
+    if (options_.splits()) find_beginning(reading, ByteView(piece).first(*read));
     reading.digest = chain_digest(reading.digest, sha256(ByteView(piece).first(*read)));
     reading.offset += piece.size();
     if (reading.offset < stamp.size && clock_.monotonic() >= until) {
       reading_ = std::move(reading);
-      return std::optional<PieceDigest>();
+      return std::optional<Reading>();
     }
   }
-  return std::optional(reading.digest);
+  return std::optional(std::move(reading));
 }
 
-Result<KeptFiles::Verdict> KeptFiles::examine(FileSystem& fs, const std::string& path, const PathStamp& stamp,
+Result<KeptFiles::Verdict> KeptFiles::examine(FileSystem& fs, const std::string& path, PathStamp stamp, bool is_growing,
                                               Nanoseconds until) {
   const KeptVersion* const latest = list_.latest_of(path);
   if (latest == nullptr && !options_.keeps_files) return Verdict::unsent;
-  const auto head = read_kept_head(fs, path);
+  if (is_growing) {
+    const auto size = size_of_whole_lines(fs, path, stamp.size);
+    if (!size) return size.error();
+    if (*size == 0) return Verdict::sent;
+    stamp.size = *size;
+    stamp.changed_ns = -1;
+    until = Nanoseconds::max();  // the next call would find another size
+  }
+  const auto head = read_kept_head(fs, path, stamp.size);
   if (!head) return head.error();
+  // It has no new line, or is being uploaded again. The next scan finds it once more.
+  if (is_growing && latest != nullptr && latest->head == *head && stamp.size <= latest->size) return Verdict::sent;
   KeptVersion found{latest == nullptr ? 0 : latest->number + 1, *head, stamp.size, stamp.modified_ns, stamp.changed_ns};
   // An earlier content with a new time is a change back, which the destination must get.
   std::vector<const KeptVersion*> candidates;
@@ -122,13 +174,17 @@ Result<KeptFiles::Verdict> KeptFiles::examine(FileSystem& fs, const std::string&
         (is_current || is_same_local_time(version.modified_ns, found.modified_ns)))
       candidates.push_back(&version);
   }
+  KeptVersion sent;
+  bool grew = false;
   // The digest of a file in pieces comes from its transfer.
   if (!candidates.empty() || (options_.keeps_files && !travels_in_pieces(options_, path, stamp.size))) {
     const auto read = read_digest(fs, path, stamp, until);
     if (!read) return read.error();
-    const std::optional<PieceDigest>& digest = *read;
-    if (!digest) return Verdict::unfinished;
-    std::copy_n(digest->begin(), found.digest.size(), found.digest.begin());
+    const std::optional<Reading>& reading = *read;
+    if (!reading) return Verdict::unfinished;
+    sent = reading->beginning;
+    grew = reading->is_own;
+    std::copy_n(reading->digest.begin(), found.digest.size(), found.digest.begin());
   }
   for (const KeptVersion* candidate : candidates) {
     if (candidate->digest != found.digest) continue;
@@ -139,7 +195,11 @@ Result<KeptFiles::Verdict> KeptFiles::examine(FileSystem& fs, const std::string&
   if (!options_.keeps_files) return Verdict::unsent;
   is_full_ = list_.size() + taken_.size() + examined_.size() >= list_.limit();
   if (is_full_) return Verdict::unfinished;
-  examined_[path] = found;
+  if (grew) found.number = sent.number;  // or a later file might pass for a continuation of that beginning
+  const auto end = sent.size == 0 ? std::uint64_t{0} : end_of_line_ending(fs, path, sent.size);
+  if (!end) return end.error();
+  sent.size = *end;
+  examined_[path] = {found, sent};
   return Verdict::unsent;
 }
 

@@ -22,12 +22,20 @@ namespace holdfast {
 // Whether two times of a file can be the same local time, which is what FAT stores, read in different zones.
 bool is_same_local_time(std::int64_t one_ns, std::int64_t other_ns);
 
+// The head of the version that has the first `size` bytes of the file.
+Result<std::uint32_t> read_kept_head(FileSystem& fs, const std::string& path, std::uint64_t size);
+
 class KeptFiles {
  public:
   enum class Verdict : std::uint8_t {
     unsent,
     sent,
     unfinished,  // call examine() again
+  };
+
+  struct Examined {
+    KeptVersion version;
+    KeptVersion sent{};  // an earlier version that a split file begins with, whose size includes a later line ending
   };
 
   // Reads the list. Null if the source neither keeps files nor has kept any. `clock` outlives it.
@@ -42,14 +50,15 @@ class KeptFiles {
   Nanoseconds least_wait(FileSystem& fs, const std::string& path, const PathStamp& stamp) const;
 
   // Compares a ready file with the remembered versions, until the monotonic time `until`. Requires is_saved()
-  // before each batch, or a crash could give a file another number.
-  Result<Verdict> examine(FileSystem& fs, const std::string& path, const PathStamp& stamp, Nanoseconds until);
+  // before each batch, or a crash could give a file another number. Of a file that `is_growing`, only whole lines
+  // count.
+  Result<Verdict> examine(FileSystem& fs, const std::string& path, PathStamp stamp, bool is_growing, Nanoseconds until);
   bool is_full() const { return is_full_; }
   // The file whose examination is unfinished, or an empty text.
   const std::string& unfinished() const { return reading_.path; }
 
   // The versions that examine() has found unsent since the last call.
-  std::map<std::string, KeptVersion> take_examined() { return std::exchange(examined_, {}); }
+  std::map<std::string, Examined> take_examined() { return std::exchange(examined_, {}); }
   // From then until release(), the file is being sent.
   void take(const std::string& path) { taken_.insert(path); }
   void release(const std::string& path) { taken_.erase(path); }
@@ -81,19 +90,23 @@ class KeptFiles {
     PathStamp stamp{};
     std::uint64_t offset = 0;
     PieceDigest digest{};
+    KeptVersion beginning{};  // the longest one that the file has
+    bool is_own = false;      // that is a version of the same path
   };
 
   KeptFiles(DirectoryOptions options, KeptList list, const Clock& clock)
       : options_(std::move(options)), list_(std::move(list)), clock_(clock) {}
   // Nothing if it is unfinished.
-  Result<std::optional<PieceDigest>> read_digest(FileSystem& fs, const std::string& path, const PathStamp& stamp,
-                                                 Nanoseconds until);
+  Result<std::optional<Reading>> read_digest(FileSystem& fs, const std::string& path, const PathStamp& stamp,
+                                             Nanoseconds until);
+  // Notes the versions that end in `piece`, which follows the bytes that were read.
+  void find_beginning(Reading& reading, ByteView piece);
 
   const DirectoryOptions options_;
   KeptList list_;
   const Clock& clock_;
   Reading reading_;
-  std::map<std::string, KeptVersion> examined_;
+  std::map<std::string, Examined> examined_;
   std::set<std::string> taken_;
   std::size_t samples_left_ = 0;  // of the current directory
   bool doubts_stamps_ = false;    // likewise

@@ -28,6 +28,9 @@ struct KeptVersion {
   // Not saved.
   std::uint32_t order = 0;
   bool is_present = false;
+
+  // It is the whole lines of a file that was still being written, so no file has its stamp.
+  bool is_growing() const { return changed_ns == -1; }
 };
 
 class KeptList {

@@ -64,12 +64,14 @@ TEST_F(FollowDaily, LoggerWithAWordInItsName_IsNoCopyOfAnother) {
   EXPECT_EQ(added.size(), (dated(1, 5) + dated(7, 8)).size()) << added;
 }
 
-TEST(RotatedName, HasANumberADateOrAWordForACopy) {
-  for (const char* name : {"rain.csv.1", "rain.csv.bak", "rain-old.csv", "rain - Copy.csv", "rain-0301.csv.gz",
-                           "rain_02-Mar-2026.csv", "rain-20260302T1000Z.csv", "rain.Mon.csv", "rain_0302_10h30.csv"})
-    EXPECT_TRUE(is_named_after(name, "rain.csv")) << name;
-  for (const char* name : {"rain-south.csv", "rain_b.csv", "rain-well2.csv", "rain.north.csv", "rain-t.csv"})
-    EXPECT_FALSE(is_named_after(name, "rain.csv")) << name;
+TEST(RotatedName, HasASuffixOrANumber_OrAnyWordIfThereIsOneLogger) {
+  for (const char* name : {"rain.csv.1", "rain.csv.bak", "rain-0301.csv.gz", "rain_02-Mar-2026.csv",
+                           "rain-20260302T1000Z.csv", "rain_0302_10h30.csv"})
+    EXPECT_TRUE(is_named_after(name, "rain.csv", Loggers::several)) << name;
+  for (const char* name : {"rain-south.csv", "rain_b.csv", "rain-well2.csv", "rain.north.csv", "rain - Copy.csv"}) {
+    EXPECT_FALSE(is_named_after(name, "rain.csv", Loggers::several)) << name;
+    EXPECT_TRUE(is_named_after(name, "rain.csv", Loggers::one)) << name;
+  }
 }
 
 TEST_F(FollowDaily, FullLastRowWithoutAnEnding_IsSentOnceTheNextFileHasBegun) {
@@ -147,7 +149,7 @@ TEST_F(FollowDaily, TitlesOfADroppedFile_TravelWithItsFirstRow) {
   split_csv();
   write("log", "Gauge 100%\r\nSerial: 4711\r\nn,v,w\r\n1,10,0\r\n2,20,0\r\n");
   const auto file = *files->open("log", OpenMode::read);
-  FileMessages messages = *FileMessages::of(options, "claim", "log", 0, {});
+  FileMessages messages = *FileMessages::of(options, {"log"}, {});
   messages.add_rows(RowReader(options).read(*file, {}, 10, true)->rows);
   const Envelope first = messages.next().envelope, second = messages.next().envelope;
   EXPECT_EQ(find_header(first, "Holdfast-Titles"), "Gauge 100%25 | Serial: 4711");

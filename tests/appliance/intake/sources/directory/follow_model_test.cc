@@ -3,7 +3,8 @@
 // 1. Each reading that holdfast could see arrives under its own file and column names, or an alert names its file.
 // 2. Appended rows, rows with a date and a time, and rows that are declared unique get one key.
 // 3. If nothing was removed unread or overwritten, there is no loss alert.
-// 4. If a file in use is removed during a stop, an alert names it, even if another logger has begun a file since.
+// 4. If a file in use is removed during a stop, an alert names it, even if another logger has begun a file in its
+//    own directory since.
 // 5. These hold for two loggers that write equal files, and for a last line that was seen without its ending.
 //
 // The limits in docs/guides/follow.md and docs/reference/sources/directory.md are the only exceptions, and
@@ -40,6 +41,7 @@ class FollowScenario {
     options_.split_lines = dice_.one_in(3);
     if (!options_.split_lines) options_.csv.emplace();
     if (dice_.one_in(2)) options_.include = {"*.csv"};
+    options_.has_time_key = true;  // for Unix times
     if (seed % 8 == 1) options_.rows_are_unique = true;
     trace_ = fmt::format("{}, include [{}], unique {}\n", disk_.type(), fmt::join(options_.include, ""),
                          options_.has_unique_rows());
@@ -49,8 +51,6 @@ class FollowScenario {
       add_logger(name + "4/", ModelLogger::Habit::append);
       add_logger(name + "5/", ModelLogger::Habit::append);
     } else if (has_twins_) {
-      // Loggers that share a directory must be declared.
-      if (seed % 16 == 10) options_.loggers = Loggers::several;
       const std::string mark = seed % 32 == 10 ? "-" : "/";
       loggers_.emplace_back(disk_, clock_, twin_dice_[0], "north" + mark, !options_.split_lines, trace_);
       loggers_.emplace_back(disk_, clock_, twin_dice_[1], "south" + mark, !options_.split_lines, trace_);
@@ -59,6 +59,7 @@ class FollowScenario {
       add_logger("");
       if (dice_.one_in(4)) add_logger("north-");
       if (loggers_.size() == 1 && seed % 3 == 0) options_.loggers = Loggers::one;
+      loggers_.front().is_only_logger = options_.loggers == Loggers::one;
     }
   }
 
@@ -75,7 +76,6 @@ class FollowScenario {
           logger.step();
         }
       }
-      if (has_twins_ && options_.loggers != Loggers::several && passes_for_an_archive()) return violation_;
       step_holdfast();
     }
     catch_up();
@@ -85,24 +85,6 @@ class FollowScenario {
  private:
   void fail(const std::string& what) {
     if (violation_.empty()) violation_ = what + '\n' + trace_;
-  }
-
-  // Whether the second twin has a file without stored rows, with varied rows that the first has given up.
-  // No fact tells that from a copy in "archive/" of a file in "live/", so a scenario without `loggers` ends
-  // there.
-  bool passes_for_an_archive() const {
-    const std::deque<ModelReading>& north = loggers_.front().readings;
-    const std::deque<ModelReading>& south = loggers_.back().readings;
-    for (std::size_t n = 0; n < std::min(north.size(), south.size()); ++n) {
-      if (!north[n].has_arrived || north[n].is_on_disk || !south[n].is_on_disk) continue;
-      std::set<std::string> values;
-      for (const ModelReading& one : north) {
-        if (one.has_arrived && one.path == north[n].path) values.insert(one.line.substr(one.line.find(',') + 1));
-      }
-      const auto is_stored = [&](const ModelReading& one) { return one.has_arrived && one.path == south[n].path; };
-      if (values.size() >= 3 && std::ranges::none_of(south, is_stored)) return true;
-    }
-    return false;
   }
 
   void add_logger(const std::string& prefix, std::optional<ModelLogger::Habit> habit = {}) {

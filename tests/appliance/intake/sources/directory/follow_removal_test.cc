@@ -27,15 +27,11 @@ struct TimedLogs : FollowedLogs {
   LoggerDisk logger{clock, "ext4"};
 };
 
-// Appends to the paths in turn, from the time `start` and with a `pause` after each. Removes the first during a stop.
-bool is_removal_reported(const std::vector<std::string>& paths, std::optional<Nanoseconds> start = {},
-                         Nanoseconds pause = {}) {
+// Appends to the paths in turn, and removes the first during a stop.
+bool is_removal_reported(const std::vector<std::string>& paths, Loggers loggers = Loggers::several) {
   TimedLogs logs;
-  if (start) logs.clock.set_wall(*start);
-  for (const std::string& path : paths) {
-    logs.log(path, path + '\n');
-    logs.clock.advance(pause);
-  }
+  logs.options.loggers = loggers;
+  for (const std::string& path : paths) logs.log(path, path + '\n');
   EXPECT_EQ(logs.sync(), "");
   logs.logger.remove(paths.front());
   return !logs.sync().empty();
@@ -45,54 +41,14 @@ Nanoseconds midnight_of(std::chrono::month_day day) {
   return std::chrono::sys_days(2026y / day).time_since_epoch();
 }
 
-TEST(FollowRemoval, LaterFileOfAnotherLogger_DoesNotHideIt) {
-  EXPECT_TRUE(is_removal_reported({"pump.log", "valve.log"}));
-  EXPECT_TRUE(is_removal_reported({"pump.log", "2026-03-02.log"}));
-  EXPECT_TRUE(is_removal_reported({"north/0302.csv", "south/0303.csv"}));
-  EXPECT_TRUE(is_removal_reported({"station1/log", "station2/log"}));
-  EXPECT_TRUE(is_removal_reported({"sensor101/log", "sensor102/log"}));
-  EXPECT_TRUE(is_removal_reported({"sensor-101/log", "sensor-102/log"}));
-  EXPECT_TRUE(is_removal_reported({"101/log", "102/log"}));
-  EXPECT_TRUE(is_removal_reported({"01/0302.csv", "02/0303.csv"}));
-  EXPECT_TRUE(is_removal_reported({"1/log", "2/log"}));
-  EXPECT_TRUE(is_removal_reported({"pump-01/0302.csv", "pump-02/0303.csv"}));
-  EXPECT_TRUE(is_removal_reported({"north-Mon", "south-Tue"}));
-  EXPECT_TRUE(is_removal_reported({"north-0302", "south-0302", "north-0302", "south-0302", "south-0303"}));
-}
-
-TEST(FollowRemoval, LaterFileOfTheSameLogger_MakesItHousekeeping) {
-  for (const auto& [first, next] : {std::pair("2026/Dec/31.csv", "2027/Jan/01.csv"),
-                                    {"02/28.csv", "03/01.csv"},
-                                    {"März/31", "April/01"},
-                                    {"Okt.csv", "Dezember.csv"},
-                                    {"RainMonday.csv", "RainTuesday.csv"},
-                                    {"MO.CSV", "DI.CSV"},
-                                    {"log.csv", "log1.csv"},
-                                    {"week9/Sun", "week10/Mon"},
-                                    {"export-0302/a", "export-0303/a"},
-                                    {"rain-02/28", "rain-03/01"},
-                                    {"2026/north-101/log", "2026/north-102/log"},
-                                    {"Mar/01/log", "Mar/02/log"},
-                                    {"02/28/1400.csv", "03/01/1400.csv"},
-                                    {"0302-bolts", "0303-nuts"}})
-    EXPECT_FALSE(is_removal_reported({first, next})) << first;
-}
-
-TEST(FollowRemoval, NumberOfADirectory_IsADate_OnlyIfItsFileWasWrittenThen) {
-  using namespace std::chrono;
-  const Nanoseconds day_101 = midnight_of(April / 11);
-  for (const std::string prefix : {"", "north-"}) {
-    const std::vector<std::string> paths{prefix + "101/log", prefix + "102/log"};
-    for (const hours late : {-12h, 0h, 23h, 47h}) EXPECT_FALSE(is_removal_reported(paths, day_101 + late, 24h));
-    for (const hours late : {-72h, 72h}) EXPECT_TRUE(is_removal_reported(paths, day_101 + late, 24h));
-    EXPECT_TRUE(is_removal_reported(paths, day_101, days(7))) << "only the first number agrees";
-    EXPECT_TRUE(is_removal_reported({paths[0], paths[0], paths[0], paths[0], paths[1]}, day_101 - 72h, 24h))
-        << "the first was written for days";
+TEST(FollowRemoval, LaterFile_MakesItHousekeeping_InItsDirectoryOrWithOneLogger) {
+  for (const auto& [first, next] :
+       {std::pair("north/0302.csv", "south/0303.csv"), {"101/log", "102/log"}, {"02/28.csv", "03/01.csv"}}) {
+    EXPECT_TRUE(is_removal_reported({first, next})) << first;
+    EXPECT_FALSE(is_removal_reported({first, next}, Loggers::one)) << first;
   }
-  EXPECT_FALSE(is_removal_reported({"north-365/log", "north-001/log"}, midnight_of(December / 31), 24h));
-  EXPECT_FALSE(is_removal_reported({"28/log", "01/log"}, midnight_of(February / 28), 24h));
-  EXPECT_FALSE(is_removal_reported({"03/2026-03-31.csv", "04/2026-04-01.csv"}, midnight_of(March / 31), 24h));
-  EXPECT_FALSE(is_removal_reported({"sensor-101/1.csv", "sensor-101/2.csv"}, day_101, days(7))) << "one logger";
+  EXPECT_FALSE(is_removal_reported({"north/Mon.csv", "north/Tue.csv"}));
+  EXPECT_TRUE(is_removal_reported({"pump.log", "valve.log", "pump.log", "valve.log"})) << "both were in use";
 }
 
 TEST(FollowRemoval, EmptyFileWhoseInodeIsReused_IsReported_UnlessItWasMoved) {
@@ -114,7 +70,7 @@ TEST(FollowRemoval, EmptyFileWhoseInodeIsReused_IsReported_UnlessItWasMoved) {
   }
 }
 
-TEST(FollowRemoval, CopyOfAnUndatedFile_IsNoLoss_AndContinuesItIfItsNameIsRelated) {
+TEST(FollowRemoval, CopyOfAnUndatedFile_ContinuesItIfItsNameIsRelated) {
   for (const std::string copy : {"done/rain.csv", "rain-old.csv", "saved.csv"}) {
     for (const bool stops : {true, false}) {
       TimedLogs logs;
@@ -124,7 +80,7 @@ TEST(FollowRemoval, CopyOfAnUndatedFile_IsNoLoss_AndContinuesItIfItsNameIsRelate
       stops ? logs.sync() : logs.after();
       logs.log(copy, readings(1, 4));
       logs.logger.remove("rain.csv");
-      EXPECT_EQ(logs.sync(), "") << copy;
+      EXPECT_EQ(logs.sync().empty(), copy != "saved.csv" || !stops) << copy;
       EXPECT_EQ(logs.stored, (copy == "saved.csv" ? readings(1, 3) : "") + readings(1, 4)) << copy;
     }
   }
@@ -133,7 +89,6 @@ TEST(FollowRemoval, CopyOfAnUndatedFile_IsNoLoss_AndContinuesItIfItsNameIsRelate
 TEST(FollowRemoval, NextFileOfASeriesWithEqualText_IsNoCopy) {
   for (const char* next : {"Tue.csv", "south/Tue.csv", "south/Mon.csv"}) {
     TimedLogs logs;
-    if (next == std::string("south/Mon.csv")) logs.options.loggers = Loggers::several;  // placed like "done/Mon.csv"
     logs.log("south/Sun.csv", "");
     logs.log("south/Sun.csv", "00:00 5\n");
     logs.log("Mon.csv", readings(1, 3));
@@ -394,14 +349,11 @@ std::string rain_rows(bool is_dry) {
   return text;
 }
 
-constexpr const char* kSentAgain = "may be another logger's file, so they are sent again";
-constexpr const char* kNotSentAgain = "was taken for its copy, so they were not sent again";
-
 enum class NorthsFile : std::uint8_t { removed_earlier, removed, overwritten };
 
-// South uploads a file that equals north's. Returns the alerts.
-std::string upload_twins(TimedLogs& logs, const std::string& north, const std::string& south, NorthsFile change,
-                         unsigned variant) {
+// South uploads a file that equals north's.
+void upload_twins(TimedLogs& logs, const std::string& north, const std::string& south, NorthsFile change,
+                  unsigned variant) {
   const bool stops = (variant & 1U) != 0, is_dry = (variant & 2U) != 0, keeps_time = (variant & 4U) != 0;
   const auto upload = [&](const std::string& path) {
     logs.log(path, rain_rows(is_dry));
@@ -412,37 +364,24 @@ std::string upload_twins(TimedLogs& logs, const std::string& north, const std::s
   change == NorthsFile::overwritten ? logs.logger.write(north, "") : logs.logger.remove(north);
   if (change == NorthsFile::removed_earlier) stops ? logs.sync() : logs.after();
   upload(south);
-  return logs.sync();
+  logs.sync();
 }
 
-TEST(FollowRemoval, EqualFileOfAnotherLogger_IsSentUnderItsOwnPath_OrNamedInAWarning) {
-  // Without `loggers`, the layout of some is also that of an archive.
-  enum class Skipped : std::uint8_t { never, if_overwritten, always };
-  for (const auto& [north, south, skipped] : {std::tuple("north/0302.csv", "south/0302.csv", Skipped::never),
-                                              {"north/rain.csv", "south/rain.csv", Skipped::never},
-                                              {"gauge1.csv", "gauge2.csv", Skipped::never},
-                                              {"north-0302.csv", "south-0302.csv", Skipped::if_overwritten},
-                                              {"north.csv", "south.csv", Skipped::if_overwritten},
-                                              {"rain.csv", "south/rain.csv", Skipped::always}}) {
+TEST(FollowRemoval, EqualFileOfAnotherLogger_IsSentUnderItsOwnPath) {
+  for (const auto& [north, south] : {std::pair("north/0302.csv", "south/0302.csv"),
+                                     {"north/rain.csv", "south/rain.csv"},
+                                     {"gauge1.csv", "gauge2.csv"},
+                                     {"north-0302.csv", "south-0302.csv"},
+                                     {"north.csv", "south.csv"},
+                                     {"rain.csv", "south/rain.csv"}}) {
     for (const NorthsFile change : {NorthsFile::removed_earlier, NorthsFile::removed, NorthsFile::overwritten}) {
-      for (unsigned variant = 0; variant < 16; ++variant) {
+      for (unsigned variant = 0; variant < 8; ++variant) {
         SCOPED_TRACE(fmt::format("{}, change {}, variant {}", north, static_cast<int>(change), variant));
-        const bool is_stated = (variant & 8U) != 0;
         TimedLogs logs;
-        if (is_stated) logs.options.loggers = Loggers::several;
-        const std::string alerts = upload_twins(logs, north, south, change, variant);
+        upload_twins(logs, north, south, change, variant);
         const std::string rows = rain_rows((variant & 2U) != 0);
-        const bool passes_for_a_copy = (variant & 2U) == 0 && change != NorthsFile::removed_earlier;
-        if (!is_stated && (passes_for_a_copy || skipped == Skipped::always ||
-                           (skipped == Skipped::if_overwritten && change == NorthsFile::overwritten))) {
-          EXPECT_EQ(logs.stored, rows);
-          EXPECT_PRED_FORMAT2(testing::IsSubstring,
-                              fmt::format("{} has the rows of {}, and {}", south, north, kNotSentAgain), alerts);
-          continue;
-        }
         EXPECT_EQ(logs.stored, rows + rows);
         EXPECT_EQ(find_header(logs.latest, kPathHeader), std::string("/") + south);
-        EXPECT_EQ(alerts.find("`loggers = ") == std::string::npos, is_stated) << alerts;
       }
     }
   }
@@ -459,7 +398,7 @@ TEST(FollowRemoval, EqualFileUnderANameThatHadItsOwnRows_IsSent) {
     logs.clock.advance(1h);
     logs.logger.write("south.csv", rain_rows(false));
     logs.logger.write("north.csv", "");
-    EXPECT_PRED_FORMAT2(testing::IsSubstring, kSentAgain, logs.sync());
+    logs.sync();
     EXPECT_EQ(logs.stored, dated(1, 2) + rain_rows(false) + rain_rows(false));
     EXPECT_EQ(find_header(logs.latest, kPathHeader), "/south.csv");
   }
@@ -472,20 +411,14 @@ TEST(FollowRemoval, FileThatOneLoggerArchivesByCopyingEachDay_RepeatsNothing) {
                                   {"current.csv", "2026-03-0{}.csv"},
                                   {"logger1.csv", "previous.csv"},
                                   {"CR1000_Table1.csv", "old_Table1.csv"}}) {
-    for (unsigned variant = 0; variant < 12; ++variant) {
+    for (unsigned variant = 0; variant < 8; ++variant) {
       SCOPED_TRACE(fmt::format("{} to {}, variant {}", log, copy, variant));
       const bool stops = (variant & 1U) != 0, truncates = (variant & 2U) != 0, is_dry = (variant & 4U) != 0;
       TimedLogs logs;
-      const bool is_stated = variant < 8;  // varied values need no key
-      if (is_stated) logs.options.loggers = Loggers::one;
-      const auto settle = [&] {
-        const std::string alerts = stops ? logs.sync() : (logs.after(), logs.after(31s), logs.alerts());
-        const bool asks_for_the_key =
-            std::ranges::count(alerts, '\n') == 1 && alerts.find(kNotSentAgain) != std::string::npos;
-        return !is_stated && asks_for_the_key ? "" : alerts;
-      };
-      std::string all = is_stated ? dated(1, 3) : "";
-      if (is_stated) logs.log(fmt::format(fmt::runtime(copy), 0), all);  // from before the source began
+      logs.options.loggers = Loggers::one;
+      const auto settle = [&] { return stops ? logs.sync() : (logs.after(), logs.after(31s), logs.alerts()); };
+      std::string all = dated(1, 3);
+      logs.log(fmt::format(fmt::runtime(copy), 0), all);  // from before the source began
       for (int day = 1; day <= 3; ++day) {
         const std::string from = fmt::format(fmt::runtime(log), day);
         for (int hour = 10; hour < 16; ++hour) {
@@ -507,13 +440,14 @@ TEST(FollowRemoval, FileThatOneLoggerArchivesByCopyingEachDay_RepeatsNothing) {
 TEST(FollowRemoval, CopyIntoAnArchiveWithEarlierLogs_RepeatsNothing) {
   for (const bool stops : {false, true}) {
     TimedLogs logs;
+    logs.options.loggers = Loggers::one;
     for (const int row : {1, 2}) logs.log("done/0301.csv", dated(row, row));
     logs.log("0302.csv", rain_rows(true));
     stops ? logs.sync() : logs.after();
     logs.log("done/0302.csv", rain_rows(true));
     if (!stops) logs.after();
     logs.logger.remove("0302.csv");
-    EXPECT_PRED_FORMAT2(testing::IsSubstring, kNotSentAgain, logs.sync());
+    EXPECT_EQ(logs.sync(), "");
     EXPECT_EQ(logs.stored, dated(1, 2) + rain_rows(true));
   }
 }
@@ -534,28 +468,14 @@ TEST(FollowRemoval, UndatedFileThatOneLoggerCopiesAndTruncates_RepeatsNothing) {
 TEST(FollowRemoval, CopyInASiblingDirectory_ContinuesALogThatBeginsAgain_UnlessThereAreSeveralLoggers) {
   for (const bool has_several : {false, true}) {
     TimedLogs logs;
-    if (has_several) logs.options.loggers = Loggers::several;
+    if (!has_several) logs.options.loggers = Loggers::one;
     logs.log("live/log", "0\n0\n");
     logs.sync();
     logs.log("archive/2026-03-02", "0\n0\n");
     logs.logger.write("live/log", "1\n");
     const std::string alerts = logs.sync();
     EXPECT_EQ(std::ranges::count(logs.stored, '0'), has_several ? 4 : 2);
-    EXPECT_EQ(alerts.find(kNotSentAgain) == std::string::npos, has_several) << alerts;
     EXPECT_EQ(alerts.find("source_file_replaced") != std::string::npos, has_several) << alerts;
-  }
-}
-
-TEST(FollowRemoval, UndatedFileThatIsCopiedToASiblingDirectory_IsRepeatedWithoutTheKeyOnlyIfConstant) {
-  for (const bool varies : {true, false}) {
-    const std::string rows = varies ? "a 1\nb 2\nc 3\n" : "a 0\nb 0\nc 0\n";
-    TimedLogs logs;
-    logs.log("live/log", rows);
-    logs.sync();
-    logs.log("archive/log", rows);
-    logs.logger.write("live/log", "d 4\n");
-    EXPECT_PRED_FORMAT2(testing::IsSubstring, varies ? kNotSentAgain : kSentAgain, logs.sync());
-    EXPECT_EQ(std::ranges::count(logs.stored, '\n'), varies ? 4 : 7);
   }
 }
 
@@ -585,15 +505,11 @@ TEST(FollowRemoval, DatedFileThatIsRenamedCompressedOrCopied_IsRepeatedOnlyIfNot
       }
       if (begins_again) disk.write("current.csv", "");
       const std::string alerts = logs.sync();
-      const bool is_certain = is_stated || to.starts_with("current") || (renames && has_births);
+      const bool is_certain = is_stated || to == "current.csv.gz" || (renames && has_births);
       if (is_certain) {
         EXPECT_EQ(alerts, "");
         EXPECT_EQ(logs.stored, text);
-      } else if (!is_dry || renames || begins_again || to.starts_with("done/")) {
-        EXPECT_PRED_FORMAT2(testing::IsSubstring, kNotSentAgain, alerts);
-        EXPECT_EQ(logs.stored, text);
       } else {
-        EXPECT_PRED_FORMAT2(testing::IsSubstring, kSentAgain, alerts);
         EXPECT_TRUE(logs.stored.ends_with(text) && logs.stored.starts_with(rain_rows(is_dry)) && logs.stored != text);
       }
     }
@@ -605,7 +521,6 @@ TEST(FollowRemoval, FileOfOneOfSeveralLoggers_IsFoundByItsInodeItsTimeOrItsName)
   for (const Link link : {Link::inode, Link::time, Link::name, Link::not_included}) {
     SCOPED_TRACE(static_cast<int>(link));
     TimedLogs logs;
-    logs.options.loggers = Loggers::several;
     logs.options.exclude = {"hidden"};
     logs.log("live/log", rain_rows(true));
     logs.sync();

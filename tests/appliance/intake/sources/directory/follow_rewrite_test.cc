@@ -25,6 +25,7 @@ TEST(FollowRewrite, RingFile_SendsOnlyItsNewRows_AlsoWhenNoAnchorChanges) {
   constexpr int kUnixTime = 1'772'000'000;
   FollowedLogs logs(true);
   logs.split_csv();
+  logs.options.csv->time.columns = {"n"};
   const auto row = [](int n) { return fmt::format("{},{:20}\n", kUnixTime + n, 7); };
   std::string text = "n,v\n";
   for (int n = 0; n < 500; ++n) text += row(n);
@@ -42,30 +43,22 @@ TEST(FollowRewrite, RingFile_SendsOnlyItsNewRows_AlsoWhenNoAnchorChanges) {
   EXPECT_EQ(logs.alerts(), "");
 }
 
-TEST(FollowRewrite, LongNumber_IsAUnixTime_OnlyIfItsColumnMayHoldOne) {
-  const auto rows_of_second_day = [](const std::string& name) {
+TEST(FollowRewrite, LongNumber_IsAUnixTime_OnlyIfAKeySaysSo) {
+  const auto rows_of_second_day = [](const std::function<void(DirectoryOptions&)>& configure) {
     FollowedLogs logs;
     logs.split_csv();
-    upload_to(logs, "Sales 2026-03-01\n" + name + ",N\n1712345678,4\n1712345679,1\n");
-    return std::ranges::count(upload_to(logs, "Sales 2026-03-02\n" + name + ",N\n1712345678,4\n1712345679,22\n"), '\n');
+    configure(logs.options);
+    upload_to(logs, "Time,N\n1712345678,4\n1712345679,1\n");
+    return std::ranges::count(upload_to(logs, "Time,N\n1712345679,1\n1712345680,22\n"), '\n');
   };
-  for (const char* name : {"Item", "ID", "Artikel", "Candidate", "Parts"})
-    EXPECT_EQ(rows_of_second_day(name), 2) << name;
-  for (const char* name : {"Time (sec)", "ts", "T", "logged_at"}) EXPECT_EQ(rows_of_second_day(name), 1) << name;
-}
-
-TEST(FollowRewrite, LongNumberInALine_IsNoUnixTime_IfItHasAnotherName) {
-  const auto is_sent_again = [](const std::string& heading, const std::string& label) {
-    FollowedLogs logs;
-    const std::string row = label + "1712345679,4\n";
-    upload_to(logs, heading + label + "1712345678,1\n" + row);
-    return upload_to(logs, heading + label + "1712345678,22\n" + row).ends_with(row);
-  };
-  for (const char* heading : {"Item,N\n", "Sales\n\n", "Date: 2026-03-02 10:00\nItem,N\n"})
-    EXPECT_TRUE(is_sent_again(heading, "")) << heading;
-  for (const char* label : {"Tea,", "item=", R"({"sku":)"}) EXPECT_TRUE(is_sent_again("", label)) << label;
-  for (const char* label : {"", "7,", "ts=", R"({"loggedAt":)"}) EXPECT_FALSE(is_sent_again("", label)) << label;
-  EXPECT_FALSE(is_sent_again("Mill\nProbe,Time,N\n", "north,"));
+  EXPECT_EQ(rows_of_second_day([](DirectoryOptions& /*options*/) {}), 2);
+  EXPECT_EQ(rows_of_second_day([](DirectoryOptions& options) { options.csv->time.columns = {"Time"}; }), 1);
+  EXPECT_EQ(rows_of_second_day([](DirectoryOptions& options) { options.rows_are_unique = true; }), 1);
+  EXPECT_EQ(rows_of_second_day([](DirectoryOptions& options) {
+              options.csv.reset();
+              options.split_lines = options.has_time_key = true;
+            }),
+            1);
 }
 
 TEST(FollowRewrite, CorrectedOrDroppedRows_RepeatNoOther_EvenInASlowUpload) {
@@ -387,7 +380,7 @@ TEST(FollowRewrite, TableBelowTitlesThatWereReadAsRows_BlocksTheFile) {
 
 // As the first version of the format has it: the flags in one byte, and nothing after the lists.
 void convert_to_first_version(FollowedLogs& logs) {
-  constexpr std::size_t kBeforeTexts = 36, kLaterBytes = 128;
+  constexpr std::size_t kBeforeTexts = 36, kLaterBytes = 152;
   for (const std::string& path : logs.state.files()) {
     if (!path.ends_with(".position")) continue;
     Bytes bytes = logs.state.bytes(path);
@@ -440,7 +433,8 @@ void follow_with_second_version(FollowedLogs& logs, const std::string& text, std
   std::erase(position.leading, digest);
   ASSERT_EQ(std::erase(position.recent, digest), remark.empty() ? 0U : 1U);
   position.run_length = position.recent.size();
-  constexpr std::size_t kLaterBytes = 40;
+  position.has_file_ids = false;
+  constexpr std::size_t kLaterBytes = 64;
   Bytes bytes = encode_file_position(position);
   bytes.resize(bytes.size() - kLaterBytes);
   bytes[7] = '2';

@@ -429,7 +429,7 @@ TEST_F(KeptSource, LargeFileThatIsDeletedOrChanged_IsCancelled_WithoutALossAlert
   EXPECT_EQ(alerts(), "");
 }
 
-TEST_F(KeptSource, SplitFile_IsSentOnce_AndWhollyAgainAfterAChange) {
+TEST_F(KeptSource, SplitFile_IsSentOnce_AndThenOnlyItsNewRows) {
   options.csv.emplace();
   options.pieces_above = 0;
   card.write("a.csv", "name,level\nx,1\ny,2\n");
@@ -437,7 +437,7 @@ TEST_F(KeptSource, SplitFile_IsSentOnce_AndWhollyAgainAfterAChange) {
   restart_without_ledger();
   EXPECT_EQ(news(), Arrived{});
   card.write("a.csv", "name,level\nx,1\ny,2\nz,3\n");
-  EXPECT_EQ(news().size(), 3U);
+  EXPECT_EQ(news().size(), 1U);
 }
 
 TEST_F(KeptSource, UnreadableFile_AsksOnlyForReadAccess_AndOthersPass) {

@@ -12,6 +12,7 @@
 #include <random>
 
 #include "forwarder/encoding/compression.h"
+#include "spool/fs/path.h"
 #include "tests/appliance/intake/sources/directory/logger_disk.h"
 
 namespace holdfast {
@@ -63,6 +64,7 @@ class ModelLogger {
 
   std::deque<ModelReading> readings;
   bool has_unique_rows = false;  // rows without a date have a serial number, and the source has `rows_are_unique`
+  bool is_only_logger = false;   // the source has `loggers = "one"`
   // Whether it has overwritten a file without an overlap, or removed one that holdfast could not know to be complete.
   bool may_have_lost() const { return may_have_lost_; }
 
@@ -119,6 +121,7 @@ class ModelLogger {
     std::vector<ModelReading*> readings{};
     std::string text{};
     bool is_finished = false, is_known = false, lacks_ending = false;
+    bool has_successor = false;  // one that holdfast may take for the same logger's
   };
 
   // The start of an overwritten file's text, up to the end of a row.
@@ -140,7 +143,7 @@ class ModelLogger {
   static constexpr std::array kDailyNames{"%Y-%m-%d.csv", "%Y/%b/%d.csv", "%m/%d.csv", "%a-%b-%d.csv", "%j/data.csv"};
 
   bool is_dated() const { return time_format_ >= 2; }
-  // Only the time of writing tells a day of the year from a logger's number. Other loggers' clocks are arbitrary.
+  // Other loggers' clocks are arbitrary.
   bool has_true_clock() const { return habit_ == Habit::daily && daily_name_.starts_with("%j"); }
   std::size_t true_day() const {
     return static_cast<std::size_t>((clock_.wall().since_1970 - kFirstDay.time_since_epoch()) / std::chrono::days(1));
@@ -249,6 +252,8 @@ class ModelLogger {
     if (has_true_clock() && !is_day_over()) clock_.advance(std::chrono::days(1));
     day_ = has_true_clock() ? true_day() : day_ + 1;
     row_ = 0;
+    if (!files_.empty())
+      files_.back().has_successor = is_only_logger || parent_path(files_.back().path) == parent_path(path());
     files_.push_back({path()});
     append(heading());
   }
@@ -257,8 +262,8 @@ class ModelLogger {
     const LogFile& oldest = files_.front();
     trace_ += fmt::format("remove {}\n", oldest.path);
     disk_.remove(oldest.path);
-    may_have_lost_ =
-        may_have_lost_ || !oldest.is_finished || (!oldest.readings.empty() && oldest.readings.back()->is_waiting);
+    may_have_lost_ = may_have_lost_ || !oldest.is_finished || !oldest.has_successor ||
+                     (!oldest.readings.empty() && oldest.readings.back()->is_waiting);
     for (ModelReading* reading : oldest.readings) reading->is_on_disk = false;
     if (!oldest.is_finished && habit_ == Habit::rotate && !is_dated()) {
       removed_unseen_.push_back(oldest.text);

@@ -37,8 +37,7 @@ TEST(WithoutHeir, RemovedFileWithoutAHeader_IsLost_EvenIfOpen) {
   EXPECT_EQ(heirless_outcome({.lacks_header = true, .is_read_as_archive = true}), "missing");
 }
 
-TEST(WithoutHeir, RemovalDuringAStop_IsReported_UnlessTheFileWasFinishedOrCopied) {
-  EXPECT_EQ(heirless_outcome({.may_have_grown = true, .may_be_copied = true}), "missing");
+TEST(WithoutHeir, RemovalDuringAStop_IsReported_UnlessTheFileWasFinished) {
   EXPECT_EQ(heirless_outcome({.may_have_grown = true}), "missing, replaced");
   EXPECT_EQ(heirless_outcome({.may_have_grown = true, .was_finished = true}), "missing");
 }

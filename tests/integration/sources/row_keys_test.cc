@@ -1,0 +1,69 @@
+// Rows that a directory source reads again, from the command line to the destination.
+#include <fmt/format.h>
+#include <gtest/gtest.h>
+
+#include "tests/integration/shell.h"
+
+namespace holdfast {
+namespace {
+
+std::size_t sync_and_count(const Shell& shell, const std::string& config) {
+  const ProgramAnswer answer = shell.run("holdfast sync -c " + config);
+  EXPECT_EQ(answer.code, 0) << answer.out << answer.err;
+  EXPECT_EQ((answer.out + answer.err).find("duplicate_unexpected"), std::string::npos) << answer.out << answer.err;
+  EXPECT_EQ(shell.ok("holdfast quarantine list -c " + config).find("file:"), std::string::npos);
+  return files_below(shell / "out").size();
+}
+
+TEST(RowKeys, ReplacedDevice_RepeatsNoDatedRow) {
+  const Shell shell;
+  const std::string options = "box --site mill --from ./logs --follow --split csv --to out";
+  shell.ok("mkdir logs && { echo Time,V; seq -f '2026-03-02T10:%02g:00Z,0' 10; } >logs/a.csv");
+  shell.init(options);
+  EXPECT_EQ(sync_and_count(shell, "box"), 10U);
+  shell.ok("rm -r box && seq -f '2026-03-02T10:%02g:00Z,0' 11 12 >>logs/a.csv");
+  shell.init(options);
+  EXPECT_EQ(sync_and_count(shell, "box"), 12U);
+}
+
+// tests/fixtures/README.md describes the fixture.
+class RowsOfRelease070 : public testing::Test {
+ protected:
+  void SetUp() override {
+    shell.ok(fmt::format("mkdir out && tar --no-same-owner -xpJf {}",
+                         shell_word(source_dir() + "/tests/fixtures/rows-0.7.0+3748cd10.tar.xz")));
+  }
+  void set(const std::string& source, const std::string& key) const {
+    shell.ok(fmt::format(R"(sed -i '/^name = "{}"/a {}' holdfast.toml)", source, key));
+  }
+  std::size_t sync() const { return sync_and_count(shell, "holdfast.toml"); }
+
+  Shell shell;
+};
+
+TEST_F(RowsOfRelease070, Check_NamesTheKeys_WithWhichNoRowIsRepeated) {
+  const ProgramAnswer answer = shell.run("holdfast check -c holdfast.toml");
+  EXPECT_NE(answer.code, 0);
+  EXPECT_CONTAINS(answer.err, "loggers: is missing, so the next copy like monday.csv");
+  EXPECT_CONTAINS(answer.err, "rows_are_unique: is missing, so the rows of w.csv");
+  set("window", "rows_are_unique = true");
+  set("archived", "loggers = \"one\"");
+  shell.ok("holdfast check -c holdfast.toml");
+  EXPECT_EQ(sync(), 0U);
+  shell.ok(R"(printf '\n3,30' >>card/LOG.CSV && printf 'Time,v\n1772359320,3\n1772359380,4\n' >window/w.csv &&
+              cp archived/current.csv archived/tuesday.csv && printf 'n,v\n5,5\n' >archived/current.csv)");
+  EXPECT_EQ(sync(), 3U);
+}
+
+TEST_F(RowsOfRelease070, SameTextUnderOtherSettings_IsNoConflict) {
+  const std::string drop = R"(printf 'Time,v\n2026-03-03 10:00,-9\n' >drop/e.csv)";
+  shell.ok("rm -r drop/.holdfast && " + drop);
+  EXPECT_EQ(sync(), 1U);
+  set("drop", "csv = { missing = [\"-9\"] }");
+  set("drop", "subject = \"other\"");
+  shell.ok(drop);
+  EXPECT_EQ(sync(), 1U);
+}
+
+}  // namespace
+}  // namespace holdfast
