@@ -26,6 +26,16 @@ TEST(RowKeys, ReplacedDevice_RepeatsNoDatedRow) {
   EXPECT_EQ(sync_and_count(shell, "box"), 12U);
 }
 
+TEST(RowKeys, StoredClaim_IsNotSentAgain_WhenItsLoggerChanges) {
+  const Shell shell;
+  shell.ok(R"(mkdir drop && printf 'Time,V\n2026-03-02T10:00:00Z,0\n' >drop/a.csv)");
+  shell.init("box --from ./drop --split csv --loggers several --to out");
+  shell.ok(R"(sed -i 's/^loggers = .*/&\nquiet = "100ms"/' box/holdfast.toml)");
+  EXPECT_EQ(sync_and_count(shell, "box"), 1U);
+  shell.ok(R"(test -f drop/.holdfast/*/a.csv && sed -i 's/^loggers = .*/loggers = "one"/' box/holdfast.toml)");
+  EXPECT_EQ(sync_and_count(shell, "box"), 1U);
+}
+
 // tests/fixtures/README.md describes the fixture.
 class RowsOfRelease070 : public testing::Test {
  protected:

@@ -4,8 +4,8 @@
 // A file that is open for writing is not deleted, and is read only if it is split and ends with a whole line. Not every
 // writer can be seen. So with `ready = "quiet"`, or once a claim has changed, the file is kept for ten more minutes,
 // and up to a week in WatchedClaims if a writer is possible. If it changes, it is read again when it is quiet.
-// After a restart other claims are read again, and the spool recognises what it has. The ten minutes then go on from
-// the last commit, and a reboot ends them, so that a device with short uptimes deletes its files too.
+// After a restart, claims without `stored_as` are read again, and the spool recognises what it has. The ten minutes
+// then go on from the last commit, and a reboot ends them, so that a device with short uptimes deletes its files too.
 //
 // A large file is left to the PieceSender, one at a time. It counts as acknowledged with its join, for which any number
 // of files may wait. Later files of the same path are held, even while it is blocked or changing (P4).

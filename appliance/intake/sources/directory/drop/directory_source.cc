@@ -254,10 +254,12 @@ Result<void> DirectorySource::open_claims() {
   if (!opened) return opened.error();
   const auto root = times_of(**opened).root_identity();
   if (!root) return root.error();
-  // The ids of an earlier release depend on the JSON, which this one may write differently.
+  // Another release, `loggers` or `csv.time` could give their rows other ids. A write sets both times, and the claim's
+  // rename only one.
   for (const ClaimedFile& file :
-       found_claims_&& options_.csv ? find_stored_claims(options_) : std::vector<ClaimedFile>()) {
-    if (file.claim->is_of_earlier_release()) stored_claims_[file.location()] = file.stored_as.value_or(PathStamp());
+       found_claims_&& options_.splits() ? find_stored_claims(options_) : std::vector<ClaimedFile>()) {
+    const PathStamp stamp = file.stored_as.value_or(PathStamp());
+    if (stamp.changed_ns > stamp.modified_ns) stored_claims_[file.location()] = stamp;
   }
   auto store = open_store(*std::move(opened));
   if (!store) return store.error();

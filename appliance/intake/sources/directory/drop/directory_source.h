@@ -64,7 +64,7 @@ class DirectorySource final : public PolledSource {
   ClaimSubjects subjects_{options_.subject};
   WatchedClaims watched_;
   DaySeries days_;
-  std::map<std::string, PathStamp> stored_claims_;  // of an earlier release, by location
+  std::map<std::string, PathStamp> stored_claims_;  // that are not recovered yet, by location
   const std::unique_ptr<PieceSender> pieces_;
   bool has_piece_work_ = false;  // that needs no wait
   bool last_was_piece_ = false;

@@ -66,6 +66,7 @@ Result<std::size_t> count_messages(const DirectoryOptions& options, ByteView con
 }
 
 void add_line_headers(Envelope& message, std::uint64_t line, std::string id) {
+  message.headers.reserve(message.headers.size() + 2);
   message.headers.push_back({std::string(kLineHeader), std::to_string(line)});
   message.headers.push_back({std::string(kIdempotencyKeyHeader), std::move(id)});
 }

@@ -1,12 +1,13 @@
 #include "appliance/intake/sources/directory/files/row_ids.h"
 
-#include <fmt/compile.h>
 #include <fmt/format.h>
 
 #include <algorithm>
+#include <array>
 #include <utility>
 
 #include "crypto/text.h"
+#include "spool/base/hex_digits.h"
 #include "spool/record/file_key.h"
 
 namespace holdfast {
@@ -15,10 +16,27 @@ namespace {
 constexpr std::size_t kMostDayPairs = 1024;  // of at least 256 files; all are written for each new one
 constexpr std::size_t kPairsAtEachEnd = 2;   // the next export has one end of this file, perhaps with a corrected row
 
+// The last `digits` of the number.
+void append_id_digits(std::string& id, std::uint64_t number, std::size_t digits) {
+  std::array<char, kDigitsOfHex64> text{};
+  write_hex64(number, text.data());
+  id.append(text.data() + (text.size() - digits), digits);
+}
+
+std::string begin_row_id(std::string_view prefix, std::string_view file) {
+  constexpr std::size_t kUsualIdSize = 48;
+  std::string id;
+  id.reserve(kUsualIdSize);
+  id.append(prefix).append(file).push_back('-');
+  return id;
+}
+
 }  // namespace
 
 std::string id_in_file(const std::string& file_id, ByteView text) {
-  return fmt::format(FMT_COMPILE("{}{}-{:08x}"), kFileIdPrefix, file_id, crc32c(text));
+  std::string id = begin_row_id(kFileIdPrefix, file_id);
+  append_id_digits(id, crc32c(text), 2 * sizeof(std::uint32_t));
+  return id;
 }
 
 std::string former_id_in_file(const std::string& file_id, ByteView payload) {
@@ -50,7 +68,7 @@ ReadingIds::ReadingIds(const DirectoryOptions& options, const std::string& path,
     : options_(&options), series_(series) {
   const auto logger = sha256(as_bytes(options.loggers == Loggers::one ? std::string_view() : std::string_view(path)));
   std::copy_n(logger.begin(), logger_.size(), logger_.begin());
-  prefix_ = std::string(kFileIdPrefix) + to_hex(ByteView(logger).last(sizeof(std::uint32_t)));
+  prefix_ = to_hex(ByteView(logger).last(sizeof(std::uint32_t)));
 }
 
 std::optional<std::uint64_t> ReadingIds::time_of(const FileRow& row) const {
@@ -71,8 +89,11 @@ std::uint64_t ReadingIds::digest(const FileRow& row) const {
 }
 
 std::string ReadingIds::id(const FileRow& row, std::uint64_t count) const {
-  return fmt::format(FMT_COMPILE("{}-{:016x}{:04x}{}{}"), prefix_, digest(row), crc32c(row.content()) & 0xffffU,
-                     count == 0 ? '@' : '#', count == 0 ? row.line : count);
+  std::string id = begin_row_id(kFileIdPrefix, prefix_);
+  append_id_digits(id, digest(row), kDigitsOfHex64);
+  append_id_digits(id, crc32c(row.content()), 2 * sizeof(std::uint16_t));
+  id.append(count == 0 ? "@" : "#").append(std::to_string(count == 0 ? row.line : count));
+  return id;
 }
 
 std::uint64_t DaySeries::of(const DirectoryOptions& options, const std::string& path, std::span<const FileRow> rows) {

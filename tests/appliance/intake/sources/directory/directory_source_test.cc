@@ -1323,11 +1323,12 @@ TEST(DirectoryOnDisk, OldestFileGoesFirst_WithItsOwnTime) {
   drop.real_directory = directory.path();
   drop.after(0s);
   EXPECT_EQ(drop.order, (Texts{"b", "c", "a"}));
-  Texts times;
-  times.reserve(drop.ledger.size());
-  for (const auto& [key, message] : drop.ledger) times.emplace_back(find_header(message, kModifiedHeader).value_or(""));
-  EXPECT_EQ(times, (Texts{"1970-01-01T00:00:03.000000001Z", "1969-12-31T23:59:58.500000000Z",
-                          "1970-01-01T00:00:02.000000000Z"}));
+  Files times;
+  for (const auto& [key, message] : drop.ledger)
+    times.emplace(path_of(message), find_header(message, kModifiedHeader).value_or(""));
+  EXPECT_EQ(times, (Files{{"a", "1970-01-01T00:00:03.000000001Z"},
+                          {"b", "1969-12-31T23:59:58.500000000Z"},
+                          {"c", "1970-01-01T00:00:02.000000000Z"}}));
 }
 
 TEST(DirectoryOnDisk, OtherMountBelow_IsReportedAndNotEntered) {

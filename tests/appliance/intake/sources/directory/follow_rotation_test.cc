@@ -335,6 +335,7 @@ TEST_F(FollowRotation, RemovalDuringAStop_IsReportedForANumberedFileWhoseSuccess
 }
 
 TEST_F(FollowRotation, RemovalOfAFinishedFile_IsNoLoss_WhateverItsName) {
+  options.loggers = Loggers::one;
   for (const char* directory : {"Feb", "Mar"}) ASSERT_TRUE(files->make_directory(directory).ok());
   std::string former;
   for (const std::string name : {"Feb/28.csv", "Mar/01.csv", "Mon.csv", "Tue.csv"}) {
@@ -401,13 +402,14 @@ TEST_F(FollowRotation, UnreadArchiveThatIsRenumbered_IsNoLoss) {
 }
 
 TEST_F(FollowRotation, CopyUnderAnUnrelatedName_ContinuesAFileThatStartsAnew) {
+  options.loggers = Loggers::one;
   log(readings(1, 2));
   run_again();
   log(readings(3, 3));
   copy("log", "2026-03-02");
   write("log", readings(4, 4));
   EXPECT_EQ(after(), readings(3, 4));
-  EXPECT_TRUE(has_alert("2026-03-02 has the rows of log, and was taken for its copy") && !has_alert("source_file"));
+  EXPECT_EQ(alerts(), "");
 }
 
 TEST_F(FollowRotation, OverwrittenFilesThatSwapTheirText_AreBothSent) {

@@ -112,6 +112,8 @@ TEST_P(RowIds, EqualReadings_OfTwoLoggersOrTables_StayApart) {
   for_both_timings("Time", [](AnyDirectory& directory) {
     EXPECT_EQ(directory.send("north.csv", minutes_table("abc")), 3U);
     EXPECT_EQ(directory.send("south.csv", minutes_table("abc")), 3U);
+  });
+  for_both_timings("Time", [](AnyDirectory& directory) {
     directory.options.loggers = Loggers::one;
     EXPECT_EQ(directory.send("rain.csv", minutes_table("xy")), 2U);
     EXPECT_EQ(directory.send("wind.csv", minutes_table("xy", "Time,Wind")), 2U);
