@@ -46,7 +46,9 @@ std::string FollowedIds::next(const FileRow& row, std::uint64_t digest) {
   const std::optional<std::uint64_t>& time = times_.at(next_++);
   if (!time) return "";
   position_.last_time = *time;
-  return *time == position_.continued_time ? "" : readings_.id(row, count);  // F9
+  const bool may_equal_rotated_row =
+      position_.continued_time != 0 && (*time == position_.continued_time || row.time.facts.is_later_hour);
+  return may_equal_rotated_row ? "" : readings_.id(row, count);  // F9
 }
 
 Incoming common_row_message(const DirectoryOptions& options, const FilePosition& position, const Clock& clock) {

@@ -285,6 +285,19 @@ TEST(FollowedIds, EqualLinesOfOneSecond_AllArrive_AcrossARotation) {
   }
 }
 
+TEST(FollowedIds, EqualRowsOfARepeatedHour_AllArrive_AcrossARotation) {
+  FollowedLogs logs(true);
+  logs.split_csv();
+  logs.options.include = {"log"};
+  logs.options.csv->time = {{"at"}, {.zone = *LocalZone::load("Europe/Berlin")}};
+  logs.append("log", "at,v\n2026-10-25 02:15,0\n2026-10-25 02:45,0\n");
+  logs.run_again();
+  logs.rename("log", "log.1");
+  logs.append("log", "at,v\n2026-10-25 02:15,0\n2026-10-25 02:45,1\n");
+  logs.after();
+  EXPECT_EQ(logs.ledger.size(), 4U);
+}
+
 TEST(FollowedIds, EqualRowsOfAFileThatIsReadAfterItsRemoval_AllArrive) {
   FollowedLogs logs(true);
   logs.append("log", dated(1, 1));
