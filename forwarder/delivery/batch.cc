@@ -5,6 +5,8 @@
 #include <utility>
 
 #include "forwarder/code.h"
+#include "forwarder/encoding/dropped_file.h"
+#include "spool/record/file_key.h"
 
 namespace holdfast {
 namespace {
@@ -319,7 +321,8 @@ void Batch::settle(const DueRecord& record, const Outcome& outcome) {
   Settlement& settlement = settlements_.emplace_back();
   settlement.sequence = record.sequence;
   if (outcome.kind == OutcomeKind::duplicate) {
-    const bool unexpected = record.surely_unsent && !outcome.harmless && record.refill == 0;
+    const bool is_row = is_file_key(record.key) && find_header(record.envelope, kLineHeader);
+    const bool unexpected = record.surely_unsent && !outcome.harmless && record.refill == 0 && !is_row;
     settlement.fate = unexpected ? Fate::duplicate_unexpected : Fate::duplicate;
     ++(unexpected ? fates_.duplicates_unexpected : fates_.duplicates);
   } else if (outcome.kind == OutcomeKind::rejected) {

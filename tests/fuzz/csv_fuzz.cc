@@ -5,7 +5,6 @@
 
 #include "appliance/intake/rows/csv_splitter.h"
 #include "appliance/intake/rows/date_text.h"
-#include "appliance/intake/rows/dated_row.h"
 #include "spool/base/check.h"
 #include "spool/record/payload_field.h"
 #include "tests/fuzz/fuzz_case.h"
@@ -51,8 +50,7 @@ extern "C" int LLVMFuzzerTestOneInput(const std::uint8_t* data, std::size_t size
   using namespace holdfast;
   if (size == 0) return 0;
   const std::string_view text = as_text(ByteView(data, size).subspan(1));
-  const bool is_dated =
-      has_date_and_time(text) || is_dated_line(text, line_heading_of({}, text)) || is_dated_csv_row(text, text);
+  const bool is_dated = has_date_and_time(text) || find_date_text(text).is_unix_time();
   CHECK(!is_dated || text.find_first_of("0123456789") != std::string_view::npos);
   const auto opened = CsvSplitter::open(options_of(data[0]), text, (data[0] & 16U) == 0);
   if (!opened) return 0;

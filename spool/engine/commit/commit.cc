@@ -14,6 +14,7 @@
 #include "spool/record/copy_key.h"
 #include "spool/record/derived_key.h"
 #include "spool/record/site_component.h"
+#include "spool/record/file_key.h"
 
 namespace holdfast {
 namespace {
@@ -131,6 +132,7 @@ Result<Verdict> Commit::decide(Prepared& prepared) {
   if (!is_fresh(prepared)) {
     auto found = look_up(prepared);
     if (!found) return found.error();
+    if (is_file_key(prepared.key())) found->same_content = true;
     const auto repeated = decide_under_former_sites(prepared, *found);
     if (!repeated) return repeated.error();
     if (*repeated) return **repeated;
