@@ -124,7 +124,7 @@ Result<std::uint64_t> Spool::discard_copies(RefillId refill) {
     // Or a requeue would send them.
     const auto drop = [&](RefillId id, const QuarantinedRecord& row) {
       count += id == refill ? 1U : 0U;
-      return id == refill ? upkeep->quarantine.drop_one(row) : Result<void>();
+      return id == refill ? upkeep->quarantine.drop({&row, 1}) : Result<void>();
     };
     HOLDFAST_TRY(parts.storage.life.checked(each_quarantined_copy(parts, upkeep, drop)));
   }

@@ -224,6 +224,28 @@ Result<void> finish_deleting(Spool::Parts& parts, const OnProgress& progress) {
   }
 }
 
+// Calls `act` with each page of the matching records, and releases the upkeep lock between pages. It leaves out newer
+// sequences, or a record that its target keeps rejecting would be requeued without end.
+Result<void> each_quarantine_page(Spool::Parts& parts, RecordFilter filter, const OnProgress& progress,
+                                  const std::function<Result<void>(Quarantine&, Quarantine::Page)>& act) {
+  const Sequence end = std::min(filter.through.value_or(UINT64_MAX), parts.storage.next_sequence() - 1);
+  filter.through = end;
+  const auto step = [&](const UpkeepLock& upkeep) -> Result<void> {
+    if (const auto error = parts.storage.life.over()) return *error;
+    const auto page = upkeep->quarantine.next_page(filter, progress);
+    if (!page) return page.error();
+    if (page->empty()) return {};
+    auto done = act(upkeep->quarantine, *page);
+    if (done || done.error().kind != ErrorKind::full || page->size() == 1) return done;
+    for (const QuarantinedRecord& record : *page) HOLDFAST_TRY(act(upkeep->quarantine, {&record, 1}));  // (R293)
+    return {};
+  };
+  do {
+    HOLDFAST_TRY(parts.storage.life.checked(step(parts.upkeep.lock())));
+  } while (filter.after < end);
+  return {};
+}
+
 }  // namespace
 
 Result<std::vector<RecordSummary>> Spool::list(Sequence after, std::size_t limit) {
@@ -429,30 +451,40 @@ Result<OpenedRecord> Spool::show_quarantined(const std::string& id_prefix) {
 
 Result<Requeued> Spool::requeue(const RecordFilter& filter, const Reroute& reroute, const OnProgress& progress,
                                 const AdmitRequeue& admit) {
-  if (const auto error = parts_->storage.life.over()) return *error;
-  auto requeued = parts_->upkeep.lock()->quarantine.requeue(filter, reroute, progress, admit);
-  if (!requeued) return parts_->storage.life.fail(requeued.error());
+  Requeued counts;
+  auto done = each_quarantine_page(*parts_, filter, progress, [&](Quarantine& quarantine, Quarantine::Page page) {
+    return quarantine.requeue(page, reroute, admit, counts);
+  });
   parts_->catalog.notify();
-  return requeued;
+  if (!done) return done.error();
+  return counts;
 }
 
 Result<std::uint64_t> Spool::drop_quarantined(const RecordFilter& filter, bool dry_run, const OnProgress& progress) {
-  if (const auto error = parts_->storage.life.over()) return *error;
-  std::optional<UpkeepLock> lock = parts_->upkeep.lock();
-  const UpkeepLock& upkeep = *lock;
-  if (filter.at_most && !dry_run) {
-    // A rejected record keeps its sequence, so `through` does not exclude it.
-    const auto matching = upkeep->quarantine.drop(filter, true, progress);
-    if (!matching) return parts_->storage.life.fail(matching.error());
-    if (matching->changed > *filter.at_most)
-      return Error{ErrorKind::unavailable,
-                   "nothing was deleted, because more records were quarantined after the count; run the command again"};
+  // A rejected record keeps its sequence, so `through` does not exclude one that comes during or after the count.
+  std::vector<Sequence> counted;
+  if (filter.at_most || dry_run) {
+    HOLDFAST_TRY(each_quarantine_page(*parts_, filter, progress, [&](Quarantine&, Quarantine::Page page) {
+      for (const QuarantinedRecord& record : page) counted.push_back(record.sequence);
+      return Result<void>();
+    }));
   }
-  const auto dropped = upkeep->quarantine.drop(filter, dry_run, progress);
-  if (!dropped) return parts_->storage.life.fail(dropped.error());
-  lock.reset();
-  if (!dry_run && dropped->changed > 0) HOLDFAST_TRY(finish_deleting(*parts_, progress));
-  return dropped->changed;
+  if (dry_run) return counted.size();
+  if (counted.size() > filter.at_most.value_or(UINT64_MAX))
+    return Error{ErrorKind::unavailable,
+                 "nothing was deleted, because more records were quarantined after the count; run the command again"};
+  std::uint64_t dropped = 0;
+  HOLDFAST_TRY(each_quarantine_page(*parts_, filter, progress, [&](Quarantine& quarantine, Quarantine::Page page) {
+    std::vector<QuarantinedRecord> chosen;
+    for (const QuarantinedRecord& record : page) {
+      if (!filter.at_most || std::ranges::binary_search(counted, record.sequence)) chosen.push_back(record);
+    }
+    auto done = quarantine.drop(chosen);
+    dropped += done ? chosen.size() : 0;
+    return done;
+  }));
+  if (dropped > 0) HOLDFAST_TRY(finish_deleting(*parts_, progress));
+  return dropped;
 }
 
 }  // namespace holdfast

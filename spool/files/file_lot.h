@@ -17,11 +17,10 @@ class FileLot {
 
   // As RecordFiles::write; durable after sync().
   Result<void> write(const RecordId& id, Sequence sequence, ByteView frame) {
-    return write(id, sequence, frame, !whole_);
-  }
-  // The bytes are on the medium at once; the name after sync().
-  Result<void> write_synced(const RecordId& id, Sequence sequence, ByteView frame) {
-    return write(id, sequence, frame, true);
+    DirtyDirectories changed;
+    auto written = files_.write(id, sequence, frame, !whole_, changed);
+    note_changed(changed);
+    return written;
   }
   // As RecordFiles::write_pack; durable after sync().
   Result<void> write_pack(const PackKey& pack, ByteView bytes) {
@@ -76,12 +75,6 @@ class FileLot {
   Result<void> sync() { return files_.sync_lot(whole_, dirty_); }
 
  private:
-  Result<void> write(const RecordId& id, Sequence sequence, ByteView frame, bool sync_each) {
-    DirtyDirectories changed;
-    auto written = files_.write(id, sequence, frame, sync_each, changed);
-    note_changed(changed);
-    return written;
-  }
   void note_changed(DirtyDirectories& changed) {
     const std::lock_guard lock(written_side_by_side_);
     dirty_.merge(changed);

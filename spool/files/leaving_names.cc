@@ -135,13 +135,20 @@ Result<bool> LeavingNames::remove_waiting(const RecordId& id) {
 
 // They have left, whether or not their names can go now.
 Result<void> LeavingNames::remove_quarantined(const std::vector<Quarantined>& left) {
-  for (const auto& [id, sequence] : left) {
-    auto removed = files_.remove_quarantined(id, sequence);
+  std::vector<Quarantined> gone;
+  for (const Quarantined& name : left) {
+    auto removed = files_.remove_quarantined(name.first, name.second);
     if (!removed && removed.error().kind == ErrorKind::io) return removed;
-    if (removed.ok()) {
-      unsynced_.push_back(sequence);
+    (removed ? gone : waiting_quarantined_).push_back(name);
+  }
+  if (gone.empty()) return {};
+  auto synced = files_.sync_quarantine();
+  if (!synced && synced.error().kind == ErrorKind::io) return synced;
+  for (const Quarantined& name : gone) {
+    if (synced) {
+      unsynced_.push_back(name.second);
     } else {
-      waiting_quarantined_.emplace_back(id, sequence);
+      waiting_quarantined_.push_back(name);
     }
   }
   return {};

@@ -368,7 +368,8 @@ Result<Bytes> RecordFiles::read_quarantined_durable(const RecordId& id, Sequence
   return bytes;
 }
 
-Result<void> RecordFiles::write_quarantined(const RecordId& id, Sequence sequence, ByteView frame, ByteView note) {
+Result<void> RecordFiles::write_quarantined(const RecordId& id, Sequence sequence, ByteView frame, ByteView note,
+                                            bool sync) {
   const std::string path = quarantine_path(id, sequence);
   Bytes content(frame.begin(), frame.end());
   content.insert(content.end(), note.begin(), note.end());
@@ -379,8 +380,7 @@ Result<void> RecordFiles::write_quarantined(const RecordId& id, Sequence sequenc
     file = fs_.open(path, OpenMode::create_new);
   }
   if (!file) return file.error();
-  HOLDFAST_TRY(fill(fs_, *std::move(file), path, content, /*sync=*/true));
-  return fs_.sync_directory(std::string(kQuarantine));
+  return fill(fs_, *std::move(file), path, content, sync);
 }
 
 Result<std::string> RecordFiles::next_damaged_name() {
@@ -432,8 +432,11 @@ Result<std::string> RecordFiles::move_damaged(const std::string& path) {
 }
 
 Result<void> RecordFiles::remove_quarantined(const RecordId& id, Sequence sequence) {
-  HOLDFAST_TRY(unless_missing(fs_.remove(quarantine_path(id, sequence))));
-  return fs_.sync_directory(std::string(kQuarantine));
+  return unless_missing(fs_.remove(quarantine_path(id, sequence)));
+}
+
+Result<void> RecordFiles::sync_quarantine(bool whole) {
+  return whole ? fs_.sync_all() : fs_.sync_directory(std::string(kQuarantine));
 }
 
 Result<void> RecordFiles::sync_lot(bool whole, DirtyDirectories& dirty) {

@@ -103,15 +103,17 @@ class RecordFiles {
   Result<Bytes> read_quarantined(const RecordId& id, Sequence sequence);
   // The same from the medium, durable with its name. Nothing of a file that the medium does not give back.
   Result<Bytes> read_quarantined_durable(const RecordId& id, Sequence sequence);
-  // Writes and syncs file and directory before it returns. What lies there is an earlier try of the same, and is
-  // written again.
-  Result<void> write_quarantined(const RecordId& id, Sequence sequence, ByteView frame, ByteView note);
+  // What lies there is an earlier try of the same, and is written again. See QuarantinePage for the syncs.
+  Result<void> write_quarantined(const RecordId& id, Sequence sequence, ByteView frame, ByteView note, bool sync);
   // Bytes without a readable header: damaged-<n>.bin with the next free n, synced; nothing when they are kept already.
   // Returns the name.
   Result<std::string> write_damaged(ByteView bytes);
   // The same of a whole file that cannot be copied: moved there, durably.
   Result<std::string> move_damaged(const std::string& path);
+  // The file may be missing. Durable after sync_quarantine().
   Result<void> remove_quarantined(const RecordId& id, Sequence sequence);
+  // Syncs the names in quarantine/, or with `whole` the file system.
+  Result<void> sync_quarantine(bool whole = false);
 
   // Makes everything written and every name changed since durable: with `whole`, one sync_all; else the directories in
   // `dirty` (the files were synced by write). Empties `dirty`.

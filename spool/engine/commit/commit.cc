@@ -74,6 +74,9 @@ void Commit::expect(std::size_t arrivals) {
 Result<void> Commit::take(CommitRequest& request) {
   const std::size_t earlier = witnesses_.size();
   auto taken = decide_all(request);
+  if (taken || taken.error().kind != ErrorKind::io) {
+    if (auto filed = file_refused(); !filed) taken = std::move(filed);
+  }
   // Before the next request: what has no room is not taken, and only who sent it hears of that.
   if (taken) taken = file_direct();
   if (!taken) witnesses_.resize(earlier);  // what they repeat may not be here
@@ -358,35 +361,45 @@ FrameHeader Commit::header_of(const Prepared& prepared, Sequence sequence) const
   return header;
 }
 
-bool Commit::quarantine_has_room(const Prepared& prepared) const {
-  return quarantine_admits(storage_, catalog_, prepared.frame_size);
-}
-
-// Set aside before anything may be acknowledged (R13): the file is on the medium, and remembered, when this returns.
-// Without room its neighbours go on (R74).
+// Set aside before anything may be acknowledged (R13): take() ends with file_refused(). Without room its neighbours go
+// on (R74).
 Result<Verdict> Commit::quarantine(Prepared& prepared, Verdict verdict) {
-  if (!quarantine_has_room(prepared)) return Verdict{VerdictKind::not_taken, SeenIn::nowhere, verdict.reason, {}, 0};
+  if (!quarantine_admits(storage_, catalog_, refused_.bytes() + prepared.frame_size, refused_.records().size() + 1))
+    return Verdict{VerdictKind::not_taken, SeenIn::nowhere, verdict.reason, {}, 0};
   const Sequence sequence = storage_.take_sequence(commit_lock_);
   FrameHeader header = header_of(prepared, sequence);
   Bytes body, frame, note;
   encode_arrival(prepared, accepted_, body);
   storage_.sealer.seal(header, body, frame);
   storage_.sealer.append_note(header, verdict.reason, TargetNumber{}, "", note);
-  HOLDFAST_TRY(storage_.files.write_quarantined(prepared.id, sequence, frame, note));
-  IndexChange change;
-  change.set_aside.push_back({sequence, prepared.id, verdict.reason, TargetNumber{}, prepared.arrival->route,
-                              header.priority, frame.size() + note.size(), header.accepted_wall_ns});
-  change.add.taken = 1;
-  change.remember.push_back(prepared.ledger_entry());
-  if (auto applied = catalog_.apply(change, Durability::lazy); !applied) {
-    if (applied.error().kind != ErrorKind::io)
-      HOLDFAST_TRY(undone(storage_.files.remove_quarantined(prepared.id, sequence)));
-    return applied.error();
-  }
+  HOLDFAST_TRY(refused_.write({sequence, prepared.id, verdict.reason, TargetNumber{}, prepared.arrival->route,
+                               header.priority, frame.size() + note.size(), header.accepted_wall_ns},
+                              frame, note));
+  refused_identities_.push_back(prepared.ledger_entry());
   in_group_.insert(&prepared);
+  if (refused_.is_full()) HOLDFAST_TRY(file_refused());
   verdict.id = prepared.id;
   verdict.sequence = sequence;
   return verdict;
+}
+
+// The rows need no sync, because a start finds the files.
+Result<void> Commit::file_refused() {
+  if (refused_.records().empty()) return {};
+  Result<void> filed = refused_.sync();
+  IndexChange change;
+  change.set_aside = refused_.take();
+  change.remember = std::exchange(refused_identities_, {});
+  change.add.taken = change.set_aside.size();
+  if (filed) filed = catalog_.apply(change, Durability::lazy);
+  if (filed || filed.error().kind == ErrorKind::io) return filed;
+  // A later request of this group must not take them for stored.
+  for (const QuarantinedRecord& record : change.set_aside) {
+    in_group_.erase(record.id);
+    HOLDFAST_TRY(undone(storage_.files.remove_quarantined(record.id, record.sequence)));
+  }
+  HOLDFAST_TRY(undone(storage_.files.sync_quarantine()));
+  return filed;
 }
 
 // Records become due in the order of their sequences, whichever way each goes: a reader's cursor that has passed one
@@ -450,6 +463,7 @@ Result<bool> Commit::make_room(std::size_t frame_size) {
   HOLDFAST_TRY(file_direct());
   const std::size_t pending = commit_lock_->batch.size() - kBatchHeaderSize;
   if (storage_.journal->fits(pending + frame_size) && pending + frame_size <= kMaxBatchBytes) return false;
+  HOLDFAST_TRY(file_refused());  // before the commit lock is released (R83)
   HOLDFAST_TRY(append());  // a batch never crosses a segment (R11)
   return find_segment_for(frame_size);
 }

@@ -10,6 +10,7 @@
 #include "spool/arrival.h"
 #include "spool/base/crew.h"
 #include "spool/engine/state/storage.h"
+#include "spool/files/quarantine_page.h"
 
 namespace holdfast {
 
@@ -86,8 +87,8 @@ class Commit {
   Result<void> remember_witnesses();
   bool is_too_large(const Prepared& prepared) const;
   Result<Verdict> take_in(Prepared& prepared, Verdict verdict);
-  bool quarantine_has_room(const Prepared& prepared) const;
   Result<Verdict> quarantine(Prepared& prepared, Verdict verdict);
+  Result<void> file_refused();
   Result<Sequence> add_to_batch(Prepared& prepared);
   bool goes_to_file(const Prepared& prepared) const;
   Result<Sequence> add_to_files(Prepared& prepared);
@@ -110,6 +111,8 @@ class Commit {
   std::vector<NewJournalRecord> batched_;  // in the batch, not appended yet; spots are relative to its first frame
   std::vector<Prepared*> unsealed_;     // one for each of these, until all is there
   std::vector<NewJournalRecord> direct_;   // in files, not synced yet
+  QuarantinePage refused_{storage_.files, storage_.run.whole_sync};
+  LedgerBatch refused_identities_;
   std::vector<LedgerEntry> witnesses_;  // of duplicates: they answer for the stream, too
   std::uint32_t frames_ = 0;
   bool looked_ahead_ = false;  // and nobody else has put anything since

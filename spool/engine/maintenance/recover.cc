@@ -276,7 +276,8 @@ Result<void> match_quarantine(Storage& storage, Catalog& catalog) {
       // Dropped or requeued, and only the unlink was missing; or a setting aside that did not come to its end: then the
       // record is where it was, and what is here may not even be on the medium.
       const bool moved = *held && !(*held)->packed.is_member();
-      const auto undone = moved ? take_back(storage.fs, id, sequence) : storage.files.remove_quarantined(id, sequence);
+      auto undone = moved ? take_back(storage.fs, id, sequence) : storage.files.remove_quarantined(id, sequence);
+      if (undone && !moved) undone = storage.files.sync_quarantine();
       if (!undone && undone.error().kind != ErrorKind::out_of_reach) return undone;
       continue;
     }

@@ -3,6 +3,7 @@
 #include <fmt/format.h>
 
 #include <algorithm>
+#include <set>
 
 #include "spool/engine/records/hub_drops.h"
 #include "spool/engine/records/name_lookup.h"
@@ -145,33 +146,14 @@ Opened open_quarantined(ByteView bytes, const Keyring& keyring) {
   return opened;
 }
 
-// Calls `act` for each quarantined record that the filter matches; counts how many times it said true, and false.
-Result<Requeued> for_each_quarantined(Storage& storage, Catalog& catalog, const RecordFilter& filter,
-                                      const OnProgress& progress,
-                                      const std::function<Result<bool>(const QuarantinedRecord&)>& act) {
-  Requeued acted;
-  for (Sequence after = filter.after;;) {
-    const auto some = catalog.lock_index()->list_quarantine(after, kPage);
-    if (!some) return some.error();
-    for (const QuarantinedRecord& record : *some) {
-      after = record.sequence;
-      if (filter.through && after > *filter.through) return acted;
-      if (progress) progress(1);
-      bool wanted = filter.may_match(record);
-      if (wanted && filter.needs_body()) {
-        auto bytes = storage.files.read_quarantined(record.id, record.sequence);
-        if (!bytes && !is_no_record(bytes.error().kind)) return bytes.error();
-        const Opened opened = bytes ? open_quarantined(*bytes, storage.keyring) : Opened{};
-        wanted = opened.record &&
-                 filter.matches_body(opened.record->body.envelope.subject, first_site_of(storage, *opened.record));
-      }
-      if (!wanted) continue;
-      auto done = act(record);
-      if (!done) return done.error();
-      ++(*done ? acted.changed : acted.stayed);
-    }
-    if (some->size() < kPage) return acted;
-  }
+Result<bool> matches_quarantined(Storage& storage, const RecordFilter& filter, const QuarantinedRecord& record) {
+  if (!filter.may_match(record)) return false;
+  if (!filter.needs_body()) return true;
+  auto bytes = storage.files.read_quarantined(record.id, record.sequence);
+  if (!bytes && !is_no_record(bytes.error().kind)) return bytes.error();
+  const Opened opened = bytes ? open_quarantined(*bytes, storage.keyring) : Opened{};
+  return opened.record &&
+         filter.matches_body(opened.record->body.envelope.subject, first_site_of(storage, *opened.record));
 }
 
 // What it is known by in custody. What was refused is named anew, for targets and ledger; what was not keeps the name
@@ -200,44 +182,89 @@ void keep_first_sequence(Sequence sequence, RecordBody& body) {
 
 }  // namespace
 
+// A page's records are on the disk twice until it is done. Where that might not fit, each record is a page (R293).
+bool Quarantine::has_space_for_page() {
+  const auto space = storage_.fs.space();
+  return space && space->free_bytes >= kReserveBytes + 2 * kQuarantinePageBytes &&
+         (space->total_inodes == 0 || space->free_inodes >= 2 * quarantine_page_records(true));
+}
+
+Result<bool> Quarantine::has_row(const Rejection& rejection) {
+  const auto rows = catalog_.lock_index()->list_quarantine(rejection.sequence - 1, 1);
+  if (!rows) return rows.error();
+  return std::ranges::any_of(*rows, [&](const QuarantinedRecord& row) {
+    return row.sequence == rejection.sequence && row.id == rejection.id;
+  });
+}
+
 // It has left otherwise, after its file in quarantine was written and before the index knew: the file goes.
 Result<void> Quarantine::remove_begun(const Rejection& rejection) {
   if (!rejection.begun) return {};
-  const auto rows = catalog_.lock_index()->list_quarantine(rejection.sequence - 1, 1);
-  if (!rows) return rows.error();
-  const bool there = std::ranges::any_of(*rows, [&](const QuarantinedRecord& row) {
-    return row.sequence == rejection.sequence && row.id == rejection.id;
-  });
-  if (there) return {};
+  const auto there = has_row(rejection);
+  if (!there) return there.error();
+  if (*there) return {};
   return changes_.leaving.remove_quarantined({{rejection.id, rejection.sequence}});
 }
 
-// The file in quarantine is on the medium: the record's own place is given up, by one durable transaction.
-Result<void> Quarantine::move_to_quarantine(const QuarantinedRecord& record, const Row& row) {
-  const bool has_row = row.has_value();
+// The files in quarantine are on the medium: the records' own places are given up, by one durable transaction.
+Result<void> Quarantine::move_to_quarantine(std::vector<QuarantinedRecord> records,
+                                            std::span<const Entering> entering) {
   IndexChange change;
-  change.set_aside.push_back(record);
+  change.set_aside = std::move(records);
   change.withdrawn = true;
-  (has_row ? change.left : change.entombed).push_back(record.sequence);
-  if (!has_row) {
-    change.unlinked.push_back(record.sequence);
+  std::vector<LeavingFile> left;
+  for (const auto& [rejection, row] : entering) {
+    const Sequence sequence = rejection.sequence;
+    (row ? change.left : change.entombed).push_back(sequence);
+    if (row) {
+      left.push_back({rejection.id, sequence, 0, row->packed});
+      continue;
+    }
+    change.unlinked.push_back(sequence);
     const auto state = catalog_.lock_state();
-    const JournalRecord* journalled = state->custody.records().find(record.sequence);
+    const JournalRecord* journalled = state->custody.records().find(sequence);
     if (journalled != nullptr && journalled->place == Place::journal)
-      change.remember.push_back(ledger_entry(*journalled, state->custody.records().position_of(record.sequence)));
+      change.remember.push_back(ledger_entry(*journalled, state->custody.records().position_of(sequence)));
   }
-  HOLDFAST_TRY(catalog_.apply(change, Durability::durable,
-                              [&](const StateLock& state) { give_up_place(state, record.sequence); }));
-  if (!has_row) return {};
-  return changes_.unlink(std::vector{LeavingFile{record.id, record.sequence, 0, row->packed}});
+  for (auto* sequences : {&change.left, &change.entombed, &change.unlinked}) std::ranges::sort(*sequences);
+  HOLDFAST_TRY(catalog_.apply(change, Durability::durable, [&](const StateLock& state) {
+    for (const QuarantinedRecord& record : change.set_aside) give_up_place(state, record.sequence);
+  }));
+  return left.empty() ? Result<void>() : changes_.unlink(left);
+}
+
+// The files are on the medium before the records' own places are touched (R28).
+Result<void> Quarantine::move_page(std::span<const Entering> entering) {
+  const Result<void> synced = page_.sync();
+  std::vector<QuarantinedRecord> records = page_.take();
+  HOLDFAST_TRY(synced);
+  return move_to_quarantine(std::move(records), entering);
+}
+
+// After a failure the rejections wait again, without files that would take the space for the next attempt.
+Result<void> Quarantine::finish_page() {
+  if (entering_.empty()) return {};
+  const std::vector<Entering> entering = std::exchange(entering_, {});
+  Result<void> moved = move_page(entering);
+  if (moved || moved.error().kind == ErrorKind::io) return moved;
+  page_lacked_space_ = page_lacked_space_ || moved.error().kind == ErrorKind::full;
+  for (const Entering& one : entering) catalog_.lock_state()->unwritten.put_back(one.rejection);
+  for (const Entering& one : entering) {
+    const auto there = has_row(one.rejection);
+    if (!there) return there.error();
+    if (!*there) HOLDFAST_TRY(storage_.files.remove_quarantined(one.rejection.id, one.rejection.sequence));
+  }
+  return moved;
 }
 
 // The medium does not give the file back.
 Result<void> Quarantine::set_aside_file(const Rejection& rejection, const IndexedRecord& row) {
   HOLDFAST_TRY(set_aside_unread(storage_.fs, row.id, row.sequence));
-  auto moved = move_to_quarantine({row.sequence, row.id, rejection.reason, rejection.target, row.route, row.priority,
-                                   row.size, row.accepted_wall_ns},
-                                  row);
+  Entering entering{rejection, row};
+  entering.rejection.id = row.id;
+  auto moved = move_to_quarantine({{row.sequence, row.id, rejection.reason, rejection.target, row.route, row.priority,
+                                    row.size, row.accepted_wall_ns}},
+                                  {&entering, 1});
   if (!moved && moved.error().kind != ErrorKind::io) HOLDFAST_TRY(undone(take_back(storage_.fs, row.id, row.sequence)));
   return moved;
 }
@@ -301,6 +328,7 @@ Result<void> Quarantine::keep_member(Rejection& rejection, const IndexedRecord& 
                     record_directory(row.sequence), reason_text(std::get<Reason>(*member))));
     return {};
   }
+  HOLDFAST_TRY(finish_page());  // a rewrite changes the rows of its records
   const auto counted = rewriter_.count_losses(pack_key(row.sequence, row.packed));
   if (!counted && counted.error().kind == ErrorKind::out_of_reach) return stay(storage_, catalog_, rejection);
   HOLDFAST_TRY(counted);
@@ -328,16 +356,19 @@ Result<void> Quarantine::keep_frame(Rejection& rejection, const RecordId& id, co
   storage_.sealer.append_note(note_header, reason, rejection.target, rejection.words, note, finished);
   rejection.id = id;
   rejection.begun = true;
-  // On the medium before the record's own place is touched (R28).
-  HOLDFAST_TRY(storage_.files.write_quarantined(id, sequence, frame, note));
-  return move_to_quarantine({sequence, id, reason, rejection.target, static_cast<RouteNumber>(note_header.route),
-                             note_header.priority, frame.size() + note.size(), note_header.accepted_wall_ns},
-                            row);
+  HOLDFAST_TRY(page_.write({sequence, id, reason, rejection.target, static_cast<RouteNumber>(note_header.route),
+                            note_header.priority, frame.size() + note.size(), note_header.accepted_wall_ns},
+                           frame, note));
+  Entering entering{rejection, row};
+  if (entering_.empty() && (page_lacked_space_ || !has_space_for_page())) return move_page({&entering, 1});
+  entering_.push_back(std::move(entering));
+  return {};
 }
 
 // A copy takes a block and an inode, ten times what the record took in its pack. A target may reject a whole backlog.
 bool Quarantine::may_copy_from_pack(bool only_rejected_remain) {
-  if (catalog_.lock_index()->quarantine_bytes() >= storage_.options.limits.quarantine_max_bytes) return false;
+  const std::uint64_t bytes = catalog_.lock_index()->quarantine_bytes() + page_.bytes();
+  if (bytes >= storage_.options.limits.quarantine_max_bytes) return false;
   const PressureKind pressure = catalog_.lock_state()->gauge.pressure().kind;
   return pressure == PressureKind::none || pressure == PressureKind::max_records ||
          (pressure == PressureKind::disk_full && only_rejected_remain);
@@ -347,16 +378,19 @@ bool Quarantine::may_copy_from_pack(bool only_rejected_remain) {
 bool Quarantine::has_space_for_partly_stored(std::uint64_t size, bool is_spool_full) {
   constexpr std::uint64_t kLongestNote = 2048;
   const auto index = catalog_.lock_index();
-  const std::uint64_t bytes = index->quarantine_bytes() + allocated(size + kLongestNote);
+  const std::uint64_t bytes = index->quarantine_bytes() + page_.bytes() + allocated(size + kLongestNote);
   const std::uint64_t limit = std::min(storage_.options.limits.quarantine_max_bytes,
                                        quarantine_ceiling(storage_.options, catalog_.lock_state()->gauge.space()));
-  if (!index->quarantined_by_reason().contains(Reason::partly_stored)) return bytes <= limit;
+  const bool is_first = !index->quarantined_by_reason().contains(Reason::partly_stored) &&
+                        std::ranges::count(page_.records(), Reason::partly_stored, &QuarantinedRecord::reason) == 0;
+  if (is_first) return bytes <= limit;
   return bytes <= limit / 2 && !is_spool_full;
 }
 
 Result<bool> Quarantine::set_aside(Rejection& rejection, bool only_rejected_remain) {
   constexpr std::size_t kMostWaitingForSpace = 64;  // rejections; more could keep the spool full by themselves
   const Sequence sequence = rejection.sequence;
+  if (std::ranges::count(page_.records(), sequence, &QuarantinedRecord::sequence) > 0) HOLDFAST_TRY(finish_page());
   const auto row = catalog_.lock_index()->find(sequence);
   if (!row) return row.error();
   Row found = *row;
@@ -396,7 +430,10 @@ Result<bool> Quarantine::set_aside(Rejection& rejection, bool only_rejected_rema
 }
 
 Result<void> Quarantine::set_aside_rejected() {
-  const Result<void> kept = set_aside_each();
+  Result<void> kept = set_aside_each();
+  if (kept || kept.error().kind != ErrorKind::io) {
+    if (auto finished = finish_page(); !finished) kept = std::move(finished);
+  }
   auto unkept = std::exchange(unkept_, {});
   if (unkept.empty() || (!kept && kept.error().kind == ErrorKind::io)) return kept;
   std::vector<const PendingRecord*> records;
@@ -418,7 +455,9 @@ Result<void> Quarantine::set_aside_each() {
     in_custody += state->custody.counts().live;
   }
   const bool only_rejected_remain = in_custody <= left;
+  if (left == 0) page_lacked_space_ = false;
   for (bool packs_wait = false; left > 0; --left) {
+    if (page_.is_full()) HOLDFAST_TRY(finish_page());
     std::optional<Rejection> rejection = catalog_.lock_state()->unwritten.take_rejection();
     if (!rejection) break;
     if (unkept_.contains(rejection->sequence)) continue;
@@ -450,28 +489,83 @@ Result<void> Quarantine::declare_lost(Sequence sequence, const RecordId& id) {
   return {};
 }
 
-// The tombstone stays until the unlink is on the medium: a file that comes back after a cut meets it.
-Result<void> Quarantine::drop_from_quarantine(const QuarantinedRecord& record, IndexChange change) {
-  change.quarantine_dropped.emplace_back(record.id, record.sequence);
-  change.entombed.push_back(record.sequence);
-  HOLDFAST_TRY(catalog_.apply(change, Durability::durable));
-  return changes_.leaving.remove_quarantined({{record.id, record.sequence}});
+Result<std::vector<QuarantinedRecord>> Quarantine::next_page(RecordFilter& filter, const OnProgress& progress) {
+  const std::size_t listed = quarantine_page_records(storage_.run.whole_sync), most = has_space_for_page() ? listed : 1;
+  auto rows = catalog_.lock_index()->list_quarantine(filter.after, listed);
+  if (!rows) return rows;
+  const Sequence end = filter.through.value_or(0);
+  std::vector<QuarantinedRecord> page;
+  std::uint64_t bytes = 0;
+  Sequence last = rows->size() < listed ? end : rows->back().sequence;
+  for (const QuarantinedRecord& record : *rows) {
+    if (record.sequence > end) break;
+    if ((page.size() >= most || bytes >= kQuarantinePageBytes) && record.sequence != page.back().sequence) {
+      last = page.back().sequence;
+      break;
+    }
+    if (progress) progress(1);
+    const auto wanted = matches_quarantined(storage_, filter, record);
+    if (!wanted) return wanted.error();
+    if (*wanted) page.push_back(record);
+    bytes += *wanted ? record.size : 0;
+  }
+  filter.after = last;
+  return page;
 }
+
+// The tombstones stay until the unlinks are on the medium: a file that comes back after a cut meets its own.
+Result<void> Quarantine::remove_rows(Page page, IndexChange& change) {
+  for (const QuarantinedRecord& record : page) {
+    change.quarantine_dropped.emplace_back(record.id, record.sequence);
+    change.entombed.push_back(record.sequence);
+  }
+  return page.empty() ? Result<void>() : catalog_.apply(change, Durability::durable);
+}
+
+// A record on its way back into custody.
+struct Quarantine::Leaving {
+  const QuarantinedRecord* record;
+  OpenedBody opened;
+  LedgerEntry identity;
+  RouteNumber route;
+  std::vector<TargetNumber> waiting;
+  bool is_partial;
+  IndexedRecord row{};
+  Bytes frame{};  // empty if it stays
+};
+
+struct Quarantine::RequeuedPage {
+  std::vector<Leaving> leaving;
+  std::set<RecordId> ids;                 // of those that have been sealed again
+  std::vector<QuarantinedRecord> moved;  // into custody, or counted as delivered
+  IndexChange change;
+  std::map<RequeueFailure, std::uint64_t> failures;
+
+  Result<void> stays(RequeueFailure cause) {
+    ++failures[cause];
+    return {};
+  }
+};
 
 // Whether another record of this identity is here; of one that was renamed: or ever was (R62). With the commit lock:
 // none comes meanwhile.
-Result<bool> Quarantine::is_taken(const CommitLock&, const LedgerEntry& identity, bool renamed) {
+Result<bool> Quarantine::is_taken(const CommitLock&, const RequeuedPage& page, const LedgerEntry& identity,
+                                  bool renamed) {
+  if (page.ids.contains(identity.id)) return true;
+  bool may_be_filed = !catalog_.reconciled();
   {
     const auto state = catalog_.lock_state();
     const JournalRecord* record = state->custody.records().find(identity.id);
     if (record != nullptr && (renamed || state->custody.in_custody(*record))) return true;
+    may_be_filed = may_be_filed || record != nullptr;
   }
-  const auto found =
-      catalog_.lock_index()->ledger().find(identity.id, identity.positional ? identity.position : std::nullopt);
+  const auto position = identity.positional ? identity.position : std::nullopt;
+  const auto found = catalog_.lock_index()->ledger().find(identity.id, position);
   if (!found) return found.error();
   const std::optional<Seen>& seen = *found;
   if (seen && renamed) return true;
   if (!seen) {
+    if (!may_be_filed && !catalog_.lock_index()->ledger().may_have_forgotten(position, 0)) return false;  // (R46, R84)
     const auto header = search_files(storage_, catalog_, changes_.lot, identity.id);
     return header ? Result<bool>(header->has_value()) : header.error();
   }
@@ -481,156 +575,173 @@ Result<bool> Quarantine::is_taken(const CommitLock&, const LedgerEntry& identity
 }
 
 // Whether the same message has, or had, a record under another name of this device (R104).
-Result<bool> Quarantine::is_taken_at_other_site(const CommitLock& commit_lock, LedgerEntry identity,
-                                                const std::string& key) {
+Result<bool> Quarantine::is_taken_at_other_site(const CommitLock& commit_lock, const RequeuedPage& page,
+                                                LedgerEntry identity, const std::string& key) {
   std::vector<std::string> sites = storage_.run.sites.former();
   sites.push_back(storage_.run.sites.current());
   for (const std::string& site : sites) {
     const std::string other = key_with_site(key, site);
     if (other == key) continue;
     identity.id = storage_.keyring.namer().record_id(other);
-    auto taken = is_taken(commit_lock, identity, /*renamed=*/true);
+    auto taken = is_taken(commit_lock, page, identity, /*renamed=*/true);
     if (!taken || *taken) return taken;
   }
   return false;
 }
 
-// Until the row replaces this tombstone, recovery removes the record's file instead of adopting it (R181).
-Result<void> Quarantine::entomb_in_advance(const IndexedRecord& row) {
-  IndexChange change;
-  change.filed.push_back(row);  // gives the tombstone its id
-  change.left.push_back(row.sequence);
-  return catalog_.apply(change, Durability::durable);
-}
-
-// Sealed again under a sequence of its own, into a file that is on the medium before the quarantine loses it.
-Result<bool> Quarantine::requeue_one(const QuarantinedRecord& record, const Spool::Reroute& reroute,
-                                     const Spool::AdmitRequeue& admit,
-                                     std::map<RequeueFailure, std::uint64_t>& failures) {
-  const auto stays = [&](RequeueFailure cause) {
-    ++failures[cause];
-    return false;
-  };
-  if (record.reason == Reason::bad_row) return stays(RequeueFailure::bad_row);
+// The part that needs no commit lock.
+Result<void> Quarantine::open_for_requeue(const QuarantinedRecord& record, const Spool::Reroute& reroute,
+                                          const Spool::AdmitRequeue& admit, RequeuedPage& page) {
+  if (record.reason == Reason::bad_row) return page.stays(RequeueFailure::bad_row);
   auto bytes = storage_.files.read_quarantined(record.id, record.sequence);
-  if (!bytes && is_no_record(bytes.error().kind)) return stays(RequeueFailure::unreadable);
+  if (!bytes && is_no_record(bytes.error().kind)) return page.stays(RequeueFailure::unreadable);
   if (!bytes) return bytes.error();
   Opened opened = open_quarantined(*bytes, storage_.keyring);
-  if (!opened.record) return stays(RequeueFailure::unreadable);
+  if (!opened.record) return page.stays(RequeueFailure::unreadable);
   RecordBody& body = opened.record->body;
   const bool is_copy = is_copy_route(manifest_, record.route);
   const auto way = is_copy ? NewWay(record.route) : reroute(body.envelope);  // (R278)
-  if (!way) return stays(RequeueFailure::no_route);
+  if (!way) return page.stays(RequeueFailure::no_route);
   std::vector<TargetNumber> waiting = all_targets(route_of(manifest_, way->route));
   const auto is_finished = [&](TargetNumber target) { return std::ranges::count(opened.note.finished, target) > 0; };
   const bool is_partial = std::erase_if(waiting, is_finished) > 0;  // (R180)
   if (is_partial && waiting.empty()) {
-    if (admit && !admit(record, waiting)) return false;
-    IndexChange change;
-    change.add.delivered = 1;
-    change.add.copies.delivered = is_copy ? 1 : 0;
-    HOLDFAST_TRY(changes_.keeper.keep_record(*std::move(opened.record)));
-    HOLDFAST_TRY(drop_from_quarantine(record, std::move(change)));
-    return true;
+    if (admit && !admit(record, waiting)) return {};
+    ++page.change.add.delivered;
+    page.change.add.copies.delivered += is_copy ? 1 : 0;
+    page.moved.push_back(record);
+    return changes_.keeper.keep_record(*std::move(opened.record));
   }
-  LedgerEntry identity = name_anew(storage_, record.id, way->identity, *opened.record);
-  if (encoded_size(body.key, body.envelope) > kMaxFrameBody) return stays(RequeueFailure::too_large);
+  const LedgerEntry identity = name_anew(storage_, record.id, way->identity, *opened.record);
+  if (encoded_size(body.key, body.envelope) > kMaxFrameBody) return page.stays(RequeueFailure::too_large);
   keep_first_sequence(record.sequence, body);
 
   if (!is_copy) HOLDFAST_TRY(changes_.keeper.note_requeue(record.sequence));  // (R290)
   HOLDFAST_TRY(HubDrops(storage_, catalog_).forget({&record.id, 1}, waiting));  // (R291)
+  page.leaving.push_back({&record, *std::move(opened.record), identity, way->route, std::move(waiting), is_partial});
+  return {};
+}
 
-  // With the commit lock: records become due in the order of their sequences.
-  const auto commit_lock = storage_.lock_commit();
+// Gives it a sequence of its own, unless it has to stay.
+Result<void> Quarantine::seal_again(const CommitLock& commit_lock, Leaving& leaving, const Spool::AdmitRequeue& admit,
+                                    RequeuedPage& page) {
+  const QuarantinedRecord& record = *leaving.record;
+  const RecordBody body = std::move(leaving.opened.body);
+  LedgerEntry& identity = leaving.identity;
   const bool renamed = identity.id != record.id;
-  auto taken = is_taken(commit_lock, identity, renamed);
-  if (taken && !*taken && renamed) taken = is_taken_at_other_site(commit_lock, identity, body.key);
+  auto taken = is_taken(commit_lock, page, identity, renamed);
+  if (taken && !*taken && renamed) taken = is_taken_at_other_site(commit_lock, page, identity, body.key);
   if (!taken) return taken.error();
-  if (*taken) return stays(RequeueFailure::duplicate_identity);
-  if (admit && !admit(record, waiting)) return false;
-  const FrameHeader& first = opened.record->header;
+  if (*taken) return page.stays(RequeueFailure::duplicate_identity);
+  if (admit && !admit(record, leaving.waiting)) return {};
+  const FrameHeader& first = leaving.opened.header;
   const RunTime accepted = run_time_of(first);
   FrameHeader header =
       storage_.sealer.header({{Nanoseconds(first.accepted_wall_ns), first.clock_trusted}, accepted.boot_clock},
-                             storage_.take_sequence(commit_lock), identity.id, way->route, record.priority);
+                             storage_.take_sequence(commit_lock), identity.id, leaving.route, record.priority);
   header.boot = accepted.run;
   if (storage_.times)
     HOLDFAST_TRY(storage_.times->note_requeue(accepted, record.priority, record.sequence, header.sequence));
   header.content = identity.content;
   identity.record = header.sequence;
-  Bytes plain, frame;
+  Bytes plain;
   encode_body(body.key, body.envelope, plain);
-  storage_.sealer.seal(header, plain, frame);
-  const IndexedRecord row = row_of(header, waiting);
-  if (is_partial) HOLDFAST_TRY(entomb_in_advance(row));
-  auto written = changes_.lot.write_synced(identity.id, header.sequence, frame);
-  if (!written && written.error().kind == ErrorKind::exists) return stays(RequeueFailure::duplicate_identity);
-  if (!written && is_no_record(written.error().kind)) return stays(RequeueFailure::not_writable);
-  HOLDFAST_TRY(written);
-  const auto move = [&]() -> Result<void> {
-    HOLDFAST_TRY(changes_.sync_files());
-    IndexChange change;
-    change.filed.push_back(row);
-    change.remember.push_back(identity);
-    return drop_from_quarantine(record, std::move(change));
-  };
-  auto moved = move();
-  if (!moved && moved.error().kind != ErrorKind::io)
-    HOLDFAST_TRY(undone(changes_.lot.remove(identity.id, header.sequence)));
-  HOLDFAST_TRY(moved);
-  if (is_partial) wait_has_ended(catalog_.lock_state(), row);  // only optional targets may be left
-  return true;
+  storage_.sealer.seal(header, plain, leaving.frame);
+  leaving.row = row_of(header, leaving.waiting);
+  page.ids.insert(identity.id);
+  return {};
 }
 
-Result<Requeued> Quarantine::requeue(const RecordFilter& filter, const Spool::Reroute& reroute,
-                                     const OnProgress& progress, const Spool::AdmitRequeue& admit) {
-  std::map<RequeueFailure, std::uint64_t> failures;
-  auto done = for_each_quarantined(storage_, catalog_, filter, progress, [&](const QuarantinedRecord& record) {
-    return requeue_one(record, reroute, admit, failures);
-  });
-  if (done) done->stayed_by_cause = std::move(failures);
-  return done;
-}
-
-Result<void> Quarantine::drop_one(const QuarantinedRecord& record) {
-  if (Keeper& keeper = changes_.keeper; keeper.keeps() && route_of(manifest_, record.route).size() > 1) {
-    for (const TargetNumber target : all_targets(route_of(manifest_, record.route))) {
-      auto read = read_quarantined_for(storage_, record, target);
-      if (!read) HOLDFAST_TRY(keeper.note_dropped(read.error(), {&target, 1}));
-      if (read && *read) HOLDFAST_TRY(keeper.note_dropped(std::move(**read), {&target, 1}));
-    }
-    HOLDFAST_TRY(keeper.refresh());  // (R279)
+// The new files are on the medium before the quarantine loses their records.
+Result<void> Quarantine::move_to_custody(const CommitLock&, RequeuedPage& page) {
+  // Until the rows replace these tombstones, recovery removes the files instead of adopting them (R181).
+  IndexChange tombstones;
+  for (const Leaving& one : page.leaving) {
+    tombstones.filed.push_back(one.row);  // gives the tombstone its id
+    tombstones.left.push_back(one.row.sequence);
   }
+  if (!page.leaving.empty()) HOLDFAST_TRY(catalog_.apply(tombstones, Durability::durable));
+  for (const Leaving& one : page.leaving) {
+    auto written = changes_.lot.write(one.row.id, one.row.sequence, one.frame);
+    if (written) {
+      page.change.filed.push_back(one.row);
+      page.change.remember.push_back(one.identity);
+      page.moved.push_back(*one.record);
+      continue;
+    }
+    const bool exists = written.error().kind == ErrorKind::exists;
+    if (!exists && !is_no_record(written.error().kind)) return written;
+    ++page.failures[exists ? RequeueFailure::duplicate_identity : RequeueFailure::not_writable];
+  }
+  if (!page.change.filed.empty()) HOLDFAST_TRY(changes_.sync_files());
+  return remove_rows(page.moved, page.change);
+}
+
+Result<void> Quarantine::requeue(Page records, const Spool::Reroute& reroute, const Spool::AdmitRequeue& admit,
+                                 Requeued& counts) {
+  RequeuedPage page;
+  for (const QuarantinedRecord& record : records) HOLDFAST_TRY(open_for_requeue(record, reroute, admit, page));
+  {
+    // With the commit lock: records become due in the order of their sequences.
+    const auto commit_lock = storage_.lock_commit();
+    for (Leaving& one : page.leaving) HOLDFAST_TRY(seal_again(commit_lock, one, admit, page));
+    std::erase_if(page.leaving, [](const Leaving& one) { return one.frame.empty(); });
+    auto moved = move_to_custody(commit_lock, page);
+    if (!moved && moved.error().kind != ErrorKind::io) {
+      for (const IndexedRecord& row : page.change.filed)
+        HOLDFAST_TRY(undone(changes_.lot.remove(row.id, row.sequence)));
+    }
+    HOLDFAST_TRY(moved);
+  }
+  for (const Leaving& one : page.leaving) {
+    // Only optional targets may be left.
+    if (one.is_partial && std::ranges::binary_search(page.change.filed, one.row.sequence, {}, &IndexedRecord::sequence))
+      wait_has_ended(catalog_.lock_state(), one.row);
+  }
+  counts.changed += page.moved.size();
+  counts.stayed += records.size() - page.moved.size();
+  for (const auto& [cause, count] : page.failures) counts.stayed_by_cause[cause] += count;
+  return changes_.leaving.remove_quarantined(page.change.quarantine_dropped);
+}
+
+Result<void> Quarantine::drop(Page page) {
+  Keeper& keeper = changes_.keeper;
   IndexChange change;
-  change.add.discarded = 1;
-  const bool is_copy = is_copy_route(manifest_, record.route);
-  change.add.copies.discarded = is_copy ? 1 : 0;
-  const auto opened = read_quarantined(storage_, record, all_targets(route_of(manifest_, record.route)));
-  if (opened && !count_against_site(storage_, opened->body, is_copy, change) && opened->readable)
-    count_against_targets(storage_, catalog_, opened->summary.waiting, 1, change);
-  HOLDFAST_TRY(drop_from_quarantine(record, std::move(change)));
-  changes_.inventory.note_discarded(record.sequence);
-  if (!opened || is_copy) return {};
-  const std::vector<TargetNumber>& lacking = opened->summary.waiting;
   HubDrops hub_drops(storage_, catalog_);
-  hub_drops.add(opened->body, lacking, lacking.size() == route_of(manifest_, record.route).size());
+  bool has_noted = false;
+  for (const QuarantinedRecord& record : page) {
+    const std::vector<TargetNumber> targets = all_targets(route_of(manifest_, record.route));
+    if (keeper.keeps() && targets.size() > 1) {
+      for (const TargetNumber target : targets) {
+        auto read = read_quarantined_for(storage_, record, target);
+        if (!read) HOLDFAST_TRY(keeper.note_dropped(read.error(), {&target, 1}));
+        if (read && *read) HOLDFAST_TRY(keeper.note_dropped(std::move(**read), {&target, 1}));
+      }
+      has_noted = true;
+    }
+    const bool is_copy = is_copy_route(manifest_, record.route);
+    ++change.add.discarded;
+    change.add.copies.discarded += is_copy ? 1 : 0;
+    const auto opened = read_quarantined(storage_, record, targets);
+    if (!opened) continue;
+    const std::vector<TargetNumber>& lacking = opened->summary.waiting;
+    if (!count_against_site(storage_, opened->body, is_copy, change) && opened->readable)
+      count_against_targets(storage_, catalog_, lacking, 1, change);
+    if (!is_copy) hub_drops.add(opened->body, lacking, lacking.size() == targets.size());
+  }
+  if (has_noted) HOLDFAST_TRY(keeper.refresh());  // (R279)
+  HOLDFAST_TRY(remove_rows(page, change));
+  HOLDFAST_TRY(changes_.leaving.remove_quarantined(change.quarantine_dropped));
+  for (const QuarantinedRecord& record : page) changes_.inventory.note_discarded(record.sequence);
   return hub_drops.save();
 }
 
-Result<Requeued> Quarantine::drop(const RecordFilter& filter, bool dry_run, const OnProgress& progress) {
-  return for_each_quarantined(storage_, catalog_, filter, progress,
-                              [&](const QuarantinedRecord& record) -> Result<bool> {
-                                if (!dry_run) HOLDFAST_TRY(drop_one(record));
-                                return true;
-                              });
-}
-
-bool quarantine_admits(const Storage& storage, Catalog& catalog, std::uint64_t frame_size) {
+bool quarantine_admits(const Storage& storage, Catalog& catalog, std::uint64_t size, std::uint64_t messages) {
   const SpoolOptions& options = storage.options;
   const auto index = catalog.lock_index();
   const auto state = catalog.lock_state();
   const PressureGauge& gauge = state->gauge;
-  const std::uint64_t bytes = index->quarantine_bytes() + frame_size, files = index->quarantined() + 1;
+  const std::uint64_t bytes = index->quarantine_bytes() + size, files = index->quarantined() + messages;
   state->quarantine_lacks_space = false;
   if (bytes > options.limits.quarantine_max_bytes) return false;
   // The gauge has not seen what came since its last reading, nor what these messages add to the index's log.
