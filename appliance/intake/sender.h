@@ -3,6 +3,7 @@
 // Threads: one.
 #pragma once
 
+#include <span>
 #include <string>
 #include <vector>
 
@@ -25,12 +26,16 @@ struct SendReceipt {
   std::string state{};     // of a duplicate's earlier record, such as "queued"; empty if the source does not say
 };
 
+// `invalid`: the message was refused, and would be again. `unavailable`: it may or may not be stored; try again later.
+using SendResults = std::vector<Result<SendReceipt>>;
+
 class Sender {
  public:
   virtual ~Sender() = default;
-  // Returns once the source has stored the message. `invalid`: it was refused, and would be again. `unavailable`: it
-  // may or may not be stored; try again later.
-  virtual Result<SendReceipt> send(const OutgoingMessage& message) = 0;
+  // Sends the first message, and as many of the next ones as can go with it, in order. Returns once the source has
+  // stored them, with one result for each. The messages differ only in payload, and in a rising N of their ids "ID#N".
+  virtual SendResults send_some(std::span<const OutgoingMessage> messages) = 0;
+  Result<SendReceipt> send(const OutgoingMessage& message) { return send_some({&message, 1}).front(); }
   // Whether a message may have an id, by which a repeat is recognised.
   virtual bool takes_id() const { return true; }
 };

@@ -2,6 +2,7 @@
 
 #include <fcntl.h>
 #include <fmt/format.h>
+#include <poll.h>
 #include <sys/stat.h>
 #include <unistd.h>
 
@@ -49,9 +50,9 @@ class PayloadReader {
   PayloadReader(int fd, bool lines, std::uint64_t limit, const char* limit_name = "spool.max_record_bytes")
       : fd_(fd), lines_(lines), limit_(limit), limit_name_(limit_name) {}
 
-  // Returns false at the end of the input.
-  Result<bool> next(Bytes& payload) {
-    auto more = lines_ ? next_line(payload) : whole_input(payload);
+  // Returns false at the end of the input, or instead of waiting for a line.
+  Result<bool> next(Bytes& payload, bool may_wait = true) {
+    auto more = lines_ ? next_line(payload, may_wait) : whole_input(payload);
     if (more && *more && payload.size() > limit_) return too_large();
     return more;
   }
@@ -66,7 +67,7 @@ class PayloadReader {
     return true;
   }
 
-  Result<bool> next_line(Bytes& payload) {
+  Result<bool> next_line(Bytes& payload, bool may_wait) {
     for (;;) {
       std::string_view rest = std::string_view(buffer_).substr(start_);
       const auto next = splitter_.next(rest, ended_);
@@ -81,6 +82,7 @@ class PayloadReader {
       if (ended_) return false;
       // UTF-16 shrinks to half at most, and a CR may still be removed.
       if (rest.size() / (splitter_.converts() ? 2 : 1) > limit_ + 1) return too_large();
+      if (pollfd input{fd_, POLLIN, 0}; !may_wait && ::poll(&input, 1, 0) <= 0) return false;
       buffer_.erase(0, std::exchange(start_, 0));
       HOLDFAST_TRY(read_more());
     }
@@ -313,6 +315,117 @@ class SerialSender {
   std::atomic<bool> has_line_ = false;  // it has left the port's queue, and is not stored yet
 };
 
+// Sends a file or a pipe. Lines that have already arrived are sent together.
+class InputSender {
+ public:
+  InputSender(const Config& config, const SourceConfig& source, const SendOptions& options, Nanoseconds retry_for,
+              const SerialLines::Warn& warn, std::unique_ptr<Sender> sender)
+      : config_(config),
+        source_(source),
+        options_(options),
+        retry_for_(retry_for),
+        warn_(warn),
+        sender_(std::move(sender)) {}
+
+  SendReport run(int input, OutgoingMessage common) {
+    if (options_.lines) common.id = id_of_lines(common, *sender_);
+    PayloadReader reader(input, options_.lines, config_.spool.limits.max_record_bytes);
+    for (std::uint64_t before = 0;; before = line_) {
+      const Result<void> read = read_batch(reader, common);
+      for (std::size_t sent = 0; sent < messages_.size() && !report_.failure;) sent += send_from(sent);
+      if (!read && !report_.failure) report_.failure = at_line(line_ + 1, read.error());
+      if (report_.failure || line_ == before) return report_;
+    }
+  }
+
+ private:
+  static constexpr std::uint64_t kBatchLines = 1000;
+  static constexpr std::size_t kBatchBytes = std::size_t{1} << 20;
+
+  Error at_line(std::uint64_t line, const Error& error) const {
+    return options_.lines ? within(fmt::format("line {}", line), error) : error;
+  }
+
+  // Waits only for the first line.
+  Result<void> read_batch(PayloadReader& reader, const OutgoingMessage& common) {
+    messages_.clear();
+    numbers_.clear();
+    Bytes payload;
+    for (std::size_t lines = 0, bytes = 0; lines < kBatchLines && bytes < kBatchBytes; ++lines) {
+      const bool warned = reader.saw_carriage_return();
+      const auto more = reader.next(payload, lines == 0);
+      if (!warned && reader.saw_carriage_return())
+        warn_(fmt::format("line {}: {}; {}", line_ + 1, kCarriageReturnProblem, kCarriageReturnRemedy));
+      if (!more) return more.error();
+      if (!*more) break;
+      ++line_;
+      if (options_.lines && (payload.empty() || filter_.skips(options_, payload, warn_))) continue;
+      bytes += payload.size();
+      numbers_.push_back(line_);
+      OutgoingMessage& message = messages_.emplace_back(common);
+      message.payload = std::exchange(payload, {});
+      if (options_.lines && !message.id.empty()) message.id += '#' + std::to_string(line_);
+    }
+    return {};
+  }
+
+  // Returns how many messages are done.
+  std::size_t send_from(std::size_t first) {
+    // The first line goes alone, so that a wrong subject or id puts only one message into the quarantine.
+    const SendResults results =
+        sender_->send_some(std::span(messages_).subspan(first, has_sent_ ? std::dynamic_extent : 1));
+    std::size_t done = 0;
+    for (; done < results.size() && results[done]; ++done) count(*results[done], first + done);
+    if (done == results.size()) return done;
+    const std::size_t failed = first + done, last = first + results.size() - 1;
+    Error error = results[done].error();
+    const bool may_retry = has_sent_ && !messages_[failed].id.empty() && retry_for_ > Nanoseconds(0);
+    if (may_retry && error.kind == ErrorKind::unavailable) {
+      warn_(fmt::format("line {}: {}; retrying for up to {}", numbers_[failed], error.text,
+                        exact_duration_text(retry_for_)));
+      retried_through_ = std::max(retried_through_, numbers_[last]);
+      const auto receipt = resend(config_, source_, messages_[failed], retry_for_, sender_);
+      if (receipt) {
+        count(*receipt, failed);
+        return done + 1;
+      }
+      error = receipt.error();
+    }
+    for (std::size_t i = done + 1; i < results.size(); ++i) {
+      if (results[i]) count(*results[i], first + i);
+    }
+    if (const std::uint64_t through = std::max(retried_through_, numbers_[last]); through > numbers_[failed])
+      error.text += fmt::format("; later lines up to {} were already sent, and may be stored", through);
+    report_.failure = at_line(numbers_[failed], error);
+    return done;
+  }
+
+  void count(const SendReceipt& receipt, std::size_t index) {
+    has_sent_ = true;
+    // Only this run can have used a random id.
+    const bool is_duplicate = receipt.duplicate && (!options_.id.empty() || numbers_[index] > retried_through_);
+    ++(receipt.ignored ? report_.ignored : is_duplicate ? report_.duplicates : report_.stored);
+    report_.reference = receipt.reference;
+    report_.state = is_duplicate ? receipt.state : "";
+    if (!report_.state.empty() && report_.state != "queued" && report_.state != "delivered")
+      warn_(fmt::format("{} was stored before, but its state is {}; it may never arrive", report_.reference,
+                        report_.state));
+  }
+
+  const Config& config_;
+  const SourceConfig& source_;
+  const SendOptions& options_;
+  const Nanoseconds retry_for_;
+  const SerialLines::Warn& warn_;
+  std::unique_ptr<Sender> sender_;
+  NmeaFilter filter_;
+  std::vector<OutgoingMessage> messages_;
+  std::vector<std::uint64_t> numbers_;            // their lines
+  std::uint64_t line_ = 0, retried_through_ = 0;  // the last that was read, and the last that may be sent twice
+  bool has_sent_ = false;
+  SendReport report_;
+};
+
 Result<SendReport> send_serial_lines(const Config& config, const SourceConfig& source, const SendOptions& options,
                                      const OutgoingMessage& message, const SerialLines::Warn& warn) {
   if (options.file.empty() || options.file == "-") return bad_argument("--baud needs the port, such as /dev/ttyUSB0");
@@ -374,37 +487,7 @@ Result<SendReport> send_messages(const Config& config, const SendOptions& option
     report.failure = sender.error();
     return report;
   }
-  const std::string id = options.lines ? id_of_lines(*message, **sender) : "";
-  bool may_retry = false;
-  NmeaFilter filter;
-  PayloadReader reader(input->get(), options.lines, config.spool.limits.max_record_bytes);
-  for (std::uint64_t line = 1;; ++line) {
-    const bool warned = reader.saw_carriage_return();
-    const auto more = reader.next(message->payload);
-    if (!warned && reader.saw_carriage_return())
-      warn(fmt::format("line {}: {}; {}", line, kCarriageReturnProblem, kCarriageReturnRemedy));
-    if (more && !*more) return report;
-    if (more && options.lines && (message->payload.empty() || filter.skips(options, message->payload, warn))) continue;
-    if (!id.empty()) message->id = fmt::format("{}#{}", id, line);
-    Result<SendReceipt> receipt = more ? (*sender)->send(*message) : more.error();
-    if (more && may_retry && !receipt && receipt.error().kind == ErrorKind::unavailable) {
-      warn(fmt::format("line {}: {}; retrying for up to {}", line, receipt.error().text,
-                       exact_duration_text(*retry_for)));
-      receipt = resend(config, **source, *message, *retry_for, *sender);
-      if (receipt && options.id.empty()) receipt->duplicate = false;  // only this run can have used the id
-    }
-    if (!receipt) {
-      report.failure = options.lines ? within(fmt::format("line {}", line), receipt.error()) : receipt.error();
-      return report;
-    }
-    may_retry = !id.empty() && *retry_for > Nanoseconds(0);
-    ++(receipt->ignored ? report.ignored : receipt->duplicate ? report.duplicates : report.stored);
-    report.reference = receipt->reference;
-    report.state = receipt->duplicate ? receipt->state : "";
-    if (!report.state.empty() && report.state != "queued" && report.state != "delivered")
-      warn(fmt::format("{} was stored before, but its state is {}; it may never arrive", report.reference,
-                       report.state));
-  }
+  return InputSender(config, **source, options, *retry_for, warn, *std::move(sender)).run(input->get(), *message);
 }
 
 Result<std::optional<Error>> read_messages(const SendOptions& options, std::uint64_t limit,

@@ -36,8 +36,8 @@ struct SendReport {
   std::optional<Error> failure;
 };
 
-// An error means that an argument is wrong, and that nothing was sent. With `lines`, each line is sent as soon as it
-// has been read, so the input can be a pipe that stays open. `warn` is told at once about likely mistakes, and
+// An error means that an argument is wrong, and that nothing was sent. With `lines`, no line waits for a later
+// one, so the input can be a pipe that stays open. `warn` is told at once about likely mistakes, and
 // about each line that is retried. With `baud`, two threads call it.
 Result<SendReport> send_messages(const Config& config, const SendOptions& options,
                                  const std::function<void(const std::string&)>& warn);

@@ -81,7 +81,8 @@ TEST_F(SendRetry, LineWhoseConfirmationWasLost_IsNoSecondRecord) {
   relay.hold_answer_to("unconfirmed");
   start_send();
   feed("1\n2 unconfirmed\n3\n4\n");
-  ASSERT_TRUE(eventually([&] { return relay.holding() && client.stream(kEdgeStream).messages == 2; })) << errors();
+  // Lines 3 and 4 do not wait for the answer to line 2.
+  ASSERT_TRUE(eventually([&] { return relay.holding() && client.stream(kEdgeStream).messages == 4; })) << errors();
   relay.cut();
   expect_four_lines_once();
 }

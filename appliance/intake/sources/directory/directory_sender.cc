@@ -23,7 +23,41 @@ class DirectorySender final : public Sender {
  public:
   explicit DirectorySender(DirectoryOptions options) : options_(std::move(options)) {}
 
-  Result<SendReceipt> send(const OutgoingMessage& message) override {
+  SendResults send_some(std::span<const OutgoingMessage> messages) override {
+    const bool is_named = !messages.front().headers.empty();
+    std::vector<NewFile> files;
+    for (const OutgoingMessage& message : messages.first(is_named ? 1 : messages.size())) {
+      auto file = file_for(message);
+      if (!file && files.empty()) return {file.error()};
+      if (!file) break;
+      files.push_back(*std::move(file));
+    }
+    // A generated name is free, and FAT under FUSE has no other kind of rename.
+    const auto dropped = drop(files, is_named ? Rename::no_replace : Rename::replace);
+    SendResults results;
+    for (const NewFile& file : files) {
+      if (dropped) {
+        results.emplace_back(SendReceipt{false, printable_path(in_directory(file.name))});
+        continue;
+      }
+      (void)::unlink(in_directory(file.temporary).c_str());
+      if (results.empty() || file.is_renamed) results.emplace_back(failure(dropped.error()));
+    }
+    return results;
+  }
+
+  bool takes_id() const override { return false; }
+
+ private:
+  static constexpr std::size_t kRunBytes = 6;
+
+  struct NewFile {
+    std::string temporary, name;
+    ByteView payload;
+    bool is_renamed = false;
+  };
+
+  Result<NewFile> file_for(const OutgoingMessage& message) {
     if (message.subject != options_.subject) return refusal("accepts only the subject " + options_.subject);
     if (!message.id.empty()) return refusal("cannot recognise a repeated file; leave out --id");
     const std::string unique =
@@ -33,24 +67,15 @@ class DirectorySender final : public Sender {
     if (!can_be_sent(options_, *name, message.payload.size()))
       return refusal("cannot take the file, because with its headers it exceeds spool.max_record_bytes");
     HOLDFAST_TRY(count_messages(options_, message.payload, 1));
-    const std::string temporary = '.' + unique;
-    // A generated name is free, and FAT under FUSE has no other kind of rename.
-    const auto dropped =
-        drop(temporary, *name, message.headers.empty() ? Rename::replace : Rename::no_replace, message.payload);
-    if (dropped) return SendReceipt{false, printable_path(options_.directory + '/' + *name)};
-    (void)::unlink(in_directory(temporary).c_str());
-    const char* remedy = dropped.error().kind == ErrorKind::exists
-                             ? "wait until holdfast has taken the earlier file"
-                             : "check that it exists and that you may write there";
-    return Error{ErrorKind::unavailable, fmt::format("cannot send to source {} in {}: {}; {}", options_.name,
-                                                     options_.directory, printable_path(dropped.error().text), remedy)};
+    return NewFile{'.' + unique, *name, message.payload};
   }
 
-  bool takes_id() const override { return false; }
-
- private:
-  static constexpr std::size_t kRunBytes = 6;
-
+  Error failure(const Error& error) const {
+    const char* remedy = error.kind == ErrorKind::exists ? "wait until holdfast has taken the earlier file"
+                                                         : "check that it exists and that you may write there";
+    return {ErrorKind::unavailable, fmt::format("cannot send to source {} in {}: {}; {}", options_.name,
+                                                options_.directory, printable_path(error.text), remedy)};
+  }
   Error refusal(const std::string& text) const { return {ErrorKind::invalid, "source " + options_.name + ' ' + text}; }
   std::string in_directory(const std::string& name) const { return options_.directory + '/' + name; }
   bool takes_name(const std::string& name) const {
@@ -84,19 +109,28 @@ class DirectorySender final : public Sender {
     return {};
   }
 
-  Result<void> drop(const std::string& temporary, const std::string& name, Rename how, ByteView payload) const {
+  // Syncs the contents, then the names, then the markers. After a failure, the files that were renamed may be taken.
+  Result<void> drop(std::span<NewFile> files, Rename how) const {
     const auto opened = open_posix_file_system(options_.directory);
     if (!opened) return opened.error();
     FileSystem& fs = **opened;
-    HOLDFAST_TRY(create_readable(temporary, false));
-    const auto file = fs.open(temporary, OpenMode::write);
-    if (!file) return file.error();
-    HOLDFAST_TRY((*file)->write_at(0, payload));
-    HOLDFAST_TRY((*file)->sync());
-    HOLDFAST_TRY(fs.rename(temporary, name, how));
+    const auto space = fs.space();
+    const bool syncs_together = files.size() > 1 && space && space->syncs_whole;
+    for (const NewFile& one : files) {
+      HOLDFAST_TRY(create_readable(one.temporary, false));
+      const auto file = fs.open(one.temporary, OpenMode::write);
+      if (!file) return file.error();
+      HOLDFAST_TRY((*file)->write_at(0, one.payload));
+      if (!syncs_together) HOLDFAST_TRY((*file)->sync());
+    }
+    if (syncs_together) HOLDFAST_TRY(fs.sync_all());
+    for (NewFile& one : files) {
+      HOLDFAST_TRY(fs.rename(one.temporary, one.name, how));
+      one.is_renamed = true;
+    }
     HOLDFAST_TRY(fs.sync_directory(""));
     if (options_.ready != Ready::marker) return {};
-    HOLDFAST_TRY(create_readable(name + std::string(kMarkerSuffix), true));
+    for (const NewFile& one : files) HOLDFAST_TRY(create_readable(one.name + std::string(kMarkerSuffix), true));
     return fs.sync_directory("");
   }
 

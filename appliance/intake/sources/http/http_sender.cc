@@ -2,27 +2,102 @@
 
 #include <fmt/format.h>
 
+#include <algorithm>
 #include <utility>
 
 #include "appliance/base/http/server_certificate.h"
 #include "appliance/base/json.h"
 #include "appliance/intake/listener/token_file.h"
+#include "appliance/intake/rows/line_splitter.h"
+#include "appliance/intake/sources/http/body_expander.h"
+#include "appliance/intake/sources/http/numbered_lines.h"
 #include "forwarder/clients/http/http_client.h"
+#include "spool/record/identity.h"
 
 namespace holdfast {
 namespace {
+
+// Whether splitting leaves it as it is, also next to other lines.
+bool is_plain_line(ByteView payload) {
+  std::string_view rest = as_text(payload);
+  if (rest.empty() || rest.find('\0') != std::string_view::npos) return false;
+  LineSplitter splitter;
+  const auto line = splitter.next(rest, true);
+  return line && line->value_or("").size() == payload.size() && !splitter.converts() && !splitter.saw_carriage_return();
+}
+
+struct NumberedBody {
+  Bytes bytes;
+  std::size_t messages = 0;
+};
+
+// Joins the first messages, as many as can share a request. Empty lines stand for the numbers between them.
+NumberedBody join_lines(std::span<const OutgoingMessage> messages, std::size_t limit) {
+  NumberedBody body;
+  const std::vector<Header>& headers = messages.front().headers;
+  if (has_encoded_body(headers) || std::ranges::any_of(headers, is_id_header, &Header::name)) return body;
+  std::optional<std::uint64_t> previous;
+  for (const OutgoingMessage& message : messages) {
+    const auto number = line_number_of(message.id);
+    if (!number || !is_plain_line(message.payload)) break;
+    const std::uint64_t breaks = *number - previous.value_or(*number);
+    if (body.bytes.size() + breaks + message.payload.size() > limit) break;
+    body.bytes.insert(body.bytes.end(), static_cast<std::size_t>(breaks), '\n');
+    body.bytes.insert(body.bytes.end(), message.payload.begin(), message.payload.end());
+    ++body.messages;
+    previous = number;
+  }
+  return body;
+}
 
 class HttpSender final : public Sender {
  public:
   HttpSender(HttpSourceOptions source, HttpClientOptions client, std::string url, std::string token)
       : source_(std::move(source)), client_(std::move(client)), url_(std::move(url)), token_(std::move(token)) {}
 
-  Result<SendReceipt> send(const OutgoingMessage& message) override {
+  SendResults send_some(std::span<const OutgoingMessage> messages) override {
+    // A service of an earlier release, which runs until it is restarted, would store several lines as one message.
+    NumberedBody lines;
+    if (messages.size() > 1)
+      lines = join_lines(messages.first(splits_numbered_lines_ ? messages.size() : 1), source_.server.max_body_bytes);
+    const auto response = post(messages.front(), lines);
+    if (!response) return failed(response.error(), lines.messages);
+    const Json body = parse_json(response->body).value_or(Json());
+    const auto& records = body["records"].list();
+    SendResults results;
+    if (body["numbered"].flag() && records.size() == lines.messages && !records.empty()) {
+      splits_numbered_lines_ = true;
+      for (const Json& line : records) results.push_back(receipt_of(static_cast<int>(line["status"].count()), line));
+      return results;
+    }
+    const Json* result = &body;
+    // A source that splits lines lists their results; the first with the overall status stands for all.
+    for (const Json& line : records) {
+      if (result == &body && line["status"].count() == static_cast<std::uint64_t>(response->status)) result = &line;
+    }
+    const Result<SendReceipt> receipt = receipt_of(response->status, *result);
+    if (receipt && lines.messages <= 1) return {receipt};
+    return failed(
+        receipt ? Error{ErrorKind::unavailable, "the service did not split the lines; restart it"} : receipt.error(),
+        lines.messages);
+  }
+
+ private:
+  // Of a request as a whole. One that was refused has stored no line.
+  static SendResults failed(const Error& error, std::size_t lines) {
+    return SendResults(error.kind == ErrorKind::unavailable ? std::max<std::size_t>(lines, 1) : 1, error);
+  }
+
+  // Posts the lines under the id of `message`, or else the message itself.
+  Result<HttpResponse> post(const OutgoingMessage& message, const NumberedBody& lines) {
     const auto path = source_.subject.path_for(message.subject);
     if (!path)
       return Error{ErrorKind::invalid, fmt::format("source {} accepts only subjects like {}; see its `subject` key",
                                                    source_.name, source_.subject.pattern())};
-    HttpRequest request{.method = "POST", .url = url_ + *path, .headers = message.headers, .body = message.payload};
+    HttpRequest request{.method = "POST",
+                        .url = url_ + *path,
+                        .headers = message.headers,
+                        .body = lines.messages > 0 ? lines.bytes : message.payload};
     if (!message.id.empty()) request.headers.push_back({std::string(kIdempotencyKeyHeader), message.id});
     for (const Header& header : request.headers) {
       if (!http_header_fits(header))
@@ -30,13 +105,14 @@ class HttpSender final : public Sender {
                      "a header or the id is not valid in HTTP; remove control characters and spaces"};
     }
     request.headers.push_back({std::string(kFullResponseHeader), "1"});
+    if (lines.messages > 0) request.headers.push_back({std::string(kNumberedLinesHeader), "1"});
     if (!token_.empty()) request.headers.push_back({"Authorization", "Bearer " + token_});
-    const auto response = client_.exchange(std::move(request));
-    return response ? receipt_of(*response) : response.error();
+    auto response = client_.exchange(std::move(request));
+    if (response) HOLDFAST_TRY(check_response(*response));
+    return response;
   }
 
- private:
-  Result<SendReceipt> receipt_of(const HttpResponse& response) const {
+  Result<void> check_response(const HttpResponse& response) const {
     const std::string address = source_.server.listen.local_text();
     if (response.fault == HttpFault::certificate)
       return Error{ErrorKind::unavailable, fmt::format("cannot send to source {} at {}: {}", source_.name, address,
@@ -45,28 +121,26 @@ class HttpSender final : public Sender {
       return Error{ErrorKind::unavailable,
                    fmt::format("cannot send to source {} at {}: {}; check that the service is running (`holdfast run`)",
                                source_.name, address, http_fault_text(response.fault))};
-    const Json body = parse_json(response.body).value_or(Json());
-    const Json* result = &body;
-    // A source that splits lines lists their results; the first with the overall status stands for all.
-    for (const Json& line : body["records"].list()) {
-      if (result == &body && line["status"].count() == static_cast<std::uint64_t>(response.status)) result = &line;
-    }
-    const std::string &key = (*result)["key"].text(), &text = (*result)["error"]["text"].text();
-    if (response.status == 200 && (*result)["ignored"].flag()) return SendReceipt{false, "", true};
-    if (response.status / 100 == 2 && !key.empty())
-      return SendReceipt{response.status == 200, key, false, (*result)["state"].text()};
+    return {};
+  }
+
+  Result<SendReceipt> receipt_of(int status, const Json& result) const {
+    const std::string &key = result["key"].text(), &text = result["error"]["text"].text();
+    if (status == 200 && result["ignored"].flag()) return SendReceipt{false, "", true};
+    if (status / 100 == 2 && !key.empty()) return SendReceipt{status == 200, key, false, result["state"].text()};
     if (text.empty())
       return Error{ErrorKind::unavailable,
                    fmt::format("{} returned status {} but is not holdfast; change the source's `listen` address",
-                               address, response.status)};
-    const bool temporary = response.status >= 500 || response.status == 429 || response.status == 408;
+                               source_.server.listen.local_text(), status)};
+    const bool temporary = status >= 500 || status == 429 || status == 408;
     return Error{temporary ? ErrorKind::unavailable : ErrorKind::invalid,
-                 fmt::format("source {} refused the message with status {}: {}", source_.name, response.status, text)};
+                 fmt::format("source {} refused the message with status {}: {}", source_.name, status, text)};
   }
 
   const HttpSourceOptions source_;
   HttpClient client_;
   const std::string url_, token_;
+  bool splits_numbered_lines_ = false;
 };
 
 }  // namespace

@@ -10,6 +10,7 @@
 #include "appliance/intake/read_time.h"
 #include "appliance/intake/sources/http/body_expander.h"
 #include "appliance/intake/sources/http/client_protocols.h"
+#include "appliance/intake/sources/http/numbered_lines.h"
 #include "appliance/intake/sources/http/relayed_headers.h"
 #include "appliance/intake/sources/http/request_target.h"
 #include "forwarder/clients/http/producer_method.h"
@@ -136,6 +137,7 @@ std::variant<Submission, ServerResponse> Submission::parse(const HttpSourceOptio
   std::string sender = client;
   if (options.relay && request.header(kIdempotencyKeyHeader)) sender += kSenderMark + sender_hash(request);
   if (options.relay) remove_hop_by_hop_headers(request.headers);  // after the hash, which has always covered them
+  const bool is_numbered = request.header(kNumberedLinesHeader).has_value();
   bool keyed = false;
   for (Header& header : request.headers) {
     if (equal_ignoring_case(header.name, kIdempotencyKeyHeader)) {
@@ -143,6 +145,8 @@ std::variant<Submission, ServerResponse> Submission::parse(const HttpSourceOptio
       if (header.value.empty()) continue;
       if (header.value.size() > kMaxIdempotencyKey || std::exchange(keyed, true))
         return error_response(400, "invalid_key", "send one Idempotency-Key of at most 1024 bytes");
+      if (is_numbered) submission.first_line_ = line_number_of(header.value);
+      if (submission.first_line_) header.value.erase(header.value.rfind('#'));
     }
     store_header(std::move(header), options.relay, common.headers);
   }
@@ -151,7 +155,12 @@ std::variant<Submission, ServerResponse> Submission::parse(const HttpSourceOptio
     common.headers.push_back({std::string(kMethodHeader), request.method});
   if (keyed || request.target != request.path() || !subject_implies_path(common.subject, request.path()))
     common.headers.push_back({std::string(kPathHeader), request.target});
-  if (options.split_lines && !(options.speaks_influx && is_json_over_several_lines(as_text(common.payload)))) {
+  if (is_numbered) {
+    if (!submission.first_line_ || has_encoded_body(common.headers))
+      return error_response(400, "invalid_key",
+                            "numbered lines need a key like ID#1, and a body that is not compressed");
+    if (auto refusal = submission.split_lines()) return std::move(*refusal);
+  } else if (options.split_lines && !(options.speaks_influx && is_json_over_several_lines(as_text(common.payload)))) {
     if (is_influx_write_path(request.path())) submission.point_time_.emplace();
     if (auto refusal = submission.split_lines()) return std::move(*refusal);
   }
@@ -168,7 +177,7 @@ Submission::Success Submission::success_for(const HttpSourceOptions& options, co
 
 std::optional<ServerResponse> Submission::split_lines() {
   const std::string_view body = as_text(common_.payload);
-  BodyLines lines = lines_.emplace(options_->speaks_influx);
+  BodyLines lines = lines_.emplace(options_->speaks_influx && !first_line_);
   const bool lists_lines = !options_->speaks_influx && options_->success_status != 204;
   for (count_ = 0;;) {
     const auto line = lines.next(body);
@@ -203,8 +212,12 @@ Envelope Submission::next_message(OriginCounter& origins) {
     CHECK(payload.ok());
     results_.emplace_hint(results_.end(), index, LineResult{lines_->number()});
     message = {common_.source, common_.subject, common_.headers, *std::move(payload), common_.origin};
+    // A source that splits lines gives a request of one line the suffix "#1".
+    const std::string suffix =
+        first_line_ ? fmt::format("#{}{}", *first_line_ + lines_->number() - 1, options_->split_lines ? "#1" : "")
+                    : fmt::format("#{}", lines_->number());
     for (Header& header : message.headers) {
-      if (is_id_header(header.name) && !header.value.empty()) header.value += fmt::format("#{}", lines_->number());
+      if (is_id_header(header.name) && !header.value.empty()) header.value += suffix;
     }
   }
   if (has_body_and_query_) mark_payload_as_body(message);
@@ -279,7 +292,7 @@ ServerResponse Submission::standard_response() {
     response.body += fmt::format(R"({}{},"line":{},"status":{}}})", std::exchange(separator, ","), line.result.json,
                                  line.number, line.result.status);
   }
-  response.body += ']';
+  response.body += first_line_ ? R"(],"numbered":true)" : "]";
   if (has_carriage_return())
     response.body += fmt::format(R"(,"warning":"{}; {}")", kCarriageReturnProblem, kCarriageReturnRemedy);
   response.body += "}\n";

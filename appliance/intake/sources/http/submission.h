@@ -5,6 +5,7 @@
 #pragma once
 
 #include <cstddef>
+#include <cstdint>
 #include <map>
 #include <optional>
 #include <string>
@@ -70,6 +71,7 @@ class Submission {
   Success success_ = Success::standard;
   std::vector<Header> success_headers_;
   std::optional<BodyLines> lines_;
+  std::optional<std::uint64_t> first_line_;  // with kNumberedLinesHeader
   bool has_carriage_return_ = false, is_one_commit_ = false;
   std::optional<SharedPointTime> point_time_;  // for InfluxDB's paths
   std::size_t count_ = 1, handed_out_ = 0, finished_ = 0, refused_lines_ = 0;

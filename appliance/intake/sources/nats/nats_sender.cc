@@ -4,9 +4,8 @@
 #include <fmt/ranges.h>
 
 #include <algorithm>
-#include <condition_variable>
-#include <mutex>
 
+#include "appliance/intake/sources/nats/listener/nats_publisher.h"
 #include "forwarder/clients/nats/nats_api.h"
 #include "forwarder/clients/nats/nats_limits.h"
 #include "forwarder/settings/quantity.h"
@@ -19,23 +18,18 @@ class NatsSender final : public Sender {
  public:
   explicit NatsSender(NatsSourceOptions source) : source_(std::move(source)) { source_.nats.client_name += "-send"; }
 
-  Result<SendReceipt> send(const OutgoingMessage& message) override {
-    if (!connection_) HOLDFAST_TRY(connect());
-    std::vector<Header> headers = message.headers;
-    if (!message.id.empty()) headers.insert(headers.begin(), {"Nats-Msg-Id", message.id});
-    HOLDFAST_TRY(check(message, headers));
-
-    const std::string reply_to = fmt::format("{}.{}", inbox_, ++published_);
-    std::unique_lock lock(mutex_);
-    reply_to_ = reply_to;
-    outcome_.reset();
-    lock.unlock();
-    HOLDFAST_TRY(connection_->publish(message.subject, reply_to, headers, message.payload));
-    lock.lock();
-    settled_.wait_for(lock, kConfirmationLimit, [this] { return outcome_.has_value(); });
-    return outcome_.value_or(
-        Error{ErrorKind::unavailable,
-              fmt::format("stream {} did not confirm the message in time; it may have been stored", source_.stream)});
+  SendResults send_some(std::span<const OutgoingMessage> messages) override {
+    if (const Result<void> connected = connection_ ? Result<void>() : connect(); !connected) return {connected.error()};
+    const auto make_headers = [this](const OutgoingMessage& message) -> Result<std::vector<Header>> {
+      std::vector<Header> headers = message.headers;
+      if (!message.id.empty()) headers.insert(headers.begin(), {"Nats-Msg-Id", message.id});
+      HOLDFAST_TRY(check(message, headers));
+      return headers;
+    };
+    return publisher_.publish(
+        *connection_, messages, make_headers, kConfirmationLimit,
+        {ErrorKind::unavailable,
+         fmt::format("stream {} did not confirm the message in time; it may have been stored", source_.stream)});
   }
 
  private:
@@ -44,18 +38,18 @@ class NatsSender final : public Sender {
   Result<void> connect() {
     NatsEvents events;
     events.lost = [this] {
-      settle(Error{ErrorKind::unavailable, "connection lost; the message may have been stored"});
+      publisher_.fail({ErrorKind::unavailable, "connection lost; the message may have been stored"});
     };
     events.publish_refused = [this](const std::string& subject) {
       api_.refused(subject);
-      settle(Error{ErrorKind::invalid, "the source's NATS user may not publish to this subject; grant the permission"});
+      publisher_.fail(
+          {ErrorKind::invalid, "the source's NATS user may not publish to this subject; grant the permission"});
     };
     auto connection = NatsConnection::connect(source_.nats, std::move(events));
     if (!connection) return connection.error();
     HOLDFAST_TRY(api_.attach(**connection, [] { return kConfirmationLimit; }));
     HOLDFAST_TRY(read_stream());
-    inbox_ = (*connection)->new_inbox() + ".sent";
-    HOLDFAST_TRY((*connection)->subscribe(inbox_ + ".*", [this](const NatsMessage& reply) { receive(reply); }));
+    HOLDFAST_TRY(publisher_.listen(**connection, [this](const NatsMessage& reply) { return outcome_of(reply); }));
     connection_ = *std::move(connection);
     return {};
   }
@@ -123,28 +117,9 @@ class NatsSender final : public Sender {
                  fmt::format("stream {} refused the message ({}): {}", source_.stream, error_name(error), cause)};
   }
 
-  void receive(const NatsMessage& reply) {
-    const std::lock_guard lock(mutex_);
-    if (reply.subject() == reply_to_ && !outcome_) outcome_ = outcome_of(reply);
-    settled_.notify_one();
-  }
-
-  void settle(Error error) {
-    const std::lock_guard lock(mutex_);
-    if (!outcome_) outcome_ = std::move(error);
-    settled_.notify_one();
-  }
-
   NatsSourceOptions source_;
   StreamSettings stream_;
-  std::string inbox_;
-  std::uint64_t published_ = 0;
-
-  std::mutex mutex_;  // guards the message in flight
-  std::condition_variable settled_;
-  std::string reply_to_;
-  std::optional<Result<SendReceipt>> outcome_;
-
+  NatsPublisher publisher_;
   NatsApi api_;
   std::unique_ptr<NatsConnection> connection_;  // last, because its callbacks use the other members
 };

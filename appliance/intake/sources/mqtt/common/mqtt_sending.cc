@@ -32,18 +32,23 @@ Result<void> preview_publish(OutgoingMessage message, MqttVersion version, Sourc
   return {};
 }
 
-Result<MqttAck> await_puback(MqttConnection& connection, std::uint16_t packet_id, std::size_t size) {
-  for (std::vector<MqttPacket> packets;; packets.clear()) {
-    const Result<void> polled = connection.poll(packets, std::chrono::seconds(1), size);
-    for (const MqttPacket& packet : packets) {
-      const auto* ack = std::get_if<MqttAck>(&packet);
-      if (ack != nullptr && ack->type == MqttAckType::puback && ack->packet_id == packet_id) return *ack;
+std::vector<Result<MqttAck>> await_pubacks(MqttConnection& connection, std::uint16_t first_id, std::size_t count,
+                                           std::size_t size) {
+  std::vector<Result<MqttAck>> acks;  // MQTT acknowledges in the order of publication
+  for (std::vector<MqttPacket> packets; acks.size() < count; packets.clear()) {
+    Result<void> polled = connection.poll(packets, std::chrono::seconds(1), size);
+    for (MqttPacket& packet : packets) {
+      auto* ack = std::get_if<MqttAck>(&packet);
+      const bool is_next = ack != nullptr && acks.size() < count && ack->packet_id == first_id + acks.size();
+      if (is_next && ack->type == MqttAckType::puback) acks.emplace_back(std::move(*ack));
     }
-    if (!polled) return polled.error();
-    if (!connection.is_stalled(size)) continue;
-    connection.close();
-    return Error{ErrorKind::unavailable, "the message was not acknowledged"};
+    if (polled && acks.size() < count && connection.is_stalled(size)) {
+      connection.close();
+      polled = Error{ErrorKind::unavailable, "the message was not acknowledged"};
+    }
+    if (!polled) acks.resize(count, polled.error());
   }
+  return acks;
 }
 
 }  // namespace holdfast

@@ -3,6 +3,7 @@
 
 #include <cstddef>
 #include <cstdint>
+#include <vector>
 
 #include "appliance/intake/sender.h"
 #include "appliance/intake/source_preview.h"
@@ -16,7 +17,9 @@ Result<MqttPublish> publish_of(const OutgoingMessage& message, std::uint16_t pac
 // For `holdfast preview`: the message that a source makes of that PUBLISH.
 Result<void> preview_publish(OutgoingMessage message, MqttVersion version, SourcePreview& preview);
 
-// Sends what is queued, of which the packet has `size` bytes. Errors are `unavailable`, and close the connection.
-Result<MqttAck> await_puback(MqttConnection& connection, std::uint16_t packet_id, std::size_t size);
+// Sends what is queued: `count` packets with ids from `first_id`, whose payloads have `size` bytes together. Returns a
+// result for each. Errors are `unavailable`, and close the connection.
+std::vector<Result<MqttAck>> await_pubacks(MqttConnection& connection, std::uint16_t first_id, std::size_t count,
+                                           std::size_t size);
 
 }  // namespace holdfast

@@ -6,6 +6,7 @@
 
 #include "appliance/base/http/server_certificate.h"
 #include "appliance/intake/listener/token_file.h"
+#include "appliance/intake/sources/listener/listener_protocol.h"
 #include "appliance/intake/sources/mqtt/common/mqtt_sending.h"
 #include "forwarder/certificate_fault.h"
 #include "forwarder/clients/mqtt/mqtt_writer.h"
@@ -23,28 +24,36 @@ class ListenerSender final : public Sender {
     if (connection_.is_open()) connection_.disconnect();
   }
 
-  Result<SendReceipt> send(const OutgoingMessage& message) override {
-    constexpr std::uint16_t kPacketId = 1;  // one message at a time
-    if (message.payload.size() > source_.server.max_body_bytes)
-      return Error{ErrorKind::invalid, fmt::format("source {} accepts at most {}; raise its max_body_bytes",
-                                                   source_.name, bytes_text(source_.server.max_body_bytes))};
-    auto publish = publish_of(message, kPacketId, MqttVersion::v5);
-    if (!publish) return publish.error();
-    publish->properties.user.push_back({std::string(kListenerReportProperty), "1"});
-    // Input from a pipe may pause for longer than the keep-alive.
-    if (!connection_.is_open() || connection_.is_stale()) {
-      if (const auto connack = connection_.connect(); !connack) return connect_error(connack.error());
+  SendResults send_some(std::span<const OutgoingMessage> messages) override {
+    std::uint16_t queued = 0;
+    std::size_t bytes = 0;
+    for (; queued < messages.size() && queued < kListenerReceiveMaximum; ++queued) {
+      const Result<void> added = enqueue(messages[queued], static_cast<std::uint16_t>(queued + 1));
+      if (!added && queued == 0) return {added.error()};
+      if (!added) break;
+      bytes += messages[queued].payload.size();
     }
-    append_mqtt(connection_.output(), MqttVersion::v5, *publish, message.payload);
-    const auto ack = await_puback(connection_, kPacketId, message.payload.size());
-    const bool has_large_headers = ack && ack->reason_string == kListenerLargeProperties;
-    if (ack && !has_large_headers) return receipt_of(*ack);
-    if (has_large_headers || connection_.disconnect_reason() == MqttReason::packet_too_large)
-      return Error{ErrorKind::invalid, "source " + source_.name + " refused the message or its headers as too large"};
-    return failure("it did not acknowledge the message; it may be stopping or its spool full, see `holdfast status`");
+    SendResults results;
+    for (const Result<MqttAck>& ack : await_pubacks(connection_, 1, queued, bytes)) results.push_back(receipt_of(ack));
+    return results;
   }
 
  private:
+  Result<void> enqueue(const OutgoingMessage& message, std::uint16_t packet_id) {
+    if (message.payload.size() > source_.server.max_body_bytes)
+      return Error{ErrorKind::invalid, fmt::format("source {} accepts at most {}; raise its max_body_bytes",
+                                                   source_.name, bytes_text(source_.server.max_body_bytes))};
+    auto publish = publish_of(message, packet_id, MqttVersion::v5);
+    if (!publish) return publish.error();
+    publish->properties.user.push_back({std::string(kListenerReportProperty), "1"});
+    // Input from a pipe may pause for longer than the keep-alive.
+    if (packet_id == 1 && (!connection_.is_open() || connection_.is_stale())) {
+      if (const auto connack = connection_.connect(); !connack) return connect_error(connack.error());
+    }
+    append_mqtt(connection_.output(), MqttVersion::v5, *publish, message.payload);
+    return {};
+  }
+
   Error failure(std::string_view why) const {
     return {ErrorKind::unavailable,
             fmt::format("cannot send to source {} at {}: {}", source_.name, source_.server.listen.local_text(), why)};
@@ -56,9 +65,14 @@ class ListenerSender final : public Sender {
     return failure("it does not accept connections; check that the service is running (`holdfast run`)");
   }
 
-  Result<SendReceipt> receipt_of(const MqttAck& ack) const {
-    return parse_listener_report(ack.reason_string, source_.name)
-        .value_or(failure("the server is not holdfast; change the source's `listen` address"));
+  Result<SendReceipt> receipt_of(const Result<MqttAck>& ack) const {
+    if (ack ? ack->reason_string == kListenerLargeProperties
+            : connection_.disconnect_reason() == MqttReason::packet_too_large)
+      return Error{ErrorKind::invalid, "source " + source_.name + " refused the message or its headers as too large"};
+    if (!ack)
+      return failure("it did not acknowledge the message; it may be stopping or its spool full, see `holdfast status`");
+    if (auto report = parse_listener_report(ack->reason_string, source_.name)) return *std::move(report);
+    return failure("the server is not holdfast; change the source's `listen` address");
   }
 
   const MqttListenerOptions source_;

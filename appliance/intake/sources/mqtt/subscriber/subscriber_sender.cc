@@ -31,7 +31,13 @@ class SubscriberSender final : public Sender {
     if (connection_.is_open()) connection_.disconnect();
   }
 
-  Result<SendReceipt> send(const OutgoingMessage& message) override {
+  // One at a time. The broker confirms a message before the service has it, and silently drops what exceeds its queue,
+  // so a sender that is faster than the service would lose lines.
+  SendResults send_some(std::span<const OutgoingMessage> messages) override { return {send_one(messages.front())}; }
+  bool takes_id() const override { return options_.client.protocol == MqttVersion::v5; }
+
+ private:
+  Result<SendReceipt> send_one(const OutgoingMessage& message) {
     const auto publish = packet_of(message);
     if (!publish) return publish.error();
     HOLDFAST_TRY(connect());
@@ -40,7 +46,7 @@ class SubscriberSender final : public Sender {
       return Error{ErrorKind::invalid,
                    fmt::format("the message exceeds the broker's limit of {}", bytes_text(packet_limit_))};
     append_mqtt(connection_.output(), connection_.version(), *publish, message.payload);
-    const auto ack = await_puback(connection_, publish->packet_id, size);
+    const Result<MqttAck> ack = await_pubacks(connection_, publish->packet_id, 1, size).front();
     if (!ack) return failure(detail_of(ack.error()));
     const MqttReason reason = ack->reason;
     if (reason == MqttReason::no_matching_subscribers) return not_subscribed();
@@ -50,9 +56,6 @@ class SubscriberSender final : public Sender {
                  "the broker refused the message: " + mqtt_reason_text(reason)};
   }
 
-  bool takes_id() const override { return options_.client.protocol == MqttVersion::v5; }
-
- private:
   Result<MqttPublish> packet_of(const OutgoingMessage& message) {
     packet_id_ = static_cast<std::uint16_t>(packet_id_ % UINT16_MAX + 1);
     auto publish = publish_of(message, packet_id_, connection_.version());

@@ -3,12 +3,14 @@
 #include <fmt/format.h>
 
 #include <algorithm>
+#include <functional>
 #include <utility>
 
 #include "appliance/base/http/server_certificate.h"
 #include "appliance/base/json.h"
 #include "appliance/intake/listener/token_file.h"
 #include "appliance/intake/sources/listener/listener_inbox.h"
+#include "appliance/intake/sources/nats/listener/nats_publisher.h"
 #include "appliance/intake/sources/nats/listener/stream_replies.h"
 #include "forwarder/clients/nats/nats_connection.h"
 #include "forwarder/clients/nats/nats_limits.h"
@@ -23,7 +25,29 @@ class NatsListenerSender final : public Sender {
   NatsListenerSender(NatsListenerOptions source, NatsOptions client)
       : source_(std::move(source)), client_(std::move(client)) {}
 
-  Result<SendReceipt> send(const OutgoingMessage& message) override {
+  SendResults send_some(std::span<const OutgoingMessage> messages) override {
+    if (const auto headers = headers_of(messages.front()); !headers) return {headers.error()};
+    if (const Result<void> connected = connect(); !connected) return {failure(connected.error().text)};
+    return publisher_.publish(*connection_, messages, std::bind_front(&NatsListenerSender::headers_of, this),
+                              kReplyLimit, unacknowledged());
+  }
+
+ private:
+  static constexpr Nanoseconds kReplyLimit = std::chrono::seconds(30);  // for a sync on slow flash
+
+  Result<void> connect() {
+    if (connection_ && connection_->alive()) return {};
+    connection_.reset();
+    NatsEvents events;
+    events.lost = [this] { publisher_.fail(unacknowledged()); };
+    auto connection = NatsConnection::connect(client_, std::move(events));
+    if (!connection) return connection.error();
+    HOLDFAST_TRY(publisher_.listen(**connection, [this](const NatsMessage& reply) { return receipt_of(reply); }));
+    connection_ = *std::move(connection);
+    return {};
+  }
+
+  Result<std::vector<Header>> headers_of(const OutgoingMessage& message) const {
     std::vector<Header> headers = message.headers;
     if (!message.id.empty()) headers.insert(headers.begin(), {"Nats-Msg-Id", message.id});
     headers.push_back({std::string(kListenerReportProperty), "1"});
@@ -34,25 +58,23 @@ class NatsListenerSender final : public Sender {
       return Error{ErrorKind::invalid,
                    fmt::format("source {} accepts at most {}, including headers; raise its max_body_bytes",
                                source_.name, bytes_text(source_.server.max_body_bytes))};
-    if (!connection_ || !connection_->alive()) {
-      auto connection = NatsConnection::connect(client_);
-      if (!connection) return failure(connection.error().text);
-      connection_ = *std::move(connection);
-    }
-    const auto reply = connection_->request(message.subject, as_text(message.payload), kReplyLimit, headers);
-    if (!reply || reply->status != 0)
-      return failure("it did not acknowledge the message; it may be stopping or its spool full, see `holdfast status`");
-    const Json ack = parse_json(reply->payload).value_or(Json());
+    return headers;
+  }
+
+  Result<SendReceipt> receipt_of(const NatsMessage& reply) const {
+    if (reply.status() != 0) return unacknowledged();
+    const Json ack = parse_json(as_text(reply.payload())).value_or(Json());
     if (ack["error"]["code"].count() == 400)
       return Error{ErrorKind::invalid,
                    fmt::format("source {} refused the message; remove its Nats-Expected-* and Nats-Batch-* headers",
                                source_.name)};
-    return parse_listener_report(ack["holdfast"].text(), source_.name)
-        .value_or(failure("the server is not holdfast; change the source's `listen` address"));
+    if (auto report = parse_listener_report(ack["holdfast"].text(), source_.name)) return *std::move(report);
+    return failure("the server is not holdfast; change the source's `listen` address");
   }
 
- private:
-  static constexpr Nanoseconds kReplyLimit = std::chrono::seconds(30);  // for a sync on slow flash
+  Error unacknowledged() const {
+    return failure("it did not acknowledge the message; it may be stopping or its spool full, see `holdfast status`");
+  }
 
   Error failure(std::string_view why) const {
     return {ErrorKind::unavailable,
@@ -61,7 +83,8 @@ class NatsListenerSender final : public Sender {
 
   const NatsListenerOptions source_;
   const NatsOptions client_;
-  std::unique_ptr<NatsConnection> connection_;
+  NatsPublisher publisher_;
+  std::unique_ptr<NatsConnection> connection_;  // last, because its callbacks use the other members
 };
 
 }  // namespace
