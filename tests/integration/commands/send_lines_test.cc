@@ -5,6 +5,7 @@
 #include <fstream>
 #include <sstream>
 
+#include "crypto/text.h"
 #include "spool/fs/file_system.h"
 #include "tests/integration/scene.h"
 #include "tests/support/net/free_port.h"
@@ -46,9 +47,13 @@ class SendLines : public testing::Test {
   }
   std::vector<Json> exported() const {
     std::vector<Json> records;
-    std::istringstream text(box.command({"export", "all"}).out);
+    std::istringstream text(box.command({"spool", "export"}).out);
     for (std::string line; std::getline(text, line);) records.push_back(parse_json(line).value_or(Json()));
     return records;
+  }
+  static std::string payload_of(const Json& record) {
+    if (!record["payload_text"].is_null()) return record["payload_text"].text();
+    return std::string(as_text(from_base64(record["payload_base64"].text()).value_or(Bytes())));
   }
   std::uint64_t write_calls() const {
     const std::string io = file_text(fmt::format("/proc/{}/io", box.pid()));
@@ -66,7 +71,7 @@ class SendLines : public testing::Test {
       const std::size_t number = i + i / 9 + 1;
       const std::string& key = records[i]["key"].text();
       ASSERT_TRUE(key.ends_with(fmt::format(":run#{}{}", number, suffix))) << key;
-      ASSERT_EQ(records[i]["payload"].text(), lines[number - 1]) << json_text(records[i]);
+      ASSERT_EQ(payload_of(records[i]), lines[number - 1]) << json_text(records[i]);
     }
     EXPECT_EQ(send(lines).code, 0);
     EXPECT_EQ(box.status()["accounting"]["taken"].count(), records.size());
@@ -128,7 +133,7 @@ TEST_F(SendLines, ToADirectory_ShareSyncs_AndKeepTheirOrder) {
   ASSERT_EQ(sent.code, 0) << "a fifth sync fails: " << sent.err;
   ASSERT_TRUE(taken(box, lines.size()));
   std::vector<std::string> stored;
-  for (const Json& record : exported()) stored.push_back(record["payload"].text());
+  for (const Json& record : exported()) stored.push_back(payload_of(record));
   EXPECT_EQ(stored, lines);
 }
 
