@@ -222,7 +222,8 @@ GatewayStatus Gateway::status() const {
   if (status.bad_lines > 0)
     alerts.push_back(bad_lines_alert(status.bad_lines, static_cast<std::uint64_t>(table->problems().front().line)));
   if (auto alert = certificate_.alert()) alerts.push_back(*std::move(alert));
-  if (was_asked_time_ && !clock_.wall().trusted) alerts.push_back(untrusted_gateway_clock_alert());
+  status.lacks_time = !clock_.wall().trusted;
+  if (was_asked_time_ && status.lacks_time) alerts.push_back(untrusted_gateway_clock_alert());
   if (auto alert = claims_.alert()) alerts.push_back(*std::move(alert));
   std::set<std::string_view> sites;  // filled only if a message waits
   const auto is_enrolled = [&](std::string_view site) {

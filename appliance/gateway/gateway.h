@@ -35,6 +35,7 @@ struct GatewayStatus {
   RequestServer::State requests;  // of all transports together
   bool stopping = false;
   bool has_custody = false, is_full = false;  // it has a spool; that accepts no records
+  bool lacks_time = false;                    // its clock is not known to be synchronised
   Nanoseconds uptime{0};
   std::uint64_t devices = 0, bad_lines = 0;
   std::uint64_t bundles = 0, bundle_bytes = 0, records = 0;  // authentic ones; bytes as received

@@ -211,7 +211,9 @@ void balance_sites(std::vector<FleetRow>& rows, std::span<const FleetMember> mem
 
 FleetState state_of_row(const FleetRow& row, Nanoseconds now) {
   if (row.expected_by && now > *row.expected_by) return FleetState::late;
-  if (!row.codes().empty() || !row.unconfirmed.empty()) return FleetState::alert;
+  // Untrusted times lose nothing, and usually have one cause for the whole fleet, so only the gateway has their alert.
+  const auto is_fault = [](const std::string& code) { return code != "times_untrusted"; };
+  if (std::ranges::any_of(row.codes(), is_fault) || !row.unconfirmed.empty()) return FleetState::alert;
   return row.last_contact ? FleetState::ok : FleetState::never_seen;
 }
 
@@ -295,7 +297,7 @@ std::string FleetRow::label() const {
 }
 
 Health FleetRow::reported() const {
-  if (!balance.losses.empty() || balance.hub_quarantined > 0 || has_incomplete_refill()) return Health::attention;
+  if (has_loss() || balance.hub_quarantined > 0 || has_incomplete_refill()) return Health::attention;
   Health worst = Health::ok;
   for (const std::string& code : refused) worst = std::max(worst, severity_of(code));
   // A hub target's fault needs attention at the gateway, which has its own alert.

@@ -23,9 +23,7 @@ constexpr std::size_t kMostNamedInGroup = 12;
 
 // The site is complete, and the gateway's alert has the remedy.
 bool has_only_untrusted_times(const FleetRow& row) {
-  const std::vector<std::string> codes = row.codes();
-  return row.state == FleetState::alert && row.unconfirmed.empty() && codes.size() == 1 &&
-         row.balance.untrusted_times > 0;
+  return row.state == FleetState::ok && row.balance.untrusted_times > 0;
 }
 
 const char* fleet_tone(const FleetRow& row) {
@@ -144,11 +142,10 @@ Html waiting_group(const std::vector<std::string>& targets, const std::vector<co
       {count_text(rows.size()), rows.size() == 1 ? "device waits" : "devices wait", targets_text(targets), devices});
 }
 
-// The totals, with the devices of the groups counted as waiting, and those with only untrusted times as ok.
+// The totals, with the devices of the groups counted as waiting.
 FleetTotals grouped_totals(const FleetView& view, const AwaitedTargets& awaited) {
   FleetTotals totals = view.totals;
   for (const FleetRow& row : view.rows) {
-    if (has_only_untrusted_times(row) && !row.is_removed) --totals.attention;
     if (!only_waits(row, awaited) || row.reported() == Health::waiting) continue;
     if (row.reported() == Health::attention) --totals.attention;
     if (row.is_unknown()) --totals.unknown;

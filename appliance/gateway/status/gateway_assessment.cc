@@ -6,6 +6,7 @@
 #include <functional>
 #include <utility>
 
+#include "appliance/base/alert_texts.h"
 #include "appliance/gateway/fleet/fleet_text.h"
 #include "appliance/gateway/status/target_waits.h"
 #include "appliance/service/status/status_text.h"
@@ -79,6 +80,12 @@ GatewayStatus assess_gateway(GatewayStatus status, const FleetView& fleet) {
   for (const RelayTargetStatus& target : status.targets) add_relay_alerts(target, alerts);
   const AwaitedTargets awaited = awaited_targets(status.targets, fleet);
   for (Alert& alert : fleet_alerts(fleet, awaited)) {
+    // A loss alert would return after each clear. It follows once the gateway can give its devices the time.
+    if (alert.code == "times_untrusted" && status.lacks_time) {
+      const Alert cause = untrusted_gateway_clock_alert();
+      if (std::ranges::none_of(alerts, [&](const Alert& one) { return one.is_like(cause); })) alerts.push_back(cause);
+      continue;
+    }
     for (const FleetRow& row : fleet.rows) {
       if (concerns_device(alert, row, awaited)) alert.sites.push_back(row.site);
     }

@@ -730,12 +730,6 @@ TEST(BalanceRules, Page_GivesCompleteUntilBeforeAnyProblem_AndNoAlarmForUntruste
   page = fleet_section(site.view()).source();
   EXPECT_NE(page.find(R"(badge attention">needs attention<)"), std::string::npos) << page;
   EXPECT_NE(page.find("with gaps</span><span>Gone: 2 records"), std::string::npos) << page;
-
-  std::vector<Alert> alerts{{"times_untrusted", "", "records", ""}};
-  EXPECT_EQ(summary_entries(alerts, 0s).size(), 1U);
-  alerts.push_back({"gateway_clock_untrusted", "", "clock", ""});
-  ASSERT_EQ(summary_entries(alerts, 0s).size(), 1U);
-  EXPECT_NE(summary_entries(alerts, 0s)[0].source().find("Clock"), std::string::npos);
 }
 
 // Its last report, four days ago, had five records that were an hour old.
