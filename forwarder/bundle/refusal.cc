@@ -31,7 +31,7 @@ constexpr Code kBundleCodes[] = {
     {"receipt_malformed", "the receipt cannot be read", "upgrade this device"},
     {"refill_unknown", "the gateway has no request for these copies", "if this persists, check the device's disk"},
     {kSubjectForbidden, "the gateway does not allow this subject for the device",
-     "extend its line in the devices file"},
+     "allow it with `holdfast gateway subjects`"},
     {kGatewayNoRoute, "no route at the gateway matches the subject", "add a [[route]] there"},
     {kPartsCacheFull, "the gateway has no space for a large record",
      "check its targets, its disk and the limits of its parts_dir", CodeKind::plain, FailureScope::size},

@@ -94,6 +94,25 @@ class EnrolmentCommand {
     return kExitGood;
   }
 
+  Result<int> set_subjects() const {
+    const auto subjects = parse_allowed_subjects(arguments_.subjects);
+    if (!subjects) return subjects.error();
+    auto file = DevicesFile::lock(config_.devices);
+    if (!file) return file.error();
+    auto devices = file->set_subjects(arguments_.site, *subjects);
+    if (!devices) return devices.error();
+    HOLDFAST_TRY(save(*file));
+    std::string text;
+    for (EnrolledDevice& device : *devices) {
+      text += escape_line(fmt::format("{} may now send {}, instead of {}.", device.site, fmt::join(*subjects, " "),
+                                      fmt::join(device.subjects, " "))) +
+              '\n';
+      device.subjects = *subjects;
+    }
+    print(Json::Fields{{"devices", json_list(*devices, enrolled_device_json)}}, text);
+    return kExitGood;
+  }
+
   Result<int> remove() const {
     const auto revoked = revoke();  // first, because the fleet's store may be slow or out of reach
     if (!revoked) return revoked.error();
@@ -392,6 +411,12 @@ void add_enrolment_commands(CommandTree& tree, CLI::App& gateway) {
   add->add_option("site", arguments->site, "The device's site")->required();
   add->add_option("subjects", arguments->subjects, "The subjects that it may send; '>' allows all")->required();
   add->add_flag("--another-key", arguments->another_key, kAnotherKey);
+
+  CLI::App* subjects =
+      add_command(gateway, &EnrolmentCommand::set_subjects, "subjects", "Replace the subjects that a device may send",
+                  "  holdfast gateway subjects truck-07 'telemetry.>' 'alarm.*'\n\nA site stands for all its keys.");
+  subjects->add_option("device", arguments->site, "A site, a fingerprint or a public key")->required();
+  subjects->add_option("subjects", arguments->subjects, "All that it may send; '>' allows all")->required();
 
   add_command(gateway, &EnrolmentCommand::remove, "remove", "Revoke devices",
               "  holdfast gateway remove truck-07\n\nA site stands for all its keys.")

@@ -107,7 +107,7 @@ Outcome EnrolledDevice::forbidden_subject() const {
   }
   return with_detail(
       hold_lane(kSubjectForbidden),
-      fmt::format("the gateway allows {} only the subjects{}; extend its line in the devices file", site, list));
+      fmt::format("the gateway allows {} only the subjects{}; allow it with `holdfast gateway subjects`", site, list));
 }
 
 bool EnrolledDevice::answers_to(std::string_view configured_site) const {

@@ -93,9 +93,12 @@ Result<bool> DevicesFile::add(const PublicKey& key, const std::string& site, std
   HOLDFAST_TRY(check_new_site(site));
   if (const EnrolledDevice* device = table_.find(key.id())) {
     if (device->site == site && std::ranges::equal(device->subjects, subjects)) return false;
-    return Error{ErrorKind::exists,
-                 fmt::format("the key is already enrolled as {}, on line {}; edit that line, or remove the key first",
-                             device->site, device->line)};
+    return Error{
+        ErrorKind::exists,
+        fmt::format(
+            "the key is already enrolled as {}, on line {}; change its subjects with `holdfast gateway subjects`, or "
+            "remove the key first",
+            device->site, device->line)};
   }
   if (use == SiteUse::first_key) {
     if (added_sites_.contains(site) || table_.has_key_site(escape_component(site)))
@@ -116,7 +119,7 @@ Result<bool> DevicesFile::add(const PublicKey& key, const std::string& site, std
   return changed_ = true;
 }
 
-Result<std::vector<EnrolledDevice>> DevicesFile::remove(std::span<const std::string> names) {
+Result<std::set<PublicKey>> DevicesFile::keys_named(std::span<const std::string> names) const {
   std::set<PublicKey> keys;
   for (std::size_t index = 0; index < names.size(); ++index) {
     const std::string& name = names[index];
@@ -134,6 +137,35 @@ Result<std::vector<EnrolledDevice>> DevicesFile::remove(std::span<const std::str
                    fmt::format("{} is not an enrolled site, fingerprint or key; see `holdfast gateway list`",
                                check_new_site(name) ? name : fmt::format("name {}", index + 1))};
   }
+  return keys;
+}
+
+Result<std::vector<EnrolledDevice>> DevicesFile::set_subjects(const std::string& name,
+                                                              std::span<const std::string> subjects) {
+  const auto keys = keys_named({&name, 1});
+  if (!keys) return keys.error();
+  std::string text;
+  std::istringstream lines(text_);
+  for (std::string line; std::getline(lines, line); text.append(line).push_back('\n')) {
+    const std::vector<std::string_view> words = words_of_devices_line(line);
+    const std::optional<PublicKey> key = words.size() < 3 ? std::nullopt : PublicKey::parse(words[0]);
+    if (!key || !keys->contains(*key)) continue;
+    const auto begin = static_cast<std::size_t>(words[2].data() - line.data());
+    const auto size = static_cast<std::size_t>(words.back().data() - words[2].data()) + words.back().size();
+    line.replace(begin, size, fmt::format("{}", fmt::join(subjects, " ")));
+  }
+  changed_ = changed_ || text != text_;
+  text_ = std::move(text);
+  std::vector<EnrolledDevice> devices;
+  std::ranges::copy_if(table_.devices(), std::back_inserter(devices),
+                       [&](const EnrolledDevice& device) { return keys->contains(device.key); });
+  return devices;
+}
+
+Result<std::vector<EnrolledDevice>> DevicesFile::remove(std::span<const std::string> names) {
+  const auto named = keys_named(names);
+  if (!named) return named.error();
+  const std::set<PublicKey>& keys = *named;
   std::vector<EnrolledDevice> removed;
   std::set<std::string_view> ended_sites;
   for (const EnrolledDevice& device : table_.devices()) {

@@ -1,5 +1,6 @@
-// Changes the devices file for `holdfast gateway add`, `remove` and `accept`. Other lines, the encoding and the kind of
-// line ends are kept. The file is locked for as long as the object exists, and nothing is written before save().
+// Changes the devices file for `holdfast gateway add`, `subjects`, `remove` and `accept`. Other lines, the encoding and
+// the kind of line ends are kept. The file is locked for as long as the object exists, and nothing is written before
+// save().
 //
 // Errors: `invalid` for a bad argument, `exists` for a key or site that is taken, `not_found`, or those of LockedFile.
 #pragma once
@@ -37,11 +38,15 @@ class DevicesFile {
   Result<bool> add(const PublicKey& key, const std::string& site, std::span<const std::string> subjects, SiteUse use);
   // Each name is a site or names a key. A site's grants of former names go with its last key. Returns what was removed.
   Result<std::vector<EnrolledDevice>> remove(std::span<const std::string> names);
+  // Replaces the subjects of the key that `name` names, or of each key of that site. Returns those devices as they
+  // were.
+  Result<std::vector<EnrolledDevice>> set_subjects(const std::string& name, std::span<const std::string> subjects);
   // Returns the new content. Writes nothing if nothing has changed.
   Result<DeviceTable> save() const;
 
  private:
   DevicesFile(LockedFile file, std::string_view bytes, std::string text);
+  Result<std::set<PublicKey>> keys_named(std::span<const std::string> names) const;
   std::string encoded() const;
 
   LockedFile file_;

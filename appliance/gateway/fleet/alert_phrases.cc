@@ -15,7 +15,7 @@ constexpr auto kRefusalPhrases = std::to_array<Code>({
     {"site_refused", "the site in the bundles is not the enrolled one",
      "correct `site` on the device, or its line in the devices file"},
     {"device_unknown", "the key is not enrolled", "if the device is yours, add it to the devices file"},
-    {"subject_forbidden", "a subject is not allowed for the device", "extend its line in the devices file"},
+    {"subject_forbidden", "a subject is not allowed for the device", "allow it with `holdfast gateway subjects`"},
     {"gateway_no_route", "no route matches a subject", "add a `[[route]]` for it"},
 });
 

@@ -105,6 +105,11 @@ TEST_P(EnrolmentCommands, UnknownDevice_IsAcceptedByFingerprint_AndRevoked_While
   EXPECT_TRUE(has_pending(shell, 0));
   shell.ok("printf 2 | holdfast send pump.7 -c box/holdfast.toml");
   expect_status("allows truck-07 only the subjects telemetry.> alarm.*");
+  shell.ok("sed -i '$s/$/  # mine/' hub/devices && holdfast gateway subjects truck-07 'telemetry.>,alarm.>'");
+  EXPECT_TRUE(file_text(shell / "hub/devices").ends_with(" truck-07 telemetry.> alarm.>  # mine\n"));
+  shell.ok("holdfast target kick office -c box/holdfast.toml");
+  expect_status("allows truck-07 only the subjects telemetry.> alarm.>");
+  EXPECT_CONTAINS(shell.run("holdfast gateway subjects truck-99 '>'").err, "not an enrolled site");
 
   shell.ok("holdfast gateway remove truck-07");
   EXPECT_TRUE(has_pending(shell, 1));
