@@ -16,6 +16,7 @@
 #include "appliance/cli/client/source_survey.h"
 #include "appliance/service/config/any_config.h"
 #include "appliance/service/config/config_file.h"
+#include "appliance/service/config/schema_request.h"
 #include "appliance/service/control/commands.h"
 #include "appliance/service/status/status_text.h"
 #include "appliance/service/terminal/console.h"
@@ -146,16 +147,6 @@ int print_status(const CommonOptions& options, const Json& arguments) {
   });
 }
 
-// Whether another site can derive the same key from a message. A gateway does not know its devices' rules.
-bool has_global_keys(const Config& config) {
-  const auto is_global = [](const std::optional<IdentityRule>& rule) {
-    return rule &&
-           (is_of_payload(*rule) || (rule->strategy == Strategy::message_id && rule->scope == MessageIdScope::global));
-  };
-  return std::ranges::any_of(config.sources, is_global, &SourceConfig::identity) ||
-         std::ranges::any_of(config.routes, is_global, &RouteConfig::identity);
-}
-
 }  // namespace
 
 int print_answer(const CommonOptions& options, const std::string& command, const Json& answer) {
@@ -198,7 +189,7 @@ int target_schema(const CommonOptions& options, const std::string& name, const s
   if (target == nullptr) {
     say(fmt::format("holdfast: target \"{}\" not found in {}", name, options.config));
   } else if (const auto* tables = dynamic_cast<const HasTables*>(target->factory.get())) {
-    const auto schema = tables->schema_for(table, has_global_keys(loaded.config));
+    const auto schema = tables->schema_for(schema_request(loaded.config, table));
     if (!schema) return fail(schema.error(), kExitUsage);
     put(*schema);
     return kExitGood;

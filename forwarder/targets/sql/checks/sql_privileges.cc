@@ -40,8 +40,9 @@ std::string lookup_grant(const SqlDialect& dialect, const SqlTable& table, const
                      quoted(dialect, table.name), grantee);
 }
 
-// The index is a comment, because it slows every insert, and only a refill into a large table needs it.
-std::string refill_lines(const SqlDialect& dialect, const std::vector<SqlTable>& tables, const std::string& user) {
+// The index slows every insert, and only a refill into a large table needs it.
+std::string refill_lines(const SqlDialect& dialect, const std::vector<SqlTable>& tables, const std::string& user,
+                         bool with_index) {
   std::set<std::string> lookups, indexes;
   PrivilegesByTable replacing;
   for (const SqlTable& table : tables) {
@@ -49,7 +50,7 @@ std::string refill_lines(const SqlDialect& dialect, const std::vector<SqlTable>&
       replacing[table.name].insert(replaces_by_deletion(table) ? SqlNeed::Kind::remove : SqlNeed::Kind::update);
     const std::string column = lookup_column(table), grantee = dialect.grantee(user, table.name);
     if (column.empty()) continue;
-    indexes.insert("-- " + lookup_index_statement(dialect, table) + ";\n");
+    indexes.insert((with_index ? "" : "-- ") + lookup_index_statement(dialect, table) + ";\n");
     if (table.effect_key || grantee.empty()) continue;
     lookups.insert(lookup_grant(dialect, table, grantee) + '\n');
   }
@@ -58,7 +59,8 @@ std::string refill_lines(const SqlDialect& dialect, const std::vector<SqlTable>&
   };
   const auto joined = [](const std::set<std::string>& lines) { return fmt::to_string(fmt::join(lines, "")); };
   return section("A refill looks up which rows are missing.", joined(lookups)) +
-         section("Before a refill of a large table, also run:", joined(indexes)) +
+         section(with_index ? "A refill finds its rows by this index." : "Before a refill of a large table, also run:",
+                 joined(indexes)) +
          section("For holdfast refill start --replace, also run:", grant_lines(dialect, replacing, user, "-- "));
 }
 
@@ -126,7 +128,8 @@ std::vector<SqlNeed> certification_needs(const SqlTable& table) {
   return needs;
 }
 
-std::string sql_grants(const SqlDialect& dialect, const std::vector<SqlTable>& tables, const std::string& user) {
+std::string sql_grants(const SqlDialect& dialect, const std::vector<SqlTable>& tables, const std::string& user,
+                       bool with_index) {
   if (user.empty()) return "\n-- Set the user in the configuration to see the GRANT statements too.\n";
   PrivilegesByTable delivery, certification;
   for (const SqlTable& table : tables) {
@@ -134,13 +137,13 @@ std::string sql_grants(const SqlDialect& dialect, const std::vector<SqlTable>& t
     add_table_privileges(certification_needs(table), certification);
   }
   const std::string grants = grant_lines(dialect, delivery, user, "");
-  if (grants.empty()) return refill_lines(dialect, tables, user);
+  if (grants.empty()) return refill_lines(dialect, tables, user, with_index);
   std::vector<std::string> names;
   names.reserve(delivery.size());
   for (const auto& entry : delivery) names.push_back(entry.first);
   return fmt::format("\n-- For holdfast certify, also run:\n{}\n-- The user must exist.\n{}{}",
                      grant_lines(dialect, certification, user, "-- "), grants, dialect.further_grants(user, names)) +
-         refill_lines(dialect, tables, user);
+         refill_lines(dialect, tables, user, with_index);
 }
 
 Result<std::string> missing_privilege(const SqlDialect& dialect, SqlConnection& connection,

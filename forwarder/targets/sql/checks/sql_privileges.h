@@ -14,8 +14,10 @@ namespace holdfast {
 std::vector<SqlNeed> delivery_needs(const SqlTable& table);
 std::vector<SqlNeed> certification_needs(const SqlTable& table);
 
-// To follow sql_schema(). What only certification needs is in comments. Pure.
-std::string sql_grants(const SqlDialect& dialect, const std::vector<SqlTable>& tables, const std::string& user);
+// To follow sql_schema(). What only certification needs is in comments, as is the index for refills without
+// `with_index`. Pure.
+std::string sql_grants(const SqlDialect& dialect, const std::vector<SqlTable>& tables, const std::string& user,
+                       bool with_index = false);
 
 // Describes the first privilege that the user lacks, like "INSERT on table rows". Empty if there is none, or if the
 // server does not show it. Costs a round trip per privilege. An error means that the connection failed.
