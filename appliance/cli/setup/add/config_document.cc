@@ -159,6 +159,36 @@ void ConfigDocument::comment_out(const Section& section) {
   }
 }
 
+void ConfigDocument::remove(const Section& section) {
+  const auto is_blank = [&](std::size_t line) {
+    return text_.find_first_not_of(" \t\r", line) == text_.find('\n', line);
+  };
+  std::vector<const Section*> all = children(section);
+  all.push_back(&section);
+  for (const Section* one : all) {
+    // A comment that also touches the section above may belong to that one.
+    const std::size_t above = one->lead == 0 ? 0 : start_of_line(text_, one->lead - 1);
+    const std::size_t begin = is_blank(above) ? above : one->heading.begin;
+    std::size_t end = one->entries.empty() ? one->heading.end : one->entries.back().lines.end;
+    while (end < one->end && !is_blank(end)) end = end_of_line(text_, end);
+    replace({begin, end}, "");
+  }
+}
+
+void ConfigDocument::remove_from_list(const Entry& entry, std::size_t index) {
+  Span span = entry.strings.at(index);
+  const std::size_t before = text_.find_last_not_of(" \t", span.begin - 1);
+  const std::size_t after = text_.find_first_not_of(" \t", span.end);
+  if (text_[before] == ',') {
+    span.begin = before;
+  } else if (text_[after] == ',') {
+    span.end = text_.find_first_not_of(" \t", after + 1);
+  }
+  if (text_[before] == '\n' && (text_[span.end] == '\r' || text_[span.end] == '\n'))
+    span = {before + 1, end_of_line(text_, span.end)};
+  replace(span, "");
+}
+
 // An edit within a line follows the lines that are inserted above it.
 std::vector<ConfigDocument::Edit> ConfigDocument::sorted_edits() const {
   std::vector<Edit> edits = edits_;

@@ -58,6 +58,10 @@ class ConfigDocument {
   void replace(Span span, const std::string& literal);
   // With its children.
   void comment_out(const Section& section);
+  // With its children, the comments that touch them, and the blank line above each. Other comments stay.
+  void remove(const Section& section);
+  // The entry's value is an array of several strings.
+  void remove_from_list(const Entry& entry, std::size_t index);
 
   std::string edited() const;
   // The hunks of a unified diff without context.
