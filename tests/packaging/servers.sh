@@ -16,7 +16,9 @@ sql() { sudo -u postgres psql -qAt plant -c "$1"; }
 # has_rows QUERY ROWS
 has_rows() { gives "$2" sql "$1"; }
 # The user and the database of the first project.
-create_plant() { sudo -u postgres psql -q -c "CREATE USER holdfast PASSWORD 'secret'" -c 'CREATE DATABASE plant'; }
+create_plant() {
+  sudo -u postgres psql -q -c "CREATE USER holdfast PASSWORD 'secret'" -c 'CREATE DATABASE plant OWNER holdfast'
+}
 
 start_influxdb() {
   local here=/run/test/influxdb

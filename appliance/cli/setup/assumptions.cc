@@ -4,16 +4,11 @@
 #include <vector>
 
 namespace holdfast {
-namespace {
-
-constexpr std::size_t kMostAssumptions = 5;  // a longer list is not read
-
-}  // namespace
 
 std::string assumptions_text(const InitPlan& plan, WrittenParts written) {
   std::vector<const char*> lines;
   const auto assume = [&](bool holds, const char* line) {
-    if (holds && lines.size() < kMostAssumptions) lines.push_back(line);
+    if (holds) lines.push_back(line);
   };
   const bool writes_table = !plan.table.empty() && (written.target || written.table);
   const bool reads_times =
@@ -28,13 +23,9 @@ std::string assumptions_text(const InitPlan& plan, WrittenParts written) {
          "A reading has the time of its receipt, not one from its message (--time-field).");
   assume(plan.preset != nullptr && plan.delivers_to_mqtt() && plan.inputs.has_mqtt,
          "All topics are one device's telemetry, where fields with the same name form one series (--topics).");
-  assume(plan.deletes_files(), "Sent files are deleted (--keep-files or --follow).");
   const bool sends_messages = written.target && (posts || (plan.delivers_to_mqtt() && plan.preset == nullptr));
-  assume(sends_messages && plan.add_time.empty() && plan.kept_form.empty(),
+  assume(sends_messages && plan.add_time.empty() && !plan.sends_batches && !plan.relays && plan.kept_form.empty(),
          "A message without a time of its own gets that of its delivery (--add-time or --preset).");
-  assume(sends_messages && !plan.keeps_order, "Messages may arrive in any order (--keep-order).");
-  assume(written.sources && plan.expect_every.empty(), "A source that falls silent raises no alert (--expect-every).");
-  assume(written.spool && plan.keep_delivered.empty(), "Delivered records are not kept (--keep-delivered).");
   std::string text = lines.empty() ? "" : "\nAssumed, with the option that changes it:\n";
   for (const char* line : lines) text.append("- ").append(line).append("\n");
   return text;

@@ -7,7 +7,7 @@
 
 namespace holdfast {
 
-// A heading and at most five lines, those that can spoil data first. Empty if nothing was assumed.
+// Only what can give readings a wrong time or series. Empty if there is nothing of that kind.
 std::string assumptions_text(const InitPlan& plan, WrittenParts written);
 
 }  // namespace holdfast

@@ -7,6 +7,7 @@
 
 #include "appliance/base/quoting.h"
 #include "appliance/cli/setup/assumptions.h"
+#include "appliance/service/terminal/terminal_text.h"
 #include "forwarder/bundle/claim.h"
 #include "forwarder/clients/mqtt/mqtt_config.h"
 #include "forwarder/clients/mqtt/mqtt_topic.h"
@@ -32,15 +33,9 @@ std::string step(std::string_view purpose, std::string_view command) {
   return fmt::format("\n{}:\n    {}\n", purpose, command);
 }
 
-std::string created_login_text(const Installation& made, const std::optional<ServerUrl>& url, const std::string& file) {
-  if (!url || url->secret.empty()) return "";
-  return fmt::format("Created {} with the login for {}.\n", file_in_directory(made, file),
-                     url->address.substr(0, url->address.find_first_of("{?")));
-}
-
 std::string created_for_target_text(const Installation& made) {
   const InitPlan& plan = made.plan;
-  std::string text = created_login_text(made, plan.to, plan.files.target_login);
+  std::string text = tables_text(made.tables);
   for (const MissingStream& stream : made.streams.missing) {
     if (stream.create)
       text += fmt::format("Created stream {} for {} on {}, with one replica.\n", stream.request.name,
@@ -66,35 +61,20 @@ std::string source_topics_text(const Installation& made) {
 }
 
 std::string single_url_text(const InitPlan& plan) {
-  if (!plan.to || !plan.has_http_at_both_ends() || plan.preset != nullptr ||
+  if (!plan.to || !plan.has_http_at_both_ends() || plan.preset != nullptr || plan.sends_batches ||
       plan.to->address.find('{') != std::string::npos)
     return "";
-  return "Every request goes to the one URL in --to, whatever its path, and its headers are renamed.\n"
-         "To put holdfast in front of an existing API, run init with --relay instead.\n";
-}
-
-std::string relay_step(const Installation& made, const ListenAddress& listen) {
-  if (made.plan.gateway)
-    return fmt::format(
-        "\nPoint your clients at http://{} in place of their API's URL.\n"
-        "The hub needs a target from `gateway init --relay` or `add --relay`, or it sends every request as a POST.\n",
-        listen.local_text());
-  return fmt::format(
-      "\nPoint your clients at http://{} in place of the URL in --to.\n"
-      "Each POST, PUT, PATCH and DELETE is passed on with its path, query, headers and body, in order.\n"
-      "If the order does not matter, remove keep_order: a backlog then drains in parallel.\n"
-      "The clients' credentials are stored encrypted and passed on. If they can expire during an outage, set\n"
-      "bearer_file or oauth2 in {}.\n"
-      "For these servers, run init with --preset instead: {}.\n",
-      listen.local_text(), file_in_directory(made, made.config_name),
-      join_each(presets(), ", ", [](const Preset& one) { return one.name; }));
+  return "Every request goes to that one URL. For an existing API, use --relay instead.\n";
 }
 
 // Empty unless the listener is for a protocol's own clients.
 std::string clients_step(const Installation& made) {
   const InitPlan& plan = made.plan;
   if (!plan.listen || !plan.listens_for_http()) return "";
-  if (plan.relays) return relay_step(made, *plan.listen);
+  if (plan.relays)
+    return fmt::format("\nSend your clients' writes to http://{}. Their reads must still go to the API itself.\n{}",
+                       plan.listen->local_text(),
+                       plan.gateway ? "The hub needs a target from `gateway init --relay` or `add --relay`.\n" : "");
   if (!plan.has_preset_clients()) return "";
   std::string text =
       '\n' + fmt::format(fmt::runtime(plan.preset->clients_step), "http://" + plan.listen->local_text()) + '\n';
@@ -112,7 +92,7 @@ std::string created_for_sources_text(const Installation& made) {
                         : plan.has_preset_clients() ? "their password or token"
                                                     : "a bearer token");
   }
-  return text + created_login_text(made, plan.from, plan.files.from_login) + source_topics_text(made);
+  return text + source_topics_text(made);
 }
 
 std::string created_text(const Installation& made) {
@@ -121,27 +101,21 @@ std::string created_text(const Installation& made) {
   text += fmt::format("Created {} (key id {}). Back it up: queued records cannot be read without it.\n",
                       file_in_directory(made, kInitKeyFile), made.key_id);
   text += created_for_sources_text(made);
-  if (plan.gateway) {
+  if (plan.gateway)
     text += fmt::format("Created {} with fingerprint {}.\n", file_in_directory(made, plan.files.device_key),
                         plan.key_pair->public_key().fingerprint());
-    text += created_login_text(made, plan.gateway->url, plan.files.target_login);
-  }
   return text + created_for_target_text(made) + single_url_text(plan);
 }
 
 std::string warnings_text(const Installation& made) {
   std::string text;
   if (!made.plan.unsafe_file_system.empty())
-    text += fmt::format(
-        "\nWarning: this directory is on {}, where a power cut or a reboot can lose records.\n"
-        "The configuration sets allow_unsafe_fs for a trial. For real data, use ext4, xfs, btrfs, f2fs or UBIFS.\n",
-        made.plan.unsafe_file_system);
+    text += fmt::format("\nWarning: this directory is on {}, where a power cut or a reboot can lose records.\n",
+                        made.plan.unsafe_file_system);
   if (made.plan.to && made.plan.to->is_plain_http)
-    text +=
-        "\nWarning: http:// sends records unencrypted, so the configuration sets allow_plain_http.\n"
-        "Use https:// unless the network is trusted, like a LAN or a VPN.\n";
+    text += "\nWarning: http:// sends records unencrypted. Use https:// unless the network is trusted.\n";
   if (made.plan.deletes_files())
-    text += fmt::format("\nWarning: the service deletes every file below {} once it has stored it.\n",
+    text += fmt::format("\nWarning: the service deletes every file below {} once it has stored it (--keep-files).\n",
                         as_argument(made.options.from));
   for (const Finding& finding : made.warnings)
     text += fmt::format("\nWarning: {}\n", finding_text(file_in_directory(made, made.config_name), finding));
@@ -212,12 +186,14 @@ std::string schema_step(const Installation& made) {
   const std::string command =
       holdfast_command(made, "target schema " + shell_word(plan.target_name()) +
                                  (plan.extends_target ? " --table " + shell_word(plan.table) : ""));
-  const std::string purpose =
-      "As the database's administrator, create the " + std::string(plan.extends_target ? "table" : "tables");
-  if (!plan.to) return step(purpose + " with the statements from", command);
-  const std::string account = plan.to->user + (plan.to->protocol == ServerUrl::Protocol::mysql ? "@'%'" : "");
-  return step(fmt::format("{} and grant {} access to {}", purpose, account, plan.extends_target ? "it" : "them"),
-              command + " | " + database_client(*plan.to));
+  const TableReport& tables = made.tables;
+  if (tables.all_exist) return "";
+  std::string text = tables.failure.empty() ? "" : warning_line("cannot create the tables: " + tables.failure);
+  if (!tables.statements.empty()) text += '\n' + tables.statements;
+  if (!plan.to) return text + step("As the database's administrator, run the statements from", command);
+  return text + step(fmt::format("Create the tables with `{}`, or as the database's administrator",
+                                 holdfast_command(made, "add --create-table")),
+                     command + " | " + database_client(*plan.to));
 }
 
 // What a database or an object store needs before the first record.
@@ -247,17 +223,29 @@ std::string json_at_path(std::string_view path, std::string_view value) {
   return fmt::format("{}\":{}{}", opening, value, closing);
 }
 
-// A table with fields would quarantine a bare number.
+// A table with fields would quarantine a bare number. A time comes last, because its format is the owner's.
 std::string example_row(const InitPlan& plan, std::string_view prefix) {
-  for (const PlannedColumn& column : plan.columns) {
-    if (!column.source.starts_with(prefix)) continue;
-    const std::string type = in_lower_case(column.type);
-    const char* value = type.starts_with("bool")                                    ? "true"
-                        : type.starts_with("date") || type.starts_with("timestamp") ? R"("2026-01-02T00:00:00Z")"
-                                                                                    : "21";
-    return json_at_path(std::string_view(column.source).substr(prefix.size()), value);
-  }
-  return "21.5";
+  std::vector<PlannedColumn> columns = plan.columns;
+  std::erase_if(columns, [&](const PlannedColumn& column) { return !column.source.starts_with(prefix); });
+  std::ranges::stable_sort(columns, {}, &PlannedColumn::holds_producer_time);
+  if (columns.empty()) return plan.writes_points ? R"({"test":21.5})" : "21.5";
+  const PlannedColumn& column = columns.front();
+  const char* value = in_lower_case(column.type).starts_with("bool") ? "true"
+                      : column.holds_producer_time()                 ? R"("2026-01-02T00:00:00Z")"
+                                                                     : "21";
+  std::string_view path = std::string_view(column.source).substr(prefix.size());
+  return json_at_path(take_until(path, "|"), value);
+}
+
+// An invented message belongs neither in an existing API nor in a protocol's own requests. An object would need a time
+// in the owner's format.
+bool takes_example(const InitPlan& plan) {
+  const bool names_database = plan.writes_points && plan.default_path.find('?') != std::string::npos;
+  if (plan.relays || (plan.has_preset_clients() && !names_database)) return false;
+  const auto reads_json = [](const PlannedColumn& one) {
+    return one.source.starts_with("field:") || one.source.starts_with("item:");
+  };
+  return plan.time_field.empty() || (!plan.writes_points && std::ranges::none_of(plan.columns, reads_json));
 }
 
 std::string example_payload(const InitPlan& plan) {
@@ -292,6 +280,8 @@ std::string submit_command(const Installation& made) {
 
 std::string arrival_step(const Installation& made) {
   const InitPlan& plan = made.plan;
+  if (plan.writes_files() && plan.sends_batches)
+    return step("A batch is written after 10 minutes, or at once with", holdfast_command(made, "sync"));
   if (plan.writes_files()) return step("Read it", "grep -r '' " + as_argument(made.options.to));
   if (plan.to && plan.delivers_to_mqtt() && plan.preset == nullptr)
     return step("Read it", mqtt_read_command(made, *plan.to));
@@ -340,13 +330,30 @@ std::string gateway_steps(const Installation& made) {
   return text + enrolment_step(made, *made.plan.gateway);
 }
 
-std::string preview_hint(const Installation& made) {
-  if (made.plan.split.empty()) return "";
-  return fmt::format("\nTo see what one of your files would become, run `{}`.\n",
-                     holdfast_command(made, "preview " + made.plan.source_subjects().front() + " FILE"));
+// Only the hub knows what its target takes, so `gateway init` prints the message for its devices.
+std::string test_message_step(const Installation& made) {
+  const InitPlan& plan = made.plan;
+  const bool has_owners_files = plan.has_only_files() && (!plan.split.empty() || plan.keeps_files);
+  if (plan.gateway && plan.listens_for_http() && !plan.relays && !plan.has_preset_clients())
+    return fmt::format("\nPost messages to http://{}/SUBJECT.\n", plan.listen->local_text());
+  if (plan.gateway || has_owners_files || !takes_example(plan)) return "";
+  return step(plan.has_only_files() ? "In another terminal, drop a file. It is taken once it has not changed for 30 s"
+                                    : "In another terminal, send a message",
+              submit_command(made));
 }
 
 }  // namespace
+
+std::string warning_line(std::string_view text) {
+  return fmt::format("\nWarning: {}\n", escape_line(text));
+}
+
+std::string tables_text(const TableReport& report) {
+  std::string text;
+  for (const std::string& name : report.created) text += fmt::format("Created table {}.\n", name);
+  for (const std::string& problem : report.problems) text += warning_line(problem);
+  return text;
+}
 
 std::string added_steps(const Installation& made, WrittenParts written) {
   const InitPlan& plan = made.plan;
@@ -354,12 +361,12 @@ std::string added_steps(const Installation& made, WrittenParts written) {
   if (written.target && plan.gateway)
     text += fmt::format("This device's key is {}, with fingerprint {}.\n",
                         file_in_directory(made, plan.files.device_key), plan.key_pair->public_key().fingerprint());
-  if (written.target) text += created_for_target_text(made);
+  if (written.target || written.table) text += created_for_target_text(made);
   text += warnings_text(made) + stream_steps(made);
   if (written.sources) text += broker_step(plan);
   if (written.target || written.table) text += target_steps(made);
   if (written.target) text += gateway_steps(made);
-  if (written.sources) text += preview_hint(made) + clients_step(made);
+  if (written.sources) text += clients_step(made);
   return text + assumptions_text(plan, written);
 }
 
@@ -370,21 +377,10 @@ std::string next_gateway_steps(const Installation& made, const std::string& host
       fmt::format("Created {}, and {} for the enrolled devices.\n", config, file_in_directory(made, kInitDevicesFile));
   text += fmt::format("Created {}. Back it up: a new key must be given to every device.\n",
                       file_in_directory(made, kInitGatewayKeyFile));
-  text += created_for_target_text(made) + fmt::format("The gateway's public key is {}\n", key);
-  if (plan.takes_custody) {
-    text += fmt::format(
-        "\nCreated {}, the key of the gateway's spool.\n"
-        "After a receipt, the hub has the only copy. Losing its disk or spool key loses its backlog and quarantine.\n"
-        "Mirror the disk and back up the key, or run a stateless gateway.\n",
-        file_in_directory(made, kGatewaySpoolKeyFile));
-  } else {
-    text += "\nThis gateway is stateless. Choose --spool for several targets, a slow target, or metered uplinks.\n";
-  }
-  if (plan.tls_cert.empty())
-    text +=
-        "\nThe gateway listens for plain HTTP. Records are encrypted anyway, but key ids and sizes are visible.\n"
-        "For HTTPS, set tls_cert and tls_key, or put a reverse proxy in front.\n";
-  text += warnings_text(made) + stream_steps(made) + target_steps(made);
+  if (plan.takes_custody)
+    text += fmt::format("Created {}. Back it up: the hub has the only copy of its queued records.\n",
+                        file_in_directory(made, kGatewaySpoolKeyFile));
+  text += created_for_target_text(made) + warnings_text(made) + stream_steps(made) + target_steps(made);
   text +=
       step("Start the gateway", plan.is_service ? "systemctl enable --now holdfast-gateway"
                                                 : fmt::format("{} gateway -c {}", shell_word(made.program), config));
@@ -397,33 +393,26 @@ std::string next_gateway_steps(const Installation& made, const std::string& host
                            plan.relays                 ? " --relay"
                            : plan.has_preset_clients() ? fmt::format(" --preset {}", plan.preset->name)
                                                        : ""));
-  return text +
-         fmt::format("\nThat prints the command that enrols the device here. See the fleet at http://{}/\n",
-                     plan.web.local_text()) +
-         service_hint(made) + assumptions_text(plan, {.target = true, .spool = plan.takes_custody});
+  if (takes_example(plan)) {
+    std::string path =
+        made.options.subjects.empty() && !plan.delivers_to_nats() ? "telemetry.pump.7" : made.streams.example_subject;
+    std::ranges::replace(path, '.', '/');
+    text += step("Enrol the device as that command says, start it, and send a message there",
+                 fmt::format("curl -d {} {}", example_payload(plan), shell_word("http://127.0.0.1:8080/" + path)));
+  }
+  return text + fmt::format("\nSee the fleet at http://{}/\n", plan.web.local_text()) + service_hint(made) +
+         assumptions_text(plan, {.target = true});
 }
 
 std::string next_steps(const Installation& made) {
   std::string text = created_text(made) + warnings_text(made) + stream_steps(made);
   text += broker_step(made.plan) + target_steps(made);
-  text += gateway_steps(made) + preview_hint(made);
-  const bool has_owners_files = !made.plan.split.empty() || made.plan.keeps_files;
-  text += step("Start the service", holdfast_command(made, "run"));
-  text += clients_step(made);
-  // An invented message belongs neither in an existing API nor among a logger's or kept files.
-  // With --time-field, an object needs a time in the owner's format.
-  const bool lacks_time = !made.plan.time_field.empty() && !made.options.columns.empty();
-  if (!made.plan.relays && !made.plan.has_preset_clients() && !lacks_time &&
-      (!has_owners_files || !made.plan.has_only_files()))
-    text += step(made.plan.has_only_files()
-                     ? "In another terminal, drop a file. It is taken once it has not changed for 30 s"
-                     : "In another terminal, send a message",
-                 submit_command(made));
-  text += arrival_step(made);
+  text += gateway_steps(made) + step("Start the service", holdfast_command(made, "run"));
+  text += clients_step(made) + test_message_step(made) + arrival_step(made);
   return text +
          step(fmt::format("See the status at http://{}/ or with", made.plan.web.local_text()),
               holdfast_command(made, "status")) +
-         service_hint(made) + assumptions_text(made.plan, {.sources = true, .target = true, .spool = true});
+         service_hint(made) + assumptions_text(made.plan, {.sources = true, .target = true});
 }
 
 }  // namespace holdfast

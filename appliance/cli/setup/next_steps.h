@@ -7,6 +7,7 @@
 #include "appliance/cli/setup/init_plan.h"
 #include "appliance/cli/setup/init_streams.h"
 #include "forwarder/settings/config_finding.h"
+#include "forwarder/target_tables.h"
 
 namespace holdfast {
 
@@ -18,7 +19,13 @@ struct Installation {
   const std::vector<Finding>& warnings;  // about the new configuration
   const std::string& program;
   std::string config_name;  // in the options' directory
+  TableReport tables{};
 };
+
+// The text may quote a server.
+std::string warning_line(std::string_view text);
+// The tables that were created, and those that do not fit.
+std::string tables_text(const TableReport& report);
 
 // Contains no secret.
 std::string next_steps(const Installation& made);

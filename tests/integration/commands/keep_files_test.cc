@@ -43,7 +43,7 @@ TEST(KeepFiles, ReadOnlyDirectory_IsSentOnce_AndAgainAfterAChange) {
 
 TEST(KeepFiles, Option_IsWrittenByAdd_NamedByInit_AndRefusedWhereItCannotApply) {
   const Shell shell;
-  EXPECT_CONTAINS(shell.init("box --from ./drop --to out"), "Sent files are deleted (--keep-files");
+  EXPECT_CONTAINS(shell.init("box --from ./drop --to out"), "once it has stored it (--keep-files)");
   EXPECT_EQ(shell.ok("holdfast add -c box --from ./card --keep-files").find("delete"), std::string::npos);
   EXPECT_EQ(shell.ok("grep -c '^keep_files = true' box/holdfast.toml"), "1\n");
   shell.expect_clean_check();

@@ -151,9 +151,9 @@ TEST_F(PresetOption, Add_GivesADeviceBothEndsOfAProtocol) {
   EXPECT_EQ(files_below(shell_ / "out"), Texts());
 }
 
-TEST_F(PresetOption, Relay_NamesThePresets_AndCanBeReplacedByOneWithItsBacklog) {
+TEST_F(PresetOption, Relay_CanBeReplacedByAPreset_WithItsBacklog) {
   server_.stop();
-  EXPECT_CONTAINS(shell_.init("box --relay --to " + server_url("", "") + listen()), "--preset instead: influxdb");
+  EXPECT_CONTAINS(shell_.init("box --relay --to " + server_url("", "") + listen()), "Send your clients' writes to");
   shell_.start();
   EXPECT_EQ(post("/write?db=a", "m a=1 5"), 200);
   shell_.ok("holdfast add -c box --replace api --preset influxdb --to " + server_url("", "?db=boat"));

@@ -98,7 +98,7 @@ TEST(InitOptions, MqttSubscriber_GetsTheBrokersSettings) {
   EXPECT_EQ(shell.init("plain --to out2").find("upgrade_outgoing_qos"), std::string::npos);
 }
 
-TEST(InitOptions, Assumptions_EndTheOutput_InAtMostFiveLinesThatNameOptions) {
+TEST(InitOptions, Assumptions_EndTheOutput_InLinesThatNameOptions) {
   const Shell shell;
   const std::string text = assumptions_in(shell.init("box --from ./drop --split csv --to https://api.example/in"));
   std::istringstream lines(text.substr(text.find('\n') + 1));
@@ -109,8 +109,8 @@ TEST(InitOptions, Assumptions_EndTheOutput_InAtMostFiveLinesThatNameOptions) {
     ASSERT_NE(option, std::string::npos) << line;
     EXPECT_CONTAINS(help, line.substr(option + 1, line.find_first_of(" )", option) - option - 1));
   }
-  EXPECT_EQ(count, 5) << text;
-  EXPECT_CONTAINS(text, "Sent files are deleted");
+  EXPECT_GE(count, 1) << text;
+  EXPECT_EQ(assumptions_in(shell.init("plain --to out")), "");
   for (const char* heading : {"\nSource:\n", "\nTarget:\n", "\nMonitoring:\n"}) EXPECT_CONTAINS(help, heading);
 }
 

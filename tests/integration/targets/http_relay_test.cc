@@ -203,7 +203,7 @@ TEST_F(HttpRelay, Url_GetsEachVariableOnce) {
 }
 
 TEST_F(HttpRelay, Init_KeepsTheOrder_OnlyForARelay) {
-  EXPECT_CONTAINS(shell_.init("box --relay --to " + server_.url("")), "remove keep_order");
+  EXPECT_CONTAINS(shell_.init("box --relay --to " + server_.url("")), "reads must still go to the API");
   EXPECT_CONTAINS(file_text(shell_ / "box/holdfast.toml"), "\nkeep_order = true");
   shell_.expect_clean_check();
   shell_.init("plain --to " + server_.url());

@@ -13,6 +13,7 @@
 #include "appliance/cli/setup/add/file_column.h"
 #include "appliance/cli/setup/add/target_form.h"
 #include "appliance/cli/setup/init_config.h"
+#include "appliance/cli/setup/target_options.h"
 #include "appliance/intake/drop_directory.h"
 #include "appliance/service/config/route_reach.h"
 #include "crypto/text.h"
@@ -42,10 +43,10 @@ Result<void> check_combination(const AddOptions& add, bool is_gateway) {
   const bool has_source = !options.from.empty() || !options.listen.empty();
   const bool has_target = !options.to.empty() || !options.gateway.empty();
   if (!has_source && !has_target && options.table.empty() && options.ignore.empty() && !options.notify &&
-      !options.heartbeat)
+      !options.heartbeat && !options.keep_delivered && !options.create_table)
     return refusal(
-        "give a source (--from or --listen), a target (--to), --table, --ignore, --notify or --heartbeat; to change a "
-        "target, repeat its --to with --replace NAME");
+        "give a source (--from or --listen), a target (--to), --table, --ignore, or another option of "
+        "`holdfast add --help`; to change a target, repeat its --to with --replace NAME");
   if (is_gateway && (has_source || !options.gateway.empty()))
     return refusal("this is a gateway's configuration, which takes no source and no other gateway; use --to");
   if (!options.from.empty() && !options.listen.empty())
@@ -166,6 +167,7 @@ class AdditionPlanner {
     if (inherits_zone && plan_.kept_tables.empty())
       note(fmt::format("Times without an offset are in {}, as elsewhere in the file (--time-zone).", plan_.time_zone));
     add_notifications(config_, document_, made_);
+    if (options_.init.keep_delivered) HOLDFAST_TRY(keep_delivered(*options_.init.keep_delivered));
     return std::move(made_);
   }
 
@@ -173,6 +175,29 @@ class AdditionPlanner {
   void note(const std::string& sentence) { made_.summary.append(sentence).append("\n"); }
   void obstruct(const std::string& why) {
     if (made_.obstacle.empty()) made_.obstacle = why;
+  }
+
+  Result<void> keep_delivered(const std::string& time) {
+    if (plan_.is_gateway && !plan_.takes_custody)
+      return refusal("--keep-delivered needs a spool, which this gateway lacks; give it on each device");
+    const std::string literal = config_string(time), line = "keep_delivered = " + literal + '\n';
+    made_.lines += "\n# Put this into [spool].\n" + line;
+    const std::vector<const Section*> spool = document_.sections("spool");
+    if (spool.empty()) {
+      obstruct("`spool` is not written as a [spool] section");
+      return {};
+    }
+    const ConfigDocument::Entry* entry = spool.front()->find("keep_delivered");
+    if (entry != nullptr && entry->value == literal) return {};
+    entry != nullptr ? document_.replace(entry->written_value, literal)
+                     : document_.insert_below_heading(*spool.front(), line);
+    note(fmt::format("Delivered records are now kept for {}.", time));
+    for (const TargetConfig& target : config_.targets) {
+      const std::string advice = entry == nullptr && can_create_tables(target) ? target.factory->refill_note() : "";
+      if (!advice.empty())
+        note(fmt::format("For refills of target {}, unless --create-table made its tables: {}", target.name, advice));
+    }
+    return {};
   }
 
   // Without a section of that kind to follow, it goes to the end.
@@ -626,6 +651,7 @@ Result<Addition> plan_addition(const AddOptions& options, const ExistingConfig& 
   if (!plan->followed_name.empty() && holds_own_files(plan->drop_directory, config)) plan->skips_subdirectories = true;
   if (!plan->table_subjects.empty()) plan->inputs.names_files = has_named_files(config, plan->table_subjects);
   avoid_loop_with_sources(document, *plan);
+  HOLDFAST_TRY(plan_target_options(options.init, *plan));
   return AdditionPlanner(options, config, document, *std::move(plan)).run(ask);
 }
 

@@ -181,6 +181,8 @@ void keep_form(const ConfigDocument& document, const FormSection& old, InitPlan&
   if (names_protocol && body_of_target(old) != body_of_target(target)) return;
   std::string lines, section_lines;
   const auto keep = [&](std::string_view key, bool replaces_planned) {
+    if (plan.sends_batches && (target.find(key) != nullptr || std::ranges::count(plan.omitted_target_keys, key) > 0))
+      return;
     if (target.find(key) != nullptr && (!replaces_planned || target.text_of(key) == old.text_of(key))) return;
     if (target.find(key) != nullptr) plan.omitted_target_keys.emplace_back(key);
     const FormSetting setting = form_setting(document, old, key);
