@@ -16,7 +16,7 @@
 #include "appliance/cli/client/source_survey.h"
 #include "appliance/service/config/any_config.h"
 #include "appliance/service/config/config_file.h"
-#include "appliance/service/config/schema_request.h"
+#include "appliance/service/control/schema_request.h"
 #include "appliance/service/control/commands.h"
 #include "appliance/service/status/status_text.h"
 #include "appliance/service/terminal/console.h"

@@ -2,7 +2,7 @@
 
 #include <fmt/format.h>
 
-#include "appliance/service/config/schema_request.h"
+#include "appliance/service/control/schema_request.h"
 #include "appliance/service/terminal/terminal.h"
 
 namespace holdfast {

@@ -406,7 +406,6 @@ TEST(HubBalance, HubWithoutTheTime_WarnsAndCountsTheUntrustedTimes) {
   site.box.launch(truck_clock.environment());
   site.deliver(20);
   EXPECT_TRUE(site.shows("untrusted_times", 20));
-  EXPECT_EQ(site.row()["state"].text(), "ok");
   EXPECT_TRUE(site.alert("code", "times_untrusted").is_null());
   EXPECT_TRUE(has(site.alert("code", "gateway_clock_untrusted")["text"].text(), "trust_clock"));
   hub_clock.synchronise();

@@ -722,6 +722,7 @@ TEST(BalanceRules, Page_GivesCompleteUntilBeforeAnyProblem_AndNoAlarmForUntruste
   site.report(site.make());
   site.updater->count_untrusted(site.event(), 6);
   site.store(FleetUpdater::Values());
+  EXPECT_EQ(site.view().totals.ok, 1U);
   std::string page = fleet_section(site.view()).source();
   EXPECT_NE(page.find(R"(badge waiting">untrusted times<)"), std::string::npos) << page;
   EXPECT_EQ(page.find("attention<"), std::string::npos) << page;
