@@ -144,6 +144,12 @@ CLI::Option* add_target_options(CLI::App& command, InitOptions& options) {
   command.add_option("--region", options.region, "The bucket's region (default: us-east-1)");
   command.add_option("--tls-ca", options.tls_ca, "The CA certificate of the target, if it is private");
   command.add_flag("--create-stream", options.create_stream, "Create missing NATS streams without asking");
+  command.add_flag("--create-table", options.create_table, "Create missing SQL tables without asking");
+  const auto set_batch = [&options](const std::string& n) { options.batch = parse_decimal<unsigned>(n).value_or(0); };
+  command.add_option_function<std::string>("--batch", set_batch, "Put many messages into each file, object or request")
+      ->expected(0, 1)
+      ->check(CLI::Range(1, 65536).description(""))
+      ->type_name("[N]");
   return to;
 }
 
@@ -294,6 +300,7 @@ void add_add_command(CommandTree& tree) {
   add->add_flag("--new-form", options->new_form, "Let it send that backlog in another form")->needs(replace);
   add->add_flag("--dry-run", options->dry_run, "Only print the difference");
   InitOptions& init = options->init;
+  add_keep_option(*add, init);
   add_source_options(*add, init, "Address of an HTTP source; mqtt://ADDRESS or\nnats://ADDRESS for that protocol");
   add_time_options(*add, init);
   add_ignore_option(*add, init);

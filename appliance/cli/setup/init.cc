@@ -13,6 +13,7 @@
 #include "appliance/cli/setup/init_notify.h"
 #include "appliance/cli/setup/next_steps.h"
 #include "appliance/cli/setup/option_error.h"
+#include "appliance/cli/setup/target_options.h"
 #include "appliance/gateway/service/gateway_check.h"
 #include "appliance/service/config/config_file.h"
 #include "appliance/service/config/gateway_config.h"
@@ -112,6 +113,7 @@ Result<std::string> install(const InitSteps& steps, const InitOptions& options, 
                             const Ask& ask) {
   auto plan = steps.plan(options);
   if (!plan) return plan.error();
+  HOLDFAST_TRY(plan_target_options(options, *plan));
   // The questions come first, so that an interrupt at one of them leaves nothing behind.
   HOLDFAST_TRY(confirm_spool_in_memory(options, *plan, ask));
   HOLDFAST_TRY(survey_input(*plan, ask));
@@ -129,7 +131,8 @@ Result<std::string> install(const InitSteps& steps, const InitOptions& options, 
   files.keep();
   return created_for_notify_text(options, *plan) +
          steps.describe({options, *plan, *streams, *key_id, *warnings, program,
-                         plan->is_gateway ? kGatewayConfigFile : kInitConfigFile});
+                         plan->is_gateway ? kGatewayConfigFile : kInitConfigFile,
+                         set_up_first_tables(options, *plan, ask)});
 }
 
 std::string describe_gateway(const Installation& installation) {

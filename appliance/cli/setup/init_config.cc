@@ -420,7 +420,8 @@ void write_keep_file_names(ConfigWriter& out) {
 
 void write_bucket_target(const InitPlan& plan, const ServerUrl& url, ConfigWriter& out) {
   const std::string name = plan.target_name();
-  out.line("\n# Stores one object per message, and never overwrites one.");
+  out.line(
+      fmt::format("\n# Stores one object per {}, and never overwrites one.", plan.sends_batches ? "batch" : "message"));
   out.begin("[[target]]", name, "s3");
   out.set("endpoint", plan.endpoint);
   out.set(plan.region.empty() ? "#region" : "region", plan.region.empty() ? "us-east-1" : plan.region);
@@ -459,7 +460,7 @@ void write_target(const InitPlan& plan, ConfigWriter& out) {
     out.set("directory", plan.out_directory.string());
     out.set("layout", "path");
   } else if (!plan.to) {
-    out.line("\n# Writes one file per message.");
+    out.line(plan.sends_batches ? "\n# Writes many messages into each file." : "\n# Writes one file per message.");
     out.begin("[[target]]", name, "file");
     out.set("directory", plan.out_directory.string());
     out.set("format", "raw", R"(only the payload; "json" adds the subject and headers)");
@@ -495,7 +496,9 @@ void write_target(const InitPlan& plan, ConfigWriter& out) {
   } else if (plan.relays) {
     write_relay_target(plan, *plan.to, out);
   } else {
-    out.line("\n# Sends one POST per message, with an Idempotency-Key header, and retries until it is accepted.");
+    out.line(plan.sends_batches
+                 ? "\n# Sends one POST per batch, and retries until it is accepted."
+                 : "\n# Sends one POST per message, with an Idempotency-Key header, and retries until it is accepted.");
     out.line(
         "# {reading_query} passes on the producer's query without credentials. Put {path} before it for the path.");
     out.begin("[[target]]", name, "http");

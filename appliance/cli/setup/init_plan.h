@@ -45,6 +45,8 @@ struct InitOptions {
   std::string web;
   std::string site;
   bool create_stream = false;
+  bool create_table = false;
+  std::optional<std::size_t> batch{};  // records in each; 0: the target's default
   bool allow_unsafe_fs = false;
   std::string gateway{}, gateway_key{}, enrolment_token{};  // of a device that delivers to a gateway
   std::string tls_ca{};                                     // of the target
@@ -117,7 +119,6 @@ struct WrittenParts {
   bool sources = false;
   bool target = false;
   bool table = false;  // without the target of the plan's `to`
-  bool spool = false;
 };
 
 // NOLINTNEXTLINE(clang-analyzer-optin.performance.Padding): as for InitOptions.
@@ -157,6 +158,7 @@ struct InitPlan {
   std::string topic_prefix;    // likewise for an MQTT target
   std::string topic;           // a template, instead of that prefix
   bool keeps_order = false;
+  bool sends_batches = false;
   std::string tls_ca;     // of `to` or `gateway`
   bool low_wear = false;  // for the NATS source
   std::string table;      // of a database, with `columns`

@@ -158,11 +158,14 @@ class CustodyGateway final : public ServiceExtension {
     if (Progress::now() >= fleet_alerts_until_) {
       GatewayStatus bare;
       bare.has_custody = true;
+      bare.lacks_time = gateway.lacks_time;
       bare.uptime = status.monotonic;  // the clock on which a service's alerts start
       fleet_alerts_ = assess_gateway(std::move(bare), gateway_->fleet_view()).alerts;
       fleet_alerts_until_ = Progress::now() + kFleetAlertsLastPerDevice * static_cast<std::int64_t>(gateway.devices);
     }
     for (const Alert& alert : fleet_alerts_) {
+      const auto is_same = [&](const Alert& one) { return one.is_like(alert); };
+      if (alert.code == "gateway_clock_untrusted" && std::ranges::any_of(all, is_same)) continue;
       Alert& added = all.emplace_back(alert);
       if (added.cause == refusal_code(Refusal::gateway_busy).code)
         added.action = "resolve any alert about the spool or the quarantine. The devices then retry by themselves";

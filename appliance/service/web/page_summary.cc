@@ -72,9 +72,6 @@ Html summary_entry(const Alert& alert, Nanoseconds now) {
 }
 
 std::vector<Html> summary_entries(std::vector<Alert> alerts, Nanoseconds now) {
-  // One cause has one entry. The records' own alert follows when the gateway knows the time.
-  if (std::ranges::any_of(alerts, [](const Alert& alert) { return alert.code == "gateway_clock_untrusted"; }))
-    std::erase_if(alerts, [](const Alert& alert) { return alert.code == "times_untrusted"; });
   std::set<std::string> said;
   std::vector<Html> entries;
   entries.reserve(alerts.size());

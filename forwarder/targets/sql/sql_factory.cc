@@ -20,7 +20,9 @@
 #include "forwarder/targets/sql/model/sql_repeat.h"
 #include "forwarder/targets/sql/model/sql_version.h"
 #include "forwarder/targets/sql/sql_preview.h"
+#include "forwarder/targets/sql/checks/sql_creation.h"
 #include "forwarder/targets/sql/checks/sql_privileges.h"
+#include "forwarder/targets/sql/checks/sql_type_names.h"
 #include "forwarder/targets/sql/sql_readback.h"
 #include "forwarder/targets/sql/sql_test_key.h"
 #include "forwarder/targets/sql/model/sql_row.h"
@@ -586,6 +588,7 @@ SqlTargetFactory::SqlTargetFactory(ConfigTable& in, const TargetContext& context
   in.each("table", [&](ConfigTable& table) { options_.tables.push_back(read_table(table)); });
   if (options_.tables.empty()) in.complain("table", "is missing; add a [[target.table]]");
   for (SqlTable& table : options_.tables) table.source_zones = zones_of_sources(context.sources);
+  for (SqlTable& table : options_.tables) translate_column_types(dialect, table);
 }
 
 void SqlTargetFactory::validate(const TargetConfig& target, SourceList inputs, Findings& findings) const {
@@ -760,14 +763,19 @@ Result<std::string> SqlTargetFactory::missing_lookup_grants() const {
   return grants;
 }
 
-Result<std::string> SqlTargetFactory::schema_for(const std::string& table, bool has_global_keys) const {
+Result<std::string> SqlTargetFactory::schema_for(const SchemaRequest& request) const {
+  const std::string& table = request.table;
   std::vector<SqlTable> chosen, others;
   for (const SqlTable& one : options_.tables) (table.empty() || one.name == table ? chosen : others).push_back(one);
   const std::string names = join_each(others, ", ", [](const SqlTable& one) { return one.name; });
   if (chosen.empty()) return Error{ErrorKind::invalid, "the target has no table " + table + "; choose from " + names};
   const auto shares = [&](const SqlTable& one) { return one.mode == SqlMode::inbox && one.inbox == chosen[0].inbox; };
-  return sql_schema(dialect_, chosen, !has_global_keys || std::ranges::any_of(others, shares)) +
-         sql_grants(dialect_, chosen, options_.server.user);
+  return sql_schema(dialect_, chosen, !request.has_global_keys || std::ranges::any_of(others, shares)) +
+         sql_grants(dialect_, chosen, options_.server.user, request.keeps_delivered);
+}
+
+TableReport SqlTargetFactory::create_tables(const SchemaRequest& request, const ConfirmTables& confirm) const {
+  return create_sql_tables(dialect_, options_, opener_(options_.server), request, confirm);
 }
 
 TargetType postgres_target_type() {

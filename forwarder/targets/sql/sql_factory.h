@@ -28,8 +28,9 @@ class SqlTargetFactory : public TargetFactory, public KeepsTargetState, public H
   CertifiedTarget for_certification(const std::string& subject) const override;
   std::string address() const override;
   std::vector<std::string> subjects() const override;
-  std::optional<std::string> schema() const override { return *schema_for("", false); }
-  Result<std::string> schema_for(const std::string& table, bool has_global_keys) const override;
+  std::optional<std::string> schema() const override { return *schema_for({}); }
+  Result<std::string> schema_for(const SchemaRequest& request) const override;
+  TableReport create_tables(const SchemaRequest& request, const ConfirmTables& confirm) const override;
   Result<void> check_replacement() const override;
   Result<std::string> missing_lookup_grants() const override;
   std::string unfilled_columns() const override;

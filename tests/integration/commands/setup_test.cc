@@ -471,10 +471,9 @@ TEST(Init, DropDirectory_KeepsFileNames_AndWarnsOfDeletion) {
   EXPECT_EQ(shell.follow({commands.at(0), "cat out/truck/reading.txt"}), "21.5\n");
 }
 
-TEST(Init, FollowedDirectory_DeliversCsvRows_AndPointsToPreview) {
+TEST(Init, FollowedDirectory_DeliversCsvRows) {
   Shell shell;
   const std::string output = shell.init("box --from ./logs --follow --to out");
-  EXPECT_CONTAINS(output, "preview files.drop FILE");
   EXPECT_EQ(output.find("deletes"), std::string::npos) << output;
   shell.expect_clean_check();
   shell.ok("printf 'n;level\\n1;2,5\\n' > logs/a.csv && holdfast sync -c box/holdfast.toml");

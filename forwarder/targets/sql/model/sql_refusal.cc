@@ -61,8 +61,10 @@ Error session_error(const SqlDialect& dialect, const SqlRefusal& refusal) {
   const std::string state = refusal.state.empty() ? "(none)" : refusal.state;
   std::string text =
       "the server returned " + (refusal.number != 0 ? numbered_error(dialect, refusal.number) : "error " + state);
-  if (std::string_view(code) == kCertificateRefused) text += ", " + certificate_fault_text(CertificateFault::unknown);
-  if (std::string_view(code) == "tls_required") text.append(": ").append(code_text(code));
+  if (std::string_view(code) == kCertificateRefused)
+    text += ", " + certificate_fault_text(CertificateFault::unknown);
+  else if (*code != '\0')
+    text.append(": ").append(code_text(code));
   return coded_error(ErrorKind::unavailable, code, text);
 }
 
