@@ -50,6 +50,8 @@ const char* fault_of_secret(std::string_view text, std::string_view secret, Secr
 Result<std::string> decode_secret_text(std::string_view bytes) {
   const TextEncoding encoding = detect_encoding(bytes);
   if (encoding == TextEncoding::utf32) return Error{ErrorKind::invalid, "is UTF-32; save it as UTF-8"};
+  if (encoding == TextEncoding::utf8 && bytes.find('\0') != std::string_view::npos)
+    return Error{ErrorKind::invalid, "has NUL bytes, like UTF-16 without a byte order mark; save it as UTF-8"};
   std::string text;
   text.reserve(bytes.size() * 2);  // growing would leave a copy of the secret behind
   if (encoding == TextEncoding::utf8) {

@@ -110,6 +110,8 @@ std::optional<Finding> find_text_fault(std::string_view text) {
   if (const TextEncoding encoding = detect_encoding(text); encoding != TextEncoding::utf8)
     return Finding{1, "", fmt::format("the file is {}; save it as UTF-8", encoding_name(encoding))};
   text = without_bom(text);
+  if (const std::size_t at = text.find('\0'); at != std::string_view::npos)
+    return fault_at(text, at, "a NUL byte, as in UTF-16; save the file as UTF-8");
   if (const auto offset = find_invalid_utf8(text)) {
     const auto byte = static_cast<unsigned char>(text[*offset]);
     return fault_at(text, *offset, fmt::format("the byte 0x{:02X}, which is not UTF-8; save the file as UTF-8", byte));

@@ -20,13 +20,6 @@ TextEncoding detect_encoding(std::string_view bytes) {
   if (bytes.starts_with("\xff\xfe\0\0"sv) || bytes.starts_with("\0\0\xfe\xff"sv)) return TextEncoding::utf32;
   if (bytes.starts_with("\xff\xfe")) return TextEncoding::utf16_le;
   if (bytes.starts_with("\xfe\xff")) return TextEncoding::utf16_be;
-  if (bytes.size() < 4 || bytes.size() % 2 != 0) return TextEncoding::utf8;
-  const auto is_ascii = [&](std::size_t low, std::size_t high) {
-    const auto byte = static_cast<unsigned char>(bytes[low]);
-    return bytes[high] == '\0' && byte >= '\t' && byte < 0x7f;
-  };
-  if (is_ascii(0, 1) && is_ascii(2, 3)) return TextEncoding::utf16_le;
-  if (is_ascii(1, 0) && is_ascii(3, 2)) return TextEncoding::utf16_be;
   return TextEncoding::utf8;
 }
 

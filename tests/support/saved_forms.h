@@ -28,8 +28,7 @@ inline std::vector<std::string> saved_forms(const std::string& text, bool padded
                                     "\xef\xbb\xbf" + crlf,
                                     "\r\n \n" + text + "\n\n \n",
                                     "\xff\xfe" + ascii_as_utf16(crlf),
-                                    "\xfe\xff" + ascii_as_utf16(crlf, false),
-                                    ascii_as_utf16(text)};
+                                    "\xfe\xff" + ascii_as_utf16(crlf, false)};
   if (padded) forms.insert(forms.end(), {with_line_ends(" \n"), "  " + with_line_ends("\t\r\n  ")});
   return forms;
 }

@@ -27,8 +27,7 @@ Result<ReplayInput> ReplayInput::open(const std::string& path) {
   if (::pread(file.get(), magic.data(), magic.size(), 0) > 0 &&
       (magic.starts_with("\x1f\x8b") || magic == "\x28\xb5\x2f\xfd"))
     return Error{ErrorKind::invalid, path + " is compressed; decompress it into a pipe, and give - as the file"};
-  // Only a byte order mark counts, because zeros at the start may be damage.
-  if (magic.starts_with("\xff\xfe") || magic.starts_with("\xfe\xff"))
+  if (detect_encoding(magic) != TextEncoding::utf8)
     return Error{ErrorKind::invalid, path + " is " + encoding_name(detect_encoding(magic)) + "; save it as UTF-8"};
   return ReplayInput(path, std::move(file),
                      S_ISREG(facts.st_mode) ? static_cast<std::uint64_t>(facts.st_size) : UINT64_MAX);

@@ -31,16 +31,13 @@ CsvLead lead_of_cells(CsvCells cells) {
   return begins_with_date_or_time(cells[0]) ? CsvLead::time : CsvLead::number;
 }
 
-// "10:00" is not like "2026-03-02".
-bool are_alike_times(std::string_view a, std::string_view b) {
-  const auto begins_with_hour = [](std::string_view cell) {
-    return cell.substr(0, 3).find(':') != std::string_view::npos;
-  };
-  return begins_with_date_or_time(a) && begins_with_date_or_time(b) && begins_with_hour(a) == begins_with_hour(b);
-}
-
 bool is_csv_rule(std::string_view cell) {
   return cell.find_first_not_of("-=_*~") == std::string_view::npos;
+}
+
+bool is_csv_text(const CsvRecord& record) {
+  const auto has_nul = [](std::string_view cell) { return cell.find('\0') != std::string_view::npos; };
+  return !record.is_undecoded && (record.line > 1 || std::ranges::none_of(record.cells, has_nul));
 }
 
 // A record as one delimiter splits it. One with a problem has no cells.
@@ -123,7 +120,7 @@ class CsvHeaderSearch {
 
   Cursor cursor_at(std::uint64_t line, char delimiter) const {
     Cursor cursor{CsvReader(lines_, delimiter), delimiter, text_, ended_};
-    while (cursor.line < line && cursor.reader.take_line(cursor.rest, ended_)) ++cursor.line;
+    while (cursor.line < line && lines_.take(cursor.rest, ended_)) ++cursor.line;
     return cursor;
   }
   std::optional<CsvShape> shape_from(std::uint64_t line, char delimiter) const {
@@ -177,29 +174,17 @@ class CsvHeaderSearch {
     return layout_of(*best);
   }
 
-  // Whether the configured header is like the row below it, as in a file with a title fewer. "Time,10,20" is not.
+  // Whether the configured header is like a row, as in a file with a title fewer. "Time,10,20" is not.
   bool is_first_of_rows(const CsvShape& line, const std::optional<CsvShape>& row) const {
-    const std::vector<std::string> cells = cells_of(line), next = row ? cells_of(*row) : cells;
-    if (!line.has_measurement || (row ? row->lead != line.lead : !ended_ && line.lead == CsvLead::text)) return false;
-    bool shares_time = false;
-    for (std::size_t column = 0; column < std::min(cells.size(), next.size()); ++column)
-      shares_time = shares_time || are_alike_times(cells[column], next[column]);
-    // With `names`, the setting may only skip a title that has a date.
-    if (!options_.names.empty()) return shares_time && (!row || row->measurements == line.measurements);
-    // A header may begin with the file's date, as in "02.03.2026,Temp,Hum".
-    const bool has_no_number =
-        std::cmp_equal(std::ranges::count_if(cells, begins_with_date_or_time), line.measurements);
-    if (row && has_no_number && line.measurements < row->measurements && line.filled >= row->filled) return false;
-    // Its file may have no row yet.
-    const auto has_colon = [](const std::string& cell) { return cell.find(':') != std::string::npos; };
-    if (!row && (has_no_number || !ended_) && std::ranges::none_of(cells, has_colon)) return false;
-    // Without a time, only a number below a name for one, like "Seconds", tells a row from names like "400,410".
-    const auto names_its_time = [&](const CsvShape& one) {
-      return one.line < line.line && one.may_be_header() && one.width >= line.width &&
-             suggests_time(cells_of(one).front());
-    };
-    return shares_time ||
-           (line.lead == CsvLead::number && std::ranges::any_of(shapes_of(line.delimiter), names_its_time));
+    const bool begins_like_row = line.lead != CsvLead::text && (!row || row->lead == line.lead);
+    if (!options_.names.empty())  // the setting may only skip a title
+      return begins_like_row && line.lead == CsvLead::time && (!row || row->measurements == line.measurements);
+    if (!row) return begins_like_row;
+    const std::vector<std::string> cells = cells_of(line), next = cells_of(*row);
+    for (std::size_t at = 0; at < std::min(cells.size(), next.size()); ++at) {
+      if (begins_with_date_or_time(cells[at]) && begins_with_date_or_time(next[at])) return true;
+    }
+    return begins_like_row;
   }
 
   // Whether the real header follows the configured one, as in a file with a title more.
@@ -301,8 +286,10 @@ class CsvHeaderSearch {
     for (auto header = shapes.begin(); header != shapes.end() && header->line <= kCsvHeaderSearchLines; ++header) {
       const bool is_wider = header->filled > std::exchange(most_filled, std::max(most_filled, header->filled));
       if (is_wider) widest = header;
-      const bool is_widest = is_wider || (header->filled == most_filled && reorders({widest, header + 1}));
       if (!header->may_be_header() || (data_line_ != 0 && header->line >= data_line_)) continue;
+      // Columns may be numbered above their names.
+      const bool is_widest = is_wider || (header->filled == most_filled && widest->lead == CsvLead::number &&
+                                          widest + 1 == header && is_time_name(cells_of(*header).front()));
       const bool has_earlier = best_.header.filled > 0 && best_.header.delimiter == delimiter && data_line_ == 0;
       if (has_earlier && header->line > best_.row.line &&
           renames(*header, best_.header, has_rows_of_best({shapes.begin(), header})))
@@ -358,12 +345,6 @@ class CsvHeaderSearch {
     if (rows > titles || rows + titles < 2 || best_.row.lead != CsvLead::text) return false;
     Cursor cursor = cursor_at(line.line, line.delimiter);
     return !reads_as_csv_message(cursor.next().value_or(CsvRecord()).cells, cells_of(above.front()));
-  }
-
-  // Whether the last line has the names of the first, and no row lies between them.
-  bool reorders(std::span<const CsvShape> lines) const {
-    return lines.size() >= 2 && std::ranges::none_of(lines, &CsvShape::has_measurement) &&
-           std::ranges::is_permutation(cells_of(lines.front()), cells_of(lines.back()));
   }
 
   // As in a file that was begun without a header. They must not be taken for titles.
@@ -436,7 +417,9 @@ class CsvHeaderSearch {
     layout.may_have_units = is_detected && data_line_ == 0;
     if (header.line == 0) return MaybeCsvLayout(std::move(layout));
     Cursor at_header = cursor_at(header.line, header.delimiter);
-    const CsvCells names = at_header.next().value_or(CsvRecord()).cells;
+    const CsvRecord names_record = at_header.next().value_or(CsvRecord());
+    if (layout.names.empty() && !is_csv_text(names_record)) return undecodable_csv_line(lines_, header.line);
+    const CsvCells names = names_record.cells;
     if (layout.names.empty()) layout.names = unique_column_names(names);
     layout.heading.emplace_back(names.begin(), names.end());
     for (Cursor cursor = cursor_at(1, header.delimiter); const auto record = cursor.next();) {
@@ -469,6 +452,11 @@ class CsvHeaderSearch {
 
 }  // namespace
 
+Error undecodable_csv_line(const LineSplitter& lines, std::uint64_t line) {
+  return {ErrorKind::invalid,
+          fmt::format("line {} {}, or leave the file out with `exclude`", line, lines.encoding().problem())};
+}
+
 // A name that is written once is never taken by a generated one.
 std::vector<std::string> unique_column_names(CsvCells cells) {
   std::set<std::string> taken(cells.begin(), cells.end());
@@ -487,7 +475,14 @@ std::vector<std::string> unique_column_names(CsvCells cells) {
 Result<std::optional<CsvLayout>> find_csv_layout(const CsvOptions& options, const LineSplitter& lines,
                                                  std::string_view text, bool ended,
                                                  std::optional<Error>* missing_header) {
-  return CsvHeaderSearch(options, lines, text, ended).run(missing_header);
+  auto layout = CsvHeaderSearch(options, lines, text, ended).run(missing_header);
+  CsvReader reader(lines, ',');
+  for (std::uint64_t line = 1; !layout && line <= kCsvHeaderSearchLines;) {
+    const auto record = reader.next(text, line, ended);
+    if (!record) break;
+    if (!is_csv_text(*record)) return undecodable_csv_line(lines, record->line);
+  }
+  return layout;
 }
 
 }  // namespace holdfast

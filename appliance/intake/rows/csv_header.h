@@ -28,6 +28,8 @@ struct CsvLayout {
   friend bool operator==(const CsvLayout&, const CsvLayout&) = default;
 };
 
+Error undecodable_csv_line(const LineSplitter& lines, std::uint64_t line);
+
 // Empty cells get a name, and repeated names a number.
 std::vector<std::string> unique_column_names(CsvCells cells);
 

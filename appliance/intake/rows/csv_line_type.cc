@@ -57,9 +57,8 @@ std::size_t count_filled_cells(CsvCells cells) {
 }
 
 bool has_csv_value(CsvCells cells) {
-  return std::any_of(cells.rbegin(), cells.rend(), [](std::string_view cell) {
-    return is_csv_measurement(cell) || equal_ignoring_case(cell, "nan");
-  });
+  return std::any_of(cells.rbegin(), cells.rend(),
+                     [](std::string_view cell) { return is_csv_measurement(cell) || is_csv_nan(cell); });
 }
 
 CsvLineType csv_line_type(const CsvRecord& line, const CsvHeaders& headers, bool is_below_header) {

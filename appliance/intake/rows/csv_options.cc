@@ -59,8 +59,6 @@ void check_csv_keys(ConfigTable& in, const CsvOptions& options) {
     in.complain("names", "is missing; with header_line = 0, it must list the columns");
   if (options.data_line && *options.data_line <= options.header_line.value_or(1))
     in.complain("data_line", "must be greater than header_line; for a file without a header, set header_line = 0");
-  if (options.decimal && options.decimal == options.delimiter)
-    in.complain("decimal", "must differ from delimiter; if the file has its numbers in quotes, remove delimiter");
   std::set<std::string_view> seen;
   for (const std::string& name : options.names) {
     if (!seen.insert(name).second) in.complain("names", "has \"" + name + "\" twice; give each column its own name");
@@ -71,6 +69,7 @@ void check_csv_keys(ConfigTable& in, const CsvOptions& options) {
 
 CsvOptions read_csv_options(ConfigTable& source, bool splits_csv) {
   CsvOptions options;
+  if (splits_csv) options.encoding = read_encoding_key(source, true);
   if (!source.has("csv")) return options;
   const auto read = [&](ConfigTable& in) {
     read_csv_keys(in, options);

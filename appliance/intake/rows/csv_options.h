@@ -6,6 +6,7 @@
 #include <string>
 #include <vector>
 
+#include "appliance/intake/rows/charset.h"
 #include "appliance/intake/rows/row_time.h"
 
 namespace holdfast {
@@ -22,10 +23,11 @@ struct CsvOptions {
   std::vector<std::string> names;          // replace the header's names
   std::vector<std::string> missing;        // cells that mean "no value"
   RowTimeOptions time;
+  Charset encoding{};  // a key of the source itself
 };
 
-// Reads the key `csv` of a source's table, and reports wrong or contradictory settings to that table. Unless the source
-// `splits_csv`, the key itself is an error.
+// Reads the keys `csv` and `encoding` of a source's table, and reports wrong or contradictory settings to that table.
+// Unless the source `splits_csv`, the first is an error and the second is not read.
 CsvOptions read_csv_options(ConfigTable& source, bool splits_csv);
 
 }  // namespace holdfast

@@ -1,35 +1,15 @@
 #include "appliance/intake/rows/csv_reader.h"
 
 #include <algorithm>
-#include <array>
 #include <utility>
 
 #include "appliance/intake/rows/csv_options.h"
-#include "crypto/text.h"
 
 namespace holdfast {
 namespace {
 
 // A quote that a power cut left open must not swallow the rest of the file.
 constexpr std::uint64_t kMaxCsvRowLines = 20;
-
-void append_windows_1252(std::string_view bytes, std::string& out) {
-  // For the bytes 0x80 to 0x9f. All others, and the five that are undefined, are their own code points.
-  constexpr std::array<char16_t, 32> kCodePoints{0x20ac, 0x81,   0x201a, 0x192,  0x201e, 0x2026, 0x2020, 0x2021,
-                                                 0x2c6,  0x2030, 0x160,  0x2039, 0x152,  0x8d,   0x17d,  0x8f,
-                                                 0x90,   0x2018, 0x2019, 0x201c, 0x201d, 0x2022, 0x2013, 0x2014,
-                                                 0x2dc,  0x2122, 0x161,  0x203a, 0x153,  0x9d,   0x17e,  0x178};
-  for (const char c : bytes) {
-    const char32_t byte = static_cast<unsigned char>(c);
-    append_code_point(byte >= 0x80 && byte < 0xa0 ? char32_t{kCodePoints.at(byte - 0x80)} : byte, out);
-  }
-}
-
-bool is_seven_bit(std::string_view text) {
-  unsigned bits = 0;
-  for (const char c : text) bits |= static_cast<unsigned char>(c);
-  return bits < 0x80;
-}
 
 // The first long run of a byte that is not printable, as in reserved space that a power loss has left unwritten.
 std::string_view find_filler(std::string_view text) {
@@ -56,11 +36,6 @@ std::string_view trimmed_cell(std::string_view cell) {
 
 }  // namespace
 
-std::optional<std::string_view> CsvReader::take_line(std::string_view& rest, bool ended) const {
-  LineSplitter lines = lines_;  // the original must not remember how far it has searched
-  return *lines.next(rest, ended);
-}
-
 Bytes CsvReader::text_of_bad_row(std::string_view raw) const {
   constexpr std::size_t kKeptFillerBytes = 16;
   std::string shortened;
@@ -69,14 +44,12 @@ Bytes CsvReader::text_of_bad_row(std::string_view raw) const {
     shortened += raw.substr(0, before + kKeptFillerBytes + run.size() % 2);  // UTF-16 keeps its alignment
     raw.remove_prefix(before + run.size());
   }
-  if (!shortened.empty()) raw = shortened.append(raw);
-  auto converted = lines_.payload(raw);
-  return converted ? *std::move(converted) : Bytes(raw.begin(), raw.end());
+  return lines_.identity(shortened.append(raw));
 }
 
-std::string_view CsvReader::decoded_start(std::size_t most) const {
+std::string CsvReader::decoded_start(std::size_t most) const {
   while (most < text_.size() && most > 0 && (static_cast<unsigned char>(text_[most]) & 0xc0U) == 0x80U) --most;
-  return std::string_view(text_).substr(0, most);
+  return replace_invalid_utf8(std::string_view(text_).substr(0, most));
 }
 
 std::optional<CsvRecord> CsvReader::next(std::string_view& rest, std::uint64_t& line, bool ended) {
@@ -90,9 +63,10 @@ std::optional<CsvRecord> CsvReader::next(std::string_view& rest, std::uint64_t& 
 
 std::optional<CsvRecord> CsvReader::take_record(std::string_view& rest, std::uint64_t& line, bool ended) {
   std::string_view after_first = rest;
-  const auto first = take_line(after_first, ended);
+  const auto first = lines_.take(after_first, ended);
   if (!first) return std::nullopt;
   text_.clear();
+  is_undecoded_ = false;
   if (!find_filler(*first).empty()) {
     rest = after_first;
     return CsvRecord{*first, line++, "the line has a long run of one unprintable byte, as after a power loss"};
@@ -102,7 +76,7 @@ std::optional<CsvRecord> CsvReader::take_record(std::string_view& rest, std::uin
   std::string_view after = after_first, raw = *first;
   std::uint64_t lines = 1;
   for (; quoting == Quoting::open && lines < kMaxCsvRowLines; ++lines) {
-    const auto more = take_line(after, ended);
+    const auto more = lines_.take(after, ended);
     if (!more && !ended) return std::nullopt;
     text_ += '\n';
     if (!more || !find_filler(*more).empty() || !append_decoded(*more)) break;
@@ -117,29 +91,25 @@ std::optional<CsvRecord> CsvReader::take_record(std::string_view& rest, std::uin
   rest = after;
   const std::size_t width = cells_.size();
   while (!cells_.empty() && cells_.back().empty()) cells_.pop_back();
-  return CsvRecord{raw, std::exchange(line, line + lines), nullptr, cells_, width};
+  return CsvRecord{raw, std::exchange(line, line + lines), nullptr, cells_, width, is_undecoded_};
 }
 
 // Files that were joined have a byte order mark before each header.
 bool CsvReader::append_decoded(std::string_view line) {
-  if (lines_.converts()) {
-    const auto converted = lines_.payload(line);
-    if (converted) text_ += without_bom(as_text(*converted));
-    return converted.ok();
-  }
-  line = without_bom(line);
-  if (is_seven_bit(line) || is_utf8(line)) {
+  const Charset& encoding = lines_.encoding();
+  const std::size_t begin = text_.size();
+  if (!encoding.decode(line, text_)) {
+    if (encoding.is_utf16()) return false;
     text_ += line;
-  } else {
-    append_windows_1252(line, text_);
+    is_undecoded_ = true;
   }
+  if (std::string_view(text_).substr(begin).starts_with(kUtf8Bom)) text_.erase(begin, kUtf8Bom.size());
   return true;
 }
 
 CsvReader::Quoting CsvReader::split_text() {
   cells_.clear();
   unquoted_.clear();
-  unquoted_.reserve(text_.size());  // so that cells stay valid while it grows
   for (std::string_view text = text_;; text.remove_prefix(1)) {
     const auto take_plain = [&] {
       const std::string_view plain = text.substr(0, text.find(delimiter_));
@@ -167,6 +137,7 @@ CsvReader::Quoting CsvReader::split_text() {
 
 // `text` begins with a quote. Nothing if that does not close.
 std::optional<std::string_view> CsvReader::take_quoted(std::string_view& text) {
+  unquoted_.reserve(text_.size());  // so that cells stay valid while it grows
   const std::size_t begin = unquoted_.size();
   for (;; unquoted_ += '"') {
     const std::size_t quote = text.find('"', 1);

@@ -7,6 +7,7 @@
 #include <span>
 #include <string>
 #include <string_view>
+#include <utility>
 #include <vector>
 
 #include "appliance/intake/rows/line_splitter.h"
@@ -21,22 +22,22 @@ struct CsvRecord {
   const char* problem = nullptr;  // if set, the record is one line and has no cells
   // UTF-8, without the empty cells at the end, and at most one more than kMaxCsvColumns. Valid until the next call.
   CsvCells cells{};
-  std::size_t width = 0;  // with the empty cells at the end
+  std::size_t width = 0;      // with the empty cells at the end
+  bool is_undecoded = false;  // it is not valid in the encoding, so the cells have the file's bytes
 };
 
 class CsvReader {
  public:
-  // `lines` has just returned a line of the file, so it knows the encoding.
-  CsvReader(const LineSplitter& lines, char delimiter) : lines_(lines), delimiter_(delimiter) {}
+  // `lines` has begun the file, so it knows the encoding.
+  CsvReader(LineSplitter lines, char delimiter) : lines_(std::move(lines)), delimiter_(delimiter) {}
 
   // Removes the next record that is not empty from `rest`. The arguments are those of CsvSplitter::next().
   std::optional<CsvRecord> next(std::string_view& rest, std::uint64_t& line, bool ended);
-  // Removes one line, whatever quotes it has.
-  std::optional<std::string_view> take_line(std::string_view& rest, bool ended) const;
-  // The payload that `split = "lines"` would give, or else the bytes as they are. Long runs of filler are shortened.
+  const LineSplitter& lines() const { return lines_; }
+  // As LineSplitter::identity(), but long runs of filler are shortened.
   Bytes text_of_bad_row(std::string_view raw) const;
   // The latest record as UTF-8, or as much of it as fits into `most` bytes.
-  std::string_view decoded_start(std::size_t most) const;
+  std::string decoded_start(std::size_t most) const;
 
  private:
   enum class Quoting : std::uint8_t { closed, open, malformed };
@@ -50,6 +51,7 @@ class CsvReader {
   char delimiter_;
   std::string text_, unquoted_;  // the cells point into these
   std::vector<std::string_view> cells_;
+  bool is_undecoded_ = false;
 };
 
 }  // namespace holdfast

@@ -4,9 +4,9 @@
 #include <array>
 #include <utility>
 
-#include "appliance/intake/rows/csv_value.h"
 #include "appliance/intake/rows/csv_words.h"
-#include "forwarder/encoding/json_string.h"
+#include "appliance/intake/rows/date_text.h"
+#include "appliance/intake/rows/undecoded_row.h"
 #include "spool/base/ascii.h"
 
 namespace holdfast {
@@ -19,6 +19,11 @@ constexpr std::size_t kCsvLookaheadBytes = std::size_t{64} << 10;
 // A control character takes six bytes of JSON, so a damaged row could grow beyond any record.
 constexpr std::size_t kMostCsvRowGrowth = std::size_t{1} << 20;
 
+constexpr const char* kMaySwapCsvColumns =
+    "may be a new header that swaps columns. If it is one, move the lines from there on into a new file; otherwise set "
+    "`names` in `csv`";
+constexpr const char* kUndecodableCsvHeader = "is a new header that cannot be decoded; set the source's `encoding`";
+
 bool grows_too_much(const CsvRecord& record) {
   constexpr std::size_t kEscapeBytes = 6;
   if (record.raw.size() * kEscapeBytes <= kMostCsvRowGrowth) return false;
@@ -29,18 +34,29 @@ bool grows_too_much(const CsvRecord& record) {
   return size > record.raw.size() + kMostCsvRowGrowth;
 }
 
-// Whether the point of this number cannot separate thousands, unlike that of "1.234".
-bool has_certain_decimal_point(std::string_view cell) {
-  cell.remove_prefix(cell.find_first_of("0123456789."));
-  const std::size_t point = cell.find('.');
-  return point == 0 || point > 3 || cell.front() == '0' || cell.size() != point + 4;
+bool has_date_in(CsvCells cells, std::size_t column) {
+  const std::string_view cell = column < cells.size() ? cells[column] : std::string_view();
+  return !cell.empty() && ((cell.front() >= '0' && cell.front() <= '9') || begins_with_date_or_time(cell));
 }
 
-// "10.00" by its column's name. A version also by the cell before it, as in "10:00;Firmware;2.4".
-bool is_csv_time_or_version(CsvCells cells, std::size_t column, std::string_view name) {
-  const bool has_minutes = cells[column].size() <= 5 && cells[column].find('.') + 3 == cells[column].size();
-  return (has_minutes && is_time_name(name)) || is_metadata_name(name) ||
-         (column > 0 && is_metadata_name(cells[column - 1]));
+// Beyond the last if there is none. Another column with a date may be optional, like "Shipped".
+std::size_t date_column_of(CsvCells row, std::span<const std::string> header) {
+  if (begins_with_date_or_time(row.front()) || (has_date_in(row, 0) && is_time_name(header.front()))) return 0;
+  for (std::size_t column = 1; column < std::min(row.size(), header.size()); ++column) {
+    if (begins_with_date_or_time(row[column]) && is_time_name(header[column])) return column;
+  }
+  return SIZE_MAX;
+}
+
+// As in "05,0001,00408,+00.0", where 00408 is no identifier.
+bool has_fixed_width_numbers(CsvCells cells) {
+  std::size_t padded = 0, fractions = 0;
+  for (const std::string_view cell : cells) {
+    const auto number = parse_csv_number(cell, cell.find(',') == std::string_view::npos ? '.' : ',');
+    if (number && number->has_leading_zero) ++padded;
+    if (number && number->has_leading_zero && number->has_mark) ++fractions;
+  }
+  return fractions > 1 && 2 * padded > cells.size();
 }
 
 // The index of the name, or else of one that differs only in case, or else the number of names.
@@ -58,18 +74,6 @@ bool has_binary_signature(std::string_view start) {
   return std::ranges::any_of(kSignatures, [start](std::string_view one) { return start.starts_with(one); });
 }
 
-// Only a hint, because a damaged text file has them too. Instruments frame their text with a few control characters, so
-// only different ones count. Not for UTF-16.
-bool has_many_control_bytes(std::string_view start) {
-  constexpr std::size_t kSearchedBytes = 4096;
-  constexpr int kMostInText = 8;
-  std::array<bool, ' '> seen{};
-  for (const char c : start.substr(0, kSearchedBytes)) {
-    if (const auto byte = static_cast<unsigned char>(c); byte < seen.size()) seen.at(byte) = true;
-  }
-  return std::ranges::count(seen, true) > kMostInText;
-}
-
 // Whether the line could be a header in which two known columns have other positions. A message may name one.
 bool may_swap_csv_columns(CsvCells cells, std::span<const std::string> header) {
   if (cells.size() != header.size() || begins_with_severity(cells.front()) || ends_with_outcome(cells.back()))
@@ -82,19 +86,14 @@ bool may_swap_csv_columns(CsvCells cells, std::span<const std::string> header) {
   return moved > 1;
 }
 
-std::string csv_titles(LineSplitter lines, std::string_view text, std::uint64_t header_line) {
+std::string csv_titles(const LineSplitter& lines, std::string_view text, std::uint64_t header_line) {
   constexpr std::size_t kMostTitleBytes = 1024;  // they travel in a header, of which servers take about 8 KiB
   std::string titles;
   for (std::uint64_t line = 1; line < header_line && titles.size() < kMostTitleBytes; ++line) {
-    const auto next = lines.next(text, true);
-    const auto title = next && next->has_value() ? lines.payload(next->value_or("")) : Bytes();
+    const auto title = lines.stored_payload(lines.take(text, true).value_or(""));
     if (title && !title->empty()) titles.append(titles.empty() ? "" : " | ").append(as_text(*title));
   }
   return titles.substr(0, kMostTitleBytes);
-}
-
-Error not_text_error() {
-  return {ErrorKind::invalid, "the file is not text; export it as CSV, or leave it out with the source's `exclude`"};
 }
 
 }  // namespace
@@ -103,26 +102,24 @@ Result<std::optional<CsvSplitter>> CsvSplitter::open(const CsvOptions& options, 
                                                      std::optional<Error>* missing_header) {
   ended = ended && start.size() <= kCsvStartBytes;
   start = start.substr(0, kCsvStartBytes);
-  if (has_binary_signature(start)) return not_text_error();
-  LineSplitter lines;
-  std::string_view rest = start;
-  if (const auto begun = lines.begin(rest, ended); begun.ok() && *begun)
-    lines.allow_carriage_return_endings(rest, ended);
-  const auto read = lines.next(rest, ended);
-  if (!read) return read.error();
-  if (const std::optional<std::string_view>& first = *read) {
-    const auto mark = static_cast<std::size_t>(first->data() - start.data());
-    auto found = find_csv_layout(options, lines, start.substr(mark), ended, missing_header);
-    const bool lacks_header = !found || (missing_header != nullptr && missing_header->has_value());
-    if (lacks_header && !lines.converts() && has_many_control_bytes(start)) return not_text_error();
-    if (!found) return found.error();
-    if (std::optional<CsvLayout>& layout = *found) {
-      layout->data_offset += mark;
-      CsvSplitter splitter(options, lines, *std::move(layout));
-      splitter.titles_ = csv_titles(lines, start.substr(mark), splitter.layout_.header_line);
-      HOLDFAST_TRY(splitter.check_times(start, ended));
-      return std::optional(std::move(splitter));
-    }
+  if (has_binary_signature(start))
+    return Error{ErrorKind::invalid, "the file is not text; export it as CSV, or leave it out with `exclude`"};
+  LineSplitter lines(options.encoding);
+  std::string_view text = start;
+  const auto begun = lines.begin(text, ended);
+  if (!begun) return begun.error();
+  if (!*begun) return std::optional<CsvSplitter>();
+  lines.allow_carriage_return_endings(text, ended);
+  auto found = find_csv_layout(options, lines, text, ended, missing_header);
+  if (!found) return found.error();
+  if (std::optional<CsvLayout>& layout = *found) {
+    const std::string_view rows = text.substr(layout->data_offset);
+    layout->data_offset = start.size() - rows.size();
+    CsvSplitter splitter(options, lines, *std::move(layout));
+    splitter.titles_ = csv_titles(lines, text, splitter.layout_.header_line);
+    HOLDFAST_TRY(splitter.survey(rows, ended));
+    HOLDFAST_TRY(splitter.check_rows(rows, ended));
+    return std::optional(std::move(splitter));
   }
   if (ended || start.size() < kCsvStartBytes) return std::optional<CsvSplitter>();
   return Error{ErrorKind::invalid,
@@ -131,33 +128,58 @@ Result<std::optional<CsvSplitter>> CsvSplitter::open(const CsvOptions& options, 
 
 CsvSplitter::CsvSplitter(CsvOptions options, const LineSplitter& lines, CsvLayout layout)
     : options_(std::move(options)), layout_(std::move(layout)), reader_(lines, layout_.delimiter) {
-  if (!options_.decimal && layout_.delimiter == ',') options_.decimal = '.';
   state_.is_below_header = layout_.may_have_units;
   use_first_header();
 }
 
+Result<void> CsvSplitter::survey(std::string_view rest, bool ended) {
+  constexpr std::uint64_t kSurveyedLines = 100;
+  CsvReader reader = reader_;
+  std::size_t rows = 0, dated = 0, blank = 0, column = 0;
+  std::uint64_t unclear_line = 0;
+  for (std::uint64_t line = layout_.data_line; line < layout_.data_line + kSurveyedLines;) {
+    const auto record = reader.next(rest, line, ended);
+    if (!record) break;
+    const CsvCells cells = record->cells;
+    if (cells.empty() || !has_csv_value(cells) || type_of(*record) != CsvLineType::row) continue;
+    if (!options_.decimal) marks_.add(cells, header_);
+    if (unclear_line == 0 && !marks_.mark(layout_.delimiter)) unclear_line = record->line;
+    if (rows++ == 0) {
+      pads_numbers_ = has_fixed_width_numbers(cells);
+      column = date_column_of(cells, header_);
+    }
+    if (has_date_in(cells, column)) ++dated;
+    if (column >= cells.size() || cells[column].empty()) ++blank;
+  }
+  // Some tables have the date only in the first row of each day.
+  if (column < header_.size() && 2 * dated >= rows && (blank == 0 || (blank == 1 && dated > 2)) &&
+      time_columns_.empty())
+    date_name_ = header_[date_column_ = column];
+  const auto mark = options_.decimal ? options_.decimal : marks_.mark(layout_.delimiter);
+  if (!mark) return Error{ErrorKind::invalid, "line " + std::to_string(unclear_line) + ' ' + kUnclearDecimalMark};
+  options_.decimal = *mark;
+  return {};
+}
+
 // A wrong setting would otherwise quarantine every row, and the file would be deleted.
-Result<void> CsvSplitter::check_times(std::string_view start, bool ended) const {
-  if (time_columns_.empty()) return {};
+Result<void> CsvSplitter::check_rows(std::string_view rest, bool ended) const {
   CsvSplitter trial = *this;
-  std::string_view rest = start.substr(layout_.data_offset);
-  std::uint64_t line = layout_.data_line;
   std::optional<CsvRow> first;
-  while (std::optional<CsvRow> row = trial.next(rest, line, ended, start.size())) {
+  for (std::uint64_t line = layout_.data_line; std::optional<CsvRow> row = trial.next(rest, line, ended, SIZE_MAX);) {
     if (row->problem != nullptr) continue;
-    if (row->time.problem.empty()) return {};
+    if (row->time.problem.empty() && !row->is_undecoded) return {};
     if (!first) first = std::move(row);
   }
   if (!first) return {};
+  if (first->is_undecoded) return undecodable_csv_line(reader_.lines(), first->line);
   return Error{ErrorKind::invalid, "no row has a valid time: that of line " + std::to_string(first->line) + ' ' +
                                        first->time.problem + " in the source's table `csv`"};
 }
 
 void CsvSplitter::use_names(std::vector<std::string> header, const std::vector<std::string>& names) {
   header_ = std::move(header);
-  members_.clear();
-  for (const std::string& name : names)
-    members_.push_back((members_.empty() ? '{' : ',') + json_quoted(name, JsonEscapes::shortest) + ':');
+  objects_.set_names(names);
+  date_column_ = date_name_ ? csv_column_of(header_, *date_name_) : SIZE_MAX;
   time_columns_.clear();
   for (const std::string& name : options_.time.columns) time_columns_.push_back(csv_column_of(names, name));
 }
@@ -254,12 +276,30 @@ CsvLineType CsvSplitter::type_by_next_row(const CsvRecord& record, std::string_v
 CsvRow CsvSplitter::row_of(const CsvRecord& record, CsvLineType type) {
   state_.is_below_header = false;
   CsvRow row{record.raw, record.line, problem_of(record, type), {}};
-  row.blocks_file =
-      type == CsvLineType::doubtful && options_.names.empty() && may_swap_csv_columns(record.cells, header_);
-  if (row.problem == nullptr && !time_columns_.empty()) row.time = time_of(record.cells, state_.order);
-  row.payload =
-      row.problem == nullptr ? json_of(record.cells, decimal_mark_of(record)) : reader_.text_of_bad_row(record.raw);
+  if (type == CsvLineType::doubtful && options_.names.empty() && may_swap_csv_columns(record.cells, header_))
+    row.blocks_file = kMaySwapCsvColumns;
+  if (type == CsvLineType::header) row.blocks_file = kUndecodableCsvHeader;
+  if (row.problem == nullptr && row.blocks_file == nullptr && !note_decimal_mark(record.cells))
+    row.blocks_file = kUnclearDecimalMark;
+  if (row.problem == nullptr) row.problem = row.blocks_file;
+  if (row.problem != nullptr) {
+    row.payload = reader_.text_of_bad_row(record.raw);
+    return row;
+  }
+  if (!time_columns_.empty()) row.time = time_of(record.cells, state_.order);
+  const CsvNumberStyle style{decimal().value_or('.'), pads_numbers_};
+  row.payload = objects_.of(record.cells, style, options_.missing);
+  row.is_undecoded = record.is_undecoded;
+  if (row.is_undecoded) row.payload = undecoded_row_payload(row.payload, record.raw, layout_.delimiter, style);
   return row;
+}
+
+// Like "Total,3702". A message without digits cannot pass for a reading.
+bool CsvSplitter::lacks_date(const CsvRecord& record) const {
+  if (date_column_ >= header_.size() || has_date_in(record.cells, date_column_)) return false;
+  const auto has_digit = [](std::string_view cell) { return cell.find_first_of("0123456789") != cell.npos; };
+  const auto has_time = [](std::string_view cell) { return begins_with_date_or_time(cell) || has_date_and_time(cell); };
+  return std::ranges::any_of(record.cells, has_digit) && std::ranges::none_of(record.cells, has_time);
 }
 
 const char* CsvSplitter::problem_of(const CsvRecord& record, CsvLineType type) const {
@@ -268,7 +308,10 @@ const char* CsvSplitter::problem_of(const CsvRecord& record, CsvLineType type) c
     return "the line may be a new header, but the columns keep their names; if they have changed, start a new file";
   if (type == CsvLineType::doubtful_header)
     return "the line was taken for a new header, but may be a message; if it is one, set `names` in `csv`";
-  if (record.cells.size() > members_.size()) return "the row has more values than the header has names";
+  // In Shift-JIS, a character's second byte can be the delimiter.
+  if (record.cells.size() > objects_.columns() && !record.is_undecoded)
+    return "the row has more values than the header has names";
+  if (lacks_date(record)) return "the row lacks the date or time that the others have, like a total";
   return grows_too_much(record) ? "the row would grow by more than 1 MiB as JSON" : nullptr;
 }
 
@@ -283,6 +326,9 @@ std::optional<CsvRow> CsvSplitter::next(std::string_view& rest, std::uint64_t& l
         (type == CsvLineType::header && overrides_names(record->cells)))
       type = CsvLineType::doubtful;
     if (type == CsvLineType::row || type == CsvLineType::doubtful) return row_of(*record, type);
+    if (record->is_undecoded && options_.names.empty() &&
+        (type == CsvLineType::header || type == CsvLineType::doubtful_header))
+      return row_of(*record, CsvLineType::header);
     if (type == CsvLineType::possible_header) {
       rest = {record->raw.data(), end};
       line = record->line;
@@ -291,7 +337,7 @@ std::optional<CsvRow> CsvSplitter::next(std::string_view& rest, std::uint64_t& l
     std::optional<CsvRow> quarantined;
     if (type == CsvLineType::doubtful_header) quarantined = row_of(*record, std::exchange(type, CsvLineType::header));
     if (other_lines_.size() < kMostOtherCsvLines)
-      other_lines_.push_back({record->line, type, std::string(reader_.decoded_start(kOtherCsvLineBytes))});
+      other_lines_.push_back({record->line, type, reader_.decoded_start(kOtherCsvLineBytes)});
     if (type != CsvLineType::header) {
       ++state_.skipped;
     } else if (!layout_.heading.empty() && std::ranges::equal(layout_.heading.front(), record->cells)) {
@@ -317,39 +363,23 @@ RowTime CsvSplitter::time_of(CsvCells cells, RowTimeOrder& order) const {
   return read_row_time(options_.time, text, order);
 }
 
-// The first certain mark holds. Until then, each row is read by itself.
-char CsvSplitter::decimal_mark_of(const CsvRecord& record) {
-  const auto decide = [this](char mark) {
-    state_.has_decimal_comma = mark == ',';
-    state_.has_decimal_point = mark == '.' && !options_.decimal;
-    return mark;
-  };
-  if (options_.decimal) return decide(*options_.decimal);
-  if (state_.has_decimal_comma != state_.has_decimal_point) return state_.has_decimal_comma ? ',' : '.';
-  const auto has = [&record](char mark) {
-    return record.raw.find(mark) != std::string_view::npos &&
-           std::ranges::any_of(record.cells, [mark](std::string_view cell) { return has_decimal_mark(cell, mark); });
-  };
-  const bool has_point = has('.');
-  if (has(',')) return has_point && state_.has_decimal_point ? ',' : decide(',');
-  for (std::size_t column = 0; has_point && column < record.cells.size(); ++column) {
-    const std::string_view name = column < header_.size() ? header_[column] : std::string_view();
-    if (!has_decimal_mark(record.cells[column], '.') || is_csv_time_or_version(record.cells, column, name)) continue;
-    if (has_certain_decimal_point(record.cells[column])) return decide('.');
-    state_.has_decimal_comma = state_.has_decimal_point = true;
-  }
-  return '.';
+std::optional<char> CsvSplitter::decimal() const {
+  if (options_.decimal || state_.has_decimal_comma == state_.has_decimal_point) return options_.decimal;
+  return state_.has_decimal_comma ? ',' : '.';
 }
 
-Bytes CsvSplitter::json_of(CsvCells cells, char decimal) {
-  json_.clear();
-  for (std::size_t column = 0; column < members_.size(); ++column) {
-    json_ += members_[column];
-    append_csv_value(json_, column < cells.size() ? cells[column] : "", decimal, options_.missing);
+// If the first lines have no mark, the first later one holds.
+bool CsvSplitter::note_decimal_mark(CsvCells cells) {
+  std::optional<char> mark = decimal();
+  if (!mark) {
+    marks_.add(cells, header_);
+    const auto found = marks_.mark(layout_.delimiter);
+    if (!found) return false;
+    mark = *found;
   }
-  json_ += '}';
-  const ByteView bytes = as_bytes(json_);
-  return {bytes.begin(), bytes.end()};
+  state_.has_decimal_comma = mark == ',';
+  state_.has_decimal_point = mark == '.';
+  return true;
 }
 
 }  // namespace holdfast

@@ -12,11 +12,12 @@
 #include <string_view>
 #include <vector>
 
+#include "appliance/intake/rows/csv_decimal.h"
 #include "appliance/intake/rows/csv_header.h"
 #include "appliance/intake/rows/csv_line_type.h"
 #include "appliance/intake/rows/csv_options.h"
 #include "appliance/intake/rows/csv_reader.h"
-#include "crypto/bytes.h"
+#include "appliance/intake/rows/csv_value.h"
 #include "spool/base/result.h"
 
 namespace holdfast {
@@ -30,7 +31,8 @@ struct CsvRow {
   const char* problem = nullptr;  // if set, why the row is quarantined as `bad_row`; static text
   Bytes payload;                  // the JSON object, or the text of a bad row
   RowTime time{};
-  bool blocks_file = false;  // the rows below it might get the wrong names
+  const char* blocks_file = nullptr;  // if set, the rest of a sentence on why reading must stop at this line
+  bool is_undecoded = false;          // the payload is as in undecoded_row.h
 };
 
 // What the lines so far mean for the next row.
@@ -39,7 +41,7 @@ struct CsvState {
   std::uint64_t skipped = 0;        // lines of units, remarks and repeated titles
   bool has_decimal_comma = false, is_below_header = false;
   RowTimeOrder order{};
-  bool has_decimal_point = false;  // with `has_decimal_comma`: undecided, because each point may separate thousands
+  bool has_decimal_point = false;  // both marks mean the same as none
 };
 
 // A line below the first header that is not a row.
@@ -59,9 +61,11 @@ class CsvSplitter {
                                                  std::optional<Error>* missing_header = nullptr);
 
   const CsvLayout& layout() const { return layout_; }
-  // The start of the lines above the header, in UTF-8 if the file is UTF-16.
+  // The start of the lines above the header, in UTF-8 if they can be decoded.
   const std::string& titles() const { return titles_; }
   const CsvState& state() const { return state_; }
+  // Nothing if neither the settings nor the rows so far have a mark.
+  std::optional<char> decimal() const;
   // `header` begins at the state's `header_offset`. It is ignored if that is 0 or the one of state().
   void resume(const CsvState& state, std::string_view header);
 
@@ -89,22 +93,29 @@ class CsvSplitter {
   CsvLineType type_by_next_row(const CsvRecord& record, std::string_view rest, bool ended);
   CsvRow row_of(const CsvRecord& record, CsvLineType type);
   const char* problem_of(const CsvRecord& record, CsvLineType type) const;
-  char decimal_mark_of(const CsvRecord& record);
+  bool lacks_date(const CsvRecord& record) const;
+  // False if the row leaves the mark unclear.
+  bool note_decimal_mark(CsvCells cells);
   RowTime time_of(CsvCells cells, RowTimeOrder& order) const;
-  // Fails if `start` has rows, but none with a valid time.
-  Result<void> check_times(std::string_view start, bool ended) const;
-  Bytes json_of(CsvCells cells, char decimal);
+  // Finds how the first rows write numbers, and whether they have a date.
+  Result<void> survey(std::string_view rest, bool ended);
+  // Fails if there are rows, but none that can be decoded and has a valid time.
+  Result<void> check_rows(std::string_view rest, bool ended) const;
 
   CsvOptions options_;
   CsvLayout layout_;
   CsvReader reader_;
   CsvState state_;
   std::vector<std::string> header_;        // the cells of the header that applies
-  std::vector<std::string> members_;       // the JSON text before each column's value
   std::vector<std::size_t> time_columns_;  // one that the header lacks is beyond the last
+  std::optional<std::string> date_name_;   // of the column in which all rows have their date or time
+  std::size_t date_column_ = SIZE_MAX;
+  CsvObjects objects_;
+  DecimalMarkSearch marks_;
+  bool pads_numbers_ = false;
   std::vector<CsvOtherLine> other_lines_;
   std::size_t waiting_bytes_ = 0;
-  std::string titles_, json_;
+  std::string titles_;
 };
 
 }  // namespace holdfast

@@ -1,7 +1,7 @@
 #include "appliance/intake/rows/csv_value.h"
 
 #include <algorithm>
-#include <optional>
+#include <array>
 
 #include "appliance/intake/rows/date_text.h"
 #include "crypto/text.h"
@@ -11,89 +11,125 @@
 namespace holdfast {
 namespace {
 
-// Each function consumes what it finds.
-struct CellScanner {
-  std::string_view rest;
+using CsvNumberText = std::array<char, 128>;  // a longer cell is a string
 
-  std::string_view digits() {
-    std::size_t size = 0;
-    while (size < rest.size() && rest[size] >= '0' && rest[size] <= '9') ++size;
-    const std::string_view run = rest.substr(0, size);
-    rest.remove_prefix(size);
-    return run;
-  }
-  bool take(char c) {
-    const bool found = rest.starts_with(c);
-    if (found) rest.remove_prefix(1);
+// Each function consumes what it finds, and writes the part that JSON has.
+struct NumberCopier {
+  const char *in, *end;
+  char* out;
+
+  bool has_digit(std::ptrdiff_t at) const { return end - in > at && in[at] >= '0' && in[at] <= '9'; }
+  bool skip(std::string_view text) {
+    const bool found = std::string_view(in, end).starts_with(text);
+    if (found) in += text.size();
     return found;
   }
-  bool minus() {
-    constexpr std::string_view kMinusSign = "\xe2\x88\x92";  // U+2212, as Nordic locales write it
-    if (!rest.starts_with(kMinusSign)) return take('-');
-    rest.remove_prefix(kMinusSign.size());
-    return true;
+  std::size_t digits() {
+    const char* const first = in;
+    while (has_digit(0)) *out++ = *in++;
+    return static_cast<std::size_t>(in - first);
   }
 };
 
-struct CsvNumber {
-  bool negative = false, has_mark = false;
-  std::string_view whole, fraction;
-  std::string_view exponent;  // with its letter
-};
-
-std::optional<CsvNumber> parse_csv_number(std::string_view cell, char decimal) {
-  constexpr unsigned kMaxExponent = 308;  // of a double; 12E4567 is a serial number
-  CellScanner in{cell};
-  CsvNumber number;
-  number.negative = !in.take('+') && in.minus();
-  number.whole = in.digits();
-  number.has_mark = in.take(decimal);
-  number.fraction = in.digits();
-  if (number.whole.empty() && number.fraction.empty()) return std::nullopt;
-  number.exponent = in.rest;
-  if (in.rest.empty()) return number;
-  if (!in.take('e') && !in.take('E')) return std::nullopt;
-  if (!in.take('+')) in.take('-');
-  const auto exponent = parse_decimal<unsigned>(in.rest);
-  return exponent && *exponent <= kMaxExponent ? std::optional(number) : std::nullopt;
+// The groups after the first, which `in` has just copied. False if they are something other than thousands.
+bool copy_digit_groups(NumberCopier& in, char decimal, CsvNumber& number) {
+  const std::array<std::string_view, 6> separators{decimal == '.' ? "," : ".", "'", "’", "\u00a0", "\u202f", " "};
+  const auto* const separator = std::ranges::find_if(separators, [&](std::string_view one) { return in.skip(one); });
+  if (separator == separators.end()) return true;
+  bool is_address = number.whole_digits < 3 || std::string_view(in.out - 3, 3) <= "255";  // like 192.168.178.100
+  do {
+    if (in.digits() != 3) return false;
+    number.whole_digits += 3;
+    is_address = is_address && std::string_view(in.out - 3, 3) <= "255";
+  } while (in.skip(*separator));
+  number.is_grouped = true;
+  is_address = is_address && *separator == "." && (number.whole_digits + 2) / 3 == 4;
+  return in.in != in.end || (*separator != " " && !is_address);  // "602 123 456" is a telephone number
 }
 
-// As a number, it would lose its zeros, or its last digits in a reader that uses doubles.
-bool is_numeric_identifier(const CsvNumber& number) {
+// JSON allows none of +1, 07.5, .5 and 5.
+std::optional<CsvNumber> copy_csv_number(std::string_view cell, char decimal, CsvNumberText& json) {
+  constexpr unsigned kMaxExponent = 308;  // of a double; 12E4567 is a serial number
+  if (cell.size() >= json.size()) return std::nullopt;
+  NumberCopier in{cell.data(), cell.data() + cell.size(), json.data()};
+  if (!in.has_digit(0) && !in.skip("+") && (in.skip("-") || in.skip("\u2212"))) *in.out++ = '-';
+  CsvNumber number;
+  for (; in.has_digit(1) && *in.in == '0'; ++in.in) number.has_leading_zero = true;
+  const bool may_be_grouped = !number.has_leading_zero && in.has_digit(0) && *in.in != '0';
+  number.whole_digits = in.digits();
+  if (in.in != in.end && *in.in != decimal && may_be_grouped && number.whole_digits <= 3) {
+    NumberCopier groups = in;  // so that `in` stays in registers
+    if (!copy_digit_groups(groups, decimal, number)) return std::nullopt;
+    in = groups;
+  }
+  number.has_mark = in.skip({&decimal, 1});
+  if (number.has_mark && in.has_digit(0)) {
+    if (number.whole_digits == 0) *in.out++ = '0';
+    *in.out++ = '.';
+    in.digits();
+  } else if (number.whole_digits == 0) {
+    return std::nullopt;
+  }
+  if (const std::string_view exponent(in.in, in.end); !exponent.empty()) {
+    if (!in.skip("e") && !in.skip("E")) return std::nullopt;
+    if (!in.skip("+")) in.skip("-");
+    if (parse_decimal<unsigned>({in.in, in.end}).value_or(kMaxExponent + 1) > kMaxExponent) return std::nullopt;
+    in.out = std::ranges::copy(exponent, in.out).out;
+  }
+  number.size = static_cast<std::size_t>(in.out - json.data());
+  return number;
+}
+
+// As a number, it would lose its zeros, or its last digits in a reader that uses doubles. "09" is an hour or a month.
+bool is_numeric_identifier(const CsvNumber& number, std::string_view cell, CsvNumberStyle style) {
   constexpr std::size_t kMaxExactDigits = 15;
-  const std::size_t digits = number.whole.size();
-  return !number.has_mark && (digits > kMaxExactDigits || (digits > 1 && number.whole.front() == '0'));
+  const bool keeps_zeros = number.has_leading_zero && !style.is_padded && cell.front() == '0' && cell.size() > 2;
+  return !number.has_mark && (number.whole_digits > kMaxExactDigits || keeps_zeros);
 }
 
 }  // namespace
 
-bool has_decimal_mark(std::string_view cell, char mark) {
-  const auto number = parse_csv_number(cell, mark);
-  return number && !number->fraction.empty();
+std::optional<CsvNumber> parse_csv_number(std::string_view cell, char decimal) {
+  CsvNumberText json;
+  return copy_csv_number(cell, decimal, json);
 }
 
 bool is_csv_measurement(std::string_view cell) {
-  return parse_csv_number(cell, '.') || has_decimal_mark(cell, ',') || begins_with_date_or_time(cell);
+  return parse_csv_number(cell, '.') || (!cell.ends_with(',') && parse_csv_number(cell, ',')) ||
+         begins_with_date_or_time(cell);
 }
 
-void append_csv_value(std::string& out, std::string_view cell, char decimal, std::span<const std::string> missing) {
-  if (cell.empty() || equal_ignoring_case(cell, "nan") || std::ranges::find(missing, cell) != missing.end()) {
-    out += "null";
-    return;
+bool is_csv_nan(std::string_view cell) {
+  if (cell.starts_with('-')) cell.remove_prefix(1);
+  return equal_ignoring_case(cell, "nan") || cell == "1.#QNAN" || cell == "1.#IND";
+}
+
+void CsvObjects::set_names(std::span<const std::string> names) {
+  members_.clear();
+  for (const std::string& name : names)
+    members_.push_back((members_.empty() ? '{' : ',') + json_quoted(name, JsonEscapes::shortest) + ':');
+}
+
+Bytes CsvObjects::of(std::span<const std::string_view> cells, CsvNumberStyle style,
+                     std::span<const std::string> missing) {
+  json_.clear();
+  CsvNumberText text;
+  for (std::size_t column = 0; column < members_.size(); ++column) {
+    json_ += members_[column];
+    const std::string_view cell = column < cells.size() ? cells[column] : std::string_view();
+    const bool is_missing = cell.empty() || (!missing.empty() && std::ranges::find(missing, cell) != missing.end());
+    const auto number = is_missing ? std::nullopt : copy_csv_number(cell, style.decimal, text);
+    if (number && !is_numeric_identifier(*number, cell, style)) {
+      json_.append(text.data(), number->size);
+    } else if (is_missing || is_csv_nan(cell)) {
+      json_ += "null";
+    } else {
+      append_json_escaped(json_ += '"', cell, JsonEscapes::shortest);
+      json_ += '"';
+    }
   }
-  const auto number = parse_csv_number(cell, decimal);
-  if (!number || is_numeric_identifier(*number)) {
-    out += '"';
-    append_json_escaped(out, cell, JsonEscapes::shortest);
-    out += '"';
-    return;
-  }
-  // JSON allows none of 07.5, .5 and 5.
-  if (number->negative) out += '-';
-  const std::size_t first = number->whole.find_first_not_of('0');
-  out += first == std::string_view::npos ? "0" : number->whole.substr(first);
-  if (!number->fraction.empty()) (out += '.') += number->fraction;
-  if (!number->exponent.empty()) out += number->exponent;
+  const ByteView bytes = as_bytes(json_ += '}');
+  return {bytes.begin(), bytes.end()};
 }
 
 }  // namespace holdfast

@@ -25,11 +25,23 @@ bool is_compressed_text(std::string_view start) {
   return std::ranges::any_of(kSignatures, [start](std::string_view one) { return start.starts_with(one); });
 }
 
+// UTF-16 without a byte order mark can be valid UTF-8, and would be cut inside its characters.
+bool has_alternating_zeros(std::string_view start) {
+  const auto has = [start](std::size_t at) { return start[at] != '\0'; };
+  return start.size() >= kSignatureBytes && has(0) != has(1) && has(0) == has(2) && has(1) == has(3);
+}
+
 // Finds a one-byte or two-byte code unit at a multiple of its size.
 std::size_t find_code_unit(std::string_view text, std::string_view unit, std::size_t from) {
+  if (unit.size() == 1) return text.find(unit.front(), from);
   std::size_t at = text.find(unit, from);
   while (at != std::string_view::npos && at % unit.size() != 0) at = text.find(unit, at + 1);
   return at;
+}
+
+Bytes bytes_of_line(std::string_view line) {
+  const ByteView bytes = as_bytes(line);
+  return {bytes.begin(), bytes.end()};
 }
 
 }  // namespace
@@ -38,16 +50,19 @@ Result<bool> LineSplitter::begin(std::string_view& rest, bool ended) {
   if (!ended && !shows_encoding(rest)) return false;
   if (is_compressed_text(rest))
     return Error{ErrorKind::invalid, "the text is compressed and cannot be split into lines; decompress it first"};
-  encoding_ = detect_encoding(rest.substr(0, kSignatureBytes));
-  if (encoding_ == TextEncoding::utf32) return Error{ErrorKind::invalid, "the text is UTF-32; save it as UTF-8"};
-  std::string_view mark = kUtf8Bom;
-  if (converts()) {
-    const bool little_endian = encoding_ == TextEncoding::utf16_le;
-    mark = little_endian ? "\xff\xfe" : "\xfe\xff";
-    line_feed_ = little_endian ? "\n\0"sv : "\0\n"sv;
-    carriage_return_ = little_endian ? "\r\0"sv : "\0\r"sv;
+  const TextEncoding marked = detect_encoding(rest);
+  if (marked == TextEncoding::utf32) return Error{ErrorKind::invalid, "the text is UTF-32; save it as UTF-8"};
+  if (marked != TextEncoding::utf8 || rest.starts_with(kUtf8Bom)) {
+    encoding_ = Charset(marked);
+    rest.remove_prefix(encoding_.is_utf16() ? 2 : kUtf8Bom.size());
+  } else if (!encoding_.is_utf16() && has_alternating_zeros(rest)) {
+    return Error{ErrorKind::invalid,
+                 R"(the text has NUL bytes; if it is UTF-16, set the source's `encoding` to "UTF-16LE" or "UTF-16BE")"};
   }
-  if (rest.starts_with(mark)) rest.remove_prefix(mark.size());
+  if (encoding_.is_utf16()) {
+    line_feed_ = encoding_.is_big_endian() ? "\0\n"sv : "\n\0"sv;
+    carriage_return_ = encoding_.is_big_endian() ? "\0\r"sv : "\r\0"sv;
+  }
   begun_ = true;
   return true;
 }
@@ -63,6 +78,7 @@ void LineSplitter::allow_carriage_return_endings(std::string_view start, bool en
 }
 
 void LineSplitter::skip_zeros(std::string_view& rest) const {
+  if (!rest.starts_with('\0')) return;
   const std::size_t zeros = std::min(rest.find_first_not_of('\0'), rest.size());
   rest.remove_prefix(zeros - zeros % line_feed_.size());
 }
@@ -74,28 +90,37 @@ Result<std::optional<std::string_view>> LineSplitter::next(std::string_view& res
     if (!begun) return begun.error();
     if (!*begun) return MaybeLine();
   }
-  const std::size_t unit = line_feed_.size(), end = find_code_unit(rest, line_feed_, searched_);
-  if (end == std::string_view::npos && (!ended || rest.empty())) {
-    searched_ = rest.size() - rest.size() % unit;
-    return MaybeLine();
-  }
+  const MaybeLine line = take(rest, ended, searched_);
+  searched_ = line ? 0 : rest.size() - (rest.size() % line_feed_.size());
+  if (line && find_code_unit(*line, carriage_return_, 0) != std::string_view::npos) saw_carriage_return_ = true;
+  return line;
+}
+
+std::optional<std::string_view> LineSplitter::take(std::string_view& rest, bool ended, std::size_t searched) const {
+  const std::size_t unit = line_feed_.size(), end = find_code_unit(rest, line_feed_, searched);
+  if (end == std::string_view::npos && (!ended || rest.empty())) return std::nullopt;
   std::string_view line = rest.substr(0, end);
   rest.remove_prefix(std::min(rest.size(), line.size() + unit));
-  searched_ = 0;
-  if (line.size() % unit == 0 && line.ends_with(carriage_return_)) line.remove_suffix(unit);
-  if (find_code_unit(line, carriage_return_, 0) != std::string_view::npos) saw_carriage_return_ = true;
-  return MaybeLine(line);
+  if (unit == 1 ? line.ends_with('\r') : line.size() % 2 == 0 && line.ends_with(carriage_return_))
+    line.remove_suffix(unit);
+  return line;
 }
 
 Result<Bytes> LineSplitter::payload(std::string_view line) const {
-  std::string converted;
-  if (converts()) {
-    if (!append_utf16_as_utf8(line, encoding_, converted))
-      return Error{ErrorKind::invalid, "the text is malformed UTF-16; save it as UTF-8"};
-    line = converted;
-  }
-  const ByteView bytes = as_bytes(line);
-  return Bytes(bytes.begin(), bytes.end());
+  if (!converts()) return bytes_of_line(line);
+  if (std::string converted; encoding_.decode(line, converted)) return bytes_of_line(converted);
+  return Error{ErrorKind::invalid, "the text " + encoding_.problem()};
+}
+
+Result<Bytes> LineSplitter::stored_payload(std::string_view line) const {
+  Result<Bytes> converted = payload(line);
+  if (!converted && !encoding_.is_utf16()) converted = bytes_of_line(line);
+  return converted;
+}
+
+Bytes LineSplitter::identity(std::string_view line) const {
+  if (std::string converted; encoding_.is_utf16() && encoding_.decode(line, converted)) return bytes_of_line(converted);
+  return bytes_of_line(line);
 }
 
 }  // namespace holdfast

@@ -51,7 +51,13 @@ std::optional<std::string> objection(const struct stat& facts, Kept kept, uid_t 
 // The error's text is only the cause.
 Result<SecretKey> decode_key(std::string_view bytes) {
   if (bytes.size() == kMaxKeyFile) return Error{ErrorKind::invalid, "is too large"};
-  auto text = decode_secret_text(bytes);
+  // A key is ASCII, so without its NUL bytes, UTF-16 needs no byte order mark.
+  const bool has_mark = detect_encoding(bytes) != TextEncoding::utf8;
+  std::string saved;
+  saved.reserve(bytes.size());  // growing would leave a copy of the key behind
+  std::ranges::copy_if(bytes, std::back_inserter(saved), [has_mark](char c) { return has_mark || c != '\0'; });
+  auto text = decode_secret_text(saved);
+  wipe_secret(saved);
   if (!text) return text.error();
   std::ranges::transform(*text, text->begin(), ascii_lower);
   const std::string_view line = trim_blanks(*text);

@@ -3,6 +3,7 @@
 
 #include <gtest/gtest.h>
 
+#include "appliance/intake/rows/undecoded_row.h"
 #include "crypto/text.h"
 #include "forwarder/encoding/utc_time.h"
 #include "forwarder/settings/config_table.h"
@@ -38,8 +39,14 @@ std::string times(std::size_t count, std::string_view part) {
   return text;
 }
 
-// The text in each encoding and with each line ending. It has only characters of Latin-1.
-std::vector<std::string> encodings_of(std::string_view text) {
+CsvOptions encoded_as(std::string_view name) {
+  CsvOptions options;
+  options.encoding = Charset::named(name).value();
+  return options;
+}
+
+// The text in each encoding, with the settings for it, and with each line ending. It has only characters of Latin-1.
+std::vector<std::pair<std::string, CsvOptions>> encodings_of(std::string_view text) {
   std::string cr(text), crlf, latin, little = "\xff\xfe", big = "\xfe\xff";
   if (text.find('"') == std::string_view::npos) std::ranges::replace(cr, '\n', '\r');
   for (const char c : text) crlf.append(c == '\n' ? "\r" : "") += c;
@@ -49,7 +56,16 @@ std::vector<std::string> encodings_of(std::string_view text) {
     little += {c, '\0'};
     big += {'\0', c};
   }
-  return {std::string(text), crlf, std::string(kUtf8Bom) + crlf, latin, little, big, little.substr(2), cr};
+  const CsvOptions none, western = encoded_as("windows-1252");
+  return {{std::string(text), none},
+          {crlf, none},
+          {cr, none},
+          {std::string(kUtf8Bom) + crlf, western},
+          {latin, western},
+          {little, none},
+          {big, western},
+          {little.substr(2), encoded_as("UTF-16LE")},
+          {big.substr(2), encoded_as("utf-16be")}};
 }
 
 struct Sample {
@@ -75,20 +91,21 @@ std::vector<Sample> logger_samples() {
        joined({R"(2 {"n":1,"note":"two\nlines, \"quoted\""})", R"(4 {"n":2,"note":"5\" pipe"})"})}};
 }
 
-TEST(CsvSplitter, LoggerFiles_NeedNoSetting_InAnyEncoding) {
+TEST(CsvSplitter, LoggerFiles_NeedNoSetting_ButTheirEncoding) {
   for (const Sample& sample : logger_samples()) {
-    for (const std::string& text : encodings_of(sample.text)) EXPECT_EQ(rows_of(text), sample.rows) << text;
+    for (const auto& [text, options] : encodings_of(sample.text))
+      EXPECT_EQ(rows_of(text, options), sample.rows) << text;
   }
 }
 
 TEST(CsvSplitter, GrowingFile_NeverGivesAWrongRowOrAnError) {
   for (const Sample& sample : logger_samples()) {
-    for (const std::string& text : encodings_of(sample.text)) {
+    for (const auto& [text, options] : encodings_of(sample.text)) {
       for (std::size_t size = 0; size < text.size(); ++size) {
-        const std::string rows = rows_of(text.substr(0, size), {}, false);
+        const std::string rows = rows_of(text.substr(0, size), options, false);
         ASSERT_TRUE(sample.rows.starts_with(rows) && rows != sample.rows) << rows << " from " << text.substr(0, size);
       }
-      EXPECT_EQ(rows_of(text, {}, false), sample.rows);
+      EXPECT_EQ(rows_of(text, options, false), sample.rows);
     }
   }
 }
@@ -109,7 +126,7 @@ TEST(CsvSplitter, HeaderThatAwaitsItsFirstRow_IsNotMissing) {
 }
 
 TEST(CsvSplitter, FirstHeaderWithoutRows_RenamesTheColumnsWhenItReturns) {
-  EXPECT_EQ(rows_of("a,b\nb,a\n1,2\na,b\n3,4\n"), joined({R"(3 {"b":1,"a":2})", R"(5 {"a":3,"b":4})"}));
+  EXPECT_EQ(rows_of("a,b\nb,a\n1,2\na,b\n3,4\n"), "blocked");
   EXPECT_EQ(rows_of("a,c\na,b,c\n1,2,3\na,c\n4,5\n"), joined({R"(3 {"a":1,"b":2,"c":3})", R"(5 {"a":4,"c":5})"}));
 }
 
@@ -128,25 +145,161 @@ TEST(CsvSplitter, Cell_KeepsItsDigits_OrStaysText) {
     EXPECT_EQ(rows_of("n;v\n1;" + cell, options), R"(2 {"n":1,"v":)" + json + "}\n");
   };
   for (const char* same : {"0", "-0.50", "1E+05", "123456789012345", "0.12345678901234567890"}) expect(same, same);
-  for (const char* none : {"", " ", "nAn", "-9999", R"("")"}) expect(none, "null");
-  for (const char* text : {"007", "-01", "1234567890123456", "12E4567", "1.234,5", "-", ".", "1e", "true", "0x1f"})
+  for (const char* none : {"", " ", "nAn", "-nan", "1.#QNAN", "-1.#IND", "-9999", R"("")"}) expect(none, "null");
+  for (const char* text : {"007", "1234567890123456", "12E4567", "1.23,5", "1,2,3", "0.234.567", "-", ".", "1e", "true",
+                           "0x1f", "192.168.178.100", "602 123 456", "13.03.2026", "1'234,567.5", "450 ml"})
     expect(text, "\""s + text + '"');
   expect("-.5", "-0.5");
   expect("−1,21", "-1.21");
   expect("007,5", "7.5");
   expect("5.", "5");
-  expect("\x80 \x96", R"("€ –")");
+  expect("09", "9");
+  expect("-007", "-7");
+  for (const char* grouped : {"1,234.5", "1.234,5", "1 234,5", "1\u00a0234,5", "1\u202f234,5", "1'234.5"})
+    expect(grouped, "1234.5");
+  for (const char* grouped : {"1.234.567", "1,234,567", "1\u00a0234\u00a0567"}) expect(grouped, "1234567");
+  expect("1.000.500.000", "1000500000");
 }
 
-TEST(CsvSplitter, DecimalComma_HoldsOnceItIsSeen_UnlessTheMarkIsSet) {
-  const std::string text = "a;b\n1,5;1.234\n2;1.234\n";
-  EXPECT_EQ(rows_of(text), joined({R"(2 {"a":1.5,"b":"1.234"})", R"(3 {"a":2,"b":"1.234"})"}));
-  EXPECT_EQ(rows_of("a,b\n\"1,5\",2.5\n"), joined({R"(2 {"a":"1,5","b":2.5})"}));
-  CsvOptions options;
-  options.decimal = '.';
-  EXPECT_EQ(rows_of(text, options), joined({R"(2 {"a":"1,5","b":1.234})", R"(3 {"a":2,"b":1.234})"}));
-  options.decimal = ',';
-  EXPECT_EQ(rows_of("a;b\n2;1.234\n", options), joined({R"(2 {"a":2,"b":"1.234"})"}));
+// The values of the column `v`, or "blocked". Each argument is a row.
+std::string values_of(char delimiter, std::initializer_list<std::string> rows, const CsvOptions& options = {}) {
+  std::string text = "a"s + delimiter + "v\n", values;
+  for (const std::string& row : rows) text.append(row) += '\n';
+  const std::string read = rows_of(text, options);
+  for (std::size_t at = 0; (at = read.find("\"v\":", at)) != std::string::npos; at += 4)
+    values.append(values.empty() ? "" : " ").append(read, at + 4, read.find("}\n", at) - at - 4);
+  return values.empty() ? read : values;
+}
+
+TEST(CsvSplitter, DecimalMark_OfTheFirstLines_HoldsForEveryRow) {
+  EXPECT_EQ(values_of(';', {"21;998", "21;1.004", "21,5;1.012"}), "998 1004 1012");
+  EXPECT_EQ(values_of('\t', {"21\t12,345", "21.5\t12,346"}), "12345 12346");
+  EXPECT_EQ(values_of('\t', {"21\t12,345", "21,5\t12,346"}), "12.345 12.346");
+  EXPECT_EQ(values_of(',', {"1,998", R"(2,"1,004")", R"(3,"1,234.5")"}), "998 1004 1234.5");
+  EXPECT_EQ(values_of(',', {R"(1,"12,345")", R"(2,"1,5")"}), "12.345 1.5");
+  EXPECT_EQ(values_of(',', {R"(1.5,"1,2")"}), R"("1,2")");
+  for (const std::string certain : {"0.234", "-.234", "1234.567", "1.2345"})
+    EXPECT_EQ(values_of(';', {"1;998", "1;1.004", certain + ";1,012"}), "998 1.004 1012") << certain;
+}
+
+TEST(CsvSplitter, ThreeDecimals_NeedNoSetting) {
+  for (const char delimiter : {',', ';', '\t'})
+    EXPECT_EQ(values_of(delimiter, {"1"s + delimiter + '0', "2"s + delimiter + "12.345"}), "0 12.345");
+  EXPECT_EQ(values_of(';', {"1;12", "2;12,345"}), "12 12.345");
+}
+
+TEST(CsvSplitter, UnclearDecimalMark_BlocksTheFile_UntilItIsSet) {
+  CsvOptions point, comma;
+  point.decimal = '.';
+  comma.decimal = ',';
+  const auto expect = [&](char delimiter, std::initializer_list<std::string> rows, const char* with_point,
+                          const char* with_comma) {
+    EXPECT_EQ(values_of(delimiter, rows), "blocked") << with_point;
+    EXPECT_EQ(values_of(delimiter, rows, point), with_point);
+    EXPECT_EQ(values_of(delimiter, rows, comma), with_comma);
+  };
+  expect(';', {"1;998", "2;1.004"}, "998 1.004", "998 1004");
+  expect('\t', {"1\t12,345"}, "12345", "12.345");
+  expect(';', {"1;1.5", "2;1,2"}, R"(1.5 "1,2")", R"("1.5" 1.2)");
+  expect(';', {"1;1.004", "2;1,004"}, "1.004 1004", "1004 1.004");
+  expect(',', {R"(1,"1,2")", "2,1.004"}, R"("1,2" 1.004)", "1.2 1004");
+  EXPECT_TRUE(CsvSplitter::open({}, "a;v\n1;998\n2;1.004\n", true).error().text.starts_with("line 3 has a number"));
+}
+
+TEST(CsvSplitter, DecimalMark_BelowTheFirstLines_HoldsOrStopsTheFile) {
+  const std::string whole = times(99, "1;998\n") + "1;998";
+  EXPECT_TRUE(values_of(';', {whole, "1;0,2", "1;1.004", "1;1.5"}).ends_with(R"(998 0.2 1004 "1.5")"));
+  const std::string text = "a;v\n" + whole + "\n1;1.004\n";
+  CsvSplitter splitter = CsvSplitter::open({}, text, true)->value();
+  EXPECT_EQ(splitter.decimal(), std::nullopt);
+  std::string_view rest = std::string_view(text).substr(splitter.layout().data_offset);
+  for (std::uint64_t line = 2; const auto row = splitter.next(rest, line, true);)
+    EXPECT_EQ(row->blocks_file != nullptr, row->line == 102) << row->line;
+}
+
+TEST(CsvSplitter, LeadingZeros_MarkAnIdentifier_UnlessAllNumbersHaveThem) {
+  EXPECT_EQ(rows_of("id,t,h\n007,07.5,09\n"), joined({R"(2 {"id":"007","t":7.5,"h":9})"}));
+  EXPECT_EQ(rows_of("n,ppm,t,h\n0001,00408,+00.0,000.5\n0002,00416,+12.0,100.5\n"),
+            joined({R"(2 {"n":1,"ppm":408,"t":0.0,"h":0.5})", R"(3 {"n":2,"ppm":416,"t":12.0,"h":100.5})"}));
+}
+
+TEST(CsvSplitter, RowWithoutTheDateOfTheOthers_IsQuarantined) {
+  const auto quarantines = [](const std::string& table, const std::string& line) {
+    return rows_of(table + line + '\n').ends_with(" !" + line + '\n');
+  };
+  for (const std::string time : {"2026-03-02", "13.03.2026 10:00", "10:00", "1772359200"}) {
+    for (const std::size_t rows : {3U, 200U}) {
+      const std::string table = "Time,Wh\n" + times(rows, time + ",5\n");
+      for (const char* line : {"Total,3702", ",3702", "Sum 2026,3702 Wh"})
+        EXPECT_TRUE(quarantines(table, line)) << line;
+      for (const char* line : {"WARN,timeout", "Mon Mar  2 10:01:00 2026,5"}) EXPECT_FALSE(quarantines(table, line));
+    }
+  }
+  EXPECT_TRUE(quarantines("Day,Wh\n2026-03-02,5\n", "Total,5"));
+  EXPECT_TRUE(quarantines("No,Date,Wh\n" + times(3, "1,2026-03-02,5\n"), "Total,,15"));
+  EXPECT_FALSE(quarantines("Order,Shipped,Sum\n" + times(3, "1,2026-03-02,5\n"), "2,,5"));
+  EXPECT_FALSE(quarantines("Date,Item,N\n2026-03-02,Tea,4\n", ",Cake,2"));
+  EXPECT_FALSE(quarantines("Date,Item,N\n" + times(3, "2026-03-02,Tea,4\n,Jam,1\n"), ",Cake,2"));
+}
+
+struct EncodedName {
+  const char* encoding;
+  std::string bytes, text;
+};
+
+// In Shift-JIS, the second bytes of these characters are '\\' and '|'.
+std::vector<EncodedName> encoded_names() {
+  return {{"windows-1250", "D\xec\xe8\xedn", "Děčín"},
+          {"windows-1251", "\xcf\xf1\xea\xee\xe2", "Псков"},
+          {"Shift_JIS", "\x95\x5c\x83\x7c\x83\x5c", "表ポソ"},
+          {"windows-1255", "\xe0\xe1", "אב"}};
+}
+
+TEST(CsvSplitter, OtherEncoding_IsRightWithItsKey_AndBlocksTheFileWithout) {
+  for (const auto& [encoding, bytes, text] : encoded_names()) {
+    CsvOptions options = encoded_as(encoding);
+    options.delimiter = '|';
+    EXPECT_EQ(rows_of(joined({"n|" + bytes, "1|" + bytes}), options),
+              joined({R"(2 {"n":1,")"s.append(text).append(R"(":")").append(text).append("\"}")}));
+    for (const std::string& file : {joined({"n;" + bytes, "1;2"}), joined({"n;v", "1;" + bytes})}) {
+      const auto opened = CsvSplitter::open({}, file, true);
+      ASSERT_FALSE(opened.ok());
+      EXPECT_NE(opened.error().text.find("is not valid UTF-8; set the source's `encoding`"), std::string::npos);
+    }
+  }
+  EXPECT_EQ(rows_of("UNIT: \xb0\nn;v\n1;2\n"), joined({R"(3 {"n":1,"v":2})"})) << "titles keep their bytes";
+  for (const std::string& unmarked : {"n\0;\0v\0\n\0"s, "\x14\x04\x30\x04;\0v\0\n\0\x31\0;\0\x32\0\n\0"s})
+    EXPECT_NE(CsvSplitter::open({}, unmarked, true).error().text.find("`encoding`"), std::string::npos);
+  for (const char* name : {"", "klingon", "UTF-32", "IBM037", "latin1//IGNORE"}) EXPECT_FALSE(Charset::named(name));
+  EXPECT_TRUE(Charset::named("utf8")->is_utf8());
+}
+
+TEST(CsvSplitter, UndecodableRow_IsRightOnceTheKeyIsSet) {
+  for (const auto& [encoding, bytes, text] : encoded_names()) {
+    CsvOptions without, with = encoded_as(encoding);
+    without.delimiter = '|';
+    const std::string rows = rows_of(joined({"°C|at|n", "1,5|x|1", "2,5|" + bytes + "|1.004"}), without);
+    const std::string_view stored = trim_blanks(std::string_view(rows).substr(rows.find("\n3 ") + 3));
+    EXPECT_TRUE(is_utf8(stored));
+    EXPECT_NE(decode_stored_row(without, as_bytes(stored)).error().text.find("`encoding`"), std::string::npos);
+    EXPECT_EQ(as_text(decode_stored_row(with, as_bytes(stored))->value()),
+              R"({"°C":2.5,"at":")" + text + R"(","n":1004})");
+    EXPECT_EQ(as_text(decode_stored_line(with.encoding, as_bytes(bytes))->value()), text);
+    EXPECT_FALSE(decode_stored_line(with.encoding, as_bytes(text))->has_value());
+  }
+}
+
+TEST(CsvSplitter, UndecodableLaterHeader_StopsTheFile) {
+  const std::string text = "t,a,b\n1,2,3\nt,a,\xb0\n4,5,6\n";
+  CsvSplitter splitter = CsvSplitter::open({}, text, true)->value();
+  std::string_view rest = std::string_view(text).substr(splitter.layout().data_offset);
+  std::uint64_t line = 2;
+  EXPECT_EQ(splitter.next(rest, line, true)->blocks_file, nullptr);
+  EXPECT_NE(splitter.next(rest, line, true)->blocks_file, nullptr);
+}
+
+TEST(CsvSplitter, NumbersOfTheColumns_AboveTheirNames_AreATitle) {
+  EXPECT_EQ(rows_of("SN:,17\n1,2,4\nTIME STAMP,a,b\n00:03,1,2\n"), joined({R"(4 {"TIME STAMP":"00:03","a":1,"b":2})"}));
 }
 
 TEST(CsvSplitter, Names_AreUnique_AndMayContainOtherDelimiters) {
@@ -156,8 +309,8 @@ TEST(CsvSplitter, Names_AreUnique_AndMayContainOtherDelimiters) {
 }
 
 TEST(CsvSplitter, BadRow_IsKeptUnchanged_AndCostsNoOtherRow) {
-  EXPECT_EQ(rows_of("a,b\n1,2,,\n3, 4,\xb0\n5,\"torn\n6,\"x\"\n7,\"open"),
-            joined({R"(2 {"a":1,"b":2})", "3 !3, 4,\xb0", R"(4 !5,"torn)", R"(5 {"a":6,"b":"x"})", R"(6 !7,"open)"}));
+  EXPECT_EQ(rows_of("a,b\n1,2,,\n3, 4,°\n5,\"torn\n6,\"x\"\n7,\"open"),
+            joined({R"(2 {"a":1,"b":2})", "3 !3, 4,°", R"(4 !5,"torn)", R"(5 {"a":6,"b":"x"})", R"(6 !7,"open)"}));
   const std::string open = "a,b\n1,2\n3,\"x" + times(19, "\n"), first = joined({R"(2 {"a":1,"b":2})"});
   EXPECT_EQ(rows_of(open, {}, false), first);
   EXPECT_EQ(rows_of(open + "\"\n", {}, false), first + joined({R"(3 {"a":3,"b":"x"})"}));
@@ -208,7 +361,7 @@ TEST(CsvSplitter, LaterHeader_RenamesTheColumns) {
   EXPECT_EQ(rows_of("t,note\n12:00,started\nData\nChannels\nt,level,flow\n1,2,3\n"),
             joined({R"(6 {"t":1,"level":2,"flow":3})"}))
       << "notes are titles";
-  EXPECT_EQ(rows_of("id,v\n# restarted\nv,id\n1,A\n"), joined({R"(4 {"v":1,"id":"A"})"}));
+  EXPECT_EQ(rows_of("id,v\n# restarted\nv,id\n1,A\n"), "blocked");
   EXPECT_FALSE(CsvSplitter::open({}, "1,2\n3,4\nt,level,flow\n5,6,7\n", true).ok()) << "readings are not";
   CsvOptions options;
   options.names = {"x", "y", "z"};
@@ -501,18 +654,17 @@ TEST(CsvSplitter, MetadataAboveATable_IsNeverSent_HoweverTheFileGrows) {
 TEST(CsvSplitter, Version_SetsNoDecimalMark) {
   for (const std::string name : {"Fw", "version", "FirmwareRev"})
     EXPECT_TRUE(rows_of("t;" + name + ";v\n1;2.4;1\n2;2.4;1,5\n").ends_with("\"2.4\",\"v\":1.5}\n")) << name;
-  EXPECT_TRUE(rows_of("t;what;v\n1;Firmware;2.4\n2;Level;1,5\n").ends_with("1.5}\n"));
-  EXPECT_TRUE(rows_of("t;Fw;v\n1;2.4;1.5\n2;2.4;1,2\n").ends_with("\"1,2\"}\n"));
+  EXPECT_EQ(rows_of("t;what;v\n1;Firmware;2.4\n2;Level;1,5\n"), "blocked");
 }
 
 TEST(CsvSplitter, TimeOfDayWithAPoint_SetsNoDecimalMark) {
   EXPECT_EQ(
       rows_of("Date;Time;Rain\n2.3.2026;10.00;0\n2.3.2026;10.10;0,2\n2.3.2026;10.20;0\n"),
-      joined({R"(2 {"Date":"2.3.2026","Time":10.00,"Rain":0})", R"(3 {"Date":"2.3.2026","Time":"10.10","Rain":0.2})",
+      joined({R"(2 {"Date":"2.3.2026","Time":"10.00","Rain":0})", R"(3 {"Date":"2.3.2026","Time":"10.10","Rain":0.2})",
               R"(4 {"Date":"2.3.2026","Time":"10.20","Rain":0})"}));
   EXPECT_TRUE(rows_of("Uhrzeit;Regen\n9.50;0\n10.00;0,2\n").ends_with("0.2}\n"));
   for (const std::string start : {"Level;List\n10.00;1\n", "Time;List\n0.5;1\n", "Time;List\n1772359200.25;1\n"})
-    EXPECT_TRUE(rows_of(start + "11.00;1,2\n").ends_with("11.00,\"List\":\"1,2\"}\n")) << start;
+    EXPECT_EQ(rows_of(start + "11.00;1,2\n"), "blocked") << start;
 }
 
 TEST(CsvSplitter, HeaderInAnotherCase_KeepsEarlierRowsAndSettings) {
@@ -572,21 +724,6 @@ TEST(CsvSplitter, FirstRowWithOnlyMissingValues_IsNoLineOfUnits) {
   EXPECT_EQ(rows_with("{ missing = ['-'] }", "t,pH\ns,-\n1,7\n"), joined({R"(3 {"t":1,"pH":7})"}));
 }
 
-TEST(CsvSplitter, DecimalPoint_HoldsAgainstAList) {
-  EXPECT_EQ(rows_of("a;b\n1.51;1\n2;1,2\n1.53;1\n"),
-            joined({R"(2 {"a":1.51,"b":1})", R"(3 {"a":2,"b":"1,2"})", R"(4 {"a":1.53,"b":1})"}));
-  EXPECT_TRUE(rows_of("a;b\n2.3.2026;1\n3.3.2026;1,5\n").ends_with("1.5}\n"));
-}
-
-TEST(CsvSplitter, PointThatMaySeparateThousands_SetsNoDecimalMark) {
-  EXPECT_TRUE(rows_of("a;b\n1;1.234\n2;999,5\n3;1.250\n")
-                  .ends_with(joined({R"(3 {"a":2,"b":999.5})", R"(4 {"a":3,"b":"1.250"})"})));
-  EXPECT_TRUE(rows_of("a;b\n1.234;5\n1.235;5,5\n").ends_with(joined({R"(3 {"a":"1.235","b":5.5})"})));
-  EXPECT_TRUE(rows_of("a;b\n1.512;1\n1.513;1,2\n1.514;1\n").ends_with(joined({R"(4 {"a":1.514,"b":1})"})));
-  for (const std::string certain : {"0.234", "-.234", "1234.567", "1.2345"})
-    EXPECT_TRUE(rows_of("a;b\n1;1.234\n2;" + certain + "\n3;1,2\n").ends_with("\"1,2\"}\n")) << certain;
-}
-
 TEST(CsvSplitter, TitlesThatResembleATable_BlockTheFile_UntilTheHeaderIsSet) {
   for (const std::string titles : {"model,Probe\nversion,2.4\nsamples,20\n", "model,Probe,X\nversion,2\nsite,Mill\n",
                                    "Channel,Unit\n1,m\n2,V\n"}) {
@@ -639,39 +776,24 @@ TEST(CsvSplitter, HeaderLineThatIsARowOrATitle_BlocksTheFile) {
 TEST(CsvSplitter, HeaderLineWithNumbersOrDatesAsNames_IsAccepted) {
   EXPECT_EQ(rows_with("{ header_line = 1 }", "Time,10,20\n10:00,1,2\n"),
             joined({R"(2 {"Time":"10:00","10":1,"20":2})"}));
-  for (const char* text : {"Time,10,20\n1,1,2\n", "Site,10,20\nnorth,1,2\n", "0,400,500\n1,2,3\n",
-                           "Site,2026-03-01,2026-03-02\nnorth,1,2\n", "Time,10,20\nUTC,m,m\n10:00,1,2\n"})
+  for (const char* text : {"Time,10,20\n1,1,2\n", "Site,10,20\nnorth,1,2\n", "Site,2026-03-01,2026-03-02\nnorth,1,2\n",
+                           "Time,10,20\nUTC,m,m\n10:00,1,2\n"})
     EXPECT_TRUE(rows_with("{ header_line = 1 }", text).starts_with("2 {")) << text;
   EXPECT_TRUE(rows_with("{ header_line = 2 }", "Depth,m,m\nTime,10,20\n10:00,1,2\n").starts_with("3 {"));
-  for (const char* text : {"Report,Sales,EUR\nRegion,2024,2025\nNorth,1,2\n", "Site,Mill,Hall\n400,410,420\n0,1.5,2\n",
+  for (const char* text : {"Report,Sales,EUR\nRegion,2024,2025\nNorth,1,2\n",
                            "Station,Mill,North\nSample,400,410\nA,1.1,2.2\n", "Site,Mill,Hall\nDepth,10,20\n0,1,2\n"})
     EXPECT_TRUE(rows_with("{ header_line = 2 }", text).starts_with("3 {")) << text;
   EXPECT_EQ(rows_with("{ header_line = 1 }", "Time,10,20\n"), "");
   EXPECT_TRUE(rows_with("{ header_line = 1, names = ['t', 'v'] }", "10:00,started\n10:01,5\n").starts_with("2 {"));
 }
 
-TEST(CsvSplitter, HeaderLineThatBeginsWithADate_IsAccepted_UnlessItIsLikeItsRows) {
-  EXPECT_EQ(rows_with("{ header_line = 1 }", "02.03.2026,Temp,Hum\n10:00,1,2\n"),
-            joined({R"(2 {"02.03.2026":"10:00","Temp":1,"Hum":2})"}));
-  for (const char* text : {"10:00,ERR,2\n10:01,1,2\n", "10:00,,\n10:01,1,2\n", "10:00,Door,open\n10:01,Door,shut\n"})
+TEST(CsvSplitter, HeaderLineThatBeginsLikeItsRows_NeedsDataLine) {
+  for (const char* text : {"10:00,ERR,2\n10:01,1,2\n", "10:00,,\n10:01,1,2\n", "10:00,Door,open\n10:01,Door,shut\n",
+                           "2026-03-02,10,20\n10:00,1,2\n", "02.03.2026,Temp,Hum\n10:00,1,2\n", "0,400,500\n1,2,3\n"}) {
     EXPECT_EQ(rows_with("{ header_line = 1 }", text), "blocked") << text;
-}
-
-TEST(CsvSplitter, HeaderLineOfADateAndNumbers_IsAcceptedAboveTimesOfDay) {
-  EXPECT_EQ(rows_with("{ header_line = 1 }", "2026-03-02,10,20\n10:00,1,2\n"),
-            joined({R"(2 {"2026-03-02":"10:00","10":1,"20":2})"}));
-  for (const char* text : {"2026-03-02,10,20\n2026-03-03,1,2\n", "2026-03-02,10,20\n2026-03-02 00:10,1,2\n"})
-    EXPECT_EQ(rows_with("{ header_line = 1 }", text), "blocked") << text;
-}
-
-TEST(CsvSplitter, DatedHeaderLineWithoutRows_IsNotBlocked_UnlessItMayBeTheOnlyReading) {
-  CsvOptions options;
-  options.header_line = 1;
-  for (const bool ended : {true, false}) {
-    EXPECT_TRUE(CsvSplitter::open(options, "02.03.2026,Temp,Hum\n", ended).ok());
-    EXPECT_EQ(CsvSplitter::open(options, "2026-03-02,10,20\n", ended).ok(), !ended);
-    EXPECT_FALSE(CsvSplitter::open(options, "2026-03-02 10:00,10,20\n", ended).ok());
+    EXPECT_TRUE(rows_with("{ header_line = 1, data_line = 2 }", text).starts_with("2 ")) << text;
   }
+  EXPECT_EQ(rows_with("{ header_line = 1 }", "2026-03-02 10:00,10,20\n"), "blocked");
 }
 
 TEST(CsvSplitter, BlockedHeaderLine_IsAcceptedWithTheDataLineThatTheAlertNames) {
@@ -709,11 +831,11 @@ TEST(CsvSplitter, DigitsOfADate_AreNoUnixTime_UnlessTheyContinueOne) {
   EXPECT_EQ(read_row_time({}, "2026030210", order).facts.own_time_ns, 2'026'030'210'000'000'000);
 }
 
-TEST(CsvSplitter, BinaryFile_IsReportedAsNotText) {
-  for (const std::string& text : {"\x89PNG\r\n\x1a\na,b\n1,2\n"s, "\1\2\3\4\n\5\6\7\16\17\n"s}) {
+TEST(CsvSplitter, BinaryFile_IsBlocked_WithTheKeyThatLeavesItOut) {
+  for (const std::string& text : {"\x89PNG\r\n\x1a\na,b\n1,2\n"s, "\1\2\3\4\n\5\6\x9f\16\17\n"s}) {
     const auto opened = CsvSplitter::open({}, text, true);
     ASSERT_FALSE(opened.ok());
-    EXPECT_TRUE(opened.error().text.starts_with("the file is not text")) << opened.error().text;
+    EXPECT_TRUE(opened.error().text.ends_with("out with `exclude`")) << opened.error().text;
   }
   EXPECT_EQ(rows_of("a,b\n1,2\n\1\2\3\4\5\6\7\16\17\n"), joined({R"(2 {"a":1,"b":2})"}));
 }
@@ -722,7 +844,7 @@ TEST(CsvSplitter, WrongSetting_IsRefusedByItsName) {
   EXPECT_EQ(rows_with("true"), "csv");
   EXPECT_EQ(rows_with("{ delimiter = ';;' }"), "csv.delimiter");
   EXPECT_EQ(rows_with("{ decimal = ';' }"), "csv.decimal");
-  EXPECT_EQ(rows_with("{ decimal = ',', delimiter = ',' }"), "csv.decimal");
+  EXPECT_EQ(rows_with("{}\nencoding = 'klingon'"), "encoding");
   EXPECT_EQ(rows_with("{ header_line = 0 }"), "csv.names");
   EXPECT_EQ(rows_with("{ names = ['a', 'a'] }"), "csv.names");
   EXPECT_EQ(rows_with("{ header_line = 2, data_line = 2 }"), "csv.data_line");

@@ -175,7 +175,7 @@ TEST(PayloadField, AMissingField_IsExplained) {
       {"id", R"({"id":1,"x":NaN})", "NaN at byte 12 is not allowed in JSON"},
       {"id", R"({"id":1,"x":-Infinity})", "-Infinity at byte 12 is not allowed in JSON"},
       {"id", "\xff\xfe{\0}\0"s, "the payload is UTF-16; JSON must be UTF-8"},
-      {"id", "{\0}\0"s, "the payload is UTF-16; JSON must be UTF-8"},
+      {"id", "{\0}\0"s, "invalid JSON at byte 1"},
       {"id", "\xef\xbb\xbf{'id':1}", "invalid JSON at byte 4"},
       {"id", R"({"id":1,})", "invalid JSON at byte 8"},
       {"id", R"({"id":1)", "the JSON ends unexpectedly at byte 7"},

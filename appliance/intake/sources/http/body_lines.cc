@@ -23,7 +23,7 @@ Result<std::optional<std::string_view>> BodyLines::next(std::string_view body) {
     line = **found;
     ++number_;
   }
-  if (keeps_points_whole_ && !splitter_.converts() && may_have_influx_string(line)) {
+  if (keeps_points_whole_ && !splitter_.encoding().is_utf16() && may_have_influx_string(line)) {
     rest = body.substr(static_cast<std::size_t>(line.data() - body.data()));
     line = rest.substr(0, std::max(line.size(), influx_point_size(rest)));
     rest.remove_prefix(line.size());

@@ -12,7 +12,8 @@ namespace holdfast {
 class BodyLines {
  public:
   // With `keeps_points_whole`, a line break in a string of InfluxDB's line protocol does not end a line.
-  explicit BodyLines(bool keeps_points_whole) : keeps_points_whole_(keeps_points_whole) {}
+  explicit BodyLines(bool keeps_points_whole, const Charset& encoding = {})
+      : keeps_points_whole_(keeps_points_whole), splitter_(encoding) {}
 
   // Each call must get the same body. Returns the next line in the body's encoding, or nothing at the end. An error
   // means that the body is not text that can be split.

@@ -239,8 +239,9 @@ TEST_F(TypedInput, Mistakes_AreNamed_WithoutFollowOnErrors) {
     std::string changed = text();
     EXPECT_EQ(listed(parse_config(changed.replace(changed.find(from), from.size(), to), root_).errors), error + '\n');
   }
-  for (const std::string& utf16 : {"\xff\xfe" + ascii_as_utf16(text()), ascii_as_utf16(text(), false)})
-    EXPECT_EQ(listed(parse_config(utf16).errors), "the file is UTF-16; save it as UTF-8\n");
+  EXPECT_EQ(listed(parse_config("\xff\xfe" + ascii_as_utf16(text())).errors), "the file is UTF-16; save it as UTF-8\n");
+  EXPECT_EQ(listed(parse_config(ascii_as_utf16(text(), false)).errors),
+            "column 1 has a NUL byte, as in UTF-16; save the file as UTF-8\n");
 
   target_ = "type = 'fiel'\ndirectory = '.'";
   EXPECT_TRUE(load().errors.at(0).text.ends_with("did you mean \"file\"?"));
@@ -422,6 +423,7 @@ TEST_F(TypedInput, Check_NamesWhatIsWrongWithASecretFile) {
                                                        {"u\npw\n", "login has several lines"},
                                                        {"u:\x1b", "login contains a control character"},
                                                        {"\xff\xfe\x3d\xd8", "login is malformed UTF-16"},
+                                                       {ascii_as_utf16("u:pw"), "login has NUL bytes"},
                                                        {std::string(20'000, 'x'), "login is larger than the limit"}};
   for (const auto& [content, cause] : cases) {
     write("login", content);

@@ -54,7 +54,9 @@ TEST_F(KeyFile, AsABackupMayRestoreIt_IsTheSameKey) {
   const std::string line = content(directory_ / "k").substr(0, 79);
   std::string upper = line;
   std::ranges::transform(line, upper.begin(), [](char c) { return c >= 'a' ? static_cast<char>(c - 32) : c; });
-  for (const std::string& text : saved_forms(line, /*padded=*/true)) {
+  std::vector<std::string> forms = saved_forms(line, /*padded=*/true);
+  forms.insert(forms.end(), {ascii_as_utf16(line + "\r\n"), ascii_as_utf16(line, false)});  // without a mark
+  for (const std::string& text : forms) {
     write(directory_ / "restored", text);
     const auto key = read(directory_ / "restored");
     ASSERT_TRUE(key.ok()) << key.error().text;

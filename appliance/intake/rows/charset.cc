@@ -1,0 +1,92 @@
+#include "appliance/intake/rows/charset.h"
+
+#include <iconv.h>
+
+#include <bit>
+#include <cstdint>
+#include <map>
+#include <memory>
+
+#include "crypto/text.h"
+#include "forwarder/settings/config_table.h"
+#include "spool/base/byte_scan.h"
+
+namespace holdfast {
+namespace {
+
+// Null if iconv lacks the encoding. A descriptor has state and is slow to open, so each thread keeps its own.
+iconv_t converter_from(const std::string& name) {
+  thread_local std::map<std::string, std::shared_ptr<void>> converters;
+  if (const auto found = converters.find(name); found != converters.end()) return found->second.get();
+  iconv_t opened = ::iconv_open("UTF-8", name.c_str());
+  if (std::bit_cast<std::intptr_t>(opened) == -1) return nullptr;
+  converters[name].reset(opened, ::iconv_close);
+  return opened;
+}
+
+bool append_with_iconv(const std::string& name, std::string_view bytes, std::string& out) {
+  constexpr std::size_t kMostGrowth = 4, kFailed = SIZE_MAX;
+  iconv_t converter = converter_from(name);
+  if (converter == nullptr) return false;
+  const std::size_t begin = out.size();
+  std::size_t unread = bytes.size(), free = kMostGrowth * unread;
+  out.resize(begin + free);
+  char *from = const_cast<char*>(bytes.data()), *to = out.data() + begin;
+  ::iconv(converter, nullptr, nullptr, nullptr, nullptr);
+  // The second call writes a last character that a combining mark could have followed.
+  const bool converted = ::iconv(converter, &from, &unread, &to, &free) != kFailed &&
+                         ::iconv(converter, nullptr, nullptr, &to, &free) != kFailed;
+  out.resize(out.size() - free);
+  return converted;
+}
+
+}  // namespace
+
+std::optional<Charset> Charset::named(std::string_view name) {
+  // An empty name is the locale's encoding, and a suffix like //IGNORE drops characters.
+  if (name.empty() || name.find_first_of(std::string_view("/,\0", 3)) != std::string_view::npos) return std::nullopt;
+  Charset charset;
+  charset.iconv_name_ = name;
+  const auto reads = [&](std::string_view bytes, std::string_view text) {
+    std::string decoded;
+    return charset.decode(bytes, decoded) && decoded == text;
+  };
+  constexpr std::string_view kAscii = "09,;\"\r\n", kWide = "é€";
+  if (reads(kWide, kWide)) return Charset();
+  for (const TextEncoding form : {TextEncoding::utf16_le, TextEncoding::utf16_be}) {
+    if (reads(encode_as_utf16(kAscii, form), kAscii)) return Charset(form);
+  }
+  return reads(kAscii, kAscii) ? std::optional(charset) : std::nullopt;
+}
+
+bool Charset::decode(std::string_view bytes, std::string& out) const {
+  const std::size_t before = out.size();
+  bool is_valid = false;
+  if (is_utf8()) {
+    is_valid = !any_byte(bytes, [](std::uint8_t byte) { return byte >= 0x80; }) || holdfast::is_utf8(bytes);
+    out += bytes;
+  } else {
+    is_valid = is_utf16() ? append_utf16_as_utf8(bytes, form_, out) : append_with_iconv(iconv_name_, bytes, out);
+  }
+  if (!is_valid) out.resize(before);
+  return is_valid;
+}
+
+std::string Charset::problem() const {
+  return "is not valid " + name() + R"(; set the source's `encoding` to that of the text, such as "windows-1252")";
+}
+
+const char* encoding_rule(std::string_view value) {
+  return Charset::named(value) ? nullptr
+                               : R"(must be a name from `iconv -l`, like "windows-1252", "cp932" or "UTF-16LE"; )"
+                                 "UTF-32 and EBCDIC cannot be split";
+}
+
+Charset read_encoding_key(ConfigTable& source, bool splits) {
+  std::string name;
+  if (!source.text("encoding", name, encoding_rule)) return Charset();
+  if (!splits) source.complain("encoding", "needs `split`, because other payloads are never converted; remove the key");
+  return Charset::named(name).value_or(Charset());
+}
+
+}  // namespace holdfast
