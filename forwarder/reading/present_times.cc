@@ -41,20 +41,29 @@ Outcome hold_for_time_zone(std::string detail) {
   return hold;
 }
 
-std::optional<Outcome> PresentTimes::apply(DueRecord& record) const {
+std::optional<Outcome> PresentTimes::apply(DueRecord& record, std::optional<Bytes>* replaced) const {
   Envelope& envelope = record.envelope;
   ReadingFacts& facts = envelope.reading;
   if (!facts.is_marked || !is_of_own_source(record)) return std::nullopt;
   const auto source = sources_.find(envelope.source);
+  if (source != sources_.end() && source->second.text != nullptr) {
+    auto decoded = source->second.text->decode(envelope.payload);
+    if (!decoded) return rejected(Reason::unencodable, decoded.error().text);
+    if (std::optional<Bytes>& payload = *decoded) payload->swap(envelope.payload);
+    if (replaced != nullptr) *replaced = *std::move(decoded);
+  }
+  if (as_text(envelope.payload).starts_with(kUndecodedRowStart))
+    return rejected(Reason::unencodable, "the row could not be decoded; give the configuration a CSV source \"" +
+                                             envelope.source + "\" with its `encoding`, and requeue it");
   if (source == sources_.end() && facts.lacks_time)
     return rejected(Reason::bad_time, "the time could not be read, and the configuration no longer has the source \"" +
                                           envelope.source + "\"; add a source of that name");
-  if (source == sources_.end() || source->second == nullptr) {
+  if (source == sources_.end() || source->second.time == nullptr) {
     if (std::exchange(facts.lacks_time, false)) facts.own_time_ns = 0;
     judge_waited_time(envelope);
     return std::nullopt;
   }
-  const SourceTime& time = *source->second;
+  const SourceTime& time = *source->second.time;
   if (facts.settings == time.checksum() && !facts.lacks_time) return std::nullopt;
   const bool had_own_time = facts.has_own_time, counted_from_receipt = !had_own_time && !facts.lacks_time;
   const std::int64_t former_ns = timestamp_of(envelope);

@@ -1,5 +1,5 @@
-// Gives a record the time that its source's present settings read, just before it is sent (T4 and T5 in RULES.md).
-// Immutable; any thread.
+// Gives a record the time and the text that its source's present settings read, just before it is sent (T4, T5 and V8
+// in RULES.md). Immutable; any thread.
 #pragma once
 
 #include <functional>
@@ -10,6 +10,7 @@
 #include <utility>
 
 #include "forwarder/outcome.h"
+#include "forwarder/reading/stored_text.h"
 #include "forwarder/target_type.h"
 #include "spool/due.h"
 
@@ -17,19 +18,31 @@ namespace holdfast {
 
 class PresentTimes {
  public:
-  // `sources` is a range of SourceTraits. The result does not refer to it.
+  // `sources` is a range of SourceTraits, whose `factory` may be a StoredText. The result does not refer to the range.
   PresentTimes(const auto& sources, std::string site) : site_(std::move(site)) {
-    for (const SourceTraits& source : sources) sources_.emplace(source.name, source.time);
-    for (const SourceTraits& source : sources) sources_.emplace(source.id, source.time);
+    for (const auto key : {&SourceTraits::name, &SourceTraits::id}) {
+      for (const auto& source : sources) {
+        Settings settings{source.time};
+        if constexpr (requires { source.factory; })
+          settings.text = std::dynamic_pointer_cast<const StoredText>(source.factory);
+        sources_.emplace(source.*key, std::move(settings));
+      }
+    }
   }
 
   // The record must have its payload, its headers and its corrected times. Returns why it must not be sent, if so: a
-  // hold of its subject while the zone is missing, or else a rejection that needs no proof.
-  std::optional<Outcome> apply(DueRecord& record) const;
+  // hold of its subject while the zone is missing, or else a rejection that needs no proof. If it replaces
+  // the payload, `replaced` gets the former one.
+  std::optional<Outcome> apply(DueRecord& record, std::optional<Bytes>* replaced = nullptr) const;
 
  private:
-  // By name and by id. Null for a source without such settings.
-  std::map<std::string, std::shared_ptr<const SourceTime>, std::less<>> sources_;
+  // Each is null for a source without such settings.
+  struct Settings {
+    std::shared_ptr<const SourceTime> time;
+    std::shared_ptr<const StoredText> text{};
+  };
+
+  std::map<std::string, Settings, std::less<>> sources_;  // by name and by id
   std::string site_;
 };
 

@@ -336,7 +336,9 @@ Result<bool> CarryService::withhold(const Gateway& gateway, DueRecord& record, S
   // The record stays as the spool has it, because a receipt is compared with that.
   const ReadingFacts facts = record.envelope.reading;
   std::vector<Header> headers = record.envelope.headers;
-  const std::optional<Outcome> refusal = present_times_.apply(record);
+  std::optional<Bytes> payload;
+  const std::optional<Outcome> refusal = present_times_.apply(record, &payload);
+  if (payload) record.envelope.payload = *std::move(payload);
   record.envelope.reading = facts;
   record.envelope.headers = std::move(headers);
   if (!refusal) return false;
