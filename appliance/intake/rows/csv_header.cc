@@ -8,7 +8,6 @@
 #include <set>
 #include <utility>
 
-#include "appliance/intake/rows/csv_advice.h"
 #include "appliance/intake/rows/csv_line_type.h"
 #include "appliance/intake/rows/csv_value.h"
 #include "appliance/intake/rows/csv_words.h"
@@ -26,13 +25,10 @@ constexpr std::uint64_t kToa5HeaderLine = 2, kToa5DataLine = 5;
 // What the first cell is. The later values are more typical of rows than of titles.
 enum class CsvLead : std::uint8_t { text, number, time };
 
-CsvLead lead_of_cells(CsvCells cells) {
-  if (cells.empty() || !is_csv_measurement(cells[0])) return CsvLead::text;
-  return begins_with_date_or_time(cells[0]) ? CsvLead::time : CsvLead::number;
-}
-
-bool is_csv_rule(std::string_view cell) {
-  return cell.find_first_not_of("-=_*~") == std::string_view::npos;
+Error header_error(const std::string& cause) {
+  return {ErrorKind::invalid, cause +
+                                  "; in the source's table `csv`, set `header_line`, which is 0 without a header, "
+                                  "and if needed `names`, `data_line` or `delimiter`"};
 }
 
 bool is_csv_text(const CsvRecord& record) {
@@ -44,38 +40,46 @@ bool is_csv_text(const CsvRecord& record) {
 struct CsvShape {
   char delimiter = ',';
   std::uint64_t line = 0, next_line = 0;
-  std::size_t width = 0, filled = 0;
-  bool has_measurement = false;
-  bool is_padding = false;  // the delimiter is a tab that only follows the real one
-  std::size_t measurements = 0;
+  std::size_t width = 0, delimited = 0;  // without and with the empty cells at the end
+  std::size_t filled = 0, measurements = 0;
   CsvLead lead = CsvLead::text;
-  std::size_t delimited = 0;  // the width with the empty cells at the end
-  bool is_metadata = false;   // like "Model,Probe" or "Version,2.4"
-  bool is_rule = false;       // like "-----,---"
+  std::vector<std::string> cells{};
 
-  bool may_be_header() const { return filled >= 2 && !has_measurement && !is_padding && !is_rule; }
+  bool has_measurement() const { return measurements > 0; }
+  bool is_padding() const {  // a tab only follows the real delimiter
+    return delimiter == '\t' && width > 0 && (cells[0].ends_with(',') || cells[0].ends_with(';'));
+  }
+  bool is_metadata() const { return filled == 2 && is_metadata_name(cells[0]); }  // like "Version,2.4"
+  bool may_be_header() const {
+    const auto is_rule = [](const std::string& cell) { return cell.find_first_not_of("-=_*~") == std::string::npos; };
+    return filled >= 2 && !has_measurement() && !is_padding() && !std::ranges::all_of(cells, is_rule);
+  }
   bool is_like_row() const { return width >= 2 && lead != CsvLead::text; }
   bool is_reading() const { return is_like_row() && measurements >= 2; }  // unlike the titles in a list of channels
 };
 
 class CsvHeaderSearch {
  public:
-  CsvHeaderSearch(const CsvOptions& options, const LineSplitter& lines, std::string_view text, bool ended)
+  CsvHeaderSearch(const CsvOptions& options, const LineSplitter& lines, std::string_view text, bool ended,
+                  std::optional<Error>* missing_header)
       : options_(options),
         lines_(lines),
         text_(text),
         ended_(ended),
+        missing_header_(missing_header),
         delimiters_(options.delimiter ? std::string(1, *options.delimiter) : "\t;,"),
         data_line_(options.data_line.value_or(0)) {}
 
-  Result<MaybeCsvLayout> run(std::optional<Error>* missing_header) {
-    if (std::ranges::any_of(delimiters_, [&](char delimiter) { return !shape_from(1, delimiter); }))
-      return MaybeCsvLayout();
-    const bool fits_toa5 = options_.header_line.value_or(kToa5HeaderLine) == kToa5HeaderLine;
-    toa5_ = fits_toa5 && std::ranges::any_of(delimiters_, [&](char delimiter) { return begins_toa5(delimiter); });
+  Result<MaybeCsvLayout> run() {
+    for (const char delimiter : delimiters_) {
+      const auto first = shape_from(1, delimiter);
+      if (!first) return MaybeCsvLayout();
+      if (first->line == 1 && first->width > 0 && first->cells[0] == "TOA5")
+        toa5_ = options_.header_line.value_or(kToa5HeaderLine) == kToa5HeaderLine;
+    }
     if (toa5_ && data_line_ == 0) data_line_ = kToa5DataLine;
     if (toa5_) return with_header_at(kToa5HeaderLine);
-    if (!options_.header_line) return detect(missing_header);
+    if (!options_.header_line) return detect();
     return *options_.header_line == 0 ? without_header() : with_header_at(*options_.header_line);
   }
 
@@ -92,21 +96,12 @@ class CsvHeaderSearch {
       const auto record = next();
       if (!record) return std::nullopt;
       const CsvCells cells = record->cells;
-      const bool is_padding =
-          delimiter == '\t' && !cells.empty() && (cells[0].ends_with(',') || cells[0].ends_with(';'));
-      const auto measurements = std::ranges::count_if(cells, is_csv_measurement);
-      return CsvShape{delimiter,
-                      record->line,
-                      line,
-                      cells.size(),
-                      count_filled_cells(cells),
-                      measurements > 0,
-                      is_padding,
-                      static_cast<std::size_t>(measurements),
-                      lead_of_cells(cells),
-                      record->width,
-                      count_filled_cells(cells) == 2 && is_metadata_name(cells[0]),
-                      std::ranges::all_of(cells, is_csv_rule)};
+      CsvShape shape{delimiter, record->line, line, cells.size(), record->width, count_filled_cells(cells)};
+      shape.measurements = static_cast<std::size_t>(std::ranges::count_if(cells, is_csv_measurement));
+      if (!cells.empty() && is_csv_measurement(cells[0]))
+        shape.lead = begins_with_date_or_time(cells[0]) ? CsvLead::time : CsvLead::number;
+      shape.cells.assign(cells.begin(), cells.end());
+      return shape;
     }
   };
 
@@ -130,17 +125,11 @@ class CsvHeaderSearch {
   // For a single column, in which any comma but a decimal one shows an extra value.
   char fallback_delimiter() const { return options_.delimiter.value_or(options_.decimal == ',' ? ';' : ','); }
 
-  bool begins_toa5(char delimiter) const {
-    Cursor cursor = cursor_at(1, delimiter);
-    const auto first = cursor.next();
-    return first && first->line == 1 && !first->cells.empty() && first->cells[0] == "TOA5";
-  }
-
   Result<MaybeCsvLayout> without_header() const {
     CsvShape none{fallback_delimiter(), 0, 1};
     for (const char delimiter : delimiters_) {
       const auto row = shape_from(data_line_, delimiter);
-      if (!row || row->width < 2 || row->is_padding) continue;
+      if (!row || row->width < 2 || row->is_padding()) continue;
       const bool exact = row->width == options_.names.size();
       if (exact || none.width == 0) none = {delimiter, 0, 1, row->width};
       if (exact) break;
@@ -153,7 +142,7 @@ class CsvHeaderSearch {
     if (!best && !ended_) return MaybeCsvLayout();
     for (const char delimiter : delimiters_) {
       const auto header = shape_from(line, delimiter);
-      if (!best || !header || header->width < 2 || header->is_padding) continue;
+      if (!best || !header || header->width < 2 || header->is_padding()) continue;
       const auto row = shape_from(data_line_after(*header), delimiter);
       const bool exact = row && row->width == header->width;
       if (exact || header->width > best->width) best = header;
@@ -167,10 +156,8 @@ class CsvHeaderSearch {
     if (is_row || (below && is_title_of(*best, *below)))
       return Error{ErrorKind::invalid,
                    fmt::format("`header_line` is {}, but that line looks like a {}; if it is the header, add "
-                               "`data_line = {}`. Otherwise, files with different numbers of titles need "
-                               "a source each, or no `header_line`. For this file, try {}",
-                               line, is_row ? "row" : "title", best->next_line,
-                               suggest_csv_settings(options_, lines_, text_, 1))};
+                               "`data_line = {}`. Files with other titles need a source each, or no `header_line`",
+                               line, is_row ? "row" : "title", best->next_line)};
     return layout_of(*best);
   }
 
@@ -180,9 +167,8 @@ class CsvHeaderSearch {
     if (!options_.names.empty())  // the setting may only skip a title
       return begins_like_row && line.lead == CsvLead::time && (!row || row->measurements == line.measurements);
     if (!row) return begins_like_row;
-    const std::vector<std::string> cells = cells_of(line), next = cells_of(*row);
-    for (std::size_t at = 0; at < std::min(cells.size(), next.size()); ++at) {
-      if (begins_with_date_or_time(cells[at]) && begins_with_date_or_time(next[at])) return true;
+    for (std::size_t at = 0; at < std::min(line.width, row->width); ++at) {
+      if (begins_with_date_or_time(line.cells[at]) && begins_with_date_or_time(row->cells[at])) return true;
     }
     return begins_like_row;
   }
@@ -190,69 +176,60 @@ class CsvHeaderSearch {
   // Whether the real header follows the configured one, as in a file with a title more.
   bool is_title_of(const CsvShape& line, const CsvShape& below) const {
     if (!options_.names.empty() || !below.may_be_header()) return false;
-    const std::string name = cells_of(below).front();
+    const std::string& name = below.cells.front();
     const auto row = shape_from(below.next_line, below.delimiter);
     return row && row->lead == CsvLead::time && is_time_name(name) && !is_csv_unit(name) &&
-           (line.has_measurement || line.width < below.width);
+           (line.has_measurement() || line.width < below.width);
   }
 
-  Result<MaybeCsvLayout> detect(std::optional<Error>* missing_header) {
+  Result<MaybeCsvLayout> detect() {
     for (const char delimiter : delimiters_) try_delimiter(delimiter);
     const bool found = best_.header.filled > 0;
     if (names_without_rows_ > best_.header.filled && (found ? !ended_ : !saw_rows_)) return MaybeCsvLayout();
+    if (found && names_without_rows_ > best_.header.filled && best_.row.lead == CsvLead::text)
+      return header_error("the file may have only titles and a header");
     if (best_.follows_table)
       return header_error("a second CSV table begins at line " + std::to_string(best_.header.line));
-    if (best_.is_widest) return layout_unless_title(missing_header);
-    Error error = header_error(explain_missing_csv_header(options_, lines_, text_));
-    if (ended_ || found || saw_rows_) return error;
-    if (missing_header != nullptr) *missing_header = std::move(error);
-    return MaybeCsvLayout();  // only titles so far
+    if (best_.is_widest) return layout_unless_title();
+    return await_header("no CSV header with a name for each value was found in the first 100 lines",
+                        ended_ || found || saw_rows_);
   }
 
-  Result<MaybeCsvLayout> layout_unless_title(std::optional<Error>* missing_header) const {
-    const std::vector<std::string> names = cells_of(best_.header);
+  Result<MaybeCsvLayout> layout_unless_title() const {
+    const std::vector<std::string>& names = best_.header.cells;
     const bool is_configured = data_line_ != 0 || !options_.names.empty() ||
                                std::ranges::find_first_of(names, options_.time.columns) != names.end();
     if (is_configured || best_.row.lead == CsvLead::time || best_.row.width < 2) return layout_of(best_.header);
-    const bool is_metadata = is_metadata_name(names.front()) && best_.row.is_metadata;
+    const bool is_metadata = is_metadata_name(names.front()) && best_.row.is_metadata();
     for (const char delimiter : delimiters_) {
-      if (const auto row = first_row_of_other_table(names, delimiter, is_metadata)) return two_headers_error(*row);
+      if (const auto other = header_of_other_table(delimiter, is_metadata))
+        return header_error(fmt::format("line {} or {} may be the CSV header, and lines above it are not sent",
+                                        best_.header.line, *other));
     }
     if (!is_metadata) return layout_of(best_.header);
-    Error error{ErrorKind::invalid,
-                fmt::format("line {0} seems to be a title, but no CSV header follows; if it has the names, set "
-                            "`csv = {{ header_line = {0} }}` in the source",
-                            best_.header.line)};
-    if (ended_) return error;
-    if (missing_header != nullptr) *missing_header = std::move(error);
-    return MaybeCsvLayout();
+    return await_header(fmt::format("line {} seems to be a title, but no CSV header follows", best_.header.line),
+                        ended_);
   }
 
-  Error two_headers_error(const CsvShape& later_row) const {
-    const CsvShape& first = best_.header;
-    const std::string data_line =
-        best_.row.line > first.next_line ? fmt::format(", data_line = {}", best_.row.line) : "";
-    // More text could make the advice name a warning further down.
-    const std::string_view start =
-        text_.substr(0, text_.size() - cursor_at(later_row.next_line, later_row.delimiter).rest.size());
-    return {ErrorKind::invalid,
-            fmt::format("line {0} may be the CSV header or a title, and lines above the header are not sent; in the "
-                        "source, set `csv = {{ header_line = {0}{1} }}` if it has the names, or else {2}",
-                        first.line, data_line, suggest_csv_settings(options_, lines_, start, later_row.line))};
+  // Unless the cause `is_final`, the file has only titles so far.
+  Result<MaybeCsvLayout> await_header(const std::string& cause, bool is_final) const {
+    if (is_final) return header_error(cause);
+    if (missing_header_ != nullptr) *missing_header_ = header_error(cause);
+    return MaybeCsvLayout();
   }
 
   // Titles like "model,Probe" and "version,2.4" resemble a table. The real one differs in what its rows begin with,
   // whereas the rows around a warning are alike.
-  std::optional<CsvShape> first_row_of_other_table(const std::vector<std::string>& names, char delimiter,
-                                                   bool is_metadata) const {
+  std::optional<std::uint64_t> header_of_other_table(char delimiter, bool is_metadata) const {
+    const std::vector<std::string>& names = best_.header.cells;
     std::vector<CsvShape> lines = shapes_of(delimiter);
     std::erase_if(lines, [&](const CsvShape& one) { return one.line <= best_.row.line || one.width < 2; });
     const auto differs = [&](const CsvShape& one) {
-      return is_metadata ? one.has_measurement && !one.is_metadata : one.lead > best_.row.lead;
+      return is_metadata ? one.has_measurement() && !one.is_metadata() : one.lead > best_.row.lead;
     };
     for (auto line = lines.begin(); line != lines.end() && line + 1 != lines.end(); ++line) {
       if (!line->may_be_header()) continue;
-      const std::vector<std::string> cells = cells_of(*line);
+      const std::vector<std::string>& cells = line->cells;
       if (begins_with_severity(cells.front()) || ends_with_outcome(cells.back())) continue;
       if (!is_metadata && cells == names) continue;
       const auto known =
@@ -264,7 +241,7 @@ class CsvHeaderSearch {
       if (differs(*row) && row->width <= line->width && (is_metadata || std::none_of(lines.begin(), line, is_alike)) &&
           2 * std::count_if(row, lines.end(), differs) >
               std::count_if(row, lines.end(), std::mem_fn(&CsvShape::has_measurement)))
-        return *row;
+        return line->line;
     }
     return std::nullopt;
   }
@@ -289,7 +266,7 @@ class CsvHeaderSearch {
       if (!header->may_be_header() || (data_line_ != 0 && header->line >= data_line_)) continue;
       // Columns may be numbered above their names.
       const bool is_widest = is_wider || (header->filled == most_filled && widest->lead == CsvLead::number &&
-                                          widest + 1 == header && is_time_name(cells_of(*header).front()));
+                                          widest + 1 == header && is_time_name(header->cells.front()));
       const bool has_earlier = best_.header.filled > 0 && best_.header.delimiter == delimiter && data_line_ == 0;
       if (has_earlier && header->line > best_.row.line &&
           renames(*header, best_.header, has_rows_of_best({shapes.begin(), header})))
@@ -302,10 +279,10 @@ class CsvHeaderSearch {
       if (is_widest) heading_end = from;
       const auto is_row = [&](const CsvShape& one) { return one.line >= from && one.width > 0; };
       const auto row = std::find_if(header, shapes.end(), is_row);
-      if (row == shapes.end() || !row->has_measurement) continue;
+      if (row == shapes.end() || !row->has_measurement()) continue;
       // Below a line of text, a row that is mostly text makes a table of text.
       if (from > data_line_after(*header) && !row->is_like_row() && 2 * row->measurements <= row->filled &&
-          cells_of(*(header + 1)) != cells_of(*header))
+          (header + 1)->cells != header->cells)
         continue;
       const bool is_short = row->delimited < header->width;  // below a warning, or a header with an unused last column
       const bool is_below_titles = is_short && follows_titles(*header, {shapes.begin(), header});
@@ -314,7 +291,7 @@ class CsvHeaderSearch {
       if (continues_table && row->width <= best_.header.width) continue;  // a warning between two rows
       // A warning directly below the header, or a header above a short row.
       const bool is_unclear = is_short && header != shapes.begin() && (header - 1)->may_be_header() &&
-                              (header - 1)->width == row->width && !(is_below_titles && (header - 1)->is_metadata);
+                              (header - 1)->width == row->width && !(is_below_titles && (header - 1)->is_metadata());
       if (row->width <= std::max(header->width, options_.names.size()))
         consider({*header, is_widest && !is_unclear && !are_readings({shapes.begin(), header}),
                   row->width == header->width, follows_table, *row});
@@ -322,29 +299,23 @@ class CsvHeaderSearch {
     if (shapes.size() < 2 || shapes.back().line < data_line_) return;
     const CsvShape &last = shapes.back(), &before = shapes[shapes.size() - 2];
     const bool alike =
-        (last.has_measurement && before.has_measurement) || (last.filled >= 2 && last.filled == before.filled);
+        (last.has_measurement() && before.has_measurement()) || (last.filled >= 2 && last.filled == before.filled);
     saw_rows_ = saw_rows_ || (alike && last.line >= heading_end) ||
                 std::ranges::count_if(shapes, &CsvShape::is_like_row) >= 2 || last.line > kCsvHeaderSearchLines;
-  }
-
-  std::vector<std::string> cells_of(const CsvShape& shape) const {
-    Cursor cursor = cursor_at(shape.line, shape.delimiter);
-    const CsvCells cells = cursor.next().value_or(CsvRecord()).cells;
-    return {cells.begin(), cells.end()};
   }
 
   // "Station,Mill" and "Range,50" have the shape of a table. Titles are not sent, so each line that may be a row must
   // be outweighed by one with a metadata word. One such line alone may be the header.
   bool follows_titles(const CsvShape& line, std::span<const CsvShape> above) const {
     const auto titles = std::ranges::count_if(above, [&](const CsvShape& one) {
-      return one.is_metadata && (one.line <= best_.header.line || one.line >= best_.row.line);  // not a repeated header
+      return one.is_metadata() &&
+             (one.line <= best_.header.line || one.line >= best_.row.line);  // not a repeated header
     });
     const auto rows = std::ranges::count_if(above, [&](const CsvShape& one) {
-      return !one.is_metadata && (one.has_measurement || (best_.is_widest && one.filled >= 2));
+      return !one.is_metadata() && (one.has_measurement() || (best_.is_widest && one.filled >= 2));
     });
     if (rows > titles || rows + titles < 2 || best_.row.lead != CsvLead::text) return false;
-    Cursor cursor = cursor_at(line.line, line.delimiter);
-    return !reads_as_csv_message(cursor.next().value_or(CsvRecord()).cells, cells_of(above.front()));
+    return !reads_as_csv_message(std::vector<std::string_view>(line.cells.begin(), line.cells.end()), above[0].cells);
   }
 
   // As in a file that was begun without a header. They must not be taken for titles.
@@ -360,7 +331,7 @@ class CsvHeaderSearch {
     const CsvShape& header = best_.header;
     const auto is_reading = [&](const CsvShape& one) { return one.line > header.line && one.is_reading(); };
     const auto is_row = [&](const CsvShape& one) {
-      return one.line > header.line && one.has_measurement && one.width == header.width;
+      return one.line > header.line && one.has_measurement() && one.width == header.width;
     };
     return std::ranges::any_of(lines, is_reading) ||
            std::ranges::any_of(lines.last(std::min<std::size_t>(lines.size(), 2)), is_row);
@@ -368,7 +339,7 @@ class CsvHeaderSearch {
 
   // Whether `later` is the next header of the table that begins at `earlier`, rather than the real one below a title.
   bool renames(const CsvShape& later, const CsvShape& earlier, bool follows_reading) const {
-    const std::vector<std::string> names = cells_of(later), former = cells_of(earlier);
+    const std::vector<std::string>&names = later.cells, &former = earlier.cells;
     const auto is_kept = [&](const std::string& name) {
       return std::ranges::any_of(names, [&](const std::string& one) { return equal_ignoring_case(one, name); });
     };
@@ -379,7 +350,7 @@ class CsvHeaderSearch {
   // The line from which the first row is sought: after units, a remark, or a header that a restart has written.
   std::uint64_t first_row_line(const CsvShape& header) const {
     constexpr int kMostLinesBelowHeader = 4;
-    const std::vector<std::string> names = cells_of(header);
+    const std::vector<std::string>& names = header.cells;
     Cursor cursor = cursor_at(data_line_after(header), header.delimiter);
     std::uint64_t line = cursor.line;
     for (int n = 0; n < kMostLinesBelowHeader; ++n, line = cursor.line) {
@@ -394,10 +365,6 @@ class CsvHeaderSearch {
     return line;
   }
 
-  Error header_error(const std::string& cause) const {
-    return {ErrorKind::invalid, cause + "; in the source, try " + suggest_csv_settings(options_, lines_, text_, 1)};
-  }
-
   // Commas would cut "Level, m;Temp, C" and "1,5;2,5" into more cells than the semicolon does.
   void consider(const Candidate& candidate) {
     if (candidate.header.line == best_.header.line && best_.matches_row) return;
@@ -409,11 +376,11 @@ class CsvHeaderSearch {
       return Error{ErrorKind::invalid, R"(the CSV file has more than 4096 columns; use `split = "lines"`)"};
     Cursor data = cursor_at(data_line_after(header), header.delimiter);
     CsvLayout layout{header.delimiter, header.line, data.line, text_.size() - data.rest.size(), options_.names, {}};
-    const auto first = data.next();
+    const auto first = data.next_shape();
     if (!first) return MaybeCsvLayout();
     const bool is_detected = !toa5_ && !options_.header_line;
-    layout.has_measurements = is_detected || toa5_ || std::ranges::any_of(first->cells, is_csv_measurement);
-    layout.has_labels = (is_detected ? best_.row.lead : lead_of_cells(first->cells)) == CsvLead::text;
+    layout.has_measurements = is_detected || toa5_ || first->has_measurement();
+    layout.has_labels = (is_detected ? best_.row.lead : first->lead) == CsvLead::text;
     layout.may_have_units = is_detected && data_line_ == 0;
     if (header.line == 0) return MaybeCsvLayout(std::move(layout));
     Cursor at_header = cursor_at(header.line, header.delimiter);
@@ -442,6 +409,7 @@ class CsvHeaderSearch {
   const LineSplitter& lines_;
   const std::string_view text_;
   const bool ended_;
+  std::optional<Error>* const missing_header_;
   const std::string delimiters_;
   std::uint64_t data_line_;  // 0: after the header
   bool toa5_ = false;
@@ -475,7 +443,7 @@ std::vector<std::string> unique_column_names(CsvCells cells) {
 Result<std::optional<CsvLayout>> find_csv_layout(const CsvOptions& options, const LineSplitter& lines,
                                                  std::string_view text, bool ended,
                                                  std::optional<Error>* missing_header) {
-  auto layout = CsvHeaderSearch(options, lines, text, ended).run(missing_header);
+  auto layout = CsvHeaderSearch(options, lines, text, ended, missing_header).run();
   CsvReader reader(lines, ',');
   for (std::uint64_t line = 1; !layout && line <= kCsvHeaderSearchLines;) {
     const auto record = reader.next(text, line, ended);

@@ -24,14 +24,20 @@ std::string_view find_filler(std::string_view text) {
   return {};
 }
 
+bool is_visible_ascii(char c) {
+  return c > ' ' && c < '\x7f';
+}
+
+inline std::string_view take_cell(std::string_view& text, char delimiter) {
+  const std::string_view cell(text.data(), std::min(text.find(delimiter), text.size()));
+  text.remove_prefix(cell.size());
+  return cell;
+}
+
 // trim_blanks() is slow, and few cells need it.
 std::string_view trimmed_cell(std::string_view cell) {
-  const auto is_visible = [](unsigned char c) { return c > ' ' && c < 0x80; };
   while (cell.starts_with(' ')) cell.remove_prefix(1);
-  if (cell.empty()) return cell;
-  const bool plain =
-      is_visible(static_cast<unsigned char>(cell.front())) && is_visible(static_cast<unsigned char>(cell.back()));
-  return plain ? cell : trim_blanks(cell);
+  return cell.empty() || (is_visible_ascii(cell.front()) && is_visible_ascii(cell.back())) ? cell : trim_blanks(cell);
 }
 
 }  // namespace
@@ -111,23 +117,19 @@ CsvReader::Quoting CsvReader::split_text() {
   cells_.clear();
   unquoted_.clear();
   for (std::string_view text = text_;; text.remove_prefix(1)) {
-    const auto take_plain = [&] {
-      const std::string_view plain = text.substr(0, text.find(delimiter_));
-      text.remove_prefix(plain.size());
-      return trimmed_cell(plain);
-    };
-    std::string_view cell = take_plain();
+    std::string_view cell = take_cell(text, delimiter_);
+    if (cell.empty() || !is_visible_ascii(cell.front()) || !is_visible_ascii(cell.back())) cell = trimmed_cell(cell);
     if (cell.starts_with('"')) {
       text = {cell.data(), text.data() + text.size()};
       const auto inside = take_quoted(text);
       if (!inside) return Quoting::open;
-      if (!take_plain().empty()) return Quoting::malformed;
+      if (!trimmed_cell(take_cell(text, delimiter_)).empty()) return Quoting::malformed;
       cell = trimmed_cell(*inside);
     } else if (cell.empty() && delimiter_ == ' ' && !text.empty()) {
       continue;  // several spaces align the columns
     }
     if (cells_.size() <= kMaxCsvColumns) {
-      cells_.push_back(cell);
+      cells_.emplace_back(cell.data(), cell.size());
     } else if (!cell.empty()) {
       cells_.back() = cell;
     }

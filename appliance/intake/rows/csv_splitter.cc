@@ -358,6 +358,7 @@ RowTime CsvSplitter::time_of(CsvCells cells, RowTimeOrder& order) const {
   for (const std::size_t column : time_columns_) {
     if (column >= cells.size() || cells[column].empty() || cells[column].size() > kLongestTimeCell)
       return {.facts = {.lacks_time = true}, .problem = "is missing; check the names of `time`"};
+    if (time_columns_.size() == 1) return read_row_time(options_.time, cells[column], order);
     text.append(text.empty() ? "" : " ").append(cells[column]);
   }
   return read_row_time(options_.time, text, order);

@@ -2,16 +2,33 @@
 
 #include <algorithm>
 #include <array>
+#include <cstring>
 
 #include "appliance/intake/rows/date_text.h"
 #include "crypto/text.h"
 #include "forwarder/encoding/json_string.h"
 #include "spool/base/ascii.h"
+#include "spool/base/byte_scan.h"
 
 namespace holdfast {
 namespace {
 
 using CsvNumberText = std::array<char, 128>;  // a longer cell is a string
+
+constexpr std::size_t kMaxExactDigits = 15;  // of a double
+
+// Most cells are numbers that JSON takes as they are, but for the mark. Returns its offset, or else the cell's size.
+inline std::optional<std::size_t> find_mark_of_plain_number(std::string_view cell, char decimal) {
+  const auto end_of_digits = [cell](std::size_t at) {
+    while (at < cell.size() && cell[at] >= '0' && cell[at] <= '9') ++at;
+    return at;
+  };
+  const std::size_t first = cell.starts_with('-') ? 1 : 0, mark = end_of_digits(first), digits = mark - first;
+  if (digits == 0 || digits > kMaxExactDigits || (digits > 1 && cell[first] == '0')) return std::nullopt;
+  if (mark == cell.size()) return mark;
+  const bool has_fraction = cell[mark] == decimal && mark + 1 < cell.size() && end_of_digits(mark + 1) == cell.size();
+  return has_fraction ? std::optional(mark) : std::nullopt;
+}
 
 // Each function consumes what it finds, and writes the part that JSON has.
 struct NumberCopier {
@@ -20,7 +37,7 @@ struct NumberCopier {
 
   bool has_digit(std::ptrdiff_t at) const { return end - in > at && in[at] >= '0' && in[at] <= '9'; }
   bool skip(std::string_view text) {
-    const bool found = std::string_view(in, end).starts_with(text);
+    const bool found = in != end && *in == text.front() && std::string_view(in, end).starts_with(text);
     if (found) in += text.size();
     return found;
   }
@@ -82,7 +99,6 @@ std::optional<CsvNumber> copy_csv_number(std::string_view cell, char decimal, Cs
 
 // As a number, it would lose its zeros, or its last digits in a reader that uses doubles. "09" is an hour or a month.
 bool is_numeric_identifier(const CsvNumber& number, std::string_view cell, CsvNumberStyle style) {
-  constexpr std::size_t kMaxExactDigits = 15;
   const bool keeps_zeros = number.has_leading_zero && !style.is_padded && cell.front() == '0' && cell.size() > 2;
   return !number.has_mark && (number.whole_digits > kMaxExactDigits || keeps_zeros);
 }
@@ -95,8 +111,8 @@ std::optional<CsvNumber> parse_csv_number(std::string_view cell, char decimal) {
 }
 
 bool is_csv_measurement(std::string_view cell) {
-  return parse_csv_number(cell, '.') || (!cell.ends_with(',') && parse_csv_number(cell, ',')) ||
-         begins_with_date_or_time(cell);
+  return find_mark_of_plain_number(cell, '.') || parse_csv_number(cell, '.') ||
+         (!cell.ends_with(',') && parse_csv_number(cell, ',')) || begins_with_date_or_time(cell);
 }
 
 bool is_csv_nan(std::string_view cell) {
@@ -112,23 +128,35 @@ void CsvObjects::set_names(std::span<const std::string> names) {
 
 Bytes CsvObjects::of(std::span<const std::string_view> cells, CsvNumberStyle style,
                      std::span<const std::string> missing) {
-  json_.clear();
+  std::size_t size = 0;
+  const auto append = [&](std::string_view part) {  // inlined, unlike that of std::string
+    if (size + part.size() > json_.size()) json_.resize(2 * (size + part.size()));
+    std::memcpy(json_.data() + size, part.data(), part.size());
+    size += part.size();
+  };
+  constexpr std::string_view kQuote = "\"";
   CsvNumberText text;
-  for (std::size_t column = 0; column < members_.size(); ++column) {
-    json_ += members_[column];
-    const std::string_view cell = column < cells.size() ? cells[column] : std::string_view();
+  const std::string_view* next = cells.data();
+  for (const std::string& member : members_) {
+    append(member);
+    const std::string_view cell = next == cells.data() + cells.size() ? std::string_view() : *next++;
     const bool is_missing = cell.empty() || (!missing.empty() && std::ranges::find(missing, cell) != missing.end());
-    const auto number = is_missing ? std::nullopt : copy_csv_number(cell, style.decimal, text);
-    if (number && !is_numeric_identifier(*number, cell, style)) {
-      json_.append(text.data(), number->size);
+    if (const auto mark = is_missing ? std::nullopt : find_mark_of_plain_number(cell, style.decimal)) {
+      append(cell);
+      if (*mark < cell.size()) json_[size - cell.size() + *mark] = '.';
     } else if (is_missing || is_csv_nan(cell)) {
-      json_ += "null";
+      append("null");
+    } else if (const auto number = copy_csv_number(cell, style.decimal, text);
+               number && !is_numeric_identifier(*number, cell, style)) {
+      append({text.data(), number->size});
+    } else if (any_byte(cell, [](std::uint8_t c) { return c == '"' || c == '\\' || c < ' '; })) {
+      append(json_quoted(cell, JsonEscapes::shortest));
     } else {
-      append_json_escaped(json_ += '"', cell, JsonEscapes::shortest);
-      json_ += '"';
+      for (const std::string_view part : {kQuote, cell, kQuote}) append(part);
     }
   }
-  const ByteView bytes = as_bytes(json_ += '}');
+  append("}");
+  const ByteView bytes = as_bytes(json_).first(size);
   return {bytes.begin(), bytes.end()};
 }
 

@@ -32,7 +32,7 @@ bool has_alternating_zeros(std::string_view start) {
 }
 
 // Finds a one-byte or two-byte code unit at a multiple of its size.
-std::size_t find_code_unit(std::string_view text, std::string_view unit, std::size_t from) {
+inline std::size_t find_code_unit(std::string_view text, std::string_view unit, std::size_t from) {
   if (unit.size() == 1) return text.find(unit.front(), from);
   std::size_t at = text.find(unit, from);
   while (at != std::string_view::npos && at % unit.size() != 0) at = text.find(unit, at + 1);
@@ -113,6 +113,7 @@ Result<Bytes> LineSplitter::payload(std::string_view line) const {
 }
 
 Result<Bytes> LineSplitter::stored_payload(std::string_view line) const {
+  if (!converts()) return bytes_of_line(line);
   Result<Bytes> converted = payload(line);
   if (!converted && !encoding_.is_utf16()) converted = bytes_of_line(line);
   return converted;

@@ -325,6 +325,7 @@ TEST(CsvSplitter, FileWithoutAClearHeader_IsBlocked_ButOneWithoutRowsIsEmpty) {
     for (const bool ended : {true, false}) EXPECT_EQ(rows_of(text, {}, ended), "blocked") << text.substr(0, 40);
   }
   EXPECT_EQ(rows_of("a,b\rx,y\r"), "blocked");
+  EXPECT_EQ(rows_of("Well,Mill\nDepth,45.1\n\nTime,Level,Temp\n"), "blocked");
   EXPECT_EQ(rows_of("name,sex\nAda,m\nBob,5\n"), "blocked");
   EXPECT_NE(CsvSplitter::open({}, "1,2\n", true).error().text.find("header_line"), std::string::npos);
   for (const char* text : {"", "\n\n", "a,b", "title\na;b\n\n", "TOA5,x\na,b\nTS,m\n,Avg\n"})
@@ -392,13 +393,12 @@ TEST(CsvSplitter, RowThatWouldGrowTooMuch_IsABadRow) {
   EXPECT_EQ(rows_of(start + std::string(3'000'000, 'x') + '\n').find('!'), std::string::npos);
 }
 
-TEST(CsvSplitter, BlockedFile_GetsTheSettingThatReadsIt) {
-  const auto advice = [](const char* text) { return CsvSplitter::open({}, text, true).error().text; };
-  EXPECT_TRUE(advice("1,2,3\nat,x,y\n4,5,6\n7,8,9\n").ends_with("`csv = { header_line = 2 }`"));
-  EXPECT_TRUE(advice("a|b\n1|2\n3|4\n").ends_with("`csv = { delimiter = '|', header_line = 1 }`"));
-  EXPECT_TRUE(advice("name,town\nAda,Ely\n").ends_with("`csv = { header_line = 1 }`"));
-  EXPECT_NE(advice("a,b\nfoo,baz\n1,2\n").find("header_line = 1, data_line = 3"), std::string::npos);
-  EXPECT_NE(advice("1,2\n3,4\n").find(R"(names = ["column_1", "column_2"])"), std::string::npos);
+TEST(CsvSplitter, BlockedFile_NamesTheSettingThatReadsIt) {
+  for (const auto& [text, key] : std::vector<Sample>{{"1,2,3\nat,x,y\n4,5,6\n7,8,9\n", "`header_line`"},
+                                                     {"a|b\n1|2\n3|4\n", "`delimiter`"},
+                                                     {"a,b\nfoo,baz\n1,2\n", "`data_line`"},
+                                                     {"a,b\n1,2,3\n4,5,6\n", "`names`"}})
+    EXPECT_NE(CsvSplitter::open({}, text, true).error().text.find(key), std::string::npos) << text;
 }
 
 // The time of day in UTC of each row, or "!".
@@ -640,7 +640,7 @@ TEST(CsvSplitter, MetadataAboveATable_IsNeverSent_HoweverTheFileGrows) {
     for (std::size_t size = 0; size < text.size(); ++size) ASSERT_EQ(rows_of(text.substr(0, size), {}, false), "");
     const auto opened = CsvSplitter::open({}, text, false);
     ASSERT_FALSE(opened.ok()) << text;
-    EXPECT_NE(opened.error().text.find("header_line = 5"), std::string::npos) << opened.error().text;
+    EXPECT_NE(opened.error().text.find("line 1 or 5 may"), std::string::npos) << opened.error().text;
   }
   const std::string titles = "model,Probe\nversion,2.4\n";
   std::optional<Error> missing;
@@ -685,7 +685,7 @@ TEST(CsvSplitter, TextRowNearTheStart_BlocksOnlyIfItMayBeTheHeader) {
                                   "model,Probe\nch1,2\nch1,ch2\n", "model,Temp\nversion,2\ntime,temp\n"}) {
     const auto opened = CsvSplitter::open({}, start + "10:00,1\nWARN,low\n10:01,2\n10:02,3\n", true);
     ASSERT_FALSE(opened.ok()) << start;
-    for (const char* part : {"header_line = 1 ", "header_line = 3 ", "above the header are not sent"})
+    for (const char* part : {"line 1 or 3 may", "`header_line`", "above it are not sent"})
       EXPECT_NE(opened.error().text.find(part), std::string::npos) << opened.error().text;
   }
 }
@@ -730,7 +730,7 @@ TEST(CsvSplitter, TitlesThatResembleATable_BlockTheFile_UntilTheHeaderIsSet) {
     const std::string text = titles + "time,temp\n10:00,5\n";
     const auto opened = CsvSplitter::open({}, text, false);
     ASSERT_FALSE(opened.ok()) << text;
-    EXPECT_NE(opened.error().text.find("header_line = 4"), std::string::npos) << opened.error().text;
+    EXPECT_NE(opened.error().text.find("line 1 or 4 may"), std::string::npos) << opened.error().text;
     EXPECT_EQ(rows_with("{ header_line = 4 }", text), joined({R"(5 {"time":"10:00","temp":5})"}));
   }
   EXPECT_TRUE(rows_of("item,n\nTea,4\nMilk,none\n7,3\nJam,2\n").ends_with(joined({R"(5 {"item":"Jam","n":2})"})));
@@ -743,7 +743,7 @@ TEST(CsvSplitter, RuledOrRepeatedTitles_NeverNameTheColumns) {
     for (const char* table : {"Time,Temp\n10:00,5\n10:01,6\n", "Time,Value\n10:00,5\n10:01,6\n"}) {
       const auto opened = CsvSplitter::open({}, titles + table, true);
       ASSERT_FALSE(opened.ok()) << titles << table;
-      EXPECT_NE(opened.error().text.find("header_line = 6"), std::string::npos) << opened.error().text;
+      EXPECT_NE(opened.error().text.find("`header_line`"), std::string::npos) << opened.error().text;
     }
     if (rule.starts_with("Setting")) continue;
     EXPECT_EQ(rows_of(titles + "Time,Temp,Level\n10:00,5,6\n"), joined({R"(7 {"Time":"10:00","Temp":5,"Level":6})"}));
@@ -765,7 +765,7 @@ TEST(CsvSplitter, HeaderLineThatIsARowOrATitle_BlocksTheFile) {
     for (const bool ended : {true, false}) {
       const auto opened = CsvSplitter::open(options, "Mill\n" + table, ended);
       ASSERT_FALSE(opened.ok()) << table;
-      EXPECT_TRUE(opened.error().text.ends_with("`csv = { header_line = 2 }`")) << opened.error().text;
+      EXPECT_TRUE(opened.error().text.starts_with("`header_line` is 3, but")) << opened.error().text;
     }
   }
   EXPECT_EQ(rows_with("{ header_line = 1 }", dated), "blocked");
@@ -806,21 +806,6 @@ TEST(CsvSplitter, BlockedHeaderLine_IsAcceptedWithTheDataLineThatTheAlertNames) 
     EXPECT_NE(opened.error().text.find("add `data_line = 3`"), std::string::npos) << opened.error().text;
     EXPECT_TRUE(rows_with("{ header_line = 2, data_line = 3 }", text).starts_with("3 {")) << text;
   }
-}
-
-TEST(CsvSplitter, SuggestedNames_CanBePasted) {
-  const auto follow_advice = [](const std::string& text, const std::string& cause) {
-    const std::string error = CsvSplitter::open({}, text, true).error().text;
-    EXPECT_TRUE(error.starts_with(cause)) << error;
-    const std::size_t start = error.rfind("{ ");
-    return rows_with(error.substr(start, error.size() - 1 - start), text);
-  };
-  EXPECT_EQ(follow_advice("Time,Lat,\"Lon \"\"E\"\"\"\n10:00,1,2,3\n10:01,1,2,3,4\n", "the rows are wider than line 1"),
-            joined({R"(2 {"Time":"10:00","Lat":1,"Lon \"E\"":2,"column_4":3,"column_5":null})",
-                    R"(3 {"Time":"10:01","Lat":1,"Lon \"E\"":2,"column_4":3,"column_5":4})"}));
-  EXPECT_TRUE(follow_advice("1,2,3,4,5,6\n", "no CSV header").ends_with("\"column_6\":6}\n"));
-  EXPECT_NE(CsvSplitter::open({}, "Site,Mill\nTime,10,20\n10:00,1,2\n", true).error().text.find("header_line = 2 }"),
-            std::string::npos);
 }
 
 TEST(CsvSplitter, DigitsOfADate_AreNoUnixTime_UnlessTheyContinueOne) {
