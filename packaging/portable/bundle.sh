@@ -5,6 +5,7 @@
 #     lib/holdfast           the dynamic loader
 #     lib/holdfast.bin       the program, unchanged but stripped
 #     lib/*.so*              its libraries, those that they open at run time, and library_filter.c
+#     lib/gconv-modules      the names of iconv's converters, which are among those libraries
 #     share/                 CA certificates, time zones, manual pages and the reference configuration
 #     licenses/              a text for each source package that the files come from
 #
@@ -32,6 +33,7 @@ make_bundle() {
   for library in "$sysroot/usr/lib/$multiarch"/libmariadb3/plugin/*.so; do
     if [ -e "$library" ]; then copy_library "libmariadb3/plugin/${library##*/}"; fi
   done
+  copy_converters
   mv "$bundle/lib/$loader" "$bundle/lib/holdfast"
   compile_launcher
   chmod 644 "$bundle"/lib/*
@@ -52,6 +54,18 @@ copy_library() {
     return
   done
   die "cannot pack $1: it is not in $sysroot/usr/lib/$multiarch. Build with the distribution's libraries."
+}
+
+# For the key `encoding`, which refuses EBCDIC. They need only the C library and each other.
+copy_converters() {
+  local directory=$sysroot/usr/lib/$multiarch/gconv converter
+  for converter in "$directory"/*.so; do
+    case ${converter##*/} in
+      EBCDIC* | IBM13??.so | IBM93[03579].so) ;;
+      *) cp "$converter" "$bundle/lib/" ;;
+    esac
+  done
+  cat "$directory/gconv-modules" "$directory"/gconv-modules.d/*.conf >"$bundle/lib/gconv-modules"
 }
 
 copy_needed_libraries() {

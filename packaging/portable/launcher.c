@@ -10,7 +10,7 @@
 #include <sys/stat.h>
 #include <unistd.h>
 
-enum { kExitUsage = 2, kMaxSettings = 4, kMaxLoaderArguments = 10 };
+enum { kExitUsage = 2, kMaxSettings = 5, kMaxLoaderArguments = 10 };
 
 static const char* const kHostCaFiles[] = {
     "/etc/ssl/certs/ca-certificates.crt",  // Debian, Alpine, Arch, OpenWrt, Yocto
@@ -75,6 +75,7 @@ static char** environment(const char* launcher, const char* directory) {
   char** all = allocate(kMaxSettings + count + 1, sizeof *all);
   char** next = all;
   *next++ = "OPENSSL_CONF=/dev/null";  // the host's file is for another OpenSSL, and may require its providers
+  *next++ = join("GCONV_PATH=", join(directory, "/lib"));
   if (!is_set("SSL_CERT_FILE")) *next++ = join("SSL_CERT_FILE=", ca_file(directory));
   if (host_lacks_zone()) *next++ = join("TZDIR=", join(directory, "/share/zoneinfo"));
   *next++ = join("HOLDFAST_LAUNCHER=", launcher);

@@ -184,6 +184,14 @@ table_finds_its_zone() {
     fail "time_zone does not use the bundled zones"
 }
 
+# This converter needs a second library.
+converters_are_bundled() {
+  configure text '[[source]]' 'name = "text"' 'type = "directory"' "directory = \"$home/in\"" 'split = "lines"' \
+    'encoding = "euc-jp"'
+  [[ $(printf '\xc5\xec\xb5\xfe\n' | holdfast preview files.text --source text -c "$config") == *東京* ]] ||
+    fail "encoding does not use the bundled converters"
+}
+
 # Kiritimati is 14 hours ahead, so the window is closed in UTC.
 zones_are_bundled() {
   table_finds_its_zone
@@ -276,6 +284,7 @@ for form in archive image; do
   host_store_wins
   budget_holds
   zones_are_bundled
+  converters_are_bundled
   host_libraries_stay_out
   web_demo
 done
