@@ -5,6 +5,8 @@
 
 #include "appliance/intake/rows/csv_splitter.h"
 #include "appliance/intake/rows/date_text.h"
+#include "appliance/intake/rows/undecoded_row.h"
+#include "crypto/text.h"
 #include "spool/base/check.h"
 #include "spool/record/payload_field.h"
 #include "tests/fuzz/fuzz_case.h"
@@ -20,11 +22,14 @@ CsvOptions options_of(std::uint8_t bits) {
   if ((bits & 4U) != 0) options.data_line = 4;
   if ((bits & 8U) != 0) options.delimiter = ' ';
   if ((bits & 32U) != 0) options.time = {{"a"}, {.zone = *LocalZone::load("+01:00")}};
+  if ((bits & 128U) != 0) options.encoding = Charset::named("cp932").value_or(Charset());
   return options;
 }
 
 std::vector<std::string> rows_of(CsvSplitter splitter, std::string_view text, std::size_t step) {
   std::vector<std::string> rows;
+  CsvOptions western;
+  western.encoding = Charset::named("windows-1252").value_or(Charset());
   std::uint64_t line = splitter.layout().data_line;
   for (std::size_t start = splitter.layout().data_offset, arrived = start;; arrived += step) {
     const bool ended = arrived >= text.size();
@@ -32,7 +37,10 @@ std::vector<std::string> rows_of(CsvSplitter splitter, std::string_view text, st
     const std::size_t before = rest.size();
     while (const auto row = splitter.next(rest, line, ended)) {
       CHECK(row->problem != nullptr || payload_as_written(row->payload).has_value());
-      CHECK(row->payload.size() <= 2 * text.size() + (std::size_t{5} << 18U));
+      CHECK(!row->is_undecoded || is_utf8(as_text(row->payload)));
+      const auto decoded = decode_stored_row(western, row->payload);
+      CHECK(!decoded || !decoded->has_value() || payload_as_written(**decoded).has_value());
+      CHECK(row->is_undecoded || row->payload.size() <= 3 * text.size() + (std::size_t{5} << 18U));
       rows.push_back(std::to_string(row->line).append(row->raw).append(as_text(row->payload)) +
                      std::to_string(row->time.facts.own_time_ns));
     }

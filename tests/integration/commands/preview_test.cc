@@ -64,7 +64,7 @@ TEST_F(PreviewCommand, RowsOwnTime_IsShown) {
   EXPECT_CONTAINS(text("files.gauge", file, 1), "  time     2026-03-02T09:00:00");
   EXPECT_TRUE(report("files.gauge", file, 1)["messages"].list().at(1)["time"].is_null());
   configure(kCsvSource + kFiles);
-  EXPECT_TRUE(message("files.gauge", file)["time"].is_null());
+  EXPECT_TRUE(message("files.gauge", file, 1)["time"].is_null());
 }
 
 TEST_F(PreviewCommand, CsvLinesThatAreNotRows_AreShown) {

@@ -464,18 +464,19 @@ TEST_F(HttpSourceTest, Utf16Lines_AreConverted_OrRefusedWhole) {
   // U+010A and U+0A00 contain the byte of a line feed.
   const std::u16string text = u"\uFEFFa,1\r\n\u0100\u0A00\u0100\u010A\U0001F69A\r\n\r\nlast\r\n";
   Texts expected;
-  for (const std::string& body : {utf16(text, true), utf16(text, false), utf16(text.substr(1), true)}) {
+  for (const std::string& body : {utf16(text, true), utf16(text, false)}) {
     EXPECT_EQ(post("/pump/7", body).status, 201);
     expected.insert(expected.end(), {"a,1", "\u0100\u0A00\u0100\u010A\U0001F69A", "last"});
   }
-  for (const std::string& body : {utf16(text, true) + 'x', utf16(text + char16_t{0xd800}, true),
-                                  std::string("\xff\xfe\0\0z\0\0\0", 8), compressed("a\nb")})
+  for (const std::string& body :
+       {utf16(text, true) + 'x', utf16(text + char16_t{0xd800}, true), utf16(text.substr(1), true),
+        std::string("\xff\xfe\0\0z\0\0\0", 8), compressed("a\nb")})
     EXPECT_EQ(post("/pump/7", body).status, 415);
   EXPECT_EQ(payloads(), expected);
   const SourceStatus status = source_->status();
   ASSERT_EQ(status.alerts.size(), 1U) << "no warning about line endings";
   EXPECT_EQ(status.alerts[0].code, "source_requests_refused");
-  EXPECT_EQ(status.refused_requests.at(0).count, 4U);
+  EXPECT_EQ(status.refused_requests.at(0).count, 5U);
 }
 
 TEST_F(HttpSourceTest, ConvertedLines_DeclareUtf8_AndOthersKeepTheirCharset) {
