@@ -326,7 +326,8 @@ std::optional<CsvRow> CsvSplitter::next(std::string_view& rest, std::uint64_t& l
         (type == CsvLineType::header && overrides_names(record->cells)))
       type = CsvLineType::doubtful;
     if (type == CsvLineType::row || type == CsvLineType::doubtful) return row_of(*record, type);
-    if (record->is_undecoded && options_.names.empty() &&
+    const bool is_first_header = !layout_.heading.empty() && std::ranges::equal(layout_.heading.front(), record->cells);
+    if (record->is_undecoded && !is_first_header &&
         (type == CsvLineType::header || type == CsvLineType::doubtful_header))
       return row_of(*record, CsvLineType::header);
     if (type == CsvLineType::possible_header) {
@@ -340,7 +341,7 @@ std::optional<CsvRow> CsvSplitter::next(std::string_view& rest, std::uint64_t& l
       other_lines_.push_back({record->line, type, reader_.decoded_start(kOtherCsvLineBytes)});
     if (type != CsvLineType::header) {
       ++state_.skipped;
-    } else if (!layout_.heading.empty() && std::ranges::equal(layout_.heading.front(), record->cells)) {
+    } else if (is_first_header) {
       if (std::exchange(state_.header_offset, 0) != 0) use_first_header();
     } else {
       state_.header_offset = end_offset - static_cast<std::uint64_t>(end - record->raw.data());
