@@ -262,7 +262,7 @@ Result<Json> preview_messages(const Config& config, const SendOptions& options, 
     return {};
   };
   const auto most = std::max<std::uint64_t>(kPreviewInputBytes, config.spool.limits.max_record_bytes);
-  const auto read = read_messages(options, most, warn, take);
+  const auto read = read_messages(options, source, most, warn, take);
   if (!read) return read.error();
   if (source != nullptr && !source->may_produce(options.subject))
     warn("source " + source->name + " never has the subject " + options.subject + "; it has " +

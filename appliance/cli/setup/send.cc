@@ -47,8 +47,13 @@ Error bad_argument(std::string text) {
 // Splits the input into payloads of at most `limit` bytes: its lines, or all of it.
 class PayloadReader {
  public:
-  PayloadReader(int fd, bool lines, std::uint64_t limit, const char* limit_name = "spool.max_record_bytes")
-      : fd_(fd), lines_(lines), limit_(limit), limit_name_(limit_name) {}
+  PayloadReader(int fd, bool lines, const SourceConfig* source, std::uint64_t limit,
+                const char* limit_name = "spool.max_record_bytes")
+      : fd_(fd), lines_(lines), limit_(limit), limit_name_(limit_name) {
+    const auto* text = dynamic_cast<const SourceWithEncoding*>(source == nullptr ? nullptr : source->factory.get());
+    if (text != nullptr) splitter_ = LineSplitter(text->encoding());
+    marks_lines_ = splitter_.converts();
+  }
 
   // Returns false at the end of the input, or instead of waiting for a line.
   Result<bool> next(Bytes& payload, bool may_wait = true) {
@@ -77,6 +82,7 @@ class PayloadReader {
         auto converted = splitter_.payload(*line);
         if (!converted) return converted.error();
         payload = *std::move(converted);
+        if (marks_lines_ && !payload.empty()) payload.insert(payload.begin(), kUtf8Bom.begin(), kUtf8Bom.end());
         return true;
       }
       if (ended_) return false;
@@ -110,6 +116,7 @@ class PayloadReader {
   std::size_t start_ = 0;  // of the next payload in the buffer
   bool ended_ = false;
   LineSplitter splitter_;
+  bool marks_lines_ = false;  // as UTF-8, so that the source does not convert them again
 };
 
 // Without its payload.
@@ -329,7 +336,7 @@ class InputSender {
 
   SendReport run(int input, OutgoingMessage common) {
     if (options_.lines) common.id = id_of_lines(common, *sender_);
-    PayloadReader reader(input, options_.lines, config_.spool.limits.max_record_bytes);
+    PayloadReader reader(input, options_.lines, &source_, config_.spool.limits.max_record_bytes);
     for (std::uint64_t before = 0;; before = line_) {
       const Result<void> read = read_batch(reader, common);
       for (std::size_t sent = 0; sent < messages_.size() && !report_.failure;) sent += send_from(sent);
@@ -490,7 +497,7 @@ Result<SendReport> send_messages(const Config& config, const SendOptions& option
   return InputSender(config, **source, options, *retry_for, warn, *std::move(sender)).run(input->get(), *message);
 }
 
-Result<std::optional<Error>> read_messages(const SendOptions& options, std::uint64_t limit,
+Result<std::optional<Error>> read_messages(const SendOptions& options, const SourceConfig* source, std::uint64_t limit,
                                            const std::function<void(const std::string&)>& warn,
                                            const std::function<Result<void>(OutgoingMessage)>& take) {
   const auto common = message_from(options);
@@ -498,7 +505,7 @@ Result<std::optional<Error>> read_messages(const SendOptions& options, std::uint
   const auto input = open_input(options.file);
   if (!input) return input.error();
   if (const std::string warning = subject_warning(options, "preview"); !warning.empty()) warn(warning);
-  PayloadReader reader(input->get(), options.lines, limit, "the limit of a preview");
+  PayloadReader reader(input->get(), options.lines, source, limit, "the limit of a preview");
   for (std::uint64_t line = 1;; ++line) {
     OutgoingMessage message = *common;
     const auto more = reader.next(message.payload);

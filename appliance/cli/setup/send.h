@@ -45,7 +45,7 @@ Result<SendReport> send_messages(const Config& config, const SendOptions& option
 // These two are for `holdfast preview`. Their errors mean that an argument is wrong.
 Result<const SourceConfig*> choose_source(const Config& config, const std::string& name);
 // Passes on each message of the input, of at most `limit` bytes. Returns the failure that stopped it, if any.
-Result<std::optional<Error>> read_messages(const SendOptions& options, std::uint64_t limit,
+Result<std::optional<Error>> read_messages(const SendOptions& options, const SourceConfig* source, std::uint64_t limit,
                                            const std::function<void(const std::string&)>& warn,
                                            const std::function<Result<void>(OutgoingMessage)>& take);
 

@@ -10,6 +10,7 @@
 #include "appliance/intake/drop_directory.h"
 #include "appliance/intake/listener/listener_config.h"
 #include "appliance/intake/present_files.h"
+#include "appliance/intake/rows/undecoded_row.h"
 #include "appliance/intake/sources/directory/directory_image.h"
 #include "appliance/intake/sources/directory/directory_preview.h"
 #include "appliance/intake/sources/directory/directory_sender.h"
@@ -23,6 +24,7 @@
 #include "appliance/intake/state/released_files.h"
 #include "appliance/intake/state/source_state.h"
 #include "forwarder/reading/source_time.h"
+#include "forwarder/reading/stored_text.h"
 #include "forwarder/settings/file_keys.h"
 #include "forwarder/settings/quantity.h"
 #include "spool/base/ascii.h"
@@ -36,7 +38,9 @@ constexpr std::uint64_t kMostKeepFree = kGiB << 20U;
 class DirectorySourceFactory final : public StatefulSourceFactory,
                                      public ImagedSource,
                                      public ReleasesFiles,
-                                     public SourceWithFiles {
+                                     public SourceWithFiles,
+                                     public SourceWithEncoding,
+                                     public StoredText {
  public:
   DirectorySourceFactory(ConfigTable& in, SourceTraits& traits) {
     options_.name = traits.name;
@@ -100,6 +104,11 @@ class DirectorySourceFactory final : public StatefulSourceFactory,
     if (const auto why = why_files_cannot_be_taken(directory, options_.exclude, only_reads()))
       findings.warning(lines, "directory", "this user " + *why);
     if (options_.follows) check_former_positions(options(), states_loggers_, lines, findings);
+  }
+
+  const Charset& encoding() const override { return options_.encoding; }
+  Result<std::optional<Bytes>> decode(ByteView payload) const override {
+    return options_.csv ? decode_stored_row(*options_.csv, payload) : decode_stored_line(options_.encoding, payload);
   }
 
   TimeTrial try_times(const SourceTime& time) const override {
@@ -219,6 +228,7 @@ class DirectorySourceFactory final : public StatefulSourceFactory,
     in.choice<Split>("split", split, {{"none", Split::none}, {"lines", Split::lines}, {"csv", Split::csv}});
     options_.split_lines = split == Split::lines;
     CsvOptions csv = read_csv_options(in, split == Split::csv);
+    options_.encoding = split == Split::csv ? csv.encoding : read_encoding_key(in, options_.split_lines);
     if (split == Split::csv) options_.csv = std::move(csv);
     in.flag("follow", options_.follows);
     if (in.has("rows_are_unique")) in.flag("rows_are_unique", options_.rows_are_unique.emplace());

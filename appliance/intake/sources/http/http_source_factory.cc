@@ -21,7 +21,7 @@ const char* token_parameter_rule(std::string_view value) {
                                                          : "must be the name of a query parameter, like \"key\"";
 }
 
-class HttpSourceFactory final : public SourceFactory, public RetriedInput {
+class HttpSourceFactory final : public SourceFactory, public RetriedInput, public SourceWithEncoding {
  public:
   HttpSourceFactory(ConfigTable& in, SourceTraits& traits) {
     options_.name = traits.name;
@@ -44,6 +44,7 @@ class HttpSourceFactory final : public SourceFactory, public RetriedInput {
                          {{"none", BodySplit::none}, {"lines", BodySplit::lines}, {"influx", BodySplit::influx}});
     options_.split_lines = split != BodySplit::none;
     options_.speaks_influx = split == BodySplit::influx;
+    options_.encoding = read_encoding_key(in, options_.split_lines);
     if (std::string pattern = options_.subject.pattern(); pattern != ">") traits.subjects = {std::move(pattern)};
   }
 
@@ -52,6 +53,8 @@ class HttpSourceFactory final : public SourceFactory, public RetriedInput {
     refuse_stream_sequence("HTTP", source, identities, findings);
     validate_listener(options_.server, source, earlier, findings);
   }
+
+  const Charset& encoding() const override { return options_.encoding; }
 
   void check_environment(const KeyLines& lines, Findings& findings) const override {
     check_listener_environment(options_.server, options_.token_file, lines, findings);

@@ -5,6 +5,7 @@
 #include <string_view>
 
 #include "appliance/base/http/http_server.h"
+#include "appliance/intake/rows/charset.h"
 #include "appliance/intake/sources/http/request_subject.h"
 #include "spool/arrival.h"
 
@@ -24,6 +25,7 @@ struct HttpSourceOptions {
   int success_status = 0;  // 0: 201, and 200 for a repeat
   bool split_lines = false;
   bool speaks_influx = false;    // with split_lines
+  Charset encoding{};            // with split_lines
   bool producers_retry = false;  // a refusal that asks for a retry is no missed input
   // These two only explain verdicts to the client.
   OnConflict on_conflict = OnConflict::quarantine;

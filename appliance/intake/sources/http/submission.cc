@@ -177,7 +177,7 @@ Submission::Success Submission::success_for(const HttpSourceOptions& options, co
 
 std::optional<ServerResponse> Submission::split_lines() {
   const std::string_view body = as_text(common_.payload);
-  BodyLines lines = lines_.emplace(options_->speaks_influx && !first_line_);
+  BodyLines lines = lines_.emplace(options_->speaks_influx && !first_line_, options_->encoding);
   const bool lists_lines = !options_->speaks_influx && options_->success_status != 204;
   for (count_ = 0;;) {
     const auto line = lines.next(body);

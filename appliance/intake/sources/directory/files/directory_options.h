@@ -50,6 +50,7 @@ struct DirectoryOptions {
   Loggers loggers = Loggers::several;
   std::optional<std::uint64_t> keep_free{};  // bytes on the directory's disk; unset: by its size (P4)
   bool has_time_key = false;                 // the source has `time`
+  Charset encoding{};                        // of text that is split
 
   bool splits() const { return split_lines || csv.has_value(); }
   bool keeps_growing_files() const { return keeps_files && splits() && ready == Ready::quiet; }

@@ -16,15 +16,14 @@ namespace {
 
 constexpr std::size_t kLinesOfASeries = 1024;
 
-Result<std::size_t> count_lines(ByteView text) {
-  LineSplitter splitter;
+Result<std::size_t> count_lines(LineSplitter splitter, ByteView text) {
   std::string_view rest = as_text(text);
   for (std::size_t count = 0;;) {
     const auto next = splitter.next(rest, true);
     if (!next) return next.error();
     const std::optional<std::string_view>& line = *next;
     if (!line) return count;
-    if (splitter.converts()) HOLDFAST_TRY(splitter.payload(*line));
+    if (splitter.converts()) HOLDFAST_TRY(splitter.stored_payload(*line));
     if (!line->empty()) ++count;
   }
 }
@@ -54,7 +53,7 @@ bool travels_in_pieces(const DirectoryOptions& options, const std::string& path,
 }
 
 Result<std::size_t> count_messages(const DirectoryOptions& options, ByteView content, std::size_t enough) {
-  if (!options.csv) return options.split_lines ? count_lines(content) : std::size_t{1};
+  if (!options.csv) return options.split_lines ? count_lines(LineSplitter(options.encoding), content) : std::size_t{1};
   auto opened = CsvSplitter::open(*options.csv, as_text(content), true);
   if (!opened) return opened.error();
   std::optional<CsvSplitter>& csv = *opened;
@@ -79,6 +78,7 @@ Result<FileMessages> FileMessages::of(const DirectoryOptions& options, FileOrigi
   FileMessages messages(options, std::move(origin), days);
   const FileOrigin& file = messages.origin_;
   messages.left_ = *count;
+  messages.splitter_ = LineSplitter(options.encoding);
   if (options.csv) messages.csv_ = *CsvSplitter::open(*options.csv, as_text(content), true);
   if (messages.csv_) {
     messages.offset_ = messages.csv_->layout().data_offset;
@@ -177,7 +177,8 @@ FileRow FileMessages::next_line() {
     line = next.value_or("");
   }
   offset_ = content_.size() - rest.size();
-  return {*splitter_.payload(line), {}, next_line_ - 1, {offset_}};
+  Bytes text = splitter_.converts() ? splitter_.identity(line) : Bytes();
+  return {*splitter_.stored_payload(line), std::move(text), next_line_ - 1, {offset_}};
 }
 
 }  // namespace holdfast

@@ -126,7 +126,7 @@ Result<bool> RowReader::inspect_start(File& file, bool ended, RowChunk& chunk) {
     chunk.not_text = Error{ErrorKind::invalid, "the text is compressed with bzip2; decompress it first"};
     return false;
   }
-  LineSplitter lines;
+  LineSplitter lines(options_->csv ? options_->csv->encoding : options_->encoding);
   std::string_view rest = text;
   const auto begun = lines.begin(rest, ended);
   if (!begun) chunk.not_text = begun.error();
@@ -165,19 +165,12 @@ Result<std::optional<FileRow>> RowReader::next_row(LineSplitter& lines, std::str
     std::optional<CsvRow> row = csv_->next(rest, line, ended, end);
     at.csv = csv_->state();
     if (!row) return MaybeRow();
-    if (row->blocks_file)
-      return Error{ErrorKind::invalid, "line " + std::to_string(row->line) +
-                                           " may be a new header that swaps columns. If it is one, move the lines from "
-                                           "there on into a new file; otherwise set `names` in `csv`"};
+    if (row->blocks_file != nullptr)
+      return Error{ErrorKind::invalid, "line " + std::to_string(row->line) + ' ' + row->blocks_file};
     const bool is_bad = row->problem != nullptr;
-    auto text = is_bad ? Bytes() : lines.payload(row->raw);
-    return MaybeRow(FileRow{std::move(row->payload),
-                            text ? *std::move(text) : Bytes(),
-                            row->line,
-                            {},
-                            is_bad,
-                            std::move(row->time),
-                            columns_});
+    Bytes text = is_bad ? Bytes() : lines.identity(row->raw);
+    return MaybeRow(
+        FileRow{std::move(row->payload), std::move(text), row->line, {}, is_bad, std::move(row->time), columns_});
   }
   for (;;) {
     lines.skip_zeros(rest);
@@ -185,9 +178,9 @@ Result<std::optional<FileRow>> RowReader::next_row(LineSplitter& lines, std::str
     if (!text) return MaybeRow();
     ++line;
     if (text->empty()) continue;
-    auto payload = lines.payload(*text);
+    auto payload = lines.stored_payload(*text);
     if (!payload) return payload.error();
-    return MaybeRow(FileRow{*std::move(payload), {}, line - 1, {}});
+    return MaybeRow(FileRow{*std::move(payload), lines.converts() ? lines.identity(*text) : Bytes(), line - 1, {}});
   }
 }
 

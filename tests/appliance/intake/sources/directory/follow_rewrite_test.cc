@@ -355,15 +355,17 @@ TEST(FollowRewrite, LaterHeaderAndDecimalComma_OutlastARestart) {
   logs.append("log", "hh:mm;m\n00:30;4\nSensor lost\n");
   EXPECT_EQ(logs.run_again(), "{\"Time\":\"00:30\",\"Level\":4}\n");
   logs.append("log", "00:45;1.300\nEND\n");
-  EXPECT_EQ(logs.after(), "{\"Time\":\"00:45\",\"Level\":\"1.300\"}\n");
+  EXPECT_EQ(logs.after(), "{\"Time\":\"00:45\",\"Level\":1300}\n");
   EXPECT_EQ(logs.source->status().counters.at("lines_skipped"), 3U);
 }
 
 TEST(FollowRewrite, DecimalPointAndUndecidedHeader_OutlastARestart) {
   FollowedLogs logs;
   logs.split_csv();
-  logs.append("log", "Time;Temp;Level\n00:15;1.5;3\nTime;adjusted\n");
-  EXPECT_EQ(logs.run_again(), "{\"Time\":\"00:15\",\"Temp\":1.5,\"Level\":3}\n");
+  logs.append("log", "Time;Temp;Level\n");
+  for (int n = 0; n < 100; ++n) logs.append("log", fmt::format("00:00;1;{}\n", n));
+  logs.append("log", "00:15;1.5;3\nTime;adjusted\n");
+  EXPECT_TRUE(logs.run_again().ends_with("{\"Time\":\"00:15\",\"Temp\":1.5,\"Level\":3}\n"));
   logs.append("log", "00:30;1.6;1,2\n");
   EXPECT_TRUE(logs.run_again().ends_with("Time;adjusted\n{\"Time\":\"00:30\",\"Temp\":1.6,\"Level\":\"1,2\"}\n"));
 }
@@ -406,7 +408,7 @@ TEST(FollowRewrite, PositionOfTheFirstVersion_FindsTheHeaderAboveIt) {
   convert_to_first_version(logs);
   EXPECT_EQ(logs.run_again(), "");
   logs.append("log", "600;1.300\n");
-  EXPECT_EQ(logs.after(), "{\"n\":600,\"level\":\"1.300\"}\n");
+  EXPECT_EQ(logs.after(), "{\"n\":600,\"level\":1300}\n");
   EXPECT_EQ(logs.alerts(), "");
 }
 
