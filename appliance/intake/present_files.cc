@@ -2,6 +2,7 @@
 
 #include <algorithm>
 #include <deque>
+#include <set>
 #include <utility>
 
 #include "appliance/intake/drop_directory.h"
@@ -14,28 +15,35 @@ namespace holdfast {
 namespace {
 
 // With these bounds, a trial takes well under a second on an SD card.
-constexpr std::size_t kMostListedNames = 2000, kMostTriedFiles = 8, kMostTriedLines = 100;
-constexpr std::size_t kTriedFileBytes = std::size_t{128} << 10;
+constexpr std::size_t kMostListedNames = 2000, kMostTriedFiles = 32, kMostTriedLines = 100;
+constexpr std::size_t kTriedBytes = std::size_t{512} << 10;
+constexpr std::size_t kLeastTriedFileBytes = std::size_t{32} << 10, kMostTriedFileBytes = std::size_t{128} << 10;
 
-struct FileStart {
-  std::string path;  // printable
-  Bytes bytes;
-  bool is_whole;
-};
-
-std::vector<FileStart> read_file_starts(const PresentFiles& files) {
-  std::vector<FileStart> starts;
-  const auto fs = open_posix_file_system(files.directory);
-  if (!fs) return starts;
-  for (const std::string& path : std::span(files.paths).first(std::min(files.paths.size(), kMostTriedFiles))) {
-    const auto file = (*fs)->open(path, OpenMode::read);
-    Bytes bytes(kTriedFileBytes);
-    const Result<std::size_t> size = file ? (*file)->read_at(0, bytes) : file.error();
-    if (!size) continue;
-    bytes.resize(*size);
-    starts.push_back({printable_path(path), std::move(bytes), *size < kTriedFileBytes});
+// Daily files are alike, so one of each series comes before the others.
+std::vector<std::string> choose_tried_paths(const std::vector<std::string>& paths) {
+  std::vector<std::string> chosen, others;
+  std::set<std::string> series;
+  for (const std::string& path : paths) {
+    std::string letters = path;
+    std::erase_if(letters, [](char c) { return c >= '0' && c <= '9'; });
+    (series.insert(letters).second ? chosen : others).push_back(path);
   }
-  return starts;
+  chosen.insert(chosen.end(), others.begin(), others.end());
+  chosen.resize(std::min(chosen.size(), kMostTriedFiles));
+  return chosen;
+}
+
+// The first rows may all be of one day, which does not show whether the day comes before the month.
+void append_last_lines(File& file, Bytes& start) {
+  const Result<std::uint64_t> size = file.size();
+  const std::size_t last_ending = as_text(start).rfind('\n');
+  Bytes end(start.size() / 4);
+  const bool is_wide = as_text(start).find('\0') != std::string_view::npos;  // UTF-16 cannot be cut at a byte
+  if (!size || *size < start.size() + end.size() || last_ending == std::string_view::npos || is_wide) return;
+  const Result<std::size_t> read = file.read_at(*size - end.size(), end);
+  end.resize(read ? *read : 0);
+  start.resize(last_ending);
+  start.insert(start.end(), std::ranges::find(end, '\n'), end.end());
 }
 
 // Nothing unless it has a header and a row.
@@ -54,10 +62,10 @@ void note_trial_problem(const Error& error, const FileStart& start, TimeTrial& t
   if (trial.problem.empty()) trial.problem = start.path + ": " + error.text;
 }
 
-std::vector<Bytes> first_messages(const FileStart& start, bool splits_lines) {
+std::vector<Bytes> first_messages(const FileStart& start, bool splits_lines, const Charset& encoding) {
   if (!splits_lines) return std::vector<Bytes>(start.is_whole ? 1 : 0, start.bytes);
   std::vector<Bytes> payloads;
-  LineSplitter lines;
+  LineSplitter lines(encoding);
   for (std::string_view rest = as_text(start.bytes); payloads.size() < kMostTriedLines;) {
     const auto next = lines.next(rest, start.is_whole);
     const std::optional<std::string_view> line = next ? *next : std::nullopt;
@@ -94,13 +102,21 @@ PresentFiles find_present_files(const std::string& source, const std::string& di
   return files;
 }
 
-std::vector<std::string> present_column_names(const PresentFiles& files) {
-  std::vector<std::string> names;
-  for (const FileStart& start : read_file_starts(files)) {
-    if (const std::optional<CsvSplitter> csv = open_without_times({}, start))
-      names.insert(names.end(), csv->layout().names.begin(), csv->layout().names.end());
+std::vector<FileStart> read_file_starts(const PresentFiles& files) {
+  std::vector<FileStart> starts;
+  const auto fs = open_posix_file_system(files.directory);
+  if (!fs) return starts;
+  const std::vector<std::string> paths = choose_tried_paths(files.paths);
+  for (const std::string& path : paths) {
+    const auto file = (*fs)->open(path, OpenMode::read);
+    Bytes bytes(std::clamp(kTriedBytes / paths.size(), kLeastTriedFileBytes, kMostTriedFileBytes));
+    const Result<std::size_t> size = file ? (*file)->read_at(0, bytes) : file.error();
+    if (!size) continue;
+    const bool is_whole = *size < bytes.size();
+    is_whole ? bytes.resize(*size) : append_last_lines(**file, bytes);
+    starts.push_back({printable_path(path), std::move(bytes), is_whole});
   }
-  return names;
+  return starts;
 }
 
 TimeTrial try_row_times(const PresentFiles& files, const CsvOptions& csv) {
@@ -121,7 +137,7 @@ TimeTrial try_row_times(const PresentFiles& files, const CsvOptions& csv) {
 TimeTrial try_message_times(const PresentFiles& files, const SourceTime& time, bool splits_lines) {
   TimeTrial trial;
   for (const FileStart& start : read_file_starts(files)) {
-    for (Bytes& payload : first_messages(start, splits_lines)) {
+    for (Bytes& payload : first_messages(start, splits_lines, files.format.encoding)) {
       Envelope message;
       message.source = files.source;
       message.payload = std::move(payload);

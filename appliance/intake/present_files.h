@@ -1,7 +1,8 @@
-// Tries a source's time keys on the files that its directory has now, for `init`, `add` and `check`. It lists a bounded
-// number of names, reads the start of a few files, and changes nothing. It may hang on a network share.
+// Reads the files that a source's directory has now, and tries its time keys on them, for `init`, `add` and `check`. It
+// lists a bounded number of names, reads a little of a few files, and changes nothing. It may hang on a network share.
 #pragma once
 
+#include <cstdint>
 #include <functional>
 #include <optional>
 #include <span>
@@ -9,15 +10,32 @@
 #include <vector>
 
 #include "appliance/intake/rows/csv_options.h"
+#include "crypto/bytes.h"
 
 namespace holdfast {
 
 class SourceTime;
 
+// Without `csv` and `splits_lines`, each file is one message.
+struct FileFormat {
+  std::optional<CsvOptions> csv{};
+  bool splits_lines = false;
+  Charset encoding{};
+};
+
+// The key `own_time` of a source that does not read its rows' time.
+enum class OwnTimeKey : std::uint8_t {
+  unset,
+  unchecked,  // a file whose rows have a time waits
+  ignored,    // the owner wants the time of reading
+};
+
 struct PresentFiles {
   std::string source;  // its name, for messages
   std::string directory;
   std::vector<std::string> paths{};  // relative to it; the most recently modified first
+  FileFormat format{};
+  OwnTimeKey own_time = OwnTimeKey::unset;
 };
 
 // `takes` gets each file's relative path. What cannot be listed is left out.
@@ -25,8 +43,21 @@ PresentFiles find_present_files(const std::string& source, const std::string& di
                                 std::span<const std::string> exclude,
                                 const std::function<bool(const std::string&)>& takes);
 
-// The names in the CSV headers.
-std::vector<std::string> present_column_names(const PresentFiles& files);
+struct FileStart {
+  std::string path;  // printable
+  Bytes bytes;       // of a long text file, also the last lines
+  bool is_whole = false;
+};
+
+// Of up to 32 files, and under 2 MiB in all. Names that differ in more than their digits come first.
+std::vector<FileStart> read_file_starts(const PresentFiles& files);
+
+// A time that rows state, and that no key names.
+struct UnreadTime {
+  std::string fields;  // printable
+  std::string payload;
+  std::string path{};  // printable
+};
 
 // Files that cannot be read, and times before 1971, count for nothing.
 struct TimeTrial {
@@ -47,6 +78,8 @@ class SourceWithFiles {
   virtual ~SourceWithFiles() = default;
   // `time` is the source's own.
   virtual TimeTrial try_times(const SourceTime& time) const = 0;
+  virtual PresentFiles present_files() const = 0;
+  virtual std::optional<UnreadTime> unread_time() const = 0;
 };
 
 }  // namespace holdfast

@@ -21,6 +21,8 @@ class PointEncoder {
   // Appends the point with its time in nanoseconds and a line feed, or else appends nothing and returns a
   // rejection or a hold. `payload` is the record's own or its decoded form. A retry gives the same bytes.
   virtual std::optional<Outcome> append(const Delivery& delivery, ByteView payload, Bytes& out) const = 0;
+  // Whether `point.time` is set.
+  virtual bool reads_time() const = 0;
 };
 
 // Reads the target's table `point`, which may be missing. Null in a program without the feature.

@@ -74,7 +74,7 @@ int check(const CommonOptions& options) {
         return;
       }
       check_surroundings(loaded.config, findings);
-      for (const SourceConfig& source : loaded.config.sources) check_present_times(source, findings);
+      for (const SourceConfig& source : loaded.config.sources) check_present_times(loaded.config, source, findings);
     };
     if (unit) {
       user = check_as_service(*unit, options.config, loaded, check_files, findings);

@@ -103,14 +103,23 @@ void add_source_options(CLI::App& command, InitOptions& options, const char* lis
   command.add_option("--split", options.split, "Send files as csv rows or as lines\n(default with --follow: csv)");
   command.add_option("--time-column", options.time_columns, "The CSV columns with a row's time, like Date,Time")
       ->allow_extra_args(false);
+  command.add_option("--csv", options.sample.csv, "Keys for CSV files, like 'header_line = 6'")->type_name("KEYS");
 }
 
 void add_time_options(CLI::App& command, InitOptions& options) {
+  command
+      .add_option("--sample", options.sample.file, "JSON or CSV like the source's, to find its time and\nits columns")
+      ->type_name("FILE");
+  command.add_option("--encoding", options.sample.encoding, "Of text that is not UTF-8, like windows-1252")
+      ->type_name("NAME");
   command.add_option("--time-field", options.time_field, "The JSON field with a message's own time")
       ->type_name("FIELD");
   command.add_option("--time-format", options.time_format,
-                     "The format of times, like '%d.%m.%Y %H:%M' (default:\nISO 8601 or a Unix time)");
+                     "The format of times, like '%d.%m.%Y %H:%M' (default:\nfound in the data)");
   command.add_option("--time-zone", options.time_zone, "The zone of times without an offset, like\nEurope/Berlin");
+  command
+      .add_flag("--ignore-time", options.sample.ignores_time, "Date readings by their receipt, not by their own time")
+      ->excludes("--time-field");
 }
 
 CLI::Option* add_ignore_option(CLI::App& command, InitOptions& options) {
@@ -213,6 +222,7 @@ void add_init_command(CommandTree& tree) {
                "  holdfast init box --relay --to https://api.example\n"
                "  holdfast init box --preset influxdb --to 'https://user:password@db.example:8086?db=boat'\n"
                "  holdfast init box --to postgres://user:password@db.example/plant --column temp:real\n"
+               "  holdfast init box --from level.csv --follow --to postgres://user:password@db.example/river\n"
                "  holdfast init box --to s3://KEY_ID:SECRET@bucket/prefix --endpoint https://s3.example\n"
                "  holdfast init box --to https://hub.example:8443 --gateway-key holdfast-public-1:...\n"
                "  holdfast init box --from mqtt://127.0.0.1 --topics 'sensors/#' --to mqtts://broker.example\n"
@@ -309,6 +319,10 @@ void add_add_command(CommandTree& tree) {
   add_list_option(*add, "--subjects", init.subjects,
                   "Subjects of a new table or stream, or to send to the\ngateway, separated by commas");
   add_monitoring_options(*add, init);
+  add->add_option("--complete", init.sample.completes, "The source whose files' time is to be set up now")
+      ->type_name("SOURCE")
+      ->group(kSourceGroup)
+      ->excludes("--from", "--listen", "--to", "--gateway", "--table", "--ignore", "--notify", "--heartbeat");
   tree.on_run(add, [&tree, options, add] {
     if (const auto resolved = resolve_gateway_option(*add, options->init); !resolved)
       return fail(resolved.error(), kExitUsage);

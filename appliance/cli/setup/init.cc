@@ -127,12 +127,15 @@ Result<std::string> install(const InitSteps& steps, const InitOptions& options, 
   if (!key_id) return key_id.error();
   const auto warnings = steps.check(*plan);
   if (!warnings) return warnings.error();
+  const auto rows = show_first_rows(*plan, plan->is_gateway ? initial_gateway_config(*plan) : initial_config(*plan));
+  if (!rows) return rows.error();
   HOLDFAST_TRY(create_streams(*streams));
   files.keep();
   return created_for_notify_text(options, *plan) +
          steps.describe({options, *plan, *streams, *key_id, *warnings, program,
                          plan->is_gateway ? kGatewayConfigFile : kInitConfigFile,
-                         set_up_first_tables(options, *plan, ask)});
+                         set_up_first_tables(options, *plan, ask)}) +
+         *rows;
 }
 
 std::string describe_gateway(const Installation& installation) {

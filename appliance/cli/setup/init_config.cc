@@ -175,17 +175,28 @@ std::string time_syntax(const InitPlan& plan) {
 }
 
 void write_csv_keys(const InitPlan& plan, ConfigWriter& out) {
-  if (plan.time_columns.empty())
-    return out.entry(R"(#csv = { missing = ["-9999"] })", "the header and the delimiter are detected");
-  std::string keys = "time = " + string_list(plan.time_columns);
-  out.entry(fmt::format("csv = {{ {}{} }}", keys, time_syntax(plan)), "the row's own time");
+  const std::string keys = csv_keys(plan);
+  if (keys.empty()) return out.entry(R"(#csv = { missing = ["-9999"] })", "the header and the delimiter are detected");
+  out.line(fmt::format("csv = {{ {} }}", keys));
 }
 
 void write_message_time(const InitPlan& plan, ConfigWriter& out) {
   if (plan.time_field.empty()) return;
-  out.set("time", "field:" + plan.time_field, "the message's own time, for every target");
+  std::vector<std::string> fields{"field:" + plan.time_field};
+  for (const std::string& field : plan.sample.more_time_fields) fields.push_back("field:" + field);
+  out.entry("time = " + (fields.size() == 1 ? config_string(fields.front()) : string_list(fields)),
+            "the message's own time, for every target");
+  if (plan.sample.is_time_optional) out.entry("time_optional = true", "a message without it keeps its time of receipt");
   if (!plan.time_format.empty()) out.set("time_format", plan.time_format);
   if (!plan.time_zone.empty()) out.set("time_zone", plan.time_zone, "of times without an offset");
+}
+
+void write_file_facts(const InitPlan& plan, ConfigWriter& out) {
+  if (!plan.sample.options.encoding.empty()) out.set("encoding", plan.sample.options.encoding);
+  if (plan.sample.own_time == OwnTimeKey::ignored) out.set("own_time", "ignored", "rows get the time of their reading");
+  if (plan.sample.own_time != OwnTimeKey::unchecked) return;
+  out.set("own_time", "unchecked", "no file was seen; one whose rows have a time waits for `holdfast add --complete`");
+  if (!plan.time_zone.empty()) out.set("#time_zone", plan.time_zone, "for that command");
 }
 
 void write_file_time(const InitPlan& plan, ConfigWriter& out) {
@@ -204,7 +215,11 @@ void write_drop_source(const InitPlan& plan, ConfigWriter& out) {
   }
   out.begin("[[source]]", plan.source_name(), "directory");
   out.set("directory", plan.drop_directory.string());
-  if (plan.followed_name.empty()) {
+  if (!plan.sample.include.empty()) {
+    out.entry("include = " + string_list(plan.sample.include), "other files, such as backups, are left alone");
+  } else if (!plan.sample.exclude.empty()) {
+    out.entry("exclude = " + string_list(plan.sample.exclude), "backups would repeat rows");
+  } else if (plan.followed_name.empty()) {
     out.entry(plan.split.empty() ? R"(#include = ["*.jpg"])" : R"(#include = ["*.csv", "*.log"])",
               "default: all but dot files and temporary files");
   } else {
@@ -218,12 +233,13 @@ void write_drop_source(const InitPlan& plan, ConfigWriter& out) {
     out.set("#ready", "renamed", "at once, for writers that rename; default: after 30 s unchanged");
   }
   if (!plan.loggers.empty() || !plan.split.empty())
-    out.set(plan.loggers.empty() ? "#loggers" : "loggers", plan.loggers.empty() ? "one" : plan.loggers,
+    out.set("loggers", plan.loggers.empty() ? "several" : plan.loggers,
             "unless it is one, each reading names its file");
   const bool joins_pieces = plan.has_only_whole_files() && (plan.writes_files() || plan.delivers_to_s3());
   if (plan.split.empty() && (plan.gateway || joins_pieces))
     out.set("pieces_above", "64MiB", "a larger file travels in pieces, and survives a broken link");
   if (!plan.split.empty()) out.set("split", plan.split, "`holdfast preview` shows the result");
+  write_file_facts(plan, out);
   write_file_time(plan, out);
 }
 
@@ -402,10 +418,15 @@ void write_table(const InitPlan& plan, ConfigWriter& out) {
     return column.type.empty() ? std::nullopt : std::optional(column.type);
   });
   if (!types.empty()) out.line("types = " + types);
-  const std::string formats = column_table(plan.columns, [&](const PlannedColumn& column) {
-    return column.has_time_format ? std::optional(plan.time_format) : std::nullopt;
+  const std::string formats = column_table(plan.columns, [](const PlannedColumn& column) {
+    return column.time_format.empty() ? std::nullopt : std::optional(column.time_format);
   });
   if (!formats.empty()) out.line("time_formats = " + formats);
+  std::vector<std::string> rare;
+  for (const PlannedColumn& column : plan.columns) {
+    if (column.is_rarely_filled) rare.push_back(column.name);
+  }
+  if (!rare.empty()) out.line("rarely_filled = " + string_list(rare));
   out.set(plan.time_zone.empty() ? "#time_zone" : "time_zone",
           plan.time_zone.empty() ? "Europe/Berlin" : plan.time_zone, "of times without an offset");
   if (const std::string optional = source_table(columns_for_repairs(plan)); !optional.empty()) {
@@ -546,6 +567,16 @@ std::string string_list(const std::vector<std::string>& texts) {
 
 std::string sources_text(const InitPlan& plan) {
   return text_from(write_sources, plan);
+}
+
+std::string csv_keys(const InitPlan& plan) {
+  std::vector<std::string> keys = plan.sample.csv_keys;
+  if (!plan.time_columns.empty()) keys.push_back("time = " + string_list(plan.time_columns) + time_syntax(plan));
+  return join_each(keys, ", ");
+}
+
+std::string file_fact_keys(const InitPlan& plan) {
+  return text_from(write_file_facts, plan);
 }
 
 std::string file_time_keys(const InitPlan& plan) {

@@ -22,6 +22,9 @@ std::string route_text(const std::vector<std::string>& sources, const std::vecto
 
 // The lines of a directory source that say where its readings have their time.
 std::string file_time_keys(const InitPlan& plan);
+// Its lines `encoding` and `own_time`, and the inside of its table `csv`. Each may be empty.
+std::string file_fact_keys(const InitPlan& plan);
+std::string csv_keys(const InitPlan& plan);
 
 // A TOML array.
 std::string string_list(const std::vector<std::string>& texts);

@@ -67,6 +67,7 @@ Result<void> check_options(const InitOptions& options) {
   HOLDFAST_TRY(check_text("--time-zone", options.time_zone));
   for (const std::string& column : options.time_columns) HOLDFAST_TRY(check_text("--time-column", column));
   HOLDFAST_TRY(check_text("--time-format", options.time_format));
+  HOLDFAST_TRY(check_text("--csv", options.sample.csv));
   HOLDFAST_TRY(check_text("--topic", options.topic));
   HOLDFAST_TRY(check_text("--add-time", options.add_time));
   HOLDFAST_TRY(check_text("--expect-every", options.expect_every));
@@ -220,6 +221,7 @@ Result<void> plan_table(const InitOptions& options, InitPlan& plan) {
     column.name = declared.substr(0, colon);
     if (colon != std::string::npos) column.type = declared.substr(colon + 1);
     column.source = sign == std::string::npos ? default_source + column.name : typed.substr(sign + 1);
+    column.has_default_source = sign == std::string::npos;
     if (column.name.empty()) return bad_option("--column", "must be NAME[:TYPE][=SOURCE], like temp:real");
     std::erase_if(plan.columns, [&](const PlannedColumn& earlier) { return earlier.name == column.name; });
     plan.columns.push_back(std::move(column));
@@ -232,8 +234,7 @@ Result<void> plan_target_details(const InitOptions& options, InitPlan& plan) {
   const bool has_table = plan.delivers_to_database() || (!plan.has_target() && !options.table.empty());
   if (!has_table && (!options.table.empty() || !options.columns.empty()))
     return bad_option("--table and --column", "need a postgres:// or mysql:// URL in --to");
-  if (!options.rows.empty() && options.columns.empty())
-    return bad_option("--rows", "needs a --column for each field of an element");
+  if (!options.rows.empty() && !has_table) return bad_option("--rows", "needs a postgres:// or mysql:// URL in --to");
   if (!plan.delivers_to_s3() && (!options.endpoint.empty() || !options.region.empty()))
     return bad_option("--endpoint and --region", "need an s3:// URL in --to");
   if (!plan.to && !plan.gateway && !options.tls_ca.empty()) return bad_option("--tls-ca", "needs a URL in --to");
@@ -426,7 +427,7 @@ void plan_column_formats(InitPlan& plan) {
   for (PlannedColumn& column : plan.columns) {
     const std::string field = column.source.substr(column.source.find(':') + 1);
     const bool is_named = field == plan.time_field || plan.time_columns == std::vector{field};
-    column.has_time_format = !plan.time_format.empty() && column.holds_producer_time() && (is_named || !names_time);
+    if (column.holds_producer_time() && (is_named || !names_time)) column.time_format = plan.time_format;
   }
 }
 
@@ -441,11 +442,10 @@ Result<void> plan_times(const InitOptions& options, InitPlan& plan) {
     plan.time_columns = {plan.time_field};
   if (!plan.time_field.empty() && !plan.has_source()) HOLDFAST_TRY(plan_time_field_of_target(plan));
   plan_column_formats(plan);
-  const bool names_time = !plan.time_columns.empty() || !plan.time_field.empty();
-  if (!plan.time_format.empty() && !names_time && std::ranges::none_of(plan.columns, &PlannedColumn::has_time_format))
-    return bad_option("--time-format", "needs --time-column, --time-field, or a --column with a timestamp type");
-  if (!plan.time_zone.empty() && !names_time && plan.table.empty())
-    return bad_option("--time-zone", "applies to a database's columns, to --time-column and to --time-field");
+  plan.sample.options = options.sample;
+  plan.sample.guesses_split = options.split.empty();
+  plan.sample.has_typed_columns = !options.columns.empty();
+  plan.sample.has_typed_zone = !options.time_zone.empty();
   return {};
 }
 

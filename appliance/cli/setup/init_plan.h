@@ -10,6 +10,7 @@
 
 #include "appliance/base/http/listen_address.h"
 #include "appliance/cli/setup/presets.h"
+#include "appliance/cli/setup/sample_plan.h"
 #include "appliance/cli/setup/server_url.h"
 #include "appliance/service/config/any_config.h"
 #include "crypto/key_pair.h"
@@ -66,6 +67,7 @@ struct InitOptions {
   std::vector<std::string> time_columns{};  // of CSV rows; each is a name, or a list with commas
   std::string time_format{};
   std::string time_field{};  // of JSON messages
+  SampleOptions sample{};
   bool keep_order = false;
   std::string topic{};  // of an MQTT target
   std::string expect_every{};
@@ -87,7 +89,8 @@ struct PlannedNotify {
 struct PlannedColumn {
   std::string name, source;
   std::string type{};  // empty: the default for the source
-  bool has_time_format = false;
+  std::string time_format{};
+  bool is_rarely_filled = false, has_default_source = false;
 
   // Whether its type is a date or a timestamp, and the producer writes its value.
   bool holds_producer_time() const;
@@ -147,6 +150,7 @@ struct InitPlan {
   std::string time_field;                 // of other messages; without a new source, the target reads it
   std::string time_format, time_zone;     // of those, and of a table's columns; empty: not stated
   bool needs_no_zone = false;             // the times are known to have offsets
+  SamplePlan sample;
   std::string expect_every;
   std::vector<std::string> ignored;  // subject patterns
   ListenAddress web;

@@ -1,10 +1,15 @@
 #include "appliance/service/config/source_files.h"
 
+#include <fmt/format.h>
+
+#include <algorithm>
 #include <map>
 #include <mutex>
 
 #include "appliance/intake/present_files.h"
+#include "appliance/service/config/route_reach.h"
 #include "forwarder/net/bounded_call.h"
+#include "forwarder/reading/dating_target.h"
 #include "forwarder/reading/source_time.h"
 
 namespace holdfast {
@@ -28,6 +33,23 @@ auto with_late_file_calls(const Use& use) {
   const std::lock_guard lock(late->mutex);
   std::erase_if(late->by_place, [](const auto& entry) { return BoundedCall(entry.second).wait_until(Moment()); });
   return use(late->by_place);
+}
+
+void check_unread_time(const Config& config, const SourceConfig& source, const SourceWithFiles& files,
+                       Findings& findings) {
+  const auto found = file_call_result(source.factory->address(), [source, &files] { return files.unread_time(); });
+  const std::optional<UnreadTime> time = found.value_or(std::nullopt);
+  if (!time) return;
+  const auto dating = std::ranges::find_if(config.targets, [&](const TargetConfig& target) {
+    const auto* factory = dynamic_cast<const DatingTarget*>(target.factory.get());
+    return factory != nullptr && reaches(config, source, target) && factory->dates(as_bytes(time->payload));
+  });
+  if (dating == config.targets.end()) return;
+  findings.error(
+      source.lines.of("own_time"), "source.own_time",
+      fmt::format("the rows of {} have a time in {}, which target {} would replace with the time of reading; "
+                  R"(run `holdfast add --complete {}`, or set own_time = "ignored" if that is wanted)",
+                  time->path, time->fields, dating->name, source.name));
 }
 
 }  // namespace
@@ -56,9 +78,10 @@ bool check_source_files(const SourceConfig& source, Findings& findings) {
   return true;
 }
 
-void check_present_times(const SourceConfig& source, Findings& findings) {
+void check_present_times(const Config& config, const SourceConfig& source, Findings& findings) {
   const auto* files = dynamic_cast<const SourceWithFiles*>(source.factory.get());
-  if (files == nullptr || source.time == nullptr) return;
+  if (files == nullptr) return;
+  if (source.time == nullptr) return check_unread_time(config, source, *files, findings);
   const std::optional<TimeTrial> trial =
       file_call_result(source.factory->address(), [source, files] { return files->try_times(*source.time); });
   if (!trial || trial->without_zone.empty()) return;

@@ -12,7 +12,7 @@
 #include <type_traits>
 #include <utility>
 
-#include "appliance/intake/source_type.h"
+#include "appliance/service/config/config.h"
 
 namespace holdfast {
 
@@ -31,8 +31,9 @@ std::optional<Value> file_call_result(const std::string& place, Work work) {
 
 // SourceFactory::check_environment(). False, without a finding, if the files do not respond.
 bool check_source_files(const SourceConfig& source, Findings& findings);
-// An error if its present files have local times and it has no zone. Only `holdfast check` asks this: the service runs
-// all the same, and such rows wait. Files that do not respond cause no finding.
-void check_present_times(const SourceConfig& source, Findings& findings);
+// An error if its present files have local times and it has no zone, or have a time that it does not read and that a
+// target would replace. Only `holdfast check` asks this: the service runs all the same. Files that do not respond cause
+// no finding.
+void check_present_times(const Config& config, const SourceConfig& source, Findings& findings);
 
 }  // namespace holdfast

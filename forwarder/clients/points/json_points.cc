@@ -97,6 +97,7 @@ class JsonPoints final : public PointEncoder {
     std::ranges::sort(tags_, {}, &Tag::text);  // as InfluxDB stores them
   }
 
+  bool reads_time() const override { return !time_.empty(); }
   bool takes(const Envelope& envelope, ByteView payload) const override { return becomes_point(envelope, payload); }
 
   std::optional<Outcome> append(const Delivery& delivery, ByteView payload, Bytes& out) const override {

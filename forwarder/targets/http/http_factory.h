@@ -2,13 +2,14 @@
 #pragma once
 
 #include "forwarder/credentials/target_credentials.h"
+#include "forwarder/reading/dating_target.h"
 #include "forwarder/target_type.h"
 #include "forwarder/targets/http/configured_secrets.h"
 #include "forwarder/targets/http/http_target.h"
 
 namespace holdfast {
 
-class HttpTargetFactory final : public TargetFactory, public RepeatsRequests {
+class HttpTargetFactory final : public TargetFactory, public RepeatsRequests, public DatingTarget {
  public:
   HttpTargetFactory(ConfigTable& in, const TargetContext& context);
 
@@ -30,6 +31,10 @@ class HttpTargetFactory final : public TargetFactory, public RepeatsRequests {
 
   bool passes_query() const override { return options_.url.find("{query}") != std::string::npos; }
   std::vector<std::string> configured_secrets() const override { return secrets_in_options(options_, masked_); }
+  bool dates(ByteView payload) const override {
+    if (options_.points != nullptr) return !options_.points->reads_time();
+    return options_.add_time && options_.add_time->carries_origin(Envelope(), payload);
+  }
 
   const HttpTargetOptions& options() const { return options_; }
   const std::string& verify_url() const { return verify_url_; }

@@ -5,6 +5,7 @@
 #include "forwarder/clients/mqtt/mqtt_source_origin.h"
 #include "forwarder/clients/mqtt/mqtt_topic.h"
 #include "forwarder/drain_pace.h"
+#include "forwarder/reading/dating_target.h"
 #include "forwarder/target_type.h"
 #include "forwarder/targets/mqtt/mqtt_certification.h"
 #include "forwarder/targets/mqtt/mqtt_target.h"
@@ -33,7 +34,7 @@ const char* topic_template_rule(std::string_view value) {
                "{stream}, {1} to {99}";
 }
 
-class MqttTargetFactory final : public TargetFactory, public MayPaceBacklog {
+class MqttTargetFactory final : public TargetFactory, public MayPaceBacklog, public DatingTarget {
  public:
   MqttTargetFactory(ConfigTable& in, const TargetContext& context) {
     options_.site = context.site;
@@ -89,6 +90,9 @@ class MqttTargetFactory final : public TargetFactory, public MayPaceBacklog {
     if (!options_.add_time) return R"(set body = "envelope")";
     return options_.add_time->carries_origin(envelope, envelope.payload) ? nullptr
                                                                          : R"(set properties = "all" under MQTT 5)";
+  }
+  bool dates(ByteView payload) const override {
+    return options_.add_time && options_.add_time->carries_origin(Envelope(), payload);
   }
   bool may_loop_back() const override { return true; }
   bool paces_backlog() const override { return options_.records_per_second == 0; }

@@ -1,0 +1,163 @@
+// The order in which a plan learns from the files, and the question for the number of loggers.
+
+#include <fmt/format.h>
+
+#include <algorithm>
+#include <array>
+
+#include "appliance/cli/setup/sample/survey_steps.h"
+#include "appliance/intake/drop_directory.h"
+#include "appliance/intake/rows/date_text.h"
+#include "appliance/service/terminal/terminal_text.h"
+#include "spool/base/ascii.h"
+#include "spool/fs/path.h"
+
+namespace holdfast {
+namespace {
+
+PresentFiles present_files_of(const InitPlan& plan) {
+  if (plan.drop_directory.empty()) return {};
+  const std::vector<std::string> include{"./" + plan.followed_name}, backups = backup_patterns();
+  const std::vector<std::string> exclude(plan.followed_name.empty() ? 0 : 1, kEverySubdirectory);
+  return find_present_files(plan.source_name(), plan.drop_directory, exclude, [&](const std::string& path) {
+    if (!plan.followed_name.empty()) return matches_any_pattern(include, path);
+    return !is_temporary_name(last_name(path)) && !matches_any_pattern(backups, path);
+  });
+}
+
+// The sample, or else the source's own files.
+Result<PresentFiles> files_to_read(const InitPlan& plan, const PresentFiles& present) {
+  const std::string& typed = plan.sample.options.file;
+  if (typed.empty()) return present;
+  std::error_code error;
+  const std::filesystem::path path = std::filesystem::canonical(typed, error);
+  if (error || !std::filesystem::is_regular_file(path, error))
+    return input_error("--sample " + typed + " is not a file");
+  return PresentFiles{plan.source_name(), path.parent_path(), {path.filename()}};
+}
+
+// The path without its date and the time of day behind that. Nothing if it has no date.
+std::optional<std::string> without_date(const std::string& path) {
+  constexpr std::array<std::string_view, 4> kDates{"9999-99-99", "99-99-9999", "99999999", "9999-99"};
+  constexpr std::array<std::string_view, 5> kTimes{"-99-99-99", "-999999", "-99-99", "-9999", ""};
+  std::string text = path;
+  std::ranges::replace_if(text, [](char c) { return std::string_view("_. :T").find(c) != std::string::npos; }, '-');
+  std::string shape = text;
+  std::ranges::replace_if(shape, [](char c) { return c >= '0' && c <= '9'; }, '9');
+  const auto has = [&](std::size_t at, std::string_view part) {
+    return shape.compare(at, part.size(), part) == 0 && shape[at + part.size()] != '9';
+  };
+  for (std::size_t at = 0; at < shape.size(); ++at) {
+    const auto* const date = std::ranges::find_if(kDates, [&](std::string_view one) { return has(at, one); });
+    if (date == kDates.end() || (at > 0 && shape[at - 1] == '9')) continue;
+    if (!has_date_and_time(text.substr(at, date->size()) + (*date == kDates.back() ? "-01 12:00" : " 12:00"))) continue;
+    const std::size_t end = at + date->size();
+    const std::string_view time = *std::ranges::find_if(kTimes, [&](std::string_view one) { return has(end, one); });
+    return path.substr(0, at) + path.substr(end + time.size());
+  }
+  return std::nullopt;
+}
+
+void settle_loggers(InitPlan& plan, const std::vector<std::string>& paths, const Ask& ask) {
+  if (!plan.loggers.empty() || paths.empty()) return;
+  if (paths.size() == 1) {
+    const std::string question =
+        "The directory has only " + printable_path(paths[0]) + ". Does one logger write all files?";
+    if (!plan.split.empty() && has_uniform_files(plan) && ask_yes_or_no(ask, question, false)) plan.loggers = "one";
+    return;
+  }
+  const std::optional<std::string> rest = without_date(paths.front());
+  if (!rest || !std::ranges::all_of(paths, [&](const std::string& path) { return without_date(path) == rest; })) return;
+  const std::string question =
+      fmt::format("Names like {} and {} differ only by a date. Does one logger write all files?",
+                  printable_path(paths[1]), printable_path(paths[0]));
+  if (ask_yes_or_no(ask, question, false)) plan.loggers = "one";
+}
+
+Result<SampledFiles> survey_rows(InitPlan& plan, const PresentFiles& present, const Ask& ask) {
+  SamplePlan& sample = plan.sample;
+  auto read = files_to_read(plan, present);
+  if (!read) return read.error();
+  auto files = read_files(plan, *read, ask);
+  if (!files) return files;
+  HOLDFAST_TRY(match_typed_columns(plan));
+  HOLDFAST_TRY(settle_time_and_zone(plan, *files, *read, ask));
+  choose_shown_sample(plan, *files);
+  if (plan.drop_directory.empty() || names_time(plan) || sample.keeps_time) return files;
+  const bool has_seen = plan.split.empty() ? !read->paths.empty() || plan.gateway : !sample.rows.empty();
+  if (!has_seen && dates_readings(plan)) sample.own_time = OwnTimeKey::unchecked;
+  if (sample.options.ignores_time) sample.own_time = OwnTimeKey::ignored;
+  return files;
+}
+
+Result<void> check_input_options(const InitPlan& plan) {
+  const SamplePlan& sample = plan.sample;
+  const bool has_rows = !plan.split.empty() || !sample.options.file.empty() || sample.reads_existing_files;
+  const auto has_format = [](const PlannedColumn& column) { return !column.time_format.empty(); };
+  if (!plan.time_format.empty() && !names_time(plan) && std::ranges::none_of(plan.columns, has_format) &&
+      !sample.reads_existing_files)
+    return input_error("--time-format needs --time-column, --time-field, or a --column with a timestamp type");
+  if (sample.has_typed_zone && !names_time(plan) && plan.table.empty() && !has_rows && !dates_readings(plan))
+    return input_error("--time-zone applies to a database's columns, to rows and to --time-field");
+  if (!sample.options.encoding.empty() && !has_rows)
+    return input_error("--encoding applies to --split and to --sample");
+  if (!sample.options.csv.empty() && !sample.format.csv)
+    return input_error("--csv applies to CSV files; add --split csv");
+  if (sample.options.ignores_time && names_time(plan)) return input_error("--ignore-time excludes --time-column");
+  return {};
+}
+
+}  // namespace
+
+Error input_error(const std::string& text) {
+  return {ErrorKind::invalid, escape_line(text)};
+}
+
+bool names_time(const InitPlan& plan) {
+  return !plan.time_columns.empty() || !plan.time_field.empty();
+}
+
+bool uses_fields(const InitPlan& plan) {
+  return !plan.table.empty() || plan.writes_points || (plan.preset != nullptr && plan.delivers_to_mqtt());
+}
+
+bool has_uniform_files(const InitPlan& plan) {
+  return plan.follows || uses_fields(plan) || dates_readings(plan) || !plan.sample.options.file.empty();
+}
+
+bool dates_readings(const InitPlan& plan) {
+  return plan.sample.has_dating_target || plan.gateway || !plan.add_time.empty() ||
+         (plan.table.empty() ? uses_fields(plan)
+                             : std::ranges::count(plan.columns, "timestamp", &PlannedColumn::source) > 0);
+}
+
+bool ask_yes_or_no(const Ask& ask, const std::string& question, bool usual) {
+  for (;;) {
+    const std::optional<std::string> answer = ask(question + (usual ? " [Y/n]" : " [y/N]"));
+    if (!answer) return false;
+    if (answer->empty()) return usual;
+    if (equal_ignoring_case(*answer, "y") || equal_ignoring_case(*answer, "yes")) return true;
+    if (equal_ignoring_case(*answer, "n") || equal_ignoring_case(*answer, "no")) return false;
+  }
+}
+
+Result<void> survey_files(InitPlan& plan, const PresentFiles& present, const Ask& ask) {
+  const auto files = survey_rows(plan, present, ask);
+  return files ? Result<void>() : files.error();
+}
+
+Result<void> survey_input(InitPlan& plan, const Ask& ask) {
+  if (const Result<LocalZone> zone = LocalZone::load(plan.time_zone); !zone && plan.sample.has_typed_zone)
+    return input_error("--time-zone cannot be used: it " + zone.error().text);
+  const PresentFiles present = present_files_of(plan);
+  const auto files = survey_rows(plan, present, ask);
+  if (!files) return files.error();
+  HOLDFAST_TRY(check_input_options(plan));
+  HOLDFAST_TRY(add_sample_columns(plan));
+  settle_patterns(plan, present, *files);
+  settle_loggers(plan, present.paths, ask);
+  if (!plan.drop_directory.empty()) plan.inputs.names_files = plan.loggers != "one";
+  return {};
+}
+
+}  // namespace holdfast

@@ -1,0 +1,16 @@
+// What `check` and `add` ask a target that may put a record's time where its receiver expects that of the reading.
+#pragma once
+
+#include "crypto/bytes.h"
+
+namespace holdfast {
+
+// The factory of a target that writes points, or ThingsBoard's telemetry, derives from this.
+class DatingTarget {
+ public:
+  virtual ~DatingTarget() = default;
+  // Whether this JSON object would get its record's time, whatever time it states itself.
+  virtual bool dates(ByteView payload) const = 0;
+};
+
+}  // namespace holdfast

@@ -1,0 +1,271 @@
+// What `init` and `add` write after they have read the data, judged by what the targets get.
+#include <fmt/format.h>
+#include <gtest/gtest.h>
+
+#include "tests/integration/commands/pseudo_terminal.h"
+#include "tests/integration/shell.h"
+#include "tests/support/servers/database_server.h"
+
+namespace holdfast {
+namespace {
+
+constexpr const char* kToTable = " --to postgres://u@db.example/plant";
+constexpr const char* kToPoints = " --preset influxdb --to 'https://db.example:8086?db=plant'";
+constexpr const char* kLocalRows = "Time,level\n2026-03-01 10:00:00,1.5\n";
+
+class InitSample : public testing::Test {
+ protected:
+  void write_file(const std::string& path, const std::string& text) const {
+    fs::create_directories(fs::path(shell_ / path).parent_path());
+    std::ofstream(shell_ / path) << text;
+  }
+  std::string config() const { return file_text(shell_ / "box/holdfast.toml"); }
+  // Returns the output of a new installation that follows a file with this text.
+  std::string follow(const std::string& text, const std::string& options) const {
+    fs::remove_all(shell_ / "box");
+    write_file("in/a.csv", text);
+    return shell_.init("box --from in/a.csv --follow " + options);
+  }
+  std::string refusal(const std::string& text, const std::string& options) const {
+    write_file("in/a.csv", text);
+    const ProgramAnswer answer = shell_.run("holdfast init refused --from in/a.csv --follow " + options);
+    EXPECT_EQ(answer.code, 2) << text << answer.out;
+    EXPECT_FALSE(fs::exists(shell_ / "refused"));
+    return answer.err;
+  }
+
+  Shell shell_;
+};
+
+TEST_F(InitSample, UsualFormsOfATime_AreFound) {
+  for (const char* text : {
+           "Time,n\n2026-03-25 13:05:00,1\n",
+           "n,ts\n1,1774440300\n",
+           "n,epochMillis\n1,1774440300000\n",
+           "No,Date,Time,n\n1,03/25/26,01:05:00 PM,1\n",
+           "Date,Time,AMPM,n\n3/25/2026,1:05,PM,1\n",
+           "Datum;Uhrzeit;n\n25.03.2026;13.05;1,5\n",
+           "Time,n\n25/03/26 13:05,1\n26/03/26 13:05,2\n",
+           "Time,n\n26/03/25 13:05,1\n26/03/26 13:05,2\n",
+           "Stamp,n\n25-Mar-26 13:05,1\n",
+           "Stamp,n\n\"Mar 25, 2026 1:05 PM\",1\n",
+           "Stamp,n\n13:05 25/03/2026,1\n",
+           "Stamp,n\n25/03/2026 07:05:00-05:00,1\n",
+           "Stamp,n\n20260325130500,1\n",
+           "Year,Month,Day,Hour,Min,n\n2026,3,25,13,5,1\n",
+           "Year,DOY,Time,n\n2026,84,13:05,1\n",
+           "Calibrated,Logged,n\n2025-01-01 08:00,2026-03-25 13:05,1\n2025-01-01 08:00,2026-03-25 13:06,1\n",
+       }) {
+    const std::string output = follow(text, std::string("--time-zone Europe/Berlin") + kToTable);
+    EXPECT_CONTAINS(output.substr(output.find("recorded_at")).substr(0, 60), "2026-03-25T12:05:00") << text;
+  }
+}
+
+TEST_F(InitSample, ZoneOrOrderThatTheFileStates_NeedsNoOption) {
+  for (const char* text : {
+           "\"Date Time, GMT-04:00\",n\n03/25/26 08:05:00,1\n",
+           "Time (UTC),n\n2026-03-25 12:05,1\n",
+           "Time zone: Asia/Tokyo\nTime,n\n2026-03-25 21:05,1\n",
+           "SECONDS,DATE,TIME,n\n1774440300,2026-03-25,07:05:00,1\n",
+       })
+    EXPECT_CONTAINS(follow(text, kToPoints), " 1774440300000");
+  EXPECT_CONTAINS(follow("Date (MM/DD/YYYY),n\n03/04/2026,1\n", std::string("--time-zone UTC") + kToTable),
+                  "2026-03-04T");
+}
+
+TEST_F(InitSample, ValuesThatOnlyResembleATime_AreLeftAlone) {
+  for (const char* text : {"item,n\n1774440300,1\n", "uptime_ms,n\n1774440300,1\n", "name,expiry,n\nTea,2026-03-25,1\n",
+                           "Firmware,n\n1.2.10,1\n", "Day,Month,Hour,n\n4,8,14,1\n", "Time,n\n10:00,1\n"}) {
+    follow(text, kToPoints);
+    EXPECT_EQ(config().find("time = ["), std::string::npos) << text;
+    shell_.expect_clean_check();
+  }
+}
+
+TEST_F(InitSample, WithoutATerminal_WhatTheDataCannotSay_IsRefusedWithItsOption) {
+  EXPECT_CONTAINS(refusal(kLocalRows, std::string("--column level:real") + kToTable), "--time-zone is needed");
+  EXPECT_CONTAINS(refusal("Time,n\n05/04/2026 10:00,1\n", kToPoints),
+                  "'%d/%m/%Y %H:%M' or '%m/%d/%Y %H:%M', and --time-zone");
+  EXPECT_CONTAINS(refusal("Datum,n\n02. Okt 2026 10:00,1\n", kToPoints), "--time-format is needed");
+  EXPECT_CONTAINS(refusal("Date,Time,n\n2026-03-01,0.7512,1\n", kToPoints), "--time-format is needed");
+  EXPECT_CONTAINS(refusal("Ort,n\nD\xec\xe8\xedn,1\n", "--to out"), "--encoding is needed");
+  EXPECT_CONTAINS(refusal("1,2\n3,4\n5,6\n", kToTable), "--csv");
+  EXPECT_CONTAINS(refusal("level,n\n1,2\n", std::string("--column levle") + kToTable), "which have level, n");
+  EXPECT_CONTAINS(refusal("state,n\nopen,2\n", std::string("--column state:real") + kToTable), "--column fits no row");
+}
+
+TEST_F(InitSample, OptionsAnswerThoseRefusals) {
+  EXPECT_CONTAINS(follow("Ort,n\nD\xec\xe8\xedn,1\n", "--encoding windows-1250 --to out"), "Děčín");
+  EXPECT_CONTAINS(follow("1,2\n3,4\n", R"(--csv 'header_line = 0, names = ["a", "b"]' --to out)"), R"({"a":1,"b":2})");
+  follow(kLocalRows, std::string("--ignore-time") + kToPoints);
+  shell_.expect_clean_check();
+  follow("CH4,Max. power\n1.5,2\n", std::string("--column ch4:real --column max_power --column x=field:x") + kToTable);
+  EXPECT_CONTAINS(config(), R"(ch4 = "field:CH4", max_power = "field:Max\\. power")");
+}
+
+TEST_F(InitSample, TargetThatKeepsTheRowsOwnText_NeedsNoZone) {
+  for (const std::string to :
+       {"--to out", "--to https://api.example/in", "--column at=field:Time --to postgres://u@db.example/plant"}) {
+    follow(kLocalRows, to);
+    shell_.expect_clean_check();
+  }
+}
+
+TEST_F(InitSample, Terminal_IsAskedForTheEncodingTheOrderTheZoneAndTheLoggers) {
+  write_file("in/a.csv", "Time,\xb0\x43\n05/04/2026 10:00,1.5\n");
+  PseudoTerminal terminal({"sh", "-c",
+                           fmt::format("cd {} && exec {} init box --from ./in --follow{}", shell_word(shell_.home()),
+                                       shell_word(holdfast_binary()), kToPoints)});
+  for (const auto& [question, answer] : Replacements{{"Give its encoding", "windows-1252\n"},
+                                                     {"so that it means 2026-04-05?", "n\n"},
+                                                     {"In which zone", "UTC\n"},
+                                                     {"Does one logger", "y\n"}}) {
+    ASSERT_TRUE(terminal.shows(question)) << terminal.output();
+    terminal.type(answer);
+  }
+  ASSERT_EQ(terminal.end(), 0) << terminal.output();
+  EXPECT_CONTAINS(terminal.output(), "°C=1.5 1777888800000");
+}
+
+TEST_F(InitSample, LongFile_ShowsTheOrderOfItsDatesAtItsEnd) {
+  std::string text = "Time,n\n";
+  while (text.size() < 300'000) text += "05/04/2026 10:00,1\n";
+  EXPECT_CONTAINS(follow(text + "05/13/2026 10:00,1\n", std::string("--time-zone UTC") + kToTable), "2026-05-04T10");
+}
+
+TEST_F(InitSample, HeaderThatTheServiceCannotFind_IsWritten) {
+  EXPECT_CONTAINS(follow("SN,7,,\n1,2,3,4\nname,a,b,c\nx,1,2,3\n", "--to out"), R"({"name":"x","a":1,"b":2,"c":3})");
+  EXPECT_CONTAINS(follow("Gauge\nDate|Level\n2026-03-01|1,5\n", "--to out"), R"({"Date":"2026-03-01","Level":1.5})");
+  EXPECT_CONTAINS(config(), R"(header_line = 2, delimiter = "|", decimal = ",")");
+}
+
+TEST_F(InitSample, Include_LeavesOutBackups_ButNotTheNextOrRotatedFiles) {
+  write_file("in/a.csv", "n,v\n1,0\n");
+  write_file("in/a.csv.1", "n,v\n0,0\n");
+  write_file("in/photo.jpg", "\xff\xd8\xff\n");
+  EXPECT_CONTAINS(shell_.init("box --from ./in --follow --to out"), "photo.jpg is left out");
+  shell_.ok(
+      "holdfast sync -c box && cp in/a.csv in/a.csv.bak && echo 2,0 >> in/a.csv && mv in/a.csv in/a.csv.2 && gzip "
+      "in/a.csv.2");
+  write_file("in/a.csv", "n,v\n3,0\n");
+  write_file("in/b.TXT", "n,v\n4,0\n");
+  shell_.ok("holdfast sync -c box");
+  Texts rows;
+  for (int n = 0; n < 5; ++n) rows.insert(fmt::format(R"({{"n":{},"v":0}})", n));
+  EXPECT_EQ(files_below(shell_ / "out"), rows);
+}
+
+TEST_F(InitSample, FilesWithDifferentHeaders_ShareATable_UnlessTheirTimesDiffer) {
+  write_file("in/a.csv", "ts,level\n1774440300,1.5\n");
+  write_file("in/b.csv", "ts;rain\n1774440300;2,5\n");
+  shell_.init(std::string("box --from ./in --split csv") + kToTable);
+  EXPECT_CONTAINS(shell_.ok("holdfast preview files.drop in/a.csv -c box"), "level = 1.5");
+  EXPECT_CONTAINS(shell_.ok("holdfast preview files.drop in/b.csv -c box"), "rain = 2.5");
+  write_file("in/c.csv", kLocalRows);
+  EXPECT_CONTAINS(shell_.run(std::string("holdfast init b --from ./in --split csv") + kToTable).err,
+                  "a source of its own");
+}
+
+TEST_F(InitSample, JsonSample_GivesColumnsAndATime_OnADeviceAndAtAHub) {
+  write_file(
+      "s.json",
+      "{\n  \"Time\": \"2026-03-25T13:05:00\",\n  \"ENERGY\": {\"Power\": 7, \"Since\": \"2020-01-01T00:00:00\"}\n}\n");
+  for (const char* command : {"init box", "init sub --from mqtt://127.0.0.1:1", "gateway init hub"}) {
+    const std::string output =
+        shell_.ok(fmt::format("holdfast {} --sample s.json --time-zone +01:00{}", command, kToTable));
+    EXPECT_CONTAINS(output, "12:05:00");
+    EXPECT_CONTAINS(output, "energy_power");
+  }
+  shell_.ok(R"(echo '{"ENERGY":{"Power":8}}' | holdfast preview a -c box)");
+  write_file("list.json", R"([{"ts":1774440300,"v":1},{"ts":1774440360,"v":2}])");
+  EXPECT_CONTAINS(shell_.ok("holdfast add -c box --table list --subjects 'list.*' --sample list.json"), "12:06:00");
+}
+
+TEST_F(InitSample, JsonLines_AreSplitAsLines_WhateverTheirFileIsCalled) {
+  EXPECT_CONTAINS(follow("{\"ts\":1774440300,\"v\":1}\n", kToPoints), "v=1 1774440300000");
+}
+
+TEST_F(InitSample, FirstFileWithATime_Waits_UntilThePrintedCommandHasRun) {
+  for (const auto& [how, text] : Replacements{{"--follow", kLocalRows},
+                                              {"--split csv", kLocalRows},
+                                              {"--follow --split lines", "{\"Time\":\"2026-03-01 10:00:00\"}\n"}}) {
+    shell_.ok("rm -rf box in");
+    shell_.init(fmt::format("box --from ./in {} --time-zone +01:00 --add-time at --to http://{}", how, free_address()));
+    shell_.ok(R"(sed -i '/^directory = /a quiet = "100ms"' box/holdfast.toml)");
+    write_file("in/a.csv", text);
+    shell_.start();
+    const auto shows = [&](const char* command, const char* part) {
+      return eventually([&] { return shell_.run(command).out.find(part) != std::string::npos; }, kLimit, kPause);
+    };
+    ASSERT_TRUE(shows("holdfast status --json -c box", "`holdfast add --complete drop`")) << how;
+    EXPECT_TRUE(fs::exists(shell_ / "in/a.csv"));
+    EXPECT_EQ(shell_.ok("holdfast spool list -c box").find("files.drop"), std::string::npos);
+    EXPECT_CONTAINS(shell_.ok("holdfast add --complete drop -c box"), "2026-03-01T09:00:00");
+    EXPECT_TRUE(shows("holdfast spool list -c box", "files.drop")) << how;
+    EXPECT_EQ(config().find("own_time"), std::string::npos);
+    shell_.stop();
+  }
+}
+
+TEST_F(InitSample, FirstFileWithoutATime_IsRead) {
+  shell_.init(std::string("box --from in/a.csv --follow") + kToPoints);
+  EXPECT_CONTAINS(config(), R"(own_time = "unchecked")");
+  write_file("in/a.csv", "level,n\n1.5,2\n");
+  EXPECT_CONTAINS(shell_.ok("holdfast preview files.drop in/a.csv -c box"), "level=1.5");
+  shell_.expect_clean_check();
+}
+
+TEST_F(InitSample, Check_RefusesATimeThatATargetWouldReplace) {
+  for (const std::string to : {kToPoints, " --preset thingsboard --to mqtts://TOKEN@tb.example"}) {
+    follow(kLocalRows, "--ignore-time" + to);
+    shell_.ok("sed -i /^own_time/d box/holdfast.toml");
+    const ProgramAnswer answer = shell_.run("holdfast check -c box");
+    EXPECT_EQ(answer.code, 2);
+    EXPECT_CONTAINS(answer.err, R"(run `holdfast add --complete drop`, or set own_time = "ignored")");
+    shell_.ok("holdfast add --complete drop --time-zone UTC -c box");
+    shell_.expect_clean_check();
+  }
+}
+
+TEST_F(InitSample, NewTarget_GetsTheTimeAndTheColumnsOfAnExistingSource) {
+  follow(kLocalRows, "--to out");
+  EXPECT_CONTAINS(shell_.run(std::string("holdfast add -c box") + kToTable).err, "--time-zone is needed");
+  const std::string command = std::string("holdfast add -c box --time-zone +01:00") + kToTable;
+  EXPECT_CONTAINS(shell_.ok(command), "2026-03-01T09:00:00");
+  EXPECT_CONTAINS(config(), R"(level = "field:level")");
+  EXPECT_CONTAINS(shell_.ok(command), "has these settings already");
+}
+
+class SampledTable : public InitSample, public testing::WithParamInterface<DatabaseKind> {};
+INSTANTIATE_TEST_SUITE_P(Servers, SampledTable, testing::Values(DatabaseKind::postgres, DatabaseKind::mysql));
+
+TEST_P(SampledTable, AwkwardNamesManyColumnsAndLaterValues_Fit) {
+  if (const std::string why = DatabaseServer::why_none(GetParam()); !why.empty()) GTEST_SKIP() << why;
+  if (GetParam() == DatabaseKind::mysql && DatabaseServer::is_oracle_mysql()) GTEST_SKIP() << "it needs further grants";
+  const bool is_postgres = GetParam() == DatabaseKind::postgres;
+  const DatabaseServer database({GetParam()});
+  const std::string long_name(70, 'a');
+  std::string header = fmt::format("ts,Order,xmin,Site,T,t,Höhe [m],温度,2m,{0}1,{0}2,id,rain,note,gap", long_name),
+              rest;
+  for (int n = 0; n < 400; ++n) {
+    header += fmt::format(",c{}", n);
+    rest += ",1.25";
+  }
+  follow(fmt::format("{0}\n1774440300,1,2,mill,3,4,5,6,7,8,9,123456789012345,0,,NA{1}\n1774440301,1,2,mill,3,4,5,6,7,8,"
+                     "9,1,0,,1{1}\n",
+                     header, rest),
+         fmt::format("--to {}://holdfast:secret@127.0.0.1:{}/upstream", is_postgres ? "postgres" : "mysql",
+                     database.port()));
+  database.query(fmt::format("CREATE USER holdfast {} 'secret';\n{}", is_postgres ? "PASSWORD" : "IDENTIFIED BY",
+                             shell_.ok("holdfast target schema db -c box")));
+  std::ofstream(shell_ / "in/a.csv", std::ios::app)
+      << "1774440302,1,2,mill,3,4,5,6,7,8,9,9007199254740993,0.4,wet,2" << rest << '\n';
+  shell_.ok("holdfast sync -c box");
+  EXPECT_EQ(database.query("SELECT order_, xmin_, site_2, t, t_2, hohe_m, column_8, _2m, rain, note, gap, c399 FROM "
+                           "records WHERE id = 9007199254740993"),
+            "1|2|mill|3|4|5|6|7|0.4|wet|2|1.25\n");
+  EXPECT_EQ(database.query("SELECT count(*) FROM records WHERE gap IS NULL AND recorded_at < '2026-03-26'"), "1\n");
+}
+
+}  // namespace
+}  // namespace holdfast
