@@ -57,7 +57,7 @@ TEST_F(InitSample, UsualFormsOfATime_AreFound) {
            "Calibrated,Logged,n\n2025-01-01 08:00,2026-03-25 13:05,1\n2025-01-01 08:00,2026-03-25 13:06,1\n",
        }) {
     const std::string output = follow(text, std::string("--time-zone Europe/Berlin") + kToTable);
-    EXPECT_CONTAINS(output.substr(output.find("recorded_at")).substr(0, 60), "2026-03-25T12:05:00") << text;
+    EXPECT_CONTAINS(output.substr(output.find("recorded_at")).substr(0, 60), "2026-03-25 12:05:00Z") << text;
   }
 }
 
@@ -70,7 +70,7 @@ TEST_F(InitSample, ZoneOrOrderThatTheFileStates_NeedsNoOption) {
        })
     EXPECT_CONTAINS(follow(text, kToPoints), " 1774440300000");
   EXPECT_CONTAINS(follow("Date (MM/DD/YYYY),n\n03/04/2026,1\n", std::string("--time-zone UTC") + kToTable),
-                  "2026-03-04T");
+                  "2026-03-04 00:00:00Z");
 }
 
 TEST_F(InitSample, ValuesThatOnlyResembleATime_AreLeftAlone) {
@@ -88,6 +88,7 @@ TEST_F(InitSample, WithoutATerminal_WhatTheDataCannotSay_IsRefusedWithItsOption)
                   "'%d/%m/%Y %H:%M' or '%m/%d/%Y %H:%M', and --time-zone");
   EXPECT_CONTAINS(refusal("Datum,n\n02. Okt 2026 10:00,1\n", kToPoints), "--time-format is needed");
   EXPECT_CONTAINS(refusal("Date,Time,n\n2026-03-01,0.7512,1\n", kToPoints), "--time-format is needed");
+  EXPECT_CONTAINS(refusal("Time,n\n46106.545139,1\n", kToPoints), "--ignore-time");
   EXPECT_CONTAINS(refusal("Ort,n\nD\xec\xe8\xedn,1\n", "--to out"), "--encoding is needed");
   EXPECT_CONTAINS(refusal("1,2\n3,4\n5,6\n", kToTable), "--csv");
   EXPECT_CONTAINS(refusal("level,n\n1,2\n", std::string("--column levle") + kToTable), "which have level, n");
@@ -130,12 +131,14 @@ TEST_F(InitSample, Terminal_IsAskedForTheEncodingTheOrderTheZoneAndTheLoggers) {
 TEST_F(InitSample, LongFile_ShowsTheOrderOfItsDatesAtItsEnd) {
   std::string text = "Time,n\n";
   while (text.size() < 300'000) text += "05/04/2026 10:00,1\n";
-  EXPECT_CONTAINS(follow(text + "05/13/2026 10:00,1\n", std::string("--time-zone UTC") + kToTable), "2026-05-04T10");
+  EXPECT_CONTAINS(follow(text + "05/13/2026 10:00,1\n", std::string("--time-zone UTC") + kToTable),
+                  "2026-05-04 10:00:00Z");
 }
 
 TEST_F(InitSample, HeaderThatTheServiceCannotFind_IsWritten) {
   EXPECT_CONTAINS(follow("SN,7,,\n1,2,3,4\nname,a,b,c\nx,1,2,3\n", "--to out"), R"({"name":"x","a":1,"b":2,"c":3})");
-  EXPECT_CONTAINS(follow("Gauge\nDate|Level\n2026-03-01|1,5\n", "--to out"), R"({"Date":"2026-03-01","Level":1.5})");
+  EXPECT_CONTAINS(follow("Gauge\nDate|Level\n2026-03-01|1,5\n2026-03-02|2,5\n", "--to out"),
+                  R"({"Date":"2026-03-01","Level":1.5})");
   EXPECT_CONTAINS(config(), R"(header_line = 2, delimiter = "|", decimal = ",")");
 }
 
@@ -231,7 +234,7 @@ TEST_F(InitSample, NewTarget_GetsTheTimeAndTheColumnsOfAnExistingSource) {
   follow(kLocalRows, "--to out");
   EXPECT_CONTAINS(shell_.run(std::string("holdfast add -c box") + kToTable).err, "--time-zone is needed");
   const std::string command = std::string("holdfast add -c box --time-zone +01:00") + kToTable;
-  EXPECT_CONTAINS(shell_.ok(command), "2026-03-01T09:00:00");
+  EXPECT_CONTAINS(shell_.ok(command), "2026-03-01 09:00:00Z");
   EXPECT_CONTAINS(config(), R"(level = "field:level")");
   EXPECT_CONTAINS(shell_.ok(command), "has these settings already");
 }

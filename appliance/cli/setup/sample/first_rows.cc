@@ -31,7 +31,8 @@ std::string shown_start(std::string_view text, std::size_t most) {
 // A line for each column, because a table is often wider than a terminal.
 std::string shown_table(const std::vector<Json>& rows) {
   std::vector<TableLine> lines;
-  const Json::Fields& columns = rows.front().fields();
+  Json::Fields columns = rows.front().fields();
+  std::ranges::stable_partition(columns, [](const auto& column) { return column.first == "recorded_at"; });
   for (std::size_t n = 0; n < std::min(columns.size(), kShownColumns); ++n) {
     TableLine& line = lines.emplace_back(TableLine{"  " + columns[n].first});
     for (const Json& row : rows) {
@@ -39,9 +40,8 @@ std::string shown_table(const std::vector<Json>& rows) {
       line.push_back(value.is_null() ? "NULL" : shown_start(value.text(), kShownCellBytes));
     }
   }
-  return aligned_table(lines) + (columns.size() > kShownColumns
-                                     ? fmt::format("  and {} more columns\n", columns.size() - kShownColumns)
-                                     : "");
+  return aligned_table(lines) +
+         (columns.size() > kShownColumns ? fmt::format("  and {} more columns\n", columns.size() - kShownColumns) : "");
 }
 
 // Empty if it has none.

@@ -239,15 +239,22 @@ class TimeSearch {
     return suggests_time(column.key()) || key == "tst" || key == "column_1" || has("seen");
   }
 
+  // A spreadsheet's count of days, for the years 2009 to 2050. No format reads it.
+  static bool is_serial_date(const TimeColumn& column) {
+    const double days = parse_decimal<double>(column.example).value_or(0);
+    return column.is_named_time() && days > 40'000 && days < 55'000 && column.name.find('(') == std::string::npos &&
+           (column.example.find('.') != std::string::npos || in_lower_case(column.name).starts_with("dat"));
+  }
+
   void consider(const TimeColumn& column) {
     const bool is_first = &column == columns_.data() && !is_metadata_name(column.name);
     if (column.is_nested && !column.is_named_time()) return;
     if (column.is_number() && !may_name_unix_time(column) && !column.is_named_time()) return;
     if (column.example.find_first_of("0123456789") == std::string::npos) return;
     TimeCandidate alone = judge_time_parts({&column}, "", "");
-    const bool is_date =
-        !alone.time.formats.empty() || (!column.is_number() && has_date_and_time(column.example + " 12:00") &&
-                                        (column.is_named_time() || begins_with_date_or_time(column.example)));
+    const bool is_date = !alone.time.formats.empty() || is_serial_date(column) ||
+                         (!column.is_number() && has_date_and_time(column.example + " 12:00") &&
+                          (column.is_named_time() || begins_with_date_or_time(column.example)));
     if (!is_date || (column.is_number() && !alone.time.is_unix && !column.is_named_time())) return;
     TimeCandidate whole = alone.has_clock ? std::move(alone) : with_clock({&column}, "");
     const bool is_sequence = whole.has_clock && (whole.varies || whole.texts.size() == 1);
