@@ -383,7 +383,9 @@ std::vector<PlannedColumn> columns_with_origin(const InitPlan& plan) {
 std::vector<PlannedColumn> columns_for_repairs(const InitPlan& plan) {
   std::vector<PlannedColumn> columns;
   if (!has_planned_column(plan, &PlannedColumn::source, "payload"))
-    add_own_column(plan, "payload", "payload:text", columns);
+    plan.sample.makes_columns && !has_planned_column(plan, &PlannedColumn::source, "payload:text")
+        ? add_own_column(plan, "other_fields", "other_fields", columns)
+        : add_own_column(plan, "payload", "payload:text", columns);
   add_own_column(plan, "record_key", "key", columns);
   add_own_column(plan, "query", "query", columns);
   if (plan.is_gateway) add_own_column(plan, "file", "file", columns);  // a hub does not know its devices' sources

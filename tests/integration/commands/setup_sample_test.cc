@@ -267,6 +267,7 @@ TEST_P(SampledTable, AwkwardNamesManyColumnsAndLaterValues_Fit) {
   EXPECT_EQ(database.query("SELECT order_, xmin_, site_2, t, t_2, hohe_m, column_8, _2m, rain, note, gap, c399 FROM "
                            "records WHERE id = 9007199254740993"),
             "1|2|mill|3|4|5|6|7|0.4|wet|2|1.25\n");
+  EXPECT_EQ(database.query("SELECT count(other_fields) FROM records"), "0\n");
   EXPECT_EQ(database.query("SELECT count(*) FROM records WHERE gap IS NULL AND recorded_at < '2026-03-26'"), "1\n");
 }
 
