@@ -16,10 +16,9 @@ std::string assumptions_text(const InitPlan& plan, WrittenParts written) {
   const bool posts = plan.to && plan.to->protocol == ServerUrl::Protocol::http && plan.preset == nullptr;
   assume(plan.reads_instants() && plan.time_zone.empty() && !plan.needs_no_zone,
          "Times have an offset, or are Unix times. Others wait until their zone is set (--time-zone).");
-  assume(plan.split == "csv" && !reads_times,
-         "A record has the time of its file or reading, not its row's (--time-column).");
-  // A broker's or a stream's messages keep their time when they wait.
-  assume(written.sources && (writes_table || plan.writes_points) && !reads_times && plan.split != "csv" && !plan.from,
+  // Files are examined, and a broker's or a stream's messages keep their time when they wait.
+  assume(written.sources && (writes_table || plan.writes_points) && !reads_times && plan.listen &&
+             !plan.sample.options.ignores_time,
          "A reading has the time of its receipt, not one from its message (--time-field).");
   assume(plan.preset != nullptr && plan.delivers_to_mqtt() && plan.inputs.has_mqtt,
          "All topics are one device's telemetry, where fields with the same name form one series (--topics).");

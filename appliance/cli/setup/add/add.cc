@@ -145,6 +145,8 @@ Result<AddReport> add_to_config(const std::string& file, AddOptions options, con
   if (!addition->obstacle.empty()) return AddReport{manual_text(*addition), addition->obstacle};
   const InitPlan& plan = addition->plan;
   const std::string edited = document.edited();
+  const auto rows = show_first_rows(addition->plan, edited);
+  if (!rows) return rows.error();
   const std::string same = file + " has these settings already.\n";
   const LoadedConfig result = change.parse(edited);
   if (result.ok() && options.init.create_table && std::ranges::none_of(result.config.targets, can_create_tables))
@@ -179,6 +181,7 @@ Result<AddReport> add_to_config(const std::string& file, AddOptions options, con
   report.text = addition->summary + reload_sentence(*running) +
                 added_steps({options.init, plan, addition->streams, "", *warnings, program, named.filename(), tables},
                             addition->written);
+  report.text += *rows;
   return report;
 }
 

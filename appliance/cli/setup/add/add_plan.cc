@@ -10,6 +10,7 @@
 #include "appliance/base/quoting.h"
 #include "appliance/cli/setup/add/add_notify.h"
 #include "appliance/cli/setup/add/existing_parts.h"
+#include "appliance/cli/setup/add/existing_sources.h"
 #include "appliance/cli/setup/add/file_column.h"
 #include "appliance/cli/setup/add/target_form.h"
 #include "appliance/cli/setup/init_config.h"
@@ -152,8 +153,9 @@ class AdditionPlanner {
   Result<Addition> run(const Ask& ask) {
     const bool reads_times = !plan_.table.empty() || !plan_.time_columns.empty() || !plan_.time_field.empty();
     if (reads_times && plan_.time_zone.empty()) plan_.time_zone = stated_time_zone(document_);
-    const bool inherits_zone = plan_.time_zone != options_.init.time_zone;
+    HOLDFAST_TRY(survey_existing_sources(options_, config_, document_, made_, ask));
     HOLDFAST_TRY(survey_input(plan_, ask));
+    const bool inherits_zone = plan_.time_zone != options_.init.time_zone && plan_.time_zone == plan_.sample.usual_zone;
     if (plan_.has_source()) HOLDFAST_TRY(name_source());
     auto streams = survey_streams(options_.init, plan_, ask);
     if (!streams) return streams.error();
@@ -637,7 +639,7 @@ class AdditionPlanner {
 
 Result<Addition> plan_addition(const AddOptions& options, const ExistingConfig& existing, ConfigDocument& document,
                                const Ask& ask) {
-  HOLDFAST_TRY(check_combination(options, existing.is_gateway));
+  if (options.init.sample.completes.empty()) HOLDFAST_TRY(check_combination(options, existing.is_gateway));
   const Config& config = existing.config;
   InitPlan base;
   base.directory = existing.directory;
@@ -646,6 +648,8 @@ Result<Addition> plan_addition(const AddOptions& options, const ExistingConfig& 
   base.is_gateway = existing.is_gateway;
   base.takes_custody = config.takes_custody;
   base.inputs = inputs_in(config, document);
+  base.sample.usual_zone = stated_time_zone(document);
+  if (!options.init.sample.completes.empty()) return plan_completion(options, config, document, std::move(base), ask);
   auto plan = plan_extension(options.init, std::move(base));
   if (!plan) return plan.error();
   if (!plan->followed_name.empty() && holds_own_files(plan->drop_directory, config)) plan->skips_subdirectories = true;

@@ -20,6 +20,7 @@
 #include "appliance/intake/sources/directory/files/name_filter.h"
 #include "appliance/intake/sources/directory/follow/follow_source.h"
 #include "appliance/intake/sources/directory/follow/upgrade_check.h"
+#include "appliance/intake/sources/directory/sample/time_search.h"
 #include "appliance/intake/state/imaged_source.h"
 #include "appliance/intake/state/released_files.h"
 #include "appliance/intake/state/source_state.h"
@@ -75,6 +76,9 @@ class DirectorySourceFactory final : public StatefulSourceFactory,
     options_.has_time_key = in.has("time");
     states_loggers_ = in.has("loggers");
     traits.names_files = options_.loggers != Loggers::one;
+    in.choice<OwnTimeKey>("own_time", options_.own_time,
+                          {{"unchecked", OwnTimeKey::unchecked}, {"ignored", OwnTimeKey::ignored}});
+    if (traits.time != nullptr || in.has("time")) options_.own_time = OwnTimeKey::unset;
     if (valid_subject(options_.subject)) traits.subjects = {options_.subject};
     if (!options_.directory.empty())
       traits.origin = DropDirectory{options_.directory, options_.exclude, only_reads(), named_files()};
@@ -111,10 +115,18 @@ class DirectorySourceFactory final : public StatefulSourceFactory,
     return options_.csv ? decode_stored_row(*options_.csv, payload) : decode_stored_line(options_.encoding, payload);
   }
 
+  PresentFiles present_files() const override {
+    PresentFiles files = find_present_files(options_.name, options_.directory, options_.exclude,
+                                            [this](const std::string& path) { return takes_file(options_, path); });
+    files.format = options_.format();
+    files.own_time = options_.own_time;
+    return files;
+  }
+  std::optional<UnreadTime> unread_time() const override {
+    return options_.own_time == OwnTimeKey::ignored ? std::nullopt : find_unread_time(present_files());
+  }
   TimeTrial try_times(const SourceTime& time) const override {
-    const PresentFiles files =
-        find_present_files(options_.name, options_.directory, options_.exclude,
-                           [this](const std::string& path) { return takes_file(options_, path); });
+    const PresentFiles files = present_files();
     return options_.csv ? try_row_times(files, *options_.csv) : try_message_times(files, time, options_.split_lines);
   }
 

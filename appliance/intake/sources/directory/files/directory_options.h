@@ -6,7 +6,7 @@
 #include <string>
 #include <vector>
 
-#include "appliance/intake/rows/csv_options.h"
+#include "appliance/intake/present_files.h"
 #include "forwarder/encoding/file_piece.h"
 #include "spool/base/clock.h"
 
@@ -51,7 +51,9 @@ struct DirectoryOptions {
   std::optional<std::uint64_t> keep_free{};  // bytes on the directory's disk; unset: by its size (P4)
   bool has_time_key = false;                 // the source has `time`
   Charset encoding{};                        // of text that is split
+  OwnTimeKey own_time = OwnTimeKey::unset;
 
+  FileFormat format() const { return {csv, split_lines, encoding}; }
   bool splits() const { return split_lines || csv.has_value(); }
   bool keeps_growing_files() const { return keeps_files && splits() && ready == Ready::quiet; }
   bool has_unique_rows() const { return rows_are_unique.value_or(false); }

@@ -6,6 +6,7 @@
 #include <tuple>
 #include <utility>
 
+#include "appliance/intake/sources/directory/sample/time_search.h"
 #include "crypto/digest.h"
 #include "forwarder/encoding/dropped_file.h"
 #include "forwarder/encoding/hex_escape.h"
@@ -53,6 +54,8 @@ bool travels_in_pieces(const DirectoryOptions& options, const std::string& path,
 }
 
 Result<std::size_t> count_messages(const DirectoryOptions& options, ByteView content, std::size_t enough) {
+  if (options.own_time == OwnTimeKey::unchecked)
+    HOLDFAST_TRY(refuse_unread_time(options.format(), options.name, as_text(content), true));
   if (!options.csv) return options.split_lines ? count_lines(LineSplitter(options.encoding), content) : std::size_t{1};
   auto opened = CsvSplitter::open(*options.csv, as_text(content), true);
   if (!opened) return opened.error();

@@ -3,6 +3,8 @@
 #include <algorithm>
 #include <string>
 
+#include "appliance/intake/sources/directory/sample/time_search.h"
+
 namespace holdfast {
 namespace {
 
@@ -111,7 +113,8 @@ Result<bool> RowReader::inspect_start(File& file, bool ended, RowChunk& chunk) {
   while (start.ok() && start->size() == kAnchorBytes &&
          as_text(*start).find_first_not_of('\0') == std::string_view::npos)
     start = read_bytes_at(file, hole += kAnchorBytes, kAnchorBytes);
-  if (start.ok() && options_->csv && chunk.file_size > hole + kAnchorBytes)
+  const bool is_unchecked = options_->own_time == OwnTimeKey::unchecked;
+  if (start.ok() && (options_->csv || is_unchecked) && chunk.file_size > hole + kAnchorBytes)
     start = read_bytes_at(file, hole, std::min<std::uint64_t>(chunk.file_size - hole, kCsvStartBytes));
   if (!start) return start.error();
   const std::string_view text = as_text(*start);
@@ -124,6 +127,12 @@ Result<bool> RowReader::inspect_start(File& file, bool ended, RowChunk& chunk) {
   // logrotate can use bzip2, whose signature is longer than a LineSplitter may wait for.
   if (text.starts_with("BZh") && text.substr(0, 10).ends_with("1AY&SY")) {
     chunk.not_text = Error{ErrorKind::invalid, "the text is compressed with bzip2; decompress it first"};
+    return false;
+  }
+  const Result<void> dated =
+      is_unchecked ? refuse_unread_time(options_->format(), options_->name, text, ended) : Result<void>();
+  if (!dated) {
+    chunk.not_text = dated.error();
     return false;
   }
   LineSplitter lines(options_->csv ? options_->csv->encoding : options_->encoding);
