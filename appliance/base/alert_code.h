@@ -52,8 +52,6 @@ inline constexpr auto kAlertTypes = std::to_array<AlertType>({
      std::chrono::minutes(10)},
     {AlertGroup::source, "mqtt_session_lost", "its MQTT broker lost the session and any queued messages",
      DataEffect::loss},
-    {AlertGroup::source, "mqtt_state_unsaved", "it cannot save its MQTT subscriptions or sessions"},
-    {AlertGroup::source, "mqtt_subscription_refused", "its MQTT broker refused a subscription"},
     {AlertGroup::source, "source_consumer_expires", "a source's consumer will expire", DataEffect::risk},
     {AlertGroup::source, "source_consumer_shared", "another site may use its consumer", DataEffect::risk},
     {AlertGroup::source, "source_differs", "a source's stream has changed"},
@@ -73,7 +71,6 @@ inline constexpr auto kAlertTypes = std::to_array<AlertType>({
      std::chrono::minutes(10)},
     {AlertGroup::source, "source_messages_removed", "messages were lost before a source could read them",
      DataEffect::loss},
-    {AlertGroup::source, "source_no_stream", "a source's stream is missing"},
     {AlertGroup::source, "source_not_connected", "a source is not connected"},
     {AlertGroup::source, "source_not_permitted", "a source lacks a permission"},
     {AlertGroup::source, "source_on_hold", "a source is blocked"},
@@ -84,6 +81,7 @@ inline constexpr auto kAlertTypes = std::to_array<AlertType>({
     {AlertGroup::source, "source_state_unsaved", "a source cannot save its state"},
     {AlertGroup::source, "source_was_silent", "a source received no messages for a time", DataEffect::loss,
      std::chrono::minutes(10)},
+    {AlertGroup::source, "subjects_silent", "expected subjects are silent"},
     {AlertGroup::target, "budget_wasted", "failed attempts have used up its budget"},
     {AlertGroup::target, "column_never_filled", "a SQL column never gets a value", DataEffect::risk},
     {AlertGroup::target, "duplicate_unexpected", "a target discarded new records as duplicates", DataEffect::loss,
@@ -102,12 +100,10 @@ inline constexpr auto kAlertTypes = std::to_array<AlertType>({
     {AlertGroup::target, "target_not_reached", "a target has not been reached"},
     {AlertGroup::target, "target_not_ready", "a target lacks a usable table or stream"},
     {AlertGroup::target, "target_on_hold", "delivery to a target fails"},
-    {AlertGroup::target, "target_rejects_all", "a target rejects all records"},
     {AlertGroup::target, "urgent_waits_for_budget", "an urgent record waits for its budget"},
     {AlertGroup::uplink, "uplink_clock_untrusted", "its clock is not synchronised"},
     {AlertGroup::uplink, "uplink_state", "it cannot record an uplink's spending"},
     {AlertGroup::gateway, "claims_not_stored", ""},
-    {AlertGroup::gateway, "devices_file_bad_lines", ""},
     {AlertGroup::gateway, "devices_held", ""},
     {AlertGroup::gateway, "devices_late", ""},
     {AlertGroup::gateway, "devices_lost_data", "", DataEffect::loss},
@@ -125,11 +121,18 @@ inline constexpr auto kAlertTypes = std::to_array<AlertType>({
     {AlertGroup::gateway, "records_dropped", "", DataEffect::loss, std::chrono::minutes(10)},
     {AlertGroup::gateway, "records_gone", "", DataEffect::loss},
     {AlertGroup::gateway, "records_unaccounted", "", DataEffect::loss},
-    {AlertGroup::gateway, "restart_needed", ""},
     {AlertGroup::gateway, "shared_key_site", ""},
     {AlertGroup::gateway, "site_over_share", ""},
     {AlertGroup::gateway, "spool_advised", ""},
     {AlertGroup::gateway, "times_untrusted", "", DataEffect::loss},
+});
+
+// Codes that devices before 0.8.0 report, each with the code that has taken its place.
+inline constexpr auto kFormerAlertCodes = std::to_array<std::array<std::string_view, 2>>({
+    {"mqtt_state_unsaved", "source_state_unsaved"},
+    {"mqtt_subscription_refused", "source_not_permitted"},
+    {"source_no_stream", "source_on_hold"},
+    {"target_rejects_all", "target_on_hold"},
 });
 
 // The code of an alert. It is empty for a wait that raises none.
@@ -144,8 +147,13 @@ class AlertCode : public std::string_view {
   // A gateway reports a target's status code or retention finding under that code, which must be a string literal.
   static constexpr AlertCode of_target(std::string_view code) { return {code, Unchecked()}; }
 
-  // Empty unless `code` is registered.
-  static constexpr AlertCode find(std::string_view code) { return of_target(of_target(code).type().code); }
+  // Empty unless `code` is registered, or is a former one.
+  static constexpr AlertCode find(std::string_view code) {
+    for (const auto& [former, present] : kFormerAlertCodes) {
+      if (code == former) code = present;
+    }
+    return of_target(of_target(code).type().code);
+  }
 
   // Its row in the registry, or an empty row.
   constexpr AlertType type() const {

@@ -24,8 +24,7 @@ Alert unusable_file_alert(const std::string& error) {
 }
 
 Alert bad_lines_alert(std::uint64_t lines, std::uint64_t first) {
-  return {"devices_file_bad_lines", "",
-          fmt::format("the devices file has bad lines ({}), the first at line {}", lines, first),
+  return {"file_unusable", "", fmt::format("the devices file has bad lines ({}), the first at line {}", lines, first),
           "run `holdfast check`, and correct the lines that it lists"};
 }
 
@@ -51,7 +50,7 @@ Alert unstored_claims_alert(const std::string& error) {
 }
 
 Alert restart_needed_alert(const std::string& settings) {
-  Alert alert{"restart_needed", "", "a reload cannot apply " + settings, "restart the gateway"};
+  Alert alert{"config_changed", "restart", "a reload cannot apply " + settings, "restart the gateway"};
   alert.safety = "deliveries continue with the previous settings";
   return alert;
 }

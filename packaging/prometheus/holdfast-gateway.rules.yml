@@ -56,7 +56,7 @@ groups:
 
       # The fleet's rules and the rules above cover the other codes.
       - alert: HoldfastGatewayFault
-        expr: holdfast_gateway_alert{about="", code!~"devices_(refused|held|late|need_attention|lost_data)|no_devices|records_(gone|unaccounted)|times_untrusted"} == 1
+        expr: holdfast_gateway_alert{about="", code!~"devices_(refused|held|late|need_attention|lost_data)|no_devices|records_(gone|unaccounted)|times_untrusted"} == 1 or holdfast_gateway_alert{code="config_changed"} == 1
         for: 15m
         labels:
           severity: warning

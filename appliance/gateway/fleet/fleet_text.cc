@@ -231,7 +231,8 @@ bool depends_only_on_hub(const FleetRow& row, const AwaitedTargets& awaited) {
   return row.on_stick.empty() && std::ranges::none_of(row.refused, is_gateway_code) && !has_own_fault(row, awaited);
 }
 
-std::vector<Alert> fleet_alerts(const FleetView& view, const AwaitedTargets& awaited) {
+std::vector<Alert> fleet_alerts(const FleetView& view, const AwaitedTargets& awaited,
+                                const std::set<std::string>& explained) {
   std::map<std::vector<std::string>, SiteList> by_targets;
   std::map<std::string_view, HeldSites> refused;  // by the gateway's own codes
   HeldSites held;
@@ -251,11 +252,13 @@ std::vector<Alert> fleet_alerts(const FleetView& view, const AwaitedTargets& awa
     if (sites.on_stick.count > 0)
       alert.action += alert.action.empty() ? "unload the stick again" : ", then unload the stick again";
   }
-  for (const auto& [names, sites] : by_targets)
+  for (const auto& [names, sites] : by_targets) {
+    if (std::ranges::all_of(names, [&](const std::string& name) { return explained.contains(name); })) continue;
     alerts.push_back({kDevicesHeld, "",
                       fmt::format("{} {} not taken records of {}", targets_text(names),
                                   names.size() == 1 ? "has" : "have", sites.text()),
                       "repair the target, and the records are sent again", held.severity});
+  }
   if (held.by_link.count > 0 && by_targets.empty())
     alerts.push_back({kDevicesHeld, "",
                       fmt::format("records of {} wait for a retry after a target failed, and no target of this gateway "

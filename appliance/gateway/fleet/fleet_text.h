@@ -2,6 +2,7 @@
 #pragma once
 
 #include <map>
+#include <set>
 #include <string>
 #include <vector>
 
@@ -38,6 +39,8 @@ bool depends_only_on_hub(const FleetRow& row, const AwaitedTargets& awaited);
 inline constexpr AlertCode kDevicesHeld = "devices_held";
 // Alerts that name the devices that are refused, held, late or in need of attention. `view` has all rows.
 // Records stay held until their device tries again, so the advice depends on whether a target still fails.
-std::vector<Alert> fleet_alerts(const FleetView& view, const AwaitedTargets& awaited = {});
+// The targets in `explained` have an alert of their own, so the devices that wait for them get none.
+std::vector<Alert> fleet_alerts(const FleetView& view, const AwaitedTargets& awaited = {},
+                                const std::set<std::string>& explained = {});
 
 }  // namespace holdfast

@@ -19,10 +19,9 @@ inline constexpr Nanoseconds kHeartbeatEvery = std::chrono::hours(24);
 // With these alerts, a source leaves input unread that it may accept later (B4). The second type can be a mere warning.
 inline constexpr std::array<AlertCode, 4> kUnreadFileAlerts{"source_file_blocked", "source_file_changing",
                                                             "source_file_too_large", "source_line_unfinished"};
-inline constexpr std::array<AlertCode, 11> kBlockedSourceAlerts{
-    "intake_paused",  "mqtt_client_id_conflict", "mqtt_subscription_refused", "quarantine_full",
-    "source_hung",    "source_no_stream",        "source_not_connected",      "source_not_permitted",
-    "source_on_hold", "source_stalled",          "source_state_unsaved"};
+inline constexpr std::array<AlertCode, 9> kBlockedSourceAlerts{
+    "intake_paused",        "mqtt_client_id_conflict", "quarantine_full", "source_hung",         "source_not_connected",
+    "source_not_permitted", "source_on_hold",          "source_stalled",  "source_state_unsaved"};
 
 enum class ReportPath : std::uint8_t { network, stick };
 

@@ -313,9 +313,12 @@ class TargetAlerts {
   void add_rejections() {
     const auto cause = std::ranges::find(causes_, std::string_view(kRejectedUnproven), &WaitCause::code);
     if (cause == causes_.end() || window_.apart == 0 || target_.state == ForwarderState::flowing) return;
-    Alert& alert = add_for("target_rejects_all", *cause, "has rejected " + counted(window_.apart, "record"), true);
-    alert.safety = "rejected records stay in the spool until it accepts another, and are then quarantined";
-    alert.action = "check the target's configuration";
+    const auto explains = [&](const Alert& one) { return one.about == target_.target && one.cause == cause->code; };
+    const auto earlier = std::ranges::find_if(out_, explains);
+    Alert& alert = earlier != out_.end()
+                       ? *earlier
+                       : add_for("target_on_hold", *cause, "has rejected " + counted(window_.apart, "record"), true);
+    alert.safety += ". Rejected records are quarantined once the target accepts another";
   }
 
   // The alerts that name a cause already give the remedy for urgent records.
@@ -431,9 +434,8 @@ Alert unfilled_columns_alert(const std::string& target, const std::string& text)
 }
 
 bool stops_delivery(const Alert& alert) {
-  constexpr std::string_view kDeliveryAlerts[] = {"target_on_hold",     "lane_on_hold",          "target_not_reached",
-                                                  "target_rejects_all", "record_exceeds_budget", "budget_wasted",
-                                                  "target_not_ready"};
+  constexpr std::string_view kDeliveryAlerts[] = {"target_on_hold",        "lane_on_hold",  "target_not_reached",
+                                                  "record_exceeds_budget", "budget_wasted", "target_not_ready"};
   return std::ranges::count(kDeliveryAlerts, alert.code) > 0;
 }
 

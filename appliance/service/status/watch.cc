@@ -15,12 +15,11 @@ bool has_code(const Alert& alert, std::initializer_list<std::string_view> codes)
 // knows whether the stream is still missing.
 bool hides(const Alert& other, const Alert& alert) {
   if (other.about != alert.about) return false;
-  if (has_code(other, {"source_not_connected", "source_no_stream", "source_on_hold", "source_hung"}))
+  if (has_code(other, {"source_not_connected", "source_on_hold", "source_hung"}))
     return alert.code.starts_with("source_") &&
            !has_code(alert, {"source_not_connected", "source_hung"});
   return has_code(other, {"target_on_hold", "target_held", "target_hung"}) &&
-         has_code(alert, {"target_on_hold", "target_not_reached", "target_not_ready", "target_rejects_all",
-                          "target_at_risk", "lane_on_hold"});
+         has_code(alert, {"target_on_hold", "target_not_reached", "target_not_ready", "target_at_risk", "lane_on_hold"});
 }
 
 }  // namespace

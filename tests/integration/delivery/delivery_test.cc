@@ -123,12 +123,12 @@ TEST(Delivery, StreamThatIsNotThere_IsWaitedFor_SaidSo_AndPickedUp) {
   JetStreamClient(hub.url()).make_stream(kHubStream, {"telemetry.>"});
   Appliance box(holdfast_binary(), {nats_source(edge.url(), kEdgeStream) + nats_target("hub", hub.url())});
   box.start();
-  ASSERT_TRUE(eventually([&] { return needs_attention(box, "source_no_stream"); }, kPatience));
+  ASSERT_TRUE(eventually([&] { return needs_attention(box, "source_on_hold"); }, kPatience));
   EXPECT_TRUE(eventually([&] { return box.log_has("has no stream"); }, kPatience)) << box.log();
   JetStreamClient(edge.url()).make_stream(kEdgeStream, {"telemetry.>"});
   JetStreamClient(edge.url()).publish_many(kSubject, 1, 100);
   ASSERT_TRUE(delivered(box, 100)) << pretty_json_text(box.status());
-  EXPECT_TRUE(eventually([&] { return !needs_attention(box, "source_no_stream"); }));
+  EXPECT_TRUE(eventually([&] { return !needs_attention(box, "source_on_hold"); }));
 }
 
 // The hub has no stream for one subject: that lane waits, and nothing else does.

@@ -165,10 +165,9 @@ TEST_F(FleetCommand, ChangedSetting_IsOnThePageInTheMetricsAndInTheLog) {
   configure(server.url());
   start_gateway();
   configure(server.url(), "late_after = '2h'");
-  for (const std::string code : {"config_changed", "restart_needed"}) {
-    EXPECT_TRUE(
-        eventually([&] { return file_text(directory / "log").find("raised code=" + code) != std::string::npos; }));
-    EXPECT_TRUE(serves("/metrics", code) && serves("/", code == "config_changed" ? "file differs" : "cannot apply"));
+  for (const auto& [about, text] : {std::pair{"", "file differs"}, std::pair{"restart", "cannot apply"}}) {
+    EXPECT_TRUE(eventually([&] { return file_text(directory / "log").find(text) != std::string::npos; }));
+    EXPECT_TRUE(serves("/metrics", fmt::format(R"(about="{}",code="config_changed")", about)) && serves("/", text));
     gateway.signal(SIGHUP);
   }
 }

@@ -196,7 +196,7 @@ TEST_P(GatewayCustody, Reloads_RefuseNoBundle_AndNameWhatNeedsARestart) {
   EXPECT_EQ(command({"spool", "list"}).code, 0) << "a file with errors still leads to the socket";
   replace_file(gateway.config_file(), text.replace(text.find("answer_me = 1"), 13, "parts_keep = \"1d\""));
   EXPECT_TRUE(has(command({"reload"}).out, "restart the gateway to apply gateway.parts_keep"));
-  EXPECT_TRUE(gateway.reaches(R"(alert{about="",code="restart_needed"})", 1));
+  EXPECT_TRUE(gateway.reaches(R"(alert{about="restart",code="config_changed"})", 1));
   EXPECT_TRUE(takes(truck, 1));
   EXPECT_TRUE(webhook.gets(1));
 }

@@ -120,7 +120,8 @@ TEST_F(HubFaults, RepairedTarget_GetsItsBacklog_WhileAnotherIsStillDown) {
   warehouse.stub.start();
   EXPECT_TRUE(warehouse.catches_up_to(200)) << warehouse.stored();
   EXPECT_EQ(truck.count("in_custody"), 200U);
-  EXPECT_TRUE(page_shows("Target webhook has not taken records of device truck-02")) << page();
+  EXPECT_TRUE(page_shows("1 device waits for target webhook")) << page();
+  EXPECT_FALSE(has(page(), "has not taken records")) << "the target's alert has the cause";
   EXPECT_TRUE(page_shows("lacks at least 200 records")) << page();
   const std::string status = run({"status"}).out;
   EXPECT_TRUE(has(status, "lacks at least 200 records")) << status;

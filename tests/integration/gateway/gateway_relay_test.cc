@@ -403,7 +403,8 @@ TEST_F(GatewayControlTest, Reload_AppliesTargetsAndRoutes_KeepsTheOldOnesAfterAn
   edit(gateway, first.stub.url(), second.stub.url());
   edit(gateway, "devices = ", "answer_within = \"20s\"\ndevices = ");
   gateway.program.signal(SIGHUP);
-  ASSERT_TRUE(eventually([&] { return has(pretty_json_text(status_of(gateway)), "restart_needed"); })) << gateway.log();
+  ASSERT_TRUE(eventually([&] { return has(pretty_json_text(status_of(gateway)), "a reload cannot apply"); }))
+      << gateway.log();
   EXPECT_EQ(send("a"), "delivered");
   EXPECT_EQ(first.stored(), 1u);
   EXPECT_EQ(second.stored(), 2u);

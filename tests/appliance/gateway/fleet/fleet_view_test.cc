@@ -159,7 +159,7 @@ TEST_F(DeviceReport, IsPartial_WhileASourceCannotReadItsInput) {
     source.alerts = {warning};
     EXPECT_TRUE(is_partial()) << warning.text();
   }
-  source.alerts = {{"mqtt_subscription_refused", "", "the broker refused a filter", "", Health::attention, true}};
+  source.alerts = {{"source_not_permitted", "", "the broker refused a filter", "", Health::attention, true}};
   EXPECT_TRUE(is_partial());
   source.alerts = {{"source_state_unsaved", "", "cannot save the list of claimed files", "", Health::attention, false}};
   EXPECT_FALSE(is_partial());
@@ -536,16 +536,25 @@ TEST_F(FleetViews, GatewayPage_GroupsDevicesUnderTheirTarget_AndStillShowsOtherF
       webhook.progress.lacking[truck.key.id()] = 1;
     }
     const std::string page = assessed_page(status, make_fleet_view(members, entries, kNoon), {});
-    for (const std::string& text :
-         Texts{fmt::format("{} devices wait for target webhook", count),
-               fmt::format("Last success 40 s ago · lacks at least {} records", count),
-               fmt::format("1 needs attention, {} waiting", count), "Target webhook has not taken records of devices",
-               "Device pump reports a fault", "<b>pump</b>"})
+    for (const std::string& text : Texts{fmt::format("{} devices wait for target webhook", count),
+                                         fmt::format("Last success 40 s ago · lacks at least {} records", count),
+                                         fmt::format("1 needs attention, {} waiting", count),
+                                         "Target webhook: ", "Device pump reports a fault", "<b>pump</b>"})
       EXPECT_NE(page.find(text), std::string::npos) << text << page;
     EXPECT_EQ(page.find("<b>truck-"), std::string::npos) << page;
+    EXPECT_EQ(page.find("has not taken records"), std::string::npos) << "the target's alert has the cause";
     EXPECT_LT(page.find("id=\"targets\""), page.find("id=\"fleet\""));
     EXPECT_LT(page.size(), 16U << 10);
   }
+}
+
+TEST_F(FleetViews, GatewayPage_ShowsThePresentFaultOfADeviceFirst_AlsoUnderAFormerCode) {
+  store(enrol("pump"), 1min, health_of(0, 25h, {"records_evicted", "source_no_stream"}));
+  FleetView view = make_fleet_view(members, entries, kNoon);
+  view.rows.at(0).balance.losses.push_back({.kind = LossKind::gone, .records = 50});
+  const std::string page = assessed_page({}, view, {});
+  EXPECT_NE(page.find("<span>The device reports: a source is blocked; records were dropped"), std::string::npos)
+      << page;
 }
 
 TEST_F(FleetViews, LateAlert_BeginsWhenTheFirstDeviceWasDue_EvenBeforeTheGatewayStarted) {

@@ -57,7 +57,7 @@ TEST(Watch, TwoTargets_AreTwoThings) {
 }
 
 TEST(Watch, AlertThatCannotBeChecked_IsNotResolved) {
-  const Alert no_stream{"source_no_stream", "edge", ""}, offline{"source_not_connected", "edge", ""};
+  const Alert no_stream{"source_on_hold", "edge", ""}, offline{"source_not_connected", "edge", ""};
   const Alert lane{"lane_on_hold", "hub", ""}, held{"target_held", "hub", ""};
   Watch watch;
   (void)watch.look(0s, {no_stream, lane});

@@ -166,7 +166,7 @@ void ListenerSessions::report(SourceStatus& status) const {
   }
   const std::lock_guard lock(mutex_);
   if (save_error_.empty()) return;
-  status.alerts.push_back({"mqtt_state_unsaved", "", "the MQTT sessions cannot be saved: " + save_error_,
+  status.alerts.push_back({"source_state_unsaved", "", "the MQTT sessions cannot be saved: " + save_error_,
                            "free space in state_dir, and check its permissions", Health::attention, false,
                            "after a restart, clients may discard unacknowledged messages"});
 }

@@ -112,7 +112,7 @@ void SubscriberHealth::add_alerts(std::vector<Alert>& alerts, Nanoseconds now) c
   const auto refused = std::ranges::find_if(filters_, [](const Filter& one) { return is_failure(one.suback); });
   if (refused != filters_.end())
     alerts.push_back(
-        {"mqtt_subscription_refused", "",
+        {"source_not_permitted", "",
          fmt::format("the broker refused the filter \"{}\": {}", refused->text, mqtt_reason_text(refused->suback)),
          "allow it on the broker, or change topics", Health::attention, true, "its messages are not received"});
   const bool is_steady = now - connected_at_.value_or(now) >= kSteadyAfter;
@@ -124,7 +124,7 @@ void SubscriberHealth::add_alerts(std::vector<Alert>& alerts, Nanoseconds now) c
          "give each client its own client_id", Health::attention, true,
          "that client may take messages that are meant for holdfast"});
   if (!save_error_.empty())
-    alerts.push_back({"mqtt_state_unsaved", "", "cannot save the list of filters: " + save_error_,
+    alerts.push_back({"source_state_unsaved", "", "cannot save the list of filters: " + save_error_,
                       "make the state directory writable, or free disk space"});
   // If the broker grants only QoS 0, weakness() has the remedy.
   if (qos0_at_ && now - *qos0_at_ < kQos0WarningLasts &&

@@ -929,7 +929,7 @@ TEST_F(Subscriber, BrokerWithOnly311_NamesTheKey_AndThenWorks) {
 TEST_F(Subscriber, RefusedFilter_RaisesAnAlert_AndTheOthersWork) {
   start_nats();
   start(std::string("topics = [\"a b\", \"sensors/#\"]\n") + kOldProtocol);
-  EXPECT_NE(alert("mqtt_subscription_refused").find("\"a b\""), std::string::npos);
+  EXPECT_NE(alert("source_not_permitted").find("\"a b\""), std::string::npos);
   EXPECT_EQ(drain(), Texts{});
   source_->begin_catch_up();
   EXPECT_TRUE(eventually([&] { return source_->catch_up().state == CatchUp::State::blocked; }));
@@ -955,7 +955,7 @@ TEST_F(Subscriber, UnwritableOrDamagedState_IsReported_AndMessagesStillFlow) {
   std::filesystem::create_directory(state_ / "source-site.state.new");
   start();
   EXPECT_NE(source_->status().last_find.find("damaged"), std::string::npos);
-  EXPECT_NE(alert("mqtt_state_unsaved"), "");
+  EXPECT_NE(alert("source_state_unsaved"), "");
   EXPECT_EQ(drain(), Texts{});
 }
 
