@@ -25,4 +25,8 @@ std::string Alert::text() const {
   return sentences;
 }
 
+std::string Alert::logged_text() const {
+  return logged_problem.empty() ? text() : with_full_stop(logged_problem) + ' ' + as_sentence(action);
+}
+
 }  // namespace holdfast

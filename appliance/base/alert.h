@@ -65,6 +65,10 @@ struct Alert {
   // Set while it is only kept from before a reload; see AlertType::lasts.
   std::optional<std::chrono::nanoseconds> kept_until{};
   std::vector<std::string> sites{};  // of a gateway's alert about devices: all of them, though the text names few
+  // Of an alert about subjects, whose names must not reach the disk or the log (I7): a number for each, and the problem
+  // without the names.
+  std::vector<std::uint32_t> subject_ids{};
+  std::string logged_problem{};
 
   std::chrono::nanoseconds age(std::chrono::nanoseconds now) const { return now - std::min(since.value_or(now), now); }
   bool is_like(const Alert& other) const { return code == other.code && about == other.about; }
@@ -73,6 +77,7 @@ struct Alert {
   bool fails_status() const { return on_hold || is_loss(); }
   // The problem, the safety and the action as separate sentences. The first keeps its case, because it follows a label.
   std::string text() const;
+  std::string logged_text() const;
 };
 
 }  // namespace holdfast

@@ -47,6 +47,7 @@ struct Incoming {
   Nanoseconds stamped_at{0};  // as in Arrival; the source sets it if the timestamp is the time of receipt
   std::optional<RouteNumber> copy_route{};  // for a copy with a provenance, in place of the route of its subject
   std::uint64_t earlier_rows = 0;           // of a followed file: those directly before it that have the same time
+  bool is_replay = false;                   // a broker had retained it, so its producer may be long gone
 };
 
 enum class SourceState : std::uint8_t {

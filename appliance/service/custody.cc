@@ -172,7 +172,7 @@ void note_serial_losses(const Config& config, LossStore& losses) {
 }
 
 // Opens the state directory unless the custody has it already.
-Result<void> load_state(const Config& config, const SecretKey& key, Custody& custody) {
+Result<void> load_state(const Config& config, const SecretKey& key, FileSystem& spool_files, Custody& custody) {
   const bool carries = std::ranges::any_of(
       config.targets, [](const TargetConfig& target) { return target.factory->bundle_settings() != nullptr; });
   if (!custody.state_files) {
@@ -192,6 +192,8 @@ Result<void> load_state(const Config& config, const SecretKey& key, Custody& cus
   custody.losses = open_losses(config, custody);
   const BootTime now{system_boot_id(), clock.monotonic(), clock.wall()};
   custody.silences = std::make_unique<SourceSilences>(*custody.state_files, config.sources, now);
+  custody.subjects = open_subject_watch(config, spool_files, *custody.state_files, key, clock);
+  if (custody.subjects) custody.observers.push_back(custody.subjects);
   const auto next_sequence = [&spool = *custody.spool] { return spool.next_sequence(); };
   for (const TargetConfig& target : config.targets) {
     custody.sent.push_back(std::make_shared<SentRecords>(*custody.state_files, target.name, system_clock(),
@@ -259,7 +261,7 @@ Result<void> load_spool(const Config& config, const SecretKey& key, FileSystem& 
   return {};
 }
 
-Result<void> apply_config(const Config& config, const SecretKey& key, Custody& custody) {
+Result<void> apply_config(const Config& config, const SecretKey& key, FileSystem& spool_files, Custody& custody) {
   for (const TargetConfig& target : config.targets) {
     const auto number = custody.spool->target_number(target.name);
     if (!number) return number.error();
@@ -267,7 +269,7 @@ Result<void> apply_config(const Config& config, const SecretKey& key, Custody& c
   }
   custody.spool->set_active_targets(custody.targets);
   HOLDFAST_TRY(number_routes(config, custody));
-  return load_state(config, key, custody);
+  return load_state(config, key, spool_files, custody);
 }
 
 }  // namespace
@@ -286,7 +288,7 @@ Result<Custody> open_custody(const Config& config, const SecretKey& key) {
   if (auto state = open_state_directory(config.appliance.state_dir)) custody.state_files = std::move(*state);
   HOLDFAST_TRY(load_spool(config, key, *custody.files, custody));
   directories.keep();
-  HOLDFAST_TRY(apply_config(config, key, custody));
+  HOLDFAST_TRY(apply_config(config, key, *custody.files, custody));
   return custody;
 }
 
@@ -310,7 +312,7 @@ Result<Custody> open_custody_in_view(const Config& config, const SecretKey& key,
   HOLDFAST_TRY(skip_unreadable_journal(*view.spool_files));
   custody.state_files = make_overlay_file_system(*view.state_disk, nullptr);
   HOLDFAST_TRY(load_spool(config, key, *view.spool_files, custody, /*is_view=*/true));
-  HOLDFAST_TRY(apply_config(config, key, custody));
+  HOLDFAST_TRY(apply_config(config, key, *view.spool_files, custody));
   return custody;
 }
 

@@ -9,6 +9,7 @@
 #include "appliance/service/control/refill_service.h"
 #include "appliance/service/control/rejections.h"
 #include "appliance/service/control/stick_service.h"
+#include "appliance/service/control/subject_watch.h"
 #include "appliance/intake/intake_observer.h"
 #include "appliance/intake/router.h"
 #include "appliance/service/status/appliance_status.h"
@@ -37,6 +38,7 @@ struct Custody {
   std::unique_ptr<Rejections> rejections;  // null without state_files
   std::unique_ptr<LossStore> losses;       // null without state_files
   std::unique_ptr<SourceSilences> silences;  // null without state_files
+  std::shared_ptr<SubjectWatch> subjects;    // null without state_files, or without the feature
   std::unique_ptr<ReportMemo> reports;  // null without gateway targets
   std::shared_ptr<StickService> carry;  // null without gateway targets
   std::unique_ptr<RefillService> refills;  // null unless records are kept, or refills are listed

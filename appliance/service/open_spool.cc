@@ -35,13 +35,17 @@ Result<Nanoseconds> OpenSpool::maintain() {
 void OpenSpool::tick(Nanoseconds now) {
   if (drop_log_) drop_log_->tick(now);
   if (custody_.rejections) custody_.rejections->maintain(now);
+  if (custody_.subjects) custody_.subjects->save_if_due();
 }
 
 ApplianceStatus OpenSpool::status(std::vector<SourceView> sources, std::vector<TargetView> targets) const {
   ApplianceStatus status = idle_status(config_, custody_);
   status.targets = std::move(targets);
   if (notifier_) status.notify_alerts = notifier_->alerts();
-  if (sources.empty()) return status;
+  if (sources.empty()) {
+    if (custody_.subjects) status.subject_alerts = custody_.subjects->alerts();
+    return status;
+  }
   status.sources = std::move(sources);
   update_losses(custody_, status);
   if (custody_.silences) {
@@ -49,6 +53,10 @@ ApplianceStatus OpenSpool::status(std::vector<SourceView> sources, std::vector<T
       if (custody_.losses) status.losses = custody_.losses->update({ended}, status.monotonic);
     });
     status.silent_sources = custody_.silences->alerts();
+  }
+  if (custody_.subjects) {
+    custody_.subjects->note(status);
+    status.subject_alerts = custody_.subjects->alerts();
   }
   return status;
 }
@@ -68,6 +76,7 @@ Result<void> OpenSpool::close(Closing closing) {
   if (closing.tick_has_ended) {
     status(std::move(closing.sources));  // stores the last losses
     if (custody_.silences) custody_.silences->save();
+    if (custody_.subjects) custody_.subjects->save();
     if (drop_log_) drop_log_->flush();
     if (drop_log_ && custody_.rejections) custody_.rejections->close();  // only targets add to them
   }
@@ -83,6 +92,7 @@ Premises premises_of(const Config& config, const Custody& custody) {
   premises.losses = custody.losses.get();
   premises.reports = custody.reports.get();
   premises.refills = custody.refills.get();
+  premises.subjects = custody.subjects.get();
   premises.rejections = custody.rejections.get();
   if (custody.carry) {
     premises.carry = std::bind_front(&StickService::run, custody.carry);

@@ -88,7 +88,9 @@ Service::Service(std::shared_ptr<const ServiceConfig> config, Custody custody, c
     gateway->follow_targets([this] { return deliveries_->views(); });
   const auto live = [this] { return !stopping_ && loops_run(loops_seen(Progress::now())); };
   const std::lock_guard lock(web_mutex_);
-  web_ = start_web_service(config_, {[this] { return view(); }, live, &activity_, service_config_->extension}, log_);
+  ServiceProbe probe{[this] { return view(); }, live, &activity_, service_config_->extension};
+  if (custody_.subjects) probe.subjects = std::bind_front(&SubjectWatch::page_section, custody_.subjects);
+  web_ = start_web_service(config_, probe, log_);
 }
 
 void Service::start_loops(const std::set<std::string>& paused, RunningSources& sources,
@@ -215,6 +217,8 @@ void Service::watch() {
   const Nanoseconds now = Progress::now();
   for (const auto& source : sources_) source->look(now);
   for (const auto& target : deliveries_->targets()) target->look(now);
+  if (service_config_->extension != nullptr && custody_.subjects)
+    service_config_->extension->note_sites(*custody_.subjects);
   ApplianceStatus status = view();
   {
     const std::lock_guard lock(mutex_);
@@ -235,11 +239,11 @@ void Service::watch() {
   const Watch::Changes changes = watch_.look(now, looks);
   for (const Alert& one : changes.began)
     log_.warning(one.severity == Health::waiting ? Fixed("waiting") : Fixed("needs attention"),
-                 {{"code", OwnWords{one.code}}, {"what", OwnWords{one.text()}}});
+                 {{"code", OwnWords{one.code}}, {"what", OwnWords{one.logged_text()}}});
   for (const Alert& one : changes.ended)
     log_.info("resolved", {{"code", OwnWords{one.code}}, {"about", ConfigName{one.about}}});
   const std::string waiting = count_text(status.spool.in_custody) + " records queued";
-  const std::string line = looks.empty() ? waiting : waiting + "; " + looks.front().text();
+  const std::string line = looks.empty() ? waiting : waiting + "; " + looks.front().logged_text();
   if (std::exchange(status_line_, line) != line) notify_status(line);
   if (const std::lock_guard lock(web_mutex_); web_) web_->offer(std::move(status), now);
 }

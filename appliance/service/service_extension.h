@@ -10,6 +10,7 @@
 #include "appliance/base/json.h"
 #include "appliance/base/log.h"
 #include "appliance/service/config/config_file.h"
+#include "appliance/service/control/subject_watch.h"
 #include "appliance/service/web/web_service.h"
 #include "spool/spool.h"
 
@@ -41,6 +42,8 @@ class ServiceExtension : public WebExtension {
   // Never waits.
   virtual bool is_hung() const = 0;
   virtual std::vector<Alert> alerts(const ApplianceStatus& status) = 0;
+  // Every few seconds: passes on what the devices have reported, and tells the fleet view of silent subjects.
+  virtual void note_sites(SubjectWatch& subjects) = 0;
   virtual void add_status_fields(const ApplianceStatus& status, Json& answer) const = 0;
 };
 

@@ -11,6 +11,7 @@
 #include "appliance/service/config/target_state_file.h"
 #include "appliance/service/control/notifier.h"
 #include "appliance/service/control/rejections.h"
+#include "appliance/service/control/subject_watch.h"
 #include "appliance/service/periodic_requeue.h"
 #include "appliance/service/refill/refill_file.h"
 #include "appliance/service/status/loss_file.h"
@@ -30,6 +31,7 @@ std::span<const StateEntry> state_entries() {
       {kRefillFile, StateRole::device, InImage::dropped},
       {kRejectionsFile, StateRole::device, InImage::dropped},
       {kRequeueFile, StateRole::device, InImage::dropped},
+      {kSubjectsFile, StateRole::device, InImage::dropped},
       {"backlog.history", StateRole::device, InImage::dropped},
       {"control.path", StateRole::device, InImage::dropped},
       {"carry", StateRole::device, InImage::dropped},

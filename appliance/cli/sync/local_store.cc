@@ -49,7 +49,8 @@ LocalStore::LocalStore(const CommandConfig& loaded, std::unique_ptr<SecretKey> k
       key_(std::move(key)),
       spool_(loaded.config, std::move(custody)),
       balance_(loaded.config, loaded.file, spool_.spool()),
-      bundles_(spool_.spool(), spool_.custody().router, loaded.config.spool.limits, &balance_.balance()),
+      bundles_(spool_.spool(), spool_.custody().router, loaded.config.spool.limits, &balance_.balance(),
+               spool_.custody().observers),
       upkeep_("upkeep", [this] {
         const auto rest = spool_.maintain();  // a failed spool also fails the next commit
         return StepPause(rest ? std::min(*rest, kStoreUpkeepTick) : kStoreUpkeepTick);

@@ -109,7 +109,7 @@ Json::List parse_sync_warnings(const Json& alerts) {
     // A repair or a repeat is forgotten with the run, so without the service nothing else would show it.
     const bool is_risk = (type.effect == DataEffect::risk && type.group != AlertGroup::spool) ||
                          type.code == "spool_repaired" || type.code == "source_position_damaged";
-    if (is_risk || type.effect == DataEffect::loss || type.code == "clock_unset" || type.code == "source_silent")
+    if (is_risk || type.effect == DataEffect::loss || type.code == "clock_unset" || type.code.ends_with("_silent"))
       warnings.emplace_back(Json::Fields{{"code", alert["code"]}, {"about", alert["about"]}, {"text", alert["text"]}});
   }
   return warnings;

@@ -61,7 +61,8 @@ HubEntry hub_from_json(std::uint32_t hub, const Json& fields) {
                  losses_from_json(fields["losses"]),
                  static_cast<std::uint32_t>(fields["place"].count()),
                  stored_time(fields["quarantined_since"]),
-                 fields["delivers"].flag()};
+                 fields["delivers"].flag(),
+                 stored_count(fields["silent_subjects"])};
   const auto is_oldest = [](const auto& field) { return field.first == "oldest"; };
   if (entry.holdings.waiting > 0 || std::ranges::any_of(fields.fields(), is_oldest))
     entry.holdings.oldest = stored_time(fields["oldest"]);
@@ -102,6 +103,7 @@ BalanceValue hub_value(std::string_view fingerprint, const HubEntry& hub) {
   if (!hub.marks.empty()) fields.emplace_back("marks", marks_json(hub.marks));
   if (!hub.losses.empty()) fields.emplace_back("losses", losses_json(hub.losses));
   if (hub.delivers) fields.emplace_back("delivers", true);
+  if (hub.silent_subjects > 0) fields.emplace_back("silent_subjects", hub.silent_subjects);
   if (hub.place != 0) fields.emplace_back("place", std::uint64_t{hub.place});
   return {fmt::format("{}{:08x}.{}", kHubPrefix, hub.hub, fingerprint), json_text(std::move(fields))};
 }

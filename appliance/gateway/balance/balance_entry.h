@@ -38,8 +38,9 @@ struct HubEntry {
   SiteLosses losses{};
   // Only in the entry of the hub as a whole: a digest of its host and directory.
   std::uint32_t place = 0;
-  Nanoseconds quarantined_since{0};  // as in DeviceBound
-  bool delivers = false;             // only for the hub as a whole: no target fails, waits or is paused (B12)
+  Nanoseconds quarantined_since{0};   // as in DeviceBound
+  bool delivers = false;              // only for the hub as a whole: no target fails, waits or is paused (B12)
+  std::uint64_t silent_subjects = 0;  // of the site, by the hub's [[expect]]
 
   bool covers(const HubMark& mark) const;
   bool operator==(const HubEntry&) const = default;

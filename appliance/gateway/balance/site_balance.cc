@@ -96,6 +96,7 @@ SiteBalance site_balance(const DeviceBound* bound, const BalanceEntry& entry, Kn
     const auto delivers = [&](const HubEntry& whole) { return whole.hub == hub.hub && whole.delivers; };
     if (const auto& oldest = hub.holdings.oldest; oldest && std::ranges::none_of(hubs, delivers))
       balance.hub_oldest = std::min(balance.hub_oldest.value_or(*oldest), *oldest);
+    balance.silent_subjects = std::max(balance.silent_subjects, hub.silent_subjects);
     balance.hub_waiting += hub.holdings.waiting;
     balance.hub_quarantined += hub.holdings.quarantined;
   }

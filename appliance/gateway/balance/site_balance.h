@@ -17,7 +17,7 @@ using KnownHubs = std::span<const HubEntry>;
 // A number is empty if the hub cannot know it (B6).
 struct SiteBalance {
   std::optional<Nanoseconds> complete_until;
-  std::uint64_t hub_waiting = 0, hub_quarantined = 0, untrusted_times = 0;
+  std::uint64_t hub_waiting = 0, hub_quarantined = 0, untrusted_times = 0, silent_subjects = 0;
   std::optional<std::uint64_t> gone, unaccounted;
   SiteLosses losses;                                   // those that are not cleared
   Nanoseconds delivered_until{0}, first_report_at{0};  // see the function below, and DeviceBound

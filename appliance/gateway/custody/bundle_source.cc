@@ -91,10 +91,12 @@ SourceConfig bundle_source_config(const GatewayConfig& config, std::shared_ptr<B
   return source;
 }
 
-BundleStore::BundleStore(Spool& spool, const Router& router, const SpoolLimits& limits, HubBalance* balance)
+BundleStore::BundleStore(Spool& spool, const Router& router, const SpoolLimits& limits, HubBalance* balance,
+                         IntakeObservers observers)
     : inbox_(std::make_shared<BundleInbox>(limits, balance)), source_(std::make_unique<BundleSource>(inbox_, gate_)) {
   auto rules = std::make_shared<IntakeRules>();
   rules->site = spool.site();
+  rules->observers = std::move(observers);
   rules->batch = kBundleSourceBatch;
   rules->max_record_bytes = limits.max_record_bytes;
   gate_.open({&spool, &router, std::move(rules)});

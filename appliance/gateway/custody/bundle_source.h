@@ -19,7 +19,8 @@ SourceConfig bundle_source_config(const GatewayConfig& config, std::shared_ptr<B
 class BundleStore {
  public:
   // `spool`, `router` and `balance` outlive it.
-  BundleStore(Spool& spool, const Router& router, const SpoolLimits& limits, HubBalance* balance = nullptr);
+  BundleStore(Spool& spool, const Router& router, const SpoolLimits& limits, HubBalance* balance = nullptr,
+              IntakeObservers observers = {});
 
   // One outcome for each record, as over a link. If the spool fails, the records that are not yet durable are held.
   std::vector<Outcome> store(const std::shared_ptr<const AuthenticBundle>& bundle);

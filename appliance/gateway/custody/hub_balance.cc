@@ -149,6 +149,12 @@ Nanoseconds HubBalance::loss_found_at(const std::string& fingerprint) const {
   return found == losses_found_at_.end() ? Nanoseconds(0) : found->second;
 }
 
+void HubBalance::note_silent_subjects(std::map<std::string, std::uint64_t> by_site) {
+  const std::lock_guard lock(mutex_);
+  has_news_ = has_news_ || by_site != silent_subjects_;
+  silent_subjects_ = std::move(by_site);
+}
+
 void HubBalance::note_position() {
   const std::shared_lock spool_lock(spool_mutex_);
   if (spool_ == nullptr) return;
@@ -259,12 +265,14 @@ void HubBalance::publish_device(FleetService& fleet, const std::string& fingerpr
   for (const auto& [parting, records] : account.unaccounted)
     readings.push_back({LossKind::unaccounted, parting, records});
   if (known != published_.end() && known->second.holdings == figures.holdings &&
-      known->second.entry.marks == account.marks && known->second.readings == readings)
+      known->second.entry.marks == account.marks && known->second.readings == readings &&
+      known->second.entry.silent_subjects == figures.silent_subjects)
     return;
   const FleetEntry stored = fleet.find(fingerprint);
   const HubEntry* before = known != published_.end() ? &known->second.entry : stored.balance.find_hub(spool.hub);
   HubEntry entry{spool.hub, system_clock().wall().since_1970, figures.holdings, account.marks,
                  before != nullptr ? before->losses : SiteLosses()};
+  entry.silent_subjects = figures.silent_subjects;
   const std::vector<HubEntry> hubs = fleet.find(std::string(kWholeHub)).balance.hubs;
   const Nanoseconds complete = complete_until(stored.bound(), stored.balance, hubs);
   const Nanoseconds delivered = delivered_until(stored.bound(), stored.balance, hubs);
@@ -290,6 +298,7 @@ void HubBalance::publish_device(FleetService& fleet, const std::string& fingerpr
 bool HubBalance::count_and_publish(FleetService& fleet, const DeviceTable& devices, const std::stop_token& stop) {
   std::unique_lock lock(mutex_);
   Accounts counted = accounts_.devices;
+  const std::map<std::string, std::uint64_t> silent_subjects = silent_subjects_;
   const SiteAccounts::SpoolState spool{accounts_.hub(), accounts_.epoch()};
   const std::stop_token detached = detaching_.get_token();
   lock.unlock();
@@ -322,6 +331,10 @@ bool HubBalance::count_and_publish(FleetService& fleet, const DeviceTable& devic
       bound_by(device.site);
       std::ranges::for_each(device.former_sites, bound_by);
     }
+  }
+  for (const EnrolledDevice& device : devices.devices()) {
+    if (const auto silent = silent_subjects.find(device.site); silent != silent_subjects.end())
+      figures[device.key.fingerprint()].silent_subjects = silent->second;
   }
   attribute_losses(counted, figures);
   for (const auto& [fingerprint, account] : counted) {

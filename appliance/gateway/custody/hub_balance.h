@@ -47,6 +47,8 @@ class HubBalance {
   void publish(FleetService& fleet, const DeviceTable& devices, const std::stop_token& stop);
   // Whether all targets work. publish() passes it on.
   void note_targets(bool all_work) { delivers_ = all_work; }
+  // How many expected subjects of each site are silent. publish() passes it on.
+  void note_silent_subjects(std::map<std::string, std::uint64_t> by_site);
   // Counts now, and waits until the fleet's store has the losses. It gives up after `limit`.
   void publish_within(FleetService& fleet, const DeviceTable& devices, Nanoseconds limit);
   // When a report of the device last showed unaccounted records in this run, since 1970; or zero.
@@ -62,7 +64,7 @@ class HubBalance {
   };
   struct DeviceFigures {
     SiteHoldings holdings;
-    std::uint64_t dropped = 0;
+    std::uint64_t dropped = 0, silent_subjects = 0;
   };
   using Accounts = std::map<std::string, SiteAccount>;
 
@@ -92,7 +94,8 @@ class HubBalance {
   bool is_loaded_ = false, has_saved_run_ = false, is_unsaved_ = false, has_news_ = true, has_finding_ = false;
   Nanoseconds save_at_{0};
   std::string save_error_;
-  std::map<std::string, Nanoseconds> losses_found_at_;  // by fingerprint
+  std::map<std::string, Nanoseconds> losses_found_at_;    // by fingerprint
+  std::map<std::string, std::uint64_t> silent_subjects_;  // by site
 
   std::mutex publish_mutex_;  // guards the rest; taken before the others
   SiteCensus census_;

@@ -18,6 +18,7 @@
 #include "appliance/gateway/service/gateway_check.h"
 #include "appliance/gateway/service/gateway_files.h"
 #include "appliance/gateway/service/gateway_reload.h"
+#include "appliance/gateway/service/site_subjects.h"
 #include "appliance/gateway/status/custody_status.h"
 #include "appliance/gateway/status/gateway_assessment.h"
 #include "appliance/gateway/status/gateway_page.h"
@@ -55,6 +56,7 @@ class CustodyGateway final : public ServiceExtension {
   }
 
   void attach(Spool& spool) override {
+    hub_ = static_cast<std::uint32_t>(spool.run().spool);
     balance_->attach(spool);
     copies_.attach(spool);
     discard_abandoned_copies(first().state_dir, copies_);
@@ -177,6 +179,10 @@ class CustodyGateway final : public ServiceExtension {
     return all;
   }
 
+  void note_sites(SubjectWatch& subjects) override {
+    balance_->note_silent_subjects(follow_site_reports(subjects, *fleet_, *authenticator_->devices(), hub_));
+  }
+
   void add_status_fields(const ApplianceStatus& status, Json& answer) const override {
     const auto claims = PendingClaims(first().state_dir).read(*authenticator_->devices());
     add_gateway_fields(with_custody(gateway_->status(), status), claims ? claims->size() : 0, answer);
@@ -213,6 +219,7 @@ class CustodyGateway final : public ServiceExtension {
   std::string file_;
   GatewayFile first_, loaded_;
   Log* log_ = nullptr;
+  std::uint32_t hub_ = 0;
   std::unique_ptr<Authenticator> authenticator_;
   std::unique_ptr<HubBalance> balance_;
   HubCopies copies_;

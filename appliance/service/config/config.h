@@ -47,6 +47,12 @@ struct RouteConfig {
   std::vector<std::string> sources{};  // empty: all, except a gateway source
 };
 
+// An [[expect]]: each subject that matches must be heard this often.
+struct Expectation {
+  std::vector<std::string> subjects;
+  Nanoseconds every{0};
+};
+
 struct ControlConfig {
   std::string socket = "/run/holdfast/control.sock";
   KeyLines lines;
@@ -70,6 +76,7 @@ struct Config {
   bool ignores_query = false;    // of [gateway]: no record is held for its query
   Nanoseconds requeue_every{0};  // of [spool]; zero: never
   std::shared_ptr<const NotifyConfig> notify{};  // null without [notify]
+  std::vector<Expectation> expectations{};
 };
 
 inline std::string spool_directory(const Config& config) {

@@ -164,6 +164,7 @@ void read_delivery_tables(ConfigTable& top, Config& config) {
   top.each("target", [&](ConfigTable& in) { config.targets.push_back(read_target(in, config)); });
   top.each("route", [&](ConfigTable& in) { config.routes.push_back(read_route(in)); });
   config.notify = read_notify(top);
+  config.expectations = read_expectations(top);
 }
 
 // `file` holds the text; it may be empty.

@@ -224,6 +224,9 @@ void read_gateway_file(ConfigTable& top, GatewayConfig& config, const ClaimWrite
   config.control.socket.clear();
   top.section("control", false, [&](ConfigTable& in) { read_control(in, config.control); });
   top.section("web", false, [&](ConfigTable& in) { read_web(in, config.web); });
+  config.expectations = read_expectations(top);
+  if (!config.takes_custody && !config.expectations.empty())
+    top.complain("expect", "needs a gateway with a [spool]; add one, or put [[expect]] into each device's file");
   config.notify = read_notify(top);
   if (config.notify && !config.notify->uplinks.empty())
     findings.error(config.notify->lines, "uplinks", "does not apply to a gateway, which has no [[uplink]]; remove it");

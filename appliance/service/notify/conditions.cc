@@ -21,7 +21,8 @@ bool is_about_delivery(const Alert& alert) {
 std::string condition_scope(const Alert& alert) {
   const AlertGroup group = alert.code.type().group;
   if (group == AlertGroup::gateway && alert.code != "records_dropped") return kFleetScope;
-  if (alert.is_loss() || alert.code == "source_silent") return "";  // these are stored, and so always known
+  if (alert.is_loss() || alert.code == "source_silent" || alert.code == "subjects_silent")
+    return "";  // these are stored, and so always known
   if (is_about_delivery(alert) || group == AlertGroup::target) return "target " + alert.about;
   return group == AlertGroup::source ? "source " + alert.about : "";
 }
@@ -110,6 +111,11 @@ class ConditionFinder {
     std::vector<std::string>& sites = seen_.alerts.emplace_back(alert).sites;
     std::ranges::sort(sites);
     const std::string key = condition_key(alert);
+    for (const std::uint32_t id : alert.subject_ids) {
+      condition.site = std::to_string(id);
+      seen_.conditions.emplace(key + condition.site, condition);
+    }
+    if (!alert.subject_ids.empty()) return;
     if (sites.empty() || sites.size() > kMostSitesOfAlert) {
       condition.age = alert.age(status_.monotonic);
       seen_.conditions.emplace(key, condition);

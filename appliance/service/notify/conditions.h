@@ -17,7 +17,7 @@ struct NotifyCondition {
   std::string scope;  // what must have been examined for its absence to count, like "target db"
   ConditionKind kind = ConditionKind::fault;
   std::size_t alert = 0;    // in Observation::alerts
-  std::string site{};       // of a device at a hub
+  std::string site{};       // of a device at a hub, or the id of a subject
   std::string told_with{};  // it is no news if the owner has been told of the condition with this key
   bool is_sequel = false;   // it only reports the end of that condition
   Nanoseconds age{0};       // in this run

@@ -85,6 +85,7 @@ struct ApplianceStatus {
   bool is_gateway = false;
   std::vector<Alert> gateway_alerts{};
   std::vector<Alert> silent_sources{};
+  std::vector<Alert> subject_alerts{};
   std::vector<Alert> notify_alerts{};
   std::vector<RefillStatus> refills{};  // of this spool, oldest first
   std::uint64_t source_bytes = 0;       // of large files, not yet in the spool; read before `spool`

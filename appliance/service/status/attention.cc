@@ -43,7 +43,7 @@ void look_at_source(const SourceView& source, const SpoolStatus& spool, std::vec
     add(blocking_alert("source_hung", " does not respond", kNoIntake, "check its network share, disk or server"));
   if (status.state == SourceState::held) add(blocking_alert("source_on_hold", " is on hold" + why, kNoIntake, resumes));
   if (status.state == SourceState::no_stream)
-    add(blocking_alert("source_no_stream", " has no stream" + why, kNoIntake, resumes));
+    add(blocking_alert("source_on_hold", " has no stream" + why, kNoIntake, resumes));
   if (status.state == SourceState::connecting && why.empty() && !source.hung)
     add({"source_not_connected", "", " is not connected yet", "wait a moment", Health::waiting, true, kStoredAreSafe});
   if (status.state == SourceState::connecting && !why.empty())
@@ -205,6 +205,7 @@ std::vector<Alert> attentions(const ApplianceStatus& status) {
   look_at_disk(status, out);
   for (const SourceView& source : status.sources) look_at_source(source, status.spool, out);
   out.insert(out.end(), status.silent_sources.begin(), status.silent_sources.end());
+  out.insert(out.end(), status.subject_alerts.begin(), status.subject_alerts.end());
   for (const TargetView& target : status.targets) add_target_alerts(status, target, out);
   out.insert(out.end(), status.saved_alerts.begin(), status.saved_alerts.end());
   out.insert(out.end(), status.gateway_alerts.begin(), status.gateway_alerts.end());

@@ -52,12 +52,6 @@ Nanoseconds load_silence(const SourceStateFile& file) {
   return std::chrono::milliseconds(std::min(length, kLongestSilenceMs));
 }
 
-// Otherwise the instrument may well be sending, and another alert gives the cause.
-bool is_listening(const SourceView& source) {
-  return source.status.state == SourceState::flowing && !source.has_stopped && !source.hung &&
-         !source.held_by_quarantine;
-}
-
 // Empty unless holdfast itself was the main cause.
 std::string downtime_text(Nanoseconds downtime, Nanoseconds length) {
   return downtime * 2 <= length ? ""
@@ -76,6 +70,11 @@ Alert ended_silence_alert(const std::string& source, Nanoseconds length, Nanosec
 }
 
 }  // namespace
+
+bool is_listening(const ApplianceStatus& status, const SourceView& source) {
+  return !status.spool.pressure.paused() && source.status.state == SourceState::flowing && !source.has_stopped &&
+         !source.hung && !source.held_by_quarantine;
+}
 
 SourceSilences::SourceSilences(FileSystem& files, std::span<const SourceConfig> sources, const BootTime& now)
     : files_(files), now_(now) {
@@ -147,7 +146,8 @@ std::vector<Alert> SourceSilences::note(const ApplianceStatus& status, const std
     if (!runs && !is_listener) continue;
     const Nanoseconds earlier = silence.length;
     // A listener that refuses a message reports that itself.
-    if (!runs || (!status.spool.pressure.paused() && (is_listener ? !view->held_by_quarantine : is_listening(*view)))) {
+    if (!runs ||
+        (is_listener ? !status.spool.pressure.paused() && !view->held_by_quarantine : is_listening(status, *view))) {
       silence.listening_at = now;
       silence.length += now - before.value_or(now);
     }

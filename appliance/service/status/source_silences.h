@@ -32,6 +32,10 @@ struct BootTime {
   WallTime wall{};
 };
 
+// Whether a message could have arrived at this source now. Only such time counts as a silence, of a source or of a
+// subject. Otherwise the instrument may well be sending, and another alert gives the cause.
+bool is_listening(const ApplianceStatus& status, const SourceView& source);
+
 class SourceSilences {
  public:
   // Reads the files, and ends the silence of each source without `expect_every`. `files` is the state directory.

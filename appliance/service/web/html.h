@@ -2,6 +2,7 @@
 // cannot inject anything. Pure.
 #pragma once
 
+#include <functional>
 #include <initializer_list>
 #include <string>
 #include <string_view>
@@ -27,6 +28,9 @@ class Html {
  private:
   std::string source_;
 };
+
+// A part of a page that takes at most so many bytes.
+using BoundedHtml = std::function<Html(std::size_t most_bytes)>;
 
 // A message from the status as a sentence: capitalized, with a full stop, and with `commands` set as code.
 Html html_sentence(std::string_view text);

@@ -62,6 +62,10 @@ polyline{stroke:var(--accent);stroke-width:2;stroke-linejoin:round}
 .rows b{font-weight:600}
 .line{position:relative;height:.5rem;margin:.45rem 0 .25rem;border-radius:.25rem;overflow:hidden;background:var(--rule)}
 .line i{position:absolute;height:100%;background:var(--tone)}
+#subjects ul{display:grid;grid-template-columns:repeat(auto-fill,minmax(15rem,1fr));gap:.7rem 1.5rem;margin:.7rem 0}
+#subjects li{align-content:end;font-size:.9rem}
+#subjects .attention>*{color:var(--tone);font-weight:600}
+#subjects svg{display:block;width:100%;height:.5rem;border-radius:.25rem;background:var(--rule);stroke:var(--ok)}
 #fleet summary{display:grid;grid-template-columns:1fr auto;gap:0 .75rem;align-items:center;cursor:pointer}
 #fleet summary>:nth-child(n+3){grid-column:1/-1;font-size:.85rem}
 .legend i{display:inline-block;width:.7rem;height:.5rem;margin:0 .25rem 0 .4rem;background:var(--rule)}
@@ -72,7 +76,7 @@ footer{padding:1rem .25rem}
 footer a{display:inline-block;padding:.6rem 0}
 @media(max-width:22.5rem){body{padding:.6rem}h1{font-size:1.3rem}dd b{font-size:1.2rem}nav a{padding:.45rem .4rem}}
 @media(min-width:46rem){body{padding:1.5rem}main{grid-template-columns:1fr 1fr;gap:1rem}section{padding:1.25rem}
-#summary,#figures,#received,#history,#uplinks,#quarantine,#dropped,#claims,#refusals{grid-column:1/-1}
+#summary,#figures,#received,#history,#subjects,#uplinks,#quarantine,#dropped,#claims,#refusals{grid-column:1/-1}
 #fleet li{margin-top:.3rem;padding-top:.3rem}
 #fleet summary{grid-template-columns:1fr 9.5rem 8rem 1.5fr}#fleet summary>:nth-child(n+3){grid-column:auto}
 #fleet summary>:nth-child(5){grid-column:2/-1}

@@ -27,6 +27,7 @@ namespace {
 constexpr std::chrono::seconds kPageRefresh{5};
 constexpr double kFillWarning = 0.9;
 constexpr std::size_t kHeadlineName = 28;
+constexpr std::size_t kMostSectionsBytes = std::size_t{41} << 10;  // the style and the frame take the rest of 50 KiB
 struct PageInput {
   const ApplianceStatus& status;
   const HealthReport& report;
@@ -379,9 +380,8 @@ Html kept_section(const PageInput& page) {
 }
 
 // In the order in which they appear.
-constexpr std::array kPageSections{summary_section, figures_section, sources_section,
-                                   targets_section, uplinks_section, quarantine_section,
-                                   dropped_section, kept_section,    history_section};
+constexpr std::array kPageSections{summary_section, figures_section,    sources_section, targets_section,
+                                   uplinks_section, quarantine_section, dropped_section, kept_section};
 
 Html page_footer(const PageInput& page) {
   const ApplianceStatus& status = page.status;
@@ -397,14 +397,16 @@ Html page_footer(const PageInput& page) {
 }  // namespace
 
 std::string render_status_page(const ApplianceStatus& status, const HealthReport& report, const BacklogHistory& history,
-                               std::string_view query, const Html& gateway_sections) {
+                               std::string_view query, const Html& gateway_sections, const BoundedHtml& subjects) {
   const PageInput page{status, report, history, query_value(query, "range="), query_value(query, "refresh=") != "off"};
   const std::string& site = status.configured_site.empty() ? status.site : status.configured_site;
   Html sections;
-  for (const auto& section : kPageSections) {
-    if (section == history_section) sections += gateway_sections;
-    sections += section(page);
-  }
+  for (const auto& section : kPageSections) sections += section(page);
+  const Html chart = history_section(page);
+  sections += gateway_sections;
+  const std::size_t used = sections.source().size() + chart.source().size();
+  if (subjects) sections += subjects(kMostSectionsBytes - std::min(used, kMostSectionsBytes));
+  sections += chart;
   return page_document({fmt::format("{} · {} · holdfast", page_headline(report), site), site, status.version,
                         page.refresh ? kPageRefresh : std::chrono::seconds(0), sections, page_footer(page)});
 }

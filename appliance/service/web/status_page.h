@@ -1,5 +1,5 @@
 // The status page: one HTML document without scripts or further requests, and below 50 KiB whatever the configuration.
-// It shows only what `holdfast status` shows, so no payloads or subjects. Pure.
+// Every local user can read it, so it shows no payloads. Pure.
 #pragma once
 
 #include <string>
@@ -13,6 +13,7 @@ namespace holdfast {
 
 // `query` is the URL's, without "?". It may hold `range=ID` and `refresh=off`; anything else is ignored.
 std::string render_status_page(const ApplianceStatus& status, const HealthReport& report, const BacklogHistory& history,
-                               std::string_view query, const Html& gateway_sections = {});
+                               std::string_view query, const Html& gateway_sections = {},
+                               const BoundedHtml& subjects = {});
 
 }  // namespace holdfast

@@ -1,5 +1,5 @@
 # Each group of notify_cases.py. tests/interop/run.sh runs the group `ntfy`.
-foreach(group setup mail device sync gateway)
+foreach(group setup mail device sync gateway subjects)
   set(name integration_notify_${group})
   add_test(NAME ${name}
            COMMAND ${run_test} ${CMAKE_CURRENT_SOURCE_DIR}/notify_cases.py $<TARGET_FILE:holdfast> ${group})

@@ -9,20 +9,23 @@ Mail goes to aiosmtpd, and the group `ntfy` to the program in HOLDFAST_NTFY. Sla
 import email
 import json
 import os
+import shutil
 import socket
 import subprocess
 import sys
 import tempfile
 import time
 import traceback
+from collections.abc import Callable
 from contextlib import ExitStack
 from http.client import HTTPConnection
 from pathlib import Path
 
-from notify_world import HOST, Host, Server, World, eventually, free_port, listens
+from notify_world import HOST, Host, Json, Server, World, eventually, free_port, listens
 
 ALL_CLEAR = "all is well again"
 RIGHT_LOGIN = "Basic cHVtcDpyaWdodA=="  # pump:right
+MOSQUITTO = shutil.which("mosquitto") or "/usr/sbin/mosquitto"
 SYSTEM_PYTHON = "/usr/bin/python3"
 MAIL_SERVER = """
 import ssl, sys, threading
@@ -379,6 +382,115 @@ def gateway_without_a_spool_reports_a_wrong_password(world: World) -> None:
     hub.run("reload")
     truck.run("sync", "--report")
     world.owner.await_message(2, ALL_CLEAR)
+
+
+class Wells:
+    """Forty sensors, which send only while the test waits."""
+
+    def __init__(self, device: Host) -> None:
+        self.device, self.dead = device, set[int]()
+
+    def send_until(self, holds: Callable[[], object]) -> None:
+        def send_once() -> object:
+            for number in set(range(40)) - self.dead:
+                assert self.device.post(path=f"/tele/well-{number}/SENSOR") == 201
+            time.sleep(0.5)
+            return holds()
+
+        eventually(send_once, lambda: self.device.world.owner.bodies)
+
+    def await_message(self, number: int, text: str) -> None:
+        owner = self.device.world.owner
+        self.send_until(lambda: len(owner.bodies) >= number)
+        owner.await_message(number, text)
+
+
+def listed_subjects(host: Host) -> list[Json]:
+    return list(json.loads(host.run("subjects", "--json"))["subjects"])
+
+
+def watch_wells(watcher: Host, wells: Wells) -> None:
+    watcher.edit('after = "1s"', 'after = "4s"')
+    assert "Reloaded" in watcher.run("add", "--subjects", "tele/+/SENSOR", "--expect-every", "12s")
+    wells.send_until(lambda: len(listed_subjects(watcher)) == 40)
+    wells.dead = {7}
+    wells.await_message(1, "subject tele.well-7.SENSOR")
+    assert [one["subject"] for one in listed_subjects(watcher) if one["overdue"]] == ["tele.well-7.SENSOR"]
+
+
+def subjects_one_of_forty_stops_on_a_device(world: World) -> None:
+    device = Host(world, "farm", "--to", world.target.url, "--notify", world.owner.url)
+    device.start()
+    wells = Wells(device)
+    watch_wells(device, wells)
+    wells.dead = {7, 30}
+    wells.await_message(2, "2 expected subjects are silent: tele.well-30.SENSOR, tele.well-7.SENSOR")
+    wells.dead = set()
+    wells.await_message(3, ALL_CLEAR)
+    world.owner.await_message(4, "40 expected subjects are silent")
+    device.stop()
+    for file in (device.log, *device.directory.glob("state/*.*")):
+        assert b"well-" not in file.read_bytes(), file
+    device.run("key", "rotate")
+    assert "40 expected subjects" in device.run("status", status=75)
+    assert "1 subject forgotten" in device.run("subjects", "forget", "tele/well-7/SENSOR")
+    assert device.run("subjects").count("every 12 s, overdue") == 39
+
+
+def subjects_one_of_forty_stops_behind_a_gateway(world: World) -> None:
+    hub = Host(world, "hub", "--to", world.target.url, "--spool", "--notify", world.owner.url, is_gateway=True)
+    farm = enrolled_truck(world, hub, "farm")
+    hub.start()
+    farm.start()
+    wells = Wells(farm)
+    watch_wells(hub, wells)
+    assert "at farm" in world.owner.bodies[0]
+    wells.send_until(lambda: "subjects_silent" in hub.run("fleet", status=None))
+    wells.dead = set()
+    wells.await_message(2, ALL_CLEAR)
+    assert "subjects_silent" not in hub.run("fleet", status=None)
+    farm.run("target", "hold", farm.status()["targets"][0]["name"])
+    wells.send_until(lambda: listed_subjects(hub)[0]["age_s"] > 20)
+    assert not hub.alert("subjects_silent"), "an outage of the link blames no sensor"
+
+
+def subjects_retained_message_is_no_sign_of_life(world: World) -> None:
+    port = free_port()
+    (world.directory / "broker.conf").write_text(f"listener {port} {HOST}\nallow_anonymous true\n")
+    world.spawn(world.directory / "broker.log", [MOSQUITTO, "-c", "broker.conf"])
+    eventually(lambda: listens(port))
+
+    def publish(topic: str) -> None:
+        options = ("-h", HOST, "-p", str(port), "-q", "1", "-r", "-t", topic, "-m", str(time.time()))
+        subprocess.run(["mosquitto_pub", *options], check=True)
+
+    publish("tele/gone/SENSOR")
+    device = Host(world, "farm", "--from", f"mqtt://{HOST}:{port}", "--to", world.target.url)
+    world.spawn(device.log, [world.program, "run", "-c", device.file])
+    eventually(lambda: world.target.bodies)
+
+    def is_heard() -> list[Json]:
+        publish("tele/live/SENSOR")
+        return listed_subjects(device)
+
+    eventually(is_heard)
+    assert [one["subject"] for one in listed_subjects(device)] == ["tele.live.SENSOR"]
+
+
+def setup_add_writes_and_changes_an_expectation(world: World) -> None:
+    device = Host(world, "pump", "--to", "out")
+    for subjects, every in (("tele/+/SENSOR", "1h"), ("tele.*.SENSOR", "15m"), ("tele/slow/SENSOR", "1d")):
+        device.run("add", "--subjects", subjects, "--expect-every", every)
+        assert "already" in device.run("add", "--subjects", subjects, "--expect-every", every)
+    entries = (("tele.slow.SENSOR", "1d"), ("tele.*.SENSOR", "15m"))
+    text = "".join(f'\n[[expect]]\nsubjects = ["{subject}"]\nevery = "{every}"\n' for subject, every in entries)
+    assert device.file.read_text().endswith(text), device.file.read_text()
+    assert "--subjects" in device.run("add", "--subjects", "a/#/b", "--expect-every", "1m", status=2)
+    assert "--expect-every" in device.run("add", "--subjects", "a", "--expect-every", "often", status=2)
+    device.edit("tele.*.SENSOR", "tele/+/SENSOR")
+    assert "MQTT filter" in device.run("check", status=2)
+    stateless = Host(world, "hub", "--to", "out", is_gateway=True)
+    assert "[spool]" in stateless.run("add", "--subjects", "a", "--expect-every", "1m", status=2)
 
 
 def main(program: Path, group: str) -> int:

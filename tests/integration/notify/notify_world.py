@@ -140,10 +140,10 @@ class Host:
     def alert(self, code: str) -> Json | None:
         return next((alert for alert in self.status()["attention"] if alert["code"] == code), None)
 
-    def post(self, payload: str = "private reading") -> int:
+    def post(self, payload: str = "private reading", path: str = "/reading") -> int:
         connection = HTTPConnection(HOST, self.port, timeout=PATIENCE_S)
         try:
-            connection.request("POST", "/reading", payload)
+            connection.request("POST", path, payload)
             return connection.getresponse().status
         finally:
             connection.close()

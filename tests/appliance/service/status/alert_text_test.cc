@@ -35,6 +35,7 @@
 #include "appliance/service/status/loss_alerts.h"
 #include "appliance/service/status/source_silences.h"
 #include "appliance/service/status/watch.h"
+#include "appliance/service/subjects/subject_views.h"
 #include "appliance/service/web/health.h"
 #include "tests/appliance/gateway/outbox/downlink_world.h"
 #include "tests/support/net/certificates.h"
@@ -201,6 +202,10 @@ std::vector<Alert> silence_samples() {
   status.sources.emplace_back().status.name = "in";
   status.sources[0].last_received = status.monotonic;
   alerts.push_back(with_source_label(silences.note(status).at(0)));
+  const std::vector<Expectation> rules{{{"gauge"}, 15min}};
+  SubjectList subjects(rules);
+  subjects.find_or_add("", "gauge")->is_overdue = true;
+  alerts.push_back(subject_alerts(subjects).at(0));
   return alerts;
 }
 

@@ -282,6 +282,8 @@ void MqttSubscriber::receive(MqttPublish publish) {
   if (!is_v5) publish.retain = false;
   const SubscriberInbox::Ticket ticket = SubscriberInbox::ticket_of(publish);
   const Nanoseconds now = subscriber_now();
+  const bool follows_subscription =
+      publish.retain && now < link_.replays_until && !session_.was_subscribed_to(publish.topic);
 
   const std::lock_guard lock(mutex_);
   if (publish.dup && inbox_.is_resend(ticket)) return;
@@ -296,6 +298,7 @@ void MqttSubscriber::receive(MqttPublish publish) {
     // The quarantine gets it without its payload.
     if (ticket.qos == 0 && publish.oversize) health_.note_dropped(Qos0Loss::too_large, now);
     Incoming message = incoming_of(std::move(publish), options_.name, "", origins_);
+    message.is_replay = is_replay || follows_subscription;
     mark_if_waited(message.envelope, is_replay);
     recent_.remember(seen, message.envelope.origin);
     inbox_.add(ticket, std::move(message));
@@ -348,6 +351,7 @@ Result<void> MqttSubscriber::finish_subscribe(const MqttSuback& suback) {
   if (request.empty() || suback.reasons.size() != request.mapped().size()) return unexpected_from_broker();
   const std::vector<std::size_t>& filters = request.mapped();
   link_.has_suback = true;
+  link_.replays_until = subscriber_now() + std::chrono::seconds(1);
   for (std::size_t place = 0; place < filters.size(); ++place) {
     if (is_failure(suback.reasons[place])) {
       link_.refused.push_back(filters[place]);
@@ -481,7 +485,7 @@ CatchUp MqttSubscriber::final_answer(const SourceStatus& status) const {
   using enum CatchUp::State;
   if (status.state == SourceState::held) return {blocked, status.why};
   for (const Alert& alert : status.alerts) {
-    if (alert.code == "mqtt_subscription_refused") return {blocked, alert.text()};
+    if (alert.code == "source_not_permitted") return {blocked, alert.text()};
   }
   return {done, goal_.was_silent ? "" : "messages were still arriving; a broker that limits their rate may hold more"};
 }

@@ -56,6 +56,7 @@ class MqttSubscriber final : public Source {
     bool has_suback = false;
     bool has_backlog = false;  // a message of the session preceded the SUBACK
     bool skips_retained = false;
+    Nanoseconds replays_until{0};  // the broker sends retained messages directly after a SUBACK
     bool has_subscription_ids = false;
     bool probes_queue = false;  // to find the end of an absence
     std::uint64_t requests = 0;

@@ -1,0 +1,272 @@
+// Keeps the list of subjects up to date, counts their silences, and saves it (RULES.md).
+
+#include <algorithm>
+#include <mutex>
+#include <utility>
+
+#include "appliance/service/control/subject_watch.h"
+#include "appliance/service/status/source_silences.h"
+#include "appliance/service/subjects/site_timeline.h"
+#include "appliance/service/subjects/subject_views.h"
+#include "crypto/frame.h"
+#include "forwarder/clients/mqtt/typed_pattern.h"
+#include "spool/fs/state_file.h"
+#include "spool/state_cipher.h"
+
+namespace holdfast {
+namespace {
+
+using namespace std::chrono_literals;
+
+// The pause between saves doubles from the first to the second, so that a short run also leaves its list.
+constexpr Nanoseconds kFirstSubjectsSave = 30s, kSaveSubjectsEvery = 15min - 10s;
+// A subject that falls silent or returns is saved at once, but on average with at most 100 bytes a second.
+constexpr Nanoseconds kVerdictPausePerByte = 10ms, kVerdictBurst = 5min;
+constexpr std::size_t kMostSubjectsFileBytes = std::size_t{4} << 20;
+constexpr Nanoseconds kLongestListeningStep = 1min;  // a longer one was a suspend, in which nothing was heard
+constexpr Nanoseconds kSmallestClockStep = 2s;
+
+class SubjectMonitor final : public SubjectWatch {
+ public:
+  SubjectMonitor(const Config& config, FileSystem& state, Result<StateCipher> cipher, const Clock& clock)
+      : rules_(config.expectations),
+        is_hub_(config.takes_custody),
+        state_(state),
+        cipher_(std::move(cipher)),
+        clock_(clock) {
+    for (const SourceConfig& source : config.sources) sources_[crc32c(as_bytes(source.name))].name = source.name;
+    if (const auto file = read_file(state_, kSubjectsFile, kMostSubjectsFileBytes); file && cipher_)
+      list_.decode(cipher_->open(*file).value_or(Bytes()));
+    list_.add_expected();
+  }
+
+  void observe(std::span<const Incoming> batch) override {
+    if (batch.empty()) return;
+    const std::uint32_t source = crc32c(as_bytes(batch.front().envelope.source));
+    const std::lock_guard lock(mutex_);
+    read_clocks();
+    for (const Incoming& message : batch) {
+      if (message.copy_route || message.is_replay) continue;
+      const std::optional<Provenance>& origin = message.envelope.provenance;
+      const Nanoseconds time = origin ? note_relayed(*origin) : wall_;
+      const bool is_resent = origin && message.verdict.kind == VerdictKind::duplicate;
+      // U2. A power cut may have taken a resent record's first arrival from the list, so it counts if its time is sure.
+      if (message.ignored || (is_resent && time != Nanoseconds(origin->accepted.wall_ns))) continue;
+      ListedSubject* entry = list_.find_or_add(origin ? std::string_view(origin->site) : "", message.envelope.subject);
+      if (entry == nullptr || (is_resent && time <= entry->last)) continue;
+      if (!origin) {
+        entry->last = std::min(entry->last, time);  // the clock may have been set back between two runs
+        entry->heard_at = now_;
+        entry->source = source;
+      }
+      if (time >= entry->last) set_silence(*entry, 0s, false);
+      entry->note_message(time);
+      has_changed_ = true;
+    }
+  }
+
+  void note(const ApplianceStatus& status) override {
+    const std::lock_guard lock(mutex_);
+    const Nanoseconds before = std::exchange(noted_at_, read_clocks());
+    if (rules_.empty()) return;
+    bool all_listen = true;
+    for (auto& [digest, source] : sources_) {
+      const auto view =
+          std::ranges::find(status.sources, source.name, [](const SourceView& one) { return one.status.name; });
+      // U3. If the whole source is silent, its own alert has the cause.
+      const bool listens = view != status.sources.end() && is_listening(status, *view) &&
+                           std::ranges::count(status.silent_sources, source.name, &Alert::about) == 0;
+      source.note(listens, before, now_);
+      all_listen = all_listen && listens;
+    }
+    all_sources_.note(all_listen, before, now_);
+    for (ListedSubject& entry : list_.watched()) {
+      if (is_hub_ || !entry.site().empty()) {
+        judge_by_sites(entry);
+      } else {
+        judge_by_source(entry, before);
+      }
+    }
+  }
+
+  void note_report(const std::string& site, const SiteReport& report) override {
+    const std::lock_guard lock(mutex_);
+    for (SiteTimeline& timeline : timelines_of(site)) timeline.note_report(report);
+  }
+
+  std::map<std::string, std::uint64_t> overdue_by_site() const override {
+    std::map<std::string, std::uint64_t> overdue;
+    const std::lock_guard lock(mutex_);
+    for (const ListedSubject& entry : list_.watched()) overdue[std::string(entry.site())] += entry.is_overdue ? 1 : 0;
+    for (const auto& [site, timelines] : sites_) overdue.try_emplace(site);
+    return overdue;
+  }
+
+  std::vector<Alert> alerts() const override {
+    const std::lock_guard lock(mutex_);
+    return subject_alerts(list_);
+  }
+
+  Html page_section(std::size_t most_bytes) const override {
+    const std::lock_guard lock(mutex_);
+    return subjects_section(list_, clock_.wall().since_1970, most_bytes);
+  }
+
+  Result<Json> list(const Json& arguments) const override {
+    const std::lock_guard lock(mutex_);
+    return subjects_answer(list_, arguments["after"].text(), clock_.wall().since_1970);
+  }
+
+  Result<Json> forget(const Json& arguments) override {
+    const std::string& typed = arguments["subject"].text();
+    std::vector<std::string> patterns = patterns_of_typed(typed);
+    patterns.push_back(typed);  // a subject may contain what looks like MQTT's wildcards
+    std::optional<std::string_view> site;
+    if (!arguments["site"].is_null()) site = arguments["site"].text();
+    std::unique_lock lock(mutex_);
+    const std::uint64_t removed = list_.remove(patterns, site);
+    const std::size_t watched = list_.watched().size();
+    list_.add_expected();
+    const bool is_expected = list_.watched().size() > watched;
+    has_changed_ = has_changed_ || removed > 0;
+    lock.unlock();
+    if (removed == 0) return Error{ErrorKind::not_found, "no such subject is listed; see `holdfast subjects`"};
+    // Not `io`, which would end the service.
+    if (const auto saved = write(); !saved)
+      return Error{ErrorKind::unavailable,
+                   "cannot save the list of subjects, so a restart may undo this: " + saved.error().text};
+    return Json(Json::Fields{{"changed", removed}, {"still_expected", is_expected}});
+  }
+
+  void save_if_due() override {
+    std::unique_lock lock(mutex_);
+    const Nanoseconds now = clock_.monotonic();
+    const bool is_due = now >= save_at_ || (has_new_verdict_ && now + kVerdictBurst >= verdict_debt_until_);
+    lock.unlock();
+    if (is_due) save();
+  }
+
+  void save() override { (void)write(); }
+
+ private:
+  struct Listening {
+    std::string name;
+    std::optional<Nanoseconds> since;  // without an interruption
+
+    void note(bool listens, Nanoseconds before, Nanoseconds now) {
+      if (!listens || now - before > kLongestListeningStep) since.reset();
+      if (listens && !since) since = now;
+    }
+  };
+
+  // If the wall clock is stepped, the times that this run has read from it follow.
+  Nanoseconds read_clocks() {
+    const Nanoseconds offset = wall_ - now_;
+    now_ = clock_.monotonic();
+    wall_ = std::max(clock_.wall().since_1970, {});
+    if (const Nanoseconds step = wall_ - now_ - offset; std::chrono::abs(step) >= kSmallestClockStep) {
+      for (std::list<ListedSubject>* entries : {&list_.watched(), &list_.unwatched()}) {
+        for (ListedSubject& entry : *entries) entry.last += entry.heard_at ? step : 0s;
+      }
+    }
+    return now_;
+  }
+
+  // One for each rule. Empty beyond the limit.
+  std::span<SiteTimeline> timelines_of(const std::string& site) {
+    if (const auto found = sites_.find(site); found != sites_.end()) return found->second;
+    if (rules_.empty() || sites_.size() >= kMostListedSubjects) return {};
+    std::vector<SiteTimeline>& timelines = sites_[site];
+    for (const Expectation& rule : rules_) timelines.emplace_back(rule.every);
+    return timelines;
+  }
+
+  // Returns when the site accepted the record. If that time cannot be right, the present stands in for it (U4).
+  Nanoseconds note_relayed(const Provenance& origin) {
+    const std::span<SiteTimeline> timelines = timelines_of(origin.site);
+    const Nanoseconds arrived = timelines.empty() || origin.accepted.clock_trusted ? 0s : timelines[0].arrived_until();
+    Nanoseconds time(origin.accepted.wall_ns);
+    if (time > wall_ || time < std::max(arrived, kEarliestTrueTime)) time = wall_;
+    for (SiteTimeline& timeline : timelines) timeline.note_record(origin.accepted.sequence, time);
+    return time;
+  }
+
+  void set_silence(ListedSubject& entry, Nanoseconds silence, bool is_overdue) {
+    // The further silence of an overdue subject is not worth a write.
+    has_changed_ = has_changed_ || (!entry.is_overdue && silence != entry.silence) || is_overdue != entry.is_overdue;
+    has_new_verdict_ = has_new_verdict_ || is_overdue != entry.is_overdue;
+    entry.silence = silence;
+    entry.is_overdue = is_overdue;
+  }
+
+  // U3.
+  void judge_by_source(ListedSubject& entry, Nanoseconds before) {
+    const auto own = sources_.find(entry.source);
+    const std::optional<Nanoseconds>& since = (own == sources_.end() ? all_sources_ : own->second).since;
+    if (!since) return;
+    const Nanoseconds every = entry.rule->every;
+    const Nanoseconds silence = entry.silence + now_ - std::max({before, *since, entry.heard_at.value_or(before)});
+    set_silence(
+        entry, silence,
+        entry.is_overdue || std::min(silence, now_ - *since) >= every || silence >= kInterruptedSilenceFactor * every);
+  }
+
+  // U5. One that no site has sent yet is overdue once every site could have.
+  void judge_by_sites(ListedSubject& entry) {
+    const auto rule = static_cast<std::size_t>(entry.rule - rules_.data());
+    const auto [first, end] =
+        entry.site().empty() ? std::pair(sites_.begin(), sites_.end()) : sites_.equal_range(entry.site());
+    std::optional<Nanoseconds> silence;
+    for (auto site = first; site != end; ++site) {
+      silence = site->second[rule].overdue_silence(entry.last, wall_);
+      if (!silence) return;
+    }
+    if (silence) set_silence(entry, std::max(entry.silence, *silence), true);
+  }
+
+  Result<void> write() {
+    const std::lock_guard writing(write_mutex_);
+    std::unique_lock lock(mutex_);
+    if (!std::exchange(has_changed_, false)) return {};
+    Bytes file(kFrameHeaderSize);
+    list_.encode(file);
+    const Nanoseconds now = clock_.monotonic();
+    save_at_ = now + std::clamp(now - began_, kFirstSubjectsSave, kSaveSubjectsEvery);
+    if (std::exchange(has_new_verdict_, false))
+      verdict_debt_until_ =
+          std::max(verdict_debt_until_, now) + kVerdictPausePerByte * static_cast<std::int64_t>(file.size());
+    lock.unlock();
+    if (cipher_) cipher_->seal(file);
+    const Result<void> saved =
+        cipher_ ? replace_file(state_, kSubjectsFile, file, FileSync::content_and_name) : cipher_.error();
+    lock.lock();
+    has_changed_ = has_changed_ || !saved;
+    return saved;
+  }
+
+  const std::vector<Expectation> rules_;
+  const bool is_hub_;
+  FileSystem& state_;
+  const Result<StateCipher> cipher_;
+  const Clock& clock_;
+  const Nanoseconds began_ = clock_.monotonic();
+  std::mutex write_mutex_;  // keeps saves in order; taken before mutex_
+
+  mutable std::mutex mutex_;  // guards the rest
+  SubjectList list_{rules_};
+  std::map<std::uint32_t, Listening> sources_;  // by the digest of the name
+  Listening all_sources_;                       // for a subject whose source is not known
+  std::map<std::string, std::vector<SiteTimeline>, std::less<>> sites_;
+  Nanoseconds now_ = began_, wall_ = clock_.wall().since_1970, noted_at_ = began_;
+  Nanoseconds save_at_ = began_ + kFirstSubjectsSave, verdict_debt_until_{0};
+  bool has_changed_ = false, has_new_verdict_ = false;
+};
+
+}  // namespace
+
+std::shared_ptr<SubjectWatch> open_subject_watch(const Config& config, FileSystem& spool, FileSystem& state,
+                                                 const SecretKey& key, const Clock& clock) {
+  return std::make_shared<SubjectMonitor>(config, state, StateCipher::load(spool, key, "holdfast/1 subjects"), clock);
+}
+
+}  // namespace holdfast
