@@ -16,13 +16,13 @@ namespace {
 
 std::string subjects_table(const Json::List& subjects) {
   const bool has_sites = std::ranges::any_of(subjects, [](const Json& one) { return !one["site"].is_null(); });
-  const auto time = [](const Json& seconds) { return duration_text(std::chrono::seconds(seconds.count())); };
+  const auto time = [](const Json& seconds) { return Nanoseconds(std::chrono::seconds(seconds.count())); };
   std::vector<TableLine> lines{{"SITE", "SUBJECT", "LAST MESSAGE", "COUNT", "EXPECTED"}};
   for (const Json& one : subjects) {
-    const std::string every = one["every_s"].is_null() ? "-" : "every " + time(one["every_s"]);
+    const std::string every = one["every_s"].is_null() ? "-" : "every " + exact_duration_text(time(one["every_s"]));
     lines.push_back({one["site"].is_null() ? "-" : one["site"].text(), one["subject"].text(),
-                     one["age_s"].is_null() ? "never" : time(one["age_s"]) + " ago", count_text(one["count"].count()),
-                     every + (one["overdue"].flag() ? ", overdue" : "")});
+                     one["age_s"].is_null() ? "never" : duration_text(time(one["age_s"])) + " ago",
+                     count_text(one["count"].count()), every + (one["overdue"].flag() ? ", overdue" : "")});
   }
   if (!has_sites) std::ranges::for_each(lines, [](TableLine& line) { line.erase(line.begin()); });
   return aligned_table(lines);

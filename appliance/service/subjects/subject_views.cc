@@ -51,10 +51,10 @@ Alert silence_alert(const std::vector<const ListedSubject*>& overdue) {
   const ListedSubject& first = *newest.front();
   const bool is_one = overdue.size() == 1;
   alert.logged_problem = counted(overdue.size(), "expected subject") + (is_one ? " is silent" : " are silent");
-  alert.problem =
-      is_one ? fmt::format("subject {} {}, and is expected every {}", names,
-                           first.count == 0 ? "has never been heard" : "is silent", duration_text(first.rule->every))
-             : fmt::format("{}: {}", alert.logged_problem, names);
+  alert.problem = is_one ? fmt::format("subject {} {}, and is expected every {}", names,
+                                       first.count == 0 ? "has never been heard" : "is silent",
+                                       exact_duration_text(first.rule->every))
+                         : fmt::format("{}: {}", alert.logged_problem, names);
   if (named < overdue.size()) alert.problem += fmt::format(" and {} more", count_text(overdue.size() - named));
   alert.action =
       "see `holdfast subjects`, and check the sensor. If it was taken away, run `holdfast subjects forget SUBJECT`";

@@ -139,7 +139,7 @@ TEST_F(DeviceSubjects, Alert_BeginsAtTheLimit_AndNeitherAReplayNorAnIgnoredMessa
   run(10s);
   hear(sensor_subject(1), [](Incoming& message) { message.is_replay = true; });
   hear(sensor_subject(1), [](Incoming& message) { message.ignored = true; });
-  EXPECT_EQ(problem(), "subject tele.well-1.SENSOR is silent, and is expected every 15 min 0 s");
+  EXPECT_EQ(problem(), "subject tele.well-1.SENSOR is silent, and is expected every 15 min");
   hear(sensor_subject(1));
   EXPECT_EQ(problem(), "");
 }
@@ -199,7 +199,7 @@ TEST_F(DeviceSubjects, PatternWithoutWildcards_IsExpectedFromTheStart_UntilItsRu
   config.expectations.push_back({{"gauge"}, 1h});
   restart();
   run(1h + 10s);
-  EXPECT_EQ(problem(), "subject gauge has never been heard, and is expected every 1 h 0 min");
+  EXPECT_EQ(problem(), "subject gauge has never been heard, and is expected every 1 h");
   EXPECT_TRUE((*watch->forget(Json::Fields{{"subject", "gauge"}}))["still_expected"].flag());
   config.expectations.pop_back();
   restart();
