@@ -499,7 +499,7 @@ TEST(StatusAnswer, EveryAttention_HasACodeOfItsOwn) {
   EXPECT_EQ(
       codes,
       "intake_paused slow_disk unsafe_file_system source_on_hold source_not_connected source_hung source_on_hold "
-      "quarantine_full source_differs target_hung lane_on_hold target_on_hold "
+      "quarantine_full source_differs target_hung lane_on_hold "
       "lost duplicate_unexpected target_gone "
       "quarantine "
       "site_changed ");

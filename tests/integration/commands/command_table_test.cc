@@ -17,6 +17,7 @@ namespace {
 // Enough for each row that has no example.
 Json request_arguments(const Command& row) {
   const char* time = "2026-01-01T00:00:00Z";
+  if (row.name == "subjects forget") return Json::Fields{{"subject", "telemetry.other"}};
   if (row.name == "refill start")
     return Json::Fields{{"target", "hub"}, {"since", time}, {"until", time}, {"allow_repeats", true}};
   return Json::Fields{{"target", "office"}, {"step", "withdraw"}, {"file", std::string(32, '0')}};

@@ -935,11 +935,15 @@ TEST_F(FleetUpdates, HoldThatOutlastsTheFailure_SuggestsAKick_InsteadOfARepair) 
   EXPECT_NE(page.find("<code>holdfast target kick NAME</code>"), std::string::npos) << page;
   for (const char* text : {"epair the target", "Waiting for a target"})
     EXPECT_EQ(page.find(text), std::string::npos) << page;
+  const auto only_alert = [&] {
+    const std::vector<Alert> alerts = assess_gateway(status, view()).alerts;
+    return alerts.size() == 1 ? std::string(alerts[0].code) : "";
+  };
   status.targets[0].code = "unreachable";
-  EXPECT_NE(assessed_page(status, view(), {}).find("Repair the target"), std::string::npos);
+  EXPECT_EQ(only_alert(), "unreachable");
   status.targets[0].code = "";
   status.targets[0].holds.push_back({"no_stream"});
-  EXPECT_NE(assessed_page(status, view(), {}).find("Repair the target"), std::string::npos);
+  EXPECT_EQ(only_alert(), "no_stream");
 }
 
 TEST_F(FleetUpdates, OlderStick_SubtractsOnlyWhatALaterReportStillCounts) {
