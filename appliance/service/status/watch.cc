@@ -19,7 +19,8 @@ bool hides(const Alert& other, const Alert& alert) {
     return alert.code.starts_with("source_") &&
            !has_code(alert, {"source_not_connected", "source_hung"});
   return has_code(other, {"target_on_hold", "target_held", "target_hung"}) &&
-         has_code(alert, {"target_on_hold", "target_not_reached", "target_not_ready", "target_at_risk", "lane_on_hold"});
+         has_code(alert,
+                  {"target_on_hold", "target_not_reached", "target_not_ready", "target_at_risk", "lane_on_hold"});
 }
 
 }  // namespace
