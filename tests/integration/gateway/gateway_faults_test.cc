@@ -195,7 +195,8 @@ TEST_F(HubFaults, HungTarget_IsNamedBeforeItsTimeout) {
   webhook.delay = 1h;
   start(warehouse.table() + webhook.table("timeout = '9m'"));
   EXPECT_EQ(send(device, readings(1)), "retry:no_answer");
-  ASSERT_TRUE(page_shows("Target webhook has not taken records of device truck-01")) << page();
+  ASSERT_TRUE(page_shows("1 device waits for target webhook")) << page();
+  EXPECT_TRUE(has(page(), "Target webhook: no response") && !has(page(), "has not taken records")) << page();
   const ProgramAnswer status = run({"status"});
   EXPECT_EQ(status.code, 1);
   EXPECT_TRUE(has(status.out, "webhook: no response") && !has(status.out, "kick")) << status.out;
