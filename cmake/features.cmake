@@ -23,6 +23,7 @@ holdfast_feature(refill appliance/cli/commands/refill_ appliance/service/refill/
   appliance/service/refill_service_factory.)
 holdfast_feature(notify appliance/cli/commands/notify_ appliance/service/notify/)
 holdfast_feature(tail appliance/cli/commands/tail_ appliance/service/tail/)
+holdfast_feature(subjects appliance/cli/commands/subjects_ appliance/service/subjects/)
 holdfast_feature(sticks appliance/service/carry/ appliance/cli/commands/carry_ appliance/service/stick_service_factory.)
 holdfast_feature(listener appliance/intake/sources/listener/)
 holdfast_feature(nats appliance/intake/sources/nats/ forwarder/clients/nats/ forwarder/targets/nats/)

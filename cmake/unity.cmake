@@ -53,6 +53,7 @@ holdfast_unit(views SMALL appliance/cli/demo appliance/service/status appliance/
 holdfast_unit(fleet SMALL appliance/gateway/balance appliance/gateway/fleet)
 holdfast_unit(gateway SMALL appliance/gateway appliance/gateway/*)
 holdfast_unit(notify SMALL appliance/service/notify appliance/service/tail)
+holdfast_unit(subjects appliance/service/subjects)
 holdfast_unit(setup SMALL appliance/cli/install appliance/cli/setup)
 holdfast_unit(setup_sample SMALL appliance/cli/setup/sample)
 holdfast_unit(setup_add SMALL appliance/cli/setup/add)

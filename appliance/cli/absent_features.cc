@@ -6,6 +6,7 @@
 #include "appliance/base/notify_config.h"
 #include "appliance/cli/client/gateway_hooks.h"
 #include "appliance/service/config/any_config.h"
+#include "appliance/service/config/config_sections.h"
 #include "appliance/service/control/notifier.h"
 #include "appliance/service/control/tail_service.h"
 #include "appliance/service/custody.h"
@@ -68,6 +69,16 @@ void check_notify_files(const NotifyConfig& /*config*/, Findings& /*findings*/) 
 
 std::unique_ptr<Notifier> make_notifier(const Config& /*config*/, const NotifierContext& /*context*/) {
   std::abort();
+}
+
+std::vector<Expectation> read_expectations(ConfigTable& top) {
+  if (top.has("expect")) top.complain("expect", missing_feature_text("subjects"));
+  return {};
+}
+
+std::shared_ptr<SubjectWatch> open_subject_watch(const Config& /*config*/, FileSystem& /*spool*/, FileSystem& /*state*/,
+                                                 const SecretKey& /*key*/, const Clock& /*clock*/) {
+  return nullptr;
 }
 
 std::shared_ptr<const PointEncoder> read_point_encoder(ConfigTable& target, const std::string& /*site*/) {

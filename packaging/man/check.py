@@ -20,6 +20,7 @@ ROOT = Path(__file__).resolve().parents[2]
 KEY_SECTIONS = {
     "appliance/service/config/gateway_config.cc": ["[gateway]", "[appliance]"],
     "appliance/service/notify/*": ["[notify]"],
+    "appliance/service/subjects/*": ["[[expect]]"],
     "appliance/service/config/web_config.cc": ["[web]"],
     "appliance/service/config/*": ["[appliance]", "[spool]", "[control]", "[[source]]", "[[target]]", "[[route]]"],
     "forwarder/reading/*": ["[[source]]"],

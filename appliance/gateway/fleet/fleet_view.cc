@@ -297,7 +297,8 @@ std::string FleetRow::label() const {
 }
 
 Health FleetRow::reported() const {
-  if (has_loss() || balance.hub_quarantined > 0 || has_incomplete_refill()) return Health::attention;
+  if (has_loss() || balance.hub_quarantined + balance.silent_subjects > 0 || has_incomplete_refill())
+    return Health::attention;
   Health worst = Health::ok;
   for (const std::string& code : refused) worst = std::max(worst, severity_of(code));
   // A hub target's fault needs attention at the gateway, which has its own alert.
@@ -318,6 +319,8 @@ std::vector<std::string> FleetRow::codes() const {
   std::vector<std::string> all = refused;
   if (health) all.insert(all.end(), health->holds.begin(), health->holds.end());
   if (balance.hub_quarantined > 0) all.emplace_back("hub_quarantine");
+  if (balance.silent_subjects > 0 && std::ranges::count(all, std::string("subjects_silent")) == 0)
+    all.emplace_back("subjects_silent");
   if (has_incomplete_refill()) all.emplace_back(kSiteRefillIncomplete);
   if (balance.losses.empty()) return all;
   for (const auto& more : {balance.alert_codes(), balance.loss_codes()}) {

@@ -52,12 +52,12 @@ std::string reported_details(const FleetRow& row, const DeviceHealth& health, Na
   return text + " · version " + health.version;
 }
 
-Html fleet_problems(const FleetRow& row, const AwaitedTargets& awaited) {
+// What is wrong now. A wide page cuts the line, so this comes before the losses.
+Html present_faults(const FleetRow& row, const AwaitedTargets& awaited) {
   const auto names = awaited.find(&row);
   const std::string held = names == awaited.end() ? "a target did not take its records: "
                                                   : "it waits for " + targets_text(names->second) + ": ";
-  if (has_only_untrusted_times(row)) return {};
-  Html lines = balance_problems(row);
+  Html lines;
   const auto add = [&](const std::string& text) { lines += Html::markup("{} ", {html_sentence(text)}); };
   for (const std::string& code : row.refused)
     add((is_gateway_code(code) ? "refused: " : held) + explain_refusal(code).problem);
@@ -67,9 +67,12 @@ Html fleet_problems(const FleetRow& row, const AwaitedTargets& awaited) {
         fmt::format("at its last contact a target did not take its records ({}). It has not tried again here, and may "
                     "have used another gateway",
                     explain_refusal(row.unconfirmed.front()).problem));
+  if (row.balance.silent_subjects > 0) add("silent: " + counted(row.balance.silent_subjects, "expected subject"));
   if (!row.health) return lines;
-  std::vector<std::string> phrases;
-  for (const std::string& code : row.health->holds) {
+  std::vector<std::string> phrases, codes = row.health->holds;
+  std::ranges::stable_partition(
+      codes, [](const std::string& code) { return AlertCode::find(code).type().effect != DataEffect::loss; });
+  for (const std::string& code : codes) {
     if (code != "quarantine" || row.health->quarantined == 0) phrases.push_back(device_alert_phrase(code));
   }
   if (!phrases.empty()) add(fmt::format("the device reports: {}", fmt::join(phrases, "; ")));
@@ -95,7 +98,9 @@ Html fleet_item(const FleetRow& row, const AwaitedTargets& awaited, Nanoseconds 
   if (const std::uint32_t waiting = row.outbox_waiting.value_or(0); waiting > 0)
     add(fmt::format("{} waiting in the outbox{}", counted(waiting, "message"),
                     row.health && !row.health->takes_messages ? ", but the device has no gateway source" : ""));
-  Html problems = fleet_problems(row, awaited);
+  Html problems;
+  if (!has_only_untrusted_times(row))
+    problems = Html::markup("{}{}", {present_faults(row, awaited), balance_problems(row)});
   if (!problems.source().empty()) problems = Html::markup("<span>{}</span>", {problems});
   return Html::markup(
       R"(<li><details><summary><b>{}</b><span class="badge {}">{}</span>{}<span>{}</span>{}</summary>)"

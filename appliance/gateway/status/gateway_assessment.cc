@@ -77,9 +77,13 @@ bool concerns_device(const Alert& alert, const FleetRow& row, const AwaitedTarge
 
 GatewayStatus assess_gateway(GatewayStatus status, const FleetView& fleet) {
   std::vector<Alert>& alerts = status.alerts;
-  for (const RelayTargetStatus& target : status.targets) add_relay_alerts(target, alerts);
+  std::set<std::string> explained;
+  for (const RelayTargetStatus& target : status.targets) {
+    add_relay_alerts(target, alerts);
+    if (*worst_code(target) != '\0') explained.insert(target.name);
+  }
   const AwaitedTargets awaited = awaited_targets(status.targets, fleet);
-  for (Alert& alert : fleet_alerts(fleet, awaited)) {
+  for (Alert& alert : fleet_alerts(fleet, awaited, explained)) {
     // A loss alert would return after each clear. It follows once the gateway can give its devices the time.
     if (alert.code == "times_untrusted" && status.lacks_time) {
       const Alert cause = untrusted_gateway_clock_alert();

@@ -13,6 +13,7 @@
 #include "appliance/service/control/record_queries.h"
 #include "appliance/service/control/refill_service.h"
 #include "appliance/service/control/rejections.h"
+#include "appliance/service/control/subject_watch.h"
 #include "appliance/service/control/uplink_commands.h"
 #include "appliance/intake/closing_wait.h"
 #include "appliance/intake/state/source_ids.h"
@@ -333,6 +334,13 @@ Result<Json> refill_start(const Premises& premises, const Json& arguments) {
 }
 
 // With `delivered_since`, a hub tells from when on its devices had sent it those records.
+template <auto method>
+Result<Json> on_subjects(const Premises& premises, const Json& arguments) {
+  if (premises.subjects == nullptr)
+    return Error{ErrorKind::unavailable, "there is no list of subjects; check the state directory's permissions"};
+  return (premises.subjects->*method)(arguments);
+}
+
 Result<Json> refill_list(const Premises& premises, const Json& arguments) {
   const ApplianceStatus status = premises.status();
   const Json all = status_answer(status);
@@ -467,6 +475,8 @@ constexpr Command kCommands[]{
     {.name = "source catch-up", .effect = changes, .run = begin_catch_up, .needs_service = true},
     {"backlog", reads, backlog_of_targets, Form::backlog},
     {"progress", reads, progress_of_command},
+    {"subjects list", reads, on_subjects<&SubjectWatch::list>},
+    {"subjects forget", changes, on_subjects<&SubjectWatch::forget>},
     {"refill start", changes, refill_start},
     {"refill list", reads, refill_list},
     {"refill cancel", changes, refill_cancel},

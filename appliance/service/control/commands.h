@@ -34,6 +34,7 @@ class RefillService;
 class Rejections;
 class ReportMemo;
 class SentRecords;
+class SubjectWatch;
 class Uplinks;
 
 enum class TargetOrder : std::uint8_t { hold, resume, kick, hurry, report };
@@ -60,6 +61,7 @@ struct Premises {
   ReportMemo* reports = nullptr;
   RefillService* refills = nullptr;
   Notifier* notifier = nullptr;
+  SubjectWatch* subjects = nullptr;
   std::span<const TargetConfig> targets{};
   std::function<void(const std::string& target, Nanoseconds time)> finish_within{};  // see Deliveries
 };

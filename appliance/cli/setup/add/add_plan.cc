@@ -8,6 +8,7 @@
 #include <utility>
 
 #include "appliance/base/quoting.h"
+#include "appliance/cli/setup/add/add_expect.h"
 #include "appliance/cli/setup/add/add_notify.h"
 #include "appliance/cli/setup/add/existing_parts.h"
 #include "appliance/cli/setup/add/existing_sources.h"
@@ -639,6 +640,7 @@ class AdditionPlanner {
 
 Result<Addition> plan_addition(const AddOptions& options, const ExistingConfig& existing, ConfigDocument& document,
                                const Ask& ask) {
+  if (asks_for_expectation(options)) return add_expectation(options, existing, document);
   if (options.init.sample.completes.empty()) HOLDFAST_TRY(check_combination(options, existing.is_gateway));
   const Config& config = existing.config;
   InitPlan base;
