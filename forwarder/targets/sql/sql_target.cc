@@ -357,7 +357,9 @@ Result<std::optional<Outcome>> SqlTarget::refresh(Lot& lot) {
   if (layout.types != lot.layout.types || layout.optional != lot.layout.optional) lot.unmake();
   if (layout.optional != lot.layout.optional) lot.table = with_optional_columns(options_.tables[lot.number], layout);
   lot.layout = layout;
-  for (auto& misfit : std::exchange(lot.misfits, {})) lot.round.known.push_back(std::move(misfit));
+  // They were found before their batch was stored, so its rows are the proof that a rejection needs (D1).
+  const auto misfits = std::exchange(lot.misfits, {});
+  lot.round.known.insert(lot.round.known.begin(), misfits.begin(), misfits.end());
   return hold;
 }
 

@@ -161,6 +161,19 @@ TEST_P(SqlCosts, ValueThatTheServerWouldRefuse_IsNotSearchedFor) {
   }
 }
 
+// Only a later acceptance makes a rejection final (D1).
+TEST_P(SqlCosts, RejectedValue_IsReportedBeforeTheRowsOfItsBatch) {
+  const auto target = target_for(scene_->table("words", SqlMode::inbox, {typed_field("v", "real")}));
+  const auto records = numbered_records(3, [](int n) { return n == 3 ? R"({"v":"ERR"})" : R"({"v":1.5})"; });
+  std::vector<Delivery> window;
+  window.reserve(records.size());
+  for (const DueRecord& record : records) window.push_back({&record, wire_key(record.key)});
+  std::vector<OutcomeKind> kinds;
+  ASSERT_TRUE(
+      target->deliver(window, [&](std::size_t, const Outcome& outcome) { kinds.push_back(outcome.kind); }).ok());
+  EXPECT_EQ(kinds, (std::vector{OutcomeKind::rejected, OutcomeKind::delivered, OutcomeKind::delivered}));
+}
+
 TEST_P(SqlCosts, TableOf400Columns_TakesFullBatches) {
   EXPECT_LE(bytes_of_csv_row(400, 600), is_mariadb() ? 20'000U : 3400U);
 }
