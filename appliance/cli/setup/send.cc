@@ -378,39 +378,48 @@ class InputSender {
 
   // Returns how many messages are done.
   std::size_t send_from(std::size_t first) {
-    // The first line goes alone, so that a wrong subject or id puts only one message into the quarantine.
+    // A line goes alone until one has been stored, so that a wrong subject or a reused id quarantines only one message.
     const SendResults results =
-        sender_->send_some(std::span(messages_).subspan(first, has_sent_ ? std::dynamic_extent : 1));
-    std::size_t done = 0;
-    for (; done < results.size() && results[done]; ++done) count(*results[done], first + done);
-    if (done == results.size()) return done;
-    const std::size_t failed = first + done, last = first + results.size() - 1;
-    Error error = results[done].error();
-    const bool may_retry = has_sent_ && !messages_[failed].id.empty() && retry_for_ > Nanoseconds(0);
-    if (may_retry && error.kind == ErrorKind::unavailable) {
-      warn_(fmt::format("line {}: {}; retrying for up to {}", numbers_[failed], error.text,
-                        exact_duration_text(retry_for_)));
-      retried_through_ = std::max(retried_through_, numbers_[last]);
-      const auto receipt = resend(config_, source_, messages_[failed], retry_for_, sender_);
+        sender_->send_some(std::span(messages_).subspan(first, was_new_ ? std::dynamic_extent : 1));
+    const std::uint64_t last = numbers_[first + results.size() - 1];
+    for (std::size_t i = 0; i < results.size(); ++i) {
+      const std::size_t index = first + i;
+      const Result<SendReceipt> receipt = results[i] ? results[i] : retry(index, results[i].error(), last);
       if (receipt) {
-        count(*receipt, failed);
-        return done + 1;
+        count(*receipt, index);
+        // If nothing is known about the others, they go together again.
+        if (!results[i] && std::none_of(results.begin() + static_cast<std::ptrdiff_t>(i), results.end(), is_ok))
+          return i + 1;
+        continue;
       }
-      error = receipt.error();
+      while (++i < results.size()) {
+        if (results[i]) count(*results[i], first + i);
+      }
+      Error error = receipt.error();
+      if (const std::uint64_t through = std::max(retried_through_, last); through > numbers_[index])
+        error.text += fmt::format("; later lines up to {} were already sent, and may be stored", through);
+      report_.failure = at_line(numbers_[index], error);
     }
-    for (std::size_t i = done + 1; i < results.size(); ++i) {
-      if (results[i]) count(*results[i], first + i);
-    }
-    if (const std::uint64_t through = std::max(retried_through_, numbers_[last]); through > numbers_[failed])
-      error.text += fmt::format("; later lines up to {} were already sent, and may be stored", through);
-    report_.failure = at_line(numbers_[failed], error);
-    return done;
+    return results.size();
+  }
+
+  static bool is_ok(const Result<SendReceipt>& result) { return result.ok(); }
+
+  // `last` is the last line that was sent with it.
+  Result<SendReceipt> retry(std::size_t index, const Error& error, std::uint64_t last) {
+    const bool may_retry = has_sent_ && !messages_[index].id.empty() && retry_for_ > Nanoseconds(0);
+    if (!may_retry || error.kind != ErrorKind::unavailable) return error;
+    warn_(fmt::format("line {}: {}; retrying for up to {}", numbers_[index], error.text,
+                      exact_duration_text(retry_for_)));
+    retried_through_ = std::max(retried_through_, last);
+    return resend(config_, source_, messages_[index], retry_for_, sender_);
   }
 
   void count(const SendReceipt& receipt, std::size_t index) {
     has_sent_ = true;
     // Only this run can have used a random id.
     const bool is_duplicate = receipt.duplicate && (!options_.id.empty() || numbers_[index] > retried_through_);
+    was_new_ = !is_duplicate;
     ++(receipt.ignored ? report_.ignored : is_duplicate ? report_.duplicates : report_.stored);
     report_.reference = receipt.reference;
     report_.state = is_duplicate ? receipt.state : "";
@@ -429,7 +438,7 @@ class InputSender {
   std::vector<OutgoingMessage> messages_;
   std::vector<std::uint64_t> numbers_;            // their lines
   std::uint64_t line_ = 0, retried_through_ = 0;  // the last that was read, and the last that may be sent twice
-  bool has_sent_ = false;
+  bool has_sent_ = false, was_new_ = false;
   SendReport report_;
 };
 

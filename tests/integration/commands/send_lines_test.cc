@@ -113,6 +113,14 @@ TEST_F(SendLines, RefusedLine_IsNamed_AndSoAreTheLaterOnesThatWereSent) {
   EXPECT_NE(sent.err.find("up to 7"), std::string::npos) << sent.err;
 }
 
+TEST_F(SendLines, EditedFileUnderTheSameId_StopsAtItsFirstChange) {
+  ASSERT_NO_FATAL_FAILURE(start(listener("http", "on_conflict = 'quarantine'")));
+  ASSERT_EQ(send({"1", "2", "3", "4", "5"}).code, 0);
+  EXPECT_EQ(send({"1", "2", "inserted", "3", "4", "5"}).code, 1);
+  EXPECT_EQ(quarantine_reasons(box).size(), 1U);
+  EXPECT_EQ(exported().size(), 5U);
+}
+
 TEST_F(SendLines, SubjectWithoutARoute_QuarantinesOnlyTheFirstLine) {
   ASSERT_NO_FATAL_FAILURE(start(listener("http"), route({"other"}, {"hub"})));
   EXPECT_EQ(send(many_lines()).code, 1);

@@ -26,6 +26,8 @@ class NatsSender final : public Sender {
       HOLDFAST_TRY(check(message, headers));
       return headers;
     };
+    // A full stream of that kind could refuse one message and take a shorter one behind it.
+    if (stream_.discard_new) messages = messages.first(1);
     return publisher_.publish(
         *connection_, messages, make_headers, kConfirmationLimit,
         {ErrorKind::unavailable,
