@@ -17,7 +17,7 @@ namespace holdfast {
 class SourceTime;
 
 // Without `csv` and `splits_lines`, each file is one message.
-struct FileFormat {
+struct SampledFormat {
   std::optional<CsvOptions> csv{};
   bool splits_lines = false;
   Charset encoding{};
@@ -34,7 +34,7 @@ struct PresentFiles {
   std::string source;  // its name, for messages
   std::string directory;
   std::vector<std::string> paths{};  // relative to it; the most recently modified first
-  FileFormat format{};
+  SampledFormat format{};
   OwnTimeKey own_time = OwnTimeKey::unset;
 };
 

@@ -15,7 +15,7 @@
 extern "C" int LLVMFuzzerTestOneInput(const std::uint8_t* data, std::size_t size) {
   using namespace holdfast;
   std::vector<SampledFile> files{{{"a.csv", Bytes(data, data + size), true}}};
-  FileFormat format = format_of_content(files.front().start, Charset());
+  SampledFormat format = format_of_content(files.front().start, Charset());
   read_sampled_files(files, format, false);
   (void)needs_encoding(files.front(), format);
   search_header(files, format);

@@ -34,7 +34,7 @@ struct SamplePlan {
   std::string usual_zone;
 
   // The results.
-  FileFormat format;
+  SampledFormat format;
   std::vector<std::string> csv_keys;  // assignments, without those for the time
   std::vector<std::string> include, exclude;
   std::vector<std::string> more_time_fields;  // after the plan's `time_field`

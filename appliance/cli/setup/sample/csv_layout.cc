@@ -26,7 +26,7 @@ struct TableStart {
 };
 
 // The last lines of text above the last rows, if all are equally wide.
-TableStart table_start_of(const FileStart& start, const FileFormat& format, char delimiter) {
+TableStart table_start_of(const FileStart& start, const SampledFormat& format, char delimiter) {
   LineSplitter lines(format.encoding);
   std::string_view rest = as_text(start.bytes);
   if (const Result<bool> begun = lines.begin(rest, start.is_whole); !begun || !*begun) return {};
@@ -79,7 +79,7 @@ std::string lower_extension(const std::string& path) {
 
 }  // namespace
 
-void read_sampled_files(std::span<SampledFile> files, const FileFormat& format, bool may_grow) {
+void read_sampled_files(std::span<SampledFile> files, const SampledFormat& format, bool may_grow) {
   for (SampledFile& file : files) {
     const std::string_view text = as_text(file.start.bytes);
     auto rows = read_sample_rows(format, text, file.start.is_whole);
@@ -89,7 +89,7 @@ void read_sampled_files(std::span<SampledFile> files, const FileFormat& format, 
   }
 }
 
-bool needs_encoding(const SampledFile& file, FileFormat format) {
+bool needs_encoding(const SampledFile& file, SampledFormat format) {
   if (file.problem.empty()) return file.rows.has_foreign_text;
   return std::ranges::any_of(std::array{"ISO-8859-1", "UTF-16LE", "UTF-16BE"}, [&](const char* name) {
     format.encoding = Charset::named(name).value_or(Charset());
@@ -98,17 +98,17 @@ bool needs_encoding(const SampledFile& file, FileFormat format) {
   });
 }
 
-FileFormat format_of_content(const FileStart& start, const Charset& encoding) {
+SampledFormat format_of_content(const FileStart& start, const Charset& encoding) {
   const auto is_object = [](const std::string& payload) { return sample_values(payload).has_value(); };
   const std::string_view text = as_text(start.bytes);
-  FileFormat format{.splits_lines = true, .encoding = encoding};
+  SampledFormat format{.splits_lines = true, .encoding = encoding};
   if (start.is_whole && !JsonView(bare_json_text(text)).error()) return {.encoding = encoding};
   const auto rows = read_sample_rows(format, text, start.is_whole, kHeaderSearchLines);
   const bool has_objects = rows.ok() && (rows->has_foreign_text || std::ranges::any_of(rows->payloads, is_object));
-  return has_objects ? format : FileFormat{.csv = CsvOptions(), .encoding = encoding};
+  return has_objects ? format : SampledFormat{.csv = CsvOptions(), .encoding = encoding};
 }
 
-void search_header(std::span<SampledFile> files, FileFormat& format) {
+void search_header(std::span<SampledFile> files, SampledFormat& format) {
   if (!format.csv || format.csv->header_line || format.csv->data_line) return;
   for (const SampledFile& file : files) {
     if (std::ranges::any_of(files, &SampledFile::has_rows)) return;
@@ -122,7 +122,7 @@ void search_header(std::span<SampledFile> files, FileFormat& format) {
     csv.delimiter = best.delimiter;
     csv.header_line = best.header_line;
     if (best.last_text_line > best.header_line) csv.data_line = best.last_text_line + 1;
-    FileFormat tried = format;
+    SampledFormat tried = format;
     tried.csv = std::move(csv);
     const auto rows = read_sample_rows(tried, as_text(file.start.bytes), file.start.is_whole);
     if (!rows || rows->payloads.empty()) continue;
@@ -131,7 +131,7 @@ void search_header(std::span<SampledFile> files, FileFormat& format) {
   }
 }
 
-void pin_layout(std::span<SampledFile> files, FileFormat& format, bool pins_header) {
+void pin_layout(std::span<SampledFile> files, SampledFormat& format, bool pins_header) {
   if (!format.csv) return;
   CsvOptions& csv = *format.csv;
   const auto delimiter =
@@ -150,7 +150,7 @@ void pin_layout(std::span<SampledFile> files, FileFormat& format, bool pins_head
     csv.header_line.reset();
 }
 
-void find_missing_words(std::span<SampledFile> files, FileFormat& format) {
+void find_missing_words(std::span<SampledFile> files, SampledFormat& format) {
   constexpr std::string_view kWords = " na n/a #n/a #nv null nil none nodata - -- --- ---- ? ";
   if (!format.csv || !format.csv->missing.empty()) return;
   struct Column {

@@ -19,22 +19,22 @@ struct SampledFile {
 };
 
 // Reads each file's rows again. A file that `may_grow` can have its titles, and no header yet.
-void read_sampled_files(std::span<SampledFile> files, const FileFormat& format, bool may_grow);
+void read_sampled_files(std::span<SampledFile> files, const SampledFormat& format, bool may_grow);
 
 // Whether the file, which was read with that format, is text in another encoding.
-bool needs_encoding(const SampledFile& file, FileFormat format);
+bool needs_encoding(const SampledFile& file, SampledFormat format);
 // One JSON value, lines with JSON objects, or else CSV.
-FileFormat format_of_content(const FileStart& start, const Charset& encoding);
+SampledFormat format_of_content(const FileStart& start, const Charset& encoding);
 
 // The functions below complete the format's `csv`, and leave a key that it has. They expect files that were read with
 // that format, and so leave them.
 
 // If no file can be read, tries more delimiters and lines than the service does.
-void search_header(std::span<SampledFile> files, FileFormat& format);
+void search_header(std::span<SampledFile> files, SampledFormat& format);
 // The delimiter and the decimal mark on which the files agree. With `pins_header`, also the header's line.
-void pin_layout(std::span<SampledFile> files, FileFormat& format, bool pins_header);
+void pin_layout(std::span<SampledFile> files, SampledFormat& format, bool pins_header);
 // Words like "NA" that stand only among numbers.
-void find_missing_words(std::span<SampledFile> files, FileFormat& format);
+void find_missing_words(std::span<SampledFile> files, SampledFormat& format);
 
 // TOML assignments for the keys that `found` has and `given` lacks.
 std::vector<std::string> added_csv_keys(const CsvOptions& given, const CsvOptions& found);

@@ -43,8 +43,9 @@ void change_split(InitPlan& plan, const char* split) {
 
 // The content overrules the file's name, and a target that needs fields does not get whole tables.
 void choose_format(InitPlan& plan, SampledFiles& files) {
-  FileFormat& format = plan.sample.format;
-  const FileFormat content = files.empty() ? FileFormat() : format_of_content(files.front().start, format.encoding);
+  SampledFormat& format = plan.sample.format;
+  const SampledFormat content =
+      files.empty() ? SampledFormat() : format_of_content(files.front().start, format.encoding);
   const auto is_table = [&] {
     read_sampled_files(std::span(files).first(1), content, false);
     return files.front().has_rows() || needs_encoding(files.front(), content);

@@ -53,7 +53,7 @@ struct DirectoryOptions {
   Charset encoding{};                        // of text that is split
   OwnTimeKey own_time = OwnTimeKey::unset;
 
-  FileFormat format() const { return {csv, split_lines, encoding}; }
+  SampledFormat format() const { return {csv, split_lines, encoding}; }
   bool splits() const { return split_lines || csv.has_value(); }
   bool keeps_growing_files() const { return keeps_files && splits() && ready == Ready::quiet; }
   bool has_unique_rows() const { return rows_are_unique.value_or(false); }

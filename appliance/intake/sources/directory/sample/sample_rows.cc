@@ -64,7 +64,7 @@ void add_sample_values(const JsonView& json, const JsonField& object, const Samp
 
 }  // namespace
 
-Result<SampleRows> read_sample_rows(const FileFormat& format, std::string_view text, bool ended, std::size_t most) {
+Result<SampleRows> read_sample_rows(const SampledFormat& format, std::string_view text, bool ended, std::size_t most) {
   if (format.csv) return read_sample_table(*format.csv, format.encoding, text, ended, most);
   SampleRows rows;
   if (!format.splits_lines) {

@@ -21,7 +21,7 @@ struct SampleRows {
 };
 
 // `ended` says that nothing follows the text. An error is one that would block the file. Times are not read.
-Result<SampleRows> read_sample_rows(const FileFormat& format, std::string_view text, bool ended,
+Result<SampleRows> read_sample_rows(const SampledFormat& format, std::string_view text, bool ended,
                                     std::size_t most = SIZE_MAX);
 
 struct SampleValue {

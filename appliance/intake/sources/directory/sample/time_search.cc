@@ -320,7 +320,7 @@ std::optional<FoundTime> find_row_time(std::span<const std::string> payloads, st
   return names.empty() ? search.best() : search.of_names(names);
 }
 
-std::optional<UnreadTime> find_unread_time(const FileFormat& format, std::string_view text, bool ended) {
+std::optional<UnreadTime> find_unread_time(const SampledFormat& format, std::string_view text, bool ended) {
   constexpr std::size_t kFirstRows = 20;
   const Result<SampleRows> rows =
       read_sample_rows(format, text.substr(0, kCsvStartBytes), ended && text.size() <= kCsvStartBytes, kFirstRows);
@@ -339,7 +339,7 @@ std::optional<UnreadTime> find_unread_time(const PresentFiles& files) {
   return std::nullopt;
 }
 
-Result<void> refuse_unread_time(const FileFormat& format, const std::string& source, std::string_view text,
+Result<void> refuse_unread_time(const SampledFormat& format, const std::string& source, std::string_view text,
                                 bool ended) {
   const std::optional<UnreadTime> time = find_unread_time(format, text, ended);
   if (!time) return {};

@@ -25,10 +25,11 @@ struct FoundTime {
 std::optional<FoundTime> find_row_time(std::span<const std::string> payloads, std::span<const std::string> names = {});
 
 // Nothing unless the first rows of the text have a time. Errors in the text count for nothing.
-std::optional<UnreadTime> find_unread_time(const FileFormat& format, std::string_view text, bool ended);
+std::optional<UnreadTime> find_unread_time(const SampledFormat& format, std::string_view text, bool ended);
 // The same for the first of these files that has one. It may hang on a network share.
 std::optional<UnreadTime> find_unread_time(const PresentFiles& files);
 // For a source with `own_time = "unchecked"`: an error blocks the file, and names the command that ends that.
-Result<void> refuse_unread_time(const FileFormat& format, const std::string& source, std::string_view text, bool ended);
+Result<void> refuse_unread_time(const SampledFormat& format, const std::string& source, std::string_view text,
+                                bool ended);
 
 }  // namespace holdfast
