@@ -57,6 +57,11 @@ expect_now 201 post tele.plug.SENSOR 230
 expect_soon '6 0 0 0' accounted
 expect_now 1 jq '[.sources[].ignored] | add' <(sudo holdfast status --json)
 
+echo "The service takes the settings for expiry and eviction"
+with_first_routes "$(block 'Expiry and eviction')" >$config
+sed -i "/^\[spool\]/a $(quoted 'evict = ["deferred", "low"]')" $config
+reload
+
 echo "The records of a renamed target are redirected, and those of another are discarded"
 # Nothing listens on port 444.
 {

@@ -1,4 +1,4 @@
-// The request that a record would become, with its secrets masked (docs/guides/preview.md). It reads no secret file.
+// The request that a record would become, with its secrets masked. It reads no secret file.
 #pragma once
 
 #include "forwarder/settings/config_table.h"
