@@ -29,7 +29,7 @@ constexpr std::pair<std::string_view, std::string_view> kSynonyms[] = {
     {"merge", "upsert"},      {"nosql", "oracle_nosql"},
 };
 
-// Options of nats-sinks, and the keys that replace them (docs/guides/migrating.md).
+// Options of nats-sinks, and the keys that replace them (packaging/examples/from-nats-sinks/README.md).
 constexpr std::pair<std::string_view, std::string_view> kRenamedOptions[] = {
     {"ack_confirmation", "ack"},
     {"ack_wait_seconds", "ack_wait"},

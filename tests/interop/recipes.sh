@@ -32,9 +32,9 @@ fi
 # shellcheck source=tests/packaging/servers.sh
 . "$here/../packaging/servers.sh"
 require initdb psql jq openssl
-read_page docs/guides/recipes.md
+read_page docs/guides/recipes.md packaging/examples/recipes/README.md
 # tests/integration/examples/recipes_test.cc runs these sections.
-sed -Ei '/^[a-z]+\t(Prometheus remote write|InfluxDB line protocol|Multipart upload|A logger .*)\t/d
+sed -Ei '/^[a-z]+\t(Prometheus remote write|InfluxDB (line protocol|clients)|Multipart upload|A logger .*)\t/d
   /^sh\tOTLP over HTTP\t2\t/d' /run/test/page.code
 cp "$here"/recipes/*.py /run/test
 echo '127.0.0.1 api.example plc.example' >>/etc/hosts

@@ -9,7 +9,7 @@ set -euo pipefail
 # shellcheck source=tests/packaging/servers.sh
 . "$(dirname "$0")/servers.sh"
 require influxd initdb psql mosquitto mosquitto_pub sqlite3 jq
-read_page docs/guides/clients.md
+read_page docs/guides/clients.md packaging/examples/sqlite-outbox/README.md
 config=/etc/holdfast/holdfast.toml
 
 to_local_influxdb() { sed 's,https://\(writer:secret@\)influx.example,http://\1localhost,'; }

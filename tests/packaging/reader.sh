@@ -6,9 +6,9 @@
 # shellcheck source=tests/packaging/code_blocks.sh
 . "$sources/tests/packaging/code_blocks.sh"
 
-# read_page PATH: must precede `machine`, which may cover the sources.
+# read_page PATH...: joins a page and those that continue it. Must precede `machine`, which may cover the sources.
 read_page() {
-  cp "$sources/$1" /run/test/page.md
+  (cd "$sources" && cat "$@") >/run/test/page.md
   code_lines /run/test/page.md >/run/test/page.code
   : >/run/test/page.used
 }

@@ -78,7 +78,8 @@ class Recipe : public testing::Test {
  protected:
   // `init_options` are those of a recipe that has a preset in place of TOML.
   explicit Recipe(const std::string& heading, std::string init_options = "") : init_options_(std::move(init_options)) {
-    const std::string page = file_text(source_dir() + "/docs/guides/recipes.md");
+    const std::string page = file_text(source_dir() + "/docs/guides/recipes.md") +
+                             file_text(source_dir() + "/packaging/examples/recipes/README.md");
     const std::size_t begin = page.find("\n## " + heading + '\n');
     CHECK(begin != std::string::npos);
     section_ = page.substr(begin, page.find("\n## ", begin + 1) - begin);
@@ -297,8 +298,7 @@ Texts victoria_metrics_values(const Server& server, const std::string& metric, s
 
 class LineProtocol : public Recipe {
  protected:
-  LineProtocol()
-      : Recipe("InfluxDB line protocol", "--preset influxdb --to 'http://writer:secret@127.0.0.1:8086?db=plant'") {
+  LineProtocol() : Recipe("InfluxDB clients", "--preset influxdb --to 'http://writer:secret@127.0.0.1:8086?db=plant'") {
     kills_ = true;
   }
 

@@ -1,4 +1,4 @@
-// The set-up of docs/guides/nats.md: three leaf-node sites with default settings and a three-node hub cluster.
+// The set-up of packaging/examples/leaf-node-fleet: three sites with default settings and a three-node hub cluster.
 #include <fmt/format.h>
 #include <fmt/ranges.h>
 #include <gtest/gtest.h>
