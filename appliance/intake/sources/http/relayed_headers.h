@@ -1,4 +1,4 @@
-// What a source with `relay` makes of a request's headers (docs/reference/sources/http.md, "Relaying"). Pure.
+// What a source with `relay` makes of a request's headers (BEHAVIOUR.md, "Relaying"). Pure.
 #pragma once
 
 #include <string>
