@@ -59,6 +59,10 @@ list(APPEND pages ${more_pages} forwarder/bundle/FORMAT.md forwarder/delivery/RU
      appliance/gateway/balance/RULES.md appliance/gateway/outbox/RULES.md appliance/service/refill/RULES.md
      appliance/intake/rows/RULES.md
      forwarder/clients/batches/FORMAT.md forwarder/reading/RULES.md tests/fixtures/README.md)
+# The pages of the source and target types link to these.
+file(GLOB_RECURSE type_pages CONFIGURE_DEPENDS RELATIVE ${CMAKE_SOURCE_DIR} ${CMAKE_SOURCE_DIR}/appliance/intake/*.md
+     ${CMAKE_SOURCE_DIR}/forwarder/*.md)
+list(APPEND pages ${type_pages} tests/interop/TESTED.md)
 list(REMOVE_DUPLICATES pages)
 foreach(page ${pages})
   get_filename_component(folder ${page} DIRECTORY)

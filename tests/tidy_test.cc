@@ -352,8 +352,9 @@ TEST(Tidy, EveryRuleOfTheSpoolIsCitedByCode_AndNamesATestThatThereIs) {
 
 // What a target says of a lane or of itself: an operator meets it in `status`, and looks it up.
 TEST(Tidy, EveryCodeOfATarget_HasItsText_AndItsRowInTheTable) {
-  std::string texts, table = content("docs/reference/responses.md");
+  std::string texts, table;
   for (const auto& file : files_under("forwarder", {"general_codes.h", "_factory.cc"})) texts += content(file);
+  for (const auto& file : files_under("forwarder/targets", {"RESPONSES.md"})) table += content(file);
   for (const auto& file : files_under("docs/reference/targets", {".md"})) table += content(file);
   const boost::regex said("\\b(retry|hold_lane|hold_target)\\(\"([a-z_]+)\"");
   std::size_t codes = 0;
@@ -363,7 +364,7 @@ TEST(Tidy, EveryCodeOfATarget_HasItsText_AndItsRowInTheTable) {
       const std::string code = (*match)[2];
       EXPECT_NE(texts.find("{\"" + code + "\", \""), std::string::npos) << "no code table has a text for\n  " << line;
       EXPECT_NE(table.find("`" + code + "`"), std::string::npos)
-          << "docs/reference/responses.md has no row for\n  " << line;
+          << "no RESPONSES.md in forwarder/targets has a row for\n  " << line;
     }
   }
   EXPECT_GE(codes, 10u);

@@ -1,4 +1,4 @@
-// What an HTTP answer means for a record: the table of docs/reference/responses.md. Pure.
+// What an HTTP answer means for a record: the table of RESPONSES.md. Pure.
 #pragma once
 
 #include <optional>

@@ -1,4 +1,4 @@
-// Maps the failures of the Oracle NoSQL HTTP proxy to outcomes. docs/reference/responses.md lists them. Pure.
+// Maps the failures of the Oracle NoSQL HTTP proxy to outcomes. RESPONSES.md lists them. Pure.
 #pragma once
 
 #include "forwarder/clients/http/http_client.h"

@@ -1,4 +1,4 @@
-// What a refusal of an object store means for a record: the table of docs/reference/responses.md. Pure.
+// What a refusal of an object store means for a record: the table of RESPONSES.md. Pure.
 //
 // By the status, and by the Code of the error document where there is one (Amazon S3 API Reference, "Error responses").
 // An answer that is not known is a retry or a hold: never a verdict on the record.

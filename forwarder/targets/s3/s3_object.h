@@ -1,4 +1,4 @@
-// What an S3 target makes of a record: a contract with whoever reads the bucket (docs/reference/targets/s3.md, "Object
+// What an S3 target makes of a record: a contract with whoever reads the bucket (BEHAVIOUR.md, "Object
 // format"). A compressed object has no Content-Encoding that somebody on the way could undo. Pure.
 #pragma once
 

@@ -1,4 +1,4 @@
-// The rows of docs/reference/responses.md, so that a row that says something else than the code fails a test.
+// The rows of each target's RESPONSES.md, so that a row that says something else than the code fails a test.
 #pragma once
 
 #include <gtest/gtest.h>
@@ -21,16 +21,19 @@ struct DocumentedAnswer {
 
 inline constexpr const char* kSharedHttpStatuses = "HTTP statuses";
 
-// The lines under one second-level heading.
+// `section` is a target's folder, whose whole file counts, or kSharedHttpStatuses, a heading of the shared file.
 inline std::vector<std::string> documented_lines(const std::string& section) {
-  std::ifstream file(source_dir() + "/docs/reference/responses.md");
+  const bool is_shared = section == kSharedHttpStatuses;
+  const std::string folder = is_shared ? std::string() : section + '/';
+  const std::string page = "forwarder/targets/" + folder + "RESPONSES.md";
+  std::ifstream file(source_dir() + '/' + page);
   std::vector<std::string> lines;
-  bool inside = false;
+  bool inside = !is_shared;
   for (std::string line; std::getline(file, line);) {
-    if (line.starts_with("## ")) inside = line == "## " + section;
+    if (is_shared && line.starts_with("## ")) inside = line == "## " + section;
     if (inside) lines.push_back(line);
   }
-  EXPECT_FALSE(lines.empty()) << "docs/reference/responses.md has no section " << section;
+  EXPECT_FALSE(lines.empty()) << page << " has no lines for " << section;
   return lines;
 }
 
@@ -55,7 +58,7 @@ struct DocumentedSqlRow {
 inline std::vector<DocumentedSqlRow> documented_sql_rows() {
   const std::string row(R"((\| [^|]+ \| ([^|]+) \|[^|]*\|[^|]*)\|([^|]*)\|)");
   std::vector<DocumentedSqlRow> rows;
-  for (const std::string& line : documented_lines("SQL")) {
+  for (const std::string& line : documented_lines("sql")) {
     const PatternMatch cells = whole_match(line, row);
     if (!cells.empty()) rows.push_back({cells[2], cells[1], cells[3]});
   }

@@ -1,5 +1,5 @@
 // What a database's refusal means: one table for each, by SQLSTATE or by MariaDB's number, sorted by what could make
-// the record succeed later (docs/reference/responses.md). What is in no table is tried again and says so; it is never a
+// the record succeed later (../RESPONSES.md). What is in no table is tried again and says so; it is never a
 // verdict on a record. Pure.
 #pragma once
 

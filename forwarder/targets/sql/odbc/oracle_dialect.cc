@@ -18,7 +18,7 @@
 namespace holdfast {
 namespace {
 
-// docs/reference/responses.md says what the numbers mean.
+// ../RESPONSES.md says what the numbers mean.
 std::vector<SqlRule> make_oracle_rules() {
   using enum SqlBlame;
   using enum OutcomeKind;

@@ -26,7 +26,7 @@ struct Row {
   const char* code;  // of a rejection: the reason
 };
 
-// docs/reference/responses.md; a status that is not in it is a hold.
+// forwarder/targets/http/RESPONSES.md; a status that is not in it is a hold.
 const std::vector<Row> kTable = {
     {200, OutcomeKind::delivered, ""},
     {201, OutcomeKind::delivered, ""},

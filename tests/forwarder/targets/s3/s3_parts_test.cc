@@ -447,7 +447,7 @@ TEST(S3Error, EveryRowOfTheTable) {
   EXPECT_EQ(refusal(400, "MetadataTooLarge").reason, Reason::unencodable);
 }
 
-// docs/reference/responses.md: every code that a row names, with the outcome of that row.
+// forwarder/targets/s3/RESPONSES.md: every code that a row names, with the outcome of that row.
 TEST(S3Error, EveryCodeThatIsDocumented_MeansWhatItsRowSays) {
   const std::string row(R"(\| (.+) \| .*`(\w+)`.*)"), code(R"(\b[A-Z][a-z]+[A-Z]\w+|\bX(Amz|Minio)\w+)");
   std::size_t codes = 0;

@@ -266,7 +266,7 @@ TEST(SqlRefusal, Mysql_ByItsNumbers) {
   }
 }
 
-// The row of docs/reference/responses.md that names all of these words.
+// The row of forwarder/targets/sql/RESPONSES.md that names all of these words.
 bool documented(const std::vector<std::string>& words) {
   static const std::vector<DocumentedSqlRow> kRows = documented_sql_rows();
   for (const DocumentedSqlRow& row : kRows) {
