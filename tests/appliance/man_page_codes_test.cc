@@ -1,6 +1,6 @@
-// Generates the list of target codes in docs/reference/alerts.md, and so in holdfast(1), from the registries, and
-// checks that the page has it. Run it with HOLDFAST_UPDATE_MAN_PAGE=1 to write it into the page.
-// Also checks that the page explains the alerts and the quarantine reasons.
+// Generates the list in forwarder/TARGET_CODES.md from the registries, and checks that the file has it. Run it with
+// HOLDFAST_UPDATE_MAN_PAGE=1 to write it into the file.
+// Also checks that docs/reference/alerts.md, and so holdfast(1), explains the alerts and the quarantine reasons.
 #include <gtest/gtest.h>
 
 #include <algorithm>
@@ -88,7 +88,7 @@ TEST(ManPage, AlertAndTargetCodes_AreThoseOfTheRegistries) {
     EXPECT_EQ(described, registered) << heading;
   }
 
-  const std::string path = page_path();
+  const std::string path = source_dir() + "/forwarder/TARGET_CODES.md";
   std::string expected = file_text(path);
   const std::size_t begin = expected.find(kBegin), end = expected.find(kEnd, begin);
   ASSERT_NE(end, std::string::npos);
