@@ -16,6 +16,9 @@ cd "$here/../../docs/reference"
 # A page without its title and its table of contents.
 sections() { sed -n '/^## /,$p' "$1"; }
 
+# Turns each row of a table of JSON fields into an entry.
+fields_as_entries() { sed -E '/^\| Field \| Meaning \|$/,+1d; s/^\| (`[^|]*`) \| (.*) \|$/- \1: \2./'; }
+
 # page FILE VOLUME SUMMARY SYNOPSIS SEE_ALSO: the sections come from standard input.
 page() {
   local name=${1%.*} roff
@@ -42,5 +45,5 @@ page() {
   '**holdfast** *command* [options]' '**holdfast.toml**(5), **holdfast-json**(5), **systemd-creds**(1)'
 sections keys.md | page holdfast.toml.5 'File Formats' 'configuration file for holdfast' \
   '*/etc/holdfast/holdfast.toml*' '**holdfast**(1), **holdfast-json**(5)'
-sections json.md | page holdfast-json.5 'File Formats' 'fields in the JSON output of holdfast' \
+sections json.md | fields_as_entries | page holdfast-json.5 'File Formats' 'fields in the JSON output of holdfast' \
   '' '**holdfast**(1), **holdfast.toml**(5)'

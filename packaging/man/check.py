@@ -55,6 +55,13 @@ JSON_SECTIONS = {
     "appliance/gateway/fleet/*": ["FLEET AND ENROLMENT"],
     "appliance/service/control/record_*": ["RECORDS", "CONTROL SOCKET"],
 }
+# The manual's page, and those beside the code, relative to it. Their sections have the same titles.
+JSON_PAGES = [
+    "json.md",
+    "../../appliance/cli/JSON_REPORTS.md",
+    "../../appliance/service/control/RESPONSES.md",
+    "../../appliance/service/status/DIAGNOSTICS.md",
+]
 # The JSON of these files is not the output of a command, except in the functions that are named.
 OTHER_JSON = {
     "appliance/service/carry/carry_service.cc": "list_loads",  # between `carry` and the service, like the next three
@@ -217,7 +224,10 @@ def json_fields(code: str) -> set[str]:
 
 
 def json_errors() -> Iterator[str]:
-    page = {title: entries_of(text) for title, text in read_page("json.md").items()}
+    page: dict[str, list[Entry]] = {}
+    for title, text in (section for name in JSON_PAGES for section in read_page(name).items()):
+        rows = re.findall(r"^\| (`.*?`) \| (.+) \|$", text, re.MULTILINE)
+        page.setdefault(title, []).extend(Entry(*row) for row in rows)
     found = set()
     for file, code in SOURCES.items():
         if not file.startswith("appliance/") or OTHER_JSON.get(file) == "":
@@ -231,7 +241,7 @@ def json_errors() -> Iterator[str]:
         fields = json_fields(code)
         found |= fields
         for name in sorted(fields - set(re.findall(r"\w+", " ".join(paths)))):
-            yield f"{file}: json.md has no entry for `{name}` in {' or '.join(sections)}"
+            yield f"{file}: json.md and the pages it links to have no row for `{name}` in {' or '.join(sections)}"
     yield from report(len(found), "JSON fields")
 
 

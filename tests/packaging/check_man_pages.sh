@@ -22,9 +22,9 @@ check() {
   if LC_ALL=C.UTF-8 grep -E '.{81}' "$text"; then fail "$1 has a line of more than 80 columns"; fi
   if grep -E '\]\(|`|\*\*[[:alnum:]-]|<!--|\|---' "$text"; then fail "$1 shows Markdown syntax"; fi
   # A man page has no table of contents, comment, link target or language of a code block. It has a command's name
-  # once, and without the program's.
+  # once, and without the program's. JSON fields become entries, so their tables' header is left out.
   lost=$(comm -23 <(
-    for source in "${@:2}"; do sed -n '/^## /,$p' "$source"; done |
+    for source in "${@:2}"; do sed -n '/^| Field | Meaning |$/d; /^## /,$p' "$source"; done |
       sed -E '/^#### /,/^holdfast /{/^#### /d; s/^holdfast //}; /^ *(```|<!--)/d; s/\]\([^)]*\)//g' | words
   ) <(words <"$text"))
   [ -z "$lost" ] || fail "$1 lacks words of ${*:2}: $(xargs <<<"$lost")"
