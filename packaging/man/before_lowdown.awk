@@ -10,7 +10,7 @@ function without_links(text,    done, label, target) {
     sub(/\]\(.*/, "", label)
     sub(/.*\]\(/, "", target)
     if (target ~ /^(alerts\.md)?#/) label = "`" toupper(label) "`"
-    else if (label ~ /^docs\//) label = "`/usr/share/doc/holdfast/" label "`"
+    else if (label ~ /^(docs|appliance)\//) label = "`/usr/share/doc/holdfast/" label "`"
     else if (sub(/\([15]\)$/, "`&", label)) label = "`" label
     done = done label
   }
@@ -22,13 +22,33 @@ function margin(level) { return substr("                ", 1, 4 * (level + in_co
 
 function flush(    name) {
   if (paragraph == "") return
-  if (match(paragraph, /^- (`[^`]+`(, )?)+( \(outage\))?: /)) {
+  if (match(paragraph, /^- (`[^`]+`( \([^()]*\))?([][ ,=]|\[:)*)+: /)) {
     name = substr(paragraph, 1, RLENGTH - 2)
     paragraph = name "\n\n" margin(depth + 1) substr(paragraph, RLENGTH + 1)
   }
   print margin(depth) without_links(paragraph) "\n"
   paragraph = ""
 }
+
+# lowdown's tables need tbl and do not fit a terminal. A table of two short columns becomes aligned text instead.
+function flush_table(    row) {
+  print margin(0) "```"
+  for (row = 1; row <= rows; row++) printf "%s%-" width "s  %s\n", margin(0), left[row], right[row]
+  print margin(0) "```\n"
+  rows = width = 0
+}
+
+/^\|/ && !in_example {
+  flush()
+  if (/^\|---/) next
+  $0 = without_links($0)
+  gsub(/`|^\| | \|$/, "")
+  if (split($0, cell, / \| /) != 2) { print "a table in a man page needs two columns: " $0 >"/dev/stderr"; exit 1 }
+  left[++rows] = cell[1]; right[rows] = cell[2]
+  if (length(cell[1]) > width) width = length(cell[1])
+  next
+}
+rows { flush_table() }
 
 { match($0, /^ */); level = int(RLENGTH / 2); line = substr($0, RLENGTH + 1) }
 

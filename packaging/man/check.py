@@ -130,7 +130,7 @@ def read_page(name: str) -> dict[str, str]:
 def entries_of(section: str) -> list[Entry]:
     """Includes nested entries. A description is only the first paragraph."""
     text = re.sub(r"(?<=\S)\n +(?!- )(?=\S)", " ", section)
-    short = r"((?:`[^`]+`(?:, )?)+(?: \(outage\))?): (.*)"
+    short = r"((?:`[^`]+`(?: \([^()]*\))?(?:[][ ,=]|\[:)*)+): (.*)"
     items = re.finditer(rf"^ *- (?:{short}|(.*)\n\n(?= +(.*)))", text, re.MULTILINE)
     return [Entry(item[1] or item[3], item[2] or item[4]) for item in items]
 
@@ -165,7 +165,14 @@ def command_errors(program: str) -> Iterator[str]:
     for name, options in commands.items():
         if name and name not in described and not any(other.startswith(name + " ") for other in commands):
             yield f"commands.md has no entry for the command `{name}`"
-        for option in sorted(set(options) - shared - set(re.findall(r"[\w-]+", described.get(name, "")))):
+        entry = " ".join(described.get(name, "").split())
+        named = set(re.findall(r"[\w-]+", entry))
+        if borrowed := re.search(r"options of `([a-z ]+)` except ([^.]*)", entry):
+            theirs, exceptions = set(commands[borrowed[1]]), set(re.findall(r"`(.+?)`", borrowed[2]))
+            if exceptions != (lacking := theirs - shared - set(options)):
+                yield f"commands.md must say that `{name}` lacks exactly these options: {', '.join(sorted(lacking))}"
+            named |= theirs
+        for option in sorted(set(options) - shared - named):
             yield f"commands.md does not name {option} in the entry for `{name}`"
     for name in sorted(described.keys() - commands.keys()):
         yield f"commands.md describes `{name}`, which is not a command"

@@ -18,6 +18,7 @@ words() { grep -oE '[[:alnum:]_]+' | tr '[:upper:]' '[:lower:]' | sort; }
 check() {
   local text=$scratch/$1.txt warnings lost source
   warnings=$(groff -man -Tutf8 -ww -P-cbou -rLL=78n "$scratch/$1" 2>&1 >"$text") || fail "groff failed on $1: $warnings"
+  if grep -F '•' "$text"; then fail "$1 has a list item that is not an entry"; fi
   [ -z "$warnings" ] || fail "groff warns about $1: $warnings"
   if LC_ALL=C.UTF-8 grep -E '.{81}' "$text"; then fail "$1 has a line of more than 80 columns"; fi
   if grep -E '\]\(|`|\*\*[[:alnum:]-]|<!--|\|---' "$text"; then fail "$1 shows Markdown syntax"; fi
