@@ -51,6 +51,8 @@ install(FILES completion/_holdfast DESTINATION share/zsh/vendor-completions COMP
 install(FILES debian/copyright DESTINATION share/doc/holdfast COMPONENT debian EXCLUDE_FROM_ALL)
 # The manual keeps its relative paths, so that its links work.
 file(GLOB pages CONFIGURE_DEPENDS RELATIVE ${CMAKE_SOURCE_DIR} ${CMAKE_SOURCE_DIR}/*.md ${CMAKE_SOURCE_DIR}/*/*.md)
+list(APPEND pages appliance/cli/COMMAND_DETAILS.md appliance/cli/sync/WAITING.md appliance/service/config/KEY_DETAILS.md
+     appliance/service/control/REQUESTS.md)
 file(GLOB_RECURSE more_pages CONFIGURE_DEPENDS RELATIVE ${CMAKE_SOURCE_DIR} ${CMAKE_SOURCE_DIR}/docs/*.md ${CMAKE_SOURCE_DIR}/docs/images/*
      ${CMAKE_SOURCE_DIR}/packaging/examples/*)
 list(APPEND pages ${more_pages} forwarder/bundle/FORMAT.md forwarder/delivery/RULES.md packaging/prometheus/holdfast.rules.yml
