@@ -1,5 +1,5 @@
 // What became of one record at one target. Sorted by what could make it succeed later: an answer that is not known is
-// a hold, never a verdict on the record (each target's RESPONSES.md has all of its answers).
+// a hold, never a verdict on the record (docs/reference/targets.md has every answer of every target).
 #pragma once
 
 #include <cstdint>

@@ -51,20 +51,11 @@ install(FILES completion/_holdfast DESTINATION share/zsh/vendor-completions COMP
 install(FILES debian/copyright DESTINATION share/doc/holdfast COMPONENT debian EXCLUDE_FROM_ALL)
 # The manual keeps its relative paths, so that its links work.
 file(GLOB pages CONFIGURE_DEPENDS RELATIVE ${CMAKE_SOURCE_DIR} ${CMAKE_SOURCE_DIR}/*.md ${CMAKE_SOURCE_DIR}/*/*.md)
-list(APPEND pages appliance/cli/COMMAND_DETAILS.md appliance/cli/sync/WAITING.md appliance/service/config/KEY_DETAILS.md
-     appliance/service/control/REQUESTS.md)
-file(GLOB_RECURSE more_pages CONFIGURE_DEPENDS RELATIVE ${CMAKE_SOURCE_DIR} ${CMAKE_SOURCE_DIR}/docs/*.md ${CMAKE_SOURCE_DIR}/docs/images/*
-     ${CMAKE_SOURCE_DIR}/packaging/examples/*)
-list(APPEND pages ${more_pages} forwarder/bundle/FORMAT.md forwarder/delivery/RULES.md packaging/prometheus/holdfast.rules.yml
-     packaging/prometheus/holdfast-gateway.rules.yml appliance/intake/sources/RULES.md
-     appliance/gateway/custody/RULES.md
-     appliance/gateway/balance/RULES.md appliance/gateway/outbox/RULES.md appliance/service/refill/RULES.md
-     appliance/intake/rows/RULES.md
-     forwarder/clients/batches/FORMAT.md forwarder/reading/RULES.md tests/fixtures/README.md)
-# The pages of the source and target types link to these.
-file(GLOB_RECURSE type_pages CONFIGURE_DEPENDS RELATIVE ${CMAKE_SOURCE_DIR} ${CMAKE_SOURCE_DIR}/appliance/intake/*.md
-     ${CMAKE_SOURCE_DIR}/forwarder/*.md)
-list(APPEND pages ${type_pages} tests/interop/TESTED.md)
+set(patterns docs/*.md docs/images/* packaging/examples/* appliance/*.md forwarder/*.md spool/*.md packaging/*.md)
+list(TRANSFORM patterns PREPEND ${CMAKE_SOURCE_DIR}/)
+file(GLOB_RECURSE more_pages CONFIGURE_DEPENDS RELATIVE ${CMAKE_SOURCE_DIR} ${patterns})
+list(APPEND pages ${more_pages} packaging/prometheus/holdfast.rules.yml packaging/prometheus/holdfast-gateway.rules.yml
+     tests/fixtures/README.md tests/interop/TESTED.md)
 list(REMOVE_DUPLICATES pages)
 foreach(page ${pages})
   get_filename_component(folder ${page} DIRECTORY)

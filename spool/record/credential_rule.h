@@ -1,4 +1,4 @@
-// The one rule for what a credential is, in a header, a user property or a query (crypto/THREAT_MODEL.md, "Producers'
+// The one rule for what a credential is, in a header, a user property or a query (docs/guides/security.md, "Producers'
 // credentials"). Pure.
 #pragma once
 

@@ -8,7 +8,8 @@ from collections.abc import Iterator
 from pathlib import Path
 
 MAX_BEGINNER_WORDS = 3500
-MAX_FOLDER_WORDS = {"docs/guides": 27_400, "docs/reference": 80_000}
+MAX_MANUAL_WORDS = 55_000
+MANUAL = ["docs/start", "docs/guides", "docs/reference"]
 INDEX = Path("docs/README.md")
 TOUR = Path("docs/development/tour.md")
 MAX_TOUR_WORDS = 1500
@@ -34,9 +35,9 @@ def findings() -> Iterator[str]:
     words = sum(len(page.read_bytes().split()) for page in [Path("README.md"), *Path("docs/start").rglob("*.md")])
     if words > MAX_BEGINNER_WORDS:
         yield f"README.md and docs/start have {words} words, but may have {MAX_BEGINNER_WORDS}: move details to a guide"
-    for folder, limit in MAX_FOLDER_WORDS.items():
-        if (words := sum(len(page.read_bytes().split()) for page in Path(folder).rglob("*.md"))) > limit:
-            yield f"{folder} has {words} words, but may have {limit}: remove facts that stand twice, and link instead"
+    words = sum(len(page.read_bytes().split()) for folder in MANUAL for page in Path(folder).rglob("*.md"))
+    if words > MAX_MANUAL_WORDS:
+        yield f"the manual has {words} words, but may have {MAX_MANUAL_WORDS}: move details beside the code"
     index = INDEX.read_text()
     for page in sorted(set(INDEX.parent.rglob("*.md")) - {INDEX}):
         # Hosting sites look for the security policy there.

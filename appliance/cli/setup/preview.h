@@ -11,8 +11,8 @@
 
 namespace holdfast {
 
-// The report, whose fields are in docs/reference/json.md. It lists the first `limit` messages, and judges all. An error
-// means that an argument is wrong. A configuration without sources is a gateway's.
+// The report, whose fields are in appliance/cli/JSON_REPORTS.md. It lists the first `limit` messages, and judges all.
+// An error means that an argument is wrong. A configuration without sources is a gateway's.
 Result<Json> preview_messages(const Config& config, const SendOptions& options, std::uint64_t limit,
                               const std::function<void(const std::string&)>& warn);
 
