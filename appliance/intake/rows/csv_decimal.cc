@@ -2,42 +2,48 @@
 
 #include <algorithm>
 
-#include "appliance/intake/rows/csv_value.h"
 #include "appliance/intake/rows/csv_words.h"
 
 namespace holdfast {
 
 void DecimalMarkSearch::add(CsvCells row, std::span<const std::string> header) {
-  columns_.resize(std::max(columns_.size(), row.size()));
-  for (std::size_t at = 0; at < std::min(row.size(), header.size()); ++at) {
+  bool has_point = false, has_comma = false;
+  for (std::size_t at = 0; at < std::min({row.size(), header.size(), columns_.size()}); ++at) {
     const std::string_view cell = row[at];
-    const auto point = parse_csv_number(cell, '.');
-    const bool is_whole = point && !point->has_mark && !point->is_grouped;
-    columns_[at].has_whole = columns_[at].has_whole || (is_whole && cell != "0");
-    const auto comma = is_whole ? std::nullopt : parse_csv_number(cell, ',');
-    if (is_whole || cell.ends_with('.') || cell.ends_with(',')) continue;
-    if (point && comma) {
-      point_.is_possible = point_.is_possible || point->has_mark;
-      comma_.is_possible = comma_.is_possible || comma->has_mark;
-      columns_[at].has_possible_point = columns_[at].has_possible_point || point->has_mark;
-    } else if (comma) {
-      comma_.is_certain = true;
-    } else if (point && !point_.is_certain) {
-      const bool is_time = cell.size() <= 5 && cell.find('.') + 3 == cell.size() && is_time_name(header[at]);
-      point_.is_certain = !is_time && !is_metadata_name(header[at]);  // unlike 10.00 o'clock, or version 2.4
-    }
+    const char mark = columns_[at].add(cell);
+    has_comma = has_comma || mark == ',';
+    if (mark != '.' || has_point) continue;
+    // A point means nothing in 10.00 o'clock, or in version 2.4.
+    const bool is_time = cell.size() <= 5 && cell.find('.') + 3 == cell.size() && is_time_name(header[at]);
+    has_point = !is_time && !is_metadata_name(header[at]) && (at == 0 || !is_metadata_name(row[at - 1]));
   }
+  if (has_comma && comma_rows_++ == 0) is_comma_first_ = point_rows_ == 0;
+  if (has_point) ++point_rows_;
 }
 
-Result<std::optional<char>> DecimalMarkSearch::mark(char delimiter) const {
-  const Error unclear{ErrorKind::invalid, kUnclearDecimalMark};
-  if (delimiter == ',' && (point_.is_certain || !comma_.is_certain)) return std::optional('.');
-  if (comma_.is_certain && (point_.is_certain || (delimiter == ',' && point_.is_possible))) return unclear;
-  if (point_.is_certain || comma_.is_certain) return std::optional(point_.is_certain ? '.' : ',');
-  if (comma_.is_possible && (delimiter != ';' || point_.is_possible)) return unclear;
-  if (std::ranges::any_of(columns_, [](Column one) { return one.has_whole && one.has_possible_point; })) return unclear;
-  if (!point_.is_possible && !comma_.is_possible) return std::optional<char>();
-  return std::optional(point_.is_possible ? '.' : ',');
+Result<std::optional<char>> DecimalMarkSearch::mark(char delimiter, std::optional<char> setting) const {
+  const auto is_certain = [&](char mark) { return (mark == '.' ? point_rows_ : comma_rows_) > 0; };
+  const auto has_either = [&](char mark, auto&& in_column) {
+    return std::ranges::any_of(columns_,
+                               [&](const CsvColumn& one) { return one.signs(mark).has_either && in_column(one); });
+  };
+  const auto anywhere = [](const CsvColumn&) { return true; };
+  const bool is_open = !is_certain('.') && !is_certain(',') && delimiter != ',';
+  const bool prefers_comma = is_open ? has_either(',', anywhere) : is_comma_first_ || comma_rows_ > point_rows_;
+  const char mark = setting.value_or(prefers_comma && delimiter != ',' ? ',' : '.'), other = mark == '.' ? ',' : '.';
+  const bool may_group = has_either(mark, [&](const CsvColumn& one) { return one.is_grouped_by(mark); });
+  if (setting) {
+    if (is_certain(mark) || !is_certain(other) || other == delimiter) return setting;
+    if (!may_group && !has_either(other, [&](const CsvColumn& one) { return one.signs(other).has_fraction; }))
+      return setting;
+    return Error{ErrorKind::invalid,
+                 "has a number with another decimal mark than `decimal` in the source's table `csv`; correct or remove "
+                 "that key"};
+  }
+  if (is_open && mark == ',' ? delimiter != ';' || has_either('.', anywhere)
+                             : may_group && (is_open || is_certain(other)))
+    return Error{ErrorKind::invalid, kUnclearDecimalMark};
+  return is_open && !has_either(mark, anywhere) ? std::nullopt : std::optional(mark);
 }
 
 }  // namespace holdfast

@@ -7,6 +7,7 @@
 #include <vector>
 
 #include "appliance/intake/rows/csv_reader.h"
+#include "appliance/intake/rows/csv_value.h"
 #include "spool/base/result.h"
 
 namespace holdfast {
@@ -17,20 +18,18 @@ inline constexpr const char* kUnclearDecimalMark =
 
 class DecimalMarkSearch {
  public:
+  explicit DecimalMarkSearch(std::size_t columns = 0) : columns_(columns) {}
+
   void add(CsvCells row, std::span<const std::string> header);
-  // Nothing if the rows have no mark. Fails if they conflict, or if a mark may as well separate thousands.
-  Result<std::optional<char>> mark(char delimiter) const;
+  // Nothing if the rows have no mark. Fails with the rest of a sentence about a line if the mark may as well separate
+  // thousands, or if the rows contradict the `setting`.
+  Result<std::optional<char>> mark(char delimiter, std::optional<char> setting) const;
+  std::span<CsvColumn> columns() { return columns_; }
 
  private:
-  struct Signs {
-    bool is_certain = false, is_possible = false;  // like 1.5, and like 1.004
-  };
-  struct Column {
-    bool has_whole = false, has_possible_point = false;
-  };
-
-  Signs point_, comma_;
-  std::vector<Column> columns_;
+  std::size_t point_rows_ = 0, comma_rows_ = 0;  // in which that mark is certain
+  bool is_comma_first_ = false;
+  std::vector<CsvColumn> columns_;
 };
 
 }  // namespace holdfast

@@ -48,15 +48,17 @@ std::size_t date_column_of(CsvCells row, std::span<const std::string> header) {
   return SIZE_MAX;
 }
 
-// As in "05,0001,00408,+00.0", where 00408 is no identifier.
+// As in "0001,00408,+00.0,000.0,0000,0000", where even unused inputs fill their width, so 00408 is no identifier.
 bool has_fixed_width_numbers(CsvCells cells) {
-  std::size_t padded = 0, fractions = 0;
+  std::size_t padded = 0, fractions = 0, zeros = 0;
   for (const std::string_view cell : cells) {
     const auto number = parse_csv_number(cell, cell.find(',') == std::string_view::npos ? '.' : ',');
-    if (number && number->has_leading_zero) ++padded;
-    if (number && number->has_leading_zero && number->has_mark) ++fractions;
+    if (!number || !number->has_leading_zero) continue;
+    ++padded;
+    if (number->has_mark) ++fractions;
+    if (cell.size() > 2 && cell.find_first_not_of('0') == std::string_view::npos) ++zeros;
   }
-  return fractions > 1 && 2 * padded > cells.size();
+  return fractions > 1 && zeros > 1 && 2 * padded > cells.size();
 }
 
 // The index of the name, or else of one that differs only in case, or else the number of names.
@@ -142,8 +144,8 @@ Result<void> CsvSplitter::survey(std::string_view rest, bool ended) {
     if (!record) break;
     const CsvCells cells = record->cells;
     if (cells.empty() || !has_csv_value(cells) || type_of(*record) != CsvLineType::row) continue;
-    if (!options_.decimal) marks_.add(cells, header_);
-    if (unclear_line == 0 && !marks_.mark(layout_.delimiter)) unclear_line = record->line;
+    marks_.add(cells, header_);
+    if (unclear_line == 0 && !marks_.mark(layout_.delimiter, options_.decimal)) unclear_line = record->line;
     if (rows++ == 0) {
       pads_numbers_ = has_fixed_width_numbers(cells);
       column = date_column_of(cells, header_);
@@ -155,8 +157,8 @@ Result<void> CsvSplitter::survey(std::string_view rest, bool ended) {
   if (column < header_.size() && 2 * dated >= rows && (blank == 0 || (blank == 1 && dated > 2)) &&
       time_columns_.empty())
     date_name_ = header_[date_column_ = column];
-  const auto mark = options_.decimal ? options_.decimal : marks_.mark(layout_.delimiter);
-  if (!mark) return Error{ErrorKind::invalid, "line " + std::to_string(unclear_line) + ' ' + kUnclearDecimalMark};
+  const auto mark = marks_.mark(layout_.delimiter, options_.decimal);
+  if (!mark) return Error{ErrorKind::invalid, "line " + std::to_string(unclear_line) + ' ' + mark.error().text};
   options_.decimal = *mark;
   return {};
 }
@@ -179,6 +181,7 @@ Result<void> CsvSplitter::check_rows(std::string_view rest, bool ended) const {
 void CsvSplitter::use_names(std::vector<std::string> header, const std::vector<std::string>& names) {
   header_ = std::move(header);
   objects_.set_names(names);
+  marks_ = DecimalMarkSearch(names.size());
   date_column_ = date_name_ ? csv_column_of(header_, *date_name_) : SIZE_MAX;
   time_columns_.clear();
   for (const std::string& name : options_.time.columns) time_columns_.push_back(csv_column_of(names, name));
@@ -288,7 +291,7 @@ CsvRow CsvSplitter::row_of(const CsvRecord& record, CsvLineType type) {
   }
   if (!time_columns_.empty()) row.time = time_of(record.cells, state_.order);
   const CsvNumberStyle style{decimal().value_or('.'), pads_numbers_};
-  row.payload = objects_.of(record.cells, style, options_.missing);
+  row.payload = objects_.of(record.cells, style, options_.missing, marks_.columns());
   row.is_undecoded = record.is_undecoded;
   if (row.is_undecoded) row.payload = undecoded_row_payload(row.payload, record.raw, layout_.delimiter, style);
   return row;
@@ -375,7 +378,7 @@ bool CsvSplitter::note_decimal_mark(CsvCells cells) {
   std::optional<char> mark = decimal();
   if (!mark) {
     marks_.add(cells, header_);
-    const auto found = marks_.mark(layout_.delimiter);
+    const auto found = marks_.mark(layout_.delimiter, std::nullopt);
     if (!found) return false;
     mark = *found;
   }

@@ -103,6 +103,14 @@ bool is_numeric_identifier(const CsvNumber& number, std::string_view cell, CsvNu
   return !number.has_mark && (number.whole_digits > kMaxExactDigits || keeps_zeros);
 }
 
+// "101,102" may be a list, and 52.520 a latitude among decimal commas.
+bool has_doubtful_groups(const CsvNumber& number, std::string_view cell, char decimal, CsvColumn& column) {
+  const char other = decimal == '.' ? ',' : '.';
+  if (!number.is_grouped || cell.find(other) == std::string_view::npos) return false;
+  column.add(cell);
+  return !number.has_mark && !column.is_grouped_by(other);
+}
+
 }  // namespace
 
 std::optional<CsvNumber> parse_csv_number(std::string_view cell, char decimal) {
@@ -120,6 +128,31 @@ bool is_csv_nan(std::string_view cell) {
   return equal_ignoring_case(cell, "nan") || cell == "1.#QNAN" || cell == "1.#IND";
 }
 
+char CsvColumn::add(std::string_view cell) {
+  const bool is_marked = any_byte(cell, [](std::uint8_t c) { return c == '.' || c == ','; });
+  const auto by_point = parse_csv_number(cell, '.'), by_comma = is_marked ? parse_csv_number(cell, ',') : std::nullopt;
+  if ((!by_point && !by_comma) || cell.ends_with('.') || cell.ends_with(',')) return 0;
+  const bool is_point = by_point && (by_point->has_mark || !by_comma);
+  const CsvNumber number = (is_point ? by_point : by_comma).value_or(CsvNumber());
+  Signs &own = is_point ? point : comma, &other = is_point ? comma : point;
+  if (by_point && by_comma) {
+    own.has_either = true;
+    if (number.whole_digits == 1) own.has_low_either = true;
+    return 0;
+  }
+  if (number.whole_digits == 3 && cell.front() > '0') has_hundreds = true;
+  if (!is_marked) return 0;
+  if (number.has_mark) own.has_fraction = true;
+  if (cell.find(is_point ? ',' : '.') != std::string_view::npos && (number.has_mark || number.whole_digits % 3 != 0))
+    other.has_groups = true;  // unlike the list 101,102,103
+  return is_point ? '.' : ',';
+}
+
+bool CsvColumn::is_grouped_by(char mark) const {
+  const Signs& seen = signs(mark);
+  return !seen.has_fraction && (seen.has_groups || (has_hundreds && seen.has_low_either));
+}
+
 void CsvObjects::set_names(std::span<const std::string> names) {
   members_.clear();
   for (const std::string& name : names)
@@ -127,7 +160,7 @@ void CsvObjects::set_names(std::span<const std::string> names) {
 }
 
 Bytes CsvObjects::of(std::span<const std::string_view> cells, CsvNumberStyle style,
-                     std::span<const std::string> missing) {
+                     std::span<const std::string> missing, std::span<CsvColumn> seen) {
   std::size_t size = 0;
   const auto append = [&](std::string_view part) {  // inlined, unlike that of std::string
     if (size + part.size() > json_.size()) json_.resize(2 * (size + part.size()));
@@ -137,21 +170,26 @@ Bytes CsvObjects::of(std::span<const std::string_view> cells, CsvNumberStyle sty
   constexpr std::string_view kQuote = "\"";
   CsvNumberText text;
   const std::string_view* next = cells.data();
+  CsvColumn* next_column = seen.data();
   for (const std::string& member : members_) {
+    CsvColumn& column = *next_column++;
     append(member);
     const std::string_view cell = next == cells.data() + cells.size() ? std::string_view() : *next++;
     const bool is_missing = cell.empty() || (!missing.empty() && std::ranges::find(missing, cell) != missing.end());
     if (const auto mark = is_missing ? std::nullopt : find_mark_of_plain_number(cell, style.decimal)) {
       append(cell);
       if (*mark < cell.size()) json_[size - cell.size() + *mark] = '.';
+      if (*mark == 3 && cell.front() != '-') column.has_hundreds = true;
     } else if (is_missing || is_csv_nan(cell)) {
       append("null");
     } else if (const auto number = copy_csv_number(cell, style.decimal, text);
-               number && !is_numeric_identifier(*number, cell, style)) {
+               number && !is_numeric_identifier(*number, cell, style) &&
+               !has_doubtful_groups(*number, cell, style.decimal, column)) {
       append({text.data(), number->size});
     } else if (any_byte(cell, [](std::uint8_t c) { return c == '"' || c == '\\' || c < ' '; })) {
       append(json_quoted(cell, JsonEscapes::shortest));
     } else {
+      if (column.has_hundreds) column.add(cell);  // a fraction with the other mark ends the grouping
       for (const std::string_view part : {kQuote, cell, kQuote}) append(part);
     }
   }

@@ -26,13 +26,29 @@ std::optional<CsvNumber> parse_csv_number(std::string_view cell, char decimal);
 bool is_csv_measurement(std::string_view cell);
 bool is_csv_nan(std::string_view cell);
 
+// What the cells of a column have shown so far about each mark. The examples are for the point.
+struct CsvColumn {
+  struct Signs {
+    bool has_fraction = false, has_groups = false;    // like 1.5, and like 1.234,5
+    bool has_either = false, has_low_either = false;  // like 12.345, and with one digit before the mark
+  };
+  Signs point, comma;
+  bool has_hundreds = false;  // like 998
+
+  // Returns the cell's decimal mark if it is certain, and otherwise 0.
+  char add(std::string_view cell);
+  const Signs& signs(char mark) const { return mark == '.' ? point : comma; }
+  bool is_grouped_by(char mark) const;
+};
+
 // Makes a JSON object of each row.
 class CsvObjects {
  public:
   void set_names(std::span<const std::string> names);
   std::size_t columns() const { return members_.size(); }
-  // The cells are UTF-8.
-  Bytes of(std::span<const std::string_view> cells, CsvNumberStyle style, std::span<const std::string> missing);
+  // The cells are UTF-8. `seen` has an element for each name, and learns from them.
+  Bytes of(std::span<const std::string_view> cells, CsvNumberStyle style, std::span<const std::string> missing,
+           std::span<CsvColumn> seen);
 
  private:
   std::vector<std::string> members_;  // the text before each column's value

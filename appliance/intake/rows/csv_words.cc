@@ -10,7 +10,7 @@ namespace holdfast {
 namespace {
 
 constexpr std::string_view kCsvTimeWords =
-    " time date datetime timestamp stamp utc epoch unix zeit uhrzeit zeitstempel datum heure hora fecha ora tijd ";
+    " time date datetime timestamp stamp utc epoch unix zeit uhr uhrzeit zeitstempel datum heure hora fecha ora tijd ";
 
 // The runs of letters and digits, in lower case and between spaces. A capital after a small letter begins a word.
 std::vector<std::string> csv_words_of(std::string_view text) {

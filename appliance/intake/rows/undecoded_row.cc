@@ -53,7 +53,8 @@ Result<std::optional<Bytes>> decode_stored_row(const CsvOptions& options, ByteVi
                  "the row does not fit its header in " + options.encoding.name() + "; check the source's `encoding`"};
   CsvObjects objects;
   objects.set_names(std::span(names).subspan(1));
-  return std::optional(objects.of(cells, {options.decimal.value_or(style[1]), style[2] == '0'}, options.missing));
+  std::vector<CsvColumn> seen(objects.columns());
+  return std::optional(objects.of(cells, {options.decimal.value_or(style[1]), style[2] == '0'}, options.missing, seen));
 }
 
 Result<std::optional<Bytes>> decode_stored_line(const Charset& encoding, ByteView payload) {

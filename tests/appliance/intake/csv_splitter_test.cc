@@ -173,18 +173,65 @@ std::string values_of(char delimiter, std::initializer_list<std::string> rows, c
 
 TEST(CsvSplitter, DecimalMark_OfTheFirstLines_HoldsForEveryRow) {
   EXPECT_EQ(values_of(';', {"21;998", "21;1.004", "21,5;1.012"}), "998 1004 1012");
-  EXPECT_EQ(values_of('\t', {"21\t12,345", "21.5\t12,346"}), "12345 12346");
+  EXPECT_EQ(values_of('\t', {"21\t998", "21\t1,004", "21.5\t12,346"}), "998 1004 12346");
   EXPECT_EQ(values_of('\t', {"21\t12,345", "21,5\t12,346"}), "12.345 12.346");
   EXPECT_EQ(values_of(',', {"1,998", R"(2,"1,004")", R"(3,"1,234.5")"}), "998 1004 1234.5");
-  EXPECT_EQ(values_of(',', {R"(1,"12,345")", R"(2,"1,5")"}), "12.345 1.5");
+  EXPECT_EQ(values_of(',', {R"(1,"12,345")", R"(2,"1,5")"}), R"("12,345" "1,5")");
   EXPECT_EQ(values_of(',', {R"(1.5,"1,2")"}), R"("1,2")");
   for (const std::string certain : {"0.234", "-.234", "1234.567", "1.2345"})
     EXPECT_EQ(values_of(';', {"1;998", "1;1.004", certain + ";1,012"}), "998 1.004 1012") << certain;
 }
 
+TEST(CsvSplitter, OtherMark_SeparatesThousands_OnlyInAColumnThatShowsIt) {
+  EXPECT_EQ(rows_of("t;wh;lat\n1,5;998;52.520\n1,5;1.004;13.405\n"),
+            joined({R"(2 {"t":1.5,"wh":998,"lat":"52.520"})", R"(3 {"t":1.5,"wh":1004,"lat":"13.405"})"}));
+  EXPECT_EQ(values_of(';', {"1;12.345", "1;1.234,5"}), "12345 1234.5");
+  EXPECT_EQ(values_of(';', {"1,5;998", "1;1.004", "1;12.4"}), R"(998 "1.004" "12.4")");
+  EXPECT_EQ(values_of(';', {"1;1,5", "1;1.750", "1;12"}), R"(1.5 "1.750" 12)");
+  EXPECT_EQ(values_of(';', {"1,5;100", "1;99.875"}), R"(100 "99.875")");
+  const std::string night = times(100, "1,5;0\n") + "1;998";
+  EXPECT_TRUE(
+      values_of(';', {night, "1;1.004", "1;45.000", "1;1.5", "1;1.004"}).ends_with(R"(998 1004 45000 "1.5" "1.004")"));
+  EXPECT_TRUE(rows_of("t;wh;v\n1,5;998;1\nt;v;wh\n1,5;3.301;5\n").ends_with("\"v\":\"3.301\",\"wh\":5}\n"));
+}
+
+TEST(CsvSplitter, QuotedList_StaysText) {
+  CsvOptions point;
+  point.decimal = '.';
+  for (const CsvOptions& options : {CsvOptions(), point}) {
+    EXPECT_EQ(values_of(',', {R"(1,"101,102")", R"(2,"7,8")"}, options), R"("101,102" "7,8")");
+    EXPECT_EQ(values_of(',', {R"(1,"101,102")", R"(2,"101,102,103")", "3,104"}, options),
+              R"("101,102" "101,102,103" 104)");
+    EXPECT_EQ(values_of(',', {"1,3", R"(2,"1,2")"}, options), R"(3 "1,2")");
+  }
+}
+
+TEST(CsvSplitter, FractionWithTheOtherMark_StaysText_AndBlocksNothing) {
+  EXPECT_EQ(rows_of("v;lat\n1,5;52.5201\n2;52.5202\n"),
+            joined({R"(2 {"v":1.5,"lat":"52.5201"})", R"(3 {"v":2,"lat":"52.5202"})"}));
+  EXPECT_EQ(values_of(';', {"1;1,5", "2;1.7", "3;1,6"}), R"(1.5 "1.7" 1.6)");
+  EXPECT_EQ(values_of(';', {"1;1.7", "2;1,5", "3;1,6"}), R"("1.7" 1.5 1.6)");
+  EXPECT_EQ(values_of(';', {"1;1.5", "2;1,2"}), R"(1.5 "1,2")");
+  EXPECT_TRUE(rows_of("Datum;Uhr;v\n2.3.2026;10.00;0\n2.3.2026;10.15;1,5\n").ends_with("\"10.15\",\"v\":1.5}\n"));
+}
+
+TEST(CsvSplitter, FileThatContradictsTheSetMark_IsBlocked) {
+  CsvOptions point, comma;
+  point.decimal = '.';
+  comma.decimal = ',';
+  EXPECT_TRUE(CsvSplitter::open(comma, "a;v\n1;12.345\n2;12.4\n", true)
+                  .error()
+                  .text.starts_with("line 3 has a number with another"));
+  EXPECT_EQ(values_of(';', {"21,5;998", "21;1.004"}, point), "blocked");
+  EXPECT_EQ(values_of(';', {"1,5;12.345", "2;12.4"}, comma), R"("12.345" "12.4")");
+  EXPECT_EQ(values_of(';', {"52.5201;0", "52.5202;9,182"}, comma), "0 9.182");
+}
+
 TEST(CsvSplitter, ThreeDecimals_NeedNoSetting) {
   for (const char delimiter : {',', ';', '\t'})
     EXPECT_EQ(values_of(delimiter, {"1"s + delimiter + '0', "2"s + delimiter + "12.345"}), "0 12.345");
+  for (const std::string whole : {"-9999", "-999", "12", "999"})
+    EXPECT_EQ(values_of('\t', {"1\t12.345", "2\t" + whole}), "12.345 " + whole);
   EXPECT_EQ(values_of(';', {"1;12", "2;12,345"}), "12 12.345");
 }
 
@@ -199,10 +246,10 @@ TEST(CsvSplitter, UnclearDecimalMark_BlocksTheFile_UntilItIsSet) {
     EXPECT_EQ(values_of(delimiter, rows, comma), with_comma);
   };
   expect(';', {"1;998", "2;1.004"}, "998 1.004", "998 1004");
-  expect('\t', {"1\t12,345"}, "12345", "12.345");
-  expect(';', {"1;1.5", "2;1,2"}, R"(1.5 "1,2")", R"("1.5" 1.2)");
-  expect(';', {"1;1.004", "2;1,004"}, "1.004 1004", "1004 1.004");
-  expect(',', {R"(1,"1,2")", "2,1.004"}, R"("1,2" 1.004)", "1.2 1004");
+  expect('\t', {"1\t12,345"}, R"("12,345")", "12.345");
+  expect(';', {"1.5;998", "1,5;1.004"}, "998 1.004", "998 1004");
+  expect(';', {"1;1.004", "2;1,004"}, R"(1.004 "1,004")", R"("1.004" 1.004)");
+  expect(',', {R"("1,2",998)", "2,1.004"}, "998 1.004", "998 1004");
   EXPECT_TRUE(CsvSplitter::open({}, "a;v\n1;998\n2;1.004\n", true).error().text.starts_with("line 3 has a number"));
 }
 
@@ -219,8 +266,11 @@ TEST(CsvSplitter, DecimalMark_BelowTheFirstLines_HoldsOrStopsTheFile) {
 
 TEST(CsvSplitter, LeadingZeros_MarkAnIdentifier_UnlessAllNumbersHaveThem) {
   EXPECT_EQ(rows_of("id,t,h\n007,07.5,09\n"), joined({R"(2 {"id":"007","t":7.5,"h":9})"}));
-  EXPECT_EQ(rows_of("n,ppm,t,h\n0001,00408,+00.0,000.5\n0002,00416,+12.0,100.5\n"),
-            joined({R"(2 {"n":1,"ppm":408,"t":0.0,"h":0.5})", R"(3 {"n":2,"ppm":416,"t":12.0,"h":100.5})"}));
+  EXPECT_EQ(rows_of("id,a,b,serial\n007,01.5,02.5,0012\n"),
+            joined({R"(2 {"id":"007","a":1.5,"b":2.5,"serial":"0012"})"}));
+  EXPECT_EQ(
+      rows_of("ppm,t,h,a,b\n00408,+00.0,000.5,0000,0000\n00416,+12.0,100.5,0000,0004\n"),
+      joined({R"(2 {"ppm":408,"t":0.0,"h":0.5,"a":0,"b":0})", R"(3 {"ppm":416,"t":12.0,"h":100.5,"a":0,"b":4})"}));
 }
 
 TEST(CsvSplitter, RowWithoutTheDateOfTheOthers_IsQuarantined) {
@@ -278,12 +328,12 @@ TEST(CsvSplitter, UndecodableRow_IsRightOnceTheKeyIsSet) {
   for (const auto& [encoding, bytes, text] : encoded_names()) {
     CsvOptions without, with = encoded_as(encoding);
     without.delimiter = '|';
-    const std::string rows = rows_of(joined({"°C|at|n", "1,5|x|1", "2,5|" + bytes + "|1.004"}), without);
+    const std::string rows = rows_of(joined({"°C|at|n", "1,5|x|1", "2,5|" + bytes + "|1.004,5"}), without);
     const std::string_view stored = trim_blanks(std::string_view(rows).substr(rows.find("\n3 ") + 3));
     EXPECT_TRUE(is_utf8(stored));
     EXPECT_NE(decode_stored_row(without, as_bytes(stored)).error().text.find("`encoding`"), std::string::npos);
     EXPECT_EQ(as_text(decode_stored_row(with, as_bytes(stored))->value()),
-              R"({"°C":2.5,"at":")" + text + R"(","n":1004})");
+              R"({"°C":2.5,"at":")" + text + R"(","n":1004.5})");
     EXPECT_EQ(as_text(decode_stored_line(with.encoding, as_bytes(bytes))->value()), text);
     EXPECT_FALSE(decode_stored_line(with.encoding, as_bytes(text))->has_value());
   }
@@ -654,7 +704,8 @@ TEST(CsvSplitter, MetadataAboveATable_IsNeverSent_HoweverTheFileGrows) {
 TEST(CsvSplitter, Version_SetsNoDecimalMark) {
   for (const std::string name : {"Fw", "version", "FirmwareRev"})
     EXPECT_TRUE(rows_of("t;" + name + ";v\n1;2.4;1\n2;2.4;1,5\n").ends_with("\"2.4\",\"v\":1.5}\n")) << name;
-  EXPECT_EQ(rows_of("t;what;v\n1;Firmware;2.4\n2;Level;1,5\n"), "blocked");
+  EXPECT_EQ(rows_of("t;what;v\n1;Firmware;2.4\n2;Level;1,5\n"),
+            joined({R"(2 {"t":1,"what":"Firmware","v":"2.4"})", R"(3 {"t":2,"what":"Level","v":1.5})"}));
 }
 
 TEST(CsvSplitter, TimeOfDayWithAPoint_SetsNoDecimalMark) {
@@ -664,7 +715,7 @@ TEST(CsvSplitter, TimeOfDayWithAPoint_SetsNoDecimalMark) {
               R"(4 {"Date":"2.3.2026","Time":"10.20","Rain":0})"}));
   EXPECT_TRUE(rows_of("Uhrzeit;Regen\n9.50;0\n10.00;0,2\n").ends_with("0.2}\n"));
   for (const std::string start : {"Level;List\n10.00;1\n", "Time;List\n0.5;1\n", "Time;List\n1772359200.25;1\n"})
-    EXPECT_EQ(rows_of(start + "11.00;1,2\n"), "blocked") << start;
+    EXPECT_TRUE(rows_of(start + "11.00;1,2\n").ends_with(":11.00,\"List\":\"1,2\"}\n")) << start;
 }
 
 TEST(CsvSplitter, HeaderInAnotherCase_KeepsEarlierRowsAndSettings) {
