@@ -142,6 +142,12 @@ TEST_F(InitSample, HeaderThatTheServiceCannotFind_IsWritten) {
   EXPECT_CONTAINS(config(), R"(header_line = 2, delimiter = "|", decimal = ",")");
 }
 
+TEST_F(InitSample, UnitsInAnotherEncoding_AreNotMadeARow) {
+  const std::string text = "Probe\nDay,Temp,Volts\nYYYY-MM-DD,\xb0,V\n2026-03-01,8.5,12\n2026-03-02,8.6,12\n";
+  EXPECT_CONTAINS(follow(text, "--to out"), R"({"Day":"2026-03-01","Temp":8.5,"Volts":12})");
+  EXPECT_EQ(config().find("header_line = 2"), std::string::npos);
+}
+
 TEST_F(InitSample, Include_LeavesOutBackups_ButNotTheNextOrRotatedFiles) {
   write_file("in/a.csv", "n,v\n1,0\n");
   write_file("in/a.csv.1", "n,v\n0,0\n");

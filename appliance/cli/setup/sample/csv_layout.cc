@@ -145,7 +145,7 @@ void pin_layout(std::span<SampledFile> files, SampledFormat& format, bool pins_h
   csv.header_line = files.front().rows.csv->layout().header_line;
   // A line of units would need `data_line`, with which a later file without units would lose its first row.
   const auto rows = read_sample_rows(format, as_text(files.front().start.bytes), files.front().start.is_whole, 1);
-  if (!rows || rows->payloads.empty() || !files.front().has_rows() ||
+  if (!rows || rows->has_foreign_text || rows->payloads.empty() || !files.front().has_rows() ||
       rows->payloads.front() != files.front().rows.payloads.front())
     csv.header_line.reset();
 }
