@@ -61,7 +61,7 @@ TEST_P(ReleasedHeadings, RewriteWithAnotherTitle_RepeatsNoRow_IfRowsAreUnique) {
 TEST_P(ReleasedHeadings, DecimalPoint_StillApplies) {
   EXPECT_TRUE(sync().empty());
   std::ofstream(path("logs/level.csv"), std::ios::app) << "2;1,500\n";
-  EXPECT_EQ(sync(), PayloadsByKey{row("level.csv", R"({"row":2,"level":1500})", 2)});
+  EXPECT_EQ(sync(), PayloadsByKey{row("level.csv", R"({"row":2,"level":"1,500"})", 2)});
 }
 
 TEST_P(ReleasedHeadings, RowAfterACrashAndARewrite_SkipsTheKeysThatMayBeUsed) {

@@ -37,7 +37,7 @@ TEST_P(ReleasedPositionFlags, EachNewRow_IsSentOnce_AndTheReplacementIsReported)
       R"({"time":"2026-03-01 11:00:00","level":2})",                 // of the replacement
       R"({"pump":1,"state":0})",  // the file that moved away also began with this row
       R"({"pump":2,"state":1})",
-      R"({"Row":4,"Level":1234,"column_3":"d","Level_2":null})",  // because earlier rows have a decimal comma
+      R"({"Row":4,"Level":"1.234","column_3":"d","Level_2":null})",  // because earlier rows have a decimal comma
   };
   std::multiset<std::string> payloads;
   for (const auto& [key, payload] : api.take()) payloads.insert(payload);

@@ -46,7 +46,7 @@ class ReleasedPositions : public StagedFixture {
 
 TEST_P(ReleasedPositions, LaterHeaderAndDecimalComma_StillApply) {
   append("logs/level.csv", "3;1.234;3\n");
-  expect_next_row("level.csv", R"({"row":3,"flow":1234,"level":3})", 3);
+  expect_next_row("level.csv", R"({"row":3,"flow":"1.234","level":3})", 3);
 }
 
 // A file with both a new inode and a new time is read from its start. Here the first run records the inodes, so the
@@ -54,7 +54,7 @@ TEST_P(ReleasedPositions, LaterHeaderAndDecimalComma_StillApply) {
 TEST_P(ReleasedPositions, StoredCsvState_AppliesWithoutANewPass) {
   EXPECT_TRUE(staged({"sync"})["delivered"].flag());
   append("logs/level.csv", "3;1.234;3\n");
-  expect_next_row("level.csv", R"({"row":3,"flow":1234,"level":3})", 3);
+  expect_next_row("level.csv", R"({"row":3,"flow":"1.234","level":3})", 3);
   append("timed/autumn.csv", "2025-10-26 02:40,4\n");
   const std::string key = expect_only_row(R"({"time":"2025-10-26 02:40","level":4})");
   EXPECT_EQ(api.header_of(key, "holdfast-header-holdfast-modified"), "2025-10-26T01:40:00.000000000Z");

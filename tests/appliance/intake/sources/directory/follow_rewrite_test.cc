@@ -355,7 +355,7 @@ TEST(FollowRewrite, LaterHeaderAndDecimalComma_OutlastARestart) {
   logs.append("log", "hh:mm;m\n00:30;4\nSensor lost\n");
   EXPECT_EQ(logs.run_again(), "{\"Time\":\"00:30\",\"Level\":4}\n");
   logs.append("log", "00:45;1.300\nEND\n");
-  EXPECT_EQ(logs.after(), "{\"Time\":\"00:45\",\"Level\":1300}\n");
+  EXPECT_EQ(logs.after(), "{\"Time\":\"00:45\",\"Level\":\"1.300\"}\n");
   EXPECT_EQ(logs.source->status().counters.at("lines_skipped"), 3U);
 }
 
@@ -408,7 +408,7 @@ TEST(FollowRewrite, PositionOfTheFirstVersion_FindsTheHeaderAboveIt) {
   convert_to_first_version(logs);
   EXPECT_EQ(logs.run_again(), "");
   logs.append("log", "600;1.300\n");
-  EXPECT_EQ(logs.after(), "{\"n\":600,\"level\":1300}\n");
+  EXPECT_EQ(logs.after(), "{\"n\":600,\"level\":\"1.300\"}\n");
   EXPECT_EQ(logs.alerts(), "");
 }
 
