@@ -12,6 +12,7 @@
 #include "forwarder/refill_claims.h"
 #include "forwarder/targets/sql/checks/sql_rename_watch.h"
 #include "forwarder/targets/sql/checks/sql_sequence_watch.h"
+#include "forwarder/targets/sql/checks/sql_type_guard.h"
 #include "forwarder/targets/sql/checks/sql_unmapped.h"
 #include "forwarder/targets/sql/model/sql_copies.h"
 #include "forwarder/targets/sql/model/sql_json.h"
@@ -226,7 +227,7 @@ class Transaction {
     }
     open_ = dialect_.traits().combined_needs_rollback;
     if (connection_.always_begins()) HOLDFAST_TRY(begin());
-    HOLDFAST_TRY(ask(dialect_.claim_and_write_statement(inbox, table, rows_.size()), std::move(values)));
+    HOLDFAST_TRY(ask(guarded(dialect_.claim_and_write_statement(inbox, table, rows_.size())), std::move(values)));
     return connection_.always_begins() ? ask("COMMIT", {}) : Result<void>();
   }
 
@@ -762,6 +763,7 @@ class Transaction {
         if (locks_rows()) return insert_or_update(part);
         std::string statement = dialect_.upsert_statement(table_, part.size(), layout_);
         if (layout_.count_rows) return write_rows(statement, part, values_for_table(part));
+        if (calls.empty()) statement = guarded(std::move(statement));  // its lock lasts for the others
         calls.push_back({std::move(statement), values.emplace_back(values_for_table(part))});
         return {};
       };
@@ -835,14 +837,19 @@ class Transaction {
     });
   }
 
+  std::string guarded(std::string insert) const {
+    if (&dialect_ != &postgres_dialect()) return insert;
+    return with_type_guard(std::move(insert), table_, layout_);
+  }
+
   // Like ask(), for the data table. A trigger that routes a row elsewhere reports it as skipped, just like one that
   // discards it; the difference is whether the transaction wrote to some other table. If only some rows were skipped,
   // those writes cannot be attributed, and the caller finds out with smaller batches.
   Result<void> write_rows(const std::string& statement, const Places& part, std::vector<SqlValue> values) {
-    if (!layout_.count_rows) return ask(statement, std::move(values), part.size());
+    if (!layout_.count_rows) return ask(guarded(statement), std::move(values), part.size());
     const auto before = rows_written_anywhere();
     if (!before.ok()) return before.error();
-    HOLDFAST_TRY(ask(statement, std::move(values)));
+    HOLDFAST_TRY(ask(guarded(statement), std::move(values)));
     if (rows_back_.affected >= part.size()) return {};
     SqlRows answer = std::move(rows_back_);
     std::size_t stored = answer.affected;

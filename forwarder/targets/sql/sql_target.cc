@@ -443,6 +443,17 @@ Result<void> SqlTarget::carry_part(Lot& lot, std::span<const SqlRow> rows) {
   const auto& meaning = std::get<SqlMeaning>(*carried);
   all_new_ = lot.expected_new = false;
   if (meaning.blame == SqlBlame::all) looked_.erase(lot.number);
+  if (std::string_view(meaning.outcome.state) == "column_mismatch") {
+    const auto hold = look_at(lot.number);
+    if (!hold.ok()) return hold.error();
+    // The rows were made for other types, so they are made again.
+    if (!*hold && looked_.at(lot.number).layout.types != lot.layout.types) {
+      lot.next.insert(lot.next.end(), rows.begin(), rows.end());
+      lot.unmake();
+      return {};
+    }
+    looked_.erase(lot.number);
+  }
   if (std::string_view(meaning.outcome.state) == "read_only") refused_as_read_only_ = true;
   const bool hardly_theirs = !lot.taken && lot.refused_alone >= kRefusedAlone;
   const bool verdict = meaning.outcome.kind == OutcomeKind::rejected;

@@ -33,10 +33,10 @@ bool has_plain_array(const SqlType* type) {
   return type->kind != SqlType::Kind::other || type->declaration == "boolean" || type->declaration == "uuid";
 }
 
-// It has no length or precision, so that only the column itself rounds or refuses a value, also after ALTER TABLE.
+// It has no length or precision, so that only the column itself rounds or refuses a value.
 std::string element_type_of(const SqlType& type) {
   if (type.kind == SqlType::Kind::text || type.kind == SqlType::Kind::json) return "text";
-  if (type.kind == SqlType::Kind::floating) return "float8";
+  if (type.kind == SqlType::Kind::floating && type.name != "real") return "float8";
   return type.zoned ? type.name + "tz" : type.name;
 }
 

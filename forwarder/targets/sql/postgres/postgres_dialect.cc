@@ -51,6 +51,7 @@ std::span<const SqlRule> postgres_rules() {
       {"55000", 0, all, hold_lane, "statement_refused"},
       {"44", 0, one, rejected, "", Reason::rejected},  // WITH CHECK OPTION of a view
       {"2200H", 0, all, hold_lane, "sequence_exhausted"},
+      {"2201W", 0, all, hold_lane, "column_mismatch"},  // see with_type_guard()
       {"22", 0, one, rejected, "", Reason::rejected},
       {"23502", 0, one, rejected, "", Reason::rejected},
       {"23503", 0, one, retry, "parent_missing"},
