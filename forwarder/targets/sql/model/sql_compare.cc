@@ -56,13 +56,27 @@ int second_digits(const SqlDialect& dialect, const SqlType& type) {
   return parse_decimal<int>(std::string_view(type.declaration).substr(open + 1, 1)).value_or(usual);
 }
 
-// The zeros of "007" may be part of a name.
+// Whether the column would show the number as it is written. "+491702", "007" and "1.10" may be names. Only a string
+// can have such a form, because a JSON number arrives as a plain decimal.
+bool keeps_number_form(const SqlType& type, std::string_view given) {
+  const bool is_negative = given.starts_with('-');
+  given.remove_prefix(is_negative ? 1 : 0);
+  const auto is_plain = [](char c) { return c == '.' || (c >= '0' && c <= '9'); };
+  if (given.empty() || given.front() == '.' || given.back() == '.' || !std::ranges::all_of(given, is_plain))
+    return false;
+  if (given.front() == '0' && (given.size() > 1 ? given[1] != '.' : is_negative)) return false;
+  const std::size_t point = given.back() == '0' ? given.find('.') : std::string_view::npos;
+  if (point == std::string_view::npos) return true;
+  const int decimals = static_cast<int>(given.size() - point - 1);
+  return (type.name == "numeric" || type.name == "decimal") && type.scale.value_or(decimals) == decimals;
+}
+
 bool keeps_whole_number(const SqlDialect& dialect, const SqlType& type, std::string_view given) {
-  if (given.size() > 1 && given[0] == '0' && given[1] != '.') return false;
+  if (!keeps_number_form(type, given)) return !parse_sql_number(sql_trimmed(given));  // NaN or Infinity
   const std::string_view declaration = type.declaration;
   if ((declaration == "double precision" || declaration == "double") && is_short_decimal(given)) return true;
-  const auto number = parse_sql_number(sql_trimmed(given));
-  if (!number) return true;  // NaN, Infinity or a boolean
+  const auto number = parse_sql_number(given);
+  if (!number) return false;
   if (type.kind == SqlType::Kind::decimal) return !type.scale || fits_scale(*number, *type.scale);
   if (declaration.find(',') != std::string::npos && number->exponent < 0) return false;  // MySQL's DOUBLE(6,2)
   return is_single_float(dialect, type) ? fits_float(*number) : fits_double(*number);
@@ -187,6 +201,8 @@ bool keeps_whole_value(const SqlDialect& dialect, const SqlColumn& column, const
   using enum SqlType::Kind;
   if (type.kind == decimal || type.kind == floating) return keeps_whole_number(dialect, type, given);
   if (type.kind == text || type.kind == binary) return !sent.empty() || !dialect.traits().reads_payload_as_is;
+  // Other types may round, like `interval` and `real[]`.
+  if (type.kind == other) return type.name == "boolean" || type.name == "uuid" || type.declaration == "text[]";
   if (type.kind != timestamp && type.kind != time)
     return !column.allow_rounding && (type.kind != json || !has_repeated_key(sent));
   const std::size_t point = sent.find('.');
