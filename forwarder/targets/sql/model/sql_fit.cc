@@ -9,6 +9,7 @@
 #include "forwarder/targets/sql/model/sql_number.h"
 #include "forwarder/targets/sql/model/sql_time.h"
 #include "forwarder/targets/sql/model/sql_time_literal.h"
+#include "forwarder/time/repeated_hour.h"
 #include "forwarder/time/time_parser.h"
 #include "spool/base/ascii.h"
 
@@ -114,12 +115,29 @@ std::optional<std::string> apply_time_format(const SqlColumn& column, const SqlT
   return std::nullopt;
 }
 
+// T3.
+Result<std::string> utc_for_column(const SqlColumn& column, const LocalZone& zone, std::string_view text,
+                                   std::optional<std::chrono::seconds> near) {
+  auto utc = zone.to_utc(text, std::nullopt);
+  // The elements of one message can lie in both passes of the hour.
+  if (!utc && near && !column.uses_item()) {
+    auto nearer = zone.to_utc(text, near);
+    const WrittenTime pass = parse_written_time(nearer ? std::string_view(*nearer) : "").value_or(WrittenTime());
+    if (pass.date && pass.time &&
+        is_near_enough_for_repeated_hour(pass.date->time_since_epoch() + pass.time->seconds, *near))
+      return nearer;
+  }
+  if (!utc && column.allow_rounding) return zone.to_utc(text, std::chrono::seconds::min());
+  return utc;
+}
+
 // A date column keeps the local day. holdfast's own times are in UTC, although MySQL gets them without an offset.
 std::optional<std::string> apply_time_zone(const SqlColumn& column, const SqlType& type, SqlValue& value,
                                            SqlLocalTimes& times) {
   const bool formatted_text = column.time_format && type.kind == SqlType::Kind::text;
   if (!formatted_text && (!type.holds_time() || !takes_unix_times(column))) return std::nullopt;
   const std::string_view text = as_text(value.view());
+  if (text.ends_with('Z')) return std::nullopt;  // the usual time needs no zone, and is parsed only once
   if (type.kind == SqlType::Kind::time && type.zoned && (column.time_zone || times.needs_zone) &&
       !parse_written_time(text).value_or(WrittenTime()).offset)
     return misfit_text(type, "needs an offset, because time_zone applies only with a date; change the type");
@@ -131,10 +149,7 @@ std::optional<std::string> apply_time_zone(const SqlColumn& column, const SqlTyp
     return times.lacks_zone ? std::optional<std::string>("the times have no offset") : std::nullopt;
   }
   if (zone == nullptr && !formatted_text) return std::nullopt;  // the session's zone is UTC
-  // The elements of one message can lie in both passes of the hour.
-  std::optional<std::chrono::seconds> near = column.uses_item() ? std::nullopt : times.near;
-  if (!near && column.allow_rounding) near = std::chrono::seconds::min();
-  auto utc = zone != nullptr ? zone->to_utc(text, near) : LocalZone::utc().to_utc(text, near);
+  auto utc = utc_for_column(column, zone != nullptr ? *zone : LocalZone::utc(), text, times.near);
   if (!utc) return utc.error().text;
   value = sql_text(*std::move(utc));
   return std::nullopt;

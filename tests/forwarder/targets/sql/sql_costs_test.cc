@@ -254,7 +254,7 @@ TEST_P(PostgresCosts, RowsAsArrays_AreStoredLikeSingleRows) {
       {"bytea", {R"("\\x00")", R"("")", "null"}},
       {"jsonb", {R"({"a":"\""})", R"("x")", "null", "[1]"}},
       {"json", {R"({"a": 1})"}},
-      {"real", {"0.1", R"("NaN")", R"("-0")", R"("1e-5")", "null"}},
+      {"real", {"0.1", "7.038531e-26", R"("NaN")", R"("-0")", R"("1e-5")", "null"}},
       {"double precision", {"null"}},
       {"numeric(5,2)", {"1.5", "null", "null", "null", "null"}},
       {"smallint", {"-3", R"(" 4 ")"}},
@@ -302,6 +302,94 @@ TEST_P(PostgresCosts, EqualRows_AndTypesWithoutArrays_AreAllStored) {
   const auto nested = target_for(scene_->table("nested", SqlMode::inbox, {typed_field("b", "integer[]")}));
   EXPECT_EQ(deliver(*nested, records).count(OutcomeKind::delivered), 20U);
   EXPECT_EQ(scene_->query("SELECT count(b) FROM @equal UNION ALL SELECT sum(b[1]) FROM @nested"), "20\n20\n");
+}
+
+TEST_P(PostgresCosts, AlteredColumn_GetsNoValueThroughItsOldType) {
+  struct Case {
+    const char *before, *after, *json, *stored;
+  };
+  scene_->query("CREATE DOMAIN @count AS integer; CREATE DOMAIN @few AS @count");
+  const std::string domain = scene_->name("few");
+  const std::vector<Case> cases{{"integer", "text", R"("007")", "007"},
+                                {domain.c_str(), "text", R"("007")", "007"},
+                                {"real", "numeric", "12345678.123456789012", "12345678.123456789012"},
+                                {"double precision", "text", "1.10", "1.10"},
+                                {"jsonb", "text", R"({"b":1,"a":2})", R"({"b":1,"a":2})"},
+                                {"text", "integer", "7", "7"}};
+  int tables = 0;
+  for (const SqlMode mode : {SqlMode::append, SqlMode::inbox, SqlMode::insert, SqlMode::upsert}) {
+    for (const int rows : {1, 10}) {
+      for (const Case& one : cases) {
+        scene_->options.batch = static_cast<std::size_t>(rows);
+        const SqlTable table = scene_->table(fmt::format("altered{}", ++tables), mode,
+                                             {typed_field("n", "integer"), typed_field("v", one.before)});
+        const auto target = target_for(table);
+        const auto records = numbered_records(
+            4 * rows, [&](int n) { return fmt::format(R"({{"n":{},"v":{}}})", n, n <= 2 * rows ? "1" : one.json); });
+        const auto middle = records.begin() + std::ssize(records) / 2;
+        ASSERT_EQ(deliver(*target, {records.begin(), middle}).count(OutcomeKind::delivered), records.size() / 2);
+        scene_->query(fmt::format("ALTER TABLE {} ALTER v TYPE {} USING NULL", table.name, one.after));
+        EXPECT_EQ(deliver(*target, {middle, records.end()}).count(OutcomeKind::delivered), records.size() / 2);
+        EXPECT_EQ(scene_->query("SELECT v, count(*) FROM " + table.name + " WHERE v IS NOT NULL GROUP BY v"),
+                  fmt::format("{}|{}\n", one.stored, 2 * rows))
+            << table.name << ' ' << one.before;
+      }
+    }
+  }
+}
+
+TEST_P(PostgresCosts, OtherFields_HaveWhatATypeMayChange) {
+  struct Case {
+    const char *type, *json;
+    bool is_held;
+  };
+  const std::vector<Case> cases{{"double precision", "12.50", true},
+                                {"double precision", R"("-0.5")", true},
+                                {"double precision", R"("NaN")", true},
+                                {"double precision", R"("1.10")", false},
+                                {"double precision", R"("1e3")", false},
+                                {"numeric(5,2)", R"("1.10")", true},
+                                {"numeric(5,3)", R"("1.10")", false},
+                                {"bigint", "100", true},
+                                {"bigint", R"("+491702")", false},
+                                {"bigint", R"("-007")", false},
+                                {"boolean", "true", true},
+                                {"text[]", R"(["007"])", true},
+                                {"real[]", "[0.123456789,16777217]", false},
+                                {"integer[]", R"(["007"])", false},
+                                {"jsonb[]", R"([{"a":1,"a":2}])", false},
+                                {"timestamptz[]", R"(["2026-01-02T03:04:05.1234567Z"])", false},
+                                {"interval", R"("1.1234567 seconds")", false}};
+  for (const Case& one : cases) {
+    SqlTable table = scene_->table(fmt::format("held{}", &one - cases.data()), SqlMode::append,
+                                   {typed_field("v", one.type), column_of("rest", ColumnSource::payload_text)});
+    table.columns.back().is_other_fields = true;
+    const std::string payload = fmt::format(R"({{"v":{}}})", one.json);
+    EXPECT_EQ(deliver(*target_for(table), {made_record(1, payload)}).count(OutcomeKind::delivered), 1U);
+    EXPECT_EQ(scene_->query("SELECT coalesce(rest, '') FROM " + table.name), (one.is_held ? "" : payload) + '\n')
+        << one.type << ' ' << one.json;
+  }
+}
+
+TEST_P(PostgresCosts, RepeatedHour_GoesByTheReceipt_OnlyIfThatIsNear) {
+  SqlColumn column = typed_field("at", "timestamptz");
+  column.time_zone = *LocalZone::load("Europe/Berlin");
+  const auto received_after = [](std::chrono::minutes change) {
+    DueRecord record = made_record(static_cast<std::uint64_t>(change.count() + 1000), R"({"at":"2026-10-25 02:30"})");
+    record.envelope.reading.is_marked = true;
+    record.envelope.origin.timestamp_ns = Nanoseconds(std::chrono::seconds(1'792'890'000) + change).count();
+    return record;
+  };
+  const DueRecord late = received_after(std::chrono::days(72));
+  const std::vector records{received_after(std::chrono::minutes(-29)), received_after(std::chrono::hours(3)), late,
+                            received_after(std::chrono::hours(-4))};
+  using enum OutcomeKind;
+  EXPECT_EQ(deliver(*target_for(scene_->table("strict", SqlMode::append, {column})), records).kinds(),
+            (std::vector{delivered, delivered, rejected, rejected}));
+  EXPECT_EQ(scene_->query("SELECT extract(epoch from at)::bigint FROM @strict ORDER BY 1"), "1792888200\n1792891800\n");
+  column.allow_rounding = true;
+  EXPECT_EQ(deliver(*target_for(scene_->table("lax", SqlMode::append, {column})), {late}).count(delivered), 1U);
+  EXPECT_EQ(scene_->query("SELECT extract(epoch from at)::bigint FROM @lax"), "1792888200\n");
 }
 
 // A leading space keeps the parser from its shortcut.
