@@ -10,6 +10,7 @@
 #include "forwarder/reading/decoded_payload.h"
 #include "forwarder/reading/origin.h"
 #include "forwarder/settings/config_table.h"
+#include "forwarder/time/repeated_hour.h"
 #include "spool/base/ascii.h"
 
 namespace holdfast {
@@ -137,6 +138,14 @@ Result<void> SourceTime::apply(Envelope& envelope, std::string_view site) const 
                                             : time->first_ns;
   if (facts.lacks_time)
     return error(ErrorKind::unavailable, envelope, "the times have no offset; set `time_zone` to their zone");
+  if (!goes_by_order && time->first_ns != time->second_ns &&
+      !is_near_enough_for_repeated_hour(std::chrono::seconds(facts.own_time_ns / std::nano::den),
+                                        std::chrono::seconds(envelope.origin.timestamp_ns / std::nano::den))) {
+    facts.lacks_time = true;
+    return error(ErrorKind::invalid, envelope,
+                 "the time occurs twice in its zone, and is too far from the time of receipt to tell which is meant; "
+                 "requeue the message while `time_zone` is set to its offset");
+  }
   facts.has_own_time = true;
   // The time of receipt may still be corrected, so the choice is made again for the delivery.
   if (time->first_ns != time->second_ns) facts.settings = kUnsettledTime;

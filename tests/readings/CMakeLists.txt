@@ -9,7 +9,7 @@ endfunction()
 # VictoriaMetrics is a large package, and MariaDB is slow to set up.
 add_readings_test(default readings --seeds 1..24 --destinations influxdb,postgres,thingsboard)
 add_readings_test(extended readings_extended --seeds 25..84)
-# A restart in a repeated hour without a zone and with a wrong one, and a message of that hour with a wrong format.
+# A restart in a repeated hour without a zone and with a wrong one, and a message near that hour with a wrong format.
 foreach(seed 642 651 739)
   add_readings_test(extended readings_seed_${seed} --seeds ${seed})
 endforeach()

@@ -304,13 +304,13 @@ def autumn_rows(sender: Sender) -> Script:
 
 @kind(lambda feed: feed.has_local_times and not feed.has_files, 2)
 def autumn_messages(sender: Sender) -> Script:
-    """The pass that is nearer to the receipt is the second in a past autumn, and the first in a coming one."""
+    """The times around the repeated hour are certain. One within it would be quarantined, so far from its receipt."""
     assert sender.feed.timing
     is_coming = sender.dice.random() < 0.5 and sender.feed.store is not Store.VICTORIA_METRICS  # it drops the future
     year = datetime.now(UTC).year + 1 if is_coming else 2025
     change = change_of_clock(sender.feed.timing.zone, year, forward=False) + sender.number * SECOND
     yield sender.dice.choice(RUNS)
-    sender.send([sender.object(at=change + minutes * MINUTE) for minutes in (-61, -30 if is_coming else 30, 60)])
+    sender.send([sender.object(at=change + minutes * MINUTE) for minutes in (-62, -61, 60)])
 
 
 @kind(lambda feed: feed.has_local_times and feed.mistake is not Mistake.WRONG_FORMAT, 2)

@@ -6,6 +6,7 @@
 #include "forwarder/reading/origin.h"
 #include "forwarder/reading/point_time.h"
 #include "forwarder/reading/present_times.h"
+#include "forwarder/time/repeated_hour.h"
 
 namespace holdfast {
 
@@ -31,6 +32,12 @@ std::variant<std::int64_t, Outcome> PointTimeKey::read(const DueRecord& record, 
     return rejected(Reason::rejected,
                     "the value of point.time occurs twice in its zone; name it in the source's `time` or `csv.time`, "
                     "which goes by the order of the readings");
+  if (time->first_ns != time->second_ns && facts.is_marked &&
+      !is_near_enough_for_repeated_hour(std::chrono::seconds(time->nearest_to(timestamp) / std::nano::den),
+                                        std::chrono::seconds(timestamp / std::nano::den)))
+    return rejected(Reason::rejected,
+                    "the value of point.time occurs twice in its zone, and is too far from the record's time to tell "
+                    "which is meant; requeue the record while point.time_zone is set to its offset");
   return facts.is_marked ? with_digits(record, *time, series) : time->nearest_to(timestamp);
 }
 

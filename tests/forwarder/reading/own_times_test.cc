@@ -93,10 +93,19 @@ TEST(OwnTimes, RepeatedHour_GoesByTheReceipt_UnlessTheMessageHasWaited) {
   EXPECT_EQ(sent_with(kBerlin, record), "2026-10-25T00:09:58.000");
 }
 
+TEST(OwnTimes, RepeatedHour_FarFromTheReceipt_IsRejectedUntilItIsSettled) {
+  EXPECT_TRUE(time_of(kBerlin, R"({"t":"2027-10-31 02:30"})").starts_with("bad_time: the time occurs twice"));
+  DueRecord record = accepted_with(kBerlin, R"({"t":"2025-10-26 02:30"})");
+  EXPECT_TRUE(sent_with(kBerlin, record).starts_with("bad_time: the time occurs twice"));
+  EXPECT_EQ(sent_with("time = 'field:t'\ntime_zone = '+02:00'", record), "2025-10-26T00:30:00.000");
+  record.envelope.origin.timestamp_ns = 1'761'442'201'000'000'000;  // as a correction of the clock does
+  EXPECT_EQ(sent_with(kBerlin, record), "2025-10-26T01:30:00.000");
+}
+
 TEST(OwnTimes, NamedTimeAfterTheReceipt_StaysAtAHub) {
-  DueRecord record = accepted_with(kBerlin, R"({"t":"2027-10-31 02:30:00"})");
+  DueRecord record = accepted_with(kBerlin, R"({"t":"2027-10-30 02:30:00"})");
   record.envelope.reading.has_waited = true;
-  EXPECT_EQ(sent_with("", record), "2027-10-31T00:30:00.000");
+  EXPECT_EQ(sent_with("", record), "2027-10-30T00:30:00.000");
   record.envelope.reading.settings = 0;
   EXPECT_EQ(sent_with("", record), kTimeOfReceipt) << "from waited_time";
 }

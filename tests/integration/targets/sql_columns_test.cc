@@ -75,17 +75,17 @@ TEST_P(PostedColumns, LocalTime_WaitsForAZone_OnlyIfItsColumnHoldsAnInstant) {
   configure("", columns);
   create_tables(box_.config_file());
   box_.start();
-  post("/a", R"({"n":1,"at":"2025-10-26 02:30:00"})");
+  post("/a", R"({"n":1,"at":"2025-10-26 03:30:00"})");
   post("/b", R"({"n":2,"at":"2025-07-01T12:00:00+02:00","wall":"2025-07-01 12:00:00"})");
   ASSERT_TRUE(delivers_one());
   EXPECT_TRUE(alerts_with("set `time_zone` to their zone in the [[target.table]] of mapped"));
-  // The source's key is enough, and the later pass of the repeated hour is nearer to the receipt.
+  // The source's key is enough.
   configure("time = 'field:at'\ntime_zone = 'Europe/Berlin'\n", columns);
   ASSERT_EQ(box_.command({"reload"}).code, 0);
   ASSERT_TRUE(delivered(box_, 2));
   EXPECT_EQ(query(fmt::format("SELECT {}, wall FROM mapped ORDER BY n",
                               is_postgres ? "extract(epoch from moment)::bigint" : "unix_timestamp(moment)")),
-            "1761442200|NULL\n1751364000|2025-07-01 12:00:00\n");
+            "1761445800|NULL\n1751364000|2025-07-01 12:00:00\n");
 }
 
 TEST_P(PostedColumns, Query_WaitsForItsColumn_WhichGetsNoCredential) {

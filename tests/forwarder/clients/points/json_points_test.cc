@@ -268,6 +268,8 @@ TEST(JsonPoints, LocalTimeField_NeedsAZone_AndAClock) {
   DueRecord record = marked(R"({"a":1,"t":"2025-10-26 02:30:00"})");
   EXPECT_EQ(point_of(record, plain),
             "no_time_zone: the values of point.time have no offset; set point.time_zone to their zone");
+  EXPECT_NE(point_of(record, berlin).find("too far from the record's time"), std::string::npos);
+  record.envelope.origin.timestamp_ns = 1'761'442'201'000'000'000;
   EXPECT_EQ(time_in(point_of(record, berlin)) / 1'000'000, 1'761'442'200'000);  // 01:30 UTC is nearer to the receipt
   EXPECT_EQ(time_in(point_of(marked(R"({"a":1,"t":"1970-01-01T00:00:03"})"), plain)), 1'790'000'000'123'000'042);
 
