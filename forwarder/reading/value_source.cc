@@ -40,7 +40,8 @@ constexpr auto kNamedSources = std::to_array<std::pair<std::string_view, ColumnS
 constexpr const char* kUnknownSource =
     R"(must be "payload", "payload:text", "field:PATH", "header:NAME", "key", "subject", "site", "source", "file", )"
     R"("query", "stream", "stream_sequence", "timestamp", "timestamp_ns", "spool_sequence", "accepted_at", "clock", )"
-    R"("priority", "item", "item:PATH", "item_key" or a subject token like "{2}")";
+    R"("priority", "item", "item:PATH", "item_key" or a subject token like "{2}"; )"
+    R"(a column also takes "other_fields")";
 
 bool is_printable_source(std::string_view text) {
   return is_utf8(text) && std::ranges::none_of(text, [](char c) { return static_cast<unsigned char>(c) < ' '; });

@@ -359,7 +359,7 @@ const BadFile kBadFiles[] = {
      "\"stream_sequence\", \"timestamp\", "
      "\"timestamp_ns\", \"spool_sequence\", \"accepted_at\", \"clock\", \"priority\", \"item\", \"item:PATH\", "
      "\"item_key\" "
-     "or a subject token like \"{2}\"\n"},
+     "or a subject token like \"{2}\"; a column also takes \"other_fields\"\n"},
     {"TokenZero", "\"field:amount\"", "\"{0}\"",
      "h.toml:23: target.table.columns.amount: has an unknown variable; use {1} to {99} for a subject token, {subject}, "
      "{site}, {stream} or {key}\n"},
