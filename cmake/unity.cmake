@@ -37,7 +37,8 @@ holdfast_unit(uplink SMALL forwarder/targets/file forwarder/uplink
 holdfast_unit(store_targets SMALL forwarder/certify forwarder/targets/coherence forwarder/targets/oracle_nosql
               forwarder/targets/s3 forwarder/clients/batches forwarder/clients/pieces)
 holdfast_unit(settings SMALL forwarder/settings forwarder/net/guarded_connect.cc)
-holdfast_unit(sql_targets SMALL forwarder/targets/sql forwarder/targets/sql/* forwarder/time
+holdfast_unit(sql_rows forwarder/targets/sql/model forwarder/targets/sql/postgres/postgres_arrays.cc forwarder/time)
+holdfast_unit(sql_targets SMALL forwarder/targets/sql forwarder/targets/sql/*
               forwarder/certify/certification_faults.cc forwarder/targets/file/archive_target.cc
               forwarder/targets/s3/s3_readback.cc)
 
@@ -49,6 +50,10 @@ holdfast_unit(listeners appliance/intake/sources/listener appliance/intake/sourc
 holdfast_unit(service SMALL appliance/service/config appliance/service/control appliance/service/screen appliance/service)
 holdfast_unit(file_transfer SMALL appliance/service/carry appliance/intake/sources/directory
               appliance/intake/sources/directory/*)
+holdfast_unit(file_rows appliance/intake/sources/directory/files/file_messages.cc
+              appliance/intake/sources/directory/files/row_ids.cc appliance/intake/sources/directory/files/row_reader.cc
+              appliance/intake/sources/directory/follow/followed_file.cc
+              appliance/intake/sources/directory/follow/row_message.cc)
 holdfast_unit(views SMALL appliance/cli/demo appliance/service/status appliance/service/web)
 holdfast_unit(fleet SMALL appliance/gateway/balance appliance/gateway/fleet)
 holdfast_unit(gateway SMALL appliance/gateway appliance/gateway/*)
@@ -131,7 +136,7 @@ endfunction()
 # every record come first in a release, or they would call copies that were compiled for size.
 function(holdfast_link_fast_units_first program)
   if(CMAKE_BUILD_TYPE STREQUAL RelWithDebInfo)
-    set(fast "/units/(spool_|delivery|clients|message_targets|intake)")
+    set(fast "/units/(spool_|delivery|clients|message_targets|intake|sql_rows|file_rows)")
     foreach(library ${ARGN})
       target_link_libraries(${program} PRIVATE "$<FILTER:$<TARGET_OBJECTS:${library}>,INCLUDE,${fast}>")
     endforeach()
