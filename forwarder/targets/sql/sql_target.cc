@@ -357,9 +357,12 @@ Result<std::optional<Outcome>> SqlTarget::refresh(Lot& lot) {
   if (layout.types != lot.layout.types || layout.optional != lot.layout.optional) lot.unmake();
   if (layout.optional != lot.layout.optional) lot.table = with_optional_columns(options_.tables[lot.number], layout);
   lot.layout = layout;
-  // They were found before their batch was stored, so its rows are the proof that a rejection needs (D1).
-  const auto misfits = std::exchange(lot.misfits, {});
-  lot.round.known.insert(lot.round.known.begin(), misfits.begin(), misfits.end());
+  // In the order of the records, because a later row of the batch is the proof that a rejection needs (D1).
+  auto& known = lot.round.known;
+  for (auto& misfit : std::exchange(lot.misfits, {})) {
+    const auto later = std::ranges::find_if(known, [&](const auto& one) { return one.first > misfit.first; });
+    known.insert(later, std::move(misfit));
+  }
   return hold;
 }
 

@@ -162,16 +162,16 @@ TEST_P(SqlCosts, ValueThatTheServerWouldRefuse_IsNotSearchedFor) {
 }
 
 // Only a later acceptance makes a rejection final (D1).
-TEST_P(SqlCosts, RejectedValue_IsReportedBeforeTheRowsOfItsBatch) {
+TEST_P(SqlCosts, RejectedValue_IsReportedBeforeTheLaterRowsOfItsBatch) {
   const auto target = target_for(scene_->table("words", SqlMode::inbox, {typed_field("v", "real")}));
-  const auto records = numbered_records(3, [](int n) { return n == 3 ? R"({"v":"ERR"})" : R"({"v":1.5})"; });
+  const auto records = numbered_records(3, [](int n) { return n == 2 ? R"({"v":"ERR"})" : R"({"v":1.5})"; });
   std::vector<Delivery> window;
   window.reserve(records.size());
   for (const DueRecord& record : records) window.push_back({&record, wire_key(record.key)});
   std::vector<OutcomeKind> kinds;
   ASSERT_TRUE(
       target->deliver(window, [&](std::size_t, const Outcome& outcome) { kinds.push_back(outcome.kind); }).ok());
-  EXPECT_EQ(kinds, (std::vector{OutcomeKind::rejected, OutcomeKind::delivered, OutcomeKind::delivered}));
+  EXPECT_EQ(kinds, (std::vector{OutcomeKind::delivered, OutcomeKind::rejected, OutcomeKind::delivered}));
 }
 
 TEST_P(SqlCosts, TableOf400Columns_TakesFullBatches) {
