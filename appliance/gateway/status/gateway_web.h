@@ -1,4 +1,4 @@
-// A gateway's page, metrics and health checks (docs/reference/gateway-reference.md, "Monitoring").
+// A gateway's page, metrics and health checks (docs/reference/fleet-reference.md, "Monitoring").
 #pragma once
 
 #include <functional>

@@ -93,6 +93,7 @@ const std::map<std::string, std::pair<std::string, std::string>> kTakes{
     {"version_column", {"", "mode = \"upsert\""}},
     {"update_columns", {"", "mode = \"upsert\""}},
     {"uplinks", {"", "[[uplink]]\nname = \"satellite\""}},
+    {"encoding", {"", "split = \"lines\""}},
     {"csv", {"", "split = \"csv\""}},
     {"default_path", {"url = \"https://ingest.example/v1/events\"", "url = \"https://h{path}{query}\""}},
     {"rows_are_unique", {"", "follow = true\nsplit = \"lines\""}},
@@ -188,7 +189,7 @@ TEST(Example, NamesEveryKey) {
       EXPECT_TRUE(named[type].contains(key)) << type << ": " << key;
     }
   }
-  EXPECT_EQ(known.size(), 7u + 4u + 10u) << "seven sections; four source types; each target type of the example";
+  EXPECT_EQ(known.size(), 8u + 4u + 10u) << "eight sections; four source types; each target type of the example";
 }
 
 }  // namespace

@@ -241,8 +241,8 @@ const BadFile kBadFiles[] = {
     {"UnknownKey", kSiteLine, "site = \"truck-07\"\nsiet = 1",
      "h.toml:3: appliance.siet: unknown key in [appliance]; did you mean `site`?\n"},
     {"KeyAtTheTop", "[appliance]", "verbose = true\n[appliance]",
-     "h.toml:1: verbose: unknown key in this file; valid keys: appliance, control, notify, route, source, spool, "
-     "target, uplink, web\n"},
+     "h.toml:1: verbose: unknown key in this file; valid keys: appliance, control, expect, notify, route, source, "
+     "spool, target, uplink, web\n"},
     {"KeyOfAnotherType", "directory = \"/media/shelf\"", "directory = \"/media/shelf\"\nurl = \"nats://h\"",
      "h.toml:25: target.url: unknown key in [target]; valid keys: allow_discard, backlog_bytes, backlog_records, "
      "batch, compression, directory, format, fresh_share, gather, "

@@ -1511,10 +1511,11 @@ TEST(PieceConfig, KeepFree_IsASize_ForASourceThatDeletes) {
     EXPECT_PRED_FORMAT2(IsSubstring, "source.keep_free", errors_of_pieces("keep_free = " + rest));
 }
 
-TEST(RowsAreUniqueKey, NeedsFollow) {
+TEST(RowsAreUniqueKey, NeedsSplit) {
   EXPECT_EQ(errors_of_pieces("split = 'csv'\nfollow = true\nrows_are_unique = true", ""), "");
-  EXPECT_PRED_FORMAT2(IsSubstring, "source.rows_are_unique needs follow",
-                      errors_of_pieces("split = 'csv'\nrows_are_unique = true", ""));
+  EXPECT_EQ(errors_of_pieces("split = 'csv'\nrows_are_unique = true", ""), "");
+  EXPECT_PRED_FORMAT2(IsSubstring, "source.rows_are_unique needs `split`",
+                      errors_of_pieces("rows_are_unique = true", ""));
 }
 
 TEST(LoggersKey, AppliesToFollowedAndDroppedFiles) {
