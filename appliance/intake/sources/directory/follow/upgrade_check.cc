@@ -11,9 +11,9 @@
 namespace holdfast {
 namespace {
 
-bool is_overwritten_with_unix_times(const DirectoryOptions& options, FileSystem& fs, const FilePosition& position) {
+bool has_unix_times(const DirectoryOptions& options, FileSystem& fs, const FilePosition& position) {
   const auto file = fs.open(position.path, OpenMode::read);
-  if (position.former_end == 0 || !file) return false;
+  if (position.is_missing || position.is_rotated || !file) return false;
   const std::vector<FileRow> rows = first_rows(options, **file);
   return !rows.empty() && !is_dated(rows.back(), options) &&
          find_date_text(as_text(rows.back().content())).is_unix_time();
@@ -43,12 +43,11 @@ void check_former_positions(const DirectoryOptions& options, bool states_loggers
                    "is missing, so the next copy like " + printable_path(copied->path) +
                        R"( would be sent again; set it to "one" if one logger writes all files, or else to "several")");
   if (options.rows_are_unique.has_value()) return;
-  const auto overwritten =
-      std::ranges::find_if(positions, [&](auto& one) { return is_overwritten_with_unix_times(options, **fs, one); });
-  if (overwritten != positions.end())
+  const auto timed = std::ranges::find_if(positions, [&](auto& one) { return has_unix_times(options, **fs, one); });
+  if (timed != positions.end())
     findings.error(lines, "rows_are_unique",
-                   "is missing, so the rows of " + printable_path(overwritten->path) +
-                       " would be sent again when it is next overwritten; set it to true or name the column in "
+                   "is missing, so the rows of " + printable_path(timed->path) +
+                       " would be sent again if it is overwritten; set it to true or name the column in "
                        "csv.time if their long number is a Unix time, or else set it to false");
 }
 
