@@ -6,6 +6,7 @@
 #include <tuple>
 #include <utility>
 
+#include "appliance/intake/sources/directory/files/logger.h"
 #include "appliance/intake/sources/directory/sample/time_search.h"
 #include "crypto/digest.h"
 #include "forwarder/encoding/dropped_file.h"
@@ -35,6 +36,18 @@ void add_titles_header(Envelope& message, std::string_view titles) {
     return c == ' ' ? at > 0 && at + 1 < titles.size() : c > ' ' && c <= '~' && c != '%';
   };
   if (!titles.empty()) message.headers.push_back({"Holdfast-Titles", hex_escaped(titles, '%', is_plain)});
+}
+
+bool is_in_repeated_hour(const DirectoryOptions& options, const FileRow& row) {
+  using namespace std::chrono;
+  if (!options.csv || !row.time.is_known() || options.has_unique_rows()) return false;
+  const std::optional<LocalZone>& zone = options.csv->time.syntax.zone;
+  const seconds time = floor<seconds>(Nanoseconds(row.time.facts.own_time_ns));
+  for (minutes offset = -hours(12); zone && offset <= hours(14); offset += minutes(15)) {
+    const std::optional<UtcTimes> both = zone->utc_times(time + offset);
+    if (both && both->first != both->second && (both->first == time || both->second == time)) return true;
+  }
+  return false;
 }
 
 }  // namespace
@@ -86,6 +99,9 @@ Result<FileMessages> FileMessages::of(const DirectoryOptions& options, FileOrigi
   if (messages.csv_) {
     messages.offset_ = messages.csv_->layout().data_offset;
     messages.next_line_ = messages.csv_->layout().data_line;
+    const std::string_view rows = content.size() > kCsvStartBytes ? "" : as_text(content).substr(messages.offset_);
+    messages.columns_ =
+        columns_checksum(messages.csv_->layout()) ^ titles_checksum(options, messages.csv_->titles(), rows);
   }
   const auto digest = sha256(as_bytes(file.id + '/' + file.path));
   messages.id_ = to_hex(ByteView(digest).first(kIdBytes));
@@ -128,7 +144,9 @@ void FileMessages::add_rows(std::vector<FileRow> rows) {
 
 std::string FileMessages::id_of(const FileRow& row) {
   if (origin_.is_of_earlier_release) return fmt::format("{}#{}", former_id_in_file(id_, row.payload), row.line);
-  if (!ids_.time_of(row)) return id_in_file(id_, row.content()).append("#").append(std::to_string(row.line));
+  // Without an earlier reading, nothing shows which pass of a repeated hour the file has.
+  if (!ids_.time_of(row) || (equal_rows_.size() == 0 && is_in_repeated_hour(*options_, row)))
+    return id_in_file(id_, row.content()).append("#").append(std::to_string(row.line));
   return ids_.id(row, equal_rows_.size() < EqualRows::kMostRows ? equal_rows_.add(ids_.digest(row)) : 0);
 }
 
@@ -167,7 +185,7 @@ FileRow FileMessages::next_row(CsvSplitter& csv) {
           {},
           problem_ != nullptr,
           std::move(row.time),
-          columns_checksum(csv.layout()),
+          columns_,
           is_first ? csv.titles() : ""};
 }
 

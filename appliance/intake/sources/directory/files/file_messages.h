@@ -83,6 +83,7 @@ class FileMessages {
   const char* problem_ = nullptr;
   std::size_t left_ = 1, offset_ = 0;
   std::uint64_t next_line_ = 1;
+  std::uint32_t columns_ = 0;  // as in FileRow
 };
 
 }  // namespace holdfast

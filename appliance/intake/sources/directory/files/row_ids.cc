@@ -6,6 +6,7 @@
 #include <array>
 #include <utility>
 
+#include "appliance/intake/sources/directory/files/logger.h"
 #include "crypto/text.h"
 #include "spool/base/hex_digits.h"
 #include "spool/record/file_key.h"
@@ -66,7 +67,9 @@ std::uint64_t EqualRows::add(std::uint64_t digest) {
 
 ReadingIds::ReadingIds(const DirectoryOptions& options, const std::string& path, std::uint64_t series)
     : options_(&options), series_(series) {
-  const auto logger = sha256(as_bytes(options.loggers == Loggers::one ? std::string_view() : std::string_view(path)));
+  // Only a followed file keeps equal rows apart that a rotation has divided (F9).
+  const std::string_view name = options.follows ? logger_path(path) : std::string_view(path);
+  const auto logger = sha256(as_bytes(options.loggers == Loggers::one ? std::string_view() : name));
   std::copy_n(logger.begin(), logger_.size(), logger_.begin());
   prefix_ = to_hex(ByteView(logger).last(sizeof(std::uint32_t)));
 }
@@ -100,8 +103,11 @@ std::uint64_t DaySeries::of(const DirectoryOptions& options, const std::string& 
   if (options.has_unique_rows()) return 0;
   const ReadingIds ids(options, path);
   std::vector<std::uint64_t> pairs;
-  for (const std::size_t row : day_changes(rows, options))
-    pairs.push_back(((3 * ids.digest(rows[row - 1])) + ids.digest(rows[row])) | 1U);
+  for (const std::size_t change : day_changes(rows, options)) {
+    std::uint64_t sum = 0;
+    for (const FileRow& row : rows.subspan(change - 2, 4)) sum = (3 * sum) + ids.digest(row);
+    pairs.push_back(sum | 1U);
+  }
   if (pairs.empty()) return 0;
   if (!entries_) {
     auto loaded = file_ ? file_->load() : std::vector<std::string>();

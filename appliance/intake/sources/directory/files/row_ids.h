@@ -53,8 +53,8 @@ class ReadingIds {
   std::string prefix_;
 };
 
-// Tells which files with dates but no times of day repeat each other's rows: those that share two adjacent rows of
-// different days. Files that divide a day's sales between them never do. If its state is lost, such rows can repeat.
+// Tells which files with dates but no times of day repeat each other's rows: those that share the four rows around
+// a change of day. Files that divide a day's sales between them never do. If its state is lost, such rows can repeat.
 class DaySeries {
  public:
   // Remembers nothing across a restart.

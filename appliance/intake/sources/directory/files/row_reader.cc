@@ -1,8 +1,11 @@
 #include "appliance/intake/sources/directory/files/row_reader.h"
 
 #include <algorithm>
+#include <functional>
 #include <string>
+#include <utility>
 
+#include "appliance/intake/sources/directory/files/logger.h"
 #include "appliance/intake/sources/directory/sample/time_search.h"
 
 namespace holdfast {
@@ -35,6 +38,27 @@ bool has_hour(std::string_view format) {
   return false;
 }
 
+// The first day of a year before 2020, with its numbers in any order.
+bool may_be_unset_date(std::string_view date) {
+  constexpr std::uint64_t kFirstTrueYear = 20;
+  std::uint64_t year = 1, number = 0;
+  for (std::size_t at = 0; at <= date.size(); ++at) {
+    if (at < date.size() && date[at] >= '0' && date[at] <= '9') {
+      number = (10 * number) + static_cast<std::uint64_t>(date[at] - '0');
+      continue;
+    }
+    if (number > 9999) return number % 10'000 == 101 && number / 10'000 % 100 < kFirstTrueYear;
+    if (number > 1 && std::exchange(year, number) > 1) return false;
+    number = 0;
+  }
+  return year % 2000 < kFirstTrueYear;
+}
+
+bool begins_with_its_date(const FileRow& row) {
+  const std::string_view text = as_text(row.content()), date = find_date_text(text).date;
+  return !date.empty() && date.data() - text.data() <= 1;  // after a quote
+}
+
 RowDate own_date_of(const FileRow& row, const TimeSyntax& syntax) {
   using namespace std::chrono;
   const Nanoseconds time(row.time.facts.own_time_ns);
@@ -46,8 +70,10 @@ RowDate own_date_of(const FileRow& row, const TimeSyntax& syntax) {
   };
   const auto value = static_cast<std::uint64_t>(time.count());
   if (lacks_time_of_day()) return {RowDate::Type::day, value};
-  // Many clocks begin with that year after each power loss.
-  const bool is_unset = year_month_day(sys_days(floor<days>(time + days(1)))).year() == year(2000);
+  // After each power loss, a clock begins with that year, or with another's first day. The zone is not known here.
+  const year_month_day next(sys_days(floor<days>(time + days(1))));
+  const bool is_unset =
+      next.year() == year(2000) || (next.year() < year(2020) && next.month() == January && next.day() <= day(3));
   return {is_unset ? RowDate::Type::recurring : RowDate::Type::instant, value};
 }
 
@@ -68,19 +94,26 @@ RowDate date_of(const FileRow& row, const DirectoryOptions& options) {
   if (text.date.empty()) return {};
   const std::uint64_t value = (std::uint64_t{crc32c(as_bytes(text.date))} << 32U) | crc32c(as_bytes(text.time));
   if (text.time.empty()) return {day, value};
-  return {text.lacks_year ? recurring : instant, value};
+  return {text.lacks_year || may_be_unset_date(text.date) ? recurring : instant, value};
 }
 
 std::vector<std::size_t> day_changes(std::span<const FileRow> rows, const DirectoryOptions& options) {
   std::vector<std::size_t> changes;
-  RowDate above;
+  std::vector<std::uint64_t> days;
   // Only titles may precede the first such row.
-  for (std::size_t n = 0, end = std::min(rows.size(), kLeadingRows); n < end; ++n) {
+  for (std::size_t n = 0, adjacent = 0, end = std::min(rows.size(), kLeadingRows); n < end; ++n) {
     const RowDate date = rows[n].is_bad ? RowDate() : date_of(rows[n], options);
-    if (date.type == RowDate::Type::day) end = rows.size();
-    if (date.type == RowDate::Type::day && above.type == date.type && above.value != date.value) changes.push_back(n);
-    above = date;
+    adjacent = date.type == RowDate::Type::day ? adjacent + 1 : 0;
+    if (adjacent == 0) continue;
+    end = rows.size();
+    days.push_back(date.value);
+    if (adjacent >= 4 && days[days.size() - 3] != days[days.size() - 2]) changes.push_back(n - 1);
   }
+  // Any other date may be a property, such as a best-before date.
+  const bool is_ordered = std::ranges::is_sorted(days) || std::ranges::is_sorted(days, std::greater());
+  std::erase_if(changes, [&](std::size_t n) {
+    return !(is_ordered && rows[n].time.is_known()) && !begins_with_its_date(rows[n]);
+  });
   return changes;
 }
 
@@ -148,7 +181,8 @@ Result<bool> RowReader::inspect_start(File& file, bool ended, RowChunk& chunk) {
     if (!opened.ok() || !opened->has_value()) return false;
     csv_ = *std::move(opened);
     first = {hole + csv_->layout().data_offset, csv_->layout().data_line, csv_->state()};
-    columns_ = columns_checksum(csv_->layout());
+    const std::string_view rows = hole + text.size() < chunk.file_size ? "" : text.substr(csv_->layout().data_offset);
+    columns_ = columns_checksum(csv_->layout()) ^ titles_checksum(*options_, csv_->titles(), rows);
   }
   lines_ = lines;
   start_ = first;

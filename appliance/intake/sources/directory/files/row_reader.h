@@ -24,7 +24,7 @@ struct FileRow {
   RowCursor end;
   bool is_bad = false;
   RowTime time{};
-  std::uint32_t columns = 0;  // a checksum of the CSV file's header
+  std::uint32_t columns = 0;  // a checksum of the CSV file's header and titles
   std::string titles{};       // of a CSV file, in its first row
 
   ByteView content() const { return text.empty() ? payload : text; }
@@ -52,7 +52,7 @@ inline bool is_dated(const FileRow& row, const DirectoryOptions& options) {
 inline bool is_known_by_text(const FileRow& row, const DirectoryOptions& options) {
   return options.has_unique_rows() || is_dated(row, options);
 }
-// The index of each row that has only a date, and directly follows such a row of another day.
+// Each n for which the rows n - 2 to n + 1 have only their own date, and row n begins another day.
 std::vector<std::size_t> day_changes(std::span<const FileRow> rows, const DirectoryOptions& options);
 
 struct RowChunk {

@@ -4,9 +4,11 @@
 
 #include <algorithm>
 #include <array>
+#include <tuple>
 #include <utility>
 
 #include "appliance/intake/drop_directory.h"
+#include "appliance/intake/sources/directory/files/logger.h"
 #include "appliance/intake/sources/directory/files/lost_files.h"
 #include "appliance/intake/sources/directory/files/name_filter.h"
 #include "forwarder/settings/quantity.h"
@@ -212,7 +214,9 @@ Result<void> FollowedFiles::scan(FileSystem& fs, bool marks) {
 // Rotated files are also the first to find their heirs, so that a newer file which begins alike cannot take one.
 void FollowedFiles::sort_files() {
   const auto order = [](const FollowedFile& file) {
-    return std::pair(!file.position().is_rotated && !file.is_detached(), file.position().modified_ns);
+    const FilePosition& position = file.position();
+    return std::tuple(!position.is_rotated && !file.is_detached(), position.modified_ns,
+                      logger_path(position.first_path).size() == position.first_path.size());
   };
   files_.sort([&](const FollowedFile& a, const FollowedFile& b) { return order(a) < order(b); });
 }
@@ -737,9 +741,11 @@ bool FollowedFiles::introduce(FileSystem& fs, FollowedFile& file, std::span<cons
   for (FollowedFile& other : files_) {
     const FilePosition& position = other.position();
     const bool is_alike = other.begins_like(rows);
+    const bool is_of_other_log = options_.loggers != Loggers::one && file.position().is_rotated &&
+                                 file.position().first_path != position.first_path;
     if (!position.is_missing) {
       may_be_copy = may_be_copy || is_alike;
-    } else if (is_alike && file.is_blank() && has_returned(context_, fs, other, file.path())) {
+    } else if (is_alike && file.is_blank() && !is_of_other_log && has_returned(context_, fs, other, file.path())) {
       if (by_content == nullptr || position.tail.offset + position.tail.size > by_content->position().cursor.offset)
         by_content = &other;
     } else if (position.path == file.path() && !other.is_blank() && (is_alike || !position.is_rotated)) {
@@ -774,10 +780,11 @@ bool FollowedFiles::introduce(FileSystem& fs, FollowedFile& file, std::span<cons
 
 // A rotation may fall into the hour that a zone repeats, or between equal rows of one time.
 void FollowedFiles::continue_times(FollowedFile& file) const {
+  const std::string_view log = logger_path(file.position().first_path);
   for (const FollowedFile& other : files_) {
     const FilePosition& position = other.position();
-    if (position.is_rotated && &other != &file && position.first_path == file.position().first_path &&
-        position.modified_ns <= file.position().modified_ns)
+    if ((position.is_rotated || position.first_path.size() > log.size()) && &other != &file &&
+        position.modified_ns <= file.position().modified_ns && logger_path(position.first_path) == log)
       file.continue_times_of(other);
   }
 }

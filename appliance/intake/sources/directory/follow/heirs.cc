@@ -200,15 +200,17 @@ std::optional<Heir> find_heir(FollowContext& context, FileSystem& fs, const Foll
     const bool is_older = latest_time_of(stamp) < file.position().modified_ns;
     return std::pair(is_older, is_older ? -stamp.modified_ns : stamp.modified_ns);
   };
-  std::optional<Heir> best;
+  std::optional<Heir> wanted, spare;  // the source would not read the latter by itself
   for (const auto& [path, stamp] : candidates) {
-    if (best && rank(stamp) >= rank(best->second.stamp)) continue;
     if (!may_be_heir(context.options, fs, file, path, stamp, evidence)) continue;
+    const auto family = families.find(path);
+    std::optional<Heir>& best = family != families.end() || takes_file(context.options, path) ? wanted : spare;
+    if (best && (is_unmodified(file.position(), best->second.stamp) || rank(stamp) >= rank(best->second.stamp)))
+      continue;
     const auto content = context.contents.open(fs, path);
     if (!content || content->stamp.inode != stamp.inode) continue;
     const auto seen = compare_content(context.options, file, path, *content, evidence);
     if (!seen) continue;
-    const auto family = families.find(path);
     const bool is_foreign = family != families.end() && family->second != file.position().first_path;
     // Rows without dates can be equal in two files.
     if (!is_linked(context.options, fs, file, path, stamp, evidence, is_foreign) &&
@@ -218,9 +220,13 @@ std::optional<Heir> find_heir(FollowContext& context, FileSystem& fs, const Foll
                            is_foreign && names.copies_from(family->second)))
       continue;
     best = Heir(path, *seen);
-    if (evidence == Evidence::same_path || is_unmodified(file.position(), stamp)) break;
+    if (evidence == Evidence::same_path || (&best == &wanted && is_unmodified(file.position(), stamp))) break;
   }
-  return best;
+  if (!wanted || !spare) return wanted ? wanted : spare;
+  if (rank(wanted->second.stamp) < rank(spare->second.stamp)) return wanted;
+  // A backup that was made before the rotation must not leave the rotated copy to be read from its start.
+  const auto backup = context.contents.open(fs, spare->first), copy = context.contents.open(fs, wanted->first);
+  return backup.ok() && copy.ok() && is_prefix_of(*backup->file, spare->second.size, *copy->file) ? wanted : spare;
 }
 
 Result<std::optional<Heir>> find_heir_by_name(FollowContext& context, FileSystem& fs, const FollowedFile& file,

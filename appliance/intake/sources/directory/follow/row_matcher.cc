@@ -115,9 +115,10 @@ bool RowMatcher::is_known_row(const FileRow& row) const {
 }
 
 bool RowMatcher::repeats_days(const RowChunk& chunk) const {
-  const auto was_stored = [&](std::size_t n) { return known_.was_stored(position_.digest(chunk.rows[n].content())); };
-  return std::ranges::any_of(day_changes(chunk.rows, context_.options),
-                             [&](std::size_t n) { return was_stored(n - 1) && was_stored(n); });
+  const auto was_stored = [&](const FileRow& row) { return known_.was_stored(position_.digest(row.content())); };
+  return std::ranges::any_of(day_changes(chunk.rows, context_.options), [&](std::size_t n) {
+    return std::ranges::all_of(std::span(chunk.rows).subspan(n - 2, 4), was_stored);
+  });
 }
 
 Result<bool> RowMatcher::skip_if_known(const FileRow& row, const RowChunk& chunk) {

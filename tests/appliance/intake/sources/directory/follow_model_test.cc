@@ -273,5 +273,11 @@ TEST(FollowModel, UnreadArchiveThatHasStayed_KeepsItsPosition) {
   EXPECT_EQ(FollowScenario(105715).run(), "");
 }
 
+// One logger's copy has gone, and its twin's new copy has the same rows.
+TEST(FollowModel, CopyOfAnotherLog_IsNoFileThatHasReturned) {
+  ASSERT_TRUE(init_crypto());
+  EXPECT_EQ(FollowScenario(1546).run(), "");
+}
+
 }  // namespace
 }  // namespace holdfast

@@ -162,6 +162,73 @@ TEST_P(RowIds, EqualSalesOfOneDay_AllArrive_AlsoInTwoFilesOfOneName) {
   });
 }
 
+TEST_P(RowIds, EqualSalesOfTwoDays_InTwoFilesOfOneName_AllArrive) {
+  for_both_timings("Date", [](AnyDirectory& directory) {
+    const std::string shared = "2026-03-01,Tea\n2026-03-02,Tea\n2026-03-02,Tea\n";
+    EXPECT_EQ(directory.send("a.csv", "Date,Item\n2026-03-01,Jam\n" + shared), 4U);
+    EXPECT_EQ(directory.send("a.csv", "Date,Item\n" + shared + "2026-03-02,Cake\n"), 4U);
+  });
+}
+
+TEST_P(RowIds, BestBeforeDate_IdentifiesNoRow) {
+  for_both_timings("Until", [](AnyDirectory& directory) {
+    directory.options.loggers = Loggers::one;
+    for (int report = 1; report <= 2; ++report) {
+      std::string text = fmt::format("Stock {}\nItem,Until,N\n", report);
+      for (const int day : {3, 5, 4, 9, 7}) text += fmt::format("Tea,2026-04-{:02},4\n", day);
+      EXPECT_EQ(directory.send("r.csv", text + fmt::format("Jam,2026-05-02,{}\n", report)), 6U);
+    }
+  });
+}
+
+TEST_P(RowIds, ExportsWhoseTitlesHaveADateAndACount_GiveEachReadingOneKey) {
+  for (const Loggers loggers : {Loggers::several, Loggers::one}) {
+    AnyDirectory directory(GetParam());
+    directory.options.loggers = loggers;
+    const auto send = [&](const char* date, std::string_view letters) {
+      const auto titles = fmt::format("Logger 111 at {}\nRows: {}\n", date, letters.size());
+      return directory.send("a.csv", titles + minutes_table(letters));
+    };
+    EXPECT_EQ(send("2026-03-02 10:05:00", "abc"), 3U);
+    EXPECT_EQ(send("2026-03-03 9:15:00", "bcde"), 2U);
+  }
+}
+
+class WholeFileRowIds : public RowIds {};
+INSTANTIATE_TEST_SUITE_P(Modes, WholeFileRowIds, testing::Values(SourceMode::dropped, SourceMode::kept));
+
+TEST_P(WholeFileRowIds, EqualReadingsBelowAnotherSerialNumber_StayApart_UnlessThereIsOneLogger) {
+  for (const Loggers loggers : {Loggers::several, Loggers::one}) {
+    AnyDirectory directory(GetParam());
+    directory.options.loggers = loggers;
+    const auto card = [](int serial, const char* last) {
+      return fmt::format("Serial {} read 2026-03-02\n", serial) + minutes_table(std::string("abc") + last);
+    };
+    EXPECT_EQ(directory.send("LOG.CSV", card(111, "d")), 4U);
+    EXPECT_EQ(directory.send("LOG.CSV", card(222, "e")), loggers == Loggers::one ? 1U : 4U);
+  }
+}
+
+TEST_P(WholeFileRowIds, FilesThatBeginInARepeatedHour_StayApart) {
+  AnyDirectory directory(GetParam());
+  directory.options.csv->time = {{"at"}, {.zone = *LocalZone::load("Europe/Berlin")}};
+  const std::string hour = "2026-10-25 02:00,0\n2026-10-25 02:30,0\n", before = "at,v\n2026-10-25 01:30,0\n";
+  EXPECT_EQ(directory.send("a.csv", "at,v\n" + hour + "2026-10-25 02:45,1\n"), 3U);
+  EXPECT_EQ(directory.send("a.csv", "at,v\n" + hour), 2U);
+  EXPECT_EQ(directory.send("b.csv", before + hour), 3U);
+  EXPECT_EQ(directory.send("b.csv", before + "2026-10-25 01:45,0\n" + hour + hour), 3U);
+}
+
+TEST_P(WholeFileRowIds, ClockThatIsResetInBothFiles_IdentifiesNoRow) {
+  for (const std::string date : {"2015-01-01", "2015-01-15", "2026-01-01"}) {
+    for_both_timings("Time", [&](AnyDirectory& directory) {
+      const std::string rows = fmt::format("{0} 00:00:00,0\n{0} 00:10:00,0\n", date);
+      EXPECT_EQ(directory.send("a.csv", minutes_table("a") + rows), 3U);
+      EXPECT_EQ(directory.send("a.csv", minutes_table("b") + rows), date == "2015-01-01" ? 3U : 1U) << date;
+    });
+  }
+}
+
 TEST_P(RowIds, TimeThatRecurs_IdentifiesNoRowOfAnotherFile) {
   for (const char* row : {"Mar  2 03:00:00,0\n", "2000-01-01 00:00:10,0\n", "1712345678,0\n"}) {
     AnyDirectory directory(GetParam());
@@ -181,11 +248,11 @@ TEST(DaySeriesState, WindowAfterARestart_KeepsItsSeries_AndALostStateMergesNothi
     return DaySeries({directory.state, "gauge", ""}).of(directory.options, "a.csv", chunk.rows);
   };
   const std::uint64_t series = series_of(1, 14);
-  EXPECT_EQ(series_of(13, 20), series);
-  EXPECT_NE(series_of(20, 25), series) << "a shared day is not enough";
+  EXPECT_EQ(series_of(11, 20), series);
+  EXPECT_NE(series_of(18, 25), series) << "three shared rows are not enough";
   EXPECT_EQ(series_of(7, 7), 0U);
   directory.replace_device();
-  EXPECT_NE(series_of(13, 20), series);
+  EXPECT_NE(series_of(11, 20), series);
 }
 
 TEST(DroppedIds, UndatedFile_KeepsItsKeys_OnlyWithItsContentAndTime) {
@@ -283,6 +350,33 @@ TEST(FollowedIds, EqualLinesOfOneSecond_AllArrive_AcrossARotation) {
     logs.after();
     EXPECT_EQ(logs.ledger.size(), 5U) << logs.stored;
   }
+}
+
+TEST(FollowedIds, ReplacedDevice_KnowsTheRowsOfARotatedFile) {
+  AnyDirectory directory(SourceMode::followed);
+  directory.send("a.csv", minutes_table("abc"));
+  directory.rename("a.csv", "a.csv.1");
+  directory.replace_device();
+  EXPECT_EQ(directory.send("a.csv", minutes_table("de")), 2U);
+}
+
+TEST(FollowedIds, EqualRows_OfFilesThatWereRotatedEarlier_OrOfNumberedLoggers_AllArrive) {
+  AnyDirectory directory(SourceMode::followed);
+  directory.put("a.csv.1", minutes_table("ab"), 100);
+  directory.put("a.csv", minutes_table("bc"), 100);
+  directory.put("room.rh.1", minutes_table("wy"));
+  directory.put("room.rh.2", minutes_table("xyz"));
+  EXPECT_EQ(directory.sync(), 9U);
+}
+
+TEST(FollowedIds, BackupThatIsLeftOut_DoesNotTakeThePlaceOfTheRotatedFile) {
+  AnyDirectory directory(SourceMode::followed);
+  directory.options.include = {"*.csv"};
+  directory.send("a.csv", "n,v\n1,0\n");
+  directory.put("a.csv.bak", "n,v\n1,0\n");
+  directory.put("a.csv", "n,v\n1,0\n2,0\n");
+  directory.compress("a.csv", "a.csv.2.gz");
+  EXPECT_EQ(directory.send("a.csv", "n,v\n3,0\n"), 2U);
 }
 
 TEST(FollowedIds, EqualRowsOfARepeatedHour_AllArrive_AcrossARotation) {
