@@ -153,8 +153,9 @@ TEST_F(InitSample, Include_LeavesOutBackups_ButNotTheNextOrRotatedFiles) {
   write_file("in/a.csv.1", "n,v\n0,0\n");
   write_file("in/photo.jpg", "\xff\xd8\xff\n");
   EXPECT_CONTAINS(shell_.init("box --from ./in --follow --to out"), "photo.jpg is left out");
-  shell_.ok("cp in/a.csv in/a.csv.bak && holdfast sync -c box && rm in/a.csv.bak");
-  shell_.ok("echo 2,0 >> in/a.csv && mv in/a.csv in/a.csv.2 && gzip in/a.csv.2");
+  shell_.ok(
+      "holdfast sync -c box && cp in/a.csv in/a.csv.bak && echo 2,0 >> in/a.csv && mv in/a.csv in/a.csv.2 && gzip "
+      "in/a.csv.2");
   write_file("in/a.csv", "n,v\n3,0\n");
   write_file("in/b.TXT", "n,v\n4,0\n");
   shell_.ok("holdfast sync -c box");

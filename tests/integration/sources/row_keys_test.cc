@@ -65,6 +65,12 @@ TEST_F(RowsOfRelease070, Check_NamesTheKeys_WithWhichNoRowIsRepeated) {
   EXPECT_EQ(sync(), 3U);
 }
 
+TEST_F(RowsOfRelease070, Check_NamesTheKey_ForUnixTimesInAFileThatWasNeverOverwritten) {
+  shell.ok(R"(printf '1772359320,3\n' >>archived/current.csv)");
+  EXPECT_CONTAINS(shell.run("holdfast check -c holdfast.toml").err,
+                  "rows_are_unique: is missing, so the rows of current.csv");
+}
+
 TEST_F(RowsOfRelease070, SameTextUnderOtherSettings_IsNoConflict) {
   const std::string drop = R"(printf 'Time,v\n2026-03-03 10:00,-9\n' >drop/e.csv)";
   shell.ok("rm -r drop/.holdfast && " + drop);
