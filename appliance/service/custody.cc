@@ -348,6 +348,7 @@ ApplianceStatus idle_status(const Config& config, const Custody& custody) {
   status.uplinks = custody.uplinks->status(status.spool);
   if (custody.rejections) status.rejections = custody.rejections->views();
   if (custody.silences) status.silent_sources = custody.silences->alerts();
+  if (custody.subjects) status.subject_alerts = custody.subjects->alerts();
   if (custody.carry) custody.carry->add_to_status(status);
   if (custody.refills) custody.refills->add_to_status(status);
   if (custody.losses) note_serial_losses(config, *custody.losses);

@@ -42,10 +42,7 @@ ApplianceStatus OpenSpool::status(std::vector<SourceView> sources, std::vector<T
   ApplianceStatus status = idle_status(config_, custody_);
   status.targets = std::move(targets);
   if (notifier_) status.notify_alerts = notifier_->alerts();
-  if (sources.empty()) {
-    if (custody_.subjects) status.subject_alerts = custody_.subjects->alerts();
-    return status;
-  }
+  if (sources.empty()) return status;
   status.sources = std::move(sources);
   update_losses(custody_, status);
   if (custody_.silences) {
