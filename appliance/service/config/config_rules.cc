@@ -7,6 +7,7 @@
 
 #include "appliance/service/config/route_reach.h"
 #include "appliance/service/config/uplink_rules.h"
+#include "forwarder/settings/rules.h"
 #include "forwarder/settings/suggest.h"
 
 namespace holdfast {
@@ -173,6 +174,29 @@ void warn_of_unrouted_subjects(const Config& config, Findings& findings) {
   }
 }
 
+// An ignored message is no sign of life.
+void check_expected_pattern(const Config& config, const std::string& pattern, Findings& findings) {
+  std::vector<std::string> ignored;
+  for (const RouteConfig& route : config.routes) {
+    if (!take_some(route.subjects, pattern)) continue;
+    if (!route.ignore) return;
+    const auto passes_by = [&](const SourceConfig& source) { return !is_open_to(route, source) && source.may_produce(pattern); };
+    if (!route.sources.empty() && std::ranges::any_of(config.sources, passes_by)) continue;
+    ignored.insert(ignored.end(), route.subjects.begin(), route.subjects.end());
+    if (!take_all(ignored, pattern)) continue;
+    findings.error(route.lines, "ignore", "drops all of " + in_quotes(pattern) + ", which an [[expect]] waits for; change one of the two");
+    return;
+  }
+}
+
+void check_expectations(const Config& config, Findings& findings) {
+  for (const Expectation& rule : config.expectations) {
+    for (const std::string& pattern : rule.subjects) {
+      if (pattern_rule(pattern) == nullptr) check_expected_pattern(config, pattern, findings);
+    }
+  }
+}
+
 // Whether some message of the source is named so, by its own rule or that of a route which it reaches.
 bool has_strategy(const Config& config, const SourceConfig& source, std::initializer_list<Strategy> wanted) {
   return std::ranges::any_of(identities_of(config, source), [&](const AppliedIdentity& identity) {
@@ -323,6 +347,7 @@ void check_gateway_rules(const Config& config, Findings& findings) {
   check_required_target(config, findings);
   warn_of_unreachable_routes(config, findings);
   if (!config.takes_custody) return;
+  check_expectations(config, findings);
   for (const TargetConfig& target : config.targets) check_keep_order(target, findings);
   check_spool(config, findings);
   check_optional_backlogs(config, findings);
@@ -347,6 +372,7 @@ void check_rules(const Config& config, Findings& findings) {
   check_target_pairs(config, findings);
   for (const RouteConfig& route : config.routes) check_route_targets(config, route, findings);
   check_route_sources(config, findings);
+  check_expectations(config, findings);
   check_spool(config, findings);
   check_optional_backlogs(config, findings);
 
