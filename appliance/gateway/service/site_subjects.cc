@@ -38,6 +38,14 @@ std::map<std::string, std::uint64_t> follow_site_reports(SubjectWatch& subjects,
   }
   for (const auto& [site, report] : latest) subjects.note_report(site, report);
   std::erase_if(overdue, [](const auto& site) { return site.second == 0; });
+  if (devices.bad_lines() > 0) return overdue;  // one of them may be a site's
+  // A site that was removed cannot end its alert.
+  std::erase_if(overdue, [&](const auto& site) {
+    const auto was_it = [&](const EnrolledDevice& device) { return device.was_named(site.first); };
+    if (site.first.empty() || latest.contains(site.first) || std::ranges::any_of(devices.devices(), was_it))
+      return false;
+    return subjects.forget(Json::Fields{{"subject", ">"}, {"site", site.first}}).ok();
+  });
   return overdue;
 }
 
