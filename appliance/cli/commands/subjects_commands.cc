@@ -10,6 +10,7 @@
 #include "appliance/service/terminal/console.h"
 #include "appliance/service/terminal/terminal_text.h"
 #include "forwarder/settings/quantity.h"
+#include "spool/record/subject.h"
 
 namespace holdfast {
 namespace {
@@ -20,15 +21,27 @@ std::string subjects_table(const Json::List& subjects) {
   std::vector<TableLine> lines{{"SITE", "SUBJECT", "LAST MESSAGE", "COUNT", "EXPECTED"}};
   for (const Json& one : subjects) {
     const std::string every = one["every_s"].is_null() ? "-" : "every " + exact_duration_text(time(one["every_s"]));
+    const char* never = one["only_retained"].flag() ? "only retained" : "never";
     lines.push_back({one["site"].is_null() ? "-" : one["site"].text(), one["subject"].text(),
-                     one["age_s"].is_null() ? "never" : duration_text(time(one["age_s"])) + " ago",
+                     one["age_s"].is_null() ? never : duration_text(time(one["age_s"])) + " ago",
                      count_text(one["count"].count()), every + (one["overdue"].flag() ? ", overdue" : "")});
   }
   if (!has_sites) std::ranges::for_each(lines, [](TableLine& line) { line.erase(line.begin()); });
   return aligned_table(lines);
 }
 
-int list_subjects(const CommonOptions& options, Respondent& respondent) {
+// A pattern with a typing error raises no alert.
+void say_unmatched_patterns(const Config& config, const Json::List& subjects) {
+  for (const Expectation& rule : config.expectations) {
+    for (const std::string& pattern : rule.subjects) {
+      const auto matches = [&](const Json& one) { return subject_matches(pattern, one["subject"].text()); };
+      if (std::ranges::none_of(subjects, matches))
+        say(fmt::format("No subject matches {} of [[expect]] yet, so it watches nothing.", escape_line(pattern)));
+    }
+  }
+}
+
+int list_subjects(const CommonOptions& options, Respondent& respondent, const Config& config) {
   Json::List subjects;
   Json after;
   do {
@@ -46,6 +59,7 @@ int list_subjects(const CommonOptions& options, Respondent& respondent) {
   } else {
     put(subjects_table(subjects));
   }
+  if (!options.json) say_unmatched_patterns(config, subjects);
   return kExitGood;
 }
 
@@ -80,8 +94,8 @@ void add_subjects_commands(CommandTree& tree) {
     tree.add_key_file(command);
   }
   tree.on_run(list, [&tree] {
-    return with_respondent(tree.common(),
-                           [&](Respondent& to, const Config&) { return list_subjects(tree.common(), to); });
+    return with_respondent(
+        tree.common(), [&](Respondent& to, const Config& config) { return list_subjects(tree.common(), to, config); });
   });
   tree.on_run(forget, [&tree, typed] {
     const Json arguments =

@@ -1,14 +1,20 @@
 // Reads [[expect]].
 
+#include <algorithm>
+
 #include "appliance/service/config/config_sections.h"
+#include "forwarder/clients/mqtt/typed_pattern.h"
 #include "forwarder/settings/config_table.h"
 
 namespace holdfast {
 namespace {
 
 const char* expected_pattern_rule(std::string_view value) {
-  if (from_mqtt_pattern(value).empty()) return pattern_rule(value);
-  return "looks like an MQTT filter; write . for /, * for + and > for #, as in \"tele.*.SENSOR\"";
+  const std::vector<std::string> meant = patterns_of_typed(std::string(value));
+  const bool is_topic =
+      !meant.empty() && std::ranges::count(meant, value) == 0 && value.find("//") == std::string_view::npos;
+  if (!is_topic && from_mqtt_pattern(value).empty()) return pattern_rule(value);
+  return "looks like an MQTT filter; write // for a dot, . for /, * for + and > for #, as in \"tele.*.SENSOR\"";
 }
 
 }  // namespace

@@ -6,6 +6,8 @@ namespace holdfast {
 namespace {
 
 constexpr std::size_t kMostSiteGaps = 4;  // earlier ones are joined, which can only delay an alert
+// A little less than the interval of a device's heartbeat, because a report's time is not exact.
+constexpr Nanoseconds kSilenceBeforeHeartbeat = std::chrono::hours(23);
 
 }  // namespace
 
@@ -46,6 +48,9 @@ void SiteTimeline::note_report(const SiteReport& report) {
   if (!is_same_run) restarted_at_ = report.made_at;
   // It was running without any message at the previous report, and still is.
   if (is_same_run && report_.made_at - newest_record_ >= every_) newest_sign_ = std::max(newest_sign_, report.made_at);
+  // It has been running for a day without any message.
+  if (is_same_run && report.arrived_until - newest_record_ >= kSilenceBeforeHeartbeat)
+    newest_sign_ = std::max(newest_sign_, report.arrived_until);
   note_sign(report.made_at);
   report_ = report;
 }

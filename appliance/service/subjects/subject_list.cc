@@ -1,6 +1,7 @@
 #include "appliance/service/subjects/subject_list.h"
 
 #include <algorithm>
+#include <utility>
 
 #include "spool/record/subject.h"
 
@@ -10,6 +11,7 @@ namespace {
 constexpr std::string_view kSubjectListMagic = "HFU1";
 constexpr std::size_t kSubjectEntryBytes = 49;                        // without the site and the subject
 constexpr std::uint64_t kLatestSubjectTime = std::uint64_t{1} << 62;  // so that a sum of two times cannot overflow
+constexpr unsigned kOverdueFlag = 1, kRetainedFlag = 2, kSecretFlag = 4;
 
 std::uint64_t shifted_strip(std::uint64_t strip, std::int64_t slots) {
   return slots >= kStripSlots ? 0 : strip << std::max<std::int64_t>(slots, 0);
@@ -32,8 +34,10 @@ ListedSubject* SubjectList::find_or_add(std::string_view site, std::string_view 
   const std::string_view name =
       site.empty() ? subject : std::string_view(wanted_.assign(site).append(" ").append(subject));
   if (const auto found = places_.find(name); found != places_.end()) {
-    if (found->second->rule == nullptr) unwatched_.splice(unwatched_.end(), unwatched_, found->second);
-    return &*found->second;
+    const Place place = found->second;
+    if (place->rule == nullptr)
+      unwatched_.splice(unwatched_.end(), std::exchange(place->is_new, false) ? new_ : unwatched_, place);
+    return &*place;
   }
   if (subject.empty() || name.size() > kLongestListedName) return nullptr;
   const auto rule =
@@ -43,16 +47,19 @@ ListedSubject* SubjectList::find_or_add(std::string_view site, std::string_view 
       found != places_.end() && found->second->count == 0)
     erase(found->second);  // it was expected from any site
   while (places_.size() >= kMostListedSubjects || name_bytes_ + name.size() > kMostListedNameBytes) {
-    if (unwatched_.empty()) {
+    std::list<ListedSubject>& spare = new_.size() > kKeptNewSubjects || unwatched_.empty() ? new_ : unwatched_;
+    if (spare.empty()) {
       has_refused_watched_ = has_refused_watched_ || is_watched;
       return nullptr;
     }
-    erase(unwatched_.begin());
+    erase(spare.begin());
   }
-  std::list<ListedSubject>& entries = is_watched ? watched_ : unwatched_;
-  const auto place = entries.insert(
-      entries.end(),
-      {.name = std::string(name), .site_size = site.size(), .id = ++last_id_, .rule = is_watched ? &*rule : nullptr});
+  std::list<ListedSubject>& entries = is_watched ? watched_ : new_;
+  const auto place = entries.insert(entries.end(), {.name = std::string(name),
+                                                    .site_size = site.size(),
+                                                    .id = ++last_id_,
+                                                    .is_new = !is_watched,
+                                                    .rule = is_watched ? &*rule : nullptr});
   places_.emplace(place->name, place);
   name_bytes_ += name.size();
   return &*place;
@@ -61,7 +68,8 @@ ListedSubject* SubjectList::find_or_add(std::string_view site, std::string_view 
 void SubjectList::erase(Place place) {
   name_bytes_ -= place->name.size();
   places_.erase(place->name);
-  (place->rule != nullptr ? watched_ : unwatched_).erase(place);
+  std::list<ListedSubject>& unwatched = place->is_new ? new_ : unwatched_;
+  (place->rule != nullptr ? watched_ : unwatched).erase(place);
 }
 
 void SubjectList::add_expected() {
@@ -86,8 +94,9 @@ std::size_t SubjectList::remove(const std::vector<std::string>& patterns, std::o
 std::vector<const ListedSubject*> SubjectList::all() const {
   std::vector<const ListedSubject*> entries;
   entries.reserve(places_.size());
-  for (const ListedSubject& entry : watched_) entries.push_back(&entry);
-  for (const ListedSubject& entry : unwatched_) entries.push_back(&entry);
+  for (const std::list<ListedSubject>* part : {&watched_, &unwatched_, &new_}) {
+    for (const ListedSubject& entry : *part) entries.push_back(&entry);
+  }
   return entries;
 }
 
@@ -95,7 +104,9 @@ void SubjectList::encode(Bytes& out) const {
   out.reserve(out.size() + name_bytes_ + (places_.size() + 1) * kSubjectEntryBytes);
   ByteWriter body(out);
   body.raw(as_bytes(kSubjectListMagic));
+  std::size_t new_ones = new_.size();
   for (const ListedSubject* entry : all()) {
+    if (entry->is_new && new_ones-- > kKeptNewSubjects) continue;
     body.prefixed(as_bytes(entry->site()));
     body.prefixed(as_bytes(entry->subject()));
     body.u32(entry->id);
@@ -104,11 +115,13 @@ void SubjectList::encode(Bytes& out) const {
     body.u64(static_cast<std::uint64_t>(std::max(entry->last, {}).count()));
     body.u64(entry->strip);
     body.u64(static_cast<std::uint64_t>(entry->silence.count()));
-    body.u8(entry->is_overdue ? 1 : 0);
+    body.u8(static_cast<std::uint8_t>((entry->is_overdue ? kOverdueFlag : 0U) |
+                                      (entry->was_retained ? kRetainedFlag : 0U) |
+                                      (entry->is_secret ? kSecretFlag : 0U)));
   }
 }
 
-void SubjectList::decode(ByteView body) {
+void SubjectList::decode(ByteView body, Nanoseconds now) {
   ByteReader in(body);
   if (as_text(in.raw(kSubjectListMagic.size())) != kSubjectListMagic) return;
   std::uint32_t highest_id = 0;
@@ -116,11 +129,15 @@ void SubjectList::decode(ByteView body) {
     const std::string_view site = as_text(in.prefixed()), subject = as_text(in.prefixed());
     const std::uint32_t id = in.u32(), source = in.u32();
     const std::uint64_t count = in.u64(), last = in.u64(), strip = in.u64(), silence = in.u64();
-    const bool was_overdue = in.u8() != 0;
+    const unsigned flags = in.u8();
     if (!in.good()) break;
     const auto names_it = [&](const Expectation& rule) { return std::ranges::count(rule.subjects, subject) > 0; };
-    ListedSubject* entry = count > 0 || std::ranges::any_of(rules_, names_it) ? find_or_add(site, subject) : nullptr;
+    const bool exists = count > 0 || (flags & kRetainedFlag) != 0;
+    ListedSubject* entry = exists || std::ranges::any_of(rules_, names_it) ? find_or_add(site, subject) : nullptr;
     if (entry == nullptr) continue;
+    if (count > 1) find_or_add(site, subject);  // so that it is not new
+    entry->was_retained = (flags & kRetainedFlag) != 0;
+    entry->is_secret = (flags & kSecretFlag) != 0;
     highest_id = std::max(highest_id, entry->id = id);
     entry->source = source;
     entry->count = count;
@@ -128,7 +145,9 @@ void SubjectList::decode(ByteView body) {
     entry->strip = strip;
     if (entry->rule == nullptr) continue;
     entry->silence = Nanoseconds(std::min(silence, kLatestSubjectTime - 1));
-    entry->is_overdue = was_overdue && entry->silence >= entry->rule->every;
+    // The stored silence of an overdue subject can be old, so its age also counts against a raised `every`.
+    const Nanoseconds age = count > 0 ? now - entry->last : Nanoseconds(0);
+    entry->is_overdue = (flags & kOverdueFlag) != 0 && std::max(entry->silence, age) >= entry->rule->every;
   }
   last_id_ = highest_id;
 }

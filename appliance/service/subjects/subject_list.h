@@ -3,6 +3,7 @@
 // Pure. Threads: one at a time.
 #pragma once
 
+#include <array>
 #include <cstdint>
 #include <list>
 #include <optional>
@@ -19,6 +20,8 @@ namespace holdfast {
 inline constexpr std::size_t kMostListedSubjects = 10'000;
 inline constexpr std::size_t kLongestListedName = 1024,
                              kMostListedNameBytes = std::size_t{3} << 19;  // bound the memory
+// Of the unwatched subjects that were heard only once, so many are saved, and are not the first to make way.
+inline constexpr std::size_t kKeptNewSubjects = 500;
 inline constexpr Nanoseconds kStripSlot = std::chrono::minutes(30);
 inline constexpr int kStripSlots = 48;
 
@@ -27,12 +30,15 @@ struct ListedSubject {
   std::size_t site_size = 0;
   std::uint32_t id = 0;      // stands for the name where that must not be stored
   std::uint32_t source = 0;  // a digest of the name of the source that brought it last
-  std::uint64_t count = 0;   // zero: it is only expected
+  std::uint64_t count = 0;   // zero: it is only expected, or only retained
   Nanoseconds last{0};       // since 1970
   std::uint64_t strip = 0;   // bit n: it was heard n slots before that of `last`
   Nanoseconds silence{0};    // as counted for `rule`
   bool is_overdue = false;
+  bool was_retained = false;  // a broker has replayed a message of it
+  bool is_secret = false;     // its words may be the path of a relayed request (U7)
   // These are not stored.
+  bool is_new = false;  // it is unwatched, and has come only once
   const Expectation* rule = nullptr;
   std::optional<Nanoseconds> heard_at{};  // monotonic, if a source of this run has accepted it from a producer
 
@@ -51,7 +57,8 @@ class SubjectList {
   SubjectList(const SubjectList&) = delete;
   SubjectList& operator=(const SubjectList&) = delete;
 
-  // Adds a missing one, for which the unwatched subject that was heard longest ago makes way. Null if none can.
+  bool contains(std::string_view name) const { return places_.contains(name); }
+  // Adds a missing one, for which an unwatched subject makes way. Null if none can.
   ListedSubject* find_or_add(std::string_view site, std::string_view subject);
   // Adds each pattern without wildcards that no site has sent.
   void add_expected();
@@ -59,22 +66,22 @@ class SubjectList {
   std::size_t remove(const std::vector<std::string>& patterns, std::optional<std::string_view> site);
 
   std::list<ListedSubject>& watched() { return watched_; }
-  std::list<ListedSubject>& unwatched() { return unwatched_; }
+  std::array<std::list<ListedSubject>*, 3> parts() { return {&watched_, &unwatched_, &new_}; }
   const std::list<ListedSubject>& watched() const { return watched_; }
   std::vector<const ListedSubject*> all() const;
   // Whether a watched subject has found no space since the last removal.
   bool has_refused_watched() const { return has_refused_watched_; }
 
   void encode(Bytes& out) const;
-  // Into an empty list. It stops at the first malformed entry.
-  void decode(ByteView body);
+  // Into an empty list. It stops at the first malformed entry. `now` is since 1970.
+  void decode(ByteView body, Nanoseconds now = {});
 
  private:
   using Place = std::list<ListedSubject>::iterator;
   void erase(Place place);
 
   const std::vector<Expectation>& rules_;
-  std::list<ListedSubject> watched_, unwatched_;  // the latter by when they were heard, the oldest first
+  std::list<ListedSubject> watched_, unwatched_, new_;  // the last two by when they were heard, the oldest first
   std::unordered_map<std::string_view, Place> places_;
   std::size_t name_bytes_ = 0;
   std::uint32_t last_id_ = 0;

@@ -11,6 +11,7 @@
 #include "crypto/frame.h"
 #include "forwarder/clients/mqtt/typed_pattern.h"
 #include "spool/fs/state_file.h"
+#include "spool/record/subject.h"
 #include "spool/state_cipher.h"
 
 namespace holdfast {
@@ -26,18 +27,46 @@ constexpr std::size_t kMostSubjectsFileBytes = std::size_t{4} << 20;
 constexpr Nanoseconds kLongestListeningStep = 1min;  // a longer one was a suspend, in which nothing was heard
 constexpr Nanoseconds kSmallestClockStep = 2s;
 
+// U7. The traits cannot tell this, because `order_by_path` hides it there.
+bool has_relay_key(const KeyLines& lines) {
+  return lines.keys.contains("relay");
+}
+
+// The subjects that a relay source can make, or that can reach a relay target.
+std::vector<std::string> relayed_patterns(const Config& config) {
+  std::vector<std::string> patterns;
+  for (const SourceConfig& source : config.sources) {
+    if (has_relay_key(source.lines)) patterns.push_back(source.subjects.empty() ? ">" : source.subjects.front());
+  }
+  for (const TargetConfig& target : config.targets) {
+    if (!has_relay_key(target.lines)) continue;
+    if (config.routes.empty()) patterns.emplace_back(">");
+    for (const RouteConfig& route : config.routes) {
+      if (std::ranges::count(route.targets, target.name) > 0)
+        patterns.insert(patterns.end(), route.subjects.begin(), route.subjects.end());
+    }
+  }
+  return patterns;
+}
+
 class SubjectMonitor final : public SubjectWatch {
  public:
   SubjectMonitor(const Config& config, FileSystem& state, Result<StateCipher> cipher, const Clock& clock)
       : rules_(config.expectations),
+        relayed_patterns_(relayed_patterns(config)),
         is_hub_(config.takes_custody),
         state_(state),
         cipher_(std::move(cipher)),
         clock_(clock) {
-    for (const SourceConfig& source : config.sources) sources_[crc32c(as_bytes(source.name))].name = source.name;
+    for (const SourceConfig& source : config.sources) {
+      sources_[crc32c(as_bytes(source.name))] = {
+          .name = source.name,
+          .relays = has_relay_key(source.lines),
+          .reads_files = source.type != nullptr && source.type->name == "directory"};
+    }
     if (const auto file = read_file(state_, kSubjectsFile, kMostSubjectsFileBytes); file && cipher_)
-      list_.decode(cipher_->open(*file).value_or(Bytes()));
-    list_.add_expected();
+      list_.decode(cipher_->open(*file).value_or(Bytes()), wall_);
+    add_expected();
   }
 
   void observe(std::span<const Incoming> batch) override {
@@ -45,15 +74,28 @@ class SubjectMonitor final : public SubjectWatch {
     const std::uint32_t source = crc32c(as_bytes(batch.front().envelope.source));
     const std::lock_guard lock(mutex_);
     read_clocks();
+    const auto known = sources_.find(source);
+    const Listening& from = known == sources_.end() ? all_sources_ : known->second;
     for (const Incoming& message : batch) {
-      if (message.copy_route || message.is_replay) continue;
+      if (message.copy_route) continue;
+      const std::string& subject = message.envelope.subject;
       const std::optional<Provenance>& origin = message.envelope.provenance;
       const Nanoseconds time = origin ? note_relayed(*origin) : wall_;
-      const bool is_resent = origin && message.verdict.kind == VerdictKind::duplicate;
+      const bool is_repeat = message.verdict.kind == VerdictKind::duplicate, is_resent = origin && is_repeat;
       // U2. A power cut may have taken a resent record's first arrival from the list, so it counts if its time is sure.
       if (message.ignored || (is_resent && time != Nanoseconds(origin->accepted.wall_ns))) continue;
-      ListedSubject* entry = list_.find_or_add(origin ? std::string_view(origin->site) : "", message.envelope.subject);
+      if (from.reads_files && is_repeat && !list_.contains(subject)) continue;
+      ListedSubject* entry = list_.find_or_add(origin ? std::string_view(origin->site) : "", subject);
       if (entry == nullptr || (is_resent && time <= entry->last)) continue;
+      if (from.reads_files && is_file_read_again(message, *entry)) continue;
+      entry->is_secret = (entry->is_secret && entry->count > 0) ||
+                         (origin ? any_pattern_matches(relayed_patterns_, subject) : from.relays);
+      if (message.is_replay) {
+        if (entry->count > 0 || std::exchange(entry->was_retained, true)) continue;
+        entry->source = source;
+        has_changed_ = true;
+        continue;
+      }
       if (!origin) {
         entry->last = std::min(entry->last, time);  // the clock may have been set back between two runs
         entry->heard_at = now_;
@@ -125,8 +167,10 @@ class SubjectMonitor final : public SubjectWatch {
     if (!arguments["site"].is_null()) site = arguments["site"].text();
     std::unique_lock lock(mutex_);
     const std::uint64_t removed = list_.remove(patterns, site);
+    const auto is_of_site = [&](const ListedSubject& entry) { return entry.site() == site; };
+    if (site && std::ranges::none_of(list_.watched(), is_of_site)) sites_.erase(std::string(*site));
     const std::size_t watched = list_.watched().size();
-    list_.add_expected();
+    add_expected();
     const bool is_expected = list_.watched().size() > watched;
     has_changed_ = has_changed_ || removed > 0;
     lock.unlock();
@@ -143,15 +187,21 @@ class SubjectMonitor final : public SubjectWatch {
     const Nanoseconds now = clock_.monotonic();
     const bool is_due = now >= save_at_ || (has_new_verdict_ && now + kVerdictBurst >= verdict_debt_until_);
     lock.unlock();
-    if (is_due) save();
+    if (is_due) (void)write();
   }
 
-  void save() override { (void)write(); }
+  void save() override {
+    std::unique_lock lock(mutex_);
+    has_changed_ = has_changed_ || has_further_silence_;
+    lock.unlock();
+    (void)write();
+  }
 
  private:
   struct Listening {
     std::string name;
-    std::optional<Nanoseconds> since;  // without an interruption
+    bool relays = false, reads_files = false;
+    std::optional<Nanoseconds> since{};  // without an interruption
 
     void note(bool listens, Nanoseconds before, Nanoseconds now) {
       if (!listens || now - before > kLongestListeningStep) since.reset();
@@ -159,13 +209,27 @@ class SubjectMonitor final : public SubjectWatch {
     }
   };
 
+  void add_expected() {
+    list_.add_expected();
+    for (ListedSubject& entry : list_.watched()) {
+      if (entry.count == 0 && !entry.was_retained) entry.is_secret = any_pattern_matches(relayed_patterns_, entry.name);
+    }
+  }
+
+  // U2. Each start offers the kept files again.
+  bool is_file_read_again(const Incoming& message, const ListedSubject& entry) const {
+    const Nanoseconds written(message.envelope.origin.timestamp_ns);
+    return message.verdict.kind != VerdictKind::accepted && entry.count > 0 &&
+           (written <= entry.last || written > wall_);
+  }
+
   // If the wall clock is stepped, the times that this run has read from it follow.
   Nanoseconds read_clocks() {
     const Nanoseconds offset = wall_ - now_;
     now_ = clock_.monotonic();
     wall_ = std::max(clock_.wall().since_1970, {});
     if (const Nanoseconds step = wall_ - now_ - offset; std::chrono::abs(step) >= kSmallestClockStep) {
-      for (std::list<ListedSubject>* entries : {&list_.watched(), &list_.unwatched()}) {
+      for (std::list<ListedSubject>* entries : list_.parts()) {
         for (ListedSubject& entry : *entries) entry.last += entry.heard_at ? step : 0s;
       }
     }
@@ -192,7 +256,8 @@ class SubjectMonitor final : public SubjectWatch {
   }
 
   void set_silence(ListedSubject& entry, Nanoseconds silence, bool is_overdue) {
-    // The further silence of an overdue subject is not worth a write.
+    // The further silence of an overdue subject is written only at a stop.
+    has_further_silence_ = has_further_silence_ || silence != entry.silence;
     has_changed_ = has_changed_ || (!entry.is_overdue && silence != entry.silence) || is_overdue != entry.is_overdue;
     has_new_verdict_ = has_new_verdict_ || is_overdue != entry.is_overdue;
     entry.silence = silence;
@@ -228,6 +293,7 @@ class SubjectMonitor final : public SubjectWatch {
     const std::lock_guard writing(write_mutex_);
     std::unique_lock lock(mutex_);
     if (!std::exchange(has_changed_, false)) return {};
+    has_further_silence_ = false;
     Bytes file(kFrameHeaderSize);
     list_.encode(file);
     const Nanoseconds now = clock_.monotonic();
@@ -245,6 +311,7 @@ class SubjectMonitor final : public SubjectWatch {
   }
 
   const std::vector<Expectation> rules_;
+  const std::vector<std::string> relayed_patterns_;
   const bool is_hub_;
   FileSystem& state_;
   const Result<StateCipher> cipher_;
@@ -259,7 +326,7 @@ class SubjectMonitor final : public SubjectWatch {
   std::map<std::string, std::vector<SiteTimeline>, std::less<>> sites_;
   Nanoseconds now_ = began_, wall_ = clock_.wall().since_1970, noted_at_ = began_;
   Nanoseconds save_at_ = began_ + kFirstSubjectsSave, verdict_debt_until_{0};
-  bool has_changed_ = false, has_new_verdict_ = false;
+  bool has_changed_ = false, has_new_verdict_ = false, has_further_silence_ = false;
 };
 
 }  // namespace

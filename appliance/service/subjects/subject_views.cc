@@ -19,7 +19,8 @@ constexpr std::size_t kMostShownSubjects = 48;    // more would bury the rest of
 constexpr std::size_t kSubjectsFrameBytes = 400;  // of the section without its rows
 
 std::string subject_label(const ListedSubject& entry) {
-  return escape_line(entry.site().empty() ? entry.name : fmt::format("{} at {}", entry.subject(), entry.site()));
+  const std::string_view subject = entry.is_secret ? "(a relayed path)" : entry.subject();  // U7
+  return escape_line(fmt::format("{}{}{}", subject, entry.site().empty() ? "" : " at ", entry.site()));
 }
 
 Nanoseconds subject_age(const ListedSubject& entry, Nanoseconds now) {
@@ -112,6 +113,7 @@ Json subjects_answer(const SubjectList& list, std::string_view after, Nanosecond
                         {"site", one->site().empty() ? Json() : one->site()},
                         {"age_s", one->count == 0 ? Json() : seconds(subject_age(*one, now))},
                         {"count", one->count},
+                        {"only_retained", one->count == 0 && one->was_retained},
                         {"every_s", one->rule == nullptr ? Json() : seconds(one->rule->every)},
                         {"overdue", one->is_overdue}};
   };
@@ -121,23 +123,25 @@ Json subjects_answer(const SubjectList& list, std::string_view after, Nanosecond
 }
 
 Html subjects_section(const SubjectList& list, Nanoseconds now, std::size_t most_bytes) {
-  const std::vector<const ListedSubject*> all = list.all();
-  if (all.empty() || most_bytes < kSubjectsFrameBytes) return {};
+  std::vector<const ListedSubject*> watched = list.all();
+  const std::size_t total = watched.size();
+  std::erase_if(watched, [](const ListedSubject* one) { return one->rule == nullptr; });  // U7
+  if (watched.empty() || most_bytes < kSubjectsFrameBytes) return {};
   const auto rank = [](const ListedSubject* one) {
-    return std::tuple(!one->is_overdue, one->rule == nullptr, std::string_view(one->name));
+    return std::tuple(!one->is_overdue, one->is_secret, std::string_view(one->name));
   };
   Html rows;
   std::size_t shown = 0;
-  for (const ListedSubject* entry : first_subjects(all, kMostShownSubjects, rank)) {
+  for (const ListedSubject* entry : first_subjects(watched, kMostShownSubjects, rank)) {
     const Html row = subject_row(*entry, now);
     if (rows.source().size() + row.source().size() + kSubjectsFrameBytes > most_bytes) break;
     rows += row;
     ++shown;
   }
-  const Html more = shown == all.size()
+  const Html more = shown == total
                         ? Html()
                         : Html::markup("<small>And {} more. <code>holdfast subjects</code> lists all.</small>",
-                                       {count_text(all.size() - shown)});
+                                       {count_text(total - shown)});
   return Html::markup(
       R"(<section id="subjects"><h2>Subjects</h2><small>Each strip shows the half hours of the last day )"
       "in which a message came.</small><ul>{}</ul>{}</section>",

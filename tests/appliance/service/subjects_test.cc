@@ -9,6 +9,7 @@
 #include "appliance/service/notify/notify_message.h"
 #include "appliance/service/subjects/subject_list.h"
 #include "appliance/service/web/html.h"
+#include "forwarder/clients/mqtt/typed_pattern.h"
 #include "spool/fs/state_file.h"
 #include "spool/key_rotation.h"
 #include "tests/support/seed.h"
@@ -133,7 +134,6 @@ TEST_F(DeviceSubjects, Alert_BeginsAtTheLimit_AndNeitherAReplayNorAnIgnoredMessa
   sensors = 0;
   run(10s);
   hear(sensor_subject(1));
-  hear(sensor_subject(2), [](Incoming& message) { message.is_replay = true; });
   run(15min - 10s);
   EXPECT_FALSE(has_alerted);
   run(10s);
@@ -142,6 +142,85 @@ TEST_F(DeviceSubjects, Alert_BeginsAtTheLimit_AndNeitherAReplayNorAnIgnoredMessa
   EXPECT_EQ(problem(), "subject tele.well-1.SENSOR is silent, and is expected every 15 min");
   hear(sensor_subject(1));
   EXPECT_EQ(problem(), "");
+}
+
+TEST_F(DeviceSubjects, SensorWithOnlyARetainedMessage_IsListedAndWatched) {
+  sensors = 0;
+  hear(sensor_subject(2), [](Incoming& message) { message.is_replay = true; });
+  restart();
+  EXPECT_TRUE(listed().at(0)["only_retained"].flag());
+  run(16min);
+  EXPECT_EQ(problem(), "subject tele.well-2.SENSOR has never been heard, and is expected every 15 min");
+}
+
+TEST_F(DeviceSubjects, RaisedLimit_EndsAnAlertOnlyIfTheSilenceIsShorter) {
+  sensors = 0;
+  hear(sensor_subject(1));
+  run(3h);
+  config.expectations[0].every = 1h;
+  cut_power();
+  EXPECT_NE(problem(), "");
+  config.expectations = {{{"tele.*.SENSOR"}, 4h}, {{"gauge"}, 1min}};
+  restart();
+  EXPECT_EQ(problem(), "");
+  run(50min);
+  config.expectations[1].every = 45min;
+  restart();
+  EXPECT_EQ(problem(), "subject gauge has never been heard, and is expected every 45 min");
+}
+
+TEST_F(DeviceSubjects, Repeat_IsASignOfLife_UnlessItIsAFileThatIsReadAgain) {
+  sensors = 0;
+  Nanoseconds written = wall();
+  const auto repeat = [&](Incoming& message) {
+    message.verdict.kind = VerdictKind::duplicate;
+    message.envelope.origin.timestamp_ns = written.count();
+  };
+  hear(sensor_subject(1));
+  run(1h);
+  hear(sensor_subject(1), repeat);
+  EXPECT_EQ(problem(), "");
+  static const SourceType directory{"directory", nullptr, {}};
+  config.sources[0].type = &directory;
+  restart();
+  run(1h);
+  hear(sensor_subject(1), repeat);
+  hear(sensor_subject(2), repeat);
+  EXPECT_NE(problem(), "");
+  EXPECT_EQ(listed().size(), 1U);
+  EXPECT_EQ(listed().at(0)["count"].count(), 2U);
+  written = wall();
+  hear(sensor_subject(1), repeat);
+  EXPECT_EQ(problem(), "");
+}
+
+TEST_F(DeviceSubjects, SubjectsWithAnId_DisplaceNoRegularOne_AndFewAreSaved) {
+  hear("a.pump");
+  hear("a.pump");
+  restart();
+  for (int number = 0; number < 20'000; ++number) hear(fmt::format("orders.{:036}.status", number));
+  restart();
+  EXPECT_EQ(listed().at(0)["subject"].text(), "a.pump");
+  EXPECT_LT(read_file(disk, kSubjectsFile, 1 << 21)->size(), 51'000U);
+}
+
+TEST_F(DeviceSubjects, PageAndAlert_NameNoUnwatchedSubject_AndNoRelayedPath) {
+  sensors = 0;
+  hear("hook.SECRET");
+  EXPECT_EQ(watch->page_section(20'000).source(), "");
+  config.sources[0].lines.keys["relay"] = 1;
+  config.expectations.push_back({{"bot.SECRET"}, 15min});
+  restart();
+  hear("tele.SECRET.SENSOR");
+  run(1h);
+  EXPECT_EQ(problem(), "2 expected subjects are silent: (a relayed path), (a relayed path)");
+  config.sources[0].lines.keys.clear();
+  config.expectations.pop_back();
+  restart();
+  const std::string page = watch->page_section(20'000).source();
+  EXPECT_PRED_FORMAT2(testing::IsSubstring, "(a relayed path)", page);
+  EXPECT_PRED_FORMAT2(testing::IsNotSubstring, "SECRET", page);
+  EXPECT_EQ(listed().at(1)["subject"].text(), "tele.SECRET.SENSOR");
 }
 
 TEST_F(DeviceSubjects, MonthOfRebootsOutagesAndEvents_RaisesNoAlert) {
@@ -281,16 +360,26 @@ TEST_F(DeviceSubjects, NewSubjects_DisplaceOnlyUnwatchedOnes_AndAFullListSaysSo)
 
 TEST_F(DeviceSubjects, Page_ShowsOverdueOnesFirst_WithTheirGaps_WithinItsBytes) {
   clock.set_wall(480'000h);
-  hear("<b>");
+  hear("tele.<b>.SENSOR");
   run(20h);
   dead = {9};
   run(2h);
+  hear("tele.<b>.SENSOR");
   const std::string page = watch->page_section(5000).source();
   EXPECT_LE(page.size(), 5000U);
   EXPECT_PRED_FORMAT2(testing::IsSubstring, R"(<ul><li class="attention"><p>tele.well-9.SENSOR</p>)", page);
   EXPECT_PRED_FORMAT2(testing::IsSubstring, R"(d="M3 .5h40")", page);
   EXPECT_PRED_FORMAT2(testing::IsSubstring, " more. ", page);
-  EXPECT_PRED_FORMAT2(testing::IsSubstring, "<p>&lt;b&gt;</p>", watch->page_section(20'000).source());
+  EXPECT_PRED_FORMAT2(testing::IsSubstring, "<p>tele.&lt;b&gt;.SENSOR</p>", watch->page_section(20'000).source());
+}
+
+TEST(TypedPattern, TopicWithADot_IsConverted_AndItsSubjectIsNot) {
+  using Patterns = std::vector<std::string>;
+  EXPECT_EQ(patterns_of_typed("tele/192.168.1.5/SENSOR"), Patterns{"tele.192//168//1//5.SENSOR"});
+  EXPECT_EQ(patterns_of_typed("t/a b.c"), Patterns{"t.a%20b//c"});
+  EXPECT_EQ(patterns_of_typed("flow.m3/h"), (Patterns{"flow//m3.h", "flow.m3/h"}));
+  for (const char* subject : {"tele.192//168//1//5.SENSOR", "/.a./", "a./././.b", "a.////", "*.m3/h"})
+    EXPECT_EQ(patterns_of_typed(subject), Patterns{subject});
 }
 
 // The sensors are at a site, whose device delivers to this hub.
@@ -400,14 +489,21 @@ TEST_F(HubSubjects, SiteThatOnlyReports_HasLostAllItsSensors_ButOneThatWasOffHas
   EXPECT_FALSE(has_alerted);
   run(1h);
   sensors = 0;
-  for (int day = 0; day < 2; ++day) {
-    EXPECT_FALSE(has_alerted);
-    run(24h);
-    report();
-  }
+  run(24h);
+  EXPECT_FALSE(has_alerted);
+  report();
   run(1h);
   ASSERT_EQ(messages.size(), 1U);
   EXPECT_PRED_FORMAT2(testing::IsSubstring, "40 expected subjects are silent", messages[0]);
+}
+
+TEST_F(HubSubjects, SubjectThatReachesARelayTarget_IsNotNamed) {
+  config.targets.emplace_back().lines.keys["relay"] = 1;
+  restart();
+  run(1h);
+  dead = {7};
+  run(1h);
+  EXPECT_EQ(problem(), "subject (a relayed path) at north is silent, and is expected every 15 min");
 }
 
 TEST_F(HubSubjects, MonthOfRebootsAndOutagesAtBothEnds_RaisesNoAlert) {

@@ -454,6 +454,31 @@ def subjects_one_of_forty_stops_behind_a_gateway(world: World) -> None:
     assert not hub.alert("subjects_silent"), "an outage of the link blames no sensor"
 
 
+def subjects_alert_of_a_device_reaches_its_hub(world: World) -> None:
+    hub = Host(world, "hub", "--to", world.target.url, "--spool", "--notify", world.owner.url, is_gateway=True)
+    well = enrolled_truck(world, hub, "well")
+    well.run("add", "--subjects", "level", "--expect-every", "1s")
+    hub.start()
+    well.start()
+    eventually(lambda: well.alert("subjects_silent"))
+    well.run("sync", "--report", status=None)
+    eventually(lambda: "subjects_silent" in hub.run("fleet", status=None))
+    world.owner.await_message(1, "well")
+
+
+def subjects_of_a_removed_site_are_forgotten(world: World) -> None:
+    hub = Host(world, "hub", "--to", world.target.url, "--spool", is_gateway=True)
+    farm = enrolled_truck(world, hub, "farm")
+    assert "only after a day" in hub.run("add", "--subjects", "s/+", "--expect-every", "3s")
+    hub.start()
+    farm.start()
+    farm.post(path="/s/b")
+    eventually(lambda: farm.post(path="/other") and hub.alert("subjects_silent"))
+    hub.run("gateway", "remove", "farm")
+    eventually(lambda: not hub.alert("subjects_silent"))
+    assert not listed_subjects(hub)
+
+
 def subjects_retained_message_is_no_sign_of_life(world: World) -> None:
     port = free_port()
     (world.directory / "broker.conf").write_text(f"listener {port} {HOST}\nallow_anonymous true\n")
@@ -471,10 +496,11 @@ def subjects_retained_message_is_no_sign_of_life(world: World) -> None:
 
     def is_heard() -> list[Json]:
         publish("tele/live/SENSOR")
-        return listed_subjects(device)
+        return [one for one in listed_subjects(device) if one["count"]]
 
     eventually(is_heard)
-    assert [one["subject"] for one in listed_subjects(device)] == ["tele.live.SENSOR"]
+    listed = [(one["subject"], one["only_retained"]) for one in listed_subjects(device)]
+    assert listed == [("tele.gone.SENSOR", True), ("tele.live.SENSOR", False)]
 
 
 def setup_add_writes_and_changes_an_expectation(world: World) -> None:
@@ -487,8 +513,16 @@ def setup_add_writes_and_changes_an_expectation(world: World) -> None:
     assert device.file.read_text().endswith(text), device.file.read_text()
     assert "--subjects" in device.run("add", "--subjects", "a/#/b", "--expect-every", "1m", status=2)
     assert "--expect-every" in device.run("add", "--subjects", "a", "--expect-every", "often", status=2)
-    device.edit("tele.*.SENSOR", "tele/+/SENSOR")
-    assert "MQTT filter" in device.run("check", status=2)
+    assert "matches t.1//5 raises" in device.run("add", "--subjects", "t/1.5", "--expect-every", "1m")
+    assert "matches u.> raises" in device.run("add", "--subjects", "u/#", "--expect-every", "1m")
+    assert "give a//b.c;" in device.run("add", "--subjects", "a.b/c", "--expect-every", "1m", status=2)
+    device.run("add", "--ignore", "noise.>")
+    assert "waits for" in device.run("add", "--subjects", "noise/a", "--expect-every", "1m", status=2)
+    device.start()
+    assert "No subject matches u.> " in device.run("subjects")
+    for before, after in (("tele.*.SENSOR", "tele/+/SENSOR"), ("tele/+/SENSOR", "tele/well/SENSOR")):
+        device.edit(before, after)
+        assert "MQTT filter" in device.run("check", status=2)
     stateless = Host(world, "hub", "--to", "out", is_gateway=True)
     assert "[spool]" in stateless.run("add", "--subjects", "a", "--expect-every", "1m", status=2)
 

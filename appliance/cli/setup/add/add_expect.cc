@@ -27,9 +27,31 @@ Result<Expectation> expectation_of(const AddOptions& add) {
   for (const std::string& typed : options.subjects) {
     const std::vector<std::string> patterns = patterns_of_typed(typed);
     if (patterns.empty()) return Error{ErrorKind::invalid, std::string("--subjects ") + kTypedPatternRule};
-    wanted.subjects.insert(wanted.subjects.end(), patterns.begin(), patterns.end());
+    if (patterns.size() > 1 && patterns.back() == typed)
+      return Error{ErrorKind::invalid,
+                   fmt::format("--subjects {} may be an MQTT topic or a subject. For the topic, give {}; "
+                               "for the subject, write the [[expect]] into the file",
+                               typed, patterns.front())};
+    wanted.subjects.push_back(patterns.front());  // a/# also matches the topic a, which must not be expected
   }
   return wanted;
+}
+
+// What the new [[expect]] cannot see.
+std::string limits_of_watch(const Config& config, const Expectation& wanted) {
+  if (config.takes_custody)
+    return "If all of a site's sensors stop, a gateway learns it only after a day. With this command on a device, the "
+           "device reports it at once.\n";
+  std::string text;
+  for (const SourceConfig& source : config.sources) {
+    if (source.names_files &&
+        std::ranges::any_of(wanted.subjects, [&](const std::string& one) { return source.may_produce(one); }))
+      text += fmt::format(
+          "All files of source {} have one subject, so one logger that stops among several raises no alert. "
+          "To watch each, give it a source of its own.\n",
+          source.name);
+  }
+  return text;
 }
 
 }  // namespace
@@ -48,6 +70,8 @@ Result<Addition> add_expectation(const AddOptions& options, const ExistingConfig
   addition.lines = fmt::format("\n[[expect]]\nsubjects = {}\nevery = {}\n", string_list(wanted->subjects), every);
   addition.summary = fmt::format("A subject that matches {} raises an alert if it is silent for {}.\n",
                                  join_each(wanted->subjects, " or "), options.init.expect_every);
+  addition.summary += "The status page, which has no login, names these subjects, except relayed paths.\n";
+  addition.summary += limits_of_watch(existing.config, *wanted);
   if (!existing.config.notify) addition.summary += "To get a message then, run `holdfast add --notify URL`.\n";
 
   // The first entry that matches applies, so a narrower one goes before a wider one.
