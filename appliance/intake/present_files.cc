@@ -128,8 +128,9 @@ TimeTrial try_row_times(const PresentFiles& files, const CsvOptions& csv) {
     if (!rows) continue;
     std::string_view rest = as_text(start.bytes).substr(rows->layout().data_offset);
     std::uint64_t line = rows->layout().data_line;
-    while (const std::optional<CsvRow> row = rows->next(rest, line, start.is_whole))
-      note_trial_time(row->time.facts, start, trial);
+    while (const std::optional<CsvRow> row = rows->next(rest, line, start.is_whole)) {
+      if (row->time.problem.empty()) note_trial_time(row->time.facts, start, trial);
+    }
   }
   return trial;
 }
@@ -143,8 +144,8 @@ TimeTrial try_message_times(const PresentFiles& files, const SourceTime& time, b
       message.payload = std::move(payload);
       message.origin.timestamp_ns = system_clock().wall().since_1970.count();
       const Result<void> read = time.apply(message, "");
-      if (!read && read.error().kind == ErrorKind::invalid) note_trial_problem(read.error(), start, trial);
-      note_trial_time(message.reading, start, trial);
+      const bool is_unreadable = !read && read.error().kind == ErrorKind::invalid;
+      is_unreadable ? note_trial_problem(read.error(), start, trial) : note_trial_time(message.reading, start, trial);
     }
   }
   return trial;
