@@ -191,8 +191,12 @@ class CsvHeaderSearch {
     if (best_.follows_table)
       return header_error("a second CSV table begins at line " + std::to_string(best_.header.line));
     if (best_.is_widest) return layout_unless_title();
-    return await_header("no CSV header with a name for each value was found in the first 100 lines",
-                        ended_ || found || saw_rows_);
+    const char* hint = options_.delimiter ? ". If the file has another delimiter than `delimiter`, remove that key and "
+                                            "`decimal`, or give the file a source of its own"
+                                          : "";
+    return await_header(
+        fmt::format("no CSV header with a name for each value was found in the first 100 lines{}", hint),
+        ended_ || found || saw_rows_);
   }
 
   Result<MaybeCsvLayout> layout_unless_title() const {
