@@ -170,9 +170,16 @@ Result<std::string> remove_from_config(const CommonOptions& common, const Remove
     const auto done = check_target_is_done(common, options.name, Awaited::all_records);
     if (!done) return drained(done.error());
   }
-  const auto is_running = change.commit(edited);
+  const auto is_running = change.commit(removal->with_tables);
   if (!is_running) return *drains ? drained(is_running.error()) : is_running.error();
-  std::string text = removal->summary + reload_sentence(*is_running);
+  std::string text = removal->summary;
+  const auto is_done = [&](const std::string& target) {
+    return check_target_is_done(common, target, Awaited::present_records).ok();
+  };
+  if (!removal->targets_of_tables.empty() && std::ranges::all_of(removal->targets_of_tables, is_done) &&
+      change.commit(edited))
+    text += removal->tables_summary;
+  text += reload_sentence(*is_running);
   if (!change.has_spool()) text += "Records that devices still hold go only to the remaining targets.\n";
   if (options.force && change.has_spool() && removal->target != nullptr)
     text += fmt::format("Its records stay queued for `holdfast spool retarget {} OTHER` or `discard`.\n", options.name);

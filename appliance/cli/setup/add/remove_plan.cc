@@ -68,6 +68,9 @@ class RemovalPlanner {
     const auto index =
         made_.source != nullptr ? made_.source - config_.sources.data() : made_.target - config_.targets.data();
     document_.remove(*sections.at(static_cast<std::size_t>(index)));
+    made_.with_tables = document_.edited();
+    // A refill would need the tables.
+    if (made_.source != nullptr && config_.spool.keep_delivered == Nanoseconds(0)) remove_own_tables();
     return std::move(made_);
   }
 
@@ -96,6 +99,32 @@ class RemovalPlanner {
       names.size() == 1 ? document_.remove(*sections[i]) : document_.remove_from_list(*entry, at);
     }
     return {};
+  }
+
+  bool is_own_table(const ConfigDocument::Section& table) const {
+    const ConfigDocument::Entry* entry = table.find("subjects");
+    const auto is_own = [&](const ConfigDocument::Span& span) {
+      const std::string subject = document_.original().substr(span.begin + 1, span.end - span.begin - 2);
+      const auto produces = [&](const SourceConfig& source) { return source.may_produce(subject); };
+      return std::ranges::count(made_.source->subjects, subject) > 0 &&
+             std::ranges::count_if(config_.sources, produces) == 1;
+    };
+    return entry != nullptr && !entry->strings.empty() && std::ranges::all_of(entry->strings, is_own);
+  }
+
+  // A target keeps its last table.
+  void remove_own_tables() {
+    for (const ConfigDocument::Section* target : document_.sections("target")) {
+      std::vector<const ConfigDocument::Section*> tables = document_.children(*target);
+      std::erase_if(tables, [](const auto* child) { return child->name != "target.table"; });
+      if (std::erase_if(tables, [&](const auto* table) { return !is_own_table(*table); }) == 0) continue;
+      for (const ConfigDocument::Section* table : tables) {
+        document_.remove(*table);
+        made_.targets_of_tables.push_back(target->text_of("name"));
+        made_.tables_summary += fmt::format("Removed table {} from target {}. It stays in the database.\n",
+                                            table->text_of("table"), target->text_of("name"));
+      }
+    }
   }
 
   Result<void> check_source() {

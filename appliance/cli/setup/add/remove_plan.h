@@ -21,6 +21,9 @@ struct Removal {
   const TargetConfig* target = nullptr;
   std::string draining{};  // a text in which the target still exists, but gets no new messages
   std::string summary{};   // whole sentences
+  // Tables that only the source could reach are removed too. They must stay while their targets have records.
+  std::string with_tables{}, tables_summary{};
+  std::vector<std::string> targets_of_tables{};
 };
 
 // Makes its edits in `document`, which has the text of `config`. `invalid`: the name is wrong. `exists`: messages would
