@@ -20,6 +20,8 @@ std::string assumptions_text(const InitPlan& plan, WrittenParts written) {
   assume(written.sources && (writes_table || plan.writes_points) && !reads_times && plan.listen &&
              !plan.sample.options.ignores_time,
          "A reading has the time of its receipt, not one from its message (--time-field).");
+  assume(writes_table && !plan.sample.has_typed_columns && plan.sample.rows.empty() && plan.kept_tables.empty(),
+         "No row was seen, so the table keeps each message in one column, and not one for each field (--sample).");
   assume(plan.preset != nullptr && plan.delivers_to_mqtt() && plan.inputs.has_mqtt,
          "All topics are one device's telemetry, where fields with the same name form one series (--topics).");
   const bool sends_messages = written.target && (posts || (plan.delivers_to_mqtt() && plan.preset == nullptr));

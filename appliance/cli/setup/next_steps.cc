@@ -4,6 +4,7 @@
 #include <fmt/ranges.h>
 
 #include <algorithm>
+#include <tuple>
 
 #include "appliance/base/quoting.h"
 #include "appliance/cli/setup/assumptions.h"
@@ -227,7 +228,13 @@ std::string json_at_path(std::string_view path, std::string_view value) {
 std::string example_row(const InitPlan& plan, std::string_view prefix) {
   std::vector<PlannedColumn> columns = plan.columns;
   std::erase_if(columns, [&](const PlannedColumn& column) { return !column.source.starts_with(prefix); });
-  std::ranges::stable_sort(columns, {}, &PlannedColumn::holds_producer_time);
+  std::ranges::stable_sort(columns, {}, [&](const PlannedColumn& column) {
+    const auto is_its_time = [&](const PlannedColumn& one) {
+      return one.source == column.source && one.holds_producer_time();
+    };
+    const bool needs_escapes = column.source.find_first_of("\\\"") != std::string::npos;
+    return std::tuple(needs_escapes, std::ranges::any_of(plan.columns, is_its_time), !column.holds_producer_time());
+  });
   if (columns.empty()) return plan.writes_points ? R"({"test":21.5})" : "21.5";
   const PlannedColumn& column = columns.front();
   const char* value = in_lower_case(column.type).starts_with("bool") ? "true"

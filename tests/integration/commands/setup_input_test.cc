@@ -104,7 +104,7 @@ TEST_F(InitInput, LocalTimesWithoutAZone_FailTheCheck_ButTheServiceKeepsThemUnti
   shell_.expect_delivered({R"({"Time":"2026-03-01 10:00:00","n":1})"});
 }
 
-TEST_F(InitInput, Terminal_IsAskedForTheZone_AndAboutFilesThatDifferOnlyByADate) {
+TEST_F(InitInput, Terminal_IsAskedForTheZone_AndAboutTheLoggers) {
   for (const char* name : {"well1_2026-03-01_1000.csv", "well1_2026-03-02_1015.csv"})
     write_file(std::string("in/") + name, "Time,n\n2026-03-01 10:00:00,1.5\n");
   PseudoTerminal terminal(on_terminal("init box --from ./in --split csv --time-column Time --to out"));
@@ -119,14 +119,14 @@ TEST_F(InitInput, Terminal_IsAskedForTheZone_AndAboutFilesThatDifferOnlyByADate)
   EXPECT_CONTAINS(config(), "\nloggers = \"one\"");
 }
 
-TEST_F(InitInput, NamesThatDifferInOtherNumbers_CauseNoQuestion) {
-  int boxes = 0;
-  for (const Lines& names : {Lines{"well1_2026-03-01.csv", "well2_2026-03-02.csv"},
-                             Lines{"10457731.csv", "10457732.csv"}, Lines{"20260301_1.csv", "20260301_2.csv"}}) {
-    ++boxes;
-    for (const std::string& name : names) write_file(fmt::format("in{}/{}", boxes, name), "a,n\n1,2\n");
-    PseudoTerminal terminal(on_terminal(fmt::format("init box{0} --from ./in{0} --split csv --to out", boxes)));
-    EXPECT_EQ(terminal.end(), 0) << terminal.output();
+TEST_F(InitInput, AnyDirectoryOfRows_CausesTheQuestionForItsLoggers_WhoseDefaultIsSeveral) {
+  for (const char* name : {"full/ex1.csv", "full/ex2.csv"}) write_file(name, "a,n\n1,2\n");
+  for (const std::string from : {"full", "empty"}) {
+    PseudoTerminal terminal(on_terminal(fmt::format("init box-{0} --from ./{0} --split csv --to out", from)));
+    ASSERT_TRUE(terminal.shows("Does one logger write all files? [y/N] ")) << terminal.output();
+    terminal.type("\n");
+    ASSERT_EQ(terminal.end(), 0) << terminal.output();
+    EXPECT_CONTAINS(config("box-" + from), "\nloggers = \"several\"");
   }
 }
 

@@ -245,6 +245,122 @@ TEST_F(InitSample, NewTarget_GetsTheTimeAndTheColumnsOfAnExistingSource) {
   EXPECT_CONTAINS(shell_.ok(command), "has these settings already");
 }
 
+TEST_F(InitSample, OtherLinesAmongTheRows_DoNotHideTheirTime) {
+  std::string text = "Datum;Uhrzeit;Ereignis\n";
+  for (int n = 0; n < 25; ++n)
+    text += n == 12 ? "Sampler Berlin;20120054\n" : fmt::format("31.05.2013;14:{:02};Off\n", n);
+  EXPECT_CONTAINS(follow(text, std::string("--time-zone UTC") + kToTable), "2013-05-31 14:00:00Z");
+  for (const std::string columns : {"", " --time-column Datum,Uhrzeit"}) {
+    EXPECT_CONTAINS(follow(text, "--time-zone UTC" + columns + kToPoints), " 1370008800000");
+    shell_.expect_clean_check();
+  }
+}
+
+TEST_F(InitSample, FilesThatShareDatedRows_NameTheOptionForOneLogger) {
+  write_file("in/ex1.csv", "ts,n\n1774440300,1\n");
+  write_file("in/ex2.csv", "ts,n\n1774440300,2\n");
+  EXPECT_EQ(shell_.init("a --from ./in --follow --to out").find("--loggers one"), std::string::npos);
+  write_file("in/ex2.csv", "ts,n\n1774440300,1\n1774440360,2\n");
+  EXPECT_CONTAINS(shell_.init("b --from ./in --follow --to out"), "--loggers one");
+}
+
+TEST_F(InitSample, SourceOfWhichNoRowWouldBeStored_IsRefused) {
+  EXPECT_CONTAINS(refusal("1,2\n3,4\n5,6\n", "--to out"), "--csv");
+  EXPECT_CONTAINS(refusal("\xff\xd8\xff\n", std::string("--split lines") + kToTable), "--split");
+  EXPECT_CONTAINS(refusal("a,b\n1,2,3\n1,2,3\n", "--csv header_line=1 --to out"), "--csv");
+  EXPECT_CONTAINS(follow("up\nup\nup\n{\"v\":17.5}\n", std::string("--split lines --column v:real") + kToTable),
+                  "17.5");
+  follow("ts,level\n1774440300,1.5\n", kToTable);
+  write_file("other/b.csv", "rain,wind\n1,2\n");
+  const std::string before = config(), command = "holdfast add -c box --from other/b.csv --follow";
+  const ProgramAnswer answer = shell_.run(command);
+  EXPECT_EQ(answer.code, 2);
+  EXPECT_CONTAINS(answer.err, "--table NAME");
+  EXPECT_EQ(config(), before);
+  shell_.ok(command + " --table weather");
+}
+
+TEST_F(InitSample, TestMessage_LeavesOutTheFieldOfTheTime) {
+  write_file("g.json", R"({"ts":"2026-03-01T10:00:00Z","a.b":1,"temp":21})");
+  EXPECT_CONTAINS(shell_.ok(std::string("holdfast gateway init hub --sample g.json") + kToTable),
+                  R"(curl -d '{"temp":21}')");
+}
+
+TEST_F(InitSample, RowsOfNumbersWithoutAHeader_AreNotTakenForALog) {
+  const std::string command = std::string("holdfast init box --from in/a.lev --follow --time-zone UTC") + kToTable;
+  write_file("in/a.lev", "VERSION; 0.92\nVALUE; 0;1;2\nUNIT; 45\n[VALUES]\n0.1;7;1\n0.2;7;1\n0.3;7;1\n");
+  EXPECT_CONTAINS(shell_.run(command + " --split csv").err, "--csv");
+  write_file("in/a.lev", "[Data]\n2016-11-04 13:00:00.0    314.5\n2016-11-04 13:15:00.0    313.0\n");
+  EXPECT_CONTAINS(shell_.run(command).err, "--split csv");
+  EXPECT_CONTAINS(
+      shell_.ok(command +
+                R"( --split csv --csv 'header_line=0, data_line=2, delimiter=" ", names=["date","time","cm"]')"),
+      "2016-11-04 13:15:00Z");
+  write_file("in/a.lev", "2016-11-04 13:00:00 pump 1 started\n");
+  EXPECT_CONTAINS(shell_.ok("rm -r box && " + command), "payload");
+}
+
+TEST_F(InitSample, Completion_RefusesOtherSettingsForATimeThatIsRead) {
+  follow(kLocalRows, std::string("--time-zone UTC") + kToPoints);
+  const std::string command = "holdfast add -c box --complete drop ";
+  EXPECT_CONTAINS(shell_.ok(command + "--time-zone UTC --time-column Time"), "has these settings already");
+  for (const std::string option : {"--time-zone America/New_York", "--time-format %F", "--time-column level"}) {
+    const ProgramAnswer answer = shell_.run(command + option);
+    EXPECT_EQ(answer.code, 2);
+    EXPECT_CONTAINS(answer.err, option.substr(0, option.find(' ')) + " differs");
+  }
+}
+
+TEST_F(InitSample, SourceThatIsAddedAgain_SaysThatItContinues_AndHowToSendTheOldRows) {
+  write_file("in/a.csv", "ts,n\n1774440300,1\n");
+  shell_.init("box --to out");
+  const auto add = [&](const char* directory, const char* name) {
+    return shell_.ok(fmt::format("holdfast add -c box --from {0}/a.csv --follow --name {1} --to {1}", directory, name));
+  };
+  EXPECT_EQ(add("in", "first").find("continues"), std::string::npos);
+  shell_.ok("holdfast sync -c box && holdfast remove first --source -c box && cp -r in copy");
+  EXPECT_CONTAINS(add("in", "second"), "continues where the removed source first stopped");
+  EXPECT_EQ(add("copy", "third").find("continues"), std::string::npos);
+  shell_.ok("holdfast sync -c box");
+  EXPECT_EQ(files_below(shell_ / "second"), Texts());
+  EXPECT_EQ(files_below(shell_ / "third"), Texts{R"({"ts":1774440300,"n":1})"});
+}
+
+TEST_F(InitSample, RemovedSource_TakesItsTableAlong_UnlessARecordWaits) {
+  follow("n,v\n", "--to postgres://u@127.0.0.1:1/plant");
+  write_file("other/b.csv", "rain,wind\n1,2\n");
+  const std::string add = "holdfast add -c box --from other/b.csv --follow --table mini --name mini";
+  shell_.ok(add);
+  EXPECT_CONTAINS(shell_.ok("holdfast remove mini -c box"), "Removed table mini");
+  EXPECT_EQ(config().find("mini"), std::string::npos);
+  shell_.ok(add);
+  shell_.start();
+  ASSERT_TRUE(
+      eventually([&] { return shell_.run("holdfast spool list -c box").out.find("files.mini") != std::string::npos; },
+                 kLimit, kPause));
+  shell_.stop();
+  shell_.ok("holdfast remove mini -c box");
+  EXPECT_CONTAINS(config(), R"(table = "mini")");
+}
+
+TEST_F(InitSample, LaterFile_IsSentWhateverItsExtension_OrIsBlockedWithItsCause) {
+  write_file("in/a.csv", "n,v\n1,0\n");
+  shell_.init("box --from ./in --follow --to out");
+  write_file("in/b.asc", "n,v\n2,0\n");
+  shell_.ok("cp in/a.csv in/a.csv.bak && holdfast sync -c box");
+  EXPECT_EQ(files_below(shell_ / "out"), (Texts{R"({"n":1,"v":0})", R"({"n":2,"v":0})"}));
+  EXPECT_CONTAINS(shell_.init("other --from ./in --follow --to out"), "Only files named *.asc, *.csv");
+  write_file("c.csv", "n;v\n3;0\n");
+  const ProgramAnswer answer = shell_.run("holdfast preview files.drop c.csv -c box");
+  EXPECT_CONTAINS(answer.out + answer.err, "another delimiter");
+}
+
+TEST_F(InitSample, TableWithoutARow_NamesTheSample_AndAMarkerKeepsAColumnNumeric) {
+  EXPECT_CONTAINS(shell_.init(std::string("box --from in/a.csv --follow") + kToTable), "(--sample)");
+  EXPECT_EQ(follow("n,flow\n1,#-1\n2,0.5\n", kToTable).find("(--sample)"), std::string::npos);
+  EXPECT_CONTAINS(config(), R"(flow = "double precision")");
+}
+
 class SampledTable : public InitSample, public testing::WithParamInterface<DatabaseKind> {};
 INSTANTIATE_TEST_SUITE_P(Servers, SampledTable, testing::Values(DatabaseKind::postgres, DatabaseKind::mysql));
 

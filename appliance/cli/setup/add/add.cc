@@ -12,6 +12,7 @@
 #include "appliance/cli/setup/next_steps.h"
 #include "appliance/cli/setup/option_error.h"
 #include "appliance/cli/setup/target_options.h"
+#include "appliance/intake/state/source_ids.h"
 #include "appliance/service/config/service_user.h"
 
 namespace holdfast {
@@ -108,6 +109,19 @@ std::string manual_text(const Addition& addition) {
   return text;
 }
 
+// A source that reads the files of a removed one gets its id, and so its positions (rule S4).
+std::string inheritance_text(const Addition& addition, Config config) {
+  if (!addition.written.sources || (!addition.plan.follows && !addition.plan.keeps_files)) return "";
+  assign_source_ids(config.appliance.state_dir, config.sources);
+  const auto source = std::ranges::find(config.sources, addition.plan.source_name(), &SourceConfig::name);
+  if (source == config.sources.end() || !source_state_owners(config.appliance.state_dir).contains(source->id))
+    return "";
+  return fmt::format(
+      "\nSource {} continues where the removed source {} stopped, and does not send again what that one has sent.\n"
+      "To send it, copy the files to another directory, and repeat this command with that --from and another --name.\n",
+      source->name, source->id);
+}
+
 Error unchanged(const Error& cause) {
   return within("nothing was changed", cause);
 }
@@ -165,6 +179,7 @@ Result<AddReport> add_to_config(const std::string& file, AddOptions options, con
     if (report.text.empty()) report.text = same;
     return report;
   }
+  const std::string inheritance = result.ok() ? inheritance_text(*addition, result.config) : "";
   ConfigExtender extender(file, change);
   const auto warnings = extender.prepare(*addition, edited);
   if (!warnings) return unchanged(warnings.error());
@@ -181,7 +196,7 @@ Result<AddReport> add_to_config(const std::string& file, AddOptions options, con
   report.text = addition->summary + reload_sentence(*running) +
                 added_steps({options.init, plan, addition->streams, "", *warnings, program, named.filename(), tables},
                             addition->written);
-  report.text += *rows;
+  report.text += *rows + inheritance;
   return report;
 }
 

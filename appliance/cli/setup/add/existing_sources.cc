@@ -5,6 +5,7 @@
 #include <algorithm>
 #include <utility>
 
+#include "appliance/base/quoting.h"
 #include "appliance/cli/setup/init_config.h"
 #include "appliance/service/config/route_reach.h"
 #include "forwarder/reading/dating_target.h"
@@ -59,6 +60,7 @@ class SourceCompletion {
   Result<void> run(const InitOptions& options, Addition& command, const Ask& ask) {
     const bool is_named = !options.sample.completes.empty();
     InitPlan plan = plan_for(options, command.plan, is_named);
+    if (is_named && plan.sample.keeps_time) HOLDFAST_TRY(check_time_is_as_typed(options));
     const ConfigDocument::Entry* own_time = section_.find("own_time");
     const bool edits =
         !plan.sample.keeps_time && (is_named || files_.own_time == OwnTimeKey::unset || !files_.paths.empty());
@@ -80,6 +82,34 @@ class SourceCompletion {
   }
 
  private:
+  // A repeated command finds its own values.
+  Result<void> check_time_is_as_typed(const InitOptions& options) const {
+    std::string keys;
+    std::vector<const ConfigDocument::Section*> sections = document_.children(section_);
+    sections.push_back(&section_);
+    for (const ConfigDocument::Section* section : sections) {
+      for (const ConfigDocument::Entry& entry : section->entries) keys += entry.key + '=' + entry.value + '\n';
+    }
+    const char* other = options.sample.ignores_time ? "--ignore-time" : nullptr;
+    const auto expect = [&](const char* option, std::string_view typed, std::string_view written) {
+      if (!typed.empty() && keys.find(written) == std::string::npos) other = option;
+    };
+    expect("--time-field", options.time_field, options.time_field + '"');
+    for (std::string_view rest : options.time_columns) {
+      while (!rest.empty()) {
+        const std::string_view name = trim_blanks(take_until(rest, ","));
+        expect("--time-column", name, name);
+      }
+    }
+    expect("--time-format", options.time_format, "time_format=" + config_string(options.time_format));
+    expect("--time-zone", options.time_zone, "time_zone=" + config_string(options.time_zone));
+    if (other == nullptr) return {};
+    return Error{ErrorKind::invalid,
+                 fmt::format("{} differs from how source {} reads its time already; edit its keys `time`, "
+                             "`time_format` and `time_zone` in the file, and run `holdfast reload`",
+                             other, source_.name)};
+  }
+
   InitPlan plan_for(const InitOptions& options, const InitPlan& command, bool is_named) const {
     InitPlan plan;
     plan.chosen_source_name = source_.name;

@@ -37,6 +37,7 @@ TableStart table_start_of(const FileStart& start, const SampledFormat& format, c
     const std::optional<CsvRecord> record = reader.next(rest, line, start.is_whole);
     if (!record) break;
     const std::size_t width = record->cells.size();
+    if (width == 1 && delimiter == ' ' && is_row_of_numbers(record->cells.front())) table = {};  // that was a title
     if (width < 2) continue;
     const bool fits = width <= table.width && table.width <= record->width;
     if (std::ranges::any_of(record->cells, is_csv_measurement)) {
@@ -78,6 +79,13 @@ std::string lower_extension(const std::string& path) {
 }
 
 }  // namespace
+
+bool is_row_of_numbers(std::string_view line) {
+  line = trim_blanks(line);
+  return line.find_first_not_of("0123456789+-.:/TZeE\" \t,;|") == std::string_view::npos &&
+         line.find_first_of("0123456789") < line.find_last_of(" \t,;|") &&
+         line.find_first_of(" \t,;|") != std::string_view::npos;
+}
 
 void read_sampled_files(std::span<SampledFile> files, const SampledFormat& format, bool may_grow) {
   for (SampledFile& file : files) {
@@ -151,7 +159,7 @@ void pin_layout(std::span<SampledFile> files, SampledFormat& format, bool pins_h
 }
 
 void find_missing_words(std::span<SampledFile> files, SampledFormat& format) {
-  constexpr std::string_view kWords = " na n/a #n/a #nv null nil none nodata - -- --- ---- ? ";
+  constexpr std::string_view kWords = " na n/a #n/a #nv #-1 null nil none nodata - -- --- ---- ? ";
   if (!format.csv || !format.csv->missing.empty()) return;
   struct Column {
     std::set<std::string> words;
@@ -209,7 +217,7 @@ std::string stated_zone(const SampledFile& file, std::span<const std::string> ti
 }
 
 std::vector<std::string> include_patterns(std::span<const std::string> paths, std::span<const SampledFile> files) {
-  std::set<std::string> extensions{"csv", "dat", "tsv", "txt"};
+  std::set<std::string> extensions{"csv", "dat", "log", "tsv", "txt"};
   for (const std::string& path : paths) extensions.insert(lower_extension(path));
   for (const SampledFile& file : files) {
     if (!file.problem.empty()) extensions.erase(lower_extension(file.start.path));

@@ -18,6 +18,9 @@ struct SampledFile {
   bool has_rows() const { return !rows.payloads.empty(); }
 };
 
+// Whether the line has several numbers, dates or times, and no word.
+bool is_row_of_numbers(std::string_view line);
+
 // Reads each file's rows again. A file that `may_grow` can have its titles, and no header yet.
 void read_sampled_files(std::span<SampledFile> files, const SampledFormat& format, bool may_grow);
 

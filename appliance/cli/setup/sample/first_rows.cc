@@ -10,6 +10,7 @@
 
 #include "appliance/cli/setup/preview.h"
 #include "appliance/cli/setup/sample/survey_steps.h"
+#include "appliance/intake/sources/directory/sample/time_search.h"
 #include "appliance/service/config/gateway_config.h"
 #include "appliance/service/terminal/terminal_text.h"
 #include "spool/base/text_encoding.h"
@@ -20,6 +21,7 @@ namespace holdfast {
 namespace {
 
 constexpr std::size_t kShownFirstRows = 3, kShownColumns = 40, kShownCellBytes = 32, kShownLineBytes = 400;
+constexpr std::size_t kPreviewedRows = 100;  // the first few may be titles
 
 std::string shown_start(std::string_view text, std::size_t most) {
   text = trim_blanks(text);
@@ -58,12 +60,17 @@ std::string first_rows_text(const Json& report, const std::string& file) {
   const auto add = [&](const std::string& line) {
     lines += "  " + escape_line(shown_start(line, kShownLineBytes)) + '\n';
   };
+  std::size_t stored = 0, refused = 0;
   for (const Json& message : report["messages"].list()) {
+    if (stored == kShownFirstRows) break;
     const Json::List& targets = message["targets"].list();
     const Json target = targets.empty() ? Json() : targets.back();  // `add` puts its target last
     if (const std::string problem = problem_of_message(message); !problem.empty()) {
-      add("not stored: " + problem);
-    } else if (target["rows"].is_list()) {
+      if (refused++ < kShownFirstRows) add("not stored: " + problem);
+      continue;
+    }
+    ++stored;
+    if (target["rows"].is_list()) {
       rows.insert(rows.end(), target["rows"].list().begin(), target["rows"].list().end());
     } else if (const Json& body = target["request"]["body"]; !body.is_null()) {
       add(body.text());
@@ -77,16 +84,27 @@ std::string first_rows_text(const Json& report, const std::string& file) {
   return lines.empty() ? "" : fmt::format("\nThe first rows of {}, as they will be stored:\n{}", file, lines);
 }
 
-// Empty if the table takes one of the messages.
-std::string why_no_row_fits(const Json& report) {
+// Only for what the command adds: a directory, typed columns, or a target with a sample.
+Result<void> check_some_row_fits(const InitPlan& plan, const Json& report) {
+  const SamplePlan& sample = plan.sample;
   const Json::List& messages = report["messages"].list();
-  if (messages.empty() || report["problems"].count() < report["total"].count()) return "";
-  const auto is_refusing_table = [](const Json& target) {
-    return !target["table"].is_null() && target["rows"].is_null();
-  };
-  return std::ranges::any_of(messages.front()["targets"].list(), is_refusing_table)
-             ? escape_line(problem_of_message(messages.front()))
-             : "";
+  if (sample.rows.empty() && messages.empty()) return {};  // a file of another type, before the logger's first
+  if (report["problems"].count() < report["total"].count()) return {};
+  const Json first = messages.empty() ? Json() : messages.front();
+  const std::string why = messages.empty() ? report["blocked"].text() : problem_of_message(first);
+  bool is_of_table = false, is_of_new_target = false;
+  for (const Json& target : first["targets"].list()) {
+    if (target["detail"].is_null()) continue;
+    is_of_table = is_of_table || !target["table"].is_null();
+    is_of_new_target = is_of_new_target || (plan.has_target() && target["name"].text() == plan.target_name());
+  }
+  if (is_of_table && sample.has_typed_columns)
+    return input_error(fmt::format("--column fits no row of {}: {}", sample.shown.file, why));
+  if (why.empty() || (plan.drop_directory.empty() && (sample.options.file.empty() || !is_of_new_target))) return {};
+  return input_error(fmt::format("no row of {} would be stored: {}. {}", sample.shown.file, why,
+                                 is_of_table && plan.table.empty()
+                                     ? "Give the source a table of its own with --table NAME"
+                                     : "Change --split, --csv or --time-format, or show other rows with --sample"));
 }
 
 // The first that the plan's table, topics or directory allow.
@@ -101,8 +119,13 @@ std::string subject_of_sample(const InitPlan& plan) {
 
 void choose_shown_sample(InitPlan& plan, const SampledFiles& files) {
   constexpr std::size_t kShownBytes = std::size_t{16} << 10;
-  auto file = std::ranges::find_if(files, &SampledFile::has_rows);
-  if (file == files.end()) file = std::ranges::find_if(files, [](const auto& one) { return !one.problem.empty(); });
+  const auto has_time = [&](const auto& one) {
+    return find_row_time(one.rows.payloads, plan.time_columns).has_value();
+  };
+  auto file = std::ranges::find_if(files, has_time);
+  if (file == files.end()) file = std::ranges::find_if(files, &SampledFile::has_rows);
+  if (file == files.end())
+    file = std::ranges::find_if(files, [](const auto& one) { return one.rows.csv || !one.problem.empty(); });
   if (file == files.end()) return;
   const std::vector<std::string>& rows = file->rows.payloads;
   ShownSample& shown = plan.sample.shown;
@@ -136,10 +159,9 @@ Result<std::string> show_first_rows(const InitPlan& plan, const std::string& con
   options.source = plan.has_source() ? plan.source_name() : shown.source;
   options.lines = plan.drop_directory.empty() && shown.source.empty();
   if (!options.lines) options.headers = {"Holdfast-Path: " + shown.file};
-  const Result<Json> report = preview_messages(loaded.config, options, kShownFirstRows, [](const std::string&) {});
+  const Result<Json> report = preview_messages(loaded.config, options, kPreviewedRows, [](const std::string&) {});
   if (!report) return plan.sample.notes;
-  if (const std::string why = why_no_row_fits(*report); !why.empty() && plan.sample.has_typed_columns)
-    return Error{ErrorKind::invalid, fmt::format("--column fits no row of {}: {}", shown.file, why)};
+  HOLDFAST_TRY(check_some_row_fits(plan, *report));
   return plan.sample.notes + first_rows_text(*report, shown.file);
 }
 

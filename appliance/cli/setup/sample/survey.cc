@@ -3,11 +3,11 @@
 #include <fmt/format.h>
 
 #include <algorithm>
-#include <array>
+#include <map>
 
 #include "appliance/cli/setup/sample/survey_steps.h"
 #include "appliance/intake/drop_directory.h"
-#include "appliance/intake/rows/date_text.h"
+#include "appliance/intake/sources/directory/sample/time_search.h"
 #include "appliance/service/terminal/terminal_text.h"
 #include "spool/base/ascii.h"
 #include "spool/fs/path.h"
@@ -15,13 +15,15 @@
 namespace holdfast {
 namespace {
 
-PresentFiles present_files_of(const InitPlan& plan) {
+PresentFiles present_files_of(const InitPlan& plan, bool& has_backups) {
   if (plan.drop_directory.empty()) return {};
   const std::vector<std::string> include{"./" + plan.followed_name}, backups = backup_patterns();
   const std::vector<std::string> exclude(plan.followed_name.empty() ? 0 : 1, kEverySubdirectory);
   return find_present_files(plan.source_name(), plan.drop_directory, exclude, [&](const std::string& path) {
     if (!plan.followed_name.empty()) return matches_any_pattern(include, path);
-    return !is_temporary_name(last_name(path)) && !matches_any_pattern(backups, path);
+    const bool is_backup = matches_any_pattern(backups, path);
+    has_backups = has_backups || is_backup;
+    return !is_backup && !is_temporary_name(last_name(path));
   });
 }
 
@@ -36,42 +38,31 @@ Result<PresentFiles> files_to_read(const InitPlan& plan, const PresentFiles& pre
   return PresentFiles{plan.source_name(), path.parent_path(), {path.filename()}};
 }
 
-// The path without its date and the time of day behind that. Nothing if it has no date.
-std::optional<std::string> without_date(const std::string& path) {
-  constexpr std::array<std::string_view, 4> kDates{"9999-99-99", "99-99-9999", "99999999", "9999-99"};
-  constexpr std::array<std::string_view, 5> kTimes{"-99-99-99", "-999999", "-99-99", "-9999", ""};
-  std::string text = path;
-  std::ranges::replace_if(text, [](char c) { return std::string_view("_. :T").find(c) != std::string::npos; }, '-');
-  std::string shape = text;
-  std::ranges::replace_if(shape, [](char c) { return c >= '0' && c <= '9'; }, '9');
-  const auto has = [&](std::size_t at, std::string_view part) {
-    return shape.compare(at, part.size(), part) == 0 && shape[at + part.size()] != '9';
-  };
-  for (std::size_t at = 0; at < shape.size(); ++at) {
-    const auto* const date = std::ranges::find_if(kDates, [&](std::string_view one) { return has(at, one); });
-    if (date == kDates.end() || (at > 0 && shape[at - 1] == '9')) continue;
-    if (!has_date_and_time(text.substr(at, date->size()) + (*date == kDates.back() ? "-01 12:00" : " 12:00"))) continue;
-    const std::size_t end = at + date->size();
-    const std::string_view time = *std::ranges::find_if(kTimes, [&](std::string_view one) { return has(end, one); });
-    return path.substr(0, at) + path.substr(end + time.size());
+// Empty unless two of the files have the same row with a time.
+std::string overlap_of_files(const SampledFiles& files) {
+  std::map<std::string_view, const SampledFile*> first_with;
+  for (const SampledFile& file : files) {
+    const auto is_shared = [&](const std::string& row) {
+      return first_with.emplace(row, &file).first->second != &file;
+    };
+    const auto shared = std::ranges::find_if(file.rows.payloads, is_shared);
+    if (shared != file.rows.payloads.end() && find_row_time(file.rows.payloads))
+      return fmt::format("{} and {} share rows. ", first_with.at(*shared)->start.path, file.start.path);
   }
-  return std::nullopt;
+  return "";
 }
 
-void settle_loggers(InitPlan& plan, const std::vector<std::string>& paths, const Ask& ask) {
-  if (!plan.loggers.empty() || paths.empty()) return;
-  if (paths.size() == 1) {
-    const std::string question =
-        "The directory has only " + printable_path(paths[0]) + ". Does one logger write all files?";
-    if (!plan.split.empty() && has_uniform_files(plan) && ask_yes_or_no(ask, question, false)) plan.loggers = "one";
-    return;
+void settle_loggers(InitPlan& plan, const SampledFiles& files, const Ask& ask) {
+  if (!plan.loggers.empty() || plan.drop_directory.empty() || (plan.split.empty() && !has_uniform_files(plan))) return;
+  const std::string overlap = plan.split.empty() ? "" : overlap_of_files(files);
+  if (ask_yes_or_no(ask, overlap + "Does one logger write all files?", false)) {
+    plan.loggers = "one";
+  } else if (!overlap.empty()) {
+    plan.sample.notes += fmt::format(
+        "\n{}Each file counts as a logger, so those rows are stored twice.\nIf one logger writes all files, set "
+        "loggers = \"one\" before they are sent (--loggers one).\n",
+        overlap);
   }
-  const std::optional<std::string> rest = without_date(paths.front());
-  if (!rest || !std::ranges::all_of(paths, [&](const std::string& path) { return without_date(path) == rest; })) return;
-  const std::string question =
-      fmt::format("Names like {} and {} differ only by a date. Does one logger write all files?",
-                  printable_path(paths[1]), printable_path(paths[0]));
-  if (ask_yes_or_no(ask, question, false)) plan.loggers = "one";
 }
 
 Result<SampledFiles> survey_rows(InitPlan& plan, const PresentFiles& present, const Ask& ask) {
@@ -149,13 +140,14 @@ Result<void> survey_files(InitPlan& plan, const PresentFiles& present, const Ask
 Result<void> survey_input(InitPlan& plan, const Ask& ask) {
   if (const Result<LocalZone> zone = LocalZone::load(plan.time_zone); !zone && plan.sample.has_typed_zone)
     return input_error("--time-zone cannot be used: it " + zone.error().text);
-  const PresentFiles present = present_files_of(plan);
+  bool has_backups = false;
+  const PresentFiles present = present_files_of(plan, has_backups);
   const auto files = survey_rows(plan, present, ask);
   if (!files) return files.error();
   HOLDFAST_TRY(check_input_options(plan));
   HOLDFAST_TRY(add_sample_columns(plan));
-  settle_patterns(plan, present, *files);
-  settle_loggers(plan, present.paths, ask);
+  settle_patterns(plan, present, *files, has_backups);
+  settle_loggers(plan, *files, ask);
   if (!plan.drop_directory.empty()) plan.inputs.names_files = plan.loggers != "one";
   return {};
 }

@@ -9,6 +9,7 @@
 #include "appliance/intake/drop_directory.h"
 #include "appliance/service/terminal/terminal_text.h"
 #include "forwarder/settings/config_table.h"
+#include "spool/base/ascii.h"
 
 namespace holdfast {
 namespace {
@@ -102,11 +103,24 @@ Result<void> settle_layout(InitPlan& plan, SampledFiles& files) {
     return !file.problem.empty() && (is_named || matches_any_pattern(include_patterns({}, {}), file.start.path));
   });
   if (blocked == files.end() || std::ranges::any_of(files, &SampledFile::has_rows) || sample.keeps_layout) return {};
-  if (!uses_fields(plan) && !dates_readings(plan) && sample.options.file.empty() && sample.options.csv.empty())
-    return {};
   return input_error(
       fmt::format("{} cannot be read: {}. Give keys of `csv` with --csv 'KEY = VALUE, ...', or use --split lines",
                   blocked->start.path, blocked->problem));
+}
+
+// As lines of text, such rows would have neither fields nor their time.
+Result<void> check_lines_are_no_table(const InitPlan& plan, const SampledFiles& files) {
+  if (plan.split != "lines" || !plan.sample.guesses_split || plan.sample.has_typed_columns || !uses_fields(plan))
+    return {};
+  for (const SampledFile& file : files) {
+    const auto last = std::span(file.rows.payloads).last(std::min<std::size_t>(file.rows.payloads.size(), 10));
+    if (2 * std::ranges::count_if(last, is_row_of_numbers) > std::ssize(last))
+      return input_error(file.start.path +
+                         R"( has rows of numbers, but no header was found. Give --split csv, if needed with keys like )"
+                         R"(--csv 'header_line = 0, data_line = 9, delimiter = " ", names = ["date", "time", "level"]')"
+                         ", or give --split lines to store each line as text");
+  }
+  return {};
 }
 
 }  // namespace
@@ -122,6 +136,7 @@ Result<SampledFiles> read_files(InitPlan& plan, PresentFiles& read, const Ask& a
   read_sampled_files(files, plan.sample.format, plan.follows);
   HOLDFAST_TRY(settle_encoding(plan, files, ask));
   HOLDFAST_TRY(settle_layout(plan, files));
+  HOLDFAST_TRY(check_lines_are_no_table(plan, files));
   read.format = plan.sample.format;
   for (const SampledFile& file : files)
     plan.sample.rows.insert(plan.sample.rows.end(), file.rows.payloads.begin(), file.rows.payloads.end());
@@ -131,11 +146,16 @@ Result<SampledFiles> read_files(InitPlan& plan, PresentFiles& read, const Ask& a
   return files;
 }
 
-void settle_patterns(InitPlan& plan, const PresentFiles& present, const SampledFiles& files) {
+void settle_patterns(InitPlan& plan, const PresentFiles& present, const SampledFiles& files, bool has_backups) {
   SamplePlan& sample = plan.sample;
   if (plan.split.empty() || !plan.followed_name.empty()) return;
-  if (plan.split == "csv" && !sample.rows.empty()) sample.include = include_patterns(present.paths, files);
+  // `include` skips a later file of another type without an alert, so only a directory with other files gets one.
+  const bool is_shared =
+      has_backups || std::ranges::any_of(files, [](const auto& one) { return !one.problem.empty(); });
+  if (plan.split == "csv" && !sample.rows.empty() && is_shared) sample.include = include_patterns(present.paths, files);
   if (sample.include.empty()) sample.exclude = backup_patterns();
+  if (!sample.include.empty())
+    sample.notes += fmt::format("\nOnly files named {} are read (`include`).\n", join_each(sample.include, ", "));
   for (const SampledFile& file : files) {
     if (file.problem.empty() || sample.rows.empty()) continue;
     const bool is_included = sample.include.empty() || matches_any_pattern(sample.include, file.start.path);

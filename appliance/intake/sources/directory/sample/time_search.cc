@@ -37,7 +37,7 @@ struct TimeColumn {
   std::string name, path;
   bool is_nested = false;
   std::vector<std::string> texts{};  // by row
-  std::string example{};             // from the middle, because a first or last row may be something else
+  std::string example{};             // of the most usual shape, because some rows may be something else
 
   bool is_number() const { return example.find_first_not_of("0123456789.") == std::string::npos; }
   std::string_view key() const { return std::string_view(name).substr(is_nested ? name.rfind('.') + 1 : 0); }
@@ -63,6 +63,19 @@ struct TimeCandidate {
   auto rank() const { return std::tuple(varies, has_clock, is_named, !time.formats.empty()); }
 };
 
+// The middle one of those with the most usual shape. That of "31.05.2013" is "9.9.9", and that of "Pump 7" is "a 9".
+std::string_view typical_text(const std::vector<std::string_view>& texts) {
+  std::map<std::string, std::vector<std::string_view>> by_shape;
+  for (const std::string_view text : texts) {
+    std::string shape = in_lower_case(text);
+    for (char& c : shape) c = c >= '0' && c <= '9' ? '9' : c >= 'a' && c <= 'z' ? 'a' : c;
+    shape.erase(std::ranges::unique(shape).begin(), shape.end());
+    by_shape[shape].push_back(text);
+  }
+  const auto usual = std::ranges::max_element(by_shape, {}, [](const auto& entry) { return entry.second.size(); });
+  return usual->second[(usual->second.size() - 1) / 2];
+}
+
 // Those that most rows fill, in their order. Of many rows, evenly spaced ones count.
 std::vector<TimeColumn> time_columns_of(std::span<const std::string> payloads) {
   const std::size_t count = std::min(payloads.size(), kMostTimeSearchRows);
@@ -85,7 +98,7 @@ std::vector<TimeColumn> time_columns_of(std::span<const std::string> payloads) {
     column.texts.resize(rows);
     std::vector<std::string_view> filled(column.texts.begin(), column.texts.end());
     std::erase(filled, "");
-    if (2 * filled.size() > rows) column.example = filled[(filled.size() - 1) / 2];
+    if (2 * filled.size() > rows) column.example = typical_text(filled);
   }
   std::erase_if(columns, [](const TimeColumn& column) { return column.example.empty(); });
   return columns;
@@ -321,9 +334,8 @@ std::optional<FoundTime> find_row_time(std::span<const std::string> payloads, st
 }
 
 std::optional<UnreadTime> find_unread_time(const SampledFormat& format, std::string_view text, bool ended) {
-  constexpr std::size_t kFirstRows = 20;
-  const Result<SampleRows> rows =
-      read_sample_rows(format, text.substr(0, kCsvStartBytes), ended && text.size() <= kCsvStartBytes, kFirstRows);
+  constexpr std::size_t kBytes = std::size_t{160} << 10;  // all that read_file_starts() gives `init`
+  const Result<SampleRows> rows = read_sample_rows(format, text.substr(0, kBytes), ended && text.size() <= kBytes);
   const std::optional<FoundTime> time = rows ? find_row_time(rows->payloads) : std::nullopt;
   if (!time) return std::nullopt;
   return UnreadTime{join_each(time->names, " and ", printable_path), rows->payloads.back()};
