@@ -3,6 +3,7 @@
 #include <algorithm>
 
 #include "spool/columns/varint.h"
+#include "spool/every_target.h"
 
 namespace holdfast {
 namespace {
@@ -45,9 +46,12 @@ bool DeliveryMarks::is_drained(TargetNumber target, Sequence next) const {
 
 bool DeliveryMarks::lower(TargetNumber target, Sequence waiting) {
   bool is_changed = false;
-  for (DeliveryMark& mark : targets_[target].marks) {
-    is_changed = is_changed || mark.waiting > waiting;
-    mark.waiting = std::min(mark.waiting, waiting);
+  for (auto& [number, history] : targets_) {
+    if (number != target && number != by_untrusted_clock(target)) continue;
+    for (DeliveryMark& mark : history.marks) {
+      is_changed = is_changed || mark.waiting > waiting;
+      mark.waiting = std::min(mark.waiting, waiting);
+    }
   }
   return is_changed;
 }

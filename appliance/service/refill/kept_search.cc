@@ -92,13 +92,19 @@ Result<KeptSearchPage> search_kept(const RefillEnvironment& environment, const R
   auto page = spool.read_kept(query, cursor, max_records, max_bytes);
   if (!page) return page.error();
 
-  std::vector<ConfirmationTimes> times;
+  std::vector<ConfirmationTimes> times, untrusted_times;
   times.reserve(environment.targets.size());
-  for (const TargetNumber number : environment.targets) times.emplace_back(spool, number);
+  untrusted_times.reserve(environment.targets.size());
+  for (const TargetNumber number : environment.targets) {
+    times.emplace_back(spool, number);
+    untrusted_times.emplace_back(spool, by_untrusted_clock(number));
+  }
   KeptSearchPage found{{}, page->is_last ? 0 : cursor.after, cursor.has_gap};
   for (DueRecord& record : page->records) {
     KeptRecord& kept = found.records.emplace_back();
     kept.delivered_by = delivery_time(environment, filter, record, times);
+    if (!kept.delivered_by && !record.clock_trusted)  // then the record's `clock` holds for both of its times
+      kept.delivered_by = delivery_time(environment, filter, record, untrusted_times);
     kept.opened.summary = {record.sequence,         record.id(), {}, record.priority, record.bytes,
                            record.accepted_wall_ns, {}};
     kept.opened.clock_trusted = record.clock_trusted;

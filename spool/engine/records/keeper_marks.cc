@@ -1,5 +1,6 @@
 // When delivery marks are taken and saved (R290).
 #include "spool/engine/records/keeper.h"
+#include "spool/every_target.h"
 #include "spool/fs/state_file.h"
 
 namespace holdfast {
@@ -49,8 +50,11 @@ Result<void> Keeper::mark_deliveries(const OldestDue& oldest_due, bool is_closin
     if (!oldest) return oldest.error();
     const Sequence waiting = std::min(oldest->value_or(next), next);
     if (marks().lower(target, waiting)) HOLDFAST_TRY(save_marks(true));
-    const auto time = true_now();
-    if (!time || *time < Nanoseconds(0) || !marks().add(target, {*time, waiting, next})) continue;
+    const auto trusted = true_now();
+    if (!trusted && !is_enabled()) continue;
+    const Nanoseconds time = trusted ? *trusted : storage_.clock.wall().since_1970;
+    if (time < Nanoseconds(0) || !marks().add(trusted ? target : by_untrusted_clock(target), {time, waiting, next}))
+      continue;
     if (unsaved_marks_++ == 0) first_unsaved_mark_ = now;
   }
   const Nanoseconds pause = unsaved_marks_ >= kMarksPerSave ? kShortestMarkSavePause : kLongestMarkSavePause;

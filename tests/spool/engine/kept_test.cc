@@ -1,6 +1,7 @@
 // Keeping delivered records, reading them again, and their copies (I10).
 #include <random>
 
+#include "spool/every_target.h"
 #include "spool/kept/delivery_marks.h"
 #include "spool/key_rotation.h"
 #include "spool/record/copy_key.h"
@@ -404,6 +405,18 @@ TEST(KeptMarks, AMonthOfMarks_FitsABlock_AndAnswersAreEarlyByATenthOfTheirAgeAtM
   }
   bytes.at(20) ^= 1;
   EXPECT_FALSE(DeliveryMarks::decode(bytes, namer));
+}
+
+TEST(KeptMarks, UntrustedClock_TimesADelivery_ButNoRefillReliesOnIt) {
+  KeptWorld world;
+  world.clock.set_trusted(false);
+  ASSERT_TRUE(world.start() && world.put(1, 3) && world.pass(2s) && world.pass(1h));
+  const Nanoseconds before = world.now();
+  ASSERT_TRUE(world.deliver(world.hub) == 3 && world.pass(2s) && world.pass(2s) && world.restart());
+  const TargetNumber untrusted = by_untrusted_clock(world.hub);
+  EXPECT_EQ(world.spool->delivered_since(untrusted, before).first, 1U);
+  EXPECT_GT(world.spool->delivered_since(untrusted, before + 5s).first, 3U);
+  EXPECT_EQ(world.spool->delivered_since(world.hub, before + 1h).first, 1U);
 }
 
 TEST(KeptMarks, Hub_KnowsWhenItsLateDeliveriesArrived_AlsoAfterARequeue) {
