@@ -5,19 +5,21 @@
 
 #include <algorithm>
 #include <ctime>
+#include <set>
 
 #include "appliance/service/status/status_text.h"
 #include "appliance/service/terminal/terminal_text.h"
 #include "forwarder/encoding/hex_escape.h"
 #include "forwarder/settings/quantity.h"
 #include "spool/base/ascii.h"
+#include "spool/base/text_encoding.h"
 
 namespace holdfast {
 namespace {
 
 // Discord takes 2,000 characters, a block in Slack 3,000, and ntfy 4,096 bytes. A line of mail has at most 998.
 constexpr std::size_t kMostMessageBytes = 1880, kMostProblemBytes = 600, kMostSafetyBytes = 200, kMostActionBytes = 500,
-                      kMostSitesBytes = 750;
+                      kMostSitesBytes = 750, kMostEndBytes = 200, kMostEndsBytes = 600;
 
 void replace_each(std::string& text, std::string_view from, std::string_view to) {
   for (std::size_t at = 0; at + from.size() <= text.size(); ++at) {
@@ -64,6 +66,22 @@ std::string alert_paragraph(const Json& alert) {
                      count > sites.size() ? fmt::format(" and {} more", count_text(count - sites.size())) : "");
 }
 
+// After a restart, only the key is known. So it is of a subject that was never silent alone.
+std::string ends_text(const Notice& notice) {
+  std::set<std::string> problems;
+  std::uint64_t subjects = 0;
+  for (const auto& [key, problem] : notice.ends) {
+    if (problem.empty() && key.starts_with("subjects_silent")) {
+      ++subjects;
+    } else {
+      problems.insert('"' + inert_line(problem.empty() ? std::string(trim_blanks(key)) : problem, kMostEndBytes) + '"');
+    }
+  }
+  std::vector<std::string> parts(problems.begin(), problems.end());
+  if (subjects > 0) parts.insert(parts.begin(), "the silence of " + counted(subjects, "subject"));
+  return "this is over: " + cut_to(join_each(parts, "; ") + '.', kMostEndsBytes);
+}
+
 Json slack_body(const std::string& text) {
   std::string escaped = text;
   replace_each(escaped, "&", "&amp;");
@@ -87,11 +105,15 @@ Json discord_body(std::string text) {
 }  // namespace
 
 NotifyMessage compose_message(const std::string& site, const Notice& notice) {
-  if (notice.alerts.empty()) return {site, "ok", site + " is well again", site + ": all is well again."};
+  if (notice.is_all_clear()) return {site, "ok", site + " is well again", site + ": all is well again."};
   NotifyMessage message{site, "attention", site + (notice.is_reminder ? " still" : "") + " needs attention", "",
                         notice.alerts};
   std::string& text = message.text;
-  text = cut_to(message.subject + ": " + alert_paragraph(notice.alerts.front()), kMostMessageBytes);
+  const bool is_about_ends = !notice.ends.empty() && (notice.is_reminder || notice.alerts.empty());
+  if (is_about_ends) text = site + ": " + ends_text(notice) + (notice.alerts.empty() ? "" : "\n\n");
+  if (!notice.alerts.empty())
+    text = cut_to(text + message.subject + ": " + alert_paragraph(notice.alerts.front()), kMostMessageBytes);
+  if (is_about_ends) message.subject = site + ": an alert has ended";
   for (std::size_t index = 1; index < notice.alerts.size(); ++index) {
     const std::string next = "\n\n" + as_sentence(alert_paragraph(notice.alerts[index]));
     if (text.size() + next.size() > kMostMessageBytes) {
@@ -100,6 +122,8 @@ NotifyMessage compose_message(const std::string& site, const Notice& notice) {
     }
     text += next;
   }
+  if (!notice.ends.empty() && !is_about_ends && text.size() < kMostMessageBytes)
+    text = cut_to(text + "\n\n" + as_sentence(ends_text(notice)), kMostMessageBytes);
   return message;
 }
 

@@ -17,6 +17,7 @@ constexpr Nanoseconds kLongestNoteStep = 1min;  // a longer one was a suspend, i
 constexpr Nanoseconds kLossEndsAfter = 10s, kRemindAfter = std::chrono::days(7);
 constexpr int kLongestGathering = 12;  // times `after`
 constexpr std::size_t kMostUntoldLosses = 16, kMostSitesNamed = 10;
+constexpr std::size_t kMostUntoldEnds = 200, kMostWatchedSubjects = 200;  // an alert has no more subject ids
 constexpr Nanoseconds kWithTraffic = 30s;
 constexpr Nanoseconds kSaveChangesEvery = 1min, kSaveAgesEvery = 1h;
 constexpr BackoffOptions kNotifyBackoff{.first = 5s, .cap = 30min}, kMeteredNotifyBackoff{.first = 1min, .cap = 6h};
@@ -51,6 +52,7 @@ void NotifyPolicy::note(Observation seen, Nanoseconds elapsed, Occasion occasion
   for (auto known = state_.conditions.begin(); known != state_.conditions.end();) {
     const bool ends = !seen_.conditions.contains(known->first) && has_ended(known->second, step, occasion);
     has_changed_ = has_changed_ || ends;
+    if (ends) note_end(known->first, known->second);
     known = ends ? state_.conditions.erase(known) : std::next(known);
   }
   for (const std::size_t alert : losses) {
@@ -76,6 +78,7 @@ void NotifyPolicy::note_present(const std::string& key, const NotifyCondition& c
     known.is_told = earlier != state_.conditions.end() && earlier->second.is_told;
     known.is_muted = known.is_told && condition.is_sequel;
     known.since = state_.now;
+    state_.untold_ends.erase(key);
     has_changed_ = true;
   } else {
     known.present_for += step;
@@ -89,6 +92,7 @@ void NotifyPolicy::note_present(const std::string& key, const NotifyCondition& c
   }
   if (is_new || !known.is_told) known.kind = condition.kind;
   known.scope = condition.scope;
+  if (const Alert& alert = seen_.alerts[condition.alert]; alert.subject_ids.size() <= 1) known.problem = alert.problem;
   known.absent_for = 0s;
   has_changed_ = has_changed_ || (!known.is_told && known.present_for < config_.after);
 }
@@ -101,6 +105,28 @@ bool NotifyPolicy::has_ended(KnownCondition& known, Nanoseconds step, Occasion o
   if (state_.now - began_ < kNotifyStartup) return false;
   const Nanoseconds wait = known.kind == ConditionKind::loss ? std::min(config_.after, kLossEndsAfter) : config_.after;
   return !known.is_told || known.absent_for >= wait;
+}
+
+void NotifyPolicy::note_end(const std::string& key, const KnownCondition& known) {
+  // An alert about devices ends as a whole. A subject may only have made way for one that fell silent later.
+  const auto continues = [&](const auto& one) {
+    const auto& [other, condition] = one;
+    const Alert& alert = seen_.alerts[condition.alert];
+    if (!alert.subject_ids.empty())
+      return alert.subject_ids.size() >= kMostWatchedSubjects && key.starts_with(std::string_view(alert.code));
+    return !alert.sites.empty() && key.starts_with(condition.site.empty() ? other : condition.told_with);
+  };
+  if (!known.is_told || known.is_muted || state_.untold_ends.size() >= kMostUntoldEnds) return;
+  if (std::ranges::none_of(seen_.conditions, continues)) state_.untold_ends[key] = known.problem;
+}
+
+// They wait for an end or for news that is about to follow, so that one message has both.
+bool NotifyPolicy::are_ends_due() const {
+  return !state_.untold_ends.empty() && std::ranges::none_of(state_.conditions, [&](const auto& one) {
+    const auto& [key, known] = one;
+    if (seen_.conditions.contains(key)) return !known.is_told && is_trouble(known);
+    return known.is_told && seen_.has_examined(known.scope);
+  });
 }
 
 // Time in which nothing was seen counts as age, but a condition must also be seen for `after`. Otherwise, a fault of a
@@ -143,8 +169,9 @@ NotifyPolicy::Need NotifyPolicy::need(Occasion occasion) const {
   if (has_news(occasion)) return Need::news;
   const auto is_open = [](const auto& one) { return one.second.is_told && !one.second.is_muted; };
   const auto is_muted = [&](const auto& one) { return state_.conditions.at(one.first).is_muted; };
-  if (std::ranges::none_of(state_.conditions, is_open))
-    return state_.owes_all_clear && std::ranges::all_of(seen_.conditions, is_muted) ? Need::all_clear : Need::nothing;
+  if (std::ranges::none_of(state_.conditions, is_open) && std::ranges::all_of(seen_.conditions, is_muted))
+    return state_.owes_all_clear ? Need::all_clear : Need::nothing;
+  if (are_ends_due()) return Need::ends;
   const bool still_holds = std::ranges::any_of(
       state_.conditions, [&](const auto& one) { return is_open(one) && seen_.conditions.contains(one.first); });
   const bool is_old = state_.sent_at.empty() || state_.now - state_.sent_at.back() >= kRemindAfter;
@@ -157,12 +184,14 @@ std::optional<Notice> NotifyPolicy::due_message(Occasion occasion) const {
   const Need needed = need(occasion);
   if (needed == Need::nothing) return std::nullopt;
   // The last word of a day is never that all is well, because the next fault could not be reported.
-  const std::size_t most = kMostMessagesADay - (needed == Need::all_clear ? 1 : 0);
+  std::size_t most = kMostMessagesADay - (needed == Need::all_clear ? 1 : 0);
+  if (needed == Need::ends) most /= 2;  // the rest is kept for faults
   const auto is_recent = [&](Nanoseconds at) { return state_.now - at <= 24h; };
   if (std::cmp_greater_equal(std::ranges::count_if(state_.sent_at, is_recent), most)) return std::nullopt;
 
-  Notice notice{.alerts = {}, .is_reminder = needed == Need::reminder};
+  Notice notice{.alerts = {}, .is_reminder = needed == Need::reminder || needed == Need::ends};
   if (needed == Need::all_clear) return notice;
+  notice.ends = state_.untold_ends;
   std::set<std::size_t> fresh, old;
   for (const auto& [key, condition] : seen_.conditions) {
     const KnownCondition& known = state_.conditions.at(key);
@@ -219,7 +248,9 @@ void NotifyPolicy::message_ended(const Notice& notice, const SendFailure& failur
     if (const auto known = state_.conditions.find(key); known != state_.conditions.end()) known->second.is_told = true;
   }
   for (const std::string& key : notice.losses) state_.untold_losses.erase(key);
-  state_.owes_all_clear = !notice.alerts.empty();
+  for (const auto& [key, problem] : notice.ends) state_.untold_ends.erase(key);
+  state_.owes_all_clear = !notice.is_all_clear();
+  if (notice.is_all_clear()) state_.untold_ends.clear();
   state_.sent_at.push_back(state_.now);
   if (state_.sent_at.size() > kMostMessagesADay) state_.sent_at.erase(state_.sent_at.begin());
   must_save_ = true;

@@ -1,6 +1,7 @@
 // Decides when a message or a heartbeat is due (N1 to N3, N5, N6). Pure: the caller says how much time has passed.
 #pragma once
 
+#include <map>
 #include <optional>
 #include <string>
 #include <vector>
@@ -16,10 +17,13 @@ inline constexpr Nanoseconds kDefaultHeartbeatEvery = std::chrono::minutes(5);
 // The content of one message.
 struct Notice {
   // As `status --json` has them under `attention`, the new ones first. One about devices also has `sites`, the first
-  // ten, and `site_count`. Empty: all is well again.
+  // ten, and `site_count`. Without `ends` either, all is well again.
   Json::List alerts;
-  bool is_reminder = false;
+  bool is_reminder = false;                         // none of the alerts is new
   std::vector<std::string> conditions{}, losses{};  // the keys that it covers
+  std::map<std::string, std::string> ends{};        // from NotifyState::untold_ends
+
+  bool is_all_clear() const { return alerts.empty() && ends.empty(); }
 };
 
 // At the end of a `sync`, there is no later chance, so nothing waits for a retry or for a condition to be seen longer.
@@ -51,10 +55,12 @@ class NotifyPolicy {
     std::uint32_t failures = 0;
     Nanoseconds at{0};
   };
-  enum class Need : std::uint8_t { nothing, news, reminder, all_clear };
+  enum class Need : std::uint8_t { nothing, news, ends, reminder, all_clear };
 
   void note_present(const std::string& key, const NotifyCondition& condition, Nanoseconds step, Occasion occasion);
   bool has_ended(KnownCondition& known, Nanoseconds step, Occasion occasion) const;
+  void note_end(const std::string& key, const KnownCondition& known);
+  bool are_ends_due() const;
   bool has_lasted(const KnownCondition& known, Occasion occasion) const;
   bool is_trouble(const KnownCondition& known) const;
   bool has_news(Occasion occasion) const;

@@ -49,6 +49,7 @@ Json encode_notify_state(const SavedNotifyState& saved) {
                       {"now", stored_ms(state.now)},
                       {"conditions", std::move(conditions)},
                       {"losses", Json::Fields(state.untold_losses.begin(), state.untold_losses.end())},
+                      {"ends", json_list(state.untold_ends, [](const auto& end) { return Json(end.first); })},
                       {"sent", json_list(state.sent_at, stored_ms)},
                       {"owes_all_clear", state.owes_all_clear},
                       {"heartbeat", state.heartbeat_at ? stored_ms(*state.heartbeat_at) : Json()},
@@ -74,6 +75,7 @@ SavedNotifyState decode_notify_state(const Json& body) {
                              row[6].flag()};
   }
   for (const auto& [key, alert] : body["losses"].fields()) state.untold_losses[key] = alert;
+  for (const Json& key : body["ends"].list()) state.untold_ends.try_emplace(key.text());
   for (const Json& time : body["sent"].list()) state.sent_at.push_back(past(time));
   state.owes_all_clear = body["owes_all_clear"].flag();
   if (!body["heartbeat"].is_null()) state.heartbeat_at = past(body["heartbeat"]);

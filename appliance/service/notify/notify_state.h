@@ -23,6 +23,7 @@ struct KnownCondition {
   Nanoseconds present_for{0}, absent_for{0};  // of running time
   bool is_told = false;
   bool is_muted = false;  // a sequel of something that was told
+  std::string problem{};  // for the message about its end. It is not saved, because it may name a subject.
 };
 
 struct SendFailure {
@@ -35,8 +36,9 @@ struct SendFailure {
 struct NotifyState {
   Nanoseconds now{0};
   std::map<std::string, KnownCondition> conditions;
-  std::map<std::string, Json> untold_losses;  // each as in a Notice, because its alert may end
-  std::vector<Nanoseconds> sent_at;           // the latest messages, oldest first
+  std::map<std::string, Json> untold_losses;       // each as in a Notice, because its alert may end
+  std::map<std::string, std::string> untold_ends;  // the problem by key; only the keys are saved
+  std::vector<Nanoseconds> sent_at;                // the latest messages, oldest first
   bool owes_all_clear = false;
   std::optional<Nanoseconds> heartbeat_at;
   SendFailure message_failure, heartbeat_failure;

@@ -156,6 +156,61 @@ TEST(Notify, FurtherAlert_GivesAFurtherMessage_AndALastingOneIsRepeatedWeekly) {
   EXPECT_EQ(world.sent_at[2] - world.sent_at[1], days(7));
 }
 
+TEST(Notify, EndOfAnAlert_IsReportedWhileAnotherStands_AlsoAcrossAReload) {
+  for (const bool reloads : {false, true}) {
+    NotifyWorld world;
+    const Alert standing = plain_alert("gateway_clock_untrusted");
+    world.run(1h, {standing, plain_alert("quarantine")});
+    world.failure = {"unreachable", true};
+    world.run(10min, {standing});
+    if (reloads) world.reload();
+    world.failure = {};
+    world.run(days(1), {standing});
+    ASSERT_EQ(world.messages.size(), 2U);
+    EXPECT_EQ(world.messages[1], fmt::format("pump-7: this is over: \"{}\".\n\npump-7 still needs attention: "
+                                             "gateway_clock_untrusted happened.\nRepair it.",
+                                             reloads ? "quarantine" : "quarantine happened"));
+    world.run(1h);
+    EXPECT_EQ(world.messages.back(), kAllClear);
+  }
+}
+
+TEST(Notify, AlertThatFlapsBesideAnother_SpendsFewMessagesOnItsEnds_AndTheLastIsReported) {
+  NotifyWorld world;
+  const Alert standing = plain_alert("gateway_clock_untrusted");
+  while (world.now < 23h) {
+    world.run(20min, {standing, plain_alert("quarantine")});
+    world.run(20min, {standing});
+  }
+  const auto is_end = [](const std::string& text) { return text.starts_with("pump-7: this is over"); };
+  EXPECT_EQ(world.messages.size(), kMostMessagesADay);
+  EXPECT_EQ(std::ranges::count_if(world.messages, is_end), 5);
+  world.run(3h, {standing, plain_alert("quarantine")});
+  world.run(days(2), {standing});
+  EXPECT_TRUE(is_end(world.messages.back())) << world.messages.back();
+}
+
+TEST(Notify, SilentSubjects_EndOneByOne_UnlessTheyReturnTogether) {
+  const auto silent = [](std::vector<std::uint32_t> ids) {
+    Alert alert{"subjects_silent", "", fmt::format("{} silent, such as well-{}", ids.size(), ids.front()), ""};
+    alert.subject_ids = std::move(ids);
+    return std::vector{alert};
+  };
+  NotifyWorld world;
+  world.run(1h, silent({7}));
+  world.run(1h, silent({7, 8, 9, 30}));
+  world.run(1h, silent({8, 9, 30}));
+  world.run(3min, silent({9, 30}));
+  world.run(1h, silent({30}));
+  ASSERT_EQ(world.messages.size(), 4U);
+  EXPECT_TRUE(world.messages[2].starts_with("pump-7: this is over: \"1 silent, such as well-7\"."))
+      << world.messages[2];
+  EXPECT_EQ(
+      world.messages[3],
+      "pump-7: this is over: the silence of 2 subjects.\n\npump-7 still needs attention: 1 silent, such as well-30.");
+  EXPECT_FALSE(mentions(json_text(encode_notify_state({world.policy->state(), {}})), "well-"));
+}
+
 TEST(Notify, Outage_IsReportedAfterADay_AndAgainIfItBecomesAFault) {
   NotifyWorld world;
   world.run(23h, {failing_target("unreachable")});
