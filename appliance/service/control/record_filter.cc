@@ -25,6 +25,18 @@ bool is_hexadecimal(std::string_view text) {
   return !text.empty() && text.find_first_not_of("0123456789abcdefABCDEF") == std::string_view::npos;
 }
 
+// The subject of an MQTT topic or filter; empty if the text has neither a wildcard nor a slash between two levels.
+// A subject may contain such characters too, so this is only advice.
+std::string subject_spelling(std::string_view topic) {
+  const bool has_levels = topic.find('/') != std::string_view::npos && topic.find("//") == std::string_view::npos &&
+                          topic.find("./") == std::string_view::npos && topic.find("/.") == std::string_view::npos;
+  if (!has_levels && topic != "#") return "";
+  std::string subject;
+  for (const char c : topic)
+    subject += c == '/' ? "." : c == '.' ? "//" : c == '+' ? "*" : c == '#' ? ">" : std::string{c};
+  return valid_pattern(subject) ? subject : "";
+}
+
 Result<void> add_condition(RecordFilter& filter, const std::string& word, const Spool& spool, SpoolArea place) {
   if (word == "all") {
     filter.everything = true;
@@ -124,7 +136,10 @@ Result<TargetNumber> known_target(const Spool& spool, const std::string& name, b
 }
 
 Result<void> check_found(const RecordFilter& filter, std::uint64_t matches, SpoolArea place) {
-  if (matches > 0 || !filter.names_one()) return {};
+  if (matches > 0) return {};
+  if (const std::string subject = subject_spelling(filter.subject.value_or("")); !subject.empty())
+    return invalid_filter(fmt::format("no record has this subject; for an MQTT topic, write 'subject={}'", subject));
+  if (!filter.names_one()) return {};
   return Error{ErrorKind::not_found,
                fmt::format("no {} record matches the filter", place == SpoolArea::custody ? "queued" : "quarantined")};
 }

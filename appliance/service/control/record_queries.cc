@@ -199,6 +199,7 @@ Result<Json> kept_rows(const Premises& premises, const Json& arguments, const Re
   } while (next != 0 && rows.size() < limit);
   if (rows.empty() && filter.names_one() && after_of(arguments) == 0)
     return Error{ErrorKind::not_found, "no kept record matches the filter"};
+  if (after_of(arguments) == 0) HOLDFAST_TRY(check_found(filter, rows.size(), SpoolArea::custody));
   return Json(Json::Fields{{"records", std::move(rows)}, {"next", next}});
 }
 
@@ -392,6 +393,8 @@ Result<Json> export_records(const Premises& premises, const Json& arguments, Spo
                         ? add_kept()
                         : scan_page(spool, place, after_of(arguments), kMaxPage, *filter, add, full);
   if (!page) return page.error();
+  if (filter->subject && !filter->names_one() && after_of(arguments) == 0 && page->next == 0)
+    HOLDFAST_TRY(check_found(*filter, records.size() + bad.size(), place));
   // An initializer list would copy the payloads.
   Json answer;
   answer.set("records", std::move(records));
