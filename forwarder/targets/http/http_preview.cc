@@ -4,6 +4,7 @@
 #include <utility>
 
 #include "forwarder/encoding/stored_credentials.h"
+#include "forwarder/producer_request.h"
 #include "forwarder/settings/environment.h"
 #include "forwarder/targets/http/request_builder.h"
 #include "spool/base/ascii.h"
@@ -13,6 +14,7 @@ namespace {
 
 constexpr const char* kPreviewMask = "***";
 
+// For the configuration. What a producer has sent follows spool/record/credential_rule.h, as in `spool show`.
 bool suggests_secret(std::string_view name) {
   const std::string lower = in_lower_case(name);
   for (const char* part : {"auth", "cookie", "credential", "key", "pass", "pwd", "secret", "session", "sig", "token"}) {
@@ -40,13 +42,15 @@ std::string url_without_variables(const std::string& url, std::string_view writt
   return expanded == url && UrlTemplate::parse(masked).ok() ? masked : only_origin;
 }
 
-std::string with_query_masked(std::string_view url) {
+std::string with_query_masked(std::string_view url, const Envelope& envelope) {
+  const std::string of_producer = '&' + std::string(producer_query(envelope)) + '&';
   std::string masked(take_until(url, "?"));
   for (char joint = '?'; !url.empty(); joint = '&') {
     const std::string_view parameter = take_until(url, "&"), name = parameter.substr(0, parameter.find('='));
     masked += joint;
-    masked +=
-        name != parameter && suggests_secret(name) ? std::string(name) + '=' + kPreviewMask : std::string(parameter);
+    const bool is_secret = name != parameter && suggests_secret(name) &&
+                           of_producer.find('&' + std::string(parameter) + '&') == std::string::npos;
+    masked += is_secret ? std::string(name) + '=' + kPreviewMask : std::string(parameter);
   }
   return masked;
 }
@@ -63,17 +67,24 @@ HttpTargetOptions with_variables_masked(HttpTargetOptions options, ConfigTable& 
 }
 
 TargetPreview preview_http(const HttpTargetOptions& options, HttpTargetOptions masked, const Delivery& delivery) {
-  const auto build = [&](const HttpTargetOptions& with) { return RequestBuilder(with).build({&delivery, 1}); };
+  DueRecord record = *delivery.record;
+  replace_query_credentials(record.envelope, kPreviewMask);
+  Delivery shown = delivery;
+  shown.record = &record;
+  const auto build = [&](const HttpTargetOptions& with) { return RequestBuilder(with).build({&shown, 1}); };
   const auto built = build(masked);
   masked.compression = Compression::none;
   const auto plain = build(masked);
   if (!built || !plain || (options.url != masked.url && !build(options)))
     return {.failure = RequestBuilder(options).rejection(delivery)};
-  PreviewRequest request{built->method, with_query_masked(built->url), built->headers,
-                         plain->body.value_or(delivery.record->envelope.payload)};
+  PreviewRequest request{built->method, with_query_masked(built->url, record.envelope), built->headers,
+                         plain->body.value_or(record.envelope.payload)};
   for (Header& header : request.headers) {
     const bool is_id = header.value == delivery.wire_key || header.name.ends_with(kIdempotencyKeyHeader);
-    if (!is_id && (suggests_secret(header.name) || holds_credential(header))) header.value = kPreviewMask;
+    const bool is_data = std::ranges::any_of(record.envelope.headers, [&](const Header& own) {
+      return header.name.ends_with(own.name) && header.value == own.value && !holds_credential(own);
+    });
+    if (!is_id && !is_data && (suggests_secret(header.name) || holds_credential(header))) header.value = kPreviewMask;
   }
   if (!options.bearer_file.empty() || options.oauth2.is_set())
     request.headers.push_back({"Authorization", std::string("Bearer ") + kPreviewMask});
