@@ -89,12 +89,31 @@ struct HeldSites {
   Health severity = Health::waiting;
 };
 
+// The device's alerts, except those for which the gateway has a loss alert. The row has a report.
+std::vector<std::string> codes_beside_losses(const FleetRow& row) {
+  std::vector<std::string> codes = row.health->holds;
+  const std::vector<std::string> losses = row.balance.loss_codes();
+  std::erase_if(codes, [&](const std::string& code) {
+    const AlertType type = AlertCode::find(code).type();
+    const bool is_counted = type.group == AlertGroup::spool && type.effect == DataEffect::loss;
+    return std::ranges::count(losses, code) > 0 || (is_counted && row.balance.records(LossGroup::gone) > 0);
+  });
+  return codes;
+}
+
+// While the gateway refuses a device's records, its alerts about delivery only repeat that.
+bool has_fault_among(const std::vector<std::string>& codes, const FleetRow& row, const AwaitedTargets& awaited) {
+  const bool is_held = !row.refused.empty() || awaited.contains(&row);
+  return !row.health->waiting && std::ranges::any_of(codes, [&](const std::string& code) {
+    const AlertType type = AlertCode::find(code).type();
+    return !is_held || type.group != AlertGroup::target || type.effect != DataEffect::none;
+  });
+}
+
 std::string faults_text(const SiteList& failing) {
   std::string text = fmt::format("{} report{} a fault", failing.text(), failing.count == 1 ? "s" : "");
-  const std::optional<DeviceHealth>& health = failing.first->health;
-  if (!health || health->holds.empty()) return text;
   return fmt::format("{} ({}{})", text, failing.count == 1 ? "" : failing.first->label() + ": ",
-                     join_each(health->holds, "; ", device_alert_phrase));
+                     join_each(codes_beside_losses(*failing.first), "; ", device_alert_phrase));
 }
 
 std::string quarantine_counts(const DeviceHealth& health, std::string_view (*name_of)(Reason)) {
@@ -218,17 +237,13 @@ std::string targets_text(const std::vector<std::string>& names) {
   return fmt::format("targets {} and {}", fmt::join(names.begin(), names.end() - 1, ", "), names.back());
 }
 
-// While the gateway refuses a device's records, its alerts about delivery only repeat that.
 bool has_own_fault(const FleetRow& row, const AwaitedTargets& awaited) {
-  const bool is_held = !row.refused.empty() || awaited.contains(&row);
-  return row.health && !row.health->waiting && std::ranges::any_of(row.health->holds, [&](const std::string& code) {
-           const AlertType type = AlertCode::find(code).type();
-           return !is_held || type.group != AlertGroup::target || type.effect != DataEffect::none;
-         });
+  return row.health && has_fault_among(codes_beside_losses(row), row, awaited);
 }
 
 bool depends_only_on_hub(const FleetRow& row, const AwaitedTargets& awaited) {
-  return row.on_stick.empty() && std::ranges::none_of(row.refused, is_gateway_code) && !has_own_fault(row, awaited);
+  return row.on_stick.empty() && std::ranges::none_of(row.refused, is_gateway_code) &&
+         !(row.health && has_fault_among(row.health->holds, row, awaited));
 }
 
 std::vector<Alert> fleet_alerts(const FleetView& view, const AwaitedTargets& awaited,

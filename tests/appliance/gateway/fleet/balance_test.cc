@@ -683,6 +683,22 @@ TEST(BalanceRules, RemovedSite_KeepsARowOnlyForWhatItsSpoolHeldLast) {
   EXPECT_EQ(view.totals.devices, 0U);
 }
 
+TEST(BalanceRules, LossAtADevice_GivesOneAlert_ButItsOtherFaultsAreNamed) {
+  BalancedSite site;
+  const auto alerts_with = [&](std::vector<std::string> codes) {
+    DeviceHealth health = site.make();
+    health.holds = std::move(codes);
+    site.report(health);
+    return fleet_alerts(site.view());
+  };
+  site.totals.loss_digest = 1;
+  const std::vector<Alert> one = alerts_with({"mqtt_session_lost"});
+  ASSERT_EQ(one.size(), 1U);
+  EXPECT_TRUE(one[0].code == "devices_lost_data");
+  EXPECT_EQ(alerts_with({"mqtt_session_lost", "slow_disk"}).at(1).problem,
+            "device truck reports a fault (its disk is slow)");
+}
+
 TEST(BalanceRules, Loss_ComesBeforeLateDevices) {
   ASSERT_TRUE(init_crypto());
   BalancedSite site;
