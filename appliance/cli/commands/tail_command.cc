@@ -25,6 +25,7 @@ namespace {
 constexpr int kTailPauseMs = 100;  // too short to notice
 constexpr Nanoseconds kTailResponseLimit = std::chrono::seconds(10), kTailCloseLimit = std::chrono::seconds(1);
 constexpr int kTailAttempts = 3;
+constexpr int kTailStartPauses = 50;  // for a service that was started a moment ago
 
 struct TailArguments {
   std::vector<std::string> subjects;
@@ -58,13 +59,30 @@ Result<void> write_tail_output(std::string_view text) {
 
 class TailClient {
  public:
-  // `preview` is empty without --target.
-  TailClient(std::string socket, Json request, RecordPreview preview)
-      : socket_(std::move(socket)), request_(std::move(request)), preview_(std::move(preview)) {}
+  // `target` is empty without --target.
+  TailClient(std::string socket, Json request, std::string file, std::string target)
+      : socket_(std::move(socket)), request_(std::move(request)), file_(std::move(file)), target_(std::move(target)) {}
+
+  Result<void> prepare_preview(std::optional<CommandConfig> loaded) {
+    if (target_.empty()) return {};
+    if (!loaded || loaded->has_errors) return Error{ErrorKind::invalid, "--target needs a valid file"};
+    if (find_target(loaded->config, target_) == nullptr)
+      return Error{ErrorKind::invalid, fmt::format("target \"{}\" not found in {}", target_, file_)};
+    preview_ = nullptr;
+    config_ = std::move(loaded->config);
+    preview_ = record_preview(config_, target_);
+    return {};
+  }
 
   Result<void> begin() {
+    for (int pause = 0; pause < kTailStartPauses && tail_has_ended == 0; ++pause) {
+      const auto connected = ControlClient::connect(socket_);
+      if (connected || connected.error().kind != ErrorKind::not_found) break;
+      (void)::poll(nullptr, 0, kTailPauseMs);
+    }
     const auto answer = ask(request_);
     if (!answer) return answer.error();
+    if (reader_ == 0) configuration_ = (*answer)["configuration"].count();
     reader_ = (*answer)["reader"].count();
     counted_ = 0;
     return {};
@@ -107,6 +125,9 @@ class TailClient {
   }
 
   Result<void> print(const Json& page) {
+    const std::uint64_t configuration = page["configuration"].count();
+    if (std::exchange(configuration_, configuration) != configuration && !target_.empty())
+      HOLDFAST_TRY(prepare_preview(config_for_command(file_)));  // (T5)
     const Json::List &lines = page["lines"].list(), &records = page["records"].list();
     std::string text;
     for (std::size_t i = 0; i < lines.size(); ++i) {
@@ -139,9 +160,11 @@ class TailClient {
 
   const std::string socket_;
   const Json request_;
-  const RecordPreview preview_;
+  const std::string file_, target_;
+  Config config_;  // `preview_` refers to it
+  RecordPreview preview_;
   std::unique_ptr<ControlClient> client_;
-  std::uint64_t reader_ = 0;
+  std::uint64_t reader_ = 0, configuration_ = 0;
   std::uint64_t counted_ = 0;  // as printed or missed
 };
 
@@ -159,16 +182,11 @@ int run_tail(const CommonOptions& options, const TailArguments& typed) {
   const auto loaded = config_for_command(options.config);
   if (!loaded) return kExitUsage;
   const bool previews = !typed.target.empty();
-  if (previews && loaded->has_errors) return fail({ErrorKind::invalid, "--target needs a valid file"}, kExitUsage);
-  if (previews && find_target(loaded->config, typed.target) == nullptr)
-    return fail({ErrorKind::invalid, fmt::format("target \"{}\" not found in {}", typed.target, options.config)},
-                kExitUsage);
-
   const Json request = Json::Fields{{"subjects", json_list(patterns)}, {"json", options.json}, {"records", previews}};
-  TailClient client(loaded->config.control.socket, request,
-                    previews ? record_preview(loaded->config, typed.target) : RecordPreview());
+  TailClient client(loaded->config.control.socket, request, options.config, typed.target);
   end_tail_at_signals();
-  Result<void> done = client.begin();
+  Result<void> done = client.prepare_preview(loaded);
+  if (done) done = client.begin();
   if (done) {
     say(fmt::format("holdfast: waiting for new messages on {}{}",
                     patterns.empty() ? "every subject" : escape_line(joined_texts(request["subjects"])),

@@ -51,6 +51,7 @@ class TailFeed final : public TailService {
     const std::lock_guard lock(mutex_);
     site_ = site;
     clock_ = &clock;
+    configuration_ = next_id_++;
   }
 
   void observe(std::span<const Incoming> batch) override {
@@ -89,7 +90,7 @@ class TailFeed final : public TailService {
     const std::uint64_t id = next_id_++;
     readers_.emplace(id, std::move(reader));
     has_readers_ = true;
-    return Json(Json::Fields{{"reader", id}});
+    return Json(Json::Fields{{"reader", id}, {"configuration", configuration_}});
   }
 
   Result<Json> read(std::uint64_t id, bool closes) {
@@ -101,7 +102,7 @@ class TailFeed final : public TailService {
     std::deque<TailMessage> messages = std::exchange(reader.queue, {});
     reader.bytes = 0;
     reader.asked_at = clock_->monotonic();
-    Json answer = Json::Fields{{"matched", reader.matched}};
+    Json answer = Json::Fields{{"matched", reader.matched}, {"configuration", configuration_}};
     const bool json = reader.json, with_records = reader.with_records;
     const std::string site = site_;
     if (closes) readers_.erase(found);
@@ -125,6 +126,7 @@ class TailFeed final : public TailService {
   std::atomic<bool> has_readers_ = false;
   std::mutex mutex_;  // guards the rest
   std::string site_;
+  std::uint64_t configuration_ = 0;  // changes at each reload and restart (T5)
   const Clock* clock_ = &system_clock();
   std::map<std::uint64_t, TailReader> readers_;
   // No reader of an earlier run has one of these.

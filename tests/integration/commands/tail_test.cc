@@ -53,7 +53,7 @@ class WatchedDevice : public testing::Test {
   }
 
   // The target "down" never responds.
-  void configure(const std::string& keep = "keep_delivered = '1d'") {
+  void configure(const std::string& keep = "keep_delivered = '1d'", bool trusts_clock = true) {
     ApplianceSetup setup{
         fmt::format("[[source]]\nname = 'in'\ntype = 'http'\nlisten = '127.0.0.1:{}'\nsplit = 'lines'\n", port_) +
             api_.table() +
@@ -62,7 +62,7 @@ class WatchedDevice : public testing::Test {
                         free_port()) +
             route({"pump.>"}, {"api"}) + route({"both.>"}, {"api", "down"}),
         "journal_bytes = '4MiB'\n" + keep};
-    setup.appliance = "trust_clock = true";  // otherwise no time of delivery is noted
+    setup.appliance = trusts_clock ? "trust_clock = true" : "";
     box_.configure(setup);
   }
   void post(const std::string& path, const std::string& body, const std::string& headers = "") const {
@@ -110,6 +110,37 @@ TEST_F(Tail, JsonAndTarget_ShowTheRecordAndItsPoint_WithoutCredentials) {
   EXPECT_TRUE(has(text.out(), point.substr(0, point.find('\n')))) << text.out();
   EXPECT_TRUE(has(text.out(), " pump.7 level=4\n  not routed to this target\n")) << text.out();
   EXPECT_FALSE(has(json.out() + text.out(), "hunter2"));
+}
+
+TEST_F(Tail, Target_FollowsAReload_AndMasksWhatSpoolShowMasks) {
+  const auto configure_as = [&](const std::string& name, const std::string& path) {
+    box_.configure({fmt::format("[[source]]\nname = 'in'\ntype = 'http'\nlisten = '127.0.0.1:{}'\n[[target]]\n"
+                                "name = '{}'\ntype = 'http'\nurl = 'http://127.0.0.1:{}/{}?code=hunter2&{{query}}'\n",
+                                port_, name, free_port(), path),
+                    "journal_bytes = '4MiB'"});
+    const ProgramAnswer reloaded = box_.command({"reload"});
+    ASSERT_EQ(reloaded.code, 0) << reloaded.err;
+  };
+  configure_as("api", "first");
+  RunningTail tail(box_.config_file(), "exec $tail --target api");
+  configure_as("api", "second");
+  post("/pump/7?code=E17&jwt=hunter2hunter2", "1");
+  EXPECT_TRUE(eventually([&] { return has(tail.out(), "code=E17"); }));
+  EXPECT_TRUE(has(tail.out(), "/second?code=***&code=E17") && !has(tail.out(), "hunter2")) << tail.out();
+  ASSERT_EQ(box_.command({"spool", "discard", "all", "--reason", "test"}).code, 0);
+  configure_as("other", "third");
+  EXPECT_EQ(tail.program.wait(), 2);
+  EXPECT_TRUE(has(tail.err(), "target \"api\" not found")) << tail.err();
+}
+
+TEST_F(Tail, ServiceThatIsStarting_IsAwaited) {
+  ASSERT_EQ(box_.terminate(), 0);
+  const TemporaryDirectory files;
+  Program tail;
+  tail.start({holdfast_binary(), "tail", "-c", box_.config_file()}, {files / "out", files / "err"}, {});
+  box_.start();
+  EXPECT_TRUE(eventually([&] { return !file_text(files / "err").empty(); }));
+  EXPECT_TRUE(has(file_text(files / "err"), "waiting for new messages")) << file_text(files / "err");
 }
 
 TEST_F(Tail, StoppedReader_DelaysNothing_AndCountsWhatItMissed) {
@@ -244,6 +275,27 @@ TEST_F(KeptRecords, TimeOfDelivery_FollowsTheOutage_AndSurvivesARestart) {
   EXPECT_EQ(records.at(0)["delivered_by"].text(), first);
   EXPECT_GE(records.at(1)["delivered_by"].text(), resumed);
   EXPECT_LE(records.at(1)["delivered_by"].text(), stopped);
+}
+
+TEST_F(KeptRecords, TimeOfDelivery_IsKnownWithTheMachinesOwnClock) {
+  ASSERT_EQ(box_.terminate(), 0);
+  configure("keep_delivered = '1d'", false);
+  box_.start();
+  post("/pump/7", "1");
+  ASSERT_TRUE(eventually([&] { return has_delivered(1) && !list().at(0)["delivered_by"].is_null(); }));
+  const Json record = list().at(0);
+  EXPECT_GE(record["delivered_by"].text(), record["accepted"].text());
+  ASSERT_EQ(box_.terminate(), 0);
+  EXPECT_EQ(list().at(0)["delivered_by"].text(), record["delivered_by"].text());
+}
+
+TEST_F(KeptRecords, MqttTopicAsSubject_GetsItsSpelling) {
+  post("/pump/7", "1");
+  ASSERT_TRUE(has_delivered(1));
+  EXPECT_TRUE(exits_saying(box_.command({"spool", "list", "--kept", "subject=pump/7"}), 2, "'subject=pump.7'"));
+  EXPECT_TRUE(exits_saying(box_.command({"spool", "export", "--kept", "subject=pump/+"}), 2, "'subject=pump.*'"));
+  EXPECT_TRUE(exits_saying(box_.command({"spool", "list", "subject=pump/#"}), 2, "'subject=pump.>'"));
+  EXPECT_TRUE(list({"subject=pump.8"}).empty());
 }
 
 TEST_F(KeptRecords, SpoolThatKeepsNothing_NamesTheKey) {
