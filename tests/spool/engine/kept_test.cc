@@ -411,11 +411,12 @@ TEST(KeptMarks, UntrustedClock_TimesADelivery_ButNoRefillReliesOnIt) {
   KeptWorld world;
   world.clock.set_trusted(false);
   ASSERT_TRUE(world.start() && world.put(1, 3) && world.pass(2s) && world.pass(1h));
+  const std::vector<RecordSummary> queued = *world.spool->list(0, 3);
   const Nanoseconds before = world.now();
   ASSERT_TRUE(world.deliver(world.hub) == 3 && world.pass(2s) && world.pass(2s) && world.restart());
   const TargetNumber untrusted = by_untrusted_clock(world.hub);
-  EXPECT_EQ(world.spool->delivered_since(untrusted, before).first, 1U);
-  EXPECT_GT(world.spool->delivered_since(untrusted, before + 5s).first, 3U);
+  EXPECT_EQ(world.spool->delivered_since(untrusted, before).first, queued.at(0).sequence);
+  EXPECT_GT(world.spool->delivered_since(untrusted, before + 5s).first, queued.at(2).sequence);
   EXPECT_EQ(world.spool->delivered_since(world.hub, before + 1h).first, 1U);
 }
 
