@@ -17,6 +17,7 @@ cd "$here/../../docs/reference"
 sections() { sed -n '/^## /,$p' "$1"; }
 
 # Turns each row of a table of JSON fields into an entry.
+# shellcheck disable=SC2016  # the backquotes are Markdown
 fields_as_entries() { sed -E '/^\| Field \| Meaning \|$/,+1d; s/^\| (`[^|]*`) \| (.*) \|$/- \1: \2./'; }
 
 # page FILE VOLUME SUMMARY SYNOPSIS SEE_ALSO: the sections come from standard input.

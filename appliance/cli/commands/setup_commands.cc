@@ -19,6 +19,7 @@
 #include "appliance/service/control/commands.h"
 #include "appliance/service/control/control_client.h"
 #include "appliance/service/terminal/console.h"
+#include "crypto/text.h"
 #include "spool/base/ascii.h"
 #include "spool/base/error_code.h"
 #include "spool/base/text_encoding.h"

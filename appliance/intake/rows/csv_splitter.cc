@@ -167,10 +167,10 @@ Result<void> CsvSplitter::survey(std::string_view rest, bool ended) {
 Result<void> CsvSplitter::check_rows(std::string_view rest, bool ended) const {
   CsvSplitter trial = *this;
   std::optional<CsvRow> first;
-  for (std::uint64_t line = layout_.data_line; std::optional<CsvRow> row = trial.next(rest, line, ended, SIZE_MAX);) {
+  for (std::uint64_t line = layout_.data_line; const auto row = trial.next(rest, line, ended, SIZE_MAX);) {
     if (row->problem != nullptr) continue;
     if (row->time.problem.empty() && !row->is_undecoded) return {};
-    if (!first) first = std::move(row);
+    if (!first) first = row;
   }
   if (!first) return {};
   if (first->is_undecoded) return undecodable_csv_line(reader_.lines(), first->line);

@@ -64,7 +64,7 @@ TEST_F(RemoveCommand, Name_LeavesListsOfAnyLayout_AndTheirComments) {
                     {"[ 'out' ,'copy', ]", "[ 'out' , ]"},
                     {"[\n  'copy',\n  'out',\n]", "[\n  'out',\n]"},
                     {"[\n  'out',  # a\n  'copy'  # b\n]", "[\n  'out',  # a\n    # b\n]"}}) {
-    edit(base + "[[route]]\nsubjects = ['>']\ntargets = " + before);
+    edit(fmt::format("{}[[route]]\nsubjects = ['>']\ntargets = {}", base, before));
     remove("copy");
     EXPECT_TRUE(config().ends_with("targets = " + after)) << config();
   }

@@ -128,9 +128,8 @@ TEST_F(StatusPage, InEachState_FitsAPhoneAndADesktop_AndShowsNoMessageContent) {
   JetStreamClient(scene_.edge.url()).publish("telemetry.private-subject", "private-payload");
   pages.push_back(page_with("no_route"));
   EXPECT_EQ(metric("holdfast_quarantine_reason_records{reason=\"no_route\"}"), 1);
-  EXPECT_TRUE(has(pages.back(), "private-subject") && !has(pages.back(), "private-payload")) << pages.back();
-  const std::string metrics = web_request(port_, "/metrics").body;
-  EXPECT_FALSE(has(metrics, "private-") || has(metrics, "telemetry")) << metrics;
+  for (const std::string& text : {pages.back(), web_request(port_, "/metrics").body})
+    EXPECT_FALSE(has(text, "private-") || has(text, "telemetry")) << text;
 
   scene_.edge.kill();
   EXPECT_TRUE(eventually([&] { return web_request(port_, "/ready").status == 503; }));

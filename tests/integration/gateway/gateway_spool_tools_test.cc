@@ -138,13 +138,14 @@ TEST(GatewayInitSpool, IsWrittenOnlyOnRequest_WithItsKeyAndAWarning) {
     words.insert(words.begin(), {holdfast_binary(), "gateway", "init", directory / name, "--to", directory / "out"});
     return run_program(words);
   };
-  EXPECT_TRUE(has(init("plain", {}).out, "Choose --spool"));
+  const ProgramAnswer plain = init("plain", {});
+  EXPECT_TRUE(has(plain.out, "Start the gateway") && !has(plain.out, "only copy")) << plain.out;
   EXPECT_FALSE(has(file_text(directory / "plain/gateway.toml"), "[spool]"));
   EXPECT_FALSE(std::filesystem::exists(directory / "plain/gateway-spool.key"));
 
   const ProgramAnswer made = init("hub", {"--spool"});
   ASSERT_EQ(made.code, 0) << made.err;
-  EXPECT_TRUE(has(made.out, "After a receipt, the hub has the only copy.")) << made.out;
+  EXPECT_TRUE(has(made.out, "Back it up: the hub has the only copy")) << made.out;
   EXPECT_TRUE(has(run_program({holdfast_binary(), "check", "-c", directory / "hub/gateway.toml"}).out, "with a spool"));
 
   std::filesystem::create_directory(directory / "used");
