@@ -23,7 +23,7 @@ work=$(mktemp -d "$out/.packing.XXXXXX")
 trap 'rm -rf "$work"' EXIT
 
 make_bundle "$build" "$work/$name"
-steady_tar -C "$work" "$name" | gzip -n >"$work/$name.tar.gz"
+steady_tar -C "$work" "$name" | gzip -9n >"$work/$name.tar.gz"
 make_image "$work/$name" "$version" "$arch" "$work/image" >"$work/$name.oci.tar"
 mv "$work/$name".{tar.gz,oci.tar} "$out"
 printf '%s\n' "$out/$name".{tar.gz,oci.tar}

@@ -37,6 +37,7 @@ const std::map<std::string, Names> kDoors = {
     {"mysql.h", {"forwarder/targets/sql/mysql/mysql_connection.cc"}},
     {"sqlext.h", {"forwarder/targets/sql/odbc/odbc_driver.cc"}},
     {"cctz/", {"forwarder/time/local_time.cc", "forwarder/encoding/utc_time.cc"}},
+    {"iconv.h", {"appliance/intake/rows/charset.cc"}},
     {"utf8cpp/", {"crypto/text.cc", "spool/base/text_encoding.cc"}},
     {"libdeflate.h", {"forwarder/encoding/gzip.cc"}},
     {"snappy-c.h", {"forwarder/encoding/remote_write.cc"}},

@@ -56,15 +56,11 @@ copy_library() {
   die "cannot pack $1: it is not in $sysroot/usr/lib/$multiarch. Build with the distribution's libraries."
 }
 
-# For the key `encoding`, which refuses EBCDIC. They need only the C library and each other.
+# The common ones, for the key `encoding`; all would add 2 MB. They need only the C library and each other.
 copy_converters() {
-  local directory=$sysroot/usr/lib/$multiarch/gconv converter
-  for converter in "$directory"/*.so; do
-    case ${converter##*/} in
-      EBCDIC* | IBM13??.so | IBM93[03579].so) ;;
-      *) cp "$converter" "$bundle/lib/" ;;
-    esac
-  done
+  local directory=$sysroot/usr/lib/$multiarch/gconv
+  cp "$directory"/{ISO8859-*,CP125?,CP737,CP775,IBM437,IBM85[0258],IBM866,IBM874,TIS-620,KOI8-[RU],MACINTOSH,UTF-16}.so \
+    "$directory"/{SJIS,CP932,EUC-JP,EUC-CN,GBK,GB18030,BIG5,EUC-KR,UHC,libJIS,libGB,libKSC}.so "$bundle/lib/"
   cat "$directory/gconv-modules" "$directory"/gconv-modules.d/*.conf >"$bundle/lib/gconv-modules"
 }
 

@@ -180,11 +180,14 @@ void check_expected_pattern(const Config& config, const std::string& pattern, Fi
   for (const RouteConfig& route : config.routes) {
     if (!take_some(route.subjects, pattern)) continue;
     if (!route.ignore) return;
-    const auto passes_by = [&](const SourceConfig& source) { return !is_open_to(route, source) && source.may_produce(pattern); };
+    const auto passes_by = [&](const SourceConfig& source) {
+      return !is_open_to(route, source) && source.may_produce(pattern);
+    };
     if (!route.sources.empty() && std::ranges::any_of(config.sources, passes_by)) continue;
     ignored.insert(ignored.end(), route.subjects.begin(), route.subjects.end());
     if (!take_all(ignored, pattern)) continue;
-    findings.error(route.lines, "ignore", "drops all of " + in_quotes(pattern) + ", which an [[expect]] waits for; change one of the two");
+    findings.error(route.lines, "ignore",
+                   "drops all of " + in_quotes(pattern) + ", which an [[expect]] waits for; change one of the two");
     return;
   }
 }
