@@ -70,6 +70,9 @@ bool is_credential(std::string_view name, std::string_view value) {
 
 bool is_credential_parameter(std::string_view name, std::string_view value) {
   const std::string lower = in_lower_case(name);
+  // A short one names the device, whose readings would otherwise merge with those of the others.
+  constexpr std::size_t kShortestDeviceSecret = 16;
+  if ((lower == "device_key" || lower == "devicekey") && value.size() < kShortestDeviceSecret) return false;
   const bool is_signature = lower == "sig" || lower == "hmac" || lower.ends_with("signature");
   return (is_signature && !is_small_value(value)) || is_credential(name, value);
 }

@@ -37,6 +37,7 @@ TEST(CredentialRule, Logins_AreCredentialsInAnySpelling) {
   }
   EXPECT_TRUE(is_credential("assertion", "eyJa.b.c"));
   EXPECT_TRUE(is_credential("api_key", "123"));
+  EXPECT_TRUE(is_credential_parameter("device_key", "0123456789abcdef"));
 }
 
 TEST(CredentialRule, Data_IsNoCredential) {
@@ -49,6 +50,8 @@ TEST(CredentialRule, Data_IsNoCredential) {
     for (const char* value : {"7", "-70.5", "0.123456", "true", "failed"})
       EXPECT_FALSE(is_credential_parameter(name, value)) << name;
   }
+  EXPECT_FALSE(is_credential_parameter("device_key", "pump7"));
+  EXPECT_FALSE(is_credential_parameter("deviceKey", "pump-station-7"));
   EXPECT_FALSE(is_credential("Nats-Msg-Id", "eyJa.b.c"));
   EXPECT_FALSE(is_credential("X-Hub-Signature", "sha256=0a1b"));
   EXPECT_FALSE(is_credential(std::string(5000, 'a') + '%', "x"));
