@@ -6,6 +6,7 @@
 #include "forwarder/encoding/stored_credentials.h"
 #include "forwarder/producer_request.h"
 #include "forwarder/settings/environment.h"
+#include "forwarder/targets/http/configured_secrets.h"
 #include "forwarder/targets/http/request_builder.h"
 #include "spool/base/ascii.h"
 
@@ -79,6 +80,11 @@ TargetPreview preview_http(const HttpTargetOptions& options, HttpTargetOptions m
     return {.failure = RequestBuilder(options).rejection(delivery)};
   PreviewRequest request{built->method, with_query_masked(built->url, record.envelope), built->headers,
                          plain->body.value_or(record.envelope.payload)};
+  const std::size_t path = std::min(request.url.find('/', request.url.find("://") + 3), request.url.size());
+  for (const std::string& secret : secrets_in_options(options, masked)) {
+    if (const std::size_t at = request.url.find('/' + secret, path); is_path_token(secret) && at != std::string::npos)
+      request.url.replace(at + 1, secret.size(), kPreviewMask);
+  }
   for (Header& header : request.headers) {
     const bool is_id = header.value == delivery.wire_key || header.name.ends_with(kIdempotencyKeyHeader);
     const bool is_data = std::ranges::any_of(record.envelope.headers, [&](const Header& own) {

@@ -139,6 +139,15 @@ TEST_F(PreviewCommand, Request_HasItsSecretsMasked) {
   EXPECT_EQ(json_text(shown).find("hush"), std::string::npos);
 }
 
+TEST_F(PreviewCommand, TokenInThePath_IsMasked) {
+  const std::string origin = "https://" + free_address();
+  configure(listener() + "[[target]]\nname = 'api'\ntype = 'http'\nurl = '" + origin +
+            "/api/v1/A1b2C3d4E5f6G7h8I9j0/telemetry/{2}'\n");
+  const Json shown = message("pump.a-subject-as-long-as-a-token", "21.5");
+  EXPECT_EQ(shown["targets"].list().at(0)["request"]["url"].text(),
+            origin + "/api/v1/***/telemetry/a-subject-as-long-as-a-token");
+}
+
 TEST_F(PreviewCommand, Brokers_ShowTheirTopicOrSubject) {
   const std::string targets = fmt::format(
       "[[target]]\nname = 'm'\ntype = 'mqtt'\nurl = 'mqtt://{}'\n"
