@@ -368,6 +368,7 @@ void add_gateway_init_command(CommandTree& tree, CLI::App& gateway) {
   init->add_option("directory", options->directory, "Directory for the key, the configuration and the devices")
       ->required();
   CLI::Option* spool = init->add_flag("--spool", options->spool, "Store records at the hub, and retry from there");
+  init->add_flag("--no-spool", options->no_spool, "Store nothing, even for an MQTT broker")->excludes(spool);
   add_keep_option(*init, *options)->needs(spool);
   add_unsafe_option(*init, *options)->needs(spool);
   begin_group(*init, kSourceGroup);

@@ -723,7 +723,8 @@ Result<InitPlan> plan_gateway(const InitOptions& options) {
   HOLDFAST_TRY(check_nothing_exists(
       options.directory, plan,
       {kGatewayConfigFile, kInitGatewayKeyFile, std::string(kInitGatewayKeyFile) + ".pub", kInitDevicesFile}));
-  plan.takes_custody = options.spool;
+  // Only a spool can pace a backlog, which would overflow the queues of a broker's subscribers (D15).
+  plan.takes_custody = options.spool || (plan.delivers_to_mqtt() && !options.no_spool);
   HOLDFAST_TRY(plan_flow(options, plan));
   if (!plan.takes_custody) return plan;
   HOLDFAST_TRY(check_nothing_exists(options.directory, plan, {kGatewaySpoolKeyFile, kInitStateDirectory}));

@@ -52,7 +52,7 @@ struct InitOptions {
   std::string gateway{}, gateway_key{}, enrolment_token{};  // of a device that delivers to a gateway
   std::string tls_ca{};                                     // of the target
   std::string tls_cert{}, tls_key{};                        // of a gateway
-  bool spool = false;                                       // of a gateway
+  bool spool = false, no_spool = false;                     // of a gateway
   std::vector<std::string> topics{};
   std::string table{};                 // of a database target
   std::vector<std::string> columns{};  // each NAME[:TYPE][=SOURCE]

@@ -772,5 +772,16 @@ TEST_F(Mqtt, Limits_AreAsThePageSays) {
   EXPECT_EQ(accepts("head -c 1200000 /dev/zero | " + publish + "-V mqttv311 -s"), is_lenient);
 }
 
+TEST(GatewayInit, ForABroker_HasASpoolThatPacesBacklogs_UnlessRefused) {
+  const Shell shell;
+  const auto has_spool = [&](const std::string& name, const std::string& options) {
+    shell.ok(fmt::format("holdfast gateway init {0} {1} && holdfast check -c {0}/gateway.toml", name, options));
+    return shell.run(fmt::format("grep -qx '.spool.' {}/gateway.toml", name)).code == 0;
+  };
+  EXPECT_TRUE(has_spool("paced", "--to mqtt://" + free_address()));
+  EXPECT_FALSE(has_spool("stateless", "--no-spool --to mqtt://" + free_address()));
+  EXPECT_FALSE(has_spool("files", "--to ./out"));
+}
+
 }  // namespace
 }  // namespace holdfast
