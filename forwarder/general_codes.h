@@ -31,6 +31,7 @@ inline constexpr Code kGeneralCodes[] = {
     {"query_not_carried", "no target would carry the request's query or method",
      "store it, set relay on the target for a method, or set ignore_query for a query"},
     {"no_time_zone", "the readings have local times, and their zone is unknown", "set time_zone"},
+    {"variable_unset", "an environment variable in the target's keys is not set", "set it, and restart the service"},
     {"no_answer", "no response to the request", "check the server and the network", CodeKind::outage},
 };
 

@@ -38,6 +38,7 @@ struct SourceTraits {
   std::shared_ptr<const SourceTime> time{};  // null unless its messages state their own time
   bool names_files = false;                  // it reads a directory that may have several loggers
   bool ignores_query = false;                // its requests' queries are unwanted
+  std::string unset_variable{};              // of its keys or of a route; the source then does not start
 
   bool is_from_hub() const { return !gateway_target.empty(); }
   bool omits_payload() const { return !payload_omitted_by.empty(); }
@@ -80,6 +81,7 @@ struct TargetConfig {
   std::shared_ptr<const TargetFactory> factory;
   KeyLines lines;
   std::vector<std::string> login_files{};  // named if the login is refused
+  std::string unset_variable{};            // of its keys; make_target() then holds every record
 };
 
 // For two targets: whether one record can be routed to both with a subject that matches `first`, `second` and none of

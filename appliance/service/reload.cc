@@ -112,7 +112,7 @@ void note_source_settings(ServiceConfig& service) {
     const std::string address = source.factory->address();
     const auto needs = source.factory->dependencies(config.appliance.site);
     const auto stamps = file_call_result(address, [files = needs.files] { return stamps_text(files); });
-    if (!stamps || source.find_overlap) continue;
+    if (!stamps || source.find_overlap || !source.unset_variable.empty()) continue;
     service.source_settings[source.id] =
         fmt::format("{}\n{}\n{}\n{}\n{}", needs.uses_name ? source.name : "", tables[fmt::format("source.{}", index)],
                     address, needs.settings, *stamps);

@@ -7,6 +7,7 @@
 
 #include "appliance/intake/state/source_ids.h"
 #include "appliance/service/config/route_reach.h"
+#include "forwarder/settings/environment.h"
 
 namespace holdfast {
 
@@ -23,6 +24,7 @@ std::unique_ptr<SourceLoop> SourceStarter::start(const SourceConfig& source, Act
                                                  SourceLoop::Predecessors predecessors) const {
   (void)save_ids();
   auto open = [source, site = config_.appliance.site](SpoolGate& gate) -> Result<SourceLoop::Parts> {
+    if (!source.unset_variable.empty()) return Error{ErrorKind::invalid, unset_variable_problem(source.unset_variable)};
     if (const std::string overlap = source.find_overlap ? source.find_overlap() : ""; !overlap.empty())
       return Error{ErrorKind::invalid, source.factory->address() + ' ' + overlap};
     SourceLoop::Parts parts;

@@ -153,6 +153,7 @@ struct FileReading {
   Findings& findings;
   std::string directory;
   bool keep_unset = false;
+  std::vector<std::string> unset_variables = {};  // in the order of reading
 };
 
 thread_local std::vector<ConfiguredPath>* collected_paths = nullptr;
@@ -176,6 +177,7 @@ struct ConfigTable::Inside {
   const toml::table& table;
   KeyLines lines;
   FileReading& file;
+  const std::size_t earlier_unset_variables = file.unset_variables.size();
   std::set<std::string> known = {};
   // Keys that have an unset variable: the error to report in place of any other, or nothing once it was reported.
   std::map<std::string, std::string, std::less<>> unset = {};
@@ -220,9 +222,10 @@ struct ConfigTable::Inside {
     for (const std::string& name : expansion.unset) {
       const std::string cause = "the environment variable " + name + " is not set; ";
       unset[std::string(key)] = cause + "set it, or write $${" + name + "} for the literal text";
+      file.unset_variables.push_back(name);
       if (file.keep_unset) {
         file.findings.warn_of_unset_variable(lines.of(key), path(key),
-                                             cause + "${" + name + "} stays literal because the spool already exists");
+                                             cause + "a source or target that depends on it waits until it is set");
       } else {
         complain(key, "");
       }
@@ -376,6 +379,11 @@ std::string ConfigTable::written(std::string_view key, std::string_view name) {
 
 void ConfigTable::keep_unset_variables() {
   inside_->file.keep_unset = true;
+}
+
+std::string ConfigTable::unset_variable() const {
+  const std::vector<std::string>& names = inside_->file.unset_variables;
+  return names.size() > inside_->earlier_unset_variables ? names[inside_->earlier_unset_variables] : "";
 }
 
 bool ConfigTable::text(std::string_view key, std::string& into, TextRule rule) {

@@ -57,6 +57,8 @@ class ConfigTable {
   std::string written(std::string_view key, std::string_view name = {});
   // From now on, in the whole file, an unset variable stays as it is written and draws only a warning.
   void keep_unset_variables();
+  // The name of the first unset variable that has been read in this table or below it; empty if there is none.
+  std::string unset_variable() const;
 
   // Blanks around the value are removed if the rule would refuse them. With path_rule, the path is made absolute.
   // Returns whether the key holds a string.

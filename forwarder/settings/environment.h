@@ -17,6 +17,12 @@ struct ExpandedText {
 // The value of a variable is not expanded again.
 ExpandedText expand_environment(std::string_view text);
 
+// Why a source or target waits, and what to do.
+inline std::string unset_variable_problem(const std::string& name) {
+  return "the environment variable " + name + " is not set; set it and restart the service, or write $${" + name +
+         "} for the literal text";
+}
+
 inline bool mentions_variable(std::string_view text) {
   return text.find("${") != std::string_view::npos;
 }

@@ -10,6 +10,8 @@
 #include <filesystem>
 
 #include "appliance/base/notify_config.h"
+#include "appliance/intake/sources/registry.h"
+#include "appliance/intake/state/source_ids.h"
 #include "appliance/service/config/any_config.h"
 #include "appliance/service/config/config_rules.h"
 #include "appliance/service/config/config_sections.h"
@@ -17,8 +19,6 @@
 #include "appliance/service/config/drop_rules.h"
 #include "appliance/service/config/installation.h"
 #include "appliance/service/config/target_state_file.h"
-#include "appliance/intake/state/source_ids.h"
-#include "appliance/intake/sources/registry.h"
 #include "forwarder/drain_pace.h"
 #include "forwarder/encoding/hex_escape.h"
 #include "forwarder/reading/source_time.h"
@@ -126,10 +126,9 @@ SourceConfig read_source(ConfigTable& in, const Config& config) {
   read_type_keys(in, named != nullptr, [&](ConfigTable& keys) {
     std::unique_ptr<SourceFactory> factory = type.parse(keys, source);
     if (auto* stateful = dynamic_cast<StatefulSourceFactory*>(factory.get()))
-      stateful->set_context(
-          {config.appliance.site, config.appliance.state_dir, config.spool.limits.max_record_bytes, source.id,
-           false, config.spool.ledger_window, config.spool.limits.max_bytes, config.spool.limits.max_records,
-           !config.spool.evict.empty()});
+      stateful->set_context({config.appliance.site, config.appliance.state_dir, config.spool.limits.max_record_bytes,
+                             source.id, false, config.spool.ledger_window, config.spool.limits.max_bytes,
+                             config.spool.limits.max_records, !config.spool.evict.empty()});
     source.factory = std::move(factory);
   });
   const bool listens = source.factory->listen_address().has_value();  // so its messages have no stream position
@@ -142,6 +141,7 @@ SourceConfig read_source(ConfigTable& in, const Config& config) {
   if (auto time = source.is_from_hub() ? nullptr : SourceTime::read(in)) source.time = std::move(time);
   in.flag("ignore_query", source.ignores_query);
   in.duration("expect_every", source.expect_every, std::chrono::seconds(1), std::chrono::days(365));
+  source.unset_variable = in.unset_variable();
   return source;
 }
 
@@ -162,7 +162,13 @@ void read_device_and_sources(ConfigTable& top, Config& config) {
 void read_delivery_tables(ConfigTable& top, Config& config) {
   top.each("uplink", [&](ConfigTable& in) { config.uplinks.push_back(read_named_uplink(in)); });
   top.each("target", [&](ConfigTable& in) { config.targets.push_back(read_target(in, config)); });
-  top.each("route", [&](ConfigTable& in) { config.routes.push_back(read_route(in)); });
+  top.each("route", [&](ConfigTable& in) {
+    config.routes.push_back(read_route(in));
+    // Its messages would take a later route, and a record keeps its route.
+    for (SourceConfig& source : config.sources) {
+      if (source.unset_variable.empty()) source.unset_variable = in.unset_variable();
+    }
+  });
   config.notify = read_notify(top);
   config.expectations = read_expectations(top);
 }
@@ -225,8 +231,7 @@ void read_spool(ConfigTable& in, Config& config) {
   spool.journal_bytes -= spool.journal_bytes % (16 * kKiB);  // four segments of whole 4 KiB blocks
   const std::uint64_t least_journal = in.has("journal_bytes") ? spool.journal_bytes : kSmallestJournal;
   in.bytes("max_bytes", spool.limits.max_bytes, std::max(kSmallestSpool, least_journal + kSpaceBesideJournal),
-           1024 * kTiB,
-           "it includes journal_bytes and at least 16 MiB for records");
+           1024 * kTiB, "it includes journal_bytes and at least 16 MiB for records");
   in.count("max_records", spool.limits.max_records, 1, 1'000'000'000);
   in.bytes("max_record_bytes", spool.limits.max_record_bytes, kKiB, 128 * kMiB);
   in.bytes("min_free_bytes", spool.limits.min_free_bytes, 0, 1024 * kTiB);
@@ -305,6 +310,7 @@ TargetConfig read_target(ConfigTable& in, const Config& config) {
     target.window = target.uplinks.empty() ? 5120 : 4096;
   if (!target.uplinks.empty() && !target.factory->uses_network())
     in.complain("uplinks", "does not apply, because this type of target does not use the network; remove it", "type");
+  target.unset_variable = in.unset_variable();
   return target;
 }
 
@@ -343,7 +349,7 @@ Result<ConfigText> read_config_text(const std::string& path) {
   const auto unusable = [](std::string why) { return Error{ErrorKind::invalid, std::move(why)}; };
   const Descriptor file(::open(path.c_str(), O_RDONLY | O_CLOEXEC | O_NONBLOCK));
   if (!file) return unusable(std::string("cannot be read: ") + std::strerror(errno));
-  struct stat facts {};
+  struct stat facts{};
   if (::fstat(file.get(), &facts) != 0 || !S_ISREG(facts.st_mode)) return unusable("is not a regular file");
   std::string text(kMaxConfigBytes + 1, '\0');
   std::size_t filled = 0;

@@ -1,0 +1,65 @@
+// A device that restarts without an environment variable that its configuration names.
+#include <fmt/format.h>
+#include <gtest/gtest.h>
+
+#include "appliance/base/json.h"
+#include "tests/integration/shell.h"
+
+namespace holdfast {
+namespace {
+
+class MissingVariable : public testing::Test {
+ protected:
+  // The first run creates the spool.
+  void restart_without_it() {
+    start_with_it();
+    shell_.stop();
+    shell_.start();
+  }
+  void start_with_it() { shell_.start("env HOLDFAST_TEST_PLACE=north holdfast run -c box"); }
+  bool status_names_it() const {
+    return eventually([&] {
+      const ProgramAnswer status = shell_.run("holdfast status -c box");
+      return status.code == 1 && status.out.find("HOLDFAST_TEST_PLACE is not set") != std::string::npos;
+    });
+  }
+  bool has_arrived(const std::string& files) const {
+    return eventually([&] { return shell_.run("cat " + files).out == "21.5"; });
+  }
+
+  Shell shell_;
+};
+
+TEST_F(MissingVariable, OfATarget_KeepsItsRecordsUntilItIsSet) {
+  shell_.init("box --to ./out");
+  shell_.ok("sed -i 's,/out\"$,/out/${HOLDFAST_TEST_PLACE}\",' box/holdfast.toml");
+  shell_.ok("mkdir -p out/north 'out/${HOLDFAST_TEST_PLACE}'");
+  restart_without_it();
+  shell_.ok("printf 21.5 | holdfast send -c box pump.7");
+  EXPECT_TRUE(status_names_it());
+  EXPECT_EQ(shell_.ok("find out -path '*pump*' -type f"), "");
+  shell_.stop();
+  start_with_it();
+  EXPECT_TRUE(has_arrived("out/north/pump/7/*"));
+}
+
+TEST_F(MissingVariable, OfASourceOrARoute_LeavesTheFilesUntilItIsSet) {
+  for (const char* edit : {R"(sed -i 's/^subject = .*/subject = "${HOLDFAST_TEST_PLACE}"/' box/holdfast.toml)",
+                           R"(printf '[[route]]\nsubjects = ["${HOLDFAST_TEST_PLACE}.>"]\nignore = true\n)"
+                           R"([[route]]\nsubjects = [">"]\ntargets = ["out"]\n' >>box/holdfast.toml)"}) {
+    shell_.ok("rm -rf box in out && mkdir in");
+    shell_.init("box --from ./in --to ./out");
+    shell_.ok(edit);
+    restart_without_it();
+    shell_.ok("printf 21.5 >level.txt && mv level.txt in");
+    EXPECT_TRUE(status_names_it()) << edit;
+    EXPECT_EQ(shell_.ok("cat in/level.txt"), "21.5");
+    shell_.stop();
+    start_with_it();
+    EXPECT_TRUE(has_arrived("$(find out -name level.txt)")) << edit;
+    shell_.stop();
+  }
+}
+
+}  // namespace
+}  // namespace holdfast
