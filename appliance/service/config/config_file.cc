@@ -10,8 +10,6 @@
 #include <filesystem>
 
 #include "appliance/base/notify_config.h"
-#include "appliance/intake/sources/registry.h"
-#include "appliance/intake/state/source_ids.h"
 #include "appliance/service/config/any_config.h"
 #include "appliance/service/config/config_rules.h"
 #include "appliance/service/config/config_sections.h"
@@ -19,6 +17,8 @@
 #include "appliance/service/config/drop_rules.h"
 #include "appliance/service/config/installation.h"
 #include "appliance/service/config/target_state_file.h"
+#include "appliance/intake/state/source_ids.h"
+#include "appliance/intake/sources/registry.h"
 #include "forwarder/drain_pace.h"
 #include "forwarder/encoding/hex_escape.h"
 #include "forwarder/reading/source_time.h"
@@ -126,9 +126,10 @@ SourceConfig read_source(ConfigTable& in, const Config& config) {
   read_type_keys(in, named != nullptr, [&](ConfigTable& keys) {
     std::unique_ptr<SourceFactory> factory = type.parse(keys, source);
     if (auto* stateful = dynamic_cast<StatefulSourceFactory*>(factory.get()))
-      stateful->set_context({config.appliance.site, config.appliance.state_dir, config.spool.limits.max_record_bytes,
-                             source.id, false, config.spool.ledger_window, config.spool.limits.max_bytes,
-                             config.spool.limits.max_records, !config.spool.evict.empty()});
+      stateful->set_context(
+          {config.appliance.site, config.appliance.state_dir, config.spool.limits.max_record_bytes, source.id,
+           false, config.spool.ledger_window, config.spool.limits.max_bytes, config.spool.limits.max_records,
+           !config.spool.evict.empty()});
     source.factory = std::move(factory);
   });
   const bool listens = source.factory->listen_address().has_value();  // so its messages have no stream position
@@ -231,7 +232,8 @@ void read_spool(ConfigTable& in, Config& config) {
   spool.journal_bytes -= spool.journal_bytes % (16 * kKiB);  // four segments of whole 4 KiB blocks
   const std::uint64_t least_journal = in.has("journal_bytes") ? spool.journal_bytes : kSmallestJournal;
   in.bytes("max_bytes", spool.limits.max_bytes, std::max(kSmallestSpool, least_journal + kSpaceBesideJournal),
-           1024 * kTiB, "it includes journal_bytes and at least 16 MiB for records");
+           1024 * kTiB,
+           "it includes journal_bytes and at least 16 MiB for records");
   in.count("max_records", spool.limits.max_records, 1, 1'000'000'000);
   in.bytes("max_record_bytes", spool.limits.max_record_bytes, kKiB, 128 * kMiB);
   in.bytes("min_free_bytes", spool.limits.min_free_bytes, 0, 1024 * kTiB);
@@ -349,7 +351,7 @@ Result<ConfigText> read_config_text(const std::string& path) {
   const auto unusable = [](std::string why) { return Error{ErrorKind::invalid, std::move(why)}; };
   const Descriptor file(::open(path.c_str(), O_RDONLY | O_CLOEXEC | O_NONBLOCK));
   if (!file) return unusable(std::string("cannot be read: ") + std::strerror(errno));
-  struct stat facts{};
+  struct stat facts {};
   if (::fstat(file.get(), &facts) != 0 || !S_ISREG(facts.st_mode)) return unusable("is not a regular file");
   std::string text(kMaxConfigBytes + 1, '\0');
   std::size_t filled = 0;
