@@ -97,7 +97,7 @@ class Scenario:
         plan = self.plan
         target = self.destination.options()
         if self.gateway:
-            spool = ["--spool"] * (plan.way is Way.SPOOL)
+            spool = ["--spool" if plan.way is Way.SPOOL else "--no-spool"]
             listen = ["--listen", f"{HOST}:{self.gateway_port}", *self.gateway.web_options]
             self.gateway.run("gateway", "init", ".", *target, *spool, *listen)
             self.gateway.take_shortcuts()

@@ -19,7 +19,7 @@ class MissingVariable : public testing::Test {
   void start_with_it() { shell_.start("env HOLDFAST_TEST_PLACE=north holdfast run -c box"); }
   bool status_names_it() const {
     return eventually([&] {
-      const ProgramAnswer status = shell_.run("holdfast status -c box");
+      const ProgramAnswer status = shell_.run("holdfast status --json -c box");
       return status.code == 1 && status.out.find("HOLDFAST_TEST_PLACE is not set") != std::string::npos;
     });
   }
@@ -44,7 +44,7 @@ TEST_F(MissingVariable, OfATarget_KeepsItsRecordsUntilItIsSet) {
 }
 
 TEST_F(MissingVariable, OfASourceOrARoute_LeavesTheFilesUntilItIsSet) {
-  for (const char* edit : {R"(sed -i 's/^subject = .*/subject = "${HOLDFAST_TEST_PLACE}"/' box/holdfast.toml)",
+  for (const char* edit : {R"(sed -i '/^type = "directory"/a subject = "${HOLDFAST_TEST_PLACE}"' box/holdfast.toml)",
                            R"(printf '[[route]]\nsubjects = ["${HOLDFAST_TEST_PLACE}.>"]\nignore = true\n)"
                            R"([[route]]\nsubjects = [">"]\ntargets = ["out"]\n' >>box/holdfast.toml)"}) {
     shell_.ok("rm -rf box in out && mkdir in");
