@@ -23,6 +23,17 @@ constexpr auto kDataEndings = std::to_array<std::string_view>(
      "publickey",   "recordkey",      "routingkey",     "rowkey",           "sensorkey", "shardkey",     "sortkey",
      "turkey"});
 
+// With a value that is a name, these say whose reading it is. Without them, the readings of several would merge.
+constexpr auto kOriginEndings =
+    std::to_array<std::string_view>({"chargingsession", "devicekey", "nodekey", "sitekey", "stationkey"});
+constexpr std::size_t kShortestRandomSecret = 16, kLongestNameOfParts = 23;
+
+// Such as "pump7", "greenhouse-north-01" or a MAC address.
+bool has_shape_of_name(std::string_view value) {
+  const auto separators = std::ranges::count_if(value, [](char c) { return c == '-' || c == '_' || c == ':'; });
+  return value.size() < kShortestRandomSecret || (value.size() <= kLongestNameOfParts && separators >= 2);
+}
+
 bool has_ending_among(std::string_view letters, std::span<const std::string_view> endings) {
   return std::ranges::any_of(endings, [letters](std::string_view ending) { return letters.ends_with(ending); });
 }
@@ -59,21 +70,23 @@ bool is_credential(std::string_view name, std::string_view value) {
       has_credential_word = has_credential_word || has_ending_among(letters, kCredentialEndings);
     }
   }
+  if (letters == "auth" && (value.size() == 1 || value == "true" || value == "false")) return false;  // a door's flag
   if (has_ending_among(letters, kCredentialEndings)) return !has_ending_among(letters, kDataEndings);
   const bool is_ambiguous =
       has_credential_word || letters == "pass" || letters == "pw" || letters.ends_with("sessid") ||
       letters == "jsessionid" || letters == "xsessionid" ||
       (has_ending_among(letters, kAmbiguousEndings) && std::ranges::count(kAmbiguousEndings, letters) == 0);
+  if (is_ambiguous && !has_credential_word && has_ending_among(letters, kOriginEndings))
+    return !has_shape_of_name(value) && !is_small_value(value);
   return is_ambiguous && !is_small_value(value) && !has_ending_among(letters, kDataEndings) &&
          !equal_ignoring_case(name.substr(0, 3), "ce-");
 }
 
 bool is_credential_parameter(std::string_view name, std::string_view value) {
   const std::string lower = in_lower_case(name);
-  // A short one names the device, whose readings would otherwise merge with those of the others.
-  constexpr std::size_t kShortestDeviceSecret = 16;
-  if ((lower == "device_key" || lower == "devicekey") && value.size() < kShortestDeviceSecret) return false;
-  const bool is_signature = lower == "sig" || lower == "hmac" || lower.ends_with("signature");
+  // A short `sig` is a signal's strength.
+  const bool is_signature =
+      (lower == "sig" && value.size() >= kShortestRandomSecret) || lower == "hmac" || lower.ends_with("signature");
   return (is_signature && !is_small_value(value)) || is_credential(name, value);
 }
 

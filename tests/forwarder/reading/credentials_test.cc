@@ -38,6 +38,8 @@ TEST(CredentialRule, Logins_AreCredentialsInAnySpelling) {
   EXPECT_TRUE(is_credential("assertion", "eyJa.b.c"));
   EXPECT_TRUE(is_credential("api_key", "123"));
   EXPECT_TRUE(is_credential_parameter("device_key", "0123456789abcdef"));
+  EXPECT_TRUE(is_credential_parameter("device_key", "123e4567-e89b-12d3-a456-426614174000"));
+  EXPECT_TRUE(is_credential_parameter("sig", "0123456789abcdef"));
 }
 
 TEST(CredentialRule, Data_IsNoCredential) {
@@ -50,8 +52,12 @@ TEST(CredentialRule, Data_IsNoCredential) {
     for (const char* value : {"7", "-70.5", "0.123456", "true", "failed"})
       EXPECT_FALSE(is_credential_parameter(name, value)) << name;
   }
-  EXPECT_FALSE(is_credential_parameter("device_key", "pump7"));
-  EXPECT_FALSE(is_credential_parameter("deviceKey", "pump-station-7"));
+  for (const char* name : {"device_key", "deviceKey", "X-Device-Key", "station_key", "node_key", "charging_session"}) {
+    for (const char* value : {"pump7", "greenhouse-north-01", "AA:BB:CC:DD:EE:FF"})
+      EXPECT_FALSE(is_credential_parameter(name, value)) << name << '=' << value;
+  }
+  EXPECT_FALSE(is_credential_parameter("sig", "-70dBm"));
+  EXPECT_FALSE(is_credential_parameter("auth", "1"));
   EXPECT_FALSE(is_credential("Nats-Msg-Id", "eyJa.b.c"));
   EXPECT_FALSE(is_credential("X-Hub-Signature", "sha256=0a1b"));
   EXPECT_FALSE(is_credential(std::string(5000, 'a') + '%', "x"));
