@@ -25,7 +25,8 @@ constexpr std::uint64_t kMaxAnswerBytes = 512u << 20;  // a record of the larges
 }  // namespace
 
 struct ControlClient::Parts {
-  explicit Parts(int fd) : stream(Local::socket(context, Local(), fd)) {}
+  // Beast reads only as much at once as the buffer has room for, or 512 bytes.
+  explicit Parts(int fd) : stream(Local::socket(context, Local(), fd)) { buffer.reserve(std::size_t{64} << 10); }
 
   // Sends, receives; both within one deadline.
   beast::error_code exchange(const http::request<http::string_body>& request) {

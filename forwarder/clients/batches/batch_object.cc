@@ -5,7 +5,6 @@
 #include <algorithm>
 #include <chrono>
 #include <iterator>
-#include <map>
 
 #include "crypto/text.h"
 #include "forwarder/encoding/file_content.h"
@@ -27,8 +26,14 @@ std::string batch_utf8(std::string_view text) {
   return converted;
 }
 
-std::string batch_string(std::string_view text) {
-  return json_quoted(batch_utf8(text), JsonEscapes::shortest);
+void append_batch_string(std::string& lines, std::string_view text) {
+  lines += '"';
+  if (is_utf8(text)) {
+    append_json_escaped(lines, text, JsonEscapes::shortest);
+  } else {
+    append_json_escaped(lines, batch_utf8(text), JsonEscapes::shortest);
+  }
+  lines += '"';
 }
 
 // These two kinds of key hold the nanoseconds. Repeating them would add up to a seventh to a typical object.
@@ -40,17 +45,25 @@ std::string batch_time(const Delivery& delivery) {
 }
 
 // Query engines ignore the case of names, and refuse an object that has one twice.
-std::string batch_headers(const std::vector<Header>& headers) {
-  std::map<std::string, Header> joined;
+void append_batch_headers(std::string& lines, const std::vector<Header>& headers) {
+  using Named = std::pair<std::string, const Header*>;
+  std::vector<Named> named;
+  named.reserve(headers.size());
   for (const Header& header : headers) {
-    if (holds_credential(header)) continue;
-    const Header text{batch_utf8(header.name), batch_utf8(header.value)};
-    const auto [entry, is_first] = joined.try_emplace(in_lower_case(text.name), text);
-    if (!is_first) entry->second.value.append(", ").append(text.value);
+    if (!holds_credential(header)) named.emplace_back(in_lower_case(batch_utf8(header.name)), &header);
   }
-  return join_each(joined, ",", [](const auto& entry) {
-    return batch_string(entry.second.name) + ':' + batch_string(entry.second.value);
-  });
+  std::ranges::sort(named);  // those of one name stay in the order of their addresses
+  for (auto entry = named.begin(); entry != named.end();) {
+    if (entry != named.begin()) lines += ',';
+    const auto& [name, header] = *entry;
+    append_batch_string(lines, header->name);
+    append_batch_string(lines += ':', header->value);
+    for (++entry; entry != named.end() && entry->first == name; ++entry) {
+      lines.pop_back();  // the closing quote
+      append_json_escaped(lines += ", ", batch_utf8(entry->second->value), JsonEscapes::shortest);
+      lines += '"';
+    }
+  }
 }
 
 void append_batch_payload(std::string& lines, ByteView payload) {
@@ -87,9 +100,12 @@ std::int32_t batch_day(const DueRecord& record) {
 void append_batch_line(std::string& lines, const Delivery& delivery, const std::string& site) {
   const DueRecord& record = *delivery.record;
   const Envelope& envelope = record.envelope;
-  lines += fmt::format(R"({{"key":{},"site":{},"subject":{},"time":"{}","clock":"{}","headers":{{{}}},)",
-                       batch_string(delivery.wire_key), batch_string(record.site(site)), batch_string(envelope.subject),
-                       batch_time(delivery), timestamp_trust(record), batch_headers(envelope.headers));
+  append_batch_string(lines += R"({"key":)", delivery.wire_key);
+  append_batch_string(lines += R"(,"site":)", record.site(site));
+  append_batch_string(lines += R"(,"subject":)", envelope.subject);
+  lines.append(R"(,"time":")").append(batch_time(delivery)).append(R"(","clock":")").append(timestamp_trust(record));
+  append_batch_headers(lines += R"(","headers":{)", envelope.headers);
+  lines += "},";
   if (envelope.payload_omitted) {
     lines += fmt::format(R"("payload_omitted":true,"original_size":{})", envelope.original_size);
   } else {
