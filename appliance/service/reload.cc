@@ -128,6 +128,24 @@ void keep_checked_sources(const ServiceConfig& running, ServiceConfig& next) {
   }
 }
 
+// A gateway has no source that could wait, and would discard or misroute records that it has confirmed.
+void refuse_unset_route_variables(LoadedConfig& loaded) {
+  for (const Finding& warning : loaded.warnings) {
+    if (loaded.config.takes_custody && warning.unset_variable && warning.key.starts_with("route."))
+      loaded.errors.push_back({warning.line, warning.key, "has an environment variable that is not set; set it"});
+  }
+}
+
+// A reload cannot supply one, so it would only stop a source or target that works.
+void check_new_variables(const LoadedConfig& running, const LoadedConfig& next, Findings& findings) {
+  for (const Finding& warning : next.warnings) {
+    const auto is_same = [&](const Finding& old) { return old.key == warning.key && old.text == warning.text; };
+    if (warning.unset_variable && std::ranges::none_of(running.warnings, is_same))
+      findings.error(warning.line, warning.key,
+                     "has an environment variable that the running service lacks; set it, and restart the service");
+  }
+}
+
 }  // namespace
 
 std::string current_config_text(const std::string& path) {
@@ -166,6 +184,7 @@ ServiceConfig load_service_config(const std::string& file, const std::string& ke
   service.extension = extension;
   if (!key_file.empty()) service.loaded.config.key = {key_file, ""};
   check_drop_links(service.loaded);
+  refuse_unset_route_variables(service.loaded);
   if (service.loaded.ok()) note_source_settings(service);
   return service;
 }
@@ -186,6 +205,7 @@ ReloadCandidate prepare_reload(const ServiceConfig& running, const SecretKey& ke
   check_same_spool(running.config(), loaded.config, findings);
   check_same_key(loaded.config, key, findings);
   check_listener_files(loaded.config, findings);
+  check_new_variables(running.loaded, loaded, findings);
   // It reads the key and those files too, and would repeat the errors.
   if (findings.errors().empty()) check_surroundings(loaded.config, findings);
   check_new_listeners(running.config(), loaded.config, findings);

@@ -22,6 +22,7 @@
 #include "forwarder/drain_pace.h"
 #include "forwarder/encoding/hex_escape.h"
 #include "forwarder/reading/source_time.h"
+#include "forwarder/settings/environment.h"
 #include "forwarder/settings/login_files.h"
 #include "forwarder/settings/quantity.h"
 #include "forwarder/targets/registry.h"
@@ -166,8 +167,11 @@ void read_delivery_tables(ConfigTable& top, Config& config) {
   top.each("route", [&](ConfigTable& in) {
     config.routes.push_back(read_route(in));
     // Its messages would take a later route, and a record keeps its route.
+    const std::vector<std::string>& named = config.routes.back().sources;
+    const bool is_for_any = named.empty() || std::ranges::any_of(named, mentions_variable);
     for (SourceConfig& source : config.sources) {
-      if (source.unset_variable.empty()) source.unset_variable = in.unset_variable();
+      if (source.unset_variable.empty() && (is_for_any || std::ranges::count(named, source.name) > 0))
+        source.unset_variable = in.unset_variable();
     }
   });
   config.notify = read_notify(top);

@@ -61,5 +61,41 @@ TEST_F(MissingVariable, OfASourceOrARoute_LeavesTheFilesUntilItIsSet) {
   }
 }
 
+constexpr const char* kRoutes = R"(printf '[[route]]\n%s\nsubjects = ["${HOLDFAST_TEST_PLACE}.>"]\ntargets = ["out"]\n)"
+                                R"([[route]]\nsubjects = [">"]\ntargets = ["out"]\n' )";
+
+TEST_F(MissingVariable, InTheRouteOfAnotherSource_StopsOnlyThatOne) {
+  shell_.init("box --to ./out");
+  shell_.ok("mkdir in && holdfast add -c box --name lab --from ./in");
+  shell_.ok(std::string(kRoutes) + R"('sources = ["lab"]' >>box/holdfast.toml)");
+  restart_without_it();
+  EXPECT_TRUE(status_names_it());
+  shell_.ok("printf 21.5 | holdfast send -c box --source devices pump.7");
+  EXPECT_TRUE(has_arrived("out/pump/7/*"));
+}
+
+TEST_F(MissingVariable, ThatAReloadBrings_IsRefused) {
+  shell_.init("box --to ./out");
+  shell_.start();
+  shell_.ok(std::string(kRoutes) + "'' >>box/holdfast.toml");
+  const ProgramAnswer reload = shell_.run("HOLDFAST_TEST_PLACE=north holdfast reload -c box");
+  EXPECT_NE(reload.code, 0);
+  EXPECT_NE((reload.out + reload.err).find("the running service lacks"), std::string::npos) << reload.err;
+  shell_.ok("printf 21.5 | holdfast send -c box pump.7");
+  EXPECT_TRUE(has_arrived("out/pump/7/*"));
+}
+
+TEST_F(MissingVariable, InAGatewaysRoute_PreventsItsStart) {
+  shell_.ok(
+      fmt::format("holdfast gateway init hub --spool --to ./out --listen {} --web {}", free_address(), free_address()));
+  shell_.ok(std::string(kRoutes) + "'' >>hub/gateway.toml");
+  shell_.start("env HOLDFAST_TEST_PLACE=north holdfast gateway -c hub/gateway.toml");
+  ASSERT_TRUE(eventually([&] { return shell_.run("ls hub/state/*/spool/manifest.0").code == 0; }));
+  shell_.stop();
+  const ProgramAnswer start = shell_.run("timeout 20 holdfast gateway -c hub/gateway.toml");
+  EXPECT_EQ(start.code, 2);
+  EXPECT_NE(start.err.find("route.subjects: has an environment variable"), std::string::npos) << start.err;
+}
+
 }  // namespace
 }  // namespace holdfast
