@@ -405,7 +405,7 @@ class TargetAlerts {
     }
     if (!weak.empty())
       add("target_at_risk", name_ + ": " + weak, "", Health::attention, false).safety =
-          "delivery goes on, and the spool keeps no copy of delivered records";
+          "delivery goes on, and a confirmed record is not sent again";
   }
 
   const ApplianceStatus& status_;
