@@ -1,6 +1,7 @@
 // Unpacks a fixture of a device and its gateway, and runs commands on it (tests/fixtures/README.md).
 #pragma once
 
+#include <fmt/chrono.h>
 #include <fmt/format.h>
 #include <gtest/gtest.h>
 
@@ -72,6 +73,11 @@ class Receiver {
     return headers_[key][lower_case_name];
   }
   std::string site_of(const std::string& key) { return header_of(key, "holdfast-site"); }
+  // The record's timestamp in UTC, like "2026-03-01 12:00".
+  std::string minute_of(const std::string& key) {
+    const auto seconds = static_cast<std::time_t>(std::stoll(header_of(key, "holdfast-timestamp")) / 1'000'000'000);
+    return fmt::format("{:%F %R}", fmt::gmtime(seconds));
+  }
 
  private:
   std::mutex mutex_;
