@@ -49,6 +49,19 @@ class ReleasedLogs : public StagedFixture {
     for (int day = first; day <= last; ++day) rows += fmt::format("2026-02-{0},1\n2026-02-{0},2\n", day);
     return rows;
   }
+  void use_claim_in_new_boot() {
+    use_directory("drop", "split = 'lines'");
+    std::ofstream(path("boot-id")) << "00000000-0000-4000-8000-000000000001\n";
+  }
+  // A position that cannot be read is replaced by one with another name, and its file's readings keep their keys.
+  std::set<std::string> positions(const std::string& name) const {
+    std::set<std::string> names;
+    for (const auto& entry :
+         std::filesystem::directory_iterator(path("state-" + name + "/source-gauge+positions.state"))) {
+      if (entry.path().extension() == ".position") names.insert(entry.path().filename());
+    }
+    return names;
+  }
   // Of notes.txt, or empty.
   std::string claim() const {
     for (const auto& entry : std::filesystem::recursive_directory_iterator(path("drop"))) {
@@ -63,6 +76,7 @@ class ReleasedLogs : public StagedFixture {
 
 // The new rows are read before the zone is known, so only the positions tell in which hour they lie.
 TEST_P(ReleasedLogs, RepeatedHour_ContinuesInBothDirections) {
+  const std::set<std::string> released = positions("autumn");
   use_directory("autumn", std::string(kFollowed) + "\ncsv = { time = 'time' }");
   EXPECT_TRUE(sync().empty());  // records the new inodes, which avoids a new pass
   append("autumn/rising.csv", "2025-10-26 02:30,5\n");
@@ -78,6 +92,7 @@ TEST_P(ReleasedLogs, RepeatedHour_ContinuesInBothDirections) {
                                                       {5, "01:30"},  {9, "04:00"},  {10, "03:00"}, {11, "01:20"},
                                                       {12, "01:10"}, {13, "00:50"}, {14, "00:40"}, {15, "00:30"}};
   EXPECT_EQ(times, expected);
+  EXPECT_EQ(positions("autumn"), released);
 }
 
 TEST_P(ReleasedLogs, UndatedRow_IsSentUnderTheFilesId) {
@@ -97,9 +112,11 @@ TEST_P(ReleasedLogs, Readings_KeepTheirKeysWithoutThePositions) {
 // Without its series, the position would give the appended rows keys that no later pass makes again.
 TEST_P(ReleasedLogs, RowsWithOnlyADate_ContinueTheirSeries) {
   use_directory("logs", std::string(kFollowed) + "\ninclude = ['days.csv']");
+  const std::set<std::string> released = positions("logs");
   EXPECT_TRUE(sync().empty());
   append("logs/days.csv", day_rows(14, 14));
   EXPECT_EQ(sync().size(), 2U);
+  EXPECT_EQ(positions("logs"), released);
   std::filesystem::remove_all(path("state-logs/source-gauge+positions.state"));
   EXPECT_EQ(payloads(sync()), Payloads{});
 }
@@ -141,13 +158,16 @@ TEST_P(ReleasedLogs, ClaimThatGrows_KeepsItsId) {
 
 // The new boot has run for longer than the old one, so only the list shows the reboot.
 TEST_P(ReleasedLogs, WatchedClaim_IsDeletedAfterAReboot) {
-  use_directory("drop", "split = 'lines'");
-  EXPECT_TRUE(sync().empty());
-  ASSERT_NE(claim(), "");
-  ASSERT_NO_FATAL_FAILURE(unpack("logs"));
-  std::ofstream(path("boot-id")) << "00000000-0000-4000-8000-000000000001\n";
+  use_claim_in_new_boot();
   EXPECT_TRUE(sync().empty());
   EXPECT_EQ(claim(), "");
+}
+
+TEST_P(ReleasedLogs, WatchedClaim_StaysWithoutTheList) {
+  std::filesystem::remove(path("state-drop/source-gauge+watched.state"));
+  use_claim_in_new_boot();
+  EXPECT_TRUE(sync().empty());
+  EXPECT_NE(claim(), "");
 }
 
 TEST_P(ReleasedLogs, KeptFileThatWasGrowing_AddsOnlyItsLaterLines) {
