@@ -40,6 +40,12 @@ bool append_with_iconv(const std::string& name, std::string_view bytes, std::str
   return converted;
 }
 
+// Only windows-1252, ISO-8859-1 and ISO-8859-15 have these letters at these codes, under whichever name.
+bool is_western_encoding(const std::string& name) {
+  std::string letters;
+  return append_with_iconv(name, "\xc0\xd0\xdd\xde\xe4\xf0\xfd\xfe", letters) && letters == "ÀÐÝÞäðýþ";
+}
+
 }  // namespace
 
 std::optional<Charset> Charset::named(std::string_view name) {
@@ -49,7 +55,7 @@ std::optional<Charset> Charset::named(std::string_view name) {
   charset.iconv_name_ = name;
   const auto reads = [&](std::string_view bytes, std::string_view text) {
     std::string decoded;
-    return charset.decode(bytes, decoded) && decoded == text;
+    return append_with_iconv(charset.iconv_name_, bytes, decoded) && decoded == text;
   };
   constexpr std::string_view kAscii = "09,;\"\r\n", kWide = "é€";
   if (reads(kWide, kWide)) return Charset();
@@ -62,8 +68,12 @@ std::optional<Charset> Charset::named(std::string_view name) {
 bool Charset::decode(std::string_view bytes, std::string& out) const {
   const std::size_t before = out.size();
   bool is_valid = false;
+  const auto is_ascii = [bytes] { return !any_byte(bytes, [](std::uint8_t byte) { return byte >= 0x80; }); };
   if (is_utf8()) {
-    is_valid = !any_byte(bytes, [](std::uint8_t byte) { return byte >= 0x80; }) || holdfast::is_utf8(bytes);
+    is_valid = is_ascii() || holdfast::is_utf8(bytes);
+    out += bytes;
+  } else if (!is_utf16() && !is_ascii() && holdfast::is_utf8(bytes) && is_western_encoding(iconv_name_)) {
+    is_valid = true;  // Western text has no sequences like "Ã¼", whereas other scripts can be valid UTF-8 by chance
     out += bytes;
   } else {
     is_valid = is_utf16() ? append_utf16_as_utf8(bytes, form_, out) : append_with_iconv(iconv_name_, bytes, out);
