@@ -103,12 +103,30 @@ bool is_numeric_identifier(const CsvNumber& number, std::string_view cell, CsvNu
   return !number.has_mark && (number.whole_digits > kMaxExactDigits || keeps_zeros);
 }
 
-// "101,102" may be a list, and 52.520 a latitude among decimal commas.
-bool has_doubtful_groups(const CsvNumber& number, std::string_view cell, char decimal, CsvColumn& column) {
+// Like "64,128,255", given that it is a number with thousands.
+bool may_be_colour(std::string_view cell) {
+  const auto is_level = [](std::string_view group) { return group >= "100" && group <= "255"; };
+  const std::size_t comma = cell.find(',');
+  return comma <= 3 && cell.size() == comma + 8 && cell[comma + 4] == ',' &&
+         parse_decimal<unsigned>(cell.substr(0, comma)).value_or(256) <= 255 && is_level(cell.substr(comma + 1, 3)) &&
+         is_level(cell.substr(comma + 5));
+}
+
+// Like "0,0,0", given that it is no number.
+bool is_list_of_integers(std::string_view cell) {
+  return cell.find_first_not_of("0123456789,") == std::string_view::npos && cell.find(',') < cell.rfind(',');
+}
+
+// "101,102" may be a list, and 52.520 a latitude among decimal commas. Beside "21,5", "1,125" may be a fraction.
+bool has_doubtful_groups(const CsvNumber& number, std::string_view cell, char decimal, CsvColumn& column,
+                         std::span<const CsvColumn> all) {
   const char other = decimal == '.' ? ',' : '.';
   if (!number.is_grouped || cell.find(other) == std::string_view::npos) return false;
   column.add(cell);
-  return !number.has_mark && !column.is_grouped_by(other);
+  if (number.has_mark) return false;
+  const auto has_decimal_comma = [](const CsvColumn& one) { return one.comma.has_fraction; };
+  return !column.is_grouped_by(other) ||
+         (other == ',' && !column.comma.has_groups && std::ranges::any_of(all, has_decimal_comma));
 }
 
 }  // namespace
@@ -131,7 +149,8 @@ bool is_csv_nan(std::string_view cell) {
 char CsvColumn::add(std::string_view cell) {
   const bool is_marked = any_byte(cell, [](std::uint8_t c) { return c == '.' || c == ','; });
   const auto by_point = parse_csv_number(cell, '.'), by_comma = is_marked ? parse_csv_number(cell, ',') : std::nullopt;
-  if ((!by_point && !by_comma) || cell.ends_with('.') || cell.ends_with(',')) return 0;
+  if (is_marked && !by_point && is_list_of_integers(cell)) comma.has_fraction = true;
+  if ((!by_point && !by_comma) || cell.ends_with('.') || cell.ends_with(',') || may_be_colour(cell)) return 0;
   const bool is_point = by_point && (by_point->has_mark || !by_comma);
   const CsvNumber number = (is_point ? by_point : by_comma).value_or(CsvNumber());
   Signs &own = is_point ? point : comma, &other = is_point ? comma : point;
@@ -184,12 +203,13 @@ Bytes CsvObjects::of(std::span<const std::string_view> cells, CsvNumberStyle sty
       append("null");
     } else if (const auto number = copy_csv_number(cell, style.decimal, text);
                number && !is_numeric_identifier(*number, cell, style) &&
-               !has_doubtful_groups(*number, cell, style.decimal, column)) {
+               !has_doubtful_groups(*number, cell, style.decimal, column, seen)) {
       append({text.data(), number->size});
     } else if (any_byte(cell, [](std::uint8_t c) { return c == '"' || c == '\\' || c < ' '; })) {
       append(json_quoted(cell, JsonEscapes::shortest));
     } else {
-      if (column.has_hundreds) column.add(cell);  // a fraction with the other mark ends the grouping
+      // A fraction with the other mark ends the grouping.
+      if (column.has_hundreds || cell.find(',') != std::string_view::npos) column.add(cell);
       for (const std::string_view part : {kQuote, cell, kQuote}) append(part);
     }
   }

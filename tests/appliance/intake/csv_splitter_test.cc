@@ -206,6 +206,20 @@ TEST(CsvSplitter, QuotedList_StaysText) {
   }
 }
 
+TEST(CsvSplitter, ColourOrListOfThree_StaysText) {
+  EXPECT_EQ(values_of(',', {R"(1,"255,128,100")", R"(2,"64,128,255")"}), R"("255,128,100" "64,128,255")");
+  EXPECT_EQ(values_of(',', {R"(1,"12,300,400")", R"(2,"0,0,0")"}), R"("12,300,400" "0,0,0")");
+  EXPECT_EQ(values_of(';', {"64,128,255;20", "64,128,255;20,5"}), "20 20.5");
+  EXPECT_EQ(values_of(',', {R"(1,"1,128,255")", R"(2,"1,128,256")"}), "1128255 1128256");
+  EXPECT_EQ(values_of(',', {R"(1,"1,000,000")"}), "1000000");
+}
+
+TEST(CsvSplitter, DecimalCommaInAnotherColumn_LeavesOnlyCertainThousands) {
+  EXPECT_EQ(values_of(',', {R"("21,5",230)", R"("21,6","1,125")"}), R"(230 "1,125")");
+  EXPECT_TRUE(values_of(',', {times(100, "21,230\n") + R"("21,5",230)", R"(21,"1,125")"}).ends_with(R"( "1,125")"));
+  EXPECT_EQ(values_of(',', {R"("1,2","1,234.5")", R"(3,"1,125")"}), "1234.5 1125");
+}
+
 TEST(CsvSplitter, FractionWithTheOtherMark_StaysText_AndBlocksNothing) {
   EXPECT_EQ(rows_of("v;lat\n1,5;52.5201\n2;52.5202\n"),
             joined({R"(2 {"v":1.5,"lat":"52.5201"})", R"(3 {"v":2,"lat":"52.5202"})"}));
