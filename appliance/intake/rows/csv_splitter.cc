@@ -159,7 +159,8 @@ Result<void> CsvSplitter::survey(std::string_view rest, bool ended) {
     date_name_ = header_[date_column_ = column];
   const auto mark = marks_.mark(layout_.delimiter, options_.decimal);
   if (!mark) return Error{ErrorKind::invalid, "line " + std::to_string(unclear_line) + ' ' + mark.error().text};
-  options_.decimal = *mark;
+  state_.has_decimal_comma = *mark == ',';
+  state_.has_decimal_point = *mark == '.';
   return {};
 }
 
@@ -209,7 +210,16 @@ void CsvSplitter::use_later_header(CsvCells cells) {
 }
 
 void CsvSplitter::resume(const CsvState& state, std::string_view header) {
-  if (std::exchange(state_, state).header_offset == state.header_offset) return;
+  const std::optional<char> surveyed = decimal();
+  const std::uint64_t former_header = std::exchange(state_, state).header_offset;
+  // More of the first lines may exist by now. They overrule the earlier rows' mark only if no fraction has it.
+  const std::optional<char> earlier = decimal();
+  const auto has_earlier = [&](const CsvColumn& one) { return earlier && one.signs(*earlier).has_fraction; };
+  if (surveyed && surveyed != earlier && std::ranges::none_of(marks_.columns(), has_earlier)) {
+    state_.has_decimal_comma = surveyed == ',';
+    state_.has_decimal_point = surveyed == '.';
+  }
+  if (former_header == state.header_offset) return;
   std::uint64_t line = 1;
   const auto record = state.header_offset == 0 ? std::nullopt : reader_.next(header, line, true);
   if (!record || record->cells.empty()) return use_first_header();

@@ -135,6 +135,17 @@ TEST(RotatedName, OfTheNextFile_DiffersOnlyInADate) {
   EXPECT_FALSE(differ_only_in_date("well01.csv", "well02.csv"));
 }
 
+TEST_F(FollowDaily, DecimalMarkOfEarlierRows_HoldsAfterARestart_UnlessItWasUncertain) {
+  split_csv();
+  write("certain", "t;r\n21.5;1\n");
+  write("uncertain", "t;wh\n21;1.004\n");
+  run_again();
+  append("certain", "21;1,2\n22;1,2\n21.7;1,2\n");
+  EXPECT_EQ(run_again(), "{\"t\":21,\"r\":\"1,2\"}\n{\"t\":22,\"r\":\"1,2\"}\n{\"t\":21.7,\"r\":\"1,2\"}\n");
+  append("uncertain", "21,5;998\n");
+  EXPECT_EQ(run_again(), "{\"t\":21.5,\"wh\":998}\n");
+}
+
 TEST_F(FollowDaily, DoubtfulHeaderThatSwapsColumns_BlocksTheFile_UnlikeAMessage) {
   split_csv();
   write("log", "Time,Temp,Level\n1,20,5\nLow,Level,Alert\n2,21,6\nNo,level,temp\n3,7,22\n");
