@@ -10,12 +10,17 @@
 namespace holdfast {
 namespace {
 
-// Returns false if it has neither.
-bool erase_date_or_time(std::string& title) {
+// Returns false if it has neither. Eight digits with no time directly after them may be a serial number, and are kept.
+bool erase_date_or_time(std::string& title, std::string& kept) {
   const DateText found = find_date_text(title);
   const std::string_view part = found.time.empty() ? found.date : found.time;
   if (part.empty()) return false;
-  title.erase(static_cast<std::size_t>(part.data() - title.data()), part.size());
+  const auto offset_of = [&](std::string_view one) { return static_cast<std::size_t>(one.data() - title.data()); };
+  const bool is_compact = !found.date.empty() && found.date.find_first_not_of("0123456789") == std::string_view::npos;
+  const std::size_t at = offset_of(part), date_at = is_compact ? offset_of(found.date) : at;
+  if (is_compact && found.time.empty()) kept += part;
+  title.erase(at, part.size());
+  if (date_at < at && at <= date_at + found.date.size() + 1) title.erase(date_at, found.date.size());
   return true;
 }
 
@@ -41,7 +46,7 @@ std::uint32_t titles_checksum(const DirectoryOptions& options, std::string_view 
   while (!titles.empty()) {
     std::string title(titles.substr(0, titles.find('|', 1)));
     titles.remove_prefix(title.size());
-    while (erase_date_or_time(title)) {
+    while (erase_date_or_time(title, kept)) {
     }
     for (std::size_t at = 0; at < title.size();) {
       const std::size_t size = std::clamp(title.find_first_not_of("0123456789", at), at + 1, title.size()) - at;

@@ -197,6 +197,19 @@ TEST_P(RowIds, ExportsWhoseTitlesHaveADateAndACount_GiveEachReadingOneKey) {
 class WholeFileRowIds : public RowIds {};
 INSTANTIATE_TEST_SUITE_P(Modes, WholeFileRowIds, testing::Values(SourceMode::dropped, SourceMode::kept));
 
+TEST_P(WholeFileRowIds, SerialNumberThatResemblesADate_TellsLoggersApart_UnlikeATimestamp) {
+  AnyDirectory directory(GetParam());
+  const auto send = [&](const std::string& title) {
+    return directory.send("a.csv", title + '\n' + minutes_table("ab"));
+  };
+  EXPECT_EQ(send("Plot Title: 20451120"), 2U);
+  EXPECT_EQ(send("Plot Title: 20451121"), 2U);
+  EXPECT_EQ(send("Logger 20451120 on 2026-03-02"), 2U);
+  EXPECT_EQ(send("Logger 20451120 on 2026-03-03"), 0U);
+  EXPECT_EQ(send("Export 20260302_100500"), 2U);
+  EXPECT_EQ(send("Export 20260303_091500"), 0U);
+}
+
 TEST_P(WholeFileRowIds, EqualReadingsBelowAnotherSerialNumber_StayApart_UnlessThereIsOneLogger) {
   for (const Loggers loggers : {Loggers::several, Loggers::one}) {
     AnyDirectory directory(GetParam());
