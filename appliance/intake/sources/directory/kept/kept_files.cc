@@ -44,6 +44,18 @@ Result<std::uint64_t> end_of_line_ending(FileSystem& fs, const std::string& path
   return offset + std::min(next.size(), as_text(next).find_first_not_of(std::string_view("\r\n\0", 3)));
 }
 
+// Whether the file that had this version is now "PATH.1", and another has its path. A copy would be born later.
+bool was_rotated_away(FileSystem& fs, const std::string& path, const KeptVersion& version) {
+  const std::int64_t written_ns = version.is_growing() ? version.modified_ns : version.changed_ns;
+  const std::string rotated_path = path + ".1";
+  const auto current = times_of(fs).stamp(path), rotated = times_of(fs).stamp(rotated_path);
+  if (!current || !rotated || current->born_ns <= written_ns || rotated->born_ns == 0 ||
+      rotated->born_ns > written_ns || rotated->size < version.size)
+    return false;
+  const auto head = read_kept_head(fs, rotated_path, version.size);
+  return head.ok() && *head == version.head;
+}
+
 }  // namespace
 
 Result<std::uint32_t> read_kept_head(FileSystem& fs, const std::string& path, std::uint64_t size) {
@@ -195,7 +207,11 @@ Result<KeptFiles::Verdict> KeptFiles::examine(FileSystem& fs, const std::string&
   if (!options_.keeps_files) return Verdict::unsent;
   is_full_ = list_.size() + taken_.size() + examined_.size() >= list_.limit();
   if (is_full_) return Verdict::unfinished;
-  if (grew) found.number = sent.number;  // or a later file might pass for a continuation of that beginning
+  if (grew && was_rotated_away(fs, path, sent)) {
+    sent = {};
+  } else if (grew) {
+    found.number = sent.number;  // or a later file might pass for a continuation of that beginning
+  }
   const auto end = sent.size == 0 ? std::uint64_t{0} : end_of_line_ending(fs, path, sent.size);
   if (!end) return end.error();
   sent.size = *end;

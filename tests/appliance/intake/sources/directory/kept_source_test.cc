@@ -24,7 +24,7 @@ constexpr std::size_t kCardPiece = 1000;
 // A disk whose clock ticks with each write.
 struct KeptCard {
   struct Times {
-    Nanoseconds modified, changed;
+    Nanoseconds modified, changed, born{0};
   };
 
   void write(const std::string& path, const std::string& content) {
@@ -51,7 +51,9 @@ class MountedCard final : public FaultyFileSystem, public FileTimes {
     const auto found = card_.times.find(path);
     KeptCard::Times times = found == card_.times.end() ? KeptCard::Times{1ns, 1ns} : found->second;
     if (card_.is_fat) times.modified = times.changed = times.modified - times.modified % 2s + card_.zone;
-    return PathStamp{info->type, info->size, times.modified.count(), times.changed.count(), card_.mounts};
+    PathStamp stamp{info->type, info->size, times.modified.count(), times.changed.count(), card_.mounts};
+    stamp.born_ns = times.born.count();
+    return stamp;
   }
   Result<void> set_modified(const std::string& /*path*/, std::int64_t /*modified_ns*/) override {
     return Error{ErrorKind::invalid, "a source never sets a time"};
@@ -666,6 +668,26 @@ TEST(KeptConfig, Key_IsRefusedWithFollow) {
   EXPECT_EQ(errors_of("keep_files = false\nsplit = 'csv'\nfollow = true"), "");
   EXPECT_PRED_FORMAT2(IsSubstring, "source.keep_files cannot be used with `follow`",
                       errors_of("keep_files = true\nsplit = 'csv'\nfollow = true"));
+}
+
+TEST(KeptRotation, NewFileThatBeginsLikeTheRenamedOne_IsSentWhole_UnlikeOneThatWasCopied) {
+  for (const bool is_renamed : {true, false}) {
+    KeptDevice device;
+    device.options.split_lines = true;
+    const auto write = [&](const std::string& path, const std::string& content, bool is_first_file) {
+      device.card.write(path, content);
+      device.card.times[path].born = is_first_file ? 1s : device.card.now;
+    };
+    write("a.log", "1,0\n", true);
+    EXPECT_EQ(device.news(), Arrived{"1,0"});
+    device.stop();
+    write("a.log.1", "1,0\n", is_renamed);
+    write("a.log", "1,0\n2,0\n", false);
+    EXPECT_EQ(device.news(), (is_renamed ? Arrived{"1,0", "2,0"} : Arrived{"2,0"}));
+    device.stop();
+    write("a.log", "1,0\n2,0\n3,0\n", false);
+    EXPECT_EQ(device.news(), Arrived{"3,0"});
+  }
 }
 
 }  // namespace
