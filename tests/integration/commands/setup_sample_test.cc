@@ -45,8 +45,19 @@ TEST_F(InitSample, UsualFormsOfATime_AreFound) {
            "No,Date,Time,n\n1,03/25/26,01:05:00 PM,1\n",
            "Date,Time,AMPM,n\n3/25/2026,1:05,PM,1\n",
            "Datum;Uhrzeit;n\n25.03.2026;13.05;1,5\n",
-           "Time,n\n25/03/26 13:05,1\n26/03/26 13:05,2\n",
-           "Time,n\n26/03/25 13:05,1\n26/03/26 13:05,2\n",
+           "Time,n\n25/03/26 13:05,1\n26/03/26 01:05,2\n",
+           "Time,n\n26/03/25 13:05,1\n26/03/26 01:05,2\n",
+           "Time,n\n25/03/26 13:05,1\n26/03/26 13:05,2\n01/04/26 13:05,3\n",
+           "Time;n\n25.03.26 13:05;1\n",
+           "Time;n\n26.03.25 13:05;1\n26.03.26 01:05;2\n",
+           "Time (yy.mm.dd);n\n26.03.25 13:05;1\n",
+           "YYYY,MM,DD,hh,mm,n\n2026,3,25,13,5,1\n",
+           "Date,Hours,Minutes,n\n2026-03-25,13,5,1\n",
+           "Date,Hour,mm\n2026-03-25,13,5\n2026-03-25,13,15\n2026-03-25,13,25\n2026-03-25,13,35\n",
+           "Date,Hour,Min,Max\n2026-03-25,13,5,1\n2026-03-25,13,6,1\n2026-03-25,13,7,1\n2026-03-25,13,10,1\n",
+           "Dato,Tid,n\n2026-03-25,13:05,1\n2026-03-25,13:06,1\n2026-03-25,13:07,1\n2026-03-25,13:08,1\n",
+           "Date,Local time,n\n2026-03-25,13:05,1\n",
+           "Time,sensor,n\n2026-03-25 13:05,a,1\n2026-03-25 13:05,b,1\n",
            "Stamp,n\n25-Mar-26 13:05,1\n",
            "Stamp,n\n\"Mar 25, 2026 1:05 PM\",1\n",
            "Stamp,n\n13:05 25/03/2026,1\n",
@@ -59,6 +70,68 @@ TEST_F(InitSample, UsualFormsOfATime_AreFound) {
     const std::string output = follow(text, std::string("--time-zone Europe/Berlin") + kToTable);
     EXPECT_CONTAINS(output.substr(output.find("recorded_at")).substr(0, 60), "2026-03-25 12:05:00Z") << text;
   }
+}
+
+TEST_F(InitSample, DatesThatAreADayOrAYearApart_NeedTheirFormat) {
+  const std::string options = std::string("--time-zone UTC") + kToTable;
+  for (const auto& [text, formats] : Replacements{
+           {"Date,v\n31/12/23,1\n31/12/24,2\n31/12/25,3\n", "%d/%m/%y"},
+           {"Date,v\n01/01/22,1\n01/01/23,1\n01/01/24,2\n01/01/25,3\n", "%d/%m/%y"},
+           {"Time;v\n27.01.05 10:00;1\n27.01.06 10:00;2\n", "'%d.%m.%y %H:%M' or '%y.%m.%d %H:%M'"},
+       }) {
+    const std::string error = refusal(text, options);
+    EXPECT_CONTAINS(error, "--time-format is needed");
+    EXPECT_CONTAINS(error, formats);
+  }
+  EXPECT_CONTAINS(follow("Date,v\n31/12/23,1\n31/12/24,2\n", "--time-format %d/%m/%y --time-column Date " + options),
+                  "2023-12-31 00:00:00Z");
+}
+
+TEST_F(InitSample, MeasurementBesideTheDate_IsNoPartOfTheTime) {
+  for (const auto& [text, columns] : Replacements{
+           {"Year,Month,Day,Hour,mm\n2026,3,2,7,0\n2026,3,2,8,0\n", R"("Year", "Month", "Day", "Hour")"},
+           {"Date,Hour,mm\n2026-03-02,7,0.2\n", R"("Date", "Hour")"},
+           {"Date,Hour,Min,Max\n2026-03-02,7,12,15\n2026-03-02,8,13,17\n", R"("Date", "Hour")"},
+           {"Date,Hours,Rain\n2026-03-02,7,1\n2026-03-03,8,1\n", R"("Date")"},
+           {"Date,Sunrise,Rain\n2026-03-02,06:51,1\n2026-03-03,06:49,1\n", R"("Date")"},
+           {"Date,Duration,Rain\n2026-03-02,01:51,1\n2026-03-03,06:49,1\n", R"("Date")"},
+       }) {
+    follow(text, std::string("--time-zone UTC") + kToPoints);
+    EXPECT_CONTAINS(config(), "time = [" + columns + ']');
+  }
+}
+
+TEST_F(InitSample, DoubtfulField_IsRefused_WithOptionsThatWorkForEitherAnswer) {
+  struct Case {
+    std::string text, with, without;
+  };
+  const std::string options = std::string(" --time-zone UTC") + kToTable;
+  for (const auto& [text, with, without] : std::vector<Case>{
+           {"Year,Month,Day,Hour,mm\n2026,3,2,7,3\n2026,3,2,8,0\n", "03-02 07:03:00Z", "03-02 07:00:00Z"},
+           {"Date,High tide,n\n2026-03-02,06:51,1\n2026-03-03,07:40,1\n", "03-02 06:51:00Z", "03-02 00:00:00Z"},
+           {"id,service_time,v\n1,2026-03-02T10:00:00Z,1\n1,2026-03-02T10:00:00Z,2\n", "03-02 10:00:00Z", ""},
+       }) {
+    const std::string error = refusal(text, options);
+    const std::size_t yes = error.find(" --time-column"), split = error.find("; otherwise");
+    ASSERT_LT(yes, split) << error;
+    EXPECT_CONTAINS(follow(text, error.substr(yes, split - yes) + options), with);
+    const std::size_t no = error.find(" --", split);
+    EXPECT_CONTAINS(follow(text, error.substr(no, error.find('\n', no) - no) + options), without);
+    follow(text, "--to out");
+    EXPECT_EQ(config().find("time = ["), std::string::npos) << text;
+  }
+}
+
+TEST_F(InitSample, Terminal_IsAskedAboutADoubtfulField) {
+  write_file("in/a.csv", "id,service_time,v\n1,2026-03-02T10:00:00Z,1\n1,2026-03-02T10:00:00Z,2\n");
+  PseudoTerminal terminal({"sh", "-c",
+                           fmt::format("cd {} && exec {} init box --from in/a.csv --follow{}",
+                                       shell_word(shell_.home()), shell_word(holdfast_binary()), kToPoints)});
+  ASSERT_TRUE(terminal.shows("service_time belongs to")) << terminal.output();
+  terminal.type("n\n");
+  ASSERT_EQ(terminal.end(), 0) << terminal.output();
+  EXPECT_CONTAINS(config(), R"(own_time = "ignored")");
+  shell_.expect_clean_check();
 }
 
 TEST_F(InitSample, ZoneOrOrderThatTheFileStates_NeedsNoOption) {
@@ -75,7 +148,8 @@ TEST_F(InitSample, ZoneOrOrderThatTheFileStates_NeedsNoOption) {
 
 TEST_F(InitSample, ValuesThatOnlyResembleATime_AreLeftAlone) {
   for (const char* text : {"item,n\n1774440300,1\n", "uptime_ms,n\n1774440300,1\n", "name,expiry,n\nTea,2026-03-25,1\n",
-                           "Firmware,n\n1.2.10,1\n", "Day,Month,Hour,n\n4,8,14,1\n", "Time,n\n10:00,1\n"}) {
+                           "Firmware,n\n1.2.10,1\n", "Day,Month,Hour,n\n4,8,14,1\n", "Time,n\n10:00,1\n",
+                           "id,last_boot_time,v\n1,2026-03-02T10:00:00Z,1\n1,2026-03-02T10:00:00Z,2\n"}) {
     follow(text, kToPoints);
     EXPECT_EQ(config().find("time = ["), std::string::npos) << text;
     shell_.expect_clean_check();

@@ -84,8 +84,16 @@ std::string ask_for_zone(const Ask& ask, bool is_needed) {
   }
 }
 
+// Nothing without a terminal.
+std::optional<bool> ask_without_default(const Ask& ask, const std::string& question) {
+  std::optional<std::string> answer;
+  while ((answer = ask(escape_line(question + " [y/n]"))) && answer->find_first_of("yYnN") != 0) continue;
+  return answer ? std::optional(ascii_lower(answer->front()) == 'y') : std::nullopt;
+}
+
 // The time that all files state alike. Its `formats` are those that fit each of them.
-Result<std::optional<FoundTime>> find_common_time(const SampledFiles& files, const std::vector<std::string>& names) {
+Result<std::optional<FoundTime>> find_common_time(const SampledFiles& files, const std::vector<std::string>& names,
+                                                  const std::vector<std::string>& excluded = {}) {
   std::optional<FoundTime> common;
   const SampledFile *first = nullptr, *without = nullptr;
   const auto differ = [&](const SampledFile& other) {
@@ -95,7 +103,7 @@ Result<std::optional<FoundTime>> find_common_time(const SampledFiles& files, con
                     first->start.path, other.start.path));
   };
   for (const SampledFile& file : files) {
-    std::optional<FoundTime> own = find_row_time(file.rows.payloads, names);
+    std::optional<FoundTime> own = find_row_time(file.rows.payloads, names, excluded);
     if (!own && file.has_rows()) without = &file;
     if (!own) continue;
     if (!common) {
@@ -107,11 +115,46 @@ Result<std::optional<FoundTime>> find_common_time(const SampledFiles& files, con
     std::erase_if(common->formats, [&](const std::string& one) { return std::ranges::count(own->formats, one) == 0; });
     common->is_local = common->is_local || own->is_local;
     common->is_complete = common->is_complete && own->is_complete;
+    if (own->doubtful.empty() || (common->is_constant && own->is_constant && own->example != common->example))
+      common->doubtful.clear();
   }
   if (!common || without == nullptr) return common;
   if (without->rows.csv && names.empty()) return differ(*without);
   common->is_complete = false;
   return common;
+}
+
+// How to state that time, or that there is none, without being asked.
+std::string options_for_time(const InitPlan& plan, const std::optional<FoundTime>& time) {
+  if (!time) return "add --ignore-time";
+  if (plan.split != "csv" && time->names.size() > 1) return "repeat this on a terminal";
+  const bool has_comma = join_each(time->names, "").find(',') != std::string::npos;
+  std::string text = plan.split == "csv" ? "give --time-column " +
+                                               join_each(time->names, has_comma ? " --time-column " : ",", shell_word)
+                                         : "give --time-field " + shell_word(time->paths.front());
+  if (time->formats.size() == 1 && !time->formats.front().empty())
+    text += " --time-format " + shell_word(time->formats.front());
+  return text;
+}
+
+// Asks about each doubtful field. Nothing if no time remains.
+Result<std::optional<FoundTime>> confirm_time(const InitPlan& plan, const SampledFiles& files,
+                                              std::optional<FoundTime> time, const Ask& ask) {
+  std::vector<std::string> excluded;
+  while (time && !time->doubtful.empty()) {
+    excluded.push_back(time->doubtful);
+    const auto without = find_common_time(files, {}, excluded);
+    if (!without) return without;
+    const std::string claim =
+        fmt::format("{} belongs to a reading's own time, as in \"{}\"", time->doubtful, time->example);
+    const std::optional<bool> belongs = ask_without_default(ask, fmt::format("Is it true that {}?", claim));
+    if (!belongs)
+      return input_error(fmt::format("the rows do not show whether {}. If it does, {}; otherwise {}", claim,
+                                     options_for_time(plan, time), options_for_time(plan, *without)));
+    if (*belongs) break;
+    time = *without;
+  }
+  return time;
 }
 
 Result<std::string> choose_time_format(const FoundTime& time, bool lacks_zone, const Ask& ask) {
@@ -125,16 +168,14 @@ Result<std::string> choose_time_format(const FoundTime& time, bool lacks_zone, c
     const Result<TimeFormat> parsed = TimeFormat::parse(format);
     const std::string date = parsed ? parsed->read(time.example).value_or("").substr(0, 10) : "";
     const bool is_day_first = format.find("%d") < format.find("%m");
-    const std::string question =
-        escape_line(fmt::format("Is the {} in {}, so that it means {}? [y/n]",
-                                is_day_first ? "day before the month" : "month before the day", field, date));
-    std::optional<std::string> answer;
-    while ((answer = ask(question)) && answer->find_first_of("yYnN") != 0) continue;
+    const std::optional<bool> answer = ask_without_default(
+        ask, fmt::format("Is the {} in {}, so that it means {}?",
+                         is_day_first ? "day before the month" : "month before the day", field, date));
     if (!answer)
       return input_error(fmt::format(
           "--time-format is needed, because {} does not show whether the day comes before the month; give {}{}", field,
           join_each(time.formats, " or ", shell_word), zone));
-    if (ascii_lower(answer->front()) == 'y') return format;
+    if (*answer) return format;
   }
   return time.formats.back();
 }
@@ -182,16 +223,21 @@ Result<void> settle_time(InitPlan& plan, SampledFiles files, const Ask& ask) {
     if (!plan.rows.empty() && !is_typed) file.rows.payloads = sample_items(file.rows.payloads, plan.rows);
   }
   const bool is_wanted = is_typed || dates_readings(plan) || sample.has_typed_zone || !plan.time_format.empty();
-  const auto found =
+  auto found =
       find_common_time(files, plan.time_columns.empty() && is_typed ? std::vector{plan.time_field} : plan.time_columns);
   if (!found && is_wanted) return found.error();
+  if (found && *found && is_wanted && !is_time_carried(plan, **found)) {
+    found = confirm_time(plan, files, *found, ask);
+    if (!found) return found.error();
+    if (!*found) plan.sample.options.ignores_time = true;  // or `check` would find that field again
+  }
   const FoundTime time = found ? found->value_or(FoundTime()) : FoundTime();
   if (time.names.empty()) return {};
   const std::string stated = stated_zone(*std::ranges::find_if(files, &SampledFile::has_rows), time.names);
   const bool is_clear = time.formats.size() == 1 && (!time.is_local || !stated.empty() || sample.has_typed_zone);
   const bool is_needed =
       is_typed || (is_wanted && (!is_time_carried(plan, time) || (sample.has_typed_zone && !plan.time_format.empty())));
-  if (!is_needed && (!is_clear || !time.is_complete || !has_uniform_files(plan))) return {};
+  if (!is_needed && (!is_clear || !time.doubtful.empty() || !time.is_complete || !has_uniform_files(plan))) return {};
   if (!sample.has_typed_zone && !stated.empty()) plan.time_zone = stated;
   if (plan.time_zone.empty() && time.is_local) plan.time_zone = sample.usual_zone;
 

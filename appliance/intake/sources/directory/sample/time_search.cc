@@ -24,11 +24,15 @@ constexpr std::size_t kMostTimeCandidates = 32;
 constexpr std::int64_t kSoughtYear = std::int64_t{365} * 86'400 * std::nano::den;
 constexpr std::int64_t kLastSoughtUnixTime = 70 * kSoughtYear;  // a larger number is more likely an id
 
+constexpr std::int64_t kShortestSoughtDay = std::int64_t{23} * 3'600 * std::nano::den;
+
+// It reads most dates that begin with the day too, so it needs a reason (keep_best_fits()).
+constexpr const char* kRareSoughtDate = "%y.%m.%d";
 // A day before its month comes first. With points, no country writes the month first.
 constexpr auto kSoughtDates = std::to_array<const char*>(
-    {"%d/%m/%Y", "%m/%d/%Y", "%d-%m-%Y", "%m-%d-%Y", "%d.%m.%Y", "%Y-%m-%d", "%Y/%m/%d",    "%Y.%m.%d",
-     "%d/%m/%y", "%m/%d/%y", "%y/%m/%d", "%d-%m-%y", "%m-%d-%y", "%y-%m-%d", "%d.%m.%y",    "%d-%b-%y",
-     "%d %b %y", "%d/%b/%y", "%d-%b-%Y", "%d %b %Y", "%Y%m%d",   "%Y%m%d%H", "%Y年%m月%d日"});
+    {"%d/%m/%Y", "%m/%d/%Y", "%d-%m-%Y", "%m-%d-%Y", "%d.%m.%Y", "%Y-%m-%d", "%Y/%m/%d",     "%Y.%m.%d",
+     "%d/%m/%y", "%m/%d/%y", "%y/%m/%d", "%d-%m-%y", "%m-%d-%y", "%y-%m-%d", "%d.%m.%y",     "%d-%b-%y",
+     "%d %b %y", "%d/%b/%y", "%d-%b-%Y", "%d %b %Y", "%Y%m%d",   "%Y%m%d%H", "%Y年%m月%d日", kRareSoughtDate});
 constexpr auto kSoughtClocks =
     std::to_array<const char*>({"%H:%M:%S", "%H:%M", "%I:%M:%S %p", "%I:%M %p", "%H:%M:%S%z", "%H:%M%z",
                                 "%I:%M:%S %p%z", "%H.%M.%S", "%H.%M", "%H-%M-%S", "%H%M%S", "%H%M"});
@@ -42,6 +46,27 @@ struct TimeColumn {
   bool is_number() const { return example.find_first_not_of("0123456789.") == std::string::npos; }
   std::string_view key() const { return std::string_view(name).substr(is_nested ? name.rfind('.') + 1 : 0); }
   bool is_named_time() const { return is_time_name(key()) || equal_ignoring_case(key(), "ts"); }
+  // Whether its name without a note in brackets is one of the words, which stand between spaces.
+  bool is_called(std::string_view words) const {
+    std::string word = in_lower_case(trim_blanks(key().substr(0, key().find_first_of("(["))));
+    std::erase(word, '#');
+    return words.find(' ' + word + ' ') != std::string_view::npos;
+  }
+  bool mentions(std::initializer_list<const char*> parts) const {
+    const std::string lower = in_lower_case(key());
+    return std::ranges::any_of(parts, [&](const char* part) { return lower.find(part) != std::string::npos; });
+  }
+};
+
+// Whether a column belongs to the time.
+enum class PartOfTime : std::uint8_t { no, doubtful, yes };
+
+// What a column does from one row to the next, while the larger parts of the time stay the same.
+struct PartSteps {
+  std::size_t up = 0, down = 0, level = 0;
+
+  // Fewer steps, or more of them against the others, happen to a measurement by chance.
+  bool orders_rows() const { return std::max(up, down) >= std::max<std::size_t>(3, 10 * std::min(up, down)); }
 };
 
 using TimeParts = std::vector<const TimeColumn*>;
@@ -51,7 +76,10 @@ struct FormatFit {
   std::size_t rows = 0;
   std::int64_t first = INT64_MAX, last = 0;
   bool is_local = false, is_historic = false;
+  bool rises = false, falls = false, has_short_step = false;  // from one row to the next; short: below a day
 
+  bool is_ordered() const { return !rises || !falls; }
+  bool is_rare() const { return format.find(kRareSoughtDate) != std::string::npos; }
   std::int64_t span() const { return last - std::min(first, last); }
 };
 
@@ -112,6 +140,7 @@ TimeSyntax syntax_of_format(const std::string& format) {
 FormatFit fit_of_format(const std::string& format, const std::vector<std::string>& texts) {
   const TimeSyntax syntax = syntax_of_format(format);
   FormatFit fit{format};
+  std::optional<std::int64_t> previous;
   for (const std::string& text : texts) {
     const Result<OwnTime> time = read_own_time(syntax, text, 0);
     if (!time || time->type == OwnTime::Type::implausible) continue;
@@ -121,6 +150,10 @@ FormatFit fit_of_format(const std::string& format, const std::vector<std::string
     fit.is_local = fit.is_local || time->is_local;
     fit.first = std::min(fit.first, time->first_ns);
     fit.last = std::max(fit.last, time->first_ns);
+    const std::int64_t step = time->first_ns - std::exchange(previous, time->first_ns).value_or(time->first_ns);
+    fit.rises = fit.rises || step > 0;
+    fit.falls = fit.falls || step < 0;
+    fit.has_short_step = fit.has_short_step || (step != 0 && std::abs(step) < kShortestSoughtDay);
   }
   return fit;
 }
@@ -157,10 +190,36 @@ void keep_best_fits(std::vector<FormatFit>& fits, const std::string& name, std::
   for (const FormatFit& fit : fits) most = std::max(most, fit.rows);
   std::erase_if(fits, [&](const FormatFit& fit) { return fit.rows < most || fit.is_historic; });
   const auto is_stated = [&](const FormatFit& fit) { return has_order_of_name(fit.format, in_lower_case(name)); };
-  if (std::ranges::any_of(fits, is_stated)) std::erase_if(fits, std::not_fn(is_stated));
-  // With the year first, "25/03/26" and "26/03/26" would be a year apart.
-  if (std::ranges::any_of(fits, [](const FormatFit& fit) { return fit.span() < kSoughtYear / 4; }))
-    std::erase_if(fits, [](const FormatFit& fit) { return fit.span() >= kSoughtYear - (kSoughtYear / 100); });
+  const bool has_stated = std::ranges::any_of(fits, is_stated);
+  if (has_stated) std::erase_if(fits, std::not_fn(is_stated));
+  const auto is_short = [](const FormatFit& fit) { return fit.span() < kSoughtYear / 4; };
+  const auto is_long = [](const FormatFit& fit) { return fit.span() >= kSoughtYear - (kSoughtYear / 100); };
+  const bool has_long = std::ranges::any_of(fits, is_long);
+  if (!has_stated)
+    std::erase_if(fits, [&](const FormatFit& fit) { return fit.is_rare() && !(has_long && is_short(fit)); });
+  // "25/03/26" and "26/03/26" are a day or a year apart. Yearly rows are in order, and no two of them share a day.
+  const auto brief = std::ranges::find_if(fits, is_short);
+  if (brief == fits.end()) return;
+  std::erase_if(fits, [&, other = *brief](const FormatFit& fit) {
+    return is_long(fit) && (other.has_short_step || (other.is_ordered() && !fit.is_ordered()));
+  });
+}
+
+// `columns` has the same fields as `larger` and `part`, and may have other rows.
+PartSteps steps_of_part(const std::vector<TimeColumn>& columns, const TimeParts& larger, const TimeColumn& part) {
+  const auto text = [&](const TimeColumn* wanted, std::size_t row) {
+    const auto column = std::ranges::find(columns, wanted->path, &TimeColumn::path);
+    return column == columns.end() ? std::string_view() : std::string_view(column->texts[row]);
+  };
+  PartSteps steps;
+  for (std::size_t row = 1; !columns.empty() && row < columns.front().texts.size(); ++row) {
+    if (std::ranges::any_of(larger, [&](const TimeColumn* one) { return text(one, row) != text(one, row - 1); }))
+      continue;
+    const std::string_view before = text(&part, row - 1), now = text(&part, row);
+    const auto order = std::pair(now.size(), now) <=> std::pair(before.size(), before);  // "9:50" precedes "10:00"
+    ++(order > 0 ? steps.up : order < 0 ? steps.down : steps.level);
+  }
+  return steps;
 }
 
 // `date` and `clock` are the formats of parts that have a column each, or else empty.
@@ -193,6 +252,7 @@ TimeCandidate judge_time_parts(const TimeParts& parts, const std::string& date, 
   time.is_complete = best.rows == made.texts.size();
   made.varies =
       std::ranges::any_of(made.texts, [&](const auto& text) { return !text.empty() && text != time.example; });
+  time.is_constant = !made.varies && filled > 1;
   made.has_clock = time.is_unix || time.example.find(':') != std::string::npos ||
                    best.format.find("%H") != std::string::npos ||
                    parse_written_time(time.example).value_or(WrittenTime()).time.has_value();
@@ -202,7 +262,10 @@ TimeCandidate judge_time_parts(const TimeParts& parts, const std::string& date, 
 
 class TimeSearch {
  public:
-  explicit TimeSearch(std::span<const std::string> payloads) : columns_(time_columns_of(payloads)) {}
+  TimeSearch(std::span<const std::string> payloads, std::span<const std::string> excluded)
+      : columns_(time_columns_of(payloads)),
+        first_rows_(time_columns_of(payloads.first(std::min(payloads.size(), kMostTimeSearchRows)))),
+        excluded_(excluded) {}
 
   std::optional<FoundTime> of_names(std::span<const std::string> names) const {
     TimeParts parts;
@@ -217,7 +280,7 @@ class TimeSearch {
 
   std::optional<FoundTime> best() {
     for (const TimeColumn& column : columns_) {
-      if (candidates_.size() < kMostTimeCandidates) consider(column);
+      if (candidates_.size() < kMostTimeCandidates && !is_excluded(column)) consider(column);
     }
     consider_named_parts();
     if (candidates_.empty()) return std::nullopt;
@@ -246,10 +309,27 @@ class TimeSearch {
 
   // A count of seconds or milliseconds passes the size of a Unix time too.
   static bool may_name_unix_time(const TimeColumn& column) {
-    const std::string key = in_lower_case(column.key());
-    const auto has = [&](const char* word) { return key.find(word) != std::string::npos; };
-    if (std::ranges::any_of(std::array{"uptime", "runtime", "elapsed", "duration", "total"}, has)) return false;
-    return suggests_time(column.key()) || key == "tst" || key == "column_1" || has("seen");
+    return !names_duration(column) &&
+           (suggests_time(column.key()) || column.is_called(" tst column_1 ") || column.mentions({"seen"}));
+  }
+
+  static bool names_duration(const TimeColumn& column) {
+    return column.mentions({"uptime", "runtime", "elapsed", "duration", "total"});
+  }
+
+  bool is_excluded(const TimeColumn& column) const {
+    return std::ranges::any_of(excluded_, [&](const auto& name) { return equal_ignoring_case(name, column.name); });
+  }
+
+  bool orders_rows(const TimeParts& larger, const TimeColumn& part) const {
+    return steps_of_part(first_rows_, larger, part).orders_rows() ||
+           steps_of_part(columns_, larger, part).orders_rows();
+  }
+
+  // Whether the larger parts alone give each of several rows a time of its own.
+  bool is_spare(const TimeParts& larger, const TimeColumn& part) const {
+    const PartSteps steps = steps_of_part(first_rows_, larger, part);
+    return part.texts.size() > 1 && steps.up + steps.down + steps.level == 0;
   }
 
   // A spreadsheet's count of days, for the years 2009 to 2050. No format reads it.
@@ -270,22 +350,28 @@ class TimeSearch {
                           (column.is_named_time() || begins_with_date_or_time(column.example)));
     if (!is_date || (column.is_number() && !alone.time.is_unix && !column.is_named_time())) return;
     TimeCandidate whole = alone.has_clock ? std::move(alone) : with_clock({&column}, "");
+    if (!whole.is_named && column.mentions({"boot", "calibrat"})) return;
+    // The rows of one poll share their time, but so do those that repeat a device's setting.
+    if (!whole.is_named && whole.time.is_constant) whole.time.doubtful = column.name;
     const bool is_sequence = whole.has_clock && (whole.varies || whole.texts.size() == 1);
     if (whole.is_named || is_first || is_sequence || whole.time.is_unix ||
         (whole.has_clock && suggests_time(column.name)))
       candidates_.push_back(std::move(whole));
   }
 
-  // The first column that is not yet a part, and whose name without a note in brackets is one of the words.
-  bool add_named_part(TimeParts& parts, std::string_view words) const {
+  // The first column of numbers that is not yet a part, and is called one of the words. Null if there is none.
+  const TimeColumn* named_part(const TimeParts& parts, std::string_view words) const {
     const auto found = std::ranges::find_if(columns_, [&](const TimeColumn& column) {
-      std::string name = in_lower_case(trim_blanks(column.key().substr(0, column.key().find_first_of("(["))));
-      std::erase(name, '#');
-      return column.is_number() && words.find(' ' + name + ' ') != std::string_view::npos &&
-             std::ranges::count(parts, &column) == 0;
+      return column.is_number() && column.is_called(words) && std::ranges::count(parts, &column) == 0 &&
+             !is_excluded(column);
     });
-    if (found != columns_.end()) parts.push_back(&*found);
-    return found != columns_.end();
+    return found == columns_.end() ? nullptr : &*found;
+  }
+
+  bool add_named_part(TimeParts& parts, std::string_view words) const {
+    const TimeColumn* part = named_part(parts, words);
+    if (part != nullptr) parts.push_back(part);
+    return part != nullptr;
   }
 
   void consider_named_parts() {
@@ -299,37 +385,92 @@ class TimeSearch {
     }
   }
 
+  // "Hours" may be a duration.
+  PartOfTime judge_hour(const TimeParts& date, const TimeColumn& hour) const {
+    if (!hour.is_called(" hours ") || named_part(date, " minute minutes ") != nullptr || orders_rows(date, hour))
+      return PartOfTime::yes;
+    return is_spare(date, hour) ? PartOfTime::no : PartOfTime::doubtful;
+  }
+
+  // "mm" may be rainfall, and "Min" a minimum. `larger` ends with the hour.
+  PartOfTime judge_minute(const TimeParts& larger, const TimeColumn& minute) const {
+    const bool is_mm = minute.is_called(" mm ");
+    if (!minute.is_called(" mm min ") || (is_mm && larger.back()->is_called(" hh "))) return PartOfTime::yes;
+    if (const TimeColumn* second = named_part(larger, kSecondNames); second == &minute + 1) return PartOfTime::yes;
+    const auto value_of = [](const std::string& text) { return parse_decimal<double>(text).value_or(0); };
+    if (!parse_decimal<unsigned>(minute.example) || value_of(minute.example) > 59) return PartOfTime::no;
+    if (orders_rows(larger, minute)) return PartOfTime::yes;
+    const bool has_maximum = std::ranges::any_of(columns_, [](const auto& one) { return one.is_called(" max "); });
+    if (!is_mm && !has_maximum && &minute == larger.back() + 1) return PartOfTime::yes;
+    const bool is_zero = std::ranges::all_of(minute.texts, [&](const auto& text) { return value_of(text) == 0; });
+    return is_spare(larger, minute) && (is_zero || (!is_mm && has_maximum)) ? PartOfTime::no : PartOfTime::doubtful;
+  }
+
+  // A neighbour of the date may have a name in any language, or be the time of something else.
+  PartOfTime judge_clock(const TimeParts& date, const TimeColumn& one) const {
+    const WrittenTime written = parse_written_time(one.example).value_or(WrittenTime());
+    if (!written.time || written.date || is_excluded(one)) return PartOfTime::no;
+    if (one.is_named_time()) return PartOfTime::yes;
+    if (std::abs(&one - date.back()) != 1 || names_duration(one) || one.mentions({"sunrise", "sunset"}))
+      return PartOfTime::no;
+    const bool is_hinted = (suggests_time(one.key()) && !one.mentions({"max", "min", "peak", "run"})) ||
+                           one.is_called(" hour hr ") || one.mentions({"hh:mm", "column_"});
+    return is_hinted || orders_rows(date, one) ? PartOfTime::yes : PartOfTime::doubtful;
+  }
+
+  // Nothing unless a column has the hour.
+  std::optional<TimeCandidate> with_hour(TimeParts parts, const std::string& date) const {
+    std::string doubtful;
+    const auto add = [&](std::string_view words, auto judge) {
+      const TimeColumn* part = named_part(parts, words);
+      const PartOfTime verdict = part == nullptr ? PartOfTime::no : (this->*judge)(parts, *part);
+      if (verdict == PartOfTime::doubtful && doubtful.empty()) doubtful = part->name;
+      if (verdict != PartOfTime::no) parts.push_back(part);
+      return verdict != PartOfTime::no;
+    };
+    if (!add(" hour hh hr stunde ", &TimeSearch::judge_hour) && !add(" hours ", &TimeSearch::judge_hour))
+      return std::nullopt;
+    std::string format = " %H";
+    if (add(" minute minutes ", &TimeSearch::judge_minute) || add(" min mm mn mi ", &TimeSearch::judge_minute))
+      format += add_named_part(parts, kSecondNames) ? " %M %S" : " %M";
+    TimeCandidate made = judge_time_parts(parts, date, format);
+    made.time.doubtful = std::move(doubtful);
+    return made;
+  }
+
   // A column that is named like a time belongs to the date even if no format fits, or the rows would get midnight.
   TimeCandidate with_clock(TimeParts parts, const std::string& date) const {
-    const auto is_clock = [&](const TimeColumn& one) {
-      const WrittenTime written = parse_written_time(one.example).value_or(WrittenTime());
-      return written.time && !written.date && (one.is_named_time() || std::abs(&one - parts.back()) == 1);
-    };
+    const auto is_clock = [&](const TimeColumn& one) { return judge_clock(parts, one) != PartOfTime::no; };
     const auto is_named = [&](const TimeColumn& one) { return one.is_named_time() && &one != parts.back(); };
     auto clock = std::ranges::find_if(columns_, is_clock);
-    if (clock == columns_.end() && add_named_part(parts, " hour hours hh hr stunde ")) {
-      std::string format = " %H";
-      if (add_named_part(parts, " minute minutes min mm mn mi ")) format += " %M";
-      if (format != " %H" && add_named_part(parts, " second seconds sec ss sekunde ")) format += " %S";
-      return judge_time_parts(parts, date, format);
+    if (clock == columns_.end()) {
+      if (std::optional<TimeCandidate> made = with_hour(parts, date)) return *std::move(made);
+      clock = std::ranges::find_if(columns_, is_named);
     }
-    if (clock == columns_.end()) clock = std::ranges::find_if(columns_, is_named);
     if (clock == columns_.end()) return judge_time_parts(parts, date, "");
+    const std::string doubtful = judge_clock(parts, *clock) == PartOfTime::doubtful ? clock->name : "";
     parts.push_back(&*clock);
     if (++clock != columns_.end() &&
         (equal_ignoring_case(clock->example, "am") || equal_ignoring_case(clock->example, "pm")))
       parts.push_back(&*clock);
-    return judge_time_parts(parts, date, "");
+    TimeCandidate made = judge_time_parts(parts, date, "");
+    made.time.doubtful = doubtful;
+    return made;
   }
 
+  static constexpr std::string_view kSecondNames = " second seconds sec ss sekunde ";
+
   const std::vector<TimeColumn> columns_;
+  const std::vector<TimeColumn> first_rows_;  // the same fields, in rows that follow each other
+  const std::span<const std::string> excluded_;
   std::vector<TimeCandidate> candidates_;
 };
 
 }  // namespace
 
-std::optional<FoundTime> find_row_time(std::span<const std::string> payloads, std::span<const std::string> names) {
-  TimeSearch search(payloads);
+std::optional<FoundTime> find_row_time(std::span<const std::string> payloads, std::span<const std::string> names,
+                                       std::span<const std::string> excluded) {
+  TimeSearch search(payloads, excluded);
   return names.empty() ? search.best() : search.of_names(names);
 }
 

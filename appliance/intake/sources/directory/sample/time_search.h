@@ -19,10 +19,13 @@ struct FoundTime {
   bool is_local = false;     // it needs a zone
   bool is_unix = false;      // it is a number
   bool is_complete = false;  // every row has it
+  bool is_constant = false;  // several rows have it, and all the same
+  std::string doubtful{};    // one of `names`, if the rows do not show that it belongs to their time
 };
 
-// With `names`, only their format is sought.
-std::optional<FoundTime> find_row_time(std::span<const std::string> payloads, std::span<const std::string> names = {});
+// With `names`, only their format is sought. The fields in `excluded` are no part of the time.
+std::optional<FoundTime> find_row_time(std::span<const std::string> payloads, std::span<const std::string> names = {},
+                                       std::span<const std::string> excluded = {});
 
 // Nothing unless the first rows of the text have a time. Errors in the text count for nothing.
 std::optional<UnreadTime> find_unread_time(const SampledFormat& format, std::string_view text, bool ended);
