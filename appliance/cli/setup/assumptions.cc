@@ -13,7 +13,8 @@ std::string assumptions_text(const InitPlan& plan, WrittenParts written) {
   const bool writes_table = !plan.table.empty() && (written.target || written.table);
   const bool reads_times =
       plan.reads_instants() || std::ranges::any_of(plan.columns, &PlannedColumn::holds_producer_time);
-  const bool posts = plan.to && plan.to->protocol == ServerUrl::Protocol::http && plan.preset == nullptr;
+  const bool posts =
+      plan.to && plan.to->protocol == ServerUrl::Protocol::http && plan.preset == nullptr && !plan.writes_points;
   assume(plan.reads_instants() && plan.time_zone.empty() && !plan.needs_no_zone,
          "Times have an offset, or are Unix times. Others wait until their zone is set (--time-zone).");
   // Files are examined, and a broker's or a stream's messages keep their time when they wait.

@@ -251,15 +251,19 @@ void write_preset_intake(const Preset& preset, const InitPlan& plan, ConfigWrite
   if (plan.passes_on_logins) out.entry("relay = true", "store the client's login, for the server");
 }
 
+void write_point_time(const InitPlan& plan, ConfigWriter& out) {
+  if (plan.time_field.empty() || plan.has_source()) return;
+  out.entry(fmt::format("point = {{ time = {}{} }}", config_string("field:" + plan.time_field), time_syntax(plan)),
+            "a JSON message's own time");
+}
+
 void write_preset_target(const Preset& preset, const InitPlan& plan, const ServerUrl& url, ConfigWriter& out) {
   out.line(fmt::format("\n# {}", preset.target_comment));
   out.begin("[[target]]", plan.target_name(), plan.delivers_to_mqtt() ? "mqtt" : "http");
   write_server(target_client(plan, url), out);
   if (!plan.default_path.empty()) out.set("default_path", plan.default_path, "for all but the clients' own writes");
   for (const PresetKey& key : preset.target_keys) out.entry(key.assignment, key.comment);
-  if (!plan.time_field.empty() && !plan.has_source())
-    out.entry(fmt::format("point = {{ time = {}{} }}", config_string("field:" + plan.time_field), time_syntax(plan)),
-              "a JSON message's own time");
+  write_point_time(plan, out);
   if (plan.passes_on_logins) out.entry("relay = true", "send the client's login, unless one is set here");
 }
 
@@ -530,7 +534,8 @@ void write_target(const InitPlan& plan, ConfigWriter& out) {
       url.address += "{reading_query}";
     write_server(target_client(plan, url), out);
     out.entry(R"(keep_headers = ["Content-Type"])", "the producer's headers to send unchanged");
-    if (plan.inputs.has_csv)
+    if (plan.writes_points) write_point_time(plan, out);
+    if (plan.inputs.has_csv && !plan.writes_points)
       out.set("content_type", "application/json", "CSV rows become JSON; remove this if you set body");
     out.set("#body", "envelope", R"(JSON with the subject and headers; or "lines"; default: "raw")");
     out.set("#compression", "gzip", R"(or "zstd", if the endpoint accepts it)");

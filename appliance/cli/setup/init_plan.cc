@@ -19,6 +19,7 @@
 #include "forwarder/clients/mqtt/typed_pattern.h"
 #include "forwarder/clients/nats/nats_config.h"
 #include "forwarder/net/secret_file.h"
+#include "forwarder/producer_request.h"
 #include "forwarder/settings/quantity.h"
 #include "forwarder/targets/registry.h"
 #include "spool/base/ascii.h"
@@ -509,6 +510,8 @@ Result<void> plan_flow(const InitOptions& options, InitPlan& plan) {
     HOLDFAST_TRY(plan_preset(options, plan));
   } else if (options.relay) {
     HOLDFAST_TRY(plan_relay(plan));
+  } else if (plan.to && plan.to->protocol == ServerUrl::Protocol::http && plan.add_time.empty()) {
+    plan.writes_points = is_influx_write_url(plan.to->address);  // as the target concludes without `body`
   }
   HOLDFAST_TRY(plan_times(options, plan));
   auto ignored = subject_patterns("--ignore", options.ignore);

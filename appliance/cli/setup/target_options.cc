@@ -15,13 +15,14 @@ Error bad_batch(const char* why) {
 // Envelopes keep each record's key and time, which plain lines would lose.
 Result<void> plan_http_batches(std::size_t records, InitPlan& plan) {
   constexpr std::size_t kUsualRecords = 500, kDefaultWindow = 1024, kInFlight = 2;
-  if (records == 0 && plan.writes_points) return {};
+  if (records == 0 && plan.writes_points && plan.preset != nullptr) return {};
   if (records == 0) records = kUsualRecords;
   std::string& lines = plan.further_target_lines;
   lines += fmt::format("batch = {}\n", records);
   if (records * kInFlight > kDefaultWindow) lines += fmt::format("window = {}\n", records * kInFlight);
   if (plan.writes_points) {
     plan.omitted_target_keys = {"batch"};
+    if (plan.preset == nullptr) lines += "in_flight = 1\n";  // as the preset has it
     return {};
   }
   if (plan.relays || plan.preset != nullptr) return bad_batch("cannot join the requests of --relay or this --preset");

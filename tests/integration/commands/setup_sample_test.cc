@@ -169,6 +169,17 @@ TEST_F(InitSample, WithoutATerminal_WhatTheDataCannotSay_IsRefusedWithItsOption)
   EXPECT_CONTAINS(refusal("state,n\nopen,2\n", std::string("--column state:real") + kToTable), "--column fits no row");
 }
 
+TEST_F(InitSample, InfluxWriteUrl_GetsTheRowsOwnTime_WithoutThePreset) {
+  const std::string to = " --to 'https://db.example/write?db=x'";
+  EXPECT_CONTAINS(refusal(kLocalRows, to), "--time-zone is needed");
+  for (const std::string batch : {"", " --batch"}) {
+    EXPECT_CONTAINS(follow(kLocalRows, "--time-zone UTC" + to + batch), "level=1.5 1772359200000");
+    shell_.expect_clean_check();
+  }
+  write_file("g.json", R"({"ts":1772359200,"v":1})");
+  EXPECT_CONTAINS(shell_.ok("holdfast gateway init hub --sample g.json" + to), "v=1 1772359200000");
+}
+
 TEST_F(InitSample, OptionsAnswerThoseRefusals) {
   EXPECT_CONTAINS(follow("Ort,n\nD\xec\xe8\xedn,1\n", "--encoding windows-1250 --to out"), "Děčín");
   EXPECT_CONTAINS(follow("1,2\n3,4\n", R"(--csv 'header_line = 0, names = ["a", "b"]' --to out)"), R"({"a":1,"b":2})");
