@@ -440,6 +440,31 @@ TEST_F(InitSample, LaterFile_IsSentWhateverItsExtension_OrIsBlockedWithItsCause)
   EXPECT_CONTAINS(answer.out + answer.err, "another delimiter");
 }
 
+TEST_F(InitSample, SecondLogger_KeepsItsOwnDecimalMark_UnlessTheFirstGroupsThousands) {
+  for (const auto& [first, second] : Replacements{{"1.5", "2,500"}, {"1,5", "2.500"}}) {
+    shell_.ok("rm -rf box");
+    write_file("in/a.csv", "n;v\n1;" + first + '\n');
+    shell_.init("box --from ./in --follow --to out");
+    write_file("b.csv", "n;v\n2;" + second + '\n');
+    EXPECT_CONTAINS(shell_.ok("holdfast preview files.drop b.csv -c box"), R"({"n":2,"v":2.5)");
+  }
+  shell_.ok("rm -rf box");
+  shell_.init("box --from ./in --follow --loggers one --to out");
+  EXPECT_CONTAINS(config(), R"(decimal = ",")");
+  shell_.ok("rm -rf box");
+  write_file("in/a.csv", "n;v\n998;1,5\n1.004;1,5\n");
+  shell_.init("box --from ./in --follow --to out");
+  EXPECT_CONTAINS(config(), R"(decimal = ",")");
+}
+
+TEST_F(InitSample, JsonLineWithoutATime_IsSent_IfNoTargetNeedsOne) {
+  write_file("in/a.jsonl", "{\"ts\":1772359200}\n");
+  shell_.init("box --from ./in --follow --to out");
+  write_file("in/b.jsonl", "{\"event\":\"boot\"}\n");
+  shell_.ok("holdfast sync -c box");
+  EXPECT_EQ(files_below(shell_ / "out"), (Texts{R"({"ts":1772359200})", R"({"event":"boot"})"}));
+}
+
 TEST_F(InitSample, TableWithoutARow_NamesTheSample_AndAMarkerKeepsAColumnNumeric) {
   EXPECT_CONTAINS(shell_.init(std::string("box --from in/a.csv --follow") + kToTable), "(--sample)");
   EXPECT_EQ(follow("n,flow\n1,#-1\n2,0.5\n", kToTable).find("(--sample)"), std::string::npos);

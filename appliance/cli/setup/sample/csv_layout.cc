@@ -73,6 +73,20 @@ std::string zone_at(std::string_view text) {
   return LocalZone::load(whole).ok() ? whole : "";
 }
 
+// Whether the rows have something like "1,004", where that mark may separate thousands.
+bool has_digit_group(const SampledFile& file, char mark) {
+  if (!file.rows.csv) return false;
+  const std::string_view text = as_text(file.start.bytes);
+  std::string shape(text.substr(std::min<std::size_t>(file.rows.csv->layout().data_offset, text.size())));
+  std::erase(shape, '\0');  // of UTF-16
+  std::ranges::replace_if(shape, [](char c) { return c >= '0' && c <= '9'; }, '9');
+  const std::string group = std::string{'9', mark} + "999";
+  for (std::size_t at = shape.find(group); at != std::string::npos; at = shape.find(group, at + 1)) {
+    if (shape[at + group.size()] != '9') return true;
+  }
+  return false;
+}
+
 std::string lower_extension(const std::string& path) {
   const std::string name = in_lower_case(last_name(path));
   return name.find('.') == std::string::npos ? "" : name.substr(name.rfind('.') + 1);
@@ -156,6 +170,20 @@ void pin_layout(std::span<SampledFile> files, SampledFormat& format, bool pins_h
   if (!rows || rows->has_foreign_text || rows->payloads.empty() || !files.front().has_rows() ||
       rows->payloads.front() != files.front().rows.payloads.front())
     csv.header_line.reset();
+}
+
+void unpin_decimal(std::span<const SampledFile> files, SampledFormat& format) {
+  if (!format.csv || !format.csv->decimal || format.csv->delimiter.value_or(',') == ',') return;
+  const bool is_comma = format.csv->decimal == ',';
+  if (is_comma && format.csv->delimiter != ';') return;  // a file with only numbers like "2,500" would be blocked
+  SampledFormat open = format;
+  open.csv->decimal.reset();
+  const auto needs_mark = [&](const SampledFile& file) {
+    if (has_digit_group(file, is_comma ? '.' : ',')) return true;
+    const auto rows = read_sample_rows(open, as_text(file.start.bytes), file.start.is_whole);
+    return file.has_rows() && (!rows || rows->payloads != file.rows.payloads);
+  };
+  if (std::ranges::none_of(files, needs_mark)) format = std::move(open);
 }
 
 void find_missing_words(std::span<SampledFile> files, SampledFormat& format) {

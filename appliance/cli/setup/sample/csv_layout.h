@@ -36,6 +36,8 @@ SampledFormat format_of_content(const FileStart& start, const Charset& encoding)
 void search_header(std::span<SampledFile> files, SampledFormat& format);
 // The delimiter and the decimal mark on which the files agree. With `pins_header`, also the header's line.
 void pin_layout(std::span<SampledFile> files, SampledFormat& format, bool pins_header);
+// Takes back that decimal mark, if the files' own logger does not need it: the service then finds each file's own.
+void unpin_decimal(std::span<const SampledFile> files, SampledFormat& format);
 // Words like "NA" that stand only among numbers.
 void find_missing_words(std::span<SampledFile> files, SampledFormat& format);
 

@@ -95,6 +95,8 @@ Result<void> settle_layout(InitPlan& plan, SampledFiles& files) {
     search_header(files, sample.format);
     if (has_uniform_files(plan) || std::ranges::any_of(files, has_comma))
       pin_layout(files, sample.format, !plan.followed_name.empty());
+    // Another logger's "2,500" would stay a string.
+    if (!given.decimal && !plan.drop_directory.empty() && plan.loggers != "one") unpin_decimal(files, sample.format);
     if (uses_fields(plan)) find_missing_words(files, sample.format);
     std::ranges::move(added_csv_keys(given, sample.format.csv.value_or(given)), std::back_inserter(sample.csv_keys));
   }

@@ -258,7 +258,10 @@ Result<void> settle_time(InitPlan& plan, SampledFiles files, const Ask& ask) {
   }
   plan.sample.local_time = time.is_local ? time.example : "";
   plan.needs_no_zone = !time.is_local;
-  return is_typed ? Result<void>() : use_found_time(plan, time);
+  if (is_typed) return {};
+  HOLDFAST_TRY(use_found_time(plan, time));
+  if (!is_wanted) plan.sample.is_time_optional = true;  // no target needs it, so a line without it is no fault
+  return {};
 }
 
 Result<void> settle_time_zone(InitPlan& plan, const TimeTrial& trial, const Ask& ask) {
