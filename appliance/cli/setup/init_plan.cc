@@ -245,6 +245,9 @@ Result<void> plan_target_details(const InitOptions& options, InitPlan& plan) {
   if (!options.topic.empty() && !plan.delivers_to_mqtt())
     return bad_option("--topic", "names where to publish, so it needs an mqtt:// URL in --to; --topics subscribes");
   plan.topic = options.topic;
+  // Otherwise devices with the same subject would share a topic, and replace each other's retained messages.
+  if (plan.is_gateway && plan.delivers_to_mqtt() && plan.topic.empty() && options.preset.empty())
+    plan.topic = "{site}/{topic}";
   const bool takes_json = plan.delivers_to_mqtt() || (plan.to && plan.to->protocol == ServerUrl::Protocol::http);
   if (!options.add_time.empty() && (!takes_json || !options.preset.empty()))
     return bad_option("--add-time",

@@ -98,6 +98,22 @@ TEST(InitOptions, MqttSubscriber_GetsTheBrokersSettings) {
   EXPECT_EQ(shell.init("plain --to out2").find("upgrade_outgoing_qos"), std::string::npos);
 }
 
+TEST(InitOptions, GatewayToABroker_GivesEachSiteItsTopics_UnlessAReplacedTargetHadOthers) {
+  const Shell shell;
+  const auto config = [&] { return file_text(shell / "hub/gateway.toml"); };
+  const std::string own_topics = "\ntopic = \"{site}/{topic}\"";
+  shell.ok("holdfast gateway init hub --to mqtt://127.0.0.1:1");
+  EXPECT_CONTAINS(config(), own_topics);
+  shell.ok("holdfast add -c hub --replace cloud --to mqtt://127.0.0.1:2");
+  EXPECT_CONTAINS(config(), own_topics);
+  shell.ok("sed -i /^topic/d hub/gateway.toml && holdfast add -c hub --replace cloud --to mqtt://127.0.0.1:3");
+  EXPECT_EQ(config().find(own_topics), std::string::npos);
+  shell.ok("holdfast add -c hub --to mqtt://127.0.0.1:4");
+  EXPECT_CONTAINS(config(), own_topics);
+  EXPECT_CONTAINS(shell.ok("holdfast gateway init board --preset thingsboard --to mqtts://TOKEN@tb.example"),
+                  "All sites become one ThingsBoard device");
+}
+
 TEST(InitOptions, Assumptions_EndTheOutput_InLinesThatNameOptions) {
   const Shell shell;
   const std::string text = assumptions_in(shell.init("box --from ./drop --split csv --to https://api.example/in"));

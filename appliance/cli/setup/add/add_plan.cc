@@ -272,6 +272,9 @@ class AdditionPlanner {
     const Section* old = target_named(options_.replace);
     if (old == nullptr) old = target_named(options_.name);  // the command is being repeated
     if (old == nullptr) return;
+    // The former target's topics stay, also where they are the default.
+    if (!options_.new_form && options_.init.topic.empty() && equal_ignoring_case(old->text_of("type"), "mqtt"))
+      plan_.topic.clear();
     if (!options_.new_form) keep_form(document_, *old, plan_);
     if (!options_.init.table.empty() || !options_.init.columns.empty() || !options_.init.time_zone.empty() ||
         !plan_.time_field.empty() || !plan_.delivers_to_database() || !database_of(*old))
