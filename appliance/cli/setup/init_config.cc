@@ -130,7 +130,7 @@ void write_mqtt_subscriber(const ServerUrl& from, const InitPlan& plan, ConfigWr
   out.line(
       "# While holdfast is stopped, the broker drops messages at QoS 0, and any beyond its queue limit. For "
       "Mosquitto,");
-  out.line("# set upgrade_outgoing_qos, max_queued_messages and persistence.");
+  out.line("# set upgrade_outgoing_qos, max_queued_messages, persistence and autosave_interval.");
   out.begin("[[source]]", plan.source_name(), "mqtt");
   out.entry("topics = " + string_list(plan.topics), "filters; none may contain another");
   if (plan.time_field.empty()) {
@@ -519,7 +519,7 @@ void write_target(const InitPlan& plan, ConfigWriter& out) {
       out.set("topic", plan.topic_prefix + "{topic}", "the source must not subscribe to these topics");
     }
     out.entry("keep_retain = true", "pass on the retain flag; remove it if the broker refuses that");
-    out.entry("#records_per_second = 1000", "the most that the broker and its slowest subscriber can take");
+    out.entry("#records_per_second = 50", "if a subscriber is slower than a backlog's default pace of 100");
   } else if (plan.relays) {
     write_relay_target(plan, *plan.to, out);
   } else {

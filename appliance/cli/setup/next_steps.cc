@@ -149,11 +149,16 @@ std::string published_filter(const Installation& made) {
   return variable == std::string::npos ? filter : filter.substr(0, filter.rfind('/', variable) + 1) + '#';
 }
 
+constexpr const char* kMosquittoSettings =
+    "For Mosquitto, add these lines to its configuration, and restart it:\n"
+    "  persistence true\n  autosave_interval 60\n  max_queued_messages 1000000\n";
+
 std::string broker_step(const InitPlan& plan) {
   if (!plan.reads_mqtt()) return "";
-  return "\nWhile holdfast is stopped, a broker drops messages at QoS 0, and any beyond its queue limit.\n"
-         "For Mosquitto, add these lines to its configuration, and restart it:\n"
-         "  persistence true\n  max_queued_messages 1000000\n  upgrade_outgoing_qos true\n";
+  return fmt::format(
+      "\nWhile holdfast is stopped, a broker drops messages at QoS 0, and any beyond its queue limit.\n"
+      "{}  upgrade_outgoing_qos true\n",
+      kMosquittoSettings);
 }
 
 std::string mqtt_read_command(const Installation& made, const ServerUrl& broker) {
@@ -204,13 +209,17 @@ const char* merged_sites_text(const InitPlan& plan) {
          "apart, give each device --preset thingsboard with a token of its own, instead of this gateway.\n";
 }
 
-// What a database or an object store needs before the first record.
+// What a server needs before the first record.
 std::string target_steps(const Installation& made) {
   const InitPlan& plan = made.plan;
   if (!plan.table.empty()) return schema_step(made);
   if (!plan.to) return "";
   const ServerUrl& url = *plan.to;
   if (plan.preset != nullptr) return fmt::format("\n{}\n{}", plan.preset->server_step, merged_sites_text(plan));
+  if (plan.delivers_to_mqtt())
+    return fmt::format(
+        "\nThe target's broker drops what exceeds a subscriber's queue, and holdfast cannot see that.\n{}",
+        kMosquittoSettings);
   if (!plan.delivers_to_s3()) return "";
   std::string text =
       fmt::format("\nBucket {} must exist, and the key needs s3:PutObject and s3:GetObject.\n", url.bucket);

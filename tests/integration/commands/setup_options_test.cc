@@ -98,6 +98,14 @@ TEST(InitOptions, MqttSubscriber_GetsTheBrokersSettings) {
   EXPECT_EQ(shell.init("plain --to out2").find("upgrade_outgoing_qos"), std::string::npos);
 }
 
+TEST(InitOptions, MqttTarget_GetsTheBrokersSettings_AndAnExampleBelowTheDefaultPace) {
+  const Shell shell;
+  for (const std::string command : {"init box", "gateway init hub"})
+    EXPECT_CONTAINS(shell.ok("holdfast " + command + " --to mqtt://127.0.0.1:1"),
+                    "\n  autosave_interval 60\n  max_queued_messages 1000000\n");
+  EXPECT_CONTAINS(file_text(shell / "box/holdfast.toml"), "#records_per_second = 50 ");
+}
+
 TEST(InitOptions, GatewayToABroker_GivesEachSiteItsTopics_UnlessAReplacedTargetHadOthers) {
   const Shell shell;
   const auto config = [&] { return file_text(shell / "hub/gateway.toml"); };
