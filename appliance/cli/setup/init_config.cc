@@ -306,7 +306,10 @@ void write_nats_source(const ServerUrl& from, const InitPlan& plan, ConfigWriter
   out.begin("[[source]]", plan.source_name(), "nats");
   write_server(source_client(plan, from), out);
   out.set("stream", plan.stream);
-  if (plan.low_wear) out.entry("low_wear = true", "the server writes less to its disk");
+  if (plan.low_wear) {
+    out.line("# With low_wear, stop holdfast before you recreate the stream, or a purge can delete its new messages.");
+    out.entry("#low_wear = true", "the server writes less to its disk");
+  }
   out.entry(R"(#subjects = ["telemetry.>"])", "default: every subject of the stream");
 }
 

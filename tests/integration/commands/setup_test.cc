@@ -72,7 +72,7 @@ TEST(QuickStart, InstallPageCommands_CreateBothStreamsAndDeliver) {
   ASSERT_EQ(shell.follow(commands), "hello\n");
   shell.expect_clean_check();
   EXPECT_TRUE(JetStreamClient(edge.url()).stream("TELEMETRY").work_queue);
-  EXPECT_NE(file_text(shell / "box/holdfast.toml").find("\nlow_wear = true"), std::string::npos);
+  EXPECT_NE(file_text(shell / "box/holdfast.toml").find("\n#low_wear = true"), std::string::npos);
   EXPECT_EQ(file_text(shell / "reader/holdfast.toml").find("low_wear"), std::string::npos);
   EXPECT_EQ(JetStreamClient(hub.url()).stream("TELEMETRY").subjects, Lines{"telemetry.>"});
 }
