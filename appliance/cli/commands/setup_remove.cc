@@ -10,17 +10,21 @@
 #include <filesystem>
 #include <thread>
 
+#include "appliance/base/quoting.h"
 #include "appliance/cli/client/session.h"
 #include "appliance/cli/setup/add/config_change.h"
 #include "appliance/cli/setup/add/remove_plan.h"
 #include "appliance/cli/tree/command_registry.h"
 #include "appliance/cli/tree/command_tree.h"
 #include "appliance/intake/drop_directory.h"
+#include "appliance/intake/sources/mqtt/subscriber/subscriber_session.h"
+#include "appliance/intake/state/source_ids.h"
 #include "appliance/service/config/any_config.h"
 #include "appliance/service/config/route_reach.h"
 #include "appliance/service/status/refill_answer.h"
 #include "appliance/service/status/status_text.h"
 #include "appliance/service/terminal/console.h"
+#include "forwarder/clients/mqtt/mqtt_source_origin.h"
 #include "spool/base/error_code.h"
 
 namespace holdfast {
@@ -35,7 +39,7 @@ Error would_strand(const std::string& why) {
   return {ErrorKind::exists, why + ". With --force, it is removed anyway, and nothing is deleted"};
 }
 
-enum class Awaited : std::uint8_t { present_records, all_records };
+enum class Awaited : std::uint8_t { nothing, present_records, all_records };
 
 // Returns the spool's status once the target has none of those records.
 Result<Json> await_delivery(Respondent& respondent, const std::string& target, Awaited awaited) {
@@ -52,7 +56,7 @@ Result<Json> await_delivery(Respondent& respondent, const std::string& target, A
     const bool has_caught_up = awaited == Awaited::present_records && first_new != 0 &&
                                (*backlog)["oldest_sequences"][target].count() >= first_new;
     if (waiting == 0 || has_caught_up) return (*backlog)["status"];
-    if (!respondent.is_running() || std::chrono::steady_clock::now() >= deadline)
+    if (awaited == Awaited::nothing || !respondent.is_running() || std::chrono::steady_clock::now() >= deadline)
       return would_strand(fmt::format(
           "target {0} still has {1} queued. Deliver them with `holdfast sync`, move them with `holdfast spool retarget "
           "{0} OTHER`, or give them up with `holdfast spool discard target={0} --reason TEXT`",
@@ -82,7 +86,8 @@ Result<void> check_nothing_waits(Respondent& respondent, const std::string& targ
 }
 
 // Returns whether the service is running.
-Result<bool> check_target_is_done(const CommonOptions& common, const std::string& target, Awaited awaited) {
+template <typename Check>
+Result<bool> check_at_spool(const CommonOptions& common, Check check) {
   const LoadedConfig loaded = ConfigFile(common.config).load_with_spool();
   if (!loaded.ok()) return Error{ErrorKind::invalid, finding_text(common.config, loaded.errors.front())};
   const uid_t user = ::geteuid();
@@ -90,12 +95,47 @@ Result<bool> check_target_is_done(const CommonOptions& common, const std::string
   auto respondent = Respondent::find(loaded.config, offline_key_file(loaded.config, common));
   if (!respondent) return respondent.error();
   const bool is_running = (*respondent)->is_running();
-  const Result<void> checked = check_nothing_waits(**respondent, target, awaited);
+  const Result<void> checked = check(**respondent);
   respondent->reset();
   CHECK(::seteuid(user) == 0 && ::setegid(group) == 0);  // root reads a spool as its owner
   // There is no spool yet, or it has never had this target.
   if (checked || checked.error().kind == ErrorKind::not_found) return is_running;
   return checked.error();
+}
+
+Result<bool> check_target_is_done(const CommonOptions& common, const std::string& target, Awaited awaited) {
+  return check_at_spool(common, [&](Respondent& spool) { return check_nothing_waits(spool, target, awaited); });
+}
+
+std::string idle_target_text(const CommonOptions& common, const std::string& target) {
+  const Result<bool> empty = check_at_spool(common, [&](Respondent& spool) {
+    const Result<Json> status = await_delivery(spool, target, Awaited::nothing);
+    return status ? Result<void>() : status.error();
+  });
+  const bool has_backlog = !empty && empty.error().kind == ErrorKind::exists;
+  return fmt::format("Target {} {}gets no new messages.\n", target,
+                     has_backlog ? "still delivers its backlog, but " : "");
+}
+
+// Empty unless the source subscribes at a broker. A default client id may be older than the site's or the source's
+// name.
+std::string left_session_text(const Config& config, const SourceConfig& source) {
+  const auto* origin = std::any_cast<MqttSourceOrigin>(&source.origin);
+  if (origin == nullptr) return "";
+  std::vector<SourceConfig> sources = config.sources;
+  assign_source_ids(config.appliance.state_dir, sources);
+  const std::string& id = std::ranges::find(sources, source.name, &SourceConfig::name)->id;
+  const bool is_default = origin->client_id.empty();
+  const SubscriberSession session({config.appliance.state_dir, id, kSubscriberStateKind},
+                                  {origin->url.text(),
+                                   is_default ? default_mqtt_client_id(config.appliance.site, id) : origin->client_id,
+                                   is_default,
+                                   {}});
+  return fmt::format(
+      "The broker keeps queueing messages for the client id {0}. To end that session and discard them,\n"
+      "connect once with a clean session, adding any login and TLS options:\n"
+      "    mosquitto_sub -h {1} -p {2} -i {0} -t none -E\n",
+      shell_word(session.client_id()), shell_word(origin->url.host), origin->url.port);
 }
 
 // Such files have left their places, and nobody would look for them.
@@ -128,18 +168,29 @@ Result<void> check_files_are_done(const Config& config, const Removal& removal) 
 }
 
 // Returns whether new records may still reach the target.
-Result<bool> check_removal_is_safe(const CommonOptions& common, const Config& config, const Removal& removal) {
+Result<bool> check_removal_is_safe(const CommonOptions& common, const Config& config, const Removal& removal,
+                                   Awaited awaited) {
   Result<bool> is_running = false;
   for (const TargetConfig& target : config.targets) {
     // A message from a hub waits for the hub's clock, which only that source provides.
     const bool needs_source =
         removal.source != nullptr && removal.source->is_from_hub() && reaches(config, *removal.source, target);
-    if (&target == removal.target || needs_source)
-      is_running = check_target_is_done(common, target.name, Awaited::present_records);
+    if (&target == removal.target || needs_source) is_running = check_target_is_done(common, target.name, awaited);
     if (!is_running) return is_running;
   }
   HOLDFAST_TRY(check_files_are_done(config, removal));
   return *is_running && removal.target != nullptr;
+}
+
+// For a dry run, which neither waits nor starts a delivery. `patch` skips this text.
+std::string predicted_refusal(const CommonOptions& common, const Config& config, const Removal& removal) {
+  const Result<bool> safe = check_removal_is_safe(common, config, removal, Awaited::nothing);
+  if (safe) return "";
+  return fmt::format("\n{}: {}.\n",
+                     safe.error().kind == ErrorKind::exists
+                         ? "Without --dry-run, the command refuses as long as this holds"
+                         : "Whether records wait could not be checked",
+                     safe.error().text);
 }
 
 Result<std::string> remove_from_config(const CommonOptions& common, const RemoveOptions& options) {
@@ -157,10 +208,14 @@ Result<std::string> remove_from_config(const CommonOptions& common, const Remove
   if (!after->ok())
     return unchanged({ErrorKind::exists, fmt::format("the rest of the file would have an error: {} {}",
                                                      after->errors.front().key, after->errors.front().text)});
-  if (options.dry_run) return fmt::format("--- {0}\n+++ {0}\n{1}", common.config, document.difference());
+  const bool checks = !options.force && change.has_spool();
+  if (options.dry_run)
+    return fmt::format("--- {0}\n+++ {0}\n{1}{2}", common.config, document.difference(),
+                       checks ? predicted_refusal(common, change.config(), *removal) : "");
+  const std::string session = removal->source != nullptr ? left_session_text(change.config(), *removal->source) : "";
 
-  const auto drains = options.force || !change.has_spool() ? Result<bool>(false)
-                                                           : check_removal_is_safe(common, change.config(), *removal);
+  const auto drains =
+      checks ? check_removal_is_safe(common, change.config(), *removal, Awaited::present_records) : Result<bool>(false);
   if (!drains) return unchanged(drains.error());
   const auto drained = [&](const Error& cause) {
     return within(fmt::format("target {} gets no new messages, but is not removed yet", options.name), cause);
@@ -173,13 +228,14 @@ Result<std::string> remove_from_config(const CommonOptions& common, const Remove
   const auto is_running = change.commit(removal->with_tables);
   if (!is_running) return *drains ? drained(is_running.error()) : is_running.error();
   std::string text = removal->summary;
+  for (const std::string& target : removal->idle_targets) text += idle_target_text(common, target);
   const auto is_done = [&](const std::string& target) {
     return check_target_is_done(common, target, Awaited::present_records).ok();
   };
   if (!removal->targets_of_tables.empty() && std::ranges::all_of(removal->targets_of_tables, is_done) &&
       change.commit(edited))
     text += removal->tables_summary;
-  text += reload_sentence(*is_running);
+  text += reload_sentence(*is_running) + session;
   if (!change.has_spool()) text += "Records that devices still hold go only to the remaining targets.\n";
   if (options.force && change.has_spool() && removal->target != nullptr)
     text += fmt::format("Its records stay queued for `holdfast spool retarget {} OTHER` or `discard`.\n", options.name);

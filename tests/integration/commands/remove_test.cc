@@ -48,7 +48,7 @@ TEST_F(RemoveCommand, WhatWasAdded_LeavesTheFileAsItWas_WithEitherLineEnd) {
     add("--to postgres://u@localhost:1/plant --column n:int");
     add("--from ./logs --follow --name own --to own");
     EXPECT_CONTAINS(refusal("own", 2), "--source or --target");
-    EXPECT_CONTAINS(remove("own --source"), "Target own still delivers its backlog, but gets no new messages");
+    EXPECT_CONTAINS(remove("own --source"), "Target own gets no new messages");
     remove("own");
     remove("db");
     EXPECT_EQ(config(), original);
@@ -103,13 +103,33 @@ TEST_F(RemoveCommand, TargetWithABacklog_IsRefused_WhetherOrNotTheServiceRuns) {
   shell_.start();
   send(1);
   add("--to out");
+  const std::string dry_run = "holdfast remove -c box api --dry-run";
+  EXPECT_CONTAINS(shell_.ok(dry_run), "refuses as long as this holds: target api still has 1 record queued");
   EXPECT_CONTAINS(refusal("api"), "spool retarget api OTHER");
   shell_.stop();
+  EXPECT_CONTAINS(shell_.ok(dry_run), "still has 1 record queued");
+  EXPECT_EQ(shell_.ok(dry_run + " --force").find("refuses"), std::string::npos);
   EXPECT_CONTAINS(refusal("api"), "still has 1 record queued");
   shell_.ok("holdfast spool retarget api out -c box");
   EXPECT_CONTAINS(remove("api"), "not running");
   shell_.start();
   shell_.expect_delivered({"1"});
+}
+
+TEST_F(RemoveCommand, LastSourceOfATarget_MentionsABacklogThatExists) {
+  const HttpStub down([](const StubRequest&) { return StubAnswer{503, {}, ""}; });
+  shell_.init("box --to " + down.url());
+  shell_.start();
+  send(1);
+  EXPECT_CONTAINS(remove("devices"), "Target api still delivers its backlog, but gets no new messages");
+}
+
+TEST_F(RemoveCommand, MqttSubscriber_NamesTheSessionThatItLeaves) {
+  shell_.init("box --site barn --from mqtt://127.0.0.1:1 --to out");
+  const std::string original = config();
+  EXPECT_CONTAINS(remove("broker"), "mosquitto_sub -h 127.0.0.1 -p 1 -i holdfast-barn-broker -t none -E");
+  edit(replaced(original, {{"\ntopics = ", "\nclient_id = 'mine'\ntopics = "}}));
+  EXPECT_CONTAINS(remove("broker"), "the client id mine.");
 }
 
 TEST_F(RemoveCommand, Force_LeavesTheBacklogQueued) {

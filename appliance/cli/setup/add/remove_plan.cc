@@ -133,8 +133,7 @@ class RemovalPlanner {
       return removal_refused("no route would remain, so the other sources would go to every target; give them a route");
     for (const TargetConfig& target : config_.targets) {
       const std::vector<const SourceTraits*> inputs = inputs_of(config_, target);
-      if (inputs.size() == 1 && inputs.front() == made_.source)
-        note(fmt::format("Target {} still delivers its backlog, but gets no new messages.", target.name));
+      if (inputs.size() == 1 && inputs.front() == made_.source) made_.idle_targets.push_back(target.name);
     }
     return {};
   }

@@ -19,8 +19,9 @@ struct RemoveOptions {
 struct Removal {
   const SourceConfig* source = nullptr;
   const TargetConfig* target = nullptr;
-  std::string draining{};  // a text in which the target still exists, but gets no new messages
-  std::string summary{};   // whole sentences
+  std::string draining{};                   // a text in which the target still exists, but gets no new messages
+  std::string summary{};                    // whole sentences
+  std::vector<std::string> idle_targets{};  // only the source could reach them
   // Tables that only the source could reach are removed too. They must stay while their targets have records.
   std::string with_tables{}, tables_summary{};
   std::vector<std::string> targets_of_tables{};
