@@ -21,6 +21,12 @@ bool may_be_overwritten_by_rotation(FileSystem& fs, const FilePosition& position
   return position.is_rotated || (original && rotation_number(position.path) && times_of(fs).stamp(*original).ok());
 }
 
+// Also in UTF-16.
+bool ends_with_line_ending(std::string_view text) {
+  if (text.ends_with('\0')) text.remove_suffix(1);
+  return text.ends_with('\n') || text.ends_with('\r');
+}
+
 }  // namespace
 
 FollowedFile::FollowedFile(FollowContext& context, FilePosition position)
@@ -47,13 +53,23 @@ bool FollowedFile::may_end() const {
 }
 
 bool FollowedFile::awaits_successor(std::uint64_t new_files) const {
-  return has_fragment_ && waiting_line_.is_full_row() && state_ == State::present && !may_end() &&
+  return has_fragment_ && waiting_line_.is_full_row() && state_ == State::present && !position_.is_rotated &&
          sought_successor_at_ != new_files;
 }
 
-void FollowedFile::note_successor(bool was_found, std::uint64_t new_files) {
-  has_successor_ = was_found;
+void FollowedFile::note_no_successor(std::uint64_t new_files) {
+  has_successor_ = false;
   sought_successor_at_ = new_files;
+}
+
+void FollowedFile::note_successor(bool omits_endings) {
+  if (omits_endings && !has_successor_) changed_at_ = now();  // the successor's upload may still bring its ending
+  has_successor_ = omits_endings;
+}
+
+std::optional<bool> FollowedFile::lacks_last_ending() const {
+  if (!is_at_path()) return std::nullopt;
+  return has_fragment_ ? std::optional(!awaits_row_) : is_inside_line_;
 }
 
 bool FollowedFile::has_unstored() const {
@@ -224,6 +240,7 @@ void FollowedFile::rewind() {
   wants_read_ = true;
   position_.was_edited = position_.lacks_csv_state = has_fragment_ = has_successor_ = false;
   sought_successor_at_.reset();
+  is_inside_line_.reset();
   matcher_.begin();
 }
 
@@ -457,8 +474,27 @@ std::optional<RowChunk> FollowedFile::refuse_archive(const Error& error) {
   return chunk;
 }
 
+// The rest of a row that was read without its ending is no row. The new pass skips the rows above, and finds it whole.
+Result<void> FollowedFile::rewind_if_row_continues(File& file) {
+  constexpr std::size_t kUnit = 2;  // in UTF-16
+  const std::uint64_t offset = position_.cursor.offset;
+  if (offset == 0 || !is_inside_line_.value_or(true)) return {};
+  const auto before = static_cast<std::size_t>(std::min<std::uint64_t>(offset, kUnit));
+  const auto bytes = read_bytes_at(file, offset - before, before + kUnit);
+  if (!bytes) return bytes.error();
+  const std::string_view text = as_text(*bytes);
+  is_inside_line_ = !ends_with_line_ending(text.substr(0, before));
+  const std::size_t next = text.find_first_not_of('\0', before);
+  if (!*is_inside_line_ || next == std::string_view::npos || text.find_first_of("\r\n\x1a", next) == next) return {};
+  const auto holds = anchors_hold(file, position_);
+  if (!holds) return holds.error();
+  if (*holds) rewind();
+  return {};
+}
+
 Result<std::optional<RowChunk>> FollowedFile::read_from(File& file, std::uint64_t size, std::size_t max, bool ended) {
   if (upgrade_ && upgrade_->apply(context_, file, position_)) saver_.save_within_a_minute();
+  HOLDFAST_TRY(rewind_if_row_continues(file));
   const bool replays = position_.lacks_csv_state && size > position_.cursor.offset;
   const RowCursor& from = replays ? replayed_ : position_.cursor;
   auto chunk = reader_.read(file, size, from, saver_.keeps_former_subject() ? 1 : max, ended);
@@ -468,6 +504,7 @@ Result<std::optional<RowChunk>> FollowedFile::read_from(File& file, std::uint64_
   // F4. An archive that changes is another one, and going back in it is slow.
   const auto holds = replays && position_.archive_size != 0 ? true : anchors_hold(file, position_);
   if (!holds) return holds.error();
+  if (*holds && !replays && !chunk->rows.empty()) is_inside_line_ = !ends_with_line_ending(as_text(chunk->tail));
   return *holds ? std::optional(*std::move(chunk)) : std::nullopt;
 }
 

@@ -70,11 +70,13 @@ class FollowedFile {
   void judge_waiting_line(FileSystem& fs);
   // Its loss is reported otherwise, or is none.
   void forget_waiting_line() { waiting_line_.forget(); }
-  // Whether its last line is a full row without an ending, and no successor was sought since the count of new files
-  // had that value.
+  // Whether its last line is a full row without an ending, and a successor may exist at that count of new files.
   bool awaits_successor(std::uint64_t new_files) const;
-  // If the logger has begun its next file, that row is read once the file is quiet.
-  void note_successor(bool was_found, std::uint64_t new_files);
+  void note_no_successor(std::uint64_t new_files);
+  // The row is read once the logger's other files have shown for `quiet` that it `omits_endings`.
+  void note_successor(bool omits_endings);
+  // As far as it was read in this run. Nothing if that does not show it.
+  std::optional<bool> lacks_last_ending() const;
   void forget_waiting_line_in(FileSystem& fs, const std::string& copy) { waiting_line_.forget_if_in(fs, copy); }
   // Whether it has been missing for the ledger's window.
   bool check_expiry();
@@ -177,6 +179,7 @@ class FollowedFile {
   void unblock();
   Result<std::optional<RowChunk>> read_unless_changed(FileSystem& fs, std::size_t max);
   Result<std::optional<RowChunk>> read_from(File& file, std::uint64_t size, std::size_t max, bool ended);
+  Result<void> rewind_if_row_continues(File& file);
   std::optional<RowChunk> refuse_archive(const Error& error);
   void judge_missing_header(RowChunk& chunk);
   void replay(RowChunk& chunk);
@@ -214,6 +217,7 @@ class FollowedFile {
   bool wants_read_ = true, has_fragment_ = false, awaits_row_ = false, is_blocked_ = false;
   bool is_unfinished_archive_ = false, has_successor_ = false;
   std::optional<std::uint64_t> sought_successor_at_;
+  std::optional<bool> is_inside_line_;  // the last row that was read has no ending; unknown after a start
   Nanoseconds header_due_at_ = Nanoseconds::max();
   Nanoseconds retry_at_ = Nanoseconds::min();
   std::optional<std::uint64_t> marked_size_;

@@ -411,14 +411,23 @@ void FollowedFiles::seek_successor(FollowedFile& file) {
       catcher_.is_unclosed(file.path()))
     return;
   const WritingPeriod period = writing_period_of(file.position());
+  const auto is_of_series = [&](const auto& owner) {
+    return owner.second != &file && differ_only_in_date(owner.first, file.path());
+  };
   const auto is_next = [&](const auto& owner) {
     const std::array other{writing_period_of(owner.second->position())};
-    return is_finished(period, other) && !was_written_during(period, other) &&
-           differ_only_in_date(owner.first, file.path());
+    return is_finished(period, other) && !was_written_during(period, other) && is_of_series(owner);
   };
   const auto after = owners_.upper_bound(file.path());  // usually the next one
-  file.note_successor(std::any_of(after, owners_.end(), is_next) || std::any_of(owners_.begin(), after, is_next),
-                      new_files_);
+  auto next = std::find_if(after, owners_.end(), is_next);
+  if (next == owners_.end()) {
+    next = std::find_if(owners_.begin(), after, is_next);
+    if (next == after) return file.note_no_successor(new_files_);
+  }
+  // A cut upload also ends like this. Only the neighbours can show that the logger leaves out its last ending.
+  if (!next->second->lacks_last_ending().value_or(false)) return file.note_successor(false);
+  const auto previous = std::find_if(std::make_reverse_iterator(after), owners_.rend(), is_of_series);
+  file.note_successor(previous == owners_.rend() || previous->second->lacks_last_ending().value_or(true));
 }
 
 void FollowedFiles::follow_new_files(const Stamps& files) {
@@ -796,6 +805,7 @@ bool FollowedFiles::can_read(std::size_t max) const {
 std::vector<Incoming> FollowedFiles::read(FileSystem& fs, std::size_t max) {
   const Nanoseconds until = context_.clock.monotonic() + kFollowSlice;
   std::vector<Incoming> batch;
+  bool has_reached_an_end = false;
   std::uint64_t bytes = 0;
   for (FollowedFile& file : files_) {
     const std::size_t before = batch.size();
@@ -808,14 +818,17 @@ std::vector<Incoming> FollowedFiles::read(FileSystem& fs, std::size_t max) {
       if (context_.wants_scan) return batch;  // a new file may be the heir of this one
       if (!chunk) break;
       if (file.is_unread() && !file.is_detached() && !chunk->rows.empty() && !introduce(fs, file, chunk->rows)) break;
+      has_reached_an_end = has_reached_an_end || chunk->is_last;
       file.take(*std::move(chunk), only_looks ? nullptr : &batch);
-      seek_successor(file);
     }
     if (batch.size() == before) continue;
     readers_[batch.back().receipt] = &file;
     for (const Incoming& message : std::span(batch).subspan(before)) bytes += message.envelope.payload.size();
     // The rest of a file goes before the next one.
     if (batch.size() >= max || bytes >= kFollowBatchBytes || file.has_more()) break;
+  }
+  if (has_reached_an_end) {
+    for (FollowedFile& file : files_) seek_successor(file);
   }
   return batch;
 }

@@ -95,13 +95,63 @@ TEST_F(FollowDaily, FullLastRowWithoutAnEnding_IsSentOnceTheNextFileHasBegun) {
 TEST_F(FollowDaily, LastRowOfAFinishedFile_IsSentByACatchUp) {
   begin("0301.log", "one\ntwo");
   run_again();
-  begin("0302.log", "three\n");
+  begin("0302.log", "three\nfour");
   start();
   source->begin_catch_up();
   EXPECT_EQ(after(), "three\n");
   EXPECT_EQ(source->catch_up().state, CatchUp::State::not_ready);
   EXPECT_EQ(after(1min), "two\n");
   EXPECT_EQ(source->catch_up().state, CatchUp::State::done);
+  EXPECT_EQ(run_again(), "");
+}
+
+TEST_F(FollowDaily, CutUpload_WaitsForItsRest_AlthoughTheNextFileHasBegun) {
+  split_csv();
+  begin("2026-03-02.csv", "n,v\n1,100.25\n2,10");
+  after();
+  begin("2026-03-03.csv", "n,v\n3,7");
+  EXPECT_EQ(after(), "");
+  append("2026-03-03.csv", "0\n");
+  EXPECT_EQ(after(), "{\"n\":3,\"v\":70}\n");
+  EXPECT_EQ(after(1h), "");
+  begin("2026-03-02.csv", "n,v\n1,100.25\n2,101.25\n");
+  EXPECT_EQ(after(), "{\"n\":2,\"v\":101.25}\n");
+}
+
+TEST_F(FollowDaily, TwoCutUploads_Wait_IfTheFileBeforeThemHasItsEnding) {
+  begin("0301.log", "one\n");
+  run_again();
+  begin("0302.log", "tw");
+  begin("0303.log", "thr");
+  EXPECT_EQ(after(), "");
+  EXPECT_EQ(after(1h), "");
+}
+
+TEST_F(FollowDaily, LoggerThatOmitsItsLastEnding_LosesNoDay_AcrossRestarts) {
+  for (const std::string day : {"0301", "0302", "0303", "0304"}) {
+    begin(day + ".log", day);
+    start();
+    after();
+    after(1min);
+    source.reset();
+  }
+  EXPECT_EQ(stored, "0301\n0302\n0303\n");
+}
+
+TEST_F(FollowDaily, SentRowThatContinues_IsSentWhole_AndOneThatOnlyEndsIsNot) {
+  begin("0301.log", "a,1\nb,10");
+  begin("0302.log", "c,20");
+  begin("0303.log", "d,30");
+  begin("0304.log", "e,40");
+  after();
+  EXPECT_EQ(after(1min), "b,10\nc,20\nd,30\n");
+  append("0301.log", "1.25\nf,5\n");
+  EXPECT_EQ(after(), "b,101.25\nf,5\n");
+  append("0302.log", "\r\ng,6\n");
+  EXPECT_EQ(after(), "g,6\n");
+  source.reset();
+  append("0303.log", "7\n");
+  EXPECT_EQ(run_again(), "d,307\n");
   EXPECT_EQ(run_again(), "");
 }
 
@@ -122,7 +172,7 @@ TEST_F(FollowDaily, LastRowOfAFileThatIsStillOpen_WaitsForItsClose) {
   upload << "10:00,15" << std::flush;
   ASSERT_TRUE(times_of(*files).set_modified("0301.log", clock.wall().since_1970.count()).ok());
   after();
-  begin("0302.log", "10:01,7\n");
+  begin("0302.log", "10:01,7\n10:02,8");
   EXPECT_TRUE(stays([&] { return after(1min), stored == "10:01,7\n"; }, 200ms)) << stored;
   upload.close();
   EXPECT_TRUE(eventually([&] { return after(1min), stored == "10:01,7\n10:00,15\n"; })) << stored;
