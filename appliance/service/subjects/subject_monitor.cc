@@ -19,9 +19,10 @@ namespace {
 
 using namespace std::chrono_literals;
 
-// The pause between saves doubles from the first to the second, so that a short run also leaves its list.
+// With [[expect]], the pause between saves doubles from the first to the second, so that a short run also counts.
 constexpr Nanoseconds kFirstSubjectsSave = 30s, kSaveSubjectsEvery = 15min - 10s;
-// A subject that falls silent or returns is saved at once, but on average with at most 100 bytes a second.
+// A watched subject that appears, falls silent or returns is saved at once, but on average with at most 100 bytes a
+// second.
 constexpr Nanoseconds kVerdictPausePerByte = 10ms, kVerdictBurst = 5min;
 constexpr std::size_t kMostSubjectsFileBytes = std::size_t{4} << 20;
 constexpr Nanoseconds kLongestListeningStep = 1min;  // a longer one was a suspend, in which nothing was heard
@@ -66,6 +67,7 @@ class SubjectMonitor final : public SubjectWatch {
     }
     if (const auto file = read_file(state_, kSubjectsFile, kMostSubjectsFileBytes); file && cipher_)
       list_.decode(cipher_->open(*file).value_or(Bytes()), wall_);
+    if (list_.all().empty()) save_at_ = began_;
     add_expected();
   }
 
@@ -90,6 +92,7 @@ class SubjectMonitor final : public SubjectWatch {
       if (from.reads_files && is_file_read_again(message, *entry)) continue;
       entry->is_secret = (entry->is_secret && entry->count > 0) ||
                          (origin ? any_pattern_matches(relayed_patterns_, subject) : from.relays);
+      if (entry->rule != nullptr && entry->count == 0 && !entry->was_retained) has_new_verdict_ = true;
       if (message.is_replay) {
         if (entry->count > 0 || std::exchange(entry->was_retained, true)) continue;
         entry->source = source;
@@ -289,6 +292,11 @@ class SubjectMonitor final : public SubjectWatch {
     if (silence) set_silence(entry, std::max(entry.silence, *silence), true);
   }
 
+  // A save costs the flash as much as a dozen commits.
+  Nanoseconds pause_after(Nanoseconds now) const {
+    return rules_.empty() ? kSaveSubjectsEvery : std::clamp(now - began_, kFirstSubjectsSave, kSaveSubjectsEvery);
+  }
+
   Result<void> write() {
     const std::lock_guard writing(write_mutex_);
     std::unique_lock lock(mutex_);
@@ -297,7 +305,7 @@ class SubjectMonitor final : public SubjectWatch {
     Bytes file(kFrameHeaderSize);
     list_.encode(file);
     const Nanoseconds now = clock_.monotonic();
-    save_at_ = now + std::clamp(now - began_, kFirstSubjectsSave, kSaveSubjectsEvery);
+    save_at_ = now + pause_after(now);
     if (std::exchange(has_new_verdict_, false))
       verdict_debt_until_ =
           std::max(verdict_debt_until_, now) + kVerdictPausePerByte * static_cast<std::int64_t>(file.size());
@@ -325,7 +333,7 @@ class SubjectMonitor final : public SubjectWatch {
   Listening all_sources_;                       // for a subject whose source is not known
   std::map<std::string, std::vector<SiteTimeline>, std::less<>> sites_;
   Nanoseconds now_ = began_, wall_ = clock_.wall().since_1970, noted_at_ = began_;
-  Nanoseconds save_at_ = began_ + kFirstSubjectsSave, verdict_debt_until_{0};
+  Nanoseconds save_at_ = began_ + pause_after(began_), verdict_debt_until_{0};
   bool has_changed_ = false, has_new_verdict_ = false, has_further_silence_ = false;
 };
 

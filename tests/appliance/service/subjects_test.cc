@@ -311,6 +311,31 @@ TEST_F(DeviceSubjects, List_LosesAtMostFifteenMinutesInAPowerCut_AndOutlastsAKey
   EXPECT_EQ(listed().size(), 1U);
 }
 
+TEST_F(DeviceSubjects, NewWatchedSubject_SurvivesAPowerCutAtOnce) {
+  sensors = 0;
+  hear("door.opened");
+  run(1h);
+  hear("tele.new.SENSOR");
+  watch->save_if_due();
+  cut_power();
+  run(1h);
+  EXPECT_PRED_FORMAT2(testing::IsSubstring, "tele.new.SENSOR", problem());
+}
+
+TEST_F(DeviceSubjects, WithoutExpectations_OnlyTheFirstMessageIsSavedEarly) {
+  sensors = 0;
+  config.expectations.clear();
+  start();
+  hear("door.opened");
+  watch->save_if_due();
+  cut_power();
+  hear("door.closed");
+  run(14min);
+  cut_power();
+  ASSERT_EQ(listed().size(), 1U);
+  EXPECT_EQ(listed().at(0)["subject"].text(), "door.opened");
+}
+
 TEST_F(DeviceSubjects, DamagedFile_CountsAsEmpty) {
   run(1h);
   Bytes file = *read_file(disk, kSubjectsFile, 1 << 20);
