@@ -369,14 +369,14 @@ void add_gateway_init_command(CommandTree& tree, CLI::App& gateway) {
       ->required();
   CLI::Option* spool = init->add_flag("--spool", options->spool, "Store records at the hub, and retry from there");
   init->add_flag("--no-spool", options->no_spool, "Store nothing, even for an MQTT broker")->excludes(spool);
-  add_keep_option(*init, *options)->needs(spool);
-  add_unsafe_option(*init, *options)->needs(spool);
+  add_keep_option(*init, *options);
+  add_unsafe_option(*init, *options);
   begin_group(*init, kSourceGroup);
   init->add_option("--listen", options->listen, "Address for the devices (default: 0.0.0.0:8443)");
   CLI::Option* certificate =
       init->add_option("--tls-cert", options->tls_cert, "Certificate chain, to listen for HTTPS");
   certificate->needs(init->add_option("--tls-key", options->tls_key, "Its private key")->needs(certificate));
-  add_ignore_option(*init, *options)->needs(spool);
+  add_ignore_option(*init, *options);
   add_target_options(*init, *options)->required();
   add_time_options(*init, *options);
   add_list_option(*init, "--subjects", options->subjects, "Subjects of a new stream, separated by commas");

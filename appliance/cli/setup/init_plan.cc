@@ -731,6 +731,11 @@ Result<InitPlan> plan_gateway(const InitOptions& options) {
       {kGatewayConfigFile, kInitGatewayKeyFile, std::string(kInitGatewayKeyFile) + ".pub", kInitDevicesFile}));
   // Only a spool can pace a backlog, which would overflow the queues of a broker's subscribers (D15).
   plan.takes_custody = options.spool || (plan.delivers_to_mqtt() && !options.no_spool);
+  for (const auto& [option, is_given] :
+       {std::pair("--keep-delivered", options.keep_delivered.has_value()),
+        std::pair("--allow-unsafe-fs", options.allow_unsafe_fs), std::pair("--ignore", !options.ignore.empty())}) {
+    if (is_given && !plan.takes_custody) return bad_option(option, "requires --spool");
+  }
   HOLDFAST_TRY(plan_flow(options, plan));
   if (!plan.takes_custody) return plan;
   HOLDFAST_TRY(check_nothing_exists(options.directory, plan, {kGatewaySpoolKeyFile, kInitStateDirectory}));

@@ -781,6 +781,8 @@ TEST(GatewayInit, ForABroker_HasASpoolThatPacesBacklogs_UnlessRefused) {
   EXPECT_TRUE(has_spool("paced", "--to mqtt://" + free_address()));
   EXPECT_FALSE(has_spool("stateless", "--no-spool --to mqtt://" + free_address()));
   EXPECT_FALSE(has_spool("files", "--to ./out"));
+  EXPECT_TRUE(has_spool("keeping", "--keep-delivered 30d --to mqtt://" + free_address()));
+  EXPECT_EQ(shell.run("holdfast gateway init other --keep-delivered 30d --to ./out").code, 2);
 }
 
 }  // namespace
