@@ -67,6 +67,15 @@ bool continues_search(Backlog& backlog, const SendAttempt& attempt, const Outcom
   return failed != kSearchPause && failed < kSearchEnd;
 }
 
+// D14. A site's lane may have skipped earlier records of a subject that now has a lane of its own.
+void inherit_skipped(Lanes& lanes, const DueRecord& record) {
+  const auto own = find_subject(lanes, record), site = lanes.find(site_lane(record));
+  if (own == lanes.end() || site == lanes.end()) return;
+  if (own->second.oldest() || own->second.first() != 0 || site->second.first() == 0) return;
+  own->second.return_to(site->second.first());
+  own->second.count_untried(record.priority);
+}
+
 }  // namespace
 
 StandingKind Blame::standing() const {
@@ -442,6 +451,7 @@ void Blame::apply_refusal(const SendAttempt& attempt, const Outcome& outcome, co
     block_subject(pending, outcome, attempt.began, now);
   } else if (decided.lane) {
     hold(lane, outcome, now);
+    inherit_skipped(backlog_.lanes(), pending.record);
   }
   const bool was_failing = streak_.is_failing;
   streak_.is_failing = was_failing || decided.target;
@@ -551,6 +561,7 @@ void Blame::apply_target_failure(const SendAttempt& attempt, const Outcome& outc
   } else if (decided.lane || (seen.is_new && streak_.outage.failures() >= kTestsBeforeLaneIsSuspected)) {
     hold(lane, outcome, now);
   }
+  if (!seen.keeps_order) inherit_skipped(backlog_.lanes(), pending.record);
   backlog_.park(std::move(pending));
 }
 

@@ -78,7 +78,7 @@ const TrackedRecord* Scheduler::follower_of_failure() const {
   const TrackedRecord* parked = later_in(backlog_.parked(), place, *failed, false);
   const bool is_ready = parked == nullptr || (ready != nullptr && ready->record.sequence > parked->record.sequence);
   const TrackedRecord* newest = is_ready ? ready : parked;
-  if (newest == nullptr || newest->has_successor) return nullptr;
+  if (newest == nullptr || newest->has_successor || (link_.is_metered() && newest->is_large())) return nullptr;
   const Lane* lane = backlog_.lane_of(newest->record);
   if (lane != backlog_.lane_of(failed->record) || (lane != nullptr && (lane->oldest() || lane->partial())))
     return nullptr;

@@ -33,11 +33,16 @@ add_to_tier(extended delivery_sim delivery_sim_hub delivery_sim_scripts NEEDS de
 # Seeds beyond those that show a rare case: a cut that hits a record among transfers, and a refund that lets the next photo fit.
 # In 7055 and 14266, other records join a batch after a failure with a large response.
 # In 3314 and 11164, a record hangs while its subject's newest one waits.
-foreach(seed 3314 7055 10410 11164 14266 17760)
+# In 5270, a large record follows a failure on a budget. In 6161, one cut hits records of several subjects.
+foreach(seed 3314 5270 6161 7055 10410 11164 14266 17760)
   add_test(NAME delivery_sim_${seed} COMMAND delivery_sim --seed ${seed})
   set_tests_properties(delivery_sim_${seed} PROPERTIES LABELS integration TIMEOUT 900)
   add_to_tier(extended delivery_sim_${seed} NEEDS delivery_sim)
 endforeach()
+# A subject gets a lane while that of its site has skipped one of its records.
+add_test(NAME delivery_sim_hub_5642 COMMAND delivery_sim --hub --seed 5642)
+set_tests_properties(delivery_sim_hub_5642 PROPERTIES LABELS integration TIMEOUT 900)
+add_to_tier(extended delivery_sim_hub_5642 NEEDS delivery_sim)
 # During an outage, readings hide a command of a lower priority.
 add_test(NAME delivery_sim_scripts_331 COMMAND delivery_sim --scripts --seed 331)
 set_tests_properties(delivery_sim_scripts_331 PROPERTIES LABELS integration TIMEOUT 900)

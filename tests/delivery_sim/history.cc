@@ -69,7 +69,7 @@ void History::note_failure(const Transfer& transfer, const std::optional<Outcome
     seen.seems_bad = seen.seems_bad || (seen.accepted_at_failure && accepted > *seen.accepted_at_failure);
     seen.accepted_at_failure = accepted;
     lane_of(record).failed_at = world.now();
-    last_failed = &record;
+    just_failed.insert(record.subject);
   }
   failure_reached_target = true;
   world.period.wasted += transfer.sent + transfer.response;

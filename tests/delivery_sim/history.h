@@ -89,7 +89,7 @@ struct History {
   std::array<LaneHistory, kSubjects.size()> lanes;
   bool running = false, held = false;
   std::uint64_t accepted = 0;
-  const Record* last_failed = nullptr;  // null once a record has been offered since
+  std::set<std::size_t> just_failed;  // the subjects that have failed since a record was last offered
   // Since a record was last accepted:
   bool failing = false;
   bool failing_totally = false;  // through the link or the whole target

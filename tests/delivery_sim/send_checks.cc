@@ -118,8 +118,7 @@ void Checks::offered(const Transfer& transfer, std::size_t batch) {
   if (seen.in_flight) fail(Rule::d4, "#{} is in flight twice", record.sequence);
   seen.in_flight = true;
   seen.offered_at = world_.now();
-  const Record* failed = std::exchange(seen_.last_failed, nullptr);
-  seen.followed_failure = failed != nullptr && failed->subject == record.subject;
+  seen.followed_failure = std::exchange(seen_.just_failed, {}).contains(record.subject);
   ++world_.in_flight.at(seen_.index).records;
   world_.in_flight.at(seen_.index).bytes += record.bytes;
   allow_for(transfer);
