@@ -73,7 +73,8 @@ TEST(QueryCredentials, Removal_KeepsTheReading) {
   EXPECT_EQ(query_without_credentials("/a?u=230&p=1500&&key=t"), "u=230&p=1500&&key=t");
   EXPECT_EQ(query_without_credentials("/a?u=230.45&p=1500"), "u=230.45&p=1500");
   EXPECT_EQ(query_without_credentials("/a?u=230V&p=1500W"), "u=230V&p=1500W");
-  EXPECT_EQ(query_without_credentials("/a?sig=0a1b2c&token=S"), "");
+  EXPECT_EQ(query_without_credentials("/a?sig=0a1b2c3d4e5f6a7b&token=S"), "");
+  EXPECT_EQ(query_without_credentials("/a?sig=-70dBm&token=S"), "sig=-70dBm");
 }
 
 TEST(QueryCredentials, Payload_ChangesOnlyIfItIsTheQuery) {

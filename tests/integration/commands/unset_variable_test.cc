@@ -44,7 +44,7 @@ TEST_F(MissingVariable, OfATarget_KeepsItsRecordsUntilItIsSet) {
 }
 
 TEST_F(MissingVariable, OfASourceOrARoute_LeavesTheFilesUntilItIsSet) {
-  for (const char* edit : {R"(sed -i '/^type = "directory"/a subject = "${HOLDFAST_TEST_PLACE}"' box/holdfast.toml)",
+  for (const char* edit : {R"(sed -i '/^type = "directory"/a exclude = ["${HOLDFAST_TEST_PLACE}*"]' box/holdfast.toml)",
                            R"(printf '[[route]]\nsubjects = ["${HOLDFAST_TEST_PLACE}.>"]\nignore = true\n)"
                            R"([[route]]\nsubjects = [">"]\ntargets = ["out"]\n' >>box/holdfast.toml)"}) {
     shell_.ok("rm -rf box in out && mkdir in");
@@ -59,6 +59,20 @@ TEST_F(MissingVariable, OfASourceOrARoute_LeavesTheFilesUntilItIsSet) {
     EXPECT_TRUE(has_arrived("$(find out -name level.txt)")) << edit;
     shell_.stop();
   }
+}
+
+TEST_F(MissingVariable, ThatLeavesAKeyInvalid_StopsTheStartAndLeavesTheFiles) {
+  shell_.ok("mkdir in");
+  shell_.init("box --from ./in --to ./out");
+  shell_.ok(R"(sed -i '/^type = "directory"/a subject = "${HOLDFAST_TEST_PLACE}"' box/holdfast.toml)");
+  start_with_it();
+  shell_.stop();
+  shell_.ok("printf 21.5 >level.txt && mv level.txt in");
+  const ProgramAnswer run = shell_.run("holdfast run -c box 2>&1");
+  EXPECT_NE(run.code, 0);
+  EXPECT_NE(run.out.find("HOLDFAST_TEST_PLACE is not set"), std::string::npos) << run.out;
+  start_with_it();
+  EXPECT_TRUE(has_arrived("$(find out -name level.txt)"));
 }
 
 constexpr const char* kRoutes = R"(printf '[[route]]\n%s\nsubjects = ["${HOLDFAST_TEST_PLACE}.>"]\ntargets = ["out"]\n)"

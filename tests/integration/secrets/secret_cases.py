@@ -227,7 +227,7 @@ class Plant:
         s = self.secrets
         for name in REFUSING:
             login = {"X-Access-Token": s["refused header"]}
-            self.post("relay", f"/refused/{name}?token={s['refused query']}", "bad", login)
+            self.post("relay", f"/refused/{name}?token={s['refused query']}", "bad!", login)
         eventually(lambda: "rejected_unproven" in holder.run("status", "--json"), lambda: holder.run("status"))
         holder.show_records()
 

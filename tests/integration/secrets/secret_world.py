@@ -53,7 +53,7 @@ class Secrets:
 
 
 class Recorder:
-    """An HTTP server. It refuses a body with `bad`, and quotes the whole request then. /token issues OAuth2 tokens."""
+    """An HTTP server. It refuses a body with `bad!`, and quotes the request then. /token issues OAuth2 tokens."""
 
     def __init__(self, cleanup: ExitStack, access_token: str = "") -> None:
         self.requests: list[str] = []
@@ -71,7 +71,7 @@ class Recorder:
                     status = 200 if self.path in stored or self.path.strip("/") == "lake" else 404
                 elif self.headers["If-None-Match"] and self.path in stored:
                     status, answer = 412, "<Error><Code>PreconditionFailed</Code></Error>"
-                elif b"bad" in body:
+                elif b"bad!" in body:
                     names = ("Authorization", "X-Own-Key", "X-Tenant", "X-Access-Token", "X-Amz-Security-Token")
                     logins = [self.headers[name] for name in names if name in self.headers]
                     logins += [base64.b64decode(one[6:]).decode() for one in logins if one.startswith("Basic ")]
