@@ -53,14 +53,20 @@ std::array<ContactReason, 3> Contacts::before_records(const Plan& plan, const Co
 Nanoseconds Contacts::look_for_news(const Plan& plan, const ContactLink& link, bool has_sent, Nanoseconds now) {
   const bool may_report = reporter_ != nullptr && options_.heartbeat && !heartbeat_.is_overdue(now) && link.is_open &&
                           !link.down_until && plan.reason != LinkWait::gathering;
-  if (may_report && std::exchange(report_ordered_, false) && wants_ordered_report(link)) {
+  const bool is_ordered = may_report && std::exchange(report_ordered_, false);
+  if (is_ordered && wants_ordered_report(link)) {
     kicked_at_.reset();
     report_now(now);
     return kNever;
   }
   if (!report_ordered_) kicked_at_.reset();
+  if (is_ordered) news_.look_early();  // a sync can end before the next regular look
+  const Nanoseconds look_at = may_report ? look_if_due(plan, link, has_sent, now) : kNever;
   if (next(plan, link).at > now) orders_answered_ = orders_seen_;
-  if (!may_report) return kNever;
+  return look_at;
+}
+
+Nanoseconds Contacts::look_if_due(const Plan& plan, const ContactLink& link, bool has_sent, Nanoseconds now) {
   const bool in_reserve = !link.has_budget;
   if (const Nanoseconds look_at = news_.next_look(in_reserve); now < look_at) return look_at;
   if (reporter_->has_news(plan.reason == LinkWait::budget)) {

@@ -93,6 +93,7 @@ class Contacts {
 
  private:
   void hasten(ContactReason reason, Nanoseconds now);
+  Nanoseconds look_if_due(const Plan& plan, const ContactLink& link, bool has_sent, Nanoseconds now);
   bool wants_ordered_report(const ContactLink& link) const;
 
   const ContactOptions options_;

@@ -18,6 +18,8 @@ class NewsPacing {
     return from_reserve_ < kMostFromReserve ? look_at_ : kNever;
   }
   void found_none(Nanoseconds now) { look_at_ = now + kLookEvery; }
+  // The pause after news still applies.
+  void look_early() { look_at_ = pause_ends_; }
   // The pause doubles, so a state that keeps changing costs little. It starts anew after a long time without news.
   void found(bool metered, bool in_reserve, Nanoseconds now) {
     const BackoffOptions pauses = metered ? kMeteredPauses : kPauses;

@@ -85,6 +85,20 @@ TEST_F(ContactReasons, News_IsReported_ButNotWhileRecordsGatherOrTheTargetIsDown
   EXPECT_EQ(due_at(2s), ContactReason::news);
 }
 
+TEST_F(ContactReasons, Kick_FindsNewsAtOnce_ButKeepsThePauseAfterNews) {
+  contacts.note_success(1s);
+  EXPECT_EQ(due_at(2s, kMetered), ContactReason::none);
+  reporter.news = true;
+  EXPECT_EQ(due_at(3s, kMetered), ContactReason::none);
+  kick(3s);
+  EXPECT_EQ(due_at(3s, kMetered), ContactReason::news);
+  EXPECT_TRUE(contacts.may_report_soon());
+  contacts.note_success(4s);
+  kick(5s);
+  EXPECT_EQ(due_at(5s, kMetered), ContactReason::none);
+  EXPECT_FALSE(contacts.may_report_soon());
+}
+
 TEST_F(ContactReasons, TimeOnCredit_NeedsSomethingThatWaitsForTheBudget) {
   EXPECT_TRUE(precedes_records(ContactReason::time_on_credit, kSpent, {.has_records = true, .wants_time = true}));
   EXPECT_FALSE(precedes_records(ContactReason::time_on_credit, kSpent, {.wants_time = true}));
