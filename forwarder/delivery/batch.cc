@@ -348,7 +348,9 @@ void Batch::finish(const Result<void>& result, Nanoseconds now) {
   }
   const bool any_accepted = std::exchange(has_progressed_, false) || blame_.accepted() > accepted_before_;
   const std::int64_t cost = account_for_waste(link_.uplinks() ? link_.uplinks()->landed() : 0);
-  if (!any_accepted && !entries_.empty()) blame_.batch_failed(cost, now);
+  // A connection that fails has a cost too, but it casts no doubt on a record, so the next one must wait (D3).
+  const bool any_sent = std::ranges::any_of(entries_, &Entry::has_failed);
+  if (!any_accepted && !entries_.empty()) blame_.batch_failed(any_sent ? cost : 0, now);
   if (is_cut || named) {
     const char* code = is_cut ? silence.state : named->state;
     blame_.target_down(*code != '\0' ? code : "refused", named ? named->retry_after : std::nullopt, now);

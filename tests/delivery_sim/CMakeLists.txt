@@ -34,7 +34,8 @@ add_to_tier(extended delivery_sim delivery_sim_hub delivery_sim_scripts NEEDS de
 # In 7055 and 14266, other records join a batch after a failure with a large response.
 # In 3314 and 11164, a record hangs while its subject's newest one waits.
 # In 5270, a large record follows a failure on a budget. In 6161, one cut hits records of several subjects.
-foreach(seed 3314 5270 6161 7055 10410 11164 14266 17760)
+# In 9325, connections fail on a budget after one record has. In 19581, a lane's newest record gets a successor.
+foreach(seed 3314 5270 6161 7055 9325 10410 11164 14266 17760 19581)
   add_test(NAME delivery_sim_${seed} COMMAND delivery_sim --seed ${seed})
   set_tests_properties(delivery_sim_${seed} PROPERTIES LABELS integration TIMEOUT 900)
   add_to_tier(extended delivery_sim_${seed} NEEDS delivery_sim)

@@ -85,6 +85,7 @@ class Checks {
   void check_urgent_first(const Record& record);
   void check_reserve(const Record& record);
   void check_test(const Record& record);
+  void check_failed_connection();
   void check_retry(const Record& record);
   void check_retry_share(const Transfer& transfer);
   void check_last_state(const Record& record);
@@ -106,6 +107,8 @@ class Checks {
   const std::function<std::string()> alerts_;
   std::array<std::deque<const Record*>, kPriorities> unsent_;  // and not passed yet
   Outage outage_;
+  int failed_connections_ = 0;
+  Nanoseconds failed_connections_since_{0};
   bool kick_pending_ = false;
   Nanoseconds step_began_{0}, active_at_{0};
   std::size_t largest_record_ = 0;

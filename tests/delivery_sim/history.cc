@@ -65,6 +65,7 @@ void History::note_failure(const Transfer& transfer, const std::optional<Outcome
   failing = true;
   failed_at = world.now();
   if (!transfer.connected) return;
+  seen.had_no_response = seen.had_no_response || !outcome;
   if (outcome || transfer.sent > 0) {
     seen.seems_bad = seen.seems_bad || (seen.accepted_at_failure && accepted > *seen.accepted_at_failure);
     seen.accepted_at_failure = accepted;
@@ -98,8 +99,12 @@ void History::note_failure(const Transfer& transfer, const std::optional<Outcome
   // An HTTP target reports "no_answer" for each request that a cut has hit.
   const bool blamed = refused || record.large() || transfer.fault != nullptr ||
                       (first_batch == 1 && transfer.place == 0) || (setup.sends_requests() && transfer.sent > 0);
-  if (!blamed || !is_pending(record)) return;
+  if (!blamed) return;
   LaneHistory& lane = lane_of(record);
+  if (!is_pending(record)) {  // it has expired in flight, but its failure still counts against its lane
+    lane.last_troubled = world.now();
+    return;
+  }
   if (outcome && outcome->kind == OutcomeKind::hold_lane) {
     lane.failures += 2;
     lane.is_held = true;

@@ -11,7 +11,7 @@ inline constexpr double kKeptFromTransfers = 0.2;  // of the budget (D9)
 struct RecordHistory {
   bool stored = false;  // upstream
   bool sent = false;    // it was given to a connection
-  bool in_flight = false, is_being_refused = false;
+  bool in_flight = false, is_being_refused = false, had_no_response = false;
   bool suspect = false;    // the scheduler has had a reason to blame it
   bool new_alarm = false;  // no other urgent record was pending in the minute before it arrived
   int rejections = 0;

@@ -16,6 +16,9 @@ constexpr int kCallsAsEvidence = 2;
 // D3. A backoff with full jitter starts at 1 s, and at its cap of 60 s it averages 30 s.
 constexpr int kEarlyTests = 20;
 constexpr Nanoseconds kTestEvery = 10s;
+// D3. Each connection that fails is followed by a backoff, whatever records wait.
+constexpr int kMostFailedConnections = 30;
+constexpr Nanoseconds kConnectionsCountedFor = 10s;
 // D4. The scheduler sees only the sum of the traffic, so it may charge a record with as little as half of its waste.
 constexpr double kWasteCharged = 0.5;
 constexpr double kWasteUnit = 100e3;
@@ -160,6 +163,15 @@ void Checks::check_test(const Record& record) {
     fail(Rule::d3, "#{} tests the target again, while #{} waits", record.sequence, small->sequence);
 }
 
+void Checks::check_failed_connection() {
+  if (world_.now() - failed_connections_since_ > kConnectionsCountedFor) {
+    failed_connections_since_ = world_.now();
+    failed_connections_ = 0;
+  }
+  if (++failed_connections_ > kMostFailedConnections)
+    fail(Rule::d3, "{} connections have failed within {} s", failed_connections_, kConnectionsCountedFor / 1s);
+}
+
 void Checks::check_retry(const Record& record) {
   RecordHistory::Debt& debt = seen_.of(record).debt;
   if (world_.now() < debt.asked_until) fail(Rule::d4, "#{} is sent before its Retry-After", record.sequence);
@@ -226,6 +238,7 @@ void Checks::check_last_state(const Record& record) {
     const bool has_failed = seen.accepted_at_failure.has_value();
     const bool must_wait = seen.asked_until > newest.offered_at || earlier.large() || record.urgent();
     if (has_failed && (follows_failure || must_wait || is_metered())) continue;
+    if (record.urgent() && seen.had_no_response) continue;
     if (record.urgent() && seen.in_flight && world_.now() - newest.offered_at >= LastRecordGate::kLongestUrgentWait)
       continue;
     // Photos differ in size, and so in their lanes and in what the budget lets pass.
@@ -286,6 +299,7 @@ void Checks::ended(const Transfer& transfer, const std::optional<Outcome>& outco
     outage_ = {};
     return;
   }
+  if (!transfer.connected && transfer.place == 0) check_failed_connection();
   const int failures = seen.debt.failures;
   seen_.note_failure(transfer, outcome);
   if (seen.debt.failures > failures && !kick_pending_) check_retry_share(transfer);

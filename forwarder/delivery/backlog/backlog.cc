@@ -243,6 +243,8 @@ void Backlog::keep_for_test(Lane& lane, TrackedRecord pending, bool is_newest) {
     return;
   }
   if (pending.is_state && lane.untried(pending.record.priority) > 1) {
+    if (TrackedRecord* kept = find_parked(lane.newest()); kept != nullptr && share_last_state(*kept, pending))
+      kept->has_successor = true;
     const std::unique_ptr<TrackedRecord> before = lane.exchange_last(pending);
     if (!before || !share_last_state(*before, pending) || is_tracked(before->mark())) return;
     pending = std::move(*before);
