@@ -13,6 +13,7 @@
 #include "appliance/intake/read_time.h"
 #include "spool/fs/posix_file.h"
 #include "tests/integration/scene.h"
+#include "tests/integration/sync_device.h"
 #include "tests/support/net/free_port.h"
 #include "tests/support/temporary_directory.h"
 

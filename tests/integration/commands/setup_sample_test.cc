@@ -172,8 +172,8 @@ TEST_F(InitSample, WithoutATerminal_WhatTheDataCannotSay_IsRefusedWithItsOption)
 TEST_F(InitSample, InfluxWriteUrl_GetsTheRowsOwnTime_WithoutThePreset) {
   const std::string to = " --to 'https://db.example/write?db=x'";
   EXPECT_CONTAINS(refusal(kLocalRows, to), "--time-zone is needed");
-  for (const std::string batch : {"", " --batch"}) {
-    EXPECT_CONTAINS(follow(kLocalRows, "--time-zone UTC" + to + batch), "level=1.5 1772359200000");
+  for (const char* options : {"--time-zone UTC", "--time-zone UTC --batch"}) {
+    EXPECT_CONTAINS(follow(kLocalRows, options + to), "level=1.5 1772359200000");
     shell_.expect_clean_check();
   }
   write_file("g.json", R"({"ts":1772359200,"v":1})");

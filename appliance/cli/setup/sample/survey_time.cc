@@ -143,7 +143,7 @@ Result<std::optional<FoundTime>> confirm_time(const InitPlan& plan, const Sample
   std::vector<std::string> excluded;
   while (time && !time->doubtful.empty()) {
     excluded.push_back(time->doubtful);
-    const auto without = find_common_time(files, {}, excluded);
+    auto without = find_common_time(files, {}, excluded);
     if (!without) return without;
     const std::string claim =
         fmt::format("{} belongs to a reading's own time, as in \"{}\"", time->doubtful, time->example);
