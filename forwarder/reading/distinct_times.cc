@@ -96,7 +96,7 @@ void DistinctTimes::place(const Reading& reading, ReadingFacts& facts) {
     return;
   }
   const std::uint64_t first = first_own_digits(facts.is_exact, reading.payload);
-  const std::uint64_t unseen_rows = has_same_time ? previous.unseen_rows : is_known ? 0 : reading.earlier_rows;
+  const std::uint64_t unseen_rows = has_same_time ? previous.unseen_rows : reading.earlier_rows;
   const bool follows = has_same_time && !is_row;
   const auto time = static_cast<std::uint64_t>(reading.time_ns);
   facts.step = take(points_, (reading.series * kSpread) + time + first,

@@ -10,7 +10,8 @@ endfunction()
 add_readings_test(default readings --seeds 1..24 --destinations influxdb,postgres,thingsboard)
 add_readings_test(extended readings_extended --seeds 25..84)
 # A restart in a repeated hour without a zone and with a wrong one, and a message near that hour with a wrong format.
-foreach(seed 642 651 739)
+# In 752, one logger has several files, and rows with one time continue after a restart.
+foreach(seed 642 651 739 752)
   add_readings_test(extended readings_seed_${seed} --seeds ${seed})
 endforeach()
 
