@@ -130,8 +130,12 @@ void add_other_keys(FleetRow& row, const FleetEntry& own, const SiteKeys& keys, 
     std::ranges::transform(cleared, other.cleared, cleared.begin(), std::ranges::max);
     other.cleared = cleared;
     if (key->first != row.fingerprint) add_other_key(balance, other, true);
-    if (row.is_removed && key->first != row.fingerprint) {
-      for (const HubEntry& hub : other.hubs) balance.hubs.push_back({hub.hub, hub.at, hub.holdings});
+    // An enrolled key takes over the records of its own site's name, but not those of an earlier name.
+    const bool is_renamed = key->second.report && key->second.report->site != row.site;
+    for (const HubEntry& hub : other.hubs) {
+      const bool holds_records = hub.holdings.waiting + hub.holdings.quarantined > 0;
+      if (key->first != row.fingerprint && (row.is_removed || (is_renamed && holds_records)))
+        balance.hubs.push_back({hub.hub, hub.at, hub.holdings});
     }
     const SpoolTotals* totals = totals_of_entry(key->second);
     if (totals == nullptr || (current == nullptr && !row.is_removed) || !spools.insert(totals->spool).second) continue;

@@ -372,6 +372,11 @@ TEST(HubBalance, RecordsThatWaitUnderARemovedKey_KeepTheSiteIncomplete) {
     EXPECT_EQ(site.complete(after).code, 1);
     EXPECT_LT(site.row()["complete_until"].text(), after);
   }
+
+  site.office.enroll(fmt::format("{} truck-10 >\n", renewed.key.public_key().text()));
+  site.gateway.start();
+  EXPECT_TRUE(site.shows("hub_waiting", 3)) << "also after the site is renamed";
+  EXPECT_EQ(site.complete(after).code, 1);
 }
 
 TEST(HubBalance, CompleteAfterOneSync_EvenWithMoreNewMarksThanAReportHolds) {
