@@ -37,6 +37,8 @@ class Logger:
 
     def swap_columns(self) -> None:
         """Continues the file as a logger does after a change of its program."""
+        if not self.rows:
+            return  # two different headers without a row between them need `header_line`
         self.columns.reverse()
         self.append("# the logger has restarted\n" + self.header())
 
