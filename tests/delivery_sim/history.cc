@@ -102,7 +102,7 @@ void History::note_failure(const Transfer& transfer, const std::optional<Outcome
   if (!blamed) return;
   LaneHistory& lane = lane_of(record);
   if (!is_pending(record)) {  // it has expired in flight, but its failure still counts against its lane
-    lane.last_troubled = world.now();
+    ++lane.failures;
     return;
   }
   if (outcome && outcome->kind == OutcomeKind::hold_lane) {
