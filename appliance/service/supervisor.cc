@@ -107,6 +107,8 @@ class Supervisor {
 int Supervisor::run(Custody custody) {
   const Nanoseconds began = Progress::now();
   const Config& config = config_->config();
+  // Before anything responds, so that whoever has seen the service running can stop it cleanly.
+  loop_.on_signal([this](int signal) { on_signal(signal); });
   // The service works without the socket, so a failure is no reason not to start.
   if (const auto listening = listen_at(config.control.socket)) {
     serve_control(*listening, config.control.socket);
@@ -121,7 +123,6 @@ int Supervisor::run(Custody custody) {
   const Spool& spool = *custody.spool;
   service_ = std::make_unique<Service>(config_, std::move(custody), std::set<std::string>(), sources_, log_, watch_);
   reloader_ = std::make_unique<Worker>("reload", [this] { return serve_reloads(); });
-  loop_.on_signal([this](int signal) { on_signal(signal); });
   mask_reload_signal(SIG_UNBLOCK);
   loop_.every(watchdog_interval(), [this] { tick(); });
   notify_ready();
