@@ -181,6 +181,8 @@ holds "which reaches the target under its name" eventually arrived photo /srv/ph
 holds "and is deleted, with its claim" eventually fails arrived photo /srv/drop
 # shellcheck source=tests/packaging/instruments_story.sh
 . /root/instruments_story.sh
+# shellcheck source=tests/packaging/watching_story.sh
+. /root/watching_story.sh
 holds "nothing stays queued" eventually says "backlog empty"
 systemctl stop holdfast
 holds "so far the first-boot unit was skipped" test "$(systemctl show --value -p ConditionResult holdfast-first-boot)" = no

@@ -68,7 +68,7 @@ if [ -z "$build" ]; then
   install -m 644 systemd/*.service "$root/usr/lib/systemd/system"
   install -m 644 docs/guides/fleet/cloning.md docs/guides/instruments.md "$root/root"
   install tests/packaging/boot_story.sh "$root/root/story.sh"
-  install tests/packaging/{install,instruments}_story.sh "$root/root"
+  install tests/packaging/{install,instruments,watching}_story.sh "$root/root"
 else
   deb=$(packaging/pack_deb.sh "$build" "$run/package") || fail "the package was not built"
   mv "$deb" "$root/root/new.deb"

@@ -5,10 +5,16 @@
 last_block() { tac /root/instruments.md | sed -n "1,/^\`\`\`$1\$/p" | tac | sed -n '2,/^```$/p' | sed '$d'; }
 serial_said() { [ "$(journalctl -t holdfast-serial -o cat | grep -cF "$1")" -ge "${2:-1}" ]; }
 copies() { [ "$(grep -rlF --exclude='.*' "$1" /srv/photos | wc -l)" -eq "$2" ]; }
+# The instrument is within a line when the port is opened. After a silence, its first line would count as whole.
 plug_in() {
+  local talker status=0
+  while sleep 0.1; do [ ! -c /run/instrument ] || printf TORN >/run/instrument; done &
+  talker=$!
   socat pty,link=/dev/ttyUSB0,rawer,group=dialout,mode=660 pty,link=/run/instrument,rawer &
   adapter=$!
-  eventually serial_said "reading /dev/ttyUSB0" "$1" && eventually test -e /run/instrument
+  eventually serial_said "reading /dev/ttyUSB0" "$1" && eventually test -e /run/instrument || status=1
+  kill "$talker" && wait "$talker"
+  return "$status"
 }
 
 last_block ini >/etc/holdfast/serial-ttyUSB0.conf
