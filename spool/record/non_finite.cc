@@ -27,8 +27,10 @@ std::size_t end_of_quoted(std::string_view text, std::size_t at) {
   return text.size();
 }
 
+enum class NonFiniteForm : std::uint8_t { null, quoted_infinity, blanked };
+
 // A match within a longer word needs no care, because the result is then not JSON.
-std::optional<Bytes> replace_non_finite(ByteView payload, bool quotes_infinity) {
+std::optional<Bytes> replace_non_finite(ByteView payload, NonFiniteForm form) {
   const std::string_view text = as_text(payload);
   std::string json;
   std::size_t copied = 0;
@@ -38,8 +40,13 @@ std::optional<Bytes> replace_non_finite(ByteView payload, bool quotes_infinity) 
     const std::size_t size = c == 'n' || c == 'i' || c == '-' || c == '+' ? non_finite_size(text.substr(at)) : 0;
     if (size == 0) continue;
     const char* infinity = c == '-' ? R"("-Infinity")" : R"("Infinity")";
-    const bool is_null = !quotes_infinity || ascii_lower(text[at + size - 1]) == 'n';
-    json.append(text.substr(copied, at - copied)).append(is_null ? "null" : infinity);
+    const bool is_null = form == NonFiniteForm::null || ascii_lower(text[at + size - 1]) == 'n';
+    json.append(text.substr(copied, at - copied));
+    if (form == NonFiniteForm::blanked) {
+      json.append("0").append(size - 1, ' ');
+    } else {
+      json.append(is_null ? "null" : infinity);
+    }
     copied = at + size;
     at = copied - 1;
   }
@@ -53,7 +60,13 @@ std::optional<Bytes> replace_non_finite(ByteView payload, bool quotes_infinity) 
 
 // The first pass refuses such a word as a member's name.
 std::optional<Bytes> without_non_finite(ByteView payload) {
-  return replace_non_finite(payload, false) ? replace_non_finite(payload, true) : std::nullopt;
+  if (!replace_non_finite(payload, NonFiniteForm::null)) return std::nullopt;
+  return replace_non_finite(payload, NonFiniteForm::quoted_infinity);
+}
+
+std::optional<Bytes> with_blanked_non_finite(ByteView payload) {
+  if (!replace_non_finite(payload, NonFiniteForm::null)) return std::nullopt;
+  return replace_non_finite(payload, NonFiniteForm::blanked);
 }
 
 const PayloadView& FiniteView::get() const {
@@ -67,7 +80,7 @@ const PayloadView& FiniteView::get() const {
 std::variant<FieldValue, Reason> find_key_field(const FieldPath& path, const PayloadView& payload) {
   auto found = payload.field(path, PathMatch::exact);
   const bool is_not_json = found == decltype(found)(Reason::not_json);
-  const auto json = is_not_json ? replace_non_finite(payload.bytes(), false) : std::nullopt;
+  const auto json = is_not_json ? replace_non_finite(payload.bytes(), NonFiniteForm::null) : std::nullopt;
   auto other = json ? find_field(path, *json) : Reason::not_json;
   return std::holds_alternative<FieldValue>(other) ? std::move(other) : std::move(found);
 }

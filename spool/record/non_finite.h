@@ -8,6 +8,8 @@ namespace holdfast {
 // The object or array with null for each `nan`, and the string "Infinity" or "-Infinity" for each `inf` or `infinity`,
 // in any case and with any sign. Nothing if it has none, or would still not be JSON. Time is linear in the payload.
 std::optional<Bytes> without_non_finite(ByteView payload);
+// Likewise, but with a zero and spaces for each, so that every name and value keeps its position.
+std::optional<Bytes> with_blanked_non_finite(ByteView payload);
 
 // A payload whose NaN and Infinity are read as without_non_finite() does. The payload must outlive it. One thread.
 class FiniteView {

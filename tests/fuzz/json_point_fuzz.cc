@@ -42,15 +42,28 @@ void check_point(const PointEncoder& encoder, const DueRecord& record) {
 
 void check_added_time(const AddedTime& added, const Envelope& envelope) {
   Bytes once, twice;
-  if (!added.append(envelope, envelope.payload, once)) {
+  if (!added.append(envelope, "north", envelope.payload, once)) {
     CHECK(once.empty());
     return;
   }
-  CHECK(!added.append(envelope, once, twice));
+  CHECK(!added.append(envelope, "north", once, twice));
   if (bare_json_text(as_text(once)).starts_with('[')) return;
   const auto found = find_key_field({"ts", {"ts"}}, once);
   // Wrapping can pass the limit of depth.
   CHECK(std::holds_alternative<FieldValue>(found) || envelope.payload.size() >= 2 * kMaxJsonDepth);
+}
+
+// The prefixes are the only difference.
+void check_site_prefix(const Envelope& envelope) {
+  constexpr std::string_view kPrefix = "north/";
+  const auto sent = [&](bool site_prefix) {
+    Bytes out;
+    const AddedTime added("ts", AddedTime::Format::unix_ms, "values", site_prefix);
+    std::string text(as_text(added.append(envelope, "north", envelope.payload, out) ? out : envelope.payload));
+    for (std::size_t at = 0; (at = text.find(kPrefix, at)) != std::string::npos;) text.erase(at, kPrefix.size());
+    return text;
+  };
+  CHECK(sent(true) == sent(false));
 }
 
 }  // namespace
@@ -72,5 +85,6 @@ extern "C" int LLVMFuzzerTestOneInput(const std::uint8_t* data, std::size_t size
   check_point(*kMapped, record);
   check_added_time({"ts", AddedTime::Format::rfc3339, ""}, record.envelope);
   check_added_time({"ts", AddedTime::Format::unix_ms, "values"}, record.envelope);
+  check_site_prefix(record.envelope);
   return 0;
 }

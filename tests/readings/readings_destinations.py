@@ -51,6 +51,7 @@ class Destination(ABC):
 
     def __init__(self, site: str, address: int | str, cleanup: ExitStack) -> None:
         self.site = site
+        self.is_behind_gateway = False
         self.last_arrived: dict[str, Entry] = {}  # by key, where the order of arrival is known
         self.link = Relay(address)
         cleanup.callback(self.link.close)
@@ -225,6 +226,13 @@ class ThingsBoard(Destination):
     def options(self) -> list[str]:
         return ["--preset", "thingsboard", "--to", f"mqtt://token@{HOST}:{self.link.port}"]
 
+    def without_site(self, values: dict[str, Any]) -> dict[str, Any]:
+        """Behind a gateway, all sites share the device, so each name must begin with its own."""
+        prefix = f"{self.site}/" * self.is_behind_gateway
+        if not all(name.startswith(prefix) for name in values):
+            raise OSError(f"{values} would join the series of other sites")
+        return {name.removeprefix(prefix): value for name, value in values.items()}
+
     def read(self) -> list[Entry]:
         for topic, payload in self.reader.messages():
             message = json.loads(payload)
@@ -232,7 +240,7 @@ class ThingsBoard(Destination):
                 raise OSError(f"ThingsBoard would refuse {payload!r} on {topic!r}")
             is_dated = "ts" in message and "values" in message
             instant = message["ts"] if is_dated else time.time_ns() // MILLISECOND
-            values = without_times(message["values"] if is_dated else message)
+            values = without_times(self.without_site(message["values"] if is_dated else message))
             origin = {"file": values.pop("file")} if "file" in values else {}
             for key, value in values.items():
                 self.stored[key, instant] = self.last_arrived[key] = Entry(origin, {key: value}, instant * MILLISECOND)

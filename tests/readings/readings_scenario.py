@@ -44,6 +44,7 @@ class Scenario:
         self.gateway: Gateway | None = None
         self.failing_link = self.destination.link
         if plan.way is not Way.DIRECT:
+            self.destination.is_behind_gateway = True
             self.gateway_port = reserve_port(cleanup)
             self.gateway = Gateway(program, directory / "gateway", cleanup)
             self.uplink = Relay(self.gateway_port)

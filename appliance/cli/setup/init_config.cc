@@ -262,7 +262,8 @@ void write_preset_target(const Preset& preset, const InitPlan& plan, const Serve
   out.begin("[[target]]", plan.target_name(), plan.delivers_to_mqtt() ? "mqtt" : "http");
   write_server(target_client(plan, url), out);
   if (!plan.default_path.empty()) out.set("default_path", plan.default_path, "for all but the clients' own writes");
-  for (const PresetKey& key : preset.target_keys) out.entry(key.assignment, key.comment);
+  for (const PresetKey& key : preset.target_keys)
+    out.entry(plan.is_gateway && key.at_gateway != nullptr ? key.at_gateway : key.assignment, key.comment);
   write_point_time(plan, out);
   if (plan.passes_on_logins) out.entry("relay = true", "send the client's login, unless one is set here");
 }

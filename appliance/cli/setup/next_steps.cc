@@ -202,20 +202,13 @@ std::string schema_step(const Installation& made) {
                      command + " | " + database_client(*plan.to));
 }
 
-// No key of the target puts the site into ThingsBoard's telemetry.
-const char* merged_sites_text(const InitPlan& plan) {
-  if (!plan.is_gateway || !plan.delivers_to_mqtt()) return "";
-  return "All sites become one ThingsBoard device, where fields with the same name form one series; to keep them\n"
-         "apart, give each device --preset thingsboard with a token of its own, instead of this gateway.\n";
-}
-
 // What a server needs before the first record.
 std::string target_steps(const Installation& made) {
   const InitPlan& plan = made.plan;
   if (!plan.table.empty()) return schema_step(made);
   if (!plan.to) return "";
   const ServerUrl& url = *plan.to;
-  if (plan.preset != nullptr) return fmt::format("\n{}\n{}", plan.preset->server_step, merged_sites_text(plan));
+  if (plan.preset != nullptr) return fmt::format("\n{}\n", plan.preset->server_step);
   if (plan.delivers_to_mqtt())
     return fmt::format(
         "\nThe target's broker drops what exceeds a subscriber's queue, and holdfast cannot see that.\n{}",

@@ -17,6 +17,7 @@ struct InitPlan;
 struct PresetKey {
   const char* assignment;  // TOML
   const char* comment;
+  const char* at_gateway = nullptr;  // the assignment there, if it differs
 };
 
 struct Preset {

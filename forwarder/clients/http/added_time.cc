@@ -75,10 +75,50 @@ std::string word_as_json(std::string_view text) {
   return is_text ? json_quoted(text, JsonEscapes::shortest) : std::string();
 }
 
+// Appends an object, or an array of objects, with "SITE/" before each name under `wrap`. Returns false and appends
+// nothing if there is no such name.
+bool append_with_site_prefix(std::string_view site, std::string_view wrap, ByteView payload, Bytes& out) {
+  std::optional<Bytes> blanked;
+  JsonView json(bare_json_text(as_text(payload)));
+  if (json.error()) {
+    blanked = with_blanked_non_finite(payload);
+    if (!blanked) return false;
+    json = JsonView(bare_json_text(as_text(*blanked)));
+  }
+  const std::string_view whole = as_text(payload), parsed = blanked ? as_text(*blanked) : whole;
+  std::string buffer;
+  const std::string prefix = std::string(as_json_name(site, buffer)) + '/';
+  const std::size_t start = out.size();
+  std::size_t copied = 0;
+  const auto fits = [&] { return out.size() - start <= whole.size() + kMostArrayGrowth; };
+  const auto rename = [&](const JsonField& value) {
+    const auto after_quote = static_cast<std::size_t>(value.name.data() + 1 - parsed.data());
+    put_text(out, whole.substr(copied, after_quote - copied));
+    put_text(out, prefix);
+    copied = after_quote;
+    return fits();
+  };
+  const auto rename_values = [&](const JsonField& object) {
+    if (object.type != JsonType::object) return true;
+    json.for_each_member(object, [&](const JsonField& member) {
+      if (member.type == JsonType::object && member.decoded_name(buffer, kMaxFieldPath) == wrap)
+        json.for_each_member(member, rename);
+      return fits();
+    });
+    return fits();
+  };
+  if (json.root().type == JsonType::array) json.for_each_member(json.root(), rename_values);
+  rename_values(json.root());
+  if (!fits()) out.resize(start);
+  if (out.size() == start) return false;
+  put_text(out, whole.substr(copied));
+  return true;
+}
+
 }  // namespace
 
-AddedTime::AddedTime(std::string field, Format format, std::string_view wrap)
-    : field_(std::move(field)), wrap_(wrap), format_(format) {
+AddedTime::AddedTime(std::string field, Format format, std::string_view wrap, bool site_prefix)
+    : field_(std::move(field)), wrap_(wrap), format_(format), site_prefix_(site_prefix) {
   const char* const quote = format == Format::rfc3339 ? "\"" : "";
   before_time_ = '{' + json_quoted(field_, JsonEscapes::shortest) + ':' + quote;
   after_time_ = quote;
@@ -90,6 +130,7 @@ std::optional<AddedTime> AddedTime::read(ConfigTable& target) {
   const auto read_table = [&](ConfigTable& in) {
     std::string field, wrap;
     Format format = Format::rfc3339;
+    bool site_prefix = false;
     in.required_text("field", field, member_name_rule);
     in.choice<Format>("format", format,
                       {{"rfc3339", Format::rfc3339},
@@ -100,7 +141,9 @@ std::optional<AddedTime> AddedTime::read(ConfigTable& target) {
     in.text("wrap", wrap, member_name_rule);
     if (field == (wrap.empty() ? "value" : wrap))
       in.complain("field", "is also the name that the message or a bare number gets; choose another");
-    added.emplace(field, format, wrap);
+    in.flag("site_prefix", site_prefix);
+    if (site_prefix && wrap.empty()) in.complain("site_prefix", "renames the values under wrap; set wrap too");
+    added.emplace(field, format, wrap, site_prefix);
   };
   if (target.has("add_time") && !target.inner("add_time", read_table))
     target.complain("add_time", R"(must be a table, like { field = "time" })");
@@ -176,10 +219,19 @@ bool AddedTime::append_word(const Envelope& envelope, std::string_view text, Byt
 
 bool AddedTime::carries_origin(const Envelope& envelope, ByteView payload) const {
   Bytes dated;
-  return !wrap_.empty() && append(envelope, payload, dated);
+  return !wrap_.empty() && append_with_time(envelope, payload, dated);
 }
 
-bool AddedTime::append(const Envelope& envelope, ByteView payload, Bytes& out) const {
+bool AddedTime::append(const Envelope& envelope, std::string_view site, ByteView payload, Bytes& out) const {
+  if (!site_prefix_ || is_piece(envelope)) return append_with_time(envelope, payload, out);
+  Bytes dated;
+  const bool has_gained_time = append_with_time(envelope, payload, dated);
+  if (append_with_site_prefix(site, wrap_, has_gained_time ? ByteView(dated) : payload, out)) return true;
+  put_text(out, as_text(dated));
+  return has_gained_time;
+}
+
+bool AddedTime::append_with_time(const Envelope& envelope, ByteView payload, Bytes& out) const {
   const std::string_view whole = as_text(payload), text = bare_json_text(whole);
   const bool is_array = !wrap_.empty() && text.starts_with('[');
   if (is_piece(envelope)) return false;

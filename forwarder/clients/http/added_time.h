@@ -29,19 +29,21 @@ class AddedTime {
   // The names are UTF-8. With an empty `wrap`, the field joins the payload's own members. With one, the result has
   // ThingsBoard's form: an object is dated only if it has both members, each object of an array is dated, and a bare
   // value is named after its subject. The values also get the record's origin, and milliseconds its `shift_ms`.
-  AddedTime(std::string field, Format format, std::string_view wrap);
+  // With `site_prefix`, which needs `wrap`, each value's name begins with "SITE/", also in an object that has its time.
+  AddedTime(std::string field, Format format, std::string_view wrap, bool site_prefix = false);
   // Nothing if the target lacks the key.
   static std::optional<AddedTime> read(ConfigTable& target);
 
-  // Appends `payload`, which is the envelope's own or its decoded form, with the envelope's time. Returns false and
-  // appends nothing if it must stay as it is.
-  bool append(const Envelope& envelope, ByteView payload, Bytes& out) const;
+  // Appends `payload`, which is the envelope's own or its decoded form, with the envelope's time. `site` is the
+  // record's. Returns false and appends nothing if it must stay as it is.
+  bool append(const Envelope& envelope, std::string_view site, ByteView payload, Bytes& out) const;
   // Whether append() writes the record's origin_labels().
   bool carries_origin(const Envelope& envelope, ByteView payload) const;
-  // By how much an object can grow besides its origin, or a bare number besides its subject.
+  // By how much an object can grow besides its origin and site, or a bare number besides its subject.
   std::size_t most_added_bytes() const;
 
  private:
+  bool append_with_time(const Envelope& envelope, ByteView payload, Bytes& out) const;
   bool is_dated(const JsonView& json, const JsonField& object) const;
   // `value` is JSON, but no array. The objects of one array get a millisecond each, by their `position`.
   void append_dated(const Envelope& envelope, std::string_view value, std::uint64_t position, Bytes& out) const;
@@ -50,6 +52,7 @@ class AddedTime {
 
   std::string field_, wrap_;
   Format format_;
+  bool site_prefix_;
   std::string before_time_, after_time_;  // JSON text
 };
 

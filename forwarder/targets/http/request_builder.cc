@@ -140,7 +140,7 @@ bool RequestBuilder::needs_nanoseconds(const Envelope& envelope, ByteView decode
 bool RequestBuilder::append_with_times(const DueRecord& record, ByteView decoded, std::string_view url,
                                        Bytes& out) const {
   const Envelope& envelope = record.envelope;
-  if (options_.add_time) return options_.add_time->append(envelope, decoded, out);
+  if (options_.add_time) return options_.add_time->append(envelope, record.site(options_.site), decoded, out);
   if (!writes_lines(url)) return false;
   const std::int64_t unit = unit_of_url(url);
   if (has_times_of_earlier_release(options_, envelope))

@@ -32,7 +32,8 @@ bool MqttMessage::assign(const Delivery& delivery, const MqttTargetOptions& opti
     payload_ = body_;
   } else if (options.add_time) {
     body_.clear();
-    if (options.add_time->append(delivery.record->envelope, payload_, body_)) payload_ = body_;
+    if (options.add_time->append(delivery.record->envelope, delivery.record->site(options.site), payload_, body_))
+      payload_ = body_;
   }
   return true;
 }

@@ -118,8 +118,18 @@ TEST(InitOptions, GatewayToABroker_GivesEachSiteItsTopics_UnlessAReplacedTargetH
   EXPECT_EQ(config().find(own_topics), std::string::npos);
   shell.ok("holdfast add -c hub --to mqtt://127.0.0.1:4");
   EXPECT_CONTAINS(config(), own_topics);
-  EXPECT_CONTAINS(shell.ok("holdfast gateway init board --preset thingsboard --to mqtts://TOKEN@tb.example"),
-                  "All sites become one ThingsBoard device");
+}
+
+TEST(InitOptions, GatewayToThingsBoard_NamesEachValuesSite_UnlessAReplacedTargetDidNot) {
+  const Shell shell;
+  const auto config = [&] { return file_text(shell / "hub/gateway.toml"); };
+  const std::string to = " --preset thingsboard --to mqtt://TOKEN@127.0.0.1:";
+  shell.ok("holdfast gateway init hub" + to + "1");
+  EXPECT_CONTAINS(config(), "site_prefix = true");
+  shell.ok("holdfast add -c hub --replace cloud" + to + "2");
+  EXPECT_CONTAINS(config(), "site_prefix = true");
+  shell.ok("sed -i 's/, site_prefix = true//' hub/gateway.toml && holdfast add -c hub --replace cloud" + to + "3");
+  EXPECT_CONTAINS(config(), R"(wrap = "values" })");
 }
 
 TEST(InitOptions, Assumptions_EndTheOutput_InLinesThatNameOptions) {

@@ -190,7 +190,9 @@ void keep_form(const ConfigDocument& document, const FormSection& old, InitPlan&
     section_lines += setting.section_lines;
   };
   for (const std::string_view key : kChosenFormKeys) keep(key, !names_protocol);
-  for (const std::string_view key : kStatedFormKeys) keep(key, false);
+  // Dashboards depend on the names that a wrapped value has had.
+  const bool keeps_names = plan.preset != nullptr && form_setting(document, old, "add_time").names.contains("wrap");
+  for (const std::string_view key : kStatedFormKeys) keep(key, keeps_names && key == "add_time");
   plan.kept_form = lines + section_lines;
 }
 

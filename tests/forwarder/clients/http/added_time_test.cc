@@ -21,7 +21,7 @@ std::string with_time(const AddedTime& added, std::string_view payload, std::vec
   envelope.headers = std::move(headers);
   envelope.reading.is_marked = true;
   Bytes out{'>'};
-  const bool has_changed = added.append(envelope, as_bytes(payload), out);
+  const bool has_changed = added.append(envelope, "north", as_bytes(payload), out);
   EXPECT_EQ(has_changed, out.size() > 1);
   return has_changed ? std::string(as_text(out).substr(1)) : "unchanged";
 }
@@ -71,7 +71,7 @@ TEST(AddedTime, Wrap_DatesWords_AndKeepsAnArraysObjectsApart) {
   Envelope of_earlier_release;
   of_earlier_release.subject = "barn.temperature";
   Bytes out;
-  ASSERT_TRUE(added.append(of_earlier_release, as_bytes("7"), out));
+  ASSERT_TRUE(added.append(of_earlier_release, "north", as_bytes("7"), out));
   EXPECT_EQ(as_text(out), R"({"ts":0,"values":{"value":7}})");
 }
 
@@ -81,7 +81,7 @@ TEST(AddedTime, Wrap_AddsTheShiftAndTheOrigin) {
   row.reading = {.is_marked = true, .names_file = true, .own_time_ns = 7'000'000'000, .shift_ms = 2};
   const auto dated = [&](const char* wrap, std::string_view payload) {
     Bytes out;
-    EXPECT_TRUE(AddedTime("ts", Format::unix_ms, wrap).append(row, as_bytes(payload), out));
+    EXPECT_TRUE(AddedTime("ts", Format::unix_ms, wrap).append(row, "north", as_bytes(payload), out));
     return std::string(as_text(out));
   };
   EXPECT_EQ(dated("", R"({"a":1})"), R"({"ts":7000,"a":1})");
@@ -92,6 +92,31 @@ TEST(AddedTime, Wrap_AddsTheShiftAndTheOrigin) {
   row.reading.names_file = false;
   row.headers = {{std::string(kPathHeader), "/pump?sensor=a%22&token=t"}};
   EXPECT_EQ(dated("values", "1"), R"({"ts":7002,"values":{"value":1,"sensor":"a\""}})");
+}
+
+TEST(AddedTime, SitePrefix_BeginsEachValuesName_AndKeepsTheOtherBytes) {
+  const AddedTime added("ts", Format::unix_s, "values", true);
+  EXPECT_EQ(with_time(added, R"({"t": 21.50, "a\"":{"b":1}})"),
+            R"({"ts":1790000000,"values":{"north/t": 21.50, "north/a\"":{"b":1}}})");
+  EXPECT_EQ(with_time(added, "ON"), R"({"ts":1790000000,"values":{"north/barn.temperature":"ON"}})");
+  EXPECT_EQ(with_time(added, R"({"a":NaN,"b":-inf,"c":"nan"})"),
+            R"({"ts":1790000000,"values":{"north/a":NaN,"north/b":-inf,"north/c":"nan"}})");
+  EXPECT_EQ(with_time(added, R"( {"ts":5,"values":{"t":1}} )"), R"( {"ts":5,"values":{"north/t":1}} )");
+  EXPECT_EQ(with_time(added, R"([{"ts":5,"values":{"t":1}},7,{"t":2}])"),
+            R"([{"ts":5,"values":{"north/t":1}},7,{"ts":1790000000,"values":{"north/t":2}}])");
+  EXPECT_EQ(with_time(added, "{}"), R"({"ts":1790000000,"values":{}})");
+  for (const char* payload : {"", "[1]", "{", R"({"ts":5,"values":[1]})"})
+    EXPECT_EQ(with_time(added, payload), "unchanged") << payload;
+}
+
+TEST(AddedTime, SitePrefix_ReachesEveryValueOfAVeryWideMessage) {
+  std::string members, renamed;
+  for (std::size_t number = 0; number <= kMostListedFields; ++number) {
+    members += (number == 0 ? "\"v" : ",\"v") + std::to_string(number) + "\":1";
+    renamed += (number == 0 ? "\"north/v" : ",\"north/v") + std::to_string(number) + "\":1";
+  }
+  EXPECT_EQ(with_time({"ts", Format::unix_s, "values", true}, '{' + members + '}'),
+            R"({"ts":1790000000,"values":{)" + renamed + "}}");
 }
 
 TEST(AddedTime, EachFormat_HasItsUnit_AndNamesAreEscaped) {
@@ -119,7 +144,7 @@ TEST(AddedTime, WrongSettings_AreRefused) {
   };
   EXPECT_EQ(errors("{ field = 'value', wrap = 'data', format = 'unix_ms' }"), 0U);
   for (const char* value : {"'time'", "{}", "{ field = '' }", "{ field = 'value' }", "{ field = 'a', wrap = 'a' }",
-                            "{ field = 'a', format = 'local' }"})
+                            "{ field = 'a', format = 'local' }", "{ field = 'a', site_prefix = true }"})
     EXPECT_GT(errors(value), 0U) << value;
 }
 
