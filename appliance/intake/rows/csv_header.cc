@@ -140,13 +140,16 @@ class CsvHeaderSearch {
   Result<MaybeCsvLayout> with_header_at(std::uint64_t line) const {
     auto best = shape_from(line, fallback_delimiter());
     if (!best && !ended_) return MaybeCsvLayout();
+    std::size_t most_cells = 1;  // of the first row, if they fit the header
     for (const char delimiter : delimiters_) {
       const auto header = shape_from(line, delimiter);
       if (!best || !header || header->width < 2 || header->is_padding()) continue;
       const auto row = shape_from(data_line_after(*header), delimiter);
       const bool exact = row && row->width == header->width;
-      if (exact || header->width > best->width) best = header;
+      const std::size_t cells = row && row->width <= header->width ? row->delimited : 0;
+      if (exact || cells > most_cells || (most_cells == 1 && header->width > best->width)) best = header;
       if (exact) break;
+      most_cells = std::max(most_cells, cells);
     }
     if (!best || best->line != line || best->width == 0)
       return header_error("line " + std::to_string(line) + " has no CSV header");
@@ -369,9 +372,11 @@ class CsvHeaderSearch {
     return line;
   }
 
-  // Commas would cut "Level, m;Temp, C" and "1,5;2,5" into more cells than the semicolon does.
+  // Commas would cut "Level, m;Temp, C" and "1,5;2,5" into more cells than the semicolon does. If the row lacks values,
+  // the comma must also find more cells there.
   void consider(const Candidate& candidate) {
-    if (candidate.header.line == best_.header.line && best_.matches_row) return;
+    const bool splits_row = best_.row.delimited >= std::max<std::size_t>(candidate.row.delimited, 2);
+    if (candidate.header.line == best_.header.line && (best_.matches_row || splits_row)) return;
     if (candidate.header.filled > best_.header.filled) best_ = candidate;
   }
 

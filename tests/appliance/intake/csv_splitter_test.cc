@@ -91,6 +91,25 @@ std::vector<Sample> logger_samples() {
        joined({R"(2 {"n":1,"note":"two\nlines, \"quoted\""})", R"(4 {"n":2,"note":"5\" pipe"})"})}};
 }
 
+TEST(CsvDelimiter, CommasInNames_DoNotSplitAFileWhoseFirstRowLacksValues) {
+  CsvOptions numbered;
+  numbered.header_line = 1;
+  for (const char* text : {"Time, UTC;Level, m;Temp, C;Air, C\n2026-03-01 10:00;1.5;;\n",
+                           "Time, UTC;Level, m;Temp, C;Air, C\n2026-03-01 10:00;1,5;;\n",
+                           "Time, UTC;Level, m;Temp, C;Air, C\n2026-03-01 10:00;1,5\n",
+                           "Time, UTC\tLevel, m\tTemp, C\tAir, C\n2026-03-01 10:00\t1.5\t\t\n"}) {
+    for (const CsvOptions& options : {CsvOptions(), numbered}) {
+      EXPECT_EQ(rows_of(text, options),
+                joined({R"(2 {"Time, UTC":"2026-03-01 10:00","Level, m":1.5,"Temp, C":null,"Air, C":null})"}))
+          << text;
+    }
+  }
+  for (const CsvOptions& options : {CsvOptions(), numbered}) {
+    EXPECT_EQ(rows_of("Time,Level (m; raw),Note,Temp\n2026-03-01 10:00,1.5,,\n", options),
+              joined({R"x(2 {"Time":"2026-03-01 10:00","Level (m; raw)":1.5,"Note":null,"Temp":null})x"}));
+  }
+}
+
 TEST(CsvSplitter, LoggerFiles_NeedNoSetting_ButTheirEncoding) {
   for (const Sample& sample : logger_samples()) {
     for (const auto& [text, options] : encodings_of(sample.text))
