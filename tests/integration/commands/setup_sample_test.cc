@@ -180,6 +180,20 @@ TEST_F(InitSample, InfluxWriteUrl_GetsTheRowsOwnTime_WithoutThePreset) {
   EXPECT_CONTAINS(shell_.ok("holdfast gateway init hub --sample g.json" + to), "v=1 1772359200000");
 }
 
+TEST_F(InitSample, Batches_AreFiledUnderTheRowsOwnDay) {
+  EXPECT_CONTAINS(refusal(kLocalRows, "--to lake --batch"), "--time-zone is needed");
+  follow(kLocalRows, "--to lake --batch --time-zone +01:00");
+  shell_.ok("holdfast sync -c box");
+  EXPECT_CONTAINS(shell_.ok("zcat lake/date=2026-03-01/*.gz"), R"("time":"2026-03-01T09:00:00)");
+
+  write_file("more/b.csv", kLocalRows);
+  shell_.init("other --to pond --batch");
+  EXPECT_CONTAINS(shell_.run("holdfast add -c other --from more/b.csv --follow").err, "--time-zone is needed");
+
+  follow(kLocalRows, "--to out");
+  EXPECT_CONTAINS(shell_.run("holdfast add -c box --name lake --to pool --batch").err, "--time-zone is needed");
+}
+
 TEST_F(InitSample, OptionsAnswerThoseRefusals) {
   EXPECT_CONTAINS(follow("Ort,n\nD\xec\xe8\xedn,1\n", "--encoding windows-1250 --to out"), "Děčín");
   EXPECT_CONTAINS(follow("1,2\n3,4\n", R"(--csv 'header_line = 0, names = ["a", "b"]' --to out)"), R"({"a":1,"b":2})");

@@ -14,10 +14,11 @@
 namespace holdfast {
 namespace {
 
-// A hub's targets are unknown, and a table from `init` has the column recorded_at.
+// A hub's targets are unknown, a table from `init` has the column recorded_at, and batches are filed by day.
 bool shows_record_time(const TargetConfig& target) {
   const auto* dating = dynamic_cast<const DatingTarget*>(target.factory.get());
   return target.factory->bundle_settings() != nullptr || target.factory->schema().has_value() ||
+         target.factory->records_per_object() > 0 ||
          (dating != nullptr && dating->dates(as_bytes(std::string_view("{}"))));
 }
 

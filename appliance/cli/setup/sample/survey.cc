@@ -117,7 +117,7 @@ bool has_uniform_files(const InitPlan& plan) {
 }
 
 bool dates_readings(const InitPlan& plan) {
-  return plan.sample.has_dating_target || plan.gateway || !plan.add_time.empty() ||
+  return plan.sample.has_dating_target || plan.gateway || !plan.add_time.empty() || plan.sends_batches ||
          (plan.table.empty() ? uses_fields(plan)
                              : std::ranges::count(plan.columns, "timestamp", &PlannedColumn::source) > 0);
 }
