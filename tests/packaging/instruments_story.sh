@@ -6,14 +6,20 @@ last_block() { tac /root/instruments.md | sed -n "1,/^\`\`\`$1\$/p" | tac | sed 
 serial_said() { [ "$(journalctl -t holdfast-serial -o cat | grep -cF "$1")" -ge "${2:-1}" ]; }
 copies() { [ "$(grep -rlF --exclude='.*' "$1" /srv/photos | wc -l)" -eq "$2" ]; }
 # The instrument is within a line when the port is opened. After a silence, its first line would count as whole.
+talks_until_opened() {
+  [ ! -c /run/instrument ] || printf TORN >/run/instrument
+  [ -e /run/port-opened ]
+}
 plug_in() {
   local talker status=0
-  while sleep 0.1; do [ ! -c /run/instrument ] || printf TORN >/run/instrument; done &
+  rm -f /run/port-opened
+  POLL_SECONDS=0.1 eventually talks_until_opened &
   talker=$!
   socat pty,link=/dev/ttyUSB0,rawer,group=dialout,mode=660 pty,link=/run/instrument,rawer &
   adapter=$!
   eventually serial_said "reading /dev/ttyUSB0" "$1" && eventually test -e /run/instrument || status=1
-  kill "$talker" && wait "$talker"
+  touch /run/port-opened
+  wait "$talker" || status=1
   return "$status"
 }
 
