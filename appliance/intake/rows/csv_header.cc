@@ -140,17 +140,15 @@ class CsvHeaderSearch {
   Result<MaybeCsvLayout> with_header_at(std::uint64_t line) const {
     auto best = shape_from(line, fallback_delimiter());
     if (!best && !ended_) return MaybeCsvLayout();
-    std::size_t most_cells = 1;  // of the first row, if they fit the header
+    std::optional<Candidate> chosen;
     for (const char delimiter : delimiters_) {
       const auto header = shape_from(line, delimiter);
       if (!best || !header || header->width < 2 || header->is_padding()) continue;
-      const auto row = shape_from(data_line_after(*header), delimiter);
-      const bool exact = row && row->width == header->width;
-      const std::size_t cells = row && row->width <= header->width ? row->delimited : 0;
-      if (exact || cells > most_cells || (most_cells == 1 && header->width > best->width)) best = header;
-      if (exact) break;
-      most_cells = std::max(most_cells, cells);
+      const CsvShape row = shape_from(data_line_after(*header), delimiter).value_or(CsvShape());
+      const Candidate candidate{.header = *header, .matches_row = row.width == header->width, .row = row};
+      if (!chosen || splits_better(candidate, *chosen)) chosen = candidate;
     }
+    if (chosen) best = chosen->header;
     if (!best || best->line != line || best->width == 0)
       return header_error("line " + std::to_string(line) + " has no CSV header");
     if (data_line_ != 0) return layout_of(*best);  // the owner, or TOA5, has also said where the rows begin
@@ -372,12 +370,22 @@ class CsvHeaderSearch {
     return line;
   }
 
-  // Commas would cut "Level, m;Temp, C" and "1,5;2,5" into more cells than the semicolon does. If the row lacks values,
-  // the comma must also find more cells there.
+  // For one header under two delimiters. Commas would cut "Level, m;Temp, C" and "1,5;2,5" into more cells than the
+  // semicolon does, but they leave it inside a value.
+  static bool splits_better(const Candidate& later, const Candidate& earlier) {
+    const bool joins_values = std::ranges::any_of(later.row.cells, [&](const std::string& cell) {
+      return cell.find_first_of("0123456789") == 0 && cell.find(earlier.header.delimiter) != std::string::npos;
+    });
+    if (!joins_values && later.row.measurements > earlier.row.measurements) return true;
+    const std::size_t cells = earlier.row.delimited;
+    if (earlier.matches_row || (cells >= 2 && (joins_values || cells >= later.row.delimited))) return false;
+    return later.matches_row || later.header.filled > earlier.header.filled;
+  }
+
   void consider(const Candidate& candidate) {
-    const bool splits_row = best_.row.delimited >= std::max<std::size_t>(candidate.row.delimited, 2);
-    if (candidate.header.line == best_.header.line && (best_.matches_row || splits_row)) return;
-    if (candidate.header.filled > best_.header.filled) best_ = candidate;
+    const bool is_same_line = candidate.header.line == best_.header.line;
+    if (is_same_line ? splits_better(candidate, best_) : candidate.header.filled > best_.header.filled)
+      best_ = candidate;
   }
 
   Result<MaybeCsvLayout> layout_of(const CsvShape& header) const {

@@ -104,9 +104,23 @@ TEST(CsvDelimiter, CommasInNames_DoNotSplitAFileWhoseFirstRowLacksValues) {
           << text;
     }
   }
-  for (const CsvOptions& options : {CsvOptions(), numbered}) {
-    EXPECT_EQ(rows_of("Time,Level (m; raw),Note,Temp\n2026-03-01 10:00,1.5,,\n", options),
-              joined({R"x(2 {"Time":"2026-03-01 10:00","Level (m; raw)":1.5,"Note":null,"Temp":null})x"}));
+}
+
+TEST(CsvDelimiter, OtherDelimitersInNamesAndNotes_StayText) {
+  CsvOptions numbered;
+  numbered.header_line = 1;
+  const std::vector<Sample> samples{
+      {"Time,Level (m; raw),Note,Temp\n10:00,1.5,,\n",
+       R"x({"Time":"10:00","Level (m; raw)":1.5,"Note":null,"Temp":null})x"},
+      {"Zeit;Pegel, m;Temp, C;Notiz\n10:00;1,5;4,2;\n",
+       R"({"Zeit":"10:00","Pegel, m":1.5,"Temp, C":4.2,"Notiz":null})"},
+      {"A, m;B, m;C, m\n1,5;2,5\n", R"({"A, m":1.5,"B, m":2.5,"C, m":null})"},
+      {"time,level (m; NN),note\n10:00,1.5,a; b\n", R"x({"time":"10:00","level (m; NN)":1.5,"note":"a; b"})x"},
+      {"time; UTC,level; m,note; a; b\n10:00,1.5,ok\n", R"({"time; UTC":"10:00","level; m":1.5,"note; a; b":"ok"})"},
+      {"Time;Position (x,y,z)\n10:00;1,2,3\n", R"x({"Time":"10:00","Position (x,y,z)":"1,2,3"})x"},
+      {"Time, UTC;Level, m\n01.03.2026, 10:00;1,5\n", R"({"Time, UTC":"01.03.2026, 10:00","Level, m":1.5})"}};
+  for (const auto& [text, row] : samples) {
+    for (const CsvOptions& options : {CsvOptions(), numbered}) EXPECT_EQ(rows_of(text, options), "2 " + row + '\n');
   }
 }
 
