@@ -372,13 +372,23 @@ class CsvHeaderSearch {
 
   // For one header under two delimiters. Commas would cut "Level, m;Temp, C" and "1,5;2,5" into more cells than the
   // semicolon does, but they leave it inside a value.
-  static bool splits_better(const Candidate& later, const Candidate& earlier) {
-    const bool joins_values = std::ranges::any_of(later.row.cells, [&](const std::string& cell) {
+  bool splits_better(const Candidate& later, const Candidate& earlier) const {
+    constexpr int kMostComparedRows = 8;  // the first ones may have only a time
+    const auto joins_values = [&](const std::string& cell) {
       return cell.find_first_of("0123456789") == 0 && cell.find(earlier.header.delimiter) != std::string::npos;
-    });
-    if (!joins_values && later.row.measurements > earlier.row.measurements) return true;
-    const std::size_t cells = earlier.row.delimited;
-    if (earlier.matches_row || (cells >= 2 && (joins_values || cells >= later.row.delimited))) return false;
+    };
+    const std::uint64_t first = std::max({later.row.line, earlier.row.line, later.header.next_line});
+    Cursor by_later = cursor_at(first, later.header.delimiter), by_earlier = cursor_at(first, earlier.header.delimiter);
+    for (int n = 0; n < kMostComparedRows; ++n) {
+      const auto row = by_later.next_shape(), other = by_earlier.next_shape();
+      if (!row || !other) break;
+      if (std::ranges::any_of(row->cells, joins_values)) {
+        if (other->measurements >= 2) return false;
+      } else if (row->measurements != other->measurements) {
+        return row->measurements > other->measurements;
+      }
+    }
+    if (earlier.matches_row || earlier.row.delimited >= std::max<std::size_t>(later.row.delimited, 2)) return false;
     return later.matches_row || later.header.filled > earlier.header.filled;
   }
 

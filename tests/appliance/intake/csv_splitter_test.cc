@@ -106,6 +106,14 @@ TEST(CsvDelimiter, CommasInNames_DoNotSplitAFileWhoseFirstRowLacksValues) {
   }
 }
 
+TEST(CsvDelimiter, FirstRowWithOnlyATime_LeavesTheChoiceToTheNext) {
+  const std::string rows = joined({R"(2 {"Time, UTC":"10:00","A, m":null})", R"(3 {"Time, UTC":"10:15","A, m":1.5})"});
+  EXPECT_EQ(rows_of("Time, UTC;A, m\n10:00\n10:15;1,5\n"), rows);
+  EXPECT_EQ(
+      rows_of("t,a,note; b\n10:00,,started; ok\n10:15,1.5,ok\n"),
+      joined({R"(2 {"t":"10:00","a":null,"note; b":"started; ok"})", R"(3 {"t":"10:15","a":1.5,"note; b":"ok"})"}));
+}
+
 TEST(CsvDelimiter, OtherDelimitersInNamesAndNotes_StayText) {
   CsvOptions numbered;
   numbered.header_line = 1;
