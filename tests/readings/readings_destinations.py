@@ -48,6 +48,9 @@ class Destination(ABC):
     spreads_bursts = False  # over as many milliseconds as they have readings
     keeps_order = False  # of a subject's live messages, in their times
     merges_equal_entries = False
+    # The names of the checks that can fail for a moment, because the server does not show a whole write at once.
+    faults_during_writes: tuple[str, ...] = ()
+    faults_after_writes: tuple[str, ...] = ()
 
     def __init__(self, site: str, address: int | str, cleanup: ExitStack) -> None:
         self.site = site
@@ -98,6 +101,7 @@ class PointStore(Destination):
 class InfluxDb(PointStore):
     resolution = 1
     keeps_order = True
+    faults_during_writes = ("VALUES",)  # it stores a point field by field
 
     def __init__(self, site: str, port: int, cleanup: ExitStack) -> None:
         super().__init__(site, port, cleanup)
@@ -142,6 +146,7 @@ class VictoriaMetrics(PointStore):
 
     resolution = MILLISECOND
     merges_equal_entries = True
+    faults_after_writes = ("MISSING",)  # new series become searchable within seconds
 
     def __init__(self, site: str, port: int, cleanup: ExitStack) -> None:
         super().__init__(site, port, cleanup)

@@ -20,6 +20,7 @@ from readings_sources import Source, open_source
 from soak_producers import HOST
 
 USAGE_ERROR = 2
+SETTLING_S = 15  # until a server shows all of a write
 
 
 class Scenario:
@@ -195,7 +196,15 @@ class Scenario:
         self.note("delivered")
 
     def check(self, may_be_held: bool = False) -> None:
-        faults = judge(self.destination, self.senders, may_be_held)
+        faults: list[Fault] = []
+        # While readings are held, others are still being written.
+        passing = self.destination.faults_during_writes if may_be_held else self.destination.faults_after_writes
+
+        def has_settled() -> bool:
+            faults[:] = judge(self.destination, self.senders, may_be_held)
+            return not faults or any(fault.check.name not in passing for fault in faults)
+
+        wait_until(has_settled, SETTLING_S)
         if any(fault.check is Check.MISSING for fault in faults):
             self.note(f"quarantined: {[box.ask_status()['quarantine']['by_reason'] for box in self.spools]}")
         self.faults += faults
