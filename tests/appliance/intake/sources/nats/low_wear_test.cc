@@ -6,6 +6,7 @@
 
 #include "forwarder/clients/nats/nats_storage.h"
 #include "tests/appliance/intake/sources/nats/source_scene.h"
+#include "tests/support/polled_value.h"
 
 namespace holdfast {
 namespace {
@@ -31,6 +32,7 @@ class LowWear : public NatsSourceTest {
         client_->connection().request(update_stream_subject("S"), create_stream_request(request), seconds(20));
     ASSERT_TRUE(reply.ok() && !parse_api_error(reply->payload));
   }
+  // Another thread counts, so the count can lag behind the request's effect.
   void count_requests(const std::string& subject) {
     ASSERT_TRUE(client_->connection().subscribe(subject, [this](const NatsMessage&) { ++requests_; }).ok());
     ASSERT_TRUE(client_->connection().flush(seconds(20)).ok());
@@ -157,7 +159,7 @@ TEST_F(LowWear, CommittedMessages_AreRemovedAfterTheDelay_AndOthersStay) {
   ASSERT_TRUE(source->acknowledge(pulled).ok());
   EXPECT_TRUE(stream_shrinks_to(1));
   EXPECT_EQ(client_->stream("S").first_sequence, 11U);
-  EXPECT_EQ(requests_, batches_ ? 1 : 0);
+  EXPECT_TRUE(eventually_equals([&] { return requests_.load(); }, batches_ ? 1 : 0));
 }
 
 TEST_F(LowWear, DelayedMessages_AreKeptAlive_AndAcknowledgedAtAStop) {
@@ -281,7 +283,7 @@ TEST_F(IdleSource, StopsPolling_AndProbesBeforeItAcknowledges) {
   ASSERT_TRUE(eventually(is_quiet, seconds(60)));
   pass(*source, 6, 5);
   EXPECT_TRUE(stream_shrinks_to(0));
-  EXPECT_GT(requests_, 0);
+  EXPECT_TRUE(eventually([&] { return requests_ > 0; }));
   expect_healthy(*source);
 }
 
