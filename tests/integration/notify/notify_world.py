@@ -15,6 +15,7 @@ from typing import Any
 HOST = "127.0.0.1"
 PATIENCE_S = 120
 Json = dict[str, Any]
+PORT_HOLDERS: list[socket.socket] = []
 
 
 def eventually(holds: Callable[[], object], what: Callable[[], object] = str) -> None:
@@ -25,9 +26,12 @@ def eventually(holds: Callable[[], object], what: Callable[[], object] = str) ->
 
 
 def free_port() -> int:
-    with socket.socket() as probe:
-        probe.bind((HOST, 0))
-        return int(probe.getsockname()[1])
+    """The socket stays bound without listening until the test ends, so that nothing else is given the port."""
+    holder = socket.socket()
+    holder.setsockopt(socket.SOL_SOCKET, socket.SO_REUSEADDR, 1)
+    holder.bind((HOST, 0))
+    PORT_HOLDERS.append(holder)
+    return int(holder.getsockname()[1])
 
 
 def listens(port: int) -> bool:

@@ -208,6 +208,8 @@ class Plant:
         return dict(json.loads(answer))
 
     def produce(self) -> None:
+        # A service responds before all its sources have opened, if the disk is slow.
+        eventually(lambda: all(map(listens, self.ports.values())))
         s = self.secrets
         data = {"Author": "ada", "Partition-Key": "north"}
         for source in ("plain", "relay"):

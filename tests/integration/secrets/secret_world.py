@@ -157,4 +157,6 @@ def mqtt_publish(port: int, password: str, topic: str, payload: str, properties:
     command = ["mosquitto_pub", "-h", HOST, "-p", str(port), "-V", "5", "-q", "1", "-t", topic, "-m", payload]
     for name, value in properties.items():
         command += ["-D", "publish", "user-property", name, value]
-    subprocess.run([*command, *more, "-u", "pump", "-P", password], check=True, timeout=PATIENCE_S)
+    command += [*more, "-u", "pump", "-P", password]
+    done = subprocess.run(command, capture_output=True, text=True, timeout=PATIENCE_S)
+    assert done.returncode == 0, (done.returncode, done.stderr)
