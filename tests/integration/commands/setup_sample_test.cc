@@ -189,6 +189,8 @@ TEST_F(InitSample, Batches_AreFiledUnderTheRowsOwnDay) {
   write_file("more/b.csv", kLocalRows);
   shell_.init("other --to pond --batch");
   EXPECT_CONTAINS(shell_.run("holdfast add -c other --from more/b.csv --follow").err, "--time-zone is needed");
+  shell_.init("third --to http://127.0.0.1:1/in --batch");
+  EXPECT_CONTAINS(shell_.run("holdfast add -c third --from more/b.csv --follow").err, "--time-zone is needed");
 
   follow(kLocalRows, "--to out");
   EXPECT_CONTAINS(shell_.run("holdfast add -c box --name lake --to pool --batch").err, "--time-zone is needed");

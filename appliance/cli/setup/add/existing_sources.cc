@@ -22,6 +22,11 @@ bool shows_record_time(const TargetConfig& target) {
          (dating != nullptr && dating->dates(as_bytes(std::string_view("{}"))));
 }
 
+// As --batch writes them for HTTP. Each envelope states its record's time.
+bool sends_envelopes(const ConfigDocument::Section* target) {
+  return target->text_of("body") == "envelope";
+}
+
 // Null if the sources are written as an array.
 const ConfigDocument::Section* section_of_source(const ConfigDocument& document, const SourceConfig& source) {
   const std::vector<const ConfigDocument::Section*> all = document.sections("source");
@@ -176,7 +181,8 @@ Result<void> survey_existing_sources(const AddOptions& options, const Config& co
   SamplePlan& sample = plan.sample;
   const bool has_destination = plan.has_target() || !plan.table.empty();
   sample.has_mysql = !plan.has_target() && std::ranges::count(config.targets, "mysql", &TargetConfig::type) > 0;
-  sample.has_dating_target = !has_destination && std::ranges::any_of(config.targets, shows_record_time);
+  sample.has_dating_target = !has_destination && (std::ranges::any_of(config.targets, shows_record_time) ||
+                                                  std::ranges::any_of(document.sections("target"), sends_envelopes));
   // A replacement keeps the form of the records, unless it writes points.
   const bool replaces = !options.replace.empty() && !plan.writes_points;
   if (plan.has_source() || !has_destination || replaces || (!dates_readings(plan) && plan.table.empty())) return {};
