@@ -44,6 +44,7 @@ class BrokerAbsence {
 
   // These follow QueueProbe.
   bool wants_ping(Nanoseconds monotonic) const { return lasts_ && probe_.may_ping(monotonic); }
+  Nanoseconds time_to_ping(Nanoseconds monotonic) const { return probe_.time_to_ping(monotonic); }
   void note_ping(std::uint64_t acknowledged, Nanoseconds monotonic) { probe_.note_ping(acknowledged, monotonic); }
   void note_response(std::uint64_t received);
 

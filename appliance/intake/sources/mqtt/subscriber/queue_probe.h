@@ -23,6 +23,8 @@ class QueueProbe {
   bool is_drained() const { return evidence_ >= kEnoughEvidence; }
   bool is_silent() const { return is_silent_; }
   bool may_ping(Nanoseconds now) const { return !is_drained() && !awaits_response_ && now >= next_ping_; }
+  // When to ask may_ping() again. A ping that waited for the next message would always find that one in flight.
+  Nanoseconds time_to_ping(Nanoseconds now) const { return now < next_ping_ ? next_ping_ - now : kPingEvery; }
 
   void forget_evidence() { evidence_ = 0; }
 

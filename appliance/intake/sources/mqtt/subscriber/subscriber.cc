@@ -225,7 +225,7 @@ Result<void> MqttSubscriber::exchange(std::vector<MqttPacket>& packets, bool may
 
   Nanoseconds wait = link_.retry_at ? std::max(*link_.retry_at - subscriber_now(), Nanoseconds(0)) : 1h;
   if (!link_.subscribing.empty()) wait = kSubscriberCheck;
-  if (link_.probes_queue) wait = std::min(wait, QueueProbe::kPingEvery);
+  if (absence_ && link_.probes_queue) wait = std::min(wait, absence_->time_to_ping(subscriber_now()));
   const Result<void> polled = connection_.poll(packets, wait);
   // An idle connection may have been dead until its ping was overdue.
   const Nanoseconds silence = options_.client.keep_alive + options_.client.timeout;

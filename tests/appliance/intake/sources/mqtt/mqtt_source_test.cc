@@ -228,6 +228,20 @@ class WaitedTime : public Subscriber {
   static constexpr std::int64_t kHourMs = 3'600'000;
 };
 
+// The pause is shorter than that between the pings which look for the end of the broker's queue.
+TEST_F(Subscriber, SteadyRetainedMessages_AreLive_OnceTheQueueIsEmpty) {
+  start_broker();
+  start(std::string(kSensors) + "waited_time = [\"time\"]\n");
+  int count = 0;
+  const auto is_live = [&] {
+    publish("sensors/a", std::to_string(++count), {"-r"});
+    const std::vector<Incoming> messages = pull(1);
+    acknowledge(messages.at(0));
+    return !messages.at(0).is_replay;
+  };
+  EXPECT_TRUE(eventually(is_live, kPatience, 80ms)) << count;
+}
+
 TEST_F(WaitedTime, QueuedMessage_KeepsAnInstantFromTheAbsence_AlsoIfTheBacklogIsCutShort) {
   start_broker();
   const std::string keys = keys_ + "batch = 1\n";
