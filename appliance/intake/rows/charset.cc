@@ -9,6 +9,7 @@
 
 #include "crypto/text.h"
 #include "forwarder/settings/config_table.h"
+#include "spool/base/ascii.h"
 #include "spool/base/byte_scan.h"
 
 namespace holdfast {
@@ -52,7 +53,9 @@ std::optional<Charset> Charset::named(std::string_view name) {
   // An empty name is the locale's encoding, and a suffix like //IGNORE drops characters.
   if (name.empty() || name.find_first_of(std::string_view("/,\0", 3)) != std::string_view::npos) return std::nullopt;
   Charset charset;
-  charset.iconv_name_ = name;
+  // Such files are in Microsoft's form. The strict one lacks some characters, and turns a backslash into a yen sign.
+  const auto is_name = [name](std::string_view one) { return equal_ignoring_case(name, one); };
+  charset.iconv_name_ = is_name("Shift_JIS") || is_name("Shift-JIS") || is_name("SJIS") ? "CP932" : name;
   const auto reads = [&](std::string_view bytes, std::string_view text) {
     std::string decoded;
     return append_with_iconv(charset.iconv_name_, bytes, decoded) && decoded == text;

@@ -9,7 +9,7 @@ namespace {
 
 using namespace std::string_view_literals;
 
-constexpr std::size_t kSignatureBytes = 4;
+constexpr std::size_t kSignatureBytes = 4, kSearchedStartBytes = 4096;
 
 // A short first line, such as "1\n", must not wait for more input.
 bool shows_encoding(std::string_view start) {
@@ -39,6 +39,17 @@ inline std::size_t find_code_unit(std::string_view text, std::string_view unit, 
   return at;
 }
 
+// For text without a byte order mark whose source states UTF-16. No line of it would ever end.
+const char* utf16_mismatch(std::string_view start, bool is_big_endian) {
+  start = start.substr(0, kSearchedStartBytes);
+  const auto has = [start](std::string_view unit) { return find_code_unit(start, unit, 0) != std::string_view::npos; };
+  if (has("\n") && !has("\0"sv))
+    return R"(the text is not UTF-16; set the source's `encoding` to that of the text, or remove it for UTF-8)";
+  if (has("\0\n"sv) == has("\n\0"sv) || has("\0\n"sv) == is_big_endian) return nullptr;
+  return is_big_endian ? R"(the text has the other byte order; set the source's `encoding` to "UTF-16LE")"
+                       : R"(the text has the other byte order; set the source's `encoding` to "UTF-16BE")";
+}
+
 Bytes bytes_of_line(std::string_view line) {
   const ByteView bytes = as_bytes(line);
   return {bytes.begin(), bytes.end()};
@@ -55,7 +66,10 @@ Result<bool> LineSplitter::begin(std::string_view& rest, bool ended) {
   if (marked != TextEncoding::utf8 || rest.starts_with(kUtf8Bom)) {
     encoding_ = Charset(marked);
     rest.remove_prefix(encoding_.is_utf16() ? 2 : kUtf8Bom.size());
-  } else if (!encoding_.is_utf16() && has_alternating_zeros(rest)) {
+  } else if (encoding_.is_utf16()) {
+    if (const char* mismatch = utf16_mismatch(rest, encoding_.is_big_endian()))
+      return Error{ErrorKind::invalid, mismatch};
+  } else if (has_alternating_zeros(rest)) {
     return Error{ErrorKind::invalid,
                  R"(the text has NUL bytes; if it is UTF-16, set the source's `encoding` to "UTF-16LE" or "UTF-16BE")"};
   }
@@ -68,8 +82,7 @@ Result<bool> LineSplitter::begin(std::string_view& rest, bool ended) {
 }
 
 void LineSplitter::allow_carriage_return_endings(std::string_view start, bool ended) {
-  constexpr std::size_t kSearchedBytes = 4096;
-  start = start.substr(0, kSearchedBytes);
+  start = start.substr(0, kSearchedStartBytes);
   if (find_code_unit(start, line_feed_, 0) != std::string_view::npos) return;
   // An LF may yet follow the last ones.
   start.remove_suffix(start.size() % line_feed_.size());

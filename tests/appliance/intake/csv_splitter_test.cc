@@ -357,7 +357,24 @@ std::vector<EncodedName> encoded_names() {
   return {{"windows-1250", "D\xec\xe8\xedn", "Děčín"},
           {"windows-1251", "\xcf\xf1\xea\xee\xe2", "Псков"},
           {"Shift_JIS", "\x95\x5c\x83\x7c\x83\x5c", "表ポソ"},
+          {"shift-jis", "\x87\x40~", "①~"},
           {"windows-1255", "\xe0\xe1", "אב"}};
+}
+
+TEST(CsvSplitter, Utf16KeyThatDoesNotFit_BlocksAGrowingFile) {
+  const std::string text = "n,v\r\n1,2\r\n";
+  const std::string little = encode_as_utf16(text, TextEncoding::utf16_le);
+  const std::string big = encode_as_utf16(text, TextEncoding::utf16_be);
+  const auto problem = [](const std::string& file, const char* encoding) {
+    const auto opened = CsvSplitter::open(encoded_as(encoding), file, false);
+    return opened.ok() ? "" : opened.error().text;
+  };
+  EXPECT_TRUE(problem(big, "UTF-16").ends_with(R"(to "UTF-16BE")"));
+  EXPECT_TRUE(problem(little, "UTF-16BE").ends_with(R"(to "UTF-16LE")"));
+  EXPECT_TRUE(problem(text, "UTF-16LE").starts_with("the text is not UTF-16"));
+  EXPECT_EQ(problem(little, "UTF-16"), "");
+  EXPECT_EQ(problem(big, "UTF-16BE"), "");
+  EXPECT_EQ(problem("\xfe\xff" + big, "UTF-16LE"), "");
 }
 
 TEST(CsvSplitter, OtherEncoding_IsRightWithItsKey_AndBlocksTheFileWithout) {
