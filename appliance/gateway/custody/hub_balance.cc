@@ -227,10 +227,13 @@ std::map<std::string, std::string> HubBalance::owners_of_sites(const Accounts& a
     if (account == accounts.end()) continue;
     for (const std::string& site : account->second.sites) offer(site, 2 + account->second.records);
   }
-  // A removed key keeps the sites that no enrolled one has.
+  // A site that no enrolled key has stays with its latest removed one, which the view joins to a renamed device.
+  decltype(best) removed;
   for (const auto& [fingerprint, account] : accounts) {
-    for (const std::string& site : account.sites) best.try_emplace(site, std::uint64_t{0}, fingerprint);
+    for (const std::string& site : account.sites)
+      removed[site] = std::max(removed[site], std::pair(account.checked_at, fingerprint));
   }
+  best.merge(removed);
   std::map<std::string, std::string> owners;
   for (auto& [site, owner] : best) owners.emplace_hint(owners.end(), site, std::move(owner.second));
   return owners;

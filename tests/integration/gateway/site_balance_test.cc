@@ -379,6 +379,44 @@ TEST(HubBalance, RecordsThatWaitUnderARemovedKey_KeepTheSiteIncomplete) {
   EXPECT_EQ(site.complete(after).code, 1);
 }
 
+TEST(HubBalance, RenamedDevice_KeepsItsWaitingRecords_AlthoughAReplacedOneHadItsName) {
+  BalanceSite site;
+  TestDevice second{"truck-9"};
+  while (second.key.public_key().fingerprint() < site.identity.key.public_key().fingerprint())
+    second = {"truck-9"};  // the order of the keys must not decide
+  const TestDevice third{"truck-9"};
+  site.office.enroll(site.identity.line() + second.line() + third.line());
+  site.gateway.start();
+  site.box.start();
+  site.deliver(1);
+  ASSERT_TRUE(eventually([&] { return site.warehouse.distinct() == 1; }));
+  const auto restart_with = [&](const TestDevice& device) {
+    fs::remove(site.box.directory() + "/device.key");
+    write_key_pair(site.box.directory() + "/device.key", device.key);
+    site.box.start();
+  };
+  const auto rows_with = [&](const std::function<bool(const Json&)>& holds) {
+    const Json fleet = parse_json(site.command({"fleet", "--json"}).out).value_or(Json());
+    return std::ranges::count_if(fleet["devices"].list(), holds);
+  };
+  site.box.terminate();
+  fs::remove_all(site.box.state());
+  site.warehouse.answer(503);
+  restart_with(second);
+  site.deliver(3);
+  site.box.terminate();
+  restart_with(third);
+  ASSERT_TRUE(
+      eventually([&] { return rows_with([](const Json& row) { return !row["reported_at"].is_null(); }) == 3; }));
+
+  site.office.enroll(fmt::format("{} truck-10 >\n", third.key.public_key().text()));
+  ASSERT_TRUE(exits_saying(site.command({"reload"}), 0, ""));
+  const auto has_them = [](const Json& row) {
+    return row["site"].text() == "truck-10" && row["hub_waiting"].count() == 3;
+  };
+  EXPECT_TRUE(eventually([&] { return rows_with(has_them) == 1; })) << site.command({"fleet"}).out;
+}
+
 TEST(HubBalance, CompleteAfterOneSync_EvenWithMoreNewMarksThanAReportHolds) {
   BalanceSite site;
   site.configure_device(
