@@ -39,6 +39,8 @@ void ReadingMarker::place_own_time(Incoming& message) {
   auto reading =
       DistinctTimes::reading_of(envelope, series, facts.lacks_time ? facts.own_time_ns : timestamp_of(envelope));
   reading.earlier_rows = message.earlier_rows;
+  // Its time is from `waited_time`, and it would have been a point of its own if it had not waited.
+  reading.is_event = facts.has_waited && facts.settings == 0 && !message.is_replay;
   own_times_.place(reading, facts);
 }
 

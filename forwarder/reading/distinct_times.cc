@@ -86,8 +86,8 @@ void DistinctTimes::place_once(std::uint64_t record, const Reading& reading, Rea
 void DistinctTimes::place(const Reading& reading, ReadingFacts& facts) {
   constexpr std::uint64_t kSpread = 0x9e37'79b9'7f4a'7c15;  // keeps the places of different series far apart
   const bool is_row = reading.file != 0;
-  const Owner owner{std::hash<std::string_view>()(as_text(reading.payload)) + reading.series, reading.file,
-                    reading.number};
+  const std::uint64_t content = std::hash<std::string_view>()(as_text(reading.payload)) + reading.series;
+  const Owner owner{reading.is_event ? content + (reading.number * kSpread) : content, reading.file, reading.number};
   const auto [previous, is_known] = previous_.find_or_add(is_row ? reading.file : reading.series);
   const bool has_same_time = is_known && previous.time_ns == reading.time_ns;
   if (has_same_time && !is_row && previous.content == owner.content) {

@@ -10,7 +10,6 @@
 #include "forwarder/clients/points/point_text.h"
 #include "forwarder/clients/points/point_time_key.h"
 #include "forwarder/reading/origin.h"
-#include "forwarder/reading/point_time.h"
 #include "forwarder/reading/source_time.h"
 #include "forwarder/reading/value_source.h"
 #include "forwarder/settings/config_table.h"
@@ -49,6 +48,10 @@ const char* point_measurement_rule(std::string_view value) {
   const bool is_name = !value.empty() && value.find_first_of(":{}") == std::string_view::npos;
   return is_name || parse_measurement_source(value) ? nullptr
                                                     : R"(must be a name, or a source like "{2}" or "field:type")";
+}
+
+bool varies_within_subject(const ValueSource& source) {
+  return source.source == ColumnSource::field || source.source == ColumnSource::header;
 }
 
 // Reads the values of a point's measurement, tags and time, and notes which of the payload's fields they have used.
@@ -94,6 +97,9 @@ class JsonPoints final : public PointEncoder {
       while (std::ranges::count(tag_names_, name) > 0) name += '_';
       add_tag(name, "site");
     }
+    if ((measurement_ && varies_within_subject(*measurement_)) ||
+        std::ranges::any_of(tags_, varies_within_subject, &Tag::source))
+      times_.note_divided_subjects();
     std::ranges::sort(tags_, {}, &Tag::text);  // as InfluxDB stores them
   }
 
@@ -116,7 +122,8 @@ class JsonPoints final : public PointEncoder {
       if (!value.empty()) append_point_name(point.append(tag.text), value, PointName::key);
     }
     const std::vector<std::string> with_origin = append_origin(reading, point);
-    auto time = time_key_ ? read_time_of(*time_key_, *delivery.record, values, point) : point_time(*delivery.record);
+    auto time = time_key_ ? read_time_of(*time_key_, *delivery.record, values, point)
+                          : times_.of_record(*delivery.record, point);
     point.push_back(' ');
     const PointFieldRules rules{with_origin.empty() ? tag_names_ : with_origin, values.used_fields()};
     if (auto rejection = append_point_fields(point, reading, rules)) return rejection;
@@ -186,7 +193,7 @@ class JsonPoints final : public PointEncoder {
         return rejected(Reason::field_missing, "the point has no time: " + values.explain_missing(source));
       text.append(part).push_back(' ');
     }
-    return key.read(record, text, series);
+    return key.read(record, text, series, times_);
   }
 
   const std::string site_;
@@ -195,6 +202,7 @@ class JsonPoints final : public PointEncoder {
   std::vector<Tag> tags_;
   std::vector<ValueSource> time_;  // their values are joined with spaces
   std::optional<PointTimeKey> time_key_;
+  SeriesTimes times_;
   std::vector<std::string> tag_names_;
 };
 

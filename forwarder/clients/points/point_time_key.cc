@@ -1,6 +1,5 @@
 #include "forwarder/clients/points/point_time_key.h"
 
-#include <functional>
 #include <utility>
 
 #include "forwarder/reading/origin.h"
@@ -17,7 +16,7 @@ PointTimeKey::PointTimeKey(TimeSyntax syntax) : syntax_(std::move(syntax)), unma
 }
 
 std::variant<std::int64_t, Outcome> PointTimeKey::read(const DueRecord& record, std::string_view text,
-                                                       std::string_view series) const {
+                                                       std::string_view series, const SeriesTimes& times) const {
   const Envelope& envelope = record.envelope;
   const ReadingFacts& facts = envelope.reading;
   const std::int64_t timestamp = timestamp_of(envelope);
@@ -25,7 +24,8 @@ std::variant<std::int64_t, Outcome> PointTimeKey::read(const DueRecord& record, 
   if (!time) return rejected(Reason::rejected, "the value of point.time " + time.error().text);
   if (!time->has_clock()) return point_time(record);
   const bool lacks_zone = time->type == OwnTime::Type::lacks_zone;
-  if (facts.has_own_time && (lacks_zone || time->nearest_to(timestamp) == timestamp)) return point_time(record);
+  if (facts.has_own_time && (lacks_zone || time->nearest_to(timestamp) == timestamp))
+    return times.of_record(record, series);
   if (lacks_zone)
     return hold_for_time_zone("the values of point.time have no offset; set point.time_zone to their zone");
   if (time->first_ns != time->second_ns && (facts.has_waited || file_of(envelope)))
@@ -38,21 +38,8 @@ std::variant<std::int64_t, Outcome> PointTimeKey::read(const DueRecord& record, 
     return rejected(Reason::rejected,
                     "the value of point.time occurs twice in its zone, and is too far from the record's time to tell "
                     "which is meant; requeue the record while point.time_zone is set to its offset");
-  return facts.is_marked ? with_digits(record, *time, series) : time->nearest_to(timestamp);
-}
-
-std::int64_t PointTimeKey::with_digits(const DueRecord& record, const OwnTime& time, std::string_view series) const {
-  constexpr std::uint64_t kSpread = 0x9e37'79b9'7f4a'7c15;
-  const Envelope& envelope = record.envelope;
-  const auto reading = DistinctTimes::reading_of(envelope, std::hash<std::string_view>()(series),
-                                                 time.nearest_to(timestamp_of(envelope)));
-  ReadingFacts facts{.is_exact = time.is_exact};
-  // The origin stays the same after a requeue, and in a refill's copy.
-  const std::uint64_t id = (envelope.origin.sequence * kSpread) + reading.series +
-                           static_cast<std::uint64_t>(reading.time_ns + own_time_digits(facts, envelope.payload));
-  const std::scoped_lock lock(mutex_);
-  times_.place_once(id, reading, facts);
-  return reading.time_ns + own_time_digits(facts, envelope.payload);
+  const std::int64_t time_ns = time->nearest_to(timestamp);
+  return facts.is_marked ? times.with_digits(record.envelope, time_ns, time->is_exact, series) : time_ns;
 }
 
 }  // namespace holdfast

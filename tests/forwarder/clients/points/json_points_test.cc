@@ -7,6 +7,7 @@
 #include "forwarder/encoding/compression.h"
 #include "forwarder/encoding/dropped_file.h"
 #include "forwarder/encoding/topic_subject.h"
+#include "forwarder/reading/distinct_times.h"
 #include "forwarder/settings/config_table.h"
 #include "forwarder/targets/http/request_builder.h"
 #include "tests/forwarder/delivered.h"
@@ -279,6 +280,31 @@ TEST(JsonPoints, LocalTimeField_NeedsAZone_AndAClock) {
   record.envelope.reading.own_time_ns = 1'761'438'600'000'000'000;
   for (const std::string& table : {plain, berlin})
     EXPECT_EQ(time_in(point_of(record, table)) / 1'000'000, 1'761'438'600'000);
+}
+
+TEST(JsonPoints, SensorsThatATagTellsApart_RepeatNoPoint_AndKeepTheirOrder) {
+  const auto encoder = encoder_of("{ tags = { sensor = 'field:id' } }");
+  DistinctTimes intake;
+  std::uint64_t sequence = 0;
+  const auto time_of = [&](std::string_view payload) {
+    DueRecord record = marked(payload);
+    Envelope& envelope = record.envelope;
+    envelope.origin.sequence = ++sequence;
+    envelope.reading.has_own_time = true;
+    envelope.reading.settings = 7;
+    envelope.reading.own_time_ns = 1'761'438'600'000'000'000;
+    intake.place(DistinctTimes::reading_of(envelope, 1, envelope.reading.own_time_ns), envelope.reading);
+    Bytes out;
+    EXPECT_FALSE(encoder->append({&record, "key"}, envelope.payload, out));
+    return time_in(std::string(as_text(out).substr(0, out.size() - 1)));
+  };
+  const auto poll = [&] { return std::pair{time_of(R"({"id":1,"on":1})"), time_of(R"({"id":2,"on":1})")}; };
+  const auto first = poll();
+  EXPECT_EQ(poll(), first);
+  EXPECT_EQ(first.first / 1'000'000, 1'761'438'600'000);
+  const auto off = time_of(R"({"id":1,"on":0})");
+  EXPECT_GT(off, first.first);
+  EXPECT_GT(poll().first, off);
 }
 
 TEST(JsonPoints, RecordThatNamesItsFile_HasThatTagOnce) {

@@ -7,6 +7,7 @@
 #include <set>
 
 #include "appliance/intake/intake.h"
+#include "appliance/intake/reading_marker.h"
 #include "appliance/intake/sources/mqtt/mqtt_own_output.h"
 #include "appliance/intake/sources/mqtt/subscriber/subscriber_health.h"
 #include "appliance/intake/sources/mqtt/subscriber/subscriber_inbox.h"
@@ -284,6 +285,25 @@ TEST_F(WaitedTime, PausedIntake_CountsAsAnAbsence) {
   const std::int64_t paused = now_ms();
   publish("sensors/a", stated(paused));
   EXPECT_EQ(own_times(1), std::vector{paused});
+}
+
+TEST(WaitedTimes, EqualEvents_StayDifferentPoints_UnlikeReplays) {
+  for (const bool is_replay : {false, true}) {
+    WaitedTimes times(nullptr, {{"ts", {"ts"}}});
+    ReadingMarker marker;
+    std::set<std::int64_t> digits;
+    for (std::uint64_t number = 1; number <= 4; ++number) {
+      const ByteView payload = as_bytes(std::string_view(R"({"ts":1790000000,"coins":1})"));
+      Incoming message;
+      message.envelope = {
+          "site", "till", {}, Bytes(payload.begin(), payload.end()), {"", number, 1'790'000'060'000'000'000}};
+      message.is_replay = is_replay;
+      ASSERT_TRUE(times.mark(message.envelope, 1'789'999'000s, true));
+      marker.mark({}, "s", message);
+      digits.insert(own_time_digits(message.envelope.reading, payload));
+    }
+    EXPECT_EQ(digits.size(), is_replay ? 1U : 4U);
+  }
 }
 
 TEST(WaitedTimes, InTheRepeatedHour_EachSubjectKeepsItsOrder) {
