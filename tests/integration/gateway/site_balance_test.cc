@@ -414,7 +414,8 @@ TEST(HubBalance, RenamedDevice_KeepsItsWaitingRecords_AlthoughAReplacedOneHadIts
   const auto has_them = [](const Json& row) {
     return row["site"].text() == "truck-10" && row["hub_waiting"].count() == 3;
   };
-  EXPECT_TRUE(eventually([&] { return rows_with(has_them) == 1; })) << site.command({"fleet"}).out;
+  ASSERT_EQ(site.stop(), 0);  // it counts its spool once more
+  EXPECT_EQ(rows_with(has_them), 1) << site.command({"fleet"}).out;
 }
 
 TEST(HubBalance, CompleteAfterOneSync_EvenWithMoreNewMarksThanAReportHolds) {
