@@ -34,8 +34,10 @@ runs_installed_program() { systemctl is-active --quiet "$1" && [ "/proc/$(pid_of
 kept() { [ "$(pid_of "$1")" = "$2" ] && systemctl is-active --quiet "$1" && ! runs_installed_program "$1"; }
 # refused UNIT PID REASON: runs the check of an upgrade by itself, which is quicker than dpkg.
 refused() { fails $checked_restart "$1" && said "$3" && kept "$1" "$2"; }
-remember_files() { sha256sum /etc/holdfast/* >/root/sums; }
-files_are_unchanged() { sha256sum /etc/holdfast/* | cmp -s - /root/sums; }
+# The first upgrade adds an empty marker for each service that has run.
+sums() { find /etc/holdfast -type f ! \( -name '*.toml.has-state' -empty \) -exec sha256sum {} + | sort; }
+remember_files() { sums >/root/sums; }
+files_are_unchanged() { sums | cmp -s - /root/sums; }
 send() { sent=$((sent + 1)) && echo "reading $sent" | holdfast send pump.7 --id "$sent" >$output 2>&1; }
 arrived() { grep -rqxF --exclude='.*' "reading $sent" /srv/hub; }
 delivers() { eventually send && eventually arrived; }
@@ -59,7 +61,8 @@ upgrade_from_first_release() {
   holds "a record is queued" eventually send
   remember_files
   holds "the upgrade from 0.1.1 asks nothing about the edited file" install_package new
-  holds "and changes nothing in /etc/holdfast" files_are_unchanged
+  holds "and changes no file in /etc/holdfast" files_are_unchanged
+  holds "but marks the device as having a state" test -e $config.has-state
   holds "the device runs the new program" runs_installed_program holdfast
   holds "and is still enabled" systemctl is-enabled --quiet holdfast
   holds "the gateway was not started" fails systemctl is-active holdfast-gateway
@@ -94,7 +97,7 @@ upgrade_from_second_release_with_invalid_files() {
   holds "it says that the gateway was not restarted" said "holdfast-gateway.service was NOT restarted"
   holds "and why" said gateway.devises
   holds "the journal has the same as an error" eventually logged "$config:2: appliance.sight"
-  holds "nothing in /etc/holdfast has changed" files_are_unchanged
+  holds "no file in /etc/holdfast has changed" files_are_unchanged
   holds "the device's old process is running" kept holdfast "$device"
   holds "the gateway's old process is running" kept holdfast-gateway "$gateway"
   holds "needrestart's hook keeps the process too" fails /etc/needrestart/restart.d/holdfast.service
