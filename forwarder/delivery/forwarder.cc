@@ -144,7 +144,7 @@ Result<Nanoseconds> Forwarder::step() {
     backlog_.stop_passing_runs();
     blame_.note_sleep();
   }
-  if (*sleep > Nanoseconds(0)) drain_.note_waiting(next_sequence);
+  if (*sleep > Nanoseconds(0)) drain_.note_waiting(backlog_.end_of_pending().value_or(next_sequence));
   was_stopped_ = held_ || blame_.holds_new_records() || plan_.reason != LinkWait::none;
   link_.close_if_idle();
   publish();

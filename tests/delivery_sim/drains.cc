@@ -163,6 +163,24 @@ class Drains {
     }
   }
 
+  // The forwarder wakes while a burst is being committed. Another topic may have no subscriber.
+  void live_burst() {
+    constexpr std::size_t kBurst = 1000;
+    const bool has_held_topic = pick({false, true});
+    scenario_.is_paced = true;
+    add(1, 1s, 0s, 1).subject = kAlarms;
+    add(kBurst, 10s, 0s, 3);
+    ScriptRig rig(scenario_, journal_, {.drain = Drain::priority});
+    rig.respond = [&](const Record& record, Nanoseconds) {
+      return has_held_topic && record.subject == kAlarms ? hold_lane("no_subscriber") : accepted();
+    };
+    rig.run_until(9990ms);
+    rig.begin_commit(kBurst);
+    rig.run_until(1min);
+    for (const Record& record : std::span(scenario_.records).last(kBurst))
+      rig.expect_stored(record, record.at + 500ms, Rule::d15);
+  }
+
   // The device goes on accepting 500 records a second.
   void busy_device(Nanoseconds outage) {
     scenario_.is_paced = true;
@@ -232,6 +250,7 @@ void run_drains(std::uint64_t seed, Journal& journal) {
   if (journal.violations.empty()) Drains(seed, journal).flaky_server();
   if (journal.violations.empty()) Drains(seed, journal).bad_record();
   if (seed % 4 == 1 && journal.violations.empty()) Drains(seed, journal).slow_subscriber();
+  if (seed % 4 == 3 && journal.violations.empty()) Drains(seed, journal).live_burst();
   if (seed % 50 == 3 && journal.violations.empty()) Drains(seed, journal).busy_device(5s);
   if (seed == kSeedOfLongOutage && journal.violations.empty()) Drains(seed, journal).busy_device(1h);
 }

@@ -153,6 +153,11 @@ Result<void> Backlog::read(Reading reading, int turns) {
   return now >= untracked_at() ? fetch_untracked() : Result<void>();
 }
 
+std::optional<Sequence> Backlog::end_of_pending() const {
+  if (has_unread_ || is_rewound_ || lacked_room_) return std::nullopt;
+  return std::ranges::max(cursor_.after) + 1;
+}
+
 // M10. On a full disk a late message stays in the spool, as in load().
 Result<void> Backlog::fetch_next_message() {
   for (const Sequence sequence : messages_.late_at(times_.hub_time())) {
@@ -202,13 +207,13 @@ Result<bool> Backlog::read_in_order(bool may_be_many) {
     room.priorities = std::min<Priority>(room.priorities, kUrgentPriority + 1);
   const bool has_none_for_urgent = lanes_.size() >= 2 * window().held + window().records ||
                                    dormant_.size() >= most_dormant + window().held + window().records;
+  lacked_room_ = room.priorities < kPriorities;
   if (room.priorities == 0 || (has_ordered_records_ && has_none_for_urgent)) return false;
-  // Asking for one record leaves the spool's cache of the other priorities in place.
-  const bool is_partial = room.priorities < kPriorities;
   DueCursor cursor = cursor_;
   std::fill(cursor.after.begin() + room.priorities, cursor.after.end(), kBeyondAll);
   const auto before = cursor.after;
-  auto found = due(window().drain, cursor, is_partial && !may_be_many ? 1 : room.records, room.bytes);
+  // Asking for one record leaves the spool's cache of the other priorities in place.
+  auto found = due(window().drain, cursor, lacked_room_ && !may_be_many ? 1 : room.records, room.bytes);
   if (!found.ok()) return found.error();
   const bool was_rewound = std::exchange(cursor_.generation, cursor.generation) != cursor.generation;
   for (Priority priority = 0; priority < kPriorities; ++priority) {
