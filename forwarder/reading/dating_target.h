@@ -11,6 +11,8 @@ class DatingTarget {
   virtual ~DatingTarget() = default;
   // Whether this JSON object would get its record's time, whatever time it states itself.
   virtual bool dates(ByteView payload) const = 0;
+  // Whether the receiver gets the record's time beside the unchanged payload.
+  virtual bool sends_envelopes() const { return false; }
 };
 
 }  // namespace holdfast

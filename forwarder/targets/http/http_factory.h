@@ -35,6 +35,7 @@ class HttpTargetFactory final : public TargetFactory, public RepeatsRequests, pu
     if (options_.points != nullptr) return !options_.points->reads_time();
     return options_.add_time && options_.add_time->carries_origin(Envelope(), payload);
   }
+  bool sends_envelopes() const override { return options_.body == HttpBody::envelope; }
 
   const HttpTargetOptions& options() const { return options_; }
   const std::string& verify_url() const { return verify_url_; }

@@ -19,12 +19,7 @@ bool shows_record_time(const TargetConfig& target) {
   const auto* dating = dynamic_cast<const DatingTarget*>(target.factory.get());
   return target.factory->bundle_settings() != nullptr || target.factory->schema().has_value() ||
          target.factory->records_per_object() > 0 ||
-         (dating != nullptr && dating->dates(as_bytes(std::string_view("{}"))));
-}
-
-// As --batch writes them for HTTP. Each envelope states its record's time.
-bool sends_envelopes(const ConfigDocument::Section* target) {
-  return target->text_of("body") == "envelope";
+         (dating != nullptr && (dating->sends_envelopes() || dating->dates(as_bytes(std::string_view("{}")))));
 }
 
 // Null if the sources are written as an array.
@@ -181,8 +176,7 @@ Result<void> survey_existing_sources(const AddOptions& options, const Config& co
   SamplePlan& sample = plan.sample;
   const bool has_destination = plan.has_target() || !plan.table.empty();
   sample.has_mysql = !plan.has_target() && std::ranges::count(config.targets, "mysql", &TargetConfig::type) > 0;
-  sample.has_dating_target = !has_destination && (std::ranges::any_of(config.targets, shows_record_time) ||
-                                                  std::ranges::any_of(document.sections("target"), sends_envelopes));
+  sample.has_dating_target = !has_destination && std::ranges::any_of(config.targets, shows_record_time);
   // A replacement keeps the form of the records, unless it writes points.
   const bool replaces = !options.replace.empty() && !plan.writes_points;
   if (plan.has_source() || !has_destination || replaces || (!dates_readings(plan) && plan.table.empty())) return {};
