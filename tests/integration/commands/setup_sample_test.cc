@@ -2,8 +2,13 @@
 #include <fmt/format.h>
 #include <gtest/gtest.h>
 
+#include <future>
+
+#include "appliance/service/control/control_socket.h"
+#include "spool/fs/posix_file.h"
 #include "tests/integration/commands/pseudo_terminal.h"
 #include "tests/integration/shell.h"
+#include "tests/support/older_service.h"
 #include "tests/support/servers/database_server.h"
 
 namespace holdfast {
@@ -335,6 +340,22 @@ TEST_F(InitSample, Check_RefusesATimeThatATargetWouldReplace) {
     shell_.ok("holdfast add --complete drop --time-zone UTC -c box");
     shell_.expect_clean_check();
   }
+}
+
+// The package restarts that service only after `check` has passed.
+TEST_F(InitSample, Completion_WorksBesideTheServiceOfAnEarlierRelease) {
+  follow(kLocalRows, std::string("--ignore-time") + kToPoints);
+  shell_.ok("sed -i /^own_time/d box/holdfast.toml");
+  const auto listening = listen_at(shell_ / "box/control.sock");
+  ASSERT_TRUE(listening.ok());
+  const Descriptor socket(*listening);
+  auto sent = std::async(std::launch::async, serve_as_older_release, socket.get());
+  EXPECT_CONTAINS(shell_.ok("holdfast add --complete drop --time-zone UTC -c box"), "restart the service");
+  EXPECT_EQ(sent.get().find("reload"), std::string::npos);
+  shell_.expect_clean_check();
+
+  sent = std::async(std::launch::async, serve_as_older_release, socket.get());
+  EXPECT_EQ(shell_.run("holdfast add --name copy --to out -c box").code, 75);
 }
 
 TEST_F(InitSample, NewTarget_GetsTheTimeAndTheColumnsOfAnExistingSource) {

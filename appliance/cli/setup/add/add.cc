@@ -20,6 +20,9 @@ namespace {
 
 namespace fs = std::filesystem;
 
+constexpr const char* kRestartSentence =
+    "The service runs another release. Run `holdfast check`, and then restart the service to apply the change.\n";
+
 class ConfigExtender {
  public:
   ConfigExtender(const std::string& file, ConfigChange& change) : file_(file), change_(change) {}
@@ -170,6 +173,7 @@ Result<AddReport> add_to_config(const std::string& file, AddOptions options, con
     return AddReport{edited == text.text ? same : fmt::format("--- {0}\n+++ {0}\n{1}", file, document.difference())};
   }
 
+  const bool needs_restart = !options.init.sample.completes.empty() && change.leave_other_release_alone();
   AddReport report;
   if (change.has_spool() && !options.replace.empty() && options.replace != plan.target_name())
     report.heir = plan.target_name();
@@ -193,7 +197,7 @@ Result<AddReport> add_to_config(const std::string& file, AddOptions options, con
   }
   const auto running = extender.commit(edited);
   if (!running) return running.error();
-  report.text = addition->summary + reload_sentence(*running) +
+  report.text = addition->summary + (needs_restart ? kRestartSentence : reload_sentence(*running)) +
                 added_steps({options.init, plan, addition->streams, "", *warnings, program, named.filename(), tables},
                             addition->written);
   report.text += *rows + inheritance;

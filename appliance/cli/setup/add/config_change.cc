@@ -103,11 +103,18 @@ LoadedConfig ConfigChange::parse(const std::string& edited) const {
 }
 
 Result<void> ConfigChange::check_release() const {
+  if (leaves_service_alone_) return {};
   const auto client = ControlClient::connect(socket_);
   if (!client) return client.error().kind == ErrorKind::not_found ? Result<void>() : client.error();
   // A service that does not answer now may still answer the reload.
   const Result<void> same = (*client)->check_release(std::chrono::seconds(2));
   return !same && has_code(same.error(), kOtherRelease) ? same.error() : Result<void>();
+}
+
+bool ConfigChange::leave_other_release_alone() {
+  const Result<void> same = check_release();
+  if (!same && has_code(same.error(), kOtherRelease)) leaves_service_alone_ = true;
+  return leaves_service_alone_;
 }
 
 // The copy is beside the configuration, so that relative paths mean the same.
@@ -143,6 +150,7 @@ Result<bool> ConfigChange::commit(const std::string& edited) {
 }
 
 Result<bool> ConfigChange::reload() const {
+  if (leaves_service_alone_) return false;
   const auto client = ControlClient::connect(socket_);
   if (!client) return client.error().kind == ErrorKind::not_found ? Result<bool>(false) : client.error();
   const auto answer = (*client)->ask("reload", Json(), kReloadLimit);

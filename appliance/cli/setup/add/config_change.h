@@ -30,6 +30,9 @@ class ConfigChange {
   LoadedConfig parse(const std::string& edited) const;
   // Fails if a service of another release is running.
   Result<void> check_release() const;
+  // For a step of an upgrade, without which the service cannot restart. If it is of another release, it then counts as
+  // not running. Returns whether that is so.
+  bool leave_other_release_alone();
   // As `holdfast check` does, but it returns only the findings that are new. An old error is an `invalid` result.
   Result<LoadedConfig> check(const std::string& edited) const;
   // Replaces the file and reloads. Returns whether the service is running. After an error, it restores the file if it
@@ -47,7 +50,7 @@ class ConfigChange {
   ConfigText original_;
   std::string committed_;  // the file's present text
   Config config_;
-  bool is_gateway_ = false;
+  bool is_gateway_ = false, leaves_service_alone_ = false;
   std::string socket_;
 };
 

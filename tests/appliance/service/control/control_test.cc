@@ -12,6 +12,7 @@
 #include "appliance/base/progress.h"
 #include "appliance/service/control/control_client.h"
 #include "appliance/service/control/control_server.h"
+#include "tests/support/older_service.h"
 #include "tests/support/temporary_directory.h"
 
 namespace holdfast {
@@ -320,28 +321,6 @@ TEST(ControlWire, AFailure_KeepsItsCode) {
   EXPECT_STREQ(carried({ErrorKind::invalid, "reworded", "file_unusable"}), "file_unusable");
   EXPECT_STREQ(carried({ErrorKind::invalid, "why", "of_a_later_version"}), "");
   EXPECT_STREQ(carried({ErrorKind::invalid, "why"}), "");
-}
-
-// Replies like release 0.7.0 on one connection, and returns all that it was sent.
-std::string serve_as_older_release(int listening) {
-  pollfd ready{listening, POLLIN, 0};
-  if (::poll(&ready, 1, 20'000) != 1) return "";
-  const int fd = ::accept(listening, nullptr, nullptr);
-  std::string all, request;
-  for (char byte = 0; ::read(fd, &byte, 1) == 1;) {
-    request += byte;
-    if (byte != '}') continue;
-    const bool is_status = request.starts_with("POST /v1/status ");
-    const std::string body =
-        is_status ? R"({"version":"0.7.0"})" : R"({"error":{"kind":"not_found","text":"unknown command"}})";
-    const std::string response = std::string(is_status ? "HTTP/1.1 200 OK" : "HTTP/1.1 404 Not Found") +
-                                 "\r\nContent-Length: " + std::to_string(body.size()) + "\r\n\r\n" + body;
-    (void)::send(fd, response.data(), response.size(), MSG_NOSIGNAL);
-    all += request;
-    request.clear();
-  }
-  ::close(fd);
-  return all;
 }
 
 TEST_F(Control, ServiceOfAnotherRelease_GetsNoCommand_AndBothReleasesAreNamed) {
