@@ -77,6 +77,9 @@ DistinctTimes::Reading DistinctTimes::reading_of(const Envelope& envelope, std::
 void DistinctTimes::place_once(std::uint64_t record, const Reading& reading, ReadingFacts& facts) {
   const auto [step, is_known] = steps_.find_or_add(record);
   if (!is_known) {
+    // A refill repeats a series from an earlier message on, which must not follow its own successors.
+    Previous& previous = previous_.find_or_add(reading.series).first;
+    if (reading.number < previous.number) previous = {};
     place(reading, facts);
     step = facts.step;
   }
@@ -99,10 +102,11 @@ void DistinctTimes::place(const Reading& reading, ReadingFacts& facts) {
   const std::uint64_t unseen_rows = has_same_time ? previous.unseen_rows : reading.earlier_rows;
   const bool follows = has_same_time && !is_row;
   const auto time = static_cast<std::uint64_t>(reading.time_ns);
-  facts.step = take(points_, (reading.series * kSpread) + time + first,
-                    follows ? std::max(first, previous.digits + 1) - first : unseen_rows, owner);
+  const std::uint64_t least = follows ? std::max(first, previous.digits + 1) - first : unseen_rows;
+  facts.step = take(points_, (reading.series * kSpread) + time + first, std::max(least, reading.least_step), owner);
   facts.shift_ms = take(milliseconds_, time / kMillisecondInNs, follows ? previous.shift_ms + 1 : unseen_rows, owner);
-  previous = {reading.time_ns, owner.content, facts.step, facts.shift_ms, first + facts.step, unseen_rows};
+  previous = {reading.time_ns,    owner.content, facts.step,    facts.shift_ms,
+              first + facts.step, unseen_rows,   reading.number};
 }
 
 }  // namespace holdfast

@@ -25,10 +25,11 @@ class DistinctTimes {
     std::uint64_t file = 0;          // for a row: a hash that differs for each file and each export, and is never 0
     std::uint64_t number = 0;        // rises in the file or the source, and stays the same if a reading comes again
     std::uint64_t earlier_rows = 0;  // with this time, directly before it in its file
+    std::uint64_t least_step = 0;    // that it has been given already
     bool is_event = false;           // a message that is another reading, even if it equals an earlier one
   };
 
-  // Lacks only `earlier_rows` and `is_event`.
+  // Lacks only `earlier_rows`, `least_step` and `is_event`.
   static Reading reading_of(const Envelope& envelope, std::uint64_t series, std::int64_t time_ns);
 
   // Sets `step` and `shift_ms`, and needs `is_exact`.
@@ -57,6 +58,7 @@ class DistinctTimes {
     std::uint64_t content = 0, step = 0, shift_ms = 0;
     std::uint64_t digits = 0;
     std::uint64_t unseen_rows = 0;  // with that time, which an earlier run has read
+    std::uint64_t number = 0;
   };
 
   // Returns the distance from `first` to a place that is free or the reading's own, at least `least`.

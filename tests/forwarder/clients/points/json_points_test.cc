@@ -1,4 +1,5 @@
 // JSON messages as points. tests/integration/targets/late_times_test.cc has what InfluxDB makes of them.
+#include <fmt/format.h>
 #include <gtest/gtest.h>
 
 #include <set>
@@ -282,11 +283,11 @@ TEST(JsonPoints, LocalTimeField_NeedsAZone_AndAClock) {
     EXPECT_EQ(time_in(point_of(record, table)) / 1'000'000, 1'761'438'600'000);
 }
 
-TEST(JsonPoints, SensorsThatATagTellsApart_RepeatNoPoint_AndKeepTheirOrder) {
-  const auto encoder = encoder_of("{ tags = { sensor = 'field:id' } }");
-  DistinctTimes intake;
-  std::uint64_t sequence = 0;
-  const auto time_of = [&](std::string_view payload) {
+// Messages of one subject and time, whose field `id` becomes a tag.
+struct TaggedSensors {
+  static constexpr const char* kKeys = "{ tags = { sensor = 'field:id' } }";
+
+  DueRecord accept(std::string_view payload) {
     DueRecord record = marked(payload);
     Envelope& envelope = record.envelope;
     envelope.origin.sequence = ++sequence;
@@ -294,10 +295,42 @@ TEST(JsonPoints, SensorsThatATagTellsApart_RepeatNoPoint_AndKeepTheirOrder) {
     envelope.reading.settings = 7;
     envelope.reading.own_time_ns = 1'761'438'600'000'000'000;
     intake.place(DistinctTimes::reading_of(envelope, 1, envelope.reading.own_time_ns), envelope.reading);
+    return record;
+  }
+  auto send(const DueRecord& record) const {
     Bytes out;
-    EXPECT_FALSE(encoder->append({&record, "key"}, envelope.payload, out));
+    EXPECT_FALSE(encoder->append({&record, "key"}, record.envelope.payload, out));
     return time_in(std::string(as_text(out).substr(0, out.size() - 1)));
-  };
+  }
+
+  decltype(encoder_of(kKeys)) encoder = encoder_of(kKeys);
+  DistinctTimes intake;
+  std::uint64_t sequence = 0;
+};
+
+TEST(JsonPoints, TaggedSensors_KeepTheirOrderAcrossARestart) {
+  TaggedSensors sensors;
+  for (int id = 0; id < 20; ++id) {
+    const auto on = sensors.send(sensors.accept(fmt::format(R"({{"id":{},"on":1}})", id)));
+    const DueRecord off = sensors.accept(fmt::format(R"({{"id":{},"on":0}})", id));
+    const auto before = sensors.send(off);
+    sensors.encoder = encoder_of(TaggedSensors::kKeys);
+    EXPECT_GT(before, on);
+    EXPECT_EQ(sensors.send(off), before);
+  }
+}
+
+TEST(JsonPoints, TaggedSensors_KeepTheirPointsInALateRefill) {
+  TaggedSensors sensors;
+  const DueRecord on = sensors.accept(R"({"id":1,"on":1})"), off = sensors.accept(R"({"id":1,"on":0})");
+  const std::pair first{sensors.send(on), sensors.send(off)};
+  for (int count = 0; count < 9000; ++count) sensors.send(sensors.accept(R"({"id":2,"on":1})"));
+  EXPECT_EQ((std::pair{sensors.send(on), sensors.send(off)}), first);
+}
+
+TEST(JsonPoints, SensorsThatATagTellsApart_RepeatNoPoint_AndKeepTheirOrder) {
+  TaggedSensors sensors;
+  const auto time_of = [&](std::string_view payload) { return sensors.send(sensors.accept(payload)); };
   const auto poll = [&] { return std::pair{time_of(R"({"id":1,"on":1})"), time_of(R"({"id":2,"on":1})")}; };
   const auto first = poll();
   EXPECT_EQ(poll(), first);
