@@ -41,11 +41,12 @@ void append_rest(std::string& out, const DueRecord& record, std::string_view sit
   }
   // `replay` needs these to give the same point again.
   const ReadingFacts& facts = envelope.reading;
-  if (facts.has_own_time || (facts.names_file && !is_whole_file(envelope))) {
+  const bool is_reading = facts.has_own_time || (facts.names_file && !is_whole_file(envelope));
+  if (is_reading || (facts.is_marked && form == JsonForm::stored)) {
     out.append(",\"reading\":[").append(std::to_string(fact_numbers(facts).front()));
     out.append(",").append(std::to_string(facts.step)).append(",").append(std::to_string(facts.shift_ms)).append("]");
   }
-  if (form == JsonForm::current) append_text(out.append(","), "clock", timestamp_trust(record));
+  if (form <= JsonForm::current) append_text(out.append(","), "clock", timestamp_trust(record));
   if (form != JsonForm::without_site) append_text(out.append(","), "site", site);
   out.append("}\n");
 }

@@ -18,8 +18,8 @@ const char* file_suffix(FileFormat format);
 // The field `clock`, for JSON whose only time is the timestamp: "trusted" or "untrusted".
 const char* timestamp_trust(const DueRecord& record);
 
-// The JSON object as this release writes it, and as earlier ones did, newest first.
-enum class JsonForm : std::uint8_t { current, without_clock, without_site };
+// The JSON object as this release stores it for `replay` and as it sends it, and as earlier ones did, newest first.
+enum class JsonForm : std::uint8_t { stored, current, without_clock, without_site };
 
 class FileContent {
  public:

@@ -49,7 +49,7 @@ std::string checksum(std::string_view text) {
 
 ArchiveLine make_archive_line(const DueRecord& record, std::string_view wire_key, std::uint64_t window_at,
                               std::string_view site) {
-  const FileContent content(record, wire_key, FileFormat::json, site);
+  const FileContent content(record, wire_key, FileFormat::json, site, JsonForm::stored);
   std::string text(as_text(content.bytes()));
   text.resize(text.size() - std::string_view("}\n").size());
   ArchiveLine line;

@@ -140,7 +140,8 @@ Result<void> Round::write_one(std::size_t place) {
     report_(place, hold_lane("directory_taken"));
     return {};
   }
-  const FileContent content(*delivery.record, delivery.wire_key, options_.format, delivery.record->site(options_.site));
+  const FileContent content(*delivery.record, delivery.wire_key, options_.format, delivery.record->site(options_.site),
+                            JsonForm::stored);
   const Result<std::string> name = choose_name(place, *destination, content);
   if (!name.ok()) return name.error();
   Bytes existing;

@@ -143,7 +143,8 @@ S3Object s3_object(const Delivery& delivery, const S3Naming& naming) {
   if (naming.format == FileFormat::raw) {
     object.content = compress(delivery.record->envelope.payload, naming.compression);
   } else {
-    object.content = FileContent(*delivery.record, delivery.wire_key, naming.format, site).take_bytes();
+    object.content =
+        FileContent(*delivery.record, delivery.wire_key, naming.format, site, JsonForm::stored).take_bytes();
     if (!as_it_is) object.content = compress(object.content, naming.compression);
   }
   object.compression = naming.compression;

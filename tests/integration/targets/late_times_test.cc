@@ -258,6 +258,18 @@ TEST_F(InfluxPoints, ReplayOfAnExport_GivesTheSamePoint_WithItsOwnTime) {
   EXPECT_EQ(rows("SELECT n FROM barn").size(), 1U);
 }
 
+TEST_F(InfluxPoints, ReplayOfAnArchive_GivesTheSamePoints_WithTheirQuery) {
+  const TemporaryDirectory archive;
+  start(target() + "point = { time = 'field:t' }\n" +
+        fmt::format("[[target]]\nname = 'copy'\ntype = 'file'\ndirectory = '{}'\nformat = 'ndjson'\n", archive.path()));
+  for (const char* path : {"/barn?pen=3", "/barn?pen=4", "/barn"}) post(path, R"({"t":1700000000,"n":1})");
+  ASSERT_EQ(box_.command({"sync"}).code, 0);
+  ASSERT_EQ(rows("SELECT n FROM barn").size(), 3U);
+  const ProgramAnswer replay = box_.command({"replay", "--target", "up", archive.path()});
+  ASSERT_EQ(replay.code, 0) << replay.err;
+  EXPECT_EQ(rows("SELECT n FROM barn").size(), 3U);
+}
+
 TEST_F(InfluxPoints, AwkwardNamesAndStrings_AreStored_AndOnlyUnusableMessagesAreQuarantined) {
   start(target() + "point = { measurement = 'field:m', tags = { id = 'field:id' } }\n");
   const Lines texts{"a b,c=d", "q\"q", "\"",  "x=\"y",    "#",       "C:\\dir",
