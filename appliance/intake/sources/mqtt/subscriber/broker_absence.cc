@@ -1,6 +1,7 @@
 #include "appliance/intake/sources/mqtt/subscriber/broker_absence.h"
 
 #include <algorithm>
+#include <functional>
 #include <utility>
 
 #include "appliance/base/locked_file.h"
@@ -12,7 +13,7 @@ namespace holdfast {
 namespace {
 
 constexpr std::string_view kAbsenceMagic = "HFA1";
-constexpr std::size_t kMostAbsenceBytes = 64;
+constexpr std::size_t kMostAbsenceBytes = 64, kMostStatedTimes = 4096;
 // Both must have passed, so that the file adds little to what the spool writes, and nothing while no message arrives.
 constexpr Nanoseconds kAbsenceSavePause = std::chrono::minutes(10);
 constexpr std::uint64_t kMessagesPerAbsenceSave = 16;
@@ -62,8 +63,11 @@ void BrokerAbsence::note_settled(std::uint64_t received) {
   if (!lasts_ && alive_at_ >= kEarliestTrueTime) since_ = alive_at_;
 }
 
-void BrokerAbsence::note_stated_time(Nanoseconds time) {
-  if (time < returned_at_) probe_.forget_evidence();
+void BrokerAbsence::note_stated_time(std::string_view subject, Nanoseconds time) {
+  if (time >= returned_at_) return;
+  if (stated_.size() >= kMostStatedTimes) stated_.clear();
+  const std::uint64_t hash = std::hash<std::string_view>()(subject) + static_cast<std::uint64_t>(time.count());
+  if (stated_.insert(hash).second) probe_.forget_evidence();
 }
 
 void BrokerAbsence::note_response(std::uint64_t received) {

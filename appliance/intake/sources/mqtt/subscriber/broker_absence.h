@@ -14,6 +14,8 @@
 #include <cstdint>
 #include <optional>
 #include <string>
+#include <string_view>
+#include <unordered_set>
 
 #include "appliance/intake/sources/mqtt/subscriber/queue_probe.h"
 
@@ -39,8 +41,9 @@ class BrokerAbsence {
   void note_alive(Nanoseconds time);
   // No acknowledgement is owed. `received` counts as for QueueProbe.
   void note_settled(std::uint64_t received);
-  // A message that states a time before the subscriber's return shows that the queue is not empty yet.
-  void note_stated_time(Nanoseconds time);
+  // A message that states a time before the subscriber's return shows that the queue is not empty yet. A subject that
+  // repeats its time does not, because it may do so for ever.
+  void note_stated_time(std::string_view subject, Nanoseconds time);
 
   // These follow QueueProbe.
   bool wants_ping(Nanoseconds monotonic) const { return lasts_ && probe_.may_ping(monotonic); }
@@ -54,6 +57,7 @@ class BrokerAbsence {
  private:
   const std::string state_dir_, name_;
   QueueProbe probe_;
+  std::unordered_set<std::uint64_t> stated_;  // recent hashes of a subject and a time
   bool lasts_ = false, awaits_retained_ = false;
   Nanoseconds since_ = kEarliestTrueTime, alive_at_{0}, returned_at_{0};
   std::uint64_t received_ = 0;

@@ -327,7 +327,7 @@ void MqttSubscriber::mark_if_waited(Envelope& message, bool is_replay) {
   if (!absence_ || (!is_replay && !absence_->lasts())) return;
   const Nanoseconds since = is_replay ? kEarliestTrueTime : absence_->since();
   const std::optional<Nanoseconds> time = waited_times_.mark(message, since, system_clock().wall().trusted);
-  if (time && *time >= absence_->since()) absence_->note_stated_time(*time);
+  if (time && *time >= absence_->since()) absence_->note_stated_time(message.subject, *time);
 }
 
 void MqttSubscriber::subscribe(const std::vector<std::size_t>& filters) {

@@ -261,6 +261,22 @@ TEST_F(WaitedTime, QueuedMessage_KeepsAnInstantFromTheAbsence_AlsoIfTheBacklogIs
   EXPECT_TRUE(ends_absence(absent));
 }
 
+TEST_F(WaitedTime, SensorThatRepeatsAnInstantFromTheAbsence_DoesNotProlongIt) {
+  start_broker();
+  start(keys_);
+  ASSERT_TRUE(ends_absence(now_ms()));
+  source_.reset();
+  const std::int64_t absent = now_ms();
+  publish("sensors/a", stated(absent));
+  start(keys_);
+  EXPECT_EQ(own_times(1), std::vector{absent});
+  const auto is_live = [&] {
+    publish("sensors/a", stated(absent));
+    return own_times(1) == std::vector<std::int64_t>{0};
+  };
+  EXPECT_TRUE(eventually(is_live, kPatience, 200ms));
+}
+
 TEST_F(WaitedTime, RetainedMessage_KeepsAnyInstantSince2020_ButALiveOneWithTheFlagDoesNot) {
   for (const char* protocol : {"", kOldProtocol}) {
     source_.reset();
