@@ -107,10 +107,10 @@ class Batch {
   TrackedRecord released_;       // stands in for each record that was freed
   std::size_t oldest_open_ = 0;  // every entry before it has its outcome
   std::size_t added_places_ = 0;
-  bool keeps_short_ = false;
   std::uint64_t accepted_before_ = 0;
-  bool has_progressed_ = false;  // a part has arrived
   std::size_t open_parts_ = 0;
+  bool keeps_short_ = false;
+  bool has_progressed_ = false;  // a part has arrived
   bool has_urgent_transfer_ = false, gives_way_ = false;
   bool has_ordinary_ = false;           // a record that is not urgent
   std::optional<Outcome> target_hold_;  // the one with the longest wait

@@ -207,8 +207,8 @@ class FollowedFile {
   bool was_out_of_reach_ = false;
   bool has_changed_ = false;  // in this run
 
-  std::unique_ptr<File> open_;
   bool is_rest_ = false;  // of another position
+  std::unique_ptr<File> open_;
 
   Nanoseconds reread_at_ = Nanoseconds::min();
   RowCursor replayed_;  // while the position lacks the CSV state
@@ -216,8 +216,8 @@ class FollowedFile {
 
   bool wants_read_ = true, has_fragment_ = false, awaits_row_ = false, is_blocked_ = false;
   bool is_unfinished_archive_ = false, has_successor_ = false;
-  std::optional<std::uint64_t> sought_successor_at_;
   std::optional<bool> is_inside_line_;  // the last row that was read has no ending; unknown after a start
+  std::optional<std::uint64_t> sought_successor_at_;
   Nanoseconds header_due_at_ = Nanoseconds::max();
   Nanoseconds retry_at_ = Nanoseconds::min();
   std::optional<std::uint64_t> marked_size_;
