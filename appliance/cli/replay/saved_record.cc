@@ -8,6 +8,7 @@
 #include "forwarder/encoding/utc_time.h"
 #include "forwarder/former_site.h"
 #include "forwarder/targets/file/archive_line.h"
+#include "forwarder/targets/nats/provenance_header.h"
 
 namespace holdfast {
 namespace {
@@ -139,6 +140,12 @@ Result<DueRecord> parse_saved_record(std::string_view line, const std::string& o
     return Error{ErrorKind::corrupt, "its payload has another size than stated; after an edit, set payload_bytes to " +
                                          std::to_string(envelope.payload.size())};
   if (!site.empty() && site != own_site) envelope.provenance = Provenance{site, record.first_accepted()};
+  // A reader that was older than its gateways could not decode the header.
+  const bool may_restore = fields["reason"].text() == reason_text(Reason::no_provenance);
+  if (auto restored = may_restore ? restore_from_provenance(envelope) : std::nullopt) {
+    record.key = std::move(restored->key);
+    record.priority = restored->priority;
+  }
   record.bytes = encoded_size(record.key, envelope);
   return record;
 }

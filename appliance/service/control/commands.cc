@@ -536,10 +536,12 @@ bool may(Right right, unsigned uid, unsigned own) {
 
 Result<Requeued> requeue_records(const Premises& premises, const RecordFilter& filter, const OnProgress& progress,
                                  const Spool::AdmitRequeue& admit) {
+  bool met_provenance_header = false;
   const auto reroute = [&](const Envelope& envelope) -> std::optional<NewWay> {
     const auto routed = premises.router.route(envelope);
     const Routed* way = std::get_if<Routed>(&routed);
     if (way == nullptr) return std::nullopt;
+    met_provenance_header = met_provenance_header || find_header(envelope, "Holdfast-Provenance");
     const SourceConfig* source = find_source_of(premises.sources, envelope);
     // A message from the hub keeps its key. Without its source, it must not take the routes of others (M7).
     if (source == nullptr && !envelope.provenance && find_header(envelope, kExpiresHeader)) return std::nullopt;
@@ -550,7 +552,7 @@ Result<Requeued> requeue_records(const Premises& premises, const RecordFilter& f
   };
   // Nothing is written unless a record moves.
   bool has_begun = false;
-  std::uint64_t left_for_refill = 0;
+  std::uint64_t left_for_refill = 0, left_for_replay = 0;
   std::map<TargetNumber, SentRecords*> sent_to;
   for (const auto& sent : premises.sent) {
     if (const auto number = premises.spool.target_number(sent->target())) sent_to[*number] = sent.get();
@@ -558,6 +560,10 @@ Result<Requeued> requeue_records(const Premises& premises, const RecordFilter& f
   const auto admit_and_begin = [&](const QuarantinedRecord& record, std::span<const TargetNumber> targets) {
     if (premises.refills != nullptr && premises.refills->has_yet_to_read(record, targets)) {
       ++left_for_refill;
+      return false;
+    }
+    if (record.reason == Reason::no_provenance && met_provenance_header) {
+      ++left_for_replay;
       return false;
     }
     if (admit && !admit(record, targets)) return false;
@@ -572,6 +578,11 @@ Result<Requeued> requeue_records(const Premises& premises, const RecordFilter& f
     done = Error{ErrorKind::unavailable, "requeued " + std::to_string(done->changed) + ", but left " +
                                              std::to_string(left_for_refill) +
                                              " that a refill has yet to read; try again when it has ended"};
+  if (done && left_for_replay > 0 && !filter.only_retriable)
+    done = Error{ErrorKind::invalid,
+                 "requeued " + std::to_string(done->changed) + ", but left " + std::to_string(left_for_replay) +
+                     " with the reason no_provenance, which would lose their devices' sites and times; save them with "
+                     "`holdfast quarantine export`, and send that file with `holdfast replay`"};
   if (!has_begun) return done;
   for (const auto& sent : premises.sent) sent->end_requeue();
   return done;

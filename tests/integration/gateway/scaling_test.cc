@@ -177,5 +177,36 @@ TEST(Scaling, OnlyASourceWithProvenanceRestoresARecord_AndItQuarantinesOtherMess
   }
 }
 
+// A reader of this release refuses a message that lost its payload, as an older one refuses a newer header.
+TEST(Scaling, QuarantinedMessageWithAHeader_IsNotRequeuedUnderTheReadersSite_ButAReplayRestoresIt) {
+  NatsServer server;
+  JetStreamClient client(server.url());
+  client.make_stream("FLEET", {"fleet.>"});
+  const DueRecord record = TestDevice{"truck-07"}.records({"telemetry.a"}).at(0);
+  client.publish("fleet.a", "",
+                 {{std::string(kProvenanceHeader), provenance_header(record, "truck-07")}, {"Nats-Msg-Size", "1"}});
+  const TemporaryDirectory out, scratch;
+  Appliance reader(
+      holdfast_binary(),
+      {nats_source(server.url(), "FLEET", "provenance = true") +
+       fmt::format("[[target]]\nname = 'out'\ntype = 'file'\nformat = 'json'\ndirectory = '{}'\n", out.path())});
+  reader.start();
+  ASSERT_TRUE(eventually([&] { return has(reader.command({"quarantine", "list"}).out, "no_provenance"); }));
+  const ProgramAnswer requeue = reader.command({"quarantine", "requeue", "all"});
+  EXPECT_NE(requeue.code, 0);
+  EXPECT_TRUE(has(requeue.err, "holdfast replay")) << requeue.err;
+
+  std::string line = reader.command({"quarantine", "export"}).out;
+  const std::size_t at = line.find("Nats-Msg-Size");
+  ASSERT_NE(at, std::string::npos) << line;
+  std::ofstream(scratch / "saved") << line.replace(at, 1, "X");
+  const ProgramAnswer replay = reader.command({"replay", "--target", "out", scratch / "saved"});
+  ASSERT_EQ(replay.code, 0) << replay.err;
+  const Json stored = parse_json(file_text(std::filesystem::directory_iterator(out.path())->path())).value_or(Json());
+  EXPECT_EQ(stored["site"].text(), "truck-07");
+  EXPECT_EQ(stored["subject"].text(), "telemetry.a");
+  EXPECT_EQ(stored["timestamp_ns"].count(), static_cast<std::uint64_t>(record.envelope.origin.timestamp_ns));
+}
+
 }  // namespace
 }  // namespace holdfast
