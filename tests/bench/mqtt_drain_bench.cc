@@ -1,4 +1,4 @@
-// The MQTT target with its default properties, draining a backlog into Mosquitto, against `mosquitto_pub -l -q 1` with
+// The MQTT target without its pace, draining a backlog into Mosquitto, against `mosquitto_pub -l -q 1` with
 // the same payloads. The topic has no subscriber, which would compete with both for a processor.
 #include <fmt/format.h>
 
@@ -25,7 +25,7 @@ void measure_mqtt_drain(const Scale& scale) {
   Upstream upstream;
   upstream.address = fmt::format("127.0.0.1:{}", broker.port());
   upstream.target = [](const std::string& at) {
-    return fmt::format("type = \"mqtt\"\nurl = \"mqtt://{}\"\nallow_discard = true", at);
+    return fmt::format("type = \"mqtt\"\nurl = \"mqtt://{}\"\nallow_discard = true\nrecords_per_second = 1000000", at);
   };
   // Without the time that the program needs to start and to end, which the other side is not charged either.
   upstream.limit = [&](const std::string& /*at*/, std::uint64_t count) {
