@@ -63,6 +63,8 @@ function(add_entries program)
   set(long_crash_shards 11)
   if(HOLDFAST_SANITIZE AND program MATCHES "^spool_(spool|pack|index)_crash_test$")
     set(shards ${long_crash_shards})
+  elseif(HOLDFAST_SANITIZE AND program STREQUAL spool_spool_retention_test)
+    set(shards 2)  # one for each of its two power-cut cases
   elseif(program MATCHES "^(spool_spool_crash|integration_sync)_test$")
     set(shards 6)
   elseif(program MATCHES "^integration_(certify_|gateway_custody|nats_source|source_contract|streams_back)|sql_deployment")
