@@ -44,6 +44,7 @@ void BrokerAbsence::extend(Nanoseconds now) {
   lasts_ = true;
   returned_at_ = now;
   probe_ = {};
+  stated_.clear();
   saved_received_.reset();
 }
 
