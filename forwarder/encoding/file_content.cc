@@ -7,6 +7,7 @@
 
 #include "crypto/text.h"
 #include "forwarder/encoding/dropped_file.h"
+#include "forwarder/encoding/first_sequence.h"
 #include "forwarder/encoding/json_string.h"
 #include "forwarder/encoding/stored_credentials.h"
 
@@ -44,7 +45,9 @@ void append_rest(std::string& out, const DueRecord& record, std::string_view sit
   const bool is_reading = facts.has_own_time || (facts.names_file && !is_whole_file(envelope));
   if (is_reading || (facts.is_marked && form == JsonForm::stored)) {
     out.append(",\"reading\":[").append(std::to_string(fact_numbers(facts).front()));
-    out.append(",").append(std::to_string(facts.step)).append(",").append(std::to_string(facts.shift_ms)).append("]");
+    out.append(",").append(std::to_string(facts.step)).append(",").append(std::to_string(facts.shift_ms));
+    if (form == JsonForm::stored) out.append(",").append(std::to_string(first_sequence_of(record)));
+    out.append("]");
   }
   if (form <= JsonForm::current) append_text(out.append(","), "clock", timestamp_trust(record));
   if (form != JsonForm::without_site) append_text(out.append(","), "site", site);

@@ -14,8 +14,9 @@ namespace {
 constexpr std::size_t kRecentReadings = 4096;
 
 // The last tenth of the millisecond is left for the readings that follow with the same time.
+constexpr std::uint32_t kChecksumRange = 900'000;
+
 std::uint64_t first_own_digits(bool is_exact, ByteView payload) {
-  constexpr std::uint32_t kChecksumRange = 900'000;
   return is_exact ? 0 : crc32c(payload) % kChecksumRange;
 }
 
@@ -78,7 +79,7 @@ void DistinctTimes::place_once(std::uint64_t record, const Reading& reading, Rea
   const auto [step, is_known] = steps_.find_or_add(record);
   if (!is_known) {
     // A refill repeats a series from an earlier message on, which must not follow its own successors.
-    Previous& previous = previous_.find_or_add(reading.series).first;
+    Previous& previous = previous_.find_or_add(reading.file != 0 ? reading.file : reading.series).first;
     if (reading.number < previous.number) previous = {};
     place(reading, facts);
     step = facts.step;
@@ -102,8 +103,10 @@ void DistinctTimes::place(const Reading& reading, ReadingFacts& facts) {
   const std::uint64_t unseen_rows = has_same_time ? previous.unseen_rows : reading.earlier_rows;
   const bool follows = has_same_time && !is_row;
   const auto time = static_cast<std::uint64_t>(reading.time_ns);
-  const std::uint64_t least = follows ? std::max(first, previous.digits + 1) - first : unseen_rows;
-  facts.step = take(points_, (reading.series * kSpread) + time + first, std::max(least, reading.least_step), owner);
+  // Rows that an earlier run has read may have any checksum.
+  const std::uint64_t above_unseen = unseen_rows == 0 ? 0 : (facts.is_exact ? 0 : kChecksumRange) + unseen_rows;
+  const std::uint64_t least = std::max(first, has_same_time ? previous.digits + 1 : above_unseen) - first;
+  facts.step = take(points_, (reading.series * kSpread) + time + first, least, owner);
   facts.shift_ms = take(milliseconds_, time / kMillisecondInNs, follows ? previous.shift_ms + 1 : unseen_rows, owner);
   previous = {reading.time_ns,    owner.content, facts.step,    facts.shift_ms,
               first + facts.step, unseen_rows,   reading.number};

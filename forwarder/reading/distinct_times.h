@@ -25,11 +25,10 @@ class DistinctTimes {
     std::uint64_t file = 0;          // for a row: a hash that differs for each file and each export, and is never 0
     std::uint64_t number = 0;        // rises in the file or the source, and stays the same if a reading comes again
     std::uint64_t earlier_rows = 0;  // with this time, directly before it in its file
-    std::uint64_t least_step = 0;    // that it has been given already
     bool is_event = false;           // a message that is another reading, even if it equals an earlier one
   };
 
-  // Lacks only `earlier_rows`, `least_step` and `is_event`.
+  // Lacks only `earlier_rows` and `is_event`.
   static Reading reading_of(const Envelope& envelope, std::uint64_t series, std::int64_t time_ns);
 
   // Sets `step` and `shift_ms`, and needs `is_exact`.

@@ -4,6 +4,7 @@
 
 #include "crypto/digest.h"
 #include "forwarder/encoding/dropped_file.h"
+#include "forwarder/encoding/first_sequence.h"
 #include "forwarder/reading/distinct_times.h"
 #include "forwarder/reading/own_time.h"
 
@@ -28,7 +29,7 @@ std::int64_t point_time(const DueRecord& record) {
   if (facts.has_own_time) return time_in_point_range(envelope) + own_time_digits(facts, envelope.payload);
   // Each run counts from a multiple of 2^32 (R5). The golden ratio keeps the numbers of neighbouring runs far apart.
   constexpr std::uint64_t kBetweenRuns = 618'034;
-  const std::uint64_t sequence = facts.first_sequence != 0 ? facts.first_sequence : record.first_accepted().sequence;
+  const std::uint64_t sequence = first_sequence_of(record);
   return millisecond_with_digits(envelope, ((sequence >> 32U) * kBetweenRuns) + (sequence & UINT32_MAX));
 }
 

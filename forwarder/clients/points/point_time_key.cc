@@ -39,7 +39,7 @@ std::variant<std::int64_t, Outcome> PointTimeKey::read(const DueRecord& record, 
                     "the value of point.time occurs twice in its zone, and is too far from the record's time to tell "
                     "which is meant; requeue the record while point.time_zone is set to its offset");
   const std::int64_t time_ns = time->nearest_to(timestamp);
-  return facts.is_marked ? times.with_digits(record.envelope, time_ns, time->is_exact, series) : time_ns;
+  return facts.is_marked ? times.with_digits(record, time_ns, time->is_exact, series) : time_ns;
 }
 
 }  // namespace holdfast

@@ -18,8 +18,7 @@ class SeriesTimes {
   void note_divided_subjects() { divides_subjects_ = true; }
 
   std::int64_t of_record(const DueRecord& record, std::string_view series) const;
-  std::int64_t with_digits(const Envelope& envelope, std::int64_t time_ns, bool is_exact, std::string_view series,
-                           std::uint64_t least_step = 0) const;
+  std::int64_t with_digits(const DueRecord& record, std::int64_t time_ns, bool is_exact, std::string_view series) const;
 
  private:
   bool divides_subjects_ = false;

@@ -189,6 +189,26 @@ TEST_F(DistinctReadings, RowsWithOneTime_AllDiffer_AndAnotherExportIsTheSame) {
   }
 }
 
+TEST_F(DistinctReadings, RowsWithOneTime_KeepTheirOrder_AlsoAcrossARestart) {
+  for (const bool is_exact : {false, true}) {
+    restart();
+    std::int64_t previous = -1;
+    for (std::uint64_t row = 0; row < 60; ++row) {
+      if (row % 20 == 19) restart();
+      const std::int64_t digits = place(std::to_string(row % 7), 1, is_exact, row).digits;
+      EXPECT_GT(digits, previous) << row;
+      previous = digits;
+    }
+  }
+}
+
+TEST_F(DistinctReadings, RowsOfOneDate_AllDiffer_BeyondTheMemory) {
+  constexpr std::size_t kRows = 30'000;
+  std::set<std::int64_t> digits;
+  for (std::size_t row = 0; row < kRows; ++row) digits.insert(place("sale " + std::to_string(row), 1).digits);
+  EXPECT_EQ(digits.size(), kRows);
+}
+
 TEST_F(DistinctReadings, EqualRowAfterARestart_IsAnotherPoint) {
   const Placed first = place("sale", 1);
   restart();

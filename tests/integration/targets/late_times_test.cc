@@ -270,6 +270,18 @@ TEST_F(InfluxPoints, ReplayOfAnArchive_GivesTheSamePoints_WithTheirQuery) {
   EXPECT_EQ(rows("SELECT n FROM barn").size(), 3U);
 }
 
+TEST_F(InfluxPoints, ReplayOfJsonFiles_GivesTheSamePoints_WithoutAnOwnTime) {
+  const TemporaryDirectory files;
+  start(target() +
+        fmt::format("[[target]]\nname = 'copy'\ntype = 'file'\ndirectory = '{}'\nformat = 'json'\n", files.path()));
+  for (const char* payload : {R"({"n":1})", R"({"n":0})", R"({"n":1})"}) post("/barn", payload);
+  ASSERT_EQ(box_.command({"sync"}).code, 0);
+  ASSERT_EQ(rows("SELECT n FROM barn").size(), 3U);
+  const ProgramAnswer replay = box_.command({"replay", "--target", "up", files.path()});
+  ASSERT_EQ(replay.code, 0) << replay.err;
+  EXPECT_EQ(rows("SELECT n FROM barn").size(), 3U);
+}
+
 TEST_F(InfluxPoints, AwkwardNamesAndStrings_AreStored_AndOnlyUnusableMessagesAreQuarantined) {
   start(target() + "point = { measurement = 'field:m', tags = { id = 'field:id' } }\n");
   const Lines texts{"a b,c=d", "q\"q", "\"",  "x=\"y",    "#",       "C:\\dir",

@@ -6,6 +6,7 @@
 #include <tuple>
 
 #include "crypto/digest.h"
+#include "forwarder/encoding/first_sequence.h"
 #include "forwarder/targets/sql/model/sql_number.h"
 #include "forwarder/targets/sql/model/sql_time.h"
 
@@ -76,10 +77,8 @@ std::string arrival_version(const SqlTable& table, const DueRecord& record, std:
     if (column.updated && !column.is_optional) columns += crc32c(as_bytes(column.name));
   }
   const Acceptance accepted = record.first_accepted();
-  const std::uint64_t before_requeue = record.envelope.reading.first_sequence;
-  return fmt::format("{:019} {:020} {:08x}{}", std::max<std::int64_t>(accepted.wall_ns, 0),
-                     before_requeue != 0 ? before_requeue : accepted.sequence, columns,
-                     accepted.clock_trusted ? ' ' + std::string(site) : "");
+  return fmt::format("{:019} {:020} {:08x}{}", std::max<std::int64_t>(accepted.wall_ns, 0), first_sequence_of(record),
+                     columns, accepted.clock_trusted ? ' ' + std::string(site) : "");
 }
 
 bool arrival_wins(std::string_view sent, std::string_view held) {

@@ -290,7 +290,8 @@ struct TaggedSensors {
   DueRecord accept(std::string_view payload) {
     DueRecord record = marked(payload);
     Envelope& envelope = record.envelope;
-    envelope.origin.sequence = ++sequence;
+    record.sequence = ++sequence;
+    envelope.origin.sequence = (sequence * 7919) % 101;  // it does not rise across sources and restarts
     envelope.reading.has_own_time = true;
     envelope.reading.settings = 7;
     envelope.reading.own_time_ns = 1'761'438'600'000'000'000;
@@ -308,16 +309,24 @@ struct TaggedSensors {
   std::uint64_t sequence = 0;
 };
 
-TEST(JsonPoints, TaggedSensors_KeepTheirOrderAcrossARestart) {
+TEST(JsonPoints, TaggedSensors_KeepTheirOrder_WhateverTheirOrigin) {
   TaggedSensors sensors;
-  for (int id = 0; id < 20; ++id) {
+  for (int id = 0; id < 60; ++id) {
     const auto on = sensors.send(sensors.accept(fmt::format(R"({{"id":{},"on":1}})", id)));
-    const DueRecord off = sensors.accept(fmt::format(R"({{"id":{},"on":0}})", id));
-    const auto before = sensors.send(off);
-    sensors.encoder = encoder_of(TaggedSensors::kKeys);
-    EXPECT_GT(before, on);
-    EXPECT_EQ(sensors.send(off), before);
+    sensors.sequence += 50;
+    EXPECT_GT(sensors.send(sensors.accept(fmt::format(R"({{"id":{},"on":0}})", id))), on) << id;
   }
+}
+
+TEST(JsonPoints, TaggedSensorsThatRepeatTheirReadings_AddNoPointAfterAReload) {
+  TaggedSensors sensors;
+  const auto poll = [&] {
+    return std::pair{sensors.send(sensors.accept(R"({"id":1,"on":1})")),
+                     sensors.send(sensors.accept(R"({"id":2,"on":1})"))};
+  };
+  const auto first = poll();
+  sensors.encoder = encoder_of(TaggedSensors::kKeys);
+  EXPECT_EQ(poll(), first);
 }
 
 TEST(JsonPoints, TaggedSensors_KeepTheirPointsInALateRefill) {
