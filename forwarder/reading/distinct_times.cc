@@ -103,13 +103,18 @@ void DistinctTimes::place(const Reading& reading, ReadingFacts& facts) {
   const std::uint64_t unseen_rows = has_same_time ? previous.unseen_rows : reading.earlier_rows;
   const bool follows = has_same_time && !is_row;
   const auto time = static_cast<std::uint64_t>(reading.time_ns);
-  // Rows that an earlier run has read may have any checksum.
-  const std::uint64_t above_unseen = unseen_rows == 0 ? 0 : (facts.is_exact ? 0 : kChecksumRange) + unseen_rows;
-  const std::uint64_t least = std::max(first, has_same_time ? previous.digits + 1 : above_unseen) - first;
-  facts.step = take(points_, (reading.series * kSpread) + time + first, least, owner);
+  std::uint64_t least = follows ? std::max(first, previous.digits + 1) : first;
+  // Rows count on from the checksum of the first, so that two groups with one time seldom meet. If an earlier run has
+  // read that row, any checksum is possible.
+  if (is_row && has_same_time) {
+    least = previous.digits + 1;
+  } else if (unseen_rows > 0) {
+    least = (facts.is_exact ? 0 : kChecksumRange) + unseen_rows;
+  }
+  const std::uint64_t digits = take(points_, (reading.series * kSpread) + time, least, owner);
+  facts.step = (digits + kMillisecondInNs - first) % kMillisecondInNs;
   facts.shift_ms = take(milliseconds_, time / kMillisecondInNs, follows ? previous.shift_ms + 1 : unseen_rows, owner);
-  previous = {reading.time_ns,    owner.content, facts.step,    facts.shift_ms,
-              first + facts.step, unseen_rows,   reading.number};
+  previous = {reading.time_ns, owner.content, facts.step, facts.shift_ms, digits, unseen_rows, reading.number};
 }
 
 }  // namespace holdfast

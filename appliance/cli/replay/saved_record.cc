@@ -46,7 +46,7 @@ class SavedFields {
   std::string invalid_;
 };
 
-// An archive has no source, priority or acceptance time, and a json file has no spool sequence either.
+// An archive has no source, priority or acceptance time, and a json file has a spool sequence only in `reading`.
 void read_archived_fields(const Json& line, SavedFields& in, DueRecord& record) {
   Envelope& envelope = record.envelope;
   envelope.source = "replay";

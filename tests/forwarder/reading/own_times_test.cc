@@ -209,6 +209,17 @@ TEST_F(DistinctReadings, RowsOfOneDate_AllDiffer_BeyondTheMemory) {
   EXPECT_EQ(digits.size(), kRows);
 }
 
+TEST_F(DistinctReadings, FilesWithOneDate_KeepAllRows_AcrossARestart) {
+  constexpr std::size_t kRows = 3000;
+  std::set<std::int64_t> digits;
+  for (const std::uint64_t file : {1U, 3U}) {
+    restart();
+    for (std::size_t row = 0; row < kRows; ++row)
+      digits.insert(place("sale " + std::to_string((file * kRows) + row), file).digits);
+  }
+  EXPECT_EQ(digits.size(), 2 * kRows);
+}
+
 TEST_F(DistinctReadings, EqualRowAfterARestart_IsAnotherPoint) {
   const Placed first = place("sale", 1);
   restart();
