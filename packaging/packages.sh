@@ -116,7 +116,7 @@ packages_for() {
           prometheus-cpp-dev libssl-dev libnghttp2-dev libprotozero-dev unixodbc-dev libcctz-dev libsnappy-dev \
           libutfcpp-dev ;;
       demo) echo nats-server curl ;;
-      test-build) echo ccache lld libgtest-dev patch ;;
+      test-build) echo ccache lld libgtest-dev libmimalloc-dev patch ;;
       test)
         packages_for test-build
         echo nats-server nginx tinyproxy-bin postgresql pgbouncer mariadb-server-core mariadb-client-core \

@@ -39,11 +39,13 @@ add_library(test_main OBJECT support/test_main.cc)
 target_link_libraries(test_main PUBLIC holdfast_test_support)
 compile_quickly(test_main)
 
-# The crash tests spend most of their time allocating keys and running SQLite, which is faster when linked statically.
+# The crash tests spend most of their time allocating keys and running SQLite, which is faster when it is linked
+# statically and allocates with mimalloc.
 add_library(plain_memory OBJECT support/plain_memory.c)
 target_link_libraries(plain_memory PRIVATE PkgConfig::test_sodium PkgConfig::sqlite3)
 target_link_options(plain_memory INTERFACE LINKER:--wrap=sodium_malloc,--wrap=sodium_mprotect_readonly,--wrap=sodium_free)
 find_library(STATIC_SQLITE libsqlite3.a HINTS ${sqlite3_LIBDIR})
+find_library(MIMALLOC mimalloc)
 function(link_as_crash_test target)
   if(HOLDFAST_SANITIZE)
     return()
@@ -51,6 +53,9 @@ function(link_as_crash_test target)
   target_link_libraries(${target} PRIVATE plain_memory)
   if(STATIC_SQLITE)
     target_link_libraries(${target} PRIVATE $<LINK_LIBRARY:WHOLE_ARCHIVE,${STATIC_SQLITE}>)
+  endif()
+  if(MIMALLOC)
+    target_link_libraries(${target} PRIVATE ${MIMALLOC})
   endif()
 endfunction()
 

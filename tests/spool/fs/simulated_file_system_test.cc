@@ -445,6 +445,33 @@ TEST(SimulatedHands, Find_LooksEverywhere) {
             (std::vector<std::string>{"across", "cached", "named-" + secret, "overwritten", "removed"}));
 }
 
+TEST(SimulatedHands, Find_SeesEachBorderBetweenSharedPages) {
+  const std::string secret = "marker-5f1c", blank(4096, 'x');
+  for (std::size_t cut = 1; cut < secret.size(); ++cut) {
+    const std::string ends = blank.substr(cut) + secret.substr(0, cut);
+    const std::string begins = secret.substr(cut) + blank.substr(secret.size() - cut);
+    SimulatedFileSystem fs;
+    settle(fs, "apart", ends + blank + begins + ends);
+    settle(fs, "joined", ends + blank + begins + ends + begins);
+    EXPECT_EQ(fs.find(secret), std::vector<std::string>{"joined"}) << cut;
+  }
+}
+
+TEST(SimulatedHands, Find_SeesATextOfSeveralPages) {
+  SimulatedFileSystem fs;
+  const std::string secret = "<" + std::string(10'000, 'x') + ">";
+  settle(fs, "longer", std::string(4000, 'x') + "<x" + secret.substr(1));
+  settle(fs, "same", std::string(4000, 'x') + secret);
+  EXPECT_EQ(fs.find(secret), std::vector<std::string>{"same"});
+}
+
+TEST(SimulatedFileSystem, PagesThatDifferInTheirLastByte_StayDifferent) {
+  SimulatedFileSystem fs;
+  const std::string start(4095, 'x'), pages = start + "a" + start + "b" + start + "a";
+  settle(fs, "a", pages);
+  EXPECT_EQ(text_of(fs, "a"), pages);
+}
+
 TEST(SimulatedFileSystem, ManyThreads_MayUseIt) {
   SimulatedFileSystem fs;
   const auto work = [&fs](int name) {

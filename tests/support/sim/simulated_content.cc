@@ -2,6 +2,7 @@
 
 #include <algorithm>
 #include <cstring>
+#include <unordered_set>
 
 #include "spool/base/check.h"
 
@@ -11,6 +12,8 @@ namespace {
 
 // A page or a size that is changed again and again without a sync: this many of its states may come back.
 constexpr std::size_t kStatesKept = 8;
+constexpr std::size_t kRecentPages = 1021;
+constexpr std::size_t kHashedBytes = 16;
 
 const PagePtr& zero_page() {
   static const PagePtr page = std::make_shared<const Page>(Page{});
@@ -27,10 +30,25 @@ void remember(std::vector<State>& states, State state) {
   states.push_back(std::move(state));
 }
 
-// The page with `bytes` laid over it; whole pages of zeros are all the same one.
+// Shares a page with an equal one that was written recently. A spool's reserve repeats 32 pages over 7 MiB, and the
+// crash tests make one for each step.
+PagePtr whole_page(ByteView bytes) {
+  const auto equals = [&](const PagePtr& page) { return std::memcmp(bytes.data(), page->data(), kPageSize) == 0; };
+  if (equals(zero_page())) return zero_page();
+  thread_local std::array<PagePtr, kRecentPages> recent;
+  PagePtr& place = recent[std::hash<std::string_view>()(as_text(bytes.first(kHashedBytes))) % kRecentPages];
+  if (!place || !equals(place)) {
+    auto page = std::make_shared_for_overwrite<Page>();
+    std::memcpy(page->data(), bytes.data(), kPageSize);
+    place = std::move(page);
+  }
+  return place;
+}
+
+// The page with `bytes` laid over it.
 PagePtr laid_over(const PagePtr& page, std::size_t at, ByteView bytes) {
-  if (bytes.size() == kPageSize && std::memcmp(bytes.data(), zero_page()->data(), kPageSize) == 0) return zero_page();
-  auto changed = std::make_shared<Page>(bytes.size() == kPageSize ? *zero_page() : shown(page));
+  if (bytes.size() == kPageSize) return whole_page(bytes);
+  auto changed = std::make_shared<Page>(shown(page));
   std::memcpy(changed->data() + at, bytes.data(), bytes.size());
   return changed;
 }
@@ -305,17 +323,21 @@ void SimulatedContent::cut_to(std::uint64_t size) {
 
 bool SimulatedContent::holds(ByteView text) const {
   const auto found_in = [&](ByteView bytes) { return as_text(bytes).find(as_text(text)) != std::string_view::npos; };
+  // A shared page is searched once, and each border between two pages is searched apart.
+  std::unordered_set<const Page*> searched;
+  const std::size_t reach = std::min(text.size(), kPageSize);
   for (const From from : {From::cache, From::medium}) {
-    // Most pages are preallocated zeros. A run of them is cut once it is as long as the text, which changes no match.
-    Bytes image;
-    std::size_t zeros = 0;
+    Bytes before;  // the end of the earlier pages, at most as long as the text
     for (std::size_t index = 0; index < pages_.size(); ++index) {
       const PagePtr source = page(from, index);
-      const bool blank = !source || source == zero_page();
-      if (!blank || zeros < text.size()) image.insert(image.end(), shown(source).begin(), shown(source).end());
-      zeros = blank ? zeros + kPageSize : 0;
+      const ByteView bytes = shown(source);
+      if (searched.insert(&shown(source)).second && found_in(bytes)) return true;
+      before.insert(before.end(), bytes.data(), bytes.data() + reach);
+      if (found_in(before)) return true;
+      std::ranges::copy(bytes.last(reach), before.end() - static_cast<std::ptrdiff_t>(reach));
+      before.erase(before.begin(), before.end() - static_cast<std::ptrdiff_t>(std::min(before.size(), text.size())));
     }
-    if (found_in(image)) return true;
+    if (unsynced_.empty()) break;  // the medium has the same pages
   }
   return std::any_of(unsynced_.begin(), unsynced_.end(), [&](const auto& entry) {
     const Unsynced& unsynced = entry.second;
