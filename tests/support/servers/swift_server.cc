@@ -25,6 +25,17 @@ namespace holdfast {
 namespace {
 
 constexpr std::array<const char*, 4> kNames = {"proxy", "account", "container", "object"};
+// Takes pairs of a ring's file and its server's port. swift-ring-builder would import Swift three times for each ring.
+constexpr const char* kMakeRings = R"(
+import sys
+from swift.common.ring import RingBuilder
+for path, port in zip(sys.argv[1::2], sys.argv[2::2]):
+    builder = RingBuilder(1, 1, 0)
+    builder.add_dev(dict(region=1, zone=1, ip="127.0.0.1", port=int(port), replication_ip="127.0.0.1",
+                         replication_port=int(port), device="d1", weight=1.0, meta=""))
+    builder.rebalance()
+    builder.get_ring().save(path)
+)";
 
 std::string new_directory() {
   const char* chosen = std::getenv("TMPDIR");
@@ -67,6 +78,7 @@ std::string SwiftServer::url() const {
 
 void SwiftServer::configure() {
   CHECK(::mkdir(file("devices").c_str(), 0700) == 0 && ::mkdir(file("devices/d1").c_str(), 0700) == 0);
+  std::vector<std::string> make_rings{"/usr/bin/python3", "-c", kMakeRings};
   for (std::size_t n = 0; n < kNames.size(); ++n) {
     ports_[n] = free_port();
     const std::string name = kNames[n];
@@ -91,16 +103,9 @@ void SwiftServer::configure() {
     conf << fmt::format(
         "[pipeline:main]\npipeline = {0}-server\n[app:{0}-server]\nuse = egg:swift#{0}\nrecon_cache_path = {1}\n", name,
         directory_);
-    const std::string builder = file(name + ".builder");
-    for (const std::vector<std::string>& words :
-         {std::vector<std::string>{"create", "1", "1", "0"},
-          std::vector<std::string>{"add", fmt::format("r1z1-127.0.0.1:{}/d1", ports_[n]), "1"},
-          std::vector<std::string>{"rebalance"}}) {
-      std::vector<std::string> argv{"swift-ring-builder", builder};
-      argv.insert(argv.end(), words.begin(), words.end());
-      CHECK(run_program(argv).code == 0);
-    }
+    make_rings.insert(make_rings.end(), {file(name + ".ring.gz"), std::to_string(ports_[n])});
   }
+  CHECK(run_program(make_rings).code == 0);
 }
 
 void SwiftServer::start() {
