@@ -28,6 +28,7 @@
 #include "forwarder/settings/quantity.h"
 #include "spool/base/ascii.h"
 #include "spool/base/error_code.h"
+#include "spool/base/new_stop_source.h"
 #include "spool/fs/posix_file.h"
 #include "spool/record/identity.h"
 #include "spool/record/subject.h"
@@ -446,7 +447,7 @@ Result<SendReport> send_serial_lines(const Config& config, const SourceConfig& s
                                      const OutgoingMessage& message, const SerialLines::Warn& warn) {
   if (options.file.empty() || options.file == "-") return bad_argument("--baud needs the port, such as /dev/ttyUSB0");
   if (!options.id.empty()) return bad_argument("--id would repeat after a restart; remove it");
-  const std::stop_source stop;
+  const std::stop_source stop = new_stop_source();
   Result<SendReport> report = SendReport();
   run_interruptible(stop, "holdfast: stopping after the lines that wait", [&] {
     const auto port = SerialLines::open({options.file, options.baud, options.framing, options.nmea}, warn);
